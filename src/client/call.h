@@ -62,6 +62,7 @@ struct tc_call {
         tc_write_fn *write;
         tc_statfs_fn *statfs;
         tc_seek_fn *seek;
+        tc_layers_fn *layers;
         tc_readdir_fn *readdir;
         tc_lock_fn *lock;
     } fn;

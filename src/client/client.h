@@ -226,5 +226,16 @@ typedef void tc_lock_fn(void *arg, int status, const struct file_lock *other);
 struct tc_call *tc_lock_test(struct tc_client *c, struct tc_file *f, const struct file_lock *l, tc_lock_fn *fn, void *arg);
 /* Might the owner have one, or soon get it? A file that is closed is to be unlocked. */
 bool tc_lock_held(const struct tc_file *f, uint64_t owner, enum lock_family family);
+/*
+ * The bytes [off, off+len) of @from become those of @to at the same place, and none is copied (PROTOCOL 16). Durable when it returns.
+ * The result is short at the end of @from. OPNOTSUPP: that cannot be done, or is not worth it; the caller copies.
+ */
+struct tc_call *tc_clone(struct tc_client *c, struct tc_file *to, struct tc_file *from, uint64_t off, uint64_t len, tc_write_fn *fn,
+                         void *arg);
+/* There may be clones from now on. VERSION: a program of the cluster is too old. */
+struct tc_call *tc_clones_ask(struct tc_client *c, tc_status_fn *fn, void *arg);
+/* Where stores have the data of an open file: its own blocks first, then its bases. Of each only file, below and size are set. */
+typedef void tc_layers_fn(void *arg, int status, const struct base *layers, unsigned n);
+struct tc_call *tc_layers(struct tc_client *c, struct tc_file *f, tc_layers_fn *fn, void *arg);
 /* SEEK_DATA (hole = false) or SEEK_HOLE from @off. NXIO past the end. */
 struct tc_call *tc_seek(struct tc_client *c, struct tc_file *f, uint64_t off, bool hole, tc_seek_fn *fn, void *arg);

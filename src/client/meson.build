@@ -1,7 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 client_sources = files(
   'call.c',
+  'inodes/bases.c',
   'ops/claim.c',
+  'ops/clone.c',
   'ops/client.c',
   'inodes/commit.c',
   'ops/counts.c',

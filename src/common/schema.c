@@ -9,6 +9,7 @@
 
 WIRE_DEFINE(req_ctx, REQ_CTX)
 WIRE_DEFINE(horizon, HORIZON)
+WIRE_DEFINE(base, BASE)
 WIRE_DEFINE(attr, ATTR)
 WIRE_DEFINE(grant, GRANT)
 WIRE_DEFINE(empty_msg, EMPTY)
@@ -57,6 +58,7 @@ WIRE_DEFINE(stream_req, STREAM_REQ)
 WIRE_DEFINE(stream_res, STREAM_RES)
 WIRE_DEFINE(schedule, SCHEDULE)
 WIRE_DEFINE(snapshot_req, SNAPSHOT_REQ)
+WIRE_DEFINE(clone_req, CLONE_REQ)
 WIRE_DEFINE(snapshot_list_req, SNAPSHOT_LIST_REQ)
 WIRE_DEFINE(snapshot_item, SNAPSHOT_ITEM)
 WIRE_DEFINE(snapshot_list_res, SNAPSHOT_LIST_RES)
@@ -185,6 +187,7 @@ static const struct msg_desc messages[] = { /* ascending */
     {MSG_STREAM, "STREAM", ANY(stream_req), ANY(stream_res), NULL, RIGHT_WRITE},
     {MSG_TRASH, "TRASH", ANY(trash_req), ANY(trash_res), NULL, RIGHT_WRITE},
     {MSG_SNAPSHOT, "SNAPSHOT", ANY(snapshot_req), ANY(entry_res), NULL, RIGHT_WRITE},
+    {MSG_CLONE, "CLONE", ANY(clone_req), ANY(entry_res), NULL, RIGHT_WRITE},
     {MSG_RECALL, "RECALL", NULL, NULL, ANY(recall_msg), RIGHT_SERVERS},
     {MSG_LEADER, "LEADER", NULL, NULL, ANY(leader_msg), RIGHT_SERVERS},
     {MSG_QUOTA, "QUOTA", ANY(quota_req), ANY(empty_msg), NULL, RIGHT_ADMIN},
@@ -222,11 +225,13 @@ static const struct msg_desc messages[] = { /* ascending */
     {CMD_USAGE, "CMD_USAGE", ANY(cmd_usage), NULL, NULL, RIGHT_SERVERS},
     {CMD_QUOTA, "CMD_QUOTA", ANY(quota_req), NULL, NULL, RIGHT_SERVERS},
     {CMD_SCHEDULE, "CMD_SCHEDULE", ANY(cmd_schedule), NULL, NULL, RIGHT_SERVERS},
+    {CMD_CLONES, "CMD_CLONES", ANY(empty_msg), NULL, NULL, RIGHT_SERVERS},
 };
 
 static const struct wire_schema *const schemas[] = {
     ANY(req_ctx),
     ANY(horizon),
+    ANY(base),
     ANY(attr),
     ANY(grant),
     ANY(empty_msg),
@@ -275,6 +280,7 @@ static const struct wire_schema *const schemas[] = {
     ANY(stream_res),
     ANY(schedule),
     ANY(snapshot_req),
+    ANY(clone_req),
     ANY(snapshot_list_req),
     ANY(snapshot_item),
     ANY(snapshot_list_res),

@@ -60,7 +60,8 @@ enum cluster_level {
     LEVEL_USAGE = 12,   /* directories know what is below them (PROTOCOL 15.1) */
     LEVEL_SCHEDULE = 13, /* snapshots are made from time to time (schedule.h) */
     LEVEL_QUOTA = 14,   /* quotas of directories; a writer waits for reach (PROTOCOL 15.2) */
-    LEVEL_NOW = LEVEL_QUOTA,
+    LEVEL_CLONES = 15,  /* files share data; what is cut to nothing is kept in the trash (PROTOCOL 16) */
+    LEVEL_NOW = LEVEL_CLONES,
 };
 
 static inline uint64_t ino_share(uint64_t ino)
@@ -127,6 +128,7 @@ enum msg_type {
     MSG_STREAM = 43,   /* many changes of names and attributes, which the session has answered itself (PROTOCOL 11) */
     MSG_TRASH = 44,    /* what was removed comes back, or goes for good; how long it is kept */
     MSG_SNAPSHOT = 45, /* of a directory and all that is below it: made or removed */
+    MSG_CLONE = 46,    /* an empty file gets the data of another (PROTOCOL 16) */
     MSG_MUTATIONS_END, /* behind the last of them; meta/fsm/mutations.h has a row for each */
     /* meta leader -> client; notices */
     MSG_RECALL = 50,
@@ -170,6 +172,8 @@ enum msg_type {
     CMD_SETTINGS = 234, /* body: cluster_settings */
     CMD_USAGE = 236,
     CMD_QUOTA = 237, /* body: quota_req */
+    /* 238: schedule.h */
+    CMD_CLONES = 239, /* all stores keep older generations: there may be clones from here on */
 };
 
 /* ---- building blocks ------------------------------------------------------------------------------ */
@@ -190,6 +194,17 @@ WIRE_DECLARE(req_ctx, REQ_CTX)
     F(u64, size, 1, true)                                                                      \
     F(u64, epoch, 2, true)
 WIRE_DECLARE(horizon, HORIZON)
+
+/* A kept state of a file, which shows where a clone has nothing newer; the next one, where that state has not (PROTOCOL 16.2). */
+#define BASES_MAX 8u
+#define BASE(F, S, L)                                                                          \
+    F(u64, file, 1, true)  /* by which stores know it */                                       \
+    F(u32, below, 2, true) /* its versions are of generations below this */                    \
+    F(u64, epoch, 3, true) /* of what lies over it: lower versions there do not count */       \
+    F(u64, size, 4, true)  /* nothing of it shows from here on */                              \
+    F(u64s, horizons, 5, false) /* its own: size, epoch, size, epoch, ... */                   \
+    F(boolean, clean, 6, false)
+WIRE_DECLARE(base, BASE)
 
 enum data_state { DATA_CLEAN = 0, DATA_SETTLED = 1, DATA_UNCLEAN = 2, DATA_UNSIZED = 3 /* 3.6 (a) is due first */ };
 
@@ -216,7 +231,9 @@ enum data_state { DATA_CLEAN = 0, DATA_SETTLED = 1, DATA_UNCLEAN = 2, DATA_UNSIZ
     F(u64, parent, 20, false) /* directories */                                                \
     F(u32, xattrs, 21, false) /* number of extended attributes: 0 saves asking */              \
     F(u32, below, 22, false)  /* of a view: as of this snapshot (PROTOCOL 13); 0: the file as it is */ \
-    F(u64, file, 23, false)   /* of a view: the file's own number, by which stores know it */
+    F(u64, file, 23, false)   /* of a view: the file's own number, by which stores know it */  \
+    L(base, bases, 24, false) /* of a clone, the nearest first */                              \
+    F(boolean, unwritten, 25, false) /* of a clone: nobody was granted X since it was made */
 WIRE_DECLARE(attr, ATTR)
 
 /* attr.flags. HELD: another session holds X (or a dead one's size is not recovered): what the X holder may change
@@ -314,6 +331,7 @@ WIRE_DECLARE(keepalive_req, KEEPALIVE_REQ)
     F(boolean, tight, 30, false) /* a store is nearly full: close waits for what it wrote */ \
     F(boolean, takes_s, 31, false) /* the list may bear S (PROTOCOL 3.1) */ \
     F(boolean, trash, 32, false) /* what is removed may be kept: it is written out */ \
+    F(boolean, clones, 33, false) /* files may share data (PROTOCOL 16.7) */ \
     F(boolean, watched, 40, false) /* somebody looks on: stats about every second */
 WIRE_DECLARE(keepalive_res, KEEPALIVE_RES)
 
@@ -524,6 +542,7 @@ enum setattr_mask {
     SET_ATIME_NOW = 1 << 6,
     SET_MTIME_NOW = 1 << 7,
     SET_KILL_PRIV = 1 << 8, /* clear suid, sgid (if group-executable) and security.capability */
+    SET_UNKEPT = 1 << 9,    /* what is cut is not for the trash: a write of it was given up, or room is short (PROTOCOL 16.6) */
 };
 
 #define SETATTR_REQ(F, S, L)                                                                   \
@@ -635,6 +654,21 @@ WIRE_DECLARE(schedule, SCHEDULE)
     S(schedule, schedule, 5, false) /* none is made now, but from time to time; LEVEL_SCHEDULE */ \
     F(u32, uid, 6, false)           /* who says so */
 WIRE_DECLARE(snapshot_req, SNAPSHOT_REQ)
+
+/*
+ * The bytes [off, off + len) of the file @from become those of @ino, which ends at @off or before. Answered by an entry_res with the
+ * attributes of @ino. OPNOTSUPP: it cannot be done so, and the bytes have to be copied.
+ * With len 0 nothing is done, but there may be clones from then on. VERSION: a member, a store or a mount is too old.
+ */
+#define CLONE_REQ(F, S, L)                                                                     \
+    S(req_ctx, ctx, 1, true)                                                                   \
+    F(ino, ino, 2, true)                                                                       \
+    F(ino, from, 3, true) /* may be in a snapshot */                                           \
+    F(u64, off, 4, false)                                                                      \
+    F(u64, len, 5, true)                                                                       \
+    F(u64, hole, 6, false) /* one above the epoch of @from when it had a hole up to @off ...; 0: not looked at */ \
+    F(u64, hole_from, 7, false) /* ... from here */
+WIRE_DECLARE(clone_req, CLONE_REQ)
 
 /* ---- advisory locks (locks.h, PROTOCOL 9.2) ----------------------------------------------------------------- */
 
@@ -1109,7 +1143,8 @@ WIRE_DECLARE(ino_check_req, INO_CHECK_REQ)
 WIRE_DECLARE(ino_trim, INO_TRIM) /* an entry of its horizon: blocks behind it are garbage, as of a trim (PROTOCOL 5.3) */
 #define INO_KEPT(F, S, L)                                                                      \
     F(u32, at, 1, true) /* which of the inodes asked for */                                    \
-    F(u64s, kept, 2, true)
+    F(u64s, kept, 2, true)                                                                     \
+    F(u32, made, 3, false) /* for this inode, if that is more than the answer says for all */
 WIRE_DECLARE(ino_kept, INO_KEPT) /* snapshots that see its data, as in a gc_item */
 #define INO_CHECK_RES(F, S, L)                                                                 \
     F(bin, states, 1, true) /* per inode: 0 unknown (keep), 1 alive, 2 dead */                 \

@@ -194,7 +194,12 @@
     X(WHEREVER, "13.4: of a generation the newest of a store counts as what was replaced there (off: only that)") \
     X(KEPT_SEEN, "13.5: a trim leaves what a snapshot sees (off: takes it)") \
     X(LATE_TRIM, "13.6: a trim takes nothing that a later generation replaced (off: it does)") \
-    X(LENT_FIRST, "13.8: an older block has its own place before its bytes are overwritten (off: after)")
+    X(LENT_FIRST, "13.8: an older block has its own place before its bytes are overwritten (off: after)") \
+    X(STATE_CLOSES, "16.1: what is written after a state was kept is of the next generation (off: of the same)") \
+    X(BASE_OVER, "16.2: what a clone had before lies under its base (off: over it)") \
+    X(STATE_KEPT, "16.4: a trim names the states that clones have (off: only those of snapshots)") \
+    X(STATE_LATE, "16.4: a trim bears no higher generation than its file has (off: that of the cluster)") \
+    X(STATE_ROWS, "16.4: a row that is kept for a snapshot holds its base (off: it does not)")
 /* clang-format on */
 
 enum tc_test_rule {

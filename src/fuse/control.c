@@ -130,6 +130,49 @@ static void trash(fuse_req_t req, fuse_ino_t node, const void *in, size_t n_in, 
     wire_arena_fini(&a);
 }
 
+/* ---- clones ---- */
+
+static void clones_answered(void *arg, int status)
+{
+    synced(arg, status == -TC_E_VERSION ? -TC_E_OPNOTSUPP : status);
+}
+
+static void clones(fuse_req_t req, fuse_ino_t ino)
+{
+    struct fop *op = fop_new(req, ino);
+
+    op->call = tc_clones_ask(op->m->client, clones_answered, op);
+}
+
+static void layers_answered(void *arg, int status, const struct base *layers, unsigned n)
+{
+    struct tercet_layers l = {.n = n};
+    struct fop *op = arg;
+
+    static_assert(TERCET_LAYERS_MAX == BASES_MAX + 1, "its own, and its bases");
+    for (unsigned k = 0; k < n; k++) {
+        l.layer[k].file = layers[k].file;
+        l.layer[k].below = layers[k].below;
+        l.layer[k].size = layers[k].size;
+    }
+    if (status < 0)
+        fuse_reply_err(op->req, tc_error_to_errno(status));
+    else
+        fuse_reply_ioctl(op->req, 0, &l, sizeof(l));
+    fop_end(op);
+}
+
+static void layers(fuse_req_t req, fuse_ino_t ino, const struct fuse_file_info *fi, unsigned flags)
+{
+    struct tc_file *f = flags & FUSE_IOCTL_DIR ? NULL : tc_file_of(mount_of(req)->client, fi->fh);
+    struct fop *op = f ? fop_new(req, ino) : NULL;
+
+    if (op)
+        op->call = tc_layers(op->m->client, f, layers_answered, op);
+    else
+        fuse_reply_err(req, EINVAL);
+}
+
 /* Reads are answered "none"; to set none is no change. */
 static void attribute_flags(fuse_req_t req, unsigned cmd, const void *in, size_t n_in, size_t n_out)
 {
@@ -147,8 +190,8 @@ static void attribute_flags(fuse_req_t req, unsigned cmd, const void *in, size_t
     fuse_reply_ioctl(req, 0, &none, MIN(n_out, cmd == FS_IOC_GETFLAGS ? sizeof(flags) : sizeof(none)));
 }
 
-static void op_ioctl(fuse_req_t req, fuse_ino_t ino, unsigned cmd, void *arg TC_UNUSED, struct fuse_file_info *fi TC_UNUSED,
-                     unsigned flags TC_UNUSED, const void *in, size_t n_in, size_t n_out)
+static void op_ioctl(fuse_req_t req, fuse_ino_t ino, unsigned cmd, void *arg TC_UNUSED, struct fuse_file_info *fi,
+                     unsigned flags, const void *in, size_t n_in, size_t n_out)
 {
     switch (cmd) {
     case TERCET_IOC_SYNC:
@@ -162,6 +205,12 @@ static void op_ioctl(fuse_req_t req, fuse_ino_t ino, unsigned cmd, void *arg TC_
         break;
     case TERCET_IOC_TRASH:
         trash(req, ino, in, n_in, n_out);
+        break;
+    case TERCET_IOC_CLONES:
+        clones(req, ino);
+        break;
+    case TERCET_IOC_LAYERS:
+        layers(req, ino, fi, flags);
         break;
     case FS_IOC_GETFLAGS:
     case FS_IOC_SETFLAGS:

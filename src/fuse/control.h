@@ -30,5 +30,20 @@ struct tercet_message {
 };
 #define TERCET_IOC_TRASH _IOWR('t', 0xc3, struct tercet_message)
 
+/* On any directory: there may be clones from now on. EOPNOTSUPP: a program of the cluster is too old. */
+#define TERCET_IOC_CLONES _IO('t', 0xc4)
+
+/* On a file: where stores have its data. Its own blocks come first, then what it shares with others (PROTOCOL 16.2). */
+#define TERCET_LAYERS_MAX 9
+struct tercet_layers {
+    uint64_t n;
+    struct {
+        uint64_t file;  /* by which stores know it */
+        uint64_t below; /* versions of generations below this; 0: the newest */
+        uint64_t size;
+    } layer[TERCET_LAYERS_MAX];
+};
+#define TERCET_IOC_LAYERS _IOR('t', 0xc5, struct tercet_layers)
+
 /* After that the installed program goes on in place of the daemon. For root, and whoever has mounted it. */
 #define TERCET_IOC_REPLACE _IO('t', 0xc2)

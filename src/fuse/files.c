@@ -448,6 +448,36 @@ static void op_fallocate(fuse_req_t req, fuse_ino_t ino, int mode, off_t off, of
     op->call = tc_fallocate(op->m->client, f, ours, (uint64_t)off, (uint64_t)len, reply_status, op);
 }
 
+static void reply_cloned(void *arg, int status, size_t len, uint64_t off TC_UNUSED)
+{
+    struct fop *op = arg;
+
+    if (status < 0)
+        fuse_reply_err(op->req, tc_error_to_errno(status));
+    else
+        fuse_reply_write(op->req, len);
+    fop_end(op);
+}
+
+/* At EOPNOTSUPP the kernel copies the bytes itself. The answer's count has 32 bits. */
+static void op_copy_file_range(fuse_req_t req, fuse_ino_t ino_in TC_UNUSED, off_t off_in, struct fuse_file_info *fi_in, fuse_ino_t ino,
+                               off_t off, struct fuse_file_info *fi, size_t len, int flags)
+{
+    struct tc_file *from, *to;
+    struct fop *op;
+
+    if (off_in != off || flags) {
+        fuse_reply_err(req, EOPNOTSUPP);
+        return;
+    }
+    from = file_of(req, fi_in);
+    to = from ? file_of(req, fi) : NULL;
+    if (!to)
+        return;
+    op = fop_new(req, ino);
+    op->call = tc_clone(op->m->client, to, from, (uint64_t)off, MIN(len, (size_t)UINT32_MAX - (BLOCK_SIZE - 1)), reply_cloned, op);
+}
+
 static void reply_seek(void *arg, int status, uint64_t off)
 {
     struct fop *op = arg;
@@ -552,6 +582,7 @@ void files_set_ops(struct fuse_lowlevel_ops *ops)
     ops->release = op_release;
     ops->fsync = op_fsync;
     ops->fallocate = op_fallocate;
+    ops->copy_file_range = op_copy_file_range;
     ops->lseek = op_lseek;
     ops->getlk = op_getlk;
     ops->setlk = op_setlk;

@@ -161,9 +161,11 @@ static void same_xattrs(struct copy *c, uint64_t ino, struct wire_arena *a)
 static bool is_among(uint32_t k, uint64_t ino)
 {
     static uint64_t ks[FSM_KEPT_MAX];
-    uint32_t n = fsm_kept(w.f, ino, ks);
+    uint32_t made;
+    int n = fsm_kept(w.f, ino, ks, &made);
 
-    for (uint32_t i = 0; i < n; i++) {
+    ck_assert_int_ge(n, 0);
+    for (int i = 0; i < n; i++) {
         ck_assert(i == 0 || ks[i] > ks[i - 1]);
         if (ks[i] == k)
             return true;

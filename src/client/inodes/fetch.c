@@ -27,6 +27,7 @@ void fetch_unref(struct tc_client *c, struct fetch *f)
     ASSERT(!f->running);
     c->ra_bytes -= (uint64_t)f->q.count * BLOCK_SIZE;
     quorum_read_free(&f->q);
+    layers_free(f->layers);
     free(f->expect);
     free(f);
 }
@@ -76,6 +77,8 @@ void fetches_drop(struct tc_client *c)
         DL_DELETE(c->fetches, f);
         f->running = false;
         f->q.impl = NULL;
+        if (f->layers)
+            layers_closed(f->layers);
         fetch_unref(c, f);
     }
 }
@@ -138,7 +141,10 @@ struct fetch *fetch_start(struct tc_client *c, struct inode *i, uint64_t first, 
 {
     struct fetch *f = fetch_new(c, i, first, count, versions_only);
 
-    quorum_read(c->link.quorum, &f->q);
+    if (i->attr.bases.n)
+        f->layers = layers_read(i, &f->q);
+    else
+        quorum_read(c->link.quorum, &f->q);
     return f;
 }
 
@@ -154,10 +160,13 @@ static void versions_fetch(struct tc_client *c, struct inode *i, uint64_t block)
 
 struct fetch *fetch_data(struct tc_client *c, struct inode *i, uint64_t first, uint32_t count)
 {
-    struct fetch *f = fetch_new(c, i, first, count, false);
     const struct qblock *known;
+    struct fetch *f;
     bool ask;
 
+    if (i->attr.bases.n) /* its versions are those of several files */
+        return fetch_start(c, i, first, count, false);
+    f = fetch_new(c, i, first, count, false);
     known = known_find(c, i, first, count, &ask);
     if (known && !f->q.write_back) {
         f->expect = tc_malloc(count * sizeof(*known));

@@ -25,7 +25,13 @@ struct fetch {
     bool horizon;
     bool known; /* versions of a chunk (known.c) */
     struct qblock *expect; /* q.expect */
+    struct layers *layers; /* of a clone: they are read in the place of @q, and fill it in */
 };
+
+/* As quorum_read() of a clone's own blocks, with those of its bases where it has none (bases.c). */
+struct layers *layers_read(struct inode *i, struct qread *q);
+void layers_closed(struct layers *l); /* the engine is: what runs will not answer */
+void layers_free(struct layers *l);   /* accepts NULL */
 
 /* Blocks [first, first+count) of one chunk. Returns: one reference, dropped with fetch_unref(); another is held while it
  * runs. f->wq is woken at its end. */

@@ -52,6 +52,7 @@ static void inode_free(struct tc_client *c, struct inode *i)
     free(i->ext);
     free(i->dir);
     free(i->attr.horizons.items);
+    free(i->attr.bases.items);
     HASH_DELETE(hh, c->inodes, i);
     DL_DELETE2(c->lru, i, lru_prev, lru_next);
     c->n_inodes--;
@@ -134,6 +135,7 @@ void inodes_fini(struct tc_client *c)
 
 static void attr_copy(struct attr *to, const struct attr *from)
 {
+    struct base *bases = bases_copy(from);
     struct horizon *h = NULL;
 
     if (from->horizons.n) {
@@ -141,8 +143,10 @@ static void attr_copy(struct attr *to, const struct attr *from)
         memcpy(h, from->horizons.items, from->horizons.n * sizeof(*h));
     }
     free(to->horizons.items);
+    free(to->bases.items);
     *to = *from;
     to->horizons.items = h;
+    to->bases.items = bases;
 }
 
 void inode_take_attr(struct tc_client *c, struct inode *i, const struct attr *a, bool cacheable, bool own_mutation)
@@ -198,6 +202,8 @@ void inode_attr(const struct inode *i, struct attr *ret)
     *ret = i->attr;
     ret->horizons.items = NULL;
     ret->horizons.n = 0;
+    ret->bases.items = NULL;
+    ret->bases.n = 0;
     if (i->saved) {
         ret->size = i->saved->x.size;
         ret->mtime = i->saved->x.mtime;

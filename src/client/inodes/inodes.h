@@ -117,7 +117,7 @@ struct xlease {
     unsigned n_lost;
     bool over;           /* some answer said so */
     uint64_t cut;        /* cut to nothing, and only we know (replace.c): the largest size till then, and one; 0: no */
-    uint64_t cut_at;     /* env_now() */
+    uint64_t cut_at;     /* env_now() of the last cut to nothing */
     bool truncating;     /* no block is sent */
     uint64_t truncating_since;
     bool meta_dirty;     /* size or mtime differs from what is committed */
@@ -205,7 +205,7 @@ struct inode {
     unsigned opens;
     struct tc_file *files;
 
-    /* attributes: the newest seen; attr.horizons.items is owned */
+    /* attributes: the newest seen; attr.horizons.items and attr.bases.items are owned */
     struct attr attr;
     bool attr_known;
     bool attr_cached;    /* as good as the lease */
@@ -265,6 +265,7 @@ struct inode {
     struct recall *recalls;
     uint64_t recall_count; /* that have come */
     uint64_t contended_until; /* env_now(): others wrote what we read, or read what we wrote, not long ago */
+    unsigned cloning;         /* requests of ours under way that have it recalled from us: nobody else is meant */
     bool alone; /* it has no name, and nobody else has it */
     bool removed_elsewhere; /* its last name: we were told when we did not know */
     uint64_t get_stamp;    /* of them when X was asked for: none may be crossed */
@@ -645,6 +646,8 @@ static inline uint64_t inode_in_stores(const struct inode *i)
 {
     return i->attr.below ? i->attr.file : i->ino;
 }
+/* One allocation, for free(); NULL: @a has none (bases.c). */
+struct base *bases_copy(const struct attr *a);
 void readahead_drop(struct tc_client *c, struct inode *i);
 
 /* ---- horizon.c ------------------------------------------------------------------------------------------------------ */

@@ -414,7 +414,7 @@ static void recall_item(struct tc_client *c, uint64_t term, const struct recall_
     }
     c->stats.recalls++;
     i->recall_count++;
-    if (kind == RECALL_ALL || kind == RECALL_DOWNGRADE)
+    if ((kind == RECALL_ALL || kind == RECALL_DOWNGRADE) && !i->cloning)
         i->contended_until = env_now(c->env) + CONTENDED_NS;
     if (term > i->recall_term) {
         i->recall_term = term;

@@ -509,6 +509,8 @@ static uint64_t after(struct tc_client *c, uint16_t type, const void *req)
         return last;
     case MSG_SETATTR: /* what is about one file's data waits for that file alone */
         return ((const struct setattr_req *)req)->mask & SET_SIZE ? op_of(c, ((const struct setattr_req *)req)->ino) : last;
+    case MSG_CLONE:
+        return MAX(op_of(c, ((const struct clone_req *)req)->ino), op_of(c, ((const struct clone_req *)req)->from));
     case MSG_COMMIT:
         return op_of_items(c, req);
     case MSG_LOOKUP:

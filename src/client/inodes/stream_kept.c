@@ -114,6 +114,8 @@ void stream_note_change(struct tc_client *c, uint16_t type, const struct attr *a
         k.attr = *a;
     k.attr.horizons.items = NULL;
     k.attr.horizons.n = 0;
+    k.attr.bases.items = NULL;
+    k.attr.bases.n = 0;
     r = kept_new(c, sizeof(k), KEEP_CHANGED, &k);
     if (r)
         change_track(c->stream, r);

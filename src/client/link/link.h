@@ -142,6 +142,7 @@ struct link {
     uint64_t caching_sent; /* sending of the last answered keepalive that prolonged the caching right */
     bool tight;   /* the stores are nearly full, says the leader */
     bool trash;   /* removed files may be kept */
+    bool clones;  /* files may share data */
     bool watched; /* somebody looks at this mount now: the leader is told more often */
     struct map *map;
     struct quorum *quorum; /* NULL: no map has come yet */

@@ -334,6 +334,7 @@ void session_on_keepalive(struct link *l, uint64_t id, int status, const struct 
         map_need(l, res->map_epoch);
     l->tight = res->tight;
     l->trash = res->trash;
+    l->clones = res->clones;
     l->watched = res->watched;
     l->level = MAX(res->level, (uint32_t)LEVEL_RELEASED);
     if (l->state == SESSION_SUSPENDED) {

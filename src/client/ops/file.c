@@ -60,13 +60,13 @@ int file_error(struct tc_file *f)
     return error;
 }
 
-static struct tc_file *file_ref(struct tc_file *f)
+struct tc_file *file_ref(struct tc_file *f)
 {
     f->refs++;
     return f;
 }
 
-static void file_unref(struct tc_client *c, struct tc_file *f)
+void file_unref(struct tc_client *c, struct tc_file *f)
 {
     struct inode *i = f->ino;
 

@@ -380,6 +380,8 @@ void change_ask(struct tc_client *c, uint16_t type, const struct wire_schema *sc
             name_asked(c, ((const struct rename_req *)req)->new_parent, ((const struct rename_req *)req)->new_name.p);
         } else if (type == MSG_SETATTR) {
             asked_of(c, a, ((const struct setattr_req *)req)->ino);
+        } else if (type == MSG_CLONE) {
+            asked_of(c, a, ((const struct clone_req *)req)->ino);
         } else { /* one table: XATTR_REQ */
             asked_of(c, a, ((const struct setxattr_req *)req)->ino);
         }

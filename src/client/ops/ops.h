@@ -130,6 +130,7 @@ struct setattr_call {
     uint64_t epoch;     /* of the X under which a truncate was sent; 0: none was held */
     uint64_t own_mtime; /* as set here under X from the sending on; 0: it was not */
     struct caps_check caps;
+    bool saving;        /* what is about to be cut was written out, for the trash */
     bool grows; /* a quota has no room for that at once: X, and reach, first */
     struct reach_wait reach;
 };
@@ -137,11 +138,15 @@ struct setattr_call {
 void truncate_to_open(struct tc_client *c, uint64_t ino, tc_entry_fn *fn, void *arg);
 /* A truncate that need not be told yet, or may not before one that was not (replace.c): true if that was all, or the call waits. */
 bool cut_hold(struct setattr_call *s);
+/* Before a cut to nothing: what the trash is to keep is written out and committed (replace.c). True: the call waits. */
+bool cut_saves(struct setattr_call *s);
 /* @f is closed for the last time: what is new leaves (replace.c). */
 void cut_closed(struct tc_client *c, const struct tc_file *f);
 
 /* ---- file.c ---- */
 
+struct tc_file *file_ref(struct tc_file *f);
+void file_unref(struct tc_client *c, struct tc_file *f);
 /* The error to report, once. */
 int file_error(struct tc_file *f);
 

@@ -66,6 +66,28 @@ static bool may_hold(const struct setattr_call *s)
     return MAX(i->x->committed_size, i->x->size_acked) > 0 && !i->x->gave_up && !i->x->rw.entry && i->attr.horizons.n < HORIZON_MAX - 1;
 }
 
+/* What was written less than a second after the cut before is scratch, as of a journal: nobody waits for that. */
+bool cut_saves(struct setattr_call *s)
+{
+    struct tc_call *call = &s->e.call;
+    struct tc_client *c = call->c;
+    struct inode *i = call->ino;
+    const struct xlease *x = i->x;
+
+    if (s->set.size > 0 || !x || !c->link.trash || !c->link.clones || c->link.tight || i->attr.nlink == 0)
+        return false;
+    if (!s->saving) {
+        if (!x->meta_dirty || x->size == 0 || x->cut || (x->cut_at && env_now(c->env) < x->cut_at + TRASH_SCRATCH_NS))
+            return false;
+        s->saving = true;
+        lease_ask(c, i, i->ask ? i->ask_recall : 0);
+    }
+    if (!i->x || i->ask == ASK_NONE)
+        return false;
+    call_wait(call, &i->io_wq);
+    return true;
+}
+
 bool cut_hold(struct setattr_call *s)
 {
     struct tc_call *call = &s->e.call;

@@ -27,6 +27,9 @@ struct sought {
     bool running;
     int status;
     struct waitq wq;
+    uint32_t to;               /* as it was asked; q.to falls to what was found */
+    uint64_t bases[BASES_MAX]; /* files that are still to be asked for */
+    uint32_t n_bases;
 };
 
 struct seek_call {
@@ -61,6 +64,12 @@ static void sought_done(struct qseek *q, int status)
     struct inode *i = s->ino;
     struct tc_client *c = i->c;
 
+    if (status == 0 && s->n_bases && q->next > q->from) {
+        q->ino = s->bases[--s->n_bases];
+        q->to = q->next;
+        quorum_seek(c->link.quorum, q);
+        return;
+    }
     s->running = false;
     s->status = status;
     DL_DELETE(c->soughts, s);
@@ -78,6 +87,9 @@ static struct sought *sought_new(struct tc_client *c, struct inode *i, uint64_t 
     s->running = true;
     s->q = (struct qseek){.ino = inode_in_stores(i), .from = (uint32_t)from, .to = (uint32_t)to, .barrier = i->barrier,
                           .done = sought_done};
+    s->to = s->q.to;
+    for (; s->n_bases < MIN(i->attr.bases.n, BASES_MAX); s->n_bases++)
+        s->bases[s->n_bases] = i->attr.bases.items[s->n_bases].file;
     inode_pin(i);
     DL_APPEND(c->soughts, s);
     quorum_seek(c->link.quorum, &s->q);
@@ -231,7 +243,7 @@ static void seek_take(struct seek_call *s, uint64_t size)
     uint64_t chunk = s->off / CHUNK_SIZE, next = chunk;
 
     if (s->sought->status == 0) {
-        next = s->sought->q.next < s->sought->q.to ? s->sought->q.next : UINT64_MAX;
+        next = s->sought->q.next < s->sought->to ? s->sought->q.next : UINT64_MAX;
         next = MIN(MIN(next, s->local_chunk), (size + CHUNK_SIZE - 1) / CHUNK_SIZE);
         s->seek_from = next - chunk < WINDOW_MAX ? next + SEEK_AGAIN / 2 : next; /* one chunk behind another: looking is cheaper */
     } else {

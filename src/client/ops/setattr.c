@@ -48,6 +48,8 @@ static void truncate_take(struct setattr_call *s, struct rpc *r, const struct en
     x->size_max = s->set.size < x->size_max ? s->set.size : MAX(x->size_max, s->set.size);
     x->size = x->committed_size = e->attr.size;
     x->size_acked = 0;
+    if (x->size == 0)
+        x->cut_at = env_now(c->env);
     x->new_blocks = MIN(x->new_blocks, (int64_t)((x->size + BLOCK_SIZE - 1) / BLOCK_SIZE) - (int64_t)e->attr.blocks);
     x->mtime = x->committed_mtime = e->attr.mtime;
     x->meta_dirty = false;
@@ -238,7 +240,7 @@ static void setattr_tick(struct tc_call *call)
         return;
     if ((s->set.mask & (SET_SIZE | SET_KILL_PRIV)) == SET_SIZE && caps_drop(call, &s->caps))
         return;
-    if ((s->set.mask & SET_SIZE) && (cut_hold(s) || truncate_ready(s)))
+    if ((s->set.mask & SET_SIZE) && (cut_saves(s) || cut_hold(s) || truncate_ready(s)))
         return;
     if (i->x) {
         s->set.vseq = i->x->seq;
@@ -255,6 +257,8 @@ static void setattr_tick(struct tc_call *call)
     s->sent = true;
     call->busy = true;
     req = s->set;
+    if ((req.mask & SET_SIZE) && (call->c->link.tight || (i->x && i->x->gave_up)))
+        req.mask |= SET_UNKEPT;
     CHANGE(call->c, MSG_SETATTR, setattr_req, &req, setattr_done, s);
 }
 

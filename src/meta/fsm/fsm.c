@@ -296,7 +296,8 @@ static int op_level(struct fsm *f, const struct cmd_level *cmd)
     X(CMD_SETTINGS,       cluster_settings,   op_settings) \
     X(CMD_USAGE,          cmd_usage,          op_usage) \
     X(CMD_SCHEDULE,       cmd_schedule,       op_schedule) \
-    X(CMD_QUOTA,          quota_req,          op_quota)
+    X(CMD_QUOTA,          quota_req,          op_quota) \
+    X(CMD_CLONES,         empty_msg,          op_clones)
 /* clang-format on */
 
 static void obey(struct fsm *f, const struct command *cmd)

@@ -213,7 +213,9 @@ TC_MUST_CHECK int fsm_trash_list(struct fsm *f, const struct trash_list_req *req
 uint32_t fsm_trash_due(struct fsm *f, uint64_t *until, uint64_t *id, uint64_t now, uint64_t bytes, uint64_t *ret_pairs, uint32_t max);
 /* ---- snapshots (PROTOCOL 13) ---- */
 
-#define FSM_KEPT_MAX 4095u /* snapshots at a time */
+#define FSM_SNAPSHOTS_MAX 4095u /* at a time */
+#define FSM_STATES_MAX 2048u    /* of one file, that clones have */
+#define FSM_KEPT_MAX (FSM_SNAPSHOTS_MAX + FSM_STATES_MAX)
 struct fsm_snapshot {
     uint32_t k;
     uint32_t slot;
@@ -235,9 +237,13 @@ struct snapshot_list_req;
 struct snapshot_list_res;
 int fsm_snapshot_list(struct fsm *f, const struct snapshot_list_req *req, struct wire_arena *a, struct snapshot_list_res *ret);
 bool fsm_has_snapshots(const struct fsm *f, uint64_t dir); /* of its own: it cannot be removed, and nobody gets X of it */
-uint32_t fsm_snapshots_made(const struct fsm *f); /* ever */
-/* Those that see the data of a file, ascending; their number. Perhaps some more. The file may be gone. */
-uint32_t fsm_kept(struct fsm *f, uint64_t ino, uint64_t ret_ks[FSM_KEPT_MAX]);
+uint32_t fsm_snapshots_made(const struct fsm *f); /* ever; generations that clones have begun are among them */
+bool fsm_past_used(const struct fsm *f); /* every store has to keep older generations */
+bool fsm_clones_on(const struct fsm *f);
+bool fsm_is_clone(struct fsm *f, uint64_t ino);
+/* Snapshots and states of clones that see the data of a file, ascending; their number, or an error of the store. Perhaps some more.
+ * Whatever comes to see it later has a number above *ret_made. The file may be gone. */
+TC_MUST_CHECK int fsm_kept(struct fsm *f, uint64_t ino, uint64_t ret_ks[FSM_KEPT_MAX], uint32_t *ret_made);
 bool fsm_is_list(uint64_t ino); /* a directory `.snapshots`: it changes with those of others, and nobody caches it */
 bool fsm_is_below(struct fsm *f, uint64_t ino, uint64_t dir); /* or may be */
 /* Files below @dir that are held in X, or not the same on all voters: no snapshot is made before that has ended. At most @max. */

@@ -58,6 +58,8 @@ static void set_size(struct fsm *f, struct inode *in, const struct setattr_req *
     bool own = lease_own(f, in, session);
 
     epoch_lift(f, in);
+    if (req->size == 0 && !(req->mask & SET_UNKEPT))
+        cut_keep(f, in);
     in->since = MAX(MAX(in->since, in->size), req->size_max);
     in->bound = MAX(MAX(in->bound, in->since), req->size);
     in->size = req->size;
@@ -67,7 +69,7 @@ static void set_size(struct fsm *f, struct inode *in, const struct setattr_req *
         struct fsm_effect *e = effect_add(f, FSM_X_EPOCH, in->ino, session);
 
         written_keep(f, in);
-        in->lease.epoch = ++in->epoch;
+        in->lease.epoch = epoch_held_next(f, in);
         e->gterm = in->lease.gterm;
         e->gcount = in->lease.gcount;
         e->epoch = in->epoch;
@@ -112,6 +114,15 @@ static void kill_caps(struct fsm *f, struct inode *in)
     in->xattr_bytes -= (uint32_t)(strlen("security.capability") + v.len);
     row_del(f, k);
     kv_value_free(&v);
+}
+
+bool has_capabilities(struct fsm *f, const struct inode *in)
+{
+    struct kv_value v = {0};
+    bool has = in->xattrs && row_get(f, key_xattr(in->ino, wire_str_of("security.capability")), &v) == 0;
+
+    kv_value_free(&v);
+    return has;
 }
 
 static void set_mode(struct fsm *f, struct inode *in, uint32_t mode)
@@ -182,6 +193,25 @@ void xattr_set(struct fsm *f, struct inode *in, struct wire_str name, struct wir
     }
     in->xattr_bytes += value.n;
     inode_dirty(f, in);
+}
+
+void xattrs_copy(struct fsm *f, const struct inode *from, struct inode *to)
+{
+    struct row_bounds bounds;
+    struct kv_iter *it;
+
+    to->xattrs = from->xattrs;
+    to->xattr_bytes = from->xattr_bytes;
+    if (!from->xattrs)
+        return;
+    it = row_iter(f, &bounds, key_u64(TAB_XATTR, from->ino), key_u64(TAB_XATTR, from->ino + 1));
+    for (; kv_iter_valid(it); kv_iter_next(it)) {
+        struct slice key = kv_iter_key(it);
+        struct wire_str name = {(const char *)key.data + 9, (uint32_t)(key.len - 9)};
+
+        row_put(f, key_xattr(to->ino, name), kv_iter_value(it).data, kv_iter_value(it).len);
+    }
+    row_iter_end(f, it);
 }
 
 static void xattr_drop(struct fsm *f, struct inode *in, struct wire_str name, size_t old_len)

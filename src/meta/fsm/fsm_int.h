@@ -65,6 +65,7 @@ enum fsm_table {
     TAB_SNAPSHOT = 'z', /* number */
     TAB_QUOTA = '{',   /* directory */
     TAB_SCHEDULE = '|', /* directory: snapshots from time to time */
+    TAB_STATES = '}',  /* file, generation: its states that clones have (fsm_state.c) */
     TAB_END = '~',     /* behind the last */
 };
 
@@ -95,6 +96,21 @@ struct inode_trash {
     uint64_t until; /* the last time of all that is held */
 };
 
+/* What a clone shows where it has no newer block of its own (PROTOCOL 16.2). */
+struct inode_base {
+    uint64_t state;  /* 0: it is no clone */
+    uint64_t epoch;  /* its own at that moment; nothing is written under it */
+    uint64_t size;   /* so much of the state */
+    uint64_t blocks; /* that it shares, and that are not counted as in use again */
+};
+
+/* Of an inode without a type, which is a kept state of a file (fsm_state.c). */
+struct inode_state {
+    uint64_t file;
+    uint32_t below;
+    uint64_t holders, kept_rows; /* inodes, and their rows in table `h`, whose base it is */
+};
+
 struct inode {
     uint64_t ino;
     uint32_t mode, uid, gid, nlink;
@@ -120,8 +136,12 @@ struct inode {
     bool listed; /* a file: its names are in TAB_NAMES */
     bool has_lease;
     bool moved; /* it had another place, where a snapshot may see it (fsm_past.c) */
+    bool closed; /* a state of it is kept as it is now: its next epoch is of the next generation */
+    uint32_t hint; /* a file: one above the upper 16 bits of the cookie of its newest name; 0: not known */
     struct inode_lease lease;
     struct inode_trash trash;
+    struct inode_base base;
+    struct inode_state state;
     uint32_t n_horizon;
     struct horizon horizon[FSM_HORIZON_ROOM]; /* ascending sizes and epochs */
 
@@ -295,6 +315,7 @@ struct inode *fsm_inode_get(struct fsm *f, uint64_t ino);
 /* As fsm_inode_get, but a row not cached is decoded into *room (for long scans). */
 const struct inode *inode_peek(struct fsm *f, uint64_t ino, struct inode *room);
 struct inode *inode_new(struct fsm *f, uint64_t ino);
+void inode_put(struct fsm *f, const struct inode *in); /* its row, past the cache */
 bool inode_decode(struct slice row, uint64_t ino, struct inode *in);
 void inode_dirty(struct fsm *f, struct inode *in);
 void inode_remove(struct fsm *f, struct inode *in);
@@ -319,6 +340,8 @@ void dslot_put(struct fsm *f, uint64_t parent, uint64_t cookie, struct wire_str 
                uint32_t mode);
 /* @taken: a cookie of the same directory that this entry has just put (0: none). */
 void dslot_del(struct fsm *f, uint64_t parent, uint64_t cookie, uint64_t taken);
+/* A name that the file @in has in @dir, copied into @room. Empty: none was found among the first thousands. */
+struct wire_str dslot_name(struct fsm *f, const struct inode *dir, const struct inode *in, char room[NAME_LEN_MAX]);
 /* Decode a slot's value; false for the mark of a removed one. */
 bool dslot_decode(struct slice value, uint64_t *ret_ino, uint32_t *ret_mode,
                   struct wire_str *ret_name);
@@ -350,6 +373,8 @@ bool lease_dead(const struct fsm *f, const struct inode *in);
 int lease_check(const struct fsm *f, const struct inode *in, uint64_t session);
 bool lease_own(const struct fsm *f, const struct inode *in, uint64_t session);
 void lease_grant(struct fsm *f, struct inode *in, uint64_t session);
+void epoch_next(struct fsm *f, struct inode *in);
+uint64_t epoch_held_next(const struct fsm *f, struct inode *in); /* of an X that goes on */
 void epoch_lift(struct fsm *f, struct inode *in); /* before the size changes: above what a loaded dump does not know */
 /* The epoch ends; whoever wrote, did so under it or before. To be called before it is raised. */
 void written_keep(const struct fsm *f, struct inode *in);
@@ -386,9 +411,35 @@ uint32_t past_sweep(struct fsm *f, uint32_t k, uint32_t max); /* how many rows t
 int past_load(struct fsm *f);
 void past_unload(struct fsm *f);
 void past_restore(struct fsm *f, const struct key *row, struct slice value); /* a row of a dump: all that is taken of its snapshots */
+void past_leap(struct fsm *f, uint64_t age); /* the dump is so old, in ns */
 uint64_t past_epoch_floor(const struct fsm *f);
+bool past_generation(struct fsm *f, uint32_t gen); /* a file is to go on in it. False: too many were begun of late */
+int op_clones(struct fsm *f, const struct empty_msg *cmd);
 int op_snapshot(struct fsm *f, const struct snapshot_req *req);
 int op_snapshot_sweep(struct fsm *f, const struct cmd_snapshot_sweep *cmd);
+
+/* ---- fsm_state.c: states of files that clones have (PROTOCOL 16) ---- */
+/* No block of @in is of a higher generation. */
+static inline uint32_t inode_gen(const struct fsm *f, const struct inode *in)
+{
+    return epoch_gen(MAX(in->epoch, f->epoch_floor));
+}
+/* The base for a clone of @in, which is the file @file or its row in a snapshot. @per_hour: new states that the file may get.
+ * NULL: past a limit, and nothing was changed. Else base_set() has to follow. */
+struct inode *state_keep(struct fsm *f, uint64_t file, const struct inode *in, uint32_t per_hour);
+bool state_is(struct fsm *f, uint64_t state, uint64_t file, const struct inode *in); /* would state_keep() give that one? */
+void base_set(struct fsm *f, struct inode *in, struct inode *state, uint64_t size); /* under its epoch of now */
+void base_drop(struct fsm *f, struct inode *in);
+bool base_alone(const struct fsm *f, const struct inode *in); /* it is a clone, and has no block of its own */
+void base_row_kept(struct fsm *f, struct slice row, bool kept); /* the row of an inode comes into table `h`, or leaves it */
+void bases_fill(struct fsm *f, const struct inode *in, struct wire_arena *a, struct attr *ret);
+uint32_t states_add(struct fsm *f, uint64_t file, uint64_t *ks, uint32_t n); /* to the @n ascending @ks; how many they are now */
+bool state_restore(struct fsm *f, const struct key *row, struct slice value); /* a row of a dump. True: it was put */
+void state_reap(struct fsm *f, struct inode *state);
+
+/* ---- fsm_clone.c ---- */
+int op_clone(struct fsm *f, const struct clone_req *req);
+void cut_keep(struct fsm *f, struct inode *in); /* it is about to be cut to nothing */
 
 /* ---- fsm_busy.c ---- */
 void busy_written(struct fsm *f, const struct inode *in); /* its row is: each time */
@@ -495,6 +546,8 @@ int share_resolve(struct fsm *f, struct wire_str path, uint64_t *ret_ino);
 int op_setattr(struct fsm *f, const struct setattr_req *req);
 int op_setxattr(struct fsm *f, const struct setxattr_req *req);
 int op_removexattr(struct fsm *f, const struct removexattr_req *req);
+void xattrs_copy(struct fsm *f, const struct inode *from, struct inode *to); /* @to is new */
+bool has_capabilities(struct fsm *f, const struct inode *in);
 void xattr_set(struct fsm *f, struct inode *in, struct wire_str name, struct wire_bin value,
                bool had, size_t old_len);
 

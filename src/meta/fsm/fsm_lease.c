@@ -49,17 +49,32 @@ uint64_t written_last(const struct inode *in)
     return in->written ? in->written : in->epoch;
 }
 
+/* A state that is kept ends its generation (PROTOCOL 16.1). */
+static uint64_t epoch_after(const struct fsm *f, struct inode *in)
+{
+    bool closed = in->closed && TC_RULE(STATE_CLOSES);
+
+    in->closed = false;
+    return closed ? (uint64_t)(inode_gen(f, in) + 1) << EPOCH_GEN_SHIFT : in->epoch + 1;
+}
+
+uint64_t epoch_held_next(const struct fsm *f, struct inode *in)
+{
+    in->epoch = epoch_after(f, in);
+    return in->epoch;
+}
+
 /*
  * The next epoch. The first one after a dump was loaded is above all that were given since the dump was made; what
  * was written past the size meanwhile is masked. A snapshot that was made since may lift the epoch above the floor, too.
  */
-static void epoch_next(struct fsm *f, struct inode *in)
+void epoch_next(struct fsm *f, struct inode *in)
 {
-    uint64_t next = in->epoch + 1;
+    bool first = in->epoch + 1 < f->epoch_floor;
 
     written_keep(f, in);
-    in->epoch = MAX(MAX(next, f->epoch_floor), past_epoch(f, in));
-    if (next < f->epoch_floor)
+    in->epoch = MAX(MAX(epoch_after(f, in), f->epoch_floor), past_epoch(f, in));
+    if (first)
         horizon_add(f, in, in->size, in->epoch);
 }
 
@@ -163,6 +178,9 @@ void horizon_add(struct fsm *f, struct inode *in, uint64_t size, uint64_t epoch)
     ASSERT(in->n_horizon < FSM_HORIZON_ROOM);
     in->horizon[in->n_horizon++] = (struct horizon){.size = size, .epoch = epoch};
     in->since = size;
+    in->base.blocks = MIN(in->base.blocks, (size + BLOCK_SIZE - 1) / BLOCK_SIZE);
+    if (size == 0)
+        base_drop(f, in);
     gc_add(f, in->ino, size, epoch, inode_reach(in));
 }
 
@@ -257,10 +275,11 @@ static void commit_cut(struct fsm *f, struct inode *in, uint64_t size_max)
 {
     struct fsm_effect *e = effect_add(f, FSM_X_EPOCH, in->ino, in->lease.session);
 
+    cut_keep(f, in);
     in->since = MAX(MAX(in->since, in->size), MIN(size_max, in->lease.reach));
     in->bound = MAX(in->bound, in->since);
     in->size = 0;
-    in->lease.epoch = ++in->epoch;
+    in->lease.epoch = epoch_held_next(f, in);
     e->gterm = in->lease.gterm;
     e->gcount = in->lease.gcount;
     e->epoch = in->epoch;

@@ -17,7 +17,7 @@
 
 static bool table_is_loaded(uint8_t table)
 {
-    return table && strchr("bdefiknopqrstuvwx{|", table);
+    return table && strchr("bdefiknopqrstuvwx{|}", table);
 }
 
 /* Rows as in a dump: key length u32, value length u32, key, value. */
@@ -33,7 +33,7 @@ static int load_rows(struct fsm *f, struct wire_bin rows)
             return -TC_E_BAD_MESSAGE;
         memcpy(key.b, g.p, k);
         key.n = k;
-        if (table_is_loaded(key.b[0]))
+        if (table_is_loaded(key.b[0]) && !state_restore(f, &key, slice_of(g.p + k, v)))
             row_put(f, key, g.p + k, v);
         past_restore(f, &key, slice_of(g.p + k, v));
         g.p += (size_t)k + v;
@@ -54,6 +54,7 @@ static void sessions_expire(struct fsm *f)
 static void counters_leap(struct fsm *f, const struct fsm *old)
 {
     f->clock = f->now = MAX(f->clock, old->clock + 1);
+    past_leap(f, f->clock - old->clock);
     f->next_ino = old->next_ino + LEAP;
     f->shares = old->shares;
     f->next_session = old->next_session + LEAP_SMALL;

@@ -480,6 +480,10 @@ int op_reap(struct fsm *f, const struct cmd_reap *cmd)
         struct inode *in = fsm_inode_get(f, cmd->inos.items[i]);
         uint64_t reach;
 
+        if (in && in->state.file) {
+            state_reap(f, in);
+            continue;
+        }
         if (!in || in->nlink > 0 || in->trash.names || (lease_held(f, in) && !lease_dead(f, in)) || !trash_emptied(f, in, &names))
             continue;
         reach = inode_reach(in);
@@ -487,6 +491,7 @@ int op_reap(struct fsm *f, const struct cmd_reap *cmd)
             lease_end(f, in);
         if (S_ISREG(in->mode) && reach > 0)
             gc_add(f, in->ino, 0, UINT64_MAX, reach);
+        base_drop(f, in);
         reap_rows(f, in);
         locks_reap(f, in->ino);
         inode_blocks_set(f, in, 0);

@@ -288,10 +288,12 @@ static bool keep_inode(struct fsm *f, struct inode *in)
         return s->top;
     if (!is_kept(f, &row, s->top)) {
         r = kv_get(f->kv, key_slice(&row), &old); /* as it was before this entry */
-        if (r == 0)
+        if (r == 0) {
             keep(f, &row, s, &old);
-        else if (r != -TC_E_NOENT)
+            base_row_kept(f, value_slice(&old), true);
+        } else if (r != -TC_E_NOENT) {
             io_fail(f, r);
+        }
         kv_value_free(&old);
     }
     in->kept = s->top;
@@ -352,7 +354,7 @@ static void kept_add(const struct past *p, const struct seers *s, uint32_t above
     }
 }
 
-uint32_t fsm_kept(struct fsm *f, uint64_t ino, uint64_t ret_ks[FSM_KEPT_MAX])
+static uint32_t kept_by_snapshots(struct fsm *f, uint64_t ino, uint64_t *ret_ks)
 {
     struct key row = key_u64(TAB_INODE, ino);
     struct row_bounds bounds;
@@ -386,8 +388,20 @@ uint32_t fsm_kept(struct fsm *f, uint64_t ino, uint64_t ret_ks[FSM_KEPT_MAX])
         f->past->memo_ino = 0;
     }
     free(room);
-    f->io_error = 0;
     return n;
+}
+
+int fsm_kept(struct fsm *f, uint64_t ino, uint64_t ret_ks[FSM_KEPT_MAX], uint32_t *ret_made)
+{
+    struct inode *room = tc_malloc(sizeof(*room));
+    const struct inode *in = inode_peek(f, ino, room);
+    uint32_t n = states_add(f, ino, ret_ks, kept_by_snapshots(f, ino, ret_ks));
+    int r = f->io_error;
+
+    *ret_made = in && TC_RULE(STATE_LATE) ? MIN(fsm_snapshots_made(f), inode_gen(f, in)) : fsm_snapshots_made(f);
+    free(room);
+    f->io_error = 0;
+    return r < 0 ? r : (int)n;
 }
 
 /* ---- the end of a snapshot ---- */
@@ -446,8 +460,10 @@ static void sweep_one(struct fsm *f, uint32_t k, const struct key *kept)
         HASH_FIND(hh, f->cache, &ino, sizeof(ino), cached);
         if (cached)
             cached->kept = 0;
-        if (!older) /* else nothing was written between the two */
+        if (!older) { /* else nothing was written between the two */
             data_swept(f, ino, k, old);
+            base_row_kept(f, old, false);
+        }
     }
     kv_value_free(&v);
 }

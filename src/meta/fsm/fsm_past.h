@@ -10,7 +10,7 @@
 
 #include "meta/fsm/fsm_int.h"
 
-#define SNAPSHOTS_MAX 4095u                /* at a time: slots of view numbers, without 0 */
+#define SNAPSHOTS_MAX FSM_SNAPSHOTS_MAX    /* at a time: slots of view numbers, without 0 */
 #define SNAPSHOTS_EVER ((1u << 24) - 1)    /* generations of epochs */
 #define KEPT_END 0x01000000u               /* behind every k */
 #define SEERS_DIRS 6u                      /* directories with snapshots, one in the other; more: any */
@@ -48,7 +48,9 @@ struct snap_dir { /* a directory with live ones */
 };
 
 struct past {
-    uint32_t made;          /* snapshots ever */
+    uint32_t made;          /* the highest generation that a file may have, and number that a snapshot has had */
+    bool used;              /* stores are relied on to keep older generations */
+    uint64_t paced;         /* leader time until which generations were begun for clones, at one a minute */
     uint32_t newest;        /* live one; 0: none */
     uint32_t n;             /* in list: ascending k, those of all states */
     struct snapshot **list;

@@ -56,6 +56,8 @@ void attr_fill(struct fsm *f, uint64_t session, const struct inode *in, struct w
         memcpy(ret->horizons.items, in->horizon, in->n_horizon * sizeof(struct horizon));
         ret->horizons.n = in->n_horizon;
     }
+    if (in->base.state)
+        bases_fill(f, in, a, ret);
     if (ino_is_view(in->ino))
         view_attr(f, in, ret);
 }
@@ -79,7 +81,7 @@ int fsm_getattr(struct fsm *f, uint64_t session, uint64_t ino, struct wire_arena
     if (fsm_is_list(ino))
         return io_error_take(f, view_list_getattr(f, ino, ret_attr));
     in = fsm_inode_get(f, ino);
-    if (!in)
+    if (!in || in->state.file)
         return io_error_take(f, -TC_E_NOENT);
     attr_show(f, session, in, a, ret_attr);
     return 0;
@@ -214,6 +216,8 @@ int fsm_readdir(struct fsm *f, uint64_t session, uint64_t ino, uint64_t cookie, 
         if (plus)
             readdir_attr(f, session, dir, a, d);
         bytes += name.n + 32 + (d->has_attr ? 120 : 0);
+        for (uint32_t k = 0; k < d->attr.bases.n; k++)
+            bytes += 40 + 9 * (size_t)d->attr.bases.items[k].horizons.n;
         ret->entries.n++;
     }
     ret->eof = !kv_iter_valid(it);

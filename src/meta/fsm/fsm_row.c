@@ -121,12 +121,13 @@ enum { ROW_CLEAN = 1, ROW_LEASE = 2, ROW_WAS_CLEAN = 4, ROW_ENDED = 8 };
 enum { ROW_WRITTEN = 16 /* LEVEL_SLEEP */, ROW_TELLS = 32 /* LEVEL_STREAM */, ROW_MOVED = 64 /* LEVEL_SNAPSHOTS */ };
 enum { ROW2_AT_HOME = 1, ROW2_HOME = 2, ROW2_BELOW = 4, ROW2_LISTED = 8, ROW2_COOKIE = 16 }; /* LEVEL_USAGE: in the fourth byte */
 enum { ROW2_TRASH = 128 /* LEVEL_TRASH */ }; /* the same */
+enum { ROW_CLOSED = 128, ROW2_HINT = 32, ROW2_BASE = 64 }; /* LEVEL_CLONES */
 #define TRASH_WORDS(in)                                                                                             \
     {                                                                                                               \
         &(in)->trash.first, &(in)->trash.began, &(in)->trash.last, &(in)->trash.mtime, &(in)->trash.files,          \
             &(in)->trash.bytes, &(in)->trash.until                                                                  \
     }
-#define INODE_ROW_MAX (4 + 16 + 15 * 8 + 8 + 44 + FSM_HORIZON_ROOM * 16 + 8 + 16 + 24 + 8 + 7 * 8)
+#define INODE_ROW_MAX (4 + 16 + 15 * 8 + 8 + 44 + FSM_HORIZON_ROOM * 16 + 8 + 16 + 24 + 8 + 7 * 8 + 2 + 32 + 28)
 
 static bool has_trash(const struct inode *in)
 {
@@ -153,6 +154,49 @@ static void trash_words_decode(struct inode *in, struct rowget *g)
         *words[i] = get_u64(g);
 }
 
+static void clones_encode(const struct inode *in, struct rowbuf *b)
+{
+    if (in->hint) {
+        put_u8(b, (uint8_t)(in->hint - 1));
+        put_u8(b, (uint8_t)((in->hint - 1) >> 8));
+    }
+    if (in->base.state) {
+        put_u64(b, in->base.state);
+        put_u64(b, in->base.epoch);
+        put_u64(b, in->base.size);
+        put_u64(b, in->base.blocks);
+    }
+    if (in->state.file) {
+        put_u64(b, in->state.file);
+        put_u32(b, in->state.below);
+        put_u64(b, in->state.holders);
+        put_u64(b, in->state.kept_rows);
+    }
+}
+
+static void clones_decode(struct inode *in, uint8_t bits2, struct rowget *g)
+{
+    in->hint = 0;
+    in->base = (struct inode_base){0};
+    in->state = (struct inode_state){0};
+    if (bits2 & ROW2_HINT) {
+        in->hint = get_u8(g) + 1u;
+        in->hint += (uint32_t)get_u8(g) << 8;
+    }
+    if (bits2 & ROW2_BASE) {
+        in->base.state = get_u64(g);
+        in->base.epoch = get_u64(g);
+        in->base.size = get_u64(g);
+        in->base.blocks = get_u64(g);
+    }
+    if (!(in->mode & S_IFMT)) {
+        in->state.file = get_u64(g);
+        in->state.below = get_u32(g);
+        in->state.holders = get_u64(g);
+        in->state.kept_rows = get_u64(g);
+    }
+}
+
 static size_t inode_encode(const struct inode *in, uint8_t *row)
 {
     struct rowbuf b = {row, row + INODE_ROW_MAX, false};
@@ -167,10 +211,11 @@ static size_t inode_encode(const struct inode *in, uint8_t *row)
                          (in->has_lease && in->lease.was_clean ? ROW_WAS_CLEAN : 0) |
                          (in->has_lease && in->lease.ended ? ROW_ENDED : 0) |
                          (in->written ? ROW_WRITTEN : 0) | (in->tells ? ROW_TELLS : 0) |
-                         (in->moved ? ROW_MOVED : 0)));
+                         (in->moved ? ROW_MOVED : 0) | (in->closed ? ROW_CLOSED : 0)));
     put_u8(&b, (uint8_t)in->n_horizon);
     put_u8(&b, (uint8_t)((in->home ? (at_home ? ROW2_AT_HOME : ROW2_HOME) : 0) | (has_below ? ROW2_BELOW : 0) |
-                         (in->listed ? ROW2_LISTED : 0) | (in->cookie ? ROW2_COOKIE : 0) | (has_trash(in) ? ROW2_TRASH : 0)));
+                         (in->listed ? ROW2_LISTED : 0) | (in->cookie ? ROW2_COOKIE : 0) | (has_trash(in) ? ROW2_TRASH : 0) |
+                         (in->hint ? ROW2_HINT : 0) | (in->base.state ? ROW2_BASE : 0)));
     put_u32(&b, in->mode);
     put_u32(&b, in->uid);
     put_u32(&b, in->gid);
@@ -204,7 +249,15 @@ static size_t inode_encode(const struct inode *in, uint8_t *row)
     }
     if (has_trash(in))
         trash_encode(in, &b);
+    clones_encode(in, &b);
     return (size_t)(b.p - row);
+}
+
+void inode_put(struct fsm *f, const struct inode *in)
+{
+    uint8_t row[INODE_ROW_MAX];
+
+    row_put(f, key_u64(TAB_INODE, in->ino), row, inode_encode(in, row));
 }
 
 bool inode_decode(struct slice row, uint64_t ino, struct inode *in)
@@ -262,6 +315,8 @@ bool inode_decode(struct slice row, uint64_t ino, struct inode *in)
     in->trash = (struct inode_trash){0};
     if (bits2 & ROW2_TRASH)
         trash_words_decode(in, &g);
+    in->closed = bits & ROW_CLOSED;
+    clones_decode(in, bits2, &g);
     in->dirty = in->gone = false;
     in->lives = 0;
     in->kept = 0;
@@ -364,11 +419,8 @@ void inode_remove(struct fsm *f, struct inode *in)
 
 void inode_flush(struct fsm *f)
 {
-    uint8_t row[INODE_ROW_MAX];
-
     while (f->dirty) {
         struct inode *in = f->dirty;
-        struct key k = key_u64(TAB_INODE, in->ino);
 
         f->dirty = in->next_dirty;
         in->dirty = false;
@@ -376,11 +428,11 @@ void inode_flush(struct fsm *f)
             past_inode(f, in);
         busy_written(f, in);
         if (in->gone) {
-            row_del(f, k);
+            row_del(f, key_u64(TAB_INODE, in->ino));
             HASH_DEL(f->cache, in);
             free(in);
         } else {
-            row_put(f, k, row, inode_encode(in, row));
+            inode_put(f, in);
         }
     }
 }
@@ -497,6 +549,9 @@ int meta_load(struct fsm *f)
  * found.
  */
 
+#define HINT_SHIFT 47 /* of a cookie's 63 bits a file knows the upper 16 */
+#define NAME_SEARCH_MAX 4096u
+
 static uint64_t name_cookie(const struct fsm *f, struct wire_str name)
 {
     uint8_t out[crypto_shorthash_BYTES];
@@ -578,11 +633,44 @@ void dslot_put(struct fsm *f, uint64_t parent, uint64_t cookie, struct wire_str 
 {
     uint8_t row[1 + 8 + NAME_LEN_MAX];
     struct rowbuf b = {row, row + sizeof(row), false};
+    struct inode *file = S_ISREG(mode) && fsm_level(f) >= LEVEL_CLONES ? fsm_inode_get(f, ino) : NULL;
 
+    if (file) {
+        file->hint = (uint32_t)(cookie >> HINT_SHIFT) + 1;
+        inode_dirty(f, file);
+    }
     put_u8(&b, (uint8_t)((mode & S_IFMT) >> 12));
     put_u64(&b, ino);
     put_bytes(&b, name.p, name.n);
     row_put(f, key_u64x2(TAB_DENTRY, parent, cookie), row, (size_t)(b.p - row));
+}
+
+/* Among the slots [from, to). */
+static struct wire_str name_search(struct fsm *f, uint64_t dir, uint64_t from, uint64_t to, uint64_t ino, char room[NAME_LEN_MAX])
+{
+    struct row_bounds bounds;
+    struct kv_iter *it = row_iter(f, &bounds, key_u64x2(TAB_DENTRY, dir, from), key_u64x2(TAB_DENTRY, dir, to));
+    struct wire_str found = {room, 0}, name;
+    uint64_t there;
+    uint32_t mode;
+
+    for (uint32_t n = 0; n < NAME_SEARCH_MAX && !found.n && kv_iter_valid(it); kv_iter_next(it), n++) {
+        if (!dslot_decode(kv_iter_value(it), &there, &mode, &name) || there != ino)
+            continue;
+        found.n = MIN(name.n, (uint32_t)NAME_LEN_MAX);
+        memcpy(room, name.p, found.n);
+    }
+    row_iter_end(f, it);
+    return found;
+}
+
+struct wire_str dslot_name(struct fsm *f, const struct inode *dir, const struct inode *in, char room[NAME_LEN_MAX])
+{
+    struct wire_str name = {0};
+
+    if (in->hint)
+        name = name_search(f, dir->ino, (uint64_t)(in->hint - 1) << HINT_SHIFT, (uint64_t)in->hint << HINT_SHIFT, in->ino, room);
+    return name.n ? name : name_search(f, dir->ino, 0, UINT64_MAX, in->ino, room);
 }
 
 void dslot_del(struct fsm *f, uint64_t parent, uint64_t cookie, uint64_t taken)

@@ -9,6 +9,9 @@
 
 #define FORM 1
 #define LEAP 4096u /* after a dump was loaded: more than are made meanwhile */
+/* Generations that clones and cuts begin (PROTOCOL 16.5): they last for 15 years, and snapshots have the other half. */
+#define PACE_NS (60 * NS_PER_S)
+#define PACE_BURST 1024u
 
 /* ---- in memory ---- */
 
@@ -76,12 +79,30 @@ void past_unload(struct fsm *f)
 /* Row 0 says how many were made; the others are snapshots by their number. */
 static void made_save(struct fsm *f)
 {
-    uint8_t row[5];
+    uint8_t row[1 + 4 + 1 + 8];
     struct rowbuf b = {row, row + sizeof(row), false};
 
     put_u8(&b, FORM);
     put_u32(&b, f->past->made);
-    row_put(f, key_u64(TAB_SNAPSHOT, 0), row, sizeof(row));
+    if (fsm_level(f) >= LEVEL_CLONES) {
+        put_u8(&b, f->past->used);
+        put_u64(&b, f->past->paced);
+    }
+    row_put(f, key_u64(TAB_SNAPSHOT, 0), row, (size_t)(b.p - row));
+}
+
+static bool made_decode(struct fsm *f, struct slice row)
+{
+    struct rowget g = rowget_of(row);
+    struct past *p;
+
+    if (get_u8(&g) != FORM)
+        return false;
+    p = past_of(f);
+    p->made = get_u32(&g);
+    p->used = g.p == g.end || get_u8(&g);
+    p->paced = g.p == g.end ? 0 : get_u64(&g);
+    return !g.bad;
 }
 
 static void snapshot_save(struct fsm *f, const struct snapshot *s)
@@ -124,11 +145,9 @@ int past_load(struct fsm *f)
 
     for (; kv_iter_valid(it) && r == 0; kv_iter_next(it)) {
         struct snapshot s = {.k = (uint32_t)key_get_u64(kv_iter_key(it), 1)};
-        struct rowget g = rowget_of(kv_iter_value(it));
 
         if (s.k == 0) {
-            r = get_u8(&g) == FORM ? 0 : -TC_E_DAMAGED;
-            past_of(f)->made = get_u32(&g);
+            r = made_decode(f, kv_iter_value(it)) ? 0 : -TC_E_DAMAGED;
         } else if (snapshot_decode(kv_iter_value(it), &s) && f->past && !f->past->slots[s.slot]) {
             (void)snapshot_add(f->past, &s);
         } else {
@@ -143,12 +162,55 @@ int past_load(struct fsm *f)
 
 void past_restore(struct fsm *f, const struct key *row, struct slice value)
 {
-    struct rowget g = rowget_of(value);
-
-    if (row->b[0] != TAB_SNAPSHOT || row->n != 9 || key_get_u64(key_slice(row), 1) || get_u8(&g) != FORM)
+    if (row->b[0] != TAB_SNAPSHOT || row->n != 9 || key_get_u64(key_slice(row), 1) || !made_decode(f, value))
         return;
-    past_of(f)->made = MIN(get_u32(&g) + LEAP, SNAPSHOTS_EVER);
+    f->past->made = MIN(f->past->made + LEAP, SNAPSHOTS_EVER);
     made_save(f);
+}
+
+/* Also if the dump knows no generations: the first may have been begun since. */
+void past_leap(struct fsm *f, uint64_t age)
+{
+    struct past *p;
+
+    if (fsm_level(f) < LEVEL_CLONES)
+        return;
+    p = past_of(f);
+    p->made = (uint32_t)MIN((p->made ? p->made : LEAP) + PACE_BURST + 1 + age / PACE_NS, (uint64_t)SNAPSHOTS_EVER);
+    made_save(f);
+}
+
+bool past_generation(struct fsm *f, uint32_t gen)
+{
+    struct past *p = f->past;
+
+    if (gen <= p->made)
+        return true;
+    if (gen > SNAPSHOTS_EVER / 2 || p->paced >= f->now + PACE_BURST * PACE_NS)
+        return false;
+    p->made = gen;
+    p->paced = MAX(p->paced, f->now) + PACE_NS;
+    made_save(f);
+    return true;
+}
+
+int op_clones(struct fsm *f, const struct empty_msg *cmd TC_UNUSED)
+{
+    if (fsm_level(f) < LEVEL_CLONES)
+        return -TC_E_VERSION;
+    past_of(f)->used = true;
+    made_save(f);
+    return 0;
+}
+
+bool fsm_past_used(const struct fsm *f)
+{
+    return f->past && f->past->used;
+}
+
+bool fsm_clones_on(const struct fsm *f)
+{
+    return fsm_past_used(f) && fsm_level(f) >= LEVEL_CLONES;
 }
 
 uint64_t past_epoch_floor(const struct fsm *f)
@@ -217,6 +279,7 @@ int snapshot_make(struct fsm *f, const struct inode *dir, struct wire_str name, 
     memcpy(s.name, name.p, name.n);
     s.slot = slot_free(p);
     p->made++;
+    p->used = true;
     made_save(f);
     snapshot_save(f, &s);
     (void)snapshot_add(p, &s);

@@ -263,8 +263,6 @@ static struct inode *dir_again(struct fsm *f, const struct inode *old, uint64_t 
 {
     struct inode *in = inode_new(f, ino_made_in(f->next_ino++, old->ino));
     const struct trash_keep *keep = trash_keep_find(f, old->ino);
-    struct row_bounds bounds;
-    struct kv_iter *it;
 
     in->mode = old->mode;
     in->uid = old->uid;
@@ -276,24 +274,13 @@ static struct inode *dir_again(struct fsm *f, const struct inode *old, uint64_t 
     in->mtime = old->trash.first ? old->trash.mtime : old->mtime;
     in->btime = old->btime;
     in->ctime = f->now;
-    in->xattrs = old->xattrs;
-    in->xattr_bytes = old->xattr_bytes;
     in->clean = in->tells = true;
     in->change = f->change_base + f->index;
     f->n_inodes++;
     if (keep)
         trash_keep_set(f, in->ino, keep->seconds);
     schedule_copy(f, old->ino, in->ino);
-    if (!old->xattrs)
-        return in;
-    it = row_iter(f, &bounds, key_u64(TAB_XATTR, old->ino), key_u64(TAB_XATTR, old->ino + 1));
-    for (; kv_iter_valid(it); kv_iter_next(it)) {
-        struct slice key = kv_iter_key(it);
-        struct wire_str name = {(const char *)key.data + 9, (uint32_t)(key.len - 9)};
-
-        row_put(f, key_xattr(in->ino, name), kv_iter_value(it).data, kv_iter_value(it).len);
-    }
-    row_iter_end(f, it);
+    xattrs_copy(f, old, in);
     return in;
 }
 

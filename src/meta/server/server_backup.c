@@ -206,13 +206,13 @@ static void load_applied(struct meta_server *s, struct meta_op *op, int status)
     }
 }
 
-/* The end of a dump comes in under the level that it was made under, and if all members know it, the one that lets changes
- * and terms leap. */
+/* The end of a dump comes in under the level that it was made under, and if all members know them, those that let
+ * generations, changes and terms leap. */
 static int load_level(struct meta_server *s, const struct load_req *req)
 {
     int r = level_ask(s, fsm_load_level(req));
 
-    if (r == 0 && req->step == LOAD_END && level_ask(s, LEVEL_LEAP) == -TC_E_AGAIN)
+    if (r == 0 && req->step == LOAD_END && (level_ask(s, LEVEL_CLONES) == -TC_E_AGAIN || level_ask(s, LEVEL_LEAP) == -TC_E_AGAIN))
         r = -TC_E_AGAIN;
     return r;
 }

@@ -115,6 +115,16 @@ static enum lease_mode lock_concerns(struct meta_op *op)
     return LEASE_MODE_EXCLUSIVE;
 }
 
+static enum lease_mode clone_concerns(struct meta_op *op)
+{
+    const struct clone_req *m = op->msg;
+
+    resolve_add(op, m->ino);
+    if (!ino_is_view(m->from)) /* nobody writes that */
+        resolve_add(op, m->from);
+    return LEASE_MODE_EXCLUSIVE;
+}
+
 /* A directory leaves its place, with all that is in it. */
 static bool is_take(const struct trash_req *m)
 {
@@ -292,6 +302,20 @@ static void wait_alone(struct meta_op *op)
     if (TC_RULE(RECALL))
         lease_recall_s(s->lead->leases, &op->lease, ino, op->session, RECALL_ALL, wire_str_of(""), env_now(s->env));
     op_wait_x(op, ino, RECALL_ALL);
+}
+
+/* Nobody writes the source, and nobody has anything of the target. That holds for the sender, too (PROTOCOL 16.3). */
+static void clone_waits(struct meta_op *op)
+{
+    const struct clone_req *m = op->msg;
+    struct meta_server *s = op->s;
+    struct fsm_lease f;
+
+    lease_recall_s(s->lead->leases, &op->lease, m->ino, 0, RECALL_ALL, wire_str_of(""), env_now(s->env));
+    if (fsm_lease(s->fsm, m->ino, &f) && !f.dir)
+        x_recall(s, op, m->ino, &f, RECALL_ALL);
+    if (fsm_lease(s->fsm, m->from, &f) && !f.dir)
+        x_ask_back(s, op, m->from, &f);
 }
 
 /* The answer shows its attributes. */

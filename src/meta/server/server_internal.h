@@ -165,7 +165,8 @@ struct lead {
     uint64_t reaped_at, forgot_at;
     /* server_snapshot.c */
     struct gate *gate;     /* a snapshot is being made */
-    bool snapshots_wanted; /* somebody asked for one */
+    bool snapshots_wanted; /* somebody asked for one, or for clones */
+    bool clones_inflight;
     struct meta_op *views; /* waits until nobody reads a removed one ... */
     uint32_t views_of;     /* ... with this number */
     bool sweep_inflight;
@@ -544,15 +545,26 @@ void snapshot_ready(struct meta_op *op); /* what it waited for is over */
 bool snapshot_holds(struct meta_op *op); /* until a snapshot is made: it is asked again then */
 /* Whoever has that X gives it back; a dead one's size is recovered. @op waits for it; NULL: nobody does. */
 void x_ask_back(struct meta_server *s, struct meta_op *op, uint64_t ino, const struct fsm_lease *f);
+void x_recall(struct meta_server *s, struct meta_op *op, uint64_t ino, const struct fsm_lease *f, uint32_t kind); /* the same, or all */
 void snapshot_ask_dirs(struct meta_op *op, uint64_t dir); /* @op waits for the end of every D below it */
 void snapshot_freed(struct meta_op *op); /* of any kind */
 void snapshots_tick(struct meta_server *s, uint64_t now);
+bool stores_keep_past(struct meta_server *s);
+/* Somebody wants what needs that, and @level. 0; AGAIN: soon; OPNOTSUPP: status names the member or the store that is too old. */
+int past_ask(struct meta_server *s, uint32_t level);
 /* One of @dir is due: @applied follows, unless it has to wait for too long. */
 void snapshot_due(struct meta_server *s, uint64_t dir, void (*applied)(struct meta_server *s, struct meta_op *op, int status));
 uint32_t snapshots_blocked_by(struct meta_server *s); /* the storage node that is too old for what somebody asked for; 0: none */
 /* What the items of an answer to a beat have to say of snapshots; how many of them may go. */
 uint32_t snapshots_of_gc(struct meta_server *s, struct gc_item *items, uint32_t n);
-void snapshots_of_inos(struct meta_server *s, const struct ino_check_req *req, uint8_t *states, struct ino_check_res *res);
+void snapshots_of_inos(struct meta_server *s, const struct ino_check_req *req, uint8_t *states, uint8_t *held, struct ino_check_res *res);
+
+/* ---- server_clone.c ---- */
+void clones_tick(struct meta_server *s);
+bool clone_refuses(struct meta_server *s, const struct request *q); /* true: answered */
+/* 0, or the answer to a mount that would misread @ino, and wants S; or whose @op would give it X. */
+int clone_unreadable(struct meta_server *s, const struct meta_session *x, uint64_t ino);
+int clone_unwritable(const struct meta_op *op);
 
 /* ---- server_schedule.c ---- */
 void schedule_tick(struct meta_server *s, uint64_t now);

@@ -296,6 +296,7 @@ void keepalive(struct meta_server *s, const struct request *q)
         .incarnation = x->incarnation,
         .tight = stores_tight(s),
         .trash = fsm_trash_on(s->fsm),
+        .clones = fsm_clones_on(s->fsm),
         .takes_s = true,
         .watched = stats_watched(s),
         .level = fsm_level(s->fsm),
@@ -488,6 +489,7 @@ void lead_tick(struct meta_server *s)
     grace_tick(s, now);
     stores_tick(s);
     snapshots_tick(s, now);
+    clones_tick(s);
     seen_tick(s);
     recovery_tick(s);
 }

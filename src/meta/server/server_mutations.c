@@ -139,6 +139,7 @@ static bool op_moved(struct meta_op *op)
 static void mutation_ready(struct meta_op *op)
 {
     struct leases *ls = op->s->lead->leases;
+    int r;
 
     if (op->proposed)
         return;
@@ -179,6 +180,12 @@ static void mutation_ready(struct meta_op *op)
     }
     if (quota_waits(op) || lease_op_blocked(&op->lease) || snapshot_holds(op))
         return;
+    r = clone_unwritable(op);
+    if (r < 0) {
+        op_reply(op, r, slice_of(NULL, 0));
+        op_free(op);
+        return;
+    }
     lease_op_proposed(ls, &op->lease);
     op_propose(op);
 }
@@ -277,7 +284,7 @@ struct meta_op *op_once(struct meta_server *s, const struct request *q, uint64_t
         op_join(op, q);
         return NULL;
     }
-    if (dir_refuses(s, q) || snapshot_refuses(s, q) || quota_refuses(s, q))
+    if (dir_refuses(s, q) || snapshot_refuses(s, q) || quota_refuses(s, q) || clone_refuses(s, q))
         return NULL;
     op = op_new(s, OP_MUTATION, q);
     if (!op) {

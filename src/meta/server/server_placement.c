@@ -231,7 +231,7 @@ static enum placement_role role_of(struct meta_server *s, const struct fsm_store
     if (silent >= s->cfg.store_suspect_ms || !h || h->heard_at < s->lead->began || !store_reached(h) ||
         (h->flags & (STORE_FULL | STORE_NEARLY_FULL)))
         return PLACEMENT_KEEP;
-    if (h->level < LEVEL_SNAPSHOTS && fsm_snapshots_made(s->fsm)) /* it would replace what they see */
+    if (h->level < LEVEL_SNAPSHOTS && fsm_past_used(s->fsm)) /* it would replace what they see */
         return PLACEMENT_KEEP;
     return PLACEMENT_LIVE;
 }

@@ -88,6 +88,8 @@ static bool grant_beside(struct meta_server *s, struct meta_session *x, uint64_t
 
     if (lease_reaping(ls, ino) || fsm_is_list(ino))
         return false;
+    if ((want & LEASE_S) && clone_unreadable(s, x, ino))
+        want &= ~(uint32_t)LEASE_S;
     if (held) {
         if (held->session == x->lease.id && !held->dead)
             return false; /* holds X, which is more */
@@ -165,6 +167,8 @@ static void getattr(struct meta_server *s, struct request *q, struct meta_sessio
     closed = r == 0 && res.attr.nlink == 0 && lease_closed(s->lead->leases, &x->lease, req->ino);
     if (closed && q->type == MSG_LEASE_GET_READ)
         r = -TC_E_STALE; /* who has it may have thrown its data away */
+    if (r == 0 && q->type == MSG_LEASE_GET_READ && (req->want & LEASE_S))
+        r = clone_unreadable(s, x, req->ino);
     if (q->type == MSG_GETATTR && !TC_RULE(LOOK_PASSES) && lease_queue_length(s->lead->leases, req->ino) > 0)
         r = -TC_E_LEASE_CONFLICT; /* it is asked again */
     if (r < 0) {
@@ -347,7 +351,7 @@ static void ino_check(struct meta_server *s, struct request *q)
     res.states = (struct wire_bin){states, req->inos.n};
     res.held = (struct wire_bin){held, req->inos.n};
     res.trims.items = trims;
-    snapshots_of_inos(s, req, states, &res);
+    snapshots_of_inos(s, req, states, held, &res);
     read_done(s, q, 0, &ino_check_res_schema, &res);
 }
 

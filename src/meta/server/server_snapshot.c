@@ -34,7 +34,7 @@ struct gate {
 
 /* ---- what is asked back ---- */
 
-void x_ask_back(struct meta_server *s, struct meta_op *op, uint64_t ino, const struct fsm_lease *f)
+void x_recall(struct meta_server *s, struct meta_op *op, uint64_t ino, const struct fsm_lease *f, uint32_t kind)
 {
     struct leases *ls = s->lead->leases;
     struct meta_session *x = f->dead ? NULL : lead_session(s, f->session);
@@ -44,8 +44,13 @@ void x_ask_back(struct meta_server *s, struct meta_op *op, uint64_t ino, const s
             (void)lease_wait_recovery(ls, &op->lease, ino);
         recovery_size(s, ino);
     } else if (x) {
-        lease_recall_x(ls, op ? &op->lease : NULL, ino, &x->lease, RECALL_DOWNGRADE, f->gterm, f->gcount, env_now(s->env));
+        lease_recall_x(ls, op ? &op->lease : NULL, ino, &x->lease, kind, f->gterm, f->gcount, env_now(s->env));
     }
+}
+
+void x_ask_back(struct meta_server *s, struct meta_op *op, uint64_t ino, const struct fsm_lease *f)
+{
+    x_recall(s, op, ino, f, RECALL_DOWNGRADE);
 }
 
 /* D has no rows by session. But its holder has a reference, under the number of an entry. */
@@ -268,7 +273,7 @@ static void recall_views(struct meta_op *op, uint32_t slot)
             uint64_t ino = lease_ref_ino(r);
 
             next = r->snext;
-            if (ino_is_view(ino) && ((ino >> INO_VIEW_SLOT) & FSM_KEPT_MAX) == slot && (r->kinds & LEASE_S))
+            if (ino_is_view(ino) && ((ino >> INO_VIEW_SLOT) & FSM_SNAPSHOTS_MAX) == slot && (r->kinds & LEASE_S))
                 lease_recall_s(s->lead->leases, &op->lease, ino, 0, RECALL_ALL, wire_str_of(""), env_now(s->env));
         }
     }
@@ -322,7 +327,7 @@ void snapshots_tick(struct meta_server *s, uint64_t now)
 /* A store of an older program would replace what a snapshot sees. Before the first one all must have said that they are newer. */
 static const struct fsm_store *store_too_old(struct meta_server *s)
 {
-    bool first = fsm_snapshots_made(s->fsm) == 0;
+    bool first = !fsm_past_used(s->fsm);
     uint32_t n;
     const struct fsm_store *st = fsm_stores(s->fsm, &n);
 
@@ -337,23 +342,30 @@ static const struct fsm_store *store_too_old(struct meta_server *s)
 
 uint32_t snapshots_blocked_by(struct meta_server *s)
 {
-    const struct fsm_store *st = s->lead && (s->lead->snapshots_wanted || fsm_snapshots_made(s->fsm)) ? store_too_old(s) : NULL;
+    const struct fsm_store *st = s->lead && (s->lead->snapshots_wanted || fsm_past_used(s->fsm)) ? store_too_old(s) : NULL;
 
     return st ? st->node : 0;
 }
 
-/* 0; AGAIN: soon; OPNOTSUPP: status names the member or the store that is too old. */
-static int may_make(struct meta_server *s)
+bool stores_keep_past(struct meta_server *s)
+{
+    return !store_too_old(s);
+}
+
+int past_ask(struct meta_server *s, uint32_t level)
 {
     int r;
 
-    if (s->cfg.snapshots)
-        return 0;
     s->lead->snapshots_wanted = true;
     if (store_too_old(s))
         return env_now(s->env) - s->lead->began < STORES_HEARD_NS ? -TC_E_AGAIN : -TC_E_OPNOTSUPP;
-    r = level_ask(s, LEVEL_SNAPSHOTS);
+    r = level_ask(s, level);
     return r == -TC_E_VERSION ? -TC_E_OPNOTSUPP : r;
+}
+
+static int may_make(struct meta_server *s)
+{
+    return s->cfg.snapshots ? 0 : past_ask(s, LEVEL_SNAPSHOTS);
 }
 
 static int may_schedule(struct meta_server *s)
@@ -399,10 +411,11 @@ void snapshot_due(struct meta_server *s, uint64_t dir, void (*applied)(struct me
 #define KEPT_NUMBERS_MAX 100000u /* in one answer */
 
 /* False: that is for another answer. */
-static bool kept_of(struct meta_server *s, uint64_t ino, uint32_t *room, struct wire_u64s *ret)
+static bool kept_of(struct meta_server *s, uint64_t ino, uint32_t *room, struct wire_u64s *ret, uint32_t *ret_made)
 {
     uint64_t *ks = tc_malloc(FSM_KEPT_MAX * sizeof(*ks)), *copy = NULL;
-    uint32_t n = fsm_kept(s->fsm, ino, ks);
+    int r = fsm_kept(s->fsm, ino, ks, ret_made);
+    uint32_t n = r < 0 ? 0 : (uint32_t)r;
 
     if (n && n <= *room)
         copy = wire_arena_alloc(&s->arena, n * sizeof(*ks));
@@ -412,22 +425,21 @@ static bool kept_of(struct meta_server *s, uint64_t ino, uint32_t *room, struct 
         *ret = (struct wire_u64s){copy, n};
     }
     free(ks);
-    return copy || n == 0;
+    return copy || r == 0;
 }
 
 uint32_t snapshots_of_gc(struct meta_server *s, struct gc_item *items, uint32_t n)
 {
-    uint32_t made = fsm_snapshots_made(s->fsm), room = KEPT_NUMBERS_MAX;
+    uint32_t room = KEPT_NUMBERS_MAX;
 
-    for (uint32_t i = 0; made && i < n; i++) {
-        items[i].made = made;
-        if (!kept_of(s, items[i].ino, &room, &items[i].kept))
+    for (uint32_t i = 0; fsm_snapshots_made(s->fsm) && i < n; i++) {
+        if (!kept_of(s, items[i].ino, &room, &items[i].kept, &items[i].made))
             return i;
     }
     return n;
 }
 
-void snapshots_of_inos(struct meta_server *s, const struct ino_check_req *req, uint8_t *states, struct ino_check_res *res)
+void snapshots_of_inos(struct meta_server *s, const struct ino_check_req *req, uint8_t *states, uint8_t *held, struct ino_check_res *res)
 {
     uint32_t room = KEPT_NUMBERS_MAX, n = 0;
     struct ino_kept *kept;
@@ -439,12 +451,15 @@ void snapshots_of_inos(struct meta_server *s, const struct ino_check_req *req, u
     for (uint32_t i = 0; i < req->inos.n; i++) {
         struct ino_kept one = {.at = i};
 
-        if (!kept || !kept_of(s, req->inos.items[i], &room, &one.kept))
+        if (!kept || !kept_of(s, req->inos.items[i], &room, &one.kept, &one.made))
             states[i] = 0; /* asked again with the next scrub */
-        else if (one.kept.n)
+        else if (one.kept.n || one.made)
             kept[n++] = one;
-        if (states[i] == 2 && one.kept.n)
-            states[i] = 1; /* it is dead when no snapshot sees it any more */
+        res->made = MIN(res->made, one.made);
+        if (states[i] == 2 && one.kept.n) { /* it is dead when nothing sees it any more; nobody writes it */
+            states[i] = 1;
+            held[i] = false;
+        }
     }
     res->kept.items = kept;
     res->kept.n = n;

@@ -118,8 +118,8 @@ static void again(struct scrub *c)
 
 static void forget_kept(struct walk *w)
 {
-    w->made = 0;
     for (uint32_t i = 0; i < SCRUB_PAGE; i++) {
+        w->made[i] = 0;
         free(w->kept[i]);
         w->kept[i] = NULL;
         w->n_kept[i] = 0;
@@ -128,11 +128,15 @@ static void forget_kept(struct walk *w)
 
 static void take_kept(struct walk *w, const struct ino_check_res *res)
 {
-    w->made = res->made;
+    for (uint32_t i = 0; i < w->n; i++)
+        w->made[i] = res->made;
     for (uint32_t i = 0; i < res->kept.n; i++) {
         const struct ino_kept *k = &res->kept.items[i];
 
-        if (k->at >= w->n || w->kept[k->at] || !k->kept.n)
+        if (k->at >= w->n || w->kept[k->at])
+            continue;
+        w->made[k->at] = MAX(res->made, k->made);
+        if (!k->kept.n)
             continue;
         w->kept[k->at] = tc_calloc(k->kept.n, sizeof(uint32_t));
         w->n_kept[k->at] = (uint32_t)k->kept.n;
@@ -213,7 +217,7 @@ static void trim(struct scrub *c, const struct chunk_key *key, uint64_t size, ui
     if (n)
         memcpy(kept, w->kept[w->at], n * sizeof(*kept));
     *op = (struct chunk_trim_op){.ino = key->ino, .size = size, .epoch = epoch, .from = key->index, .to = key->index + 1,
-                                 .pg_count = c->s->map->pg_count, .done = trimmed, .kept = kept, .n_kept = n, .made = w->made};
+                                 .pg_count = c->s->map->pg_count, .done = trimmed, .kept = kept, .n_kept = n, .made = w->made[w->at]};
     if (chunk_store_trim(c->s->cs, op) < 0)
         free(op);
     else
@@ -345,7 +349,7 @@ static void chunk_read_done(struct chunk_read_op *op)
 
     if (w->item.status == 0 && !w->item.below && w->states[w->at] == 1) { /* else who sees it is not known */
         trim_left(c, &w->item);
-        if (w->item.older && w->made)
+        if (w->item.older && w->made[w->at])
             trim(c, &w->item.key, 0, 0);
     }
     chunk_read_op_fini(op);

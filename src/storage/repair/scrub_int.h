@@ -26,7 +26,7 @@ struct walk { /* one pass over the store */
     uint8_t states[SCRUB_PAGE]; /* of inodes, as of INO_CHECK */
     struct ino_trim trims[SCRUB_PAGE * 4];
     uint32_t n_trims;
-    uint32_t made;               /* snapshots, as of INO_CHECK; 0: none, or not known */
+    uint32_t made[SCRUB_PAGE];   /* generations, as of INO_CHECK; 0: none, or not known */
     uint32_t *kept[SCRUB_PAGE];  /* those that see each inode */
     uint32_t n_kept[SCRUB_PAGE];
     struct env_job job; /* index and journal */

@@ -1,0 +1,180 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Reading a clone (PROTOCOL 16.2): its own blocks, then those of each base where nothing above is newer. Each layer is one quorum
+ * read, of the blocks that are still open.
+ *
+ * The result looks like that of one read. A block of a base bears the version (epoch of the clone, 0), with zeros where its own
+ * horizon masks it. So whoever masks, merges or rewrites blocks knows nothing of clones.
+ */
+#include "client/inodes/fetch.h"
+
+#include "common/test_rules.h"
+
+struct layer {
+    struct qread q;
+    struct layers *all;
+};
+
+struct layers {
+    struct quorum *quorum;
+    struct qread *result;
+    struct base *bases; /* as they were when it began */
+    uint32_t n;
+    uint32_t at; /* the layer that is read: 0 is the clone's own, k is bases[k - 1] */
+    struct layer layer[BASES_MAX + 1];
+    struct masked *masked;
+    bool open[BLOCKS_PER_CHUNK];
+    struct qblock blocks[];
+};
+
+/* A block of which only the beginning shows. */
+struct masked {
+    struct masked *next;
+    uint8_t data[BLOCK_SIZE];
+};
+
+struct base *bases_copy(const struct attr *a)
+{
+    size_t numbers = 0;
+    struct base *copy;
+    uint64_t *next;
+
+    if (!a->bases.n)
+        return NULL;
+    for (uint32_t k = 0; k < a->bases.n; k++)
+        numbers += a->bases.items[k].horizons.n;
+    copy = tc_malloc(a->bases.n * sizeof(*copy) + numbers * sizeof(*next));
+    next = (void *)(copy + a->bases.n);
+    for (uint32_t k = 0; k < a->bases.n; k++) {
+        copy[k] = a->bases.items[k];
+        copy[k].horizons.items = next;
+        for (uint32_t h = 0; h < copy[k].horizons.n; h++)
+            *next++ = a->bases.items[k].horizons.items[h];
+    }
+    return copy;
+}
+
+static uint64_t start_of(const struct layers *l, uint32_t b)
+{
+    return (uint64_t)l->result->index * CHUNK_SIZE + (uint64_t)(l->result->first + b) * BLOCK_SIZE;
+}
+
+/* Block @b of the result is @got, of @base. */
+static void take_base(struct layers *l, uint32_t b, const struct base *base, const struct qblock *got)
+{
+    uint64_t start = start_of(l, b), end = base->size;
+    struct masked *m;
+
+    for (uint32_t h = 0; h + 1 < base->horizons.n; h += 2) {
+        if (got->vepoch < base->horizons.items[h + 1])
+            end = MIN(end, base->horizons.items[h]);
+    }
+    if (got->kind != RUN_DATA || end <= start)
+        return;
+    l->blocks[b] = (struct qblock){.kind = RUN_DATA, .vepoch = l->bases[0].epoch, .data = got->data};
+    if (end - start >= BLOCK_SIZE || !got->data)
+        return;
+    m = tc_calloc(1, sizeof(*m));
+    memcpy(m->data, got->data, end - start);
+    LL_PREPEND(l->masked, m);
+    l->blocks[b].data = m->data;
+}
+
+static void take(struct layers *l, const struct qread *q)
+{
+    const struct base *under = l->at < l->n ? &l->bases[l->at] : NULL;
+
+    for (uint32_t k = 0; k < q->count; k++) {
+        uint32_t b = q->first - l->result->first + k;
+        const struct qblock *got = &q->blocks[k];
+
+        if (!l->open[b] || (under && start_of(l, b) < under->size && got->vepoch < (TC_RULE(BASE_OVER) ? under->epoch : 1)))
+            continue;
+        l->open[b] = false;
+        if (l->at == 0)
+            l->blocks[b] = *got;
+        else
+            take_base(l, b, &l->bases[l->at - 1], got);
+    }
+}
+
+static void layer_done(struct qread *q, int status);
+
+/* False: no block is open. */
+static bool layer_read(struct layers *l)
+{
+    const struct qread *r = l->result;
+    struct layer *y = &l->layer[l->at];
+    uint32_t from = 0, to = r->count;
+
+    while (from < to && !l->open[from])
+        from++;
+    while (from < to && !l->open[to - 1])
+        to--;
+    if (from == to)
+        return false;
+    y->all = l;
+    y->q = *r;
+    y->q.first = r->first + from;
+    y->q.count = to - from;
+    y->q.done = layer_done;
+    if (l->at > 0) {
+        y->q.ino = l->bases[l->at - 1].file;
+        y->q.below = l->bases[l->at - 1].below;
+        y->q.clean = l->bases[l->at - 1].clean;
+        y->q.write_back = false;
+    }
+    quorum_read(l->quorum, &y->q);
+    return true;
+}
+
+static void layer_done(struct qread *q, int status)
+{
+    struct layers *l = container_of(q, struct layer, q)->all;
+
+    if (status == 0 && !q->ino)
+        status = -TC_E_IO; /* the leader could not read that state */
+    if (status == 0) {
+        take(l, q);
+        if (l->at++ < l->n && layer_read(l))
+            return;
+        l->result->blocks = l->blocks;
+    }
+    l->result->done(l->result, status);
+}
+
+struct layers *layers_read(struct inode *i, struct qread *q)
+{
+    struct layers *l = tc_calloc(1, sizeof(*l) + q->count * sizeof(l->blocks[0]));
+
+    l->quorum = i->c->link.quorum;
+    l->result = q;
+    l->bases = bases_copy(&i->attr);
+    l->n = MIN(i->attr.bases.n, BASES_MAX);
+    l->at = i->attr.unwritten && !i->x;
+    for (uint32_t b = 0; b < q->count; b++)
+        l->open[b] = true;
+    (void)layer_read(l);
+    return l;
+}
+
+void layers_closed(struct layers *l)
+{
+    l->layer[l->at].q.impl = NULL;
+}
+
+void layers_free(struct layers *l)
+{
+    struct masked *m, *tmp;
+
+    if (!l)
+        return;
+    for (uint32_t k = 0; k <= l->n; k++)
+        quorum_read_free(&l->layer[k].q);
+    LL_FOREACH_SAFE(l->masked, m, tmp)
+    {
+        free(m);
+    }
+    free(l->bases);
+    free(l);
+}

@@ -1,0 +1,323 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * States of files that are kept for clones (PROTOCOL 16).
+ *
+ * A state is a file at the end of one of its generations: stores keep those blocks as they do for a snapshot. Its row is that of an
+ * inode without a type and without a name, which has the size and the horizon of that moment. If the file was a clone itself, the
+ * state has that base. Table `}` finds the states of a file, also when the file is gone.
+ *
+ * A state counts its holders: inodes whose base it is, other states among them, and rows that are kept for snapshots. It ends in the
+ * entry that takes the last one away.
+ */
+#include "meta/fsm/fsm_int.h"
+
+#include "common/test_rules.h"
+
+#define HOUR_NS (3600 * NS_PER_S)
+
+static struct key state_key(uint64_t file, uint32_t below)
+{
+    return key_u64x2(TAB_STATES, file, below);
+}
+
+static struct inode *state_get(struct fsm *f, uint64_t ino)
+{
+    struct inode *state = fsm_inode_get(f, ino);
+
+    if (state && state->state.file)
+        return state;
+    io_fail(f, -TC_E_DAMAGED);
+    return NULL;
+}
+
+bool base_alone(const struct fsm *f, const struct inode *in)
+{
+    return in->base.state && in->epoch == in->base.epoch && in->epoch >= f->epoch_floor; /* else a dump does not know */
+}
+
+/* ---- kept ---- */
+
+/* The state that shows what @in has; 0: there is none yet. */
+static uint64_t state_find(struct fsm *f, uint64_t file, const struct inode *in)
+{
+    struct kv_value v = {0};
+    struct rowget g;
+    uint64_t ino;
+
+    if (base_alone(f, in))
+        return in->base.state;
+    if (row_get(f, state_key(file, inode_gen(f, in) + 1), &v) < 0)
+        return 0;
+    g = rowget_of(value_slice(&v));
+    ino = get_u64(&g);
+    kv_value_free(&v);
+    return ino;
+}
+
+bool state_is(struct fsm *f, uint64_t state, uint64_t file, const struct inode *in)
+{
+    return state_find(f, file, in) == state;
+}
+
+static bool file_has_room(struct fsm *f, uint64_t file, uint32_t per_hour)
+{
+    struct row_bounds bounds;
+    struct kv_iter *it = row_iter(f, &bounds, key_u64(TAB_STATES, file), key_u64(TAB_STATES, file + 1));
+    uint32_t n = 0, lately = 0;
+
+    for (; kv_iter_valid(it); kv_iter_next(it), n++) {
+        struct rowget g = rowget_of(kv_iter_value(it));
+
+        (void)get_u64(&g);
+        lately += get_u64(&g) + HOUR_NS > f->now;
+    }
+    row_iter_end(f, it);
+    return n < FSM_STATES_MAX && lately < per_hour;
+}
+
+static unsigned bases_count(struct fsm *f, const struct inode *in)
+{
+    unsigned n = 0;
+
+    for (; in && in->base.state; n++)
+        in = state_get(f, in->base.state);
+    return n;
+}
+
+static void state_hold(struct fsm *f, struct inode *state)
+{
+    if (!state)
+        return;
+    state->state.holders++;
+    inode_dirty(f, state);
+}
+
+static struct inode *state_new(struct fsm *f, uint64_t file, const struct inode *in)
+{
+    struct inode *state = inode_new(f, f->next_ino++);
+    uint8_t row[16];
+    struct rowbuf b = {row, row + sizeof(row), false};
+
+    state->state = (struct inode_state){.file = file, .below = inode_gen(f, in) + 1};
+    state->size = in->size;
+    state->bound = inode_reach(in);
+    state->clean = in->clean;
+    state->btime = f->now;
+    state->n_horizon = in->n_horizon;
+    memcpy(state->horizon, in->horizon, in->n_horizon * sizeof(in->horizon[0]));
+    state->base = in->base;
+    if (state->base.state)
+        state_hold(f, state_get(f, state->base.state));
+    put_u64(&b, state->ino);
+    put_u64(&b, f->now);
+    row_put(f, state_key(file, state->state.below), row, sizeof(row));
+    return state;
+}
+
+struct inode *state_keep(struct fsm *f, uint64_t file, const struct inode *in, uint32_t per_hour)
+{
+    uint64_t found = state_find(f, file, in);
+    struct inode *live;
+
+    if (found)
+        return state_get(f, found);
+    if (bases_count(f, in) >= BASES_MAX || !file_has_room(f, file, per_hour) || !past_generation(f, inode_gen(f, in) + 1))
+        return NULL;
+    live = fsm_inode_get(f, file);
+    if (live && inode_gen(f, live) == inode_gen(f, in)) { /* also of a snapshot, which may end first */
+        live->closed = true;
+        inode_dirty(f, live);
+    }
+    return state_new(f, file, in);
+}
+
+void base_set(struct fsm *f, struct inode *in, struct inode *state, uint64_t size)
+{
+    ASSERT(!in->base.state);
+    in->base = (struct inode_base){.state = state->ino, .epoch = in->epoch, .size = size};
+    in->size = size;
+    in->since = MAX(in->since, size);
+    in->bound = MAX(in->bound, size);
+    state_hold(f, state);
+    inode_dirty(f, in);
+}
+
+/* ---- ended ---- */
+
+/* What stores have kept for the state alone goes. */
+static void state_trim(struct fsm *f, const struct inode *state)
+{
+    uint64_t file = state->state.file;
+    struct inode *live = fsm_inode_get(f, file);
+
+    if (!live) {
+        gc_add(f, file, 0, UINT64_MAX, state->bound);
+    } else if (inode_gen(f, live) < state->state.below) { /* nothing was written since: the generation goes on */
+        live->closed = false;
+        inode_dirty(f, live);
+    } else {
+        if (!live->n_horizon || live->horizon[0].size >= CHUNK_SIZE)
+            gc_add(f, file, 0, 0, state->bound);
+        for (uint32_t i = 0; i < live->n_horizon && live->horizon[i].size < state->bound; i++)
+            gc_add(f, file, live->horizon[i].size, live->horizon[i].epoch, state->bound);
+    }
+}
+
+/* @state has lost a holder, or a row. With the last it ends, and its own base loses one. */
+static void state_left(struct fsm *f, struct inode *state)
+{
+    while (state) {
+        inode_dirty(f, state);
+        if (state->state.holders || state->state.kept_rows)
+            return;
+        row_del(f, state_key(state->state.file, state->state.below));
+        state_trim(f, state);
+        inode_remove(f, state);
+        state = state->base.state ? state_get(f, state->base.state) : NULL;
+        if (state)
+            state->state.holders--;
+    }
+}
+
+void base_drop(struct fsm *f, struct inode *in)
+{
+    struct inode *state = in->base.state ? state_get(f, in->base.state) : NULL;
+
+    if (!state)
+        return;
+    if (f->snapshots)
+        past_inode(f, in); /* its old row holds the state before this one lets go */
+    in->base = (struct inode_base){0};
+    state->state.holders--;
+    state_left(f, state);
+}
+
+void base_row_kept(struct fsm *f, struct slice row, bool kept)
+{
+    struct inode old, *state;
+
+    if (!fsm_clones_on(f) || !inode_decode(row, 0, &old) || !old.base.state || !TC_RULE(STATE_ROWS))
+        return;
+    state = state_get(f, old.base.state);
+    if (!state)
+        return;
+    state->state.kept_rows += kept ? 1 : UINT64_MAX;
+    state_left(f, state);
+}
+
+/* A restored group has no snapshots (PROTOCOL 13.16): a state that only they held is an orphan. And every generation has ended. */
+bool state_restore(struct fsm *f, const struct key *row, struct slice value)
+{
+    struct inode in;
+
+    if (row->b[0] != TAB_INODE || row->n != 9 || !inode_decode(value, key_get_u64(key_slice(row), 1), &in) ||
+        !(in.state.kept_rows || in.closed))
+        return false;
+    in.closed = false;
+    in.state.kept_rows = 0;
+    if (in.state.file && !in.state.holders) {
+        in.state.holders = 1;
+        row_put(f, key_u64(TAB_ORPHAN, in.ino), "", 0);
+    }
+    inode_put(f, &in);
+    return true;
+}
+
+void state_reap(struct fsm *f, struct inode *state)
+{
+    struct key orphan = key_u64(TAB_ORPHAN, state->ino);
+    struct kv_value v = {0};
+
+    if (row_get(f, orphan, &v) < 0)
+        return; /* the entry came twice */
+    kv_value_free(&v);
+    row_del_once(f, orphan);
+    state->state.holders--;
+    state_left(f, state);
+}
+
+/* ---- told ---- */
+
+/* So far the horizon of @in lets a block of @epoch show. */
+static uint64_t horizon_end(const struct inode *in, uint64_t epoch)
+{
+    for (uint32_t i = 0; i < in->n_horizon; i++) {
+        if (epoch < in->horizon[i].epoch)
+            return in->horizon[i].size;
+    }
+    return UINT64_MAX;
+}
+
+static void base_fill(const struct inode *state, struct wire_arena *a, struct base *b)
+{
+    b->file = state->state.file;
+    b->below = state->state.below;
+    b->clean = state->clean;
+    if (!state->n_horizon)
+        return;
+    b->horizons.items = wire_arena_alloc(a, 2 * sizeof(uint64_t) * state->n_horizon);
+    ASSERT(b->horizons.items);
+    for (uint32_t i = 0; i < state->n_horizon; i++) {
+        b->horizons.items[b->horizons.n++] = state->horizon[i].size;
+        b->horizons.items[b->horizons.n++] = state->horizon[i].epoch;
+    }
+}
+
+void bases_fill(struct fsm *f, const struct inode *in, struct wire_arena *a, struct attr *ret)
+{
+    struct base *list = wire_arena_alloc(a, BASES_MAX * sizeof(*list));
+    uint64_t size = UINT64_MAX;
+    struct inode room;
+
+    ASSERT(list);
+    ret->bases.items = list;
+    ret->unwritten = base_alone(f, in);
+    ret->blocks = MIN(in->blocks + in->base.blocks, (in->size + BLOCK_SIZE - 1) / BLOCK_SIZE);
+    while (in->base.state && ret->bases.n < BASES_MAX) {
+        struct base *b = &list[ret->bases.n++];
+
+        size = MIN(MIN(size, in->base.size), horizon_end(in, in->base.epoch));
+        *b = (struct base){.epoch = in->base.epoch, .size = size};
+        in = inode_peek(f, in->base.state, &room);
+        if (!in) { /* the base has no file then, and no client reads it */
+            io_fail(f, -TC_E_DAMAGED);
+            return;
+        }
+        base_fill(in, a, b);
+        size = MIN(size, in->size);
+        b->size = size;
+    }
+}
+
+bool fsm_is_clone(struct fsm *f, uint64_t ino)
+{
+    const struct inode *in = fsm_clones_on(f) ? fsm_inode_get(f, ino) : NULL;
+
+    f->io_error = 0;
+    return in && in->base.state;
+}
+
+static int by_value(const void *a, const void *b)
+{
+    return *(const uint64_t *)a < *(const uint64_t *)b ? -1 : *(const uint64_t *)a > *(const uint64_t *)b;
+}
+
+uint32_t states_add(struct fsm *f, uint64_t file, uint64_t *ks, uint32_t n)
+{
+    struct row_bounds bounds;
+    struct kv_iter *it;
+    uint32_t all = n;
+
+    if (!fsm_clones_on(f) || !TC_RULE(STATE_KEPT))
+        return n;
+    it = row_iter(f, &bounds, key_u64(TAB_STATES, file), key_u64(TAB_STATES, file + 1));
+    for (; kv_iter_valid(it) && all < FSM_KEPT_MAX; kv_iter_next(it)) {
+        uint64_t k = key_get_u64(kv_iter_key(it), 9);
+
+        if (!bsearch(&k, ks, n, sizeof(k), by_value))
+            ks[all++] = k;
+    }
+    row_iter_end(f, it);
+    qsort(ks, all, sizeof(*ks), by_value);
+    return all;
+}

@@ -1,0 +1,84 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Clones, as the leader sees them (PROTOCOL 16.7): from when on there may be some, and programs that would misread them.
+ *
+ * A store of an older program would replace what a clone sees, and a mount would read zeros. So there is no clone before every store
+ * has said that it is newer, and none is made while an older mount works. One that comes later gets no lease on a clone.
+ */
+#include "meta/server/server_internal.h"
+
+/* Until its keepalive tells, the state machine knows no more of a session than LEVEL_SLEEP. */
+static bool is_unknown(const struct meta_session *x)
+{
+    return !x->level || x->level == LEVEL_SLEEP;
+}
+
+static bool mount_too_old(struct meta_server *s)
+{
+    struct meta_session *x, *tmp;
+
+    HASH_ITER(hh, s->lead->sessions, x, tmp)
+    {
+        if (!is_unknown(x) && x->level < LEVEL_CLONES && !session_silent(s, x))
+            return true;
+    }
+    return false;
+}
+
+static void turned_on(struct meta_server *s, struct meta_op *op TC_UNUSED, int status TC_UNUSED)
+{
+    s->lead->clones_inflight = false;
+}
+
+void clones_tick(struct meta_server *s)
+{
+    struct lead *l = s->lead;
+
+    if (fsm_level(s->fsm) < LEVEL_CLONES || fsm_clones_on(s->fsm) || l->clones_inflight || !fsm_has_table(s->fsm) || !stores_keep_past(s))
+        return;
+    l->clones_inflight = internal_propose(s, CMD_CLONES, &empty_msg_schema, &(struct empty_msg){0}, turned_on, NULL) == 0;
+}
+
+/* Somebody wants clones. 0; AGAIN: soon; VERSION: a program is too old. */
+static int clones_ask(struct meta_server *s)
+{
+    int r;
+
+    if (mount_too_old(s))
+        return -TC_E_VERSION;
+    if (fsm_clones_on(s->fsm))
+        return 0;
+    r = past_ask(s, LEVEL_CLONES);
+    return r == -TC_E_OPNOTSUPP ? -TC_E_VERSION : -TC_E_AGAIN;
+}
+
+bool clone_refuses(struct meta_server *s, const struct request *q)
+{
+    const struct clone_req *req = q->msg;
+    int r;
+
+    if (q->type != MSG_CLONE)
+        return false;
+    r = req->len && !fsm_clones_on(s->fsm) ? -TC_E_OPNOTSUPP : clones_ask(s); /* only a question raises the level */
+    if (r == 0 && req->len)
+        return false;
+    server_reply(s, q->peer, q->id, q->type, r == -TC_E_AGAIN ? -TC_E_BACKPRESSURE : r, r ? NULL : &entry_res_schema,
+                 r ? NULL : &(struct entry_res){0});
+    return true;
+}
+
+int clone_unreadable(struct meta_server *s, const struct meta_session *x, uint64_t ino)
+{
+    if (!x || x->level >= LEVEL_CLONES || !fsm_is_clone(s->fsm, ino))
+        return 0;
+    return is_unknown(x) ? -TC_E_BACKPRESSURE : -TC_E_OPNOTSUPP;
+}
+
+int clone_unwritable(const struct meta_op *op)
+{
+    const struct setattr_req *set = op->msg;
+
+    if (op->type != MSG_LEASE_GET_X && !(op->type == MSG_SETATTR && (set->mask & SET_SIZE) && set->size))
+        return 0;
+    return clone_unreadable(op->s, lead_session(op->s, op->session), op->inos[0]);
+}
