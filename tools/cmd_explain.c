@@ -18,8 +18,9 @@ static void print_human(const struct explain *e, const char *path)
            path, e->c.file.ino, format_bytes(e->c.file.size, bytes), e->c.file.chunks, e->c.d.map->n);
     json_array_foreach(e->chunks, i, c)
     {
-        printf("  chunk %" PRIu64 ": placement group %" PRIu64 "%s\n", json_u64(c, "index", 0), json_u64(c, "pg", 0),
+        printf("  chunk %" PRIu64 ": placement group %" PRIu64 "%s", json_u64(c, "index", 0), json_u64(c, "pg", 0),
                json_is_true(json_object_get(c, "moving")) ? ", moving" : "");
+        tool_print_whose(c);
         json_array_foreach(json_object_get(c, "copies"), j, r)
         {
             const json_t *v = json_object_get(r, "version");

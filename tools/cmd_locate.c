@@ -19,8 +19,9 @@ static void print_human(const struct locate *l, const char *path)
            path, l->c.file.ino, l->c.file.size, json_array_size(l->chunks), l->bad);
     json_array_foreach(l->chunks, i, c)
     {
-        printf("  chunk %-6" PRIu64 " pg %-5" PRIu64 " %s\n", json_u64(c, "index", 0), json_u64(c, "pg", 0),
+        printf("  chunk %-6" PRIu64 " pg %-5" PRIu64 " %s", json_u64(c, "index", 0), json_u64(c, "pg", 0),
                json_is_true(json_object_get(c, "alike")) ? "alike" : "DIFFERENT");
+        tool_print_whose(c);
         json_array_foreach(json_object_get(c, "replicas"), j, r)
         {
             const json_t *v = json_object_get(r, "version");

@@ -152,17 +152,11 @@ static uint64_t scrub_chunks(struct scrub *c, uint64_t ino, uint64_t *indexes, u
     return unknown;
 }
 
-static int scrub_file(struct scrub *c, const char *path)
+static void scrub_layer(struct scrub *c, const char *path, const struct data_layer *layer)
 {
+    struct data_file f = data_file_of(layer->ino, layer->size);
     uint64_t indexes[AT_ONCE], unknown;
-    struct data_file f;
-    int status;
 
-    if (access(path, F_OK) < 0 && errno == ENOENT)
-        return 0; /* removed meanwhile */
-    if (!tool_file_open(c->d.cli, path, &f, &status))
-        return access(path, F_OK) < 0 && errno == ENOENT ? 0 : status;
-    c->files++;
     for (uint32_t at = 0; (at = tool_chunk_from(&c->d, &f, at)) < f.chunks; at = MIN(at, UINT32_MAX - AT_ONCE) + AT_ONCE) {
         uint32_t n = MIN(f.chunks - at, (uint32_t)AT_ONCE);
 
@@ -179,6 +173,20 @@ static int scrub_file(struct scrub *c, const char *path)
         c->left += unknown;
         c->chunks += n;
     }
+}
+
+static int scrub_file(struct scrub *c, const char *path)
+{
+    struct data_file f;
+    int status;
+
+    if (access(path, F_OK) < 0 && errno == ENOENT)
+        return 0; /* removed meanwhile */
+    if (!tool_file_open(c->d.cli, path, &f, &status))
+        return access(path, F_OK) < 0 && errno == ENOENT ? 0 : status;
+    c->files++;
+    for (unsigned k = 0; k < f.n_layers; k++)
+        scrub_layer(c, path, &f.layers[k]);
     return 0;
 }
 

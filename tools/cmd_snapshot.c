@@ -24,32 +24,11 @@ static char *path_of(const char *dir, const char *name)
     return path;
 }
 
-/* The member of the metadata group, or other server, that is too old for snapshots, as status says it. */
-static int failed_level(struct cli *cli, const char *dir)
-{
-    char *servers = tool_servers_of(cli, NULL, dir);
-    struct tool_data d;
-    int status = 0, r = 0;
-    const json_t *p;
-    size_t i;
-
-    if (tool_data_open(cli, servers, &d, &status)) {
-        json_array_foreach(json_object_get(data_leader(&d.d), "problems"), i, p)
-        {
-            if (strstr(json_text(p, "what", ""), "older version"))
-                r = cli_failed(cli, "no snapshots yet: %s", json_text(p, "what", ""));
-        }
-    }
-    tool_data_close(&d);
-    free(servers);
-    return r ? r : cli_failed(cli, "no snapshots yet: a server or a mount of this cluster runs an older version; see tercet status");
-}
-
 static int failed(struct cli *cli, const char *dir, const char *name, int err)
 {
     switch (err) {
     case EOPNOTSUPP:
-        return failed_level(cli, dir);
+        return tool_too_old(cli, "snapshots", dir);
     case EBUSY:
         return cli_failed(cli, "%s: a mount did not give up in time what it writes there. Try again; see tercet status", dir);
     case EEXIST:
@@ -280,7 +259,7 @@ static int schedule(struct cli *cli, struct mount_ask *q, const char *dir, bool 
         r = mount_ask(q, fd, MSG_SNAPSHOT, &set, &none);
     if (r == 0)
         r = mount_ask(q, fd, MSG_SNAPSHOT_LIST, &look, &res);
-    r = r == -TC_E_OPNOTSUPP ? failed_level(cli, dir) : asked(q, dir, r);
+    r = r == -TC_E_OPNOTSUPP ? tool_too_old(cli, "snapshots", dir) : asked(q, dir, r);
     (void)close(fd);
     if (r)
         return r;

@@ -91,3 +91,30 @@ void tool_print_mute(const struct data *d)
                    "firewall between\n", s->node, s->endpoint);
     }
 }
+
+int tool_too_old(struct cli *cli, const char *what, const char *dir)
+{
+    char *servers = tool_servers_of(cli, NULL, dir);
+    struct tool_data d;
+    int status = 0, r = 0;
+    const json_t *p;
+    size_t i;
+
+    if (tool_data_open(cli, servers, &d, &status)) {
+        json_array_foreach(json_object_get(data_leader(&d.d), "problems"), i, p)
+        {
+            if (strstr(json_text(p, "what", ""), "older version"))
+                r = cli_failed(cli, "no %s yet: %s", what, json_text(p, "what", ""));
+        }
+    }
+    tool_data_close(&d);
+    free(servers);
+    return r ? r : cli_failed(cli, "no %s yet: a server or a mount of this cluster runs an older version; see tercet status", what);
+}
+
+void tool_print_whose(const json_t *chunk)
+{
+    if (json_u64(chunk, "of_inode", 0))
+        printf(", shared with inode %llu", (unsigned long long)json_u64(chunk, "of_inode", 0));
+    putchar('\n');
+}

@@ -39,3 +39,7 @@ void tool_stores_probe(struct tool_data *d, bool later);
 uint32_t tool_chunk_from(struct tool_data *d, const struct data_file *f, uint32_t from);
 void tool_scrub_ask(struct tool_data *d, const char *const *endpoints, const uint64_t *stores, unsigned n,
                     const struct scrub_req *req, uint64_t timeout_ms, json_t **docs, int *statuses);
+/* Says which server is too old for @what, as status does; @dir is on a mount of the cluster. Returns an exit status. */
+int tool_too_old(struct cli *cli, const char *what, const char *dir);
+/* Ends the line about a chunk. */
+void tool_print_whose(const json_t *chunk);

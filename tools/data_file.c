@@ -17,6 +17,8 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "fuse/control.h"
+
 #define FUSE_MAGIC 0x65735546
 #define MOUNT_WAIT_S 10
 
@@ -103,6 +105,7 @@ struct look {
     int err;
     struct stat st;
     struct statfs fs;
+    struct tercet_layers layers; /* none: the mount is of an older version, or has not said yet */
     bool known, over; /* st and fs are set; all was said and written out */
 };
 
@@ -112,11 +115,18 @@ static void *look_run(void *arg)
     int fd = open(l->path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
     bool known = fd >= 0 && fstat(fd, &l->st) == 0 && fstatfs(fd, &l->fs) == 0;
     int err = known ? 0 : errno;
+    bool ours = known && S_ISREG(l->st.st_mode) && l->fs.f_type == FUSE_MAGIC;
+    struct tercet_layers layers;
 
     pthread_mutex_lock(&l->lock);
     l->known = known;
     pthread_mutex_unlock(&l->lock);
-    if (known && S_ISREG(l->st.st_mode) && l->fs.f_type == FUSE_MAGIC && fsync(fd) < 0)
+    if (ours && ioctl(fd, TERCET_IOC_LAYERS, &layers) == 0) {
+        pthread_mutex_lock(&l->lock);
+        l->layers = layers;
+        pthread_mutex_unlock(&l->lock);
+    }
+    if (ours && fsync(fd) < 0)
         err = errno;
     if (fd >= 0)
         close(fd);
@@ -168,6 +178,10 @@ bool tool_file_open(const struct cli *cli, const char *path, struct data_file *f
                 MOUNT_WAIT_S);
     if (ok)
         *f = data_file_of(l->st.st_ino, (uint64_t)l->st.st_size);
+    for (unsigned k = 0; ok && k < MIN(l->layers.n, ARRAY_SIZE(f->layers)); k++) {
+        f->layers[k] = (struct data_layer){l->layers.layer[k].file, l->layers.layer[k].size, (uint32_t)l->layers.layer[k].below};
+        f->n_layers = k + 1;
+    }
     pthread_mutex_unlock(&l->lock);
     if (over) {
         free(l->path);

@@ -42,6 +42,7 @@ static const struct {
     {"metrics", cmd_metrics, "what the cluster has counted, as Prometheus reads it"},
     {"trash", cmd_trash, "removed files: list, restore, empty, keep"},
     {"versions", cmd_versions, "older states of a file, and the way back"},
+    {"clone", cmd_clone, "a copy of a directory or file that shares its data"},
     {"umount", cmd_umount, "unmount a directory once everything written is safe"},
 };
 

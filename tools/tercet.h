@@ -32,6 +32,7 @@ int cmd_tradeoffs(int argc, char **argv);
 bool tradeoffs_meant(int *argc, char **argv); /* by tercet explain --tradeoffs: then that option is taken out */
 int cmd_umount(int argc, char **argv);
 int cmd_versions(int argc, char **argv);
+int cmd_clone(int argc, char **argv);
 int cmd_trash(int argc, char **argv);
 int cmd_meta(int argc, char **argv);
 int cmd_key(int argc, char **argv);

@@ -70,7 +70,7 @@ static int copy_piece(int from, int to, off_t at, off_t end)
 static int copy_data(int from, int to, off_t size)
 {
     off_t at = 0;
-    int r = ftruncate(to, size) < 0 ? -errno : 0;
+    int r = 0;
 
     while (r == 0 && at < size) {
         off_t data = lseek(from, at, SEEK_DATA), hole;
@@ -83,7 +83,7 @@ static int copy_data(int from, int to, off_t size)
         r = copy_piece(from, to, data, hole);
         at = hole;
     }
-    return r;
+    return r == 0 && at != size && ftruncate(to, size) < 0 ? -errno : r; /* last: only an empty file becomes a clone */
 }
 
 /* ---- all else ---- */

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A file of a snapshot as a new one: for tercet versions. */
+/* A file as a new one, which shares its data if it can: for tercet versions and tercet clone. */
 #pragma once
 
 #include "tercet.h"

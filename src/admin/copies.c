@@ -3,6 +3,8 @@
  *   OPEN ──► PROBE ──► SEEK ──► READ ──(scrubbed)──► REPORT ──► chunk() ──┐
  *                       ▲                                                 │
  *                       └─────────────────────────────────────────────────┘──► done
+ *
+ * Of a clone each step is done for each layer.
  */
 #include "admin/copies.h"
 
@@ -15,6 +17,9 @@ struct copies_walk {
     struct read_req read;
     struct scrub_req report;
     uint64_t which;
+    unsigned layer;        /* that is sought, or read */
+    struct data_file part; /* it, as a file */
+    uint32_t first, found; /* chunks: the first that a layer has so far; that this one has */
     uint64_t ids[PG_VOTERS_MAX];
     const char *endpoints[PG_VOTERS_MAX];
     int statuses[PG_VOTERS_MAX];
@@ -33,19 +38,32 @@ static void end(struct copies_walk *w)
 }
 
 static void next(struct copies_walk *w);
+static void layer_read(struct copies_walk *w);
+
+/* All who have a say tell that this layer has nothing here. */
+static bool is_nothing(const struct chunk_copies *k)
+{
+    for (unsigned i = 0; i < k->n; i++) {
+        struct copy_version v = copy_version_of(&k->answers[i]);
+
+        if (v.status || v.epoch || v.unknown)
+            return false;
+    }
+    return true;
+}
 
 static void on_chunk(void *arg)
 {
     struct copies_walk *w = arg;
     struct copies *c = w->c;
 
-    c->chunk(c, &w->k);
+    if (c->file.n_layers == 1 || !is_nothing(&w->k))
+        c->chunk(c, &w->k);
     for (unsigned i = 0; i < w->k.n; i++)
         json_decref(w->k.scrubs[i]);
     rpc_answers_fini(w->k.answers, w->k.n);
-    c->at++;
-    c->n++;
-    next(w);
+    w->layer++;
+    layer_read(w);
 }
 
 static void on_read(void *arg)
@@ -58,27 +76,29 @@ static void on_read(void *arg)
         return;
     }
     w->which = w->k.index;
-    w->report = (struct scrub_req){.action = SCRUB_REPORT, .ino = c->file.ino, .indexes = {&w->which, 1}};
+    w->report = (struct scrub_req){.action = SCRUB_REPORT, .ino = w->item.ino, .indexes = {&w->which, 1}};
     data_scrub(&c->d, w->endpoints, w->ids, w->k.n, &w->report, DATA_TIMEOUT_MS, w->k.scrubs, w->statuses, on_chunk, w);
 }
 
-static void on_sought(void *arg)
+static void layer_read(struct copies_walk *w)
 {
-    struct copies_walk *w = arg;
     struct copies *c = w->c;
     struct data *d = &c->d;
     struct rpc_request req = {MSG_READ, d->tag, &w->read, c->data ? READ_TIMEOUT_MS : DATA_TIMEOUT_MS, w->ids, NULL};
     struct chunk_copies *k = &w->k;
+    const struct data_layer *y = &c->file.layers[w->layer];
 
-    if (c->at >= c->file.chunks) {
-        end(w);
+    if (w->layer == c->file.n_layers || y->size <= (uint64_t)c->at * DATA_CHUNK_BYTES) { /* none is longer than the one above */
+        c->at++;
+        c->n++;
+        next(w);
         return;
     }
-    *k = (struct chunk_copies){.index = c->at, .pg = map_pg_of(d->map, c->file.ino, c->at)};
+    *k = (struct chunk_copies){.index = c->at, .of = y->ino == c->file.ino ? 0 : y->ino, .pg = map_pg_of(d->map, y->ino, c->at)};
     k->p = &d->map->pgs[k->pg];
     k->n = data_voters(d, k->p, k->stores);
-    w->item = (struct read_item){.pg = k->pg, .pg_epoch = k->p->epoch, .ino = c->file.ino, .index = k->index, .count = DATA_CHUNK_BLOCKS,
-                                 .data = c->data};
+    w->item = (struct read_item){.pg = k->pg, .pg_epoch = k->p->epoch, .ino = y->ino, .index = k->index, .count = DATA_CHUNK_BLOCKS,
+                                 .data = c->data, .below = y->below};
     w->read = (struct read_req){.barrier = d->map->epoch, .items = {&w->item, 1}};
     for (unsigned i = 0; i < k->n; i++) {
         w->ids[i] = k->stores[i]->store;
@@ -87,14 +107,38 @@ static void on_sought(void *arg)
     data_ask(d, w->endpoints, k->n, &req, k->answers, on_read, w);
 }
 
+static void on_sought(void *arg)
+{
+    struct copies_walk *w = arg;
+    struct copies *c = w->c;
+
+    if (w->found < w->part.chunks)
+        w->first = MIN(w->first, w->found);
+    if (w->layer < c->file.n_layers && w->first > c->at) {
+        w->part = data_file_of(c->file.layers[w->layer].ino, c->file.layers[w->layer].size);
+        w->layer++;
+        data_seek(&c->d, &w->part, c->at, &w->found, on_sought, w);
+        return;
+    }
+    c->at = w->first;
+    w->layer = 0;
+    if (c->at >= c->file.chunks)
+        end(w);
+    else
+        layer_read(w);
+}
+
 static void next(struct copies_walk *w)
 {
     struct copies *c = w->c;
 
-    if (c->stop || c->at >= c->file.chunks || (c->max && c->n >= c->max))
+    if (c->stop || c->at >= c->file.chunks || (c->max && c->n >= c->max)) {
         end(w);
-    else
-        data_seek(&c->d, &c->file, c->at, &c->at, on_sought, w);
+        return;
+    }
+    w->layer = 0;
+    w->first = w->found = c->file.chunks;
+    on_sought(w);
 }
 
 static void on_probed(void *arg)
@@ -129,6 +173,13 @@ void copies_fini(struct copies *c)
     ASSERT(!c->walk);
     if (c->d.map)
         data_fini(&c->d);
+}
+
+json_t *chunk_json(const struct chunk_copies *k, json_t *o)
+{
+    if (k->of)
+        json_object_set_new(o, "of_inode", json_integer((json_int_t)k->of));
+    return o;
 }
 
 struct copy_version copy_version_of(const struct rpc_answer *a)

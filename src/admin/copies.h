@@ -10,6 +10,7 @@
 /* One chunk, with the answers (READ) of the voters of its placement group that are in the map. */
 struct chunk_copies {
     uint32_t index;
+    uint64_t of; /* the file whose chunk it is, if that is another: of a clone, or in a snapshot; else 0 */
     uint64_t pg;
     const struct map_pg *p;
     unsigned n;
@@ -35,6 +36,9 @@ struct copies {
 /* @done(arg) follows, never from inside this call. End with copies_fini(). */
 void copies_start(struct env *env, const struct tool_members *m, struct copies *c, void (*done)(void *arg), void *arg);
 void copies_fini(struct copies *c);
+
+/* Takes @o, which says something of @k, and adds whose chunk it is. */
+json_t *chunk_json(const struct chunk_copies *k, json_t *o);
 
 /* Newest version, and how many blocks there are, of a chunk whose versions were asked for. */
 struct copy_version {

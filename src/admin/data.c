@@ -14,7 +14,8 @@
 
 struct data_file data_file_of(uint64_t ino, uint64_t size)
 {
-    return (struct data_file){.ino = ino, .size = size, .chunks = (uint32_t)((size + DATA_CHUNK_BYTES - 1) / DATA_CHUNK_BYTES)};
+    return (struct data_file){.ino = ino, .size = size, .chunks = (uint32_t)((size + DATA_CHUNK_BYTES - 1) / DATA_CHUNK_BYTES),
+                              .layers = {{ino, size, 0}}, .n_layers = 1};
 }
 
 /* ---- what is known ---- */

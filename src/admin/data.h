@@ -30,6 +30,12 @@ struct data {
 struct data_file {
     uint64_t ino, size;
     uint32_t chunks;
+    /* Where its blocks are: in the file itself, as some snapshot sees it, and in what it shares with others (PROTOCOL 16.2). */
+    struct data_layer {
+        uint64_t ino, size;
+        uint32_t below;
+    } layers[BASES_MAX + 1];
+    unsigned n_layers;
 };
 struct data_file data_file_of(uint64_t ino, uint64_t size);
 

@@ -70,9 +70,9 @@ static void on_chunk(struct copies *c, const struct chunk_copies *k)
         json_array_append_new(copies, copy_of(e, &v[i], k->scrubs[i], k->stores[i]));
     }
     conclude(e, k, v);
-    json_array_append_new(e->chunks,
-                          json_pack("{s:I, s:I, s:I, s:b, s:o}", "index", (json_int_t)k->index, "pg", (json_int_t)k->pg, "pg_epoch",
-                                    (json_int_t)k->p->epoch, "moving", k->p->n_next > 0, "copies", copies));
+    copies = json_pack("{s:I, s:I, s:I, s:b, s:o}", "index", (json_int_t)k->index, "pg", (json_int_t)k->pg, "pg_epoch",
+                       (json_int_t)k->p->epoch, "moving", k->p->n_next > 0, "copies", copies);
+    json_array_append_new(e->chunks, chunk_json(k, copies));
 }
 
 const char *explain_fate(const struct explain *e, const struct explain_node *x)

@@ -31,8 +31,9 @@ static void on_chunk(struct copies *c, const struct chunk_copies *k)
                 json_equal(json_object_get(o, "blocks"), json_object_get(first, "blocks"));
     }
     l->bad += !alike;
-    json_array_append_new(l->chunks, json_pack("{s:I, s:I, s:I, s:b, s:o}", "index", (json_int_t)k->index, "pg", (json_int_t)k->pg,
-                                               "pg_epoch", (json_int_t)k->p->epoch, "alike", alike, "replicas", replicas));
+    replicas = json_pack("{s:I, s:I, s:I, s:b, s:o}", "index", (json_int_t)k->index, "pg", (json_int_t)k->pg, "pg_epoch",
+                         (json_int_t)k->p->epoch, "alike", alike, "replicas", replicas);
+    json_array_append_new(l->chunks, chunk_json(k, replicas));
 }
 
 json_t *locate_json(const struct locate *l, const char *name)

@@ -38,6 +38,7 @@ struct tc_client_config {
     bool read_anywhere;  /* half of the name and attribute reads go to members that do not lead: less load there, but
                           * nothing of these answers is cached */
     uint64_t dirty_age_ms; /* flush dirty data this old; 0: 1000 */
+    uint64_t clone_min;    /* a smaller file is copied, not cloned; 0: 128 KiB */
     enum tc_names names; /* when a change of a name is durable */
 
     struct keep *keep;   /* memory in which this client's state outlives the process; borrowed. NULL: it does not (docs/FUSE.md 7) */
@@ -232,10 +233,12 @@ bool tc_lock_held(const struct tc_file *f, uint64_t owner, enum lock_family fami
  */
 struct tc_call *tc_clone(struct tc_client *c, struct tc_file *to, struct tc_file *from, uint64_t off, uint64_t len, tc_write_fn *fn,
                          void *arg);
+/* One step of a tree's. The answer is an encoded struct clone_tree_res. @req: ctx ignored; uid is whoever asks. */
+struct tc_call *tc_clone_tree(struct tc_client *c, const struct clone_tree_req *req, tc_bytes_fn *fn, void *arg);
 /* There may be clones from now on. VERSION: a program of the cluster is too old. */
 struct tc_call *tc_clones_ask(struct tc_client *c, tc_status_fn *fn, void *arg);
-/* Where stores have the data of an open file: its own blocks first, then its bases. Of each only file, below and size are set. */
+/* Where stores have the data of a file: its own blocks first, then its bases. Of each only file, below and size are set. */
 typedef void tc_layers_fn(void *arg, int status, const struct base *layers, unsigned n);
-struct tc_call *tc_layers(struct tc_client *c, struct tc_file *f, tc_layers_fn *fn, void *arg);
+struct tc_call *tc_layers(struct tc_client *c, uint64_t ino, tc_layers_fn *fn, void *arg);
 /* SEEK_DATA (hole = false) or SEEK_HOLE from @off. NXIO past the end. */
 struct tc_call *tc_seek(struct tc_client *c, struct tc_file *f, uint64_t off, bool hole, tc_seek_fn *fn, void *arg);

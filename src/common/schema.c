@@ -59,6 +59,8 @@ WIRE_DEFINE(stream_res, STREAM_RES)
 WIRE_DEFINE(schedule, SCHEDULE)
 WIRE_DEFINE(snapshot_req, SNAPSHOT_REQ)
 WIRE_DEFINE(clone_req, CLONE_REQ)
+WIRE_DEFINE(clone_tree_req, CLONE_TREE_REQ)
+WIRE_DEFINE(clone_tree_res, CLONE_TREE_RES)
 WIRE_DEFINE(snapshot_list_req, SNAPSHOT_LIST_REQ)
 WIRE_DEFINE(snapshot_item, SNAPSHOT_ITEM)
 WIRE_DEFINE(snapshot_list_res, SNAPSHOT_LIST_RES)
@@ -188,6 +190,7 @@ static const struct msg_desc messages[] = { /* ascending */
     {MSG_TRASH, "TRASH", ANY(trash_req), ANY(trash_res), NULL, RIGHT_WRITE},
     {MSG_SNAPSHOT, "SNAPSHOT", ANY(snapshot_req), ANY(entry_res), NULL, RIGHT_WRITE},
     {MSG_CLONE, "CLONE", ANY(clone_req), ANY(entry_res), NULL, RIGHT_WRITE},
+    {MSG_CLONE_TREE, "CLONE_TREE", ANY(clone_tree_req), ANY(clone_tree_res), NULL, RIGHT_WRITE},
     {MSG_RECALL, "RECALL", NULL, NULL, ANY(recall_msg), RIGHT_SERVERS},
     {MSG_LEADER, "LEADER", NULL, NULL, ANY(leader_msg), RIGHT_SERVERS},
     {MSG_QUOTA, "QUOTA", ANY(quota_req), ANY(empty_msg), NULL, RIGHT_ADMIN},
@@ -281,6 +284,8 @@ static const struct wire_schema *const schemas[] = {
     ANY(schedule),
     ANY(snapshot_req),
     ANY(clone_req),
+    ANY(clone_tree_req),
+    ANY(clone_tree_res),
     ANY(snapshot_list_req),
     ANY(snapshot_item),
     ANY(snapshot_list_res),

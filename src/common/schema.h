@@ -129,6 +129,7 @@ enum msg_type {
     MSG_TRASH = 44,    /* what was removed comes back, or goes for good; how long it is kept */
     MSG_SNAPSHOT = 45, /* of a directory and all that is below it: made or removed */
     MSG_CLONE = 46,    /* an empty file gets the data of another (PROTOCOL 16) */
+    MSG_CLONE_TREE = 47, /* a directory with all below it is cloned: begun, or one step more */
     MSG_MUTATIONS_END, /* behind the last of them; meta/fsm/mutations.h has a row for each */
     /* meta leader -> client; notices */
     MSG_RECALL = 50,
@@ -669,6 +670,23 @@ WIRE_DECLARE(snapshot_req, SNAPSHOT_REQ)
     F(u64, hole, 6, false) /* one above the epoch of @from when it had a hole up to @off ...; 0: not looked at */ \
     F(u64, hole_from, 7, false) /* ... from here */
 WIRE_DECLARE(clone_req, CLONE_REQ)
+
+/* Again and again, until `more` is not set (PROTOCOL 16.8). The tree then is the name @id in the trash of @to: TRASH_RESTORE follows. */
+#define CLONE_TREE_REQ(F, S, L)                                                                \
+    S(req_ctx, ctx, 1, true)                                                                   \
+    F(ino, from, 2, true) /* may be in a snapshot */                                           \
+    F(ino, to, 3, true)   /* the directory that it will be in */                               \
+    F(str, name, 4, true)                                                                      \
+    F(u32, uid, 5, false) /* who asks: 0, or the owner of both */                              \
+    F(u64, id, 6, false)  /* as the first answer said; 0: begin */
+WIRE_DECLARE(clone_tree_req, CLONE_TREE_REQ)
+#define CLONE_TREE_RES(F, S, L)                                                                \
+    F(u64, id, 1, true)                                                                        \
+    F(boolean, more, 2, false)                                                                 \
+    F(u64, files, 3, false) F(u64, dirs, 4, false) F(u64, bytes, 5, false) /* of this step */  \
+    F(u32, status, 6, false) /* it cannot go on, for ... */                                    \
+    F(u64, dir, 7, false) F(str, name, 8, false) /* ... this name of the source */
+WIRE_DECLARE(clone_tree_res, CLONE_TREE_RES)
 
 /* ---- advisory locks (locks.h, PROTOCOL 9.2) ----------------------------------------------------------------- */
 

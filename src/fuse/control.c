@@ -88,7 +88,13 @@ static void trash_answered(void *arg, int status, const void *data, size_t len)
 
 static bool is_asked(uint32_t type)
 {
-    return type == MSG_TRASH || type == MSG_TRASH_LIST || type == MSG_SNAPSHOT || type == MSG_SNAPSHOT_LIST;
+    return type == MSG_TRASH || type == MSG_TRASH_LIST || type == MSG_SNAPSHOT || type == MSG_SNAPSHOT_LIST || type == MSG_CLONE_TREE;
+}
+
+/* A number alone leads nowhere outside of what is mounted. */
+static bool is_reached(const struct tc_mount *m, uint64_t ino)
+{
+    return ino == m->root || tc_referenced(m->client, ino);
 }
 
 static void trash(fuse_req_t req, fuse_ino_t node, const void *in, size_t n_in, size_t n_out)
@@ -102,12 +108,14 @@ static void trash(fuse_req_t req, fuse_ino_t node, const void *in, size_t n_in, 
         struct trash_list_req list;
         struct snapshot_req schedule;
         struct snapshot_list_req snapshots;
+        struct clone_tree_req clone;
     } q;
     struct fop *op = NULL;
 
     if (n_in == sizeof(*m) && n_out == sizeof(*m) && m->len <= sizeof(m->body) && is_asked(m->type) &&
         wire_decode(slice_of(m->body, m->len), schema_of(m->type, WIRE_REQUEST), &a, &q) == 0 &&
-        (m->type != MSG_SNAPSHOT || q.schedule.has_schedule))
+        (m->type != MSG_SNAPSHOT || q.schedule.has_schedule) &&
+        (m->type != MSG_CLONE_TREE || q.clone.id || is_reached(mount_of(req), q.clone.from)))
         op = fop_new(req, node);
     if (!op) {
         fuse_reply_err(req, EINVAL);
@@ -120,6 +128,10 @@ static void trash(fuse_req_t req, fuse_ino_t node, const void *in, size_t n_in, 
         op->call = tc_trash(op->m->client, &q.change, trash_answered, op);
     } else if (m->type == MSG_SNAPSHOT) { /* snapshots themselves are made by mkdir(2) */
         op->call = tc_schedule(op->m->client, ino, uid, &q.schedule.schedule, trash_answered, op);
+    } else if (m->type == MSG_CLONE_TREE) {
+        q.clone.uid = uid;
+        q.clone.to = ino;
+        op->call = tc_clone_tree(op->m->client, &q.clone, trash_answered, op);
     } else if (m->type == MSG_SNAPSHOT_LIST) {
         op->call = tc_snapshot_list(op->m->client, ino, q.snapshots.after, trash_answered, op);
     } else {
@@ -162,13 +174,12 @@ static void layers_answered(void *arg, int status, const struct base *layers, un
     fop_end(op);
 }
 
-static void layers(fuse_req_t req, fuse_ino_t ino, const struct fuse_file_info *fi, unsigned flags)
+static void layers(fuse_req_t req, fuse_ino_t ino, unsigned flags)
 {
-    struct tc_file *f = flags & FUSE_IOCTL_DIR ? NULL : tc_file_of(mount_of(req)->client, fi->fh);
-    struct fop *op = f ? fop_new(req, ino) : NULL;
+    struct fop *op = flags & FUSE_IOCTL_DIR ? NULL : fop_new(req, ino);
 
     if (op)
-        op->call = tc_layers(op->m->client, f, layers_answered, op);
+        op->call = tc_layers(op->m->client, op->ino, layers_answered, op);
     else
         fuse_reply_err(req, EINVAL);
 }
@@ -190,7 +201,7 @@ static void attribute_flags(fuse_req_t req, unsigned cmd, const void *in, size_t
     fuse_reply_ioctl(req, 0, &none, MIN(n_out, cmd == FS_IOC_GETFLAGS ? sizeof(flags) : sizeof(none)));
 }
 
-static void op_ioctl(fuse_req_t req, fuse_ino_t ino, unsigned cmd, void *arg TC_UNUSED, struct fuse_file_info *fi,
+static void op_ioctl(fuse_req_t req, fuse_ino_t ino, unsigned cmd, void *arg TC_UNUSED, struct fuse_file_info *fi TC_UNUSED,
                      unsigned flags, const void *in, size_t n_in, size_t n_out)
 {
     switch (cmd) {
@@ -210,7 +221,7 @@ static void op_ioctl(fuse_req_t req, fuse_ino_t ino, unsigned cmd, void *arg TC_
         clones(req, ino);
         break;
     case TERCET_IOC_LAYERS:
-        layers(req, ino, fi, flags);
+        layers(req, ino, flags);
         break;
     case FS_IOC_GETFLAGS:
     case FS_IOC_SETFLAGS:

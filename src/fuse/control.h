@@ -19,11 +19,12 @@ struct tercet_about {
 /*
  * What was removed and is kept (PROTOCOL 14): @body is a struct trash_req or trash_list_req as encoded for the wire, then the answer.
  * The directory that is asked is the one it is restored to, or looked into if @body names none. Who asks, the kernel says.
- * The same for schedules (snapshot_req) and lists (snapshot_list_req) of that directory's snapshots.
+ * The same for schedules (snapshot_req) and lists (snapshot_list_req) of that directory's snapshots, and for trees that are cloned
+ * into it (clone_tree_req).
  */
 #define TERCET_MESSAGE_MAX 16300
 struct tercet_message {
-    uint32_t type; /* MSG_TRASH, MSG_TRASH_LIST, MSG_SNAPSHOT, MSG_SNAPSHOT_LIST */
+    uint32_t type; /* MSG_TRASH, MSG_TRASH_LIST, MSG_SNAPSHOT, MSG_SNAPSHOT_LIST, MSG_CLONE_TREE */
     uint32_t len;
     int32_t status; /* 0 or -TC_E_x; E2BIG: ask for fewer items */
     uint8_t body[TERCET_MESSAGE_MAX];

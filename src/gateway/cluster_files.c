@@ -128,12 +128,16 @@ static void on_turn(struct env_timer *t)
 
 /* ---- the file ---- */
 
-static void on_walked(struct walk *w, int status)
+static void on_layers(void *arg, int status, const struct base *layers, unsigned n)
 {
-    struct look *l = container_of(w, struct look, walk);
-    uint32_t mode = w->facts.mode;
+    struct look *l = arg;
+    uint32_t mode = l->walk.facts.mode;
 
-    l->file = data_file_of(w->facts.ino, w->facts.size);
+    l->file = data_file_of(l->walk.facts.ino, l->walk.facts.size);
+    for (unsigned k = 0; k < n; k++) {
+        l->file.layers[k] = (struct data_layer){layers[k].file, layers[k].size, layers[k].below};
+        l->file.n_layers = k + 1;
+    }
     walked(l);
     if (status == 0 && S_ISREG(mode)) {
         on_turn(&l->turn);
@@ -149,6 +153,16 @@ static void on_walked(struct walk *w, int status)
         job_failed(l->job, 503, "unavailable", "try again; the problems in /api/v1/status say what to do", "%s: %s", l->name,
                    tc_strerror(status));
     look_free(l);
+}
+
+static void on_walked(struct walk *w, int status)
+{
+    struct look *l = container_of(w, struct look, walk);
+
+    if (status == 0 && S_ISREG(w->facts.mode))
+        (void)tc_layers(l->g->files.client, w->facts.ino, on_layers, l);
+    else
+        on_layers(l, status, NULL, 0);
 }
 
 /* Takes @p. */

@@ -5,6 +5,8 @@
  *   look it up ──file──► open ──► make ──► read ──► write ... ──► size ──► attributes ──► fsync
  *        ├──link──► what it says ──► make             ▲      └─ zeros ─ where data goes on ─┐
  *        └──fifo, socket──► make                      └─────────────────────────────────────┘
+ *
+ * A file's data is shared, if it can be (PROTOCOL 16): then there is nothing to read and write.
  */
 #include "gateway/tree.h"
 
@@ -177,6 +179,15 @@ static void copy_more(struct leaf *l)
 
 /* ---- the beginning ---- */
 
+/* What could not be shared is copied. */
+static void on_cloned(void *arg, int status, size_t len, uint64_t off TC_UNUSED)
+{
+    struct leaf *l = arg;
+
+    l->synced = len;
+    on_written(l, status == -TC_E_OPNOTSUPP ? 0 : status, len, 0);
+}
+
 static void on_made(void *arg, int status, const struct tc_entry *entry)
 {
     struct leaf *l = arg;
@@ -188,7 +199,7 @@ static void on_made(void *arg, int status, const struct tc_entry *entry)
     if (!goes_on(l, status == -TC_E_NOENT ? -TC_E_IO : status)) /* the copy itself is gone: no reason to go on */
         return;
     if (S_ISREG(l->it.mode))
-        copy_more(l);
+        (void)tc_clone(l->t->f->client, l->out, l->in, 0, l->it.size, on_cloned, l);
     else
         leaf_end(l, 0);
 }

@@ -5,6 +5,7 @@ meta_fsm_sources = files(
   'fsm/fsm_attr.c',
   'fsm/fsm_busy.c',
   'fsm/fsm_clone.c',
+  'fsm/fsm_clone_tree.c',
   'fsm/fsm_cluster.c',
   'fsm/fsm_dirs.c',
   'fsm/fsm_keys.c',

@@ -436,6 +436,32 @@ int a_write(struct actor *a, struct tc_file *f, const void *data, size_t len, ui
     return call_wait(a);
 }
 
+int a_clone(struct actor *a, struct tc_file *to, struct tc_file *from, uint64_t off, uint64_t len)
+{
+    CALL(a, "clone", tc_clone(a->cl->tc, to, from, off, len, on_write, a));
+    return call_wait(a);
+}
+
+int a_clone_tree(struct actor *a, uint64_t from, uint64_t to, const char *name, uint64_t *id)
+{
+    struct clone_tree_req req = {.from = from, .to = to, .name = wire_str_of(name), .id = *id};
+    struct wire_arena arena = {0};
+    struct clone_tree_res res;
+    int r;
+
+    CALL(a, "clone of a tree", tc_clone_tree(a->cl->tc, &req, on_trash, a));
+    r = call_wait(a);
+    if (r == 0)
+        r = wire_decode(slice_of(a->data, a->len), &clone_tree_res_schema, &arena, &res);
+    if (r == 0) {
+        *id = res.id;
+        a->eof = !res.more;
+        r = tc_error_from_wire(res.status);
+    }
+    wire_arena_fini(&arena);
+    return r;
+}
+
 int a_seek(struct actor *a, struct tc_file *f, uint64_t off, bool hole)
 {
     CALL(a, "seek", tc_seek(a->cl->tc, f, off, hole, on_seek, a));

@@ -13,7 +13,7 @@
 struct actor;
 typedef void actor_fn(struct actor *a);
 
-enum { ACTOR_READ_MAX = 1 << 18, ACTOR_ENTRIES_MAX = 256, ACTOR_NAME_MAX = 40 };
+enum { ACTOR_READ_MAX = 1 << 18, ACTOR_ENTRIES_MAX = 512, ACTOR_NAME_MAX = 40 };
 
 struct actor_entry {
     char name[ACTOR_NAME_MAX];
@@ -79,6 +79,9 @@ int a_open(struct actor *a, uint64_t ino, uint32_t flags, struct tc_file **ret_f
 void a_release(struct actor *a, struct tc_file *f, uint64_t kills); /* kills: of the client when it was opened */
 int a_read(struct actor *a, struct tc_file *f, uint64_t off, size_t len); /* data, len */
 int a_write(struct actor *a, struct tc_file *f, const void *data, size_t len, uint64_t off, bool append); /* off */
+int a_clone(struct actor *a, struct tc_file *to, struct tc_file *from, uint64_t off, uint64_t len); /* len */
+/* One step: *id is 0 for the first. eof: the tree is whole, and a_restore() gives it its name. */
+int a_clone_tree(struct actor *a, uint64_t from, uint64_t to, const char *name, uint64_t *id);
 int a_seek(struct actor *a, struct tc_file *f, uint64_t off, bool hole); /* off */
 int a_fsync(struct actor *a, struct tc_file *f);
 int a_fsync_dir(struct actor *a, uint64_t ino);

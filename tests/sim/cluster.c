@@ -300,6 +300,7 @@ void client_boot(struct client *cl)
     if (!cl->keep && c->opt.outlive && (c->opt.seed + cl->index) % 2 && keep_open(-1, &cl->keep) < 0)
         cluster_fail(c, "client %u has no memory that outlives it", cl->index);
     cfg.keep = cl->keep;
+    cfg.clone_min = 1;
     cfg.read_anywhere = (c->opt.seed + cl->index) % 4 == 0;
     cfg.names = c->opt.behind ? TC_NAMES_BEHIND : TC_NAMES_SYNCED;
     snprintf(name, sizeof name, "sim:/c%u", cl->index);

@@ -35,6 +35,7 @@ struct cluster_options {
     unsigned hurt, change, move, cut; /* so, too: files damaged, members changed, stores moved, clients cut off */
     unsigned keep_entries; /* of a member's log; 0: all that a run makes */
     bool snapshots;        /* there may be */
+    bool clones;           /* are made of the turn-taking files, and they of those */
     unsigned trash;        /* seconds for which removed files are kept */
     uint64_t wait_ms;      /* of clients, for servers; 0: for ever */
     bool verbose;

@@ -75,6 +75,7 @@
     X("inodes checked for deletion", MSG_INO_CHECK, WIRE_REPLY, 0)                                     \
     X("snapshots made and removed", MSG_SNAPSHOT, WIRE_REPLY, 0)                                       \
     X("snapshots refused: somebody writes", MSG_SNAPSHOT, WIRE_REPLY, TC_E_BUSY)                       \
+    X("files cloned", MSG_CLONE, WIRE_REPLY, 0)                                                        \
     X("names restored from the trash", MSG_TRASH, WIRE_REPLY, 0)                                       \
     X("changes of the group", MSG_META_CHANGE, WIRE_REPLY, 0)                                          \
     X("changes refused: no majority would answer", MSG_META_CHANGE, WIRE_REPLY, TC_E_NO_QUORUM)         \

@@ -619,6 +619,20 @@ struct tc_call *tc_trash(struct tc_client *c TC_UNUSED, const struct trash_req *
     return NULL;
 }
 
+struct tc_call *tc_clone(struct tc_client *c TC_UNUSED, struct tc_file *to TC_UNUSED, struct tc_file *from TC_UNUSED,
+                         uint64_t off TC_UNUSED, uint64_t len TC_UNUSED, tc_write_fn *fn TC_UNUSED, void *arg TC_UNUSED)
+{
+    ASSERT(!"no workload clones");
+    return NULL;
+}
+
+struct tc_call *tc_clone_tree(struct tc_client *c TC_UNUSED, const struct clone_tree_req *req TC_UNUSED, tc_bytes_fn *fn TC_UNUSED,
+                              void *arg TC_UNUSED)
+{
+    ASSERT(!"no workload clones");
+    return NULL;
+}
+
 struct tc_call *tc_trash_list(struct tc_client *c TC_UNUSED, const struct trash_list_req *req TC_UNUSED, tc_bytes_fn *fn TC_UNUSED,
                               void *arg TC_UNUSED)
 {

@@ -22,7 +22,7 @@ sim_exe = executable('sim', 'sim_main.c', 'sim_options.c', 'checks.c', 'check_fe
 
 # Scripted cases, by theme.
 foreach cases : ['test-cases-mounts', 'test-cases-counts', 'test-cases-names',
-  'test-cases-cut', 'test-cases-behind', 'test-cases-snapshots',
+  'test-cases-cut', 'test-cases-behind', 'test-cases-snapshots', 'test-cases-clones',
   'test-cases', 'test-cases-caching', 'test-cases-clocks', 'test-cases-data', 'test-cases-disks', 'test-cases-faults', 'test-cases-full', 'test-cases-handover', 'test-cases-keys', 'test-cases-locks', 'test-cases-quota', 'test-cases-replace',
   'test-cases-rules', 'test-cases-sleep', 'test-cases-together', 'test-cases-trash']
   test(cases,
@@ -52,6 +52,7 @@ test('sim locks', sim_exe, args: ['--swarm', '--lockers', '--runs=6', '--time=4'
 test('sim outlive', sim_exe, args: ['--outlive', '--runs=3', '--time=8', '--faults=kill-client,kill-meta,net,pause'], suite: 'sim', timeout: 300)
 test('sim behind outlive', sim_exe, args: ['--behind', '--outlive', '--runs=3', '--time=6', '--faults=kill-client,kill-meta,net,pause'], suite: 'sim', timeout: 300)
 test('sim behind', sim_exe, args: ['--swarm', '--behind', '--runs=8', '--time=4'], suite: 'sim', timeout: 300)
+test('sim clones', sim_exe, args: ['--swarm', '--clones', '--snapshots', '--runs=4', '--time=4'], suite: 'sim', timeout: 300)
 test('sim moves', sim_exe, args: ['--runs=3', '--time=8', '--stores=5', '--faults=move'], suite: 'sim', timeout: 300)
 test('sim moves and faults', sim_exe, suite: 'sim', timeout: 300,
   args: ['--runs=3', '--time=8', '--stores=5', '--faults=move,net,partition,kill-store,kill-client,kill-meta'])

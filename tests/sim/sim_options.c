@@ -119,7 +119,8 @@ void options_swarm(struct cluster_options *o)
     static const uint64_t ttls[] = {2400, 3000, 3000, 5000};
     struct sim_rng rng = sim_stream(o->seed, 0x5a4, 0), full = sim_stream(o->seed, 0x5a5, 0),
                    behind = sim_stream(o->seed, 0x5a6, 0), keys = sim_stream(o->seed, 0x5a7, 0),
-                   snapshots = sim_stream(o->seed, 0x5a8, 0), trash = sim_stream(o->seed, 0x5a9, 0);
+                   snapshots = sim_stream(o->seed, 0x5a8, 0), trash = sim_stream(o->seed, 0x5a9, 0),
+                   clones = sim_stream(o->seed, 0x5aa, 0);
 
     o->n_meta = metas[sim_below(&rng, ARRAY_SIZE(metas))];
     o->n_store = stores[sim_below(&rng, ARRAY_SIZE(stores))];
@@ -148,6 +149,8 @@ void options_swarm(struct cluster_options *o)
         o->snapshots = true;
     if (sim_below(&trash, 3) == 0)
         o->trash = TRASH_KEPT_S;
+    if (sim_below(&clones, 3) == 0)
+        o->clones = true;
     if (sim_below(&full, 4) == 0)
         o->faults |= FAULT_FULL;
     if (sim_below(&rng, 4) == 0 || o->lockers) /* last: the other draws of a seed are what they were */
@@ -166,8 +169,8 @@ void options_print_swarm(const struct cluster_options *o, FILE *f)
             o->move, o->cut, o->keep_entries);
     bits_print(f, "faults=", o->faults, fault_names, ARRAY_SIZE(fault_names));
     bits_print(f, " work=", o->work, work_names, ARRAY_SIZE(work_names));
-    fprintf(f, "%s%s%s%s\n", o->behind ? " behind" : "", o->keys ? " keys" : "", o->snapshots ? " snapshots" : "",
-            o->trash ? " trash" : "");
+    fprintf(f, "%s%s%s%s%s\n", o->behind ? " behind" : "", o->keys ? " keys" : "", o->snapshots ? " snapshots" : "",
+            o->trash ? " trash" : "", o->clones ? " clones" : "");
 }
 
 void options_print_replay(const char *program, const struct cluster_options *o, uint64_t seed)
@@ -193,6 +196,8 @@ void options_print_replay(const char *program, const struct cluster_options *o, 
         fprintf(stderr, " --snapshots");
     if (o->trash)
         fprintf(stderr, " --trash");
+    if (o->clones)
+        fprintf(stderr, " --clones");
     rules_print(o->rules_off, rules, sizeof rules);
     fprintf(stderr, "%s", o->outlive ? " --outlive" : "");
     fprintf(stderr, "%s%s --verbose\n", rules[0] ? " --rules-off=" : "", rules);
@@ -202,7 +207,7 @@ void options_print_replay(const char *program, const struct cluster_options *o, 
 
 enum { O_SEED = 256, O_RUNS, O_MINUTES, O_TIME, O_METAS, O_STORES, O_CLIENTS, O_ACTORS, O_FAULTS, O_WORK, O_STRIKE,
        O_RULES, O_LIST, O_SWARM, O_COVERAGE, O_REQUIRE, O_VERBOSE, O_MESSAGES, O_KEEP, O_EXPECT, O_TTL, O_HURT,
-       O_CHANGE, O_MOVE, O_CUT, O_KEEP_ENTRIES, O_LOCKERS, O_OUTLIVE, O_BEHIND, O_KEYS, O_SNAPSHOTS, O_TRASH, O_HELP };
+       O_CHANGE, O_MOVE, O_CUT, O_KEEP_ENTRIES, O_LOCKERS, O_OUTLIVE, O_BEHIND, O_KEYS, O_SNAPSHOTS, O_TRASH, O_CLONES, O_HELP };
 
 static const struct option options[] = {{"seed", 1, NULL, O_SEED},
                                         {"runs", 1, NULL, O_RUNS},
@@ -230,6 +235,7 @@ static const struct option options[] = {{"seed", 1, NULL, O_SEED},
                                         {"keys", 0, NULL, O_KEYS},
                                         {"snapshots", 0, NULL, O_SNAPSHOTS},
                                         {"trash", 0, NULL, O_TRASH},
+                                        {"clones", 0, NULL, O_CLONES},
                                         {"coverage", 0, NULL, O_COVERAGE},
                                         {"require-coverage", 0, NULL, O_REQUIRE},
                                         {"verbose", 0, NULL, O_VERBOSE},
@@ -243,7 +249,7 @@ static const char usage[] =
     "Usage: sim [--seed=N] [--runs=K | --minutes=M] [--time=SECONDS] [--keep-going] [--verbose [--messages]]\n"
     "           [--swarm [--lockers] | [--metas=M] [--stores=S] [--clients=C] [--actors=A] [--faults=LIST] [--work=LIST]\n"
     "           [--strike=N] [--hurt=N] [--change=N] [--move=N] [--cut=N] [--keep-entries=N]\n"
-    "           [--ttl-ms=N]] [--outlive] [--behind] [--keys] [--snapshots] [--trash]\n"
+    "           [--ttl-ms=N]] [--outlive] [--behind] [--keys] [--snapshots] [--trash] [--clones]\n"
     "           [--coverage [--require-coverage]]\n"
     "           [--rules-off=LIST [--expect-failure]]\n"
     "       sim --list-rules\n"
@@ -253,6 +259,7 @@ static const char usage[] =
     "rates (with --lockers: locks are among its work). --outlive: half of the clients go on where they were killed.\n"
     "--behind: clients write names behind. --keys: all have keys, which are added, renewed and revoked.\n"
     "--snapshots: made, read and removed all the time. --trash: what was removed is kept, and comes back.\n"
+    "--clones: files are cloned, and become clones of their clones.\n"
     "--coverage prints how often interesting states were reached, --require-coverage fails if one never was.\n"
     "With --expect-failure the exit status is 0 if some seed fails: a rule is off, and the checks must notice.\n";
 
@@ -286,6 +293,7 @@ static bool set(struct run_options *o, int option, const char *text)
     case O_BEHIND: b->behind = true; return true;
     case O_KEYS: b->keys = true; return true;
     case O_SNAPSHOTS: b->snapshots = true; return true;
+    case O_CLONES: b->clones = true; return true;
     case O_TRASH: b->trash = TRASH_KEPT_S; return true;
     case O_COVERAGE: o->coverage = true; return true;
     case O_REQUIRE: o->coverage = o->require_coverage = true; return true;

@@ -5,6 +5,9 @@
  * images[0] is what is settled; each later one is the state after one more operation of the same life, not synced
  * yet. A reader must find the last one, unless the writer's life may have ended: then the size is
  * that of some image, and each block is as in some image (what was not synced goes block by block).
+ *
+ * With --clones the file is cloned now and then: that copy stays as it is, until it is removed. And the file is cut to nothing, and
+ * becomes a clone of one of its copies.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -13,7 +16,7 @@
 
 #include "sim/workload.h"
 
-enum { WINDOW = 128 << 10, IMAGES_MAX = 24 };
+enum { WINDOW = 128 << 10, IMAGES_MAX = 24, COPIES_MAX = 3 };
 
 struct image {
     uint32_t size; /* behind base */
@@ -35,6 +38,9 @@ struct turns {
     bool view;      /* it is as a snapshot has it, and stays so: */
     bool loose;     /* until it is read, some of what was not synced may be missing there, */
     bool unknown;   /* or anything, for somebody was at work */
+    uint64_t dir;
+    struct turns *copies[COPIES_MAX]; /* as views; NULL: none */
+    unsigned copies_made;
 };
 
 struct turns *turns_new(struct cluster *c, const char *name, uint64_t base)
@@ -55,6 +61,8 @@ void turns_free(struct turns *t)
         return;
     for (uint32_t i = 0; i < t->n_images; i++)
         free(t->images[i].bytes);
+    for (unsigned i = 0; i < COPIES_MAX; i++)
+        turns_free(t->copies[i]);
     free(t);
 }
 
@@ -91,6 +99,7 @@ void turns_setup(struct actor *a, struct turns *t, uint64_t dir)
     int r = a_make(a, dir, t->name, S_IFREG | 0644, true);
 
     t->ino = a->ino;
+    t->dir = dir;
     t->life = a->cl->life;
     if (!r && t->base)
         r = a_truncate(a, t->ino, t->base);
@@ -358,6 +367,85 @@ static void do_stat(struct actor *a, struct turns *t)
                      a->cl->index, a->size, t->base + last(t)->size, a->c->lives[t->life].client);
 }
 
+/* ---- clones ---- */
+
+/* A refusal is an answer: its caller would copy. */
+static bool clone_step(struct actor *a, const struct turns *t, int r, const char *what)
+{
+    if (r && r != -TC_E_OPNOTSUPP && !outcome_unknown(a, r, what))
+        cluster_fail(a->c, "%s: %s failed: %s", t->name, what, tc_error_name(r));
+    return r == 0;
+}
+
+/* What was not synced is in it, too. It is made in two pieces, as cp makes that of a large file. */
+static void copy_make(struct actor *a, struct turns *t, struct handle *h, struct turns **slot)
+{
+    uint64_t size = t->base + last(t)->size, piece = 1 + sim_below(&a->rng, 2 * size);
+    struct turns *copy = *slot;
+    struct handle to;
+    char name[32];
+    bool ok;
+
+    *slot = NULL;
+    ok = !copy || clone_step(a, t, a_unlink(a, t->dir, copy->name, false), "removal of a copy");
+    turns_free(copy);
+    snprintf(name, sizeof name, "%.16s.%u", t->name, t->copies_made++);
+    if (!ok || !clone_step(a, t, a_make(a, t->dir, name, S_IFREG | 0644, true), "making a copy"))
+        return;
+    copy = turns_new(t->c, name, t->base);
+    copy->ino = a->ino;
+    if (clone_step(a, t, handle_open(a, &to, copy->ino, TC_OPEN_WRITE), "opening a copy")) {
+        ok = same_life(a, t, h) && clone_step(a, t, a_clone(a, to.f, h->f, 0, piece), "clone");
+        if (ok && piece < size)
+            ok = same_life(a, t, h) && clone_step(a, t, a_clone(a, to.f, h->f, piece, UINT32_MAX), "clone");
+        handle_close(a, &to);
+        if (ok && same_life(a, t, h) && !life_may_lose(a->c, t->life)) {
+            copy->view = true;
+            copy->life = t->life;
+            last(copy)->size = last(t)->size;
+            memcpy(last(copy)->bytes, last(t)->bytes, WINDOW);
+            *slot = TAKE(copy);
+        }
+    }
+    turns_free(copy);
+}
+
+static void copy_back(struct actor *a, struct turns *t, struct handle *h, struct turns *copy)
+{
+    struct handle from;
+    struct image *i;
+    int r;
+
+    if (truncate_to(a, t, 0) || !same_life(a, t, h) || !clone_step(a, t, handle_open(a, &from, copy->ino, TC_OPEN_READ), "opening a copy"))
+        return;
+    i = push(t);
+    i->size = last(copy)->size;
+    memcpy(i->bytes, last(copy)->bytes, WINDOW);
+    r = a->cl->kills == h->kills ? a_clone(a, h->f, from.f, 0, UINT32_MAX) : ACTOR_KILLED;
+    handle_close(a, &from);
+    if (r == 0)
+        settle(t);
+    if (r == -TC_E_OPNOTSUPP)
+        r = a->cl->kills == h->kills ? a_write(a, h->f, i->bytes, i->size, 0, false) : ACTOR_KILLED;
+    if (!clone_step(a, t, r, "clone of a copy")) {
+        t->uncertain = true;
+        t->ghost_until = sim_now(a->c->s) + 60 * NS_PER_S;
+    }
+}
+
+static void do_clone(struct actor *a, struct turns *t, struct handle *h)
+{
+    struct turns **slot = &t->copies[sim_below(&a->rng, COPIES_MAX)];
+    uint64_t what = sim_below(&a->rng, 3);
+
+    if (*slot && what == 0)
+        turns_verify(a, *slot);
+    else if (*slot && what == 1 && !t->base && t->n_images < IMAGES_MAX - 2)
+        copy_back(a, t, h, *slot);
+    else if (t->base + last(t)->size)
+        copy_make(a, t, h, slot);
+}
+
 static void turns_work(struct actor *a, struct turns *t)
 {
     struct handle h;
@@ -383,7 +471,7 @@ static void turns_work(struct actor *a, struct turns *t)
             do_sync(a, t, &h);
             continue;
         }
-        switch (sim_below(&a->rng, 13)) {
+        switch (sim_below(&a->rng, a->c->opt.clones ? 18 : 13)) {
         case 0 ... 5:
             do_write(a, t, &h);
             break;
@@ -398,6 +486,9 @@ static void turns_work(struct actor *a, struct turns *t)
             break;
         case 9:
             do_rising(a, t, &h);
+            break;
+        case 13 ... 17:
+            do_clone(a, t, &h);
             break;
         default:
             (void)read_all(a, t, &h); /* judges by itself */
@@ -435,4 +526,8 @@ void turns_verify(struct actor *a, struct turns *t)
     if ((t->view || late_data_closed(a, t)) && read_all(a, t, &h))
         do_stat(a, t);
     handle_close(a, &h);
+    for (unsigned i = 0; i < COPIES_MAX && !a->c->failed; i++) {
+        if (t->copies[i])
+            turns_verify(a, t->copies[i]);
+    }
 }

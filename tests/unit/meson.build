@@ -109,6 +109,10 @@ test('test-fsm-quota',
   executable('test-fsm-quota', 'test-fsm-quota.c', fsm_world_src, include_directories: include_directories('..'),
     dependencies: [check_dep, meta_fsm_dep]),
   protocol: 'tap', suite: 'unit', timeout: 60, env: unit_env)
+test('test-fsm-clone',
+  executable('test-fsm-clone', 'test-fsm-clone.c', fsm_world_src, wire_gen_src,
+    include_directories: include_directories('..'), dependencies: [check_dep, meta_fsm_dep]),
+  protocol: 'tap', suite: 'unit', timeout: 120, env: unit_env)
 test('test-fsm-past',
   executable('test-fsm-past', 'test-fsm-past.c', fsm_world_src, pen_src, wire_gen_src,
     include_directories: include_directories('..'), dependencies: [check_dep, meta_fsm_dep]),

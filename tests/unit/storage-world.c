@@ -119,7 +119,7 @@ static void on_msg(void *arg, uint64_t peer, struct buf *head, struct buf *paylo
         break;
     }
     case MSG_INO_CHECK: {
-        struct ino_kept kept = {0, {f->kept, f->n_kept}};
+        struct ino_kept kept = {.kept = {f->kept, f->n_kept}};
         struct ino_check_res res = {.trims = {f->trims, f->n_trims}, .kept = {&kept, f->n_kept ? 1 : 0}, .made = f->made};
         uint8_t states[1024], held[1024];
 

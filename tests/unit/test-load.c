@@ -129,6 +129,47 @@ static void masked(bool snapshot)
     }
 }
 
+static int share(struct world *w, uint64_t to, uint64_t from)
+{
+    struct clone_req req = {.ctx = world_ctx(w), .ino = to, .from = from, .len = 5000};
+
+    return world_apply(w, MSG_CLONE, &clone_req_schema, &req);
+}
+
+/* Clones keep their bases. What only a snapshot held ends, and generations go on above those that clones may have begun since. */
+START_TEST(clones)
+{
+    struct snapshot_req snap = {.ino = INO_ROOT, .name = wire_str_of("s")};
+    uint64_t f[4], ks[FSM_KEPT_MAX], orphan;
+    uint32_t made;
+
+    ck_assert_int_eq(world_apply(&old, CMD_LEVEL, &cmd_level_schema, &(struct cmd_level){.level = LEVEL_CLONES}), 0);
+    ck_assert_int_eq(world_apply(&old, CMD_CLONES, &empty_msg_schema, &(struct empty_msg){0}), 0);
+    for (int i = 0; i < 4; i++)
+        f[i] = w_find(&old, (char[]){'f', '0', (char)('0' + i), 0});
+    for (int i = 0; i < 2; i++) {
+        ck_assert_int_eq(w_get_x(&old, f[i]), 0);
+        ck_assert_int_eq(w_commit(&old, (struct commit_item){.ino = f[i], .has_size = true, .size = 5000, .action = COMMIT_RELEASE}), 0);
+        ck_assert_int_eq(share(&old, f[i + 2], f[i]), 0);
+    }
+    snap.ctx = world_ctx(&old);
+    ck_assert_int_eq(world_apply(&old, MSG_SNAPSHOT, &snapshot_req_schema, &snap), 0);
+    ck_assert_int_eq(w_truncate(&old, f[3], 0, 0), 0);
+    new.now = old.now + 100000 * (60 * NS_PER_S);
+    restore(LEVEL_NOW);
+    new.session = world_session(&new);
+    ck_assert_uint_eq(fsm_orphans(new.f, 0, &orphan, 1), 1);
+    for (int i = 0; i < 2; i++) /* the entry may come twice */
+        ck_assert_int_eq(w_reap(&new, orphan), 0);
+    ck_assert_int_eq(fsm_kept(new.f, f[0], ks, &made), 1);
+    ck_assert_int_eq(fsm_kept(new.f, f[1], ks, &made), 0);
+    ck_assert_uint_eq(w_attr(&new, f[2]).bases.items[0].file, f[0]);
+    ck_assert_int_eq(w_get_x(&new, f[0]), 0);
+    ck_assert_uint_gt(epoch_gen(new.entry.grant.epoch), 101024);
+    ck_assert_uint_le(epoch_gen(new.entry.grant.epoch), fsm_snapshots_made(new.f));
+}
+END_TEST
+
 /* A file that nobody has is made longer: the size of before counts. */
 START_TEST(masks_what_truncate_adds)
 {
@@ -194,6 +235,7 @@ int main(void)
     tcase_add_test(tc, masks);
     tcase_add_test(tc, masks_what_truncate_adds);
     tcase_add_test(tc, masks_above_a_snapshot);
+    tcase_add_test(tc, clones);
     tcase_add_test(tc, words);
     suite_add_tcase(s, tc);
     sr = srunner_create(s);

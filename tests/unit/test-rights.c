@@ -58,7 +58,7 @@ static const struct {
     {MSG_QUOTA, 'o'},          {MSG_STORE_REGISTER, 's'}, {MSG_STORE_BEAT, 's'},    {MSG_WRITE, 's'},
     {MSG_READ, 's'},           {MSG_MANIFEST, 's'},       {MSG_SIZE_QUERY, 's'},    {MSG_RECONCILE, 's'},
     {MSG_STORE_STATUS, 'r'},   {MSG_CHUNK_SEEK, 'r'},     {MSG_SCRUB, 'r'},         {MSG_RAFT, 's'},
-    {MSG_RAFT_RAISED, 's'},
+    {MSG_RAFT_RAISED, 's'},    {MSG_CLONE, 'w'},          {MSG_CLONE_TREE, 'w'},
 };
 
 static void judge(uint32_t type, const void *msg, char least)
@@ -160,6 +160,8 @@ static const struct {
     {MSG_STREAM, "ops.ino"}, /* and those in its bodies: in_a_batch */
     {MSG_TRASH, "dir to"}, /* and the directories of a list: in_a_batch */
     {MSG_SNAPSHOT, "ino"},
+    {MSG_CLONE, "ino from"},
+    {MSG_CLONE_TREE, "from to"},
     {MSG_QUOTA, "-"},
     {MSG_STORE_REGISTER, "-"},
     {MSG_STORE_BEAT, "-"},

@@ -506,6 +506,7 @@ static uint64_t after(struct tc_client *c, uint16_t type, const void *req)
     case MSG_TRASH:
     case MSG_TRASH_LIST:
     case MSG_SNAPSHOT:
+    case MSG_CLONE_TREE:
         return last;
     case MSG_SETATTR: /* what is about one file's data waits for that file alone */
         return ((const struct setattr_req *)req)->mask & SET_SIZE ? op_of(c, ((const struct setattr_req *)req)->ino) : last;

@@ -94,7 +94,7 @@ void kept_incarnation(struct link *l)
 /* Others matter to this client alone: the next process begins without them. A lock that is asked for again is the same lock. */
 static bool is_callers(uint16_t type)
 {
-    return (type >= MSG_MAKE && type <= MSG_REMOVEXATTR) || type == MSG_TRASH || type == MSG_SNAPSHOT;
+    return (type >= MSG_MAKE && type <= MSG_REMOVEXATTR) || type == MSG_TRASH || type == MSG_SNAPSHOT || type == MSG_CLONE_TREE;
 }
 
 void kept_numbered(struct link *l, const struct rpc *r)

@@ -20,6 +20,11 @@ struct clone_call {
     uint64_t end;     /* the result */
 };
 
+static uint64_t clone_min(const struct tc_client *c)
+{
+    return c->cfg.clone_min ? c->cfg.clone_min : CLONE_MIN;
+}
+
 static void clone_done(struct rpc *r, int status, const void *res)
 {
     struct clone_call *k = r->arg;
@@ -67,7 +72,7 @@ static bool is_worth(const struct clone_call *k, uint64_t size)
     struct attr from;
 
     inode_attr(k->from->ino, &from);
-    if (from.size < CLONE_MIN || from.size <= k->req.off || from.data_state >= DATA_UNCLEAN || size > k->req.off)
+    if (from.size < clone_min(k->call.c) || from.size <= k->req.off || from.data_state >= DATA_UNCLEAN || size > k->req.off)
         return false;
     return size == 0 || (to->attr.unwritten && !to->x);
 }
@@ -78,7 +83,8 @@ static void clone_tick(struct tc_call *call)
     struct inode *to = call->ino, *from = k->from->ino;
     struct attr a;
 
-    if (!call->c->link.clones || to == from || call->file->failed || k->from->failed) {
+    inode_attr(from, &a);
+    if (!call->c->link.clones || to == from || call->file->failed || k->from->failed || a.size < clone_min(call->c)) {
         call_finish(call, -TC_E_OPNOTSUPP);
         return;
     }
@@ -189,11 +195,11 @@ static void layers_answer(struct tc_call *call, int status)
 static const struct call_kind layers_kind = {
     .size = sizeof(struct tc_call), .op = MOUNT_OP_GETATTR, .tick = layers_tick, .answer = layers_answer, .fini = call_unpin};
 
-struct tc_call *tc_layers(struct tc_client *c, struct tc_file *f, tc_layers_fn *fn, void *arg)
+struct tc_call *tc_layers(struct tc_client *c, uint64_t ino, tc_layers_fn *fn, void *arg)
 {
     struct tc_call *call = call_op(&c->calls, &layers_kind, arg);
 
     call->fn.layers = fn;
-    call_file(call, f);
+    call_pin(call, inode_get(c, ino));
     return call_start(call);
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The trash (PROTOCOL 14) and schedules of snapshots (13.17): questions and orders for the leader. What they change is recalled from
- * this client as from all others: so nothing of it is judged or kept here.
+ * The trash (PROTOCOL 14), schedules of snapshots (13.17) and clones of trees (16.8): questions and orders for the leader. What they
+ * change is recalled from this client as from all others: so nothing of it is judged or kept here.
  */
 #include "client/ops/ops.h"
 
@@ -38,6 +38,7 @@ static void trash_tick(struct tc_call *call)
         struct trash_list_req trash_list;
         struct snapshot_req snapshot;
         struct snapshot_list_req snapshot_list;
+        struct clone_tree_req clone_tree;
     } req;
     int r;
 
@@ -115,4 +116,13 @@ struct tc_call *tc_snapshot_list(struct tc_client *c, uint64_t dir, uint32_t aft
 
     req_has_ctx(&req);
     return start(c, &list_kind, MSG_SNAPSHOT_LIST, wire_encode(&snapshot_list_req_schema, &req), fn, arg);
+}
+
+struct tc_call *tc_clone_tree(struct tc_client *c, const struct clone_tree_req *req, tc_bytes_fn *fn, void *arg)
+{
+    struct clone_tree_req with = *req;
+
+    with.ctx = (struct req_ctx){0};
+    req_has_ctx(&with);
+    return start(c, &change_kind, MSG_CLONE_TREE, wire_encode(&clone_tree_req_schema, &with), fn, arg);
 }

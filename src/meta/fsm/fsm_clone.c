@@ -83,22 +83,13 @@ int op_clone(struct fsm *f, const struct clone_req *req)
 /* The file as it is, without a name. It takes over the blocks that are counted for @in. */
 static struct inode *file_again(struct fsm *f, const struct inode *in, struct inode *state)
 {
-    struct inode *old = inode_new(f, ino_made_in(f->next_ino++, in->ino));
+    struct inode *old = inode_again(f, in, in->ino);
 
-    old->mode = in->mode;
-    old->uid = in->uid;
-    old->gid = in->gid;
-    old->atime = in->atime;
-    old->mtime = in->mtime;
-    old->ctime = old->btime = f->now;
-    old->epoch = f->epoch_floor + 1;
-    old->clean = true;
-    old->change = f->change_base + f->index;
-    xattrs_copy(f, in, old);
+    old->btime = f->now;
+    old->epoch++;
     base_set(f, old, state, in->size);
     old->base.blocks = in->base.blocks;
     inode_blocks_set(f, old, in->blocks);
-    f->n_inodes++;
     return old;
 }
 

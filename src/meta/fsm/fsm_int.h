@@ -441,6 +441,11 @@ void state_reap(struct fsm *f, struct inode *state);
 int op_clone(struct fsm *f, const struct clone_req *req);
 void cut_keep(struct fsm *f, struct inode *in); /* it is about to be cut to nothing */
 
+/* ---- fsm_clone_tree.c ---- */
+int op_clone_tree(struct fsm *f, const struct clone_tree_req *req);
+bool clone_tree_begun(struct fsm *f, const struct inode *root); /* and not whole yet */
+void clone_tree_end(struct fsm *f, const struct inode *root, uint32_t *left); /* at most *left of its rows go; if some is left, all have */
+
 /* ---- fsm_busy.c ---- */
 void busy_written(struct fsm *f, const struct inode *in); /* its row is: each time */
 void busy_unload(struct fsm *f);
@@ -503,6 +508,11 @@ static inline uint64_t trash_blocks(const struct inode *in)
 }
 /* What @dir, an orphan, still has of names goes, at most *left of them. True: there are none. */
 bool trash_emptied(struct fsm *f, struct inode *dir, uint32_t *left);
+/* A new inode in @share's share with the attributes of @old; without names, size and data. */
+struct inode *inode_again(struct fsm *f, const struct inode *old, uint64_t share);
+void name_put(struct fsm *f, struct inode *dir, uint64_t cookie, struct wire_str name, struct inode *in); /* it leads to @in from now on */
+/* The directory @in, which has no place and keeps what is in it, is @name in the trash of @dir. Returns its id. */
+uint64_t trash_tree(struct fsm *f, struct inode *dir, struct wire_str name, struct inode *in, uint64_t until);
 int op_trash(struct fsm *f, const struct trash_req *req);
 int op_trash_due(struct fsm *f, const struct cmd_trash *cmd);
 int trash_load(struct fsm *f);
@@ -510,6 +520,7 @@ bool trash_has(struct fsm *f, const struct inode *dir); /* with a directory abov
 
 /* ---- fsm_trash_rows.c ------------------------------------------------------------------------ */
 enum trash_rows {
+    TRASH_CLONES = 'c', /* directory that is being cloned, what is still to do: fsm_clone_tree.c */
     TRASH_KEEPS = 'k', /* directory, 0: seconds */
     TRASH_NAMES = 'n', /* directory, id: struct fsm_trash */
     TRASH_PARTS = 'p', /* directory that comes back, removed directory in it: its new inode */

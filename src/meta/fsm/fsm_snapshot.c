@@ -270,7 +270,7 @@ int snapshot_make(struct fsm *f, const struct inode *dir, struct wire_str name, 
 
     if (dir->nlink == 0 || trash_has(f, dir))
         return -TC_E_NOENT;
-    if (snapshot_find(p, dir->ino, name))
+    if (name.n && snapshot_find(p, dir->ino, name)) /* that of a clone has none */
         return -TC_E_EXIST;
     if (p->n >= SNAPSHOTS_MAX || p->made >= SNAPSHOTS_EVER)
         return -TC_E_MLINK;

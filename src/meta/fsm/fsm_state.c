@@ -35,6 +35,14 @@ bool base_alone(const struct fsm *f, const struct inode *in)
     return in->base.state && in->epoch == in->base.epoch && in->epoch >= f->epoch_floor; /* else a dump does not know */
 }
 
+/* No snapshot shows that, so the row is not kept for one. */
+static void generation_close(struct fsm *f, struct inode *in, bool closed)
+{
+    in->closed = closed;
+    if (!in->dirty)
+        inode_put(f, in);
+}
+
 /* ---- kept ---- */
 
 /* The state that shows what @in has; 0: there is none yet. */
@@ -124,10 +132,8 @@ struct inode *state_keep(struct fsm *f, uint64_t file, const struct inode *in, u
     if (bases_count(f, in) >= BASES_MAX || !file_has_room(f, file, per_hour) || !past_generation(f, inode_gen(f, in) + 1))
         return NULL;
     live = fsm_inode_get(f, file);
-    if (live && inode_gen(f, live) == inode_gen(f, in)) { /* also of a snapshot, which may end first */
-        live->closed = true;
-        inode_dirty(f, live);
-    }
+    if (live && inode_gen(f, live) == inode_gen(f, in)) /* also of a snapshot, which may end first */
+        generation_close(f, live, true);
     return state_new(f, file, in);
 }
 
@@ -153,8 +159,7 @@ static void state_trim(struct fsm *f, const struct inode *state)
     if (!live) {
         gc_add(f, file, 0, UINT64_MAX, state->bound);
     } else if (inode_gen(f, live) < state->state.below) { /* nothing was written since: the generation goes on */
-        live->closed = false;
-        inode_dirty(f, live);
+        generation_close(f, live, false);
     } else {
         if (!live->n_horizon || live->horizon[0].size >= CHUNK_SIZE)
             gc_add(f, file, 0, 0, state->bound);

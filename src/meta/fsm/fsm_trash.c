@@ -85,6 +85,20 @@ void trash_take(struct fsm *f, struct inode *dir, struct wire_str name, struct i
     inode_dirty(f, in);
 }
 
+uint64_t trash_tree(struct fsm *f, struct inode *dir, struct wire_str name, struct inode *in, uint64_t until)
+{
+    struct fsm_trash t = {.dir = dir->ino, .id = ++f->trash_id, .ino = in->ino, .mode = S_IFDIR, .removed = f->now, .until = until,
+                          .name = name, .session = f->res->session};
+
+    trash_put(f, &t);
+    hold(dir, &t, f->now, dir->mtime);
+    in->trash.names = 1;
+    in->parent = INO_ROOT;
+    f->trash_names++;
+    inode_dirty(f, dir);
+    return t.id;
+}
+
 /* ---- out of it ------------------------------------------------------------------------------- */
 
 /* @dir does not hold it any more; the inode is as it was. */
@@ -184,6 +198,7 @@ bool trash_emptied(struct fsm *f, struct inode *dir, uint32_t *left)
     if (!S_ISDIR(dir->mode) || fsm_level(f) < LEVEL_TRASH)
         return true;
     parts_end(f, dir, left);
+    clone_tree_end(f, dir, left);
     if (dir->trash.held) {
         it = row_iter(f, &bounds, key_trash(TRASH_NAMES, dir->ino, 0), key_trash(TRASH_NAMES, dir->ino + 1, 0));
         for (; *left && kv_iter_valid(it); kv_iter_next(it), --*left) {
@@ -258,34 +273,43 @@ static bool is_owner(const struct inode *dir, uint32_t uid)
     return uid == 0 || dir->uid == uid;
 }
 
-/* A directory like @old, without names, above which is @parent. */
-static struct inode *dir_again(struct fsm *f, const struct inode *old, uint64_t parent)
+struct inode *inode_again(struct fsm *f, const struct inode *old, uint64_t share)
 {
-    struct inode *in = inode_new(f, ino_made_in(f->next_ino++, old->ino));
-    const struct trash_keep *keep = trash_keep_find(f, old->ino);
+    struct inode *in = inode_new(f, ino_made_in(f->next_ino++, share));
 
     in->mode = old->mode;
     in->uid = old->uid;
     in->gid = old->gid;
-    in->nlink = 2;
-    in->parent = parent;
+    in->nlink = S_ISDIR(in->mode) ? 2 : 0;
     in->epoch = f->epoch_floor;
     in->atime = old->atime;
-    in->mtime = old->trash.first ? old->trash.mtime : old->mtime;
+    in->mtime = old->mtime;
     in->btime = old->btime;
     in->ctime = f->now;
-    in->clean = in->tells = true;
+    in->clean = true;
+    in->tells = S_ISDIR(in->mode);
     in->change = f->change_base + f->index;
     f->n_inodes++;
-    if (keep)
-        trash_keep_set(f, in->ino, keep->seconds);
-    schedule_copy(f, old->ino, in->ino);
     xattrs_copy(f, old, in);
     return in;
 }
 
-/* @name of @dir leads to @in from now on. */
-static void name_back(struct fsm *f, struct inode *dir, uint64_t cookie, struct wire_str name, struct inode *in)
+/* A directory like @old, without names, above which is @parent. */
+static struct inode *dir_again(struct fsm *f, const struct inode *old, uint64_t parent)
+{
+    struct inode *in = inode_again(f, old, old->ino);
+    const struct trash_keep *keep = trash_keep_find(f, old->ino);
+
+    in->parent = parent;
+    if (old->trash.first)
+        in->mtime = old->trash.mtime;
+    if (keep)
+        trash_keep_set(f, in->ino, keep->seconds);
+    schedule_copy(f, old->ino, in->ino);
+    return in;
+}
+
+void name_put(struct fsm *f, struct inode *dir, uint64_t cookie, struct wire_str name, struct inode *in)
 {
     uint64_t blocks = trash_blocks(in);
 
@@ -349,7 +373,7 @@ static void part_back(struct fsm *f, struct inode *root, struct inode *old, stru
     if (S_ISDIR(in->mode) && in->nlink == 0) {
         struct inode *again = dir_again(f, in, dir->ino);
 
-        name_back(f, dir, slot.cookie, t->name, again);
+        name_put(f, dir, slot.cookie, t->name, again);
         if (in->trash.held) { /* what was in it follows; until then it is needed */
             uint64_t be = htobe64(again->ino);
 
@@ -359,7 +383,7 @@ static void part_back(struct fsm *f, struct inode *root, struct inode *old, stru
     } else {
         if (S_ISDIR(in->mode))
             parts_join(f, in, root);
-        name_back(f, dir, slot.cookie, t->name, in);
+        name_put(f, dir, slot.cookie, t->name, in);
     }
     name_ends(f, in);
     if (in->nlink == 0 && !in->trash.names)
@@ -475,6 +499,8 @@ static int restore_check(struct fsm *f, const struct trash_req *req, struct rest
     r->in = fsm_inode_get(f, r->t.ino);
     if (!r->in)
         return -TC_E_DAMAGED;
+    if (clone_tree_begun(f, r->in))
+        return -TC_E_NOENT;
     status = dslot_find(f, r->to->ino, req->name, &r->slot);
     if (status < 0)
         return status;
@@ -510,7 +536,7 @@ static int restore(struct fsm *f, const struct trash_req *req, struct trash_res 
     res->ino = r.in->ino;
     if (!res->more) {
         let_go(f, r.from, &r.t);
-        name_back(f, r.to, r.slot.cookie, req->name, r.in);
+        name_put(f, r.to, r.slot.cookie, req->name, r.in);
         name_ends(f, r.in);
         r.to->mtime = r.to->ctime = f->now;
         res->names = 1;
@@ -575,7 +601,6 @@ static int keep(struct fsm *f, const struct trash_req *req)
 /* DROP of a name: a directory leaves its place whole, with the names of all that is in it. NODATA: it would not be kept. */
 static int take(struct fsm *f, const struct trash_req *req, struct trash_res *res)
 {
-    struct fsm_trash t = {.dir = req->dir, .mode = S_IFDIR, .removed = f->now, .name = req->name, .session = f->res->session};
     struct inode *dir, *in;
     struct dslot slot = {0};
     uint64_t seconds;
@@ -595,20 +620,14 @@ static int take(struct fsm *f, const struct trash_req *req, struct trash_res *re
     seconds = trash_keep_of(f, in, NULL);
     if (!seconds || f->snapshots) /* a directory below it may have some of its own, and has to stay */
         return -TC_E_NODATA;
-    t.ino = res->ino = in->ino;
-    t.id = ++f->trash_id;
-    t.until = f->now + seconds * NS_PER_S;
-    trash_put(f, &t);
-    hold(dir, &t, f->now, dir->mtime);
+    res->ino = in->ino;
     dslot_del(f, dir->ino, slot.cookie, 0);
     usage_name_gone(f, dir, slot.cookie, in);
-    in->trash.names = 1;
-    in->parent = INO_ROOT;
+    (void)trash_tree(f, dir, req->name, in, f->now + seconds * NS_PER_S);
     in->ctime = f->now;
     dir->size--;
     dir->nlink--;
     dir->mtime = dir->ctime = f->now;
-    f->trash_names++;
     inode_touch(f, dir);
     inode_touch(f, in);
     return 0;

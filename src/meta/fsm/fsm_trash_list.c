@@ -196,7 +196,7 @@ static void add(struct looking *l, const struct fsm_trash *t, struct wire_str pa
     if (t->removed < req->since || (req->name.n && (req->name.n != t->name.n || memcmp(req->name.p, t->name.p, t->name.n) != 0)))
         return;
     in = inode_peek(l->f, t->ino, &l->room);
-    if (!in)
+    if (!in || (in->nlink && clone_tree_begun(l->f, in)))
         return;
     s = session_find(l->f, t->session);
     it = &l->res->items.items[l->res->items.n++];

@@ -278,7 +278,7 @@ static const struct snapshot *list_find(struct fsm *f, uint64_t dir, struct wire
 /* What list_find() says of its name, without a look at all others. */
 bool view_shows(struct fsm *f, uint64_t dir, const struct snapshot *s)
 {
-    const struct inode *in = fsm_inode_get(f, dir);
+    const struct inode *in = s->name_len ? fsm_inode_get(f, dir) : NULL;
 
     for (; in && in->ino != s->dir; in = fsm_inode_get(f, in->parent)) {
         const struct snapshot *nearer = NULL;

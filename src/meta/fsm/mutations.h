@@ -33,7 +33,8 @@ enum mutation_traits {
     X(STREAM,        stream_req,        op_stream,      NULL,             NULL,         NULL,         NULL,       0) \
     X(TRASH,         trash_req,         op_trash,       trash_concerns,   trash_names,  trash_tells,  NULL,       0) \
     X(SNAPSHOT,      snapshot_req,      op_snapshot,    NULL,             NULL,         NULL,         NULL,       0) \
-    X(CLONE,         clone_req,         op_clone,       clone_concerns,   NULL,         NULL,         clone_waits, GROWS)
+    X(CLONE,         clone_req,         op_clone,       clone_concerns,   NULL,         NULL,         clone_waits, GROWS) \
+    X(CLONE_TREE,    clone_tree_req,    op_clone_tree,  NULL,             NULL,         NULL,         NULL,       GROWS)
 /* clang-format on */
 
 /* SESSION_OPEN is the one mutation besides: it has no session yet (fsm.c: orders). */

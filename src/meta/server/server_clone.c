@@ -54,17 +54,17 @@ static int clones_ask(struct meta_server *s)
 
 bool clone_refuses(struct meta_server *s, const struct request *q)
 {
-    const struct clone_req *req = q->msg;
+    bool question = q->type == MSG_CLONE && ((const struct clone_req *)q->msg)->len == 0;
     int r;
 
-    if (q->type != MSG_CLONE)
+    if (q->type != MSG_CLONE && q->type != MSG_CLONE_TREE)
         return false;
-    r = req->len && !fsm_clones_on(s->fsm) ? -TC_E_OPNOTSUPP : clones_ask(s); /* only a question raises the level */
-    if (r == 0 && req->len)
-        return false;
-    server_reply(s, q->peer, q->id, q->type, r == -TC_E_AGAIN ? -TC_E_BACKPRESSURE : r, r ? NULL : &entry_res_schema,
-                 r ? NULL : &(struct entry_res){0});
-    return true;
+    r = question || fsm_clones_on(s->fsm) ? clones_ask(s) : -TC_E_VERSION; /* a plain cp raises no level */
+    if (r < 0)
+        server_reply(s, q->peer, q->id, q->type, r == -TC_E_AGAIN ? -TC_E_BACKPRESSURE : r, NULL, NULL);
+    else if (question)
+        server_reply(s, q->peer, q->id, q->type, 0, &entry_res_schema, &(struct entry_res){0});
+    return r < 0 || question;
 }
 
 int clone_unreadable(struct meta_server *s, const struct meta_session *x, uint64_t ino)

@@ -549,6 +549,7 @@ void x_recall(struct meta_server *s, struct meta_op *op, uint64_t ino, const str
 void snapshot_ask_dirs(struct meta_op *op, uint64_t dir); /* @op waits for the end of every D below it */
 void snapshot_freed(struct meta_op *op); /* of any kind */
 void snapshots_tick(struct meta_server *s, uint64_t now);
+uint64_t snapshot_wanted(uint16_t type, const void *msg); /* the directory of which this request makes one; 0: none */
 bool stores_keep_past(struct meta_server *s);
 /* Somebody wants what needs that, and @level. 0; AGAIN: soon; OPNOTSUPP: status names the member or the store that is too old. */
 int past_ask(struct meta_server *s, uint32_t level);

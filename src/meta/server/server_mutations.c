@@ -143,7 +143,7 @@ static void mutation_ready(struct meta_op *op)
 
     if (op->proposed)
         return;
-    if (op->type == MSG_SNAPSHOT) {
+    if (snapshot_wanted(op->type, op->msg)) {
         snapshot_ready(op);
         return;
     }
@@ -284,7 +284,7 @@ struct meta_op *op_once(struct meta_server *s, const struct request *q, uint64_t
         op_join(op, q);
         return NULL;
     }
-    if (dir_refuses(s, q) || snapshot_refuses(s, q) || quota_refuses(s, q) || clone_refuses(s, q))
+    if (dir_refuses(s, q) || clone_refuses(s, q) || snapshot_refuses(s, q) || quota_refuses(s, q))
         return NULL;
     op = op_new(s, OP_MUTATION, q);
     if (!op) {

@@ -185,9 +185,19 @@ static void gate_begin(struct meta_op *op, uint64_t dir)
         server_turn(op->s);
 }
 
+uint64_t snapshot_wanted(uint16_t type, const void *msg)
+{
+    const struct snapshot_req *req = msg;
+    const struct clone_tree_req *clone = msg;
+
+    if (type == MSG_CLONE_TREE)
+        return clone->id || ino_is_view(clone->from) ? 0 : clone->from;
+    return type == MSG_SNAPSHOT && !req->remove && !req->has_schedule ? req->ino : 0;
+}
+
 bool snapshot_takes(struct meta_op *op)
 {
-    const struct snapshot_req *req = op->msg;
+    uint64_t dir = snapshot_wanted(op->type, op->msg);
 
     for (unsigned i = 0; i < op->n_inos; i++) {
         if (ino_is_view(op->inos[i])) {
@@ -196,10 +206,9 @@ bool snapshot_takes(struct meta_op *op)
             return true;
         }
     }
-    if (op->type != MSG_SNAPSHOT || req->remove || req->has_schedule)
-        return false;
-    gate_begin(op, req->ino);
-    return true;
+    if (dir)
+        gate_begin(op, dir);
+    return dir;
 }
 
 void snapshot_ready(struct meta_op *op)
@@ -380,12 +389,12 @@ bool snapshot_refuses(struct meta_server *s, const struct request *q)
     const struct snapshot_req *req = q->msg;
     int r;
 
-    if (q->type != MSG_SNAPSHOT)
+    if (q->type != MSG_SNAPSHOT && q->type != MSG_CLONE_TREE)
         return false;
     r = may_make(s);
-    if (r == 0 && req->has_schedule)
+    if (r == 0 && q->type == MSG_SNAPSHOT && req->has_schedule)
         r = may_schedule(s);
-    if (r == -TC_E_AGAIN || (r == 0 && !req->remove && !req->has_schedule && s->lead->gate))
+    if (r == -TC_E_AGAIN || (r == 0 && snapshot_wanted(q->type, q->msg) && s->lead->gate))
         r = -TC_E_BACKPRESSURE; /* it is asked again */
     if (r < 0)
         server_reply(s, q->peer, q->id, q->type, r, NULL, NULL);

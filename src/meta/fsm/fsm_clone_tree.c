@@ -1,0 +1,295 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * A tree is cloned (PROTOCOL 16.8): from a snapshot, some hundred names an entry, below a directory that nobody can see.
+ *
+ *   begun ──entry by entry──► whole ──restored, as any name of the trash──► in the tree
+ *     └───────┴── nobody goes on for two minutes, or it is dropped ──► orphan ──► reaped
+ *
+ * That directory is a name in the trash of the place where it is to be. So it is there whole or not at all, and what was begun and left
+ * goes by itself. The snapshot has no name if it was made for this, and ends with the work.
+ *
+ * Rows, by the new directory: the snapshot; directories that are still to be filled; files with several names that were met.
+ */
+#include "meta/fsm/fsm_past.h"
+
+#define STEP_NAMES 256u               /* of one entry: others wait for it */
+#define BEGUN_NS (120 * NS_PER_S)     /* for which it waits for its next step */
+#define XATTR_BYTES_A_NAME 4096u
+
+enum { ROW_SNAPSHOT, ROW_TO_FILL, ROW_LINKED };
+
+struct work {
+    struct inode *root;
+    const struct snapshot *snapshot;
+    uint32_t left; /* names */
+    struct clone_tree_res res;
+};
+
+static struct key work_key(const struct inode *root, uint64_t kind, uint64_t ino)
+{
+    return key_trash(TRASH_CLONES, root->ino, kind << 62 | ino);
+}
+
+static void work_put(struct fsm *f, struct key k, uint64_t a, uint64_t b)
+{
+    uint8_t row[16];
+    struct rowbuf buf = {row, row + sizeof(row), false};
+
+    put_u64(&buf, a);
+    put_u64(&buf, b);
+    row_put(f, k, row, sizeof(row));
+}
+
+/* Its first number; 0: there is no such row. */
+static uint64_t work_get(struct fsm *f, struct key k)
+{
+    struct kv_value v = {0};
+    struct rowget g;
+    uint64_t a;
+
+    if (row_get(f, k, &v) < 0)
+        return 0;
+    g = rowget_of(value_slice(&v));
+    a = get_u64(&g);
+    kv_value_free(&v);
+    return a;
+}
+
+static struct snapshot *snapshot_of(struct fsm *f, const struct inode *root)
+{
+    uint64_t k = work_get(f, work_key(root, ROW_SNAPSHOT, 0));
+
+    for (uint32_t i = 0; k && i < f->past->n; i++) {
+        if (f->past->list[i]->k == k && f->past->list[i]->state == SNAPSHOT_LIVE)
+            return f->past->list[i];
+    }
+    return NULL;
+}
+
+bool clone_tree_begun(struct fsm *f, const struct inode *root)
+{
+    return S_ISDIR(root->mode) && fsm_clones_on(f) && work_get(f, work_key(root, ROW_SNAPSHOT, 0));
+}
+
+void clone_tree_end(struct fsm *f, const struct inode *root, uint32_t *left)
+{
+    struct row_bounds bounds;
+    struct snapshot *s;
+    struct kv_iter *it;
+
+    if (!clone_tree_begun(f, root))
+        return;
+    it = row_iter(f, &bounds, work_key(root, ROW_TO_FILL, 0), key_trash(TRASH_CLONES, root->ino + 1, 0));
+    for (; *left && kv_iter_valid(it); kv_iter_next(it), --*left)
+        kv_batch_del(f->batch, kv_iter_key(it));
+    row_iter_end(f, it);
+    if (!*left)
+        return;
+    s = snapshot_of(f, root);
+    if (s && !s->name_len)
+        snapshot_end(f, s);
+    row_del(f, work_key(root, ROW_SNAPSHOT, 0));
+}
+
+/* ---- one name ---- */
+
+/* Like @from, a view, but without names and data. */
+static struct inode *inode_like(struct fsm *f, const struct inode *from)
+{
+    struct inode *in = inode_again(f, from, 0);
+    struct kv_value target = {0};
+
+    in->btime = f->now;
+    in->rdev = from->rdev;
+    if (S_ISLNK(in->mode) && row_get(f, key_u64(TAB_TARGET, from->ino), &target) == 0) {
+        row_put(f, key_u64(TAB_TARGET, in->ino), target.data, target.len);
+        in->size = from->size;
+    }
+    kv_value_free(&target);
+    return in;
+}
+
+/* NULL: its data cannot be shared, and nothing was changed. */
+static struct inode *inode_clone(struct fsm *f, struct work *w, const struct inode *from)
+{
+    struct inode *state = NULL, *in;
+
+    if (S_ISREG(from->mode) && from->size) {
+        state = state_keep(f, ino_count(from->ino), from, UINT32_MAX);
+        if (!state)
+            return NULL;
+    }
+    in = inode_like(f, from);
+    if (state) {
+        in->epoch++;
+        base_set(f, in, state, from->size);
+        in->base.blocks = from->blocks + from->base.blocks;
+        w->res.bytes += in->size;
+    }
+    if (S_ISDIR(in->mode))
+        work_put(f, work_key(w->root, ROW_TO_FILL, in->ino), ino_count(from->ino), 0);
+    else if (from->nlink > 1)
+        work_put(f, work_key(w->root, ROW_LINKED, ino_count(from->ino)), in->ino, 0);
+    w->res.dirs += S_ISDIR(in->mode);
+    w->res.files += !S_ISDIR(in->mode);
+    w->left -= MIN(w->left, from->xattr_bytes / XATTR_BYTES_A_NAME);
+    return in;
+}
+
+static int name_clone(struct fsm *f, struct work *w, struct inode *dir, struct wire_str name, uint64_t ino)
+{
+    struct inode room, *in;
+    const struct inode *from;
+    struct dslot slot;
+    uint64_t linked;
+
+    if (ino_share(ino))
+        return -TC_E_XDEV; /* snapshots leave it out */
+    from = inode_peek(f, view_ino(w->snapshot->slot, ino), &room);
+    if (!from || dslot_find(f, dir->ino, name, &slot) < 0 || slot.found)
+        return -TC_E_DAMAGED;
+    linked = !S_ISDIR(from->mode) && from->nlink > 1 ? work_get(f, work_key(w->root, ROW_LINKED, ino)) : 0;
+    in = linked ? fsm_inode_get(f, linked) : inode_clone(f, w, from);
+    if (!in)
+        return -TC_E_LIMIT;
+    name_put(f, dir, slot.cookie, name, in);
+    return 0;
+}
+
+/* ---- one entry ---- */
+
+static void stuck(struct fsm *f, struct work *w, int status, uint64_t dir, struct wire_str name)
+{
+    char *path = wire_arena_alloc(&f->arena, name.n);
+
+    ASSERT(path);
+    memcpy(path, name.p, name.n);
+    w->res.status = tc_error_to_wire(status);
+    w->res.dir = dir;
+    w->res.name = (struct wire_str){path, name.n};
+    w->left = 0;
+}
+
+/* Names of @from behind @cookie come into @dir. Returns the last cookie that is done; 0: all are. */
+static uint64_t dir_fill(struct fsm *f, struct work *w, struct inode *dir, uint64_t from, uint64_t cookie)
+{
+    uint64_t view = view_ino(w->snapshot->slot, from), ino;
+    struct row_bounds bounds;
+    struct kv_iter *it = row_iter(f, &bounds, key_u64x2(TAB_DENTRY, view, cookie + 1), key_u64x2(TAB_DENTRY, view, UINT64_MAX));
+    struct wire_str name;
+    uint32_t mode;
+
+    for (; w->left && kv_iter_valid(it); kv_iter_next(it)) {
+        int r;
+
+        w->left--;
+        r = dslot_decode(kv_iter_value(it), &ino, &mode, &name) ? name_clone(f, w, dir, name, ino) : 0;
+        if (r < 0) {
+            stuck(f, w, r, from, name);
+            break;
+        }
+        cookie = key_get_u64(kv_iter_key(it), 9);
+    }
+    cookie = kv_iter_valid(it) ? MAX(cookie, 1u) : 0;
+    row_iter_end(f, it);
+    return cookie;
+}
+
+/* False: it was whole before. */
+static bool tree_fill(struct fsm *f, struct work *w)
+{
+    struct row_bounds bounds;
+    struct kv_iter *it = row_iter(f, &bounds, work_key(w->root, ROW_TO_FILL, 0), work_key(w->root, ROW_LINKED, 0));
+    bool any = kv_iter_valid(it);
+
+    pending_begin(f); /* until usage_finish() */
+    for (; w->left && kv_iter_valid(it) && !f->io_error; kv_iter_next(it)) {
+        struct inode *dir = fsm_inode_get(f, ino_count(key_get_u64(kv_iter_key(it), 10)));
+        struct rowget g = rowget_of(kv_iter_value(it));
+        uint64_t from = get_u64(&g), cookie = get_u64(&g);
+
+        if (!dir || g.bad) {
+            io_fail(f, -TC_E_DAMAGED);
+            break;
+        }
+        cookie = dir_fill(f, w, dir, from, cookie);
+        if (cookie)
+            work_put(f, work_key(w->root, ROW_TO_FILL, dir->ino), from, cookie);
+        else
+            row_del(f, work_key(w->root, ROW_TO_FILL, dir->ino));
+        w->left -= w->left > 0;
+    }
+    row_iter_end(f, it);
+    return any;
+}
+
+static int step(struct fsm *f, const struct clone_tree_req *req)
+{
+    struct work w = {.left = STEP_NAMES, .res = {.id = req->id}};
+    struct kv_value row = {0};
+    struct fsm_trash t;
+    int r = trash_get(f, req->to, req->id, &row, &t);
+
+    for (unsigned i = 0; i < STEP_NAMES / 8; i++)
+        inode_cache_trim(f); /* room for what this brings in */
+    w.root = r == 0 ? fsm_inode_get(f, t.ino) : NULL;
+    w.snapshot = w.root ? snapshot_of(f, w.root) : NULL;
+    if (w.snapshot) {
+        row_del(f, key_trash(TRASH_TIMES, t.until, t.id));
+        t.until = f->now + BEGUN_NS;
+        trash_put(f, &t);
+        w.res.more = tree_fill(f, &w);
+        if (!w.res.more) {
+            w.left = TRASH_PAIRS_MAX;
+            clone_tree_end(f, w.root, &w.left);
+            w.res.more = w.left == 0;
+        }
+        answer(f, &clone_tree_res_schema, &w.res);
+    }
+    kv_value_free(&row);
+    return w.snapshot ? 0 : -TC_E_STALE;
+}
+
+static int begin_check(struct fsm *f, const struct clone_tree_req *req, const struct inode *from, const struct inode *to)
+{
+    if (!from || !to)
+        return -TC_E_STALE;
+    if (!S_ISDIR(from->mode) || !S_ISDIR(to->mode))
+        return -TC_E_NOTDIR;
+    if (ino_share(to->ino) || (!ino_is_view(from->ino) && ino_share(from->ino)))
+        return -TC_E_XDEV;
+    if (to->nlink == 0 || trash_has(f, to))
+        return -TC_E_NOENT;
+    if (req->uid && (from->uid != req->uid || to->uid != req->uid))
+        return -TC_E_PERM;
+    return name_check(req->name);
+}
+
+static int begin(struct fsm *f, const struct clone_tree_req *req)
+{
+    struct inode *to = fsm_inode_get(f, req->to), room, *root;
+    const struct snapshot *s = ino_is_view(req->from) ? view_snapshot(f, req->from) : NULL;
+    const struct inode *from = ino_is_view(req->from) && !s ? NULL : inode_peek(f, req->from, &room);
+    struct clone_tree_res res = {.more = true, .dirs = 1};
+    int r = begin_check(f, req, from, to);
+
+    if (r == 0 && !s)
+        r = snapshot_make(f, from, wire_str_of(""), false);
+    if (r < 0)
+        return r;
+    s = s ? s : f->past->list[f->past->n - 1];
+    root = inode_like(f, from);
+    res.id = trash_tree(f, to, req->name, root, f->now + BEGUN_NS);
+    trash_added(to); /* it is no part of what is removed there */
+    work_put(f, work_key(root, ROW_SNAPSHOT, 0), s->k, 0);
+    work_put(f, work_key(root, ROW_TO_FILL, root->ino), ino_count(from->ino), 0);
+    answer(f, &clone_tree_res_schema, &res);
+    return 0;
+}
+
+int op_clone_tree(struct fsm *f, const struct clone_tree_req *req)
+{
+    if (!fsm_clones_on(f))
+        return -TC_E_VERSION;
+    return req->id ? step(f, req) : begin(f, req);
+}
