@@ -186,7 +186,8 @@ static void print(const struct clone *c, double seconds, bool json)
         return;
     }
     o = json_pack("{s:o, s:I, s:I, s:I, s:I, s:I}", "path", json_name(c->to), "files", (json_int_t)c->files, "directories",
-                  (json_int_t)c->dirs, "shared", (json_int_t)c->shared, "copied", (json_int_t)c->copied, "ms", (json_int_t)(seconds * 1000));
+                  (json_int_t)c->dirs, "shared", (json_int_t)c->shared, "copied", (json_int_t)c->copied, "ms",
+                  (json_int_t)(seconds * 1000));
     json_dumpf(o, stdout, JSON_INDENT(2));
     putchar('\n');
     json_decref(o);

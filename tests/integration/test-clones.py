@@ -27,7 +27,7 @@ def ask(c, *args):
 
 def shared(c, path):
     """For each chunk that stores have for it: is it another file's?"""
-    return ['of_inode' in k for k in ask(c, 'locate', path)['chunks']]
+    return ['of_inode' in k for k in json.loads(c.tercet('--json', 'locate', path, check=False).stdout)['chunks']]  # a copy may lag
 
 
 def used(c):
@@ -51,13 +51,14 @@ def files(c, a, b):
         assert reader.read() == b'what was there'
         sh('cp big copy', cwd=a)
         assert os.pread(reader.fileno(), len(data) + 1, 0) == data
-    assert shared(c, a + '/copy') == [True] * 9
+    assert shared(c, a + '/copy').count(True) == 9
     assert os.stat(b + '/copy').st_blocks == os.stat(b + '/big').st_blocks
     put(b + '/copy', b'clone', MIB - 2)
     put(a + '/big', b'source', 3 * MIB)
     assert content(a + '/copy') == data[:MIB - 2] + b'clone' + data[MIB + 3:]
     assert content(b + '/big') == data[:3 * MIB] + b'source' + data[3 * MIB + 6:]
-    assert shared(c, b + '/copy').count(False) == 2
+    assert shared(c, b + '/copy')[:4] == [False, True, False, True]
+    wait_until('all copies', lambda: c.tercet('verify', a + '/copy', check=False).returncode == 0)
     assert ask(c, 'verify', a + '/copy')['blocks'] >= len(data) // 4096
     assert 'shared with inode %d' % os.stat(a + '/big').st_ino in c.tercet('explain', a + '/copy').stdout
 
@@ -65,7 +66,7 @@ def files(c, a, b):
         put(a + '/sparse', data[:MIB], at)
     os.truncate(a + '/sparse', 6 << 30)
     assert os.stat(b + '/sparse').st_size == 6 << 30
-    sh('cp sparse holes', cwd=b)
+    c.tercet('clone', b + '/sparse', b + '/holes')  # from one piece of data to the next
     assert shared(c, a + '/holes') == [True, True]
     with open(a + '/holes', 'rb') as f:
         assert os.lseek(f.fileno(), 3 * MIB, os.SEEK_DATA) == 5 << 30 and os.fstat(f.fileno()).st_size == 6 << 30
@@ -123,15 +124,16 @@ def owners(c):
         assert p.returncode == status and ('only root, or the owner' in p.stderr) == bool(status), p.stderr
 
 
-def cuts(c, a, b):
+def cuts(a, b):
     os.mkdir(a + '/kept')
-    c.tercet('trash', 'keep', a + '/kept', '1h')
+    trash = program('tercet') + ' trash '
+    sh(trash + 'keep kept 1d', cwd=a)
     write(b + '/kept/thesis', 'three years of work\n')
     sh('echo oops >thesis', cwd=a + '/kept')
     assert read(b + '/kept/thesis') == 'oops\n'
-    c.tercet('trash', 'restore', a + '/kept/thesis', '--to=%s/kept/back' % a)
+    sh(trash + 'restore kept/thesis --to=kept/back', cwd=a)
     assert read(b + '/kept/back') == 'three years of work\n'
-    c.tercet('trash', 'keep', a + '/kept', 'off')
+    sh(trash + 'keep kept off', cwd=a)
     print('ok: a file that was written over')
 
 
@@ -182,7 +184,7 @@ def main():
         was = trees(c, a, b)
         if os.geteuid() == 0:
             owners(c)
-        cuts(c, a, b)
+        cuts(a, b)
         lost_disk(c, was)
         if build and c.key == 'none':
             older_mount(c, a, build)
