@@ -55,10 +55,11 @@ static const struct {
     {MSG_UNLINK, 'w'},         {MSG_RENAME, 'w'},         {MSG_SETATTR, 'w'},       {MSG_SETXATTR, 'w'},
     {MSG_REMOVEXATTR, 'w'},    {MSG_LEASE_GET_X, 'w'},    {MSG_COMMIT, 'w'},        {MSG_LOCK, 'r'},
     {MSG_LOCK_END, 'r'},       {MSG_STREAM, 'w'},         {MSG_TRASH, 'w'},          {MSG_SNAPSHOT, 'w'},
+    {MSG_CLONE, 'w'},          {MSG_CLONE_TREE, 'w'},
     {MSG_QUOTA, 'o'},          {MSG_STORE_REGISTER, 's'}, {MSG_STORE_BEAT, 's'},    {MSG_WRITE, 's'},
     {MSG_READ, 's'},           {MSG_MANIFEST, 's'},       {MSG_SIZE_QUERY, 's'},    {MSG_RECONCILE, 's'},
     {MSG_STORE_STATUS, 'r'},   {MSG_CHUNK_SEEK, 'r'},     {MSG_SCRUB, 'r'},         {MSG_RAFT, 's'},
-    {MSG_RAFT_RAISED, 's'},    {MSG_CLONE, 'w'},          {MSG_CLONE_TREE, 'w'},
+    {MSG_RAFT_RAISED, 's'},
 };
 
 static void judge(uint32_t type, const void *msg, char least)
