@@ -38,7 +38,7 @@ struct tc_client_config {
     bool read_anywhere;  /* half of the name and attribute reads go to members that do not lead: less load there, but
                           * nothing of these answers is cached */
     uint64_t dirty_age_ms; /* flush dirty data this old; 0: 1000 */
-    uint64_t clone_min;    /* a smaller file is copied, not cloned; 0: 128 KiB */
+    uint64_t clone_min;    /* a smaller file is copied, not cloned; 0: 1 MiB */
     enum tc_names names; /* when a change of a name is durable */
 
     struct keep *keep;   /* memory in which this client's state outlives the process; borrowed. NULL: it does not (docs/FUSE.md 7) */

@@ -9,7 +9,7 @@
  */
 #include "client/ops/ops.h"
 
-#define CLONE_MIN (128u << 10) /* a smaller file is copied sooner than its entries are durable */
+#define CLONE_MIN (1u << 20) /* a smaller file is copied sooner than its entries are durable */
 
 struct clone_call {
     struct tc_call call; /* about the target */
