@@ -28,8 +28,11 @@ bool mountinfo_next(FILE *f, struct mountinfo *ret)
 
     while (!found && getline(&text, &size, f) > 0) {
         const char *type = strstr(text, " - ");
+        char mode[3] = "";
 
-        found = type && sscanf(type, " - %63s", ret->type) == 1 && sscanf(text, "%*s %*s %31s %*s %4095s", ret->dev, ret->dir) == 2;
+        found = type && sscanf(type, " - %63s", ret->type) == 1 &&
+                sscanf(text, "%*s %*s %31s %*s %4095s %2s", ret->dev, ret->dir, mode) == 3;
+        ret->read_only = strcmp(mode, "ro") == 0;
     }
     free(text);
     if (found)

@@ -10,6 +10,7 @@ struct mountinfo {
     char dev[32]; /* "0:42" */
     char dir[PATH_MAX];
     char type[64]; /* "fuse.tercet" */
+    bool read_only;
 };
 
 /* The next line of @f; those on top of others come later. False: the end. */

@@ -6,6 +6,7 @@
 #include <sys/ioctl.h>
 #include <unistd.h>
 
+#include "common/mountinfo.h"
 #include "common/schedule.h"
 #include "fuse/control.h"
 #include "fuse/supervise.h"
@@ -86,6 +87,14 @@ static void trash_answered(void *arg, int status, const void *data, size_t len)
     fop_end(op);
 }
 
+/* The kernel passes ioctls on to a mount that is read-only, and says nothing of a remount. */
+static bool is_read_only(const struct tc_mount *m)
+{
+    struct mountinfo info;
+
+    return mountinfo_find(m->mountpoint, &info) && strcmp(info.type, "fuse.tercet") == 0 && info.read_only;
+}
+
 static bool is_asked(uint32_t type)
 {
     return type == MSG_TRASH || type == MSG_TRASH_LIST || type == MSG_SNAPSHOT || type == MSG_SNAPSHOT_LIST || type == MSG_CLONE_TREE;
@@ -112,6 +121,11 @@ static void trash(fuse_req_t req, fuse_ino_t node, const void *in, size_t n_in, 
     } q;
     struct fop *op = NULL;
 
+    if (n_in == sizeof(*m) && (m->type == MSG_TRASH || m->type == MSG_SNAPSHOT || m->type == MSG_CLONE_TREE) &&
+        is_read_only(mount_of(req))) {
+        fuse_reply_err(req, EROFS);
+        return;
+    }
     if (n_in == sizeof(*m) && n_out == sizeof(*m) && m->len <= sizeof(m->body) && is_asked(m->type) &&
         wire_decode(slice_of(m->body, m->len), schema_of(m->type, WIRE_REQUEST), &a, &q) == 0 &&
         (m->type != MSG_SNAPSHOT || q.schedule.has_schedule) &&
@@ -218,7 +232,10 @@ static void op_ioctl(fuse_req_t req, fuse_ino_t ino, unsigned cmd, void *arg TC_
         trash(req, ino, in, n_in, n_out);
         break;
     case TERCET_IOC_CLONES:
-        clones(req, ino);
+        if (is_read_only(mount_of(req)))
+            fuse_reply_err(req, EROFS);
+        else
+            clones(req, ino);
         break;
     case TERCET_IOC_LAYERS:
         layers(req, ino, flags);

@@ -103,6 +103,8 @@ def trees(c, a, b):
     refused(c, 'Name a directory that is there', top, a + '/nothing/new')
     refused(c, 'not on the same mount', top, b + '/new')
     refused(c, 'not on a mounted cluster', c.dir + '/log', c.dir + '/new')
+    ro = c.mount('ro', 'ro').path
+    refused(c, 'Read-only file system', ro + '/golden', ro + '/new')
     os.mkdir(a + '/small')
     c.tercet('quota', 'set', a + '/small', '--bytes=1M')
     refused(c, 'would exceed a quota', top, a + '/small/new')

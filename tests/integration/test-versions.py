@@ -26,8 +26,8 @@ def refused(words, *args, code=1, **kw):
     assert r.returncode == code and words in r.stdout, (args, r.returncode, r.stdout)
 
 
-def write(path, data):
-    with open(path, 'wb') as f:
+def write(path, data, mode='wb'):
+    with open(path, mode) as f:
         f.write(data)
         f.flush()
         os.fsync(f.fileno())
@@ -55,7 +55,7 @@ def states(d):
     before = all_of(f)
     snap(d, 's1')
     snap(d, 's2')
-    write(f, b'two, longer')
+    write(f, b'two, longer', 'r+b')  # without a cut, only snapshots have what was there
     os.setxattr(f, 'user.note', b'second')
     snap(d, 's3')
     time.sleep(1.1)
@@ -73,6 +73,7 @@ def states(d):
     assert v[1]['where'] == 'trash' and v[1]['bytes'] == 5, v
     assert not [n for n in os.listdir(d) if n.startswith('.tercet')]
     write(f, b'four')
+    assert [(x['where'], x['bytes']) for x in versions(f)[:2]] == [('now', 4), ('trash', 3)]
     when = [x['when'] for x in versions(f) if x['where'] == 'trash' and x['bytes'] == 11][0]
     then = time.strftime('%Y-%m-%d %H:%M:%S', time.gmtime(when))
     run('versions', '--restore=' + then, f)                       # out of the trash
@@ -141,7 +142,7 @@ def by_http(g, d):
     write(d + '/page one', b'old')
     os.setxattr(d + '/page one', 'user.note', b'x')
     snap(d, 'web 1')
-    write(d + '/page one', b'newer')
+    write(d + '/page one', b'newer', 'r+b')
     href = '/files/d/page%20one'
 
     def ask(method, path):

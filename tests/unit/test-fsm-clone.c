@@ -261,6 +261,58 @@ static void tree(uint64_t from, unsigned steps)
     }
 }
 
+/* Any number can be called a view. Members do not differ by what they have looked at, and no generation ends under its writer. */
+START_TEST(views_of_what_is_in_no_snapshot)
+{
+    uint64_t dir = make(INO_ROOT, "dir", S_IFDIR | 0755), a = written(make(INO_ROOT, "a", S_IFREG | 0644));
+    uint64_t b = make(INO_ROOT, "b", S_IFREG | 0644), view = INO_VIEW | UINT64_C(1) << INO_VIEW_SLOT | a;
+    struct snapshot_req req = {.ctx = world_ctx(&w), .ino = dir, .name = wire_str_of("s")};
+
+    ck_assert_int_eq(world_apply(&w, MSG_SNAPSHOT, &snapshot_req_schema, &req), 0);
+    ck_assert_uint_eq(w_attr(&w, view).size, SIZE);
+    ck_assert_int_eq(w_get_x(&w, a), 0);
+    ck_assert_int_eq(share(b, view), -TC_E_OPNOTSUPP);
+    release(a, 2 * SIZE);
+    ck_assert_int_eq(share(b, view), 0);
+    ck_assert_uint_eq(w_attr(&w, b).size, 2 * SIZE);
+}
+END_TEST
+
+START_TEST(a_tree_is_left_in_a_removed_directory)
+{
+    uint64_t from = make(INO_ROOT, "from", S_IFDIR | 0755), until = 0, id = 0, pairs[2];
+    struct clone_tree_req req = {.from = from, .to = make(INO_ROOT, "to", S_IFDIR | 0755), .name = wire_str_of("tree")};
+    struct cmd_trash cmd = {.rows = {pairs, 2}};
+
+    keep_trash(1000);
+    req.ctx = world_ctx(&w);
+    ck_assert_int_eq(world_apply(&w, MSG_CLONE_TREE, &clone_tree_req_schema, &req), 0);
+    ck_assert_int_eq(w_unlink(&w, INO_ROOT, "to", true), 0);
+    ck_assert_int_eq(w_unlink(&w, INO_ROOT, "from", true), -TC_E_NOTEMPTY);
+    w.now += 200 * NS_PER_S;
+    ck_assert_uint_eq(fsm_trash_due(w.f, &until, &id, w.now, 0, pairs, 1), 1);
+    ck_assert_int_eq(world_apply(&w, CMD_TRASH, &cmd_trash_schema, &cmd), 0);
+    reap_all();
+    ck_assert_int_eq(w_unlink(&w, INO_ROOT, "from", true), 0);
+}
+END_TEST
+
+/* A clone has no blocks of its own, and may be all that holds those of its source. */
+START_TEST(no_more_goes_than_room_is_wanted)
+{
+    uint64_t a = make(INO_ROOT, "a", S_IFREG | 0644), until = 0, id = 0, pairs[4];
+    struct commit_item all = {.ino = a, .has_size = true, .size = SIZE, .blocks = SIZE / BLOCK_SIZE, .action = COMMIT_RELEASE};
+
+    ck_assert_int_eq(w_get_x(&w, a), 0);
+    ck_assert_int_eq(w_commit(&w, all), 0);
+    ck_assert_int_eq(share(make(INO_ROOT, "b", S_IFREG | 0644), a), 0);
+    keep_trash(1000);
+    ck_assert_int_eq(w_unlink(&w, INO_ROOT, "b", false), 0);
+    ck_assert_int_eq(w_unlink(&w, INO_ROOT, "a", false), 0);
+    ck_assert_uint_eq(fsm_trash_due(w.f, &until, &id, w.now, BLOCK_SIZE, pairs, 2), 1);
+}
+END_TEST
+
 /* Stores are told to keep each of its bases. */
 static void bases_are_kept(uint64_t ino)
 {
@@ -354,6 +406,9 @@ int main(void)
     tcase_add_test(c, late_trims);
     tcase_add_test(c, generations_are_paced);
     tcase_add_test(c, cuts);
+    tcase_add_test(c, views_of_what_is_in_no_snapshot);
+    tcase_add_test(c, a_tree_is_left_in_a_removed_directory);
+    tcase_add_test(c, no_more_goes_than_room_is_wanted);
     tcase_add_loop_test(c, nothing_stays, 0, 8);
     suite_add_tcase(s, c);
     r = srunner_create(s);

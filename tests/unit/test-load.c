@@ -170,6 +170,33 @@ START_TEST(clones)
 }
 END_TEST
 
+/* The level comes with the last entry. A member that starts again before it must find what the others have in memory. */
+START_TEST(pace_of_clones)
+{
+    static const char key[9] = "z";
+    struct kv_value was = {0}, is = {0};
+    struct genesis g = *fsm_genesis(old.f);
+    struct buf *rows = buf_new(64);
+
+    ck_assert_int_eq(world_apply(&old, CMD_LEVEL, &cmd_level_schema, &(struct cmd_level){.level = LEVEL_CLONES}), 0);
+    ck_assert_int_eq(world_apply(&old, CMD_CLONES, &empty_msg_schema, &(struct empty_msg){0}), 0);
+    ck_assert_int_eq(kv_get(old.kv, slice_of(key, sizeof(key)), &was), 0);
+    memcpy(rows->data, (uint32_t[]){sizeof(key), (uint32_t)was.len}, 8);
+    memcpy(rows->data + 8, key, sizeof(key));
+    memcpy(rows->data + 8 + sizeof(key), was.data, was.len);
+    rows->len = (uint32_t)(8 + sizeof(key) + was.len);
+    g.loading = true;
+    ck_assert_int_eq(world_apply(&new, CMD_GENESIS, &genesis_schema, &g), 0);
+    ck_assert_int_eq(load(&(struct load_req){.id = 1}, LOAD_ROWS, rows), 0);
+    world_reopen(&new);
+    ck_assert_int_eq(kv_get(new.kv, slice_of(key, sizeof(key)), &is), 0);
+    ck_assert_uint_eq(is.len, was.len);
+    kv_value_free(&was);
+    kv_value_free(&is);
+    buf_unref(rows);
+}
+END_TEST
+
 /* A file that nobody has is made longer: the size of before counts. */
 START_TEST(masks_what_truncate_adds)
 {
@@ -236,6 +263,7 @@ int main(void)
     tcase_add_test(tc, masks_what_truncate_adds);
     tcase_add_test(tc, masks_above_a_snapshot);
     tcase_add_test(tc, clones);
+    tcase_add_test(tc, pace_of_clones);
     tcase_add_test(tc, words);
     suite_add_tcase(s, tc);
     sr = srunner_create(s);

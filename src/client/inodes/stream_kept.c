@@ -132,6 +132,7 @@ bool stream_was_changed(struct tc_client *c, uint16_t type, struct entry_res *re
             continue;
         *ret = (struct entry_res){.has_attr = k->has_attr, .attr = k->attr, .existed = true};
         ret->attr.change = MIN(ret->attr.change, 1u); /* whatever the leader says is newer */
+        ret->attr.bases.n = 0;                        /* a daemon without clones had something else there */
         k->told = true;
         return true;
     }

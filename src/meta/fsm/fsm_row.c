@@ -384,7 +384,7 @@ const struct inode *inode_peek(struct fsm *f, uint64_t ino, struct inode *room)
     struct inode *in;
 
     HASH_FIND(hh, f->cache, &ino, sizeof(ino), in);
-    if (in)
+    if (in && !(f->res && ino_is_view(ino))) /* only this member has that view: no entry may depend on it */
         return in->gone ? NULL : in;
     return inode_load(f, ino, room) ? room : NULL;
 }

@@ -77,18 +77,23 @@ void past_unload(struct fsm *f)
 /* ---- rows ---- */
 
 /* Row 0 says how many were made; the others are snapshots by their number. */
-static void made_save(struct fsm *f)
+static void made_put(struct fsm *f, bool whole)
 {
     uint8_t row[1 + 4 + 1 + 8];
     struct rowbuf b = {row, row + sizeof(row), false};
 
     put_u8(&b, FORM);
     put_u32(&b, f->past->made);
-    if (fsm_level(f) >= LEVEL_CLONES) {
+    if (whole) {
         put_u8(&b, f->past->used);
         put_u64(&b, f->past->paced);
     }
     row_put(f, key_u64(TAB_SNAPSHOT, 0), row, (size_t)(b.p - row));
+}
+
+static void made_save(struct fsm *f)
+{
+    made_put(f, fsm_level(f) >= LEVEL_CLONES);
 }
 
 static bool made_decode(struct fsm *f, struct slice row)
@@ -165,7 +170,7 @@ void past_restore(struct fsm *f, const struct key *row, struct slice value)
     if (row->b[0] != TAB_SNAPSHOT || row->n != 9 || key_get_u64(key_slice(row), 1) || !made_decode(f, value))
         return;
     f->past->made = MIN(f->past->made + LEAP, SNAPSHOTS_EVER);
-    made_save(f);
+    made_put(f, value.len > 1 + 4); /* the level comes after the rows, and a member may start again before */
 }
 
 /* Also if the dump knows no generations: the first may have been begun since. */

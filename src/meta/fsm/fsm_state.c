@@ -125,14 +125,16 @@ static struct inode *state_new(struct fsm *f, uint64_t file, const struct inode 
 struct inode *state_keep(struct fsm *f, uint64_t file, const struct inode *in, uint32_t per_hour)
 {
     uint64_t found = state_find(f, file, in);
-    struct inode *live;
+    struct inode *live = fsm_inode_get(f, file);
+    bool goes_on = live && inode_gen(f, live) == inode_gen(f, in);
 
     if (found)
         return state_get(f, found);
+    if (goes_on && live != in && live->has_lease)
+        return NULL; /* the number of a view, but of a file that is not in that snapshot */
     if (bases_count(f, in) >= BASES_MAX || !file_has_room(f, file, per_hour) || !past_generation(f, inode_gen(f, in) + 1))
         return NULL;
-    live = fsm_inode_get(f, file);
-    if (live && inode_gen(f, live) == inode_gen(f, in)) /* also of a snapshot, which may end first */
+    if (goes_on) /* also of a snapshot, which may end first */
         generation_close(f, live, true);
     return state_new(f, file, in);
 }

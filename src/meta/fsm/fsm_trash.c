@@ -241,7 +241,7 @@ int op_trash_due(struct fsm *f, const struct cmd_trash *cmd)
         struct key k = key_trash(TRASH_TIMES, until, id);
         struct kv_value v = {0};
         struct fsm_trash t;
-        struct inode *dir;
+        struct inode *dir, *in;
 
         if (row_get(f, k, &v) < 0)
             continue; /* it came back meanwhile */
@@ -257,7 +257,8 @@ int op_trash_due(struct fsm *f, const struct cmd_trash *cmd)
             row_del(f, k);
             continue;
         }
-        if (dir->nlink == 0)
+        in = dir->nlink == 0 ? fsm_inode_get(f, t.ino) : NULL;
+        if (dir->nlink == 0 && !(in && clone_tree_begun(f, in)))
             row_del(f, k); /* part of a tree: it goes with that */
         else
             forget(f, dir, &t);

@@ -299,7 +299,9 @@ static uint64_t room_of(struct fsm *f, const struct fsm_trash *t, uint64_t unkno
 
     if (!dir || !in || dir->nlink == 0)
         return 0; /* what is part of a removed directory goes with that */
-    return (S_ISDIR(in->mode) && in->nlink ? unknown : S_ISDIR(in->mode) ? t->bytes : in->blocks * BLOCK_SIZE) + 1;
+    if (!S_ISDIR(in->mode)) /* a clone may be the last to hold its base; if not, the stores ask again */
+        return (in->blocks + in->base.blocks) * BLOCK_SIZE + 1;
+    return (in->nlink ? unknown : t->bytes) + 1;
 }
 
 uint32_t fsm_trash_due(struct fsm *f, uint64_t *until, uint64_t *id, uint64_t now, uint64_t bytes, uint64_t *ret_pairs, uint32_t max)

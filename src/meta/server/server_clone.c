@@ -34,7 +34,8 @@ void clones_tick(struct meta_server *s)
 {
     struct lead *l = s->lead;
 
-    if (fsm_level(s->fsm) < LEVEL_CLONES || fsm_clones_on(s->fsm) || l->clones_inflight || !fsm_has_table(s->fsm) || !stores_keep_past(s))
+    if (fsm_level(s->fsm) < LEVEL_CLONES || fsm_clones_on(s->fsm) || l->clones_inflight || !fsm_has_table(s->fsm) || !stores_keep_past(s) ||
+        mount_too_old(s))
         return;
     l->clones_inflight = internal_propose(s, CMD_CLONES, &empty_msg_schema, &(struct empty_msg){0}, turned_on, NULL) == 0;
 }
