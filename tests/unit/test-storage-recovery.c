@@ -423,6 +423,29 @@ START_TEST(rot_waits_for_the_writer)
 }
 END_TEST
 
+/* A file may be held in X for ever. A block whose version is known does not wait for that, also if the others were away at first. */
+START_TEST(rot_heals_under_a_writer)
+{
+    struct world *w = world_new(13, 3);
+
+    write_at(w, (int[]){1, 2, 3, 0}, 10, 0, 0, 256, 1, 1);
+    world_run(w, 6000);
+    w->leader.held = true;
+    world_kill(w, 2);
+    world_kill(w, 3);
+    flip_chunk(w, 1, 7);
+    scrub_all(w, 1);
+    world_run(w, 10000);
+    ck_assert(says(w, 1, SCRUB_REPORT, "\"damaged\":1,\"unrepaired\":1"));
+    world_start(w, 2);
+    world_start(w, 3);
+    world_run(w, 70000);
+    ck_assert(says(w, 1, SCRUB_REPORT, "\"damaged\":0,\"unrepaired\":0"));
+    world_expect(w, 1, 10, 0, 0, 256, 1, 1);
+    world_free(w);
+}
+END_TEST
+
 int main(void)
 {
     Suite *s = suite_create("storage-recovery");
@@ -443,6 +466,7 @@ int main(void)
     tcase_add_test(t, rot_of_two);
     tcase_add_test(t, unknown_is_kept);
     tcase_add_test(t, rot_waits_for_the_writer);
+    tcase_add_test(t, rot_heals_under_a_writer);
     suite_add_tcase(s, t);
     sr = srunner_create(s);
     srunner_run_all(sr, CK_ENV);

@@ -142,6 +142,7 @@ struct lead {
     unsigned n_recoveries;
     struct fsm_unclean_cursor sweep;
     uint64_t sweep_at;
+    uint32_t sweeps; /* that have ended */
     uint64_t unclean_seen, unclean_count;
     bool pg_update_inflight, gc_trim_inflight, table_inflight;
     uint64_t table_wait_since;

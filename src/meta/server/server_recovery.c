@@ -287,11 +287,14 @@ static bool pg_voter(const struct map_pg *p, uint64_t store)
 }
 
 /* The first voter that is up; 0: none. */
+/* Another with each sweep: a voter that has lost the version of a block takes it from no other that reconciles (PROTOCOL 4.9). */
 static uint64_t pg_any_up(struct meta_server *s, const struct map_pg *p)
 {
     for (unsigned v = 0; v < p->n; v++) {
-        if (store_up(s, p->voters[v]))
-            return p->voters[v];
+        uint64_t store = p->voters[(v + s->lead->sweeps) % p->n];
+
+        if (store_up(s, store))
+            return store;
     }
     return 0;
 }
@@ -466,6 +469,7 @@ static void sweep(struct meta_server *s, uint64_t now)
         l->sweep = (struct fsm_unclean_cursor){0};
         l->unclean_count = l->unclean_seen;
         l->unclean_seen = 0;
+        l->sweeps++;
         l->sweep_at = now + s->cfg.sweep_ms * NS_PER_MS;
     }
 }

@@ -142,6 +142,7 @@ static void ask_done(struct rpc_call *call, const struct rpc_reply *reply)
         chunk_store_forget_unknown(p->c->s->cs, &p->key);
         heal(p, false);
     } else {
+        p->tried = false; /* a writer may hold it for ever, and the first step may succeed by now */
         later(p, true);
     }
 }
