@@ -120,7 +120,7 @@ test('test-fsm-random',
   protocol: 'tap', suite: 'unit', timeout: 60, env: unit_env)
 
 meta_world_src = files('meta-world.c', 'row-count.c') # three metadata servers, and clients that are scripts
-foreach name : ['test-meta-server', 'test-meta-rules', 'test-meta-stream', 'test-meta-snapshot', 'test-levels', 'test-keys']
+foreach name : ['test-meta-server', 'test-meta-rules', 'test-meta-stream', 'test-meta-snapshot', 'test-meta-quota', 'test-levels', 'test-keys']
   test(name,
     executable(name, name + '.c', meta_world_src, pen_src, include_directories: include_directories('..'),
       dependencies: [check_dep, meta_dep, sim_dep]),

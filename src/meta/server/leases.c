@@ -99,10 +99,21 @@ static struct lease_ref *ref_new(struct leases *l, struct lease_inode *i, struct
     return r;
 }
 
+static void ref_may_hold_x(struct lease_ref *r, bool may)
+{
+    if (may && !r->xprev) {
+        DL_APPEND2(r->session->x_refs, r, xprev, xnext);
+    } else if (!may && r->xprev) {
+        DL_DELETE2(r->session->x_refs, r, xprev, xnext);
+        r->xprev = NULL;
+    }
+}
+
 static void ref_drop(struct leases *l, struct lease_ref *r)
 {
     struct lease_inode *i = r->inode;
 
+    ref_may_hold_x(r, false);
     DL_DELETE(i->refs, r);
     DL_DELETE2(r->session->refs, r, sprev, snext);
     r->session->n_refs--;
@@ -193,6 +204,7 @@ void lease_x_granted(struct leases *l, struct lease_session *s, uint64_t ino, ui
     if (!r)
         r = ref_new(l, i, s);
     r->kinds |= LEASE_O; /* also above LEASE_REFS_MAX: the state machine bounds X */
+    ref_may_hold_x(r, true);
     r->gterm = gterm;
     r->gcount = gcount;
     r->gen_n = s->gen_n;
@@ -213,6 +225,8 @@ void lease_x_ended(struct leases *l, struct lease_session *s, uint64_t ino, uint
     }
     i = lease_inode_find(l, ino);
     r = i ? ref_of(i, s) : NULL;
+    if (r)
+        ref_may_hold_x(r, false);
     if (!keep || (!(keep & LEASE_S) && !TC_RULE(O_STAYS))) {
         if (r && r->gterm == gterm && r->gcount == gcount)
             ref_drop(l, r); /* a newer reference stays */
@@ -420,6 +434,7 @@ static bool list_item(struct leases *l, struct lease_session *s, const struct le
     }
     r->kinds |= kinds;
     r->listed = true;
+    ref_may_hold_x(r, true);
     r->gen_n = s->gen_n;
     return true;
 }

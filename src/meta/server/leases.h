@@ -40,6 +40,7 @@ struct lease_session {
     uint64_t caching_until; /* now() up to which it may be caching, by the leader's count */
     bool asserted;          /* its complete list of this generation has come */
     struct lease_ref *refs;
+    struct lease_ref *x_refs; /* those of them under which it may hold X: granted and not ended, or listed */
     uint32_t n_refs;
     struct lease_recall *recalls; /* not acknowledged yet, oldest first */
     uint64_t list_gen;            /* generation that a paged list is coming in for */
@@ -114,6 +115,7 @@ struct lease_ref {
     uint64_t orphan_wait; /* between askings */
     struct lease_ref *prev, *next;   /* inode->refs */
     struct lease_ref *sprev, *snext; /* session->refs */
+    struct lease_ref *xprev, *xnext; /* session->x_refs; xprev NULL: it is not among them */
 };
 
 struct leases *leases_new(uint64_t term);

@@ -181,8 +181,9 @@ struct lead {
         bool inflight;
         uint64_t peer, id;  /* who waits for it; 0: nobody */
         uint64_t dir;       /* what was held below it when it got its quota ... */
-        uint64_t index;     /* ... by this entry, is asked back; 0: nothing is */
+        uint64_t index;     /* ... by this entry, is asked back */
         struct meta_op *op; /* waits for that */
+        bool no_dirs_held;  /* no D is held below any quota; a new leader does not know that */
         uint64_t told_at;   /* every mount that works knows that there may be quotas; 0: the level is lower */
         uint64_t asked_at, look_at;
     } quota;
@@ -545,7 +546,7 @@ void snapshot_ready(struct meta_op *op); /* what it waited for is over */
 bool snapshot_holds(struct meta_op *op); /* until a snapshot is made: it is asked again then */
 /* Whoever has that X gives it back; a dead one's size is recovered. @op waits for it; NULL: nobody does. */
 void x_ask_back(struct meta_server *s, struct meta_op *op, uint64_t ino, const struct fsm_lease *f);
-void snapshot_ask_dirs(struct meta_op *op, uint64_t dir); /* @op waits for the end of every D below it */
+bool dirs_ask_back(struct meta_server *s, struct meta_op *op, uint64_t dir); /* the same for every D below it; false: there is none */
 void snapshot_freed(struct meta_op *op); /* of any kind */
 void snapshots_tick(struct meta_server *s, uint64_t now);
 /* One of @dir is due: @applied follows, unless it has to wait for too long. */

@@ -235,7 +235,7 @@ static void effect(struct meta_server *s, const struct fsm_effect *e, const stru
         quota_full(s, e->epoch);
         break;
     case FSM_QUOTA_ENTERED:
-        quota_entered(s, e->ino);
+        quota_dirs_unsure(s);
         break;
     case FSM_UNCLEAN:
         s->lead->sweep_at = 0; /* soon */
@@ -320,6 +320,7 @@ void leases_list(struct meta_server *s, const struct request *q)
         x->lease.caching_until = env_now(s->env) + caching_ns(s);
     if (complete) {
         session_asserted(s, x);
+        quota_dirs_unsure(s);
         server_turn(s);
     }
     server_reply(s, q->peer, q->id, q->type, current ? 0 : -TC_E_CROSSED, NULL, NULL);

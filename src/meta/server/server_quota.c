@@ -63,10 +63,27 @@ bool quota_waits(struct meta_op *op)
     op->enters = true;
     inos = tc_malloc(ASKED_MAX * sizeof(*inos));
     if (fsm_quota_enters(op->s->fsm, op->msg, inos, &n) == QUOTA_DIR_ENTERS)
-        snapshot_ask_dirs(op, op->named[0]);
+        (void)dirs_ask_back(op->s, op, op->named[0]);
     ask_back(op->s, op, inos, n, UINT64_MAX);
     free(inos);
     return op->lease.waits > 0;
+}
+
+/* Of a directory that has moved in, all was asked back but D that came in that moment. Its files have reserved what they may write. */
+void quota_dirs_unsure(struct meta_server *s)
+{
+    s->lead->quota.no_dirs_held = false;
+}
+
+/* With every tick: until its D has ended, the holder gets D of the directories that he makes there. */
+static void ask_dirs(struct meta_server *s)
+{
+    struct lead *l = s->lead;
+
+    if (l->quota.no_dirs_held || !fsm_has_quotas(s->fsm))
+        return;
+    l->quota.no_dirs_held = !dirs_ask_back(s, NULL, ANY_QUOTA);
+    server_turn(s);
 }
 
 /* ---- mounts of an older version ---- */
@@ -139,7 +156,7 @@ static void settle(struct meta_server *s)
 
     if (!op || op->lease.waits)
         return;
-    snapshot_ask_dirs(op, l->quota.dir);
+    (void)dirs_ask_back(s, op, l->quota.dir);
     if (!op->lease.waits) /* what was made there comes with the end of D */
         ask_below(s, op, l->quota.dir, l->quota.index);
     server_turn(s);
@@ -148,17 +165,6 @@ static void settle(struct meta_server *s)
     l->quota.op = NULL;
     op_free(op);
     answer(s, 0);
-}
-
-void quota_entered(struct meta_server *s, uint64_t dir)
-{
-    struct lead *l = s->lead;
-
-    if (l->quota.inflight || l->quota.op)
-        return; /* what was asked back before it moved is all but what came in that moment */
-    l->quota.op = op_new(s, OP_INTERNAL, NULL);
-    l->quota.dir = dir;
-    l->quota.index = 0; /* D alone: files have reserved what they may write */
 }
 
 static void quota_applied(struct meta_server *s, struct meta_op *op, int status)
@@ -214,6 +220,7 @@ void quota_tick(struct meta_server *s, uint64_t now)
     if (!l->quota.told_at && fsm_level(s->fsm) >= LEVEL_QUOTA)
         l->quota.told_at = now + session_right_ns(s);
     settle(s);
+    ask_dirs(s);
     if (l->quota.inflight || l->quota.op || now < l->quota.look_at)
         return;
     l->quota.look_at = now + LOOK_NS;

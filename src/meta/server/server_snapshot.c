@@ -13,6 +13,7 @@
 #include <sys/stat.h>
 
 #include "common/schedule.h"
+#include "meta/server/server_quota.h"
 
 #define GATE_NS (2 * NS_PER_S) /* nobody waits longer for a snapshot of others */
 #define GATE_TRIES 3u
@@ -49,21 +50,26 @@ void x_ask_back(struct meta_server *s, struct meta_op *op, uint64_t ino, const s
 }
 
 /* D has no rows by session. But its holder has a reference, under the number of an entry. */
-void snapshot_ask_dirs(struct meta_op *op, uint64_t dir)
+bool dirs_ask_back(struct meta_server *s, struct meta_op *op, uint64_t dir)
 {
-    struct meta_server *s = op->s;
     struct meta_session *x, *tmp;
     struct fsm_lease f;
+    struct fsm_quota q;
+    bool any = false;
 
     HASH_ITER(hh, s->lead->sessions, x, tmp)
     {
-        for (const struct lease_ref *r = x->lease.refs; r; r = r->snext) {
+        for (const struct lease_ref *r = x->lease.x_refs; r; r = r->xnext) {
             uint64_t ino = lease_ref_ino(r);
 
-            if (!(r->gcount & GCOUNT_MEMORY) && fsm_is_dir(s->fsm, ino) && fsm_lease(s->fsm, ino, &f) && fsm_is_below(s->fsm, ino, dir))
-                x_ask_back(s, op, ino, &f);
+            if ((r->gcount & GCOUNT_MEMORY) || !fsm_is_dir(s->fsm, ino) || !fsm_lease(s->fsm, ino, &f) ||
+                !(dir == ANY_QUOTA ? fsm_quota_of(s->fsm, ino, &q) : fsm_is_below(s->fsm, ino, dir)))
+                continue;
+            x_ask_back(s, op, ino, &f);
+            any = true;
         }
     }
+    return any;
 }
 
 /* True: nothing is held below the directory, and nothing there is unclean. */
@@ -74,7 +80,7 @@ static bool ask_all(struct gate *g)
     uint64_t *inos;
     uint32_t n;
 
-    snapshot_ask_dirs(op, g->dir);
+    (void)dirs_ask_back(op->s, op, g->dir);
     if (op->lease.waits) /* what their holders have made there comes with the end of D */
         return false;
     inos = tc_malloc(ASK_BATCH * sizeof(*inos));

@@ -1,0 +1,145 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * No session keeps D of a directory that was moved below a quota (PROTOCOL 15.5), whatever else the leader does in that moment.
+ */
+#include "unit/meta-world.h"
+
+#include "common/log.h"
+#include "meta/fsm/quota.h"
+#include "unit/pen.h"
+
+static struct pen pens[CLIENTS];
+static uint64_t limited, moved;
+
+static int send_batch(struct client *c)
+{
+    struct pen *p = &pens[c - clients];
+    struct stream_req req = pen_batch(p, ++p->batch);
+    int r = ASK(c, MSG_STREAM, stream_req, req, stream_res, &p->res);
+
+    p->first += p->n;
+    pen_clear(p);
+    return r < 0 ? r : tc_error_from_wire(p->res.status);
+}
+
+static uint64_t make_dir(struct client *c, uint64_t parent, const char *name, uint32_t want)
+{
+    struct make_req req = {.parent = parent, .name = wire_str_of(name), .mode = S_IFDIR | 0755, .excl = true, .want = want};
+    struct entry_res res;
+
+    ck_assert_int_eq(ASK(c, MSG_MAKE, make_req, req, entry_res, &res), 0);
+    ck_assert(!want || (res.has_grant && res.grant.kind == want));
+    return res.attr.ino;
+}
+
+static int set_quota(uint64_t dir)
+{
+    struct quota_req req = {.dir = dir, .mask = QUOTA_FILES, .files = 100};
+
+    return ask_for(B, MSG_QUOTA, &quota_req_schema, &req, &empty_msg_schema, NULL, 500);
+}
+
+static void begin(void)
+{
+    int r = -TC_E_AGAIN;
+
+    setup();
+    for (unsigned i = 0; i < CLIENTS; i++) {
+        clients[i].level = LEVEL_NOW;
+        pens[i] = (struct pen){.first = 1, .time = 1};
+        while (send_batch(&clients[i]) == -TC_E_BACKPRESSURE) /* the level is being raised */
+            pens[i].batch--;
+    }
+    sim_run_until(s, in_ms(1000)); /* their keepalives tell the level */
+    limited = make_dir(B, INO_ROOT, "limited", 0);
+    moved = make_dir(B, INO_ROOT, "moved", 0);
+    for (unsigned i = 0; i < 100 && r == -TC_E_AGAIN; i++) {
+        sim_run_until(s, in_ms(200));
+        r = set_quota(limited);
+    }
+    ck_assert_int_eq(r, 0);
+}
+
+/* B moves a directory below the quota. A gives up the D that it has there, but gets another meanwhile: that is returned. */
+static uint64_t move_in(void)
+{
+    struct rename_req req = {.parent = INO_ROOT, .name = wire_str_of("moved"), .new_parent = limited, .new_name = wire_str_of("in")};
+    uint64_t deep = make_dir(A, moved, "deep", 0), early = make_dir(A, deep, "early", LEASE_X), late;
+
+    expect(B, post(B, MSG_RENAME, &rename_req_schema, &req));
+    ck_assert_uint_eq(next_recall(A).ino, early);
+    late = make_dir(A, deep, "late", LEASE_X);
+    pen_end(&pens[0], early);
+    ck_assert_int_eq(send_batch(A), 0);
+    ck_assert_int_eq(await_answer(B, NULL, NULL, 3000), 0);
+    return late;
+}
+
+static bool is_recalled(void *arg)
+{
+    for (unsigned i = 0; i < A->n_recalls; i++) {
+        if (A->recalls[i].ino == *(uint64_t *)arg)
+            return true;
+    }
+    return false;
+}
+
+START_TEST(moved_in)
+{
+    uint64_t late = move_in();
+
+    ck_assert(sim_run(s, in_ms(1000), is_recalled, &late));
+}
+END_TEST
+
+/* Another quota is being set, and waits for a mount. */
+START_TEST(while_another_is_set)
+{
+    uint64_t other = make_dir(B, INO_ROOT, "other", 0), late;
+
+    (void)make_dir(B, other, "held", LEASE_X);
+    ck_assert_int_eq(set_quota(other), -TC_E_DEADLINE);
+    late = move_in();
+    ck_assert(sim_run(s, in_ms(1000), is_recalled, &late));
+}
+END_TEST
+
+/* The next leader has not seen the move. */
+START_TEST(leader_dies)
+{
+    uint64_t late = move_in();
+    struct lease_item item = {.ino = late, .kind = LEASE_X};
+    struct fsm_lease f;
+
+    ck_assert(fsm_lease(meta_server_fsm(members[leader()].server), late, &f));
+    item.gterm = f.gterm;
+    item.gcount = f.gcount;
+    member_kill((unsigned)leader());
+    ck_assert(sim_run(s, in_ms(9000), has_leader, NULL));
+    A->n_recalls = 0;
+    ck_assert_int_eq(list(A, &item, 1), 0);
+    ck_assert_int_eq(list(B, NULL, 0), 0);
+    ck_assert(sim_run(s, in_ms(5000), is_recalled, &late));
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("quota");
+    TCase *c = tcase_create("quota");
+    SRunner *r;
+    int failed;
+
+    log_setup(LOG_LEVEL_ERR, 2);
+    tcase_add_checked_fixture(c, begin, teardown);
+    tcase_set_timeout(c, 60);
+    tcase_add_test(c, moved_in);
+    tcase_add_test(c, while_another_is_set);
+    tcase_add_test(c, leader_dies);
+    suite_add_tcase(suite, c);
+    r = srunner_create(suite);
+    srunner_run_all(r, CK_ENV);
+    failed = srunner_ntests_failed(r);
+    srunner_free(r);
+    return failed ? 1 : 0;
+}
