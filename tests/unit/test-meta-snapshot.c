@@ -163,7 +163,12 @@ START_TEST(names_behind)
     pen_end(&p, sub.attr.ino);
     ck_assert_int_eq(send_batch(&p), 0);
     g = (struct grant){.ino = p.ino - 1, .gterm = p.res.gterm, .gcount = p.res.gcount, .epoch = p.res.epoch};
-    gives_up(A, &g, 77);
+    r = next_recall(A);
+    ck_assert_uint_eq(r.ino, g.ino);
+    mk = (struct make_req){.parent = dir, .name = wire_str_of("meanwhile"), .mode = S_IFREG | 0644, .excl = true, .want = LEASE_X};
+    ck_assert_int_eq(ask_for(A, MSG_MAKE, &make_req_schema, &mk, &entry_res_schema, &res, 500), 0); /* the gate is still open */
+    ck_assert_int_eq(commit(A, &res.grant, 0, COMMIT_RELEASE, 0, NULL), 0);
+    ck_assert_int_eq(commit(A, &g, 77, COMMIT_DOWNGRADE, r.recall, NULL), 0);
     ck_assert_int_eq(await_snapshot(B, &res, 9000), 0);
     look.parent = INO_VIEW | UINT64_C(1) << INO_VIEW_SLOT | sub.attr.ino;
     ck_assert_int_eq(ASK(B, MSG_LOOKUP, lookup_req, look, entry_res, &res), 0);

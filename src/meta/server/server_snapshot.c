@@ -29,6 +29,7 @@ struct gate {
     enum gate_phase phase;
     unsigned tries;
     uint64_t closed_at;
+    bool files_asked; /* while it was open */
     bool fenced;     /* all that was proposed before the gate closed is applied */
     uint32_t serial; /* of the closing: an older fence says nothing */
 };
@@ -72,25 +73,27 @@ bool dirs_ask_back(struct meta_server *s, struct meta_op *op, uint64_t dir)
     return any;
 }
 
-/* True: nothing is held below the directory, and nothing there is unclean. */
-static bool ask_all(struct gate *g)
+/* True: no file is held below the directory, and none there is unclean. */
+static bool ask_files(struct gate *g)
 {
     struct meta_op *op = g->op;
     struct fsm_lease f;
-    uint64_t *inos;
-    uint32_t n;
+    uint64_t *inos = tc_malloc(ASK_BATCH * sizeof(*inos));
+    uint32_t n = fsm_busy_below(op->s->fsm, g->dir, inos, ASK_BATCH);
 
-    (void)dirs_ask_back(op->s, op, g->dir);
-    if (op->lease.waits) /* what their holders have made there comes with the end of D */
-        return false;
-    inos = tc_malloc(ASK_BATCH * sizeof(*inos));
-    n = fsm_busy_below(op->s->fsm, g->dir, inos, ASK_BATCH);
     for (uint32_t i = 0; i < n; i++) {
         if (fsm_lease(op->s->fsm, inos[i], &f))
             x_ask_back(op->s, op, inos[i], &f);
     }
     free(inos);
     return n == 0;
+}
+
+/* True: nothing is held below the directory, and nothing there is unclean. */
+static bool ask_all(struct gate *g)
+{
+    (void)dirs_ask_back(g->op->s, g->op, g->dir);
+    return !g->op->lease.waits && ask_files(g); /* what holders of D have made comes with its end */
 }
 
 /* What a mount that died has written is still being made the same everywhere. */
@@ -179,7 +182,7 @@ static void gate_begin(struct meta_op *op, uint64_t dir)
     g->op = op;
     g->dir = dir;
     op->s->lead->gate = g;
-    (void)ask_all(g);
+    (void)dirs_ask_back(op->s, op, dir);
     if (!op->lease.waits)
         snapshot_ready(op);
     else
@@ -215,7 +218,12 @@ void snapshot_ready(struct meta_op *op)
     }
     if (s->lead->grace)
         return; /* sessions are still to say what they hold: the tick comes back to it */
-    if (g->phase == GATE_ASKING && is_unclean(g))
+    if (!g->files_asked) {
+        g->files_asked = true;
+        (void)ask_files(g);
+        server_turn(s);
+    }
+    if (op->lease.waits || (g->phase == GATE_ASKING && is_unclean(g)))
         return;
     if (g->phase == GATE_ASKING) {
         gate_close(s, g);
