@@ -3,10 +3,10 @@
 """A real cluster, programs that use it, and everything that can go wrong, at random, for as long as asked.
 
     TERCET_BUILD=build tests/chaos/chaos.py [--time=SECONDS] [--seed=S] [--metas=3] [--stores=3] [--mounts=2]
-                                            [--events=kill,flip,...] [--no-net] [--tmpfs=SIZE] [--keep]
+                                            [--events=kill,flip,...] [--no-net] [--tmpfs=SIZE] [--snapshots=SECONDS] [--keep]
 
 Programs: workers with a checked history on all mounts at once (../integration/history.py), cp -a and diff, git, rsync,
-sqlite, fio with verify.
+sqlite, fio with verify. With --snapshots the whole tree is kept every so often meanwhile, and read back (past.py).
 Events: nemesis.py, one after another from the seed (the programs' own timing is not repeatable). As root every daemon and
 mount has a network of its own, so that links can be cut; with --tmpfs each store has a small disk, which can be full.
 
@@ -20,6 +20,7 @@ from cluster import Cluster, make_tree, need_fuse, program, wait_until  # noqa: 
 from history import Files, Wrong, crew  # noqa: E402
 from away import Machines  # noqa: E402
 from network import Network  # noqa: E402
+from past import Keeper  # noqa: E402
 
 BEGIN = time.monotonic()
 
@@ -29,13 +30,15 @@ def say(text):
 
 
 class ChaosCluster(Cluster):
+    format_options = (*Cluster.format_options, '--plaintext')  # its servers listen beyond loopback
+
     def __init__(self, args):
         self.net = Network() if os.geteuid() == 0 and not args.no_net else None
         self.tmpfs, self.n_stores, self.keep = args.tmpfs, args.stores, args.keep
         self.n_metas = args.metas
         self.lock = threading.Lock()
         super().__init__(args.metas, args.stores)
-        self.crews, self.running = [], []
+        self.crews, self.running, self.keeper = [], [], None
 
     def prepare(self):
         for i in range(1, self.n_stores + 1) if self.tmpfs else ():
@@ -180,7 +183,8 @@ class Program(threading.Thread):
 
     def __init__(self, name, mount, pause, script):
         super().__init__(daemon=True)
-        self.label, self.mount, self.pause, self.script = name, mount, pause, script
+        self.label, self.path, self.pause, self.script = name, os.path.join(mount, name), pause, script
+        os.mkdir(self.path)
         self.ending, self.error, self.rounds, self.longest = False, None, 0, 0.0
         self.turn = threading.Lock()
 
@@ -194,7 +198,7 @@ class Program(threading.Thread):
         begin = time.monotonic()
         # It is bash that goes to the mount: were it the child before its exec (cwd=), a mount that waits would stop this
         # whole process, which holds Python's lock meanwhile and could not mend what the mount waits for.
-        p = subprocess.run(['bash', '-ec', 'cd "$1"\n' + self.script, self.label, self.mount], stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
+        p = subprocess.run(['bash', '-ec', 'cd "$1"\n' + self.script, self.label, self.path], stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
                            stderr=subprocess.STDOUT, text=True)
         if p.returncode:
             self.error = '%s: exit status %d: %s' % (self.label, p.returncode, p.stdout[-1500:])
@@ -241,6 +245,8 @@ def check(c, running):
     c.none_ended()
     for p in running:
         p.check()
+    if c.keeper:
+        c.keeper.check()
     for crew_ in c.crews:
         for w in crew_:
             if w.error:
@@ -277,6 +283,8 @@ def read_all(path):
 def fresh_mount(c, number):
     m = c.mount('check%d' % number)
     n = read_all(m.path)
+    if c.keeper:
+        n += c.keeper.verify_all(m.path)
     for crew_ in c.crews:
         for w in crew_:
             mounts, w.mounts = w.mounts, [m.path]
@@ -300,6 +308,8 @@ def repair(c, nemesis):
 
 
 def the_end(c, nemesis, running):
+    if c.keeper:
+        say(c.keeper.finish())
     for p in running:
         p.ending = True
     for crew_ in c.crews:
@@ -364,6 +374,7 @@ def main():
     p = options(__doc__, 2, 'operations of a worker, at most')
     p.add_argument('--no-net', action='store_true', help='no network namespaces')
     p.add_argument('--tmpfs', help='size of each store\'s disk, which events may fill')
+    p.add_argument('--snapshots', type=float, help='seconds from one snapshot to the next')
     args = p.parse_args()
     need_fuse()
     begin(args)
@@ -371,12 +382,15 @@ def main():
         c.start()
         mounts = [c.mount('mnt%d' % i).path for i in range(args.mounts)]
         c.wait_whole()
-        nemesis = Machines(c, args.seed, say, args.events)
+        nemesis = Machines(c, args.seed, say, args.events, never=('restore',) if args.snapshots else ())  # a dump has no snapshots
         Files.synced = 'nap' in nemesis.events
         c.crews = [crew(mounts, args.seed, args.pause, 'all'), crew(mounts[:1], args.seed + 1, args.pause, 'one')]
         running = c.running = list(programs(c, mounts[0], 10 * args.pause))
         for t in [w for crew_ in c.crews for w in crew_] + running:
             t.start()
+        if args.snapshots:
+            c.keeper = Keeper(mounts[0], running, args.snapshots, args.seed, c.dir)
+            c.keeper.start()
         storm(c, nemesis, running, args.time)
         nemesis.summary()
         the_end(c, nemesis, running)
