@@ -25,7 +25,7 @@ shared_library('fake-clock', 'fake-clock.c', override_options: ['b_sanitize=none
 shared_library('hosts', 'hosts.c', override_options: ['b_sanitize=none'])
 shared_library('bad-readdir', 'bad-readdir.c', override_options: ['b_sanitize=none'])
 shared_library('slow-sync', 'slow-sync.c', override_options: ['b_sanitize=none'])
-foreach t : ['machine', 'names', 'snapshots', 'schedule', 'versions', 'corrupt-meta', 'meta-backup', 'restore', 'meta-once', 'meta-clocks', 'clocks', 'stalls']
+foreach t : ['machine', 'names', 'snapshots', 'upgrade', 'schedule', 'versions', 'corrupt-meta', 'meta-backup', 'restore', 'meta-once', 'meta-clocks', 'clocks', 'stalls']
   test('integration-' + t, find_program('test-' + t + '.py'),
     suite: 'integration', timeout: 600, env: integration_env,
     is_parallel: t != 'stalls') # it counts elections

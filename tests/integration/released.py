@@ -3,7 +3,7 @@
 import fcntl, hashlib, os, shutil, stat, subprocess
 from typing import Any
 
-from cluster import BUILD
+from cluster import BUILD, Daemon
 
 COMMIT = 'eb08b9e'  # format version 1
 PROGRAMS = ('tercet-meta', 'tercet-storage', 'tercet-fuse', 'tercet')
@@ -57,6 +57,11 @@ def describe(top: str) -> dict[str, dict[str, Any]]:
     """Each file and directory below @top, by its relative path."""
     return {os.path.relpath(os.path.join(d, n), top): describe_one(os.path.join(d, n))
             for d, dirs, files in os.walk(top) for n in dirs + files}
+
+
+def with_programs_of(d: Daemon, build: str) -> None:
+    at = next(i for i, a in enumerate(d.args) if os.path.basename(a).startswith('tercet-'))
+    d.args[at] = os.path.join(build, 'tools', os.path.basename(d.args[at]))
 
 
 def make_released(there: str) -> str | None:

@@ -12,8 +12,8 @@
 import json, os, re, stat, subprocess
 from typing import Any
 
-from cluster import Cluster, Daemon, Mount, Writer, need_fuse, program, wait_until
-from released import describe, make_files, released_build
+from cluster import Cluster, Mount, Writer, need_fuse, program, wait_until
+from released import describe, make_files, released_build, with_programs_of
 
 Files = dict[str, dict[str, Any]]
 FIXTURE = os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', 'released', 'version-1.tar.xz')
@@ -78,11 +78,6 @@ def opens_whole() -> None:
 
 def same(a: str, b: str) -> None:
     differ(describe(a), describe(b))
-
-
-def with_programs_of(d: Daemon, build: str) -> None:
-    at = next(i for i, a in enumerate(d.args) if os.path.basename(a).startswith('tercet-'))
-    d.args[at] = os.path.join(build, 'tools', os.path.basename(d.args[at]))
 
 
 def beside_todays(build: str) -> None:

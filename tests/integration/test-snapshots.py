@@ -5,8 +5,7 @@
 Two mounts write numbered records while snapshots are made: each snapshot has a prefix of them. Then usual programs read from one.
 """
 import errno, json, os, shutil, sqlite3, sys, threading, time
-from cluster import Cluster, make_tree, need_fuse, program, same_tree, sh, wait_until
-from released import released_build
+from cluster import Cluster, make_tree, need_fuse, same_tree, sh
 
 
 def records(a, b, tercet):
@@ -95,41 +94,6 @@ def removal(a, b, tercet):
     assert "no snapshot 'now'" in out, out
 
 
-def with_programs_of(d, build):
-    at = next(i for i, a in enumerate(d.args) if os.path.basename(a).startswith('tercet-'))
-    d.args[at] = os.path.join(build, 'tools', os.path.basename(d.args[at]))
-
-
-def upgraded(build):
-    """The first snapshot is made when all servers can; until then the refusal names who is too old."""
-    today = os.path.dirname(os.path.dirname(program('tercet')))
-    with Cluster(keys=False) as c:  # the older programs know none
-        for name in ('meta-1', 'storage-1'):
-            with_programs_of(c.daemons[name], build)
-        c.start()
-        m = c.mount('u').path
-
-        def refused(words):
-            if c.leader() == 'meta-1':  # it does not know the word
-                c.daemons['meta-1'].kill()
-                c.daemons['meta-1'].start()
-            p = c.tercet('snapshot', 'create', m, 'first', check=False)
-            assert p.returncode == 1, p.stdout
-            if words not in p.stdout:
-                return False
-            p = c.tercet('snapshot', 'schedule', m, 'daily=1', check=False)
-            assert p.returncode == 1 and words in p.stdout, p.stdout
-            return True
-        for name, words in (('storage-1', 'storage node 1 runs an older version'), ('meta-1', 'member 1 runs an older version')):
-            wait_until(words, lambda: refused(words), 60)
-            c.daemons[name].kill()
-            with_programs_of(c.daemons[name], today)
-            c.daemons[name].start()
-        wait_until('first snapshot', lambda: c.tercet('snapshot', 'create', m, 'first', check=False).returncode == 0, 60)
-        assert os.listdir(m + '/.snapshots') == ['first']
-    print('ok: an upgrade')
-
-
 def main():
     need_fuse()
     with Cluster() as c:
@@ -142,9 +106,6 @@ def main():
         programs(a, b, tercet, c.dir)
         removal(a, b, tercet)
         c.wait_healthy()
-    build = released_build()
-    if build:
-        upgraded(build)
     print('ok')
 
 
