@@ -1,0 +1,162 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""What a snapshot and `tercet usage` cost, with few files and with many, in a cluster of its own: three members, three stores.
+
+  million.py [--data DIR] [--files N] [--snapshots N] [--under COMMAND]
+
+Empty files are made, 1000 a directory, slice by slice. After the first directory and after the last one, snapshots of the whole tree
+are made: with nobody writing, then while two mounts append to files in it, then while they create files in it. The wait of a snapshot
+is the longest call of a writer that was under way meanwhile. The same is said of equally long times without a snapshot.
+
+Each slice and each measurement is a process that runs under COMMAND: on a shared machine, `flock FILE` lets others have their turns.
+"""
+import argparse
+import itertools
+import json
+import multiprocessing
+import os
+import shlex
+import statistics
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Callable, Iterator
+from multiprocessing.connection import Connection
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', 'integration'))
+import cluster as cl  # noqa: E402
+
+PER_DIRECTORY = 1000
+SLICE = 250  # directories
+MAKERS = 2
+PAUSE = 0.001  # of a writer, between two calls
+APART = 0.5  # from one snapshot to the next
+AFTER = 0.05  # a writer that the snapshot has robbed of its lease may notice that so much later
+
+Span = tuple[float, float]
+Work = Callable[[str], Iterator[None]]
+
+
+def fill(path: str) -> None:
+    os.makedirs(path)
+    fd = os.open(path, os.O_RDONLY)
+    for i in range(PER_DIRECTORY):
+        os.close(os.open('file%d' % i, os.O_CREAT | os.O_WRONLY, dir_fd=fd))
+    os.fsync(fd)
+    os.close(fd)
+
+
+def make(top: str, first: str, end: str) -> None:
+    with multiprocessing.Pool(MAKERS) as pool:
+        pool.map(fill, ['%s/%d/%d' % (top, i // 32, i) for i in range(int(first), int(end))], 1)
+
+
+def append(path: str) -> Iterator[None]:
+    """4 KiB to each of eight files in turn, never synced."""
+    fds = [os.open('%s/%d' % (path, i), os.O_CREAT | os.O_WRONLY | os.O_APPEND) for i in range(8)]
+    record = os.urandom(4096)
+    for fd in itertools.cycle(fds):
+        os.write(fd, record)
+        yield
+
+
+def create(path: str) -> Iterator[None]:
+    """Files of 4 KiB."""
+    record = os.urandom(4096)
+    for i in itertools.count():
+        with open('%s/%d' % (path, i), 'wb', buffering=0) as f:
+            f.write(record)
+        yield
+
+
+def timed(fn: Callable[..., object], *args: object) -> Span:
+    began = time.monotonic()
+    fn(*args)
+    return began, time.monotonic()
+
+
+def writer(work: Work, top: str, pipe: Connection) -> None:
+    calls, steps = [], work(tempfile.mkdtemp(dir=top))
+    while not pipe.poll(PAUSE):
+        calls.append(timed(next, steps))
+    pipe.send(calls)
+
+
+def longest(calls: list[Span], began: float, ended: float) -> float:
+    return max((b - a for a, b in calls if a < ended + AFTER and b > began), default=0)
+
+
+def say(what: str, seconds: list[float]) -> None:
+    print('  %-46s median %6.1f ms, longest %6.1f ms' % (what, 1000 * statistics.median(seconds), 1000 * max(seconds)), flush=True)
+
+
+def snapshots(top: str, n: int) -> list[Span]:
+    spans = []
+    for _ in range(n):
+        time.sleep(APART)
+        spans.append(timed(os.mkdir, '%s/.snapshots/%d' % (top, time.monotonic_ns())))
+    return spans
+
+
+def beside(work: Work, tops: tuple[str, ...], n: int) -> None:
+    pipes = [multiprocessing.Pipe() for _ in tops]
+    writers = [multiprocessing.Process(target=writer, args=(work, top, pipe[1]), daemon=True) for top, pipe in zip(tops, pipes)]
+    for w, pipe in zip(writers, pipes):
+        w.start()
+        pipe[1].close()  # so that its death is noticed
+    spans, calls = snapshots(tops[0], n), []
+    time.sleep(APART)
+    for w, pipe in zip(writers, pipes):
+        pipe[0].send(None)
+        calls += pipe[0].recv()
+        w.join()
+    say('a snapshot while two mounts ' + work.__name__, [b - a for a, b in spans])
+    say('  writers wait (%d calls a second)' % (len(calls) / (max(calls)[1] - min(calls)[0])), [longest(calls, a, b) for a, b in spans])
+    say('  and between the snapshots', [longest(calls, a + APART / 2 + b - a, b + APART / 2 + b - a) for a, b in spans])
+
+
+def measure(conf: str, n: str, *tops: str) -> None:
+    def usage() -> bytes:
+        return subprocess.check_output([cl.program('tercet'), '--config=' + conf, 'usage', '--json', tops[0]])
+    print('%(files)d files in %(directories)d directories' % json.loads(usage())[0], flush=True)
+    say('tercet usage, the whole command', [b - a for a, b in (timed(usage) for _ in range(int(n)))])
+    say('a snapshot while nobody writes', [b - a for a, b in snapshots(tops[0], int(n))])
+    for work in (append, create):
+        beside(work, tops, int(n))
+    for name in os.listdir(tops[0] + '/.snapshots'):
+        os.rmdir('%s/.snapshots/%s' % (tops[0], name))
+
+
+def main() -> None:
+    p = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    p.add_argument('--data', default=tempfile.gettempdir())
+    p.add_argument('--files', type=int, default=1000000)
+    p.add_argument('--snapshots', type=int, default=20)
+    p.add_argument('--under', type=shlex.split, default=[])
+    p.add_argument('--step', nargs='+', help=argparse.SUPPRESS)
+    a = p.parse_args()
+    if a.step:
+        (make if a.step[0] == 'make' else measure)(*a.step[1:])
+        return
+
+    def step(*args: object) -> None:
+        subprocess.run([*a.under, sys.executable, __file__, '--step', *map(str, args)], check=True)
+    os.environ['TMPDIR'] = tempfile.tempdir = a.data
+    with cl.Cluster(3, 3) as c:
+        c.start()
+        tops = [c.mount(name).path + '/tree' for name in 'ab']
+        c.wait_healthy()
+        os.mkdir(tops[0])
+        os.mkdir(tops[0] + '/.snapshots/first')  # it raises the cluster's level
+        os.rmdir(tops[0] + '/.snapshots/first')
+        made = 0
+        for directories in (1, a.files // PER_DIRECTORY):
+            for first in range(made, directories, SLICE):
+                step('make', tops[0], first, min(first + SLICE, directories))
+            made = directories
+            step('measure', c.conf, a.snapshots, *tops)
+
+
+if __name__ == '__main__':
+    main()
