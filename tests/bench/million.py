@@ -137,7 +137,8 @@ def main() -> None:
     p.add_argument('--step', nargs='+', help=argparse.SUPPRESS)
     a = p.parse_args()
     if a.step:
-        (make if a.step[0] == 'make' else measure)(*a.step[1:])
+        steps: dict[str, Callable[..., None]] = {'make': make, 'measure': measure}
+        steps[a.step[0]](*a.step[1:])
         return
 
     def step(*args: object) -> None:

@@ -7,6 +7,7 @@ from cluster import BUILD, Daemon
 
 COMMIT = 'eb08b9e'  # format version 1
 PROGRAMS = ('tercet-meta', 'tercet-storage', 'tercet-fuse', 'tercet')
+Files = dict[str, dict[str, Any]]
 
 
 def make_files(top: str) -> None:
@@ -57,6 +58,11 @@ def describe(top: str) -> dict[str, dict[str, Any]]:
     """Each file and directory below @top, by its relative path."""
     return {os.path.relpath(os.path.join(d, n), top): describe_one(os.path.join(d, n))
             for d, dirs, files in os.walk(top) for n in dirs + files}
+
+
+def differ(want: Files, got: Files) -> None:
+    wrong = {n: (want.get(n), got.get(n)) for n in want.keys() | got.keys() if want.get(n) != got.get(n)}
+    assert not wrong, wrong
 
 
 def with_programs_of(d: Daemon, build: str) -> None:

@@ -10,12 +10,10 @@
 3. Commands say what the released ones say of the same cluster, and end with the same status.
 """
 import json, os, re, stat, subprocess
-from typing import Any
 
 from cluster import Cluster, Mount, Writer, need_fuse, program, wait_until
-from released import describe, make_files, released_build, with_programs_of
+from released import describe, differ, make_files, released_build, with_programs_of
 
-Files = dict[str, dict[str, Any]]
 FIXTURE = os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', 'released', 'version-1.tar.xz')
 
 
@@ -25,11 +23,6 @@ class Old(Cluster):
     def prepare(self) -> None:
         os.makedirs(os.path.join(self.dir, 'data'))
         subprocess.run(['tar', '-C', os.path.join(self.dir, 'data'), '-xJf', FIXTURE], check=True)
-
-
-def differ(want: Files, got: Files) -> None:
-    wrong = {n: (want.get(n), got.get(n)) for n in want.keys() | got.keys() if want.get(n) != got.get(n)}
-    assert not wrong, wrong
 
 
 def counted(c: Cluster, top: str) -> None:

@@ -8,7 +8,7 @@ Then all of them work on the files of before.
 import errno, json, os, shutil, subprocess, sys, time
 
 from cluster import BUILD, SKIP, Cluster, Mount, Writer, need_fuse, program, wait_until, write
-from released import describe, make_files, released_build, with_programs_of
+from released import describe, differ, make_files, released_build, with_programs_of
 
 
 def tercet(c: Cluster, *args: str) -> subprocess.CompletedProcess[str]:
@@ -53,13 +53,13 @@ def all_work(c: Cluster, m: Mount, top: str) -> None:
     with open(top + '/a/size 70000', 'r+b') as f:
         f.write(b'later')
         os.fsync(f.fileno())
-    changed = describe(top)
+    there = c.mount('other').path + '/files'
+    changed = describe(there)
     wait_until('age', lambda: time.time() > os.stat(top + '/a').st_ctime + 1.1)  # the trash keeps no younger file without data
     shutil.rmtree(top + '/a')
     works(c, 'trash', 'restore', top + '/a')
-    assert describe(top) == changed
-    other = c.mount('other')
-    assert describe(other.path + '/files/.snapshots/first') == before
+    differ(changed, describe(there))
+    differ(before, describe(there + '/.snapshots/first'))
 
     def counted() -> int:
         said = json.loads(c.tercet('usage', '--json', top).stdout)[0]
@@ -89,6 +89,8 @@ def main() -> int:
         c.start()
         top = m.mount().path + '/files'
         make_files(top)
+        m.umount()  # the released mount may show a time of its own writes that is a little before the committed one
+        m.mount()
         before = describe(top)
         m.umount()
         with_programs_of(m, BUILD)
@@ -105,7 +107,7 @@ def main() -> int:
         no_snapshots(c, top, 'member 1')
         upgrade(c, 'meta-1', writer)
         writer.end()
-        assert describe(top) == before
+        differ(before, describe(top))
         all_work(c, m, top)
     print('ok')
     return 0
