@@ -142,6 +142,7 @@ struct lead {
     unsigned n_recoveries;
     struct fsm_unclean_cursor sweep;
     uint64_t sweep_at;
+    uint32_t sweeps; /* that have ended */
     uint64_t unclean_seen, unclean_count;
     bool pg_update_inflight, gc_trim_inflight, table_inflight;
     uint64_t table_wait_since;
@@ -181,8 +182,9 @@ struct lead {
         bool inflight;
         uint64_t peer, id;  /* who waits for it; 0: nobody */
         uint64_t dir;       /* what was held below it when it got its quota ... */
-        uint64_t index;     /* ... by this entry, is asked back; 0: nothing is */
+        uint64_t index;     /* ... by this entry, is asked back */
         struct meta_op *op; /* waits for that */
+        bool no_dirs_held;  /* no D is held below any quota; a new leader does not know that */
         uint64_t told_at;   /* every mount that works knows that there may be quotas; 0: the level is lower */
         uint64_t asked_at, look_at;
     } quota;
@@ -546,7 +548,7 @@ bool snapshot_holds(struct meta_op *op); /* until a snapshot is made: it is aske
 /* Whoever has that X gives it back; a dead one's size is recovered. @op waits for it; NULL: nobody does. */
 void x_ask_back(struct meta_server *s, struct meta_op *op, uint64_t ino, const struct fsm_lease *f);
 void x_recall(struct meta_server *s, struct meta_op *op, uint64_t ino, const struct fsm_lease *f, uint32_t kind); /* the same, or all */
-void snapshot_ask_dirs(struct meta_op *op, uint64_t dir); /* @op waits for the end of every D below it */
+bool dirs_ask_back(struct meta_server *s, struct meta_op *op, uint64_t dir); /* the same for every D below it; false: there is none */
 void snapshot_freed(struct meta_op *op); /* of any kind */
 void snapshots_tick(struct meta_server *s, uint64_t now);
 uint64_t snapshot_wanted(uint16_t type, const void *msg); /* the directory of which this request makes one; 0: none */
