@@ -22,6 +22,11 @@ check_dep = dependency('check', required: get_option('tests'))
 xxhash_dep = dependency('libxxhash')
 sodium_dep = dependency('libsodium')
 openssl_dep = dependency('openssl', version: '>=3.0')
+ipsec_mb_dep = cc.find_library('IPSec_MB', required: get_option('ipsec_mb').require(
+  cc.has_header_symbol('intel-ipsec-mb.h', 'IMB_CPUFLAGS_AVX512_T2'), error_message: 'libipsec-mb 1.3 or later is needed'))
+if ipsec_mb_dep.found()
+  add_project_arguments('-DTC_HAVE_IPSEC_MB', language: 'c')
+endif
 inih_dep = dependency('inih')
 jansson_dep = dependency('jansson')
 microhttpd_dep = dependency('libmicrohttpd', version: '>=0.9.71')

@@ -13,6 +13,7 @@ common_sources = files(
   'config_value.c',
   'daemon.c',
   'error.c',
+  'gcm.c',
   'journal.c',
   'journal_format.c',
   'aside.c',
@@ -62,6 +63,6 @@ common_sources = files(
 
 common_lib = static_library('tc_common', common_sources,
   include_directories: src_inc,
-  dependencies: [zmq_dep, msgpack_dep, xxhash_dep, sodium_dep, openssl_dep, inih_dep, rocksdb_dep, threads_dep])
+  dependencies: [zmq_dep, msgpack_dep, xxhash_dep, sodium_dep, openssl_dep, ipsec_mb_dep, inih_dep, rocksdb_dep, threads_dep])
 common_dep = declare_dependency(link_with: common_lib, include_directories: src_inc,
-  dependencies: [zmq_dep, msgpack_dep, xxhash_dep, sodium_dep, openssl_dep, inih_dep, rocksdb_dep, threads_dep])
+  dependencies: [zmq_dep, msgpack_dep, xxhash_dep, sodium_dep, openssl_dep, ipsec_mb_dep, inih_dep, rocksdb_dep, threads_dep])

@@ -16,18 +16,17 @@
 #include <string.h>
 
 #include <openssl/err.h>
-#include <openssl/evp.h>
 #include <openssl/rand.h>
 #include <openssl/ssl.h>
 #include <sodium.h>
 
 #include "common/error.h"
+#include "common/gcm.h"
 #include "common/le.h"
 #include "common/log.h"
 
 #define IDENTITY_MAX 96
-#define TAG_BYTES 16 /* of AES-GCM */
-#define PREFIX 5     /* length, and whether a payload's key follows */
+#define PREFIX 5 /* length, and whether a payload's key follows */
 #define HEAD_MAX (9u << 20) /* above wire.h's largest frame */
 #define UPDATE_RECORDS (1u << 20) /* after so many, or ... */
 #define UPDATE_NS (3600 * NS_PER_S) /* ... so long, the sending key is another */
@@ -36,8 +35,7 @@ static const uint8_t cipher_id[2] = {0x13, 0x02}; /* TLS_AES_256_GCM_SHA384 */
 
 struct secure_home {
     SSL_CTX *connects, *accepts;
-    EVP_CIPHER *gcm;
-    EVP_CIPHER_CTX *seals, *opens;
+    struct gcm *gcm; /* from the first payload on: most commands have none, and nobody without a key */
     uint8_t random[64 * ENV_KEY_BYTES]; /* for payload keys, each used once: a call for many costs little more than one for one */
     uint32_t n_random;
     struct keyfile keys;
@@ -179,12 +177,6 @@ struct secure_home *secure_home_new(uint64_t run)
     SSL_CTX_set_psk_use_session_callback(h->connects, on_use);
     h->accepts = ctx_new(TLS_server_method());
     SSL_CTX_set_psk_find_session_callback(h->accepts, on_find);
-    h->gcm = EVP_CIPHER_fetch(NULL, "AES-256-GCM", NULL);
-    h->seals = EVP_CIPHER_CTX_new();
-    h->opens = EVP_CIPHER_CTX_new();
-    ASSERT(h->gcm && h->seals && h->opens);
-    if (!EVP_EncryptInit_ex2(h->seals, h->gcm, NULL, NULL, NULL) || !EVP_DecryptInit_ex2(h->opens, h->gcm, NULL, NULL, NULL))
-        ASSERT(!"AES-GCM is there");
     return h;
 }
 
@@ -194,9 +186,7 @@ struct secure_home *secure_home_free(struct secure_home *h)
         return NULL;
     SSL_CTX_free(h->connects);
     SSL_CTX_free(h->accepts);
-    EVP_CIPHER_CTX_free(h->seals);
-    EVP_CIPHER_CTX_free(h->opens);
-    EVP_CIPHER_free(h->gcm);
+    gcm_free(h->gcm);
     sodium_memzero(h, sizeof *h);
     free(h);
     return NULL;
@@ -423,8 +413,14 @@ int secure_open(struct secure *s, struct slice in, struct buf **ret_head, bool *
 
 /* ---- payloads ---- */
 
-/* Each key seals once, so the nonce may always be the same. */
-static const uint8_t nonce[12];
+static_assert(ENV_KEY_BYTES == GCM_KEY_BYTES, "a payload's key is one of AES-256");
+
+static struct gcm *gcm_of(struct secure_home *h)
+{
+    if (!h->gcm)
+        h->gcm = gcm_new(GCM_FASTEST);
+    return h->gcm;
+}
 
 static void fresh_key(struct secure_home *h, uint8_t ret[ENV_KEY_BYTES])
 {
@@ -443,7 +439,7 @@ static void fresh_key(struct secure_home *h, uint8_t ret[ENV_KEY_BYTES])
  * ask the kernel for other pages again and again, which costs as much as the encryption. Nothing secret is in it.
  */
 #define ROOM_MIN (64u << 10)
-#define ROOM_BYTES ((1u << 20) + TAG_BYTES)
+#define ROOM_BYTES ((1u << 20) + GCM_TAG_BYTES)
 static _Atomic(void *) rooms[16];
 
 static void room_free(struct buf *b)
@@ -468,39 +464,24 @@ static struct buf *room_get(uint32_t len)
     return buf_wrap(data ? data : tc_malloc(ROOM_BYTES), len, room_free, NULL);
 }
 
-static_assert(BUF_TAIL >= TAG_BYTES, "a buffer can be sealed where it lies");
+static_assert(BUF_TAIL >= GCM_TAG_BYTES, "a buffer can be sealed where it lies");
 
 struct buf *secure_payload_seal(struct secure_home *h, struct buf *plain, uint8_t ret_key[ENV_KEY_BYTES])
 {
-    struct buf *b = buf_is_alone(plain) ? buf_ref(plain) : room_get(plain->len + TAG_BYTES);
+    struct buf *b = buf_is_alone(plain) ? buf_ref(plain) : room_get(plain->len + GCM_TAG_BYTES);
     uint32_t len = plain->len;
-    int n = 0, end = 0;
 
     fresh_key(h, ret_key);
-    if (!EVP_EncryptInit_ex2(h->seals, NULL, ret_key, nonce, NULL) ||
-        !EVP_EncryptUpdate(h->seals, b->data, &n, plain->data, (int)len) || !EVP_EncryptFinal_ex(h->seals, b->data + n, &end) ||
-        !EVP_CIPHER_CTX_ctrl(h->seals, EVP_CTRL_AEAD_GET_TAG, TAG_BYTES, b->data + len))
-        ASSERT(!"AES-GCM does not fail");
-    b->len = len + TAG_BYTES;
+    gcm_seal(gcm_of(h), ret_key, plain->data, b->data, len);
+    b->len = len + GCM_TAG_BYTES;
     buf_unref(plain);
     return b;
 }
 
 int secure_payload_open(struct secure_home *h, struct buf *b, const uint8_t key[ENV_KEY_BYTES])
 {
-    uint32_t len = b->len - TAG_BYTES;
-    int n = 0, end = 0;
-    bool good;
-
-    if (b->len < TAG_BYTES || len > INT32_MAX)
+    if (b->len < GCM_TAG_BYTES || !gcm_open(gcm_of(h), key, b->data, b->len - GCM_TAG_BYTES))
         return -TC_E_BAD_MESSAGE;
-    good = EVP_DecryptInit_ex2(h->opens, NULL, key, nonce, NULL) && EVP_DecryptUpdate(h->opens, b->data, &n, b->data, (int)len) &&
-           EVP_CIPHER_CTX_ctrl(h->opens, EVP_CTRL_AEAD_SET_TAG, TAG_BYTES, b->data + len) &&
-           EVP_DecryptFinal_ex(h->opens, b->data + n, &end);
-    if (!good) {
-        ERR_clear_error();
-        return -TC_E_BAD_MESSAGE;
-    }
-    b->len = len;
+    b->len -= GCM_TAG_BYTES;
     return 0;
 }

@@ -1,0 +1,121 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Machines with different libraries understand each other. Without ipsec-mb or VAES both of these are OpenSSL. */
+#include <check.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <sodium.h>
+
+#include "common/gcm.h"
+
+#define GUARD 64 /* around the bytes: sanitizers do not see what a library's assembly writes */
+
+static struct gcm *both[2];
+
+static void setup(void)
+{
+    both[0] = gcm_new(GCM_FASTEST);
+    both[1] = gcm_new(GCM_OPENSSL);
+}
+
+static void teardown(void)
+{
+    gcm_free(both[0]);
+    gcm_free(both[1]);
+}
+
+/* Test cases 13 and 14 of the specification of GCM: key, nonce and text are zeros. */
+START_TEST(known)
+{
+    static const uint8_t zeros[GCM_KEY_BYTES];
+    uint8_t out[16 + GCM_TAG_BYTES];
+    char hex[2 * sizeof out + 1];
+
+    gcm_seal(both[_i], zeros, zeros, out, 0);
+    ck_assert_str_eq(sodium_bin2hex(hex, sizeof hex, out, GCM_TAG_BYTES), "530f8afbc74536b9a963b4f1c4cb738b");
+    gcm_seal(both[_i], zeros, zeros, out, 16);
+    ck_assert_str_eq(sodium_bin2hex(hex, sizeof hex, out, sizeof out), "cea7403d4d606b6e074ec5d3baf39d18d0d1c8a799996bf0265b98b5d48ab919");
+}
+END_TEST
+
+/* Each seals @len bytes, one where they lie and one elsewhere, and opens those of the other. */
+static bool agree(uint32_t len)
+{
+    uint8_t seed[randombytes_SEEDBYTES] = {0}, *plain, *sealed[2];
+    size_t at = GUARD + len % 61, end = at + len + GCM_TAG_BYTES, size = end + GUARD;
+    const uint8_t *key;
+    bool good;
+
+    memcpy(seed, &len, sizeof len);
+    key = plain = tc_malloc(size);
+    randombytes_buf_deterministic(plain, size, seed);
+    for (uint32_t i = 0; i < 2; i++) {
+        sealed[i] = memcpy(tc_malloc(size), plain, size);
+        gcm_seal(both[i], key, (len / 2 % 2 == i ? plain : sealed[i]) + at, sealed[i] + at, len);
+    }
+    good = memcmp(sealed[0], sealed[1], size) == 0;
+    for (int i = 0; i < 2; i++) {
+        good = good && gcm_open(both[!i], key, sealed[i] + at, len) && memcmp(sealed[i], plain, at + len) == 0 &&
+               memcmp(sealed[i] + end, plain + end, GUARD) == 0;
+        free(sealed[i]);
+    }
+    free(plain);
+    return good;
+}
+
+/* Wide code has a path for each remainder, and one for where the last byte of its counter runs over. */
+START_TEST(same_bytes)
+{
+    static const uint32_t large[] = {65535, 65536, 131072, (1u << 20) - 1, 1u << 20, (1u << 20) + 4099, (17u << 20) + 1};
+
+    for (uint32_t len = 0; len <= 9000; len++)
+        ck_assert_msg(agree(len), "%u bytes", len);
+    for (size_t i = 0; i < ARRAY_SIZE(large); i++)
+        ck_assert_msg(agree(large[i]), "%u bytes", large[i]);
+}
+END_TEST
+
+START_TEST(changed)
+{
+    static const uint32_t sizes[] = {0, 1, 17, 2000};
+    uint8_t key[GCM_KEY_BYTES] = {1}, other[GCM_KEY_BYTES] = {2}, sealed[2000 + GCM_TAG_BYTES] = {0}, copy[sizeof sealed];
+
+    for (size_t s = 0; s < ARRAY_SIZE(sizes); s++) {
+        uint32_t len = sizes[s];
+
+        gcm_seal(both[_i], key, sealed, sealed, len);
+        for (uint32_t i = 0; i < len + GCM_TAG_BYTES; i++) {
+            memcpy(copy, sealed, sizeof copy);
+            copy[i] ^= (uint8_t)(1 << i % 8);
+            ck_assert_msg(!gcm_open(both[_i], key, copy, len), "byte %u of %u", i, len);
+        }
+        memcpy(copy, sealed, sizeof copy);
+        ck_assert(!gcm_open(both[_i], other, copy, len));
+        ck_assert(gcm_open(both[_i], key, sealed, len));
+    }
+}
+END_TEST
+
+int main(void)
+{
+    Suite *s = suite_create("gcm");
+    TCase *t = tcase_create("gcm");
+    SRunner *r = srunner_create(s);
+
+    if (sodium_init() < 0)
+        return 1;
+    setup();
+    printf("# %s beside %s\n", gcm_name(both[0]), gcm_name(both[1]));
+    (void)fflush(stdout); /* or each test's process says it again */
+    teardown();
+    tcase_add_checked_fixture(t, setup, teardown);
+    tcase_set_timeout(t, 120);
+    tcase_add_loop_test(t, known, 0, 2);
+    tcase_add_test(t, same_bytes);
+    tcase_add_loop_test(t, changed, 0, 2);
+    suite_add_tcase(s, t);
+    srunner_run_all(r, CK_ENV);
+    srunner_free(r);
+    return 0;
+}
