@@ -56,7 +56,7 @@ static void vaes_run(struct IMB_MGR *m, bool seals, const uint8_t *key, const ui
     _Alignas(64) struct gcm_key_data expanded;
     struct gcm_context_data state;
 
-    ASSERT(key && from && to);
+    ASSERT(key && (len == 0 || (from && to)));
     IMB_AES256_GCM_PRE(m, key, &expanded);
     if (seals)
         IMB_AES256_GCM_ENC(m, &expanded, &state, to, from, len, nonce, NULL, 0, ret_tag, GCM_TAG_BYTES);

@@ -28,6 +28,9 @@
 #define IDENTITY_MAX 96
 #define PREFIX 5 /* length, and whether a payload's key follows */
 #define HEAD_MAX (9u << 20) /* above wire.h's largest frame */
+#define RECORD_EXTRA 22u /* what TLS adds to a record: header, kind, tag */
+#define KEEPING_MAX 64    /* connections of a process that keep their buffers, 33 KiB each, ... */
+#define KEEPING_FROM 256  /* ... once they have sent so many records */
 #define UPDATE_RECORDS (1u << 20) /* after so many, or ... */
 #define UPDATE_NS (3600 * NS_PER_S) /* ... so long, the sending key is another */
 
@@ -35,9 +38,11 @@ static const uint8_t cipher_id[2] = {0x13, 0x02}; /* TLS_AES_256_GCM_SHA384 */
 
 struct secure_home {
     SSL_CTX *connects, *accepts;
+    BIO_METHOD *carrier;
     struct gcm *gcm; /* from the first payload on: most commands have none, and nobody without a key */
     uint8_t random[64 * ENV_KEY_BYTES]; /* for payload keys, each used once: a call for many costs little more than one for one */
     uint32_t n_random;
+    uint32_t n_keeping;
     struct keyfile keys;
     uint64_t run;
 };
@@ -45,9 +50,11 @@ struct secure_home {
 struct secure {
     struct secure_home *home;
     SSL *ssl;
-    BIO *in, *out;
+    struct slice in; /* during a call: what OpenSSL has not taken yet of what came ... */
+    struct buf *out; /* ... and what it wants to be sent */
     enum secure_state state;
     bool connects;
+    bool keeps; /* its buffers */
     struct keyfile_line line; /* connects: its own; accepts: value is the other's key, once it has named one */
     char identity[IDENTITY_MAX];
     uint32_t records;
@@ -145,6 +152,57 @@ static int on_find(SSL *ssl, const unsigned char *id, size_t id_len, SSL_SESSION
     return 1;
 }
 
+/* ---- OpenSSL's bytes, from and to messages. Its memory BIOs would copy and clear each once more. ---- */
+
+static int carrier_read(BIO *bio, char *to, size_t n, size_t *ret_n)
+{
+    struct secure *s = BIO_get_data(bio);
+
+    *ret_n = n = MIN(n, s->in.len);
+    BIO_clear_retry_flags(bio);
+    if (n == 0) {
+        BIO_set_retry_read(bio);
+        return 0;
+    }
+    memcpy(to, s->in.data, n);
+    s->in = slice_of((const uint8_t *)s->in.data + n, s->in.len - n);
+    return 1;
+}
+
+static int carrier_write(BIO *bio, const char *from, size_t n, size_t *ret_n)
+{
+    struct secure *s = BIO_get_data(bio);
+    struct buf *b = s->out;
+
+    *ret_n = n;
+    if (!b) /* while a message is opened: an alert, which nobody is told */
+        return 1;
+    if (n > b->cap - b->len) {
+        s->out = buf_new(2 * (b->len + (uint32_t)n));
+        s->out->len = b->len;
+        memcpy(s->out->data, b->data, b->len);
+        buf_unref(b);
+        b = s->out;
+    }
+    memcpy(b->data + b->len, from, n);
+    b->len += (uint32_t)n;
+    return 1;
+}
+
+static long carrier_ctrl(BIO *bio TC_UNUSED, int what, long number TC_UNUSED, void *arg TC_UNUSED)
+{
+    return what == BIO_CTRL_FLUSH;
+}
+
+static BIO_METHOD *carrier_new(void)
+{
+    BIO_METHOD *m = BIO_meth_new(BIO_TYPE_SOURCE_SINK, "tercet");
+
+    if (!m || !BIO_meth_set_read_ex(m, carrier_read) || !BIO_meth_set_write_ex(m, carrier_write) || !BIO_meth_set_ctrl(m, carrier_ctrl))
+        ASSERT(!"there is memory");
+    return m;
+}
+
 /* ---- what a process has ---- */
 
 static SSL_CTX *ctx_new(const SSL_METHOD *method)
@@ -156,7 +214,7 @@ static SSL_CTX *ctx_new(const SSL_METHOD *method)
         !SSL_CTX_set_ciphersuites(c, "TLS_AES_256_GCM_SHA384") || !SSL_CTX_set1_groups_list(c, "X25519") ||
         !SSL_CTX_set_num_tickets(c, 0))
         ASSERT(!"OpenSSL lacks what TLS 1.3 has to have");
-    (void)SSL_CTX_set_options(c, SSL_OP_NO_TICKET | SSL_OP_NO_RENEGOTIATION);
+    (void)SSL_CTX_set_options(c, SSL_OP_NO_TICKET | SSL_OP_NO_RENEGOTIATION | SSL_OP_CLEANSE_PLAINTEXT); /* heads have keys */
     (void)SSL_CTX_clear_options(c, SSL_OP_ENABLE_MIDDLEBOX_COMPAT | SSL_OP_ALLOW_NO_DHE_KEX);
     (void)SSL_CTX_set_mode(c, SSL_MODE_RELEASE_BUFFERS);
     (void)SSL_CTX_set_session_cache_mode(c, SSL_SESS_CACHE_OFF);
@@ -172,6 +230,7 @@ struct secure_home *secure_home_new(uint64_t run)
     if (!OPENSSL_init_crypto(OPENSSL_INIT_NO_LOAD_CONFIG, NULL) || !OPENSSL_init_ssl(OPENSSL_INIT_NO_LOAD_CONFIG, NULL))
         ASSERT(!"OpenSSL does not start");
     h->run = run;
+    h->carrier = carrier_new();
     h->connects = ctx_new(TLS_client_method());
     SSL_CTX_set_verify(h->connects, SSL_VERIFY_PEER, NULL); /* the store is empty */
     SSL_CTX_set_psk_use_session_callback(h->connects, on_use);
@@ -186,6 +245,7 @@ struct secure_home *secure_home_free(struct secure_home *h)
         return NULL;
     SSL_CTX_free(h->connects);
     SSL_CTX_free(h->accepts);
+    BIO_meth_free(h->carrier);
     gcm_free(h->gcm);
     sodium_memzero(h, sizeof *h);
     free(h);
@@ -208,16 +268,17 @@ const struct keyfile *secure_home_keys(const struct secure_home *h)
 struct secure *secure_new(struct secure_home *h, bool connects)
 {
     struct secure *s = tc_calloc(1, sizeof *s);
+    BIO *bio = BIO_new(h->carrier);
 
     ASSERT(h->keys.n > 0);
     s->home = h;
     s->connects = connects;
     s->ssl = SSL_new(connects ? h->connects : h->accepts);
-    s->in = BIO_new(BIO_s_mem());
-    s->out = BIO_new(BIO_s_mem());
-    ASSERT(s->ssl && s->in && s->out);
+    ASSERT(s->ssl && bio);
     SSL_set_app_data(s->ssl, s);
-    SSL_set_bio(s->ssl, s->in, s->out); /* owns both from here on */
+    BIO_set_data(bio, s);
+    BIO_set_init(bio, 1);
+    SSL_set_bio(s->ssl, bio, bio); /* owns it from here on */
     if (connects) {
         s->line = h->keys.lines[0];
         identity_make(s);
@@ -232,6 +293,7 @@ struct secure *secure_free(struct secure *s)
 {
     if (!s)
         return NULL;
+    s->home->n_keeping -= s->keeps;
     SSL_free(s->ssl); /* wipes its keys */
     if (s->scratch)
         sodium_memzero(s->scratch, s->scratch_cap);
@@ -256,34 +318,36 @@ void secure_other(const struct secure *s, struct env_sender *ret, uint32_t *ret_
     }
 }
 
-/* What OpenSSL wants to be sent, behind @room bytes. NULL: nothing. */
-static struct buf *take_out(struct secure *s, uint32_t room)
+/* Before each call into OpenSSL. To look costs less than to clear. */
+static void no_errors(void)
 {
-    size_t n = BIO_ctrl_pending(s->out), got = 0;
-    struct buf *b;
+    if (ERR_peek_error())
+        ERR_clear_error();
+}
 
-    if (n == 0)
-        return NULL;
-    b = buf_new(room + (uint32_t)n);
-    if (!BIO_read_ex(s->out, b->data + room, n, &got) || got != n)
-        ASSERT(!"a memory BIO gives what it has");
-    b->len = room + (uint32_t)n;
-    return b;
+/* What OpenSSL wants to be sent from now on stands behind @room bytes. It will be about @expected. */
+static void out_begin(struct secure *s, uint32_t room, uint32_t expected)
+{
+    s->out = buf_new(room + expected);
+    s->out->len = room;
+}
+
+/* NULL: nothing is to be sent. */
+static struct buf *out_end(struct secure *s, uint32_t room)
+{
+    struct buf *b = s->out;
+
+    s->out = NULL;
+    return b->len > room ? b : buf_unref(b);
 }
 
 static enum secure_state failed(struct secure *s)
 {
     ERR_clear_error();
+    s->in = slice_of(NULL, 0);
+    s->out = buf_unref(s->out);
     s->state = SECURE_FAILED;
     return s->state;
-}
-
-static bool put_in(struct secure *s, struct slice in)
-{
-    size_t n = 0;
-
-    ERR_clear_error();
-    return in.len == 0 || (BIO_write_ex(s->in, in.data, in.len, &n) && n == in.len);
 }
 
 enum secure_state secure_shake(struct secure *s, struct slice in, uint32_t room, struct buf **ret_out)
@@ -291,16 +355,21 @@ enum secure_state secure_shake(struct secure *s, struct slice in, uint32_t room,
     int r;
 
     *ret_out = NULL;
-    if (s->state != SECURE_SHAKES || !put_in(s, in))
+    if (s->state != SECURE_SHAKES)
         return failed(s);
+    s->in = in;
+    out_begin(s, room, 256);
+    no_errors();
     r = SSL_do_handshake(s->ssl);
     if (r != 1 && SSL_get_error(s->ssl, r) != SSL_ERROR_WANT_READ)
         return failed(s); /* what it would say to the other side is no secret, and no help */
     if (r == 1 && !SSL_session_reused(s->ssl))
         return failed(s); /* whoever it is has shown no key */
+    if (s->in.len > 0) /* behind the end of the handshake */
+        return failed(s);
     if (r == 1)
         s->state = SECURE_READY;
-    *ret_out = take_out(s, room);
+    *ret_out = out_end(s, room);
     return s->state;
 }
 
@@ -330,26 +399,39 @@ static void scratch_done(struct secure *s, uint32_t used)
     s->scratch_cap = 0;
 }
 
-static bool update_key(struct secure *s, uint64_t now)
+static bool update_key(struct secure *s, uint32_t records, uint64_t now)
 {
     if (!s->updated_at)
         s->updated_at = now;
-    if (++s->records < UPDATE_RECORDS && now - s->updated_at < UPDATE_NS)
+    s->records += records;
+    if (s->records < UPDATE_RECORDS && now - s->updated_at < UPDATE_NS)
         return true;
     s->records = 0;
     s->updated_at = now;
     return SSL_key_update(s->ssl, SSL_KEY_UPDATE_NOT_REQUESTED);
 }
 
+/* OpenSSL makes and wipes 16 KiB for each record, so that a connection is small in between. A busy one is spared that. */
+static void keep_buffers(struct secure *s)
+{
+    if (s->keeps || s->records < KEEPING_FROM || s->home->n_keeping == KEEPING_MAX)
+        return;
+    (void)SSL_clear_mode(s->ssl, SSL_MODE_RELEASE_BUFFERS);
+    s->keeps = true;
+    s->home->n_keeping++;
+}
+
 struct buf *secure_seal(struct secure *s, uint32_t room, struct slice head, const uint8_t *payload_key, uint64_t now)
 {
     uint32_t at = PREFIX + (payload_key ? ENV_KEY_BYTES : 0), n = at + (uint32_t)head.len;
+    uint32_t records = n / SSL3_RT_MAX_PLAIN_LENGTH + 1;
     uint8_t *p;
     size_t wrote = 0;
     int r;
 
     if (s->state != SECURE_READY || head.len > HEAD_MAX)
         return NULL;
+    keep_buffers(s);
     p = scratch(s, n);
     put32(p, (uint32_t)head.len);
     p[4] = payload_key != NULL;
@@ -357,58 +439,66 @@ struct buf *secure_seal(struct secure *s, uint32_t room, struct slice head, cons
         memcpy(p + PREFIX, payload_key, ENV_KEY_BYTES);
     if (head.len)
         memcpy(p + at, head.data, head.len);
-    ERR_clear_error();
-    r = update_key(s, now) && SSL_write_ex(s->ssl, p, n, &wrote) && wrote == n;
+    out_begin(s, room, n + records * RECORD_EXTRA);
+    no_errors();
+    r = update_key(s, records, now) && SSL_write_ex(s->ssl, p, n, &wrote) && wrote == n;
     scratch_done(s, n);
     if (!r) {
         (void)failed(s);
         return NULL;
     }
-    return take_out(s, room);
+    return out_end(s, room);
 }
 
-static bool read_all(struct secure *s, uint8_t *to, size_t n)
+/* All records of a message into @b, which has room: they say less than they are long. */
+static bool read_all(struct secure *s, struct buf *b)
 {
     size_t got;
 
-    for (size_t at = 0; at < n; at += got) {
-        if (!SSL_read_ex(s->ssl, to + at, n - at, &got))
+    no_errors();
+    while (s->in.len > 0) {
+        if (!SSL_read_ex(s->ssl, b->data + b->len, b->cap - b->len, &got))
             return false;
+        b->len += (uint32_t)got;
     }
     return true;
 }
 
-static int open_head(struct secure *s, struct buf **ret_head, bool *ret_keyed, uint8_t payload_key[ENV_KEY_BYTES])
+/* @b is all that was said, and becomes the head alone. */
+static bool take_head(struct buf *b, bool *ret_keyed, uint8_t payload_key[ENV_KEY_BYTES])
 {
-    uint8_t prefix[PREFIX];
-    struct buf *b;
-    uint32_t len;
+    uint32_t at;
 
-    if (!read_all(s, prefix, sizeof prefix))
-        return -TC_E_BAD_MESSAGE;
-    len = get32(prefix);
-    *ret_keyed = prefix[4] == 1;
-    if (len > HEAD_MAX || prefix[4] > 1 || (*ret_keyed && !read_all(s, payload_key, ENV_KEY_BYTES)))
-        return -TC_E_BAD_MESSAGE;
-    b = buf_new(len);
-    b->len = len;
-    if (!read_all(s, b->data, len) || SSL_pending(s->ssl) || BIO_ctrl_pending(s->in)) {
-        buf_unref(b);
-        return -TC_E_BAD_MESSAGE;
-    }
-    *ret_head = b;
-    return 0;
+    if (b->len < PREFIX || b->data[4] > 1)
+        return false;
+    at = PREFIX + (b->data[4] ? ENV_KEY_BYTES : 0);
+    if (b->len < at || b->len - at != get32(b->data) || b->len - at > HEAD_MAX)
+        return false;
+    *ret_keyed = b->data[4];
+    memcpy(payload_key, b->data + PREFIX, at - PREFIX);
+    sodium_memzero(b->data, at);
+    b->data += at;
+    b->len -= at;
+    b->cap -= at;
+    return true;
 }
 
 int secure_open(struct secure *s, struct slice in, struct buf **ret_head, bool *ret_keyed, uint8_t payload_key[ENV_KEY_BYTES])
 {
-    int r = -TC_E_BAD_MESSAGE;
+    struct buf *b;
 
-    if (s->state == SECURE_READY && in.len > 0 && put_in(s, in))
-        r = open_head(s, ret_head, ret_keyed, payload_key);
-    if (r < 0)
-        (void)failed(s);
-    return r;
+    if (s->state == SECURE_READY && in.len <= 2 * (size_t)HEAD_MAX) {
+        b = buf_new((uint32_t)in.len);
+        s->in = in;
+        if (read_all(s, b) && take_head(b, ret_keyed, payload_key)) {
+            *ret_head = b;
+            return 0;
+        }
+        sodium_memzero(b->data, b->len);
+        buf_unref(b);
+    }
+    (void)failed(s);
+    return -TC_E_BAD_MESSAGE;
 }
 
 /* ---- payloads ---- */

@@ -423,6 +423,55 @@ START_TEST(messages_changed)
 }
 END_TEST
 
+/* More connections are busy than may keep their buffers, with heads of one record and of several. */
+START_TEST(busy)
+{
+    struct pair p = {{client_of("tercet-server 1 " ONE, 7, 1), home_of("tercet-server 1 " ONE, 1)}, NULL, NULL};
+    struct secure *all[70][2];
+    static char text[40000];
+
+    memset(text, 'x', sizeof text - 1);
+    for (size_t i = 0; i < ARRAY_SIZE(all); i++) {
+        ck_assert(shake(&p, SIZE_MAX, NULL));
+        all[i][0] = p.a;
+        all[i][1] = p.b;
+        for (size_t k = 0; k < 600; k++) {
+            const char *said = text + sizeof text - 1 - (k % 51 ? k : 16384 * (1 + i % 2) - 40 + i);
+            struct buf *b = seal(all[i][k % 2], said, NULL, 1);
+
+            ck_assert_int_eq(opens(all[i][!(k % 2)], b, said), 0);
+            buf_unref(b);
+        }
+    }
+    for (size_t i = 0; i < ARRAY_SIZE(all); i++) {
+        secure_free(all[i][0]);
+        secure_free(all[i][1]);
+    }
+    p.a = p.b = NULL;
+    pair_fini(&p);
+}
+END_TEST
+
+/* A frame has one message: with a second one behind it, a part of one, or nothing at all, it is not delivered. */
+START_TEST(more_than_a_message)
+{
+    struct pair p = {{client_of("tercet-server 1 " ONE, 7, 1), home_of("tercet-server 1 " ONE, 1)}, NULL, NULL};
+    struct buf *first, *second, *both = buf_new(256);
+
+    ck_assert(shake(&p, SIZE_MAX, NULL));
+    first = seal(p.a, "first", NULL, 0);
+    second = seal(p.a, "second", NULL, 0);
+    memcpy(both->data, first->data, first->len);
+    memcpy(both->data + first->len, second->data, second->len);
+    both->len = (uint32_t[]){first->len + second->len, first->len + 7, first->len + 1, 0}[_i];
+    ck_assert_int_eq(opens(p.b, both, "first"), -TC_E_BAD_MESSAGE);
+    buf_unref(first);
+    buf_unref(second);
+    buf_unref(both);
+    pair_fini(&p);
+}
+END_TEST
+
 START_TEST(payloads)
 {
     struct secure_home *h = home_of("tercet-server 1 " ONE, 1);
@@ -490,6 +539,7 @@ int main(void)
 
     if (sodium_init() < 0)
         return 1;
+    tcase_set_timeout(t, 60);
     tcase_add_loop_test(t, key_files, 0, (int)ARRAY_SIZE(files));
     tcase_add_test(t, key_file_of_all);
     tcase_add_test(t, who_gets_in);
@@ -499,6 +549,8 @@ int main(void)
     tcase_add_test(t, handshake_changed);
     tcase_add_test(t, messages);
     tcase_add_test(t, messages_changed);
+    tcase_add_test(t, busy);
+    tcase_add_loop_test(t, more_than_a_message, 0, 4);
     tcase_add_test(t, recorded);
     tcase_add_test(t, payloads);
     tcase_add_test(t, payloads_where_they_lie);
