@@ -264,13 +264,26 @@ static void begin_anew(struct secure_port *p)
     hello(p);
 }
 
+/* The kind of a frame is not sealed: somebody on the way can call an answer a refusal. Each answer has zeros in its header. */
+static bool is_text(const struct buf *b)
+{
+    for (uint32_t i = 0; i < b->len; i++) {
+        if (b->data[i] < ' ')
+            return false;
+    }
+    return true;
+}
+
 static void on_refused(struct secure_port *p, const struct link_head *h)
 {
     char text[RIGHTS_TEXT_MAX];
-    struct buf *b;
+    struct buf *b = NULL;
 
-    if (link_take(&p->now, p->keys, h, NULL, &b) < 0)
+    if (link_take(&p->now, p->keys, h, NULL, &b) < 0 || !is_text(b)) {
+        buf_unref(b);
+        begin_anew(p);
         return;
+    }
     snprintf(text, sizeof text, "%.*s", (int)b->len, (const char *)b->data);
     buf_unref(b);
     link_free(&p->now);
@@ -710,6 +723,9 @@ void secure_ports_rekey(struct os_keys *k)
     {
         if (p->closed)
             continue;
+        link_free(&p->next); /* a handshake that is under way would end as a link with a key of before */
+        while (p->shaking)
+            shaking_end(p, p->shaking);
         HASH_ITER(hh, p->peers, x, next)
         {
             if (x->now.tls && secret_gone(k, x->now.secret))

@@ -20,6 +20,7 @@ static struct net_port *port;
 static struct secure *tls;
 static uint8_t id[16]; /* of the port's connection */
 static int id_len;
+static uint64_t conn; /* of the last handshake */
 
 static void on_message(void *arg TC_UNUSED, uint64_t peer TC_UNUSED, struct buf *head TC_UNUSED, struct buf *payload TC_UNUSED)
 {
@@ -62,6 +63,7 @@ static enum secure_state answer(void)
     if (h.kind == FRAME_HELLO) {
         secure_free(tls);
         tls = secure_new(home, false);
+        conn = h.conn;
     }
     r = secure_shake(tls, h.in, 0, &out);
     if (out)
@@ -164,6 +166,34 @@ START_TEST(secret_replaced)
     os_env_look_key(env);
     send_text("a name");
     ck_assert(!said_something());
+}
+END_TEST
+
+/* The same when the answer to a HELLO is there before the port tries the new secret. */
+START_TEST(replaced_while_shaking)
+{
+    send_text("a name");
+    ck_assert_int_eq(answer(), SECURE_SHAKES);
+    (void)usleep(200000);
+    use_key(TWO);
+    os_env_look_key(env);
+    ck_assert(!said_something());
+}
+END_TEST
+
+/* The kind of a frame is not sealed. An answer that was made a refusal on its way is no text for the log. */
+START_TEST(answer_as_refusal)
+{
+    static const char *const said[] = {"key web1 was revoked", "\1\2a name"};
+    struct buf *b;
+
+    shake();
+    b = secure_seal(tls, 0, slice_of(said[_i], strlen(said[_i])), NULL, 1);
+    say(link_frame(FRAME_REFUSED, conn, b->data, b->len));
+    buf_unref(b);
+    for (int i = 0; i < (_i ? 10 : 200) && !own_key_why(); i++)
+        pass();
+    ck_assert_pstr_eq(own_key_why(), _i ? NULL : said[0]);
 }
 END_TEST
 
@@ -282,6 +312,8 @@ int main(void)
     tcase_set_timeout(c, 120);
     tcase_add_test(c, dies_while_shaking);
     tcase_add_loop_test(c, secret_replaced, 0, (int)ARRAY_SIZE(replaced));
+    tcase_add_test(c, replaced_while_shaking);
+    tcase_add_loop_test(c, answer_as_refusal, 0, 2);
     tcase_add_test(c, secret_beside);
     tcase_add_test(c, client_of_replaced);
     tcase_add_test(c, no_more_plaintext);

@@ -204,6 +204,29 @@ START_TEST(half_a_handshake)
 }
 END_TEST
 
+/* A handshake that waits for its second half ends with its secret: else whoever stole that keeps one ready, and stays. */
+START_TEST(replaced_while_shaking)
+{
+    struct buf *out, *b;
+    struct link_head h;
+
+    l = (struct os_link){.tls = secure_new(home, true), .conn = 11};
+    (void)secure_shake(l.tls, slice_of(NULL, 0), 0, &out);
+    say_frame(FRAME_HELLO, 11, out->data, out->len);
+    buf_unref(out);
+    b = hear();
+    ck_assert(b && link_read(b, &h) && h.kind == FRAME_TLS);
+    ck_assert_int_eq(secure_shake(l.tls, h.in, 0, &out), SECURE_READY);
+    use_key("tercet-server 2 AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAI\n");
+    os_env_look_key(env);
+    say_frame(FRAME_TLS, 11, out->data, out->len);
+    say_message("too late");
+    ck_assert_int_eq(n_messages, 0);
+    buf_unref(out);
+    buf_unref(b);
+}
+END_TEST
+
 /* A HELLO comes whole: the beginning of one would be kept for who has shown nothing. */
 START_TEST(half_a_hello)
 {
@@ -380,12 +403,14 @@ int main(void)
     tcase_add_test(c, plain_among_keyed);
     tcase_add_test(c, another_handshake);
     tcase_add_test(c, half_a_handshake);
+    tcase_add_test(c, replaced_while_shaking);
     tcase_add_test(c, half_a_hello);
     tcase_add_test(c, half_open);
     tcase_add_test(c, reset);
     tcase_add_test(c, nonsense);
     tcase_add_test(c, too_large);
     tcase_add_test(c, strangers);
+    tcase_add_test(c, no_core_file);
     suite_add_tcase(suite, c);
     r = srunner_create(suite);
     srunner_run_all(r, CK_ENV);
