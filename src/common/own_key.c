@@ -4,6 +4,7 @@
 #include <limits.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/resource.h>
 #include <sys/stat.h>
 
 #include "common/error.h"
@@ -38,6 +39,17 @@ static bool same_keys(const struct keyfile *a, const struct keyfile *b)
     return same;
 }
 
+/* A core file would have the key. Who wants one raises the limit again: prlimit --core=unlimited --pid=PID. */
+static void no_core_file(void)
+{
+    struct rlimit l;
+
+    if (getrlimit(RLIMIT_CORE, &l) < 0)
+        return;
+    l.rlim_cur = 0;
+    (void)setrlimit(RLIMIT_CORE, &l);
+}
+
 static int load(struct keyfile *ret, char *err, size_t err_size)
 {
     struct keyfile k;
@@ -53,6 +65,7 @@ static int load(struct keyfile *ret, char *err, size_t err_size)
         keyfile_wipe(&k);
         return -TC_E_CONFIG;
     }
+    no_core_file();
     *ret = k;
     keyfile_wipe(&k);
     return 0;
