@@ -19,6 +19,7 @@ void exchange_failed(struct exchange *x, int status)
          "use a mount, or make the link relative"},
         {TC_E_LOOP, 404, "link_loop", "the symbolic links in this path lead in a circle, or through too many others", "correct them"},
         {TC_E_ACCES, 403, "reserved", "/" PATH_OWN " is Tercet's own", "choose another name"},
+        {TC_E_PERM, 403, "forbidden", "the cluster does not let the gateway do that", "tercet key list says what the gateway's key may"},
         {TC_E_NOTDIR, 409, "not_directory", "a part of this path is no directory", "name a directory"},
         {TC_E_ISDIR, 409, "is_directory", "this is a directory", "name a file in it"},
         {TC_E_NOTEMPTY, 409, "not_empty", "the directory is not empty", "delete what is in it first, or add ?recursive"},
