@@ -258,6 +258,9 @@ void report_conclude(struct report *r)
         check_stores(r);
         check_sessions(r);
         check_quotas(r);
+        if (json_is_true(json_object_get(r->leader, "open_to_all")))
+            report_problem(r, SEVERITY_INFO, "give servers and clients keys, while all goes on: tercet key new, and docs/SECURITY.md",
+                           "without a key whoever reaches the ports can read and change everything");
     }
 }
 

@@ -514,6 +514,7 @@ static void status_leader(struct meta_server *s, json_t *j, const struct replica
     json_object_set_new(j, "refuses_new", json_boolean(!replica_has_room(s->replica, &other)));
     status_stores(s, j, problems);
     status_pgs(s, j, problems, each);
+    json_object_set_new(j, "open_to_all", json_boolean(fsm_keys(s->fsm)->plaintext == PLAINTEXT_EVERYWHERE));
     if (fsm_keys(s->fsm)->plaintext == PLAINTEXT_EVERYWHERE)
         problem(problems, "info", "give servers and clients keys, while all goes on: tercet key new, and docs/SECURITY.md",
                 "without a key whoever reaches the ports can read and change everything");
