@@ -44,6 +44,7 @@ test('integration-settings', find_program('test-settings.py'), suite: 'integrati
 executable('liar', 'liar.c', dependencies: [admin_dep])
 test('integration-shares', find_program('test-shares.py'), suite: 'integration', timeout: 600, env: integration_env)
 test('integration-keys', find_program('test-keys.py'), suite: 'integration', timeout: 600, env: integration_env)
+test('integration-secrets', find_program('test-secrets.py'), suite: 'integration', timeout: 600, env: integration_env)
 test('integration-tapped', find_program('test-tapped.py'), suite: 'integration', timeout: 600, env: integration_env)
 # What is counted.
 foreach t : ['metrics', 'prometheus', 'usage', 'quota']

@@ -2,48 +2,12 @@
 # SPDX-License-Identifier: Apache-2.0
 """Keys as people use them (docs/SECURITY.md): made and given to clients, narrower than all, renewed, revoked; a cluster in plaintext
 gets them while files are written; every mistake says what is wrong."""
-import calendar, json, os, shutil, subprocess, tempfile, time
+import calendar, os, shutil, subprocess, tempfile, time
 
 from cluster import BUILD, Cluster, Mount, Writer, need_fuse, program, read, wait_until, write
+from gateway import Gateway
+from keys import add, key_file, listed, no_mount, refused
 from powerfs import PowerFs
-
-
-def key_file(c, name, text):
-    path = os.path.join(c.dir, name + '.key')
-    with open(path + '.new', 'w') as f:
-        os.chmod(path + '.new', 0o600)
-        f.write(text)
-    os.rename(path + '.new', path)
-    return path
-
-
-def add(c, name, *options, verb='add'):
-    """The key goes to standard output, what people should know to standard error."""
-    r = subprocess.run([program('tercet'), '--config=' + c.conf, 'key', verb, name, *options], capture_output=True, text=True, timeout=60)
-    assert r.returncode == 0, r.stderr
-    assert r.stdout.startswith('# Tercet, cluster test: key %s.' % name) and r.stdout.count('\n') == 2, r.stdout
-    return key_file(c, name, r.stdout), r.stderr.strip()
-
-
-def refused(c, why, *args):
-    r = c.tercet(*args, check=False)
-    assert r.returncode != 0 and why in r.stdout, (args, r.stdout)
-
-
-def no_mount(c, why, options):
-    """A mount that is not let in ends, and says why."""
-    path = os.path.join(c.dir, 'none')
-    os.makedirs(path, exist_ok=True)
-    r = subprocess.run([program('tercet-fuse'), '-o', options, '--config=' + c.conf, path], stdout=subprocess.PIPE,
-                       stderr=subprocess.STDOUT,
-                       text=True, timeout=30)
-    assert r.returncode != 0 and why in r.stdout, r.stdout
-
-
-def listed(c):
-    r = c.tercet('key', 'list', '--json', check=False)
-    assert r.returncode == 0, r.stdout
-    return json.loads(r.stdout)
 
 
 def narrower_keys(c, all_may):
@@ -93,6 +57,32 @@ def life_of_a_key(c):
     again.umount()
 
 
+def two_machines(c):
+    """With one key, which the list does not leave unsaid."""
+    key = add(c, 'both')[0]
+    for host in 'here', 'there':
+        m = Mount(c, os.path.join(c.dir, host), 'key=' + key)
+        m.args = ['unshare', '--uts', 'sh', '-c', 'echo $0 >/proc/sys/kernel/hostname; exec "$@"', host, *m.args]
+        c.mounts.append(m)
+        os.listdir(m.mount().path)
+    said = c.tercet('key', 'list').stdout
+    assert any('both is used by %s: give each its own.' % x in said for x in ('here and there', 'there and here')), said
+    for m in c.mounts[-2:]:
+        m.umount()
+
+
+def gateway(c):
+    """It has a key like any client, and may what that may."""
+    add(c, 'gateway', '--read-only')
+    g = Gateway(c)
+    g.start()
+    wait_until('the gateway', lambda: g.curl('/files/f')[::2] == (200, b'second'))
+    assert g.put('/files/g', b'x') == 403
+    assert 'read' in next(line for line in c.tercet('key', 'list').stdout.split('\n') if line.startswith('gateway ') and ' now' in line)
+    g.stop()
+    del c.daemons[g.name]
+
+
 def mistakes(c):
     no_mount(c, 'this cluster wants a key, and there is no', 'key=none')
     refused(c, 'this cluster wants a key', '--key=none', 'node', 'list')
@@ -103,6 +93,9 @@ def mistakes(c):
     no_mount(c, 'every user of this machine can read %s, it is not used: chmod o= %s' % (wrong, wrong), 'key=' + wrong)
     no_mount(c, ':1: a line must begin with tercet-client or tercet-server', 'key=' + key_file(c, 'nonsense', 'a key\n'))
     no_mount(c, 'cannot read /nowhere: no such file or directory', 'key=/nowhere')
+    os.chmod(wrong, 0)
+    no_mount(c, 'cannot read %s: permission denied. Name one of your own: key=FILE' % wrong, 'key=' + wrong,
+             ['setpriv', '--bounding-set=-dac_override,-dac_read_search'] * (os.geteuid() == 0) + [program('tercet-fuse')])
     os.chmod(wrong, 0o600)
     r = subprocess.run([program('tercet-storage'), '--config=' + c.conf, '--id=1', '--key=' + wrong], capture_output=True, text=True,
                        timeout=30)
@@ -116,11 +109,15 @@ def mistakes(c):
 
 def from_the_start():
     """Sections: commands, mistakes, and a restart of everything."""
-    with Cluster() as c:
+    with Cluster(keys=False) as c:
         r = c.tercet('key', 'new')
         assert r.stdout.startswith('Made %s/key, the secret of this cluster.' % c.dir) and os.stat(c.dir + '/key').st_mode & 0o777 == 0o600
-        c.start()
+        c.start(format=False)
+        assert 'Every connection needs a key.' in c.tercet('format', '--wait=60', timeout=120).stdout
         life_of_a_key(c)
+        if subprocess.run(['unshare', '--uts', 'sh', '-c', 'echo x >/proc/sys/kernel/hostname'], capture_output=True).returncode == 0:
+            two_machines(c)
+        gateway(c)
         mistakes(c)
         c.kill_all()
         c.start(format=False)
@@ -157,7 +154,7 @@ def any_clock():
         seconds = calendar.timegm((year, 1, 2, 0, 0, 0)) - time.time()
         daemon.args = ['env', 'LD_PRELOAD=' + shim, 'FAKE_CLOCK=%d' % seconds, *daemon.args]
 
-    with Cluster() as c:
+    with Cluster(keys=False) as c:
         c.tercet('key', 'new')
         fake(c.daemons['storage-1'], 1970)
         c.start()
@@ -174,7 +171,7 @@ def any_clock():
 
 def without_then_with():
     """A running cluster in plaintext: nothing stops while it gets keys."""
-    with Cluster() as c:
+    with Cluster(keys=False) as c:
         c.start()
         m = c.mount()
         w = Writer(m.path, 0.05)

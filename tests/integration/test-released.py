@@ -8,11 +8,13 @@
    the other one writes, through the loss of each metadata member. Then one daemon after the other is upgraded under a
    program that must never see an error.
 3. Commands say what the released ones say of the same cluster, and end with the same status.
+4. Keys, which the released version does not know: the table in docs/SECURITY.md.
 """
 import json, os, re, stat, subprocess
 from typing import Any
 
-from cluster import Cluster, Daemon, Mount, Writer, need_fuse, program, wait_until
+from cluster import Cluster, Daemon, Mount, Writer, need_fuse, program, read, wait_until, write
+from keys import add, key_file, listed, no_mount, refused
 from released import describe, make_files, released_build
 
 Files = dict[str, dict[str, Any]]
@@ -157,6 +159,37 @@ def says_the_same(build: str) -> None:
         print('ok: %d commands say what the released ones say' % len(commands))
 
 
+def and_keys(build: str) -> None:
+    today = os.path.dirname(os.path.dirname(program('tercet')))
+    with Cluster(metas=1, keys=False) as c:
+        for name in ('meta-1', 'storage-1'):
+            with_programs_of(c.daemons[name], build)
+        c.start()
+        old = Mount(c, os.path.join(c.dir, 'old'))
+        with_programs_of(old, build)
+        c.mounts.append(old)
+        write(old.mount().path + '/f', 'before')
+        no_mount(c, 'is an older program that knows no keys', 'key=' + key_file(c, 'early', 'tercet-client 7.1 1 %sE\n' % (42 * 'A')))
+        c.tercet('key', 'new')
+        for name in ('meta-1', 'storage-1'):
+            c.daemons[name].kill()
+            with_programs_of(c.daemons[name], today)
+            c.daemons[name].start()
+            c.wait_healthy()
+            if name == 'meta-1':
+                refused(c, 'storage node 1 runs an older version that knows no keys', 'key', 'add', 'web1')
+        wait_until('all servers have the key', lambda: c.tercet('key', 'list') and not listed(c)['plain_servers'], 60, 0.5)
+        new = c.mount('new', 'key=' + add(c, 'web1')[0])
+        write(old.path + '/f', 'beside keys')
+        assert read(new.path + '/f') == 'beside keys'
+        old.umount()
+        wait_until('no more plaintext', lambda: c.tercet('key', 'plaintext', 'never'), 60, 0.5)
+        no_mount(c, 'not permitted', '', old.args[:1])
+        write(new.path + '/f', 'keys alone')
+        new.umount()
+        print('ok: released programs while a cluster gets keys')
+
+
 def main() -> None:
     need_fuse()
     opens_whole()
@@ -164,6 +197,7 @@ def main() -> None:
     if build:
         says_the_same(build)
         beside_todays(build)
+        and_keys(build)
     else:
         print('# no history of the released commit here: its programs were not run')
 

@@ -70,11 +70,14 @@ def border(all_, web1):
     wait_until('the same', lambda: read(all_ + '/web1/o') == 'still')
 
 
+def ends(c):
+    return [line.split('=')[1] for line in read(c.conf).split('\n') if line.startswith('endpoint=')]
+
+
 def lies(c, key, ino):
     """What it was not refused."""
-    ends = [line.split('=')[1].strip() for line in open(c.conf) if line.startswith('endpoint=')]
     leader = int(c.leader().split('-')[1])
-    r = subprocess.run([os.path.join(BUILD, 'tests', 'integration', 'liar'), key, str(ino), ends[leader - 1], ends[3]],
+    r = subprocess.run([os.path.join(BUILD, 'tests', 'integration', 'liar'), key, str(ino), ends(c)[leader - 1], ends(c)[3]],
                        stdout=subprocess.PIPE, text=True, check=True, timeout=300)
     said = dict(line.split() for line in r.stdout.splitlines())
     assert said.pop('session') == ('PERM' if key == 'none' else 'OK'), said
@@ -120,6 +123,10 @@ def main():
         assert listed == {'web1': '/home/web1', 'web2': '/home/web2', 'reader': '/home/web1'}, listed
         border(whole, m.path)
         assert 'moved, was /home/web1' in c.tercet('key', 'list').stdout
+        for path in '/home/web2', '/nothing':  # alike, or it would tell which names there are
+            r = subprocess.run([program('tercet-fuse'), '-o', 'key=' + key, '%s:%s' % (ends(c)[0].removeprefix('tcp://'), path),
+                                c.dir + '/reader'], capture_output=True, text=True, timeout=60)
+            assert r.returncode == 1 and r.stderr.endswith("directory '%s' of the cluster: no such file or directory\n" % path), r
         outside = os.stat(whole + '/home').st_ino
         for ino in 1, outside, os.stat(whole + '/home/web2').st_ino:
             heard = lies(c, key, ino)

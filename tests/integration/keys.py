@@ -1,0 +1,42 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Keys in tests: made, put into files, listed, and refused."""
+import json, os, subprocess
+
+from cluster import program
+
+
+def key_file(c, name, text):
+    path = os.path.join(c.dir, name + '.key')
+    with open(path + '.new', 'w') as f:
+        os.chmod(path + '.new', 0o600)
+        f.write(text)
+    os.rename(path + '.new', path)
+    return path
+
+
+def add(c, name, *options, verb='add'):
+    """The key goes to standard output, what people should know to standard error."""
+    r = subprocess.run([program('tercet'), '--config=' + c.conf, 'key', verb, name, *options], capture_output=True, text=True, timeout=60)
+    assert r.returncode == 0, r.stderr
+    assert r.stdout.startswith('# Tercet, cluster test: key %s.' % name) and r.stdout.count('\n') == 2, r.stdout
+    return key_file(c, name, r.stdout), r.stderr.strip()
+
+
+def refused(c, why, *args):
+    r = c.tercet(*args, check=False)
+    assert r.returncode != 0 and why in r.stdout, (args, r.stdout)
+
+
+def no_mount(c, why, options, fuse=None):
+    """A mount that is not let in ends, and says why. @fuse: what begins its command line."""
+    path = os.path.join(c.dir, 'none')
+    os.makedirs(path, exist_ok=True)
+    r = subprocess.run([*(fuse or [program('tercet-fuse')]), *(['-o', options] if options else []), '--config=' + c.conf, path],
+                       stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=30)
+    assert r.returncode != 0 and why in r.stdout, r.stdout
+
+
+def listed(c):
+    r = c.tercet('key', 'list', '--json', check=False)
+    assert r.returncode == 0, r.stdout
+    return json.loads(r.stdout)

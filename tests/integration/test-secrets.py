@@ -1,0 +1,115 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""The secret of a running cluster, as docs/SECURITY.md has it: replaced after a theft, replaced without haste, made anew when all
+copies are lost; and the first one of a cluster that was open to everybody. Programs look at their key file every 10 s, so this mostly
+waits: each part has a cluster and a thread of its own."""
+import os, re
+from concurrent.futures import ThreadPoolExecutor
+
+from cluster import Cluster, Writer, need_fuse, read, wait_until, write
+from keys import add, key_file, listed, no_mount, refused
+
+WRONG = 'another cluster\'s, or its secret was replaced'
+
+
+def taken_up(daemons, change):
+    """Do @change, and wait until each has the file."""
+    def count(d):
+        return read(d.log).count('the key file has changed and is used from now on')
+    before = [count(d) for d in daemons]
+    change()
+    wait_until('the key file is taken up', lambda: all(count(d) > n for d, n in zip(daemons, before)), 60, 0.2)
+
+
+def put_secret(c, lines):
+    taken_up(c.daemons.values(), lambda: os.rename(key_file(c, 'next', ''.join(lines)), c.key))
+
+
+def at_work(c):
+    m = c.start().mount('web1', 'key=' + add(c, 'web1')[0])
+    w = Writer(m.path, 0.1)
+    w.start()
+    w.goes_on()
+    return m, w, key_file(c, 'stolen', read(c.key)), key_file(c, 'old', read(c.dir + '/web1.key'))
+
+
+def shut_out(c, m, w, stolen, old):
+    """The files of before open nothing. The mount has gone on without an error."""
+    refused(c, WRONG, '--key=' + stolen, 'key', 'list')
+    no_mount(c, WRONG, 'key=' + old)
+    w.goes_on()
+    w.end()
+    c.wait_healthy()
+    m.umount()
+
+
+def after_a_theft(lost=False):
+    with Cluster(keys=True) as c:
+        m, w, stolen, old = at_work(c)
+        if lost:
+            os.unlink(c.key)
+        taken_up(c.daemons.values(), lambda: c.tercet('key', 'new', *([] if lost else ['--replace'])))
+        wait_until('the group decides again', lambda: c.tercet('key', 'plaintext', 'never'), 120, 0.2)  # which changes nothing
+        taken_up([m], lambda: add(c, 'web1', verb='renew'))
+        shut_out(c, m, w, stolen, old)
+
+
+def all_copies_lost():
+    after_a_theft(lost=True)
+
+
+def without_haste():
+    with Cluster(keys=True) as c:
+        m, w, stolen, old = at_work(c)
+        taken_up(c.daemons.values(), lambda: c.tercet('key', 'new', '--beside'))
+        w.goes_on()
+        first, second = (line for line in read(c.key).splitlines(True) if line.startswith('tercet-server'))
+        put_secret(c, [second, first])
+        w.goes_on()
+        c.tercet('--key=' + stolen, 'key', 'list')  # no thief is shut out so far
+        taken_up([m], lambda: add(c, 'web1', verb='renew'))
+        w.goes_on()
+        put_secret(c, [second])
+        shut_out(c, m, w, stolen, old)
+
+
+def open_to_everybody():
+    with Cluster(metas=1, keys=False) as c:
+        afar = c.dir + '/afar.conf'  # it is refused before anybody is spoken to
+        write(afar, read(c.conf) + '[storage.4]\nendpoint=tcp://192.0.2.1:7201\ndata=/nowhere\n')
+        refused(c, '"tercet key new" makes one; or say --plaintext. Nothing was changed', '--config=' + afar, 'format')
+        c.format_options += ('--plaintext',)
+        c.daemons['storage-2'].args.append('--key=none')
+        m = c.start().mount('old', 'key=none')
+        write(m.path + '/f', 'before')
+        assert any(p['severity'] == 'info' and 'whoever reaches the ports' in str(p) for p in c.problems()), c.problems()
+        no_mount(c, 'has no key: copy the cluster\'s there, or key=none goes on in plaintext',
+                 'key=' + key_file(c, 'early', 'tercet-client 7.1 1 %sE\n' % (42 * 'A')))
+        taken_up([d for d in c.daemons.values() if d.name != 'storage-2'], lambda: c.tercet('key', 'new'))
+        wait_until('one server without', lambda: listed(c)['plain_servers'] == 'storage node 2 (no key file there)', 60, 0.2)
+        write(m.path + '/f', 'meanwhile')
+        without = r'n plaintext are storage node 2 \(no key file there\), (mount )?\S+/old\.'
+        assert re.search(r'Plaintext: everywhere\. I' + without, c.tercet('key', 'list').stdout)
+        r = c.tercet('key', 'plaintext', 'never', check=False)
+        assert r.returncode == 1 and re.search('Refused: i' + without + ' --force cuts them off', r.stdout), r.stdout
+        assert c.tercet('key', 'plaintext', 'never', '--force').stdout == 'Plaintext: never.\n'
+        no_mount(c, 'this cluster wants a key', 'key=none')
+        new = c.mount('new', 'key=' + add(c, 'web1')[0])
+        assert read(new.path + '/f') == 'meanwhile'
+        assert c.tercet('key', 'plaintext', 'everywhere').stdout == 'Plaintext: everywhere.\n'  # which takes it back
+        write(m.path + '/f', 'afterwards')
+        assert read(new.path + '/f') == 'afterwards'
+        new.umount()
+        m.umount()
+
+
+def main():
+    need_fuse()
+    parts = after_a_theft, all_copies_lost, without_haste, open_to_everybody
+    with ThreadPoolExecutor(len(parts)) as pool:
+        for part, future in [(part, pool.submit(part)) for part in parts]:
+            future.result()
+            print('ok:', part.__name__, flush=True)
+
+
+main()
