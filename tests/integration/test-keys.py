@@ -125,6 +125,18 @@ def from_the_start():
         assert {k['name']: bool(k['revoked']) for k in listed(c)['keys'] if k['name'] == 'reader'} == {'reader': False}
 
 
+def just_formatted():
+    """The first session of a cluster is its key's, also before a storage node is there."""
+    with Cluster(metas=1, keys=True) as c:
+        c.daemons['meta-1'].start()
+        c.tercet('format', '--wait=60', timeout=120)
+        m = c.mount()
+        assert not m.said('session expired')
+        subprocess.run(['mkdir', m.path + '/d'], check=True, timeout=60)
+        assert not m.said('session expired')
+        m.umount()
+
+
 def kept():
     """The secret is there after a loss of power, once `tercet key new` has said so."""
     d = tempfile.mkdtemp(prefix='tercet-key-')
@@ -197,6 +209,7 @@ def main():
     need_fuse()
     kept()
     from_the_start()
+    just_formatted()
     any_clock()
     without_then_with()
 

@@ -156,6 +156,9 @@ bool keys_allow(struct meta_server *s, const struct env_sender *who, const struc
         err = -TC_E_FENCED; /* not SESSION_UNKNOWN: the asker's own session is sound, and he would open others for ever */
     if (err == 0 && q->type == MSG_MAKE && ((const struct make_req *)q->msg)->share && server_ready(s))
         err = level_ask(s, LEVEL_SHARES);
+    /* Just formatted: no entry could say whose the session is, and nobody could claim it. */
+    if (err == 0 && q->type == MSG_SESSION_OPEN && server_ready(s) && !may_claim(s, who) && !level_use(s, LEVEL_KEYS))
+        err = -TC_E_AGAIN;
     if (err < 0) {
         server_reply(s, q->peer, q->id, q->type, err == -TC_E_AGAIN ? -TC_E_BACKPRESSURE : err, NULL, NULL);
         return false;
