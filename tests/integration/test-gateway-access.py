@@ -252,7 +252,7 @@ def many(g):
 
 def slow_hash(g, u):
     """While a password takes its time others are served; who left meanwhile harms nobody."""
-    u.write(u.read() + sh('htpasswd -nbB -C 12 slow s-secret').strip() + '\n')
+    u.write(u.read() + 'slow:$2y$12$V7s6h6SrC8JxM4pEAB2RK.XNve99DGE.jcHOVKxUHmH4GGals4Eoy\n')  # bcrypt of s-secret, cost 12
     wait_until('the file is read', lambda: g.logged('users=%d' % len(json.loads(u.tercet('list', '--json')))))
     cookie = g.login('boss', 'b-secret')
     with ThreadPoolExecutor(1) as pool:

@@ -255,7 +255,8 @@ def main() -> int:
         behind(c, mounts)
         for m in mounts[1:-3]:
             m.umount()
-        old_mount(c, mounts[0])
+        if c.key == 'none':  # it knows no keys
+            old_mount(c, mounts[0])
     return 0
 
 
