@@ -186,7 +186,7 @@ def damage(c, g):
     put(g, 'whole', os.urandom(1 << 20))
     alike(g, 'whole')
     doc = g.get('/api/v1/explain/whole')
-    number = doc['chunks'][0]['copies'][0]['node']
+    number = next(x['node'] for x in doc['chunks'][0]['copies'] if x['node'] != 2)  # which is killed later, and may lose its counts
     files = glob.glob(c.data('storage-%d' % number) + '/data/*/*')
     path = next(p for p in files if int(os.path.basename(p).split('-')[1], 16) == doc['inode'] and os.path.getsize(p) >= 1 << 20)
     with open(path, 'r+b') as f:
