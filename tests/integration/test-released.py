@@ -12,7 +12,7 @@
 """
 import json, os, re, stat, subprocess
 
-from cluster import Cluster, Daemon, Mount, Writer, need_fuse, program, read, wait_until, write
+from cluster import Cluster, Mount, Writer, need_fuse, program, read, wait_until, write
 from keys import add, key_file, listed, no_mount, refused
 from released import describe, differ, make_files, released_build, with_programs_of
 
