@@ -36,8 +36,8 @@ static void shows(struct scene *s, unsigned client, const char *name, uint32_t g
     keyring_show(s->c->clients[client].node, key_of(s, name)->id, generation);
 }
 
-/* Two clients, whose keys are "a" and "b"; nobody speaks without one. */
-static void start(struct scene *s)
+/* Two clients began without keys, and have "a" and "b" now. */
+static void start_in_plaintext(struct scene *s)
 {
     s->keys = true;
     ck_assert(scene_start(s, 2, NULL));
@@ -46,6 +46,12 @@ static void start(struct scene *s)
     shows(s, 0, "a", 1);
     shows(s, 1, "b", 1);
     scene_run(s, 1000);
+}
+
+/* Nobody speaks without one. */
+static void start(struct scene *s)
+{
+    start_in_plaintext(s);
     say(s, KEY_PLAINTEXT, "");
 }
 
@@ -248,10 +254,29 @@ START_TEST(another_key_and_a_request_under_way)
 }
 END_TEST
 
+/* Only the leader of before knew whose the sessions are. Without plaintext nobody could claim them any more. */
+START_TEST(plaintext_ends_after_an_election)
+{
+    struct scene s = {0};
+
+    start_in_plaintext(&s);
+    s.holds[0] = (struct hold){MSG_KEEPALIVE, WIRE_REQUEST, NULL, UINT64_MAX, COUNTED};
+    s.holds[1] = (struct hold){MSG_LEASE_LIST, WIRE_REQUEST, NULL, UINT64_MAX, COUNTED};
+    member_kill(cluster_leader(s.c));
+    scene_run(&s, 2000);
+    ck_assert_ptr_nonnull(cluster_leader(s.c));
+    cluster_say_key(s.c, &(struct key_admin_req){.op = KEY_PLAINTEXT, .plaintext = PLAINTEXT_NEVER});
+    scene_run(&s, 500);
+    ck_assert_uint_eq(keyring_list(s.c)->plaintext, PLAINTEXT_EVERYWHERE);
+    s.holds[0].times = s.holds[1].times = 0;
+    say(&s, KEY_PLAINTEXT, "");
+}
+END_TEST
+
 int main(void)
 {
     const TTest *const tests[] = {revoked_while_it_writes, leader_dies_before_the_answer, old_and_new_are_used, store_was_down,
-                                  another_key_and_a_request_under_way};
+                                  another_key_and_a_request_under_way, plaintext_ends_after_an_election};
 
     return cases_run("keys", tests, ARRAY_SIZE(tests));
 }

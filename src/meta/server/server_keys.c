@@ -239,14 +239,16 @@ static void plain_mounts(struct meta_server *s, enum plaintext next, char *text,
     struct meta_session *x, *tmp;
     struct env_sender who;
     struct fsm_session f;
+    bool unknown;
 
     HASH_ITER(hh, s->lead->sessions, x, tmp)
     {
         env_sender(s->port, x->peer, &who);
-        if (who.kind != SENDER_PLAIN || session_silent(s, x) || !fsm_session(s->fsm, x->lease.id, &f) ||
-            (next == PLAINTEXT_LOOPBACK && address_is_loopback(who.address)))
+        if (session_silent(s, x) || !fsm_session(s->fsm, x->lease.id, &f))
             continue;
-        add_text(text, size, "mount %.*s", 100, f.client && f.client[0] ? f.client : "?");
+        unknown = who.kind == SENDER_GONE && f.state == FSM_SESSION_LIVE && !f.key && !x->key; /* later it could claim no session */
+        if (unknown || (who.kind == SENDER_PLAIN && !(next == PLAINTEXT_LOOPBACK && address_is_loopback(who.address))))
+            add_text(text, size, "mount %.*s%s", 100, f.client && f.client[0] ? f.client : "?", unknown ? " (when it was last heard)" : "");
     }
 }
 
