@@ -84,6 +84,7 @@ static void take(struct layers *l, const struct qread *q)
 {
     const struct base *under = l->at < l->n ? &l->bases[l->at] : NULL;
 
+    ASSERT(l->bases);
     for (uint32_t k = 0; k < q->count; k++) {
         uint32_t b = q->first - l->result->first + k;
         const struct qblock *got = &q->blocks[k];
