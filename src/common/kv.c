@@ -65,14 +65,6 @@ void kv_batch_del_once(struct kv_batch *b, struct slice key)
     (b->kv->ops->batch_del_once ? b->kv->ops->batch_del_once : b->kv->ops->batch_del)(b, key);
 }
 
-void kv_batch_del_range(struct kv_batch *b, struct slice from, struct slice to)
-{
-    if (slice_cmp(from, to) >= 0)
-        return;
-    b->n++;
-    b->kv->ops->batch_del_range(b, from, to);
-}
-
 size_t kv_batch_count(const struct kv_batch *b)
 {
     return b->n;

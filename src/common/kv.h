@@ -59,8 +59,6 @@ void kv_batch_del(struct kv_batch *b, struct slice key);
  * iterators have to step over.
  */
 void kv_batch_del_once(struct kv_batch *b, struct slice key);
-/* Removes all keys in [from, to). */
-void kv_batch_del_range(struct kv_batch *b, struct slice from, struct slice to);
 size_t kv_batch_count(const struct kv_batch *b);
 /* Apply all of @b atomically and clear it. Errors: IO, NOSPC (nothing was applied). */
 TC_MUST_CHECK int kv_write(struct kv *kv, struct kv_batch *b);

@@ -32,10 +32,10 @@ struct kv_mem {
     atomic_ullong disk_bytes;
 };
 
-enum op_kind { OP_PUT, OP_DEL, OP_DEL_RANGE };
+enum op_kind { OP_PUT, OP_DEL };
 
 struct op_head {
-    uint32_t kind, key_len, value_len; /* DEL_RANGE: from and to */
+    uint32_t kind, key_len, value_len;
 };
 
 struct mem_batch {
@@ -155,11 +155,6 @@ static void mem_batch_del(struct kv_batch *b, struct slice key)
     append_op(b, OP_DEL, key, slice_of(NULL, 0));
 }
 
-static void mem_batch_del_range(struct kv_batch *b, struct slice from, struct slice to)
-{
-    append_op(b, OP_DEL_RANGE, from, to);
-}
-
 static int mem_write(struct kv *kv, struct kv_batch *batch)
 {
     struct kv_mem *m = mem_of(kv);
@@ -177,10 +172,8 @@ static int mem_write(struct kv *kv, struct kv_batch *batch)
         off += (size_t)h.key_len + h.value_len;
         if (h.kind == OP_PUT)
             m->root = kv_tree_put(m->root, key, value);
-        else if (h.kind == OP_DEL)
-            m->root = kv_tree_del(m->root, key);
         else
-            m->root = kv_tree_del_range(m->root, key, value);
+            m->root = kv_tree_del(m->root, key);
     }
     pthread_mutex_unlock(&m->lock);
     return 0;
@@ -404,7 +397,6 @@ static const struct kv_ops mem_ops = {
     .batch_clear = mem_batch_clear,
     .batch_put = mem_batch_put,
     .batch_del = mem_batch_del,
-    .batch_del_range = mem_batch_del_range,
     .write = mem_write,
     .iter_new = mem_iter_new,
     .iter_free = mem_iter_free,

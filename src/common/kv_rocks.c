@@ -163,11 +163,6 @@ static void rocks_batch_del_once(struct kv_batch *b, struct slice key)
     rocksdb_writebatch_singledelete(batch_of(b)->wb, key.data, key.len);
 }
 
-static void rocks_batch_del_range(struct kv_batch *b, struct slice from, struct slice to)
-{
-    rocksdb_writebatch_delete_range(batch_of(b)->wb, from.data, from.len, to.data, to.len);
-}
-
 static int rocks_write(struct kv *kv, struct kv_batch *b)
 {
     struct kv_rocks *k = rocks_of(kv);
@@ -418,7 +413,6 @@ static const struct kv_ops rocks_ops = {
     .batch_put = rocks_batch_put,
     .batch_del = rocks_batch_del,
     .batch_del_once = rocks_batch_del_once,
-    .batch_del_range = rocks_batch_del_range,
     .write = rocks_write,
     .iter_new = rocks_iter_new,
     .iter_free = rocks_iter_free,

@@ -221,16 +221,6 @@ struct kv_node *kv_tree_del(struct kv_node *n, struct slice key)
     return kv_tree_get(n, key, &old) ? erase(n, key) : n;
 }
 
-struct kv_node *kv_tree_del_range(struct kv_node *n, struct slice from, struct slice to)
-{
-    struct kv_node *below, *middle, *above;
-
-    split(n, from, &below, &middle);
-    split(middle, to, &middle, &above);
-    kv_tree_unref(middle);
-    return merge(below, above);
-}
-
 static void push(struct kv_tree_pos *p, const struct kv_node *n)
 {
     ASSERT(p->depth < KV_TREE_DEPTH_MAX);

@@ -27,7 +27,6 @@ uint64_t kv_tree_count(const struct kv_node *n);
 bool kv_tree_get(const struct kv_node *n, struct slice key, struct slice *ret_value);
 struct kv_node *kv_tree_put(struct kv_node *n, struct slice key, struct slice value);
 struct kv_node *kv_tree_del(struct kv_node *n, struct slice key);
-struct kv_node *kv_tree_del_range(struct kv_node *n, struct slice from, struct slice to);
 
 /* A position in one tree, which must be kept alive. */
 struct kv_tree_pos {

@@ -43,14 +43,18 @@ static size_t model_find(const struct model *m, struct slice key) /* first >= ke
     return i;
 }
 
-static void model_del_range(struct model *m, struct slice from, struct slice to)
+/* All keys in [from, to) go, in @batch too. Returns: their number. */
+static size_t model_del_range(struct model *m, struct kv_batch *batch, struct slice from, struct slice to)
 {
     size_t a = model_find(m, from), b = model_find(m, to);
 
     if (a >= b)
-        return;
+        return 0;
+    for (size_t i = a; i < b; i++)
+        kv_batch_del(batch, key_of(&m->pairs[i]));
     memmove(&m->pairs[a], &m->pairs[b], (m->n - b) * sizeof m->pairs[0]);
     m->n -= b - a;
+    return b - a;
 }
 
 static void model_del(struct model *m, struct slice key)
@@ -198,7 +202,7 @@ static void compare_get(struct world *w)
 
 static void write_batch(struct world *w, struct kv_batch *b)
 {
-    size_t n = gen_random(&w->seed) % 20;
+    size_t n = gen_random(&w->seed) % 20, more = 0;
 
     for (size_t i = 0; i < n; i++) {
         struct pair p, q;
@@ -215,11 +219,10 @@ static void write_batch(struct world *w, struct kv_batch *b)
         } else {
             q = p; /* a short range */
             q.key[0]++;
-            kv_batch_del_range(b, key_of(&p), key_of(&q));
-            model_del_range(&w->now, key_of(&p), key_of(&q));
+            more += model_del_range(&w->now, b, key_of(&p), key_of(&q));
         }
     }
-    ck_assert_uint_le(kv_batch_count(b), n);
+    ck_assert_uint_le(kv_batch_count(b), n + more);
     ck_assert_int_eq(kv_write(w->kv, b), 0);
     ck_assert_uint_eq(kv_batch_count(b), 0);
 }
