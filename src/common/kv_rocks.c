@@ -481,13 +481,18 @@ static void set_options(rocksdb_options_t *o, uint64_t buffer_bytes)
 /*
  * What the C interface has no function for. With more than three buffers RocksDB slows writers down as soon as all but one
  * wait for their flush, to 16 MB/s and less: the loop would sleep in each write. So high a rate slows nobody.
+ *
+ * A write buffer remembers where it put the last key that began with the same two bytes. Most rows of a table follow each other, and
+ * then need no search. With these hints no range may ever be removed (DeleteRange): RocksDB before 9.2 loses rows then.
  */
 static int set_text_options(rocksdb_options_t **o)
 {
+    static const char text[] = "avoid_flush_during_shutdown=true;delayed_write_rate=4294967296;"
+                               "memtable_insert_with_hint_prefix_extractor=capped:2";
     rocksdb_options_t *with = rocksdb_options_create();
     char *err = NULL;
 
-    rocksdb_get_options_from_string(*o, "avoid_flush_during_shutdown=true;delayed_write_rate=4294967296", with, &err);
+    rocksdb_get_options_from_string(*o, text, with, &err);
     if (err) {
         rocksdb_options_destroy(with);
         return error_take("options", err);
