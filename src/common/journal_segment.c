@@ -12,6 +12,9 @@
 
 #include "common/journal_internal.h"
 
+/* The page cache keeps what one call wrote as one folio. Each later write and sync in a folio goes through all of its blocks. */
+#define FILL_BYTES (32u << 10)
+
 static const uint8_t zeros[64 << 10];
 
 void segment_path(const struct journal *j, uint64_t id, bool spare, char **ret_path)
@@ -50,7 +53,8 @@ static int segment_make_file(struct journal *j, const char *path, struct vfs_fil
     r = vfs_open(j->vfs, path, VFS_RDWR | VFS_CREATE | VFS_TRUNC, &f);
     if (r < 0)
         return r;
-    r = segment_zero(f, 0, j->segment_bytes);
+    for (uint64_t at = 0; r == 0 && at < j->segment_bytes; at += FILL_BYTES)
+        r = segment_zero(f, at, MIN(at + FILL_BYTES, j->segment_bytes));
     if (r < 0) {
         int unlinked;
 
