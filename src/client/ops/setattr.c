@@ -137,6 +137,8 @@ static bool truncate_ready(struct setattr_call *s)
         call_finish(call, -TC_E_FBIG);
         return true;
     }
+    if (i->making)
+        stream_hurry(c);
     if (i->getting || i->phase != RECALL_IDLE || i->making || (i->x && (i->commit_inflight || i->commit_queued))) {
         call_wait(call, i->x && i->phase == RECALL_IDLE ? &i->io_wq : &i->wq);
         return true;
