@@ -245,9 +245,46 @@ START_TEST(ends_while_it_asks)
 }
 END_TEST
 
+/* s->n times: a file is removed, made again and given its times, as a database does with its journal. Then s->done batches have left. */
+static void journalist(struct actor *a)
+{
+    struct scene *s = a->arg;
+
+    if (!actor_ready(a) || a_make(a, tc_client_root(a->cl->tc), "d", S_IFDIR | 0755, true))
+        return;
+    s->ino = a->ino;
+    actor_sleep(a, 100 * NS_PER_MS);
+    if (a_make(a, s->ino, "j", S_IFREG | 0644, true) || a_fsync_dir(a, s->ino))
+        return;
+    s->done = a->cl->tc->stats.behind_batches;
+    for (unsigned n = 0; n < s->n; n++) {
+        actor_sleep(a, 50 * NS_PER_MS);
+        if (a_unlink(a, s->ino, "j", false))
+            return;
+        actor_sleep(a, NS_PER_MS / 2);
+        if (a_make(a, s->ino, "j", S_IFREG | 0644, true) || a_utimes(a, a->ino, NS_PER_S))
+            return;
+    }
+    actor_sleep(a, 50 * NS_PER_MS);
+    s->done = a->cl->tc->stats.behind_batches - s->done;
+    s->ended = stream_idle(a->cl->tc);
+}
+
+/* Changes that follow each other closely are one entry. They leave although nobody waits for them. */
+START_TEST(gathered)
+{
+    struct scene s = {.behind = true, .n = 10};
+
+    ck_assert(scene_start(&s, 1, NULL));
+    actor_new(&s.c->clients[0], journalist, &s);
+    ck_assert(scene_wait(&s, &s.ended, 10000));
+    ck_assert_uint_eq(s.done, s.n);
+}
+END_TEST
+
 int main(void)
 {
-    const TTest *const tests[] = {level_comes_late, synced, seen, made_first, replaced, ends_while_it_asks};
+    const TTest *const tests[] = {level_comes_late, synced, seen, made_first, replaced, ends_while_it_asks, gathered};
 
     return cases_run("behind", tests, ARRAY_SIZE(tests));
 }

@@ -5,9 +5,9 @@
  *   answered ──► [ behind the batch under way ] ──► [ batch under way ] ──► settled: applied, or lost (lost.c)
  *                   at most STREAM_BEHIND_MAX          one at a time, frozen
  *
- * A batch leaves at the end of the turn in which its first operation was answered, or as soon as the one before is. What
- * gathers meanwhile is the next. While nobody waits, a batch gathers for PACE_NS at least: an entry costs all members the same, whether
- * it has one operation or a hundred.
+ * A batch that somebody waits for leaves at the end of the turn, or as soon as the one before is answered. What gathers meanwhile is
+ * the next. An entry costs all members the same, whether it has one operation or a hundred. So while nobody waits, a batch leaves
+ * PACE_NS behind the one before at the earliest, and GATHER_NS behind its own first operation.
  */
 #include "client/inodes/stream.h"
 
@@ -18,6 +18,7 @@
 
 #define RECORD_MAX 8192u /* a symlink with the longest target, and room */
 #define PACE_NS (4 * NS_PER_MS)
+#define GATHER_NS (2 * NS_PER_MS) /* a program removes a journal, makes the next and sets its owner within that time */
 #define REFUSED_NS (10 * NS_PER_S) /* then it is asked again */
 #define LOG_RESERVE (64u << 10) /* for ENDs */
 
@@ -120,7 +121,7 @@ static void stream_due(struct env_timer *t)
 static bool stream_gathers(struct tc_client *c)
 {
     struct stream *s = c->stream;
-    uint64_t due = s->sent_at + PACE_NS;
+    uint64_t due = MAX(s->sent_at + PACE_NS, s->first_at + GATHER_NS);
 
     if (s->awaited > c->link.settled || s->ending || s->want_inos || s->tell || s->n_behind >= STREAM_OPS_MAX / 2 ||
         env_now(c->env) >= due)
@@ -279,7 +280,8 @@ void stream_append(struct tc_client *c, uint32_t type, uint64_t time, uint64_t i
         if (type == MSG_SETATTR)
             s->set = *(const struct setattr_req *)req;
         s->log->next++;
-        s->n_behind++;
+        if (s->n_behind++ == 0)
+            s->first_at = env_now(c->env);
     }
     for (unsigned k = 0; k < STREAM_TOUCHED && touched[k]; k++)
         inode_get(c, touched[k])->op = head.number;

@@ -64,6 +64,7 @@ struct stream {
     struct env_task task;
     struct env_timer timer; /* the next batch may wait for company until then */
     uint64_t sent_at;
+    uint64_t first_at; /* env_now() when the first operation of the next batch was answered */
     uint64_t set_at;  /* position of the last operation, if it has set attributes: */
     struct setattr_req set;
     uint64_t awaited; /* somebody waits until this operation is settled */
