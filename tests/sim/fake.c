@@ -563,6 +563,18 @@ struct tc_call *tc_open(struct tc_client *c, uint64_t ino, uint32_t flags, struc
     return as_call(f);
 }
 
+void tc_dir_open(struct tc_client *c, uint64_t ino)
+{
+    (void)c;
+    (void)ino;
+}
+
+void tc_dir_close(struct tc_client *c, uint64_t ino)
+{
+    (void)c;
+    (void)ino;
+}
+
 void tc_release(struct tc_client *c, struct tc_file *f)
 {
     (void)c;

@@ -4,8 +4,10 @@
  * single names are counted.
  */
 #include <stdio.h>
+#include <string.h>
 #include <sys/stat.h>
 
+#include "client/inodes/inodes.h"
 #include "common/schema.h"
 #include "sim/scene.h"
 
@@ -255,9 +257,107 @@ START_TEST(tree_removed)
 }
 END_TEST
 
+/* ---- directories that are asked for ahead (client/ops/claim.c) ---- */
+
+static struct walk {
+    bool open;      /* the directory above stays open, as rm -r has it */
+    bool disturbed; /* another client makes a file in each directory that was asked for ahead */
+    unsigned ahead; /* directories that were the client's own before it came to them */
+} walk;
+
+static void disturber(struct actor *a)
+{
+    struct scene *s = a->arg;
+
+    s->stale = actor_ready(a) && a_make(a, s->ino, "late", S_IFREG | 0644, true) == 0;
+}
+
+/* All that a listing shows goes, then the directory. */
+static int walk_one(struct actor *a, const struct actor_entry *e)
+{
+    struct scene *s = a->arg;
+    const struct inode *d;
+    int r;
+
+    actor_sleep(a, 20 * NS_PER_MS);
+    d = inode_find(a->cl->tc, e->ino);
+    s->stale = false;
+    if (d && d->own == OWN_HELD) {
+        walk.ahead++;
+        s->ino = e->ino;
+        if (walk.disturbed)
+            actor_new(&s->c->clients[2], disturber, s);
+        while (walk.disturbed && !s->stale)
+            actor_sleep(a, NS_PER_MS);
+    }
+    r = a_list(a, e->ino);
+    ck_assert_uint_eq(a->n_entries, s->n + s->stale);
+    for (unsigned n = 0; r == 0 && n < a->n_entries; n++)
+        r = a_unlink(a, e->ino, a->entries[n].name, false);
+    return r ? r : a_unlink(a, tc_client_root(a->cl->tc), e->name, true);
+}
+
+static void walker(struct actor *a)
+{
+    struct actor_entry dirs[DIRS];
+    struct scene *s = a->arg;
+    uint64_t root;
+
+    if (!actor_ready(a))
+        return;
+    root = tc_client_root(a->cl->tc);
+    actor_sleep(a, 11 * NS_PER_S); /* nobody has used them lately */
+    if (walk.open)
+        tc_dir_open(a->cl->tc, root);
+    ck_assert_int_eq(a_list(a, root), 0);
+    ck_assert_uint_eq(a->n_entries, DIRS);
+    memcpy(dirs, a->entries, sizeof dirs);
+    for (unsigned d = 0; d < DIRS; d++)
+        ck_assert_int_eq(walk_one(a, &dirs[d]), 0);
+    if (walk.open)
+        tc_dir_close(a->cl->tc, root);
+    s->ended = true;
+}
+
+static unsigned walked_ahead(struct walk how)
+{
+    struct scene s = {.n = 4, .behind = true};
+
+    walk = how;
+    ck_assert(scene_start(&s, 3, NULL));
+    actor_new(&s.c->clients[0], tree_maker, &s);
+    ck_assert(scene_wait(&s, &s.written, 10000));
+    tc_client_shutdown(s.c->clients[0].tc, 5000, on_gone, &s);
+    ck_assert(scene_wait(&s, &s.replaced, 10000));
+    actor_new(&s.c->clients[1], walker, &s);
+    ck_assert(scene_wait(&s, &s.ended, 60000));
+    return walk.ahead;
+}
+
+START_TEST(asked_ahead)
+{
+    ck_assert_uint_ge(walked_ahead((struct walk){.open = true}), DIRS / 2);
+}
+END_TEST
+
+/* Whoever removes directories by their paths may mean these alone. */
+START_TEST(neighbours_left_alone)
+{
+    ck_assert_uint_eq(walked_ahead((struct walk){0}), 0);
+}
+END_TEST
+
+/* The listing that came ahead is not shown when another mount has made a name since. */
+START_TEST(changed_behind_the_asking)
+{
+    ck_assert_uint_gt(walked_ahead((struct walk){.open = true, .disturbed = true}), 0);
+}
+END_TEST
+
 int main(void)
 {
-    const TTest *const tests[] = {looked_up, looked_up_unlisted, moved, removed, tree_removed};
+    const TTest *const tests[] = {looked_up, looked_up_unlisted, moved, removed, tree_removed,
+                                  asked_ahead, neighbours_left_alone, changed_behind_the_asking};
 
     return cases_run("together", tests, ARRAY_SIZE(tests));
 }

@@ -208,6 +208,22 @@ static bool is_old(struct actor *a, struct trees *t, struct tree *x)
     return r == 0 && a->mtime > changed + 1100 * NS_PER_MS;
 }
 
+/* As `rm -r` of what is above does it: the client may ask for the other trees ahead (client/ops/claim.c). */
+static int tree_remove_listed(struct actor *a, struct trees *t, struct tree *x)
+{
+    struct tc_client *tc = a->cl->tc;
+    uint64_t kills = a->cl->kills;
+    int r;
+
+    tc_dir_open(tc, t->parent);
+    r = a_list(a, t->parent);
+    if (r == 0)
+        r = tree_remove(a, t->parent, x->name, x->dir, x->files);
+    if (a->cl->tc == tc && a->cl->kills == kills)
+        tc_dir_close(tc, t->parent);
+    return r;
+}
+
 static void tree_turn(struct actor *a, struct trees *t, struct tree *x)
 {
     int r;
@@ -222,7 +238,7 @@ static void tree_turn(struct actor *a, struct trees *t, struct tree *x)
             x->dir = a->ino;
         judge(a, x, r, THERE, "restore");
     } else if (sim_below(&a->rng, 3) && is_old(a, t, x)) {
-        judge(a, x, tree_remove(a, t->parent, x->name, x->dir, x->files), REMOVED, "remove");
+        judge(a, x, tree_remove_listed(a, t, x), REMOVED, "remove");
     } else {
         r = tree_check(a, t->parent, x->name, x->files);
         if (r && !outcome_unknown(a, r, "reading a tree"))

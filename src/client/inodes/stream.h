@@ -74,6 +74,7 @@ struct stream {
     struct inode *ending; /* whose END has still to be put into the stream */
     struct env_timer own_timer;
     uint64_t claimed_at; /* env_now() when one of a directory that was there was granted last */
+    uint64_t removed_at; /* the same, when a program that goes through a directory removed one in it */
 };
 
 /* ---- stream.c ---- */

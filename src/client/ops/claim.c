@@ -8,20 +8,29 @@
  *
  * The leader recalls what others have cached of the directory, or refuses: then it is not asked again for a while. Behind the grant the
  * directory is listed once. That tells which inodes in it are sole. It brings their S, too: files are looked up before they are changed.
+ *
+ * Whoever removes a tree lists a directory, keeps it open, and removes what is in it in that order. Then D of the next few directories in
+ * it is asked for ahead. Their entries share one sync, and the program removes other names meanwhile.
  */
+#include "client/inodes/dir.h"
 #include "client/inodes/stream.h"
 #include "client/ops/ops.h"
+
+#include <sys/stat.h>
 
 #define CHANGES_MANY 3u
 #define REFUSED_NS (10 * NS_PER_S)
 #define AWAITED_NS (10 * NS_PER_MS)
+#define REMOVING_NS (200 * NS_PER_MS) /* behind the end of one directory the next is entered */
 #define LISTED_AT_ONCE 1000u /* of a larger directory each name is asked for as it is needed */
+#define AHEAD_MAX 8u         /* directories in one that are asked for ahead, when half of them are used up */
 
 struct claim {
     struct claim *prev, *next; /* c->claims */
     struct inode *dir; /* pinned */
     uint64_t own_count;
     uint64_t mutations;
+    bool ahead; /* the program has still to list it */
     struct env_timer timer;
 };
 
@@ -52,8 +61,8 @@ static void claim_listed(struct rpc *r, int status, const void *res)
     struct claim *cl = r->arg;
     const struct readdir_res *rd = res;
 
-    if (status == 0)
-        (void)listing_take(r, cl->dir, rd, cl->mutations, cl->own_count, 0);
+    if (status == 0 && listing_take(r, cl->dir, rd, cl->mutations, cl->own_count, 0) && cl->ahead)
+        listing_keep(cl->dir, rd);
     claim_end(r->c, cl);
 }
 
@@ -100,13 +109,14 @@ static bool may_claim(struct tc_client *c, const struct inode *d)
     return stream_ready(c) && !d->own && !d->claiming && env_now(c->env) >= d->claim_at && d->attr.nlink > 0;
 }
 
-static void claim_begin(struct tc_client *c, struct inode *d)
+static void claim_begin(struct tc_client *c, struct inode *d, bool ahead)
 {
     struct lease_get_req req = {.ino = d->ino, .want = LEASE_X};
     struct claim *cl = tc_calloc(1, sizeof(*cl));
 
     d->claiming = CLAIM_AWAITED;
     cl->dir = d;
+    cl->ahead = ahead;
     cl->timer.fn = claim_slow;
     inode_pin(d);
     DL_APPEND(c->claims, cl);
@@ -125,7 +135,7 @@ void claim_look(struct tc_client *c, struct inode *d)
         d->changes = 0;
     }
     if (++d->changes >= CHANGES_MANY)
-        claim_begin(c, d);
+        claim_begin(c, d, false);
 }
 
 bool claim_wait(struct tc_call *call, struct inode *d)
@@ -135,9 +145,60 @@ bool claim_wait(struct tc_call *call, struct inode *d)
     if (!c->stream || !d)
         return false;
     if (c->stream->claimed_at && env_now(c->env) < c->stream->claimed_at + NS_PER_S && may_claim(c, d))
-        claim_begin(c, d);
+        claim_begin(c, d, false);
     if (d->claiming != CLAIM_AWAITED)
         return false;
     call_wait(call, &d->wq);
     return true;
+}
+
+/* ---- ahead of one who removes a tree ---- */
+
+/* Is a program going through the names of @d? Then its first page. */
+static const struct dirpage *page_in_use(struct tc_client *c, struct inode *d)
+{
+    unsigned at;
+
+    if (!c->stream || !d->opens || !own_held(c, d) || d->attr.size > LISTED_AT_ONCE)
+        return NULL;
+    return dirpage_find(c, d, 0, &at);
+}
+
+static void claim_ahead(struct tc_client *c, const struct dirpage *p)
+{
+    struct inode *next[AHEAD_MAX];
+    unsigned n = 0;
+    bool due = false;
+
+    for (unsigned k = 0; k < p->n && n < AHEAD_MAX; k++) {
+        const struct page_entry *e = &p->entries[k];
+        struct inode *d = e->cookie > 2 && !e->removed && S_ISDIR(e->mode) ? inode_find(c, e->ino) : NULL;
+
+        if (!d)
+            continue;
+        due = due || (n < AHEAD_MAX / 2 && may_claim(c, d));
+        next[n++] = d;
+    }
+    for (unsigned k = 0; due && k < n; k++) {
+        if (may_claim(c, next[k]))
+            claim_begin(c, next[k], true);
+    }
+}
+
+void claim_removed(struct tc_client *c, struct inode *d)
+{
+    const struct dirpage *p = page_in_use(c, d);
+
+    if (!p)
+        return;
+    c->stream->removed_at = env_now(c->env);
+    claim_ahead(c, p);
+}
+
+void claim_entered(struct tc_client *c, struct inode *d)
+{
+    const struct dirpage *p = page_in_use(c, d);
+
+    if (p && c->stream->removed_at && env_now(c->env) < c->stream->removed_at + REMOVING_NS)
+        claim_ahead(c, p);
 }

@@ -243,6 +243,8 @@ static void unlink_done(struct rpc *r, int status, const void *res)
         (void)take_dir(c, r, call->ino, e, true);
         name_changed(c, call->ino, u->name, 0, e->has_dir ? e->dir.change : 0, u->stamp);
         take_replaced(c, e);
+        if (u->dir)
+            claim_removed(c, call->ino);
     } else if (status == -TC_E_NOENT && !r->here) {
         dir_drop_name(c, call->ino, u->name);
     }

@@ -87,6 +87,9 @@ bool change_waits(struct tc_call *call, struct inode *d, struct inode *d2);
 void claim_look(struct tc_client *c, struct inode *d);
 /* Before a change of names in @d. True: the call waits for D, which is under way. */
 bool claim_wait(struct tc_call *call, struct inode *d);
+/* A directory in @d was removed; a program reads @d from its beginning. Is a tree being removed? */
+void claim_removed(struct tc_client *c, struct inode *d);
+void claim_entered(struct tc_client *c, struct inode *d);
 void claims_drop(struct tc_client *c); /* the link is closed: nothing will answer */
 
 /* ---- readdir.c ---- */
@@ -94,6 +97,8 @@ void claims_drop(struct tc_client *c); /* the link is closed: nothing will answe
 /* Take what a listing says of names and inodes in @d; it was asked for when dir.mutations and own_count were these. @before: the
  * cookie that it begins behind. Returns: whether its names may be kept. */
 bool listing_take(struct rpc *r, struct inode *d, const struct readdir_res *rd, uint64_t mutations, uint64_t own_count, uint64_t before);
+/* Keep such a listing as the first page of @d, unless there are pages. */
+void listing_keep(struct inode *d, const struct readdir_res *rd);
 
 /* ---- together.c ---- */
 

@@ -91,6 +91,17 @@ bool listing_take(struct rpc *r, struct inode *d, const struct readdir_res *rd, 
     return cacheable;
 }
 
+void listing_keep(struct inode *d, const struct readdir_res *rd)
+{
+    struct dirpage *p;
+
+    if (dir_of(d)->pages)
+        return;
+    p = page_new(d->c, d, rd, 0, true);
+    dirpage_keep(d, p);
+    dirpage_unref(p);
+}
+
 static void readdir_done(struct rpc *r, int status, const void *res)
 {
     struct readdir_call *l = r->arg;
@@ -183,10 +194,15 @@ static void page_deliver(struct readdir_call *l)
 
 static void readdir_answer(struct tc_call *call, int status)
 {
-    if (status == 0)
-        page_deliver(container_of(call, struct readdir_call, call));
-    else
+    struct readdir_call *l = container_of(call, struct readdir_call, call);
+
+    if (status != 0) {
         call->fn.readdir(call->arg, status, NULL, 0, false);
+        return;
+    }
+    if (l->cookie == 0)
+        claim_entered(call->c, call->ino);
+    page_deliver(l);
 }
 
 static void readdir_fini(struct tc_call *call)
