@@ -43,6 +43,7 @@ client_sources = files(
   'ops/seek.c',
   'link/session.c',
   'ops/setattr.c',
+  'inodes/sieve.c',
   'ops/snapshot.c',
   'inodes/stream.c',
   'ops/sync.c',

@@ -145,9 +145,83 @@ START_TEST(room)
 }
 END_TEST
 
+static void other_maker(struct actor *a)
+{
+    struct scene *s = a->arg;
+
+    s->written = actor_ready(a) && a_make(a, s->ino, "other", S_IFIFO | 0644, true) == 0;
+}
+
+/* As if so many names were made in @d that its dentries have to make room. */
+static void crowd(struct tc_client *c, struct inode *d, const char *prefix)
+{
+    for (unsigned k = 0, had = 0; c->n_dentries >= had; k++) {
+        char name[24];
+        int len = snprintf(name, sizeof name, "%s%u", prefix, k);
+
+        had = c->n_dentries;
+        dir_put(c, d, name, (size_t)len, d->ino, d->attr.change);
+    }
+}
+
+static void filler(struct actor *a)
+{
+    struct scene *s = a->arg;
+    struct tc_client *c = a->cl->tc;
+    struct inode *d;
+
+    if (!actor_ready(a))
+        return;
+    ck_assert_int_eq(a_make(a, tc_client_root(c), "d", S_IFDIR | 0755, true), 0);
+    s->ino = a->ino;
+    d = inode_get(c, s->ino);
+    ck_assert_int_eq(a_make(a, s->ino, "first", S_IFIFO | 0644, true), 0);
+    ck_assert_int_eq(a_make(a, s->ino, "gone", S_IFIFO | 0644, true), 0);
+    ck_assert_uint_eq(list(a, s->ino), 4);
+    crowd(c, d, "a");
+    ck_assert_int_eq(a_make(a, s->ino, "second", S_IFIFO | 0644, true), 0);
+    ck_assert_int_eq(a_unlink(a, s->ino, "gone", false), 0);
+    crowd(c, d, "b");
+
+    s->holds[0] = (struct hold){MSG_LOOKUP, WIRE_REPLY, a->cl->node, 0, COUNTED};
+    ck_assert_int_eq(a_lookup(a, s->ino, "other"), -TC_E_NOENT);
+    ck_assert_uint_eq(answers(s, 0), 0);
+    ck_assert_int_eq(a_lookup(a, s->ino, "gone"), -TC_E_NOENT);
+    ck_assert_int_eq(a_lookup(a, s->ino, "first"), 0);
+    ck_assert_int_eq(a_make(a, s->ino, "second", S_IFIFO | 0644, true), -TC_E_EXIST);
+
+    actor_new(&s->c->clients[1], other_maker, s);
+    while (!s->written)
+        actor_sleep(a, NS_PER_MS);
+    ck_assert_int_eq(a_lookup(a, s->ino, "other"), 0);
+    s->ended = true;
+}
+
+static void fill(bool behind)
+{
+    struct scene s = {.behind = behind};
+
+    ck_assert(scene_start(&s, 2, NULL));
+    actor_new(&s.c->clients[0], filler, &s);
+    ck_assert(scene_wait(&s, &s.ended, 30000));
+}
+
+/* Beyond the names that are kept it is still known which are not there, until another client makes one. */
+START_TEST(sieved)
+{
+    fill(false);
+}
+END_TEST
+
+START_TEST(sieved_behind)
+{
+    fill(true);
+}
+END_TEST
+
 int main(void)
 {
-    const TTest *const tests[] = {listed, room};
+    const TTest *const tests[] = {listed, room, sieved, sieved_behind};
 
     return cases_run("names", tests, ARRAY_SIZE(tests));
 }

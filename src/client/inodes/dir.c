@@ -8,8 +8,12 @@
  *
  * No step may take longer in a larger directory: names and places in pages are found by hash and by halving, and what
  * makes room makes enough for many.
+ *
+ * Whoever fills a directory has to know that each new name is not there yet. So the names of a complete directory that have to make
+ * room go into a sieve. It ends whenever the directory would cease to be complete. One directory at a time has one.
  */
 #include "client/inodes/dir.h"
+#include "client/inodes/sieve.h"
 #include "client/inodes/stream.h"
 
 #define DENTRIES_MAX 262144u
@@ -32,12 +36,41 @@ static void dentry_free(struct tc_client *c, struct dir *d, struct dentry *e)
     free(e);
 }
 
+/* There may be names in @d of which nothing is known here. */
+static void incomplete(struct tc_client *c, struct dir *d)
+{
+    d->complete = false;
+    if (c->sieved.of != d)
+        return;
+    c->sieved.of = NULL;
+    free(TAKE(c->sieved.names));
+}
+
 static void dentries_drop(struct tc_client *c, struct dir *d)
 {
     struct dentry *e, *tmp;
 
     HASH_ITER(hh, d->dentries, e, tmp)
     {
+        dentry_free(c, d, e);
+    }
+    incomplete(c, d);
+}
+
+/* The dentries go. What is not there stays known, if it was. */
+static void dentries_sieve(struct tc_client *c, struct dir *d)
+{
+    struct dentry *e, *tmp;
+
+    if (d->complete && c->sieved.of != d) {
+        free(c->sieved.names);
+        c->sieved.names = sieve_new();
+        c->sieved.of = d;
+    }
+    HASH_ITER(hh, d->dentries, e, tmp)
+    {
+        if (e->ino && c->sieved.of == d)
+            sieve_add(c->sieved.names, e->name, strlen(e->name));
         dentry_free(c, d, e);
     }
     d->complete = false;
@@ -50,7 +83,7 @@ bool dir_find(struct tc_client *c, struct inode *d, const char *name, uint64_t *
     if (!d->dir || !lease_s_ok(c, d))
         return false;
     HASH_FIND(hh, d->dir->dentries, name, strlen(name), e);
-    if (!e && !d->dir->complete)
+    if (!e && !d->dir->complete && !(c->sieved.of == d->dir && sieve_lacks(c->sieved.names, name, strlen(name))))
         return false;
     *ret_ino = e ? e->ino : 0;
     return true;
@@ -63,7 +96,7 @@ static void dentries_trim(struct tc_client *c, struct inode *d)
     struct inode *i;
 
     if (HASH_COUNT(d->dir->dentries) > DENTRIES_MAX / 2)
-        dentries_drop(c, d->dir);
+        dentries_sieve(c, d->dir);
     for (i = c->lru; i && c->n_dentries > DENTRIES_MAX - DENTRIES_MAX / 8; i = i->lru_next) {
         if (i->dir && i != d)
             dentries_drop(c, i->dir);
@@ -118,7 +151,7 @@ void dir_drop_name(struct tc_client *c, struct inode *d, const char *name)
     HASH_FIND(hh, d->dir->dentries, name, strlen(name), e);
     if (e)
         dentry_free(c, d->dir, e);
-    d->dir->complete = false;
+    incomplete(c, d->dir);
     d->dir->mutations++;
 }
 

@@ -429,6 +429,10 @@ struct tc_client {
     unsigned n_dentries;    /* dir.c */
     struct dirpage *pages;  /* of all directories */
     uint64_t n_listed;      /* entries in them */
+    struct {                /* dir.c: every name in this directory is among its dentries, or in the sieve */
+        struct dir *of;     /* NULL: none */
+        struct sieve *names;
+    } sieved;
     struct sought *soughts; /* seek.c: running */
     struct claim *claims;   /* claim.c: under way */
 
