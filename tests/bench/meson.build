@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # Measurements of single parts; built with everything else, run by hand.
 executable('env-rtt', 'env-rtt.c', dependencies: [common_dep])
+executable('zmq-floor', 'zmq-floor.c', dependencies: [zmq_dep])
 executable('bench-storage', 'bench-storage.c', storage_world_src, include_directories: include_directories('../unit'),
   dependencies: [check_dep, storage_dep, sim_dep])
 executable('bench-meta', 'bench-meta.c', dependencies: [client_dep])

@@ -3,7 +3,7 @@
 """User-shaped workload for any mounted directory.  Python 3 standard library + fio.
 
   workload.py --dir MOUNT --json out.json
-              [--phases seq,randread,randwrite,small,append,tree,git,sqlite]
+              [--phases seq,randread,randwrite,small,append,tree,git,sqlite,large]
               [--scale 0.25] [--label NAME]
               [--drop-cmd 'sync; echo 3 > /proc/sys/vm/drop_caches']
               [--remount-cmd 'umount M; mount M']       run before every cold read
@@ -346,6 +346,21 @@ def ph_sqlite():
     emit("sqlite_tx", count / t, "tx/s", journal=mode)
 
 
+def ph_large():
+    N, d = n(100000, 80), work("large")
+
+    def create(k):
+        for i in range(k, N, 8):
+            os.close(os.open(f"{d}/file-{i:07d}", os.O_CREAT | os.O_EXCL | os.O_WRONLY, 0o644))
+
+    os.mkdir(d)
+    emit("large_create_8p", N / par(8, create), "files/s", n=N)
+    make_cold()
+    emit("large_ls_cold", timed(["ls", "-f", d]), "s")
+    make_cold()
+    emit("large_rm_rf", timed(["rm", "-rf", d]), "s")
+
+
 PHASES = {   # name: (function, limit in seconds, figures it must give)
     "seq": (ph_seq, 60, "seq_write seq_read_cold seq_read_warm"),
     "randread": (ph_randread, 45, "randread_qd1 randread_16"),
@@ -356,6 +371,7 @@ PHASES = {   # name: (function, limit in seconds, figures it must give)
     "tree": (ph_tree, 120, "tree_cp_a tree_du_cold tree_grep_r tree_tar tree_rm_rf"),
     "git": (ph_git, 120, "git_init git_add git_commit git_status git_status_cold"),
     "sqlite": (ph_sqlite, 30, "sqlite_tx"),
+    "large": (ph_large, 900, "large_create_8p large_ls_cold large_rm_rf"),   # one directory; only when asked for
 }
 
 
@@ -429,7 +445,7 @@ def main():
     ap.add_argument("--dir", required=True)
     ap.add_argument("--json", required=True)
     ap.add_argument("--label", default="")
-    ap.add_argument("--phases", default=",".join(PHASES))
+    ap.add_argument("--phases", default=",".join(p for p in PHASES if p != "large"))
     ap.add_argument("--scale", type=float, default=1.0)
     ap.add_argument("--limit-factor", type=float, default=1.0, help="multiply every phase's limit")
     ap.add_argument("--drop-cmd", default="sync; echo 3 > /proc/sys/vm/drop_caches")
