@@ -69,7 +69,8 @@ def opens_whole() -> None:
             n.start(format=False)
             wait_until('load', lambda: n.tercet('meta', 'load', dump, check=False).returncode == 0, 60, 0.5)
             m = n.mount()
-            assert json.loads(n.tercet('names', '--json').stdout) == {'names': 'synced'}
+            said = wait_until('a leader behind the load', lambda: (p := n.tercet('names', '--json', check=False)).returncode == 0 and p)
+            assert json.loads(said.stdout) == {'names': 'synced'}
             names = {os.path.relpath(os.path.join(d, x), m.path) for d, dirs, fs in os.walk(m.path) for x in dirs + fs}
             assert names == {x for x in files if not x.startswith('w')} | {'removed'}, names
             counted(n, m.path)
