@@ -64,6 +64,7 @@ struct stream {
     struct env_task task;
     struct env_timer timer; /* the next batch may wait for company until then */
     uint64_t sent_at;
+    uint64_t first_at; /* env_now() when the first operation of the next batch was answered */
     uint64_t set_at;  /* position of the last operation, if it has set attributes: */
     struct setattr_req set;
     uint64_t awaited; /* somebody waits until this operation is settled */
@@ -73,6 +74,7 @@ struct stream {
     struct inode *ending; /* whose END has still to be put into the stream */
     struct env_timer own_timer;
     uint64_t claimed_at; /* env_now() when one of a directory that was there was granted last */
+    uint64_t removed_at; /* the same, when a program that goes through a directory removed one in it */
 };
 
 /* ---- stream.c ---- */
