@@ -286,8 +286,10 @@ static bool pg_voter(const struct map_pg *p, uint64_t store)
     return false;
 }
 
-/* The first voter that is up; 0: none. */
-/* Another with each sweep: a voter that has lost the version of a block takes it from no other that reconciles (PROTOCOL 4.9). */
+/*
+ * A voter that is up; 0: none. It is another one with each sweep: a voter that has lost the version of a block takes it from no
+ * other that reconciles (PROTOCOL 4.9).
+ */
 static uint64_t pg_any_up(struct meta_server *s, const struct map_pg *p)
 {
     for (unsigned v = 0; v < p->n; v++) {
