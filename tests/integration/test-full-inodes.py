@@ -46,7 +46,8 @@ def main():
             for d in small:
                 subprocess.run(['mount', '-t', 'tmpfs', '-o', 'size=2G,nr_inodes=520', 'tmpfs', d], check=True)
             few_descriptors(c)
-            m = c.start().mount()
+            c.start().wait_healthy()  # df counts the stores that have spoken
+            m = c.mount()
             wait_until('df', lambda: os.statvfs(m.path).f_bfree)
             st = os.statvfs(m.path)
             free = st.f_bavail * st.f_frsize // MIB
