@@ -387,6 +387,7 @@ START_TEST(recalled)
     ck_assert_int_eq(d->own, OWN_HELD);
     w.l.silent = true;
     make_many(&w, 3, S_IFREG | 0644);
+    run(&w, 5); /* their batch is under way */
     recall(&w, d->ino, d->gcount);
     run(&w, 10);
     make(&w, d->ino, "late", S_IFDIR | 0755); /* the leader's from now on */
