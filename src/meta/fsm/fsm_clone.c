@@ -62,7 +62,7 @@ int op_clone(struct fsm *f, const struct clone_req *req)
     struct entry_res res = {.has_attr = true, .replica_time = f->now};
     uint64_t file = ino_is_view(req->from) ? ino_count(req->from) : req->from;
     struct inode *in = fsm_inode_get(f, req->ino), room;
-    const struct inode *from = ino_is_view(req->from) && !view_snapshot(f, req->from) ? NULL : inode_peek(f, req->from, &room);
+    const struct inode *from = inode_peek(f, req->from, &room);
     int r;
 
     if (!in || !from)

@@ -269,7 +269,7 @@ static int begin(struct fsm *f, const struct clone_tree_req *req)
 {
     struct inode *to = fsm_inode_get(f, req->to), room, *root;
     const struct snapshot *s = ino_is_view(req->from) ? view_snapshot(f, req->from) : NULL;
-    const struct inode *from = ino_is_view(req->from) && !s ? NULL : inode_peek(f, req->from, &room);
+    const struct inode *from = inode_peek(f, req->from, &room);
     struct clone_tree_res res = {.more = true, .dirs = 1};
     int r = begin_check(f, req, from, to);
 

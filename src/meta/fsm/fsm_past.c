@@ -354,13 +354,12 @@ static void kept_add(const struct past *p, const struct seers *s, uint32_t above
     }
 }
 
-static uint32_t kept_by_snapshots(struct fsm *f, uint64_t ino, uint64_t *ret_ks)
+/* @in: NULL if the file is gone. */
+static uint32_t kept_by_snapshots(struct fsm *f, uint64_t ino, const struct inode *in, uint64_t *ret_ks)
 {
     struct key row = key_u64(TAB_INODE, ino);
     struct row_bounds bounds;
     uint32_t n = 0, last = 0;
-    struct inode *room;
-    const struct inode *in;
     struct kv_iter *it;
 
     if (!f->past || !f->past->n)
@@ -380,14 +379,11 @@ static uint32_t kept_by_snapshots(struct fsm *f, uint64_t ino, uint64_t *ret_ks)
         last = k;
     }
     row_iter_end(f, it);
-    room = tc_malloc(sizeof(*room));
-    in = inode_peek(f, ino, room);
     if (in) {
         f->past->memo_ino = 0;
         kept_add(f->past, seers_of(f, in), last, UINT32_MAX, ret_ks, &n);
         f->past->memo_ino = 0;
     }
-    free(room);
     return n;
 }
 
@@ -395,7 +391,7 @@ int fsm_kept(struct fsm *f, uint64_t ino, uint64_t ret_ks[FSM_KEPT_MAX], uint32_
 {
     struct inode *room = tc_malloc(sizeof(*room));
     const struct inode *in = inode_peek(f, ino, room);
-    uint32_t n = states_add(f, ino, ret_ks, kept_by_snapshots(f, ino, ret_ks));
+    uint32_t n = states_add(f, ino, ret_ks, kept_by_snapshots(f, ino, in, ret_ks));
     int r = f->io_error;
 
     *ret_made = in && TC_RULE(STATE_LATE) ? MIN(fsm_snapshots_made(f), inode_gen(f, in)) : fsm_snapshots_made(f);
