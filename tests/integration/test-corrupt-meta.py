@@ -25,8 +25,21 @@ def last_record(path):
         return len(f.read().rstrip(b'\0')) - 24 - 40
 
 
+def early_record(path):
+    """An offset inside a record. Not any will do: the padding between two records is under no checksum, and is never read."""
+    with open(path, 'rb') as f:
+        data = f.read(1 << 20)
+    at = 4096
+    while True:
+        size = 24 + int.from_bytes(data[at + 8:at + 12], 'little')
+        if at >= 8192:
+            return at + size // 2
+        at += (size + 7) & ~7
+
+
 def flip_early(d):
-    flip(segments(d)[0], 8300)
+    path = segments(d)[0]
+    flip(path, early_record(path))
 
 
 def flip_last(d):
