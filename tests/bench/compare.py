@@ -4,9 +4,10 @@
 they take turns with the same work. Printed are medians of the rounds: the rate, its ratio to the first build's, and for each
 operation the processor time and the context switches of mount, stores and members.
 
-  compare.py [--data DIR] [--rounds N] [--work seq,append,rread,sqlite] LABEL=BUILD LABEL=BUILD...
+  compare.py [--data DIR] [--rounds N] [--work seq,append,rread,sqlite] LABEL=BUILD[:MOUNT-OPTIONS]...
 """
 import argparse
+import contextlib
 import mmap
 import os
 import random
@@ -27,7 +28,7 @@ def usage(daemons):
     """Microseconds of processor time, and context switches."""
     cpu = switches = 0
     for d in daemons:
-        proc = '/proc/%d' % (d.served_by() if isinstance(d, cl.Mount) else d.proc.pid)
+        proc = '/proc/%d' % (isinstance(d, cl.Mount) and d.served_by() or d.proc.pid)  # 0.1.0 has no supervisor
         with open(proc + '/stat') as f:
             fields = f.read().rsplit(')', 1)[1].split()
         cpu += (int(fields[11]) + int(fields[12])) * 1e6 / TICK
@@ -97,10 +98,13 @@ def measure(c, work, seconds):
     return [n / took] + [(a[k] - b[k]) / n for k in (0, 1) for a, b in zip(after, before)]
 
 
-def start(build):
+def start(stack, what):
+    build, _, options = what.partition(':')
     cl.BUILD = os.path.abspath(build)
-    c = cl.Cluster(3, 3).start()
-    c.parts = ([c.mount()], [d for n, d in c.daemons.items() if n.startswith('storage')],
+    c = stack.enter_context(cl.Cluster(3, 3))
+    c.format_options = ()  # as users have it
+    c.start()
+    c.parts = ([c.mount(options=options)], [d for n, d in c.daemons.items() if n.startswith('storage')],
                [d for n, d in c.daemons.items() if n.startswith('meta')])
     c.wait_healthy()
     return c
@@ -130,15 +134,10 @@ def main():
     p.add_argument('builds', nargs='+', metavar='LABEL=BUILD')
     a = p.parse_args()
     os.environ['TMPDIR'] = tempfile.tempdir = a.data
-    clusters = {}
-    try:
-        for label, build in (b.split('=', 1) for b in a.builds):
-            clusters[label] = start(build)
+    with contextlib.ExitStack() as stack:
+        clusters = {label: start(stack, what) for label, what in (b.split('=', 1) for b in a.builds)}
         for name in a.work.split(','):
             compare(clusters, name, a.rounds, a.seconds)
-    finally:
-        for c in clusters.values():
-            c.__exit__(None, None, None)
 
 
 if __name__ == '__main__':
