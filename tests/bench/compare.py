@@ -4,7 +4,7 @@
 they take turns with the same work. Printed are medians of the rounds: the rate, its ratio to the first build's, and for each
 operation the processor time and the context switches of mount, stores and members.
 
-  compare.py [--data DIR] [--rounds N] [--work seq,append,rread,sqlite] LABEL=BUILD[:MOUNT-OPTIONS]...
+  compare.py [--data DIR] [--rounds N] [--work seq,append,rread,sqlite,mail] LABEL=BUILD[:MOUNT-OPTIONS]...
 """
 import argparse
 import contextlib
@@ -88,6 +88,17 @@ def sqlite(path, seconds):
     return n
 
 
+def mail(path, seconds):
+    """A file of 4 KiB is made, written and synced."""
+    d, n, end, text = tempfile.mkdtemp(dir=path), 0, time.perf_counter() + seconds, random.randbytes(4096)
+    while time.perf_counter() < end:
+        with open('%s/%d' % (d, n), 'wb', buffering=0) as f:
+            f.write(text)
+            os.fsync(f.fileno())
+        n += 1
+    return n
+
+
 def measure(c, work, seconds):
     groups = c.parts
     before, begun = [usage(g) for g in groups], time.perf_counter()
@@ -130,7 +141,7 @@ def main():
     p.add_argument('--data', default=tempfile.gettempdir())
     p.add_argument('--rounds', type=int, default=7)
     p.add_argument('--seconds', type=float, default=2)
-    p.add_argument('--work', default='seq,append,rread,sqlite')
+    p.add_argument('--work', default='seq,append,rread,sqlite,mail')
     p.add_argument('builds', nargs='+', metavar='LABEL=BUILD')
     a = p.parse_args()
     os.environ['TMPDIR'] = tempfile.tempdir = a.data

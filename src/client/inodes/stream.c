@@ -112,6 +112,24 @@ void stream_hurry(struct tc_client *c)
     stream_kick(c);
 }
 
+void stream_file_written(struct tc_client *c, const struct inode *i)
+{
+    struct stream *s = c->stream;
+
+    if (!i->making || s->written == i->ino)
+        return;
+    if (s->synced)
+        stream_hurry(c);
+    s->written = i->ino;
+    s->synced = false;
+}
+
+void stream_file_synced(struct tc_client *c, const struct inode *i)
+{
+    if (c->stream && c->stream->written == i->ino)
+        c->stream->synced = true;
+}
+
 static void stream_due(struct env_timer *t)
 {
     stream_kick(container_of(t, struct stream, timer)->c);

@@ -68,6 +68,8 @@ struct stream {
     uint64_t set_at;  /* position of the last operation, if it has set attributes: */
     struct setattr_req set;
     uint64_t awaited; /* somebody waits until this operation is settled */
+    uint64_t written; /* the last file that was written before its making was settled ... */
+    bool synced;      /* ... and whether it was synced since */
     struct waitq room_wq, settled_wq;
     struct inode *own;    /* directories whose D is held, least recently used first */
     unsigned n_own;
@@ -109,6 +111,9 @@ uint64_t stream_after(struct tc_client *c, uint16_t type, const void *req); /* a
 uint64_t stream_change(const struct tc_client *c, uint64_t change);
 void stream_kick(struct tc_client *c);
 void stream_hurry(struct tc_client *c); /* somebody waits for all that is answered by now */
+/* @i is written, or synced. Who has synced his last new file will sync the next: its making leaves with its first write. */
+void stream_file_written(struct tc_client *c, const struct inode *i);
+void stream_file_synced(struct tc_client *c, const struct inode *i);
 void stream_session_ended(struct tc_client *c); /* what was not applied is lost */
 /* The record at @*at or behind it, which is before @to; NULL: none. */
 struct stream_record *stream_record_next(const struct stream *s, uint64_t *at, uint64_t to);

@@ -18,8 +18,10 @@ bool sync_step(struct tc_call *call, struct syncing *s, int *ret_status)
     *ret_status = 0;
     if (!TC_RULE(FSYNC_DATA))
         return false;
-    if (s->stage == SYNC_NONE)
+    if (s->stage == SYNC_NONE) {
         s->op = i->op;
+        stream_file_synced(c, i);
+    }
     if (s->stage == SYNC_NONE || s->losses != i->losses) /* what was on its way when X was lost goes out again */
         s->stage = SYNC_START;
     s->losses = i->losses;

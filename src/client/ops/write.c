@@ -2,6 +2,7 @@
 /*
  * Writing: write, pages written back from mappings, fallocate. What they write stays here under X (dirty.c).
  */
+#include "client/inodes/stream.h"
 #include "client/ops/ops.h"
 
 #include <sys/stat.h>
@@ -206,6 +207,7 @@ static void write_tick(struct tc_call *call)
     if (w->w.mapped)
         kept_waits(c, w->data, false);
     write_changed(c, i, end);
+    stream_file_written(c, i);
     if (call->file)
         call->file->dirtied = true;
     /* What appends is not cached outside: the kernel does not know where it goes. */

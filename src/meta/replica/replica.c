@@ -79,10 +79,11 @@ static void obey(struct replica *r, const struct raft_update *up)
         replica_save_entries(r, up->save_seq, up->save_first, up->save_last);
     for (uint32_t i = 0; i < up->n_msgs; i++)
         replica_send(r, &up->msgs[i]);
-    if (up->flags & RAFT_APPLY) {
+    if (up->flags & RAFT_APPLY)
         r->apply_to = up->apply_to;
+    /* A follower hears of a commit with the next entries. The leader waits for those, so their sync goes first. */
+    if (r->applied < r->apply_to && (r->leading || !(up->flags & RAFT_SAVE_ENTRIES)))
         replica_work(r);
-    }
     if (up->flags & RAFT_ROLE)
         replica_role(r);
     if (up->flags & RAFT_READS)
