@@ -106,7 +106,7 @@ struct gcm *gcm_free(struct gcm *g)
     if (!g)
         return NULL;
     vaes_free(g->vaes);
-    EVP_CIPHER_CTX_free(g->ctx); /* wipes the last key */
+    EVP_CIPHER_CTX_free(g->ctx);
     EVP_CIPHER_free(g->cipher);
     free(g);
     return NULL;
@@ -117,22 +117,35 @@ const char *gcm_name(const struct gcm *g)
     return g->vaes ? "ipsec-mb" : "OpenSSL";
 }
 
+/* OpenSSL has a key until it gets the next. */
+static void openssl_forget(struct gcm *g)
+{
+    static const uint8_t none[GCM_KEY_BYTES];
+
+    if (!EVP_EncryptInit_ex2(g->ctx, NULL, none, NULL, NULL))
+        ASSERT(!"AES-GCM does not fail");
+}
+
 void gcm_seal(struct gcm *g, const uint8_t key[GCM_KEY_BYTES], const uint8_t *from, uint8_t *to, uint32_t len)
 {
     int n = 0, end = 0;
 
     ASSERT(len <= INT32_MAX);
-    if (g->vaes)
+    if (g->vaes) {
         vaes_run(g->vaes, true, key, from, to, len, to + len);
-    else if (!EVP_EncryptInit_ex2(g->ctx, NULL, key, nonce, NULL) || !EVP_EncryptUpdate(g->ctx, to, &n, from, (int)len) ||
-             !EVP_EncryptFinal_ex(g->ctx, to + n, &end) || !EVP_CIPHER_CTX_ctrl(g->ctx, EVP_CTRL_AEAD_GET_TAG, GCM_TAG_BYTES, to + len))
+        return;
+    }
+    if (!EVP_EncryptInit_ex2(g->ctx, NULL, key, nonce, NULL) || !EVP_EncryptUpdate(g->ctx, to, &n, from, (int)len) ||
+        !EVP_EncryptFinal_ex(g->ctx, to + n, &end) || !EVP_CIPHER_CTX_ctrl(g->ctx, EVP_CTRL_AEAD_GET_TAG, GCM_TAG_BYTES, to + len))
         ASSERT(!"AES-GCM does not fail");
+    openssl_forget(g);
 }
 
 bool gcm_open(struct gcm *g, const uint8_t key[GCM_KEY_BYTES], uint8_t *data, uint32_t len)
 {
     uint8_t tag[GCM_TAG_BYTES];
     int n = 0, end = 0;
+    bool fits;
 
     if (len > INT32_MAX)
         return false;
@@ -142,9 +155,10 @@ bool gcm_open(struct gcm *g, const uint8_t key[GCM_KEY_BYTES], uint8_t *data, ui
         vaes_run(g->vaes, false, key, data, data, len, tag);
         return crypto_verify_16(tag, data + len) == 0;
     }
-    if (EVP_DecryptInit_ex2(g->ctx, NULL, key, nonce, NULL) && EVP_DecryptUpdate(g->ctx, data, &n, data, (int)len) &&
-        EVP_CIPHER_CTX_ctrl(g->ctx, EVP_CTRL_AEAD_SET_TAG, GCM_TAG_BYTES, data + len) && EVP_DecryptFinal_ex(g->ctx, data + n, &end))
-        return true;
-    ERR_clear_error();
-    return false;
+    fits = EVP_DecryptInit_ex2(g->ctx, NULL, key, nonce, NULL) && EVP_DecryptUpdate(g->ctx, data, &n, data, (int)len) &&
+           EVP_CIPHER_CTX_ctrl(g->ctx, EVP_CTRL_AEAD_SET_TAG, GCM_TAG_BYTES, data + len) && EVP_DecryptFinal_ex(g->ctx, data + n, &end);
+    if (!fits)
+        ERR_clear_error();
+    openssl_forget(g);
+    return fits;
 }

@@ -32,6 +32,7 @@ enum keep_kind {
     KEEP_OWN = 1u << 10,    /* client/inodes/stream_kept.c: a directory that is the client's own */
     KEEP_CHANGED = 1u << 11, /* the same: what became of a change of names, for a request that is not answered */
     KEEP_REPLY = 1u << 12,  /* client/link/resume.h */
+    KEEP_KEY = 1u << 13,    /* fuse/takeover.h: the mount's key */
 };
 
 /* What a record of KEEP_BYTES says beside its own data: blocks of a file that begin at @at, if they are live. */

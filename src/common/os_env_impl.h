@@ -183,6 +183,7 @@ void os_net_close(struct net_port *p);
 bool os_net_has_room(struct net_port *p, uint64_t peer);
 /* A connected port has its connection. */
 bool os_net_stands(struct net_port *p);
+bool os_net_is_loopback(struct net_port *p); /* connected: to an address of this machine alone */
 /* Whose connection brought @head, which a port delivers now. Zero: not known. */
 void os_msg_address(const struct buf *head, uint8_t ret[16]);
 int os_msg_fd(const struct buf *head);

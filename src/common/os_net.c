@@ -321,6 +321,15 @@ bool os_net_stands(struct net_port *np)
     return !p->closed && can_send(p);
 }
 
+bool os_net_is_loopback(struct net_port *np)
+{
+    char host[NAME_MAX_BYTES];
+    const char *port;
+    struct name_found f;
+
+    return name_of_endpoint(port_of(np)->address, host, &port) == 0 && name_is_address(host, &f) && name_is_loopback(&f);
+}
+
 /* ---- receiving -------------------------------------------------------------------------------- */
 
 static void msg_buf_release(struct buf *b)

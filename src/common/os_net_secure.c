@@ -714,6 +714,17 @@ static bool secret_gone(const struct os_keys *k, uint32_t number)
     return !is || (was && memcmp(was->value, is->value, sizeof is->value) != 0);
 }
 
+/*
+ * There is a key now: does a connection without one go on until it has its own? Servers read their files at different times, and those
+ * of one machine are not to stand still meanwhile.
+ */
+static bool stays_plain(struct secure_port *p)
+{
+    if (p->keys->keys_only)
+        return false;
+    return !own_key_is_servers() || p->keys->open || os_net_is_loopback(p->raw);
+}
+
 void secure_ports_rekey(struct os_keys *k)
 {
     struct secure_port *p;
@@ -733,7 +744,7 @@ void secure_ports_rekey(struct os_keys *k)
         }
         if (p->now.tls && own_key()->lines[0].server && secret_gone(k, p->now.secret))
             hold_for_key(p);
-        if (p->plain && k->keys_only)
+        if (p->plain && !p->listens && !stays_plain(p))
             hold_for_key(p);
         p->not_until = 0;
         if (!p->listens)

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "common/own_key.h"
 
-#include <limits.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include "common/error.h"
 #include "common/log.h"
@@ -15,6 +15,7 @@ static struct {
     bool server;
     uint64_t version;
     struct keyfile keys;
+    struct own_key_kept *kept;
     struct stat seen; /* the file as it was looked at last */
     char refused[2 * PATH_MAX];
     char unread[PATH_MAX + 128]; /* why the file here could not be read */
@@ -80,6 +81,8 @@ char *own_key_beside(const char *config_path)
 
 int own_key_open(const char *path, bool must, bool server, char *err, size_t err_size)
 {
+    char here[PATH_MAX];
+    bool relative = path[0] != '/' && getcwd(here, sizeof here); /* a daemon leaves its directory */
     int r;
 
     own.path[0] = own.refused[0] = own.unread[0] = '\0';
@@ -88,11 +91,11 @@ int own_key_open(const char *path, bool must, bool server, char *err, size_t err
     keyfile_wipe(&own.keys);
     if (strcmp(path, KEYFILE_NONE) == 0)
         return 0;
-    if (strlen(path) >= sizeof own.path) {
+    if (snprintf(own.path, sizeof own.path, "%s%s%s", relative ? here : "", relative && here[1] ? "/" : "", path) >= PATH_MAX) {
+        own.path[0] = '\0';
         snprintf(err, err_size, "key=%s: the path is too long", path);
         return -TC_E_CONFIG;
     }
-    strcpy(own.path, path);
     r = load(&own.keys, err, err_size);
     if (r == 0 || must || (r == -TC_E_ACCES && server))
         return r;
@@ -123,6 +126,31 @@ bool own_key_watched(void)
     return own.path[0];
 }
 
+bool own_key_is_servers(void)
+{
+    return own.server;
+}
+
+void own_key_keep(struct own_key_kept *k)
+{
+    own.kept = k;
+    if (!k)
+        return;
+    memcpy(k->path, own.path, sizeof k->path);
+    k->keys = own.keys;
+}
+
+void own_key_follow(const struct own_key_kept *k)
+{
+    memcpy(own.path, k->path, sizeof own.path);
+    own.keys = k->keys;
+    own.seen = (struct stat){0};
+    own.version++;
+    if (own.keys.n > 0)
+        no_core_file();
+    own_key_look();
+}
+
 void own_key_look(void)
 {
     char err[PATH_MAX + 256];
@@ -139,6 +167,7 @@ void own_key_look(void)
         own.keys = k;
         own.version++;
         own.refused[0] = '\0';
+        own_key_keep(own.kept);
         LOG_INFO("key", "the key file has changed and is used from now on", "file=%s", own.path);
     }
     keyfile_wipe(&k);

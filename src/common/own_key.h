@@ -5,6 +5,8 @@
  */
 #pragma once
 
+#include <limits.h>
+
 #include "common/keyfile.h"
 
 #define OWN_KEY_LOOK_NS (10 * NS_PER_S) /* between looks at the file */
@@ -22,7 +24,19 @@ const struct keyfile *own_key(void);
 void own_key_look(void);
 uint64_t own_key_version(void);
 bool own_key_watched(void);
+bool own_key_is_servers(void); /* this process is a server: a mount may have the servers' secret, too */
 const char *own_key_path(void);
+
+/* What a process hands to the one that goes on in its place. That one may find no file any more, and must not speak without a key. */
+struct own_key_kept {
+    char path[PATH_MAX];
+    struct keyfile keys;
+};
+
+/* @k has path and key from now on, also when that changes. NULL: nothing has. */
+void own_key_keep(struct own_key_kept *k);
+/* In place of own_key_open(): as another process has left @k, and then as its file says. Blocking. */
+void own_key_follow(const struct own_key_kept *k);
 
 /* A server refused the key, and said why; or (NULL) something was refused for want of a key, or for what the key may. */
 void own_key_refused(const char *text);

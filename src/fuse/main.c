@@ -487,6 +487,7 @@ static int run(struct daemon *d)
     mount_stop(&d->mount);
     tc_client_free(d->mount.client);
     d->mount.env = os_env_free(d->mount.env);
+    own_key_keep(NULL);
     d->mount.keep = keep_close(d->mount.keep);
     answers_free(d->answers);
     free(stores);
@@ -575,11 +576,11 @@ int main(int argc, char **argv)
     status = mount_options_parse(&cli, options, &d.opt);
     if (status)
         return d.follows ? DAEMON_REFUSES : status;
-    cli.key = cli.key ? cli.key : d.opt.key;
-    if ((!spec || cli.config_given ? !cli_config(&cli, &d.config, &status) : !cli_key(&cli, NULL, &status)) && !d.follows)
-        return status;
     if (d.follows && open_memory(&d) != 0)
         return DAEMON_REFUSES;
+    cli.key = d.follows && kept_key_find(&d.mount) ? KEYFILE_NONE : cli.key ? cli.key : d.opt.key; /* until kept_key_open() */
+    if ((!spec || cli.config_given ? !cli_config(&cli, &d.config, &status) : !cli_key(&cli, NULL, &status)) && !d.follows)
+        return status;
     status = 0;
     status = status ? status : find_members(&d, spec);
     if (d.follows) /* to look at the mount point would be to ask ourselves */
@@ -608,6 +609,8 @@ int main(int argc, char **argv)
     if (!status && !d.follows)
         begin_supervised(&d, options, spec);
     status = status || d.follows ? status : open_memory(&d);
+    if (!status && kept_key_open(&d.mount) < 0)
+        status = cli_failed(&cli, "memory of the mount: %s", tc_strerror(-TC_E_NOMEM));
     status = status ? status : cli_daemon_env(&cli, d.config, &d.mount.env);
     d.mount.strict_pages = d.opt.strict_pages;
     d.mount.own_locks = d.opt.own_locks;

@@ -2,13 +2,39 @@
 #include "fuse/takeover.h"
 
 #include "common/keep.h"
+#include "common/own_key.h"
+
+static void *record_of(struct tc_mount *m, enum keep_kind kind)
+{
+    void **list = keep_list(m->keep, kind), *record = list[0];
+
+    free(list);
+    return record;
+}
+
+struct own_key_kept *kept_key_find(struct tc_mount *m)
+{
+    return record_of(m, KEEP_KEY);
+}
+
+int kept_key_open(struct tc_mount *m)
+{
+    struct own_key_kept *k = kept_key_find(m);
+
+    if (k)
+        own_key_follow(k);
+    else
+        k = keep_new(m->keep, sizeof(*k));
+    if (!k)
+        return -TC_E_NOMEM;
+    own_key_keep(k);
+    keep_add_kind(k, KEEP_KEY);
+    return 0;
+}
 
 int kept_mount_open(struct tc_mount *m)
 {
-    void **list = keep_list(m->keep, KEEP_MOUNT);
-
-    m->kept = list[0];
-    free(list);
+    m->kept = record_of(m, KEEP_MOUNT);
     if (m->kept)
         return 0;
     m->kept = keep_new(m->keep, sizeof(*m->kept));

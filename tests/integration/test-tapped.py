@@ -2,9 +2,10 @@
 # SPDX-License-Identifier: Apache-2.0
 """Somebody on the way sees and changes what servers and mounts say to each other. With keys he finds no name and no data in it, and
 what he changed is not taken for what was meant. Without keys he finds both: so he does look in the right place."""
-import os, random, socket, threading, time
+import os, random, signal, socket, subprocess, threading, time
 
-from cluster import Cluster, Writer, free_ports, need_fuse, read, write
+from cluster import Cluster, Mount, Writer, free_ports, need_fuse, program, read, wait_until, write
+from keys import add
 
 NAME, DATA = 'a-name-that-nobody-reads', 'words that nobody reads, '
 
@@ -89,6 +90,38 @@ def spoilt(c, a, b):
     assert all(read('%s/w%d' % (b.path, i)) == str(i) for i in range(w.n))
 
 
+def followed(c):
+    """The daemon that follows a dead one speaks with its key, whatever became of the file, and takes up a new file as that did."""
+    key, _ = add(c, 'web1')
+    m = Mount(c, c.dir + '/web1')
+    c.mounts.append(m)
+    subprocess.run([program('tercet-fuse'), '--background', '--log=' + m.log, '--pid-file=pid', '-o', 'key=web1.key', '--config=' + c.conf,
+                    m.path], cwd=c.dir, check=True, timeout=60)
+    supervisor = int(read(c.dir + '/pid'))
+
+    def kill_daemon():
+        for pid in read('/proc/%d/task/%d/children' % (supervisor, supervisor)).split():
+            os.kill(int(pid), signal.SIGKILL)
+    try:
+        os.mkdir('%s/%s-2' % (m.path, NAME))
+        w = Writer('%s/%s-2' % (m.path, NAME), 0.01)
+        w.start()
+        for spoil in (lambda: None, lambda: write(key, 'half a li'), lambda: os.unlink(key)):
+            spoil()
+            kill_daemon()
+            w.goes_on()
+        add(c, 'web1', verb='renew')
+        wait_until('the new key is taken up', lambda: m.said('the key file has changed and is used'), 40, 0.2)
+        w.goes_on()
+        w.end()
+        m.umount()
+    except BaseException:
+        os.kill(supervisor, signal.SIGSTOP)
+        kill_daemon()
+        os.kill(supervisor, signal.SIGKILL)
+        raise
+
+
 def main():
     need_fuse()
     with TappedCluster(keys=False) as c:
@@ -99,6 +132,7 @@ def main():
         c.start()
         a, b = used(c)
         spoilt(c, a, b)
+        followed(c)
         assert sum(len(t.seen) for t in c.taps) > 3 * len(DATA) * 60000  # it did pass: three copies
         assert not c.found(NAME) and not c.found(DATA)
         a.umount()

@@ -110,10 +110,10 @@ static bool said_something(void)
     return r;
 }
 
-/* Another end, and a port to it. */
-static void connect_one(void)
+/* Another end, and a port to it by the address @host. */
+static void connect_by(const char *host)
 {
-    char endpoint[256];
+    char endpoint[256], by[256];
     size_t len = sizeof endpoint;
     int linger = 1000;
 
@@ -121,7 +121,13 @@ static void connect_one(void)
     ck_assert_int_eq(zmq_setsockopt(other_end, ZMQ_LINGER, &linger, sizeof linger), 0);
     ck_assert_int_eq(zmq_bind(other_end, "tcp://127.0.0.1:*"), 0);
     ck_assert_int_eq(zmq_getsockopt(other_end, ZMQ_LAST_ENDPOINT, endpoint, &len), 0);
-    ck_assert_int_eq(env_connect(env, endpoint, on_message, NULL, &port), 0);
+    snprintf(by, sizeof by, "tcp://%s%s", host, strrchr(endpoint, ':'));
+    ck_assert_int_eq(env_connect(env, by, on_message, NULL, &port), 0);
+}
+
+static void connect_one(void)
+{
+    connect_by("127.0.0.1");
 }
 
 static void setup(void)
@@ -269,13 +275,8 @@ START_TEST(no_more_plaintext)
 }
 END_TEST
 
-/*
- * A mount that began without a key goes on so where its handshakes get no answer, unless it has heard that servers let in keys
- * alone: then somebody on the way keeps them off, and is to hear nothing.
- */
-static const bool told[] = {false, true};
-
-START_TEST(handshake_kept_off)
+/* The process is one that has no key, and speaks so to @host. */
+static void begin_without_key(const char *host)
 {
     char err[256];
 
@@ -284,9 +285,37 @@ START_TEST(handshake_kept_off)
     env = os_env_free(env);
     ck_assert_int_eq(own_key_open(KEYFILE_NONE, false, false, err, sizeof err), 0);
     ck_assert_int_eq(os_env_new(&(struct os_env_options){.threads = 1}, &env), 0);
-    connect_one();
+    connect_by(host);
     send_text("before there was a key");
     ck_assert(said_something());
+}
+
+/* A server that gets its key goes on without it only where nobody is on the way, or the cluster is open to all anyway. */
+static const struct {
+    const char *host; /* Linux takes 0.0.0.0 to loopback; to the port it is any address */
+    bool open, goes_on;
+} late_keys[] = {{"0.0.0.0", false, false}, {"0.0.0.0", true, true}, {"127.0.0.1", false, true}};
+
+START_TEST(server_gets_key)
+{
+    begin_without_key(late_keys[_i].host);
+    env_open_to(env, late_keys[_i].open);
+    use_key(ONE);
+    os_env_look_key(env);
+    send_text("a name");
+    ck_assert_int_eq(said_something(), late_keys[_i].goes_on);
+}
+END_TEST
+
+/*
+ * A mount that began without a key goes on so where its handshakes get no answer, unless it has heard that servers let in keys
+ * alone: then somebody on the way keeps them off, and is to hear nothing.
+ */
+static const bool told[] = {false, true};
+
+START_TEST(handshake_kept_off)
+{
+    begin_without_key("127.0.0.1");
     if (told[_i])
         env_keys_only(env);
     use_client_key(ONE);
@@ -317,6 +346,7 @@ int main(void)
     tcase_add_test(c, secret_beside);
     tcase_add_test(c, client_of_replaced);
     tcase_add_test(c, no_more_plaintext);
+    tcase_add_loop_test(c, server_gets_key, 0, (int)ARRAY_SIZE(late_keys));
     tcase_add_loop_test(c, handshake_kept_off, 0, (int)ARRAY_SIZE(told));
     suite_add_tcase(suite, c);
     r = srunner_create(suite);
