@@ -581,6 +581,8 @@ enum commit_action { COMMIT_KEEP = 0, COMMIT_DOWNGRADE = 1 /* to S */, COMMIT_RE
     F(u64, want, 18, false)        /* 0, or a reach that a writer waits for: it may be refused (15.2); LEVEL_QUOTA */
 WIRE_DECLARE(commit_item, COMMIT_ITEM)
 
+#define COMMIT_ITEMS_MAX 256 /* of one request */
+
 #define COMMIT_REQ(F, S, L)                                                                    \
     S(req_ctx, ctx, 1, true)                                                                   \
     L(commit_item, items, 2, true)                                                             \

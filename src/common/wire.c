@@ -237,6 +237,11 @@ static struct buf *frame_seal(struct wire_header *h, struct buf *b)
 
     ASSERT(h->kind <= WIRE_NOTICE);
     h->body_len = b->len - WIRE_HEADER_SIZE;
+    if (h->kind == WIRE_REPLY && h->body_len > WIRE_BODY_MAX) { /* its size is up to who asks */
+        h->status = tc_error_to_wire(-TC_E_LIMIT);
+        buf_unref(b);
+        return wire_frame_of_body(h, slice_of(NULL, 0));
+    }
     ASSERT(h->body_len <= WIRE_BODY_MAX);
     memset(p, 0, WIRE_HEADER_SIZE);
     memcpy(p, magic, sizeof magic);

@@ -133,7 +133,8 @@ struct wire_header {
 #define WIRE_BODY_MAX (8u << 20)
 #define WIRE_DEPTH_MAX 8
 
-/* Encode @body (a struct of @schema; both NULL: empty body) behind @h into a new buffer. h->body_len is set. */
+/* Encode @body (a struct of @schema; both NULL: empty body) behind @h into a new buffer. h->body_len is set.
+ * A reply that is above WIRE_BODY_MAX becomes the status LIMIT. */
 struct buf *wire_encode_frame(struct wire_header *h, const struct wire_schema *schema, const void *body);
 
 /* The same around a body that is encoded already (copied). */

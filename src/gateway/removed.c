@@ -114,7 +114,7 @@ static json_t *item_json(const struct removed *r, const struct trash_item *it)
     time_text(it->removed, removed);
     time_text(it->until, until);
     snprintf(id, sizeof id, "%" PRIu64, it->id);
-    if (path_extend(&p, below, &why)) {
+    if (path_extend(&p, below, &why) && p.n > r->path.n && !is_own(&r->dir, p.names[r->path.n])) {
         href = path_href(&p, NULL, false);
         j = json_pack("{s:o, s:s, s:s, s:s, s:I, s:I, s:s, s:s}", "name", json_name(below), "href", href, "id", id, "type", type, "size",
                       (json_int_t)it->bytes, "files", (json_int_t)it->files, "removed", removed, "until", until);

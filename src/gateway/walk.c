@@ -30,7 +30,7 @@ void walk_drop(struct walk *w)
 
 bool is_own(const struct facts *dir, const char *name)
 {
-    return dir->ino == INO_ROOT && strcmp(name, PATH_OWN) == 0;
+    return ino_count(dir->ino) == INO_ROOT && strcmp(name, PATH_OWN) == 0; /* in snapshots, too */
 }
 
 static void end(struct walk *w, int status)

@@ -171,6 +171,18 @@ def by_http(g, d):
     print('ok: through the gateway')
 
 
+def not_its_own(g, root):
+    """What the gateway keeps for itself, uploads of others among it, is shown neither in a snapshot nor in the trash."""
+    os.makedirs(root + '/.tercet/upload', exist_ok=True)
+    write(root + '/.tercet/upload/half', b'of somebody else')
+    snap(root, 'all')
+    os.unlink(root + '/.tercet/upload/half')
+    assert g.ask('GET', '/files/.snapshots/all/d/page%20one') == 200
+    assert g.ask('GET', '/files/.snapshots/all/.tercet/upload/half') == 403
+    names = [e['name'] for e in g.json('/files/?removed')['entries']]
+    assert names and not [n for n in names if n.startswith('.tercet')], names
+
+
 def main():
     need_fuse()
     with Cluster() as c:
@@ -186,6 +198,7 @@ def main():
         g.start()
         wait_until('gateway', lambda: g.alive() and g.ask('GET', '/health') == 200, 60)
         by_http(g, d)
+        not_its_own(g, m.path)
         c.wait_healthy()
     print('ok')
 

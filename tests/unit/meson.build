@@ -131,6 +131,10 @@ foreach name : ['test-meta-server', 'test-meta-rules', 'test-meta-stream', 'test
       dependencies: [check_dep, meta_dep, sim_dep]),
     protocol: 'tap', suite: 'unit', timeout: 60, env: sim_env)
 endforeach
+test('test-meta-liar',
+  executable('test-meta-liar', 'test-meta-liar.c', meta_world_src, wire_gen_src, include_directories: include_directories('..'),
+    dependencies: [check_dep, meta_dep, sim_dep]),
+  protocol: 'tap', suite: 'unit', timeout: 120, env: sim_env)
 
 storage_world_src = files('storage-world.c') # storage nodes in a simulated world with a leader that is only a map
 test('test-storage-server',

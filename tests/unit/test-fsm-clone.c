@@ -297,6 +297,29 @@ START_TEST(a_tree_is_left_in_a_removed_directory)
 }
 END_TEST
 
+/* Blocks that add up to more than a number holds, and more items than an answer has room for. */
+START_TEST(commits_that_lie)
+{
+    static struct commit_item many[COMMIT_ITEMS_MAX + 1];
+    static const int64_t blocks[] = {INT64_MAX, INT64_MAX, 2};
+    uint64_t inos[ARRAY_SIZE(blocks)], n, all;
+
+    for (unsigned i = 0; i < ARRAY_SIZE(blocks); i++) {
+        inos[i] = make(INO_ROOT, &"abc"[i], S_IFREG | 0644);
+        ck_assert_int_eq(w_get_x(&w, inos[i]), 0);
+        ck_assert_int_eq(w_commit(&w, (struct commit_item){.ino = inos[i], .blocks = blocks[i]}), 0);
+    }
+    for (unsigned i = 0; i < ARRAY_SIZE(blocks); i++) {
+        ck_assert_int_eq(w_commit(&w, (struct commit_item){.ino = inos[i], .blocks = INT64_MAX}), 0);
+        ck_assert_int_eq(w_commit(&w, (struct commit_item){.ino = inos[i], .blocks = INT64_MIN}), 0);
+    }
+    fsm_usage(w.f, &n, &all);
+    ck_assert_uint_eq(all, 0);
+    ck_assert_int_eq(world_apply(&w, MSG_COMMIT, &commit_req_schema,
+                                 &(struct commit_req){.ctx = world_ctx(&w), .items = {many, ARRAY_SIZE(many)}}), -TC_E_LIMIT);
+}
+END_TEST
+
 /* A clone has no blocks of its own, and may be all that holds those of its source. */
 START_TEST(no_more_goes_than_room_is_wanted)
 {
@@ -408,6 +431,7 @@ int main(void)
     tcase_add_test(c, cuts);
     tcase_add_test(c, views_of_what_is_in_no_snapshot);
     tcase_add_test(c, a_tree_is_left_in_a_removed_directory);
+    tcase_add_test(c, commits_that_lie);
     tcase_add_test(c, no_more_goes_than_room_is_wanted);
     tcase_add_loop_test(c, nothing_stays, 0, 8);
     suite_add_tcase(s, c);

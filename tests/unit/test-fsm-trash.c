@@ -472,6 +472,34 @@ START_TEST(a_restore_that_ends_halfway)
 }
 END_TEST
 
+/* The answer to a step tells the number of the new directory. The steps that follow rely on what is in it. */
+START_TEST(nobody_changes_what_comes_back)
+{
+    struct trash_req req = {.op = TRASH_RESTORE, .dir = INO_ROOT, .to = INO_ROOT, .name = wire_str_of("top")};
+    struct trash_item it;
+    uint64_t top;
+
+    begin(1, 86400);
+    top = make(INO_ROOT, "top", S_IFDIR | 0755);
+    make_file(make(top, "sub", S_IFDIR | 0755), "f", 4096);
+    w.now += 5 * NS_PER_S;
+    remove_below(top);
+    ck_assert_int_eq(w_unlink(&w, INO_ROOT, "top", true), 0);
+    ck_assert(find(INO_ROOT, "top", &it));
+    req.id = it.id;
+    ck_assert_int_eq(trash(req), 0);
+    ck_assert_int_eq(trash(req), 0);
+    top = res.ino;
+    ck_assert_int_eq(w_unlink(&w, top, "sub", true), -TC_E_NOENT);
+    ck_assert_int_eq(w_rename(&w, top, "sub", INO_ROOT, "out", 0), -TC_E_NOENT);
+    ck_assert_int_eq(trash((struct trash_req){.op = TRASH_DROP, .dir = top, .name = wire_str_of("sub")}), -TC_E_NOENT);
+    ck_assert_int_eq(restore_as(INO_ROOT, "top", INO_ROOT, "top"), 0);
+    ck_assert_uint_eq(w_attr(&w, w_find(&w, "top/sub/f")).size, 4096);
+    make(top, "afterwards", S_IFREG | 0644);
+    world_close(&w);
+}
+END_TEST
+
 struct gone {
     struct text was;
     uint64_t from;
@@ -581,6 +609,7 @@ int main(void)
     tcase_add_test(tc, not_below_itself);
     tcase_add_test(tc, a_large_tree_comes_back);
     tcase_add_test(tc, a_restore_that_ends_halfway);
+    tcase_add_test(tc, nobody_changes_what_comes_back);
     tcase_add_loop_test(tc, random_trees, 0, 8);
     suite_add_tcase(s, tc);
     sr = srunner_create(s);

@@ -243,6 +243,17 @@ START_TEST(read_only)
 }
 END_TEST
 
+/* It can have no snapshot, and hears so at once: nobody is asked for anything while all others wait, and there is no entry. */
+START_TEST(a_share_closes_no_gate)
+{
+    uint64_t applied = fsm_applied(meta_server_fsm(members[leader()].server));
+
+    dir |= UINT64_C(1) << INO_SHARE_SHIFT;
+    ck_assert_int_eq(snapshot(B, "now", false, NULL), -TC_E_OPNOTSUPP);
+    ck_assert_uint_eq(fsm_applied(meta_server_fsm(members[leader()].server)), applied);
+}
+END_TEST
+
 /* ---- from time to time ---- */
 
 /* The clocks of all members leap to @seconds before the next full hour. */
@@ -339,6 +350,7 @@ int main(void)
     tcase_add_test(c, removed);
     tcase_add_test(c, leader_dies);
     tcase_add_test(c, read_only);
+    tcase_add_test(c, a_share_closes_no_gate);
     tcase_add_test(c, with_the_hour);
     tcase_add_test(c, members_die);
     suite_add_tcase(suite, c);

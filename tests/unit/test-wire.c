@@ -329,6 +329,20 @@ START_TEST(empty_body)
 }
 END_TEST
 
+START_TEST(reply_too_large)
+{
+    static uint8_t zeros[WIRE_BODY_MAX + 1];
+    struct wire_header h = {.kind = WIRE_REPLY, .type = 1, .id = 7}, got;
+    struct buf *b = wire_frame_of_body(&h, slice_of(zeros, sizeof(zeros)));
+    struct slice body;
+
+    ck_assert_int_eq(wire_check_frame(slice_of_buf(b), &got, &body), 0);
+    ck_assert(got.id == 7 && body.len == 0);
+    ck_assert_int_eq(tc_error_from_wire(got.status), -TC_E_LIMIT);
+    buf_unref(b);
+}
+END_TEST
+
 START_TEST(compares)
 {
     uint8_t x[] = {1, 2}, y[] = {1, 3};
@@ -451,6 +465,7 @@ static Suite *suite(void)
     tcase_add_loop_test(tc, frames, 0, 8);
     tcase_add_loop_test(tc, bad_headers, 0, ARRAY_SIZE(headers));
     tcase_add_test(tc, empty_body);
+    tcase_add_test(tc, reply_too_large);
     tcase_add_test(tc, compares);
     tcase_add_test(tc, golden);
     tcase_add_test(tc, registry);

@@ -30,7 +30,6 @@
 
 #define X_IDLE_NS (1 * NS_PER_S)   /* then X is released unasked (3.5) */
 #define CLEAN_WAIT_NS (3 * NS_PER_S) /* an unasked release waits so long for the last of N */
-#define COMMIT_ITEMS_MAX 256
 #define LEASE_ITEMS_MAX 1024
 #define ASSERTED_MAX (4 * LEASE_ITEMS_MAX)
 #define INODES_MAX_DEFAULT 65536

@@ -517,6 +517,8 @@ int op_trash(struct fsm *f, const struct trash_req *req);
 int op_trash_due(struct fsm *f, const struct cmd_trash *cmd);
 int trash_load(struct fsm *f);
 bool trash_has(struct fsm *f, const struct inode *dir); /* with a directory above it, perhaps: it is in no tree */
+/* It is of a tree that is being restored or cloned. That work relies on its names, and its number is easily guessed. */
+bool trash_builds(struct fsm *f, const struct inode *dir);
 
 /* ---- fsm_trash_rows.c ------------------------------------------------------------------------ */
 enum trash_rows {

@@ -155,8 +155,7 @@ void lease_to_grant(const struct fsm *f, const struct inode *in, struct grant *r
 
 void inode_blocks_set(struct fsm *f, struct inode *in, uint64_t blocks)
 {
-    ASSERT(f->n_blocks >= in->blocks);
-    f->n_blocks += blocks - in->blocks;
+    f->n_blocks += blocks - in->blocks; /* what holders say may add up to anything: it wraps, and wraps back */
     f->trash_blocks -= trash_blocks(in);
     in->blocks = blocks;
     f->trash_blocks += trash_blocks(in);
@@ -261,9 +260,10 @@ static void commit_values(struct fsm *f, struct inode *in, const struct commit_i
     if (it->atime)
         in->atime = MIN(it->atime, f->now);
     if (it->blocks) {
-        int64_t blocks = (int64_t)in->blocks + it->blocks;
+        const int64_t most = FSM_SIZE_MAX / BLOCK_SIZE + 1;
+        int64_t blocks = (int64_t)MIN(in->blocks, (uint64_t)most) + MIN(it->blocks, most);
 
-        inode_blocks_set(f, in, blocks < 0 ? 0 : (uint64_t)blocks);
+        inode_blocks_set(f, in, blocks < 0 ? 0 : (uint64_t)MIN(blocks, most));
     }
     if (it->rewritten)
         horizon_rewritten(in, it->rewritten);
@@ -372,6 +372,8 @@ int op_commit(struct fsm *f, const struct commit_req *req)
     struct commit_res res = {0};
     bool fence = false, unheard = req->unheard == s->incarnation && fsm_level(f) >= LEVEL_SLEEP;
 
+    if (req->items.n > COMMIT_ITEMS_MAX)
+        return -TC_E_LIMIT;
     res.items.n = req->items.n;
     res.items.items =
         wire_arena_alloc(&f->arena, (req->items.n + 1) * sizeof(struct commit_result));

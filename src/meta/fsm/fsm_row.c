@@ -698,7 +698,7 @@ int dir_get(struct fsm *f, uint64_t ino, uint64_t session, struct inode **ret)
         return -TC_E_STALE;
     if (!S_ISDIR(in->mode))
         return -TC_E_NOTDIR;
-    if (in->nlink == 0)
+    if (in->nlink == 0 || trash_builds(f, in))
         return -TC_E_NOENT;
     if (lease_check(f, in, session) < 0)
         return -TC_E_LEASE_CONFLICT;

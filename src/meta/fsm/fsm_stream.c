@@ -297,7 +297,7 @@ bool stream_once(struct fsm *f, const struct session *s, const struct stream_req
         res->status = -TC_E_SESSION_EXPIRED;
         return false;
     }
-    if (fsm_level(f) < LEVEL_STREAM || req->ops.n > STREAM_OPS_MAX ||
+    if (fsm_level(f) < LEVEL_STREAM || req->ctx.seq || req->ops.n > STREAM_OPS_MAX ||
         (req->ops.n && req->first <= s->stream.settled && TC_RULE(STREAM_ONCE))) {
         res->status = -TC_E_BAD_MESSAGE;
         return false;

@@ -466,11 +466,33 @@ static struct inode *tree_begin(struct fsm *f, struct fsm_trash *t, struct inode
     return root;
 }
 
-bool trash_has(struct fsm *f, const struct inode *dir)
+/* The root, or what is in the trash with @dir in it. NULL: that is gone. */
+static const struct inode *topmost(struct fsm *f, const struct inode *dir)
 {
     while (dir && !dir->trash.names && dir->ino != INO_ROOT)
         dir = fsm_inode_get(f, dir->parent);
+    return dir;
+}
+
+bool trash_has(struct fsm *f, const struct inode *dir)
+{
+    dir = topmost(f, dir);
     return !dir || dir->trash.names;
+}
+
+bool trash_builds(struct fsm *f, const struct inode *dir)
+{
+    const struct inode *root = f->trash_names ? topmost(f, dir) : NULL;
+    struct row_bounds bounds;
+    struct kv_iter *it;
+    bool parts;
+
+    if (!root || !root->trash.names)
+        return false;
+    it = row_iter(f, &bounds, key_trash(TRASH_PARTS, root->ino, 0), key_trash(TRASH_PARTS, root->ino + 1, 0));
+    parts = kv_iter_valid(it);
+    row_iter_end(f, it);
+    return parts || clone_tree_begun(f, root);
 }
 
 struct restore {

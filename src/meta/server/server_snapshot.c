@@ -401,14 +401,18 @@ static int may_schedule(struct meta_server *s)
 bool snapshot_refuses(struct meta_server *s, const struct request *q)
 {
     const struct snapshot_req *req = q->msg;
+    uint64_t dir = snapshot_wanted(q->type, q->msg);
     int r;
 
     if (q->type != MSG_SNAPSHOT && q->type != MSG_CLONE_TREE)
         return false;
-    r = may_make(s);
+    if (ino_share(dir) && !ino_is_view(dir)) /* as the entry would: but a share is not to close the gate on everybody else */
+        r = q->type == MSG_SNAPSHOT ? -TC_E_OPNOTSUPP : -TC_E_XDEV;
+    else
+        r = may_make(s);
     if (r == 0 && q->type == MSG_SNAPSHOT && req->has_schedule)
         r = may_schedule(s);
-    if (r == -TC_E_AGAIN || (r == 0 && snapshot_wanted(q->type, q->msg) && s->lead->gate))
+    if (r == -TC_E_AGAIN || (r == 0 && dir && s->lead->gate))
         r = -TC_E_BACKPRESSURE; /* it is asked again */
     if (r < 0)
         server_reply(s, q->peer, q->id, q->type, r, NULL, NULL);
