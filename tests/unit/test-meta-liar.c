@@ -353,6 +353,16 @@ static void fit_commit(struct liar *l, struct commit_req *req)
     }
 }
 
+/* A file keeps the sum of its directories (PROTOCOL 11.7). With its own number there, it holds up whoever takes it for a directory. */
+static void fit_link(struct link_req *req)
+{
+    struct attr a;
+
+    req->ino = some_inode(false);
+    if (fsm_getattr(state(), 0, req->ino, &arena, &a) == 0 && a.nlink == 1 && fsm_is_dir(state(), a.ino - a.parent))
+        req->parent = a.ino - a.parent;
+}
+
 static void lie(const struct wire_schema *schema, uint8_t *msg);
 static void *request_new(struct liar *l, uint16_t type);
 
@@ -401,6 +411,8 @@ static void *request_new(struct liar *l, uint16_t type)
     } else if (type == MSG_CLONE) {
         ((struct clone_req *)req)->ino = some_inode(false);
         ((struct clone_req *)req)->from = some_inode(false);
+    } else if (type == MSG_LINK) {
+        fit_link(req);
     } else if (type == MSG_TRASH) {
         fit_trash(req);
     } else if (type == MSG_CLONE_TREE) {
@@ -443,7 +455,7 @@ static void lie(const struct wire_schema *schema, uint8_t *msg)
     if (!f || f->kind == WIRE_boolean)
         return;
     if (f->kind == WIRE_ino && roll(4)) {
-        *(uint64_t *)m = some_ino() | (roll(4) ? INO_VIEW : 0) | roll(4) << INO_VIEW_SLOT;
+        *(uint64_t *)m = some_inode(roll(2)) | (roll(3) ? INO_VIEW | roll(2) * roll(4) << INO_VIEW_SLOT : 0);
     } else if (f->kind == WIRE_u32) {
         *(uint32_t *)m = (uint32_t)(extreme() >> 32 * roll(2));
     } else if (f->kind == WIRE_str || f->kind == WIRE_bin) {
@@ -467,7 +479,8 @@ static void lie(const struct wire_schema *schema, uint8_t *msg)
 static uint16_t some_type(void)
 {
     static const uint16_t often[] = {MSG_MAKE, MSG_MAKE, MSG_MAKE, MSG_UNLINK, MSG_UNLINK, MSG_RENAME, MSG_TRASH, MSG_TRASH, MSG_TRASH,
-                                     MSG_COMMIT, MSG_COMMIT, MSG_CLONE_TREE, MSG_CLONE, MSG_STREAM, MSG_LOOKUP, MSG_LEASE_GET_X};
+                                     MSG_COMMIT, MSG_COMMIT, MSG_CLONE_TREE, MSG_CLONE, MSG_STREAM, MSG_LOOKUP, MSG_LEASE_GET_X,
+                                     MSG_LINK};
 
     if (roll(4))
         return PICK(often);

@@ -509,8 +509,10 @@ enum quota_entry fsm_quota_enters(struct fsm *f, const struct rename_req *req, u
     inode_cache_trim(f);
     from = fsm_inode_get(f, req->parent);
     top = to = fsm_inode_get(f, req->new_parent);
+    if (!from || !to || !S_ISDIR(from->mode) || !S_ISDIR(to->mode)) /* what a file has for a parent may lead anywhere */
+        return QUOTA_SAME;
     q = quota_next(f, &top);
-    if (!from || !q || is_below(f, q->dir, from) || dslot_find(f, from->ino, req->name, &a) < 0 || !a.found ||
+    if (!q || is_below(f, q->dir, from) || dslot_find(f, from->ino, req->name, &a) < 0 || !a.found ||
         dslot_find(f, to->ino, req->new_name, &b) < 0) {
         f->io_error = 0;
         return QUOTA_SAME;
