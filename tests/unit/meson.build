@@ -131,8 +131,9 @@ foreach name : ['test-meta-server', 'test-meta-rules', 'test-meta-stream', 'test
       dependencies: [check_dep, meta_dep, sim_dep]),
     protocol: 'tap', suite: 'unit', timeout: 60, env: sim_env)
 endforeach
+lies_src = [files('lies.c'), wire_gen_src] # what a client with a program of its own may send
 test('test-meta-liar',
-  executable('test-meta-liar', 'test-meta-liar.c', meta_world_src, wire_gen_src, include_directories: include_directories('..'),
+  executable('test-meta-liar', 'test-meta-liar.c', meta_world_src, lies_src, include_directories: include_directories('..'),
     dependencies: [check_dep, meta_dep, sim_dep]),
   protocol: 'tap', suite: 'unit', timeout: 120, env: sim_env)
 
@@ -141,6 +142,10 @@ test('test-storage-server',
   executable('test-storage-server', 'test-storage-server.c', storage_world_src,
     dependencies: [check_dep, storage_dep, sim_dep]),
   protocol: 'tap', suite: 'unit', timeout: 60, env: unit_env)
+test('test-storage-liar',
+  executable('test-storage-liar', 'test-storage-liar.c', storage_world_src, lies_src, include_directories: include_directories('..'),
+    dependencies: [check_dep, storage_dep, sim_dep]),
+  protocol: 'tap', suite: 'unit', timeout: 120, env: sim_env)
 test('test-replica',
   executable('test-replica', 'test-replica.c', dependencies: [check_dep, replica_dep, sim_dep]),
   protocol: 'tap', suite: 'unit', timeout: 120, env: sim_env)

@@ -4,22 +4,17 @@
  *
  * It sends every request that such a key may send, made at random by the request's descriptors. It knows all of the leader's state,
  * so most requests fit, and the state grows rich. In the others one field is a lie. Afterwards the members agree, and serve others.
- *
- * TC_LIAR_SEEDS: how many runs; TC_LIAR_FIRST: the seed of the first; TC_LIAR_SHOW: print what is sent.
  */
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
-#include "common/log.h"
+#include "unit/lies.h"
 #include "unit/meta-world.h"
-#include "unit/wire-gen.h"
 
 #define STEPS 3000
 #define LIARS 2
 #define STORES 3
 #define KNOWN 12 /* inodes that it goes on using */
-#define PICK(list) ((list)[roll(ARRAY_SIZE(list))])
 
 struct liar {
     struct net_port *ports[MEMBERS];
@@ -30,16 +25,9 @@ struct liar {
 };
 
 static struct liar liars[LIARS];
-static struct wire_arena arena; /* of the request that is being made */
 static struct env *env;
 static struct env_timer beat;
-static uint64_t seed, next_id, known[KNOWN], done[MSG_MUTATIONS_END];
-static bool shows;
-
-static uint64_t roll(uint64_t n)
-{
-    return gen_random(&seed) % n;
-}
+static uint64_t next_id, known[KNOWN], done[MSG_MUTATIONS_END];
 
 static struct fsm *state(void)
 {
@@ -221,9 +209,14 @@ static uint64_t some_inode(bool dir)
     uint64_t ino = some_ino();
     struct attr a;
 
-    for (unsigned i = 0; i < 8 && (fsm_getattr(state(), 0, ino, &arena, &a) < 0 || S_ISDIR(a.mode) != dir || !a.nlink); i++)
+    for (unsigned i = 0; i < 8 && (fsm_getattr(state(), 0, ino, &lies_arena, &a) < 0 || S_ISDIR(a.mode) != dir || !a.nlink); i++)
         ino = some_ino();
     return ino;
+}
+
+static uint64_t lied_ino(void)
+{
+    return some_inode(roll(2)) | (roll(3) ? INO_VIEW | roll(2) * roll(4) << INO_VIEW_SLOT : 0);
 }
 
 static uint64_t usual(const char *name)
@@ -243,16 +236,6 @@ static uint64_t usual(const char *name)
     if (strcmp(name, "uid") == 0 || strcmp(name, "off") == 0)
         return 0;
     return roll(2) ? 0 : roll(4);
-}
-
-static void *items_new(void *list, uint32_t n, size_t size)
-{
-    void *items = wire_arena_alloc(&arena, n * size + 1);
-
-    ASSERT(items);
-    memset(items, 0, n * size);
-    *(struct wire_list *)list = (struct wire_list){items, n};
-    return items;
 }
 
 static void fill(const struct wire_schema *schema, uint8_t *msg)
@@ -292,7 +275,7 @@ static bool some_trash(uint64_t *ret_dir, uint64_t *ret_id)
     for (unsigned i = 0; i < 4; i++) {
         struct trash_list_req req = {.dir = some_inode(true), .here = true};
 
-        if (fsm_trash_list(state(), &req, &arena, &list) == 0 && list.items.n > 0) {
+        if (fsm_trash_list(state(), &req, &lies_arena, &list) == 0 && list.items.n > 0) {
             *ret_dir = req.dir;
             *ret_id = list.items.items[roll(2) ? list.items.n - 1 : roll(list.items.n)].id;
             return true;
@@ -359,11 +342,10 @@ static void fit_link(struct link_req *req)
     struct attr a;
 
     req->ino = some_inode(false);
-    if (fsm_getattr(state(), 0, req->ino, &arena, &a) == 0 && a.nlink == 1 && fsm_is_dir(state(), a.ino - a.parent))
+    if (fsm_getattr(state(), 0, req->ino, &lies_arena, &a) == 0 && a.nlink == 1 && fsm_is_dir(state(), a.ino - a.parent))
         req->parent = a.ino - a.parent;
 }
 
-static void lie(const struct wire_schema *schema, uint8_t *msg);
 static void *request_new(struct liar *l, uint16_t type);
 
 static void fit_stream(struct liar *l, struct stream_req *req)
@@ -425,55 +407,6 @@ static void *request_new(struct liar *l, uint16_t type)
     return req;
 }
 
-/* ---- lies ---- */
-
-static uint64_t extreme(void)
-{
-    uint64_t edge = roll(4) ? UINT64_C(1) << roll(64) : roll(2) << 63;
-
-    return roll(4) == 0 ? roll(300) : edge - roll(2);
-}
-
-/* A list grows very long, of what it has. */
-static void stretch(struct wire_list *list, size_t size)
-{
-    struct wire_list was = *list;
-    uint32_t n = roll(40) ? (uint32_t)roll(600) : 40000;
-    uint8_t *items = items_new(list, n, size);
-
-    for (uint32_t i = 0; i < n; i++)
-        memcpy(items + i * size, (uint8_t *)was.items + i % was.n * size, size);
-}
-
-static void lie(const struct wire_schema *schema, uint8_t *msg)
-{
-    static const char *const names[] = {"", ".", "..", "a/b", SNAPSHOTS_NAME, "system.posix_acl_access", "system.posix_acl_default"};
-    const struct wire_field *f = schema->n_fields ? &schema->fields[roll(schema->n_fields)] : NULL;
-    void *m = f ? msg + f->offset : NULL;
-    struct wire_list *list = m;
-
-    if (!f || f->kind == WIRE_boolean)
-        return;
-    if (f->kind == WIRE_ino && roll(4)) {
-        *(uint64_t *)m = some_inode(roll(2)) | (roll(3) ? INO_VIEW | roll(2) * roll(4) << INO_VIEW_SLOT : 0);
-    } else if (f->kind == WIRE_u32) {
-        *(uint32_t *)m = (uint32_t)(extreme() >> 32 * roll(2));
-    } else if (f->kind == WIRE_str || f->kind == WIRE_bin) {
-        *(struct wire_str *)m = wire_str_of(PICK(names));
-        if (roll(2))
-            memset(items_new(m, UINT32_C(1) << roll(18), 1), 'x', list->n);
-    } else if (f->kind == WIRE_SUB) {
-        lie(f->sub, m);
-    } else if (f->kind == WIRE_LIST || f->kind == WIRE_u64s) {
-        if (list->n && f->kind == WIRE_LIST && roll(4))
-            lie(f->sub, (uint8_t *)list->items + roll(list->n) * f->sub->size);
-        if (list->n && roll(3) == 0 && schema != &stream_req_schema)
-            stretch(list, f->kind == WIRE_LIST ? f->sub->size : sizeof(uint64_t));
-    } else {
-        *(uint64_t *)m = extreme();
-    }
-}
-
 /* ---- a run ---- */
 
 static uint16_t some_type(void)
@@ -504,16 +437,11 @@ static void step(void)
     uint16_t type = some_type();
     void *req;
 
-    wire_arena_reset(&arena);
+    wire_arena_reset(&lies_arena);
     req = request_new(l, type);
     while (roll(5) == 0)
         lie(schema_of(type, WIRE_REQUEST), req);
-    if (shows) {
-        printf("%s ", msg_name(type));
-        wire_print(stdout, schema_of(type, WIRE_REQUEST), req);
-        printf("\n");
-        (void)fflush(stdout);
-    }
+    lies_show(type, req);
     (void)state();
     l->answered = false;
     send_to(l->ports[roll(20) ? (unsigned)leader() : roll(MEMBERS)], type, req);
@@ -528,10 +456,9 @@ static void step(void)
     }
 }
 
-static void begin(uint64_t number)
+static void begin(void)
 {
     setup();
-    seed = number * UINT64_C(0x9e3779b97f4a7c15) | 1;
     env = sim_node_boot(sim_node_new(s, "liar"));
     for (unsigned i = 0; i < KNOWN; i++)
         known[i] = INO_ROOT;
@@ -560,17 +487,13 @@ static bool agree(void *arg TC_UNUSED)
     return true;
 }
 
-static unsigned number_of(const char *name, unsigned otherwise)
-{
-    return getenv(name) ? (unsigned)strtoul(getenv(name), NULL, 10) : otherwise;
-}
-
 START_TEST(liar)
 {
     struct session_open_req open = {.nonce = 999, .client = wire_str_of("honest")};
     struct session_open_res opened;
 
-    begin(number_of("TC_LIAR_FIRST", 1) + (unsigned)_i);
+    lies_begin(_i, lied_ino);
+    begin();
     for (unsigned i = 0; i < STEPS; i++)
         step();
     sim_run_until(s, in_ms(5000));
@@ -580,29 +503,12 @@ START_TEST(liar)
         ck_assert_int_eq(fsm_store_error(meta_server_fsm(members[i].server)), 0);
         ck_assert_uint_eq(fsm_state_hash(meta_server_fsm(members[i].server)), fsm_state_hash(state()));
     }
-    for (unsigned type = 0; shows && type < MSG_MUTATIONS_END; type++)
-        printf("done: %s %llu\n", msg_name(type), (unsigned long long)done[type]);
     ck_assert_msg(done[MSG_MAKE] && done[MSG_TRASH] && done[MSG_COMMIT], "too little was done to show anything");
     teardown();
-    wire_arena_fini(&arena);
 }
 END_TEST
 
 int main(void)
 {
-    Suite *suite = suite_create("meta-liar");
-    TCase *c = tcase_create("meta-liar");
-    SRunner *r;
-    int failed;
-
-    shows = number_of("TC_LIAR_SHOW", 0);
-    log_setup(shows ? LOG_LEVEL_INFO : LOG_LEVEL_ERR, 2);
-    tcase_set_timeout(c, number_of("TC_LIAR_TIMEOUT", 120));
-    tcase_add_loop_test(c, liar, 0, (int)number_of("TC_LIAR_SEEDS", 20));
-    suite_add_tcase(suite, c);
-    r = srunner_create(suite);
-    srunner_run_all(r, CK_ENV);
-    failed = srunner_ntests_failed(r);
-    srunner_free(r);
-    return failed > 0;
+    return lies_main("meta-liar", liar);
 }
