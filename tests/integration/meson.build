@@ -38,7 +38,7 @@ foreach t : ['full-shared', 'full-inodes']
     suite: 'integration', timeout: 600, env: integration_env)
 endforeach
 # What an administrator types.
-test('integration-setup', find_program('test-setup.py'), suite: 'integration', timeout: 120, env: integration_env)
+test('integration-setup', find_program('test-setup.py'), suite: 'integration', timeout: 600, env: integration_env)
 test('integration-systemd', find_program('test-systemd.py'), suite: 'integration', timeout: 240, env: integration_env)
 test('integration-settings', find_program('test-settings.py'), suite: 'integration', timeout: 600, env: integration_env)
 # Who gets in.

@@ -202,11 +202,12 @@ def journal_rots(c, files, w, node=1):
     victim = 'storage-%d' % node
     files.scribble()
     found = store_doc(c, node)['scrub']['found']
-    flip(sorted(glob.glob(c.data(victim) + '/journal/*.seg'))[0], 4096 + 3000)
+    segment = sorted(glob.glob(c.data(victim) + '/journal/*.seg'))[0]
+    flip(segment, 4096 + 3000)
     scrub_until(c, node, 'found', lambda: log_has(c, victim, 'a record of the journal is damaged on disk'))
     wait_until('in status', lambda: store_doc(c, node)['scrub']['found'] == found + 1, 30, 0.1)
     wait_until('a checkpoint', lambda: tables(c, node), 30, 0.1)
-    time.sleep(0.5)                     # the segments go behind it
+    wait_until('the segment goes behind it', lambda: not os.path.exists(segment), 60, 0.1)
     c.daemons[victim].kill()            # nothing of them is needed any more
     c.daemons[victim].start()
     healthy_again(c, files, w)

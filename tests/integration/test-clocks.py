@@ -104,11 +104,16 @@ def without():
         fake(c.daemons['meta-2'], 300)
         fake(c.daemons['storage-1'], -5)
         c.start()
-        wait_until('it is to lead', lambda: c.leader() == 'meta-2' or
-                   (c.tercet('meta', 'transfer', '2', check=False), False)[1], 60, 0.1)
+
+        def hands_over():
+            if c.daemons['meta-2'].said('minutes off: handing over'):
+                return True
+            if c.leader() != 'meta-2':      # at first, and if an election took the lead from it
+                c.tercet('meta', 'transfer', '2', check=False)
+            return False
+        wait_until('it leads, and hands over', hands_over, 90, 0.1)
+        wait_until('another leads', lambda: c.leader() != 'meta-2', 60)
         wait_until('both are named', lambda: len(warnings(c)) == 2, 60)
-        wait_until('it hands over', lambda: c.leader() != 'meta-2', 60)
-        assert 'minutes off: handing over' in open(c.daemons['meta-2'].log).read()
         expected = ['the clock of metadata member 2 is 300 s ahead of the others', 'the clock of storage node 1 is 5.0 s behind the others']
         for other in ('1', '3', '1'):       # whoever leads: no other is ever named
             wait_until('transfer', lambda: c.leader() == 'meta-' + other or
@@ -118,7 +123,7 @@ def without():
                 assert set(warnings(c)) <= set(expected), warnings(c)
                 time.sleep(0.2)
         wait_until('both are named again', lambda: warnings(c) == expected, 60)
-        assert c.leader() == 'meta-1', 'the lead goes to and fro'
+        assert not [n for n in ('meta-1', 'meta-3') if c.daemons[n].said('minutes off: handing over')], 'the lead goes to and fro'
 
 
 def own_state(c):

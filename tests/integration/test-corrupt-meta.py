@@ -51,6 +51,15 @@ def flip_last(d):
     flip(name, last_record(name))
 
 
+def is_marked(d):
+    """The log ends with a tail mark: a frame whose length is 2^32 - 2."""
+    for name in segments(d):
+        with open(name, 'rb') as f:
+            if b'\xfe\xff\xff\xff' in f.read().rstrip(b'\0')[-24:]:
+                return True
+    return False
+
+
 def cut_segment(d):
     os.truncate(segments(d)[0], 9000)
 
@@ -110,6 +119,12 @@ def damage_one(c, m, i, victim):
     log = c.daemons[victim].log
     time.sleep(0.5) # its log ends with a tail mark then
     c.daemons[victim].kill()
+    while how is flip_last and not is_marked(c.data(victim)):  # an entry had just come: damage would pass for a torn tail
+        assert time.monotonic() < begun + 120, 'no tail mark'
+        c.daemons[victim].start()
+        c.wait_healthy(60)
+        time.sleep(0.5)
+        c.daemons[victim].kill()
     seen = os.path.getsize(log)
     how(c.data(victim))
     with open('%s/during-%d' % (m.path, i), 'w') as f: # the others go on

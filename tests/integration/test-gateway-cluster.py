@@ -212,7 +212,7 @@ def recovery(c, g):
     refused(g, '/recover/9', 404, 'no_node')
     refused(g, '/recover/x', 404, 'no_node')
     for i in range(4):
-        put(g, 'missed/%d' % i, os.urandom(1 << 20))
+        put(g, 'missed/%d' % i, os.urandom(3 << 20))  # so many chunks that node 2 has some
     doc = g.get('/recovery/status')
     assert doc['recovering'] and doc['groups']['lacking_a_copy'] > 0 and [s['node'] for s in doc['stores'] if 'error' in s] == [2], doc
     assert not all(g.get('/api/v1/verify/missed/%d' % i)['alike'] for i in range(4))

@@ -365,7 +365,8 @@ def gateway_dies(g, cluster, mount):
         with ThreadPoolExecutor(1) as pool:
             copy = pool.submit(lambda: subprocess.run(['curl', '-sS', '-X', 'COPY', '-H', 'Destination: /files/half',
                                                        g.url + '/files/dies'], capture_output=True, timeout=60).returncode)
-            wait_until('a copy under way', lambda: [n for n in os.listdir(d) if n.startswith('new-') and os.listdir(d + n + '/copy')])
+            wait_until('a copy under way', lambda: copy.done() or
+                       [n for n in os.listdir(d) if n.startswith('new-') and os.listdir(d + n + '/copy')], every=0.01)
             assert not end()
             copy.result()
         if os.path.exists(mount.path + '/half'):  # it was quicker

@@ -220,6 +220,7 @@ def changing(g, mount):
     with open(mount.path + '/changing/log', 'wb') as f:
         f.write(b'x' * 16 * MIB)
     with socket.create_connection(('127.0.0.1', g.port)) as s:
+        s.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1 << 18)  # else it may grow, and take the whole file
         s.sendall(b'GET /files/changing/?archive=tar HTTP/1.0\r\nHost: localhost\r\n\r\n')
         body = bytearray()
         while len(body) < MIB:

@@ -38,7 +38,10 @@ def down(c, *names):
 
 def survivor(c, rnd):
     m = c.mounts[0]
-    clean = put(m.path + '/clean', rnd.randbytes(3 * MIB))
+    data = rnd.randbytes(3 * MIB)
+    clean = put(m.path + '/clean', data)
+    time.sleep(2)       # a store that is half a second late leaves a file not clean: hardly both
+    put(m.path + '/clean2', data)
     changed = put(m.path + '/changed', b'old' * MIB)
     m.umount()          # every lease is given back: clean is said of both
     m.mount()
@@ -57,8 +60,9 @@ def survivor(c, rnd):
     c.daemons['storage-1'].kill()
     c.daemons['storage-2'].kill()
     wait_until('storage 3 alone', lambda: len([p for p in c.problems() if 'is down' in p['what']]) == 2, 30, 0.2)
-    assert get(m.path + '/clean') == clean
-    wait_until('a brief read', lambda: get(brief.path + '/clean') == clean, 30)     # on a slow machine it may time out
+    name = wait_until('a brief read',      # on a slow machine it may time out
+                      lambda: next((n for n in ('/clean', '/clean2') if not fails(lambda: get(brief.path + n))), None), 30)
+    assert get(m.path + name) == clean
     print('ok: a clean file is read from one copy')
     begin = time.monotonic()
     assert fails(lambda: get(brief.path + '/changed')), 'one copy of three answered for a file that is not clean'

@@ -146,7 +146,7 @@ def main():
         if victim != 1:
             wait_until('leads', lambda: meta(c, 'transfer', '1')['done'] or leader(c) == 1)
             must(c, 'remove', '1')       # a leader that removes itself hands over
-            assert leader(c) != 1
+            wait_until('another leads', lambda: leader(c) != 1)
         w.goes_on()
         print('ok: a dead member was replaced')
 

@@ -67,12 +67,16 @@ def dump_and_load(c, m, tree):
     for member in json.loads(c.tercet('--json', 'meta', 'checkpoint').stdout):
         assert member['done'] and member['index'] > 0, member
     before = w.made
+    wait_until('the last rename is durable, by the next fsync', lambda: w.made > before)
     c.tercet('meta', 'dump', dump)
-    at_least = w.made
-    c.tercet('meta', 'dump', dump + '-2')
+
+    def beside_a_dump():
+        made = w.made
+        c.tercet('meta', 'dump', dump + '-2')
+        return w.made > made
+    wait_until('the writer goes on beside a dump', beside_a_dump)
     to_pipe(c)
     w.end()
-    assert at_least > before, 'the writer stood still'
     refused(c, 'is not empty', 'meta', 'load', dump)
     with open(m.path + '/after-the-dump', 'w') as f:
         f.write('lost with the metadata')

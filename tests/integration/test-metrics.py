@@ -48,8 +48,13 @@ def counts(g, c, mount):
     here = 'mount="%s:%s"' % (os.uname().nodename, mount.path.replace('"', '\\"'))
     before = get(g, '/metrics')
     load(mount.path)
-    text = wait_until('the mount tells what it did', lambda: (lambda t: t if total(t, 'tercet_mount_written_bytes_total', here) >= 8 * MIB
-                                                              else None)(get(g, '/metrics')), 30)
+
+    def told():
+        t = get(g, '/metrics')
+        stored = total(t, 'tercet_store_written_bytes_total') - total(before, 'tercet_store_written_bytes_total')
+        return (total(t, 'tercet_mount_op_seconds_count', here, 'op="lookup"') >= 50 and stored >= 3 * 8 * MIB and
+                total(t, 'tercet_write_ack_seconds_count', here, 'answer="3"') >= 8 and t)
+    text = wait_until('the mount tells all that it did', told, 30)
     assert total(text, 'tercet_mount_written_bytes_total', here) == 8 * MIB
     assert total(text, 'tercet_mount_ops_total', here, 'op="fsync"') == 8
     assert total(text, 'tercet_mount_op_seconds_count', here, 'op="sync"') == 8

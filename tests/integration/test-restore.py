@@ -72,6 +72,8 @@ def main():
             os.mkdir('%s/%s' % (old.path, d))
             for f in ('f-removed', 'f-grown', 'f-mode', 'f-saved'):
                 write('%s/%s/%s' % (old.path, d, f), f)
+        with open(old.path + '/by-two/f-saved') as last:
+            os.fsync(last.fileno())  # a dump lacks names that are still written behind
         dump = c.dir + '/dump'
         c.tercet('meta', 'dump', dump)
         for d in ('by-old', 'by-one', 'by-two'):  # what the dump does not know

@@ -5,7 +5,7 @@ them, and write one. When it goes on, everything is there that nobody else has w
 import contextlib, errno, os, signal, time
 from cluster import Cluster, need_fuse, wait_until
 
-FILES = ['letter', 'notes', 'list']
+FILES = ['list', 'letter', 'notes']
 
 
 def save(path, text):
@@ -25,6 +25,8 @@ def asleep(mount, files):
         began = time.monotonic()
         for name, f in files.items():
             save('%s/%s' % (mount.path, name), 'second')
+            if name == 'list':  # else what follows a cut leaves as soon as that is committed
+                os.fsync(f.fileno())
             f.seek(6)
             f.write(' line\n')
         mount.signal(signal.SIGSTOP)

@@ -13,7 +13,6 @@ def records(a, b, tercet):
     stop, done = threading.Event(), []
 
     def write():
-        files = [open('%s/d/%d' % ((a, b)[i % 2], i), 'ab', buffering=0) for i in range(4)]
         n = 0
         while not stop.is_set():
             for f in files:
@@ -21,6 +20,7 @@ def records(a, b, tercet):
             n += 1
         done.append(n)
     os.mkdir(a + '/d')
+    files = [open('%s/d/%d' % ((a, b)[i % 2], i), 'ab', buffering=0) for i in range(4)]
     t = threading.Thread(target=write)
     t.start()
     took = []
@@ -30,6 +30,8 @@ def records(a, b, tercet):
         took.append(out['ms'])
     stop.set()
     t.join()
+    for f in files:
+        f.close()
     last = -1
     for i in range(8):
         counts = []
