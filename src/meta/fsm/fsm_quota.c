@@ -42,10 +42,10 @@ static struct quota *quota_at(const struct fsm *f, uint64_t dir)
     return low < f->n_quotas && f->quotas[low].dir == dir ? &f->quotas[low] : NULL;
 }
 
-/* A directory without a name is nowhere: what was above it may go before it. */
+/* A directory without a name is nowhere: what was above it may go before it. What a file has for a parent may lead anywhere. */
 static const struct inode *above(struct fsm *f, const struct inode *dir)
 {
-    return dir->ino == INO_ROOT || dir->nlink == 0 ? NULL : fsm_inode_get(f, dir->parent);
+    return dir->ino == INO_ROOT || dir->nlink == 0 || !S_ISDIR(dir->mode) ? NULL : fsm_inode_get(f, dir->parent);
 }
 
 /* The next quota at or above *@dir, which becomes the directory above that; NULL: none. */
@@ -509,10 +509,8 @@ enum quota_entry fsm_quota_enters(struct fsm *f, const struct rename_req *req, u
     inode_cache_trim(f);
     from = fsm_inode_get(f, req->parent);
     top = to = fsm_inode_get(f, req->new_parent);
-    if (!from || !to || !S_ISDIR(from->mode) || !S_ISDIR(to->mode)) /* what a file has for a parent may lead anywhere */
-        return QUOTA_SAME;
     q = quota_next(f, &top);
-    if (!q || is_below(f, q->dir, from) || dslot_find(f, from->ino, req->name, &a) < 0 || !a.found ||
+    if (!from || !q || is_below(f, q->dir, from) || dslot_find(f, from->ino, req->name, &a) < 0 || !a.found ||
         dslot_find(f, to->ino, req->new_name, &b) < 0) {
         f->io_error = 0;
         return QUOTA_SAME;
