@@ -63,6 +63,7 @@ def survivor(c, rnd):
     name = wait_until('a brief read',      # on a slow machine it may time out
                       lambda: next((n for n in ('/clean', '/clean2') if not fails(lambda: get(brief.path + n))), None), 30)
     assert get(m.path + name) == clean
+    wait_until('the same bytes by a brief read', lambda: get(brief.path + name) == clean, 30)
     print('ok: a clean file is read from one copy')
     begin = time.monotonic()
     assert fails(lambda: get(brief.path + '/changed')), 'one copy of three answered for a file that is not clean'
