@@ -188,17 +188,6 @@ static bool format_await(const struct cli *cli, struct env *env, struct tool_mem
     }
 }
 
-static bool names_loopback(const char *endpoint)
-{
-    char host[NAME_MAX_BYTES];
-    const char *port;
-    struct name_found f;
-
-    if (name_of_endpoint(endpoint, host, &port) < 0)
-        return false;
-    return name_is_address(host, &f) ? name_is_loopback(&f) : strcmp(host, "localhost") == 0;
-}
-
 static const char *format_who(uint32_t plaintext)
 {
     if (plaintext == PLAINTEXT_NEVER)
@@ -218,9 +207,9 @@ int format_plaintext(const struct cli *cli, const struct config *c, bool plainte
         return cli_usage_error(cli, "--plaintext is for clusters without a key, and there is one in %s; --key=none says so, too",
                                own_key_path());
     for (uint32_t i = 0; i < c->n_metas; i++)
-        here = here && names_loopback(c->metas[i].endpoint);
+        here = here && name_endpoint_is_loopback(c->metas[i].endpoint);
     for (uint32_t i = 0; i < c->n_storages; i++)
-        here = here && names_loopback(c->storages[i].endpoint);
+        here = here && name_endpoint_is_loopback(c->storages[i].endpoint);
     *ret = plaintext ? PLAINTEXT_EVERYWHERE : PLAINTEXT_LOOPBACK;
     if (here || plaintext)
         return 0;

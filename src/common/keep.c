@@ -340,6 +340,18 @@ void **keep_list(struct keep *k, enum keep_kind kind)
     return list;
 }
 
+void *keep_first(struct keep *k, enum keep_kind kind)
+{
+    void **list, *record;
+
+    if (!k)
+        return NULL;
+    list = keep_list(k, kind);
+    record = list[0];
+    free(list);
+    return record;
+}
+
 /* ---- buffers ---- */
 
 static void buf_ended(struct buf *b)

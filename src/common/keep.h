@@ -78,6 +78,8 @@ uint64_t keep_id(const struct keep *k, const void *record);
 void *keep_find(struct keep *k, uint64_t id, enum keep_kind kind);
 /* All records of a kind, oldest first. Returns: caller frees the array, which ends with NULL. */
 void **keep_list(struct keep *k, enum keep_kind kind);
+/* The oldest of them; NULL: there is none. Accepts NULL. */
+void *keep_first(struct keep *k, enum keep_kind kind);
 
 /*
  * A buffer over @len bytes at @data, within a record: with its last reference goes the memory of the record, unless that has a kind

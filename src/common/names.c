@@ -101,6 +101,17 @@ bool name_is_loopback(const struct name_found *f)
     return f->n > 0;
 }
 
+bool name_endpoint_is_loopback(const char *endpoint)
+{
+    char host[NAME_MAX_BYTES];
+    const char *port;
+    struct name_found f;
+
+    if (name_of_endpoint(endpoint, host, &port) < 0)
+        return false;
+    return name_is_address(host, &f) ? name_is_loopback(&f) : strcmp(host, "localhost") == 0;
+}
+
 const char *name_error(const struct name_found *f)
 {
     if (f->err == EAI_NONAME || f->err == EAI_NODATA)

@@ -30,6 +30,8 @@ TC_MUST_CHECK int name_of_endpoint(const char *endpoint, char host[NAME_MAX_BYTE
 bool name_is_address(const char *host, struct name_found *ret);
 /* Are all of them of this machine alone? */
 bool name_is_loopback(const struct name_found *f);
+/* The same of "tcp://HOST:PORT", without asking anybody: HOST is such an address, or "localhost". */
+bool name_endpoint_is_loopback(const char *endpoint);
 /* "no such host", "the name server does not answer", ... Static storage. */
 const char *name_error(const struct name_found *f);
 

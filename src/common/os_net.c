@@ -323,11 +323,7 @@ bool os_net_stands(struct net_port *np)
 
 bool os_net_is_loopback(struct net_port *np)
 {
-    char host[NAME_MAX_BYTES];
-    const char *port;
-    struct name_found f;
-
-    return name_of_endpoint(port_of(np)->address, host, &port) == 0 && name_is_address(host, &f) && name_is_loopback(&f);
+    return name_endpoint_is_loopback(port_of(np)->address);
 }
 
 /* ---- receiving -------------------------------------------------------------------------------- */

@@ -578,7 +578,9 @@ int main(int argc, char **argv)
         return d.follows ? DAEMON_REFUSES : status;
     if (d.follows && open_memory(&d) != 0)
         return DAEMON_REFUSES;
-    cli.key = d.follows && kept_key_find(&d.mount) ? KEYFILE_NONE : cli.key ? cli.key : d.opt.key; /* until kept_key_open() */
+    cli.key = cli.key ? cli.key : d.opt.key;
+    if (d.follows && keep_first(d.mount.keep, KEEP_KEY))
+        cli.key = KEYFILE_NONE; /* until kept_key_open() */
     if ((!spec || cli.config_given ? !cli_config(&cli, &d.config, &status) : !cli_key(&cli, NULL, &status)) && !d.follows)
         return status;
     status = 0;

@@ -4,22 +4,9 @@
 #include "common/keep.h"
 #include "common/own_key.h"
 
-static void *record_of(struct tc_mount *m, enum keep_kind kind)
-{
-    void **list = keep_list(m->keep, kind), *record = list[0];
-
-    free(list);
-    return record;
-}
-
-struct own_key_kept *kept_key_find(struct tc_mount *m)
-{
-    return record_of(m, KEEP_KEY);
-}
-
 int kept_key_open(struct tc_mount *m)
 {
-    struct own_key_kept *k = kept_key_find(m);
+    struct own_key_kept *k = keep_first(m->keep, KEEP_KEY);
 
     if (k)
         own_key_follow(k);
@@ -34,7 +21,7 @@ int kept_key_open(struct tc_mount *m)
 
 int kept_mount_open(struct tc_mount *m)
 {
-    m->kept = record_of(m, KEEP_MOUNT);
+    m->kept = keep_first(m->keep, KEEP_MOUNT);
     if (m->kept)
         return 0;
     m->kept = keep_new(m->keep, sizeof(*m->kept));

@@ -15,9 +15,7 @@ struct kept_mount {
 
 /* Finds the record, or makes it. Errors: NOMEM. */
 int kept_mount_open(struct tc_mount *m);
-/* The key of the process before; NULL: it has left none. */
-struct own_key_kept *kept_key_find(struct tc_mount *m);
-/* That is this process's key, if there is one. Whichever it has is kept from now on. Errors: NOMEM. */
+/* The key that the process before has left, if any, is this one's. Whichever it has is kept from now on. Errors: NOMEM. */
 int kept_key_open(struct tc_mount *m);
 /* @b is the INIT request, @out the answer as it leaves. */
 void kept_mount_init(struct tc_mount *m, const struct buf *b);

@@ -29,11 +29,18 @@ static struct env *env;
 static struct env_timer beat;
 static uint64_t next_id, known[KNOWN], done[MSG_MUTATIONS_END];
 
+/* The leader's state; NULL: nobody leads. */
+static struct fsm *state_now(void)
+{
+    return leader() >= 0 ? meta_server_fsm(members[leader()].server) : NULL;
+}
+
+/* The same, waited for: not from within the simulation. */
 static struct fsm *state(void)
 {
     if (leader() < 0 && !sim_run(s, in_ms(10000), has_leader, NULL))
         ck_abort_msg("nobody leads");
-    return meta_server_fsm(members[leader()].server);
+    return state_now();
 }
 
 static void send_to(struct net_port *port, uint16_t type, const void *req)
@@ -79,7 +86,7 @@ static void give_back(struct liar *l, const struct recall_item *r)
     struct lease_item item = {.ino = r->ino, .gterm = r->gterm, .gcount = r->gcount, .kind = r->kind, .recall = r->recall};
     struct fsm_lease x;
 
-    if (leader() >= 0 && fsm_lease(meta_server_fsm(members[leader()].server), r->ino, &x) && x.session == l->session) {
+    if (state_now() && fsm_lease(state_now(), r->ino, &x) && x.session == l->session) {
         struct commit_item it = {.ino = r->ino, .epoch = x.epoch, .gterm = x.gterm, .gcount = x.gcount, .action = COMMIT_RELEASE,
                                  .data_state = DATA_CLEAN, .recall = r->recall};
 
@@ -125,15 +132,16 @@ static void on_answer(void *arg, uint64_t peer TC_UNUSED, struct buf *head, stru
         ck_abort_msg("that is no message");
     status = tc_error_from_wire(h.status);
     l->answered = l->answered || (h.id == next_id && status != -TC_E_NOT_LEADER);
-    if (h.type == MSG_KEEPALIVE && (status == -TC_E_SESSION_EXPIRED || status == -TC_E_SESSION_UNKNOWN) && leader() >= 0 &&
-        !fsm_session_live(meta_server_fsm(members[leader()].server), l->session))
+    if (h.type == MSG_KEEPALIVE && (status == -TC_E_SESSION_EXPIRED || status == -TC_E_SESSION_UNKNOWN) && state_now() &&
+        !fsm_session_live(state_now(), l->session))
         l->session = 0;
     schema = schema_of(h.type, h.kind);
     msg = schema && status == 0 ? wire_arena_alloc(&a, schema->size + 1) : NULL;
     if (msg && wire_decode(body, schema, &a, msg) == 0) {
         const struct recall_msg *recalls = msg;
 
-        done[MIN(h.type, MSG_MUTATIONS_END - 1)] += h.type < MSG_MUTATIONS_END;
+        if (h.type < MSG_MUTATIONS_END)
+            done[h.type]++;
         learn(schema, msg);
         take_answer(l, h.type, msg);
         for (uint32_t i = 0; h.type == MSG_RECALL && i < recalls->items.n && roll(50); i++)
@@ -162,7 +170,7 @@ static void on_store_asked(void *arg, uint64_t peer, struct buf *head, struct bu
 
 static void on_beat(struct env_timer *t)
 {
-    struct fsm *f = leader() >= 0 ? meta_server_fsm(members[leader()].server) : NULL;
+    struct fsm *f = state_now();
 
     env_timer_set(env, t, env_now(env) + 300 * NS_PER_MS);
     for (unsigned i = 0; f && i < STORES; i++) {

@@ -45,21 +45,15 @@ static void *kept_new(struct tc_client *c, size_t size, enum keep_kind kind, con
 
 bool stream_is_left(struct keep *k)
 {
-    void **list = k ? keep_list(k, KEEP_NAMES) : NULL, **own = k ? keep_list(k, KEEP_OWN) : NULL;
-    const struct stream_log *l = list ? list[0] : NULL;
-    bool left = (l && (l->n > 0 || l->to > 0)) || (own && own[0]);
+    const struct stream_log *l = keep_first(k, KEEP_NAMES);
 
-    free(list);
-    free(own);
-    return left;
+    return (l && (l->n > 0 || l->to > 0)) || keep_first(k, KEEP_OWN);
 }
 
 struct stream_log *stream_log_open(struct tc_client *c, bool *ret_kept)
 {
-    void **list = c->link.keep ? keep_list(c->link.keep, KEEP_NAMES) : NULL;
-    struct stream_log *l = list ? list[0] : NULL;
+    struct stream_log *l = keep_first(c->link.keep, KEEP_NAMES);
 
-    free(list);
     *ret_kept = true;
     if (l)
         return l;

@@ -215,9 +215,7 @@ bool session_resume(struct link *l)
 
     if (!l->keep)
         return false;
-    list = keep_list(l->keep, KEEP_SESSION);
-    l->kept = list[0];
-    free(list);
+    l->kept = keep_first(l->keep, KEEP_SESSION);
     if (!l->kept) {
         l->kept = keep_new(l->keep, sizeof(*l->kept));
         if (l->kept) {

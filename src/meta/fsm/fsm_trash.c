@@ -172,11 +172,16 @@ static void lose(struct fsm *f, const struct inode *dir, uint64_t cookie, uint64
         orphan_add(f, in);
 }
 
-/* Removed directories whose content was on its way to @root. */
+/* Removed directories whose content is on its way to @root. */
+static struct kv_iter *parts_of(struct fsm *f, struct row_bounds *bounds, const struct inode *root)
+{
+    return row_iter(f, bounds, key_trash(TRASH_PARTS, root->ino, 0), key_trash(TRASH_PARTS, root->ino + 1, 0));
+}
+
 static void parts_end(struct fsm *f, const struct inode *root, uint32_t *left)
 {
     struct row_bounds bounds;
-    struct kv_iter *it = row_iter(f, &bounds, key_trash(TRASH_PARTS, root->ino, 0), key_trash(TRASH_PARTS, root->ino + 1, 0));
+    struct kv_iter *it = parts_of(f, &bounds, root);
 
     for (; *left && kv_iter_valid(it); kv_iter_next(it), --*left) {
         struct inode *old = fsm_inode_get(f, key_get_u64(kv_iter_key(it), 10));
@@ -338,7 +343,7 @@ void name_put(struct fsm *f, struct inode *dir, uint64_t cookie, struct wire_str
 static void parts_join(struct fsm *f, const struct inode *part, const struct inode *root)
 {
     struct row_bounds bounds;
-    struct kv_iter *it = row_iter(f, &bounds, key_trash(TRASH_PARTS, part->ino, 0), key_trash(TRASH_PARTS, part->ino + 1, 0));
+    struct kv_iter *it = parts_of(f, &bounds, part);
 
     for (; kv_iter_valid(it); kv_iter_next(it)) {
         row_put(f, key_trash(TRASH_PARTS, root->ino, key_get_u64(kv_iter_key(it), 10)), kv_iter_value(it).data, kv_iter_value(it).len);
@@ -415,7 +420,7 @@ static uint32_t part_fill(struct fsm *f, struct inode *root, struct inode *old, 
 static bool tree_fill(struct fsm *f, struct inode *root, uint64_t *ret_names)
 {
     struct row_bounds bounds;
-    struct kv_iter *it = row_iter(f, &bounds, key_trash(TRASH_PARTS, root->ino, 0), key_trash(TRASH_PARTS, root->ino + 1, 0));
+    struct kv_iter *it = parts_of(f, &bounds, root);
     bool any = kv_iter_valid(it);
     uint32_t n = 0;
 
@@ -489,7 +494,7 @@ bool trash_builds(struct fsm *f, const struct inode *dir)
 
     if (!root || !root->trash.names)
         return false;
-    it = row_iter(f, &bounds, key_trash(TRASH_PARTS, root->ino, 0), key_trash(TRASH_PARTS, root->ino + 1, 0));
+    it = parts_of(f, &bounds, root);
     parts = kv_iter_valid(it);
     row_iter_end(f, it);
     return parts || clone_tree_begun(f, root);
