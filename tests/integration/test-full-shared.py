@@ -83,6 +83,7 @@ def main():
                 assert d.alive(), d.name
             c.fill()
             c.room()
+            c.wait_healthy(60)          # each server measures its disk at a time of its own
             wait_until('room is seen', lambda: subprocess.run(['mkdir', m.path + '/after'], stderr=subprocess.DEVNULL,
                                                               timeout=60).returncode == 0, 30)
             sh('cp -a %s/tree %s/after/' % (c.dir, m.path), 120)
