@@ -223,6 +223,9 @@ CASES = {
     'LOCKS_REGISTER': ('sim/test-cases-locks', 'recalled'),
     'LOCKS_EXPIRE': ('sim/test-cases-locks', 'holder_cut_off'),
     'LOCKS_WAIT': ('sim/test-cases-locks', 'calls_wait'),
+    'LOCKS_SAVE': ('sim/test-cases-locks', 'saved_before_unlock'),
+    'LOCKS_DROP': ('sim/test-cases-locks', 'lost_with_its_lock'),
+    'ERROR_UNHEARD': ('sim/test-cases-full', 'opened_after_a_loss'),
 }
 VARIABLE = {'data': 'TERCET_RULES_OFF', 'raft': 'TERCET_RAFT_RULES_OFF'}
 # A world without a rule may never come to rest; random tests need no more rounds than these to be looked at.

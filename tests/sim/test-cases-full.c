@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <sys/stat.h>
 
+#include "client/inodes/inodes.h"
 #include "sim/nemesis.h"
 #include "sim/scene.h"
 
@@ -128,9 +129,43 @@ START_TEST(refused_for_good)
 }
 END_TEST
 
+static void late_opener(struct actor *a)
+{
+    struct scene *s = a->arg;
+    struct tc_file *f;
+
+    ck_assert_int_eq(make_file(a, LEN), 0);
+    while (!a->cl->tc->stats.errors) /* it is dropped, and nobody has asked */
+        actor_sleep(a, 100 * NS_PER_MS);
+    ck_assert_int_eq(a_open(a, s->ino, TC_OPEN_READ, &f), 0);
+    s->status = a_fsync(a, f);
+    tc_release(a->cl->tc, f);
+    ck_assert_int_eq(a_fsync(a, s->f), -TC_E_NOSPC); /* the writer is told all the same */
+    ck_assert_int_eq(a_open(a, s->ino, TC_OPEN_READ, &f), 0);
+    ck_assert_int_eq(a_fsync(a, f), 0); /* who comes after that is not */
+    tc_release(a->cl->tc, f);
+    tc_release(a->cl->tc, s->f);
+    s->ended = true;
+}
+
+/* A write is dropped while its writer has the file open. The fsync of somebody who opens it afterwards does not call it safe. */
+START_TEST(opened_after_a_loss)
+{
+    struct scene s = {.ttl_ms = 10000, .faults = FAULT_FULL};
+
+    ck_assert(scene_start(&s, 1, NULL));
+    for (unsigned i = 0; i < 3; i++)
+        sim_disk_others(sim_node_disk(s.c->stores[i].node), true);
+    scene_run(&s, 2000);
+    actor_new(&s.c->clients[0], late_opener, &s);
+    ck_assert(scene_wait(&s, &s.ended, 30000));
+    ck_assert_int_eq(s.status, -TC_E_NOSPC);
+}
+END_TEST
+
 int main(void)
 {
-    const TTest *const tests[] = {members_full, refused_for_good};
+    const TTest *const tests[] = {members_full, refused_for_good, opened_after_a_loss};
 
     return cases_run("full disks", tests, ARRAY_SIZE(tests));
 }

@@ -10,7 +10,7 @@
 #include "sim/scene.h"
 
 enum { HANDS = 3 };
-enum op { OP_NONE, OP_OPEN, OP_LOCK, OP_READ, OP_RELEASE };
+enum op { OP_NONE, OP_OPEN, OP_LOCK, OP_READ, OP_WRITE, OP_RELEASE };
 
 static struct hand {
     struct scene *s;
@@ -19,6 +19,7 @@ static struct hand {
     struct file_lock l;
     uint64_t wait_ns;
     int status;
+    size_t len; /* of what it read last */
 } hands[HANDS];
 
 static void hand_main(struct actor *a)
@@ -38,8 +39,12 @@ static void hand_main(struct actor *a)
             h->status = a_lock(a, h->f, &h->l, h->wait_ns);
         else if (h->op == OP_READ)
             h->status = a_read(a, h->f, 0, 8);
+        else if (h->op == OP_WRITE)
+            h->status = a_write(a, h->f, "guarded", 8, 0, false);
         else if (h->op == OP_RELEASE)
             tc_release(a->cl->tc, h->f);
+        if (h->op == OP_READ)
+            h->len = a->len;
         h->op = OP_NONE;
         do
             actor_sleep(a, 100 * NS_PER_US);
@@ -163,6 +168,61 @@ END_TEST
 START_TEST(holder_cut_off)
 {
     cut_off(true);
+}
+END_TEST
+
+/* A mount writes under its lock, unlocks, and stands still as soon as the other has the lock: that one reads what was written. */
+static void unlocks_and_stands_still(bool registered)
+{
+    struct scene s;
+
+    begin(&s, 2);
+    ck_assert_int_eq(lock(&hands[0], LOCK_EXCLUSIVE, 0, 9), 0);
+    if (registered)
+        ck_assert_int_eq(lock(&hands[1], LOCK_SHARED, 0, 9), -TC_E_AGAIN);
+    ck_assert_int_eq(act(&hands[0], OP_WRITE), 0);
+    ck_assert_int_eq(lock(&hands[0], LOCK_UNLOCK, 0, 9), 0);
+    ck_assert(inode_unsaved(inode_find(s.c->clients[0].tc, s.ino)) == !registered); /* under L an unlock costs nothing */
+    ck_assert_int_eq(lock(&hands[1], LOCK_SHARED, 0, 9), 0);
+    scene_cut(&s, 0, true, true, true);
+    ck_assert_int_eq(act(&hands[1], OP_READ), 0);
+    ck_assert_uint_eq(hands[1].len, 8);
+    scene_cut(&s, 0, true, true, false);
+    scene_run(&s, 3000);
+    end(&s);
+}
+
+START_TEST(saved_before_unlock)
+{
+    unlocks_and_stands_still(true);
+}
+END_TEST
+
+START_TEST(saved_before_end_of_l)
+{
+    unlocks_and_stands_still(false);
+}
+END_TEST
+
+/* A mount loses its lock while it stands still. What it had written under it does not appear under the lock of the other. */
+START_TEST(lost_with_its_lock)
+{
+    struct scene s;
+
+    begin(&s, 2);
+    ck_assert_int_eq(lock(&hands[0], LOCK_EXCLUSIVE, 0, 9), 0);
+    ck_assert_int_eq(act(&hands[0], OP_WRITE), 0);
+    scene_cut(&s, 0, true, true, true);
+    lock_begin(&hands[1], LOCK_SHARED, 0, 9, 30000);
+    ck_assert_int_eq(end_of(&hands[1]), 0);
+    ck_assert_int_eq(act(&hands[1], OP_READ), 0);
+    ck_assert_uint_eq(hands[1].len, 0);
+    scene_cut(&s, 0, true, true, false);
+    scene_run(&s, 3000);
+    ck_assert_int_eq(act(&hands[1], OP_READ), 0);
+    ck_assert_uint_eq(hands[1].len, 0);
+    ck_assert_int_eq(act(&hands[0], OP_WRITE), -TC_E_IO);
+    end(&s);
 }
 END_TEST
 
@@ -373,7 +433,8 @@ END_TEST
 int main(void)
 {
     const TTest *const tests[] = {told_of_a_deadlock, recalled, calls_wait, leader_dies_after_recall, answer_is_lost, cancelled_under_way, two_at_once,
-                                  stale_recall, idle_and_again, waits_through_a_failed_file, holder_of_l_cut_off, holder_cut_off};
+                                  stale_recall, idle_and_again, waits_through_a_failed_file, holder_of_l_cut_off, holder_cut_off,
+                                  saved_before_unlock, saved_before_end_of_l, lost_with_its_lock};
 
     return cases_run("cases-locks", tests, ARRAY_SIZE(tests));
 }

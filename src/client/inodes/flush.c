@@ -89,7 +89,7 @@ void files_error(struct inode *i, int error, bool fail)
 {
     struct tc_file *f;
 
-    if (!i->files)
+    if (!i->files || TC_RULE(ERROR_UNHEARD))
         i->unheard = error;
     DL_FOREACH(i->files, f)
     {
@@ -150,7 +150,7 @@ static void flight_done(struct qwrite *w, int status)
     f->status = status;
     if (status != 0)
         i->write_error = status;
-    else if (i->recalls || i->ask)
+    else if (i->recalls || i->ask || i->lock_saves)
         c->link.recall_landed++;
     c->flight_bytes -= bytes;
     c->dirty_bytes -= bytes;

@@ -272,7 +272,8 @@ struct inode {
     bool stepping; /* inside recall_progress() */
     unsigned hidden;     /* appends whose place is being dropped outside: attributes show shown_size */
     uint64_t shown_size;
-    int unheard;       /* an error that came when nobody had the file open: the next one to open it hears of it */
+    int unheard;       /* an error that no caller was told yet: whoever opens the file hears of it, too */
+    bool lock_saves;   /* it is written out before a lock is given up: the leader may be waiting for that */
     bool kernel_pages; /* data was given out that may be cached outside */
     /* Until when attributes of this inode, names of this directory, may be cached outside (outside.c). */
     uint64_t attr_given, names_given;
@@ -602,6 +603,7 @@ void files_error(struct inode *i, int error, bool fail);
 
 void saved_init(struct tc_client *c);
 void saved_fini(struct tc_client *c);
+bool inode_unsaved(const struct inode *i); /* would a death of this mount lose something of its content? */
 void saved_keep(struct tc_client *c, struct inode *i); /* X is being lost: is there anything to save? */
 void saved_soon(struct tc_client *c);                  /* there is a session: X is asked for again */
 void saved_ask(struct tc_client *c, struct inode *i);

@@ -15,10 +15,12 @@
 
 #define SAVED_AGAIN_NS (250 * NS_PER_MS)
 
-static bool worth_saving(const struct inode *i)
+bool inode_unsaved(const struct inode *i)
 {
     const struct xlease *x = i->x;
 
+    if (!x)
+        return i->saved;
     return i->dirty_blocks > 0 || i->n_flights > 0 || x->truncating || x->cut || x->size > MAX(x->committed_size, x->size_acked);
 }
 
@@ -28,7 +30,7 @@ void saved_keep(struct tc_client *c, struct inode *i)
 
     ASSERT(i->x && !i->saved);
     i->losses++;
-    if (!worth_saving(i))
+    if (!inode_unsaved(i))
         return;
     s = tc_calloc(1, sizeof(*s));
     s->x = *i->x;

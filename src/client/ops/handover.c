@@ -231,9 +231,9 @@ void handover_begin(struct tc_client *c)
     if (!c->link.keep)
         return;
     files_restore(c);
-    locks_restore(c);
     kept_restore(c);
     stream_restore(c);
+    locks_restore(c); /* last: what they guard is saved before any is given up */
     if (c->cfg.invalidate_inode)
         keep_notes(c->link.keep, before_purge, c);
 }

@@ -10,6 +10,8 @@
  * leader has of ours is what we have. A lock that cannot be had is waited for by looking again: at once when a lock of our
  * own goes, else ever more seldom (LOCK_LOOK is no entry in the log; nor is a test, unless somebody else holds L).
  *
+ * What was written under an exclusive lock is on W before another mount can have that lock.
+ *
  * When the session expires all of them are lost, and a file through which one was set fails from then on (9.3).
  */
 #include "client/ops/ops.h"
@@ -26,6 +28,7 @@ struct lock_state { /* of an inode, which it pins; exists while it is not empty 
     bool local;    /* L is held */
     bool busy;     /* a request is under way */
     bool recalled; /* L is to end */
+    bool owes;     /* under L an exclusive lock was given up before what it guarded was saved */
     struct waitq turn;    /* until what is under way is done */
     struct waitq blocked; /* until another lock may have gone */
     struct lock_item *sent; /* what a LOCK_END under way says */
@@ -111,6 +114,25 @@ static void on_timer(struct env_timer *t)
     state_changed(st);
 }
 
+/* Is there an exclusive lock in @st: of the owner of @l, or (NULL) of anybody? */
+static bool has_exclusive(const struct lock_state *st, const struct file_lock *l)
+{
+    for (uint32_t k = 0; k < st->own.n; k++) {
+        const struct file_lock *own = &st->own.locks[k];
+
+        if (own->type == LOCK_EXCLUSIVE && (!l || (own->owner == l->owner && own->family == l->family)))
+            return true;
+    }
+    return false;
+}
+
+/* Writes the file out, with a turn of its own. A write that fails is told to the files, as ever. */
+static void save_first(struct lock_state *st, tc_status_fn *then, void *arg)
+{
+    st->busy = st->ino->lock_saves = true;
+    inode_sync(st->ino->c, st->ino, then, arg);
+}
+
 /* ---- L ends ------------------------------------------------------------------------------------------------------ */
 
 static void end_done(struct rpc *r, int status TC_UNUSED, const void *res TC_UNUSED)
@@ -123,11 +145,27 @@ static void end_done(struct rpc *r, int status TC_UNUSED, const void *res TC_UNU
     state_changed(st);
 }
 
+static void end_saved(void *arg, int status TC_UNUSED)
+{
+    struct lock_state *st = arg;
+
+    st->ino->lock_saves = false;
+    end_send(st);
+}
+
 static void end_send(struct lock_state *st)
 {
-    struct lock_item *items = tc_calloc(st->own.n + 1, sizeof(*items));
-    struct lock_end_req req = {.ino = st->ino->ino, .locks = {items, st->own.n}};
+    struct lock_end_req req = {.ino = st->ino->ino};
+    struct lock_item *items;
+    bool save = st->owes && inode_unsaved(st->ino);
 
+    st->owes = false;
+    if (save) {
+        save_first(st, end_saved, st);
+        return;
+    }
+    items = tc_calloc(st->own.n + 1, sizeof(*items));
+    req.locks = (typeof(req.locks)){items, st->own.n};
     for (uint32_t k = 0; k < st->own.n; k++)
         items[k] = lock_to_item(&st->own.locks[k]);
     st->busy = true;
@@ -146,7 +184,7 @@ static void locks_recalled(struct tc_client *c, uint64_t ino)
         end_send(st);
 }
 
-static void locks_lost(struct tc_client *c TC_UNUSED, struct inode *i)
+static void locks_lost(struct tc_client *c, struct inode *i)
 {
     struct lock_state *st = i->locks;
     struct tc_file *f;
@@ -161,6 +199,8 @@ static void locks_lost(struct tc_client *c TC_UNUSED, struct inode *i)
         f->error = f->error ? f->error : -TC_E_IO;
         f->n_lockers = 0;
     }
+    if (has_exclusive(st, NULL) && TC_RULE(LOCKS_DROP)) /* it would come under the lock of another */
+        saved_drop(c, i, -TC_E_SESSION_EXPIRED);
     st->own.n = 0;
     st->local = st->recalled = false;
     waitq_wake(&st->blocked);
@@ -235,7 +275,7 @@ void locks_resume(struct tc_client *c, struct inode *i, const struct file_lock *
 
     for (uint32_t k = 0; k < n; k++)
         locks_add(&st->own, &locks[k]);
-    st->local = local;
+    st->local = st->owes = local;
     st->recalled = local; /* the other process may have ended L: said again, it does nothing */
     state_changed(st);
     unlock_left(c, i, locks, n);
@@ -399,11 +439,20 @@ static void lock_send(struct lock_call *ask, struct lock_state *st)
         RPC(call->c, MSG_LOCK, RPC_MUTATION, lock_req, &req, lock_res, lock_done, ask);
 }
 
+static void unlock_saved(void *arg, int status TC_UNUSED)
+{
+    struct lock_call *ask = arg;
+
+    ask->call.ino->lock_saves = false;
+    lock_send(ask, ask->call.ino->locks);
+}
+
 static void lock_tick(struct tc_call *call)
 {
     struct lock_call *ask = container_of(call, struct lock_call, call);
     const struct file_lock *other, *l = &ask->lock;
     struct lock_state *st;
+    bool owes;
     int r;
 
     st = call->ino->locks;
@@ -432,6 +481,13 @@ static void lock_tick(struct tc_call *call)
         lock_blocked(ask, st, other);
         return;
     }
+    owes = !ask->test && l->type != LOCK_EXCLUSIVE && has_exclusive(st, l) && inode_unsaved(st->ino) && TC_RULE(LOCKS_SAVE);
+    if (owes && !st->local) {
+        call->busy = true;
+        save_first(st, unlock_saved, ask);
+        return;
+    }
+    st->owes = st->owes || owes;
     if (!st->local && (ask->test || l->type != LOCK_UNLOCK || locks_owned(&st->own, 0, l->owner, l->family))) {
         lock_send(ask, st);
         return;
