@@ -105,7 +105,7 @@ static uint64_t node_local(const struct sim_node *n)
 {
     uint64_t d = n->sim->now - n->true_base;
 
-    return n->local_base + d + (uint64_t)((int64_t)d / 1000000 * n->drift_ppm);
+    return n->local_base + d + (uint64_t)((__int128)d * n->drift_ppm / 1000000);
 }
 
 static uint64_t node_true(const struct sim_node *n, uint64_t local)

@@ -23,7 +23,7 @@ uint64_t server_time(struct meta_server *s)
     if (!TC_RULE(CLOCK))
         return now;
     if (s->time_told)
-        now = MAX(now, s->time_told + (mono - MIN(mono, s->time_told_at)) / 2); /* else a step back were 292 years, for good */
+        now = MAX(now, s->time_told + (mono - s->time_told_at) / 2);
     if (s->fsm)
         now = MAX(now, fsm_clock(s->fsm) + 1);
     now = MAX(now, s->last_time + 1);
