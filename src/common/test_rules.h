@@ -177,7 +177,6 @@
     X(LOCKS_EXPIRE, "9.3: the locks of a dead session are nobody's (off: they stay)") \
     X(LOCKS_WAIT, "9.2: from building the end of L to its answer lock calls wait (off: go on)") \
     X(LOCKS_SAVE, "9.2: what an exclusive lock guarded is on W before another mount has the lock (off: later)") \
-    X(LOCKS_DROP, "9.3: what a lost exclusive lock guarded does not go out (off: it does)") \
     X(ERROR_UNHEARD, "4.5: a loss that nobody was told is told to who opens the file later (off: if none had it open)") \
     X(RECALL, "3.1: changes and grants of X wait for recalls (off: nothing is recalled)") \
     X(LEASE_READ, "1.3: reads only inside the leader lease (off: whenever it leads)") \

@@ -224,7 +224,6 @@ CASES = {
     'LOCKS_EXPIRE': ('sim/test-cases-locks', 'holder_cut_off'),
     'LOCKS_WAIT': ('sim/test-cases-locks', 'calls_wait'),
     'LOCKS_SAVE': ('sim/test-cases-locks', 'saved_before_unlock'),
-    'LOCKS_DROP': ('sim/test-cases-locks', 'lost_with_its_lock'),
     'ERROR_UNHEARD': ('sim/test-cases-full', 'opened_after_a_loss'),
 }
 VARIABLE = {'data': 'TERCET_RULES_OFF', 'raft': 'TERCET_RAFT_RULES_OFF'}

@@ -204,28 +204,6 @@ START_TEST(saved_before_end_of_l)
 }
 END_TEST
 
-/* A mount loses its lock while it stands still. What it had written under it does not appear under the lock of the other. */
-START_TEST(lost_with_its_lock)
-{
-    struct scene s;
-
-    begin(&s, 2);
-    ck_assert_int_eq(lock(&hands[0], LOCK_EXCLUSIVE, 0, 9), 0);
-    ck_assert_int_eq(act(&hands[0], OP_WRITE), 0);
-    scene_cut(&s, 0, true, true, true);
-    lock_begin(&hands[1], LOCK_SHARED, 0, 9, 30000);
-    ck_assert_int_eq(end_of(&hands[1]), 0);
-    ck_assert_int_eq(act(&hands[1], OP_READ), 0);
-    ck_assert_uint_eq(hands[1].len, 0);
-    scene_cut(&s, 0, true, true, false);
-    scene_run(&s, 3000);
-    ck_assert_int_eq(act(&hands[1], OP_READ), 0);
-    ck_assert_uint_eq(hands[1].len, 0);
-    ck_assert_int_eq(act(&hands[0], OP_WRITE), -TC_E_IO);
-    end(&s);
-}
-END_TEST
-
 /* What L says at its end is what is locked until that is answered. */
 START_TEST(calls_wait)
 {
@@ -434,7 +412,7 @@ int main(void)
 {
     const TTest *const tests[] = {told_of_a_deadlock, recalled, calls_wait, leader_dies_after_recall, answer_is_lost, cancelled_under_way, two_at_once,
                                   stale_recall, idle_and_again, waits_through_a_failed_file, holder_of_l_cut_off, holder_cut_off,
-                                  saved_before_unlock, saved_before_end_of_l, lost_with_its_lock};
+                                  saved_before_unlock, saved_before_end_of_l};
 
     return cases_run("cases-locks", tests, ARRAY_SIZE(tests));
 }

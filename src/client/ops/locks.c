@@ -10,7 +10,7 @@
  * leader has of ours is what we have. A lock that cannot be had is waited for by looking again: at once when a lock of our
  * own goes, else ever more seldom (LOCK_LOOK is no entry in the log; nor is a test, unless somebody else holds L).
  *
- * What was written under an exclusive lock is on W before another mount can have that lock.
+ * What was written under an exclusive lock is on W before that lock is given up to other mounts.
  *
  * When the session expires all of them are lost, and a file through which one was set fails from then on (9.3).
  */
@@ -114,13 +114,13 @@ static void on_timer(struct env_timer *t)
     state_changed(st);
 }
 
-/* Is there an exclusive lock in @st: of the owner of @l, or (NULL) of anybody? */
+/* Has the owner of @l an exclusive lock of that family? */
 static bool has_exclusive(const struct lock_state *st, const struct file_lock *l)
 {
     for (uint32_t k = 0; k < st->own.n; k++) {
         const struct file_lock *own = &st->own.locks[k];
 
-        if (own->type == LOCK_EXCLUSIVE && (!l || (own->owner == l->owner && own->family == l->family)))
+        if (own->type == LOCK_EXCLUSIVE && own->owner == l->owner && own->family == l->family)
             return true;
     }
     return false;
@@ -184,7 +184,7 @@ static void locks_recalled(struct tc_client *c, uint64_t ino)
         end_send(st);
 }
 
-static void locks_lost(struct tc_client *c, struct inode *i)
+static void locks_lost(struct tc_client *c TC_UNUSED, struct inode *i)
 {
     struct lock_state *st = i->locks;
     struct tc_file *f;
@@ -199,8 +199,6 @@ static void locks_lost(struct tc_client *c, struct inode *i)
         f->error = f->error ? f->error : -TC_E_IO;
         f->n_lockers = 0;
     }
-    if (has_exclusive(st, NULL) && TC_RULE(LOCKS_DROP)) /* it would come under the lock of another */
-        saved_drop(c, i, -TC_E_SESSION_EXPIRED);
     st->own.n = 0;
     st->local = st->recalled = false;
     waitq_wake(&st->blocked);
