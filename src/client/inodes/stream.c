@@ -95,6 +95,8 @@ bool stream_wait(struct tc_call *call, uint64_t op)
 {
     if (op <= call->c->link.settled || !TC_RULE(FSYNC_NAMES))
         return false;
+    if (op >= stream_next(call->c)) /* of a session that has ended: this one counts anew */
+        return false;
     stream_hurry(call->c);
     call_wait(call, &call->c->stream->settled_wq);
     return true;
