@@ -316,6 +316,49 @@ START_TEST(made_once_in_another_session)
 }
 END_TEST
 
+static void brief_locker(struct actor *a)
+{
+    struct scene *s = a->arg;
+    struct file_lock l = {.owner = 1, .end = LOCK_END, .type = LOCK_EXCLUSIVE};
+
+    s->stale = actor_ready(a) && a_lock(a, s->f, &l, 100 * NS_PER_MS) == -TC_E_CANCELLED;
+}
+
+static void other_locker(struct actor *a)
+{
+    struct scene *s = a->arg;
+    struct file_lock l = {.owner = 3, .end = LOCK_END, .family = LOCK_FLOCK, .type = LOCK_SHARED};
+    struct tc_file *f;
+
+    s->replaced = actor_ready(a) && a_open(a, s->ino, TC_OPEN_READ, &f) == 0 && a_lock(a, f, &l, 0) == 0;
+}
+
+/* A lock is set, its caller has given up, and the answer is lost with the process. The lock ends with its file all the same. */
+START_TEST(lock_under_way)
+{
+    struct scene s = {0};
+    struct client *cl;
+
+    begin(&s, 2);
+    cl = &s.c->clients[0];
+    it.len = 10;
+    actor_new(cl, writer, &s);
+    ck_assert(scene_wait(&s, &s.written, 3000));
+    actor_new(&s.c->clients[1], other_locker, &s); /* so nobody gets L */
+    ck_assert(scene_wait(&s, &s.replaced, 3000));
+    s.holds[0] = (struct hold){MSG_LOCK, WIRE_REPLY, cl->node, UINT64_MAX, 100};
+    actor_new(cl, brief_locker, &s);
+    ck_assert(scene_wait(&s, &s.stale, 3000));
+    s.holds[0].times = 0;
+    another_process(&s);
+    another_process(&s);
+    scene_run(&s, 500);
+    tc_release(cl->tc, tc_file_of(cl->tc, it.number));
+    actor_new(&s.c->clients[1], locker, &s);
+    ck_assert(scene_wait(&s, &s.ended, 3000));
+}
+END_TEST
+
 static void late_writer(struct actor *a)
 {
     struct scene *s = a->arg;
@@ -621,6 +664,7 @@ int main(void)
                                   made_once,
                                   unanswered_for_long,
                                   made_once_in_another_session, granted,
+                                  lock_under_way,
                                   first_batch,
                                   names_behind,
                                   behind_once,

@@ -131,8 +131,8 @@ struct kept_locks {
     uint64_t ino;
     uint32_t local; /* L was held */
     uint32_t n, n_lockers;
-    uint32_t reserved;
-    struct file_lock locks[]; /* then @n_lockers of struct kept_locker */
+    uint32_t n_maybe;
+    struct file_lock locks[]; /* then @n_lockers of struct kept_locker, then @n_maybe locks that were asked for */
 };
 
 /* Who has locked through which file. */
@@ -146,20 +146,25 @@ static struct kept_locker *lockers_of(struct kept_locks *k)
     return (struct kept_locker *)(void *)&k->locks[k->n];
 }
 
-void handover_locks(struct tc_client *c, struct inode *i, const struct lock_table *own, bool local)
+static struct file_lock *maybe_of(struct kept_locks *k)
+{
+    return (struct file_lock *)(void *)&lockers_of(k)[k->n_lockers];
+}
+
+void handover_locks(struct tc_client *c, struct inode *i, const struct lock_table *own, const struct lock_table *maybe, bool local)
 {
     struct kept_locks *k = NULL, *was = i->lasting_locks;
     const struct tc_file *f;
     uint32_t n = 0;
 
-    if (!c->link.keep || (!own->n && !local && !was))
+    if (!c->link.keep || (!own->n && !maybe->n && !local && !was))
         return;
     DL_FOREACH(i->files, f)
     n += f->kept ? f->n_lockers : 0;
-    if (own->n || local)
-        k = keep_new(c->link.keep, sizeof(*k) + own->n * sizeof(k->locks[0]) + n * sizeof(struct kept_locker));
+    if (own->n || maybe->n || local)
+        k = keep_new(c->link.keep, sizeof(*k) + (own->n + maybe->n) * sizeof(k->locks[0]) + n * sizeof(struct kept_locker));
     if (k) {
-        *k = (struct kept_locks){.ino = i->ino, .local = local, .n = own->n};
+        *k = (struct kept_locks){.ino = i->ino, .local = local, .n = own->n, .n_maybe = maybe->n};
         if (own->n)
             memcpy(k->locks, own->locks, own->n * sizeof(k->locks[0]));
         DL_FOREACH(i->files, f)
@@ -168,6 +173,8 @@ void handover_locks(struct tc_client *c, struct inode *i, const struct lock_tabl
                 lockers_of(k)[k->n_lockers++] =
                     (struct kept_locker){keep_id(c->link.keep, f->kept), f->lockers[l].owner, f->lockers[l].family};
         }
+        if (maybe->n)
+            memcpy(maybe_of(k), maybe->locks, maybe->n * sizeof(k->locks[0]));
         keep_add_kind(k, KEEP_LOCKS); /* a later one counts, if there are two */
     }
     i->lasting_locks = k;
@@ -200,7 +207,7 @@ static void locks_restore(struct tc_client *c)
             continue;
         }
         i->lasting_locks = k;
-        locks_resume(c, i, k->locks, k->n, k->local);
+        locks_resume(c, i, &(struct lock_table){k->locks, k->n, k->n}, &(struct lock_table){maybe_of(k), k->n_maybe, k->n_maybe}, k->local);
     }
     free(list);
 }

@@ -25,6 +25,8 @@
 struct lock_state { /* of an inode, which it pins; exists while it is not empty */
     struct inode *ino;
     struct lock_table own;
+    struct lock_table maybe;  /* another process had asked for these, and did not hear the answer: the leader may have them */
+    struct lock_call *asking; /* its request for a lock is under way */
     bool local;    /* L is held */
     bool busy;     /* a request is under way */
     bool recalled; /* L is to end */
@@ -73,8 +75,34 @@ static void state_free(struct tc_client *c, struct lock_state *st)
     st->ino->locks = NULL;
     env_timer_cancel(c->env, &st->timer);
     locks_fini(&st->own);
+    locks_fini(&st->maybe);
     free(st->sent);
     free(st);
+}
+
+static void locker_add(struct tc_file *f, const struct file_lock *l);
+
+/* For the next process. To that one a lock that is asked for may be there, and ends with its file. */
+static void state_note(struct lock_state *st)
+{
+    struct tc_file *f = st->asking ? st->asking->call.file : NULL;
+    unsigned n_lockers = f ? f->n_lockers : 0;
+
+    if (f) {
+        locks_add(&st->maybe, &st->asking->lock);
+        locker_add(f, &st->asking->lock);
+    }
+    handover_locks(st->ino->c, st->ino, &st->own, &st->maybe, st->local);
+    if (f) {
+        st->maybe.n--;
+        f->n_lockers = n_lockers;
+    }
+}
+
+/* Has the owner of @l any lock of that family, here or at the leader? */
+static bool may_own(const struct lock_state *st, const struct file_lock *l)
+{
+    return locks_owned(&st->own, 0, l->owner, l->family) || locks_owned(&st->maybe, 0, l->owner, l->family);
 }
 
 /* A step is done: the next one goes on, and what is not used is given back. */
@@ -83,7 +111,7 @@ static void state_changed(struct lock_state *st)
     struct inode *i = st->ino;
     struct tc_client *c = i->c;
 
-    handover_locks(c, i, &st->own, st->local);
+    state_note(st);
     if (st->busy)
         return;
     if (st->recalled) {
@@ -96,7 +124,7 @@ static void state_changed(struct lock_state *st)
             env_timer_set(c->env, &st->timer, env_now(c->env) + IDLE_NS);
     } else if (st->local && st->own.n == 0) {
         env_timer_set(c->env, &st->timer, env_now(c->env) + IDLE_NS);
-    } else if (!st->local && st->own.n == 0 && !st->blocked.head) {
+    } else if (!st->local && st->own.n == 0 && st->maybe.n == 0 && !st->blocked.head) {
         state_free(c, st);
         inode_unpin(c, i);
     }
@@ -199,7 +227,7 @@ static void locks_lost(struct tc_client *c TC_UNUSED, struct inode *i)
         f->error = f->error ? f->error : -TC_E_IO;
         f->n_lockers = 0;
     }
-    st->own.n = 0;
+    st->own.n = st->maybe.n = 0;
     st->local = st->recalled = false;
     waitq_wake(&st->blocked);
     state_changed(st);
@@ -253,30 +281,35 @@ static bool has_locker(const struct inode *i, const struct file_lock *l)
 }
 
 /* The other process was unlocking these, for a file that was closed. */
-static void unlock_left(struct tc_client *c, struct inode *i, const struct file_lock *locks, uint32_t n)
+static void unlock_left(struct tc_client *c, struct inode *i, const struct lock_table *t)
 {
     struct tc_file *f = NULL;
 
-    for (uint32_t k = 0; k < n; k++) {
-        if (has_locker(i, &locks[k]))
+    for (uint32_t k = 0; k < t->n; k++) {
+        if (has_locker(i, &t->locks[k]))
             continue;
         f = f ? f : tc_file_new(c, i->ino, 0);
-        locker_add(f, &locks[k]);
+        locker_add(f, &t->locks[k]);
     }
     if (f)
         tc_release(c, f);
 }
 
-void locks_resume(struct tc_client *c, struct inode *i, const struct file_lock *locks, uint32_t n, bool local)
+void locks_resume(struct tc_client *c, struct inode *i, const struct lock_table *own, const struct lock_table *maybe, bool local)
 {
     struct lock_state *st = state_get(i);
 
-    for (uint32_t k = 0; k < n; k++)
-        locks_add(&st->own, &locks[k]);
+    for (uint32_t k = 0; k < own->n; k++)
+        locks_add(&st->own, &own->locks[k]);
+    for (uint32_t k = 0; k < maybe->n; k++) {
+        if (locks_set(&st->maybe, &maybe->locks[k]) < 0)
+            break; /* the leader has no room for more, either */
+    }
     st->local = st->owes = local;
     st->recalled = local; /* the other process may have ended L: said again, it does nothing */
-    state_changed(st);
-    unlock_left(c, i, locks, n);
+    state_changed(st); /* the record that had them is gone with this */
+    unlock_left(c, i, &st->own);
+    unlock_left(c, i, &st->maybe);
 }
 
 /* ---- a lock ---------------------------------------------------------------------------------------------------------- */
@@ -288,7 +321,7 @@ static void lock_have(struct lock_call *ask, struct lock_state *st)
 
     if (l->type != LOCK_UNLOCK)
         locker_add(ask->call.file, l);
-    else if (!locks_owned(&st->own, 0, l->owner, l->family))
+    else if (!may_own(st, l))
         locker_gone(st->ino, l);
     if (l->type != LOCK_EXCLUSIVE)
         waitq_wake(&st->blocked);
@@ -358,6 +391,16 @@ static void lock_blocked(struct lock_call *ask, struct lock_state *st, const str
         unlock_unasked(call->c, call->file, &ask->lock);
 }
 
+/* The leader has set @l: what is in that range is known. Under L it has nothing of ours. */
+static void maybe_known(struct lock_state *st, const struct file_lock *l)
+{
+    struct file_lock none = *l;
+
+    none.type = LOCK_UNLOCK;
+    if (st->local || locks_set(&st->maybe, &none) < 0)
+        st->maybe.n = 0;
+}
+
 static void lock_answer(struct lock_call *ask, struct lock_state *st, const struct lock_res *res)
 {
     struct tc_call *call = &ask->call;
@@ -383,6 +426,7 @@ static void lock_answer(struct lock_call *ask, struct lock_state *st, const stru
 
         ASSERT(r == 0); /* the leader had room for them, and for those of others */
         st->local = res->local;
+        maybe_known(st, &ask->lock);
         st->again = 0;
         lock_have(ask, st);
         /* The caller has gone meanwhile, or the file has failed while this waited to be sent: nobody would unlock it (9.3). */
@@ -405,6 +449,7 @@ static void lock_done(struct rpc *r, int status, const void *res)
 
     ASSERT(st && st->busy);
     st->busy = false;
+    st->asking = NULL;
     call->busy = false;
     if (status == 0 && ask->look && !e->has_other && (e->held || !ask->test) && !call->answered) {
         ask->look = false; /* it may be had, or somebody knows: an entry will tell */
@@ -431,6 +476,10 @@ static void lock_send(struct lock_call *ask, struct lock_state *st)
 
     st->busy = true;
     call->busy = true;
+    if (!ask->look && !ask->test && ask->lock.type != LOCK_UNLOCK) {
+        st->asking = ask;
+        state_note(st);
+    }
     if (ask->look)
         RPC(call->c, MSG_LOCK_LOOK, RPC_READ, lock_req, &req, lock_res, lock_done, ask);
     else
@@ -454,7 +503,7 @@ static void lock_tick(struct tc_call *call)
     int r;
 
     st = call->ino->locks;
-    if (call->file->failed && (ask->test || l->type != LOCK_UNLOCK || !st || !locks_owned(&st->own, 0, l->owner, l->family))) {
+    if (call->file->failed && (ask->test || l->type != LOCK_UNLOCK || !st || !may_own(st, l))) {
         call_finish(call, l->type == LOCK_UNLOCK && !ask->test ? 0 : -TC_E_IO);
         return;
     }
@@ -486,7 +535,7 @@ static void lock_tick(struct tc_call *call)
         return;
     }
     st->owes = st->owes || owes;
-    if (!st->local && (ask->test || l->type != LOCK_UNLOCK || locks_owned(&st->own, 0, l->owner, l->family))) {
+    if (!st->local && (ask->test || l->type != LOCK_UNLOCK || may_own(st, l))) {
         lock_send(ask, st);
         return;
     }
@@ -546,7 +595,7 @@ bool tc_lock_held(const struct tc_file *f, uint64_t owner, enum lock_family fami
 {
     const struct lock_state *st = f->ino->locks;
 
-    return st && (st->busy || st->turn.head || locks_owned(&st->own, 0, owner, family));
+    return st && (st->busy || st->turn.head || may_own(st, &(struct file_lock){.owner = owner, .family = (uint8_t)family}));
 }
 
 /* The last reference of the caller's is gone: so is whatever was locked through @f and not unlocked by a close before. */

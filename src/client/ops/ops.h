@@ -64,7 +64,8 @@ void reach_wait_end(struct tc_client *c, struct reach_wait *w); /* part of its f
 void handover_begin(struct tc_client *c);
 /* The session is valid, or there is none: what is left of the other process, then the caller is told. */
 void handover_ready(void *arg, int status);
-void handover_locks(struct tc_client *c, struct inode *i, const struct lock_table *own, bool local); /* as they are now */
+/* The locks as they are now. @maybe: asked for, and the answer is not known. */
+void handover_locks(struct tc_client *c, struct inode *i, const struct lock_table *own, const struct lock_table *maybe, bool local);
 void handover_file_closed(struct tc_client *c, struct tc_file *f);
 void handover_fini(struct tc_client *c); /* records stay */
 
@@ -190,5 +191,5 @@ void soughts_drop(struct tc_client *c); /* the engine is closed */
 
 extern const struct lock_hooks lock_hooks;
 void locks_release(struct tc_client *c, struct tc_file *f); /* the caller closes it for the last time */
-/* Another process had set these, under L if @local. */
-void locks_resume(struct tc_client *c, struct inode *i, const struct file_lock *locks, uint32_t n, bool local);
+/* Another process had set @own, under L if @local, and had asked for @maybe. */
+void locks_resume(struct tc_client *c, struct inode *i, const struct lock_table *own, const struct lock_table *maybe, bool local);
