@@ -59,6 +59,7 @@ def with_servers():
         fake(c.daemons['storage-2'], 7)
         fake(c.daemons['meta-3'], -300)
         c.start()
+        wait_until('another leads', lambda: c.leader() != 'meta-3', 60)     # it hands over, and the next has yet to hear the stores
         wait_until('all know the time', lambda: len(clocks(c)) == 6 and all(x['source'] == 'servers' for x in clocks(c).values()), 60)
         wait_until('both are named', lambda: len(warnings(c)) == 2, 60)
         low, high = warnings(c)
@@ -68,8 +69,12 @@ def with_servers():
             off = {('member', 3): -300, ('store', 2): 7}.get(who, 0)
             assert abs(x['offset'] - off) <= x['error'] + 0.05 and x['error'] < 0.5, (who, x)
             assert x['synchronized'] == (off == 0) and x['off'] == (off != 0), (who, x)
-        text = json.dumps(c.problems())
-        assert liar.name + ' says another time than others' in text and right.name not in text and late.name not in text, text
+
+        def liar_named():       # it is not from its answer until the end of that round, which the silent one makes long
+            text = json.dumps(c.problems())
+            assert right.name not in text and late.name not in text, text
+            return liar.name + ' says another time than others' in text
+        wait_until('the liar is named', liar_named, 60)
         wait_until('the silent one is named', lambda: silent.name + ' does not answer' in json.dumps(c.problems()), 60)
         assert closed.name + ' refuses' in json.dumps(c.problems())
         assert len(closed.askers) == 6, 'who refused was asked again'

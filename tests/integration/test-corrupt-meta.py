@@ -138,6 +138,8 @@ def damage_one(c, m, i, victim):
     if away:
         trouble = wait_until('%s: in status' % what, lambda: (doc(c, victim) or {}).get('trouble'), 20, 0.1)
         assert words in trouble, (what, trouble)
+        # The third may lead from before, and gives the others more time whenever it stood still itself.
+        wait_until('%s: nobody leads without the vote of a damaged member' % what, lambda: c.status()['leader'] is None, 20, 0.1)
         time.sleep(0.7)
         assert c.status()['leader'] is None, '%s: a damaged member voted' % what
         c.daemons[away].start()

@@ -102,7 +102,8 @@ def all_full(c, m, rnd):
     print('filled %d files of 4 MiB; df had said %d MiB free at first, %d at last' % (len(sums), before, seen))
     assert seen < 12, seen
     assert len(sums) * 4 > before - 40, (len(sums), before)
-    assert used_mib(m.path) == len(sums) * 4, (used_mib(m.path), len(sums))
+    wait_until('df: %d MiB are used' % (len(sums) * 4),     # what fitted of the refused one counts until it is reaped
+               lambda: used_mib(m.path) == len(sums) * 4)
     refused = 0
     for i in range(1000):   # small ones, more than what came back of the last refused large one: an error at the close at last, or they are there, without any fsync
         name, data = m.path + '/small%d' % i, rnd.randbytes(50000)

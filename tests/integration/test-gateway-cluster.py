@@ -137,8 +137,11 @@ def members(c, g):
     before = g.get('/api/v1/members')['leader']
     status, doc = job(g, post(g, '/api/v1/members/transfer'))
     assert status == 200 and doc['member'] != before, doc
+    wait_until('the new leader has heard the old one',      # it hands over to none that has not answered it
+               lambda: any(m['id'] == before and m['match'] > 0 for m in c.status_of('meta-%d' % doc['member'])['members']))
     status, doc = job(g, post(g, '/api/v1/members/%d/transfer' % before))
     assert status == 200 and doc['member'] == before, doc
+    c.wait_healthy()    # to a new leader each store is down until its next heartbeat, and one that is down is not asked for its copies
     refused(g, '/api/v1/members/9/promote', 409, 'refused')
     refused(g, '/api/v1/members/9/fly', 404, 'not_found')
     for path in ('/checkpoint', '/api/v1/checkpoint'):
@@ -258,7 +261,8 @@ def origins(c, g):
     assert 'stores' in answer or answer['what'] == 'compare all copies', answer
     assert len(json.loads(sh('curl $H/health/status'))['servers']) == 7
     assert json.loads(sh('curl $H/repair/status'))['left'] == 0
-    assert 'members' in json.loads(sh('curl -X POST $H/checkpoint'))
+    answer = json.loads(sh('curl -X POST $H/checkpoint'))
+    assert 'members' in job(g, (202 if 'href' in answer else 200, answer))[1], answer       # on a slow disk it becomes a job
     answer = json.loads(sh('curl -X POST $H/recover/1'))
     assert answer.get('node') == 1 or answer['what'] == 'recover node 1', answer
     assert json.loads(sh('curl $H/health'))['serves']

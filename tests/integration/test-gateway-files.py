@@ -379,6 +379,7 @@ def gateway_dies(g, cluster, mount):
     for name in os.listdir(d):  # a copy that nobody has touched for a day
         os.utime(d + name, (time.time() - 2 * 86400,) * 2)
     g.start()
+    wait_until('files are served', lambda: g.curl('/files/')[0] == 200)  # the trash may be empty before it listens for signals
     trash_empty(mount)
     assert g.stop() == 0
     os.rmdir(d)
