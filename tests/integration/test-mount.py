@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """The mount helper: servers of which only some are there, a directory as root, read-only, one clear line else."""
-import os, shutil, signal, struct, subprocess, sys
+import contextlib, os, shutil, signal, struct, subprocess, sys
 from cluster import Cluster, need_fuse, program, wait_until
 
 HELPER = os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'tools', 'mount.tercet')
@@ -29,8 +29,10 @@ class Left:
 def daemons_of(path):
     """The processes that serve a mount, the supervisor first: started in the background, with the mount point as their last argument."""
     found = {}
-    for pid in os.listdir('/proc'):
-        if pid.isdigit() and os.path.exists('/proc/%s/exe' % pid):
+    for pid in filter(str.isdigit, os.listdir('/proc')):
+        if not os.path.exists('/proc/%s/exe' % pid):
+            continue
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError):  # any process of the machine may end just now
             with open('/proc/%s/cmdline' % pid) as f, open('/proc/%s/stat' % pid) as s:
                 if f.read().endswith('\0%s\0' % path):
                     found[int(pid)] = int(s.read().rsplit(')')[-1].split()[1])
@@ -99,7 +101,8 @@ def main():
         all_of = ','.join(servers)
         helper(c, all_of + ':/dir', x, 'rw')
         for pid in daemons_of(x):
-            os.kill(pid, signal.SIGKILL)
+            with contextlib.suppress(ProcessLookupError):  # one that was leaving has left
+                os.kill(pid, signal.SIGKILL)
         helper(c, all_of + ':/dir', x, 'rw')
         assert 'sub' in os.listdir(x)
         umount(x)

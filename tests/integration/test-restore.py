@@ -66,8 +66,8 @@ def main():
             os.mkdir('%s/d%d' % (old.path, i))
         for _ in range(4):
             leads = c.leader()
-            c.tercet('meta', 'transfer')
-            wait_until('another leads', lambda: c.leader() != leads)
+            # A transfer that takes longer than an election's time is given up, and the same member may lead again.
+            wait_until('another leads', lambda: c.tercet('meta', 'transfer', check=False).returncode == 0 and c.leader() != leads, 60)
         for d in ('by-old', 'by-one', 'by-two'):
             os.mkdir('%s/%s' % (old.path, d))
             for f in ('f-removed', 'f-grown', 'f-mode', 'f-saved'):

@@ -80,9 +80,10 @@ def together(lan):
     for seconds in ('0.05', '0.15', '0.3'):
         m3.sh('timeout -s KILL %s %s; true' % (seconds, join))
     said = m3.sh(join)
-    assert p.wait(60) == 0, p.stdout.read()
-    p.stdout.close()
-    assert 'The cluster is ready' in said, said
+    said += p.communicate(timeout=60)[0]
+    assert p.returncode == 0, said
+    assert 'The cluster is ready' in said, said  # whichever ends last says so: the other may have missed a machine
+    assert 'The cluster is ready' in m3.sh(join)
     assert 'metadata on 3 machines' in m2.sh(join)
     wait_until('m1 knows the others', lambda: m1.sh('grep -c "^.meta" /etc/tercet/tercet.conf') == '3\n')
     calls = m2.sh('cat /run/systemctl')

@@ -34,7 +34,7 @@ def reboots(m1, m2, m3):
 
 
 def unmounted(m1, m2, m3):
-    before = stores(m1)
+    before = wait_until('all are up after the reboot', lambda: len(up := stores(m1)) == 3 and up, 60)  # two were enough to read
     m2.cut()
     m2.boot(disk=False)
     wait_until('it asks for its disk', lambda: 'is its disk mounted?' in m1.sh('tercet status || true'), 60)
