@@ -217,7 +217,8 @@ void clock_watch_heard(struct clock_watch *w, unsigned i, const struct clock_rea
     ASSERT(i < w->n_servers);
     if (r) {
         s->missed = 0;
-        s->says = CLOCK_SERVER_GOOD;
+        if (s->says != CLOCK_SERVER_DISAGREES) /* that is for the end of the round to take back */
+            s->says = CLOCK_SERVER_GOOD;
         clock_reading_add(&s->readings, r);
         return;
     }

@@ -295,8 +295,13 @@ START_TEST(liar)
     ck_assert_int_eq(state().source == CLOCK_SERVERS, votes[_i].agree);
     if (votes[_i].agree)
         ck_assert_int_eq(state().offset, votes[_i].offset * MS);
-    for (unsigned i = 0; i < 3; i++)
+    for (unsigned i = 0; i < 3; i++) { /* also in the middle of the next round */
+        struct clock_reading r = reading(votes[_i].ms[i]);
+
         ck_assert_int_eq(w.server[i].says, votes[_i].says[i]);
+        clock_watch_heard(&w, i, votes[_i].ms[i] == 99999 ? NULL : &r, CLOCK_SERVER_SILENT);
+        ck_assert_int_eq(w.server[i].says, votes[_i].says[i]);
+    }
     watch_end();
 }
 END_TEST
