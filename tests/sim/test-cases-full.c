@@ -163,9 +163,40 @@ START_TEST(opened_after_a_loss)
 }
 END_TEST
 
+static void room_told(void *arg, int status, const struct statfs_res *res)
+{
+    struct scene *s = arg;
+
+    ck_assert_int_eq(status, 0);
+    s->done = MIN(s->done, res->bytes_free);
+    s->n = res->bytes_free;
+    s->ended = true;
+}
+
+/* A new leader has heard no store yet. That is not a full disk. */
+START_TEST(room_of_a_new_leader)
+{
+    struct scene s = {.ttl_ms = 10000, .done = UINT64_MAX};
+
+    ck_assert(scene_start(&s, 1, NULL));
+    scene_run(&s, 1000);
+    member_kill(cluster_leader(s.c));
+    for (unsigned i = 0; i < 3; i++) /* the mount finds it before they do */
+        s.holds[i] = (struct hold){MSG_STORE_BEAT, WIRE_REQUEST, s.c->members[i].node, 500 * NS_PER_MS, UINT32_MAX};
+    for (unsigned i = 0; i < 10; i++) {
+        s.ended = false;
+        (void)tc_statfs(s.c->clients[0].tc, 0, room_told, &s);
+        ck_assert(scene_wait(&s, &s.ended, 5000));
+        scene_run(&s, 300);
+    }
+    ck_assert_uint_gt(s.n, 0);
+    ck_assert_uint_gt(s.done, s.n - s.n / 10);
+}
+END_TEST
+
 int main(void)
 {
-    const TTest *const tests[] = {members_full, refused_for_good, opened_after_a_loss};
+    const TTest *const tests[] = {members_full, refused_for_good, opened_after_a_loss, room_of_a_new_leader};
 
     return cases_run("full disks", tests, ARRAY_SIZE(tests));
 }

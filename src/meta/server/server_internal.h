@@ -605,6 +605,7 @@ struct net_port *store_port(struct meta_server *s, uint64_t id);
 /* Some store that lives has little room: what is written behind may meet a full disk. */
 bool stores_tight(struct meta_server *s);
 uint64_t stores_lack(struct meta_server *s); /* what the fullest of these needs, to have some room again; 0: nothing */
+bool stores_unheard(struct meta_server *s); /* this leader is new, and some store that may be up has not spoken to it yet */
 void store_capacity(struct meta_server *s, uint64_t *ret_total, uint64_t *ret_free, uint64_t *ret_used);
 
 /* ---- server_status.c ---- */

@@ -281,6 +281,10 @@ static void statfs_run(struct meta_server *s, struct request *q)
     struct statfs_res res = {0};
     uint64_t total, avail, used, blocks;
 
+    if (stores_unheard(s)) { /* their room would count as none */
+        read_done(s, q, -TC_E_BACKPRESSURE, NULL, NULL);
+        return;
+    }
     store_capacity(s, &total, &avail, &used);
     fsm_usage(s->fsm, &res.inodes, &blocks);
     res.bytes_free = avail / g->n;

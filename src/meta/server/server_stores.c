@@ -391,6 +391,21 @@ uint64_t stores_lack(struct meta_server *s)
     return most;
 }
 
+bool stores_unheard(struct meta_server *s)
+{
+    const struct fsm_store *st;
+    uint32_t n;
+
+    if (env_now(s->env) - s->lead->began >= s->cfg.store_down_ms * NS_PER_MS)
+        return false;
+    st = fsm_stores(s->fsm, &n);
+    for (uint32_t i = 0; i < n; i++) {
+        if (st[i].state != STORE_REPLACED && !store_up(s, st[i].store))
+            return true;
+    }
+    return false;
+}
+
 /* Stores on one disk have its room together, and what one of them may take is gone for the others. */
 void store_capacity(struct meta_server *s, uint64_t *ret_total, uint64_t *ret_free, uint64_t *ret_used)
 {
