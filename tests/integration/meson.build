@@ -5,7 +5,7 @@ integration_env = environment()
 integration_env.set('TERCET_BUILD', meson.project_build_root())
 test('integration-umount', find_program('test-umount.py'), suite: 'integration', timeout: 600, env: integration_env)
 foreach t : ['basic', 'client', 'two-mounts', 'contend', 'locks', 'crash', 'lost-disk', 'members', 'rolling', 'errors', 'mount', 'powerfs', 'power', 'broken', 'scrub', 'full', 'gone', 'nodes', 'directories', 'addresses', 'bad-disk', 'sparse', 'released',
-            'boot', 'container', 'outlive', 'handles', 'replace', 'sleep', 'gateway', 'gateway-files', 'gateway-access', 'gateway-cluster', 'gateway-web', 'gateway-uploads']
+            'unreachable', 'boot', 'container', 'outlive', 'handles', 'replace', 'sleep', 'gateway', 'gateway-files', 'gateway-access', 'gateway-cluster', 'gateway-web', 'gateway-uploads']
   test('integration-' + t, find_program('test-' + t + '.py'),
     suite: 'integration', timeout: 600, env: integration_env)
 endforeach

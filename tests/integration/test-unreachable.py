@@ -26,8 +26,11 @@ def behind_a_wall(c, n):
 def main():
     need_fuse()
     with Cluster(metas=1, storages=3) as c:
+        c.start().wait_healthy()        # a node that was never reached gets no groups
+        c.daemons['storage-3'].kill()
         wall = behind_a_wall(c, 3)
-        m = c.start().mount()
+        c.daemons['storage-3'].start()
+        m = c.mount()
         path = m.path + '/file'
         data = os.urandom(3 * MIB)
         with open(path, 'wb') as f:
