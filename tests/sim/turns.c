@@ -271,6 +271,20 @@ static void do_write(struct actor *a, struct turns *t, struct handle *h)
     write_at(a, t, h, off, MIN(len, WINDOW - off), append);
 }
 
+/* A truncate without an answer: it may have met any of the images. */
+static void may_be_cut(struct turns *t, uint32_t size)
+{
+    uint32_t n = t->n_images, room = n + 3 < IMAGES_MAX ? MIN(n, IMAGES_MAX - 2 - n) : 1; /* two more operations have to fit */
+
+    for (uint32_t i = n - room; i < n; i++) {
+        struct image *m = push(t);
+
+        memcpy(m->bytes, t->images[i].bytes, WINDOW);
+        m->size = t->images[i].size;
+        cut(m, size);
+    }
+}
+
 static int truncate_to(struct actor *a, struct turns *t, uint32_t size)
 {
     int r;
@@ -283,7 +297,7 @@ static int truncate_to(struct actor *a, struct turns *t, uint32_t size)
         for (uint32_t i = 0; i < t->n_images; i++)
             cut(&t->images[i], size); /* committed: holds whatever of the data is lost */
     } else {
-        cut(push(t), size);
+        may_be_cut(t, size);
         t->uncertain = true;
         t->ghost_until = sim_now(a->c->s) + 60 * NS_PER_S;
         if (!outcome_unknown(a, r, "truncate"))
