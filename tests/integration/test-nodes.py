@@ -69,8 +69,7 @@ def main():
 
         c.daemons['storage-5'] = late
         late.start()
-        # Registered is not enough: until the leader has heard and reached it nothing is planned, and `node add` ends at once.
-        wait_until('node 5 gets groups', lambda: (s := node(c, 5))['coming'] or s['pgs'], 60)
+        wait_until('node 5 gets groups', lambda: (s := node(c, 5))['coming'] or s['pgs'], 60)  # however slowly it starts
         out = c.tercet('node', 'add', '5', '--json').stdout.splitlines()
         assert json.loads(out[-1])['end'], out
         have = node(c, 5)['pgs']

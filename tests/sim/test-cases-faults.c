@@ -629,6 +629,34 @@ START_TEST(client_stood_still_while_members_were_replaced)
 }
 END_TEST
 
+static bool plan_is_idle(struct scene *s)
+{
+    char *json = meta_server_status_json(cluster_leader(s->c)->server);
+    bool idle = strstr(json, "\"idle\":true");
+
+    free(json);
+    return idle;
+}
+
+/* A store has registered, and is not heard yet. Who waits for its groups is not told that all is placed. */
+START_TEST(store_not_heard_yet)
+{
+    struct scene s = {0};
+
+    ck_assert(scene_start(&s, 1, NULL));
+    scene_run(&s, 3000);
+    ck_assert(plan_is_idle(&s));
+    s.holds[0] = (struct hold){MSG_STORE_BEAT, WIRE_REQUEST, cluster_leader(s.c)->node, UINT64_MAX, UINT32_MAX};
+    store_kill(&s.c->stores[0]);
+    store_boot(&s.c->stores[0]);
+    scene_run(&s, 1300);
+    ck_assert(!plan_is_idle(&s));
+    s.holds[0].times = 0;
+    scene_run(&s, 3000);
+    ck_assert(plan_is_idle(&s));
+}
+END_TEST
+
 int main(void)
 {
     const TTest *const tests[] = {lost_journal_of_a_store, replaced_store_is_no_source, another_at_the_address,
@@ -636,7 +664,7 @@ int main(void)
                                   damaged_snapshot_and_nothing_new, whole_snapshot_refused,
                                   mount_beside_files_of_another_cluster, leader_and_the_next_one_removed,
                                   client_stood_still_while_members_were_replaced,
-                                  store_stood_still_while_members_were_replaced};
+                                  store_stood_still_while_members_were_replaced, store_not_heard_yet};
 
     return cases_run("cases-faults", tests, ARRAY_SIZE(tests));
 }

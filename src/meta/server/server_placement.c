@@ -243,6 +243,12 @@ bool placement_rebuilds(struct meta_server *s, const struct fsm_store *st)
     return role_of(s, st, &alive) == PLACEMENT_OUT;
 }
 
+/* It is there, and not yet known to take groups. That is a matter of moments, and the plan is not the last. */
+static bool arrives(struct meta_server *s, const struct meta_store *h)
+{
+    return h && h->came_at && env_now(s->env) - h->came_at < s->cfg.store_down_ms * NS_PER_MS && (h->heard_at < h->came_at || !store_reached(h));
+}
+
 static void plan_take(struct meta_server *s, const struct placement_plan *p)
 {
     struct lead *l = s->lead;
@@ -273,6 +279,7 @@ static void plan_make(struct meta_server *s)
     struct placement_task t = {.n = g->n, .quorum = MAX(g->r, 1), .pgs = fsm_pg(s->fsm, 0), .pg_count = g->pg_count,
                                .why = l->plan_why, .former = l->plan_former, .moving_max = MOVING_MAX};
     const struct fsm_store *st = fsm_stores(s->fsm, &t.n_stores);
+    bool last = true;
 
     ps = tc_calloc(t.n_stores + 1, sizeof(*ps));
     for (uint32_t i = 0; i < t.n_stores; i++) {
@@ -290,8 +297,10 @@ static void plan_make(struct meta_server *s)
 
         if (h)
             h->quota = p.quota[i];
+        last = last && !arrives(s, h);
     }
     plan_take(s, &p);
+    l->plan_idle = l->plan_idle && last;
     placement_plan_fini(&p);
     free(ps);
 }
