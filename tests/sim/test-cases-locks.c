@@ -80,15 +80,20 @@ static int lock(struct hand *h, enum lock_type type, uint64_t start, uint64_t en
 }
 
 /* Hands on @clients clients; those past the last share its first. */
-static void begin(struct scene *s, unsigned clients)
+static void begin_with(struct scene *s, unsigned clients, unsigned metas)
 {
-    *s = (struct scene){0};
+    *s = (struct scene){.metas = metas};
     ck_assert(scene_start(s, clients, NULL));
     for (unsigned i = 0; i < HANDS; i++) {
         hands[i] = (struct hand){.s = s, .op = OP_OPEN};
         actor_new(&s->c->clients[i < clients ? i : 0], hand_main, &hands[i]);
         ck_assert_int_eq(end_of(&hands[i]), 0);
     }
+}
+
+static void begin(struct scene *s, unsigned clients)
+{
+    begin_with(s, clients, 3);
 }
 
 /* All files are closed: no lock is left anywhere. */
@@ -201,6 +206,25 @@ END_TEST
 START_TEST(saved_before_end_of_l)
 {
     unlocks_and_stands_still(false);
+}
+END_TEST
+
+/* The only member stands still for longer than a session lasts. That is not the holder's silence: it keeps its lock. */
+START_TEST(only_member_stands_still)
+{
+    struct scene s;
+
+    begin_with(&s, 2, 1);
+    ck_assert_int_eq(lock(&hands[0], LOCK_EXCLUSIVE, 0, 9), 0);
+    ck_assert_int_eq(lock(&hands[1], LOCK_EXCLUSIVE, 0, 9), -TC_E_AGAIN);
+    sim_node_pause(s.c->members[0].node, true);
+    lock_begin(&hands[1], LOCK_EXCLUSIVE, 0, 9, 0); /* the first that it hears afterwards */
+    scene_run(&s, 10000);
+    sim_node_pause(s.c->members[0].node, false);
+    ck_assert_int_eq(end_of(&hands[1]), -TC_E_AGAIN);
+    scene_run(&s, 1000);
+    ck_assert_int_eq(act(&hands[0], OP_READ), 0);
+    end(&s);
 }
 END_TEST
 
@@ -412,7 +436,7 @@ int main(void)
 {
     const TTest *const tests[] = {told_of_a_deadlock, recalled, calls_wait, leader_dies_after_recall, answer_is_lost, cancelled_under_way, two_at_once,
                                   stale_recall, idle_and_again, waits_through_a_failed_file, holder_of_l_cut_off, holder_cut_off,
-                                  saved_before_unlock, saved_before_end_of_l};
+                                  saved_before_unlock, saved_before_end_of_l, only_member_stands_still};
 
     return cases_run("cases-locks", tests, ARRAY_SIZE(tests));
 }

@@ -281,6 +281,8 @@ void server_dispatch(struct meta_server *s, uint64_t peer, struct buf *head, str
     int r;
 
     s->n.requests++;
+    if (s->lead)
+        lead_awake(s);
     (void)!wire_peek_header(slice_of(head->data, head->len), &said);
     if (!keys_admit(s, peer, &said, &who))
         return;

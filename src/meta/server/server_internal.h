@@ -122,6 +122,7 @@ struct meta_session {
 struct lead {
     uint64_t term;
     uint64_t began;
+    uint64_t awake_at; /* it was last seen to run */
     struct leases *leases;
     struct meta_session *sessions;
     struct meta_op *ops, *by_seq;
@@ -451,6 +452,7 @@ int room_status(uint16_t type, int status); /* the status kept for a request, as
 /* ---- server_lead.c ---- */
 void lead_begin(struct meta_server *s);
 void lead_end(struct meta_server *s);
+void lead_awake(struct meta_server *s); /* before anybody is judged by his silence */
 void lead_tick(struct meta_server *s);
 void lead_turn(struct meta_server *s);
 void lead_effects(struct meta_server *s, const struct fsm_result *res);

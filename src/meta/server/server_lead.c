@@ -147,7 +147,7 @@ void lead_begin(struct meta_server *s)
     ASSERT(!s->lead);
     s->lead = l;
     l->term = s->leads_term;
-    l->began = env_now(s->env);
+    l->began = l->awake_at = env_now(s->env);
     l->leases = leases_new(l->term);
     for (uint64_t after = 0; fsm_session_next(s->fsm, after, &f); after = f.id) {
         if (f.state != FSM_SESSION_LIVE)
@@ -471,11 +471,30 @@ static void grace_tick(struct meta_server *s, uint64_t now)
     grace_over(s);
 }
 
+#define STOOD_NS NS_PER_S /* twenty ticks were left out */
+
+/* While the leader stood still it heard nobody: that is no session's silence. In a larger group another would lead by now. */
+void lead_awake(struct meta_server *s)
+{
+    uint64_t now = env_now(s->env), stood = now - s->lead->awake_at;
+    struct meta_session *x, *tmp;
+
+    s->lead->awake_at = now;
+    if (stood < STOOD_NS)
+        return;
+    HASH_ITER(hh, s->lead->sessions, x, tmp)
+    {
+        x->heard_at = MIN(now, x->heard_at + stood);
+        lease_progress(&x->lease, now);
+    }
+}
+
 void lead_tick(struct meta_server *s)
 {
     uint64_t now = env_now(s->env);
     struct meta_session *x, *tmp;
 
+    lead_awake(s);
     if (!server_ready(s))
         return;
     if (s->lead->term <= fsm_term_floor(s->fsm)) { /* mounts of before the restore follow no lower one */
