@@ -556,6 +556,7 @@ int cmd_trash(int argc, char **argv)
                    "  keep     for how long it is kept: 7d, off, or inherit (as the directory above)\n"
                    "For the directory's owner and root.",
         .options = options,
+        .config = true,
     };
     int status = 0;
 

@@ -428,6 +428,7 @@ int cmd_versions(int argc, char **argv)
         .summary = "The different states of a file that snapshots and the trash have, also of one that was removed.\n"
                    "--restore puts one in its place, whole and at once. Times are UTC.",
         .options = options,
+        .config = true,
     };
     int status = 0;
 

@@ -5,6 +5,7 @@
 #include <fcntl.h>
 #include <inttypes.h>
 #include <limits.h>
+#include <signal.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/random.h>
@@ -140,7 +141,7 @@ static int copy_link(const struct cli *cli, const char *from, int dir, const cha
     return 0;
 }
 
-int version_copy(const struct cli *cli, const char *from, int dir, const char *name)
+static int copy(const struct cli *cli, const char *from, int dir, const char *name)
 {
     struct stat st;
     int in = -1, out = -1, r;
@@ -163,5 +164,38 @@ int version_copy(const struct cli *cli, const char *from, int dir, const char *n
         r = cli_failed(cli, "%s could not be copied: %s", from, strerror(errno));
     if (r && (out >= 0 || S_ISLNK(st.st_mode)))
         (void)unlinkat(dir, name, 0);
+    return r;
+}
+
+/* ---- an end in the middle leaves no half of a copy ---- */
+
+static struct {
+    int dir;
+    const char *name;
+} begun;
+
+static void on_end(int signo)
+{
+    (void)unlinkat(begun.dir, begun.name, 0);
+    (void)raise(signo);
+}
+
+int version_copy(const struct cli *cli, const char *from, int dir, const char *name)
+{
+    static const int ends[] = {SIGINT, SIGTERM, SIGHUP};
+    const struct sigaction once = {.sa_handler = on_end, .sa_flags = (int)SA_RESETHAND};
+    struct sigaction before[ARRAY_SIZE(ends)];
+    int r;
+
+    begun.dir = dir;
+    begun.name = name;
+    for (size_t i = 0; i < ARRAY_SIZE(ends); i++) {
+        (void)sigaction(ends[i], NULL, &before[i]);
+        if (before[i].sa_handler != SIG_IGN)
+            (void)sigaction(ends[i], &once, NULL);
+    }
+    r = copy(cli, from, dir, name);
+    for (size_t i = 0; i < ARRAY_SIZE(ends); i++)
+        (void)sigaction(ends[i], &before[i], NULL);
     return r;
 }

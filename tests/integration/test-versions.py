@@ -2,8 +2,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """Older states of a file, out of snapshots and the trash, are listed and come back as they were: data, holes, owner, mode, times,
 attributes. What was there is in the trash then. The same through the gateway."""
-import json, os, shutil, subprocess, sys, time, urllib.parse
-from cluster import Cluster, need_fuse, program, wait_until
+import json, os, shutil, signal, subprocess, sys, time, urllib.parse
+from cluster import BUILD, Cluster, need_fuse, program, wait_until
 from gateway import Gateway
 
 USER = 1234
@@ -80,6 +80,22 @@ def states(d):
     assert open(f, 'rb').read() == b'two, longer' and os.getxattr(f, 'user.note') == b'second'
     assert 'nothing was changed' in run('versions', '--restore=now', f).stdout
     print('ok: states')
+
+
+def interrupted(d):
+    """A restore that is ended in the middle leaves the file as it was, and nothing beside it."""
+    f, gate = d + '/thesis', os.path.dirname(os.path.dirname(d)) + '/gate'
+    before, names = all_of(f), sorted(os.listdir(d))
+    write(gate, b'')
+    env = dict(os.environ, LD_PRELOAD=BUILD + '/tests/integration/libslow-sync.so', SLOW_SYNC=gate)
+    with subprocess.Popen([program('tercet'), '--config=/dev/null', 'versions', f, '--restore', 's1'], env=env) as p:
+        try:
+            wait_until('the copy', lambda: sorted(os.listdir(d)) != names)
+        finally:
+            p.terminate()
+    assert p.returncode == -signal.SIGTERM, p.returncode
+    assert sorted(os.listdir(d)) == names and all_of(f) == before
+    print('ok: interrupted')
 
 
 def gone(d):
@@ -192,6 +208,7 @@ def main():
         d = m.path + '/d'
         os.mkdir(d)
         states(d)
+        interrupted(d)
         gone(d)
         refusals(d)
         g = Gateway(c)
