@@ -74,6 +74,7 @@
     X(SEQ_ANEW, "4.1: a changed block has a new version (off: that of the one before)") \
     X(SYNC_VALID, "4.5: fsync succeeds only in a session that is valid afterwards (off: in any)") \
     X(REACH, "4.7: no block bears a size above the committed reach (off: it does)") \
+    X(REACH_FIRST, "15.2: a write past the reach waits for more (off: only its blocks do)") \
     X(TRUNCATE_ALONE, "4.8: no block is sent while a truncate is under way (off: it is)") \
     X(ASK_NEXT, "2.6: what is not answered goes to the next member, too (off: to the same)") \
     X(COMPARE, "6.6: voters compare what they have (off: never)") \

@@ -494,8 +494,8 @@ START_TEST(generation)
 {
     ck_assert_int_eq(case_outcome(next_generation, NULL), 0);
 #ifdef TC_TEST_RULES_BUILD
-    ck_assert_int_eq(case_outcome(next_generation, "CACHING_RIGHT"), 0);
-    ck_assert_int_eq(case_outcome(next_generation, "CACHING_RIGHT,GENERATION"), 1);
+    ck_assert_int_eq(case_outcome(next_generation, "CACHING_RIGHT,RIGHT_TO_X"), 0);
+    ck_assert_int_eq(case_outcome(next_generation, "CACHING_RIGHT,RIGHT_TO_X,GENERATION"), 1);
 #endif
 }
 END_TEST

@@ -10,6 +10,8 @@
  */
 #include "client/ops/ops.h"
 
+#include "common/test_rules.h"
+
 #define PAUSE_NS (10 * NS_PER_MS) /* others write out what they have, and give back X; doubled each time ... */
 #define PAUSE_MAX_NS (160 * NS_PER_MS)
 #define TRY_NS (40 * NS_PER_S) /* a mount that gives nothing back is ended by then */
@@ -45,6 +47,8 @@ bool reach_waits(struct tc_call *call, struct reach_wait *w, uint64_t end)
     struct xlease *x = i->x;
 
     if (end <= x->size || end <= (i->making ? MAX(x->reach, MAKING_REACH) : x->reach) || c->link.level < LEVEL_QUOTA)
+        return false;
+    if (!TC_RULE(REACH_FIRST))
         return false;
     if (env_timer_armed(&w->timer))
         return true;
