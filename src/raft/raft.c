@@ -221,7 +221,7 @@ static void step_recv(struct raft *r, const struct raft_msg *m)
         on_vote(r, m); /* changes nobody's term */
         return;
     }
-    if (m->term < r->term) {
+    if (m->term < r->term && m->type != RAFT_MSG_PREVOTE_RES) { /* who grants that may have no way to hear of the term */
         answer_lower_term(r, m);
         return;
     }

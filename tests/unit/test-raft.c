@@ -164,6 +164,38 @@ START_TEST(golden_figure7)
 }
 END_TEST
 
+/*
+ * The only other voter has slept through elections and changes of the group. It asks members that are gone, so nobody tells it the
+ * term. Its pre-vote counts all the same.
+ */
+START_TEST(prevote_of_a_lower_term)
+{
+    struct raft_cfg cfg = {.id = 1, .term = 7, .now = NS_PER_S};
+    struct raft_config c = {.n = 3, .members = {{1, 0, RAFT_VOTER}, {2, 0, RAFT_VOTER}, {3, 0, RAFT_VOTER}}};
+    uint8_t buf[RAFT_CONFIG_BYTES_MAX];
+    struct raft_entry e = {.index = 1, .term = 1, .type = RAFT_ENTRY_CONFIG, .data = buf, .len = raft_config_encode(&c, buf)};
+    struct raft_msg m = {.type = RAFT_MSG_PREVOTE_RES, .from = 2, .to = 1, .term = 5, .vote_res = {.term = 8, .granted = true}};
+    struct raft_event ev = {.type = RAFT_EV_TICK, .now = NS_PER_S, .recv = &m};
+    struct raft *r = raft_new(&cfg);
+    struct raft_status s = {0};
+    struct raft_update up;
+
+    ck_assert_int_eq(raft_restore_entry(r, &e), 0);
+    ck_assert_int_eq(raft_restore_done(r, 1), 0);
+    for (uint32_t k = 0; k < 40 && s.role != RAFT_PRECANDIDATE; k++) {
+        ev.now += 20 * NS_PER_MS;
+        ck_assert_int_eq(raft_step(r, &ev, &up), 0);
+        raft_get_status(r, &s);
+    }
+    ev.type = RAFT_EV_RECV;
+    ck_assert_int_eq(raft_step(r, &ev, &up), 0);
+    raft_get_status(r, &s);
+    ck_assert_int_eq(s.role, RAFT_CANDIDATE);
+    ck_assert_uint_eq(s.term, 8);
+    raft_free(r);
+}
+END_TEST
+
 /* Raft figure 8 (c): an entry of an older term is on a majority. It is not committed by that count;
  * one of the leader's own term behind it commits both. */
 static uint64_t figure8_commit(uint32_t rules_off, bool own_too)
@@ -1020,6 +1052,7 @@ int main(void)
     tcase_set_timeout(tc, 60);
     tcase_add_test(tc, golden_failover);
     tcase_add_test(tc, golden_figure7);
+    tcase_add_test(tc, prevote_of_a_lower_term);
     tcase_add_test(tc, figure8);
     tcase_add_test(tc, golden_figure8);
     tcase_add_test(tc, prevote_does_not_disrupt);
