@@ -149,6 +149,12 @@ static bool may_elect(const struct tool_status *s)
     return 2 * n > s->n;
 }
 
+/* A leader answers, and it is so new that it calls stores down which it has only not heard yet. That ends within seconds. */
+static bool too_new(const struct tool_status *s)
+{
+    return s->leader >= 0 && json_is_true(json_object_get(s->docs[s->leader], "stores_unheard"));
+}
+
 static void on_leader(void *arg)
 {
     struct opening *o = arg;
@@ -158,7 +164,7 @@ static void on_leader(void *arg)
     const char *hex;
 
     d->looked = env_now(d->env);
-    if (d->status.leader < 0 && d->looked - o->begun < ELECTION_NS && may_elect(&d->status)) {
+    if (too_new(&d->status) || (d->status.leader < 0 && d->looked - o->begun < ELECTION_NS && may_elect(&d->status))) {
         env_timer_set(d->env, &o->again, d->looked + ELECTION_LOOK_NS);
         return;
     }
@@ -241,7 +247,7 @@ static void on_looked(void *arg)
     struct data *d = k->d;
 
     d->looked = env_now(d->env);
-    if (k->now.leader >= 0) {
+    if (k->now.leader >= 0 && !too_new(&k->now)) {
         tool_status_fini(&d->status);
         d->status = k->now;
     } else {

@@ -5,7 +5,7 @@
 
 #include "admin/documents.h"
 
-#define TRIES 6
+#define TRIES 10
 #define TRY_NS (250 * NS_PER_MS)
 #define SAY_MS 1500
 #define LOOK_MS 5000 /* for somebody who leads */

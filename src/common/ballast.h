@@ -39,3 +39,9 @@ void ballast_free(struct vfs *v); /* accepts NULL; the files stay */
 
 /* Bytes that are kept back in @dir now, by whoever. For a program that does not run yet. */
 uint64_t ballast_held(struct vfs *v, const char *dir);
+
+/* With less free room a store is nearly full. 512 MiB are about as much as mounts may hold that is not written yet. */
+static inline uint64_t store_tight_below(uint64_t capacity)
+{
+    return MAX(capacity / 20, MIN(UINT64_C(512) << 20, capacity / 4));
+}

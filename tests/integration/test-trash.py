@@ -3,7 +3,7 @@
 """The trash through real mounts. The wrong directory is removed, and one command brings it back, whole: names, owners, modes, times,
 attributes, links, data. Other users see and restore what is theirs alone. It outlives leaders and all daemons, a dump that is
 loaded, and mounts that die; a store that it has filled takes what is written."""
-import json, os, shutil, stat, subprocess, sys, time
+import contextlib, json, os, shutil, stat, subprocess, sys, time
 from cluster import Cluster, need_fuse, program, sh, wait_until
 from gateway import Gateway
 
@@ -223,26 +223,19 @@ def over_http(c, m):
     print('ok: gateway')
 
 
-def full():
-    """Small stores, on which the trash has taken most: three times their size is written and removed, and nobody hears of it."""
+@contextlib.contextmanager
+def small_stores(size):
+    """A cluster whose stores have @size MiB, and its mount."""
     class Small(Cluster):
         format_options = ()
     with Small(metas=1, storages=3) as c:
         small = [c.data('storage-%d' % i) for i in (1, 2, 3)]
-        data, size = os.urandom(4 << 20), 200
         try:
             for d in small:
                 subprocess.run(['mount', '-t', 'tmpfs', '-o', 'size=%dM' % size, 'tmpfs', d], check=True)
             m = c.start().mount()
             c.wait_healthy()
-            for i in range(3 * size // 4):
-                with open('%s/f%d' % (m.path, i), 'wb') as f:
-                    f.write(data)
-                    f.flush()
-                    os.fsync(f.fileno())
-                os.unlink('%s/f%d' % (m.path, i))
-            left = listed(m.path)
-            assert len(left) < size // 4, sorted(left)
+            yield c, m
             m.umount()
         finally:
             for m in c.mounts:
@@ -251,7 +244,50 @@ def full():
                 d.kill()
             for d in small:
                 subprocess.run(['umount', d], stderr=subprocess.DEVNULL)
+
+
+def written(path, data):
+    with open(path, 'wb') as f:
+        f.write(data)
+        f.flush()
+        os.fsync(f.fileno())
+
+
+def full():
+    """Small stores, on which the trash has taken most: three times their size is written and removed, and nobody hears of it."""
+    data, size = os.urandom(4 << 20), 200
+    with small_stores(size) as (_, m):
+        for i in range(3 * size // 4):
+            written('%s/f%d' % (m.path, i), data)
+            os.unlink('%s/f%d' % (m.path, i))
+        left = listed(m.path)
+        assert len(left) < size // 4, sorted(left)
     print('ok: %d MiB written to stores of %d, %d files are still to be had' % (3 * size, size, len(left)))
+
+
+def nearly_full():
+    """Another program makes a store nearly full. What it lacks, some 65 MiB, goes from the trash, and not all 160."""
+    data = os.urandom(4 << 20)
+    with small_stores(480) as (c, m):
+        def free():
+            return next(s['free'] for s in c.status_of('meta-1')['stores'] if s['node'] == 1) >> 20
+        for i in range(40):
+            written('%s/f%d' % (m.path, i), data)
+        time.sleep(1.1)  # they are worth keeping
+        for i in range(40):
+            os.unlink('%s/f%d' % (m.path, i))
+        wait_until('all in the trash', lambda: len(listed(m.path)) == 40)
+        with open(c.data('storage-1') + '/other', 'wb') as other:
+            def lacks():
+                other.write(bytes(min(max(free() - 118, 1), 16) << 20))  # nearly full: below a quarter
+                other.flush()
+                return len(listed(m.path)) < 40
+            wait_until('some of it goes', lacks, 60, 0.8)
+        wait_until('room', lambda: free() > 120)
+        time.sleep(3)  # more would have gone by now
+        left = len(listed(m.path))
+        assert left > 0, left
+    print('ok: %d of 40 files stay in the trash of a store that was nearly full' % left)
 
 
 if __name__ == '__main__':
@@ -272,3 +308,4 @@ if __name__ == '__main__':
         m = lasts(c, m)
         dumped(c, m)
     full()
+    nearly_full()

@@ -7,6 +7,7 @@
 #include <sys/stat.h>
 
 #include "client/inodes/inodes.h"
+#include "meta/fsm/fsm.h"
 #include "sim/nemesis.h"
 #include "sim/scene.h"
 
@@ -194,9 +195,59 @@ START_TEST(room_of_a_new_leader)
 }
 END_TEST
 
+enum { TRASHED = 20, TRASHED_BYTES = 4 << 20 };
+
+static void trasher(struct actor *a)
+{
+    static const uint8_t data[1 << 17] = {1};
+    struct scene *s = a->arg;
+    struct tc_file *f = NULL;
+
+    ck_assert(actor_ready(a));
+    for (unsigned i = 0; i < TRASHED; i++) {
+        ck_assert_int_eq(a_make(a, tc_client_root(a->cl->tc), "f", S_IFREG | 0644, true), 0);
+        ck_assert_int_eq(a_open(a, a->ino, TC_OPEN_WRITE, &f), 0);
+        for (uint64_t at = 0; at < TRASHED_BYTES; at += sizeof data)
+            ck_assert_int_eq(a_write(a, f, data, sizeof data, at, false), 0);
+        ck_assert_int_eq(a_fsync(a, f), 0);
+        tc_release(a->cl->tc, f);
+        actor_sleep(a, 1500 * NS_PER_MS); /* it is worth keeping */
+        ck_assert_int_eq(a_unlink(a, tc_client_root(a->cl->tc), "f", false), 0);
+    }
+    s->ended = true;
+}
+
+static uint64_t in_the_trash(struct scene *s)
+{
+    uint64_t names, blocks;
+
+    fsm_trash_room(meta_server_fsm(cluster_leader(s->c)->server), &names, &blocks);
+    return names;
+}
+
+/* A store is nearly full, and a new leader reaps nothing while a mount is silent. It does not take more and more of the trash meanwhile. */
+START_TEST(trash_of_a_new_leader)
+{
+    struct scene s = {.ttl_ms = 10000, .faults = FAULT_FULL, .trash = 1000};
+
+    ck_assert(scene_start(&s, 2, NULL));
+    scene_run(&s, 2000);
+    actor_new(&s.c->clients[0], trasher, &s);
+    ck_assert(scene_wait(&s, &s.ended, 60000));
+    scene_run(&s, 5000);
+    ck_assert_uint_eq(in_the_trash(&s), TRASHED);
+    scene_cut(&s, 1, true, true, true);
+    member_kill(cluster_leader(s.c));
+    sim_disk_set_limit(sim_node_disk(s.c->stores[0].node), UINT64_C(165) << 20);
+    scene_run(&s, 11000);
+    ck_assert_uint_lt(in_the_trash(&s), TRASHED);
+    ck_assert_uint_ge(in_the_trash(&s), TRASHED / 3);
+}
+END_TEST
+
 int main(void)
 {
-    const TTest *const tests[] = {members_full, refused_for_good, opened_after_a_loss, room_of_a_new_leader};
+    const TTest *const tests[] = {members_full, refused_for_good, opened_after_a_loss, room_of_a_new_leader, trash_of_a_new_leader};
 
     return cases_run("full disks", tests, ARRAY_SIZE(tests));
 }

@@ -196,6 +196,7 @@ struct lead {
     struct {
         uint64_t next;      /* look */
         uint64_t until, id; /* the last that went */
+        uint64_t gc_at;     /* stores had something to remove */
         uint64_t early_at;  /* something went before its time; */
         uint64_t going;     /* bytes of that which may still be in the stores */
         bool dropping;
@@ -606,7 +607,7 @@ bool store_up(struct meta_server *s, uint64_t id);
 struct net_port *store_port(struct meta_server *s, uint64_t id);
 /* Some store that lives has little room: what is written behind may meet a full disk. */
 bool stores_tight(struct meta_server *s);
-uint64_t stores_lack(struct meta_server *s); /* what the fullest of these needs, to have some room again; 0: nothing */
+uint64_t stores_lack(struct meta_server *s); /* what is to be removed, for the fullest of these to have some room again; 0: nothing */
 bool stores_unheard(struct meta_server *s); /* this leader is new, and some store that may be up has not spoken to it yet */
 void store_capacity(struct meta_server *s, uint64_t *ret_total, uint64_t *ret_free, uint64_t *ret_used);
 

@@ -552,6 +552,10 @@ void key_admin(struct meta_server *s, const struct request *q)
         refuse(s, q, -TC_E_NOENT, "the metadata leader has no key file: copy it from this server");
         return;
     }
+    if ((req->op == KEY_PLAINTEXT || req->op == KEY_ADD) && stores_unheard(s)) { /* whether they have keys, or know them */
+        refuse(s, q, -TC_E_AGAIN, "the metadata leader is new, and has not heard all storage nodes yet");
+        return;
+    }
     if (!all_know(s, q, req->root ? LEVEL_SHARES : LEVEL_KEYS))
         return;
     items = wire_arena_alloc(&s->arena, (l.keys.n + 1) * sizeof *items);

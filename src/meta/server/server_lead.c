@@ -411,6 +411,7 @@ void lead_turn(struct meta_server *s)
 
     if (!server_ready(s))
         return; /* the tick comes back to it */
+    lead_awake(s);
     while ((op = lease_ready_next(s->lead->leases))) {
         op_ready(container_of(op, struct meta_op, lease));
         if (++n >= 1000) { /* let others in */

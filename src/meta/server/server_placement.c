@@ -246,7 +246,8 @@ bool placement_rebuilds(struct meta_server *s, const struct fsm_store *st)
 /* It is there, and not yet known to take groups. That is a matter of moments, and the plan is not the last. */
 static bool arrives(struct meta_server *s, const struct meta_store *h)
 {
-    return h && h->came_at && env_now(s->env) - h->came_at < s->cfg.store_down_ms * NS_PER_MS && (h->heard_at < h->came_at || !store_reached(h));
+    return h && h->came_at && env_now(s->env) - h->came_at < s->cfg.store_down_ms * NS_PER_MS &&
+           (h->heard_at < h->came_at || !store_reached(h));
 }
 
 static void plan_take(struct meta_server *s, const struct placement_plan *p)
@@ -382,7 +383,7 @@ void node_admin(struct meta_server *s, const struct request *q)
         return;
     }
     if (req->admin == STORE_DRAIN && !drain_fits(s, req->node)) {
-        server_reply(s, q->peer, q->id, q->type, -TC_E_QUORUM_LOST, NULL, NULL);
+        server_reply(s, q->peer, q->id, q->type, stores_unheard(s) ? -TC_E_AGAIN : -TC_E_QUORUM_LOST, NULL, NULL);
         return;
     }
     if (req->admin == STORE_REPLACE) {

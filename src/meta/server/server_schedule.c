@@ -17,6 +17,7 @@
 #define LATE_NS (300 * NS_PER_S) /* then status says so */
 #define LATE_CURE "mend what else is wrong here; tercet snapshot create there says what stands in its way"
 #define ROOM_NS (60 * NS_PER_S)  /* in which the stores tell what came back */
+#define TRASH_NS (10 * NS_PER_S) /* the same for the last of the trash, also of the leader before */
 
 static void made(struct meta_server *s, struct meta_op *op, int status)
 {
@@ -51,9 +52,11 @@ static void make_room(struct meta_server *s, uint64_t now)
     struct lead *l = s->lead;
     struct fsm_snapshot ended;
     struct cmd_schedule cmd;
-    uint64_t names, blocks;
+    uint64_t names, blocks, orphan;
 
-    if (now < l->schedule.room_next || !stores_tight(s))
+    if (now < l->schedule.room_next || now < MAX(l->began, l->trash.early_at) + TRASH_NS || !stores_lack(s))
+        return;
+    if (!l->settled && fsm_orphans(s->fsm, 0, &orphan, 1) > 0) /* their room is still to come */
         return;
     fsm_trash_room(s->fsm, &names, &blocks);
     if (names || fsm_snapshot_ended(s->fsm, &ended) || !fsm_schedule_spare(s->fsm, &cmd))

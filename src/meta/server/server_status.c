@@ -403,6 +403,8 @@ static void status_stores(struct meta_server *s, json_t *j, json_t *problems)
             problem(problems, "info", "upgrade it, or start it: it does not keep what snapshots see",
                     "storage node %u runs an older version of Tercet, or is down", too_old);
     }
+    if (s->lead && stores_unheard(s))
+        json_object_set_new(j, "stores_unheard", json_true());
     if (s->lead)
         json_object_set_new(j, "placement", json_pack("{s:b,s:o,s:o}", "idle", s->lead->plan_idle, "waiting",
                                                       num(s->lead->plan_waiting), "stuck", num(s->lead->plan_stuck)));

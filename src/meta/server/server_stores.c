@@ -5,9 +5,9 @@
  */
 #include "meta/server/server_internal.h"
 
+#include "common/ballast.h"
 #include "common/test_rules.h"
 
-#define TIGHT_BYTES (UINT64_C(512) << 20) /* as much as mounts may hold that is not written yet, about */
 #define GC_BATCH 256u
 
 struct meta_store *store_find_health(struct meta_server *s, uint64_t id)
@@ -367,26 +367,35 @@ void stores_tick(struct meta_server *s)
     }
 }
 
-/* With less it is nearly full. */
-static uint64_t store_reserve(const struct meta_store *h)
+static bool is_tight(struct meta_server *s, const struct meta_store *h)
 {
-    return MAX(h->capacity / 20, MIN(TIGHT_BYTES, h->capacity / 4));
+    return store_up(s, h->id) && h->capacity && h->free < store_tight_below(h->capacity);
 }
 
 bool stores_tight(struct meta_server *s)
 {
-    return stores_lack(s) > 0;
+    struct meta_store *h, *tmp;
+
+    HASH_ITER(hh, s->stores, h, tmp)
+    {
+        if (is_tight(s, h))
+            return true;
+    }
+    return false;
 }
 
 uint64_t stores_lack(struct meta_server *s)
 {
     struct meta_store *h, *tmp;
-    uint64_t most = 0;
+    uint64_t most = 0, first, last;
 
+    fsm_gc_range(s->fsm, &first, &last);
     HASH_ITER(hh, s->stores, h, tmp)
     {
-        if (store_up(s, h->id) && h->capacity && h->free < store_reserve(h))
-            most = MAX(most, store_reserve(h) + store_reserve(h) / 2 - h->free);
+        bool behind = first <= last && MAX(h->gc_done + 1, first) + GC_BATCH <= last; /* it was away: much is still to go there */
+
+        if (is_tight(s, h) && !behind && holds_groups(s, h->id))
+            most = MAX(most, store_tight_below(h->capacity) / 2 * 3 - h->free);
     }
     return most;
 }

@@ -13,6 +13,7 @@
 #define DUE_MS 1000u
 #define TIGHT_MS 200u
 #define GONE_NS (5 * NS_PER_S)          /* for which the stores' room is waited for: one that is down never tells */
+#define TOLD_NS NS_PER_S                /* in which stores that have removed it tell their room */
 #define NAMES_MAX (UINT64_C(10) << 20) /* that are kept: about 4 GiB of each member's disk */
 
 void trash_list(struct meta_server *s, const struct request *q)
@@ -64,13 +65,17 @@ static uint64_t wanted(struct meta_server *s, uint64_t now)
     uint64_t names, blocks, first, last, lack;
     uint32_t other, n_stores;
 
+    if (!l->settled && l->trash.going) /* nothing is reaped so long: it has not begun to go */
+        l->trash.early_at = now;
     fsm_trash_room(s->fsm, &names, &blocks);
     if (!names)
         return 0;
     if (names > NAMES_MAX || !replica_has_room(s->replica, &other))
         return UINT64_MAX; /* as many as fit into one entry */
     fsm_gc_range(s->fsm, &first, &last);
-    if (now > l->trash.early_at + GONE_NS || (first > last && now > l->trash.early_at + NS_PER_S))
+    if (first <= last)
+        l->trash.gc_at = now;
+    if (now > l->trash.early_at + GONE_NS || now > MAX(l->trash.early_at, l->trash.gc_at) + TOLD_NS)
         l->trash.going = 0;
     (void)fsm_stores(s->fsm, &n_stores);
     lack = stores_lack(s) * MAX(1, n_stores / MAX(1, g->n));

@@ -247,6 +247,7 @@ static inline bool cs_short(const struct chunk_store *cs)
 {
     return cs->space_free < cs->reserve;
 }
+void cs_space_soon(struct chunk_store *cs); /* the disk is measured again */
 /* 0: taken. BACKPRESSURE: what was removed may still be going. NOSPC. */
 TC_MUST_CHECK int cs_no_space(struct chunk_store *cs, uint64_t bytes, bool rewrite);
 

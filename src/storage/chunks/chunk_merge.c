@@ -323,6 +323,8 @@ static void unlinks_done(struct env_job *j)
 
     cs_job_done(m->cs, j);
     m->jobs--;
+    if (m->unlinks)
+        cs_space_soon(m->cs);
     while ((w = m->unlinks)) {
         DL_DELETE(m->unlinks, w);
         free(w);
@@ -551,10 +553,18 @@ static void merge_start(struct chunk_store *cs)
     env_defer(cs->env, &m->task);
 }
 
+/* The leader ends what the trash has kept until this store has room again (PROTOCOL 14.5): what was removed has to show at once. */
+static bool room_is_awaited(const struct chunk_store *cs)
+{
+    return cs->space_free < cs->reserve + store_tight_below(cs->space_total);
+}
+
 static bool merge_due(const struct chunk_store *cs)
 {
     if (!cs->n_dirty && !cs->unlinks && cs->applied == cs->flushed)
         return false;
+    if (cs->unlinks && room_is_awaited(cs))
+        return true;
     return cs->stalled || cs->pending_bytes > cs->opt.pending_bytes / 2 ||
            cs->n_dirty * (uint64_t)2048 > cs->opt.cache_bytes / 2 || cs->checkpoint_wanted || flush_due(cs);
 }

@@ -50,10 +50,10 @@ void cs_apply_pos(struct chunk_store *cs, uint64_t end)
 
 /* ---- space --------------------------------------------------------------------------------------------------- */
 
-static void space_soon(struct chunk_store *cs)
+void cs_space_soon(struct chunk_store *cs)
 {
     if (env_timer_armed(&cs->space_timer)) /* else it is being measured */
-        env_timer_set(cs->env, &cs->space_timer, env_now(cs->env) + SPACE_SHORT_NS);
+        env_timer_set(cs->env, &cs->space_timer, MIN(cs->space_timer.at, env_now(cs->env) + SPACE_SHORT_NS));
 }
 
 /*
@@ -75,7 +75,7 @@ int cs_no_space(struct chunk_store *cs, uint64_t bytes, bool rewrite)
     }
     if (!cs->short_since) {
         cs->short_since = now;
-        space_soon(cs);
+        cs_space_soon(cs);
     }
     chunk_store_checkpoint(cs); /* the journal may hold what is merged, and give it back */
     return now - cs->short_since < SPACE_PATIENCE_NS ? -TC_E_BACKPRESSURE : -TC_E_NOSPC;
