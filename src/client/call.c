@@ -91,6 +91,15 @@ struct tc_call *call_start(struct tc_call *call)
     return call;
 }
 
+void call_deadline(struct tc_call *call, uint64_t at)
+{
+    struct calls *calls = call->calls;
+
+    call->deadline = at;
+    if (!env_timer_armed(&calls->timer))
+        env_timer_set(calls->env, &calls->timer, env_now(calls->env) + 100 * NS_PER_MS);
+}
+
 void call_leave(struct tc_call *call)
 {
     if (!call->entered)

@@ -97,6 +97,7 @@ struct tc_call *call_new(struct calls *calls, const struct call_kind *kind, void
 struct tc_call *call_op(struct calls *calls, const struct call_kind *kind, void *arg);
 /* First tick, then the call as the API returns it. */
 struct tc_call *call_start(struct tc_call *call);
+void call_deadline(struct tc_call *call, uint64_t at); /* it is given up then, whatever the mount's own time to wait is */
 /* Its callback follows in the next turn; releases what it holds. Nothing of the call is touched afterwards. */
 void call_finish(struct tc_call *call, int status);
 /* It reads or writes no longer; nothing if it did not. */

@@ -553,7 +553,7 @@ static void lock_start(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi
 
     if (!op)
         return;
-    op->any_signal = wait;
+    op->any_signal = wait && l->type != LOCK_UNLOCK; /* few programs try an unlock again */
     op->call = tc_lock(op->m->client, f, l, wait, reply_status, op);
 }
 

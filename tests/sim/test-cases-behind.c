@@ -282,53 +282,9 @@ START_TEST(gathered)
 }
 END_TEST
 
-static void late_syncer(struct actor *a)
-{
-    struct scene *s = a->arg;
-    struct file_lock l = {.owner = 1, .end = LOCK_END, .type = LOCK_EXCLUSIVE};
-    struct tc_file *f;
-
-    ck_assert_int_eq(make_file(a, 1), 0);
-    ck_assert_int_eq(a_lock(a, s->f, &l, 0), 0);
-    ck_assert_int_eq(a_make(a, tc_client_root(a->cl->tc), "d", S_IFDIR | 0755, true), 0);
-    s->done = a->ino;
-    actor_sleep(a, 100 * NS_PER_MS); /* numbers for inodes have come */
-    ck_assert_int_eq(a_make(a, s->done, "late", S_IFREG | 0644, true), 0);
-    ck_assert_int_eq(a_open(a, a->ino, TC_OPEN_WRITE, &f), 0);
-    scene_cut(s, 0, true, true, true);
-    s->stale = true;
-    s->status = a_fsync(a, f);
-    s->ended = true;
-}
-
-static void lock_taker(struct actor *a)
-{
-    struct scene *s = a->arg;
-    struct file_lock l = {.owner = 2, .end = LOCK_END, .type = LOCK_EXCLUSIVE};
-    struct tc_file *f;
-
-    s->replaced = actor_ready(a) && a_open(a, s->ino, TC_OPEN_WRITE, &f) == 0 && a_lock(a, f, &l, 30 * NS_PER_S) == 0;
-}
-
-/* The session ends while an fsync waits for a name. The next one counts its operations anew: the fsync fails, and waits for none. */
-START_TEST(ends_while_it_syncs)
-{
-    struct scene s = {.behind = true};
-
-    ck_assert(scene_start(&s, 2, NULL));
-    actor_new(&s.c->clients[0], late_syncer, &s);
-    ck_assert(scene_wait(&s, &s.stale, 3000));
-    actor_new(&s.c->clients[1], lock_taker, &s);
-    ck_assert(scene_wait(&s, &s.replaced, 30000));
-    scene_cut(&s, 0, true, true, false);
-    ck_assert(scene_wait(&s, &s.ended, 10000));
-    ck_assert_int_eq(s.status, -TC_E_IO);
-}
-END_TEST
-
 int main(void)
 {
-    const TTest *const tests[] = {level_comes_late, synced, seen, made_first, replaced, ends_while_it_asks, gathered, ends_while_it_syncs};
+    const TTest *const tests[] = {level_comes_late, synced, seen, made_first, replaced, ends_while_it_asks, gathered};
 
     return cases_run("behind", tests, ARRAY_SIZE(tests));
 }

@@ -314,6 +314,24 @@ START_TEST(cancelled_under_way)
 }
 END_TEST
 
+/* The same caller has asked again meanwhile, and L is recalled: the first lock is taken back before the second is set, not after. */
+START_TEST(cancelled_and_again)
+{
+    struct scene s;
+
+    begin(&s, 2);
+    s.holds[0] = (struct hold){MSG_LOCK, WIRE_REPLY, s.c->clients[0].node, 120 * NS_PER_MS, 1};
+    lock_begin(&hands[0], LOCK_EXCLUSIVE, 0, 9, 40);
+    ck_assert_int_eq(end_of(&hands[0]), -TC_E_CANCELLED);
+    lock_begin(&hands[0], LOCK_EXCLUSIVE, 0, 9, 0);
+    ck_assert_int_eq(lock(&hands[1], LOCK_EXCLUSIVE, 20, 29), 0);
+    ck_assert_int_eq(end_of(&hands[0]), 0);
+    scene_run(&s, 300);
+    ck_assert_int_eq(lock(&hands[1], LOCK_EXCLUSIVE, 0, 9), -TC_E_AGAIN);
+    end(&s);
+}
+END_TEST
+
 /* Two ask at the same moment: one has it. */
 START_TEST(two_at_once)
 {
@@ -436,7 +454,7 @@ int main(void)
 {
     const TTest *const tests[] = {told_of_a_deadlock, recalled, calls_wait, leader_dies_after_recall, answer_is_lost, cancelled_under_way, two_at_once,
                                   stale_recall, idle_and_again, waits_through_a_failed_file, holder_of_l_cut_off, holder_cut_off,
-                                  saved_before_unlock, saved_before_end_of_l, only_member_stands_still};
+                                  saved_before_unlock, saved_before_end_of_l, only_member_stands_still, cancelled_and_again};
 
     return cases_run("cases-locks", tests, ARRAY_SIZE(tests));
 }

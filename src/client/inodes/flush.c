@@ -85,6 +85,13 @@ void x_end(struct tc_client *c, struct inode *i)
     kept_x(c, i);
 }
 
+void file_fails(struct tc_file *f, int error, bool for_good)
+{
+    f->error = f->error ? f->error : error;
+    f->failed = f->failed || for_good;
+    kept_errors(f);
+}
+
 void files_error(struct inode *i, int error, bool fail)
 {
     struct tc_file *f;
@@ -93,9 +100,8 @@ void files_error(struct inode *i, int error, bool fail)
         i->unheard = error;
     DL_FOREACH(i->files, f)
     {
-        if (!f->error) /* also of those that wrote nothing: their fsync speaks for all of the file's data */
-            f->error = error;
-        f->failed = f->failed || (fail && f->dirtied && TC_RULE(LOSS_FAILS));
+        /* also of those that wrote nothing: their fsync speaks for all of the file's data */
+        file_fails(f, error, fail && f->dirtied && TC_RULE(LOSS_FAILS));
         f->dirtied = false;
     }
 }
@@ -150,7 +156,7 @@ static void flight_done(struct qwrite *w, int status)
     f->status = status;
     if (status != 0)
         i->write_error = status;
-    else if (i->recalls || i->ask || i->lock_saves)
+    else if (i->recalls || i->ask)
         c->link.recall_landed++;
     c->flight_bytes -= bytes;
     c->dirty_bytes -= bytes;

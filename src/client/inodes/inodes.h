@@ -273,7 +273,6 @@ struct inode {
     unsigned hidden;     /* appends whose place is being dropped outside: attributes show shown_size */
     uint64_t shown_size;
     int unheard;       /* an error that no caller was told yet: whoever opens the file hears of it, too */
-    bool lock_saves;   /* it is written out before a lock is given up: the leader may be waiting for that */
     bool kernel_pages; /* data was given out that may be cached outside */
     /* Until when attributes of this inode, names of this directory, may be cached outside (outside.c). */
     uint64_t attr_given, names_given;
@@ -596,6 +595,8 @@ void flush_pressure(struct tc_client *c); /* write the oldest to get room */
 void dirty_init(struct tc_client *c);
 void dirty_fini(struct tc_client *c);
 void flights_drop(struct inode *i); /* the engine is closed */
+/* @error is told once, unless another is still to be told. @for_good: every later read and write fails. */
+void file_fails(struct tc_file *f, int error, bool for_good);
 /* Give @error to every open file that has unsaved data. */
 void files_error(struct inode *i, int error, bool fail);
 
@@ -624,6 +625,7 @@ bool saved_truncated(struct tc_client *c, struct inode *i, uint64_t was, const s
 
 /* ---- kept.c: kept.h has what handover.c needs -------------------------------------------------------------------------- */
 
+void kept_errors(const struct tc_file *f); /* f->error or f->failed has changed */
 void kept_x(struct tc_client *c, struct inode *i); /* i->x or i->saved has changed, or gone */
 /* What was just written by dirty_write(). */
 void kept_write(struct tc_client *c, struct inode *i, struct buf *data, size_t data_off, uint64_t len, uint64_t off);

@@ -25,6 +25,14 @@ struct kept_chunk {
     struct kept_run *runs[BLOCKS_PER_CHUNK]; /* by block */
 };
 
+void kept_errors(const struct tc_file *f)
+{
+    if (!f->kept || !f->ino->c->link.keep)
+        return;
+    f->kept->failed = f->failed;
+    f->kept->error = tc_error_to_wire(f->error);
+}
+
 /* ---- leases ---------------------------------------------------------------------------------------------------------- */
 
 static void lease_note(struct kept_lease *k, const struct inode *i)

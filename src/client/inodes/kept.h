@@ -25,6 +25,17 @@ struct kept_lease {
     } lost[LOST_MAX]; /* of them the blocks; end 0: none */
 };
 
+/* An open file (handover.c). */
+struct kept_file {
+    uint64_t ino;
+    uint64_t request; /* that opens it: until it is answered there is no such file */
+    struct tc_file *file; /* of this process; NULL: a directory */
+    uint32_t flags;
+    uint32_t dir;
+    uint32_t failed;
+    uint32_t error; /* still to be told; as on the wire */
+};
+
 /* All X of the process before. They are not used, nor given back in order, before kept_confirm(). */
 void kept_restore(struct tc_client *c);
 /* What its own change of @ino did, of which it did not hear any more. */

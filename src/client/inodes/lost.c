@@ -31,7 +31,7 @@ static void unmake(struct tc_client *c, struct inode *i)
 
     i->making = i->commit_late = false;
     DL_FOREACH(i->files, f)
-    f->failed = true;
+    file_fails(f, -TC_E_IO, true);
     own_forget(c, i);
     i->held = 0;
     if (i->x)
@@ -49,6 +49,10 @@ void stream_lose(struct tc_client *c, uint64_t from, int status)
     while ((r = stream_record_next(s, &from, s->log->to))) {
         first = first ? first : r;
         n++;
+        if (r->type != STREAM_OP_END) {
+            c->link.lost_from = c->link.lost_from ? c->link.lost_from : r->number;
+            s->losses++;
+        }
         from += r->size;
         for (unsigned k = 0; k < STREAM_TOUCHED && r->touched[k]; k++) {
             struct inode *i = inode_find(c, r->touched[k]);

@@ -60,6 +60,7 @@ struct stream {
     struct stream_op ops[STREAM_OPS_MAX];
     bool want_inos;
     uint64_t refused_at; /* env_now() when the group did not know the stream; 0: it does, or was not asked */
+    uint64_t losses; /* changes that were answered, and not applied */
     bool tell; /* that operations were lost, by a batch with none if need be */
     struct env_task task;
     struct env_timer timer; /* the next batch may wait for company until then */

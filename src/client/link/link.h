@@ -59,6 +59,7 @@ struct rpc {
     bool no_session;         /* may be sent without one */
     bool queued;
     bool anywhere;           /* sent once, to a member that need not lead, under an id of its own */
+    bool behind_lost;        /* it was to follow a change that was lost with its session */
     bool refused;            /* the last answer was "not now": resend at next_at, to nobody else before */
     uint64_t behalf;         /* as calls.behalf */
     const void *answer;      /* resume.c */
@@ -140,7 +141,9 @@ struct link {
     bool listing;
     uint64_t term_seen;
     uint64_t caching_sent; /* sending of the last answered keepalive that prolonged the caching right */
+    uint64_t lost_from; /* at the end of a session: the first change of its stream that is lost; 0: none */
     bool tight;   /* the stores are nearly full, says the leader */
+    uint64_t tight_term, tight_until; /* of that leader; a new one has not heard the stores before */
     bool trash;   /* removed files may be kept */
     bool clones;  /* files may share data */
     bool watched; /* somebody looks at this mount now: the leader is told more often */

@@ -628,6 +628,10 @@ static void fate_done(struct rpc *f, int status, const void *res)
         rpc_free(r);
         return;
     }
+    if (r->behind_lost) {
+        rpc_tell(r, -TC_E_IO, NULL);
+        return;
+    }
     if (r->type == MSG_SETATTR && (((struct setattr_req *)r->req)->mask & SET_SIZE)) {
         r->done(r, -TC_E_CROSSED, NULL); /* meant for the X of then, and what is saved of it comes first */
         rpc_free(r);
@@ -638,9 +642,23 @@ static void fate_done(struct rpc *f, int status, const void *res)
     rpc_go(r);
 }
 
+/* It means nothing in another session. */
+static bool is_about_leases(const struct rpc *r)
+{
+    return r->type == MSG_COMMIT || r->type == MSG_LEASE_GET_X || r->type == MSG_SESSION_CLOSE || r->type == MSG_LOCK ||
+           r->type == MSG_LOCK_END;
+}
+
+/* The stream that @r was to follow is over. A change behind one that is lost would meet other names than its caller saw (11.4). */
+static void stream_over(struct rpc *r)
+{
+    r->behind_lost = r->behind_lost || (r->mutation && !is_about_leases(r) && r->link->lost_from && r->after >= r->link->lost_from);
+    r->after = 0;
+}
+
 void rpc_session_expired(struct link *l, uint64_t old_session)
 {
-    struct rpc *r, *tmp, *lost = NULL;
+    struct rpc *r, *tmp, *lost = NULL, *unsent = NULL;
 
     DL_FOREACH_SAFE(l->inflight, r, tmp)
     {
@@ -656,14 +674,23 @@ void rpc_session_expired(struct link *l, uint64_t old_session)
     l->next_seq = 1;
     l->watermark = 0;
     memset(l->seq_done, 0, sizeof(l->seq_done));
-    DL_FOREACH(l->rpc_queue, r)
-    r->after = 0; /* that stream is over, too */
+    DL_FOREACH_SAFE(l->rpc_queue, r, tmp)
+    {
+        stream_over(r);
+        if (!r->behind_lost)
+            continue;
+        DL_DELETE(l->rpc_queue, r);
+        DL_APPEND(unsent, r);
+    }
+    DL_FOREACH_SAFE(unsent, r, tmp)
+    {
+        rpc_tell(r, -TC_E_IO, NULL);
+    }
     DL_FOREACH_SAFE(lost, r, tmp)
     {
         DL_DELETE(lost, r);
-        r->after = 0;
-        if (r->type == MSG_COMMIT || r->type == MSG_LEASE_GET_X || r->type == MSG_SESSION_CLOSE ||
-            r->type == MSG_LOCK || r->type == MSG_LOCK_END) {
+        stream_over(r);
+        if (is_about_leases(r)) {
             r->done(r, -TC_E_FENCED, NULL); /* meant the old session's leases alone */
             rpc_free(r);
         } else if (TC_RULE(FATE)) {

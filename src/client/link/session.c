@@ -20,6 +20,8 @@
 #include "common/log.h"
 #include "common/test_rules.h"
 
+#define STORES_HEARD_NS (2 * NS_PER_S) /* by a new leader */
+
 static void session_tick(struct env_timer *t);
 static void map_tick(struct env_timer *t);
 static void keepalive_send(struct link *l, bool again);
@@ -204,6 +206,7 @@ void session_ended(struct link *l)
     memset(l->ka, 0, sizeof(l->ka)); /* late answers would be taken for the next session's */
     l->ka_outstanding = false;
     l->leader_term = l->term_seen = 0; /* a restored group may begin anew; late answers bear old ids */
+    l->lost_from = 0;
     l->owner->session_ended(l->client);
     rpc_session_expired(l, old);
     if (l->owner->leaving(l->client))
@@ -332,7 +335,10 @@ void session_on_keepalive(struct link *l, uint64_t id, int status, const struct 
         l->time_offset = (int64_t)res->time - (int64_t)now; /* never ahead: the group would lower what a commit says */
     if (res->map_epoch)
         map_need(l, res->map_epoch);
-    l->tight = res->tight;
+    if (l->tight && res->gen_term != l->tight_term)
+        l->tight_until = now + STORES_HEARD_NS;
+    l->tight_term = res->gen_term;
+    l->tight = res->tight || now < l->tight_until;
     l->trash = res->trash;
     l->clones = res->clones;
     l->watched = res->watched;

@@ -150,12 +150,12 @@ static void shutdown_tick(struct env_timer *t)
         return;
     }
     env_timer_set(c->env, t, now + SHUTDOWN_POLL_NS);
-    if (c->leave.closing)
-        return;
     if ((c->link.state == SESSION_OPENING || c->link.state == SESSION_NONE) && !c->loss.saved) {
         shutdown_finish(c, 0); /* there is nothing to leave */
         return;
     }
+    if (c->leave.closing)
+        return;
     DL_FOREACH_SAFE2(c->x_list, i, tmp, x_next)
     {
         if (i->dirty_blocks || i->x->cut)

@@ -54,9 +54,10 @@ int file_error(struct tc_file *f)
 {
     int error = f->error;
 
-    if (error)
-        f->ino->unheard = 0;
-    f->error = 0;
+    if (error) {
+        f->ino->unheard = f->error = 0;
+        kept_errors(f);
+    }
     return error;
 }
 

@@ -16,15 +16,6 @@
 #include "common/keep.h"
 #include "common/log.h"
 
-struct kept_file {
-    uint64_t ino;
-    uint64_t request; /* that opens it: until it is answered there is no such file */
-    struct tc_file *file; /* of this process; NULL: a directory */
-    uint32_t flags;
-    uint32_t dir;
-    uint32_t failed;
-};
-
 void tc_on_behalf(struct tc_client *c, uint64_t request)
 {
     c->calls.behalf = request;
@@ -55,6 +46,7 @@ uint64_t tc_file_number(struct tc_client *c, struct tc_file *f, uint64_t request
         return (uint64_t)(uintptr_t)f;
     f->kept->file = f;
     f->kept->flags = f->flags;
+    kept_errors(f);
     keep_add_kind(f->kept, KEEP_FILE);
     return keep_id(c->link.keep, f->kept);
 }
@@ -118,6 +110,7 @@ static void files_restore(struct tc_client *c)
             k->file = tc_file_new(c, k->ino, k->flags);
             k->file->kept = k;
             k->file->failed = k->failed;
+            k->file->error = tc_error_from_wire(k->error);
         }
         i = inode_find(c, k->ino);
         i->held |= LEASE_O; /* the group has it so: in a list for the next leader, too */

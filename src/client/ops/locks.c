@@ -20,6 +20,7 @@
 
 #define LOOK_NS (2 * NS_PER_MS)
 #define LOOK_MAX_NS (64 * NS_PER_MS)
+#define SAVE_NS (10 * NS_PER_S) /* an unlock waits no longer for stores: well within the time for a recall */
 #define IDLE_NS (1 * NS_PER_S) /* L without a lock is given back */
 
 struct lock_state { /* of an inode, which it pins; exists while it is not empty */
@@ -29,6 +30,7 @@ struct lock_state { /* of an inode, which it pins; exists while it is not empty 
     struct lock_call *asking; /* its request for a lock is under way */
     bool local;    /* L is held */
     bool busy;     /* a request is under way */
+    bool saves;    /* ... or follows when the file is written out */
     bool recalled; /* L is to end */
     bool owes;     /* under L an exclusive lock was given up before what it guarded was saved */
     struct waitq turn;    /* until what is under way is done */
@@ -142,23 +144,31 @@ static void on_timer(struct env_timer *t)
     state_changed(st);
 }
 
-/* Has the owner of @l an exclusive lock of that family? */
-static bool has_exclusive(const struct lock_state *st, const struct file_lock *l)
+/* Does @l end an exclusive lock of its owner's, or a part of one? */
+static bool gives_up(const struct lock_state *st, const struct file_lock *l)
 {
-    for (uint32_t k = 0; k < st->own.n; k++) {
+    for (uint32_t k = 0; k < st->own.n && l->type != LOCK_EXCLUSIVE; k++) {
         const struct file_lock *own = &st->own.locks[k];
 
-        if (own->type == LOCK_EXCLUSIVE && own->owner == l->owner && own->family == l->family)
+        if (own->type == LOCK_EXCLUSIVE && own->owner == l->owner && own->family == l->family &&
+            own->start <= l->end && l->start <= own->end)
             return true;
     }
     return false;
 }
 
+static bool is_unsaved(const struct inode *i)
+{
+    return inode_unsaved(i) || i->mapped > 0;
+}
+
 /* Writes the file out, with a turn of its own. A write that fails is told to the files, as ever. */
 static void save_first(struct lock_state *st, tc_status_fn *then, void *arg)
 {
-    st->busy = st->ino->lock_saves = true;
-    inode_sync(st->ino->c, st->ino, then, arg);
+    struct tc_client *c = st->ino->c;
+
+    st->busy = st->saves = true;
+    call_deadline(inode_sync(c, st->ino, then, arg), env_now(c->env) + SAVE_NS);
 }
 
 /* ---- L ends ------------------------------------------------------------------------------------------------------ */
@@ -177,7 +187,7 @@ static void end_saved(void *arg, int status TC_UNUSED)
 {
     struct lock_state *st = arg;
 
-    st->ino->lock_saves = false;
+    st->saves = false;
     end_send(st);
 }
 
@@ -185,7 +195,7 @@ static void end_send(struct lock_state *st)
 {
     struct lock_end_req req = {.ino = st->ino->ino};
     struct lock_item *items;
-    bool save = st->owes && inode_unsaved(st->ino);
+    bool save = st->owes && is_unsaved(st->ino);
 
     st->owes = false;
     if (save) {
@@ -223,8 +233,7 @@ static void locks_lost(struct tc_client *c TC_UNUSED, struct inode *i)
     {
         if (!f->n_lockers)
             continue;
-        f->failed = true;
-        f->error = f->error ? f->error : -TC_E_IO;
+        file_fails(f, -TC_E_IO, true);
         f->n_lockers = 0;
     }
     st->own.n = st->maybe.n = 0;
@@ -401,6 +410,21 @@ static void maybe_known(struct lock_state *st, const struct file_lock *l)
         st->maybe.n = 0;
 }
 
+static void lock_send(struct lock_call *ask, struct lock_state *st);
+
+/* The caller has gone, and its lock has come. The unlock keeps the turn: that caller may have asked for the same lock again. */
+static void take_back(struct lock_call *ask, struct lock_state *st)
+{
+    ask->lock.type = LOCK_UNLOCK;
+    if (!st->local) {
+        lock_send(ask, st);
+        return;
+    }
+    if (locks_set(&st->own, &ask->lock) == 0) /* else there is no room to split one: it ends with its file */
+        lock_have(ask, st);
+    call_finish(&ask->call, 0);
+}
+
 static void lock_answer(struct lock_call *ask, struct lock_state *st, const struct lock_res *res)
 {
     struct tc_call *call = &ask->call;
@@ -429,8 +453,12 @@ static void lock_answer(struct lock_call *ask, struct lock_state *st, const stru
         maybe_known(st, &ask->lock);
         st->again = 0;
         lock_have(ask, st);
-        /* The caller has gone meanwhile, or the file has failed while this waited to be sent: nobody would unlock it (9.3). */
-        if ((call->answered || call->file->failed) && ask->lock.type != LOCK_UNLOCK) {
+        if (call->answered && ask->lock.type != LOCK_UNLOCK) {
+            take_back(ask, st);
+            return;
+        }
+        /* The file has failed while this waited to be sent: nobody would unlock it (9.3). */
+        if (call->file->failed && ask->lock.type != LOCK_UNLOCK) {
             unlock_unasked(call->c, call->file, &ask->lock);
             call_finish(call, -TC_E_IO);
             return;
@@ -489,9 +517,16 @@ static void lock_send(struct lock_call *ask, struct lock_state *st)
 static void unlock_saved(void *arg, int status TC_UNUSED)
 {
     struct lock_call *ask = arg;
+    struct lock_state *st = ask->call.ino->locks;
 
-    ask->call.ino->lock_saves = false;
-    lock_send(ask, ask->call.ino->locks);
+    st->saves = false;
+    if (!ask->call.answered || ask->lock.type == LOCK_UNLOCK) {
+        lock_send(ask, st);
+        return;
+    }
+    st->busy = ask->call.busy = false; /* its caller has given up, and keeps the lock that it has */
+    call_finish(&ask->call, 0);
+    state_changed(st);
 }
 
 static void lock_tick(struct tc_call *call)
@@ -528,7 +563,7 @@ static void lock_tick(struct tc_call *call)
         lock_blocked(ask, st, other);
         return;
     }
-    owes = !ask->test && l->type != LOCK_EXCLUSIVE && has_exclusive(st, l) && inode_unsaved(st->ino) && TC_RULE(LOCKS_SAVE);
+    owes = !ask->test && is_unsaved(st->ino) && gives_up(st, l) && TC_RULE(LOCKS_SAVE);
     if (owes && !st->local) {
         call->busy = true;
         save_first(st, unlock_saved, ask);
@@ -594,8 +629,9 @@ struct tc_call *tc_lock_test(struct tc_client *c, struct tc_file *f, const struc
 bool tc_lock_held(const struct tc_file *f, uint64_t owner, enum lock_family family)
 {
     const struct lock_state *st = f->ino->locks;
+    const struct file_lock l = {.owner = owner, .family = (uint8_t)family};
 
-    return st && (st->busy || st->turn.head || may_own(st, &(struct file_lock){.owner = owner, .family = (uint8_t)family}));
+    return st && ((st->busy && !st->saves) || st->turn.head || may_own(st, &l));
 }
 
 /* The last reference of the caller's is gone: so is whatever was locked through @f and not unlocked by a close before. */

@@ -420,6 +420,8 @@ static void rename_saved(void *arg, int status)
     status = replace_saved(mv->call.c, mv->saved, status);
     if (status != 0 || mv->call.answered)
         call_finish(&mv->call, status);
+    else if (mv->call.ino->lost || mv->to->lost) /* meanwhile: it says so */
+        call_wake(&mv->call);
     else
         rename_send(mv);
 }

@@ -181,7 +181,7 @@ struct syncing {
 /* True: the call waits. False: everything as of the first step is durable, or *ret_status says what failed. */
 bool sync_step(struct tc_call *call, struct syncing *s, int *ret_status);
 /* As fsync, of all that is here of @i, whoever wrote it; nobody's error is reported by it. */
-void inode_sync(struct tc_client *c, struct inode *i, tc_status_fn *fn, void *arg);
+struct tc_call *inode_sync(struct tc_client *c, struct inode *i, tc_status_fn *fn, void *arg);
 
 /* ---- seek.c ---- */
 

@@ -30,15 +30,19 @@ struct inode *replace_found(struct tc_client *c, struct inode *from, const char 
     if (!TC_RULE(REPLACE_SAVED) || !dir_find(c, from, name, &moved) || !moved || (dir_find(c, to, new_name, &there) && !there))
         return NULL;
     i = inode_find(c, moved);
-    return i && (i->x || i->saved) ? i : NULL;
+    return i && (i->x || i->saved || i->unheard) ? i : NULL;
 }
 
 int replace_saved(struct tc_client *c, uint64_t ino, int status)
 {
-    const struct inode *i = inode_find(c, ino);
+    struct inode *i = inode_find(c, ino);
 
-    if (status == 0 && i && i->x && i->x->gave_up)
+    if (status != 0 || !i)
+        return status;
+    if (i->x && i->x->gave_up)
         return i->write_error ? i->write_error : -TC_E_IO; /* the old content is the better one */
+    status = i->unheard; /* so it is if the data was dropped with its X, and nobody knows */
+    i->unheard = 0;
     return status;
 }
 

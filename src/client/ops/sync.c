@@ -92,13 +92,13 @@ struct tc_call *tc_fsync(struct tc_client *c, struct tc_file *f, tc_status_fn *f
     return call_start(call);
 }
 
-void inode_sync(struct tc_client *c, struct inode *i, tc_status_fn *fn, void *arg)
+struct tc_call *inode_sync(struct tc_client *c, struct inode *i, tc_status_fn *fn, void *arg)
 {
     struct tc_call *call = call_new(&c->calls, &fsync_kind, arg);
 
     call->fn.status = fn;
     call_pin(call, i);
-    (void)call_start(call);
+    return call_start(call);
 }
 
 static void flush_tick(struct tc_call *call)
@@ -133,13 +133,16 @@ struct tc_call *tc_flush(struct tc_client *c, struct tc_file *f, tc_status_fn *f
 struct names_call {
     struct tc_call call; /* call.ino: the directory, or NULL */
     uint64_t op;         /* of the stream: settled, and all before it */
+    uint64_t losses;     /* of the stream when it began */
 };
 
 static void names_tick(struct tc_call *call)
 {
-    if (stream_wait(call, container_of(call, struct names_call, call)->op))
+    const struct names_call *n = container_of(call, struct names_call, call);
+
+    if (stream_wait(call, n->op))
         return;
-    call_finish(call, call->ino && call->ino->lost ? -TC_E_IO : 0);
+    call_finish(call, (call->ino ? call->ino->lost : call->c->stream->losses != n->losses) ? -TC_E_IO : 0);
     if (call->ino)
         call->ino->lost = false;
 }
@@ -205,6 +208,7 @@ static void sync_tick(struct tc_call *call)
 
         names->fn.status = file_synced;
         container_of(names, struct names_call, call)->op = stream_next(c) - 1;
+        container_of(names, struct names_call, call)->losses = c->stream->losses;
         s->pending++;
         (void)call_start(names);
     }

@@ -279,7 +279,8 @@ static void mapped_written(void *arg, int status, size_t len TC_UNUSED, uint64_t
 
     if (status != 0) { /* to msync, fsync and close of whoever has it open */
         DL_FOREACH(i->files, f)
-        f->error = f->error ? f->error : status;
+        file_fails(f, status, false);
+        i->unheard = status;
     }
     i->c->mapped--;
     if (--i->mapped == 0)

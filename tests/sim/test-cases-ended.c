@@ -1,0 +1,245 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Scripted cases: calls that wait while their session ends (PROTOCOL 2.4, 11.4, 11.9). Client 0 has a lock and a directory of its own,
+ * and is cut off. Client 1 wants the lock, which ends the session.
+ */
+#include <string.h>
+#include <sys/stat.h>
+
+#include "client/inodes/stream.h"
+#include "common/keep.h"
+#include "sim/scene.h"
+
+static struct {
+    uint64_t dir, old; /* "a" in it, with LEN bytes that are synced */
+    uint64_t number;   /* of the file that has the lock */
+    actor_fn *then;
+} it;
+
+static int file_made(struct actor *a, const char *name, struct tc_file **ret)
+{
+    static const uint8_t data[LEN] = {1};
+    int r = a_make(a, it.dir, name, S_IFREG | 0644, true);
+
+    if (r == 0)
+        r = a_open(a, a->ino, TC_OPEN_WRITE, ret);
+    return r ? r : a_write(a, *ret, data, LEN, 0, false);
+}
+
+static void holder(struct actor *a)
+{
+    struct scene *s = a->arg;
+    struct file_lock l = {.owner = 1, .end = LOCK_END, .type = LOCK_EXCLUSIVE};
+    struct tc_file *f = NULL;
+
+    ck_assert_int_eq(make_file(a, 1), 0);
+    it.number = tc_file_number(a->cl->tc, s->f, 0);
+    ck_assert_int_eq(a_lock(a, s->f, &l, 0), 0);
+    ck_assert_int_eq(a_make(a, tc_client_root(a->cl->tc), "d", S_IFDIR | 0755, true), 0);
+    it.dir = a->ino;
+    actor_sleep(a, 100 * NS_PER_MS); /* numbers for inodes have come */
+    ck_assert_int_eq(file_made(a, "a", &f), 0);
+    it.old = a->ino;
+    ck_assert_int_eq(a_fsync(a, f), 0);
+    tc_release(a->cl->tc, f);
+    s->stale = true;
+    it.then(a);
+    s->ended = true;
+}
+
+static void taker(struct actor *a)
+{
+    struct scene *s = a->arg;
+    struct file_lock l = {.owner = 2, .end = LOCK_END, .type = LOCK_EXCLUSIVE};
+    struct tc_file *f;
+
+    s->replaced = actor_ready(a) && a_open(a, s->ino, TC_OPEN_WRITE, &f) == 0 && a_lock(a, f, &l, 30 * NS_PER_S) == 0;
+}
+
+/* Client 0 does @then, which cuts it off. What that waited for has ended afterwards. */
+static void session_ends(struct scene *s, actor_fn *then)
+{
+    *s = (struct scene){.behind = true};
+    it.then = then;
+    ck_assert(scene_start(s, 2, NULL));
+    client_kill(&s->c->clients[0]);
+    ck_assert_int_eq(keep_open(-1, &s->c->clients[0].keep), 0);
+    client_boot(&s->c->clients[0]);
+    actor_new(&s->c->clients[0], holder, s);
+    ck_assert(scene_wait(s, &s->stale, 3000));
+    scene_run(s, 3000);
+    actor_new(&s->c->clients[1], taker, s);
+    ck_assert(scene_wait(s, &s->replaced, 30000));
+    scene_run(s, 3000);
+    s->holds[0].times = 0;
+    scene_cut(s, 0, true, true, false);
+    ck_assert(scene_wait(s, &s->ended, 10000));
+}
+
+static void cut(struct actor *a)
+{
+    scene_cut(a->arg, 0, true, true, true);
+}
+
+static void looker(struct actor *a)
+{
+    struct scene *s = a->arg;
+
+    s->written = actor_ready(a) && a_lookup(a, it.dir, "a") == 0 && a->ino == it.old && a->size == LEN;
+}
+
+static bool old_is_there(struct scene *s)
+{
+    s->written = false;
+    actor_new(&s->c->clients[1], looker, s);
+    return scene_wait(s, &s->written, 10000);
+}
+
+static void syncs_a_file(struct actor *a)
+{
+    struct scene *s = a->arg;
+    struct tc_file *f = NULL;
+
+    cut(a);
+    ck_assert_int_eq(a_make(a, it.dir, "late", S_IFREG | 0644, true), 0);
+    ck_assert_int_eq(a_open(a, a->ino, TC_OPEN_WRITE, &f), 0);
+    s->status = a_fsync(a, f);
+}
+
+static void syncs_all(struct actor *a)
+{
+    struct scene *s = a->arg;
+
+    cut(a);
+    ck_assert_int_eq(a_make(a, it.dir, "late", S_IFDIR | 0755, true), 0);
+    s->status = a_sync(a);
+}
+
+/* "a" is a new file to this mount, and the old one to the group. */
+static void removes_the_new(struct actor *a)
+{
+    struct scene *s = a->arg;
+
+    cut(a);
+    ck_assert_int_eq(a_rename(a, it.dir, "a", it.dir, "b", 0), 0);
+    ck_assert_int_eq(a_make(a, it.dir, "a", S_IFREG | 0644, true), 0);
+    actor_sleep(a, 2500 * NS_PER_MS); /* it answers nothing itself any more */
+    s->status = a_unlink(a, it.dir, "a", false);
+}
+
+/* The group has made the file, and its data never leaves. */
+static void replaces(struct actor *a)
+{
+    struct scene *s = a->arg;
+    struct tc_file *f = NULL;
+
+    scene_cut(s, 0, false, true, true);
+    ck_assert_int_eq(file_made(a, "new", &f), 0);
+    tc_release(a->cl->tc, f);
+    actor_sleep(a, 100 * NS_PER_MS);
+    cut(a);
+    s->status = a_rename(a, it.dir, "new", it.dir, "a", 0);
+}
+
+static void fails(actor_fn *then)
+{
+    struct scene s;
+
+    session_ends(&s, then);
+    ck_assert_int_eq(s.status, -TC_E_IO);
+    ck_assert(old_is_there(&s));
+}
+
+/* The next session counts its operations anew: the fsync waits for none of them. */
+START_TEST(fsync_waits)
+{
+    fails(syncs_a_file);
+}
+END_TEST
+
+START_TEST(sync_waits)
+{
+    fails(syncs_all);
+}
+END_TEST
+
+START_TEST(unlink_waits)
+{
+    fails(removes_the_new);
+}
+END_TEST
+
+START_TEST(rename_waits)
+{
+    fails(replaces);
+}
+END_TEST
+
+static void left(void *arg, int status)
+{
+    struct scene *s = arg;
+
+    s->status = status;
+    s->done = 1;
+}
+
+static void leaves(struct actor *a)
+{
+    struct scene *s = a->arg;
+
+    actor_sleep(a, 100 * NS_PER_MS);
+    ck_assert_int_eq(a_sync(a), 0);
+    own_end_all(a->cl->tc);
+    actor_sleep(a, 2000 * NS_PER_MS); /* it holds nothing but its lock */
+    cut(a);
+    actor_sleep(a, 2500 * NS_PER_MS);
+    tc_client_shutdown(a->cl->tc, 60000, left, s);
+    while (!s->done)
+        actor_sleep(a, 10 * NS_PER_MS);
+}
+
+/* There is no session to close any more. */
+START_TEST(unmount_waits)
+{
+    struct scene s;
+
+    session_ends(&s, leaves);
+    ck_assert_int_eq(s.status, 0);
+}
+END_TEST
+
+static void goes_on(struct actor *a)
+{
+    struct scene *s = a->arg;
+
+    ck_assert(actor_ready(a));
+    s->f = tc_file_of(a->cl->tc, it.number);
+    ck_assert_int_eq(a_write(a, s->f, "x", 1, 0, false), -TC_E_IO);
+    s->status = a_fsync(a, s->f);
+    s->ended = true;
+}
+
+/* The lock is lost, and then the daemon is another. The file stays failed, and its fsync is told once. */
+START_TEST(told_by_the_next_process)
+{
+    struct scene s;
+
+    session_ends(&s, cut);
+    scene_run(&s, 3000);
+    for (unsigned n = 0; n < 2; n++) {
+        client_kill(&s.c->clients[0]);
+        client_boot(&s.c->clients[0]);
+        s.ended = false;
+        actor_new(&s.c->clients[0], goes_on, &s);
+        ck_assert(scene_wait(&s, &s.ended, 10000));
+        ck_assert_int_eq(s.status, n ? 0 : -TC_E_IO);
+    }
+}
+END_TEST
+
+int main(void)
+{
+    const TTest *const tests[] = {fsync_waits, sync_waits, unlink_waits, rename_waits, unmount_waits, told_by_the_next_process};
+
+    return cases_run("a session ends", tests, ARRAY_SIZE(tests));
+}
