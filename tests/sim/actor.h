@@ -13,7 +13,7 @@
 struct actor;
 typedef void actor_fn(struct actor *a);
 
-enum { ACTOR_READ_MAX = 1 << 18, ACTOR_ENTRIES_MAX = 512, ACTOR_NAME_MAX = 40 };
+enum { ACTOR_READ_MAX = 1 << 18, ACTOR_ENTRIES_MAX = 2048, ACTOR_NAME_MAX = 40 };
 
 struct actor_entry {
     char name[ACTOR_NAME_MAX];

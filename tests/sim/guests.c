@@ -102,7 +102,7 @@ static void guest_main(struct actor *a)
         return;
     if (g->kind == GUEST_OF_SHARE && a_getattr(a, INO_ROOT) == 0)
         cluster_fail(a->c, "%s, whose key is for one directory, sees the root", g->name);
-    if (g->kind != GUEST_READER)
+    if (g->kind != GUEST_READER && a->cl->tc)
         write_on(a, g);
     while (goes_on(a)) {
         if (a->cl->ready)

@@ -218,7 +218,7 @@ static struct file_lock whole_of(unsigned family, unsigned type)
 /* Of its family's counter: 0, or it is over with this file. */
 static int counter_read(struct actor *a, struct lockers *t, struct locker *k, unsigned family, uint64_t *ret)
 {
-    uint64_t acked = t->counters[k->file][family].acked;
+    uint64_t acked = MAX(t->counters[k->file][family].acked, t->counters[k->file][family].n); /* as of now: the lock may be lost */
     int r = a_read(a, k->f, family * COUNTER_AT, sizeof *ret);
 
     if (r) {
@@ -227,7 +227,7 @@ static int counter_read(struct actor *a, struct lockers *t, struct locker *k, un
         return r;
     }
     memcpy(ret, a->data, sizeof *ret);
-    if (*ret < acked || *ret < t->counters[k->file][family].n)
+    if (*ret < acked)
         cluster_fail(a->c, "locks%u: client %u reads %" PRIu64 " in family %u, %" PRIu64 " was acknowledged", k->file,
                      a->cl->index, *ret, family, acked);
     return a->c->failed ? -1 : 0;

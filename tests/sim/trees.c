@@ -26,6 +26,7 @@ struct tree {
     uint64_t dir;         /* its inode */
     uint64_t ghost_until; /* UNSURE: something may still be done to it */
     bool busy, held;
+    bool restored; /* what was in it may have ended in the trash, for want of room */
 };
 
 struct trees {
@@ -236,12 +237,15 @@ static void tree_turn(struct actor *a, struct trees *t, struct tree *x)
         r = a_restore(a, t->parent, x->name, t->parent, x->name);
         if (r == 0)
             x->dir = a->ino;
+        x->restored = true;
         judge(a, x, r, THERE, "restore");
     } else if (sim_below(&a->rng, 3) && is_old(a, t, x)) {
         judge(a, x, tree_remove_listed(a, t, x), REMOVED, "remove");
     } else {
         r = tree_check(a, t->parent, x->name, x->files);
-        if (r && !outcome_unknown(a, r, "reading a tree"))
+        if (x->restored && no_room(a, r))
+            x->state = NONE;
+        else if (r && !outcome_unknown(a, r, "reading a tree"))
             cluster_fail(a->c, "%s: %s", x->name, tc_error_name(r));
     }
 }
@@ -303,7 +307,7 @@ void trees_verify(struct actor *a, struct trees *t)
             r = tree_mend(a, t, x);
         if (r == 0)
             r = tree_check(a, t->parent, x->name, x->files);
-        if (no_room(a, r) && !t->view)
+        if (no_room(a, r) && (!t->view || x->restored))
             x->state = NONE;
         else if (r && !(t->view && outcome_unknown(a, r, "reading a tree")))
             cluster_fail(a->c, "%s%s: %s when all is read", x->name, t->view ? " in a snapshot" : "", tc_error_name(r));

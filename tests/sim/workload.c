@@ -260,8 +260,19 @@ static void verify_main(struct actor *a)
         shots_verify(a, w->shots);
 }
 
+static bool all_clients_run(struct cluster *c)
+{
+    for (unsigned i = 0; i < c->opt.n_client; i++) {
+        if (!c->clients[i].tc)
+            return false;
+    }
+    return true;
+}
+
 bool workload_verify(struct workload *w)
 {
+    if (!all_clients_run(w->c)) /* one that ended last comes back by itself: else it would verify nothing */
+        (void)cluster_run(w->c, sim_now(w->c->s) + w->c->opt.settle_ns, all_clients_run);
     for (unsigned i = 0; i < w->c->opt.n_client && !w->c->failed; i++) {
         actor_new(&w->c->clients[i], verify_main, w);
         if (!cluster_run(w->c, sim_now(w->c->s) + w->c->opt.settle_ns, workload_ended))
