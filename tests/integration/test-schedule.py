@@ -88,7 +88,7 @@ def full():
                     member.start()
             said('create', m, 'mine')
             said('schedule', m, 'hourly')
-            fill('large', 110)
+            fill('large', 122)  # nearly full, however small the journals are
             hour()
             wait_until('the first', lambda: len(names()) == 2, 60)
             oldest = names()[1]

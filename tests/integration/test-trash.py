@@ -274,15 +274,16 @@ def nearly_full():
         for i in range(40):
             written('%s/f%d' % (m.path, i), data)
         time.sleep(1.1)  # they are worth keeping
+        wait_until('not nearly full yet', lambda: free() > 130)
         for i in range(40):
             os.unlink('%s/f%d' % (m.path, i))
         wait_until('all in the trash', lambda: len(listed(m.path)) == 40)
         with open(c.data('storage-1') + '/other', 'wb') as other:
             def lacks():
-                other.write(bytes(min(max(free() - 118, 1), 16) << 20))  # nearly full: below a quarter
+                other.write(bytes(min(max((free() - 118) // 3, 1), 16) << 20))  # nearly full: below a quarter
                 other.flush()
                 return len(listed(m.path)) < 40
-            wait_until('some of it goes', lacks, 60, 0.8)
+            wait_until('some of it goes', lacks, 90, 0.8)
         wait_until('room', lambda: free() > 120)
         time.sleep(3)  # more would have gone by now
         left = len(listed(m.path))

@@ -176,6 +176,7 @@ struct lead {
         uint64_t next;  /* look */
         uint64_t tried; /* the directory that had its turn last */
         uint64_t room_next;
+        uint64_t lacks_since; /* a store lacks room, and the trash was empty then; 0: no */
     } schedule; /* server_schedule.c */
     /* server_quota.c */
     struct {
@@ -196,7 +197,7 @@ struct lead {
     struct {
         uint64_t next;      /* look */
         uint64_t until, id; /* the last that went */
-        uint64_t gc_at;     /* stores had something to remove */
+        uint64_t gc_at;     /* names ended, or the stores had removed something */
         uint64_t early_at;  /* something went before its time; */
         uint64_t going;     /* bytes of that which may still be in the stores */
         bool dropping;
@@ -668,6 +669,7 @@ void session_sleep_tick(struct meta_server *s, struct meta_session *x, uint64_t 
 void sessions_silent_tick(struct meta_server *s, uint64_t now); /* what silent sessions take up has a limit */
 
 /* ---- server_reap.c ---- */
+bool reap_waits(struct meta_server *s); /* there are orphans, and this leader may not reap yet */
 void reap_tick(struct meta_server *s, uint64_t now);
 
 /* ---- server_trash.c ---- */

@@ -51,12 +51,18 @@ static void reap_held(struct meta_server *s, uint64_t ino)
     }
 }
 
+bool reap_waits(struct meta_server *s)
+{
+    uint64_t any;
+
+    return !s->lead->settled && fsm_orphans(s->fsm, 0, &any, 1) > 0;
+}
+
 static void reap_unsettled(struct meta_server *s)
 {
     struct meta_session *x, *tmp;
-    uint64_t any;
 
-    if (fsm_orphans(s->fsm, 0, &any, 1) == 0)
+    if (!reap_waits(s))
         return;
     HASH_ITER(hh, s->lead->sessions, x, tmp)
     {

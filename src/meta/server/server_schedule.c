@@ -17,7 +17,7 @@
 #define LATE_NS (300 * NS_PER_S) /* then status says so */
 #define LATE_CURE "mend what else is wrong here; tercet snapshot create there says what stands in its way"
 #define ROOM_NS (60 * NS_PER_S)  /* in which the stores tell what came back */
-#define TRASH_NS (10 * NS_PER_S) /* the same for the last of the trash, also of the leader before */
+#define TRASH_NS (3 * NS_PER_S)  /* the same for the last of the trash */
 
 static void made(struct meta_server *s, struct meta_op *op, int status)
 {
@@ -52,14 +52,18 @@ static void make_room(struct meta_server *s, uint64_t now)
     struct lead *l = s->lead;
     struct fsm_snapshot ended;
     struct cmd_schedule cmd;
-    uint64_t names, blocks, orphan;
+    uint64_t names, blocks;
 
-    if (now < l->schedule.room_next || now < MAX(l->began, l->trash.early_at) + TRASH_NS || !stores_lack(s))
+    if (!stores_lack(s) || reap_waits(s)) {
+        l->schedule.lacks_since = 0;
         return;
-    if (!l->settled && fsm_orphans(s->fsm, 0, &orphan, 1) > 0) /* their room is still to come */
-        return;
+    }
     fsm_trash_room(s->fsm, &names, &blocks);
-    if (names || fsm_snapshot_ended(s->fsm, &ended) || !fsm_schedule_spare(s->fsm, &cmd))
+    if (!names && !l->schedule.lacks_since)
+        l->schedule.lacks_since = now;
+    if (names || now < l->schedule.room_next || now < l->schedule.lacks_since + TRASH_NS)
+        return;
+    if (fsm_snapshot_ended(s->fsm, &ended) || !fsm_schedule_spare(s->fsm, &cmd))
         return;
     LOG_INFO("meta", "room is needed: a scheduled snapshot goes before its time", "snapshot=%u", cmd.drop);
     if (internal_propose(s, CMD_SCHEDULE, &cmd_schedule_schema, &cmd, NULL, NULL) == 0)

@@ -297,6 +297,7 @@ static void trim_applied(struct meta_server *s, struct meta_op *op, int status)
     (void)op;
     (void)status;
     s->lead->gc_trim_inflight = false;
+    s->lead->trash.gc_at = env_now(s->env);
 }
 
 static bool holds_groups(struct meta_server *s, uint64_t store)

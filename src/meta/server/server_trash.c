@@ -52,6 +52,7 @@ static void due_applied(struct meta_server *s, struct meta_op *op, int status)
     (void)op;
     (void)status;
     s->lead->trash.dropping = false;
+    s->lead->trash.gc_at = env_now(s->env);
 }
 
 /*
@@ -65,7 +66,7 @@ static uint64_t wanted(struct meta_server *s, uint64_t now)
     uint64_t names, blocks, first, last, lack;
     uint32_t other, n_stores;
 
-    if (!l->settled && l->trash.going) /* nothing is reaped so long: it has not begun to go */
+    if (l->trash.going && reap_waits(s)) /* it has not begun to go */
         l->trash.early_at = now;
     fsm_trash_room(s->fsm, &names, &blocks);
     if (!names)
@@ -73,9 +74,7 @@ static uint64_t wanted(struct meta_server *s, uint64_t now)
     if (names > NAMES_MAX || !replica_has_room(s->replica, &other))
         return UINT64_MAX; /* as many as fit into one entry */
     fsm_gc_range(s->fsm, &first, &last);
-    if (first <= last)
-        l->trash.gc_at = now;
-    if (now > l->trash.early_at + GONE_NS || now > MAX(l->trash.early_at, l->trash.gc_at) + TOLD_NS)
+    if (now > l->trash.early_at + GONE_NS || (first > last && now > MAX(l->trash.early_at, l->trash.gc_at) + TOLD_NS))
         l->trash.going = 0;
     (void)fsm_stores(s->fsm, &n_stores);
     lack = stores_lack(s) * MAX(1, n_stores / MAX(1, g->n));
