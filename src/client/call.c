@@ -96,6 +96,7 @@ void call_deadline(struct tc_call *call, uint64_t at)
     struct calls *calls = call->calls;
 
     call->deadline = at;
+    call->own_deadline = true;
     if (!env_timer_armed(&calls->timer))
         env_timer_set(calls->env, &calls->timer, env_now(calls->env) + 100 * NS_PER_MS);
 }
@@ -334,7 +335,7 @@ static void check_deadlines(struct env_timer *t)
         if (call->deadline == UINT64_MAX || call->finished || call->answered)
             continue;
         if (now >= call->deadline) {
-            calls->gave_up_at = now;
+            calls->gave_up_at = call->own_deadline ? calls->gave_up_at : now;
             call_give_up(call, -TC_E_DEADLINE);
         } else {
             more = true;

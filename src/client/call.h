@@ -52,6 +52,7 @@ struct tc_call {
     bool counted;    /* somebody outside asked for it */
     int status;
     uint64_t deadline;
+    bool own_deadline; /* it says nothing of the servers when that passes */
     uint64_t began;  /* env_now(); if counted */
     uint64_t behalf; /* as calls.behalf */
     union { /* NULL: nobody wants to know */

@@ -316,6 +316,35 @@ START_TEST(made_once_in_another_session)
 }
 END_TEST
 
+static void plain_reader(struct actor *a)
+{
+    struct scene *s = a->arg;
+
+    s->ended = read_file(a, it.len) == 0 && a->len == it.len;
+}
+
+/* Two processes in a row have died over the answer that brought X. The leader grants no S to who holds X: it is asked for anew. */
+START_TEST(unknown_x)
+{
+    struct scene s = {0};
+    struct tc_client *c;
+
+    begin(&s, 1);
+    another_process(&s);
+    it.len = 10;
+    actor_new(&s.c->clients[0], writer, &s);
+    ck_assert(scene_wait(&s, &s.written, 3000));
+    c = s.c->clients[0].tc;
+    scene_run(&s, 5000); /* its X has ended */
+    lease_get(c, inode_find(c, s.ino), LEASE_X);
+    scene_run(&s, 100);
+    tc_release(c, s.f);
+    lease_lost(c, inode_find(c, s.ino), 0);
+    actor_new(&s.c->clients[0], plain_reader, &s);
+    ck_assert(scene_wait(&s, &s.ended, 5000));
+}
+END_TEST
+
 static void brief_locker(struct actor *a)
 {
     struct scene *s = a->arg;
@@ -665,6 +694,7 @@ int main(void)
                                   unanswered_for_long,
                                   made_once_in_another_session, granted,
                                   lock_under_way,
+                                  unknown_x,
                                   first_batch,
                                   names_behind,
                                   behind_once,

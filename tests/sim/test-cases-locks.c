@@ -332,6 +332,29 @@ START_TEST(cancelled_and_again)
 }
 END_TEST
 
+/* A close has sent its unlock, and the session ends. The owner's lock in the next session is not met by that unlock. */
+START_TEST(closed_and_again)
+{
+    struct scene s;
+
+    begin(&s, 2);
+    ck_assert_int_eq(lock(&hands[1], LOCK_SHARED, 50, 59), 0);
+    ck_assert_int_eq(lock(&hands[0], LOCK_EXCLUSIVE, 0, 9), 0);
+    scene_cut(&s, 0, true, true, true);
+    (void)act(&hands[0], OP_RELEASE);
+    hands[0].f = tc_file_new(s.c->clients[0].tc, s.ino, TC_OPEN_READ | TC_OPEN_WRITE);
+    scene_run(&s, 2500);
+    lock_begin(&hands[0], LOCK_EXCLUSIVE, 20, 29, 0);
+    lock_begin(&hands[1], LOCK_EXCLUSIVE, 0, 9, 30000);
+    ck_assert_int_eq(end_of(&hands[1]), 0);
+    scene_cut(&s, 0, true, true, false);
+    ck_assert_int_eq(end_of(&hands[0]), 0);
+    scene_run(&s, 300);
+    ck_assert_int_eq(lock(&hands[1], LOCK_EXCLUSIVE, 20, 29), -TC_E_AGAIN);
+    end(&s);
+}
+END_TEST
+
 /* Two ask at the same moment: one has it. */
 START_TEST(two_at_once)
 {
@@ -454,7 +477,8 @@ int main(void)
 {
     const TTest *const tests[] = {told_of_a_deadlock, recalled, calls_wait, leader_dies_after_recall, answer_is_lost, cancelled_under_way, two_at_once,
                                   stale_recall, idle_and_again, waits_through_a_failed_file, holder_of_l_cut_off, holder_cut_off,
-                                  saved_before_unlock, saved_before_end_of_l, only_member_stands_still, cancelled_and_again};
+                                  saved_before_unlock, saved_before_end_of_l, only_member_stands_still, cancelled_and_again,
+                                  closed_and_again};
 
     return cases_run("cases-locks", tests, ARRAY_SIZE(tests));
 }

@@ -272,6 +272,8 @@ struct inode {
     bool stepping; /* inside recall_progress() */
     unsigned hidden;     /* appends whose place is being dropped outside: attributes show shown_size */
     uint64_t shown_size;
+    unsigned ungranted; /* answers in a row that brought no lease */
+    unsigned unlocks;   /* of its locks, that no caller waits for (locks.c) */
     int unheard;       /* an error that no caller was told yet: whoever opens the file hears of it, too */
     bool kernel_pages; /* data was given out that may be cached outside */
     /* Until when attributes of this inode, names of this directory, may be cached outside (outside.c). */

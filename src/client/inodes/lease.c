@@ -186,6 +186,7 @@ static void lease_get_done(struct rpc *r, int status, const void *res)
             cacheable = lease_take_grant(c, i, &e->grant, r, e->has_attr ? &e->attr : NULL);
         if (e->has_attr)
             inode_take_attr(c, i, &e->attr, cacheable, false);
+        i->ungranted = e->has_grant ? 0 : i->ungranted + 1;
         if (!e->has_grant) { /* not now: a recall is under way */
             i->get_timer.fn = get_again;
             env_timer_set(c->env, &i->get_timer, env_now(c->env) + 10 * NS_PER_MS);
@@ -203,10 +204,24 @@ static void lease_get_done(struct rpc *r, int status, const void *res)
     inode_unpin(c, i);
 }
 
+#define UNGRANTED_MAX 100u /* a second */
+
+/* The leader grants nothing to who holds X. A process before may have got it, and died before it could note that. */
+static bool may_hold_x(const struct tc_client *c, const struct inode *i)
+{
+    return i->ungranted >= UNGRANTED_MAX && c->link.resume && S_ISREG(i->attr.mode) && !c->link.read_only && !ino_is_view(i->ino);
+}
+
 void lease_get(struct tc_client *c, struct inode *i, uint32_t kind)
 {
-    struct lease_get_req req = {.ino = i->ino, .want = kind, .after = kind == LEASE_X && i->saved ? i->saved->x.epoch : 0};
+    struct lease_get_req req = {.ino = i->ino};
 
+    if (may_hold_x(c, i)) {
+        kind = LEASE_X;
+        i->ungranted = 0;
+    }
+    req.want = kind;
+    req.after = kind == LEASE_X && i->saved ? i->saved->x.epoch : 0;
     i->getting = kind;
     i->get_stamp = i->recall_count;
     inode_pin(i);

@@ -347,13 +347,22 @@ static void lock_other(struct lock_call *ask, const struct file_lock *other)
     call_finish(&ask->call, 0);
 }
 
-/* Nobody waits for it, and for no time it would be given up: the lock would stay. */
+static void unlocked_unasked(void *arg, int status TC_UNUSED)
+{
+    struct inode *i = arg;
+
+    if (--i->unlocks == 0 && i->locks)
+        state_changed(i->locks);
+}
+
+/* Nobody waits for it, and for no time it would be given up: the lock would stay. No lock overtakes it: its owner may ask again. */
 static void unlock_unasked(struct tc_client *c, struct tc_file *f, const struct file_lock *l)
 {
     struct file_lock none = *l;
 
     none.type = LOCK_UNLOCK;
-    tc_lock(c, f, &none, false, NULL, NULL)->deadline = UINT64_MAX;
+    f->ino->unlocks++;
+    tc_lock(c, f, &none, false, unlocked_unasked, f->ino)->deadline = UINT64_MAX;
 }
 
 #define RING_MAX 10u
@@ -410,16 +419,21 @@ static void maybe_known(struct lock_state *st, const struct file_lock *l)
         st->maybe.n = 0;
 }
 
-static void lock_send(struct lock_call *ask, struct lock_state *st);
+static void unlock_saved(void *arg, int status);
 
 /* The caller has gone, and its lock has come. The unlock keeps the turn: that caller may have asked for the same lock again. */
 static void take_back(struct lock_call *ask, struct lock_state *st)
 {
     ask->lock.type = LOCK_UNLOCK;
     if (!st->local) {
-        lock_send(ask, st);
+        ask->call.busy = true;
+        if (is_unsaved(st->ino))
+            save_first(st, unlock_saved, ask);
+        else
+            unlock_saved(ask, 0);
         return;
     }
+    st->owes = true;
     if (locks_set(&st->own, &ask->lock) == 0) /* else there is no room to split one: it ends with its file */
         lock_have(ask, st);
     call_finish(&ask->call, 0);
@@ -550,6 +564,10 @@ static void lock_tick(struct tc_call *call)
         return;
     st = state_get(call->ino);
     if ((st->busy || st->recalled) && !(st->local && !TC_RULE(LOCKS_WAIT))) {
+        call_wait(call, &st->turn);
+        return;
+    }
+    if (call->ino->unlocks && l->type != LOCK_UNLOCK) {
         call_wait(call, &st->turn);
         return;
     }

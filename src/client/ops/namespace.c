@@ -417,7 +417,8 @@ static void rename_saved(void *arg, int status)
     struct rename_call *mv = arg;
 
     mv->call.busy = false;
-    status = replace_saved(mv->call.c, mv->saved, status);
+    if (!mv->call.answered) /* else nobody would hear what this tells once */
+        status = replace_saved(mv->call.c, mv->saved, status);
     if (status != 0 || mv->call.answered)
         call_finish(&mv->call, status);
     else if (mv->call.ino->lost || mv->to->lost) /* meanwhile: it says so */
