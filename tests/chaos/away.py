@@ -71,6 +71,9 @@ class Machines(Nemesis):
         for n in names:
             with open(os.path.join(top, n), 'w') as f:
                 f.write(text + n)
+        fd = os.open(top, os.O_RDONLY)
+        os.fsync(fd)  # the names alone: those that were written behind may be lost when another needs the directory
+        os.close(fd)
         self.log('%s sleeps, with unsaved files' % os.path.basename(m.path))
         m.signal(signal.SIGSTOP)
         begin = time.monotonic()
