@@ -419,26 +419,6 @@ static void maybe_known(struct lock_state *st, const struct file_lock *l)
         st->maybe.n = 0;
 }
 
-static void unlock_saved(void *arg, int status);
-
-/* The caller has gone, and its lock has come. The unlock keeps the turn: that caller may have asked for the same lock again. */
-static void take_back(struct lock_call *ask, struct lock_state *st)
-{
-    ask->lock.type = LOCK_UNLOCK;
-    if (!st->local) {
-        ask->call.busy = true;
-        if (is_unsaved(st->ino))
-            save_first(st, unlock_saved, ask);
-        else
-            unlock_saved(ask, 0);
-        return;
-    }
-    st->owes = true;
-    if (locks_set(&st->own, &ask->lock) == 0) /* else there is no room to split one: it ends with its file */
-        lock_have(ask, st);
-    call_finish(&ask->call, 0);
-}
-
 static void lock_answer(struct lock_call *ask, struct lock_state *st, const struct lock_res *res)
 {
     struct tc_call *call = &ask->call;
@@ -467,12 +447,8 @@ static void lock_answer(struct lock_call *ask, struct lock_state *st, const stru
         maybe_known(st, &ask->lock);
         st->again = 0;
         lock_have(ask, st);
-        if (call->answered && ask->lock.type != LOCK_UNLOCK) {
-            take_back(ask, st);
-            return;
-        }
-        /* The file has failed while this waited to be sent: nobody would unlock it (9.3). */
-        if (call->file->failed && ask->lock.type != LOCK_UNLOCK) {
+        /* The caller has gone meanwhile, or the file has failed while this waited to be sent: nobody would unlock it (9.3). */
+        if ((call->answered || call->file->failed) && ask->lock.type != LOCK_UNLOCK) {
             unlock_unasked(call->c, call->file, &ask->lock);
             call_finish(call, -TC_E_IO);
             return;
