@@ -37,6 +37,12 @@ static struct tc_call **unused_of(struct calls *calls, const struct call_kind *k
     return &calls->unused[units - 1];
 }
 
+static void deadlines_watch(struct calls *calls)
+{
+    if (!env_timer_armed(&calls->timer))
+        env_timer_set(calls->env, &calls->timer, env_now(calls->env) + 100 * NS_PER_MS);
+}
+
 struct tc_call *call_new(struct calls *calls, const struct call_kind *kind, void *arg)
 {
     struct tc_call **unused = unused_of(calls, kind), *call = *unused;
@@ -59,8 +65,7 @@ struct tc_call *call_new(struct calls *calls, const struct call_kind *kind, void
         /* What a program does at once comes as several calls, one after the other: the first that waited in vain has
          * waited for all of them. */
         call->deadline = now + (calls->gave_up_at && now < calls->gave_up_at + wait ? MIN(wait, GAVE_UP_NS) : wait);
-        if (!env_timer_armed(&calls->timer))
-            env_timer_set(calls->env, &calls->timer, now + 100 * NS_PER_MS);
+        deadlines_watch(calls);
     }
     DL_APPEND(calls->all, call);
     return call;
@@ -93,12 +98,9 @@ struct tc_call *call_start(struct tc_call *call)
 
 void call_deadline(struct tc_call *call, uint64_t at)
 {
-    struct calls *calls = call->calls;
-
     call->deadline = at;
     call->own_deadline = true;
-    if (!env_timer_armed(&calls->timer))
-        env_timer_set(calls->env, &calls->timer, env_now(calls->env) + 100 * NS_PER_MS);
+    deadlines_watch(call->calls);
 }
 
 void call_leave(struct tc_call *call)
