@@ -5,6 +5,8 @@
  */
 #include "common/gcm.h"
 
+#include <string.h>
+
 #include <openssl/err.h>
 #include <openssl/evp.h>
 #include <sodium.h>
@@ -13,13 +15,18 @@
 #include <intel-ipsec-mb.h>
 #endif
 
-/* Each key seals once, so the nonce may always be the same. */
-static const uint8_t nonce[12];
+struct gcm_key {
+#ifdef TC_HAVE_IPSEC_MB
+    _Alignas(64) struct gcm_key_data expanded;
+#endif
+    struct IMB_MGR *vaes; /* NULL: OpenSSL computes, ... */
+    EVP_CIPHER_CTX *ctx;  /* ... and has the key here */
+};
 
 struct gcm {
+    struct gcm_key *once; /* for a key that serves one call */
     EVP_CIPHER *cipher;
-    EVP_CIPHER_CTX *ctx;
-    struct IMB_MGR *vaes; /* NULL: OpenSSL computes */
+    struct IMB_MGR *vaes;
 };
 
 /* ---- ipsec-mb ---- */
@@ -50,19 +57,27 @@ static void vaes_free(struct IMB_MGR *m)
         free_mb_mgr(m);
 }
 
-/* The library answers wrong arguments by doing nothing: all of these are right. */
-static void vaes_run(struct IMB_MGR *m, bool seals, const uint8_t *key, const uint8_t *from, uint8_t *to, uint32_t len, uint8_t *ret_tag)
+/* @key NULL: none. */
+static void vaes_set(struct gcm_key *k, const uint8_t *key)
 {
-    _Alignas(64) struct gcm_key_data expanded;
+    if (key)
+        IMB_AES256_GCM_PRE(k->vaes, key, &k->expanded);
+    else
+        sodium_memzero(&k->expanded, sizeof k->expanded);
+}
+
+/* The library answers wrong arguments by doing nothing: all of these are right. */
+static void vaes_run(struct gcm_key *k, bool seals, const struct gcm_text *t, uint8_t *ret_tag)
+{
     struct gcm_context_data state;
 
-    ASSERT(key && (len == 0 || (from && to)));
-    IMB_AES256_GCM_PRE(m, key, &expanded);
+    ASSERT(t->nonce && (t->len == 0 || (t->from && t->to)) && (t->bound.len == 0 || t->bound.data));
     if (seals)
-        IMB_AES256_GCM_ENC(m, &expanded, &state, to, from, len, nonce, NULL, 0, ret_tag, GCM_TAG_BYTES);
+        IMB_AES256_GCM_ENC(k->vaes, &k->expanded, &state, t->to, t->from, t->len, t->nonce, t->bound.data, t->bound.len, ret_tag,
+                           GCM_TAG_BYTES);
     else
-        IMB_AES256_GCM_DEC(m, &expanded, &state, to, from, len, nonce, NULL, 0, ret_tag, GCM_TAG_BYTES);
-    sodium_memzero(&expanded, sizeof expanded);
+        IMB_AES256_GCM_DEC(k->vaes, &k->expanded, &state, t->to, t->from, t->len, t->nonce, t->bound.data, t->bound.len, ret_tag,
+                           GCM_TAG_BYTES);
     sodium_memzero(&state, sizeof state);
 }
 
@@ -77,27 +92,117 @@ static void vaes_free(struct IMB_MGR *m TC_UNUSED)
 {
 }
 
-static void vaes_run(struct IMB_MGR *m TC_UNUSED, bool seals TC_UNUSED, const uint8_t *key TC_UNUSED, const uint8_t *from TC_UNUSED,
-                     uint8_t *to TC_UNUSED, uint32_t len TC_UNUSED, uint8_t *ret_tag TC_UNUSED)
+static void vaes_set(struct gcm_key *k TC_UNUSED, const uint8_t *key TC_UNUSED)
+{
+    ASSERT(!"this build has ipsec-mb");
+}
+
+static void vaes_run(struct gcm_key *k TC_UNUSED, bool seals TC_UNUSED, const struct gcm_text *t TC_UNUSED, uint8_t *ret_tag TC_UNUSED)
 {
     ASSERT(!"this build has ipsec-mb");
 }
 
 #endif
 
+/* ---- OpenSSL ---- */
+
+/* @key NULL: none. OpenSSL has a key until it gets the next. */
+static void openssl_set(struct gcm_key *k, const uint8_t *key)
+{
+    static const uint8_t none[GCM_KEY_BYTES];
+
+    if (!EVP_EncryptInit_ex2(k->ctx, NULL, key ? key : none, NULL, NULL))
+        ASSERT(!"AES-GCM does not fail");
+}
+
+/* All but the tag. */
+static void openssl_run(struct gcm_key *k, bool seals, const struct gcm_text *t)
+{
+    int n = 0;
+
+    if (!EVP_CipherInit_ex2(k->ctx, NULL, NULL, t->nonce, seals, NULL) ||
+        (t->bound.len && !EVP_CipherUpdate(k->ctx, NULL, &n, t->bound.data, (int)t->bound.len)) ||
+        !EVP_CipherUpdate(k->ctx, t->to, &n, t->from, (int)t->len) || n != (int)t->len)
+        ASSERT(!"AES-GCM does not fail");
+}
+
 /* ---- either ---- */
+
+static void key_set(struct gcm_key *k, const uint8_t *key)
+{
+    if (k->vaes)
+        vaes_set(k, key);
+    else
+        openssl_set(k, key);
+}
+
+struct gcm_key *gcm_key_new(struct gcm *g, const uint8_t key[GCM_KEY_BYTES])
+{
+    struct gcm_key *k = tc_aligned(_Alignof(struct gcm_key), sizeof *k);
+
+    k->vaes = g->vaes;
+    k->ctx = g->vaes ? NULL : EVP_CIPHER_CTX_new();
+    if (!g->vaes && (!k->ctx || !EVP_EncryptInit_ex2(k->ctx, g->cipher, NULL, NULL, NULL)))
+        ASSERT(!"AES-GCM is there");
+    key_set(k, key);
+    return k;
+}
+
+struct gcm_key *gcm_key_free(struct gcm_key *k)
+{
+    if (!k)
+        return NULL;
+    EVP_CIPHER_CTX_free(k->ctx); /* wipes it */
+    sodium_memzero(k, sizeof *k);
+    free(k);
+    return NULL;
+}
+
+void gcm_key_seal(struct gcm_key *k, const struct gcm_text *t)
+{
+    uint8_t *tag = t->to + t->len;
+    int none = 0;
+
+    ASSERT(t->len <= INT32_MAX);
+    if (k->vaes) {
+        vaes_run(k, true, t, tag);
+        return;
+    }
+    openssl_run(k, true, t);
+    if (!EVP_EncryptFinal_ex(k->ctx, tag, &none) || !EVP_CIPHER_CTX_ctrl(k->ctx, EVP_CTRL_AEAD_GET_TAG, GCM_TAG_BYTES, tag))
+        ASSERT(!"AES-GCM does not fail");
+}
+
+bool gcm_key_open(struct gcm_key *k, const struct gcm_text *t)
+{
+    const uint8_t *given = t->from + t->len;
+    uint8_t tag[GCM_TAG_BYTES];
+    int none = 0;
+
+    if (t->len > INT32_MAX)
+        return false;
+    if (k->vaes) {
+        for (size_t i = 0; i < sizeof tag; i++) /* one that was not computed does not fit */
+            tag[i] = (uint8_t)~given[i];
+        vaes_run(k, false, t, tag);
+        return crypto_verify_16(tag, given) == 0;
+    }
+    openssl_run(k, false, t);
+    memcpy(tag, given, sizeof tag);
+    if (EVP_CIPHER_CTX_ctrl(k->ctx, EVP_CTRL_AEAD_SET_TAG, sizeof tag, tag) > 0 && EVP_DecryptFinal_ex(k->ctx, tag, &none) > 0)
+        return true;
+    ERR_clear_error();
+    return false;
+}
 
 struct gcm *gcm_new(enum gcm_library library)
 {
     struct gcm *g = tc_calloc(1, sizeof *g);
 
     g->vaes = library == GCM_FASTEST ? vaes_new() : NULL;
-    if (g->vaes)
-        return g;
-    g->cipher = EVP_CIPHER_fetch(NULL, "AES-256-GCM", NULL);
-    g->ctx = EVP_CIPHER_CTX_new();
-    if (!g->cipher || !g->ctx || !EVP_EncryptInit_ex2(g->ctx, g->cipher, NULL, NULL, NULL))
-        ASSERT(!"AES-GCM is there");
+    g->cipher = g->vaes ? NULL : EVP_CIPHER_fetch(NULL, "AES-256-GCM", NULL);
+    ASSERT(g->vaes || g->cipher);
+    g->once = gcm_key_new(g, NULL);
     return g;
 }
 
@@ -105,8 +210,8 @@ struct gcm *gcm_free(struct gcm *g)
 {
     if (!g)
         return NULL;
+    gcm_key_free(g->once);
     vaes_free(g->vaes);
-    EVP_CIPHER_CTX_free(g->ctx);
     EVP_CIPHER_free(g->cipher);
     free(g);
     return NULL;
@@ -117,48 +222,24 @@ const char *gcm_name(const struct gcm *g)
     return g->vaes ? "ipsec-mb" : "OpenSSL";
 }
 
-/* OpenSSL has a key until it gets the next. */
-static void openssl_forget(struct gcm *g)
-{
-    static const uint8_t none[GCM_KEY_BYTES];
-
-    if (!EVP_EncryptInit_ex2(g->ctx, NULL, none, NULL, NULL))
-        ASSERT(!"AES-GCM does not fail");
-}
+/* Each of these keys seals once, so the nonce may always be the same. */
+static const uint8_t zero_nonce[GCM_NONCE_BYTES];
 
 void gcm_seal(struct gcm *g, const uint8_t key[GCM_KEY_BYTES], const uint8_t *from, uint8_t *to, uint32_t len)
 {
-    int n = 0, end = 0;
-
-    ASSERT(len <= INT32_MAX);
-    if (g->vaes) {
-        vaes_run(g->vaes, true, key, from, to, len, to + len);
-        return;
-    }
-    if (!EVP_EncryptInit_ex2(g->ctx, NULL, key, nonce, NULL) || !EVP_EncryptUpdate(g->ctx, to, &n, from, (int)len) ||
-        !EVP_EncryptFinal_ex(g->ctx, to + n, &end) || !EVP_CIPHER_CTX_ctrl(g->ctx, EVP_CTRL_AEAD_GET_TAG, GCM_TAG_BYTES, to + len))
-        ASSERT(!"AES-GCM does not fail");
-    openssl_forget(g);
+    ASSERT(key);
+    key_set(g->once, key);
+    gcm_key_seal(g->once, &(struct gcm_text){.nonce = zero_nonce, .from = from, .to = to, .len = len});
+    key_set(g->once, NULL);
 }
 
 bool gcm_open(struct gcm *g, const uint8_t key[GCM_KEY_BYTES], uint8_t *data, uint32_t len)
 {
-    uint8_t tag[GCM_TAG_BYTES];
-    int n = 0, end = 0;
     bool fits;
 
-    if (len > INT32_MAX)
-        return false;
-    if (g->vaes) {
-        for (size_t i = 0; i < sizeof tag; i++) /* one that was not computed does not fit */
-            tag[i] = (uint8_t)~data[len + i];
-        vaes_run(g->vaes, false, key, data, data, len, tag);
-        return crypto_verify_16(tag, data + len) == 0;
-    }
-    fits = EVP_DecryptInit_ex2(g->ctx, NULL, key, nonce, NULL) && EVP_DecryptUpdate(g->ctx, data, &n, data, (int)len) &&
-           EVP_CIPHER_CTX_ctrl(g->ctx, EVP_CTRL_AEAD_SET_TAG, GCM_TAG_BYTES, data + len) && EVP_DecryptFinal_ex(g->ctx, data + n, &end);
-    if (!fits)
-        ERR_clear_error();
-    openssl_forget(g);
+    ASSERT(key);
+    key_set(g->once, key);
+    fits = gcm_key_open(g->once, &(struct gcm_text){.nonce = zero_nonce, .from = data, .to = data, .len = len});
+    key_set(g->once, NULL);
     return fits;
 }

@@ -44,6 +44,7 @@ common_sources = files(
   'os_wait.c',
   'own_key.c',
   'reach.c',
+  'records.c',
   'rights.c',
   'schema.c',
   'secure.c',

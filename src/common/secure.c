@@ -7,6 +7,9 @@
  * context OpenSSL refuses every PSK).
  *
  * OpenSSL asks the callbacks for a session up to twice and frees what it gets: they make a new one at each call.
+ *
+ * When the handshake is over, OpenSSL's connection is freed and records.c goes on with its two traffic secrets. That begins with
+ * the first nonce, so OpenSSL must have sent nothing under them.
  */
 #include "common/secure.h"
 
@@ -24,43 +27,34 @@
 #include "common/gcm.h"
 #include "common/le.h"
 #include "common/log.h"
+#include "common/records.h"
 
 #define IDENTITY_MAX 96
 #define PREFIX 5 /* length, and whether a payload's key follows */
 #define HEAD_MAX (9u << 20) /* above wire.h's largest frame */
-#define RECORD_EXTRA 22u /* what TLS adds to a record: header, kind, tag */
-#define KEEPING_MAX 64    /* connections of a process that keep their buffers, 33 KiB each, ... */
-#define KEEPING_FROM 256  /* ... once they have sent so many records */
-#define UPDATE_RECORDS (1u << 20) /* after so many, or ... */
-#define UPDATE_NS (3600 * NS_PER_S) /* ... so long, the sending key is another */
 
 static const uint8_t cipher_id[2] = {0x13, 0x02}; /* TLS_AES_256_GCM_SHA384 */
 
 struct secure_home {
     SSL_CTX *connects, *accepts;
     BIO_METHOD *carrier;
-    struct gcm *gcm; /* from the first payload on: most commands have none, and nobody without a key */
+    struct gcm *gcm; /* from the first handshake on: nobody without a key needs it */
     uint8_t random[64 * ENV_KEY_BYTES]; /* for payload keys, each used once: a call for many costs little more than one for one */
     uint32_t n_random;
-    uint32_t n_keeping;
     struct keyfile keys;
     uint64_t run;
 };
 
 struct secure {
     struct secure_home *home;
-    SSL *ssl;
+    SSL *ssl; /* while it shakes hands */
     struct slice in; /* during a call: what OpenSSL has not taken yet of what came ... */
     struct buf *out; /* ... and what it wants to be sent */
     enum secure_state state;
     bool connects;
-    bool keeps; /* its buffers */
     struct keyfile_line line; /* connects: its own; accepts: value is the other's key, once it has named one */
     char identity[IDENTITY_MAX];
-    uint32_t records;
-    uint64_t updated_at;
-    uint8_t *scratch;
-    uint32_t scratch_cap;
+    struct records *sends, *gets;
 };
 
 /* ---- pre-shared keys ---- */
@@ -152,6 +146,34 @@ static int on_find(SSL *ssl, const unsigned char *id, size_t id_len, SSL_SESSION
     return 1;
 }
 
+/* ---- traffic secrets ---- */
+
+static struct gcm *gcm_of(struct secure_home *h)
+{
+    if (!h->gcm)
+        h->gcm = gcm_new(GCM_FASTEST);
+    return h->gcm;
+}
+
+/* OpenSSL tells its secrets as lines for a log: "NAME RANDOM SECRET". */
+static void on_secret(const SSL *ssl, const char *line)
+{
+    static const char of_client[] = "CLIENT_TRAFFIC_SECRET_0 ", of_server[] = "SERVER_TRAFFIC_SECRET_0 ";
+    struct secure *s = SSL_get_app_data(ssl);
+    bool client = strncmp(line, of_client, strlen(of_client)) == 0;
+    struct records **way = client == s->connects ? &s->sends : &s->gets;
+    uint8_t secret[RECORDS_SECRET_BYTES];
+    const char *hex;
+    size_t len = 0;
+
+    if (!client && strncmp(line, of_server, strlen(of_server)) != 0)
+        return;
+    hex = strrchr(line, ' ') + 1;
+    if (!*way && sodium_hex2bin(secret, sizeof secret, hex, strlen(hex), NULL, &len, NULL) == 0 && len == sizeof secret)
+        *way = records_new(gcm_of(s->home), secret);
+    sodium_memzero(secret, sizeof secret);
+}
+
 /* ---- OpenSSL's bytes, from and to messages. Its memory BIOs would copy and clear each once more. ---- */
 
 static int carrier_read(BIO *bio, char *to, size_t n, size_t *ret_n)
@@ -175,8 +197,6 @@ static int carrier_write(BIO *bio, const char *from, size_t n, size_t *ret_n)
     struct buf *b = s->out;
 
     *ret_n = n;
-    if (!b) /* while a message is opened: an alert, which nobody is told */
-        return 1;
     if (n > b->cap - b->len) {
         s->out = buf_new(2 * (b->len + (uint32_t)n));
         s->out->len = b->len;
@@ -214,11 +234,12 @@ static SSL_CTX *ctx_new(const SSL_METHOD *method)
         !SSL_CTX_set_ciphersuites(c, "TLS_AES_256_GCM_SHA384") || !SSL_CTX_set1_groups_list(c, "X25519") ||
         !SSL_CTX_set_num_tickets(c, 0))
         ASSERT(!"OpenSSL lacks what TLS 1.3 has to have");
-    (void)SSL_CTX_set_options(c, SSL_OP_NO_TICKET | SSL_OP_NO_RENEGOTIATION | SSL_OP_CLEANSE_PLAINTEXT); /* heads have keys */
+    (void)SSL_CTX_set_options(c, SSL_OP_NO_TICKET | SSL_OP_NO_RENEGOTIATION);
     (void)SSL_CTX_clear_options(c, SSL_OP_ENABLE_MIDDLEBOX_COMPAT | SSL_OP_ALLOW_NO_DHE_KEX);
     (void)SSL_CTX_set_mode(c, SSL_MODE_RELEASE_BUFFERS);
     (void)SSL_CTX_set_session_cache_mode(c, SSL_SESS_CACHE_OFF);
     (void)SSL_CTX_set_max_early_data(c, 0);
+    SSL_CTX_set_keylog_callback(c, on_secret);
     return c;
 }
 
@@ -293,11 +314,9 @@ struct secure *secure_free(struct secure *s)
 {
     if (!s)
         return NULL;
-    s->home->n_keeping -= s->keeps;
     SSL_free(s->ssl); /* wipes its keys */
-    if (s->scratch)
-        sodium_memzero(s->scratch, s->scratch_cap);
-    free(s->scratch);
+    records_free(s->sends);
+    records_free(s->gets);
     sodium_memzero(s, sizeof *s);
     free(s);
     return NULL;
@@ -318,29 +337,6 @@ void secure_other(const struct secure *s, struct env_sender *ret, uint32_t *ret_
     }
 }
 
-/* Before each call into OpenSSL. To look costs less than to clear. */
-static void no_errors(void)
-{
-    if (ERR_peek_error())
-        ERR_clear_error();
-}
-
-/* What OpenSSL wants to be sent from now on stands behind @room bytes. It will be about @expected. */
-static void out_begin(struct secure *s, uint32_t room, uint32_t expected)
-{
-    s->out = buf_new(room + expected);
-    s->out->len = room;
-}
-
-/* NULL: nothing is to be sent. */
-static struct buf *out_end(struct secure *s, uint32_t room)
-{
-    struct buf *b = s->out;
-
-    s->out = NULL;
-    return b->len > room ? b : buf_unref(b);
-}
-
 static enum secure_state failed(struct secure *s)
 {
     ERR_clear_error();
@@ -348,6 +344,12 @@ static enum secure_state failed(struct secure *s)
     s->out = buf_unref(s->out);
     s->state = SECURE_FAILED;
     return s->state;
+}
+
+/* OpenSSL calls the handshake done. What it wants to be sent then is a client's Finished, or a ticket under a traffic secret. */
+static bool is_whole(const struct secure *s, bool says_more)
+{
+    return SSL_session_reused(s->ssl) && s->sends && s->gets && says_more == s->connects;
 }
 
 enum secure_state secure_shake(struct secure *s, struct slice in, uint32_t room, struct buf **ret_out)
@@ -358,110 +360,42 @@ enum secure_state secure_shake(struct secure *s, struct slice in, uint32_t room,
     if (s->state != SECURE_SHAKES)
         return failed(s);
     s->in = in;
-    out_begin(s, room, 256);
-    no_errors();
+    s->out = buf_new(room + 256);
+    s->out->len = room;
+    ERR_clear_error();
     r = SSL_do_handshake(s->ssl);
     if (r != 1 && SSL_get_error(s->ssl, r) != SSL_ERROR_WANT_READ)
         return failed(s); /* what it would say to the other side is no secret, and no help */
-    if (r == 1 && !SSL_session_reused(s->ssl))
+    if (r == 1 && !is_whole(s, s->out->len > room))
         return failed(s); /* whoever it is has shown no key */
     if (s->in.len > 0) /* behind the end of the handshake */
         return failed(s);
-    if (r == 1)
+    *ret_out = s->out->len > room ? s->out : buf_unref(s->out);
+    s->out = NULL;
+    if (r == 1) {
+        SSL_free(s->ssl); /* sends nothing */
+        s->ssl = NULL;
         s->state = SECURE_READY;
-    *ret_out = out_end(s, room);
+    }
     return s->state;
 }
 
 /* ---- heads ---- */
 
-static uint8_t *scratch(struct secure *s, uint32_t n)
-{
-    if (n > s->scratch_cap) {
-        if (s->scratch)
-            sodium_memzero(s->scratch, s->scratch_cap);
-        free(s->scratch);
-        s->scratch_cap = MAX(n, 1024u);
-        s->scratch = tc_malloc(s->scratch_cap);
-    }
-    return s->scratch;
-}
-
-/* One that had to be large is not kept for a connection that says little. */
-static void scratch_done(struct secure *s, uint32_t used)
-{
-    sodium_memzero(s->scratch, MIN(used, PREFIX + ENV_KEY_BYTES));
-    if (s->scratch_cap <= 16384)
-        return;
-    sodium_memzero(s->scratch, s->scratch_cap);
-    free(s->scratch);
-    s->scratch = NULL;
-    s->scratch_cap = 0;
-}
-
-static bool update_key(struct secure *s, uint32_t records, uint64_t now)
-{
-    if (!s->updated_at)
-        s->updated_at = now;
-    s->records += records;
-    if (s->records < UPDATE_RECORDS && now - s->updated_at < UPDATE_NS)
-        return true;
-    s->records = 0;
-    s->updated_at = now;
-    return SSL_key_update(s->ssl, SSL_KEY_UPDATE_NOT_REQUESTED);
-}
-
-/* OpenSSL makes and wipes 16 KiB for each record, so that a connection is small in between. A busy one is spared that. */
-static void keep_buffers(struct secure *s)
-{
-    if (s->keeps || s->records < KEEPING_FROM || s->home->n_keeping == KEEPING_MAX)
-        return;
-    (void)SSL_clear_mode(s->ssl, SSL_MODE_RELEASE_BUFFERS);
-    s->keeps = true;
-    s->home->n_keeping++;
-}
-
 struct buf *secure_seal(struct secure *s, uint32_t room, struct slice head, const uint8_t *payload_key, uint64_t now)
 {
-    uint32_t at = PREFIX + (payload_key ? ENV_KEY_BYTES : 0), n = at + (uint32_t)head.len;
-    uint32_t records = n / SSL3_RT_MAX_PLAIN_LENGTH + 1;
-    uint8_t *p;
-    size_t wrote = 0;
-    int r;
+    uint8_t before[PREFIX + ENV_KEY_BYTES];
+    struct buf *b;
 
     if (s->state != SECURE_READY || head.len > HEAD_MAX)
         return NULL;
-    keep_buffers(s);
-    p = scratch(s, n);
-    put32(p, (uint32_t)head.len);
-    p[4] = payload_key != NULL;
+    put32(before, (uint32_t)head.len);
+    before[4] = payload_key != NULL;
     if (payload_key)
-        memcpy(p + PREFIX, payload_key, ENV_KEY_BYTES);
-    if (head.len)
-        memcpy(p + at, head.data, head.len);
-    out_begin(s, room, n + records * RECORD_EXTRA);
-    no_errors();
-    r = update_key(s, records, now) && SSL_write_ex(s->ssl, p, n, &wrote) && wrote == n;
-    scratch_done(s, n);
-    if (!r) {
-        (void)failed(s);
-        return NULL;
-    }
-    return out_end(s, room);
-}
-
-/* All records of a message into @b, which has room: they say less than they are long. */
-static bool read_all(struct secure *s, struct buf *b)
-{
-    size_t got;
-
-    no_errors();
-    while (s->in.len > 0) {
-        if (!SSL_read_ex(s->ssl, b->data + b->len, b->cap - b->len, &got))
-            return false;
-        b->len += (uint32_t)got;
-    }
-    return true;
+        memcpy(before + PREFIX, payload_key, ENV_KEY_BYTES);
+    b = records_seal(s->sends, room, slice_of(before, payload_key ? sizeof before : PREFIX), head, now);
+    sodium_memzero(before, sizeof before);
+    return b;
 }
 
 /* @b is all that was said, and becomes the head alone. */
@@ -485,18 +419,15 @@ static bool take_head(struct buf *b, bool *ret_keyed, uint8_t payload_key[ENV_KE
 
 int secure_open(struct secure *s, struct slice in, struct buf **ret_head, bool *ret_keyed, uint8_t payload_key[ENV_KEY_BYTES])
 {
-    struct buf *b;
+    struct buf *b = s->state == SECURE_READY && in.len <= 2 * (size_t)HEAD_MAX ? records_open(s->gets, in) : NULL;
 
-    if (s->state == SECURE_READY && in.len <= 2 * (size_t)HEAD_MAX) {
-        b = buf_new((uint32_t)in.len);
-        s->in = in;
-        if (read_all(s, b) && take_head(b, ret_keyed, payload_key)) {
-            *ret_head = b;
-            return 0;
-        }
-        sodium_memzero(b->data, b->len);
-        buf_unref(b);
+    if (b && take_head(b, ret_keyed, payload_key)) {
+        *ret_head = b;
+        return 0;
     }
+    if (b)
+        sodium_memzero(b->data, b->len);
+    buf_unref(b);
     (void)failed(s);
     return -TC_E_BAD_MESSAGE;
 }
@@ -504,13 +435,6 @@ int secure_open(struct secure *s, struct slice in, struct buf **ret_head, bool *
 /* ---- payloads ---- */
 
 static_assert(ENV_KEY_BYTES == GCM_KEY_BYTES, "a payload's key is one of AES-256");
-
-static struct gcm *gcm_of(struct secure_home *h)
-{
-    if (!h->gcm)
-        h->gcm = gcm_new(GCM_FASTEST);
-    return h->gcm;
-}
 
 static void fresh_key(struct secure_home *h, uint8_t ret[ENV_KEY_BYTES])
 {

@@ -19,6 +19,7 @@ unit_tests = {
   'test-past': [storage_dep],
   'test-secure': [common_dep],
   'test-gcm': [common_dep],
+  'test-records': [common_dep],
   'test-locks': [common_dep],
   'test-stats': [common_dep],
   'test-keep': [common_dep],

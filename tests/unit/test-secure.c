@@ -423,31 +423,25 @@ START_TEST(messages_changed)
 }
 END_TEST
 
-/* More connections are busy than may keep their buffers, with heads of one record and of several. */
-START_TEST(busy)
+/* Each direction has a key of its own, and so has each connection: else two messages would have one nonce. */
+START_TEST(own_keys)
 {
     struct pair p = {{client_of("tercet-server 1 " ONE, 7, 1), home_of("tercet-server 1 " ONE, 1)}, NULL, NULL};
-    struct secure *all[70][2];
-    static char text[40000];
+    struct buf *said[4];
 
-    memset(text, 'x', sizeof text - 1);
-    for (size_t i = 0; i < ARRAY_SIZE(all); i++) {
+    for (size_t i = 0; i < ARRAY_SIZE(said); i += 2) {
+        part(&p);
         ck_assert(shake(&p, SIZE_MAX, NULL));
-        all[i][0] = p.a;
-        all[i][1] = p.b;
-        for (size_t k = 0; k < 600; k++) {
-            const char *said = text + sizeof text - 1 - (k % 51 ? k : 16384 * (1 + i % 2) - 40 + i);
-            struct buf *b = seal(all[i][k % 2], said, NULL, 1);
-
-            ck_assert_int_eq(opens(all[i][!(k % 2)], b, said), 0);
-            buf_unref(b);
-        }
+        said[i] = seal(p.a, "the same", NULL, 1);
+        said[i + 1] = seal(p.b, "the same", NULL, 1);
     }
-    for (size_t i = 0; i < ARRAY_SIZE(all); i++) {
-        secure_free(all[i][0]);
-        secure_free(all[i][1]);
+    ck_assert_int_eq(opens(p.a, said[2], "the same"), -TC_E_BAD_MESSAGE); /* its own, sent back */
+    ck_assert_int_eq(opens(p.b, said[0], "the same"), -TC_E_BAD_MESSAGE); /* of the connection before */
+    for (size_t i = 0; i < ARRAY_SIZE(said); i++) {
+        for (size_t k = i + 1; k < ARRAY_SIZE(said); k++)
+            ck_assert_int_ne(memcmp(said[i]->data, said[k]->data, said[i]->len), 0);
+        buf_unref(said[i]);
     }
-    p.a = p.b = NULL;
     pair_fini(&p);
 }
 END_TEST
@@ -549,7 +543,7 @@ int main(void)
     tcase_add_test(t, handshake_changed);
     tcase_add_test(t, messages);
     tcase_add_test(t, messages_changed);
-    tcase_add_test(t, busy);
+    tcase_add_test(t, own_keys);
     tcase_add_loop_test(t, more_than_a_message, 0, 4);
     tcase_add_test(t, recorded);
     tcase_add_test(t, payloads);
