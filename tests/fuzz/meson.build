@@ -5,6 +5,7 @@ fuzz_targets = {
   'wire': [common_dep],
   'kv': [common_dep],
   'link': [common_dep],
+  'records': [common_dep],
   'config': [common_dep],
   'users': [users_dep],
   'path': [gateway_dep],
