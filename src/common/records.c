@@ -3,8 +3,8 @@
  * OpenSSL shakes hands and derives keys; records are framed here, as Linux does it for its TLS sockets. OpenSSL's way to a record is
  * long, and out of the caches again for each message: it took a tenth of a small read (docs/SECURITY.md).
  *
- * Only what Tercet sends is taken: data without padding, and before it one KeyUpdate that asks for none in return.
- * Numbers of sections are those of RFC 8446.
+ * Only what Tercet sends is taken: data without padding, in full records but for the last. Before them one KeyUpdate may
+ * come, which asks for none in return. Numbers of sections are those of RFC 8446.
  */
 #include "common/records.h"
 
@@ -184,7 +184,7 @@ static bool open_all(struct records *r, struct slice in, struct buf *out)
         uint32_t len = 0;
         uint8_t type = open_one(r, &in, content, &len);
 
-        if (type == TYPE_DATA)
+        if (type == TYPE_DATA && (len == CONTENT_MAX || in.len == 0))
             out->len += len;
         else if (type == TYPE_HANDSHAKE && first && len == sizeof key_update && memcmp(content, key_update, len) == 0)
             take_next(r);

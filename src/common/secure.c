@@ -15,6 +15,7 @@
 
 #include <assert.h>
 #include <inttypes.h>
+#include <malloc.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -56,6 +57,38 @@ struct secure {
     char identity[IDENTITY_MAX];
     struct records *sends, *gets;
 };
+
+/* ---- OpenSSL's memory. It frees a connection with its secrets in it: here all that it frees is wiped. ---- */
+
+static void *wiped_malloc(size_t n, const char *file TC_UNUSED, int line TC_UNUSED)
+{
+    return malloc(n);
+}
+
+static void wiped_free(void *p, const char *file TC_UNUSED, int line TC_UNUSED)
+{
+    if (p)
+        sodium_memzero(p, malloc_usable_size(p));
+    free(p);
+}
+
+static void *wiped_realloc(void *p, size_t n, const char *file, int line)
+{
+    void *q = n ? malloc(n) : NULL;
+
+    if (n && !q)
+        return NULL;
+    if (p && q)
+        memcpy(q, p, MIN(n, malloc_usable_size(p)));
+    wiped_free(p, file, line);
+    return q;
+}
+
+/* OpenSSL takes them only before its first allocation. If a preloaded library was earlier, it keeps its own. */
+__attribute__((constructor)) static void wipe_from_the_start(void)
+{
+    (void)CRYPTO_set_mem_functions(wiped_malloc, wiped_realloc, wiped_free);
+}
 
 /* ---- pre-shared keys ---- */
 
@@ -314,7 +347,7 @@ struct secure *secure_free(struct secure *s)
 {
     if (!s)
         return NULL;
-    SSL_free(s->ssl); /* wipes its keys */
+    SSL_free(s->ssl);
     records_free(s->sends);
     records_free(s->gets);
     sodium_memzero(s, sizeof *s);

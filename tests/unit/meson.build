@@ -17,9 +17,7 @@ unit_tests = {
   'test-pace': [storage_dep],
   'test-rights': [common_dep],
   'test-past': [storage_dep],
-  'test-secure': [common_dep],
   'test-gcm': [common_dep],
-  'test-records': [common_dep],
   'test-locks': [common_dep],
   'test-stats': [common_dep],
   'test-keep': [common_dep],
@@ -54,9 +52,11 @@ test('test-kv',
   protocol: 'tap', suite: 'unit', timeout: 60, env: unit_env)
 
 link_end_src = files('link-end.c') # the other end of a port
-foreach name : ['test-links', 'test-links-out']
+tls_peer_src = files('tls-peer.c') # that of a TLS connection
+foreach name, other_end : {'test-links': link_end_src, 'test-links-out': link_end_src, 'test-secure': tls_peer_src,
+    'test-records': tls_peer_src}
   test(name,
-    executable(name, name + '.c', link_end_src, include_directories: include_directories('..'), dependencies: [check_dep, common_dep]),
+    executable(name, name + '.c', other_end, include_directories: include_directories('..'), dependencies: [check_dep, common_dep]),
     protocol: 'tap', suite: 'unit', timeout: 180, env: unit_env)
 endforeach
 

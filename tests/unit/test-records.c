@@ -3,10 +3,10 @@
 #include <check.h>
 #include <string.h>
 
-#include <openssl/ssl.h>
 #include <sodium.h>
 
 #include "common/records.h"
+#include "unit/tls-peer.h"
 
 #define HOUR (3600 * NS_PER_S)
 #define RECORD 16384u
@@ -16,30 +16,6 @@ static uint8_t secret[RECORDS_SECRET_BYTES], text[5 * RECORD];
 static SSL *theirs; /* the server of that connection */
 static struct gcm *gcm;
 static struct records *seals, *opens;
-
-static SSL_SESSION *shared_key(SSL *ssl)
-{
-    static const uint8_t key[32] = {1}, cipher[2] = {0x13, 0x02};
-    SSL_SESSION *x = SSL_SESSION_new();
-
-    ck_assert(SSL_SESSION_set1_master_key(x, key, sizeof key) && SSL_SESSION_set_cipher(x, SSL_CIPHER_find(ssl, cipher)) &&
-              SSL_SESSION_set_protocol_version(x, TLS1_3_VERSION));
-    return x;
-}
-
-static int on_use(SSL *ssl, const EVP_MD *md TC_UNUSED, const unsigned char **id, size_t *id_len, SSL_SESSION **ret)
-{
-    *id = (const unsigned char *)"x";
-    *id_len = 1;
-    *ret = shared_key(ssl);
-    return 1;
-}
-
-static int on_find(SSL *ssl, const unsigned char *id TC_UNUSED, size_t id_len TC_UNUSED, SSL_SESSION **ret)
-{
-    *ret = shared_key(ssl);
-    return 1;
-}
 
 static void on_secret(const SSL *ssl TC_UNUSED, const char *line)
 {
@@ -51,13 +27,11 @@ static void on_secret(const SSL *ssl TC_UNUSED, const char *line)
 
 static void begin(enum gcm_library library)
 {
-    SSL_CTX *c = SSL_CTX_new(TLS_method());
+    SSL_CTX *c = tls_peer_context((const uint8_t[32]){1}, "x");
     BIO *a = NULL, *b = NULL;
     SSL *client;
 
-    ck_assert(SSL_CTX_set_ciphersuites(c, "TLS_AES_256_GCM_SHA384") && SSL_CTX_set_num_tickets(c, 0) && BIO_new_bio_pair(&a, 0, &b, 0));
-    SSL_CTX_set_psk_use_session_callback(c, on_use);
-    SSL_CTX_set_psk_find_session_callback(c, on_find);
+    ck_assert(BIO_new_bio_pair(&a, 0, &b, 0));
     SSL_CTX_set_keylog_callback(c, on_secret);
     client = SSL_new(c);
     theirs = SSL_new(c);
@@ -81,16 +55,6 @@ static void end(void)
     SSL_free(theirs);
 }
 
-/* What OpenSSL has sent since the last call, in memory of just that size. */
-static struct buf *sent(void)
-{
-    BIO *bio = SSL_get_wbio(theirs);
-    struct buf *b = buf_new((uint32_t)BIO_pending(bio));
-
-    b->len = (uint32_t)BIO_read(bio, b->data, (int)b->cap);
-    return b;
-}
-
 static bool is(const struct buf *b, uint32_t from, const uint8_t *data, uint32_t len)
 {
     return b && b->len - from == len && memcmp(b->data + from, data, len) == 0;
@@ -102,7 +66,7 @@ static bool agree(uint32_t len, uint32_t first, uint64_t now)
     struct buf *ours = records_seal(seals, 3, slice_of(text, first), slice_of(text + first, len - first), now), *want, *said;
     bool good = SSL_write(theirs, text, (int)len) == (int)len;
 
-    want = sent();
+    want = tls_peer_sent(theirs);
     said = records_open(opens, slice_of(want->data, want->len));
     good = good && ours->len <= ours->cap && is(ours, 3, want->data, want->len) && is(said, 0, text, len);
     buf_unref(ours);
@@ -160,15 +124,16 @@ static const struct {
     bool taken;
 } sayings[] = {
     {"data", "d", true},
-    {"data in two records", "dd", true},
+    {"a full record, and another", "Dd", true},
+    {"a small record, and another", "dd", false},
     {"a new key, then data", "ud", true},
     {"a new key alone", "u", false},
     {"two new keys", "uud", false},
-    {"a new key within", "dud", false},
+    {"a new key within", "Dud", false},
     {"a wish for a new key", "Ud", false},
     {"padding", "pd", false},
     {"a ticket", "td", false},
-    {"an alert", "da", false},
+    {"an alert", "Da", false},
 };
 
 static bool step(char what)
@@ -184,6 +149,8 @@ static bool step(char what)
         return SSL_new_session_ticket(theirs) && SSL_do_handshake(theirs) == 1;
     case 'a':
         return SSL_shutdown(theirs) == 0;
+    case 'D':
+        return SSL_write(theirs, text, RECORD) == RECORD;
     default:
         return SSL_write(theirs, text, 9) == 9;
     }
@@ -196,7 +163,7 @@ START_TEST(other_records)
     begin(GCM_FASTEST);
     for (const char *s = sayings[_i].steps; *s; s++)
         ck_assert_msg(step(*s), "step %c", *s);
-    b = sent();
+    b = tls_peer_sent(theirs);
     said = records_open(opens, slice_of(b->data, b->len));
     ck_assert_msg((said != NULL) == sayings[_i].taken, "%s", sayings[_i].what);
     buf_unref(said);
@@ -224,7 +191,7 @@ START_TEST(changed_or_cut)
 
     begin(libraries[_i]);
     ck_assert(step('u') && step('d'));
-    b = sent();
+    b = tls_peer_sent(theirs);
     ck_assert(opens_anew(b->data, b->len));
     for (uint32_t bit = 0; bit < 8 * b->len; bit++) {
         b->data[bit / 8] ^= (uint8_t)(1 << bit % 8);

@@ -16,6 +16,7 @@
 
 #include "common/error.h"
 #include "common/secure.h"
+#include "unit/tls-peer.h"
 
 #define ONE "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAE"
 #define TWO "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAI"
@@ -446,6 +447,79 @@ START_TEST(own_keys)
 }
 END_TEST
 
+/* Let @s shake hands with OpenSSL alone. With @more a byte follows the last that it gets. */
+static enum secure_state shake_with(SSL *ssl, struct secure *s, bool connects, bool more)
+{
+    enum secure_state state = SECURE_SHAKES;
+
+    SSL_set_bio(ssl, BIO_new(BIO_s_mem()), BIO_new(BIO_s_mem()));
+    (connects ? SSL_set_accept_state : SSL_set_connect_state)(ssl);
+    for (int turn = 0; turn < 2; turn++) {
+        struct buf *in, *out;
+
+        (void)SSL_do_handshake(ssl);
+        if (more && turn == 1)
+            ck_assert_int_eq(BIO_write(SSL_get_wbio(ssl), "\27", 1), 1);
+        in = tls_peer_sent(ssl);
+        state = secure_shake(s, bytes(in), 0, &out);
+        if (out)
+            ck_assert_int_gt(BIO_write(SSL_get_rbio(ssl), out->data, (int)out->len), 0);
+        buf_unref(in);
+        buf_unref(out);
+    }
+    return state;
+}
+
+/* What follows the handshake is TLS, in both roles: OpenSSL's own records are understood, and it understands ours. */
+START_TEST(with_openssl_alone)
+{
+    static const char said[] = "\2\0\0\0\0hi"; /* length, no payload's key, head */
+    bool connects = _i % 2, more = _i / 2;
+    struct secure_home *client = client_of("tercet-server 1 " ONE, 7, 1), *server = home_of("tercet-server 1 " ONE, 1);
+    SSL_CTX *c = tls_peer_context(secure_home_keys(client)->lines[0].value, "1 c 7 1 1");
+    SSL *ssl = SSL_new(c);
+    struct secure *s = secure_new(connects ? client : server, connects);
+    char got[64];
+
+    ck_assert_int_eq(shake_with(ssl, s, connects, more), more ? SECURE_FAILED : SECURE_READY);
+    for (uint64_t hours = 0; hours < 3 && !more; hours++) { /* the keys change */
+        struct buf *b = seal(s, "hi", NULL, hours * 3600 * NS_PER_S + 1);
+
+        ck_assert_int_gt(BIO_write(SSL_get_rbio(ssl), b->data, (int)b->len), 0);
+        ck_assert_int_eq(SSL_read(ssl, got, sizeof got), sizeof said - 1);
+        ck_assert_mem_eq(got, said, sizeof said - 1);
+        buf_unref(b);
+        ck_assert(hours == 0 || SSL_key_update(ssl, SSL_KEY_UPDATE_NOT_REQUESTED));
+        ck_assert_int_gt(SSL_write(ssl, said, sizeof said - 1), 0);
+        b = tls_peer_sent(ssl);
+        ck_assert_int_eq(opens(s, b, "hi"), 0);
+        buf_unref(b);
+    }
+    secure_free(s);
+    SSL_free(ssl);
+    SSL_CTX_free(c);
+    secure_home_free(client);
+    secure_home_free(server);
+}
+END_TEST
+
+/* The heap gives a block of that size again at once. AddressSanitizer's does not: there this shows nothing. */
+START_TEST(freed_by_openssl)
+{
+    enum { SIZE = 600 };
+    volatile uint8_t *p = memset(OPENSSL_malloc(SIZE), 'k', SIZE);
+
+    p = OPENSSL_realloc((void *)p, (size_t)2 * SIZE);
+    ck_assert(p[SIZE - 1] == 'k');
+    OPENSSL_free((void *)p);
+    for (size_t n = SIZE; n <= (size_t)2 * SIZE; n += SIZE) {
+        p = tc_malloc(n);
+        ck_assert(p[SIZE / 2] != 'k');
+        free((void *)p);
+    }
+}
+END_TEST
+
 /* A frame has one message: with a second one behind it, a part of one, or nothing at all, it is not delivered. */
 START_TEST(more_than_a_message)
 {
@@ -544,6 +618,8 @@ int main(void)
     tcase_add_test(t, messages);
     tcase_add_test(t, messages_changed);
     tcase_add_test(t, own_keys);
+    tcase_add_loop_test(t, with_openssl_alone, 0, 4);
+    tcase_add_test(t, freed_by_openssl);
     tcase_add_loop_test(t, more_than_a_message, 0, 4);
     tcase_add_test(t, recorded);
     tcase_add_test(t, payloads);
