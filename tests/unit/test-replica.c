@@ -617,6 +617,32 @@ START_TEST(damaged_log)
 }
 END_TEST
 
+/* The segment with all entries is gone. That which was made ahead is there, and looks like the rest of a log that was trimmed. */
+START_TEST(first_segment_lost)
+{
+    struct replica_status s;
+    struct member *m;
+    struct vfs *v;
+
+    world_new(6, true);
+    (void)propose(10);
+    run_ms(500);
+    m = &members[leader()->id % MEMBERS];
+    kill_member(m);
+    damage_expected = true;
+    sim_disk_reopen(sim_node_disk(m->node));
+    v = sim_disk_vfs(sim_node_disk(m->node));
+    ck_assert_int_eq(vfs_unlink(v, "meta/log-1/0000000000000001.seg"), 0);
+    ck_assert_int_eq(vfs_list(v, "meta/log-1", see_segment, (char[64]){0}), 1);
+    boot(m);
+    replica_get_status(m->r, &s);
+    ck_assert_ptr_nonnull(s.damage);
+    ck_assert(!s.voter);
+    settle();
+    world_end();
+}
+END_TEST
+
 static void on_checked(void *arg, unsigned bad)
 {
     *(unsigned *)arg = bad;
@@ -1147,6 +1173,7 @@ int main(void)
     tcase_add_test(tc, lost_disk_and_power);
     tcase_add_loop_test(tc, damage, 0, (int)ARRAY_SIZE(damages));
     tcase_add_test(tc, damaged_log);
+    tcase_add_test(tc, first_segment_lost);
     tcase_add_loop_test(tc, reads_itself, 0, 5);
     tcase_add_test(tc, aside_through_power_loss);
     tcase_add_test(tc, base_through_power_loss);

@@ -29,17 +29,17 @@ void replica_mark_push(struct replica *r, uint64_t first, uint64_t pos)
     r->marks[r->n_marks++] = (struct replica_mark){first, pos};
 }
 
-/* Entries up to @index are not needed: let the journal go up to the record of the one behind. */
+/* Entries up to @index are not needed: let the journal go up to the record of the one behind. A durable record stays in any case. */
 static void marks_trim(struct replica *r, uint64_t index)
 {
-    size_t lo = 0, hi = r->n_marks; /* the last mark with first <= index + 1 is before hi */
+    size_t lo = 0, hi = r->n_marks; /* the last durable mark with first <= index + 1 is before hi */
 
     if (r->rewriting)
         return; /* the mark is of a record that is not durable yet */
     while (lo < hi) {
         size_t mid = lo + (hi - lo) / 2;
 
-        if (r->marks[mid].first <= index + 1)
+        if (r->marks[mid].first <= index + 1 && r->marks[mid].pos < journal_durable(r->log))
             lo = mid + 1;
         else
             hi = mid;

@@ -55,6 +55,11 @@ static int log_replay(struct replica *r)
     replica_core_new(r);
     err = journal_open(r->env, path, NULL, on_record, r, &where, &r->log);
     free(path);
+    if (err == 0 && !journal_is_whole(r->log) && journal_bytes(r->log) == 0) { /* a trim always leaves a record */
+        LOG_ERR("raft", "the segment with the entries of the log is missing", "dir=%s", r->dir);
+        journal_close(TAKE(r->log));
+        return -TC_E_DAMAGED;
+    }
     return err;
 }
 
