@@ -460,24 +460,33 @@ START_TEST(whole_snapshot_refused)
 }
 END_TEST
 
-/* One member has the files of another cluster: who mounts meanwhile is not misled. */
-static bool mount_beside_foreign(struct scene *s, const uint64_t off[RULE_LAYERS])
+/* A scene in which a follower has the files of another cluster. */
+static bool start_with_foreign(struct scene *s, const uint64_t off[RULE_LAYERS])
 {
     struct member *m;
-    struct client *cl;
 
     s->faults = FAULT_DAMAGE;
     if (!scene_start(s, 1, off))
-        return true;
-    cl = &s->c->clients[0];
+        return false;
     m = &s->c->members[cluster_leader(s->c) == s->c->members];
     member_kill(m);
     sim_disk_reopen(sim_node_disk(s->c->foreign[m->id - 1]));
     sim_disk_erase(sim_node_disk(m->node));
     sim_disk_reopen(sim_node_disk(m->node));
     if (!damage_copy(sim_node_disk(m->node), sim_node_disk(s->c->foreign[m->id - 1]), "meta"))
-        return true;
+        return false;
     member_boot(m);
+    return true;
+}
+
+/* Who mounts meanwhile is not misled. */
+static bool mount_beside_foreign(struct scene *s, const uint64_t off[RULE_LAYERS])
+{
+    struct client *cl;
+
+    if (!start_with_foreign(s, off))
+        return true;
+    cl = &s->c->clients[0];
     for (int n = 0; n < 12 && !s->c->failed; n++) { /* each begins with a member of its own choice */
         client_kill(cl);
         client_boot(cl);
@@ -491,6 +500,29 @@ static bool mount_beside_foreign(struct scene *s, const uint64_t off[RULE_LAYERS
 START_TEST(mount_beside_files_of_another_cluster)
 {
     case_check(mount_beside_foreign, NULL, false);
+}
+END_TEST
+
+/* Nor does a store that starts meanwhile take its own directory for the wrong one, and end. */
+static bool store_beside_foreign(struct scene *s, const uint64_t off[RULE_LAYERS])
+{
+    if (!start_with_foreign(s, off))
+        return true;
+    for (int n = 0; n < 12; n++) {
+        struct store *st = &s->c->stores[n % 3];
+
+        store_kill(st);
+        store_boot(st);
+        scene_run(s, 300);
+        if (st->fatal || !st->server)
+            return true;
+    }
+    return s->c->failed;
+}
+
+START_TEST(store_beside_files_of_another_cluster)
+{
+    case_check(store_beside_foreign, NULL, false);
 }
 END_TEST
 
@@ -662,8 +694,8 @@ int main(void)
     const TTest *const tests[] = {lost_journal_of_a_store, replaced_store_is_no_source, another_at_the_address,
                                   member_killed_while_it_is_filled, snapshot_with_a_flipped_bit,
                                   damaged_snapshot_and_nothing_new, whole_snapshot_refused,
-                                  mount_beside_files_of_another_cluster, leader_and_the_next_one_removed,
-                                  client_stood_still_while_members_were_replaced,
+                                  mount_beside_files_of_another_cluster, store_beside_files_of_another_cluster,
+                                  leader_and_the_next_one_removed, client_stood_still_while_members_were_replaced,
                                   store_stood_still_while_members_were_replaced, store_not_heard_yet};
 
     return cases_run("cases-faults", tests, ARRAY_SIZE(tests));

@@ -242,7 +242,8 @@ static void dispatch_request(struct meta_server *s, const struct wire_header *h,
         return;
     }
     if (h->cluster && s->cluster_tag && h->cluster != s->cluster_tag) {
-        server_reply(s, q->peer, q->id, q->type, -TC_E_WRONG_CLUSTER, NULL, NULL);
+        /* That ends who asks. A member that knows no leader may itself be the one with the wrong files. */
+        server_reply(s, q->peer, q->id, q->type, replica_leader(s->replica) ? -TC_E_WRONG_CLUSTER : -TC_E_NOT_LEADER, NULL, NULL);
         return;
     }
     if (!s->failed && anywhere_begin(s, q))
