@@ -787,6 +787,11 @@ bool cluster_store_holds(struct cluster *c TC_UNUSED, uint64_t store TC_UNUSED)
     return true;
 }
 
+bool cluster_keeps_trash(struct cluster *c TC_UNUSED)
+{
+    return false;
+}
+
 uint32_t cluster_stranger(struct cluster *c TC_UNUSED)
 {
     return 0;

@@ -51,6 +51,14 @@ uint64_t cluster_store_of(struct cluster *c, uint32_t node)
     return 0;
 }
 
+bool cluster_keeps_trash(struct cluster *c)
+{
+    struct member *m = cluster_leader(c);
+    struct fsm *f = m ? meta_server_fsm(m->server) : NULL;
+
+    return f && fsm_trash_on(f);
+}
+
 uint32_t cluster_stranger(struct cluster *c)
 {
     struct member *m = cluster_leader(c);

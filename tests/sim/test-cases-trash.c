@@ -75,9 +75,31 @@ START_TEST(names_behind)
 }
 END_TEST
 
+/* One member was not there when the group began, so that began at a low level. When it has come, things are kept. */
+START_TEST(a_member_came_late)
+{
+    struct scene s = {.c = cluster_new(&(struct cluster_options){.seed = 7, .n_meta = 3, .n_store = 3, .n_client = 2, .n = 3, .w = 2,
+                                                                 .r = 2, .pg_count = 16, .ttl_ms = 3000, .trash = 1000})};
+    struct play t = {0};
+
+    for (int on = 1; on >= 0; on--) {
+        for (int i = 0; i < 2; i++)
+            sim_net_cut(s.c->s, s.c->members[2].node, s.c->members[i].node, on);
+        ck_assert(!on || cluster_start(s.c));
+        scene_run(&s, 8000);
+        ck_assert(cluster_keeps_trash(s.c) == !on);
+    }
+    actor_new(&s.c->clients[0], remover, &t);
+    actor_new(&s.c->clients[1], restorer, &t);
+    ck_assert(scene_wait(&s, &t.restored, 60000));
+    ck_assert_int_eq(t.status, 0);
+    cluster_free(s.c);
+}
+END_TEST
+
 int main(void)
 {
-    const TTest *const tests[] = {the_remover_and_the_leader_die, names_behind};
+    const TTest *const tests[] = {the_remover_and_the_leader_die, names_behind, a_member_came_late};
 
     return cases_run("trash", tests, ARRAY_SIZE(tests));
 }

@@ -239,7 +239,7 @@ static void tree_turn(struct actor *a, struct trees *t, struct tree *x)
             x->dir = a->ino;
         x->restored = true;
         judge(a, x, r, THERE, "restore");
-    } else if (sim_below(&a->rng, 3) && is_old(a, t, x)) {
+    } else if (sim_below(&a->rng, 3) && is_old(a, t, x) && (!a->c->opt.trash || cluster_keeps_trash(a->c))) {
         judge(a, x, tree_remove_listed(a, t, x), REMOVED, "remove");
     } else {
         r = tree_check(a, t->parent, x->name, x->files);

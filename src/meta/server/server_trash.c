@@ -94,6 +94,8 @@ void trash_tick(struct meta_server *s, uint64_t now)
     uint64_t pairs[2 * TRASH_PAIRS_MAX], early;
     struct cmd_trash cmd = {.rows = {pairs, 0}};
 
+    if (fsm_has_table(s->fsm) && fsm_genesis(s->fsm)->trash) /* a member was missing when the group began at its level */
+        (void)level_use(s, LEVEL_TRASH);
     if (l->trash.dropping || now < l->trash.next || !fsm_trash_on(s->fsm))
         return;
     early = wanted(s, now);
