@@ -8,7 +8,7 @@
  *
  * A write that nobody else saw, of a life that ended before it was synced, may be gone; so it is left out,
  * with that life's own reads of it. One that others see later was written out when its client was heard again: it counts
- * from when they saw it.
+ * from when they saw it, or from its sync.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -24,7 +24,7 @@ enum { CELLS_PER_OP = 16 };
 struct wop {
     uint64_t value, inv, resp; /* resp UINT64_MAX: never answered */
     uint32_t c0, c1, life;
-    bool synced;
+    uint64_t synced;           /* when its first sync was answered; UINT64_MAX: never */
 };
 
 struct rop { /* one cell's share of a read */
@@ -131,7 +131,7 @@ static uint32_t write_begin(struct actor *a, struct shared *s, uint32_t c0, uint
         s->w = tc_realloc(s->w, s->w_cap * sizeof *s->w);
     }
     s->w[s->n_w] = (struct wop){.value = s->next_value++, .inv = sim_now(a->c->s), .resp = UINT64_MAX, .c0 = c0,
-                                .c1 = c1, .life = a->cl->life};
+                                .c1 = c1, .life = a->cl->life, .synced = UINT64_MAX};
     return s->n_w++;
 }
 
@@ -210,7 +210,7 @@ static void do_sync(struct actor *a, struct shared *s, struct handle *h)
     for (uint32_t i = 0; i < s->n_w; i++)
         if (s->w[i].life == life && s->w[i].resp <= inv &&
             (s->w[i].inv >= h->opened || !life_may_lose(s->c, life))) /* what was lost before is told to nobody */
-            s->w[i].synced = true;
+            s->w[i].synced = MIN(s->w[i].synced, sim_now(a->c->s));
 }
 
 void shared_turn(struct actor *a, struct shared *s)
@@ -268,7 +268,7 @@ void shared_verify(struct actor *a, struct shared *s)
 struct zone {
     uint64_t value, first_end, last_begin;
     uint64_t begin; /* of the write */
-    bool late; /* it may have reached the stores at any time since */
+    bool late; /* it may have reached the stores at any time until its sync */
     bool dropped;
     const struct wop *w;
 };
@@ -286,7 +286,7 @@ static void judge_fail(struct shared *s, uint32_t cell, const char *what, const 
         if ((s->w[i].value == x->value || (y && s->w[i].value == y->value)) && s->w[i].c0 <= cell && cell < s->w[i].c1)
             cluster_log(s->c, "%s cell %u: write %" PRIu64 " [%.6f, %.6f] life %u (client %u)%s", s->name, cell,
                         s->w[i].value, (double)s->w[i].inv / 1e9, (double)s->w[i].resp / 1e9, s->w[i].life,
-                        s->c->lives[s->w[i].life].client, s->w[i].synced ? " synced" : "");
+                        s->c->lives[s->w[i].life].client, s->w[i].synced != UINT64_MAX ? " synced" : "");
     for (uint32_t i = 0; i < s->n_r; i++)
         if (s->r[i].cell == cell && (s->r[i].value == x->value || (y && s->r[i].value == y->value)))
             cluster_log(s->c, "%s cell %u: read %" PRIu64 " [%.6f, %.6f] life %u (client %u)", s->name, cell,
@@ -308,14 +308,14 @@ static uint32_t cell_zones(struct shared *s, uint32_t cell, struct zone *z)
         if (w->c0 > cell || cell >= w->c1)
             continue;
         z[n] = (struct zone){.value = w->value, .first_end = w->resp, .last_begin = w->inv, .begin = w->inv, .w = w,
-                             .late = !w->synced && (w->resp == UINT64_MAX || life_may_lose(s->c, w->life))};
-        z[n].dropped = z[n].late;
+                             .late = w->resp == UINT64_MAX || life_may_lose(s->c, w->life)};
+        z[n].dropped = z[n].late && w->synced == UINT64_MAX;
         n++;
     }
     for (uint32_t pass = 0; pass < 2; pass++) {
         for (uint32_t i = 0; pass == 1 && i < n; i++)
             if (z[i].late && !z[i].dropped)
-                z[i].first_end = UINT64_MAX;
+                z[i].first_end = z[i].w->synced;
         for (uint32_t i = 0; i < s->n_r; i++) {
             const struct rop *r = &s->r[i];
             struct zone key = {.value = r->value}, *at;
@@ -329,7 +329,7 @@ static uint32_t cell_zones(struct shared *s, uint32_t cell, struct zone *z)
             }
             if (pass == 0 && at->dropped && !life_same_process(s->c, at->w->life, r->life))
                 at->dropped = false; /* another saw it: it counts */
-            if (pass == 1 && at->late && !at->dropped && r->life == at->w->life)
+            if (pass == 1 && at->late && !at->dropped && r->life == at->w->life && r->inv < at->w->synced)
                 continue; /* perhaps before it was lost */
             if (pass == 1) {
                 at->first_end = MIN(at->first_end, r->resp);
