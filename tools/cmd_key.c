@@ -217,7 +217,7 @@ static int made(struct key_cmd *c, const struct key_admin_req *req)
             status = cli_failed(c->cli, "the key could not be written: %s. \"tercet key renew %.*s\" makes it again", strerror(errno), n,
                                 k->name.p);
         else if (req->op == KEY_RENEW)
-            fprintf(stderr, "The file of before works until \"tercet key renew %.*s --finish\".\n", n, k->name.p);
+            fprintf(stderr, "The files of before work until \"tercet key renew %.*s --finish\".\n", n, k->name.p);
         else
             fprintf(stderr, "%.*s may read%s %.*s%s%s%.*s.%s\n", n, k->name.p, k->flags & KEY_WRITE ? " and write" : "",
                     k->dir.n ? (int)k->dir.n : 10, k->dir.n ? k->dir.p : "everything",
@@ -450,6 +450,10 @@ static int words_check(const struct key_cmd *c)
             return cli_usage_error(cli, "who may administer the cluster reaches all of it: say --admin or --dir");
         if ((c->replace || c->beside) && strcmp(verb, "new") != 0)
             return cli_usage_error(cli, "--replace and --beside belong to new");
+        if (c->replace && c->beside)
+            return cli_usage_error(cli, "say --replace or --beside: the first ends the old secret, the second keeps it");
+        if (c->from && !c->from[0])
+            return cli_usage_error(cli, "--from is empty: say addresses, as in 10.0.3.0/24,10.0.4.7, or leave it out for anywhere");
         if ((c->finish && strcmp(verb, "renew") != 0) || (c->force && strcmp(verb, "plaintext") != 0))
             return cli_usage_error(cli, "--finish belongs to renew, --force to plaintext");
         return CLI_OK;
@@ -465,7 +469,7 @@ int cmd_key(int argc, char **argv)
         {.name = "admin", .text = "add: it may administer the cluster", .flag = &c.admin},
         {.name = "from", .value = "ADDRESSES", .text = "add: it works from there only: 10.0.3.0/24,10.0.4.7", .string = &c.from},
         {.name = "dir", .value = "DIR", .text = "add: it is for this new directory alone: /home/web1", .string = &c.dir},
-        {.name = "finish", .text = "renew: the file of before ends", .flag = &c.finish},
+        {.name = "finish", .text = "renew: the files of before end", .flag = &c.finish},
         {.name = "force", .text = "plaintext: also if that cuts somebody off", .flag = &c.force},
         {.name = "replace", .text = "new: another secret; all keys of before end", .flag = &c.replace},
         {.name = "beside", .text = "new: a second secret, for later", .flag = &c.beside},

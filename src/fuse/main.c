@@ -199,6 +199,8 @@ static bool mount_now(struct daemon *d)
     }
     d->mounted = true;
     LOG_INFO("fuse", "mounted", "mount=%s source=%s", d->mount.mountpoint, d->source);
+    if (own_key()->n == 0 && own_key_watched()) /* not asked for by key=none */
+        LOG_WARN("fuse", "there is no key: names and data travel in plaintext", "file=%s", own_key_path());
     return true;
 }
 

@@ -90,7 +90,8 @@ static void read_one(struct actor *a)
     e = a->entries[sim_below(&a->rng, a->n_entries)];
     if (!S_ISREG(e.mode) || a_open(a, e.ino, TC_OPEN_READ, &f))
         return;
-    (void)a_read(a, f, 0, 8192);
+    if (a_read(a, f, 0, 8192) == -TC_E_PERM)
+        cluster_fail(a->c, "a guest may open a file, and not read it");
     a_release(a, f, kills);
 }
 

@@ -17,10 +17,11 @@ static const struct key_info *key_of(struct scene *s, const char *name)
     return keyring_find(keyring_list(s->c), name);
 }
 
-/* Say it until a member has applied it. */
+/* Say it until a member has applied it. A key of the name "reader" may not write. */
 static void say(struct scene *s, uint32_t op, const char *name)
 {
-    struct key_admin_req req = {.op = op, .name = wire_str_of(name), .flags = KEY_WRITE, .plaintext = PLAINTEXT_NEVER};
+    struct key_admin_req req = {.op = op, .name = wire_str_of(name), .flags = strcmp(name, "reader") == 0 ? 0 : KEY_WRITE,
+                                .plaintext = PLAINTEXT_NEVER};
     uint64_t before = keyring_list(s->c)->version;
 
     for (unsigned n = 0; n < 100 && keyring_list(s->c)->version == before; n++) {
@@ -273,10 +274,59 @@ START_TEST(plaintext_ends_after_an_election)
 }
 END_TEST
 
+/* A lost writer left 'b's at one store. Who may not write them back shows nothing until the servers have compared the copies. */
+static void reader_meets_what_was_left(struct scene *s)
+{
+    struct client *lost = &s->c->clients[0];
+
+    actor_new(lost, writer, s);
+    ck_assert(scene_wait(s, &s->replaced, REQUESTS_MS));
+    for (int i = 1; i < 3; i++)
+        sim_net_cut(s->c->s, lost->node, s->c->stores[i].node, true);
+    s->holds[0] = (struct hold){MSG_RECONCILE, WIRE_REQUEST, NULL, UINT64_MAX, COUNTED};
+    s->stale = true;
+    scene_run(s, 300);
+    client_kill(lost);
+    s->holds[1] = (struct hold){MSG_LEASE_GET_READ, WIRE_REQUEST, NULL, 0, COUNTED};
+    actor_new(&s->c->clients[1], reader, s);
+    ck_assert(!scene_wait(s, &s->ended, 8000));
+    ck_assert_uint_lt(COUNTED - s->holds[1].times, 500); /* it does not ask without a pause */
+    s->holds[0].times = 0;
+    ck_assert(scene_wait(s, &s->ended, 60000));
+    ck_assert_int_eq(s->status, 0);
+    ck_assert_uint_eq(s->n, 0);
+}
+
+START_TEST(may_not_write_back)
+{
+    struct scene s = {0};
+
+    start(&s);
+    say(&s, KEY_ADD, "reader");
+    shows(&s, 1, "reader", 1);
+    scene_run(&s, 3000);
+    reader_meets_what_was_left(&s);
+}
+END_TEST
+
+/* Its session of before could write: it must not go on with that one. */
+START_TEST(from_plaintext_to_a_narrower_key)
+{
+    struct scene s = {.keys = true};
+
+    ck_assert(scene_start(&s, 2, NULL));
+    say(&s, KEY_ADD, "reader");
+    shows(&s, 1, "reader", 1);
+    scene_run(&s, 3000);
+    reader_meets_what_was_left(&s);
+}
+END_TEST
+
 int main(void)
 {
     const TTest *const tests[] = {revoked_while_it_writes, leader_dies_before_the_answer, old_and_new_are_used, store_was_down,
-                                  another_key_and_a_request_under_way, plaintext_ends_after_an_election};
+                                  another_key_and_a_request_under_way, plaintext_ends_after_an_election, may_not_write_back,
+                                  from_plaintext_to_a_narrower_key};
 
     return cases_run("keys", tests, ARRAY_SIZE(tests));
 }

@@ -169,7 +169,7 @@ START_TEST(no_more_than_it_may)
     keyed();
     key = add("reader", 0);
     shows(A, key, 1);
-    ck_assert_int_eq(look(A), 0);
+    opens_another(A); /* that of before may write */
     ck_assert_int_eq(try_make(A, "f"), -TC_E_PERM);
     ck_assert_int_eq(admin(A, (struct key_admin_req){.op = KEY_LIST}, NULL), -TC_E_PERM);
     ck_assert_int_eq(open_session(A, 77, 0, &open), 0);

@@ -15,6 +15,7 @@
 
 #include <sodium.h>
 
+#include "common/rights.h"
 #include "unit/link-end.h"
 
 static struct net_port *server;
@@ -88,12 +89,20 @@ static void say_message(const char *text)
     buf_unref(b);
 }
 
+static void connect_anew(void)
+{
+    int off = 0;
+
+    other_end = zmq_socket(context, ZMQ_DEALER);
+    ck_assert_int_eq(zmq_setsockopt(other_end, ZMQ_LINGER, &off, sizeof off), 0);
+    ck_assert_int_eq(zmq_connect(other_end, os_env_endpoint(server)), 0);
+}
+
 static void setup(void)
 {
     char err[256], line[256], text[KEY_TEXT_SIZE];
     uint8_t key[ENV_KEY_BYTES];
     struct keyfile k;
-    int off = 0;
 
     link_begin(SECRET_ONE);
     keyfile_derive(&own_key()->lines[0], 7, 1, key);
@@ -101,9 +110,7 @@ static void setup(void)
     ck_assert_int_eq(keyfile_parse(line, "client", &k, err, sizeof err), 0);
     secure_home_set(home, &k);
     ck_assert_int_eq(env_listen(env, "tcp://127.0.0.1:*", on_message, NULL, &server), 0);
-    other_end = zmq_socket(context, ZMQ_DEALER);
-    ck_assert_int_eq(zmq_setsockopt(other_end, ZMQ_LINGER, &off, sizeof off), 0);
-    ck_assert_int_eq(zmq_connect(other_end, os_env_endpoint(server)), 0);
+    connect_anew();
     n_messages = 0;
     answers = true;
     l = (struct os_link){0};
@@ -376,6 +383,53 @@ START_TEST(strangers)
 END_TEST
 
 /* No request is that large: who says one is ended before it has come, and can go on anew. */
+static unsigned shakes_of(const char *text, unsigned tries)
+{
+    uint8_t address[16];
+    unsigned n = 0;
+
+    ck_assert(address_parse(text, address));
+    while (tries--)
+        n += os_keys_may_shake(os_env_of(env)->keys, address);
+    return n;
+}
+
+/* All within one turn of the loop, for which the clock stands still. */
+START_TEST(handshakes_a_second)
+{
+    ck_assert_uint_eq(shakes_of("192.0.2.1", 300), 100);
+    ck_assert_uint_eq(shakes_of("192.0.2.2", 300), 100);
+    ck_assert_uint_eq(shakes_of("127.0.0.1", 2000), 800);
+    ck_assert_uint_eq(shakes_of("192.0.2.3", 1), 0);
+}
+END_TEST
+
+/* One more than a key may have: the first one ends. */
+START_TEST(connections_of_a_key)
+{
+    void *sockets[257];
+    uint64_t peers[ARRAY_SIZE(sockets)];
+    struct env_sender who;
+
+    answers = false;
+    for (size_t i = 0; i < ARRAY_SIZE(sockets); i++) {
+        sockets[i] = other_end;
+        shake(i + 1);
+        say_message("here");
+        for (int turns = 0; n_messages <= (int)i && turns < 1000; turns++)
+            pass();
+        peers[i] = last_peer;
+        env_sender(server, peers[0], &who);
+        ck_assert_int_eq(who.kind, i < 256 ? SENDER_CLIENT : SENDER_GONE);
+        connect_anew();
+    }
+    env_sender(server, peers[1], &who);
+    ck_assert_int_eq(who.kind, SENDER_CLIENT);
+    for (size_t i = 0; i < ARRAY_SIZE(sockets); i++)
+        ck_assert_int_eq(zmq_close(sockets[i]), 0);
+}
+END_TEST
+
 START_TEST(too_large)
 {
     uint32_t len = 18u << 20;
@@ -423,6 +477,8 @@ int main(void)
     tcase_add_test(c, half_open);
     tcase_add_test(c, reset);
     tcase_add_test(c, nonsense);
+    tcase_add_test(c, handshakes_a_second);
+    tcase_add_test(c, connections_of_a_key);
     tcase_add_test(c, too_large);
     tcase_add_test(c, strangers);
     tcase_add_test(c, no_core_file);

@@ -20,6 +20,7 @@ static void items_done(struct rpc *r, int status, const void *res);
 
 #define SWEEP_NS (250 * NS_PER_MS)
 #define RELEASE_DELAY_NS (250 * NS_PER_MS)
+#define CLEAN_LOOK_NS (250 * NS_PER_MS)
 
 void lease_init(struct tc_client *c)
 {
@@ -119,6 +120,15 @@ bool lease_need_x(struct tc_call *call, struct inode *i)
     return true;
 }
 
+void lease_wait_clean(struct tc_call *call, struct inode *i)
+{
+    if (lease_need_s(call, i)) /* the servers do not begin while another has X */
+        return;
+    call_wait(call, &i->wq);
+    if (!i->getting && i->phase == RECALL_IDLE && !env_timer_armed(&i->get_timer))
+        lease_get(call->c, i, LEASE_S); /* for its attributes: nothing is recalled when the mark goes */
+}
+
 void reader_enter(struct tc_call *call)
 {
     if (!call->entered)
@@ -173,6 +183,12 @@ static void get_again(struct env_timer *t)
     waitq_wake(&container_of(t, struct inode, get_timer)->wq);
 }
 
+static void get_later(struct tc_client *c, struct inode *i, uint64_t ns)
+{
+    i->get_timer.fn = get_again;
+    env_timer_set(c->env, &i->get_timer, env_now(c->env) + ns);
+}
+
 static void lease_get_done(struct rpc *r, int status, const void *res)
 {
     struct inode *i = r->arg;
@@ -188,9 +204,10 @@ static void lease_get_done(struct rpc *r, int status, const void *res)
             inode_take_attr(c, i, &e->attr, cacheable, false);
         i->ungranted = e->has_grant ? 0 : i->ungranted + 1;
         if (!e->has_grant) { /* not now: a recall is under way */
-            i->get_timer.fn = get_again;
-            env_timer_set(c->env, &i->get_timer, env_now(c->env) + 10 * NS_PER_MS);
+            get_later(c, i, 10 * NS_PER_MS);
         } else {
+            if (c->link.read_only && i->attr.data_state >= DATA_UNCLEAN)
+                get_later(c, i, CLEAN_LOOK_NS);
             waitq_tick(&i->wq); /* before a recall in the same turn takes it away again */
         }
     } else if (status == -TC_E_FENCED) {

@@ -220,6 +220,10 @@ static enum step read_enter(struct read_call *r)
         call_wait(call, &i->io_wq);
         return STEP_OUT;
     }
+    if (unclean && c->link.read_only) {
+        lease_wait_clean(call, i);
+        return STEP_OUT;
+    }
     if (unclean ? lease_need_x(call, i) : lease_need_s(call, i))
         return STEP_OUT;
     if (i->attr.data_state >= DATA_UNCLEAN && !i->x)

@@ -28,7 +28,7 @@ struct quorum_owner {
 int quorum_open(struct env *env, const struct quorum_owner *owner, uint64_t cluster_tag, struct quorum **ret_q);
 /* Answers of stores are timed in @counts, borrowed for the engine's life. */
 void quorum_count(struct quorum *q, struct mount_stats *counts);
-/* The session may not write: copies are left as they are, and what is not known on W is waited for. */
+/* The session may not write: copies that lag are left as they are. */
 void quorum_reads_only(struct quorum *q, bool on);
 void quorum_close(struct quorum *q); /* operations in flight get no callback */
 /* The map was replaced: operations in flight are resent where voters changed. */

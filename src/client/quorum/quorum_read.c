@@ -511,18 +511,6 @@ static bool needs_repair(const struct qread_op *o, uint32_t b, unsigned w)
     return have != answered(o) && !o->op.q->reads_only && TC_RULE(LAGGARD);
 }
 
-/* A writer was lost, and this session may not write back what it left: the servers do it (PROTOCOL 3.6, 12.3). */
-static bool waits_for_servers(const struct qread_op *o)
-{
-    unsigned w = o->op.q->owner.map(o->op.q->owner.arg)->w;
-
-    for (uint32_t b = 0; b < o->r->count && o->r->write_back && o->op.q->reads_only; b++) {
-        if (needs_repair(o, b, w))
-            return true;
-    }
-    return false;
-}
-
 static void repair_run(struct qread_op *o, uint32_t b, uint32_t n)
 {
     uint32_t have = holders(o, b);
@@ -573,8 +561,6 @@ void qread_tick(struct qread_op *o)
 {
     switch (judge(o)) {
     case READ_COMPLETE:
-        if (waits_for_servers(o))
-            return; /* the timer asks all again */
         count_confirm(o);
         o->r->blocks = o->result;
         for (unsigned i = 0; i < o->op.n_items; i++)

@@ -93,15 +93,19 @@ static uint64_t key_of(const struct env_sender *who)
     return who->kind == SENDER_CLIENT ? who->key : who->kind == SENDER_SERVER ? KEY_OF_SERVERS : 0;
 }
 
-/* Whoever may speak without a key could name a session that was opened so: he may take it with him to his key. */
+/*
+ * Whoever may speak without a key could name a session that was opened so: he may take it with him to his key. Not to a narrower one:
+ * the session may write, and has leases anywhere.
+ */
 static bool may_claim(struct meta_server *s, const struct env_sender *who)
 {
     struct env_sender plain = *who;
     struct rights r = rights_now(s);
+    const struct key_info *k = who->kind == SENDER_CLIENT ? rights_key(&r, who->key) : NULL;
     char text[RIGHTS_TEXT_MAX];
 
     plain.kind = SENDER_PLAIN;
-    return rights_admit(&r, &plain, text) == 0;
+    return rights_admit(&r, &plain, text) == 0 && (!k || ((k->flags & KEY_WRITE) && !k->root));
 }
 
 /* Others are told that there is no such session: its number can be guessed. */
@@ -453,7 +457,7 @@ static struct key_info *change_one(struct meta_server *s, const struct request *
             refuse(s, q, -TC_E_LIMIT, "key %.*s was renewed too often: revoke it, and add another", n, req->name.p);
             return NULL;
         }
-        k->oldest = k->newest++;
+        k->newest++;
     } else {
         k->oldest = k->newest;
     }
