@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* What a client is told when a call of the client library fails. */
 #include "common/log.h"
+#include "gateway/files.h"
 #include "gateway/http.h"
 #include "gateway/path.h"
 
@@ -15,8 +16,10 @@ void exchange_failed(struct exchange *x, int status)
         {TC_E_NXIO, 404, "no_directory", "the directory that the users file gives you does not exist",
          "ask who looks after the gateway to make it"},
         {TC_E_STALE, 404, "not_found", "it was removed meanwhile", "GET the directory above to see its names"},
-        {TC_E_XDEV, 404, "link_outside", "a symbolic link in this path is absolute, or leads out of what is served here",
+        {WALK_OUTSIDE, 404, "link_outside", "a symbolic link in this path is absolute, or leads out of what is served here",
          "use a mount, or make the link relative"},
+        {TC_E_XDEV, 409, "other_tree", "this would cross the border of a directory with keys of its own",
+         "use a mount, or a gateway that serves that directory"},
         {TC_E_LOOP, 404, "link_loop", "the symbolic links in this path lead in a circle, or through too many others", "correct them"},
         {TC_E_ACCES, 403, "reserved", "/" PATH_OWN " is Tercet's own", "choose another name"},
         {TC_E_PERM, 403, "forbidden", "the cluster does not let the gateway do that", "tercet key list says what the gateway's key may"},

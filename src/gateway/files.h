@@ -42,7 +42,7 @@ void facts_etag(const struct facts *f, char out[ETAG_SIZE]);
  */
 struct walk {
     struct files *f;
-    struct user *user; /* a reference until done is called; NULL: from the cluster's own root */
+    struct user *user; /* a reference until done is called; NULL: from where Tercet's own directory is */
     char *const *names; /* borrowed until done */
     unsigned n, at;
     unsigned above; /* how many names of the user's own directory are behind it */
@@ -57,8 +57,12 @@ struct walk {
     struct tc_call *call; /* in flight */
     void (*done)(struct walk *w, int status); /* NOENT: something is missing, or is a link to nothing */
 };
-/* Is it the directory that Tercet keeps for itself, in the cluster's own root? No request gets there. */
-bool is_own(const struct facts *dir, const char *name);
+#define WALK_OUTSIDE TC_E_RANGE /* a link leads out of the root */
+/*
+ * Is it the directory that Tercet keeps for itself? No request gets there. It is in the cluster's own root; where a directory with
+ * keys of its own is served, in that.
+ */
+bool is_own(const struct files *f, const struct facts *dir, const char *name);
 /*
  * @w: zeroed but for f, names, n, make, own_mode, done. Never calls back from inside.
  * @user: whose path it is, exchange_user(); NULL only for Tercet's own directory. Nothing outside of his directory is found.

@@ -28,9 +28,17 @@ void walk_drop(struct walk *w)
     w->facts.ino = 0;
 }
 
-bool is_own(const struct facts *dir, const char *name)
+/* Where Tercet's own directory is. No name goes from there over the border of a share (PROTOCOL 12.5). */
+static uint64_t top(const struct files *f)
 {
-    return ino_count(dir->ino) == INO_ROOT && strcmp(name, PATH_OWN) == 0; /* in snapshots, too */
+    uint64_t served = tc_client_root(f->client);
+
+    return !ino_is_view(served) && ino_share(served) ? served : INO_ROOT;
+}
+
+bool is_own(const struct files *f, const struct facts *dir, const char *name)
+{
+    return ino_count(dir->ino) == ino_count(top(f)) && strcmp(name, PATH_OWN) == 0; /* in snapshots, too */
 }
 
 static void end(struct walk *w, int status)
@@ -133,7 +141,7 @@ static void on_link(void *arg, int status, const void *text, size_t len)
     w->call = NULL;
     tc_forget(w->f->client, w->link, 1);
     if (status == 0 && (len == 0 || *(const char *)text == '/'))
-        status = -TC_E_XDEV;
+        status = -WALK_OUTSIDE;
     if (status == 0 && ++w->links > LINKS_MAX)
         status = -TC_E_LOOP;
     if (status == 0)
@@ -154,7 +162,7 @@ static void up(struct walk *w)
     struct path *p = &w->expanded;
 
     if (w->at == 0) {
-        end(w, -TC_E_XDEV);
+        end(w, -WALK_OUTSIDE);
         return;
     }
     ASSERT(p->names);
@@ -205,7 +213,7 @@ static void next(struct walk *w)
         end(w, -TC_E_NOTDIR);
     else if (strcmp(wanted(w), "..") == 0) /* of a link: paths have none */
         up(w);
-    else if (w->user && is_own(&w->facts, wanted(w)))
+    else if (w->user && is_own(w->f, &w->facts, wanted(w)))
         end(w, -TC_E_ACCES);
     else
         w->call = tc_lookup(w->f->client, w->facts.ino, wanted(w), on_found, w);
@@ -226,7 +234,7 @@ static void on_root(void *arg, int status, const struct tc_entry *entry)
 
 static void begin(struct walk *w)
 {
-    w->call = tc_refer(w->f->client, w->user ? tc_client_root(w->f->client) : INO_ROOT, on_root, w);
+    w->call = tc_refer(w->f->client, w->user ? tc_client_root(w->f->client) : top(w->f), on_root, w);
 }
 
 void walk_start(struct walk *w, struct user *user)

@@ -42,6 +42,7 @@ def life_of_a_key(c):
     narrower_keys(c, web1)
     with open(web1) as f:
         old = key_file(c, 'old', f.read())
+    add(c, 'web1', verb='renew')  # as if this file were lost on its way
     add(c, 'web1', verb='renew')  # the running mount takes the new file up
     c.mount('old', options='key=' + old).umount()
     time.sleep(11)
@@ -80,6 +81,21 @@ def gateway(c):
     assert g.put('/files/g', b'x') == 403
     assert 'read' in next(line for line in c.tercet('key', 'list').stdout.split('\n') if line.startswith('gateway ') and ' now' in line)
     g.stop()
+    c.tercet('key', 'revoke', 'gateway')
+    add(c, 'gateway', '--dir=/web')
+    g.start()
+    wait_until('the gateway', lambda: g.put('/files/g', b'x') == 201)
+    assert g.curl('/files/g')[::2] == (200, b'x') and g.curl('/files/f')[0] == 404
+    assert g.put('/files/d/e/f', b'x') == 201 and g.ask('DELETE', '/files/d?recursive') == 204
+    assert [e['name'] for e in g.json('/files/')['entries']] == ['g'] and g.curl('/files/.tercet/')[0] == 403
+    g.stop()
+    c.tercet('key', 'revoke', 'gateway')
+    add(c, 'gateway')
+    g.start()
+    wait_until('the gateway', lambda: g.curl('/files/web/g')[::2] == (200, b'x'))
+    status, _, body = g.curl('/files/web/h', '-T', '-', data=b'x')
+    assert status == 409 and b'keys of its own' in body, body
+    g.stop()
     del c.daemons[g.name]
 
 
@@ -101,6 +117,8 @@ def mistakes(c):
                        timeout=30)
     assert r.returncode == 78 and 'a server needs the cluster\'s: copy it from another server' in r.stderr, r
     refused(c, 'is there already', 'key', 'new')
+    refused(c, 'say --replace or --beside', 'key', 'new', '--replace', '--beside')
+    refused(c, 'say addresses', 'key', 'add', 'x', '--from=')
     refused(c, 'there is no key nobody', 'key', 'revoke', 'nobody')
     refused(c, 'letters, digits', 'key', 'add', 'two words')
     refused(c, 'say addresses', 'key', 'add', 'x', '--from=web1')

@@ -2,10 +2,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """A key for one directory (docs/SECURITY.md): its mount shows that directory and nothing else; between it and the rest names go as
 between filesystems; a client that lies gets no further."""
-import errno, fcntl, json, os, shutil, subprocess, sys
+import errno, fcntl, json, os, shutil, subprocess, sys, time
 
 from cluster import BUILD, Cluster, need_fuse, program, read, wait_until, write
 
+SCRATCH_S = 1.5  # what was there for less than a second need not be kept
 # What a server does for anybody whom it lets in at all: these name no inode.
 FOR_ALL = {'KEEPALIVE', 'MAP_GET', 'FATE', 'WHO_LEADS', 'SESSION_CLOSE'}
 READS = FOR_ALL | {'STATFS', 'LEASE_LIST', 'LOOKUP', 'GETATTR', 'READDIR', 'READLINK', 'GETXATTR', 'LISTXATTR',
@@ -70,6 +71,42 @@ def border(all_, web1):
     wait_until('the same', lambda: read(all_ + '/web1/o') == 'still')
 
 
+def trash_and_clones(c, all_, web1):
+    """They work within the directory, and bring nothing over its border."""
+    write(all_ + '/far', 'far')
+    for name in 'removed', 'kept':
+        write(web1 + '/' + name, name)
+    c.tercet('clone', web1 + '/kept', web1 + '/clone')
+    assert read(web1 + '/clone') == 'kept'
+    for a, b in (('/far', '/home/web1/copy'), ('/home/web1/kept', '/copy')):
+        assert 'copied' in c.tercet('clone', all_ + a, all_ + b).stdout and read(all_ + b) == read(all_ + a)
+    os.mkdir(all_ + '/tree')
+    for a, b in (('/tree', '/home/web1/x'), ('/home/web1', '/x')):
+        refused(c, 'keys of its own', 'clone', all_ + a, all_ + b)
+    time.sleep(SCRATCH_S)
+    os.unlink(all_ + '/far')
+    os.unlink(web1 + '/removed')
+    said = c.tercet('trash', 'list', web1).stdout
+    assert ' removed\n' in said and ' far\n' not in said, said
+    refused(c, 'cross-device', 'trash', 'restore', all_ + '/far', '--to=' + all_ + '/home/web1/x')
+    refused(c, 'cross-device', 'trash', 'restore', all_ + '/home/web1/removed', '--to=' + all_ + '/x')
+    c.tercet('trash', 'restore', web1 + '/removed')
+    assert read(web1 + '/removed') == 'removed' and not os.path.exists(web1 + '/x') and not os.path.exists(all_ + '/x')
+
+
+def restored(c, all_):
+    """The directory itself comes back from the trash as another one: it needs a new key."""
+    write(all_ + '/home/web2/f', 'text')
+    time.sleep(SCRATCH_S)
+    shutil.rmtree(all_ + '/home/web2')
+    c.tercet('trash', 'restore', all_ + '/home/web2')
+    assert 'gone, was /home/web2' in c.tercet('key', 'list').stdout
+    c.tercet('key', 'revoke', 'web2')
+    m = c.mount('web2', options='key=' + add(c, 'web2', '--dir=/home/web2')[0])
+    assert read(m.path + '/f') == 'text'
+    m.umount()
+
+
 def ends(c):
     return [line.split('=')[1] for line in read(c.conf).split('\n') if line.startswith('endpoint=')]
 
@@ -90,6 +127,7 @@ def main():
     with Cluster() as c:
         if not os.path.exists(c.dir + '/key'):
             c.tercet('key', 'new')
+        c.format_options = ('--trash=1d',)
         c.start()
         whole = c.mount('all').path
         refused(c, 'there is no directory /home in the cluster', 'key', 'add', 'web1', '--dir=/home/web1')
@@ -121,6 +159,8 @@ def main():
             refused(c, 'is in a directory with keys of its own, which snapshots leave out', 'snapshot', *verb)
         listed = {k['name']: k['dir'] for k in json.loads(c.tercet('key', 'list', '--json').stdout)['keys']}
         assert listed == {'web1': '/home/web1', 'web2': '/home/web2', 'reader': '/home/web1'}, listed
+        trash_and_clones(c, whole, m.path)
+        restored(c, whole)
         border(whole, m.path)
         assert 'moved, was /home/web1' in c.tercet('key', 'list').stdout
         for path in '/home/web2', '/nothing':  # alike, or it would tell which names there are
