@@ -289,7 +289,7 @@ static void on_names(void *arg, int status, const struct tc_dirent *entries, uns
         bytes_add(&l->names, e->name.p, e->name.n);
         bytes_add(&l->names, "", 1);
         if (strcmp(l->names.data + before, ".") == 0 || strcmp(l->names.data + before, "..") == 0 ||
-            is_own(p->f, &dir, l->names.data + before))
+            is_own(&dir, l->names.data + before))
             l->names.len = before;
     }
     l->eof = eof || status < 0;

@@ -48,6 +48,7 @@ struct walk {
     unsigned above; /* how many names of the user's own directory are behind it */
     bool make;         /* directories that are missing are made, as their parent is, or with own_mode */
     bool follow;
+    bool uploads;      /* a hidden file is to get there: XDEV if it cannot */
     uint32_t own_mode; /* 0: as the parent */
     unsigned raced;
     struct path expanded; /* names, from the first link on */
@@ -59,10 +60,10 @@ struct walk {
 };
 #define WALK_OUTSIDE TC_E_RANGE /* a link leads out of the root */
 /*
- * Is it the directory that Tercet keeps for itself? No request gets there. It is in the cluster's own root; where a directory with
- * keys of its own is served, in that.
+ * Is it the directory that Tercet keeps for itself? No request gets there. It is in the cluster's own root; a gateway that serves
+ * a share, or a part of one, has it there. So anywhere in a share that name may be another gateway's.
  */
-bool is_own(const struct files *f, const struct facts *dir, const char *name);
+bool is_own(const struct facts *dir, const char *name);
 /*
  * @w: zeroed but for f, names, n, make, own_mode, done. Never calls back from inside.
  * @user: whose path it is, exchange_user(); NULL only for Tercet's own directory. Nothing outside of his directory is found.

@@ -269,7 +269,7 @@ static void start(struct files *f, struct exchange *x, struct path *dir, bool on
                        "the body is not a form with files");
         return;
     }
-    p->walk = (struct walk){.f = f, .names = p->dir.names, .n = p->dir.n, .done = on_directory};
+    p->walk = (struct walk){.f = f, .names = p->dir.names, .n = p->dir.n, .uploads = true, .done = on_directory};
     walk_start(&p->walk, exchange_user(x));
 }
 

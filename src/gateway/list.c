@@ -161,7 +161,7 @@ static void on_entries(void *arg, int status, const struct tc_dirent *entries, u
             continue;
         memcpy(item->name, e->name.p, e->name.n);
         item->name[e->name.n] = '\0';
-        if (strcmp(item->name, ".") == 0 || strcmp(item->name, "..") == 0 || is_own(o->f, &o->dir, item->name))
+        if (strcmp(item->name, ".") == 0 || strcmp(item->name, "..") == 0 || is_own(&o->dir, item->name))
             continue;
         item->known = e->entry != NULL;
         if (item->known)

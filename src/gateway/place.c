@@ -33,7 +33,7 @@ static void on_dir(struct walk *w, int status)
 
     if (status == 0 && !S_ISDIR(w->facts.mode))
         status = -TC_E_NOTDIR;
-    else if (status == 0 && is_own(w->f, &w->facts, place_name(p)))
+    else if (status == 0 && is_own(&w->facts, place_name(p)))
         status = -TC_E_ACCES;
     if (status < 0)
         p->done(p, status);

@@ -114,7 +114,7 @@ static json_t *item_json(const struct removed *r, const struct trash_item *it)
     time_text(it->removed, removed);
     time_text(it->until, until);
     snprintf(id, sizeof id, "%" PRIu64, it->id);
-    if (path_extend(&p, below, &why) && p.n > r->path.n && !is_own(r->f, &r->dir, p.names[r->path.n])) {
+    if (path_extend(&p, below, &why) && p.n > r->path.n && !is_own(&r->dir, p.names[r->path.n])) {
         href = path_href(&p, NULL, false);
         j = json_pack("{s:o, s:s, s:s, s:s, s:I, s:I, s:s, s:s}", "name", json_name(below), "href", href, "id", id, "type", type, "size",
                       (json_int_t)it->bytes, "files", (json_int_t)it->files, "removed", removed, "until", until);
@@ -308,7 +308,7 @@ static void on_walked(struct walk *w, int status)
 
     if (status == 0 && !S_ISDIR(w->facts.mode))
         status = -TC_E_NOTDIR;
-    else if (status == 0 && is_own(w->f, &w->facts, name))
+    else if (status == 0 && is_own(&w->facts, name))
         status = -TC_E_ACCES;
     if (!goes_on(r))
         return;

@@ -131,7 +131,7 @@ static void on_names(void *arg, int status, const struct tc_dirent *entries, uns
         entry->name[entries[i].name.n] = '\0';
         entry->cookie = entries[i].cookie;
         entry->dir = S_ISDIR(entries[i].mode);
-        if (strcmp(entry->name, ".") != 0 && strcmp(entry->name, "..") != 0 && !is_own(t->f, &from, entry->name))
+        if (strcmp(entry->name, ".") != 0 && strcmp(entry->name, "..") != 0 && !is_own(&from, entry->name))
             t->n++;
     }
     level->eof = eof || n == 0;

@@ -310,6 +310,6 @@ void tus_create(struct tus *t)
         tus_end(t);
         return;
     }
-    t->target = (struct walk){.f = t->f, .names = t->path.names, .n = t->path.n, .done = on_target};
+    t->target = (struct walk){.f = t->f, .names = t->path.names, .n = t->path.n, .uploads = true, .done = on_target};
     walk_start(&t->target, t->user);
 }

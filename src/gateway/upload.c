@@ -207,6 +207,6 @@ void upload_start(struct files *f, struct exchange *x, struct path *p)
     if (!read_headers(u))
         return;
     u->hidden = hidden_new(f, on_room, u);
-    u->walk = (struct walk){.f = f, .names = u->path.names, .n = u->path.n, .done = on_looked};
+    u->walk = (struct walk){.f = f, .names = u->path.names, .n = u->path.n, .uploads = true, .done = on_looked};
     walk_start(&u->walk, exchange_user(x));
 }

@@ -270,7 +270,7 @@ static void on_dir(struct walk *w, int status)
 
     if (status == 0 && !S_ISDIR(w->facts.mode))
         status = -TC_E_NOTDIR;
-    else if (status == 0 && is_own(w->f, &w->facts, l->path.names[l->path.n - 1]))
+    else if (status == 0 && is_own(&w->facts, l->path.names[l->path.n - 1]))
         status = -TC_E_ACCES;
     if (!goes_on(l))
         return;

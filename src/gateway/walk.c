@@ -28,21 +28,28 @@ void walk_drop(struct walk *w)
     w->facts.ino = 0;
 }
 
+static uint64_t share_of(uint64_t ino)
+{
+    return ino_is_view(ino) ? 0 : ino_share(ino);
+}
+
 /* Where Tercet's own directory is. No name goes from there over the border of a share (PROTOCOL 12.5). */
 static uint64_t top(const struct files *f)
 {
     uint64_t served = tc_client_root(f->client);
 
-    return !ino_is_view(served) && ino_share(served) ? served : INO_ROOT;
+    return share_of(served) ? served : INO_ROOT;
 }
 
-bool is_own(const struct files *f, const struct facts *dir, const char *name)
+bool is_own(const struct facts *dir, const char *name)
 {
-    return ino_count(dir->ino) == ino_count(top(f)) && strcmp(name, PATH_OWN) == 0; /* in snapshots, too */
+    return (ino_count(dir->ino) == INO_ROOT || share_of(dir->ino)) && strcmp(name, PATH_OWN) == 0; /* in snapshots, too */
 }
 
 static void end(struct walk *w, int status)
 {
+    if (w->uploads && (status == 0 || status == -TC_E_NOENT) && share_of(w->facts.ino) != share_of(top(w->f)))
+        status = -TC_E_XDEV;
     path_fini(&w->expanded);
     user_unref(TAKE(w->user));
     w->done(w, status);
@@ -213,7 +220,7 @@ static void next(struct walk *w)
         end(w, -TC_E_NOTDIR);
     else if (strcmp(wanted(w), "..") == 0) /* of a link: paths have none */
         up(w);
-    else if (w->user && is_own(w->f, &w->facts, wanted(w)))
+    else if (w->user && is_own(&w->facts, wanted(w)))
         end(w, -TC_E_ACCES);
     else
         w->call = tc_lookup(w->f->client, w->facts.ino, wanted(w), on_found, w);

@@ -93,8 +93,9 @@ def gateway(c):
     add(c, 'gateway')
     g.start()
     wait_until('the gateway', lambda: g.curl('/files/web/g')[::2] == (200, b'x'))
-    status, _, body = g.curl('/files/web/h', '-T', '-', data=b'x')
+    status, _, body = g.curl('/files/web/new/h', '-T', '-', data=b'x')
     assert status == 409 and b'keys of its own' in body, body
+    assert [e['name'] for e in g.json('/files/web/')['entries']] == ['g'] and g.curl('/files/web/.tercet/')[0] == 403
     g.stop()
     del c.daemons[g.name]
 
