@@ -329,6 +329,7 @@ WIRE_DECLARE(keepalive_req, KEEPALIVE_REQ)
     F(u32, incarnation, 7, false)                                                              \
     F(u32, level, 8, false) /* in force */                                                     \
     F(boolean, keys_only, 9, false) /* nobody is let in without a key (PROTOCOL 12.1) */       \
+    F(boolean, read_only, 10, false) /* as at the opening: for a process that took over */     \
     F(boolean, tight, 30, false) /* a store is nearly full: close waits for what it wrote */ \
     F(boolean, takes_s, 31, false) /* the list may bear S (PROTOCOL 3.1) */ \
     F(boolean, trash, 32, false) /* what is removed may be kept: it is written out */ \
@@ -952,7 +953,7 @@ enum key_op {
     KEY_LIST = 1,
     KEY_ADD = 2,
     KEY_REVOKE = 3,
-    KEY_RENEW = 4,  /* another generation; the one before is good, too ... */
+    KEY_RENEW = 4,  /* another generation; those before are good, too ... */
     KEY_FINISH = 5, /* ... until this */
     KEY_PLAINTEXT = 6,
 };

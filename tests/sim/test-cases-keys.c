@@ -4,6 +4,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "common/keep.h"
 #include "common/map.h"
 #include "common/schema.h"
 #include "sim/keyring.h"
@@ -297,14 +298,37 @@ static void reader_meets_what_was_left(struct scene *s)
     ck_assert_uint_eq(s->n, 0);
 }
 
+static void start_with_reader(struct scene *s)
+{
+    start(s);
+    say(s, KEY_ADD, "reader");
+    shows(s, 1, "reader", 1);
+    scene_run(s, 3000);
+}
+
 START_TEST(may_not_write_back)
 {
     struct scene s = {0};
 
-    start(&s);
-    say(&s, KEY_ADD, "reader");
-    shows(&s, 1, "reader", 1);
-    scene_run(&s, 3000);
+    start_with_reader(&s);
+    reader_meets_what_was_left(&s);
+}
+END_TEST
+
+/* The process that takes a session over has not opened it. */
+START_TEST(nor_may_the_next_process)
+{
+    struct scene s = {0};
+    struct client *cl;
+
+    start_with_reader(&s);
+    cl = &s.c->clients[1];
+    for (int process = 0; process < 2; process++) {
+        client_kill(cl);
+        ck_assert(cl->keep || keep_open(-1, &cl->keep) == 0);
+        client_boot(cl);
+        scene_run(&s, 500);
+    }
     reader_meets_what_was_left(&s);
 }
 END_TEST
@@ -326,7 +350,7 @@ int main(void)
 {
     const TTest *const tests[] = {revoked_while_it_writes, leader_dies_before_the_answer, old_and_new_are_used, store_was_down,
                                   another_key_and_a_request_under_way, plaintext_ends_after_an_election, may_not_write_back,
-                                  from_plaintext_to_a_narrower_key};
+                                  nor_may_the_next_process, from_plaintext_to_a_narrower_key};
 
     return cases_run("keys", tests, ARRAY_SIZE(tests));
 }

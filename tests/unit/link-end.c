@@ -8,6 +8,7 @@
 struct env *env;
 void *context, *other_end;
 struct secure_home *home;
+int pass_ms;
 
 void use_key(const char *text)
 {
@@ -27,6 +28,7 @@ void link_begin(const char *key)
     home = secure_home_new(2);
     ck_assert_int_eq(os_env_new(&(struct os_env_options){.threads = 1}, &env), 0);
     context = zmq_ctx_new();
+    pass_ms = 50;
 }
 
 void link_end(void)
@@ -47,6 +49,6 @@ void pass(void)
 {
     struct env_timer t = {.fn = on_time};
 
-    env_timer_set(env, &t, env_now(env) + 50 * NS_PER_MS);
+    env_timer_set(env, &t, env_now(env) + (uint64_t)pass_ms * NS_PER_MS);
     (void)os_env_run(env);
 }

@@ -46,7 +46,7 @@ static struct buf *hear(void)
     uint8_t data[4096];
     int n = -1;
 
-    for (int i = 0; i < 40 && n < 0; i++) {
+    for (int i = 0; i < 2000 / pass_ms && n < 0; i++) {
         n = zmq_recv(other_end, data, sizeof data, ZMQ_DONTWAIT);
         if (n < 0)
             pass();
@@ -382,7 +382,6 @@ START_TEST(strangers)
 }
 END_TEST
 
-/* No request is that large: who says one is ended before it has come, and can go on anew. */
 static unsigned shakes_of(const char *text, unsigned tries)
 {
     uint8_t address[16];
@@ -412,11 +411,12 @@ START_TEST(connections_of_a_key)
     struct env_sender who;
 
     answers = false;
+    pass_ms = 1;
     for (size_t i = 0; i < ARRAY_SIZE(sockets); i++) {
         sockets[i] = other_end;
         shake(i + 1);
         say_message("here");
-        for (int turns = 0; n_messages <= (int)i && turns < 1000; turns++)
+        for (int turns = 0; n_messages <= (int)i && turns < 10000; turns++)
             pass();
         peers[i] = last_peer;
         env_sender(server, peers[0], &who);
@@ -430,6 +430,7 @@ START_TEST(connections_of_a_key)
 }
 END_TEST
 
+/* No request is that large: who says one is ended before it has come, and can go on anew. */
 START_TEST(too_large)
 {
     uint32_t len = 18u << 20;

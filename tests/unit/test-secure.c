@@ -506,7 +506,7 @@ END_TEST
 /* The heap gives a block of that size again at once. AddressSanitizer's does not: there this shows nothing. */
 START_TEST(freed_by_openssl)
 {
-    enum { SIZE = 600 };
+    enum { SIZE = 400 }; /* twice that is still of the blocks that MALLOC_PERTURB_ leaves alone */
     volatile uint8_t *p = memset(OPENSSL_malloc(SIZE), 'k', SIZE);
 
     p = OPENSSL_realloc((void *)p, (size_t)2 * SIZE);

@@ -113,6 +113,13 @@ static void session_open(struct link *l)
     RPC_BY(l, MSG_SESSION_OPEN, RPC_NO_SESSION, session_open_req, &req, session_open_res, session_open_done, l);
 }
 
+static void read_only_set(struct link *l, bool on)
+{
+    l->read_only = on;
+    if (l->quorum)
+        quorum_reads_only(l->quorum, on);
+}
+
 static void session_open_done(struct rpc *r, int status, const void *res)
 {
     struct link *l = r->link;
@@ -141,9 +148,7 @@ static void session_open_done(struct rpc *r, int status, const void *res)
     l->ttl_ns = MIN((uint64_t)s->ttl_ms * NS_PER_MS, TC_RULE(RIGHT_TO_X) ? CACHING_NS : UINT64_MAX);
     l->root = s->root;
     l->level = MAX(s->level, (uint32_t)LEVEL_RELEASED);
-    l->read_only = s->read_only;
-    if (l->quorum)
-        quorum_reads_only(l->quorum, l->read_only);
+    read_only_set(l, s->read_only);
     l->state = SESSION_VALID;
     l->alive_sent = l->open_sent;
     if (s->time)
@@ -342,6 +347,7 @@ void session_on_keepalive(struct link *l, uint64_t id, int status, const struct 
     l->trash = res->trash;
     l->clones = res->clones;
     l->watched = res->watched;
+    read_only_set(l, res->read_only);
     l->level = MAX(res->level, (uint32_t)LEVEL_RELEASED);
     if (l->state == SESSION_SUSPENDED) {
         if (!(now < l->alive_sent + l->ttl_ns))

@@ -88,6 +88,14 @@ bool keys_admit(struct meta_server *s, uint64_t peer, const struct wire_header *
     return false;
 }
 
+/* NULL: it is a server, or has shown no key. */
+static const struct key_info *client_key(struct meta_server *s, const struct env_sender *who)
+{
+    struct rights r = rights_now(s);
+
+    return who->kind == SENDER_CLIENT ? rights_key(&r, who->key) : NULL;
+}
+
 static uint64_t key_of(const struct env_sender *who)
 {
     return who->kind == SENDER_CLIENT ? who->key : who->kind == SENDER_SERVER ? KEY_OF_SERVERS : 0;
@@ -101,7 +109,7 @@ static bool may_claim(struct meta_server *s, const struct env_sender *who)
 {
     struct env_sender plain = *who;
     struct rights r = rights_now(s);
-    const struct key_info *k = who->kind == SENDER_CLIENT ? rights_key(&r, who->key) : NULL;
+    const struct key_info *k = client_key(s, who);
     char text[RIGHTS_TEXT_MAX];
 
     plain.kind = SENDER_PLAIN;
@@ -195,6 +203,16 @@ uint64_t keys_asker(struct meta_server *s, const struct meta_op *op)
     if (who.kind == SENDER_GONE && op->type == MSG_SESSION_OPEN) /* else it were the next one's, and of the whole tree */
         return KEY_OF_NOBODY;
     return key_of(&who);
+}
+
+bool keys_read_only(struct meta_server *s, uint64_t peer)
+{
+    const struct key_info *k;
+    struct env_sender who;
+
+    env_sender(s->port, peer, &who);
+    k = client_key(s, &who);
+    return k && !(k->flags & KEY_WRITE);
 }
 
 void keys_hide(struct meta_server *s, uint64_t peer, struct cluster_map *map)
