@@ -237,9 +237,31 @@ START_TEST(told_by_the_next_process)
 }
 END_TEST
 
+static void changes_later(struct actor *a)
+{
+    struct scene *s = a->arg;
+
+    cut(a);
+    while (!s->replaced)
+        actor_sleep(a, 100 * NS_PER_MS);
+    actor_sleep(a, 5 * NS_PER_S); /* it has another session */
+    s->status = a_unlink(a, it.dir, "a", false);
+}
+
+/* All that was left unsaid is that it gives the directory back: no change was lost, so none is reported. */
+START_TEST(nothing_was_lost)
+{
+    struct scene s;
+
+    session_ends(&s, changes_later);
+    ck_assert_int_eq(s.status, 0);
+}
+END_TEST
+
 int main(void)
 {
-    const TTest *const tests[] = {fsync_waits, sync_waits, unlink_waits, rename_waits, unmount_waits, told_by_the_next_process};
+    const TTest *const tests[] = {fsync_waits, sync_waits, unlink_waits, rename_waits, unmount_waits, told_by_the_next_process,
+                                  nothing_was_lost};
 
     return cases_run("a session ends", tests, ARRAY_SIZE(tests));
 }

@@ -16,12 +16,16 @@ static void forget(struct tc_client *c, struct inode *i)
     i->min_change = i->made_change = i->killed_change = i->caps_change = 0;
     i->attr.change = 0;
     inode_drop_attr(i);
-    if (S_ISDIR(i->attr.mode)) {
+    if (S_ISDIR(i->attr.mode))
         dir_drop(c, i);
+}
+
+static void tell(struct inode *i)
+{
+    if (S_ISDIR(i->attr.mode))
         i->lost = true;
-    } else {
+    else
         files_error(i, -TC_E_IO, false);
-    }
 }
 
 /* It does not exist, and never will. */
@@ -45,11 +49,15 @@ void stream_lose(struct tc_client *c, uint64_t from, int status)
     struct stream *s = c->stream;
     const struct stream_record *first = NULL, *r;
     unsigned n = 0;
+    bool any = false;
 
     while ((r = stream_record_next(s, &from, s->log->to))) {
-        first = first ? first : r;
-        n++;
-        if (r->type != STREAM_OP_END) {
+        bool changes = r->type != STREAM_OP_END; /* the end of D is nobody's change */
+
+        any = true;
+        if (changes) {
+            first = first ? first : r;
+            n++;
             c->link.lost_from = c->link.lost_from ? c->link.lost_from : r->number;
             s->losses++;
         }
@@ -60,9 +68,11 @@ void stream_lose(struct tc_client *c, uint64_t from, int status)
             ASSERT(i);
             inode_pin(i);
             forget(c, i);
+            if (changes)
+                tell(i);
             if (i->making && r->type == MSG_MAKE && r->ino == i->ino)
                 unmake(c, i);
-            if (r->type == STREAM_OP_END && i->own == OWN_ENDED) { /* said again */
+            if (!changes && i->own == OWN_ENDED) { /* said again */
                 i->own = OWN_HELD;
                 s->n_own++;
                 DL_APPEND2(s->own, i, own_prev, own_next);
@@ -71,10 +81,11 @@ void stream_lose(struct tc_client *c, uint64_t from, int status)
         }
     }
     c->link.settled = s->log->next - 1;
-    if (!n)
+    if (!any)
         return;
-    LOG_ERR("client", "changes of names that were answered are lost", "error=%s lost=%u first=%s ino=%lu dir=%lu",
-            tc_error_name(status), n, stream_type_name(first->type), (unsigned long)first->ino, (unsigned long)first->touched[0]);
+    if (first)
+        LOG_ERR("client", "changes of names that were answered are lost", "error=%s lost=%u first=%s ino=%lu dir=%lu",
+                tc_error_name(status), n, stream_type_name(first->type), (unsigned long)first->ino, (unsigned long)first->touched[0]);
     c->stats.errors += n;
     s->tell = true;
     own_end_all(c);
