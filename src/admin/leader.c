@@ -13,6 +13,25 @@ static bool is_final(const struct rpc_answer *a)
     return a->frame && a->status != -TC_E_NOT_LEADER && a->status != -TC_E_AGAIN;
 }
 
+/* Has a member answered that the key may not ask for its status? */
+static bool is_refused(const struct tool_status *s)
+{
+    for (unsigned i = 0; i < s->n; i++) {
+        if (s->answers[i].frame && s->answers[i].status == -TC_E_PERM)
+            return true;
+    }
+    return false;
+}
+
+/* A key for one directory is not told who leads: so each member is asked. */
+static void ask_each(struct env *env, const struct tool_members *m, const struct rpc_request *req, struct rpc_answer *ret)
+{
+    for (unsigned i = 0; i < m->n && !is_final(ret); i++) {
+        rpc_answers_fini(ret, 1);
+        rpc_ask(env, (const char *const *)&m->endpoints[i], 1, req, ret);
+    }
+}
+
 int leader_ask(struct env *env, struct tool_members *m, uint16_t type, const void *body, struct rpc_answer *ret)
 {
     struct rpc_request req = {.type = type, .body = body, .timeout_ms = ANSWER_MS};
@@ -25,6 +44,8 @@ int leader_ask(struct env *env, struct tool_members *m, uint16_t type, const voi
         if (s.leader >= 0) {
             rpc_answers_fini(ret, 1);
             rpc_ask(env, (const char *const *)&m->endpoints[s.leader], 1, &req, ret);
+        } else if (is_refused(&s)) {
+            ask_each(env, m, &req, ret);
         }
         tool_status_fini(&s);
         if (is_final(ret) || own_key_why() || env_now(env) >= until)

@@ -219,7 +219,8 @@ static void check_stores(struct report *r)
         report_problem(r, SEVERITY_WARNING, "copies are being made: wait", "%" PRIu64 " placement groups move to other stores",
                 json_u64(pgs, "moving", 0));
     if (unclean > 0)
-        report_problem(r, SEVERITY_INFO, "their copies are compared as soon as all their stores are up; they can be used meanwhile",
+        report_problem(r, SEVERITY_INFO,
+                       "their copies are compared as soon as all their stores are up; mounts that may write use them meanwhile",
                 "%" PRIu64 " files are unclean: a writer went away without a word", unclean);
 }
 

@@ -99,7 +99,8 @@ struct tc_call *tc_sync(struct tc_client *c, tc_status_fn *fn, void *arg);
 /* Bytes that tc_client_shutdown() could not write out. */
 uint64_t tc_unsaved(const struct tc_client *c);
 uint64_t tc_client_root(const struct tc_client *c);
-bool tc_client_read_only(const struct tc_client *c); /* its key may not write */
+uint32_t tc_client_limits(const struct tc_client *c); /* of its key: enum key_limits */
+bool tc_client_is_heard(struct tc_client *c);         /* its session is valid now */
 void tc_client_cancel(struct tc_client *c, struct tc_call *call);
 /* Counters and state as JSON object text. Returns: caller frees. */
 char *tc_client_stats(struct tc_client *c);

@@ -189,8 +189,6 @@ static enum right least(uint32_t type, const void *msg)
     switch (type) {
     case MSG_WRITE:
         return ((const struct write_req *)msg)->session ? d->right : RIGHT_SERVERS;
-    case MSG_READ:
-        return ((const struct read_req *)msg)->session ? d->right : RIGHT_SERVERS;
     case MSG_SCRUB:
         return ((const struct scrub_req *)msg)->action == SCRUB_REPORT ? d->right : RIGHT_ADMIN;
     case MSG_STATUS:
@@ -262,7 +260,7 @@ static int ask_in_share(uint64_t share, uint32_t type, const void *msg)
     const struct msg_desc *d = msg_find(type);
 
     if (type == MSG_STATUS || type == MSG_STORE_STATUS || type == MSG_SCRUB ||
-        (type == MSG_USAGE && ((const struct usage_req *)msg)->quotas))
+        (type == MSG_READ && !((const struct read_req *)msg)->session) || (type == MSG_USAGE && ((const struct usage_req *)msg)->quotas))
         return -TC_E_PERM;
     if (!TC_RULE(SHARE_NAMED))
         return 0;

@@ -329,7 +329,7 @@ WIRE_DECLARE(keepalive_req, KEEPALIVE_REQ)
     F(u32, incarnation, 7, false)                                                              \
     F(u32, level, 8, false) /* in force */                                                     \
     F(boolean, keys_only, 9, false) /* nobody is let in without a key (PROTOCOL 12.1) */       \
-    F(boolean, read_only, 10, false) /* as at the opening: for a process that took over */     \
+    F(u32, limits, 10, false) /* of its key: enum key_limits */                                \
     F(boolean, tight, 30, false) /* a store is nearly full: close waits for what it wrote */ \
     F(boolean, takes_s, 31, false) /* the list may bear S (PROTOCOL 3.1) */ \
     F(boolean, trash, 32, false) /* what is removed may be kept: it is written out */ \
@@ -790,6 +790,8 @@ WIRE_DECLARE(dead_session, DEAD_SESSION)
 enum plaintext { PLAINTEXT_EVERYWHERE = 0, PLAINTEXT_LOOPBACK = 1, PLAINTEXT_NEVER = 2 };
 
 enum key_flags { KEY_WRITE = 1 << 0, KEY_ADMIN = 1 << 1 };
+/* What a session is told of its key. Without a key, and with that of the servers, there are none. */
+enum key_limits { KEY_NO_WRITE = 1 << 0, KEY_NO_ADMIN = 1 << 1, KEY_ONE_DIR = 1 << 2 };
 
 /* A client's key, as all servers know it: nothing here is secret. */
 #define KEY_INFO(F, S, L)                                                                      \

@@ -188,7 +188,7 @@ static void fail_open(struct daemon *d, int status)
 
 static bool mount_now(struct daemon *d)
 {
-    char *options = d->mount.client && tc_client_read_only(d->mount.client)
+    char *options = d->mount.client && (tc_client_limits(d->mount.client) & KEY_NO_WRITE)
                         ? tc_asprintf("%s%sro", d->opt.kernel, d->opt.kernel[0] ? "," : "") : tc_strdup(d->opt.kernel);
     int status = mount_start(&d->mount, d->source, options);
 

@@ -128,16 +128,20 @@ static void on_doc(struct watch_waiter *w, const char *json TC_UNUSED)
         no_leader(q->x);
 }
 
+static void say_serves(struct exchange *x, bool good)
+{
+    const char *text = good ? "{\"serves\": true}\n" : "{\"serves\": false}\n";
+
+    exchange_add(x, "Cache-Control", "no-store");
+    exchange_text(x, good ? 200 : 503, "application/json", text, strlen(text));
+}
+
 static void on_serves(struct watch_waiter *w, const char *json)
 {
     struct question *q = container_of(w, struct question, waiter);
-    bool good = json && q->g->files.client;
-    const char *text = good ? "{\"serves\": true}\n" : "{\"serves\": false}\n";
 
-    if (!still_wanted(q))
-        return;
-    exchange_add(q->x, "Cache-Control", "no-store");
-    exchange_text(q->x, good ? 200 : 503, "application/json", text, strlen(text));
+    if (still_wanted(q))
+        say_serves(q->x, json && q->g->files.client);
 }
 
 static void ask(struct gateway *g, struct exchange *x, void (*fn)(struct watch_waiter *w, const char *json),
@@ -212,7 +216,10 @@ static json_t *old_status(struct gateway *g TC_UNUSED, const struct report *r)
 
 static void get_health(struct gateway *g, struct exchange *x, const struct exchange_request *req TC_UNUSED)
 {
-    ask(g, x, on_serves, watch_serves, NULL);
+    if (files_limits(&g->files) & KEY_ONE_DIR) /* such a key is told nothing of the cluster */
+        say_serves(x, tc_client_is_heard(g->files.client));
+    else
+        ask(g, x, on_serves, watch_serves, NULL);
 }
 
 static void get_status(struct gateway *g, struct exchange *x, const struct exchange_request *req TC_UNUSED)

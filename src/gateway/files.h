@@ -27,6 +27,12 @@ struct files {
     struct tus *tus;      /* requests of /uploads */
 };
 
+/* Of the gateway's key, as far as they are known yet: enum key_limits. */
+static inline uint32_t files_limits(const struct files *f)
+{
+    return f->client ? tc_client_limits(f->client) : 0;
+}
+
 /* What is remembered of an inode. */
 struct facts {
     uint64_t ino, size, mtime, ctime;

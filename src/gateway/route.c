@@ -57,6 +57,31 @@ static bool allowed(struct exchange *x, const struct route *r)
     return false;
 }
 
+static bool is_in(const struct route *table, const struct route *r)
+{
+    while (table->method && table != r)
+        table++;
+    return table == r;
+}
+
+/* May the gateway's own key? Else the exchange has its answer: servers that refuse would look like servers that are down. */
+static bool key_allows(const struct gateway *g, struct exchange *x, const struct route *r)
+{
+    uint32_t limits = files_limits(&g->files);
+    bool of_cluster = r->role > ROLE_NONE && (is_in(cluster_routes, r) || is_in(metrics_routes, r) || is_in(time_routes, r));
+    const char *why = NULL;
+
+    if (of_cluster && (limits & KEY_ONE_DIR))
+        why = "is for one directory";
+    else if (of_cluster && r->role == ROLE_ADMIN && strcmp(r->method, "GET") != 0 && (limits & KEY_NO_ADMIN))
+        why = "may not administer the cluster";
+    else if (r->role == ROLE_WRITE && (limits & KEY_NO_WRITE))
+        why = "may only read";
+    if (why)
+        exchange_error(x, 403, "forbidden", "tercet key add makes it another: docs/SECURITY.md", "the gateway's key %s", why);
+    return !why;
+}
+
 /* Who does not say who he is. What a proxy on this machine hands on is not of this machine. */
 static struct user *anybody(const struct gateway *g, const struct exchange *x)
 {
@@ -73,7 +98,7 @@ static void on_user(void *arg, struct exchange *x, struct user *user)
     const struct route *r = find(req, allow);
 
     exchange_set_user(x, user ? user : anybody(g, x));
-    if (allowed(x, r))
+    if (allowed(x, r) && key_allows(g, x, r))
         r->fn(g, x, req);
 }
 

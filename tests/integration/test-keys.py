@@ -21,6 +21,9 @@ def narrower_keys(c, all_may):
         raise AssertionError('a key that may not write has written')
     except OSError as e:
         assert e.strerror == 'Read-only file system', e
+    for verb in 'locate', 'explain', 'verify':
+        said = c.tercet('--key=' + reader, verb, m.path + '/f').stdout
+        assert 'PERM' not in said and 'no quorum' not in said, said
     m.umount()
     refused(c, 'may not do that', '--key=' + all_may, 'key', 'list')
     operator, said = add(c, 'operator', '--admin')
@@ -78,7 +81,8 @@ def gateway(c):
     g = Gateway(c)
     g.start()
     wait_until('the gateway', lambda: g.curl('/files/f')[::2] == (200, b'second'))
-    assert g.put('/files/g', b'x') == 403
+    assert g.put('/files/g', b'x') == 403 and g.ask('COPY', '/files/f', Destination='/files/g') == 403
+    assert g.ask('POST', '/api/v1/scrub') == 403 and g.json('/api/v1/verify/f')['lost'] == 0
     assert 'read' in next(line for line in c.tercet('key', 'list').stdout.split('\n') if line.startswith('gateway ') and ' now' in line)
     g.stop()
     c.tercet('key', 'revoke', 'gateway')
@@ -86,6 +90,8 @@ def gateway(c):
     g.start()
     wait_until('the gateway', lambda: g.put('/files/g', b'x') == 201)
     assert g.curl('/files/g')[::2] == (200, b'x') and g.curl('/files/f')[0] == 404
+    wait_until('its health', lambda: g.curl('/health')[0] == 200)
+    assert g.curl('/api/v1/nodes')[0] == 403 and g.curl('/metrics')[0] == 403
     assert g.put('/files/d/e/f', b'x') == 201 and g.ask('DELETE', '/files/d?recursive') == 204
     assert [e['name'] for e in g.json('/files/')['entries']] == ['g'] and g.curl('/files/.tercet/')[0] == 403
     g.stop()

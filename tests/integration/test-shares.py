@@ -141,6 +141,7 @@ def main():
         refused(c, 'is in a directory with keys of its own', 'key', 'add', 'x', '--dir=/home/web1/x')
         m = c.mount('web1', options='key=' + key)
         inside(m.path)
+        assert ' in 2 files' in wait_until('its usage', lambda: (s := c.tercet('--key=' + key, 'usage', m.path).stdout).count(' in ') and s)
         behind = c.mount('behind', options='names=behind,key=%s' % key)
         os.mkdir(behind.path + '/dir')
         inside(behind.path + '/dir')

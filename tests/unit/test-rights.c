@@ -57,7 +57,7 @@ static const struct {
     {MSG_LOCK_END, 'r'},       {MSG_STREAM, 'w'},         {MSG_TRASH, 'w'},          {MSG_SNAPSHOT, 'w'},
     {MSG_CLONE, 'w'},          {MSG_CLONE_TREE, 'w'},
     {MSG_QUOTA, 'o'},          {MSG_STORE_REGISTER, 's'}, {MSG_STORE_BEAT, 's'},    {MSG_WRITE, 's'},
-    {MSG_READ, 's'},           {MSG_MANIFEST, 's'},       {MSG_SIZE_QUERY, 's'},    {MSG_RECONCILE, 's'},
+    {MSG_READ, 'r'},           {MSG_MANIFEST, 's'},       {MSG_SIZE_QUERY, 's'},    {MSG_RECONCILE, 's'},
     {MSG_STORE_STATUS, 'r'},   {MSG_CHUNK_SEEK, 'r'},     {MSG_SCRUB, 'r'},         {MSG_RAFT, 's'},
     {MSG_RAFT_RAISED, 's'},
 };
@@ -231,8 +231,10 @@ START_TEST(for_one_directory)
             ck_assert_msg(ask_as_sharer(d->type, msg) == -TC_E_PERM, "%s", d->name);
             continue;
         }
-        if (d->type == MSG_WRITE || d->type == MSG_READ)
-            msg[0] = 7; /* the session: else it is between servers */
+        if (d->type == MSG_WRITE || d->type == MSG_READ) {
+            ck_assert_int_eq(ask_as_sharer(d->type, msg), -TC_E_PERM);
+            msg[0] = 7; /* the session */
+        }
         fill_lists(d->request, msg, item);
         for (unsigned n = 0, k = 0; (ino = inode_named(d->request, msg, "", &k, name)); k = ++n) {
             snprintf(all + strlen(all), sizeof all - strlen(all), "%s%s", n ? " " : "", name);

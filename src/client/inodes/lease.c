@@ -206,7 +206,7 @@ static void lease_get_done(struct rpc *r, int status, const void *res)
         if (!e->has_grant) { /* not now: a recall is under way */
             get_later(c, i, 10 * NS_PER_MS);
         } else {
-            if (c->link.read_only && i->attr.data_state >= DATA_UNCLEAN)
+            if (session_reads_only(&c->link) && i->attr.data_state >= DATA_UNCLEAN)
                 get_later(c, i, CLEAN_LOOK_NS);
             waitq_tick(&i->wq); /* before a recall in the same turn takes it away again */
         }
@@ -226,7 +226,8 @@ static void lease_get_done(struct rpc *r, int status, const void *res)
 /* The leader grants nothing to who holds X. A process before may have got it, and died before it could note that. */
 static bool may_hold_x(const struct tc_client *c, const struct inode *i)
 {
-    return i->ungranted >= UNGRANTED_MAX && c->link.resume && S_ISREG(i->attr.mode) && !c->link.read_only && !ino_is_view(i->ino);
+    return i->ungranted >= UNGRANTED_MAX && c->link.resume && S_ISREG(i->attr.mode) && !session_reads_only(&c->link) &&
+           !ino_is_view(i->ino);
 }
 
 void lease_get(struct tc_client *c, struct inode *i, uint32_t kind)

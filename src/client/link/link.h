@@ -134,7 +134,7 @@ struct link {
     uint64_t session;
     uint32_t incarnation;
     uint32_t level; /* in force at the group (enum cluster_level) */
-    bool read_only; /* the key may not write */
+    uint32_t limits; /* of its key: enum key_limits */
     uint64_t root;
     uint64_t gen_term, gen_n; /* the caching generation we are in; 0: none */
     uint64_t want_gen_term, want_gen_n; /* being entered */
@@ -211,6 +211,7 @@ void meta_conn_close(struct link *l); /* requests get no done() */
 
 void session_start(struct link *l);
 void session_stop(struct link *l);
+bool session_reads_only(const struct link *l); /* its key may not write */
 bool session_valid(struct link *l); /* by our own clock, now */
 bool session_caching(struct link *l); /* the caching right of our generation runs */
 bool session_right(const struct link *l); /* the same, be it that of a generation being left */

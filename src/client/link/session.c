@@ -28,6 +28,11 @@ static void keepalive_send(struct link *l, bool again);
 
 /* ---- validity ---------------------------------------------------------------------------------------------------- */
 
+bool session_reads_only(const struct link *l)
+{
+    return l->limits & KEY_NO_WRITE;
+}
+
 bool session_valid(struct link *l)
 {
     return l->state == SESSION_VALID && (env_now(l->env) < l->alive_sent + l->ttl_ns || !TC_RULE(EXPIRY));
@@ -113,11 +118,11 @@ static void session_open(struct link *l)
     RPC_BY(l, MSG_SESSION_OPEN, RPC_NO_SESSION, session_open_req, &req, session_open_res, session_open_done, l);
 }
 
-static void read_only_set(struct link *l, bool on)
+static void limits_set(struct link *l, uint32_t limits)
 {
-    l->read_only = on;
+    l->limits = limits;
     if (l->quorum)
-        quorum_reads_only(l->quorum, on);
+        quorum_reads_only(l->quorum, session_reads_only(l));
 }
 
 static void session_open_done(struct rpc *r, int status, const void *res)
@@ -146,9 +151,12 @@ static void session_open_done(struct rpc *r, int status, const void *res)
     l->session = s->session;
     l->incarnation = s->incarnation;
     l->ttl_ns = MIN((uint64_t)s->ttl_ms * NS_PER_MS, TC_RULE(RIGHT_TO_X) ? CACHING_NS : UINT64_MAX);
+    if (l->root && l->root != s->root)
+        LOG_ERR("client", "another directory is the root now, as with a key for one directory: mount it again", "was=%lu is=%lu",
+                (unsigned long)l->root, (unsigned long)s->root);
     l->root = s->root;
     l->level = MAX(s->level, (uint32_t)LEVEL_RELEASED);
-    read_only_set(l, s->read_only);
+    limits_set(l, s->read_only ? KEY_NO_WRITE : 0); /* the others come with the keepalive below */
     l->state = SESSION_VALID;
     l->alive_sent = l->open_sent;
     if (s->time)
@@ -347,7 +355,7 @@ void session_on_keepalive(struct link *l, uint64_t id, int status, const struct 
     l->trash = res->trash;
     l->clones = res->clones;
     l->watched = res->watched;
-    read_only_set(l, res->read_only);
+    limits_set(l, res->limits);
     l->level = MAX(res->level, (uint32_t)LEVEL_RELEASED);
     if (l->state == SESSION_SUSPENDED) {
         if (!(now < l->alive_sent + l->ttl_ns))
@@ -420,7 +428,7 @@ void map_take(struct link *l, const struct cluster_map *m)
         e = quorum_open(l->env, &owner, l->cluster_tag, &l->quorum);
         ASSERT(e == 0);
         quorum_count(l->quorum, l->calls->counts);
-        quorum_reads_only(l->quorum, l->read_only);
+        quorum_reads_only(l->quorum, session_reads_only(l));
     }
     if (l->quorum && l->map->epoch != before)
         quorum_map_changed(l->quorum);

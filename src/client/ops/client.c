@@ -104,9 +104,14 @@ void tc_client_free(struct tc_client *c)
     free(c);
 }
 
-bool tc_client_read_only(const struct tc_client *c)
+uint32_t tc_client_limits(const struct tc_client *c)
 {
-    return c->link.read_only;
+    return c->link.limits;
+}
+
+bool tc_client_is_heard(struct tc_client *c)
+{
+    return session_valid(&c->link);
 }
 
 uint64_t tc_client_root(const struct tc_client *c)

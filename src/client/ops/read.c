@@ -220,7 +220,7 @@ static enum step read_enter(struct read_call *r)
         call_wait(call, &i->io_wq);
         return STEP_OUT;
     }
-    if (unclean && c->link.read_only) {
+    if (unclean && session_reads_only(&c->link)) {
         lease_wait_clean(call, i);
         return STEP_OUT;
     }

@@ -718,7 +718,7 @@ bool keys_admit(struct meta_server *s, uint64_t peer, const struct wire_header *
 bool keys_allow(struct meta_server *s, const struct env_sender *who, const struct request *q);
 void keys_raft(struct meta_server *s, const struct env_sender *who); /* a member spoke */
 uint64_t keys_asker(struct meta_server *s, const struct meta_op *op); /* command.key */
-bool keys_read_only(struct meta_server *s, uint64_t peer); /* its key may not write */
+uint32_t keys_limits(struct meta_server *s, uint64_t peer); /* enum key_limits */
 void keys_hide(struct meta_server *s, uint64_t peer, struct cluster_map *map); /* from clients */
 void key_admin(struct meta_server *s, const struct request *q);
 void keys_tick(struct meta_server *s);

@@ -205,14 +205,16 @@ uint64_t keys_asker(struct meta_server *s, const struct meta_op *op)
     return key_of(&who);
 }
 
-bool keys_read_only(struct meta_server *s, uint64_t peer)
+uint32_t keys_limits(struct meta_server *s, uint64_t peer)
 {
     const struct key_info *k;
     struct env_sender who;
 
     env_sender(s->port, peer, &who);
     k = client_key(s, &who);
-    return k && !(k->flags & KEY_WRITE);
+    if (!k)
+        return 0;
+    return (k->flags & KEY_WRITE ? 0 : KEY_NO_WRITE) | (k->flags & KEY_ADMIN ? 0 : KEY_NO_ADMIN) | (k->root ? KEY_ONE_DIR : 0);
 }
 
 void keys_hide(struct meta_server *s, uint64_t peer, struct cluster_map *map)

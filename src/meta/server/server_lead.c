@@ -301,7 +301,7 @@ void keepalive(struct meta_server *s, const struct request *q)
         .watched = stats_watched(s),
         .level = fsm_level(s->fsm),
         .keys_only = fsm_keys(s->fsm)->plaintext == PLAINTEXT_NEVER,
-        .read_only = keys_read_only(s, q->peer),
+        .limits = keys_limits(s, q->peer),
     };
     if (res.caching)
         x->lease.caching_until = x->heard_at + caching_ns(s);
