@@ -45,6 +45,7 @@ int leader_ask(struct env *env, struct tool_members *m, uint16_t type, const voi
             rpc_answers_fini(ret, 1);
             rpc_ask(env, (const char *const *)&m->endpoints[s.leader], 1, &req, ret);
         } else if (is_refused(&s)) {
+            own_key_refused(""); /* that refusal ends nothing; one of the request does */
             ask_each(env, m, &req, ret);
         }
         tool_status_fini(&s);

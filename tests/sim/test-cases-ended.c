@@ -14,6 +14,7 @@ static struct {
     uint64_t dir, old; /* "a" in it, with LEN bytes that are synced */
     uint64_t number;   /* of the file that has the lock */
     actor_fn *then;
+    bool replaced; /* by another process, while it is cut off */
 } it;
 
 static int file_made(struct actor *a, const char *name, struct tc_file **ret)
@@ -68,6 +69,10 @@ static void session_ends(struct scene *s, actor_fn *then)
     actor_new(&s->c->clients[0], holder, s);
     ck_assert(scene_wait(s, &s->stale, 3000));
     scene_run(s, 3000);
+    if (it.replaced) {
+        client_kill(&s->c->clients[0]);
+        client_boot(&s->c->clients[0]);
+    }
     actor_new(&s->c->clients[1], taker, s);
     ck_assert(scene_wait(s, &s->replaced, 30000));
     scene_run(s, 3000);
@@ -258,10 +263,40 @@ START_TEST(nothing_was_lost)
 }
 END_TEST
 
+static void makes_in_vain(struct actor *a)
+{
+    cut(a);
+    ck_assert_int_eq(a_make(a, it.dir, "b", S_IFDIR | 0755, true), 0);
+}
+
+static void removes(struct actor *a)
+{
+    struct scene *s = a->arg;
+
+    ck_assert(actor_ready(a));
+    s->status = a_unlink(a, it.dir, "a", false);
+    s->ended = true;
+}
+
+/* The next process knows of the directory only that a change of it is under way. */
+START_TEST(loss_found_by_the_next_process)
+{
+    struct scene s;
+
+    it.replaced = true;
+    session_ends(&s, makes_in_vain);
+    scene_run(&s, 3000);
+    s.ended = false;
+    actor_new(&s.c->clients[0], removes, &s);
+    ck_assert(scene_wait(&s, &s.ended, 10000));
+    ck_assert_int_eq(s.status, -TC_E_IO);
+}
+END_TEST
+
 int main(void)
 {
     const TTest *const tests[] = {fsync_waits, sync_waits, unlink_waits, rename_waits, unmount_waits, told_by_the_next_process,
-                                  nothing_was_lost};
+                                  nothing_was_lost, loss_found_by_the_next_process};
 
     return cases_run("a session ends", tests, ARRAY_SIZE(tests));
 }

@@ -355,7 +355,7 @@ void session_on_keepalive(struct link *l, uint64_t id, int status, const struct 
     l->trash = res->trash;
     l->clones = res->clones;
     l->watched = res->watched;
-    limits_set(l, res->limits);
+    limits_set(l, res->limits | (l->limits & KEY_NO_WRITE)); /* a session never begins to write */
     l->level = MAX(res->level, (uint32_t)LEVEL_RELEASED);
     if (l->state == SESSION_SUSPENDED) {
         if (!(now < l->alive_sent + l->ttl_ns))

@@ -7,6 +7,7 @@ import {bar, h, icon, many, moment, number, sentence, size, state, withCommands}
 const ORDER = ['error', 'warning', 'info'], WORDS = {error: 'Error', warning: 'Warning', info: 'Note'};
 
 function headline({status, error, at}) {
+  if (error && error.status === 403) return ['warning', 'This gateway shows files only', sentence(error.message)];
   if (!status) return error ? ['error', 'The gateway does not answer', error.message] : ['wait waiting', 'Asking the cluster …', ''];
   if (error) return ['error', 'The gateway does not answer',
     ['This is what it said at ', moment(at), '. See whether tercet-gateway runs; this page goes on by itself.']];
