@@ -29,7 +29,7 @@ def waits(p):
 
 def main():
     need_fuse()
-    with Cluster() as c:
+    with Cluster(keys=False) as c:  # a mount without a configuration finds no key
         os.makedirs(c.dir + '/bin')
         shutil.copy(TOOLS + '/mount.tercet', c.dir + '/bin')
         os.symlink(program('tercet-fuse'), c.dir + '/bin/tercet-fuse')

@@ -25,7 +25,7 @@ def behind_a_wall(c, n):
 
 def main():
     need_fuse()
-    with Cluster(metas=1, storages=3) as c:
+    with Cluster(metas=1, storages=3, keys=False) as c:  # a mount without a configuration finds no key
         c.start().wait_healthy()        # a node that was never reached gets no groups
         c.daemons['storage-3'].kill()
         wall = behind_a_wall(c, 3)
