@@ -213,7 +213,9 @@ static void on_readdir(void *arg, int status, const struct tc_dirent *e, unsigne
         a->cookie = e[i].cookie;
         if ((e[i].name.n == 1 && e[i].name.p[0] == '.') || (e[i].name.n == 2 && memcmp(e[i].name.p, "..", 2) == 0))
             continue;
-        ASSERT(a->n_entries < ACTOR_ENTRIES_MAX && e[i].name.n < ACTOR_NAME_MAX);
+        ASSERT(e[i].name.n < ACTOR_NAME_MAX);
+        if (a->n_entries >= ACTOR_ENTRIES_MAX) /* as a root that is full of clones */
+            a->entries = tc_realloc(a->entries, (a->n_entries + 1) * sizeof *a->entries);
         memcpy(a->entries[a->n_entries].name, e[i].name.p, e[i].name.n);
         a->entries[a->n_entries].name[e[i].name.n] = 0;
         a->entries[a->n_entries].ino = e[i].ino;
