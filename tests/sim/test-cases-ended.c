@@ -14,6 +14,7 @@ static struct {
     uint64_t dir, old; /* "a" in it, with LEN bytes that are synced */
     uint64_t number;   /* of the file that has the lock */
     actor_fn *then;
+    bool no_batch; /* it has sent none: the directory stays empty */
     bool replaced; /* by another process, while it is cut off */
 } it;
 
@@ -27,22 +28,32 @@ static int file_made(struct actor *a, const char *name, struct tc_file **ret)
     return r ? r : a_write(a, *ret, data, LEN, 0, false);
 }
 
-static void holder(struct actor *a)
+static void old_made(struct actor *a)
 {
-    struct scene *s = a->arg;
-    struct file_lock l = {.owner = 1, .end = LOCK_END, .type = LOCK_EXCLUSIVE};
     struct tc_file *f = NULL;
 
-    ck_assert_int_eq(make_file(a, 1), 0);
-    it.number = tc_file_number(a->cl->tc, s->f, 0);
-    ck_assert_int_eq(a_lock(a, s->f, &l, 0), 0);
-    ck_assert_int_eq(a_make(a, tc_client_root(a->cl->tc), "d", S_IFDIR | 0755, true), 0);
-    it.dir = a->ino;
     actor_sleep(a, 100 * NS_PER_MS); /* numbers for inodes have come */
     ck_assert_int_eq(file_made(a, "a", &f), 0);
     it.old = a->ino;
     ck_assert_int_eq(a_fsync(a, f), 0);
     tc_release(a->cl->tc, f);
+}
+
+static void holder(struct actor *a)
+{
+    struct scene *s = a->arg;
+    struct file_lock l = {.owner = 1, .end = LOCK_END, .type = LOCK_EXCLUSIVE};
+
+    ck_assert(actor_ready(a));
+    if (it.no_batch) /* as while the group's level is too low */
+        a->cl->tc->stream->refused_at = env_now(a->cl->tc->env);
+    ck_assert_int_eq(make_file(a, 1), 0);
+    it.number = tc_file_number(a->cl->tc, s->f, 0);
+    ck_assert_int_eq(a_lock(a, s->f, &l, 0), 0);
+    ck_assert_int_eq(a_make(a, tc_client_root(a->cl->tc), "d", S_IFDIR | 0755, true), 0);
+    it.dir = a->ino;
+    if (!it.no_batch)
+        old_made(a);
     s->stale = true;
     it.then(a);
     s->ended = true;
@@ -293,10 +304,39 @@ START_TEST(loss_found_by_the_next_process)
 }
 END_TEST
 
+static void begins_anew(struct actor *a)
+{
+    struct scene *s = a->arg;
+
+    cut(a);
+    ck_assert_uint_eq(a->cl->tc->stream->log->n, 0);
+    while (!s->replaced)
+        actor_sleep(a, 100 * NS_PER_MS);
+    actor_sleep(a, 5 * NS_PER_S);
+    a->cl->tc->stream->refused_at = 0;
+    ck_assert_int_eq(a_make(a, tc_client_root(a->cl->tc), "e", S_IFDIR | 0755, true), 0);
+    it.dir = a->ino;
+    ck_assert_int_eq(a_make(a, it.dir, "first", S_IFDIR | 0755, true), 0);
+    actor_sleep(a, 100 * NS_PER_MS);
+    ck_assert_int_eq(a_unlink(a, it.dir, "first", true), 0);
+    s->status = a_sync(a);
+}
+
+/* Batch 1, which gives the directory back, waits to be sent. It must not count as batch 1 of the next session. */
+START_TEST(first_batch_waits)
+{
+    struct scene s;
+
+    it.no_batch = true;
+    session_ends(&s, begins_anew);
+    ck_assert_int_eq(s.status, 0);
+}
+END_TEST
+
 int main(void)
 {
     const TTest *const tests[] = {fsync_waits, sync_waits, unlink_waits, rename_waits, unmount_waits, told_by_the_next_process,
-                                  nothing_was_lost, loss_found_by_the_next_process};
+                                  nothing_was_lost, loss_found_by_the_next_process, first_batch_waits};
 
     return cases_run("a session ends", tests, ARRAY_SIZE(tests));
 }

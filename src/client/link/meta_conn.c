@@ -649,6 +649,12 @@ static bool is_about_leases(const struct rpc *r)
            r->type == MSG_LOCK_END;
 }
 
+/* The same of those that have no seq. A batch would be counted in the next session's stream. */
+static bool ends_with_its_session(const struct rpc *r)
+{
+    return r->type == MSG_LEASE_RELEASE || r->type == MSG_RECALL_ACK || r->type == MSG_LEASE_LIST || r->type == MSG_STREAM;
+}
+
 /* The stream that @r was to follow is over. A change behind one that is lost would meet other names than its caller saw (11.4). */
 static void stream_over(struct rpc *r)
 {
@@ -677,14 +683,14 @@ void rpc_session_expired(struct link *l, uint64_t old_session)
     DL_FOREACH_SAFE(l->rpc_queue, r, tmp)
     {
         stream_over(r);
-        if (!r->behind_lost)
+        if (!r->behind_lost && !ends_with_its_session(r))
             continue;
         DL_DELETE(l->rpc_queue, r);
         DL_APPEND(unsent, r);
     }
     DL_FOREACH_SAFE(unsent, r, tmp)
     {
-        rpc_tell(r, -TC_E_IO, NULL);
+        rpc_tell(r, r->behind_lost ? -TC_E_IO : -TC_E_FENCED, NULL);
     }
     DL_FOREACH_SAFE(lost, r, tmp)
     {
@@ -707,7 +713,7 @@ void rpc_session_expired(struct link *l, uint64_t old_session)
             continue;
         r->after = 0;
         rpc_renew(r); /* late answers bear the old session's grants, or its end */
-        if (r->type == MSG_LEASE_RELEASE || r->type == MSG_RECALL_ACK || r->type == MSG_LEASE_LIST || r->type == MSG_STREAM)
+        if (ends_with_its_session(r))
             rpc_finish(r, -TC_E_FENCED, NULL);
     }
 }
