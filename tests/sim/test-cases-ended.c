@@ -333,10 +333,36 @@ START_TEST(first_batch_waits)
 }
 END_TEST
 
+static void syncs_the_directory(struct actor *a)
+{
+    struct scene *s = a->arg;
+    int r = a_fsync_dir(a, it.dir);
+
+    s->n += r == -TC_E_IO;
+}
+
+static void two_sync_it(struct actor *a)
+{
+    makes_in_vain(a);
+    actor_new(a->cl, syncs_the_directory, a->arg);
+    syncs_the_directory(a);
+}
+
+/* Each may wait for a change of its own, so each is told. */
+START_TEST(two_wait_for_a_directory)
+{
+    struct scene s;
+
+    session_ends(&s, two_sync_it);
+    scene_run(&s, 100);
+    ck_assert_uint_eq(s.n, 2);
+}
+END_TEST
+
 int main(void)
 {
     const TTest *const tests[] = {fsync_waits, sync_waits, unlink_waits, rename_waits, unmount_waits, told_by_the_next_process,
-                                  nothing_was_lost, loss_found_by_the_next_process, first_batch_waits};
+                                  nothing_was_lost, loss_found_by_the_next_process, first_batch_waits, two_wait_for_a_directory};
 
     return cases_run("a session ends", tests, ARRAY_SIZE(tests));
 }

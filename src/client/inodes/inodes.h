@@ -240,6 +240,7 @@ struct inode {
     bool making;      /* it is made by one that is not settled: its leases have no ids yet, and nothing of it leaves */
     bool commit_late; /* a commit waits for that */
     bool lost;        /* operations on this directory were lost, and nobody has heard of it */
+    uint32_t times_lost; /* how often that was set: each fsync that waits meanwhile is told */
     unsigned asked;   /* changes of it, or of its names, that the leader was asked for: none is made here meanwhile */
     enum { OWN_NONE, OWN_HELD, OWN_ENDING, OWN_ENDED } own; /* D of this directory (own.c); ENDED: END is in the stream */
     uint64_t own_count; /* times that it was had */

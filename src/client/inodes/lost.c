@@ -23,8 +23,10 @@ static void forget(struct tc_client *c, struct inode *i)
 /* A process that took over may not know yet what kind it is: then it is told as both. */
 static void tell(struct inode *i)
 {
-    if (S_ISDIR(i->attr.mode) || !i->attr.mode)
+    if (S_ISDIR(i->attr.mode) || !i->attr.mode) {
         i->lost = true;
+        i->times_lost++;
+    }
     if (!S_ISDIR(i->attr.mode))
         files_error(i, -TC_E_IO, false);
 }

@@ -133,18 +133,21 @@ struct tc_call *tc_flush(struct tc_client *c, struct tc_file *f, tc_status_fn *f
 struct names_call {
     struct tc_call call; /* call.ino: the directory, or NULL */
     uint64_t op;         /* of the stream: settled, and all before it */
-    uint64_t losses;     /* of the stream when it began */
+    uint64_t losses;     /* of the directory, else of the stream, when it began */
 };
 
 static void names_tick(struct tc_call *call)
 {
     const struct names_call *n = container_of(call, struct names_call, call);
+    struct inode *d = call->ino;
+    bool lost;
 
     if (stream_wait(call, n->op))
         return;
-    call_finish(call, (call->ino ? call->ino->lost : call->c->stream->losses != n->losses) ? -TC_E_IO : 0);
-    if (call->ino)
-        call->ino->lost = false;
+    lost = d ? d->lost || d->times_lost != n->losses : call->c->stream->losses != n->losses;
+    if (d)
+        d->lost = false;
+    call_finish(call, lost ? -TC_E_IO : 0);
 }
 
 static const struct call_kind names_kind = {
@@ -153,10 +156,12 @@ static const struct call_kind names_kind = {
 struct tc_call *tc_fsync_dir(struct tc_client *c, uint64_t ino, tc_status_fn *fn, void *arg)
 {
     struct tc_call *call = call_op(&c->calls, &names_kind, arg);
+    struct names_call *n = container_of(call, struct names_call, call);
 
     call->fn.status = fn;
     call_pin(call, inode_get(c, ino));
-    container_of(call, struct names_call, call)->op = call->ino->op;
+    n->op = call->ino->op;
+    n->losses = call->ino->times_lost;
     return call_start(call);
 }
 
