@@ -684,6 +684,33 @@ START_TEST(asked_and_own_since)
 }
 END_TEST
 
+static void snapshotter(struct actor *a)
+{
+    (void)a_snapshot(a, tc_client_root(a->cl->tc), "s"); /* its process is killed meanwhile */
+}
+
+/* Its request waits for the session's own X, which the next process gives back only when it knows what became of that request. */
+START_TEST(waits_for_itself)
+{
+    struct scene s = {.snapshots = true};
+
+    begin(&s, 2);
+    it.len = LEN;
+    actor_new(&s.c->clients[0], writer, &s);
+    for (int ms = 0; ms < 3000 && !s.written; ms++)
+        scene_run(&s, 1);
+    ck_assert(s.written);
+    s.holds[0] = (struct hold){MSG_RECALL, WIRE_NOTICE, s.c->clients[0].node, UINT64_MAX, UINT32_MAX};
+    actor_new(&s.c->clients[0], snapshotter, &s);
+    scene_run(&s, 50);
+    ck_assert_uint_lt(s.holds[0].times, UINT32_MAX);
+    another_process(&s);
+    s.holds[0].times = 0;
+    ck_assert(scene_wait(&s, &s.c->clients[0].ready, 2000));
+    ck_assert_int_eq(looks(&s, 1), 0);
+}
+END_TEST
+
 int main(void)
 {
     const TTest *const tests[] = {unsaved_data,
@@ -698,7 +725,8 @@ int main(void)
                                   first_batch,
                                   names_behind,
                                   behind_once,
-                                  asked_and_own_since};
+                                  asked_and_own_since,
+                                  waits_for_itself};
 
     return cases_run("handover", tests, ARRAY_SIZE(tests));
 }

@@ -271,6 +271,16 @@ static bool mutation_known(struct meta_server *s, const struct request *q)
     return done;
 }
 
+/* It is never proposed, and its seq is free for another. */
+static void op_withdraw(struct meta_op *op)
+{
+    HASH_DELETE(hh, op->s->lead->by_seq, op);
+    op->hh.tbl = NULL;
+    op->answered = true;
+    if (op->lease.waits == 0)
+        op_free(op); /* else when its recalls are over */
+}
+
 struct meta_op *op_once(struct meta_server *s, const struct request *q, uint64_t session, uint64_t seq)
 {
     struct {
@@ -280,7 +290,9 @@ struct meta_op *op_once(struct meta_server *s, const struct request *q, uint64_t
 
     // NOLINTNEXTLINE(clang-analyzer-core.UndefinedBinaryOperatorResult): it does not follow uthash
     HASH_FIND(hh, s->lead->by_seq, &key, OP_KEY_SIZE, op);
-    if (op) {
+    if (op && q->type == MSG_COMMIT && op->type != MSG_COMMIT && !op->proposed) {
+        op_withdraw(op); /* the next process has the seq decided (docs/FUSE.md 7.3), and @op may wait for that very process */
+    } else if (op) {
         op_join(op, q);
         return NULL;
     }
