@@ -588,11 +588,20 @@ static int see_segment(void *arg, const char *name)
     return 1;
 }
 
+static void boots_damaged(struct member *m)
+{
+    struct replica_status s;
+
+    boot(m);
+    replica_get_status(m->r, &s);
+    ck_assert_ptr_nonnull(s.damage);
+    ck_assert(!s.voter);
+}
+
 /* A bit flips in the log, before what is known to be synced. */
 START_TEST(damaged_log)
 {
     struct member *m;
-    struct replica_status s;
     struct sim_disk *d;
     char path[64];
 
@@ -608,10 +617,7 @@ START_TEST(damaged_log)
     sim_disk_reopen(d);
     ck_assert_int_eq(vfs_list(sim_disk_vfs(d), "meta/log-1", see_segment, path), 1);
     ck_assert(sim_disk_flip(d, path, 8300, 1));
-    boot(m);
-    replica_get_status(m->r, &s);
-    ck_assert_ptr_nonnull(s.damage);
-    ck_assert(!s.voter);
+    boots_damaged(m);
     settle();
     world_end();
 }
@@ -620,7 +626,6 @@ END_TEST
 /* The segment with all entries is gone. That which was made ahead is there, and looks like the rest of a log that was trimmed. */
 START_TEST(first_segment_lost)
 {
-    struct replica_status s;
     struct member *m;
     struct vfs *v;
 
@@ -634,10 +639,7 @@ START_TEST(first_segment_lost)
     v = sim_disk_vfs(sim_node_disk(m->node));
     ck_assert_int_eq(vfs_unlink(v, "meta/log-1/0000000000000001.seg"), 0);
     ck_assert_int_eq(vfs_list(v, "meta/log-1", see_segment, (char[64]){0}), 1);
-    boot(m);
-    replica_get_status(m->r, &s);
-    ck_assert_ptr_nonnull(s.damage);
-    ck_assert(!s.voter);
+    boots_damaged(m);
     settle();
     world_end();
 }

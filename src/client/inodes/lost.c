@@ -88,7 +88,7 @@ void stream_lose(struct tc_client *c, uint64_t from, int status)
         return;
     if (first)
         LOG_ERR("client", "changes of names that were answered are lost", "error=%s lost=%u first=%s ino=%lu dir=%lu",
-                tc_error_name(status), n, stream_type_name(first->type), (unsigned long)first->ino, (unsigned long)first->touched[0]);
+                tc_error_name(status), n, msg_name(first->type), (unsigned long)first->ino, (unsigned long)first->touched[0]);
     c->stats.errors += n;
     s->tell = true;
     own_end_all(c);

@@ -483,11 +483,6 @@ void stream_session_ended(struct tc_client *c)
     waitq_wake(&s->room_wq);
 }
 
-const char *stream_type_name(uint32_t type)
-{
-    return type == STREAM_OP_END ? "END" : msg_name(type);
-}
-
 /* ---- requests behind the stream (PROTOCOL 11.4) ---- */
 
 static uint64_t op_of(struct tc_client *c, uint64_t ino)

@@ -118,7 +118,6 @@ void stream_file_synced(struct tc_client *c, const struct inode *i);
 void stream_session_ended(struct tc_client *c); /* what was not applied is lost */
 /* The record at @*at or behind it, which is before @to; NULL: none. */
 struct stream_record *stream_record_next(const struct stream *s, uint64_t *at, uint64_t to);
-const char *stream_type_name(uint32_t type);
 
 /* ---- stream_kept.c: all but the log do nothing where nothing outlives the process ---- */
 

@@ -147,8 +147,7 @@ void mutation_applied(struct meta_server *s, struct meta_op *op, const struct fs
         if (!op || op->proposed || op->answered)
             return;
         mutation_answer(s, op, res);
-        if (op->lease.waits == 0)
-            op_free(op); /* else when its recalls are over */
+        op_give_up(op);
         return;
     }
     if (!op)

@@ -479,6 +479,7 @@ void recall_ack(struct meta_server *s, const struct request *q);
 struct meta_op *op_new(struct meta_server *s, enum op_kind kind, const struct request *q); /* NULL: too many */
 #define OP_KEY_SIZE (2 * sizeof(uint64_t))
 void op_free(struct meta_op *op);
+void op_give_up(struct meta_op *op); /* not proposed, and never will be: freed now, or when its recalls are over */
 void op_propose(struct meta_op *op);
 void op_reply(struct meta_op *op, int status, struct slice body);
 void op_ready(struct meta_op *op); /* from the ready list */

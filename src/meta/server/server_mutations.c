@@ -69,6 +69,13 @@ void op_free(struct meta_op *op)
     free(op);
 }
 
+void op_give_up(struct meta_op *op)
+{
+    op->answered = true;
+    if (op->lease.waits == 0)
+        op_free(op);
+}
+
 void op_reply(struct meta_op *op, int status, struct slice body)
 {
     for (unsigned i = 0; i < op->n_waiters; i++)
@@ -276,9 +283,7 @@ static void op_withdraw(struct meta_op *op)
 {
     HASH_DELETE(hh, op->s->lead->by_seq, op);
     op->hh.tbl = NULL;
-    op->answered = true;
-    if (op->lease.waits == 0)
-        op_free(op); /* else when its recalls are over */
+    op_give_up(op);
 }
 
 struct meta_op *op_once(struct meta_server *s, const struct request *q, uint64_t session, uint64_t seq)
