@@ -50,7 +50,7 @@ struct inode {
     bool locked;
     uint64_t size, safe_size;
     struct page *pages;
-    uint64_t n_pages;
+    uint64_t n_pages, pages_cap;
     uint64_t *dirty; /* pages with dirty or lost sectors, in order of dirtying */
     uint64_t n_dirty, dirty_cap;
     uint64_t sync_errors;
@@ -192,7 +192,10 @@ static void inode_grow(struct inode *f, uint64_t n_pages)
 {
     if (n_pages <= f->n_pages)
         return;
-    f->pages = tc_realloc(f->pages, n_pages * sizeof *f->pages);
+    if (n_pages > f->pages_cap) { /* a sanitizer's realloc() always copies */
+        f->pages_cap = MAX(n_pages, 2 * f->pages_cap);
+        f->pages = tc_realloc(f->pages, f->pages_cap * sizeof *f->pages);
+    }
     memset(f->pages + f->n_pages, 0, (n_pages - f->n_pages) * sizeof *f->pages);
     f->n_pages = n_pages;
 }
