@@ -48,6 +48,7 @@ common_sources = files(
   'rights.c',
   'schema.c',
   'secure.c',
+  'shakes.c',
   'stats.c',
   'sum.c',
   'test_rules.c',

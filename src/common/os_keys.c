@@ -10,10 +10,6 @@
 #include <sodium.h>
 
 #include "common/own_key.h"
-#include "common/rights.h"
-
-#define SHAKES_A_SECOND 1000  /* of all together ... */
-#define SHAKES_OF_ADDRESS 100 /* ... and of one address, which may be a whole office */
 
 static void forget_last(struct os_keys *k)
 {
@@ -42,23 +38,6 @@ struct buf *os_keys_seal(struct os_keys *k, struct buf *plain, uint8_t ret_key[E
     buf_unref(plain);
     memcpy(ret_key, k->last.key, ENV_KEY_BYTES);
     return buf_ref(k->last.sealed);
-}
-
-bool os_keys_may_shake(struct os_keys *k, const uint8_t address[16])
-{
-    uint8_t *of_address = &k->of_address[(address[12] * 31u + address[13] * 17u + address[14] * 7u + address[15]) % sizeof k->of_address];
-    uint64_t second = env_now(&k->env->base) / NS_PER_S;
-
-    if (second != k->second) {
-        k->second = second;
-        k->shakes = 0;
-        memset(k->of_address, 0, sizeof k->of_address);
-    }
-    if (k->shakes >= SHAKES_A_SECOND || (*of_address >= SHAKES_OF_ADDRESS && !address_is_loopback(address)))
-        return false;
-    k->shakes++;
-    *of_address = (uint8_t)MIN(*of_address + 1, UINT8_MAX);
-    return true;
 }
 
 bool os_keys_may_plain(const struct os_keys *k)
@@ -98,6 +77,7 @@ void os_keys_open(struct os_env *e)
     e->keys = k;
     k->env = e;
     k->home = secure_home_new(env_random(&e->base));
+    k->shakes.seed = env_random(&e->base);
     k->began_plain = own_key()->n == 0;
     k->version = own_key_version();
     secure_home_set(k->home, own_key());

@@ -10,6 +10,7 @@
 
 #include "common/os_env_impl.h"
 #include "common/secure.h"
+#include "common/shakes.h"
 
 struct secure_port;
 
@@ -24,10 +25,8 @@ struct os_keys {
     bool open;        /* env_open_to() */
     bool keys_only;   /* env_keys_only() */
     struct env_timer look;
-    uint64_t second; /* handshakes are counted by the second */
-    uint32_t shakes;
-    uint8_t of_address[64]; /* by hash: two may share a place */
-    uint64_t told_at;       /* when it was logged last that this process is not let in */
+    struct shakes shakes;
+    uint64_t told_at; /* when it was logged last that this process is not let in */
     struct {
         struct buf *plain, *sealed; /* the last payload of this turn */
         uint8_t key[ENV_KEY_BYTES];
@@ -40,8 +39,6 @@ void os_keys_open(struct os_env *e);
 void os_keys_close(struct os_env *e);
 /* May something be said without a key? */
 bool os_keys_may_plain(const struct os_keys *k);
-/* Too many handshakes at once cost too much: who is left out tries again. */
-bool os_keys_may_shake(struct os_keys *k, const uint8_t address[16]);
 /* A payload for a server: sealed once for all that get the same in this turn. Takes @plain. Returns: caller drops. */
 struct buf *os_keys_seal(struct os_keys *k, struct buf *plain, uint8_t ret_key[ENV_KEY_BYTES]);
 

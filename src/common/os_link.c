@@ -70,7 +70,7 @@ static struct buf *say_not(uint64_t conn, enum link_why why)
 bool link_accept(struct os_link *l, struct os_keys *k, const struct link_head *h, const uint8_t address[16], struct buf **ret_answer)
 {
     *ret_answer = NULL;
-    if (h->in.len > HELLO_MAX || !os_keys_may_shake(k, address))
+    if (h->in.len > HELLO_MAX || !shakes_allow(&k->shakes, address, env_now(&k->env->base)))
         return false;
     if (own_key()->n == 0 || !own_key()->lines[0].server) {
         *ret_answer = say_not(h->conn, WHY_NO_KEY);
@@ -103,6 +103,8 @@ enum secure_state link_shake(struct os_link *l, struct os_keys *k, const struct 
         memcpy(who.address, l->who.address, sizeof who.address);
         l->who = who;
         k->ever_keyed = true;
+        if (who.kind == SENDER_SERVER)
+            shakes_server_at(&k->shakes, who.address);
     }
     return s;
 }

@@ -309,6 +309,7 @@ static void on_answer(void *arg, uint64_t peer TC_UNUSED, struct buf *head, stru
     }
     own = p->now.tls && h.conn == p->now.conn;
     if (h.kind == FRAME_TLS && p->next.tls && h.conn == p->next.conn) {
+        os_msg_address(head, p->next.who.address);
         on_shake(p, &h);
     } else if (h.kind == FRAME_NOT && p->next.tls && h.conn == p->next.conn && h.in.len == 1) {
         not_taken(p, *(const uint8_t *)h.in.data == WHY_NO_KEY ? WHY_NO_KEY : WHY_WRONG_KEY);

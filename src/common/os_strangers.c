@@ -16,6 +16,7 @@
 
 #define OF_ADDRESS 64 /* a whole office may have one */
 #define IN_ALL 1024
+#define FEW 8 /* when all places are taken, an address that has more gives up one of its own */
 
 struct stranger {
     int fd;
@@ -80,7 +81,7 @@ static void add(struct os_strangers *s, int fd)
             same++;
         }
     }
-    if (same > OF_ADDRESS)
+    if (same > (s->n > IN_ALL ? FEW : OF_ADDRESS))
         end(s, first);
     else if (s->n > IN_ALL)
         end(s, 0);

@@ -18,6 +18,7 @@ unit_tests = {
   'test-rights': [common_dep],
   'test-past': [storage_dep],
   'test-gcm': [common_dep],
+  'test-shakes': [common_dep],
   'test-locks': [common_dep],
   'test-stats': [common_dep],
   'test-keep': [common_dep],

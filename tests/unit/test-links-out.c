@@ -10,6 +10,7 @@
 
 #include <sodium.h>
 
+#include "common/rights.h"
 #include "unit/link-end.h"
 
 #define ONE SECRET_ONE
@@ -157,6 +158,18 @@ START_TEST(dies_while_shaking)
     pass();
     send_text("four");
     pass();
+}
+END_TEST
+
+/* A server that was connected to has handshakes of its own, before it has asked for one. */
+START_TEST(address_of_a_server)
+{
+    const struct shakes *s = &os_env_of(env)->keys->shakes;
+
+    send_text("one");
+    shake();
+    ck_assert_uint_eq(s->n_servers, 1);
+    ck_assert(address_is_loopback(s->servers[0].address));
 }
 END_TEST
 
@@ -340,6 +353,7 @@ int main(void)
     tcase_add_checked_fixture(c, setup, teardown);
     tcase_set_timeout(c, 120);
     tcase_add_test(c, dies_while_shaking);
+    tcase_add_test(c, address_of_a_server);
     tcase_add_loop_test(c, secret_replaced, 0, (int)ARRAY_SIZE(replaced));
     tcase_add_test(c, replaced_while_shaking);
     tcase_add_loop_test(c, answer_as_refusal, 0, 2);

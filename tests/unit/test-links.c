@@ -352,29 +352,43 @@ START_TEST(half_open)
 }
 END_TEST
 
+static int stranger_from(uint32_t address)
+{
+    struct sockaddr_in from = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(address)};
+    struct sockaddr_in to = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+    int fd = socket(AF_INET, SOCK_STREAM, 0);
+
+    to.sin_port = htons((uint16_t)strtoul(strrchr(os_env_endpoint(server), ':') + 1, NULL, 10));
+    ck_assert_int_eq(bind(fd, (struct sockaddr *)&from, sizeof from), 0);
+    ck_assert_int_eq(connect(fd, (struct sockaddr *)&to, sizeof to), 0);
+    return fd;
+}
+
+static bool is_ended(int fd)
+{
+    ssize_t n;
+    char byte;
+
+    while ((n = recv(fd, &byte, 1, MSG_DONTWAIT)) > 0)
+        ; /* ZeroMQ's greeting */
+    return n == 0;
+}
+
 /* Of too many that say nothing the first is ended; who has shown a key is not. */
 START_TEST(strangers)
 {
-    struct sockaddr_in sa = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
     int fds[70];
-    char byte;
 
     shake(11);
-    sa.sin_port = htons((uint16_t)strtoul(strrchr(os_env_endpoint(server), ':') + 1, NULL, 10));
     for (int i = 0; i < 70; i++) {
-        fds[i] = socket(AF_INET, SOCK_STREAM, 0);
-        ck_assert_int_eq(connect(fds[i], (struct sockaddr *)&sa, sizeof sa), 0);
+        fds[i] = stranger_from(INADDR_LOOPBACK);
         if (i % 10 == 0)
             pass();
     }
-    for (int i = 0; i < 40 && n_messages == 0; i++)
+    for (int i = 0; i < 200 && !is_ended(fds[0]); i++)
         pass();
-    while (recv(fds[0], &byte, 1, MSG_DONTWAIT) > 0)
-        ; /* ZeroMQ's greeting */
-    ck_assert_int_eq(recv(fds[0], &byte, 1, MSG_DONTWAIT), 0); /* ended */
-    while (recv(fds[69], &byte, 1, MSG_DONTWAIT) > 0)
-        ;
-    ck_assert_int_eq(recv(fds[69], &byte, 1, MSG_DONTWAIT), -1); /* not so */
+    ck_assert(is_ended(fds[0]));
+    ck_assert(!is_ended(fds[69]));
     say_message("still here");
     ck_assert_int_eq(n_messages, 1);
     for (int i = 0; i < 70; i++)
@@ -382,24 +396,49 @@ START_TEST(strangers)
 }
 END_TEST
 
-static unsigned shakes_of(const char *text, unsigned tries)
+/* Twenty addresses take all places, and then end their own connections: not that of one who came before. */
+START_TEST(flood_of_strangers)
 {
-    uint8_t address[16];
-    unsigned n = 0;
+    enum { FLOOD = 1100 };
+    int fds[FLOOD], first;
+    struct rlimit limit;
 
-    ck_assert(address_parse(text, address));
-    while (tries--)
-        n += os_keys_may_shake(os_env_of(env)->keys, address);
-    return n;
+    ck_assert_int_eq(getrlimit(RLIMIT_NOFILE, &limit), 0);
+    limit.rlim_cur = limit.rlim_max;
+    ck_assert_int_eq(setrlimit(RLIMIT_NOFILE, &limit), 0);
+    shake(11);
+    first = stranger_from(INADDR_LOOPBACK);
+    pass_ms = 1;
+    for (uint32_t i = 0; i < FLOOD; i++) {
+        fds[i] = stranger_from(INADDR_LOOPBACK + 1 + i % 20);
+        pass();
+    }
+    for (int i = 0; i < 10000 && !is_ended(fds[40]); i++)
+        pass();
+    ck_assert(is_ended(fds[40]));
+    ck_assert(!is_ended(first));
+    for (int i = 0; i < FLOOD; i++)
+        ck_assert_int_eq(close(fds[i]), 0);
+    ck_assert_int_eq(close(first), 0);
 }
+END_TEST
 
-/* All within one turn of the loop, for which the clock stands still. */
-START_TEST(handshakes_a_second)
+/* Only the servers' key makes an address one of a server. */
+START_TEST(address_of_a_server)
 {
-    ck_assert_uint_eq(shakes_of("192.0.2.1", 300), 100);
-    ck_assert_uint_eq(shakes_of("192.0.2.2", 300), 100);
-    ck_assert_uint_eq(shakes_of("127.0.0.1", 2000), 800);
-    ck_assert_uint_eq(shakes_of("192.0.2.3", 1), 0);
+    const struct shakes *s = &os_env_of(env)->keys->shakes;
+
+    shake(11);
+    say_message("a client");
+    ck_assert_int_eq(n_messages, 1);
+    buf_unref(hear());
+    ck_assert_uint_eq(s->n_servers, 0);
+    secure_home_set(home, own_key());
+    shake(12);
+    say_message("a server");
+    ck_assert_int_eq(n_messages, 2);
+    ck_assert_uint_eq(s->n_servers, 1);
+    ck_assert(address_is_loopback(s->servers[0].address));
 }
 END_TEST
 
@@ -478,10 +517,11 @@ int main(void)
     tcase_add_test(c, half_open);
     tcase_add_test(c, reset);
     tcase_add_test(c, nonsense);
-    tcase_add_test(c, handshakes_a_second);
+    tcase_add_test(c, address_of_a_server);
     tcase_add_test(c, connections_of_a_key);
     tcase_add_test(c, too_large);
     tcase_add_test(c, strangers);
+    tcase_add_test(c, flood_of_strangers);
     tcase_add_test(c, no_core_file);
     suite_add_tcase(suite, c);
     r = srunner_create(suite);
