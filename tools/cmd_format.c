@@ -30,6 +30,15 @@ static bool anyone_serves(const struct tool_status *s)
     return false;
 }
 
+int format_member_silent(const struct cli *cli, const struct tool_members *m, const struct tool_status *s, unsigned i)
+{
+    if (s->answers[i].status == -TC_E_PERM)
+        return cli_failed(cli, "member meta.%" PRIu32 " (%s) wants the servers' key for this; nothing was changed", m->ids[i],
+                          m->endpoints[i]);
+    return cli_failed(cli, "member meta.%" PRIu32 " (%s) does not answer: %s; nothing was changed. Start it, then run this again",
+                      m->ids[i], m->endpoints[i], tc_strerror(s->answers[i].status));
+}
+
 /* May the members be formatted? Returns 0 or an exit status. @ret_begun: genesis in hex of a format that was
  * interrupted, freed by the caller, or NULL; NULL itself: one such is refused as any other. */
 int format_check_members(const struct cli *cli, struct env *env, struct tool_members *m, char **ret_begun)
@@ -45,9 +54,7 @@ int format_check_members(const struct cli *cli, struct env *env, struct tool_mem
         const char *begun = ret_begun ? json_text(s.docs[i], "genesis", NULL) : NULL;
 
         if (!s.docs[i])
-            status = cli_failed(cli, "member meta.%" PRIu32 " (%s) does not answer: %s; nothing was changed. "
-                                "Start it, then run this again",
-                                m->ids[i], m->endpoints[i], tc_strerror(s.answers[i].status));
+            status = format_member_silent(cli, m, &s, i);
         else if (begun && *ret_begun && strcmp(begun, *ret_begun) != 0)
             status = cli_failed(cli, "members were formatted as different clusters (meta.%" PRIu32 " is of %s), and hold "
                                 "nothing yet; nothing was changed. Empty the data directories of all and begin anew",
@@ -175,8 +182,7 @@ static bool format_await(const struct cli *cli, struct env *env, struct tool_mem
                 printf("The cluster (%s) is formatted already; nothing was changed.\n", json_text(there, "cluster", "?"));
             *ret_status = 0;
         } else if (silent < s.n && late) {
-            *ret_status = cli_failed(cli, "member meta.%" PRIu32 " (%s) does not answer: %s; nothing was changed. Start it, then run "
-                                     "this again", m->ids[silent], m->endpoints[silent], tc_strerror(s.answers[silent].status));
+            *ret_status = format_member_silent(cli, m, &s, silent);
         }
         late = late && silent < s.n;
         tool_status_fini(&s);

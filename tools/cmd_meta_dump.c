@@ -17,6 +17,7 @@
 #include <xxhash.h>
 
 #include "common/os_env.h"
+#include "common/own_key.h"
 #include "meta/fsm/fsm.h"
 #include "tercet.h"
 
@@ -27,22 +28,25 @@ enum { DUMP_VERSION = 1, STREAM_VERSION = 1, HEAD_BYTES = 64, GENESIS_MAX = 1 <<
        PIECE_BYTES = 256 << 10, STREAM_TAIL = 24 };
 #define PIECE_TRIES 40
 #define PIECE_MS 10000
+#define DUMP_REFUSED "a dump needs the servers' key, or one that was made with --admin"
 #define DUMP_LEADER_MS 10000
 #define LOAD_LEADER_MS 90000 /* who loads has nothing better to do */
 
 /* ---- asking the leader ---- */
 
-/* Index of the member that leads, once one does; -1: nobody for so long. */
+/* Index of the member that leads, once one does; -1: nobody for so long, or the key is refused. */
 static int leader_find(struct env *env, struct tool_members *m, uint64_t wait_ms)
 {
     uint64_t end = env_now(env) + wait_ms * NS_PER_MS;
+    bool refused = false;
     int leader = -1;
 
-    while (leader < 0 && env_now(env) < end) {
+    while (leader < 0 && env_now(env) < end && !refused) {
         struct tool_status s;
 
         tool_leader_ask(env, m, 2000, &s);
         leader = s.leader;
+        refused = tool_status_refused(&s);
         tool_status_fini(&s);
         if (leader < 0)
             usleep(250000);
@@ -168,7 +172,7 @@ static int dump_to(const struct cli *cli, struct env *env, struct tool_members *
     int leader = leader_find(env, m, DUMP_LEADER_MS), r;
 
     if (leader < 0)
-        return cli_failed(cli, "no member leads; see tercet status");
+        return cli_failed(cli, "%s", own_key_why() ? DUMP_REFUSED : "no member leads; see tercet status");
     r = ask_one(env, m, leader, MSG_DUMP, &begin, PIECE_MS, &answer);
     if (r == 0)
         r = wire_decode(answer.body, &dump_res_schema, &a, &res);
@@ -185,6 +189,8 @@ static int dump_to(const struct cli *cli, struct env *env, struct tool_members *
     rpc_answers_fini(&answer, 1);
     if (o->err)
         return cli_failed(cli, "%s: %s", name, strerror(o->err));
+    if (r == -TC_E_PERM)
+        return cli_failed(cli, DUMP_REFUSED);
     return r == 0 ? 0
                   : cli_failed(cli, "the dump was cut short: %s%s", tc_strerror(r),
                                r == -TC_E_BUSY ? " (another dump is being made)" : "; run it again");
@@ -389,8 +395,7 @@ static int group_check(const struct cli *cli, struct env *env, struct tool_membe
                                     strcmp(json_text(s.docs[i], "cluster", ""), hex) == 0);
     for (unsigned i = 0; i < s.n && status == 0 && !*ret_begun; i++) {
         if (!s.docs[i])
-            status = cli_failed(cli, "member meta.%" PRIu32 " (%s) does not answer: %s; nothing was changed. Start it, "
-                                "then run this again", m->ids[i], m->endpoints[i], tc_strerror(s.answers[i].status));
+            status = format_member_silent(cli, m, &s, i);
         else if (!json_is_false(json_object_get(s.docs[i], "formatted")) && !genesis_of_this(cli, m, s.docs[i], in))
             status = cli_failed(cli, "member meta.%" PRIu32 " (%s) is not empty (cluster %s); nothing was changed. A dump "
                                 "is loaded into members that were never formatted: give all of them empty directories",

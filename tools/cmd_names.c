@@ -50,7 +50,7 @@ static int show(struct names_cmd *c)
 
     tool_leader_ask(c->env, &c->m, TOOL_LEADER_MS, &s);
     if (s.leader < 0)
-        status = cli_failed(c->cli, "no metadata member leads; see tercet status");
+        status = cli_failed(c->cli, "%s", tool_no_leader(&s));
     else
         print(c, json_text(s.docs[s.leader], "names", "synced")); /* older members know no other */
     tool_status_fini(&s);
@@ -69,6 +69,8 @@ static int say(struct names_cmd *c, const struct rpc_request *req)
         rpc_ask(c->env, (const char *const *)&c->m.endpoints[s.leader], 1, req, &answer);
         r = answer.status;
         rpc_answers_fini(&answer, 1);
+    } else if (tool_status_refused(&s)) {
+        r = -TC_E_PERM;
     }
     tool_status_fini(&s);
     return r;

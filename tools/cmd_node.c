@@ -84,7 +84,7 @@ static int node_list(struct node_cmd *c)
     int status = 0;
 
     if (!ask(c, &s))
-        status = cli_failed(c->cli, "no metadata member leads; see tercet status");
+        status = cli_failed(c->cli, "%s", tool_no_leader(&s));
     else if (c->json)
         list_json(s.docs[s.leader]);
     else

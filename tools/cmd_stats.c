@@ -74,7 +74,7 @@ static void print_line(const struct stats *s, const struct flow_sum *sum, const 
                "behind");
     strftime(at, sizeof at, "%H:%M:%S", localtime_r(&now, &tm));
     if (!leader) {
-        printf("%-10s nobody leads: `tercet status` says why\n", at);
+        printf("%-10s no leader answers: `tercet status` says why\n", at);
         return;
     }
     printf("%-10s %8s %8s %8.0f", at, cell_bytes(sum->read, a), cell_bytes(sum->written, b), sum->ops);

@@ -98,7 +98,7 @@ static void put_head(struct top *t, const json_t *leader, const struct flow_sum 
 
     strftime(at, sizeof at, "%H:%M:%S", localtime_r(&now, &tm));
     printf("%s  ", at);
-    put_cell(json_text(leader, "name", leader ? "" : "nobody leads: tercet status says why"), leader ? 16 : 40);
+    put_cell(json_text(leader, "name", leader ? "" : "no leader answers: tercet status says why"), leader ? 16 : 44);
     if (leader)
         printf("  read %s/s  written %s/s  %.0f ops/s  %.0f errors/s  %u mounts", cell_bytes(all->read, a), cell_bytes(all->written, b),
                all->ops, all->errors, all->mounts);

@@ -91,6 +91,14 @@ static int verb_first(int argc, char **argv)
     return 1;
 }
 
+/* A verb that failed for want of a key, or of another one, ends with that. */
+static int with_why(const struct cli *self, int status)
+{
+    if (status && own_key_why())
+        (void)cli_failed(self, "%s", own_key_why());
+    return status;
+}
+
 int main(int argc, char **argv)
 {
     static char help[] = "--help";
@@ -112,16 +120,10 @@ int main(int argc, char **argv)
         return cli_usage_error(&self, "which verb? See tercet --help. A new cluster begins with tercet init");
     log_setup(LOG_LEVEL_ERR, STDERR_FILENO);
     if (strcmp(argv[1], "meta") == 0 && cmd_meta_keeps(argc - 1, argv + 1))
-        return cmd_meta_keep(argc - 1, argv + 1);
+        return with_why(&self, cmd_meta_keep(argc - 1, argv + 1));
     for (size_t i = 0; i < ARRAY_SIZE(verbs); i++) {
-        int status;
-
-        if (strcmp(argv[1], verbs[i].name) != 0)
-            continue;
-        status = verbs[i].run(argc - 1, argv + 1);
-        if (status && own_key_why())
-            (void)cli_failed(&self, "%s", own_key_why());
-        return status;
+        if (strcmp(argv[1], verbs[i].name) == 0)
+            return with_why(&self, verbs[i].run(argc - 1, argv + 1));
     }
     if (meant(argv[1]))
         return cli_usage_error(&self, "unknown verb '%s'; did you mean %s? See tercet --help", argv[1], meant(argv[1]));

@@ -66,5 +66,7 @@ int format_plaintext(const struct cli *cli, const struct config *c, bool plainte
 int format_check_members(const struct cli *cli, struct env *env, struct tool_members *m, char **ret_begun);
 int format_genesis_begun(const struct cli *cli, const struct tool_members *m, const char *hex, struct wire_arena *arena,
                          struct genesis *g);
+/* Says that member @i did not tell its state. Returns the exit status. */
+int format_member_silent(const struct cli *cli, const struct tool_members *m, const struct tool_status *s, unsigned i);
 int format_send(const struct cli *cli, struct env *env, struct tool_members *m, const struct genesis *g);
 int format_wait_leader(const struct cli *cli, struct env *env, struct tool_members *m);

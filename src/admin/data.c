@@ -169,7 +169,7 @@ static void on_leader(void *arg)
         return;
     }
     if (d->status.leader < 0) {
-        opened(o, tc_strdup("no metadata leader answers; see tercet status"));
+        opened(o, tc_strdup(tool_no_leader(&d->status)));
         return;
     }
     hex = json_text(data_leader(d), "cluster", "");

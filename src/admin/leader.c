@@ -13,16 +13,6 @@ static bool is_final(const struct rpc_answer *a)
     return a->frame && a->status != -TC_E_NOT_LEADER && a->status != -TC_E_AGAIN;
 }
 
-/* Has a member answered that the key may not ask for its status? */
-static bool is_refused(const struct tool_status *s)
-{
-    for (unsigned i = 0; i < s->n; i++) {
-        if (s->answers[i].frame && s->answers[i].status == -TC_E_PERM)
-            return true;
-    }
-    return false;
-}
-
 /* A key for one directory is not told who leads: so each member is asked. */
 static void ask_each(struct env *env, const struct tool_members *m, const struct rpc_request *req, struct rpc_answer *ret)
 {
@@ -44,7 +34,7 @@ int leader_ask(struct env *env, struct tool_members *m, uint16_t type, const voi
         if (s.leader >= 0) {
             rpc_answers_fini(ret, 1);
             rpc_ask(env, (const char *const *)&m->endpoints[s.leader], 1, &req, ret);
-        } else if (is_refused(&s)) {
+        } else if (tool_status_refused(&s)) {
             own_key_refused(""); /* that refusal ends nothing; one of the request does */
             ask_each(env, m, &req, ret);
         }

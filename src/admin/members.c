@@ -276,6 +276,21 @@ void tool_leader_ask(struct env *env, struct tool_members *m, uint64_t timeout_m
     status_ask(env, m, timeout_ms, false, ret);
 }
 
+bool tool_status_refused(const struct tool_status *s)
+{
+    for (unsigned i = 0; i < s->n; i++) {
+        if (s->answers[i].frame && s->answers[i].status == -TC_E_PERM)
+            return true;
+    }
+    return false;
+}
+
+const char *tool_no_leader(const struct tool_status *s)
+{
+    return tool_status_refused(s) ? "the metadata members refuse to show the cluster's state"
+                                  : "no metadata leader answers; see tercet status";
+}
+
 void tool_status_fini(struct tool_status *s)
 {
     for (unsigned i = 0; i < s->n; i++)

@@ -51,6 +51,10 @@ void tool_status_start(struct env *env, struct tool_members *m, uint64_t timeout
                        void (*done)(void *arg), void *arg);
 /* Who is of the group, by the member that has applied most of its log: where nobody leads. NULL: nobody says. */
 const json_t *tool_last_group(const struct tool_status *s);
+/* Has a member answered that this key, or want of one, may not ask? own_key_why() says more. */
+bool tool_status_refused(const struct tool_status *s);
+/* Why no leader is known, for people. */
+const char *tool_no_leader(const struct tool_status *s);
 void tool_status_fini(struct tool_status *s);
 
 /* Values of a JSON object, with a default where absent or of another type. */

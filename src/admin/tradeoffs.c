@@ -224,7 +224,7 @@ json_t *tradeoffs_json(const json_t *facts, const struct mount_stats *measured, 
     json_array_foreach(s.choices, i, c)
         few = few || !json_is_true(json_object_get(c, "enough"));
     return json_pack("{s:b,s:o,s:s}", "leader", s.leader != NULL, "choices", s.choices, "cure",
-                     !s.leader ? "nobody leads: tercet status says why" : few && !measured ? MEASURE : "");
+                     !s.leader ? "no leader answers: tercet status says why" : few && !measured ? MEASURE : "");
 }
 
 static char *period_text(double s)

@@ -178,7 +178,8 @@ void own_key_refused(const char *text)
     if (text)
         snprintf(own.refused, sizeof own.refused, "%s", text);
     else if (own.keys.n > 0 && !own.refused[0])
-        snprintf(own.refused, sizeof own.refused, "the key in %s may not do that", own.path);
+        snprintf(own.refused, sizeof own.refused, "the key in %s may not do that. On a server \"tercet key list\" shows what it may",
+                 own.path);
     else if (own.unread[0])
         snprintf(own.refused, sizeof own.refused, "this cluster wants a key. %s", own.unread);
     else if (!own.refused[0])

@@ -16,10 +16,27 @@ struct form {
     char text[FORM_MAX + 1];
 };
 
+/* What the gateway's own key keeps from every user. NULL: nothing. */
+static json_t *key_forbids(const struct gateway *g)
+{
+    static const struct {
+        uint32_t limit;
+        const char *name;
+    } all[] = {{KEY_NO_WRITE, "write"}, {KEY_NO_ADMIN, "admin"}, {KEY_ONE_DIR, "cluster"}};
+    uint32_t limits = files_limits(&g->files);
+    json_t *list = limits ? json_array() : NULL;
+
+    for (size_t i = 0; i < ARRAY_SIZE(all); i++) {
+        if (limits & all[i].limit)
+            json_array_append_new(list, json_string(all[i].name));
+    }
+    return list;
+}
+
 static void say_who(struct gateway *g, struct exchange *x, const struct user *u)
 {
-    exchange_json(x, 200, json_pack("{s:o, s:s, s:b}", "name", json_name(u->name), "role", role_name(u->role), "login",
-                                   g->login != NULL && u != g->local));
+    exchange_json(x, 200, json_pack("{s:o, s:s, s:b, s:o*}", "name", json_name(u->name), "role", role_name(u->role), "login",
+                                   g->login != NULL && u != g->local, "key_forbids", key_forbids(g)));
 }
 
 static void get_me(struct gateway *g, struct exchange *x, const struct exchange_request *req)

@@ -13,6 +13,7 @@ import urllib.request
 from urllib.parse import quote
 
 from cluster import SKIP, Cluster, Daemon, free_ports, program, wait_until
+from keys import add
 from webdriver import KEYS, Browser, installed
 
 PAGES = {'/': 'Everything is well', '/files/': 'readme.txt', '/files/odd/': '<img', '/servers': 'Metadata members',
@@ -264,6 +265,26 @@ def login(page, c):
     page.b.open(page.url + '/')
 
 
+def narrow_keys(page, c):
+    """The page offers nothing that the gateway's own key may not do."""
+    add(c, 'gateway', '--read-only')
+    reader = Page(page.b, start_gateway(c))
+    page.b.open(reader.url + '/#/files/readme.txt')
+    reader.see('Copies')
+    assert not {'Upload', 'Rename', 'Delete'} & set(reader.text().split())
+    reader.go('/servers/2', 'Metadata members')
+    assert 'Drain' not in reader.text()
+    c.tercet('key', 'revoke', 'gateway')
+    add(c, 'gateway', '--dir=/web')
+    share = Page(page.b, start_gateway(c))
+    ask(share.url + '/files/own.txt', 'PUT', b'x')
+    page.b.open(share.url + '/')
+    share.see('own.txt', 'Upload')
+    share.go('/files/own.txt', 'Rename')
+    assert not {'Overview', 'Servers', 'Copies', 'Verify'} & set(share.text().split())
+    page.b.open(page.url + '/')
+
+
 def store_dies(page, c):
     page.go('/', 'Everything is well')
     c.daemons['storage-2'].kill()
@@ -275,7 +296,7 @@ def main():
     if not installed():
         print('SKIP: chromium and chromedriver are not installed (Debian: chromium, chromium-driver)')
         return SKIP
-    with Cluster(storages=4) as c:
+    with Cluster(storages=4, keys=True) as c:
         c.start()
         url = start_gateway(c)
         c.wait_healthy()
@@ -289,7 +310,8 @@ def main():
             page = Page(b, url)
             gateway = next(n for n in c.daemons if n.startswith('gateway'))
             for what, args in ((small, ()), (looks, ()), (keyboard, ()), (uploads, (c,)), (scripts, ()), (copies, ()),
-                               (delete, ()), (quiet, ()), (acts, ()), (resumes, (c, gateway)), (login, (c,)), (store_dies, (c,))):
+                               (delete, ()), (quiet, ()), (acts, ()), (resumes, (c, gateway)), (login, (c,)), (narrow_keys, (c,)),
+                               (store_dies, (c,))):
                 began = time.monotonic()
                 what(page, *args)
                 print('%s: ok (%.1f s)' % (what.__name__, time.monotonic() - began), flush=True)

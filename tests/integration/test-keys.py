@@ -26,6 +26,7 @@ def narrower_keys(c, all_may):
         assert 'PERM' not in said and 'no quorum' not in said, said
     m.umount()
     refused(c, 'may not do that', '--key=' + all_may, 'key', 'list')
+    refused(c, 'a dump needs the servers\' key, or one that was made with --admin', '--key=' + all_may, 'meta', 'dump', c.dir + '/dump')
     operator, said = add(c, 'operator', '--admin')
     assert said == 'operator may read and write everything, and administer the cluster.', said
     c.tercet('--key=' + operator, 'node', 'list')
@@ -82,6 +83,7 @@ def gateway(c):
     g.start()
     wait_until('the gateway', lambda: g.curl('/files/f')[::2] == (200, b'second'))
     assert g.put('/files/g', b'x') == 403 and g.ask('COPY', '/files/f', Destination='/files/g') == 403
+    assert g.json('/api/v1/me')['key_forbids'] == ['write', 'admin']
     assert g.ask('POST', '/api/v1/scrub') == 403 and g.json('/api/v1/verify/f')['lost'] == 0
     assert 'read' in next(line for line in c.tercet('key', 'list').stdout.split('\n') if line.startswith('gateway ') and ' now' in line)
     g.stop()

@@ -169,8 +169,8 @@ def main():
         c.kill_all()
         nobody = c.tercet('metrics', check=False)
         assert nobody.returncode == 1 and '\ntercet_healthy 0\n' in nobody.stdout, nobody
-        assert 'nobody leads' in c.tercet('stats', '--count=1', check=False).stdout
-        assert 'nobody leads' in c.tercet('top', '--count=1', check=False).stdout
+        assert 'no leader answers' in c.tercet('stats', '--count=1', check=False).stdout
+        assert 'no leader answers' in c.tercet('top', '--count=1', check=False).stdout
         assert c.tercet('tradeoffs', check=False).returncode == 1
     return 0
 

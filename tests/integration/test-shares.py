@@ -142,6 +142,10 @@ def main():
         m = c.mount('web1', options='key=' + key)
         inside(m.path)
         assert ' in 2 files' in wait_until('its usage', lambda: (s := c.tercet('--key=' + key, 'usage', m.path).stdout).count(' in ') and s)
+        for verb in (('verify', m.path + '/g'), ('node', 'list'), ('names',), ('names', 'behind'), ('meta', 'dump', c.dir + '/x'),
+                     ('format',)):
+            said = c.tercet('--key=' + key, *verb, check=False).stdout
+            assert 'may not do that' in said and 'lead' not in said and 'does not answer' not in said, said
         behind = c.mount('behind', options='names=behind,key=%s' % key)
         os.mkdir(behind.path + '/dir')
         inside(behind.path + '/dir')

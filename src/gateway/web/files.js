@@ -1,7 +1,7 @@
 // A directory: its names, what can be done with one of them, and files on their way into it.
 import {changes, copies, look} from './copies.js';
 import {ask, draw} from './live.js';
-import {may} from './login.js';
+import {forbids, may} from './login.js';
 import {removed, removedButton, wayBack} from './removed.js';
 import {bar, cell, duration, encode, failed, h, icon, many, moment, number, question, refused, say, sentence, size, state,
   unless, waiting} from './ui.js';
@@ -102,8 +102,8 @@ const actions = (e, here) => h('tr', {'data-key': 'actions', class: 'actions'}, 
     h('a', {class: 'button', href: `${e.href}?archive=zip`, download: `${e.name}.zip`}, 'Download as zip')]
     : [h('a', {class: 'button', href: e.href, target: '_blank'}, 'Open'),
       h('a', {class: 'button', href: e.href, download: e.name}, 'Download')],
-  e.type === 'file' && [h('button', {onclick: act(lookBack, e.href)}, 'Versions'),
-    h('button', {onclick: () => look(e.href, 'explain')}, 'Copies'),
+  e.type === 'file' && h('button', {onclick: act(lookBack, e.href)}, 'Versions'),
+  e.type === 'file' && !forbids('cluster') && [h('button', {onclick: () => look(e.href, 'explain')}, 'Copies'),
     h('button', {onclick: () => look(e.href, 'verify')}, 'Verify')],
   may('write') && [h('button', {onclick: act(rename, e, here)}, 'Rename'),
     h('button', {class: 'danger', onclick: act(remove, e, here)}, 'Delete')]), versions(e.name, e.href, reread), copies(e.href)));

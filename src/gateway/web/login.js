@@ -2,13 +2,15 @@
 import {ME, ask, live} from './live.js';
 import {failed, h, mark} from './ui.js';
 
-// {name, role, login}; {}: not known yet; out: a name and a password are wanted.
+// {name, role, login, key_forbids}; {}: not known yet; out: a name and a password are wanted.
 export function me() {
   const {value, error} = live(ME, 60000);
   return error?.status === 401 ? {out: true} : value || {};
 }
 const ROLES = ['none', 'read', 'write', 'admin'];
-export const may = role => ROLES.indexOf(me().role) >= ROLES.indexOf(role);
+// What the gateway's own key may not: 'write', 'admin', or see the 'cluster'.
+export const forbids = what => !!me().key_forbids?.includes(what);
+export const may = role => ROLES.indexOf(me().role) >= ROLES.indexOf(role) && !forbids(role);
 
 async function enter(e) {
   e.preventDefault();

@@ -2,7 +2,7 @@
 import {fill, h, icon, mark, moment, state, waiting} from './ui.js';
 import {begin, draw, live} from './live.js';
 import {files} from './files.js';
-import {leave, login, me} from './login.js';
+import {forbids, leave, login, me} from './login.js';
 import {mounts} from './mounts.js';
 import {overview} from './overview.js';
 import {servers} from './servers.js';
@@ -16,6 +16,8 @@ const KEYS = [['g then o, f, s, m, p', 'go to a page'], ['/', 'filter files'], [
 const $ = id => document.getElementById(id);
 let shown, name = '';
 
+const pages = () => PAGES.filter(p => p[0] === 'files' || !forbids('cluster'));
+
 function place() {
   const [, name = '', rest = ''] = location.hash.match(/^#\/([a-z]*)\/?(.*)$/) || [];
   return {page: PAGES.find(p => p[0] === name) || PAGES[0], rest};
@@ -27,7 +29,7 @@ function menu(page, status) {
   return [
     h('a', {class: 'mark', href: '#/'}, mark(),
       h('b', null, 'Tercet'), name && h('span', null, name)),
-    me().role && h('nav', {'aria-label': 'Pages'}, PAGES.map(([path, title]) =>
+    me().role && h('nav', {'aria-label': 'Pages'}, pages().map(([path, title]) =>
       h('a', {href: path === 'files' ? '#/files/' : `#/${path}`, 'aria-current': page[0] === path && 'page'}, icon(path || 'overview'),
         h('span', null, title),
         !path && count > 0 && h('i', {'aria-label': `${count} to look at`}, String(count))))),
@@ -40,7 +42,8 @@ function menu(page, status) {
 export const leading = status => status?.members.find(m => m.answers && m.status.id === status.leader)?.status;
 
 function show() {
-  const {page, rest} = place(), who = me(), {value: status, at, error} = who.out ? {} : live('/api/v1/status'),
+  if (!pages().includes(place().page)) location.replace('#/files/');
+  const {page, rest} = place(), who = me(), {value: status, at, error} = who.out || forbids('cluster') ? {} : live('/api/v1/status'),
     title = `${page[1]} – Tercet`;
   fill($('top'), menu(page, status));
   const old = error && at && page[0] && h('p', {'data-key': 'old'},
@@ -66,7 +69,7 @@ function help() {
 let g = false;
 addEventListener('keydown', e => {
   if (e.ctrlKey || e.altKey || e.metaKey || e.target.matches?.('input, textarea, select') || document.querySelector('dialog[open]')) return;
-  const page = g && PAGES.find(p => p[3] === e.key);
+  const page = g && pages().find(p => p[3] === e.key);
   g = e.key === 'g';
   if (page) location.hash = `#/${page[0]}`;
   else if (e.key === '?') help();
