@@ -510,7 +510,8 @@ static int load_run(const struct cli *cli, struct env *env, struct tool_members 
     }
     if (status == 0)
         printf("Loaded the metadata as of entry %" PRIu64 " of the old log. Storage nodes and mounts go on by themselves.\n"
-               "Who may connect is as it was then: keys that were revoked since work again, and maybe plaintext. See tercet key list.\n",
+               "Who may connect is as it was then: keys that were revoked since work again, and maybe plaintext. Keys that were added\n"
+               "or renewed since need that once more. See tercet key list.\n",
                in.index);
     in_fini(&in);
     return status;

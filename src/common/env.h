@@ -240,7 +240,10 @@ static inline void env_open_to(struct env *e, bool plain)
     e->ops->open_to(e, plain);
 }
 
-/* A client was told that servers let in nobody without a key: if it has one, or gets one, it says nothing without it any more. */
+/*
+ * Servers let in nobody without a key. A client that has one, or gets one, says nothing without it any more. A server ends what it
+ * still says without one through loopback.
+ */
 static inline void env_keys_only(struct env *e)
 {
     e->ops->keys_only(e);

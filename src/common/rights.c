@@ -144,7 +144,12 @@ static int admit_key(const struct key_info *k, const struct env_sender *who, cha
         snprintf(text, RIGHTS_TEXT_MAX, "key %.*s was revoked on %s", n, k->name.p, day);
         return -TC_E_ACCES;
     }
-    if (who->generation < k->oldest || who->generation > k->newest) {
+    if (who->generation > k->newest) {
+        snprintf(text, RIGHTS_TEXT_MAX, "this file of key %.*s is newer than the cluster's list: was a backup loaded? "
+                 "\"tercet key renew %.*s\" on a server makes another", n, k->name.p, n, k->name.p);
+        return -TC_E_AGAIN;
+    }
+    if (who->generation < k->oldest) {
         snprintf(text, RIGHTS_TEXT_MAX, "key %.*s was renewed, and this is the old one: \"tercet key renew %.*s\" on a server "
                  "makes another", n, k->name.p, n, k->name.p);
         return -TC_E_ACCES;
@@ -166,7 +171,11 @@ int rights_admit(const struct rights *r, const struct env_sender *who, char text
         return 0;
     case SENDER_CLIENT:
         k = r->known ? rights_key(r, who->key) : NULL;
-        return k ? admit_key(k, who, text) : -TC_E_AGAIN;
+        if (k)
+            return admit_key(k, who, text);
+        snprintf(text, RIGHTS_TEXT_MAX, "this key is not in the cluster's list: was a backup loaded that is older? "
+                 "\"tercet key add NAME\" on a server makes another");
+        return -TC_E_AGAIN;
     case SENDER_PLAIN:
         if (!TC_RULE(PLAINTEXT))
             return 0;

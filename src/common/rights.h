@@ -23,7 +23,7 @@ struct rights {
  * May @who speak here at all? 0, or
  *   UNREACHABLE  the connection is gone: nobody waits for an answer
  *   PERM         it has shown no key, and plaintext is not let in
- *   AGAIN        its key is not in the list: whoever has a newer one may know it
+ *   AGAIN        its key is not in the list: whoever has a newer one may know it. @text is for who has the newest
  *   ACCES        @text says why not, for whoever has the key
  */
 TC_MUST_CHECK int rights_admit(const struct rights *r, const struct env_sender *who, char text[RIGHTS_TEXT_MAX]);

@@ -47,6 +47,7 @@ test('integration-shares', find_program('test-shares.py'), suite: 'integration',
 test('integration-keys', find_program('test-keys.py'), suite: 'integration', timeout: 600, env: integration_env)
 test('integration-secrets', find_program('test-secrets.py'), suite: 'integration', timeout: 600, env: integration_env)
 test('integration-tapped', find_program('test-tapped.py'), suite: 'integration', timeout: 600, env: integration_env)
+test('integration-first-try', find_program('test-first-try.py'), suite: 'integration', timeout: 600, env: integration_env)
 # What is counted.
 foreach t : ['metrics', 'prometheus', 'usage', 'quota']
   test('integration-' + t, find_program('test-' + t + '.py'), suite: 'integration', timeout: 600, env: integration_env)

@@ -3,7 +3,7 @@
 """The secret of a running cluster, as docs/SECURITY.md has it: replaced after a theft, replaced without haste, made anew when all
 copies are lost; and the first one of a cluster that was open to everybody. Programs look at their key file every 10 s, so this mostly
 waits: each part has a cluster and a thread of its own."""
-import os, re
+import os, re, shutil
 from concurrent.futures import ThreadPoolExecutor
 
 from cluster import Cluster, Writer, need_fuse, read, wait_until, write
@@ -103,9 +103,31 @@ def open_to_everybody():
         m.umount()
 
 
+def restored():
+    """A group that is loaded from a dump gives out no file again that was made since."""
+    with Cluster(metas=1, keys=True) as c:
+        c.start()
+        add(c, 'web1')
+        c.tercet('meta', 'dump', c.dir + '/dump')
+        lost = key_file(c, 'lost', read(add(c, 'web1', verb='renew')[0]))
+        since = {read(add(c, 'since%d' % i)[0]).split()[-1] for i in range(30)}
+        c.daemons['meta-1'].kill()
+        shutil.rmtree(c.data('meta-1'))
+        os.mkdir(c.data('meta-1'))
+        c.daemons['meta-1'].start()
+        wait_until('the empty member', lambda: c.status()['members'][0]['answers'])
+        c.tercet('meta', 'load', c.dir + '/dump')
+        assert not since & {read(add(c, 'after%d' % i)[0]).split()[-1] for i in range(5)}
+        refused(c, "this file of key web1 is newer than the cluster's list", '--key=' + lost, 'names')
+        new = add(c, 'web1', verb='renew')[0]
+        c.tercet('key', 'renew', 'web1', '--finish')
+        c.tercet('--key=' + new, 'names')
+        refused(c, 'key web1 was renewed, and this is the old one', '--key=' + lost, 'names')
+
+
 def main():
     need_fuse()
-    parts = after_a_theft, all_copies_lost, without_haste, open_to_everybody
+    parts = after_a_theft, all_copies_lost, without_haste, open_to_everybody, restored
     with ThreadPoolExecutor(len(parts)) as pool:
         for part, future in [(part, pool.submit(part)) for part in parts]:
             future.result()

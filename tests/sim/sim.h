@@ -81,6 +81,8 @@ void sim_node_set_kernel(struct sim_node *n, struct env_clock kernel);
 
 /* The key that it shows from now on, also on connections that stand. */
 void sim_node_set_key(struct sim_node *n, struct env_sender key);
+/* Has it called env_keys_only()? */
+bool sim_node_keys_only(const struct sim_node *n);
 
 /* ---- network -------------------------------------------------------------------------------------- */
 

@@ -269,7 +269,12 @@ static void sim_open_to(struct env *e, bool plain)
 
 static void sim_keys_only(struct env *e)
 {
-    (void)e; /* as above */
+    env_of(e)->node->keys_only = true;
+}
+
+bool sim_node_keys_only(const struct sim_node *n)
+{
+    return n->keys_only;
 }
 
 static const struct env_ops sim_env_ops = {

@@ -57,6 +57,7 @@ struct sim_node {
     int64_t drift_ppm, wall_offset;
     struct env_clock kernel; /* what env_clock() says */
     struct env_sender key;   /* what it shows to whom it connects; GONE: nothing, it speaks plainly */
+    bool keys_only;          /* env_keys_only() was called, in any life */
 };
 
 /* A connection of a connected port to a listening one; lives until either end dies or it is reset. */

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Keys of clients at the metadata members (PROTOCOL 12): made, narrower than all, renewed, revoked; who speaks without one. */
+#include "meta/fsm/fsm_int.h" /* first: the world has short names */
 #include "unit/meta-world.h"
 
 #include <string.h>
@@ -239,8 +240,11 @@ START_TEST(without_a_key)
     sim_node_set_key(B->node, server);
     ck_assert_int_eq(plaintext(PLAINTEXT_NEVER, false), -TC_E_BUSY); /* A would be cut off */
     ck_assert_int_eq(look(A), 0);
+    ck_assert(!sim_node_keys_only(members[0].node));
     ck_assert_int_eq(plaintext(PLAINTEXT_NEVER, true), 0);
     sim_run_until(s, in_ms(200));
+    for (unsigned i = 0; i < MEMBERS; i++)
+        ck_assert(sim_node_keys_only(members[i].node)); /* nor do they say anything without one */
     ck_assert_int_eq(look(A), -TC_E_PERM);
     shows(A, add("a", KEY_WRITE), 1);
     opens_another(A);
@@ -252,6 +256,135 @@ START_TEST(without_a_key)
     sim_node_set_key(A->node, none);
     sim_run_until(s, in_ms(200));
     ck_assert_int_ne(look(A), -TC_E_PERM);
+}
+END_TEST
+
+/* Alone it applies nothing of its log, and its store is of before. */
+static void restart_one_alone(void)
+{
+    sim_run_until(s, in_ms(200));
+    for (unsigned i = 0; i < MEMBERS; i++)
+        member_kill(i);
+    member_start(0);
+    only = 0;
+    sim_run_until(s, in_ms(3000));
+}
+
+static void checkpoint_all(void)
+{
+    sim_run_until(s, in_ms(200));
+    for (unsigned i = 0; i < MEMBERS; i++)
+        meta_server_checkpoint(members[i].server);
+    sim_run_until(s, in_ms(200));
+}
+
+static int status_for(struct client *c)
+{
+    struct status_req req = {0};
+
+    return ASK(c, MSG_STATUS, status_req, req, status_res, NULL);
+}
+
+START_TEST(shut_through_a_restart)
+{
+    struct key_admin_res res;
+    uint64_t revoked, good;
+
+    keyed();
+    revoked = add("revoked", KEY_WRITE);
+    good = add("good", KEY_WRITE);
+    checkpoint_all();
+    ck_assert_int_eq(change(KEY_REVOKE, "revoked", &res), 0);
+    ck_assert_int_eq(plaintext(PLAINTEXT_NEVER, true), 0);
+    restart_one_alone();
+    ck_assert_uint_eq(fsm_keys(meta_server_fsm(members[0].server))->plaintext, PLAINTEXT_EVERYWHERE);
+    ck_assert_int_eq(status_for(A), -TC_E_PERM);
+    shows(A, revoked, 1);
+    ck_assert_int_eq(status_for(A), -TC_E_DEADLINE);
+    shows(A, good, 1);
+    ck_assert_int_eq(status_for(A), 0);
+}
+END_TEST
+
+/* The leader is alone with the entry when it dies, and the others go on without: that list counts no longer when it hears of them. */
+START_TEST(a_list_that_was_never_committed)
+{
+    struct key_admin_req req = {.op = KEY_REVOKE, .name = wire_str_of("web1")};
+    unsigned old = (unsigned)leader();
+
+    keyed();
+    shows(A, add("web1", KEY_WRITE), 1);
+    for (unsigned i = 1; i < MEMBERS; i++)
+        member_kill((old + i) % MEMBERS);
+    for (int i = 0; i < 5; i++) /* the entry lies behind all that the others will have */
+        (void)post(B, MSG_MAKE, &make_req_schema, &(struct make_req){.parent = INO_ROOT, .name = {&"abcde"[i], 1}, .mode = S_IFREG});
+    (void)post(B, MSG_KEY_ADMIN, &key_admin_req_schema, &req);
+    sim_run_until(s, in_ms(100));
+    member_kill(old);
+    member_start(old);
+    only = (int)old;
+    ck_assert_int_eq(status_for(A), -TC_E_DEADLINE);
+    member_kill(old);
+    for (unsigned i = 1; i < MEMBERS; i++)
+        member_start((old + i) % MEMBERS);
+    ck_assert(sim_run(s, in_ms(5000), has_leader, NULL));
+    member_start(old);
+    sim_run_until(s, in_ms(1000));
+    ck_assert_uint_lt(fsm_applied(meta_server_fsm(members[old].server)), members[old].server->keys.ahead_index);
+    ck_assert_int_eq(status_for(A), 0);
+}
+END_TEST
+
+/* The genesis of a dump says what was allowed when that cluster was formatted. */
+START_TEST(shut_while_a_dump_is_loaded)
+{
+    keyed();
+    only = 0;
+    ck_assert_int_eq(status_for(A), 0);
+    meta_server_fsm(members[0].server)->loading = 1;
+    ck_assert_int_eq(status_for(A), -TC_E_PERM);
+}
+END_TEST
+
+START_TEST(not_shut_while_a_member_is_away)
+{
+    unsigned away = ((unsigned)leader() + 1) % MEMBERS;
+
+    keyed();
+    shows(A, add("a", KEY_WRITE), 1);
+    member_kill(away);
+    sim_run_until(s, in_ms(11000)); /* nobody has spoken without a key for long */
+    ck_assert(look(A) == 0 && look(B) == 0); /* both sessions have a key now */
+    ck_assert_int_eq(plaintext(PLAINTEXT_NEVER, false), -TC_E_BUSY);
+    member_start(away);
+    sim_run_until(s, in_ms(2000));
+    ck_assert_int_eq(plaintext(PLAINTEXT_NEVER, false), 0);
+}
+END_TEST
+
+/* However long their addresses are, there is room to revoke each. */
+START_TEST(a_full_list)
+{
+    static struct key_info many[1100];
+    struct cluster_keys l = {.version = 2, .keys = {many, ARRAY_SIZE(many)}, .last = ARRAY_SIZE(many)};
+    char from[1024] = "10.0.0.1";
+    struct key_admin_res res;
+
+    for (size_t n = strlen(from); n + 10 < sizeof from; n += 9)
+        memcpy(from + n, ",10.0.0.1", 10);
+    for (unsigned i = 0; i < ARRAY_SIZE(many); i++)
+        many[i] = (struct key_info){.id = i + 1, .name = wire_str_of("k"), .newest = 1, .oldest = 1, .from = wire_str_of(from)};
+    keyed();
+    (void)add("first", 0);
+    for (int revoked = 0; revoked < 2; revoked++) {
+        for (unsigned i = 0; i < 200; i++)
+            many[i].revoked = (uint64_t)revoked;
+        ck_assert_int_eq(internal_propose(members[leader()].server, CMD_KEYS, &cluster_keys_schema, &l, NULL, NULL), 0);
+        sim_run_until(s, in_ms(500));
+        ck_assert_int_eq(change(KEY_ADD, "more", &res), revoked ? 0 : -TC_E_LIMIT);
+        ck_assert_int_eq(change(KEY_REVOKE, "k", &res), 0);
+        l.version += 2;
+    }
 }
 END_TEST
 
@@ -378,6 +511,11 @@ int main(void)
     tcase_add_test(c, sessions_of_others);
     tcase_add_test(c, sessions_of_nobody);
     tcase_add_test(c, without_a_key);
+    tcase_add_test(c, shut_through_a_restart);
+    tcase_add_test(c, a_list_that_was_never_committed);
+    tcase_add_test(c, shut_while_a_dump_is_loaded);
+    tcase_add_test(c, not_shut_while_a_member_is_away);
+    tcase_add_test(c, a_full_list);
     tcase_add_test(c, nonsense_of_strangers);
     tcase_add_test(c, ended_while_it_waits);
     tcase_add_test(c, no_names_in_plaintext);

@@ -317,6 +317,10 @@ START_TEST(server_gets_key)
     os_env_look_key(env);
     send_text("a name");
     ck_assert_int_eq(said_something(), late_keys[_i].goes_on);
+    env_open_to(env, false);
+    env_keys_only(env); /* nor through loopback, then */
+    send_text("a name");
+    ck_assert(!said_something());
 }
 END_TEST
 

@@ -334,8 +334,8 @@ START_TEST(who_is_let_in)
     ck_assert_int_eq(rights_admit(&r, &who, text), 0);
     who.generation = 3;
     ck_assert_int_eq(rights_admit(&r, &who, text), 0);
-    who.generation = 4;
-    ck_assert_int_eq(rights_admit(&r, &who, text), -TC_E_ACCES);
+    who.generation = 4; /* renewed just now: a store waits for the map that says so */
+    ck_assert_int_eq(rights_admit(&r, &who, text), -TC_E_AGAIN);
 }
 END_TEST
 

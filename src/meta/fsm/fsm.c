@@ -99,6 +99,11 @@ int fsm_store_error(const struct fsm *f)
     return f->store_error;
 }
 
+uint64_t fsm_load_id(const struct fsm *f)
+{
+    return f->load_id;
+}
+
 bool fsm_loading(const struct fsm *f)
 {
     return f->loading;

@@ -53,6 +53,7 @@ struct load_req;
 uint32_t fsm_load_level(const struct load_req *req); /* that must be in force when this piece of a dump comes in */
 uint64_t fsm_term_floor(const struct fsm *f);   /* the group must lead in a higher term: a dump was loaded (PROTOCOL 1.10) */
 bool fsm_loading(const struct fsm *f); /* formatted, and a dump is being loaded: nothing else is served */
+uint64_t fsm_load_id(const struct fsm *f); /* of the dump that this state began with; 0: it was formatted */
 /* 0, or why the store could not be read, once: no answer of this state machine counts any more. */
 int fsm_store_error(const struct fsm *f);
 bool fsm_formatted(const struct fsm *f);        /* GENESIS was applied */

@@ -526,6 +526,14 @@ struct slice replica_genesis(const struct replica *r)
     return len < 0 ? slice_of(NULL, 0) : slice_of(e->data + len, e->len - (uint32_t)len);
 }
 
+struct slice replica_entry(const struct replica *r, uint64_t index, uint64_t *ret_term)
+{
+    const struct raft_entry *e = raft_entry_at(r->core, index);
+
+    *ret_term = e ? e->term : 0;
+    return e && e->type == RAFT_ENTRY_DATA ? slice_of(e->data, e->len) : slice_of(NULL, 0);
+}
+
 bool replica_formatted(const struct replica *r)
 {
     struct raft_status s;

@@ -151,6 +151,8 @@ bool replica_failed(const struct replica *r); /* failed() was, or is about to be
 uint64_t replica_term(const struct replica *r);
 uint32_t replica_leader(const struct replica *r); /* 0: unknown */
 uint64_t replica_last(const struct replica *r);
+/* What was proposed at @index, committed or not; empty: nothing. Borrowed until the next event. */
+struct slice replica_entry(const struct replica *r, uint64_t index, uint64_t *ret_term);
 /* Bytes of log that a restart would replay, and that memory holds: bound them with checkpoints. */
 const struct stats_hist *replica_syncs(const struct replica *r); /* how long syncs of its log took */
 uint64_t replica_log_bytes(const struct replica *r);

@@ -368,6 +368,8 @@ static int open_log(struct meta_server *s, const struct config *config, char *wh
             r = replica_start(s->replica, fsm_applied(s->fsm));
             if (r < 0)
                 snprintf(why, why_size, "log and store in %s do not fit together: %s", s->dir, tc_strerror(r));
+            else
+                keys_ahead_read(s);
         }
     }
     if (r == -TC_E_DAMAGED && !why[0])
@@ -449,6 +451,7 @@ struct meta_server *meta_server_close(struct meta_server *s)
     vfs_close(s->lock);
     for (unsigned i = 0; i < s->n_members; i++)
         free((void *)(uintptr_t)s->members[i].endpoint);
+    keylist_fini(&s->keys.ahead);
     free(s->members);
     free(s->dir);
     free(s->aside);

@@ -377,6 +377,8 @@ struct meta_server {
         uint64_t stranger_at, raft_plain_at; /* when somebody without a key was logged, and a member was one */
         uint64_t claims;          /* whose the session is that an entry of the leader's own speaks for; 0: nobody's */
         enum plaintext plaintext; /* when sessions were looked at last */
+        struct keylist ahead;     /* server_keys_ahead.c: of an entry that was in the log at the start, and is not applied */
+        uint64_t ahead_index, ahead_term;
     } keys;
 
     /* format */
@@ -723,6 +725,13 @@ uint32_t keys_limits(struct meta_server *s, uint64_t peer); /* enum key_limits *
 void keys_hide(struct meta_server *s, uint64_t peer, struct cluster_map *map); /* from clients */
 void key_admin(struct meta_server *s, const struct request *q);
 void keys_tick(struct meta_server *s);
+
+/* ---- server_keys_ahead.c ---- */
+
+void keys_ahead_read(struct meta_server *s); /* once, when log and store are open */
+void keys_ahead_applied(struct meta_server *s, uint64_t index, uint64_t term);
+/* Whom this member lets in. It borrows from the state. */
+struct cluster_keys keys_in_force(const struct meta_server *s);
 
 /* ---- server_stats.c ---- */
 void stats_applied(struct meta_server *s, const struct meta_op *op); /* NULL: not of our proposing */

@@ -23,20 +23,25 @@
 #define NAME_MAX_LEN 63
 #define FROM_MAX_LEN 1024
 #define RAFT_PLAIN_NS (10 * NS_PER_S) /* after so long it may have a key by now */
+#define MEMBER_AWAY_MS 3000
+#define LIST_BYTES_MAX (REPLICA_ENTRY_MAX / 2) /* of a list that a key is added to: a revocation always fits into an entry */
+#define NUMBER_STEP (1u << 24)                 /* at most, from one key to the next */
+#define GENERATION_LEAP 256                    /* at least, and four times that at most: for the first renewal after a restore */
 
+/* A dump that is being loaded has not brought its list yet, and its genesis may be of a time without keys. */
 static bool state_known(const struct meta_server *s)
 {
-    return s->fsm && fsm_formatted(s->fsm);
+    return s->fsm && fsm_formatted(s->fsm) && !fsm_loading(s->fsm);
 }
 
 static struct rights rights_now(const struct meta_server *s)
 {
-    const struct cluster_keys *k;
+    struct cluster_keys k;
 
     if (!state_known(s))
         return (struct rights){.keyed = env_keyed(s->env)};
-    k = fsm_keys(s->fsm);
-    return (struct rights){.known = true, .plaintext = k->plaintext, .keys = k->keys.items, .n_keys = k->keys.n};
+    k = keys_in_force(s);
+    return (struct rights){.known = true, .plaintext = k.plaintext, .keys = k.keys.items, .n_keys = k.keys.n};
 }
 
 /* Something that mounts ask of the leader: he knows whether they may. */
@@ -80,8 +85,7 @@ bool keys_admit(struct meta_server *s, uint64_t peer, const struct wire_header *
         env_refuse(s->port, peer, text);
     } else if (err == -TC_E_AGAIN) {
         if (server_ready(s))
-            env_refuse(s->port, peer, "this key is not in the cluster's list: was a backup loaded that is older? "
-                       "\"tercet key add NAME\" on a server makes another");
+            env_refuse(s->port, peer, text);
         else if (h->kind == WIRE_REQUEST)
             server_reply_not_leader(s, peer, h->id, h->type);
     }
@@ -392,7 +396,8 @@ static bool all_know(struct meta_server *s, const struct request *q, enum cluste
     return r == 0;
 }
 
-static void forget_oldest(struct cluster_keys *l)
+/* False: none is revoked. */
+static bool forget_oldest(struct cluster_keys *l)
 {
     uint32_t at = UINT32_MAX;
 
@@ -401,9 +406,19 @@ static void forget_oldest(struct cluster_keys *l)
             at = i;
     }
     if (at == UINT32_MAX)
-        return;
+        return false;
     memmove(&l->keys.items[at], &l->keys.items[at + 1], (l->keys.n - at - 1) * sizeof *l->keys.items);
     l->keys.n--;
+    return true;
+}
+
+static bool is_full(const struct cluster_keys *l)
+{
+    struct buf *b = wire_encode(&cluster_keys_schema, l);
+    bool full = l->keys.n == KEYS_MAX || b->len > LIST_BYTES_MAX;
+
+    buf_unref(b);
+    return full;
 }
 
 /* Is it a directory that a key can be for? False: refused, and answered. */
@@ -445,18 +460,27 @@ static struct key_info *change_add(struct meta_server *s, const struct request *
     }
     if (req->root && !begins_share(s, q))
         return NULL;
-    if (l->keys.n == KEYS_MAX)
-        forget_oldest(l);
-    if (l->keys.n == KEYS_MAX) {
-        refuse(s, q, -TC_E_LIMIT, "there are %d keys already; revoke one first", KEYS_MAX);
-        return NULL;
+    while (is_full(l)) {
+        if (!forget_oldest(l)) {
+            refuse(s, q, -TC_E_LIMIT, "the list of keys is full, with %u of them; revoke one first", l->keys.n);
+            return NULL;
+        }
     }
-    /* A number is never given twice, also not by a group whose state was loaded from a backup: so it follows the time, too. */
-    l->last = MAX(l->last + 1, server_time(s) / NS_PER_S);
+    /* A group whose state was loaded from a dump does not know the numbers that were given since: their files must not fit. */
+    l->last = MAX(l->last, server_time(s) / NS_PER_S) + 1 + env_random(s->env) % NUMBER_STEP;
     k = &l->keys.items[l->keys.n++];
     *k = (struct key_info){.id = l->last, .name = req->name, .newest = 1, .oldest = 1, .from = req->from,
-                           .flags = req->flags & (KEY_WRITE | KEY_ADMIN), .made = server_time(s), .root = req->root, .dir = req->dir};
+                           .flags = req->flags & (KEY_WRITE | KEY_ADMIN), .made = server_time(s), .root = req->root,
+                           .dir = req->root ? req->dir : (struct wire_str){0}, .load = fsm_load_id(s->fsm)};
     return k;
+}
+
+/* After a restore the next generations may have been given already, and their files ended: they are left out. */
+static uint32_t next_generation(struct meta_server *s, const struct key_info *k)
+{
+    if (k->load == fsm_load_id(s->fsm))
+        return k->newest + 1;
+    return k->newest + GENERATION_LEAP + (uint32_t)(env_random(s->env) % (UINT64_C(3) * GENERATION_LEAP));
 }
 
 static struct key_info *change_one(struct meta_server *s, const struct request *q, struct cluster_keys *l)
@@ -473,15 +497,31 @@ static struct key_info *change_one(struct meta_server *s, const struct request *
     if (req->op == KEY_REVOKE) {
         k->revoked = k->revoked ? k->revoked : server_time(s);
     } else if (req->op == KEY_RENEW) {
-        if (k->newest == UINT16_MAX) {
+        uint32_t next = next_generation(s, k);
+
+        if (next > UINT16_MAX) {
             refuse(s, q, -TC_E_LIMIT, "key %.*s was renewed too often: revoke it, and add another", n, req->name.p);
             return NULL;
         }
-        k->newest++;
+        k->newest = next;
+        k->load = fsm_load_id(s->fsm);
     } else {
         k->oldest = k->newest;
     }
     return k;
+}
+
+/* One that does not hear of a change would go on letting strangers speak as members. 0: none. */
+static uint32_t member_away(struct meta_server *s)
+{
+    struct replica_status st;
+
+    replica_get_status(s->replica, &st);
+    for (unsigned i = 0; i < st.n_peers; i++) {
+        if (!st.peers[i].self && st.peers[i].heard_ms > MEMBER_AWAY_MS)
+            return st.peers[i].id;
+    }
+    return 0;
 }
 
 static bool change_plaintext(struct meta_server *s, const struct request *q, struct cluster_keys *l)
@@ -498,6 +538,11 @@ static bool change_plaintext(struct meta_server *s, const struct request *q, str
         plain_mounts(s, req->plaintext, text, sizeof text);
         if (text[0]) {
             refuse(s, q, -TC_E_BUSY, "Refused: in plaintext are %s. --force cuts them off", text);
+            return false;
+        }
+        if (member_away(s)) {
+            refuse(s, q, -TC_E_BUSY, "Refused: metadata member %u does not answer, and would let in strangers until it hears of this. "
+                   "Start it first, or say --force", member_away(s));
             return false;
         }
     }
@@ -552,7 +597,7 @@ static void propose(struct meta_server *s, const struct request *q, struct clust
     r = internal_propose(s, CMD_KEYS, &cluster_keys_schema, l, applied, NULL);
     if (r < 0) {
         s->keys.op = 0;
-        refuse(s, q, r, "%s", tc_strerror(r));
+        refuse(s, q, r == -TC_E_BACKPRESSURE ? -TC_E_AGAIN : r, "%s", tc_strerror(r));
     }
 }
 
@@ -561,8 +606,6 @@ void key_admin(struct meta_server *s, const struct request *q)
     const struct key_admin_req *req = q->msg;
     struct cluster_keys l = *fsm_keys(s->fsm);
     struct key_info *items, *k = NULL;
-    uint8_t own[ENV_KEY_BYTES];
-    uint32_t secret;
 
     if (req->op == KEY_LIST) {
         list(s, q);
@@ -572,7 +615,7 @@ void key_admin(struct meta_server *s, const struct request *q)
         refuse(s, q, -TC_E_AGAIN, "another change is under way");
         return;
     }
-    if (env_derive(s->env, 0, 0, &secret, own) < 0) {
+    if (!env_keyed(s->env)) {
         refuse(s, q, -TC_E_NOENT, "the metadata leader has no key file: copy it from this server");
         return;
     }
@@ -612,6 +655,8 @@ void keys_tick(struct meta_server *s)
         return;
     r = rights_now(s);
     env_open_to(s->env, r.plaintext == PLAINTEXT_EVERYWHERE);
+    if (r.plaintext == PLAINTEXT_NEVER)
+        env_keys_only(s->env);
     if (r.plaintext == s->keys.plaintext || !s->lead)
         return;
     s->keys.plaintext = r.plaintext;

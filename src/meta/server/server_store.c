@@ -38,6 +38,7 @@ static void on_apply(void *arg, uint64_t index, uint64_t term, struct slice data
     }
     members_applied(s, index, term, &res);
     level_applied(s, &res);
+    keys_ahead_applied(s, index, term);
     if (s->lead) {
         lead_effects(s, &res);
         stats_applied(s, cookie);
@@ -122,7 +123,7 @@ static void on_snapshot_installed(void *arg, const char *kv_path, uint64_t index
     struct meta_server *s = arg;
     int r;
 
-    (void)term;
+    keys_ahead_applied(s, index, term);
     lead_end(s);
     server_store_close(s);
     r = server_store_open(s, kv_path);

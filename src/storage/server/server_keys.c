@@ -75,4 +75,6 @@ void map_hide_keys(const struct request *q, struct cluster_map *map)
 void keys_map_changed(struct storage_server *s)
 {
     env_open_to(s->env, s->map && s->map->keys.list.plaintext == PLAINTEXT_EVERYWHERE);
+    if (s->map && s->map->keys.list.plaintext == PLAINTEXT_NEVER)
+        env_keys_only(s->env);
 }

@@ -1,0 +1,53 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""tools/quickstart --keys with the real programs: files through mount and gateway, nobody without a key, the same data after a stop."""
+import os
+import subprocess
+import tempfile
+import urllib.request
+
+from cluster import BUILD, free_ports, need_fuse, program, read, wait_until, write
+
+QUICKSTART = os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'tools', 'quickstart')
+
+
+def run(*args: str) -> tuple[int, str]:
+    r = subprocess.run(args, env={**os.environ, 'TERCET_BUILD': BUILD}, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
+                       timeout=300, check=False)
+    return r.returncode, r.stdout
+
+
+def quickstart(top: str, *args: str) -> str:
+    status, said = run(QUICKSTART, *args, '--data', top + '/data', '--mount', top + '/mnt')
+    assert status == 0, said
+    return said
+
+
+def use(top: str, port: int) -> None:
+    tercet = program('tercet'), '--config=' + top + '/data/tercet.conf'
+    assert 'Every connection needs a key.' in quickstart(top, '--keys')
+    write(top + '/mnt/f', 'kept')
+    status, said = run(*tercet, '--key=none', 'status')
+    assert status == 1 and 'this cluster wants a key' in said, said
+    status, said = run(*tercet, 'key', 'list')
+    assert status == 0 and 'gateway' in said and 'Plaintext: never.' in said, said
+    quickstart(top, 'stop')
+    assert os.listdir(top + '/mnt') == []
+    quickstart(top)  # it has keys now, said or not
+    assert read(top + '/mnt/f') == 'kept'
+    wait_until('the gateway', lambda: urllib.request.urlopen(f'http://127.0.0.1:{port}/files/f', timeout=60).read() == b'kept')
+
+
+def main() -> None:
+    need_fuse()
+    with tempfile.TemporaryDirectory(prefix='tercet-test-') as top:
+        port = free_ports(1)[0]
+        os.makedirs(top + '/data/run')
+        write(top + '/data/run/gateway.port', str(port))  # somebody may use the usual one
+        try:
+            use(top, port)
+        finally:
+            quickstart(top, 'stop')
+
+
+main()
