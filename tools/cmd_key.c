@@ -272,8 +272,10 @@ static const char *when(uint64_t silent_ms, char out[32])
         return "now";
     if (silent_ms < 7200000)
         snprintf(out, 32, "%" PRIu64 " min ago", silent_ms / 60000);
-    else
+    else if (silent_ms < 172800000)
         snprintf(out, 32, "%" PRIu64 " h ago", silent_ms / 3600000);
+    else
+        snprintf(out, 32, "%" PRIu64 " days ago", silent_ms / 86400000);
     return out;
 }
 
@@ -304,7 +306,7 @@ static void print_shared(const struct keys_answer *a, const struct key_info *k)
     }
 }
 
-static void print_list(const struct keys_answer *a)
+static void print_list(const struct keys_answer *a, uint64_t now)
 {
     const struct cluster_keys *l = &a->res.keys;
     char may[512], names[256], last[32], without[256];
@@ -321,6 +323,8 @@ static void print_list(const struct keys_answer *a)
             snprintf(may, sizeof may, "revoked %.10s", format_time(k->revoked, day));
         }
         used_by(a, k->id, names, sizeof names, &silent);
+        if (silent == UINT64_MAX && k->used)
+            silent = (now - MIN(now, k->used)) / NS_PER_MS;
         printf("%-15.*s %-25s %-18.*s %-25s %s\n", (int)k->name.n, k->name.p, may, k->from.n ? (int)k->from.n : 8,
                k->from.n ? k->from.p : "anywhere", names, when(silent, last));
     }
@@ -350,10 +354,10 @@ static void print_json(const struct keys_answer *a)
     for (uint32_t i = 0; i < l->keys.n; i++) {
         const struct key_info *k = &l->keys.items[i];
 
-        json_array_append_new(keys, json_pack("{s:I, s:o, s:b, s:b, s:o, s:o, s:I, s:I, s:i, s:i}", "id", (json_int_t)k->id, "name",
+        json_array_append_new(keys, json_pack("{s:I, s:o, s:b, s:b, s:o, s:o, s:I, s:I, s:I, s:i, s:i}", "id", (json_int_t)k->id, "name",
                                               json_text_of(k->name), "write", (k->flags & KEY_WRITE) != 0, "admin",
                                               (k->flags & KEY_ADMIN) != 0, "from", json_text_of(k->from), "dir",
-                                              json_text_of(k->dir), "made", (json_int_t)k->made,
+                                              json_text_of(k->dir), "made", (json_int_t)k->made, "session_ended", (json_int_t)k->used,
                                               "revoked", (json_int_t)k->revoked, "newest", (int)k->newest, "oldest", (int)k->oldest));
     }
     for (uint32_t i = 0; i < a->res.uses.n; i++) {
@@ -379,7 +383,7 @@ static int list(struct key_cmd *c)
     if (status == CLI_OK && c->json)
         print_json(&a);
     else if (status == CLI_OK)
-        print_list(&a);
+        print_list(&a, env_realtime(c->env));
     keys_answer_fini(&a);
     return status;
 }

@@ -805,7 +805,8 @@ enum key_limits { KEY_NO_WRITE = 1 << 0, KEY_NO_ADMIN = 1 << 1, KEY_ONE_DIR = 1 
     F(u64, made, 8, false)                                                                     \
     F(u64, root, 9, false)  /* the directory that it is for, which begins a share; 0: the whole tree. LEVEL_SHARES */ \
     F(str, dir, 10, false)  /* where that was when the key was made */                         \
-    F(u64, load, 11, false) /* the dump that the state had begun with when `newest` was given; 0: none */
+    F(u64, load, 11, false) /* the dump that the state had begun with when `newest` was given; 0: none */ \
+    F(u64, used, 12, false) /* in the answer to KEY_LIST alone: when its last session ended; 0: none has */
 WIRE_DECLARE(key_info, KEY_INFO)
 
 #define KEYS_MAX 4096 /* revoked ones, too: then those are forgotten that were revoked first */

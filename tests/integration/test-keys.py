@@ -25,6 +25,7 @@ def narrower_keys(c, all_may):
         said = c.tercet('--key=' + reader, verb, m.path + '/f').stdout
         assert 'PERM' not in said and 'no quorum' not in said, said
     m.umount()
+    wait_until('its session ends', lambda: next(k for k in listed(c)['keys'] if k['name'] == 'reader')['session_ended'])
     refused(c, 'may not do that', '--key=' + all_may, 'key', 'list')
     refused(c, 'a dump needs the servers\' key, or one that was made with --admin', '--key=' + all_may, 'meta', 'dump', c.dir + '/dump')
     operator, said = add(c, 'operator', '--admin')
@@ -150,6 +151,8 @@ def from_the_start():
         c.start(format=False)
         c.mount('after').umount()  # with the servers' key
         assert {k['name']: bool(k['revoked']) for k in listed(c)['keys'] if k['name'] == 'reader'} == {'reader': False}
+        last = {line.split()[0]: line.split()[-1] for line in c.tercet('key', 'list').stdout.splitlines()}
+        assert last['reader'] in ('now', 'ago') and last['elsewhere'] == '-', last
 
 
 def just_formatted():

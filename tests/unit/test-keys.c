@@ -306,6 +306,19 @@ START_TEST(shut_through_a_restart)
 }
 END_TEST
 
+/* The entry that says whose a session is waits in the log, too: that member must not end the mount. */
+START_TEST(session_through_a_restart)
+{
+    keyed();
+    shows(A, add("a", KEY_WRITE), 1);
+    ck_assert_int_eq(look(A), 0);
+    checkpoint_all();
+    ck_assert_int_eq(plaintext(PLAINTEXT_NEVER, true), 0);
+    restart_one_alone();
+    ck_assert_int_ne(look(A), -TC_E_SESSION_UNKNOWN);
+}
+END_TEST
+
 /* The leader is alone with the entry when it dies, and the others go on without: that list counts no longer when it hears of them. */
 START_TEST(a_list_that_was_never_committed)
 {
@@ -512,6 +525,7 @@ int main(void)
     tcase_add_test(c, sessions_of_nobody);
     tcase_add_test(c, without_a_key);
     tcase_add_test(c, shut_through_a_restart);
+    tcase_add_test(c, session_through_a_restart);
     tcase_add_test(c, a_list_that_was_never_committed);
     tcase_add_test(c, shut_while_a_dump_is_loaded);
     tcase_add_test(c, not_shut_while_a_member_is_away);

@@ -314,6 +314,8 @@ const struct member_info *fsm_members(const struct fsm *f, uint32_t *ret_n);
 const struct cluster_settings *fsm_settings(const struct fsm *f);
 /* Clients' keys, and who may speak without one. Borrowed until the next fsm_apply(). */
 const struct cluster_keys *fsm_keys(const struct fsm *f);
+/* When the last session of that key ended; 0: none has. */
+uint64_t fsm_key_used(struct fsm *f, uint64_t key);
 /* The map as a delta from @have (0: whole). have == fsm_map_epoch(): epoch alone. Memory from @a.
  */
 void fsm_map(struct fsm *f, uint64_t have, struct wire_arena *a, struct cluster_map *ret_map);

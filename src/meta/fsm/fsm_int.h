@@ -41,7 +41,7 @@ enum fsm_table {
     TAB_NAMES = 'b',   /* ino, directory: of files with several names */
     TAB_GENESIS = 'c',
     TAB_DENTRY = 'd',  /* parent, cookie */
-    TAB_KEYS = 'e',    /* one row: clients' keys, once there are any */
+    TAB_KEYS = 'e',    /* one row: clients' keys, once there are any; key -> when its last session ended */
     TAB_TRASH = 'f',   /* what was removed and is kept: fsm_trash.c */
     TAB_GC = 'g',      /* id */
     TAB_KEPT = 'h',    /* key of a row, snapshot: its value as of then (fsm_past.h) */
@@ -611,6 +611,7 @@ void members_unload(struct fsm *f);
 
 /* ---- fsm_keys.c ------------------------------------------------------------------------------ */
 int op_keys(struct fsm *f, const struct cluster_keys *cmd);
+void key_used(struct fsm *f, uint64_t key); /* a session of it ends now */
 int keys_load(struct fsm *f);
 void settings_first(struct fsm *f); /* fsm_settings.c */
 int settings_load(struct fsm *f);

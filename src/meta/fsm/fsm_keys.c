@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The keys of clients, and who may speak without one (PROTOCOL 12.3): one list in one row, which each entry replaces. It
- * travels with the map. No secret is in it. Sessions belong to the key that opened them, and end with it.
+ * travels with the map. No secret is in it. Sessions belong to the key that opened them, and end with it. When a key's last
+ * session ended stands in a row of its own, for people.
  */
 #include "common/test_rules.h"
 #include "meta/fsm/fsm_int.h"
@@ -23,6 +24,41 @@ static void plaintext_first(struct fsm *f)
         f->keys.list.plaintext = MIN(f->genesis.plaintext, (uint32_t)PLAINTEXT_NEVER);
 }
 
+void key_used(struct fsm *f, uint64_t key)
+{
+    uint8_t row[8];
+
+    if (!key || key == KEY_OF_SERVERS)
+        return;
+    put_u64(&(struct rowbuf){row, row + sizeof row, false}, f->now);
+    row_put(f, key_u64(TAB_KEYS, key), row, sizeof row);
+}
+
+uint64_t fsm_key_used(struct fsm *f, uint64_t key)
+{
+    struct kv_value v = {0};
+    struct rowget g;
+    uint64_t at;
+
+    if (row_get(f, key_u64(TAB_KEYS, key), &v) < 0)
+        return 0;
+    g = rowget_of(value_slice(&v));
+    at = get_u64(&g);
+    kv_value_free(&v);
+    return at;
+}
+
+/* Of keys that @next no longer has. */
+static void used_forget(struct fsm *f, const struct cluster_keys *next)
+{
+    struct rights r = {.known = true, .keys = next->keys.items, .n_keys = next->keys.n};
+
+    for (uint32_t i = 0; i < f->keys.list.keys.n; i++) {
+        if (!rights_key(&r, f->keys.list.keys.items[i].id))
+            row_del(f, key_u64(TAB_KEYS, f->keys.list.keys.items[i].id));
+    }
+}
+
 static void sessions_end(struct fsm *f)
 {
     struct rights r = {.known = true, .keys = f->keys.list.keys.items, .n_keys = f->keys.list.keys.n};
@@ -42,6 +78,8 @@ int op_keys(struct fsm *f, const struct cluster_keys *cmd)
 
     if (cmd->version != f->keys.list.version + 1)
         return -TC_E_AGAIN; /* made from a list that is not the last */
+    if (keylist_ok(cmd))
+        used_forget(f, cmd);
     r = keylist_set(&f->keys, cmd);
     if (r < 0)
         return r;

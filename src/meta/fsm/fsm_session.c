@@ -310,6 +310,7 @@ void session_end(struct fsm *f, struct session *s, enum fsm_session_state state)
     s->state = state;
     s->ended = f->now;
     session_save(f, s);
+    key_used(f, s->key);
     effect_add(f, FSM_SESSION_ENDED, 0, s->id);
     /* One that closed with nothing in its hands has nothing that could arrive late. */
     if (!TC_RULE(DEAD_SESSIONS))

@@ -117,6 +117,7 @@ static bool may_claim(struct meta_server *s, const struct env_sender *who)
     char text[RIGHTS_TEXT_MAX];
 
     plain.kind = SENDER_PLAIN;
+    r.plaintext = fsm_keys(s->fsm)->plaintext; /* as old as the sessions: whose they are is applied just before it changes */
     return rights_admit(&r, &plain, text) == 0 && (!k || ((k->flags & KEY_WRITE) && !k->root));
 }
 
@@ -311,6 +312,7 @@ static struct cluster_keys keys_shown(struct meta_server *s)
         struct key_info *k = &items[i];
 
         *k = l.keys.items[i];
+        k->used = fsm_key_used(s->fsm, k->id);
         if (k->root)
             k->dir = fsm_path(s->fsm, k->root, k->dir, &s->arena);
     }
