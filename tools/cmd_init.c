@@ -131,7 +131,7 @@ static json_t *ask(const struct init *i)
 static int format(const struct init *i)
 {
     char *self = setup_program("tercet"), *conf = tc_asprintf("--config=%s", i->s.conf);
-    const char *const argv[] = {self, "format", "--json", "--join", conf, own_key()->n > 0 ? NULL : "--plaintext", NULL};
+    const char *const argv[] = {self, "format", "--json", "--join", conf, own_key()->n == 0 && i->plaintext ? "--plaintext" : NULL, NULL};
     json_t *doc = ask(i);
     int status = 0;
 
@@ -262,6 +262,8 @@ int cmd_init(int argc, char **argv)
     if (!realpath(cli.args[0], i.dir))
         return cli_failed(&cli, "%s: %s; nothing was changed. Make it, and mount the disk there", cli.args[0], strerror(errno));
     status = setup_begin(&i.s);
+    if (status == 0)
+        status = setup_server_key(&i.s);
     if (status == 0 && i.address)
         setup_address_text(i.address, i.own);
     else if (status == 0)

@@ -365,6 +365,8 @@ int cmd_join(int argc, char **argv)
         goto out;
     j->host = cli.args[0];
     status = setup_begin(&j->s);
+    if (status == 0)
+        status = setup_server_key(&j->s);
     if (status == 0 && cli.n_args == 1 && access(j->s.conf, F_OK) < 0)
         status = cli_usage_error(&cli, "which disk? tercet join %s DIR", j->host);
     if (status == 0)

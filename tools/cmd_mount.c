@@ -12,6 +12,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "admin/leader.h"
 #include "common/daemon.h"
 #include "common/mountinfo.h"
 #include "common/own_key.h"
@@ -28,37 +29,65 @@ struct mount {
     char *source;
 };
 
-/* "10.0.0.1,10.0.0.2:7102" of all who are in the group. */
+/* "10.0.0.1,10.0.0.2:7102": @source, which is taken, and one more. */
+static char *source_with(char *source, struct wire_str endpoint)
+{
+    size_t skip = MIN(strlen("tcp://"), (size_t)endpoint.n), len = endpoint.n - skip;
+    const char *at = endpoint.p + skip;
+    char *more;
+
+    if (len > 5 && memcmp(at + len - 5, ":7101", 5) == 0)
+        len -= 5;
+    more = tc_asprintf("%s%s%.*s", source ? source : "", source ? "," : "", (int)len, at);
+    free(source);
+    return more;
+}
+
+/* A key for one directory is shown no status, but the map. Returns: caller frees; NULL: there is none. */
+static char *source_of_map(struct mount *m, struct tool_members *list)
+{
+    struct wire_arena arena = {0};
+    struct cluster_map map;
+    struct rpc_answer a;
+    char *source = NULL;
+
+    if (leader_ask(m->s.env, list, MSG_MAP_GET, &(struct map_get_req){0}, &a) == 0 &&
+        wire_decode(a.body, &cluster_map_schema, &arena, &map) == 0) {
+        for (uint32_t i = 0; i < map.members.n; i++)
+            source = source_with(source, map.members.items[i].endpoint);
+    }
+    wire_arena_fini(&arena);
+    rpc_answers_fini(&a, 1);
+    return source;
+}
+
+/* All who are in the group. */
 static int find_members(struct mount *m)
 {
     struct tool_members list = {0};
     char *source = NULL;
     int status = setup_servers(&m->s, m->host, &list);
-    bool answers = false;
+    bool answers = false, by_map = false;
 
-    for (int i = 0; status == 0 && i < TRIES && !source; i++) {
+    for (int i = 0; status == 0 && i < TRIES && !source && !by_map; i++) {
         struct tool_status t;
         const json_t *e;
         size_t k;
 
         tool_leader_ask(m->s.env, &list, 1000, &t);
-        json_array_foreach(t.leader < 0 ? NULL : json_object_get(t.docs[t.leader], "members"), k, e) {
-            const char *endpoint = json_text(e, "endpoint", "tcp://?") + strlen("tcp://");
-            size_t len = strlen(endpoint);
-            char *more;
-
-            if (len > 5 && strcmp(endpoint + len - 5, ":7101") == 0)
-                len -= 5;
-            more = tc_asprintf("%s%s%.*s", source ? source : "", source ? "," : "", (int)len, endpoint);
-            free(source);
-            source = more;
-        }
+        json_array_foreach(t.leader < 0 ? NULL : json_object_get(t.docs[t.leader], "members"), k, e)
+            source = source_with(source, wire_str_of(json_text(e, "endpoint", "tcp://?")));
         for (unsigned n = 0; n < t.n; n++)
             answers = answers || t.docs[n];
+        by_map = !answers && own_key()->n > 0 && tool_status_refused(&t);
         tool_status_fini(&t);
-        if (!answers && own_key_why() && setup_ask_key(&m->s, m->host, false)) {
+        if (by_map) {
+            source = source_of_map(m, &list);
+        } else if (!answers && own_key_why() && setup_ask_key(&m->s, m->host, false)) {
             own_key_refused("");
             i = -1;
+        } else if (!answers && own_key_why()) {
+            status = cli_failed(m->s.cli, "%s does not let this machine in; nothing was changed", m->host);
         } else if (!answers && i >= 1) {
             status = setup_no_answer(&m->s, m->host, &list);
         } else if (!source) {
@@ -227,6 +256,19 @@ static int run(struct mount *m)
     return 0;
 }
 
+/* The value of the last key= among @options. Returns: caller frees; NULL: there is none. */
+static char *key_of(const char *options)
+{
+    const char *key = NULL;
+
+    for (const char *at = options; at; at = strchr(at, ',')) {
+        at += *at == ',';
+        if (strncmp(at, "key=", 4) == 0)
+            key = at + 4;
+    }
+    return key ? tc_asprintf("%.*s", (int)strcspn(key, ","), key) : NULL;
+}
+
 int cmd_mount(int argc, char **argv)
 {
     struct mount m = {0};
@@ -247,7 +289,7 @@ int cmd_mount(int argc, char **argv)
                    "HOST is any machine that keeps metadata; the mount finds the others.",
         .options = options,
     };
-    char *real, *colon;
+    char *real, *colon, *key;
     int status = 0;
 
     m.s.cli = &cli;
@@ -278,10 +320,12 @@ int cmd_mount(int argc, char **argv)
         m.dir[n - 1] = 0;
     if (status == 0 && !m.s.dry && geteuid() != 0)
         status = cli_failed(&cli, "only root can do that: it writes " FSTAB ". For yourself: tercet-fuse %s:/ %s", m.host, m.dir);
+    cli.key = key = key_of(m.options);
     if (status == 0)
         status = setup_begin(&m.s);
     if (status == 0)
         status = run(&m);
+    free(key);
     free(real);
     free(m.below);
     free(m.source);

@@ -36,6 +36,7 @@ struct setup {
 
 /* All that follow return 0 or an exit status, and have said what is wrong. */
 int setup_begin(struct setup *s); /* after cli_parse(); setup_end() in any case */
+int setup_server_key(const struct setup *s); /* then, if daemons are to start: would they have the key that this command has? */
 void setup_end(struct setup *s);
 /* The metadata members at @host, a list as of --servers. Where that is this machine's own name (127.0.1.1 in Debian's /etc/hosts), those
  * of its configuration: its daemons do not listen on loopback. tool_members_fini() in any case. */

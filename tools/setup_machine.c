@@ -31,6 +31,31 @@ void setup_tell_clients(const char *host)
     printf("    tercet mount %s /mnt/tercet\n", host);
 }
 
+/* The key that this machine's daemons have, or would have. */
+static int key_open(struct setup *s)
+{
+    struct config *config = NULL;
+    char err[600];
+    int status = 0;
+
+    if (s->cli->config && config_load(s->conf, &config, err, sizeof err) < 0)
+        config = NULL; /* there is none yet, or the command says what is wrong with it */
+    if (cli_key(s->cli, config, &status))
+        status = 0;
+    config_free(config);
+    return status;
+}
+
+int setup_server_key(const struct setup *s)
+{
+    if (s->cli->key)
+        return cli_usage_error(s->cli, "--key would not reach the daemons: their key is the file `key` beside the configuration");
+    if (own_key()->n > 0 && !own_key()->lines[0].server)
+        return cli_failed(s->cli, "%s is the client key %s, and a server needs the cluster's; nothing was changed. Move that file away",
+                          own_key_path(), own_key()->name);
+    return 0;
+}
+
 int setup_begin(struct setup *s)
 {
     int status;
@@ -44,7 +69,8 @@ int setup_begin(struct setup *s)
         return cli_usage_error(s->cli, "the units of systemd read " CONFIG_PATH_DEFAULT "; --config=%s needs --no-systemd", s->conf);
     if (!s->dry && setup_systemd(s) && geteuid() != 0)
         return cli_failed(s->cli, "only root can do that: it writes %s, and starts daemons", s->conf);
-    if (!cli_key(s->cli, NULL, &status))
+    status = key_open(s);
+    if (status != 0)
         return status;
     if (os_env_new(&(struct os_env_options){.threads = 1}, &s->env) < 0)
         return cli_failed(s->cli, "cannot start");

@@ -13,12 +13,27 @@ static bool is_final(const struct rpc_answer *a)
     return a->frame && a->status != -TC_E_NOT_LEADER && a->status != -TC_E_AGAIN;
 }
 
-/* A key for one directory is not told who leads: so each member is asked. */
-static void ask_each(struct env *env, const struct tool_members *m, const struct rpc_request *req, struct rpc_answer *ret)
+static void learn_leader(struct tool_members *m, const struct rpc_answer *a)
+{
+    struct wire_arena arena = {0};
+    struct leader_msg who;
+
+    if (a->status == -TC_E_NOT_LEADER && wire_decode(a->body, &leader_msg_schema, &arena, &who) == 0 && who.endpoint.n) {
+        char *endpoint = tc_asprintf("%.*s", (int)who.endpoint.n, who.endpoint.p);
+
+        tool_members_learn(m, who.leader, endpoint);
+        free(endpoint);
+    }
+    wire_arena_fini(&arena);
+}
+
+/* A key for one directory is shown no status: so each member is asked, and the one that they name. */
+static void ask_each(struct env *env, struct tool_members *m, const struct rpc_request *req, struct rpc_answer *ret)
 {
     for (unsigned i = 0; i < m->n && !is_final(ret); i++) {
         rpc_answers_fini(ret, 1);
         rpc_ask(env, (const char *const *)&m->endpoints[i], 1, req, ret);
+        learn_leader(m, ret);
     }
 }
 

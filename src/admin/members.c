@@ -139,7 +139,7 @@ static bool leads(struct rpc_answer *a)
     return yes;
 }
 
-static void learn(struct tool_members *m, uint32_t id, const char *endpoint)
+void tool_members_learn(struct tool_members *m, uint32_t id, const char *endpoint)
 {
     if (!id || strncmp(endpoint, "tcp://", 6) != 0 || m->n >= TOOL_MEMBERS_MAX)
         return;
@@ -178,11 +178,11 @@ static void status_learn(struct tool_members *m, const struct tool_status *s)
             m->ids[i] = (uint32_t)json_u64(s->docs[i], "id", 0);
     }
     for (unsigned i = 0; i < s->n && s->leader < 0; i++)
-        learn(m, (uint32_t)json_u64(s->docs[i], "leader", 0), json_text(s->docs[i], "leader_endpoint", ""));
+        tool_members_learn(m, (uint32_t)json_u64(s->docs[i], "leader", 0), json_text(s->docs[i], "leader_endpoint", ""));
     json_array_foreach(s->leader < 0 ? tool_last_group(s) : NULL, k, e)
-        learn(m, (uint32_t)json_u64(e, "id", 0), json_text(e, "endpoint", ""));
+        tool_members_learn(m, (uint32_t)json_u64(e, "id", 0), json_text(e, "endpoint", ""));
     json_array_foreach(s->leader < 0 ? NULL : json_object_get(s->docs[s->leader], "members"), k, e)
-        learn(m, (uint32_t)json_u64(e, "id", 0), json_text(e, "endpoint", ""));
+        tool_members_learn(m, (uint32_t)json_u64(e, "id", 0), json_text(e, "endpoint", ""));
 }
 
 enum { ROUNDS = 3 }; /* of asking and learning of others; in a last one the others are only asked */

@@ -32,6 +32,8 @@ void tool_members_fini(struct tool_members *m);
 void tool_members_copy(const struct tool_members *m, struct tool_members *ret);
 /* One more; its id is learnt when it says it. */
 void tool_members_add(struct tool_members *m, uint32_t id, const char *endpoint);
+/* The same for one that a server has named, unless it is known already. */
+void tool_members_learn(struct tool_members *m, uint32_t id, const char *endpoint);
 
 /* STATUS of every member, parsed; also of members that the leader names and @m does not, which are added to @m.
  * docs[i] is NULL where there was no good answer (answers[i].status says why). The caller ends with

@@ -297,6 +297,8 @@ bool cli_key(struct cli *c, const struct config *config, int *ret_status)
     bool named = given || (c->key_name && access(own, F_OK) == 0);
     int r = own_key_open(given ? given : named ? own : beside, named, c->server != NULL, err, sizeof err);
 
+    if (r == 0 && c->key_name && !named)
+        own_key_prefer(own);
     free(own);
     free(beside);
     if (r == 0)

@@ -12,6 +12,7 @@
 
 static struct {
     char path[PATH_MAX]; /* "": no key, and none is looked for */
+    char preferred[PATH_MAX];
     bool server;
     uint64_t version;
     struct keyfile keys;
@@ -79,20 +80,34 @@ char *own_key_beside(const char *config_path)
     return tc_asprintf("%.*skey", slash ? (int)(slash - config_path) + 1 : 0, config_path);
 }
 
-int own_key_open(const char *path, bool must, bool server, char *err, size_t err_size)
+/* A daemon leaves its directory. False: it is too long. */
+static bool whole_path(const char *path, char ret[PATH_MAX])
 {
     char here[PATH_MAX];
-    bool relative = path[0] != '/' && getcwd(here, sizeof here); /* a daemon leaves its directory */
+    bool relative = path[0] != '/' && getcwd(here, sizeof here);
+
+    if (snprintf(ret, PATH_MAX, "%s%s%s", relative ? here : "", relative && here[1] ? "/" : "", path) < PATH_MAX)
+        return true;
+    ret[0] = '\0';
+    return false;
+}
+
+void own_key_prefer(const char *path)
+{
+    (void)whole_path(path, own.preferred);
+}
+
+int own_key_open(const char *path, bool must, bool server, char *err, size_t err_size)
+{
     int r;
 
-    own.path[0] = own.refused[0] = own.unread[0] = '\0';
+    own.path[0] = own.preferred[0] = own.refused[0] = own.unread[0] = '\0';
     own.server = server;
     own.version++;
     keyfile_wipe(&own.keys);
     if (strcmp(path, KEYFILE_NONE) == 0)
         return 0;
-    if (snprintf(own.path, sizeof own.path, "%s%s%s", relative ? here : "", relative && here[1] ? "/" : "", path) >= PATH_MAX) {
-        own.path[0] = '\0';
+    if (!whole_path(path, own.path)) {
         snprintf(err, err_size, "key=%s: the path is too long", path);
         return -TC_E_CONFIG;
     }
@@ -157,6 +172,10 @@ void own_key_look(void)
     struct keyfile k;
     struct stat st;
 
+    if (own.preferred[0] && stat(own.preferred, &st) == 0) {
+        memcpy(own.path, own.preferred, sizeof own.path);
+        own.preferred[0] = '\0';
+    }
     if (!own.path[0] || stat(own.path, &st) < 0 || same_file(&st, &own.seen))
         return;
     if (load(&k, err, sizeof err) < 0) {

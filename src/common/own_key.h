@@ -16,6 +16,8 @@
  * On error @err has a line that says what is wrong, and the process has no key.
  */
 TC_MUST_CHECK int own_key_open(const char *path, bool must, bool server, char *err, size_t err_size);
+/* After own_key_open(): as soon as there is a file @path, that one counts instead. */
+void own_key_prefer(const char *path);
 /* Where it is looked for unless a place is named: beside the configuration. Returns: caller frees. */
 char *own_key_beside(const char *config_path);
 /* As it is now. n is 0: none. */

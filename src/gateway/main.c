@@ -17,6 +17,7 @@
 #include "common/daemon.h"
 #include "common/log.h"
 #include "common/os_env.h"
+#include "common/own_key.h"
 #include "gateway/gateway.h"
 #include "gateway/jobs.h"
 #include "gateway/listen.h"
@@ -236,6 +237,8 @@ static int serve(const struct cli *cli, struct daemon *d, const struct config_ga
     if (http_new(env, &http, route, &d->gateway, &d->gateway.http) < 0)
         return cli_failed(cli, "cannot start the HTTP server");
     LOG_INFO("gateway", "listening", "url=http%s://%s/", d->tls ? "s" : "", g->listen);
+    if (own_key()->n > 0 && own_key()->lines[0].server)
+        LOG_WARN("gateway", "it has the servers' key: give it its own in gateway.key", "file=%s", own_key_path());
     os_env_on_signal(env, SIGTERM, on_signal, d);
     os_env_on_signal(env, SIGINT, on_signal, d);
     open_client(d);

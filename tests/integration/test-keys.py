@@ -79,9 +79,11 @@ def two_machines(c):
 
 def gateway(c):
     """It has a key like any client, and may what that may."""
-    add(c, 'gateway', '--read-only')
     g = Gateway(c)
     g.start()
+    wait_until('its warning', lambda: "it has the servers' key" in read(c.daemons[g.name].log))
+    add(c, 'gateway', '--read-only')  # it takes that file up while it runs
+    wait_until('its own key', lambda: g.json('/api/v1/me').get('key_forbids'), 60, 0.5)
     wait_until('the gateway', lambda: g.curl('/files/f')[::2] == (200, b'second'))
     assert g.put('/files/g', b'x') == 403 and g.ask('COPY', '/files/f', Destination='/files/g') == 403
     assert g.json('/api/v1/me')['key_forbids'] == ['write', 'admin']

@@ -172,6 +172,10 @@ def with_keys(lan):
     assert 'scp -p %s:/etc/tercet/key /etc/tercet/' % m1.address in said and 'Whoever reaches' not in said, said
     said = m2.sh('tercet join m1 /srv/disk1', 1)
     assert 'm1 wants the key of its servers, and /etc/tercet/key is none' in said, said
+    m2.take_key(m1.sh('tercet key add m2 2>/dev/null'))
+    for verb in 'join m1', 'init':
+        assert '/etc/tercet/key is the client key m2' in m2.sh('tercet %s /srv/disk1' % verb, 1)
+    m2.sh('test ! -e /etc/tercet/tercet.conf')
     m2.take_key(m1.sh('cat /etc/tercet/key'))
     m2.sh('tercet join m1 /srv/disk1')
     secret = m1.sh('cat /etc/tercet/key')
@@ -184,6 +188,16 @@ def with_keys(lan):
     said = c1.sh('exec 3</mnt/office/file; tercet mount --upgrade --all; cat <&3')
     assert said.count('/mnt/office is served by version') == 1 and said.endswith('text\n'), said
     c1.sh('tercet umount /mnt/office')
+    c1.take_key(m1.sh('tercet key add lab --dir=/lab 2>/dev/null'))
+    c1.sh('mv /etc/tercet/key /etc/tercet/lab.key')
+    for m in m1, m2, m3:  # whoever leads
+        said = c1.sh('tercet mount %s /mnt/lab -o nodev,key=/etc/tercet/lab.key --dry-run' % m.address)
+        assert '%s,%s,%s:/ /mnt/lab ' % (m1.address, m2.address, m3.address) in said, said
+    assert c1.sh('tercet mount m2 /mnt/lab -o key=/etc/tercet/lab.key >/dev/null; echo x >/mnt/lab/f; ls /mnt/lab') == 'f\n'
+    c1.sh('tercet umount /mnt/lab')
+    m1.sh('tercet key revoke lab')
+    said = c1.sh('tercet mount m1 /mnt/other -o key=/etc/tercet/lab.key', 1)
+    assert 'key lab was revoked' in said and 'another program' not in said, said
     assert 'Plaintext: never.' in m2.sh('tercet key list')
 
 
