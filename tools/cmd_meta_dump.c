@@ -250,6 +250,8 @@ struct in {
     uint64_t index, time, id;
     long stream; /* where its first row is */
     struct buf *meta; /* its row of table `a` */
+    struct fsm_store *stores;
+    uint32_t n_stores;
 };
 
 static int in_bad(const struct cli *cli, const struct in *in, const char *what)
@@ -321,6 +323,7 @@ static int in_check(const struct cli *cli, struct in *in)
     uint32_t head[2] = {STREAM_MAGIC, STREAM_VERSION}, key_len, value_len;
     XXH3_state_t *state = XXH3_createState();
     uint64_t count = 0, told = 0, sum = 0;
+    struct fsm_store store;
     bool good = false;
     uint8_t *row = tc_malloc(4096);
     size_t cap = 4096, len;
@@ -337,6 +340,9 @@ static int in_check(const struct cli *cli, struct in *in)
         if (key_len == 1 && row[8] == 'a') {
             buf_unref(in->meta);
             in->meta = buf_copy(row + 9, value_len);
+        } else if (fsm_row_store(slice_of(row + 8, key_len), slice_of(row + 8 + key_len, value_len), &store)) {
+            in->stores = tc_realloc(in->stores, (in->n_stores + 1) * sizeof store);
+            in->stores[in->n_stores++] = store;
         }
     }
     if (more == 0) {
@@ -361,6 +367,7 @@ static void in_fini(struct in *in)
     wire_arena_fini(&in->arena);
     buf_unref(in->genesis_body);
     buf_unref(in->meta);
+    free(in->stores);
 }
 
 /* ---- load: the group ---- */
@@ -479,6 +486,7 @@ static int rows_send(struct env *env, struct tool_members *m, struct in *in)
         return r;
     req.seq++;
     req.step = LOAD_END;
+    req.stores_map = stores_map_epoch(env, &in->genesis, in->stores, in->n_stores);
     req.rows = (struct wire_bin){in->meta->data, in->meta->len};
     return piece_send(env, m, &leader, &req);
 }

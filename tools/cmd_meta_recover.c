@@ -32,9 +32,9 @@ static int group_is_lost(const struct cli *cli, struct env *env, struct tool_mem
     return status;
 }
 
-/* The store behind the log: is it whole, of which cluster, how far? */
-static int store_look(const struct cli *cli, const struct config *config, const char *dir, const char *path,
-                      uint64_t *ret_applied)
+/* The store behind the log: is it whole, of which cluster, how far? *@ret_leap: how far its cluster may be ahead. */
+static int store_look(const struct cli *cli, struct env *env, const struct config *config, const char *dir, const char *path,
+                      uint64_t *ret_applied, struct cmd_recover *ret_leap)
 {
     const struct genesis *g;
     struct kv *kv = NULL;
@@ -51,6 +51,13 @@ static int store_look(const struct cli *cli, const struct config *config, const 
     if (g && !config_name_is(config, g->name.p, g->name.n))
         status = cli_failed(cli, "%s: belongs to cluster \"%.*s\"; nothing was changed", dir, (int)g->name.n, g->name.p);
     *ret_applied = fsm_applied(fsm);
+    if (g && status == 0) {
+        uint32_t n;
+        const struct fsm_store *stores = fsm_stores(fsm, &n);
+
+        ret_leap->stores_map = stores_map_epoch(env, g, stores, n);
+        ret_leap->age = env_realtime(env) - MIN(env_realtime(env), fsm_clock(fsm));
+    }
     fsm_close(fsm);
     kv_close(kv);
     return status;
@@ -71,6 +78,31 @@ static void on_recovered(void *arg, int err)
     os_env_stop(w->env, 0);
 }
 
+/* Returns: caller drops. Its time is 0, so the leader's clock counts as before. */
+static struct buf *entry_of(uint32_t type, const void *body)
+{
+    struct buf *b = wire_encode(schema_of(type, WIRE_REQUEST), body);
+    struct buf *entry = wire_encode(&command_schema, &(struct command){.type = type, .body = {b->data, b->len}});
+
+    buf_unref(b);
+    return entry;
+}
+
+/* Returns 0, or why it could not be written. */
+static int recover_write(struct env *env, struct replica *r, const struct cmd_recover *leap)
+{
+    struct buf *level = entry_of(CMD_LEVEL, &(struct cmd_level){.level = LEVEL_RECOVER}), *recover = entry_of(CMD_RECOVER, leap);
+    const struct slice entries[] = {slice_of(level->data, level->len), slice_of(recover->data, recover->len)};
+    struct written w = {.env = env};
+
+    replica_recover(r, entries, ARRAY_SIZE(entries), on_recovered, &w);
+    if (!w.done)
+        (void)os_env_run(env);
+    buf_unref(level);
+    buf_unref(recover);
+    return w.err;
+}
+
 static void say_what(const struct replica_status *s, uint32_t id, const char *dir, uint64_t applied)
 {
     printf("Member meta.%" PRIu32 " (%s)\n  log: entries up to %" PRIu64 ", term %" PRIu64 "; store as of entry %" PRIu64
@@ -82,6 +114,8 @@ static void say_what(const struct replica_status *s, uint32_t id, const char *di
            "It becomes the ONLY member of the group.\n"
            "  - Whatever other members had acknowledged and this one had not received IS LOST.\n"
            "    Look at the logs of all members you still have: take the one with the highest term, then the longest log.\n"
+           "    Keys that were revoked meanwhile work again: see tercet key list afterwards.\n"
+           "  - Mounts go on, and lose what they had not saved.\n"
            "  - The other members must NEVER be started again with the directories they have now. Empty them.\n");
 }
 
@@ -91,7 +125,7 @@ static int recover_open(const struct cli *cli, struct env *env, const struct con
     static const struct replica_ops none;
     struct replica_peer self = {node->id, node->endpoint};
     struct replica_config rc = {.id = node->id, .peers = &self, .n_peers = 1, .dir = node->data, .ops = &none};
-    struct written w = {.env = env};
+    struct cmd_recover leap = {0};
     struct replica_status s;
     struct replica *r = NULL;
     uint64_t applied = 0;
@@ -104,7 +138,7 @@ static int recover_open(const struct cli *cli, struct env *env, const struct con
     if (!s.formatted)
         status = cli_failed(cli, "%s: this member was never formatted; nothing was changed", node->data);
     else
-        status = store_look(cli, config, node->data, replica_kv_path(r), &applied);
+        status = store_look(cli, env, config, node->data, replica_kv_path(r), &applied, &leap);
     if (status == 0 && (applied > s.last || applied + 1 < s.first))
         status = cli_failed(cli, "%s: log and store do not meet; nothing was changed", node->data);
     if (status == 0) {
@@ -113,11 +147,9 @@ static int recover_open(const struct cli *cli, struct env *env, const struct con
             status = cli_failed(cli, "nothing was changed. If this is what you want: --yes-i-lose-data");
     }
     if (status == 0) {
-        replica_recover(r, on_recovered, &w);
-        if (!w.done)
-            (void)os_env_run(env);
-        if (w.err < 0)
-            status = cli_failed(cli, "%s: cannot be written: %s", node->data, tc_strerror(w.err));
+        err = recover_write(env, r, &leap);
+        if (err < 0)
+            status = cli_failed(cli, "%s: cannot be written: %s", node->data, tc_strerror(err));
         else
             printf("\nDone. Start tercet-meta --id=%" PRIu32 "; it leads alone. Then bring the group back to three:\n"
                    "empty the directories of the others, start them, and tercet meta add each.\n",

@@ -4,7 +4,7 @@ tercet_exe = executable('tercet', 'mounts.c', 'mount_upgrade.c',
   'cmd_node.c', 'cmd_scrub.c', 'cmd_clean.c', 'cmd_verify.c', 'cmd_explain.c', 'cmd_usage.c', 'cmd_quota.c', 'data.c', 'data_file.c', 'cmd_umount.c', 'cmd_trash.c',
   'cmd_metrics.c', 'cmd_stats.c', 'cmd_top.c', 'cmd_snapshot.c', 'cmd_tradeoffs.c', 'terminal.c', 'mount_ask.c', 'cmd_versions.c', 'version_copy.c',
   'cmd_clone.c',
-  'cmd_gateway.c', 'cmd_key.c', 'cmd_names.c', 'cmd_meta_checkpoint.c', 'cmd_meta_dump.c', 'cmd_meta_recover.c',
+  'cmd_gateway.c', 'cmd_key.c', 'cmd_names.c', 'cmd_meta_checkpoint.c', 'cmd_meta_dump.c', 'cmd_meta_recover.c', 'stores_map.c',
   'cmd_init.c', 'cmd_join.c', 'join_plan.c', 'cmd_leave.c', 'cmd_mount.c', 'setup_machine.c', 'setup_key.c', 'setup_daemons.c',
   dependencies: [admin_dep, client_dep, common_dep, users_dep, meta_fsm_dep, replica_dep, jansson_dep, sodium_dep, xxhash_dep], install: true)
 

@@ -178,7 +178,7 @@ static void check_stores(struct report *r)
     static const char *const said[] = {"newcomers", "unreachable"}; /* lists of what the leader puts into words */
     json_t *same = same_address(json_object_get(r->leader, "stores"));
     const json_t *stores = json_object_get(r->leader, "stores"), *pgs = json_object_get(r->leader, "pgs"), *s;
-    uint64_t n = json_u64(r->leader, "n", 0), unclean = json_u64(r->leader, "unclean", 0);
+    uint64_t n = json_u64(r->leader, "n", 0), unclean = json_u64(r->leader, "unclean", 0), newest = 0;
     size_t i, present = 0;
 
     if (json_is_true(json_object_get(r->leader, "refuses_new")))
@@ -191,7 +191,11 @@ static void check_stores(struct report *r)
         present++;
         check_store(r, s);
         check_admin(r, s);
+        newest = MAX(newest, json_u64(s, "map_epoch", 0));
     }
+    if (newest > json_u64(r->leader, "map_epoch", UINT64_MAX))
+        report_problem(r, SEVERITY_ERROR, "unmount everywhere. Then tercet meta dump, and load that into empty members while the storage "
+                       "nodes run", "storage nodes know a newer cluster map than the metadata group: its state is an old one");
     json_array_foreach(same, i, s)
     {
         report_problem(r, SEVERITY_WARNING, json_text(s, "cure", ""), "%s", json_text(s, "what", ""));

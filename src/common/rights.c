@@ -211,20 +211,25 @@ static enum right least(uint32_t type, const void *msg)
 
 /* ---- keys for one directory ---- */
 
-/* Is every inode that @msg names of @share? */
-static bool names_only(uint64_t share, const struct wire_schema *schema, const void *msg)
+static bool in_share(const struct key_info *k, uint64_t ino)
+{
+    return ino_share(ino) == ino_share(k->root) && ino_count(ino) >= k->floor;
+}
+
+/* Is every inode that @msg names of the share that @key is for? */
+static bool names_only(const struct key_info *key, const struct wire_schema *schema, const void *msg)
 {
     for (uint32_t i = 0; i < schema->n_fields; i++) {
         const struct wire_field *f = &schema->fields[i];
         const void *m = wire_member(f, msg);
         const struct wire_list *l = m;
 
-        if (f->kind == WIRE_ino && *(const uint64_t *)m && ino_share(*(const uint64_t *)m) != share)
+        if (f->kind == WIRE_ino && *(const uint64_t *)m && !in_share(key, *(const uint64_t *)m))
             return false;
-        if (f->kind == WIRE_SUB && wire_has(f, msg) && !names_only(share, f->sub, m))
+        if (f->kind == WIRE_SUB && wire_has(f, msg) && !names_only(key, f->sub, m))
             return false;
         for (uint32_t k = 0; f->kind == WIRE_LIST && k < l->n; k++) {
-            if (!names_only(share, f->sub, (const uint8_t *)l->items + (size_t)k * f->sub->size))
+            if (!names_only(key, f->sub, (const uint8_t *)l->items + (size_t)k * f->sub->size))
                 return false;
         }
     }
@@ -232,7 +237,7 @@ static bool names_only(uint64_t share, const struct wire_schema *schema, const v
 }
 
 /* A batch has the requests of its operations in it, encoded. */
-static bool stream_names_only(uint64_t share, const struct stream_req *req)
+static bool stream_names_only(const struct key_info *key, const struct stream_req *req)
 {
     struct wire_arena arena = {0};
     bool ok = true;
@@ -247,24 +252,24 @@ static bool stream_names_only(uint64_t share, const struct stream_req *req)
 
         wire_arena_reset(&arena);
         ok = schema && schema->size <= sizeof body && wire_decode(slice_of(op->body.p, op->body.n), schema, &arena, &body) == 0 &&
-             names_only(share, schema, &body);
+             names_only(key, schema, &body);
     }
     wire_arena_fini(&arena);
     return ok;
 }
 
 /* Directories stand in a list with what was removed from them. */
-static bool drops_only(uint64_t share, const struct trash_req *req)
+static bool drops_only(const struct key_info *key, const struct trash_req *req)
 {
     for (uint32_t i = 0; i < req->drop.n; i += 2) {
-        if (ino_share(req->drop.items[i]) != share)
+        if (!in_share(key, req->drop.items[i]))
             return false;
     }
     return true;
 }
 
 /* What says something of the whole tree is not for such a key; of the rest each inode must be of its share. */
-static int ask_in_share(uint64_t share, uint32_t type, const void *msg)
+static int ask_in_share(const struct key_info *key, uint32_t type, const void *msg)
 {
     const struct msg_desc *d = msg_find(type);
 
@@ -273,8 +278,8 @@ static int ask_in_share(uint64_t share, uint32_t type, const void *msg)
         return -TC_E_PERM;
     if (!TC_RULE(SHARE_NAMED))
         return 0;
-    if (!names_only(share, d->request, msg) || (type == MSG_STREAM && !stream_names_only(share, msg)) ||
-        (type == MSG_TRASH && !drops_only(share, msg)))
+    if (!names_only(key, d->request, msg) || (type == MSG_STREAM && !stream_names_only(key, msg)) ||
+        (type == MSG_TRASH && !drops_only(key, msg)))
         return -TC_E_ACCES;
     return 0;
 }
@@ -307,5 +312,5 @@ int rights_ask(const struct rights *r, const struct env_sender *who, uint32_t ty
     if (!k)
         return -TC_E_PERM;
     err = may(k, least(type, msg));
-    return err == 0 && k->root ? ask_in_share(ino_share(k->root), type, msg) : err;
+    return err == 0 && k->root ? ask_in_share(k, type, msg) : err;
 }

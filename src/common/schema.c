@@ -94,6 +94,7 @@ WIRE_DEFINE(checkpoint_res, CHECKPOINT_RES)
 WIRE_DEFINE(dump_req, DUMP_REQ)
 WIRE_DEFINE(dump_res, DUMP_RES)
 WIRE_DEFINE(load_req, LOAD_REQ)
+WIRE_DEFINE(cmd_recover, CMD_RECOVER_BODY)
 WIRE_DEFINE(status_req, STATUS_REQ)
 WIRE_DEFINE(status_res, STATUS_RES)
 WIRE_DEFINE(store_register_req, STORE_REGISTER_REQ)
@@ -229,6 +230,7 @@ static const struct msg_desc messages[] = { /* ascending */
     {CMD_QUOTA, "CMD_QUOTA", ANY(quota_req), NULL, NULL, RIGHT_SERVERS},
     {CMD_SCHEDULE, "CMD_SCHEDULE", ANY(cmd_schedule), NULL, NULL, RIGHT_SERVERS},
     {CMD_CLONES, "CMD_CLONES", ANY(empty_msg), NULL, NULL, RIGHT_SERVERS},
+    {CMD_RECOVER, "CMD_RECOVER", ANY(cmd_recover), NULL, NULL, RIGHT_SERVERS},
 };
 
 static const struct wire_schema *const schemas[] = {
@@ -320,6 +322,7 @@ static const struct wire_schema *const schemas[] = {
     ANY(dump_req),
     ANY(dump_res),
     ANY(load_req),
+    ANY(cmd_recover),
     ANY(status_req),
     ANY(status_res),
     ANY(store_register_req),

@@ -61,7 +61,8 @@ enum cluster_level {
     LEVEL_SCHEDULE = 13, /* snapshots are made from time to time (schedule.h) */
     LEVEL_QUOTA = 14,   /* quotas of directories; a writer waits for reach (PROTOCOL 15.2) */
     LEVEL_CLONES = 15,  /* files share data; what is cut to nothing is kept in the trash (PROTOCOL 16) */
-    LEVEL_NOW = LEVEL_CLONES,
+    LEVEL_RECOVER = 16, /* a recovered member leaps as a dump does, and both beyond what the stores know (PROTOCOL 1.10) */
+    LEVEL_NOW = LEVEL_RECOVER,
 };
 
 static inline uint64_t ino_share(uint64_t ino)
@@ -175,6 +176,7 @@ enum msg_type {
     CMD_QUOTA = 237, /* body: quota_req */
     /* 238: schedule.h */
     CMD_CLONES = 239, /* all stores keep older generations: there may be clones from here on */
+    CMD_RECOVER = 240, /* written by tercet meta recover */
 };
 
 /* ---- building blocks ------------------------------------------------------------------------------ */
@@ -805,8 +807,9 @@ enum key_limits { KEY_NO_WRITE = 1 << 0, KEY_NO_ADMIN = 1 << 1, KEY_ONE_DIR = 1 
     F(u64, made, 8, false)                                                                     \
     F(u64, root, 9, false)  /* the directory that it is for, which begins a share; 0: the whole tree. LEVEL_SHARES */ \
     F(str, dir, 10, false)  /* where that was when the key was made */                         \
-    F(u64, load, 11, false) /* the dump that the state had begun with when `newest` was given; 0: none */ \
-    F(u64, used, 12, false) /* in the answer to KEY_LIST alone: when its last session ended; 0: none has */
+    F(u64, leap, 11, false) /* fsm_leap_ino() when `newest` was given */                       \
+    F(u64, used, 12, false) /* in the answer to KEY_LIST alone: when its last session ended; 0: none has */ \
+    F(u64, floor, 13, false) /* inodes that count less are not of its share: a state that was lost gave that number, too */
 WIRE_DECLARE(key_info, KEY_INFO)
 
 #define KEYS_MAX 4096 /* revoked ones, too: then those are forgotten that were revoked first */
@@ -1020,8 +1023,14 @@ enum load_step { LOAD_ROWS = 1, LOAD_END = 2 };
     F(u32, step, 1, true)                                                                      \
     F(u64, id, 2, true)  /* of the dump: another one is refused once this has begun */         \
     F(u64, seq, 3, true) /* 1, 2, ...; one that was applied already is acknowledged again */   \
-    F(bin, rows, 4, false) /* END: the dump's row of table `a` */
+    F(bin, rows, 4, false) /* END: the dump's row of table `a` */                              \
+    F(u64, stores_map, 5, false) /* END: the highest epoch of the maps that stores have; 0: not known. LEVEL_RECOVER */
 WIRE_DECLARE(load_req, LOAD_REQ)
+
+#define CMD_RECOVER_BODY(F, S, L)                                                              \
+    F(u64, stores_map, 1, false) /* as above */                                                \
+    F(u64, age, 2, false)        /* of the member's state, at most; ns */
+WIRE_DECLARE(cmd_recover, CMD_RECOVER_BODY)
 
 enum status_what {
     STATUS_HEALTH = 0,

@@ -13,6 +13,7 @@ meta_fsm_sources = files(
   'fsm/fsm_lease.c',
   'fsm/fsm_locks.c',
   'fsm/fsm_members.c',
+  'fsm/fsm_leap.c',
   'fsm/fsm_load.c',
   'fsm/fsm_names.c',
   'fsm/fsm_past.c',

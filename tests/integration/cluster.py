@@ -288,6 +288,21 @@ class Cluster:
         self.mounts.append(m)
         return m.mount()
 
+    def empty_members(self):
+        """They lose everything, and run again. Mounts and storage nodes are left alone."""
+        metas = [n for n in self.daemons if n.startswith('meta-')]
+        for n in metas:
+            self.daemons[n].kill()
+            shutil.rmtree(self.data(n))
+            os.makedirs(self.data(n))
+        for n in metas:
+            self.daemons[n].start()
+        wait_until('empty members', lambda: all(m['answers'] for m in self.status()['members']))
+
+    def restore(self, dump):
+        self.empty_members()
+        self.tercet('meta', 'load', dump, timeout=120)
+
     def kill_all(self):
         for m in self.mounts:
             m.abort()

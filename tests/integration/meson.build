@@ -46,6 +46,7 @@ executable('liar', 'liar.c', dependencies: [admin_dep])
 test('integration-shares', find_program('test-shares.py'), suite: 'integration', timeout: 600, env: integration_env)
 test('integration-keys', find_program('test-keys.py'), suite: 'integration', timeout: 600, env: integration_env)
 test('integration-secrets', find_program('test-secrets.py'), suite: 'integration', timeout: 600, env: integration_env)
+test('integration-older-state', find_program('test-older-state.py'), suite: 'integration', timeout: 600, env: integration_env)
 test('integration-tapped', find_program('test-tapped.py'), suite: 'integration', timeout: 600, env: integration_env)
 test('integration-first-try', find_program('test-first-try.py'), suite: 'integration', timeout: 600, env: integration_env)
 # What is counted.

@@ -39,16 +39,6 @@ def refused(c, words, *args):
     assert r.returncode != 0 and words in r.stdout, (args, r.returncode, r.stdout)
 
 
-def restart_empty(c):
-    for n in METAS:
-        c.daemons[n].kill()
-        shutil.rmtree(c.data(n))
-        os.makedirs(c.data(n))
-    for n in METAS:
-        c.daemons[n].start()
-    wait_until('empty members', lambda: len([m for m in c.status()['members'] if m['answers']]) == 3)
-
-
 def to_pipe(c):
     """What is no file is not replaced by one."""
     pipe = c.dir + '/pipe'
@@ -82,7 +72,7 @@ def dump_and_load(c, m, tree):
         f.write('lost with the metadata')
     m.umount()
 
-    restart_empty(c)
+    c.empty_members()
     with open(dump, 'rb') as f:
         whole = f.read()
     for name, bad in (('flipped', whole[:5000] + bytes([whole[5000] ^ 4]) + whole[5001:]), ('cut', whole[:-9]),
@@ -114,7 +104,7 @@ def dump_and_load(c, m, tree):
 
 def genesis_alone(c, dump):
     """A load is cut short when one member has its genesis, before anybody led. False: somebody did."""
-    restart_empty(c)
+    c.empty_members()
     log = os.path.join(c.dir, 'log', 'meta-1')
     seen = os.path.getsize(log)
     p = subprocess.Popen([program('tercet'), '--config=' + c.conf, 'meta', 'load', dump], stdout=subprocess.DEVNULL,

@@ -2,10 +2,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """After a restore of the metadata every mount sees every change: a mount of before the restore that nobody unmounted,
 and two made after it. Each changes things, and the others look; all had looked before, so that each has caches."""
-import os, shutil, sys
+import os, sys
 from cluster import Cluster, need_fuse, wait_until
-
-METAS = ('meta-1', 'meta-2', 'meta-3')
 
 
 def write(path, text, mode='w'):
@@ -26,18 +24,6 @@ def look(top):
         text = read(os.path.join(top, name)) if name.startswith('f') else ''
         seen[name] = (oct(s.st_mode), s.st_size if text else 0, text)
     return seen
-
-
-def restore(c, dump):
-    """The members lost everything; the mounts and the storage nodes were forgotten."""
-    for n in METAS:
-        c.daemons[n].kill()
-        shutil.rmtree(c.data(n))
-        os.makedirs(c.data(n))
-    for n in METAS:
-        c.daemons[n].start()
-    wait_until('empty members', lambda: len([m for m in c.status()['members'] if m['answers']]) == 3)
-    c.tercet('meta', 'load', dump, timeout=120)
 
 
 def change(d):
@@ -80,7 +66,7 @@ def main():
             os.chmod('%s/%s/f-mode' % (old.path, d), 0o600)
             write('%s/%s/f-lost' % (old.path, d), 'lost')
             look('%s/%s' % (old.path, d))
-        restore(c, dump)
+        c.restore(dump)
         mounts = {'by-one': c.mount('one'), 'by-two': c.mount('two'), 'by-old': old}
         c.wait_healthy(60)
         wait_until('the old mount goes on', lambda: 'f-lost' not in os.listdir(old.path + '/by-old'), 60, 0.2)

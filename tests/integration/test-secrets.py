@@ -3,7 +3,7 @@
 """The secret of a running cluster, as docs/SECURITY.md has it: replaced after a theft, replaced without haste, made anew when all
 copies are lost; and the first one of a cluster that was open to everybody. Programs look at their key file every 10 s, so this mostly
 waits: each part has a cluster and a thread of its own."""
-import os, re, shutil
+import os, re
 from concurrent.futures import ThreadPoolExecutor
 
 from cluster import Cluster, Writer, need_fuse, read, wait_until, write
@@ -111,12 +111,7 @@ def restored():
         c.tercet('meta', 'dump', c.dir + '/dump')
         lost = key_file(c, 'lost', read(add(c, 'web1', verb='renew')[0]))
         since = {read(add(c, 'since%d' % i)[0]).split()[-1] for i in range(30)}
-        c.daemons['meta-1'].kill()
-        shutil.rmtree(c.data('meta-1'))
-        os.mkdir(c.data('meta-1'))
-        c.daemons['meta-1'].start()
-        wait_until('the empty member', lambda: c.status()['members'][0]['answers'])
-        c.tercet('meta', 'load', c.dir + '/dump')
+        c.restore(c.dir + '/dump')
         assert not since & {read(add(c, 'after%d' % i)[0]).split()[-1] for i in range(5)}
         refused(c, "this file of key web1 is newer than the cluster's list", '--key=' + lost, 'names')
         new = add(c, 'web1', verb='renew')[0]

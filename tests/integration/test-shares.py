@@ -122,8 +122,32 @@ def lies(c, key, ino):
     return {name for name, status in said.items() if status not in ('PERM', 'ACCES')}
 
 
+def number_again():
+    """A restore loses a directory with keys, and the next one gets its number: the stores still have the chunks of the first."""
+    with Cluster(keys=True) as c:
+        c.start()
+        before = c.mount('before', options='key=' + add(c, 'before', '--dir=/before')[0])
+        write(before.path + '/f', 'kept')
+        before.umount()
+        c.tercet('meta', 'dump', c.dir + '/dump')
+        m = c.mount('lost', options='key=' + add(c, 'lost', '--dir=/lost')[0])
+        write(m.path + '/f', 'secret')
+        ino = os.stat(m.path + '/f').st_ino
+        m.umount()
+        c.restore(c.dir + '/dump')
+        key = add(c, 'next', '--dir=/next')[0]
+        m = c.mount('next', options='key=' + key)
+        write(m.path + '/f', 'own')
+        assert os.stat(m.path + '/f').st_ino >> 44 == ino >> 44
+        heard = lies(c, key, ino)
+        assert heard == FOR_ALL, heard ^ FOR_ALL
+        before = c.mount('again', options='key=' + add(c, 'again', '--dir=/before')[0])
+        assert read(before.path + '/f') == 'kept' and read(m.path + '/f') == 'own'
+
+
 def main():
     need_fuse()
+    number_again()
     with Cluster() as c:
         if not os.path.exists(c.dir + '/key'):
             c.tercet('key', 'new')

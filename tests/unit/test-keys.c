@@ -348,14 +348,28 @@ START_TEST(a_list_that_was_never_committed)
 }
 END_TEST
 
+static void note_status(void *arg, struct sim_node *from TC_UNUSED, struct buf *head, struct buf *payload TC_UNUSED)
+{
+    struct wire_header h;
+
+    if (wire_peek_header(slice_of(head->data, head->len), &h) && h.kind == WIRE_REPLY && h.type == MSG_STATUS)
+        *(int *)arg = tc_error_from_wire(h.status);
+}
+
 /* The genesis of a dump says what was allowed when that cluster was formatted. */
 START_TEST(shut_while_a_dump_is_loaded)
 {
+    static int status;
+
     keyed();
-    only = 0;
+    only = leader();
     ck_assert_int_eq(status_for(A), 0);
-    meta_server_fsm(members[0].server)->loading = 1;
+    meta_server_fsm(members[only].server)->loading = 1;
     ck_assert_int_eq(status_for(A), -TC_E_PERM);
+    shows(A, 7, 1); /* which may be in the dump: it is not refused, and waits as for a leader */
+    sim_net_set_tap(s, note_status, &status);
+    (void)status_for(A);
+    ck_assert_int_eq(status, -TC_E_NOT_LEADER);
 }
 END_TEST
 

@@ -12,6 +12,7 @@
 #include <sys/stat.h>
 
 static struct world old, new;
+static uint64_t stores_map; /* what they say at the next restore */
 
 static void setup(void)
 {
@@ -21,6 +22,7 @@ static void setup(void)
     for (int i = 0; i < 100; i++)
         ck_assert_int_eq(w_make(&old, INO_ROOT, (char[]){'f', (char)('0' + i / 10), (char)('0' + i % 10), 0}, S_IFREG | 0644, 0), 0);
     world_open(&new, false);
+    stores_map = 0;
 }
 
 static void teardown(void)
@@ -42,7 +44,7 @@ static void restore(uint32_t level)
 {
     struct genesis g = *fsm_genesis(old.f);
     struct cmd_level raise = {.level = level};
-    struct load_req req = {.id = 1};
+    struct load_req req = {.id = 1, .stores_map = stores_map};
     struct buf *rows = buf_new(1 << 20), *meta = NULL;
     struct kv_iter *it = kv_iter_new(old.kv, NULL, slice_of("a", 1), slice_of("~", 1));
 
@@ -248,6 +250,88 @@ START_TEST(words)
 }
 END_TEST
 
+/* What a state gives next. */
+struct numbers {
+    uint64_t session, ino, epoch, map;
+};
+
+static struct numbers numbers_of(struct world *w, const char *name)
+{
+    struct numbers n = {.session = world_session(w)};
+
+    w->session = n.session;
+    ck_assert_int_eq(w_make(w, INO_ROOT, name, S_IFREG | 0644, 0), 0);
+    n.ino = w->entry.attr.ino;
+    ck_assert_int_eq(w_get_x(w, w_find(w, "f42")), 0);
+    n.epoch = w->entry.grant.epoch;
+    ck_assert_int_eq(w_commit(w, (struct commit_item){.ino = w_find(w, "f42"), .action = COMMIT_RELEASE}), 0);
+    n.map = fsm_map_epoch(w->f);
+    return n;
+}
+
+/* With room for all that a lost state may have given after @was. */
+static void assert_beyond(struct numbers is, struct numbers was)
+{
+    ck_assert_uint_gt(is.session, was.session + 100000);
+    ck_assert_uint_gt(is.ino, was.ino + 1000000000);
+    ck_assert_uint_gt(epoch_gen(is.epoch), epoch_gen(was.epoch) + 4096);
+    ck_assert_uint_gt(is.map, was.map + 100000);
+}
+
+/* Dumps of any age, one after the other: each restore is lost again, and only the stores' map remembers it. */
+START_TEST(again_and_again)
+{
+    static const uint64_t hours[] = {0, 0, 335, 1, 47, 48, 0, 2000, 0};
+    struct numbers was = {0};
+
+    for (size_t i = 0; i < ARRAY_SIZE(hours); i++) {
+        struct numbers is;
+
+        world_close(&new);
+        world_open(&new, false);
+        new.now = old.now + hours[i] * 3600 * NS_PER_S;
+        restore(LEVEL_NOW);
+        is = numbers_of(&new, "new");
+        assert_beyond(is, was);
+        was = is;
+        stores_map = is.map + 1000 * i;
+    }
+}
+END_TEST
+
+/* The only member that is left: its sessions end, its garbage and its snapshots stay. */
+START_TEST(recovered)
+{
+    struct snapshot_req snap = {.ino = INO_ROOT, .name = wire_str_of("s")};
+    uint64_t ino = w_find(&old, "f07"), session = old.session, first, last, passed;
+    struct gc_item items[4];
+    struct numbers was;
+
+    ck_assert_int_eq(w_get_x(&old, ino), 0);
+    ck_assert_int_eq(w_commit(&old, (struct commit_item){.ino = ino, .has_size = true, .size = 5000, .action = COMMIT_RELEASE}), 0);
+    ck_assert_int_eq(w_unlink(&old, INO_ROOT, "f07", false), 0);
+    ck_assert_int_eq(w_reap(&old, ino), 0);
+    ck_assert_uint_eq(fsm_gc(old.f, 0, items, 4), 1);
+    passed = items[0].id + 1000000; /* by the stores, with rows that this member never had */
+    ck_assert_int_eq(world_apply(&old, CMD_LEVEL, &cmd_level_schema, &(struct cmd_level){.level = LEVEL_NOW}), 0);
+    snap.ctx = world_ctx(&old);
+    ck_assert_int_eq(world_apply(&old, MSG_SNAPSHOT, &snapshot_req_schema, &snap), 0);
+    was = numbers_of(&old, "before");
+    ck_assert_int_eq(world_apply(&old, CMD_RECOVER, &cmd_recover_schema, &(struct cmd_recover){0}), 0);
+    world_reopen(&old);
+    ck_assert(!fsm_session_live(old.f, session) && !fsm_session_live(old.f, was.session));
+    ck_assert_uint_gt(fsm_term_floor(old.f), 7);
+    ck_assert(fsm_has_snapshots(old.f, INO_ROOT));
+    ck_assert_uint_eq(fsm_gc(old.f, passed, items, 4), 1);
+    ck_assert_uint_eq(items[0].ino, ino);
+    fsm_gc_range(old.f, &first, &last);
+    ck_assert(first == items[0].id && last == first);
+    assert_beyond(numbers_of(&old, "after"), was);
+    ck_assert_uint_le(fsm_leap_ino(old.f), w_find(&old, "after"));
+    ck_assert_uint_gt(fsm_leap_ino(old.f), was.ino);
+}
+END_TEST
+
 int main(void)
 {
     Suite *s = suite_create("load");
@@ -265,6 +349,8 @@ int main(void)
     tcase_add_test(tc, clones);
     tcase_add_test(tc, pace_of_clones);
     tcase_add_test(tc, words);
+    tcase_add_test(tc, again_and_again);
+    tcase_add_test(tc, recovered);
     suite_add_tcase(s, tc);
     sr = srunner_create(s);
     srunner_run_all(sr, CK_ENV);

@@ -99,11 +99,6 @@ int fsm_store_error(const struct fsm *f)
     return f->store_error;
 }
 
-uint64_t fsm_load_id(const struct fsm *f)
-{
-    return f->load_id;
-}
-
 bool fsm_loading(const struct fsm *f)
 {
     return f->loading;
@@ -302,7 +297,8 @@ static int op_level(struct fsm *f, const struct cmd_level *cmd)
     X(CMD_USAGE,          cmd_usage,          op_usage) \
     X(CMD_SCHEDULE,       cmd_schedule,       op_schedule) \
     X(CMD_QUOTA,          quota_req,          op_quota) \
-    X(CMD_CLONES,         empty_msg,          op_clones)
+    X(CMD_CLONES,         empty_msg,          op_clones) \
+    X(CMD_RECOVER,        cmd_recover,        op_recover)
 /* clang-format on */
 
 static void obey(struct fsm *f, const struct command *cmd)

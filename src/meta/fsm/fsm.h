@@ -53,7 +53,6 @@ struct load_req;
 uint32_t fsm_load_level(const struct load_req *req); /* that must be in force when this piece of a dump comes in */
 uint64_t fsm_term_floor(const struct fsm *f);   /* the group must lead in a higher term: a dump was loaded (PROTOCOL 1.10) */
 bool fsm_loading(const struct fsm *f); /* formatted, and a dump is being loaded: nothing else is served */
-uint64_t fsm_load_id(const struct fsm *f); /* of the dump that this state began with; 0: it was formatted */
 /* 0, or why the store could not be read, once: no answer of this state machine counts any more. */
 int fsm_store_error(const struct fsm *f);
 bool fsm_formatted(const struct fsm *f);        /* GENESIS was applied */
@@ -316,6 +315,8 @@ const struct cluster_settings *fsm_settings(const struct fsm *f);
 const struct cluster_keys *fsm_keys(const struct fsm *f);
 /* When the last session of that key ended; 0: none has. */
 uint64_t fsm_key_used(struct fsm *f, uint64_t key);
+/* The count of the first inode since this state was restored or recovered last; 0: it never was. */
+uint64_t fsm_leap_ino(struct fsm *f);
 /* The map as a delta from @have (0: whole). have == fsm_map_epoch(): epoch alone. Memory from @a.
  */
 void fsm_map(struct fsm *f, uint64_t have, struct wire_arena *a, struct cluster_map *ret_map);
@@ -333,6 +334,8 @@ struct fsm_store {
     char endpoint[256];
     char zone[64];
 };
+/* Is this row of a dump a store's? */
+bool fsm_row_store(struct slice key, struct slice value, struct fsm_store *ret);
 /* All known stores, by id. Borrowed until the next fsm_apply(). */
 const struct fsm_store *fsm_stores(const struct fsm *f, uint32_t *ret_n);
 const struct fsm_store *fsm_store(const struct fsm *f, uint64_t store); /* NULL: unknown */

@@ -343,6 +343,12 @@ static int load_store(struct fsm *f, uint64_t id, struct slice value)
     return store_decode(store_insert(f, id), value) ? 0 : -TC_E_DAMAGED;
 }
 
+bool fsm_row_store(struct slice key, struct slice value, struct fsm_store *ret)
+{
+    *ret = (struct fsm_store){0};
+    return key.len == 9 && *(const uint8_t *)key.data == TAB_STORE && store_decode(ret, value);
+}
+
 static int load_pg(struct fsm *f, uint64_t id, struct slice value)
 {
     if (id >= f->genesis.pg_count)

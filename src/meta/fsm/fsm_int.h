@@ -41,7 +41,7 @@ enum fsm_table {
     TAB_NAMES = 'b',   /* ino, directory: of files with several names */
     TAB_GENESIS = 'c',
     TAB_DENTRY = 'd',  /* parent, cookie */
-    TAB_KEYS = 'e',    /* one row: clients' keys, once there are any; key -> when its last session ended */
+    TAB_KEYS = 'e',    /* one row: clients' keys, once there are any; key -> when its last session ended; 0 -> fsm_leap_ino() */
     TAB_TRASH = 'f',   /* what was removed and is kept: fsm_trash.c */
     TAB_GC = 'g',      /* id */
     TAB_KEPT = 'h',    /* key of a row, snapshot: its value as of then (fsm_past.h) */
@@ -411,7 +411,7 @@ uint32_t past_sweep(struct fsm *f, uint32_t k, uint32_t max); /* how many rows t
 int past_load(struct fsm *f);
 void past_unload(struct fsm *f);
 void past_restore(struct fsm *f, const struct key *row, struct slice value); /* a row of a dump: all that is taken of its snapshots */
-void past_leap(struct fsm *f, uint64_t age); /* the dump is so old, in ns */
+void past_leap(struct fsm *f, uint64_t age, uint32_t more); /* the state is so old, in ns; @more leaps than past_restore() made */
 uint64_t past_epoch_floor(const struct fsm *f);
 bool past_generation(struct fsm *f, uint32_t gen); /* a file is to go on in it. False: too many were begun of late */
 int op_clones(struct fsm *f, const struct empty_msg *cmd);
@@ -612,6 +612,7 @@ void members_unload(struct fsm *f);
 /* ---- fsm_keys.c ------------------------------------------------------------------------------ */
 int op_keys(struct fsm *f, const struct cluster_keys *cmd);
 void key_used(struct fsm *f, uint64_t key); /* a session of it ends now */
+void keys_leap(struct fsm *f);               /* notes fsm_leap_ino() */
 int keys_load(struct fsm *f);
 void settings_first(struct fsm *f); /* fsm_settings.c */
 int settings_load(struct fsm *f);
@@ -662,6 +663,13 @@ void quota_enters(struct fsm *f, const struct inode *in, const struct inode *to)
 
 /* ---- fsm_load.c ----------------------------------------------------------------------------- */
 int op_load(struct fsm *f, const struct load_req *req);
+
+/* fsm_leap.c. How many leaps at once take a state of this @age and map beyond all that the stores may know. */
+uint32_t leap_times(const struct fsm *f, uint64_t own_map, uint64_t stores_map, uint64_t age);
+void leap_past(struct fsm *f, uint64_t age, uint32_t more);               /* as past_leap(); first */
+void leap_counters(struct fsm *f, const struct fsm *old, uint32_t times); /* @old may be @f */
+void leap_cluster(struct fsm *f, uint32_t times);                         /* then, when its rows are in memory */
+int op_recover(struct fsm *f, const struct cmd_recover *cmd);
 
 /* ---- fsm_read.c ------------------------------------------------------------------------------ */
 /* As clients are told it: rows that a dump brought have changed with its loading (PROTOCOL 1.10). */

@@ -24,28 +24,47 @@ static void plaintext_first(struct fsm *f)
         f->keys.list.plaintext = MIN(f->genesis.plaintext, (uint32_t)PLAINTEXT_NEVER);
 }
 
-void key_used(struct fsm *f, uint64_t key)
+static void number_put(struct fsm *f, uint64_t key, uint64_t number)
 {
     uint8_t row[8];
 
-    if (!key || key == KEY_OF_SERVERS)
-        return;
-    put_u64(&(struct rowbuf){row, row + sizeof row, false}, f->now);
+    put_u64(&(struct rowbuf){row, row + sizeof row, false}, number);
     row_put(f, key_u64(TAB_KEYS, key), row, sizeof row);
 }
 
-uint64_t fsm_key_used(struct fsm *f, uint64_t key)
+static uint64_t number_get(struct fsm *f, uint64_t key)
 {
     struct kv_value v = {0};
     struct rowget g;
-    uint64_t at;
+    uint64_t number;
 
     if (row_get(f, key_u64(TAB_KEYS, key), &v) < 0)
         return 0;
     g = rowget_of(value_slice(&v));
-    at = get_u64(&g);
+    number = get_u64(&g);
     kv_value_free(&v);
-    return at;
+    return number;
+}
+
+void key_used(struct fsm *f, uint64_t key)
+{
+    if (key && key != KEY_OF_SERVERS)
+        number_put(f, key, f->now);
+}
+
+uint64_t fsm_key_used(struct fsm *f, uint64_t key)
+{
+    return number_get(f, key);
+}
+
+void keys_leap(struct fsm *f)
+{
+    number_put(f, 0, f->next_ino);
+}
+
+uint64_t fsm_leap_ino(struct fsm *f)
+{
+    return number_get(f, 0);
 }
 
 /* Of keys that @next no longer has. */

@@ -174,14 +174,15 @@ void past_restore(struct fsm *f, const struct key *row, struct slice value)
 }
 
 /* Also if the dump knows no generations: the first may have been begun since. */
-void past_leap(struct fsm *f, uint64_t age)
+void past_leap(struct fsm *f, uint64_t age, uint32_t more)
 {
     struct past *p;
 
     if (fsm_level(f) < LEVEL_CLONES)
         return;
     p = past_of(f);
-    p->made = (uint32_t)MIN((p->made ? p->made : LEAP) + PACE_BURST + 1 + age / PACE_NS, (uint64_t)SNAPSHOTS_EVER);
+    p->made = (uint32_t)MIN((p->made ? p->made : LEAP) + PACE_BURST + 1 + age / PACE_NS + more * (uint64_t)(2 * LEAP),
+                            (uint64_t)SNAPSHOTS_EVER);
     made_save(f);
 }
 

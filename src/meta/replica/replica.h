@@ -116,8 +116,9 @@ bool replica_formatted(const struct replica *r);
 struct slice replica_genesis(const struct replica *r);
 
 /* Offline, after replica_open() and instead of replica_start(): make this member, whose log is whole, the only one of the
- * group. @done: 0, or why it could not be written; perhaps from inside the call. Then close. */
-void replica_recover(struct replica *r, void (*done)(void *arg, int err), void *arg);
+ * group. @entries (copied) follow its log, all or none. @done: 0, or why it could not be written; perhaps from inside the call. Then
+ * close. */
+void replica_recover(struct replica *r, const struct slice *entries, unsigned n, void (*done)(void *arg, int err), void *arg);
 
 /* The level in force (enum cluster_level), as the state machine has it: members whose programs do not know it take no part. */
 void replica_set_level(struct replica *r, uint32_t level);

@@ -31,27 +31,40 @@ static void on_written(struct journal_req *req, int status)
     free(c);
 }
 
-/* A record of one configuration entry, as replica_log.c reads it. */
-static struct buf *record_make(const struct replica *r, uint64_t index, uint64_t term)
+static void entry_add(struct buf *b, uint64_t term, uint32_t type, struct slice data)
+{
+    uint8_t *p = b->data + b->len;
+    uint32_t len = (uint32_t)data.len;
+
+    memcpy(p, &term, 8);
+    memcpy(p + 8, &type, 4);
+    memcpy(p + 12, &len, 4);
+    memcpy(p + REPLICA_RECORD_ENTRY, data.data, len);
+    b->len += REPLICA_RECORD_ENTRY + len;
+}
+
+/* A record of the configuration entry and those of the owner, as replica_log.c reads it. */
+static struct buf *record_make(const struct replica *r, uint64_t index, uint64_t term, const struct slice *entries, unsigned n)
 {
     struct raft_config alone = {.n = 1, .members = {{r->id, r->state.incarnation, RAFT_VOTER}}};
-    uint32_t head[2] = {REPLICA_RECORD_MAGIC, 1}, type = RAFT_ENTRY_CONFIG, len;
+    uint32_t head[2] = {REPLICA_RECORD_MAGIC, 1 + n};
     uint8_t config[RAFT_CONFIG_BYTES_MAX];
+    size_t size = REPLICA_RECORD_HEAD + REPLICA_RECORD_ENTRY + sizeof config;
     struct buf *b;
 
-    len = raft_config_encode(&alone, config);
-    b = buf_new(32 + len);
+    for (unsigned i = 0; i < n; i++)
+        size += REPLICA_RECORD_ENTRY + entries[i].len;
+    b = buf_new((uint32_t)size);
     memcpy(b->data, head, 8);
     memcpy(b->data + 8, &index, 8);
-    memcpy(b->data + 16, &term, 8);
-    memcpy(b->data + 24, &type, 4);
-    memcpy(b->data + 28, &len, 4);
-    memcpy(b->data + 32, config, len);
-    b->len = 32 + len;
+    b->len = REPLICA_RECORD_HEAD;
+    entry_add(b, term, RAFT_ENTRY_CONFIG, slice_of(config, raft_config_encode(&alone, config)));
+    for (unsigned i = 0; i < n; i++)
+        entry_add(b, term, RAFT_ENTRY_DATA, entries[i]);
     return b;
 }
 
-void replica_recover(struct replica *r, void (*done)(void *arg, int err), void *arg)
+void replica_recover(struct replica *r, const struct slice *entries, unsigned n, void (*done)(void *arg, int err), void *arg)
 {
     struct recover *c = tc_calloc(1, sizeof *c);
     struct raft_status s;
@@ -62,7 +75,7 @@ void replica_recover(struct replica *r, void (*done)(void *arg, int err), void *
     ASSERT(!r->started);
     raft_get_status(r->core, &s);
     term = MAX(MAX(s.term, r->state.term), raft_term_at(r->core, s.last)) + TERM_LEAP;
-    c->record = record_make(r, s.last + 1, term);
+    c->record = record_make(r, s.last + 1, term, entries, n);
     c->done = done;
     c->arg = arg;
     c->req.done = on_written;

@@ -210,10 +210,13 @@ static void load_applied(struct meta_server *s, struct meta_op *op, int status)
  * generations, changes and terms leap. */
 static int load_level(struct meta_server *s, const struct load_req *req)
 {
+    static const uint32_t wanted[] = {LEVEL_RECOVER, LEVEL_CLONES, LEVEL_LEAP};
     int r = level_ask(s, fsm_load_level(req));
 
-    if (r == 0 && req->step == LOAD_END && (level_ask(s, LEVEL_CLONES) == -TC_E_AGAIN || level_ask(s, LEVEL_LEAP) == -TC_E_AGAIN))
-        r = -TC_E_AGAIN;
+    for (size_t i = 0; r == 0 && req->step == LOAD_END && i < ARRAY_SIZE(wanted); i++) {
+        if (level_ask(s, wanted[i]) == -TC_E_AGAIN)
+            r = -TC_E_AGAIN;
+    }
     return r;
 }
 

@@ -84,8 +84,10 @@ bool keys_admit(struct meta_server *s, uint64_t peer, const struct wire_header *
     } else if (err == -TC_E_ACCES) {
         env_refuse(s->port, peer, text);
     } else if (err == -TC_E_AGAIN) {
-        if (server_ready(s))
+        if (server_ready(s) && r.known)
             env_refuse(s->port, peer, text);
+        else if (h->kind == WIRE_REQUEST && !r.known) /* it may lead, and load a dump that has this key */
+            server_reply(s, peer, h->id, h->type, -TC_E_NOT_LEADER, &leader_msg_schema, &(struct leader_msg){0});
         else if (h->kind == WIRE_REQUEST)
             server_reply_not_leader(s, peer, h->id, h->type);
     }
@@ -441,11 +443,24 @@ static bool begins_share(struct meta_server *s, const struct request *q)
     return false;
 }
 
+/* A share that was begun since a restore may have the number of one that was lost by it, whose chunks the stores still have. */
+static uint64_t share_floor(struct meta_server *s, const struct cluster_keys *l, uint64_t root)
+{
+    uint64_t leap = fsm_leap_ino(s->fsm);
+
+    for (uint32_t i = 0; i < l->keys.n; i++) {
+        if (l->keys.items[i].root == root)
+            return l->keys.items[i].floor;
+    }
+    return ino_count(root) >= leap ? leap : 0;
+}
+
 /* Each of these changes the list; NULL: refused, and answered. There is room for one more key. */
 static struct key_info *change_add(struct meta_server *s, const struct request *q, struct cluster_keys *l)
 {
     const struct key_admin_req *req = q->msg;
     struct key_info *k = find(l, req->name);
+    uint64_t floor = req->root ? share_floor(s, l, req->root) : 0;
 
     if (!name_ok(req->name)) {
         refuse(s, q, -TC_E_INVAL, "a key's name has letters, digits and -_.@ only, %d at most", NAME_MAX_LEN);
@@ -473,14 +488,14 @@ static struct key_info *change_add(struct meta_server *s, const struct request *
     k = &l->keys.items[l->keys.n++];
     *k = (struct key_info){.id = l->last, .name = req->name, .newest = 1, .oldest = 1, .from = req->from,
                            .flags = req->flags & (KEY_WRITE | KEY_ADMIN), .made = server_time(s), .root = req->root,
-                           .dir = req->root ? req->dir : (struct wire_str){0}, .load = fsm_load_id(s->fsm)};
+                           .dir = req->root ? req->dir : (struct wire_str){0}, .leap = fsm_leap_ino(s->fsm), .floor = floor};
     return k;
 }
 
 /* After a restore the next generations may have been given already, and their files ended: they are left out. */
 static uint32_t next_generation(struct meta_server *s, const struct key_info *k)
 {
-    if (k->load == fsm_load_id(s->fsm))
+    if (k->leap == fsm_leap_ino(s->fsm))
         return k->newest + 1;
     return k->newest + GENERATION_LEAP + (uint32_t)(env_random(s->env) % (UINT64_C(3) * GENERATION_LEAP));
 }
@@ -506,7 +521,7 @@ static struct key_info *change_one(struct meta_server *s, const struct request *
             return NULL;
         }
         k->newest = next;
-        k->load = fsm_load_id(s->fsm);
+        k->leap = fsm_leap_ino(s->fsm);
     } else {
         k->oldest = k->newest;
     }

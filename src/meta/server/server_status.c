@@ -392,6 +392,7 @@ static void status_stores(struct meta_server *s, json_t *j, json_t *problems)
                             num(h ? h->used : 0), "chunks", num(h ? h->chunks : 0), "behind", num(h ? h->behind : 0),
                             "flags", store_flags_json(h ? h->flags : 0));
         json_object_set_new(o, "scrub", scrub_json(h));
+        json_object_set_new(o, "map_epoch", num(h ? h->map_epoch : 0));
         set_if(o, "seen", seen_store_json(s, h));
         if (h && h->has_clock)
             json_object_set_new(o, "time", clock_json(&h->clock));

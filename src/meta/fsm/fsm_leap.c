@@ -1,0 +1,93 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * A state that is older than its cluster goes on (PROTOCOL 1.10): that of a dump, or of the only member that was left.
+ *
+ * The storage nodes know more: there are blocks of epochs, inodes, sessions, placement group epochs and maps that this state never
+ * heard of. Every counter therefore jumps by a LEAP that no cluster makes in its life, so that nothing is given twice. All sessions are
+ * expired, as if their mounts had vanished: what they had in X is unclean and recovers its size from the stores (PROTOCOL 3.6). Files
+ * that the state does not know are gone; their blocks are collected, for the stores ask about inodes they find.
+ *
+ * Another state may have leapt from here already, and was lost in its turn. The stores' map tells how far.
+ */
+#include "meta/fsm/fsm_int.h"
+
+#define LEAP (UINT64_C(1) << 32)
+#define LEAP_SMALL (UINT64_C(1) << 20) /* map and group epochs, session ids */
+#define AGE_OF_A_LEAP_NS (UINT64_C(2) * 86400 * NS_PER_S) /* fewer generations are used up in it than past_leap() adds for one */
+#define TIMES_MAX 256                                     /* whatever clocks and stores say: there are inodes for 4096 */
+
+uint32_t leap_times(const struct fsm *f, uint64_t own_map, uint64_t stores_map, uint64_t age)
+{
+    uint64_t ahead = stores_map - MIN(stores_map, own_map);
+
+    if (fsm_level(f) < LEVEL_RECOVER)
+        return 1;
+    /* The age counts here, so that the map's epoch also tells the next state how far generations have leapt. */
+    return (uint32_t)MIN(1 + (ahead / (LEAP_SMALL / 2) + 1) / 2 + age / AGE_OF_A_LEAP_NS, (uint64_t)TIMES_MAX);
+}
+
+void leap_past(struct fsm *f, uint64_t age, uint32_t more)
+{
+    past_leap(f, age - MIN(age / AGE_OF_A_LEAP_NS, (uint64_t)more) * AGE_OF_A_LEAP_NS, more); /* no age counts twice */
+}
+
+void leap_counters(struct fsm *f, const struct fsm *old, uint32_t times)
+{
+    f->next_ino = old->next_ino + times * LEAP;
+    f->next_session = old->next_session + times * LEAP_SMALL;
+    f->gc_first = f->gc_next = old->gc_next + times * LEAP;
+    f->map_epoch = MAX(f->map_epoch, old->map_epoch) + times * LEAP_SMALL;
+    f->epoch_floor = MAX(old->epoch_floor + times * LEAP, past_epoch_floor(f));
+    if (fsm_level(f) < LEVEL_LEAP)
+        return; /* a member's program is older: it would not follow. New mounts need none of it (fsm_row_restore()) */
+    f->change_base = old->change_base + old->applied + times * LEAP;
+    f->term_floor = old->applied_term + times * LEAP_SMALL;
+    if (fsm_level(f) >= LEVEL_RECOVER)
+        keys_leap(f);
+}
+
+void leap_cluster(struct fsm *f, uint32_t times)
+{
+    struct session *s, *tmp;
+
+    map_touch(f);
+    HASH_ITER (hh, f->sessions, s, tmp) {
+        if (s->state == FSM_SESSION_LIVE)
+            session_end(f, s, FSM_SESSION_EXPIRED);
+    }
+    for (uint32_t i = 0; f->pgs && i < f->genesis.pg_count; i++) {
+        f->pgs[i].epoch += times * LEAP_SMALL;
+        pg_save(f, i);
+    }
+    for (uint32_t i = 0; i < f->n_stores; i++) {
+        f->stores[i].gc_cursor = f->gc_first - 1;
+        store_save(f, &f->stores[i]);
+    }
+}
+
+/* Garbage that waits gets ids that no store has passed. Those that had done it do it once more. */
+static void garbage_move(struct fsm *f, uint64_t first, uint64_t next)
+{
+    struct row_bounds bounds;
+    struct kv_iter *it = row_iter(f, &bounds, key_u64(TAB_GC, first), key_u64(TAB_GC, next));
+
+    for (; kv_iter_valid(it); kv_iter_next(it)) {
+        struct slice row = kv_iter_value(it);
+
+        row_del(f, key_u64(TAB_GC, key_get_u64(kv_iter_key(it), 1)));
+        row_put(f, key_u64(TAB_GC, f->gc_next++), row.data, row.len);
+    }
+    row_iter_end(f, it);
+}
+
+int op_recover(struct fsm *f, const struct cmd_recover *cmd)
+{
+    uint64_t gc_first = f->gc_first, gc_next = f->gc_next;
+    uint32_t times = leap_times(f, f->map_epoch, cmd->stores_map, cmd->age);
+
+    leap_past(f, cmd->age, times);
+    leap_counters(f, f, times);
+    garbage_move(f, gc_first, gc_next);
+    leap_cluster(f, times);
+    return 0;
+}

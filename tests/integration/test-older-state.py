@@ -1,0 +1,129 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""The metadata goes back to a state that the storage nodes have left behind (PROTOCOL 1.10): that of a recovered member which had been
+away, and of a dump that is loaded a second time. Nothing that was given since is given again."""
+import os
+import shutil
+from concurrent.futures import ThreadPoolExecutor
+
+from cluster import Cluster, Mount, need_fuse, read, wait_until
+from keys import add, key_file, listed
+
+
+def put(path: str, text: str, mode: str = 'w') -> int:
+    with open(path, mode) as f:
+        f.write(text)
+        f.flush()
+        os.fsync(f.fileno())
+        return os.fstat(f.fileno()).st_ino
+
+
+def leader(c: Cluster) -> dict:
+    s = c.status()
+    return next(m['status'] for m in s['members'] if m['answers'] and m['status']['id'] == s['leader'])
+
+
+def stores_follow(c: Cluster) -> None:
+    wait_until("the stores have the leader's map", lambda: {s['map_epoch'] for s in leader(c)['stores']} == {leader(c)['map_epoch']}, 60)
+
+
+def lost_life(c: Cluster, m: Mount, name: str) -> set[int]:
+    """What the next state will not know: higher versions of an old file, new files, maps. Returns the new inodes."""
+    for i in range(5):
+        put(m.path + '/old', 'lost %d' % i, 'r+')
+        m.umount()
+        m.mount()
+        add(c, '%s%d' % (name, i))
+    return {put('%s/%s%d' % (m.path, name, i), 'secret' * 1000) for i in range(20)}
+
+
+def goes_on(c: Cluster, given: set[int]) -> None:
+    """With a new key, which the stores have to hear of."""
+    m = c.mount('next', 'key=' + add(c, 'next')[0])
+    put(m.path + '/old', 'newest', 'r+')
+    for i in range(20):
+        assert put('%s/new%d' % (m.path, i), '') not in given, 'an inode of the lost state'
+        os.truncate('%s/new%d' % (m.path, i), 6000)
+    m.umount()
+    m.mount()
+    assert read(m.path + '/old') == 'newest'
+    assert all(read('%s/new%d' % (m.path, i)) == '\0' * 6000 for i in range(20))
+    m.umount()
+    stores_follow(c)
+
+
+def recovered() -> None:
+    with Cluster(keys=True) as c:
+        m = c.start().mount()
+        put(m.path + '/old', 'before')
+        put(m.path + '/garbage', 'x' * (3 << 20))
+        add(c, 'web1')
+        c.tercet('snapshot', 'create', m.path, 'then')
+        stays = c.mount('stays')
+        assert read(stays.path + '/old') == 'before'
+        wait_until('all members have it', lambda: len({x['status']['applied'] for x in c.status()['members']}) == 1)
+        c.daemons['meta-3'].kill()
+        given = lost_life(c, m, 'lost')
+        ended = key_file(c, 'ended', read(add(c, 'web1', verb='renew')[0]))
+        m.umount()
+        c.daemons['meta-1'].kill()
+        c.daemons['meta-2'].kill()
+        c.tercet('meta', 'recover', '--id=3', '--yes-i-lose-data')
+        c.daemons['meta-3'].start()
+        goes_on(c, given)
+        assert read(add(c, 'web1', verb='renew')[0]) != read(ended)
+        assert read(stays.path + '/old') == 'newest' and not os.path.exists(stays.path + '/lost0')
+        assert read(stays.path + '/.snapshots/then/old') == 'before'
+        os.rmdir(stays.path + '/.snapshots/then')
+        chunks = leader(c)['stores'][0]['chunks']
+        os.unlink(stays.path + '/garbage')
+        wait_until('garbage is collected', lambda: leader(c)['stores'][0]['chunks'] <= chunks - 3, 60)
+        stays.umount()
+
+
+def restored_twice() -> None:
+    with Cluster(metas=1, keys=True) as c:
+        m = c.start().mount()
+        put(m.path + '/old', 'before')
+        m.umount()
+        c.tercet('meta', 'dump', c.dir + '/dump')
+        c.restore(c.dir + '/dump')
+        given = lost_life(c, m.mount(), 'lost')
+        m.umount()
+        c.restore(c.dir + '/dump')
+        goes_on(c, given)
+
+
+def put_back() -> None:
+    """A member's directory from a copy: status says so, and its cure is one."""
+    with Cluster(metas=1, keys=True) as c:
+        m = c.start().mount()
+        put(m.path + '/old', 'before')
+        m.umount()
+        c.daemons['meta-1'].kill()
+        shutil.copytree(c.data('meta-1'), c.dir + '/copy')
+        c.daemons['meta-1'].start()
+        given = lost_life(c, m.mount(), 'lost')
+        m.umount()
+        c.daemons['meta-1'].kill()
+        shutil.rmtree(c.data('meta-1'))
+        os.rename(c.dir + '/copy', c.data('meta-1'))
+        c.daemons['meta-1'].start()
+        wait_until('status says so', lambda: any('its state is an old one' in p['what'] for p in c.problems()), 60)
+        c.tercet('meta', 'dump', c.dir + '/dump')
+        c.restore(c.dir + '/dump')
+        goes_on(c, given)
+        assert [k['name'] for k in listed(c)['keys']] == ['next']
+
+
+def main() -> None:
+    need_fuse()
+    parts = recovered, restored_twice, put_back
+    with ThreadPoolExecutor(len(parts)) as pool:
+        for part, future in [(part, pool.submit(part)) for part in parts]:
+            future.result()
+            print('ok:', part.__name__)
+
+
+if __name__ == '__main__':
+    main()
