@@ -260,13 +260,17 @@ END_TEST
 START_TEST(plaintext_ends_after_an_election)
 {
     struct scene s = {0};
+    struct member *old;
 
     start_in_plaintext(&s);
     s.holds[0] = (struct hold){MSG_KEEPALIVE, WIRE_REQUEST, NULL, UINT64_MAX, COUNTED};
     s.holds[1] = (struct hold){MSG_LEASE_LIST, WIRE_REQUEST, NULL, UINT64_MAX, COUNTED};
-    member_kill(cluster_leader(s.c));
+    old = cluster_leader(s.c);
+    member_kill(old);
     scene_run(&s, 2000);
     ck_assert_ptr_nonnull(cluster_leader(s.c));
+    member_boot(old); /* while it is away, that is reason enough */
+    scene_run(&s, 500);
     cluster_say_key(s.c, &(struct key_admin_req){.op = KEY_PLAINTEXT, .plaintext = PLAINTEXT_NEVER});
     scene_run(&s, 500);
     ck_assert_uint_eq(keyring_list(s.c)->plaintext, PLAINTEXT_EVERYWHERE);
