@@ -252,6 +252,7 @@ struct in {
     struct buf *meta; /* its row of table `a` */
     struct fsm_store *stores;
     uint32_t n_stores;
+    struct buf *map; /* the newest that they have now */
 };
 
 static int in_bad(const struct cli *cli, const struct in *in, const char *what)
@@ -368,6 +369,7 @@ static void in_fini(struct in *in)
     buf_unref(in->genesis_body);
     buf_unref(in->meta);
     free(in->stores);
+    buf_unref(in->map);
 }
 
 /* ---- load: the group ---- */
@@ -486,7 +488,7 @@ static int rows_send(struct env *env, struct tool_members *m, struct in *in)
         return r;
     req.seq++;
     req.step = LOAD_END;
-    req.stores_map = stores_map_epoch(env, &in->genesis, in->stores, in->n_stores);
+    req.stores_map = (struct wire_bin){in->map->data, in->map->len};
     req.rows = (struct wire_bin){in->meta->data, in->meta->len};
     return piece_send(env, m, &leader, &req);
 }
@@ -508,6 +510,8 @@ static int load_run(const struct cli *cli, struct env *env, struct tool_members 
                             (int)in.genesis.name.n, in.genesis.name.p, name);
     if (status == 0)
         status = group_check(cli, env, m, &in, &begun);
+    if (status == 0)
+        in.map = stores_map(env, m->config, &in.genesis, in.stores, in.n_stores);
     if (status == 0 && !begun)
         status = group_format(cli, env, m, &in);
     if (status == 0) {

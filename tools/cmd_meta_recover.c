@@ -32,9 +32,15 @@ static int group_is_lost(const struct cli *cli, struct env *env, struct tool_mem
     return status;
 }
 
-/* The store behind the log: is it whole, of which cluster, how far? *@ret_leap: how far its cluster may be ahead. */
+/* How far the cluster may be ahead of this member. */
+struct ahead {
+    struct buf *map; /* the stores'; NULL: not asked */
+    uint64_t age;
+};
+
+/* The store behind the log: is it whole, of which cluster, how far? */
 static int store_look(const struct cli *cli, struct env *env, const struct config *config, const char *dir, const char *path,
-                      uint64_t *ret_applied, struct cmd_recover *ret_leap)
+                      uint64_t *ret_applied, struct ahead *ret_ahead)
 {
     const struct genesis *g;
     struct kv *kv = NULL;
@@ -55,8 +61,8 @@ static int store_look(const struct cli *cli, struct env *env, const struct confi
         uint32_t n;
         const struct fsm_store *stores = fsm_stores(fsm, &n);
 
-        ret_leap->stores_map = stores_map_epoch(env, g, stores, n);
-        ret_leap->age = env_realtime(env) - MIN(env_realtime(env), fsm_clock(fsm));
+        ret_ahead->map = stores_map(env, config, g, stores, n);
+        ret_ahead->age = env_realtime(env) - MIN(env_realtime(env), fsm_clock(fsm));
     }
     fsm_close(fsm);
     kv_close(kv);
@@ -89,9 +95,10 @@ static struct buf *entry_of(uint32_t type, const void *body)
 }
 
 /* Returns 0, or why it could not be written. */
-static int recover_write(struct env *env, struct replica *r, const struct cmd_recover *leap)
+static int recover_write(struct env *env, struct replica *r, const struct ahead *a)
 {
-    struct buf *level = entry_of(CMD_LEVEL, &(struct cmd_level){.level = LEVEL_RECOVER}), *recover = entry_of(CMD_RECOVER, leap);
+    struct cmd_recover leap = {.stores_map = {a->map ? a->map->data : NULL, a->map ? a->map->len : 0}, .age = a->age};
+    struct buf *level = entry_of(CMD_LEVEL, &(struct cmd_level){.level = LEVEL_RECOVER}), *recover = entry_of(CMD_RECOVER, &leap);
     const struct slice entries[] = {slice_of(level->data, level->len), slice_of(recover->data, recover->len)};
     struct written w = {.env = env};
 
@@ -114,8 +121,8 @@ static void say_what(const struct replica_status *s, uint32_t id, const char *di
            "It becomes the ONLY member of the group.\n"
            "  - Whatever other members had acknowledged and this one had not received IS LOST.\n"
            "    Look at the logs of all members you still have: take the one with the highest term, then the longest log.\n"
-           "    Keys that were revoked meanwhile work again: see tercet key list afterwards.\n"
-           "  - Mounts go on, and lose what they had not saved.\n"
+           "    Keys that were revoked meanwhile work again. Snapshots that were removed are back, with wrong content.\n"
+           "  - Mounts go on. What they had not saved may be lost.\n"
            "  - The other members must NEVER be started again with the directories they have now. Empty them.\n");
 }
 
@@ -125,7 +132,7 @@ static int recover_open(const struct cli *cli, struct env *env, const struct con
     static const struct replica_ops none;
     struct replica_peer self = {node->id, node->endpoint};
     struct replica_config rc = {.id = node->id, .peers = &self, .n_peers = 1, .dir = node->data, .ops = &none};
-    struct cmd_recover leap = {0};
+    struct ahead ahead = {0};
     struct replica_status s;
     struct replica *r = NULL;
     uint64_t applied = 0;
@@ -138,7 +145,7 @@ static int recover_open(const struct cli *cli, struct env *env, const struct con
     if (!s.formatted)
         status = cli_failed(cli, "%s: this member was never formatted; nothing was changed", node->data);
     else
-        status = store_look(cli, env, config, node->data, replica_kv_path(r), &applied, &leap);
+        status = store_look(cli, env, config, node->data, replica_kv_path(r), &applied, &ahead);
     if (status == 0 && (applied > s.last || applied + 1 < s.first))
         status = cli_failed(cli, "%s: log and store do not meet; nothing was changed", node->data);
     if (status == 0) {
@@ -147,7 +154,7 @@ static int recover_open(const struct cli *cli, struct env *env, const struct con
             status = cli_failed(cli, "nothing was changed. If this is what you want: --yes-i-lose-data");
     }
     if (status == 0) {
-        err = recover_write(env, r, &leap);
+        err = recover_write(env, r, &ahead);
         if (err < 0)
             status = cli_failed(cli, "%s: cannot be written: %s", node->data, tc_strerror(err));
         else
@@ -155,6 +162,7 @@ static int recover_open(const struct cli *cli, struct env *env, const struct con
                    "empty the directories of the others, start them, and tercet meta add each.\n",
                    node->id);
     }
+    buf_unref(ahead.map);
     replica_close(r);
     return status;
 }

@@ -50,9 +50,10 @@ bool cmd_meta_keeps(int argc, char **argv);
 int cmd_meta_keep(int argc, char **argv);
 /* cmd_meta_checkpoint.c. Returns an exit status. */
 int meta_checkpoint(const struct cli *cli, struct env *env, struct tool_members *m, bool json);
-/* stores_map.c. The highest epoch of the maps that these stores have; 0: none answers, and that is said. */
+/* stores_map.c. The newest map of these @n stores and those of @config, encoded. Empty: none answers, and that is said. Returns: caller
+ * drops. */
 struct fsm_store;
-uint64_t stores_map_epoch(struct env *env, const struct genesis *g, const struct fsm_store *stores, uint32_t n_stores);
+struct buf *stores_map(struct env *env, const struct config *config, const struct genesis *g, const struct fsm_store *stores, uint32_t n);
 /* cmd_meta_recover.c. Returns an exit status. */
 int meta_recover(const struct cli *cli, struct env *env, struct tool_members *m, uint32_t id, bool sure);
 

@@ -47,6 +47,9 @@ struct map {
     bool has_keys; /* false: of a program that knows none */
 };
 
+/* When the metadata is restored, the epoch leaps by so much, or a multiple (PROTOCOL 1.10). */
+#define MAP_LEAP (UINT64_C(1) << 20)
+
 struct map *map_new(void);
 struct map *map_free(struct map *m);
 /* Apply a whole map or a delta to @m. STALE_MAP: the delta starts above m->epoch (ask for the whole one);

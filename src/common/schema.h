@@ -1024,11 +1024,11 @@ enum load_step { LOAD_ROWS = 1, LOAD_END = 2 };
     F(u64, id, 2, true)  /* of the dump: another one is refused once this has begun */         \
     F(u64, seq, 3, true) /* 1, 2, ...; one that was applied already is acknowledged again */   \
     F(bin, rows, 4, false) /* END: the dump's row of table `a` */                              \
-    F(u64, stores_map, 5, false) /* END: the highest epoch of the maps that stores have; 0: not known. LEVEL_RECOVER */
+    F(bin, stores_map, 5, false) /* END: the newest cluster_map that stores have, whole; empty: not known. LEVEL_RECOVER */
 WIRE_DECLARE(load_req, LOAD_REQ)
 
 #define CMD_RECOVER_BODY(F, S, L)                                                              \
-    F(u64, stores_map, 1, false) /* as above */                                                \
+    F(bin, stores_map, 1, false) /* as above */                                                \
     F(u64, age, 2, false)        /* of the member's state, at most; ns */
 WIRE_DECLARE(cmd_recover, CMD_RECOVER_BODY)
 

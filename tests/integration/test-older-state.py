@@ -6,7 +6,7 @@ import os
 import shutil
 from concurrent.futures import ThreadPoolExecutor
 
-from cluster import Cluster, Mount, need_fuse, read, wait_until
+from cluster import Cluster, Mount, need_fuse, read, wait_until, write
 from keys import add, key_file, listed
 
 
@@ -52,17 +52,35 @@ def goes_on(c: Cluster, given: set[int]) -> None:
     stores_follow(c)
 
 
+def snapshots_go_on(c: Cluster, top: str) -> None:
+    put(top + '/cloned', 'c' * 10, 'r+')
+    c.tercet('snapshot', 'create', top, 'after')
+    c.tercet('clone', top + '/.snapshots/then/large', top + '/copy')
+    other = c.mount('other')
+    assert read(other.path + '/.snapshots/after/cloned')[:11] == 'c' * 10 + 'a'
+    assert set(read(other.path + '/copy')) == set(read(other.path + '/clone')) == {'a'}
+    other.umount()
+    for name in 'then', 'after':
+        os.rmdir(top + '/.snapshots/' + name)
+
+
 def recovered() -> None:
     with Cluster(keys=True) as c:
         m = c.start().mount()
         put(m.path + '/old', 'before')
         put(m.path + '/garbage', 'x' * (3 << 20))
         add(c, 'web1')
+        put(m.path + '/removed', 'before')
+        put(m.path + '/cloned', 'a' * (2 << 20))
+        put(m.path + '/large', 'a' * (2 << 20))
         c.tercet('snapshot', 'create', m.path, 'then')
+        put(m.path + '/large', 'b' * (2 << 20), 'r+')
+        c.tercet('clone', m.path + '/cloned', m.path + '/clone')
         stays = c.mount('stays')
         assert read(stays.path + '/old') == 'before'
         wait_until('all members have it', lambda: len({x['status']['applied'] for x in c.status()['members']}) == 1)
         c.daemons['meta-3'].kill()
+        os.unlink(m.path + '/removed')
         given = lost_life(c, m, 'lost')
         ended = key_file(c, 'ended', read(add(c, 'web1', verb='renew')[0]))
         m.umount()
@@ -74,7 +92,8 @@ def recovered() -> None:
         assert read(add(c, 'web1', verb='renew')[0]) != read(ended)
         assert read(stays.path + '/old') == 'newest' and not os.path.exists(stays.path + '/lost0')
         assert read(stays.path + '/.snapshots/then/old') == 'before'
-        os.rmdir(stays.path + '/.snapshots/then')
+        put(stays.path + '/removed', 'from a backup')  # the stores had been told that it is gone
+        snapshots_go_on(c, stays.path)
         chunks = leader(c)['stores'][0]['chunks']
         os.unlink(stays.path + '/garbage')
         wait_until('garbage is collected', lambda: leader(c)['stores'][0]['chunks'] <= chunks - 3, 60)
@@ -92,6 +111,31 @@ def restored_twice() -> None:
         m.umount()
         c.restore(c.dir + '/dump')
         goes_on(c, given)
+
+
+def data_has_moved() -> None:
+    """To storage nodes that the dump does not know."""
+    with Cluster(metas=1, storages=6, keys=True) as c:
+        late = {n: c.daemons.pop(n) for n in ('storage-4', 'storage-5', 'storage-6')}
+        whole = read(c.conf)
+        write(c.conf, whole[:whole.index('[storage.4]')])
+        m = c.start().mount()
+        for i in range(40):
+            put('%s/f%d' % (m.path, i), str(i) * 5000)
+        m.umount()
+        c.tercet('meta', 'dump', c.dir + '/dump')
+        write(c.conf, whole)
+        c.daemons.update(late)
+        for name, d in late.items():
+            d.start()
+            wait_until('it takes its part', lambda n=name[-1]: c.tercet('node', 'add', n, timeout=200), 200, 0.5)
+        wait_until('the old copies are gone', lambda: sum(s['chunks'] for s in leader(c)['stores']) == 3 * 40, 200, 0.5)
+        c.restore(c.dir + '/dump')
+        m.mount()
+        assert all(read('%s/f%d' % (m.path, i)) == str(i) * 5000 for i in range(40))
+        m.umount()
+        c.wait_healthy(60)
+        assert [s['state'] for s in leader(c)['stores']] == ['up'] * 6
 
 
 def put_back() -> None:
@@ -118,7 +162,7 @@ def put_back() -> None:
 
 def main() -> None:
     need_fuse()
-    parts = recovered, restored_twice, put_back
+    parts = recovered, restored_twice, data_has_moved, put_back
     with ThreadPoolExecutor(len(parts)) as pool:
         for part, future in [(part, pool.submit(part)) for part in parts]:
             future.result()

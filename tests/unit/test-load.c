@@ -12,7 +12,12 @@
 #include <sys/stat.h>
 
 static struct world old, new;
-static uint64_t stores_map; /* what they say at the next restore */
+static struct buf *stores_map; /* what they say at the next restore; NULL: nothing */
+
+static struct wire_bin said(void)
+{
+    return stores_map ? (struct wire_bin){stores_map->data, stores_map->len} : (struct wire_bin){0};
+}
 
 static void setup(void)
 {
@@ -22,13 +27,13 @@ static void setup(void)
     for (int i = 0; i < 100; i++)
         ck_assert_int_eq(w_make(&old, INO_ROOT, (char[]){'f', (char)('0' + i / 10), (char)('0' + i % 10), 0}, S_IFREG | 0644, 0), 0);
     world_open(&new, false);
-    stores_map = 0;
 }
 
 static void teardown(void)
 {
     world_close(&old);
     world_close(&new);
+    stores_map = buf_unref(stores_map);
 }
 
 static int load(struct load_req *req, enum load_step step, const struct buf *rows)
@@ -44,7 +49,7 @@ static void restore(uint32_t level)
 {
     struct genesis g = *fsm_genesis(old.f);
     struct cmd_level raise = {.level = level};
-    struct load_req req = {.id = 1, .stores_map = stores_map};
+    struct load_req req = {.id = 1, .stores_map = said()};
     struct buf *rows = buf_new(1 << 20), *meta = NULL;
     struct kv_iter *it = kv_iter_new(old.kv, NULL, slice_of("a", 1), slice_of("~", 1));
 
@@ -278,10 +283,22 @@ static void assert_beyond(struct numbers is, struct numbers was)
     ck_assert_uint_gt(is.map, was.map + 100000);
 }
 
-/* Dumps of any age, one after the other: each restore is lost again, and only the stores' map remembers it. */
+static void stores_hear(struct world *w, uint64_t changes)
+{
+    struct wire_arena a = {0};
+    struct cluster_map map;
+
+    fsm_map(w->f, 0, &a, &map);
+    map.epoch += changes;
+    buf_unref(stores_map);
+    stores_map = wire_encode(&cluster_map_schema, &map);
+    wire_arena_fini(&a);
+}
+
+/* Dumps of any age, one after the other, some of them recovered on top. Only the stores' map remembers what came before. */
 START_TEST(again_and_again)
 {
-    static const uint64_t hours[] = {0, 0, 335, 1, 47, 48, 0, 2000, 0};
+    static const uint64_t hours[] = {0, 0, 335, 1, 47, 48, 0, 200, 0};
     struct numbers was = {0};
 
     for (size_t i = 0; i < ARRAY_SIZE(hours); i++) {
@@ -294,7 +311,15 @@ START_TEST(again_and_again)
         is = numbers_of(&new, "new");
         assert_beyond(is, was);
         was = is;
-        stores_map = is.map + 1000 * i;
+        for (size_t k = 0; k < i % 4 * 3; k++) {
+            struct cmd_recover cmd = {.age = hours[k] * 3600 * NS_PER_S};
+
+            ck_assert_int_eq(world_apply(&new, CMD_RECOVER, &cmd_recover_schema, &cmd), 0);
+            is = numbers_of(&new, (char[]){'r', (char)('0' + k), 0});
+            assert_beyond(is, was);
+            was = is;
+        }
+        stores_hear(&new, 1000 * i);
     }
 }
 END_TEST

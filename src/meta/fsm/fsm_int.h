@@ -411,6 +411,8 @@ uint32_t past_sweep(struct fsm *f, uint32_t k, uint32_t max); /* how many rows t
 int past_load(struct fsm *f);
 void past_unload(struct fsm *f);
 void past_restore(struct fsm *f, const struct key *row, struct slice value); /* a row of a dump: all that is taken of its snapshots */
+void past_recover(struct fsm *f); /* the same leap, of a state that stays */
+void past_skip(struct fsm *f);    /* one more generation counts as begun */
 void past_leap(struct fsm *f, uint64_t age, uint32_t more); /* the state is so old, in ns; @more leaps than past_restore() made */
 uint64_t past_epoch_floor(const struct fsm *f);
 bool past_generation(struct fsm *f, uint32_t gen); /* a file is to go on in it. False: too many were begun of late */
@@ -585,6 +587,7 @@ int reply_load(struct fsm *f, uint64_t session, uint64_t seq, struct fsm_result 
 struct fsm_store *store_find(const struct fsm *f, uint64_t store);
 struct fsm_store *store_insert(struct fsm *f, uint64_t store);
 void store_save(struct fsm *f, const struct fsm_store *st);
+void stores_take(struct fsm *f, const struct map *m); /* stores and groups as in @m. The caller saves the rows of all that stay */
 void pg_save(struct fsm *f, uint32_t i);
 bool store_decode(struct fsm_store *st, struct slice row);
 bool pg_decode(struct map_pg *pg, uint64_t *changed, struct slice row);
@@ -664,11 +667,13 @@ void quota_enters(struct fsm *f, const struct inode *in, const struct inode *to)
 /* ---- fsm_load.c ----------------------------------------------------------------------------- */
 int op_load(struct fsm *f, const struct load_req *req);
 
-/* fsm_leap.c. How many leaps at once take a state of this @age and map beyond all that the stores may know. */
-uint32_t leap_times(const struct fsm *f, uint64_t own_map, uint64_t stores_map, uint64_t age);
+/* fsm_leap.c. The stores' map, if it is newer than the state's own; else NULL. Returns: caller frees. */
+struct map *leap_map(struct fsm *f, struct wire_bin stores_map, uint64_t own_epoch);
+/* How many leaps at once take a state of this @age beyond all that the stores may know. */
+uint32_t leap_times(const struct fsm *f, uint64_t own_epoch, const struct map *newer, uint64_t age);
 void leap_past(struct fsm *f, uint64_t age, uint32_t more);               /* as past_leap(); first */
 void leap_counters(struct fsm *f, const struct fsm *old, uint32_t times); /* @old may be @f */
-void leap_cluster(struct fsm *f, uint32_t times);                         /* then, when its rows are in memory */
+void leap_cluster(struct fsm *f, const struct map *newer, uint32_t times); /* then, when its rows are in memory */
 int op_recover(struct fsm *f, const struct cmd_recover *cmd);
 
 /* ---- fsm_read.c ------------------------------------------------------------------------------ */

@@ -7,18 +7,31 @@
  * expired, as if their mounts had vanished: what they had in X is unclean and recovers its size from the stores (PROTOCOL 3.6). Files
  * that the state does not know are gone; their blocks are collected, for the stores ask about inodes they find.
  *
- * Another state may have leapt from here already, and was lost in its turn. The stores' map tells how far.
+ * Another state may have leapt from here already, and was lost in its turn. The stores' map tells how far. It also tells where
+ * the data is now.
  */
 #include "meta/fsm/fsm_int.h"
 
 #define LEAP (UINT64_C(1) << 32)
-#define LEAP_SMALL (UINT64_C(1) << 20) /* map and group epochs, session ids */
+#define LEAP_SMALL MAP_LEAP /* map and group epochs, session ids */
 #define AGE_OF_A_LEAP_NS (UINT64_C(2) * 86400 * NS_PER_S) /* fewer generations are used up in it than past_leap() adds for one */
 #define TIMES_MAX 256                                     /* whatever clocks and stores say: there are inodes for 4096 */
 
-uint32_t leap_times(const struct fsm *f, uint64_t own_map, uint64_t stores_map, uint64_t age)
+struct map *leap_map(struct fsm *f, struct wire_bin stores_map, uint64_t own_epoch)
 {
-    uint64_t ahead = stores_map - MIN(stores_map, own_map);
+    struct map *m = map_new();
+    struct cluster_map msg;
+
+    if (fsm_level(f) < LEVEL_RECOVER || wire_decode(slice_of(stores_map.p, stores_map.n), &cluster_map_schema, &f->arena, &msg) < 0 ||
+        map_apply(m, &msg) < 0 || m->epoch <= own_epoch || m->pg_count != f->genesis.pg_count ||
+        memcmp(m->cluster, f->genesis.cluster.p, sizeof m->cluster) != 0)
+        return map_free(m);
+    return m;
+}
+
+uint32_t leap_times(const struct fsm *f, uint64_t own_epoch, const struct map *newer, uint64_t age)
+{
+    uint64_t ahead = newer ? newer->epoch - own_epoch : 0;
 
     if (fsm_level(f) < LEVEL_RECOVER)
         return 1;
@@ -46,11 +59,13 @@ void leap_counters(struct fsm *f, const struct fsm *old, uint32_t times)
         keys_leap(f);
 }
 
-void leap_cluster(struct fsm *f, uint32_t times)
+void leap_cluster(struct fsm *f, const struct map *newer, uint32_t times)
 {
     struct session *s, *tmp;
 
     map_touch(f);
+    if (newer)
+        stores_take(f, newer);
     HASH_ITER (hh, f->sessions, s, tmp) {
         if (s->state == FSM_SESSION_LIVE)
             session_end(f, s, FSM_SESSION_EXPIRED);
@@ -83,11 +98,15 @@ static void garbage_move(struct fsm *f, uint64_t first, uint64_t next)
 int op_recover(struct fsm *f, const struct cmd_recover *cmd)
 {
     uint64_t gc_first = f->gc_first, gc_next = f->gc_next;
-    uint32_t times = leap_times(f, f->map_epoch, cmd->stores_map, cmd->age);
+    struct map *newer = leap_map(f, cmd->stores_map, f->map_epoch);
+    uint32_t times = leap_times(f, f->map_epoch, newer, cmd->age);
 
-    leap_past(f, cmd->age, times);
+    past_recover(f);
+    leap_past(f, cmd->age, times - 1);
     leap_counters(f, f, times);
+    past_skip(f); /* a file whose generation was closed goes on above the floor, and the next snapshot has to see that */
     garbage_move(f, gc_first, gc_next);
-    leap_cluster(f, times);
+    leap_cluster(f, newer, times);
+    map_free(newer);
     return 0;
 }

@@ -35,12 +35,12 @@ static int load_rows(struct fsm *f, struct wire_bin rows)
 }
 
 /* Returns how many leaps they made. */
-static uint32_t counters_take(struct fsm *f, const struct fsm *old, uint64_t stores_map)
+static uint32_t counters_take(struct fsm *f, const struct fsm *old, const struct map *newer)
 {
     uint32_t times;
 
     f->clock = f->now = MAX(f->clock, old->clock + 1);
-    times = leap_times(f, old->map_epoch, stores_map, f->clock - old->clock);
+    times = leap_times(f, old->map_epoch, newer, f->clock - old->clock);
     leap_past(f, f->clock - old->clock, times - 1);
     leap_counters(f, old, times);
     f->shares = old->shares;
@@ -66,6 +66,7 @@ static int load_end(struct fsm *f, const struct load_req *req)
 {
     struct fsm old = {0};
     int r = meta_decode(&old, slice_of(req->rows.p, req->rows.n));
+    struct map *newer;
     uint32_t times;
 
     if (r == 0 && (!old.formatted || old.loading))
@@ -77,7 +78,8 @@ static int load_end(struct fsm *f, const struct load_req *req)
         return r;
     }
     usage_take(f, &old);
-    times = counters_take(f, &old, req->stores_map);
+    newer = leap_map(f, req->stores_map, old.map_epoch);
+    times = counters_take(f, &old, newer);
     inode_cache_drop(f); /* the root that genesis made */
     busy_unload(f);
     r = cluster_load_rows(f);
@@ -89,11 +91,13 @@ static int load_end(struct fsm *f, const struct load_req *req)
         r = schedule_load(f);
     if (r == 0)
         r = quota_load(f);
+    if (r == 0)
+        leap_cluster(f, newer, times);
+    map_free(newer);
     if (r < 0) {
         io_fail(f, r); /* the rows are in the store, and wrong: no member can go on */
         return r;
     }
-    leap_cluster(f, times);
     f->loading = 0;
     return 0;
 }

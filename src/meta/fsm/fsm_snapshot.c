@@ -173,6 +173,18 @@ void past_restore(struct fsm *f, const struct key *row, struct slice value)
     made_put(f, value.len > 1 + 4); /* the level comes after the rows, and a member may start again before */
 }
 
+void past_recover(struct fsm *f)
+{
+    if (f->past && f->past->made)
+        f->past->made = MIN(f->past->made + LEAP, SNAPSHOTS_EVER);
+}
+
+void past_skip(struct fsm *f)
+{
+    past_of(f)->made = MIN(past_of(f)->made + 1, SNAPSHOTS_EVER);
+    made_save(f);
+}
+
 /* Also if the dump knows no generations: the first may have been begun since. */
 void past_leap(struct fsm *f, uint64_t age, uint32_t more)
 {

@@ -10,6 +10,7 @@
  * entry that takes the last one away.
  */
 #include "meta/fsm/fsm_int.h"
+#include "meta/fsm/fsm_past.h"
 
 #include "common/test_rules.h"
 
@@ -45,6 +46,14 @@ static void generation_close(struct fsm *f, struct inode *in, bool closed)
 
 /* ---- kept ---- */
 
+/* Of a file, or of its row in a snapshot. A snapshot that has outlived a recovery sees nothing of the generation of the floor. */
+static uint32_t shown_gen(const struct fsm *f, const struct inode *in)
+{
+    const struct snapshot *snap = ino_is_view(in->ino) ? view_snapshot(f, in->ino) : NULL;
+
+    return snap ? MIN(inode_gen(f, in), snap->k - 1) : inode_gen(f, in);
+}
+
 /* The state that shows what @in has; 0: there is none yet. */
 static uint64_t state_find(struct fsm *f, uint64_t file, const struct inode *in)
 {
@@ -54,7 +63,7 @@ static uint64_t state_find(struct fsm *f, uint64_t file, const struct inode *in)
 
     if (base_alone(f, in))
         return in->base.state;
-    if (row_get(f, state_key(file, inode_gen(f, in) + 1), &v) < 0)
+    if (row_get(f, state_key(file, shown_gen(f, in) + 1), &v) < 0)
         return 0;
     g = rowget_of(value_slice(&v));
     ino = get_u64(&g);
@@ -106,7 +115,7 @@ static struct inode *state_new(struct fsm *f, uint64_t file, const struct inode 
     uint8_t row[16];
     struct rowbuf b = {row, row + sizeof(row), false};
 
-    state->state = (struct inode_state){.file = file, .below = inode_gen(f, in) + 1};
+    state->state = (struct inode_state){.file = file, .below = shown_gen(f, in) + 1};
     state->size = in->size;
     state->bound = inode_reach(in);
     state->clean = in->clean;
@@ -126,13 +135,13 @@ struct inode *state_keep(struct fsm *f, uint64_t file, const struct inode *in, u
 {
     uint64_t found = state_find(f, file, in);
     struct inode *live = fsm_inode_get(f, file);
-    bool goes_on = live && inode_gen(f, live) == inode_gen(f, in);
+    bool goes_on = live && inode_gen(f, live) == shown_gen(f, in);
 
     if (found)
         return state_get(f, found);
     if (goes_on && live != in && live->has_lease)
         return NULL; /* the number of a view, but of a file that is not in that snapshot */
-    if (bases_count(f, in) >= BASES_MAX || !file_has_room(f, file, per_hour) || !past_generation(f, inode_gen(f, in) + 1))
+    if (bases_count(f, in) >= BASES_MAX || !file_has_room(f, file, per_hour) || !past_generation(f, shown_gen(f, in) + 1))
         return NULL;
     if (goes_on) /* also of a snapshot, which may end first */
         generation_close(f, live, true);

@@ -4,6 +4,8 @@
  */
 #include "meta/fsm/fsm_int.h"
 
+#include <stdio.h>
+
 #include "common/test_rules.h"
 
 #define STORES_MAX 1024u
@@ -202,6 +204,29 @@ static void store_replace(struct fsm *f, struct fsm_store *old, uint64_t fresh)
         pg->epoch++;
         pg_save(f, i);
     }
+}
+
+void stores_take(struct fsm *f, const struct map *m)
+{
+    for (uint32_t i = 0; i < f->n_stores; i++)
+        f->stores[i].state = STORE_REPLACED; /* unless it is still there */
+    for (uint32_t i = 0; i < m->n_stores; i++) {
+        const struct map_store *from = &m->stores[i];
+        struct fsm_store *st = store_find(f, from->store);
+
+        st = st ? st : store_insert(f, from->store); /* its start is not known: any counts */
+        st->node = from->node;
+        st->state = from->state == STORE_REPLACED ? STORE_REPLACED : STORE_UP;
+        snprintf(st->endpoint, sizeof(st->endpoint), "%s", from->endpoint);
+        snprintf(st->zone, sizeof(st->zone), "%s", from->zone ? from->zone : "");
+    }
+    if (m->pgs && !f->pgs) {
+        f->pgs = tc_calloc(m->pg_count, sizeof(*f->pgs));
+        f->pg_changed = tc_calloc(m->pg_count, sizeof(*f->pg_changed));
+    }
+    if (m->pgs)
+        memcpy(f->pgs, m->pgs, m->pg_count * sizeof(*f->pgs));
+    stores_prune(f);
 }
 
 /* ---- registering ----------------------------------------------------------------------------- */

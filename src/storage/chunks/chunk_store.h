@@ -169,6 +169,8 @@ uint64_t chunk_store_gc_cursor(const struct chunk_store *cs);
 /* The inode is gone for good, and its trim follows: what is written to it from now on comes too late, from a writer that
  * gave up or a copy that was under way, and is FENCED. Remembered for the newest some ten thousands, and in this life. */
 void chunk_store_removed(struct chunk_store *cs, uint64_t ino);
+/* The metadata was restored: those inodes may be there again. */
+void chunk_store_forget_removed(struct chunk_store *cs);
 
 /* Forget a chunk wholly: its inode is gone, or this store is no voter of it any more. */
 struct chunk_drop_op {

@@ -118,6 +118,11 @@ void chunk_store_removed(struct chunk_store *cs, uint64_t ino)
     cs->removed[removed_slot(ino)] = ino;
 }
 
+void chunk_store_forget_removed(struct chunk_store *cs)
+{
+    memset(cs->removed, 0, sizeof cs->removed);
+}
+
 bool was_removed(const struct chunk_store *cs, uint64_t ino)
 {
     return cs->removed[removed_slot(ino)] == ino && TC_RULE(GONE_REFUSED);

@@ -155,6 +155,8 @@ static void map_job_done(struct env_job *j)
         return;
     }
     s->map_link = 0;
+    if (s->map && s->map_new->epoch - s->map->epoch >= MAP_LEAP / 2)
+        chunk_store_forget_removed(s->cs);
     map_free(s->map);
     buf_unref(s->map_bytes);
     s->map = TAKE(s->map_new);
