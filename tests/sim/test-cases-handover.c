@@ -307,11 +307,13 @@ START_TEST(made_once_in_another_session)
     s.ended = false;
     actor_new(&s.c->clients[1], locker, &s);
     ck_assert(scene_wait(&s, &s.ended, 30000));
+    s.holds[1] = (struct hold){MSG_FATE, WIRE_REQUEST, NULL, UINT64_MAX, 3}; /* it has to ask the same again */
     client_boot(&s.c->clients[0]);
     s.ended = false;
     actor_new(&s.c->clients[0], maker, &s);
     ck_assert(scene_wait(&s, &s.ended, 10000));
     ck_assert_int_eq(it.status, 0);
+    ck_assert_uint_eq(s.holds[1].times, 0);
     ck_assert_int_eq(looks(&s, 1), 0);
 }
 END_TEST
@@ -510,6 +512,42 @@ START_TEST(first_batch)
     actor_new(&s.c->clients[1], first_looker, &s);
     ck_assert(scene_wait(&s, &s.ended, 3000));
     ck_assert(!s.c->failed);
+}
+END_TEST
+
+static void behind_linker(struct actor *a)
+{
+    struct scene *s = a->arg;
+
+    s->written = a_make(a, s->ino, "a", S_IFREG | 0644, true) == 0;
+    if (s->written)
+        (void)a_link(a, a->ino, tc_client_root(a->cl->tc), "b");
+}
+
+/* A request waited for names that were lost, and was FENCED by its entry. The session goes on: nobody may ask for its end. */
+START_TEST(fenced_and_unanswered)
+{
+    struct scene s = {.behind = true};
+
+    begin(&s, 2);
+    actor_new(&s.c->clients[0], first_maker, &s);
+    scene_run(&s, 500);
+    s.holds[0] = (struct hold){MSG_STREAM, WIRE_REQUEST, NULL, UINT64_MAX, UINT32_MAX};
+    s.holds[1] = (struct hold){MSG_LINK, WIRE_REPLY, NULL, UINT64_MAX, UINT32_MAX};
+    actor_new(&s.c->clients[0], behind_linker, &s);
+    ck_assert(scene_wait(&s, &s.written, 1000));
+    scene_run(&s, 50);
+    scene_cut(&s, 0, true, true, true);
+    actor_new(&s.c->clients[1], first_looker, &s);
+    ck_assert(scene_wait(&s, &s.ended, 10000));
+    s.holds[0].times = 0;
+    s.holds[2] = (struct hold){MSG_STREAM, WIRE_REPLY, NULL, UINT64_MAX, UINT32_MAX};
+    scene_cut(&s, 0, true, true, false);
+    scene_run(&s, 2000);
+    ck_assert_uint_lt(s.holds[1].times, UINT32_MAX);
+    s.holds[1].times = s.holds[2].times = 0;
+    another_process(&s);
+    ck_assert(scene_wait(&s, &s.c->clients[0].ready, 10000));
 }
 END_TEST
 
@@ -723,6 +761,7 @@ int main(void)
                                   lock_under_way,
                                   unknown_x,
                                   first_batch,
+                                  fenced_and_unanswered,
                                   names_behind,
                                   behind_once,
                                   asked_and_own_since,

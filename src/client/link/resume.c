@@ -293,9 +293,9 @@ static void fate_told(struct rpc *f, int status, const void *res)
 
 static void fate_of(struct link *l, struct decided *d)
 {
-    uint64_t seq = l->resume->first + (uint64_t)(d - l->resume->seqs);
-    struct fate_req req = {.old_session = l->resume->session, .seqs = {&seq, 1}};
+    struct fate_req req = {.old_session = l->resume->session, .seqs = {&d->seq, 1}};
 
+    d->seq = l->resume->first + (uint64_t)(d - l->resume->seqs);
     RPC_BY(l, MSG_FATE, RPC_READ, fate_req, &req, fate_res, fate_told, d);
 }
 
@@ -305,7 +305,7 @@ static void decided(struct rpc *q, int status, const void *res)
     struct decided *d = q->arg;
     const struct slice *body = res;
 
-    if (status == -TC_E_FENCED) { /* it ended meanwhile */
+    if (status == -TC_E_FENCED && !session_resumed(l)) { /* it ended meanwhile. Else that is the reply: names before it were lost */
         fate_of(l, d);
         return;
     }

@@ -15,6 +15,7 @@
 /* What became of a mutation that the process before had sent. */
 struct decided {
     uint64_t behalf;
+    uint64_t seq; /* while its fate is asked for: that request borrows it */
     uint32_t type;
     bool known; /* it was done: */
     bool over;  /* in a session that has ended: what it granted has, too */
