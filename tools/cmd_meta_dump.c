@@ -493,7 +493,7 @@ static int rows_send(struct env *env, struct tool_members *m, struct in *in)
     return piece_send(env, m, &leader, &req);
 }
 
-static int load_run(const struct cli *cli, struct env *env, struct tool_members *m, const char *file)
+static int load_run(const struct cli *cli, struct env *env, struct tool_members *m, const char *file, enum placement placement)
 {
     struct in in = {.name = file, .f = fopen(file, "re")};
     const char *name = m->config->cluster.name;
@@ -510,8 +510,11 @@ static int load_run(const struct cli *cli, struct env *env, struct tool_members 
                             (int)in.genesis.name.n, in.genesis.name.p, name);
     if (status == 0)
         status = group_check(cli, env, m, &in, &begun);
-    if (status == 0)
-        in.map = stores_map(env, m->config, &in.genesis, in.stores, in.n_stores);
+    if (status == 0) {
+        struct older_state o = {&in.genesis, in.stores, in.n_stores, fsm_row_map_epoch(slice_of(in.meta->data, in.meta->len)), placement};
+
+        status = stores_map(cli, env, m->config, &o, &in.map);
+    }
     if (status == 0 && !begun)
         status = group_format(cli, env, m, &in);
     if (status == 0) {
@@ -537,7 +540,7 @@ static const char *meta_verb(int argc, char **argv)
     for (int i = 1; i < argc; i++) {
         if (argv[i][0] != '-')
             return argv[i];
-        if (strcmp(argv[i], "--config") == 0 || strcmp(argv[i], "--id") == 0)
+        if (strcmp(argv[i], "--config") == 0 || strcmp(argv[i], "--id") == 0 || strcmp(argv[i], "--placement") == 0)
             i++;
     }
     return NULL;
@@ -557,11 +560,15 @@ bool cmd_meta_keeps(int argc, char **argv)
 int cmd_meta_keep(int argc, char **argv)
 {
     bool json = false, sure = false;
+    enum placement placement = PLACEMENT_AUTO;
+    const char *whose = NULL;
     uint64_t id = 0;
     const struct cli_option options[] = {
         OPTION_JSON(&json),
         {.name = "id", .value = "N", .text = "recover: the surviving member", .number = &id},
         {.name = "yes-i-lose-data", .text = "recover: do it", .flag = &sure},
+        {.name = "placement", .value = "own|nodes", .text = "load, recover: where the data is, as this state or the storage nodes say",
+         .string = &whose},
         {0},
     };
     struct cli cli = {
@@ -586,6 +593,10 @@ int cmd_meta_keep(int argc, char **argv)
         return cli_usage_error(&cli, "load which FILE? See --help");
     if (cli.n_args == 2 && strcmp(verb, "load") != 0 && strcmp(verb, "dump") != 0)
         return cli_usage_error(&cli, "unexpected argument '%s'; see --help", cli.args[1]);
+    if (whose && strcmp(whose, "own") != 0 && strcmp(whose, "nodes") != 0)
+        return cli_usage_error(&cli, "--placement=%s: say own or nodes", whose);
+    if (whose)
+        placement = strcmp(whose, "own") == 0 ? PLACEMENT_OWN : PLACEMENT_NODES;
     if (!tool_members_open(&cli, NULL, &m, &status))
         return status;
     if (os_env_new(&(struct os_env_options){.threads = 1}, &env) < 0)
@@ -593,11 +604,11 @@ int cmd_meta_keep(int argc, char **argv)
     else if (strcmp(verb, "dump") == 0)
         status = dump_run(&cli, env, &m, cli.n_args == 2 ? cli.args[1] : NULL);
     else if (strcmp(verb, "load") == 0)
-        status = load_run(&cli, env, &m, cli.args[1]);
+        status = load_run(&cli, env, &m, cli.args[1], placement);
     else if (strcmp(verb, "checkpoint") == 0)
         status = meta_checkpoint(&cli, env, &m, json);
     else
-        status = meta_recover(&cli, env, &m, (uint32_t)MIN(id, (uint64_t)UINT32_MAX), sure);
+        status = meta_recover(&cli, env, &m, (uint32_t)MIN(id, (uint64_t)UINT32_MAX), sure, placement);
     os_env_free(env);
     tool_members_fini(&m);
     return status;

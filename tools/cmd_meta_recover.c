@@ -34,13 +34,14 @@ static int group_is_lost(const struct cli *cli, struct env *env, struct tool_mem
 
 /* How far the cluster may be ahead of this member. */
 struct ahead {
+    enum placement placement;
     struct buf *map; /* the stores'; NULL: not asked */
     uint64_t age;
 };
 
 /* The store behind the log: is it whole, of which cluster, how far? */
 static int store_look(const struct cli *cli, struct env *env, const struct config *config, const char *dir, const char *path,
-                      uint64_t *ret_applied, struct ahead *ret_ahead)
+                      uint64_t *ret_applied, struct ahead *ahead)
 {
     const struct genesis *g;
     struct kv *kv = NULL;
@@ -58,11 +59,11 @@ static int store_look(const struct cli *cli, struct env *env, const struct confi
         status = cli_failed(cli, "%s: belongs to cluster \"%.*s\"; nothing was changed", dir, (int)g->name.n, g->name.p);
     *ret_applied = fsm_applied(fsm);
     if (g && status == 0) {
-        uint32_t n;
-        const struct fsm_store *stores = fsm_stores(fsm, &n);
+        struct older_state o = {.genesis = g, .map_epoch = fsm_map_epoch(fsm), .placement = ahead->placement};
 
-        ret_ahead->map = stores_map(env, config, g, stores, n);
-        ret_ahead->age = env_realtime(env) - MIN(env_realtime(env), fsm_clock(fsm));
+        o.stores = fsm_stores(fsm, &o.n_stores);
+        status = stores_map(cli, env, config, &o, &ahead->map);
+        ahead->age = env_realtime(env) - MIN(env_realtime(env), fsm_clock(fsm));
     }
     fsm_close(fsm);
     kv_close(kv);
@@ -127,12 +128,12 @@ static void say_what(const struct replica_status *s, uint32_t id, const char *di
 }
 
 static int recover_open(const struct cli *cli, struct env *env, const struct config *config,
-                        const struct config_node *node, bool sure)
+                        const struct config_node *node, bool sure, enum placement placement)
 {
     static const struct replica_ops none;
     struct replica_peer self = {node->id, node->endpoint};
     struct replica_config rc = {.id = node->id, .peers = &self, .n_peers = 1, .dir = node->data, .ops = &none};
-    struct ahead ahead = {0};
+    struct ahead ahead = {.placement = placement};
     struct replica_status s;
     struct replica *r = NULL;
     uint64_t applied = 0;
@@ -167,7 +168,7 @@ static int recover_open(const struct cli *cli, struct env *env, const struct con
     return status;
 }
 
-int meta_recover(const struct cli *cli, struct env *env, struct tool_members *m, uint32_t id, bool sure)
+int meta_recover(const struct cli *cli, struct env *env, struct tool_members *m, uint32_t id, bool sure, enum placement placement)
 {
     const struct config_node *node = config_meta(m->config, id);
     struct vfs_file *lock = NULL;
@@ -186,7 +187,7 @@ int meta_recover(const struct cli *cli, struct env *env, struct tool_members *m,
         return cli_failed(cli, "%s is in use: stop tercet-meta first; nothing was changed", node->data);
     if (r < 0)
         return cli_failed(cli, "%s: %s", node->data, tc_strerror(r));
-    status = recover_open(cli, env, m->config, node, sure);
+    status = recover_open(cli, env, m->config, node, sure, placement);
     vfs_close(lock);
     return status;
 }

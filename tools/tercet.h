@@ -50,12 +50,19 @@ bool cmd_meta_keeps(int argc, char **argv);
 int cmd_meta_keep(int argc, char **argv);
 /* cmd_meta_checkpoint.c. Returns an exit status. */
 int meta_checkpoint(const struct cli *cli, struct env *env, struct tool_members *m, bool json);
-/* stores_map.c. The newest map of these @n stores and those of @config, encoded. Empty: none answers, and that is said. Returns: caller
- * drops. */
-struct fsm_store;
-struct buf *stores_map(struct env *env, const struct config *config, const struct genesis *g, const struct fsm_store *stores, uint32_t n);
+/* stores_map.c */
+enum placement { PLACEMENT_AUTO, PLACEMENT_OWN, PLACEMENT_NODES }; /* whose word counts on where the data is */
+struct older_state {
+    const struct genesis *genesis;
+    const struct fsm_store *stores;
+    uint32_t n_stores;
+    uint64_t map_epoch;
+    enum placement placement;
+};
+/* What the entry that restores @o says of the stores' map. Returns an exit status; the caller drops *@ret in any case. */
+int stores_map(const struct cli *cli, struct env *env, const struct config *config, const struct older_state *o, struct buf **ret);
 /* cmd_meta_recover.c. Returns an exit status. */
-int meta_recover(const struct cli *cli, struct env *env, struct tool_members *m, uint32_t id, bool sure);
+int meta_recover(const struct cli *cli, struct env *env, struct tool_members *m, uint32_t id, bool sure, enum placement placement);
 
 /* cmd_key.c: a key file, which only its owner can read. @anew: it may be there already. 0, or an exit status: what is wrong is said. */
 int key_write(const struct cli *cli, const char *path, const char *text, bool anew);

@@ -158,10 +158,12 @@ def from_the_start():
 
 
 def just_formatted():
-    """The first session of a cluster is its key's, also before a storage node is there."""
-    with Cluster(metas=1, keys=True) as c:
-        c.daemons['meta-1'].start()
+    """The first session of a cluster is its key's, also before a storage node is there, and with a member that died at once."""
+    with Cluster(keys=True) as c:
+        for n in 1, 2, 3:
+            c.daemons['meta-%d' % n].start()
         c.tercet('format', '--wait=60', timeout=120)
+        c.daemons[c.leader()].kill()
         m = c.mount()
         assert not m.said('session expired')
         subprocess.run(['mkdir', m.path + '/d'], check=True, timeout=60)

@@ -7,7 +7,7 @@ import shutil
 from concurrent.futures import ThreadPoolExecutor
 
 from cluster import Cluster, Mount, need_fuse, read, wait_until, write
-from keys import add, key_file, listed
+from keys import add, key_file, listed, refused
 
 
 def put(path: str, text: str, mode: str = 'w') -> int:
@@ -19,8 +19,10 @@ def put(path: str, text: str, mode: str = 'w') -> int:
 
 
 def leader(c: Cluster) -> dict:
-    s = c.status()
-    return next(m['status'] for m in s['members'] if m['answers'] and m['status']['id'] == s['leader'])
+    def said() -> dict:
+        s = c.status()
+        return next((m['status'] for m in s['members'] if m['answers'] and m['status']['id'] == s['leader']), {})
+    return wait_until('a leader', said, 60)
 
 
 def stores_follow(c: Cluster) -> None:
@@ -68,7 +70,7 @@ def recovered() -> None:
     with Cluster(keys=True) as c:
         m = c.start().mount()
         put(m.path + '/old', 'before')
-        put(m.path + '/garbage', 'x' * (3 << 20))
+        put(m.path + '/garbage', 'x' * (12 << 20))
         add(c, 'web1')
         put(m.path + '/removed', 'before')
         put(m.path + '/cloned', 'a' * (2 << 20))
@@ -96,7 +98,7 @@ def recovered() -> None:
         snapshots_go_on(c, stays.path)
         chunks = leader(c)['stores'][0]['chunks']
         os.unlink(stays.path + '/garbage')
-        wait_until('garbage is collected', lambda: leader(c)['stores'][0]['chunks'] <= chunks - 3, 60)
+        wait_until('garbage is collected', lambda: leader(c)['stores'][0]['chunks'] <= chunks - 8, 60)
         stays.umount()
 
 
@@ -111,6 +113,33 @@ def restored_twice() -> None:
         m.umount()
         c.restore(c.dir + '/dump')
         goes_on(c, given)
+
+
+def all_there(c: Cluster, m: Mount) -> None:
+    m.mount()
+    assert all(read('%s/f%d' % (m.path, i)) == str(i) * 5000 for i in range(40))
+    m.umount()
+    c.wait_healthy(60)
+    assert [s['state'] for s in leader(c)['stores']] == ['up'] * 6
+
+
+def wrong_and_back(c: Cluster, m: Mount) -> None:
+    """The older dump is loaded while no node runs. Its map is then the newest, and must not count against the newer dump."""
+    c.empty_members()
+    for n in range(1, 7):
+        c.daemons['storage-%d' % n].kill()
+    assert 'Too few storage nodes answer' in c.tercet('meta', 'load', c.dir + '/dump', timeout=120).stdout
+    c.tercet('meta', 'dump', c.dir + '/wrong')
+    c.restore(c.dir + '/wrong')  # one leap more than the nodes have seen
+    for n in 1, 2, 3:
+        c.daemons['storage-%d' % n].start()
+    stores_follow(c)
+    c.empty_members()
+    for n in 4, 5, 6:
+        c.daemons['storage-%d' % n].start()
+    refused(c, 'follow a state that was restored before, and has no node', 'meta', 'load', c.dir + '/newer')
+    c.tercet('meta', 'load', c.dir + '/newer', '--placement=own', timeout=120)
+    all_there(c, m)
 
 
 def data_has_moved() -> None:
@@ -130,12 +159,17 @@ def data_has_moved() -> None:
             d.start()
             wait_until('it takes its part', lambda n=name[-1]: c.tercet('node', 'add', n, timeout=200), 200, 0.5)
         wait_until('the old copies are gone', lambda: sum(s['chunks'] for s in leader(c)['stores']) == 3 * 40, 200, 0.5)
-        c.restore(c.dir + '/dump')
-        m.mount()
-        assert all(read('%s/f%d' % (m.path, i)) == str(i) * 5000 for i in range(40))
-        m.umount()
-        c.wait_healthy(60)
-        assert [s['state'] for s in leader(c)['stores']] == ['up'] * 6
+        c.tercet('meta', 'dump', c.dir + '/newer')
+        c.empty_members()
+        away = [c.daemons['storage-%d' % n] for n in range(2, 7)]
+        for d in away:
+            d.kill()
+        refused(c, 'too few answer to tell where the data is now; nothing was changed', 'meta', 'load', c.dir + '/dump')
+        for d in away:
+            d.start()
+        wait_until('enough answer', lambda: c.tercet('meta', 'load', c.dir + '/dump', timeout=120), 120, 0.5)
+        all_there(c, m)
+        wrong_and_back(c, m)
 
 
 def put_back() -> None:

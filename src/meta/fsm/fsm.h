@@ -334,6 +334,7 @@ struct fsm_store {
     char endpoint[256];
     char zone[64];
 };
+uint64_t fsm_row_map_epoch(struct slice meta); /* of a dump's row of table `a`; 0: it is none */
 /* Is this row of a dump a store's? */
 bool fsm_row_store(struct slice key, struct slice value, struct fsm_store *ret);
 /* All known stores, by id. Borrowed until the next fsm_apply(). */

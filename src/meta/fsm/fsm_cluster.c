@@ -345,8 +345,10 @@ static int load_store(struct fsm *f, uint64_t id, struct slice value)
 
 bool fsm_row_store(struct slice key, struct slice value, struct fsm_store *ret)
 {
-    *ret = (struct fsm_store){0};
-    return key.len == 9 && *(const uint8_t *)key.data == TAB_STORE && store_decode(ret, value);
+    if (key.len != 9 || *(const uint8_t *)key.data != TAB_STORE)
+        return false;
+    *ret = (struct fsm_store){.store = key_get_u64(key, 1)};
+    return store_decode(ret, value);
 }
 
 static int load_pg(struct fsm *f, uint64_t id, struct slice value)

@@ -587,7 +587,7 @@ int reply_load(struct fsm *f, uint64_t session, uint64_t seq, struct fsm_result 
 struct fsm_store *store_find(const struct fsm *f, uint64_t store);
 struct fsm_store *store_insert(struct fsm *f, uint64_t store);
 void store_save(struct fsm *f, const struct fsm_store *st);
-void stores_take(struct fsm *f, const struct map *m); /* stores and groups as in @m. The caller saves the rows of all that stay */
+void stores_take(struct fsm *f, const struct map *m); /* stores and groups as in @m, which has a table. The caller saves them */
 void pg_save(struct fsm *f, uint32_t i);
 bool store_decode(struct fsm_store *st, struct slice row);
 bool pg_decode(struct map_pg *pg, uint64_t *changed, struct slice row);

@@ -64,7 +64,7 @@ void leap_cluster(struct fsm *f, const struct map *newer, uint32_t times)
     struct session *s, *tmp;
 
     map_touch(f);
-    if (newer)
+    if (newer && newer->pgs)
         stores_take(f, newer);
     HASH_ITER (hh, f->sessions, s, tmp) {
         if (s->state == FSM_SESSION_LIVE)

@@ -62,6 +62,15 @@ uint32_t fsm_load_level(const struct load_req *req)
     return fsm_level(&old);
 }
 
+uint64_t fsm_row_map_epoch(struct slice meta)
+{
+    struct fsm old = {0};
+    int r = meta_decode(&old, meta);
+
+    free(old.sums);
+    return r < 0 ? 0 : old.map_epoch;
+}
+
 static int load_end(struct fsm *f, const struct load_req *req)
 {
     struct fsm old = {0};

@@ -220,12 +220,11 @@ void stores_take(struct fsm *f, const struct map *m)
         snprintf(st->endpoint, sizeof(st->endpoint), "%s", from->endpoint);
         snprintf(st->zone, sizeof(st->zone), "%s", from->zone ? from->zone : "");
     }
-    if (m->pgs && !f->pgs) {
+    if (!f->pgs) {
         f->pgs = tc_calloc(m->pg_count, sizeof(*f->pgs));
         f->pg_changed = tc_calloc(m->pg_count, sizeof(*f->pg_changed));
     }
-    if (m->pgs)
-        memcpy(f->pgs, m->pgs, m->pg_count * sizeof(*f->pgs));
+    memcpy(f->pgs, m->pgs, m->pg_count * sizeof(*f->pgs));
     stores_prune(f);
 }
 

@@ -27,6 +27,8 @@ static uint32_t too_old(struct meta_server *s, uint32_t level)
 {
     struct replica_status r;
 
+    if (level <= LEVEL_KEYS && fsm_keys(s->fsm)->plaintext == PLAINTEXT_NEVER)
+        return 0; /* formatted with keys: a program that knows none is not let in anyway */
     replica_get_status(s->replica, &r);
     for (unsigned i = 0; i < r.n_peers; i++) {
         if (r.peers[i].level < level || (!r.peers[i].self && r.peers[i].heard_ms > MEMBER_HEARD_MS))
