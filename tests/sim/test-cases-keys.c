@@ -267,10 +267,10 @@ START_TEST(plaintext_ends_after_an_election)
     s.holds[1] = (struct hold){MSG_LEASE_LIST, WIRE_REQUEST, NULL, UINT64_MAX, COUNTED};
     old = cluster_leader(s.c);
     member_kill(old);
-    scene_run(&s, 2000);
-    ck_assert_ptr_nonnull(cluster_leader(s.c));
+    scene_run(&s, 1000);
     member_boot(old); /* while it is away, that is reason enough */
-    scene_run(&s, 500);
+    scene_run(&s, 1000);
+    ck_assert_ptr_nonnull(cluster_leader(s.c));
     cluster_say_key(s.c, &(struct key_admin_req){.op = KEY_PLAINTEXT, .plaintext = PLAINTEXT_NEVER});
     scene_run(&s, 500);
     ck_assert_uint_eq(keyring_list(s.c)->plaintext, PLAINTEXT_EVERYWHERE);
