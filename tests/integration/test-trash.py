@@ -188,15 +188,7 @@ def dumped(c, m):
     """A dump has the trash, too."""
     c.tercet('meta', 'dump', c.dir + '/dump')
     m.abort()
-    metas = [n for n in c.daemons if n.startswith('meta')]
-    for n in metas:
-        c.daemons[n].kill()
-        shutil.rmtree(c.data(n))
-        os.makedirs(c.data(n))
-    for n in metas:
-        c.daemons[n].start()
-    wait_until('empty members', lambda: len([x for x in c.status()['members'] if x['answers']]) == len(metas))
-    c.tercet('meta', 'load', c.dir + '/dump')
+    c.restore(c.dir + '/dump')
     m = c.mount('loaded')
     trash('restore', m.path + '/precious')
     with open(m.path + '/precious', 'rb') as f:
