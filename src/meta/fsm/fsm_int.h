@@ -671,8 +671,7 @@ int op_load(struct fsm *f, const struct load_req *req);
 struct map *leap_map(struct fsm *f, struct wire_bin stores_map, uint64_t own_epoch);
 /* How many leaps at once take a state of this @age beyond all that the stores may know. */
 uint32_t leap_times(const struct fsm *f, uint64_t own_epoch, const struct map *newer, uint64_t age);
-void leap_past(struct fsm *f, uint64_t age, uint32_t more);               /* as past_leap(); first */
-void leap_counters(struct fsm *f, const struct fsm *old, uint32_t times); /* @old may be @f */
+void leap_counters(struct fsm *f, const struct fsm *old, uint64_t age, uint32_t times); /* @old may be @f */
 void leap_cluster(struct fsm *f, const struct map *newer, uint32_t times); /* then, when its rows are in memory */
 int op_recover(struct fsm *f, const struct cmd_recover *cmd);
 

@@ -39,13 +39,11 @@ uint32_t leap_times(const struct fsm *f, uint64_t own_epoch, const struct map *n
     return (uint32_t)MIN(1 + (ahead / (LEAP_SMALL / 2) + 1) / 2 + age / AGE_OF_A_LEAP_NS, (uint64_t)TIMES_MAX);
 }
 
-void leap_past(struct fsm *f, uint64_t age, uint32_t more)
+void leap_counters(struct fsm *f, const struct fsm *old, uint64_t age, uint32_t times)
 {
-    past_leap(f, age - MIN(age / AGE_OF_A_LEAP_NS, (uint64_t)more) * AGE_OF_A_LEAP_NS, more); /* no age counts twice */
-}
+    uint32_t more = times - 1;
 
-void leap_counters(struct fsm *f, const struct fsm *old, uint32_t times)
-{
+    past_leap(f, age - MIN(age / AGE_OF_A_LEAP_NS, (uint64_t)more) * AGE_OF_A_LEAP_NS, more); /* no age counts twice */
     f->next_ino = old->next_ino + times * LEAP;
     f->next_session = old->next_session + times * LEAP_SMALL;
     f->gc_first = f->gc_next = old->gc_next + times * LEAP;
@@ -102,8 +100,7 @@ int op_recover(struct fsm *f, const struct cmd_recover *cmd)
     uint32_t times = leap_times(f, f->map_epoch, newer, cmd->age);
 
     past_recover(f);
-    leap_past(f, cmd->age, times - 1);
-    leap_counters(f, f, times);
+    leap_counters(f, f, cmd->age, times);
     past_skip(f); /* a file whose generation was closed goes on above the floor, and the next snapshot has to see that */
     garbage_move(f, gc_first, gc_next);
     leap_cluster(f, newer, times);

@@ -41,8 +41,7 @@ static uint32_t counters_take(struct fsm *f, const struct fsm *old, const struct
 
     f->clock = f->now = MAX(f->clock, old->clock + 1);
     times = leap_times(f, old->map_epoch, newer, f->clock - old->clock);
-    leap_past(f, f->clock - old->clock, times - 1);
-    leap_counters(f, old, times);
+    leap_counters(f, old, f->clock - old->clock, times);
     f->shares = old->shares;
     f->n_inodes = old->n_inodes;
     f->n_blocks = old->n_blocks;

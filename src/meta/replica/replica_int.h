@@ -200,6 +200,9 @@ TC_MUST_CHECK int replica_log_open(struct replica *r, char *why, size_t why_size
 /* replica_log.c */
 #define REPLICA_RECORD_MAGIC UINT32_C(0x454c4354) /* "TCLE" */
 enum { REPLICA_RECORD_HEAD = 16, REPLICA_RECORD_ENTRY = 16 };
+/* A record of the log for @n entries from @first on, @size bytes in all; each is then added. Returns: caller drops. */
+struct buf *replica_record_new(uint64_t first, uint32_t n, size_t size);
+void replica_record_add(struct buf *b, uint64_t term, uint32_t type, struct slice data);
 void replica_mark_push(struct replica *r, uint64_t first, uint64_t pos); /* the record at @pos begins with entry @first */
 void replica_log_retry(struct env_timer *t);
 void replica_log_close(struct replica *r);

@@ -53,10 +53,33 @@ static void marks_trim(struct replica *r, uint64_t index)
 
 /* -- entries ---------------------------------------------------------------------------------- */
 
+struct buf *replica_record_new(uint64_t first, uint32_t n, size_t size)
+{
+    uint32_t head[2] = {REPLICA_RECORD_MAGIC, n};
+    struct buf *b = buf_new((uint32_t)size);
+
+    memcpy(b->data, head, sizeof head);
+    memcpy(b->data + 8, &first, 8);
+    b->len = REPLICA_RECORD_HEAD;
+    return b;
+}
+
+void replica_record_add(struct buf *b, uint64_t term, uint32_t type, struct slice data)
+{
+    uint8_t *p = b->data + b->len;
+    uint32_t len = (uint32_t)data.len;
+
+    memcpy(p, &term, 8);
+    memcpy(p + 8, &type, 4);
+    memcpy(p + 12, &len, 4);
+    if (len > 0)
+        memcpy(p + REPLICA_RECORD_ENTRY, data.data, len);
+    b->len += REPLICA_RECORD_ENTRY + len;
+}
+
 static struct buf *record_pack(const struct raft *core, uint64_t first, uint64_t last,
                                uint64_t *ret_next)
 {
-    uint32_t head[2] = {REPLICA_RECORD_MAGIC, 0};
     size_t size = REPLICA_RECORD_HEAD;
     uint64_t end = first;
     struct buf *b;
@@ -64,21 +87,11 @@ static struct buf *record_pack(const struct raft *core, uint64_t first, uint64_t
     do
         size += REPLICA_RECORD_ENTRY + raft_entry_at(core, end++)->len;
     while (end <= last && size + raft_entry_at(core, end)->len < RECORD_BYTES_MAX);
-    b = buf_new((uint32_t)size);
-    head[1] = (uint32_t)(end - first);
-    memcpy(b->data, head, sizeof head);
-    memcpy(b->data + 8, &first, 8);
-    b->len = REPLICA_RECORD_HEAD;
+    b = replica_record_new(first, (uint32_t)(end - first), size);
     for (uint64_t i = first; i < end; i++) {
         const struct raft_entry *e = raft_entry_at(core, i);
-        uint8_t *p = b->data + b->len;
 
-        memcpy(p, &e->term, 8);
-        memcpy(p + 8, &e->type, 4);
-        memcpy(p + 12, &e->len, 4);
-        if (e->len > 0)
-            memcpy(p + REPLICA_RECORD_ENTRY, e->data, e->len);
-        b->len += REPLICA_RECORD_ENTRY + e->len;
+        replica_record_add(b, e->term, e->type, slice_of(e->data, e->len));
     }
     *ret_next = end;
     return b;
@@ -405,8 +418,6 @@ static void format_state_written(struct replica *r, const struct state_job *job)
 {
     struct replica_save *s;
     struct buf *e = r->format.entry;
-    uint32_t head[2] = {REPLICA_RECORD_MAGIC, 1}, type = RAFT_ENTRY_CONFIG;
-    uint64_t one = 1;
 
     if (job->err < 0) {
         format_end(r, job->err);
@@ -415,14 +426,8 @@ static void format_state_written(struct replica *r, const struct state_job *job)
     s = tc_calloc(1, sizeof *s);
     s->r = r;
     s->format = true;
-    s->data = buf_new(REPLICA_RECORD_HEAD + REPLICA_RECORD_ENTRY + e->len);
-    memcpy(s->data->data, head, 8);
-    memcpy(s->data->data + 8, &one, 8);
-    memcpy(s->data->data + 16, &one, 8); /* its term */
-    memcpy(s->data->data + 24, &type, 4);
-    memcpy(s->data->data + 28, &e->len, 4);
-    memcpy(s->data->data + 32, e->data, e->len);
-    s->data->len = REPLICA_RECORD_HEAD + REPLICA_RECORD_ENTRY + e->len;
+    s->data = replica_record_new(1, 1, REPLICA_RECORD_HEAD + REPLICA_RECORD_ENTRY + e->len);
+    replica_record_add(s->data, 1, RAFT_ENTRY_CONFIG, slice_of(e->data, e->len));
     save_submit(r, s);
 }
 

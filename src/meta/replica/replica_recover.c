@@ -8,8 +8,6 @@
  * counts from now on. Members that were given up must never come back with their files: they could elect a leader of
  * their own among themselves. The leap of the term makes everybody who hears of both follow this one.
  */
-#include <string.h>
-
 #include "common/log.h"
 #include "meta/replica/replica_int.h"
 
@@ -31,36 +29,20 @@ static void on_written(struct journal_req *req, int status)
     free(c);
 }
 
-static void entry_add(struct buf *b, uint64_t term, uint32_t type, struct slice data)
-{
-    uint8_t *p = b->data + b->len;
-    uint32_t len = (uint32_t)data.len;
-
-    memcpy(p, &term, 8);
-    memcpy(p + 8, &type, 4);
-    memcpy(p + 12, &len, 4);
-    memcpy(p + REPLICA_RECORD_ENTRY, data.data, len);
-    b->len += REPLICA_RECORD_ENTRY + len;
-}
-
-/* A record of the configuration entry and those of the owner, as replica_log.c reads it. */
+/* A record of the configuration entry and those of the owner. */
 static struct buf *record_make(const struct replica *r, uint64_t index, uint64_t term, const struct slice *entries, unsigned n)
 {
     struct raft_config alone = {.n = 1, .members = {{r->id, r->state.incarnation, RAFT_VOTER}}};
-    uint32_t head[2] = {REPLICA_RECORD_MAGIC, 1 + n};
     uint8_t config[RAFT_CONFIG_BYTES_MAX];
     size_t size = REPLICA_RECORD_HEAD + REPLICA_RECORD_ENTRY + sizeof config;
     struct buf *b;
 
     for (unsigned i = 0; i < n; i++)
         size += REPLICA_RECORD_ENTRY + entries[i].len;
-    b = buf_new((uint32_t)size);
-    memcpy(b->data, head, 8);
-    memcpy(b->data + 8, &index, 8);
-    b->len = REPLICA_RECORD_HEAD;
-    entry_add(b, term, RAFT_ENTRY_CONFIG, slice_of(config, raft_config_encode(&alone, config)));
+    b = replica_record_new(index, 1 + n, size);
+    replica_record_add(b, term, RAFT_ENTRY_CONFIG, slice_of(config, raft_config_encode(&alone, config)));
     for (unsigned i = 0; i < n; i++)
-        entry_add(b, term, RAFT_ENTRY_DATA, entries[i]);
+        replica_record_add(b, term, RAFT_ENTRY_DATA, entries[i]);
     return b;
 }
 

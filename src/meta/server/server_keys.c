@@ -52,13 +52,19 @@ static bool asks_leader(const struct wire_header *h)
     return h->kind == WIRE_REQUEST && h->type != MSG_STATUS && d && d->right != RIGHT_SERVERS && d->right != RIGHT_ADMIN;
 }
 
+/* Without a state it cannot judge: the asker goes on to another member, or waits. */
+static void reply_no_leader(struct meta_server *s, uint64_t peer, const struct wire_header *h)
+{
+    server_reply(s, peer, h->id, h->type, -TC_E_NOT_LEADER, &leader_msg_schema, &(struct leader_msg){0});
+}
+
 static void refuse_plain(struct meta_server *s, uint64_t peer, const struct wire_header *h, const struct env_sender *who)
 {
     uint64_t now = env_now(s->env);
     char address[46];
 
     if (!state_known(s) && asks_leader(h)) { /* others may be let in without a key: a new member must not end a mount */
-        server_reply(s, peer, h->id, h->type, -TC_E_NOT_LEADER, &leader_msg_schema, &(struct leader_msg){0});
+        reply_no_leader(s, peer, h);
         return;
     }
     if (!s->keys.stranger_at || now - s->keys.stranger_at >= STRANGER_NS) {
@@ -87,7 +93,7 @@ bool keys_admit(struct meta_server *s, uint64_t peer, const struct wire_header *
         if (server_ready(s) && r.known)
             env_refuse(s->port, peer, text);
         else if (h->kind == WIRE_REQUEST && !r.known) /* it may lead, and load a dump that has this key */
-            server_reply(s, peer, h->id, h->type, -TC_E_NOT_LEADER, &leader_msg_schema, &(struct leader_msg){0});
+            reply_no_leader(s, peer, h);
         else if (h->kind == WIRE_REQUEST)
             server_reply_not_leader(s, peer, h->id, h->type);
     }
@@ -551,15 +557,17 @@ static bool change_plaintext(struct meta_server *s, const struct request *q, str
         return false;
     }
     if (req->plaintext > l->plaintext && !req->force) {
+        uint32_t away = member_away(s);
+
         plain_servers(s, text, sizeof text);
         plain_mounts(s, req->plaintext, text, sizeof text);
         if (text[0]) {
             refuse(s, q, -TC_E_BUSY, "Refused: in plaintext are %s. --force cuts them off", text);
             return false;
         }
-        if (member_away(s)) {
+        if (away) {
             refuse(s, q, -TC_E_BUSY, "Refused: metadata member %u does not answer, and would let in strangers until it hears of this. "
-                   "Start it first, or say --force", member_away(s));
+                   "Start it first, or say --force", away);
             return false;
         }
     }
