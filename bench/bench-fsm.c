@@ -11,7 +11,7 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
-#include "meta/fsm/below.h"
+#include "meta/quota/quota.h"
 #include "unit/fsm-world.h"
 
 static struct cmd_level cmd = {.level = LEVEL_NOW};

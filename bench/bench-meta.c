@@ -24,8 +24,8 @@
 #include <unistd.h>
 
 #include "client/client.h"
-#include "common/cli.h"
-#include "common/os_env.h"
+#include "common/config/cli.h"
+#include "common/env/os_env.h"
 
 enum phase { MKDIR, CREATE, LOOKUP, READDIR, RENAME, UNLINK, RMDIR, PHASES };
 

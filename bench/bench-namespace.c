@@ -20,7 +20,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "common/schema.h"
+#include "common/wire/schema.h"
 #include "namespace.h"
 
 #define PER_DIR NAMESPACE_PER_DIR

@@ -14,8 +14,8 @@
 #include <unistd.h>
 #include <xxhash.h>
 
-#include "common/log.h"
-#include "common/os_env.h"
+#include "common/base/log.h"
+#include "common/env/os_env.h"
 #include "storage-world.h"
 
 #define WINDOW_MAX 64

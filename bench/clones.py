@@ -7,16 +7,12 @@
 Each row does both in turn, in every round. It prints the medians in milliseconds, and their ratio. Copies are timed until they are
 synced. A plain copy is `cp --reflink=never`.
 """
-import argparse
 import itertools
 import os
 import statistics
-import sys
-import tempfile
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', 'integration'))
-import cluster as cl  # noqa: E402
+from harness import cl, keep_data_in, parser
 
 SMALL_FILES = 100
 NUMBERS = itertools.count()
@@ -39,14 +35,13 @@ def row(what: str, top: str, rounds: int, plain: str, shared: str) -> None:
 
 
 def main() -> None:
-    p = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    p.add_argument('--data', default=tempfile.gettempdir())
+    p = parser(__doc__)
     p.add_argument('--mib', type=int, default=1024)
-    p.add_argument('--tree', default='/usr/include', type=os.path.abspath)
+    p.add_argument('--tree', default='/usr/include')
     p.add_argument('--rounds', type=int, default=3)
     a = p.parse_args()
-    os.environ['TMPDIR'] = tempfile.tempdir = a.data
-    os.environ['TREE'], os.environ['TERCET'] = a.tree, cl.program('tercet')
+    keep_data_in(a.data)
+    os.environ['TREE'], os.environ['TERCET'] = os.path.abspath(a.tree), cl.program('tercet')
     copy = 'cp -r --reflink=%s source NEW && find NEW -type f -exec sync {} +'
     with cl.Cluster(3, 3, keys=False, trash=False) as c:
         top = c.start().mount().path

@@ -6,110 +6,79 @@ operation the processor time and the context switches of mount, stores and membe
 
   compare.py [--data DIR] [--rounds N] [--work seq,append,rread,sqlite,mail] LABEL=BUILD[:MOUNT-OPTIONS]...
 """
-import argparse
 import contextlib
 import mmap
 import os
 import random
-import sqlite3
 import statistics
-import sys
 import tempfile
 import time
+from collections.abc import Callable
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', 'integration'))
-import cluster as cl  # noqa: E402
+from fsops import MIB, create, repeat, sqlite_table, synced_log, write_file
+from harness import cl, cpu_of, keep_data_in, parser, pid_of
 
-MIB = 1 << 20
-TICK = os.sysconf('SC_CLK_TCK')
+Work = Callable[[str, float], int]
 
 
-def usage(daemons):
+def usage(daemons: list[cl.Daemon]) -> tuple[float, int]:
     """Microseconds of processor time, and context switches."""
-    cpu = switches = 0
+    switches = 0
     for d in daemons:
-        proc = '/proc/%d' % (isinstance(d, cl.Mount) and d.served_by() or d.proc.pid)  # 0.1.0 has no supervisor
-        with open(proc + '/stat') as f:
-            fields = f.read().rsplit(')', 1)[1].split()
-        cpu += (int(fields[11]) + int(fields[12])) * 1e6 / TICK
+        proc = '/proc/%d' % pid_of(d)
         for task in os.listdir(proc + '/task'):
             with open('%s/task/%s/status' % (proc, task)) as f:
                 switches += sum(int(line.split()[1]) for line in f if 'ctxt_switches' in line)
-    return cpu, switches
+    return cpu_of(daemons) * 1e6, switches
 
 
-def write_file(path, mib):
-    blocks = [random.randbytes(MIB) for _ in range(4)]
-    with open(path, 'wb', buffering=0) as f:
-        for i in range(mib):
-            f.write(blocks[i % 4])
-        os.fsync(f.fileno())
-
-
-def seq(path, seconds):
+def seq(path: str, seconds: float) -> int:
     """256 MiB in sequence, then fsync; operations are MiB."""
     write_file(path + '/seq', 256)
     return 256
 
 
-def append(path, seconds):
+def append(path: str, seconds: float) -> int:
     """200 bytes appended, then fsync."""
-    n, end, record = 0, time.perf_counter() + seconds, random.randbytes(200)
-    with open(path + '/log', 'ab', buffering=0) as f:
-        while time.perf_counter() < end:
-            f.write(record)
-            os.fsync(f.fileno())
-            n += 1
-    return n
+    record = random.randbytes(200)
+    with synced_log(path + '/log') as write:
+        return repeat(seconds, lambda _: write(record))
 
 
-def rread(path, seconds):
+def rread(path: str, seconds: float) -> int:
     """4 KiB read past the mount's page cache, at random places of 256 MiB, one at a time."""
     if not os.path.exists(path + '/rread'):
         write_file(path + '/rread', 256)
         return rread(path, seconds) and 0
-    fd, n, buf = os.open(path + '/rread', os.O_RDONLY | os.O_DIRECT), 0, mmap.mmap(-1, 4096)
-    end = time.perf_counter() + seconds
-    while time.perf_counter() < end:
-        os.preadv(fd, [buf], random.randrange(256 * MIB // 4096) * 4096)
-        n += 1
+    fd, buf = os.open(path + '/rread', os.O_RDONLY | os.O_DIRECT), mmap.mmap(-1, 4096)
+    n = repeat(seconds, lambda _: os.preadv(fd, [buf], random.randrange(256 * MIB // 4096) * 4096))
     os.close(fd)
     return n
 
 
-def sqlite(path, seconds):
+def sqlite(path: str, seconds: float) -> int:
     """Transactions that insert one row."""
-    db, n, end = sqlite3.connect(path + '/db', isolation_level=None), 0, time.perf_counter() + seconds
-    db.execute('CREATE TABLE IF NOT EXISTS t (a INTEGER PRIMARY KEY, b TEXT)')
-    while time.perf_counter() < end:
-        db.execute('INSERT INTO t (b) VALUES (?)', ('x' * 100,))
-        n += 1
-    db.close()
-    return n
+    with sqlite_table(path + '/db') as insert:
+        return repeat(seconds, insert)
 
 
-def mail(path, seconds):
+def mail(path: str, seconds: float) -> int:
     """A file of 4 KiB is made, written and synced."""
-    d, n, end, text = tempfile.mkdtemp(dir=path), 0, time.perf_counter() + seconds, random.randbytes(4096)
-    while time.perf_counter() < end:
-        with open('%s/%d' % (d, n), 'wb', buffering=0) as f:
-            f.write(text)
-            os.fsync(f.fileno())
-        n += 1
-    return n
+    d, text = tempfile.mkdtemp(dir=path), random.randbytes(4096)
+    return repeat(seconds, lambda n: create(['%s/%d' % (d, n)], text, sync=True))
 
 
-def measure(c, work, seconds):
+def measure(c: cl.Cluster, work: Work, seconds: float) -> list[float]:
     groups = c.parts
     before, begun = [usage(g) for g in groups], time.perf_counter()
     n = work(c.mounts[0].path, seconds)
     took, after = time.perf_counter() - begun, [usage(g) for g in groups]
     if not n:
-        return None
+        return []
     return [n / took] + [(a[k] - b[k]) / n for k in (0, 1) for a, b in zip(after, before)]
 
 
-def start(stack, what):
+def start(stack: contextlib.ExitStack, what: str) -> cl.Cluster:
     build, _, options = what.partition(':')
     cl.BUILD = os.path.abspath(build)
     c = stack.enter_context(cl.Cluster(3, 3, keys=False))  # the other filesystems do not encrypt either
@@ -120,8 +89,9 @@ def start(stack, what):
     return c
 
 
-def compare(clusters, name, rounds, seconds):
-    work, results = globals()[name], {label: [] for label in clusters}
+def compare(clusters: dict[str, cl.Cluster], name: str, rounds: int, seconds: float) -> None:
+    work = globals()[name]
+    results: dict[str, list[list[float]]] = {label: [] for label in clusters}
     for i in range(rounds + 1):  # the first does not count
         for label in list(clusters)[::1 if i % 2 else -1]:
             r = measure(clusters[label], work, seconds)
@@ -135,15 +105,14 @@ def compare(clusters, name, rounds, seconds):
               (name, label, m[0], ratio, *m[1:]), flush=True)
 
 
-def main():
-    p = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    p.add_argument('--data', default=tempfile.gettempdir())
+def main() -> None:
+    p = parser(__doc__)
     p.add_argument('--rounds', type=int, default=7)
     p.add_argument('--seconds', type=float, default=2)
     p.add_argument('--work', default='seq,append,rread,sqlite,mail')
     p.add_argument('builds', nargs='+', metavar='LABEL=BUILD')
     a = p.parse_args()
-    os.environ['TMPDIR'] = tempfile.tempdir = a.data
+    keep_data_in(a.data)
     with contextlib.ExitStack() as stack:
         clusters = {label: start(stack, what) for label, what in (b.split('=', 1) for b in a.builds)}
         for name in a.work.split(','):

@@ -14,42 +14,20 @@ and the mount. --only chooses cases by their names.
 """
 import argparse, functools, json, os, random, statistics, subprocess, sys, tempfile, time
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path.insert(0, os.path.join(HERE, '..', 'tests', 'integration'))
-import cluster as cl
+from fsops import MIB, drop_cache, read_file, seconds as timed, write_file
+from harness import cl, cpu_of, keep_data_in
 
-MIB = 1 << 20
 TURN_S, TURNS_MIN = 0.02, 8  # short, so that both clusters meet the same machine; a sequential turn is the whole file
 SETTLE_S = 2.5  # a mount that has just written still holds its lease to write, and reads in another way
 
 
-def cpu_of(procs):
-    """Seconds of processor time that the processes have used."""
-    pids = (p.served_by() if isinstance(p, cl.Mount) else p.proc.pid for p in procs)
-    return sum(time.clock_gettime(~pid << 3 | 2) for pid in pids)  # the number that clock_getcpuclockid() gives
-
-
 def sequential_write(path, size):
-    block = random.randbytes(MIB)
-    fd = os.open(path + '/seq', os.O_WRONLY | os.O_CREAT | os.O_TRUNC)
-    start = time.perf_counter()
-    for _ in range(size):
-        os.write(fd, block)
-    os.fsync(fd)
-    took = time.perf_counter() - start
-    os.close(fd)
-    return size / took, 'MiB/s', size
+    return size / timed(write_file, path + '/seq', size), 'MiB/s', size
 
 
 def sequential_read(path, size):
-    fd = os.open(path + '/seq', os.O_RDONLY)
-    os.posix_fadvise(fd, 0, 0, os.POSIX_FADV_DONTNEED)
-    start = time.perf_counter()
-    while os.read(fd, MIB):
-        pass
-    took = time.perf_counter() - start
-    os.close(fd)
-    return size / took, 'MiB/s', size
+    drop_cache(path + '/seq')
+    return size / timed(read_file, path + '/seq', size), 'MiB/s', size
 
 
 @functools.cache
@@ -113,7 +91,7 @@ def cases(size, seconds):
 
 
 def measure(where, n, size, seconds, out):
-    os.environ['TMPDIR'] = tempfile.tempdir = where
+    keep_data_in(where)
     extra = '' if n == 3 else '[cluster]\nname=one\nn=1\nw=1\nr=1\n'
     local = tempfile.mkdtemp(dir=where)
     with cl.Cluster(1, n, keys=False, trash=False) as c:
@@ -168,7 +146,7 @@ def median_within(values):
 
 
 def price_of_keys(where, a, out):
-    os.environ['TMPDIR'] = tempfile.tempdir = where
+    keep_data_in(where)
     with cl.Cluster(1, 3, keys=False, trash=False) as plain, cl.Cluster(1, 3, trash=False) as keyed:
         runs = []
         for c in (plain, keyed):

@@ -14,8 +14,8 @@
 #include <unistd.h>
 #include <zmq.h>
 
-#include "common/os_env.h"
-#include "common/own_key.h"
+#include "common/auth/own_key.h"
+#include "common/env/os_env.h"
 
 static struct env *env;
 static struct net_port *port;

@@ -30,29 +30,16 @@ import time
 from collections.abc import Callable
 from typing import Any
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path.insert(0, os.path.join(HERE, '..', 'tests', 'integration'))
-import cluster as cl  # type: ignore[import]  # noqa: E402
+from harness import cl, cpu_seconds, memory_mib
 
 FILES_PER_DIRECTORY = 1000
 WRITERS = 4
 DEFAULT_LIMITS_MIB = {'memory_max': 512, 'client_memory_max': 256}
 
 
-def peak_mib(pid: int) -> float:
-    with open(f'/proc/{pid}/status') as f:
-        return next(int(line.split()[1]) for line in f if line.startswith('VmHWM:')) / 1024
-
-
 def reset_peak(pid: int) -> None:
     with open(f'/proc/{pid}/clear_refs', 'w') as f:
         f.write('5')
-
-
-def cpu_seconds(pid: int) -> float:
-    with open(f'/proc/{pid}/stat') as f:
-        fields = f.read().rpartition(')')[2].split()
-    return (int(fields[11]) + int(fields[12])) / os.sysconf('SC_CLK_TCK')
 
 
 def fill_directory(path: str, files: int, size: int, xattr: int) -> None:
@@ -99,7 +86,7 @@ class Benchmark:
         work()
         cells, cpu = [], 0.0
         for name, pid in self.processes().items():
-            peak, used = peak_mib(pid), cpu_seconds(pid)
+            peak, used = memory_mib(pid, 'VmHWM'), cpu_seconds(pid)
             reset_peak(pid)
             cpu += used - self.cpu_before.get(pid, 0)
             self.cpu_before[pid] = used

@@ -6,16 +6,18 @@ one fdatasync and one round trip.
   tools/bench-meta [--data DIR] [--clients 1,4,8] [--depth 1,16] [--ops N] [--json]
 
 Starts a cluster of its own under --data (default: $TMPDIR or /tmp) with tools/quickstart, without a mount: the
-clients are the client library itself (tests/bench/bench-meta.c), a process each, each in a directory of its own. A
+clients are the client library itself (bench/bench-meta.c), a process each, each in a directory of its own. A
 mutation cannot be faster than one round trip and one fdatasync of the leader's and a follower's journal side by side;
 "of limit" is that sum divided by the measured median, for one operation at a time: 1.00 would be perfect. But here three members
 sync the same disk at the same moment, and the way has two round trips, client to leader and leader to follower: "of way" counts these.
 """
 import argparse, json, os, shutil, signal, statistics, subprocess, sys, tempfile, threading, time
 
+from harness import meta_endpoints
+
 HERE = os.path.dirname(os.path.abspath(__file__))
 BUILD = os.environ.get('TERCET_BUILD') or os.path.join(HERE, '..', 'build')
-BENCH = os.path.join(BUILD, 'tests', 'bench')
+BENCH = os.path.join(BUILD, 'bench')
 
 
 def die(text):
@@ -95,13 +97,6 @@ def leader(data):
         return int(f.read())
 
 
-def endpoints(data):
-    with open(os.path.join(data, 'tercet.conf')) as f:
-        text = f.read()
-    return [line.split('=')[1].strip() for part in text.split('[')[1:] if part.startswith('meta.')
-            for line in part.splitlines() if line.split('=')[0].strip() == 'endpoint']
-
-
 def main():
     p = argparse.ArgumentParser(prog='bench-meta', description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     p.add_argument('--data', default=os.environ.get('TMPDIR', '/tmp'))
@@ -113,7 +108,7 @@ def main():
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # so that everything is undone
     work = tempfile.mkdtemp(prefix='tercet-bench-', dir=args.data)
     data = os.path.join(work, 'data')
-    quickstart = [os.path.join(HERE, 'quickstart')]
+    quickstart = [os.path.join(HERE, '..', 'tools', 'quickstart')]
     where = ['--data', data, '--mount', os.path.join(work, 'mnt')]
     rows = []
     try:
@@ -123,7 +118,7 @@ def main():
         for clients in args.clients.split(','):
             for depth in args.depth.split(','):
                 out = run(os.path.join(BENCH, 'bench-meta'), '--clients=' + clients, '--depth=' + depth,
-                          '--ops=%d' % max(1, args.ops // int(clients)), '--pid=%d' % pid, *endpoints(data))
+                          '--ops=%d' % max(1, args.ops // int(clients)), '--pid=%d' % pid, *meta_endpoints(data + '/tercet.conf'))
                 rows += [json.loads(line) for line in out.splitlines()]
     finally:
         subprocess.run(quickstart + ['destroy'] + where, capture_output=True)

@@ -24,8 +24,7 @@ import time
 from collections.abc import Callable, Iterator
 from multiprocessing.connection import Connection
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', 'integration'))
-import cluster as cl  # noqa: E402
+from harness import cl, keep_data_in, parser
 
 PER_DIRECTORY = 1000
 SLICE = 250  # directories
@@ -129,8 +128,7 @@ def measure(conf: str, n: str, *tops: str) -> None:
 
 
 def main() -> None:
-    p = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    p.add_argument('--data', default=tempfile.gettempdir())
+    p = parser(__doc__)
     p.add_argument('--files', type=int, default=1000000)
     p.add_argument('--snapshots', type=int, default=20)
     p.add_argument('--under', type=shlex.split, default=[])
@@ -143,7 +141,7 @@ def main() -> None:
 
     def step(*args: object) -> None:
         subprocess.run([*a.under, sys.executable, __file__, '--step', *map(str, args)], check=True)
-    os.environ['TMPDIR'] = tempfile.tempdir = a.data
+    keep_data_in(a.data)
     with cl.Cluster(3, 3, keys=False, trash=False) as c:
         c.start()
         tops = [c.mount(name).path + '/tree' for name in 'ab']

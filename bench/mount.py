@@ -23,7 +23,8 @@ it is not installed that column is missing.
 import argparse, glob, gzip, json, os, shutil, signal, statistics, subprocess, sys, tempfile, time
 
 sys.dont_write_bytecode = True
-from bench_workloads import WORKLOADS, Failed, Sizes, Target, gather
+from fsops import Failed, gather
+from mount_workloads import WORKLOADS, Sizes, Target
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 EXAMPLES = '/usr/share/doc/libfuse3-dev/examples'
@@ -95,7 +96,7 @@ class Cluster:
         self.quickstart('start')
 
     def quickstart(self, verb):
-        r = subprocess.run([os.path.join(HERE, 'quickstart'), verb, '--data', os.path.join(self.dir, 'data'),
+        r = subprocess.run([os.path.join(HERE, '..', 'tools', 'quickstart'), verb, '--data', os.path.join(self.dir, 'data'),
                             '--mount', self.mnt], capture_output=True, text=True)
         if r.returncode:
             die('quickstart %s: %s' % (verb, (r.stderr or r.stdout).strip()[-500:]))

@@ -13,11 +13,9 @@ With --behind programs that change many names run on two mounts, one of them wit
 of each counts.
 """
 import argparse
-import contextlib
 import json
 import os
 import shutil
-import sqlite3
 import subprocess
 import sys
 import tempfile
@@ -26,37 +24,13 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path.insert(0, os.path.join(HERE, '..', 'tests', 'integration'))
-import cluster as cl  # type: ignore[import]  # noqa: E402
-
-
-def cpu(p: cl.Daemon) -> float:
-    """Microseconds of processor time that its threads have used."""
-    used = 0
-    for thread in os.listdir('/proc/%d/task' % p.proc.pid):
-        with open('/proc/%d/task/%s/schedstat' % (p.proc.pid, thread)) as f:
-            used += int(f.read().split()[0])
-    return used / 1000
+from fsops import create, each, run, seconds, sqlite_transactions
+from harness import cl, cpu_of, keep_data_in, meta_endpoints, parser
 
 
 def fill(c: cl.Cluster, name: str, size: int) -> None:
     """Many at once, which a mount does not do in one directory."""
-    with open(c.conf) as f:
-        metas = [part for part in f.read().split('[') if part.startswith('meta.')]
-    ends = [line.split('=')[1].strip() for part in metas for line in part.splitlines() if line.startswith('endpoint')]
-    subprocess.run([os.path.join(cl.BUILD, 'tests', 'bench', 'bench-meta'), '--fill=' + name, '--depth=128', '--ops=%d' % size, *ends],
-                   check=True, stdout=subprocess.DEVNULL)
-
-
-def remove(path: str, names: list[str]) -> None:
-    for name in names:
-        os.unlink(os.path.join(path, name))
-
-
-def make(path: str, names: list[str]) -> None:
-    for name in names:
-        os.close(os.open(os.path.join(path, name), os.O_CREAT | os.O_WRONLY))
+    run([os.path.join(cl.BUILD, 'bench', 'bench-meta'), '--fill=' + name, '--depth=128', '--ops=%d' % size, *meta_endpoints(c.conf)])
 
 
 def look(path: str) -> None:
@@ -72,7 +46,7 @@ def together(top: str, directories: int, ops: int) -> float:
         os.mkdir(path)
     start = time.perf_counter()
     with ThreadPoolExecutor(8) as pool:
-        list(pool.map(lambda i: make(paths[i % directories], ['%d-%d' % (i, k) for k in range(ops // 8)]), range(8)))
+        list(pool.map(lambda i: create('%s/%d-%d' % (paths[i % directories], i, k) for k in range(ops // 8)), range(8)))
     return ops // 8 * 8 / (time.perf_counter() - start)
 
 
@@ -85,10 +59,6 @@ def source(path: str, files: int) -> None:
             f.write(os.urandom(512) * (2 + i % 23))
 
 
-def run(*args: str) -> None:
-    subprocess.run(args, check=True, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
-
-
 def creates(path: str, processes: int, files: int) -> None:
     """Files of 4 KiB, each process in a directory of its own."""
     code = ('import os,sys\nos.mkdir(sys.argv[1])\nfor i in range(int(sys.argv[2])):\n'
@@ -98,33 +68,19 @@ def creates(path: str, processes: int, files: int) -> None:
         raise RuntimeError('a process that makes files has failed')
 
 
-def transactions(path: str, n: int) -> None:
-    with contextlib.closing(sqlite3.connect(os.path.join(path, 'db'))) as db:
-        db.execute('create table t (i)')
-        for i in range(n):
-            db.execute('insert into t values (?)', (i,))
-            db.commit()
-
-
 def programs(top: str, local: str, files: int) -> dict[str, float]:
     """Seconds that each takes, in a directory of its own."""
     took = {}
 
     def timed(what: str, fn: Callable[[], object]) -> None:
-        start = time.perf_counter()
-        fn()
-        took[what] = time.perf_counter() - start
-
-    def each(what: Callable[[str], object], names: list[str]) -> None:
-        for name in names:
-            what(name)
+        took[what] = seconds(fn)
 
     os.mkdir(top)
-    timed('cp -a', lambda: run('cp', '-a', local, top + '/copy'))
-    timed('tar x', lambda: run('tar', 'xf', local + '.tar', '-C', top))
-    timed('rm -rf', lambda: run('rm', '-rf', top + '/copy'))
-    run('git', 'init', '-q', top + '/tree')
-    timed('git add', lambda: run('git', '-C', top + '/tree', 'add', '.'))
+    timed('cp -a', lambda: run(['cp', '-a', local, top + '/copy']))
+    timed('tar x', lambda: run(['tar', 'xf', local + '.tar', '-C', top]))
+    timed('rm -rf', lambda: run(['rm', '-rf', top + '/copy']))
+    run(['git', 'init', '-q', top + '/tree'])
+    timed('git add', lambda: run(['git', '-C', top + '/tree', 'add', '.']))
     os.mkdir(top + '/one')
     timed('create, 1 process', lambda: creates(top + '/one', 1, files))
     os.mkdir(top + '/eight')
@@ -132,7 +88,7 @@ def programs(top: str, local: str, files: int) -> dict[str, float]:
     made = ['%s/one/p0/%d' % (top, i) for i in range(files)]
     timed('rename', lambda: each(lambda n: os.rename(n, n + 'x'), made))
     timed('unlink', lambda: each(lambda n: os.unlink(n + 'x'), made))
-    timed('sqlite transactions', lambda: transactions(top, 200))
+    took['sqlite transactions'] = sqlite_transactions(top + '/db', 200)
     return took
 
 
@@ -140,7 +96,7 @@ def behind(args: argparse.Namespace) -> int:
     best: dict[str, dict[str, float]] = {'today': {}, 'behind': {}}
     with cl.Cluster(keys=False, trash=False) as c, tempfile.TemporaryDirectory() as local:
         source(local + '/tree', args.files)
-        run('tar', 'cf', local + '/tree.tar', '-C', local, 'tree')
+        run(['tar', 'cf', local + '/tree.tar', '-C', local, 'tree'])
         c.start()
         mounts = {'today': c.mount('today', 'names=synced'), 'behind': c.mount('behind', 'names=behind')}
         for n in range(args.rounds):
@@ -161,8 +117,7 @@ def behind(args: argparse.Namespace) -> int:
 
 
 def main() -> int:
-    p = argparse.ArgumentParser(description=(__doc__ or '').split('\n')[0])
-    p.add_argument('--data', default=os.environ.get('TMPDIR', '/tmp'), metavar='DIR')
+    p = parser(__doc__)
     p.add_argument('--sizes', default='1000,100000', metavar='N,N')
     p.add_argument('--ops', type=int, default=500, metavar='N')
     p.add_argument('--json', action='store_true')
@@ -170,7 +125,7 @@ def main() -> int:
     p.add_argument('--files', type=int, default=2000, metavar='N')
     p.add_argument('--rounds', type=int, default=2, metavar='N')
     args = p.parse_args()
-    os.environ['TMPDIR'] = tempfile.tempdir = args.data
+    keep_data_in(args.data)
     if args.behind:
         return behind(args)
     rows: list[dict[str, Any]] = []
@@ -180,16 +135,15 @@ def main() -> int:
         for size in map(int, args.sizes.split(',')):
             path = os.path.join(m.path, 'd%d' % size)
             fill(c, os.path.basename(path), size)
-            some = ['f%d' % i for i in range(size - min(args.ops, size // 2), size)]
+            some = ['%s/f%d' % (path, i) for i in range(size - min(args.ops, size // 2), size)]
             steps: list[tuple[str, int, Callable[[], object]]] = [
                 ('list', size, lambda: look(path)), ('list again', size, lambda: look(path)),
-                ('unlink', len(some), lambda: remove(path, some)), ('create', len(some), lambda: make(path, some))]
+                ('unlink', len(some), lambda: each(os.unlink, some)), ('create', len(some), lambda: create(some))]
             for what, n, fn in steps:
-                before, start = (cpu(m), cpu(leader)), time.perf_counter()
-                fn()
-                took = time.perf_counter() - start
-                rows.append({'what': what, 'files': size, 'us': took * 1e6 / n, 'mount_us': (cpu(m) - before[0]) / n,
-                             'leader_us': (cpu(leader) - before[1]) / n})
+                before = cpu_of([m]), cpu_of([leader])
+                took = seconds(fn)
+                rows.append({'what': what, 'files': size, 'us': took * 1e6 / n, 'mount_us': (cpu_of([m]) - before[0]) * 1e6 / n,
+                             'leader_us': (cpu_of([leader]) - before[1]) * 1e6 / n})
         at_once = [together(os.path.join(m.path, 'together%d' % n), n, args.ops) for n in (1, 8)]
         m.umount()
     if args.json:

@@ -14,8 +14,8 @@
 #include <sys/prctl.h>
 #include <unistd.h>
 
-#include "common/os_env.h"
-#include "common/schema.h"
+#include "common/env/os_env.h"
+#include "common/wire/schema.h"
 
 #define ROUNDS 20000u /* of each kind */
 

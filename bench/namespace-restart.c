@@ -15,9 +15,9 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "common/journal.h"
-#include "common/os_env.h"
-#include "common/schema.h"
+#include "common/env/os_env.h"
+#include "common/store/journal.h"
+#include "common/wire/schema.h"
 #include "meta/replica/replica.h"
 #include "meta/replica/replica_disk.h"
 

@@ -5,39 +5,33 @@ threads slept for one operation, how much processor time they took, and in what 
 
   where.py [--data DIR] [--work create,append,rread,large,sqlite] [--seconds N] [--behind]
 """
-import argparse
 import collections
 import os
 import shutil
 import subprocess
-import sys
 import tempfile
-import time
 
-sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
-import compare  # noqa: E402
+import compare
+import fsops
+from harness import cl, keep_data_in, parser, pid_of
 
-cl = compare.cl
 NETWORK = ('tcp', 'inet', 'sock', 'skb', 'net', 'ip_', 'dev_', 'loopback', 'qdisc')
 SLEEP = ('epoll', 'eventfd', 'schedule', 'futex', 'poll', 'wake', 'idle', 'irq', 'switch')
 
 
-def create(path, seconds):
+def create(path: str, seconds: float) -> int:
     """Files, one after the other."""
-    n, end, top = 0, time.perf_counter() + seconds, tempfile.mkdtemp(dir=path)
-    while time.perf_counter() < end:
-        os.close(os.open('%s/%d' % (top, n), os.O_CREAT | os.O_WRONLY))
-        n += 1
-    return n
+    top = tempfile.mkdtemp(dir=path)
+    return fsops.repeat(seconds, lambda n: fsops.create(['%s/%d' % (top, n)]))
 
 
-def large(path, seconds):
+def large(path: str, seconds: float) -> int:
     """32 MiB in sequence, then fsync; operations are MiB."""
-    compare.write_file(path + '/large', 32)
+    fsops.write_file(path + '/large', 32)
     return 32
 
 
-def threads(pid):
+def threads(pid: int) -> dict[str, tuple[str, int, float]]:
     """Of each thread: its name, sleeps, microseconds."""
     found = {}
     for task in os.listdir('/proc/%d/task' % pid):
@@ -48,7 +42,7 @@ def threads(pid):
     return found
 
 
-def kind(symbol, dso):
+def kind(symbol: str, dso: str) -> str:
     if 'zmq' in dso:
         return 'libzmq'
     if 'tercet' in dso:
@@ -62,23 +56,23 @@ def kind(symbol, dso):
     return 'sleeping and waking' if any(part in symbol for part in SLEEP) else 'other kernel'
 
 
-def shares(data):
+def shares(data: str) -> str:
     """What the samples of a perf file were in, in percent."""
     p = subprocess.run(['perf', 'report', '-i', data, '--no-children', '--sort=sym,dso', '--stdio', '-F', 'overhead,sym,dso', '-t', ';'],
                        capture_output=True, text=True)
-    found = collections.Counter()
+    found: dict[str, float] = collections.defaultdict(float)
     for line in p.stdout.splitlines():
         part = line.split(';')
         if len(part) == 3 and part[0].strip().endswith('%'):
             found[kind(part[1], part[2])] += float(part[0].strip().rstrip('%'))
-    return ', '.join('%s %.0f%%' % row for row in found.most_common(5))
+    return ', '.join('%s %.0f%%' % row for row in sorted(found.items(), key=lambda row: -row[1])[:5])
 
 
-def look(c, name, seconds, scratch):
+def look(c: cl.Cluster, name: str, seconds: float, scratch: str) -> None:
     work = globals().get(name) or getattr(compare, name)
     path = c.mounts[0].path
     leader = c.leader()
-    who = {'mount': c.mounts[0].served_by() or c.mounts[0].proc.pid, 'leader': c.daemons[leader].proc.pid,
+    who = {'mount': pid_of(c.mounts[0]), 'leader': c.daemons[leader].proc.pid,
            'a follower': next(d.proc.pid for n, d in c.daemons.items() if n.startswith('meta') and n != leader),
            'a store': c.daemons['storage-1'].proc.pid}
     while not work(path, seconds):
@@ -94,7 +88,7 @@ def look(c, name, seconds, scratch):
         work(path, 0.5)
     print('%s: %d operations' % (name, n))
     for w in who:
-        sums = collections.Counter()
+        sums: dict[tuple[str, str], float] = collections.defaultdict(float)
         for task, (thread, slept, used) in after[w].items():
             was = before[w].get(task, (thread, 0, 0))
             sums[thread, 'slept'] += slept - was[1]
@@ -104,14 +98,13 @@ def look(c, name, seconds, scratch):
                shares('%s/%s' % (scratch, w)) if perfs else 'no perf here'), flush=True)
 
 
-def main():
-    p = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    p.add_argument('--data', default=tempfile.gettempdir())
+def main() -> None:
+    p = parser(__doc__)
     p.add_argument('--work', default='create,append,rread,large')
     p.add_argument('--seconds', type=float, default=3)
     p.add_argument('--behind', action='store_true', help='the mount has names=behind')
     a = p.parse_args()
-    os.environ['TMPDIR'] = tempfile.tempdir = a.data
+    keep_data_in(a.data)
     with tempfile.TemporaryDirectory() as scratch, cl.Cluster(3, 3, keys=False, trash=False) as c:
         c.start().mount(options='names=behind' if a.behind else '')
         c.wait_healthy()

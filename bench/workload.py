@@ -14,133 +14,70 @@ every phase.  A phase that runs past its limit is killed; the figures it had
 already produced are kept and the rest read "timed out".
 MB = 10^6 bytes.  ops/s and files/s count completed calls over wall-clock time.
 """
-import argparse, json, math, mmap, os, select, shutil, signal
+import argparse, json, math, mmap, os, select, signal
 import subprocess, sys, tempfile, time, traceback
+from collections.abc import Callable, Iterable
+from typing import Any
 
-MIB = 1 << 20
-A = None            # parsed arguments
-OUT = None          # pipe to the parent inside a phase
+from fsops import MIB, create, each, gather, read_file, run, seconds, sqlite_transactions, synced_log, together, write_file
+
+A = argparse.Namespace()
+OUT = -1  # pipe to the parent inside a phase
 
 
 # ----------------------------------------------------------------- helpers
-def emit(name, value, unit, **extra):
+def emit(name: str, value: float, unit: str, **extra: object) -> None:
     rec = {"name": name, "value": value, "unit": unit}
     rec.update(extra)
     os.write(OUT, (json.dumps(rec) + "\n").encode())
 
 
-def pct(sorted_values, p):
-    if not sorted_values:
-        return None
+def pct(sorted_values: list[float], p: int) -> float:
     k = min(len(sorted_values) - 1, max(0, math.ceil(p / 100 * len(sorted_values)) - 1))
     return sorted_values[k]
 
 
-def sh(cmd, **kw):
-    return subprocess.run(cmd, shell=isinstance(cmd, str), check=True,
-                          stdout=kw.pop("stdout", subprocess.DEVNULL), **kw)
-
-
-def make_cold():
+def make_cold() -> None:
     """Forget what client, kernel and (same machine) servers hold in memory."""
     if A.remount_cmd:
-        sh(A.remount_cmd)
+        run(A.remount_cmd)
     if A.drop_cmd:
-        sh(A.drop_cmd)
+        run(A.drop_cmd)
 
 
-def timed(cmd, **kw):
-    t = time.perf_counter()
-    sh(cmd, **kw)
-    return time.perf_counter() - t
+def timed(cmd: str | list[str], env: dict[str, str] | None = None) -> float:
+    return seconds(run, cmd, env)
 
 
-def n(x, low=1):
+def n(x: int, low: int = 1) -> int:
     return max(low, int(round(x * A.scale)))
 
 
-def work(*p):
+def work(*p: str) -> str:
     return os.path.join(A.work, *p)
 
 
-def bigfile():
+def bigfile() -> tuple[str, int]:
     """The big file: made here when the seq phase did not leave one."""
     path, size = work("big"), n(1024) * MIB
     if not os.path.exists(path) or os.path.getsize(path) != size:
-        write_big(path, size)
+        write_file(path, size // MIB)
     return path, size
 
 
-def write_big(path, size):
-    blocks = [os.urandom(MIB) for _ in range(4)]
-    fd = os.open(path, os.O_CREAT | os.O_WRONLY | os.O_TRUNC, 0o644)
-    for i in range(size // MIB):
-        b, off = blocks[i & 3], 0
-        while off < MIB:
-            off += os.write(fd, b[off:] if off else b)
-    t = time.perf_counter()
-    os.fsync(fd)
-    os.close(fd)
-    return time.perf_counter() - t
-
-
-def par(procs, fn):
-    """Run fn(k) in `procs` processes, released together; seconds until the last ends."""
-    r, w = os.pipe()
-    kids = []
-    for k in range(procs):
-        pid = os.fork()
-        if pid == 0:
-            rc = 1
-            try:
-                os.close(w)
-                os.read(r, 1)            # end of file = go
-                fn(k)
-                rc = 0
-            except BaseException:
-                traceback.print_exc()
-            finally:
-                os._exit(rc)
-        kids.append(pid)
-    os.close(r)
-    time.sleep(0.05)
-    t = time.perf_counter()
-    os.close(w)
-    bad = 0
-    for pid in kids:
-        bad += os.waitpid(pid, 0)[1] != 0
-    t = time.perf_counter() - t
-    if bad:
-        raise RuntimeError(f"{bad} of {procs} worker processes failed")
-    return t
-
-
 # ------------------------------------------------------------------ phases
-def ph_seq():
+def ph_seq() -> None:
     path, size = work("big"), n(1024) * MIB
     t = time.perf_counter()
-    fs = write_big(path, size)
+    fs = write_file(path, size // MIB)
     t = time.perf_counter() - t
     emit("seq_write", size / 1e6 / t, "MB/s", fsync_s=round(fs, 3))
-
-    def rd():
-        t = time.perf_counter()
-        fd = os.open(path, os.O_RDONLY)
-        buf, total = bytearray(MIB), 0
-        while True:
-            k = os.readv(fd, [buf])
-            if not k:
-                break
-            total += k
-        os.close(fd)
-        assert total == size, (total, size)
-        return size / 1e6 / (time.perf_counter() - t)
     make_cold()
-    emit("seq_read_cold", rd(), "MB/s")
-    emit("seq_read_warm", rd(), "MB/s")
+    emit("seq_read_cold", size / 1e6 / seconds(read_file, path, size // MIB), "MB/s")
+    emit("seq_read_warm", size / 1e6 / seconds(read_file, path, size // MIB), "MB/s")
 
 
-def can_direct(path):
+def can_direct(path: str) -> bool:
     try:
         fd = os.open(path, os.O_RDONLY | os.O_DIRECT)
     except OSError:
@@ -153,7 +90,7 @@ def can_direct(path):
         os.close(fd)
 
 
-def fio(path, size, *args):
+def fio(path: str, size: int, *args: str) -> tuple[dict[str, Any], float]:
     cmd = ["fio", "--name=j", "--filename=" + path, f"--size={size}", "--bs=4k",
            "--ioengine=psync", "--thread", "--norandommap", "--fallocate=none",
            "--allow_file_create=0", "--group_reporting", "--output-format=json", *args]
@@ -167,13 +104,13 @@ def fio(path, size, *args):
     return json.loads(text[text.index("{"):])["jobs"][0], t
 
 
-def us(job, kind, p):
+def us(job: dict[str, Any], kind: str, p: int) -> float | None:
     v = job[kind]["clat_ns" if kind != "sync" else "lat_ns"].get("percentile", {})
     v = v.get(f"{p}.000000")
     return None if v is None else round(v / 1000, 1)
 
 
-def ph_randread():
+def ph_randread() -> None:
     path, size = bigfile()
     make_cold()
     direct = can_direct(path)
@@ -185,7 +122,7 @@ def ph_randread():
              p99_us=us(j, "read", 99), mode="O_DIRECT" if direct else "buffered")
 
 
-def ph_randwrite():
+def ph_randwrite() -> None:
     path, size = bigfile()
     secs = n(8, 2)
     j, _ = fio(path, size, "--rw=randwrite", "--fsync=1", f"--runtime={secs}", "--time_based",
@@ -199,41 +136,36 @@ def ph_randwrite():
     emit("randwrite_16_endfsync", j["write"]["total_ios"] / t, "IOPS", wall_s=round(t, 2))
 
 
-def ph_small():
+def ph_small() -> None:
     N, D = n(3000, 30), 30
     data = os.urandom(4096)
 
-    def name(root, i):
+    def name(root: str, i: int) -> str:
         return f"{root}/d{i % D:02d}/file-{i:05d}.dat"
 
-    def create(root, idx):
-        for i in idx:
-            fd = os.open(name(root, i), os.O_CREAT | os.O_EXCL | os.O_WRONLY, 0o644)
-            os.write(fd, data)
-            os.close(fd)
+    def fill(root: str, idx: Iterable[int]) -> None:
+        create((name(root, i) for i in idx), data)
 
-    def readall(root, idx):
+    def readall(root: str, idx: Iterable[int]) -> None:
         for i in idx:
             fd = os.open(name(root, i), os.O_RDONLY)
             if len(os.read(fd, 8192)) != 4096:
                 raise RuntimeError("short read of " + name(root, i))
             os.close(fd)
 
-    def stat_all(root):
+    def stat_all(root: str) -> None:
         for i in range(N):
             os.stat(name(root, i))
 
-    def go(fn):
-        t = time.perf_counter()
-        fn()
-        return N / (time.perf_counter() - t)
+    def go(fn: Callable[[], object]) -> float:
+        return N / seconds(fn)
 
     one, eight = work("s1"), work("s8")
     for r in (one, eight):
         for d in range(D):
             os.makedirs(f"{r}/d{d:02d}")
-    emit("create_1p", go(lambda: create(one, range(N))), "files/s", n=N)
-    emit("create_8p", N / par(8, lambda k: create(eight, range(k, N, 8))), "files/s", n=N)
+    emit("create_1p", go(lambda: fill(one, range(N))), "files/s", n=N)
+    emit("create_8p", N / together(8, lambda k: fill(eight, range(k, N, 8))), "files/s", n=N)
     make_cold()
     emit("stat_cold", go(lambda: stat_all(one)), "ops/s")
     emit("stat_warm", go(lambda: stat_all(one)), "ops/s")
@@ -244,50 +176,32 @@ def ph_small():
     emit("read_small_cold", go(lambda: readall(one, range(N))), "files/s")
     emit("read_small_warm", go(lambda: readall(one, range(N))), "files/s")
     make_cold()
-    emit("read_small_8p_cold", N / par(8, lambda k: readall(eight, range(k, N, 8))), "files/s")
-    emit("rename_1p", go(lambda: [os.rename(name(one, i), name(one, i) + ".r")
-                                  for i in range(N)]), "ops/s")
-    emit("unlink_1p", go(lambda: [os.unlink(name(one, i) + ".r") for i in range(N)]), "ops/s")
-    emit("unlink_8p", N / par(8, lambda k: [os.unlink(name(eight, i))
-                                            for i in range(k, N, 8)]), "ops/s")
+    emit("read_small_8p_cold", N / together(8, lambda k: readall(eight, range(k, N, 8))), "files/s")
+    emit("rename_1p", go(lambda: each(lambda path: os.rename(path, path + ".r"), (name(one, i) for i in range(N)))), "ops/s")
+    emit("unlink_1p", go(lambda: each(os.unlink, (name(one, i) + ".r" for i in range(N)))), "ops/s")
+    emit("unlink_8p", N / together(8, lambda k: each(os.unlink, (name(eight, i) for i in range(k, N, 8)))), "ops/s")
 
 
-def ph_append():
-    count, lat = n(1000, 20), []
-    fd = os.open(work("log"), os.O_CREAT | os.O_WRONLY | os.O_APPEND, 0o644)
-    t0 = time.perf_counter()
-    for i in range(count):
-        t = time.perf_counter()
-        os.write(fd, b"%08d %s\n" % (i, b"a line of the application's own log " * 2))
-        os.fsync(fd)
-        lat.append(time.perf_counter() - t)
-    t = time.perf_counter() - t0
-    os.close(fd)
+def ph_append() -> None:
+    count, line = n(1000, 20), b"a line of the application's own log " * 2
+    with synced_log(work("log")) as append:
+        t0 = time.perf_counter()
+        lat = [seconds(append, b"%08d %s\n" % (i, line)) for i in range(count)]
+        t = time.perf_counter() - t0
     lat.sort()
     emit("append_fsync", count / t, "ops/s", p50_us=round(pct(lat, 50) * 1e6, 1),
          p99_us=round(pct(lat, 99) * 1e6, 1))
 
 
-def real_tree(limit):
+def real_tree(limit: int) -> str:
     """A local copy of the first `limit` regular files of --tree (sorted walk)."""
     dst = os.path.join(A.scratch, f"tree{limit}")
     if not os.path.isdir(dst):
-        left = limit
-        for d, dirs, files in os.walk(A.tree):
-            dirs.sort()
-            rel = os.path.relpath(d, A.tree)
-            os.makedirs(os.path.join(dst, rel), exist_ok=True)
-            for f in sorted(files):
-                s = os.path.join(d, f)
-                if os.path.isfile(s) and not os.path.islink(s) and left:
-                    shutil.copy2(s, os.path.join(dst, rel, f))
-                    left -= 1
-            if not left:
-                break
+        gather(A.tree, limit, dst)
     return dst
 
 
-def tree_stats(d):
+def tree_stats(d: str) -> tuple[int, int]:
     c = b = 0
     for r, _, fs in os.walk(d):
         for f in fs:
@@ -296,7 +210,7 @@ def tree_stats(d):
     return c, b
 
 
-def ph_tree():
+def ph_tree() -> None:
     src = real_tree(n(4000, 40))
     c, b = tree_stats(src)
     dst = work("tree")
@@ -310,9 +224,9 @@ def ph_tree():
     emit("tree_rm_rf", timed(["rm", "-rf", dst]), "s")
 
 
-def ph_git():
+def ph_git() -> None:
     src, dst = real_tree(n(2000, 20)), work("repo")
-    sh(["cp", "-a", src, dst])
+    run(["cp", "-a", src, dst])
     env = dict(os.environ, GIT_CONFIG_GLOBAL="/dev/null", GIT_CONFIG_SYSTEM="/dev/null",
                GIT_AUTHOR_NAME="b", GIT_AUTHOR_EMAIL="b@b", GIT_COMMITTER_NAME="b",
                GIT_COMMITTER_EMAIL="b@b")
@@ -323,38 +237,18 @@ def ph_git():
     emit("git_status", timed(g + ["status", "-s"], env=env), "s")
     make_cold()
     emit("git_status_cold", timed(g + ["status", "-s"], env=env), "s")
-    sh(["rm", "-rf", dst])
+    run(["rm", "-rf", dst])
 
 
-def ph_sqlite():
-    import sqlite3
-    count, path = n(300, 10), work("db.sqlite")
-    db = sqlite3.connect(path, isolation_level=None)
-    mode = db.execute("pragma journal_mode=delete").fetchone()[0]
-    db.execute("create table t(id integer primary key, v text)")
-    t = time.perf_counter()
-    for i in range(count):
-        db.execute("begin")
-        db.execute("insert into t(v) values(?)", ("x" * 100,))
-        db.execute("commit")
-    t = time.perf_counter() - t
-    db.close()
-    db = sqlite3.connect(path)
-    assert db.execute("select count(*) from t").fetchone()[0] == count
-    assert db.execute("pragma integrity_check").fetchone()[0] == "ok"
-    db.close()
-    emit("sqlite_tx", count / t, "tx/s", journal=mode)
+def ph_sqlite() -> None:
+    count = n(300, 10)
+    emit("sqlite_tx", count / sqlite_transactions(work("db.sqlite"), count), "tx/s", journal="delete")
 
 
-def ph_large():
+def ph_large() -> None:
     N, d = n(100000, 80), work("large")
-
-    def create(k):
-        for i in range(k, N, 8):
-            os.close(os.open(f"{d}/file-{i:07d}", os.O_CREAT | os.O_EXCL | os.O_WRONLY, 0o644))
-
     os.mkdir(d)
-    emit("large_create_8p", N / par(8, create), "files/s", n=N)
+    emit("large_create_8p", N / together(8, lambda k: create(f"{d}/file-{i:07d}" for i in range(k, N, 8))), "files/s", n=N)
     make_cold()
     emit("large_ls_cold", timed(["ls", "-f", d]), "s")
     make_cold()
@@ -376,14 +270,14 @@ PHASES = {   # name: (function, limit in seconds, figures it must give)
 
 
 # ------------------------------------------------------------------ driver
-def show(rec):
+def show(rec: dict[str, Any]) -> None:
     v = rec["value"]
     v = f"{v:12.2f}" if isinstance(v, (int, float)) else f"{v:>12}"
     extra = "  ".join(f"{k}={x}" for k, x in rec.items() if k not in ("name", "value", "unit"))
     print(f"{rec['name']:<24}{v} {rec['unit']:<8} {extra}", flush=True)
 
 
-def run_phase(name, results):
+def run_phase(name: str, results: dict[str, dict[str, Any]]) -> float:
     global OUT
     fn, limit, figures = PHASES[name]
     limit *= A.limit_factor
@@ -439,7 +333,7 @@ def run_phase(name, results):
     return time.monotonic() - t0
 
 
-def main():
+def main() -> None:
     global A
     ap = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
     ap.add_argument("--dir", required=True)
@@ -465,13 +359,14 @@ def main():
     if any(p in ("tree", "git") for p in chosen):
         real_tree(n(4000, 40)), real_tree(n(2000, 20))
     os.chdir("/")
-    results, took = {}, {}
+    results: dict[str, dict[str, Any]] = {}
+    took: dict[str, float] = {}
     meta = {"label": A.label, "scale": A.scale, "started": time.strftime("%F %T"),
             "cpus": os.cpu_count(), "load_before": os.getloadavg()[0],
             "remount": bool(A.remount_cmd)}
     t0 = time.monotonic()
 
-    def save():
+    def save() -> None:
         meta["total_s"] = round(time.monotonic() - t0, 1)
         with open(A.json + ".tmp", "w") as f:
             json.dump({"meta": meta, "phase_s": took, "results": results}, f, indent=1)

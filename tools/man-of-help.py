@@ -17,7 +17,9 @@ def page(program: str, verb: str) -> str:
     verbs = subprocess.run([program, '--help'], capture_output=True, text=True, check=True).stdout
     version = subprocess.run([program, '--version'], capture_output=True, text=True, check=True).stdout.split()[1]
     short = re.search(r'^  %s +(.*)' % verb, verbs, re.M)
-    usage, summary, options = text.split('\n\n', 2)
+    usage, rest = text.split('\n\n', 1)
+    summary, rest = rest.split('\n\nOptions:\n', 1)
+    options, examples = rest.split('\n\nExamples:\n', 1)
     if not short:
         raise ValueError('--help does not list ' + verb)
     name = 'tercet-' + verb
@@ -27,6 +29,7 @@ def page(program: str, verb: str) -> str:
     for line in options.rstrip().split('\n'):
         option = re.match(r'  +(-.*?)  +(.*)', line)
         lines += ['.TP', '.B ' + troff(option.group(1)), troff(option.group(2))] if option else [troff(line.strip())]
+    lines += ['.SH EXAMPLES', '.nf', *(troff(line.strip()) for line in examples.splitlines()), '.fi']
     return '\n'.join(lines + ['.SH SEE ALSO', '.BR tercet (1)', ''])
 
 

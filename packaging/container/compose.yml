@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# A cluster of seven containers on one machine: docker compose up. docs/PACKAGES.md says more.
+# A cluster of seven containers on one machine: docker compose up. docs/guide/installing.md says more.
 name: tercet
 
 x-server: &server
@@ -63,17 +63,17 @@ services:
         client_key mount
     volumes: ["./tercet.conf:/etc/tercet/tercet.conf:ro", "server-key:/keys", "gateway-key:/gateway-key", "mount-key:/mount-key"]
 
-  # Nobody can log in before: docker compose exec gateway tercet gateway user NAME --role=admin
+  # To log in, first create a user: docker compose exec gateway tercet gateway user NAME --role=admin
   gateway:
     <<: *server
-    command: [bash, -c, "umask 027; : >>/data/gateway.users; exec tercet-gateway"]
+    command: [bash, -c, "umask 027; : >>/data/gateway.users; exec tercet-gateway --access-log=-"]
     volumes: ["./tercet.conf:/etc/tercet/tercet.conf:ro", "gateway:/data", "gateway-key:/keys:ro"]
     ports: ["127.0.0.1:7480:7480"]
     healthcheck:
       test: [CMD, bash, -c, "exec 3<>/dev/tcp/127.0.0.1/7480; printf 'GET /health HTTP/1.0\\r\\n\\r\\n' >&3; read -r line <&3; [[ $$line == *' 200 '* ]]"]
       interval: 10s
 
-  # docker compose --profile mount up: /mnt/tercet of this machine shows the files. Only this container has rights.
+  # docker compose --profile mount up mounts the filesystem at /mnt/tercet on the host. Only this container is privileged.
   mount:
     <<: *server
     profiles: [mount]

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# Makes the filesystem, once. Applied again it changes nothing.
+# Formats the cluster. Applying it again changes nothing.
 # With the Secret tercet-key every connection needs a key; without it the cluster accepts plaintext.
 apiVersion: batch/v1
 kind: Job

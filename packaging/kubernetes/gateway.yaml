@@ -21,7 +21,7 @@ spec:
         - name: tercet
           image: tercet
           imagePullPolicy: IfNotPresent
-          command: [tercet-gateway]
+          command: [tercet-gateway, --access-log=-]
           ports: [{name: http, containerPort: 7480}]
           readinessProbe: {httpGet: {path: /health, port: http}}
           securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# The metadata members. Pod N-1 is [meta.N] of tercet.conf.
+# The metadata servers. Pod N-1 is [meta.N] of tercet.conf.
 apiVersion: v1
 kind: Service
 metadata: {name: tercet-meta}
@@ -16,7 +16,7 @@ spec:
   serviceName: tercet-meta
   replicas: 3
   podManagementPolicy: Parallel
-  minReadySeconds: 20 # an update goes on when the others have caught up
+  minReadySeconds: 20 # gives a restarted pod time to catch up during a rolling update
   selector: {matchLabels: {app: tercet-meta}}
   template:
     metadata: {labels: {app: tercet-meta}}

@@ -16,7 +16,7 @@ spec:
   serviceName: tercet-storage
   replicas: 3
   podManagementPolicy: Parallel
-  minReadySeconds: 20 # an update goes on when the others have caught up
+  minReadySeconds: 20 # gives a restarted pod time to catch up during a rolling update
   selector: {matchLabels: {app: tercet-storage}}
   template:
     metadata: {labels: {app: tercet-storage}}

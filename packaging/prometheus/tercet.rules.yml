@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# Alerts of a Tercet cluster. docs/METRICS.md says how to use them.
+# Alerts of a Tercet cluster. docs/guide/monitoring.md says how to use them.
 groups:
   - name: tercet
     rules:
@@ -8,8 +8,8 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: No metadata member leads, so nothing can be opened or changed.
-          cure: Start members until a majority runs. tercet status says which are missing.
+          summary: The metadata cluster has no leader, so files cannot be opened or changed.
+          cure: Start metadata servers until a majority is running. tercet status shows which are down.
       - alert: TercetMemberDown
         expr: max by (member) (tercet_member_up) == 0
         for: 5m
@@ -29,28 +29,35 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $value }} placement groups have no quorum: reads and writes there wait."
-          cure: Bring storage nodes back.
+          summary: "{{ $value }} placement groups have no quorum, so reads and writes of their data block."
+          cure: Start the storage nodes that are down. tercet status shows which.
+      - alert: TercetNotFaultTolerant
+        expr: min(tercet_fault_tolerant) == 0 and max(tercet_redundancy_expected) == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The failure of one more machine could make the filesystem unavailable."
+          cure: Do not stop any server. Run tercet status for the cause and a suggested action.
       - alert: TercetStoreDown
         expr: max by (node) (tercet_store_up) == 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "Storage node {{ $labels.node }} is down."
-          cure: Start tercet-storage there. If its disk is lost, mount a new one in its place first.
+          cure: Start tercet-storage on its host. If its disk is lost, first mount a new one in its place.
       - alert: TercetDiskFull
         expr: min by (node) (predict_linear(tercet_store_free_bytes[6h], 4 * 86400)) < 0
         for: 30m
         labels: {severity: warning}
         annotations:
           summary: "The disk of storage node {{ $labels.node }} will be full within 4 days."
-          cure: Remove files, or add storage nodes or larger disks.
+          cure: Delete files, or add storage nodes or larger disks.
       - alert: TercetDiskAlmostFull
         expr: min by (node) (tercet_store_free_bytes / tercet_store_capacity_bytes) < 0.05
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "Storage node {{ $labels.node }} has less than 5% of free space."
+          summary: "Storage node {{ $labels.node }} has less than 5% free space."
           cure: Delete files, or add storage nodes or larger disks.
       - alert: TercetCorruptionFound
         expr: max by (node) (increase(tercet_store_damaged_blocks_total{result="found"}[1h])) > 0
@@ -63,15 +70,15 @@ groups:
         for: 10m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $value }} damaged chunks of storage node {{ $labels.node }} cannot be repaired."
-          cure: Start all storage nodes. tercet verify FILE says what is lost.
+          summary: "{{ $value }} corrupt chunks on storage node {{ $labels.node }} cannot be repaired."
+          cure: Start all storage nodes. Run tercet verify on your files to see which are affected.
       - alert: TercetScrubOverdue
         expr: (time() - max by (node) (tercet_store_scrub_end_timestamp_seconds > 0)) > 21 * 86400
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: "Storage node {{ $labels.node }} has not read all of its data for three weeks."
-          cure: Look whether [scrub] of the configuration turns it off, and whether its rate is enough.
+          summary: "Storage node {{ $labels.node }} has not completed a scrub for three weeks."
+          cure: Check whether [scrub] in the configuration disables scrubbing, and whether its rate is high enough.
       - alert: TercetNeverScrubbed
         expr: max by (node) (tercet_store_scrub_end_timestamp_seconds) == 0
         for: 21d
@@ -86,6 +93,20 @@ groups:
         annotations:
           summary: "Writes fail in {{ $value }} directories that have reached their quota."
           cure: Run tercet status to see which, then delete files there or raise the quota.
+      - alert: TercetBackupStale
+        expr: max(tercet_backup_stale) == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: The metadata backup on the data disks is overdue.
+          cure: Run tercet status for the cause, fix it, and run tercet meta backup.
+      - alert: TercetMirrorLate
+        expr: max by (mirror, directory) (tercet_mirror_late) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The mirror {{ $labels.mirror }} of {{ $labels.directory }} is at least three intervals behind."
+          cure: Run tercet mirror status on the host that sends it, and check that this host and the destination are up.
       - alert: TercetClientErrors
         expr: sum by (mount) (increase(tercet_mount_errors_total[5m])) > 0
         labels: {severity: warning}
@@ -98,7 +119,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The clock of {{ $labels.server }} is off by more than a second."
-          cure: Look at its time service (chronyc tracking, timedatectl).
+          cure: Check its time synchronization (chronyc tracking, timedatectl).
       # These two cover every other problem that tercet status reports, such as a full metadata disk or a stalled rebuild.
       - alert: TercetStatusError
         expr: max(tercet_problems{severity="error"}) > 0
@@ -119,5 +140,5 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: No metrics of the cluster arrive.
-          cure: Look whether tercet-gateway runs, and at the target in Prometheus.
+          summary: Prometheus receives no metrics from the cluster.
+          cure: Check that tercet-gateway is running and that its Prometheus target is up.

@@ -96,6 +96,7 @@ static void layer_read(struct copies_walk *w)
         return;
     }
     *k = (struct chunk_copies){.index = c->at, .of = y->ino == c->file.ino ? 0 : y->ino, .pg = map_pg_of(d->map, y->ino, c->at)};
+    k->layer = y;
     k->p = &d->map->pgs[k->pg];
     k->n = data_voters(d, k->p, k->stores);
     w->item = (struct read_item){.pg = k->pg, .pg_epoch = k->p->epoch, .ino = y->ino, .index = k->index, .count = DATA_CHUNK_BLOCKS,

@@ -11,6 +11,7 @@
 struct chunk_copies {
     uint32_t index;
     uint64_t of; /* the file whose chunk it is, if that is another: of a clone, or in a snapshot; else 0 */
+    const struct data_layer *layer;
     uint64_t pg;
     const struct map_pg *p;
     unsigned n;
@@ -75,6 +76,8 @@ struct verify {
     uint64_t blocks; /* with data or a zero mark, newest copies */
     uint64_t read;   /* copies of blocks with data that were read and checked */
     uint64_t damaged, behind, clash, unanswered, lost;
+    uint32_t chunk;                  /* the one whose layers are being compared ... */
+    bool covered[DATA_CHUNK_BLOCKS]; /* ... and its blocks that an upper layer has replaced */
     json_t *problems;
 };
 struct verify *verify_new(const struct data_file *f);

@@ -15,7 +15,16 @@
 struct data_file data_file_of(uint64_t ino, uint64_t size)
 {
     return (struct data_file){.ino = ino, .size = size, .chunks = (uint32_t)((size + DATA_CHUNK_BYTES - 1) / DATA_CHUNK_BYTES),
-                              .layers = {{ino, size, 0}}, .n_layers = 1};
+                              .layers = {{.ino = ino, .size = size}}, .n_layers = 1};
+}
+
+struct data_layer data_layer_of(const struct base *b)
+{
+    struct data_layer layer = {.ino = b->file, .size = b->size, .below = b->below};
+
+    for (uint32_t h = 0; h + 1 < b->horizons.n && layer.n_horizons < ARRAY_SIZE(layer.horizons); h += 2)
+        layer.horizons[layer.n_horizons++] = (struct horizon){.size = b->horizons.items[h], .epoch = b->horizons.items[h + 1]};
+    return layer;
 }
 
 /* ---- what is known ---- */

@@ -8,7 +8,7 @@
 #pragma once
 
 #include "admin/members.h"
-#include "common/map.h"
+#include "common/wire/map.h"
 
 #define DATA_TIMEOUT_MS 15000
 #define DATA_LEADER_MS 5000 /* for an answer of somebody who leads */
@@ -33,11 +33,13 @@ struct data_file {
     /* Where its blocks are: in the file itself, as some snapshot sees it, and in what it shares with others (PROTOCOL 16.2). */
     struct data_layer {
         uint64_t ino, size;
-        uint32_t below;
+        uint32_t below, n_horizons;
+        struct horizon horizons[HORIZON_MAX]; /* what truncates have masked (PROTOCOL 5.1) */
     } layers[BASES_MAX + 1];
     unsigned n_layers;
 };
 struct data_file data_file_of(uint64_t ino, uint64_t size);
+struct data_layer data_layer_of(const struct base *b);
 
 /* Status and the whole map; d->why says it if that fails. The caller ends with data_fini() anyhow. */
 void data_open(struct env *env, const struct tool_members *m, struct data *d, void (*done)(void *arg), void *arg);

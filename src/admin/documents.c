@@ -3,7 +3,6 @@
 
 #include <inttypes.h>
 #include <string.h>
-#include <time.h>
 
 const json_t *leader_node(const json_t *leader, uint64_t node)
 {
@@ -27,6 +26,31 @@ const char *node_state(const json_t *s)
     if (strcmp(admin, "drain") == 0)
         return json_u64(s, "pgs", 0) + json_u64(s, "coming", 0) ? "draining" : "drained";
     return strcmp(admin, "in") == 0 ? state : admin;
+}
+
+bool node_has_flag(const json_t *s, const char *flag)
+{
+    const json_t *f;
+    size_t i;
+
+    json_array_foreach(json_object_get(s, "flags"), i, f)
+    {
+        if (json_is_string(f) && strcmp(json_string_value(f), flag) == 0)
+            return true;
+    }
+    return false;
+}
+
+uint64_t node_chunks_behind(const json_t *s)
+{
+    uint64_t behind = json_u64(s, "behind", 0);
+
+    return behind - MIN(behind, json_u64(s, "behind_groups", 0));
+}
+
+bool node_has_reported(const json_t *s)
+{
+    return json_u64(s, "silent_ms", UINT64_MAX) < SILENT_MS_MAX;
 }
 
 bool leader_newcomer(const json_t *leader, uint64_t node)
@@ -100,12 +124,12 @@ json_t *doc_mounts(const json_t *leader)
     json_t **all = tc_calloc(n + 1, sizeof *all), *o = json_object(), *mounts = json_array();
 
     for (size_t i = 0; i < n; i++) {
-        const char *client, *gateway;
+        const char *client, *kind;
 
         all[i] = json_copy(json_array_get(list, i));
         client = json_text(all[i], "client", "");
-        gateway = strstr(client, ":gateway:");
-        json_object_set_new(all[i], "kind", json_string(gateway ? "gateway" : "mount"));
+        kind = strstr(client, ":gateway:") ? "gateway" : strstr(client, ":libtercet:") ? "library" : "mount";
+        json_object_set_new(all[i], "kind", json_string(kind));
     }
     qsort(all, n, sizeof *all, by_silence);
     for (size_t i = 0; i < n; i++)
@@ -121,13 +145,7 @@ json_t *doc_mounts(const json_t *leader)
 /* "2026-01-31T12:00:00Z"; null: never. */
 static json_t *time_text(uint64_t ns)
 {
-    time_t t = (time_t)(ns / NS_PER_S);
-    char text[32];
-    struct tm tm;
-
-    if (!ns || !gmtime_r(&t, &tm) || !strftime(text, sizeof text, "%Y-%m-%dT%H:%M:%SZ", &tm))
-        return json_null();
-    return json_string(text);
+    return ns ? json_time(ns) : json_null();
 }
 
 /* @s: what the leader says of it, or NULL. */
@@ -167,7 +185,7 @@ json_t *doc_health(const struct report *r, uint64_t realtime)
             json_array_append_new(servers, health_of("store", json_u64(s, "node", 0), json_text(s, "endpoint", "?"), node_state(s), s,
                                                      realtime));
     }
-    json_object_set_new(o, "healthy", json_boolean(!r->unhealthy));
+    report_add_verdict(r, o);
     json_object_set_new(o, "watched_since", time_text(watched == UINT64_MAX ? 0 : realtime - watched * NS_PER_MS));
     json_object_set_new(o, "servers", servers);
     json_object_set(o, "problems", r->problems);

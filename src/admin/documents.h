@@ -23,3 +23,8 @@ json_t *doc_mounts(const json_t *leader);     /* which was asked for STATUS_MOUN
 json_t *doc_health(const struct report *r, uint64_t realtime);
 /* Damage found, repaired and left, and the scrub of each store. */
 json_t *doc_repair(const json_t *leader);
+/* Whether the leader has had a heartbeat from this storage node. If not, its usage figures are unknown rather than zero. */
+bool node_has_reported(const json_t *s);
+bool node_has_flag(const json_t *s, const char *flag);
+/* The chunks that are known to be outdated on this node. A node of an older release includes placement groups that it has yet to check. */
+uint64_t node_chunks_behind(const json_t *s);

@@ -78,12 +78,12 @@ static void on_chunk(struct copies *c, const struct chunk_copies *k)
 const char *explain_fate(const struct explain *e, const struct explain_node *x)
 {
     if (x->lost && e->c.d.map->n == 1)
-        return "the file is lost with it: there is one copy";
+        return "the file would be lost, because it has only one replica";
     if (x->lost)
-        return "chunks have no other up-to-date copy now: their last writes wait for it";
+        return "the latest writes to some chunks would be unavailable until it returns, because no other replica is up to date";
     if (x->waits)
-        return "reads and writes of some chunks wait until a node is back";
-    return "nothing: the others have a quorum, and its copies are made anew elsewhere or when it is back";
+        return "reads and writes of some chunks would block until a node returns";
+    return "the file would remain available, and the missing replicas would be rebuilt";
 }
 
 json_t *explain_json(const struct explain *e, const char *name)

@@ -119,7 +119,8 @@ static void on_answer(void *arg)
 /* A leader that was just elected has not heard from every follower, and may have its predecessor's change to finish. */
 static bool may_settle(int status)
 {
-    return status == -TC_E_BUSY || status == -TC_E_UNREACHABLE || status == -TC_E_NO_QUORUM || status == -TC_E_AGAIN;
+    return status == -TC_E_BUSY || status == -TC_E_UNREACHABLE || status == -TC_E_NO_QUORUM || status == -TC_E_AGAIN ||
+           status == -TC_E_VERSION;
 }
 
 /* Only a transfer to whoever is best would have a second effect if it were sent again. */

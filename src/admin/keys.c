@@ -39,7 +39,8 @@ static uint64_t ask(const struct keys_call *c, const struct key_admin_req *body,
     if (r < 0 && ret->res.text.n)
         snprintf(ret->text, sizeof ret->text, "%.*s", (int)ret->res.text.n, ret->res.text.p);
     else if (r < 0)
-        snprintf(ret->text, sizeof ret->text, "%s", r == -TC_E_BAD_MESSAGE ? "the servers are older than this command" : tc_strerror(r));
+        snprintf(ret->text, sizeof ret->text, "%s", r == -TC_E_BAD_MESSAGE ? "the metadata servers run an older version that does not "
+                 "support this operation" : tc_strerror(r));
     return term;
 }
 

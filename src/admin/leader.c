@@ -7,7 +7,7 @@
  */
 #include "admin/leader.h"
 
-#include "common/own_key.h"
+#include "common/auth/own_key.h"
 
 /* A round of the search waits its full time for a server that is down, so rounds are short unless answers seem to be slow. */
 static const uint64_t round_ms[] = {500, 1500, 3000, 5000};
@@ -256,17 +256,12 @@ static void on_answers(void *arg)
         finish(a);
 }
 
-static bool any_success(struct rpc_answer *a TC_UNUSED)
-{
-    return true;
-}
-
 static void on_found(void *arg)
 {
     struct asking *a = arg;
     struct leader_reply *ret = a->ret;
     const struct tool_status *s = &ret->found;
-    struct rpc_request req = {.type = a->req.type, .body = a->req.body, .timeout_ms = ANSWER_MS, .enough = any_success, .once = true};
+    struct rpc_request req = {.type = a->req.type, .body = a->req.body, .timeout_ms = ANSWER_MS, .enough = rpc_any_answer, .once = true};
     unsigned first = 0;
 
     if (s->leader >= 0) {

@@ -4,22 +4,11 @@
  */
 #include "admin/members.h"
 
-#include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
-#include <time.h>
-#include <unistd.h>
 
-
-static bool takes_servers(const struct cli *cli)
-{
-    for (const struct cli_option *o = cli->options; o && o->name; o++) {
-        if (strcmp(o->name, "servers") == 0)
-            return true;
-    }
-    return false;
-}
+#include "common/base/build.h"
 
 bool tool_members_open(struct cli *cli, const char *servers, struct tool_members *m, int *ret_status)
 {
@@ -28,21 +17,17 @@ bool tool_members_open(struct cli *cli, const char *servers, struct tool_members
         int n = config_parse_servers(servers, &m->endpoints);
 
         if (n < 0) {
-            *ret_status = cli_usage_error(cli, "--servers=%s: must be HOST[:PORT],...", servers);
-            return false;
-        }
-        if (!cli_key(cli, NULL, ret_status)) {
-            tool_members_fini(m);
+            *ret_status = cli_usage_error(cli, "invalid --servers '%s': expected HOST[:PORT],...", servers);
             return false;
         }
         m->n = (unsigned)n;
+        if (!cli_key(cli, NULL, ret_status)) {
+            tool_members_fini(m);
+            *m = (struct tool_members){0};
+            return false;
+        }
         m->ids = tc_calloc(m->n, sizeof *m->ids);
         return true;
-    }
-    if (!cli->config_given && takes_servers(cli) && access(cli->config_path, F_OK) < 0) {
-        *ret_status = cli_failed(cli, "%s: %s; name the cluster's configuration with --config=FILE, or its metadata members "
-                                 "with --servers=m1,m2,m3", cli->config_path, strerror(errno));
-        return false;
     }
     if (!cli_config(cli, &m->config, ret_status))
         return false;
@@ -109,6 +94,8 @@ static json_t *parse_status(struct rpc_answer *a)
         json_decref(doc);
         doc = NULL;
     }
+    if (!json_object_get(doc, "build_commit") && strcmp(json_text(doc, "version", ""), UNNUMBERED_VERSION) == 0)
+        json_object_set_new(doc, "build_commit", json_string(json_object_get(doc, "time") ? SECOND_RELEASE_COMMIT : FIRST_RELEASE_COMMIT));
     stores_sort(json_object_get(doc, "stores"));
     wire_arena_fini(&arena);
     return doc;
@@ -116,7 +103,7 @@ static json_t *parse_status(struct rpc_answer *a)
 
 void tool_members_copy(const struct tool_members *m, struct tool_members *ret)
 {
-    *ret = (struct tool_members){.what = m->what, .borrowed = true, .config = m->config};
+    *ret = (struct tool_members){.what = m->what, .borrowed = true, .config = m->config, .on_leader = m->on_leader};
     for (unsigned i = 0; i < m->n; i++)
         tool_members_add(ret, m->ids[i], m->endpoints[i]);
 }
@@ -127,6 +114,21 @@ void tool_members_add(struct tool_members *m, uint32_t id, const char *endpoint)
     m->ids = tc_realloc(m->ids, (m->n + 1) * sizeof *m->ids);
     m->endpoints[m->n] = tc_strdup(endpoint);
     m->ids[m->n++] = id;
+}
+
+void tool_members_replace(struct tool_members *m, const char *const *endpoints, unsigned n)
+{
+    struct tool_members old = {.endpoints = TAKE(m->endpoints), .ids = TAKE(m->ids), .n = m->n};
+
+    m->n = 0;
+    for (unsigned i = 0; i < n; i++) {
+        uint32_t id = 0;
+
+        for (unsigned k = 0; k < old.n; k++)
+            id = strcmp(old.endpoints[k], endpoints[i]) == 0 ? old.ids[k] : id;
+        tool_members_add(m, id, endpoints[i]);
+    }
+    tool_members_fini(&old);
 }
 
 /* It leads, and may answer for the group now. */
@@ -165,6 +167,38 @@ const json_t *tool_last_group(const struct tool_status *s)
         }
     }
     return group;
+}
+
+/* Where the leader, or a server that follows it, says that server @id is; NULL: nobody says. */
+static const char *current_endpoint(const struct tool_status *s, uint32_t id)
+{
+    if (s->leader >= 0)
+        return json_text(json_by_id(json_object_get(s->docs[s->leader], "members"), id), "endpoint", NULL);
+    for (unsigned i = 0; i < s->n; i++) {
+        if (json_u64(s->docs[i], "leader", 0) == id)
+            return json_text(s->docs[i], "leader_endpoint", NULL);
+    }
+    return NULL;
+}
+
+/* Drops the servers that are silent at an address that they no longer have, so that they are asked again at the new one. */
+static void status_forget_moved(struct tool_members *m, struct tool_status *s)
+{
+    for (unsigned i = s->n; i-- > 0;) {
+        const char *now = s->docs[i] || !m->ids[i] ? NULL : current_endpoint(s, m->ids[i]);
+
+        if (!now || strncmp(now, "tcp://", 6) != 0 || strcmp(now, m->endpoints[i]) == 0)
+            continue;
+        rpc_answers_fini(&s->answers[i], 1);
+        free(m->endpoints[i]);
+        s->n--;
+        m->n--;
+        s->leader -= s->leader > (int)i;
+        memmove(&s->answers[i], &s->answers[i + 1], (s->n - i) * sizeof *s->answers);
+        memmove(&s->docs[i], &s->docs[i + 1], (s->n - i) * sizeof(json_t *));
+        memmove(&m->endpoints[i], &m->endpoints[i + 1], (m->n - i) * sizeof(char *));
+        memmove(&m->ids[i], &m->ids[i + 1], (m->n - i) * sizeof *m->ids);
+    }
 }
 
 /* Whom the answers name and the configuration does not: it may be older than the group. */
@@ -215,6 +249,12 @@ static void on_answers(void *arg)
             ret->leader = (int)i;
         }
     }
+    if (a->m->on_leader && ret->leader >= 0 && json_is_true(json_object_get(ret->docs[ret->leader], "lease"))) {
+        a->m->on_leader(ret->docs[ret->leader]);
+        a->m->on_leader = NULL;
+    }
+    if (a->round < ROUNDS && (a->all || ret->leader < 0)) /* otherwise the others were not waited for */
+        status_forget_moved(a->m, ret);
     if (a->round <= ROUNDS)
         status_learn(a->m, ret);
     status_next(a);
@@ -277,8 +317,8 @@ bool tool_status_refused(const struct tool_status *s)
 
 const char *tool_no_leader(const struct tool_status *s)
 {
-    return tool_status_refused(s) ? "the metadata members refuse to show the cluster's state"
-                                  : "no metadata leader answers; see tercet status";
+    return tool_status_refused(s) ? "the metadata servers refused the status request"
+                                  : "no metadata leader responds; see `tercet status`";
 }
 
 void tool_status_fini(struct tool_status *s)
@@ -315,31 +355,4 @@ const json_t *json_by_id(const json_t *array, uint64_t id)
             return o;
     }
     return NULL;
-}
-
-const char *format_bytes(uint64_t bytes, char out[16])
-{
-    static const char units[] = "KMGTPE";
-    double value = (double)bytes;
-    int unit = -1;
-
-    while (value >= 1024 && unit < 5) {
-        value /= 1024;
-        unit++;
-    }
-    if (unit < 0)
-        snprintf(out, 16, "%" PRIu64 " B", bytes);
-    else
-        snprintf(out, 16, "%.1f %ciB", value, units[unit]);
-    return out;
-}
-
-const char *format_time(uint64_t ns, char out[32])
-{
-    time_t t = (time_t)(ns / 1000000000u);
-    struct tm tm;
-
-    if (!ns || !localtime_r(&t, &tm) || !strftime(out, 32, "%Y-%m-%d %H:%M:%S", &tm))
-        snprintf(out, 32, "never");
-    return out;
 }

@@ -7,9 +7,9 @@
 #include <jansson.h>
 
 #include "admin/rpc.h"
-#include "common/cli.h"
-#include "common/env.h"
-#include "common/json_any.h"
+#include "common/base/json_any.h"
+#include "common/config/cli.h"
+#include "common/env/env.h"
 
 #define TOOL_MEMBERS_MAX 32
 
@@ -21,6 +21,7 @@ struct tool_members {
     struct config *config; /* NULL: a list was given */
     bool borrowed;         /* the configuration is another's */
     uint32_t what;         /* enum status_what that tool_status_start() asks for */
+    void (*on_leader)(const json_t *doc); /* if set, it gets the status of the first leader that is found */
 };
 
 /* From --servers=LIST (if not NULL), else from the configuration. False: exit with *ret_status. */
@@ -32,7 +33,9 @@ void tool_members_fini(struct tool_members *m);
 void tool_members_copy(const struct tool_members *m, struct tool_members *ret);
 /* One more; its id is learnt when it says it. */
 void tool_members_add(struct tool_members *m, uint32_t id, const char *endpoint);
-/* The same for one that a server has named, unless it is known already. */
+/* Makes @endpoints the whole list. Those that were in it keep their IDs. */
+void tool_members_replace(struct tool_members *m, const char *const *endpoints, unsigned n);
+/* Like tool_members_add(), for one that a server has named, unless it is known already. */
 void tool_members_learn(struct tool_members *m, uint32_t id, const char *endpoint);
 
 /* STATUS of every member, parsed; also of members that the leader names and @m does not, which are added to @m.
@@ -62,8 +65,3 @@ uint64_t json_u64(const json_t *o, const char *key, uint64_t otherwise);
 const char *json_text(const json_t *o, const char *key, const char *otherwise);
 /* The object of an array whose "id" is @id; NULL: none. */
 const json_t *json_by_id(const json_t *array, uint64_t id);
-
-/* "1.5 GiB" in @out. Returns @out. */
-const char *format_bytes(uint64_t bytes, char out[16]);
-/* "2026-01-31 12:00:00", "never". Returns @out. */
-const char *format_time(uint64_t ns, char out[32]);

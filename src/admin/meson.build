@@ -3,6 +3,7 @@ admin_lib = static_library('tc_admin', files(
   'copies.c',
   'data.c',
   'documents.c',
+  'events.c',
   'explain.c',
   'group.c',
   'keys.c',
@@ -17,15 +18,16 @@ admin_lib = static_library('tc_admin', files(
   'metrics_flow.c',
   'metrics_mounts.c',
   'metrics_out.c',
+  'tolerance.c',
   'tradeoffs.c',
   'report_addresses.c',
   'report_clocks.c',
-  'report_hosts.c',
+  'report_headline.c', 'report_hosts.c',
   'report_members.c',
   'report_stores.c',
   'rpc.c',
   'scrub.c',
   'verify.c',
   'watch.c',
-), dependencies: [common_dep, jansson_dep, xxhash_dep, sodium_dep])
-admin_dep = declare_dependency(link_with: admin_lib, dependencies: [common_dep, jansson_dep])
+), dependencies: [namespace_dep, jansson_dep, xxhash_dep, sodium_dep])
+admin_dep = declare_dependency(link_with: admin_lib, dependencies: [namespace_dep, jansson_dep])

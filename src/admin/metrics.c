@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The metrics of members, stores, groups and files (docs/METRICS.md lists all families). */
+/* The metrics of members, stores, groups and files (docs/reference/metrics.md lists all families). */
 #include "admin/metrics.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
+
+#include "admin/documents.h"
 
 #define ID_SIZE 24
 
@@ -21,7 +23,7 @@ static void build_info(struct metrics *m, const json_t *members)
     const json_t *e, *f;
     size_t i, k;
 
-    metrics_family(m, "build_info", METRIC_GAUGE, "1 for each version that metadata members run.");
+    metrics_family(m, "build_info", METRIC_GAUGE, "1 for each version that metadata servers are running.");
     json_array_foreach(members, i, e)
     {
         const char *version = json_text(json_object_get(e, "status"), "version", NULL);
@@ -39,12 +41,17 @@ static void build_info(struct metrics *m, const json_t *members)
 static void health(struct metrics *m, const json_t *status)
 {
     static const char *const severities[] = {"info", "warning", "error"};
+    const char *level = json_text(json_object_get(status, "tolerance"), "level", "");
     const json_t *p;
     size_t i;
 
-    metrics_family(m, "healthy", METRIC_GAUGE, "1 if tercet status says so.");
+    metrics_family(m, "healthy", METRIC_GAUGE, "1 if tercet status reports no error or warning.");
     metrics_value(m, NO_LABELS, json_is_true(json_object_get(status, "healthy")));
-    metrics_family(m, "problems", METRIC_GAUGE, "Problems that tercet status lists.");
+    metrics_family(m, "fault_tolerant", METRIC_GAUGE, "1 if the filesystem stays available whichever one machine fails right now.");
+    metrics_value(m, NO_LABELS, strcmp(level, tolerance_name(TOLERANCE_ONE_MACHINE)) == 0);
+    metrics_family(m, "redundancy_expected", METRIC_GAUGE, "0 if the cluster was set up without redundancy, such as on a single machine.");
+    metrics_value(m, NO_LABELS, strcmp(level, tolerance_name(TOLERANCE_NOT_REDUNDANT)) != 0);
+    metrics_family(m, "problems", METRIC_GAUGE, "Number of problems that tercet status reports, by severity.");
     for (size_t k = 0; k < ARRAY_SIZE(severities); k++) {
         unsigned n = 0;
 
@@ -59,10 +66,10 @@ static void files(struct metrics *m, const json_t *leader)
     static const struct {
         const char *key, *name, *help;
     } rows[] = {
-        {"inodes", "files", "Files, directories and links."},
-        {"bytes", "file_bytes", "What they hold, one copy counted."},
-        {"unclean", "unclean_files", "Files whose writer was lost: their copies are to be compared."},
-        {"sessions", "mounts", "Mounts and gateways with a session."},
+        {"inodes", "files", "Number of files, directories and symbolic links."},
+        {"bytes", "file_bytes", "Size of all file data, before replication."},
+        {"unclean", "unclean_files", "Files that need recovery because a client was lost while writing them."},
+        {"sessions", "mounts", "Client sessions, including mounts and gateways."},
         {"leases", "leases", "Leases that the leader has granted."},
     };
     const json_t *over = json_object_get(leader, "quotas_over"), *q;
@@ -83,9 +90,56 @@ static void files(struct metrics *m, const json_t *leader)
     metrics_family(m, "quotas_over", METRIC_GAUGE, "Directories whose quota is full, or that are over their soft limit; at most 20.");
     metrics_value(m, LABELS("limit", "hard"), full);
     metrics_value(m, LABELS("limit", "soft"), soft);
-    metrics_family(m, "groups", METRIC_GAUGE, "Placement groups by state; unavailable ones have no quorum.");
+    metrics_family(m, "groups", METRIC_GAUGE, "Placement groups by state; unavailable groups have no quorum.");
     for (size_t i = 0; i < ARRAY_SIZE(states) && leader; i++)
         metrics_value(m, LABELS("state", states[i]), (double)json_u64(json_object_get(leader, "pgs"), states[i], 0));
+}
+
+static void snapshots(struct metrics *m, const json_t *leader)
+{
+    static const struct {
+        const char *key, *name, *help;
+    } rows[] = {
+        {"count", "snapshots", "Number of snapshots in the cluster; the limit is 4095."},
+        {"bytes", "snapshot_bytes", "Estimated size of the deleted and overwritten data that snapshots hold, before replication."},
+    };
+    const json_t *facts = json_object_get(leader, "snapshots");
+
+    for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+        metrics_family(m, rows[i].name, METRIC_GAUGE, rows[i].help);
+        if (json_object_get(facts, rows[i].key))
+            metrics_value(m, NO_LABELS, (double)json_u64(facts, rows[i].key, 0));
+    }
+}
+
+static void mirrors(struct metrics *m, const json_t *leader)
+{
+    const json_t *list = json_object_get(json_object_get(leader, "snapshots"), "mirrors"), *o;
+    size_t i;
+
+    metrics_family(m, "mirror_lag_seconds", METRIC_GAUGE, "Age of a mirror's copy, or the time since it was added if it has none yet.");
+    json_array_foreach(list, i, o)
+        metrics_value(m, LABELS("mirror", json_text(o, "name", ""), "directory", json_text(o, "directory", "")),
+                      (double)json_u64(o, "lag_s", 0));
+    metrics_family(m, "mirror_late", METRIC_GAUGE, "1 if a mirror is three of its intervals behind.");
+    json_array_foreach(list, i, o)
+        metrics_value(m, LABELS("mirror", json_text(o, "name", ""), "directory", json_text(o, "directory", "")),
+                      json_is_true(json_object_get(o, "late")));
+}
+
+static void backup(struct metrics *m, const json_t *leader)
+{
+    const json_t *facts = json_object_get(leader, "backup");
+
+    metrics_family(m, "backup_age_seconds", METRIC_GAUGE, "Age of the newest metadata backup. It keeps growing while nothing changes.");
+    if (json_object_get(facts, "age_s"))
+        metrics_value(m, NO_LABELS, (double)json_u64(facts, "age_s", 0));
+    metrics_family(m, "backup_copies", METRIC_GAUGE, "Storage nodes that are up and hold the newest metadata backup.");
+    if (facts)
+        metrics_value(m, NO_LABELS, (double)json_u64(facts, "copies", 0));
+    metrics_family(m, "backup_stale", METRIC_GAUGE, "1 if the metadata has changed and its backup is overdue.");
+    if (facts)
+        metrics_value(m, NO_LABELS, json_is_true(json_object_get(facts, "stale")));
 }
 
 /* ---- members ---- */
@@ -101,16 +155,16 @@ static void members(struct metrics *m, const json_t *status, const json_t *leade
     char id[ID_SIZE];
     size_t i;
 
-    metrics_family(m, "member_up", METRIC_GAUGE, "1 if the metadata member answers.");
+    metrics_family(m, "member_up", METRIC_GAUGE, "1 if the metadata server is reachable.");
     json_array_foreach(list, i, e)
         metrics_value(m, LABELS("member", id_text(json_u64(e, "id", 0), id)), json_is_true(json_object_get(e, "answers")));
-    metrics_family(m, "member_leads", METRIC_GAUGE, "1 for the member that leads.");
+    metrics_family(m, "member_leads", METRIC_GAUGE, "1 if the metadata server is the leader.");
     json_array_foreach(list, i, e)
         metrics_value(m, LABELS("member", id_text(json_u64(e, "id", 0), id)), leader && json_u64(e, "id", 0) == json_u64(leader, "id", 0));
-    metrics_family(m, "member_behind_entries", METRIC_GAUGE, "Log entries that the member lacks, says the leader.");
+    metrics_family(m, "member_behind_entries", METRIC_GAUGE, "Raft log entries by which the metadata server lags behind the leader.");
     json_array_foreach(json_object_get(leader, "members"), i, e)
         metrics_value(m, LABELS("member", id_text(json_u64(e, "id", 0), id)), (double)json_u64(e, "lag", 0));
-    metrics_family(m, "member_requests_total", METRIC_COUNTER, "Requests that the member served.");
+    metrics_family(m, "member_requests_total", METRIC_COUNTER, "Requests served by the metadata server.");
     json_array_foreach(list, i, e)
     {
         const json_t *requests = json_object_get(stats_of(e), "requests");
@@ -119,13 +173,14 @@ static void members(struct metrics *m, const json_t *status, const json_t *leade
         for (unsigned k = 0; requests && k < 2; k++)
             metrics_value(m, LABELS("member", id, "kind", k ? "mutation" : "read"), (double)json_u64(requests, k ? "mutation" : "read", 0));
     }
-    metrics_family(m, "elections_total", METRIC_COUNTER, "Elections that the member won.");
+    metrics_family(m, "elections_total", METRIC_COUNTER, "Elections won by the metadata server.");
     json_array_foreach(list, i, e)
     {
         if (stats_of(e))
             metrics_value(m, LABELS("member", id_text(json_u64(e, "id", 0), id)), (double)json_u64(stats_of(e), "elections", 0));
     }
-    metrics_family(m, "member_commit_seconds", METRIC_HISTOGRAM, "From a change's proposal by the leader to its being applied.");
+    metrics_family(m, "member_commit_seconds", METRIC_HISTOGRAM,
+                   "Latency of a metadata change, from its proposal by the leader until it is applied.");
     json_array_foreach(list, i, e)
     {
         struct stats_hist h = facts_hist(json_object_get(stats_of(e), "commit_seconds"));
@@ -143,7 +198,7 @@ static void syncs(struct metrics *m, const json_t *status, const json_t *stores)
     json_t *s;
     size_t i;
 
-    metrics_family(m, "sync_seconds", METRIC_HISTOGRAM, "Writing to the journal of a server and making it durable (fdatasync).");
+    metrics_family(m, "sync_seconds", METRIC_HISTOGRAM, "Latency of writing and syncing (fdatasync) the server's journal.");
     json_array_foreach(json_object_get(status, "members"), i, e)
     {
         struct stats_hist h = facts_hist(json_object_get(stats_of(e), "sync_seconds"));
@@ -188,7 +243,7 @@ static double store_used(const json_t *s)
 
 static double store_behind(const json_t *s)
 {
-    return (double)json_u64(s, "behind", 0);
+    return (double)node_chunks_behind(s);
 }
 
 static double store_unrepaired(const json_t *s)
@@ -217,14 +272,14 @@ static void stores_by_leader(struct metrics *m, const json_t *list)
         const char *name, *help;
         double (*value)(const json_t *s);
     } rows[] = {
-        {"store_up", "1 if the leader hears the storage node.", store_up},
-        {"store_capacity_bytes", "Size of its disk.", store_capacity},
-        {"store_free_bytes", "What it can still take.", store_free},
-        {"store_used_bytes", "Data of files that it holds.", store_used},
-        {"store_behind_chunks", "Chunks to be brought up to date there.", store_behind},
-        {"store_unrepaired_chunks", "Damaged chunks that cannot be repaired now.", store_unrepaired},
-        {"store_scrub_ratio", "How far the scrub under way is; 0: none is.", store_scrub},
-        {"store_scrub_end_timestamp_seconds", "When the last complete scrub ended; 0: none yet.", store_scrub_end},
+        {"store_up", "1 if the leader receives heartbeats from the storage node.", store_up},
+        {"store_capacity_bytes", "Capacity of the storage node's disk.", store_capacity},
+        {"store_free_bytes", "Free space available for data on the storage node.", store_free},
+        {"store_used_bytes", "File data stored on the storage node.", store_used},
+        {"store_behind_chunks", "Chunks that are out of date on the storage node.", store_behind},
+        {"store_unrepaired_chunks", "Corrupt chunks that cannot currently be repaired.", store_unrepaired},
+        {"store_scrub_ratio", "Progress of the running scrub, from 0 to 1; 0 if none is running.", store_scrub},
+        {"store_scrub_end_timestamp_seconds", "Time at which the last full scrub completed; 0 if none has.", store_scrub_end},
     };
     char node[ID_SIZE];
     const json_t *s;
@@ -239,7 +294,7 @@ static void stores_by_leader(struct metrics *m, const json_t *list)
                               rows[k].value(s));
         }
     }
-    metrics_family(m, "store_damaged_blocks_total", METRIC_COUNTER, "Damaged blocks found on its disk, and how many were repaired.");
+    metrics_family(m, "store_damaged_blocks_total", METRIC_COUNTER, "Corrupt blocks found and repaired on the storage node.");
     json_array_foreach(list, i, s)
     {
         id_text(json_u64(s, "node", 0), node);
@@ -254,13 +309,13 @@ static void stores_by_themselves(struct metrics *m, json_t *stores)
     static const struct {
         const char *name, *key, *help;
     } rows[] = {
-        {"store_read_bytes_total", "read_bytes", "Data that it sent to mounts."},
-        {"store_written_bytes_total", "written_bytes", "Data that it took from mounts."},
+        {"store_read_bytes_total", "read_bytes", "Bytes that clients read from the storage node."},
+        {"store_written_bytes_total", "written_bytes", "Bytes that clients wrote to the storage node."},
     };
     const char *node;
     json_t *s;
 
-    metrics_family(m, "store_request_seconds", METRIC_HISTOGRAM, "Requests of mounts, from their coming to the answer.");
+    metrics_family(m, "store_request_seconds", METRIC_HISTOGRAM, "Latency of client requests on the storage node, from arrival to reply.");
     json_object_foreach(stores, node, s)
     {
         const json_t *seconds = json_object_get(json_object_get(s, "stats"), "request_seconds");
@@ -320,6 +375,9 @@ void metrics_cluster(struct metrics *m, const json_t *facts)
     stores_by_leader(m, json_object_get(leader, "stores"));
     stores_by_themselves(m, stores);
     files(m, leader);
+    snapshots(m, leader);
+    backup(m, leader);
+    mirrors(m, leader);
     metrics_clocks(m, status);
     metrics_mounts(m, facts);
 }

@@ -9,7 +9,7 @@
 #pragma once
 
 #include "admin/report.h"
-#include "common/stats.h"
+#include "common/base/stats.h"
 
 /* ---- metrics_ask.c ---- */
 

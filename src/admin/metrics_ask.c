@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "admin/metrics.h"
-#include "common/os_env.h"
+#include "common/env/os_env.h"
 
 struct ask {
     struct env *env;

@@ -11,10 +11,11 @@ void metrics_clocks(struct metrics *m, const json_t *status)
     static const struct {
         const char *name, *key, *help;
     } rows[] = {
-        {"clock_offset_seconds", "offset", "How far a server's clock is ahead of time servers, else of most members."},
-        {"clock_error_seconds", "error", "What the offset may be off."},
-        {"clock_drift_ratio", "drift", "By how much the clock runs too fast."},
-        {"clock_synchronized", "synchronized", "1 if something is known to keep the clock right."},
+        {"clock_offset_seconds", "offset",
+            "Offset of the server's clock from the time servers, or else from the majority of metadata servers; positive is ahead."},
+        {"clock_error_seconds", "error", "Uncertainty of the clock offset."},
+        {"clock_drift_ratio", "drift", "Drift of the server's clock; positive means that it runs fast."},
+        {"clock_synchronized", "synchronized", "1 if time synchronization (NTP) is detected on the server."},
     };
     const json_t *c;
     size_t i;

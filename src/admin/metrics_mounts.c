@@ -25,7 +25,8 @@ static char *row_name(const struct row *rows, unsigned n, const struct mount_fac
 static void by_op(struct metrics *m, const struct row *rows, unsigned n, bool errors)
 {
     metrics_family(m, errors ? "mount_errors_total" : "mount_ops_total", METRIC_COUNTER,
-                   errors ? "Operations that failed for servers, disks or the network." : "Operations that programs asked for.");
+                   errors ? "Operations that failed because of a server, disk or network error." :
+                   "Filesystem operations requested by applications.");
     for (unsigned i = 0; i < n; i++) {
         for (unsigned op = 0; op < MOUNT_OP_N; op++) {
             if (rows[i].stats->ops[op])
@@ -40,8 +41,8 @@ static void by_answer(struct metrics *m, const struct row *rows, unsigned n, boo
     static const char *const answers[MOUNT_ANSWERS] = {"1", "2", "3"};
 
     metrics_family(m, votes ? "read_vote_seconds" : "write_ack_seconds", METRIC_HISTOGRAM,
-                   votes ? "Reads that ask several storage nodes: until so many had answered."
-                         : "Writes to storage nodes: until so many had the data durably.");
+                   votes ? "Latency of quorum reads, until the given number of replicas had replied."
+                         : "Latency of writes, until the given number of replicas had stored the data durably.");
     for (unsigned i = 0; i < n; i++) {
         for (unsigned k = 0; k < MOUNT_ANSWERS; k++)
             metrics_hist(m, LABELS("mount", rows[i].name, "answer", answers[k]),
@@ -53,18 +54,18 @@ static void counters(struct metrics *m, const struct row *rows, unsigned n)
 {
     static const char *const caches[] = {"names", "attributes", "data"};
 
-    metrics_family(m, "mount_read_bytes_total", METRIC_COUNTER, "Bytes that programs read.");
+    metrics_family(m, "mount_read_bytes_total", METRIC_COUNTER, "Bytes read by applications.");
     for (unsigned i = 0; i < n; i++)
         metrics_value(m, LABELS("mount", rows[i].name), (double)rows[i].stats->counters[MOUNT_READ_BYTES]);
-    metrics_family(m, "mount_written_bytes_total", METRIC_COUNTER, "Bytes that programs wrote.");
+    metrics_family(m, "mount_written_bytes_total", METRIC_COUNTER, "Bytes written by applications.");
     for (unsigned i = 0; i < n; i++)
         metrics_value(m, LABELS("mount", rows[i].name), (double)rows[i].stats->counters[MOUNT_WRITTEN_BYTES]);
-    metrics_family(m, "mount_cache_hits_total", METRIC_COUNTER, "Lookups, getattrs and reads that were answered without asking a server.");
+    metrics_family(m, "mount_cache_hits_total", METRIC_COUNTER, "Lookups, getattrs and reads served from the client's cache.");
     for (unsigned i = 0; i < n; i++) {
         for (unsigned k = 0; k < ARRAY_SIZE(caches); k++)
             metrics_value(m, LABELS("mount", rows[i].name, "cache", caches[k]), (double)rows[i].stats->counters[MOUNT_HITS_NAMES + k]);
     }
-    metrics_family(m, "mount_dirty_bytes", METRIC_GAUGE, "Written by programs, and not yet on the storage nodes.");
+    metrics_family(m, "mount_dirty_bytes", METRIC_GAUGE, "Bytes written by applications but not yet flushed to the storage nodes.");
     for (unsigned i = 0; i < n; i++)
         metrics_value(m, LABELS("mount", rows[i].name), (double)rows[i].dirty_bytes);
 }
@@ -96,7 +97,7 @@ void metrics_mounts(struct metrics *m, const json_t *facts)
     } else {
         free(all.name);
     }
-    metrics_family(m, "mount_op_seconds", METRIC_HISTOGRAM, "How long programs waited for operations, by kind.");
+    metrics_family(m, "mount_op_seconds", METRIC_HISTOGRAM, "Latency of filesystem operations as seen by applications, by type.");
     for (unsigned i = 0; i < n; i++) {
         for (unsigned k = 0; k < MOUNT_KIND_N; k++)
             metrics_hist(m, LABELS("mount", rows[i].name, "op", mount_kind_names[k]), &rows[i].stats->seconds[k]);

@@ -14,17 +14,17 @@ static char *refusal(uint32_t node, int err)
 {
     switch (-err) {
     case TC_E_NOENT:
-        return tc_asprintf("no storage node %u has registered; tercet node list shows them", node);
+        return tc_asprintf("there is no storage node %u; `tercet node list` shows the registered nodes", node);
     case TC_E_QUORUM_LOST:
-        return tc_asprintf("refused: without node %u too few would be left for all copies; add a node first (one that is "
-                           "down, drained, in maintenance, failing or nearly full does not count)", node);
+        return tc_asprintf("refused: without storage node %u, too few nodes would remain for the replication factor; add a node first "
+                           "(nodes that are down, drained, in maintenance, failing or nearly full do not count)", node);
     case TC_E_BUSY:
-        return tc_asprintf("refused: node %u still holds placement groups; drain it first "
-                           "(one that is dead is emptied by itself if there is a spare)", node);
+        return tc_asprintf("refused: storage node %u still holds placement groups; drain it first (a node that stays down is rebuilt "
+                           "elsewhere automatically if there is a spare node)", node);
     case TC_E_NO_QUORUM:
-        return tc_strdup("no metadata leader answers; see tercet status");
+        return tc_strdup("no metadata leader responds; see `tercet status`");
     default:
-        return tc_asprintf("the metadata leader: %s", tc_strerror(err));
+        return tc_asprintf("the metadata leader rejected the request: %s", tc_strerror(err));
     }
 }
 
@@ -33,15 +33,15 @@ static char *replace_refusal(uint32_t node, int err)
 {
     switch (-err) {
     case TC_E_AGAIN:
-        return tc_asprintf("no empty directory of node %u waits for its place: put the new disk in the place of the old one, start "
-                           "tercet-storage there, and say it again", node);
+        return tc_asprintf("storage node %u is not waiting with an empty data directory; mount the new disk in place of the old one, start "
+                           "tercet-storage, and run this command again", node);
     case TC_E_BUSY:
-        return tc_asprintf("refused: node %u is up with its data. For a new disk stop it first", node);
+        return tc_asprintf("refused: storage node %u is up and has its data; stop it before you replace its disk", node);
     case TC_E_QUORUM_LOST:
-        return tc_asprintf("refused: placement groups have no quorum without what node %u held. Start the other storage nodes "
-                           "first; keep the old disk", node);
+        return tc_asprintf("refused: some placement groups have no quorum without the data of storage node %u. Start the other storage "
+                           "nodes first, and keep the old disk", node);
     case TC_E_INVAL:
-        return tc_strdup("the metadata members are older than this command; they let an empty directory in by themselves");
+        return tc_strdup("the metadata servers run an older version, which rebuilds a node with an empty directory automatically");
     default:
         return NULL;
     }
@@ -62,12 +62,13 @@ static char *said(uint32_t node, enum node_verb verb)
 {
     switch (verb) {
     case NODE_REMOVE:
-        return tc_asprintf("node %u is out of the cluster. On its machine: systemctl disable --now tercet-storage@%u; then its data "
-                           "directory can be deleted, and its section taken out of the configuration", node, node);
+        return tc_asprintf("storage node %u was removed. If its host still exists, run `systemctl disable --now tercet-storage@%u` there "
+                           "and delete its section from the configuration. Before you reuse its disk, check that no other node now uses "
+                           "the same directory", node, node);
     case NODE_MAINTENANCE:
-        return tc_asprintf("node %u is in maintenance: it may be away, its copies are not made elsewhere meanwhile", node);
+        return tc_asprintf("storage node %u is in maintenance; its replicas will not be rebuilt elsewhere while it is down", node);
     case NODE_MAINTENANCE_STOP:
-        return tc_asprintf("node %u is no longer in maintenance", node);
+        return tc_asprintf("storage node %u is no longer in maintenance", node);
     default:
         return NULL;
     }
@@ -150,14 +151,15 @@ static void on_looked(void *arg)
         refuse(y->ret, y->body.node, y->verb, -TC_E_NO_QUORUM);
     } else if (y->verb == NODE_DRAIN_STOP && *now && strcmp(now, "drain") != 0) {
         y->ret->idle = true;
-        y->ret->text = tc_asprintf("node %u is not being drained", y->body.node);
+        y->ret->text = tc_asprintf("storage node %u is not being drained", y->body.node);
     } else if (y->verb != NODE_DRAIN_STOP && strcmp(now, "drain") == 0) {
         y->ret->refused = true;
-        y->ret->text = tc_asprintf("node %u is being drained; tercet node drain %u --cancel ends that", y->body.node,
+        y->ret->text = tc_asprintf("storage node %u is being drained; stop the drain first with `tercet node drain %u --cancel`",
+                                   y->body.node,
                                    y->body.node);
     } else if (y->verb == NODE_MAINTENANCE_STOP && strcmp(now, "in") == 0) {
         y->ret->idle = true;
-        y->ret->text = tc_asprintf("node %u is not in maintenance", y->body.node);
+        y->ret->text = tc_asprintf("storage node %u is not in maintenance", y->body.node);
     }
     tool_status_fini(&y->s);
     if (y->ret->text)

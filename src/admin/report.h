@@ -7,26 +7,34 @@
  */
 #pragma once
 
-#include "admin/members.h"
+#include "admin/tolerance.h"
 
 struct report {
     const struct tool_members *m;
     struct tool_status s;
-    json_t *problems; /* list of {severity, what, cure} */
-    bool unhealthy;
+    json_t *problems; /* list of {severity, what, cure}, the most severe first */
+    bool unhealthy;   /* there is an error or a warning */
+    struct tolerance tolerance;
     const json_t *leader; /* its document, or NULL */
 };
 
 enum severity { SEVERITY_INFO, SEVERITY_WARNING, SEVERITY_ERROR };
 
 TC_PRINTF(4, 5) void report_problem(struct report *r, enum severity severity, const char *cure, const char *fmt, ...);
+enum severity report_severity(const json_t *problem);
+/* One sentence, without a full stop, on whether the data is available and why not. Call report_conclude() first. The caller frees. */
+char *report_headline(const struct report *r);
+/* The words that end the first line of `tercet status`. HEALTHY promises that any one machine can fail right now. */
+const char *report_verdict(const struct report *r);
+/* Sets the keys healthy, verdict and tolerance in @doc. */
+void report_add_verdict(const struct report *r, json_t *doc);
 const char *report_config(const struct report *r);
 uint32_t report_member_id(const struct report *r, unsigned i);
 /* What the leader says of member @i; NULL: no leader, or it is not of the group. */
 const json_t *report_leader_says(const struct report *r, unsigned i);
 /* What to do about a daemon that does not answer. The caller frees. */
 char *report_look_at(const struct report *r, const char *daemon, uint64_t id, const char *endpoint);
-/* Everything that is wrong, once r->s is there: fills leader, problems, unhealthy. */
+/* Everything that is wrong, once r->s is there: fills leader, problems, unhealthy and tolerance. */
 void report_conclude(struct report *r);
 /* What tercet status --json says. Returns: caller drops with json_decref(). */
 json_t *report_json(const struct report *r);
@@ -43,7 +51,7 @@ void report_hosts_begin(const struct tool_members *m);
 const char *report_no_host(unsigned i, const char **ret_why);
 /* Storage nodes at one address, of the leader's list: a new list of {endpoint, nodes, what, cure}. */
 json_t *same_address(const json_t *stores);
-/* "  version 0.2.0 (1a2b3c4)", with as much as @daemon, a status document or an item of `stores`, says. */
+/* "0.2.0 (1a2b3c4)" or "-", with as much as @daemon, a status document or an item of `stores`, says. */
 void report_print_build(const json_t *daemon);
 void report_print_problems(const struct report *r);
 void report_print_members(const struct report *r);

@@ -55,10 +55,11 @@ json_t *same_address(const json_t *stores)
         }
         nodes = first ? nodes_at(stores, endpoint, who, sizeof who) : json_array();
         if (json_array_size(nodes) > 1) {
-            what = tc_asprintf("storage nodes %s are registered at one address (%s): it can be the place of one only", who, endpoint);
+            what = tc_asprintf("storage nodes %s are registered at the same address (%s), so only one of them can be reached",
+                               who, endpoint);
             json_array_append_new(list, json_pack("{s:s, s:O, s:s, s:s}", "endpoint", endpoint, "nodes", nodes, "what", what, "cure",
-                                                  "give each an endpoint of its own in the configuration, the same on every machine, and "
-                                                  "start the one that is down; if it is gone for good: tercet node remove N"));
+                                                  "give each node its own endpoint in the configuration on every host, then start the one "
+                                                  "that is down; if it is permanently lost, run `tercet node remove N`"));
             free(what);
         }
         json_decref(nodes);

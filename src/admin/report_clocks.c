@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Clocks of the metadata members and of the storage nodes. Each watches its own (common/clock_watch.h) and says with its status
+ * Clocks of the metadata members and of the storage nodes. Each watches its own (common/clock/clock_watch.h) and says with its status
  * what came out; the leader has that of the storage nodes.
  *
  * Members of older programs say only what time it is. When the answer came is known here by one clock, so these can be compared
@@ -94,7 +94,7 @@ static double number(const json_t *o, const char *key)
 
 static const char *who(const json_t *c)
 {
-    return strcmp(json_text(c, "kind", ""), "member") == 0 ? "metadata member" : "storage node";
+    return strcmp(json_text(c, "kind", ""), "member") == 0 ? "metadata server" : "storage node";
 }
 
 static void check_off(struct report *r, const json_t *c)
@@ -108,26 +108,35 @@ static void check_off(struct report *r, const json_t *c)
     if (!json_is_true(json_object_get(c, "off")))
         return;
     host = report_host(json_text(c, "endpoint", "?"), &n);
-    cure = tc_asprintf("on %.*s: timedatectl; keep its clock right with NTP (systemd-timesyncd, chrony)", n, host);
+    cure = tc_asprintf("run `timedatectl` on %.*s and enable NTP there (systemd-timesyncd or chrony)", n, host);
     report_problem(r, SEVERITY_WARNING, cure, "the clock of %s %" PRIu64 " is %s %s %s", who(c), json_u64(c, "id", 0),
-                   duration(offset, much), offset < 0 ? "behind" : "ahead of", servers ? "the time servers" : "the others");
+                   duration(offset, much), offset < 0 ? "behind" : "ahead of", servers ? "the time servers" : "the other servers");
     free(cure);
 }
 
 /* One line for all: where the host of virtual machines keeps their time, all of them say so, always. */
 static void check_synchronized(struct report *r, const json_t *clocks)
 {
-    unsigned n = 0;
+    json_t *hosts = json_object();
     const json_t *c;
     size_t i;
 
     json_array_foreach(clocks, i, c)
-        n += !json_is_true(json_object_get(c, "synchronized")) && strcmp(json_text(c, "source", ""), "servers") != 0 &&
-             !json_is_true(json_object_get(c, "off"));
-    if (n)
-        report_problem(r, SEVERITY_INFO, "if the host of a virtual machine keeps its time nothing has to be done; else run NTP there "
-                       "(systemd-timesyncd, chrony)", "nothing is known to keep the clock%s of %u server%s right", n == 1 ? "" : "s", n,
-                       n == 1 ? "" : "s");
+    {
+        char name[256];
+        int len;
+        const char *host = report_host(json_text(c, "endpoint", "?"), &len);
+
+        (void)snprintf(name, sizeof name, "%.*s", len, host);
+        if (!json_is_true(json_object_get(c, "synchronized")) && strcmp(json_text(c, "source", ""), "servers") != 0 &&
+            !json_is_true(json_object_get(c, "off")))
+            json_object_set_new(hosts, name, json_true());
+    }
+    if (json_object_size(hosts))
+        report_problem(r, SEVERITY_INFO,
+                       "enable NTP (systemd-timesyncd or chrony), unless these are virtual machines whose hypervisor sets the clock",
+                       "no time synchronization (NTP) detected on %zu host%s", json_object_size(hosts), plural(json_object_size(hosts)));
+    json_decref(hosts);
 }
 
 /* Time servers of the configuration that are of no use, by the member that says so first. */
@@ -148,15 +157,16 @@ static void check_servers(struct report *r, const json_t *clocks)
         uint64_t id = json_u64(c, "id", 0);
 
         if (strcmp(state, "silent") == 0)
-            report_problem(r, SEVERITY_INFO, "look at its name in [time], and whether port 123/udp is open on the way",
-                           "the time server %s does not answer metadata member %" PRIu64, name, id);
+            report_problem(r, SEVERITY_INFO, "check its name in the [time] section of the configuration, and that UDP port 123 is open",
+                           "time server %s does not respond to metadata server %" PRIu64, name, id);
         else if (strcmp(state, "disagrees") == 0)
-            report_problem(r, SEVERITY_INFO, "name three or more in [time], and not this one if it is wrong; servers that spread leap "
-                           "seconds do not go with others",
-                           "the time server %s says another time than others", name);
+            report_problem(r, SEVERITY_INFO, "list at least three time servers in [time] and remove this one if it is wrong; do not mix "
+                           "servers that smear leap seconds with servers that do not",
+                           "time server %s disagrees with the other time servers", name);
         else if (strcmp(state, "good") != 0)
-            report_problem(r, SEVERITY_INFO, "name another one in [time]", "the time server %s %s metadata member %" PRIu64, name,
-                           strcmp(state, "refuses") == 0 ? "refuses" : "has no time itself, it tells", id);
+            report_problem(r, SEVERITY_INFO, "list a different time server in the [time] section of the configuration",
+                           "time server %s %s metadata server %" PRIu64, name,
+                           strcmp(state, "refuses") == 0 ? "refuses requests from" : "is unsynchronized, according to", id);
     }
 }
 
@@ -172,8 +182,8 @@ static void check_clock(struct report *r, const struct reading *c, int64_t other
     if (much < APART_NS + c->took)
         return;
     host = report_host(c->endpoint, &n);
-    cure = tc_asprintf("on %.*s: timedatectl; keep its clock right with NTP (systemd-timesyncd, chrony)", n, host);
-    report_problem(r, SEVERITY_WARNING, cure, "the clock of metadata member %" PRIu32 " is %" PRId64 " s %s the others", c->id,
+    cure = tc_asprintf("run `timedatectl` on %.*s and enable NTP there (systemd-timesyncd or chrony)", n, host);
+    report_problem(r, SEVERITY_WARNING, cure, "the clock of metadata server %" PRIu32 " is %" PRId64 " s %s the other servers", c->id,
                    much / (int64_t)NS_PER_S, ahead < 0 ? "behind" : "ahead of");
     free(cure);
 }
@@ -195,8 +205,9 @@ static void compare(struct report *r)
     }
     qsort(c, n, sizeof *c, by_time);
     if (n == 2 && !told && c[1].at - c[0].at > APART_NS + c[0].took + c[1].took) /* nobody knows which is right */
-        report_problem(r, SEVERITY_WARNING, "look at both with timedatectl, and keep them right with NTP (systemd-timesyncd, chrony)",
-                       "the clocks of metadata members %" PRIu32 " and %" PRIu32 " are %" PRId64 " s apart: files get wrong times",
+        report_problem(r, SEVERITY_WARNING, "run `timedatectl` on both hosts and enable NTP (systemd-timesyncd or chrony)",
+                       "the clocks of metadata servers %" PRIu32 " and %" PRIu32 " differ by %" PRId64 " s, so file timestamps may be "
+                       "wrong",
                        c[0].id, c[1].id, (c[1].at - c[0].at) / (int64_t)NS_PER_S);
     for (unsigned i = 0; n > 2 && !told && i < n; i++)
         check_clock(r, &c[i], c[n / 2].at);
@@ -226,7 +237,9 @@ void report_print_clocks(const struct report *r)
     size_t i;
 
     if (json_array_size(clocks))
-        printf("\nclocks                   offset     error      drift       source   synchronised\n");
+        printf("\n"
+               "Clocks\n"
+               "  DAEMON                 OFFSET     ERROR      DRIFT       SOURCE   SYNCHRONIZED\n");
     json_array_foreach(clocks, i, c)
     {
         char name[40], offset[24] = "-", error[24] = "-", drift[24] = "-", text[24];

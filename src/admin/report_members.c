@@ -8,13 +8,24 @@
 #include <string.h>
 
 #include "admin/report.h"
-#include "common/own_key.h"
+#include "common/auth/own_key.h"
+#include "common/base/text.h"
 
 #define MEMBER_BEHIND 10000 /* entries */
 
+static const char *const severities[] = {"info", "warning", "error"};
+
+enum severity report_severity(const json_t *problem)
+{
+    const char *name = json_text(problem, "severity", "");
+
+    return strcmp(name, severities[SEVERITY_ERROR]) == 0 ? SEVERITY_ERROR
+           : strcmp(name, severities[SEVERITY_WARNING]) == 0 ? SEVERITY_WARNING : SEVERITY_INFO;
+}
+
 void report_problem(struct report *r, enum severity severity, const char *cure, const char *fmt, ...)
 {
-    static const char *const names[] = {"info", "warning", "error"};
+    size_t at = json_array_size(r->problems);
     char *what = NULL;
     va_list ap;
 
@@ -22,8 +33,10 @@ void report_problem(struct report *r, enum severity severity, const char *cure, 
     if (vasprintf(&what, fmt, ap) < 0)
         what = NULL;
     va_end(ap);
-    json_array_append_new(r->problems, json_pack("{s:s, s:s, s:s}", "severity", names[severity], "what",
-                                                 what ? what : "?", "cure", cure));
+    while (at > 0 && report_severity(json_array_get(r->problems, at - 1)) < severity)
+        at--;
+    json_array_insert_new(r->problems, at,
+                          json_pack("{s:s, s:s, s:s}", "severity", severities[severity], "what", what ? what : "?", "cure", cure));
     r->unhealthy = r->unhealthy || severity > SEVERITY_INFO;
     free(what);
 }
@@ -61,52 +74,80 @@ static void check_answer(struct report *r, unsigned i)
 
     if (json_text(d, "trouble", NULL))
         report_problem(r, SEVERITY_WARNING,
-                       json_text(d, "trouble_cure", "see its log; if its disk is lost, empty its data directory and start it again"),
-                       "metadata member %" PRIu32 " (%s): %s", id, endpoint, json_text(d, "trouble", ""));
+                       json_text(d, "trouble_cure", "check its log; if its disk has failed, replace the disk and start the server with an "
+                                 "empty data directory"),
+                       "metadata server %" PRIu32 " (%s): %s", id, endpoint, json_text(d, "trouble", ""));
     if (json_text(d, "aside", NULL)) {
-        char *remove = tc_asprintf("look at its disk; when nothing else is wrong: tercet clean member %" PRIu32, id), text[16];
+        char *remove = tc_asprintf("check its disk; once the cluster is otherwise healthy, delete the files with `tercet clean member "
+                                   "%" PRIu32 "`", id), text[16];
 
-        report_problem(r, SEVERITY_INFO, remove, "metadata member %" PRIu32 " (%s) was damaged and keeps the files (%s): %s",
+        report_problem(r, SEVERITY_INFO, remove, "metadata server %" PRIu32 " (%s) has quarantined %s of corrupt files: %s",
                        id, endpoint, format_bytes(json_u64(d, "aside_bytes", 0), text), json_text(d, "aside_why", ""));
         free(remove);
     }
     if (json_is_true(json_object_get(d, "full")))
-        report_problem(r, SEVERITY_WARNING, "make room on the file system of its data directory, or move it to a larger one",
-                       "the disk of metadata member %" PRIu32 " (%s) is full", id, endpoint);
+        report_problem(r, SEVERITY_WARNING, "free up space on the filesystem that holds its data directory, or move the directory to a "
+                       "larger disk",
+                       "the disk of metadata server %" PRIu32 " (%s) is full", id, endpoint);
     else if (json_object_get(d, "disk_free"))
-        report_problem(r, SEVERITY_WARNING, "make room on the file system of its data directory, or move it to a larger one",
-                       "the disk of metadata member %" PRIu32 " (%s) is nearly full: %" PRIu64 " MiB free", id, endpoint,
+        report_problem(r, SEVERITY_WARNING, "free up space on the filesystem that holds its data directory, or move the directory to a "
+                       "larger disk",
+                       "the disk of metadata server %" PRIu32 " (%s) is nearly full: %" PRIu64 " MiB free", id, endpoint,
                        json_u64(d, "disk_free", 0) >> 20);
     if (json_is_true(json_object_get(d, "wrong_cluster")))
-        report_problem(r, SEVERITY_ERROR, "look which data directory or configuration is in the wrong place",
-                       "metadata member %" PRIu32 " (%s) is spoken to by members of another cluster", id, endpoint);
+        report_problem(r, SEVERITY_ERROR, "check that every metadata server uses this cluster's configuration and data directory",
+                       "metadata server %" PRIu32 " (%s) is receiving messages from another cluster", id, endpoint);
+}
+
+/* Whether the leader hears any daemon on @machine. */
+static bool machine_responds(const struct report *r, const char *machine)
+{
+    static const char *const lists[] = {"members", "stores"};
+    char name[MACHINE_NAME_SIZE];
+    const json_t *d;
+    size_t i;
+
+    for (size_t k = 0; k < ARRAY_SIZE(lists); k++) {
+        json_array_foreach(json_object_get(r->leader, lists[k]), i, d)
+        {
+            tolerance_machine(json_text(d, "endpoint", ""), name);
+            if (strcmp(name, machine) == 0 && (k ? strcmp(json_text(d, "state", ""), "up") == 0 : tolerance_server_heard(r->leader, d)))
+                return true;
+        }
+    }
+    return false;
 }
 
 char *report_look_at(const struct report *r, const char *daemon, uint64_t id, const char *endpoint)
 {
+    char machine[MACHINE_NAME_SIZE], lost[MACHINE_NAME_SIZE + 200] = "";
     const char *host;
     int n;
 
     host = report_host(endpoint, &n);
-    return tc_asprintf("on %.*s: systemctl status %s@%" PRIu64 ", journalctl -u %s@%" PRIu64 " -n 20; where systemd does not run it: "
-                       "%s --config=%s --id=%" PRIu64, n, host, daemon, id, daemon, id, daemon, report_config(r), id);
+    tolerance_machine(endpoint, machine);
+    if (r->leader && strcmp(machine, "localhost") != 0 && !machine_responds(r, machine))
+        snprintf(lost, sizeof lost, ". If that server is permanently lost, run `tercet join HOST DIR... --replace=%s` on its replacement. "
+                 "If only its address has changed, run `tercet set-address` on it", machine);
+    return tc_asprintf("on %.*s, check `systemctl status %s@%" PRIu64 "` and `journalctl -u %s@%" PRIu64 " -n 20`; without systemd, start "
+                       "it with `%s --config=%s --id=%" PRIu64 "`%s", n, host, daemon, id, daemon, id, daemon, report_config(r), id, lost);
 }
 
 static void check_silent(struct report *r, unsigned i)
 {
     uint32_t id = report_member_id(r, i);
     const char *endpoint = r->m->endpoints[i], *why, *no_host = report_no_host(i, &why);
-    char who[48] = "a metadata member", *cure;
+    char who[48] = "a metadata server", *cure;
 
     if (id)
-        snprintf(who, sizeof who, "metadata member %" PRIu32, id);
+        snprintf(who, sizeof who, "metadata server %" PRIu32, id);
     if (no_host) {
-        report_problem(r, SEVERITY_WARNING, "correct the name, or let this machine know it (/etc/hosts, DNS)", "%s (%s): %s: %s", who,
+        report_problem(r, SEVERITY_WARNING, "correct the host name, or add it to DNS or /etc/hosts", "%s (%s): %s: %s", who,
                        endpoint, no_host, why);
         return;
     }
     cure = id ? report_look_at(r, "tercet-meta", id, endpoint)
-              : tc_strdup("see whether tercet-meta runs there, and whether its port is open to this machine");
+              : tc_strdup("check that tercet-meta is running on that host and that its port is reachable from here");
     report_problem(r, SEVERITY_WARNING, cure, "%s (%s) is down: %s", who, endpoint, tc_strerror(r->s.answers[i].status));
     free(cure);
 }
@@ -126,9 +167,10 @@ static bool check_blank(struct report *r, unsigned formatted)
     }
     if (!blank || !formatted || r->s.leader >= 0)
         return false;
-    report_problem(r, SEVERITY_ERROR, "mount them and start the members again. Only if the disks are lost for good: tercet meta recover",
-                   "no leader, and metadata member%s %s %s: are the disks mounted?", blank > 1 ? "s" : "", who,
-                   blank > 1 ? "have empty directories" : "has an empty directory");
+    report_problem(r, SEVERITY_ERROR, "mount the disks and restart those servers; only if the disks are permanently lost, use `tercet meta "
+                   "recover`",
+                   "no leader: metadata server%s %s %s; are the disks mounted?", blank > 1 ? "s" : "", who,
+                   blank > 1 ? "have empty data directories" : "has an empty data directory");
     return true;
 }
 
@@ -138,19 +180,33 @@ static void check_alone(struct report *r, unsigned voters)
     bool more = json_u64(r->leader, "members_formatted", 0) > 1 || (r->m->config && r->m->config->n_metas > 1);
 
     if (r->leader && voters == 1 && more)
-        report_problem(r, SEVERITY_WARNING, "add two members: tercet meta add N, and when it has caught up tercet meta promote N",
-                       "the metadata is on one machine only: if its disk fails, everything is lost");
+        report_problem(r, SEVERITY_WARNING, "add two metadata servers: run `tercet meta add N` for each, and `tercet meta promote N` once "
+                       "it has caught up",
+                       "there is only one metadata server: if its disk fails, the whole filesystem is lost");
+    else if (voters == 2 && json_array_size(json_object_get(r->leader, "members")) == 2 && json_u64(r->leader, "members_formatted", 0) != 2)
+        report_problem(r, SEVERITY_WARNING, "run `tercet join HOST` on a server that has none, or use `tercet meta add` and `tercet meta "
+                       "promote`", "there are only two metadata servers: if either fails, the filesystem is unavailable");
 }
 
 /* Configured, and not of the group: being brought in, or removed and left in the file. */
 static void check_stranger(struct report *r, unsigned i)
 {
-    char *cure = tc_asprintf("tercet meta add %" PRIu32 ", or take it out of %s", report_member_id(r, i),
+    char *cure = tc_asprintf("add it with `tercet meta add %" PRIu32 "`, or delete its section from %s", report_member_id(r, i),
                              report_config(r));
 
-    report_problem(r, SEVERITY_INFO, cure, "meta.%" PRIu32 " (%s) is not a member of the group", report_member_id(r, i),
+    report_problem(r, SEVERITY_INFO, cure, "meta.%" PRIu32 " (%s) is in the configuration but not in the metadata cluster",
+                   report_member_id(r, i),
                    r->m->endpoints[i]);
     free(cure);
+}
+
+static bool answers_us(const struct report *r, uint64_t id)
+{
+    for (unsigned i = 0; i < r->s.n; i++) {
+        if (r->s.docs[i] && report_member_id(r, i) == id)
+            return true;
+    }
+    return false;
 }
 
 static void check_lag(struct report *r)
@@ -163,16 +219,20 @@ static void check_lag(struct report *r)
     {
         uint64_t match = json_u64(m, "match", last), id = json_u64(m, "id", 0);
         bool standby = json_is_true(json_object_get(m, "standby"));
-        char *cure = tc_asprintf("tercet meta promote %" PRIu64 ", when it has caught up", id);
+        char *cure = tc_asprintf("run `tercet meta promote %" PRIu64 "` once it has caught up", id);
 
-        if (last > match && last - match > MEMBER_BEHIND)
-            report_problem(r, SEVERITY_WARNING, "it catches up by itself; if it does not, look at its log and disk",
-                           "metadata member %" PRIu64 " is %" PRIu64 " entries behind", id, last - match);
+        if (!tolerance_server_heard(r->leader, m) && answers_us(r, id))
+            report_problem(r, SEVERITY_WARNING, "check the network and firewall between the metadata servers. If its address has changed, "
+                           "run `tercet set-address` on it", "metadata server %" PRIu64 " is running, but the leader cannot reach it at %s",
+                           id, json_text(m, "endpoint", "?"));
+        else if (last > match && last - match > MEMBER_BEHIND)
+            report_problem(r, SEVERITY_WARNING, "it should catch up automatically; if it does not, check its log, disk and network",
+                           "metadata server %" PRIu64 " is %" PRIu64 " log entries behind the leader", id, last - match);
         if (standby)
-            report_problem(r, SEVERITY_INFO, cure, "metadata member %" PRIu64 " was added and does not vote yet", id);
+            report_problem(r, SEVERITY_INFO, cure, "metadata server %" PRIu64 " was added as a learner and does not vote yet", id);
         else if (json_is_true(json_object_get(m, "learner")))
-            report_problem(r, SEVERITY_WARNING, "it is being filled again and votes when it is done: wait",
-                           "metadata member %" PRIu64 " does not vote yet", id);
+            report_problem(r, SEVERITY_WARNING, "no action is needed; it votes again once it has caught up with the leader",
+                           "metadata server %" PRIu64 " is being rebuilt and does not vote yet", id);
         free(cure);
     }
 }
@@ -207,8 +267,8 @@ void report_members(struct report *r)
     char blank[64];
 
     if (not_let_in(r)) {
-        report_problem(r, SEVERITY_ERROR, "on a server, tercet key add NAME writes a key to its standard output: it belongs in the file "
-                       "named here, which only its owner may read", "this machine is not let in: %s", own_key_why());
+        report_problem(r, SEVERITY_ERROR, "run `tercet key add NAME` on a server and save its output on this host, in the key file named "
+                       "above, with mode 0600", "authentication failed: %s", own_key_why());
         return;
     }
     for (unsigned i = 0; i < r->s.n; i++) {
@@ -227,25 +287,32 @@ void report_members(struct report *r)
         if (d)
             check_answer(r, i);
     }
+    if (json_u64(r->leader, "level_available", 0))
+        report_problem(r, SEVERITY_INFO, "run `tercet meta upgrade`; the metadata servers cannot be downgraded after that",
+                       "the upgrade is not finalized: some fixes for the trash, snapshots and quotas need feature level %" PRIu64 ", and "
+                       "the cluster is at level %" PRIu64, json_u64(r->leader, "level_available", 0), json_u64(r->leader, "level", 0));
     if (loading)
-        report_problem(r, SEVERITY_ERROR, "run tercet meta load FILE to its end, again if it was cut short",
-                       "a dump of the metadata is being loaded: nobody is served");
+        report_problem(r, SEVERITY_ERROR, "wait for `tercet meta load FILE` to finish, or run it again if it was interrupted",
+                       "a metadata dump is being loaded; clients are blocked until it is complete");
     if (answers > 0 && formatted == 0)
-        report_problem(r, SEVERITY_ERROR, "run tercet format; to restore a dump: tercet meta load FILE", "the cluster is not formatted");
+        report_problem(r, SEVERITY_ERROR, "run `tercet format` to create a new filesystem, or `tercet meta load FILE` to restore a "
+                       "metadata dump", "the cluster is not formatted");
     else if (check_blank(r, formatted))
         ;
     else if (2 * up <= n)
         report_problem(r, SEVERITY_ERROR,
-                       up ? "bring members up until more than half of them run; nothing is lost meanwhile. Only if "
-                            "the disks of the others are lost for good: tercet meta recover"
-                          : "bring members up until more than half of them run; nothing is lost meanwhile",
-                       "no quorum: %u of %u metadata members answer; everything that needs them waits", up, n);
+                       up ? "start metadata servers until a majority is running; no data is lost in the meantime. Only if the other "
+                           "servers' disks are permanently lost, run `tercet recover` on a surviving server"
+                          : "start metadata servers until a majority is running, and check the network to them; no data is lost in the "
+                            "meantime",
+                       "no quorum: %u of %u metadata servers respond, so filesystem operations are blocked", up, n);
     else if (r->s.leader < 0 && answers > formatted && blank_members(r, blank, sizeof blank))
-        report_problem(r, SEVERITY_ERROR, "are their disks mounted? If so: was a format interrupted? Then run it again",
-                       "no leader: metadata member %s has an empty data directory", blank);
+        report_problem(r, SEVERITY_ERROR, "check that the disks are mounted; if `tercet format` was interrupted, run it again",
+                       "no leader: metadata server %s has an empty data directory", blank);
     else if (r->s.leader < 0)
-        report_problem(r, SEVERITY_ERROR, "wait a second; if it stays so, the members do not reach each other: look at their logs",
-                       "no leader: %u of %u metadata members answer, but none leads", up, n);
+        report_problem(r, SEVERITY_ERROR, "an election normally takes about a second; if this persists, check the servers' logs and the "
+                       "network between them",
+                       "no leader: %u of %u metadata servers respond, but they have not elected one", up, n);
     if (r->leader)
         check_lag(r);
     check_alone(r, n);
@@ -254,68 +321,96 @@ void report_members(struct report *r)
 
 /* ---- for humans ---- */
 
+/* Older servers do not quote the names in their messages, so control characters are replaced here. */
+static void print_line(const char *label, const char *text)
+{
+    size_t left = strlen(text);
+
+    printf("  %-8s ", label);
+    while (left > 0) {
+        size_t n = text_printable(text, left);
+
+        printf("%.*s", n ? (int)n : 1, n ? text : "?");
+        text += MAX(n, 1);
+        left -= MAX(n, 1);
+    }
+    putchar('\n');
+}
+
 void report_print_problems(const struct report *r)
 {
+    static const char *const labels[] = {"notice:", "warning:", "error:"};
     const json_t *p;
     size_t i;
 
+    if (json_array_size(r->problems))
+        putchar('\n');
     json_array_foreach(r->problems, i, p)
     {
-        bool info = strcmp(json_text(p, "severity", ""), "info") == 0;
+        char *action = tc_asprintf("-> %s", json_text(p, "cure", ""));
 
-        printf("  %c %s\n    -> %s\n", info ? '-' : '!', json_text(p, "what", ""), json_text(p, "cure", ""));
+        print_line(labels[report_severity(p)], json_text(p, "what", ""));
+        print_line("", action);
+        free(action);
     }
 }
 
 void report_print_build(const json_t *daemon)
 {
-    if (json_text(daemon, "version", NULL))
-        printf("  version %s", json_text(daemon, "version", ""));
+    printf("%s", json_text(daemon, "version", "-"));
     if (json_text(daemon, "build_commit", NULL))
         printf(" (%s)", json_text(daemon, "build_commit", ""));
 }
 
-/* How the leader's log gets to it. */
-static void print_way(const struct report *r, const json_t *said)
+static void print_figure(const json_t *o, const char *key, int width)
+{
+    if (json_object_get(o, key))
+        printf(" %*" PRIu64, width, json_u64(o, key, 0));
+    else
+        printf(" %*s", width, "-");
+}
+
+/* @d is the server's own status, and @said is the leader's view of it. */
+static void print_replication(const json_t *d, const json_t *said)
 {
     const char *state = json_text(said, "state", "");
     char bytes[16];
 
-    if (json_u64(said, "id", 0) == json_u64(r->leader, "id", 0))
-        return;
-    printf("  behind %" PRIu64, json_u64(said, "lag", 0));
     if (strcmp(state, "snapshot") == 0)
-        printf("  snapshot: %s sent", format_bytes(json_u64(said, "snapshot_bytes", 0), bytes));
+        printf("  receiving a Raft snapshot (%s sent)", format_bytes(json_u64(said, "snapshot_bytes", 0), bytes));
+    else if (json_is_true(json_object_get(d, "installing")))
+        printf("  installing a Raft snapshot");
     else if (strcmp(state, "replicate") != 0)
-        printf("  looking for where its log ends");
+        printf("  not replicating yet");
 }
 
 void report_print_members(const struct report *r)
 {
     bool refused = not_let_in(r);
 
-    printf("\nmetadata members\n");
+    printf("\nMetadata servers\n  %-4s %-28s %-11s %5s %10s %10s %7s  VERSION\n", "ID", "ADDRESS", "STATE", "TERM", "COMMITTED", "APPLIED",
+           "LAG");
     for (unsigned i = 0; i < r->s.n; i++) {
         const json_t *d = r->s.docs[i], *said = report_leader_says(r, i);
+        bool follows = d && said && d != r->leader;
 
         if (report_member_id(r, i))
             printf("  %-4" PRIu32 " %-28s ", report_member_id(r, i), r->m->endpoints[i]);
         else
-            printf("  ?    %-28s ", r->m->endpoints[i]);
-        if (r->leader && json_object_get(r->leader, "members") && !said)
-            printf("%s\n", d ? "no member" : "no member, DOWN");
-        else if (d)
-            printf("%-10s term %-5" PRIu64 " commit %-8" PRIu64 " applied %" PRIu64, json_text(d, "role", "?"),
-                   json_u64(d, "term", 0), json_u64(d, "commit", 0), json_u64(d, "applied", 0));
-        else
-            printf("%s", refused ? "lets in none without a key that it knows" : "DOWN      ");
-        if (said && d && json_is_true(json_object_get(d, "installing")))
-            printf("  takes a snapshot in");
-        if (said)
-            print_way(r, said);
-        if (said || !r->leader) {
-            report_print_build(d);
-            printf("\n");
+            printf("  -    %-28s ", r->m->endpoints[i]);
+        if (r->leader && json_object_get(r->leader, "members") && !said) {
+            printf("%snot in the metadata cluster\n", d ? "" : "DOWN, ");
+            continue;
         }
+        printf("%-11s", d ? json_text(d, "role", "?") : refused ? "auth failed" : "DOWN");
+        print_figure(d, "term", 5);
+        print_figure(d, "commit", 10);
+        print_figure(d, "applied", 10);
+        print_figure(d != r->leader ? said : NULL, "lag", 7);
+        printf("  ");
+        report_print_build(d);
+        if (follows)
+            print_replication(d, said);
+        putchar('\n');
     }
 }

@@ -7,30 +7,19 @@
 #include <string.h>
 
 #include "admin/documents.h"
-
-static bool has_flag(const json_t *store, const char *flag)
-{
-    const json_t *f;
-    size_t i;
-
-    json_array_foreach(json_object_get(store, "flags"), i, f)
-    {
-        if (json_is_string(f) && strcmp(json_string_value(f), flag) == 0)
-            return true;
-    }
-    return false;
-}
+#include "common/base/text.h"
 
 /* They take room that the store needs to be filled again. */
 static void check_aside(struct report *r, const json_t *s, uint64_t node, const char *endpoint)
 {
     uint64_t bytes = json_u64(json_object_get(s, "scrub"), "aside_bytes", 0);
-    bool room = !has_flag(s, "full") && !has_flag(s, "nearly_full");
-    char *cure = tc_asprintf("look at its disk; when nothing else is wrong: tercet clean node %" PRIu64, node);
+    bool room = !node_has_flag(s, "full") && !node_has_flag(s, "nearly_full");
+    char *cure = tc_asprintf("check its disk; once the cluster is otherwise healthy, delete the files with `tercet clean node %" PRIu64 "`",
+                             node);
     char text[16];
 
     report_problem(r, room ? SEVERITY_INFO : SEVERITY_WARNING, cure,
-                   "storage node %" PRIu64 " (%s) was damaged, started empty, and keeps %s of its old files aside", node,
+                   "storage node %" PRIu64 " (%s) found corruption, restarted empty and has quarantined %s of old files", node,
                    endpoint, format_bytes(bytes, text));
     free(cure);
 }
@@ -46,7 +35,7 @@ static bool full_stops(const struct report *r)
     {
         const char *state = json_text(s, "state", "");
 
-        full += strcmp(state, "replaced") != 0 && (has_flag(s, "full") || strcmp(state, "down") == 0);
+        full += strcmp(state, "replaced") != 0 && (node_has_flag(s, "full") || strcmp(state, "down") == 0);
     }
     return full > n - MIN(n, w);
 }
@@ -66,25 +55,25 @@ static char *catch_up(const struct report *r)
             snprintf(who + len, sizeof who - len, "%s%" PRIu64, n++ ? ", " : "", json_u64(s, "node", 0));
     }
     if (!n || !json_u64(json_object_get(r->leader, "pgs"), "unavailable", 0))
-        return tc_strdup("it catches up by itself: wait");
-    return tc_asprintf("it cannot catch up with all of it until storage node%s %s %s back", n > 1 ? "s" : "", who, n > 1 ? "are" : "is");
+        return tc_strdup("no action is needed; it catches up automatically");
+    return tc_asprintf("it cannot catch up completely until storage node%s %s %s back up", n > 1 ? "s" : "", who, n > 1 ? "are" : "is");
 }
 
 static void check_room(struct report *r, const json_t *s, uint64_t node, const char *endpoint)
 {
-    bool files = has_flag(s, "few_files");
-    const char *cure = files ? "remove files, or make its file system anew with more inodes (mkfs.ext4 -i 65536)"
-                             : "remove files, or give it a larger disk";
+    bool files = node_has_flag(s, "few_files");
+    const char *cure = files ? "delete files, or recreate its filesystem with more inodes (`mkfs.ext4 -i 65536`)"
+                             : "delete files, add storage nodes or install a larger disk";
     char *then;
 
-    if (has_flag(s, "full")) {
+    if (node_has_flag(s, "full")) {
         bool stops = full_stops(r);
 
-        then = tc_asprintf("%s; %s", cure, stops ? "writes fail with \"no space left\"" : "writes go on with the other nodes");
+        then = tc_asprintf("%s; %s", cure, stops ? "until then, writes fail with ENOSPC" : "writes continue on the other nodes");
         report_problem(r, stops ? SEVERITY_ERROR : SEVERITY_WARNING, then, "the disk of storage node %" PRIu64 " (%s) %s", node, endpoint,
                        files ? "has no inodes left" : "is full");
         free(then);
-    } else if (has_flag(s, "nearly_full")) {
+    } else if (node_has_flag(s, "nearly_full")) {
         report_problem(r, SEVERITY_WARNING, cure, "the disk of storage node %" PRIu64 " (%s) %s", node, endpoint,
                        files ? "has few inodes left" : "is nearly full");
     }
@@ -101,33 +90,41 @@ static void check_store(struct report *r, const json_t *s)
     if ((strcmp(state, "down") == 0 || strcmp(state, "suspect") == 0) && !leader_newcomer(r->leader, node)) {
         cure = report_look_at(r, "tercet-storage", node, endpoint);
         if (silent < SILENT_MS_MAX)
-            snprintf(since, sizeof since, "silent for %.1f s", (double)silent / 1000);
+            snprintf(since, sizeof since, "no heartbeat for %.1f s", (double)silent / 1000);
         else
-            snprintf(since, sizeof since, "not heard of since the leader began to lead");
+            snprintf(since, sizeof since, "no heartbeat since the current leader was elected");
         report_problem(r, SEVERITY_WARNING, cure, "storage node %" PRIu64 " (%s) is %s: %s", node, endpoint, state, since);
         free(cure);
     }
     /* Of one that is down: what it last said, as it may well be why. */
-    if (has_flag(s, "disk_error"))
-        report_problem(r, SEVERITY_WARNING, "replace its disk: stop it, mount a new one in its place, start it",
+    if (node_has_flag(s, "disk_error"))
+        report_problem(r, SEVERITY_WARNING, "replace the disk: stop the node, mount a new disk at the same path and start the node again",
                 "storage node %" PRIu64 " (%s) reports disk errors", node, endpoint);
     check_room(r, s, node, endpoint);
     if (json_u64(json_object_get(s, "scrub"), "unrepaired", 0))
-        report_problem(r, SEVERITY_ERROR, "bring all stores up; if they are, tercet verify FILE says which files are lost",
-                "storage node %" PRIu64 " (%s) has %" PRIu64 " damaged chunks that cannot be repaired now", node, endpoint,
+        report_problem(r, SEVERITY_ERROR, "start any storage nodes that are down; if all are up, `tercet verify FILE` shows whether a file "
+                       "has lost data",
+                "storage node %" PRIu64 " (%s) has %" PRIu64 " corrupt chunks that cannot currently be repaired", node, endpoint,
                 json_u64(json_object_get(s, "scrub"), "unrepaired", 0));
     if (json_u64(json_object_get(s, "scrub"), "aside", 0))
         check_aside(r, s, node, endpoint);
     if (behind > 0) {
+        uint64_t groups = json_u64(s, "behind_groups", 0), chunks = node_chunks_behind(s);
+
         cure = catch_up(r);
-        report_problem(r, SEVERITY_WARNING, cure, "storage node %" PRIu64 " (%s) is behind: %" PRIu64 " chunks to bring up to date", node,
-                       endpoint, behind);
+        if (groups)
+            report_problem(r, SEVERITY_WARNING, cure, "storage node %" PRIu64 " (%s) is catching up: %" PRIu64 " placement group%s left "
+                           "to check, and %" PRIu64 " chunk%s known to be outdated", node, endpoint, groups, plural(groups), chunks,
+                           plural(chunks));
+        else /* older releases report only the sum */
+            report_problem(r, SEVERITY_WARNING, cure, "storage node %" PRIu64 " (%s) is catching up: %" PRIu64 " placement groups and "
+                           "chunks left to check", node, endpoint, behind);
         free(cure);
     }
     if (json_u64(s, "mute_to", 0))
-        report_problem(r, SEVERITY_WARNING, "look at the network and the firewall between them, and whether this address is one that "
-                       "other machines can reach", "%" PRIu64 " mount%s cannot reach storage node %" PRIu64 " (%s), though it runs",
-                       json_u64(s, "mute_to", 0), json_u64(s, "mute_to", 0) == 1 ? "" : "s", node, endpoint);
+        report_problem(r, SEVERITY_WARNING, "check the network and firewall between them, and that the node's address is reachable from "
+                       "other hosts", "%" PRIu64 " client%s cannot reach storage node %" PRIu64 " (%s), although it is up",
+                       json_u64(s, "mute_to", 0), plural(json_u64(s, "mute_to", 0)), node, endpoint);
 }
 
 /* What an operator wants with a store, and how far it is. */
@@ -139,17 +136,18 @@ static void check_admin(struct report *r, const json_t *s)
     char *cure = NULL;
 
     if (strcmp(admin, "maintenance") == 0) {
-        cure = tc_asprintf("when it is over: tercet node maintenance %" PRIu64 " off", node);
-        report_problem(r, SEVERITY_INFO, cure, "storage node %" PRIu64 " is in maintenance: it gets nothing new, and while it is away "
-                       "its copies are not made elsewhere", node);
+        cure = tc_asprintf("when the work is done, run `tercet node maintenance %" PRIu64 " off`", node);
+        report_problem(r, SEVERITY_INFO, cure, "storage node %" PRIu64 " is in maintenance: no new data is placed on it, and its replicas "
+                       "are not rebuilt elsewhere while it is down", node);
     } else if (strcmp(admin, "drain") == 0 && !left) {
-        cure = tc_asprintf("tercet node remove %" PRIu64 ", or, to have it back, tercet node add %" PRIu64, node, node);
+        cure = tc_asprintf("remove it with `tercet node remove %" PRIu64 "`, or return it to service with `tercet node add %" PRIu64 "`",
+                           node, node);
         report_problem(r, SEVERITY_INFO, cure, "storage node %" PRIu64 " is drained", node);
     } else if (strcmp(admin, "drain") == 0) {
-        cure = tc_asprintf("%stercet node drain %" PRIu64 " shows how far it is, with --cancel it ends it",
-                           stuck ? "add a node, or bring back one that is down, in maintenance or full; " : "", node);
-        report_problem(r, stuck ? SEVERITY_WARNING : SEVERITY_INFO, cure, "storage node %" PRIu64 " is being drained: %" PRIu64
-                       " placement groups to go%s", node, left, stuck ? "; some can go nowhere now" : "");
+        cure = tc_asprintf("%sfollow the progress with `tercet node drain %" PRIu64 "`, or add --cancel to stop the drain",
+                           stuck ? "add a storage node, or restore one that is down, full or in maintenance; " : "", node);
+        report_problem(r, stuck ? SEVERITY_WARNING : SEVERITY_INFO, cure, "storage node %" PRIu64 " is being drained: %" PRIu64 " "
+                       "placement groups left%s", node, left, stuck ? ", some of which have no node to move to" : "");
     }
     free(cure);
 }
@@ -162,13 +160,13 @@ static void check_disks(struct report *r, const json_t *stores)
 
     json_array_foreach(stores, i, s)
     {
-        own += strcmp(json_text(s, "state", ""), "up") == 0 && !has_flag(s, "system_disk");
+        own += strcmp(json_text(s, "state", ""), "up") == 0 && !node_has_flag(s, "system_disk");
     }
     json_array_foreach(stores, i, s)
     {
-        if (own && strcmp(json_text(s, "state", ""), "up") == 0 && has_flag(s, "system_disk"))
-            report_problem(r, SEVERITY_INFO, "if it has a disk of its own: drain the node, mount the disk, start it again",
-                           "storage node %" PRIu64 " (%s) keeps its data on the system's disk", json_u64(s, "node", 0),
+        if (own && strcmp(json_text(s, "state", ""), "up") == 0 && node_has_flag(s, "system_disk"))
+            report_problem(r, SEVERITY_INFO, "if it should have a dedicated disk, drain the node, mount the disk and restart the node",
+                           "storage node %" PRIu64 " (%s) stores its data on the system disk", json_u64(s, "node", 0),
                            json_text(s, "endpoint", "?"));
     }
 }
@@ -179,11 +177,12 @@ static void check_stores(struct report *r)
     json_t *same = same_address(json_object_get(r->leader, "stores"));
     const json_t *stores = json_object_get(r->leader, "stores"), *pgs = json_object_get(r->leader, "pgs"), *s;
     uint64_t n = json_u64(r->leader, "n", 0), unclean = json_u64(r->leader, "unclean", 0), newest = 0;
+    uint64_t undersized = json_u64(pgs, "undersized", 0);
     size_t i, present = 0;
 
     if (json_is_true(json_object_get(r->leader, "refuses_new")))
-        report_problem(r, SEVERITY_ERROR, "make room there; removing files helps if storage nodes are on the same disks",
-                       "new files, directories and links are refused: the disks of too many metadata members are full");
+        report_problem(r, SEVERITY_ERROR, "free up space on those disks; deleting files in Tercet helps if storage nodes share the disks",
+                       "files, directories and links cannot be created: too many metadata servers have full disks");
     json_array_foreach(stores, i, s)
     {
         if (strcmp(json_text(s, "state", ""), "replaced") == 0)
@@ -194,8 +193,9 @@ static void check_stores(struct report *r)
         newest = MAX(newest, json_u64(s, "map_epoch", 0));
     }
     if (newest > json_u64(r->leader, "map_epoch", UINT64_MAX))
-        report_problem(r, SEVERITY_ERROR, "unmount everywhere. Then tercet meta dump, and load that into empty members while the storage "
-                       "nodes run", "storage nodes know a newer cluster map than the metadata group: its state is an old one");
+        report_problem(r, SEVERITY_ERROR, "unmount all clients, run `tercet meta dump FILE`, and load the dump into empty metadata servers "
+                       "while the storage nodes are running",
+                       "the metadata is out of date: storage nodes have a newer cluster map than the metadata servers");
     json_array_foreach(same, i, s)
     {
         report_problem(r, SEVERITY_WARNING, json_text(s, "cure", ""), "%s", json_text(s, "what", ""));
@@ -209,23 +209,31 @@ static void check_stores(struct report *r)
         }
     }
     if (json_u64(pgs, "total", 0) == 0)
-        report_problem(r, SEVERITY_ERROR, "start the storage nodes; until then files can be made but not filled",
-                "%zu of %" PRIu64 " stores have registered: no place for data yet", present, n);
-    if (json_u64(pgs, "unavailable", 0) > 0)
-        report_problem(r, SEVERITY_ERROR, "bring storage nodes back: reads and writes of this data wait until then",
-                "%" PRIu64 " of %" PRIu64 " placement groups have no quorum", json_u64(pgs, "unavailable", 0),
+        report_problem(r, SEVERITY_ERROR, "start the remaining storage nodes; until then, files can be created but not written",
+                "only %zu of %" PRIu64 " required storage nodes have registered, so no data can be stored yet", present, n);
+    if (undersized)
+        report_problem(r, SEVERITY_ERROR, "add servers with `tercet join`; the data can be read in the meantime",
+                       "%" PRIu64 " of %" PRIu64 " placement groups have too few replicas to accept writes", undersized,
+                       json_u64(pgs, "total", 0));
+    if (json_u64(pgs, "unavailable", 0) > undersized)
+        report_problem(r, SEVERITY_ERROR, "start the storage nodes that are down; until then, reads and writes of the affected data are "
+                       "blocked. If their disks are permanently lost, `tercet recover` shows how to continue without them",
+                "%" PRIu64 " of %" PRIu64 " placement groups have no quorum", json_u64(pgs, "unavailable", 0) - undersized,
                 json_u64(pgs, "total", 0));
-    if (json_u64(pgs, "degraded", 0) > 0)
-        report_problem(r, SEVERITY_WARNING, "bring the missing stores back before another one fails",
-                "%" PRIu64 " of %" PRIu64 " placement groups lack a copy", json_u64(pgs, "degraded", 0),
+    if (json_u64(pgs, "degraded", 0) > 0 && !json_is_true(json_object_get(r->leader, "stores_unheard")))
+        report_problem(r, SEVERITY_WARNING, present < n ? "add servers with `tercet join` before another one fails"
+                                                        : "start or replace the storage nodes that are down before another one fails",
+                "%" PRIu64 " of %" PRIu64 " placement groups are degraded (missing a replica)", json_u64(pgs, "degraded", 0),
                 json_u64(pgs, "total", 0));
     if (json_u64(pgs, "moving", 0) > 0)
-        report_problem(r, SEVERITY_WARNING, "copies are being made: wait", "%" PRIu64 " placement groups move to other stores",
+        report_problem(r, SEVERITY_WARNING, "no action is needed; the data is copied in the background",
+                       "%" PRIu64 " placement groups are moving to other storage nodes",
                 json_u64(pgs, "moving", 0));
     if (unclean > 0)
         report_problem(r, SEVERITY_INFO,
-                       "their copies are compared as soon as all their stores are up; mounts that may write use them meanwhile",
-                "%" PRIu64 " files are unclean: a writer went away without a word", unclean);
+                       "no action is needed; the replicas are reconciled once all their storage nodes are up, and read-write mounts can "
+                       "use the files in the meantime",
+                "%" PRIu64 " files are unclean: a client disconnected while writing to them", unclean);
 }
 
 #define MOUNT_ASLEEP_MS 3600000u /* and was writing nothing: no news */
@@ -239,6 +247,17 @@ static void check_quotas(struct report *r)
         report_problem(r, SEVERITY_INFO, json_text(q, "cure", ""), "%s", json_text(q, "what", "a quota is full"));
 }
 
+/* The leader reports the problems of the feature under @key itself. */
+static void check_feature(struct report *r, const char *key)
+{
+    const json_t *p;
+    size_t i;
+
+    json_array_foreach(json_object_get(json_object_get(r->leader, key), "problems"), i, p)
+        report_problem(r, strcmp(json_text(p, "severity", ""), "info") == 0 ? SEVERITY_INFO : SEVERITY_WARNING, json_text(p, "cure", ""),
+                       "%s", json_text(p, "what", ""));
+}
+
 static void check_sessions(struct report *r)
 {
     const json_t *s;
@@ -246,26 +265,36 @@ static void check_sessions(struct report *r)
 
     json_array_foreach(json_object_get(r->leader, "silent_sessions"), i, s)
     {
+        const char *name = json_text(s, "client", "?");
+        char *client;
+
         if (json_u64(s, "writing", 0) == 0 && json_u64(s, "silent_ms", 0) > MOUNT_ASLEEP_MS)
             continue;
-        report_problem(r, SEVERITY_INFO, "if it is gone for good nothing has to be done: whoever needs its files gets them, and after "
-                "7 days it is given up. If it sleeps it keeps what was saved on it",
-                "the mount %s has been silent for %" PRIu64 " s; it was writing %" PRIu64 " files", json_text(s, "client", "?"),
+        client = text_quote(name, strlen(name));
+        report_problem(r, SEVERITY_INFO, "no action is needed: other clients can take over its files, and its session expires after 7 "
+                       "days. A client that is only suspended keeps its unwritten data",
+                "client %s has not responded for %" PRIu64 " s; it had %" PRIu64 " files open for writing", client,
                 json_u64(s, "silent_ms", 0) / 1000, json_u64(s, "writing", 0));
+        free(client);
     }
 }
 
 void report_conclude(struct report *r)
 {
     r->leader = r->s.leader < 0 ? NULL : r->s.docs[r->s.leader];
+    r->tolerance = tolerance_of(r->leader, &r->s);
     report_members(r);
     if (r->leader) {
         check_stores(r);
+        if (r->tolerance.level == TOLERANCE_AT_RISK)
+            report_problem(r, SEVERITY_WARNING, r->tolerance.action, "%s", r->tolerance.text);
         check_sessions(r);
         check_quotas(r);
+        check_feature(r, "snapshots");
+        check_feature(r, "backup");
         if (json_is_true(json_object_get(r->leader, "open_to_all")))
-            report_problem(r, SEVERITY_INFO, "give servers and clients keys, while all goes on: tercet key new, and docs/SECURITY.md",
-                           "without a key whoever reaches the ports can read and change everything");
+            report_problem(r, SEVERITY_INFO, "enable authentication, which needs no downtime: see `tercet key --help`",
+                           "authentication is disabled: anyone who can reach the cluster's ports can read and modify all data");
     }
 }
 
@@ -278,12 +307,13 @@ json_t *report_json(const struct report *r)
                               r->m->endpoints[i], "answers", r->s.docs[i] != NULL);
 
         if (r->s.docs[i])
-            json_object_set(m, "status", r->s.docs[i]);
+            json_object_set_new(m, "status", json_copy(r->s.docs[i]));
         else
             json_object_set_new(m, "error", json_string(tc_strerror(r->s.answers[i].status)));
+        json_object_del(json_object_get(m, "status"), "replica_sets"); /* thousands of lines in a large cluster */
         json_array_append_new(members, m);
     }
-    json_object_set_new(o, "healthy", json_boolean(!r->unhealthy));
+    report_add_verdict(r, o);
     json_object_set(o, "problems", r->problems);
     json_object_set_new(o, "leader", r->leader ? json_integer((json_int_t)json_u64(r->leader, "id", 0)) : json_null());
     json_object_set_new(o, "members", members);

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "admin/rpc.h"
 
-#include "common/os_env.h"
-#include "common/own_key.h"
+#include "common/auth/own_key.h"
+#include "common/env/os_env.h"
+#include "common/wire/rpc.h"
 
 #define RETRY_MS 10
 
@@ -46,11 +47,10 @@ static void peer_done(struct rpc_peer *p, int status)
 static void on_reply(void *arg, uint64_t peer TC_UNUSED, struct buf *head, struct buf *payload)
 {
     struct rpc_peer *p = arg;
-    struct wire_header h;
-    struct slice body;
-    int r = wire_check_frame(slice_of(head->data, head->len), &h, &body);
+    struct rpc_reply reply;
+    int r = rpc_parse_reply(head, payload, &reply);
 
-    if (p->done || (r == 0 && (h.kind != WIRE_REPLY || h.id != p->id)))
+    if (p->done || (r == 0 && (reply.header.kind != WIRE_REPLY || reply.header.id != p->id)))
         return;
     if (r < 0) {
         peer_done(p, r);
@@ -58,11 +58,11 @@ static void on_reply(void *arg, uint64_t peer TC_UNUSED, struct buf *head, struc
     }
     p->answer->frame = buf_ref(head);
     p->answer->payload = payload ? buf_ref(payload) : NULL;
-    p->answer->body = body;
-    p->answer->h = h;
+    p->answer->body = reply.body;
+    p->answer->h = reply.header;
     p->answer->came_at = env_now(p->rpc->env);
     p->answer->took = p->answer->came_at - p->sent_at;
-    peer_done(p, tc_error_from_wire(h.status));
+    peer_done(p, reply.status);
     if (p->answer->status == 0 && p->rpc->enough && p->rpc->enough(p->answer)) {
         for (unsigned i = 0; i < p->rpc->n; i++)
             peer_done(&p->rpc->peers[i], -TC_E_DEADLINE);
@@ -189,6 +189,11 @@ void rpc_ask(struct env *env, const char *const *endpoints, unsigned n, const st
     rpc_wait_begin(&w, env);
     rpc_start(env, endpoints, n, req, answers, rpc_wait_done, &w);
     rpc_wait(&w);
+}
+
+bool rpc_any_answer(struct rpc_answer *a TC_UNUSED)
+{
+    return true;
 }
 
 void rpc_answers_fini(struct rpc_answer *answers, unsigned n)

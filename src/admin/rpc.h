@@ -5,8 +5,8 @@
  */
 #pragma once
 
-#include "common/env.h"
-#include "common/schema.h"
+#include "common/env/env.h"
+#include "common/wire/schema.h"
 
 struct rpc_answer {
     int status;            /* 0, the server's error, or UNREACHABLE or DEADLINE */
@@ -46,4 +46,6 @@ void rpc_pause(struct env *env, uint64_t ms);
  * caller ends with rpc_answers_fini(). UNREACHABLE: no connection until the deadline. */
 void rpc_ask(struct env *env, const char *const *endpoints, unsigned n, const struct rpc_request *req,
              struct rpc_answer *answers);
+/* For rpc_request.enough: the first successful answer ends the wait. */
+bool rpc_any_answer(struct rpc_answer *a);
 void rpc_answers_fini(struct rpc_answer *answers, unsigned n);

@@ -9,7 +9,7 @@
 #include <sys/stat.h>
 
 #include "admin/leader.h"
-#include "common/newinode.h"
+#include "namespace/rules.h"
 
 struct share {
     struct env *env;
@@ -82,15 +82,15 @@ static int make(struct share *s, struct wire_str name)
 static int failed(int status, char *text, size_t size, const char *path, const char *above)
 {
     if (status == -TC_E_NOENT || status == -TC_E_NOTDIR)
-        snprintf(text, size, "there is no directory %s in the cluster: make it first", above);
+        snprintf(text, size, "directory %s does not exist in the cluster; create it first", above);
     else if (status == -TC_E_EXIST)
-        snprintf(text, size, "%s has just been made by somebody else", path);
+        snprintf(text, size, "%s was just created by another process", path);
     else if (status == -TC_E_INVAL)
-        snprintf(text, size, "%s is in a directory with keys of its own: a key is for all of that", path);
+        snprintf(text, size, "%s is inside a directory that already has its own keys; such directories cannot be nested", path);
     else if (status == -TC_E_LIMIT)
-        snprintf(text, size, "%u directories had keys of their own: there can be no more", SHARES_MAX);
+        snprintf(text, size, "the limit of %u directories with their own keys has been reached", SHARES_MAX);
     else if (status == -TC_E_VERSION)
-        snprintf(text, size, "a metadata member runs an older version that knows no keys for one directory: upgrade it first");
+        snprintf(text, size, "a metadata server runs an older version that does not support directory keys; upgrade it first");
     else
         snprintf(text, size, "%s: %s", path, tc_strerror(status));
     return status;
@@ -106,7 +106,8 @@ int share_get(struct env *env, struct tool_members *m, const char *path, uint64_
     if (r == 0) {
         session_close(&s);
         if (!ino_share(s.root)) {
-            snprintf(text, size, "%s is part of the whole tree. Name a new directory, and move the files there (mv copies)", path);
+            snprintf(text, size, "%s is an ordinary directory, which cannot be given its own key; choose a new directory and move the "
+                     "files into it (mv will copy them)", path);
             r = -TC_E_EXIST;
         }
     } else if (r == -TC_E_NOENT) {

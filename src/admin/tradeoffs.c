@@ -7,7 +7,7 @@
 
 #include "admin/metrics_flow.h"
 
-#define MEASURE "run `tercet tradeoffs --measure`: it writes 64 MiB into a hidden file and reads them again, 5 s at most"
+#define MEASURE "to collect samples, run `tercet tradeoffs --measure`, which writes and reads a hidden 64 MiB file for up to 5 s"
 
 struct sums {
     const json_t *facts, *leader;
@@ -44,10 +44,11 @@ static char *ms(double seconds)
 static char *meaning_of_w(const struct sums *s, unsigned w)
 {
     if (2 * w <= s->n)
-        return tc_strdup(w == 1 ? "would lose data with one disk" : "is no majority: two writers could miss each other");
+        return tc_strdup(w == 1 ? "but one disk failure could lose data"
+                                : "but without a majority, two writers could miss each other's writes");
     if (w == s->n)
-        return tc_strdup(s->n == 1 ? "is all there is" : "and one node that is down stops writing");
-    return tc_asprintf("and writing goes on with %u node%s down", s->n - w, s->n - w == 1 ? "" : "s");
+        return tc_strdup(s->n == 1 ? "with no redundancy" : "but writes block while any node is down");
+    return tc_asprintf("and writes continue with %u node%s down", s->n - w, plural(s->n - w));
 }
 
 /* An answer that comes half a second after the quorum is not waited for: then the mean is of the quicker writes alone. */
@@ -57,7 +58,7 @@ static char *missing(const struct sums *s, unsigned w)
 
     if (n == 0 || n * 20 >= all * 19)
         return tc_strdup("");
-    return tc_asprintf(" (in %" PRIu64 " of %" PRIu64 " writes; in the others it took longer than half a second more)", n, all);
+    return tc_asprintf(" (in %" PRIu64 " of %" PRIu64 " writes; the others lagged the quorum by more than 0.5 s)", n, all);
 }
 
 static void choice_w(struct sums *s)
@@ -68,9 +69,9 @@ static void choice_w(struct sums *s)
     for (unsigned w = 1; w <= MIN(s->n, (unsigned)MOUNT_ANSWERS); w++) {
         const struct stats_hist *h = &s->mounts.acks[w - 1];
         double mean = flow_mean(h);
-        char *meaning = meaning_of_w(s, w), *time = mean < 0 ? tc_strdup("never seen") : ms(mean), *is = tc_asprintf("W = %u", w);
+        char *meaning = meaning_of_w(s, w), *time = mean < 0 ? tc_strdup("not observed") : ms(mean), *is = tc_asprintf("W = %u", w);
         char *some = missing(s, w);
-        char *more = tc_asprintf("%s%s%u cop%s: %s%s, %s", said, *said ? "; " : "", w, w == 1 ? "y" : "ies", time, some, meaning);
+        char *more = tc_asprintf("%s%s%u replica%s: %s%s, %s", said, *said ? "; " : "", w, plural(w), time, some, meaning);
 
         if (mean >= 0)
             json_array_append_new(values, json_pack("{s:s,s:f,s:f,s:I}", "is", is, "seconds", mean,
@@ -84,7 +85,7 @@ static void choice_w(struct sums *s)
         said = more;
     }
     snprintf(now, sizeof now, "W = %u", s->w);
-    add(s, "W, copies that a write waits for", now, "fixed when the cluster is formatted", "write_ack_seconds",
+    add(s, "Write quorum", now, "fixed when the cluster is created", "write_ack_seconds",
         s->w >= 1 && s->w <= MOUNT_ANSWERS ? stats_count(&s->mounts.acks[s->w - 1]) : 0, s->period, said, values);
 }
 
@@ -94,10 +95,11 @@ static void choice_r(struct sums *s)
 {
     double mean = flow_mean(&s->mounts.confirm);
     char now[24], *time = ms(MAX(mean, 0.0));
-    char *said = tc_asprintf("a read waits %s for the vote that confirms its data; R = 1 would save that, and needs W = %u", time, s->n);
+    char *said = tc_asprintf("a read waits %s for other replicas to confirm that its data is current; R = 1 would avoid that, but requires "
+                             "W = %u", time, s->n);
 
     snprintf(now, sizeof now, "R = %u", s->r);
-    add(s, "R, stores that a read asks", now, "fixed when the cluster is formatted", "read_vote_seconds", stats_count(&s->mounts.confirm),
+    add(s, "Read quorum", now, "fixed when the cluster is created", "read_vote_seconds", stats_count(&s->mounts.confirm),
         s->period, said, json_pack("[{s:s,s:f}]", "is", "R = 1 saves", "seconds", MAX(mean, 0.0)));
     free(time);
 }
@@ -123,13 +125,14 @@ static void choice_n(struct sums *s)
         speed += took > 0 ? (double)json_u64(stats, "copied_chunks", 0) / took : 0;
         period = MAX(period, took);
     }
-    said = tc_asprintf("%s of files take %s on the disks. A lost store's %" PRIu64 " chunks have all their copies again after %.1f "
-                       "minutes, as fast as copies were made so far", format_bytes(bytes, a), format_bytes(used, b), most,
+    said = tc_asprintf("%s of file data uses %s of disk space. At the rate measured, rebuilding the %" PRIu64 " chunks of a failed storage "
+                       "node would take %.1f minutes", format_bytes(bytes, a), format_bytes(used, b), most,
                        speed > 0 ? (double)most / speed / 60 : 0.0);
     snprintf(now, sizeof now, "N = %u", s->n);
-    add(s, "N, copies of everything", now, "fixed when the cluster is formatted", "chunks that stores copied", copied, period, said,
-        json_pack("[{s:s,s:f},{s:s,s:f}]", "is", "disk bytes a byte", "ratio", bytes ? (double)used / (double)bytes : 0.0, "is",
-                  "a lost store is whole again", "seconds", speed > 0 ? (double)most / speed : 0.0));
+    add(s, "Replication factor", now, "fixed when the cluster is created", "chunks copied between storage nodes",
+        copied, period, said,
+        json_pack("[{s:s,s:f},{s:s,s:f}]", "is", "disk bytes per byte of data", "ratio", bytes ? (double)used / (double)bytes : 0.0, "is",
+                  "time to rebuild a storage node", "seconds", speed > 0 ? (double)most / speed : 0.0));
 }
 
 /* ---- fsync ---- */
@@ -152,10 +155,11 @@ static void choice_fsync(struct sums *s)
     sync = MAX(flow_mean(&syncs), 0.0);
     whole = ms(MAX(ack, 0.0));
     disk = ms(sync);
-    add(s, "no fsync on storage nodes", "every write is synced", "not to be had: acknowledged data survives a power loss",
+    add(s, "fsync on storage nodes", "every write is synced", "cannot be turned off, because it protects acknowledged data from a power "
+        "loss",
         "write_ack_seconds, sync_seconds", MIN(stats_count(acks), stats_count(&syncs)), period,
-        tc_asprintf("of the %s that a write takes, writing to the journal and syncing it are %s: what durability costs", whole, disk),
-        json_pack("[{s:s,s:f},{s:s,s:f}]", "is", "a write", "seconds", MAX(ack, 0.0), "is", "its sync", "seconds", sync));
+        tc_asprintf("a write takes %s, of which %s is spent writing and syncing the journal", whole, disk),
+        json_pack("[{s:s,s:f},{s:s,s:f}]", "is", "write latency", "seconds", MAX(ack, 0.0), "is", "journal sync", "seconds", sync));
     free(whole);
     free(disk);
 }
@@ -167,11 +171,11 @@ static void choice_locks(struct sums *s)
     const struct stats_hist *h = &s->mounts.seconds[MOUNT_KIND_LOCK];
     char *mean = ms(MAX(flow_mean(h), 0.0));
 
-    add(s, "locks=mount", "locks hold in the whole cluster", "option of a mount", "mount_op_seconds{op=\"lock\"}", stats_count(h),
+    add(s, "locks=mount", "locks are cluster-wide", "mount option", "mount_op_seconds{op=\"lock\"}", stats_count(h),
         s->period,
-        tc_asprintf("a lock takes %s, waiting for its holder included. With locks=mount no server is asked, and a lock holds on "
-                    "that mount alone", mean),
-        json_pack("[{s:s,s:f}]", "is", "a lock", "seconds", MAX(flow_mean(h), 0.0)));
+        tc_asprintf("acquiring a lock takes %s, including any wait for its holder. With locks=mount, no server is contacted, but a lock "
+                    "applies only to that mount", mean),
+        json_pack("[{s:s,s:f}]", "is", "lock latency", "seconds", MAX(flow_mean(h), 0.0)));
     free(mean);
 }
 
@@ -192,9 +196,9 @@ static void choice_reads(struct sums *s)
         period = MAX(period, (double)json_u64(stats, "running_ns", 0) / (double)NS_PER_S);
     }
     share = all ? (double)leader / (double)all : 0;
-    add(s, "reads=anywhere", "the leader answers", "option of a mount", "member_requests_total{kind=\"read\"}", all, period,
-        tc_asprintf("the member that leads answered %.0f %% of the reads of names and attributes. With reads=anywhere half of a "
-                    "mount's go to others, and are not cached", share * 100),
+    add(s, "reads=anywhere", "the leader serves metadata reads", "mount option", "member_requests_total{kind=\"read\"}", all, period,
+        tc_asprintf("the leader served %.0f %% of the metadata reads. With reads=anywhere, a mount sends half of its reads to followers, "
+                    "and does not cache their results", share * 100),
         json_pack("[{s:s,s:f}]", "is", "the leader's share", "ratio", share));
 }
 
@@ -224,7 +228,7 @@ json_t *tradeoffs_json(const json_t *facts, const struct mount_stats *measured, 
     json_array_foreach(s.choices, i, c)
         few = few || !json_is_true(json_object_get(c, "enough"));
     return json_pack("{s:b,s:o,s:s}", "leader", s.leader != NULL, "choices", s.choices, "cure",
-                     !s.leader ? "no leader answers: tercet status says why" : few && !measured ? MEASURE : "");
+                     !s.leader ? "no metadata leader responds; see `tercet status`" : few && !measured ? MEASURE : "");
 }
 
 static char *period_text(double s)

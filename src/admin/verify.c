@@ -2,12 +2,15 @@
 /*
  * Every copy of every block of a file is read and compared: versions, checksums, and the bytes against the checksum. Stores
  * repair by themselves what they find damaged while they are read.
+ *
+ * Blocks that are no part of the file are left out: those past its end, those that a truncate has masked, and those of a base that a
+ * clone has overwritten. Storage nodes delete the first two kinds at different times, so their replicas may differ.
  */
 #include <endian.h>
 #include <string.h>
 
 #include "admin/copies.h"
-#include "common/sum.h"
+#include "common/base/sum.h"
 
 #define PROBLEMS_MAX 1000
 
@@ -81,11 +84,23 @@ static const struct copy *newest(const struct copy *c, unsigned n, uint32_t b)
     return best;
 }
 
+/* Block @b, at byte @start of the file, counts as absent if it was written before a truncate below that. */
+static void mask_block(struct copy *c, uint32_t b, uint64_t start, const struct data_layer *layer)
+{
+    for (uint32_t h = 0; h < layer->n_horizons && c->epoch[b]; h++) {
+        if (start >= layer->horizons[h].size && c->epoch[b] < layer->horizons[h].epoch) {
+            c->kind[b] = RUN_NONE;
+            c->epoch[b] = c->seq[b] = c->sum[b] = 0;
+        }
+    }
+}
+
 static void compare_block(struct verify *v, uint32_t index, uint32_t b, const struct copy *c, const struct chunk_copies *k)
 {
     const struct copy *best = newest(c, k->n, b);
 
-    v->blocks += best && best->kind[b] != RUN_NONE;
+    v->covered[b] = best && best->kind[b] != RUN_NONE;
+    v->blocks += v->covered[b];
     for (unsigned i = 0; i < k->n; i++) {
         if (c[i].status < 0)
             continue;
@@ -119,8 +134,18 @@ static void on_chunk(struct copies *copies, const struct chunk_copies *k)
         v->unanswered++;
         problem(v, k->index, 0, k->stores[i]->node, tc_error_name(c[i].status));
     }
-    for (uint32_t b = 0; b < DATA_CHUNK_BLOCKS; b++)
+    if (v->chunk != k->index)
+        memset(v->covered, 0, sizeof v->covered);
+    v->chunk = k->index;
+    for (uint32_t b = 0; b < DATA_CHUNK_BLOCKS; b++) {
+        uint64_t start = (uint64_t)k->index * DATA_CHUNK_BYTES + (uint64_t)b * BLOCK_SIZE;
+
+        if (start >= k->layer->size || v->covered[b])
+            continue;
+        for (unsigned i = 0; i < k->n; i++)
+            mask_block(&c[i], b, start, k->layer);
         compare_block(v, k->index, b, c, k);
+    }
     free(c);
 }
 

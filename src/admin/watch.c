@@ -63,6 +63,7 @@ static char *serves_text(struct report *r)
     const json_t *leader = r->s.leader < 0 ? NULL : r->s.docs[r->s.leader], *pgs = json_object_get(leader, "pgs");
 
     r->leader = leader;
+    r->tolerance = tolerance_of(leader, NULL);
     return json_u64(pgs, "total", 0) > 0 && json_u64(pgs, "unavailable", 0) == 0 && !json_is_true(json_object_get(leader, "refuses_new"))
                ? tc_strdup("{}")
                : NULL;

@@ -33,7 +33,7 @@ void watch_changed(struct watch *w);
 const struct report *watch_report(const struct watch *w);
 /* The same of those who only want to know whether the cluster serves: @json is NULL if it does not. A silent member is not waited for. */
 void watch_serves(struct watch *w, struct watch_waiter *waiter);
-/* What the leader said for that: a report with its document alone; borrowed, in a callback of watch_serves() only. */
+/* What the leader said for that: a report with its document and tolerance alone; borrowed, in a callback of watch_serves() only. */
 const struct report *watch_leader(const struct watch *w);
 /* Every mount; @json is NULL if nobody leads. */
 void watch_mounts(struct watch *w, struct watch_waiter *waiter);

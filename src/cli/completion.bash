@@ -14,26 +14,26 @@ _tercet()
         return
     fi
     if [[ $cur == -* ]]; then
-        words=$(tercet $verb --help 2>/dev/null | sed -n 's/^  .*\(--[a-z-]*=\{0,1\}\).*/\1/p' | sed 's/ .*//')
+        words=$(tercet $verb --help 2>/dev/null | sed -n 's/^  \(-.,\|   \) \(--[a-z-]*=\{0,1\}\).*/\2/p')
         COMPREPLY=($(compgen -W "$words" -- "$cur"))
         [[ ${COMPREPLY[0]-} == *= ]] && compopt -o nospace
         return
     fi
     case $verb in
-    '') words=$(tercet --help 2>/dev/null | sed -n 's/^  \([a-z]*\)  *.*/\1/p') ;;
-    node | meta | gateway) [ "$prev" = "$verb" ] && words=$(tercet $verb --help 2>/dev/null | sed -n 's/^  \([a-z][a-z]*\)  *.*/\1/p') ;;
+    '') words=$(tercet --help 2>/dev/null | sed -n 's/^  \([a-z-]*\)  *.*/\1/p') ;;
+    node | meta | gateway | mirror) [ "$prev" = "$verb" ] && words=$(tercet $verb --help 2>/dev/null | sed -n '/^Options:/q; s/^  \([a-z][a-z]*\)  *.*/\1/p') ;;
     key) [ "$prev" = key ] && words='new add list revoke renew plaintext' ;;
     names) [ "$prev" = names ] && words='behind synced' ;;
     trash) [ "$prev" = trash ] && words='list restore empty keep' ;;
     quota) [ "$prev" = quota ] && words='set list remove' ;;
     clean) [ "$prev" = clean ] && words='node member' ;;
     scrub) [ "$prev" = scrub ] && words=node ;;
-    snapshot) [ "$prev" = snapshot ] && words='create list remove schedule'
+    snapshot) [ "$prev" = snapshot ] && words='create diff list remove restore schedule policy'
         [[ ${COMP_WORDS[2]} == schedule && $COMP_CWORD -gt 3 ]] && compopt -o nospace && words='hourly= daily= weekly= monthly= off' ;;
     esac
     COMPREPLY=($(compgen -W "$words" -- "$cur"))
     case $verb in
-    locate | verify | explain | usage | quota | umount | trash | versions | scrub | snapshot | meta | init | join | mount)
+    locate | verify | explain | usage | quota | umount | trash | versions | scrub | snapshot | mirror | meta | init | join | rebuild | mount | clone | status)
         compopt -o filenames
         COMPREPLY+=($(compgen -f -- "$cur"))
         ;;

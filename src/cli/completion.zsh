@@ -11,14 +11,14 @@ if [[ $PREFIX == --config=* ]]; then
     compset -P '--config='
     _files
 elif [[ $PREFIX == -* ]]; then
-    found=(${(f)"$(tercet $verb --help 2>/dev/null | sed -n 's/^  .*\(--[a-z-]*=\{0,1\}\)[^ ]*  *\(.*\)/\1:\2/p')"})
+    found=(${(f)"$(tercet $verb --help 2>/dev/null | sed -n 's/^  \(-.,\|   \) \(--[a-z-]*=\{0,1\}\)[^ ]*  *\(.*\)/\2:\3/p')"})
     _describe -o option found -S ''
 elif [[ -z $verb ]]; then
-    found=(${(f)"$(tercet --help 2>/dev/null | sed -n 's/^  \([a-z]*\)  *\(.*\)/\1:\2/p')"})
-    _describe verb found
-elif [[ $verb == (node|meta|gateway) && $words[CURRENT-1] == $verb ]]; then
-    found=(${(f)"$(tercet $verb --help 2>/dev/null | sed -n 's/^  \([a-z][a-z]*\)  *\(.*\)/\1:\2/p')"})
-    _describe verb found
+    found=(${(f)"$(tercet --help 2>/dev/null | sed -n 's/^  \([a-z-]*\)  *\(.*\)/\1:\2/p')"})
+    _describe command found
+elif [[ $verb == (node|meta|gateway|mirror) && $words[CURRENT-1] == $verb ]]; then
+    found=(${(f)"$(tercet $verb --help 2>/dev/null | sed -n '/^Options:/q; s/^  \([a-z][a-z]*\)  *\(.*\)/\1:\2/p')"})
+    _describe command found
 else
     _files
 fi

@@ -2,8 +2,8 @@
 /* Prints tercet.conf(5): the table of settings (config.h) between the words around it. */
 #include <stdio.h>
 
-#include "common/build.h"
-#include "common/config.h"
+#include "common/base/build.h"
+#include "common/config/config.h"
 
 int main(void)
 {
@@ -11,15 +11,20 @@ int main(void)
     fputs(".SH NAME\ntercet.conf \\- configuration of a Tercet cluster\n"
           ".SH SYNOPSIS\n.B " CONFIG_PATH_DEFAULT "\n"
           ".SH DESCRIPTION\n"
-          "One file for the whole cluster, the same on every machine; each daemon finds its own part by its id.\n"
-          "Sections in brackets, one\n.IR key = value\n"
-          "a line; a line that begins with # or ; is a comment. Unknown sections and keys are errors.\n"
-          ".B \\-\\-check\\-config\nof every program says what is wrong, with its line.\n"
-          ".PP\nSizes may end in K, M, G or T (powers of 1024).\n"
+          "One file describes the whole cluster and is the same on every server. Each daemon finds its own section by its id.\n"
+          "Programs read the file given with\n.BR \\-\\-config ,\notherwise the one named by the environment variable\n"
+          ".BR " CONFIG_PATH_VARIABLE " ,\nand otherwise the path above.\n"
           ".PP\n"
-          "What cannot change once the cluster is formatted: n, w, r, pg_count. Which metadata members there are is changed with\n"
-          ".B tercet meta\n(a section [meta.N] alone makes no member).\n"
-          "Storage nodes may come and go.\n"
+          "The file consists of [section] headers and\n.IR key = value\n"
+          "lines. Lines that start with # or ; are comments. Unknown sections and keys are errors.\n"
+          "Run any Tercet program with\n.B \\-\\-check\\-config\nto validate the file.\n"
+          ".PP\n"
+          "Sizes take the suffixes K, M, G, T and P, as in 512M or 1.5T. All of them are powers of 1024, even when written as GB.\n"
+          "Durations take the units ms, s, min, h, d, w and y, as in 30s, 1d12h or \\(dq2 days\\(dq.\n"
+          ".PP\n"
+          "The settings n, w, r and pg_count cannot be changed after the cluster has been formatted.\n"
+          "Storage nodes can be added and removed at any time. Metadata servers are added and removed with\n"
+          ".BR \"tercet meta\" ;\nadding a [meta.ID] section is not enough.\n"
           ".SH SETTINGS\n",
           stdout);
     config_print_man(stdout);

@@ -2,7 +2,7 @@
 /*
  * The command `tercet`: looks for the verb, and holds what the verbs share.
  */
-#include "tercet.h"
+#include "cli/tercet.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -10,49 +10,65 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "common/build.h"
-#include "common/own_key.h"
+#include "common/auth/own_key.h"
+#include "common/base/build.h"
 
 static const struct {
     const char *name;
     int (*run)(int argc, char **argv);
     const char *text;
+    const char *heading; /* starts a new group in --help */
 } verbs[] = {
-    {"init", cmd_init, "make a new cluster, with this machine as the first"},
-    {"join", cmd_join, "make this machine, or a further disk of it, a part of a cluster"},
-    {"leave", cmd_leave, "take this machine out of its cluster; its data moves to the others"},
-    {"mount", cmd_mount, "mount a cluster on a directory, now and at each start of this machine"},
-    {"format", cmd_format, "make a new, empty filesystem out of servers that were never formatted"},
-    {"status", cmd_status, "health of the cluster: what is wrong and what to do about it"},
-    {"locate", cmd_locate, "where the copies of a file are, and whether they are alike"},
-    {"node", cmd_node, "storage nodes: list, add, drain, remove, maintenance"},
-    {"scrub", cmd_scrub, "read data from the disks and check it; what is damaged is repaired"},
-    {"clean", cmd_clean, "damaged files that were put aside: shown, removed"},
-    {"verify", cmd_verify, "read all copies of a file and compare them"},
-    {"explain", cmd_explain, "where a file lies, and what would happen to it if a node died"},
-    {"usage", cmd_usage, "how much is below a directory, at once"},
-    {"quota", cmd_quota, "limits for directories: set, list, remove"},
-    {"meta", cmd_meta, "the metadata group: list, add, promote, remove, transfer; dump, load, checkpoint, recover"},
-    {"key", cmd_key, "who may use the cluster: keys made, listed, revoked, renewed"},
-    {"names", cmd_names, "when a name that was made, changed or removed is durable"},
-    {"gateway", cmd_gateway, "who may log in at tercet-gateway: users, tokens, links"},
-    {"snapshot", cmd_snapshot, "a directory with all below it as it was: now, or from time to time"},
-    {"top", cmd_top, "what mounts and storage nodes do now, a screen a second"},
-    {"stats", cmd_stats, "what mounts do now, a line a second, also for programs"},
-    {"tradeoffs", cmd_tradeoffs, "what other settings would cost or save here, as measured"},
-    {"metrics", cmd_metrics, "what the cluster has counted, as Prometheus reads it"},
-    {"trash", cmd_trash, "removed files: list, restore, empty, keep"},
-    {"versions", cmd_versions, "older states of a file, and the way back"},
-    {"clone", cmd_clone, "a copy of a directory or file that shares its data"},
-    {"umount", cmd_umount, "unmount a directory once everything written is safe"},
+    {"init", cmd_init, "create a new cluster, with this host as its first server", "Setting up"},
+    {"join", cmd_join, "add this host, or another of its disks, to a cluster", NULL},
+    {"leave", cmd_leave, "move this host's data to the other servers and remove it from the cluster", NULL},
+    {"rebuild", cmd_rebuild, "rebuild a cluster from its data disks after all system disks were lost", NULL},
+    {"set-address", cmd_set_address, "move this server's daemons to another IP address", NULL},
+    {"format", cmd_format, "create an empty filesystem on servers that were configured by hand", NULL},
+    {"mount", cmd_mount, "mount a cluster and add it to /etc/fstab", NULL},
+    {"umount", cmd_umount, "flush all pending writes and unmount", NULL},
+
+    {"snapshot", cmd_snapshot, "create, list, compare, restore, delete and schedule snapshots", "Files and directories"},
+    {"mirror", cmd_mirror, "keep an off-site copy of a directory up to date, and verify it", NULL},
+    {"trash", cmd_trash, "list and restore deleted files, and set their retention", NULL},
+    {"versions", cmd_versions, "list and restore previous versions of a file", NULL},
+    {"clone", cmd_clone, "make a copy-on-write copy of a file or directory", NULL},
+    {"usage", cmd_usage, "show the size and file count of a directory tree", NULL},
+    {"quota", cmd_quota, "set, list and remove directory quotas", NULL},
+
+    {"status", cmd_status, "show cluster health, with suggested actions", "Monitoring"},
+    {"ok-to-stop", cmd_ok_to_stop, "check whether a server can be stopped without interrupting the filesystem", NULL},
+    {"events", cmd_events, "show the history of failures, elections, rebuilds and commands", NULL},
+    {"top", cmd_top, "show live activity of clients and storage nodes", NULL},
+    {"stats", cmd_stats, "print throughput, operations and latency at regular intervals", NULL},
+    {"metrics", cmd_metrics, "print metrics in the Prometheus text format", NULL},
+    {"tradeoffs", cmd_tradeoffs, "estimate from measurements what other settings would cost or save", NULL},
+
+    {"node", cmd_node, "list, add, drain, replace and remove storage nodes", "Cluster administration"},
+    {"meta", cmd_meta, "manage the metadata servers; back up and restore the metadata", NULL},
+    {"recover", cmd_recover, "continue from the surviving servers after a majority is permanently lost", NULL},
+    {"names", cmd_names, "choose between asynchronous and synchronous metadata", NULL},
+    {"key", cmd_key, "create, list, renew and revoke authentication keys", NULL},
+    {"gateway", cmd_gateway, "manage the users, tokens and S3 keys of the gateway and dashboard", NULL},
+
+    {"scrub", cmd_scrub, "check stored data against its checksums and repair corruption", "Data integrity"},
+    {"verify", cmd_verify, "read all replicas of a file and compare their contents", NULL},
+    {"locate", cmd_locate, "show which storage nodes hold each chunk of a file", NULL},
+    {"explain", cmd_explain, "show how the failure of each storage node would affect a file", NULL},
+    {"clean", cmd_clean, "list and delete quarantined corrupt files", NULL},
 };
 
 static void print_help(void)
 {
-    printf("usage: tercet VERB [OPTION...]\n\n");
-    for (size_t i = 0; i < ARRAY_SIZE(verbs); i++)
-        printf("  %-10s %s\n", verbs[i].name, verbs[i].text);
-    printf("\ntercet VERB --help tells more. Most verbs take --json and --config=FILE.\n");
+    printf("usage: tercet COMMAND [OPTION...] [ARGUMENT...]\n");
+    for (size_t i = 0; i < ARRAY_SIZE(verbs); i++) {
+        if (verbs[i].heading)
+            printf("\n%s:\n", verbs[i].heading);
+        printf("  %-11s %s\n", verbs[i].name, verbs[i].text);
+    }
+    printf("\nRun 'tercet COMMAND --help' for options and examples. Every command accepts --json.\n"
+           "The cluster is taken from the first of: --servers, --config, the mount that a given path is on,\n"
+           "$" CONFIG_PATH_VARIABLE ", " CONFIG_PATH_DEFAULT ", this host's mounts, /etc/fstab.\n");
 }
 
 /* The verb that was meant by @word; NULL: none is like it. */
@@ -72,8 +88,10 @@ static int verb_first(int argc, char **argv)
                                              "--interval", "--count", "--mount", "--wait",
                                              "--users",  "--role",    "--directory",  "--url",
                                              "--name",   "--copies",  "--address",    "--state",   "--options", "--key", "--from",
+                                             "--until",  "--type",    "--severity",   "--node",    "--limit",
                                              "--since",  "--to",      "--id",         "--trash",   "--restore",
-                                             "--bytes",  "--soft",    "--files",      "--soft-files"};
+                                             "--bytes",  "--soft",    "--files",      "--soft-files", "--lost",  "--zone",
+                                             "--every",  "--keep",    "--after",      "--ssh",     "--without"};
     int i = 1;
     char *verb;
 
@@ -100,10 +118,10 @@ static int with_why(const struct cli *self, int status)
     return status;
 }
 
-int main(int argc, char **argv)
+static int run(int argc, char **argv)
 {
     static char help[] = "--help";
-    struct cli self = {.program = "tercet"};
+    struct cli self = {.program = "tercet", .argv = argv};
 
     if (argc >= 2 && (strcmp(argv[1], "--help") == 0 || strcmp(argv[1], "-h") == 0 || strcmp(argv[1], "help") == 0)) {
         if (argc == 2 || argv[2][0] == '-') {
@@ -113,12 +131,12 @@ int main(int argc, char **argv)
         argv[1] = argv[2]; /* tercet help VERB */
         argv[2] = help;
     }
-    if (argc >= 2 && strcmp(argv[1], "--version") == 0) {
+    if (argc >= 2 && (strcmp(argv[1], "--version") == 0 || strcmp(argv[1], "version") == 0)) {
         printf("tercet %s\n", tc_build);
         return CLI_OK;
     }
     if (verb_first(argc, argv) >= argc)
-        return cli_usage_error(&self, "which verb? See tercet --help. A new cluster begins with tercet init");
+        return cli_usage_error(&self, "missing command; see tercet --help, or create a cluster with tercet init");
     log_setup(LOG_LEVEL_ERR, STDERR_FILENO);
     if (strcmp(argv[1], "meta") == 0 && cmd_meta_keeps(argc - 1, argv + 1))
         return with_why(&self, cmd_meta_keep(argc - 1, argv + 1));
@@ -127,6 +145,16 @@ int main(int argc, char **argv)
             return with_why(&self, verbs[i].run(argc - 1, argv + 1));
     }
     if (meant(argv[1]))
-        return cli_usage_error(&self, "unknown verb '%s'; did you mean %s? See tercet --help", argv[1], meant(argv[1]));
-    return cli_usage_error(&self, "unknown verb '%s'; see tercet --help", argv[1]);
+        return cli_usage_error(&self, "unknown command '%s'; did you mean %s?", argv[1], meant(argv[1]));
+    return cli_usage_error(&self, "unknown command '%s'; see tercet --help", argv[1]);
+}
+
+int main(int argc, char **argv)
+{
+    int status;
+
+    json_output_begin(argc, argv);
+    status = run(argc, argv);
+    json_output_end(status);
+    return status;
 }

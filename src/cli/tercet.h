@@ -6,15 +6,20 @@
 #pragma once
 
 #include "admin/leader.h"
+#include "cli/json_output.h"
+#include "meta/fsm/restore_plan.h"
 
 #define TOOL_TIMEOUT_MS 15000
 
 int cmd_init(int argc, char **argv);
 int cmd_join(int argc, char **argv);
 int cmd_leave(int argc, char **argv);
+int cmd_rebuild(int argc, char **argv);
+int cmd_set_address(int argc, char **argv);
 int cmd_mount(int argc, char **argv);
 int cmd_format(int argc, char **argv);
 int cmd_status(int argc, char **argv);
+int cmd_ok_to_stop(int argc, char **argv);
 int cmd_locate(int argc, char **argv);
 int cmd_scrub(int argc, char **argv);
 int cmd_clean(int argc, char **argv);
@@ -23,10 +28,13 @@ int cmd_usage(int argc, char **argv);
 int cmd_quota(int argc, char **argv);
 int cmd_explain(int argc, char **argv);
 int cmd_node(int argc, char **argv);
+int cmd_recover(int argc, char **argv);
 int cmd_metrics(int argc, char **argv);
 int cmd_stats(int argc, char **argv);
+int cmd_events(int argc, char **argv);
 int cmd_top(int argc, char **argv);
 int cmd_snapshot(int argc, char **argv);
+int cmd_mirror(int argc, char **argv);
 int cmd_tradeoffs(int argc, char **argv);
 bool tradeoffs_meant(int *argc, char **argv); /* by tercet explain --tradeoffs: then that option is taken out */
 int cmd_umount(int argc, char **argv);
@@ -39,36 +47,44 @@ int cmd_names(int argc, char **argv);
 int cmd_gateway(int argc, char **argv);
 
 /* Options that most verbs have. */
-#define OPTION_JSON(flag_) {.name = "json", .text = "answer as JSON", .flag = (flag_)}
+#define OPTION_JSON(flag_) {.name = "json", .text = "print the result as JSON", .flag = (flag_)}
 #define OPTION_SERVERS(string_)                                                                                         \
-    {.name = "servers", .value = "LIST", .text = "metadata members, HOST[:PORT],..., instead of a configuration",        \
+    {.name = "servers", .value = "LIST", .text = "the metadata servers to contact, as HOST[:PORT],...",                  \
      .string = (string_)}
+
+/*
+ * cluster.c: finds the cluster and the key from the options, cli->cluster_path, the configuration or this machine's mounts. Returns false
+ * after printing the reason; exit with *@ret_status then. The caller ends with tool_members_fini().
+ */
+TC_MUST_CHECK bool tool_cluster_open(struct cli *cli, const char *servers, struct tool_members *m, int *ret_status);
+/* If none of @m answers, replaces them with the last known servers of their cluster. Also arranges for those to be kept up to date. */
+void tool_cluster_follow(struct tool_members *m);
+/* cluster.c: carries out --check-config. Returns the exit status. */
+int tool_check_config(struct cli *cli);
 
 /* tercet meta dump, load, checkpoint, recover (cmd_meta_dump.c): is the command line one of these? */
 bool cmd_meta_keeps(int argc, char **argv);
 int cmd_meta_keep(int argc, char **argv);
+/* cmd_meta_backup.c. Returns an exit status. */
+int meta_backup(const struct cli *cli, struct env *env, struct tool_members *m, bool json);
 /* cmd_meta_checkpoint.c. Returns an exit status. */
 int meta_checkpoint(const struct cli *cli, struct env *env, struct tool_members *m, bool json);
 /* stores_map.c */
-enum placement { PLACEMENT_AUTO, PLACEMENT_OWN, PLACEMENT_NODES }; /* whose word counts on where the data is */
-struct older_state {
-    const struct genesis *genesis;
-    const struct fsm_store *stores;
-    uint32_t n_stores;
-    uint64_t map_epoch;
-    enum placement placement;
-};
 /* What the entry that restores @o says of the stores' map. Returns an exit status; the caller drops *@ret in any case. */
 int stores_map(const struct cli *cli, struct env *env, const struct config *config, const struct older_state *o, struct buf **ret);
+/* The newest map that the storage nodes have, which is empty if none responds. The caller ends with map_free(). */
+struct map *stores_newest_map(struct env *env, const struct config *config, uint64_t cluster);
 /* cmd_meta_recover.c. Returns an exit status. */
 int meta_recover(const struct cli *cli, struct env *env, struct tool_members *m, uint32_t id, bool sure, enum placement placement);
+/* The same for `tercet recover`, which has made the checks, shown the plan and stopped the server. */
+int meta_recover_stopped(const struct cli *cli, struct env *env, const struct config *config, const struct config_node *node);
 
 /* cmd_key.c: a key file, which only its owner can read. @anew: it may be there already. 0, or an exit status: what is wrong is said. */
 int key_write(const struct cli *cli, const char *path, const char *text, bool anew);
 
-/* cmd_trash.c: "7d", "off" as seconds. Errors: INVAL. */
+/* cmd_trash.c: "7d", "off" as seconds. Returns 0, or an exit status after printing the reason. */
 #define TRASH_DEFAULT 86400u /* of new filesystems */
-TC_MUST_CHECK int trash_keep_read(const char *text, uint64_t *ret_seconds);
+TC_MUST_CHECK int trash_keep_read(const struct cli *cli, const char *text, uint64_t *ret_seconds);
 
 /* cmd_format.c: who is to speak without a key in the new cluster of @c (enum plaintext). 0, or an exit status: that must be said. */
 int format_plaintext(const struct cli *cli, const struct config *c, bool plaintext, uint32_t *ret);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "terminal.h"
+#include "cli/terminal.h"
 
 #include <signal.h>
 #include <stdio.h>
@@ -7,6 +7,8 @@
 #include <sys/ioctl.h>
 #include <termios.h>
 #include <unistd.h>
+
+#include "common/base/text.h"
 
 /* ---- cells ---- */
 
@@ -44,19 +46,12 @@ static unsigned char_len(const char *s)
     return n;
 }
 
-static bool steers(const char *s)
-{
-    unsigned char a = (unsigned char)s[0], b = (unsigned char)s[1];
-
-    return a < ' ' || a == 0x7f || (a == 0xc2 && b < 0xa0);
-}
-
 void put_cell(const char *text, unsigned width)
 {
     unsigned columns = 0;
 
     for (; *text && columns < width; text += char_len(text), columns++) {
-        if (steers(text))
+        if (text_printable_char(text, char_len(text)) != char_len(text))
             putchar('?');
         else
             fwrite(text, 1, char_len(text), stdout);

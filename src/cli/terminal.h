@@ -2,7 +2,7 @@
 /* Cells of tables on a terminal, and the terminal itself for a program that fills the screen. */
 #pragma once
 
-#include "common/base.h"
+#include "common/base/base.h"
 
 #define CELL 24
 const char *cell_bytes(double bytes, char out[CELL]);  /* "212 M", "1.5 G" */

@@ -66,6 +66,7 @@ struct tc_call {
         tc_layers_fn *layers;
         tc_readdir_fn *readdir;
         tc_lock_fn *lock;
+        tc_lineage_fn *lineage;
     } fn;
     void *arg;
     struct inode *ino;    /* what it is about, pinned; NULL: no inode */

@@ -13,10 +13,10 @@
  */
 #pragma once
 
-#include "common/env.h"
-#include "common/locks.h"
-#include "common/schema.h"
-#include "common/stats.h"
+#include "common/base/stats.h"
+#include "common/env/env.h"
+#include "common/wire/schema.h"
+#include "namespace/locks.h"
 
 struct tc_client;
 struct tc_file; /* one open file description: carries its pending error */
@@ -35,6 +35,8 @@ struct tc_client_config {
     unsigned n_stores;
     const char *name;   /* shown by status: "host:/mount/point" */
     const char *root;   /* directory of the filesystem to mount, "/" by default */
+    const char *snapdir; /* name of the snapshot directory, borrowed; NULL: SNAPSHOTS_NAME; empty: there is none */
+    const char *zone;   /* reads prefer the replicas in this zone; borrowed. NULL or empty: that of this machine's storage nodes */
     uint64_t wait_ms;   /* UINT64_MAX: for ever */
     uint64_t memory_max; /* resident bytes of the whole process; 0: TC_MEMORY_DEFAULT */
     bool read_anywhere;  /* half of the name and attribute reads go to members that do not lead: less load there, but
@@ -43,7 +45,7 @@ struct tc_client_config {
     uint64_t clone_min;    /* a smaller file is copied, not cloned; 0: 1 MiB */
     enum tc_names names; /* when a change of a name is durable */
 
-    struct keep *keep;   /* memory in which this client's state outlives the process; borrowed. NULL: it does not (docs/FUSE.md 7) */
+    struct keep *keep;   /* memory in which this client's state outlives the process; borrowed. NULL: it does not (FUSE.md 7) */
     uint64_t resume_at;  /* env_now() time: names that the process before gave out may be cached outside until then */
 
     /* Called when the kernel may no longer use what it has cached; @done must follow, from the loop. NULL: nothing
@@ -107,7 +109,11 @@ struct tc_call *tc_sync(struct tc_client *c, tc_status_fn *fn, void *arg);
 /* Bytes that tc_client_shutdown() could not write out. */
 uint64_t tc_unsaved(const struct tc_client *c);
 uint64_t tc_client_root(const struct tc_client *c);
+/* The endpoints of up to @max metadata servers that the latest cluster map names; borrowed. Returns their number. */
+unsigned tc_client_members(const struct tc_client *c, const char **ret, unsigned max);
+const uint8_t *tc_client_cluster(const struct tc_client *c); /* its ID of 16 bytes; NULL: not known yet */
 uint32_t tc_client_limits(const struct tc_client *c); /* of its key: enum key_limits */
+uint32_t tc_client_level(const struct tc_client *c);  /* the feature level in effect: enum cluster_level */
 bool tc_client_is_heard(struct tc_client *c);         /* its session is valid now */
 void tc_client_cancel(struct tc_client *c, struct tc_call *call);
 /* Counters and state as JSON object text. Returns: caller frees. */
@@ -135,6 +141,11 @@ bool tc_dir_end(struct tc_client *c, uint64_t number);
 
 /* ---- names. The kernel (or caller) checks permissions. ---- */
 struct tc_call *tc_lookup(struct tc_client *c, uint64_t parent, const char *name, tc_entry_fn *fn, void *arg);
+/*
+ * The same for somebody who is confined to the directory @top (0: to none). A snapshot is found only if @parent's directory was below
+ * @top when it was taken, and if @top, unless it is the client's root, has not been moved since.
+ */
+struct tc_call *tc_lookup_below(struct tc_client *c, uint64_t top, uint64_t parent, const char *name, tc_entry_fn *fn, void *arg);
 /* The caller no longer refers to the inode: n references of those counted by successful lookup, make, link,
  * readdir-plus entries. */
 void tc_forget(struct tc_client *c, uint64_t ino, uint64_t n);
@@ -158,21 +169,36 @@ struct tc_call *tc_unlink(struct tc_client *c, uint64_t parent, const char *name
 struct tc_call *tc_rename(struct tc_client *c, uint64_t parent, const char *name, uint64_t new_parent,
                           const char *new_name, uint32_t flags, tc_status_fn *fn, void *arg);
 /* The same, but they fail with CHANGED unless @name satisfies @expect and @new_name satisfies @expect_new (PROTOCOL 9.6). The conditions
- * are copied, and NULL means none. A leader of a release without LEVEL_EXPECT ignores them. */
+ * are copied, and NULL means none. A leader of a release without LEVEL_EXPECT ignores them.
+ * @by, which is copied too and may be NULL, is recorded in the trash as the user who deleted or replaced the file. */
 struct tc_call *tc_unlink_if(struct tc_client *c, uint64_t parent, const char *name, bool dir, const struct expected *expect,
-                             tc_status_fn *fn, void *arg);
+                             const struct deleter *by, tc_status_fn *fn, void *arg);
 struct tc_call *tc_rename_if(struct tc_client *c, uint64_t parent, const char *name, uint64_t new_parent, const char *new_name,
-                             uint32_t flags, const struct expected *expect, const struct expected *expect_new, tc_status_fn *fn, void *arg);
+                             uint32_t flags, const struct expected *expect, const struct expected *expect_new, const struct deleter *by,
+                             tc_status_fn *fn, void *arg);
 /* Snapshots of a directory. @list: its `.snapshots`, which tc_lookup() finds.
  * BUSY: somebody did not give up what he was writing below the directory. */
 bool tc_is_snapshots(uint64_t ino);
-struct tc_call *tc_snapshot(struct tc_client *c, uint64_t list, const char *name, tc_entry_fn *fn, void *arg);
+struct tc_call *tc_snapshot(struct tc_client *c, uint64_t list, const char *name, uint32_t uid, tc_entry_fn *fn, void *arg);
 struct tc_call *tc_snapshot_remove(struct tc_client *c, uint64_t list, const char *name, tc_status_fn *fn, void *arg);
 /* From now on some are made from time to time, or none if @schedule is empty. @uid asks. */
 struct schedule;
 struct tc_call *tc_schedule(struct tc_client *c, uint64_t dir, uint32_t uid, const struct schedule *schedule, tc_bytes_fn *fn, void *arg);
-/* The answer is an encoded struct snapshot_list_res (common/schedule.h). */
+/* The answer is an encoded struct usage_res: what is below @dir, and with @above the quotas that apply to it. */
+struct tc_call *tc_usage(struct tc_client *c, uint64_t dir, bool above, tc_bytes_fn *fn, void *arg);
+/* The answer is an encoded struct snapshot_diff_res (common/wire/diff.h). */
+struct snapshot_diff_req;
+struct tc_call *tc_snapshot_diff(struct tc_client *c, const struct snapshot_diff_req *req, tc_bytes_fn *fn, void *arg);
+/* The answer is an encoded struct snapshot_list_res (common/wire/schedule.h). */
 struct tc_call *tc_snapshot_list(struct tc_client *c, uint64_t dir, uint32_t after, tc_bytes_fn *fn, void *arg);
+/*
+ * The lineage of the directory or view @dir (namespace/lineage.h), up to the root of the filesystem or to @stop. It ends early where the
+ * key of this client ends, or where the former parent of a deleted directory no longer exists.
+ */
+enum tc_lineage_flags { TC_LINEAGE_ACLS = 1, TC_LINEAGE_CACHED = 2 /* use and acquire read leases */ };
+struct lineage;
+typedef void tc_lineage_fn(void *arg, int status, const struct lineage *lineage);
+struct tc_call *tc_lineage(struct tc_client *c, uint64_t dir, uint64_t stop, unsigned flags, tc_lineage_fn *fn, void *arg);
 struct tc_call *tc_readdir(struct tc_client *c, uint64_t ino, uint64_t cookie, unsigned max, bool plus,
                            tc_readdir_fn *fn, void *arg);
 struct tc_call *tc_readlink(struct tc_client *c, uint64_t ino, tc_bytes_fn *fn, void *arg);
@@ -226,13 +252,25 @@ struct tc_call *tc_read(struct tc_client *c, struct tc_file *f, uint64_t off, si
  * done. kill_priv: clear suid and sgid as write(2) does. */
 struct tc_call *tc_write(struct tc_client *c, struct tc_file *f, struct buf *data, size_t data_off, size_t len,
                          uint64_t off, bool append, bool kill_priv, tc_write_fn *fn, void *arg);
-/* A page written back by the kernel for a shared mapping: never waits (docs/FUSE.md 3.2). */
+/* The same with flags. PARTIAL: if a quota has room for only a part of the data, that part is written, and the callback gets its length. */
+enum tc_write_flags { TC_WRITE_APPEND = 1, TC_WRITE_KILL_PRIV = 2, TC_WRITE_PARTIAL = 4 };
+struct tc_call *tc_write_with(struct tc_client *c, struct tc_file *f, struct buf *data, size_t data_off, size_t len, uint64_t off,
+                              uint32_t flags, tc_write_fn *fn, void *arg);
+/* A page written back by the kernel for a shared mapping: never waits (docs/internals/FUSE.md 3.2). */
 struct tc_call *tc_write_mapped(struct tc_client *c, uint64_t ino, struct buf *data, size_t data_off, size_t len,
                                 uint64_t off, tc_write_fn *fn, void *arg);
 struct tc_call *tc_fsync(struct tc_client *c, struct tc_file *f, tc_status_fn *fn, void *arg);
 /* The names in a directory, and its attributes, are durable. */
 struct tc_call *tc_fsync_dir(struct tc_client *c, uint64_t ino, tc_status_fn *fn, void *arg);
-enum tc_fallocate_mode { TC_FALLOC = 0, TC_FALLOC_KEEP_SIZE = 1, TC_FALLOC_PUNCH = 2, TC_FALLOC_ZERO = 4, TC_FALLOC_KILL_PRIV = 8 };
+enum tc_fallocate_mode {
+    TC_FALLOC = 0,
+    TC_FALLOC_KEEP_SIZE = 1,
+    TC_FALLOC_PUNCH = 2,
+    TC_FALLOC_ZERO = 4,
+    TC_FALLOC_KILL_PRIV = 8,
+    TC_FALLOC_KILL_SGID = 16, /* with KILL_PRIV: the caller is not in the file's group */
+};
+bool tc_file_setgid(const struct tc_file *f, uint32_t *ret_gid); /* by the attributes seen last */
 struct tc_call *tc_fallocate(struct tc_client *c, struct tc_file *f, uint32_t mode, uint64_t off, uint64_t len,
                              tc_status_fn *fn, void *arg);
 /*
@@ -261,5 +299,7 @@ struct tc_call *tc_clones_ask(struct tc_client *c, tc_status_fn *fn, void *arg);
 /* Where stores have the data of a file: its own blocks first, then its bases. Of each only file, below and size are set. */
 typedef void tc_layers_fn(void *arg, int status, const struct base *layers, unsigned n);
 struct tc_call *tc_layers(struct tc_client *c, uint64_t ino, tc_layers_fn *fn, void *arg);
+/* The answer is a struct tc_block_versions for up to @count blocks from the block @first of @view, a regular file in a snapshot. */
+struct tc_call *tc_block_versions(struct tc_client *c, uint64_t view, uint64_t first, uint64_t count, tc_bytes_fn *fn, void *arg);
 /* SEEK_DATA (hole = false) or SEEK_HOLE from @off. NXIO past the end. */
 struct tc_call *tc_seek(struct tc_client *c, struct tc_file *f, uint64_t off, bool hole, tc_seek_fn *fn, void *arg);

@@ -7,8 +7,8 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "common/config.h"
-#include "common/names.h"
+#include "common/config/config.h"
+#include "common/env/names.h"
 
 #define NAME_MS 800
 #define CONNECT_MS 800

@@ -2,7 +2,7 @@
 /* Which metadata members can be reached, and why the others cannot: for whoever waits for a mount. */
 #pragma once
 
-#include "common/env.h"
+#include "common/env/env.h"
 
 struct answers;
 

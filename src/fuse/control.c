@@ -7,9 +7,11 @@
 #include <sys/ioctl.h>
 #include <unistd.h>
 
-#include "common/build.h"
-#include "common/mountinfo.h"
-#include "common/schedule.h"
+#include "common/base/build.h"
+#include "common/env/mountinfo.h"
+#include "common/wire/diff.h"
+#include "common/wire/schedule.h"
+#include "fuse/confine.h"
 #include "fuse/control.h"
 #include "fuse/supervise.h"
 #include "fuse/takeover.h"
@@ -42,16 +44,30 @@ static void about(fuse_req_t req, size_t n_out)
     fuse_reply_ioctl(req, 0, &a, MIN(n_out, sizeof(a)));
 }
 
+static void snapdir(fuse_req_t req)
+{
+    struct tercet_snapdir answer = {0};
+
+    (void)snprintf(answer.name, sizeof(answer.name), "%s", mount_of(req)->snapdir);
+    fuse_reply_ioctl(req, 0, &answer, sizeof(answer));
+}
+
+static void cluster(fuse_req_t req)
+{
+    const uint8_t *id = tc_client_cluster(mount_of(req)->client);
+    struct tercet_cluster answer = {0};
+
+    for (size_t i = 0; id && i < 16; i++)
+        (void)snprintf(answer.id + 2 * i, 3, "%02x", id[i]);
+    fuse_reply_ioctl(req, 0, &answer, sizeof(answer));
+}
+
 static void replace_synced(void *arg, int status)
 {
     struct fop *op = arg;
     struct tc_mount *m = op->m;
 
-    if (status < 0)
-        fuse_reply_err(op->req, tc_error_to_errno(status));
-    else
-        fuse_reply_ioctl(op->req, 0, NULL, 0);
-    fop_end(op);
+    synced(op, status);
     if (status == 0)
         m->on_replace(m);
 }
@@ -73,7 +89,7 @@ static void replace(fuse_req_t req, fuse_ino_t ino)
 {
     struct tc_mount *m = mount_of(req);
 
-    if (fuse_req_ctx(req)->uid != 0 && fuse_req_ctx(req)->uid != geteuid()) {
+    if ((fuse_req_ctx(req)->uid != 0 && fuse_req_ctx(req)->uid != geteuid()) || !confine_reaches_root(req, ino)) {
         fuse_reply_err(req, EPERM);
         return;
     }
@@ -101,6 +117,13 @@ static void trash_answered(void *arg, int status, const void *data, size_t len)
     fop_end(op);
 }
 
+static void trash_listed(void *arg, int status, const void *data, size_t len)
+{
+    if (status == 0)
+        confine_listed(arg, data, len);
+    trash_answered(arg, status, data, len);
+}
+
 /* The kernel passes ioctls on to a mount that is read-only, and says nothing of a remount. */
 static bool is_read_only(const struct tc_mount *m)
 {
@@ -111,18 +134,25 @@ static bool is_read_only(const struct tc_mount *m)
 
 static bool is_asked(uint32_t type)
 {
-    return type == MSG_TRASH || type == MSG_TRASH_LIST || type == MSG_SNAPSHOT || type == MSG_SNAPSHOT_LIST || type == MSG_CLONE_TREE;
+    return type == MSG_TRASH || type == MSG_TRASH_LIST || type == MSG_SNAPSHOT || type == MSG_SNAPSHOT_LIST || type == MSG_CLONE_TREE ||
+           type == MSG_USAGE || type == MSG_SNAPSHOT_DIFF;
 }
 
-/* A number alone leads nowhere outside of what is mounted. */
-static bool is_reached(const struct tc_mount *m, uint64_t ino)
+/* All groups of the caller. The list is empty for root, who needs none, and if they are not known for certain. */
+static struct wire_u64s caller_groups(const struct identity *who, struct wire_arena *a)
 {
-    return ino == m->root || tc_referenced(m->client, ino);
+    struct wire_u64s all = {0};
+
+    if (who->groups_known)
+        all.items = wire_arena_alloc(a, (who->n_groups + 1) * sizeof(*all.items));
+    for (; all.items && all.n <= who->n_groups; all.n++)
+        all.items[all.n] = all.n ? who->groups[all.n - 1] : who->gid;
+    return all;
 }
 
-static void trash(fuse_req_t req, fuse_ino_t node, const void *in, size_t n_in, size_t n_out)
+/* Inode numbers that a request may choose freely must be checked in collect() of confine.c. */
+static void trash(fuse_req_t req, fuse_ino_t node, const struct tercet_message *m, const struct identity *who)
 {
-    const struct tercet_message *m = in;
     uint32_t uid = fuse_req_ctx(req)->uid;
     uint64_t ino = ino_of(mount_of(req), node);
     struct wire_arena a = {0};
@@ -132,23 +162,21 @@ static void trash(fuse_req_t req, fuse_ino_t node, const void *in, size_t n_in, 
         struct snapshot_req schedule;
         struct snapshot_list_req snapshots;
         struct clone_tree_req clone;
+        struct usage_req usage;
+        struct snapshot_diff_req diff;
     } q;
     struct fop *op = NULL;
 
-    if (n_in == sizeof(*m) && (m->type == MSG_TRASH || m->type == MSG_SNAPSHOT || m->type == MSG_CLONE_TREE) &&
-        is_read_only(mount_of(req))) {
-        fuse_reply_err(req, EROFS);
-        return;
-    }
-    if (n_in == sizeof(*m) && n_out == sizeof(*m) && m->len <= sizeof(m->body) && is_asked(m->type) &&
-        wire_decode(slice_of(m->body, m->len), schema_of(m->type, WIRE_REQUEST), &a, &q) == 0 &&
-        (m->type != MSG_SNAPSHOT || q.schedule.has_schedule) &&
-        (m->type != MSG_CLONE_TREE || q.clone.id || is_reached(mount_of(req), q.clone.from)))
+    if (wire_decode(slice_of(m->body, m->len), schema_of(m->type, WIRE_REQUEST), &a, &q) == 0 &&
+        (m->type != MSG_SNAPSHOT || q.schedule.has_schedule))
         op = fop_new(req, node);
     if (!op) {
         fuse_reply_err(req, EINVAL);
     } else if (m->type == MSG_TRASH) {
         q.change.uid = uid;
+        q.change.has_deleter = true;
+        q.change.deleter = (struct deleter){.uid = uid};
+        q.change.groups = caller_groups(who, &a);
         if (q.change.op == TRASH_RESTORE)
             q.change.to = ino;
         else
@@ -160,14 +188,38 @@ static void trash(fuse_req_t req, fuse_ino_t node, const void *in, size_t n_in, 
         q.clone.uid = uid;
         q.clone.to = ino;
         op->call = tc_clone_tree(op->m->client, &q.clone, trash_answered, op);
+    } else if (m->type == MSG_USAGE) { /* A container does not learn about the directories above its own. */
+        op->call = tc_usage(op->m->client, ino, q.usage.above && confine_reaches_root(req, node), trash_answered, op);
+    } else if (m->type == MSG_SNAPSHOT_DIFF) { /* The answer shows names regardless of permissions. */
+        q.diff.newer = ino;
+        if (who->privileged && confine_reaches_root(req, node))
+            op->call = tc_snapshot_diff(op->m->client, &q.diff, trash_answered, op);
+        else
+            trash_answered(op, -TC_E_PERM, NULL, 0);
     } else if (m->type == MSG_SNAPSHOT_LIST) {
         op->call = tc_snapshot_list(op->m->client, ino, q.snapshots.after, trash_answered, op);
     } else {
         q.list.uid = uid;
+        q.list.groups = caller_groups(who, &a);
         q.list.dir = q.list.dir ? q.list.dir : ino;
-        op->call = tc_trash_list(op->m->client, &q.list, trash_answered, op);
+        op->call = tc_trash_list(op->m->client, &q.list, trash_listed, op);
     }
     wire_arena_fini(&a);
+}
+
+static void message(fuse_req_t req, fuse_ino_t node, const struct tercet_message *m, size_t n_in, size_t n_out)
+{
+    bool changes;
+
+    if (n_in != sizeof(*m) || n_out != sizeof(*m) || m->len > sizeof(m->body) || !is_asked(m->type)) {
+        fuse_reply_err(req, EINVAL);
+        return;
+    }
+    changes = m->type == MSG_TRASH || m->type == MSG_SNAPSHOT || m->type == MSG_CLONE_TREE;
+    if (changes && is_read_only(mount_of(req)))
+        fuse_reply_err(req, EROFS);
+    else
+        confine(req, node, m, changes, trash);
 }
 
 /* ---- clones ---- */
@@ -189,8 +241,12 @@ static void layers_answered(void *arg, int status, const struct base *layers, un
     struct tercet_layers l = {.n = n};
     struct fop *op = arg;
 
-    static_assert(TERCET_LAYERS_MAX == BASES_MAX + 1, "its own, and its bases");
-    for (unsigned k = 0; k < n; k++) {
+    if (status == 0 && n > TERCET_LAYERS_MAX) {
+        fuse_reply_err(op->req, EOVERFLOW);
+        fop_end(op);
+        return;
+    }
+    for (unsigned k = 0; status == 0 && k < n; k++) {
         l.layer[k].file = layers[k].file;
         l.layer[k].below = layers[k].below;
         l.layer[k].size = layers[k].size;
@@ -202,14 +258,63 @@ static void layers_answered(void *arg, int status, const struct base *layers, un
     fop_end(op);
 }
 
-static void layers(fuse_req_t req, fuse_ino_t ino, unsigned flags)
+static void chain_answered(void *arg, int status, const struct base *layers, unsigned n)
+{
+    struct tercet_chain chain = {.n = n};
+    struct fop *op = arg;
+
+    static_assert(TERCET_CHAIN_MAX == BASES_MAX + 1, "its own, and its bases");
+    for (unsigned k = 0; k < n; k++) {
+        struct tercet_chain_layer *y = &chain.layer[k];
+
+        *y = (struct tercet_chain_layer){.file = layers[k].file, .below = layers[k].below, .size = layers[k].size,
+                                         .n_horizons = MIN(layers[k].horizons.n / 2, (uint32_t)TERCET_HORIZONS_MAX)};
+        for (unsigned h = 0; h < 2 * y->n_horizons; h++)
+            y->horizons[h] = layers[k].horizons.items[h];
+    }
+    if (status < 0)
+        fuse_reply_err(op->req, tc_error_to_errno(status));
+    else
+        fuse_reply_ioctl(op->req, 0, &chain, sizeof(chain));
+    fop_end(op);
+}
+
+static void layers(fuse_req_t req, fuse_ino_t ino, unsigned flags, tc_layers_fn *answered)
 {
     struct fop *op = flags & FUSE_IOCTL_DIR ? NULL : fop_new(req, ino);
 
     if (op)
-        op->call = tc_layers(op->m->client, op->ino, layers_answered, op);
+        op->call = tc_layers(op->m->client, op->ino, answered, op);
     else
         fuse_reply_err(req, EINVAL);
+}
+
+/* ---- versions of blocks ---- */
+
+static void versions_answered(void *arg, int status, const void *data, size_t len)
+{
+    struct tercet_versions v = {0};
+    struct fop *op = arg;
+
+    if (status < 0) {
+        fuse_reply_err(op->req, tc_error_to_errno(status));
+    } else {
+        memcpy(&v.answer, data, MIN(len, sizeof(v.answer)));
+        fuse_reply_ioctl(op->req, 0, &v, sizeof(v));
+    }
+    fop_end(op);
+}
+
+static void versions(fuse_req_t req, fuse_ino_t node, unsigned flags, const struct tercet_versions *v, size_t n_in, size_t n_out)
+{
+    struct fop *op;
+
+    if (n_in != sizeof(*v) || n_out != sizeof(*v) || (flags & FUSE_IOCTL_DIR) || !ino_is_view(ino_of(mount_of(req), node))) {
+        fuse_reply_err(req, EINVAL);
+        return;
+    }
+    op = fop_new(req, node);
+    op->call = tc_block_versions(op->m->client, op->ino, v->first, v->count, versions_answered, op);
 }
 
 /* Reads are answered "none"; to set none is no change. */
@@ -243,7 +348,16 @@ static void op_ioctl(fuse_req_t req, fuse_ino_t ino, unsigned cmd, void *arg TC_
         replace(req, ino);
         break;
     case TERCET_IOC_TRASH:
-        trash(req, ino, in, n_in, n_out);
+        message(req, ino, in, n_in, n_out);
+        break;
+    case TERCET_IOC_PROOF:
+        confine_prove(req, ino);
+        break;
+    case TERCET_IOC_CLUSTER:
+        cluster(req);
+        break;
+    case TERCET_IOC_SNAPDIR:
+        snapdir(req);
         break;
     case TERCET_IOC_CLONES:
         if (is_read_only(mount_of(req)))
@@ -252,7 +366,13 @@ static void op_ioctl(fuse_req_t req, fuse_ino_t ino, unsigned cmd, void *arg TC_
             clones(req, ino);
         break;
     case TERCET_IOC_LAYERS:
-        layers(req, ino, flags);
+        layers(req, ino, flags, layers_answered);
+        break;
+    case TERCET_IOC_CHAIN:
+        layers(req, ino, flags, chain_answered);
+        break;
+    case TERCET_IOC_VERSIONS:
+        versions(req, ino, flags, in, n_in, n_out);
         break;
     case FS_IOC_GETFLAGS:
     case FS_IOC_SETFLAGS:

@@ -5,6 +5,17 @@
 #include <stdint.h>
 #include <sys/ioctl.h>
 
+#include "client/block_versions.h"
+
+/*
+ * A read-only attribute of every file, which listxattr(2) omits: the metadata servers (with commas), the path of the configuration (may be
+ * empty), the path of the key file and TERCET_NEVER_CONNECTED if that applies, separated by NULs. Unlike an ioctl it needs no open file
+ * and no permission check, so the mount answers even while its servers are down.
+ */
+#define TERCET_XATTR_CLUSTER "system.tercet.cluster"
+/* The mount has never had a session, so it holds no open files and no unwritten data. */
+#define TERCET_NEVER_CONNECTED "never-connected"
+
 /* On any directory of the mount: returns when all that this mount has buffered, of every program, is durable. */
 #define TERCET_IOC_SYNC _IO('t', 0xc0)
 
@@ -20,11 +31,11 @@ struct tercet_about {
  * What was removed and is kept (PROTOCOL 14): @body is a struct trash_req or trash_list_req as encoded for the wire, then the answer.
  * The directory that is asked is the one it is restored to, or looked into if @body names none. Who asks, the kernel says.
  * The same for schedules (snapshot_req) and lists (snapshot_list_req) of that directory's snapshots, and for trees that are cloned
- * into it (clone_tree_req).
+ * into it (clone_tree_req). Only root may send a snapshot_diff_req, for which the directory is the newer view.
  */
 #define TERCET_MESSAGE_MAX 16300
 struct tercet_message {
-    uint32_t type; /* MSG_TRASH, MSG_TRASH_LIST, MSG_SNAPSHOT, MSG_SNAPSHOT_LIST, MSG_CLONE_TREE */
+    uint32_t type; /* MSG_TRASH, MSG_TRASH_LIST, MSG_SNAPSHOT, MSG_SNAPSHOT_LIST, MSG_SNAPSHOT_DIFF, MSG_CLONE_TREE, MSG_USAGE */
     uint32_t len;
     int32_t status; /* 0 or -TC_E_x; E2BIG: ask for fewer items */
     uint8_t body[TERCET_MESSAGE_MAX];
@@ -44,7 +55,48 @@ struct tercet_layers {
         uint64_t size;
     } layer[TERCET_LAYERS_MAX];
 };
-#define TERCET_IOC_LAYERS _IOR('t', 0xc5, struct tercet_layers)
+#define TERCET_IOC_LAYERS _IOR('t', 0xc5, struct tercet_layers) /* EOVERFLOW: the file has more layers */
+
+/* The same for any number of layers, with what truncates have masked in each (PROTOCOL 5.1). */
+#define TERCET_CHAIN_MAX 25
+#define TERCET_HORIZONS_MAX 16
+struct tercet_chain {
+    uint64_t n;
+    struct tercet_chain_layer {
+        uint64_t file, below, size, n_horizons;
+        uint64_t horizons[2 * TERCET_HORIZONS_MAX]; /* size, epoch, size, epoch, ... */
+    } layer[TERCET_CHAIN_MAX];
+};
+#define TERCET_IOC_CHAIN _IOR('t', 0xcf, struct tercet_chain)
+
+/* On any file or directory: the name of the snapshot directory on this mount. It is empty if the mount hides snapshots. */
+struct tercet_snapdir {
+    char name[256];
+};
+#define TERCET_IOC_SNAPDIR _IOR('t', 0xc6, struct tercet_snapdir)
+
+/*
+ * On any directory: proof that the caller has it open. A request of TERCET_IOC_TRASH that is followed by the proof, in @body after @len
+ * bytes, may name that directory and those below it (fuse/confine.h). A proof is valid for the same user until the daemon is replaced.
+ */
+struct tercet_proof {
+    uint64_t ino;
+    uint8_t mac[32];
+};
+#define TERCET_IOC_PROOF _IOR('t', 0xc7, struct tercet_proof)
+
+/* On any file or directory: the ID of the cluster in hexadecimal, as in its status. It is empty if the mount does not know it yet. */
+struct tercet_cluster {
+    char id[40];
+};
+#define TERCET_IOC_CLUSTER _IOR('t', 0xc8, struct tercet_cluster)
+
+/* On a regular file in a snapshot: the versions of @count blocks from the block @first on. */
+struct tercet_versions {
+    uint64_t first, count;
+    struct tc_block_versions answer;
+};
+#define TERCET_IOC_VERSIONS _IOWR('t', 0xd0, struct tercet_versions)
 
 /* After that the installed program goes on in place of the daemon. For root, and whoever has mounted it. */
 #define TERCET_IOC_REPLACE _IO('t', 0xc2)

@@ -75,7 +75,7 @@ bool early_take(struct tc_mount *m, struct taken *t)
     struct fuse_in_header h;
 
     memcpy(&h, t->b->data, sizeof(h));
-    if (m->root || h.opcode == FUSE_INIT)
+    if (m->root || h.opcode == FUSE_INIT || cluster_info_is_asked(t))
         return false;
     if (!t->id) {
         if (h.opcode == FUSE_INTERRUPT)

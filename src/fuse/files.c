@@ -10,7 +10,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/keep.h"
+#include "common/env/keep.h"
 
 /* NULL: it is closed, as another process has done before it could say so; @req is answered. */
 static struct tc_file *file_of(fuse_req_t req, const struct fuse_file_info *fi)
@@ -52,7 +52,7 @@ static bool file_direct(const struct tc_file *f)
 static void fill_open(struct fuse_file_info *fi, const struct fop *op)
 {
     *fi = (struct fuse_file_info){.flags = (int)op->flags, .fh = tc_file_number(op->m->client, op->file, op->request)};
-    /* The kernel would fill its cache at its own idea of the end of file (docs/FUSE.md 3.3). */
+    /* The kernel would fill its cache at its own idea of the end of file (docs/internals/FUSE.md 3.3). */
     fi->direct_io = file_direct(op->file);
     /* What is in the cache is good, or it would have been taken back. To drop it here, the kernel would wait for pages that
      * somebody reads, and nobody could kill who opens the file (3.1). */
@@ -91,22 +91,10 @@ static void killed_then_open(void *arg, int status, const struct tc_entry *e TC_
     struct fop *op = arg;
 
     if (status < 0) {
-        fuse_reply_err(op->req, tc_error_to_errno(status));
-        fop_end(op);
+        reply_status(op, status);
         return;
     }
     start_open(op);
-}
-
-/* FUSE_OPEN_KILL_SUIDGID, which libfuse does not pass on. */
-static bool raw_open_kill(const struct tc_mount *m)
-{
-    struct fuse_open_in in;
-
-    if (!m->request || m->request->len < sizeof(struct fuse_in_header) + sizeof(in))
-        return false;
-    memcpy(&in, m->request->data + sizeof(struct fuse_in_header), sizeof(in));
-    return in.open_flags & FUSE_OPEN_KILL_SUIDGID;
 }
 
 static void op_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
@@ -115,7 +103,7 @@ static void op_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
     struct setattr_req set = {.ino = op->ino, .mask = SET_KILL_PRIV};
 
     op->flags = (uint32_t)fi->flags;
-    if (raw_open_kill(op->m))
+    if (RAW_FIELD(op->m, struct fuse_open_in, open_flags) & FUSE_OPEN_KILL_SUIDGID)
         op->call = tc_setattr(op->m->client, &set, killed_then_open, op);
     else
         start_open(op);
@@ -156,8 +144,7 @@ static void race_found(void *arg, int status, const struct tc_entry *e)
     struct fop *op = arg;
 
     if (status < 0) {
-        fuse_reply_err(op->req, tc_error_to_errno(status));
-        fop_end(op);
+        reply_status(op, status);
         return;
     }
     if (!S_ISREG(e->attr.mode)) {
@@ -256,17 +243,6 @@ static void read_go(struct fop *op)
     op->call = tc_read(op->m->client, op->file, op->off, op->len, reply_read, op);
 }
 
-/* FUSE_READ_LOCKOWNER, which libfuse does not pass on: the kernel names a lock owner in direct I/O, and only there. */
-static bool raw_read_direct(const struct tc_mount *m)
-{
-    struct fuse_read_in in;
-
-    if (!m->request || m->request->len < sizeof(struct fuse_in_header) + sizeof(in))
-        return false;
-    memcpy(&in, m->request->data + sizeof(struct fuse_in_header), sizeof(in));
-    return in.read_flags & FUSE_READ_LOCKOWNER;
-}
-
 /* Its pages may be in the kernel's cache from now on. */
 static void note_pages(struct tc_mount *m, uint64_t ino)
 {
@@ -287,7 +263,8 @@ static void op_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t off, stru
     op->off = (uint64_t)off;
     op->len = size;
     op->file = f;
-    op->paged = !raw_read_direct(op->m);
+    /* The kernel names a lock owner in direct I/O, and only there. */
+    op->paged = !(RAW_FIELD(op->m, struct fuse_read_in, read_flags) & FUSE_READ_LOCKOWNER);
     if (op->paged) {
         op->kind = FOP_READ;
         note_pages(op->m, op->ino);
@@ -367,22 +344,18 @@ static void reply_write(void *arg, int status, size_t len, uint64_t off)
         write_pages_dropped(op);
 }
 
-/* Flags that libfuse does not pass on. */
-static uint32_t raw_write_flags(const struct tc_mount *m)
+/* The kernel turns a short answer to an O_DIRECT write into EIO when it has sent the write asynchronously, which we cannot see. */
+static uint32_t write_flags(const struct fop *op, const struct fuse_file_info *fi, uint32_t raw)
 {
-    struct fuse_write_in in;
-
-    if (!m->request || m->request->len < sizeof(struct fuse_in_header) + sizeof(in))
-        return 0;
-    memcpy(&in, m->request->data + sizeof(struct fuse_in_header), sizeof(in));
-    return in.write_flags;
+    return (op->append ? TC_WRITE_APPEND : 0u) | (raw & FUSE_WRITE_KILL_SUIDGID ? TC_WRITE_KILL_PRIV : 0u) |
+           (fi->flags & O_DIRECT ? 0u : TC_WRITE_PARTIAL);
 }
 
 static void op_write(fuse_req_t req, fuse_ino_t ino, const char *data, size_t size, off_t off,
                      struct fuse_file_info *fi)
 {
     struct tc_mount *m = mount_of(req);
-    uint32_t raw = raw_write_flags(m);
+    uint32_t raw = RAW_FIELD(m, struct fuse_write_in, write_flags);
     struct buf *b = m->request;
     size_t data_off = (size_t)((const uint8_t *)data - b->data);
     struct tc_file *f = file_of(req, fi);
@@ -397,7 +370,7 @@ static void op_write(fuse_req_t req, fuse_ino_t ino, const char *data, size_t si
     op->file = f;
     op->append = (fi->flags & O_APPEND) && !fi->writepage;
     op->direct = op->append && (tc_file_flags(op->file) & TC_OPEN_APPEND);
-    op->paged = !(raw & FUSE_WRITE_LOCKOWNER); /* as in raw_read_direct() */
+    op->paged = !(raw & FUSE_WRITE_LOCKOWNER); /* as in op_read() */
     /* The kernel has it synced afterwards, but not where its cache is passed by. One write may ask for it: RWF_DSYNC. */
     op->sync = file_direct(op->file) && !fi->writepage && (fi->flags & (O_DSYNC | O_SYNC)) &&
                !(tc_file_flags(op->file) & TC_OPEN_SYNC);
@@ -410,19 +383,10 @@ static void op_write(fuse_req_t req, fuse_ino_t ino, const char *data, size_t si
     if (fi->writepage)
         op->call = tc_write_mapped(m->client, op->ino, b, data_off, size, op->off, reply_write, op);
     else
-        op->call = tc_write(m->client, op->file, b, data_off, size, op->off, op->append,
-                            raw & FUSE_WRITE_KILL_SUIDGID, reply_write, op);
+        op->call = tc_write_with(m->client, op->file, b, data_off, size, op->off, write_flags(op, fi, raw), reply_write, op);
 }
 
 /* ---- the rest of an open file's life ---- */
-
-static void reply_status(void *arg, int status)
-{
-    struct fop *op = arg;
-
-    fuse_reply_err(op->req, tc_error_to_errno(status));
-    fop_end(op);
-}
 
 static void flush_unlocked(void *arg, int status TC_UNUSED)
 {
@@ -467,10 +431,28 @@ static void op_fsync(fuse_req_t req, fuse_ino_t ino, int datasync TC_UNUSED, str
         op->call = tc_fsync(op->m->client, f, reply_status, op);
 }
 
+/* FUSE sends only the caller's primary group. libfuse reads the others from /proc; where that fails, the caller counts as a member. */
+static bool outside_group(fuse_req_t req, uint32_t gid)
+{
+    int room = fuse_req_ctx(req)->gid == gid ? -1 : fuse_req_getgroups(req, 0, NULL), n;
+    bool outside;
+    gid_t *groups;
+
+    if (room <= 0)
+        return room == 0;
+    groups = tc_calloc((size_t)room, sizeof(*groups));
+    n = fuse_req_getgroups(req, room, groups);
+    outside = n >= 0 && n <= room;
+    for (int i = 0; outside && i < n; i++)
+        outside = groups[i] != gid;
+    free(groups);
+    return outside;
+}
+
 static void op_fallocate(fuse_req_t req, fuse_ino_t ino, int mode, off_t off, off_t len, struct fuse_file_info *fi)
 {
     struct tc_file *f;
-    uint32_t ours = 0;
+    uint32_t ours = 0, gid;
     struct fop *op;
 
     if (mode & ~(FALLOC_FL_KEEP_SIZE | FALLOC_FL_PUNCH_HOLE | FALLOC_FL_ZERO_RANGE)) {
@@ -484,6 +466,8 @@ static void op_fallocate(fuse_req_t req, fuse_ino_t ino, int mode, off_t off, of
     f = file_of(req, fi);
     if (!f)
         return;
+    if ((ours & TC_FALLOC_KILL_PRIV) && tc_file_setgid(f, &gid) && outside_group(req, gid))
+        ours |= TC_FALLOC_KILL_SGID;
     op = fop_new(req, ino);
     op->call = tc_fallocate(op->m->client, f, ours, (uint64_t)off, (uint64_t)len, reply_status, op);
 }

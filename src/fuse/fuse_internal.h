@@ -2,8 +2,8 @@
 /*
  * Inside of the mount: FUSE requests in, client calls out, on one loop.
  *
- * The FUSE node id is the inode number; only the mounted directory differs (FUSE_ROOT_ID stands for it). A
- * request that waits for the client is a fop: made by a handler, ended by exactly one reply in the client's
+ * The FUSE node id is the inode number; only the mounted directory (FUSE_ROOT_ID) and directories in snapshots (views.h)
+ * differ. A request that waits for the client is a fop: made by a handler, ended by exactly one reply in the client's
  * callback. Nothing here runs on another thread but the kernel notifications of invalidate.c, in env jobs.
  */
 #pragma once
@@ -15,8 +15,8 @@
 #include <utlist.h>
 
 #include "client/client.h"
-#include "common/env.h"
-#include "common/os_env.h"
+#include "common/env/env.h"
+#include "common/env/os_env.h"
 
 #define FUSE_IO_MAX (1u << 20)
 /* A request's buffer: the largest WRITE, its headers, and room so that the kernel accepts the read size. */
@@ -24,6 +24,12 @@
 /* Below this a request is copied into a record of its size, so that it does not pin a whole megabyte. */
 #define FUSE_KEEP_MIN (513u << 10) /* a WRITE of 512 KiB, with its headers, is below it */
 #define FUSE_REQUESTS_PER_TURN 16
+
+/* The bits that tell apart the node IDs of one directory in a snapshot (views.h). No inode number has them. */
+#define NODE_DEPTH_SHIFT 56
+#define NODE_DEPTH (UINT64_C(63) << NODE_DEPTH_SHIFT)
+#define NODE_ENTRY (UINT64_C(1) << 63) /* the directory through which an inherited snapshot was entered */
+#define NODE_PATH (NODE_DEPTH | NODE_ENTRY)
 
 /* The names that a thread looked up last (walk.c). */
 struct walk {
@@ -47,6 +53,10 @@ struct tc_mount {
     bool strict_pages; /* pages=strict */
     bool own_locks;    /* locks=mount: the kernel keeps them, for this mount alone */
     bool no_symlinks;  /* nosymfollow */
+    const char *snapdir; /* name of the snapshot directory; empty: there is none */
+    char dev[32];        /* as in the mount table; empty until it is needed (caller.c) */
+    struct cached_lineage *lineages; /* views.c */
+    struct confinement *confinement; /* confine.c */
 
     /* the request being handled, as the kernel sent it: what libfuse hides of it is read here */
     struct buf *request;
@@ -54,7 +64,7 @@ struct tc_mount {
     uint64_t init_unique;
     uint32_t init_offered;
 
-    /* what outlives the process (docs/FUSE.md 7) */
+    /* what outlives the process (docs/internals/FUSE.md 7) */
     struct keeper *keeper; /* whoever started us, and keeps it */
     const char *const *argv; /* starts a daemon that follows: the installed program first, the mount point last */
     struct keep *keep;
@@ -101,7 +111,10 @@ struct fop {
     enum fop_kind kind;
     bool interrupted;
     bool any_signal; /* ends it, not only one that kills: waiting for a lock */
+    fuse_ino_t node; /* as the kernel named it */
     uint64_t ino;
+    void *state; /* of a handler with several steps */
+    void (*free_state)(void *state);
     uint64_t off;
     size_t len;
     struct tc_file *file;
@@ -134,13 +147,17 @@ struct fop {
 /* mount.c */
 struct fop *fop_new(fuse_req_t req, uint64_t nodeid);
 void fop_end(struct fop *op); /* after the reply: frees */
+void reply_status(void *fop, int status); /* replies with an error or plain success, and ends the operation */
+/* A 32-bit field of the current request that libfuse does not pass on. It reads as 0 if the request is too short. */
+#define RAW_FIELD(m, type, field) raw_field(m, sizeof(type), offsetof(type, field))
+uint32_t raw_field(const struct tc_mount *m, size_t size, size_t offset);
 static inline struct tc_mount *mount_of(fuse_req_t req)
 {
     return fuse_req_userdata(req);
 }
 static inline uint64_t ino_of(const struct tc_mount *m, fuse_ino_t nodeid)
 {
-    return nodeid == FUSE_ROOT_ID ? m->root : nodeid;
+    return nodeid == FUSE_ROOT_ID ? m->root : nodeid & ~NODE_PATH;
 }
 static inline fuse_ino_t nodeid_of(const struct tc_mount *m, uint64_t ino)
 {
@@ -162,6 +179,10 @@ void interrupt_tick(struct env_timer *t);
 /* /proc/@tid/@file as text. Returns its length; 0: nothing can be known of the thread; -1: there is none. */
 ssize_t caller_read(int tid, const char *file, char *buf, size_t size);
 bool caller_is_dying(int tid); /* certainly */
+
+/* cluster_info.c: getxattr(2) of TERCET_XATTR_CLUSTER, which needs no session */
+bool cluster_info_is_asked(const struct taken *t);
+void cluster_info_reply(fuse_req_t req, size_t size);
 
 /* early.c: requests before the session is open */
 bool early_take(struct tc_mount *m, struct taken *t); /* true: it waits, or was answered */

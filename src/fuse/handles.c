@@ -8,7 +8,7 @@
  * the handle that was made on such a mount (FUSE_ROOT_ID), and not by its inode number. Directories outside it lead up past it, to
  * where there is no node: such a handle is stale. Of a file it is not known in which directory it is.
  */
-#include "fuse/fuse_internal.h"
+#include "fuse/views.h"
 
 #define TOP_INO UINT64_C(1) /* the filesystem's "/": node id 1 too, but only where it is what is mounted */
 
@@ -26,10 +26,20 @@ static void reply_node(void *arg, int status, const struct tc_entry *e)
         fuse_reply_err(op->req, tc_error_to_errno(status)); /* the kernel makes ESTALE of ENOENT */
     } else {
         mount_entry(m, e, &ep);
+        view_node(op->node, e, &ep);
         if (fuse_reply_entry(op->req, &ep) != 0)
             tc_forget(m->client, e->ino, 1);
     }
     fop_end(op);
+}
+
+static void parent_found(struct fop *op, int status, fuse_ino_t node)
+{
+    op->node = node;
+    if (status < 0)
+        reply_node(op, status, NULL);
+    else
+        op->call = tc_refer(op->m->client, ino_of(op->m, node), reply_node, op);
 }
 
 static void parent_known(void *arg, int status, const struct tc_entry *e)
@@ -42,7 +52,7 @@ static void parent_known(void *arg, int status, const struct tc_entry *e)
     if (status < 0)
         reply_node(op, status, NULL);
     else
-        op->call = tc_refer(op->m->client, parent, reply_node, op);
+        view_parent(op, parent, parent_found);
 }
 
 bool handle_lookup(fuse_req_t req, fuse_ino_t node, const char *name)

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Dropping what the kernel has cached, without ever waiting for ourselves (docs/FUSE.md 3.1).
+ * Dropping what the kernel has cached, without ever waiting for ourselves (docs/internals/FUSE.md 3.1).
  *
  * A notification waits in the kernel for pages locked under a READ or a partial WRITE that we have not
  * answered yet, and that may itself wait for the lease whose recall asked for the notification. So:
@@ -22,7 +22,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "common/log.h"
+#include "common/base/log.h"
 
 #define PIECES_RUNNING_MAX 16 /* each has a thread, and a takeover or a leader change invalidates every cached file at once */
 #define INVAL_PASSES_MAX 3
@@ -230,7 +230,7 @@ static void piece_look(struct env_timer *t)
 }
 
 /* ENOENT: the kernel does not know the inode. If it has references, either the answer that tells it of the inode is
- * still on its way, with attributes from before, or a FORGET is on its way to us (docs/FUSE.md). */
+ * still on its way, with attributes from before, or a FORGET is on its way to us (docs/internals/FUSE.md). */
 static bool piece_retry(struct inval_piece *p)
 {
     if (p->name || p->result != -ENOENT || !p->inval || p->tries >= INVAL_TRIES_MAX ||

@@ -11,8 +11,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "common/keep.h"
-#include "common/mountinfo.h"
+#include "common/env/keep.h"
+#include "common/env/mountinfo.h"
 
 #ifndef PR_SET_IO_FLUSHER
 #define PR_SET_IO_FLUSHER 57
@@ -58,8 +58,9 @@ void machine_prepare(const struct cli *c)
 
     limit = most && (!limit || most < limit) ? most : limit;
     if (limit)
-        (void)cli_failed(c, "warning: this kernel ends a FUSE mount when one request takes %u s, as a wait for a lock or for servers may: "
-                         "set fs.fuse.default_request_timeout and fs.fuse.max_request_timeout to 0 (sysctl)", limit);
+        (void)cli_failed(c, "warning: this kernel aborts a FUSE mount when a request takes %u s, which can happen while waiting for a "
+                         "lock or for servers; set the sysctls fs.fuse.default_request_timeout and fs.fuse.max_request_timeout to 0",
+                         limit);
     /* Memory is then not got by writing out pages that we would have to serve. For root only; threads inherit it. */
     (void)prctl(PR_SET_IO_FLUSHER, 1, 0, 0, 0);
 }

@@ -2,7 +2,7 @@
 /* What a mount needs of the machine it is on, before it begins. */
 #pragma once
 
-#include "common/cli.h"
+#include "common/config/cli.h"
 
 /* Says on standard error what of the kernel's settings will hurt the mount, and tells the kernel that we serve I/O. */
 void machine_prepare(const struct cli *c);

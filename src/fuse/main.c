@@ -19,11 +19,12 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/build.h"
-#include "common/cli.h"
-#include "common/keep.h"
-#include "common/log.h"
-#include "common/own_key.h"
+#include "client/server_tracker.h"
+#include "common/auth/own_key.h"
+#include "common/base/build.h"
+#include "common/base/log.h"
+#include "common/config/cli.h"
+#include "common/env/keep.h"
 #include "fuse/answers.h"
 #include "fuse/machine.h"
 #include "fuse/options.h"
@@ -58,6 +59,8 @@ struct daemon {
     struct env_timer patience, again, well;
     struct env_timer look; /* who answers, a moment before it is to be told */
     struct answers *answers;
+    struct server_tracker *tracker;
+    uint64_t memory_max;
     bool mounted;
     bool told_to_leave; /* by a signal */
     bool leaving;
@@ -74,7 +77,7 @@ static void tell_parent(struct daemon *d, int status, const char *text)
     message = tc_asprintf("%d%s", status, text);
     os_env_remove_fd(d->mount.env, d->ready_fd);
     if (write(d->ready_fd, message, strlen(message)) < 0)
-        LOG_WARN("fuse", "the starting process is gone");
+        LOG_WARN("fuse", "cannot report the result to the mount command, which has exited");
     (void)close(d->ready_fd);
     d->ready_fd = -1;
     free(message);
@@ -103,13 +106,13 @@ static void left(void *arg, int status)
     struct daemon *d = arg;
 
     if (status == -TC_E_DEADLINE && !d->told_to_leave && d->opt.wait_ms == UINT64_MAX && tc_unsaved(d->mount.client)) {
-        LOG_WARN("fuse", "unmounted, and the servers do not take what is still to be written: waiting for them", "bytes=%lu",
+        LOG_WARN("fuse", "unmounted, but buffered writes cannot be flushed yet; waiting for the servers", "bytes=%lu",
                  (unsigned long)tc_unsaved(d->mount.client));
         tc_client_shutdown(d->mount.client, SHUTDOWN_MS, left, d);
         return;
     }
     if (status < 0) {
-        LOG_ERR("fuse", "data could not be flushed before leaving", "error=%s", tc_error_name(status));
+        LOG_ERR("fuse", "cannot flush buffered writes before exiting; they are lost", "error=%s", tc_error_name(status));
         d->exit_code = CLI_FAILED;
     }
     os_env_stop(d->mount.env, d->exit_code);
@@ -136,7 +139,7 @@ static void on_unmounted(struct tc_mount *m)
 
 static void on_replace(struct tc_mount *m)
 {
-    LOG_INFO("fuse", "another program goes on", "mount=%s", m->mountpoint);
+    LOG_INFO("fuse", "handing the mount over to a new daemon", "mount=%s", m->mountpoint);
     _exit(DAEMON_REPLACE);
 }
 
@@ -144,7 +147,7 @@ static void on_signal(void *arg, int signo)
 {
     struct daemon *d = arg;
 
-    LOG_INFO("fuse", "told to leave", "signal=%d", signo);
+    LOG_INFO("fuse", "shutdown requested", "signal=%d", signo);
     d->told_to_leave = true;
     leave(d);
 }
@@ -154,7 +157,7 @@ static void on_parent_gone(void *arg, short revents TC_UNUSED)
 {
     struct daemon *d = arg;
 
-    LOG_INFO("fuse", "the starting process was ended: giving up");
+    LOG_INFO("fuse", "the mount command was terminated; abandoning the mount");
     os_env_remove_fd(d->mount.env, d->ready_fd);
     leave(d);
 }
@@ -174,13 +177,13 @@ static void fail_open(struct daemon *d, int status)
     switch (status) {
     case -TC_E_NOENT:
     case -TC_E_NOTDIR:
-        what = tc_asprintf("directory '%s' of the cluster", d->root);
+        what = tc_asprintf("directory '%s' in the cluster", d->root);
         break;
     case -TC_E_DEADLINE:
-        what = tc_asprintf("no leader of the metadata group answers (%s)", answers);
+        what = tc_asprintf("cannot reach the metadata leader (%s)", answers);
         break;
     default:
-        what = tc_asprintf("cannot open a session: is this a metadata member? (source: %s)", d->source);
+        what = tc_asprintf("cannot open a session; check that the source names a metadata server (source: %s)", d->source);
     }
     fail(d, what, status);
     free(what);
@@ -195,13 +198,13 @@ static bool mount_now(struct daemon *d)
 
     free(options);
     if (status < 0) {
-        fail(d, "cannot mount (is /dev/fuse there, and may you mount here?)", status);
+        fail(d, "cannot mount (check that /dev/fuse exists and that you have permission to mount here)", status);
         return false;
     }
     d->mounted = true;
     LOG_INFO("fuse", "mounted", "mount=%s source=%s version=%s commit=%s", d->mount.mountpoint, d->source, tc_version, tc_commit);
     if (own_key()->n == 0 && own_key_watched()) /* not asked for by key=none */
-        LOG_WARN("fuse", "there is no key: names and data travel in plaintext", "file=%s", own_key_path());
+        LOG_WARN("fuse", "no key is configured; traffic is neither encrypted nor authenticated", "file=%s", own_key_path());
     return true;
 }
 
@@ -209,7 +212,8 @@ static void on_look(struct env_timer *t)
 {
     struct daemon *d = container_of(t, struct daemon, look);
 
-    if (own_key_why()) { /* nobody lets it in: waiting would be in vain */
+    /* Waiting cannot help if the key is refused, unless the refusal came from another cluster that has taken over an old address. */
+    if (own_key_why() && !server_tracker_is_searching(d->tracker)) {
         fail_text(d, own_key_why());
         return;
     }
@@ -225,9 +229,10 @@ static void on_patience(struct env_timer *t)
         free(answers);
         return;
     }
-    text = tc_asprintf("%s is mounted, but no leader of the metadata group answers yet (%s). Whatever uses it waits; "
-                       "'tercet umount' gives up, -o wait=30s sets a limit", d->mount.mountpoint, answers);
-    LOG_WARN("fuse", "no leader of the metadata group answers yet, requests wait", "members=\"%s\"", answers);
+    text = tc_asprintf("%s is mounted, but the metadata leader is not reachable yet (%s). Access blocks until it is; use 'tercet umount' "
+                       "to give up, or -o wait=30s to set a timeout%s%s", d->mount.mountpoint, answers,
+                       own_key_why() ? ". Authentication failed: " : "", own_key_why() ? own_key_why() : "");
+    LOG_WARN("fuse", "the metadata leader is not reachable yet; requests block until it is", "members=\"%s\"", answers);
     tell_parent(d, CLI_OK, text);
     free(text);
     free(answers);
@@ -251,13 +256,26 @@ static void on_again(struct env_timer *t)
     open_client(d);
 }
 
+static void on_servers_moved(void *arg, const char *const *servers, unsigned n, bool reconnect)
+{
+    struct daemon *d = arg;
+
+    d->client.members = servers;
+    d->client.n_members = n;
+    if (!reconnect)
+        return;
+    own_key_refused("");
+    env_timer_cancel(d->mount.env, &d->again);
+    on_again(&d->again);
+}
+
 /* It is mounted already: the cluster may be formatted, or the directory made, any time. */
 static void refused(struct daemon *d, int status)
 {
     bool absent = status == -TC_E_NOENT || status == -TC_E_NOTDIR;
 
     if (absent && !d->mount.refused)
-        LOG_ERR("fuse", "the cluster has no such directory: whatever uses the mount is told so until it has", "directory=%s", d->root);
+        LOG_ERR("fuse", "the mounted directory does not exist in the cluster; access fails until it is created", "directory=%s", d->root);
     /* With -o wait=30s a mount that is taken over does not wait for longer either. */
     early_refuse(&d->mount, absent || (status == -TC_E_DEADLINE && d->follows) ? tc_error_to_errno(status) : 0);
     env_timer_set(d->mount.env, &d->again, env_now(d->mount.env) + AGAIN_NS);
@@ -278,7 +296,7 @@ static void on_ready(void *arg, int status)
     }
     d->mount.root = tc_client_root(d->mount.client);
     if (d->mounted) {
-        LOG_INFO("fuse", "the metadata group answers", "mount=%s", d->mount.mountpoint);
+        LOG_INFO("fuse", "connected to the metadata cluster", "mount=%s", d->mount.mountpoint);
         mount_opened(&d->mount);
         env_timer_set(d->mount.env, &d->well, env_now(d->mount.env) + WELL_NS);
     } else if (mount_now(d)) {
@@ -349,6 +367,26 @@ static int find_members(struct daemon *d, const char *spec)
     return 0;
 }
 
+/* A mount that names its servers takes only this setting from the host's configuration, and does not depend on that file. */
+static uint64_t memory_limit(const struct daemon *d)
+{
+    struct config *config = NULL;
+    uint64_t limit;
+    char err[1024];
+
+    if (d->config)
+        return d->config->limits.client_memory_max;
+    if (access(d->cli->config_path, R_OK) != 0)
+        return TC_MEMORY_DEFAULT;
+    if (config_load(d->cli->config_path, &config, err, sizeof err) < 0) {
+        cli_note(d->cli, "warning: using the default client_memory_max because the configuration is invalid: %s", err);
+        return TC_MEMORY_DEFAULT;
+    }
+    limit = config->limits.client_memory_max;
+    config_free(config);
+    return limit;
+}
+
 static int check_mountpoint(struct daemon *d, const char *path)
 {
     struct stat st;
@@ -389,7 +427,7 @@ static int go_background(struct daemon *d)
         used += (size_t)n;
     text[used] = 0;
     if (used == 0)
-        return cli_failed(d->cli, "the mount process ended unexpectedly, see its log");
+        return cli_failed(d->cli, "the mount daemon exited unexpectedly; see its log");
     if (text[1])
         (void)cli_failed(d->cli, "%s", text + 1);
     return text[0] - '0';
@@ -438,12 +476,12 @@ static void take_over(struct daemon *d)
     int status = mount_take_over(&d->mount, d->source, d->opt.kernel);
 
     if (status < 0) {
-        LOG_ERR("fuse", "this program cannot go on with the mount", "mount=%s version=%s commit=%s error=%s", d->mount.mountpoint,
+        LOG_ERR("fuse", "this daemon cannot take over the mount", "mount=%s version=%s commit=%s error=%s", d->mount.mountpoint,
                 tc_version, tc_commit, tc_error_name(status));
         _exit(DAEMON_REFUSES);
     }
     d->mounted = true;
-    LOG_INFO("fuse", "goes on with the mount", "mount=%s version=%s commit=%s generation=%u", d->mount.mountpoint, tc_version, tc_commit,
+    LOG_INFO("fuse", "took over the mount", "mount=%s version=%s commit=%s generation=%u", d->mount.mountpoint, tc_version, tc_commit,
              d->mount.kept->generation);
 }
 
@@ -466,8 +504,10 @@ static int run(struct daemon *d)
         .n_stores = n_stores,
         .name = name,
         .root = d->root,
+        .snapdir = d->opt.snapdir,
+        .zone = d->opt.zone,
         .wait_ms = d->opt.wait_ms,
-        .memory_max = d->config ? d->config->limits.client_memory_max : 0,
+        .memory_max = d->memory_max,
         .read_anywhere = d->opt.read_anywhere,
         .names = d->opt.names,
         .invalidate_inode = invalidate_inode,
@@ -487,11 +527,13 @@ static int run(struct daemon *d)
     if (d->follows)
         take_over(d);
     start_timers(d);
+    d->tracker = server_tracker_new(d->mount.env, d->client.members, d->client.n_members, &d->mount.client, on_servers_moved, d);
     open_client(d);
     r = os_env_run(d->mount.env);
     mount_stop(&d->mount);
     tc_client_free(d->mount.client);
     d->mount.env = os_env_free(d->mount.env);
+    server_tracker_free(d->tracker);
     own_key_keep(NULL);
     d->mount.keep = keep_close(d->mount.keep);
     answers_free(d->answers);
@@ -521,7 +563,7 @@ static int open_memory(struct daemon *d)
     status = status ? status : kept_mount_open(&d->mount);
     d->mount.keeper = &d->keeper;
     if (status < 0)
-        return cli_failed(d->cli, "%s of the mount: %s", d->follows ? "what another program has left" : "memory", tc_strerror(status));
+        return cli_failed(d->cli, "cannot set up the %s of the mount: %s", d->follows ? "takeover state" : "memory", tc_strerror(status));
     for (unsigned i = 0, at = 0; i < d->n_endpoints && at < sizeof(d->mount.kept->members) && !d->follows; i++)
         at += (unsigned)snprintf(d->mount.kept->members + at, sizeof(d->mount.kept->members) - at, "%s%s", i ? "," : "", d->endpoints[i]);
     return 0;
@@ -558,15 +600,18 @@ int main(int argc, char **argv)
     const char *options = "", *log_path = NULL, *pid_path = NULL;
     bool background = false;
     const struct cli_option table[] = {
-        {.name = "options", .letter = 'o', .value = "OPT,...", .text = "mount options, see mount.tercet(8)", .string = &options},
-        {.name = "background", .text = "return once the mount answers, and stay in the background", .flag = &background},
-        {.name = "log", .value = "FILE", .text = "append the log to FILE (background: else none)", .string = &log_path},
-        {.name = "pid-file", .value = "FILE", .text = "write the process id to FILE", .string = &pid_path},
+        {.name = "options", .letter = 'o', .value = "OPT,...", .text = "mount options; see mount.tercet(8)", .string = &options},
+        {.name = "background", .text = "run in the background, and return once the mount is ready", .flag = &background},
+        {.name = "log", .value = "FILE", .text = "append the log to FILE (without it, a background mount keeps no log)",
+            .string = &log_path},
+        {.name = "pid-file", .value = "FILE", .text = "write the process ID to FILE", .string = &pid_path},
         {.name = NULL},
     };
     struct cli cli = {.program = "tercet-fuse",
                       .synopsis = "[--config=FILE | HOST1,HOST2,...:/DIR] MOUNTPOINT [-o OPT,...]",
-                      .summary = "Mounts a Tercet filesystem on a directory.",
+                      .summary = "Mounts a Tercet filesystem through FUSE. It is normally started by `tercet mount` or `mount -t tercet`.",
+                      .examples = "tercet-fuse --config=/etc/tercet/tercet.conf /mnt/tercet\n"
+                                  "tercet-fuse m1,m2,m3:/home /mnt/home --background -o wait=30s",
                       .options = table,
                       .config = true};
     struct daemon d = {.cli = &cli, .ready_fd = -1};
@@ -579,7 +624,7 @@ int main(int argc, char **argv)
         return d.follows ? DAEMON_REFUSES : status;
     spec = cli.n_args == 2 ? cli.args[0] : NULL;
     if (!cli.check_config && cli.n_args != 1 && cli.n_args != 2)
-        return cli_usage_error(&cli, "a mount point is missing");
+        return cli_usage_error(&cli, "expected a mount point");
     status = mount_options_parse(&cli, options, &d.opt);
     if (status)
         return d.follows ? DAEMON_REFUSES : status;
@@ -596,8 +641,9 @@ int main(int argc, char **argv)
         d.mount.mountpoint = tc_strdup(cli.args[cli.n_args - 1]);
     else
         status = status ? status : check_mountpoint(&d, cli.args[cli.n_args - 1]);
+    d.memory_max = memory_limit(&d);
     if (!status && !d.follows)
-        status = machine_check_limits(&cli, d.config ? d.config->limits.client_memory_max : TC_MEMORY_DEFAULT);
+        status = machine_check_limits(&cli, d.memory_max);
     if (!status)
         machine_prepare(&cli);
     if (!status && (log_path || background))
@@ -621,8 +667,9 @@ int main(int argc, char **argv)
         begin_supervised(&d, options, spec);
     status = status || d.follows ? status : open_memory(&d);
     if (!status && kept_key_open(&d.mount) < 0)
-        status = cli_failed(&cli, "memory of the mount: %s", tc_strerror(-TC_E_NOMEM));
+        status = cli_failed(&cli, "cannot allocate memory for the mount: %s", tc_strerror(-TC_E_NOMEM));
     status = status ? status : cli_daemon_env(&cli, d.config, &d.mount.env);
+    d.mount.snapdir = d.opt.snapdir;
     d.mount.strict_pages = d.opt.strict_pages;
     d.mount.own_locks = d.opt.own_locks;
     d.mount.no_symlinks = d.opt.no_symlinks;

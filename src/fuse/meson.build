@@ -1,6 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 fuse_sources = files(
   'answers.c',
+  'caller.c',
+  'cluster_info.c',
+  'confine.c',
   'control.c',
   'early.c',
   'files.c',
@@ -17,6 +20,7 @@ fuse_sources = files(
   'supervise.c',
   'takeover.c',
   'trial.c',
+  'views.c',
   'walk.c',
 )
 

@@ -14,13 +14,14 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-#include "common/keep.h"
-#include "common/log.h"
-#include "common/mountinfo.h"
+#include "common/base/log.h"
+#include "common/env/keep.h"
+#include "common/env/mountinfo.h"
 #include "fuse/machine.h"
 #include "fuse/requests.h"
 #include "fuse/supervise.h"
 #include "fuse/takeover.h"
+#include "fuse/views.h"
 
 /* ---- requests ---- */
 
@@ -32,6 +33,7 @@ struct fop *fop_new(fuse_req_t req, uint64_t nodeid)
     op->m = m;
     op->req = req;
     op->request = m->handling;
+    op->node = nodeid;
     op->ino = ino_of(m, nodeid);
     DL_APPEND(m->ops, op);
     op->tid = (int)fuse_req_ctx(req)->pid;
@@ -46,8 +48,27 @@ void fop_end(struct fop *op)
         attr_end(op);
     else if (op->kind != FOP_PLAIN)
         io_end(op);
+    if (op->state)
+        op->free_state(op->state);
     DL_DELETE(op->m->ops, op);
     free(op);
+}
+
+void reply_status(void *fop, int status)
+{
+    struct fop *op = fop;
+
+    fuse_reply_err(op->req, tc_error_to_errno(status));
+    fop_end(op);
+}
+
+uint32_t raw_field(const struct tc_mount *m, size_t size, size_t offset)
+{
+    uint32_t value = 0;
+
+    if (m->request && m->request->len >= sizeof(struct fuse_in_header) + size)
+        memcpy(&value, m->request->data + sizeof(struct fuse_in_header) + offset, sizeof(value));
+    return value;
 }
 
 /* ---- attributes ---- */
@@ -103,7 +124,7 @@ static ssize_t io_read(int fd, void *buf, size_t len, void *userdata TC_UNUSED)
 /* FUSE_DIRECT_IO_ALLOW_MMAP (Linux 6.6), newer than the headers that we build with. */
 #define FUSE2_DIRECT_IO_ALLOW_MMAP (1u << 4)
 
-/* Flags that libfuse 3.14 knows but never sends (docs/FUSE.md 1). */
+/* Flags that libfuse 3.14 knows but never sends (docs/internals/FUSE.md 1). */
 static void patch_init(const struct tc_mount *m, struct fuse_init_out *out)
 {
     uint32_t want = FUSE_PARALLEL_DIROPS | FUSE_HANDLE_KILLPRIV_V2 | FUSE_SETXATTR_EXT;
@@ -285,7 +306,7 @@ static void on_readable(void *arg, short revents TC_UNUSED)
             if (err == ENOBUFS)
                 pause_reading(m);
             else if (err != EAGAIN)
-                LOG_ERR("fuse", "cannot read from the kernel", "errno=%d", err);
+                LOG_ERR("fuse", "cannot read a request from /dev/fuse", "errno=%d", err);
             return;
         }
         if (early_take(m, t))
@@ -343,7 +364,7 @@ static void ready_run(struct env_job *j)
     if (fd < 0)
         return; /* not root: read-ahead stays at 128 KiB */
     if (write(fd, "1024", 4) != 4)
-        LOG_INFO("fuse", "read-ahead stays at the kernel's default");
+        LOG_INFO("fuse", "cannot set read-ahead; using the kernel's default");
     (void)close(fd);
 }
 
@@ -497,5 +518,7 @@ void mount_stop(struct tc_mount *m)
     fuse_session_destroy(m->se);
     m->se = NULL;
     invalidate_free(m);
+    views_free(m);
+    free(TAKE(m->confinement));
     requests_free(m);
 }

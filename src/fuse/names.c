@@ -9,13 +9,9 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
-static void reply_status(void *arg, int status)
-{
-    struct fop *op = arg;
-
-    fuse_reply_err(op->req, tc_error_to_errno(status));
-    fop_end(op);
-}
+#include "fuse/control.h"
+#include "fuse/views.h"
+#include "namespace/lineage.h"
 
 /* An entry with a reference counted by the kernel: given back if the reply does not arrive. @cacheable: its attributes. */
 static void answer_entry(struct fop *op, int status, const struct tc_entry *e, bool cacheable)
@@ -30,6 +26,7 @@ static void answer_entry(struct fop *op, int status, const struct tc_entry *e, b
         fuse_reply_err(op->req, walk_errno(op, status));
     } else {
         mount_entry(m, e, &ep);
+        view_node(op->node, e, &ep);
         if (!cacheable)
             ep.attr_timeout = 0.0;
         if (fuse_reply_entry(op->req, &ep) != 0)
@@ -65,7 +62,8 @@ static void answer_attr(struct fop *op, int status, const struct tc_entry *e, bo
 
 static void reply_attr(void *arg, int status, const struct tc_entry *e)
 {
-    answer_attr(arg, status, e, true);
+    if (status < 0 || !view_getattr(arg, e))
+        answer_attr(arg, status, e, true);
 }
 
 /* Here it does the same. */
@@ -98,7 +96,11 @@ static void reply_lookup(void *arg, int status, const struct tc_entry *e)
     struct fop *op = arg;
     int err = walk_step(op, status, e);
 
-    if (err == 0) { /* the answer must not change the kernel's size of a file that is being read (docs/FUSE.md 3.6) */
+    if (err == 0 && status == 0 && tc_is_snapshots(op->ino)) {
+        view_enter(op, e);
+        return;
+    }
+    if (err == 0) { /* the answer must not change the kernel's size of a file that is being read (docs/internals/FUSE.md 3.6) */
         op->call = status == 0 ? tc_size_update(op->m->client, e->ino, lookup_size_updated, op) : NULL;
         if (op->call)
             op->ino = e->ino;
@@ -166,17 +168,6 @@ static uint64_t to_ns(struct timespec ts)
     return (uint64_t)ts.tv_sec * NS_PER_S + (uint64_t)ts.tv_nsec;
 }
 
-/* FATTR_KILL_SUIDGID, which libfuse does not pass on. */
-static bool raw_setattr_kill(const struct tc_mount *m)
-{
-    struct fuse_setattr_in in;
-
-    if (!m->request || m->request->len < sizeof(struct fuse_in_header) + sizeof(in))
-        return false;
-    memcpy(&in, m->request->data + sizeof(struct fuse_in_header), sizeof(in));
-    return in.valid & FATTR_KILL_SUIDGID;
-}
-
 static void op_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *st, int to_set,
                        struct fuse_file_info *fi TC_UNUSED)
 {
@@ -204,7 +195,7 @@ static void op_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *st, int to_s
         set.mask &= ~(uint32_t)SET_ATIME;
     if (set.mask & SET_MTIME_NOW)
         set.mask &= ~(uint32_t)SET_MTIME;
-    if (raw_setattr_kill(op->m))
+    if (RAW_FIELD(op->m, struct fuse_setattr_in, valid) & FATTR_KILL_SUIDGID)
         set.mask |= SET_KILL_PRIV;
     op->truncates = set.mask & SET_SIZE;
     if (set.mask == 0) /* only ctime: nothing of it is the caller's to set */
@@ -249,9 +240,13 @@ static void op_mkdir(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t
 {
     struct fop *op;
 
+    if (tc_is_snapshots(parent) && view_mkdir_is_copy(req, name)) {
+        fuse_reply_err(req, EPERM);
+        return;
+    }
     if (tc_is_snapshots(parent)) {
         op = fop_new(req, parent);
-        op->call = tc_snapshot(op->m->client, op->ino, name, reply_entry, op);
+        op->call = tc_snapshot(op->m->client, op->ino, name, fuse_req_ctx(req)->uid, reply_entry, op);
         return;
     }
     make(req, parent, name, (mode & ~(mode_t)S_IFMT) | S_IFDIR, 0, NULL);
@@ -262,11 +257,14 @@ static void op_symlink(fuse_req_t req, const char *target, fuse_ino_t parent, co
     make(req, parent, name, S_IFLNK | 0777, 0, target);
 }
 
+static void remove_entry(fuse_req_t req, struct fop *op, const char *name, bool dir)
+{
+    op->call = tc_unlink_if(op->m->client, op->ino, name, dir, NULL, &(struct deleter){.uid = fuse_req_ctx(req)->uid}, reply_status, op);
+}
+
 static void op_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
-    struct fop *op = fop_new(req, parent);
-
-    op->call = tc_unlink(op->m->client, op->ino, name, false, reply_status, op);
+    remove_entry(req, fop_new(req, parent), name, false);
 }
 
 static void op_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
@@ -276,7 +274,7 @@ static void op_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
     if (tc_is_snapshots(parent))
         op->call = tc_snapshot_remove(op->m->client, op->ino, name, reply_status, op);
     else
-        op->call = tc_unlink(op->m->client, op->ino, name, true, reply_status, op);
+        remove_entry(req, op, name, true);
 }
 
 static void op_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t new_parent,
@@ -290,7 +288,8 @@ static void op_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_
     }
     op = fop_new(req, parent);
     walk_over(op);
-    op->call = tc_rename(op->m->client, op->ino, name, ino_of(op->m, new_parent), new_name, flags, reply_status, op);
+    op->call = tc_rename_if(op->m->client, op->ino, name, ino_of(op->m, new_parent), new_name, flags, NULL, NULL,
+                            &(struct deleter){.uid = fuse_req_ctx(req)->uid}, reply_status, op);
 }
 
 static void op_link(fuse_req_t req, fuse_ino_t ino, fuse_ino_t parent, const char *name)
@@ -322,6 +321,7 @@ static bool fill(struct dir_fill *d, const char *name, uint64_t ino, uint32_t mo
     } else {
         if (e) {
             mount_entry(op->m, e, &ep);
+            view_node(op->node, e, &ep);
         } else {
             ep.attr.st_ino = ino; /* node id 0: the kernel looks it up when it needs to */
             ep.attr.st_mode = mode;
@@ -344,8 +344,7 @@ static void reply_dir(void *arg, int status, const struct tc_dirent *entries, un
     bool room = true;
 
     if (status < 0) {
-        fuse_reply_err(op->req, tc_error_to_errno(status));
-        fop_end(op);
+        reply_status(op, status);
         return;
     }
     d.buf = tc_malloc(op->size);
@@ -380,7 +379,8 @@ static void readdir_common(fuse_req_t req, fuse_ino_t ino, size_t size, off_t of
     op->size = MIN(size, FUSE_IO_MAX);
     op->off = (uint64_t)off;
     op->plus = plus;
-    op->call = tc_readdir(op->m->client, op->ino, op->off, max, plus, reply_dir, op);
+    /* Only a LOOKUP gives a snapshot its node ID. */
+    op->call = tc_readdir(op->m->client, op->ino, op->off, max, plus && !tc_is_snapshots(op->ino), reply_dir, op);
 }
 
 static void op_readdir(fuse_req_t req, fuse_ino_t ino, size_t size, off_t off, struct fuse_file_info *fi TC_UNUSED)
@@ -475,9 +475,17 @@ static void reply_label(void *arg, int status, const void *data, size_t len)
 
 static void op_getxattr(fuse_req_t req, fuse_ino_t ino, const char *name, size_t size)
 {
-    struct fop *op = fop_new(req, ino);
+    struct fop *op = strcmp(name, TERCET_XATTR_CLUSTER) == 0 ? NULL : fop_new(req, ino);
 
+    if (!op) {
+        cluster_info_reply(req, size);
+        return;
+    }
     op->size = size;
+    if (strcmp(name, LINEAGE_XATTR) == 0) { /* It is internal, and describes directories that the caller may be unable to reach. */
+        reply_xattr(op, -TC_E_NODATA, NULL, 0);
+        return;
+    }
     op->call = tc_getxattr(op->m->client, op->ino, name, strcmp(name, "security.selinux") == 0 ? reply_label : reply_xattr,
                            op);
 }

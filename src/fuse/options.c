@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "fuse/options.h"
 
+#include <stdio.h>
 #include <string.h>
 
 #define BUSY_POLL_US 300 /* a round trip and a read of a fast disk */
@@ -59,32 +60,24 @@ static void pass_on(struct mount_options *o, const char *word)
 
 static int parse_wait(const struct cli *c, const char *value, uint64_t *ret_ms)
 {
-    char *end;
-    unsigned long seconds;
+    struct parsed ms = parse_wait_ms(value);
+    char text[DURATION_TEXT];
 
-    if (strcmp(value, "forever") == 0) {
-        *ret_ms = UINT64_MAX;
-        return 0;
-    }
-    if (strcmp(value, "fail") == 0) {
-        *ret_ms = 1000; /* one round of retries, no waiting for repair */
-        return 0;
-    }
-    seconds = strtoul(value, &end, 10);
-    if (end == value || (*end && strcmp(end, "s") != 0) || seconds == 0 || seconds > 86400)
-        return cli_usage_error(c, "option wait=%s: say forever, fail, or seconds as in wait=30s", value);
-    *ret_ms = seconds * 1000;
+    if (ms.error)
+        return cli_usage_error(c, "invalid option wait=%s: expected %s", value, ms.error);
+    if (ms.ambiguous)
+        cli_note(c, "interpreting wait=%s as %s", value, format_duration(ms.value / 1000, NS_PER_S, text));
+    *ret_ms = ms.value;
     return 0;
 }
 
 static int parse_busy_poll(const struct cli *c, const char *value, uint32_t *ret_us)
 {
-    char *end;
-    unsigned long us = strtoul(value, &end, 10);
+    struct parsed us = parse_duration(value, NS_PER_US);
 
-    if (*value < '0' || *value > '9' || *end || us > BUSY_POLL_US_MAX)
-        return cli_usage_error(c, "option busy_poll=%s: say microseconds, from 0 (never) to %d", value, BUSY_POLL_US_MAX);
-    *ret_us = (uint32_t)us;
+    if (us.error || us.value > BUSY_POLL_US_MAX)
+        return cli_usage_error(c, "invalid option busy_poll=%s: expected microseconds, from 0 (off) to %d", value, BUSY_POLL_US_MAX);
+    *ret_us = (uint32_t)us.value;
     return 0;
 }
 
@@ -98,7 +91,25 @@ static int parse_names(const struct cli *c, const char *value, enum tc_names *re
             return 0;
         }
     }
-    return cli_usage_error(c, "option names=%s: say behind, synced, or cluster for what the cluster's settings say", value);
+    return cli_usage_error(c, "invalid option names=%s: expected behind (asynchronous metadata), synced (synchronous metadata) or cluster "
+                           "(the cluster's default)", value);
+}
+
+static int parse_snapdir(const struct cli *c, const char *value, char ret[NAME_MAX + 1])
+{
+    if (!*value || strlen(value) > NAME_MAX || strchr(value, '/') || strcmp(value, ".") == 0 || strcmp(value, "..") == 0)
+        return cli_usage_error(c, "invalid option snapdir=%s: expected a file name such as .tercet-snapshots, or none", value);
+    (void)snprintf(ret, NAME_MAX + 1, "%s", strcmp(value, "none") == 0 ? "" : value);
+    return 0;
+}
+
+static int parse_zone(const struct cli *c, const char *value, char ret[CONFIG_ZONE_MAX + 1])
+{
+    if (!*value || strlen(value) > CONFIG_ZONE_MAX)
+        return cli_usage_error(c, "invalid option zone=%s: expected a zone that `tercet node list` shows, of at most %d bytes", value,
+                               CONFIG_ZONE_MAX);
+    (void)snprintf(ret, CONFIG_ZONE_MAX + 1, "%s", value);
+    return 0;
 }
 
 static int parse_word(const struct cli *c, const char *word, struct mount_options *o)
@@ -130,8 +141,12 @@ static int parse_word(const struct cli *c, const char *word, struct mount_option
     }
     if (strncmp(word, "names=", 6) == 0)
         return parse_names(c, word + 6, &o->names);
+    if (strncmp(word, "snapdir=", 8) == 0)
+        return parse_snapdir(c, word + 8, o->snapdir);
+    if (strncmp(word, "zone=", 5) == 0)
+        return parse_zone(c, word + 5, o->zone);
     if (strcmp(word, "remount") == 0)
-        return cli_usage_error(c, "option remount: say mount -o remount,..., or unmount and mount again");
+        return cli_usage_error(c, "option remount is not supported here; use mount -o remount,..., or unmount and mount again");
     if (strcmp(word, "nosymfollow") == 0) {
         o->no_symlinks = true;
         return 0;
@@ -173,7 +188,8 @@ static bool says(const char *list, const char *word)
 int mount_options_parse(const struct cli *c, const char *text, struct mount_options *ret)
 {
     char *copy = tc_strdup(text ? text : ""), *rest = copy;
-    struct mount_options o = {.kernel = tc_strdup(""), .wait_ms = UINT64_MAX, .busy_poll_us = BUSY_POLL_US, .names = TC_NAMES_CLUSTER};
+    struct mount_options o = {.kernel = tc_strdup(""), .wait_ms = UINT64_MAX, .busy_poll_us = BUSY_POLL_US, .names = TC_NAMES_CLUSTER,
+                              .snapdir = SNAPSHOTS_NAME};
     int status = 0;
 
     while (*rest && status == 0) {

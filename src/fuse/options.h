@@ -2,8 +2,11 @@
 /* Mount options: ours, those passed on to the kernel, those of mount(8) and fstab that mean nothing here. */
 #pragma once
 
+#include <limits.h>
+
 #include "client/client.h"
-#include "common/cli.h"
+#include "common/config/cli.h"
+#include "common/config/config.h"
 
 struct mount_options {
     char *kernel;     /* comma list for libfuse */
@@ -13,6 +16,8 @@ struct mount_options {
     bool own_locks; /* locks=mount */
     bool read_anywhere;
     enum tc_names names; /* dirsync and sync: TC_NAMES_SYNCED */
+    char snapdir[NAME_MAX + 1]; /* empty: snapdir=none */
+    char zone[CONFIG_ZONE_MAX + 1]; /* empty: none was given */
     bool no_symlinks; /* nosymfollow */
     bool sloppy;      /* unknown options are no errors */
     uint32_t busy_poll_us; /* 0: never */

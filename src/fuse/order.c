@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * READs that fill pages, beside WRITEs over the same pages (docs/FUSE.md 3.1).
+ * READs that fill pages, beside WRITEs over the same pages (docs/internals/FUSE.md 3.1).
  *
  * The kernel puts a write's bytes into its pages and unlocks them before the WRITE is answered, even before it is sent. Such a
  * page may be dropped and read anew at any time. What a READ then brings stays in the cache, so it must have the WRITE's bytes:

@@ -4,7 +4,7 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
-#include "common/keep.h"
+#include "common/env/keep.h"
 #include "fuse/takeover.h"
 
 #define ANSWER_MAX 256u /* that of a CREATE is the longest */
@@ -44,6 +44,8 @@ static struct request *incoming(struct tc_mount *m)
             return NULL;
         *q = (struct request){0};
         memset(q->raw, 0, sizeof(struct fuse_in_header));
+        /* A page fault inside read() fails once the daemon is being killed, and the kernel then ends the request with EIO. */
+        keep_populate(m->keep, q->raw, FUSE_BUF_SIZE);
         keep_add_kind(q, KEEP_REQUEST);
     }
     return q;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Requests that were read from the kernel and are not answered, in memory that outlives the process (docs/FUSE.md 7.2).
+ * Requests that were read from the kernel and are not answered, in memory that outlives the process (docs/internals/FUSE.md 7.2).
  *
  *   read ──► KEEP_REQUEST ──answer──► gone          Killed in between, it is carried out again by the next process.
  *                 └──► KEEP_ANSWER ──sent──► gone   An answer that names an open file is noted first, and sent again.

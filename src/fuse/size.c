@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Changes the size that the kernel has cached for a file (docs/FUSE.md 3.6).
+ * Changes the size that the kernel has cached for a file (docs/internals/FUSE.md 3.6).
  *
  * No notification sets that size without also writing to a page; only attributes in an answer do. So the daemon makes the kernel
  * ask. A probe is a job thread that opens a name in the root of our own mount, for which the LOOKUP is answered with the file, and then
@@ -18,7 +18,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/log.h"
+#include "common/base/log.h"
 
 #define PROBES_AT_ONCE 2
 #define PROBE_NAME_LEN (NAME_MAX + 1)
@@ -90,7 +90,7 @@ static void probe_result(struct update *u, const struct size_probe *p)
     struct attr now;
 
     if (p->error || !tc_attr_known(u->m->client, u->ino, &now)) { /* for example, the mount point has been moved or covered */
-        LOG_WARN("fuse", "cannot update the kernel's size of a file", "ino=%lu errno=%d", (unsigned long)u->ino, p->error);
+        LOG_WARN("fuse", "cannot update the file size cached by the kernel", "ino=%lu errno=%d", (unsigned long)u->ino, p->error);
         u->updated = NULL;
     } else if (p->size >= MIN(u->size, now.size) && p->size <= MAX(u->size, now.size)) { /* local writes may continue */
         u->updated = NULL;

@@ -4,7 +4,7 @@
  *                           │  └──DAEMON_REPLACE──► the installed program ──cannot──► the one of before
  *                           └──ends──► so does the supervisor, with its status
  *
- * A daemon whose main thread has ended may still have others that the kernel holds (docs/FUSE.md 3.1). It is not waited for: the next one
+ * A daemon whose main thread has ended may still have others that the kernel holds (FUSE.md 3.1). It is not waited for: the next one
  * answers what they wait for.
  */
 #include "fuse/supervise.h"
@@ -23,9 +23,9 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "common/keep.h"
-#include "common/log.h"
-#include "common/mountinfo.h"
+#include "common/base/log.h"
+#include "common/env/keep.h"
+#include "common/env/mountinfo.h"
 
 #define FOLLOWS "TERCET_FOLLOWS" /* in the environment of a daemon that takes over */
 #define QUICK_MAX 10 /* deaths of daemons that were never well */
@@ -72,7 +72,7 @@ static void tell(int talk, char word, int fd)
         memcpy(CMSG_DATA(&control.h), &fd, sizeof(fd));
     }
     if (sendmsg(talk, &m, MSG_NOSIGNAL) < 0)
-        LOG_WARN("fuse", "the supervisor is gone: nobody will follow this daemon", "errno=%d", errno);
+        LOG_WARN("fuse", "the supervisor has exited; this daemon will not be restarted if it crashes", "errno=%d", errno);
 }
 
 void keeper_mounted(const struct keeper *k, int fuse)
@@ -158,13 +158,13 @@ TC_NORETURN static void give_up(const struct supervisor *s, const char *why)
     char path[96];
     int fd = -1;
 
-    LOG_ERR("fuse", "the mount is given up", "mount=%s why=\"%s\"", s->s->mountpoint, why);
+    LOG_ERR("fuse", "aborting the mount; mount it again to restore access", "mount=%s why=\"%s\"", s->s->mountpoint, why);
     if (mountinfo_find(s->s->mountpoint, &m) && strcmp(m.type, "fuse.tercet") == 0) {
         (void)snprintf(path, sizeof(path), "/sys/fs/fuse/connections/%s/abort", strchr(m.dev, ':') + 1);
         fd = open(path, O_WRONLY | O_CLOEXEC);
     }
     if (fd >= 0 && write(fd, "1", 1) != 1)
-        LOG_WARN("fuse", "its connection could not be aborted", "errno=%d", errno);
+        LOG_WARN("fuse", "cannot abort the FUSE connection", "errno=%d", errno);
     _exit(CLI_FAILED);
 }
 
@@ -189,9 +189,9 @@ static void daemon_died(struct supervisor *s)
 
     s->pid = 0;
     s->quick++;
-    LOG_WARN("fuse", "the daemon of the mount has died, another one goes on", "mount=%s", s->s->mountpoint);
+    LOG_WARN("fuse", "the mount daemon died; starting a new one to take over", "mount=%s", s->s->mountpoint);
     if (s->quick > QUICK_MAX)
-        give_up(s, "its daemons die one after the other");
+        give_up(s, "its daemon keeps crashing");
     s->start_at = now + (s->quick > 2 ? MIN((uint64_t)PAUSE_MS << s->quick, PAUSE_MAX_MS) : 0);
 }
 
@@ -202,7 +202,8 @@ static void daemon_ended(struct supervisor *s, int status)
         die_of(WTERMSIG(status));
     if (s->replacing) {
         s->replacing = false;
-        LOG_ERR("fuse", "the installed program cannot take the mount over, the one of before goes on", "program=%s", s->s->argv[0]);
+        LOG_ERR("fuse", "the installed version cannot take over the mount; continuing with the previous version",
+                "program=%s", s->s->argv[0]);
         start(s, "/proc/self/exe", 'b');
     } else if (WIFSIGNALED(status)) {
         daemon_died(s);
@@ -211,7 +212,7 @@ static void daemon_ended(struct supervisor *s, int status)
         start(s, s->s->argv[0], 'r');
     } else if (s->fuse >= 0 && !s->there && !s->last_try) { /* its libraries may have been removed */
         s->last_try = true;
-        LOG_WARN("fuse", "the original program cannot take the mount over, trying the installed one", "program=%s", s->s->argv[0]);
+        LOG_WARN("fuse", "the original version cannot take over the mount; trying the installed version", "program=%s", s->s->argv[0]);
         start(s, s->s->argv[0], 'd');
     } else if (s->fuse >= 0 && !s->there) {
         give_up(s, "no daemon can take it over");
@@ -220,9 +221,9 @@ static void daemon_ended(struct supervisor *s, int status)
     }
 }
 
-static bool is_zombie(pid_t pid)
+static bool is_zombie(pid_t pid, int *ret_status)
 {
-    char path[32], text[256];
+    char path[32], text[1280];
     const char *state;
     ssize_t n;
     int fd;
@@ -234,7 +235,10 @@ static bool is_zombie(pid_t pid)
     if (fd >= 0)
         (void)close(fd);
     state = strrchr(text, ')');
-    return state && state[1] && state[2] == 'Z';
+    if (!state || !state[1] || state[2] != 'Z')
+        return false;
+    *ret_status = (int)strtol(strrchr(text, ' '), NULL, 10); /* the last field is the wait status */
+    return true;
 }
 
 /* It has not ended for the kernel, but nothing of it runs any more. */
@@ -242,9 +246,9 @@ static void look(struct supervisor *s)
 {
     int status;
 
-    if (!is_zombie(s->pid))
+    if (!is_zombie(s->pid, &status))
         return;
-    if (waitpid(s->pid, &status, WNOHANG) > 0)
+    if (waitpid(s->pid, &status, WNOHANG) > 0 || (WIFEXITED(status) && WEXITSTATUS(status) == DAEMON_REPLACE))
         daemon_ended(s, status);
     else
         daemon_died(s);

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The supervisor of a mount: a process that keeps the FUSE descriptor and the memory of its daemon, so that another daemon can go on
- * when that one dies (docs/FUSE.md 7.1). It opens nothing, asks nobody, and has no thread.
+ * when that one dies (docs/internals/FUSE.md 7.1). It opens nothing, asks nobody, and has no thread.
  */
 #pragma once
 
-#include "common/cli.h"
+#include "common/config/cli.h"
 
 /* How a daemon ends that another one shall follow, or that cannot follow. */
 enum { DAEMON_REPLACE = 90, DAEMON_REFUSES = 91 };

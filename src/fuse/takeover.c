@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "fuse/takeover.h"
 
-#include "common/keep.h"
-#include "common/log.h"
-#include "common/own_key.h"
+#include "common/auth/own_key.h"
+#include "common/base/log.h"
+#include "common/env/keep.h"
 
 int kept_key_open(struct tc_mount *m)
 {
@@ -81,7 +81,7 @@ bool kept_mount_agrees(const struct tc_mount *m, const struct iovec *iov, int co
     if (now.major == then.major && now.flags == then.flags && now.flags2 == then.flags2 && now.max_write >= then.max_write &&
         now.max_pages >= then.max_pages)
         return true;
-    LOG_ERR("fuse", "this program or its libfuse needs other FUSE features than the mount was made with",
+    LOG_ERR("fuse", "this version or its libfuse needs different FUSE features than the mount has; remount to upgrade",
             "flags=%x:%x max_write=%u max_pages=%u mount_flags=%x:%x mount_max_write=%u mount_max_pages=%u", now.flags2, now.flags,
             now.max_write, now.max_pages, then.flags2, then.flags, then.max_write, then.max_pages);
     return false;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What was agreed with the kernel when the mount was made, for the processes that serve it later (docs/FUSE.md 7.2). */
+/* What was agreed with the kernel when the mount was made, for the processes that serve it later (docs/internals/FUSE.md 7.2). */
 #pragma once
 
 #include "fuse/fuse_internal.h"

@@ -18,8 +18,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "common/keep.h"
-#include "common/log.h"
+#include "common/base/log.h"
+#include "common/env/keep.h"
 #include "fuse/supervise.h"
 
 #define TRIAL_MS 30000
@@ -87,7 +87,8 @@ static void trial_done(struct env_job *j)
     for (char *at = t->said; (at = strpbrk(at, "\n\""));)
         *at = ' ';
     if (!t->passed)
-        LOG_ERR("fuse", "the installed program cannot take the mount over, so this one continues", "program=%s output=\"%s\"", t->argv[0],
+        LOG_ERR("fuse", "the installed version cannot take over the mount; continuing with the running version",
+                "program=%s output=\"%s\"", t->argv[0],
                 t->said);
     t->done(t->arg, t->passed);
     free(t->envp[0]);
@@ -130,7 +131,7 @@ void trial_start(struct tc_mount *m, void (*done)(void *arg, bool passed), void 
                         .done = done, .arg = arg};
     status = stand_ins_open(t, m->keep);
     if (status < 0)
-        (void)snprintf(t->said, sizeof(t->said), "the trial cannot be prepared: %s", tc_strerror(status));
+        (void)snprintf(t->said, sizeof(t->said), "cannot prepare the compatibility check: %s", tc_strerror(status));
     command_make(t, m->argv);
     env_job_submit(m->env, &m->pages_queue, &t->job); /* a thread of its own */
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Before an upgrade, the installed program shows in a trial run that it can take this mount over (docs/FUSE.md 7.1). */
+/* Before an upgrade, the installed program shows in a trial run that it can take this mount over (docs/internals/FUSE.md 7.1). */
 #pragma once
 
 #include "fuse/fuse_internal.h"

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * What each thread's walk over names found last, and what it is told where another mount changes names meanwhile: the
- * kernel looks a path up name by name, and takes for granted that nothing moved in between (docs/FUSE.md 4). One slot per
+ * kernel looks a path up name by name, and takes for granted that nothing moved in between (docs/internals/FUSE.md 4). One slot per
  * thread, by its id; of two threads in one slot the later one's walk counts, the other is treated as one that begins.
  * Callers that live in a pid namespace which ours does not see have no id: they share slot 0, and what depends on one
  * thread's memory is left out for them.
@@ -55,7 +55,7 @@ int walk_errno(struct fop *op, int status)
  * file and does nothing, successfully. When another mount has moved the file in between, that is wrong. So a thread in
  * rename() that finds one inode under two names is told ESTALE, on which the VFS begins the call anew, once, and asks
  * for every name on its way. If it finds one inode again, it is told that the second name is not there: then the kernel
- * asks for the rename to be done, and the metadata group decides (docs/FUSE.md 4). Calls that make a name fail with
+ * asks for the rename to be done, and the metadata group decides (docs/internals/FUSE.md 4). Calls that make a name fail with
  * whatever its lookup says, and need no such care: what the thread does is asked of the kernel.
  */
 enum in_rename { NOT_IN_RENAME, IN_RENAME, IN_EXCHANGE, NOT_KNOWN };
@@ -92,6 +92,9 @@ static enum moved has_moved(struct walk *w, const struct tc_entry *e, bool same)
 
     w->renames = in == IN_RENAME;
     if (!same || in == NOT_IN_RENAME)
+        return UNMOVED;
+    /* With a relative path, the VFS's only retry begins with this very name, so a second ESTALE would reach the caller. */
+    if (w->told && !one_name)
         return UNMOVED;
     if (!w->again || w->told)
         return in == NOT_KNOWN && !one_name ? UNMOVED : WALK_AGAIN;

@@ -3,15 +3,18 @@
 #pragma once
 
 #include "admin/watch.h"
-#include "common/config.h"
-#include "gateway/files.h"
-#include "gateway/login.h"
+#include "common/config/config.h"
+#include "gateway/auth/login.h"
+#include "gateway/files/files.h"
 
 struct gateway {
     struct env *env;
     struct http *http;
+    struct s3 *s3; /* NULL: S3 is not served */
+    struct http *s3_http;
     struct files files; /* files.client is NULL until there is a session */
     struct watch *watch;
+    unsigned events_requests; /* in progress (cluster_events.c) */
     struct jobs *jobs;
     unsigned verifying; /* files whose copies are being read */
     struct counted *counted; /* metrics.h */
@@ -31,16 +34,15 @@ struct route {
     enum role role;     /* that it needs: checked before its handler is called */
     route_fn *fn;
 };
-extern const struct route files_routes[], tus_routes[], cluster_routes[], login_routes[], web_routes[];
+extern const struct route files_routes[], tus_routes[], cluster_routes[], login_routes[], web_routes[], quota_routes[], snapshot_routes[];
 
 /* POST to a directory: a form with files, to /files alone with one; or with ?name= the file itself. */
 route_fn form_request;
 
 extern const struct route metrics_routes[];
-extern const struct route time_routes[];
 
 /* The http_handler_fn: @arg is the gateway. */
-void route(void *arg, struct exchange *x, const struct exchange_request *req);
+void gateway_route(void *arg, struct exchange *x, const struct exchange_request *req);
 
 /* The dashboard's files, made by web/embed.py. */
 struct web_bytes {

@@ -13,18 +13,21 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "common/build.h"
-#include "common/cli.h"
-#include "common/daemon.h"
-#include "common/log.h"
-#include "common/os_env.h"
-#include "common/own_key.h"
+#include "client/server_tracker.h"
+#include "common/base/build.h"
+#include "common/config/cli.h"
+#include "common/config/daemon.h"
+#include "common/base/log.h"
+#include "common/env/os_env.h"
+#include "common/auth/own_key.h"
+#include "gateway/http/access_log.h"
 #include "gateway/gateway.h"
-#include "gateway/jobs.h"
-#include "gateway/listen.h"
-#include "gateway/tls.h"
-#include "gateway/trash.h"
-#include "gateway/metrics.h"
+#include "gateway/administration/jobs.h"
+#include "gateway/http/listen.h"
+#include "gateway/http/tls.h"
+#include "gateway/files/trash.h"
+#include "gateway/administration/metrics.h"
+#include "gateway/s3/s3.h"
 
 #define AGAIN_NS (2 * NS_PER_S)
 #define SWEEP_NS (3600 * NS_PER_S)
@@ -35,29 +38,45 @@ struct daemon {
     struct gateway gateway;
     struct tls *tls; /* NULL: none */
     char *names;     /* of hosts it answers to */
+    struct access_log *access_log; /* NULL: none */
+    char *access_path;
     struct tool_members members;
     struct tc_client_config config;
     struct tc_client *client;
+    struct server_tracker *tracker;
     struct env_timer again, sweep, leave;
     uint64_t leave_until;
 };
 
 /* ---- where it listens, and to whom ---- */
 
+static bool is_log_keyword(const char *value)
+{
+    return strcmp(value, "-") == 0 || strcmp(value, "off") == 0;
+}
+
 /* Do the settings go together? Returns 0 or an exit status. */
 static int check_settings(const struct cli *cli, const struct config_gateway *g, bool *ret_local)
 {
     const char *why = listen_check(g->listen, ret_local);
+    bool s3_local = false;
 
     if (why)
         return cli_usage_error(cli, "listen=%s: %s", g->listen, why);
     if (!*ret_local && !g->users)
-        return cli_usage_error(cli, "listen=%s: without a users file only this machine may ask: use 127.0.0.1 or [::1], or see "
-                               "tercet gateway user --help", g->listen);
+        return cli_usage_error(cli, "listen=%s: without a users file the gateway listens only on 127.0.0.1 or [::1]; see "
+                               "tercet gateway --help", g->listen);
+    why = g->s3_listen ? listen_check(g->s3_listen, &s3_local) : NULL;
+    if (why)
+        return cli_usage_error(cli, "s3_listen=%s: %s", g->s3_listen, why);
+    if (g->s3_listen && !g->users)
+        return cli_usage_error(cli, "s3_listen requires a users file, which holds the S3 keys; see tercet gateway --help");
     if (role_parse(g->local) == ROLE_NONE && strcmp(g->local, "none") != 0)
-        return cli_usage_error(cli, "local=%s: must be none, read, write or admin", g->local);
+        return cli_usage_error(cli, "local=%s: expected none, read, write or admin", g->local);
     if (!g->tls_cert != !g->tls_key)
-        return cli_usage_error(cli, "tls_cert and tls_key need each other: give both or none");
+        return cli_usage_error(cli, "tls_cert and tls_key must be set together");
+    if (g->access_log && g->access_log[0] != '/' && !is_log_keyword(g->access_log))
+        return cli_usage_error(cli, "access_log=%s: expected an absolute path, - for standard output, or off", g->access_log);
     return 0;
 }
 
@@ -72,11 +91,12 @@ static int open_listen(const struct cli *cli, const struct config_gateway *g, in
         return -1;
     fd = listen_open(g->listen);
     if (fd < 0) {
-        *ret_status = cli_failed(cli, "cannot listen on %s: %s; --listen=ADDRESS:PORT names another place", g->listen, strerror(-fd));
+        *ret_status = cli_failed(cli, "cannot listen on %s: %s; choose another address with --listen=ADDRESS:PORT", g->listen,
+                                 strerror(-fd));
         return -1;
     }
     if (!local && !g->tls_cert)
-        LOG_WARN("gateway", "passwords and files are not encrypted on the network: set tls_cert and tls_key, or use a proxy", "listen=%s",
+        LOG_WARN("gateway", "passwords and files are sent unencrypted; set tls_cert and tls_key, or use a TLS proxy", "listen=%s",
                  g->listen);
     return fd;
 }
@@ -92,7 +112,7 @@ static bool open_access(const struct cli *cli, struct daemon *d, const struct co
     d->gateway.local = user_nobody(role_parse(g->local));
     r = g->users ? login_new(d->gateway.env, g->users, &d->gateway.login) : 0;
     if (r < 0) {
-        (void)cli_failed(cli, "the users file %s cannot be read: %s; tercet gateway user NAME makes one", g->users, tc_strerror(r));
+        (void)cli_failed(cli, "the users file %s cannot be read: %s; create it with tercet gateway user NAME", g->users, tc_strerror(r));
         *ret_status = CLI_CONFIG;
         return false;
     }
@@ -103,6 +123,24 @@ static bool open_access(const struct cli *cli, struct daemon *d, const struct co
         return false;
     }
     return true;
+}
+
+/* Without a setting, the log goes to the directory that systemd provides for the unit. Returns false after printing the reason. */
+static bool open_access_log(const struct cli *cli, struct daemon *d, const struct config_gateway *g, int *ret_status)
+{
+    const char *dir = getenv("LOGS_DIRECTORY");
+    int r;
+
+    if (g->access_log ? strcmp(g->access_log, "off") == 0 : !dir || dir[0] != '/')
+        return true;
+    d->access_path = g->access_log ? tc_strdup(g->access_log) : tc_asprintf("%.*s/access.log", (int)strcspn(dir, ":"), dir);
+    r = access_log_open(d->gateway.env, d->access_path, &d->access_log);
+    if (r < 0) {
+        (void)cli_failed(cli, "cannot open the access log %s: %s; set access_log in [gateway] to another file, or to off", d->access_path,
+                         strerror(-r));
+        *ret_status = CLI_CONFIG;
+    }
+    return r == 0;
 }
 
 /* ---- the session ---- */
@@ -117,11 +155,27 @@ static void on_again(struct env_timer *t)
     open_client(d);
 }
 
+static void on_servers_moved(void *arg, const char *const *servers, unsigned n, bool reconnect)
+{
+    struct daemon *d = arg;
+
+    tool_members_replace(&d->members, servers, n);
+    d->config.members = servers;
+    d->config.n_members = n;
+    if (!reconnect || d->leave_until)
+        return;
+    own_key_refused(""); /* Another cluster at the old addresses may have refused the key. */
+    env_timer_cancel(d->gateway.env, &d->again);
+    on_again(&d->again);
+}
+
 static void on_sweep(struct env_timer *t)
 {
     struct daemon *d = container_of(t, struct daemon, sweep);
 
     upload_sweep(&d->gateway.files);
+    if (d->gateway.s3)
+        s3_sweep(d->gateway.s3);
     env_timer_set(d->gateway.env, t, env_now(d->gateway.env) + SWEEP_NS);
 }
 
@@ -132,15 +186,19 @@ static void on_ready(void *arg, int status)
     if (d->leave_until)
         return;
     if (status < 0) {
+        d->gateway.files.key_refused = status == -TC_E_PERM || (status != -TC_E_NOENT && own_key_why());
         if (status == -TC_E_NOENT)
-            LOG_WARN("gateway", "the directory to be served does not exist: make it, or change root= in [gateway]",
+            LOG_WARN("gateway", "the directory to serve does not exist; create it, or change root in [gateway]",
                      "root=\"%s\"", d->config.root);
+        else if (d->gateway.files.key_refused)
+            LOG_WARN("gateway", "the cluster requires a valid key for the gateway; files are not served", "error=%s cure=\"%s\"",
+                     tc_error_name(status), GATEWAY_KEY_HINT);
         else
-            LOG_WARN("gateway", "no session yet: files are not served", "error=%s", tc_error_name(status));
+            LOG_WARN("gateway", "cannot reach the metadata cluster yet; files are not served", "error=%s", tc_error_name(status));
         env_timer_set(d->gateway.env, &d->again, env_now(d->gateway.env) + AGAIN_NS);
         return;
     }
-    LOG_INFO("gateway", "files are served");
+    LOG_INFO("gateway", "connected to the cluster; serving files");
     d->gateway.files.client = d->client;
     on_sweep(&d->sweep);
     trash_empty(&d->gateway.files);
@@ -186,11 +244,13 @@ static void on_signal(void *arg, int signo)
 
     if (d->leave_until)
         return;
-    LOG_INFO("gateway", "told to leave", "signal=%d", signo);
+    LOG_INFO("gateway", "shutting down", "signal=%d", signo);
     d->leave_until = env_now(d->gateway.env) + LEAVE_MS * NS_PER_MS;
     env_timer_cancel(d->gateway.env, &d->again);
     env_timer_cancel(d->gateway.env, &d->sweep);
     http_stop(d->gateway.http);
+    if (d->gateway.s3_http)
+        http_stop(d->gateway.s3_http);
     trash_stop(&d->gateway.files);
     on_leave(&d->leave);
 }
@@ -228,21 +288,43 @@ static char *own_names(const struct config_gateway *g)
     return tc_asprintf("%s,%s,%.*s.local", g->names ? g->names : "", host, (int)strcspn(host, "."), host);
 }
 
+/* Returns 0 or an exit status. */
+static int serve_s3(const struct cli *cli, struct daemon *d, const struct config_gateway *g)
+{
+    const struct http_config http = {.fd = listen_open(g->s3_listen), .tls = d->tls != NULL, .access_log = d->access_log,
+                                     .signed_requests = true, .refuse = s3_refuse};
+    bool local = false;
+
+    if (http.fd < 0)
+        return cli_failed(cli, "cannot listen on %s: %s; choose another address with --s3-listen=ADDRESS:PORT", g->s3_listen,
+                          strerror(-http.fd));
+    d->gateway.s3 = s3_new(&d->gateway.files, d->gateway.login);
+    if (http_new(d->gateway.env, &http, s3_serve, d->gateway.s3, &d->gateway.s3_http) < 0)
+        return cli_failed(cli, "cannot start the S3 server");
+    if (!listen_check(g->s3_listen, &local) && !local && !d->tls)
+        LOG_WARN("gateway", "S3 objects are sent unencrypted; set tls_cert and tls_key, or use a TLS proxy", "s3_listen=%s", g->s3_listen);
+    LOG_INFO("gateway", "serving S3", "endpoint=http%s://%s", d->tls ? "s" : "", g->s3_listen);
+    return 0;
+}
+
 static int serve(const struct cli *cli, struct daemon *d, const struct config_gateway *g, int fd)
 {
     struct env *env = d->gateway.env;
-    const struct http_config http = {.fd = fd, .names = d->names, .tls = d->tls != NULL};
+    const struct http_config http = {.fd = fd, .names = d->names, .tls = d->tls != NULL, .access_log = d->access_log};
 
     d->gateway.watch = watch_new(env, &d->members);
     d->gateway.jobs = jobs_new(env);
     d->gateway.counted = counted_new(env, &d->members);
-    if (http_new(env, &http, route, &d->gateway, &d->gateway.http) < 0)
+    if (http_new(env, &http, gateway_route, &d->gateway, &d->gateway.http) < 0)
         return cli_failed(cli, "cannot start the HTTP server");
+    if (g->s3_listen && serve_s3(cli, d, g) != 0)
+        return CLI_FAILED;
     LOG_INFO("gateway", "listening", "url=http%s://%s/ version=%s commit=%s", d->tls ? "s" : "", g->listen, tc_version, tc_commit);
     if (own_key()->n > 0 && own_key()->lines[0].server)
-        LOG_WARN("gateway", "it has the servers' key: give it its own in gateway.key", "file=%s", own_key_path());
+        LOG_WARN("gateway", "the gateway is using the servers' key; give it its own in gateway.key", "file=%s", own_key_path());
     os_env_on_signal(env, SIGTERM, on_signal, d);
     os_env_on_signal(env, SIGINT, on_signal, d);
+    d->tracker = server_tracker_new(env, d->config.members, d->config.n_members, &d->client, on_servers_moved, d);
     open_client(d);
     daemon_ready();
     return os_env_run(env);
@@ -256,7 +338,7 @@ static int run(const struct cli *cli, struct daemon *d, const struct config_gate
     if (fd < 0)
         return status;
     if (cli_daemon_env(cli, d->members.config, &env) < 0)
-        return cli_failed(cli, "cannot start");
+        return cli_failed(cli, "cannot start the event loop");
     d->gateway.env = d->gateway.files.env = env;
     d->gateway.settings = g;
     d->gateway.files.upload_max = g->upload_max;
@@ -266,11 +348,16 @@ static int run(const struct cli *cli, struct daemon *d, const struct config_gate
     d->config = client_config(d, g);
     os_env_set_window(env, tc_send_window(&d->config));
     d->names = own_names(g);
-    if (open_access(cli, d, g, &status))
+    if (open_access(cli, d, g, &status) && open_access_log(cli, d, g, &status))
         status = serve(cli, d, g, fd);
     http_free(d->gateway.http);
+    http_free(d->gateway.s3_http);
     tc_client_free(d->client);
     os_env_free(env);
+    server_tracker_free(d->tracker);
+    access_log_close(d->access_log);
+    free(d->access_path);
+    s3_free(d->gateway.s3);
     watch_free(d->gateway.watch);
     jobs_free(d->gateway.jobs);
     counted_free(d->gateway.counted);
@@ -293,8 +380,9 @@ static struct setting {
 } given[] = {{"listen", "listen", false, NULL}, {"root", "root", false, NULL},        {"users", "users", true, NULL},
              {"local", "local", false, NULL},
              {"names", "names", false, NULL},   {"tls-cert", "tls_cert", true, NULL}, {"tls-key", "tls_key", true, NULL},
-             {"web", "web", true, NULL}};
-enum { LISTEN, ROOT, USERS, LOCAL, NAMES, TLS_CERT, TLS_KEY, WEB };
+             {"web", "web", true, NULL},        {"access-log", "access_log", true, NULL},
+             {"s3-listen", "s3_listen", false, NULL}};
+enum { LISTEN, ROOT, USERS, LOCAL, NAMES, TLS_CERT, TLS_KEY, WEB, ACCESS_LOG, S3_LISTEN };
 
 static bool take_options(const struct cli *cli, struct config *c, int *ret_status)
 {
@@ -302,7 +390,8 @@ static bool take_options(const struct cli *cli, struct config *c, int *ret_statu
     bool good = true;
 
     for (size_t i = 0; i < ARRAY_SIZE(given) && good; i++) {
-        bool relative = given[i].is_file && given[i].value && given[i].value[0] != '/' && getcwd(cwd, sizeof cwd);
+        bool keyword = i == ACCESS_LOG && given[i].value && is_log_keyword(given[i].value);
+        bool relative = given[i].is_file && !keyword && given[i].value && given[i].value[0] != '/' && getcwd(cwd, sizeof cwd);
         char *value = given[i].value ? tc_asprintf("%s%s%s", relative ? cwd : "", relative ? "/" : "", given[i].value) : NULL;
 
         if (value && config_set(c, "gateway", given[i].key, value, err, sizeof err) < 0) {
@@ -319,12 +408,12 @@ struct broken {
     unsigned n;
 };
 
-static void on_broken_line(void *arg, uint32_t line, const char *what)
+static void on_broken_line(void *arg, uint32_t line, const char *what, bool ignored)
 {
     struct broken *b = arg;
 
-    b->n++;
-    fprintf(stderr, "%s:%" PRIu32 ": %s\n", b->path, line, what);
+    b->n += ignored;
+    fprintf(stderr, "%s:%" PRIu32 ": %s%s\n", b->path, line, ignored ? "" : "warning: ", what);
 }
 
 /* Returns an exit status. */
@@ -345,7 +434,7 @@ static int check_users(const struct cli *cli, const char *path)
     return !f ? CLI_CONFIG : broken.n ? CLI_FAILED : CLI_OK;
 }
 
-/* --check-config: the cluster's part is good, now this program's. Returns an exit status. */
+/* The gateway's part of --check-config, which runs before the common part prints its verdict. Returns an exit status. */
 static int check(const struct cli *cli)
 {
     struct config *c;
@@ -356,7 +445,7 @@ static int check(const struct cli *cli)
     int status = CLI_OK;
 
     if (config_load(cli->config_path, &c, err, sizeof err) < 0)
-        return cli_failed(cli, "%s", err);
+        return CLI_OK; /* the common part reports it */
     if (take_options(cli, c, &status))
         status = check_settings(cli, &c->gateway, &local);
     if (status == CLI_OK && c->gateway.users)
@@ -376,23 +465,34 @@ int main(int argc, char **argv)
 {
     const char *servers = NULL;
     const struct cli_option options[] = {
-        {.name = "servers", .value = "LIST", .text = "metadata members, HOST[:PORT],..., instead of a configuration", .string = &servers},
-        {.name = "listen", .value = "ADDRESS:PORT", .text = "where to listen (127.0.0.1:7480); beyond this machine only with --users",
-         .string = &given[LISTEN].value},
-        {.name = "users", .value = "FILE", .text = "who may log in; tercet gateway user writes it", .string = &given[USERS].value},
-        {.name = "local", .value = "ROLE", .text = "of programs on this machine that do not log in (none)", .string = &given[LOCAL].value},
-        {.name = "root", .value = "DIR", .text = "the directory of the cluster that is served as / (/)", .string = &given[ROOT].value},
-        {.name = "names", .value = "LIST", .text = "hosts it answers to beside addresses and localhost", .string = &given[NAMES].value},
-        {.name = "tls-cert", .value = "FILE", .text = "certificate, PEM", .string = &given[TLS_CERT].value},
-        {.name = "tls-key", .value = "FILE", .text = "its key, PEM", .string = &given[TLS_KEY].value},
-        {.name = "web", .value = "DIR", .text = "pages instead of the built-in ones, for developing", .string = &given[WEB].value},
+        {.name = "servers", .value = "LIST", .text = "connect to these metadata servers, HOST[:PORT],..., without a configuration file",
+         .string = &servers},
+        {.name = "listen", .value = "ADDRESS:PORT", .text = "listen here; a non-loopback address requires --users",
+         .by_default = "127.0.0.1:7480", .string = &given[LISTEN].value},
+        {.name = "s3-listen", .value = "ADDRESS:PORT", .text = "also serve the S3 API, here; requires --users",
+         .string = &given[S3_LISTEN].value},
+        {.name = "users", .value = "FILE", .text = "require a login, with this users file (see tercet gateway)",
+         .string = &given[USERS].value},
+        {.name = "local", .value = "ROLE", .text = "the role of local clients that do not log in", .by_default = "none",
+         .string = &given[LOCAL].value},
+        {.name = "root", .value = "DIR", .text = "serve this directory of the cluster as /", .by_default = "/",
+         .string = &given[ROOT].value},
+        {.name = "names", .value = "LIST", .text = "host names to accept besides IP addresses and localhost",
+         .string = &given[NAMES].value},
+        {.name = "tls-cert", .value = "FILE", .text = "serve HTTPS with this PEM certificate chain", .string = &given[TLS_CERT].value},
+        {.name = "tls-key", .value = "FILE", .text = "the certificate's private key, in PEM format", .string = &given[TLS_KEY].value},
+        {.name = "access-log", .value = "FILE", .text = "log every request to FILE; - is standard output, and off disables the log",
+         .string = &given[ACCESS_LOG].value},
+        {.name = "web", .value = "DIR", .text = "serve the dashboard from this directory (for development)", .string = &given[WEB].value},
         {0},
     };
     struct cli cli = {
         .program = "tercet-gateway",
         .synopsis = "[--config=FILE | --servers=LIST] [OPTION...]",
-        .summary = "Serves the files of a Tercet cluster, and its state, over HTTP.\n"
-                   "Its options stand in the section [gateway] of the configuration, too: see tercet.conf(5).",
+        .summary = "Serves the files of a Tercet cluster, its management API and the dashboard over HTTP.\n"
+                   "The options can also be set in the [gateway] section of the configuration file; see tercet.conf(5).",
+        .examples = "tercet-gateway --config=/etc/tercet/tercet.conf\n"
+                    "tercet-gateway --servers=m1,m2,m3 --listen=0.0.0.0:7480 --users=gateway.users --access-log=access.log",
         .options = options,
         .config = true,
         .key_name = "gateway.key",
@@ -405,8 +505,9 @@ int main(int argc, char **argv)
         return status;
     if (cli.n_args > 0)
         return cli_usage_error(&cli, "unexpected argument '%s'; see --help", cli.args[0]);
-    if (!tool_members_open(&cli, servers, &d.members, &status))
-        return cli.check_config && status == CLI_OK ? check(&cli) : status;
+    status = cli.check_config ? check(&cli) : CLI_OK;
+    if (status != CLI_OK || !tool_members_open(&cli, servers, &d.members, &status))
+        return status;
     if (!d.members.config)
         own = config_new();
     if (take_options(&cli, own ? own : d.members.config, &status))

@@ -3,14 +3,15 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "gateway/auth/guesses.h"
 #include "gateway/gateway.h"
-#include "gateway/guesses.h"
+#include "gateway/http/flags.h"
 
 #define ALLOW_SIZE 128
 
 /* The first that has the address wins. */
 static const struct route *const tables[] = {
-    files_routes, tus_routes, cluster_routes, metrics_routes, login_routes, time_routes, web_routes,
+    files_routes, tus_routes, cluster_routes, quota_routes, snapshot_routes, metrics_routes, login_routes, web_routes,
 };
 
 static bool has_path(const struct route *r, const char *path)
@@ -50,9 +51,9 @@ static bool allowed(struct exchange *x, const struct route *r)
     if (u->role >= r->role)
         return true;
     if (!u->name[0])
-        login_refuse(x, "this needs a login");
+        login_refuse(x, "authentication required");
     else
-        exchange_error(x, 403, "role", "ask who looks after the gateway's users file", "this needs the role %s, and %s has %s",
+        exchange_error(x, 403, "role", "ask the gateway's administrator for that role", "this requires the %s role, but %s has the %s role",
                        role_name(r->role), u->name, role_name(u->role));
     return false;
 }
@@ -68,17 +69,17 @@ static bool is_in(const struct route *table, const struct route *r)
 static bool key_allows(const struct gateway *g, struct exchange *x, const struct route *r)
 {
     uint32_t limits = files_limits(&g->files);
-    bool of_cluster = r->role > ROLE_NONE && (is_in(cluster_routes, r) || is_in(metrics_routes, r) || is_in(time_routes, r));
+    bool of_cluster = r->role > ROLE_NONE && (is_in(cluster_routes, r) || is_in(metrics_routes, r));
     const char *why = NULL;
 
     if (of_cluster && (limits & KEY_ONE_DIR))
-        why = "is for one directory";
-    else if (of_cluster && r->role == ROLE_ADMIN && strcmp(r->method, "GET") != 0 && (limits & KEY_NO_ADMIN))
-        why = "may not administer the cluster";
+        why = "is restricted to one directory";
+    else if (r->role == ROLE_ADMIN && strcmp(r->method, "GET") != 0 && (limits & KEY_NO_ADMIN))
+        why = "does not allow administering the cluster";
     else if (r->role == ROLE_WRITE && (limits & KEY_NO_WRITE))
-        why = "may only read";
+        why = "is read-only";
     if (why)
-        exchange_error(x, 403, "forbidden", "tercet key add makes it another: docs/SECURITY.md", "the gateway's key %s", why);
+        exchange_error(x, 403, "forbidden", "give the gateway another key with tercet key add", "the gateway's key %s", why);
     return !why;
 }
 
@@ -111,11 +112,11 @@ static void on_user(void *arg, struct exchange *x, struct user *user)
     const struct route *r = find(req, allow);
 
     exchange_set_user(x, user ? user : anybody(g, x));
-    if (allowed(x, r) && key_allows(g, x, r) && body_is_plain(x))
+    if (allowed(x, r) && key_allows(g, x, r) && body_is_plain(x) && flags_valid(x))
         r->fn(g, x, req);
 }
 
-void route(void *arg, struct exchange *x, const struct exchange_request *req)
+void gateway_route(void *arg, struct exchange *x, const struct exchange_request *req)
 {
     struct gateway *g = arg;
     char allow[ALLOW_SIZE];
@@ -124,7 +125,8 @@ void route(void *arg, struct exchange *x, const struct exchange_request *req)
     tus_mark(x, req);
     if (!r) {
         exchange_add(x, "Allow", allow);
-        exchange_error(x, 405, "bad_method", "use one of those that the header Allow lists", "%s is not served here", req->method);
+        exchange_error(x, 405, "bad_method", "use one of the methods in the Allow header", "the method %s is not allowed for this path",
+                       req->method);
     } else if (g->login && r->role > ROLE_NONE) {
         login_ask(g->login, x, req->method, on_user, g);
     } else {

@@ -3,9 +3,9 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "common/vfs.h"
-#include "gateway/conditions.h"
+#include "common/env/vfs.h"
 #include "gateway/gateway.h"
+#include "gateway/http/conditions.h"
 
 /* What is in a page of ours comes from here. No script and no style in a page's text, so users' names can bring none. */
 #define PAGE_POLICY "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " \
@@ -53,7 +53,7 @@ static void web(struct gateway *g, struct exchange *x, const struct exchange_req
     char etag[32];
 
     if (!f) {
-        exchange_error(x, 404, "not_found", "files are below /files/", "there is nothing at this address");
+        exchange_error(x, 404, "not_found", "files are under /files/, and the API is under /api/v1/", "there is nothing at this URL");
         return;
     }
     exchange_add(x, "Content-Security-Policy", PAGE_POLICY);

@@ -7,15 +7,15 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "common/ballast.h"
-#include "common/build.h"
-#include "common/cli.h"
-#include "common/clock_ask.h"
-#include "common/config_keep.h"
-#include "common/daemon.h"
-#include "common/os_env.h"
-#include "common/reach.h"
-#include "common/test_rules.h"
+#include "common/base/build.h"
+#include "common/base/test_rules.h"
+#include "common/clock/clock_ask.h"
+#include "common/config/cli.h"
+#include "common/config/config_keep.h"
+#include "common/config/daemon.h"
+#include "common/config/reach.h"
+#include "common/env/os_env.h"
+#include "common/store/ballast.h"
 #include "meta/fsm/fsm.h"
 #include "meta/server/server.h"
 
@@ -39,7 +39,7 @@ static void on_signal(void *arg, int signo)
 {
     struct daemon *d = arg;
 
-    LOG_INFO("main", d->stopping ? "stopping at once" : "stopping", "signal=%d", signo);
+    LOG_INFO("main", d->stopping ? "stopping immediately" : "stopping", "signal=%d", signo);
     if (d->stopping)
         os_env_stop(d->env, 0);
     else
@@ -84,12 +84,16 @@ static int serve(struct cli *cli, const struct config *config, const struct conf
     mc.dir = own->data;
     mc.config = config;
     mc.rebuild_after_ms = config->cluster.rebuild_after_ms;
+    mc.store_beat_ms = config->cluster.node_heartbeat_ms;
+    mc.store_suspect_ms = config->cluster.node_suspect_ms;
+    mc.store_down_ms = config->cluster.node_down_ms;
     mc.memory = budget_of_meta(config->limits.memory_max);
     mc.heartbeat_ms = config->raft.heartbeat_ms;
     mc.election_min_ms = config->raft.election_ms;
     mc.election_max_ms = 2 * config->raft.election_ms;
     mc.clock_warn_ms = config->time.warn_ms;
     mc.check_interval_ns = config->scrub.interval * NS_PER_S;
+    mc.backup_interval_ns = config->backup.interval * NS_PER_S;
     mc.checkpoint_ms = tc_test_value("TERCET_CHECKPOINT_MS", 0);
     mc.session_ttl_ms = tc_test_value("TERCET_SESSION_TTL_MS", 0);
     if (daemon_make_parents(mc.dir, why, sizeof why) < 0)
@@ -114,14 +118,14 @@ static int serve(struct cli *cli, const struct config *config, const struct conf
         return cli_status_of(r);
     }
     (void)clock_ask_new(d.env, config, meta_server_clock(d.server)); /* lives as long as the process */
-    LOG_INFO("main", "tercet-meta runs", "id=%u version=%s commit=%s endpoint=%s data=%s", own->id, tc_version, tc_commit,
+    LOG_INFO("main", "tercet-meta started", "id=%u version=%s commit=%s endpoint=%s data=%s", own->id, tc_version, tc_commit,
              own->endpoint, own->data);
     (void)config_keep(d.env, config->path, own->endpoint, group, d.server, CONFIG_KEEP_NS);
     os_env_do_quick_jobs(d.env);
     daemon_ready();
     r = os_env_run(d.env);
     if (d.err == -TC_E_DAMAGED)
-        return cli_again(cli, "what is damaged goes aside");
+        return cli_again(cli, "to quarantine the corrupt files");
     if (d.err == -TC_E_NOSPC)
         return cli_again_with_room(cli, mc.dir);
     return d.err ? cli_status_of(d.err) : r;
@@ -131,13 +135,15 @@ int main(int argc, char **argv)
 {
     uint64_t id = 0;
     const struct cli_option options[] = {
-        {.name = "id", .value = "N", .text = "which one: the N of its section [meta.N]", .number = &id},
+        {.name = "id", .value = "N", .text = "ID of this server: the N of its [meta.N] section in the configuration", .number = &id},
         {0},
     };
     struct cli cli = {
         .program = "tercet-meta",
         .synopsis = "--config=FILE --id=N",
-        .summary = "A member of the metadata group of a Tercet cluster. Runs in the foreground, logs to stderr.",
+        .summary = "Runs a Tercet metadata server in the foreground, logging to standard error.",
+        .examples = "tercet-meta --config=/etc/tercet/tercet.conf --id=1\n"
+                    "tercet-meta --id=1 --check-config",
         .options = options,
         .config = true,
         .settings = true,
@@ -150,12 +156,12 @@ int main(int argc, char **argv)
     if (!cli_parse(&cli, argc, argv, &status))
         return status;
     if (cli.n_args > 0)
-        return cli_usage_error(&cli, "unexpected argument '%s'; see --help", cli.args[0]);
+        return cli_usage_error(&cli, "unexpected argument %s; see --help", cli_quote(cli.args[0]));
     if (!cli_config(&cli, &config, &status))
         return status;
     own = id <= UINT32_MAX ? config_meta(config, (uint32_t)id) : NULL;
     if (id == 0)
-        return cli_usage_error(&cli, "--id=N is missing: the N of a section [meta.N] of %s", cli.config_path);
+        return cli_usage_error(&cli, "--id=N is required; N is the number of a [meta.N] section in %s", cli.config_path);
     if (!own)
         return cli_usage_error(&cli, "%s has no section [meta.%llu]", cli.config_path, (unsigned long long)id);
     status = serve(&cli, config, own);

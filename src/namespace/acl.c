@@ -4,18 +4,11 @@
  * order owner, users, group, groups, mask, others (acl(5); linux/posix_acl_xattr.h). Pure
  * functions.
  */
-#include "common/acl.h"
+#include "namespace/acl.h"
 
-#include "common/error.h"
+#include "common/base/error.h"
+#include "common/base/le.h"
 
-enum {
-    ACL_USER_OBJ = 1,
-    ACL_USER = 2,
-    ACL_GROUP_OBJ = 4,
-    ACL_GROUP = 8,
-    ACL_MASK = 16,
-    ACL_OTHER = 32
-};
 enum { ACL_VERSION = 2, ACL_HEAD = 4, ACL_ENTRY = 8 };
 
 static uint32_t entries(size_t len)
@@ -42,6 +35,17 @@ static void set_perm(uint8_t *v, uint32_t i, uint32_t perm)
 {
     v[ACL_HEAD + i * ACL_ENTRY + 2] = (uint8_t)(perm & 7);
     v[ACL_HEAD + i * ACL_ENTRY + 3] = 0;
+}
+
+bool acl_item(struct wire_bin v, uint32_t i, struct acl_item *ret)
+{
+    const uint8_t *id;
+
+    if (i >= entries(v.n))
+        return false;
+    id = v.p + ACL_HEAD + (size_t)i * ACL_ENTRY + 4;
+    *ret = (struct acl_item){.tag = tag_of(v.p, i), .perm = perm_of(v.p, i), .id = get32(id)};
+    return true;
 }
 
 int acl_check(struct wire_bin v)

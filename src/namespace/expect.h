@@ -2,7 +2,7 @@
 /* The condition of a conditional rename or unlink (PROTOCOL 9.6). The state machine, the leader and the gateway evaluate it alike. */
 #pragma once
 
-#include "common/schema.h"
+#include "common/wire/schema.h"
 
 /* Does the file with the attributes @a satisfy @e? @a is NULL if the name does not exist. */
 static inline bool expected_holds(const struct expected *e, const struct attr *a)

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "common/locks.h"
+#include "namespace/locks.h"
 
-#include "common/error.h"
+#include "common/base/error.h"
 
 void locks_fini(struct lock_table *t)
 {

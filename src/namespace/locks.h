@@ -7,7 +7,7 @@
  */
 #pragma once
 
-#include "common/schema.h"
+#include "common/wire/schema.h"
 
 #define LOCKS_MAX 4096u       /* per inode */
 #define LOCK_END UINT64_MAX   /* to the end of the file, wherever that is */

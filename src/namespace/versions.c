@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "common/versions.h"
+#include "namespace/versions.h"
 
 #include <stdlib.h>
 
-#include "common/base.h"
+#include "common/base/base.h"
 
 static int newest_first(const void *a, const void *b)
 {
@@ -12,26 +12,37 @@ static int newest_first(const void *a, const void *b)
     return x->at < y->at ? 1 : x->at > y->at ? -1 : 0;
 }
 
-/* To be removed changes a file, too: its ctime says nothing then. */
-static bool alike(const struct file_version *a, const struct file_version *b)
+/* The inode that a truncate leaves is born at that moment, but its content is older. */
+struct file_version version_in_trash(const struct trash_item *it)
 {
-    return a->size == b->size && a->mtime == b->mtime && (a->ctime == b->ctime || !a->ctime || !b->ctime);
+    uint64_t since = it->btime == it->removed ? it->mtime : MAX(it->mtime, it->btime);
+
+    return (struct file_version){.at = it->removed, .since = since, .size = it->bytes, .mtime = it->mtime};
 }
 
-size_t versions_fold(struct file_version *list, size_t n, void (*drop)(void *it))
+bool versions_same(const struct file_version *a, const struct file_version *b)
+{
+    return a->ino && a->ino == b->ino && a->ctime == b->ctime && a->size == b->size && a->mtime == b->mtime;
+}
+
+void versions_sort(struct file_version *list, size_t n)
+{
+    if (n)
+        qsort(list, n, sizeof(*list), newest_first);
+}
+
+size_t versions_fold(struct file_version *list, size_t n, void (*merge)(void *newer, void *older))
 {
     size_t kept = 0;
 
-    if (n)
-        qsort(list, n, sizeof(*list), newest_first);
+    versions_sort(list, n);
     for (size_t i = 0; i < n; i++) {
         struct file_version *last = &list[kept - (kept > 0)];
 
-        if (kept && alike(last, &list[i])) {
+        if (kept && versions_same(last, &list[i])) {
             last->same++;
             last->since = MIN(last->since, list[i].since);
-            last->ctime = last->ctime ? last->ctime : list[i].ctime;
-            drop(list[i].it);
+            merge(last->it, list[i].it);
         } else {
             list[kept++] = list[i];
         }

@@ -6,18 +6,25 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "common/wire/schema.h"
+
 #define VERSION_NOW UINT64_MAX
 
 struct file_version {
     uint64_t at;    /* it was so then; of those that are alike, the newest; VERSION_NOW: it is so now */
     uint64_t since; /* and had been from here on, or longer */
     uint64_t size, mtime;
-    uint64_t ctime; /* 0: not known */
+    uint64_t ctime;
+    uint64_t ino;   /* as in the live tree; 0: in the trash, where nothing proves that two versions are identical */
     uint32_t same;  /* older ones that are alike */
     void *it;       /* the caller's */
 };
 
-/* Newest first, those that are alike as one; how many remain. @drop gets what the others had as `it`. */
-size_t versions_fold(struct file_version *list, size_t n, void (*drop)(void *it));
-/* Of a list that was folded: the state that the file was in at @when, or else the last one before. NULL: none. */
+struct file_version version_in_trash(const struct trash_item *it);
+/* True only if they are certainly identical: the same inode, with no change between the two. */
+bool versions_same(const struct file_version *a, const struct file_version *b);
+void versions_sort(struct file_version *list, size_t n); /* newest first */
+/* Sorts, and folds identical neighbours into the newer one. Returns how many remain. @merge gets `it` of both, and frees the older. */
+size_t versions_fold(struct file_version *list, size_t n, void (*merge)(void *newer, void *older));
+/* Of a sorted list: the state that the file was in at @when, or else the last one before. NULL: none. */
 const struct file_version *versions_at(const struct file_version *list, size_t n, uint64_t when);

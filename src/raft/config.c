@@ -5,7 +5,7 @@
  */
 #include <string.h>
 
-#include "common/test_rules.h"
+#include "common/base/test_rules.h"
 #include "raft/core.h"
 
 enum { CONFIG_VERSION = 1, CONFIG_MEMBER_BYTES = 17 };

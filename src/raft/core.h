@@ -15,7 +15,7 @@
  */
 #pragma once
 
-#include "common/error.h"
+#include "common/base/error.h"
 #include "raft/raft.h"
 
 struct raft_log {
@@ -84,6 +84,7 @@ struct raft {
     uint64_t leader; /* 0 for unknown */
     uint64_t heard;  /* when a leader was last heard of, or the own start */
     uint64_t election_deadline;
+    bool deferred;      /* it has given way to another candidate since it last heard a leader or changed its term */
     bool transfer_vote; /* the election under way was asked for by the leader */
     uint64_t votes[RAFT_MEMBERS_MAX]; /* ids that granted */
     uint32_t n_votes;

@@ -6,15 +6,16 @@
  *     ▲  └────── TimeoutNow, no pre-vote ──────────────────▲  │                     │
  *     └──────── a leader of this term, or a higher term ──────┴─────────────────────┘
  *
- * A pre-vote changes nothing at anybody. A real vote is asked for only when the new term and the
+ * A pre-vote changes nobody's term or vote. A real vote is asked for only when the new term and the
  * own vote are durable: the core holds the requests back until then.
  */
-#include "common/test_rules.h"
+#include "common/base/test_rules.h"
 #include "raft/core.h"
 
+/* Clients wait for the whole timeout, and election_defer() prevents most split votes, so the lower half of the range is enough. */
 void election_reset(struct raft *r)
 {
-    uint64_t spread = r->cfg.election_max - r->cfg.election_min;
+    uint64_t spread = (r->cfg.election_max - r->cfg.election_min) / 2;
 
     r->election_deadline = r->now + r->cfg.election_min + raft_random(r, spread + 1);
 }
@@ -28,6 +29,7 @@ void become_follower(struct raft *r, uint64_t term, uint64_t leader)
         r->transferring = false;
     if (term > r->term) {
         r->term = term;
+        r->deferred = false;
         r->vote = leader; /* who leads has won: no other may have this vote */
         raft_state_changed(r);
     }
@@ -76,6 +78,7 @@ static void candidate_start(struct raft *r)
     r->flags |= RAFT_ROLE;
     r->leader = 0;
     r->term++;
+    r->deferred = false;
     r->vote = r->cfg.id;
     r->n_votes = 0;
     r->election_deadline = r->now + half + raft_random(r, half + 1);
@@ -136,6 +139,23 @@ static bool up_to_date(const struct raft *r, uint64_t last_index, uint64_t last_
     return last_term > own || (last_term == own && last_index >= log_last(r));
 }
 
+/*
+ * Gives the server @to, whose pre-vote was just granted, time to ask for the real vote. Of two servers that ask each other at the same
+ * time, the one with the higher ID withdraws. A server gives way only once, so a peer that can send but not receive delays an election
+ * and cannot prevent it (PROTOCOL 1.2).
+ */
+static void election_defer(struct raft *r, uint64_t to)
+{
+    uint64_t until = MAX(r->election_deadline, r->now + r->cfg.election_min / 2);
+
+    if (r->deferred)
+        return;
+    if (r->role == RAFT_PRECANDIDATE && to < r->cfg.id)
+        become_follower(r, r->term, 0);
+    r->election_deadline = until;
+    r->deferred = true;
+}
+
 void on_vote(struct raft *r, const struct raft_msg *m)
 {
     bool pre = m->type == RAFT_MSG_PREVOTE;
@@ -149,6 +169,8 @@ void on_vote(struct raft *r, const struct raft_msg *m)
             up_to_date(r, m->vote.last_index, m->vote.last_term);
     if (pre) {
         grant = grant && m->vote.term > r->term;
+        if (grant)
+            election_defer(r, m->from);
     } else {
         grant = grant && m->term == r->term && (r->vote == 0 || r->vote == m->from) &&
                 r->leader == 0;

@@ -4,7 +4,7 @@
  * as in the leader's log: min(persisted, verified). A heartbeat, an append without entries, is
  * answered at once; entries when their save is done.
  */
-#include "common/test_rules.h"
+#include "common/base/test_rules.h"
 #include "raft/core.h"
 
 void follower_heard(struct raft *r, const struct raft_msg *m, uint64_t sent_at)
@@ -14,6 +14,7 @@ void follower_heard(struct raft *r, const struct raft_msg *m, uint64_t sent_at)
     if (raft_rule(r, RAFT_RULE_QUIET_HEARD))
         r->heard = r->now;
     r->leader_sent_at = MAX(r->leader_sent_at, sent_at);
+    r->deferred = false;
     election_reset(r);
 }
 

@@ -7,7 +7,7 @@
  */
 #include <string.h>
 
-#include "common/test_rules.h"
+#include "common/base/test_rules.h"
 #include "raft/core.h"
 
 enum { PROMOTE_LAG_MAX = 1000 }; /* entries: what a heartbeat or two make up for */

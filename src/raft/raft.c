@@ -5,7 +5,7 @@
  */
 #include <string.h>
 
-#include "common/test_rules.h"
+#include "common/base/test_rules.h"
 #include "raft/core.h"
 
 bool raft_rule(const struct raft *r, uint32_t rule)

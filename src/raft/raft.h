@@ -30,7 +30,7 @@
  */
 #pragma once
 
-#include "common/base.h"
+#include "common/base/base.h"
 
 enum {
     RAFT_MEMBERS_MAX = 9,      /* voters and learners of one group */

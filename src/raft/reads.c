@@ -8,7 +8,7 @@
  *   follower:  ASKED ──the leader's answer──► CONFIRMED ──applied──► READY
  *   any of them: another leader, another term, or too long ──► FAILED: the owner asks again, or elsewhere
  */
-#include "common/test_rules.h"
+#include "common/base/test_rules.h"
 #include "raft/core.h"
 
 static struct raft_pending_read *read_add(struct raft *r, uint64_t id, uint64_t from)

@@ -12,7 +12,7 @@
  */
 #include <string.h>
 
-#include "common/test_rules.h"
+#include "common/base/test_rules.h"
 #include "raft/core.h"
 
 uint64_t kth_largest(uint64_t *v, uint32_t n, uint32_t k)

@@ -4,7 +4,7 @@
  * (raft_want); the follower's stores and installs them (RAFT_STORE_PIECE). One piece is in flight;
  * the follower says which byte it wants next. Pieces of different ids never mix (PROTOCOL 1.7).
  */
-#include "common/test_rules.h"
+#include "common/base/test_rules.h"
 #include "raft/core.h"
 
 #define REFUSALS_WAIT_MAX 6 /* a member that goes on refusing is tried every 64 election timeouts */

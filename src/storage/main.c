@@ -7,16 +7,16 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/ballast.h"
-#include "common/build.h"
-#include "common/cli.h"
-#include "common/clock_ask.h"
-#include "common/config_keep.h"
-#include "common/daemon.h"
-#include "common/map.h"
-#include "common/os_env.h"
-#include "common/reach.h"
-#include "common/test_rules.h"
+#include "common/base/build.h"
+#include "common/base/test_rules.h"
+#include "common/clock/clock_ask.h"
+#include "common/config/cli.h"
+#include "common/config/config_keep.h"
+#include "common/config/daemon.h"
+#include "common/config/reach.h"
+#include "common/env/os_env.h"
+#include "common/store/ballast.h"
+#include "common/wire/map.h"
 #include "storage/server/server.h"
 
 #define LAST_WORD_US 100000 /* for what was sent last to leave: the leader is told that the disk fails */
@@ -46,8 +46,11 @@ static void on_signal(void *arg, int signo)
 static uint32_t group(void *arg, struct config_member *ret)
 {
     const struct map *m = storage_server_map(arg);
-    uint32_t n = m ? MIN(m->n_members, (uint32_t)CONFIG_METAS_MAX) : 0;
+    struct storage_status status;
+    uint32_t n;
 
+    storage_server_status(arg, &status); /* Until a leader has admitted the node, its map may be older than the configuration. */
+    n = m && status.registered ? MIN(m->n_members, (uint32_t)CONFIG_METAS_MAX) : 0;
     for (uint32_t i = 0; i < n; i++) {
         ret[i].id = m->members[i].id;
         snprintf(ret[i].endpoint, sizeof ret[i].endpoint, "%s", m->members[i].endpoint);
@@ -116,6 +119,9 @@ static int run(const struct cli *c, const struct config *config, uint32_t id)
     r = storage_server_open(d.env, &cfg, &server);
     if (r == -TC_E_NOSPC)
         return cli_again_with_room(c, cfg.dir);
+    if (r == -TC_E_NXIO)
+        return cli_failed(c, "cannot listen on %s: this host does not have that address. If it has changed, run `tercet set-address`",
+                          cfg.listen);
     if (r == -TC_E_ADDRINUSE)
         return cli_failed(c, "cannot listen on %s: %s", cfg.listen, tc_strerror(r));
     if (r < 0) {
@@ -123,7 +129,7 @@ static int run(const struct cli *c, const struct config *config, uint32_t id)
         return cli_status_of(r);
     }
     (void)clock_ask_new(d.env, config, storage_server_clock(server)); /* lives as long as the process */
-    LOG_INFO("storage", "tercet-storage runs", "version=%s commit=%s", tc_version, tc_commit);
+    LOG_INFO("storage", "tercet-storage started", "version=%s commit=%s", tc_version, tc_commit);
     (void)config_keep(d.env, config->path, node->endpoint, group, server, CONFIG_KEEP_NS);
     os_env_do_quick_jobs(d.env);
     daemon_ready();
@@ -134,7 +140,7 @@ static int run(const struct cli *c, const struct config *config, uint32_t id)
     if (d.err == -TC_E_NOSPC)
         r = cli_again_with_room(c, cfg.dir);
     else if (d.err == -TC_E_DAMAGED)
-        r = cli_again(c, "index or journal damaged"); /* as an empty store: see server_aside.c */
+        r = cli_again(c, "the index or journal is corrupt"); /* as an empty store: see server_aside.c */
     else if (d.err == -TC_E_AGAIN)
         r = cli_again(c, "another disk was mounted over the data directory");
     else if (d.err) {
@@ -149,12 +155,14 @@ int main(int argc, char **argv)
 {
     uint64_t id = 0;
     const struct cli_option options[] = {
-        {.name = "id", .value = "N", .text = "which [storage.N] of the configuration this is", .number = &id},
+        {.name = "id", .value = "N", .text = "ID of this node: the N of its [storage.N] section in the configuration", .number = &id},
         {0},
     };
     struct cli c = {.program = "tercet-storage",
                     .synopsis = "--config=FILE --id=N",
-                    .summary = "A storage node of a Tercet cluster: keeps chunks of files, runs in the foreground.",
+                    .summary = "Runs a Tercet storage node in the foreground, logging to standard error.",
+                    .examples = "tercet-storage --config=/etc/tercet/tercet.conf --id=1\n"
+                                "tercet-storage --check-config",
                     .options = options,
                     .config = true,
                     .server = "storage"};
@@ -164,9 +172,9 @@ int main(int argc, char **argv)
     if (!cli_parse(&c, argc, argv, &status))
         return status;
     if (c.n_args)
-        return cli_usage_error(&c, "unexpected argument: %s", c.args[0]);
+        return cli_usage_error(&c, "unexpected argument %s; see --help", cli_quote(c.args[0]));
     if (!c.check_config && !id)
-        return cli_usage_error(&c, "--id=N is missing");
+        return cli_usage_error(&c, "--id=N is required; N is the number of a [storage.N] section in the configuration");
     if (!cli_config(&c, &config, &status))
         return status;
     status = id > UINT32_MAX ? cli_usage_error(&c, "--id is too large") : run(&c, config, (uint32_t)id);

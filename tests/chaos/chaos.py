@@ -119,7 +119,7 @@ class ChaosCluster(Cluster):
         begin, again = time.monotonic(), False
         while True:
             p = self.tercet(*args, check=False, timeout=timeout)
-            if p.returncode == 0 or again and any(s in p.stdout for s in ('already', 'is one', 'no member', 'no storage node')):
+            if p.returncode == 0 or again and any(s in p.stdout for s in ('already', 'no metadata server', 'no storage node')):
                 return
             if time.monotonic() > begin + timeout:
                 raise Wrong('tercet %s: %s' % (' '.join(args), p.stdout))

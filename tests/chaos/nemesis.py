@@ -354,6 +354,9 @@ class Nemesis:
         wait_until('notice', lambda: self.store(name).get('state', 'up') != 'up', 60, 0.2)
         begin = time.monotonic()
         self.c.daemons[name].start()
+        wait_until('the node is back', lambda: self.store(name)['state'] == 'up', 60, 0.2)
+        if not self.store(name)['scrub']['aside']:  # A start reads only a small part of the index.
+            self.c.tercet('scrub', '--no-wait', 'node', name.split('-')[1], check=False)
         wait_until('files put aside', lambda: self.store(name)['state'] == 'up' and self.store(name)['scrub']['aside'], 60, 0.2)
         self.c.wait_whole()
         self.took('a damaged store filled again', time.monotonic() - begin)

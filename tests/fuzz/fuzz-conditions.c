@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "fuzz/fuzz.h"
-#include "gateway/conditions.h"
+#include "gateway/http/conditions.h"
 
 #define ETAG "\"2a-17f3-400\""
 

@@ -5,7 +5,7 @@
  */
 #include <string.h>
 
-#include "common/config.h"
+#include "common/config/config.h"
 #include "fuzz/fuzz.h"
 
 static void check_config(const char *text)

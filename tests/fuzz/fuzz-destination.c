@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "fuzz/fuzz.h"
-#include "gateway/destination.h"
+#include "gateway/http/destination.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {

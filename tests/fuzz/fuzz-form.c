@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "fuzz/fuzz.h"
-#include "gateway/form.h"
+#include "gateway/http/form.h"
 
 #define TYPE "multipart/form-data; boundary=b"
 

@@ -6,8 +6,8 @@
  */
 #include <string.h>
 
-#include "common/journal_internal.h"
-#include "common/log.h"
+#include "common/base/log.h"
+#include "common/store/journal_internal.h"
 #include "fuzz/fuzz.h"
 #include "sim/sim.h"
 #include "unit/wire-gen.h"

@@ -7,8 +7,8 @@
 
 #include <xxhash.h>
 
-#include "common/error.h"
-#include "common/kv_mem.h"
+#include "common/base/error.h"
+#include "common/store/kv_mem.h"
 #include "fuzz/fuzz.h"
 #include "unit/wire-gen.h"
 

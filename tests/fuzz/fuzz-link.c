@@ -2,7 +2,7 @@
 /* What strangers say first, and key files. Nobody becomes known by it, and nothing is delivered. */
 #include <stdio.h>
 
-#include "common/os_keys.h"
+#include "common/env/os_keys.h"
 #include "fuzz/fuzz.h"
 
 #define SECRET "tercet-server 1 AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAE\n"

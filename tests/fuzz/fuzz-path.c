@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "fuzz/fuzz.h"
-#include "gateway/path.h"
+#include "gateway/http/path.h"
 
 static void check_names(const struct path *p)
 {

@@ -7,7 +7,7 @@
 #include <string.h>
 #include <xxhash.h>
 
-#include "common/schema.h"
+#include "common/wire/schema.h"
 #include "fuzz/fuzz.h"
 #include "meta/replica/raft_wire.h"
 #include "unit/wire-gen.h"

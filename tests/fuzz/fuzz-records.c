@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* TLS records as somebody on the way may change them: none opens but what was sealed. */
-#include "common/records.h"
+#include "common/auth/records.h"
 #include "fuzz/fuzz.h"
 
 static const uint8_t secret[RECORDS_SECRET_BYTES] = {1}, text[16400];

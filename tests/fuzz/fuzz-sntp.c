@@ -2,7 +2,7 @@
 /* What time servers answer, and lists of them. What is accepted has a place in time, and nothing is read past the end. */
 #include <string.h>
 
-#include "common/sntp.h"
+#include "common/clock/sntp.h"
 #include "fuzz/fuzz.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)

@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "fuzz/fuzz.h"
-#include "gateway/tus.h"
+#include "gateway/upload/tus.h"
 
 static void check_metadata(const char *text)
 {

@@ -6,11 +6,11 @@
 #include <string.h>
 
 #include "fuzz/fuzz.h"
-#include "gateway/session.h"
+#include "gateway/auth/session.h"
 
 #define GOOD "anna:$2y$05$zlUjcLAUBhZZcHbb/Z9bT.yC6LrpO9GJ3QVLfUg0P6YBDXJ1b55Yq:admin:/home\n"
 
-static void on_problem(void *arg, uint32_t line, const char *what)
+static void on_problem(void *arg, uint32_t line, const char *what, bool ignored TC_UNUSED)
 {
     ASSERT(line > 0 && what[0] && !strchr(what, '\n'));
     ++*(unsigned *)arg;

@@ -9,7 +9,7 @@
 
 #include <xxhash.h>
 
-#include "common/schema.h"
+#include "common/wire/schema.h"
 #include "fuzz/fuzz.h"
 #include "unit/wire-gen.h"
 

@@ -9,7 +9,7 @@
 
 #include <string.h>
 
-#include "common/base.h"
+#include "common/base/base.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -15,6 +15,11 @@ fuzz_targets = {
   'raft': [replica_dep],
   'form': [gateway_dep],
   'tus': [gateway_dep],
+  's3-chunked': [gateway_dep],
+  's3-key': [gateway_dep],
+  's3-record': [gateway_dep],
+  's3-sign': [gateway_dep],
+  's3-xml': [gateway_dep],
 }
 
 foreach name, deps : fuzz_targets

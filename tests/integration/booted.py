@@ -2,13 +2,16 @@
 """Machines that systemd runs: they boot, reboot, and lose power. Each is an overlay of this system, in memory, with the units and programs
 of the build; see machines.py for the network between them."""
 import contextlib
+import glob
 import os
 import re
 import shutil
 import subprocess
 import time
-from cluster import BUILD, skip, wait_until
+from cluster import BUILD, read, skip, wait_until, write
 from machines import ENDS, Lan, Machine
+
+UNITS = os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'packaging', 'systemd')
 
 # What outlives the machine: its system's changes, and its disk.
 HOLD = '''set -e
@@ -147,3 +150,6 @@ class BootedLan(Lan):
                 f.seek(0)
                 f.write(text)
                 f.truncate()
+        for unit in glob.glob(BUILD + '/tools/tercet-mirror*.service') + glob.glob(UNITS + '/tercet-mirror*.timer'):
+            text = re.sub(r'(?m)^ExecStart=\S*/tercet ', 'ExecStart=/usr/sbin/tercet ', read(unit))
+            write(self.dir + '/units/' + os.path.basename(unit), text)

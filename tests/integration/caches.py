@@ -225,7 +225,8 @@ class SizeForWriteback(GrowingSize):
         put(self.there, bytes(4096))
 
     def hold(self):
-        self.map = self.held.enter_context(mmap.mmap(self.open(self.here, os.O_RDWR), 4096))
+        self.fd = self.open(self.here, os.O_RDWR)
+        self.map = self.held.enter_context(mmap.mmap(self.fd, 4096))
         os.truncate(self.here, 1)
 
     def change(self):

@@ -10,8 +10,8 @@
 #include <time.h>
 
 #include "client/client.h"
-#include "common/os_env.h"
-#include "common/own_key.h"
+#include "common/auth/own_key.h"
+#include "common/env/os_env.h"
 
 static struct env *env;
 static struct tc_client *cl[2];

@@ -328,7 +328,7 @@ class Cluster:
         options = [o for o in self.format_options if o != '--plaintext' or self.key == 'none']
         p = self.tercet('format', *options, *([] if self.trash else ['--trash=off']), check=False)
         self.tried = getattr(self, 'tried', -1) + 1
-        return p.returncode == 0 or (self.tried > 0 and 'is formatted already' in p.stdout)
+        return p.returncode == 0 or (self.tried > 0 and 'formatted' in p.stdout and 'already' in p.stdout)
 
     def start(self, format=True):
         for d in self.daemons.values():
@@ -410,6 +410,24 @@ def write(path, text):
 def read(path):
     with open(path) as f:
         return f.read()
+
+
+def traffic(pid):
+    """The bytes that eth0 has received and sent in the network namespace of the process @pid."""
+    counters = read('/proc/%d/net/dev' % pid).split('eth0:')[1].split()
+    return int(counters[0]), int(counters[8])
+
+
+def write_tree(top, files):
+    """Writes and syncs @files, which maps paths below @top to their text."""
+    for name, text in files.items():
+        os.makedirs(os.path.dirname(os.path.join(top, name)), exist_ok=True)
+        write(os.path.join(top, name), text)
+
+
+def read_tree(top):
+    """The text of each file below @top, by its relative path."""
+    return {os.path.relpath(os.path.join(d, name), top): read(os.path.join(d, name)) for d, _, names in os.walk(top) for name in names}
 
 
 def same_tree(a, b):

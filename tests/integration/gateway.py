@@ -2,7 +2,7 @@
 """tercet-gateway in tests: started for a cluster, asked with curl or, where many ask at once, from here."""
 import http.client, json, os, subprocess
 
-from cluster import Daemon, free_ports, program
+from cluster import Daemon, free_ports, program, wait_until
 
 MIB = 1 << 20
 
@@ -15,6 +15,10 @@ class Gateway(Daemon):
                                                     '--listen=127.0.0.1:%d' % self.port, *options],
                          os.path.join(cluster.dir, 'log', 'gateway-%d' % self.port))
         cluster.daemons[self.name] = self
+
+    def start_healthy(self):
+        self.start()
+        wait_until('the gateway is healthy', lambda: self.alive() and self.ask('GET', '/health') == 200, 60)
 
     def curl(self, path, *args, data=None):
         """Status, headers (small letters), body."""

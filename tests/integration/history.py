@@ -337,7 +337,7 @@ class Names(Worker):
             del self.next[old]
             os.rmdir(self.path(old))
         elif what == 'move':
-            # To another parent only on one mount: of others the kernel may say ESTALE (docs/FUSE.md).
+            # To another parent only on one mount: of others the kernel may say ESTALE (docs/internals/FUSE.md).
             new = os.path.join('' if len(self.mounts) == 1 else os.path.dirname(old), 'm%d' % self.number)
             self.next = {new + n[len(old):] if n == old or n.startswith(old + '/') else n: v for n, v in self.next.items()}
             self.two(os.rename, old, new)

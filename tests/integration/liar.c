@@ -11,8 +11,10 @@
 #include <string.h>
 
 #include "admin/rpc.h"
-#include "common/os_env.h"
-#include "common/own_key.h"
+#include "common/auth/own_key.h"
+#include "common/env/os_env.h"
+#include "common/wire/events.h"
+#include "common/wire/recovery.h"
 
 static struct env *env;
 static struct session_open_res session;
@@ -79,9 +81,10 @@ int main(int argc, char **argv)
     printf("root %" PRIu64 "\n", session.root);
     for (uint16_t type = 1; type < MSG_RAFT; type++) {
         const struct msg_desc *d = msg_find(type);
+        bool to_leader = type < MSG_WRITE || type == MSG_RISK_SCAN || type == MSG_ABANDON_NODES || type == MSG_BACKUP || type == MSG_EVENTS;
 
         if (d && d->request && type != MSG_SESSION_OPEN)
-            lie(d, argv[type < MSG_WRITE ? 3 : 4], strtoull(argv[2], NULL, 10));
+            lie(d, argv[to_leader ? 3 : 4], strtoull(argv[2], NULL, 10));
     }
     env = os_env_free(env);
     return 0;

@@ -8,7 +8,7 @@ import signal
 import subprocess
 import sys
 import tempfile
-from cluster import LET_GO, need_root, program, skip, wait_until
+from cluster import LET_GO, need_root, program, skip, wait_until, write
 
 TOOLS = os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'tools')
 ENDS = ['setpriv', '--pdeathsig', 'KILL']   # with this process
@@ -33,6 +33,37 @@ rm -rf /etc/tercet /var/lib/tercet
 printf '127.0.0.1 localhost\n127.0.1.1 m{number}\n{hosts}' > /etc/hosts
 : > /etc/fstab
 '''
+
+# Stand-ins for sshd, ssh and scp, which exist only on the machines' private network.
+STAND_INS = {
+    'test-sshd': '''#!/usr/bin/python3
+import os, socket, subprocess
+server = socket.create_server(('', 22))
+if os.fork():
+    os._exit(0)
+while True:
+    with server.accept()[0] as peer:
+        done = subprocess.run(peer.makefile().readline(), shell=True, stdout=subprocess.PIPE)
+        peer.sendall(bytes([done.returncode]) + done.stdout)
+''',
+    'ssh': '''#!/usr/bin/python3
+import socket, sys
+peer = socket.create_connection((sys.argv[1], 22))
+peer.sendall(' '.join(sys.argv[2:]).encode() + b'\\n')
+reply = peer.makefile('rb').read()
+sys.stdout.buffer.write(reply[1:])
+sys.exit(reply[0])
+''',
+    'scp': '''#!/bin/bash
+set -eo pipefail
+[ "$1" = -p ]
+for source in "${@:2:$#-2}"; do
+    path=${source#*:}
+    ssh "${source%%:*}" tar -C "${path%/*}" -c "${path##*/}" | tar -C "${!#}" -xp
+done
+''',
+}
+PATH = 'export PATH=/usr/sbin:/usr/bin:/sbin:/bin\n'  # the stand-ins and Tercet's programs are in /usr/sbin
 
 
 class Machine:
@@ -134,3 +165,11 @@ class Lan:
         self.switch.kill()
         self.switch.wait()
         shutil.rmtree(self.dir, ignore_errors=True)
+
+
+class WithSsh:
+    def fill(self):
+        super().fill()
+        for name, text in STAND_INS.items():
+            write(self.bin + '/' + name, text)
+            os.chmod(self.bin + '/' + name, 0o755)

@@ -92,7 +92,8 @@ def make_released(commit: str, there: str) -> bool:
         subprocess.run(['tar', '-x'], cwd=there, input=source.stdout, check=True)
         options = ['--buildtype=plain', '-Dc_args=-O0 -w -pipe', *msgpack_alias(there), *([] if commit == FIRST else ['-Dtests=false'])]
         sh(shlex.join(['meson', 'setup', 'build', *options]), cwd=there)
-    sh('ninja -C build ' + ' '.join('tools/' + p for p in PROGRAMS), cwd=there, timeout=None)
+    programs = PROGRAMS + ('tercet-gateway',) * (commit != FIRST)
+    sh('ninja -C build ' + ' '.join('tools/' + p for p in programs), cwd=there, timeout=None)
     return True
 
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Shows which system calls of this kernel report the end of a file without asking the mount (docs/FUSE.md 3.6).
+"""Shows which system calls of this kernel report the end of a file without asking the mount (docs/internals/FUSE.md 3.6).
 
 The daemon is stopped, and each call is made at the end of an open file whose attributes have expired. A call that returns has sent no
 request, so no filesystem could have told it about an append on another machine. This is a demonstration and not a test.

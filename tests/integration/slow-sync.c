@@ -2,11 +2,16 @@
 /*
  * To be preloaded: while the file named by SLOW_SYNC exists, nothing that is synced becomes durable; the calls wait. While
  * the one with "-all" behind that name does, reads and writes at an offset wait, too: the disk hangs.
+ *
+ * The block device's statistics cannot be read, because the real disk keeps completing the requests of other programs.
  */
 #undef _FILE_OFFSET_BITS /* both names of each call are defined here; on 64 bits they are the same */
+#include <errno.h>
 #include <fcntl.h>
+#include <linux/magic.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/statfs.h>
 #include <sys/syscall.h>
 #include <sys/uio.h>
 #include <unistd.h>
@@ -38,6 +43,12 @@ int fdatasync(int fd)
 
 ssize_t pread(int fd, void *data, size_t n, off_t off)
 {
+    struct statfs fs;
+
+    if (fstatfs(fd, &fs) == 0 && fs.f_type == SYSFS_MAGIC) {
+        errno = EIO;
+        return -1;
+    }
     wait_for("-all");
     return syscall(SYS_pread64, fd, data, n, off);
 }

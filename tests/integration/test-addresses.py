@@ -37,7 +37,7 @@ def main():
             c.daemons['storage-%d' % n].kill()
         exchange(c, 1, 3)
         c.daemons['storage-3'].start()
-        wait_until('it is asked for the other', lambda: logged(c, 'storage-3', 'asked for another store, refused'), 60)
+        wait_until('it is asked for the other', lambda: logged(c, 'storage-3', 'meant for a different storage node'), 60)
         time.sleep(0.5)
         n = w.n  # one was under way when all were killed, and may have been acknowledged
         time.sleep(2)

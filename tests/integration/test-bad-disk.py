@@ -119,7 +119,7 @@ def main():
         c.disks.break_('changes', 'storage-3/journal')
         sums.update(ended(c, 3, 'journal', m, rnd))
         c.disks.break_('nothing', 'storage-3')            # it seems to work again, for a while
-        assert os.path.exists(c.data('storage-3') + '/disk-error') or 'cannot be marked' in c.log('storage-3')
+        assert os.path.exists(c.data('storage-3') + '/disk-error') or 'cannot write the disk error marker' in c.log('storage-3')
         c.daemons['storage-3'].start()
         wait_until('it is back', lambda: c.node(3)['state'] == 'up', 60)
         time.sleep(2)

@@ -122,7 +122,7 @@ def chunk_unwritable(c, files, w):
     for p in chunk_files(c, 3):
         c.disks.fail('ws', p)
     files.scribble()
-    wait_until('merging fails', lambda: log_has(c, 'storage-3', 'merging a chunk failed'), 60)
+    wait_until('merging fails', lambda: log_has(c, 'storage-3', 'cannot merge a chunk'), 60)
     w.pause = 0.05
     disk_error(c, 3)
     files.check()
@@ -194,7 +194,7 @@ def synced_in_vain(c, files, w):
         healthy_again(c, files, w)
     change.join(60)
     assert os.path.isdir(files.path + '/in-vain')
-    assert not [n for n in c.daemons if log_has(c, n, 'put aside') or log_has(c, n, 'set aside')]
+    assert not [n for n in c.daemons if log_has(c, n, 'quarantine')]
 
 
 def journal_rots(c, files, w, node=1):
@@ -204,14 +204,14 @@ def journal_rots(c, files, w, node=1):
     found = store_doc(c, node)['scrub']['found']
     segment = sorted(glob.glob(c.data(victim) + '/journal/*.seg'))[0]
     flip(segment, 4096 + 3000)
-    scrub_until(c, node, 'found', lambda: log_has(c, victim, 'a record of the journal is damaged on disk'))
+    scrub_until(c, node, 'found', lambda: log_has(c, victim, 'corrupt journal record on disk'))
     wait_until('in status', lambda: store_doc(c, node)['scrub']['found'] == found + 1, 30, 0.1)
     wait_until('a checkpoint', lambda: tables(c, node), 30, 0.1)
     wait_until('the segment goes behind it', lambda: not os.path.exists(segment), 60, 0.1)
     c.daemons[victim].kill()            # nothing of them is needed any more
     c.daemons[victim].start()
     healthy_again(c, files, w)
-    assert not log_has(c, victim, 'put aside')
+    assert not log_has(c, victim, 'quarantine')
 
 
 def tables(c, node):
@@ -222,7 +222,8 @@ def index_unreadable(c, files, w):
     """Not damage: another try may read it. It is named, and what cannot be looked up is no answer."""
     for p in tables(c, 1):
         c.disks.fail('r', p)
-    scrub_until(c, 1, 'found', lambda: log_has(c, 'storage-1', 'the index cannot be read'))
+    scrub_until(c, 1, 'found', lambda: log_has(c, 'storage-1', 'cannot read all of the index')
+                or log_has(c, 'storage-1', 'cannot read the index'))
     disk_error(c, 1)
     files.check()
     for p in tables(c, 1):
@@ -251,7 +252,7 @@ def log_fails(c, files, w):
             c.disks.fail(how, p)
         w.goes_on()
         wait_until('%s ends' % victim, lambda: not c.daemons[victim].alive(), 30)
-        assert log_has(c, victim, 'disk of the log failed'), victim
+        assert log_has(c, victim, 'I/O error on the Raft log'), victim
         for p in glob.glob(c.data(victim) + '/log-*/*'):
             c.disks.fail('-', p)
         c.daemons[victim].start()
@@ -271,16 +272,16 @@ def member_rots(c, files, w):
         flip(p, os.path.getsize(p) // 3)
     r = json.loads(c.tercet('--json', 'scrub', check=False).stdout)
     assert len(r['members']) == 3 and len(r['stores']) == 3, r
-    wait_until('a member anew', lambda: 'the store (kv) is damaged' in (c.status_of(b) or {}).get('aside_why', ''), 60, 0.2)
+    wait_until('a member anew', lambda: 'the database (kv) is corrupt' in (c.status_of(b) or {}).get('aside_why', ''), 60, 0.2)
     for name in (leader, a):
         assert c.status_of(name)['check']['found'] == 1, c.status_of(name)['check']
-    assert log_has(c, leader, 'a record of the log is damaged') and log_has(c, a, 'written anew')
+    assert log_has(c, leader, 'corrupt record in the Raft log') and log_has(c, a, 'corrupt Raft state file')
     c.wait_healthy(60)
     for n in (leader, a):
         c.daemons[n].kill()
         c.daemons[n].start()
         healthy_again(c, files, w)
-        assert 'aside' not in c.status_of(n) and not log_has(c, n, 'set aside'), n
+        assert 'aside' not in c.status_of(n) and not log_has(c, n, 'quarantine'), n
 
 
 def cleaned(c, files, w):

@@ -61,7 +61,7 @@ def with_servers():
         c.start()
         wait_until('another leads', lambda: c.leader() != 'meta-3', 60)     # it hands over, and the next has yet to hear the stores
         wait_until('all know the time', lambda: len(clocks(c)) == 6 and all(x['source'] == 'servers' for x in clocks(c).values()), 60)
-        wanted = ['the clock of metadata member 3 is 300 s behind the time servers',
+        wanted = ['the clock of metadata server 3 is 300 s behind the time servers',
                   'the clock of storage node 2 is 7.0 s ahead of the time servers']
         # On a busy machine, one measurement can be off by a tenth of a second. A later one corrects it.
         wait_until('both are named', lambda: [w[:len(x)] for w, x in zip(warnings(c), wanted, strict=True)] == wanted, 90)
@@ -73,9 +73,9 @@ def with_servers():
         def liar_named():       # it is not from its answer until the end of that round, which the silent one makes long
             text = json.dumps(c.problems())
             assert right.name not in text and late.name not in text, text
-            return liar.name + ' says another time than others' in text
+            return liar.name + ' disagrees with the other' in text
         wait_until('the liar is named', liar_named, 60)
-        wait_until('the silent one is named', lambda: silent.name + ' does not answer' in json.dumps(c.problems()), 60)
+        wait_until('the silent one is named', lambda: silent.name + ' does not respond' in json.dumps(c.problems()), 60)
         assert closed.name + ' refuses' in json.dumps(c.problems())
         assert len(closed.askers) == 6, 'who refused was asked again'
         wait_until('queries from new ports', lambda: len({port for _, port in right.askers}) > 6, 60)
@@ -111,7 +111,7 @@ def without():
         c.start()
 
         def hands_over():
-            if c.daemons['meta-2'].said('minutes off: handing over'):
+            if c.daemons['meta-2'].said('clock is off by minutes'):
                 return True
             if c.leader() != 'meta-2':      # at first, and if an election took the lead from it
                 c.tercet('meta', 'transfer', '2', check=False)
@@ -119,7 +119,8 @@ def without():
         wait_until('it leads, and hands over', hands_over, 90, 0.1)
         wait_until('another leads', lambda: c.leader() != 'meta-2', 60)
         wait_until('both are named', lambda: len(warnings(c)) == 2, 60)
-        expected = ['the clock of metadata member 2 is 300 s ahead of the others', 'the clock of storage node 1 is 5.0 s behind the others']
+        expected = ['the clock of metadata server 2 is 300 s ahead of the other servers',
+                    'the clock of storage node 1 is 5.0 s behind the other servers']
         for other in ('1', '3', '1'):       # whoever leads: no other is ever named
             wait_until('transfer', lambda: c.leader() == 'meta-' + other or
                        (c.tercet('meta', 'transfer', other, check=False), False)[1], 60, 0.1)
@@ -128,7 +129,7 @@ def without():
                 assert set(warnings(c)) <= set(expected), warnings(c)
                 time.sleep(0.2)
         wait_until('both are named again', lambda: warnings(c) == expected, 60)
-        assert not [n for n in ('meta-1', 'meta-3') if c.daemons[n].said('minutes off: handing over')], 'the lead goes to and fro'
+        assert not [n for n in ('meta-1', 'meta-3') if c.daemons[n].said('clock is off by minutes')], 'the lead goes to and fro'
 
 
 def own_state(c):

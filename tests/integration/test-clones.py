@@ -98,11 +98,11 @@ def trees(c, a, b):
     c.tercet('snapshot', 'remove', top, 'then')
     assert describe(b + '/golden/inside') == was
 
-    refused(c, 'is there already', top, a + '/test')
+    refused(c, 'already exists', top, a + '/test')
     refused(c, 'No such file', a + '/nothing', a + '/new')
-    refused(c, 'Name a directory that is there', top, a + '/nothing/new')
+    refused(c, 'No such file or directory', top, a + '/nothing/new')
     refused(c, 'not on the same mount', top, b + '/new')
-    refused(c, 'not on a mounted cluster', c.dir + '/log', c.dir + '/new')
+    refused(c, 'is not on a Tercet mount', c.dir + '/log', c.dir + '/new')
     ro = c.mount('ro', 'ro').path
     refused(c, 'Read-only file system', ro + '/golden', ro + '/new')
     os.mkdir(a + '/small')
@@ -123,7 +123,7 @@ def owners(c):
         os.chown(m + d, USER, USER)
     for source, status in (('/test', 1), ('/home/own', 0)):
         p = subprocess.run([tool, 'clone', m + source, m + '/home/new'], user=USER, capture_output=True, text=True, check=False)
-        assert p.returncode == status and ('only root, or the owner' in p.stderr) == bool(status), p.stderr
+        assert p.returncode == status and ('requires root, or ownership' in p.stderr) == bool(status), p.stderr
 
 
 def cuts(a, b):

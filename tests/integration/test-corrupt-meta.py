@@ -93,14 +93,14 @@ def lose_table(d):
 
 # what, how, its words in log and status, whether to look what it does while another member is away
 KINDS = [
-    ('a bit of the log', flip_early, 'the log is damaged', True),
-    ('a bit of its last record', flip_last, 'the log is damaged', False),
-    ('a segment cut short', cut_segment, 'the log is damaged', False),
-    ('all segments', lose_segments, 'the log is missing', False),
-    ('term and vote lost', lose_state, 'term and vote', True),
-    ('term and vote damaged', flip_state, 'term and vote', False),
-    ('bits of the store', flip_store, 'the store (kv) is damaged', False),
-    ('a table of the store', lose_table, 'the store (kv) is damaged', False),
+    ('a bit of the log', flip_early, 'the Raft log is corrupt', True),
+    ('a bit of its last record', flip_last, 'the Raft log is corrupt', False),
+    ('a segment cut short', cut_segment, 'the Raft log is corrupt', False),
+    ('all segments', lose_segments, 'the Raft log is missing', False),
+    ('term and vote lost', lose_state, 'Raft state files', True),
+    ('term and vote damaged', flip_state, 'Raft state files', False),
+    ('bits of the store', flip_store, 'the database (kv) is corrupt', False),
+    ('a table of the store', lose_table, 'the database (kv) is corrupt', False),
 ]
 
 
@@ -147,7 +147,7 @@ def damage_one(c, m, i, victim):
     c.wait_healthy(60)
     text = open(log, errors='replace').read()[seen:]
     assert words in text, (what, text)
-    assert 'votes again' in text or 'store' in words, text
+    assert 'voting again' in text or 'database' in words, text
     assert doc(c, victim)['role'] in ('leader', 'follower'), what
     print('ok: %s (%s), %.1f s' % (what, victim, time.monotonic() - begun), flush=True)
 

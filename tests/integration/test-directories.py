@@ -63,13 +63,13 @@ def main():
 
         c.daemons['storage-4'] = fourth
         fourth.start()
-        ends(fourth, 'is that of another storage node')
+        ends(fourth, 'belongs to another storage node')
         print('ok: the directory of one node is nothing for another')
 
         place = node(c, 1)['endpoint']
         twin = c.daemons['other'] = elsewhere(c, 1, copy)
         twin.start()
-        ends(twin, 'this store runs at another address already')
+        ends(twin, 'already running at another address, so')
         assert node(c, 1)['endpoint'] == place, node(c, 1)
         c.daemons['storage-2'].kill()
         m.umount()
@@ -91,7 +91,7 @@ def main():
         check(m.path + '/after', 20)
         c.daemons['storage-3'].start()
         c.daemons['storage-1'].start()
-        ends(c.daemons['storage-1'], 'another took its place')
+        ends(c.daemons['storage-1'], 'was removed or replaced')
         c.wait_healthy(60)
         print('ok: an old copy is a newcomer, and then the first one is of no use')
 
@@ -102,9 +102,9 @@ def main():
         c.tercet('node', 'add', '4')
         c.tercet('node', 'drain', '4')
         c.tercet('node', 'remove', '4')
-        ends(fourth, 'was removed from the cluster')
+        ends(fourth, 'was removed or replaced')
         fourth.start()
-        ends(fourth, 'was removed from the cluster')
+        ends(fourth, 'was removed or replaced')
         assert node(c, 4) is None
         assert not [n for n in os.listdir(c.data('storage-4')) if n.startswith('damaged')]
         print('ok: who was removed stays away')

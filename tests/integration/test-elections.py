@@ -124,7 +124,7 @@ def elections(rounds):
 
         def fails(*args):
             p = c.tercet(*args, check=False)
-            assert p.returncode == 1 and 'lead' in p.stdout and 'see tercet status' in p.stdout, (args, p.stdout)
+            assert p.returncode == 1 and 'lead' in p.stdout and 'tercet status' in p.stdout, (args, p.stdout)
         c.kill_all()
         together(*(lambda a=a: fails(*a) for a in (
             ('names',), ('names', 'synced'), ('node', 'list'), ('node', 'drain', '1'), ('node', 'maintenance', '1', 'on'),

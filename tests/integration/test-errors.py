@@ -57,7 +57,7 @@ def other_cluster():
             b.daemons[name].kill()
             shutil.rmtree(b.data(name))
             shutil.copytree(a.data(other), b.data(name))
-            refused(b.daemons[name].args, 'wrong place')
+            refused(b.daemons[name].args, 'check the configured path')
 
 
 def interrupted_format():
@@ -86,7 +86,7 @@ def interrupted_format():
         assert 'interrupted' in r.stdout and cluster in r.stdout, r.stdout
         wait_until('one cluster', lambda: {m['status'].get('cluster') for m in c.status()['members']} == {cluster})
         r = c.tercet('format', check=False)
-        assert r.returncode == 1 and 'formatted already' in r.stdout, r.stdout
+        assert r.returncode == 1 and 'already formatted' in r.stdout, r.stdout
 
 
 def statuses(c):
@@ -140,7 +140,7 @@ def full_disks():
                         f.write(bytes(1 << 20))
             # Filled to the last byte, by others: they may end and wait for room, or stay and say so.
             has_problem(c, 'storage node 1', 'full|down')
-            has_problem(c, 'metadata member 1', 'full|is down')
+            has_problem(c, 'metadata server 1', 'full|is down')
             with open(m.path + '/f', 'wb') as f:    # the others carry on
                 for _ in range(20):
                     f.write(b'x' * (3 << 20))

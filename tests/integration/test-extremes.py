@@ -15,7 +15,8 @@ def settings(largest):
     page = subprocess.check_output([program('gen-man')], text=True)
     sections = {}
     for section, text in re.findall(r'^\.SS \[(\w+)\S*\n(.*?)(?=^\.S[SH])', page, re.M | re.S):
-        values = {key: high if largest else low for key, low, high in re.findall(r'^\.B (\w+)\n.* From (\d+) to (\d+)\.$', text, re.M)}
+        ranges = re.findall(r'^\.B (\w+)\n.* Range: ([^.]+) to ([^.]+)\.', text, re.M)
+        values = {key: high if largest else low for key, low, high in ranges}
         values |= {key: 'x' * (int(n) if largest else 1) for key, n in re.findall(r'^\.B (\w+)\n.* At most (\d+) bytes\.$', text, re.M)}
         values.pop('reserve', None)  # the maximum is more than the disk has, which rightly leaves no space
         sections[section] = ''.join('%s=%s\n' % (key, FIXED.get(key, value)) for key, value in values.items())

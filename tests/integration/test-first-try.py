@@ -2,11 +2,14 @@
 # SPDX-License-Identifier: Apache-2.0
 """tools/quickstart --keys with the real programs: files through mount and gateway, nobody without a key, the same data after a stop."""
 import os
+import re
 import subprocess
 import tempfile
+import types
 import urllib.request
 
 from cluster import BUILD, free_ports, need_fuse, program, read, wait_until, write
+from s3 import Client, Key
 
 QUICKSTART = os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'tools', 'quickstart')
 
@@ -25,10 +28,10 @@ def quickstart(top: str, *args: str) -> str:
 
 def use(top: str, port: int) -> None:
     tercet = program('tercet'), '--config=' + top + '/data/tercet.conf'
-    assert 'Every connection needs a key.' in quickstart(top, '--keys')
+    assert 'Every connection requires a key.' in quickstart(top, '--keys')
     write(top + '/mnt/f', 'kept')
     status, said = run(*tercet, '--key=none', 'status')
-    assert status == 1 and 'this cluster wants a key' in said, said
+    assert status == 1 and 'this cluster requires a key' in said, said
     status, said = run(*tercet, 'key', 'list')
     assert status == 0 and 'gateway' in said and 'Plaintext: never.' in said, said
     quickstart(top, 'stop')
@@ -36,6 +39,11 @@ def use(top: str, port: int) -> None:
     quickstart(top)  # it has keys now, said or not
     assert read(top + '/mnt/f') == 'kept'
     wait_until('the gateway', lambda: urllib.request.urlopen(f'http://127.0.0.1:{port}/files/f', timeout=60).read() == b'kept')
+    key = Key(*re.findall(r'ACCESS_KEY\w*=(\S+)', read(top + '/data/s3.env')))
+    client = Client(types.SimpleNamespace(s3_port=int(read(top + '/data/run/s3.port')), tls=False), key)
+    client.request('PUT', '/docs').expect()
+    client.put('/docs/f', b'object')
+    assert read(top + '/mnt/s3/docs/f') == 'object'
 
 
 def main() -> None:

@@ -26,7 +26,7 @@ def few_descriptors(c):
     d = c.daemons['storage-1']
     p = subprocess.run(['sh', '-c', 'ulimit -n 200; exec "$@"', 'sh', *d.args], stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
                        stderr=subprocess.STDOUT, text=True, timeout=30)
-    assert p.returncode == 1 and 'may open 200 files, and needs' in p.stdout, (p.returncode, p.stdout)
+    assert p.returncode == 1 and 'the limit on open files is 200, but at least' in p.stdout, (p.returncode, p.stdout)
     for d in c.daemons.values():        # the hard limit, as a container may have it
         d.args = ['sh', '-c', 'ulimit -n 512; exec "$@"', 'sh', *d.args]
 

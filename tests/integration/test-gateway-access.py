@@ -96,22 +96,40 @@ def commands(u):
         u.tercet('user', 'other', data='o-secret\n')
     before = u.read()
     for args, data in ((('user', 'new'), ''), (('user', 'new', '--role=king'), 'x\n'), (('user', 'a:b'), 'x\n'), (('user', 'x\ny'), 'x\n'),
-                       (('user', 'new', '--directory=home'), 'x\n'), (('user',), ''), (('link', 'x', '--role=read'), '')):
+                       (('user', 'new', '--directory=home'), 'x\n'), (('user',), ''), (('link', 'x', '--role=read'), ''),
+                       (('user', 'new', '--gid=5'), 'x\n'), (('user', 'new', '--uid=-1'), 'x\n'),
+                       (('user', 'new', '--uid=3999999'), 'x\n')):
         assert len(u.tercet(*args, data=data, code=2).splitlines()) == 1, args
     for args in (('remove', 'nobody'), ('link', 'nobody'), ('token', 'boss')):
         u.tercet(*args, code=1)
     assert u.read() == before
     u.tercet('user', 'other', '--role=write')
-    assert ':5: there is no hash' in u.tercet('list', code=1)
+    assert ':5: the password hash is missing' in u.tercet('list', code=1)
     u.write(u.read().replace('broken:\n', ''))
     listed = {e['name']: e for e in json.loads(u.tercet('list', '--json'))}
     assert listed['other'] == {'name': 'other', 'role': 'write', 'by': 'password', 'directory': '/'} and '# ours' in u.read()
 
 
+def edits(c):
+    """A file from another system is edited correctly, a mapping is kept until it is removed, and a short password gets a warning."""
+    u = Users(c)
+    u.path += '.edited'
+    u.tercet('token', 'a')
+    line = u.read().strip()
+    u.write('\xef\xbb\xbf%s # first\r%s\r' % (line, 'b' + line[1:]))
+    u.tercet('token', 'a', '--uid=root', '--directory=/x #1')
+    u.tercet('remove', 'b')
+    u.tercet('token', 'a', '--role=write')
+    assert re.fullmatch(r'# first\na:[^:]+:write:0:0:/x #1/\n', u.read()), u.read()
+    u.tercet('token', 'a', '--uid=none')
+    assert json.loads(u.tercet('list', '--json')) == [{'name': 'a', 'role': 'write', 'by': 'token', 'directory': '/x #1'}]
+    assert 'warning: the password' in sh('echo short | %s gateway user c --users=%s 2>&1' % (program('tercet'), u.path))
+
+
 def routes():
     """Every address of the source with its role. What acts is asked about something that does not exist."""
     found = []
-    for path in glob.glob(HERE + '/../../src/gateway/*.c'):
+    for path in glob.glob(HERE + '/../../src/gateway/**/*.c', recursive=True):
         with open(path) as f:
             found += re.findall(r'\{"([A-Z]+)", "(/[^"]*)", ROLE_([A-Z]+), ', f.read())
     assert len(found) > 10
@@ -140,7 +158,7 @@ def every_route(g, cookies):
 
 def logins(g, u):
     """Each way to say who one is."""
-    assert g.ask('/api/v1/me', basic('boss', 'b-secret')).doc == {'name': 'boss', 'role': 'admin', 'login': True}
+    assert g.ask('/api/v1/me', basic('boss', 'b-secret')).doc.items() >= {'name': 'boss', 'role': 'admin', 'login': True}.items()
     assert g.ask('/api/v1/me', basic('other', 'o-secret')).doc['role'] == 'write'
     for wrong in (basic('boss', 'B-secret'), basic('nobody', 'x'), basic('', ''), basic('broken', ''), {'Authorization': 'Basic ???'},
                   {'Authorization': 'Bearer x'}, {'Authorization': 'Digest x'}, {'Cookie': 'tercet_%d=x.y.z' % g.port}):
@@ -149,7 +167,7 @@ def logins(g, u):
     for headers in ({'Sec-Fetch-Mode': 'cors'}, {'X-Tercet': '1'}):
         a = g.ask('/api/v1/me', headers)
         assert a.status == 401 and a.headers['WWW-Authenticate'].startswith('Bearer')
-    assert g.status('/health') == 200 and set(g.ask('/health').doc) == {'serves'}
+    assert g.status('/health') == 200 and g.ask('/health').doc == {'serves': True, 'fault_tolerant': False}
 
     token = u.tercet('token', 'prometheus')
     assert token not in u.read()
@@ -195,6 +213,7 @@ def links(g, u, c):
     assert a.status == 303 and a.headers['Location'] == '/', a
     assert g.ask('/api/v1/me', {'Cookie': a.headers['Set-Cookie'].split(';')[0]}).doc['name'] == 'boss'
     assert g.ask(path).doc['error'] == 'old_link'
+    assert g.ask(path, {'Accept': 'text/html'}).headers['Location'] == '/?link=expired'
     assert g.status(path, {'Cookie': a.headers['Set-Cookie'].split(';')[0]}) == 303  # clicked again by who is in
     assert g.ask(path[:-1]).doc['error'] == 'old_link'
     assert u.tercet('link', 'boss') != u.tercet('link', 'boss')
@@ -214,7 +233,7 @@ def broken_file(g, u):
     u.write(good.replace(line, 'other::admin') + 'eve:secret:admin\neve\n\n:x:admin\n')
     n = good.splitlines().index(line) + 1
     last = len(good.splitlines()) + 4
-    wait_until('the lines are named', lambda: g.logged('line=%d why="there is no hash' % n) and g.logged('line=%d why' % last))
+    wait_until('the lines are named', lambda: g.logged('line=%d why="the password hash is missing' % n) and g.logged('line=%d why' % last))
     for who in (('other', ''), ('other', 'o-secret'), ('eve', 'secret'), ('eve', ''), ('', 'x')):
         assert g.status('/files/', basic(*who), source='127.0.0.3') == 401, who
     assert g.status('/files/', basic('reader', 'r-secret')) == 200
@@ -236,7 +255,7 @@ def guessing(g, cookie):
     assert g.status('/files/', {'Authorization': 'Bearer tct_x'}, source='127.0.0.4') == 429
     assert g.status('/files/', cookie, source='127.0.0.4') == 200
     assert g.status('/files/', basic('boss', 'b-secret'), source='127.0.0.5') == 200
-    assert g.logged('it waits a minute" address=127.0.0.4\n')
+    assert g.logged('blocking this address for a minute" address=127.0.0.4\n')
 
 
 def many(g):
@@ -367,12 +386,14 @@ def refusals(c, u):
     good = u.read()
     u.write(good + 'x:y\n')
     assert check('--users=' + u.path)[0] == 1 and '%s:%d: the hash' % (u.path, good.count('\n') + 1) in check('--users=' + u.path)[1]
+    assert 'cluster' not in check('--users=' + u.path)[1].replace(c.dir, '')  # no verdict on the rest precedes the error
     u.write(good)
     assert check('--listen=0.0.0.0:7480')[0] == 2 and check('--users=/none')[0] == 78
     listen = '--listen=127.0.0.1:%d' % free_ports(1)[0]
     for args, code, words in ((('--listen=0.0.0.0:7480',), 2, 'without a users file'), (('--listen=[::]:7480',), 2, 'without a users file'),
-                              (('--users=/none',), 78, '/none cannot be read'), (('--tls-cert=/none',), 2, 'need each other'),
-                              (('--tls-cert=' + u.path, '--tls-key=' + u.path), 78, 'no certificate'), (('--root=x',), 2, 'absolute path')):
+                              (('--users=/none',), 78, '/none cannot be read'), (('--tls-cert=/none',), 2, 'must be set together'),
+                              (('--tls-cert=' + u.path, '--tls-key=' + u.path), 78, 'not a certificate'),
+                              (('--root=x',), 2, 'absolute path')):
         p = subprocess.run([program('tercet-gateway'), '--config=' + c.conf, listen, *args], capture_output=True, text=True, timeout=30)
         said = [s for s in p.stderr.splitlines() if 'level=info' not in s]
         assert p.returncode == code and len(said) == 1 and words in said[0], (args, p)
@@ -383,6 +404,7 @@ def main():
         c.start()
         u = Users(c)
         commands(u)
+        edits(c)
         g, other = Gateway(c, users=u.path, names='files.example, nas'), Gateway(c, 'other', users=u.path)
         wait_until('files are served', lambda: g.status('/files/', basic('reader', 'r-secret')) == 200)
         assert g.status('/health', {'Host': 'NAS:80'}) == 200 and other.status('/health', {'Host': 'nas'}) == 421

@@ -213,7 +213,7 @@ def damage(c, g):
 def recovery(c, g):
     """All stores compare; one that was away, or in maintenance, is recovered."""
     status, doc = job(g, post(g, '/recovery/sync'))
-    assert status == 200 and doc['message'] == 'nothing is missing' and len(doc['stores']) == 4 and doc['behind'] == 0, doc
+    assert status == 200 and doc['message'] == 'no replicas are missing' and len(doc['stores']) == 4 and doc['behind'] == 0, doc
     assert post(g, '/api/v1/nodes/2/maintenance')[0] == 200
     c.daemons['storage-2'].kill()
     wait_until('it is down', lambda: node(g, 2)['state'] == 'down')
@@ -264,7 +264,7 @@ def origins(c, g):
     assert 'my-first-file.txt' not in sh('curl $H/files')
     assert 'stores' in json.loads(sh('curl $H/recovery/status'))
     answer = json.loads(sh('curl -X POST $H/recovery/sync'))
-    assert 'stores' in answer or answer['what'] == 'compare all copies', answer
+    assert 'stores' in answer or answer['what'] == 'resynchronize all replicas', answer
     assert len(json.loads(sh('curl $H/health/status'))['servers']) == 7
     assert json.loads(sh('curl $H/repair/status'))['left'] == 0
     answer = json.loads(sh('curl -X POST $H/checkpoint'))

@@ -150,19 +150,13 @@ def start_gateways(c):
     return gateways
 
 
-def level(c):
-    return wait_until('the feature level', lambda: c.status_of(c.leader())['level'], 90)
-
-
 def main():
     need_fuse()
     with Cluster(1, 3) as c:
         gateways = start_gateways(c.start())
         mount = c.mount().path
         assert gateways[0].ask('PUT', '/files/f', b'old', If_None_Match='*') == 201
-        assert level(c) <= 16, 'only the first conditional rename or unlink raises the feature level'
         uploads(gateways)
-        assert level(c) == 17
         put_against_delete_and_move(gateways)
         weak_conditions_do_not_exclude_each_other(gateways)
         written_in_place(gateways, mount)

@@ -65,6 +65,13 @@ def trash_empty(mount):
     wait_until('the trash is empty', lambda: not os.path.exists(trash) or os.listdir(trash) == [])
 
 
+def moves_onto_a_link(g, mount):
+    """A rename between two links of one file does nothing, but MOVE has to remove its source."""
+    assert g.put('/files/linked/one', b'x') == 201
+    os.link(mount.path + '/linked/one', mount.path + '/linked/two')
+    assert moved(g, '/files/linked/one', '/files/linked/two') == 204 and os.listdir(mount.path + '/linked') == ['two']
+
+
 def copies(g, mount):
     """A copy is like its source, belongs to the owner of its directory, and needs no more room than it."""
     d = mount.path + '/c'
@@ -461,7 +468,8 @@ def main():
         wait_until('files are served', lambda: g.curl('/files/')[0] == 200)
         c.wait_healthy()
         mount = c.mount()
-        for what, args in ((copies, (g, mount)), (moves, (g,)), (removes, (g, mount)), (links, (g, mount)), (types, (g, mount)),
+        for what, args in ((copies, (g, mount)), (moves, (g,)), (moves_onto_a_link, (g, mount)),
+                           (removes, (g, mount)), (links, (g, mount)), (types, (g, mount)),
                            (sums, (g, mount)), (browsers, (g,)), (old_names, (g,)), (own_directory, (c, mount)), (rooted, (c, mount)),
                            (races, (g,)), (changing, (g, mount)), (gateway_dies, (g, c, mount)), (servers_die, (g, c)),
                            (without_stores, (c,))):

@@ -230,7 +230,7 @@ def changing(g, mount):
             body += piece
     with tarfile.open(fileobj=io.BytesIO(bytes(body).partition(b'\r\n\r\n')[2])) as t:
         assert t.getmember('changing/log').size == 16 * MIB
-        assert t.extractfile('NOT-COMPLETE.txt').read().startswith(b'changing/log: got shorter')
+        assert t.extractfile('NOT-COMPLETE.txt').read().startswith(b'changing/log: was truncated')
 
 
 # ---- tus ----

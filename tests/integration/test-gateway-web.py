@@ -1,8 +1,9 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""The dashboard in a real browser, on a real cluster: each page, wide and narrow, light and dark; by keyboard alone; uploads by
-field and by drop; names and files that would like to be scripts; a storage node that dies."""
+"""The dashboard in a real browser on a real cluster: every page at two widths, keyboard use, file operations, previews, snapshots,
+quotas, hostile names and content, confined users, and what it shows while servers are down. Arguments select steps by name."""
 import gzip
+import io
 import json
 import os
 import re
@@ -10,16 +11,23 @@ import sys
 import time
 import urllib.error
 import urllib.request
+import zipfile
 from urllib.parse import quote
 
 from cluster import Cluster, Daemon, free_ports, program, skip, wait_until
 from keys import add
 from webdriver import KEYS, Browser, installed
 
-PAGES = {'/': 'Everything is well', '/files/': 'readme.txt', '/files/odd/': '<img', '/servers': 'Metadata members',
-         '/servers/2': 'Maintenance', '/mounts': 'gateway', '/speed': 'copies that a write waits for'}
+ALL_WELL = 'Available, but not redundant'  # the verdict on a cluster that runs on one machine
+PAGES = {'/': ALL_WELL, '/files/': 'readme.txt', '/files/odd/': '<img', '/files/readme.txt': 'Hello', '/trash/': 'deleted.txt',
+         '/snapshots/': 'Create snapshot', '/quotas/': 'Set quota', '/servers': 'Metadata servers', '/servers/2': 'Start maintenance',
+         '/mounts': 'Gateway at', '/speed': 'Trade-offs', '/events': 'became the leader'}
 HASH = '$6$rounds=1000$tercet$ndkEnsIcPAP13pBayyfAvLIzMFac8NX7Enw5ysjlsKqACbWVOJuFQVSKR7pazSpFvA4B0nMwKs3x6QAvgkKZ//'  # of "right"
 SCRIPT = "<img src=x onerror=localStorage.ran=1>"
+REVERSED = 'rtl\u202etxt.exe'
+SVG = b'<svg xmlns="http://www.w3.org/2000/svg" width="40" height="30"><script>localStorage.ran=1</script></svg>'
+LARGE = 12000  # more entries than the dashboard loads
+ZONE = 'GMT+9'  # The browser runs in Asia/Tokyo.
 
 # Texts that leave the window or a box that cuts them, or lie on one another. What is fixed lies above the page on purpose.
 CUT = '''
@@ -32,10 +40,11 @@ for (let t; (t = walker.nextNode());) {
   let fixed = false, boxes = [];
   for (let p = e; p; p = p.parentElement) {
     const s = getComputedStyle(p);
-    fixed ||= s.position === 'fixed';
+    fixed ||= ['fixed', 'sticky'].includes(s.position);
     if (s.overflowX !== 'visible' && p !== document.documentElement) boxes.push(p.getBoundingClientRect());
   }
   if (boxes.some(b => b.width < 2)) continue;  // for screen readers
+  if (e.closest('pre, .command')) continue;  // These scroll.
   for (const r of range.getClientRects()) {
     const cuts = b => r.right > b.right + 1 || r.bottom > b.bottom + 3;
     const meets = o => o.t !== t && r.left < o.r.right - 2 && o.r.left < r.right - 2 && r.top < o.r.bottom - 5 && o.r.top < r.bottom - 5;
@@ -47,7 +56,7 @@ for (let t; (t = walker.nextNode());) {
 }
 for (const e of document.querySelectorAll('main button, main select, main input:not([type=file]), main .button'))
   if (e.getBoundingClientRect().right > innerWidth - 8) bad.push('beyond the edge: ' + e.textContent);
-if ([...document.querySelectorAll('*')].some(e => e.onclick && !e.matches('a, button'))) bad.push('no keyboard gets there');
+if ([...document.querySelectorAll('*')].some(e => e.onclick && !e.matches('a, button, input'))) bad.push('no keyboard gets there');
 if (document.documentElement.scrollWidth > innerWidth) bad.push('the page is too wide');
 return bad;
 '''
@@ -56,6 +65,10 @@ return bad;
 def ask(url, method='GET', data=None, **headers):
     with urllib.request.urlopen(urllib.request.Request(url, data, headers, method=method), timeout=60) as answer:
         return answer.read()
+
+
+def names(url):
+    return sorted(e['name'] for e in json.loads(ask(url))['entries'])
 
 
 def start_gateway(c, *more):
@@ -87,32 +100,63 @@ class Page:
             raise
 
     def press(self, name):
+        """Clicks the button, link or checkbox with this text or label. An open dialog covers the rest of the page."""
         script = '''
-const it = [...document.querySelectorAll('button')].find(b => b.textContent.trim() === arguments[0]);
+const it = [...(document.querySelector('dialog[open]') || document).querySelectorAll('button, a, input')].find(
+  e => !e.disabled && [e.textContent.trim(), e.getAttribute('aria-label')].includes(arguments[0]));
 it?.click();
 return !!it;'''
         wait_until('button ' + name, lambda: self.b.run(script, name))
 
+    def submit(self, **values):
+        """Fills in the open dialog and presses its main button."""
+        wait_until('dialog', lambda: self.has('dialog[open] .main:enabled'))
+        self.b.run('''
+const form = document.querySelector('dialog[open] form');
+for (const [name, value] of Object.entries(arguments[0])) form.elements[name].value = value;
+form.querySelector('.main').click();''', values)
+
+    def has(self, selector):
+        return self.b.run('return !!document.querySelector(arguments[0])', selector)
+
+    def texts(self, selector):
+        return self.b.run('return [...document.querySelectorAll(arguments[0])].map(e => e.innerText)', selector)
+
     def go(self, address, *what):
-        self.b.run('location.hash = arguments[0]', address)
+        self.b.run('''
+if (location.hash !== '#' + arguments[0])
+  return new Promise(done => { addEventListener('hashchange', () => done(), {once: true}); location.hash = arguments[0]; });''', address)
         self.see(*what)
 
 
 def looks(page):
-    for width in (1280, 360):
-        for dark in (False, True):
-            page.b.look(width, dark)
-            for address, what in PAGES.items():
-                page.go(address, what)
-                assert page.b.run(CUT) == [], (address, width, page.b.run(CUT))
+    for width, dark in ((1280, False), (360, True)):
+        page.b.look(width, dark)
+        for address, what in PAGES.items():
+            page.go(address, what)
+            assert page.b.run(CUT) == [], (address, width, page.b.run(CUT))
+            assert all(t.endswith(ZONE) for t in page.texts('time')), page.texts('time')
     page.b.look(1280)
+
+
+def events(page):
+    """A name that a user chose stays text, even where it looks like markup or like a command."""
+    directory = quote('`ls` ' + SCRIPT) + '/'
+    ask(page.url + '/files/' + directory + 'file', 'PUT', b'x')
+    ask(page.url + '/api/v1/quota/' + directory, 'PUT', b'{"hard_bytes": 1000000}', **{'Content-Type': 'application/json'})
+    ask(page.url + '/api/v1/quota/' + directory, 'DELETE')
+    ask(page.url + '/files/' + directory + '?recursive', 'DELETE')
+    page.go('/events', 'became the leader', 'remove the quota of', '`ls` ' + SCRIPT)
+    assert not page.has('main img, main .command') and not page.b.run('return localStorage.ran')
+    page.press('Commands')
+    wait_until('only commands', lambda: 'set the quota of' in page.text() and 'became the leader' not in page.text())
 
 
 def small(page):
     """Together below 80 KB, compressed, and a browser that has them gets a 304."""
     text, files = ask(page.url + '/').decode(), ['']
     files += re.findall(r'(?:href|src)="([a-z]+\.[a-z]+)"', text)
-    assert len(files) > 10 and sum(len(ask(page.url + '/' + f)) for f in files) < 80000
+    assert len(files) > 10 and sum(len(ask(page.url + '/' + f, **{'Accept-Encoding': 'gzip'})) for f in files) < 80000
     with urllib.request.urlopen(urllib.request.Request(page.url + '/page.js', headers={'Accept-Encoding': 'gzip'}), timeout=60) as answer:
         assert gzip.decompress(answer.read()) == ask(page.url + '/page.js')
         tag = answer.headers['ETag']
@@ -125,13 +169,13 @@ def small(page):
 
 
 def keyboard(page):
-    page.go('/', 'Everything is well')
+    page.go('/', ALL_WELL)
     page.b.keys('g', 's')
-    page.see('Storage nodes', 'Behind')
+    page.see('Storage nodes', 'Log lag')
     page.b.keys('g', 'f')
     page.see('readme.txt')
     page.b.keys('?')
-    page.see('filter files')
+    page.see('Keyboard shortcuts')
     page.b.keys('Escape')
     page.b.keys('/', *'read')
     wait_until('filter', lambda: 'odd' not in page.text())
@@ -139,8 +183,11 @@ def keyboard(page):
         page.b.keys('Tab')
         if page.b.run('return document.activeElement.textContent') == 'readme.txt':
             break
-    page.b.keys('Enter')
-    page.see('Download', 'Rename', 'Delete')
+    page.b.keys(' ')
+    page.see('1 selected')
+    page.b.keys(' ', 'Enter')
+    page.see('Download', 'Rename', 'Delete', 'Hello')
+    assert '1 selected' not in page.text()
 
 
 def uploads(page, c):
@@ -158,19 +205,36 @@ def uploads(page, c):
     data = {'items': [], 'files': [here + '/folder'], 'dragOperationsMask': 1}
     for kind in ('dragEnter', 'dragOver', 'drop'):
         page.b.devtools('Input.dispatchDragEvent', type=kind, x=400, y=400, data=data)
-    page.see('folder', 'are uploaded')
+    page.see('folder', 'Uploaded 3 files')
     assert json.loads(ask(page.url + '/files/up/folder/empty/too/'))['entries'] == []
     assert ask(page.url + '/files/up/folder/deep/two') == b'2'
 
 
 def scripts(page):
-    """Names are text, and what users upload runs nowhere."""
-    page.go('/files/odd/', SCRIPT)
+    """Names are text that cannot reorder anything, and what users upload never runs."""
+    page.go('/files/odd/', SCRIPT, 'rtl<U+202E>txt.exe')
+    page.go('/files/odd/' + quote(REVERSED), 'Download')
+    page.press('Delete')
+    page.see('Delete “rtl<U+202E>txt.exe”?')
+    assert '\u202e' not in page.b.run('return document.documentElement.outerHTML')
+    page.b.keys('Escape')
     page.go('/files/odd/' + quote(SCRIPT), 'Download')
     page.b.open(page.url + '/files/odd/page.html')
     page.b.open(page.url + '/#/files/odd/page.html')
-    page.see('Download')
+    page.see('<script>localStorage.ran=1</script>')
+    page.go('/files/odd/image.svg', 'Download')
+    wait_until('image', lambda: page.b.run("return document.querySelector('.preview img').naturalWidth") == 40)
     assert page.b.run('return localStorage.ran') is None
+
+
+def previews(page):
+    ask(page.url + '/files/view/long.log', 'PUT', ('x' + 'é' * 100000 + 'END').encode())  # The limit splits a character.
+    ask(page.url + '/files/view/program', 'PUT', b'\x7fELF\0\0')
+    ask(page.url + '/files/view/broken.png', 'PUT', b'not an image')
+    page.go('/files/view/long.log', 'Showing the first 64 KiB of 195 KiB')
+    assert page.texts('.preview pre') == ['x' + 'é' * 32767]
+    page.go('/files/view/program', 'no preview for this type')
+    page.go('/files/view/broken.png', 'cannot be displayed')
 
 
 def resumes(page, c, name):
@@ -184,53 +248,179 @@ def resumes(page, c, name):
     page.b.type('input[type=file]', path)
     page.see('Uploading film.mkv', 'Pause', '/s, ')
     c.daemons[name].kill()
-    page.see('trying again')
+    page.see('Retrying')
     c.daemons[name].start()
     page.b.devtools('Network.emulateNetworkConditions', **{**slow, 'uploadThroughput': -1})
-    page.see('“film.mkv” is uploaded')
+    page.see('Uploaded “film.mkv”')
     with urllib.request.urlopen(urllib.request.Request(page.url + '/files/up/film.mkv', method='HEAD'), timeout=60) as answer:
         assert int(answer.headers['Content-Length']) == size
     page.b.logs('browser')  # tells of the connections that broke
 
 
-def copies(page):
+def replicas(page):
     page.go('/files/readme.txt', 'Rename')
-    page.press('Copies')
-    page.see('3 copies of it', 'nothing would wait')
+    page.press('Replicas')
+    page.see('3 replicas of 1 chunk', 'stays available')
     page.press('Verify')
-    page.see('are alike')
+    page.see('all replicas match')
 
 
-def delete(page):
-    page.go('/files/up/first', 'Rename')
+def several(page):
+    """Several files are downloaded, moved and deleted at once, and a partial failure is reported as one."""
+    top = page.url + '/files/many/'
+    for name in ('a b', 'c', 'd', 'sub/inner', 'to/c'):
+        ask(top + quote(name), 'PUT', name.encode())
+    page.go('/files/many/', 'a b', 'sub')
+    for name in ('a b', 'c', 'sub'):
+        page.press('Select ' + name)
+    page.see('3 selected')
+    with zipfile.ZipFile(io.BytesIO(ask(page.b.run("return document.querySelector('.selection a').href")))) as z:
+        assert sorted(z.read(n) for n in z.namelist() if not n.endswith('/')) == [b'a b', b'c', b'sub/inner'], z.namelist()
+    page.press('Move')
+    page.submit(path='/nowhere')
+    page.see('The directory “/nowhere” does not exist')
+    page.press('to')
+    page.submit()
+    page.see('Moved 2 of 3 items', '“/many/to/c” already exists', '1 selected')
+    assert names(top + 'to/') == ['a b', 'c', 'sub'] and ask(top + 'to/c') == b'to/c'
+    page.go('/files/many/to/', 'a b')
+    assert 'already exists' not in page.text() and 'selected' not in page.text()
+    page.press('Select all rows')
     page.press('Delete')
-    page.see('For 1 day it can be brought back')
-    page.b.run("document.querySelector('dialog .danger').click()")
-    page.see('is deleted')
-    assert 'first' not in [e['name'] for e in json.loads(ask(page.url + '/files/up/'))['entries']]
+    page.see('Delete 3 items?', 'restore them from the trash for 1 day')
+    page.submit()
+    page.see('Deleted 3 items', 'This directory is empty')
+    page.press('Trash')
+    page.see('Deleted by', 'a b')
+    page.press('Restore sub')
+    page.see('Restored “sub”')
+    assert ask(top + 'to/sub/inner') == b'sub/inner'
+
+
+def errors(page):
+    """Errors name the file and do not mention HTTP."""
+    page.go('/files/readme.txt', 'Rename')
+    page.press('Rename')
+    for name, text in (('odd', '“odd” already exists'), ('nodir/x', 'The directory “/nodir” does not exist'),
+                       ('n' * 256, 'not a valid name')):
+        page.submit(name=name)
+        page.see(text)
+        assert not re.search('Destination|Overwrite|MKCOL', page.text()), page.text()
+    page.press('Cancel')
+    page.go('/files/odd/missing/', 'The directory “missing” does not exist')
+    page.press('Go to the parent directory')
+    page.see('page.html')
+
+
+def large(page, c):
+    """A directory that is too large to load says so, and the search still finds its last entry."""
+    mount = c.mount()
+    os.mkdir(mount.path + '/large')
+    for i in range(LARGE):
+        os.mknod('%s/large/file-%05d' % (mount.path, i))
+    last = os.listdir(mount.path + '/large')[-2:]
+    mount.umount()
+    page.go('/files/large/', 'This list is partial')
+    assert page.text().index('This list is partial') < page.text().index('file-0')
+    page.b.type('#filter', last[0].upper())
+    wait_until('search', lambda: page.texts('a.name') == last[:1])
+    page.b.type('#filter', 'x')
+    page.see('No name in this directory contains')
+    page.go('/files/large/' + last[1], 'This file is empty')
+
+
+def snapshots(page):
+    notes = page.url + '/files/project/notes.txt'
+    for name in ('first', 'second'):
+        ask(notes, 'PUT', b'the %s draft' % name.encode())
+        page.go('/snapshots/project/', 'Create snapshot')
+        page.press('Create snapshot')
+        page.submit(name=name)
+        page.see('Created the snapshot “%s”' % name, 'Never')
+    ask(notes, 'PUT', b'the final text')
+    page.press('Create snapshot')
+    page.submit(name='first')
+    page.see('A snapshot named “first” already exists')
+    page.press('Cancel')
+    page.press('Browse first')
+    page.see('read-only', 'notes.txt')
+    page.press('notes.txt')
+    page.see('the first draft')
+    assert not {'Upload', 'Rename', 'Move', 'Delete'} & set(page.text().split())
+
+    page.go('/files/project/notes.txt', 'the final text')
+    page.press('Versions')
+    page.see('Current version', '“first”', '“second”')
+    assert re.search(r'\d\d:\d\d:\d\d ' + re.escape(ZONE), page.text()), page.text()
+    click = "[...document.querySelectorAll('.versions li')].find(e => e.innerText.includes('“first”')).querySelector(arguments[0]).click()"
+    page.b.run(click, '[aria-label^=Preview]')
+    page.see('the first draft')
+    page.b.run(click, '[aria-label^=Restore]')
+    page.submit()
+    page.see('Restored “notes.txt”')
+    assert ask(notes) == b'the first draft'
+
+    page.go('/snapshots/project/', 'No snapshots are scheduled')
+    page.press('Delete second')
+    page.submit()
+    page.see('Deleted the snapshot “second”')
+    assert names(page.url + '/files/project/.snapshots/') == ['first']
+    page.press('Set schedule')
+    page.submit(daily='seven')
+    page.see('Daily: enter a number')
+    page.submit(daily='7', monthly='all')
+    page.see('keeps 7 daily and all monthly snapshots')
+    page.press('Edit schedule')
+    page.submit(daily='', monthly='')
+    page.see('No snapshots are scheduled')
+
+
+def quotas(page):
+    def limits():
+        quota = json.loads(ask(page.url + '/api/v1/quota/home/bea'))['quota']
+        return quota and (quota['hard_bytes'], quota['hard_files'])
+
+    page.go('/quotas/home/bea/', 'no quota of its own')
+    page.press('Set quota')
+    page.submit(hard_bytes='200')
+    page.see('“200” is not a valid size')
+    page.submit(hard_bytes='1.5T', soft_bytes='2 TiB')
+    page.see('cannot be higher')
+    page.submit(hard_bytes='1.5T', soft_bytes='', hard_files='10,000')
+    page.see('of 1.5 TiB', 'of 10,000')
+    page.press('Edit quota')
+    page.submit(hard_files='2k')
+    page.see('of 2,000')
+    assert limits() == (3 << 39, 2000)
+    page.press('Edit quota')
+    page.submit(hard_bytes='', hard_files='')
+    page.see('no quota of its own')
+    assert limits() is None
 
 
 def acts(page):
     """Each control of the servers, as an operator would; what cannot be is refused with the reason."""
-    for node, name, says in ((3, 'Maintenance', 'may be switched off'), (3, 'End maintenance', 'takes part again'),
-                             (4, 'Drain', 'is being emptied'), (3, 'Drain', 'too few would be left'),
-                             (4, 'Take it back', 'takes part again'), (3, 'Check its data', 'checks its data')):
+    for node, name, says in ((3, 'Start maintenance', 'can be shut down'), (3, 'End maintenance', 'node 3 is back in service'),
+                             (4, 'Drain', 'is being drained'), (3, 'Drain', None),
+                             (4, 'Return to service', 'node 4 is back in service'), (3, 'Scrub', 'is being scrubbed')):
         page.go('/servers/%d' % node, name)
         page.press(name)
-        page.see('The same as a command', 'tercet ')
+        page.see('Equivalent command', 'tercet ')
         page.b.keys('Enter')
-        page.see(says)
+        if says:
+            page.see(says)
+        else:
+            wait_until('refusal', lambda: page.has('#said .error'))
     page.go('/servers', 'Checkpoint')
     leader = json.loads(ask(page.url + '/api/v1/status'))['leader']
-    page.press('Hand over the lead')
+    page.press('Transfer leadership')
     page.see('tercet meta transfer')
     page.b.keys('Enter')
-    page.see('leads now')
     wait_until('another leader', lambda: json.loads(ask(page.url + '/api/v1/status'))['leader'] not in (leader, None))
     page.press('Checkpoint')
     page.see('tercet meta checkpoint')
     page.b.keys('Enter')
-    page.see('Checkpoint: done')
+    page.see('Checkpoint complete')
     page.b.logs('browser')  # the refusal
 
 
@@ -245,23 +435,59 @@ def quiet(page):
             assert url.startswith((page.url + '/', 'data:', 'blob:', 'chrome:')), url
 
 
+def users_file(c):
+    path = os.path.join(c.dir, 'users')
+    with open(path, 'w') as f:
+        f.write('anna:%s:read\nbea:%s:write:/home/bea\n' % (HASH, HASH))
+    os.chmod(path, 0o600)
+    return '--users=' + path
+
+
+def log_in(page, name, password='right'):
+    page.see('Password')
+    page.b.run("document.querySelector('form').reset()")
+    page.b.type('[name=name]', name)
+    page.b.type('[name=password]', password + KEYS['Enter'])
+
+
 def login(page, c):
-    """Who may only read sees no button that would be refused."""
-    users = os.path.join(c.dir, 'users')
-    with open(users, 'w') as f:
-        f.write('anna:%s:read\n' % HASH)
-    os.chmod(users, 0o600)
-    inside = Page(page.b, start_gateway(c, '--users=' + users))
-    page.b.open(inside.url + '/#/files/')
-    inside.see('Password')
-    page.b.type('[name=name]', 'anna')
-    page.b.type('[name=password]', 'wrong' + KEYS['Enter'])
-    inside.see('do not fit')
-    page.b.type('[name=password]', 'right' + KEYS['Enter'])
+    """A reader sees no button that would be refused."""
+    inside = Page(page.b, start_gateway(c, users_file(c)))
+    page.b.open(inside.url + '/login?key=0123')
+    inside.see('This login link has expired')
+    inside.go('/files/', 'Password')
+    log_in(inside, 'anna', 'wrong')
+    inside.see('password is incorrect')
+    log_in(inside, 'anna')
     inside.see('readme.txt', 'anna', 'Log out')
     assert 'Upload' not in inside.text()
     page.press('anna · Log out')
     inside.see('Password')
+    page.b.open(page.url + '/')
+
+
+def confined(page, c):
+    """A local visitor can still log in. A confined user then sees their own files and quota, and nothing about the cluster."""
+    ask(page.url + '/api/v1/quota/home/bea', 'PUT', b'{"hard_bytes": 1048576}', **{'Content-Type': 'application/json'})
+    inside = Page(page.b, start_gateway(c, users_file(c), '--local=write'))
+    page.b.open(inside.url + '/')
+    inside.press('Log in')
+    log_in(inside, 'bea')
+    inside.see('My files', 'mine.txt', 'of 1 MiB used')
+    assert not {'Overview', 'Servers', 'free'} & set(inside.text().split())
+    path = os.path.join(c.dir, 'big.bin')
+    with open(path, 'wb') as f:
+        f.truncate(2 << 20)
+    page.b.type('input[type=file]', path)
+    inside.see('There is no space for “big.bin” within the quota')
+    inside.press('Select mine.txt')
+    inside.press('Delete')
+    inside.submit()
+    inside.see('Deleted “mine.txt”')
+    inside.go('/trash/', 'Deleted by')
+    assert inside.texts('[data-name="Deleted by"]') == ['bea'], inside.text()
+    inside.go('/quotas/', 'of 1 MiB')
+    assert 'Edit quota' not in inside.text()
     page.b.open(page.url + '/')
 
 
@@ -270,9 +496,9 @@ def narrow_keys(page, c):
     add(c, 'gateway', '--read-only')
     reader = Page(page.b, start_gateway(c))
     page.b.open(reader.url + '/#/files/readme.txt')
-    reader.see('Copies')
+    reader.see('Replicas')
     assert not {'Upload', 'Rename', 'Delete'} & set(reader.text().split())
-    reader.go('/servers/2', 'Metadata members')
+    reader.go('/servers/2', 'Metadata servers')
     assert 'Drain' not in reader.text()
     c.tercet('key', 'revoke', 'gateway')
     add(c, 'gateway', '--dir=/web')
@@ -281,21 +507,55 @@ def narrow_keys(page, c):
     page.b.open(share.url + '/')
     share.see('own.txt', 'Upload')
     share.go('/files/own.txt', 'Rename')
-    assert not {'Overview', 'Servers', 'Copies', 'Verify'} & set(share.text().split())
+    assert not {'Overview', 'Servers', 'Replicas'} & set(share.text().split())
     page.b.open(page.url + '/')
 
 
-def store_dies(page, c):
-    page.go('/', 'Everything is well')
+def outage(page, c):
+    """One storage node fails, then most of them, then the metadata quorum."""
+    page.go('/', ALL_WELL, '3 of 3 replicas')
+    assert not page.has('.badge')
     c.daemons['storage-2'].kill()
-    page.see('needs care', 'Storage node 2', 'systemctl status tercet-storage@2')
+    page.see('Degraded: 1 storage node is down', 'All files are available', 'systemctl status tercet-storage@2')
+    assert page.texts('.figure.warning .value')[0] == '2 of 3 replicas' and page.texts('.badge.warning') == ['Degraded']
+    page.b.look(360)
     assert page.b.run(CUT) == []
+    assert page.b.run("return [...document.querySelectorAll('code span')].every(word => word.getClientRects().length === 1)")
+    page.b.look(1280)
+    page.b.devtools('Browser.grantPermissions', permissions=['clipboardReadWrite', 'clipboardSanitizedWrite'])
+    page.press('Copy the command systemctl status tercet-storage@2')
+    wait_until('clipboard', lambda: page.b.run('return navigator.clipboard.readText()') == 'systemctl status tercet-storage@2')
+    page.go('/servers', 'Down')
+    assert page.texts('[data-name=Disk]')[1] == '–' and len(page.texts('.disk')) == 3
+
+    for name in ('storage-3', 'storage-4'):
+        c.daemons[name].kill()
+    page.go('/', 'Data unavailable: 3 storage nodes are down')
+    assert page.texts('.figure.error .value') == ['Data unavailable'] and page.texts('.badge.error') == ['Unavailable']
+
+    for name in ('meta-1', 'meta-2'):
+        c.daemons[name].kill()
+    page.see('cluster has no quorum', '1 of 3 metadata servers is up')
+    assert page.texts('.figure .value') == ['–'] * 4
+    page.go('/files/odd/')
+    assert 'has no quorum' in page.text()
+    page.go('/servers', 'Down')
+    assert page.texts('[data-name="Log lag"]') == ['–'] * 3
+
+    for name in ('meta-1', 'meta-2', 'storage-2', 'storage-3', 'storage-4'):
+        c.daemons[name].start()
+    page.go('/files/odd/', 'page.html')
+
+
+def backup(page, c):
+    c.tercet('meta', 'backup')
+    page.go('/', 'Last metadata backup: 20', 'on 3 storage nodes')
 
 
 def main():
     if not installed():
         skip('chromium and chromedriver are not installed (Debian: chromium, chromium-driver)')
-    with Cluster(storages=4) as c:
+    with Cluster(storages=4, cluster_conf='pg_count=256\nrebuild_after_ms=3600000') as c:  # A failure stays visible.
         c.start()
         url = start_gateway(c)
         c.wait_healthy()
@@ -303,18 +563,28 @@ def main():
         ask(url + '/files/odd/' + quote(SCRIPT), 'PUT', b'x')
         ask(url + '/files/odd/page.html', 'PUT', b'<script>localStorage.ran=1</script>', **{'Content-Type': 'text/html'})
         ask(url + '/files/odd/' + quote('A long name ' * 15), 'PUT', b'x')
+        ask(url + '/files/odd/' + quote(REVERSED), 'PUT', b'x')
+        ask(url + '/files/odd/image.svg', 'PUT', SVG)
+        ask(url + '/files/home/bea/mine.txt', 'PUT', b'x')
+        ask(url + '/files/deleted.txt', 'PUT', b'x')
+        ask(url + '/files/deleted.txt', 'DELETE')
         with Browser() as b:
             b.look(1280)
             b.open(url + '/')
             page = Page(b, url)
             gateway = next(n for n in c.daemons if n.startswith('gateway'))
-            for what, args in ((small, ()), (looks, ()), (keyboard, ()), (uploads, (c,)), (scripts, ()), (copies, ()),
-                               (delete, ()), (quiet, ()), (acts, ()), (resumes, (c, gateway)), (login, (c,)), (store_dies, (c,)),
+            for what, args in ((small, ()), (looks, ()), (keyboard, ()), (uploads, (c,)), (scripts, ()), (previews, ()), (replicas, ()),
+                               (backup, (c,)),
+                               (quiet, ()), (several, ()), (errors, ()), (large, (c,)), (snapshots, ()), (quotas, ()), (acts, ()),
+                               (events, ()), (resumes, (c, gateway)), (login, (c,)), (confined, (c,)), (outage, (c,)),
                                (narrow_keys, (c,))):  # last, because the first gateway also takes up the narrower key
+                if sys.argv[1:] and what.__name__ not in sys.argv:
+                    continue
                 began = time.monotonic()
                 what(page, *args)
                 print('%s: ok (%.1f s)' % (what.__name__, time.monotonic() - began), flush=True)
     return 0
 
 
-sys.exit(main())
+if __name__ == '__main__':
+    sys.exit(main())

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Every cache of the kernel (caches.py) against every event that can make it wrong, on two real mounts (docs/FUSE.md 8).
+"""Every cache of the kernel (caches.py) against every event that can make it wrong, on two real mounts (docs/internals/FUSE.md 8).
 
 For each event all caches are filled, the event happens, and the far mount changes everything, during the event where that is
 possible. The near mount must then see each change. It must also see further changes that follow a look immediately, while the
@@ -71,12 +71,17 @@ def recall(s):
 
 
 def failed_write(s):
-    """A quota refuses a write over all of each file, and a new name in each directory."""
+    """A quota cuts a write short at the end of each file, refuses the rest, and refuses a new name in each directory."""
     s.c.tercet('quota', 'set', s.far_dir, '--bytes=1', '--files=1')
     for path in glob.glob(s.near_dir + '/*/f'):
         if os.path.isfile(path):
             with open(path, 'r+b', buffering=0) as f:
-                refused(lambda: os.pwrite(f.fileno(), b'!' * (caches.MIB // 2), max(0, os.path.getsize(path) - caches.SIZE)))
+                before = os.stat(path)
+                start = max(0, before.st_size - caches.SIZE)
+                fits, excess = os.pread(f.fileno(), caches.SIZE, start), b'!' * (caches.MIB // 2)
+                assert not fits or os.pwrite(f.fileno(), fits + excess, start) == len(fits)
+                refused(lambda: os.pwrite(f.fileno(), excess, start + len(fits)))
+                os.utime(path, ns=(before.st_atime_ns, before.st_mtime_ns))
     for cache in s.caches:
         refused(lambda: os.mkdir(cache.near + '/1'))
     s.c.tercet('quota', 'remove', s.far_dir)
@@ -143,6 +148,11 @@ def metadata_restore(s):
         cache.n -= 1
     s.c.restore(s.c.dir + '/dump')
     s.wait_for_near_mount()
+    try:  # The byte that it stored last is beyond the restored end of the file.
+        os.fsync(next(cache for cache in s.caches if isinstance(cache, caches.SizeForWriteback)).fd)
+        s.fail('fsync does not report the write that the restore has undone')
+    except OSError as e:
+        assert e.errno == errno.EIO, e
 
 
 EVENTS = [recall, failed_write, crash, upgrade, leader_change, suspend, trash_restore, metadata_restore]

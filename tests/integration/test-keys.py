@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Keys as people use them (docs/SECURITY.md): made and given to clients, narrower than all, renewed, revoked; a cluster in plaintext
+"""Keys as people use them (docs/guide/security.md): made and given to clients, narrower than all, renewed, revoked; a cluster in plaintext
 gets them while files are written; every mistake says what is wrong."""
 import calendar, os, shutil, subprocess, tempfile, time
 
@@ -13,7 +13,7 @@ from powerfs import PowerFs
 def narrower_keys(c, all_may):
     """What a key may not do, its holder cannot: by the mount, and by commands."""
     reader, said = add(c, 'reader', '--read-only')
-    assert said == 'reader may read everything.', said
+    assert said == 'Key reader may read all files.', said
     m = c.mount('reader', options='wait=120s,key=' + reader)  # only a mount that has a session knows that it is read-only
     wait_until('the file', lambda: read(m.path + '/f') == 'first')
     try:
@@ -26,19 +26,19 @@ def narrower_keys(c, all_may):
         assert 'PERM' not in said and 'no quorum' not in said, said
     m.umount()
     wait_until('its session ends', lambda: next(k for k in listed(c)['keys'] if k['name'] == 'reader')['session_ended'])
-    refused(c, 'may not do that', '--key=' + all_may, 'key', 'list')
-    refused(c, 'a dump needs the servers\' key, or one that was made with --admin', '--key=' + all_may, 'meta', 'dump', c.dir + '/dump')
+    refused(c, 'is not authorized', '--key=' + all_may, 'key', 'list')
+    refused(c, 'a dump requires the cluster key, or a client key created with', '--key=' + all_may, 'meta', 'dump', c.dir + '/dump')
     operator, said = add(c, 'operator', '--admin')
-    assert said == 'operator may read and write everything, and administer the cluster.', said
+    assert said == 'Key operator may read and write all files, and administer the cluster.', said
     c.tercet('--key=' + operator, 'node', 'list')
     elsewhere, said = add(c, 'elsewhere', '--from=192.0.2.0/24')
-    no_mount(c, 'key elsewhere may be used from 192.0.2.0/24 only, not from 127.0.0.1', 'key=' + elsewhere)
+    no_mount(c, 'key elsewhere may only be used from 192.0.2.0/24, not from 127.0.0.1', 'key=' + elsewhere)
 
 
 def life_of_a_key(c):
     web1, said = add(c, 'web1')
-    assert said == 'web1 may read and write everything.', said
-    refused(c, 'there is a key web1', 'key', 'add', 'web1')
+    assert said == 'Key web1 may read and write all files.', said
+    refused(c, 'key web1 already exists', 'key', 'add', 'web1')
     m = c.mount('web1', options='key=' + web1)
     write(m.path + '/f', 'first')
     keys = listed(c)
@@ -52,10 +52,10 @@ def life_of_a_key(c):
     c.mount('old', options='key=' + old).umount()
     time.sleep(11)
     c.tercet('key', 'renew', 'web1', '--finish')
-    no_mount(c, 'key web1 was renewed, and this is the old one', 'key=' + old)
+    no_mount(c, 'key web1 was renewed, and this is the old file', 'key=' + old)
     write(m.path + '/f', 'second')
     r = c.tercet('key', 'revoke', 'web1')
-    assert r.stdout == 'Revoked web1; 1 mount ended.\n', r.stdout
+    assert r.stdout == 'Revoked key web1 and disconnected 1 client.\n', r.stdout
     no_mount(c, 'key web1 was revoked on 20', 'key=' + web1)
     m.abort()  # it stands still: with another file it would go on
     again = c.mount('again', options='key=' + add(c, 'web1')[0])
@@ -72,7 +72,7 @@ def two_machines(c):
         c.mounts.append(m)
         os.listdir(m.mount().path)
     said = c.tercet('key', 'list').stdout
-    assert any('both is used by %s: give each its own.' % x in said for x in ('here and there', 'there and here')), said
+    assert any('both is used by both %s; give each host' % x in said for x in ('here and there', 'there and here')), said
     for m in c.mounts[-2:]:
         m.umount()
 
@@ -81,7 +81,7 @@ def gateway(c):
     """It has a key like any client, and may what that may."""
     g = Gateway(c)
     g.start()
-    wait_until('its warning', lambda: "it has the servers' key" in read(c.daemons[g.name].log))
+    wait_until('its warning', lambda: "is using the servers' key" in read(c.daemons[g.name].log))
     add(c, 'gateway', '--read-only')  # it takes that file up while it runs
     wait_until('its own key', lambda: g.json('/api/v1/me').get('key_forbids'), 60, 0.5)
     wait_until('the gateway', lambda: g.curl('/files/f')[::2] == (200, b'second'))
@@ -105,35 +105,35 @@ def gateway(c):
     g.start()
     wait_until('the gateway', lambda: g.curl('/files/web/g')[::2] == (200, b'x'))
     status, _, body = g.curl('/files/web/new/h', '-T', '-', data=b'x')
-    assert status == 409 and b'keys of its own' in body, body
+    assert status == 409 and b'has its own keys' in body, body
     assert [e['name'] for e in g.json('/files/web/')['entries']] == ['g'] and g.curl('/files/web/.tercet/')[0] == 403
     g.stop()
     del c.daemons[g.name]
 
 
 def mistakes(c):
-    no_mount(c, 'this cluster wants a key, and there is no', 'key=none')
-    refused(c, 'this cluster wants a key', '--key=none', 'node', 'list')
-    refused(c, 'this machine is not let in: this cluster wants a key, and there is no', '--key=none', 'status')
+    no_mount(c, 'this cluster requires a key, but none was given', 'key=none')
+    refused(c, 'this cluster requires a key', '--key=none', 'node', 'list')
+    refused(c, 'authentication failed: this cluster requires a key, but none was given', '--key=none', 'status')
     wrong = key_file(c, 'wrong', 'tercet-client 7.1 1 ' + 42 * 'A' + 'E\n')
-    no_mount(c, 'is none of the cluster at tcp://127.0.0.1:', 'key=' + wrong)
+    no_mount(c, 'is not accepted by the cluster at tcp://127.0.0.1:', 'key=' + wrong)
     os.chmod(wrong, 0o644)
-    no_mount(c, 'every user of this machine can read %s, it is not used: chmod o= %s' % (wrong, wrong), 'key=' + wrong)
-    no_mount(c, ':1: a line must begin with tercet-client or tercet-server', 'key=' + key_file(c, 'nonsense', 'a key\n'))
+    no_mount(c, 'refusing to use the key %s because other users can access it; run chmod o= %s' % (wrong, wrong), 'key=' + wrong)
+    no_mount(c, ':1: expected a line that starts with tercet-client or tercet-server', 'key=' + key_file(c, 'nonsense', 'a key\n'))
     no_mount(c, 'cannot read /nowhere: no such file or directory', 'key=/nowhere')
     os.chmod(wrong, 0)
-    no_mount(c, 'cannot read %s: permission denied. Name one of your own: key=FILE' % wrong, 'key=' + wrong,
+    no_mount(c, 'cannot read %s: permission denied; run as root, or use your own key' % wrong, 'key=' + wrong,
              ['setpriv', '--bounding-set=-dac_override,-dac_read_search'] * (os.geteuid() == 0) + [program('tercet-fuse')])
     os.chmod(wrong, 0o600)
     r = subprocess.run([program('tercet-storage'), '--config=' + c.conf, '--id=1', '--key=' + wrong], capture_output=True, text=True,
                        timeout=30)
-    assert r.returncode == 78 and 'a server needs the cluster\'s: copy it from another server' in r.stderr, r
-    refused(c, 'is there already', 'key', 'new')
-    refused(c, 'say --replace or --beside', 'key', 'new', '--replace', '--beside')
-    refused(c, 'say addresses', 'key', 'add', 'x', '--from=')
+    assert r.returncode == 78 and 'a server needs the cluster key; copy it from another server' in r.stderr, r
+    refused(c, 'already exists', 'key', 'new')
+    refused(c, 'cannot be combined', 'key', 'new', '--replace', '--beside')
+    refused(c, 'addresses such as', 'key', 'add', 'x', '--from=')
     refused(c, 'there is no key nobody', 'key', 'revoke', 'nobody')
     refused(c, 'letters, digits', 'key', 'add', 'two words')
-    refused(c, 'say addresses', 'key', 'add', 'x', '--from=web1')
+    refused(c, 'addresses such as', 'key', 'add', 'x', '--from=web1')
     refused(c, 'never, loopback or everywhere', 'key', 'plaintext', 'sometimes')
 
 
@@ -141,9 +141,9 @@ def from_the_start():
     """Sections: commands, mistakes, and a restart of everything."""
     with Cluster(keys=False) as c:
         r = c.tercet('key', 'new')
-        assert r.stdout.startswith('Made %s/key, the secret of this cluster.' % c.dir) and os.stat(c.dir + '/key').st_mode & 0o777 == 0o600
+        assert r.stdout.startswith('Created the cluster key %s/key.' % c.dir) and os.stat(c.dir + '/key').st_mode & 0o777 == 0o600
         c.start(format=False)
-        assert 'Every connection needs a key.' in c.tercet('format', '--wait=60', timeout=120).stdout
+        assert 'Every connection requires a key.' in c.tercet('format', '--wait=60', timeout=120).stdout
         life_of_a_key(c)
         if subprocess.run(['unshare', '--uts', 'sh', '-c', 'echo x >/proc/sys/kernel/hostname'], capture_output=True).returncode == 0:
             two_machines(c)
@@ -223,14 +223,14 @@ def without_then_with():
         w = Writer(m.path, 0.05)
         w.start()
         w.goes_on()
-        refused(c, 'this cluster wants a key', 'key', 'add', 'early')
+        refused(c, 'this cluster does not use keys', 'key', 'add', 'early')
         c.tercet('key', 'new')
         wait_until('servers and the mount take it up by themselves',
                    lambda: 'Plaintext: loopback.\n' in c.tercet('key', 'list').stdout, 60, 1)
         w.goes_on()
         c.tercet('key', 'plaintext', 'never')
         w.goes_on()
-        no_mount(c, 'this cluster wants a key', 'key=none')
+        no_mount(c, 'this cluster requires a key', 'key=none')
         for d in c.daemons.values():
             d.kill()
         c.start(format=False)

@@ -38,7 +38,7 @@ def checks(c):
         os.removedirs(d)
         os.makedirs(c.dir + '/data', exist_ok=True)
         r = check(c, kind, '--id=1')
-        assert r.returncode == 0 and ': good: cluster test' in r.stdout and not os.path.exists(os.path.dirname(d)), r
+        assert r.returncode == 0 and ' is valid: cluster test' in r.stdout and not os.path.exists(os.path.dirname(d)), r
         assert check(c, kind, '--id=77').returncode == 2
         top = os.path.join(c.dir, 'data', kind + '-1')
         with open(top, 'w', encoding='utf-8'):
@@ -61,7 +61,7 @@ def unmounted(c):
     r = subprocess.run(['unshare', '-m', 'sh', '-c', 'mount --bind "$0"/fstab /etc/fstab && exec "$@"', c.dir, program('tercet-storage'),
                         '--config=' + c.conf, '--id=1'], stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
                        text=True, timeout=60, check=False)
-    assert r.returncode != 0 and 'is in /etc/fstab, and nothing is mounted there' in r.stdout, r
+    assert r.returncode != 0 and 'is listed in /etc/fstab but is not mounted' in r.stdout, r
     assert os.listdir(top) == []
 
 

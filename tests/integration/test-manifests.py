@@ -70,7 +70,7 @@ def check_gateway(hosts, token):
 
 
 def check_keys(engine, server, gateway, gateway_key):
-    assert 'wants a key' in engine.run(server, 'tercet status --key=none').stdout
+    assert 'requires a key' in engine.run(server, 'tercet status --key=none').stdout
     assert 'gateway' in engine.output(server, 'tercet key list')
     assert 'tercet-server' not in engine.output(gateway, "bash -c 'echo \"$(<%s)\"'" % gateway_key)
 

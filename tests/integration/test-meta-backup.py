@@ -80,7 +80,7 @@ def dump_and_load(c, m, tree):
         with open(c.dir + '/bad', 'wb') as f:
             f.write(bad)
         refused(c, 'nothing was changed', 'meta', 'load', c.dir + '/bad')
-    assert 'keys that were revoked since work again' in c.tercet('meta', 'load', dump).stdout
+    assert 'keys revoked since then are valid again' in c.tercet('meta', 'load', dump).stdout
     for n in ('storage-1', 'storage-2', 'storage-3'):
         c.daemons[n].kill()
         c.daemons[n].start()
@@ -136,7 +136,7 @@ def interrupted_load(c, m, tree):
     refused(c, 'meta load', 'format')
     assert 'genesis' in c.status_of('meta-1') and c.status()['leader'] is None
     c.tercet('meta', 'load', dump)
-    refused(c, 'formatted already', 'format')
+    refused(c, 'already formatted', 'format')
     for n in ('storage-1', 'storage-2', 'storage-3'):
         c.daemons[n].kill()
         c.daemons[n].start()
@@ -148,7 +148,7 @@ def interrupted_load(c, m, tree):
 
 def lost_majority(c, m, tree):
     survivor, number = 'meta-2', '2'
-    refused(c, 'leads', 'meta', 'recover', '--id=' + number, '--yes-i-lose-data')
+    refused(c, 'is the leader', 'meta', 'recover', '--id=' + number, '--yes-i-lose-data')
     c.tercet('meta', 'checkpoint')
     m.umount()
     for n in METAS:
@@ -163,7 +163,7 @@ def lost_majority(c, m, tree):
     c.daemons[survivor].kill()
     refused(c, '--yes-i-lose-data', 'meta', 'recover', '--id=' + number)
     out = c.tercet('meta', 'recover', '--id=' + number, '--yes-i-lose-data').stdout
-    assert 'ONLY member' in out and 'NEVER' in out, out
+    assert 'ONLY metadata server' in out and 'NEVER' in out, out
     c.daemons[survivor].start()
     assert c.leader() == survivor
     wait_until('stores are up', lambda: not [p for p in c.problems() if 'storage' in p['what']], 60)
@@ -192,6 +192,7 @@ def main():
         tree = make_tree(c.dir + '/source', files=60)
         m = c.start().mount()
         shutil.copytree(tree, m.path + '/tree', symlinks=True)
+        sh('find %s/tree -type f -exec sync {} +' % m.path)  # a dump has only what was synced before it
         dump_and_load(c, m, tree)
         interrupted_load(c, m, tree)
         lost_majority(c, m, tree)

@@ -67,7 +67,8 @@ def main():
             for _ in range(5):
                 w.step()
             c.daemons[victim].start()
-            wait_until('it is back', lambda: not [p for p in c.problems() if 'metadata member' in p['what'] and 'clock' not in p['what']], 60)
+            wait_until('it is back', lambda: not [p for p in c.problems() if 'metadata server' in p['what'] and 'clock' not in p['what']],
+                       60)
         before = w.newest
         m.umount()
         for n in OFF:

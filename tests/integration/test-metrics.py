@@ -113,7 +113,13 @@ def terminal(g, c, mount):
             child.stdout.close()
     writer.end()
     one = c.tercet('stats', '--count=1').stdout.splitlines()
-    assert len(one) == 2 and one[0].split()[:3] == ['read', 'written', 'ops/s'], one
+    assert len(one) == 2 and one[0].split()[:4] == ['time', 'read/s', 'write/s', 'ops/s'], one
+    samples = [json.loads(line) for line in c.tercet('top', '--json', '--count=2', '--mount=' + name).stdout.splitlines()]
+    assert len(samples) == 2 and all(s['leader'] and len(s['nodes']) == 3 for s in samples), samples
+    assert name in [mount['name'] for mount in samples[-1]['mounts']], samples
+    odd = c.mount('x\u202ey')  # a bidirectional control would reverse the rest of the line
+    wait_until('the name is shown safely', lambda: 'x?y' in c.tercet('top', '--count=1').stdout, 30, 0.2)
+    odd.umount()
     assert c.tercet('stats', '--interval=0', check=False).returncode == 2
     assert c.tercet('stats', '--mount=nowhere', check=False).returncode == 1
 
@@ -125,8 +131,8 @@ def tradeoffs(g, c):
         assert row['enough'] == (row['samples'] >= 200) and ('too few' in row['said']) != row['enough'], row
     text = c.tercet('tradeoffs', '--measure').stdout
     found = re.search(r'measured: write_ack_seconds, (\d+) samples in [1-9] s', text)  # a busy machine may be too slow for 200
-    assert found and int(found[1]) > 0 and ('would lose data with one disk' in text) == (int(found[1]) >= 200), text
-    assert c.tercet('explain', '--tradeoffs').stdout.startswith('W, copies')
+    assert found and int(found[1]) > 0 and ('one disk failure could lose data' in text) == (int(found[1]) >= 200), text
+    assert c.tercet('explain', '--tradeoffs').stdout.startswith('Write quorum')
     request = urllib.request.Request(g.url + '/api/v1/tradeoffs', method='POST', headers={'X-Tercet': '1'})
     with urllib.request.urlopen(request, timeout=60) as r:
         w, vote = json.load(r)['choices'][:2]
@@ -170,8 +176,8 @@ def main():
         c.kill_all()
         nobody = c.tercet('metrics', check=False)
         assert nobody.returncode == 1 and '\ntercet_healthy 0\n' in nobody.stdout, nobody
-        assert 'no leader answers' in c.tercet('stats', '--count=1', check=False).stdout
-        assert 'no leader answers' in c.tercet('top', '--count=1', check=False).stdout
+        assert 'no metadata leader responds' in c.tercet('stats', '--count=1', check=False).stdout
+        assert 'no metadata leader responds' in c.tercet('top', '--count=1', check=False).stdout
         assert c.tercet('tradeoffs', check=False).returncode == 1
     return 0
 

@@ -58,7 +58,7 @@ def too_limited(c, other):
     m = mount_with(c, 'no-takeover', ['prlimit', '--fsize=%d' % MIB]).mount()
     assert m.said('ulimit -f')
     with unsynced_file(m, other):
-        assert 'cannot be replaced in use' in upgrade(m).stderr
+        assert 'cannot be upgraded while in use' in upgrade(m).stderr
     m.umount()
     m = mount_with(c, 'refused', ['prlimit', '--as=%d' % (300 * MIB)])
     r = subprocess.run([*m.args, '--background'], capture_output=True, text=True, timeout=60)
@@ -82,7 +82,7 @@ def flip_in_init_reply(m, offset, bits):
 def assert_refused(m, reason):
     daemon = m.served_by()
     r = upgrade(m)
-    assert r.returncode == 1 and 'cannot go on with this mount' in r.stderr, r
+    assert r.returncode == 1 and 'cannot take over this mount' in r.stderr, r
     assert m.served_by() == daemon and m.said(reason)
 
 
@@ -96,7 +96,7 @@ def other_libfuse(c, other):
         crash(m)
         os.stat(m.path + '/libfuse')
         flip_in_init_reply(m, flags, posix_locks)
-        assert_refused(m, 'other FUSE features')
+        assert_refused(m, 'different FUSE features')
     m.umount()
 
 

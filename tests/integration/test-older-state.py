@@ -124,20 +124,22 @@ def all_there(c: Cluster, m: Mount) -> None:
 
 
 def wrong_and_back(c: Cluster, m: Mount) -> None:
-    """The older dump is loaded while no node runs. Its map is then the newest, and must not count against the newer dump."""
+    """The older dump is forced in while no node runs. Its map is then the newest, and must not count against the newer dump."""
     c.empty_members()
     for n in range(1, 7):
         c.daemons['storage-%d' % n].kill()
-    assert 'Too few storage nodes answer' in c.tercet('meta', 'load', c.dir + '/dump', timeout=120).stdout
+    refused(c, 'no storage node responds', 'meta', 'load', c.dir + '/dump')
+    c.tercet('meta', 'load', c.dir + '/dump', '--placement=own', timeout=120)
     c.tercet('meta', 'dump', c.dir + '/wrong')
-    c.restore(c.dir + '/wrong')  # one leap more than the nodes have seen
+    c.empty_members()
+    c.tercet('meta', 'load', c.dir + '/wrong', '--placement=own', timeout=120)  # one leap more than the nodes have seen
     for n in 1, 2, 3:
         c.daemons['storage-%d' % n].start()
     stores_follow(c)
     c.empty_members()
     for n in 4, 5, 6:
         c.daemons['storage-%d' % n].start()
-    refused(c, 'follow a state that was restored before, and has no node', 'meta', 'load', c.dir + '/newer')
+    refused(c, 'from an earlier restore, which does not include node', 'meta', 'load', c.dir + '/newer')
     c.tercet('meta', 'load', c.dir + '/newer', '--placement=own', timeout=120)
     all_there(c, m)
 
@@ -152,6 +154,10 @@ def data_has_moved() -> None:
         for i in range(40):
             put('%s/f%d' % (m.path, i), str(i) * 5000)
         m.umount()
+        for n in 1, 2, 3:  # A write needs only two replicas. The third catches up when its node restarts, or at the next comparison.
+            c.daemons['storage-%d' % n].kill()
+            c.daemons['storage-%d' % n].start()
+        wait_until('every chunk has three replicas', lambda: [s['chunks'] for s in leader(c)['stores']] == [40] * 3, 120, 0.5)
         c.tercet('meta', 'dump', c.dir + '/dump')
         write(c.conf, whole)
         c.daemons.update(late)
@@ -164,7 +170,7 @@ def data_has_moved() -> None:
         away = [c.daemons['storage-%d' % n] for n in range(2, 7)]
         for d in away:
             d.kill()
-        refused(c, 'too few answer to tell where the data is now; nothing was changed', 'meta', 'load', c.dir + '/dump')
+        refused(c, 'too few of them respond to locate the data; nothing was changed', 'meta', 'load', c.dir + '/dump')
         for d in away:
             d.start()
         wait_until('enough answer', lambda: c.tercet('meta', 'load', c.dir + '/dump', timeout=120), 120, 0.5)
@@ -187,7 +193,7 @@ def put_back() -> None:
         shutil.rmtree(c.data('meta-1'))
         os.rename(c.dir + '/copy', c.data('meta-1'))
         c.daemons['meta-1'].start()
-        wait_until('status says so', lambda: any('its state is an old one' in p['what'] for p in c.problems()), 60)
+        wait_until('status says so', lambda: any('the metadata is out of date' in p['what'] for p in c.problems()), 60)
         c.tercet('meta', 'dump', c.dir + '/dump')
         c.restore(c.dir + '/dump')
         goes_on(c, given)

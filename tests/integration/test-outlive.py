@@ -249,16 +249,16 @@ def upgraded(c):
     with open(m.path + '/used', 'w+') as f:
         f.write('before')
         install(data.replace(version.encode() + b'\0', newer.encode() + b'\0'))
-        assert 'version %s; it was version %s' % (newer, version) in upgrade(m.path, 0)
+        assert 'version %s (previously %s' % (newer, version) in upgrade(m.path, 0)
         f.write(', after')
         f.flush()
         for content in b'#!/bin/sh\nexit 3\n', b'nothing that runs':
             install(content)
-            assert 'cannot go on with this mount' in upgrade(m.path, 1)
+            assert 'cannot take over this mount' in upgrade(m.path, 1)
         f.seek(0)
         assert f.read() == 'before, after'
     m.umount()
-    assert 'no Tercet filesystem is mounted here' in upgrade(c.dir, 1)
+    assert 'is not a Tercet mount point' in upgrade(c.dir, 1)
 
 
 def main():

@@ -19,7 +19,7 @@ exec chroot "$1/root" bash -euc "$2" bash
 
 
 def run(*args, **kw):
-    p = subprocess.run(args, capture_output=True, text=True, timeout=120, **kw)
+    p = subprocess.run(args, capture_output=True, text=True, timeout=300, **kw)
     assert p.returncode == 0, '%s: %s' % (' '.join(args), p.stdout[-2000:] + p.stderr[-2000:])
     return p.stdout
 
@@ -44,7 +44,7 @@ def make_packages(work):
 
 
 def test_packages(work):
-    assert len(make_packages(work)) == 2
+    assert len(make_packages(work)) == 4
     root = work + '/machine'
     os.mkdir(root)
     said = run('unshare', '--mount', 'bash', '-c', WITHIN, 'bash', root, '''
@@ -52,6 +52,9 @@ def test_packages(work):
         tercet --version
         test -d /var/lib/tercet -a -d /etc/tercet -a -x /usr/sbin/mount.tercet
         id tercet-gateway
+        test -e /usr/share/man/man3/libtercet.3.gz -a -e /usr/lib/*/pkgconfig/tercet.pc
+        cc /usr/share/doc/libtercet-dev/examples/tercet-put.c -o /run/tercet-put -ltercet
+        /run/tercet-put / bogus file 2>&1 | grep 'invalid option'
         ! ls /etc/systemd/system/*.wants | grep tercet
         tercet-meta --check-config --config=/usr/share/doc/tercet/examples/tercet.conf
         echo kept >/var/lib/tercet/data; cp /usr/share/doc/tercet/examples/tercet.conf /etc/tercet/
@@ -61,7 +64,7 @@ def test_packages(work):
         dpkg --no-triggers -P tercet-gateway tercet
         test ! -e /etc/tercet -a ! -e /usr/sbin/tercet-meta -a ! -e /var/log/tercet
         cat /var/lib/tercet/data''' % (work, work))
-    assert said.endswith('/var/lib/tercet is not empty and stays.\nkept\n'), said
+    assert said.endswith('/var/lib/tercet is not empty, so it was not deleted.\nkept\n'), said
 
 
 def test_removal_policy(work):
@@ -91,7 +94,7 @@ def test_image(work):
 
 def test_units():
     """Whatever a unit starts has a key in its memory: no core of it lies about."""
-    units = glob.glob(SOURCE + '/tools/systemd/*.service')
+    units = glob.glob(SOURCE + '/packaging/systemd/*.service')
     assert units
     for unit in units:
         with open(unit) as f:
@@ -102,7 +105,7 @@ def main():
     test_units()
     for conf in glob.glob(SOURCE + '/packaging/**/tercet.conf', recursive=True):
         said = run(program('tercet-meta'), '--check-config', '--key=none', '--config=' + conf)
-        assert re.search(': good: .* 3 metadata members, 3 storage nodes', said), said
+        assert re.search(' is valid: .* 3 metadata servers, 3 storage nodes', said), said
     need_root('installing packages and images')
     work = tempfile.mkdtemp(prefix='tercet-package-')
     try:

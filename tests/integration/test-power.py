@@ -15,8 +15,9 @@ from cluster import need_fuse, wait_until
 from history import Wrong, crew
 from powerfs import DiskCluster
 
-BAD = ('without a vote', 'damaged', 'does not match', 'does not reach', 'do not meet', 'two contents', 'cannot be opened',
-       'cannot be read', 'is missing', 'no identity', 'no longer holds')
+BAD = ('non-voter', 'damaged', 'corrupt', 'quarantine', 'checksum mismatch', 'does not match', 'lacks records', 'different data',
+       'cannot open the chunk store', 'cannot read blocks', 'cannot read all of the index', 'cannot read the index',
+       'cannot read the identity', 'is missing', 'no identity', 'no longer holds')
 KINDS = ('plain', 'some', 'twice', 'emptied', 'plain', 'killed')
 PATIENCE = 60 # seconds until a cluster that does not come back is given up
 

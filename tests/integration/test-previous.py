@@ -36,13 +36,18 @@ def same(want: dict, got: dict) -> None:
         assert want[part] and want[part] == got[part], (part, want[part], got[part])
 
 
+def lasting(view: dict) -> dict:
+    """The trash names the deleting client only while its session lasts, and the stored sessions expire while the test runs."""
+    return {**view, 'trash': {**view['trash'], 'removed': [{**entry, 'by': None} for entry in view['trash']['removed']]}}
+
+
 def data() -> None:
     with Stored() as c:
         seen = c.expected['seen']
         for _ in range(2):  # the second time, today's programs have written to the directories
             m = c.start(format=False).mount()
             for name in seen:
-                same(seen[name], observe(c, BUILD, m.path + '/' + name))
+                same(lasting(seen[name]), lasting(observe(c, BUILD, m.path + '/' + name)))
             m.umount()
             for d in c.daemons.values():
                 d.stop()
@@ -54,7 +59,7 @@ def data() -> None:
         c.restore(c.data('dump'))
         m.mount()
         want = {part: value for part, value in seen['checkpointed'].items() if not part.startswith('snapshot')}  # a dump has none
-        same(want, observe(c, BUILD, m.path + '/checkpointed'))
+        same(lasting(want), lasting(observe(c, BUILD, m.path + '/checkpointed')))
         m.umount()
         print('ok: its dump')
 
@@ -78,9 +83,9 @@ def shows_builds(c: Cluster, upgraded: set[str]) -> None:
         docs = {'meta-%d' % m['id']: m for m in members} | {'storage-%d' % s['node']: s for m in members for s in m.get('stores', [])}
         return {name: (doc.get('version'), doc.get('build_commit')) for name, doc in docs.items()}
     build = own_build()
-    want = {name: build if name in upgraded else ('0.1.0', None) for name in c.daemons}
+    want = {name: build if name in upgraded else ('0.1.0', PREVIOUS) for name in c.daemons}
     wait_until('the versions %s' % want, lambda: shown() == want)
-    wait_until('the versions as text', lambda: c.tercet('status', check=False).stdout.count('version %s (%s)\n' % build) == len(upgraded))
+    wait_until('the versions as text', lambda: c.tercet('status', check=False).stdout.count(' %s (%s)\n' % build) == len(upgraded))
 
 
 def lead(c: Cluster, name: str) -> None:
@@ -101,7 +106,7 @@ def upgrade_mount(c: Cluster, old: Mount, other: Mount) -> None:
         shutil.copy(program('tercet-fuse'), installed + '.new')
         os.rename(installed + '.new', installed)
         said = subprocess.check_output([program('tercet'), 'mount', '--upgrade', old.path], text=True, timeout=120)
-        assert 'version %s (commit %s); it was version 0.1.0.' % own_build() in said, said
+        assert 'version %s (commit %s) (previously 0.1.0).' % own_build() in said, said
         unsaved.write(b', after')
         assert os.pread(rival.fileno(), 100, 0) == b'before, after'
         assert os.pread(deleted.fileno(), 100, 0) == b'nameless'

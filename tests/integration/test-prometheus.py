@@ -4,7 +4,7 @@
 storage node is stopped."""
 import json, os, re, shutil, sys, urllib.error, urllib.parse, urllib.request
 
-from cluster import Cluster, Daemon, Writer, free_ports, need_fuse, skip, wait_until
+from cluster import Cluster, Daemon, Writer, free_ports, have_root, need_fuse, skip, wait_until
 from gateway import Gateway
 
 SOURCE = os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..')
@@ -67,6 +67,12 @@ def main():
         p.start()
         c.wait_healthy()
         mount = c.mount()
+        expected = queries() + rule_metrics()
+        if have_root('the metrics of a mirror'):  # The cluster knows a mirror only by its snapshot.
+            os.mkdir(mount.path + '/home')
+            os.mkdir(mount.path + '/home/.snapshots/mirror.home.3600.added')
+        else:
+            expected.remove('tercet_mirror_late')
         writer = Writer(mount.path, 0.02)
         writer.start()
 
@@ -74,7 +80,7 @@ def main():
             if writer.n:
                 with open(mount.path + '/w0') as f:
                     f.read()
-            return [q for q in queries() + rule_metrics() if not (p.ask('query', query=q) or {}).get('result')]
+            return [q for q in expected if not (p.ask('query', query=q) or {}).get('result')]
         try:
             wait_until('data for each query', lambda: not without(), 40, 0.5)
         except TimeoutError:

@@ -7,10 +7,10 @@
 2. A metadata member, a storage node and a mount of the released version in one cluster with today's: both mounts see what
    the other one writes, through the loss of each metadata member. Then one daemon after the other is upgraded under a
    program that must never see an error.
-3. Commands say what the released ones say of the same cluster, and end with the same status.
-4. Keys, which the released version does not know: the table in docs/SECURITY.md.
+3. Commands print the JSON that the released ones print for the same cluster, and end with the same status.
+4. Keys, which the released version does not know: see docs/guide/upgrading.md.
 """
-import json, os, re, stat, subprocess
+import json, os, stat, subprocess
 
 from cluster import Cluster, Mount, Writer, need_fuse, program, read, wait_until, write
 from keys import add, key_file, listed, no_mount, refused
@@ -62,7 +62,7 @@ def opens_whole() -> None:
         dump = c.data('dump')
         with Cluster(metas=1, storages=3, keys=False) as n:
             n.start(format=False)
-            n.tercet('meta', 'load', dump)
+            n.tercet('meta', 'load', dump, '--placement=own')  # These storage nodes are new.
             m = n.mount()
             assert json.loads(n.tercet('names', '--json').stdout) == {'names': 'synced'}
             names = {os.path.relpath(os.path.join(d, x), m.path) for d, dirs, fs in os.walk(m.path) for x in dirs + fs}
@@ -112,14 +112,28 @@ def beside_todays(build: str) -> None:
         print('ok: programs of two versions in one cluster, and an upgrade')
 
 
-CHANGES = re.compile(r'\d+\.\d s ago|\(\d+ ms\)|"micros": \d+|entry \d+|"index": \d+|\d\d:\d\d:\d\d|"verified": \d+')
+# Text for people may be reworded, and the other values change by themselves.
+UNSTABLE_KEYS = {'text', 'what', 'refused', 'verified_text', 'verified', 'micros'}
 
 
-def words(c: Cluster, build: str, *args: str) -> tuple[int, list[str]]:
-    """Status and lines, without figures that change by themselves. Sorted: the released commands list servers in no order."""
+def answer(c: Cluster, build: str, *args: str) -> tuple[int, object]:
+    """The exit status, and the JSON document if there is one."""
     p = subprocess.run([os.path.join(build, 'tools', 'tercet'), '--config=' + c.conf, *args], stdin=subprocess.DEVNULL,
-                       stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=60)
-    return p.returncode, sorted(CHANGES.sub('#', p.stdout).replace(',\n', '\n').splitlines())
+                       capture_output=True, text=True, timeout=60)
+    return p.returncode, json.loads(p.stdout) if '--json' in args and p.stdout else None
+
+
+def keeps(old: object, new: object) -> bool:
+    """Whether a program that reads @old finds the same in @new. The released commands list servers in no particular order."""
+    if isinstance(old, dict) and isinstance(new, dict):
+        return all(k in new and (k in UNSTABLE_KEYS or keeps(v, new[k])) for k, v in old.items())
+    if isinstance(old, list) and isinstance(new, list):
+        return len(old) == len(new) and all(any(keeps(x, y) for y in new) for x in old)
+    return old == new
+
+
+def compatible(old: tuple[int, object], new: tuple[int, object]) -> bool:
+    return old[0] == new[0] and (old[1] is None or keeps(old[1], new[1]))
 
 
 def says_the_same(build: str) -> None:
@@ -142,9 +156,9 @@ def says_the_same(build: str) -> None:
                      ('scrub', 'node', '9')]
         today = os.path.dirname(os.path.dirname(program('tercet')))
         for command in commands:
-            wait_until(' '.join(command), lambda: words(c, build, *command) == words(c, today, *command), 20)
+            wait_until(' '.join(command), lambda: compatible(answer(c, build, *command), answer(c, today, *command)), 20)
         m.umount()
-        print('ok: %d commands say what the released ones say' % len(commands))
+        print('ok: %d commands keep the exit status and the JSON of the released ones' % len(commands))
 
 
 def and_keys(build: str) -> None:
@@ -157,7 +171,8 @@ def and_keys(build: str) -> None:
         with_programs_of(old, build)
         c.mounts.append(old)
         write(old.mount().path + '/f', 'before')
-        no_mount(c, 'is an older program that knows no keys', 'key=' + key_file(c, 'early', 'tercet-client 7.1 1 %sE\n' % (42 * 'A')))
+        no_mount(c, 'runs an older version that does not support keys',
+                 'key=' + key_file(c, 'early', 'tercet-client 7.1 1 %sE\n' % (42 * 'A')))
         c.tercet('key', 'new')
         for name in ('meta-1', 'storage-1'):
             c.daemons[name].kill()
@@ -165,7 +180,7 @@ def and_keys(build: str) -> None:
             c.daemons[name].start()
             c.wait_healthy()
             if name == 'meta-1':
-                refused(c, 'storage node 1 runs an older version that knows no keys', 'key', 'add', 'web1')
+                refused(c, 'storage node 1 runs an older version that does not support keys', 'key', 'add', 'web1')
         wait_until('all servers have the key', lambda: c.tercet('key', 'list') and not listed(c)['plain_servers'], 60, 0.5)
         new = c.mount('new', 'key=' + add(c, 'web1')[0])
         write(old.path + '/f', 'beside keys')

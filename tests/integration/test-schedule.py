@@ -45,14 +45,15 @@ def refused(code, words, *args, **kw):
 
 def words(d):
     """What is typed wrong changes nothing."""
-    for code, why, args in ((2, 'none of hourly', ['hurly=4']), (2, 'number', ['hourly=x']), (2, 'number', ['hourly=-1']),
+    for code, why, args in ((2, 'expected hourly', ['hurly=4']), (2, 'number', ['hourly=x']), (2, 'number', ['hourly=-1']),
                             (2, 'number', ['daily=5000']), (2, 'leave out', ['daily=0']), (2, 'twice', ['daily=1', 'daily=2']),
-                            (2, 'none of', ['off', 'daily=1']), (2, 'more', ['daily=4000', 'weekly=4000'])):
+                            (2, 'or just off', ['off', 'daily=1']), (2, 'more', ['daily=4000', 'weekly=4000'])):
         refused(code, why, 'schedule', d, *args)
-    assert 'no snapshots are made' in said('schedule', d)
+    assert 'has no snapshot schedule' in said('schedule', d)
     refused(1, 'No such file', 'schedule', d + '/not', 'daily=1')
-    refused(1, 'not on a mounted', 'schedule', '/', 'daily=1')
+    refused(1, 'not on a Tercet mount', 'schedule', '/', 'daily=1')
     refused(1, 'only its owner', 'schedule', d, 'daily=1', user=USER + 1)
+    assert 'keeping 7 daily, all weekly' in said('schedule', d, 'daily=7,weekly=all')
     said('schedule', d, 'monthly', user=USER)
     assert json.loads(said('schedule', d, '--json'))['monthly'] == 'all'
     said('schedule', d, 'off', user=USER)
@@ -133,7 +134,7 @@ def main():
         with open(d + '/f', 'w') as f:
             f.write('then')
         out = said('schedule', d, 'hourly=3', 'daily=2')
-        assert re.search(r'next at 20\d\d-\d\d-\d\d \d\d:00 UTC; keeps 3 hourly, 2 daily$', out.strip()), out
+        assert re.search(r'next snapshot at 20\d\d-\d\d-\d\d \d\d:\d\d:00 \S+; keeping 3 hourly, 2 daily$', out.strip()), out
         said('create', d, 'by hand')
         assert [s['name'] for s in listed()] == ['by hand']
         wait_until('the hour', lambda: remaining() > 3000 or remaining() < 1, 60, 0.05)

@@ -81,7 +81,7 @@ def running(c, tree, rnd):
     assert r['found'] == 0 and r['blocks_read'] >= 3 * 6 * 512, r
     elsewhere = c.tercet('scrub', c.dir, check=False)
     assert elsewhere.returncode == 1 and 'not on a Tercet mount' in elsewhere.stdout, elsewhere
-    assert c.tercet('clean').stdout == 'no damaged files are kept\n'
+    assert c.tercet('clean').stdout == 'There are no quarantined files.\n'
     print('ok: data flipped while running')
 
     ino = os.stat(tree.path + '/large0').st_ino
@@ -152,7 +152,7 @@ def damaged_store(c, m, tree, rnd, what):
     tree.check()
     wait_until('filled again', lambda: not [p for p in c.problems() if p['severity'] != 'info'], 90, 0.3)
     assert d.alive()
-    assert [p for p in c.problems() if 'aside' in p['what'] and 'node 1' in p['what']], c.problems()
+    assert [p for p in c.problems() if 'quarantined' in p['what'] and 'node 1' in p['what']], c.problems()
     c.daemons['storage-2'].stop()
     m.umount()
     m.mount()

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""The secret of a running cluster, as docs/SECURITY.md has it: replaced after a theft, replaced without haste, made anew when all
+"""The secret of a running cluster, as docs/guide/security.md has it: replaced after a theft, replaced without haste, made anew when all
 copies are lost; and the first one of a cluster that was open to everybody. Programs look at their key file every 10 s, so this mostly
 waits: each part has a cluster and a thread of its own."""
 import os, re
@@ -9,13 +9,13 @@ from concurrent.futures import ThreadPoolExecutor
 from cluster import Cluster, Writer, need_fuse, read, wait_until, write
 from keys import add, key_file, listed, no_mount, refused
 
-WRONG = 'another cluster\'s, or its secret was replaced'
+WRONG = 'another cluster, or the cluster\'s secret was replaced'
 
 
 def taken_up(daemons, change):
     """Do @change, and wait until each has the file."""
     def count(d):
-        return read(d.log).count('the key file has changed and is used from now on')
+        return read(d.log).count('reloaded the key file')
     before = [count(d) for d in daemons]
     change()
     wait_until('the key file is taken up', lambda: all(count(d) > n for d, n in zip(daemons, before)), 60, 0.2)
@@ -77,23 +77,23 @@ def open_to_everybody():
     with Cluster(metas=1, keys=False) as c:
         afar = c.dir + '/afar.conf'  # it is refused before anybody is spoken to
         write(afar, read(c.conf) + '[storage.4]\nendpoint=tcp://192.0.2.1:7201\ndata=/nowhere\n')
-        refused(c, '"tercet key new" makes one; or say --plaintext. Nothing was changed', '--config=' + afar, 'format')
+        refused(c, 'Create a key with `tercet key new`, or add --plaintext', '--config=' + afar, 'format')
         c.format_options += ('--plaintext',)
         c.daemons['storage-2'].args.append('--key=none')
         m = c.start().mount('old', 'key=none')
         write(m.path + '/f', 'before')
-        assert any(p['severity'] == 'info' and 'whoever reaches the ports' in str(p) for p in c.problems()), c.problems()
-        no_mount(c, 'has no key: copy the cluster\'s there, or key=none goes on in plaintext',
+        assert any(p['severity'] == 'info' and 'authentication is disabled' in str(p) for p in c.problems()), c.problems()
+        no_mount(c, 'has no key; copy the cluster key to it, or use key=none to connect in plaintext',
                  'key=' + key_file(c, 'early', 'tercet-client 7.1 1 %sE\n' % (42 * 'A')))
         taken_up([d for d in c.daemons.values() if d.name != 'storage-2'], lambda: c.tercet('key', 'new'))
-        wait_until('one server without', lambda: listed(c)['plain_servers'] == 'storage node 2 (no key file there)', 60, 0.2)
+        wait_until('one server without', lambda: listed(c)['plain_servers'] == 'storage node 2 (it has no key file)', 60, 0.2)
         write(m.path + '/f', 'meanwhile')
-        without = r'n plaintext are storage node 2 \(no key file there\), (mount )?\S+/old\.'
-        assert re.search(r'Plaintext: everywhere\. I' + without, c.tercet('key', 'list').stdout)
+        without = r'onnected without a key: storage node 2 \(it has no key file\), (mount )?\S+/old\.'
+        assert re.search(r'Plaintext: everywhere\. C' + without, c.tercet('key', 'list').stdout)
         r = c.tercet('key', 'plaintext', 'never', check=False)
-        assert r.returncode == 1 and re.search('Refused: i' + without + ' --force cuts them off', r.stdout), r.stdout
+        assert r.returncode == 1 and re.search('refused: .*' + without + ' Use --force to disconnect them', r.stdout), r.stdout
         assert c.tercet('key', 'plaintext', 'never', '--force').stdout == 'Plaintext: never.\n'
-        no_mount(c, 'this cluster wants a key', 'key=none')
+        no_mount(c, 'this cluster requires a key', 'key=none')
         new = c.mount('new', 'key=' + add(c, 'web1')[0])
         assert read(new.path + '/f') == 'meanwhile'
         assert c.tercet('key', 'plaintext', 'everywhere').stdout == 'Plaintext: everywhere.\n'  # which takes it back
@@ -113,11 +113,11 @@ def restored():
         since = {read(add(c, 'since%d' % i)[0]).split()[-1] for i in range(30)}
         c.restore(c.dir + '/dump')
         assert not since & {read(add(c, 'after%d' % i)[0]).split()[-1] for i in range(5)}
-        refused(c, "this file of key web1 is newer than the cluster's list", '--key=' + lost, 'names')
+        refused(c, "the file for key web1 is newer than the cluster's key list", '--key=' + lost, 'names')
         new = add(c, 'web1', verb='renew')[0]
         c.tercet('key', 'renew', 'web1', '--finish')
         c.tercet('--key=' + new, 'names')
-        refused(c, 'key web1 was renewed, and this is the old one', '--key=' + lost, 'names')
+        refused(c, 'key web1 was renewed, and this is the old file', '--key=' + lost, 'names')
 
 
 def main():

@@ -45,9 +45,9 @@ def main():
             behind(c, always)
             synced(c, never)
         r = c.tercet('names', 'sometimes', check=False)
-        assert r.returncode == 2 and 'say behind, or synced' in r.stdout, r.stdout
+        assert r.returncode == 2 and 'expected behind (asynchronous metadata), synced' in r.stdout, r.stdout
         r = subprocess.run([program('tercet-fuse'), '-o', 'names=never', '--config=' + c.conf, m.path], stderr=subprocess.PIPE, text=True)
-        assert r.returncode == 2 and 'option names=never: say behind, synced, or cluster' in r.stderr, r.stderr
+        assert r.returncode == 2 and 'invalid option names=never: expected behind' in r.stderr, r.stderr
     return 0
 
 

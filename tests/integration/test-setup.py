@@ -31,32 +31,32 @@ def refused(lan):
     m1, m2, m3 = lan.machines[:3]
     m1.sh('timeout -s KILL 0.1 tercet init --plaintext /srv/disk1', 137)
     said = m1.sh('tercet init --plaintext /srv/disk1')
-    assert 'tercet join %s DIR' % m1.address in said and '2 more machines' in said, said
+    assert 'tercet join %s DIR' % m1.address in said and '2 more servers' in said, said
     assert m1.sh('tercet init --plaintext /srv/disk1') == said
-    assert 'in cluster "tercet" already' in m1.sh('tercet init /srv/disk2', 1)
+    assert 'already belongs to cluster tercet' in m1.sh('tercet init /srv/disk2', 1)
 
     join = 'tercet join m1 '
     m2.sh('ip addr add 10.203.0.2/24 dev eth0')
     slow = [(m2.start(join + '--address=10.203.0.2 /srv/disk1'), 'cannot reach tcp://10.203.0.2:7101'),
-            (m3.start('tercet join %s /srv/disk1' % m2.address), 'no metadata member runs on ' + m2.address)]
+            (m3.start('tercet join %s /srv/disk1' % m2.address), 'no metadata server is running on ' + m2.address)]
     m2.sh('touch /srv/disk2/letter')
-    assert "it has 'letter'" in m2.sh(join + '/srv/disk2', 1)
+    assert 'it contains letter' in m2.sh(join + '/srv/disk2', 1)
     assert 'No such file' in m2.sh(join + '/srv/disk3', 1)
-    assert 'which disk?' in m2.sh(join, 2)
-    assert "'/srv/disk1' is no host" in m2.sh('tercet join /srv/disk1 m1', 2)
-    assert 'm2 is this machine' in m2.sh('tercet mount m2 /mnt/x', 1)
-    assert 'one disk for each machine' in m1.sh(join + '/srv/disk2', 1)
-    assert 'is loopback' in m2.sh('tercet init --address=127.0.0.1 /srv/disk1', 1)
+    assert 'expected the mount point' in m2.sh(join, 2)
+    assert '/srv/disk1 is not a host name' in m2.sh('tercet join /srv/disk1 m1', 2)
+    assert 'm2 is this host' in m2.sh('tercet mount m2 /mnt/x', 1)
+    assert 'can add only one disk' in m1.sh(join + '/srv/disk2', 1)
+    assert 'is a loopback address' in m2.sh('tercet init --address=127.0.0.1 /srv/disk1', 1)
     if os.stat(lan.dir).st_dev == os.stat('/').st_dev:
         os.mkdir(lan.dir + '/empty')
-        assert 'is on the disk of /' in m2.sh(join + lan.dir + '/empty', 1)
+        assert 'is on the root filesystem' in m2.sh(join + lan.dir + '/empty', 1)
     for p, words in slow:
         said = p.communicate(timeout=60)[0]
         assert p.returncode == 1 and words in said, said
     m2.sh('ip addr del 10.203.0.2/24 dev eth0')
     other = m2.start("exec python3 -c 'import socket; s = socket.create_server((\"\", 7201)); print(flush=True); s.accept()'")
     other.stdout.readline()
-    assert 'cannot listen at tcp://%s:7201' % m2.address in m2.sh(join + '/srv/disk1', 1)
+    assert 'cannot listen on tcp://%s:7201' % m2.address in m2.sh(join + '/srv/disk1', 1)
     m2.sh('kill $(ss -Hltnp "sport = 7201" | sed "s/.*pid=//; s/,.*//")')
     other.communicate(timeout=20)
     assert '[storage.2]' in m2.sh(join + '--dry-run /srv/disk1')
@@ -88,11 +88,11 @@ def undone(lan):
     """A cluster that was made by mistake ends with its only machine, which can join another."""
     m4 = lan.machines[3]
     m4.sh('tercet init --plaintext /srv/disk1')
-    assert 'of another cluster than m1' in m4.sh('tercet join m1 /srv/disk2', 1)
-    assert 'which is no more' in m4.sh('tercet leave')
-    assert 'has what a storage node kept' in m4.sh('tercet join m1 /srv/disk1', 1)
+    assert 'a different cluster than m1' in m4.sh('tercet join m1 /srv/disk2', 1)
+    assert 'which no longer exists' in m4.sh('tercet leave')
+    assert 'may be the last replica' in m4.sh('tercet join m1 /srv/disk1', 1)
     m4.sh('rm -r /srv/disk1/*')
-    assert 'in no cluster' in m4.sh('tercet leave', 1)
+    assert 'not a server of any cluster' in m4.sh('tercet leave', 1)
 
 
 def together(lan):
@@ -108,13 +108,13 @@ def together(lan):
     assert p.returncode == 0, said
     assert 'The cluster is ready' in said, said  # whichever ends last says so: the other may have missed a machine
     assert 'The cluster is ready' in m3.sh(join)
-    assert 'metadata on 3 machines' in m2.sh(join)
+    assert 'and 3 metadata servers' in m2.sh(join)
     wait_until('m1 knows the others', lambda: m1.sh('grep -c "^.meta" /etc/tercet/tercet.conf') == '3\n')
     calls = m2.sh('cat /run/systemctl')
     assert '--quiet enable --now tercet-storage@' in calls and '--quiet enable --now tercet-meta@' in calls, calls
-    assert 'needs --no-systemd' in m2.sh(join + ' --config=/etc/other.conf', 2)
+    assert 'requires --no-systemd' in m2.sh(join + ' --config=/etc/other.conf', 2)
     said = c1.sh('tercet mount m1 /mnt/office')
-    assert '/mnt/office is mounted' in said, said
+    assert 'Mounted /mnt/office.' in said, said
     fstab = c1.sh('cat /etc/fstab')
     assert all(m.address in fstab for m in (m1, m2, m3)) and fstab.count('\n') == 1, fstab
     c1.sh('tercet mount %s /mnt/office; umount /mnt/office; mount /mnt/office; echo text > /mnt/office/file' % m2.address)
@@ -128,7 +128,7 @@ def leader_dies(lan):
     time.sleep(0.1)
     m1.sh('kill -9 $(cat /var/lib/tercet/run/meta-1.pid)')
     said = p.communicate(timeout=60)[0]
-    assert p.returncode == 0 and '/srv/disk2' in said, said
+    assert p.returncode == 0 and '/srv/disk2' in said and '7201, 7202' in said, said
     assert 'The cluster is ready' in m1.sh('tercet join %s' % m2.address)
     assert c1.sh('cat /mnt/office/file') == 'text\n'
 
@@ -141,7 +141,7 @@ def unmounted(lan):
     wait_until('the daemon ended', lambda: not m3.sh('ss -Hltn "sport = 7201"'))
     m3.sh('umount /srv/disk1')
     said = m3.sh(join, 1)
-    assert 'is its disk mounted?' in said, said
+    assert 'its disk is mounted' in said, said
     m3.sh('mount --bind /run/disk1 /srv/disk1')
     m3.sh(join)
     assert c1.sh('cat /mnt/office/file') == 'text\n'
@@ -152,7 +152,7 @@ def power_cut(lan):
     m1, m2, m3, m4, c1 = lan.machines
     for m in (m1, m2, m3, m4):
         m.sh('kill -9 $(cat /var/lib/tercet/run/*.pid /run/tercet-*@? 2>/dev/null); rm -f /run/tercet-*')
-    assert 'They wait for other machines' in m1.sh('tercet init /srv/disk1')
+    assert 'waiting for a quorum' in m1.sh('tercet init /srv/disk1')
     for m in (m2, m3, m4):
         m.sh('tercet join %s /srv/disk1' % m1.address)
     assert c1.sh('cat /mnt/office/file') == 'text\n'
@@ -164,9 +164,9 @@ def leaves(lan):
     said = m1.sh('tercet leave')
     assert 'has left the cluster' in said and 'tercet join ' in said, said
     assert not m1.sh('ls /var/lib/tercet/run/*.pid 2>/dev/null; true') and not m1.sh('ls /etc/tercet/tercet.conf 2>/dev/null; true')
-    assert 'metadata on 3 machines' in m4.sh('tercet join %s' % m2.address)
+    assert 'and 3 metadata servers' in m4.sh('tercet join %s' % m2.address)
     m3.sh('tercet join %s' % m2.address)
-    assert 'Let another one join first' in m4.sh('tercet leave', 1)
+    assert 'Join another server first' in m4.sh('tercet leave', 1)
     assert c1.sh('cat /mnt/office/file; tercet umount /mnt/office') == 'text\n'
 
 
@@ -182,7 +182,7 @@ def type_key(m, command, key, wrong, why):
             except OSError:  # it has ended
                 break
             said += more.decode()
-            if answers and said.count('not shown here') == 3 - len(answers):
+            if answers and said.count('input is hidden') == 3 - len(answers):
                 os.write(ours, answers.pop(0).splitlines()[-1].encode() + b'\n')
     os.close(ours)
     assert p.returncode == 0 and why in said, said
@@ -193,24 +193,24 @@ def with_keys(lan):
     """Without --plaintext there are keys: the servers' is copied or typed, and a client gets its own."""
     m1, m2, m3, c1 = lan.machines
     said = m1.sh('tercet init /srv/disk1')
-    assert 'scp -p %s:/etc/tercet/key /etc/tercet/' % m1.address in said and 'Whoever reaches' not in said, said
+    assert 'scp -p %s:/etc/tercet/key /etc/tercet/' % m1.address in said and 'Authentication is disabled' not in said, said
     said = m2.sh('tercet join m1 /srv/disk1', 1)
-    assert 'm1 wants the key of its servers, and /etc/tercet/key is none' in said, said
+    assert 'joining m1 requires the cluster key, and /etc/tercet/key is missing' in said, said
     m2.take_key(m1.sh('tercet key add m2 2>/dev/null'))
     for verb in 'join m1', 'init':
-        assert '/etc/tercet/key is the client key m2' in m2.sh('tercet %s /srv/disk1' % verb, 1)
+        assert '/etc/tercet/key holds the client key m2' in m2.sh('tercet %s /srv/disk1' % verb, 1)
     m2.sh('test ! -e /etc/tercet/tercet.conf')
     m2.take_key(m1.sh('cat /etc/tercet/key'))
     m2.sh('tercet join m1 /srv/disk1')
     secret = m1.sh('cat /etc/tercet/key')
-    said = type_key(m3, 'tercet join m1 /srv/disk1', secret, 'nonsense', 'what was typed:1: ')
+    said = type_key(m3, 'tercet join m1 /srv/disk1', secret, 'nonsense', 'the input:1: ')
     assert 'The cluster is ready' in said and 'tercet key add NAME | ssh NAME' in said, said
-    assert 'this cluster wants a key' in c1.sh('tercet mount m1 /mnt/office 2>&1', 1)
-    said = type_key(c1, 'tercet mount m1 /mnt/office', m1.sh('tercet key add c1 2>/dev/null'), secret, "that is the servers'")
-    assert '/mnt/office is mounted' in said, said
+    assert 'this cluster requires a key' in c1.sh('tercet mount m1 /mnt/office 2>&1', 1)
+    said = type_key(c1, 'tercet mount m1 /mnt/office', m1.sh('tercet key add c1 2>/dev/null'), secret, 'That is the cluster key')
+    assert 'Mounted /mnt/office.' in said, said
     c1.sh('echo text >/mnt/office/file')
     said = c1.sh('exec 3</mnt/office/file; tercet mount --upgrade --all; cat <&3')
-    assert said.count('/mnt/office is served by version') == 1 and said.endswith('text\n'), said
+    assert said.count('/mnt/office is now served by version') == 1 and said.endswith('text\n'), said
     c1.sh('tercet umount /mnt/office')
     c1.take_key(m1.sh('tercet key add lab --dir=/lab 2>/dev/null'))
     c1.sh('mv /etc/tercet/key /etc/tercet/lab.key')

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""A key for one directory (docs/SECURITY.md): its mount shows that directory and nothing else; between it and the rest names go as
+"""A key for one directory (docs/guide/security.md): its mount shows that directory and nothing else; between it and the rest names go as
 between filesystems; a client that lies gets no further."""
 import errno, fcntl, json, os, shutil, subprocess, sys, time
 
@@ -11,7 +11,8 @@ SCRATCH_S = 1.5  # what was there for less than a second need not be kept
 FOR_ALL = {'KEEPALIVE', 'MAP_GET', 'FATE', 'WHO_LEADS', 'SESSION_CLOSE'}
 READS = FOR_ALL | {'STATFS', 'LEASE_LIST', 'LOOKUP', 'GETATTR', 'READDIR', 'READLINK', 'GETXATTR', 'LISTXATTR',
                    'LEASE_GET_READ', 'LEASE_RELEASE', 'RECALL_ACK', 'TRASH_LIST', 'SNAPSHOT_LIST', 'LOCK_LOOK',
-                   'LOCK', 'LOCK_END', 'READ', 'CHUNK_SEEK', 'STATUS', 'STORE_STATUS', 'SCRUB', 'USAGE'}
+                   'LOCK', 'LOCK_END', 'READ', 'CHUNK_SEEK', 'STATUS', 'STORE_STATUS', 'SCRUB', 'USAGE', 'SNAPSHOT_SURVEY',
+                   'SNAPSHOT_DIFF'}
 
 
 def add(c, name, *options):
@@ -82,7 +83,7 @@ def trash_and_clones(c, all_, web1):
         assert 'copied' in c.tercet('clone', all_ + a, all_ + b).stdout and read(all_ + b) == read(all_ + a)
     os.mkdir(all_ + '/tree')
     for a, b in (('/tree', '/home/web1/x'), ('/home/web1', '/x')):
-        refused(c, 'keys of its own', 'clone', all_ + a, all_ + b)
+        refused(c, 'its own keys', 'clone', all_ + a, all_ + b)
     time.sleep(SCRATCH_S)
     os.unlink(all_ + '/far')
     os.unlink(web1 + '/removed')
@@ -151,22 +152,22 @@ def main():
     with Cluster() as c:
         c.start()
         whole = c.mount('all').path
-        refused(c, 'there is no directory /home in the cluster', 'key', 'add', 'web1', '--dir=/home/web1')
+        refused(c, 'directory /home does not exist in the cluster', 'key', 'add', 'web1', '--dir=/home/web1')
         os.mkdir(whole + '/home')
-        refused(c, '/home is part of the whole tree', 'key', 'add', 'web1', '--dir=/home')
-        refused(c, 'say a directory of the cluster', 'key', 'add', 'web1', '--dir=home')
-        refused(c, 'say --admin or --dir', 'key', 'add', 'web1', '--dir=/home/web1', '--admin')
+        refused(c, '/home is an ordinary directory', 'key', 'add', 'web1', '--dir=/home')
+        refused(c, 'expected an absolute path', 'key', 'add', 'web1', '--dir=home')
+        refused(c, 'cannot be combined', 'key', 'add', 'web1', '--dir=/home/web1', '--admin')
         key, said = add(c, 'web1', '--dir=/home/web1/')
-        assert said == 'web1 may read and write /home/web1. Snapshots leave this directory out.', said
+        assert said == 'Key web1 may read and write /home/web1. This directory is excluded from snapshots.', said
         add(c, 'web2', '--dir=/home/web2')
-        refused(c, 'is in a directory with keys of its own', 'key', 'add', 'x', '--dir=/home/web1/x')
+        refused(c, 'inside a directory that already has its own keys', 'key', 'add', 'x', '--dir=/home/web1/x')
         m = c.mount('web1', options='key=' + key)
         inside(m.path)
         assert ' in 2 files' in wait_until('its usage', lambda: (s := c.tercet('--key=' + key, 'usage', m.path).stdout).count(' in ') and s)
         for verb in (('verify', m.path + '/g'), ('node', 'list'), ('names',), ('names', 'behind'), ('meta', 'dump', c.dir + '/x'),
                      ('format',)):
             said = c.tercet('--key=' + key, *verb, check=False).stdout
-            assert 'may not do that' in said and 'lead' not in said and 'does not answer' not in said, said
+            assert 'is not authorized' in said and 'lead' not in said and 'respond' not in said, said
         behind = c.mount('behind', options='names=behind,key=%s' % key)
         os.mkdir(behind.path + '/dir')
         inside(behind.path + '/dir')
@@ -174,7 +175,7 @@ def main():
         shutil.rmtree(behind.path + '/dir')
         behind.umount()
         reader, said = add(c, 'reader', '--dir=/home/web1', '--read-only')
-        assert said == 'reader may read /home/web1. Snapshots leave this directory out.', said
+        assert said == 'Key reader may read /home/web1. This directory is excluded from snapshots.', said
         r = c.mount('reader', options='key=' + reader)
         assert read(r.path + '/g') == 'te'
         fails(errno.EROFS, write, r.path + '/g', 'x')
@@ -182,7 +183,7 @@ def main():
         c.tercet('snapshot', 'create', whole + '/home', 'now')
         assert os.listdir(whole + '/home/.snapshots/now') == []
         for verb in ('create', m.path, 'x'), ('create', whole + '/home/web1', 'x'), ('schedule', whole + '/home/web1', 'daily'):
-            refused(c, 'is in a directory with keys of its own, which snapshots leave out', 'snapshot', *verb)
+            refused(c, 'has its own keys; such directories are excluded from snapshots', 'snapshot', *verb)
         listed = {k['name']: k['dir'] for k in json.loads(c.tercet('key', 'list', '--json').stdout)['keys']}
         assert listed == {'web1': '/home/web1', 'web2': '/home/web2', 'reader': '/home/web1'}, listed
         trash_and_clones(c, whole, m.path)
@@ -192,7 +193,7 @@ def main():
         for path in '/home/web2', '/nothing':  # alike, or it would tell which names there are
             r = subprocess.run([program('tercet-fuse'), '-o', 'key=' + key, '%s:%s' % (ends(c)[0].removeprefix('tcp://'), path),
                                 c.dir + '/reader'], capture_output=True, text=True, timeout=60)
-            assert r.returncode == 1 and r.stderr.endswith("directory '%s' of the cluster: no such file or directory\n" % path), r
+            assert r.returncode == 1 and r.stderr.endswith("directory '%s' in the cluster: no such file or directory\n" % path), r
         outside = os.stat(whole + '/home').st_ino
         for ino in 1, outside, os.stat(whole + '/home/web2').st_ino:
             heard = lies(c, key, ino)

@@ -3,7 +3,8 @@
 """Readers with long-lived descriptors race with a writer that changes the size of the file, on another mount and on the same one.
 
 The file never contains a zero byte, so a reader must never get one. While the file only grows, a read must also reach at least the
-size that was complete before it began.
+size that was complete before it began. The exception is a read that overlaps a truncate on its own mount: the kernel then zeroes
+the rest of the last page while the reader may be copying it, as it does on ext4.
 
     test-size-races.py [CHANGES]
 """
@@ -13,14 +14,16 @@ from cluster import Cluster, need_fuse, wait_until
 CHANGES = int(sys.argv[1]) if sys.argv[1:] else 150
 
 
-def read_on(path, state, seed):
-    """@state holds the size that every read must reach, and whether to stop."""
+def read_on(path, state, seed, same_mount):
+    """@state holds the size that every read must reach, whether to stop, and the numbers of truncates begun and completed."""
     rnd, fd = random.Random(seed), os.open(path, os.O_RDWR)  # a descriptor for writing always uses the page cache
     while not state[1]:
-        least = state[0]
+        least, completed = state[0], state[3]
         offset = rnd.choice((0, rnd.randrange(max(least, 20000))))
         length = rnd.choice((4096, 30000, 400000))
         data = os.pread(fd, length, offset)
+        if same_mount and state[2] != completed:
+            continue
         assert b'\0' not in data, 'zeros from %d on, in %d bytes at %d' % (offset + data.index(b'\0'), len(data), offset)
         assert len(data) == length or offset + len(data) >= least, 'the file ended at %d, not at %d' % (offset + len(data), least)
         os.sched_yield()
@@ -28,7 +31,9 @@ def read_on(path, state, seed):
 
 def truncate_and_extend(fd, rnd, size, state):
     new = rnd.randrange(size + 1)
+    state[2] += 1
     os.ftruncate(fd, new)
+    state[3] += 1
     return new + os.pwrite(fd, b'x' * rnd.choice((1, 3000, 300000)), new)
 
 
@@ -41,8 +46,9 @@ def race(near, far, change, kills=0):
     name = '/%s-%s-%d' % (change.__name__, os.path.basename(far.path), kills)
     print('race:', name[1:], flush=True)
     fd, rnd, size = os.open(far.path + name, os.O_WRONLY | os.O_CREAT), random.Random(1), 0
-    state = memoryview(mmap.mmap(-1, 16)).cast('Q')
-    readers = [multiprocessing.get_context('fork').Process(target=read_on, args=(near.path + name, state, k)) for k in range(2)]
+    state = memoryview(mmap.mmap(-1, 32)).cast('Q')
+    readers = [multiprocessing.get_context('fork').Process(target=read_on, args=(near.path + name, state, k, near is far))
+               for k in range(2)]
     try:
         for reader in readers:
             reader.start()

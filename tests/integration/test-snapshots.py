@@ -93,7 +93,7 @@ def removal(a, b, tercet):
     assert not os.path.exists(b + '/p/.snapshots/now')
     f.close()
     out = tercet('snapshot', 'remove', a + '/p', 'now', check=False)
-    assert "no snapshot 'now'" in out, out
+    assert 'no snapshot now' in out, out
 
 
 def main():

@@ -113,7 +113,7 @@ def dropped(a, b):
         writer = threading.Thread(target=os.pwrite, args=(here, b'new!' * 1024, 0))
         writer.start()
         wait_until('the page has the new bytes', lambda: os.pread(here, 4, 0) == b'new!')
-        mmap.mmap(appends, BLOCK, mmap.MAP_PRIVATE, mmap.PROT_READ).close()     # drops the file's pages (docs/FUSE.md 3.1)
+        mmap.mmap(appends, BLOCK, mmap.MAP_PRIVATE, mmap.PROT_READ).close()     # drops the file's pages (docs/internals/FUSE.md 3.1)
         reader = threading.Thread(target=os.pread, args=(here, 4, 0))
         reader.start()
         reader.join(0.3)        # it may wait for the write
@@ -238,7 +238,7 @@ def main():
                 contest((a.path, b.path), io, keep)
         for name in c.daemons:
             with open('%s/log/%s' % (c.dir, name), errors='replace') as f:
-                assert 'a recall is not acknowledged' not in f.read(), 'a recall waited for a page that waited for it'
+                assert 'a lease recall was not acknowledged' not in f.read(), 'a recall waited for a page that waited for it'
         killed(c, a)
         durable(a)
     return 0

@@ -8,7 +8,7 @@ import functools, os, re, shutil, subprocess, sys
 from cluster import SKIP, Cluster, free_ports, need_fuse, read, sh, wait_until
 from gateway import MIB, Gateway
 
-UNITS = os.path.join(os.path.dirname(os.path.abspath(__file__)), '../../tools/systemd')
+UNITS = os.path.join(os.path.dirname(os.path.abspath(__file__)), '../../packaging/systemd')
 # Settings that block calls whatever SystemCallFilter= allows; see systemd.exec(5).
 IMPLIED = {'ProtectClock': ['@clock'], 'PrivateDevices': ['@raw-io'], 'ProtectKernelModules': ['@module'], 'ProtectKernelLogs': ['syslog'],
            'ProtectHostname': ['sethostname', 'setdomainname']}

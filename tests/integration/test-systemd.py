@@ -34,11 +34,21 @@ def reboots(m1, m2, m3):
     m3.sh('sha256sum < /mnt/office/file | cmp - /root/sum')
 
 
+def mirrors(m1, m2, m3):
+    """The timer that `tercet mirror add` enables runs the mirror again and again."""
+    m3.sh('mkdir /mnt/office/home; tercet mirror add home /mnt/office/home /run/copy --every=2s --without=xattrs')
+    for name in 'first', 'second':
+        m3.sh('touch /mnt/office/home/' + name)
+        wait_until('the timer runs the mirror', lambda: name in m3.sh('ls /run/copy/tree'), 120, 1)
+    m3.sh('systemctl is-active tercet-mirror-verify@home.timer && systemctl start tercet-mirror-verify@home && tercet mirror remove home')
+    assert 'mirror' not in m3.sh('systemctl list-timers --no-legend; find /etc/systemd/system')
+
+
 def unmounted(m1, m2, m3):
     before = wait_until('all are up after the reboot', lambda: len(up := stores(m1)) == 3 and up, 60)  # two were enough to read
     m2.cut()
     m2.boot(disk=False)
-    wait_until('it asks for its disk', lambda: 'is its disk mounted?' in m1.sh('tercet status || true'), 60)
+    wait_until('it asks for its disk', lambda: 'its disk is mounted' in m1.sh('tercet status || true'), 60)
     m2.sh('mount --bind /run/disk1 /srv/disk1')
     wait_until('it goes on with it', lambda: stores(m1) == before, 60)
 
@@ -54,7 +64,7 @@ def only_a_person(m1, m2, m3):
 def main():
     need_fuse()
     with BootedLan(3) as lan:
-        for part in (makes, reboots, unmounted, only_a_person):
+        for part in (makes, reboots, mirrors, unmounted, only_a_person):
             part(*lan.machines)
             print('ok:', part.__name__, flush=True)
     return 0

@@ -111,7 +111,7 @@ def followed(c):
             kill_daemon()
             w.goes_on()
         add(c, 'web1', verb='renew')
-        wait_until('the new key is taken up', lambda: m.said('the key file has changed and is used'), 40, 0.2)
+        wait_until('the new key is taken up', lambda: m.said('reloaded the key file'), 40, 0.2)
         w.goes_on()
         w.end()
         m.umount()

@@ -70,12 +70,10 @@ def wrong_folder(c):
     os.mkdir(top + '/empty', 0o700)
     open(top + '/.keep', 'w').close()
     sh('sync -f %s' % m.path)
-    time.sleep(1.1)                         # else the last ones made count as never used
-    os.unlink(top + '/stdlib.h')            # on purpose
+    time.sleep(1.1)                         # an empty file is kept only if it is a second old
     os.utime(top, ns=(10**18, 10**18 + 5))
     before = describe(top)
     other = c.mount('other')
-    wait_until('a pause', lambda: time.time() > os.stat(top).st_ctime + 61, 90)    # so the one above is no part of what follows
     sh('rm -rf %s/include' % other.path)
     assert not os.path.exists(top)
     what = listed(m.path)['include']
@@ -86,7 +84,6 @@ def wrong_folder(c):
     for name in sorted(set(before[0]) | set(after[0])):
         assert after[0].get(name) == before[0].get(name), (name, str(before[0].get(name))[:300], str(after[0].get(name))[:300])
     assert os.path.exists(other.path + '/include/stdio.h')
-    trash('restore', top + '/stdlib.h')
     sh('cmp /usr/include/stdlib.h %s/stdlib.h' % top)
     other.umount()
     m.umount()
@@ -108,7 +105,7 @@ def names(m):
         f.write('g')
         f.flush()
         os.fsync(f.fileno())
-    refused('taken again', 'restore', d + '/f')
+    refused('already exists', 'restore', d + '/f')
     trash('restore', d + '/f', '--to=' + d + '/f.old')
     assert open(d + '/f.old').read() == 'state 1' and open(d + '/f').read() == 'state 2'
     oldest = [i for i in json.loads(trash('list', d, '--json').stdout)['removed'] if i['path'] == 'f']
@@ -116,7 +113,7 @@ def names(m):
     assert open(d + '/f.older').read() == 'state 0'
     time.sleep(1.1)
     shutil.rmtree(d + '/sub')
-    refused('sub was removed, too', 'restore', d + '/sub/deep/g')
+    refused('sub was deleted too', 'restore', d + '/sub/deep/g')
     trash('restore', d + '/sub/deep/g', '--to=' + d)
     assert open(d + '/g').read() == 'g'
     trash('restore', d + '/sub')
@@ -124,7 +121,7 @@ def names(m):
     refused('not in the trash', 'restore', d + '/never')
     assert trash('list', d, '--since=x', check=False).returncode == 2
     assert trash('burn', d, check=False).returncode == 2
-    refused('not on a mounted cluster', 'list', '/')
+    refused('is not on a Tercet mount', 'list', '/')
     print('ok: names that are taken, parents that are gone')
 
 
@@ -199,8 +196,7 @@ def dumped(c, m):
 def over_http(c, m):
     """The gateway lists and restores, and removes a directory whole."""
     g = Gateway(c)
-    g.start()
-    wait_until('gateway', lambda: g.alive() and g.ask('GET', '/health') == 200, 60)
+    g.start_healthy()
     assert g.put('/files/web/a/deep/f', b'x' * 5000) == 201 and g.put('/files/web/b', b'y') == 201
     time.sleep(1.1)  # what lived for less than a second may be gone for good
     assert g.ask('DELETE', '/files/web/a?recursive') == 204 and g.ask('DELETE', '/files/web/b') == 204
@@ -247,12 +243,31 @@ def full():
     """Small stores, on which the trash has taken most: three times their size is written and removed, and nobody hears of it."""
     data, size = os.urandom(4 << 20), 200
     with small_stores(size) as (_, m):
+        os.mkdir(m.path + '/docs')
+        for name in ('letter', 'docs/letter'):  # they are the oldest entries, and must outlast the churn
+            written(m.path + '/' + name, data[:4096])
+            os.unlink(m.path + '/' + name)
         for i in range(3 * size // 4):
             written('%s/f%d' % (m.path, i), data)
             os.unlink('%s/f%d' % (m.path, i))
         left = listed(m.path)
-        assert len(left) < size // 4, sorted(left)
+        assert len(left) < size // 4 and {'letter', 'docs/letter'} <= set(left), sorted(left)
     print('ok: %d MiB written to stores of %d, %d files are still to be had' % (3 * size, size, len(left)))
+
+
+def new_cluster():
+    """A mount that connected before the storage nodes did has a trash from the first file that it can write."""
+    with Cluster(metas=1, storages=3) as c:
+        c.daemons['meta-1'].start()
+        wait_until('format', c.formatted, 60, 0.2)
+        m = c.mount()
+        for i in 1, 2, 3:
+            c.daemons['storage-%d' % i].start()
+        for name in 'first', 'second':
+            written(m.path + '/' + name, b'text')
+            os.unlink(m.path + '/' + name)
+        assert set(listed(m.path)) == {'first', 'second'}, listed(m.path)
+    print('ok: the first files of a new cluster are kept')
 
 
 def nearly_full():
@@ -293,5 +308,6 @@ if __name__ == '__main__':
         wrong_folder(c)
         m = lasts(c, m)
         dumped(c, m)
+    new_cluster()
     full()
     nearly_full()

@@ -8,7 +8,7 @@ from cluster import Cluster, need_fuse, sh, skip_part, wait_until
 def followed(a, b):
     """What one mount appends and syncs, readers of another see whole and at once, however the two cross."""
     if tuple(int(n) for n in re.findall(r'\d+', os.uname().release)[:2]) < (6, 6):
-        skip_part('reading during appends by another mount requires Linux 6.6 (docs/FUSE.md 3.4)', machine=True)
+        skip_part('reading during appends by another mount requires Linux 6.6 (docs/internals/FUSE.md 3.4)', machine=True)
         return
     floor, wrong, over = [0], [], threading.Event()
     open(a + '/followed', 'w').close()

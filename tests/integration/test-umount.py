@@ -46,7 +46,7 @@ def main():
         a.mount()
         with open(a.path + '/one'):
             status, said = umount(a.path)
-            assert status == 1 and 'was not unmounted' in said and a.is_mounted(), said
+            assert status == 1 and 'cannot unmount' in said and a.is_mounted(), said
         copy = subprocess.Popen(['unshare', '-m', 'sleep', '300'])
         wait_until('a namespace', lambda: os.readlink('/proc/%d/ns/mnt' % copy.pid) != os.readlink('/proc/self/ns/mnt'))
         data = write(a.path + '/two')
@@ -66,7 +66,7 @@ def main():
             d.signal(signal.SIGSTOP)
         data = write(a.path + '/three')
         status, said = umount(a.path, '--timeout=1')
-        assert status == 1 and 'still writes' in said and not a.is_mounted(), (status, said)
+        assert status == 1 and 'still flushing' in said and not a.is_mounted(), (status, said)
         for d in stores:
             d.signal(signal.SIGCONT)
         assert a.proc.wait(60) == 0

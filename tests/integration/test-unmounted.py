@@ -35,7 +35,7 @@ def main():
             c.daemons[name].start()
         wait_until('all wait', lambda: len(waiting(c)) == 3, 60)
         for node, text in waiting(c).items():
-            assert 'starts with an empty directory ' + c.data('storage-%d' % node) in text and 'is its disk mounted?' in text, text
+            assert 'started with an empty data directory ' + c.data('storage-%d' % node) in text and 'its disk is mounted' in text, text
         r = c.tercet('node', 'replace', '1', check=False)
         assert r.returncode == 1 and 'keep the old disk' in r.stdout, r.stdout
         assert stores(c) == before
@@ -58,7 +58,7 @@ def main():
         c.daemons['storage-2'].kill()
         wait_until('it is down', lambda: [s for s in c.status_of(c.leader())['stores'] if s['node'] == 2 and s['state'] == 'down'], 30)
         r = c.tercet('node', 'replace', '2', check=False)
-        assert r.returncode == 1 and 'no empty directory of node 2 waits' in r.stdout, r.stdout
+        assert r.returncode == 1 and 'node 2 is not waiting with an empty data directory' in r.stdout, r.stdout
         shutil.rmtree(c.data('storage-2'))
         os.mkdir(c.data('storage-2'))
         c.daemons['storage-2'].start()

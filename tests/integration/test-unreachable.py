@@ -39,12 +39,12 @@ def main():
             os.fsync(f.fileno())
         for verb, status in (('explain', 0), ('locate', 1), ('verify', 1)):
             r = c.tercet(verb, path, check=False)
-            assert r.returncode == status and 'NO ANSWER from this machine' in r.stdout, (verb, r.returncode, r.stdout)
+            assert r.returncode == status and 'UNREACHABLE from this host' in r.stdout, (verb, r.returncode, r.stdout)
         v = json.loads(c.tercet('verify', '--json', path, check=False).stdout)
         assert v['unanswered'] == 3 and v['damaged'] == v['lost'] == 0, v
 
         wait_until('status says who cannot be reached', lambda: [p for p in c.problems()
-                                                                 if '1 mount cannot reach storage node 3' in p['what']], 60, 0.3)
+                                                                 if '1 client cannot reach storage node 3' in p['what']], 60, 0.3)
         m.umount()
 
         # Without a configuration the mount says who the members are.
@@ -56,8 +56,8 @@ def main():
             r = subprocess.run([program('tercet'), 'explain', path], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
                                timeout=60)
             assert r.returncode == 0 and 'inode' in r.stdout, r
-            r = subprocess.run([program('tercet'), 'status'], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=60)
-            assert r.returncode == 1 and '--servers=' in r.stdout, r
+            r = subprocess.run([program('tercet'), 'status', m.path], capture_output=True, text=True, timeout=60)
+            assert member in r.stdout, r
         m.umount()
         wall.close()
     print('ok: a storage node that nobody can reach is named')

@@ -62,12 +62,13 @@ def states(d):
     write(d + '/new', b'three')
     os.rename(d + '/new', f)
     v = versions(f)
-    assert [(x['where'], x['same']) for x in v] == [('now', 0), ('trash', 1), ('snapshot', 1)], v
-    assert [x['bytes'] for x in v] == [5, 11, 3] and v[2]['path'] == d + '/.snapshots/s2/thesis'
+    assert [(x['where'], x['same']) for x in v] == [('now', 0), ('trash', 0), ('snapshot', 0), ('snapshot', 1)], v
+    assert [x['bytes'] for x in v] == [5, 11, 11, 3] and v[3]['path'] == d + '/.snapshots/s2/thesis'
+    assert [x.get('snapshot') for x in v] == [None, None, 's3', 's2'], v
     out = run('versions', f).stdout
-    assert 'the file' in out and 'in the trash (and 1 older, the same)' in out, out
+    assert 'current file' in out and 'in the trash' in out and '/s2/thesis (and 1 older identical version)' in out, out
     time.sleep(1.1)
-    assert 'as of' in run('versions', f, '--restore', 's1').stdout
+    assert 'to its version of' in run('versions', f, '--restore', 's1').stdout
     assert all_of(f) == before, (all_of(f), before)
     v = versions(f)
     assert v[1]['where'] == 'trash' and v[1]['bytes'] == 5, v
@@ -82,10 +83,53 @@ def states(d):
     print('ok: states')
 
 
+def exactly_that_snapshot(d):
+    """Size and modification time prove nothing, and the name of a snapshot is never a time."""
+    f = d + '/lookalike'
+    snap(d, '2100-01-01')
+    write(f, b'good')
+    was = os.stat(f)
+    snap(d, 'good')
+    assert [(x['where'], x['snapshot']) for x in versions(f)] == [('now', 'good')]
+    write(f, b'evil', 'r+b')
+    os.utime(f, ns=(was.st_atime_ns, was.st_mtime_ns))
+    os.unlink(f)
+    assert [x['where'] for x in versions(f)] == ['trash', 'snapshot']
+    refused('does not contain this file', f, '--restore=2100-01-01')
+    run('versions', f, '--restore=good')
+    assert open(f, 'rb').read() == b'good'
+    print('ok: exactly that snapshot')
+
+
+def within_quota(c, d):
+    """Only the result has to fit, also when the quota is full or exceeded. A restore that does not fit changes nothing."""
+    q, size = d + '/quota', 600 << 10
+    f = q + '/f'
+    os.mkdir(q)
+    for name, data in (('large', b'l' * 2 * size), ('small', b's' * size)):
+        write(f, data)
+        snap(q, name)
+    before = all_of(f)
+    write(f, b'c' * (size + 1))
+    c.tercet('quota', 'set', q, '--bytes=%d' % size, '--files=1')
+    refused('quota', f, '--restore=large')
+    assert os.listdir(q) == ['f'] and open(f, 'rb').read() == b'c' * (size + 1)
+    run('versions', f, '--restore=small')
+    assert all_of(f) == before and os.listdir(q) == ['f']
+    replaced = versions(f)[1]
+    assert (replaced['where'], replaced['bytes']) == ('trash', size + 1), replaced
+    c.tercet('quota', 'set', q, '--bytes=%d' % (size + 1))
+    run('versions', f, '--restore=' + time.strftime('%Y-%m-%d %H:%M:%S', time.gmtime(replaced['when'])))
+    assert open(f, 'rb').read() == b'c' * (size + 1)
+    assert json.loads(c.tercet('--json', 'usage', q).stdout)[0]['bytes'] == size + 1
+    print('ok: within a quota')
+
+
 def interrupted(d):
-    """A restore that is ended in the middle leaves the file as it was, and nothing beside it."""
+    """A deleted file is restored under a temporary name. If that is ended in the middle, nothing is left."""
     f, gate = d + '/thesis', os.path.dirname(os.path.dirname(d)) + '/gate'
-    before, names = all_of(f), sorted(os.listdir(d))
+    os.rename(f, f + '.aside')
+    names = sorted(os.listdir(d))
     write(gate, b'')
     env = dict(os.environ, LD_PRELOAD=BUILD + '/tests/integration/libslow-sync.so', SLOW_SYNC=gate)
     with subprocess.Popen([program('tercet'), '--config=/dev/null', 'versions', f, '--restore', 's1'], env=env) as p:
@@ -94,7 +138,8 @@ def interrupted(d):
         finally:
             p.terminate()
     assert p.returncode == -signal.SIGTERM, p.returncode
-    assert sorted(os.listdir(d)) == names and all_of(f) == before
+    assert sorted(os.listdir(d)) == names and '.tercet-restore' not in run('trash', 'list', d).stdout
+    os.rename(f + '.aside', f)
     print('ok: interrupted')
 
 
@@ -114,7 +159,7 @@ def gone(d):
     with open(d + '/sub/holes', 'rb') as f:
         assert f.seek(0, os.SEEK_DATA) >= 29 << 20 and f.seek(0, os.SEEK_END) == (30 << 20) + 3
     shutil.rmtree(d + '/sub')
-    refused('its directory is not there', d + '/sub/f', '--restore', 's4')
+    refused('its directory does not exist', d + '/sub/f', '--restore', 's4')
     os.mkdir(d + '/sub')
     assert versions(d + '/sub/f')[0]['path'].endswith('/.snapshots/s4/sub/f')
     run('versions', d + '/sub/f', '--restore', 's4')
@@ -126,25 +171,27 @@ def refusals(d):
     f = d + '/thesis'
     refused('no such file', d + '/never')
     refused('is a directory', d)
-    refused('is no time', f, '--restore=whenever', code=2)
-    refused('nothing is kept of then', f, '--restore=1999-01-01')
-    refused('in a snapshot', d + '/.snapshots/s1/thesis')
-    refused('not on a mounted cluster', '/etc/passwd')
-    refused('one FILE', code=2)
+    refused('invalid time or snapshot name', f, '--restore=whenever', code=2)
+    refused('is in the future', f, '--restore=2400-01-01', code=2)
+    refused('no such date', f, '--restore=2026-02-30', code=2)
+    refused('no version is that old', f, '--restore=1999-01-01')
+    refused('inside a snapshot', d + '/.snapshots/s1/thesis')
+    refused('is not on a Tercet mount', '/etc/passwd')
+    refused('one file', code=2)
     os.chmod(d, 0o777)
     os.chmod(f, 0o644)
     snap(d, 's5')
     write(f, b'five')
     snap(d, 's6')
     old = all_of(f)
-    refused('Only root may give it back', f, '--restore=s5', user=USER + 1)
+    refused('only root can give it back', f, '--restore=s5', user=USER + 1)
     assert all_of(f) == old and not [n for n in os.listdir(d) if n.startswith('.tercet')]
     run('trash', 'keep', d, 'off')
     write(f, b'nowhere else')
     refused('would be lost', f, '--restore=s1')
     assert open(f, 'rb').read() == b'nowhere else'
     os.chown(f, USER, USER)
-    refused('Rename the file', f, '--restore=s1', user=USER)  # the directory is root's: he does not hear what is kept there
+    refused('would be lost', f, '--restore=s1', user=USER)
     assert open(f, 'rb').read() == b'nowhere else'
     os.rename(f, d + '/mine')
     run('versions', f, '--restore=s1', user=USER)
@@ -153,11 +200,15 @@ def refusals(d):
     print('ok: refusals')
 
 
-def by_http(g, d):
+def by_http(c, g, d):
     """The same for those who have no mount."""
     write(d + '/page one', b'old')
     os.setxattr(d + '/page one', 'user.note', b'x')
+    os.chmod(d + '/page one', 0o600)
+    os.chown(d + '/page one', USER, USER)
     snap(d, 'web 1')
+    snap(d, 'web 2')
+    before = all_of(d + '/page one')
     write(d + '/page one', b'newer', 'r+b')
     href = '/files/d/page%20one'
 
@@ -167,7 +218,7 @@ def by_http(g, d):
         return body
     v = json.loads(ask('GET', href + '?versions'))['versions']
     assert [(x['where'], x['size']) for x in v] == [('now', 5), ('snapshot', 3)], v
-    assert ask('GET', v[1]['href']) == b'old'
+    assert ask('GET', v[1]['href']) == b'old' and v[1]['snapshots'] == ['web 2', 'web 1'], v
     ask('POST', href + '?version=' + urllib.parse.quote('web 1'))
     assert open(d + '/page one', 'rb').read() == b'old' and os.getxattr(d + '/page one', 'user.note') == b'x'
     v = json.loads(ask('GET', href + '?versions'))['versions']
@@ -182,8 +233,29 @@ def by_http(g, d):
     assert open(d + '/page one', 'rb').read() == b'newer'
     os.unlink(d + '/page one')
     ask('POST', href + '?version=web%201')
-    assert open(d + '/page one', 'rb').read() == b'old'
+    assert all_of(d + '/page one') == before
     assert g.ask('POST', href + '?version=none') == 404 and g.ask('GET', '/files/d/never?versions') == 404
+    contents = {'empty': b'', 'large': os.urandom(9 << 20) + b'end', 'zeros': bytes(2 << 20) + b'data' + bytes(3 << 20)}
+    for name, data in contents.items():
+        write(d + '/' + name, data)
+    snap(d, 'contents')
+    for name, data in contents.items():
+        before = all_of(d + '/' + name)
+        write(d + '/' + name, b'changed')
+        ask('POST', '/files/d/%s?version=contents' % name)
+        assert open(d + '/' + name, 'rb').read() == data and all_of(d + '/' + name) == before, name
+    os.mkdir(d + '/tight')
+    write(d + '/tight/f', b'a' * (600 << 10))
+    write(d + '/tight/setuid', b'a')
+    os.chmod(d + '/tight/setuid', 0o4755)
+    snap(d, 'tight')
+    write(d + '/tight/f', b'b' * (600 << 10), 'r+b')
+    ask('POST', '/files/d/tight/setuid?version=tight')
+    assert os.stat(d + '/tight/setuid').st_mode & 0o7777 == 0o755
+    c.tercet('quota', 'set', d + '/tight', '--bytes=%d' % (700 << 10))
+    assert g.ask('POST', '/files/d/tight/f?version=tight', If_None_Match='*') == 412
+    assert g.ask('POST', '/files/d/tight/f?version=tight') == 204 and open(d + '/tight/f', 'rb').read() == b'a' * (600 << 10)
+    assert json.loads(c.tercet('--json', 'locate', d + '/tight/f').stdout)['chunks'][0].get('of_inode'), 'the data was copied'
     print('ok: through the gateway')
 
 
@@ -208,13 +280,14 @@ def main():
         d = m.path + '/d'
         os.mkdir(d)
         states(d)
+        exactly_that_snapshot(d)
+        within_quota(c, d)
         interrupted(d)
         gone(d)
         refusals(d)
         g = Gateway(c)
-        g.start()
-        wait_until('gateway', lambda: g.alive() and g.ask('GET', '/health') == 200, 60)
-        by_http(g, d)
+        g.start_healthy()
+        by_http(c, g, d)
         not_its_own(g, m.path)
         c.wait_healthy()
     print('ok')

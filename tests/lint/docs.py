@@ -13,7 +13,7 @@ import sys
 COLUMNS_MAX = 120  # of a line that can be wrapped: not of tables and code
 
 LINK = re.compile(r'\[([^][]*)\]\(([^()\s]+)\)')
-PAGE_NAMED = re.compile(r'\bdocs/[A-Z][A-Z_]+\.md\b')
+PAGE_NAMED = re.compile(r'\bdocs/[\w/-]+\.md\b')
 FILE_NAMED = re.compile(r'\b(?:src|tests|tools)/[\w./-]+\.(?:c|h|py)\b')
 
 
@@ -69,13 +69,14 @@ def check_names(path: str, lines: list[str], named: re.Pattern[str] = PAGE_NAMED
 
 
 def main() -> int:
-    pages = sys.argv[1:] or sorted(glob.glob('*.md') + glob.glob('docs/*.md') + glob.glob('tests/**/*.md', recursive=True))
+    pages = sys.argv[1:] or sorted(glob.glob('*.md') + glob.glob('docs/**/*.md', recursive=True) +
+                                   glob.glob('tests/**/*.md', recursive=True))
     bad = []
     for path in pages:
         lines = read(path)
         bad += check_form(path, lines) + check_links(path, lines) + check_names(path, lines) + check_names(path, lines, FILE_NAMED)
     if not sys.argv[1:]:
-        for top in ('src', 'tests', 'tools', 'docs/man'):
+        for top in ('src', 'tests', 'tools', 'bench', 'docs/man'):
             for base, _, names in os.walk(top):
                 for name in names:
                     if re.search(r'\.(c|h|py|[0-9])$|^[^.]+$', name):

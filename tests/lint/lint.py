@@ -3,30 +3,53 @@
 """Rules of the source that a compiler does not check: layers, determinism, form, spelling. TAP on stdout.
 
     lint.py SOURCE-ROOT RAFT-LIBRARY
+
+The client's library is taken from the same build directory.
 """
 import os, re, shutil, subprocess, sys
 
 root, raft_lib = sys.argv[1:3]
+client_lib = os.path.join(os.path.dirname(raft_lib), '../client/libtc_client.a')
 os.chdir(root)
 
 # What a directory of src may include. A lower one never includes a higher one.
 LAYERS = {
     'common': {'common'},
     'raft': {'raft', 'common'},
-    'meta': {'meta', 'raft', 'common'},
+    'namespace': {'namespace', 'common'},
+    'meta': {'meta', 'namespace', 'raft', 'common'},
     'storage': {'storage', 'common'},
-    'client': {'client', 'common'},
-    'fuse': {'fuse', 'client', 'common'},
-    'admin': {'admin', 'common'},
-    'gateway': {'gateway', 'admin', 'client', 'common'},
+    'client': {'client', 'namespace', 'common'},
+    'fuse': {'fuse', 'client', 'namespace', 'common'},
+    'lib': {'lib', 'client', 'namespace', 'common'},
+    'admin': {'admin', 'namespace', 'common'},
+    'gateway': {'gateway', 'admin', 'client', 'namespace', 'common'},
+    'cli': {'cli', 'admin', 'client', 'namespace', 'common'},
 }
+# The command also speaks to mounts, writes the gateway's users file, and works on the servers' directories.
+CLI_TOO = {'fuse/control.h', 'gateway/auth/session.h', 'meta/fsm/fsm.h', 'meta/fsm/fsm_recovery.h', 'meta/fsm/restore_plan.h',
+           'meta/replica/replica.h',
+           'storage/server/disk_info.h'}
 # What the files of one folder share among themselves. Others include its other headers.
 PRIVATE = re.compile(r'_(int|internal|impl)\.h$')
 # Repair is work of the storage server, on its state.
-PRIVATE_TOO = {'src/storage/repair': {'storage/server/server_int.h'}}
-# Parts of src/client, lowest first; calls are at the top. None includes a header of a higher one.
+PRIVATE_TOO = {'src/storage/repair': {'storage/server/server_int.h'}, 'src/client/takeover': {'client/link/link_internal.h'}}
+# Each feature of the metadata server extends both the state machine and the server.
+for feature in 'clone', 'events', 'keys', 'quota', 'snapshot', 'trash':
+    PRIVATE_TOO['src/meta/' + feature] = {'meta/fsm/fsm_int.h', 'meta/server/server_internal.h'}
+# Parts of src/client, lowest first; operations are at the top. None includes a header of a higher one or uses its symbols.
 CLIENT = ('src/client/quorum', 'src/client', 'src/client/link', 'src/client/inodes', 'src/client/ops')
-RAFT_COMMON = {'common/base.h', 'common/error.h', 'common/checksum.h', 'common/test_rules.h'}
+# The files of a feature belong to the part 'inodes', except for these.
+CLIENT_FEATURES = {'takeover/resume': 'link', 'takeover/resume_internal': 'link', 'takeover/handover': 'ops',
+                   'writeback/claim': 'ops', 'writeback/here': 'ops', 'writeback/together': 'ops'}
+# What a feature of the client keeps in shared structures: members that only its own folder may use, and those that others may only read.
+CLIENT_MEMBERS = {
+    'src/client/writeback': re.compile(r'->(own_(prev|next|used|doubt|incarnation)|lasting_own|claims|claim_at|changes_since)\b|->sole\['
+                                       r'|->(making|claiming) *(=[^=]|\+\+)|->own = OWN_'),
+    'src/client/takeover': re.compile(r'->lasting(_chunks|_locks)?\b|\b(c->kept|f->kept|file->kept)\b'
+                                      r'|(\bl->|link\.|link->)(kept|resume|replies|n_behalf)\b'),
+}
+RAFT_COMMON = {'common/base/base.h', 'common/base/error.h', 'common/base/test_rules.h'}
 
 # All that the Raft core may call outside itself: memory, and the report of a failed assertion.
 RAFT_SYMBOLS = re.compile(r'^(tc_(assert_fail|malloc|calloc|realloc|strdup|test_value)|free|mem(cpy|move|set|cmp)|snprintf'
@@ -34,7 +57,7 @@ RAFT_SYMBOLS = re.compile(r'^(tc_(assert_fail|malloc|calloc|realloc|strdup|test_
 
 # Logic sees time, randomness, threads and files only through env.h (locks are
 # needed by its jobs); a main() may do as it likes.
-LOGIC = ('raft', 'meta', 'storage', 'client', 'admin', 'gateway')
+LOGIC = ('namespace', 'raft', 'meta', 'storage', 'client', 'admin', 'gateway')
 IMPURE = re.compile(r'(?<![\w.>])(time|clock_gettime|gettimeofday|rand|random|srand|srandom|drand48|getrandom'
                     r'|randombytes_\w+|sleep|usleep|nanosleep|pthread_create|fopen|open|openat|pread|pwrite|fsync'
                     r'|fdatasync|getpid)\(')
@@ -74,7 +97,7 @@ def check_layers(path, text):
             continue
         target = m.group(1)
         top = target.split('/')[0] if '/' in target else room
-        if top not in LAYERS.get(room, {room}):
+        if top not in LAYERS[room] and not (room == 'cli' and target in CLI_TOO):
             complain('layers', f'{path}:{n}', f'src/{room} may not include {target}')
         folder = os.path.dirname(path)
         if PRIVATE.search(target) and '/' in target and 'src/' + os.path.dirname(target) != folder and target not in PRIVATE_TOO.get(folder, ()):
@@ -83,12 +106,40 @@ def check_layers(path, text):
             complain('layers', f'{path}:{n}', f'the Raft core may not include {target}')
 
 
+def client_part(path):
+    folder = os.path.dirname(path)
+    return CLIENT.index(folder if folder in CLIENT else 'src/client/' + CLIENT_FEATURES.get(path[len('src/client/'):-2], 'inodes'))
+
+
 def check_client_parts(path, text):
-    part = CLIENT.index(os.path.dirname(path))
+    part = client_part(path)
     for n, line in enumerate(text.split('\n'), 1):
         m = re.match(r'\s*#\s*include\s+"(client/[^"]+)"', line)
-        if m and m.group(1) != 'client/client.h' and CLIENT.index('src/' + os.path.dirname(m.group(1))) > part:
+        if m and client_part('src/' + m.group(1)) > part:
             complain('layers', f'{path}:{n}', f'{m.group(1)} belongs to a higher part of src/client')
+        for folder, members in CLIENT_MEMBERS.items():
+            m = members.search(line)
+            if m and os.path.dirname(path) != folder:
+                complain('layers', f'{path}:{n}', f'{m.group(0)} is private to {folder}')
+
+
+def check_client_calls():
+    """Every part includes client.h, which declares the operations, so only the object files show who calls them."""
+    paths = {path[len('src/client/'):].replace('/', '_') + '.o': path for path in sources('src/client') if path.endswith('.c')}
+    defined, used, path = {}, [], None
+    for line in subprocess.run(['nm', '-g', client_lib], capture_output=True, text=True).stdout.split('\n'):
+        words = line.split()
+        if line.endswith('.o:'):
+            path = paths.get(os.path.basename(line[:-1]))
+        elif path and len(words) == 2:
+            used.append((path, words[1]))
+        elif path and len(words) == 3:
+            defined[words[2]] = path
+    for path in sorted(set(paths.values()) - set(defined.values())):
+        complain('layers', path, f'has no symbols in {client_lib}; build it first')
+    for path, name in used:
+        if name in defined and client_part(defined[name]) > client_part(path):
+            complain('layers', path, f'uses {name} of {defined[name]}, which belongs to a higher part of src/client')
 
 
 def check_purity(path, code):
@@ -104,8 +155,8 @@ def check_form(path, text, code):
     lines = text.split('\n')
     if 'SPDX-License-Identifier: Apache-2.0' not in lines[0]:
         complain('form', path, 'the first line must be the SPDX licence')
-    tests = path.startswith('tests/')
-    if len(lines) > FILE_MAX and not tests and path != 'src/common/schema.h': # that is one table
+    tests = not path.startswith('src/')
+    if len(lines) > FILE_MAX and not tests and path != 'src/common/wire/schema.h': # that is one table
         complain('form', path, f'{len(lines)} lines: a file does one thing')
     if path.endswith('.h') and '#pragma once' not in text:
         complain('form', path, 'no #pragma once')
@@ -116,7 +167,7 @@ def check_form(path, text, code):
             complain('form', f'{path}:{n}', 'a tab, or a blank at the end')
     for n, line in enumerate(code.split('\n'), 1):
         m = BANNED.search(line)
-        if m and not path.startswith('tests/'):
+        if m and path.startswith('src/'):
             complain('banned calls', f'{path}:{n}', f'{m.group(1)}()')
 
 
@@ -139,7 +190,7 @@ def check_raft_symbols():
 def check_spelling():
     if not shutil.which('codespell'):
         return
-    tops = [t for t in ('src', 'tests', 'tools', 'docs', 'README.md', 'meson.build') if os.path.exists(t)]
+    tops = [t for t in ('src', 'tests', 'tools', 'bench', 'docs', 'README.md', 'meson.build') if os.path.exists(t)]
     out = subprocess.run(['codespell', '--ignore-words-list=acces,upto,inflight,inout,fo,fro,ans,buro', *tops],
                          capture_output=True, text=True).stdout
     for line in out.split('\n'):
@@ -149,7 +200,7 @@ def check_spelling():
 
 def check_syncs():
     """Each call that makes something durable is in the table that says which test would miss it."""
-    with open('docs/DURABILITY.md', encoding='utf-8') as f:
+    with open('docs/internals/TESTING.md', encoding='utf-8') as f:
         rows = [line.split('|')[1] for line in f if line.startswith('|')]
     sites = subprocess.run([sys.executable, 'tests/powerfs/sync-sites.py', '--list'], capture_output=True, text=True).stdout.split('\n')
     if len(sites) < 10:
@@ -157,11 +208,11 @@ def check_syncs():
     for site in filter(None, sites):
         file, function, _ = site.split(':', 2)
         if not any(re.search(r'\b%s\b' % re.escape(file), row) and f'`{function}`' in row for row in rows):
-            complain('syncs', f'{file}, {function}', 'not in the table of docs/DURABILITY.md')
+            complain('syncs', f'{file}, {function}', 'not in the table of docs/internals/TESTING.md')
     for path in sources('src'): # those that the switch, and so the table, does not reach
         with open(path, encoding='utf-8') as f:
             code = without_comments(f.read())
-        if os.path.basename(path) != 'vfs_posix.c':
+        if os.path.basename(path) != 'vfs_posix.c' and not path.startswith('src/cli/'):
             for m in re.finditer(r'(?<![\w.>])(fsync|fdatasync|sync_file_range|syncfs|sync)\(|\bO_D?SYNC\b(?=.*open)', code):
                 complain('syncs', f'{path}:{code.count(chr(10), 0, m.start()) + 1}', 'by-passes vfs_sync()')
 
@@ -177,7 +228,7 @@ def check_docs():
 
 
 def main():
-    for path in sources('src', 'tests', 'tools'):
+    for path in sources('src', 'tests', 'bench'):
         with open(path, encoding='utf-8') as f:
             text = f.read()
         code = without_comments(text)
@@ -187,6 +238,7 @@ def main():
                 check_client_parts(path, text)
             check_purity(path, code)
         check_form(path, text, code)
+    check_client_calls()
     check_raft_symbols()
     check_spelling()
     check_syncs()

@@ -1,7 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 test('lint', find_program('python3'),
   args: [files('lint.py'), meson.project_source_root(), raft_lib.full_path()],
-  depends: raft_lib, suite: 'lint', protocol: 'tap', timeout: 60)
+  depends: [raft_lib, client_lib], suite: 'lint', protocol: 'tap', timeout: 60)
 test('lint of new files', find_program('python3'),
   args: [files('new.py'), meson.project_source_root(), meson.project_build_root()],
   suite: ['lint', 'full'], protocol: 'tap', timeout: 600)
+test('reference pages', find_program('python3'),
+  args: [files('reference.py'), meson.project_source_root()],
+  suite: 'lint', protocol: 'tap')

@@ -13,9 +13,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 RELEASED = 'eb08b9e'
 C_TESTS_SINCE = 'ae601a4'  # clang-tidy would take minutes for the older tests
-# A file that was only moved or split off is no new one.
-NEW_FILES = ['git', 'diff', '--find-renames=40%', '--diff-filter=A', '--name-only']
-UNTRACKED = ['git', 'ls-files', '--others', '--exclude-standard']
+RENAMES = ['--find-renames=40%', '-l0', '--diff-filter=R', '--name-status']
 FLAKE8 = ['flake8', '--max-line-length=140', '--extend-ignore=E401']
 MYPY = ['mypy', '--no-error-summary', '--ignore-missing-imports', '--disallow-untyped-defs', '--scripts-are-modules']
 TIDY = '-*,bugprone-*,clang-analyzer-*,' + ','.join('-' + check for check in (
@@ -58,10 +56,19 @@ def tidy(build: str, path: str) -> list[str]:
     return [line for line in said if 'warning:' in line or 'error:' in line]
 
 
+def git(*args: str) -> list[str]:
+    return [line for line in subprocess.check_output(['git', *args], text=True).split('\n') if line]
+
+
 def added_since(commit: str) -> list[str]:
-    """Files that are not committed yet are included."""
-    listed = subprocess.check_output([*NEW_FILES, commit], text=True) + subprocess.check_output(UNTRACKED, text=True)
-    return [path for path in listed.split('\n') if os.path.isfile(path)]
+    """Includes files that are not committed yet. Renames are followed commit by commit, so a moved file stays an old one."""
+    old = set(git('ls-tree', '-r', '--name-only', commit))
+    for line in git('log', '--reverse', '--format=', *RENAMES, commit + '..HEAD') + git('diff', *RENAMES, 'HEAD'):
+        _, source, target = line.split('\t')
+        if source in old:
+            old.add(target)
+    present = git('ls-files', '--cached', '--others', '--exclude-standard')
+    return [path for path in present if path not in old and os.path.isfile(path) and not os.path.islink(path)]
 
 
 def main() -> int:
@@ -72,7 +79,7 @@ def main() -> int:
         print('1..0 # SKIP this clone does not have the history of the project')
         return 0
     python = [path for path in new if is_python(path)]
-    c = [path for path in new if path.endswith('.c') and (path.startswith(('src/', 'tools/')) or path in new_tests)]
+    c = [path for path in new if path.endswith('.c') and (path.startswith('src/') or path in new_tests)]
     with ThreadPoolExecutor(os.cpu_count()) as pool:
         results = {
             'flake8': run([*FLAKE8, *python]),

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Model: grants and recalls of leases on one inode (docs/PROTOCOL.md: leases).
+ * Model: grants and recalls of leases on one inode (docs/internals/PROTOCOL.md: leases).
  *
  * A leader grants S (cache, while the caching right of the generation runs) and X (write locally)
  * to clients, and changes the inode itself when no cache is in the way. The leader may fail over
@@ -24,7 +24,7 @@
  */
 #include <string.h>
 
-#include "common/base.h"
+#include "common/base/base.h"
 #include "model/explore.h"
 
 enum { CLIENTS = 2, RIGHT = 2, OUTSIDE = 1, NO_COUNTER = 255 };

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Model: a leader whose clock is minutes off hands over (docs/PROTOCOL.md 9.5).
+ * Model: a leader whose clock is minutes off hands over (docs/internals/PROTOCOL.md 9.5).
  *
  * Five members, whose clocks are right or five minutes off, one way or the other; whose clock is set and who dies is up to the
  * search. A member keeps what it once heard of the others' clocks. The leader looks at the clocks now and then and decides by the
@@ -11,7 +11,7 @@
  */
 #include <string.h>
 
-#include "common/clock_watch.h"
+#include "common/clock/clock_watch.h"
 #include "model/explore.h"
 
 enum { MEMBERS = 5, LOOKS = 2, FAULTS = 5, NOBODY = MEMBERS };

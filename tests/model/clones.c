@@ -10,7 +10,7 @@
  */
 #include "model/explore.h"
 
-#include "common/base.h"
+#include "common/base/base.h"
 
 #define FILES 3
 #define GENS 3
@@ -272,8 +272,9 @@ static void trim_arrives(const struct state *s, struct explorer *x)
 
     for (unsigned g = GENS; g-- > 0;) {
         bool seen = false, cut = s->block[i][g].epoch < s->trim.epoch || next <= s->trim.made;
+        unsigned last = s->block[i][g].epoch < s->trim.epoch ? MIN(next, GEN(s->trim.epoch)) : next;
 
-        for (unsigned k = g + 1; k <= MIN(next, GENS); k++)
+        for (unsigned k = g + 1; k <= MIN(last, GENS); k++)
             seen = seen || (s->trim.kept >> k & 1);
         if (cut && !seen)
             n.block[i][g].epoch = n.block[i][g].value = 0;

@@ -15,7 +15,7 @@
  */
 #include <string.h>
 
-#include "common/base.h"
+#include "common/base/base.h"
 #include "model/explore.h"
 
 enum { GATEWAYS = 2, WRITES = 2, LOG = 3, LEADERS = 2 };

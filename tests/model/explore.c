@@ -12,7 +12,7 @@
 #include <string.h>
 #include <xxhash.h>
 
-#include "common/base.h"
+#include "common/base/base.h"
 
 enum { STATES_MAX = 12u << 20 }; /* a model that needs more is not small: cut it */
 

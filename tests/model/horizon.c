@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Model: truncation by horizon, and the size of a file whose writer died (docs/PROTOCOL.md:
+ * Model: truncation by horizon, and the size of a file whose writer died (docs/internals/PROTOCOL.md:
  * truncate, unclean files).
  *
  * A file of three units, two to a block; a unit is zero or written. One client at a time holds X:
@@ -17,7 +17,7 @@
  */
 #include <string.h>
 
-#include "common/base.h"
+#include "common/base/base.h"
 #include "model/explore.h"
 
 enum { BLOCKS = 2, UNITS = 3, HORIZON_MAX = 2 };

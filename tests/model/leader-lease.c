@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Model: the leader lease of Raft, with restarts of voters and transfers of leadership
- * (docs/PROTOCOL.md: Raft).
+ * (docs/internals/PROTOCOL.md: Raft).
  *
  * Three voters in ticks of true time. A leader sends rounds (heartbeat with its whole log); a round
  * that a quorum answered gives a lease that counts from the sending. A voter whose election timeout
@@ -20,7 +20,7 @@
  */
 #include <string.h>
 
-#include "common/base.h"
+#include "common/base/base.h"
 #include "model/explore.h"
 
 enum { VOTERS = 3, QUORUM = 2, LOG_MAX = 3, ELECTION = 3, LEASE = 2 };

@@ -11,7 +11,7 @@
  *
  * Checked: every change that anybody was told of before the entry is in the snapshot.
  */
-#include "common/base.h"
+#include "common/base/base.h"
 #include "model/explore.h"
 
 enum { MOUNTS = 2, CHANGES = 3, LOG = 4, LEADERS = 3 };

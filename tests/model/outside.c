@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Model: attributes of one file in the kernel's cache (docs/FUSE.md 4, src/client/inodes/outside.c).
+ * Model: attributes of one file in the kernel's cache (docs/internals/FUSE.md 4, src/client/inodes/outside.c).
  *
  * A mount may let the kernel keep the attributes that it answers, while it holds S. A change
  * elsewhere recalls S; the mount takes the attributes back by a notification from another thread.
@@ -18,7 +18,7 @@
  */
 #include <string.h>
 
-#include "common/base.h"
+#include "common/base/base.h"
 #include "model/explore.h"
 
 enum { REQUESTS = 2, VALUES = 2, LOOKUPS_MAX = 2 };

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Model: one block on three replicas, written and read by clients whose leases end badly
- * (docs/PROTOCOL.md: versions, block quorum, fencing, unclean files).
+ * (docs/internals/PROTOCOL.md: versions, block quorum, fencing, unclean files).
  *
  * Three replicas keep the newest version they were sent. Two client slots take the exclusive lease
  * (X) in turn, each time with a new epoch; a slot that was expired may still wait for a write until
@@ -22,7 +22,7 @@
  */
 #include <string.h>
 
-#include "common/base.h"
+#include "common/base/base.h"
 #include "model/explore.h"
 
 enum { REPLICAS = 3, W = 2, R = 2, SLOTS = 2 };

@@ -1,21 +1,24 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Model: a quota that is exact, though mounts write without asking (docs/PROTOCOL.md 15.2 to 15.4).
+ * Model: a quota that is exact, though mounts write without asking (docs/internals/PROTOCOL.md 15.2 to 15.4).
  *
  * Two mounts have a file each below a directory that may hold LIMIT units. A holder of X may write up to its reach, which the group
  * has committed; reach beyond the size is reserved. A write past the reach waits until the group has raised it, or says EDQUOT.
  * Before that the group asks the others for what they have reserved and do not use: they give back X. Holders die, and their size is
  * recovered later from what they had written; files are cut.
  *
+ * A holder may truncate its file without telling the group. The second file may be deleted while it is open or closed, and restored.
+ * The first mount gets EDQUOT only after a round of recalls that began after its first refusal (15.3).
+ *
  * A message is a fact that may arrive late, again, or never: the answer that raises a reach bears the grant that it is of. The state
  * of the group is replicated, so a change of leaders loses only who was asked: `asked` may fall at any time.
  *
  * Checked: sizes and reservations never exceed the limit; what was acknowledged to a program can always be committed; a write is
- * refused only if nobody else has room that he does not use.
+ * refused only if nobody else has unused room, and only if the quota really was full at some moment of that write.
  */
 #include <string.h>
 
-#include "common/base.h"
+#include "common/base/base.h"
 #include "model/explore.h"
 
 enum { MOUNTS = 2, LIMIT = 3, SLICE = 1, GRANTS_MAX = 3 };
@@ -27,6 +30,10 @@ enum {
     OFF_GRANT = 1 << 3,
     OFF_ASK = 1 << 4,
     OFF_SIZE = 1 << 5,
+    OFF_ROUND = 1 << 6,
+    OFF_CLOSED = 1 << 7,
+    OFF_DELETED = 1 << 8,
+    OFF_RESTORE = 1 << 9,
 };
 
 static const struct model_rule rules[] = {
@@ -36,23 +43,34 @@ static const struct model_rule rules[] = {
     {"grant", "an answer raises the reach only of the grant that it names (15.2)"},
     {"ask", "what others reserved and do not use is asked back before EDQUOT (15.3)"},
     {"size", "a grant reaches at least as far as the file: what overwrites is never refused (15.4)"},
+    {"round", "EDQUOT waits until the write leases that were held at the first refusal have ended (15.3)"},
+    {"closed", "EDQUOT waits until the deleted files that were closed at the first refusal are released (15.9)"},
+    {"deleted", "a deleted file counts while it is open (15.9)"},
+    {"restore", "a file that is restored under a write lease needs room for its reach (15.2)"},
 };
 
 enum { NONE, HELD, DEAD };
+enum { NAMED, DELETED_OPEN, DELETED_CLOSED, RELEASED };
 
 struct file {
     uint8_t size, reach, x, grant; /* as the group has them; grant: number of the last one */
     uint8_t mine, my_size, my_reach, my_grant; /* the mount's */
     uint8_t told, told_grant;      /* an answer that may arrive: reach, grant; 0: none */
     uint8_t asked;                 /* the group wants X back */
+    uint8_t name;
 };
 
 struct state {
     struct file f[MOUNTS];
+    uint8_t round;                  /* the first mount's write was refused, and the leader has begun a round ... */
+    uint8_t waits_x, waits_release; /* ... which still waits for the other file */
+    uint8_t fitted;                 /* that write has really fitted ever since */
 };
 
 static unsigned taken_by(const struct file *f, unsigned off)
 {
+    if (f->name == RELEASED || (f->name != NAMED && (off & OFF_DELETED)))
+        return 0;
     if (f->x == NONE || (off & OFF_RESERVE) || (f->x == DEAD && (off & OFF_DEAD)))
         return f->size;
     return MAX(f->size, f->reach);
@@ -67,12 +85,24 @@ static unsigned room(const struct state *s, unsigned off)
     return sum < LIMIT ? LIMIT - sum : 0;
 }
 
+/* What programs can see of the files. */
+static unsigned really_used(const struct state *s)
+{
+    unsigned sum = 0;
+
+    for (const struct file *f = s->f; f < s->f + MOUNTS; f++) {
+        if (f->name <= DELETED_OPEN)
+            sum += f->mine ? f->my_size : MAX(f->size, f->my_size);
+    }
+    return sum;
+}
+
 static void check(const struct state *s, struct explorer *x)
 {
     unsigned sum = 0;
 
     for (unsigned i = 0; i < MOUNTS; i++)
-        sum += s->f[i].size;
+        sum += s->f[i].name == RELEASED ? 0 : s->f[i].size;
     if (sum > LIMIT)
         model_violation(x, "%u units are used, of %u", sum, LIMIT);
 }
@@ -89,7 +119,7 @@ static void grant(const struct state *s, unsigned i, unsigned off, struct explor
     struct state n = *s;
     struct file *f = &n.f[i];
 
-    if (f->grant == GRANTS_MAX)
+    if (f->grant == GRANTS_MAX || f->name > DELETED_OPEN)
         return;
     f->x = HELD;
     f->grant++;
@@ -99,6 +129,31 @@ static void grant(const struct state *s, unsigned i, unsigned off, struct explor
     f->my_reach = f->reach;
     f->my_grant = f->grant;
     model_emit(x, &n, "mount %u gets X, reach %u", i, f->reach);
+}
+
+static void round_end(struct state *s)
+{
+    s->round = s->waits_x = s->waits_release = s->fitted = 0;
+}
+
+/* The first mount's write finds no room. Its commit has told the size of its own file. */
+static void refuse(const struct state *s, unsigned off, struct explorer *x)
+{
+    const struct file *o = &s->f[1];
+    struct state n = *s;
+
+    if (!s->round) {
+        n.round = 1;
+        n.waits_x = o->x != NONE && o->name != RELEASED && !(off & OFF_ROUND);
+        n.waits_release = o->name == DELETED_CLOSED && !(off & OFF_CLOSED);
+        n.fitted = really_used(s) < LIMIT;
+        model_emit(x, &n, "mount 0 is refused, and a round begins");
+    } else if (!s->waits_x && !s->waits_release && s->f[0].my_size + (o->name == RELEASED ? 0 : o->size) >= LIMIT) {
+        if (s->fitted)
+            model_violation(x, "mount 0 hears EDQUOT for a write that fits");
+        round_end(&n);
+        model_emit(x, &n, "mount 0 hears EDQUOT");
+    }
 }
 
 /* The group is asked for one unit more than the reach. */
@@ -111,9 +166,15 @@ static void raise(const struct state *s, unsigned i, unsigned off, struct explor
         f->reach = MAX(f->reach, f->size) + 1;
         f->told = f->reach;
         f->told_grant = f->my_grant;
+        if (i == 0)
+            round_end(&n);
         model_emit(x, &n, "the reach of mount %u is raised to %u; it is told so", i, f->reach);
         return;
     }
+    if (i == 0)
+        refuse(s, off, x);
+    if (o->name == RELEASED)
+        return;
     if (o->x == HELD && o->reach > o->my_size && !o->asked && !(off & OFF_ASK)) {
         o->asked = 1;
         model_emit(x, &n, "no room for mount %u: the other is asked for its X", i);
@@ -128,13 +189,15 @@ static void holder(const struct state *s, unsigned i, unsigned off, struct explo
     const struct file *f = &s->f[i];
     struct state n = *s;
 
-    if (f->my_size < LIMIT + 1 && (f->my_size < f->my_reach || (off & OFF_FIRST))) {
+    if (f->name <= DELETED_OPEN && f->my_size < LIMIT + 1 && (f->my_size < f->my_reach || (off & OFF_FIRST))) {
         n.f[i].my_size++;
+        if (i == 0)
+            round_end(&n);
         model_emit(x, &n, "mount %u acknowledges a write, size %u", i, n.f[i].my_size);
     }
     if (f->size > 0 && f->my_reach == 0)
         model_violation(x, "mount %u may not overwrite its own file", i);
-    if (f->my_size == f->my_reach && f->x == HELD && f->grant == f->my_grant)
+    if (f->name <= DELETED_OPEN && f->my_size == f->my_reach && f->x == HELD && f->grant == f->my_grant)
         raise(s, i, off, x);
     if (f->told) {
         n = *s;
@@ -149,6 +212,11 @@ static void holder(const struct state *s, unsigned i, unsigned off, struct explo
     model_emit(x, &n, "mount %u commits size %u", i, f->my_size);
     release(&n.f[i]);
     model_emit(x, &n, "mount %u commits size %u, and gives X back", i, f->my_size);
+    if (i == 1 && f->my_size > 0 && f->name <= DELETED_OPEN) {
+        n = *s;
+        n.f[i].my_size = 0;
+        model_emit(x, &n, "mount %u truncates its file, and holds that back", i);
+    }
     if (f->size > 0) {
         n = *s;
         n.f[i].size = n.f[i].my_size = 0;
@@ -157,6 +225,7 @@ static void holder(const struct state *s, unsigned i, unsigned off, struct explo
     n = *s;
     n.f[i].x = DEAD;
     n.f[i].mine = n.f[i].asked = 0;
+    n.fitted = s->fitted && f->my_size >= f->size; /* a truncate that was held back is lost */
     model_emit(x, &n, "mount %u dies", i);
     if (f->asked) {
         n = *s;
@@ -165,11 +234,47 @@ static void holder(const struct state *s, unsigned i, unsigned off, struct explo
     }
 }
 
+/* The second file is deleted, closed, released and restored. */
+static void names(const struct state *s, unsigned off, struct explorer *x)
+{
+    const struct file *f = &s->f[1];
+    unsigned weight = f->x == NONE || (off & OFF_RESTORE) ? f->size : MAX(f->size, f->reach);
+    struct state n = *s;
+
+    if (f->name == NAMED) {
+        n.f[1].name = DELETED_OPEN;
+        model_emit(x, &n, "the second file is deleted while it is open");
+        n.f[1].name = RELEASED;
+        model_emit(x, &n, "the second file is deleted, and is known to be closed");
+    } else if (f->name == DELETED_OPEN) {
+        n.f[1].name = DELETED_CLOSED;
+        model_emit(x, &n, "the deleted file is closed");
+    } else if (f->name == DELETED_CLOSED && f->x == NONE) {
+        n.f[1].name = RELEASED;
+        n.waits_release = 0;
+        model_emit(x, &n, "the deleted file is released");
+    } else if (f->name == RELEASED && weight <= room(s, off)) {
+        n.f[1].name = NAMED;
+        n.fitted = s->fitted && (f->x == NONE || f->my_size >= f->size); /* during a round, it enters with its committed size */
+        model_emit(x, &n, "the deleted file is restored");
+    }
+}
+
 static void expand(const void *state, unsigned off, struct explorer *x)
 {
-    const struct state *s = state;
+    struct state now = *(const struct state *)state;
+    const struct state *s = &now;
 
+    now.waits_x = now.waits_x && now.f[1].x != NONE;
+    now.fitted = now.fitted && really_used(s) < LIMIT;
     check(s, x);
+    names(s, off, x);
+    if (s->round) {
+        struct state n = *s;
+
+        round_end(&n);
+        model_emit(x, &n, "another leads, and knows of no round");
+    }
     for (unsigned i = 0; i < MOUNTS; i++) {
         struct state n = *s;
 

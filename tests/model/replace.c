@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Model: one placement group on three nodes whose disks come and go (docs/PROTOCOL.md 6: newcomers, transitions, stores
+ * Model: one placement group on three nodes whose disks come and go (docs/internals/PROTOCOL.md 6: newcomers, transitions, stores
  * that are taken back).
  *
  * Each node runs the store on its disk, or, when the disk is not mounted, an empty one below the mount point, or nothing.
@@ -16,7 +16,7 @@
  */
 #include <string.h>
 
-#include "common/base.h"
+#include "common/base/base.h"
 #include "model/explore.h"
 
 enum { NODES = 3, STORES = 2 * NODES, W = 2, R = 2 }; /* store i: on the disk of node i; NODES + i: below its mount point */

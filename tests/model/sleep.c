@@ -14,7 +14,7 @@
  * Checked: nothing changes under a lease of B; what B wrote is not replaced by what A had from
  * before; A loses nothing of a file that nobody else has written.
  */
-#include "common/base.h"
+#include "common/base/base.h"
 #include "model/explore.h"
 
 enum { FLIGHTS = 2, EPOCHS = 7, SLEEPS = 2 };

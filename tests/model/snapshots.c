@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Model: one block of a file on three stores, across snapshots (docs/PROTOCOL.md 13).
+ * Model: one block of a file on three stores, across snapshots (docs/internals/PROTOCOL.md 13).
  *
  * A version is (generation, epoch, seq). Snapshot k is the k-th; it sees of each block the newest version of a generation below
  * k, and who is granted X after it writes in generation k. A store is told of no snapshot: it keeps the newest version of each
@@ -17,7 +17,7 @@
  */
 #include <string.h>
 
-#include "common/base.h"
+#include "common/base/base.h"
 #include "model/explore.h"
 
 enum { STORES = 3, W = 2, SNAPSHOTS = 2, GENS = SNAPSHOTS + 1, VERSIONS = 8, TRIMS = 5, ZERO = 6, NONE = 7 };
@@ -89,10 +89,11 @@ struct state {
     uint8_t removed;
     uint8_t sent, acked, op; /* the version that the holder waits for, and why */
     struct {
-        uint8_t upto, kept, removed, horizon;
+        uint8_t upto, kept, removed, horizon, horizon_gen;
     } trim[TRIMS];
     uint8_t n_trims;
     uint8_t writes, merges, disks, cuts;
+    uint8_t horizon_gen;           /* the generation in which the file was cut */
     uint8_t horizon, horizon_then; /* versions of lower epochs read zero (5.1): in the file, in the watched snapshot */
     uint8_t may, may_then;         /* contents that these may have: a bit each */
 };
@@ -198,14 +199,15 @@ static void trim(struct state *s, unsigned r, unsigned t, unsigned off)
 
     for (unsigned g = GENS; g-- > 0;) {
         unsigned see = (off & OFF_SEEN) ? 0 : s->trim[t].kept;
-        bool go = next == GENS ? s->trim[t].removed : next <= s->trim[t].upto || (off & OFF_LATE);
+        bool go = next == GENS ? s->trim[t].removed : next <= s->trim[t].upto || (off & OFF_LATE), masked;
 
         if (!have[g])
             continue;
-        go = go || s->version[have[g]].epoch < s->trim[t].horizon;
+        masked = s->version[have[g]].epoch < s->trim[t].horizon;
+        go = go || masked;
         if ((off & OFF_NEWER_HERE) && next == GENS && g < s->gen)
             go = true; /* a newer generation was begun: so what? */
-        if (go && !seen(see, g, next))
+        if (go && !seen(see, g, masked ? MIN(next, s->trim[t].horizon_gen) : next))
             have[g] = 0;
         else
             next = g;
@@ -219,6 +221,7 @@ static void trim_send(struct state *s, unsigned off)
     s->trim[s->n_trims].kept = kept(s, off);
     s->trim[s->n_trims].removed = s->removed;
     s->trim[s->n_trims].horizon = s->horizon;
+    s->trim[s->n_trims].horizon_gen = s->horizon_gen;
     s->n_trims++;
 }
 
@@ -235,9 +238,11 @@ static void look_for_garbage(struct state n, unsigned off, struct explorer *x)
     if (n.n_trims)
         trim(&n, 0, n.n_trims - 1, off);
     for (unsigned g = GENS; g-- > 0;) {
+        bool masked = n.version[n.store[0].newest[g]].epoch < n.horizon;
+
         if (!n.store[0].newest[g])
             continue;
-        if ((next < GENS || n.removed || n.version[n.store[0].newest[g]].epoch < n.horizon) && !seen(n.live | n.cloned, g, next))
+        if ((next < GENS || n.removed || masked) && !seen(n.live | n.cloned, g, masked ? MIN(next, n.horizon_gen) : next))
             model_violation(x, "a version of generation %u stays, and nobody sees it", g);
         next = g;
     }
@@ -337,6 +342,7 @@ static void grant(const struct state *s, unsigned gen, unsigned off, struct expl
         return;
     n.cuts++;
     n.horizon = n.epoch;
+    n.horizon_gen = gen;
     n.may = 1u << ZERO;
     trim_send(&n, off);
     model_emit(x, &n, "the file is cut and made longer again; trim; X is granted: versions %u.%u", gen, n.epoch);

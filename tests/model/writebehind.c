@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Model: names changed locally under an exclusive lease on their directory (docs/PROTOCOL.md 11).
+ * Model: names changed locally under an exclusive lease on their directory (docs/internals/PROTOCOL.md 11).
  *
  * With all rules on it has 5.7 million states. Only the smaller runs are searched for that, unless --all is given.
  *
@@ -29,7 +29,7 @@
  */
 #include <string.h>
 
-#include "common/base.h"
+#include "common/base/base.h"
 #include "model/explore.h"
 
 enum { CLIENTS = 2, OPS = 4, BATCHES = 4, OBJECTS = 3, WINDOW = 1 };

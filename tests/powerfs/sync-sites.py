@@ -6,10 +6,10 @@
 
 The build is one with -Dtest_rules=true. Each call of vfs_sync and vfs_sync_dir in the daemons' code is one site, named
 FILE:FUNCTION:CALL. First integration/test-power.py runs with all of them, which must pass, and notes which sites it reaches. Then
-it runs for each site without it until a round fails, N at most. The table is what docs/DURABILITY.md shows. With --unit the unit
+it runs for each site without it until a round fails, N at most. The table is what docs/internals/TESTING.md shows. With --unit the unit
 tests that the table names run without the sites they are named for, and must fail.
 """
-import argparse, concurrent.futures, os, re, subprocess, sys, tempfile
+import argparse, concurrent.futures, glob, os, re, subprocess, sys, tempfile
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 SOURCE = os.path.join(HERE, '..', '..', 'src')
@@ -22,11 +22,12 @@ QUICK = {'TERCET_SEGMENT_BYTES': str(1 << 20), 'TERCET_CHECKPOINT_MS': '700', 'T
 
 def sites_in_source():
     for room in ('common', 'meta', 'storage'):
-        for name in sorted(os.listdir(os.path.join(SOURCE, room))):
-            if not name.endswith('.c') or name in ('vfs_posix.c', 'kv_mem.c'):
+        for path in sorted(glob.glob(os.path.join(SOURCE, room, '**', '*.c'), recursive=True)):
+            name = os.path.basename(path)
+            if name in ('vfs_posix.c', 'kv_mem.c'):
                 continue # kv_mem.c: of tests and the simulation
             function = ''
-            for line in open(os.path.join(SOURCE, room, name)):
+            for line in open(path):
                 start = re.match(r'[a-z].*?\b(\w+)\(', line)
                 if start:
                     function = start.group(1)
@@ -67,10 +68,10 @@ def try_site(args, site, reached):
 
 
 def unit_tests(site):
-    """What docs/DURABILITY.md names for this site, or for one of the same function."""
+    """What docs/internals/TESTING.md names for this site, or for one of the same function."""
     file, function, _ = site.split(':', 2)
     found = set()
-    with open(os.path.join(SOURCE, '..', 'docs', 'DURABILITY.md')) as f:
+    with open(os.path.join(SOURCE, '..', 'docs', 'internals', 'TESTING.md')) as f:
         for line in f:
             cells = line.split('|')
             if line.startswith('|') and file in cells[1] and '`%s`' % function in cells[1]:

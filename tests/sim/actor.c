@@ -35,6 +35,7 @@ static void actor_resume(void *arg)
     if (a->done || !a->waiting)
         return;
     a->waiting = false;
+    a->c->acted = a->cl;
     swapcontext(&a->coro->main, &a->coro->self);
 }
 
@@ -311,13 +312,13 @@ int a_unlink(struct actor *a, uint64_t parent, const char *name, bool dir)
 
 int a_replace_if(struct actor *a, uint64_t dir, const char *name, const char *new_name, const struct expected *expect)
 {
-    CALL(a, "rename", tc_rename_if(a->cl->tc, dir, name, dir, new_name, 0, NULL, expect, on_status, a));
+    CALL(a, "rename", tc_rename_if(a->cl->tc, dir, name, dir, new_name, 0, NULL, expect, NULL, on_status, a));
     return call_wait(a);
 }
 
 int a_snapshot(struct actor *a, uint64_t dir, const char *name)
 {
-    CALL(a, "snapshot", tc_snapshot(a->cl->tc, INO_VIEW | dir, name, on_entry, a));
+    CALL(a, "snapshot", tc_snapshot(a->cl->tc, INO_VIEW | dir, name, 0, on_entry, a));
     return call_wait(a);
 }
 

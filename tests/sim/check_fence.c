@@ -3,8 +3,8 @@
 
 #include <inttypes.h>
 
-#include "common/map.h"
-#include "common/schema.h"
+#include "common/wire/map.h"
+#include "common/wire/schema.h"
 
 enum { SENT_MAX = 16384, DEAD_MAX = 1024 };
 

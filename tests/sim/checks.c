@@ -10,9 +10,11 @@
 
 #include <uthash.h>
 
-#include "common/map.h"
+#include "client/inodes/inodes.h"
+#include "common/wire/map.h"
 #include "meta/fsm/fsm.h"
 #include "sim/check_fence.h"
+#include "sim/check_issued.h"
 #include "sim/check_raft.h"
 #include "sim/coverage.h"
 #include "sim/keyring.h"
@@ -53,6 +55,8 @@ struct checks {
     struct seen_state *states;
     struct check_raft *raft;
     struct check_fence *fence;
+    struct check_issued *issued;
+    unsigned restores; /* The log that is being checked began after so many. */
     struct wire_arena arena;
     uint32_t ticks;
     struct {
@@ -72,6 +76,27 @@ struct checks {
     uint32_t at_index;
     bool done;
 };
+
+static void states_drop(struct checks *k)
+{
+    struct seen_state *s, *s_next;
+
+    HASH_ITER (hh, k->states, s, s_next) {
+        HASH_DEL(k->states, s);
+        free(s);
+    }
+}
+
+/* A restored cluster has another log, in which indexes and terms are used again. */
+static void follow_restore(struct checks *k)
+{
+    if (k->restores == k->c->restores)
+        return;
+    k->restores = k->c->restores;
+    check_raft_free(k->raft);
+    k->raft = check_raft_new(k->c);
+    states_drop(k);
+}
 
 /* ---- messages ------------------------------------------------------------------------------------- */
 
@@ -151,12 +176,15 @@ static void on_message(void *arg, struct sim_node *from, struct buf *head, struc
         return;
     }
     wire_arena_reset(&k->arena);
+    follow_restore(k);
     coverage_message(from, &h, body);
     if (h.type == MSG_RAFT && !of_another_cluster(&h))
         check_raft(k->raft, body, payload);
     if (k->c->opt.messages)
         print_message(k, from, &h, body);
     check_named(k, &h, body);
+    if (h.kind == WIRE_REPLY && k->c->opt.restores)
+        check_issued_reply(k->issued, &h, body, &k->arena);
     if (h.kind == WIRE_REPLY)
         check_fence_reply(k->fence, &h, body, &k->arena);
     if (h.type != MSG_WRITE || h.kind != WIRE_REQUEST)
@@ -208,6 +236,7 @@ static void on_tick(void *arg)
 
     if (c->failed)
         return;
+    follow_restore(k);
     for (unsigned i = 0; i < c->n_members; i++) {
         struct member *m = &c->members[i];
 
@@ -219,6 +248,10 @@ static void on_tick(void *arg)
     }
     if (leaders > 1)
         cluster_fail(c, "%u members hold the leader lease at once", leaders);
+    for (unsigned i = 0; c->opt.relay && i < c->opt.n_client; i++) { /* the workloads write too little at a time to be relayed otherwise */
+        if (c->clients[i].tc && c->clients[i].tc->link.quorum)
+            quorum_relay_everything(c->clients[i].tc->link.quorum);
+    }
     k->ticks++;
     sim_at(c->s, sim_now(c->s) + TICK_MS * NS_PER_MS, on_tick, k);
 }
@@ -452,6 +485,7 @@ struct checks *checks_new(struct cluster *c)
     k->c = c;
     k->raft = check_raft_new(c);
     k->fence = check_fence_new(c);
+    k->issued = check_issued_new(c);
     c->checks = k;
     c->watch_log = coverage_log;
     sim_net_set_tap(c->s, on_message, k);
@@ -463,7 +497,6 @@ struct checks *checks_new(struct cluster *c)
 void checks_free(struct checks *k)
 {
     struct seen_block *b, *b_next;
-    struct seen_state *s, *s_next;
 
     if (!k)
         return;
@@ -471,12 +504,10 @@ void checks_free(struct checks *k)
         HASH_DEL(k->blocks, b);
         free(b);
     }
-    HASH_ITER (hh, k->states, s, s_next) {
-        HASH_DEL(k->states, s);
-        free(s);
-    }
+    states_drop(k);
     check_raft_free(k->raft);
     check_fence_free(k->fence);
+    check_issued_free(k->issued);
     wire_arena_fini(&k->arena);
     wire_arena_fini(&k->attr_arena);
     map_free(k->map);

@@ -11,9 +11,9 @@
 #include <string.h>
 
 #include "client/inodes/inodes.h"
-#include "common/keep.h"
-#include "common/ballast.h"
-#include "common/log.h"
+#include "common/env/keep.h"
+#include "common/store/ballast.h"
+#include "common/base/log.h"
 #include "sim/actor.h"
 #include "sim/keyring.h"
 #include "sim/nemesis.h"
@@ -32,6 +32,8 @@ static void log_line(void *arg, const char *line)
     char *out = log_ring[log_n++ % LOG_LINES];
 
     (void)arg;
+    if (c && strstr(line, "corrected the digest")) /* No fault may make a digest wrong. */
+        cluster_fail(c, "%s", line);
     if (c && c->watch_log)
         c->watch_log(line);
     if (c && c->strike_log)
@@ -177,14 +179,18 @@ void member_boot(struct member *m)
     struct cluster *c = m->c;
     struct meta_member all[MEMBERS_MAX];
     struct meta_server_config cfg = {.id = m->id, .members = all, .dir = "meta", .failed = member_on_failed, .arg = m,
-                                     .keep_entries = c->opt.keep_entries, .snapshots = c->opt.snapshots,
+                                     .keep_entries = c->opt.keep_entries, .snapshots = c->opt.snapshots, .level = c->opt.level,
                                      .check_interval_ns = c->opt.faults & FAULT_DAMAGE ? 2 * NS_PER_S : 0,
+                                     .backup_interval_ns = c->opt.backup_ms * NS_PER_MS,
                                      .kv_mem = true, .session_ttl_ms = c->opt.ttl_ms, .checkpoint_ms = 5000,
                                      .raft_rules_off = (uint32_t)c->opt.rules_off[RULE_RAFT]};
     struct env *env;
     char why[512] = "";
     int r;
 
+    cfg.store_beat_ms = c->opt.detection.heartbeat_ms;
+    cfg.store_suspect_ms = c->opt.detection.suspect_ms;
+    cfg.store_down_ms = c->opt.detection.down_ms;
     if (memory_is_tight(c)) {
         cfg.memory = budget_of_meta(BUDGET_MIN);
         cfg.memory.leases = 4 << 10;
@@ -246,6 +252,7 @@ static void store_on_fatal(void *arg, int err, const char *why)
 void store_boot(struct store *s)
 {
     struct cluster *c = s->c;
+    static const char *const zones[STORES_MAX] = {"a", "b", "c", "d", "e", "f", "g"};
     const char *metas[MEMBERS_MAX];
     struct storage_config cfg = {.node = s->id,
                                  .dir = "store",
@@ -253,6 +260,7 @@ void store_boot(struct store *s)
                                  .scrub_interval_ns = c->opt.faults & (FAULT_ROT | FAULT_DAMAGE) ? 2 * NS_PER_S : 0,
                                  .memory.pending = c->opt.faults & (FAULT_ROT | FAULT_DAMAGE) ? 64 << 10 : 0, /* little outside of files */
                                  .memory.listings = memory_is_tight(c) ? 16 << 10 : 0,
+                                 .quick_compare_ns = c->opt.swarm && c->opt.seed % 2 ? 700 * NS_PER_MS : 0,
                                  .listen = s->endpoint,
                                  .metas = metas,
                                  .kv_open = store_kv_open,
@@ -265,6 +273,7 @@ void store_boot(struct store *s)
     for (unsigned i = 0; i < c->n_members; i++)
         if (c->members[i].in)
             metas[cfg.n_metas++] = c->members[i].endpoint;
+    cfg.zone = c->opt.zones ? zones[(size_t)(s - c->stores) % c->opt.zones] : NULL;
     s->fatal = false;
     env = server_env(c, s->node, cfg.dir);
     if ((c->opt.faults & FAULT_SYNC) && vfs_unlink(env_vfs(env), "store/disk-error") == 0)
@@ -290,6 +299,16 @@ void store_kill(struct store *s)
 
 /* ---- clients -------------------------------------------------------------------------------------- */
 
+static void client_mount_again(void *arg)
+{
+    struct client *cl = arg;
+
+    if (!cl->tc || cl->ready)
+        return;
+    client_kill(cl);
+    client_boot(cl);
+}
+
 static void client_on_ready(void *arg, int status)
 {
     struct client *cl = arg;
@@ -297,7 +316,9 @@ static void client_on_ready(void *arg, int status)
     cl->open_status = status;
     cl->ready = status == 0;
     cluster_log(cl->c, "client %u ready: %s", cl->index, tc_error_name(status));
-    if (status)
+    if (status == -TC_E_NO_GENESIS && cl->c->restores) /* Servers that restart before their first checkpoint replay the load. */
+        sim_at(cl->c->s, sim_now(cl->c->s) + NS_PER_S, client_mount_again, cl);
+    else if (status)
         cluster_fail(cl->c, "client %u cannot open a session: %s", cl->index, tc_error_name(status));
 }
 
@@ -542,6 +563,8 @@ struct cluster *cluster_new(const struct cluster_options *opt)
     for (unsigned i = 0; i < opt->n_client; i++) {
         snprintf(host, sizeof host, "c%u", i + 1);
         c->clients[i] = (struct client){.c = c, .index = i, .node = sim_node_new(c->s, host)};
+        if (opt->swarm && (opt->seed + i) % 3 == 0)
+            sim_node_place_beside(c->clients[i].node, c->stores[i % opt->n_store].node);
     }
     for (unsigned i = 0; (opt->faults & FAULT_MEMBERS) && i < SPARES_MAX; i++)
         member_new(c, false);

@@ -7,7 +7,7 @@
 #pragma once
 
 #include "client/client.h"
-#include "common/env.h"
+#include "common/env/env.h"
 #include "meta/server/server.h"
 #include "sim/rules.h"
 #include "sim/sim.h"
@@ -20,9 +20,13 @@ struct cluster_options {
     unsigned n_meta, n_store, n_client;
     unsigned n_actor;     /* per client */
     unsigned n, w, r, pg_count;
+    unsigned zones;       /* storage nodes are dealt into so many; 0: each is its own */
     uint64_t duration_ns; /* of the work under faults */
     uint64_t settle_ns;   /* bound for everything to end and agree afterwards */
     uint64_t ttl_ms;      /* of sessions */
+    struct detection {
+        uint64_t heartbeat_ms, suspect_ms, down_ms; /* of storage nodes; 0: the default */
+    } detection;
     uint32_t faults;      /* enum fault bits that may be drawn (nemesis.h) */
     uint32_t work;        /* enum work bits (workload.h) */
     uint64_t rules_off[RULE_LAYERS]; /* rules.h */
@@ -30,16 +34,21 @@ struct cluster_options {
     bool lockers;         /* and locks are among the work */
     const struct kernel_ops *kernel; /* a page cache above each client (kernel.h); NULL: none */
     bool evict;           /* clients cache only a few inodes */
-    bool outlive;         /* every other client goes on where it was killed (docs/FUSE.md 7) */
+    bool relay;           /* clients have writes of any size relayed (PROTOCOL 4.11) */
+    bool outlive;         /* every other client goes on where it was killed (docs/internals/FUSE.md 7) */
     bool behind;          /* clients write names behind */
+    bool quota;           /* the root directory has a quota that is never reached, and is set again now and then */
     bool keys;            /* of servers and clients (keyring.h) */
     unsigned strike;      /* the nemesis strikes in one of so many of its turns */
     unsigned hurt, change, move, cut; /* so, too: files damaged, members changed, stores moved, clients cut off */
     unsigned keep_entries; /* of a member's log; 0: all that a run makes */
     bool snapshots;        /* there may be */
+    uint64_t backup_ms;    /* between metadata backups; 0: none are taken */
     bool clones;           /* are made of the turn-taking files, and they of those */
+    bool restores;         /* The metadata is restored now and then, under a workload of its own (restore_work.h). */
     unsigned trash;        /* seconds for which removed files are kept */
     uint64_t wait_ms;      /* of clients, for servers; 0: for ever */
+    uint32_t level;        /* the highest feature level that metadata servers know when they start; 0: the newest */
     bool verbose;
     bool messages; /* print them all */
 };
@@ -120,6 +129,7 @@ struct cluster {
     struct keyring *keyring;   /* keyring.h, or NULL */
     void (*keyring_end)(struct cluster *c); /* frees it */
     uint64_t lost_store; /* whose disk was lost: its place is to be taken */
+    struct client *acted;  /* whose actor ran in this event, or NULL; check_client.c resets it */
     struct checks *checks; /* checks.h, or NULL */
     void (*watch_log)(const char *line); /* coverage.h, or NULL */
     void (*strike_log)(void *arg, const char *line); /* the nemesis waits for something that is soon over, or NULL */
@@ -128,6 +138,7 @@ struct cluster {
     bool failed;
     char why[1024];
     uint64_t n_ops, n_errors;
+    unsigned restores; /* of the metadata, so far (restore.h) */
 };
 
 struct cluster *cluster_new(const struct cluster_options *opt);
@@ -157,9 +168,11 @@ void store_boot(struct store *s);
 void store_kill(struct store *s);
 /* An operator's word about a store (enum store_admin). */
 void cluster_say(struct cluster *c, uint32_t store, uint32_t admin);
-/* An operator's word about a member (enum meta_change_op). @endpoint: of META_ADD. */
+/* An operator's word about a member (enum meta_change_op). @endpoint: of META_ADD and META_MOVE. */
 void cluster_say_member(struct cluster *c, uint32_t member, uint32_t op, const char *endpoint);
+void cluster_say_abandon(struct cluster *c, struct wire_u64s stores);
 void cluster_say_quota(struct cluster *c, const struct quota_req *req);
+void operator_follow(struct member *m); /* its endpoint has changed */
 void operator_free(struct cluster *c);
 void client_boot(struct client *cl);
 void client_kill(struct client *cl);

@@ -6,29 +6,29 @@
 #include <string.h>
 #include <sys/mman.h>
 
-#include "common/schema.h"
-#include "common/wire.h"
+#include "common/wire/digests.h"
+#include "common/wire/wire.h"
 #include "meta/replica/raft_wire.h"
 
 /* Of log lines: what they contain. */
 #define LOGGED(X)                                                                                      \
-    X("leaders elected", "msg=\"leads\"")                                                                  \
-    X("snapshots installed", "msg=\"snapshot installed\"")                                             \
-    X("snapshots refused", "msg=\"snapshot refused, retrying\"")                                       \
-    X("members damaged, without a vote", "msg=\"this member starts without a vote")                  \
-    X("sessions expired by the leader", "msg=\"a session expires\"")                                   \
-    X("leases taken from silent clients", "msg=\"leases are taken from a mount that is silent\"")        \
-    X("unsaved data written out after a lost lease", "msg=\"lease had again, unsaved data goes out\"")    \
-    X("unsaved data lost to another writer", "msg=\"unsaved data is lost\"")                              \
-    X("sessions suspended", "msg=\"suspended: ")                                                       \
-    X("sessions valid again", "msg=\"session valid again\"")                                           \
-    X("clients told of expiry", "msg=\"session expired, opening another\"")                            \
-    X("leases lost with unsaved data", "msg=\"lease lost with unsaved data\"")                         \
-    X("caching rights run out", "msg=\"caching right ran out\"")                                       \
-    X("size recoveries refused", "msg=\"size recovery was refused\"")                                  \
-    X("stores down", "msg=\"a store is down\"")                                                        \
-    X("journals damaged", "msg=\"damaged record before the synced mark\"")                             \
-    X("blocks rotten on disk", "msg=\"stored block does not match its checksum")                       \
+    X("leaders elected", "msg=\"became leader\"")                                                      \
+    X("snapshots installed", "msg=\"installed a Raft snapshot\"")                                      \
+    X("snapshots refused", "msg=\"rejected a Raft snapshot;")                                          \
+    X("members damaged, without a vote", "msg=\"this server starts as a non-voter until it has been rebuilt from the others\"") \
+    X("sessions expired by the leader", "msg=\"expiring a client session;")                            \
+    X("leases taken from silent clients", "msg=\"revoking the leases of an unresponsive client\"")     \
+    X("unsaved data written out after a lost lease", "msg=\"write lease reacquired;")                  \
+    X("unsaved data lost to another writer", "msg=\"buffered writes were lost;")                       \
+    X("sessions suspended", "msg=\"client suspended:")                                                 \
+    X("sessions valid again", "msg=\"session resumed\"")                                               \
+    X("clients told of expiry", "msg=\"session expired; opening")                                      \
+    X("leases lost with unsaved data", "msg=\"write lease lost;")                                      \
+    X("caching rights run out", "msg=\"read leases expired;")                                          \
+    X("size recoveries refused", "msg=\"file size recovery was rejected\"")                            \
+    X("stores down", "msg=\"storage node is down\"")                                                   \
+    X("journals damaged", "msg=\"corrupt record in the synced part of the journal\"")                  \
+    X("blocks rotten on disk", "msg=\"checksum mismatch in a stored block;")                           \
     X("power losses", "power loss everywhere")                                                         \
     X("leaders handed over", "hands leadership over")                                                  \
     X("clients cut off", " is cut off from ")                                                          \
@@ -46,16 +46,16 @@
     X("damaged: identity of a store", "its identity ")                                                 \
     X("damaged: chunk files", ": a chunk file is cut short or gone")                                   \
     X("damaged while it runs", ", while it runs: ")                                                    \
-    X("logs written anew", "msg=\"the entries of the log were written anew\"")                         \
-    X("term and vote, or base written anew", "msg=\"a file of this member is damaged on disk, written anew\"") \
-    X("members' files set aside", "msg=\"damaged files were set aside\"")                              \
-    X("members filled that vote again", "msg=\"this member is whole and votes again\"")                \
-    X("stores emptied for damage", "the node starts as an empty store")                                \
+    X("logs written anew", "msg=\"rewrote the Raft log\"")                                             \
+    X("term and vote, or base written anew", "msg=\"corrupt Raft state file on disk;")                 \
+    X("members' files set aside", "msg=\"quarantined corrupt files;")                                  \
+    X("members filled that vote again", "msg=\"this server has been rebuilt and is voting again\"")    \
+    X("stores emptied for damage", "the node starts empty to be rebuilt")                              \
     X("members added", "operator: a member was added")                                                                    \
     X("members removed", "operator: a member left")                                                              \
     X("dead members replaced", "operator: a dead member was forgotten")                                                        \
-    X("members learned from a store, by a client", "msg=\"a store knows a newer map\"")                \
-    X("members learned from a store, by another", "msg=\"another store knows a newer map\"")           \
+    X("members learned from a store, by a client", "msg=\"a storage node has a newer cluster map\"")   \
+    X("members learned from a store, by another", "msg=\"another storage node has a newer cluster map\"") \
     X("nodes removed, others added", "was removed, node")                                              \
     X("stores drained", " admin 1")                                                                    \
     X("stores in maintenance", " admin 2")
@@ -66,8 +66,11 @@
     X("recalls", MSG_RECALL, WIRE_NOTICE, 0)                                                           \
     X("fates asked", MSG_FATE, WIRE_REPLY, 0)                                                          \
     X("writes of the dead refused", MSG_WRITE, WIRE_REPLY, TC_E_FENCED)                                \
+    X("writes relayed", MSG_RELAY, WIRE_REQUEST, 0)                                                    \
     X("sizes asked of stores", MSG_SIZE_QUERY, WIRE_REPLY, 0)                                          \
     X("reconciled by a store", MSG_RECONCILE, WIRE_REPLY, 0)                                           \
+    X("digests compared", MSG_DIGESTS, WIRE_REPLY, 0)                                                  \
+    X("recent chunks compared", MSG_RECENT_CHUNKS, WIRE_REPLY, 0)                                      \
     X("manifests compared", MSG_MANIFEST, WIRE_REPLY, 0)                                               \
     X("requests asked of the wrong member", MSG_SETATTR, WIRE_REPLY, TC_E_NOT_LEADER)                  \
     X("leases granted to write", MSG_LEASE_GET_X, WIRE_REPLY, 0)                                       \

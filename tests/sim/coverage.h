@@ -6,7 +6,7 @@
  */
 #pragma once
 
-#include "common/buf.h"
+#include "common/base/buf.h"
 #include "sim/sim.h"
 
 struct wire_header;

@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "common/journal_internal.h"
+#include "common/store/journal_internal.h"
 
 enum { NAMES = 64, PATH = 160 };
 

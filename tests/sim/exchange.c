@@ -5,8 +5,8 @@
 #include <string.h>
 #include <strings.h>
 
-#include "gateway/archive.h"
-#include "gateway/http.h"
+#include "gateway/archive/archive.h"
+#include "gateway/http/http.h"
 
 enum { PIECE = 48 << 10, HEADERS = 16 };
 
@@ -203,6 +203,16 @@ const char *exchange_header(const struct exchange *x, const char *name)
 const char *exchange_argument(const struct exchange *x TC_UNUSED, const char *name TC_UNUSED)
 {
     return NULL;
+}
+
+unsigned exchange_arguments(const struct exchange *x TC_UNUSED, const char *name TC_UNUSED, const char **ret_values TC_UNUSED,
+                            unsigned max TC_UNUSED)
+{
+    return 0;
+}
+
+void exchange_log_target(struct exchange *x TC_UNUSED, const struct path *p TC_UNUSED)
+{
 }
 
 bool exchange_has_argument(const struct exchange *x, const char *name)

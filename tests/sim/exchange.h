@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * HTTP without a network: the gateway's handlers see exchanges (gateway/http.h), and here are some whose clients are simulated. A
+ * HTTP without a network: the gateway's handlers see exchanges (gateway/http/http.h), and here are some whose clients are simulated. A
  * client sends his body in pieces, at his pace, and may leave in the middle. A gateway that is killed answers nobody.
  */
 #pragma once

@@ -503,7 +503,7 @@ struct tc_call *tc_link(struct tc_client *c, uint64_t ino, uint64_t parent, cons
 }
 
 /* Models make no snapshots. */
-struct tc_call *tc_snapshot(struct tc_client *c TC_UNUSED, uint64_t list TC_UNUSED, const char *name TC_UNUSED,
+struct tc_call *tc_snapshot(struct tc_client *c TC_UNUSED, uint64_t list TC_UNUSED, const char *name TC_UNUSED, uint32_t uid TC_UNUSED,
                             tc_entry_fn *fn TC_UNUSED, void *arg TC_UNUSED)
 {
     return NULL;
@@ -528,7 +528,7 @@ struct tc_call *tc_unlink(struct tc_client *c, uint64_t parent, const char *name
 struct tc_call *tc_rename_if(struct tc_client *c TC_UNUSED, uint64_t parent TC_UNUSED, const char *name TC_UNUSED,
                              uint64_t new_parent TC_UNUSED, const char *new_name TC_UNUSED, uint32_t flags TC_UNUSED,
                              const struct expected *expect TC_UNUSED, const struct expected *expect_new TC_UNUSED,
-                             tc_status_fn *fn TC_UNUSED, void *arg TC_UNUSED)
+                             const struct deleter *by TC_UNUSED, tc_status_fn *fn TC_UNUSED, void *arg TC_UNUSED)
 {
     ASSERT(!"no workload renames conditionally");
     return NULL;

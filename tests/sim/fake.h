@@ -2,7 +2,7 @@
 /* The stand-in that checks the checks (fake.c). */
 #pragma once
 
-#include "common/base.h"
+#include "common/base/base.h"
 
 enum fake_wrong { /* what it is told to do wrong, now and then */
     FAKE_STALE = 1,      /* reads miss what was not synced */

@@ -16,7 +16,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "gateway/trash.h"
+#include "gateway/files/trash.h"
 #include "sim/actor.h"
 #include "sim/exchange.h"
 #include "sim/nemesis.h"

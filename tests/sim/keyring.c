@@ -12,8 +12,8 @@
 
 #include <uthash.h>
 
-#include "common/map.h"
-#include "common/rights.h"
+#include "common/auth/rights.h"
+#include "common/wire/map.h"
 #include "meta/fsm/fsm.h"
 #include "sim/guests.h"
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* What the harness knows of the cluster by looking into its servers: is the group whole, where are the copies. */
-#include "common/map.h"
+#include "common/wire/map.h"
 #include "meta/fsm/fsm.h"
 #include "meta/replica/replica.h"
 #include "sim/cluster.h"

@@ -6,25 +6,28 @@ sim_lib = static_library('tc_sim', files('sim_disk.c', 'sim_env.c', 'sim_net.c')
 sim_dep = declare_dependency(link_with: sim_lib, include_directories: tests_inc, dependencies: [common_dep])
 
 # The whole cluster: needs every library.
-cluster_sources = files('actor.c', 'cluster.c', 'damage.c', 'guests.c', 'keyring.c', 'lockers.c', 'look.c', 'names.c', 'nemesis.c', 'nemesis_cut.c', 'nemesis_full.c', 'nemesis_hurt.c', 'nemesis_members.c', 'nemesis_mounts.c', 'nemesis_sync.c',
-  'nemesis_move.c', 'operator.c', 'registers.c', 'rules.c', 'shots.c', 'trees.c', 'turns.c',
+cluster_sources = files('actor.c', 'check_backups.c', 'check_client.c', 'cluster.c', 'damage.c', 'guests.c', 'keyring.c', 'lockers.c', 'look.c', 'names.c', 'nemesis.c', 'nemesis_cut.c', 'nemesis_full.c', 'nemesis_hurt.c', 'nemesis_members.c', 'nemesis_mounts.c', 'nemesis_sync.c',
+  'nemesis_move.c', 'operator.c', 'registers.c', 'restore.c', 'rules.c', 'shots.c', 'trees.c', 'turns.c',
   'workload.c')
 cluster_lib = static_library('tc_cluster', cluster_sources, include_directories: tests_inc,
   dependencies: [sim_dep])
 
 test('test-models',
   executable('test-models', 'test-models.c', 'fake.c', link_with: cluster_lib, include_directories: tests_inc,
-    dependencies: [check_dep, sim_dep]),
+    dependencies: [check_dep, sim_dep, namespace_dep]),
   protocol: 'tap', suite: 'sim', timeout: 120, env: {'CK_TAP_LOG_FILE_NAME': '-', 'CK_VERBOSITY': 'silent'})
 
-sim_exe = executable('sim', 'sim_main.c', 'sim_options.c', 'checks.c', 'check_fence.c', 'check_raft.c', 'coverage.c', 'kernel.c', link_with: cluster_lib, include_directories: tests_inc,
+sim_exe = executable('sim', 'sim_main.c', 'sim_options.c', 'checks.c', 'check_digests.c', 'check_fence.c', 'check_issued.c', 'check_raft.c', 'coverage.c', 'kernel.c',
+  'restore_work.c', link_with: cluster_lib, include_directories: tests_inc,
   dependencies: [sim_dep, meta_dep, storage_dep, client_dep])
 
 # Scripted cases, by theme.
-foreach cases : ['test-cases-mounts', 'test-cases-counts', 'test-cases-expect', 'test-cases-names',
-  'test-cases-cut', 'test-cases-behind', 'test-cases-snapshots', 'test-cases-clones',
-  'test-cases', 'test-cases-caching', 'test-cases-clocks', 'test-cases-data', 'test-cases-disks', 'test-cases-ended', 'test-cases-faults', 'test-cases-full', 'test-cases-handover', 'test-cases-keys', 'test-cases-locks', 'test-cases-quota', 'test-cases-replace',
-  'test-cases-rot', 'test-cases-rules', 'test-cases-sleep', 'test-cases-together', 'test-cases-trash']
+foreach cases : ['test-cases-backup', 'test-cases-near', 'test-cases-relay',
+  'test-cases-events', 'test-cases-mounts', 'test-cases-counts', 'test-cases-expect', 'test-cases-names',
+  'test-cases-creates', 'test-cases-failover',
+  'test-cases-addresses', 'test-cases-cut', 'test-cases-behind', 'test-cases-snapshots', 'test-cases-clones',
+  'test-cases', 'test-cases-caching', 'test-cases-clocks', 'test-cases-data', 'test-cases-detection', 'test-cases-disks', 'test-cases-ended', 'test-cases-faults', 'test-cases-full', 'test-cases-handover', 'test-cases-keys', 'test-cases-locks', 'test-cases-quota', 'test-cases-replace',
+  'test-cases-restore', 'test-cases-rot', 'test-cases-rules', 'test-cases-sleep', 'test-cases-survivor', 'test-cases-together', 'test-cases-trash']
   test(cases,
     executable(cases, cases + '.c', 'scene.c', link_with: cluster_lib, include_directories: tests_inc,
       dependencies: [check_dep, sim_dep, meta_dep, storage_dep, client_dep]),
@@ -42,6 +45,12 @@ sim_gateway_names = executable('sim-gateway-names', 'gateway_names.c', 'exchange
 test('sim gateway names', sim_gateway_names, args: ['--runs=6', '--time=4'], suite: 'sim', timeout: 300,
   env: {'ASAN_OPTIONS': 'detect_leaks=0:abort_on_error=1'})
 
+# What status and ok-to-stop promise. Twenty seeds combine each layout with each group of faults.
+sim_verdict = executable('sim-verdict', 'verdict_main.c', 'runs.c', link_with: cluster_lib, include_directories: tests_inc,
+  dependencies: [sim_dep, meta_dep, storage_dep, client_dep, admin_dep])
+test('sim verdict', sim_verdict, args: ['--runs=20', '--time=5'], suite: 'sim', timeout: 600,
+  env: {'ASAN_OPTIONS': 'detect_leaks=0:abort_on_error=1'})
+
 # A few seeds in every test run; `sim --runs=N --seed=M` is the soak. The same seeds each time: a failure replays.
 foreach faults : ['none', 'all', 'net,kill-store,partition', 'kill-meta,pause,power', 'kill-client,partition,clock']
   test('sim ' + faults, sim_exe, args: ['--runs=3', '--time=8', '--faults=' + faults],
@@ -54,7 +63,11 @@ test('sim outlive', sim_exe, args: ['--outlive', '--runs=3', '--time=8', '--faul
 test('sim behind outlive', sim_exe, args: ['--behind', '--outlive', '--runs=3', '--time=6', '--faults=kill-client,kill-meta,net,pause'], suite: 'sim', timeout: 300)
 test('sim evict', sim_exe, args: ['--evict', '--kernel', '--behind', '--outlive', '--runs=3', '--time=6', '--faults=kill-client,kill-meta,net,pause'], suite: 'sim', timeout: 300)
 test('sim behind', sim_exe, args: ['--swarm', '--behind', '--runs=8', '--time=4'], suite: 'sim', timeout: 300)
+test('sim quota', sim_exe, args: ['--swarm', '--behind', '--quota', '--runs=4', '--time=4'], suite: 'sim', timeout: 300)
 test('sim clones', sim_exe, args: ['--swarm', '--clones', '--snapshots', '--runs=4', '--time=4'], suite: 'sim', timeout: 300)
+test('sim backups', sim_exe, args: ['--swarm', '--backups', '--runs=8', '--time=6'], suite: 'sim', timeout: 300)
+test('sim relay', sim_exe, suite: 'sim', timeout: 300,
+  args: ['--relay', '--runs=3', '--time=6', '--stores=5', '--faults=move,net,partition,pause,kill-store,kill-client'])
 test('sim moves', sim_exe, args: ['--runs=3', '--time=8', '--stores=5', '--faults=move'], suite: ['sim', 'full'], timeout: 300)
 test('sim moves and faults', sim_exe, suite: 'sim', timeout: 300,
   args: ['--runs=3', '--time=8', '--stores=5', '--faults=move,net,partition,kill-store,kill-client,kill-meta'])
@@ -67,6 +80,9 @@ test('sim members', sim_exe, suite: 'sim', timeout: 300,
 test('sim keys', sim_exe, args: ['--swarm', '--keys', '--runs=8', '--time=5'], suite: 'sim', timeout: 300)
 test('sim full disks', sim_exe, args: ['--runs=4', '--time=8', '--faults=full,kill-meta,kill-store,power'], suite: ['sim', 'full'], timeout: 300)
 test('sim mounts', sim_exe, args: ['--runs=3', '--time=12', '--faults=mounts,kill-meta,net'], suite: ['sim', 'full'], timeout: 300)
+test('sim restores', sim_exe, args: ['--restores', '--behind', '--runs=3', '--time=12'], suite: 'sim', timeout: 300)
+test('sim restores and moves', sim_exe, args: ['--restores', '--runs=3', '--time=12', '--stores=5', '--faults=move,net,kill-store'],
+  suite: ['sim', 'full'], timeout: 300)
 test('sim lost disks', sim_exe, args: ['--runs=3', '--time=4', '--faults=all,erase'], suite: 'sim', timeout: 300)
 
 # With a rule off some seed must fail, else the simulation proves nothing about it. The suite "rules" looks for seeds

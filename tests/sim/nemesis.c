@@ -443,7 +443,7 @@ static void nemesis_tick(void *arg)
 {
     struct nemesis *n = arg;
 
-    if (n->c->failed)
+    if (n->c->failed || n->frozen)
         return;
     if (n->until && sim_now(n->c->s) >= n->until)
         nemesis_heal(n);
@@ -458,7 +458,7 @@ static void nemesis_tick(void *arg)
     nodes_tick(n);
     hurt_tick(n);
     mounts_tick(n);
-    members_tick(n);
+    nemesis_members_tick(n);
     sim_at(n->c->s, sim_now(n->c->s) + 50 * NS_PER_MS, nemesis_tick, n);
 }
 
@@ -466,6 +466,22 @@ void nemesis_start(struct nemesis *n, uint64_t until)
 {
     n->until = until;
     sim_at(n->c->s, sim_now(n->c->s), nemesis_tick, n);
+}
+
+void nemesis_freeze(struct nemesis *n)
+{
+    n->frozen = true;
+    nemesis_calm(n);
+    for (unsigned i = 0; i < n->n_nodes; i++) {
+        sim_disk_crash_after(sim_node_disk(cluster_node(n->c, i)), UINT64_MAX);
+        if (member_at(n, i) && member_at(n, i)->stopping && sim_node_alive(cluster_node(n->c, i)))
+            nemesis_kill(n, i);
+    }
+}
+
+void nemesis_resume(struct nemesis *n, uint64_t until)
+{
+    n->until = until;
 }
 
 void nemesis_heal(struct nemesis *n)

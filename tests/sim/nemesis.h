@@ -38,5 +38,9 @@ struct nemesis *nemesis_new(struct cluster *c);
 void nemesis_free(struct nemesis *n);
 /* Until true time @until, then heal. */
 void nemesis_start(struct nemesis *n, uint64_t until);
+/* Stops for good without healing: whatever is dead, paused or cut off stays so. Only packet loss and pending crashes end. */
+void nemesis_freeze(struct nemesis *n);
+/* After it has healed, it strikes again until true time @until. */
+void nemesis_resume(struct nemesis *n, uint64_t until);
 /* Heal everything now: all alive, no fault left. */
 void nemesis_heal(struct nemesis *n);

@@ -143,7 +143,7 @@ void hurt_on_log(void *arg, const char *line)
     struct nemesis *n = arg;
     uint64_t k = n->hurt.snapshots;
 
-    if (!n->until || !strstr(line, "msg=\"snapshot made\"") || n->hurt.snapshots++ % 2)
+    if (!n->until || !strstr(line, "msg=\"created a Raft snapshot\"") || n->hurt.snapshots++ % 2)
         return;
     for (unsigned i = 0; i < n->c->n_members; i++)
         (void)sim_disk_flip(sim_node_disk(n->c->members[i].node), "meta/snap-out", 40 + k * 37 % 160, (uint8_t)(1u << k % 8));

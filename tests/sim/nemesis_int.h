@@ -80,6 +80,7 @@ struct nemesis {
     uint64_t doom_at;
     struct sim_node *lag_from, *lag_to; /* or NULL */
     unsigned n_nodes;
+    bool frozen;
 };
 
 void nemesis_kill(struct nemesis *n, unsigned i);
@@ -94,7 +95,7 @@ bool cut_has(const struct nemesis *n, const struct client *cl);
 void hurt_tick(struct nemesis *n);
 void hurt_on_log(void *n, const char *line);
 bool hurt_idle(const struct nemesis *n); /* no member is damaged */
-void members_tick(struct nemesis *n);
+void nemesis_members_tick(struct nemesis *n);
 bool members_idle(const struct nemesis *n);
 void mounts_tick(struct nemesis *n);
 void move_tick(struct nemesis *n);

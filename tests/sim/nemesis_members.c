@@ -159,7 +159,7 @@ bool members_idle(const struct nemesis *n)
     return n->group.step == GROUP_IDLE;
 }
 
-void members_tick(struct nemesis *n)
+void nemesis_members_tick(struct nemesis *n)
 {
     struct member *lead = cluster_leader(n->c);
     struct replica_status s;

@@ -5,7 +5,7 @@
     noticed.py BUILD-TESTS-DIRECTORY SOURCE-TESTS-DIRECTORY [--table] [RULE...]
 
 For a build with -Dtest_rules=true. Each test named is run once with all rules on, when it must pass, and once per
-rule with the rule turned off by the environment (common/test_rules.h), when it must fail. --table prints
+rule with the rule turned off by the environment (common/base/test_rules.h), when it must fail. --table prints
 them as a table. Rules that only a long run notices are in rules.py.
 """
 import os, re, subprocess, sys, time

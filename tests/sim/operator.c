@@ -5,6 +5,7 @@
  */
 #include <stdio.h>
 
+#include "common/wire/recovery.h"
 #include "sim/keyring.h"
 
 struct operator {
@@ -34,17 +35,31 @@ static struct operator *operator_new(struct cluster *c)
     return o;
 }
 
-void cluster_say(struct cluster *c, uint32_t store, uint32_t admin)
+void operator_follow(struct member *m)
 {
-    struct node_admin_req req = {.node = store, .admin = admin};
+    struct operator *o = m->c->operator;
+    struct net_port **port = o ? &o->ports[m - m->c->members] : NULL;
 
+    if (!port)
+        return;
+    env_port_close(*port);
+    ASSERT(env_connect(o->env, m->endpoint, on_msg, o, port) == 0);
+}
+
+static void say(struct cluster *c, uint16_t type, const void *body)
+{
     if (!c->operator)
         c->operator = operator_new(c);
     for (unsigned i = 0; i < c->n_members; i++) {
-        struct wire_header h = {.kind = WIRE_REQUEST, .type = MSG_NODE_ADMIN, .id = ++c->operator->id};
+        struct wire_header h = {.kind = WIRE_REQUEST, .type = type, .id = ++c->operator->id};
 
-        (void)env_send(c->operator->ports[i], 0, wire_encode_frame(&h, &node_admin_req_schema, &req), NULL);
+        (void)env_send(c->operator->ports[i], 0, wire_encode_frame(&h, schema_of(type, WIRE_REQUEST), body), NULL);
     }
+}
+
+void cluster_say(struct cluster *c, uint32_t store, uint32_t admin)
+{
+    say(c, MSG_NODE_ADMIN, &(struct node_admin_req){.node = store, .admin = admin});
 }
 
 void cluster_say_member(struct cluster *c, uint32_t member, uint32_t op, const char *endpoint)
@@ -53,35 +68,22 @@ void cluster_say_member(struct cluster *c, uint32_t member, uint32_t op, const c
 
     if (endpoint)
         req.endpoint = wire_str_of(endpoint);
-    if (!c->operator)
-        c->operator = operator_new(c);
-    for (unsigned i = 0; i < c->n_members; i++) {
-        struct wire_header h = {.kind = WIRE_REQUEST, .type = MSG_META_CHANGE, .id = ++c->operator->id};
-
-        (void)env_send(c->operator->ports[i], 0, wire_encode_frame(&h, &meta_change_req_schema, &req), NULL);
-    }
+    say(c, MSG_META_CHANGE, &req);
 }
 
 void cluster_say_key(struct cluster *c, const struct key_admin_req *req)
 {
-    if (!c->operator)
-        c->operator = operator_new(c);
-    for (unsigned i = 0; i < c->n_members; i++) {
-        struct wire_header h = {.kind = WIRE_REQUEST, .type = MSG_KEY_ADMIN, .id = ++c->operator->id};
+    say(c, MSG_KEY_ADMIN, req);
+}
 
-        (void)env_send(c->operator->ports[i], 0, wire_encode_frame(&h, &key_admin_req_schema, req), NULL);
-    }
+void cluster_say_abandon(struct cluster *c, struct wire_u64s stores)
+{
+    say(c, MSG_ABANDON_NODES, &(struct abandon_nodes){stores});
 }
 
 void cluster_say_quota(struct cluster *c, const struct quota_req *req)
 {
-    if (!c->operator)
-        c->operator = operator_new(c);
-    for (unsigned i = 0; i < c->n_members; i++) {
-        struct wire_header h = {.kind = WIRE_REQUEST, .type = MSG_QUOTA, .id = ++c->operator->id};
-
-        (void)env_send(c->operator->ports[i], 0, wire_encode_frame(&h, &quota_req_schema, req), NULL);
-    }
+    say(c, MSG_QUOTA, req);
 }
 
 void operator_free(struct cluster *c)

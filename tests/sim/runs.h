@@ -2,7 +2,7 @@
 /* The main() of a program that runs one simulated world after the other, each from a seed and in a process of its own. */
 #pragma once
 
-#include "common/base.h"
+#include "common/base/base.h"
 
 /* True: all was right. */
 typedef bool run_fn(uint64_t seed, uint64_t seconds, bool verbose);

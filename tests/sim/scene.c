@@ -7,8 +7,9 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "common/schema.h"
-#include "common/test_rules.h"
+#include "common/base/test_rules.h"
+#include "common/wire/schema.h"
+#include "sim/check_client.h"
 
 static uint64_t late(void *arg, struct sim_node *from, struct sim_node *to, struct buf *head)
 {
@@ -35,14 +36,15 @@ struct cluster *scene_start(struct scene *s, unsigned clients, const uint64_t of
     struct cluster_options opt = {.seed = s->seed ? s->seed : 7, .n_meta = s->metas ? s->metas : 3,
                                   .n_store = s->stores ? s->stores : 3, .n_client = clients, .n = 3, .w = 2, .r = 2,
                                   .pg_count = 16, .ttl_ms = s->ttl_ms ? s->ttl_ms : 2000,
-                                  .faults = s->faults, .keep_entries = s->keep_entries, .behind = s->behind,
-                                  .snapshots = s->snapshots, .trash = s->trash, .keys = s->keys};
+                                  .faults = s->faults, .keep_entries = s->keep_entries, .backup_ms = s->backup_ms, .behind = s->behind,
+                                  .snapshots = s->snapshots, .level = s->level, .trash = s->trash, .keys = s->keys};
 
     if (off) {
         memcpy(opt.rules_off, off, sizeof opt.rules_off);
         tc_test_rules_set(&off[RULE_DATA]);
     }
     s->c = cluster_new(&opt);
+    check_clients(s->c);
     if (!cluster_start(s->c))
         return NULL;
     scene_run(s, 2000); /* the stores are up, and the clients have the map */

@@ -33,6 +33,8 @@ struct scene {
     unsigned keep_entries;
     bool behind; /* names are written behind */
     bool snapshots;
+    uint64_t backup_ms;
+    uint32_t level; /* see struct cluster_options */
     unsigned trash; /* seconds for which removed files are kept */
     bool keys; /* the servers have one, the clients have none yet (keyring.h) */
     uint64_t ino;

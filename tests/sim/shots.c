@@ -9,7 +9,7 @@
  */
 #include <stdio.h>
 
-#include "common/schema.h"
+#include "common/wire/schema.h"
 #include "sim/nemesis.h"
 #include "sim/workload.h"
 

@@ -12,7 +12,7 @@
  */
 #pragma once
 
-#include "common/env.h"
+#include "common/env/env.h"
 #include "sim/sim_disk.h"
 #include "sim/sim_rng.h"
 
@@ -43,6 +43,8 @@ bool sim_step(struct sim *s);
 void sim_run_until(struct sim *s, uint64_t until);
 /* Run until @done says so; false if true time reached @until before. */
 bool sim_run(struct sim *s, uint64_t until, bool (*done)(void *arg), void *arg);
+/* Call @fn after every event, with the node that ran it, or NULL if the harness did. It must not schedule anything. */
+void sim_set_after_event(struct sim *s, void (*fn)(void *arg, struct sim_node *n), void *arg);
 /* Call @fn(@arg) at true time @at: the harness's own timer. */
 void sim_at(struct sim *s, uint64_t at, void (*fn)(void *arg), void *arg);
 
@@ -52,6 +54,8 @@ void sim_at(struct sim *s, uint64_t at, void (*fn)(void *arg), void *arg);
 struct sim_node *sim_node_new(struct sim *s, const char *host);
 /* The host is another from now on: no node may have it, and this one must not live. */
 void sim_node_set_host(struct sim_node *n, const char *host);
+/* For @n, env_is_local() reports the endpoints of @other as being on the same machine. The two still fail separately. */
+void sim_node_place_beside(struct sim_node *n, struct sim_node *other);
 struct env *sim_node_boot(struct sim_node *n); /* must not live */
 /* The process ends; the disk keeps what was written, synced or not. Add sim_disk_power_loss() for more. */
 void sim_node_kill(struct sim_node *n);

@@ -85,6 +85,9 @@ struct sim_disk {
     } fail[SIM_DISK_OPS];
     int broken[SIM_DISK_OPS];
     uint64_t slow[SIM_DISK_OPS], waited;
+    uint64_t flushes;
+    bool unflushed;
+    struct vfs_device_counts counts, traffic;
 };
 
 /* ---- faults --------------------------------------------------------------------------------------- */
@@ -99,6 +102,8 @@ static int disk_enter(struct sim_disk *d, enum sim_disk_op op, bool *ret_torn)
     d->cost += op == SIM_DISK_SYNC || op == SIM_DISK_SYNC_DIR ? COST_SYNC_NS : COST_OP_NS;
     if (op != SIM_DISK_READ) {
         d->ops++;
+        d->flushes += d->unflushed && (op == SIM_DISK_SYNC || op == SIM_DISK_SYNC_DIR);
+        d->unflushed = op == SIM_DISK_WRITE || op == SIM_DISK_META;
         if (d->crash_armed && d->crash_left-- == 0) {
             d->frozen = true;
             *ret_torn = true;
@@ -120,6 +125,11 @@ void sim_disk_break(struct sim_disk *d, enum sim_disk_op op, int err)
 void sim_disk_slow(struct sim_disk *d, enum sim_disk_op op, uint64_t ns)
 {
     d->slow[op] = ns;
+}
+
+void sim_disk_traffic(struct sim_disk *d, bool reads, bool writes)
+{
+    d->traffic = (struct vfs_device_counts){.reads = reads, .writes = writes};
 }
 
 uint64_t sim_disk_waited(struct sim_disk *d)
@@ -900,6 +910,27 @@ static int sim_lock(struct vfs *v, const char *path, struct vfs_file **ret_file)
     return 0;
 }
 
+static int sim_device_open(struct vfs *v, const char *path TC_UNUSED, struct vfs_file **ret_file)
+{
+    struct sim_file *f = tc_calloc(1, sizeof *f);
+
+    f->base.vfs = v;
+    f->ino = disk_of(v)->root;
+    f->ino->refs++;
+    *ret_file = &f->base;
+    return 0;
+}
+
+static int sim_device_counts(struct vfs_file *vf, struct vfs_device_counts *ret)
+{
+    struct sim_disk *d = container_of(vf, struct sim_file, base)->ino->d;
+
+    d->counts.reads += d->traffic.reads;
+    d->counts.writes += d->traffic.writes;
+    *ret = d->counts;
+    return 0;
+}
+
 static const struct vfs_ops sim_ops = {
     .open = sim_open,
     .close = sim_close,
@@ -917,6 +948,8 @@ static const struct vfs_ops sim_ops = {
     .sync_dir = sim_sync_dir,
     .list = sim_list,
     .space = sim_space,
+    .device_open = sim_device_open,
+    .device_counts = sim_device_counts,
     .lock = sim_lock,
 };
 
@@ -1037,6 +1070,11 @@ bool sim_disk_chop(struct sim_disk *d, const char *path, uint64_t size)
 uint64_t sim_disk_ops(const struct sim_disk *d)
 {
     return d->ops;
+}
+
+uint64_t sim_disk_flushes(const struct sim_disk *d)
+{
+    return d->flushes;
 }
 
 uint64_t sim_disk_cost(struct sim_disk *d)

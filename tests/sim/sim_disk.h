@@ -14,7 +14,7 @@
  */
 #pragma once
 
-#include "common/vfs.h"
+#include "common/env/vfs.h"
 
 struct sim_disk;
 
@@ -52,6 +52,8 @@ void sim_disk_fail(struct sim_disk *d, enum sim_disk_op op, uint64_t after, int 
 void sim_disk_break(struct sim_disk *d, enum sim_disk_op op, int err);
 /* Every operation of kind @op from now takes @ns longer. */
 void sim_disk_slow(struct sim_disk *d, enum sim_disk_op op, uint64_t ns);
+/* The block device's statistics show that other programs' reads and writes complete. Otherwise they never change. */
+void sim_disk_traffic(struct sim_disk *d, bool reads, bool writes);
 /* Flip bits of one byte, on the platter and in memory. False if there is no such byte. */
 bool sim_disk_flip(struct sim_disk *d, const char *path, uint64_t off, uint8_t mask);
 /* Overwrite on the platter and in memory, whatever the state. For tests of damage. */
@@ -59,6 +61,7 @@ bool sim_disk_poke(struct sim_disk *d, const char *path, uint64_t off, const voi
 bool sim_disk_chop(struct sim_disk *d, const char *path, uint64_t size);
 
 uint64_t sim_disk_ops(const struct sim_disk *d);  /* mutating operations so far */
+uint64_t sim_disk_flushes(const struct sim_disk *d); /* syncs that followed a write, and so had to flush the drive's cache */
 uint64_t sim_disk_cost(struct sim_disk *d);       /* simulated ns of work since the last call */
 uint64_t sim_disk_waited(struct sim_disk *d);     /* and of sim_disk_slow() */
 uint64_t sim_disk_used(const struct sim_disk *d); /* bytes */

@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "common/env/names.h"
 #include "sim/sim_internal.h"
 
 enum { TURN_NS = 1000, JOB_START_NS = 20000 };
@@ -277,6 +278,15 @@ bool sim_node_keys_only(const struct sim_node *n)
     return n->keys_only;
 }
 
+static bool sim_is_local(struct env *e, const char *endpoint)
+{
+    const struct sim_node *other = sim_node_of(e)->beside;
+    char host[NAME_MAX_BYTES];
+    const char *port;
+
+    return other && name_of_endpoint(endpoint, host, &port) == 0 && strcmp(host, other->host) == 0;
+}
+
 static const struct env_ops sim_env_ops = {
     .now = sim_env_now,
     .realtime = sim_env_realtime,
@@ -297,6 +307,7 @@ static const struct env_ops sim_env_ops = {
     .derive = sim_derive,
     .open_to = sim_open_to,
     .keys_only = sim_keys_only,
+    .is_local = sim_is_local,
 };
 
 /* ---- running -------------------------------------------------------------------------------------- */
@@ -423,7 +434,15 @@ bool sim_step(struct sim *s)
     }
     run_event(s, ev);
     sim_event_free(ev);
+    if (s->after_event)
+        s->after_event(s->after_event_arg, n);
     return true;
+}
+
+void sim_set_after_event(struct sim *s, void (*fn)(void *arg, struct sim_node *n), void *arg)
+{
+    s->after_event = fn;
+    s->after_event_arg = arg;
 }
 
 void sim_run_until(struct sim *s, uint64_t until)
@@ -467,6 +486,11 @@ struct sim_node *sim_node_new(struct sim *s, const char *host)
     n->local_base = NS_PER_S + s->now;
     s->nodes[s->n_nodes++] = n;
     return n;
+}
+
+void sim_node_place_beside(struct sim_node *n, struct sim_node *other)
+{
+    n->beside = other;
 }
 
 void sim_node_set_host(struct sim_node *n, const char *host)

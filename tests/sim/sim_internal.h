@@ -45,6 +45,7 @@ struct sim_node {
     struct sim *sim;
     uint32_t index;
     char *host;
+    struct sim_node *beside; /* see sim_node_place_beside() */
     struct sim_disk *disk;  /* one of ... */
     struct sim_disk *own, *below; /* ... its own, and what is below the mount point (NULL: nothing was ever there) */
     struct sim_env *env; /* the present life, or NULL */
@@ -88,6 +89,8 @@ struct sim {
     uint32_t n_nodes;
     struct sim_env *envs;
     bool verbose;
+    void (*after_event)(void *arg, struct sim_node *n);
+    void *after_event_arg;
     /* network */
     struct sim_net_options net;
     void (*tap)(void *arg, struct sim_node *from, struct buf *head, struct buf *payload);

@@ -13,14 +13,18 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "common/map.h"
-#include "common/test_rules.h"
-#include "meta/fsm/below.h"
+#include "common/base/test_rules.h"
+#include "common/wire/map.h"
 #include "meta/fsm/fsm.h"
+#include "meta/quota/quota.h"
+#include "sim/check_backups.h"
+#include "sim/check_client.h"
+#include "sim/check_digests.h"
 #include "sim/checks.h"
 #include "sim/coverage.h"
 #include "sim/keyring.h"
 #include "sim/nemesis.h"
+#include "sim/restore_work.h"
 #include "sim/sim_options.h"
 #include "sim/workload.h"
 
@@ -191,6 +195,27 @@ static void lose_member_disk(struct cluster *c, struct workload *w)
     verify_without_member(c, w, member_in(c, i + 1));
 }
 
+/* Setting a quota closes its credits (PROTOCOL 15.5), so they are granted and recalled throughout the run. */
+static void run_below_quota(struct cluster *c, uint64_t end)
+{
+    const struct quota_req req = {.dir = INO_ROOT, .mask = QUOTA_BYTES, .bytes = UINT64_C(1) << 40};
+
+    while (!c->failed && sim_now(c->s) < end) {
+        cluster_say_quota(c, &req);
+        cluster_run_until(c, MIN(end, sim_now(c->s) + NS_PER_S));
+    }
+}
+
+/* Starts the cluster. With --quota it also waits for the first quota, which takes one caching window (PROTOCOL 15.7). */
+static bool start(struct cluster *c)
+{
+    if (!cluster_start(c))
+        return false;
+    if (opt.quota)
+        run_below_quota(c, sim_now(c->s) + 5 * NS_PER_S);
+    return !c->failed;
+}
+
 /* One run; true if everything held. */
 static bool run_one(void)
 {
@@ -201,12 +226,23 @@ static bool run_one(void)
     uint64_t end, inos[SHARED_FILES + TURN_FILES];
     bool ok;
 
-    if (cluster_start(c) && (!opt.n_client || workload_setup(w))) {
+    check_clients(c);
+    if (opt.restores) {
+        if (cluster_start(c))
+            restore_work_run(c, n);
+        if (!c->failed)
+            check_members(c);
+    } else if (start(c) && (!opt.n_client || workload_setup(w))) {
         end = sim_now(c->s) + opt.duration_ns;
         workload_start(w);
         nemesis_start(n, end);
         keyring_start(c);
+        if (opt.backup_ms)
+            backups_watch(c, end);
+        if (opt.quota)
+            run_below_quota(c, end);
         cluster_run_until(c, end);
+        check_digests(c);
         c->stopping = true;
         if (!cluster_run(c, end + opt.settle_ns, workload_ended) && !c->failed)
             workload_say_who_waits(c, "after the faults");
@@ -219,9 +255,10 @@ static bool run_one(void)
             else if (members_in(c) > 2)
                 lose_member_disk(c, w);
         }
-        if (!c->failed)
+        if (!c->failed && (!opt.backup_ms || backups_catch_up(c)))
             check_members(c);
     }
+    check_digests(c);
     ok = !c->failed;
     for (unsigned i = 0; !ok && i < opt.n_client; i++) {
         char *json = c->clients[i].tc ? tc_client_stats(c->clients[i].tc) : NULL;

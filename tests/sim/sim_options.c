@@ -121,7 +121,7 @@ void options_swarm(struct cluster_options *o)
     struct sim_rng rng = sim_stream(o->seed, 0x5a4, 0), full = sim_stream(o->seed, 0x5a5, 0),
                    behind = sim_stream(o->seed, 0x5a6, 0), keys = sim_stream(o->seed, 0x5a7, 0),
                    snapshots = sim_stream(o->seed, 0x5a8, 0), trash = sim_stream(o->seed, 0x5a9, 0),
-                   clones = sim_stream(o->seed, 0x5aa, 0);
+                   clones = sim_stream(o->seed, 0x5aa, 0), relay = sim_stream(o->seed, 0x5c1, 0);
 
     o->n_meta = metas[sim_below(&rng, ARRAY_SIZE(metas))];
     o->n_store = stores[sim_below(&rng, ARRAY_SIZE(stores))];
@@ -152,6 +152,8 @@ void options_swarm(struct cluster_options *o)
         o->trash = TRASH_KEPT_S;
     if (sim_below(&clones, 3) == 0)
         o->clones = true;
+    if (sim_below(&relay, 3) == 0)
+        o->relay = true;
     if (sim_below(&full, 4) == 0)
         o->faults |= FAULT_FULL;
     if (sim_below(&rng, 4) == 0 || o->lockers) /* last: the other draws of a seed are what they were */
@@ -199,8 +201,14 @@ void options_print_replay(const char *program, const struct cluster_options *o, 
         fprintf(stderr, " --trash");
     if (o->clones)
         fprintf(stderr, " --clones");
+    if (o->restores)
+        fprintf(stderr, " --restores");
+    if (o->backup_ms)
+        fprintf(stderr, " --backups");
     rules_print(o->rules_off, rules, sizeof rules);
+    fprintf(stderr, "%s", o->quota ? " --quota" : "");
     fprintf(stderr, "%s", o->evict ? " --evict" : "");
+    fprintf(stderr, "%s", o->relay ? " --relay" : "");
     fprintf(stderr, "%s", o->outlive ? " --outlive" : "");
     fprintf(stderr, "%s", o->kernel ? " --kernel" : "");
     fprintf(stderr, "%s%s --verbose\n", rules[0] ? " --rules-off=" : "", rules);
@@ -211,7 +219,7 @@ void options_print_replay(const char *program, const struct cluster_options *o, 
 enum { O_SEED = 256, O_RUNS, O_MINUTES, O_TIME, O_METAS, O_STORES, O_CLIENTS, O_ACTORS, O_FAULTS, O_WORK, O_STRIKE,
        O_RULES, O_LIST, O_SWARM, O_COVERAGE, O_REQUIRE, O_VERBOSE, O_MESSAGES, O_KEEP, O_EXPECT, O_TTL, O_HURT,
        O_CHANGE, O_MOVE, O_CUT, O_KEEP_ENTRIES, O_LOCKERS, O_OUTLIVE, O_KERNEL, O_BEHIND, O_KEYS, O_SNAPSHOTS, O_TRASH, O_CLONES,
-       O_EVICT, O_HELP };
+       O_EVICT, O_RELAY, O_RESTORES, O_BACKUPS, O_QUOTA, O_HELP };
 
 static const struct option options[] = {{"seed", 1, NULL, O_SEED},
                                         {"runs", 1, NULL, O_RUNS},
@@ -237,11 +245,15 @@ static const struct option options[] = {{"seed", 1, NULL, O_SEED},
                                         {"outlive", 0, NULL, O_OUTLIVE},
                                         {"kernel", 0, NULL, O_KERNEL},
                                         {"evict", 0, NULL, O_EVICT},
+                                        {"relay", 0, NULL, O_RELAY},
                                         {"behind", 0, NULL, O_BEHIND},
                                         {"keys", 0, NULL, O_KEYS},
                                         {"snapshots", 0, NULL, O_SNAPSHOTS},
                                         {"trash", 0, NULL, O_TRASH},
                                         {"clones", 0, NULL, O_CLONES},
+                                        {"restores", 0, NULL, O_RESTORES},
+                                        {"backups", 0, NULL, O_BACKUPS},
+                                        {"quota", 0, NULL, O_QUOTA},
                                         {"coverage", 0, NULL, O_COVERAGE},
                                         {"require-coverage", 0, NULL, O_REQUIRE},
                                         {"verbose", 0, NULL, O_VERBOSE},
@@ -255,8 +267,8 @@ static const char usage[] =
     "Usage: sim [--seed=N] [--runs=K | --minutes=M] [--time=SECONDS] [--keep-going] [--verbose [--messages]]\n"
     "           [--swarm [--lockers] | [--metas=M] [--stores=S] [--clients=C] [--actors=A] [--faults=LIST] [--work=LIST]\n"
     "           [--strike=N] [--hurt=N] [--change=N] [--move=N] [--cut=N] [--keep-entries=N]\n"
-    "           [--ttl-ms=N]] [--outlive] [--kernel] [--evict] [--behind] [--keys] [--snapshots] [--trash] [--clones]\n"
-    "           [--coverage [--require-coverage]]\n"
+    "           [--ttl-ms=N]] [--outlive] [--kernel] [--evict] [--relay] [--behind] [--keys] [--snapshots] [--trash] [--clones]\n"
+    "           [--restores] [--backups] [--quota] [--coverage [--require-coverage]]\n"
     "           [--rules-off=LIST [--expect-failure]]\n"
     "       sim --list-rules\n"
     "Simulate a cluster under faults, from seed N on, K seeds or as many as fit into M minutes. --time is simulated\n"
@@ -264,10 +276,14 @@ static const char usage[] =
     "turns there is a fault, are files damaged, the group changed, stores moved, clients cut off. --swarm: each seed draws sizes, faults and\n"
     "rates (with --lockers: locks are among its work). --outlive: half of the clients go on where they were killed.\n"
     "--kernel: repeated reads are answered from a page cache until the client invalidates it.\n"
+    "--quota: everything is below a quota, which is set again every second.\n"
     "--evict: clients cache only a few inodes.\n"
+    "--relay: writes of any size are relayed, not only large ones.\n"
     "--behind: clients write names behind. --keys: all have keys, which are added, renewed and revoked.\n"
     "--snapshots: made, read and removed all the time. --trash: what was removed is kept, and comes back.\n"
     "--clones: files are cloned, and become clones of their clones.\n"
+    "--restores: the metadata is recovered or loaded from a dump three times, under a workload of its own.\n"
+    "--backups: the metadata is backed up every second, and every backup on a disk must be intact.\n"
     "--coverage prints how often interesting states were reached, --require-coverage fails if one never was.\n"
     "With --expect-failure the exit status is 0 if some seed fails: a rule is off, and the checks must notice.\n";
 
@@ -298,12 +314,16 @@ static bool set(struct run_options *o, int option, const char *text)
     case O_SWARM: b->swarm = true; return true;
     case O_LOCKERS: b->lockers = true; return true;
     case O_KERNEL: b->kernel = &sim_kernel; return true;
+    case O_RELAY: b->relay = true; return true;
+    case O_QUOTA: b->quota = true; return true;
     case O_EVICT: b->evict = true; return true;
     case O_OUTLIVE: b->outlive = true; return true;
     case O_BEHIND: b->behind = true; return true;
     case O_KEYS: b->keys = true; return true;
     case O_SNAPSHOTS: b->snapshots = true; return true;
     case O_CLONES: b->clones = true; return true;
+    case O_RESTORES: b->restores = b->snapshots = true; return true;
+    case O_BACKUPS: b->backup_ms = 1000; return true;
     case O_TRASH: b->trash = TRASH_KEPT_S; return true;
     case O_COVERAGE: o->coverage = true; return true;
     case O_REQUIRE: o->coverage = o->require_coverage = true; return true;
@@ -334,6 +354,11 @@ bool options_parse(int argc, char **argv, struct run_options *ret)
             ret->status = 2;
             return false;
         }
+    }
+    if (b->restores && (b->swarm || b->keys || !b->n_client || (b->faults & ~(uint32_t)(FAULT_ALL | FAULT_MOVE | FAULT_CUT)))) {
+        fprintf(stderr, "sim: --restores needs clients, and works only with the faults all, move and cut, without --swarm or --keys\n");
+        ret->status = 2;
+        return false;
     }
     if (b->n_meta > METAS_MAX || b->n_store > STORES_MAX || b->n_client > CLIENTS_MAX ||
         b->n_client * (b->n_actor + 2) + 1 > ACTORS_MAX || !b->n_meta) {

@@ -2,7 +2,7 @@
 /* The simulator's random numbers: splitmix64, one state per stream. */
 #pragma once
 
-#include "common/base.h"
+#include "common/base/base.h"
 
 struct sim_rng {
     uint64_t s;

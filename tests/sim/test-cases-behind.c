@@ -7,7 +7,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "client/inodes/stream.h"
+#include "client/writeback/stream.h"
 #include "sim/scene.h"
 #include "sim/sim_internal.h"
 

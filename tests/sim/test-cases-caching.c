@@ -8,7 +8,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "common/schema.h"
+#include "common/wire/schema.h"
 #include "sim/scene.h"
 
 static uint64_t root_of(struct actor *a)
@@ -516,7 +516,7 @@ static unsigned expiries;
 
 static void count_expiries(const char *line)
 {
-    expiries += strstr(line, "a session expires") != NULL;
+    expiries += strstr(line, "expiring a client session") != NULL;
 }
 
 /* The leader dies; the next one knows nobody's last sign of life, and expires nobody for a whole TTL. */

@@ -255,6 +255,87 @@ START_TEST(what_was_cut_comes_back)
 }
 END_TEST
 
+/* Within one second: synced content is kept, unsynced content is skipped whole, and a resize hides no dirty blocks. */
+static void quick_cuts(struct actor *a, struct play *p)
+{
+    struct tc_file *f = NULL;
+
+    STEP(p, file_open(a, p->root, "a", &f));
+    STEP(p, fill(a, p->root, "a", 'a', 0, SIZE));
+    STEP(p, cut(a, p->root, "a", 0));
+    STEP(p, fill(a, p->root, "a", 'b', 0, SIZE));
+    STEP(p, a_fsync(a, f));
+    STEP(p, cut(a, p->root, "a", 0));
+    STEP(p, fill(a, p->root, "a", 'c', 0, SIZE));
+    STEP(p, cut(a, p->root, "a", 0));
+    STEP(p, a_fsync(a, f));
+    STEP(p, fill(a, p->root, "a", 'd', 0, SIZE));
+    STEP(p, fill(a, p->root, "a", 'd', SIZE, 1));
+    STEP(p, cut(a, p->root, "a", SIZE));
+    STEP(p, cut(a, p->root, "a", 0));
+    STEP(p, a_fsync(a, f));
+    actor_sleep(a, TRIMS_NS);
+    for (const char *byte = "dba"; *byte; byte++) {
+        const char name[] = {'v', *byte, 0};
+
+        STEP(p, a_restore(a, p->root, "a", p->root, name));
+        STEP(p, reads(a, p->root, name, *byte, SIZE, 0));
+    }
+}
+
+START_TEST(versions_are_whole)
+{
+    run_alone(1000, quick_cuts);
+}
+END_TEST
+
+static void written_and_synced(struct actor *a, struct play *p)
+{
+    struct tc_file *f = NULL;
+
+    STEP(p, file_open(a, p->root, "a", &f));
+    STEP(p, fill(a, p->root, "a", 'a', 0, SIZE));
+    STEP(p, a_fsync(a, f));
+}
+
+/* Synced content rides on the commit of the held truncate. */
+static void cut_of_synced(struct actor *a, struct play *p)
+{
+    written_and_synced(a, p);
+    STEP(p, cut(a, p->root, "a", 0));
+    STEP(p, a_rename(a, p->root, "a", p->root, "b", 0));
+    STEP(p, a_restore(a, p->root, "a", p->root, "back"));
+    STEP(p, reads(a, p->root, "back", 'a', SIZE, 0));
+}
+
+START_TEST(a_held_cut_keeps_its_name)
+{
+    run_alone(1000, cut_of_synced);
+}
+END_TEST
+
+static void cut_and_restored(struct actor *a, struct play *p)
+{
+    STEP(p, cut(a, p->root, "a", 0));
+    actor_sleep(a, TRIMS_NS);
+    STEP(p, a_restore(a, p->root, "a", p->root, "back"));
+    STEP(p, reads(a, p->root, "back", 'a', SIZE, 0));
+}
+
+/* The writer dies, and the file stays unclean for as long as a storage node is down. */
+START_TEST(an_unclean_file_is_kept)
+{
+    struct play p = {.s = {.trash = 1000}};
+
+    ck_assert(scene_start(&p.s, 2, NULL));
+    run(&p, 0, written_and_synced);
+    client_kill(&p.s.c->clients[0]);
+    store_kill(&p.s.c->stores[0]);
+    run(&p, 1, cut_and_restored);
+    cluster_free(p.s.c);
+}
+END_TEST
+
 /* ---- trees ---- */
 
 static void tree_begun(struct actor *a, struct play *p)
@@ -317,7 +398,8 @@ END_TEST
 int main(void)
 {
     const TTest *const tests[] = {outlives_its_source, over_old_blocks,         zeros_behind_a_cut,        holes_stay_holes,
-                                  in_a_snapshot,       what_was_cut_comes_back, a_tree_is_as_it_was_begun, a_tree_that_is_left_goes};
+                                  in_a_snapshot,       what_was_cut_comes_back, a_tree_is_as_it_was_begun, a_tree_that_is_left_goes,
+                                  versions_are_whole,  an_unclean_file_is_kept, a_held_cut_keeps_its_name};
 
     return cases_run("clones", tests, ARRAY_SIZE(tests));
 }

@@ -6,8 +6,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "common/log.h"
-#include "common/stats.h"
+#include "common/base/log.h"
+#include "common/base/stats.h"
 #include "meta/server/server.h"
 #include "sim/scene.h"
 

@@ -4,7 +4,7 @@
  */
 #include <string.h>
 
-#include "common/schema.h"
+#include "common/wire/schema.h"
 #include "sim/scene.h"
 
 enum { NEW = 100 }; /* bytes of 'b' that are written anew */

@@ -6,8 +6,8 @@
 #include <string.h>
 
 #include "client/inodes/inodes.h"
-#include "common/keep.h"
-#include "common/schema.h"
+#include "common/env/keep.h"
+#include "common/wire/schema.h"
 #include "meta/fsm/fsm.h"
 #include "sim/nemesis.h"
 #include "sim/scene.h"
@@ -719,7 +719,7 @@ START_TEST(no_room_and_another_process)
     s.f = NULL;
     client_boot(cl);
     read_between(&s);
-    ck_assert(inode_get(cl->tc, s.ino)->x && inode_get(cl->tc, s.ino)->x->gave_up);
+    ck_assert(inode_get(cl->tc, s.ino)->x && inode_get(cl->tc, s.ino)->x->rec->gave_up);
 }
 END_TEST
 

@@ -8,7 +8,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "common/map.h"
+#include "common/wire/map.h"
 #include "meta/fsm/fsm.h"
 #include "sim/scene.h"
 
@@ -21,7 +21,7 @@ static uint64_t longest; /* a write with its sync, or a read, ns */
 
 static void count_alarms(const char *line)
 {
-    alarms += strstr(line, "the disk hangs") != NULL;
+    alarms += strstr(line, "the disk is hung") != NULL;
 }
 
 static void took(struct actor *a, uint64_t began)
@@ -256,6 +256,125 @@ START_TEST(very_slow_disk)
 }
 END_TEST
 
+/* Every request waits for seconds behind those of other programs, which write, or only read. The node keeps its data. */
+static bool saturated(struct scene *s, const uint64_t off[RULE_LAYERS])
+{
+    if (!start(s, off))
+        return true;
+    for (int writes = 0; writes < 2; writes++) {
+        sim_disk_traffic(sim_node_disk(s->c->stores[NODE].node), !writes, writes);
+        disk_slow(s, 6 * NS_PER_S, writes ? 0 : 3 * NS_PER_S);
+        for (int i = 0; i < 100; i++) {
+            scene_run(s, 100);
+            if (!cluster_placed(s->c))
+                return true;
+        }
+    }
+    disk_slow(s, 0, 0);
+    return alarms || !taken_back(s);
+}
+
+START_TEST(saturated_disk)
+{
+    case_check(saturated, NULL, false);
+}
+END_TEST
+
+/* A busy device excuses nothing for ever, and reads that complete promptly do not excuse syncs at all. */
+static bool hangs_beside_traffic(struct scene *s, const uint64_t off[RULE_LAYERS], bool writes)
+{
+    uint64_t known, moved;
+
+    if (!start(s, off))
+        return true;
+    sim_disk_traffic(sim_node_disk(s->c->stores[NODE].node), true, writes);
+    disk_slow(s, NO_LIMIT, 0);
+    if (!noticed(s, &known, &moved))
+        return true;
+    s->ended = true;
+    return moved > (writes ? 16000 : NOTICED_MS) || alarms != 1 || s->status;
+}
+
+static bool hangs_beside_reads(struct scene *s, const uint64_t off[RULE_LAYERS])
+{
+    return hangs_beside_traffic(s, off, false);
+}
+
+static bool hangs_beside_writes(struct scene *s, const uint64_t off[RULE_LAYERS])
+{
+    return hangs_beside_traffic(s, off, true);
+}
+
+START_TEST(hung_syncs_on_a_busy_device)
+{
+    case_check(hangs_beside_reads, NULL, false);
+    case_check(hangs_beside_writes, NULL, false);
+}
+END_TEST
+
+static uint64_t changes_on_all_disks(struct scene *s)
+{
+    uint64_t n = 0;
+
+    for (unsigned i = 0; cluster_node(s->c, i); i++)
+        n += sim_disk_ops(sim_node_disk(cluster_node(s->c, i)));
+    return n;
+}
+
+/* With two clients mounted, no storage node or metadata server writes or syncs anything, even when replicas are compared. */
+static bool idle(struct scene *s, const uint64_t off[RULE_LAYERS])
+{
+    uint64_t before;
+
+    if (!start(s, off))
+        return true;
+    s->ended = true;
+    scene_run(s, 90000);
+    before = changes_on_all_disks(s);
+    scene_run(s, 660000);
+    fprintf(stderr, "# idle: %llu writes and syncs in 11 minutes\n", (unsigned long long)(changes_on_all_disks(s) - before));
+    return changes_on_all_disks(s) != before || alarms || says_error(s) || s->status;
+}
+
+START_TEST(idle_disks)
+{
+    case_check(idle, NULL, false);
+}
+END_TEST
+
+/* Without any client, a slow spin-up is tolerated, while a disk that hangs or fails is reported. */
+static bool idle_faults(struct scene *s, const uint64_t off[RULE_LAYERS])
+{
+    struct sim_disk *d;
+
+    if (!scene_start(s, 1, off))
+        return true;
+    s->c->watch_log = count_alarms;
+    d = sim_node_disk(s->c->stores[NODE].node);
+    scene_run(s, 20000);
+    disk_slow(s, 0, 10 * NS_PER_S);
+    scene_run(s, 60000);
+    if (alarms || says_error(s))
+        return true;
+    disk_slow(s, 0, 0);
+    sim_node_stall(s->c->stores[NODE].node, 80 * NS_PER_S);
+    scene_run(s, 76000);
+    if (alarms != 1 || !says_error(s))
+        return true;
+    scene_run(s, 20000);
+    if (says_error(s))
+        return true;
+    sim_disk_break(d, SIM_DISK_READ, -TC_E_IO);
+    scene_run(s, 61000);
+    return !says_error(s);
+}
+
+START_TEST(idle_disk_fails)
+{
+    case_check(idle_faults, NULL, false);
+}
+END_TEST
+
 /* A node that is killed, and one that is cut off from everybody. */
 static bool gone(struct scene *s, const uint64_t off[RULE_LAYERS])
 {
@@ -302,7 +421,8 @@ END_TEST
 
 int main(void)
 {
-    const TTest *const tests[] = {hung_disk, hung_syncs, slow_disk, very_slow_disk, killed_node, cut_off_node};
+    const TTest *const tests[] = {hung_disk, hung_syncs, slow_disk, very_slow_disk, saturated_disk, hung_syncs_on_a_busy_device,
+                                  idle_disks, idle_disk_fails, killed_node, cut_off_node};
 
     return cases_run("disks", tests, ARRAY_SIZE(tests));
 }

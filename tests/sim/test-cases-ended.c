@@ -6,8 +6,8 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "client/inodes/stream.h"
-#include "common/keep.h"
+#include "client/writeback/stream_internal.h"
+#include "common/env/keep.h"
 #include "sim/scene.h"
 
 static struct {

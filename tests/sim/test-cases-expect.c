@@ -156,23 +156,33 @@ START_TEST(the_writer_dies)
 }
 END_TEST
 
-/* A server that is down might come back as an older release, so the level stays. Time alone does not raise it afterwards. */
+/* The leader evaluates the conditions until the operator finalizes the upgrade. Conditional operations do not raise the level. */
 START_TEST(below_the_level)
 {
+    struct play p = {.s = {.level = LEVEL_RECOVER}};
     struct member *away;
-    struct play p;
 
-    begin(&p, false);
-    away = &p.s.c->members[cluster_leader(p.s.c) == &p.s.c->members[0]];
-    member_kill(away);
+    ck_assert(scene_start(&p.s, 2, NULL));
+    scene_run(&p.s, 6000); /* the leader waits a while for servers that know a newer level */
+    ck_assert_uint_eq(level_of(&p), LEVEL_RECOVER);
+    away = &p.s.c->members[0];
+    p.s.c->opt.level = 0; /* the upgrade */
+    for (unsigned i = 0; i < 3; i++) {
+        member_kill(&p.s.c->members[i]);
+        if (&p.s.c->members[i] != away)
+            member_boot(&p.s.c->members[i]);
+    }
     scene_run(&p.s, 6000);
     modify_and_replace(&p, 1);
     race(&p);
     member_boot(away);
     scene_run(&p.s, 20000);
-    ck_assert_uint_eq(level_of(&p), LEVEL_FORMATTED);
+    ck_assert_uint_eq(level_of(&p), LEVEL_RECOVER);
     race(&p);
-    ck_assert_uint_eq(level_of(&p), LEVEL_EXPECT);
+    ck_assert_uint_eq(level_of(&p), LEVEL_RECOVER);
+    cluster_say_member(p.s.c, 0, META_UPGRADE, NULL);
+    scene_run(&p.s, 1000);
+    ck_assert_uint_eq(level_of(&p), LEVEL_NOW);
     race(&p);
     end(&p);
 }

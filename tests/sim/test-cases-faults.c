@@ -4,6 +4,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "common/env/keep.h"
 #include "meta/fsm/fsm.h"
 #include "meta/replica/replica.h"
 #include "sim/damage.h"
@@ -262,7 +263,7 @@ static unsigned refusals;
 
 static void count_refusals(const char *line)
 {
-    refusals += strstr(line, "msg=\"snapshot refused, retrying\"") != NULL;
+    refusals += strstr(line, "msg=\"rejected a Raft snapshot; retrying\"") != NULL;
 }
 
 /* A bit of the snapshot flips before it is sent: who is filled refuses it, and gets another; @idle: also when nobody
@@ -365,7 +366,7 @@ static unsigned whole_refused;
 static void count_both(const char *line)
 {
     count_refusals(line);
-    whole_refused += strstr(line, "msg=\"a member refuses a snapshot that is whole") != NULL;
+    whole_refused += strstr(line, "msg=\"a follower rejected a valid Raft snapshot") != NULL;
 }
 
 /* What keeps a member from making the store of a snapshot that it received: directories where its file is to be, deeper than
@@ -461,12 +462,12 @@ START_TEST(whole_snapshot_refused)
 END_TEST
 
 /* A scene in which a follower has the files of another cluster. */
-static bool start_with_foreign(struct scene *s, const uint64_t off[RULE_LAYERS])
+static bool start_with_foreign(struct scene *s, unsigned clients, const uint64_t off[RULE_LAYERS])
 {
     struct member *m;
 
     s->faults = FAULT_DAMAGE;
-    if (!scene_start(s, 1, off))
+    if (!scene_start(s, clients, off))
         return false;
     m = &s->c->members[cluster_leader(s->c) == s->c->members];
     member_kill(m);
@@ -484,7 +485,7 @@ static bool mount_beside_foreign(struct scene *s, const uint64_t off[RULE_LAYERS
 {
     struct client *cl;
 
-    if (!start_with_foreign(s, off))
+    if (!start_with_foreign(s, 1, off))
         return true;
     cl = &s->c->clients[0];
     for (int n = 0; n < 12 && !s->c->failed; n++) { /* each begins with a member of its own choice */
@@ -503,10 +504,59 @@ START_TEST(mount_beside_files_of_another_cluster)
 }
 END_TEST
 
+static void lock_holder(struct actor *a)
+{
+    struct scene *s = a->arg;
+    struct file_lock l = {.owner = 1, .end = LOCK_END, .type = LOCK_EXCLUSIVE};
+
+    s->written = actor_ready(a) && make_file(a, 1) == 0 && tc_file_number(a->cl->tc, s->f, 0) && a_lock(a, s->f, &l, 0) == 0;
+}
+
+static void lock_taker(struct actor *a)
+{
+    struct scene *s = a->arg;
+    struct file_lock l = {.owner = 2, .end = LOCK_END, .type = LOCK_EXCLUSIVE};
+    struct tc_file *f;
+
+    s->replaced = actor_ready(a) && a_open(a, s->ino, TC_OPEN_WRITE, &f) == 0 && a_lock(a, f, &l, 30 * NS_PER_S) == 0;
+}
+
+/* A daemon that takes over a mount already knows its cluster. If its session has expired, the foreign server must not refuse a new one. */
+static bool takeover_beside_foreign(struct scene *s, const uint64_t off[RULE_LAYERS])
+{
+    struct client *cl;
+
+    if (!start_with_foreign(s, 2, off))
+        return true;
+    cl = &s->c->clients[0];
+    client_kill(cl);
+    ck_assert_int_eq(keep_open(-1, &cl->keep), 0);
+    client_boot(cl);
+    actor_new(cl, lock_holder, s);
+    if (!scene_wait(s, &s->written, 5000))
+        return true;
+    scene_cut(s, 0, true, true, true);
+    actor_new(&s->c->clients[1], lock_taker, s); /* Taking the lock ends the silent session. */
+    if (!scene_wait(s, &s->replaced, 30000))
+        return true;
+    client_kill(cl);
+    client_boot(cl);
+    /* The leader's silence makes the client ask the other servers. */
+    s->holds[0] = (struct hold){MSG_SESSION_OPEN, WIRE_REQUEST, cluster_leader(s->c)->node, UINT64_MAX, 6};
+    scene_cut(s, 0, true, true, false);
+    return !scene_wait(s, &cl->ready, 20000) || s->holds[0].times > 0 || s->c->failed;
+}
+
+START_TEST(takeover_beside_files_of_another_cluster)
+{
+    case_check(takeover_beside_foreign, NULL, false);
+}
+END_TEST
+
 /* Nor does a store that starts meanwhile take its own directory for the wrong one, and end. */
 static bool store_beside_foreign(struct scene *s, const uint64_t off[RULE_LAYERS])
 {
-    if (!start_with_foreign(s, off))
+    if (!start_with_foreign(s, 1, off))
         return true;
     for (int n = 0; n < 12; n++) {
         struct store *st = &s->c->stores[n % 3];
@@ -695,6 +745,7 @@ int main(void)
                                   member_killed_while_it_is_filled, snapshot_with_a_flipped_bit,
                                   damaged_snapshot_and_nothing_new, whole_snapshot_refused,
                                   mount_beside_files_of_another_cluster, store_beside_files_of_another_cluster,
+                                  takeover_beside_files_of_another_cluster,
                                   leader_and_the_next_one_removed, client_stood_still_while_members_were_replaced,
                                   store_stood_still_while_members_were_replaced, store_not_heard_yet};
 

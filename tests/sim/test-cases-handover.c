@@ -1,15 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Scripted cases about clients whose state outlives them (docs/FUSE.md 7): client 0 is killed at a bad moment, and another process goes on
+ * Scripted cases about clients whose state outlives them (FUSE.md 7): client 0 is killed at a bad moment, and another process goes on
  * where it was.
  */
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
 
-#include "client/inodes/stream.h"
-#include "common/keep.h"
-#include "common/schema.h"
+#include "client/writeback/stream.h"
+#include "common/env/keep.h"
+#include "common/wire/schema.h"
 #include "sim/scene.h"
 
 static struct {
@@ -782,6 +782,72 @@ START_TEST(waits_for_itself)
 }
 END_TEST
 
+static void forget_grant(struct inode *i)
+{
+    i->barrier++;
+}
+
+static void forget_lost_range(struct inode *i)
+{
+    lost_add(i->x, (struct lost_range){.first = 1, .end = 2});
+    i->x->rec->gave_up = true;
+}
+
+static void forget_error(struct inode *i)
+{
+    i->files->error = -TC_E_IO;
+}
+
+static void forget_new_block(struct inode *i)
+{
+    dirty_write(i->c, i, NULL, 0, BLOCK_SIZE, CHUNK_SIZE);
+}
+
+static void forget_changed_block(struct inode *i)
+{
+    dirty_write(i->c, i, NULL, 0, 1, 0);
+}
+
+static void break_lease(struct inode *i)
+{
+    i->held = LEASE_S;
+}
+
+static void break_machine(struct inode *i)
+{
+    i->phase = RECALL_COMMIT;
+}
+
+static void break_transition(struct inode *i)
+{
+    i->readers++;
+    recall_purge_now(i->c, i);
+}
+
+/* The simulator's checks notice a change that bypasses the takeover state, a broken invariant and a forbidden transition. */
+START_TEST(checks_notice)
+{
+    static const struct {
+        void (*fault)(struct inode *i);
+        const char *why;
+    } faults[] = {{forget_grant, "rec->barrier"},       {forget_lost_range, "rec->lost"},       {forget_error, "kept->error"},
+                  {forget_new_block, "block_is_kept"},  {forget_changed_block, "memcmp"},       {break_lease, "LEASE_X"},
+                  {break_machine, "RECALL_COMMIT"},     {break_transition, "BLOCK follows IDLE"}};
+
+    for (size_t n = 0; n < ARRAY_SIZE(faults); n++) {
+        struct scene s = {0};
+
+        begin(&s, 1);
+        it.len = 10000;
+        actor_new(&s.c->clients[0], writer, &s);
+        ck_assert(scene_wait(&s, &s.written, 3000) && !s.c->failed);
+        faults[n].fault(inode_find(s.c->clients[0].tc, s.ino));
+        scene_run(&s, 500);
+        ck_assert_msg(s.c->failed && strstr(s.c->why, faults[n].why), "expected %s, got \"%s\"", faults[n].why, s.c->why);
+    }
+}
+END_TEST
+
 int main(void)
 {
     const TTest *const tests[] = {unsaved_data,
@@ -799,7 +865,8 @@ int main(void)
                                   names_behind,
                                   behind_once,
                                   asked_and_own_since,
-                                  waits_for_itself};
+                                  waits_for_itself,
+                                  checks_notice};
 
     return cases_run("handover", tests, ARRAY_SIZE(tests));
 }

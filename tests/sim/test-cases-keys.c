@@ -4,9 +4,9 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "common/keep.h"
-#include "common/map.h"
-#include "common/schema.h"
+#include "common/env/keep.h"
+#include "common/wire/map.h"
+#include "common/wire/schema.h"
 #include "sim/keyring.h"
 #include "sim/scene.h"
 
@@ -212,7 +212,7 @@ START_TEST(store_was_down)
     ck_assert_uint_gt(s.done, 0);
     store_kill(&s.c->stores[0]);
     say(&s, KEY_REVOKE, "a");
-    scene_run(&s, 500);
+    scene_run(&s, 700); /* The client reads from its cache until its next keepalive, up to 500 ms after the entry. */
     done = s.done;
     store_boot(&s.c->stores[0]);
     scene_run(&s, 2000);

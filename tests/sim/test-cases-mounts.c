@@ -6,7 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "common/map.h"
+#include "common/wire/map.h"
 #include "meta/fsm/fsm.h"
 #include "sim/scene.h"
 

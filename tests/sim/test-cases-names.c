@@ -8,7 +8,7 @@
 #include <sys/stat.h>
 
 #include "client/inodes/inodes.h"
-#include "common/schema.h"
+#include "common/wire/schema.h"
 #include "sim/scene.h"
 
 #define NAMES 18000u /* many pages of a listing */

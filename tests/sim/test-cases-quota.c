@@ -8,7 +8,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "meta/fsm/quota.h"
+#include "meta/quota/quota.h"
 #include "meta/server/server.h"
 #include "sim/scene.h"
 
@@ -110,8 +110,8 @@ static bool look(struct play *p, struct fsm_quota *q)
 
     if (!m || !m->server || !fsm_quota_of(meta_server_fsm(m->server), p->dir, q))
         return false;
-    ck_assert_msg(q->used.bytes + q->reserved <= LIMIT, "%llu bytes are used, and %llu reserved", (unsigned long long)q->used.bytes,
-                  (unsigned long long)q->reserved);
+    ck_assert_msg(q->used.bytes + q->deleted + q->reserved <= LIMIT, "%llu bytes are used, and %llu reserved",
+                  (unsigned long long)(q->used.bytes + q->deleted), (unsigned long long)q->reserved);
     return true;
 }
 
@@ -215,6 +215,68 @@ START_TEST(to_the_last_byte)
 }
 END_TEST
 
+/* Fills the quota with a deleted file, and keeps that open. */
+static void hold_deleted(struct actor *a)
+{
+    static uint8_t data[LIMIT / 32];
+    struct play *p = a->arg;
+    struct tc_file *file;
+    int r = actor_ready(a) ? a_make(a, p->dir, "deleted", S_IFREG | 0644, true) : -TC_E_IO;
+
+    if (r == 0)
+        r = a_open(a, a->ino, TC_OPEN_READ | TC_OPEN_WRITE, &file);
+    if (r == 0)
+        r = a_unlink(a, p->dir, "deleted", false);
+    for (uint64_t off = 0; r == 0 && off <= LIMIT; off += sizeof(data))
+        r = a_write(a, file, data, sizeof(data), off, false);
+    if (r != -TC_E_DQUOT)
+        p->failed = "a deleted file grows past the quota";
+    p->s.ended = true;
+}
+
+static void put_byte(struct actor *a)
+{
+    struct filler *f = a->arg;
+
+    f->full = !actor_ready(a) || put(a, f, 1) == -TC_E_DQUOT;
+    f->p->s.ended = true;
+}
+
+static bool is_full(struct play *p)
+{
+    p->s.ended = false;
+    p->fillers[1].p = p;
+    actor_new(&p->s.c->clients[1], put_byte, &p->fillers[1]);
+    ck_assert(scene_wait(&p->s, &p->s.ended, 60000));
+    return p->fillers[1].full;
+}
+
+/* It counts through a change of leaders, and until the session of its client ends (PROTOCOL 15.9). */
+START_TEST(deleted_and_open)
+{
+    static struct play p;
+    struct member *leader;
+    struct fsm_quota q;
+
+    ck_assert(scene_start(&p.s, 2, NULL));
+    actor_new(&p.s.c->clients[0], set_up, &p);
+    ck_assert(scene_wait(&p.s, &p.s.written, 5000));
+    set_quota(&p);
+    actor_new(&p.s.c->clients[0], hold_deleted, &p);
+    ck_assert(scene_wait(&p.s, &p.s.ended, 60000));
+    ck_assert(is_full(&p));
+    leader = cluster_leader(p.s.c);
+    member_kill(leader);
+    ck_assert(is_full(&p));
+    member_boot(leader);
+    run(&p, 3000);
+    ck_assert(look(&p, &q) && q.deleted == LIMIT);
+    client_kill(&p.s.c->clients[0]);
+    ck_assert(!is_full(&p)); /* the write waits for the end of that session */
+    ck_assert(look(&p, &q) && q.deleted == 0);
+}
+END_TEST
+
 static uint64_t seed;
 
 static bool random_deaths(struct scene *s, const uint64_t off[RULE_LAYERS])
@@ -240,7 +302,7 @@ END_TEST
 
 int main(void)
 {
-    const TTest *const tests[] = {to_the_last_byte, through_deaths};
+    const TTest *const tests[] = {to_the_last_byte, deleted_and_open, through_deaths};
 
     return cases_run("quota", tests, ARRAY_SIZE(tests));
 }

@@ -6,7 +6,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "common/schema.h"
+#include "common/wire/schema.h"
 #include "sim/scene.h"
 
 /* A file "f" with synced 'a's, and one beside it, "t", with 'b's that are nowhere but here. */

@@ -5,7 +5,7 @@
  */
 #include <sys/stat.h>
 
-#include "common/schema.h"
+#include "common/wire/schema.h"
 #include "meta/fsm/fsm.h"
 #include "sim/scene.h"
 

@@ -6,7 +6,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "common/schema.h"
+#include "common/wire/schema.h"
 #include "meta/fsm/fsm.h"
 #include "sim/scene.h"
 

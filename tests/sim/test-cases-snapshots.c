@@ -6,11 +6,12 @@
  *
  * Record n goes to block n % BLOCKS of a file, over an older one: what a snapshot sees is mostly not there any more.
  */
+#include <limits.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 
-#include "common/schema.h"
+#include "common/wire/schema.h"
 #include "sim/scene.h"
 
 enum { WRITERS = 2, BLOCKS = 24, SNAPSHOTS = 8 };
@@ -313,9 +314,112 @@ START_TEST(prefixes_of_a_new_disk)
 }
 END_TEST
 
+/* ---- delegations that an earlier leader granted ---- */
+
+/*
+ * Creates d and, unless the reply to that is lost, d/sub. Both are delegated to their creator. When s->replaced is set, creates "late"
+ * in the deepest of them, and the batch with it is delayed.
+ */
+static void delegate(struct actor *a)
+{
+    struct scene *s = a->arg;
+    uint64_t deepest;
+
+    ck_assert(actor_ready(a));
+    actor_sleep(a, 500 * NS_PER_MS);
+    s->stale = true;
+    ck_assert_int_eq(a_make(a, tc_client_root(a->cl->tc), "d", S_IFDIR | 0755, true), 0);
+    s->ino = a->ino;
+    actor_sleep(a, 100 * NS_PER_MS);
+    s->holds[1].times = s->holds[1].type ? UINT_MAX : 0;
+    if (!s->holds[0].type)
+        ck_assert_int_eq(a_make(a, s->ino, "sub", S_IFDIR | 0755, true), 0);
+    deepest = a->ino;
+    while (!s->replaced)
+        actor_sleep(a, 10 * NS_PER_MS);
+    s->holds[2] = (struct hold){MSG_STREAM, WIRE_REQUEST, NULL, 800 * NS_PER_MS, UINT_MAX};
+    ck_assert_int_eq(a_symlink(a, deepest, "late", "target"), 0);
+    s->written = true;
+}
+
+static void snapshot_root(struct actor *a)
+{
+    struct scene *s = a->arg;
+
+    ck_assert(actor_ready(a));
+    ck_assert_int_eq(a_snapshot(a, tc_client_root(a->cl->tc), "now"), 0);
+    ck_assert_int_eq(a_lookup(a, a->ino, "d"), 0);
+    if (!s->holds[0].type)
+        ck_assert_int_eq(a_lookup(a, a->ino, "sub"), 0);
+    ck_assert_msg(a_lookup(a, a->ino, "late") == 0, "the snapshot lacks a name that was acknowledged before it");
+    s->ended = true;
+}
+
+static void snapshot_delegated(struct actor *a)
+{
+    struct scene *s = a->arg;
+
+    ck_assert_int_eq(a_snapshot(a, s->ino, "now"), 0);
+    s->ended = true;
+}
+
+/* The leader dies while client 0 holds delegations. Replies that the scene's holds name are lost until then. */
+static void change_leader_under_delegations(struct scene *s)
+{
+    s->behind = s->snapshots = true;
+    s->ttl_ms = 20000;
+    ck_assert(scene_start(s, 2, NULL));
+    actor_new(&s->c->clients[0], delegate, s);
+    ck_assert(scene_wait(s, &s->stale, 5000));
+    scene_run(s, 300);
+    member_kill(cluster_leader(s->c));
+    s->holds[0].times = s->holds[1].times = 0;
+    scene_run(s, 3000);
+}
+
+static void check_late_name(struct scene *s)
+{
+    change_leader_under_delegations(s);
+    s->replaced = true;
+    ck_assert(scene_wait(s, &s->written, 5000));
+    actor_new(&s->c->clients[1], snapshot_root, s);
+    ck_assert(scene_wait(s, &s->ended, 20000));
+}
+
+START_TEST(delegated_directory_after_leader_change)
+{
+    struct scene s = {0};
+
+    change_leader_under_delegations(&s);
+    actor_new(&s.c->clients[0], snapshot_delegated, &s);
+    ck_assert(scene_wait(&s, &s.ended, 20000));
+}
+END_TEST
+
+START_TEST(delegated_subdirectory_after_leader_change)
+{
+    check_late_name(&(struct scene){0});
+}
+END_TEST
+
+/* The client learns of the delegation only from the new leader, which repeats the reply of the old one. */
+START_TEST(delegation_in_a_repeated_reply)
+{
+    check_late_name(&(struct scene){.holds[0] = {MSG_MAKE, WIRE_REPLY, NULL, UINT64_MAX, UINT_MAX}});
+}
+END_TEST
+
+START_TEST(delegation_in_a_repeated_batch)
+{
+    check_late_name(&(struct scene){.holds[1] = {MSG_STREAM, WIRE_REPLY, NULL, UINT64_MAX, 0}});
+}
+END_TEST
+
 int main(void)
 {
-    const TTest *const tests[] = {prefixes, prefixes_under_faults, prefixes_under_random_faults, prefixes_of_a_new_disk};
+    const TTest *const tests[] = {prefixes, prefixes_under_faults, prefixes_under_random_faults, prefixes_of_a_new_disk,
+                                  delegated_directory_after_leader_change, delegated_subdirectory_after_leader_change,
+                                  delegation_in_a_repeated_reply, delegation_in_a_repeated_batch};
 
     return cases_run("cases-snapshots", tests, ARRAY_SIZE(tests));
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Who goes through a directory name after name asks the leader for many of them together (client/ops/together.c): the requests for
+ * Who goes through a directory name after name asks the leader for many of them together (client/writeback/together.c): the requests for
  * single names are counted.
  */
 #include <stdio.h>
@@ -8,7 +8,7 @@
 #include <sys/stat.h>
 
 #include "client/inodes/inodes.h"
-#include "common/schema.h"
+#include "common/wire/schema.h"
 #include "sim/scene.h"
 
 #define COUNTED 1000000u /* more messages than there are */
@@ -257,7 +257,7 @@ START_TEST(tree_removed)
 }
 END_TEST
 
-/* ---- directories that are asked for ahead (client/ops/claim.c) ---- */
+/* ---- directories that are asked for ahead (client/writeback/claim.c) ---- */
 
 static struct walk {
     bool open;      /* the directory above stays open, as rm -r has it */
@@ -329,6 +329,7 @@ static unsigned walked_ahead(struct walk how)
     ck_assert(scene_wait(&s, &s.written, 10000));
     tc_client_shutdown(s.c->clients[0].tc, 5000, on_gone, &s);
     ck_assert(scene_wait(&s, &s.replaced, 10000));
+    s.c->clients[1].tc->link.read_anywhere = false; /* A listing that a follower happens to answer is not cached. */
     actor_new(&s.c->clients[1], walker, &s);
     ck_assert(scene_wait(&s, &s.ended, 60000));
     return walk.ahead;

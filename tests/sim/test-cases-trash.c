@@ -10,6 +10,7 @@ enum { FILES = 40 };
 struct play {
     uint64_t root;
     int status;
+    bool young; /* the tree is deleted right after it was written */
     bool removed, restored;
 };
 
@@ -24,7 +25,8 @@ static void remover(struct actor *a)
     t->root = tc_client_root(a->cl->tc);
     t->status = tree_make(a, t->root, "d", FILES);
     dir = a->ino;
-    actor_sleep(a, 2 * NS_PER_S); /* a directory that was there for a moment is not kept */
+    if (!t->young)
+        actor_sleep(a, 2 * NS_PER_S);
     if (t->status == 0)
         t->status = tree_remove(a, t->root, "d", dir, FILES);
     t->removed = true;
@@ -45,10 +47,10 @@ static void restorer(struct actor *a)
     t->restored = true;
 }
 
-static void comes_back(bool behind)
+static void comes_back(bool behind, bool young)
 {
     struct scene s = {.ttl_ms = 3000, .behind = behind, .trash = 1000};
-    struct play t = {0};
+    struct play t = {.young = young};
 
     ck_assert(scene_start(&s, 2, NULL));
     actor_new(&s.c->clients[0], remover, &t);
@@ -65,13 +67,20 @@ static void comes_back(bool behind)
 
 START_TEST(the_remover_and_the_leader_die)
 {
-    comes_back(false);
+    comes_back(false, false);
 }
 END_TEST
 
 START_TEST(names_behind)
 {
-    comes_back(true);
+    comes_back(true, false);
+}
+END_TEST
+
+START_TEST(a_young_tree)
+{
+    comes_back(false, true);
+    comes_back(true, true);
 }
 END_TEST
 
@@ -99,7 +108,7 @@ END_TEST
 
 int main(void)
 {
-    const TTest *const tests[] = {the_remover_and_the_leader_die, names_behind, a_member_came_late};
+    const TTest *const tests[] = {the_remover_and_the_leader_die, names_behind, a_young_tree, a_member_came_late};
 
     return cases_run("trash", tests, ARRAY_SIZE(tests));
 }

@@ -6,7 +6,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "common/schema.h"
+#include "common/wire/schema.h"
 #include "meta/fsm/fsm.h"
 #include "sim/scene.h"
 
@@ -163,7 +163,7 @@ static unsigned elections;
 
 static void count_elections(const char *line)
 {
-    elections += strstr(line, "msg=\"leads\"") != NULL;
+    elections += strstr(line, "msg=\"became leader\"") != NULL;
 }
 
 /* Another's disk stands still: nobody is elected anew, and work goes on. */

@@ -15,7 +15,8 @@ def read_file(path):
 
 
 def read_xattrs(path):
-    return {name: os.getxattr(path, name) for name in os.listxattr(path)}
+    """The record of an S3 object is left out. The S3 steps check its effects."""
+    return {name: os.getxattr(path, name) for name in os.listxattr(path) if name != 'user.tercet.s3'}
 
 
 def same_bytes(got, wanted, symptom, where):

@@ -40,7 +40,8 @@ def generate(run, seed, count, only=(), without=()):
         name = draw.random.choices(list(kinds), list(kinds.values()))[0]
         yield {'do': name} | {argument: draw.argument(how) for argument, how in KINDS[name].draws.items()}
     yield from ({'do': 'free_disk'}, {'do': 'revive'}, {'do': 'check_all', 'mount': 'A'}, {'do': 'remount', 'mount': 'B'},
-                {'do': 'check_all', 'mount': 'B'}, {'do': 'check_usage', 'mount': 'B'})
+                {'do': 'check_all', 'mount': 'B'}, {'do': 'check_usage', 'mount': 'B'}, {'do': 'check_quota_list'},
+                {'do': 'check_trash', 'mount': 'B'}, {'do': 'restore_everything', 'mount': 'A'})
 
 
 class Draw:

@@ -8,12 +8,14 @@ import stat
 FILE, DIRECTORY, SYMLINK = 'file', 'directory', 'symlink'
 READ, WRITE, SEARCH = 4, 2, 1
 SNAPSHOTS = '.snapshots'
+MOST_NODES = 30     # Steps that multiply files stop here, so that comparing everything stays cheap.
 
 User = collections.namedtuple('User', 'uid gid')
 USERS = {'root': User(0, 0), 'ann': User(2001, 3001), 'bob': User(2002, 3001), 'eve': User(2003, 3003)}
 ROOT = USERS['root']
 Usage = collections.namedtuple('Usage', 'bytes files directories')
 Quota = collections.namedtuple('Quota', 'bytes entries')
+Charge = collections.namedtuple('Charge', 'directory')    # None where it is not certain which quota a deleted file counts against
 
 
 def join(*parts):
@@ -41,14 +43,14 @@ class Node:
     inode: int | None = None        # learned when the node is first seen on a mount
     unsynced: bytes | None = None   # the content that a write would have produced, had its fsync not failed
     origin: 'Node | None' = None    # the node that this one is a copy of
-    sharing: int = 0                # an upper bound on the copies and truncations that its data has been shared through
-    resized: bool = False           # it was truncated to a size other than zero since it was last emptied
+    origin_inode: int | None = None     # and its inode number at that time
+    sharing: int = 0                # an upper bound on the copies that its data has been shared through
 
     def write(self, offset, new):
         self.data, self.mtime = overlay(self.data, offset, new), None
 
     def truncate(self, size):
-        self.data, self.mtime, self.resized = self.data[:size].ljust(size, b'\0'), None, size > 0
+        self.data, self.mtime = self.data[:size].ljust(size, b'\0'), None
 
     def copy(self, copies=None):
         """Copy the subtree as a snapshot or clone does: hard links inside it remain hard links."""
@@ -56,7 +58,7 @@ class Node:
         if self not in copies:
             copies[self] = Node(self.kind, self.mode, self.uid, self.gid, self.data, dict(self.xattrs),
                                 {name: child.copy(copies) for name, child in self.children.items()},
-                                mtime=self.mtime, origin=self, sharing=self.sharing + 1)
+                                mtime=self.mtime, origin=self, origin_inode=self.inode, sharing=self.sharing + 1)
         return copies[self]
 
     def walk(self, path=''):
@@ -99,6 +101,15 @@ class Deleted:
     required: bool              # False where the manual allows the trash not to keep it
     step: int                   # entries of one recursive delete have the same number
     any_content: bool = False
+    whole: bool = False         # it is part of a tree that was deleted in one operation, and comes back exactly as it was
+    data: bytes = b''           # the content at the time of the deletion
+
+    def __post_init__(self):
+        self.data = self.node.data
+
+    def settled(self):
+        """Whether the size is the same as at the deletion. The file may still be written through a descriptor or another name."""
+        return not self.any_content and self.data is self.node.data and self.node.unsynced is None
 
 
 def usage_of(nodes):
@@ -111,6 +122,7 @@ class Model:
 
     def __init__(self):
         self.root = Node(DIRECTORY, 0o777)
+        self.deleted_open = {}      # of each deleted file that is still open: its Charge, or None if it was below no quota
 
     def trail(self, path):
         """The nodes from the root to @path. The last is None if the path does not exist."""
@@ -182,10 +194,28 @@ class Model:
         """The directories with a quota above any of @paths."""
         return {directory for path in paths for directory in self.trail(path)[:-1] if directory.quota}
 
+    def charge(self, path, surely=True):
+        """@path, the last name of an open file, is about to be deleted. The file continues to count against the nearest quota."""
+        above = [directory for directory in self.trail(path)[:-1] if directory.quota]
+        self.deleted_open[self.find(path)] = Charge(above[-1] if surely else None) if above or not surely else None
+
+    def uncharge(self, directory):
+        """@directory loses its quota, and passes its deleted files on to whichever quota is above it."""
+        self.deleted_open |= {node: Charge(None) for node, charge in self.deleted_open.items() if charge == Charge(directory)}
+
+    def charged(self, directory):
+        """The least and the most that may count against the quota of @directory: its usage, and deleted files that are open."""
+        least, most = self.usage(directory)
+        live = self.root.links()
+        surely = sum(len(node.data) for node, charge in self.deleted_open.items() if charge == Charge(directory) and node not in live)
+        perhaps = sum(len(node.unsynced or node.data) for node, charge in self.deleted_open.items() if charge)
+        perhaps += sum(len(node.unsynced) - len(node.data) for node in directory.links() if node.unsynced)
+        return least._replace(bytes=least.bytes + surely), most._replace(bytes=most.bytes + perhaps)
+
     def may_exceed(self, directories, size=0, entries=0):
         """Whether @size more bytes or @entries more entries may be too much for the quota of one of @directories."""
         for directory in directories:
-            used = self.usage(directory)[1]
+            used = self.charged(directory)[1]
             if size > 0 and used.bytes + size > directory.quota.bytes:
                 return True
             if entries > 0 and used.files + used.directories + entries > directory.quota.entries:
@@ -193,6 +223,28 @@ class Model:
         return False
 
     # Trash
+
+    def all_deleted(self):
+        """Every entry of the trash, including those in deleted directories."""
+        directories = list(self.root.links())
+        while directories:
+            for entry in directories.pop().trash:
+                directories.append(entry.node)
+                yield entry
+
+    def missing_from_trash(self, directory, listed):
+        """The first entry that @directory's trash had to keep and that is not in @listed, a list of (name, kind, size), oldest first.
+
+        Each name's versions have to be listed in the order of their deletion. A size of None matches any size.
+        """
+        for name in {entry.name for entry in directory.trash}:
+            versions = (item for item in listed if item[0] == name)
+            for entry in directory.trash:
+                size = len(entry.node.data) if entry.node.kind == FILE and entry.settled() else None
+                if entry.name == name and entry.required and not any(kind == entry.node.kind and size in (None, listed_size)
+                                                                     for _, kind, listed_size in versions):
+                    return entry
+        return None
 
     def restorable(self, path):
         """What restoring @path may bring back, newest first. Nothing older than a required entry is acceptable."""

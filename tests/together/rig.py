@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """The system under test: a cluster configured as `tercet init` does it, two mounts, a gateway, and the means to disturb them."""
+import errno
 import http.client
 import itertools
 import os
@@ -10,13 +11,15 @@ import subprocess
 import threading
 
 import keys
+import library
 from cluster import Cluster, Daemon, Mount, program, wait_until
-from gateway import Gateway
 from model import ROOT
+from s3 import Client, S3Gateway, make_key
 from system import force_unmount, launch
 
 MIB = 1 << 20
-PATIENCE = 120          # seconds to wait for something that must happen; only a failing test waits that long
+# Seconds to wait for something that must happen. Only a failing test waits that long, so lower it to study a hang.
+PATIENCE = int(os.environ.get('TOGETHER_PATIENCE', 120))
 DISK_SIZE = 768 * MIB   # shared by the storage nodes
 FULL = 20 * MIB         # less than the space that storage nodes reserve
 AMPLE = 320 * MIB       # with this much free space, no storage node is nearly full and the trash keeps everything
@@ -24,7 +27,8 @@ AMPLE = 320 * MIB       # with this much free space, no storage node is nearly f
 
 def timed_out(result):
     """Commands that talk to the leader give up after seconds, which an overloaded machine can exceed."""
-    return result.returncode != 0 and bool(re.search('did not answer|no leader|deadline passed', result.stdout + (result.stderr or '')))
+    return result.returncode != 0 and bool(re.search('did not answer|did not respond|no (metadata )?leader|deadline (passed|exceeded)',
+                                                     result.stdout + (result.stderr or '')))
 
 
 class Rig(Cluster):
@@ -35,6 +39,7 @@ class Rig(Cluster):
         self.pending = None     # the timer of a fault that has been scheduled
         self.upgrade = None
         self.clients = {}
+        self.connections = {}   # of libtercet, by user
 
     def prepare(self):
         os.chmod(self.dir, 0o755)
@@ -52,7 +57,8 @@ class Rig(Cluster):
         launch(self.start)
         self.servers = list(self.daemons)
         os.rename('%s/%s.key' % (self.dir, self.new_key()), self.dir + '/gateway.key')
-        self.gateway = Gateway(self)
+        self.s3_key = launch(make_key, self, 'together', '--role=write')
+        self.gateway = S3Gateway(self)
         self.start_gateway()
         self.key_of_b = self.new_key()
         self.clients['A'] = self.mount_with('A')
@@ -62,6 +68,8 @@ class Rig(Cluster):
         if self.pending:
             self.pending.cancel()
             self.pending.join()
+        while self.connections:
+            self.connections.popitem()[1].disconnect()
         self.abort()
         if keep_logs_in:
             shutil.copytree(self.dir + '/log', keep_logs_in, dirs_exist_ok=True)
@@ -83,6 +91,11 @@ class Rig(Cluster):
         return launch(subprocess.run, [self.command, *config, *args], user=user.uid, group=user.gid, cwd='/', timeout=PATIENCE,
                       stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=stderr, text=True)
 
+    def connection(self, user):
+        if user not in self.connections:
+            self.connections[user] = library.connect(self, 'uid=%d,gid=%d,wait=%ds' % (user.uid, user.gid, PATIENCE))
+        return self.connections[user]
+
     def http(self, method, path, body=None, headers=None):
         connection = http.client.HTTPConnection('127.0.0.1', self.gateway.port, timeout=PATIENCE)
         try:
@@ -94,6 +107,10 @@ class Rig(Cluster):
             return response.status, response.read()
         finally:
             connection.close()
+
+    def s3(self):
+        """A new client, whose connection cannot be one to a gateway that has been killed."""
+        return Client(self.gateway, self.s3_key)
 
     def start_gateway(self):
         launch(self.gateway.start)
@@ -165,10 +182,13 @@ class Rig(Cluster):
 
     def fill_disk(self):
         """Take the space as another program would. Call it again to take what the storage nodes have released since."""
-        excess = self.free_space() - FULL
-        if excess > 0:
+        while (excess := self.free_space() - FULL) > 0:    # In small pieces, because the storage nodes take space meanwhile.
             with open(self.filler, 'ab') as filler:
-                os.posix_fallocate(filler.fileno(), filler.tell(), excess)
+                try:
+                    os.posix_fallocate(filler.fileno(), filler.tell(), min(excess, FULL))
+                except OSError as error:
+                    if error.errno != errno.ENOSPC:
+                        raise
 
     def free_disk(self):
         self.revive()

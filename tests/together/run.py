@@ -5,6 +5,7 @@ import contextlib
 import dataclasses
 import errno
 import inspect
+import math
 import mmap
 import os
 import posixpath
@@ -13,13 +14,13 @@ import threading
 import time
 import traceback
 
-from known import KNOWN_PRODUCT_FAULTS
-from model import DIRECTORY, ROOT, USERS, Deleted, Model, Node, join
+from model import DIRECTORY, FILE, ROOT, USERS, Deleted, Model, Node, join
 from rig import AMPLE, PATIENCE, timed_out
 from system import acting_as
 
 HANG = 2 * PATIENCE     # seconds after which a step counts as hung
-SURELY_KEPT = 2         # seconds; the trash may drop what existed for less than one second
+SURELY_KEPT = 2         # seconds; the trash may drop empty files, and rewritten content, that existed for less than one second
+NEWS_OF_FREE_SPACE = 15     # seconds for which a client may still believe that the disks are full, and keep no previous versions
 
 Kind = collections.namedtuple('Kind', 'function feature weight draws disk')
 KINDS = {}
@@ -86,20 +87,16 @@ class Handle:
 class Run:
     """Works in a new directory, so that several runs can use one cluster in turn."""
 
-    def __init__(self, rig, strict):
-        self.rig, self.strict = rig, strict
+    def __init__(self, rig):
+        self.rig = rig
         self.model, self.handles, self.disk = Model(), {}, 'free'
         self.steps, self.footprints, self.counts = [], [], collections.Counter()
         self.first_seen = {}        # of each node: a time by which it certainly existed
-        self.unchanged = {}         # of each node: its content, and a time by which it certainly had it
-        self.largest = {}           # of each open file: its largest size since it was opened
+        self.truncated = {}         # of each file: when it was last truncated to zero
+        self.last_full = -math.inf  # when the disk was last seen nearly full
         self.quotas_before = {}     # of each directory with a quota: its usage before the current step
-        self.quotas_exact, self.was_full = True, False
         self.started = self.hung = None
         self.top = 'run%d' % next(rig.numbers)
-
-    def avoids(self, fault):
-        return not self.strict and fault in KNOWN_PRODUCT_FAULTS
 
     def at(self, mount, path):
         return join(self.rig.clients[mount].path, self.top, path)
@@ -121,6 +118,9 @@ class Run:
     def handle(self, slot):
         require(slot in self.handles)
         return self.handles[slot]
+
+    def is_open(self, node):
+        return any(handle.node is node for handle in self.handles.values())
 
     @contextlib.contextmanager
     def call(self, user=ROOT, permitted=True, may_fail=()):
@@ -149,32 +149,37 @@ class Run:
 
     def quota_errors(self, paths, size=0, entries=0):
         """The errors that are acceptable when @size bytes and @entries entries are added at @paths."""
-        if size > 0 and self.avoids('open-truncate-frees-no-quota'):
-            size += sum(largest - len(node.data) for node, largest in self.largest.items())
         return [errno.EDQUOT] if self.model.may_exceed(self.model.quotas(*paths), size, entries) else []
 
     def growth_errors(self, node, end):
+        if node in self.model.deleted_open:
+            quotas = [directory for directory in self.model.root.links() if directory.quota and self.model.deleted_open[node]]
+            return [errno.EDQUOT] if self.model.may_exceed(quotas, end - len(node.data)) else []
         return self.quota_errors(self.model.names_of(node), end - len(node.data))
 
-    def delete(self, path, required=True):
-        """Move an entry, with everything below it, to the model's trash."""
+    def delete(self, path, whole=False):
+        """Move an entry, with everything below it, to the model's trash. The gateway moves a tree there @whole, in one operation."""
+        inside, everywhere = self.model.find(path).links(), self.model.root.links()
+        whole = whole and all(inside[node] == everywhere[node] for node in inside)     # Otherwise it deletes entry by entry, too.
         for below, node in reversed(list(self.model.find(path).walk(path))):
             old_enough = self.started - self.first_seen.get(node, self.started) > SURELY_KEPT
-            self.model.parent(below).trash.append(Deleted(posixpath.basename(below), node, required and old_enough, len(self.steps)))
-            self.model.detach(below)
+            last_name = len(self.model.names_of(node)) == 1
+            required = whole or old_enough or node.kind != FILE or bool(node.data)
+            self.model.parent(below).trash.append(Deleted(posixpath.basename(below), node, required, len(self.steps), whole=whole))
+            if last_name and self.is_open(node):
+                self.model.charge(below, surely=not whole)
+            self.model.uncharge(self.model.detach(below))
 
     def truncate(self, node, size, any_content=False):
         """Truncate a file in the model. Truncating it to zero leaves its previous version in the trash."""
-        if size == 0:
-            content, since = self.unchanged.get(node, (None, 0))
+        rewritten = self.started - self.truncated.get(node, -math.inf) < SURELY_KEPT
+        if size == 0 and (node.data or any_content):
             names = self.model.names_of(node)
-            required = bool(node.data) and content is node.data and self.started - since > SURELY_KEPT and len(names) == 1
-            required &= not (node.sharing >= 7 and self.avoids('trash-misses-shared-file'))
-            required &= not (self.was_full and self.avoids('trash-misses-after-full-disk'))
-            any_content |= node.resized and self.avoids('trash-keeps-false-content')
+            required = bool(node.data) and not rewritten and len(names) == 1 and self.started - self.last_full > NEWS_OF_FREE_SPACE
             for path in names:
                 self.model.parent(path).trash.append(Deleted(posixpath.basename(path), node.copy(), required, len(self.steps), any_content))
-            node.sharing += 1
+        if size == 0:
+            self.truncated[node] = time.monotonic()
         node.truncate(size)
 
     def play(self, steps):
@@ -216,7 +221,7 @@ class Run:
         if self.disk not in kind.disk:
             return
         args = {name: USERS[value] if name == 'user' else value for name, value in one.items() if name != 'do'}
-        self.quotas_before = {node: self.model.usage(node)[1] for _, node in self.model.root.walk() if node.quota}
+        self.quotas_before = {node: self.model.charged(node)[1] for _, node in self.model.root.walk() if node.quota}
         self.steps.append(one)
         self.footprints.append((set(), set()))
         self.trace(one)
@@ -248,8 +253,8 @@ class Run:
     def check_quotas(self):
         """No step may take a directory over its quota, or further over it."""
         for path, node in self.model.root.walk():
-            if node.quota and node in self.quotas_before and self.quotas_exact:
-                old, new = self.quotas_before[node], self.model.usage(node)[0]
+            if node.quota and node in self.quotas_before:
+                old, new = self.quotas_before[node], self.model.charged(node)[0]
                 expect(new.bytes <= max(old.bytes, node.quota.bytes)
                        and new.files + new.directories <= max(old.files + old.directories, node.quota.entries),
                        'quota exceeded', '/%s went from %s to %s with %s' % (path, old, new, node.quota))
@@ -258,12 +263,8 @@ class Run:
         now, nearly_full = time.monotonic(), self.rig.free_space() < AMPLE
         live = self.model.root.links()
         self.first_seen = {node: self.first_seen.get(node, now) for node in live}
-        for node in live:
-            if self.unchanged.get(node, (None, 0))[0] is not node.data:
-                self.unchanged[node] = node.data, now
-        self.largest = {h.node: max(len(h.node.data), self.largest.get(h.node, 0)) for h in self.handles.values()}
-        directories = list(live) if nearly_full else []     # The trash gives way when space is short.
-        while directories:
-            for entry in directories.pop().trash:
-                entry.required = False
-                directories.append(entry.node)
+        self.last_full = now if nearly_full else self.last_full
+        self.model.deleted_open = {node: charge for node, charge in self.model.deleted_open.items()
+                                   if self.is_open(node) and node not in live}
+        for entry in self.model.all_deleted() if nearly_full else ():     # The trash gives way when space is short.
+            entry.required = False

@@ -26,6 +26,8 @@ def check_all(run, mount):
 
 @step('faults', 3.5, ALWAYS, delay_ms=[0, 0, 1, 3, 10, 30, 100])
 def inject(run, fault, mount, delay_ms):
+    # Reading a file with lost writes rewrites them, which waits for a missing storage node if another one is full.
+    require(not (fault.startswith('kill-storage') and any(node.unsynced for node in run.model.root.links())))
     run.rig.inject(fault, mount, delay_ms)
     run.counts['(%s)' % fault.rstrip('-123')] += 1
 

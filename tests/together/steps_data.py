@@ -43,6 +43,7 @@ def write_all(run, fd, node, offset, data):
                 written = os.write(fd, data) if offset is None else os.pwrite(fd, data, at)
         except Refused:
             same_content(read_file('/proc/self/fd/%d' % fd), node, 'a refused write is readable', run.model.names_of(node))
+            expect(run.growth_errors(node, at + 1), 'a write that fits in part was refused', run.model.names_of(node))
             raise
         node.write(at, data[:written])
         data, offset = data[written:], None if offset is None else at + written
@@ -113,8 +114,6 @@ def fallocate(run, mount, user, path, offset, size, how):
     end = min(offset + size, len(node.data)) if mode & KEEP_SIZE else offset + size
     with closing(open_existing(run, mount, user, path, os.O_WRONLY)) as fd, run.call(may_fail=run.growth_errors(node, end)):
         system.fallocate(fd, mode, offset, size)
-    if end > len(node.data) and run.avoids('fallocate-exceeds-quota'):
-        run.quotas_exact = False
     start = len(node.data) if how == 'allocate' else offset
     node.write(start, bytes(max(0, end - start)))
 

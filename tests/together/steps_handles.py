@@ -65,6 +65,8 @@ def truncate_held(run, slot, size):
     handle = run.handle(slot)
     with run.call(may_fail=run.growth_errors(handle.node, size)):
         os.ftruncate(handle.fd, size)
+    if not run.model.names_of(handle.node):     # If it were restored before the truncate is sent, that would leave a previous version.
+        os.fsync(handle.fd)
     run.truncate(handle.node, size)
 
 

@@ -2,11 +2,12 @@
 """Steps through the gateway."""
 import json
 import os
+import stat
 
 from compare import same_content, same_node
 from model import DIRECTORY, FILE, SYMLINK, Node
 from run import ALWAYS, Refused, expect, payload, require, step
-from steps_names import before_delete, move_errors, unrelated
+from steps_names import move_errors, unrelated
 
 INSUFFICIENT_STORAGE = 507
 
@@ -25,9 +26,7 @@ def upload(run, method, source, path, node, body=None, headers=None):
     may_fail = [INSUFFICIENT_STORAGE] if run.quota_errors([path], len(node.data), 1) else []
     request(run, method, source, 204 if old else 201, body, headers, may_fail)
     node.uid, node.gid, node.mode = (old.uid, old.gid, old.mode) if old else (parent.uid, parent.gid, node.mode)
-    if old and method == 'COPY' and run.avoids('trash-misses-http-copy'):
-        run.model.detach(path)
-    elif old:
+    if old:
         run.delete(path)
     same_node(run.at('A', path), run.model.attach(path, node), run.model.root.links())
 
@@ -49,29 +48,37 @@ def http_list(run, path):
 @step('http', 2, path='target')
 def http_put(run, path, size, seed):
     old = run.entry(path, FILE)
-    node = Node(FILE, run.model.parent(path).mode & 0o666, data=payload(seed, size), xattrs=dict(old.xattrs) if old else {})
+    mode = run.model.parent(path).mode
+    node = Node(FILE, mode & (0o644 if mode & stat.S_ISVTX else 0o666), data=payload(seed, size), xattrs=dict(old.xattrs) if old else {})
     upload(run, 'PUT', path, path, node, node.data)
 
 
 @step('http', 1.5, path='target')
 def http_copy(run, source, path):
     original, old = run.existing(source, FILE), run.entry(path, FILE)
-    require(old is not original and not (old and len(run.model.names_of(old)) > 1 and run.avoids('trash-misses-http-copy')))
+    require(old is not original)
     node = original.copy()
     node.mtime = None
     original.sharing += 1
     upload(run, 'COPY', source, path, node, headers={'Destination': run.url(path)})
 
 
+def has_snapshots(node):
+    return any(below.snapshots for below in node.links())
+
+
 @step('http', 1, source='anything', path='name')
 def http_move(run, source, path):
-    node = run.existing(source, FILE, DIRECTORY)
-    old = run.entry(path, *[FILE] if node.kind == FILE else [])
+    """With Overwrite: T, anything replaces anything. What a rename cannot replace goes to the trash whole."""
+    node, old = run.existing(source, FILE, DIRECTORY), run.entry(path, FILE, DIRECTORY)
     require(unrelated(source, path) and old is not node)
     may_fail = [409, INSUFFICIENT_STORAGE] if move_errors(run, source, path) else []
-    request(run, 'MOVE', source, 204 if old else 201, headers={'Destination': run.url(path)}, may_fail=may_fail)
+    refused = old and has_snapshots(old)
+    request(run, 'MOVE', source, 409 if refused else 204 if old else 201, None, {'Destination': run.url(path), 'Overwrite': 'T'}, may_fail)
+    if refused:
+        return
     if old:
-        run.delete(path)
+        run.delete(path, whole=bool(old.children) or old.kind != node.kind)
     run.model.attach(path, run.model.detach(source))
 
 
@@ -79,12 +86,7 @@ def http_move(run, source, path):
 def http_delete(run, path):
     node = run.existing(path, FILE, DIRECTORY, SYMLINK)
     require(path)
-    below, links = node.links(), run.model.root.links()
-    has_snapshots = any(each.snapshots for each in below)
-    bypasses_trash = node.kind == DIRECTORY and run.avoids('trash-misses-http-directory')
-    require(not bypasses_trash or not has_snapshots and all(links[each] == 1 for each in below))
-    before_delete(run, node)
-    request(run, 'DELETE', path + ('?recursive' if node.kind == DIRECTORY else ''), 409 if has_snapshots else 204)
-    if not has_snapshots:
+    request(run, 'DELETE', path + ('?recursive' if node.kind == DIRECTORY else ''), 409 if has_snapshots(node) else 204)
+    if not has_snapshots(node):
         expect(not os.path.lexists(run.at('A', path)), 'a deleted entry exists', path)
-        run.delete(path, required=not bypasses_trash)
+        run.delete(path, whole=node.kind == DIRECTORY)

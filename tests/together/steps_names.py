@@ -18,20 +18,20 @@ def move_errors(run, source, target):
     left, entered, links = model.quotas(source), model.quotas(target), model.root.links()
     errors = [errno.EXDEV] if left != entered and any(links[below] > 1 for below in node.links()) else []
     if entered - left:
-        errors += run.quota_errors([target], usage_of(node.links()).bytes, len(node.links()))
+        perhaps = sum(len(below.unsynced) - len(below.data) for below in node.links() if below.unsynced)    # after a failed fsync
+        errors += run.quota_errors([target], usage_of(node.links()).bytes + perhaps, len(node.links()))
     return errors
+
+
+def look_up_directories(run, mount, *paths):
+    """As mv does. The kernel fails with ESTALE if a rename is the first call to find a directory that another client has moved."""
+    for path in paths:
+        if run.model.find(path) and run.model.find(path).kind == DIRECTORY:
+            os.lstat(run.at(mount, path))
 
 
 def unrelated(source, target):
     return source and not (target + '/').startswith(source + '/') and not (source + '/').startswith(target + '/')
-
-
-def before_delete(run, node):
-    if run.avoids('restore-drops-quota'):
-        for below in node.links():
-            if below.quota:
-                run.tercet('quota', 'remove', run.at('A', run.model.names_of(below)[0]))
-                below.quota = None
 
 
 @step('names', 3, path='name', mode=['777', '777', '1777', '755'])
@@ -66,7 +66,8 @@ def link(run, mount, user, source, path):
 def rename(run, mount, user, source, path):
     node = run.existing(source)
     old = run.entry(path, *[DIRECTORY] if node.kind == DIRECTORY else [FILE, SYMLINK])
-    require(unrelated(source, path) and old is not node and not (old and (old.children or old.snapshots or old.quota or old.unsynced)))
+    require(unrelated(source, path) and old is not node and not (old and (old.children or old.snapshots or old.unsynced)))
+    look_up_directories(run, mount, source, path)
     with run.call(user, run.model.may_move(user, source, path), move_errors(run, source, path)):
         os.rename(run.at(mount, source), run.at(mount, path))
     if old:
@@ -78,6 +79,7 @@ def rename(run, mount, user, source, path):
 def exchange(run, mount, user, source, path):
     model, one, other = run.model, run.existing(source), run.existing(path)
     require(path and unrelated(source, path) and one is not other)
+    look_up_directories(run, mount, source, path)
     with run.call(user, model.may_move(user, source, path) and model.may_move(user, path, source),
                   move_errors(run, source, path) + move_errors(run, path, source)):
         system.rename(run.at(mount, source), run.at(mount, path), system.RENAME_EXCHANGE)
@@ -90,7 +92,6 @@ def delete(run, mount, user, path):
     """A directory that is not empty is deleted recursively, and only by root."""
     node = run.existing(path)
     require(path and not any(below.snapshots or below.unsynced for below in node.links()) and (user == ROOT or not node.children))
-    before_delete(run, node)
     with run.call(user, run.model.may_change_entry(user, path)):
         (shutil.rmtree if node.children else os.rmdir if node.kind == DIRECTORY else os.unlink)(run.at(mount, path))
     run.delete(path)

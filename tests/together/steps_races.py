@@ -162,7 +162,6 @@ def race_appends(run, path, seed, size, fault):
     """Both mounts append records. Each is in the file once, whole and in order, and the gateway reads only prefixes."""
     node = run.existing(path, FILE)
     require(len(node.data) < LARGEST // 4 and not run.growth_errors(node, len(node.data) + 2 * CALLS * size))
-    require(not (run.model.quotas(*run.model.names_of(node)) and run.avoids('quota-starves-writer')))
     records = [payload(seed + number, size) for number in range(2 * CALLS)]
     downloads = []
 

@@ -1,15 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
 """Steps for snapshots, clones and previous versions."""
+import json
 import os
-import posixpath
 
 from compare import same_tree
-from model import DIRECTORY, FILE, SNAPSHOTS, join, usage_of
+from model import DIRECTORY, FILE, MOST_NODES, SNAPSHOTS, Deleted, Node, join, usage_of
 from run import Refused, expect, require, step
-from steps_trash import empty_trash
 
-MOST_SNAPSHOTS, MOST_NODES = 4, 30
-DEEPEST_CLONE = 8
+MOST_SNAPSHOTS = 4
+DEEPEST_COPY, DEEPEST_CLONE = 8, 16
 
 
 def split(path):
@@ -67,10 +66,9 @@ def restore_version(run, mount, source):
     version, path = run.existing(source, FILE), join(directory, inside)
     current, parent = run.entry(path, FILE), run.model.parent(path)
     require(run.model.parent(source).origin is parent)
-    if run.avoids('version-restored-from-trash') and any(entry.name == posixpath.basename(path) for entry in parent.trash):
-        empty_trash(run, mount, posixpath.dirname(path))
     size, entries = len(version.data), 1
-    if current and len(run.model.names_of(current)) == 1 and not run.avoids('version-needs-space-twice'):
+    in_place = run.model.parent(source).origin_inode in (None, parent.inode) and version.sharing < DEEPEST_COPY
+    if in_place and current and len(run.model.names_of(current)) == 1 and not run.is_open(current):
         size, entries = size - len(current.data), 0
     excuses = ['quota'] if run.quota_errors([path], size, entries) else []
     run.tercet('versions', run.at(mount, path), '--restore=' + name, may_say=excuses)
@@ -79,3 +77,46 @@ def restore_version(run, mount, source):
     if current:
         run.delete(path)
     same_tree(run.at(mount, path), run.model.attach(path, version.copy()), run.model.root.links())
+
+
+def adopt_rollback(run, top, directory, snapshot):
+    """Give @directory the content of @snapshot. The inode numbers below @top show which files and directories were reused."""
+    before = [(node, dict(node.children)) for node in directory.links() if node.kind == DIRECTORY]
+    reused = {node.inode: node for node in directory.links()}
+
+    def adopt(path, wanted):
+        inode = os.lstat(path).st_ino
+        node = reused.setdefault(inode, Node(wanted.kind, 0, data=wanted.data, inode=inode, sharing=wanted.sharing + 1))
+        expect((node.kind, node.data) == (wanted.kind, wanted.data), 'a snapshot restore left or overwrote a changed file', path)
+        node.mode, node.uid, node.gid, node.xattrs, node.mtime = wanted.mode, wanted.uid, wanted.gid, dict(wanted.xattrs), wanted.mtime
+        node.children = {name: adopt(join(path, name), child) for name, child in wanted.children.items()}
+        return node
+
+    expect(adopt(top, snapshot) is directory, 'a snapshot restore replaced its directory', top)
+    live = run.model.root.links()
+    for parent, children in reversed(before):
+        if parent not in live:
+            parent.children = {}
+        for name, node in children.items():
+            if parent.children.get(name) is not node and not (node.kind == DIRECTORY and node in live):
+                required = node.kind == FILE and bool(node.data) and node not in live
+                parent.trash.append(Deleted(name, node, required, len(run.steps)))
+                if node not in live and run.is_open(node):
+                    run.model.deleted_open[node] = None
+
+
+@step('snapshots', 1, path='snapshot')
+def restore_snapshot(run, mount, path):
+    """Roll a directory back. The snapshot that undoes this joins the others, so a later step may roll back to it."""
+    model, (directory, name, _) = run.model, split(path)
+    snapshot, node = run.existing(path), run.existing(directory)
+    inside, kept = [below for below in node.links() if below is not node], {below.origin for below in snapshot.links()}
+    require(len(model.snapshots()) <= MOST_SNAPSHOTS and not model.quotas(join(directory, 'any')))
+    require(not any(below.quota or below.snapshots and below not in kept for below in inside))
+    same_tree(run.at(mount, directory), node, model.root.links())
+    present = node.copy()
+    report = json.loads(run.tercet('snapshot', 'restore', '--json', run.at(mount, directory), name))
+    node.snapshots[report['undo_snapshot']] = present
+    adopt_rollback(run, run.at(mount, directory), node, snapshot)
+    same_tree(run.at(mount, directory), node, model.root.links())
+    same_tree(run.at(mount, join(directory, SNAPSHOTS, report['undo_snapshot'])), present)

@@ -11,9 +11,9 @@ import os
 from cluster import wait_until
 from compare import same_filesystem
 from generate import BLOCK
-from model import DIRECTORY, FILE, Quota, Usage, overlay
+from model import DIRECTORY, FILE, SNAPSHOTS, Quota, Usage, join, overlay
 from rig import MIB, PATIENCE
-from run import Failure, Refused, payload, require, step
+from run import Failure, Refused, expect, payload, require, step
 from system import closing
 
 
@@ -35,10 +35,19 @@ def check_usage(run, mount):
         raise Failure('wrong usage', wrong) from None
 
 
+@step('checks', 0.3)
+def check_quota_list(run):
+    """Exactly the directories of the model have quotas, wherever they were moved, and also after a restore."""
+    listed = {item['directory']: Quota(item['hard_bytes'], item['hard_files']) for item in json.loads(run.tercet('quota', 'list', '--json'))
+              if (item['directory'] + '/').startswith('/%s/' % run.top)}
+    wanted = {'/' + join(run.top, path): node.quota for path, node in run.model.root.walk() if node.quota}
+    expect(listed == wanted, 'wrong quotas', '%s instead of %s' % (listed, wanted))
+
+
 @step('quotas', 1.2, path='directory', spare_bytes=[1, 5000, 5000, MIB, 6 * MIB], spare_entries=[1, 3, 20])
 def set_quota(run, mount, path, spare_bytes, spare_entries):
     node = run.existing(path, DIRECTORY)
-    used = run.model.usage(node)[1]
+    used = run.model.charged(node)[1]
     quota = Quota(used.bytes + spare_bytes, used.files + used.directories + spare_entries)
     run.tercet('quota', 'set', '--bytes=%d' % quota.bytes, '--files=%d' % quota.entries, run.at(mount, path))
     node.quota = quota
@@ -50,6 +59,7 @@ def remove_quota(run, mount, path):
     require(node.quota)
     run.tercet('quota', 'remove', run.at(mount, path))
     node.quota = None
+    run.model.uncharge(node)
 
 
 @step('full-disk', 0.8)
@@ -62,6 +72,8 @@ def fill_disk(run):
                 os.fsync(fd)
     for handle in run.handles.values():
         os.fsync(handle.fd)
+    for entry in run.model.all_deleted():    # It is too late to fsync these.
+        entry.any_content = True
     run.disk = 'full'
     run.rig.fill_disk()
     run.rig.wait_for_storage('the storage nodes are full', lambda free: run.rig.fill_disk() or free < MIB)
@@ -73,6 +85,7 @@ def write_on_full_disk(run, mount, path, offset, size, seed):
     or fsync fails, and each byte that was written reads as old or new. All other bytes stay readable in any case."""
     node, data = run.existing(path, FILE), payload(seed, size)
     require(node.unsynced is None)
+    run.rig.revive('storage')   # If one node accepts the write and one is full, the write waits for the third.
     run.rig.fill_disk()
     node.mtime = None
     with run.call(may_fail=[errno.ENOSPC] + run.growth_errors(node, offset + size)):
@@ -88,7 +101,7 @@ def free_disk(run):
     for mount in run.rig.clients:
         same_filesystem(run.at(mount, ''), run.model)
     run.rig.free_disk()
-    run.disk, run.was_full = 'free', True
+    run.disk = 'free'
     for path, node in run.model.root.walk():
         if node.unsynced is None:
             continue
@@ -102,3 +115,6 @@ def free_disk(run):
             os.fsync(file.fileno())
         node.unsynced = None
         run.truncate(node, len(node.data), any_content=True)
+    # A snapshot waits until lost writes are reconciled. That takes every storage node, so let it happen before the next one is killed.
+    os.mkdir(run.at('A', join(SNAPSHOTS, 'reconciled')))
+    os.rmdir(run.at('A', join(SNAPSHOTS, 'reconciled')))

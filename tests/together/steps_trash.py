@@ -1,41 +1,57 @@
 # SPDX-License-Identifier: Apache-2.0
 """Steps for the trash. Where the manual allows several outcomes, the model adopts the one that happened."""
+import json
 import os
 import posixpath
 import stat
+import subprocess
 import time
 
 from compare import KIND_OF, read_file, read_xattrs, same_tree
-from model import DIRECTORY, FILE, READ, ROOT, SEARCH, WRITE
-from run import SURELY_KEPT, Refused, expect, require, step
+from model import DIRECTORY, FILE, MOST_NODES, READ, ROOT, SEARCH, WRITE, join
+from rig import PATIENCE
+from run import ALWAYS, SURELY_KEPT, Failure, Refused, expect, require, step
 
 
-def identify(path, directory, candidates):
+def entries_of(directories, name):
+    """The trash entries called @name in any of @directories, newest first, each with its directory."""
+    pairs = [(directory, entry) for directory in directories for entry in directory.trash if entry.name == name]
+    return sorted(reversed(pairs), key=lambda pair: -pair[1].step)
+
+
+def deleted_directories(pairs):
+    return [entry.node for _, entry in pairs if entry.node.kind == DIRECTORY]
+
+
+def identify(path, candidates, siblings=()):
     """Find the trash entry among @candidates that came back as @path, and likewise for everything below it.
 
-    Returns a list of (path, directory, entry), parents first, or None if no entry fits. The model is not changed.
+    @candidates are pairs of a directory and one of its entries. A restored directory may also receive entries of @siblings, the
+    other deleted directories of the same path. Returns a list of (path, directory, entry), parents first, or None if no entry fits.
+    The model is not changed.
     """
     status = os.lstat(path)
-    for entry in candidates:
+    for directory, entry in candidates:
         node, found = entry.node, [(path, directory, entry)]
         if node.kind != KIND_OF[stat.S_IFMT(status.st_mode)]:
             continue
         if node.kind == DIRECTORY:
-            names = os.listdir(path)
-            if any(child.required and child.step == entry.step and child.name not in names for child in node.trash):
+            names, sources = os.listdir(path), [node] + [other for other in siblings if other is not node]
+            if any(child.required and child.name not in names and (child.step == entry.step or not entry.whole) for child in node.trash):
                 continue
-            below = [identify(path + '/' + name, node, [child for child in reversed(node.trash) if child.name == name]) for name in names]
+            choices = [entries_of(sources, name) for name in names]
+            below = [identify(path + '/' + name, pairs, deleted_directories(pairs)) for name, pairs in zip(names, choices)]
             attributes = stat.S_IMODE(status.st_mode), status.st_uid, status.st_gid, read_xattrs(path)
             if all(below) and attributes == (node.mode, node.uid, node.gid, node.xattrs):
                 return found + sum(below, [])
         elif node.inode == status.st_ino:
             return found
     # What a truncate leaves in the trash is a new inode, which only its content identifies.
-    versions = [entry for entry in candidates if entry.node.kind == FILE and entry.node.inode is None]
+    versions = [pair for pair in candidates if pair[1].node.kind == FILE and pair[1].node.inode is None]
     if versions and stat.S_ISREG(status.st_mode):
         content = read_file(path)
-        for entry in [entry for entry in versions if entry.node.data == content] + [entry for entry in versions if entry.any_content]:
-            return [(path, directory, entry)]
+        for pair in [pair for pair in versions if pair[1].node.data == content] + [pair for pair in versions if pair[1].any_content]:
+            return [(path, *pair)]
     return None
 
 
@@ -48,14 +64,34 @@ def adopt(path, node):
     node.inode = status.st_ino
 
 
+def take_restored(run, mount, path, candidates, siblings=()):
+    """One of @candidates has been restored as @path. Find out which, and update the model."""
+    restored = identify(run.at(mount, path), candidates, siblings)
+    expect(restored, 'the trash restored something else', '%s is none of %s' % (
+        path, ['%s of %d bytes from step %d' % (entry.node.kind, len(entry.node.data), entry.step) for _, entry in candidates]))
+    for where, parent, entry in restored:
+        parent.trash.remove(entry)
+        for other in parent.trash:      # The command may have emptied and dropped it.
+            other.required &= not (where != run.at(mount, path) and other.name == entry.name and other.node.kind == DIRECTORY)
+        if entry.any_content and entry.node.kind == FILE and not run.model.names_of(entry.node):
+            entry.node.data = read_file(where)
+        adopt(where, run.model.attach(os.path.relpath(where, run.at(mount, '')), entry.node))
+
+
+def compare(run, mount, path):
+    same_tree(run.at(mount, path), run.model.find(path), run.model.root.links())
+
+
 @step('trash', 4, source='deleted', path='place_to_restore')
 def restore(run, mount, user, source, path):
-    """A user other than root restores only in place, and only in a directory that they own."""
+    """A user other than root restores only in place: any file in a directory that they own, their own in a shared one."""
     model = run.model
     run.entry(path)
     directory, candidates = run.existing(posixpath.dirname(source), DIRECTORY), model.restorable(source)
     require(candidates)
-    if source != path or not directory.owned_by(user) or not model.may_access(user, posixpath.dirname(path), READ | WRITE | SEARCH):
+    own = all(entry.node.kind == FILE and (directory.owned_by(user) or entry.node.inode and entry.node.owned_by(user))
+              for entry in candidates)
+    if source != path or not own or not model.may_access(user, posixpath.dirname(path), READ | WRITE | SEARCH):
         user = ROOT
     excuses = ['quota', 'cross-device'] if model.quotas(path) else []
     excuses += [] if candidates[-1].required else ['not in the trash']
@@ -65,15 +101,98 @@ def restore(run, mount, user, source, path):
     except Refused:
         expect(not os.path.lexists(run.at(mount, path)), 'a refused restore left something', path)
         raise
-    restored = identify(run.at(mount, path), directory, candidates)
-    expect(restored, 'the trash restored something else', '%s is none of %s' % (
-        path, ['%s of %d bytes from step %d' % (entry.node.kind, len(entry.node.data), entry.step) for entry in candidates]))
-    for where, parent, entry in restored:
-        parent.trash.remove(entry)
-        adopt(where, model.attach(os.path.relpath(where, run.at(mount, '')), entry.node))
-    same_tree(run.at(mount, path), model.find(path), model.root.links())
-    if run.avoids('restore-exceeds-quota'):
-        run.quotas_before.clear()
+    take_restored(run, mount, path, [(directory, entry) for entry in candidates])
+    compare(run, mount, path)
+
+
+@step('trash', 0.5, path='directory')
+def restore_contents(run, mount, path):
+    """Restoring an existing directory brings back the newest entry of every free name below it, or reports what is missing."""
+    model, top = run.model, run.existing(path, DIRECTORY)
+    require(len(model.root.links()) <= MOST_NODES and not any(node.unsynced for node in top.links()))
+    result = run.rig.tercet_as(ROOT, 'trash', 'restore', '--json', run.at(mount, path), stderr=subprocess.DEVNULL)
+    report = json.loads(result.stdout)
+    missing = [item['path'].rstrip('/') for item in report.get('missing', ())]
+    expect(result.returncode == (0 if report.get('complete') else 1) and not (missing and result.returncode == 0),
+           'the exit status of a restore contradicts its report', result.stdout)
+
+    def merge(where, directory, earlier):
+        sources = [directory, *earlier]
+        for name in sorted(os.listdir(run.at(mount, where))):
+            pairs, child = entries_of(sources, name), directory.children.get(name)
+            if not child:
+                take_restored(run, mount, join(where, name), pairs, deleted_directories(pairs))
+            elif child.kind == DIRECTORY:
+                merge(join(where, name), child, deleted_directories(pairs))
+            for _, entry in pairs:      # The command may have emptied and dropped it.
+                entry.required &= entry.node.kind != DIRECTORY
+        for entry in directory.trash:
+            reported = any(run.at(mount, join(where, entry.name)).endswith(item) for item in missing)
+            expect(not entry.required or entry.name in directory.children or reported, 'a restore silently left something out',
+                   '%s from step %d; %s' % (join(where, entry.name), entry.step, result.stdout))
+
+    earlier = entries_of([model.parent(path)], posixpath.basename(path)) if path else []
+    merge(path, top, deleted_directories(earlier))
+    for _, entry in earlier:
+        entry.required &= entry.node.kind != DIRECTORY
+    compare(run, mount, path)
+
+
+def list_trash(run, mount):
+    """The entries of each directory of the model, oldest first."""
+    for handle in run.handles.values():     # Another client may hold back the truncate of an open file until somebody asks about it.
+        for path in run.model.names_of(handle.node) if handle.mount != mount else ():
+            os.lstat(run.at(mount, path))
+    listed = {path: [] for path in run.model.paths(DIRECTORY)}
+    for item in sorted(json.loads(run.tercet('trash', 'list', '--json', run.at(mount, '')))['removed'], key=lambda item: item['id']):
+        directory, item['name'] = posixpath.split(item['path'])
+        expect(directory in listed, 'the trash lists an unknown directory', item)
+        listed[directory].append(item)
+    return listed
+
+
+@step('checks', 1.5, ALWAYS)
+def check_trash(run, mount):
+    """The listed size of a file may lag until its writer has committed it, but the listing has to become right without any help."""
+    deadline = time.monotonic() + PATIENCE / 4
+    while True:
+        try:
+            return compare_trash(run, mount)
+        except Failure:
+            if time.monotonic() > deadline:
+                raise
+            time.sleep(0.3)
+
+
+def compare_trash(run, mount):
+    """Every version that the trash had to keep is listed under its own path, and nothing is listed that was never deleted there."""
+    for path, items in list_trash(run, mount).items():
+        directory = run.model.find(path)
+        missing = run.model.missing_from_trash(directory, [(item['name'], item['type'], item['bytes']) for item in items])
+        expect(not missing, 'a version is missing from the trash', missing and '%s, a %s of %d bytes from step %d; the trash has %s' % (
+            join(path, missing.name), missing.node.kind, len(missing.data), missing.step,
+            [(item['type'], item['bytes']) for item in items if item['name'] == missing.name]))
+        for item in items:
+            expect(any(entry.name == item['name'] for entry in directory.trash), 'the trash has an entry that was never deleted', item)
+
+
+@step('checks', 0)
+def restore_everything(run, mount):
+    """The last step: restore every entry of the trash, compare it with the model, and see that no required entry is left over."""
+    for path, node in run.model.root.walk():
+        if node.quota:
+            run.tercet('quota', 'remove', run.at(mount, path))
+            node.quota = None
+    run.quotas_before.clear()
+    for path, items in list_trash(run, mount).items():
+        directory = run.model.find(path)
+        for item in reversed(items):
+            target = join(path, 'restored%d' % item['id'])
+            run.tercet('trash', 'restore', run.at(mount, item['path']), '--id=%d' % item['id'], '--to=' + run.at(mount, target))
+            take_restored(run, mount, target, entries_of([directory], item['name']))
+            compare(run, mount, target)
+        left = [entry for entry in directory.trash if entry.required]
+        expect(not left, 'a version is missing from the trash', [(join(path, entry.name), 'step %d' % entry.step) for entry in left])
 
 
 @step('trash', 0.3, path='directory')

@@ -1,11 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Unit tests of the parts that reach a verdict: the model, the linearizability check and the shrinker. They need no cluster."""
-import pathlib
-import re
 import unittest
 
-from known import KNOWN_PRODUCT_FAULTS
 from linearizability import Call, linearizable
 from model import DIRECTORY, FILE, READ, ROOT, USERS, WRITE, Deleted, Model, Node, Quota, Usage
 from shrink import related, shrink
@@ -81,6 +78,22 @@ class ModelTest(unittest.TestCase):
                            enumerate([('x', True), ('x', True), ('y', True), ('x', False)])]
         self.assertEqual([entry.step for entry in self.model.restorable('home/x')], [3, 1])
 
+    def test_a_version_that_is_missing_from_the_trash_is_noticed(self):
+        self.home.trash = [Deleted('x', Node(FILE, 0, data=bytes(size)), required, step) for step, (size, required) in
+                           enumerate([(1, True), (2, False), (3, True), (3, True)])]
+        for sizes, step in ([1, 2, 3, 3], None), ([1, 3, 3], None), ([1, 2, 3], 3), ([3, 3], 0), ([3, 3, 1], 2), ([], 0):
+            missing = self.model.missing_from_trash(self.home, [('x', FILE, size) for size in sizes] + [('y', FILE, 3)])
+            self.assertEqual(missing and missing.step, step, sizes)
+
+    def test_a_deleted_open_file_counts_against_its_quota(self):
+        self.home.quota = Quota(10, 2)
+        path = self.model.names_of(self.file)[0]
+        self.model.charge(path)
+        self.model.detach(path)
+        self.assertEqual([usage.bytes for usage in self.model.charged(self.home)], [5, 5])
+        self.model.uncharge(self.home)
+        self.assertEqual([usage.bytes for usage in self.model.charged(self.home)], [0, 5])
+
     def test_failed_fsync_leaves_old_or_new_bytes(self):
         self.assertFalse(self.file.admits(b'helLO'))
         self.file.unsynced = b'helLO!!'
@@ -154,12 +167,6 @@ class ShrinkTest(unittest.TestCase):
         short = shrink(self.STEPS, self.needs(3, 99), lambda: self.attempts >= 5)
         self.assertEqual(self.attempts, 5)
         self.assertTrue(self.needs(3, 99)(short))
-
-
-class KnownFaultsTest(unittest.TestCase):
-    def test_every_row_has_a_workaround_and_every_workaround_a_row(self):
-        sources = ''.join(path.read_text() for path in pathlib.Path(__file__).parent.glob('*.py'))
-        self.assertEqual(set(re.findall(r"\.avoids\('([^']+)'\)", sources)), set(KNOWN_PRODUCT_FAULTS))
 
 
 if __name__ == '__main__':

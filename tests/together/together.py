@@ -22,7 +22,7 @@ from rig import AMPLE, MIB, Rig  # noqa: E402
 from run import KINDS, Run  # noqa: E402
 from shrink import related, shrink  # noqa: E402
 
-for module in ('cluster', 'data', 'handles', 'http', 'names', 'races', 'snapshots', 'space', 'trash'):
+for module in ('cluster', 'data', 'handles', 'http', 'library', 'names', 'races', 's3', 'snapshots', 'space', 'trash'):
     importlib.import_module('steps_' + module)
 
 
@@ -56,7 +56,7 @@ class Session:
         if not self.rig:
             self.rig = Rig()
             self.rig.boot()
-        run = Run(self.rig, self.options.strict)
+        run = Run(self.rig)
         umask = os.umask(0)
         try:
             return run, run.play(steps_for(run))
@@ -75,7 +75,7 @@ class Session:
         path = os.path.join(self.options.out, name)
         save(path + '.steps', failure, run.steps)
         self.discard(path + '.logs')
-        print('%s\nat %sreplay: %s --replay %s.steps%s' % (failure, lines(run.steps[-1:]), sys.argv[0], path, ' --strict' * run.strict))
+        print('%s\nat %sreplay: %s --replay %s.steps' % (failure, lines(run.steps[-1:]), sys.argv[0], path))
         if self.options.shrink:
             steps = self.shrink(path + '.short.steps', failure, run.steps, related(run.steps, run.footprints))
             print('shrunk to %d steps:\n%s' % (len(steps), lines(steps)), end='')
@@ -115,7 +115,6 @@ def parse_options():
     parser.add_argument('--without', **features, help='leave out these features')
     parser.add_argument('--replay', nargs='+', default=[], metavar='FILE', help='run saved steps')
     parser.add_argument('--shrink', type=int, default=0, metavar='SECONDS', help='time to spend on shrinking each failure')
-    parser.add_argument('--strict', action='store_true', help='do not step around the known product faults in known.py')
     parser.add_argument('--out', default=os.path.join(tempfile.gettempdir(), 'tercet-together-%d' % os.getpid()), metavar='DIR',
                         help='where the steps and logs of failures are saved (default: a new temporary directory)')
     options = parser.parse_args()

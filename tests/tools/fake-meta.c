@@ -12,9 +12,9 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "common/cli.h"
-#include "common/os_env.h"
-#include "common/schema.h"
+#include "common/config/cli.h"
+#include "common/env/os_env.h"
+#include "common/wire/schema.h"
 
 static struct net_port *port;
 static uint64_t id;

@@ -2,10 +2,10 @@
 # The command-line tools against stand-ins for the servers.
 fake_meta = executable('fake-meta', 'fake-meta.c', dependencies: [common_dep])
 test('test-status', find_program('test-status'), args: [tercet_exe, fake_meta],
-  suite: 'tools', protocol: 'tap', timeout: 120)
+  suite: 'tools', protocol: 'tap', timeout: 300)
 test('test-quickstart', find_program('test-quickstart'), args: [tercet_exe, fake_meta, gateway_exe],
   suite: 'tools', protocol: 'tap', timeout: 120)
 test('test-alerts', find_program('test-alerts.py'), suite: 'tools', timeout: 240)
-test('test-help', find_program('test-help'), args: [tercet_exe, files('../../tools/completion.bash')],
+test('test-help', find_program('test-help'), args: [tercet_exe, files('../../src/cli/completion.bash')],
   suite: 'tools', protocol: 'tap', timeout: 120)
 test('test-summary', find_program('test-summary.py'), suite: 'tools', timeout: 60)

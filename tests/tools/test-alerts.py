@@ -6,16 +6,19 @@ import json, os, re, shutil, subprocess, sys, tempfile
 RULES = os.path.abspath(os.path.join(os.path.dirname(__file__), '../../packaging/prometheus/tercet.rules.yml'))
 FREE = 'store_free_bytes{node="1"}'
 SCRUBBED = 'store_scrub_end_timestamp_seconds{node="1"}'
+LATE = 'mirror_late{mirror="home",directory="/home"}'
 OFFSET = 'clock_offset_seconds{server="meta-1"}'
 # Each series as (first value, change per sample). Time starts at 0.
 HEALTHY = {
+    'fault_tolerant': (1, 0), 'redundancy_expected': (1, 0),
     'healthy': (1, 0), 'problems{severity="error"}': (0, 0), 'problems{severity="info"}': (2, 0),
     'member_up{member="1"}': (1, 0), 'member_up{member="2"}': (1, 0), 'member_leads{member="1"}': (1, 0),
     'member_leads{member="2"}': (0, 0), 'elections_total{member="1"}': (40, 0), 'groups{state="unavailable"}': (0, 0),
     'store_up{node="1"}': (1, 0), 'store_capacity_bytes{node="1"}': (1000000, 0), FREE: (500000, -1),
     'store_unrepaired_chunks{node="1"}': (0, 0), 'store_damaged_blocks_total{node="1",result="found"}': (3, 0), SCRUBBED: (1, 300),
     'quotas_over{limit="hard"}': (0, 0), 'quotas_over{limit="soft"}': (1, 0), 'mount_errors_total{mount="a",op="read"}': (7, 0),
-    OFFSET: (0.01, 0), 'clock_error_seconds{server="meta-1"}': (0.001, 0),
+    OFFSET: (0.01, 0), 'clock_error_seconds{server="meta-1"}': (0.001, 0), 'backup_stale': (0, 0),
+    LATE: (0, 0),
 }
 HOUR, DAY = 3600, 86400
 STEP = 120  # seconds between samples
@@ -23,6 +26,8 @@ STEP = 120  # seconds between samples
 CASES = [
     (None, 2 * HOUR, {}),
     (None, STEP, {'member_up{member="2"}': (0, 0), 'healthy': (0, 0)}),  # a restart
+    (None, 2 * HOUR, {'fault_tolerant': (0, 0), 'redundancy_expected': (0, 0)}),  # a cluster on one machine
+    ('TercetNotFaultTolerant', HOUR, {'fault_tolerant': (0, 0)}),
     ('TercetNoLeader', HOUR, {'member_leads{member="1"}': (0, 0)}),
     ('TercetMemberDown', HOUR, {'member_up{member="2"}': (0, 0)}),
     ('TercetLeaderFlapping', HOUR, {'elections_total{member="1"}': (1, 1)}),
@@ -35,6 +40,8 @@ CASES = [
     ('TercetScrubOverdue', 22 * DAY, {SCRUBBED: (1, 0)}),
     ('TercetNeverScrubbed', 22 * DAY, {SCRUBBED: (0, 0)}),
     ('TercetQuotaFull', HOUR, {'quotas_over{limit="hard"}': (1, 0)}),
+    ('TercetBackupStale', HOUR, {'backup_stale': (1, 0)}),
+    ('TercetMirrorLate', HOUR, {LATE: (1, 0)}),
     ('TercetClientErrors', HOUR, {'mount_errors_total{mount="a",op="read"}': (0, 1)}),
     ('TercetClockOff', HOUR, {OFFSET: (-5, 0)}),
     ('TercetStatusError', HOUR, {'problems{severity="error"}': (1, 0)}),

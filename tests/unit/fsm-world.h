@@ -5,7 +5,7 @@
  */
 #pragma once
 
-#include "common/schema.h"
+#include "common/wire/schema.h"
 #include "meta/fsm/fsm.h"
 
 struct world {

@@ -8,7 +8,7 @@
 
 #include <check.h>
 
-#include "common/schema.h"
+#include "common/wire/schema.h"
 
 #define PICK(list) ((list)[roll(ARRAY_SIZE(list))])
 

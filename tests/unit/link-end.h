@@ -4,9 +4,9 @@
 
 #include <zmq.h>
 
-#include "common/os_env.h"
-#include "common/os_keys.h"
-#include "common/own_key.h"
+#include "common/auth/own_key.h"
+#include "common/env/os_env.h"
+#include "common/env/os_keys.h"
 
 #define SECRET_ONE "tercet-server 1 AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAE\n"
 

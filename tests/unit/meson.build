@@ -2,11 +2,12 @@
 # One line per test program: 'name' is built from name.c with these dependencies. A test that needs
 # more (several sources, a longer timeout) writes its own executable() and test() below.
 unit_tests = {
-  'test-common': [common_dep],
+  'test-common': [namespace_dep],
   'test-ballast': [common_dep, sim_dep],
   'test-clocks': [common_dep, sim_dep],
   'test-config': [common_dep],
   'test-config-text': [common_dep],
+  'test-units': [common_dep],
   'test-journal': [common_dep, sim_dep],
   'test-sim': [common_dep, sim_dep],
   'test-os-env': [common_dep],
@@ -19,7 +20,9 @@ unit_tests = {
   'test-past': [storage_dep],
   'test-gcm': [common_dep, gnutls_dep],
   'test-shakes': [common_dep],
-  'test-locks': [common_dep],
+  'test-lineage': [namespace_dep],
+  'test-locks': [namespace_dep],
+  'test-namespace': [namespace_dep],
   'test-stats': [common_dep],
   'test-keep': [common_dep, declare_dependency(link_args: ['-Wl,--wrap=sysconf,--wrap=madvise'])],
   'test-metrics': [admin_dep],
@@ -28,6 +31,7 @@ unit_tests = {
   'test-gateway-parse': [gateway_dep],
   'test-users': [users_dep],
   'test-gateway-uploads': [gateway_dep],
+  'test-s3': [gateway_dep],
   'test-archive': [gateway_dep],
 }
 
@@ -62,7 +66,7 @@ foreach name, other_end : {'test-links': link_end_src, 'test-links-out': link_en
 endforeach
 
 lone_store_src = files('lone-store.c') # a chunk store on a simulated disk
-foreach name : ['test-chunk-store', 'test-chunk-older']
+foreach name : ['test-chunk-store', 'test-chunk-batch', 'test-chunk-older']
   test(name,
     executable(name, name + '.c', lone_store_src, include_directories: include_directories('..'),
       dependencies: [check_dep, storage_dep, sim_dep]),
@@ -108,6 +112,10 @@ test('test-fsm-expect',
   executable('test-fsm-expect', 'test-fsm-expect.c', fsm_world_src, include_directories: include_directories('..'),
     dependencies: [check_dep, meta_fsm_dep]),
   protocol: 'tap', suite: 'unit', timeout: 60, env: unit_env)
+test('test-fsm-events',
+  executable('test-fsm-events', 'test-fsm-events.c', fsm_world_src, include_directories: include_directories('..'),
+    dependencies: [check_dep, meta_fsm_dep]),
+  protocol: 'tap', suite: 'unit', timeout: 60, env: unit_env)
 test('test-schedule',
   executable('test-schedule', 'test-schedule.c', fsm_world_src, include_directories: include_directories('..'),
     dependencies: [check_dep, meta_fsm_dep]),
@@ -148,6 +156,10 @@ test('test-storage-server',
   executable('test-storage-server', 'test-storage-server.c', storage_world_src,
     dependencies: [check_dep, storage_dep, sim_dep]),
   protocol: 'tap', suite: 'unit', timeout: 60, env: unit_env)
+test('test-storage-relay',
+  executable('test-storage-relay', 'test-storage-relay.c', storage_world_src,
+    dependencies: [check_dep, storage_dep, sim_dep]),
+  protocol: 'tap', suite: 'unit', timeout: 60, env: unit_env)
 test('test-storage-liar',
   executable('test-storage-liar', 'test-storage-liar.c', storage_world_src, lies_src, include_directories: include_directories('..'),
     dependencies: [check_dep, storage_dep, sim_dep]),
@@ -163,6 +175,10 @@ test('test-storage-snapshots',
   executable('test-storage-snapshots', 'test-storage-snapshots.c', storage_world_src,
     dependencies: [check_dep, storage_dep, client_dep, sim_dep]),
   protocol: 'tap', suite: 'unit', timeout: 120, env: unit_env)
+test('test-storage-digests',
+  executable('test-storage-digests', 'test-storage-digests.c', storage_world_src,
+    dependencies: [check_dep, storage_dep, sim_dep]),
+  protocol: 'tap', suite: 'unit', timeout: 180, env: unit_env)
 test('test-storage-recovery',
   executable('test-storage-recovery', 'test-storage-recovery.c', storage_world_src,
     dependencies: [check_dep, storage_dep, sim_dep]),

@@ -3,7 +3,7 @@
 
 #include <stdio.h>
 
-#include "common/map.h"
+#include "common/wire/map.h"
 
 struct sim *s;
 struct member members[MEMBERS];

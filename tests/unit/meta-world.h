@@ -8,7 +8,7 @@
 #include <check.h>
 #include <sys/stat.h>
 
-#include "common/schema.h"
+#include "common/wire/schema.h"
 #include "meta/fsm/fsm.h"
 #include "meta/server/server.h"
 #include "sim/sim.h"

@@ -4,7 +4,7 @@
  */
 #pragma once
 
-#include "common/schema.h"
+#include "common/wire/schema.h"
 
 struct pen {
     struct stream_op ops[STREAM_OPS_MAX];

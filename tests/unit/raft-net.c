@@ -5,7 +5,7 @@
 #include <stdarg.h>
 #include <string.h>
 
-#include "common/error.h"
+#include "common/base/error.h"
 
 enum net_event_kind { EV_DELIVER, EV_TICK, EV_STATE, EV_LOG, EV_APPLY, EV_PIECE, EV_SNAP, EV_CRASH };
 

@@ -2,7 +2,7 @@
 /* Apart from the tests, whose clients have names that the server's inside has, too. */
 #include "unit/row-count.h"
 
-#include "common/kv_impl.h"
+#include "common/store/kv_impl.h"
 #include "meta/fsm/fsm_int.h"
 #include "meta/server/server_internal.h"
 

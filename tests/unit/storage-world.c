@@ -6,6 +6,8 @@
 #include <string.h>
 #include <xxhash.h>
 
+#include "common/store/kv_impl.h"
+
 /* ---- the leader -------------------------------------------------------------------------------------------- */
 
 static void leader_answer(struct fake_leader *f, uint64_t peer, const struct wire_header *in, int status,
@@ -21,7 +23,7 @@ static void leader_map(struct fake_leader *f, struct map *m)
 {
     m->epoch = f->epoch;
     m->n = 3;
-    m->w = m->r = 2;
+    m->w = m->r = f->single ? 1 : 2;
     m->pg_count = PGS;
     memcpy(m->cluster, f->cluster, 16);
     m->stores = tc_calloc(STORES, sizeof(*m->stores));
@@ -170,9 +172,30 @@ void fake_leader_place(struct fake_leader *f, const int *voters, const int *next
 
 /* ---- the world ------------------------------------------------------------------------------------------------ */
 
-static int open_mem(void *arg TC_UNUSED, struct env *env, const char *path, struct kv **ret_kv)
+static struct world *slow_world;
+static struct kv_ops slow_ops;
+static const struct kv_ops *mem_ops;
+
+static int slow_get(struct kv *kv, struct slice key, struct kv_value *ret_value)
 {
-    return kv_open_mem(env_vfs(env), path, ret_kv);
+    if (slow_world->lookup_ns)
+        sim_node_set_wall(slow_world->s[1], slow_world->waited_ns += slow_world->lookup_ns);
+    return mem_ops->get(kv, key, ret_value);
+}
+
+/* @arg: the world if this is node 1, whose lookups can be slow. */
+static int open_mem(void *arg, struct env *env, const char *path, struct kv **ret_kv)
+{
+    int r = kv_open_mem(env_vfs(env), path, ret_kv);
+
+    if (r == 0 && arg) {
+        slow_world = arg;
+        mem_ops = (*ret_kv)->ops;
+        slow_ops = *mem_ops;
+        slow_ops.get = slow_get;
+        (*ret_kv)->ops = &slow_ops;
+    }
+    return r;
 }
 
 static void on_fatal(void *arg, int err TC_UNUSED, const char *why TC_UNUSED)
@@ -186,12 +209,13 @@ int world_try_start(struct world *w, int node)
     char ep[64];
     struct storage_config cfg = {.node = (uint32_t)node, .dir = "d", .listen = ep, .metas = metas, .n_metas = 2,
                                  .kv_open = open_mem, .journal = {.segment_bytes = 1 << 20}, .reserve_bytes = 1,
-                                 .memory.listings = 32 << 10, /* manifests come in pages of a few chunks */
+                                 .memory.listings = w->listings ? w->listings : 32 << 10,
                                  .fatal = on_fatal, .fatal_arg = &w->fatal[node]};
 
     struct env *env = sim_node_boot(w->s[node]);
 
     snprintf(ep, sizeof ep, "tcp://s%d:1", node);
+    cfg.kv_arg = node == 1 ? w : NULL;
     w->fatal[node] = false;
     if (w->arm)
         w->arm(sim_node_disk(w->s[node]), w->arm_arg);

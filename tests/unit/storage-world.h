@@ -7,7 +7,7 @@
 
 #include <check.h>
 
-#include "common/map.h"
+#include "common/wire/map.h"
 #include "sim/sim.h"
 #include "storage/server/rpc.h"
 #include "storage/server/server.h"
@@ -22,6 +22,7 @@ struct fake_leader { /* runs on any env */
     uint64_t epoch;
     struct map_pg pgs[PGS];
     bool table;
+    bool single; /* one replica makes a quorum */
     uint64_t stores[STORES + 1]; /* by node; 0: not registered */
     char endpoints[STORES + 1][64];
     uint64_t starts[STORES + 1];
@@ -61,8 +62,11 @@ struct world {
     uint64_t cluster_tag;
     bool fatal[STORES + 1];
     struct map *map; /* as the leader's, for placing */
+    uint64_t listings; /* the memory share of nodes that start from now on; 0: so little that listings have many pages */
     void (*arm)(struct sim_disk *d, void *arg); /* called before each start: a fault for it */
     void *arm_arg;
+    int64_t lookup_ns; /* each index lookup advances the wall clock of node 1 by this much, as if it had waited for the disk */
+    int64_t waited_ns;
 };
 
 /* @n stores are started and registered; the table is made on the first three. */

@@ -6,7 +6,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "gateway/archive.h"
+#include "gateway/archive/archive.h"
 
 #define GIB (UINT64_C(1) << 30)
 

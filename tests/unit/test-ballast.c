@@ -6,8 +6,8 @@
 #include <check.h>
 #include <stdio.h>
 
-#include "common/ballast.h"
-#include "common/log.h"
+#include "common/base/log.h"
+#include "common/store/ballast.h"
 #include "sim/sim_disk.h"
 
 #define MIB (UINT64_C(1) << 20)

@@ -10,7 +10,8 @@
 #include <stdlib.h>
 #include <xxhash.h>
 
-#include "common/log.h"
+#include "common/base/log.h"
+#include "sim/digest_audit.h"
 #include "unit/lone-store.h"
 
 #define CHUNKS 3
@@ -240,6 +241,8 @@ static void verify_all(struct life *l)
         verify(l, &l->then[l->kept[i]], l->kept[i]);
     chunk_store_stats(l->at.cs, &st);
     ck_assert_uint_eq(st.blocks - st.older, blocks);
+    for (uint32_t c = 0; c < CHUNKS; c++)
+        ck_assert(!digest_audit(l->at.cs, (uint32_t)key_of(c).pg).wrong);
 }
 
 static void count_anew(struct life *l)
@@ -318,6 +321,29 @@ START_TEST(late_trim)
     rest(l);
     verify_all(l);
     life_free(l);
+}
+END_TEST
+
+/* The snapshot ends at any moment of the merge that moves its blocks out of the file. The move must not bring them back. */
+START_TEST(trim_during_move)
+{
+    for (uint64_t us = 1; us < 200000; us += us / 3 + 1) {
+        struct life *l = life_new(3);
+        struct chunk_store_stats st;
+
+        write_one(l, 1, 0, 64, false);
+        rest(l);
+        snapshot(l);
+        write_one(l, 1, 2, 4, false);
+        chunk_store_checkpoint(l->at.cs);
+        sim_run_until(l->at.sim, sim_now(l->at.sim) + us * 1000);
+        snapshot_end(l, 0);
+        count_anew(l);
+        verify_all(l);
+        chunk_store_stats(l->at.cs, &st);
+        ck_assert_msg(st.older == 0, "%llu blocks stay after a trim at %llu us", (unsigned long long)st.older, (unsigned long long)us);
+        life_free(l);
+    }
 }
 END_TEST
 
@@ -420,6 +446,7 @@ int main(void)
     tcase_set_timeout(tc, 120);
     tcase_add_test(tc, each_place);
     tcase_add_test(tc, late_trim);
+    tcase_add_test(tc, trim_during_move);
     tcase_add_loop_test(tc, crash_anywhere, 0, 4);
     suite_add_tcase(s, tc);
     sr = srunner_create(s);

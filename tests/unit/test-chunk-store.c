@@ -11,8 +11,9 @@
 #include <stdlib.h>
 #include <xxhash.h>
 
-#include "common/log.h"
-#include "common/map.h"
+#include "common/base/log.h"
+#include "common/wire/map.h"
+#include "sim/digest_audit.h"
 #include "unit/lone-store.h"
 
 #define CHUNKS 6
@@ -186,6 +187,7 @@ static void verify(struct life *l)
         uint64_t highest = 0;
         bool any = false;
 
+        ck_assert(!digest_audit(l->at.cs, (uint32_t)key_of(c).pg).wrong);
         read_chunk(l, c, &r);
         p = r.op.payload ? r.op.payload->data : NULL;
         for (uint32_t b = 0; b < BLOCKS_PER_CHUNK; b++) {
@@ -796,6 +798,35 @@ START_TEST(many_orphans)
 }
 END_TEST
 
+/* A store with many chunks looks up only its newest files after a start. */
+START_TEST(old_orphans_wait_for_a_scrub)
+{
+    static const char *const paths[] = {"store/data/00/0000-77-0-0.3", "store/data/00/0000-78-0-0.60000"};
+    struct life *l = life_new(6);
+    struct vfs_file *f;
+
+    for (uint32_t start = 0; start < 6; start++) { /* Each one raises the file numbers by 0x10000. */
+        ck_assert_int_eq(start_store(l, 0), 0);
+        for (uint32_t c = 0; c < CHUNKS; c++) /* With its retained version, each counts as two chunks. */
+            ck_assert_int_eq(write_one(l, c, 0, 1, (uint64_t)MIN(start, 1u) << EPOCH_GEN_SHIFT | 1, start + 1, 0), 0);
+        chunk_store_checkpoint(l->at.cs);
+        sim_run_until(l->at.sim, sim_now(l->at.sim) + NS_PER_S);
+        lone_store_stop(&l->at);
+    }
+    ck_assert_int_eq(start_store(l, 0), 0);
+    for (size_t i = 0; i < ARRAY_SIZE(paths); i++) {
+        ck_assert_int_eq(vfs_open(env_vfs(l->at.env), paths[i], VFS_RDWR | VFS_CREATE, &f), 0);
+        vfs_close(f);
+    }
+    sim_run_until(l->at.sim, sim_now(l->at.sim) + 20 * NS_PER_S);
+    ck_assert(file_exists(l, paths[0]) && !file_exists(l, paths[1]));
+    chunk_store_sweep_all(l->at.cs);
+    sim_run_until(l->at.sim, sim_now(l->at.sim) + 20 * NS_PER_S);
+    ck_assert(!file_exists(l, paths[0]));
+    life_free(l);
+}
+END_TEST
+
 static void op_done(struct chunk_write_op *op)
 {
     container_of(op, struct wop, op)->done = true;
@@ -1062,6 +1093,7 @@ int main(void)
     tcase_add_test(t, compared_while_written);
     tcase_add_test(t, orphans);
     tcase_add_test(t, many_orphans);
+    tcase_add_test(t, old_orphans_wait_for_a_scrub);
     tcase_add_test(t, changed_index_is_bounded);
     tcase_add_loop_test(names, file_not_durable, 0, 2);
     tcase_add_test(t, disk_errors);

@@ -6,7 +6,7 @@
 #include <check.h>
 #include <string.h>
 
-#include "common/clock_watch.h"
+#include "common/clock/clock_watch.h"
 #include "sim/sim.h"
 
 #define MS ((int64_t)NS_PER_MS)

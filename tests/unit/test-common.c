@@ -11,10 +11,10 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/buf.h"
-#include "common/log.h"
-#include "common/versions.h"
-#include "common/vfs_tree.h"
+#include "common/base/buf.h"
+#include "common/base/log.h"
+#include "common/env/vfs_tree.h"
+#include "namespace/versions.h"
 
 static int freed;
 
@@ -222,30 +222,30 @@ START_TEST(log_floods_are_cut)
 }
 END_TEST
 
-static void count_drop(void *it)
+static void count_drop(void *newer TC_UNUSED, void *it)
 {
     *(int *)it += 1;
 }
 
-/* States of a file: some snapshots saw the same; one is in the trash, where nobody knows its ctime. */
+/* Versions of a file: two snapshots saw the same. The one in the trash looks like a snapshot's, but nothing proves that it is. */
 START_TEST(states_of_a_file)
 {
     int dropped = 0;
-    struct file_version v[] = {{.at = 10, .since = 5, .size = 1, .mtime = 5, .ctime = 5, .it = &dropped},
-                               {.at = VERSION_NOW, .since = 60, .size = 4, .mtime = 60, .ctime = 60, .it = &dropped},
-                               {.at = 20, .since = 5, .size = 1, .mtime = 5, .ctime = 5, .it = &dropped},
-                               {.at = 50, .since = 35, .size = 3, .mtime = 35, .it = &dropped},
-                               {.at = 40, .since = 36, .size = 3, .mtime = 35, .ctime = 36, .it = &dropped},
-                               {.at = 30, .since = 25, .size = 1, .mtime = 5, .ctime = 25, .it = &dropped}}; /* its mode was changed */
+    struct file_version v[] = {{.at = 10, .since = 5, .size = 1, .mtime = 5, .ctime = 5, .ino = 7, .it = &dropped},
+                               {.at = VERSION_NOW, .since = 60, .size = 4, .mtime = 60, .ctime = 60, .ino = 8, .it = &dropped},
+                               {.at = 20, .since = 5, .size = 1, .mtime = 5, .ctime = 5, .ino = 7, .it = &dropped},
+                               version_in_trash(&(struct trash_item){.removed = 50, .btime = 50, .bytes = 3, .mtime = 35}),
+                               {.at = 40, .since = 36, .size = 3, .mtime = 35, .ctime = 36, .ino = 7, .it = &dropped},
+                               {.at = 30, .since = 25, .size = 1, .mtime = 5, .ctime = 25, .ino = 7, .it = &dropped}}; /* after a chmod */
     static const struct {
         uint64_t when, at;
-    } table[] = {{4, 0}, {5, 20}, {10, 20}, {20, 20}, {22, 20}, {25, 30}, {30, 30}, {33, 30}, {35, 50}, {45, 50}, {55, 50}, {60, VERSION_NOW},
-                 {VERSION_NOW, VERSION_NOW}};
+    } table[] = {{4, 0}, {5, 20}, {10, 20}, {20, 20}, {22, 20}, {25, 30}, {30, 30}, {33, 30}, {35, 50}, {40, 40}, {45, 50}, {55, 50},
+                 {60, VERSION_NOW}, {VERSION_NOW, VERSION_NOW}};
     size_t n = versions_fold(v, ARRAY_SIZE(v), count_drop);
 
-    ck_assert_uint_eq(n, 4);
-    ck_assert_int_eq(dropped, 2);
-    ck_assert(v[0].at == VERSION_NOW && v[1].at == 50 && v[1].same == 1 && v[2].at == 30 && v[3].at == 20 && v[3].same == 1);
+    ck_assert_uint_eq(n, 5);
+    ck_assert_int_eq(dropped, 1);
+    ck_assert(v[0].at == VERSION_NOW && v[1].at == 50 && v[2].at == 40 && v[3].at == 30 && v[4].at == 20 && v[4].same == 1);
     for (size_t i = 0; i < ARRAY_SIZE(table); i++) {
         const struct file_version *then = versions_at(v, n, table[i].when);
 

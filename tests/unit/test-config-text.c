@@ -6,9 +6,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/config_keep.h"
-#include "common/log.h"
-#include "common/os_env.h"
+#include "common/base/log.h"
+#include "common/config/config_keep.h"
+#include "common/env/os_env.h"
 
 static const char conf[] = CONFIG_KEPT " init.\n[cluster]\nname = office\n\n[meta.1]\nendpoint = tcp://10.0.0.1:7101\ndata = /d/meta-1\n"
                            "\n[Meta.2] ; the old one\nendpoint = tcp://10.0.0.2:7101\ndata = /d/meta-2\n"
@@ -49,6 +49,27 @@ START_TEST(members)
     text = with_today("10.0.0.2"); /* about to join */
     c = read_conf(text);
     ck_assert_uint_eq(c->n_metas, 3);
+    config_free(c);
+    free(text);
+}
+END_TEST
+
+START_TEST(moved_member)
+{
+    static const struct config_member moved[] = {{1, "tcp://10.0.0.11:7101"}, {2, "tcp://10.0.0.12:7101"}};
+    struct config *c = read_conf(conf);
+    char *text = config_text_members(tc_strdup(conf), c, moved, 2, "10.0.0.1", NULL);
+
+    config_free(c);
+    text = config_text_set(text, "storage", 1, "zone", "attic");
+    text = config_text_set(text, "storage", 1, "listen", "tcp://*:1");
+    c = read_conf(text);
+    ck_assert_str_eq(config_meta(c, 1)->endpoint, "tcp://10.0.0.1:7101"); /* only an administrator changes the host's own */
+    ck_assert_str_eq(config_meta(c, 2)->endpoint, moved[1].endpoint);
+    ck_assert_str_eq(config_meta(c, 2)->data, "/d/meta-2");
+    ck_assert_str_eq(config_storage(c, 1)->endpoint, "tcp://10.0.0.1:7201");
+    ck_assert_str_eq(config_storage(c, 1)->zone, "attic");
+    ck_assert(!config_storage(c, 1)->listen && strstr(text, "; the old one"));
     config_free(c);
     free(text);
 }
@@ -132,6 +153,7 @@ int main(void)
         return 1;
     snprintf(path, sizeof path, "%s/conf", dir);
     tcase_add_test(t, members);
+    tcase_add_test(t, moved_member);
     tcase_add_test(t, one_at_a_time);
     tcase_add_test(t, kept_as_the_group_is);
     suite_add_tcase(s, t);

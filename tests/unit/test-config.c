@@ -10,7 +10,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/config.h"
+#include "common/config/config.h"
 
 #define METAS                                                                                  \
     "[meta.1]\nendpoint=tcp://127.0.0.1:7101\ndata=/d/m1\n"                                    \
@@ -79,23 +79,23 @@ static const struct {
     const char *text, *err;
 } bad[] = {
     {METAS STORES "[gateway]\nusers=u\n", "f:23: users=u: must be an absolute path"},
-    {METAS STORES "[gateway]\nwait=0\n", "f:23: wait=0: must be from 1000 to 600000"},
-    {"[cluster]\nname=x\nnmae=y\n" METAS STORES, "f:3: unknown key 'nmae' in [cluster]; known are: name, n, w, r, pg_count"},
+    {METAS STORES "[gateway]\nwait=0\n", "f:23: wait=0: must be from 1 second to 10 minutes (a number without a unit is in milliseconds)"},
+    {"[cluster]\nname=x\nnmae=y\n" METAS STORES, "f:3: unknown key 'nmae' in [cluster]; valid keys are name, n, w, r, pg_count"},
     {"[clustre]\n" METAS STORES, "f:1: unknown section [clustre]"},
-    {"name=x\n", "f:1: 'name' stands before any section"},
-    {"[cluster]\nn=three\n", "f:2: n=three: not a number"},
+    {"name=x\n", "f:1: 'name' is outside any section"},
+    {"[cluster]\nn=three\n", "f:2: n=three: expected a whole number"},
     {"[cluster]\nn=9\n", "f:2: n=9: must be from 1 to 7"},
     {"[cluster]\npg_count=65536\n", "f:2: pg_count=65536: must be from 1 to 65535"},
     {"[storage.1]\nzone=0123456789012345678901234567890123456789012345678901234567890123\n",
      "f:2: zone=0123456789012345678901234567890123456789012345678901234567890123: must be at most 63 bytes"},
-    {"[cluster]\nn=3\nn=3\n", "f:3: n is given twice"},
-    {"[cluster]\n[cluster]\n", "f:2: [cluster] was there before, in line 1"},
-    {"[cluster]\nw=4\n" METAS STORES, "f:1: w=4 r=2: neither may be above n=3"},
-    {"\n[cluster]\nr=1\n" METAS STORES, "f:2: w + r must be above n"},
-    {"[cluster]\nw=1\nr=3\n" METAS STORES, "f:1: 2w must be above n"},
-    {METAS, "f: 0 storage nodes are too few"},
-    {STORES, "f: no metadata member; add a section [meta.1]"},
-    {METAS "[meta.2]\n" STORES, "f:10: [meta.2] was there before, in line 7"},
+    {"[cluster]\nn=3\nn=3\n", "f:3: n is set twice"},
+    {"[cluster]\n[cluster]\n", "f:2: duplicate section [cluster], first defined on line 1"},
+    {"[cluster]\nw=4\n" METAS STORES, "f:1: w=4 r=2: neither may exceed n=3"},
+    {"\n[cluster]\nr=1\n" METAS STORES, "f:2: w + r must exceed n"},
+    {"[cluster]\nw=1\nr=3\n" METAS STORES, "f:1: 2w must exceed n"},
+    {METAS, "f: no storage node is defined"},
+    {STORES, "f: no metadata server is defined; add a section [meta.1]"},
+    {METAS "[meta.2]\n" STORES, "f:10: duplicate section [meta.2], first defined on line 7"},
     {METAS "[meta.x]\n" STORES, "f:10: [meta.x]: the id must be a number"},
     {METAS "[storage.9]\ndata=/x\n" STORES, "f:10: [storage.9] has no endpoint; add endpoint=tcp://HOST:PORT"},
     {METAS STORES "[storage.9]\nendpoint=tcp://h:7\n", "f:22: [storage.9] has no data; add data=/DIRECTORY"},
@@ -104,18 +104,23 @@ static const struct {
     {"[meta.1]\nendpoint=tcp://h:70000\n", "f:2: endpoint=tcp://h:70000: must be"},
     {"[meta.1]\ndata=relative\n", "f:2: data=relative: must be an absolute path"},
     {METAS STORES "[storage.4]\nendpoint=tcp://127.0.0.1:7101\ndata=/x\n",
-     "f:22: endpoint tcp://127.0.0.1:7101 is used in line 1 already"},
-    {METAS STORES "[storage.4]\nendpoint=tcp://127.0.0.1:9\ndata=/d/m1\n", "f:22: data=/d/m1 is used"},
+     "f:22: endpoint tcp://127.0.0.1:7101 is already used on line 1"},
+    {METAS STORES "[storage.4]\nendpoint=tcp://127.0.0.1:9\ndata=/d/m1\n", "f:22: data=/d/m1 is already used"},
     {METAS STORES "[raft]\nheartbeat_ms=200\n", "f:22: election_ms=300 must be at least three times"},
-    {METAS STORES "[limits]\nmemory_max=1X\n", "f:23: memory_max=1X: not a number of bytes"},
-    {METAS STORES "[limits]\nmemory_max=1,5 GB\n", "f:23: memory_max=1,5 GB: not a number of bytes"},
-    {METAS STORES "[scrub]\ninterval=7 moons\n", "f:23: interval=7 moons: not a number of seconds (use 3600, 12h, 7d)"},
-    {METAS STORES "[scrub]\ninterval=1500ms\n", "f:23: interval=1500ms: not a number of seconds"},
-    {METAS STORES "[time]\nservers=a,b c\n", "f:22: servers=a,b c: from \"b c\" on: must be up to 8 of HOST or HOST:PORT"},
+    {METAS STORES "[cluster]\nnode_heartbeat_ms=500\n", "f:22: node_suspect_ms=1000 must be at least three times node_heartbeat_ms=500"},
+    {METAS STORES "[cluster]\nnode_suspect_ms=5s\n", "f:22: node_down_ms=1800 must be at least 5200 with node_suspect_ms=5000"},
+    {METAS STORES "[cluster]\nnode_heartbeat_ms=250\nnode_suspect_ms=750\nnode_down_ms=1s\n",
+     "f:22: node_down_ms=1000 must be at least 1050"},
+    {METAS STORES "[cluster]\nnode_heartbeat_ms=2s\n", "f:23: node_heartbeat_ms=2s: must be from 50"},
+    {METAS STORES "[limits]\nmemory_max=1X\n", "f:23: memory_max=1X: expected a size"},
+    {METAS STORES "[limits]\nmemory_max=1,5 GB\n", "f:23: memory_max=1,5 GB: a comma can only separate thousands"},
+    {METAS STORES "[scrub]\ninterval=7 moons\n", "f:23: interval=7 moons: expected a duration"},
+    {METAS STORES "[scrub]\ninterval=1500ms\n", "f:23: interval=1500ms: the duration must be a whole number of seconds"},
+    {METAS STORES "[time]\nservers=a,b c\n", "f:22: servers=a,b c: error at \"b c\"; expected up to 8 comma-separated"},
     {METAS STORES "[time]\nwarn=1ms\n", "f:23: warn=1ms: must be from 10"},
     {METAS STORES "[log]\nlevel=loud\n", "f:23: level=loud: must be err, warn, info or debug"},
-    {METAS STORES "what is this\n", "f:22: neither a section, nor key=value, nor a comment"},
-    {"[cluster\nn=3\n", "f:1: a section must look like"},
+    {METAS STORES "what is this\n", "f:22: expected a [section], key=value or a comment"},
+    {"[cluster\nn=3\n", "f:1: a section header must look like"},
 };
 
 START_TEST(mistakes)
@@ -163,7 +168,11 @@ START_TEST(as_people_write)
     config_free(c);
     ck_assert_int_eq(config_parse("[cluster]\nname=B\xfcro\n" METAS STORES, "f", &c, err, sizeof err), 0);
     ck_assert(config_name_is(c, "B\xfcro", 4) && config_name_is(c, "B\xc3\xbcro", 5) && !config_name_is(c, "Buro", 4));
-    ck_assert_ptr_nonnull(strstr(c->notes, "f:2: name is not in UTF-8"));
+    ck_assert_ptr_nonnull(strstr(c->notes, "f:2: name is not valid UTF-8"));
+    config_free(c);
+    ck_assert_int_eq(config_parse("[scrub]\ninterval=1M\nrate=1.5G\n" METAS STORES, "f", &c, err, sizeof err), 0);
+    ck_assert(c->scrub.interval == 60 && c->scrub.rate == 3u << 29);
+    ck_assert_str_eq(c->notes, "f:2: interpreting interval=1M as 1 minute\n");
     config_free(c);
 }
 END_TEST

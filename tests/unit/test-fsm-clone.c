@@ -7,7 +7,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "meta/fsm/below.h"
+#include "meta/quota/quota.h"
 #include "unit/fsm-world.h"
 #include "unit/wire-gen.h"
 
@@ -145,7 +145,7 @@ START_TEST(chains)
     uint64_t from = written(make(INO_ROOT, "a", S_IFREG | 0644));
     char name[8];
 
-    for (unsigned i = 0; i < 2 * BASES_MAX; i++) {
+    for (unsigned i = 0; i < 2 * BASES_COPY_MAX; i++) {
         uint64_t to = make(INO_ROOT, (sprintf(name, "c%u", i), name), S_IFREG | 0644);
 
         ck_assert_int_eq(share(to, from), 0);
@@ -221,7 +221,7 @@ START_TEST(cuts)
 }
 END_TEST
 
-/* ---- at random ---- */
+/* ---- helpers for snapshots and trees ---- */
 
 static int snapshot(unsigned i, bool remove)
 {
@@ -242,7 +242,7 @@ static void sweep_all(void)
 static void trash_empty(void)
 {
     uint64_t until = 0, id = 0, pairs[2 * TRASH_PAIRS_MAX];
-    struct cmd_trash cmd = {.rows = {pairs, 2 * fsm_trash_due(w.f, &until, &id, UINT64_MAX, 0, pairs, TRASH_PAIRS_MAX)}};
+    struct cmd_trash cmd = {.rows = {pairs, 2 * fsm_trash_due(w.f, &until, &id, UINT64_MAX, pairs, TRASH_PAIRS_MAX)}};
 
     ck_assert_int_eq(world_apply(&w, CMD_TRASH, &cmd_trash_schema, &cmd), 0);
 }
@@ -290,7 +290,7 @@ START_TEST(a_tree_is_left_in_a_removed_directory)
     ck_assert_int_eq(w_unlink(&w, INO_ROOT, "to", true), 0);
     ck_assert_int_eq(w_unlink(&w, INO_ROOT, "from", true), -TC_E_NOTEMPTY);
     w.now += 200 * NS_PER_S;
-    ck_assert_uint_eq(fsm_trash_due(w.f, &until, &id, w.now, 0, pairs, 1), 1);
+    ck_assert_uint_eq(fsm_trash_due(w.f, &until, &id, w.now, pairs, 1), 1);
     ck_assert_int_eq(world_apply(&w, CMD_TRASH, &cmd_trash_schema, &cmd), 0);
     reap_all();
     ck_assert_int_eq(w_unlink(&w, INO_ROOT, "from", true), 0);
@@ -323,7 +323,7 @@ END_TEST
 /* A clone has no blocks of its own, and may be all that holds those of its source. */
 START_TEST(no_more_goes_than_room_is_wanted)
 {
-    uint64_t a = make(INO_ROOT, "a", S_IFREG | 0644), until = 0, id = 0, pairs[4];
+    uint64_t a = make(INO_ROOT, "a", S_IFREG | 0644), pairs[4];
     struct commit_item all = {.ino = a, .has_size = true, .size = SIZE, .blocks = SIZE / BLOCK_SIZE, .action = COMMIT_RELEASE};
 
     ck_assert_int_eq(w_get_x(&w, a), 0);
@@ -332,9 +332,184 @@ START_TEST(no_more_goes_than_room_is_wanted)
     keep_trash(1000);
     ck_assert_int_eq(w_unlink(&w, INO_ROOT, "b", false), 0);
     ck_assert_int_eq(w_unlink(&w, INO_ROOT, "a", false), 0);
-    ck_assert_uint_eq(fsm_trash_due(w.f, &until, &id, w.now, BLOCK_SIZE, pairs, 2), 1);
+    ck_assert_uint_eq(fsm_trash_evict(w.f, &(struct fsm_shortage){.now = w.now, .wanted = 2 * BLOCK_SIZE}, pairs, 2), 1);
 }
 END_TEST
+
+/* ---- previous versions at LEVEL_RETENTION ---- */
+
+static void retention(void)
+{
+    ck_assert_int_eq(world_apply(&w, CMD_LEVEL, &cmd_level_schema, &(struct cmd_level){.level = LEVEL_RETENTION}), 0);
+    keep_trash(TRASH_KEEP_MAX);
+}
+
+/* Gives the file a content of @size bytes, by which its version is recognized, and truncates it @later. */
+static void rewrite(uint64_t ino, uint64_t size, uint64_t later)
+{
+    ck_assert_int_eq(w_get_x(&w, ino), 0);
+    release(ino, size);
+    w.now += later;
+    cut(ino, 0);
+}
+
+static const struct trash_item *newest(void)
+{
+    struct trash_list_res res = trash();
+
+    ck_assert_uint_gt(res.items.n, 0);
+    return &res.items.items[res.items.n - 1];
+}
+
+/* Why truncating the file to zero keeps no version. */
+static uint64_t refusal(uint64_t ino, uint32_t mask)
+{
+    const struct fsm_effect *lost;
+    uint64_t why;
+
+    ck_assert_int_eq(w_setattr(&w, (struct setattr_req){.ino = ino, .mask = SET_SIZE | mask}), 0);
+    lost = world_effect(&w, FSM_VERSION_LOST);
+    why = lost ? lost->epoch : REFUSAL_NONE;
+    release(ino, 0);
+    return why;
+}
+
+static uint64_t deep_copy(void)
+{
+    uint64_t from = written(make(INO_ROOT, "a", S_IFREG | 0644));
+    char name[16];
+
+    for (unsigned i = 0; i < BASES_COPY_MAX; i++) {
+        uint64_t to = make(INO_ROOT, (sprintf(name, "c%u", i), name), S_IFREG | 0644);
+
+        ck_assert_int_eq(share(to, from), 0);
+        from = written(to);
+    }
+    return from;
+}
+
+START_TEST(deep_copies_are_kept)
+{
+    uint64_t file = deep_copy();
+    char name[16];
+
+    retention();
+    for (unsigned depth = BASES_COPY_MAX + 1; depth <= BASES_MAX; depth++) {
+        struct trash_req back = {.op = TRASH_RESTORE, .dir = INO_ROOT, .to = INO_ROOT};
+
+        ck_assert_uint_eq(refusal(file, 0), REFUSAL_NONE);
+        file = newest()->ino;
+        ck_assert_uint_eq(w_attr(&w, file).bases.n, depth);
+        back.id = newest()->id;
+        back.name = wire_str_of((sprintf(name, "v%u", depth), name));
+        back.ctx = world_ctx(&w);
+        ck_assert_int_eq(world_apply(&w, MSG_TRASH, &trash_req_schema, &back), 0);
+        ck_assert_int_eq(share(make(INO_ROOT, (sprintf(name, "copy%u", depth), name), S_IFREG | 0644), file), -TC_E_OPNOTSUPP);
+        written(file);
+    }
+    ck_assert_uint_eq(refusal(file, 0), REFUSAL_DEPTH);
+}
+END_TEST
+
+/* Members of the previous release must reach the same state. */
+START_TEST(deep_copies_below_the_level)
+{
+    uint64_t file = deep_copy();
+
+    keep_trash(1000);
+    ck_assert_uint_eq(refusal(file, 0), REFUSAL_DEPTH);
+    ck_assert_uint_eq(trash().items.n, 0);
+}
+END_TEST
+
+/* Copies use up both their states and their generations. */
+START_TEST(copies_leave_room_for_versions)
+{
+    uint64_t a = written(make(INO_ROOT, "a", S_IFREG | 0644));
+    unsigned n = 0;
+    char name[16];
+
+    retention();
+    w.now += NS_PER_S;
+    while (share(make(INO_ROOT, (sprintf(name, "c%u", n), name), S_IFREG | 0644), a) == 0) {
+        written(a);
+        w.now += ++n > 1024 && n < FSM_STATES_COPY_MAX ? 60 * NS_PER_S : 0;
+    }
+    ck_assert_uint_eq(n, FSM_STATES_COPY_MAX);
+    for (n = 1; n <= 3; n++) {
+        rewrite(a, SIZE + n, 0);
+        ck_assert_uint_eq(newest()->bytes, SIZE + n);
+    }
+}
+END_TEST
+
+START_TEST(a_burst_displaces_itself)
+{
+    enum { DAYS = 5, BURST = 2200 };
+    uint64_t a = make(INO_ROOT, "a", S_IFREG | 0644);
+    struct trash_list_res res;
+
+    retention();
+    for (unsigned i = 1; i <= DAYS + BURST; i++) {
+        rewrite(a, i, i <= DAYS ? 86400 * NS_PER_S : NS_PER_MS);
+        if (i == 1000)
+            world_reopen(&w);
+    }
+    res = trash();
+    ck_assert_uint_eq(res.items.n, FSM_VERSIONS_MAX);
+    ck_assert_uint_eq(rows('}'), FSM_VERSIONS_MAX);
+    for (unsigned i = 0; i < DAYS; i++)
+        ck_assert_uint_eq(res.items.items[i].bytes, i + 1);
+    for (unsigned i = 0; i < FSM_VERSIONS_NEWEST; i++)
+        ck_assert_uint_eq(res.items.items[FSM_VERSIONS_MAX - 1 - i].bytes, DAYS + BURST - i);
+    trash_empty();
+    reap_all();
+    ck_assert_uint_eq(rows('}'), 0);
+    ck_assert_uint_eq(rows('i'), 2);
+}
+END_TEST
+
+/* A file that is rewritten without end is slowed to one version a minute, and costs other files neither versions nor sharing. */
+START_TEST(churn_harms_no_other_file)
+{
+    uint64_t a = make(INO_ROOT, "a", S_IFREG | 0644), b = make(INO_ROOT, "b", S_IFREG | 0644);
+    unsigned n = 0;
+
+    retention();
+    while (n < 5000 && refusal(written(a), 0) == REFUSAL_NONE)
+        n++;
+    ck_assert(n >= 4096 && n < 4100);
+    world_reopen(&w);
+    ck_assert_uint_eq(refusal(written(a), 0), REFUSAL_PACE);
+    ck_assert_uint_eq(refusal(written(b), 0), REFUSAL_NONE);
+    w.now += 60 * NS_PER_S;
+    ck_assert_uint_eq(refusal(written(a), 0), REFUSAL_NONE);
+    ck_assert_int_eq(snapshot(0, false), 0);
+    ck_assert_uint_eq(refusal(written(b), 0), REFUSAL_NONE);
+    ck_assert_int_eq(share(make(INO_ROOT, "c", S_IFREG | 0644), written(b)), 0);
+}
+END_TEST
+
+START_TEST(links_and_unkept_content)
+{
+    uint64_t off = make(INO_ROOT, "off", S_IFDIR | 0755), a = make(off, "a", S_IFREG | 0644);
+    struct trash_req none = {.op = TRASH_KEEP, .dir = off};
+
+    retention();
+    none.ctx = world_ctx(&w);
+    ck_assert_int_eq(world_apply(&w, MSG_TRASH, &trash_req_schema, &none), 0);
+    ck_assert_uint_eq(refusal(written(a), SET_UNKEPT), REFUSAL_NONE); /* no version is wanted there, so none is missed */
+    ck_assert_int_eq(w_link(&w, a, INO_ROOT, "link"), 0);
+    ck_assert_uint_eq(refusal(written(a), SET_UNKEPT), REFUSAL_CLIENT);
+    ck_assert_int_eq(w_get_x(&w, written(a)), 0);
+    ck_assert_int_eq(w_commit(&w, (struct commit_item){.ino = a, .cut = SIZE + 1, .unkept = true, .action = COMMIT_RELEASE}), 0);
+    ck_assert_uint_eq(trash().items.n, 0);
+    rewrite(a, SIZE, 0);
+    ck_assert_mem_eq(newest()->name.p, "link", 4);
+}
+END_TEST
+
+/* ---- at random ---- */
 
 /* Stores are told to keep each of its bases. */
 static void bases_are_kept(uint64_t ino)
@@ -353,6 +528,43 @@ static void bases_are_kept(uint64_t ino)
         ck_assert_int_gt(n, 0);
     }
 }
+
+/* From a snapshot, or else the oldest entry of the trash. */
+static int restore_in_place(const char *name, uint64_t version)
+{
+    struct trash_req req = {.op = TRASH_RESTORE, .dir = INO_ROOT, .to = INO_ROOT, .name = wire_str_of(name), .replace = true,
+                            .version = version};
+    struct trash_list_res res = trash();
+    uint64_t before = w_find(&w, name), entries = w_attr(&w, INO_ROOT).size;
+    int r;
+
+    req.id = !version && res.items.n ? res.items.items[0].id : 0;
+    req.ctx = world_ctx(&w);
+    r = world_apply(&w, MSG_TRASH, &trash_req_schema, &req);
+    ck_assert(w_find(&w, name) != 0 && (w_find(&w, name) != before) == (r == 0));
+    ck_assert_uint_eq(w_attr(&w, INO_ROOT).size, entries);
+    return r;
+}
+
+START_TEST(restored_in_place)
+{
+    uint64_t a = written(make(INO_ROOT, "a", S_IFREG | 0640)), view = INO_VIEW | UINT64_C(1) << INO_VIEW_SLOT;
+    uint64_t other = written(make(INO_ROOT, "other", S_IFREG | 0600));
+
+    ck_assert_int_eq(snapshot(0, false), 0);
+    ck_assert_int_eq(restore_in_place("a", view | a), -TC_E_NOENT); /* below the level, as members of the previous release answer */
+    retention();
+    cut(a, 5);
+    ck_assert_int_eq(restore_in_place("a", view | other), -TC_E_OPNOTSUPP);
+    ck_assert_int_eq(restore_in_place("a", view | a), 0);
+    ck_assert_uint_eq(w_attr(&w, w_find(&w, "a")).size, SIZE);
+    ck_assert_uint_eq(newest()->ino, a);
+    ck_assert_int_eq(restore_in_place("a", 0), 0);
+    ck_assert_uint_eq(w_find(&w, "a"), a);
+    ck_assert_uint_eq(trash().items.n, 1);
+    ck_assert_uint_eq(fsm_below_wrong(w.f), 0);
+}
+END_TEST
 
 static void one_step(uint64_t *seed)
 {
@@ -378,6 +590,8 @@ static void one_step(uint64_t *seed)
         (void)w_link(&w, ino, INO_ROOT, other);
     else if (what < 17)
         (void)snapshot((unsigned)(gen_random(seed) % 3), what == 16);
+    else if (what < 18 && gen_random(seed) % 2)
+        (void)restore_in_place(name, view ? ino | view : 0);
     else if (what < 18)
         tree(INO_ROOT | view, 1 + (unsigned)(gen_random(seed) % 4));
     else if (what < 19)
@@ -390,6 +604,8 @@ START_TEST(nothing_stays)
 {
     uint64_t seed = (uint64_t)_i + 1, inodes, blocks;
 
+    if (_i >= 4)
+        retention();
     keep_trash(_i % 2 ? 1000 : 0);
     for (unsigned n = 0; n < 1500; n++) {
         one_step(&seed);
@@ -433,6 +649,13 @@ int main(void)
     tcase_add_test(c, a_tree_is_left_in_a_removed_directory);
     tcase_add_test(c, commits_that_lie);
     tcase_add_test(c, no_more_goes_than_room_is_wanted);
+    tcase_add_test(c, deep_copies_are_kept);
+    tcase_add_test(c, deep_copies_below_the_level);
+    tcase_add_test(c, copies_leave_room_for_versions);
+    tcase_add_test(c, a_burst_displaces_itself);
+    tcase_add_test(c, churn_harms_no_other_file);
+    tcase_add_test(c, links_and_unkept_content);
+    tcase_add_test(c, restored_in_place);
     tcase_add_loop_test(c, nothing_stays, 0, 8);
     suite_add_tcase(s, c);
     r = srunner_create(s);

@@ -10,6 +10,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "meta/snapshot/diff.h"
+#include "namespace/lineage.h"
 #include "unit/fsm-world.h"
 #include "unit/pen.h"
 #include "unit/wire-gen.h"
@@ -592,6 +594,92 @@ START_TEST(test_list)
 }
 END_TEST
 
+/* The ancestors of a snapshot's root are recorded from LEVEL_RETENTION on, never change, and end with the snapshot. */
+START_TEST(test_ancestors)
+{
+    struct lineage above = {0};
+    struct wire_bin value;
+    uint64_t home, u;
+
+    world_setup(true);
+    home = made(INO_ROOT, "home", S_IFDIR | 0700);
+    u = made(home, "u", S_IFDIR | 0755);
+    ck_assert_int_eq(snap(u, "old", false), 0);
+    ck_assert_uint_eq(rows_of('h'), 0);
+    ck_assert_int_eq(world_apply(&w, CMD_LEVEL, &cmd_level_schema, &(struct cmd_level){.level = LEVEL_RETENTION}), 0);
+    ck_assert_int_eq(snap(u, "new", false), 0);
+    ck_assert_int_eq(w_setattr(&w, (struct setattr_req){.ino = home, .mask = SET_MODE, .mode = 0755}), 0);
+    ck_assert_int_eq(fsm_getxattr(w.f, view(1, u), wire_str_of(LINEAGE_XATTR), &w.a, &value), -TC_E_NODATA);
+    ck_assert_int_eq(fsm_getxattr(w.f, view(2, u), wire_str_of(LINEAGE_XATTR), &w.a, &value), 0);
+    ck_assert_int_eq(lineage_decode(slice_of(value.p, value.n), &above), 0);
+    ck_assert(above.n == 2 && above.items[0].ino == home && above.items[0].mode == (S_IFDIR | 0700) && above.items[1].ino == INO_ROOT);
+    lineage_fini(&above);
+    ck_assert_int_eq(snap(u, "new", true), 0);
+    sweep(2);
+    ck_assert_uint_eq(rows_of('h') + rows_of('j'), 0);
+    ck_assert_int_eq(snap(u, "old", true), 0);
+    world_end();
+}
+END_TEST
+
+/*
+ * The pre-images of a diff belong to a snapshot in between, which is swept after page @_i. Each page comes from a new process, as after a
+ * change of leader.
+ */
+START_TEST(test_diff_while_swept)
+{
+    enum { FILES = 900 };
+    struct snapshot_diff_req req = {.query = DIFF_CHANGES};
+    struct snapshot_diff_res res;
+    bool found[FILES] = {0};
+    uint8_t cursor[300];
+    uint64_t top, first = 0;
+    int pages = 0;
+
+    world_setup(true);
+    ck_assert_int_eq(world_apply(&w, CMD_LEVEL, &cmd_level_schema, &(struct cmd_level){.level = LEVEL_NOW}), 0);
+    top = made(INO_ROOT, "top", S_IFDIR | 0755);
+    for (unsigned i = 0; i < FILES; i++) {
+        char name[16];
+
+        (void)snprintf(name, sizeof(name), "%u", i);
+        first = made(top, name, S_IFREG | 0644) - i;
+    }
+    ck_assert_int_eq(snap(top, "older", false), 0);
+    for (unsigned i = 0; i < FILES; i++) {
+        if (i == FILES / 2) /* These sort first, so the sweep moves them to where an ascending cursor has already been. */
+            ck_assert_int_eq(snap(top, "between", false), 0);
+        ck_assert_int_eq(w_setattr(&w, (struct setattr_req){.ino = first + FILES - 1 - i, .mask = SET_MODE, .mode = 0600}), 0);
+    }
+    ck_assert_int_eq(snap(top, "newer", false), 0);
+    req.older = view(by_name("older").slot, top);
+    req.newer = view(by_name("newer").slot, top);
+    do {
+        wire_arena_reset(&w.a);
+        ck_assert_int_eq(fsm_snapshot_diff(w.f, &req, &w.a, &res), 0);
+        for (uint32_t i = 0; i < res.entries.n; i++) {
+            ck_assert_uint_lt(res.entries.items[i].ino - first, FILES);
+            found[res.entries.items[i].ino - first] = true;
+        }
+        if (res.cursor.n)
+            memcpy(cursor, res.cursor.p, res.cursor.n);
+        req.cursor = (struct wire_bin){cursor, res.cursor.n};
+        if (pages++ == _i) {
+            ck_assert_int_eq(snap(top, "between", true), 0);
+            sweep_ended();
+        }
+        world_reopen(&w);
+    } while (req.cursor.n);
+    ck_assert_int_gt(pages, _i + 1);
+    for (unsigned i = 0; i < FILES; i++)
+        ck_assert_msg(found[i], "file %u is missing", i);
+    ck_assert_int_eq(snap(top, "older", true), 0);
+    ck_assert_int_eq(fsm_snapshot_diff(w.f, &req, &w.a, &res), -TC_E_NOENT);
+    ck_assert_int_eq(snap(top, "newer", true), 0);
+    world_end();
+}
+END_TEST
+
 int main(void)
 {
     Suite *s = suite_create("past");
@@ -602,6 +690,8 @@ int main(void)
     tcase_add_test(c, test_generation);
     tcase_add_test(c, test_refused);
     tcase_add_test(c, test_list);
+    tcase_add_test(c, test_ancestors);
+    tcase_add_loop_test(c, test_diff_while_swept, 0, 2);
     tcase_add_loop_test(c, test_random, 0, 12);
     suite_add_tcase(s, c);
     r = srunner_create(s);

@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
-#include "meta/fsm/quota.h"
+#include "meta/quota/quota.h"
 #include "unit/fsm-world.h"
 
 #define KIB UINT64_C(1024)
@@ -127,8 +127,8 @@ END_TEST
 
 START_TEST(moves)
 {
-    uint64_t a, n = 1, held[8];
-    uint32_t n_held = 8;
+    uint64_t a, n = 1;
+    bool dir_enters;
     struct rename_req req = {.parent = other, .name = wire_str_of("a"), .new_parent = dir, .new_name = wire_str_of("a")};
 
     start();
@@ -136,12 +136,10 @@ START_TEST(moves)
     req.new_parent = dir;
     a = make(other, "a"); /* its writer may write more than there is room */
     ck_assert_int_eq(w_rename(&w, other, "a", dir, "a", 0), -TC_E_DQUOT);
-    ck_assert_int_eq(fsm_quota_enters(w.f, &req, held, &n_held), QUOTA_ENTERS);
-    ck_assert(n_held == 1 && held[0] == a);
+    ck_assert_uint_eq(fsm_quota_short_rename(w.f, &req, a, 0, &dir_enters), dir);
     ck_assert(grow(a, MIB));
-    n_held = 8;
-    ck_assert_int_eq(fsm_quota_enters(w.f, &req, held, &n_held), QUOTA_ENTERS);
-    ck_assert_uint_eq(n_held, 0);
+    ck_assert_uint_eq(fsm_quota_short_rename(w.f, &req, a, 0, &dir_enters), 0);
+    ck_assert(!dir_enters);
     ck_assert_int_eq(w_rename(&w, other, "a", dir, "a", 0), 0);
     ck_assert_uint_eq(of(dir).used.bytes, MIB);
     ck_assert(grow(make(other, "b"), n));
@@ -299,11 +297,12 @@ static void lose_tree(uint64_t top)
     struct cmd_trash cmd = {0};
     uint64_t until = 0, id = 0, pair[2], inos[8];
 
-    ck_assert_int_eq(trash((struct trash_req){.op = TRASH_DROP, .dir = INO_ROOT, .name = wire_str_of("t")}), 0);
     ck_assert_uint_ne(reserved(), 0);
+    ck_assert_int_eq(trash((struct trash_req){.op = TRASH_DROP, .dir = INO_ROOT, .name = wire_str_of("t")}), 0);
+    ck_assert_uint_eq(reserved(), 0);
     w.now += DAY_NS;
     cmd.rows.items = pair;
-    cmd.rows.n = 2 * fsm_trash_due(w.f, &until, &id, w.now, 0, pair, 1);
+    cmd.rows.n = 2 * fsm_trash_due(w.f, &until, &id, w.now, pair, 1);
     ck_assert_uint_eq(cmd.rows.n, 2);
     ck_assert_int_eq(world_apply(&w, CMD_TRASH, &cmd_trash_schema, &cmd), 0);
     (void)reserved();
@@ -354,6 +353,138 @@ START_TEST(tree_removed)
 }
 END_TEST
 
+static int release(uint64_t ino)
+{
+    return world_apply(&w, CMD_QUOTA_RELEASE, &cmd_reap_schema, &(struct cmd_reap){.inos = {&ino, 1}});
+}
+
+START_TEST(deleted_files)
+{
+    uint64_t a, b, inner;
+
+    start();
+    ck_assert_int_eq(w_make(&w, dir, "inner", S_IFDIR | 0755, 0), 0);
+    inner = w_find(&w, "q/inner");
+    ck_assert_int_eq(quota(inner, (struct quota_req){.mask = QUOTA_BYTES, .bytes = MIB / 2}), 0);
+    a = make(inner, "a");
+    b = make(dir, "b");
+    ck_assert(grow(a, KIB));
+    ck_assert_int_eq(w_unlink(&w, inner, "a", false), 0);
+    ck_assert(!grow(a, MIB / 2 + 1));
+    ck_assert_int_eq(release(a), 0); /* too late: it has a writer again */
+    ck_assert(grow(a, MIB / 2));
+    ck_assert_int_eq(w_rename(&w, dir, "inner", other, "inner", 0), 0); /* it follows its quota */
+    ck_assert_uint_eq(of(dir).deleted, 0);
+    ck_assert(grow(b, MIB / 2 + 1));
+    ck_assert_int_eq(w_rename(&w, other, "inner", dir, "inner", 0), -TC_E_DQUOT);
+    ck_assert_int_eq(w_truncate(&w, b, 0, 0), 0);
+    ck_assert(grow(b, 0));
+    ck_assert_int_eq(w_rename(&w, other, "inner", dir, "inner", 0), 0);
+    ck_assert_int_eq(w_unlink(&w, dir, "inner", true), 0); /* and passes to the one above */
+    ck_assert_uint_eq(of(dir).deleted, MIB / 2);
+    world_reopen(&w);
+    ck_assert_uint_eq(of(dir).deleted, MIB / 2);
+    ck_assert_uint_eq(of(dir).used.bytes + of(dir).used.dirs, 0);
+    ck_assert(!grow(b, MIB / 2 + 1));
+    ck_assert_int_eq(release(a), 0);
+    ck_assert(grow(b, MIB / 2 + 1));
+
+    w.expected = b; /* the leader knows that it is closed */
+    ck_assert_int_eq(w_unlink(&w, dir, "b", false), 0);
+    w.expected = 0;
+    ck_assert(!fsm_quota_has_deleted(w.f));
+    ck_assert(!grow(b, MIB + 1)); /* it counts again when somebody writes to it after all */
+    ck_assert(grow(b, MIB));
+    ck_assert_uint_eq(of(dir).deleted, MIB);
+    ck_assert_int_eq(w_reap(&w, b), 0);
+    ck_assert_uint_eq(of(dir).deleted, 0);
+
+    ck_assert(grow(a, MIB));
+    ck_assert_int_eq(quota(dir, (struct quota_req){.remove = true}), 0);
+    world_reopen(&w);
+    ck_assert(!fsm_quota_has_deleted(w.f));
+    world_close(&w);
+}
+END_TEST
+
+/* The file is deleted before its size is committed, and the room is used by another. */
+START_TEST(restore_of_unknown_size)
+{
+    uint64_t a, until = 0, id = 0, pair[2];
+    struct trash_req back = {.op = TRASH_RESTORE, .name = wire_str_of("a")};
+
+    start();
+    back.dir = back.to = dir;
+    ck_assert_int_eq(trash((struct trash_req){.op = TRASH_KEEP, .dir = INO_ROOT, .keep = 100}), 0);
+    a = make(dir, "a");
+    ck_assert_int_eq(w_commit(&w, (struct commit_item){.ino = a, .want = MIB, .has_size = true, .size = 0}), 0);
+    w.now += 2 * TRASH_SCRATCH_NS;
+    w.expected = a;
+    ck_assert_int_eq(w_unlink(&w, dir, "a", false), 0);
+    w.expected = 0;
+    ck_assert(grow(make(dir, "b"), MIB - KIB));
+    ck_assert_uint_eq(fsm_trash_due(w.f, &until, &id, w.now + DAY_NS, pair, 1), 1);
+    back.id = pair[1];
+    ck_assert_int_eq(trash(back), -TC_E_DQUOT);
+    ck_assert_uint_eq(fsm_quota_short_restore(w.f, a, dir), dir);
+    ck_assert(grow(a, KIB));
+    ck_assert_int_eq(trash(back), 0);
+    ck_assert_uint_eq(of(dir).used.bytes + of(dir).reserved + of(dir).deleted, MIB);
+    world_close(&w);
+}
+END_TEST
+
+/* A tree goes to the trash as a whole while a file in it is open. */
+START_TEST(open_in_trashed_tree)
+{
+    uint64_t a, b, tree, until = 0, id = 0, pair[2];
+    struct trash_req back = {.op = TRASH_RESTORE, .name = wire_str_of("t")};
+
+    start();
+    back.dir = back.to = dir;
+    ck_assert_int_eq(trash((struct trash_req){.op = TRASH_KEEP, .dir = INO_ROOT, .keep = 100}), 0);
+    ck_assert_int_eq(w_make(&w, dir, "t", S_IFDIR | 0755, 0), 0);
+    tree = w_find(&w, "q/t");
+    a = make(tree, "a");
+    b = make(tree, "b");
+    ck_assert(grow(a, KIB) && grow(b, KIB));
+    ck_assert_int_eq(trash((struct trash_req){.op = TRASH_DROP, .dir = dir, .name = wire_str_of("t")}), 0);
+    ck_assert(grow(a, MIB - KIB) && !grow(a, MIB + 1));
+    ck_assert(grow(a, MIB - KIB));
+    world_reopen(&w);
+    ck_assert_uint_eq(of(dir).deleted, MIB - KIB);
+    ck_assert(grow(make(dir, "c"), KIB));
+    ck_assert_int_eq(w_rename(&w, tree, "b", dir, "b", 0), -TC_E_DQUOT);
+    ck_assert_uint_eq(fsm_trash_due(w.f, &until, &id, w.now + DAY_NS, pair, 1), 1);
+    back.id = pair[1];
+    ck_assert_int_eq(trash(back), -TC_E_DQUOT);
+    ck_assert_int_eq(w_truncate(&w, w_find(&w, "q/c"), 0, 0), 0);
+    ck_assert(grow(w_find(&w, "q/c"), 0));
+    ck_assert_int_eq(trash(back), 0); /* the open file needs no room a second time */
+    ck_assert_uint_eq(of(dir).used.bytes, MIB);
+    ck_assert(!fsm_quota_has_deleted(w.f));
+    world_close(&w);
+}
+END_TEST
+
+/* A writer that takes the last bytes one by one needs few commits. */
+START_TEST(small_writes)
+{
+    struct fsm_lease l = {0};
+    unsigned commits = 0;
+    uint64_t a;
+
+    start();
+    a = make(dir, "a");
+    for (; l.reach < MIB; commits++) {
+        ck_assert_int_eq(w_commit(&w, (struct commit_item){.ino = a, .want = l.reach + 1}), 0);
+        ck_assert(fsm_lease(w.f, a, &l) && commits < 40);
+    }
+    ck_assert_uint_eq(l.reach, MIB);
+    world_close(&w);
+}
+END_TEST
+
 /* Members of before LEVEL_QUOTA judge commits by the same reach. */
 START_TEST(reach_of_before)
 {
@@ -394,6 +525,10 @@ int main(void)
     tcase_add_test(tc, soft_limit);
     tcase_add_test(tc, names);
     tcase_add_test(tc, tree_removed);
+    tcase_add_test(tc, deleted_files);
+    tcase_add_test(tc, restore_of_unknown_size);
+    tcase_add_test(tc, open_in_trashed_tree);
+    tcase_add_test(tc, small_writes);
     tcase_add_test(tc, reach_of_before);
     suite_add_tcase(s, tc);
     sr = srunner_create(s);

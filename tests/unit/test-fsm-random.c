@@ -10,7 +10,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "meta/fsm/quota.h"
+#include "meta/quota/quota.h"
 #include "unit/fsm-world.h"
 #include "unit/wire-gen.h"
 
@@ -706,6 +706,11 @@ static unsigned quotas_now(struct fsm_quota *q)
     return n;
 }
 
+static uint64_t quota_bytes(const struct fsm_quota *q)
+{
+    return q->used.bytes + q->reserved + q->deleted;
+}
+
 static void random_quota(void)
 {
     struct quota_req req = {.dir = roll(3) ? 2 + roll(30) : INO_ROOT, .mask = roll(16), .bytes = roll(1u << 25), .soft_bytes = roll(1u << 25),
@@ -720,7 +725,7 @@ START_TEST(test_quotas)
 {
     struct fsm_quota before[QUOTAS], now[QUOTAS];
     struct quota_req one = {.dir = INO_ROOT, .mask = QUOTA_FILES, .files = 1};
-    unsigned held = 0;
+    unsigned held = 0, deleted = 0;
 
     seed = seed_of(400 + _i);
     w.cookie_mask = 0;
@@ -728,7 +733,7 @@ START_TEST(test_quotas)
     world_open(&w, false);
     world_format(&w, 2);
     raise_to(LEVEL_NOW);
-    for (int i = 0; i < 6000; i++) {
+    for (int i = 0; i < 6000 || (i < 60000 && !(held && deleted)); i++) { /* until both kinds of charge have occurred */
         unsigned n = quotas_now(before), m;
 
         if (roll(300) == 0 && n < QUOTAS) {
@@ -745,12 +750,13 @@ START_TEST(test_quotas)
         }
         m = quotas_now(now);
         for (unsigned k = 0, j = 0; k < m; k++) {
-            uint64_t files = now[k].used.files + now[k].used.dirs, bytes = now[k].used.bytes + now[k].reserved;
+            uint64_t files = now[k].used.files + now[k].used.dirs, bytes = quota_bytes(&now[k]);
 
             while (before[j].dir != now[k].dir)
                 j++;
             held += now[k].reserved > 0;
-            ck_assert_msg(!now[k].bytes_now || bytes <= now[k].bytes_now || bytes <= before[j].used.bytes + before[j].reserved,
+            deleted += now[k].deleted > 0;
+            ck_assert_msg(!now[k].bytes_now || bytes <= now[k].bytes_now || bytes <= quota_bytes(&before[j]),
                           "entry %d: %llu bytes are in a quota of %llu", i, (unsigned long long)bytes, (unsigned long long)now[k].bytes_now);
             ck_assert_msg(!now[k].files_now || files <= now[k].files_now || files <= before[j].used.files + before[j].used.dirs,
                           "entry %d: %llu files are in a quota of %llu", i, (unsigned long long)files, (unsigned long long)now[k].files_now);
@@ -758,6 +764,7 @@ START_TEST(test_quotas)
         ck_assert_uint_eq(fsm_below_wrong(w.f), 0);
     }
     ck_assert_uint_gt(held, 0);
+    ck_assert_uint_gt(deleted, 0);
     no_links = false;
     w.session = world_session(&w);
     ck_assert_int_eq(world_apply(&w, CMD_QUOTA, &quota_req_schema, &one), 0);

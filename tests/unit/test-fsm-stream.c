@@ -8,8 +8,8 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "meta/fsm/below.h"
-#include "common/test_rules.h"
+#include "meta/quota/quota.h"
+#include "common/base/test_rules.h"
 #include "unit/fsm-world.h"
 #include "unit/pen.h"
 #include "unit/wire-gen.h"

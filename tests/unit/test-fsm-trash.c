@@ -9,6 +9,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "meta/quota/quota.h"
 #include "unit/fsm-world.h"
 #include "unit/wire-gen.h"
 
@@ -40,14 +41,17 @@ static void keep(uint64_t dir, uint64_t seconds)
     ck_assert_int_eq(trash((struct trash_req){.op = TRASH_KEEP, .dir = dir, .keep = seconds}), 0);
 }
 
+static void raise_to(uint32_t level)
+{
+    ck_assert_int_eq(world_apply(&w, CMD_LEVEL, &cmd_level_schema, &(struct cmd_level){.level = level}), 0);
+}
+
 static void begin(unsigned sessions, uint64_t seconds)
 {
-    struct cmd_level cmd = {.level = LEVEL_TRASH};
-
     world_open(&w, false);
     world_format(&w, sessions);
     w.session = 1;
-    ck_assert_int_eq(world_apply(&w, CMD_LEVEL, &cmd_level_schema, &cmd), 0);
+    raise_to(LEVEL_TRASH);
     if (seconds)
         keep(INO_ROOT, seconds);
 }
@@ -108,7 +112,7 @@ static void reap_all(uint64_t now)
 
     w.now = MAX(w.now, now);
     for (;;) {
-        cmd.rows.n = 2 * fsm_trash_due(w.f, &until, &id, now, 0, pairs, 1 + roll(50));
+        cmd.rows.n = 2 * fsm_trash_due(w.f, &until, &id, now, pairs, 1 + roll(50));
         if (!cmd.rows.n)
             break;
         ck_assert_int_eq(world_apply(&w, CMD_TRASH, &cmd_trash_schema, &cmd), 0);
@@ -130,7 +134,7 @@ static void check_empty(uint64_t inodes)
     ck_assert_uint_eq(names, 0);
     ck_assert_uint_eq(blocks, 0);
     ck_assert_uint_eq(n, inodes);
-    for (const char *rows = "fnfpft"; *rows; rows += 2) { /* no row of these is left */
+    for (const char *rows = "fnfpfqft"; *rows; rows += 2) { /* no row of these is left */
         uint8_t from[2] = {(uint8_t)rows[0], (uint8_t)rows[1]}, to[2] = {from[0], (uint8_t)(from[1] + 1)};
         struct kv_iter *it = kv_iter_new(w.kv, NULL, slice_of(from, 2), slice_of(to, 2));
 
@@ -297,6 +301,340 @@ START_TEST(not_below_itself)
     ck_assert_int_eq(restore_as(INO_ROOT, "d", sub, "d"), -TC_E_NOENT);
     ck_assert_int_eq(restore_as(INO_ROOT, "d", INO_ROOT, "d"), 0);
     ck_assert_uint_ne(w_find(&w, "d/sub/f"), 0);
+    world_close(&w);
+}
+END_TEST
+
+/* ---- deleting a tree in one step ---- */
+
+static int take(uint64_t dir, const char *name, uint64_t min_keep)
+{
+    return trash((struct trash_req){.op = TRASH_DROP, .dir = dir, .name = wire_str_of(name), .keep = min_keep});
+}
+
+/* Returns the snapshot's root. */
+static uint64_t snapshot(uint64_t dir, bool remove)
+{
+    struct snapshot_req req = {.ctx = world_ctx(&w), .ino = dir, .name = wire_str_of("s"), .remove = remove};
+    struct entry_res made = {0};
+
+    ck_assert_int_eq(world_apply(&w, MSG_SNAPSHOT, &snapshot_req_schema, &req), 0);
+    if (!remove)
+        ck_assert_int_eq(wire_decode(slice_of(w.res.body->data, w.res.body->len), &entry_res_schema, &w.a, &made), 0);
+    return made.attr.ino;
+}
+
+static struct attr look_up(uint64_t dir, const char *name)
+{
+    struct attr a;
+
+    ck_assert_int_eq(fsm_lookup(w.f, 0, dir, wire_str_of(name), &w.a, &a, NULL), 0);
+    return a;
+}
+
+/* Below LEVEL_RETENTION the row must stay as the previous release writes it. An overlong user name is truncated. */
+START_TEST(the_deleter_is_recorded)
+{
+    char name[256] = "", user[DELETER_NAME_MAX + 50] = "";
+    struct unlink_req req = {.parent = INO_ROOT, .has_deleter = true};
+    struct trash_item it;
+
+    memset(name, 'n', sizeof(name) - 1);
+    memset(user, 'u', sizeof(user) - 1);
+    begin(1, 86400);
+    raise_to(_i ? LEVEL_RETENTION : LEVEL_RECOVER);
+    make_file(INO_ROOT, name, 4096);
+    req.ctx = world_ctx(&w);
+    req.name = wire_str_of(name);
+    req.deleter = (struct deleter){.uid = 7, .user = wire_str_of(user)};
+    ck_assert_int_eq(world_apply(&w, MSG_UNLINK, &unlink_req_schema, &req), 0);
+    ck_assert(find(INO_ROOT, name, &it));
+    ck_assert_int_eq(it.has_deleter, _i);
+    ck_assert_uint_eq(it.deleter.uid, _i ? 7 : 0);
+    ck_assert_uint_eq(it.deleter.user.n, _i ? DELETER_NAME_MAX : 0);
+    ck_assert_int_eq(restore_as(INO_ROOT, name, INO_ROOT, name), 0);
+    world_close(&w);
+}
+END_TEST
+
+START_TEST(a_tree_is_taken_below_a_snapshot)
+{
+    uint64_t home, dir, sub, file, view;
+    struct trash_item it;
+
+    begin(1, 0);
+    raise_to(LEVEL_RECOVER);
+    home = make(INO_ROOT, "home", S_IFDIR | 0755);
+    dir = make(home, "d", S_IFDIR | 0755);
+    sub = make(dir, "sub", S_IFDIR | 0755);
+    file = make_file(sub, "f", 8192);
+    make_file(dir, "g", 4096);
+    make(INO_ROOT, "other", S_IFDIR | 0755);
+    keep(home, 86400);
+    keep(dir, 0);
+    keep(sub, 3 * 86400);
+    view = snapshot(home, false);
+    (void)snapshot(sub, false);
+    ck_assert_int_eq(take(home, "d", 0), -TC_E_NODATA);
+    raise_to(LEVEL_RETENTION);
+    ck_assert_int_eq(take(home, "d", 0), -TC_E_NOTEMPTY);
+    ck_assert_uint_eq(w_find(&w, "home/d/sub/f"), file);
+    (void)snapshot(sub, true);
+    ck_assert_int_eq(take(home, "d", 0), 0);
+    ck_assert(find(home, "d", &it));
+    ck_assert_uint_eq(it.id, res.id);
+    ck_assert_uint_eq(it.until, it.removed + 3 * DAY);
+    ck_assert_uint_eq(it.files, 2);
+    ck_assert_uint_eq(it.bytes, 12288);
+    ck_assert_int_eq(w_rename(&w, INO_ROOT, "other", sub, "other", 0), -TC_E_NOENT);
+    if (_i) { /* somebody still has the file open */
+        ck_assert_int_eq(w_truncate(&w, file, 100, 8192), 0);
+        ck_assert_int_eq(w_commit(&w, (struct commit_item){.ino = file, .action = COMMIT_RELEASE}), 0);
+    }
+    world_reopen(&w);
+    reap_all(w.now + 4 * DAY);
+    ck_assert_uint_eq(look_up(look_up(look_up(view, "d").ino, "sub").ino, "f").size, 8192);
+    ck_assert_uint_eq(look_up(look_up(view, "d").ino, "g").size, 4096);
+    ck_assert_uint_eq(look_up(view, "d").size, 2);
+    check_empty(3);
+    world_close(&w);
+}
+END_TEST
+
+/* The caller deletes such a tree entry by entry, which lowers the link count and moves the file's size to its remaining name. */
+START_TEST(a_tree_with_a_link_to_the_outside_is_not_taken)
+{
+    uint64_t dir, file;
+
+    begin(1, 0);
+    raise_to(LEVEL_RETENTION);
+    dir = make(INO_ROOT, "d", S_IFDIR | 0755);
+    file = make_file(dir, "f", 4096);
+    ck_assert_int_eq(w_link(&w, file, make(dir, "sub", S_IFDIR | 0755), "inside"), 0);
+    ck_assert_int_eq(w_link(&w, file, INO_ROOT, "outside"), 0);
+    ck_assert_int_eq(take(INO_ROOT, "d", 0), -TC_E_NODATA);
+    ck_assert_int_eq(w_unlink(&w, INO_ROOT, "outside", false), 0);
+    ck_assert_int_eq(take(INO_ROOT, "d", 0), 0);
+    world_close(&w);
+}
+END_TEST
+
+START_TEST(taking_without_retention)
+{
+    struct trash_item it;
+
+    begin(1, 0);
+    raise_to(LEVEL_RETENTION);
+    make_file(make(INO_ROOT, "d", S_IFDIR | 0755), "f", 4096);
+    make(INO_ROOT, "empty", S_IFREG | 0644);
+    ck_assert_int_eq(take(INO_ROOT, "empty", UINT64_MAX), 0);
+    ck_assert(find(INO_ROOT, "empty", &it));
+    ck_assert_uint_eq(it.id, res.id);
+    ck_assert_uint_eq(it.until, it.removed + TRASH_UNDO_MAX * NS_PER_S);
+    ck_assert_int_eq(restore_as(INO_ROOT, "empty", INO_ROOT, "empty"), 0);
+    ck_assert_int_eq(take(INO_ROOT, "d", 0), 0);
+    ck_assert(!find(INO_ROOT, "d", &it));
+    reap_all(w.now);
+    check_empty(2);
+    world_close(&w);
+}
+END_TEST
+
+/* ---- the rules of LEVEL_RETENTION ---- */
+
+static void make_and_delete(uint64_t dir, const char *name, uint64_t size)
+{
+    make_file(dir, name, size);
+    ck_assert_int_eq(w_unlink(&w, dir, name, false), 0);
+}
+
+/* The deletion is interrupted by new files and by a pause. With _i, it happens before the level is raised. */
+START_TEST(the_newest_entry_of_each_name_comes_back)
+{
+    struct trash_item it;
+    uint64_t dir;
+    char name[16];
+
+    world_open(&w, _i == 2);
+    world_format(&w, 1);
+    w.session = 1;
+    raise_to(_i ? LEVEL_RECOVER : LEVEL_RETENTION);
+    keep(INO_ROOT, 86400);
+    dir = make(INO_ROOT, "d", S_IFDIR | 0755);
+    make_and_delete(dir, "f0", 8192);
+    make_and_delete(dir, "f7-journal", 4096);
+    for (int i = 0; i < 1200; i++) {
+        snprintf(name, sizeof(name), "f%d", i);
+        make(dir, name, S_IFREG | 0644);
+    }
+    w.now += 5 * NS_PER_S;
+    for (int i = 0; i < 1200; i++) {
+        snprintf(name, sizeof(name), "f%d", i);
+        ck_assert_int_eq(w_unlink(&w, dir, name, false), 0);
+        if (i == 300) {
+            make(dir, "lock", S_IFREG | 0644);
+            ck_assert_int_eq(w_unlink(&w, dir, "lock", false), 0);
+        }
+        w.now += i == 600 ? 600 * NS_PER_S : 0;
+    }
+    ck_assert_int_eq(w_unlink(&w, INO_ROOT, "d", true), 0);
+    if (_i)
+        raise_to(LEVEL_RETENTION);
+    ck_assert(find(INO_ROOT, "d", &it));
+    ck_assert_uint_eq(it.files, 1200);
+    ck_assert_int_eq(restore_as(INO_ROOT, "d", INO_ROOT, "d"), 0);
+    dir = w_find(&w, "d");
+    ck_assert_uint_eq(w_attr(&w, dir).size, 1200);
+    ck_assert_uint_eq(w_attr(&w, w_find(&w, "d/f0")).size, 0);
+    ck_assert(find(dir, "f7-journal", &it));
+    ck_assert(find(dir, "f0", &it));
+    ck_assert_uint_eq(it.bytes, 8192);
+    reap_all(w.now + 2 * DAY);
+    check_empty(1202);
+    world_close(&w);
+}
+END_TEST
+
+START_TEST(only_empty_young_files_are_not_kept)
+{
+    struct unlink_req req = {.parent = INO_ROOT, .name = wire_str_of("written"), .written = true, .size = 5};
+    static const char *const kept[] = {"written", "elsewhere", "link", "symlink", "dir"};
+    struct trash_item it;
+
+    begin(2, 86400);
+    raise_to(LEVEL_RETENTION);
+    ck_assert_int_eq(w_make(&w, INO_ROOT, "lock", S_IFREG | 0600, LEASE_X), 0);
+    ck_assert_int_eq(w_make(&w, INO_ROOT, "written", S_IFREG | 0600, LEASE_X), 0);
+    ck_assert_int_eq(w_link(&w, make_file(INO_ROOT, "f", 4096), INO_ROOT, "link"), 0);
+    make(INO_ROOT, "symlink", S_IFLNK);
+    make(INO_ROOT, "dir", S_IFDIR | 0700);
+    w.session = 2;
+    ck_assert_int_eq(w_make(&w, INO_ROOT, "elsewhere", S_IFREG | 0600, LEASE_X), 0);
+    w.session = 1;
+    req.ctx = world_ctx(&w);
+    ck_assert_int_eq(world_apply(&w, MSG_UNLINK, &unlink_req_schema, &req), 0);
+    for (size_t i = 1; i < ARRAY_SIZE(kept); i++)
+        ck_assert_int_eq(w_unlink(&w, INO_ROOT, kept[i], strcmp(kept[i], "dir") == 0), 0);
+    ck_assert_int_eq(w_unlink(&w, INO_ROOT, "lock", false), 0);
+    for (size_t i = 0; i < ARRAY_SIZE(kept); i++)
+        ck_assert_msg(find(INO_ROOT, kept[i], &it), "%s", kept[i]);
+    ck_assert(find(INO_ROOT, "written", &it));
+    ck_assert_uint_eq(it.bytes, 5);
+    ck_assert(!find(INO_ROOT, "lock", &it));
+    world_close(&w);
+}
+END_TEST
+
+static void quota(uint64_t dir, uint64_t bytes)
+{
+    ck_assert_int_eq(world_apply(&w, CMD_QUOTA, &quota_req_schema, &(struct quota_req){.dir = dir, .mask = QUOTA_BYTES, .bytes = bytes}), 0);
+}
+
+START_TEST(quotas_come_back)
+{
+    struct fsm_quota q;
+    uint64_t dir;
+
+    begin(1, 86400);
+    raise_to(LEVEL_RETENTION);
+    dir = make(INO_ROOT, "d", S_IFDIR | 0755);
+    quota(dir, 1 << 20);
+    quota(make(dir, "s", S_IFDIR | 0755), 4096);
+    for (int round = 0; round < 2; round++) {
+        ck_assert_int_eq(w_unlink(&w, w_find(&w, "d"), "s", true), 0);
+        ck_assert_int_eq(w_unlink(&w, INO_ROOT, "d", true), 0);
+        ck_assert(!fsm_has_quotas(w.f));
+        world_reopen(&w);
+        if (round)
+            break;
+        ck_assert_int_eq(restore_as(INO_ROOT, "d", INO_ROOT, "d"), 0);
+        ck_assert(fsm_quota_of(w.f, w_find(&w, "d"), &q) && q.limits.bytes == 1 << 20);
+        ck_assert(fsm_quota_of(w.f, w_find(&w, "d/s"), &q) && q.limits.bytes == 4096);
+    }
+    reap_all(w.now + 2 * DAY);
+    check_empty(1);
+    world_close(&w);
+}
+END_TEST
+
+/* An entry of a tree that was deleted whole is restored alone, and counts against the quota that the tree has left. */
+START_TEST(part_of_a_whole_tree_comes_back)
+{
+    struct trash_req req = {.op = TRASH_RESTORE, .entry = wire_str_of("f"), .name = wire_str_of("f")};
+    struct trash_list_res list;
+    struct trash_item it;
+    uint64_t file, sub;
+
+    begin(1, 86400);
+    raise_to(LEVEL_RETENTION);
+    req.to = make(INO_ROOT, "home", S_IFDIR | 0755);
+    req.dir = make(req.to, "d", S_IFDIR | 0755);
+    file = make_file(req.dir, "f", 8192);
+    ck_assert_int_eq(trash(req), -TC_E_NOENT); /* nothing is deleted yet */
+    ck_assert_int_eq(take(req.to, "d", 0), 0);
+    ck_assert_int_eq(fsm_trash_list(w.f, &(struct trash_list_req){.dir = req.dir, .here = true, .inside = true}, &w.a, &list), 0);
+    ck_assert(list.items.n == 1 && list.items.items[0].ino == file);
+    quota(req.to, 4096);
+    ck_assert_int_eq(trash(req), -TC_E_DQUOT);
+    quota(req.to, 8192);
+    ck_assert_int_eq(trash(req), 0);
+    ck_assert_uint_eq(w_find(&w, "home/f"), file);
+    ck_assert_uint_eq(fsm_below_wrong(w.f), 0);
+    sub = make(req.dir, "sub", S_IFDIR | 0755);
+    make(sub, "g", S_IFREG | 0644);
+    ck_assert(find(req.to, "d", &it));
+    ck_assert_int_eq(trash((struct trash_req){.op = TRASH_DROP, .dir = req.to, .drop = {(uint64_t[]){req.to, it.id}, 2}}), 0);
+    ck_assert_int_eq(fsm_trash_list(w.f, &(struct trash_list_req){.dir = sub, .here = true, .inside = true}, &w.a, &list), 0);
+    ck_assert_uint_eq(list.items.n, 0); /* the tree is dropped, and only waits for the reaper */
+    reap_all(w.now + 2 * DAY);
+    check_empty(3);
+    world_close(&w);
+}
+END_TEST
+
+/* Frees what @need wants, over as many calls as the leader would make. */
+static void evict(struct fsm_shortage need)
+{
+    uint64_t pairs[2 * TRASH_PAIRS_MAX];
+    struct cmd_trash cmd = {.rows = {pairs, 0}};
+
+    for (need.now = w.now; need.wanted && !need.spent; need.wanted -= MIN(need.wanted, need.freed)) {
+        cmd.rows.n = 2 * fsm_trash_evict(w.f, &need, pairs, TRASH_PAIRS_MAX);
+        ck_assert_int_eq(world_apply(&w, CMD_TRASH, &cmd_trash_schema, &cmd), 0);
+    }
+}
+
+START_TEST(churn_displaces_itself)
+{
+    const uint64_t large = 8 << 20;
+    uint64_t docs, churn, names, blocks;
+    struct trash_item it;
+    char name[16];
+
+    begin(1, 86400);
+    raise_to(_i ? LEVEL_RECOVER : LEVEL_RETENTION);
+    docs = make(INO_ROOT, "docs", S_IFDIR | 0755);
+    churn = make(INO_ROOT, "churn", S_IFDIR | 0755);
+    make_and_delete(docs, "letter", 4096);
+    make_and_delete(churn, "note", 4096);
+    make_and_delete(churn, "big", 4096);
+    for (unsigned i = 0; i < 6; i++)
+        make_and_delete(churn, "big", large + i);
+    evict((struct fsm_shortage){.wanted = 5 * large});
+    fsm_trash_room(w.f, &names, &blocks);
+    ck_assert_uint_eq(names, 3); /* the small first version of "big" went before the large ones */
+    ck_assert(find(churn, "big", &it) && it.bytes == large + 5);
+    evict((struct fsm_shortage){.wanted = UINT64_MAX, .spare = 65536});
+    ck_assert(find(docs, "letter", &it) && find(churn, "note", &it) && !find(churn, "big", &it));
+    for (int i = 0; i < 3000; i++) {
+        snprintf(name, sizeof(name), "f%d", i % 1500);
+        make_and_delete(churn, name, 4096);
+    }
+    evict((struct fsm_shortage){.names = true, .wanted = UINT64_MAX, .spare = 100});
+    ck_assert(find(docs, "letter", &it) && find(churn, "f1499", &it) && !find(churn, "f1000", &it));
+    evict((struct fsm_shortage){.wanted = UINT64_MAX});
+    reap_all(w.now);
+    check_empty(3);
     world_close(&w);
 }
 END_TEST
@@ -607,6 +945,15 @@ int main(void)
     tcase_add_test(tc, off_until_told);
     tcase_add_test(tc, only_the_owner_and_root);
     tcase_add_test(tc, not_below_itself);
+    tcase_add_loop_test(tc, the_deleter_is_recorded, 0, 2);
+    tcase_add_loop_test(tc, a_tree_is_taken_below_a_snapshot, 0, 2);
+    tcase_add_test(tc, taking_without_retention);
+    tcase_add_loop_test(tc, the_newest_entry_of_each_name_comes_back, 0, 3);
+    tcase_add_test(tc, only_empty_young_files_are_not_kept);
+    tcase_add_test(tc, quotas_come_back);
+    tcase_add_test(tc, a_tree_with_a_link_to_the_outside_is_not_taken);
+    tcase_add_test(tc, part_of_a_whole_tree_comes_back);
+    tcase_add_loop_test(tc, churn_displaces_itself, 0, 2);
     tcase_add_test(tc, a_large_tree_comes_back);
     tcase_add_test(tc, a_restore_that_ends_halfway);
     tcase_add_test(tc, nobody_changes_what_comes_back);

@@ -11,10 +11,10 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "common/kv_impl.h"
-#include "common/locks.h"
-#include "common/map.h"
+#include "common/store/kv_impl.h"
+#include "common/wire/map.h"
 #include "meta/fsm/placement.h"
+#include "namespace/locks.h"
 #include "unit/fsm-world.h"
 
 static struct world w;

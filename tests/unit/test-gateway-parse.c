@@ -4,11 +4,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "gateway/conditions.h"
-#include "gateway/destination.h"
-#include "gateway/listen.h"
-#include "gateway/path.h"
-#include "gateway/types.h"
+#include "gateway/http/conditions.h"
+#include "gateway/http/destination.h"
+#include "gateway/http/listen.h"
+#include "gateway/http/path.h"
+#include "gateway/http/types.h"
 
 START_TEST(paths)
 {

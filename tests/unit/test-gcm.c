@@ -11,7 +11,7 @@
 #include <gnutls/crypto.h>
 #include <sodium.h>
 
-#include "common/gcm.h"
+#include "common/auth/gcm.h"
 
 #define GUARD 64 /* around the bytes: sanitizers do not see what a library's assembly writes */
 

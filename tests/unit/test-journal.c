@@ -7,8 +7,8 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "common/journal.h"
-#include "common/log.h"
+#include "common/base/log.h"
+#include "common/store/journal.h"
 #include "sim/sim.h"
 
 enum { SEG = 64 << 10, HEADER = 4096, FRAME = 24, RECORDS_MAX = 4096, REC_MAX = 15000 };

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Memory that outlives its process: what one mapping leaves, the next one finds. */
-#include "common/keep.h"
+#include "common/env/keep.h"
 
 #include <check.h>
 #include <errno.h>
@@ -10,7 +10,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/error.h"
+#include "common/base/error.h"
 
 /* The linker routes keep.c's calls here, where a kernel with larger pages can be imitated. */
 static size_t imitated_page;

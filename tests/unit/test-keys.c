@@ -5,9 +5,9 @@
 
 #include <string.h>
 
-#include "common/log.h"
-#include "common/rights.h"
-#include "meta/server/server_internal.h"
+#include "common/auth/rights.h"
+#include "common/base/log.h"
+#include "meta/keys/keys_int.h"
 
 static const struct env_sender server = {.kind = SENDER_SERVER}, none = {0};
 
@@ -343,7 +343,7 @@ START_TEST(a_list_that_was_never_committed)
     ck_assert(sim_run(s, in_ms(5000), has_leader, NULL));
     member_start(old);
     sim_run_until(s, in_ms(1000));
-    ck_assert_uint_lt(fsm_applied(meta_server_fsm(members[old].server)), members[old].server->keys.ahead_index);
+    ck_assert_uint_lt(fsm_applied(meta_server_fsm(members[old].server)), members[old].server->keys->ahead_index);
     ck_assert_int_eq(status_for(A), 0);
 }
 END_TEST

@@ -13,8 +13,8 @@
 #include <unistd.h>
 #include <xxhash.h>
 
-#include "common/kv.h"
-#include "common/log.h"
+#include "common/base/log.h"
+#include "common/store/kv.h"
 #include "unit/wire-gen.h"
 
 enum { MODEL_MAX = 4096, KEY_MAX = 6, VALUE_MAX = 40 };

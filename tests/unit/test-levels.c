@@ -5,7 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "common/log.h"
+#include "common/base/log.h"
 
 static uint32_t in_force(unsigned i)
 {
@@ -60,7 +60,7 @@ START_TEST(waits_for_the_last)
 {
     unsigned old = (unsigned)(leader() + 1) % MEMBERS;
     uint32_t now = LEVEL_NOW;
-    char name[32];
+    char name[64];
     char *json;
 
     member_kill(old);
@@ -68,7 +68,7 @@ START_TEST(waits_for_the_last)
     sim_run_until(s, in_ms(1000));
     ck_assert_int_eq(ask_level(), -TC_E_VERSION);
     json = meta_server_status_json(members[leader()].server);
-    snprintf(name, sizeof name, "member %u runs an older version", old + 1);
+    snprintf(name, sizeof name, "metadata server %u runs an older version", old + 1);
     ck_assert_ptr_nonnull(strstr(json, name));
     free(json);
     member_kill(old);

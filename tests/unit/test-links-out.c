@@ -10,7 +10,7 @@
 
 #include <sodium.h>
 
-#include "common/rights.h"
+#include "common/auth/rights.h"
 #include "unit/link-end.h"
 
 #define ONE SECRET_ONE

@@ -15,7 +15,7 @@
 
 #include <sodium.h>
 
-#include "common/rights.h"
+#include "common/auth/rights.h"
 #include "unit/link-end.h"
 
 static struct net_port *server;

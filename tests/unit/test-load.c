@@ -3,7 +3,7 @@
  * A dump that is loaded into a new group (PROTOCOL 1.10): what only grows goes on above the old group's, whatever those that
  * were in touch with it remember.
  */
-#include "meta/fsm/below.h"
+#include "meta/quota/quota.h"
 #include "unit/fsm-world.h"
 
 #include <check.h>

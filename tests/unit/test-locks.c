@@ -4,8 +4,8 @@
  */
 #include <check.h>
 
-#include "common/error.h"
-#include "common/locks.h"
+#include "common/base/error.h"
+#include "namespace/locks.h"
 
 #define OWNERS 3
 #define BYTES 24

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A client with an ordinary key and a program of its own stops no member (docs/SECURITY.md, promise 3).
+ * A client with an ordinary key and a program of its own stops no member (docs/guide/security.md, promise 3).
  *
  * It sends every request that such a key may send, made at random by the request's descriptors. It knows all of the leader's state,
  * so most requests fit, and the state grows rich. In the others one field is a lie. Afterwards the members agree, and serve others.
@@ -27,7 +27,7 @@ struct liar {
 static struct liar liars[LIARS];
 static struct env *env;
 static struct env_timer beat;
-static uint64_t next_id, known[KNOWN], done[MSG_MUTATIONS_END];
+static uint64_t next_id, known[KNOWN], done[MSG_RAFT];
 
 /* The leader's state; NULL: nobody leads. */
 static struct fsm *state_now(void)
@@ -140,7 +140,7 @@ static void on_answer(void *arg, uint64_t peer TC_UNUSED, struct buf *head, stru
     if (msg && wire_decode(body, schema, &a, msg) == 0) {
         const struct recall_msg *recalls = msg;
 
-        if (h.type < MSG_MUTATIONS_END)
+        if (h.type < ARRAY_SIZE(done))
             done[h.type]++;
         learn(schema, msg);
         take_answer(l, h.type, msg);

@@ -4,8 +4,8 @@
  */
 #include "unit/meta-world.h"
 
-#include "common/log.h"
-#include "meta/fsm/quota.h"
+#include "common/base/log.h"
+#include "meta/quota/quota.h"
 #include "unit/pen.h"
 
 static struct pen pens[CLIENTS];

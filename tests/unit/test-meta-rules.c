@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Short scripts for sentences of PROTOCOL 1.8, 2 and 3 about what a leader does: each fails when its rule is turned off
- * (docs/TESTING.md).
+ * (docs/internals/TESTING.md).
  */
 #include "unit/meta-world.h"
 
 #include <stdio.h>
 
-#include "common/log.h"
+#include "common/base/log.h"
 
 static int status_of(struct client *c, uint64_t ino)
 {
@@ -116,6 +116,7 @@ START_TEST(silence_while_taking)
     struct fsm *f;
 
     A->level = LEVEL_SLEEP;
+    ck_assert_int_eq(meta_server_level(members[leader()].server, LEVEL_SLEEP), -TC_E_AGAIN);
     sim_run_until(s, in_ms(1000));
     A->silent = true;
     lag(leader(), 100);

@@ -8,8 +8,8 @@
 #include <check.h>
 #include <stdio.h>
 
-#include "common/log.h"
-#include "common/map.h"
+#include "common/base/log.h"
+#include "common/wire/map.h"
 #include "unit/row-count.h"
 
 /* A file is made, found, written, read about. */

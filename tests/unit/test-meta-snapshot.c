@@ -5,7 +5,7 @@
  */
 #include "unit/meta-world.h"
 
-#include "common/log.h"
+#include "common/base/log.h"
 #include "unit/pen.h"
 
 static uint64_t dir;
@@ -227,6 +227,30 @@ START_TEST(leader_dies)
 }
 END_TEST
 
+/* Clients of earlier releases leave their delegations out of the lease list. The directory's own is recalled all the same. */
+START_TEST(unlisted_delegation)
+{
+    struct pen p = {.first = 1, .time = 1};
+    struct make_req mk = {.parent = dir, .name = wire_str_of("sub"), .mode = S_IFDIR | 0755, .excl = true, .want = LEASE_X};
+    struct entry_res res;
+
+    while (send_batch(&p) == -TC_E_BACKPRESSURE) /* the level is being raised */
+        p.batch--;
+    ck_assert_int_eq(ASK(A, MSG_MAKE, make_req, mk, entry_res, &res), 0);
+    ck_assert(res.has_grant && res.grant.kind == LEASE_X);
+    dir = res.attr.ino;
+    member_kill((unsigned)leader());
+    ck_assert(sim_run(s, in_ms(9000), has_leader, NULL));
+    ck_assert_int_eq(list(A, NULL, 0), 0);
+    ck_assert_int_eq(list(B, NULL, 0), 0);
+    post_snapshot(B, "now", false);
+    ck_assert_uint_eq(next_recall(A).ino, dir);
+    pen_end(&p, dir);
+    ck_assert_int_eq(send_batch(&p), 0);
+    ck_assert_int_eq(await_snapshot(B, &res, 9000), 0);
+}
+END_TEST
+
 /* Nothing in a snapshot can be changed. */
 START_TEST(read_only)
 {
@@ -333,6 +357,59 @@ START_TEST(members_die)
 }
 END_TEST
 
+/* ---- the policy ---- */
+
+#define USER 2001u
+
+static void policy_set(struct snapshot_policy policy)
+{
+    struct cluster_settings req = {.has_snapshots = true, .snapshots = policy};
+
+    while (meta_server_level(members[leader()].server, LEVEL_RETENTION) < 0)
+        sim_run_until(s, in_ms(100));
+    ck_assert_int_eq(ask_for(A, MSG_SETTINGS, &cluster_settings_schema, &req, &empty_msg_schema, NULL, 9000), 0);
+}
+
+static void hour_passes(unsigned hours)
+{
+    for (unsigned i = 0; i < MEMBERS; i++)
+        sim_node_set_wall(members[i].node, (int64_t)hours * 3600 * (int64_t)NS_PER_S);
+    sim_run_until(s, in_ms(35000));
+}
+
+static bool status_says(const char *words)
+{
+    char *status = meta_server_status_json(members[leader()].server);
+    bool found = strstr(status, words);
+
+    free(status);
+    return found;
+}
+
+/* At the limit, a user's schedule still replaces its own snapshots. It stops when the user is no longer allowed, whoever leads. */
+START_TEST(policy_binds_schedules)
+{
+    struct setattr_req give = {.ino = dir, .mask = SET_UID, .uid = USER};
+    struct snapshot_req req = {.ino = dir, .name = wire_str_of(""), .uid = USER, .has_schedule = true, .schedule = {.hourly = 2}};
+    struct fsm *f = meta_server_fsm(members[leader()].server);
+    struct entry_res res;
+
+    ck_assert_int_eq(ASK(A, MSG_SETATTR, setattr_req, give, entry_res, &res), 0);
+    policy_set((struct snapshot_policy){.per_user = 2});
+    ck_assert_int_eq(ask_for(A, MSG_SNAPSHOT, &snapshot_req_schema, &req, &entry_res_schema, NULL, 9000), 0);
+    for (unsigned hour = 1; hour <= 3; hour++)
+        hour_passes(hour);
+    ck_assert_uint_eq(made(), 2);
+    ck_assert_uint_eq(fsm_snapshots_made(f), 3);
+
+    policy_set((struct snapshot_policy){.allow = SNAPSHOT_ALLOW_LISTED});
+    member_kill((unsigned)leader());
+    hour_passes(4);
+    ck_assert_uint_eq(fsm_snapshots_made(meta_server_fsm(members[leader()].server)), 3);
+    ck_assert(status_says("the snapshot policy does not allow its owner"));
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("snapshot");
@@ -349,10 +426,12 @@ int main(void)
     tcase_add_test(c, names_behind);
     tcase_add_test(c, removed);
     tcase_add_test(c, leader_dies);
+    tcase_add_test(c, unlisted_delegation);
     tcase_add_test(c, read_only);
     tcase_add_test(c, a_share_closes_no_gate);
     tcase_add_test(c, with_the_hour);
     tcase_add_test(c, members_die);
+    tcase_add_test(c, policy_binds_schedules);
     suite_add_tcase(suite, c);
     r = srunner_create(suite);
     srunner_run_all(r, CK_ENV);

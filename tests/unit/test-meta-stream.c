@@ -7,7 +7,7 @@
 
 #include <stdio.h>
 
-#include "common/log.h"
+#include "common/base/log.h"
 #include "unit/pen.h"
 
 static struct pen pens[CLIENTS];
@@ -499,6 +499,37 @@ START_TEST(sole)
 }
 END_TEST
 
+/* 9.5: after a leader with a fast clock, the next one still honors the times that a mount has shown, unless they are absurd. */
+START_TEST(shown_times_after_a_fast_clock)
+{
+    struct pen *p = pen_of(A);
+    uint64_t dir, fast;
+
+    for (unsigned i = 0; i < MEMBERS; i++)
+        sim_node_set_wall(members[i].node, 600 * (int64_t)NS_PER_S);
+    sim_run_until(s, in_ms(500));
+    dir = held_dir(A, "d");
+    fast = make(A, "fast", 0).attr.mtime;
+    for (unsigned i = 0; i < MEMBERS; i++)
+        sim_node_set_wall(members[i].node, 0);
+    member_kill((unsigned)leader());
+    ck_assert(sim_run(s, in_ms(3000), has_leader, NULL));
+    ck_assert_int_eq(list(A, NULL, 0), 0);
+    ck_assert_int_eq(list(B, NULL, 0), 0);
+    ck_assert_uint_gt(fast, env_realtime(A->env) + 500 * NS_PER_S);
+
+    p->time = fast + 10 * NS_PER_S;
+    pen_make(p, dir, "shown", S_IFIFO | 0644);
+    ck_assert_int_eq(send_batch(A), 0);
+    ck_assert_uint_gt(make(A, "later", 0).attr.mtime, fast + 10 * NS_PER_S);
+
+    p->time = fast + 3600 * NS_PER_S;
+    pen_make(p, dir, "absurd", S_IFIFO | 0644);
+    ck_assert_int_eq(send_batch(A), 0);
+    ck_assert_uint_lt(make(A, "last", 0).attr.mtime, fast + 100 * NS_PER_S);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("meta-stream");
@@ -509,6 +540,7 @@ int main(void)
     tcase_add_checked_fixture(c, begin, end);
     tcase_set_timeout(c, 60);
     tcase_add_test(c, attributes_of_what_it_has);
+    tcase_add_test(c, shown_times_after_a_fast_clock);
     tcase_add_test(c, requests_follow);
     tcase_add_test(c, requests_behind_what_is_lost);
     tcase_add_test(c, next_leader_answers);

@@ -154,17 +154,18 @@ START_TEST(said)
     text = tradeoffs_text(doc);
     ck_assert_ptr_nonnull(strstr(text, "too few samples: 199 of 200\n    measured: write_ack_seconds, 199 samples in 60 s\n"));
     ck_assert_ptr_nonnull(strstr(text, "--measure"));
-    ck_assert_ptr_null(strstr(text, "copies: 2"));
+    ck_assert_ptr_null(strstr(text, "replicas: 2"));
     /* 300 chunks a minute in each of 3 stores: 600 are done in 40 s */
-    ck_assert_ptr_nonnull(strstr(text, "600 chunks have all their copies again after 0.7 minutes"));
+    ck_assert_ptr_nonnull(strstr(text, "600 chunks of a failed storage node would take 0.7 minutes"));
     free(text);
     json_decref(doc);
     for (unsigned k = 0; k < MOUNT_ANSWERS; k++)
         stats_add(&s.acks[k], (k + 1) * NS_PER_MS);
     doc = tradeoffs_json(f, &s, 5);
     text = tradeoffs_text(doc);
-    ck_assert_ptr_nonnull(strstr(text, "1 copy: 1.00 ms, would lose data with one disk; 2 copies: 2.00 ms, and writing goes on with 1 node "
-                                       "down; 3 copies: 3.00 ms, and one node that is down stops writing\n"));
+    ck_assert_ptr_nonnull(strstr(text, "1 replica: 1.00 ms, but one disk failure could lose data; 2 replicas: 2.00 ms, "
+                                       "and writes continue with 1 node "
+                                       "down; 3 replicas: 3.00 ms, but writes block while any node is down\n"));
     ck_assert_ptr_nonnull(strstr(text, "200 samples in 5 s"));
     free(text);
     json_decref(doc);

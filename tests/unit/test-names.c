@@ -17,10 +17,10 @@
 #include <unistd.h>
 #include <zmq.h>
 
-#include "common/config.h"
-#include "common/names.h"
-#include "common/os_env.h"
-#include "common/reach.h"
+#include "common/config/config.h"
+#include "common/config/reach.h"
+#include "common/env/names.h"
+#include "common/env/os_env.h"
 
 /* ---- the name server -------------------------------------------------------------------------- */
 
@@ -422,13 +422,13 @@ START_TEST(what_is_said)
     free(warnings(config_of("own", "", "own", "own"), 0));
     free(warnings(config_of("far", "", "far", "192.0.2.9"), 0));
     text = warnings(config_of("own", "", "far", "unknown"), 2);
-    ck_assert_ptr_nonnull(strstr(text, "t.conf:5: warning: [meta.1] endpoint=tcp://own:7101: own is 127.0.1.1 here"));
+    ck_assert_ptr_nonnull(strstr(text, "t.conf:5: warning: [meta.1] endpoint=tcp://own:7101: own is 127.0.1.1 on this host"));
     ck_assert_ptr_nonnull(strstr(text, "[storage.2] endpoint=tcp://unknown:7202: unknown: no such host"));
     free(text);
     text = warnings(config_of("far", "[meta.2]\nendpoint=tcp://127.0.0.1:7102\ndata=/n\n", "0.0.0.0", "unsure"), 4);
-    ck_assert_ptr_nonnull(strstr(text, "2 metadata members bear no more failures than 1"));
-    ck_assert_ptr_nonnull(strstr(text, "127.0.0.1 is loopback here"));
-    ck_assert_ptr_nonnull(strstr(text, "all addresses"));
+    ck_assert_ptr_nonnull(strstr(text, "2 metadata servers tolerate no more failures than 1"));
+    ck_assert_ptr_nonnull(strstr(text, "127.0.0.1 is loopback on this host"));
+    ck_assert_ptr_nonnull(strstr(text, "wildcard address"));
     ck_assert_ptr_nonnull(strstr(text, "does not answer"));
     free(text);
 }

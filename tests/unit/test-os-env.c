@@ -13,7 +13,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "common/os_env.h"
+#include "common/env/os_env.h"
 
 static struct env *env;
 static struct env_timer guard;

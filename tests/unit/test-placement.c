@@ -330,6 +330,29 @@ START_TEST(test_zones)
 }
 END_TEST
 
+/* With fewer racks than replicas, two replicas share a rack, but never a machine: at first, and when the second machine comes later. */
+START_TEST(test_machines_within_zones)
+{
+    static const char *const zones[] = {"a", "a", "b", "b", "b", "b"};
+    static const char *const endpoints[] = {"tcp://m0:1", "tcp://m0:2", "tcp://m1:1", "tcp://m1:2", "tcp://m2:1", "tcp://m2:2"};
+
+    for (uint32_t at_first = 4; at_first <= 6; at_first += 2) {
+        stores(6, zones);
+        for (uint32_t i = 0; i < 6; i++)
+            s[i].endpoint = endpoints[i];
+        table(at_first);
+        settle();
+        for (uint32_t i = 0; i < PGS; i++) {
+            uint32_t machines = 0;
+
+            for (int v = 0; v < 3; v++)
+                machines |= 1u << ((pgs[i].voters[v] / 10 - 1) / 2);
+            ck_assert_uint_eq(machines, 7);
+        }
+    }
+}
+END_TEST
+
 /* In maintenance, or with no spare: nothing moves. What cannot be is counted as stuck, and not tried for ever. */
 START_TEST(test_nothing_to_do)
 {
@@ -343,6 +366,44 @@ START_TEST(test_nothing_to_do)
     s[1].role = PLACEMENT_OUT;
     s[1].alive = false;
     ck_assert_uint_eq(plan(), 0);
+}
+END_TEST
+
+/* Every group has only node 10 left. Returns how many nodes the first move grows it to, or 0 if there is no move. */
+static unsigned grown_to(bool spread)
+{
+    struct placement_task t = {.stores = s, .n_stores = n_stores, .n = 3, .quorum = 2, .pgs = pgs, .pg_count = PGS, .moving_max = 32,
+                               .spread = spread};
+    struct placement_plan p;
+    unsigned n;
+
+    for (uint32_t i = 0; i < PGS; i++)
+        pgs[i] = (struct map_pg){.epoch = 2, .n = 1, .voters = {10}};
+    placement_plan(&t, &p);
+    ck_assert(p.n_moves == 0 || p.n_moves == PGS);
+    n = p.n_moves ? p.moves[0].n_next : 0;
+    placement_plan_fini(&p);
+    return n;
+}
+
+START_TEST(test_undersized)
+{
+    static const char *const zones[] = {"a", "a", "b", "c"};
+
+    stores(1, zones);
+    ck_assert_uint_eq(grown_to(true), 0);
+    stores(2, zones);
+    ck_assert_uint_eq(grown_to(true), 0);
+    ck_assert_uint_eq(grown_to(false), 2);
+    stores(3, zones);
+    ck_assert_uint_eq(grown_to(true), 2);
+    s[0].role = PLACEMENT_OUT; /* its disk is failing, which is no reason to wait for a third node */
+    s[1].role = PLACEMENT_KEEP;
+    ck_assert_uint_eq(grown_to(true), 2);
+    stores(4, zones);
+    ck_assert_uint_eq(grown_to(true), 3);
+    s[0].alive = false;
+    ck_assert_uint_eq(grown_to(true), 0);
 }
 END_TEST
 
@@ -361,6 +422,8 @@ int main(void)
     tcase_add_test(tc, test_failing_disk);
     tcase_add_test(tc, test_endangered_first);
     tcase_add_test(tc, test_zones);
+    tcase_add_test(tc, test_machines_within_zones);
+    tcase_add_test(tc, test_undersized);
     tcase_add_test(tc, test_nothing_to_do);
     suite_add_tcase(suite, tc);
     r = srunner_create(suite);

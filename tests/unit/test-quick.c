@@ -8,7 +8,7 @@
 #include <stdatomic.h>
 #include <unistd.h>
 
-#include "common/os_env.h"
+#include "common/env/os_env.h"
 
 enum { JOBS = 3000 };
 

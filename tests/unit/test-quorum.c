@@ -448,6 +448,75 @@ START_TEST(no_quorum_waits)
 }
 END_TEST
 
+/* The simulated network silently loses a message to a dead node, whereas the real one refuses to send it. This adds the refusal. */
+static struct {
+    const struct env_ops *sim;
+    struct env_ops ops;
+    struct world *world;
+    struct net_port *ports[STORES];
+} refusing;
+
+static int refusing_connect(struct env *e, const char *endpoint, net_on_msg_fn *fn, void *arg, struct net_port **ret_port)
+{
+    int r = refusing.sim->connect(e, endpoint, fn, arg, ret_port);
+
+    for (unsigned i = 0; r == 0 && i < STORES; i++) {
+        if (strcmp(endpoint, refusing.world->map->stores[i].endpoint) == 0)
+            refusing.ports[i] = *ret_port;
+    }
+    return r;
+}
+
+static int refusing_send(struct net_port *p, uint64_t peer, struct buf *head, struct buf *payload)
+{
+    for (unsigned i = 0; i < STORES; i++) {
+        if (p == refusing.ports[i] && refusing.world->stores[i].silent) {
+            buf_unref(head);
+            buf_unref(payload);
+            return -TC_E_UNREACHABLE;
+        }
+    }
+    return refusing.sim->send(p, peer, head, payload);
+}
+
+static void refuse_sends_to_silent_stores(struct world *w)
+{
+    memset(&refusing, 0, sizeof(refusing));
+    refusing.world = w;
+    refusing.sim = w->env->ops;
+    refusing.ops = *w->env->ops;
+    refusing.ops.connect = refusing_connect;
+    refusing.ops.send = refusing_send;
+    w->env->ops = &refusing.ops;
+}
+
+/*
+ * One node fails before the client has reconnected to another that restarted. Whatever the timing, a single write (_i = 0) or read
+ * (_i = 1) completes once the connection is back, although no other operation comes along to wake the engine.
+ */
+START_TEST(resumes_after_reconnecting)
+{
+    for (uint64_t pause_ms = 0; pause_ms < 1500; pause_ms += 13) {
+        struct world *w = world_new(3);
+        struct op *o;
+
+        refuse_sends_to_silent_stores(w);
+        w->stores[0].silent = true;
+        write_ok(w, 0, 1, 5, 1, 'x');
+        settle(w, pause_ms);
+        w->stores[1].silent = true;
+        o = _i ? op_read(w, 0, 1, false) : op_write(w, 0, 1, 5, 2, 'y');
+        settle(w, 1500);
+        ck_assert(!o->done);
+        w->stores[0].silent = false;
+        ck_assert_msg(sim_run(w->sim, sim_now(w->sim) + 2 * NS_PER_S, is_done, o), "stalled with a pause of %lu ms", pause_ms);
+        ck_assert_int_eq(o->status, 0);
+        op_free(o);
+        world_free(w);
+    }
+}
+END_TEST
+
 /* Of a clean file each of the three is enough when the other two are silent. */
 START_TEST(clean_of_one)
 {
@@ -1073,6 +1142,7 @@ int main(void)
     tcase_add_test(t, round_trip);
     tcase_add_test(t, one_silent);
     tcase_add_test(t, no_quorum_waits);
+    tcase_add_loop_test(t, resumes_after_reconnecting, 0, 2);
     tcase_add_test(t, laggard_is_mended);
     tcase_add_test(t, as_a_snapshot_saw_it);
     tcase_add_test(t, versions_of_a_laggard);

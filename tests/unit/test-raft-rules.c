@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Short scripts for sentences of PROTOCOL 1 that the longer ones of test-raft.c pass by: each fails when its rule is
- * turned off (docs/TESTING.md).
+ * turned off (docs/internals/TESTING.md).
  */
 #include <check.h>
 #include <string.h>
 
-#include "common/error.h"
+#include "common/base/error.h"
 #include "raft-net.h"
 
 static struct net *led(uint32_t n, uint64_t seed, uint64_t log_bytes_max)
@@ -136,8 +136,10 @@ START_TEST(left_out_may_lead)
     net_run(net, 20);
     net_start(net, 0);
     net->cut[1][0] = true;
-    net_run(net, 3000);
-    ck_assert_int_eq(net_leader(net), -1);
+    for (unsigned i = 0; i < 300; i++) {
+        net_run(net, 10);
+        ck_assert_int_eq(net_leader(net), -1);
+    }
     net_heal(net);
     net_run(net, 5000);
     ck_assert_int_eq(net_leader(net), 1); /* elected, it committed its removal, and handed over */

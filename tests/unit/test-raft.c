@@ -9,7 +9,7 @@
 #include <inttypes.h>
 #include <string.h>
 
-#include "common/error.h"
+#include "common/base/error.h"
 #include "raft-net.h"
 
 static struct net *start(uint32_t n, uint64_t seed, uint32_t rules_off)
@@ -192,6 +192,72 @@ START_TEST(prevote_of_a_lower_term)
     raft_get_status(r, &s);
     ck_assert_int_eq(s.role, RAFT_CANDIDATE);
     ck_assert_uint_eq(s.term, 8);
+    raft_free(r);
+}
+END_TEST
+
+/* Server 2 of three, at time ev->now. */
+static struct raft *voter_new(const struct raft_event *ev)
+{
+    struct raft_cfg cfg = {.id = 2, .term = 7, .now = ev->now};
+    struct raft_config c = {.n = 3, .members = {{1, 0, RAFT_VOTER}, {2, 0, RAFT_VOTER}, {3, 0, RAFT_VOTER}}};
+    uint8_t buf[RAFT_CONFIG_BYTES_MAX];
+    struct raft_entry e = {.index = 1, .term = 1, .type = RAFT_ENTRY_CONFIG, .data = buf, .len = raft_config_encode(&c, buf)};
+    struct raft *r = raft_new(&cfg);
+
+    ck_assert_int_eq(raft_restore_entry(r, &e), 0);
+    ck_assert_int_eq(raft_restore_done(r, 1), 0);
+    return r;
+}
+
+/* Delivers a pre-vote request or its grant, or with @type 0 lets a millisecond pass. Returns the role afterwards. */
+static enum raft_role voter_step(struct raft *r, struct raft_event *ev, uint32_t type, uint64_t from)
+{
+    struct raft_msg m = {.type = type, .from = from, .to = 2, .term = 7};
+    struct raft_update up;
+    struct raft_status s;
+
+    if (type == RAFT_MSG_PREVOTE) {
+        m.vote.term = 8;
+        m.vote.last_index = m.vote.last_term = 1;
+    } else {
+        m.vote_res.term = 8;
+        m.vote_res.granted = true;
+    }
+    *ev = (struct raft_event){.type = type ? RAFT_EV_RECV : RAFT_EV_TICK, .now = ev->now + (type ? 0 : NS_PER_MS), .recv = &m};
+    ck_assert_int_eq(raft_step(r, ev, &up), 0);
+    ev->recv = NULL;
+    raft_get_status(r, &s);
+    return s.role;
+}
+
+/* Two servers ask each other at the same time, and only the one with the lower ID becomes a candidate. */
+START_TEST(simultaneous_prevotes)
+{
+    for (uint64_t peer = 1; peer <= 3; peer += 2) {
+        struct raft_event ev = {.now = NS_PER_S};
+        struct raft *r = voter_new(&ev);
+
+        while (voter_step(r, &ev, 0, 0) != RAFT_PRECANDIDATE)
+            ck_assert_uint_le(ev.now, NS_PER_S + 450 * NS_PER_MS);
+        (void)voter_step(r, &ev, RAFT_MSG_PREVOTE, peer);
+        ck_assert_int_eq(voter_step(r, &ev, RAFT_MSG_PREVOTE_RES, peer), peer < 2 ? RAFT_FOLLOWER : RAFT_CANDIDATE);
+        raft_free(r);
+    }
+}
+END_TEST
+
+/* A peer that keeps asking, because it receives no answers, delays the election only once. */
+START_TEST(deaf_peer)
+{
+    struct raft_event ev = {.now = NS_PER_S};
+    struct raft *r = voter_new(&ev);
+
+    while (voter_step(r, &ev, RAFT_MSG_PREVOTE, 1) != RAFT_PRECANDIDATE) {
+        ck_assert_uint_le(ev.now, NS_PER_S + 600 * NS_PER_MS);
+        (void)voter_step(r, &ev, 0, 0);
+    }
+    ck_assert_int_eq(voter_step(r, &ev, RAFT_MSG_PREVOTE_RES, 3), RAFT_CANDIDATE);
     raft_free(r);
 }
 END_TEST
@@ -1076,6 +1142,8 @@ int main(void)
     tcase_add_test(tc, golden_failover);
     tcase_add_test(tc, golden_figure7);
     tcase_add_test(tc, prevote_of_a_lower_term);
+    tcase_add_test(tc, simultaneous_prevotes);
+    tcase_add_test(tc, deaf_peer);
     tcase_add_test(tc, figure8);
     tcase_add_test(tc, golden_figure8);
     tcase_add_test(tc, prevote_does_not_disrupt);

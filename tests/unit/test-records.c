@@ -5,7 +5,7 @@
 
 #include <sodium.h>
 
-#include "common/records.h"
+#include "common/auth/records.h"
 #include "unit/tls-peer.h"
 
 #define HOUR (3600 * NS_PER_S)

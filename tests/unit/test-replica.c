@@ -9,9 +9,9 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "common/aside.h"
-#include "common/log.h"
-#include "common/schema.h"
+#include "common/base/log.h"
+#include "common/store/aside.h"
+#include "common/wire/recovery.h"
 #include "meta/replica/replica.h"
 #include "meta/replica/replica_disk.h"
 #include "sim/sim.h"
@@ -160,8 +160,12 @@ static void on_msg(void *arg, uint64_t peer, struct buf *head, struct buf *paylo
 
     (void)peer;
     ck_assert_int_eq(wire_check_frame(slice_of(head->data, head->len), &h, &body), 0);
+    if (h.type == MSG_ABANDONED) { /* a voter that restarts asks, and none was abandoned here */
+        ck_assert(!replica_abandoned_recv(m->r, &h, body));
+        return;
+    }
     ck_assert_uint_eq(h.type, MSG_RAFT);
-    replica_recv(m->r, &h, body, payload);
+    ck_assert(!replica_recv(m->r, &h, body, payload));
 }
 
 static int open_as(struct member *m, uint32_t id, char *why, size_t size)
@@ -722,7 +726,7 @@ START_TEST(wrong_directory)
     kill_member(&members[1]);
     members[1].env = sim_node_boot(members[1].node);
     ck_assert_int_eq(boot_as(&members[1], 3, why, sizeof why), -TC_E_WRONG_CLUSTER);
-    ck_assert_ptr_nonnull(strstr(why, "member 2"));
+    ck_assert_ptr_nonnull(strstr(why, "metadata server 2"));
     sim_node_kill(members[1].node);
     sim_disk_erase(sim_node_disk(members[1].node));
     /* Formatted alone for another cluster. */

@@ -7,8 +7,12 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "common/rights.h"
-#include "common/schedule.h"
+#include "common/auth/rights.h"
+#include "common/wire/diff.h"
+#include "common/wire/digests.h"
+#include "common/wire/events.h"
+#include "common/wire/recovery.h"
+#include "common/wire/schedule.h"
 
 enum { READER = 1, WRITER, OPERATOR, REVOKED, OFFICE, RENEWED, SHARER };
 
@@ -56,10 +60,16 @@ static const struct {
     {MSG_REMOVEXATTR, 'w'},    {MSG_LEASE_GET_X, 'w'},    {MSG_COMMIT, 'w'},        {MSG_LOCK, 'r'},
     {MSG_LOCK_END, 'r'},       {MSG_STREAM, 'w'},         {MSG_TRASH, 'w'},          {MSG_SNAPSHOT, 'w'},
     {MSG_CLONE, 'w'},          {MSG_CLONE_TREE, 'w'},
-    {MSG_QUOTA, 'o'},          {MSG_STORE_REGISTER, 's'}, {MSG_STORE_BEAT, 's'},    {MSG_WRITE, 's'},
+    {MSG_QUOTA, 'o'},          {MSG_SNAPSHOT_SURVEY, 'r'}, {MSG_SNAPSHOT_DIFF, 'r'},
+    {MSG_STORE_REGISTER, 's'}, {MSG_STORE_BEAT, 's'},    {MSG_WRITE, 's'},
     {MSG_READ, 'r'},           {MSG_MANIFEST, 's'},       {MSG_SIZE_QUERY, 's'},    {MSG_RECONCILE, 's'},
-    {MSG_STORE_STATUS, 'r'},   {MSG_CHUNK_SEEK, 'r'},     {MSG_SCRUB, 'r'},         {MSG_RAFT, 's'},
-    {MSG_RAFT_RAISED, 's'},
+    {MSG_STORE_STATUS, 'r'},   {MSG_CHUNK_SEEK, 'r'},     {MSG_SCRUB, 'r'},
+    {MSG_RISK_SCAN, 's'},      {MSG_ABANDON_NODES, 's'},
+    {MSG_BACKUP, 'o'},         {MSG_BACKUP_PUT, 's'},     {MSG_BACKUP_LIST, 's'},   {MSG_BACKUP_GET, 's'},
+    {MSG_EVENTS, 's'},
+    {MSG_RAFT, 's'},           {MSG_RAFT_RAISED, 's'},
+    {MSG_RELAY, 's'},
+    {MSG_DIGESTS, 's'},        {MSG_RECENT_CHUNKS, 's'},
 };
 
 static void judge(uint32_t type, const void *msg, char least)
@@ -149,8 +159,8 @@ static const struct {
     {MSG_SESSION_CLOSE, ""},
     {MSG_MAKE, "parent"},
     {MSG_LINK, "ino parent"},
-    {MSG_UNLINK, "parent unsaved"},
-    {MSG_RENAME, "parent new_parent saved unsaved"},
+    {MSG_UNLINK, "parent unsaved closed"},
+    {MSG_RENAME, "parent new_parent saved unsaved closed"},
     {MSG_SETATTR, "ino"},
     {MSG_SETXATTR, "ino"},
     {MSG_REMOVEXATTR, "ino"},
@@ -164,6 +174,8 @@ static const struct {
     {MSG_CLONE, "ino from"},
     {MSG_CLONE_TREE, "from to"},
     {MSG_QUOTA, "-"},
+    {MSG_SNAPSHOT_SURVEY, "dir"},
+    {MSG_SNAPSHOT_DIFF, "older newer"}, /* views, which are in no share */
     {MSG_STORE_REGISTER, "-"},
     {MSG_STORE_BEAT, "-"},
     {MSG_WRITE, "items.ino"},
@@ -174,8 +186,18 @@ static const struct {
     {MSG_STORE_STATUS, "-"},
     {MSG_CHUNK_SEEK, "ino"},
     {MSG_SCRUB, "-"},
+    {MSG_RISK_SCAN, "-"},
+    {MSG_ABANDON_NODES, "-"},
+    {MSG_BACKUP, "-"},
+    {MSG_BACKUP_PUT, "-"},
+    {MSG_BACKUP_LIST, "-"},
+    {MSG_BACKUP_GET, "-"},
+    {MSG_EVENTS, "-"},
     {MSG_RAFT, "-"},
     {MSG_RAFT_RAISED, "-"},
+    {MSG_RELAY, "-"},
+    {MSG_DIGESTS, "-"},
+    {MSG_RECENT_CHUNKS, "-"},
 };
 
 static int ask_as_sharer(uint32_t type, const void *msg)
@@ -325,7 +347,7 @@ START_TEST(who_is_let_in)
     ck_assert_int_eq(rights_admit(&r, &who, text), 0);
     ck_assert(address_parse("10.0.4.7", who.address));
     ck_assert_int_eq(rights_admit(&r, &who, text), -TC_E_ACCES);
-    ck_assert_str_eq(text, "key lab may be used from 10.0.3.0/24,fd00::/8 only, not from 10.0.4.7");
+    ck_assert_str_eq(text, "key lab may only be used from 10.0.3.0/24,fd00::/8, not from 10.0.4.7");
     memcpy(who.address, nowhere, sizeof nowhere);
     ck_assert_int_eq(rights_admit(&r, &who, text), -TC_E_ACCES);
     who = client(RENEWED);

@@ -10,7 +10,7 @@
 #include <sys/stat.h>
 #include <time.h>
 
-#include "common/schedule.h"
+#include "common/wire/schedule.h"
 #include "unit/fsm-world.h"
 
 static struct world w;

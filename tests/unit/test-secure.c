@@ -14,8 +14,8 @@
 #include <openssl/x509.h>
 #include <sodium.h>
 
-#include "common/error.h"
-#include "common/secure.h"
+#include "common/auth/secure.h"
+#include "common/base/error.h"
 #include "unit/tls-peer.h"
 
 #define ONE "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAE"
@@ -110,18 +110,20 @@ static const struct {
     {"tercet-server 1 " ONE "\n", NULL},
     {"# Tercet, cluster office: key web1. Whoever has\n\n  \ntercet-client 7.1 1 " ONE "  \r\n", NULL},
     {"tercet-server 2 " TWO "\ntercet-server 1 " ONE, NULL},
-    {"", "key: there is no key in it"},
-    {"# nothing\n", "key: there is no key in it"},
-    {"\nserver 1 " ONE, "key:2: a line must begin with tercet-client or tercet-server"},
-    {"tercet-server 1 AAAA", "key:1: 43 letters and digits must end the line: it was cut off or changed, copy it again"},
-    {"tercet-server 1 " ONE "A", "key:1: 43 letters and digits must end the line: it was cut off or changed, copy it again"},
-    {"tercet-server 1 " ONE " x", "key:1: 43 letters and digits must end the line: it was cut off or changed, copy it again"},
-    {"tercet-server 0 " ONE, "key:1: the number of the secret is missing: copy the line again"},
-    {"tercet-server 4294967296 " ONE, "key:1: the number of the secret is missing: copy the line again"},
-    {"tercet-client 7 1 " ONE, "key:1: behind tercet-client belong two numbers with a dot, as in 7.1: copy the line again"},
-    {"tercet-client 7.65536 1 " ONE, "key:1: behind tercet-client belong two numbers with a dot, as in 7.1: copy the line again"},
-    {"tercet-server 1 " ONE "\ntercet-client 7.1 1 " ONE, "key:2: one client's key, or secrets of servers alone, belong in a file"},
-    {"tercet-client 7.1 1 " ONE "\ntercet-client 8.1 1 " ONE, "key:2: one client's key, or secrets of servers alone, belong in a file"},
+    {"\xef\xbb\xbf# saved by another editor\r  tercet-server 1 " ONE "\r", NULL},
+    {"#\r\n#\rx", "key:3: expected a line that starts with tercet-client or tercet-server"},
+    {"", "key: the file contains no key"},
+    {"# nothing\n", "key: the file contains no key"},
+    {"\nserver 1 " ONE, "key:2: expected a line that starts with tercet-client or tercet-server"},
+    {"tercet-server 1 AAAA", "key:1: the line must end with a key of 43 characters; it was truncated or altered, so copy it again"},
+    {"tercet-server 1 " ONE "A", "key:1: the line must end with a key of 43 characters; it was truncated or altered, so copy it again"},
+    {"tercet-server 1 " ONE " x", "key:1: the line must end with a key of 43 characters; it was truncated or altered, so copy it again"},
+    {"tercet-server 0 " ONE, "key:1: the secret number is missing or invalid; copy the line again"},
+    {"tercet-server 4294967296 " ONE, "key:1: the secret number is missing or invalid; copy the line again"},
+    {"tercet-client 7 1 " ONE, "key:1: expected a key number such as 7.1 after tercet-client; copy the line again"},
+    {"tercet-client 7.65536 1 " ONE, "key:1: expected a key number such as 7.1 after tercet-client; copy the line again"},
+    {"tercet-server 1 " ONE "\ntercet-client 7.1 1 " ONE, "key:2: a key file holds either one client key or only server secrets"},
+    {"tercet-client 7.1 1 " ONE "\ntercet-client 8.1 1 " ONE, "key:2: a key file holds either one client key or only server secrets"},
     {"tercet-server 1 " ONE "\ntercet-server 1 " TWO, "key:2: two secrets have the same number"},
 };
 
@@ -152,7 +154,7 @@ START_TEST(key_file_of_all)
     ck_assert(write(fd, files[0].text, strlen(files[0].text)) > 0);
     ck_assert_int_eq(fchmod(fd, 0644), 0);
     ck_assert_int_eq(keyfile_load(path, &k, err, sizeof err), -TC_E_CONFIG);
-    snprintf(want, sizeof want, "every user of this machine can read %s, it is not used: chmod o= %s", path, path);
+    snprintf(want, sizeof want, "refusing to use the key %s because other users can access it; run chmod o= %s", path, path);
     ck_assert_str_eq(err, want);
     ck_assert_int_eq(fchmod(fd, 0640), 0);
     ck_assert_int_eq(keyfile_load(path, &k, err, sizeof err), 0);

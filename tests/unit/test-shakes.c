@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Whose handshakes are answered when there are too many. */
-#include "common/shakes.h"
+#include "common/auth/shakes.h"
 
 #include <check.h>
 #include <stdio.h>
 
-#include "common/rights.h"
+#include "common/auth/rights.h"
 
 static struct shakes s;
 static uint64_t now;

@@ -9,7 +9,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "common/test_rules.h"
+#include "common/base/test_rules.h"
 #include "unit/fsm-world.h"
 #include "unit/pen.h"
 

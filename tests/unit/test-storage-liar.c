@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A client with an ordinary key and a program of its own stops no store, and spoils nothing but its own files (docs/SECURITY.md,
+ * A client with an ordinary key and a program of its own stops no store, and spoils nothing but its own files (docs/guide/security.md,
  * promise 3). It writes any versions in any order, other bytes to each store, and lies in single fields. Stores restart meanwhile,
  * and their groups move.
  */
 #include <string.h>
 
-#include "common/sum.h"
+#include "common/base/sum.h"
 #include "storage-world.h"
 #include "unit/lies.h"
 

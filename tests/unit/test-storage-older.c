@@ -5,7 +5,7 @@
  */
 #include <stdio.h>
 
-#include "common/log.h"
+#include "common/base/log.h"
 #include "storage-world.h"
 
 #define G(gen, n) (((uint64_t)(gen) << EPOCH_GEN_SHIFT) + (n))

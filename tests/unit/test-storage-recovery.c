@@ -5,7 +5,7 @@
  */
 #include <stdio.h>
 
-#include "common/log.h"
+#include "common/base/log.h"
 #include "storage-world.h"
 
 static bool one_ready(struct world *w, int node)
@@ -335,6 +335,54 @@ START_TEST(compares_when_told)
 }
 END_TEST
 
+static bool third_compares(void *arg)
+{
+    struct world *w = arg;
+    struct storage_status st;
+
+    storage_server_status(w->server[3], &st);
+    return st.behind > 0;
+}
+
+static bool third_reports_backlog(void *arg)
+{
+    return ((struct world *)arg)->leader.behind[3] > 0;
+}
+
+/* Runs until node 3 has begun its next periodic comparison, which a slow network stretches over several heartbeats. */
+static void await_periodic_comparison(struct world *w)
+{
+    world_wait(w, world_caught_up);
+    for (int peer = 1; peer <= 2; peer++)
+        sim_net_lag(w->sim, w->s[3], w->s[peer], 900 * NS_PER_MS);
+    ck_assert(sim_run(w->sim, sim_now(w->sim) + 610 * NS_PER_S, third_compares, w));
+}
+
+/* A backlog suspends the verdict HEALTHY, so the periodic comparison is none, unless it keeps failing or a reason for it arises. */
+START_TEST(periodic_comparison_is_no_backlog)
+{
+    struct world *w = world_new(13, 3);
+
+    world_wait(w, world_caught_up);
+    write_at(w, (int[]){1, 2, 0}, 10, 0, 0, 4, 1, 1);
+    await_periodic_comparison(w);
+    ck_assert(!sim_run(w->sim, sim_now(w->sim) + 30 * NS_PER_S, third_reports_backlog, w));
+    world_expect(w, 3, 10, 0, 0, 4, 1, 1);
+
+    await_periodic_comparison(w);
+    ck_assert(!says(w, 3, SCRUB_COMPARE, "\"behind\":0"));
+    world_wait(w, third_reports_backlog);
+
+    world_wait(w, world_caught_up);
+    world_kill(w, 1);
+    world_kill(w, 2);
+    ck_assert(sim_run(w->sim, sim_now(w->sim) + 610 * NS_PER_S, third_compares, w));
+    ck_assert(!third_reports_backlog(w));
+    world_wait(w, third_reports_backlog);
+    world_free(w);
+}
+END_TEST
+
 static void scrub_all(struct world *w, int node)
 {
     (void)says(w, node, SCRUB_START, "");
@@ -482,6 +530,7 @@ int main(void)
     tcase_set_timeout(t, 60);
     tcase_add_test(t, newcomer);
     tcase_add_test(t, compares_when_told);
+    tcase_add_test(t, periodic_comparison_is_no_backlog);
     tcase_add_test(t, newcomer_waits);
     tcase_add_test(t, voter_returns);
     tcase_add_test(t, lists_of_many_pages);

@@ -7,9 +7,9 @@
 #include <unistd.h>
 #include <xxhash.h>
 
-#include "common/aside.h"
-#include "common/log.h"
-#include "common/os_env.h"
+#include "common/base/log.h"
+#include "common/env/os_env.h"
+#include "common/store/aside.h"
 #include "storage-world.h"
 #include "storage/server/durable.h"
 
@@ -94,7 +94,7 @@ END_TEST
 
 static void count_line(void *arg, const char *line)
 {
-    *(unsigned *)arg += strstr(line, "asked for another store") != NULL;
+    *(unsigned *)arg += strstr(line, "meant for a different storage node") != NULL;
 }
 
 /* PROTOCOL 6.1: what is meant for another store is refused, whatever it is, and told once; what names nobody is answered. */
@@ -676,6 +676,29 @@ START_TEST(disk_hangs)
 }
 END_TEST
 
+/* One read needs 16 index lookups of 200 ms each, all in one turn of the loop. The leader hears from the node every 400 ms. */
+START_TEST(beats_during_slow_lookups)
+{
+    struct world *w = world_new(11, 3);
+    uint32_t beats;
+
+    ck_assert_int_eq(world_write(w, 1, 10, 0, 0, 16, 1, 1, 0), 0);
+    world_run(w, 5000); /* It is merged into the index. */
+    beats = w->leader.beats;
+    world_expect(w, 1, 10, 0, 0, 16, 1, 1);
+    world_run(w, 10);
+    ck_assert_uint_le(w->leader.beats - beats, 3);
+
+    w->lookup_ns = 200 * NS_PER_MS;
+    beats = w->leader.beats;
+    world_expect(w, 1, 10, 0, 0, 16, 1, 1);
+    world_run(w, 10);
+    ck_assert_uint_ge(w->leader.beats - beats, 8);
+    ck_assert_uint_le(w->leader.beats - beats, 8 + 4);
+    world_free(w);
+}
+END_TEST
+
 /* ---- over ZeroMQ and POSIX files -------------------------------------------------------------------------- */
 
 struct real {
@@ -753,6 +776,7 @@ static void real_life(struct real *r, const char *dir, const char *meta, const c
 
     ck_assert_int_eq(os_env_new(NULL, &r->env), 0);
     ck_assert_int_eq(fake_leader_open(&r->leader, r->env, meta), 0);
+    r->leader.single = true;
     ck_assert_int_eq(storage_server_open(r->env, &cfg, &r->server), 0);
     ck_assert_int_eq(rpc_link_open(r->env, store, &r->tag, &r->link), 0);
     r->guard.fn = real_guard;
@@ -823,6 +847,7 @@ int main(void)
     tcase_add_test(t, record_after_failed_sync);
     tcase_add_loop_test(t, aside_interrupted, 0, 2 * WAYS);
     tcase_add_test(t, disk_hangs);
+    tcase_add_test(t, beats_during_slow_lookups);
     tcase_add_test(t, real_node);
     suite_add_tcase(s, t);
     sr = srunner_create(s);

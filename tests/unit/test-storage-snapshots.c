@@ -10,7 +10,7 @@
 #include <xxhash.h>
 
 #include "client/quorum/quorum.h"
-#include "common/log.h"
+#include "common/base/log.h"
 #include "storage-world.h"
 
 #define INOS 4

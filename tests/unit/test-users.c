@@ -7,17 +7,19 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "gateway/guesses.h"
-#include "gateway/session.h"
+#include "gateway/auth/guesses.h"
+#include "gateway/auth/session.h"
 
 #define BCRYPT "$2y$05$V7s6h6SrC8JxM4pEAB2RK.gW0Vmt.9ogYEyEO.0D/3XgfYxTrNxwW" /* htpasswd -B: "secret" */
 #define TOKEN "$token$TzyAA3P6DPVT19zd4S8NPs1N0FcNSSopodbJPZGPB0Y"
 
 static uint32_t problem_line;
 static char problem[200];
+static bool problem_ignored;
 
-static void on_problem(void *arg TC_UNUSED, uint32_t line, const char *what)
+static void on_problem(void *arg TC_UNUSED, uint32_t line, const char *what, bool ignored)
 {
+    problem_ignored = ignored;
     problem_line = line;
     snprintf(problem, sizeof problem, "%s", what);
 }
@@ -41,27 +43,40 @@ static const struct {
     {"\xfc:" TOKEN, "\xfc", "/", NULL, ROLE_READ},
     {"a:$y$j9T$3kE.qGb4QnKeceGnmdO2Q.$rJ4KskbwS/jAmNDYp976SfFoQXxNE77EIkKsOLIWcH.", "a", "/", NULL, ROLE_READ},
     {"a:$6$salt$x", "a", "/", NULL, ROLE_READ},
-    {"anna", "", "", "it must be NAME:HASH", 0},
-    {":" BCRYPT, "", "", "there is no name", 0},
-    {"a\tb:" BCRYPT, "", "", "the name has a control", 0},
-    {"anna:", "", "", "there is no hash", 0},
-    {"anna::admin", "", "", "there is no hash", 0},
-    {"anna:secret", "", "", "the hash is none of", 0},
-    {"anna:*", "", "", "the hash is none of", 0},
-    {"anna:abXXXXXXXXXXX", "", "", "the hash is none of", 0},
+    {"anna", "", "", "expected NAME:HASH", 0},
+    {":" BCRYPT, "", "", "the user name is missing", 0},
+    {"a\tb:" BCRYPT, "", "", "the user name contains a control", 0},
+    {"anna:", "", "", "the password hash is missing", 0},
+    {"anna::admin", "", "", "the password hash is missing", 0},
+    {"anna:secret", "", "", "the hash is not bcrypt", 0},
+    {"anna:*", "", "", "the hash is not bcrypt", 0},
+    {"anna:abXXXXXXXXXXX", "", "", "the hash is not bcrypt", 0},
     {"anna:$apr1$a$b", "", "", "this kind of hash is too weak", 0},
     {"anna:{SHA}5en6G6MezRroT3XKqkdPOmY/BfQ=", "", "", "this kind of hash is too weak", 0},
-    {"anna:$2y$05$zlUjcLAUBhZZcHbb", "", "", "the hash is not whole", 0},
-    {"anna:$2y$", "", "", "the hash is not whole", 0},
-    {"anna:$2y$31$zlUjcLAUBhZZcHbb/Z9bT.yC6LrpO9GJ3QVLfUg0P6YBDXJ1b55Yq", "", "", "the hash costs many seconds", 0},
-    {"anna:$6$rounds=999999999$a$b", "", "", "the hash costs many seconds", 0},
+    {"anna:$2y$05$zlUjcLAUBhZZcHbb", "", "", "the hash is truncated", 0},
+    {"anna:$2y$", "", "", "the hash is truncated", 0},
+    {"anna:$2y$31$zlUjcLAUBhZZcHbb/Z9bT.yC6LrpO9GJ3QVLfUg0P6YBDXJ1b55Yq", "", "", "the hash would take several", 0},
+    {"anna:$6$rounds=999999999$a$b", "", "", "the hash would take several", 0},
     {"anna:$y$jFT$a$b", "", "", "the yescrypt hash needs more than 64 MiB", 0},
     {"anna:$y$", "", "", "the parameters of the yescrypt", 0},
-    {"anna:$token$", "", "", "the hash is not whole", 0},
+    {"anna:$token$", "", "", "the hash is truncated", 0},
     {"anna:" BCRYPT ":root", "", "", "the role must be", 0},
     {"anna:" BCRYPT ":write:home", "", "", "the directory must begin", 0},
-    {"anna:" BCRYPT ":write:/a/../b", "", "", "the names . and ..", 0},
-    {"anna:" BCRYPT ":write:/.tercet/upload", "", "", "/.tercet is Tercet's own", 0},
+    {"anna:" BCRYPT ":write:/a/../b", "", "", "the directory path cannot contain", 0},
+    {"anna:" BCRYPT ":write:/.tercet/upload", "", "", "/.tercet is reserved", 0},
+    {"anna:" BCRYPT ":write:1000", "", "", "the uid and gid must both", 0},
+    {"anna:" BCRYPT ":write:1000:/a", "", "", "the uid and gid must both", 0},
+    {"anna:" BCRYPT ":write:-1:5", "", "", "the uid and gid must both", 0},
+    {"anna:" BCRYPT ":write:4294967295:5", "", "", "the uid and gid must both", 0},
+    {"anna:" BCRYPT ":write:1:2:home", "", "", "the directory must begin", 0},
+    {"anna:" BCRYPT ":write:1:2:3:/a", "", "", "the directory must begin", 0},
+    {"anna:" BCRYPT ":write: #:/a", "", "", "a comment cannot", 0},
+    {"anna:" BCRYPT " \t", "anna", "/", NULL, ROLE_READ},
+    {"anna:" BCRYPT ":write ", "anna", "/", NULL, ROLE_WRITE},
+    {"anna:" BCRYPT ":write  # sales: north", "anna", "/", NULL, ROLE_WRITE},
+    {"anna:" BCRYPT ": write : /a", "anna", "/a", NULL, ROLE_WRITE},
+    {"anna:" BCRYPT ":write:/a #1 /", "anna", "/a #1 ", NULL, ROLE_WRITE},
+    {"  # eve:" BCRYPT "\ranna:" BCRYPT ":write:/a\r", "anna", "/a", NULL, ROLE_WRITE},
 };
 
 START_TEST(users_file)
@@ -86,6 +101,35 @@ START_TEST(users_file)
     }
     users_free(us);
     free(text);
+}
+END_TEST
+
+START_TEST(owners)
+{
+    struct users *us = parse("a:" BCRYPT ":write:1000:100\nb:" BCRYPT ":read:0:5:/x:1\nc:" BCRYPT ":write:/1:2\n");
+    const struct user *a = users_find(us, "a"), *b = users_find(us, "b");
+
+    ck_assert_uint_eq(problem_line, 0);
+    ck_assert(a->mapped && a->uid == 1000 && a->gid == 100 && a->root.n == 0);
+    ck_assert(b->mapped && b->uid == 0 && b->gid == 5 && b->root.n == 1);
+    ck_assert_str_eq(b->root.names[0], "x:1");
+    ck_assert(!users_find(us, "c")->mapped);
+    users_free(us);
+}
+END_TEST
+
+/* Earlier releases took these literally. They keep their meaning, but not silently. */
+START_TEST(suspicious_directories)
+{
+    for (const char *const *name = (const char *const[]){"x ", "x\t", "x # sales", NULL}; *name; name++) {
+        char *text = tc_asprintf("\r\na:" BCRYPT ":write:/%s\r\n", *name);
+        struct users *us = parse(text);
+
+        ck_assert(problem_line == 2 && !problem_ignored && strstr(problem, "is part of the directory name"));
+        ck_assert_str_eq(users_find(us, "a")->root.names[0], *name);
+        users_free(us);
+        free(text);
+    }
 }
 END_TEST
 
@@ -164,6 +208,24 @@ START_TEST(sessions)
     users_free(more);
     users_free(changed);
     users_free(salted);
+}
+END_TEST
+
+/* The holder of an S3 key knows its whole line, and could therefore compute the key that signs its sessions. */
+START_TEST(s3_keys_have_no_sessions)
+{
+    static const enum session_kind kinds[] = {SESSION_COOKIE, SESSION_LINK};
+    struct users *us = parse("a:$s3$0123456789abcdef:write:/s3");
+    uint64_t until = 0;
+
+    ck_assert_uint_eq(us->n, 1);
+    for (size_t i = 0; i < ARRAY_SIZE(kinds); i++) {
+        char *text = session_new(us->list[0], kinds[i], 1000);
+
+        ck_assert_ptr_null(session_user(us, kinds[i], text, 999, &until));
+        free(text);
+    }
+    users_free(us);
 }
 END_TEST
 
@@ -252,8 +314,11 @@ int main(void)
 
     tcase_add_loop_test(tc, users_file, 0, ARRAY_SIZE(lines));
     tcase_add_test(tc, twice);
+    tcase_add_test(tc, owners);
+    tcase_add_test(tc, suspicious_directories);
     tcase_add_test(tc, hashes);
     tcase_add_test(tc, sessions);
+    tcase_add_test(tc, s3_keys_have_no_sessions);
     tcase_add_test(tc, cookies);
     tcase_add_test(tc, authorization);
     tcase_add_test(tc, guessing);

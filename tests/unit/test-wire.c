@@ -11,8 +11,8 @@
 
 #include <xxhash.h>
 
-#include "common/schema.h"
-#include "common/sum.h"
+#include "common/base/sum.h"
+#include "common/wire/schema.h"
 #include "unit/wire-gen.h"
 
 /* clang-format off */

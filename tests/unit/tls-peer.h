@@ -4,7 +4,7 @@
 
 #include <openssl/ssl.h>
 
-#include "common/buf.h"
+#include "common/base/buf.h"
 
 /* For both roles, one at a time. Copies @key (32 bytes), borrows @identity. Returns: SSL_CTX_free(). */
 SSL_CTX *tls_peer_context(const uint8_t *key, const char *identity);

@@ -5,7 +5,7 @@
  */
 #pragma once
 
-#include "common/wire.h"
+#include "common/wire/wire.h"
 
 /* xorshift; *@state must not be 0. */
 uint64_t gen_random(uint64_t *state);

@@ -7,7 +7,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "data.h"
+#include "cli/cluster/data.h"
 
 #define DAEMONS_MAX 1024
 #define POLL_US 250000
@@ -62,6 +62,11 @@ static json_t *ask(struct clean *c, unsigned at, uint32_t action)
     return doc;
 }
 
+static const char *label(const struct clean *c, unsigned at)
+{
+    return strcmp(c->who[at].kind, "member") == 0 ? "metadata server" : "storage node";
+}
+
 static int show(struct clean *c)
 {
     json_t *list = json_array();
@@ -80,18 +85,17 @@ static int show(struct clean *c)
                                                   (json_int_t)c->who[i].id, "answers", doc != NULL, "aside", (json_int_t)n,
                                                   "bytes", (json_int_t)bytes));
         else if (!doc)
-            printf("%-6s %-4" PRIu64 " does not answer\n", c->who[i].kind, c->who[i].id);
+            printf("%s %" PRIu64 " does not respond\n", label(c, i), c->who[i].id);
         else if (n)
-            printf("%-6s %-4" PRIu64 " keeps %s of damaged files, in %" PRIu64 " directories: tercet clean %s %" PRIu64 "\n",
-                   c->who[i].kind, c->who[i].id, format_bytes(bytes, text), n, c->who[i].kind, c->who[i].id);
+            printf("%s %" PRIu64 " has quarantined %s of corrupt files (directories: %" PRIu64 "); to delete them, run `tercet clean %s "
+                   "%" PRIu64 "`\n",
+                   label(c, i), c->who[i].id, format_bytes(bytes, text), n, c->who[i].kind, c->who[i].id);
         json_decref(doc);
     }
-    if (c->json) {
-        json_dumpf(list, stdout, JSON_INDENT(2));
-        putchar('\n');
-    } else if (none) {
-        printf("no damaged files are kept\n");
-    }
+    if (c->json)
+        json_print(json_incref(list));
+    else if (none)
+        printf("There are no quarantined files.\n");
     json_decref(list);
     return status;
 }
@@ -108,9 +112,10 @@ static int clean(struct clean *c, unsigned at)
         doc = ask(c, at, SCRUB_REPORT);
     }
     if (!doc)
-        (void)cli_failed(c->d.cli, "%s %" PRIu64 " does not answer", c->who[at].kind, c->who[at].id);
+        (void)cli_failed(c->d.cli, "%s %" PRIu64 " does not respond", label(c, at), c->who[at].id);
     else if (json_u64(doc, "aside", 0))
-        (void)cli_failed(c->d.cli, "%s %" PRIu64 " could not remove all of it: see its log", c->who[at].kind, c->who[at].id);
+        (void)cli_failed(c->d.cli, "%s %" PRIu64 " could not delete all of its quarantined files; see its log",
+                         label(c, at), c->who[at].id);
     else
         status = 0;
     json_decref(doc);
@@ -128,11 +133,15 @@ int cmd_clean(int argc, char **argv)
     };
     struct cli cli = {
         .program = "tercet clean",
-        .synopsis = "[--config=FILE | --servers=LIST] [--json] [node N | member N]",
-        .summary = "Damaged files that storage nodes and metadata members put aside and keep: shown, and removed from the one\n"
-                   "that is named. Do that when the cluster is healthy: until then they may be the last copy of something.",
+        .synopsis = "[--config=FILE | --servers=LIST] [--json] [node N | member N] [PATH]",
+        .summary = "List the corrupt files that daemons have quarantined, or delete those of storage node N (`node N`) or\n"
+                   "metadata server N (`member N`). Delete them only when the cluster is healthy: until then, they may\n"
+                   "hold the last replica of some data. PATH is any path on a Tercet mount.",
         .options = options,
         .config = true,
+        .examples = "tercet clean                            # list quarantined files\n"
+                    "tercet clean node 2                     # delete those of storage node 2",
+        .takes_path = CLI_PATH_LAST,
     };
     unsigned at = 0;
     int status = 0;
@@ -140,7 +149,7 @@ int cmd_clean(int argc, char **argv)
     if (!cli_parse(&cli, argc, argv, &status))
         return status;
     if (cli.n_args != 0 && (cli.n_args != 2 || (strcmp(cli.args[0], "node") && strcmp(cli.args[0], "member"))))
-        return cli_usage_error(&cli, "node N, or member N, or nothing; see --help");
+        return cli_usage_error(&cli, "expected no arguments, `node N` or `member N`");
     if (tool_data_open(&cli, servers, &c.d, &status)) {
         tool_stores_probe(&c.d, false);
         add_all(&c);
@@ -149,7 +158,7 @@ int cmd_clean(int argc, char **argv)
         if (!cli.n_args)
             status = show(&c);
         else
-            status = at < c.n ? clean(&c, at) : cli_failed(&cli, "%s %s does not run", cli.args[0], cli.args[1]);
+            status = at < c.n ? clean(&c, at) : cli_failed(&cli, "%s %s is not running or does not exist", cli.args[0], cli.args[1]);
     }
     tool_data_close(&c.d);
     return status;

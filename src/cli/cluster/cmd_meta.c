@@ -9,8 +9,8 @@
 
 #include "admin/documents.h"
 #include "admin/group.h"
-#include "common/os_env.h"
-#include "tercet.h"
+#include "cli/tercet.h"
+#include "common/env/os_env.h"
 
 static const struct verb {
     const char *name;
@@ -19,10 +19,11 @@ static const struct verb {
     const char *done;
 } verbs[] = {
     {"list", 0, 0, 0, ""},
-    {"add", META_ADD, 1, 2, "was added; it is being filled and does not vote until it is promoted"},
-    {"promote", META_PROMOTE, 1, 1, "votes now"},
-    {"remove", META_REMOVE, 1, 1, "was removed; stop it, and take it out of the configuration"},
-    {"transfer", META_TRANSFER, 0, 1, "leads now"},
+    {"add", META_ADD, 1, 2, "was added as a learner; once it has caught up, make it a voter with `tercet meta promote`"},
+    {"promote", META_PROMOTE, 1, 1, "is now a voter"},
+    {"remove", META_REMOVE, 1, 1, "was removed; stop its daemon and delete its section from the configuration"},
+    {"transfer", META_TRANSFER, 0, 1, "is now the leader"},
+    {"upgrade", META_UPGRADE, 0, 0, ""},
 };
 
 /* ---- a change ---- */
@@ -41,7 +42,10 @@ static int say(const struct cli *cli, bool json, const struct verb *v, uint32_t 
     }
     if (refused)
         return cli_failed(cli, "refused: %s", refused);
-    printf("member %" PRIu32 " %s\n", member, v->done);
+    if (v->op == META_UPGRADE)
+        printf("The upgrade is finalized. Metadata servers of earlier versions can no longer join this cluster.\n");
+    else
+        printf("Metadata server %" PRIu32 " %s.\n", member, v->done);
     return 0;
 }
 
@@ -56,11 +60,14 @@ static int change(const struct cli *cli, struct env *env, const struct tool_memb
     group_change_start(env, m, body, &c, rpc_wait_done, &w);
     rpc_wait(&w);
     if (c.end == GROUP_NO_LEADER)
-        status = cli_failed(cli, "the metadata group has no leader: see tercet status; nothing was changed");
+        status = cli_failed(cli, "the metadata cluster has no leader; nothing was changed. See `tercet status`");
     else if (c.end == GROUP_NO_ANSWER)
-        status = cli_failed(cli, "the leader did not answer: %s; tercet meta list shows what became of it", tc_strerror(c.status));
+        status = cli_failed(cli, "the leader did not respond: %s; check `tercet meta list` to see whether the change was applied",
+                            tc_strerror(c.status));
     else if (c.end == GROUP_NOBODY_NEW)
-        status = cli_failed(cli, "nobody took over within %d s: see tercet status", GROUP_LEADER_MS / 1000);
+        status = cli_failed(cli, "no other server took over as leader within %d s; see `tercet status`", GROUP_LEADER_MS / 1000);
+    else if (v->op == META_UPGRADE && c.status == -TC_E_INVAL)
+        status = say(cli, json, v, 0, "the leader runs an older version; upgrade all metadata servers first");
     else
         status = say(cli, json, v, c.member, c.text);
     free(c.text);
@@ -68,15 +75,6 @@ static int change(const struct cli *cli, struct env *env, const struct tool_memb
 }
 
 /* ---- list ---- */
-
-static void list_json(const struct report *r)
-{
-    json_t *o = doc_members(r);
-
-    json_dumpf(o, stdout, JSON_INDENT(2));
-    putchar('\n');
-    json_decref(o);
-}
 
 static int list(struct env *env, struct tool_members *m, uint64_t timeout_ms, bool json)
 {
@@ -86,11 +84,9 @@ static int list(struct env *env, struct tool_members *m, uint64_t timeout_ms, bo
     r.leader = r.s.leader < 0 ? NULL : r.s.docs[r.s.leader];
     report_members(&r);
     if (json) {
-        list_json(&r);
+        json_print(doc_members(&r));
     } else {
         report_print_members(&r);
-        if (json_array_size(r.problems))
-            printf("\n");
         report_print_problems(&r);
     }
     json_decref(r.problems);
@@ -126,19 +122,20 @@ static int parse_change(const struct cli *cli, const struct verb *v, const struc
 
     *ret = (struct meta_change_req){.op = v->op};
     if (cli->n_args > 1 && !parse_id(cli->args[1], &ret->member))
-        return cli_usage_error(cli, "'%s' is no member's id", cli->args[1]);
+        return cli_usage_error(cli, "invalid metadata server ID %s: expected a number, as shown by `tercet meta list`",
+                               cli_quote(cli->args[1]));
     if (v->op != META_ADD)
         return 0;
     if (cli->n_args > 2) {
         ret->endpoint = wire_str_of(cli->args[2]);
         if (!config_endpoint_ok(cli->args[2]))
-            return cli_usage_error(cli, "'%s' is no endpoint: tcp://HOST:PORT", cli->args[2]);
+            return cli_usage_error(cli, "invalid endpoint %s: expected tcp://HOST:PORT", cli_quote(cli->args[2]));
         return 0;
     }
     node = m->config ? config_meta(m->config, ret->member) : NULL;
     if (!node)
-        return cli_usage_error(cli, "where is member %" PRIu32 "? Name its endpoint, tcp://HOST:PORT, or give the "
-                               "configuration a section [meta.%" PRIu32 "]", ret->member, ret->member);
+        return cli_usage_error(cli, "the address of metadata server %" PRIu32 " is unknown; give it as tcp://HOST:PORT, or add a "
+                               "[meta.%" PRIu32 "] section to the configuration", ret->member, ret->member);
     ret->endpoint = wire_str_of(node->endpoint);
     return 0;
 }
@@ -151,24 +148,37 @@ int cmd_meta(int argc, char **argv)
     const struct cli_option options[] = {
         OPTION_JSON(&json),
         OPTION_SERVERS(&servers),
-        {.name = "timeout-ms", .value = "N", .text = "list: wait so long for members (2000)", .number = &timeout_ms},
+        {.name = "timeout-ms", .value = "N", .text = "list: how long to wait for the metadata servers",
+         .by_default = "2000", .number = &timeout_ms,
+         .unit_ns = NS_PER_MS},
         {0},
     };
     struct cli cli = {
         .program = "tercet meta",
-        .synopsis = "VERB [ID] [OPTION...]",
-        .summary = "The metadata group. What would endanger it is refused, with the reason.\n"
-                   "  list        who is in it, and how they are; exit status 1: something is wrong\n"
-                   "  add         ID [ENDPOINT]: bring a new member in; it learns, and does not vote yet\n"
-                   "  promote     ID: it has caught up, and votes from now on\n"
-                   "  remove      ID: take it out\n"
-                   "  transfer    [ID]: hand the lead to the best of the others, or to that one\n"
-                   "  dump        [FILE]: a backup of the metadata while everything runs\n"
-                   "  load        FILE: restore one into new, empty members\n"
-                   "  checkpoint  all that is committed into the members' stores now\n"
-                   "  recover     --id=N: make the only member that survived the whole group",
+        .synopsis = "SUBCOMMAND [ID] [OPTION...] [PATH]",
+        .summary = "Manage the metadata servers. Changes that would endanger the quorum are refused.\n"
+                   "  list               show each server's state; the exit status is 1 if there is a problem\n"
+                   "  add ID [ENDPOINT]  add a server as a learner, which receives the log but does not vote\n"
+                   "  promote ID         make a learner a voter once it has caught up\n"
+                   "  remove ID          remove a server from the metadata cluster\n"
+                   "  transfer [ID]      transfer leadership to that server, or to the most up-to-date one\n"
+                   "  upgrade            finalize an upgrade; the metadata servers cannot be downgraded afterwards\n"
+                   "  backup             back up the metadata onto the data disks now\n"
+                   "  dump [FILE]        write the metadata to a file while the cluster is running\n"
+                   "  load FILE          restore a dump into new, empty metadata servers\n"
+                   "  checkpoint         flush the committed log to each server's database now\n"
+                   "  recover --id=N     restart the metadata cluster from a single surviving server\n"
+                   "For backup, dump, load, checkpoint and recover, see `tercet meta dump --help`. PATH is any path on a Tercet mount.",
         .options = options,
         .config = true,
+        .examples = "tercet meta list\n"
+                    "tercet meta add 4 tcp://10.0.0.4:7101\n"
+                    "tercet meta promote 4                   # once it has caught up\n"
+                    "tercet meta remove 1\n"
+                    "tercet meta transfer 2                  # make metadata server 2 the leader\n"
+                    "tercet meta upgrade                     # after upgrading every metadata server\n"
+                    "tercet meta dump /backup/tercet.dump",
+        .takes_path = CLI_PATH_LAST,
     };
     struct meta_change_req req;
     const struct verb *v;
@@ -180,15 +190,19 @@ int cmd_meta(int argc, char **argv)
         return status;
     v = cli.n_args > 0 ? verb_find(cli.args[0]) : NULL;
     if (!v)
-        return cli_usage_error(&cli, "what? One of list, add, promote, remove, transfer; see --help");
+        return cli_usage_error(&cli, "expected a subcommand: list, add, promote, remove, transfer, upgrade, backup, dump, load, "
+                               "checkpoint or recover");
     if (cli.n_args - 1 < v->args_min || cli.n_args - 1 > v->args_max)
         return cli_usage_error(&cli, "%s takes %s", v->name,
-                               v->op == META_ADD ? "an id and perhaps an endpoint" : v->op ? "an id" : "nothing");
-    if (!tool_members_open(&cli, servers, &m, &status))
+                               v->op == META_ADD ? "a server ID and an optional endpoint"
+                               : v->args_min     ? "one server ID"
+                               : v->args_max     ? "at most one server ID"
+                                                 : "no arguments");
+    if (!tool_cluster_open(&cli, servers, &m, &status))
         return status;
     status = v->op ? parse_change(&cli, v, &m, &req) : 0;
     if (status == 0 && os_env_new(&(struct os_env_options){.threads = 1}, &env) < 0)
-        status = cli_failed(&cli, "cannot start");
+        status = cli_failed(&cli, "cannot initialize the event loop");
     if (status == 0)
         status = v->op ? change(&cli, env, &m, v, &req, json) : list(env, &m, timeout_ms, json);
     os_env_free(env);

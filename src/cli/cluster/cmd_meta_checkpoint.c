@@ -4,8 +4,8 @@
 #include <stdio.h>
 
 #include "admin/group.h"
-#include "common/os_env.h"
-#include "tercet.h"
+#include "cli/tercet.h"
+#include "common/env/os_env.h"
 
 int meta_checkpoint(const struct cli *cli, struct env *env, struct tool_members *m, bool json)
 {
@@ -24,15 +24,13 @@ int meta_checkpoint(const struct cli *cli, struct env *env, struct tool_members 
         if (json)
             json_object_del(o, "error"); /* programs know it without */
         else if (error)
-            (void)cli_failed(cli, "%s: no checkpoint: %s", endpoint, error);
+            (void)cli_failed(cli, "%s: checkpoint failed: %s", endpoint, error);
         else
-            printf("%s: all up to entry %" PRIu64 " is in the store (%" PRIu64 " ms)\n", endpoint, json_u64(o, "index", 0),
+            printf("%s: checkpoint written up to log entry %" PRIu64 " (%" PRIu64 " ms)\n", endpoint, json_u64(o, "index", 0),
                    json_u64(o, "micros", 0) / 1000);
     }
-    if (json) {
-        json_dumpf(c.list, stdout, JSON_INDENT(2));
-        putchar('\n');
-    }
+    if (json)
+        json_print(json_incref(c.list));
     json_decref(c.list);
     return c.good == c.n ? CLI_OK : CLI_FAILED;
 }

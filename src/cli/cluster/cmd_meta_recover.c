@@ -8,10 +8,10 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "common/os_env.h"
+#include "cli/tercet.h"
+#include "common/env/os_env.h"
 #include "meta/fsm/fsm.h"
 #include "meta/replica/replica.h"
-#include "tercet.h"
 
 /* May it be done? Others are asked, as far as they answer. */
 static int group_is_lost(const struct cli *cli, struct env *env, struct tool_members *m)
@@ -24,9 +24,11 @@ static int group_is_lost(const struct cli *cli, struct env *env, struct tool_mem
     for (unsigned i = 0; i < s.n; i++)
         up += s.docs[i] && json_is_true(json_object_get(s.docs[i], "formatted"));
     if (s.leader >= 0)
-        status = cli_failed(cli, "member meta.%" PRIu32 " leads: nothing is lost, nothing was changed", m->ids[s.leader]);
+        status = cli_failed(cli, "metadata server %" PRIu32 " is the leader, so there is nothing to recover; nothing was changed",
+                            m->ids[s.leader]);
     else if (2 * up > s.n)
-        status = cli_failed(cli, "%u of %u members answer: they can elect a leader, see tercet status; nothing was changed",
+        status = cli_failed(cli, "%u of %u metadata servers respond, which is enough to elect a leader; nothing was changed. See `tercet "
+                            "status`",
                             up, s.n);
     tool_status_fini(&s);
     return status;
@@ -37,6 +39,8 @@ struct ahead {
     enum placement placement;
     struct buf *map; /* the stores'; NULL: not asked */
     uint64_t age;
+    uint64_t cluster;
+    bool knows_deletions; /* of snapshots (PROTOCOL 17.5) */
 };
 
 /* The store behind the log: is it whole, of which cluster, how far? */
@@ -52,18 +56,20 @@ static int store_look(const struct cli *cli, struct env *env, const struct confi
         r = fsm_open(kv, &fsm);
     if (r < 0) {
         kv_close(kv);
-        return cli_failed(cli, "%s: the store of this member is not whole: %s; nothing was changed", dir, tc_strerror(r));
+        return cli_failed(cli, "%s: this server's database is corrupt or incomplete: %s; nothing was changed",
+                          cli_quote(dir), tc_strerror(r));
     }
     g = fsm_genesis(fsm);
     if (g && !config_name_is(config, g->name.p, g->name.n))
-        status = cli_failed(cli, "%s: belongs to cluster \"%.*s\"; nothing was changed", dir, (int)g->name.n, g->name.p);
+        status = cli_failed(cli, "%s belongs to cluster %s; nothing was changed", cli_quote(dir), cli_quote_n(g->name.p, g->name.n));
     *ret_applied = fsm_applied(fsm);
-    if (g && status == 0) {
-        struct older_state o = {.genesis = g, .map_epoch = fsm_map_epoch(fsm), .placement = ahead->placement};
+    if (status == 0) { /* The database is still empty if the server has never written a checkpoint. */
+        struct older_state o = {.cluster = ahead->cluster, .map_epoch = fsm_map_epoch(fsm), .placement = ahead->placement};
 
         o.stores = fsm_stores(fsm, &o.n_stores);
         status = stores_map(cli, env, config, &o, &ahead->map);
-        ahead->age = env_realtime(env) - MIN(env_realtime(env), fsm_clock(fsm));
+        ahead->age = g ? env_realtime(env) - MIN(env_realtime(env), fsm_clock(fsm)) : 0;
+        ahead->knows_deletions = fsm_level(fsm) >= LEVEL_REBUILD || restore_map_lists_snapshots(ahead->map);
     }
     fsm_close(fsm);
     kv_close(kv);
@@ -85,50 +91,40 @@ static void on_recovered(void *arg, int err)
     os_env_stop(w->env, 0);
 }
 
-/* Returns: caller drops. Its time is 0, so the leader's clock counts as before. */
-static struct buf *entry_of(uint32_t type, const void *body)
-{
-    struct buf *b = wire_encode(schema_of(type, WIRE_REQUEST), body);
-    struct buf *entry = wire_encode(&command_schema, &(struct command){.type = type, .body = {b->data, b->len}});
-
-    buf_unref(b);
-    return entry;
-}
-
 /* Returns 0, or why it could not be written. */
-static int recover_write(struct env *env, struct replica *r, const struct ahead *a)
+static int recover_write(struct env *env, struct replica *r, const struct ahead *a, uint32_t level)
 {
     struct cmd_recover leap = {.stores_map = {a->map ? a->map->data : NULL, a->map ? a->map->len : 0}, .age = a->age};
-    struct buf *level = entry_of(CMD_LEVEL, &(struct cmd_level){.level = LEVEL_RECOVER}), *recover = entry_of(CMD_RECOVER, &leap);
-    const struct slice entries[] = {slice_of(level->data, level->len), slice_of(recover->data, recover->len)};
     struct written w = {.env = env};
 
-    replica_recover(r, entries, ARRAY_SIZE(entries), on_recovered, &w);
+    replica_recover(r, level, &leap, on_recovered, &w);
     if (!w.done)
         (void)os_env_run(env);
-    buf_unref(level);
-    buf_unref(recover);
     return w.err;
 }
 
 static void say_what(const struct replica_status *s, uint32_t id, const char *dir, uint64_t applied)
 {
-    printf("Member meta.%" PRIu32 " (%s)\n  log: entries up to %" PRIu64 ", term %" PRIu64 "; store as of entry %" PRIu64
-           "\n  group as this member knows it:",
-           id, dir, s->last, s->term, applied);
+    printf("Metadata server meta.%" PRIu32 " (%s)\n"
+           "  Log: up to entry %" PRIu64 ", term %" PRIu64 "; database as of entry %" PRIu64 "\n"
+           "  Last known metadata cluster:",
+           id, cli_quote(dir), s->last, s->term, applied);
     for (unsigned i = 0; i < s->n_peers; i++)
-        printf(" meta.%" PRIu32 "%s", s->peers[i].id, s->peers[i].voter ? "" : " (does not vote)");
-    printf("\n\n"
-           "It becomes the ONLY member of the group.\n"
-           "  - Whatever other members had acknowledged and this one had not received IS LOST.\n"
-           "    Look at the logs of all members you still have: take the one with the highest term, then the longest log.\n"
-           "    Keys that were revoked meanwhile work again. Snapshots that were removed are back, with wrong content.\n"
-           "  - Mounts go on. What they had not saved may be lost.\n"
-           "  - The other members must NEVER be started again with the directories they have now. Empty them.\n");
+        printf(" meta.%" PRIu32 "%s", s->peers[i].id, s->peers[i].voter ? "" : " (learner)");
+    printf("\n"
+           "\n"
+           "This server will become the ONLY metadata server.\n"
+           "  - Any change that the other servers acknowledged but this one did not receive IS LOST.\n"
+           "    If several servers survive, recover the one with the highest term, and among those the longest log.\n"
+           "    Keys revoked in the lost changes become valid again.\n"
+           "  - Clients reconnect automatically, but may lose data that they had not synced.\n"
+           "  - The other servers must NEVER be started again with their current data directories. Move those aside.\n");
 }
 
+enum mode { SHOW, SHOW_AND_WRITE, WRITE /* for `tercet recover`, which needs LEVEL_REBUILD */ };
+
 static int recover_open(const struct cli *cli, struct env *env, const struct config *config,
-                        const struct config_node *node, bool sure, enum placement placement)
+                        const struct config_node *node, enum mode mode, enum placement placement)
 {
     static const struct replica_ops none;
     struct replica_peer self = {node->id, node->endpoint};
@@ -143,24 +139,31 @@ static int recover_open(const struct cli *cli, struct env *env, const struct con
     if (err < 0)
         return cli_failed(cli, "%s", why[0] ? why : tc_strerror(err));
     replica_get_status(r, &s);
+    ahead.cluster = s.cluster;
     if (!s.formatted)
-        status = cli_failed(cli, "%s: this member was never formatted; nothing was changed", node->data);
+        status = cli_failed(cli, "%s: this metadata server was never formatted; nothing was changed", cli_quote(node->data));
     else
         status = store_look(cli, env, config, node->data, replica_kv_path(r), &applied, &ahead);
     if (status == 0 && (applied > s.last || applied + 1 < s.first))
-        status = cli_failed(cli, "%s: log and store do not meet; nothing was changed", node->data);
-    if (status == 0) {
+        status = cli_failed(cli, "%s: the log and the database are inconsistent with each other; nothing was changed",
+                            cli_quote(node->data));
+    if (status == 0 && !ahead.knows_deletions)
+        cli_note(cli, "the cluster is below feature level 19, so snapshots that were deleted after this server's last update reappear "
+                 "with the wrong content; delete them again after the recovery");
+    if (status == 0 && mode != WRITE) {
         say_what(&s, node->id, node->data, applied);
-        if (!sure)
-            status = cli_failed(cli, "nothing was changed. If this is what you want: --yes-i-lose-data");
+        if (mode == SHOW)
+            status = cli_failed(cli, "nothing was changed. To proceed, add --yes-i-lose-data");
     }
     if (status == 0) {
-        err = recover_write(env, r, &ahead);
+        err = recover_write(env, r, &ahead, mode == WRITE || ahead.knows_deletions ? LEVEL_REBUILD : LEVEL_RECOVER);
         if (err < 0)
-            status = cli_failed(cli, "%s: cannot be written: %s", node->data, tc_strerror(err));
-        else
-            printf("\nDone. Start tercet-meta --id=%" PRIu32 "; it leads alone. Then bring the group back to three:\n"
-                   "empty the directories of the others, start them, and tercet meta add each.\n",
+            status = cli_failed(cli, "cannot write to %s: %s", cli_quote(node->data), tc_strerror(err));
+        else if (mode != WRITE)
+            printf("\n"
+                   "Recovery is complete. Start `tercet-meta --id=%" PRIu32 "`, which becomes the leader. Then restore redundancy: start "
+                   "two\n"
+                   "more metadata servers with empty data directories, and run `tercet meta add` and `tercet meta promote` for each.\n",
                    node->id);
     }
     buf_unref(ahead.map);
@@ -168,26 +171,35 @@ static int recover_open(const struct cli *cli, struct env *env, const struct con
     return status;
 }
 
+static int recover_locked(const struct cli *cli, struct env *env, const struct config *config, const struct config_node *node,
+                          enum mode mode, enum placement placement)
+{
+    char *path = tc_asprintf("%s/lock", node->data);
+    struct vfs_file *lock = NULL;
+    int status, r = vfs_lock(env_vfs(env), path, &lock);
+
+    free(path);
+    if (r == -TC_E_LOCKED_DIR)
+        return cli_failed(cli, "%s is in use; stop tercet-meta first. Nothing was changed", cli_quote(node->data));
+    if (r < 0)
+        return cli_failed(cli, "%s: %s", node->data, tc_strerror(r));
+    status = recover_open(cli, env, config, node, mode, placement);
+    vfs_close(lock);
+    return status;
+}
+
+int meta_recover_stopped(const struct cli *cli, struct env *env, const struct config *config, const struct config_node *node)
+{
+    return recover_locked(cli, env, config, node, WRITE, PLACEMENT_NODES);
+}
+
 int meta_recover(const struct cli *cli, struct env *env, struct tool_members *m, uint32_t id, bool sure, enum placement placement)
 {
     const struct config_node *node = config_meta(m->config, id);
-    struct vfs_file *lock = NULL;
-    char *path;
-    int status, r;
+    int status;
 
     if (!node)
-        return cli_usage_error(cli, "--id=N is missing, or %s has no such section [meta.N]", cli->config_path);
+        return cli_usage_error(cli, "recover requires --id=N, where [meta.N] is a section of %s", cli_quote(cli->config_path));
     status = group_is_lost(cli, env, m);
-    if (status != 0)
-        return status;
-    path = tc_asprintf("%s/lock", node->data);
-    r = vfs_lock(env_vfs(env), path, &lock);
-    free(path);
-    if (r == -TC_E_LOCKED_DIR)
-        return cli_failed(cli, "%s is in use: stop tercet-meta first; nothing was changed", node->data);
-    if (r < 0)
-        return cli_failed(cli, "%s: %s", node->data, tc_strerror(r));
-    status = recover_open(cli, env, m->config, node, sure, placement);
-    vfs_close(lock);
-    return status;
+    return status != 0 ? status : recover_locked(cli, env, m->config, node, sure ? SHOW_AND_WRITE : SHOW, placement);
 }

@@ -3,8 +3,8 @@
 #include <stdio.h>
 
 #include "admin/metrics.h"
-#include "common/os_env.h"
-#include "tercet.h"
+#include "cli/tercet.h"
+#include "common/env/os_env.h"
 
 static bool any_answers(const json_t *facts)
 {
@@ -26,11 +26,13 @@ int cmd_metrics(int argc, char **argv)
     const struct cli_option options[] = {OPTION_JSON(&json), OPTION_SERVERS(&servers), {0}};
     struct cli cli = {
         .program = "tercet metrics",
-        .synopsis = "[--config=FILE | --servers=LIST] [--json]",
-        .summary = "Counters, gauges and histograms of the whole cluster in the text form of Prometheus.\n"
-                   "A gateway serves the same at /metrics. Exit status 1: no metadata member answers.",
+        .synopsis = "[--config=FILE | --servers=LIST] [--json] [PATH]",
+        .summary = "Print the cluster's metrics in the Prometheus text format. The gateway serves the same data at /metrics.\n"
+                   "The exit status is 1 if no metadata server responds. PATH is any path on a Tercet mount.",
         .options = options,
         .config = true,
+        .examples = "tercet metrics > /var/lib/prometheus/node-exporter/tercet.prom",
+        .takes_path = CLI_PATH_ONLY,
     };
     struct tool_members m;
     struct env *env = NULL;
@@ -42,12 +44,12 @@ int cmd_metrics(int argc, char **argv)
     if (!cli_parse(&cli, argc, argv, &status))
         return status;
     if (cli.n_args > 0)
-        return cli_usage_error(&cli, "unexpected argument '%s'; see --help", cli.args[0]);
-    if (!tool_members_open(&cli, servers, &m, &status))
+        return cli_usage_error(&cli, "unexpected argument %s; see --help", cli_quote(cli.args[0]));
+    if (!tool_cluster_open(&cli, servers, &m, &status))
         return status;
     if (os_env_new(&(struct os_env_options){.threads = 1}, &env) < 0) {
         tool_members_fini(&m);
-        return cli_failed(&cli, "cannot start");
+        return cli_failed(&cli, "cannot initialize the event loop");
     }
     facts = facts_ask(env, &m, FACTS_ALL);
     out = metrics_new(json);

@@ -7,8 +7,8 @@
 #include <string.h>
 
 #include "admin/members.h"
-#include "common/os_env.h"
-#include "tercet.h"
+#include "cli/tercet.h"
+#include "common/env/os_env.h"
 
 #define LEVEL_MS 5000 /* for a new leader to hear which version the others run */
 
@@ -35,9 +35,10 @@ static void print(const struct names_cmd *c, const char *word)
     if (c->json)
         printf("{\"names\": \"%s\"}\n", word);
     else if (names_of(word) == NAMES_BEHIND)
-        printf("behind: a name that was made, changed or removed is durable some milliseconds later, and after fsync\n");
+        printf("behind: with asynchronous metadata, a create, rename or delete becomes durable a few milliseconds after the call "
+               "returns, or on fsync\n");
     else
-        printf("synced: a name that was made, changed or removed is durable when the call returns\n");
+        printf("synced: with synchronous metadata, a create, rename or delete is durable when the call returns\n");
 }
 
 static int show(struct names_cmd *c)
@@ -71,10 +72,9 @@ static int change(struct names_cmd *c, uint32_t names)
         return 0;
     }
     if (r == -TC_E_VERSION || r == -TC_E_BAD_MESSAGE)
-        return cli_failed(c->cli, "a metadata member runs an older version, or does not answer: upgrade or start it first. Nothing was "
-                                  "changed");
+        return cli_failed(c->cli, "a metadata server runs an older version or is down; upgrade or start it first. Nothing was changed");
     if (r == -TC_E_UNREACHABLE)
-        return cli_failed(c->cli, "no metadata member leads; see tercet status");
+        return cli_failed(c->cli, "the metadata cluster has no leader; see `tercet status`");
     return cli_failed(c->cli, "%s", tc_strerror(r));
 }
 
@@ -89,13 +89,17 @@ int cmd_names(int argc, char **argv)
     };
     struct cli cli = {
         .program = "tercet names",
-        .synopsis = "[--config=FILE | --servers=LIST] [--json] [behind | synced]",
-        .summary = "When a name that was made, changed or removed is durable. Without a word it is shown.\n"
-                   "  behind  some milliseconds later, and after fsync; many times as fast\n"
-                   "  synced  when the call returns\n"
-                   "Mounts follow within a second, but for those with names=, dirsync or sync among their options.",
+        .synopsis = "[--config=FILE | --servers=LIST] [--json] [behind | synced] [PATH]",
+        .summary = "Show or set when metadata operations (create, rename, delete) become durable.\n"
+                   "  behind  asynchronous: a few milliseconds after the call returns, or on fsync; much faster\n"
+                   "  synced  synchronous: before the call returns\n"
+                   "Clients apply a change within a second, unless they were mounted with names=, dirsync or sync.\n"
+                   "PATH is any path on a Tercet mount.",
         .options = options,
         .config = true,
+        .examples = "tercet names                            # show the current mode\n"
+                    "tercet names synced                     # switch to synchronous metadata",
+        .takes_path = CLI_PATH_LAST,
     };
     int status = 0;
 
@@ -103,11 +107,11 @@ int cmd_names(int argc, char **argv)
     if (!cli_parse(&cli, argc, argv, &status))
         return status;
     if (cli.n_args > 1 || (cli.n_args == 1 && !names_of(cli.args[0])))
-        return cli_usage_error(&cli, "say behind, or synced, or nothing; see --help");
-    if (!tool_members_open(&cli, servers, &c.m, &status))
+        return cli_usage_error(&cli, "expected behind (asynchronous metadata), synced (synchronous metadata) or no argument");
+    if (!tool_cluster_open(&cli, servers, &c.m, &status))
         return status;
     if (os_env_new(&(struct os_env_options){.threads = 1}, &c.env) < 0)
-        status = cli_failed(&cli, "cannot start");
+        status = cli_failed(&cli, "cannot initialize the event loop");
     else
         status = cli.n_args ? change(&c, names_of(cli.args[0])) : show(&c);
     os_env_free(c.env);

@@ -10,8 +10,8 @@
 
 #include "admin/documents.h"
 #include "admin/nodes.h"
-#include "common/os_env.h"
-#include "tercet.h"
+#include "cli/tercet.h"
+#include "common/env/os_env.h"
 
 #define POLL_MS 250
 #define BAR_WIDTH 30
@@ -36,20 +36,20 @@ static void list_human(const json_t *leader)
     json_t *same;
     size_t i;
 
-    printf("%-5s %-26s %-12s %-10s %10s %10s %6s %7s  %s\n", "NODE", "ENDPOINT", "STATE", "ZONE", "CAPACITY", "USED",
-           "PGS", "MOVING", "HEARD");
+    printf("%-5s %-26s %-12s %-10s %10s %10s %6s %7s  %s\n", "NODE", "ADDRESS", "STATE", "ZONE", "CAPACITY", "USED",
+           "PGS", "MOVING", "HEARTBEAT");
     json_array_foreach(json_object_get(leader, "stores"), i, s)
     {
         uint64_t silent = json_u64(s, "silent_ms", UINT64_MAX);
         const char *zone = json_text(s, "zone", "");
-        char capacity[16], used[16], moving[32], heard[32] = "never";
+        char capacity[16], used[16], moving[32], heard[32] = "-";
 
         snprintf(moving, sizeof moving, "+%" PRIu64 "-%" PRIu64, json_u64(s, "coming", 0), json_u64(s, "leaving", 0));
         if (silent < SILENT_MS_MAX)
             snprintf(heard, sizeof heard, "%.1f s ago", (double)silent / 1000);
         printf("%-5" PRIu64 " %-26s %-12s %-10s %10s %10s %6" PRIu64 " %7s  %s\n", json_u64(s, "node", 0),
-               json_text(s, "endpoint", "?"), node_state(s), *zone ? zone : "-",
-               format_bytes(json_u64(s, "capacity", 0), capacity), format_bytes(json_u64(s, "used", 0), used),
+               json_text(s, "endpoint", "?"), node_state(s), *zone ? cli_quote(zone) : "-",
+               format_bytes(json_u64(s, "capacity", 0), capacity), node_has_reported(s) ? format_bytes(json_u64(s, "used", 0), used) : "-",
                json_u64(s, "pgs", 0), moving, heard);
     }
     same = same_address(json_object_get(leader, "stores"));
@@ -60,15 +60,6 @@ static void list_human(const json_t *leader)
     json_decref(same);
 }
 
-static void list_json(const json_t *leader)
-{
-    json_t *o = doc_nodes(leader);
-
-    json_dumpf(o, stdout, JSON_INDENT(2));
-    putchar('\n');
-    json_decref(o);
-}
-
 static int node_list(struct node_cmd *c)
 {
     struct tool_status s;
@@ -77,7 +68,7 @@ static int node_list(struct node_cmd *c)
     if (!leader_find(c->env, &c->m, NULL, &s))
         status = cli_failed(c->cli, "%s", tool_no_leader(&s));
     else if (c->json)
-        list_json(s.docs[s.leader]);
+        json_print(doc_nodes(s.docs[s.leader]));
     else
         list_human(s.docs[s.leader]);
     tool_status_fini(&s);
@@ -140,13 +131,13 @@ static bool look(struct node_cmd *c, struct node_progress *p, const json_t *lead
 {
     node_progress_look(p, leader);
     if (p->gone) {
-        *ret_status = cli_failed(c->cli, "node %u was removed or replaced meanwhile", c->node);
+        *ret_status = cli_failed(c->cli, "storage node %u was removed or replaced during the operation", c->node);
         return true;
     }
     if (p->off) {
         if (c->drawn)
             putchar('\n');
-        *ret_status = cli_failed(c->cli, "the drain of node %u was called off meanwhile", c->node);
+        *ret_status = cli_failed(c->cli, "the drain of storage node %u was canceled by another command", c->node);
         return true;
     }
     if (p->unheard) {
@@ -154,8 +145,8 @@ static bool look(struct node_cmd *c, struct node_progress *p, const json_t *lead
         return *ret_status != 0;
     }
     if (p->stuck_for == STUCK_POLLS)
-        fprintf(stderr, "%stercet node: %" PRIu64 " placement groups have nowhere to go now: all other nodes are down, in maintenance, "
-                "failing or nearly full, or hold them already. It goes on when one of them can; see tercet status\n",
+        fprintf(stderr, "%stercet node: %" PRIu64 " placement groups have no node to move to: every other node is down, in maintenance, "
+                "failing, nearly full or already holds a replica. The move resumes once a node is available; see `tercet status`\n",
                 c->drawn ? "\n" : "", p->stuck);
     if (p->fresh)
         show(c, p);
@@ -175,7 +166,8 @@ static int watch(struct node_cmd *c, enum node_verb verb)
 
         usleep(POLL_MS * 1000);
         if (!leader_find(c->env, &c->m, &search, &s))
-            status = cli_failed(c->cli, "no metadata member leads any more; what was begun goes on when one does");
+            status = cli_failed(c->cli, "the metadata cluster has lost its leader; the operation resumes automatically once a new one is "
+                                "elected");
         ended = status || look(c, &p, s.docs[s.leader], &status);
         tool_status_fini(&s);
     }
@@ -219,30 +211,32 @@ static bool words_check(struct node_cmd *c, int *ret_status)
     for (size_t i = 0; i < ARRAY_SIZE(verbs); i++)
         known = known || (cli->n_args > 0 && strcmp(cli->args[0], verbs[i]) == 0);
     if (!known) {
-        *ret_status = cli_usage_error(cli, "one of list, add, drain, replace, remove, maintenance is needed; see --help");
+        *ret_status = cli_usage_error(cli, "expected a subcommand: list, add, drain, replace, remove or maintenance");
         return false;
     }
     list = strcmp(cli->args[0], "list") == 0;
     maintenance = strcmp(cli->args[0], "maintenance") == 0;
     if (cli->n_args != (list ? 1 : maintenance ? 3 : 2)) {
         *ret_status = cli_usage_error(cli, "tercet node %s%s", cli->args[0],
-                                      list ? " takes no node" : maintenance ? " takes NODE on|off" : " takes one NODE");
+                                      list ? " takes no node ID" : maintenance ? " takes a node ID followed by on or "
+                                          "off" : " takes one node ID");
         return false;
     }
     if (list)
         return true;
     n = strtoul(cli->args[1], &end, 10);
     if (*end || !n || n > UINT32_MAX) {
-        *ret_status = cli_usage_error(cli, "'%s' is no node: the N of its section [storage.N]", cli->args[1]);
+        *ret_status = cli_usage_error(cli, "invalid node ID %s: expected a number, as shown by `tercet node list`",
+                                      cli_quote(cli->args[1]));
         return false;
     }
     c->node = (uint32_t)n;
     if (maintenance && strcmp(cli->args[2], "on") != 0 && strcmp(cli->args[2], "off") != 0) {
-        *ret_status = cli_usage_error(cli, "maintenance is on or off, not '%s'", cli->args[2]);
+        *ret_status = cli_usage_error(cli, "expected on or off, not %s", cli_quote(cli->args[2]));
         return false;
     }
     if (c->cancel && strcmp(cli->args[0], "drain") != 0) {
-        *ret_status = cli_usage_error(cli, "--cancel belongs to drain");
+        *ret_status = cli_usage_error(cli, "--cancel applies only to drain");
         return false;
     }
     return true;
@@ -264,35 +258,42 @@ int cmd_node(int argc, char **argv)
     struct node_cmd c = {0};
     const char *servers = NULL;
     const struct cli_option options[] = {
-        {.name = "json", .text = "answer as JSON; progress as one object a line", .flag = &c.json},
-        {.name = "cancel", .text = "drain: the node takes part again", .flag = &c.cancel},
-        {.name = "no-wait", .text = "do not watch; it goes on by itself", .flag = &c.no_wait},
+        {.name = "json", .text = "print the result as JSON, and progress as one object per line", .flag = &c.json},
+        {.name = "cancel", .text = "drain: stop the drain and return the node to service", .flag = &c.cancel},
+        {.name = "no-wait", .text = "return immediately instead of showing progress", .flag = &c.no_wait},
         OPTION_SERVERS(&servers),
         {0},
     };
     struct cli cli = {
         .program = "tercet node",
-        .synopsis = "list | add NODE | drain NODE [--cancel] | replace NODE | remove NODE | maintenance NODE on|off",
-        .summary = "Storage nodes, by the N of their sections [storage.N].\n"
-                   "  list         state, zone, space, placement groups, and when each was heard\n"
-                   "  add          let a node that was started take part, and watch it being filled\n"
-                   "  drain        move everything off it, and watch; files can be used meanwhile\n"
-                   "  replace      its disk is lost: let it begin anew with the empty directory that it waits with\n"
-                   "  remove       forget one that is drained, or dead and emptied\n"
-                   "  maintenance  on: it may be away, nothing is copied elsewhere for it; off: the end of that\n"
-                   "A new node takes part as soon as it is started. Stopping this command stops nothing else.",
+        .synopsis = "(list | add NODE | drain NODE [--cancel] | replace NODE | remove NODE | maintenance NODE on|off) [PATH]",
+        .summary = "Manage storage nodes. NODE is an ID from `tercet node list`, and PATH is any path on a Tercet mount.\n"
+                   "  list         show each node's state, zone, space, placement groups and last heartbeat\n"
+                   "  add          put a running node into service and follow the rebalancing\n"
+                   "  drain        move all data off a node; files remain available\n"
+                   "  replace      rebuild a node whose disk was lost, once it is running with an empty directory\n"
+                   "  remove       remove a node that is drained, or that is down and has been rebuilt elsewhere\n"
+                   "  maintenance  while on, the node's replicas are not rebuilt elsewhere if it goes down\n"
+                   "A new node enters service as soon as it starts. Interrupting this command does not stop the operation.",
         .options = options,
         .config = true,
+        .examples = "tercet node list\n"
+                    "tercet node drain 4                     # move all data off storage node 4\n"
+                    "tercet node remove 4                    # once it is drained\n"
+                    "tercet node replace 3                   # after replacing its disk\n"
+                    "tercet node add 4                       # return a drained node to service\n"
+                    "tercet node maintenance 2 on            # before rebooting its server",
+        .takes_path = CLI_PATH_LAST,
     };
     int status = 0;
 
     c.cli = &cli;
     if (!cli_parse(&cli, argc, argv, &status) || !words_check(&c, &status))
         return status;
-    if (!tool_members_open(&cli, servers, &c.m, &status))
+    if (!tool_cluster_open(&cli, servers, &c.m, &status))
         return status;
     if (os_env_new(&(struct os_env_options){.threads = 1}, &c.env) < 0)
-        status = cli_failed(&cli, "cannot start");
+        status = cli_failed(&cli, "cannot initialize the event loop");
     else
         status = run(&c, cli.args[0], cli.n_args > 2 ? cli.args[2] : "");
     tell(&c, status);

@@ -12,7 +12,9 @@
 #include <unistd.h>
 
 #include "admin/scrub.h"
-#include "data.h"
+#include "cli/cluster/data.h"
+#include "cli/mount/mount_path.h"
+#include "cli/progress.h"
 
 #define AT_ONCE 16       /* chunks of one request */
 #define REPAIR_TRIES 60  /* quarters of a second that a repair is waited for */
@@ -32,18 +34,12 @@ static struct scrub *walking; /* nftw() hands nothing on */
 
 /* ---- stores ---- */
 
-static void show_progress(const struct scrub *c, bool last)
+static void show_progress(const struct scrub *c)
 {
     struct scrub_sums sums = scrub_servers_sums(&c->s);
 
-    if (!isatty(STDOUT_FILENO) || c->json)
-        return;
-    printf("\r[");
-    for (uint64_t i = 0; i < 40; i++)
-        putchar(i * 1000 < sums.permille * 40 ? '#' : '.');
-    printf("] damaged blocks: %" PRIu64 " found, %" PRIu64 " repaired, %" PRIu64 " chunks not repairable now  %s", sums.found,
-           sums.repaired, sums.unrepaired, last ? "\n" : "");
-    fflush(stdout);
+    progress_show("scrubbing: %" PRIu64 "%%; corrupt blocks: %" PRIu64 " found, %" PRIu64 " repaired", (uint64_t)sums.permille / 10,
+                  sums.found, sums.repaired);
 }
 
 static bool any_silent(const struct scrub *c)
@@ -57,30 +53,34 @@ static bool any_silent(const struct scrub *c)
 
 static void print_member(const struct scrub *c, unsigned i, const json_t *doc, int status)
 {
-    char when[32];
+    uint64_t found = json_u64(doc, "found", 0);
+    char when[TIME_TEXT];
 
     if (!doc)
-        printf("member %-5" PRIu64 " does not answer: %s\n", c->s.nodes[i], tc_strerror(status));
+        printf("metadata server %" PRIu64 " is not responding: %s\n", c->s.nodes[i], tc_strerror(status));
     else
-        printf("member %-5" PRIu64 " %s: %" PRIu64 " damaged files found since its start%s; last read %s\n", c->s.nodes[i],
-               json_is_true(json_object_get(doc, "running")) ? "reads its files" : "idle", json_u64(doc, "found", 0),
-               json_u64(doc, "unrepaired", 0) ? ", its store is NOT repaired" : "",
-               format_time(json_u64(doc, "ended", 0), when));
+        printf("metadata server %" PRIu64 ": %s; %" PRIu64 " corrupt file%s found since it started%s; last checked: %s\n", c->s.nodes[i],
+               json_is_true(json_object_get(doc, "running")) ? "checking its files" : "idle", found, plural(found),
+               json_u64(doc, "unrepaired", 0) ? ", and its database is NOT REPAIRED" : "", format_time(json_u64(doc, "ended", 0), when));
 }
 
 static void print_store(const struct scrub *c, unsigned i, const json_t *doc, int status)
 {
-    char when[32], bytes[16];
+    uint64_t chunks = json_u64(doc, "chunks", 0), unrepaired = json_u64(doc, "unrepaired", 0);
+    char when[TIME_TEXT], bytes[16];
 
-    if (!doc)
-        printf("storage %-4" PRIu64 " does not answer%s: %s\n", c->s.nodes[i],
-               data_store_mute(&c->d.d, c->s.stores[i]) ? " this machine" : "", tc_strerror(status));
-    else
-        printf("storage %-4" PRIu64 " %s: %" PRIu64 " chunks, %s read; ever %" PRIu64 " damaged blocks found, %" PRIu64
-               " repaired; now %" PRIu64 " chunks not repairable; last complete scrub %s\n",
-               c->s.nodes[i], json_is_true(json_object_get(doc, "running")) ? "scrubs" : "idle", json_u64(doc, "chunks", 0),
-               format_bytes(json_u64(doc, "bytes", 0), bytes), json_u64(doc, "found", 0), json_u64(doc, "repaired", 0),
-               json_u64(doc, "unrepaired", 0), format_time(json_u64(doc, "ended", 0), when));
+    if (!doc) {
+        printf("storage node %" PRIu64 " is not responding%s: %s\n", c->s.nodes[i],
+               data_store_mute(&c->d.d, c->s.stores[i]) ? " to this host" : "", tc_strerror(status));
+        return;
+    }
+    printf("storage node %" PRIu64 ": %s; read %s in %" PRIu64 " chunk%s; last complete scrub: %s\n", c->s.nodes[i],
+           json_is_true(json_object_get(doc, "running")) ? "scrubbing" : "idle", format_bytes(json_u64(doc, "bytes", 0), bytes), chunks,
+           plural(chunks), format_time(json_u64(doc, "ended", 0), when));
+    printf("  corrupt blocks in all scrubs and reads: %" PRIu64 " found, %" PRIu64 " repaired\n", json_u64(doc, "found", 0),
+           json_u64(doc, "repaired", 0));
+    if (unrepaired)
+        printf("  %" PRIu64 " chunk%s CANNOT BE REPAIRED at the moment\n", unrepaired, plural(unrepaired));
 }
 
 static int print_all(const struct scrub *c)
@@ -93,11 +93,7 @@ static int print_all(const struct scrub *c)
             status = 1;
     }
     if (c->json) {
-        json_t *o = scrub_servers_json(s);
-
-        json_dumpf(o, stdout, JSON_INDENT(2));
-        putchar('\n');
-        json_decref(o);
+        json_print(scrub_servers_json(s));
         return status;
     }
     for (unsigned i = s->n_stores; i < s->n; i++)
@@ -122,11 +118,11 @@ static int scrub_stores(struct scrub *c)
 
     ask(c, &(struct scrub_req){.action = c->stop ? SCRUB_STOP : SCRUB_START, .rate = c->rate});
     while (c->wait && !c->stop && (scrub_servers_busy(&c->s) || (any_silent(c) && silent++ < SILENT_MAX))) {
-        show_progress(c, false);
+        show_progress(c);
         usleep(250000);
         ask(c, &(struct scrub_req){.action = SCRUB_REPORT});
     }
-    show_progress(c, true);
+    progress_end();
     return print_all(c);
 }
 
@@ -167,11 +163,14 @@ static void scrub_layer(struct scrub *c, const char *path, const struct data_lay
             usleep(250000);
             unknown = scrub_chunks(c, f.ino, indexes, n, false);
         }
-        if (unknown && !c->json)
-            printf("%s: chunks %" PRIu32 " to %" PRIu32 ": %" PRIu64 " damaged blocks are not repaired\n", path, at,
-                   at + n - 1, unknown);
+        if (unknown && !c->json) {
+            progress_end();
+            printf("%s: chunks %" PRIu32 " to %" PRIu32 ": %" PRIu64 " corrupt block%s not repaired\n", cli_quote(path), at, at + n - 1,
+                   unknown, plural(unknown));
+        }
         c->left += unknown;
         c->chunks += n;
+        progress_show("scrubbing: %" PRIu64 " file%s, %" PRIu64 " chunk%s", c->files, plural(c->files), c->chunks, plural(c->chunks));
     }
 }
 
@@ -182,7 +181,7 @@ static int scrub_file(struct scrub *c, const char *path)
 
     if (access(path, F_OK) < 0 && errno == ENOENT)
         return 0; /* removed meanwhile */
-    if (!tool_file_open(c->d.cli, path, &f, &status))
+    if (!tool_file_open(&c->d, path, &f, &status))
         return access(path, F_OK) < 0 && errno == ENOENT ? 0 : status;
     c->files++;
     for (unsigned k = 0; k < f.n_layers; k++)
@@ -200,11 +199,12 @@ static int scrub_path(struct scrub *c, const char *path)
     int status;
 
     if (!tool_on_mount(path))
-        return cli_failed(c->d.cli, "%s: not on a Tercet mount", path);
+        return mount_not_tercet(c->d.cli, path);
     walking = c;
     status = nftw(path, visit, 16, FTW_PHYS | FTW_MOUNT);
     if (status < 0)
-        return cli_failed(c->d.cli, "%s: %s", path, strerror(errno));
+        return cli_failed(c->d.cli, "%s: %s", cli_quote(path), strerror(errno));
+    progress_end();
     if (status > 0)
         return status;
     if (c->json)
@@ -212,36 +212,48 @@ static int scrub_path(struct scrub *c, const char *path)
                ", \"repaired\": %" PRIu64 ", \"left\": %" PRIu64 ", \"unanswered\": %" PRIu64 "}\n",
                c->files, c->chunks, c->blocks, c->found, c->found - MIN(c->left, c->found), c->left, c->failed);
     else
-        printf("%" PRIu64 " files, %" PRIu64 " chunks, %" PRIu64 " blocks read on %u stores: %" PRIu64
-               " damaged, %" PRIu64 " repaired, %" PRIu64 " left%s\n",
-               c->files, c->chunks, c->blocks, c->s.n, c->found, c->found - MIN(c->left, c->found), c->left,
-               c->failed ? "; some stores did not answer" : "");
+        printf("Scrubbed %" PRIu64 " file%s (%" PRIu64 " block replica%s on %u storage node%s): %" PRIu64 " corrupt, %" PRIu64
+               " repaired, %" PRIu64 " not repaired%s\n",
+               c->files, plural(c->files), c->blocks, plural(c->blocks), c->s.n, plural(c->s.n), c->found,
+               c->found - MIN(c->left, c->found), c->left, c->failed ? "; some storage nodes did not respond" : "");
     return c->left || c->failed ? 1 : 0;
+}
+
+/* A bare number is in MiB per second. */
+static int read_rate(const struct cli *cli, const char *text, uint64_t *ret)
+{
+    char *size = tc_asprintf("%s%s", text, parse_number(text).error ? "" : "M");
+    int status = cli_size(cli, "--rate", size, ret);
+
+    free(size);
+    return status;
 }
 
 int cmd_scrub(int argc, char **argv)
 {
     struct scrub c = {0};
     bool no_wait = false;
-    const char *servers = NULL;
-    uint64_t rate = 0;
+    const char *servers = NULL, *rate = NULL;
     const struct cli_option options[] = {
         OPTION_JSON(&c.json),
-        {.name = "no-wait", .text = "begin, and do not wait for the end", .flag = &no_wait},
-        {.name = "stop", .text = "end the scrub of the stores", .flag = &c.stop},
-        {.name = "rate", .value = "N", .text = "MiB a second and store, for this time (as configured)", .number = &rate},
+        {.name = "no-wait", .text = "start the scrub and return without waiting", .flag = &no_wait},
+        {.name = "stop", .text = "stop a running scrub", .flag = &c.stop},
+        {.name = "rate", .value = "RATE", .text = "MiB/s per storage node for this scrub, or a size such as 1G", .string = &rate,
+         .by_default = "as configured"},
         OPTION_SERVERS(&servers),
         {0},
     };
     struct cli cli = {
         .program = "tercet scrub",
-        .synopsis = "[--config=FILE | --servers=LIST] [OPTION...] [PATH | node N]",
-        .summary = "Reads data from the disks, all of it (and the files of metadata members), one storage node's, or that of a\n"
-                   "file or directory, and checks it.\n"
-                   "Stores repair from the other copies what they find damaged. Exit status 1: something is not repaired, or\n"
-                   "a store does not answer.",
+        .synopsis = "[OPTION...] [PATH | node N]",
+        .summary = "Read stored data from disk and check it against its checksums. Storage nodes repair corrupt blocks from other\n"
+                   "replicas. Without an argument, all storage nodes and metadata servers are scrubbed.\n"
+                   "The exit status is 1 if corruption remains or a storage node does not respond.",
         .options = options,
         .config = true,
+        .examples = "tercet scrub                            # the whole cluster\n"
+                    "tercet scrub --rate=200 node 2          # one storage node, at 200 MiB/s\n"
+                    "tercet scrub /mnt/tercet/projects       # one directory tree",
     };
     uint64_t node = 0;
     int status = 0;
@@ -249,18 +261,20 @@ int cmd_scrub(int argc, char **argv)
     if (!cli_parse(&cli, argc, argv, &status))
         return status;
     if (cli.n_args == 2 && !strcmp(cli.args[0], "node"))
-        node = cli.args[1][strspn(cli.args[1], "0123456789")] ? 0 : strtoull(cli.args[1], NULL, 10);
+        node = parse_number(cli.args[1]).value;
     else if (cli.n_args > 1)
-        return cli_usage_error(&cli, "a PATH, or node N, or nothing; see --help");
+        return cli_usage_error(&cli, "expected a path, 'node N' or no argument; see --help");
     if (cli.n_args == 2 && !node)
-        return cli_usage_error(&cli, "node %s: not a number", cli.args[1]);
+        return cli_usage_error(&cli, "invalid storage node number %s", cli_quote(cli.args[1]));
+    if (rate && read_rate(&cli, rate, &c.rate) != 0)
+        return CLI_USAGE;
+    cli.cluster_path = cli.n_args == 1 ? cli.args[0] : NULL;
     c.wait = !no_wait;
-    c.rate = rate << 20;
     if (tool_data_open(&cli, servers, &c.d, &status)) {
         tool_stores_probe(&c.d, false);
         scrub_servers_init(&c.s, &c.d.d, node, !cli.n_args);
         if (!c.s.n_stores)
-            status = cli_failed(&cli, "there is no such storage node");
+            status = cli_failed(&cli, "no such storage node; see tercet node list");
         else
             status = cli.n_args == 1 ? scrub_path(&c, cli.args[0]) : scrub_stores(&c);
         scrub_servers_fini(&c.s);

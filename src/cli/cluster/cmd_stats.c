@@ -3,13 +3,13 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
-#include <time.h>
 #include <unistd.h>
 
+#include "admin/documents.h"
 #include "admin/metrics_flow.h"
-#include "common/os_env.h"
-#include "tercet.h"
-#include "terminal.h"
+#include "cli/tercet.h"
+#include "cli/terminal.h"
+#include "common/env/os_env.h"
 
 #define HEAD_EVERY 20 /* lines, on a terminal */
 #define EARLY_MAX 3   /* seconds: mounts tell every second when somebody looks on; who tells nothing is not waited for */
@@ -35,7 +35,7 @@ static uint64_t behind(const json_t *leader)
     size_t i;
 
     json_array_foreach(json_object_get(leader, "stores"), i, s)
-        n += strcmp(json_text(s, "state", ""), "replaced") == 0 ? 0 : json_u64(s, "behind", 0);
+        n += strcmp(json_text(s, "state", ""), "replaced") == 0 ? 0 : node_chunks_behind(s);
     return n;
 }
 
@@ -65,19 +65,17 @@ static void print_json(const struct stats *s, const struct flow_sum *sum, const 
 
 static void print_line(const struct stats *s, const struct flow_sum *sum, const json_t *leader)
 {
-    time_t now = (time_t)(env_realtime(s->env) / NS_PER_S);
-    char at[16], a[CELL], b[CELL];
-    struct tm tm;
+    char at[TIME_TEXT], a[CELL], b[CELL];
 
     if (s->n == 0 || (s->n % HEAD_EVERY == 0 && isatty(STDOUT_FILENO)))
-        printf("%-10s %8s %8s %8s %9s %9s %9s %9s %8s %8s\n", "", "read", "written", "ops/s", "lookup", "read", "write", "sync", "errors",
-               "behind");
-    strftime(at, sizeof at, "%H:%M:%S", localtime_r(&now, &tm));
+        printf("%-14s %8s %8s %8s %9s %9s %9s %9s %8s %8s\n", "time", "read/s", "write/s", "ops/s", "lookup", "read", "write", "sync",
+               "errors", "backlog");
+    (void)format_time_of_day(env_realtime(s->env), at);
     if (!leader) {
-        printf("%-10s no leader answers: `tercet status` says why\n", at);
+        printf("%-14s no metadata leader responds; see `tercet status`\n", at);
         return;
     }
-    printf("%-10s %8s %8s %8.0f", at, cell_bytes(sum->read, a), cell_bytes(sum->written, b), sum->ops);
+    printf("%-14s %8s %8s %8.0f", at, cell_bytes(sum->read, a), cell_bytes(sum->written, b), sum->ops);
     for (size_t k = 0; k < ARRAY_SIZE(shown); k++)
         printf(" %9s", cell_time(flow_mean(&sum->fresh.seconds[shown[k]]), a));
     printf(" %8.0f %8" PRIu64 "\n", sum->errors, behind(leader));
@@ -112,7 +110,7 @@ static void on_facts(void *arg, json_t *facts)
     }
     s->failures = leader ? 0 : s->failures + 1;
     if (leader && s->mount && sum.mounts == 0 && s->n == 0) {
-        fprintf(stderr, "tercet stats: there is no mount %s now; `tercet top` lists them\n", s->mount);
+        fprintf(stderr, "tercet stats: there is no mount named %s; `tercet top` lists the mounts\n", cli_quote(s->mount));
         os_env_stop(s->env, CLI_FAILED);
     } else if (!leader || !is_early(s)) {
         (s->json ? print_json : print_line)(s, &sum, leader);
@@ -143,18 +141,24 @@ int cmd_stats(int argc, char **argv)
     const struct cli_option options[] = {
         OPTION_JSON(&s.json),
         OPTION_SERVERS(&servers),
-        {.name = "interval", .value = "SECONDS", .text = "between two lines (1)", .number = &interval},
-        {.name = "count", .value = "N", .text = "end after so many lines", .number = &s.count},
-        {.name = "mount", .value = "NAME", .text = "of one mount alone, HOST:DIRECTORY as tercet top shows it", .string = &s.mount},
+        {.name = "interval", .value = "SECONDS", .text = "the time between lines", .by_default = "1", .number = &interval,
+         .unit_ns = NS_PER_S},
+        {.name = "count", .value = "N", .text = "exit after N lines", .number = &s.count},
+        {.name = "mount", .value = "NAME", .text = "show only this mount, given as HOST:DIRECTORY as in `tercet top`", .string = &s.mount},
         {0},
     };
     struct cli cli = {
         .program = "tercet stats",
-        .synopsis = "[--config=FILE | --servers=LIST] [--interval=SECONDS] [--count=N] [--mount=NAME] [--json]",
-        .summary = "A line a second: bytes and operations a second of all mounts, how long programs waited on average,\n"
-                   "operations that failed, and chunks that are to be brought up to date.",
+        .synopsis = "[--config=FILE | --servers=LIST] [--interval=SECONDS] [--count=N] [--mount=NAME] [--json] [PATH]",
+        .summary = "Print one line per interval with the totals of all mounts: throughput, operations per second, the mean\n"
+                   "latency of lookups, reads, writes and syncs, errors per second, and the estimated number of chunks that\n"
+                   "are waiting to be synchronized (backlog). PATH is any path on a Tercet mount.",
         .options = options,
         .config = true,
+        .examples = "tercet stats\n"
+                    "tercet stats --interval=10 --count=6\n"
+                    "tercet stats --mount=web1:/mnt/tercet --json",
+        .takes_path = CLI_PATH_ONLY,
     };
     struct tool_members m;
     int status = 0;
@@ -162,14 +166,14 @@ int cmd_stats(int argc, char **argv)
     if (!cli_parse(&cli, argc, argv, &status))
         return status;
     if (cli.n_args > 0)
-        return cli_usage_error(&cli, "unexpected argument '%s'; see --help", cli.args[0]);
+        return cli_usage_error(&cli, "unexpected argument %s; see --help", cli_quote(cli.args[0]));
     if (interval < 1 || interval > 86400)
-        return cli_usage_error(&cli, "--interval=%" PRIu64 ": must be 1 to 86400 seconds", interval);
-    if (!tool_members_open(&cli, servers, &m, &status))
+        return cli_usage_error(&cli, "invalid --interval=%" PRIu64 ": expected 1 to 86400 seconds", interval);
+    if (!tool_cluster_open(&cli, servers, &m, &status))
         return status;
     if (os_env_new(&(struct os_env_options){.threads = 1}, &s.env) < 0) {
         tool_members_fini(&m);
-        return cli_failed(&cli, "cannot start");
+        return cli_failed(&cli, "cannot initialize the event loop");
     }
     s.m = &m;
     s.interval_ns = interval * NS_PER_S;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tercet status: asks every member, and concludes from what they say (docs/OPERATIONS.md) what is wrong and
+ * tercet status: asks every member, and concludes from what they say (docs/guide/monitoring.md) what is wrong and
  * what to do about it. Works with any number of servers up, none included.
  *
  * A problem is an error (something waits or fails), a warning (one more failure would make it one), or info
@@ -10,75 +10,154 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "admin/report.h"
-#include "common/os_env.h"
-#include "tercet.h"
+#include "admin/documents.h"
+#include "cli/tercet.h"
+#include "namespace/mirror_name.h"
+#include "common/env/os_env.h"
 
 /* ---- for humans --------------------------------------------------------------------------------- */
 
-static void print_stores(const struct report *r)
+static void print_node(const json_t *s)
 {
-    const json_t *s, *pgs = json_object_get(r->leader, "pgs");
-    char used[16], capacity[16];
+    const json_t *scrub = json_object_get(s, "scrub");
+    const char *zone = json_text(s, "zone", "");
+    char used[16] = "-", avail[16] = "-", chunks[32] = "-";
+
+    if (node_has_reported(s)) {
+        (void)format_bytes(json_u64(s, "used", 0), used);
+        (void)format_bytes(json_u64(s, "free", 0), avail);
+        (void)format_count(json_u64(s, "chunks", 0), chunks);
+    }
+    printf("  %-4" PRIu64 " %-28s %-11s %10s %10s %9s  %-8s ", json_u64(s, "node", 0), json_text(s, "endpoint", "?"), node_state(s), used,
+           avail, chunks, *zone ? cli_quote(zone) : "-");
+    report_print_build(s);
+    putchar('\n');
+    if (json_u64(scrub, "found", 0) || json_u64(scrub, "permille", 0))
+        printf("       corrupt blocks: %" PRIu64 " found, %" PRIu64 " repaired; unrepaired chunks: %" PRIu64 "%s\n",
+               json_u64(scrub, "found", 0), json_u64(scrub, "repaired", 0), json_u64(scrub, "unrepaired", 0),
+               json_u64(scrub, "permille", 0) ? "; a scrub is running" : "");
+}
+
+static void print_nodes(const json_t *leader)
+{
+    const json_t *s;
     size_t i;
 
-    printf("\nstorage nodes\n");
-    json_array_foreach(json_object_get(r->leader, "stores"), i, s)
+    printf("\nStorage nodes\n  %-4s %-28s %-11s %10s %10s %9s  %-8s VERSION\n", "ID", "ADDRESS", "STATE", "USED", "FREE", "CHUNKS", "ZONE");
+    json_array_foreach(json_object_get(leader, "stores"), i, s)
     {
-        const json_t *scrub = json_object_get(s, "scrub");
-        const char *zone = json_text(s, "zone", "");
-
-        if (strcmp(json_text(s, "state", ""), "replaced") == 0)
-            continue; /* another has its number; --json shows it */
-
-        printf("  %-4" PRIu64 " %-28s %-10s %s used, %s free, %" PRIu64 " chunks%s%s",
-               json_u64(s, "node", 0), json_text(s, "endpoint", "?"), json_text(s, "state", "?"),
-               format_bytes(json_u64(s, "used", 0), used), format_bytes(json_u64(s, "free", 0), capacity),
-               json_u64(s, "chunks", 0), *zone ? ", zone " : "", zone);
-        report_print_build(s);
-        putchar('\n');
-        if (json_u64(scrub, "found", 0) || json_u64(scrub, "permille", 0))
-            printf("       damaged blocks: %" PRIu64 " found, %" PRIu64 " repaired; %" PRIu64
-                   " chunks not repairable now%s\n", json_u64(scrub, "found", 0), json_u64(scrub, "repaired", 0),
-                   json_u64(scrub, "unrepaired", 0), json_u64(scrub, "permille", 0) ? "; scrub runs" : "");
+        if (strcmp(json_text(s, "state", ""), "replaced") != 0) /* only --json shows those */
+            print_node(s);
     }
-    printf("\nplacement groups  %" PRIu64 ": %" PRIu64 " healthy, %" PRIu64 " degraded, %" PRIu64
-           " moving, %" PRIu64 " without quorum\n",
-           json_u64(pgs, "total", 0), json_u64(pgs, "healthy", 0), json_u64(pgs, "degraded", 0),
-           json_u64(pgs, "moving", 0), json_u64(pgs, "unavailable", 0));
-    printf("files             %" PRIu64 " inodes, %s; %" PRIu64 " unclean\n", json_u64(r->leader, "inodes", 0),
-           format_bytes(json_u64(r->leader, "bytes", 0), used), json_u64(r->leader, "unclean", 0));
-    printf("names             %s\n", json_text(r->leader, "names", "synced"));
-    if (json_u64(json_object_get(r->leader, "trash"), "names", 0))
-        printf("trash             %s in %" PRIu64 " removed names; tercet trash list DIR shows them\n",
-               format_bytes(json_u64(json_object_get(r->leader, "trash"), "bytes", 0), used),
-               json_u64(json_object_get(r->leader, "trash"), "names", 0));
-    printf("sessions          %" PRIu64 "\n", json_u64(r->leader, "sessions", 0));
+}
+
+static void print_backup(const json_t *backup)
+{
+    uint64_t copies = json_u64(backup, "copies", 0);
+    char when[TIME_TEXT], size[16];
+
+    printf("  Metadata backup:   ");
+    if (copies)
+        printf("%s (%s on %" PRIu64 " storage node%s%s)", format_time(json_u64(backup, "time", 0), when),
+               format_bytes(json_u64(backup, "bytes", 0), size), copies, plural(copies),
+               json_is_true(json_object_get(backup, "current")) ? "; no changes since" : "");
+    else
+        printf("none yet on the storage nodes that are up");
+    printf("%s\n", json_u64(backup, "interval_s", 0) ? "" : "; scheduled backups are disabled");
+}
+
+static void print_mirrors(const json_t *mirrors)
+{
+    const json_t *m;
+    size_t i;
+
+    json_array_foreach(mirrors, i, m) {
+        char lag[DURATION_TEXT];
+
+        printf("  %-19s%s of %s: %s%s%s\n", i ? "" : "Mirrors:", cli_quote(json_text(m, "name", "")),
+               cli_quote(json_text(m, "directory", "")), json_is_true(json_object_get(m, "copied")) ? "" : "no complete copy yet, ",
+               mirror_lag_text(json_u64(m, "lag_s", 0), lag), json_is_true(json_object_get(m, "late")) ? " behind (late)" : " behind");
+    }
+}
+
+static void print_tolerance(const struct tolerance *t)
+{
+    const char *text = t->level == TOLERANCE_AT_RISK ? "none at the moment (see above)" : t->text;
+
+    printf("  Fault tolerance:   %s%s\n", t->level == TOLERANCE_NOT_REDUNDANT || t->level == TOLERANCE_UNAVAILABLE ? "none, because " : "",
+           text);
+}
+
+static void print_cluster(const json_t *leader, const struct tolerance *tolerance)
+{
+    const json_t *pgs = json_object_get(leader, "pgs"), *snapshots = json_object_get(leader, "snapshots");
+    const json_t *trash = json_object_get(leader, "trash");
+    uint64_t n = json_u64(leader, "n", 0), inodes = json_u64(leader, "inodes", 0), deleted = json_u64(trash, "names", 0);
+    char size[16], count[32];
+
+    printf("\nCluster %s (%s)\n", cli_quote(json_text(leader, "name", "?")), json_text(leader, "cluster", "?"));
+    print_tolerance(tolerance);
+    printf("  Replication:       %" PRIu64 " replica%s, write quorum %" PRIu64 ", read quorum %" PRIu64 "%s\n", n, plural(n),
+           json_u64(leader, "w", 0), json_u64(leader, "r", 0), n == 1 ? " (no redundancy)" : "");
+    printf("  Metadata writes:   %s\n", strcmp(json_text(leader, "names", ""), "behind") == 0 ? "asynchronous" : "synchronous");
+    printf("  Placement groups:  %" PRIu64 " (%" PRIu64 " healthy, %" PRIu64 " degraded, %" PRIu64 " moving, %" PRIu64 " unavailable)\n",
+           json_u64(pgs, "total", 0), json_u64(pgs, "healthy", 0), json_u64(pgs, "degraded", 0), json_u64(pgs, "moving", 0),
+           json_u64(pgs, "unavailable", 0));
+    printf("  Data:              %s in %s inode%s\n", format_bytes(json_u64(leader, "bytes", 0), size), format_count(inodes, count),
+           plural(inodes));
+    if (deleted)
+        printf("  Trash:             %s in %s item%s (see `tercet trash list DIR`)\n", format_bytes(json_u64(trash, "bytes", 0), size),
+               format_count(deleted, count), plural(deleted));
+    if (json_u64(snapshots, "count", 0)) {
+        printf("  Snapshots:         %" PRIu64, json_u64(snapshots, "count", 0));
+        if (json_object_get(snapshots, "bytes"))
+            printf(", holding about %s", format_bytes(json_u64(snapshots, "bytes", 0), size));
+        printf(" (see `tercet snapshot list --all`)\n");
+    }
+    print_mirrors(json_object_get(snapshots, "mirrors"));
+    if (json_object_get(leader, "backup"))
+        print_backup(json_object_get(leader, "backup"));
+    printf("  Feature level:     %" PRIu64 "\n", json_u64(leader, "level", LEVEL_RELEASED));
+    printf("  Client sessions:   %s\n", json_object_get(leader, "sessions") ? format_count(json_u64(leader, "sessions", 0), count) : "-");
+}
+
+static void print_clients(const json_t *leader)
+{
+    const json_t *builds = json_object_get(leader, "client_versions"), *build, *name;
+    size_t i, k;
+
+    if (json_array_size(builds))
+        printf("\nClients by version\n");
+    json_array_foreach(builds, i, build) {
+        const json_t *names = json_object_get(build, "clients");
+        uint64_t count = json_u64(build, "count", 0);
+
+        printf("  %s", cli_quote(json_text(build, "version", "unknown")));
+        if (json_object_get(build, "build_commit"))
+            printf(" (%s)", cli_quote(json_text(build, "build_commit", "")));
+        json_array_foreach(names, k, name)
+            printf("%s %s", k ? "," : ":", cli_quote(json_is_string(name) ? json_string_value(name) : ""));
+        if (count > json_array_size(names))
+            printf(" and %" PRIu64 " more", count - json_array_size(names));
+        putchar('\n');
+    }
 }
 
 static void print_human(const struct report *r)
 {
-    size_t n = json_array_size(r->problems);
+    char *headline = report_headline(r);
 
-    if (r->leader)
-        printf("cluster %s (%s)  n=%" PRIu64 " w=%" PRIu64 " r=%" PRIu64 "%s  ", json_text(r->leader, "name", "?"),
-               json_text(r->leader, "cluster", "?"), json_u64(r->leader, "n", 0), json_u64(r->leader, "w", 0),
-               json_u64(r->leader, "r", 0), json_u64(r->leader, "n", 0) == 1 ? " (no redundancy)" : "");
-    printf("%s\n", !r->unhealthy ? "HEALTHY" : n == 1 ? "1 PROBLEM" : "PROBLEMS");
+    /* Scripts look for these words at the end of the first line. */
+    printf("%s. Status: %s\n", headline, report_verdict(r));
+    free(headline);
     report_print_problems(r);
+    if (r->leader)
+        print_cluster(r->leader, &r->tolerance);
     report_print_members(r);
     if (r->leader)
-        print_stores(r);
+        print_nodes(r->leader);
+    print_clients(r->leader);
     report_print_clocks(r);
-}
-
-static void print_json(const struct report *r)
-{
-    json_t *o = report_json(r);
-
-    json_dumpf(o, stdout, JSON_INDENT(2));
-    putchar('\n');
-    json_decref(o);
 }
 
 int cmd_status(int argc, char **argv)
@@ -89,16 +168,29 @@ int cmd_status(int argc, char **argv)
     const struct cli_option options[] = {
         OPTION_JSON(&json),
         OPTION_SERVERS(&servers),
-        {.name = "timeout-ms", .value = "N", .text = "wait so long for members (2000)", .number = &timeout_ms},
+        {.name = "timeout-ms", .value = "N", .text = "how long to wait for the metadata servers",
+         .by_default = "2000", .number = &timeout_ms,
+         .unit_ns = NS_PER_MS},
         {0},
     };
     struct cli cli = {
         .program = "tercet status",
-        .synopsis = "[--config=FILE | --servers=LIST] [--json]",
-        .summary = "Health of the cluster: members, stores, data, what is wrong and what to do about it.\n"
-                   "Exit status 0: healthy; 1: not, or nobody answers.",
+        .synopsis = "[--config=FILE | --servers=LIST] [--json] [PATH]",
+        .summary = "Show whether the data is available, list any problems with a suggested action for each, and\n"
+                   "summarize the metadata servers, storage nodes and clocks. PATH is any path on a Tercet mount.\n"
+                   "\n"
+                   "The first line ends with HEALTHY if any one machine can fail right now and nothing needs attention,\n"
+                   "with NOT REDUNDANT if nothing needs attention but the cluster was set up without redundancy, and\n"
+                   "otherwise with 1 PROBLEM or PROBLEMS. An error means that operations fail or are blocked, a warning\n"
+                   "that they could be after another failure. Notices do not affect health.\n"
+                   "\n"
+                   "The exit status is 0 for HEALTHY and NOT REDUNDANT, and 1 if there are problems or no server responds.",
         .options = options,
         .config = true,
+        .examples = "tercet status\n"
+                    "tercet status /mnt/tercet               # the cluster that is mounted there\n"
+                    "tercet status --servers=m1,m2,m3 --json",
+        .takes_path = CLI_PATH_ONLY,
     };
     struct report r = {0};
     struct tool_members m;
@@ -109,11 +201,11 @@ int cmd_status(int argc, char **argv)
         return status;
     if (cli.n_args > 0)
         return cli_usage_error(&cli, "unexpected argument '%s'; see --help", cli.args[0]);
-    if (!tool_members_open(&cli, servers, &m, &status))
+    if (!tool_cluster_open(&cli, servers, &m, &status))
         return status;
     if (os_env_new(&(struct os_env_options){.threads = 1}, &env) < 0) {
         tool_members_fini(&m);
-        return cli_failed(&cli, "cannot start");
+        return cli_failed(&cli, "cannot initialize the event loop");
     }
     r.m = &m;
     r.problems = json_array();
@@ -121,7 +213,7 @@ int cmd_status(int argc, char **argv)
     tool_status_ask(env, &m, timeout_ms, &r.s);
     report_conclude(&r);
     if (json)
-        print_json(&r);
+        json_print(report_json(&r));
     else
         print_human(&r);
     status = r.unhealthy ? 1 : 0;

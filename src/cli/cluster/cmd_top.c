@@ -7,13 +7,14 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
-#include <time.h>
 #include <unistd.h>
 
+#include "admin/documents.h"
 #include "admin/metrics_flow.h"
-#include "common/os_env.h"
-#include "tercet.h"
-#include "terminal.h"
+#include "cli/tercet.h"
+#include "cli/terminal.h"
+#include "common/base/json_any.h"
+#include "common/env/os_env.h"
 
 #define NAME_MIN 20u
 #define FIXED_COLUMNS 73u  /* of a mount's row, behind its name ... */
@@ -22,7 +23,7 @@
 static const struct {
     char key;
     const char *text;
-} sorts[] = {{'o', "operations"}, {'r', "read"}, {'w', "written"}, {'t', "time"}, {'d', "dirty"}, {'n', "name"}};
+} sorts[] = {{'o', "operations"}, {'r', "read"}, {'w', "written"}, {'t', "latency"}, {'d', "dirty"}, {'n', "name"}};
 
 struct top {
     struct env *env;
@@ -30,7 +31,7 @@ struct top {
     bool screen, asking; /* screen: it is a terminal with keys, which is redrawn */
     uint64_t count, n;
     char sort;
-    bool typing;
+    bool typing, json;
     char filter[64]; /* part of a mount's name */
     json_t *facts;   /* last */
     struct env_timer timer;
@@ -91,17 +92,14 @@ static void row_end(struct top *t)
 static void put_head(struct top *t, const json_t *leader, const struct flow_sum *all)
 {
     const json_t *problems = json_object_get(leader, "problems"), *p; /* the others were not waited for */
-    time_t now = (time_t)(env_realtime(t->env) / NS_PER_S);
-    char at[16], a[CELL], b[CELL];
-    struct tm tm;
+    char at[TIME_TEXT], a[CELL], b[CELL];
     size_t i;
 
-    strftime(at, sizeof at, "%H:%M:%S", localtime_r(&now, &tm));
-    printf("%s  ", at);
-    put_cell(json_text(leader, "name", leader ? "" : "no leader answers: tercet status says why"), leader ? 16 : 44);
+    printf("%s  ", format_time_of_day(env_realtime(t->env), at));
+    put_cell(json_text(leader, "name", leader ? "" : "no metadata leader responds; see `tercet status`"), leader ? 16 : 50);
     if (leader)
-        printf("  read %s/s  written %s/s  %.0f ops/s  %.0f errors/s  %u mounts", cell_bytes(all->read, a), cell_bytes(all->written, b),
-               all->ops, all->errors, all->mounts);
+        printf("  read %s/s  written %s/s  %.0f ops/s  %.0f errors/s  %u mount%s", cell_bytes(all->read, a), cell_bytes(all->written, b),
+               all->ops, all->errors, all->mounts, plural(all->mounts));
     row_end(t);
     json_array_foreach(problems, i, p)
     {
@@ -131,7 +129,7 @@ static void put_mounts(struct top *t, const struct line *lines, unsigned n)
 
         put_name(lines[i].m->name, width);
         if (lines[i].m->silent) {
-            printf(" silent for %" PRIu64 " s", lines[i].m->silent_ms / 1000);
+            printf(" not responding for %" PRIu64 " s", lines[i].m->silent_ms / 1000);
             row_end(t);
             continue;
         }
@@ -154,7 +152,7 @@ static void put_operations(struct top *t, const struct flow_mount *m)
     char a[CELL];
 
     row_end(t);
-    printf("%-12s %10s %10s %12s", "OPERATION", "A SECOND", "ERRORS", "EVER");
+    printf("%-12s %10s %10s %12s", "OPERATION", "OPS/S", "ERRORS", "TOTAL");
     row_end(t);
     for (unsigned op = 0; op < MOUNT_OP_N && row(t); op++) {
         if (!m->last.ops[op])
@@ -168,7 +166,7 @@ static void put_operations(struct top *t, const struct flow_mount *m)
 
         if (!stats_count(h))
             continue;
-        printf("%-12s %10s mean, 99 of 100 within", mount_kind_names[k], cell_time(flow_mean(h), a));
+        printf("%-12s %10s mean, 99th percentile", mount_kind_names[k], cell_time(flow_mean(h), a));
         printf(" %s", cell_time((double)stats_quantile(h, 990) / (double)NS_PER_S, a));
         row_end(t);
     }
@@ -185,7 +183,7 @@ static void put_stores(struct top *t, const json_t *leader)
     row_end(t);
     if (!row(t))
         return;
-    printf("%-5s %-8s %-12s %8s %8s %10s %10s", "NODE", "STATE", "ZONE", "USED", "FREE", "BEHIND", "DAMAGED");
+    printf("%-5s %-8s %-12s %8s %8s %10s %10s", "NODE", "STATE", "ZONE", "USED", "FREE", "BACKLOG", "CORRUPT");
     row_end(t);
     json_array_foreach(json_object_get(leader, "stores"), i, s)
     {
@@ -193,8 +191,13 @@ static void put_stores(struct top *t, const json_t *leader)
             continue;
         printf("%-5" PRIu64 " %-8s ", json_u64(s, "node", 0), json_text(s, "state", "?"));
         put_cell(json_text(s, "zone", ""), 12);
+        if (!node_has_reported(s)) {
+            printf(" %8s %8s %10s %10s", "-", "-", "-", "-");
+            row_end(t);
+            continue;
+        }
         printf(" %8s %8s %10" PRIu64 " %10" PRIu64, cell_bytes((double)json_u64(s, "used", 0), a),
-               cell_bytes((double)json_u64(s, "free", 0), b), json_u64(s, "behind", 0),
+               cell_bytes((double)json_u64(s, "free", 0), b), node_chunks_behind(s),
                json_u64(json_object_get(s, "scrub"), "unrepaired", 0));
         row_end(t);
     }
@@ -203,13 +206,13 @@ static void put_stores(struct top *t, const json_t *leader)
 static void put_keys(const struct top *t)
 {
     if (t->typing) {
-        printf("mount whose name has: ");
+        printf("filter mounts by name: ");
         put_cell(t->filter, (unsigned)strlen(t->filter));
         return;
     }
     for (size_t i = 0; i < ARRAY_SIZE(sorts); i++)
         printf(sorts[i].key == t->sort ? "[%c %s] " : "%c %s  ", sorts[i].key, sorts[i].text);
-    printf("%s  q quit", t->filter[0] ? "f all mounts" : "f pick a mount");
+    printf("%s  q quit", t->filter[0] ? "f all mounts" : "f filter mounts");
 }
 
 static void draw(struct top *t)
@@ -257,6 +260,46 @@ static void draw(struct top *t)
     free(lines);
 }
 
+/* ---- JSON ---- */
+
+static json_t *rate_json(const struct flow_mount *m, double rate)
+{
+    return m->seconds > 0 && !m->silent ? json_real(rate) : json_null();
+}
+
+static json_t *mount_json(const struct flow_mount *m)
+{
+    json_t *latency = json_object();
+    struct flow_sum sum = {0};
+
+    flow_add(&sum, m);
+    for (unsigned k = 0; k < MOUNT_KIND_N; k++) {
+        double mean = flow_mean(&sum.fresh.seconds[k]);
+
+        json_object_set_new(latency, mount_kind_names[k], mean < 0 ? json_null() : json_real(mean));
+    }
+    return json_pack("{s:o,s:b,s:o,s:o,s:o,s:o,s:I,s:o}", "name", json_name(m->name), "silent", m->silent, "read", rate_json(m, sum.read),
+                     "written", rate_json(m, sum.written), "operations", rate_json(m, sum.ops), "errors", rate_json(m, sum.errors),
+                     "dirty_bytes", (json_int_t)sum.dirty_bytes, "latency", latency);
+}
+
+static void print_sample(const struct top *t)
+{
+    const json_t *leader = facts_leader(t->facts);
+    json_t *mounts = json_array(), *nodes = json_object_get(leader, "stores"), *sample;
+
+    for (unsigned i = 0; leader && i < t->flow.n; i++) {
+        if (strstr(t->flow.mounts[i].name, t->filter))
+            json_array_append_new(mounts, mount_json(&t->flow.mounts[i]));
+    }
+    sample = json_pack("{s:f,s:b,s:o,s:o}", "time", (double)env_realtime(t->env) / (double)NS_PER_S, "leader", leader != NULL, "mounts",
+                       mounts, "nodes", nodes ? json_incref(nodes) : json_array());
+    (void)json_dumpf(sample, stdout, JSON_COMPACT);
+    putchar('\n');
+    (void)fflush(stdout);
+    json_decref(sample);
+}
+
 /* ---- the loop ---- */
 
 static void on_facts(void *arg, json_t *facts)
@@ -268,7 +311,10 @@ static void on_facts(void *arg, json_t *facts)
     t->facts = facts;
     if (facts_leader(facts))
         flow_take(&t->flow, facts, env_now(t->env));
-    draw(t);
+    if (t->json)
+        print_sample(t);
+    else
+        draw(t);
     if (ferror(stdout) || ++t->n == t->count)
         os_env_stop(t->env, facts_leader(facts) ? CLI_OK : CLI_FAILED);
 }
@@ -331,19 +377,25 @@ int cmd_top(int argc, char **argv)
     struct top t = {.timer.fn = on_timer, .sort = 'o'};
     const char *servers = NULL, *mount = NULL;
     const struct cli_option options[] = {
+        {.name = "json", .text = "print each update as one line of JSON", .flag = &t.json},
         OPTION_SERVERS(&servers),
-        {.name = "count", .value = "N", .text = "end after so many screens", .number = &t.count},
-        {.name = "mount", .value = "NAME", .text = "begin with the mounts whose name has this in it", .string = &mount},
+        {.name = "count", .value = "N", .text = "exit after N updates", .number = &t.count},
+        {.name = "mount", .value = "NAME", .text = "show only mounts whose name contains NAME", .string = &mount},
         {0},
     };
     struct cli cli = {
         .program = "tercet top",
-        .synopsis = "[--config=FILE | --servers=LIST] [--count=N] [--mount=NAME]",
-        .summary = "A screen a second: the mounts by what they do, then the storage nodes.\n"
-                   "Keys: o, r, w, t, d, n sort by operations, bytes read, bytes written, time, dirty bytes, name;\n"
-                   "f picks a mount; q ends.",
+        .synopsis = "[--config=FILE | --servers=LIST] [--count=N] [--mount=NAME] [--json] [PATH]",
+        .summary = "Show each mount's throughput and mean latency, and the state of the storage nodes, updated every second.\n"
+                   "Press o, r, w, t, d or n to sort by operations, bytes read, bytes written, latency, dirty bytes or name.\n"
+                   "Press f to filter mounts by name (a single match is shown per operation), and q to quit.\n"
+                   "PATH is any path on a Tercet mount.",
         .options = options,
         .config = true,
+        .examples = "tercet top\n"
+                    "tercet top --mount=web1                 # only mounts with web1 in their name\n"
+                    "tercet top --json --count=10            # one JSON object per line",
+        .takes_path = CLI_PATH_ONLY,
     };
     struct tool_members m;
     int status = 0;
@@ -351,17 +403,17 @@ int cmd_top(int argc, char **argv)
     if (!cli_parse(&cli, argc, argv, &status))
         return status;
     if (cli.n_args > 0)
-        return cli_usage_error(&cli, "unexpected argument '%s'; see --help", cli.args[0]);
-    if (!tool_members_open(&cli, servers, &m, &status))
+        return cli_usage_error(&cli, "unexpected argument %s; see --help", cli_quote(cli.args[0]));
+    if (!tool_cluster_open(&cli, servers, &m, &status))
         return status;
     if (os_env_new(&(struct os_env_options){.threads = 1}, &t.env) < 0) {
         tool_members_fini(&m);
-        return cli_failed(&cli, "cannot start");
+        return cli_failed(&cli, "cannot initialize the event loop");
     }
     t.m = &m;
     snprintf(t.filter, sizeof t.filter, "%s", mount ? mount : "");
     terminal_size(&t.rows, &t.columns);
-    t.screen = t.rows && terminal_begin();
+    t.screen = !t.json && t.rows && terminal_begin();
     if (t.screen) {
         fputs("\033[?1049h\033[?25l\033[?7l\033[2J", stdout); /* a screen of our own, no cursor, what is too long is cut */
         os_env_add_fd(t.env, STDIN_FILENO, POLLIN, on_key, &t);

@@ -5,9 +5,9 @@
 #include <unistd.h>
 
 #include "admin/tradeoffs.h"
+#include "cli/tercet.h"
 #include "client/ops/measure.h"
-#include "common/os_env.h"
-#include "tercet.h"
+#include "common/env/os_env.h"
 
 #define WAIT_MS 10000
 #define LEAVE_MS 5000
@@ -106,16 +106,20 @@ int cmd_tradeoffs(int argc, char **argv)
     const struct cli_option options[] = {
         OPTION_JSON(&json),
         OPTION_SERVERS(&servers),
-        {.name = "measure", .text = "write 64 MiB into a hidden file and read them again first, 5 s at most", .flag = &load},
+        {.name = "measure", .text = "first run a benchmark that writes and reads a hidden 64 MiB file, for up to 5 s", .flag = &load},
         {0},
     };
     struct cli cli = {
         .program = "tercet tradeoffs",
-        .synopsis = "[--config=FILE | --servers=LIST] [--measure] [--json]",
-        .summary = "What other settings would cost or save in this cluster, by what was measured in it:\n"
-                   "copies, quorums, durability, locks and reads. tercet explain --tradeoffs is the same.",
+        .synopsis = "[--config=FILE | --servers=LIST] [--measure] [--json] [PATH]",
+        .summary = "Estimate what other settings for replication, quorums, durability, locking and metadata reads would cost\n"
+                   "or save, based on measurements from this cluster. `tercet explain --tradeoffs` is an alias.\n"
+                   "PATH is any path on a Tercet mount.",
         .options = options,
         .config = true,
+        .examples = "tercet tradeoffs                        # from the workload of the current mounts\n"
+                    "tercet tradeoffs --measure              # on an idle cluster",
+        .takes_path = CLI_PATH_ONLY,
     };
     struct measuring m = {0};
     struct tool_members members;
@@ -125,12 +129,12 @@ int cmd_tradeoffs(int argc, char **argv)
     if (!cli_parse(&cli, argc, argv, &status))
         return status;
     if (cli.n_args > 0)
-        return cli_usage_error(&cli, "unexpected argument '%s'; see --help", cli.args[0]);
-    if (!tool_members_open(&cli, servers, &members, &status))
+        return cli_usage_error(&cli, "unexpected argument %s; see --help", cli_quote(cli.args[0]));
+    if (!tool_cluster_open(&cli, servers, &members, &status))
         return status;
     if (os_env_new(&(struct os_env_options){.threads = 1}, &m.env) < 0) {
         tool_members_fini(&members);
-        return cli_failed(&cli, "cannot start");
+        return cli_failed(&cli, "cannot initialize the event loop");
     }
     if (load)
         r = measure(&members, &m);
@@ -138,10 +142,9 @@ int cmd_tradeoffs(int argc, char **argv)
     doc = tradeoffs_json(facts, load && r == 0 ? &m.counted : NULL, m.seconds);
     status = json_is_true(json_object_get(doc, "leader")) && r == 0 ? CLI_OK : CLI_FAILED;
     if (r < 0) {
-        (void)cli_failed(&cli, "cannot measure: %s; tercet status may say why", tc_strerror(r));
+        (void)cli_failed(&cli, "the benchmark failed: %s; see `tercet status`", tc_strerror(r));
     } else if (json) {
-        json_dumpf(doc, stdout, JSON_INDENT(2));
-        putchar('\n');
+        json_print(json_incref(doc));
     } else {
         char *text = tradeoffs_text(doc);
 

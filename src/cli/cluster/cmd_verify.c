@@ -2,8 +2,23 @@
 /* tercet verify FILE: every copy of every block of a file is read and compared (admin/verify.c). */
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 
-#include "data.h"
+#include "cli/cluster/data.h"
+
+/* The JSON output keeps the released terms. */
+static const char *describe(const char *what)
+{
+    static const char *const terms[][2] = {{"damaged", "corrupt"},
+                                           {"older than another copy", "outdated"},
+                                           {"another content under the same version", "different content with the same version"}};
+
+    for (size_t i = 0; i < ARRAY_SIZE(terms); i++) {
+        if (strcmp(what, terms[i][0]) == 0)
+            return terms[i][1];
+    }
+    return tool_no_answer(what, "");
+}
 
 static int finish(const struct verify *v, const char *path, bool json)
 {
@@ -12,26 +27,26 @@ static int finish(const struct verify *v, const char *path, bool json)
     size_t i;
 
     if (json) {
-        json_t *o = verify_json(v, path);
-
-        json_dumpf(o, stdout, JSON_INDENT(2));
-        putchar('\n');
-        json_decref(o);
+        json_print(verify_json(v, path));
         return ok ? 0 : 1;
     }
     json_array_foreach(v->problems, i, p)
     {
         if (i < 20)
-            printf("  chunk %" PRIu64 " block %" PRIu64 " on storage %" PRIu64 ": %s\n", json_u64(p, "chunk", 0),
-                   json_u64(p, "block", 0), json_u64(p, "node", 0), json_text(p, "what", "?"));
+            printf("  chunk %" PRIu64 " block %" PRIu64 " on storage node %" PRIu64 ": %s\n", json_u64(p, "chunk", 0),
+                   json_u64(p, "block", 0), json_u64(p, "node", 0), describe(json_text(p, "what", "?")));
     }
+    if (json_array_size(v->problems) > 20)
+        printf("  ... and more; use --json to list them\n");
     tool_print_mute(&v->c.d);
-    printf("%s: %s: %" PRIu32 " chunks, %" PRIu64 " blocks, %" PRIu64 " copies read; %" PRIu64 " damaged, %" PRIu64
-           " older, %" PRIu64 " with clashing contents; %" PRIu64 " copies of chunks not answered for; %" PRIu64
-           " blocks without a good copy\n",
-           path, ok ? "all copies are alike" : same ? "NOT ALL COPIES ANSWER, those that do are alike" : "DIFFERENT",
-           v->c.file.chunks, v->blocks, v->read, v->damaged, v->behind, v->clash,
-           v->unanswered, v->lost);
+    printf("%s: %s\n", cli_quote(path),
+           ok ? "all replicas match" : same ? "SOME REPLICAS ARE UNAVAILABLE; the others match" : "REPLICAS DIFFER");
+    printf("  checked %" PRIu64 " block%s in %" PRIu32 " chunk%s (%" PRIu64 " block replica%s)\n", v->blocks, plural(v->blocks),
+           v->c.file.chunks, plural(v->c.file.chunks), v->read, plural(v->read));
+    if (!ok)
+        printf("  block replicas: %" PRIu64 " corrupt, %" PRIu64 " outdated, %" PRIu64 " conflicting\n"
+               "  unavailable chunk replicas: %" PRIu64 "\n  blocks without a good replica: %" PRIu64 "\n",
+               v->damaged, v->behind, v->clash, v->unanswered, v->lost);
     return ok ? 0 : 1;
 }
 
@@ -41,7 +56,6 @@ int cmd_verify(int argc, char **argv)
     struct data_file f;
     bool json = false;
     const char *servers = NULL;
-    char *members;
     const struct cli_option options[] = {
         OPTION_JSON(&json),
         OPTION_SERVERS(&servers),
@@ -49,20 +63,21 @@ int cmd_verify(int argc, char **argv)
     };
     struct cli cli = {
         .program = "tercet verify",
-        .synopsis = "[--config=FILE | --servers=LIST] [--json] FILE",
-        .summary = "Reads all copies of a file and compares versions, checksums and bytes. Copies of a file that is being\n"
-                   "written differ for a moment. Exit status 1: some differ, are damaged, or do not answer.",
+        .synopsis = "[OPTION...] FILE",
+        .summary = "Read all replicas of a file and compare their versions, checksums and contents. Replicas can differ briefly\n"
+                   "while the file is being written. The exit status is 1 if any replica differs, is corrupt or is unavailable.",
         .options = options,
         .config = true,
+        .examples = "tercet verify /mnt/tercet/vm/disk.img",
     };
     int status = 0;
 
     if (!cli_parse(&cli, argc, argv, &status))
         return status;
     if (cli.n_args != 1)
-        return cli_usage_error(&cli, "exactly one FILE is needed; see --help");
-    members = tool_servers_of(&cli, servers, cli.args[0]);
-    if (tool_data_open(&cli, members, &d, &status) && tool_file_open(&cli, cli.args[0], &f, &status)) {
+        return cli_usage_error(&cli, "expected exactly one file; see --help");
+    cli.cluster_path = cli.args[0];
+    if (tool_data_open(&cli, servers, &d, &status) && tool_file_open(&d, cli.args[0], &f, &status)) {
         struct verify *v = verify_new(&f);
 
         tool_copies_run(&d, &v->c);
@@ -70,6 +85,5 @@ int cmd_verify(int argc, char **argv)
         verify_free(v);
     }
     tool_data_close(&d);
-    free(members);
     return status;
 }

@@ -1,21 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "data.h"
+#include "cli/cluster/data.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
-#include "common/os_env.h"
+#include "common/env/os_env.h"
 
 bool tool_data_open(struct cli *cli, const char *servers, struct tool_data *d, int *ret_status)
 {
     struct rpc_wait w;
 
     *d = (struct tool_data){.cli = cli};
-    if (!tool_members_open(cli, servers, &d->members, ret_status))
+    if (!tool_cluster_open(cli, servers, &d->members, ret_status))
         return false;
     if (os_env_new(&(struct os_env_options){.threads = 1}, &d->env) < 0) {
-        *ret_status = cli_failed(cli, "cannot start");
+        *ret_status = cli_failed(cli, "cannot create an event loop");
         return false;
     }
     rpc_wait_begin(&w, d->env);
@@ -78,7 +78,7 @@ const char *tool_no_answer(const char *error, const char *state)
 {
     if (strcmp(state, "down") == 0 || strcmp(error, tc_error_name(-TC_E_UNREACHABLE)) == 0)
         return "down";
-    return strcmp(error, tc_error_name(-TC_E_DEADLINE)) == 0 ? "NO ANSWER from this machine" : error;
+    return strcmp(error, tc_error_name(-TC_E_DEADLINE)) == 0 ? "UNREACHABLE from this host" : error;
 }
 
 void tool_print_mute(const struct data *d)
@@ -87,29 +87,28 @@ void tool_print_mute(const struct data *d)
         const struct map_store *s = &d->map->stores[i];
 
         if (d->mute[i] && !data_store_down(d, s->store))
-            printf("storage %" PRIu32 " %s NO ANSWER from this machine, while the others hear it: look at the network and the "
-                   "firewall between\n", s->node, s->endpoint);
+            printf("storage node %" PRIu32 " (%s) is up but UNREACHABLE from this host; check the network and firewalls\n",
+                   s->node, s->endpoint);
     }
 }
 
 int tool_too_old(struct cli *cli, const char *what, const char *dir)
 {
-    char *servers = tool_servers_of(cli, NULL, dir);
     struct tool_data d;
     int status = 0, r = 0;
     const json_t *p;
     size_t i;
 
-    if (tool_data_open(cli, servers, &d, &status)) {
+    cli->cluster_path = dir;
+    if (tool_data_open(cli, NULL, &d, &status)) {
         json_array_foreach(json_object_get(data_leader(&d.d), "problems"), i, p)
         {
             if (strstr(json_text(p, "what", ""), "older version"))
-                r = cli_failed(cli, "no %s yet: %s", what, json_text(p, "what", ""));
+                r = cli_failed(cli, "%s are not available yet: %s", what, json_text(p, "what", ""));
         }
     }
     tool_data_close(&d);
-    free(servers);
-    return r ? r : cli_failed(cli, "no %s yet: a server or a mount of this cluster runs an older version; see tercet status", what);
+    return r ? r : cli_failed(cli, "%s are not available yet: a server or client runs an older version; see tercet status", what);
 }
 
 void tool_print_whose(const json_t *chunk)

@@ -6,7 +6,7 @@
 #pragma once
 
 #include "admin/copies.h"
-#include "tercet.h"
+#include "cli/tercet.h"
 
 struct tool_data {
     const struct cli *cli;
@@ -15,24 +15,22 @@ struct tool_data {
     struct data d;
 };
 
-/* --servers, or without it and without a configuration the members that the mount of @path was given; NULL: of the
- * configuration. The caller frees. */
-char *tool_servers_of(const struct cli *cli, const char *servers, const char *path);
 /* Members, env, status and the whole map. False: exit with *ret_status. The caller ends with tool_data_close() anyhow. */
 TC_MUST_CHECK bool tool_data_open(struct cli *cli, const char *servers, struct tool_data *d, int *ret_status);
 void tool_data_close(struct tool_data *d);
-/* cmd_usage.c: a directory on a mount, and the members to ask about it; ends with tool_members_fini(). False: *ret_status, said why. */
+/* The inode number of @dir, which must be a directory on a Tercet mount. Returns 0, or an exit status after printing the reason. */
+TC_MUST_CHECK int tool_dir_inode(const struct cli *cli, const char *dir, uint64_t *ret);
+/* The same, and the metadata servers to ask about it; end with tool_members_fini(). Returns false after printing the reason. */
 TC_MUST_CHECK bool tool_dir_open(struct cli *cli, const char *servers, const char *dir, struct tool_members *m, uint64_t *ret_ino,
                                  int *ret_status);
-const char *format_count(uint64_t n, char out[32]); /* "4,112,904". Returns @out. */
 /* Walk through @c, one of the kinds of admin/copies.h; d->d is its from then on. */
 void tool_copies_run(struct tool_data *d, struct copies *c);
 bool tool_on_mount(const char *path); /* true also if that cannot be said: errors are told by whoever opens it */
 void tool_print_mute(const struct data *d); /* a line for each store that does not answer this machine, with what to do */
 /* For humans: why a store said nothing. @error: the name of its error; @state: as the leader says. */
 const char *tool_no_answer(const char *error, const char *state);
-/* A regular file on a Tercet mount, what was written to it flushed. False: *ret_status, said why. */
-TC_MUST_CHECK bool tool_file_open(const struct cli *cli, const char *path, struct data_file *f, int *ret_status);
+/* A regular file on a mount of @d's cluster, what was written to it flushed. False: *ret_status, said why. */
+TC_MUST_CHECK bool tool_file_open(const struct tool_data *d, const char *path, struct data_file *f, int *ret_status);
 
 /* data_probe(), data_seek(), data_scrub(), waited for. */
 void tool_stores_probe(struct tool_data *d, bool later);

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A file on a mount: who its servers are, its inode number and size. The mount may wait for servers, and whoever asks it
+ * A file on a mount: its inode number and size. The mount may wait for servers, and whoever asks it
  * waits too; so it is asked from a thread of its own, which ends with the program.
  */
-#include "data.h"
+#include "cli/cluster/data.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -12,91 +12,23 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <sys/sysmacros.h>
-#include <sys/vfs.h>
 #include <time.h>
 #include <unistd.h>
 
+#include "cli/mount/mount_path.h"
 #include "fuse/control.h"
 
-#define FUSE_MAGIC 0x65735546
 #define MOUNT_WAIT_S 10
 
 bool tool_on_mount(const char *path)
 {
-    struct statfs fs;
+    int fd = open(path, O_PATH | O_CLOEXEC);
+    bool ours = fd < 0 || mount_has_fd(fd);
 
-    return statfs(path, &fs) < 0 || fs.f_type == FUSE_MAGIC;
+    if (fd >= 0)
+        (void)close(fd);
+    return ours;
 }
-
-/* ---- the servers of a mount ---- */
-
-/* As mount(8) wrote it: blanks and the like are \040. */
-static void unescape(char *s)
-{
-    char *to = s;
-    unsigned c;
-
-    for (; *s; s++) {
-        if (*s == '\\' && sscanf(s + 1, "%3o", &c) == 1) {
-            *to++ = (char)c;
-            s += 3;
-        } else {
-            *to++ = *s;
-        }
-    }
-    *to = '\0';
-}
-
-/* "m1,m2:/dir" of the mount with that device number. NULL: none, or it was made from a configuration. */
-static char *source_of(dev_t dev)
-{
-    FILE *f = fopen("/proc/self/mountinfo", "re");
-    char line[4096], source[2048], type[64], *found = NULL;
-    unsigned major, minor;
-
-    while (f && !found && fgets(line, sizeof line, f)) {
-        const char *rest = strstr(line, " - ");
-
-        if (sscanf(line, "%*s %*s %u:%u", &major, &minor) != 2 || makedev(major, minor) != dev || !rest)
-            continue;
-        if (sscanf(rest, " - %63s %2047s", type, source) != 2 || !strstr(type, "tercet"))
-            continue;
-        unescape(source);
-        found = strstr(source, ":/") ? tc_strdup(source) : NULL;
-    }
-    if (f)
-        fclose(f);
-    return found;
-}
-
-/* What a mount says of itself without asking anybody. */
-static bool device_of(const char *path, dev_t *ret)
-{
-    struct statx st;
-
-    if (statx(AT_FDCWD, path, AT_STATX_DONT_SYNC, 0, &st) < 0)
-        return false;
-    *ret = makedev(st.stx_dev_major, st.stx_dev_minor);
-    return true;
-}
-
-char *tool_servers_of(const struct cli *cli, const char *servers, const char *path)
-{
-    char *source;
-    dev_t dev;
-
-    if (servers)
-        return tc_strdup(servers);
-    if (cli->config_given || access(cli->config_path, F_OK) == 0 || !device_of(path, &dev))
-        return NULL;
-    source = source_of(dev);
-    if (source)
-        *strstr(source, ":/") = '\0';
-    return source;
-}
-
-/* ---- the file ---- */
 
 struct look {
     pthread_mutex_t lock;
@@ -104,24 +36,52 @@ struct look {
     char *path;
     int err;
     struct stat st;
-    struct statfs fs;
-    struct tercet_layers layers; /* none: the mount is of an older version, or has not said yet */
-    bool known, over; /* st and fs are set; all was said and written out */
+    bool on_mount;
+    struct tercet_cluster cluster;
+    struct tercet_chain layers; /* none: the mount is of an older version, or has not said yet */
+    bool known, over; /* st and on_mount are set; all was said and written out */
 };
+
+/* A mount of an older release reports the layers without their horizons. */
+static bool layers_ask(int fd, struct tercet_chain *ret)
+{
+    struct tercet_layers old;
+
+    if (ioctl(fd, TERCET_IOC_CHAIN, ret) == 0)
+        return true;
+    if (ioctl(fd, TERCET_IOC_LAYERS, &old) < 0)
+        return false;
+    ret->n = MIN(old.n, ARRAY_SIZE(old.layer));
+    for (unsigned k = 0; k < ret->n; k++)
+        ret->layer[k] = (struct tercet_chain_layer){.file = old.layer[k].file, .below = old.layer[k].below, .size = old.layer[k].size};
+    return true;
+}
+
+static struct data_layer layer_of(struct tercet_chain_layer *y)
+{
+    uint32_t numbers = 2 * (uint32_t)MIN(y->n_horizons, (uint64_t)TERCET_HORIZONS_MAX);
+
+    return data_layer_of(&(struct base){.file = y->file, .below = (uint32_t)y->below, .size = y->size, .horizons = {y->horizons, numbers}});
+}
 
 static void *look_run(void *arg)
 {
     struct look *l = arg;
     int fd = open(l->path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
-    bool known = fd >= 0 && fstat(fd, &l->st) == 0 && fstatfs(fd, &l->fs) == 0;
+    bool known = fd >= 0 && fstat(fd, &l->st) == 0;
     int err = known ? 0 : errno;
-    bool ours = known && S_ISREG(l->st.st_mode) && l->fs.f_type == FUSE_MAGIC;
-    struct tercet_layers layers;
+    bool on_mount = known && mount_has_fd(fd), ours = on_mount && S_ISREG(l->st.st_mode);
+    struct tercet_cluster cluster = {0};
+    struct tercet_chain layers;
 
+    if (ours)
+        (void)ioctl(fd, TERCET_IOC_CLUSTER, &cluster);
     pthread_mutex_lock(&l->lock);
     l->known = known;
+    l->on_mount = on_mount;
+    l->cluster = cluster;
     pthread_mutex_unlock(&l->lock);
-    if (ours && ioctl(fd, TERCET_IOC_LAYERS, &layers) == 0) {
+    if (ours && layers_ask(fd, &layers)) {
         pthread_mutex_lock(&l->lock);
         l->layers = layers;
         pthread_mutex_unlock(&l->lock);
@@ -150,8 +110,9 @@ static void look_wait(struct look *l)
         ;
 }
 
-bool tool_file_open(const struct cli *cli, const char *path, struct data_file *f, int *ret_status)
+bool tool_file_open(const struct tool_data *d, const char *path, struct data_file *f, int *ret_status)
 {
+    const struct cli *cli = d->cli;
     struct look *l = tc_calloc(1, sizeof *l);
     pthread_t thread;
     bool ok = false, over;
@@ -166,20 +127,24 @@ bool tool_file_open(const struct cli *cli, const char *path, struct data_file *f
     look_wait(l);
     over = l->over;
     if (over && l->err)
-        *ret_status = cli_failed(cli, "%s: %s", path, strerror(l->err));
+        *ret_status = cli_failed(cli, "%s: %s", cli_quote(path), strerror(l->err));
     else if (!l->known)
-        *ret_status = cli_failed(cli, "%s: its mount has not answered for %d s; see tercet status", path, MOUNT_WAIT_S);
-    else if (!S_ISREG(l->st.st_mode) || l->fs.f_type != FUSE_MAGIC)
-        *ret_status = cli_failed(cli, "%s: not a regular file on a Tercet mount", path);
+        *ret_status = cli_failed(cli, "%s: the mount has not responded for %d s; see tercet status", cli_quote(path), MOUNT_WAIT_S);
+    else if (!l->on_mount)
+        *ret_status = mount_not_tercet(cli, path);
+    else if (!S_ISREG(l->st.st_mode))
+        *ret_status = cli_failed(cli, "%s is not a regular file", cli_quote(path));
+    else if (mount_of_other_cluster(cli, path, l->cluster.id, json_text(data_leader(&d->d), "cluster", "")))
+        *ret_status = CLI_FAILED;
     else
         ok = true;
     if (ok && !over)
-        fprintf(stderr, "%s: what was written last has waited %d s for storage nodes, and is not in what follows\n", path,
-                MOUNT_WAIT_S);
+        cli_note(cli, "%s: the latest writes could not be flushed within %d s and are not included below", cli_quote(path),
+                 MOUNT_WAIT_S);
     if (ok)
         *f = data_file_of(l->st.st_ino, (uint64_t)l->st.st_size);
     for (unsigned k = 0; ok && k < MIN(l->layers.n, ARRAY_SIZE(f->layers)); k++) {
-        f->layers[k] = (struct data_layer){l->layers.layer[k].file, l->layers.layer[k].size, (uint32_t)l->layers.layer[k].below};
+        f->layers[k] = layer_of(&l->layers.layer[k]);
         f->n_layers = k + 1;
     }
     pthread_mutex_unlock(&l->lock);

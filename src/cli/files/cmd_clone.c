@@ -7,6 +7,7 @@
  */
 #include <errno.h>
 #include <fcntl.h>
+#include <fts.h>
 #include <inttypes.h>
 #include <libgen.h>
 #include <limits.h>
@@ -18,9 +19,10 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "data.h"
-#include "mount_ask.h"
-#include "version_copy.h"
+#include "cli/cluster/data.h"
+#include "cli/files/version_copy.h"
+#include "cli/mount/mount_ask.h"
+#include "cli/progress.h"
 
 struct clone {
     struct mount_ask mount;
@@ -48,34 +50,56 @@ static int tree_failed(struct clone *c, int r)
 
     switch (r) {
     case -TC_E_PERM:
-        return cli_failed(cli, "only root, or the owner of both %s and %s, clones a tree. cp -a shares the data of each file", c->from,
-                          c->dir_path);
+        return cli_failed(cli, "cloning a directory requires root, or ownership of both %s and %s; use cp -a, which also shares the data",
+                          cli_quote(c->from), cli_quote(c->dir_path));
     case -TC_E_XDEV:
-        return cli_failed(cli, "trees are not cloned into, out of or inside a directory with keys of its own. cp -a does that");
+        return cli_failed(cli, "cannot clone a directory into, out of or within a directory that has its own keys; use cp -a");
     case -TC_E_BUSY:
-        return cli_failed(cli, "%s: a mount did not give up in time what it writes there. Try again; see tercet status", c->from);
+        return cli_failed(cli, "%s: a client that writes there did not flush its data in time; try again, or see tercet status",
+                          cli_quote(c->from));
     case -TC_E_MLINK:
-        return cli_failed(cli, "a clone needs a snapshot, and this cluster has 4095, which is the limit: remove some first");
+        return cli_failed(cli, "cloning needs a temporary snapshot, but the cluster is at its limit of 4095; delete some first");
     case -TC_E_DQUOT:
-        return cli_failed(cli, "%s would exceed a quota: a clone counts like a copy. See tercet quota list", c->to);
+        return cli_failed(cli, "%s would exceed a quota, because a clone counts at its full size; see tercet quota list", cli_quote(c->to));
     case -TC_E_EXIST:
-        return cli_failed(cli, "%s is there already. Name something new", c->to);
+        return cli_failed(cli, "%s already exists", cli_quote(c->to));
     case -TC_E_STALE:
-        return cli_failed(cli, "the clone was given up: its snapshot or its place was removed, or room ran out. Nothing was made");
+        return cli_failed(cli,
+                          "the clone was aborted because its snapshot or destination was deleted, or space ran out; nothing was created");
     default:
         return mount_refused(&c->mount, c->dir_path, r);
     }
 }
 
+/* The path of the directory with the inode number @ino at or below @top, or NULL. The caller frees it. */
+static char *dir_path_of(char *top, uint64_t ino)
+{
+    FTS *walk = fts_open((char *[]){top, NULL}, FTS_PHYSICAL | FTS_NOCHDIR | FTS_XDEV, NULL);
+    const FTSENT *e;
+    char *path = NULL;
+
+    while (walk && !path && (e = fts_read(walk))) {
+        if (e->fts_info == FTS_D && ino_count(e->fts_statp->st_ino) == ino)
+            path = tc_strdup(e->fts_path);
+    }
+    if (walk)
+        (void)fts_close(walk);
+    return path;
+}
+
 static int name_failed(struct clone *c, const struct clone_tree_res *res)
 {
-    int r = tc_error_from_wire(res->status);
-    const char *why = r == -TC_E_XDEV    ? "has keys of its own"
-                      : r == -TC_E_LIMIT ? "is a clone of clones 8 deep, or has 2048 older states"
+    int r = tc_error_from_wire(res->status), status;
+    const char *why = r == -TC_E_XDEV    ? "has its own keys"
+                      : r == -TC_E_LIMIT ? "has reached the limit on clones, or on clones of clones"
                                          : tc_strerror(r);
+    char *dir = dir_path_of(c->real, res->dir);
+    char *path = tc_asprintf("%s%s/%.*s", dir ? dir : c->real, dir ? "" : "/...", (int)res->name.n, res->name.p);
 
-    return cli_failed(c->mount.cli, "'%.*s' in the directory with inode %" PRIu64 " below %s %s. Nothing was made; cp -a copies it",
-                      (int)res->name.n, res->name.p, res->dir, c->from, why);
+    status = cli_failed(c->mount.cli, "%s %s. Nothing was cloned; use cp -a instead", cli_quote(path), why);
+    free(path);
+    free(dir);
+    return status;
 }
 
 static int tree_fill(struct clone *c)
@@ -87,7 +111,7 @@ static int tree_fill(struct clone *c)
         int r;
 
         if (interrupted)
-            return cli_failed(c->mount.cli, "interrupted; nothing was made");
+            return cli_failed(c->mount.cli, "interrupted; nothing was created");
         r = mount_ask(&c->mount, c->dir, MSG_CLONE_TREE, &req, &res);
         if (r)
             return tree_failed(c, r);
@@ -97,6 +121,7 @@ static int tree_fill(struct clone *c)
         c->files += res.files;
         c->dirs += res.dirs;
         c->shared += res.bytes;
+        progress_show("cloning: %" PRIu64 " file%s, %s", c->files, plural(c->files), format_bytes(c->shared, (char[16]){0}));
     }
     return 0;
 }
@@ -112,6 +137,9 @@ static int tree_clone(struct clone *c)
 
     if (fstat(c->dir, &dir) < 0)
         return cli_failed(c->mount.cli, "%s: %s", c->dir_path, strerror(errno));
+    c->mount.source = open(c->real, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (c->mount.source < 0)
+        return cli_failed(c->mount.cli, "%s: %s", cli_quote(c->from), strerror(errno));
     (void)signal(SIGINT, on_signal);
     (void)signal(SIGTERM, on_signal);
     status = tree_fill(c);
@@ -134,7 +162,7 @@ static int file_clone(struct clone *c)
     int status, fd;
 
     if (geteuid() != 0 && geteuid() != c->st.st_uid)
-        return cli_failed(c->mount.cli, "%s is of another user. cp makes a clone that is yours", c->from);
+        return cli_failed(c->mount.cli, "%s belongs to another user; use cp to make a clone that you own", cli_quote(c->from));
     temp = version_temp(c->dir);
     status = version_copy(c->mount.cli, c->real, c->dir, temp);
     fd = status ? -1 : openat(c->dir, temp, O_RDONLY | O_CLOEXEC);
@@ -145,7 +173,7 @@ static int file_clone(struct clone *c)
     if (fd >= 0)
         (void)close(fd);
     if (!status && (renameat2(c->dir, temp, c->dir, c->name, RENAME_NOREPLACE) < 0 || fsync(c->dir) < 0)) {
-        status = cli_failed(c->mount.cli, "%s: %s", c->to, strerror(errno));
+        status = cli_failed(c->mount.cli, "%s: %s", cli_quote(c->to), strerror(errno));
         (void)unlinkat(c->dir, temp, 0);
     }
     free(temp);
@@ -160,16 +188,18 @@ static int run(struct cli *cli, struct clone *c)
     struct stat st;
 
     if (!realpath(c->from, c->real) || stat(c->real, &c->st) < 0)
-        return cli_failed(cli, "%s: %s", c->from, strerror(errno));
+        return cli_failed(cli, "%s: %s", cli_quote(c->from), strerror(errno));
+    if (!tool_on_mount(c->real))
+        return mount_not_tercet(cli, c->from);
     if (lstat(c->to, &st) == 0)
         return tree_failed(c, -TC_E_EXIST);
     if (errno != ENOENT)
-        return cli_failed(cli, "%s: %s", c->to, strerror(errno));
+        return cli_failed(cli, "%s: %s", cli_quote(c->to), strerror(errno));
     c->dir = mount_open(&c->mount, c->dir_path);
     if (c->dir < 0)
         return 1;
     if (fstat(c->dir, &st) == 0 && st.st_dev != c->st.st_dev)
-        return cli_failed(cli, "%s and %s are not on the same mount", c->from, c->dir_path);
+        return cli_failed(cli, "%s and %s are not on the same mount", cli_quote(c->from), cli_quote(c->dir_path));
     if (ioctl(c->dir, TERCET_IOC_CLONES) < 0)
         return errno == EOPNOTSUPP ? tool_too_old(cli, "clones", c->dir_path) : mount_refused(&c->mount, c->dir_path, 1);
     return S_ISDIR(c->st.st_mode) ? tree_clone(c) : file_clone(c);
@@ -177,20 +207,15 @@ static int run(struct cli *cli, struct clone *c)
 
 static void print(const struct clone *c, double seconds, bool json)
 {
-    char bytes[16];
-    json_t *o;
+    char bytes[16], files[32];
 
-    if (!json) {
-        printf("%s: %" PRIu64 " file%s, %s %s, %.1f s\n", c->to, c->files, c->files == 1 ? "" : "s",
+    if (json)
+        json_print(json_pack("{s:o, s:I, s:I, s:I, s:I, s:I}", "path", json_name(c->to), "files", (json_int_t)c->files, "directories",
+                             (json_int_t)c->dirs, "shared", (json_int_t)c->shared, "copied", (json_int_t)c->copied, "ms",
+                             (json_int_t)(seconds * 1000)));
+    else
+        printf("Created %s: %s file%s, %s %s, in %.1f s\n", cli_quote(c->to), format_count(c->files, files), plural(c->files),
                format_bytes(c->copied ? c->copied : c->shared, bytes), c->copied ? "copied" : "shared", seconds);
-        return;
-    }
-    o = json_pack("{s:o, s:I, s:I, s:I, s:I, s:I}", "path", json_name(c->to), "files", (json_int_t)c->files, "directories",
-                  (json_int_t)c->dirs, "shared", (json_int_t)c->shared, "copied", (json_int_t)c->copied, "ms",
-                  (json_int_t)(seconds * 1000));
-    json_dumpf(o, stdout, JSON_INDENT(2));
-    putchar('\n');
-    json_decref(o);
 }
 
 int cmd_clone(int argc, char **argv)
@@ -199,12 +224,14 @@ int cmd_clone(int argc, char **argv)
     const struct cli_option options[] = {OPTION_JSON(&json), {0}};
     struct cli cli = {
         .program = "tercet clone",
-        .synopsis = "[--json] FROM TO",
-        .summary = "Makes TO a copy of the directory or file FROM, as of one moment, without copying its data.\n"
-                   "Both share it until one of them is written. Owners, modes, times and links are as in FROM.\n"
-                   "TO must be new, and on the same mount; it is there whole or not at all. FROM may be in a snapshot.",
+        .synopsis = "[--json] SOURCE DEST",
+        .summary = "Make DEST a point-in-time copy of the file or directory SOURCE without copying any data. The two share their blocks\n"
+                   "until one of them is written. Owners, modes, times and links are preserved.\n"
+                   "DEST must not exist and must be on the same mount; it appears atomically. SOURCE may be inside a snapshot.",
         .options = options,
         .config = true,
+        .examples = "tercet clone /mnt/tercet/vm/base.img /mnt/tercet/vm/test.img",
+        .hides_config = true,
     };
     char *dir_copy, *name_copy;
     struct timespec a, b;
@@ -214,7 +241,7 @@ int cmd_clone(int argc, char **argv)
     if (!cli_parse(&cli, argc, argv, &status))
         return status;
     if (cli.n_args != 2 || !cli.args[0][0] || !cli.args[1][0])
-        return cli_usage_error(&cli, "what is to be cloned, and its new name, are needed; see --help");
+        return cli_usage_error(&cli, "expected a source and a destination; see --help");
     dir_copy = tc_strdup(cli.args[1]);
     name_copy = tc_strdup(cli.args[1]);
     c = tc_calloc(1, sizeof *c);
@@ -222,11 +249,14 @@ int cmd_clone(int argc, char **argv)
                         .dir_path = dirname(dir_copy), .name = basename(name_copy)};
     (void)clock_gettime(CLOCK_MONOTONIC, &a);
     status = run(&cli, c);
+    progress_end();
     (void)clock_gettime(CLOCK_MONOTONIC, &b);
     if (status == 0)
         print(c, (double)(b.tv_sec - a.tv_sec) + (double)(b.tv_nsec - a.tv_nsec) / 1e9, json);
     if (c->dir >= 0)
         (void)close(c->dir);
+    if (c->mount.source > 0)
+        (void)close(c->mount.source);
     wire_arena_fini(&c->mount.a);
     free(c);
     free(dir_copy);

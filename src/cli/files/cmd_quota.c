@@ -3,216 +3,306 @@
  * tercet quota: how much may be below a directory. The metadata leader keeps the limits and sees to them (PROTOCOL 15.2).
  */
 #include <errno.h>
-#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
-#include "common/config_value.h"
-#include "common/os_env.h"
-#include "data.h"
+#include "cli/files/cluster_query.h"
+#include "common/auth/own_key.h"
 
 struct quota_cmd {
     struct cli *cli;
     const char *servers, *bytes, *soft, *files, *soft_files;
     bool json;
-    struct tool_members m;
-    struct env *env;
-    uint64_t dir;
+    struct cluster_query source;
+    json_t *listed; /* the quotas that have been listed */
 };
-
-/* "2M" is two million here: files are counted. */
-static bool read_count(const char *s, uint64_t *ret)
-{
-    static const char units[] = "kMG";
-    char *end;
-    const char *unit;
-    uint64_t n;
-
-    if (*s < '0' || *s > '9')
-        return false;
-    errno = 0;
-    n = strtoull(s, &end, 10);
-    if (errno)
-        return false;
-    unit = *end == 'K' ? units : *end ? strchr(units, *end) : NULL;
-    for (const char *u = units; unit && u <= unit; u++) {
-        if (n > UINT64_MAX / 1000)
-            return false;
-        n *= 1000;
-    }
-    *ret = n;
-    return end[unit != NULL] == '\0';
-}
-
-static int refused(const struct quota_cmd *c, const char *dir, int err)
-{
-    switch (-err) {
-    case TC_E_UNREACHABLE:
-        return cli_failed(c->cli, "no metadata member leads; see tercet status");
-    case TC_E_DEADLINE:
-        return cli_failed(c->cli, "the metadata leader did not answer in time; tercet quota list shows the current limits");
-    case TC_E_BAD_MESSAGE:
-    case TC_E_VERSION:
-        return cli_failed(c->cli, "a metadata member runs an older version, which knows no quotas; tercet status names it");
-    case TC_E_OPNOTSUPP:
-        return cli_failed(c->cli, "a mount runs an older version, which knows no quotas: upgrade it first; tercet status names it");
-    case TC_E_AGAIN:
-        return cli_failed(c->cli, "%s: a mount does not give up what it writes there; try again", dir);
-    case TC_E_NODATA:
-        return cli_failed(c->cli, "%s has no quota; tercet quota list shows them", dir);
-    case TC_E_LIMIT:
-        return cli_failed(c->cli, "there are %u quotas, and no more are possible", QUOTAS_MAX);
-    case TC_E_PERM:
-    case TC_E_ACCES:
-        return cli_failed(c->cli, "the key of this machine may not: tercet key add NAME --admin makes one that may");
-    default:
-        return cli_failed(c->cli, "%s: the metadata leader: %s", dir, tc_strerror(err));
-    }
-}
 
 /* ---- set, remove ---- */
 
-static int say(struct quota_cmd *c, const char *dir, bool remove)
+static int change_failed(const struct quota_cmd *c, int err)
 {
-    struct quota_req req = {.dir = c->dir, .remove = remove};
-    struct leader_reply a;
+    const char *dir = cli_quote(c->source.dir);
+
+    switch (-err) {
+    case TC_E_DEADLINE:
+        return cli_failed(c->cli, "the metadata leader did not respond in time; check the current limits with tercet quota list");
+    case TC_E_OPNOTSUPP:
+        return cli_failed(c->cli, "a client runs an older version without quotas; find it with tercet status and upgrade it first");
+    case TC_E_AGAIN:
+        return cli_failed(c->cli, "%s: a client that is writing there did not release its leases in time; try again", dir);
+    case TC_E_NODATA:
+        return cli_failed(c->cli, "%s has no quota; see tercet quota list", dir);
+    case TC_E_RANGE:
+        return cli_failed(c->cli, "%s: the soft limit would be above the hard limit; see tercet quota list", dir);
+    case TC_E_LIMIT:
+        return cli_failed(c->cli, "the cluster already has the maximum of %u quotas", QUOTAS_MAX);
+    case TC_E_PERM:
+    case TC_E_ACCES:
+        if (own_key()->n == 0)
+            return CLI_FAILED; /* main() says where a key was expected */
+        own_key_refused("");
+        return cli_failed(c->cli, "changing a quota requires an admin key, and %s is not one. On a server, run 'tercet key add NAME "
+                                  "--admin > admin.key', copy that file here and add --key=admin.key", cli_quote(own_key_path()));
+    default:
+        return usage_query_failed(&c->source, err);
+    }
+}
+
+/* Reads one of the four limits, if it was given. Returns false after a usage error. */
+static bool read_limit(const struct quota_cmd *c, const char *option, const char *text, uint32_t bit, uint64_t *ret, uint32_t *mask)
+{
+    *mask |= text ? bit : 0;
+    if (!text || strcmp(text, "none") == 0 || strcmp(text, "off") == 0)
+        return true;
+    if ((bit & (QUOTA_BYTES | QUOTA_SOFT_BYTES) ? cli_size : cli_count)(c->cli, option, text, ret) != 0)
+        return false;
+    if (*ret > INT64_MAX)
+        (void)cli_usage_error(c->cli, "invalid %s %s: the value is too large", option, cli_quote(text));
+    return *ret <= INT64_MAX;
+}
+
+static void confirm(const struct quota_cmd *c, const struct quota_req *req)
+{
+    const struct {
+        uint32_t bit;
+        uint64_t value;
+        const char *key, *name;
+    } limits[] = {{QUOTA_BYTES, req->bytes, "hard_bytes", "size limit"},
+                  {QUOTA_SOFT_BYTES, req->soft_bytes, "soft_bytes", "soft size limit"},
+                  {QUOTA_FILES, req->files, "hard_files", "file limit"},
+                  {QUOTA_SOFT_FILES, req->soft_files, "soft_files", "soft file limit"}};
+    json_t *doc = json_pack("{s:b,s:o}", "ok", true, "path", json_name(c->source.dir));
+    const char *separator = ": ";
+    char text[32];
+
+    if (!c->json)
+        printf("%s the quota on %s", req->remove ? "Removed" : "Set", cli_quote(c->source.dir));
+    for (size_t i = 0; i < ARRAY_SIZE(limits) && !req->remove; i++) {
+        uint64_t n = limits[i].value;
+
+        if (!(req->mask & limits[i].bit))
+            continue;
+        json_object_set_new(doc, limits[i].key, json_integer((json_int_t)n));
+        if (!c->json)
+            printf("%s%s %s", separator, limits[i].name, !n ? "none" : i < 2 ? format_bytes(n, text) : format_count(n, text));
+        separator = ", ";
+    }
+    if (c->json)
+        json_print(json_incref(doc));
+    else
+        putchar('\n');
+    json_decref(doc);
+}
+
+static int change(struct quota_cmd *c, const char *dir, bool remove)
+{
+    struct cluster_query *s = &c->source;
+    struct quota_req req = {.remove = remove};
     int r;
 
-    if ((c->bytes && !config_read_number(c->bytes, CONFIG_BYTES, &req.bytes)) ||
-        (c->soft && !config_read_number(c->soft, CONFIG_BYTES, &req.soft_bytes)))
-        return cli_usage_error(c->cli, "--bytes and --soft need a size, as 200G or 500M");
-    if ((c->files && !read_count(c->files, &req.files)) || (c->soft_files && !read_count(c->soft_files, &req.soft_files)))
-        return cli_usage_error(c->cli, "--files and --soft-files need a number, as 500000, 500k or 2M");
-    req.mask = (c->bytes ? QUOTA_BYTES : 0) | (c->soft ? QUOTA_SOFT_BYTES : 0) | (c->files ? QUOTA_FILES : 0) |
-               (c->soft_files ? QUOTA_SOFT_FILES : 0);
+    if (!read_limit(c, "--bytes", c->bytes, QUOTA_BYTES, &req.bytes, &req.mask) ||
+        !read_limit(c, "--soft", c->soft, QUOTA_SOFT_BYTES, &req.soft_bytes, &req.mask) ||
+        !read_limit(c, "--files", c->files, QUOTA_FILES, &req.files, &req.mask) ||
+        !read_limit(c, "--soft-files", c->soft_files, QUOTA_SOFT_FILES, &req.soft_files, &req.mask))
+        return CLI_USAGE;
     if (!remove && !req.mask)
-        return cli_usage_error(c->cli, "a limit is needed: --bytes, --soft, --files or --soft-files; 0 takes one away");
-    r = leader_ask(c->env, &c->m, &(struct leader_request){.type = MSG_QUOTA, .body = &req}, &a);
-    if (remove && a.in_doubt && r == -TC_E_NODATA)
-        r = 0;
-    leader_reply_fini(&a);
-    return r < 0 ? refused(c, dir, r) : 0;
+        return cli_usage_error(c->cli, "expected at least one of --bytes, --soft, --files and --soft-files");
+    r = cluster_query_open(s, c->cli, c->servers, dir, true);
+    req.dir = s->ino;
+    if (r == 0)
+        r = cluster_query_leader(s, &(struct leader_request){.type = MSG_QUOTA, .body = &req}, NULL);
+    if (r == 0 || (remove && s->reply.in_doubt && r == -TC_E_NODATA)) {
+        confirm(c, &req);
+        return CLI_OK;
+    }
+    return r > 0 ? r : change_failed(c, r);
 }
 
 /* ---- list ---- */
 
-static json_t *item_json(const struct usage_item *i)
+static json_t *item_json(const struct usage_item *i, const char *path)
 {
-    return json_pack("{s:o,s:I,s:I,s:I,s:I,s:I,s:I,s:I,s:I,s:I,s:I}", "directory", json_any(i->path.p, i->path.n), "bytes",
-                     (json_int_t)i->bytes, "reserved", (json_int_t)i->reserved, "soft_bytes", (json_int_t)i->soft_bytes, "hard_bytes",
+    return json_pack("{s:o,s:I,s:I,s:I,s:I,s:I,s:I,s:I,s:I,s:I,s:I,s:I}", "directory", path ? json_name(path) : json_null(), "bytes",
+                     (json_int_t)i->bytes, "reserved", (json_int_t)i->reserved, "deleted_bytes", (json_int_t)i->deleted,
+                     "soft_bytes", (json_int_t)i->soft_bytes, "hard_bytes",
                      (json_int_t)i->hard_bytes, "files", (json_int_t)i->files, "directories", (json_int_t)i->dirs, "soft_files",
                      (json_int_t)i->soft_files, "hard_files", (json_int_t)i->hard_files, "bytes_over_since",
                      (json_int_t)(i->bytes_since / NS_PER_S), "files_over_since", (json_int_t)(i->files_since / NS_PER_S));
 }
 
-static const char *limit(uint64_t n, char *out)
+static const char *size_limit(uint64_t n, char out[16])
 {
     return n ? format_bytes(n, out) : "-";
 }
 
-static void item_print(const struct usage_item *i)
+static const char *file_limit(uint64_t n, char out[32])
 {
-    uint64_t since = i->bytes_since ? i->bytes_since : i->files_since;
-    char used[16], soft[16], hard[16], files[32], most[32], from[32], to[32];
-
-    printf("%10s %10s %10s %13s %13s  %.*s", format_bytes(i->bytes, used), limit(i->soft_bytes, soft), limit(i->hard_bytes, hard),
-           format_count(i->files + i->dirs, files), i->hard_files ? format_count(i->hard_files, most) : "-", (int)i->path.n, i->path.p);
-    if (since)
-        printf("  over the soft limit since %.10s, hard from %.10s on", format_time(since, from), format_time(since + QUOTA_GRACE_NS, to));
-    putchar('\n');
+    return n ? format_count(n, out) : "-";
 }
 
-static int list(struct quota_cmd *c)
+/* @path is NULL for a directory that this mount does not reach. */
+static void list_item(struct quota_cmd *c, const struct usage_item *i, const char *path)
 {
-    json_t *all = json_array();
-    struct wire_arena arena = {0};
+    static const char row[] = "%10s %10s %10s %13s %13s %13s  %s\n";
+    uint64_t since = i->bytes_since ? i->bytes_since : i->files_since;
+    char used[16], soft[16], hard[16], files[32], soft_files[32], hard_files[32], from[TIME_TEXT], to[TIME_TEXT];
+
+    json_array_append_new(c->listed, item_json(i, path));
+    if (c->json)
+        return;
+    if (json_array_size(c->listed) == 1)
+        printf(row, "USED", "SOFT", "HARD", "FILES", "SOFT FILES", "HARD FILES", "DIRECTORY");
+    printf(row, format_bytes(i->bytes + i->deleted, used), size_limit(i->soft_bytes, soft), size_limit(i->hard_bytes, hard),
+           format_count(i->files + i->dirs, files), file_limit(i->soft_files, soft_files), file_limit(i->hard_files, hard_files),
+           path ? cli_quote(path) : "(above the mount point)");
+    if (i->deleted)
+        printf("%11s includes %s in deleted files that are still open\n", "", format_bytes(i->deleted, used));
+    if (since)
+        printf("%11s over the soft limit since %s; it is enforced from %s\n", "", format_time(since, from),
+               format_time(since + QUOTA_GRACE_NS, to));
+}
+
+static bool has_inode(const char *path, dev_t dev, uint64_t ino)
+{
+    struct stat st;
+
+    return lstat(path, &st) == 0 && st.st_dev == dev && st.st_ino == ino;
+}
+
+/* The quotas on @dir, a canonical path, and on its parents, outermost first. */
+static int list_above(struct quota_cmd *c, const char *dir, dev_t dev)
+{
     struct usage_res res = {0};
-    uint64_t after = 0;
-    bool counting = false;
-    int r = 0;
+    int r = cluster_query_usage(&c->source, &(struct usage_req){.ino = c->source.ino, .above = true}, &res);
 
-    if (!c->json)
-        printf("%10s %10s %10s %13s %13s  %s\n", "USED", "SOFT", "HARD", "FILES", "LIMIT", "DIRECTORY");
-    do {
-        struct usage_req req = {.ino = after, .quotas = true};
-        struct leader_reply a;
+    if (r == 0 && !res.above)
+        return cli_failed(c->cli, "cannot list the quotas of one directory from inside a container, or with a metadata leader of an older "
+                                  "version; use df, or tercet quota list without a directory");
+    for (uint32_t k = r == 0 ? res.items.n : 0; k > 1; k--) {
+        const struct usage_item *i = &res.items.items[k - 1];
+        char *path = tc_strdup(dir), *slash;
 
-        wire_arena_reset(&arena);
-        r = leader_ask(c->env, &c->m, &(struct leader_request){.type = MSG_USAGE, .body = &req}, &a);
-        if (r == 0)
-            r = wire_decode(a.answer.body, &usage_res_schema, &arena, &res);
-        for (uint32_t i = 0; r == 0 && i < res.items.n; i++) {
-            if (c->json)
-                json_array_append_new(all, item_json(&res.items.items[i]));
-            else
-                item_print(&res.items.items[i]);
-            after = res.items.items[i].ino;
-        }
-        counting = r == 0 && res.counting;
-        leader_reply_fini(&a);
-    } while (r == 0 && res.items.n);
-    wire_arena_fini(&arena);
-    if (r == 0 && c->json) {
-        json_dumpf(all, stdout, JSON_INDENT(2));
-        putchar('\n');
+        for (uint32_t up = 0; up < i->up && (slash = strrchr(path, '/')); up++)
+            *slash = '\0';
+        list_item(c, i, has_inode(path, dev, i->ino) ? path : NULL);
+        free(path);
     }
-    json_decref(all);
-    if (counting)
-        fprintf(stderr, "the cluster is being counted: until that is done no limit binds\n");
-    return r < 0 ? refused(c, "list", r) : 0;
+    return r;
+}
+
+/* The mount may start anywhere in the cluster, so each tail of the quota's path is tried. The caller frees the result, if any. */
+static char *path_below(const char *dir, dev_t dev, const struct usage_item *i)
+{
+    for (uint32_t at = 0; at + 1 < i->path.n; at++) {
+        char *path = i->path.p[at] == '/' ? tc_asprintf("%s%.*s", dir, (int)(i->path.n - at), i->path.p + at) : NULL;
+
+        if (path && has_inode(path, dev, i->ino))
+            return path;
+        free(path);
+    }
+    return NULL;
+}
+
+/* All quotas of the cluster, or with @dir those below it. */
+static int list_all(struct quota_cmd *c, const char *dir, dev_t dev)
+{
+    struct usage_req req = {.quotas = true};
+    struct usage_res res = {0};
+    int r;
+
+    while ((r = cluster_query_usage(&c->source, &req, &res)) == 0 && res.items.n) {
+        for (const struct usage_item *i = res.items.items; i < res.items.items + res.items.n; i++) {
+            char *path = dir ? path_below(dir, dev, i) : tc_asprintf("%.*s", (int)i->path.n, i->path.p);
+
+            if (path)
+                list_item(c, i, path);
+            free(path);
+            req.ino = i->ino;
+        }
+    }
+    if (r == 0 && res.counting)
+        cli_note(c->cli, "quotas are not enforced until the initial count of the cluster is complete");
+    return r;
+}
+
+static int list(struct quota_cmd *c, const char *dir)
+{
+    char *real = dir ? realpath(dir, NULL) : NULL;
+    int r = cluster_query_open(&c->source, c->cli, c->servers, dir, false);
+    struct stat st = {0};
+
+    c->listed = json_array();
+    if (r == 0 && dir)
+        r = real && stat(real, &st) == 0 ? list_above(c, real, st.st_dev) : tc_error_from_errno(errno);
+    if (r == 0) {
+        r = c->source.fd < 0 ? list_all(c, real, st.st_dev) : -TC_E_PERM;
+        if (r == -TC_E_PERM && dir) {
+            cli_note(c->cli, "quotas on subdirectories are listed only for root, with a key for the whole cluster");
+            r = 0;
+        }
+    }
+    if (r == 0 && c->json)
+        json_print(json_incref(c->listed));
+    else if (r == 0 && json_array_size(c->listed) == 0)
+        printf("No quotas %s%s.\n", dir ? "apply to " : "are set", dir ? cli_quote(dir) : "");
+    json_decref(c->listed);
+    free(real);
+    return r ? usage_query_failed(&c->source, r) : CLI_OK;
 }
 
 /* ---- the command ---- */
 
 static int run(struct quota_cmd *c)
 {
-    const struct cli *cli = c->cli;
+    struct cli *cli = c->cli;
     const char *verb = cli->n_args ? cli->args[0] : "";
-    bool listing = strcmp(verb, "list") == 0, open;
-    int status = 0;
+    bool set = strcmp(verb, "set") == 0;
 
-    if (!listing && strcmp(verb, "set") != 0 && strcmp(verb, "remove") != 0)
-        return cli_usage_error(cli, "one of set, list, remove is needed; see --help");
-    if (cli->n_args != (listing ? 1 : 2))
-        return cli_usage_error(cli, "behind tercet quota %s belongs %s", verb, listing ? "nothing" : "one directory");
-    open = listing ? tool_members_open(c->cli, c->servers, &c->m, &status)
-                   : tool_dir_open(c->cli, c->servers, cli->args[1], &c->m, &c->dir, &status);
-    if (!open)
-        return status;
-    if (os_env_new(&(struct os_env_options){.threads = 1}, &c->env) < 0)
-        status = cli_failed(cli, "cannot start");
-    else
-        status = listing ? list(c) : say(c, cli->args[1], *verb == 'r');
-    os_env_free(c->env);
-    tool_members_fini(&c->m);
-    return status;
+    if (cli->check_config)
+        return tool_check_config(cli);
+    if (strcmp(verb, "list") == 0)
+        return cli->n_args > 2 ? cli_usage_error(cli, "expected at most one directory") : list(c, cli->n_args > 1 ? cli->args[1] : NULL);
+    if (!set && strcmp(verb, "remove") != 0)
+        return cli_usage_error(cli, "expected set, list or remove; see --help");
+    if (cli->n_args != 2)
+        return cli_usage_error(cli, "expected one directory%s", set ? "; give the limit as --bytes=200G" : "");
+    return change(c, cli->args[1], !set);
 }
 
 int cmd_quota(int argc, char **argv)
 {
-    struct quota_cmd c = {0};
+    struct quota_cmd c = {.source.fd = -1};
     const struct cli_option options[] = {
-        {.name = "bytes", .value = "SIZE", .text = "set: no more than that is written below it (200G)", .string = &c.bytes},
-        {.name = "soft", .value = "SIZE", .text = "set: above it status warns; after 7 days it is a hard limit", .string = &c.soft},
-        {.name = "files", .value = "N", .text = "set: so many files and directories (2M)", .string = &c.files},
-        {.name = "soft-files", .value = "N", .text = "set: the same, soft", .string = &c.soft_files},
+        {.name = "bytes", .value = "SIZE", .text = "set: the hard limit on the total size, such as 200G or 1.5T", .string = &c.bytes},
+        {.name = "soft", .value = "SIZE", .text = "set: the soft limit on the total size", .string = &c.soft},
+        {.name = "files", .value = "N", .text = "set: the hard limit on files and directories, such as 10,000 or 2M", .string = &c.files},
+        {.name = "soft-files", .value = "N", .text = "set: the soft limit on files and directories", .string = &c.soft_files},
         OPTION_JSON(&c.json),
         OPTION_SERVERS(&c.servers),
         {0},
     };
     struct cli cli = {
         .program = "tercet quota",
-        .synopsis = "set DIR [--bytes=SIZE] [--soft=SIZE] [--files=N] [--soft-files=N] | list | remove DIR",
-        .summary = "Limits for all that is below a directory. They may be nested. Sizes of files count, as `ls -l` shows them.\n"
-                   "Removing always works, also where nothing is left. A limit of 0 is none.",
+        .synopsis = "set DIR [--bytes=SIZE] [--soft=SIZE] [--files=N] [--soft-files=N] | list [DIR] | remove DIR",
+        .summary = "Limit the total size and the number of files in a directory tree. Quotas can be nested.\n"
+                   "  set     change the given limits and keep the others; 0 or none removes a limit\n"
+                   "  list    show all quotas, or those on DIR, above it and below it\n"
+                   "  remove  remove all limits from DIR\n"
+                   "Sizes are apparent sizes, as in ls -l. At a hard limit, writes fail with EDQUOT, but files can still be deleted.\n"
+                   "Above a soft limit, tercet status warns, and after 7 days the limit is enforced. Changes require an admin key.",
         .options = options,
         .config = true,
+        .examples = "tercet quota set /mnt/tercet/home/ann --bytes=1.5T --files=2M\n"
+                    "tercet quota list /mnt/tercet/home",
     };
     int status = 0;
 
     c.cli = &cli;
     if (!cli_parse(&cli, argc, argv, &status))
         return status;
-    return run(&c);
+    status = run(&c);
+    cluster_query_close(&c.source);
+    return status;
 }

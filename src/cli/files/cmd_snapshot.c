@@ -11,66 +11,64 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "common/schedule.h"
-#include "data.h"
-#include "mount_ask.h"
+#include "cli/cluster/data.h"
+#include "cli/files/cmd_snapshot.h"
+#include "cli/mount/mount_ask.h"
+#include "common/wire/schedule.h"
 
-static char *path_of(const char *dir, const char *name)
+int snapshot_failed(struct cli *cli, const char *dir, const char *name, int err)
 {
-    size_t n = strlen(dir) + strlen(name) + sizeof("/" SNAPSHOTS_NAME "/");
-    char *path = tc_malloc(n);
+    const char *d = cli_quote(dir), *n = cli_quote(name);
 
-    snprintf(path, n, "%s/" SNAPSHOTS_NAME "%s%s", dir, *name ? "/" : "", name);
-    return path;
-}
-
-static int failed(struct cli *cli, const char *dir, const char *name, int err)
-{
-    switch (err) {
-    case EOPNOTSUPP:
-        return tool_too_old(cli, "snapshots", dir);
-    case EBUSY:
-        return cli_failed(cli, "%s: a mount did not give up in time what it writes there. Try again; see tercet status", dir);
-    case EEXIST:
-        return cli_failed(cli, "%s has a snapshot '%s' already", dir, name);
-    case EMLINK:
-        return cli_failed(cli, "this cluster has 4095 snapshots, which is the limit: remove some first");
-    case ENOENT:
-        return cli_failed(cli, "%s has no snapshot '%s' of its own; see tercet snapshot list %s", dir, name, dir);
-    default:
-        return cli_failed(cli, "%s, snapshot '%s': %s", dir, name, strerror(err));
-    }
+    if (err == EOPNOTSUPP)
+        (void)tool_too_old(cli, "snapshots", dir);
+    else if (err == EBUSY)
+        (void)cli_failed(cli, "%s: a client that writes there did not flush its data in time; try again, or see tercet status", d);
+    else if (err == EEXIST)
+        (void)cli_failed(cli, "%s already has a snapshot named %s", d, n);
+    else if (err == EPERM)
+        (void)cli_failed(cli, "%s: the snapshot policy of the cluster does not allow you to take snapshots; ask its administrator", d);
+    else if (err == EDQUOT)
+        (void)cli_failed(cli, "%s: you have as many snapshots as the snapshot policy allows per user; delete some first", d);
+    else if (err == EMLINK)
+        (void)cli_failed(cli, "%s: all 4095 snapshot numbers are in use or reserved for root; see tercet snapshot list --all", d);
+    else if (err == ENOENT)
+        (void)cli_failed(cli, "%s has no snapshot %s of its own; see tercet snapshot list %s", d, n, d);
+    else
+        (void)cli_failed(cli, "%s, snapshot %s: %s", d, n, strerror(err));
+    return CLI_FAILED;
 }
 
 static int create(struct cli *cli, const char *dir, const char *name, bool json)
 {
-    char *path = path_of(dir, name);
+    char *path = mount_snapshot_path(cli, dir, name);
     struct timespec a, b;
     unsigned long long ms;
     int r;
 
+    if (!path)
+        return CLI_FAILED;
     clock_gettime(CLOCK_MONOTONIC, &a);
-    r = mkdir(path, 0777) < 0 ? failed(cli, dir, name, errno == ENOENT && access(dir, F_OK) == 0 ? EOPNOTSUPP : errno) : 0;
+    r = mkdir(path, 0777) < 0 ? snapshot_failed(cli, dir, name, errno == ENOENT && access(dir, F_OK) == 0 ? EOPNOTSUPP : errno) : 0;
     clock_gettime(CLOCK_MONOTONIC, &b);
     ms = (unsigned long long)((b.tv_sec - a.tv_sec) * 1000 + (b.tv_nsec - a.tv_nsec) / 1000000);
-    if (r == 0 && json) {
-        json_t *o = json_pack("{s:s, s:s, s:I}", "name", name, "path", path, "ms", (json_int_t)ms);
-
-        json_dumpf(o, stdout, JSON_INDENT(2));
-        putchar('\n');
-        json_decref(o);
-    } else if (r == 0) {
-        printf("%s made in %llu ms\n", path, ms);
-    }
+    if (r == 0 && json)
+        json_print(json_pack("{s:o, s:o, s:I}", "name", json_name(name), "path", json_name(path), "ms", (json_int_t)ms));
+    else if (r == 0)
+        printf("Created snapshot %s in %llu ms\n", cli_quote(path), ms);
     free(path);
     return r;
 }
 
-static int remove_one(struct cli *cli, const char *dir, const char *name)
+static int remove_one(struct cli *cli, const char *dir, const char *name, bool json)
 {
-    char *path = path_of(dir, name);
-    int r = rmdir(path) < 0 ? failed(cli, dir, name, errno) : 0;
+    char *path = mount_snapshot_path(cli, dir, name);
+    int r = !path ? CLI_FAILED : rmdir(path) < 0 ? snapshot_failed(cli, dir, name, errno) : 0;
 
+    if (r == 0 && json)
+        json_print(json_pack("{s:b, s:o, s:o}", "ok", true, "name", json_name(name), "path", json_name(path)));
+    else if (r == 0)
+        printf("Deleted snapshot %s of %s\n", cli_quote(name), cli_quote(dir));
     free(path);
     return r;
 }
@@ -78,15 +76,6 @@ static int remove_one(struct cli *cli, const char *dir, const char *name)
 /* ---- lists and schedules ---- */
 
 static const char *const every[] = {"hourly", "daily", "weekly", "monthly"}; /* enum every */
-
-static const char *utc(uint64_t ns, char out[32])
-{
-    time_t at = (time_t)(ns / NS_PER_S);
-    struct tm tm;
-
-    (void)strftime(out, 32, "%Y-%m-%d %H:%M", gmtime_r(&at, &tm));
-    return out;
-}
 
 static void numbers_of(const struct schedule *s, uint32_t n[4])
 {
@@ -113,15 +102,15 @@ static json_t *schedule_json(const struct snapshot_list_res *res)
 
 static void print_schedule(const struct snapshot_list_res *res, const char *dir)
 {
-    const char *sep = "; keeps";
+    const char *sep = "; keeping";
     char at[32];
     uint32_t n[4];
 
     if (!res->has_schedule) {
-        printf("%s: no snapshots are made from time to time\n", dir);
+        printf("%s has no snapshot schedule\n", cli_quote(dir));
         return;
     }
-    printf("%s: next at %s UTC", dir, utc(res->next, at));
+    printf("%s: next snapshot at %s", cli_quote(dir), format_time(res->next, at));
     numbers_of(&res->schedule, n);
     for (unsigned i = 0; i < 4; i++) {
         if (n[i] == SCHEDULE_ALL)
@@ -135,42 +124,41 @@ static void print_schedule(const struct snapshot_list_res *res, const char *dir)
 
 static void print_item(const struct snapshot_item *it)
 {
-    char made[32], until[32];
+    char made[TIME_TEXT], until[TIME_TEXT];
 
-    for (uint32_t i = 0; i < it->name.n; i++) /* names may move a terminal */
-        putchar((unsigned char)it->name.p[i] < 32 || it->name.p[i] == 127 ? '?' : it->name.p[i]);
-    printf("%*s  %s  ", it->name.n < 24 ? (int)(24 - it->name.n) : 0, "", utc(it->made, made));
+    printf("%-24s  %-25s  %s", cli_quote_n(it->name.p, it->name.n), format_time(it->made, made), format_time(it->until, until));
     if (it->until)
-        printf("%s (%s)\n", utc(it->until, until), every[it->every & 3]);
-    else
-        puts(it->scheduled ? "stays" : "removed by hand");
+        printf(" (%s)", every[it->every & 3]);
+    putchar('\n');
 }
 
 static json_t *item_json(const struct snapshot_item *it, uint64_t dir)
 {
-    char *name = text_to_utf8(it->name.p, it->name.n);
-    json_t *o = json_pack("{s:s, s:f, s:b, s:b}", "name", name, "made", (double)it->made / 1e9, "scheduled", it->scheduled, "own",
-                          it->dir == dir);
+    json_t *o = json_pack("{s:o, s:f, s:b, s:b}", "name", json_any(it->name.p, it->name.n), "made", (double)it->made / 1e9, "scheduled",
+                          it->scheduled, "own", it->dir == dir);
 
     if (it->until)
         json_object_set_new(o, "until", json_real((double)it->until / 1e9));
-    free(name);
     return o;
 }
 
-static int asked(const struct mount_ask *q, const char *dir, int r)
+static int asked(const struct mount_ask *q, const char *path, int r)
 {
+    const char *dir = cli_quote(path);
+
     switch (r) {
     case 0:
         return 0;
     case -TC_E_PERM:
-        return cli_failed(q->cli, "%s: only its owner and root may say when snapshots are made", dir);
+        return cli_failed(q->cli, "%s: only its owner and root may set a schedule, and the snapshot policy has to allow the owner", dir);
+    case -TC_E_DQUOT:
+        return cli_failed(q->cli, "%s: this schedule would keep more snapshots than the snapshot policy allows per user", dir);
     case -TC_E_ROFS:
-        return cli_failed(q->cli, "%s is in a snapshot. Name the directory itself", dir);
+        return cli_failed(q->cli, "%s is inside a snapshot; use the live directory instead", dir);
     case -TC_E_LIMIT:
-        return cli_failed(q->cli, "1024 directories have a schedule, which is the limit: end some with tercet snapshot schedule DIR off");
+        return cli_failed(q->cli, "the cluster already has the maximum of 1024 schedules; end one with tercet snapshot schedule DIR off");
     default:
-        return mount_refused(q, dir, r);
+        return mount_refused(q, path, r);
     }
 }
 
@@ -188,7 +176,7 @@ static int list(struct mount_ask *q, const char *dir, bool json)
             break;
         for (uint32_t i = 0; i < res.items.n; i++) {
             if (!any && !json)
-                printf("%-24s  %-16s  %s\n", "NAME", "MADE (UTC)", "UNTIL (UTC)");
+                printf("%-24s  %-25s  %s\n", "NAME", "CREATED", "EXPIRES");
             any = true;
             if (json)
                 json_array_append_new(names, item_json(&res.items.items[i], res.dir));
@@ -197,49 +185,59 @@ static int list(struct mount_ask *q, const char *dir, bool json)
             req.after = res.items.items[i].k;
         }
     } while (!res.eof);
-    if (r == 0 && json) {
-        json_dumpf(names, stdout, JSON_INDENT(2));
-        putchar('\n');
-    } else if (r == 0 && !any) {
-        printf("%s has no snapshots\n", dir);
-    }
+    if (r == 0 && json)
+        json_print(json_incref(names));
+    else if (r == 0 && !any)
+        printf("%s has no snapshots\n", cli_quote(dir));
     json_decref(names);
     if (fd >= 0)
         (void)close(fd);
     return r;
 }
 
-/* "hourly=24 daily" as a schedule; how often nothing is said of is not made. */
-static int read_schedule(struct cli *cli, struct schedule *s)
+/* Reads one word such as "hourly=24" or "daily". Returns 0 or an exit status. */
+static int read_interval(const struct cli *cli, const char *word, struct schedule *s)
 {
     uint32_t *const numbers[] = {&s->hourly, &s->daily, &s->weekly, &s->monthly};
-    uint64_t sum = 0;
+    size_t n = strcspn(word, "=");
+    bool all = !word[n] || !word[n + 1] || strcmp(word + n + 1, "all") == 0;
+    uint64_t kept = all ? 0 : parse_number(word + n + 1).value;
+    unsigned i = 0;
+
+    while (i < 4 && (strlen(every[i]) != n || strncmp(every[i], word, n) != 0))
+        i++;
+    if (i == 4)
+        return cli_usage_error(cli, "invalid schedule %s: expected hourly=N, daily=N, weekly=N, monthly=N, or just off", cli_quote(word));
+    if (*numbers[i])
+        return cli_usage_error(cli, "%s is given twice", every[i]);
+    if (!all && (kept == 0 || kept > 4095))
+        return cli_usage_error(cli, "invalid schedule %s: the number of snapshots to keep must be 1 to 4095, or all; leave out an interval "
+                                    "to disable it", cli_quote(word));
+    *numbers[i] = all ? SCHEDULE_ALL : (uint32_t)kept;
+    return 0;
+}
+
+/* The intervals are separate arguments, or separated by commas. */
+static int read_schedule(struct cli *cli, struct schedule *s)
+{
+    uint32_t n[4], sum = 0;
+    int status = 0;
 
     if (cli->n_args == 3 && strcmp(cli->args[2], "off") == 0)
         return 0;
-    for (int a = 2; a < cli->n_args; a++) {
-        const char *word = cli->args[a], *value = strchr(word, '=');
-        size_t n = value ? (size_t)(value - word) : strlen(word);
-        unsigned long kept = SCHEDULE_ALL;
-        char *end = NULL;
-        unsigned i = 0;
+    for (int a = 2; a < cli->n_args && status == 0; a++) {
+        char *copy = tc_strdup(cli->args[a]), *rest = copy;
 
-        while (i < 4 && (strlen(every[i]) != n || strncmp(every[i], word, n) != 0))
-            i++;
-        if (i == 4)
-            return cli_usage_error(cli, "'%s' is none of hourly=N, daily=N, weekly=N, monthly=N, off", word);
-        if (*numbers[i])
-            return cli_usage_error(cli, "%s is there twice", every[i]);
-        if (value && value[1])
-            kept = strtoul(value + 1, &end, 10);
-        if (end && (*end || value[1] < '0' || value[1] > '9' || kept > 4095))
-            return cli_usage_error(cli, "'%s': a number is needed, 4095 at most. Without one all are kept", word);
-        if (kept == 0)
-            return cli_usage_error(cli, "'%s': leave out what is not to be made", word);
-        sum += kept == SCHEDULE_ALL ? 0 : kept;
-        *numbers[i] = (uint32_t)kept;
+        for (const char *word; status == 0 && (word = strsep(&rest, ","));)
+            status = *word || word == copy ? read_interval(cli, word, s) : 0;
+        free(copy);
     }
-    return sum > 4095 ? cli_usage_error(cli, "a cluster has 4095 snapshots at most, and this would keep more") : 0;
+    numbers_of(s, n);
+    for (unsigned i = 0; i < 4; i++)
+        sum += n[i] == SCHEDULE_ALL ? 0 : n[i];
+    if (status == 0 && sum > 4095)
+        return cli_usage_error(cli, "this schedule would keep more than the 4095 snapshots that a cluster can have");
+    return status;
 }
 
 static int schedule(struct cli *cli, struct mount_ask *q, const char *dir, bool json)
@@ -263,68 +261,105 @@ static int schedule(struct cli *cli, struct mount_ask *q, const char *dir, bool 
     (void)close(fd);
     if (r)
         return r;
-    if (json) {
-        json_t *o = schedule_json(&res);
-
-        json_dumpf(o, stdout, JSON_INDENT(2));
-        putchar('\n');
-        json_decref(o);
-    } else {
+    if (json)
+        json_print(schedule_json(&res));
+    else
         print_schedule(&res, dir);
-    }
     return 0;
 }
 
-static int run(struct cli *cli, const char *verb, const char *dir, bool json)
+static int run(struct cli *cli, const char *verb, const char *dir, const struct snapshot_options *o)
 {
+    const bool json = o->json;
     struct mount_ask *q;
     struct stat st;
     int r;
 
-    if (stat(dir, &st) == 0 && ino_share(st.st_ino))
-        return cli_failed(cli, "%s is in a directory with keys of its own, which snapshots leave out", dir);
-    if (strcmp(verb, "create") == 0 || strcmp(verb, "remove") == 0) {
+    if (tool_on_mount(dir) && stat(dir, &st) == 0 && !ino_is_view(st.st_ino) && ino_share(st.st_ino))
+        return cli_failed(cli, "%s is in a directory that has its own keys; such directories are excluded from snapshots", cli_quote(dir));
+    if (strcmp(verb, "create") == 0 || strcmp(verb, "remove") == 0 || strcmp(verb, "restore") == 0) {
         if (cli->n_args != 3)
             return cli_usage_error(cli, "%s needs a directory and a name", verb);
         if (strchr(cli->args[2], '/') || !cli->args[2][0])
-            return cli_usage_error(cli, "a name has no '/' and is not empty");
-        return strcmp(verb, "create") == 0 ? create(cli, dir, cli->args[2], json) : remove_one(cli, dir, cli->args[2]);
+            return cli_usage_error(cli, "a snapshot name must not be empty or contain '/'");
+        if (strcmp(verb, "restore") == 0)
+            return snapshot_restore(cli, dir, cli->args[2], o->dry_run, json);
+        return strcmp(verb, "create") == 0 ? create(cli, dir, cli->args[2], json) : remove_one(cli, dir, cli->args[2], json);
     }
+    if (strcmp(verb, "diff") == 0)
+        return snapshot_diff(cli, dir, o);
     if (strcmp(verb, "list") == 0 && cli->n_args != 2)
         return cli_usage_error(cli, "list needs one directory");
     q = tc_calloc(1, sizeof *q);
     q->cli = cli;
-    q->what = "schedule of snapshots";
+    q->what = "snapshot lists or schedules";
     r = strcmp(verb, "list") == 0 ? list(q, dir, json) : schedule(cli, q, dir, json);
     wire_arena_fini(&q->a);
     free(q);
     return r;
 }
 
+static int dispatch(struct cli *cli, const struct snapshot_options *o)
+{
+    static const char *const verbs[] = {"create", "diff", "list", "remove", "restore", "schedule"};
+    const char *verb = cli->n_args ? cli->args[0] : "";
+    bool known = false;
+
+    if (o->dry_run && strcmp(verb, "restore") != 0)
+        return cli_usage_error(cli, "--dry-run applies only to restore");
+    if (o->walk && strcmp(verb, "diff") != 0)
+        return cli_usage_error(cli, "--walk applies only to diff");
+    if (o->all && (strcmp(verb, "list") != 0 || cli->n_args > 2))
+        return cli_usage_error(cli, "--all applies only to list, with at most one directory");
+    if (strcmp(verb, "policy") == 0)
+        return cli->n_args <= 2 ? snapshot_policy(cli, o) : cli_usage_error(cli, "policy takes options and at most one directory");
+    if (o->allow || o->per_user || o->reserve)
+        return cli_usage_error(cli, "--allow, --per-user and --reserve apply only to policy");
+    if (o->all)
+        return snapshot_list_all(cli, o, cli->n_args > 1 ? cli->args[1] : NULL);
+    for (size_t i = 0; i < ARRAY_SIZE(verbs); i++)
+        known = known || strcmp(verb, verbs[i]) == 0;
+    if (!known)
+        return cli_usage_error(cli, "expected one of create, diff, list, remove, restore, schedule and policy; see --help");
+    if (cli->n_args < 2)
+        return cli_usage_error(cli, "%s needs a directory%s", verb, strcmp(verb, "list") == 0 ? ", or --all" : "");
+    return run(cli, verb, cli->args[1], o);
+}
+
 int cmd_snapshot(int argc, char **argv)
 {
-    static const char *const verbs[] = {"create", "list", "remove", "schedule"};
-    bool json = false;
-    const struct cli_option options[] = {OPTION_JSON(&json), {0}};
+    struct snapshot_options o = {0};
+    const struct cli_option options[] = {
+        {.name = "all", .text = "list: every snapshot of the cluster or below DIR, with owner and space", .flag = &o.all},
+        {.name = "dry-run", .text = "restore: list the changes without making them", .flag = &o.dry_run},
+        {.name = "walk", .text = "diff: compare every directory instead of using the index of changes", .flag = &o.walk},
+        {.name = "allow", .value = "WHO", .text = "policy: owners, root, or a list of users", .by_default = "owners", .string = &o.allow},
+        {.name = "per-user", .value = "N", .text = "policy: snapshots per user", .by_default = "unlimited", .string = &o.per_user},
+        {.name = "reserve", .value = "N", .text = "policy: snapshot numbers kept free for root", .by_default = "512", .string = &o.reserve},
+        OPTION_JSON(&o.json),
+        OPTION_SERVERS(&o.servers),
+        {0},
+    };
     struct cli cli = {
         .program = "tercet snapshot",
-        .synopsis = "[--json] create DIR NAME | list DIR | remove DIR NAME | schedule DIR [KIND=N... | off]",
-        .summary = "Keeps a directory, with all that is below it, as it is now: for all mounts at the same moment.\n"
-                   "It is in DIR/.snapshots/NAME, where nothing can be changed. mkdir and rmdir there do the same.\n"
-                   "  schedule  makes them from time to time: hourly=24 daily=14 weekly=8 monthly=12. The newest N\n"
-                   "            of each KIND are kept, without =N all. off ends it and keeps what there is",
+        .synopsis = "create|remove|restore DIR NAME | diff DIR OLD NEW | list DIR | list --all [DIR] | schedule DIR [KIND=N...|off] | "
+                    "policy [DIR]",
+        .summary = "A snapshot is a read-only image of a directory tree at one point in time, found in DIR/.snapshots/NAME.\n"
+                   "  create    take a snapshot of DIR\n"
+                   "  list      show the snapshots that contain DIR\n"
+                   "  diff      list what was added, removed, changed and renamed between two snapshots\n"
+                   "  restore   roll DIR back in place, after saving its present state in a new snapshot\n"
+                   "  remove    delete a snapshot\n"
+                   "  schedule  take hourly, daily, weekly or monthly snapshots, and keep the newest N of each\n"
+                   "  policy    show or set who may take snapshots, and how many",
         .options = options,
         .config = true,
+        .examples = "tercet snapshot create /mnt/tercet/db before-upgrade\n"
+                    "tercet snapshot diff /mnt/tercet/home monday tuesday\n"
+                    "tercet snapshot restore --dry-run /mnt/tercet/db before-upgrade\n"
+                    "tercet snapshot schedule /mnt/tercet/home daily=7 weekly=4",
     };
     int status = 0;
 
-    if (!cli_parse(&cli, argc, argv, &status))
-        return status;
-    if (cli.n_args < 2)
-        return cli_usage_error(&cli, "create, list, remove or schedule, and a directory, are needed; see --help");
-    for (size_t i = 0; i < ARRAY_SIZE(verbs); i++) {
-        if (strcmp(cli.args[0], verbs[i]) == 0)
-            return run(&cli, verbs[i], cli.args[1], json);
-    }
-    return cli_usage_error(&cli, "'%s' is none of create, list, remove, schedule", cli.args[0]);
+    return cli_parse(&cli, argc, argv, &status) ? dispatch(&cli, &o) : status;
 }

@@ -3,7 +3,7 @@
  * tercet versions FILE: the different states of a file that snapshots and the trash have, and one of them back in its place.
  *
  * A snapshot is looked into by the directory that the file is in today, wherever that was then. If that is a new one, the snapshots of
- * the directories above it are looked into by the path. States are told apart by size and times; nothing is read.
+ * the directories above it are looked into by the path. Versions are folded only if they are the same unchanged inode.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -12,34 +12,34 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <time.h>
 #include <unistd.h>
 
-#include "common/config_value.h"
-#include "common/names.h"
-#include "common/schedule.h"
-#include "common/text.h"
-#include "common/versions.h"
-#include "mount_ask.h"
-#include "version_copy.h"
+#include "cli/files/trash.h"
+#include "cli/files/version_copy.h"
+#include "common/env/names.h"
+#include "common/wire/schedule.h"
+#include "namespace/versions.h"
 
-/* Where a state is: all NULL and 0: in the file itself. */
+/* Where a version is. The file itself has no id, and has a snapshot only once an identical one is folded into it. */
 struct place {
     char *path, *snapshot; /* in a snapshot of that name */
     uint64_t dir, id;      /* in the trash */
 };
 
 struct versions {
-    struct mount_ask mount;
+    struct trash trash;
     char dir[PATH_MAX];  /* the last directory on the path that is there */
     char rest[PATH_MAX]; /* the file, from there */
     int fd;              /* of dir */
+    char snapdir[NAME_MAX + 1]; /* the name of the snapshot directory; empty if the mount hides it */
     uint64_t keep;       /* for which removed files are kept there, in seconds */
     bool knows_keep;     /* else somebody else's directory */
     struct file_version *list;
     size_t n;
     uint32_t seen[4096]; /* numbers of the snapshots that were looked into */
     uint32_t n_seen;
+    const char *wanted; /* the value of --restore, or NULL */
+    bool is_snapshot;   /* a snapshot has that name, whether or not it contains the file */
 };
 
 static uint64_t ns_of(struct timespec t)
@@ -66,19 +66,36 @@ static void drop(void *arg)
     free(it);
 }
 
+static void merge(void *newer, void *older)
+{
+    struct place *it = newer, *was = older;
+
+    if (!it->snapshot) {
+        it->path = TAKE(was->path);
+        it->snapshot = TAKE(was->snapshot);
+    }
+    drop(was);
+}
+
+static struct file_version version_of(const struct stat *st, uint64_t at)
+{
+    return (struct file_version){.at = at, .since = ns_of(st->st_ctim), .size = (uint64_t)st->st_size, .mtime = ns_of(st->st_mtim),
+                                 .ctime = ns_of(st->st_ctim), .ino = ino_count(st->st_ino)};
+}
+
 /* ---- the path ---- */
 
 /* @path as a directory that is there, and what follows. */
 static int find_dir(struct versions *v, const char *path)
 {
-    const struct cli *cli = v->mount.cli;
+    const struct cli *cli = v->trash.cli;
     size_t at = strlen(path), end;
     struct stat st;
 
     if (at >= sizeof v->dir)
         return cli_failed(cli, "the path is too long");
     if (lstat(path, &st) == 0 && S_ISDIR(st.st_mode))
-        return cli_failed(cli, "%s is a directory. Its snapshots are in %s/" SNAPSHOTS_NAME, path, path);
+        return cli_failed(cli, "%s is a directory; use tercet snapshot list for directories", cli_quote(path));
     while (at > 0 && path[at - 1] == '/')
         at--;
     end = at;
@@ -91,7 +108,14 @@ static int find_dir(struct versions *v, const char *path)
         snprintf(v->dir, sizeof v->dir, "%.*s", at ? (int)at : 1, at ? path : ".");
         v->fd = open(v->dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     } while (v->fd < 0 && (errno == ENOENT || errno == ENOTDIR) && at > 0 && strcmp(v->dir, "/") != 0);
-    return v->fd < 0 ? cli_failed(cli, "%s: %s", v->dir, strerror(errno)) : 0;
+    if (v->fd < 0)
+        return cli_failed(cli, "%s: %s", cli_quote(v->dir), strerror(errno));
+    if (!mount_has_fd(v->fd))
+        return mount_not_tercet(cli, path);
+    if (fstat(v->fd, &st) == 0 && ino_is_view(st.st_ino))
+        return cli_failed(cli, "%s is inside a snapshot; use the path of the live file", cli_quote(path));
+    mount_snapdir(v->fd, v->snapdir);
+    return 0;
 }
 
 /* ---- snapshots ---- */
@@ -107,17 +131,17 @@ static bool is_new(struct versions *v, uint32_t k)
 
 static void look_into(struct versions *v, const char *dir, const char *rest, const struct snapshot_item *it)
 {
-    char *path = tc_asprintf("%s/" SNAPSHOTS_NAME "/%.*s/%s", dir, (int)it->name.n, it->name.p, rest);
+    char *path = tc_asprintf("%s/%s/%.*s/%s", dir, v->snapdir, (int)it->name.n, it->name.p, rest);
     struct stat st;
 
-    if (lstat(path, &st) < 0 || S_ISDIR(st.st_mode)) {
+    if (v->wanted && strlen(v->wanted) == it->name.n && memcmp(v->wanted, it->name.p, it->name.n) == 0)
+        v->is_snapshot = true;
+    if (!*v->snapdir || lstat(path, &st) < 0 || S_ISDIR(st.st_mode) || !ino_is_view(st.st_ino)) {
         free(path);
         return;
     }
     v->seen[v->n_seen++] = it->k;
-    add(v, (struct file_version){.at = it->made, .since = ns_of(st.st_ctim), .size = (uint64_t)st.st_size, .mtime = ns_of(st.st_mtim),
-                            .ctime = ns_of(st.st_ctim)},
-        (struct place){.path = path, .snapshot = tc_asprintf("%.*s", (int)it->name.n, it->name.p)});
+    add(v, version_of(&st, it->made), (struct place){.path = path, .snapshot = tc_asprintf("%.*s", (int)it->name.n, it->name.p)});
 }
 
 static int look_from(struct versions *v, int fd, const char *dir, const char *rest)
@@ -127,7 +151,7 @@ static int look_from(struct versions *v, int fd, const char *dir, const char *re
     int r;
 
     do {
-        r = mount_ask(&v->mount, fd, MSG_SNAPSHOT_LIST, &req, &res);
+        r = mount_ask(&v->trash.mount, fd, MSG_SNAPSHOT_LIST, &req, &res);
         if (r)
             return r;
         for (uint32_t i = 0; i < res.items.n; i++) {
@@ -171,28 +195,20 @@ static void look_above(struct versions *v)
 
 static int look_trash(struct versions *v)
 {
-    struct trash_list_req req = {.has_ctx = true, .here = true, .name = wire_str_of(v->rest), .max = 48};
-    struct trash_list_res res;
+    struct trash_entries found = {0};
     int r;
 
     if (strchr(v->rest, '/'))
         return 0; /* its directory is there, too */
-    do {
-        r = mount_ask(&v->mount, v->fd, MSG_TRASH_LIST, &req, &res);
-        if (r)
-            return r == -TC_E_PERM ? 0 : r;
-        v->keep = res.keep;
-        v->knows_keep = true;
-        for (uint32_t i = 0; i < res.items.n; i++) {
-            const struct trash_item *it = &res.items.items[i];
-
-            if (!S_ISDIR(it->mode))
-                add(v, (struct file_version){.at = it->removed, .since = MAX(it->mtime, it->btime), .size = it->bytes, .mtime = it->mtime},
-                    (struct place){.dir = it->dir, .id = it->id});
-        }
-        req.after_id = res.after_id;
-    } while (!res.eof);
-    return 0;
+    r = trash_read(&v->trash, v->fd, (struct trash_list_req){.here = true, .name = wire_str_of(v->rest)}, &found);
+    v->keep = found.keep;
+    v->knows_keep = r == 0;
+    for (size_t i = 0; i < found.n; i++) {
+        if (!S_ISDIR(found.items[i].mode))
+            add(v, found.items[i].version, (struct place){.dir = found.items[i].dir, .id = found.items[i].id});
+    }
+    trash_entries_free(&found);
+    return r == -TC_E_PERM ? 0 : r;
 }
 
 static void look_now(struct versions *v)
@@ -200,47 +216,30 @@ static void look_now(struct versions *v)
     struct stat st;
 
     if (fstatat(v->fd, v->rest, &st, AT_SYMLINK_NOFOLLOW) == 0)
-        add(v,
-            (struct file_version){.at = VERSION_NOW, .since = ns_of(st.st_ctim), .size = (uint64_t)st.st_size,
-                                  .mtime = ns_of(st.st_mtim), .ctime = ns_of(st.st_ctim)},
-            (struct place){0});
+        add(v, version_of(&st, VERSION_NOW), (struct place){0});
 }
 
 /* ---- what is said ---- */
-
-static const char *utc(uint64_t ns, char out[32])
-{
-    time_t at = (time_t)(ns / NS_PER_S);
-    struct tm tm;
-
-    if (ns == VERSION_NOW)
-        return "now";
-    (void)strftime(out, 32, "%Y-%m-%d %H:%M:%S", gmtime_r(&at, &tm));
-    return out;
-}
-
-static void print_text(const char *s)
-{
-    for (; *s; s++) /* names may move a terminal */
-        putchar((unsigned char)*s < 32 || *s == 127 ? '?' : *s);
-}
 
 static void print_list(const struct versions *v)
 {
     char at[32], bytes[16];
 
-    printf("%-19s  %10s  %s\n", "WHEN (UTC)", "SIZE", "WHERE");
+    printf("%-25s  %10s  %s\n", "TIME", "SIZE", "LOCATION");
     for (size_t i = 0; i < v->n; i++) {
         const struct file_version *one = &v->list[i];
         const struct place *it = one->it;
+        uint32_t older = one->same - (one->at == VERSION_NOW && it->path);
 
-        printf("%-19s  %10s  ", utc(one->at, at), format_bytes(one->size, bytes));
+        printf("%-25s  %10s  ", one->at == VERSION_NOW ? "now" : format_time(one->at, at), format_bytes(one->size, bytes));
+        if (one->at == VERSION_NOW)
+            printf("current file%s", it->path ? ", same as " : "");
         if (it->path)
-            print_text(it->path);
-        else
-            printf("%s", it->id ? "in the trash" : "the file");
-        if (one->same)
-            printf(" (and %u older, the same)", one->same);
+            fputs(cli_quote(it->path), stdout);
+        else if (it->id)
+            printf("in the trash");
+        if (older)
+            printf(" (and %u older identical version%s)", older, plural(older));
         putchar('\n');
     }
 }
@@ -248,17 +247,17 @@ static void print_list(const struct versions *v)
 static json_t *version_json(const struct file_version *one)
 {
     const struct place *it = one->it;
-    json_t *o = json_pack("{s:s, s:I, s:f, s:i}", "where", it->path ? "snapshot" : it->id ? "trash" : "now", "bytes",
+    json_t *o = json_pack("{s:s, s:I, s:f, s:i}", "where", one->at == VERSION_NOW ? "now" : it->path ? "snapshot" : "trash", "bytes",
                           (json_int_t)one->size, "mtime", (double)one->mtime / 1e9, "same", (int)one->same);
-    char *path = it->path ? text_to_utf8(it->path, strlen(it->path)) : NULL;
 
     if (one->at != VERSION_NOW)
         json_object_set_new(o, "when", json_real((double)one->at / 1e9));
-    if (path)
-        json_object_set_new(o, "path", json_string(path));
+    if (it->path)
+        json_object_set_new(o, "path", json_name(it->path));
+    if (it->snapshot)
+        json_object_set_new(o, "snapshot", json_name(it->snapshot));
     if (it->id)
         json_object_set_new(o, "id", json_integer((json_int_t)it->id));
-    free(path);
     return o;
 }
 
@@ -268,142 +267,184 @@ static void print_json(const struct versions *v)
 
     for (size_t i = 0; i < v->n; i++)
         json_array_append_new(list, version_json(&v->list[i]));
-    json_dumpf(list, stdout, JSON_INDENT(2));
-    putchar('\n');
-    json_decref(list);
+    json_print(list);
 }
 
 /* ---- which one ---- */
 
-/* "2026-12-18 14:00", "2026-12-18", "14:00", "2h" (ago), in UTC: the last moment of it. 0: none of these. */
-static uint64_t read_when(const char *text)
+/* The time that --restore names. One that the list shows stands for exactly that version. Returns 0 or an exit status. */
+static int read_when(const struct versions *v, uint64_t *ret)
 {
-    static const struct {
-        const char *form;
-        uint64_t length;
-    } forms[] = {{"%Y-%m-%d %H:%M:%S", 1}, {"%Y-%m-%d %H:%M", 60}, {"%Y-%m-%d_%H%M", 60},
-                 {"%Y-%m-%dT%H:%M:%SZ", 1}, {"%Y-%m-%d", 86400}, {"%H:%M", 60}};
-    time_t now = time(NULL);
-    uint64_t seconds;
+    struct parsed_time period;
 
-    for (unsigned i = 0; i < ARRAY_SIZE(forms); i++) {
-        struct tm tm;
-        const char *end;
-
-        (void)gmtime_r(&now, &tm);
-        tm.tm_hour = tm.tm_min = tm.tm_sec = 0;
-        end = strptime(text, forms[i].form, &tm);
-        if (end && !*end)
-            return ((uint64_t)timegm(&tm) + forms[i].length) * NS_PER_S - 1;
+    if (cli_time(v->trash.cli, "time or snapshot name", v->wanted, CLI_TIME_UTC | CLI_TIME_END | CLI_TIME_PAST, ret) != 0)
+        return CLI_USAGE;
+    period = parse_time(v->wanted, *ret, ZONE_UTC);
+    for (size_t i = 0; i < v->n && period.last - period.first == NS_PER_S - 1; i++) {
+        if (v->list[i].at >= period.first && v->list[i].at <= period.last) {
+            *ret = v->list[i].at;
+            break;
+        }
     }
-    if (config_read_number(text, CONFIG_SECONDS, &seconds) && seconds < (uint64_t)now)
-        return ((uint64_t)now - seconds) * NS_PER_S;
     return 0;
 }
 
-/* A snapshot's name is a time, too, and what the list says stands for just that. To be asked before the list is folded. */
-static uint64_t when_of(const struct versions *v, const char *text)
+/* Of several snapshots with the wanted name, that of the nearest directory was found first. */
+static const struct file_version *in_wanted_snapshot(const struct versions *v)
 {
-    uint64_t when = 0;
-    char at[32];
-
     for (size_t i = 0; i < v->n; i++) {
         const struct place *it = v->list[i].it;
 
-        if (it->snapshot && strcmp(it->snapshot, text) == 0)
-            return v->list[i].at;
-        if (strcmp(utc(v->list[i].at, at), text) == 0)
-            when = MAX(when, v->list[i].at);
+        if (it->snapshot && strcmp(it->snapshot, v->wanted) == 0)
+            return &v->list[i];
     }
-    return when ? when : read_when(text);
+    return NULL;
+}
+
+/* Sorts the list, and finds the version that --restore names. The name of a snapshot is never taken for a time. */
+static int choose(struct versions *v, const char *path, struct file_version *ret)
+{
+    const struct file_version *one = in_wanted_snapshot(v);
+    const struct cli *cli = v->trash.cli;
+    uint64_t when;
+    char at[32];
+
+    if (one)
+        *ret = *one;
+    versions_sort(v->list, v->n);
+    if (one)
+        return 0;
+    if (v->is_snapshot && !*v->snapdir)
+        return cli_failed(cli, "%s: this mount hides snapshots (snapdir=none); restore from another mount", cli_quote(path));
+    if (v->is_snapshot)
+        return cli_failed(cli, "%s: the snapshot %s does not contain this file, or you may not read it there", cli_quote(path),
+                          cli_quote(v->wanted));
+    if (read_when(v, &when) != 0)
+        return CLI_USAGE;
+    one = versions_at(v->list, v->n, when);
+    if (!one)
+        return cli_failed(cli, "%s: no version is that old; the oldest is from %s", cli_quote(path),
+                          v->list[v->n - 1].at == VERSION_NOW ? "now" : format_time(v->list[v->n - 1].at, at));
+    *ret = *one;
+    return 0;
 }
 
 /* ---- back ---- */
 
+/*
+ * Lets the metadata cluster exchange the file for the version in one step, which needs no quota for both at once. Returns false if it
+ * cannot: because of its release or feature level, the file's type or its owner. Nothing has changed then.
+ */
+static bool replace_in_place(struct versions *v, const char *path, const struct place *it, int *ret_status)
+{
+    struct trash_req req = {.op = TRASH_RESTORE, .id = it->id, .name = wire_str_of(v->rest), .replace = true};
+    struct trash_res res;
+    struct stat st;
+    int r;
+
+    if (fstat(v->fd, &st) < 0)
+        return false;
+    req.dir = it->path ? st.st_ino : it->dir;
+    if (it->path && lstat(it->path, &st) < 0)
+        return false;
+    req.version = it->path ? st.st_ino : 0;
+    r = trash_ask_change(&v->trash, v->fd, &req, &res);
+    if (r == -TC_E_OPNOTSUPP || r == -TC_E_VERSION || r == -TC_E_EXIST || r == -TC_E_NOENT || r == -TC_E_PERM)
+        return false;
+    *ret_status = r ? mount_refused(&v->trash.mount, path, r) : 0;
+    return true;
+}
+
 static int bring_back(struct versions *v, const char *path, const struct file_version *one)
 {
-    const struct cli *cli = v->mount.cli;
-    bool there = v->list[0].at == VERSION_NOW;
+    const struct cli *cli = v->trash.cli;
     const struct place *it = one->it;
     char *temp = version_temp(v->fd);
-    struct trash_req req = {.has_ctx = true, .op = TRASH_RESTORE, .dir = it->dir, .id = it->id, .name = wire_str_of(temp)};
+    struct trash_req req = {.op = TRASH_RESTORE, .dir = it->dir, .id = it->id, .name = wire_str_of(temp)};
     struct trash_res res;
     int r = 0;
 
     if (it->path) {
         r = version_copy(cli, it->path, v->fd, temp);
     } else {
-        int asked = mount_ask(&v->mount, v->fd, MSG_TRASH, &req, &res);
+        int asked = trash_ask_change(&v->trash, v->fd, &req, &res);
 
         if (asked)
-            r = asked == -TC_E_NOENT ? cli_failed(cli, "%s: it is not in the trash any more", path) : mount_refused(&v->mount, path, asked);
+            r = asked == -TC_E_NOENT ? cli_failed(cli, "%s: that version is no longer in the trash", cli_quote(path))
+                                     : mount_refused(&v->trash.mount, path, asked);
     }
     if (r == 0 && renameat(v->fd, temp, v->fd, v->rest) < 0)
-        r = cli_failed(cli, "%s: %s. What was to take its place is in %s/%s", path, strerror(errno), v->dir, temp);
+        r = cli_failed(cli, "%s: %s. The restored version is in %s/%s", cli_quote(path), strerror(errno), cli_quote(v->dir), temp);
+    else if (r == 0 && fsync(v->fd) < 0)
+        r = cli_failed(cli, "%s: the restore may not be durable: %s", cli_quote(path), strerror(errno));
     free(temp);
-    if (r == 0 && !there)
-        v->keep = 0;
     return r;
 }
 
-static int restore(struct versions *v, const char *path, uint64_t when, bool json)
+/* A snapshot has the file as it is now. */
+static bool is_in_a_snapshot(const struct versions *v)
 {
-    const struct cli *cli = v->mount.cli;
-    const struct file_version *one = versions_at(v->list, v->n, when);
+    for (size_t i = 1; i < v->n; i++) {
+        if (versions_same(&v->list[0], &v->list[i]))
+            return true;
+    }
+    return false;
+}
+
+static int restore(struct versions *v, const char *path, bool json)
+{
+    const struct cli *cli = v->trash.cli;
+    struct file_version chosen = {0};
+    const struct file_version *one = &chosen;
+    int r = choose(v, path, &chosen);
     bool there = v->list[0].at == VERSION_NOW;
     char at[32];
-    int r;
 
-    if (!one)
-        return cli_failed(cli, "%s: nothing is kept of then; the oldest state is of %s", path, utc(v->list[v->n - 1].at, at));
-    if (one->at == VERSION_NOW) {
+    if (r)
+        return r;
+    if (there && versions_same(one, &v->list[0])) {
         if (!json)
-            printf("%s is as it was then; nothing was changed\n", path);
+            printf("%s already matches that version; nothing was changed\n", cli_quote(path));
         return 0;
     }
     if (strchr(v->rest, '/'))
-        return cli_failed(cli, "%s: its directory is not there. tercet trash restore may bring that back; or make it, and try again", path);
-    if (there && !v->knows_keep && !v->list[0].same)
-        return cli_failed(cli, "%s: what is there now could be lost: only the owner of %s sees whether removed files are kept there. "
-                          "Rename the file, and try again", path, v->dir);
-    if (there && !v->keep && !v->list[0].same)
-        return cli_failed(cli, "%s: what is there now would be lost, for removed files are not kept in %s. See tercet trash keep", path,
-                          v->dir);
-    r = bring_back(v, path, one);
+        return cli_failed(cli, "%s: its directory does not exist; create it, or restore it with tercet trash restore", cli_quote(path));
+    if (there && !v->knows_keep && !is_in_a_snapshot(v))
+        return cli_failed(cli, "%s: the current version could be lost, because only the owner of %s can check whether the trash is "
+                          "enabled there; rename the file and try again", cli_quote(path), cli_quote(v->dir));
+    if (there && !v->keep && !is_in_a_snapshot(v))
+        return cli_failed(cli, "%s: the current version would be lost, because the trash is disabled for %s; rename the file first, or "
+                          "see tercet trash keep", cli_quote(path), cli_quote(v->dir));
+    if (!there || !replace_in_place(v, path, one->it, &r))
+        r = bring_back(v, path, one);
     if (r == 0 && json)
         printf("{\"restored\": %.3f}\n", (double)one->at / 1e9);
     else if (r == 0)
-        printf("%s is as of %s%s\n", path, utc(one->at, at), there && v->keep ? "; what was there is in the trash" : "");
+        printf("Restored %s to its version of %s%s\n", cli_quote(path), format_time(one->at, at),
+               there && v->keep ? "; the replaced version is in the trash" : "");
     return r;
 }
 
 /* ---- the command ---- */
 
-static int run(struct versions *v, const char *path, const char *restore_as, bool json)
+static int run(struct versions *v, const char *path, bool json)
 {
-    uint64_t when;
     int r = find_dir(v, path);
 
     if (r)
         return r;
-    if (strstr(v->dir, "/" SNAPSHOTS_NAME "/"))
-        return cli_failed(v->mount.cli, "%s is in a snapshot. Name the file itself", path);
+    look_now(v); /* first, because it makes another mount commit a truncate that it holds back */
     r = look_from(v, v->fd, v->dir, v->rest);
     if (r == 0)
         r = look_trash(v);
     if (r)
-        return mount_refused(&v->mount, v->dir, r);
+        return mount_refused(&v->trash.mount, v->dir, r);
     look_above(v);
-    look_now(v);
-    when = restore_as ? when_of(v, restore_as) : 0;
-    v->n = versions_fold(v->list, v->n, drop);
     if (v->n == 0)
-        return cli_failed(v->mount.cli, "%s: there is no such file, neither now nor in a snapshot or the trash", path);
-    if (restore_as && !when)
-        return cli_usage_error(v->mount.cli, "--restore=%s is no time: \"2026-12-18 14:00\", 2026-12-18, 14:00, 2h; in UTC, as in the list",
-                               restore_as);
-    if (when)
-        return restore(v, path, when, json);
+        return cli_failed(v->trash.cli, "%s: no such file, and no previous version in a snapshot or the trash", cli_quote(path));
+    if (v->wanted)
+        return restore(v, path, json);
+    v->n = versions_fold(v->list, v->n, merge);
     if (json)
         print_json(v);
     else
@@ -414,35 +455,39 @@ static int run(struct versions *v, const char *path, const char *restore_as, boo
 int cmd_versions(int argc, char **argv)
 {
     struct versions *v = tc_calloc(1, sizeof *v);
-    const char *when = NULL;
     bool json = false;
     const struct cli_option options[] = {
         OPTION_JSON(&json),
-        {.name = "restore", .value = "WHEN", .text = "put it back as it was then: \"2026-12-18 14:00\", 2h (ago), or a snapshot's name",
-         .string = &when},
+        {.name = "restore", .value = "WHEN", .text = "restore the version from a time or a snapshot",
+         .string = &v->wanted},
         {0},
     };
     struct cli cli = {
         .program = "tercet versions",
         .synopsis = "[--restore=WHEN] FILE",
-        .summary = "The different states of a file that snapshots and the trash have, also of one that was removed.\n"
-                   "--restore puts one in its place, whole and at once. Times are UTC.",
+        .summary = "List the previous versions of a file that are in snapshots and in the trash, even if the file has been deleted.\n"
+                   "--restore replaces the file atomically with one of them, and moves the current version to the trash.\n"
+                   "WHEN is the name of a snapshot, or a time as shown in the list. A date or time without a zone is in UTC.",
         .options = options,
         .config = true,
+        .examples = "tercet versions report.odt\n"
+                    "tercet versions --restore='2 hours ago' report.odt\n"
+                    "tercet versions --restore='2026-12-18 14:00 +0100' report.odt",
+        .hides_config = true,
     };
     int status = 0;
 
-    v->mount.cli = &cli;
-    v->mount.what = "list of snapshots";
+    v->trash.cli = v->trash.mount.cli = &cli;
+    v->trash.mount.what = "snapshot lists";
     v->fd = -1;
     if (cli_parse(&cli, argc, argv, &status))
-        status = cli.n_args == 1 ? run(v, cli.args[0], when, json) : cli_usage_error(&cli, "one FILE is needed; see --help");
+        status = cli.n_args == 1 ? run(v, cli.args[0], json) : cli_usage_error(&cli, "expected exactly one file; see --help");
     for (size_t i = 0; i < v->n; i++)
         drop(v->list[i].it);
     free(v->list);
     if (v->fd >= 0)
         (void)close(v->fd);
-    wire_arena_fini(&v->mount.a);
+    wire_arena_fini(&v->trash.mount.a);
     free(v);
     return status;
 }

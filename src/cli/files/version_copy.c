@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "version_copy.h"
+#include "cli/files/version_copy.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -13,6 +13,8 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
+#include "namespace/trash_rule.h"
+
 #define PIECE (1u << 20)
 
 char *version_temp(int dir)
@@ -24,7 +26,7 @@ char *version_temp(int dir)
     for (;;) {
         if (getrandom(&any, sizeof any, 0) != sizeof any)
             any = (uint64_t)getpid();
-        name = tc_asprintf(".tercet-restore-%016" PRIx64, any);
+        name = tc_asprintf(TRASH_UNFINISHED_PREFIX "%016" PRIx64, any);
         if (fstatat(dir, name, &st, AT_SYMLINK_NOFOLLOW) < 0)
             return name;
         free(name);
@@ -87,82 +89,137 @@ static int copy_data(int from, int to, off_t size)
     return r == 0 && at != size && ftruncate(to, size) < 0 ? -errno : r; /* last: only an empty file becomes a clone */
 }
 
-/* ---- all else ---- */
+/* ---- attributes ---- */
 
-/* ACLs are among them. 0 or -errno. */
-static int copy_xattrs(int from, int to, char failed[256])
+/* Calls that do not accept an O_PATH descriptor reach the same inode through this path, even if it is a symbolic link. */
+const char *fd_path(int fd, char out[FD_PATH_MAX])
 {
-    char *names = tc_malloc(XATTR_LIST_MAX), *value = tc_malloc(XATTR_SIZE_MAX);
-    ssize_t n = flistxattr(from, names, XATTR_LIST_MAX), len;
-    int r = n < 0 && errno != EOPNOTSUPP ? -errno : 0;
+    (void)snprintf(out, FD_PATH_MAX, "/proc/self/fd/%d", fd);
+    return out;
+}
 
-    for (const char *name = names; r == 0 && n > 0 && name < names + n; name += strlen(name) + 1) {
-        len = fgetxattr(from, name, value, XATTR_SIZE_MAX);
-        if (len < 0 || fsetxattr(to, name, value, (size_t)len, 0) < 0) {
-            r = -errno;
-            snprintf(failed, 256, "%s", name);
+static ssize_t xattr_names(const char *path, char *names)
+{
+    ssize_t n = listxattr(path, names, XATTR_LIST_MAX);
+
+    return n >= 0 ? n : errno == EOPNOTSUPP ? 0 : -errno;
+}
+
+/* Counts the extended attributes that differ between @from and @to or, with @fix, makes them equal. Returns the count or -errno. */
+static int xattrs_match(const char *from, const char *to, bool fix, char failed[VERSION_STEP_MAX])
+{
+    char *names = tc_malloc(2 * (size_t)XATTR_LIST_MAX + 2 * (size_t)XATTR_SIZE_MAX);
+    char *value = names + 2 * (size_t)XATTR_LIST_MAX, *present = value + XATTR_SIZE_MAX;
+    ssize_t n = xattr_names(from, names), more = n < 0 ? n : xattr_names(to, names + n);
+    int r = more < 0 ? (int)more : 0;
+
+    /* The access ACL comes in a second round, because it may take away the write permission that the others need. */
+    for (int round = 0; round < 2; round++) {
+        for (const char *name = names; r >= 0 && name < names + n + more; name += strlen(name) + 1) {
+            ssize_t len;
+            bool absent;
+
+            if ((strcmp(name, "system.posix_acl_access") == 0) != round)
+                continue;
+            len = getxattr(from, name, value, XATTR_SIZE_MAX);
+            absent = len < 0 && errno == ENODATA;
+            if (len >= 0 && getxattr(to, name, present, XATTR_SIZE_MAX) == len && memcmp(value, present, (size_t)len) == 0)
+                continue;
+            r++;
+            if ((len < 0 && !absent) || (fix && (absent ? removexattr(to, name) : setxattr(to, name, value, (size_t)len, 0)) < 0)) {
+                r = -errno;
+                (void)snprintf(failed, VERSION_STEP_MAX, "attribute %s", name);
+            }
         }
     }
     free(names);
-    free(value);
     return r;
 }
 
-static int copy_all(const struct cli *cli, const char *from, int in, int out, const struct stat *st)
+bool version_attrs_equal(int from, const struct stat *was, int to, const struct stat *is)
 {
-    const struct timespec times[2] = {st->st_atim, st->st_mtim};
-    char name[256] = "";
+    char a[FD_PATH_MAX], b[FD_PATH_MAX], step[VERSION_STEP_MAX];
+
+    return was->st_mode == is->st_mode && was->st_uid == is->st_uid && was->st_gid == is->st_gid &&
+           same_time(&was->st_mtim, &is->st_mtim) && xattrs_match(fd_path(from, a), fd_path(to, b), false, step) == 0;
+}
+
+static int copy_owner(int to, const struct stat *st, char step[VERSION_STEP_MAX])
+{
+    struct stat now;
     int r;
 
-    if (fchown(out, st->st_uid, st->st_gid) < 0)
-        return cli_failed(cli, "%s was of user %u, group %u. Only root may give it back to them: %s", from, (unsigned)st->st_uid,
-                          (unsigned)st->st_gid, strerror(errno));
-    r = copy_data(in, out, st->st_size);
-    if (r == 0 && fchmod(out, st->st_mode & 07777) < 0)
-        r = -errno;
-    if (r == 0)
-        r = copy_xattrs(in, out, name);
-    if (r == 0 && (futimens(out, times) < 0 || fsync(out) < 0))
-        r = -errno;
-    return r < 0 ? cli_failed(cli, "%s%s%s could not be copied: %s", from, *name ? ", attribute " : "", name, strerror(-r)) : 0;
+    if (fstat(to, &now) == 0 && now.st_uid == st->st_uid && now.st_gid == st->st_gid)
+        return 0;
+    r = fchownat(to, "", st->st_uid, st->st_gid, AT_EMPTY_PATH) < 0 ? -errno : 0;
+    if (r < 0)
+        (void)snprintf(step, VERSION_STEP_MAX, "only root can give it back to user %u, group %u", (unsigned)st->st_uid,
+                       (unsigned)st->st_gid);
+    return r;
 }
 
-static int copy_link(const struct cli *cli, const char *from, int dir, const char *name, const struct stat *st)
+int version_attrs_copy(int from, const struct stat *st, int to, char step[VERSION_STEP_MAX])
 {
     const struct timespec times[2] = {st->st_atim, st->st_mtim};
-    char target[PATH_MAX];
-    ssize_t n = readlink(from, target, sizeof target - 1);
+    char a[FD_PATH_MAX], b[FD_PATH_MAX];
+    int owner = copy_owner(to, st, step), r = xattrs_match(fd_path(from, a), fd_path(to, b), true, step);
+    struct stat now;
 
-    if (n >= 0)
-        target[n] = '\0';
-    if (n < 0 || symlinkat(target, dir, name) < 0 || fchownat(dir, name, st->st_uid, st->st_gid, AT_SYMLINK_NOFOLLOW) < 0 ||
-        utimensat(dir, name, times, AT_SYMLINK_NOFOLLOW) < 0)
-        return cli_failed(cli, "%s could not be copied: %s", from, strerror(errno));
-    return 0;
+    if (((!S_ISLNK(st->st_mode) && chmod(b, st->st_mode & 07777) < 0) || utimensat(AT_FDCWD, b, times, 0) < 0) && r >= 0)
+        r = -errno;
+    if (r >= 0 && (st->st_mode & S_ISGID) && fstat(to, &now) == 0 && !(now.st_mode & S_ISGID)) { /* chmod drops it silently */
+        (void)snprintf(step, VERSION_STEP_MAX, "only users in group %u can restore its setgid bit", (unsigned)st->st_gid);
+        r = -EPERM;
+    }
+    return r < 0 ? r : owner;
 }
 
-static int copy(const struct cli *cli, const char *from, int dir, const char *name)
-{
-    struct stat st;
-    int in = -1, out = -1, r;
+/* ---- one file ---- */
 
-    if (lstat(from, &st) < 0)
-        return cli_failed(cli, "%s: %s", from, strerror(errno));
-    if (S_ISLNK(st.st_mode)) {
-        r = copy_link(cli, from, dir, name, &st);
-    } else if (!S_ISREG(st.st_mode)) {
-        return cli_failed(cli, "%s is neither a file nor a symlink", from);
-    } else {
-        in = open(from, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
-        if (in >= 0)
-            out = openat(dir, name, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-        r = out < 0 ? cli_failed(cli, "%s could not be copied: %s", from, strerror(errno)) : copy_all(cli, from, in, out, &st);
-    }
+static int copy_regular(int from, const struct stat *st, int dir, const char *name, char step[VERSION_STEP_MAX])
+{
+    char path[FD_PATH_MAX];
+    int in = open(fd_path(from, path), O_RDONLY | O_CLOEXEC);
+    int out = in < 0 ? -1 : openat(dir, name, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    int r = out < 0 ? -errno : 0;
+
+    if (r == 0 && geteuid() != 0) /* Fail before the data is copied. Root hands the file over only when its content is final. */
+        r = copy_owner(out, st, step);
+    if (r == 0)
+        r = copy_data(in, out, st->st_size);
+    if (r == 0)
+        r = version_attrs_copy(from, st, out, step);
+    if (r == 0 && fsync(out) < 0)
+        r = -errno;
     if (in >= 0)
         (void)close(in);
     if (out >= 0 && close(out) < 0 && r == 0)
-        r = cli_failed(cli, "%s could not be copied: %s", from, strerror(errno));
-    if (r && (out >= 0 || S_ISLNK(st.st_mode)))
+        r = -errno;
+    if (r < 0 && out >= 0)
+        (void)unlinkat(dir, name, 0);
+    return r;
+}
+
+/* A symbolic link, FIFO, socket or device. The owner of @dir may put another file in its place, which must not get these attributes. */
+static int copy_special(int from, const struct stat *st, int dir, const char *name, char step[VERSION_STEP_MAX])
+{
+    char target[PATH_MAX] = "";
+    struct stat made;
+    int out, r;
+
+    if (S_ISLNK(st->st_mode) ? readlinkat(from, "", target, sizeof target - 1) < 0 || symlinkat(target, dir, name) < 0
+                             : mknodat(dir, name, (st->st_mode & S_IFMT) | 0600, st->st_rdev) < 0)
+        return -errno;
+    out = openat(dir, name, O_PATH | O_NOFOLLOW | O_CLOEXEC);
+    if (out < 0 || fstat(out, &made) < 0)
+        r = -errno;
+    else if (((made.st_mode ^ st->st_mode) & S_IFMT) || made.st_rdev != st->st_rdev || made.st_nlink != 1 || made.st_uid != geteuid())
+        r = -ESTALE;
+    else
+        r = version_attrs_copy(from, st, out, step);
+    if (out >= 0)
+        (void)close(out);
+    if (r < 0)
         (void)unlinkat(dir, name, 0);
     return r;
 }
@@ -180,7 +237,7 @@ static void on_end(int signo)
     (void)raise(signo);
 }
 
-int version_copy(const struct cli *cli, const char *from, int dir, const char *name)
+int version_copy_fd(int from, const struct stat *st, int dir, const char *name, char step[VERSION_STEP_MAX])
 {
     static const int ends[] = {SIGINT, SIGTERM, SIGHUP};
     const struct sigaction once = {.sa_handler = on_end, .sa_flags = (int)SA_RESETHAND};
@@ -194,8 +251,28 @@ int version_copy(const struct cli *cli, const char *from, int dir, const char *n
         if (before[i].sa_handler != SIG_IGN)
             (void)sigaction(ends[i], &once, NULL);
     }
-    r = copy(cli, from, dir, name);
+    *step = '\0';
+    r = S_ISREG(st->st_mode) ? copy_regular(from, st, dir, name, step) : copy_special(from, st, dir, name, step);
     for (size_t i = 0; i < ARRAY_SIZE(ends); i++)
         (void)sigaction(ends[i], &before[i], NULL);
+    return r;
+}
+
+int version_copy(const struct cli *cli, const char *from, int dir, const char *name)
+{
+    int fd = open(from, O_PATH | O_NOFOLLOW | O_CLOEXEC), r;
+    char step[VERSION_STEP_MAX] = "";
+    struct stat st;
+
+    if (fd < 0 || fstat(fd, &st) < 0)
+        r = cli_failed(cli, "%s: %s", from, strerror(errno));
+    else if (!S_ISREG(st.st_mode) && !S_ISLNK(st.st_mode))
+        r = cli_failed(cli, "%s is not a regular file or a symbolic link", cli_quote(from));
+    else
+        r = version_copy_fd(fd, &st, dir, name, step);
+    if (r < 0)
+        r = cli_failed(cli, "%s could not be copied: %s%s%s", from, step, *step ? ": " : "", strerror(-r));
+    if (fd >= 0)
+        (void)close(fd);
     return r;
 }

@@ -2,10 +2,30 @@
 /* A file as a new one, which shares its data if it can: for tercet versions and tercet clone. */
 #pragma once
 
-#include "tercet.h"
+#include <sys/stat.h>
+
+#include "cli/tercet.h"
 
 /* A name for it in the directory @dir, that nobody has. The caller frees. */
 char *version_temp(int dir);
 /* @from, a file or a symlink, as @name in @dir: data, owner, mode, times, extended attributes; durable. Returns an exit status: what
  * went wrong is said, and nothing is left. */
 int version_copy(const struct cli *cli, const char *from, int dir, const char *name);
+
+/* The functions below take descriptors, which may be O_PATH ones, and print nothing. They return 0 or -errno, and may describe the step
+ * that failed in @step. */
+#define VERSION_STEP_MAX 300
+/* Like version_copy(), for anything but a directory. @st is the status of @from. */
+int version_copy_fd(int from, const struct stat *st, int dir, const char *name, char step[VERSION_STEP_MAX]);
+/* Gives @to the owner, mode, times and exactly the extended attributes (including ACLs) of @from. */
+int version_attrs_copy(int from, const struct stat *st, int to, char step[VERSION_STEP_MAX]);
+/* Returns true if version_attrs_copy() would change nothing but the access time. */
+bool version_attrs_equal(int from, const struct stat *was, int to, const struct stat *is);
+
+#define FD_PATH_MAX 32
+const char *fd_path(int fd, char out[FD_PATH_MAX]);
+
+static inline bool same_time(const struct timespec *a, const struct timespec *b)
+{
+    return a->tv_sec == b->tv_sec && a->tv_nsec == b->tv_nsec;
+}

@@ -2,6 +2,8 @@
 /*
  * tercet mount HOST DIR: asks HOST for all metadata members, writes them into /etc/fstab, and mounts by mount(8). From then on
  * the machine mounts it at each start.
+ *
+ * The command also repairs a mount whose servers are gone, so it accesses an existing mount only through mount_cluster.h.
  */
 #include <dirent.h>
 #include <inttypes.h>
@@ -12,19 +14,22 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/daemon.h"
-#include "common/mountinfo.h"
-#include "common/own_key.h"
-#include "mounts.h"
-#include "setup.h"
+#include "cli/mount/mount_cluster.h"
+#include "cli/mount/mounts.h"
+#include "cli/setup/setup.h"
+#include "common/auth/own_key.h"
+#include "common/config/daemon.h"
+#include "common/env/mountinfo.h"
 
 #define FSTAB "/etc/fstab"
+#define PING_RETRIES 2 /* A working mount may stall for a few seconds, as during an election. */
 
 struct mount {
     struct setup s;
     const char *options;
     char host[256], dir[PATH_MAX], *below; /* the directory of the cluster */
-    char *source;
+    char *servers, *source; /* "m1,m2" and "m1,m2:/dir" */
+    bool mounted;           /* Tercet was already mounted on dir */
 };
 
 /* "10.0.0.1,10.0.0.2:7102": @source, which is taken, and one more. */
@@ -86,7 +91,7 @@ static int find_members(struct mount *m)
             own_key_refused("");
             again = true;
         } else if (!answers && own_key_why()) {
-            status = cli_failed(m->s.cli, "%s does not let this machine in; nothing was changed", m->host);
+            status = cli_failed(m->s.cli, "%s refused this host's connection: authentication failed; nothing was changed", m->host);
         } else if (!answers) {
             status = setup_no_answer(&m->s, m->host, &list);
         }
@@ -95,9 +100,10 @@ static int find_members(struct mount *m)
     if (status != 0)
         return status;
     if (!source)
-        return cli_failed(m->s.cli, "no leader of a cluster answers at %s; nothing was changed. `tercet status` there says why", m->host);
+        return cli_failed(m->s.cli, "the cluster at %s has no metadata leader; nothing was changed. Run `tercet status` on a server to see "
+                          "why", m->host);
     m->source = tc_asprintf("%s:%s", source, m->below);
-    free(source);
+    m->servers = source;
     return 0;
 }
 
@@ -195,61 +201,124 @@ static int make_dir(const struct mount *m)
 {
     char why[600];
 
-    if (access(m->dir, F_OK) == 0)
+    if (m->mounted || access(m->dir, F_OK) == 0)
         return 0;
     if (daemon_make_parents(m->dir, why, sizeof why) < 0)
         return cli_failed(m->s.cli, "%s", why);
-    return mkdir(m->dir, 0) == 0 || errno == EEXIST ? 0 : cli_failed(m->s.cli, "cannot make %s: %s", m->dir, strerror(errno));
+    return mkdir(m->dir, 0) == 0 || errno == EEXIST ? 0 : cli_failed(m->s.cli, "cannot create %s: %s", cli_quote(m->dir), strerror(errno));
 }
 
-/* The line in fstab, and the directory. */
-static int write_down(const struct mount *m)
+/* Replaces @was with @text. systemd generates its mount units from the file, so it has to read it again. */
+static int write_fstab(const struct mount *m, const char *was, const char *text)
 {
-    char *was = config_text_read(FSTAB), *text = fstab_with(m, tc_strdup(was ? was : ""));
-    char *then = tc_asprintf("%s would be mounted", m->dir);
-    int status;
+    int status = was && strcmp(was, text) == 0 ? 0 : setup_write(&m->s, FSTAB, was, text);
 
-    if (m->s.dry) {
-        status = setup_tell_dry(&m->s, FSTAB, text, then);
-    } else {
-        status = make_dir(m);
-        if (status == 0 && (!was || strcmp(was, text) != 0))
-            status = setup_write(&m->s, FSTAB, was, text);
-        if (status == SETUP_AGAIN)
-            status = cli_failed(m->s.cli, "somebody else changed " FSTAB " just now; nothing was changed. Run this command again");
-    }
-    free(was);
-    free(text);
-    free(then);
+    if (status == SETUP_AGAIN)
+        return cli_failed(m->s.cli, "another process has just modified " FSTAB "; run this command again");
+    if (status == 0 && setup_systemd(&m->s))
+        (void)setup_run((const char *const[]){"systemctl", "daemon-reload", NULL}, true); /* If it fails, mount(8) prints a reminder. */
     return status;
+}
+
+/* Whether two paths are equal apart from repeated and trailing slashes. */
+static bool same_path(const char *a, const char *b)
+{
+    for (;;) {
+        size_t n;
+
+        a += strspn(a, "/");
+        b += strspn(b, "/");
+        n = strcspn(a, "/");
+        if (n != strcspn(b, "/") || strncmp(a, b, n) != 0)
+            return false;
+        if (n == 0)
+            return true;
+        a += n;
+        b += n;
+    }
+}
+
+/* Keeps the mount @now if it is the requested one and works. Unmounts it if that cannot lose anything, and fails otherwise. */
+static int examine_mount(struct mount *m, const struct mountinfo *now)
+{
+    const char *const detach[] = {"umount", "-iclf", m->dir, NULL}, *below = strstr(now->source, ":/");
+    int err = mount_cluster_ping(m->dir);
+    struct mount_cluster old = {0};
+    bool dead = err == ENOTCONN || err == ECONNABORTED;
+
+    if (!dead)
+        (void)mount_cluster_of_path(m->dir, &old);
+    for (int i = 0; i < PING_RETRIES && err == ETIMEDOUT && !old.never_connected; i++)
+        err = mount_cluster_ping(m->dir);
+    if (dead || old.never_connected) {
+        cli_note(m->s.cli, "replacing the mount on %s, %s", cli_quote(m->dir),
+                 dead ? "whose daemon has died" : "which has never connected; programs that were waiting for it get an error");
+        if (setup_run(detach, false) != 0)
+            return cli_failed(m->s.cli, FSTAB " is up to date, but %s cannot be unmounted", cli_quote(m->dir));
+        m->mounted = false;
+        return 0;
+    }
+    if (err)
+        return cli_failed(m->s.cli, FSTAB " is up to date, but the existing mount on %s does not work (%s) and may hold unwritten data. "
+                          "If it does not recover, run `tercet umount %s` and then this command again", cli_quote(m->dir), strerror(err),
+                          cli_quote(m->dir));
+    if (!same_path(below ? below + 1 : "/", m->below) || (old.servers[0] && !mount_servers_overlap(old.servers, m->servers)))
+        return cli_failed(m->s.cli, FSTAB " is up to date, but another directory or cluster (%s) is still mounted on %s. Run "
+                          "`tercet umount %s` and then this command again", now->source, cli_quote(m->dir), cli_quote(m->dir));
+    return 0;
+}
+
+/* Changes fstab from @was to @text and mounts. An entry that cannot be mounted is taken back. */
+static int install(struct mount *m, const struct mountinfo *now, const char *was, const char *text)
+{
+    bool repairs = m->mounted, reverted;
+    int status = make_dir(m);
+
+    if (status == 0)
+        status = write_fstab(m, was, text);
+    if (status == 0 && m->mounted)
+        status = examine_mount(m, now);
+    if (status != 0 || m->mounted || setup_run((const char *const[]){"mount", m->dir, NULL}, false) == 0)
+        return status;
+    reverted = !repairs && write_fstab(m, text, was ? was : "") == 0;
+    if (access("/sbin/mount.tercet", X_OK) != 0)
+        return cli_failed(m->s.cli, "cannot mount %s because mount(8) needs /sbin/mount.tercet; %s. Install the package or link "
+                          "mount.tercet there, or mount with: tercet-fuse %s %s", cli_quote(m->dir),
+                          reverted ? FSTAB " is unchanged" : FSTAB " has the new entry", cli_quote(m->source), cli_quote(m->dir));
+    return cli_failed(m->s.cli, "cannot mount %s; %s. Fix the error above and run this command again", cli_quote(m->dir),
+                      reverted ? FSTAB " is unchanged" : FSTAB " has the new entry");
 }
 
 static int run(struct mount *m)
 {
-    const char *const argv[] = {"mount", m->dir, NULL};
-    char *type = type_in_fstab(m->dir);
+    char *type = type_in_fstab(m->dir), *was, *text, *then;
     struct mountinfo now;
-    bool mounted = mountinfo_find(m->dir, &now);
     int status = 0;
 
+    m->mounted = mountinfo_find(m->dir, &now);
     if (type && strcmp(type, "tercet") != 0 && strcmp(type, "fuse.tercet") != 0)
-        status = cli_failed(m->s.cli, FSTAB " mounts another filesystem (%s) on %s; nothing was changed", type, m->dir);
-    else if (mounted && strcmp(now.type, "fuse.tercet") != 0)
-        status = cli_failed(m->s.cli, "another filesystem (%s) is mounted on %s; nothing was changed", now.type, m->dir);
+        status = cli_failed(m->s.cli, FSTAB " already has an entry of type %s for %s; nothing was changed", type, cli_quote(m->dir));
+    else if (m->mounted && strcmp(now.type, "fuse.tercet") != 0)
+        status = cli_failed(m->s.cli, "another filesystem (%s) is mounted on %s; nothing was changed", now.type, cli_quote(m->dir));
     free(type);
     if (status == 0)
         status = find_members(m);
-    if (status == 0)
-        status = write_down(m);
+    if (status != 0)
+        return status;
+    was = config_text_read(FSTAB);
+    text = fstab_with(m, tc_strdup(was ? was : ""));
+    then = tc_asprintf("%s would be mounted", cli_quote(m->dir));
+    status = m->s.dry ? setup_tell_dry(&m->s, FSTAB, text, then) : install(m, &now, was, text);
+    free(was);
+    free(text);
+    free(then);
     if (status != 0 || m->s.dry)
         return status;
-    if (!mounted && setup_run(argv, false) != 0)
-        return cli_failed(m->s.cli, "%s is not mounted. It stands in " FSTAB "; run this command again", m->dir);
     if (m->s.json)
-        setup_tell_json(json_pack("{s:o,s:s,s:b}", "dir", json_name(m->dir), "source", m->source, "mounted", 1));
+        json_print(json_pack("{s:o,s:s,s:b}", "dir", json_name(m->dir), "source", m->source, "mounted", 1));
     else
-        printf("%s is mounted, and will be after every start of this machine (" FSTAB ").\nTo unmount it: tercet umount %s\n", m->dir,
-               m->dir);
+        printf("Mounted %s. It will also be mounted at boot (" FSTAB ").\nTo unmount it, run: tercet umount %s\n", cli_quote(m->dir),
+               cli_quote(m->dir));
     return 0;
 }
 
@@ -271,20 +340,23 @@ int cmd_mount(int argc, char **argv)
     struct mount m = {0};
     bool upgrade = false, all = false;
     const struct cli_option options[] = {
-        {.name = "options", .letter = 'o', .value = "LIST", .text = "of the mount, for a new line in " FSTAB "; see mount.tercet(8)",
+        {.name = "options", .letter = 'o', .value = "LIST", .text = "mount options for a new entry in " FSTAB "; see mount.tercet(8)",
          .string = &m.options},
-        {.name = "dry-run", .text = "print what would be written, and change nothing", .flag = &m.s.dry},
-        {.name = "upgrade", .text = "put the installed program under DIR, while it is used", .flag = &upgrade},
-        {.name = "all", .text = "with --upgrade: under all mounts of this machine", .flag = &all},
+        {.name = "dry-run", .text = "show what would be written without changing anything", .flag = &m.s.dry},
+        {.name = "upgrade", .text = "switch the mount on DIR to the installed version without unmounting it", .flag = &upgrade},
+        {.name = "all", .text = "with --upgrade: upgrade every Tercet mount on this host", .flag = &all},
         OPTION_JSON(&m.s.json),
         {0},
     };
     struct cli cli = {
         .program = "tercet mount",
         .synopsis = "HOST[:/DIRECTORY] DIR [OPTION...] | --upgrade (DIR | --all)",
-        .summary = "Mounts the cluster that HOST is in on DIR, now and at each start of this machine.\n"
-                   "HOST is any machine that keeps metadata; the mount finds the others.",
+        .summary = "Mount the cluster that HOST belongs to on DIR, and add it to /etc/fstab so that it is mounted at boot.\n"
+                   "HOST is any metadata server; the others are discovered from it.",
         .options = options,
+        .examples = "tercet mount m1 /mnt/tercet\n"
+                    "tercet mount m1:/home /home -o ro       # mount one directory, read-only\n"
+                    "tercet mount --upgrade --all            # after installing a new version",
     };
     char *real, *colon, *key;
     int status = 0;
@@ -292,31 +364,37 @@ int cmd_mount(int argc, char **argv)
     m.s.cli = &cli;
     if (!cli_parse(&cli, argc, argv, &status))
         return status;
+    if (cli.n_args > 0) { /* With a trailing slash, realpath() would ask the mount whether it is a directory. */
+        char *dir = cli.args[cli.n_args - 1];
+
+        for (size_t n = strlen(dir); n > 1 && dir[n - 1] == '/'; n--)
+            dir[n - 1] = 0;
+    }
     if (upgrade && cli.n_args == !all)
         return mounts_upgrade(&cli, all ? NULL : cli.args[0]);
     if (upgrade || all)
-        return cli_usage_error(&cli, "which mount? tercet mount --upgrade DIR, or tercet mount --upgrade --all");
+        return cli_usage_error(&cli, "--upgrade takes either one mount point or --all, and --all requires --upgrade");
     if (cli.n_args != 2)
-        return cli_usage_error(&cli, "what, and where? tercet mount HOST DIR");
+        return cli_usage_error(&cli, "expected a server and a mount point: tercet mount HOST DIR");
     if (m.options && strpbrk(m.options, " \t\n#"))
-        return cli_usage_error(&cli, "--options=%s: a list with commas and no blanks", m.options);
+        return cli_usage_error(&cli, "invalid --options=%s: expected a comma-separated list without spaces", m.options);
     snprintf(m.host, sizeof m.host, "%s", cli.args[0]);
     colon = strstr(m.host, ":/");
     if (cli.args[0][0] == '/')
-        return cli_usage_error(&cli, "'%s' is no host. First a machine of the cluster, then the directory: tercet mount HOST DIR",
-                               cli.args[0]);
+        return cli_usage_error(&cli, "%s is not a host name; the server comes first: tercet mount HOST DIR",
+                               cli_quote(cli.args[0]));
     m.below = tc_strdup(colon ? colon + 1 : "/");
     if (colon)
         *colon = 0;
     real = realpath(cli.args[1], NULL);
     if (!real && cli.args[1][0] != '/')
-        status = cli_usage_error(&cli, "there is no %s here. To have a new directory made, give its whole path", cli.args[1]);
+        status = cli_usage_error(&cli, "%s does not exist; give an absolute path to have the mount point created", cli_quote(cli.args[1]));
     else
         snprintf(m.dir, sizeof m.dir, "%s", real ? real : cli.args[1]);
-    for (size_t n = strlen(m.dir); n > 1 && m.dir[n - 1] == '/'; n--)
-        m.dir[n - 1] = 0;
     if (status == 0 && !m.s.dry && geteuid() != 0)
-        status = cli_failed(&cli, "only root can do that: it writes " FSTAB ". For yourself: tercet-fuse %s:/ %s", m.host, m.dir);
+        status = cli_failed(&cli, "this command must be run as root because it "
+                            "modifies " FSTAB ". To mount as a regular user, run: tercet-fuse %s:/ %s",
+                            m.host, cli_quote(m.dir));
     cli.key = key = key_of(m.options);
     if (status == 0)
         status = setup_begin(&m.s);
@@ -325,6 +403,7 @@ int cmd_mount(int argc, char **argv)
     free(key);
     free(real);
     free(m.below);
+    free(m.servers);
     free(m.source);
     setup_end(&m.s);
     return status;

@@ -21,10 +21,10 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "common/mountinfo.h"
+#include "cli/mount/mounts.h"
+#include "cli/tercet.h"
+#include "common/env/mountinfo.h"
 #include "fuse/control.h"
-#include "mounts.h"
-#include "tercet.h"
 
 #define UNMOUNT_MS 2000 /* for this step, whatever the one before took */
 
@@ -117,10 +117,11 @@ static bool ended_badly(int pidfd)
 static int await_daemon(const struct umount *u, int daemon)
 {
     if (!await_end(u, daemon))
-        return cli_failed(u->cli, "%s is unmounted, but its daemon still writes after %llu s; it goes on by itself", u->dir,
+        return cli_failed(u->cli, "%s is unmounted, but its daemon is still flushing data after %llu s; it continues in the background",
+                          cli_quote(u->dir),
                           (unsigned long long)u->timeout_s);
     if (ended_badly(daemon))
-        return cli_failed(u->cli, "%s is unmounted, but not all that was written could be saved; the mount's log says why", u->dir);
+        return cli_failed(u->cli, "%s is unmounted, but some written data could not be saved; see the mount's log", cli_quote(u->dir));
     return 0;
 }
 
@@ -130,11 +131,12 @@ static int await_rest(const struct umount *u, const char *dev, int daemon, int w
     char *elsewhere;
 
     if (written > 0)
-        return cli_failed(u->cli, "%s is unmounted, but not all that was written could be saved: %s", u->dir, strerror(written));
+        return cli_failed(u->cli, "%s is unmounted, but some written data could not be saved: %s", cli_quote(u->dir), strerror(written));
     elsewhere = mounts_elsewhere(dev);
     if (elsewhere) {
-        (void)cli_failed(u->cli, "%s is unmounted here, and still mounted on %s. Its daemon goes on until that ends%s", u->dir, elsewhere,
-                         written ? "; not all that was written is safe yet" : "");
+        (void)cli_failed(u->cli, "%s is unmounted here, but still mounted on %s. Its daemon keeps running until the last mount is gone%s",
+                         cli_quote(u->dir), elsewhere,
+                         written ? "; some written data is not durable yet" : "");
         free(elsewhere);
         return written ? CLI_FAILED : CLI_OK;
     }
@@ -150,7 +152,7 @@ static int umount_dir(struct umount *u)
     struct mountinfo m;
 
     if (!mountinfo_find(u->dir, &m) || strcmp(m.type, "fuse.tercet") != 0)
-        return cli_failed(u->cli, "%s: no Tercet filesystem is mounted here", u->dir);
+        return cli_failed(u->cli, "%s is not a Tercet mount point", cli_quote(u->dir));
     daemon = mounts_daemon(u->dir, m.dev);
     written = u->force || daemon < 0 ? 0 : in_process(u, write_out);
     u->end_ms = MAX(u->end_ms, now_ms() + UNMOUNT_MS);
@@ -159,9 +161,11 @@ static int umount_dir(struct umount *u)
     if (r == 0)
         r = await_rest(u, m.dev, daemon, written);
     else if (r < 0)
-        r = cli_failed(u->cli, "%s could not be unmounted within %llu s", u->dir, (unsigned long long)u->timeout_s);
+        r = cli_failed(u->cli, "%s could not be unmounted within %llu s; try --force or --lazy",
+                       cli_quote(u->dir), (unsigned long long)u->timeout_s);
     else
-        r = cli_failed(u->cli, "%s was not unmounted; close what is open in it (fuser -m %s shows who)", u->dir, u->dir);
+        r = cli_failed(u->cli, "cannot unmount %s; if it is busy, `fuser -m %s` shows which processes use it",
+                       cli_quote(u->dir), cli_quote(u->dir));
     if (daemon >= 0)
         (void)close(daemon);
     return r;
@@ -173,17 +177,19 @@ int cmd_umount(int argc, char **argv)
     bool json = false;
     const struct cli_option options[] = {
         {.name = "lazy", .letter = 'l', .text = "detach now, even if files are open", .flag = &u.lazy},
-        {.name = "force", .letter = 'f', .text = "end calls that hang in it with an error", .flag = &u.force},
-        {.name = "timeout", .value = "SECONDS", .text = "wait so long for the last writes (60)",
-         .number = &u.timeout_s},
+        {.name = "force", .letter = 'f', .text = "abort system calls that are blocked on the mount", .flag = &u.force},
+        {.name = "timeout", .value = "SECONDS", .text = "how long to wait for written data to be flushed", .by_default = "60",
+         .number = &u.timeout_s, .unit_ns = NS_PER_S},
         OPTION_JSON(&json),
         {0},
     };
     struct cli cli = {
         .program = "tercet umount",
         .synopsis = "[--lazy] [--force] [--timeout=SECONDS] DIR",
-        .summary = "Unmounts DIR and waits until everything written is safe.",
+        .summary = "Unmount DIR and wait until all written data is durable. The exit status is 1 if any could not be saved.",
         .options = options,
+        .examples = "tercet umount /mnt/tercet\n"
+                    "tercet umount --force /mnt/tercet       # when the servers are unreachable",
     };
     int status = 0;
     size_t len;
@@ -191,7 +197,7 @@ int cmd_umount(int argc, char **argv)
     if (!cli_parse(&cli, argc, argv, &status))
         return status;
     if (cli.n_args != 1)
-        return cli_usage_error(&cli, "exactly one DIR is needed; see --help");
+        return cli_usage_error(&cli, "expected one mount point");
     u.cli = &cli;
     u.end_ms = now_ms() + MIN(u.timeout_s, (uint64_t)INT_MAX) * 1000;
     len = strlen(cli.args[0]);
@@ -200,7 +206,7 @@ int cmd_umount(int argc, char **argv)
     if (!realpath(cli.args[0], u.dir)) {
         /* The mount point of a dead daemon cannot be looked at: take it as it is written. */
         if (errno != ENOTCONN)
-            return cli_failed(&cli, "%s: %s", cli.args[0], strerror(errno));
+            return cli_failed(&cli, "%s: %s", cli_quote(cli.args[0]), strerror(errno));
         snprintf(u.dir, sizeof u.dir, "%s", cli.args[0]);
     }
     status = umount_dir(&u);

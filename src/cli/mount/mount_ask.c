@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "mount_ask.h"
+#include "cli/mount/mount_ask.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -9,6 +9,7 @@
 int mount_ask(struct mount_ask *q, int fd, uint16_t type, const void *req, void *res)
 {
     struct buf *b = wire_encode(schema_of(type, WIRE_REQUEST), req);
+    struct tercet_proof proof;
 
     q->m.type = type;
     q->m.len = b->len;
@@ -19,6 +20,8 @@ int mount_ask(struct mount_ask *q, int fd, uint16_t type, const void *req, void 
     }
     memcpy(q->m.body, b->data, b->len);
     buf_unref(b);
+    if (q->source > 0 && sizeof q->m.body - q->m.len >= sizeof proof && ioctl(q->source, TERCET_IOC_PROOF, &proof) == 0)
+        memcpy(q->m.body + q->m.len, &proof, sizeof proof); /* Mounts of earlier releases neither give nor need one. */
     if (ioctl(fd, TERCET_IOC_TRASH, &q->m) < 0)
         return 1;
     memset(res, 0, schema_of(type, WIRE_REPLY)->size); /* an order may have no answer but that it was done */
@@ -36,22 +39,18 @@ int mount_refused(const struct mount_ask *q, const char *path, int r)
 
     if (r == 1 && (err == ENOTTY || err == ENOSYS || err == EINVAL)) {
         fd = open(path, O_RDONLY | O_CLOEXEC);
-        ours = fd >= 0 && ioctl(fd, TERCET_IOC_ABOUT, &about) == 0;
+        ours = fd >= 0 && mount_has_fd(fd) && ioctl(fd, TERCET_IOC_ABOUT, &about) == 0;
         if (fd >= 0)
             (void)close(fd);
         if (ours)
-            return cli_failed(q->cli, "the mount at %s is served by version %s, which has no %s; see tercet mount --upgrade", path,
-                              about.version, q->what);
-        return cli_failed(q->cli, "%s is not on a mounted cluster", path);
+            return cli_failed(q->cli, "the mount at %s runs version %s, which does not support %s; see tercet mount --upgrade",
+                              cli_quote(path), about.version, q->what);
+        return mount_not_tercet(q->cli, path);
     }
-    return cli_failed(q->cli, "%s: %s", path, r == 1 ? strerror(err) : tc_strerror(r));
+    return cli_failed(q->cli, "%s: %s", cli_quote(path), r == 1 ? strerror(err) : tc_strerror(r));
 }
 
 int mount_open(const struct mount_ask *q, const char *dir)
 {
-    int fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-
-    if (fd < 0)
-        (void)cli_failed(q->cli, "%s: %s%s", dir, strerror(errno), errno == ENOENT ? ". Name a directory that is there" : "");
-    return fd;
+    return mount_dir_open(q->cli, dir, NULL);
 }

@@ -2,13 +2,15 @@
 /* Questions and orders that a mounted directory passes on to the metadata group, with the rights of whoever asks (fuse/control.h). */
 #pragma once
 
-#include "common/wire.h"
+#include "cli/mount/mount_path.h"
+#include "cli/tercet.h"
+#include "common/wire/wire.h"
 #include "fuse/control.h"
-#include "tercet.h"
 
 struct mount_ask {
     const struct cli *cli;
     const char *what; /* that an older version may not have */
+    int source; /* an open directory that requests may name besides the one that is asked; 0: none */
     struct tercet_message m;
     struct wire_arena a;
 };

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * tercet mount --upgrade: the program that is installed now takes the place of the one that serves a mount, while that is used
- * (docs/FUSE.md 7). Each mount is asked by a process of its own, as it may not answer.
+ * (docs/internals/FUSE.md 7). Each mount is asked by a process of its own, as it may not answer.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -10,65 +10,93 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/ioctl.h>
+#include <sys/mman.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "common/mountinfo.h"
+#include "cli/mount/mounts.h"
+#include "common/env/mountinfo.h"
 #include "fuse/control.h"
-#include "mounts.h"
 
 #define WAIT_MS 60000
 
-/* In a process of its own. */
-static int upgrade(const struct cli *cli, const char *dir)
+/* What the child has found, in memory that it shares with the parent. Only the parent prints, so that --json collects everything. */
+struct outcome {
+    struct tercet_about before, after;
+    int open_error, replace_error, after_error;
+};
+
+static void upgrade(const char *dir, struct outcome *o)
 {
-    struct tercet_about before, after = {0};
-    int fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC), error = 0;
+    int fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 
     if (fd < 0)
-        return cli_failed(cli, "%s: %s", dir, strerror(errno));
-    if (ioctl(fd, TERCET_IOC_ABOUT, &before) != 0)
-        error = EOPNOTSUPP;
+        o->open_error = errno;
+    else if (ioctl(fd, TERCET_IOC_ABOUT, &o->before) != 0)
+        o->replace_error = EOPNOTSUPP;
     else if (ioctl(fd, TERCET_IOC_REPLACE) != 0)
-        error = errno;
+        o->replace_error = errno;
+    if (fd >= 0 && o->replace_error != EOPNOTSUPP && ioctl(fd, TERCET_IOC_ABOUT, &o->after) != 0)
+        o->after_error = errno;
+}
+
+static int report(const struct cli *cli, const char *dir, const struct outcome *o)
+{
+    int error = o->replace_error;
+
+    if (o->open_error)
+        return cli_failed(cli, "%s: %s", cli_quote(dir), strerror(o->open_error));
     if (error == EOPNOTSUPP)
-        return cli_failed(cli, "%s: its program cannot be replaced in use. Mount it again: tercet umount %s && mount %s", dir, dir, dir);
-    if (ioctl(fd, TERCET_IOC_ABOUT, &after) != 0)
-        return cli_failed(cli, "%s: the mount failed during the upgrade (%s); its log says why", dir, strerror(errno));
-    if (after.generation == before.generation && error != ENOEXEC)
-        return cli_failed(cli, "%s: %s; nothing was changed", dir,
-                          error == EPERM ? "only root and who has mounted it may do that" : "not all that was written could be saved");
-    if (error == ENOEXEC || after.went_back)
-        return cli_failed(cli, "%s: the installed program cannot go on with this mount, so version %s does; the mount's log says why", dir,
-                          after.version);
-    printf("%s is served by version %s; it was version %s.\n", dir, after.version, before.version);
+        return cli_failed(cli, "%s: this mount cannot be upgraded while in use; remount it with `tercet umount %s && mount %s`",
+                          cli_quote(dir), cli_quote(dir), cli_quote(dir));
+    if (o->after_error)
+        return cli_failed(cli, "%s: the mount failed during the upgrade (%s); see its log", cli_quote(dir), strerror(o->after_error));
+    if (o->after.generation == o->before.generation && error != ENOEXEC)
+        return cli_failed(cli, "cannot upgrade %s: %s; nothing was changed", cli_quote(dir),
+                          error == EPERM ? "only root or the user who mounted it can do that" : "some written data could not be flushed");
+    if (error == ENOEXEC || o->after.went_back)
+        return cli_failed(cli, "%s: the installed version cannot take over this mount, so version %s continues to serve it; see the "
+                          "mount's log", cli_quote(dir), o->after.version);
+    printf("%s is now served by version %s (previously %s).\n", cli_quote(dir), o->after.version, o->before.version);
     return CLI_OK;
 }
 
-static int upgrade_one(const struct cli *cli, const char *dir)
+static int upgrade_in_child(const struct cli *cli, const char *dir, struct outcome *o)
 {
     struct pollfd p = {.events = POLLIN};
     int status, ready;
-    pid_t pid;
+    pid_t pid = fork();
 
-    (void)fflush(NULL);
-    pid = fork();
     if (pid == 0) {
-        status = upgrade(cli, dir);
-        (void)fflush(NULL);
-        _exit(status);
+        upgrade(dir, o);
+        _exit(0);
     }
     p.fd = pid < 0 ? -1 : (int)syscall(SYS_pidfd_open, pid, 0);
     if (p.fd < 0)
-        return cli_failed(cli, "%s: %s", dir, strerror(errno));
+        return cli_failed(cli, "%s: %s", cli_quote(dir), strerror(errno));
     ready = poll(&p, 1, WAIT_MS);
     (void)close(p.fd);
     if (ready <= 0) {
         (void)kill(pid, SIGKILL);
-        return cli_failed(cli, "%s does not answer, maybe as no servers are up; its program is replaced when it does", dir);
+        return cli_failed(cli, "%s does not respond, possibly because the servers are down; it will be upgraded once it responds",
+                          cli_quote(dir));
     }
-    return waitpid(pid, &status, 0) == pid && WIFEXITED(status) ? WEXITSTATUS(status) : CLI_FAILED;
+    if (waitpid(pid, &status, 0) != pid || status != 0)
+        return cli_failed(cli, "%s: the upgrade was interrupted; run this command again", cli_quote(dir));
+    return report(cli, dir, o);
+}
+
+static int upgrade_one(const struct cli *cli, const char *dir)
+{
+    struct outcome *o = mmap(NULL, sizeof *o, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+    int status;
+
+    if (o == MAP_FAILED)
+        return cli_failed(cli, "%s: %s", cli_quote(dir), strerror(errno));
+    status = upgrade_in_child(cli, dir, o);
+    (void)munmap(o, sizeof *o);
+    return status;
 }
 
 int mounts_upgrade(const struct cli *cli, const char *dir)
@@ -80,7 +108,7 @@ int mounts_upgrade(const struct cli *cli, const char *dir)
     unsigned n = 0;
 
     if (dir && (!realpath(dir, path) || !mountinfo_find(path, &m) || strcmp(m.type, "fuse.tercet") != 0))
-        return cli_failed(cli, "%s: no Tercet filesystem is mounted here", dir);
+        return cli_failed(cli, "%s is not a Tercet mount point", cli_quote(dir));
     if (dir)
         return upgrade_one(cli, path);
     while (f && mountinfo_next(f, &m)) {

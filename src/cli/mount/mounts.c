@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "mounts.h"
+#include "cli/mount/mounts.h"
 
 #include <ctype.h>
 #include <dirent.h>
@@ -10,8 +10,8 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-#include "common/base.h"
-#include "common/mountinfo.h"
+#include "common/base/base.h"
+#include "common/env/mountinfo.h"
 
 #define NAMED_MAX 5 /* of the places where it is mounted elsewhere */
 
@@ -46,7 +46,7 @@ static char *add_places(char *found, unsigned *n, const char *pid, const char *d
             continue;
         (void)proc_read(pid, "comm", name, sizeof(name));
         name[strcspn(name, "\n")] = '\0';
-        more = tc_asprintf("%s%s%s of process %s (%s)", found ? found : "", found ? ", " : "", m.dir, pid, name);
+        more = tc_asprintf("%s%s%s in process %s (%s)", found ? found : "", found ? ", " : "", cli_quote(m.dir), pid, cli_quote(name));
         free(found);
         found = more;
     }

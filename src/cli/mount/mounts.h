@@ -2,7 +2,7 @@
 /* Who has a part in a mount, as /proc has it. */
 #pragma once
 
-#include "common/cli.h"
+#include "common/config/cli.h"
 
 /* Where else @dev is mounted, in this mount namespace or another, with a process that has it so: "/mnt/t of process 17
  * (sleep), ...". NULL: nowhere. Returns: caller frees. */

@@ -11,10 +11,10 @@
 #include <unistd.h>
 #include <sodium.h>
 
-#include "common/names.h"
-#include "common/os_env.h"
-#include "common/own_key.h"
-#include "tercet.h"
+#include "cli/tercet.h"
+#include "common/auth/own_key.h"
+#include "common/env/names.h"
+#include "common/env/os_env.h"
 
 #define ASK_MS 1000       /* one try of format_await() */
 #define WAIT_MAX_S 864000 /* ten days: longer is for ever */
@@ -32,9 +32,11 @@ static bool anyone_serves(const struct tool_status *s)
 int format_member_silent(const struct cli *cli, const struct tool_members *m, const struct tool_status *s, unsigned i)
 {
     if (s->answers[i].status == -TC_E_PERM)
-        return cli_failed(cli, "member meta.%" PRIu32 " (%s) wants the servers' key for this; nothing was changed", m->ids[i],
+        return cli_failed(cli, "metadata server meta.%" PRIu32 " (%s) requires the cluster key for this operation; nothing was changed",
+                          m->ids[i],
                           m->endpoints[i]);
-    return cli_failed(cli, "member meta.%" PRIu32 " (%s) does not answer: %s; nothing was changed. Start it, then run this again",
+    return cli_failed(cli, "metadata server meta.%" PRIu32 " (%s) does not respond: %s; nothing was changed. Start it, then run this "
+                      "command again",
                       m->ids[i], m->endpoints[i], tc_strerror(s->answers[i].status));
 }
 
@@ -55,19 +57,19 @@ int format_check_members(const struct cli *cli, struct env *env, struct tool_mem
         if (!s.docs[i])
             status = format_member_silent(cli, m, &s, i);
         else if (begun && *ret_begun && strcmp(begun, *ret_begun) != 0)
-            status = cli_failed(cli, "members were formatted as different clusters (meta.%" PRIu32 " is of %s), and hold "
-                                "nothing yet; nothing was changed. Empty the data directories of all and begin anew",
+            status = cli_failed(cli, "the metadata servers were formatted as different clusters (meta.%" PRIu32 " belongs to %s); nothing "
+                                "was changed. If they hold no files yet, stop them all, rename their data directories, start them and "
+                                "format again",
                                 m->ids[i], json_text(s.docs[i], "cluster", "?"));
         else if (json_is_true(json_object_get(s.docs[i], "loading")) && !anyone_serves(&s))
-            status = cli_failed(cli, "a dump is being loaded into the members; nothing was changed. Run `tercet meta load FILE` "
-                                "to its end; or, for a new and empty filesystem, empty the members' data directories first");
+            status = cli_failed(cli, "a dump is being loaded; nothing was changed. Let `tercet meta load FILE` finish or, to create an "
+                                "empty filesystem instead, stop the metadata servers, rename their data directories and start them again");
         else if (!json_is_false(formatted) && !begun)
-            status = cli_failed(cli, "member meta.%" PRIu32 " (%s) is formatted already (cluster %s); "
-                                "nothing was changed",
+            status = cli_failed(cli, "metadata server meta.%" PRIu32 " (%s) is already formatted (cluster %s); nothing was changed",
                                 m->ids[i], m->endpoints[i], json_text(s.docs[i], "cluster", "?"));
         else if (json_u64(s.docs[i], "id", m->ids[i]) != m->ids[i])
-            status = cli_failed(cli, "%s says that it is meta.%" PRIu64 ", not meta.%" PRIu32
-                                "; nothing was changed. Check the configuration",
+            status = cli_failed(cli, "%s identifies itself as meta.%" PRIu64 ", not meta.%" PRIu32 "; nothing was changed. Check the "
+                                "configuration",
                                 m->endpoints[i], json_u64(s.docs[i], "id", 0), m->ids[i]);
         else if (begun && !*ret_begun)
             *ret_begun = tc_strdup(begun);
@@ -92,10 +94,10 @@ int format_send(const struct cli *cli, struct env *env, struct tool_members *m,
             status = cli_failed(cli, "metadata server %" PRIu32 " (%s) refuses the settings in [cluster]; nothing was changed", m->ids[i],
                                 m->endpoints[i]);
         else if (answers[i].status < 0)
-            status = cli_failed(cli, "member meta.%" PRIu32 " (%s) was not formatted: %s; %u of %u were. %s",
+            status = cli_failed(cli, "metadata server meta.%" PRIu32 " (%s) could not be formatted: %s; %u of %u succeeded. %s",
                                 m->ids[i], m->endpoints[i], tc_strerror(answers[i].status), good, m->n,
-                                2 * good > m->n ? "It is filled by the others once it is up"
-                                                : "Bring it up and run this again: it goes on from there");
+                                2 * good > m->n ? "It will be initialized by the others once it is up"
+                                                : "Start it and run this command again to resume");
     }
     rpc_answers_fini(answers, m->n);
     return status;
@@ -107,7 +109,7 @@ int format_wait_leader(const struct cli *cli, struct env *env, struct tool_membe
     int status = 0;
 
     if (!leader_find(env, m, NULL, &s))
-        status = cli_failed(cli, "the metadata servers were formatted, but no leader serves the filesystem; see tercet status");
+        status = cli_failed(cli, "the metadata servers were formatted, but have not elected a leader; see `tercet status`");
     tool_status_fini(&s);
     return status;
 }
@@ -122,7 +124,8 @@ int format_genesis_begun(const struct cli *cli, const struct tool_members *m, co
 
     if (!bytes || sodium_hex2bin(bytes, n, hex, strlen(hex), NULL, &len, NULL) != 0 ||
         wire_decode(slice_of(bytes, len), &genesis_schema, arena, g) < 0 || g->cluster.n != 16)
-        return cli_failed(cli, "a member tells a genesis that is none; nothing was changed. Empty its data directory");
+        return cli_failed(cli, "a metadata server reports an invalid record of an interrupted format; nothing was changed. Move its data "
+                          "directory aside and restart it");
     same = g->members.n == m->n;
     for (unsigned i = 0; same && i < m->n; i++) {
         const struct member_info *o = &g->members.items[i];
@@ -131,8 +134,8 @@ int format_genesis_begun(const struct cli *cli, const struct tool_members *m, co
                memcmp(o->endpoint.p, m->endpoints[i], o->endpoint.n) == 0;
     }
     if (!same)
-        return cli_failed(cli, "an earlier format was interrupted, with other members than those of this configuration; "
-                          "nothing was changed. Use the configuration of then, or empty the members' data directories");
+        return cli_failed(cli, "an earlier format with a different set of metadata servers was interrupted; nothing was changed. Use the "
+                          "configuration of that attempt, or stop the servers, rename their data directories and start them again");
     return 0;
 }
 
@@ -172,7 +175,7 @@ static bool format_await(const struct cli *cli, struct env *env, struct tool_mem
             if (json)
                 print_json(m->config->cluster.name, json_text(there, "cluster", "?"), false);
             else
-                printf("The cluster (%s) is formatted already; nothing was changed.\n", json_text(there, "cluster", "?"));
+                printf("The cluster (%s) is already formatted; nothing was changed.\n", json_text(there, "cluster", "?"));
             *ret_status = 0;
         } else if (silent < s.n && late) {
             *ret_status = format_member_silent(cli, m, &s, silent);
@@ -190,9 +193,9 @@ static bool format_await(const struct cli *cli, struct env *env, struct tool_mem
 static const char *format_who(uint32_t plaintext)
 {
     if (plaintext == PLAINTEXT_NEVER)
-        return " Every connection needs a key.";
-    return plaintext == PLAINTEXT_LOOPBACK ? " It can be used on this machine alone."
-                                           : " Whoever reaches its ports can read and change everything.";
+        return " Every connection requires a key.";
+    return plaintext == PLAINTEXT_LOOPBACK ? " It accepts connections from this host only."
+                                           : " Authentication is disabled: anyone who can reach its ports can read and modify all data.";
 }
 
 int format_plaintext(const struct cli *cli, const struct config *c, bool plaintext, uint32_t *ret)
@@ -203,8 +206,8 @@ int format_plaintext(const struct cli *cli, const struct config *c, bool plainte
     if (own_key()->n > 0 && !plaintext)
         return 0;
     if (own_key()->n > 0)
-        return cli_usage_error(cli, "--plaintext is for clusters without a key, and there is one in %s; --key=none says so, too",
-                               own_key_path());
+        return cli_usage_error(cli, "--plaintext is for clusters without a key, but %s holds one; add --key=none to ignore it",
+                               cli_quote(own_key_path()));
     for (uint32_t i = 0; i < c->n_metas; i++)
         here = here && name_endpoint_is_loopback(c->metas[i].endpoint);
     for (uint32_t i = 0; i < c->n_storages; i++)
@@ -212,8 +215,8 @@ int format_plaintext(const struct cli *cli, const struct config *c, bool plainte
     *ret = plaintext ? PLAINTEXT_EVERYWHERE : PLAINTEXT_LOOPBACK;
     if (here || plaintext)
         return 0;
-    return cli_failed(cli, "without a key whoever reaches the ports can read and change everything. \"tercet key new\" makes one; or say "
-                      "--plaintext. Nothing was changed");
+    return cli_failed(cli, "no cluster key was found, so anyone who can reach the ports could read and modify all data; nothing was "
+                      "changed. Create a key with `tercet key new`, or add --plaintext");
 }
 
 static int format_cluster(const struct cli *cli, struct env *env, struct tool_members *m, bool json, uint32_t plaintext, uint64_t trash)
@@ -257,8 +260,9 @@ static int format_cluster(const struct cli *cli, struct env *env, struct tool_me
     if (begun)
         status = format_genesis_begun(cli, m, begun, &arena, &g);
     if (status == 0 && g.loading)
-        status = cli_failed(cli, "a `tercet meta load` was interrupted; nothing was changed. Run `tercet meta load FILE` again with "
-                            "the same file; or, for a new and empty filesystem, empty the members' data directories first");
+        status = cli_failed(cli, "a `tercet meta load` was interrupted; nothing was changed. Run `tercet meta load FILE` again with the "
+                            "same file or, to create an empty filesystem instead, restart the metadata servers with empty data "
+                            "directories");
     if (status == 0)
         status = format_send(cli, env, m, &g);
     if (status == 0)
@@ -273,10 +277,10 @@ static int format_cluster(const struct cli *cli, struct env *env, struct tool_me
     if (json) {
         print_json(c->name, hex, true);
     } else {
-        printf("%s cluster %s (%s): %u metadata members, n=%" PRIu64 " w=%" PRIu64
-               " r=%" PRIu64 "%s.%s\n",
-               begun ? "Finished the interrupted format of" : "Formatted", c->name, hex, m->n, c->n, c->w, c->r,
-               c->n == 1 ? ", no redundancy" : "", format_who(g.plaintext));
+        printf("%s cluster %s (%s): %u metadata server%s, replication factor %" PRIu64 ", write quorum %" PRIu64 ", read quorum "
+               "%" PRIu64 "%s.%s\n",
+               begun ? "Finished the interrupted format of" : "Formatted", cli_quote(c->name), hex, m->n, plural(m->n), c->n, c->w,
+               c->r, c->n == 1 ? ", no redundancy" : "", format_who(g.plaintext));
     }
     free(begun);
     return 0;
@@ -290,20 +294,26 @@ int cmd_format(int argc, char **argv)
     uint32_t plaintext;
     const struct cli_option options[] = {
         OPTION_JSON(&json),
-        {.name = "if-needed", .text = "do nothing, and succeed, if the members were formatted before", .flag = &if_needed},
-        {.name = "wait", .value = "SECONDS", .text = "for members that are not up yet", .number = &wait_s},
-        {.name = "plaintext", .text = "without a key: whoever reaches the ports may do everything", .flag = &plain},
-        {.name = "trash", .value = "TIME", .text = "for how long removed files are kept: 7d, off; 1d by default", .string = &kept},
-        {.name = "join", .text = "further storage nodes come by tercet join: there may be fewer than n", .flag = &join},
+        {.name = "if-needed", .text = "succeed without changing anything if the cluster is already formatted", .flag = &if_needed},
+        {.name = "wait", .value = "SECONDS", .text = "how long to wait for metadata servers that are still starting",
+         .number = &wait_s, .unit_ns = NS_PER_S},
+        {.name = "plaintext", .text = "disable authentication and encryption; anyone who can reach the ports has full access",
+         .flag = &plain},
+        {.name = "trash", .value = "TIME", .text = "how long deleted files stay in the trash, such as 7d or off (default: 1d)",
+         .string = &kept},
+        {.name = "join", .text = "allow fewer storage nodes than replicas, because more will be added with `tercet join`", .flag = &join},
         {0},
     };
     struct cli cli = {
         .program = "tercet format",
         .synopsis = "[--config=FILE] [--if-needed] [--wait=SECONDS] [--plaintext] [--json]",
-        .summary = "Makes a new, empty filesystem. All metadata members of the configuration must run, and none\n"
-                   "may have been formatted before: then nothing is changed. Run again after it was interrupted, it goes on.",
+        .summary = "Create an empty filesystem on a manually configured cluster (`tercet init` does this for you). Every\n"
+                   "metadata server in the configuration must be running and unformatted; otherwise nothing is changed.\n"
+                   "If the command is interrupted, run it again to resume.",
         .options = options,
         .config = true,
+        .examples = "tercet format --config=/etc/tercet/tercet.conf\n"
+                    "tercet format --if-needed --wait=60     # in a startup script",
     };
     struct tool_members m;
     struct env *env = NULL;
@@ -312,9 +322,9 @@ int cmd_format(int argc, char **argv)
     if (!cli_parse(&cli, argc, argv, &status))
         return status;
     if (cli.n_args > 0)
-        return cli_usage_error(&cli, "unexpected argument '%s'; see --help", cli.args[0]);
-    if (kept && trash_keep_read(kept, &trash) < 0)
-        return cli_usage_error(&cli, "--trash=%s is no time that removed files can be kept for: 7d, 12h, off; a year at most", kept);
+        return cli_usage_error(&cli, "unexpected argument %s; see --help", cli_quote(cli.args[0]));
+    if (kept && trash_keep_read(&cli, kept, &trash) != 0)
+        return CLI_USAGE;
     if (!tool_members_open(&cli, NULL, &m, &status))
         return status;
     status = format_plaintext(&cli, m.config, plain, &plaintext);
@@ -323,19 +333,20 @@ int cmd_format(int argc, char **argv)
         return status;
     }
     if (m.config->n_storages < m.config->cluster.n && !join) {
-        status = cli_failed(&cli, "%s: %" PRIu32 " storage nodes are too few for n=%" PRIu64 " copies; nothing was changed. Add sections "
-                            "[storage.ID] or lower n, w and r", cli.config_path, m.config->n_storages, m.config->cluster.n);
+        status = cli_failed(&cli, "%s: %" PRIu32 " storage nodes are too few for a replication factor of %" PRIu64 "; nothing was changed. "
+                            "Add [storage.ID] sections, or lower n, w and r",
+                            cli_quote(cli.config_path), m.config->n_storages, m.config->cluster.n);
         tool_members_fini(&m);
         return status;
     }
     if (m.n % 2 == 0) {
-        status = cli_failed(&cli, "%u metadata members; use 1, 3 or 5: an even number survives no more failures than "
-                            "one less", m.n);
+        status = cli_failed(&cli, "the configuration lists %u metadata servers; use 1, 3 or 5, because an even number adds no fault "
+                            "tolerance", m.n);
         tool_members_fini(&m);
         return status;
     }
     if (sodium_init() < 0 || os_env_new(&(struct os_env_options){.threads = 1}, &env) < 0)
-        status = cli_failed(&cli, "cannot start");
+        status = cli_failed(&cli, "cannot initialize the event loop");
     else if ((!if_needed && !wait_s) || !format_await(&cli, env, &m, wait_s, if_needed, json, &status))
         status = format_cluster(&cli, env, &m, json, plaintext, trash);
     os_env_free(env);

@@ -1,13 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tercet gateway: who may log in at tercet-gateway. It edits the users file, line by line: comments, and lines of others
- * that it does not understand, stay. A gateway takes a changed file within some seconds.
+ * tercet gateway: manages the users of tercet-gateway. It edits the users file line by line, so comments and other users' lines are
+ * preserved even if they are invalid. A running gateway reloads the file within a few seconds.
  */
 #include <errno.h>
 #include <fcntl.h>
 #include <grp.h>
 #include <libgen.h>
+#include <inttypes.h>
 #include <limits.h>
+#include <pwd.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/file.h>
@@ -16,19 +18,25 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "gateway/session.h"
-#include "tercet.h"
-#include "terminal.h"
+#include "cli/json_output.h"
+#include "cli/mount/mount_path.h"
+#include "cli/tercet.h"
+#include "cli/terminal.h"
+#include "gateway/auth/session.h"
 
 #define GATEWAY_GROUP "tercet-gateway" /* of its unit */
 #define LISTEN "127.0.0.1:7480"
+#define ACCESS_KEY_CHARACTERS "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._@-"
+#define OWNER_SIZE 24
 #define PASSWORD_SIZE 512
+#define PASSWORD_SHORT 8 /* a password with fewer bytes gets a warning */
 
 struct gateway_cmd {
     struct cli *cli;
     bool json;
-    const char *users, *role, *directory, *url;
+    const char *users, *role, *directory, *uid, *gid, *url;
     const char *name;
+    struct user owner; /* mapped, uid and gid as the options give them */
     char *own_url; /* if none is given */
     char path[PATH_MAX]; /* of the users file; if it is a link: where that leads */
     char *text;          /* of it */
@@ -43,13 +51,13 @@ struct gateway_cmd {
 
 /* ---- the file ---- */
 
-static void on_problem(void *arg, uint32_t line, const char *what)
+static void on_problem(void *arg, uint32_t line, const char *what, bool ignored)
 {
     struct gateway_cmd *c = arg;
 
     if (c->lists)
-        fprintf(stderr, "%s:%u: %s\n", c->path, line, what);
-    c->n_broken++;
+        fprintf(stderr, "%s:%u: %s%s\n", cli_quote(c->path), line, ignored ? "" : "warning: ", what);
+    c->n_broken += ignored;
 }
 
 /* Returns 0 or an exit status. */
@@ -69,7 +77,7 @@ static int load(struct gateway_cmd *c)
         (void)fstat(fileno(f), &c->st);
         if (ferror(f) || c->len > USERS_FILE_MAX) {
             (void)fclose(f);
-            return cli_failed(c->cli, "%s: %s", c->path, c->len > USERS_FILE_MAX ? "too long for a users file" : "cannot be read");
+            return cli_failed(c->cli, "%s: %s", c->path, c->len > USERS_FILE_MAX ? "the file is larger than 1 MiB" : "read error");
         }
         (void)fclose(f);
     }
@@ -85,7 +93,7 @@ static int lock(struct gateway_cmd *c)
     c->lock = open(dirname(copy), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     free(copy);
     if (c->lock < 0 || flock(c->lock, LOCK_EX) < 0)
-        return cli_failed(c->cli, "the directory of %s: %s", c->users, strerror(errno));
+        return cli_failed(c->cli, "cannot lock the directory of %s: %s", c->users, strerror(errno));
     return 0;
 }
 
@@ -107,23 +115,23 @@ static int store(struct gateway_cmd *c, const char *line)
     size_t name_len = strlen(c->name);
     bool good = f != NULL;
 
-    for (const char *s = c->text, *end = s + c->len; good && s < end;) {
-        const char *eol = memchr(s, '\n', (size_t)(end - s)), *next = eol ? eol + 1 : end;
-        bool its = (size_t)(next - s) > name_len && memcmp(s, c->name, name_len) == 0 && s[name_len] == ':';
+    for (size_t at = users_bom(c->text, c->len), next; good && at < c->len; at += next) {
+        const char *s = c->text + at;
+        size_t n = users_line(s, c->len - at, &next);
+        bool its = n > name_len && memcmp(s, c->name, name_len) == 0 && s[name_len] == ':';
 
         if (!its)
-            good = fwrite(s, 1, (size_t)(next - s), f) == (size_t)(next - s) && (eol || fputc('\n', f) != EOF);
+            good = fwrite(s, 1, n, f) == n && fputc('\n', f) != EOF;
         else if (line)
             good = fprintf(f, "%s\n", line) > 0;
         line = its ? NULL : line;
-        s = next;
     }
     if (good && line)
         good = fprintf(f, "%s\n", line) > 0;
     if (f)
         set_owner(c, fd);
     good = good && fflush(f) == 0 && fsync(fd) == 0 && rename(path, c->path) == 0 && fsync(c->lock) == 0;
-    status = good ? 0 : cli_failed(c->cli, "%s: %s", path, strerror(errno));
+    status = good ? 0 : cli_failed(c->cli, "cannot write %s: %s", path, strerror(errno));
     if (f)
         (void)fclose(f);
     if (!good && fd >= 0)
@@ -134,30 +142,113 @@ static int store(struct gateway_cmd *c, const char *line)
 
 /* ---- a line ---- */
 
-static void on_wrong(void *arg, uint32_t line TC_UNUSED, const char *what)
+static void on_wrong(void *arg, uint32_t line TC_UNUSED, const char *what, bool ignored)
 {
-    (void)cli_usage_error(arg, "%s", what);
+    if (ignored)
+        (void)cli_usage_error(arg, "%s", what);
+    else
+        cli_note(arg, "warning: %s", what);
 }
 
-/* As it was, but for what the options say. @hash: taken. Returns 0 or an exit status. */
+/* Reads --uid and --gid, which may be numbers or local account names. Returns 0 or an exit status. */
+static int read_owner(struct gateway_cmd *c)
+{
+    struct user *o = &c->owner;
+    const struct passwd *account;
+    const struct group *group;
+
+    if (!c->uid || strcmp(c->uid, "none") == 0)
+        return c->gid ? cli_usage_error(c->cli, "--gid requires --uid") : 0;
+    o->mapped = users_read_id(c->uid, &o->uid);
+    account = o->mapped ? getpwuid(o->uid) : getpwnam(c->uid);
+    if (!o->mapped && !account)
+        return cli_usage_error(c->cli, "invalid uid %s; expected a number, a local user name or none", cli_quote(c->uid));
+    if (!account && !c->gid)
+        return cli_usage_error(c->cli, "uid %s has no local account, so its group is unknown; add --gid", c->uid);
+    if (account)
+        *o = (struct user){.mapped = true, .uid = account->pw_uid, .gid = account->pw_gid};
+    if (!c->gid || users_read_id(c->gid, &o->gid))
+        return 0;
+    group = getgrnam(c->gid);
+    if (!group)
+        return cli_usage_error(c->cli, "invalid gid %s; expected a number or a local group name", cli_quote(c->gid));
+    o->gid = group->gr_gid;
+    return 0;
+}
+
+/* "UID:GID", or "" if @u is NULL or not mapped. */
+static void owner_text(const struct user *u, char out[OWNER_SIZE])
+{
+    out[0] = '\0';
+    if (u && u->mapped)
+        snprintf(out, OWNER_SIZE, "%" PRIu32 ":%" PRIu32, u->uid, u->gid);
+}
+
+/* Other commands take paths on a mount, so it is an easy mistake to give one here. */
+static void warn_of_mount(const struct gateway_cmd *c, const char *dir)
+{
+    bool found = false;
+
+    for (const char *end = dir; *end && !found;) {
+        char *top;
+        int fd;
+
+        end = strchrnul(end + 1, '/');
+        top = tc_asprintf("%.*s", (int)(end - dir), dir);
+        fd = open(top, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+        found = fd >= 0 && mount_has_fd(fd);
+        if (found)
+            cli_note(c->cli, "warning: %s is a Tercet mount, but a path inside the cluster is expected; "
+                     "did you mean --directory=%s?", cli_quote(top), cli_quote(*end ? end : "/"));
+        if (fd >= 0)
+            (void)close(fd);
+        free(top);
+    }
+}
+
+/* The user's line: @old with the changes that the options ask for. Returns: caller frees. */
+static char *line_of(const struct gateway_cmd *c, const struct user *old, const char *hash)
+{
+    char *dir = c->directory ? tc_strdup(c->directory) : old ? path_text(&old->root) : tc_strdup("/"), *line, owner[OWNER_SIZE];
+    const char *role = c->role ? c->role : role_name(old ? old->role : ROLE_READ);
+    bool confined = *dir && strcmp(dir, "/") != 0;
+    bool literal = confined && strpbrk(dir, " \t") && dir[strlen(dir) - 1] != '/'; /* a final slash says that the blanks are intended */
+
+    owner_text(c->uid ? &c->owner : old, owner);
+    line = tc_asprintf("%s:%s:%s%s%s%s%s%s", c->name, hash, role, *owner ? ":" : "", owner, confined ? ":" : "", confined ? dir : "",
+                       literal ? "/" : "");
+    free(dir);
+    return line;
+}
+
+static void print_user(const struct user *u, bool is_new)
+{
+    char *dir = path_text(&u->root), owner[OWNER_SIZE];
+
+    owner_text(u, owner);
+    fprintf(stderr, "%s %s: role %s, directory %s%s%s\n", is_new ? "Added" : "Updated", cli_quote(u->name), role_name(u->role),
+            cli_quote(dir), *owner ? ", new files owned by " : "", owner);
+    free(dir);
+}
+
+/* Adds or replaces the user's line. Takes @hash. Returns 0 or an exit status. */
 static int put(struct gateway_cmd *c, const struct user *old, char *hash)
 {
-    char *was = old ? path_text(&old->root) : tc_strdup("/"), *line;
-    const char *role = c->role ? c->role : role_name(old ? old->role : ROLE_READ), *dir = c->directory ? c->directory : was;
-    struct users *one;
-    int status;
+    char *line = line_of(c, old, hash), *lines = old && old->comment ? tc_asprintf("%s\n%s", old->comment, line) : tc_strdup(line);
+    struct users *one = strpbrk(line, "\r\n") ? NULL : users_parse(line, strlen(line), NULL, on_wrong, c->cli);
+    int status = CLI_USAGE;
 
-    line = tc_asprintf("%s:%s:%s%s%s", c->name, hash, role, strcmp(dir, "/") == 0 ? "" : ":", strcmp(dir, "/") == 0 ? "" : dir);
-    one = strpbrk(line, "\r\n") ? NULL : users_parse(line, strlen(line), NULL, on_wrong, c->cli);
-    if (!one || one->n == 0)
-        status = one ? CLI_USAGE : cli_usage_error(c->cli, "a name or directory cannot have a line end");
-    else
-        status = store(c, line);
+    if (!one)
+        (void)cli_usage_error(c->cli, "a user name or directory cannot contain a line break");
+    else if (one->n > 0)
+        status = store(c, lines);
     if (status == 0 && !c->json)
-        fprintf(stderr, "%s has the role %s, and sees %s\n", c->name, role, strcmp(dir, "/") == 0 ? "everything" : dir);
+        print_user(one->list[0], !old);
+    if (status == 0 && c->directory)
+        warn_of_mount(c, c->directory);
     users_free(one);
+    free(lines);
     free(line);
-    free(was);
     free(hash);
     return status;
 }
@@ -168,9 +259,7 @@ static void say(struct gateway_cmd *c, const char *key, const char *value)
 
     if (value)
         json_object_set_new(doc, key, json_string(value));
-    json_dumpf(doc, stdout, JSON_INDENT(2));
-    putchar('\n');
-    json_decref(doc);
+    json_print(doc);
 }
 
 /* ---- a password ---- */
@@ -181,16 +270,16 @@ static int read_password(struct gateway_cmd *c, bool has_one, char out[PASSWORD_
     char again[PASSWORD_SIZE];
     int status = 0;
 
-    if (!terminal_ask(has_one ? "New password (empty: keep the old one): " : "Password: ", out, PASSWORD_SIZE))
-        return cli_usage_error(c->cli, "a password has at most 510 bytes");
+    if (!terminal_ask(has_one ? "New password (leave empty to keep the current one): " : "Password: ", out, PASSWORD_SIZE))
+        return cli_usage_error(c->cli, "the password is longer than 510 bytes");
     if (*out && isatty(STDIN_FILENO)) {
-        (void)terminal_ask("Again: ", again, sizeof again);
+        (void)terminal_ask("Repeat the password: ", again, sizeof again);
         if (strcmp(out, again) != 0)
-            status = cli_failed(c->cli, "the two are not the same: nothing was changed");
+            status = cli_failed(c->cli, "the passwords do not match; nothing was changed");
         explicit_bzero(again, sizeof again);
     }
     if (!*out && !has_one)
-        status = cli_usage_error(c->cli, "a new user needs a password: type it, or give it on standard input");
+        status = cli_usage_error(c->cli, "a new user needs a password; type it, or provide it on standard input");
     return status;
 }
 
@@ -201,7 +290,8 @@ static int do_user(struct gateway_cmd *c)
     const struct user *old = users_find(c->all, c->name);
     char password[PASSWORD_SIZE], *hash;
     uint8_t random[16];
-    int status = read_password(c, old && !hash_is_token(old->hash), password);
+    int status = read_password(c, old && hash_is_password(old->hash), password);
+    bool weak = status == 0 && *password && strlen(password) < PASSWORD_SHORT;
 
     if (status)
         return status;
@@ -210,11 +300,18 @@ static int do_user(struct gateway_cmd *c)
     hash = *password ? hash_new(password, random) : tc_strdup(old->hash);
     explicit_bzero(password, sizeof password);
     if (!hash)
-        return cli_failed(c->cli, "no hash can be made of this password");
+        return cli_failed(c->cli, "cannot hash this password");
     status = put(c, old, hash);
+    if (status == 0 && weak)
+        cli_note(c->cli, "warning: the password is shorter than %d characters and easy to guess", PASSWORD_SHORT);
     if (status == 0 && c->json)
         say(c, NULL, NULL);
     return status;
+}
+
+static const char *kind_of(const struct user *u)
+{
+    return hash_is_token(u->hash) ? "a token" : hash_s3_secret(u->hash) ? "an S3 key" : "a user with a password";
 }
 
 static int do_token(struct gateway_cmd *c)
@@ -225,7 +322,7 @@ static int do_token(struct gateway_cmd *c)
     int status;
 
     if (old && !hash_is_token(old->hash))
-        return cli_failed(c->cli, "%s has a password: give the token a name of its own, as %s-backup", c->name, c->name);
+        return cli_failed(c->cli, "%s is %s; give the token another name, such as %s-backup", c->name, kind_of(old), c->name);
     ASSERT(getrandom(random, sizeof random, 0) == (ssize_t)sizeof random);
     status = put(c, old, token_new(random, token));
     if (status == 0 && c->json)
@@ -235,12 +332,43 @@ static int do_token(struct gateway_cmd *c)
     return status;
 }
 
+static int do_s3key(struct gateway_cmd *c)
+{
+    const struct user *old = users_find(c->all, c->name);
+    uint8_t random[20];
+    char *hash;
+    int status;
+
+    if (old && !hash_s3_secret(old->hash))
+        return cli_failed(c->cli, "%s is %s; give the S3 key another name, such as %s-s3", c->name, kind_of(old), c->name);
+    if (c->name[strspn(c->name, ACCESS_KEY_CHARACTERS)])
+        return cli_usage_error(c->cli, "the name is the access key ID, so it may contain only ASCII letters, digits and . _ @ -");
+    if (c->st.st_mode & S_IROTH)
+        return cli_failed(c->cli, "cannot store a secret because %s is world-readable; run chmod o= %s", c->path, c->path);
+    ASSERT(getrandom(random, sizeof random, 0) == (ssize_t)sizeof random);
+    hash = s3_secret_new(random);
+    status = put(c, old, tc_strdup(hash));
+    if (status == 0 && c->json)
+        json_print(json_pack("{s:s, s:s, s:s}", "name", c->name, "access_key_id", c->name, "secret_access_key", hash_s3_secret(hash)));
+    else if (status == 0)
+        printf("AWS_ACCESS_KEY_ID=%s\nAWS_SECRET_ACCESS_KEY=%s\n", c->name, hash_s3_secret(hash));
+    free(hash);
+    return status;
+}
+
+static int no_such_user(const struct gateway_cmd *c)
+{
+    return cli_failed(c->cli, "there is no user %s in %s", cli_quote(c->name), c->path);
+}
+
 static int do_remove(struct gateway_cmd *c)
 {
-    int status = users_find(c->all, c->name) ? store(c, NULL) : cli_failed(c->cli, "%s has no user %s", c->path, c->name);
+    int status = users_find(c->all, c->name) ? store(c, NULL) : no_such_user(c);
 
     if (status == 0 && c->json)
         say(c, NULL, NULL);
+    else if (status == 0)
+        fprintf(stderr, "Removed %s.\n", cli_quote(c->name));
     return status;
 }
 
@@ -255,9 +383,11 @@ static int do_link(struct gateway_cmd *c)
     (void)clock_gettime(CLOCK_REALTIME, &ts);
     now = (uint64_t)ts.tv_sec * NS_PER_S + (uint64_t)ts.tv_nsec;
     if (!u)
-        return cli_failed(c->cli, "%s has no user %s", c->path, c->name);
+        return no_such_user(c);
+    if (hash_s3_secret(u->hash))
+        return cli_failed(c->cli, "%s is an S3 key, which cannot log in to the dashboard", cli_quote(c->name));
     if (c->st.st_mode & S_IROTH)
-        return cli_failed(c->cli, "every user of this machine may read %s, so nothing is signed with it: chmod o= %s", c->path, c->path);
+        return cli_failed(c->cli, "cannot sign a link because %s is world-readable; run chmod o= %s", c->path, c->path);
     key = session_new(u, SESSION_LINK, now + SESSION_LINK_NS);
     url = tc_asprintf("%.*s/login?key=%s", (int)(strlen(at) - (*at && at[strlen(at) - 1] == '/')), at, key);
     if (c->json)
@@ -274,23 +404,26 @@ static int do_list(struct gateway_cmd *c)
     json_t *doc = json_array();
 
     if (!c->json && c->all->n > 0)
-        printf("%-20s %-6s %-9s %s\n", "NAME", "ROLE", "BY", "DIRECTORY");
+        printf("%-20s %-6s %-9s %-12s %s\n", "NAME", "ROLE", "LOGIN", "UID:GID", "DIRECTORY");
     for (unsigned i = 0; i < c->all->n; i++) {
         const struct user *u = c->all->list[i];
-        char *dir = path_text(&u->root);
-        const char *by = hash_is_token(u->hash) ? "token" : "password";
+        char *dir = path_text(&u->root), owner[OWNER_SIZE];
+        const char *by = hash_is_token(u->hash) ? "token" : hash_s3_secret(u->hash) ? "s3" : "password";
 
+        owner_text(u, owner);
         if (c->json)
             json_array_append_new(doc, json_pack("{s:o, s:s, s:s, s:o}", "name", json_name(u->name), "role", role_name(u->role), "by", by,
                                                  "directory", json_name(dir)));
         else
-            printf("%-20s %-6s %-9s %s\n", u->name, role_name(u->role), by, dir);
+            printf("%-20s %-6s %-9s %-12s %s\n", cli_quote(u->name), role_name(u->role), by, *owner ? owner : "-", cli_quote(dir));
+        if (c->json && u->mapped)
+            json_object_update_new(json_array_get(doc, i), json_pack("{s:I, s:I}", "uid", (json_int_t)u->uid, "gid", (json_int_t)u->gid));
         free(dir);
     }
-    if (c->json) {
-        json_dumpf(doc, stdout, JSON_INDENT(2));
-        putchar('\n');
-    }
+    if (c->json)
+        json_print(json_incref(doc));
+    else if (c->all->n == 0)
+        cli_note(c->cli, "there are no users in %s", c->path);
     json_decref(doc);
     return c->n_broken ? CLI_FAILED : CLI_OK;
 }
@@ -303,6 +436,7 @@ static const struct verb {
 } verbs[] = {{"list", do_list, false, false},
              {"user", do_user, true, true},
              {"token", do_token, true, true},
+             {"s3key", do_s3key, true, true},
              {"remove", do_remove, true, false},
              {"link", do_link, false, false}};
 
@@ -337,7 +471,8 @@ static int complete(struct gateway_cmd *c, struct config **config)
     g = *config ? &(*config)->gateway : NULL;
     ASSERT(c->users || g);
     if (!c->users && !g->users)
-        return cli_usage_error(c->cli, "which file? Add users=/etc/tercet/gateway.users to [gateway] in %s, or give --users=FILE",
+        return cli_usage_error(c->cli, "no users file is configured; add users = /etc/tercet/gateway.users to [gateway] in %s, "
+                               "or use --users=FILE",
                                c->cli->config_path);
     c->users = c->users ? c->users : g->users;
     c->own_url = url_of(g);
@@ -351,7 +486,7 @@ static int run(struct gateway_cmd *c, const struct verb *v)
     if (status == 0)
         status = load(c);
     if (status == 0 && !c->exists && !v->makes)
-        status = cli_failed(c->cli, "%s: there is no such file; tercet gateway user NAME makes it", c->path);
+        status = cli_failed(c->cli, "%s does not exist; create it with tercet gateway user NAME", c->path);
     if (status == 0)
         status = v->run(c);
     if (c->lock >= 0)
@@ -365,22 +500,34 @@ int cmd_gateway(int argc, char **argv)
 {
     struct gateway_cmd c = {.lock = -1};
     const struct cli_option options[] = {
-        {.name = "users", .value = "FILE", .text = "the users file, instead of the configuration's", .string = &c.users},
-        {.name = "role", .value = "ROLE", .text = "read (for a new one), write or admin", .string = &c.role},
-        {.name = "directory", .value = "DIR", .text = "all that he sees, as his /", .string = &c.directory},
-        {.name = "url", .value = "URL", .text = "link: where the gateway is, if not as the configuration says", .string = &c.url},
+        {.name = "users", .value = "FILE", .text = "edit this users file instead of the one named in the configuration",
+         .string = &c.users},
+        {.name = "role", .value = "ROLE", .text = "read, write or admin; a new user gets read", .string = &c.role},
+        {.name = "directory", .value = "DIR", .text = "confine the user to this directory, a path inside the cluster",
+         .string = &c.directory},
+        {.name = "uid", .value = "USER", .text = "the owner of the user's new files: a number, a local user name, or none",
+         .string = &c.uid},
+        {.name = "gid", .value = "GROUP", .text = "their group; by default the primary group of --uid", .string = &c.gid},
+        {.name = "url", .value = "URL", .text = "link: the gateway's address, if it differs from the configuration", .string = &c.url},
         OPTION_JSON(&c.json),
         {0},
     };
     struct cli cli = {
         .program = "tercet gateway",
-        .synopsis = "list | user NAME | token NAME | remove NAME | link NAME",
-        .summary = "Who may log in at tercet-gateway.\n"
-                   "  list         names, roles and directories; lines that are broken\n"
-                   "  user         make one, or change him; asks for the password, or reads it from standard input\n"
-                   "  token        a secret for a program: printed once, kept as a hash\n"
-                   "  remove       a user or a token; his sessions end\n"
-                   "  link         an address that logs him in: once, within 10 minutes",
+        .synopsis = "list | user NAME | token NAME | s3key NAME | remove NAME | link NAME",
+        .summary = "Manage the users of tercet-gateway. A running gateway applies changes within a few seconds.\n"
+                   "  list         list the users, and report invalid lines in the users file\n"
+                   "  user         add or change a user; prompts for the password, or reads it from standard input\n"
+                   "  token        create an API token for a program; it is printed once, and only its hash is stored\n"
+                   "  s3key        create or replace an S3 key; NAME is the access key ID, and the secret is printed once\n"
+                   "  remove       remove a user, token or S3 key, which ends their sessions\n"
+                   "  link         print a login link that works once, within 10 minutes",
+        .examples = "tercet gateway list\n"
+                    "tercet gateway user alice --role=write --directory=/home/alice --uid=1000 --gid=1000\n"
+                    "tercet gateway token backup --role=read\n"
+                    "tercet gateway s3key restic --role=write --directory=/s3\n"
+                    "tercet gateway remove alice\n"
+                    "tercet gateway link admin --url=https://files.example.com",
         .options = options,
         .config = true,
     };
@@ -393,18 +540,22 @@ int cmd_gateway(int argc, char **argv)
         return status;
     v = find_verb(&cli);
     if (!v)
-        return cli_usage_error(&cli, "list, user, token, remove or link; see --help");
+        return cli_usage_error(&cli, "expected a subcommand: list, user, token, s3key, remove or link; see --help");
     if (cli.n_args != (v->run == do_list ? 1 : 2))
-        return cli_usage_error(&cli, "%s takes %s", v->name, v->run == do_list ? "no name" : "one NAME");
-    if ((c.role || c.directory) && !v->makes)
-        return cli_usage_error(&cli, "--role and --directory belong to user and token");
+        return cli_usage_error(&cli, "%s takes %s", v->name, v->run == do_list ? "no arguments" : "exactly one user name");
+    if ((c.role || c.directory || c.uid || c.gid) && !v->makes)
+        return cli_usage_error(&cli, "--role, --directory, --uid and --gid apply only to user, token and s3key");
     if (c.role && role_parse(c.role) == ROLE_NONE)
-        return cli_usage_error(&cli, "--role=%s: must be read, write or admin", c.role);
+        return cli_usage_error(&cli, "invalid role %s; expected read, write or admin", c.role);
+    if (c.directory && c.directory[0] && c.directory[0] != '/')
+        return cli_usage_error(&cli, "the directory must begin with /; it is a path inside the cluster, not on a mount");
     c.lists = v->run == do_list;
     c.name = cli.n_args > 1 ? cli.args[1] : "";
-    if (strchr(c.name, ':') || c.name[0] == '#')
-        return cli_usage_error(&cli, "a name has no : in it, and no # at its beginning");
-    status = complete(&c, &config);
+    if (strchr(c.name, ':') || c.name[strspn(c.name, " \t")] == '#')
+        return cli_usage_error(&cli, "a user name cannot contain : or begin with #");
+    status = read_owner(&c);
+    if (status == 0)
+        status = complete(&c, &config);
     if (status == 0)
         status = run(&c, v);
     config_free(config);

@@ -9,16 +9,16 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "common/os_env.h"
-#include "common/own_key.h"
-#include "setup.h"
+#include "cli/setup/setup.h"
+#include "common/auth/own_key.h"
+#include "common/env/os_env.h"
 
 #define AWAIT_NS (60 * NS_PER_S)
 #define ALONE_NS (5 * NS_PER_S)
 
 struct init {
     struct setup s;
-    const char *name, *address;
+    const char *name, *address, *zone;
     uint64_t copies;
     bool plaintext; /* no keys */
     char dir[PATH_MAX], own[64];
@@ -26,7 +26,7 @@ struct init {
 };
 
 static const char ports_open[] =
-    "Whoever reaches ports 7101 and 7201 can read and change everything: keep them on a network of your own.\n";
+    "Authentication is disabled: anyone who can reach these ports can read and modify all data. Keep them on a trusted network.\n";
 
 /* @c is what an earlier run of this command wrote, or would be: then it goes on. */
 static int goes_on(struct init *i, const struct config *c)
@@ -34,14 +34,14 @@ static int goes_on(struct init *i, const struct config *c)
     const struct config_node *m = config_meta(c, 1), *st = config_storage(c, 1);
 
     if (!m || !st || strcmp(st->data, i->dir) != 0)
-        return cli_failed(i->s.cli, "%s exists: this machine is in cluster \"%s\" already; nothing was changed. To add a disk: tercet join "
-                          "HOST DIR", i->s.conf, c->cluster.name);
+        return cli_failed(i->s.cli, "%s exists: this host already belongs to cluster %s; nothing was changed. To add a disk, run `tercet "
+                          "join HOST DIR`", cli_quote(i->s.conf), cli_quote(c->cluster.name));
     free(i->meta);
     free(i->storage);
     i->meta = tc_strdup(m->endpoint);
     i->storage = tc_strdup(st->endpoint);
     i->copies = c->cluster.n;
-    return 0;
+    return setup_zone_agrees(&i->s, i->zone, st);
 }
 
 /* The secret of the new cluster, before anything listens. */
@@ -54,7 +54,7 @@ static int make_key(const struct init *i)
     free(self);
     free(conf);
     if (status != 0)
-        return cli_failed(i->s.cli, "no key could be made for the cluster; nothing else was changed");
+        return cli_failed(i->s.cli, "cannot create the cluster key; nothing else was changed");
     os_env_look_key(i->s.env);
     return 0;
 }
@@ -62,12 +62,13 @@ static int make_key(const struct init *i)
 static char *conf_text(const struct init *i)
 {
     char *data = tc_asprintf("%s/meta-1", i->s.state);
-    char *text = tc_asprintf(CONFIG_KEPT " init. While this line is here Tercet keeps the metadata members in it as they are.\n"
-                             "# tercet.conf(5) has all settings.\n[cluster]\nname = \"%s\"\nn = %" PRIu64 "\nw = %" PRIu64
-                             "\nr = %" PRIu64 "\n", i->name, i->copies, i->copies / 2 + 1, (i->copies + 1) / 2);
+    char *text = tc_asprintf(CONFIG_KEPT " init. Tercet updates the [meta.N] sections as long as this line is present.\n"
+                             "# See tercet.conf(5) for all settings.\n"
+                             "[cluster]\nname = \"%s\"\nn = %" PRIu64 "\nw = %" PRIu64 "\nr = %" PRIu64 "\n",
+                             i->name, i->copies, i->copies / 2 + 1, (i->copies + 1) / 2);
 
     text = config_text_with(text, "meta", 1, i->meta, data, NULL);
-    text = config_text_with(text, "storage", 1, i->storage, i->dir, i->own);
+    text = config_text_with(text, "storage", 1, i->storage, i->dir, i->zone ? i->zone : i->own);
     free(data);
     return text;
 }
@@ -86,7 +87,7 @@ static int prepare(struct init *i)
         config_free(c);
         if (status == 0 && i->s.dry) {
             text = config_text_read(i->s.conf);
-            status = setup_tell_dry(&i->s, i->s.conf, text ? text : "", "this machine's daemons would be started if they are not");
+            status = setup_tell_dry(&i->s, i->s.conf, text ? text : "", "this host's daemons would be started if they are not running");
             free(text);
         }
         return status;
@@ -95,7 +96,8 @@ static int prepare(struct init *i)
     if (config_parse(text, i->s.conf, &c, err, sizeof err) < 0)
         status = cli_usage_error(i->s.cli, "%s", err);
     else if (strcmp(c->cluster.name, i->name) != 0 || strcmp(config_storage(c, 1)->data, i->dir) != 0)
-        status = cli_usage_error(i->s.cli, "a configuration cannot say '%s' and '%s'; use plainer ones", i->name, i->dir);
+        status = cli_usage_error(i->s.cli, "the cluster name %s or the path %s contains characters that a configuration file cannot hold",
+                                 cli_quote(i->name), cli_quote(i->dir));
     else
         status = setup_disk_check(&i->s, i->dir);
     config_free(c);
@@ -106,11 +108,11 @@ static int prepare(struct init *i)
     if (status == 0)
         status = setup_port_check(&i->s, i->storage, NULL);
     if (status == 0 && i->s.dry)
-        status = setup_tell_dry(&i->s, i->s.conf, text, "this machine's daemons would be started, and the cluster formatted");
+        status = setup_tell_dry(&i->s, i->s.conf, text, "this host's daemons would be started and the cluster would be formatted");
     else if (status == 0 && (status = make_key(i)) == 0)
         status = setup_write(&i->s, i->s.conf, NULL, text);
     if (status == SETUP_AGAIN)
-        status = cli_failed(i->s.cli, "%s was made by somebody else just now; nothing was changed", i->s.conf);
+        status = cli_failed(i->s.cli, "%s was just created by another process; nothing was changed", cli_quote(i->s.conf));
     free(text);
     return status;
 }
@@ -141,10 +143,10 @@ static int format(const struct init *i)
     while (!(doc = ask(i)) && env_now(i->s.env) < until) /* it has only just been started */
         setup_pause(&i->s, 100);
     if (!doc)
-        status = cli_failed(i->s.cli, "the metadata member at %s does not answer; run this command again", i->meta);
+        status = cli_failed(i->s.cli, "the metadata server at %s does not respond; check its log, then run this command again", i->meta);
     else if (!json_is_true(json_object_get(doc, "formatted")) || json_object_get(doc, "genesis"))
-        status = setup_run(argv, true) == 0 ? 0 : cli_failed(i->s.cli, "the cluster could not be formatted. When that is mended run "
-                                                             "this command again");
+        status = setup_run(argv, true) == 0 ? 0 : cli_failed(i->s.cli, "cannot format the cluster; fix the error above, then run this "
+                                                             "command again");
     json_decref(doc);
     free(self);
     free(conf);
@@ -175,7 +177,7 @@ static int await(const struct init *i, bool *ret_alone)
             return 0;
         setup_pause(&i->s, 200);
     }
-    return cli_failed(i->s.cli, "the storage node does not come up: see tercet status; then run this command again");
+    return cli_failed(i->s.cli, "the storage node did not come up; check `tercet status`, then run this command again");
 }
 
 /* Others need the secret, too; whoever uses the cluster has a key of his own. */
@@ -184,28 +186,31 @@ static void tell_next(const struct init *i)
     bool keys = own_key()->n > 0;
 
     if (i->copies > 1) {
-        printf("%" PRIu64 " more machine%s needed before files can be written. On %s:\n", i->copies - 1, i->copies == 2 ? " is" : "s are",
+        printf("%" PRIu64 " more server%s needed before files can be written. On %s, run:\n",
+               i->copies - 1, i->copies == 2 ? " is" : "s are",
                i->copies == 2 ? "it" : "each");
         if (keys)
             printf("    mkdir -p /etc/tercet; scp -p %s:%s /etc/tercet/\n", i->own, own_key_path());
-        printf("    tercet join %s DIR\n", i->own);
+        printf("    tercet join %s DIR%s\n", i->own, i->zone ? " --zone=NAME" : "");
         return;
     }
-    printf("The cluster is ready, with one copy of everything.%s", keys ? "\n" : " On every machine that uses it:\n");
+    printf("The cluster is ready, with 1 replica (no redundancy).%s", keys ? "\n" : " On each client, run:\n");
     setup_tell_clients(i->own);
 }
 
 static void tell(const struct init *i, bool alone)
 {
     if (alone) {
-        printf("The daemons of this machine run. They wait for other machines of the cluster: start those, too.\n");
+        printf("This host's daemons are running and waiting for a quorum. Start the other servers of the cluster.\n");
         return;
     }
-    printf("This machine is the first of the cluster: metadata at %s, data at %s in %s.\n%s", i->meta + strlen("tcp://"),
-           i->storage + strlen("tcp://"), i->dir, own_key()->n > 0 ? "" : ports_open);
+    printf("This host is the first server of the cluster: metadata server at %s, storage node at %s (%s).\n"
+           "The other servers and all clients must be able to reach both TCP ports.\n"
+           "%s", i->meta + strlen("tcp://"),
+           i->storage + strlen("tcp://"), cli_quote(i->dir), own_key()->n > 0 ? "" : ports_open);
     tell_next(i);
     if (!setup_systemd(&i->s))
-        printf("systemd does not start the daemons here: after a restart of the machine run this command again.\n");
+        printf("The daemons are not managed by systemd, so run this command again after each reboot.\n");
 }
 
 static int run(struct init *i)
@@ -225,10 +230,10 @@ static int run(struct init *i)
     if (status != 0)
         return status;
     if (i->s.json)
-        setup_tell_json(json_pack("{s:s,s:b,s:b,s:I,s:I,s:s,s:I,s:[{s:I,s:s,s:o}]}", "name", i->name, "ready", !alone && i->copies == 1,
-                                  "alone", alone, "missing", (json_int_t)i->copies - 1, "copies", (json_int_t)i->copies, "address", i->own,
-                                  "member", (json_int_t)1, "storage", "node", (json_int_t)1, "endpoint", i->storage, "dir",
-                                  json_name(i->dir)));
+        json_print(json_pack("{s:s,s:b,s:b,s:I,s:I,s:s,s:I,s:[{s:I,s:s,s:o}]}", "name", i->name, "ready", !alone && i->copies == 1,
+                             "alone", alone, "missing", (json_int_t)i->copies - 1, "copies", (json_int_t)i->copies, "address", i->own,
+                             "member", (json_int_t)1, "storage", "node", (json_int_t)1, "endpoint", i->storage, "dir",
+                             json_name(i->dir)));
     else
         tell(i, alone);
     return 0;
@@ -238,22 +243,33 @@ int cmd_init(int argc, char **argv)
 {
     struct init i = {.name = "tercet", .copies = 3};
     const struct cli_option options[] = {
-        {.name = "name", .value = "NAME", .text = "of the cluster (tercet)", .string = &i.name},
-        {.name = "copies", .value = "N", .text = "of everything, each on another machine (3); 1 is for trying", .number = &i.copies},
-        {.name = "address", .value = "ADDRESS", .text = "where others reach this machine (the interface of the default route)",
+        {.name = "name", .value = "NAME", .text = "the name of the cluster", .by_default = "tercet", .string = &i.name},
+        {.name = "copies", .value = "N", .text = "the replication factor, from 1 to 5; each replica is on a different server",
+         .by_default = "3", .number = &i.copies},
+        {.name = "address", .value = "ADDRESS", .text = "the IP address at which other hosts reach this one (default: that of the default "
+         "route's interface)",
          .string = &i.address},
-        {.name = "plaintext", .text = "without keys: whoever reaches the ports may do everything", .flag = &i.plaintext},
+        {.name = "zone", .value = "NAME", .text = "this server's failure domain, such as its rack (default: the server itself)",
+         .string = &i.zone},
+        {.name = "plaintext", .text = "disable authentication and encryption; anyone who can reach the ports has full access",
+         .flag = &i.plaintext},
         SETUP_OPTIONS(&i.s),
         {0},
     };
     struct cli cli = {
         .program = "tercet init",
         .synopsis = "DIR [OPTION...]",
-        .summary = "Makes a new cluster, with this machine as the first. DIR is where an empty disk is mounted.\n"
-                   "The other machines follow with `tercet join`. Run again after a failure, it goes on.",
+        .summary = "Create a new cluster with this host as its first server. DIR is the mount point of an empty disk.\n"
+                   "This writes the configuration and the cluster key, starts a metadata server (TCP port 7101) and a\n"
+                   "storage node (port 7201), and formats the filesystem. Add the other servers with `tercet join`.\n"
+                   "If the command is interrupted, run it again to resume.",
         .options = options,
         .config = true,
         .writes_config = true,
+        .examples = "tercet init /srv/disk1                  # on the first server\n"
+                    "tercet init --zone=rack1 /srv/disk1     # keep the replicas in different racks\n"
+                    "tercet init --copies=1 /srv/disk1       # a single-server cluster, without redundancy\n"
+                    "tercet init --dry-run /srv/disk1        # show the configuration that would be written",
     };
     int status = 0;
 
@@ -261,11 +277,15 @@ int cmd_init(int argc, char **argv)
     if (!cli_parse(&cli, argc, argv, &status))
         return status;
     if (cli.n_args != 1)
-        return cli_usage_error(&cli, "which directory? One, where an empty disk is mounted; further ones by tercet join");
+        return cli_usage_error(&cli, "expected one directory, the mount point of an empty disk; add more disks later with `tercet join`");
     if (i.copies < 1 || i.copies > 5)
-        return cli_usage_error(&cli, "--copies must be from 1 to 5");
+        return cli_usage_error(&cli, "--copies must be between 1 and 5");
+    status = setup_zone_check(&i.s, i.zone);
+    if (status != 0)
+        return status;
     if (!realpath(cli.args[0], i.dir))
-        return cli_failed(&cli, "%s: %s; nothing was changed. Make it, and mount the disk there", cli.args[0], strerror(errno));
+        return cli_failed(&cli, "%s: %s; nothing was changed. Create the directory and mount the disk on it",
+                          cli_quote(cli.args[0]), strerror(errno));
     status = setup_begin(&i.s);
     if (status == 0)
         status = setup_server_key(&i.s);

@@ -15,9 +15,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "admin/group.h"
-#include "common/own_key.h"
-#include "join.h"
+#include "cli/setup/join.h"
+#include "common/auth/own_key.h"
 
 #define AWAIT_NS (60 * NS_PER_S)
 #define AWAIT_MS 200
@@ -36,18 +35,6 @@ static unsigned voters(const struct join *j)
 }
 
 /* ---- doing it ---- */
-
-static struct group_changed change(struct join *j, uint32_t op, uint32_t member, const char *endpoint)
-{
-    struct meta_change_req body = {.op = op, .member = member, .endpoint = wire_str_of(endpoint)};
-    struct group_changed c = {0};
-    struct rpc_wait w;
-
-    rpc_wait_begin(&w, j->s.env);
-    group_change_start(j->s.env, &j->m, &body, &c, rpc_wait_done, &w);
-    rpc_wait(&w);
-    return c;
-}
 
 /* Forget a member's number that another machine has: its daemon here never took part. */
 static int give_back(struct join *j)
@@ -94,12 +81,13 @@ static int add_member(struct join *j, bool *ret_again)
             *ret_again = true;
             return give_back(j);
         }
-        c = change(j, META_ADD, j->meta, j->meta_endpoint);
+        c = setup_change(&j->s, &j->m, META_ADD, j->meta, j->meta_endpoint);
         free(c.text);
         if (c.end != GROUP_DONE)
             setup_pause(&j->s, AWAIT_MS);
     }
-    return cli_failed(j->s.cli, "this machine was not taken into the metadata group: see tercet meta list; then run this command again");
+    return cli_failed(j->s.cli, "this host could not be added to the metadata cluster; check `tercet meta list`, then run this command "
+                      "again");
 }
 
 static int await_disk(struct join *j, const struct disk *d, bool *ret_again)
@@ -114,8 +102,10 @@ static int await_disk(struct join *j, const struct disk *d, bool *ret_again)
             return status;
         st = join_by_node(json_object_get(j->doc, "stores"), d->node);
         wait = join_by_node(json_object_get(j->doc, "newcomers"), d->node);
-        if (wait && env_now(j->s.env) - since > UNMOUNTED_NS)
-            return cli_failed(j->s.cli, "%s: %s", json_text(wait, "what", "?"), json_text(wait, "cure", "see tercet status"));
+        if (wait && j->replace && (j->s.system_disk || !setup_on_system_disk(d->dir)))
+            replace_say(j, d->node, NODE_REPLACE);
+        else if (wait && env_now(j->s.env) - since > UNMOUNTED_NS)
+            return cli_failed(j->s.cli, "%s: %s", json_text(wait, "what", "?"), json_text(wait, "cure", "see `tercet status`"));
         if (join_taken(j, d->node, d->endpoint)) {
             *ret_again = true;
             return 0;
@@ -126,7 +116,8 @@ static int await_disk(struct join *j, const struct disk *d, bool *ret_again)
         }
         setup_pause(&j->s, AWAIT_MS);
     }
-    return cli_failed(j->s.cli, "storage node %" PRIu32 " does not come up: see tercet status; then run this command again", d->node);
+    return cli_failed(j->s.cli, "storage node %" PRIu32 " did not come up%s%s; check `tercet status`, then run this command again", d->node,
+                      j->refusal ? ": " : "", j->refusal ? j->refusal : "");
 }
 
 /* How many members are to vote: all of three, and all of five if five were asked for. */
@@ -134,7 +125,9 @@ static unsigned voters_wanted(const struct join *j)
 {
     size_t n = json_array_size(json_object_get(j->doc, "members"));
 
-    return j->metadata && n >= SETUP_MEMBERS_MOST ? SETUP_MEMBERS_MOST : n >= SETUP_MEMBERS ? SETUP_MEMBERS : 0;
+    if (j->replace && n >= SETUP_MEMBERS)
+        return (unsigned)(n - 1) | 1;
+    return n >= join_members_most(j) ? join_members_most(j) : n >= SETUP_MEMBERS ? SETUP_MEMBERS : 0;
 }
 
 static int promote(struct join *j)
@@ -153,13 +146,13 @@ static int promote(struct join *j)
             return status;
         }
         json_array_foreach(json_object_get(j->doc, "members"), k, m)
-            if (json_is_true(json_object_get(m, "standby")) && !next)
+            if (json_is_true(json_object_get(m, "standby")) && (!next || json_u64(m, "id", 0) == j->meta))
                 next = (uint32_t)json_u64(m, "id", 0);
         if (!next || voters(j) >= voters_wanted(j)) {
             free(why);
             return 0;
         }
-        struct group_changed c = change(j, META_PROMOTE, next, "");
+        struct group_changed c = setup_change(&j->s, &j->m, META_PROMOTE, next, "");
 
         if (c.text && *c.text) {
             free(why);
@@ -170,7 +163,9 @@ static int promote(struct join *j)
         if (c.end != GROUP_DONE)
             setup_pause(&j->s, AWAIT_MS);
     }
-    (void)cli_failed(j->s.cli, "not all metadata members vote yet: %s. When they are up run this command again", why ? why : "no answer");
+    (void)cli_failed(j->s.cli, "cannot promote all metadata servers to voters: %s. Run this command again once they are up",
+                     why ? why : "the leader "
+                     "does not respond");
     free(why);
     return CLI_FAILED;
 }
@@ -184,7 +179,7 @@ static int apply(struct join *j, bool *ret_again)
 
         if (d->before)
             status = setup_stop(&j->s, "storage", d->before);
-        if (status == 0 && (d->fresh || d->before))
+        if (status == 0 && (d->fresh || d->before) && !d->inherited)
             status = setup_mark(&j->s, "storage", d->node);
     }
     if (status == 0)
@@ -200,60 +195,160 @@ static int apply(struct join *j, bool *ret_again)
         status = setup_start(&j->s, "meta", j->meta);
     if (status == 0)
         status = add_member(j, ret_again);
+    if (status == 0 && !*ret_again)
+        status = replace_remove_member(j);
     for (unsigned i = 0; i < j->n_disks && status == 0 && !*ret_again; i++) {
         status = setup_start(&j->s, "storage", j->disks[i].node);
         if (status == 0)
             status = await_disk(j, &j->disks[i], ret_again);
     }
-    return status == 0 && !*ret_again ? promote(j) : status;
+    if (status == 0 && !*ret_again)
+        status = promote(j);
+    return status == 0 && !*ret_again && j->replace ? replace_await(j) : status;
 }
 
 /* ---- what is told ---- */
 
-static void tell_json(const struct join *j, uint64_t missing)
+/* Shows what --replace is about to do. Returns 0 or an exit status. */
+static int tell_plan(const struct join *j)
 {
-    json_t *o = json_pack("{s:o,s:b,s:I,s:I,s:I}", "name", json_name(json_text(j->doc, "name", "")), "ready", join_table(j) > 0, "missing",
+    json_t *steps = replace_steps(j), *step;
+    size_t k;
+
+    if (j->s.json && j->s.dry) {
+        json_print(json_pack("{s:b,s:s,s:s,s:o}", "dry_run", 1, "file", j->s.conf, "text", j->text, "steps", steps));
+        return 0;
+    }
+    if (!j->s.json && json_array_size(steps))
+        printf("To replace %s, this command %s:\n", cli_quote(j->replace), j->s.dry ? "would" : "will");
+    json_array_foreach(j->s.json ? NULL : steps, k, step)
+        printf("  - %s\n", json_string_value(step));
+    fflush(stdout);
+    json_decref(steps);
+    return j->s.dry ? setup_tell_dry(&j->s, j->s.conf, j->text, "this host's daemons would be started") : 0;
+}
+
+static void tell_json(const struct join *j, uint64_t missing, const struct tolerance *verdict)
+{
+    bool ready = !missing && verdict->level >= TOLERANCE_NOT_REDUNDANT;
+    json_t *o = json_pack("{s:o,s:b,s:I,s:I,s:I}", "name", json_name(json_text(j->doc, "name", "")), "ready", ready, "missing",
                           (json_int_t)missing, "copies", (json_int_t)json_u64(j->doc, "n", 3), "voters", (json_int_t)voters(j));
     json_t *disks = json_array();
 
+    json_object_set_new(o, "verdict", json_string(tolerance_name(verdict->level)));
     if (j->meta)
         json_object_set_new(o, "member", json_integer(j->meta));
     for (unsigned i = 0; i < j->n_disks; i++)
         json_array_append_new(disks, json_pack("{s:I,s:s,s:o}", "node", (json_int_t)j->disks[i].node, "endpoint", j->disks[i].endpoint,
                                                "dir", json_name(j->disks[i].dir)));
     json_object_set_new(o, "storage", disks);
-    setup_tell_json(o);
+    json_print(o);
 }
 
-static void tell_text(const struct join *j, uint64_t missing)
+static void tell_ports(const struct join *j)
+{
+    const struct config *c = j->conf;
+    unsigned n = 0;
+
+    for (uint32_t i = 0; i < c->n_metas + c->n_storages; i++) {
+        const char *endpoint = i < c->n_metas ? c->metas[i].endpoint : c->storages[i - c->n_metas].endpoint;
+
+        if (setup_endpoint_at(endpoint, j->own))
+            printf("%s%s", n++ ? ", " : "The other servers and all clients must be able to reach these TCP ports on this host: ",
+                   strrchr(endpoint, ':') + 1);
+    }
+    if (n)
+        printf(".\n");
+}
+
+/* A host often joins to replace a failed one, whose daemons stay until they are removed. Returns whether any are down. */
+static bool tell_down(const struct join *j)
+{
+    json_t *hosts = json_object(), *value;
+    char host[NAME_MAX_BYTES];
+    const char *port, *name;
+    const json_t *e;
+    size_t k;
+    bool any;
+
+    json_array_foreach(json_object_get(j->doc, "members"), k, e)
+        if (json_u64(e, "silent_ms", 0) > SETUP_SILENT_MS && json_u64(e, "id", 0) != j->meta &&
+            name_of_endpoint(json_text(e, "endpoint", ""), host, &port) == 0)
+            json_object_set_new(hosts, host, json_true());
+    json_array_foreach(json_object_get(j->doc, "stores"), k, e)
+        if (strcmp(json_text(e, "state", ""), "down") == 0 && name_of_endpoint(json_text(e, "endpoint", ""), host, &port) == 0)
+            json_object_set_new(hosts, host, json_true());
+    json_object_foreach(hosts, name, value)
+        printf("Warning: the cluster has daemons at %s that are down. If that server is permanently lost, run this on its successor:\n"
+               "    tercet join %s %s--replace=%s\n", cli_quote(name), j->host, j->replace ? "DIR " : "", cli_quote(name));
+    any = json_object_size(hosts) > 0;
+    json_decref(hosts);
+    return any;
+}
+
+/* A server that joins without --zone is a zone of its own, so a chunk could get a second replica in its rack. */
+static void tell_zones(const struct join *j, const struct tolerance *verdict)
+{
+    struct name_found address;
+    const json_t *st;
+    size_t k;
+
+    if (verdict->zone_at_risk)
+        printf("Warning: %s.\n", verdict->text);
+    json_array_foreach(strcmp(j->zone, j->own) == 0 && j->n_disks ? json_object_get(j->doc, "stores") : NULL, k, st) {
+        const char *zone = json_text(st, "zone", "");
+
+        if (!*zone || name_is_address(zone, &address) || strcmp(json_text(st, "state", ""), "replaced") == 0)
+            continue;
+        printf("Warning: other servers are in named zones such as %s, but this one is a zone of its own. If it shares a rack with\n"
+               "any of them, set `zone` for its storage nodes in %s and restart them.\n", cli_quote(zone), cli_quote(j->s.conf));
+        return;
+    }
+}
+
+static void tell_text(const struct join *j, uint64_t missing, const struct tolerance *verdict)
 {
     const size_t members = json_array_size(json_object_get(j->doc, "members"));
+    bool down;
 
-    printf("This machine takes part in \"%s\":", json_text(j->doc, "name", "?"));
+    printf("This host is part of cluster %s%s", cli_quote(json_text(j->doc, "name", "?")), j->meta || j->n_disks ? ":" : "");
     if (j->meta)
-        printf(" metadata member %" PRIu32 "%s", j->meta, j->n_disks ? "," : "");
+        printf(" metadata server %" PRIu32 "%s", j->meta, j->n_disks ? "," : "");
     for (unsigned i = 0; i < j->n_disks; i++)
-        printf(" storage node %" PRIu32 " (%s)%s", j->disks[i].node, j->disks[i].dir, i + 1 < j->n_disks ? "," : "");
+        printf(" storage node %" PRIu32 " (%s)%s", j->disks[i].node, cli_quote(j->disks[i].dir), i + 1 < j->n_disks ? "," : "");
     printf(".\n");
+    tell_ports(j);
+    tell_zones(j, verdict);
+    down = tell_down(j);
     if (!setup_systemd(&j->s))
-        printf("systemd does not start the daemons here: after a restart of the machine run this command again.\n");
+        printf("The daemons are not managed by systemd, so run this command again after each reboot.\n");
     if (j->metadata && members < SETUP_MEMBERS_MOST)
-        printf("%zu more machine%s with --metadata, and any two of those that keep metadata may fail.\n", SETUP_MEMBERS_MOST - members,
-               members + 1 == SETUP_MEMBERS_MOST ? "" : "s");
+        printf("Join %zu more server%s with --metadata to tolerate the failure of any two metadata servers.\n",
+               SETUP_MEMBERS_MOST - members, plural(SETUP_MEMBERS_MOST - members));
     if (missing)
-        printf("%" PRIu64 " more machine%s needed before files can be written. On %s%s:\n    tercet join %s DIR\n", missing,
-               missing == 1 ? " is" : "s are", missing == 1 ? "it" : "each", own_key()->n > 0 ? ", with a copy of the key file" : "",
-               j->host);
+        printf("%" PRIu64 " more server%s needed before files can be written. On %s%s, run:\n"
+               "    tercet join %s DIR%s\n", missing,
+               missing == 1 ? " is" : "s are", missing == 1 ? "it" : "each", own_key()->n > 0 ? ", after copying the key file to it" : "",
+               j->host, j->zone_option ? " --zone=NAME" : "");
+    else if (verdict->level == TOLERANCE_ONE_MACHINE && j->replace)
+        printf("%s any one server can fail without interrupting the filesystem.\n",
+               down ? "Redundancy is still reduced, but" : "Redundancy is restored:");
+    else if (verdict->level == TOLERANCE_ONE_MACHINE)
+        printf("The cluster is ready, with a replication factor of %" PRIu64 " and %u metadata server%s.%s", json_u64(j->doc, "n", 3),
+               voters(j), plural(voters(j)), own_key()->n > 0 ? "\n" : " On each client, run:\n");
     else
-        printf("The cluster is ready: everything is kept %" PRIu64 " times, metadata on %u machines.%s", json_u64(j->doc, "n", 3),
-               voters(j), own_key()->n > 0 ? "\n" : " On every machine that uses it:\n");
-    if (!missing)
-        setup_tell_clients(j->host);
+        setup_tell_risk(verdict);
+    if (missing || j->replace || verdict->level == TOLERANCE_UNAVAILABLE)
+        return;
+    if (verdict->level != TOLERANCE_ONE_MACHINE)
+        printf("Files can be read and written.%s", own_key()->n > 0 ? "\n" : " On each client, run:\n");
+    setup_tell_clients(j->host);
 }
 
 static int tell(struct join *j)
 {
     uint64_t n = json_u64(j->doc, "n", 3), since = env_now(j->s.env), missing;
+    struct tolerance verdict;
     const json_t *st;
     unsigned up = 0;
     size_t k;
@@ -266,12 +361,15 @@ static int tell(struct join *j)
             return CLI_FAILED;
     }
     if (!join_table(j) && up >= n)
-        return cli_failed(j->s.cli, "no placement groups were made: see tercet status; then run this command again");
+        return cli_failed(j->s.cli, "the cluster has not created its placement groups; check `tercet status`, then run this command again");
     missing = join_table(j) ? 0 : n - up;
+    verdict = missing ? tolerance_of(j->doc, NULL) : setup_verdict(&j->s, &j->m);
+    if (!missing && join_look(j) != 0)
+        return CLI_FAILED;
     if (j->s.json)
-        tell_json(j, missing);
+        tell_json(j, missing, &verdict);
     else
-        tell_text(j, missing);
+        tell_text(j, missing, &verdict);
     return 0;
 }
 
@@ -292,8 +390,9 @@ static int find_own(struct join *j)
     config_free(c);
     setup_address_text(j->address ? j->address : j->own, given);
     if (j->own[0] && strcmp(j->own, given) != 0)
-        return cli_failed(j->s.cli, "this machine takes part at %s already (%s); nothing was changed. Leave out --address", j->own,
-                          j->s.conf);
+        return cli_failed(j->s.cli, "this host has already joined with the address %s (see %s); nothing was changed. Omit --address",
+                          j->own,
+                          cli_quote(j->s.conf));
     if (j->own[0])
         return 0;
     if (j->address)
@@ -301,7 +400,8 @@ static int find_own(struct join *j)
     for (unsigned i = 0; i < j->m.n && !j->own[0]; i++) /* any of them may have died just now */
         if (setup_address_towards(j->m.endpoints[i], j->own))
             break;
-    return j->own[0] ? 0 : cli_failed(j->s.cli, "no metadata member at %s can be connected to; run this command again", j->host);
+    return j->own[0] ? 0 : cli_failed(j->s.cli, "cannot connect to any metadata server of %s; check the network, then run this command "
+                                      "again", j->host);
 }
 
 static int run(struct join *j)
@@ -316,12 +416,18 @@ static int run(struct join *j)
             status = find_own(j);
         if (status == 0)
             status = setup_address_check(&j->s, j->own);
+        if (status == 0 && j->replace)
+            status = replace_find(j);
         if (status == 0)
             status = join_plan(j);
         if (status == SETUP_AGAIN)
             continue;
+        if (status == 0 && j->replace)
+            status = replace_check(j);
+        if (status == 0 && j->replace)
+            status = tell_plan(j);
         if (status == 0 && j->s.dry)
-            return setup_tell_dry(&j->s, j->s.conf, j->text, "this machine's daemons would be started");
+            return j->replace ? 0 : setup_tell_dry(&j->s, j->s.conf, j->text, "this host's daemons would be started");
         if (status == 0)
             status = apply(j, &again);
         if (status != 0 || !again)
@@ -329,27 +435,40 @@ static int run(struct join *j)
     }
     if (status > 0)
         return status;
-    return cli_failed(j->s.cli, "other machines join at the same time, or the leader changes; run this command again");
+    return cli_failed(j->s.cli, "other hosts are joining at the same time, or the leader keeps changing; run this command again");
 }
 
 int cmd_join(int argc, char **argv)
 {
     struct join *j = tc_calloc(1, sizeof *j);
     const struct cli_option options[] = {
-        {.name = "address", .value = "ADDRESS", .text = "where others reach this machine (the one from which it reaches HOST)",
+        {.name = "address", .value = "ADDRESS", .text = "the IP address at which other hosts reach this one (default: the one it uses to "
+         "reach HOST)",
          .string = &j->address},
-        {.name = "metadata", .text = "keep metadata here, too, when three machines do: of five any two may fail", .flag = &j->metadata},
+        {.name = "replace", .value = "OLD", .text = "take the place of the lost server with this address or name, and rebuild its data",
+         .string = &j->replace},
+        {.name = "zone", .value = "NAME", .text = "this server's failure domain, such as its rack (default: the zone of its other disks or "
+         "of the server that it replaces, or else the server itself)", .string = &j->zone_option},
+        {.name = "metadata", .text = "run a fourth or fifth metadata server here; five tolerate two failures", .flag = &j->metadata},
         SETUP_OPTIONS(&j->s),
         {0},
     };
     struct cli cli = {
         .program = "tercet join",
         .synopsis = "HOST [DIR...] [OPTION...]",
-        .summary = "Makes this machine one of the cluster that HOST is in, with a storage node for each DIR, where an empty disk is\n"
-                   "mounted. Also for further disks. Run again after a failure, it goes on.",
+        .summary = "Add this host to the cluster that HOST belongs to, or add disks to a host that has already joined.\n"
+                   "Each DIR is the mount point of an empty disk and gets its own storage node. The first three servers\n"
+                   "also run a metadata server. If the command is interrupted, run it again to resume.\n"
+                   "\n"
+                   "Servers and clients must be able to reach TCP port 7101 for the metadata server, and one port for\n"
+                   "each disk: 7201 for the first, 7202 for the second, and so on.",
         .options = options,
         .config = true,
         .writes_config = true,
+        .examples = "tercet join m1 /srv/disk1               # on a new server; m1 is any server of the cluster\n"
+                    "tercet join m1 /srv/disk2               # add a second disk to this server\n"
+                    "tercet join m1 /srv/disk1 --zone=rack2  # in a cluster whose failure domains are racks\n"
+                    "tercet join m2 /srv/disk1 --replace=m1  # on a new server, after m1 was lost",
     };
     int status = 0;
 
@@ -357,10 +476,12 @@ int cmd_join(int argc, char **argv)
     if (!cli_parse(&cli, argc, argv, &status))
         goto out;
     if (cli.n_args < 1 || cli.n_args > JOIN_DISKS_MAX)
-        status = cli_usage_error(&cli, "which cluster, and which disk? tercet join HOST DIR");
+        status = cli_usage_error(&cli, "expected a server of the cluster and a directory for each disk: tercet join HOST DIR...");
     else if (strchr(cli.args[0], '/'))
-        status = cli_usage_error(&cli, "'%s' is no host. First one machine of the cluster, then the directory: tercet join HOST DIR",
-                                 cli.args[0]);
+        status = cli_usage_error(&cli, "%s is not a host name; the server comes first: tercet join HOST DIR",
+                                 cli_quote(cli.args[0]));
+    else
+        status = setup_zone_check(&j->s, j->zone_option);
     if (status != 0)
         goto out;
     j->host = cli.args[0];
@@ -368,15 +489,16 @@ int cmd_join(int argc, char **argv)
     if (status == 0)
         status = setup_server_key(&j->s);
     if (status == 0 && cli.n_args == 1 && access(j->s.conf, F_OK) < 0)
-        status = cli_usage_error(&cli, "which disk? tercet join %s DIR", j->host);
+        status = cli_usage_error(&cli, "expected the mount point of an empty disk: tercet join %s DIR", j->host);
     if (status == 0)
         status = setup_servers(&j->s, j->host, &j->m);
     for (int i = 1; i < cli.n_args && status == 0; i++) {
         if (!realpath(cli.args[i], j->disks[j->n_disks++].dir))
-            status = cli_failed(&cli, "%s: %s; nothing was changed. Make it, and mount the disk there", cli.args[i], strerror(errno));
+            status = cli_failed(&cli, "%s: %s; nothing was changed. Create the directory and mount the disk on it",
+                                cli_quote(cli.args[i]), strerror(errno));
         for (unsigned k = 0; k + 1 < j->n_disks && status == 0; k++)
             if (strcmp(j->disks[k].dir, j->disks[j->n_disks - 1].dir) == 0)
-                status = cli_usage_error(&cli, "%s is named twice", j->disks[k].dir);
+                status = cli_usage_error(&cli, "%s is given twice", cli_quote(j->disks[k].dir));
     }
     if (status == 0)
         status = run(j);
@@ -384,6 +506,7 @@ int cmd_join(int argc, char **argv)
     config_free(j->conf);
     free(j->was);
     free(j->text);
+    free(j->refusal);
     tool_members_fini(&j->m);
     setup_end(&j->s);
 out:

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tercet key: the cluster's secret, keys of clients, and who may speak without one (docs/SECURITY.md).
+ * tercet key: the cluster's secret, keys of clients, and who may speak without one (docs/guide/security.md).
  *
  * What goes to a client is on standard output alone, so that it can be piped; what people should know is on standard error.
  */
-#include "tercet.h"
+#include "cli/tercet.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -21,8 +21,8 @@
 
 #include "admin/keys.h"
 #include "admin/shares.h"
-#include "common/os_env.h"
-#include "common/own_key.h"
+#include "common/auth/own_key.h"
+#include "common/env/os_env.h"
 
 struct key_cmd {
     struct cli *cli;
@@ -56,14 +56,14 @@ int key_write(const struct cli *cli, const char *path, const char *text, bool an
     (void)unlink(fresh); /* of one that was interrupted */
     fd = open(fresh, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     if (fd < 0 || write(fd, text, strlen(text)) != (ssize_t)strlen(text) || fsync(fd) < 0)
-        r = cli_failed(cli, "cannot write %s: %s", fresh, strerror(errno));
+        r = cli_failed(cli, "cannot write %s: %s", cli_quote(fresh), strerror(errno));
     if (fd >= 0)
         (void)close(fd);
     if (r == 0 && (anew ? rename(fresh, path) : link(fresh, path)) < 0) /* a link never replaces what somebody else made meanwhile */
-        r = cli_failed(cli, "cannot write %s: %s", path, strerror(errno));
+        r = cli_failed(cli, "cannot write %s: %s", cli_quote(path), strerror(errno));
     (void)unlink(fresh);
     if (r == 0 && sync_dir(path) < 0)
-        r = cli_failed(cli, "cannot write the directory of %s: %s", path, strerror(errno));
+        r = cli_failed(cli, "cannot sync the directory of %s: %s", cli_quote(path), strerror(errno));
     free(fresh);
     return r;
 }
@@ -109,18 +109,20 @@ static int make_secret(struct key_cmd *c, const char *path)
     if (r < 0 && r != -TC_E_NOENT)
         return cli_failed(c->cli, "%s", err);
     if (r == 0 && !k.lines[0].server)
-        return cli_failed(c->cli, "%s is the client key %s: the cluster's secret is made on a server", path, k.name);
+        return cli_failed(c->cli, "%s holds the client key %s; the cluster key must be created on a server",
+                          cli_quote(path), cli_quote(k.name));
     if (r == 0 && !c->replace && !c->beside)
-        return cli_failed(c->cli, "%s is there already, and is the secret of this cluster. Nothing was changed; --replace shuts out "
-                          "whoever has a copy", path);
+        return cli_failed(c->cli, "%s already exists and holds the cluster key; nothing was changed. Use --replace to invalidate it and "
+                          "all client keys", cli_quote(path));
     if (r < 0 && (c->replace || c->beside))
-        return cli_failed(c->cli, "there is no %s yet: say tercet key new", path);
+        return cli_failed(c->cli, "%s does not exist yet; create it with `tercet key new`", cli_quote(path));
     if (k.n == KEYFILE_LINES && c->beside)
-        return cli_failed(c->cli, "%s has %d secrets already: remove those that are no longer used", path, KEYFILE_LINES);
+        return cli_failed(c->cli, "%s already holds %d secrets; delete the lines that are no longer in use",
+                          cli_quote(path), KEYFILE_LINES);
     for (uint32_t i = 0; i < k.n; i++)
         number = MAX(number, k.lines[i].secret + 1);
     randombytes_buf(value, sizeof value);
-    snprintf(text, sizeof text, "# Tercet: the secret of a cluster's servers. Whoever has this file may do everything.\n");
+    snprintf(text, sizeof text, "# Tercet cluster key, for servers only. Anyone who has this file has full control of the cluster.\n");
     for (uint32_t i = 0; i < k.n && c->beside; i++)
         add_secret(text, sizeof text, k.lines[i].secret, k.lines[i].value);
     add_secret(text, sizeof text, number, value);
@@ -133,19 +135,33 @@ static int make_secret(struct key_cmd *c, const char *path)
     if (status)
         return status;
     if (c->replace)
-        printf("Replaced the secret in %s. Copy the file to every server that is still yours, then renew the key of each client:\n", path);
+        printf("Replaced the cluster key in %s. Copy the file to every server that you still trust, then renew each client key:\n",
+               cli_quote(path));
     else if (c->beside)
-        printf("Added a second secret to %s. Copy the file to every server, before the new line is moved to the top:\n", path);
+        printf("Added another secret to %s. Copy the file to every server before you move the new line to the top:\n", cli_quote(path));
     else
-        printf("Made %s, the secret of this cluster. Every server needs it beside tercet.conf:\n", path);
+        printf("Created the cluster key %s. Copy it to every server, next to tercet.conf:\n", cli_quote(path));
     if (c->replace || c->beside)
-        printf("  scp -p %s HOST:/etc/tercet/\n", path);
+        printf("  scp -p %s HOST:/etc/tercet/\n", cli_quote(path));
     else
-        printf("  scp -p %s %s HOST:/etc/tercet/\n", c->cli->config_path, path);
+        printf("  scp -p %s %s HOST:/etc/tercet/\n", cli_quote(c->cli->config_path), cli_quote(path));
     return CLI_OK;
 }
 
 /* ---- asking the leader ------------------------------------------------------------------------------------ */
+
+/* Servers refuse key management without a key even if they have none themselves, so the refusal alone would mislead. */
+static bool cluster_is_keyless(struct key_cmd *c)
+{
+    struct tool_status s;
+    bool keyless;
+
+    if (own_key()->n > 0 || !own_key_watched() || access(own_key_path(), F_OK) == 0)
+        return false;
+    keyless = leader_find(c->env, &c->m, NULL, &s); /* without a key */
+    tool_status_fini(&s);
+    return keyless;
+}
 
 static int ask(struct key_cmd *c, const struct key_admin_req *req, struct keys_answer *a)
 {
@@ -154,12 +170,19 @@ static int ask(struct key_cmd *c, const struct key_admin_req *req, struct keys_a
     keys_ask(c->env, &c->m, req, a);
     if (a->end == KEYS_DONE)
         return CLI_OK;
+    if (a->status == -TC_E_PERM && cluster_is_keyless(c)) {
+        own_key_refused("");
+        return cli_failed(c->cli, c->m.config ? "this cluster does not use keys (%s does not exist); enable them with `tercet key new`"
+                                              : "this cluster does not use keys for this host (%s does not exist); keys are managed "
+                                                "on a server, starting with `tercet key new`", own_key_path());
+    }
     if (a->end == KEYS_REFUSED && a->status != -TC_E_PERM)
         status = cli_failed(c->cli, "%s", a->text);
     else if (a->end == KEYS_NO_ANSWER)
-        status = cli_failed(c->cli, "the metadata leader did not answer in time: tercet key list shows whether it was done");
+        status = cli_failed(c->cli, "the metadata leader did not respond in time; check `tercet key list` to see whether the change was "
+                            "applied");
     else if (a->end == KEYS_NO_LEADER && !own_key_why())
-        status = cli_failed(c->cli, "no leader of the metadata group answers (%s); see tercet status", tc_strerror(a->status));
+        status = cli_failed(c->cli, "the metadata leader does not respond (%s); see `tercet status`", tc_strerror(a->status));
     return status; /* else main() says what is wrong with the key */
 }
 
@@ -168,7 +191,8 @@ static void print_key(const struct key_cmd *c, const struct keys_answer *a)
     const struct key_info *k = &a->res.key;
     char text[KEY_TEXT_SIZE];
 
-    printf("# Tercet, cluster %.*s: key %.*s. Whoever has this file may do what the key may.\n", (int)a->res.cluster.n,
+    /* keyfile.c reads the key's name from this comment. */
+    printf("# Tercet, cluster %.*s: key %.*s. Keep this file secret.\n", (int)a->res.cluster.n,
            a->res.cluster.p, (int)k->name.n, k->name.p);
     printf("tercet-client %" PRIu64 ".%" PRIu32 " %" PRIu32 " %s\n", k->id, k->newest, a->res.secret, keyfile_text(a->res.value.p, text));
     sodium_memzero(text, sizeof text);
@@ -177,8 +201,11 @@ static void print_key(const struct key_cmd *c, const struct keys_answer *a)
 
 static void may_text(const struct key_info *k, char *out, size_t size)
 {
-    snprintf(out, size, "%s%s%s%.*s", k->flags & KEY_WRITE ? "read, write" : "read", k->flags & KEY_ADMIN ? ", administer" : "",
-             k->dir.n ? " " : "", (int)k->dir.n, k->dir.n ? k->dir.p : "");
+    const char *path = k->dir.n ? memchr(k->dir.p, '/', k->dir.n) : NULL;
+    size_t note = path ? (size_t)(path - k->dir.p) : 0; /* the leader may put "gone, was " before the path */
+
+    snprintf(out, size, "%s%s%s%.*s%s", k->flags & KEY_WRITE ? "read, write" : "read", k->flags & KEY_ADMIN ? ", administer" : "",
+             k->dir.n ? " " : "", (int)note, path ? k->dir.p : "", k->dir.n ? cli_quote_n(k->dir.p + note, k->dir.n - note) : "");
 }
 
 /* The directory that the key is for, made if need be. */
@@ -192,7 +219,8 @@ static int get_dir(struct key_cmd *c, struct key_admin_req *req)
         path[--n] = '\0';
     if (path[0] != '/' || n < 2 || n >= PATH_MAX || strstr(path, "//")) {
         free(path);
-        return cli_usage_error(c->cli, "--dir=%s: say a directory of the cluster from its root, as in /home/web1", c->dir);
+        return cli_usage_error(c->cli, "invalid --dir=%s: expected an absolute path within the Tercet filesystem, such as /home/web1",
+                               cli_quote(c->dir));
     }
     r = share_get(c->env, &c->m, path, &req->root, text, sizeof text);
     c->dir = path; /* until the process ends */
@@ -209,20 +237,21 @@ static int made(struct key_cmd *c, const struct key_admin_req *req)
     const struct key_info *k = &a.res.key;
 
     if (status == CLI_OK && a.res.value.n != ENV_KEY_BYTES)
-        status = cli_failed(c->cli, "the metadata leader made the key and could not give it: tercet key renew makes it again");
+        status = cli_failed(c->cli, "the key was created, but the leader could not return it; run `tercet key renew NAME` to issue it "
+                            "again");
     if (status == CLI_OK) {
         n = (int)k->name.n;
         print_key(c, &a);
         if (fflush(stdout) != 0)
-            status = cli_failed(c->cli, "the key could not be written: %s. \"tercet key renew %.*s\" makes it again", strerror(errno), n,
+            status = cli_failed(c->cli, "cannot write the key: %s; run `tercet key renew %.*s` to issue it again", strerror(errno), n,
                                 k->name.p);
         else if (req->op == KEY_RENEW)
-            fprintf(stderr, "The files of before work until \"tercet key renew %.*s --finish\".\n", n, k->name.p);
+            fprintf(stderr, "The previous key files remain valid until you run `tercet key renew %.*s --finish`.\n", n, k->name.p);
         else
-            fprintf(stderr, "%.*s may read%s %.*s%s%s%.*s.%s\n", n, k->name.p, k->flags & KEY_WRITE ? " and write" : "",
-                    k->dir.n ? (int)k->dir.n : 10, k->dir.n ? k->dir.p : "everything",
+            fprintf(stderr, "Key %.*s may read%s %s%s%s%.*s.%s\n", n, k->name.p, k->flags & KEY_WRITE ? " and write" : "",
+                    k->dir.n ? cli_quote_n(k->dir.p, k->dir.n) : "all files",
                     k->flags & KEY_ADMIN ? ", and administer the cluster" : "", k->from.n ? ", from " : "", (int)k->from.n, k->from.p,
-                    k->dir.n ? " Snapshots leave this directory out." : "");
+                    k->dir.n ? " This directory is excluded from snapshots." : "");
     }
     keys_answer_fini(&a);
     return status;
@@ -234,11 +263,12 @@ static int changed(struct key_cmd *c, const struct key_admin_req *req)
     int status = ask(c, req, &a);
 
     if (status == CLI_OK && req->op == KEY_REVOKE)
-        printf("Revoked %.*s; %" PRIu32 " mount%s ended.\n", (int)req->name.n, req->name.p, a.res.ended, a.res.ended == 1 ? "" : "s");
+        printf("Revoked key %s and disconnected %" PRIu32 " client%s.\n",
+               cli_quote_n(req->name.p, req->name.n), a.res.ended, a.res.ended == 1 ? "" : "s");
     else if (status == CLI_OK && req->op == KEY_PLAINTEXT)
         printf("Plaintext: %s.\n", plaintexts[req->plaintext]);
     else if (status == CLI_OK)
-        printf("The earlier files of %.*s open nothing any more.\n", (int)req->name.n, req->name.p);
+        printf("The previous key files of %s are no longer valid.\n", cli_quote_n(req->name.p, req->name.n));
     keys_answer_fini(&a);
     return status;
 }
@@ -258,7 +288,7 @@ static void used_by(const struct keys_answer *a, uint64_t key, char *names, size
             continue;
         *ret_silent = MIN(*ret_silent, u->silent_ms);
         if (n < size)
-            n += (size_t)snprintf(names + n, size - n, "%s%.*s", n ? ", " : "", (int)u->client.n, u->client.p);
+            n += (size_t)snprintf(names + n, size - n, "%s%s", n ? ", " : "", cli_quote_n(u->client.p, u->client.n));
     }
     if (!names[0])
         snprintf(names, size, "-");
@@ -298,8 +328,9 @@ static void print_shared(const struct keys_answer *a, const struct key_info *k)
         if (u->key != k->id)
             continue;
         if (first && (host_len(first) != host_len(u) || memcmp(first->client.p, u->client.p, host_len(u)) != 0)) {
-            printf("%.*s is used by %.*s and %.*s: give each its own.\n", (int)k->name.n, k->name.p, (int)host_len(first), first->client.p,
-                   (int)host_len(u), u->client.p);
+            printf("Key %s is used by both %s and %s; give each host its own key.\n",
+                   cli_quote_n(k->name.p, k->name.n), cli_quote_n(first->client.p, host_len(first)),
+                   cli_quote_n(u->client.p, host_len(u)));
             return;
         }
         first = u;
@@ -312,7 +343,7 @@ static void print_list(const struct keys_answer *a, uint64_t now)
     char may[512], names[256], last[32], without[256];
     uint64_t silent;
 
-    printf("%-15s %-25s %-18s %-25s %s\n", "KEY", "MAY", "FROM", "USED BY", "LAST");
+    printf("%-15s %-25s %-18s %-25s %s\n", "KEY", "PERMISSIONS", "ALLOWED FROM", "USED BY", "LAST USED");
     for (uint32_t i = 0; i < l->keys.n; i++) {
         const struct key_info *k = &l->keys.items[i];
 
@@ -320,7 +351,7 @@ static void print_list(const struct keys_answer *a, uint64_t now)
         if (k->revoked) {
             char day[32];
 
-            snprintf(may, sizeof may, "revoked %.10s", format_time(k->revoked, day));
+            snprintf(may, sizeof may, "revoked %s", format_time(k->revoked, day));
         }
         used_by(a, k->id, names, sizeof names, &silent);
         if (silent == UINT64_MAX && k->used)
@@ -330,13 +361,13 @@ static void print_list(const struct keys_answer *a, uint64_t now)
     }
     used_by(a, KEY_OF_SERVERS, names, sizeof names, &silent);
     if (silent != UINT64_MAX)
-        printf("%-15s %-25s %-18s %-25s %s\n", "(the servers')", "everything", "anywhere", names, when(silent, last));
+        printf("%-15s %-25s %-18s %-25s %s\n", "(cluster key)", "full control", "anywhere", names, when(silent, last));
     for (uint32_t i = 0; i < l->keys.n; i++)
         print_shared(a, &l->keys.items[i]);
     used_by(a, 0, without, sizeof without, &silent);
     printf("Plaintext: %s.", plaintexts[MIN(l->plaintext, (uint32_t)PLAINTEXT_NEVER)]);
     if (silent != UINT64_MAX || a->res.plain.n)
-        printf(" In plaintext are %.*s%s%s.", (int)a->res.plain.n, a->res.plain.p ? a->res.plain.p : "",
+        printf(" Connected without a key: %.*s%s%s.", (int)a->res.plain.n, a->res.plain.p ? a->res.plain.p : "",
                silent != UINT64_MAX && a->res.plain.n ? ", " : "", silent != UINT64_MAX ? without : "");
     printf("\n");
 }
@@ -370,9 +401,7 @@ static void print_json(const struct keys_answer *a)
     }
     doc = json_pack("{s:s, s:o, s:o, s:o}", "plaintext", plaintexts[MIN(l->plaintext, (uint32_t)PLAINTEXT_NEVER)], "keys", keys, "mounts",
                     uses, "plain_servers", json_text_of(a->res.plain));
-    (void)json_dumpf(doc, stdout, JSON_INDENT(2));
-    printf("\n");
-    json_decref(doc);
+    json_print(doc);
 }
 
 static int list(struct key_cmd *c)
@@ -399,7 +428,7 @@ static int set_plaintext(struct key_cmd *c)
         if (strcmp(c->cli->args[1], plaintexts[i]) == 0)
             return changed(c, &req);
     }
-    return cli_usage_error(c->cli, "plaintext is never, loopback or everywhere, not '%s'", c->cli->args[1]);
+    return cli_usage_error(c->cli, "expected never, loopback or everywhere, not %s", cli_quote(c->cli->args[1]));
 }
 
 static int run(struct key_cmd *c)
@@ -438,8 +467,8 @@ static int words_check(const struct key_cmd *c)
         const char *verb;
         int n;
         const char *behind;
-    } verbs[] = {{"new", 0, "nothing"}, {"add", 1, "one NAME"}, {"list", 0, "nothing"}, {"revoke", 1, "one NAME"}, {"renew", 1, "one NAME"},
-                 {"plaintext", 1, "never, loopback or everywhere"}};
+    } verbs[] = {{"new", 0, "no arguments"},    {"add", 1, "one key name"},   {"list", 0, "no arguments"},
+                 {"revoke", 1, "one key name"}, {"renew", 1, "one key name"}, {"plaintext", 1, "never, loopback or everywhere"}};
     const struct cli *cli = c->cli;
     const char *verb = cli->n_args ? cli->args[0] : "";
 
@@ -447,45 +476,65 @@ static int words_check(const struct key_cmd *c)
         if (strcmp(verb, verbs[i].verb) != 0)
             continue;
         if (cli->n_args != verbs[i].n + 1)
-            return cli_usage_error(cli, "behind tercet key %s belongs %s", verb, verbs[i].behind);
+            return cli_usage_error(cli, "%s takes %s", verb, verbs[i].behind);
         if ((c->read_only || c->admin || c->from || c->dir) && strcmp(verb, "add") != 0)
-            return cli_usage_error(cli, "--read-only, --admin, --from and --dir belong to add: what a key may stays as it is");
+            return cli_usage_error(cli, "--read-only, --admin, --from and --dir apply only to add; the permissions of an existing key "
+                                   "cannot be changed");
         if (c->admin && c->dir)
-            return cli_usage_error(cli, "who may administer the cluster reaches all of it: say --admin or --dir");
+            return cli_usage_error(cli, "--admin and --dir cannot be combined, because an administrator has access to the whole "
+                                   "filesystem");
         if ((c->replace || c->beside) && strcmp(verb, "new") != 0)
-            return cli_usage_error(cli, "--replace and --beside belong to new");
+            return cli_usage_error(cli, "--replace and --beside apply only to new");
         if (c->replace && c->beside)
-            return cli_usage_error(cli, "say --replace or --beside: the first ends the old secret, the second keeps it");
+            return cli_usage_error(cli, "--replace and --beside cannot be combined: --replace invalidates the old secret, and --beside "
+                                   "keeps it");
         if (c->from && !c->from[0])
-            return cli_usage_error(cli, "--from is empty: say addresses, as in 10.0.3.0/24,10.0.4.7, or leave it out for anywhere");
+            return cli_usage_error(cli, "--from is empty; give addresses such as 10.0.3.0/24,10.0.4.7, or omit it to allow any address");
         if ((c->finish && strcmp(verb, "renew") != 0) || (c->force && strcmp(verb, "plaintext") != 0))
-            return cli_usage_error(cli, "--finish belongs to renew, --force to plaintext");
+            return cli_usage_error(cli, "--finish applies only to renew, and --force only to plaintext");
         return CLI_OK;
     }
-    return cli_usage_error(cli, "one of new, add, list, revoke, renew, plaintext is needed; see --help");
+    return cli_usage_error(cli, "expected a subcommand: new, add, list, revoke, renew or plaintext");
 }
 
 int cmd_key(int argc, char **argv)
 {
     struct key_cmd c = {0};
     const struct cli_option options[] = {
-        {.name = "read-only", .text = "add: the key may not write", .flag = &c.read_only},
-        {.name = "admin", .text = "add: it may administer the cluster", .flag = &c.admin},
-        {.name = "from", .value = "ADDRESSES", .text = "add: it works from there only: 10.0.3.0/24,10.0.4.7", .string = &c.from},
-        {.name = "dir", .value = "DIR", .text = "add: it is for this new directory alone: /home/web1", .string = &c.dir},
-        {.name = "finish", .text = "renew: the files of before end", .flag = &c.finish},
-        {.name = "force", .text = "plaintext: also if that cuts somebody off", .flag = &c.force},
-        {.name = "replace", .text = "new: another secret; all keys of before end", .flag = &c.replace},
-        {.name = "beside", .text = "new: a second secret, for later", .flag = &c.beside},
+        {.name = "read-only", .text = "add: allow read access only", .flag = &c.read_only},
+        {.name = "admin", .text = "add: also allow administering the cluster", .flag = &c.admin},
+        {.name = "from", .value = "ADDRESSES", .text = "add: accept the key only from these addresses, such as 10.0.3.0/24,10.0.4.7",
+         .string = &c.from},
+        {.name = "dir", .value = "DIR", .text = "add: confine the key to this new directory, such as /home/web1", .string = &c.dir},
+        {.name = "finish", .text = "renew: invalidate the previous key files", .flag = &c.finish},
+        {.name = "force", .text = "plaintext: proceed even if servers or clients would be disconnected", .flag = &c.force},
+        {.name = "replace", .text = "new: replace the cluster key, which invalidates all existing keys", .flag = &c.replace},
+        {.name = "beside", .text = "new: add another secret to the cluster key, to rotate it without downtime", .flag = &c.beside},
         OPTION_JSON(&c.json),
         OPTION_SERVERS(&c.servers),
         {0},
     };
     struct cli cli = {.program = "tercet key",
-                      .synopsis = "new | add NAME | list | revoke NAME | renew NAME | plaintext never|loopback|everywhere",
-                      .summary = "Keys: of the servers (new), and of each client (add), whose file goes to standard output.",
+                      .synopsis = "(new | add NAME | list | revoke NAME | renew NAME | plaintext never|loopback|everywhere) [PATH]",
+                      .summary = "Manage the keys that authenticate and encrypt connections. Servers share the cluster key, and each\n"
+                                 "client has a key of its own. PATH is any path on a Tercet mount.\n"
+                                 "  new        create the cluster key file on this server\n"
+                                 "  add        create a client key and print its key file to standard output\n"
+                                 "  list       show the keys, their permissions and the clients that use them\n"
+                                 "  revoke     invalidate a client key and disconnect its clients\n"
+                                 "  renew      print a new key file for a client; the previous ones work until --finish\n"
+                                 "  plaintext  set where connections without a key are accepted\n"
+                                 "To enable authentication on a running cluster, run `new`, copy the key to every server, `add` a key for\n"
+                                 "each client, and then run `plaintext never`.",
                       .options = options,
-                      .config = true};
+                      .config = true,
+                      .examples = "tercet key add web1 > web1.key          # a key for a new client\n"
+                                  "tercet key add backup --read-only --from=10.0.3.0/24 > backup.key\n"
+                                  "tercet key list\n"
+                                  "tercet key renew web1 > web1.key\n"
+                                  "tercet key revoke web1\n"
+                                  "tercet key plaintext never              # require a key for every connection",
+                      .takes_path = CLI_PATH_LAST};
     int status;
 
     c.cli = &cli;
@@ -495,7 +544,7 @@ int cmd_key(int argc, char **argv)
     if (status)
         return status;
     if (sodium_init() < 0)
-        return cli_failed(&cli, "no random numbers");
+        return cli_failed(&cli, "cannot initialize the random number generator");
     if (strcmp(cli.args[0], "new") == 0) {
         char *path = secret_path(&c);
 
@@ -503,10 +552,10 @@ int cmd_key(int argc, char **argv)
         free(path);
         return status;
     }
-    if (!tool_members_open(&cli, c.servers, &c.m, &status))
+    if (!tool_cluster_open(&cli, c.servers, &c.m, &status))
         return status;
     if (os_env_new(&(struct os_env_options){.threads = 1}, &c.env) < 0)
-        status = cli_failed(&cli, "cannot start");
+        status = cli_failed(&cli, "cannot initialize the event loop");
     else
         status = run(&c);
     os_env_free(c.env);

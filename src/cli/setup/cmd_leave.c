@@ -10,8 +10,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "common/own_key.h"
-#include "setup.h"
+#include "cli/setup/setup.h"
+#include "common/auth/own_key.h"
 
 struct leave {
     struct setup s;
@@ -31,7 +31,7 @@ static int look(struct leave *l)
         l->doc = json_incref(t.docs[t.leader]);
     tool_status_fini(&t);
     tool_members_fini(&m);
-    return l->doc ? 0 : cli_failed(l->s.cli, "no metadata leader answers: see tercet status; then run this command again");
+    return l->doc ? 0 : cli_failed(l->s.cli, "the metadata leader does not respond; check `tercet status`, then run this command again");
 }
 
 /* Does the cluster know node @n as this machine's? */
@@ -101,10 +101,11 @@ static int check_others(const struct leave *l)
     if (!own || up >= n || !has_data(l))
         return 0;
     if (is_last(l))
-        return cli_failed(l->s.cli, "this is the only machine of its cluster, and all files are here; nothing was changed. To give them up "
-                          "stop its daemons, and remove %s and the data directories that it names", l->s.conf);
-    return cli_failed(l->s.cli, "everything is kept %" PRIu64 " times, and only %u other machines take data now; nothing was changed. "
-                      "Let another one join first", n, up);
+        return cli_failed(l->s.cli, "this is the cluster's only server and holds the only replica of all files; nothing was changed. To "
+                          "dismantle the cluster, copy the files elsewhere first, then stop the daemons and delete %s",
+                          cli_quote(l->s.conf));
+    return cli_failed(l->s.cli, "the replication factor is %" PRIu64 ", but only %u other servers can accept data; nothing was changed. "
+                      "Join another server first", n, up);
 }
 
 /* This program with @verb @word @id. */
@@ -117,7 +118,7 @@ static int verb(const struct leave *l, const char *group, const char *word, uint
     free(self);
     free(conf);
     free(number);
-    return r == 0 ? 0 : cli_failed(l->s.cli, "`tercet %s %s` did not succeed. When what it says is mended run this command again", group,
+    return r == 0 ? 0 : cli_failed(l->s.cli, "`tercet %s %s` failed; fix the error above, then run this command again", group,
                                    word);
 }
 
@@ -137,7 +138,7 @@ static int leave_nodes(struct leave *l, bool last)
         if (status == 0)
             status = setup_stop(&l->s, "storage", n->id);
         if (status == 0 && !l->s.json)
-            printf("Storage node %" PRIu32 " has left.\n", n->id);
+            printf("Removed storage node %" PRIu32 ".\n", n->id);
     }
     return status;
 }
@@ -153,7 +154,7 @@ static int put_aside(const struct leave *l, const char *dir)
         to = tc_asprintf("%s.left-%u", dir, i);
     }
     if (rename(dir, to) < 0 && errno != ENOENT)
-        status = cli_failed(l->s.cli, "cannot rename %s: %s. When that is mended run this command again", dir, strerror(errno));
+        status = cli_failed(l->s.cli, "cannot rename %s: %s; fix that, then run this command again", cli_quote(dir), strerror(errno));
     free(to);
     return status;
 }
@@ -179,7 +180,7 @@ static int leave_group(struct leave *l, bool last)
         if (status == 0)
             status = put_aside(l, n->data);
         if (status == 0 && !l->s.json)
-            printf("Metadata member %" PRIu32 " has left.\n", n->id);
+            printf("Removed metadata server %" PRIu32 ".\n", n->id);
     }
     return status;
 }
@@ -196,13 +197,15 @@ static int tell_dry(const struct leave *l)
         if (setup_endpoint_here(l->conf->metas[i].endpoint))
             json_array_append_new(members, json_integer(l->conf->metas[i].id));
     if (l->s.json) {
-        setup_tell_json(json_pack("{s:b,s:o,s:o}", "dry_run", 1, "nodes", nodes, "members", members));
+        json_print(json_pack("{s:b,s:o,s:o}", "dry_run", 1, "nodes", nodes, "members", members));
         return 0;
     }
     for (size_t i = 0; i < json_array_size(nodes); i++)
         printf("Storage node %" PRId64 " would be drained, removed and stopped.\n", (int64_t)json_integer_value(json_array_get(nodes, i)));
     for (size_t i = 0; i < json_array_size(members); i++)
-        printf("Metadata member %" PRId64 " would be removed and stopped.\n", (int64_t)json_integer_value(json_array_get(members, i)));
+        printf("Metadata server %" PRId64 " would be removed and stopped.\n", (int64_t)json_integer_value(json_array_get(members, i)));
+    if (own_key()->n > 0 && own_key()->lines[0].server)
+        printf("The cluster key %s would be deleted, so any mount on this host would need a client key.\n", cli_quote(own_key_path()));
     json_decref(nodes);
     json_decref(members);
     return 0;
@@ -215,14 +218,18 @@ static void tell(const struct leave *l, const char *aside, bool last)
     const char *other = json_text(json_array_get(list, 0), "endpoint", "tcp://HOST") + strlen("tcp://");
 
     if (l->s.json) {
-        setup_tell_json(json_pack("{s:b,s:s,s:I}", "left", 1, "configuration", aside, "members", (json_int_t)(last ? 0 : members)));
+        json_print(json_pack("{s:b,s:s,s:I}", "left", 1, "configuration", aside, "members", (json_int_t)(last ? 0 : members)));
         return;
     }
-    printf("This machine %s. What is in the directories of its storage nodes can be deleted; %s names them.\n",
-           last ? "was the only one of its cluster, which is no more" : "has left the cluster", aside);
+    printf("This host %s. The data directories of its storage nodes, listed in %s, are no longer used.\n",
+           last ? "was the only server of its cluster, which no longer exists" : "has left the cluster", cli_quote(aside));
+    if (own_key()->n > 0 && own_key()->lines[0].server)
+        printf("Deleted the cluster key %s. If this host mounts the cluster, give it a client key (`tercet key add`),\n"
+               "or unmount the filesystem and delete its entry from /etc/fstab.\n", cli_quote(own_key_path()));
     if (members < SETUP_MEMBERS && !last)
-        printf("Only %u machine%s the metadata now, and it stands still when one of them fails. On another server of the cluster:\n"
-               "    tercet join %.*s\n", members, members == 1 ? " keeps" : "s keep",
+        printf("Only %u metadata server%s, so the cluster cannot tolerate the failure of one. To add another, run this on a server that "
+               "has none:\n"
+               "    tercet join %.*s\n", members, members == 1 ? " remains" : "s remain",
                (int)strcspn(other, *other == '[' ? "]" : ":") + (*other == '['), other);
 }
 
@@ -234,14 +241,14 @@ static int run(struct leave *l)
     int status;
 
     if (access(l->s.conf, F_OK) < 0)
-        return cli_failed(l->s.cli, "this machine is in no cluster: there is no %s", l->s.conf);
+        return cli_failed(l->s.cli, "this host is not a server of any cluster: %s does not exist", cli_quote(l->s.conf));
     if (config_load(l->s.conf, &l->conf, err, sizeof err) < 0)
         return cli_failed(l->s.cli, "%s; nothing was changed", err);
     for (uint32_t i = 0; i < l->conf->n_storages; i++)
         own += setup_endpoint_here(l->conf->storages[i].endpoint);
     if (!own)
-        return cli_failed(l->s.cli, "%s names no storage node by an address of this machine; nothing was changed. By hand: "
-                          "tercet node drain, tercet node remove", l->s.conf);
+        return cli_failed(l->s.cli, "%s lists no storage node with an address of this host; nothing was changed. Use `tercet node drain` "
+                          "and `tercet node remove` instead", cli_quote(l->s.conf));
     status = look(l);
     if (status == 0)
         status = check_others(l);
@@ -259,9 +266,11 @@ static int run(struct leave *l)
         return status;
     aside = tc_asprintf("%s.left", l->s.conf);
     if (rename(l->s.conf, aside) < 0)
-        status = cli_failed(l->s.cli, "this machine has left, but %s cannot be renamed: %s", l->s.conf, strerror(errno));
+        status = cli_failed(l->s.cli, "this host has left the cluster, but %s cannot be renamed: %s",
+                            cli_quote(l->s.conf), strerror(errno));
     else if (own_key()->n > 0 && own_key()->lines[0].server && unlink(own_key_path()) < 0 && errno != ENOENT)
-        status = cli_failed(l->s.cli, "this machine has left, but still has the cluster's key: remove %s", own_key_path());
+        status = cli_failed(l->s.cli, "this host has left the cluster, but its copy of the cluster key could not be deleted; delete %s",
+                            cli_quote(own_key_path()));
     else
         tell(l, aside, last);
     free(aside);
@@ -272,20 +281,23 @@ int cmd_leave(int argc, char **argv)
 {
     struct leave l = {0};
     const struct cli_option options[] = {
-        {.name = "dry-run", .text = "print what would be done, and change nothing", .flag = &l.s.dry},
-        {.name = "no-systemd", .text = "as it was given to tercet join", .flag = &l.s.no_systemd},
-        {.name = "state", .value = "DIR", .text = "as it was given to tercet join", .string = &l.s.state},
+        {.name = "dry-run", .text = "show what would be done without changing anything", .flag = &l.s.dry},
+        {.name = "no-systemd", .text = "use the same setting as for `tercet init` or `tercet join`", .flag = &l.s.no_systemd},
+        {.name = "state", .value = "DIR", .text = "use the same setting as for `tercet init` or `tercet join`", .string = &l.s.state},
         OPTION_JSON(&l.s.json),
         {0},
     };
     struct cli cli = {
         .program = "tercet leave",
         .synopsis = "[OPTION...]",
-        .summary = "Takes this machine out of its cluster: moves its data to the others, and stops its daemons.\n"
-                   "Files can be used meanwhile. Run again after a failure, it goes on.",
+        .summary = "Remove this host from its cluster: move its data to the other servers, stop its daemons and delete its\n"
+                   "copy of the cluster key. Files remain available throughout. If the command is interrupted, run it\n"
+                   "again to resume.",
         .options = options,
         .config = true,
         .writes_config = true,
+        .examples = "tercet leave --dry-run                  # show what would be done\n"
+                    "tercet leave",
     };
     int status = 0;
 
@@ -293,7 +305,7 @@ int cmd_leave(int argc, char **argv)
     if (!cli_parse(&cli, argc, argv, &status))
         return status;
     if (cli.n_args > 0)
-        return cli_usage_error(&cli, "unexpected argument '%s': run it on the machine that leaves", cli.args[0]);
+        return cli_usage_error(&cli, "unexpected argument %s; run this command on the host that is to leave", cli_quote(cli.args[0]));
     status = setup_begin(&l.s);
     if (status == 0)
         status = run(&l);

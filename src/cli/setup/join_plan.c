@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "common/own_key.h"
-#include "join.h"
+#include "cli/setup/join.h"
+#include "common/auth/own_key.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -34,8 +34,10 @@ int join_look(struct join *j)
                 began = env_now(j->s.env);
                 continue;
             }
-            return cli_failed(j->s.cli, "%s wants the key of its servers, and %s is none; nothing was changed. Copy it first:\n"
-                              "    mkdir -p /etc/tercet; scp -p %s:/etc/tercet/key /etc/tercet/", j->host, own_key_path(), j->host);
+            return cli_failed(j->s.cli, "joining %s requires the cluster key, and %s is missing or does not match; nothing was changed. "
+                              "Copy the key first:\n"
+                              "    mkdir -p /etc/tercet; scp -p %s:/etc/tercet/key /etc/tercet/",
+                              j->host, cli_quote(own_key_path()), j->host);
         }
         if (!answers)
             return setup_no_answer(&j->s, j->host, &j->m);
@@ -44,9 +46,9 @@ int join_look(struct join *j)
     }
     if (j->doc)
         return 0;
-    return cli_failed(j->s.cli, blank ? "%s has no cluster yet: run tercet init there to its end" :
-                                        "the metadata members at %s have no leader: start the other machines of the cluster, too; then run "
-                                        "this command again", j->host);
+    return cli_failed(j->s.cli, blank ? "the cluster at %s is not formatted yet; let `tercet init` finish there first" :
+                                        "the cluster at %s has no metadata leader; start its other servers, then run this command again",
+                                        j->host);
 }
 
 const json_t *join_by_node(const json_t *list, uint32_t node)
@@ -67,9 +69,20 @@ uint64_t join_table(const struct join *j)
 
 /* ---- the plan ---- */
 
+bool join_adds_empty_disk(const struct join *j)
+{
+    for (unsigned i = 0; i < j->n_disks; i++)
+        if (j->disks[i].fresh)
+            return true;
+    return false;
+}
+
 unsigned join_members_most(const struct join *j)
 {
-    return j->metadata ? SETUP_MEMBERS_MOST : SETUP_MEMBERS;
+    if (replace_member(j)) /* its successor is added before it is removed */
+        return CONFIG_METAS_MAX;
+    /* Five replicas tolerate two failures only if the metadata cluster does too. */
+    return j->metadata || json_u64(j->doc, "n", 3) >= SETUP_MEMBERS_MOST ? SETUP_MEMBERS_MOST : SETUP_MEMBERS;
 }
 
 static int conf_read(struct join *j)
@@ -103,9 +116,10 @@ static int plan_members(struct join *j)
         if (conf_read(j) != 0)
             return CLI_FAILED;
     } else {
-        j->text = tc_asprintf(CONFIG_KEPT " join. While this line is here Tercet keeps the metadata members in it as they are.\n"
-                              "# tercet.conf(5) has all settings.\n[cluster]\nname = \"%s\"\nn = %" PRIu64 "\nw = %" PRIu64
-                              "\nr = %" PRIu64 "\n", json_text(j->doc, "name", "tercet"), json_u64(j->doc, "n", 3),
+        j->text = tc_asprintf(CONFIG_KEPT " join. Tercet updates the [meta.N] sections as long as this line is present.\n"
+                              "# See tercet.conf(5) for all settings.\n"
+                              "[cluster]\nname = \"%s\"\nn = %" PRIu64 "\nw = %" PRIu64 "\nr = %" PRIu64 "\n",
+                              json_text(j->doc, "name", "tercet"), json_u64(j->doc, "n", 3),
                               json_u64(j->doc, "w", 2), json_u64(j->doc, "r", 2));
         j->conf = config_new();
     }
@@ -114,8 +128,8 @@ static int plan_members(struct join *j)
         known = known || (m && strcmp(json_text(m, "endpoint", ""), j->conf->metas[i].endpoint) == 0);
     }
     if (!known)
-        return cli_failed(j->s.cli, "%s is of another cluster than %s; nothing was changed. To leave that one: tercet leave; then remove "
-                          "the file", j->s.conf, j->host);
+        return cli_failed(j->s.cli, "%s belongs to a different cluster than %s; nothing was changed. Run `tercet leave` to leave that "
+                          "cluster first, or move the file away if the cluster no longer exists", cli_quote(j->s.conf), j->host);
     json_array_foreach(members, k, m) {
         if (n == CONFIG_METAS_MAX)
             break;
@@ -157,6 +171,33 @@ static int plan_meta(struct join *j)
     return conf_read(j);
 }
 
+/* The zone that the host's other disks have, or that was given, or the named zone of the host that it replaces, or else its address. */
+static int plan_zone(struct join *j)
+{
+    const char *zone = j->zone_option;
+    struct name_found address;
+    const json_t *st;
+    size_t k;
+
+    for (uint32_t i = 0; i < j->conf->n_storages; i++) {
+        const struct config_node *c = &j->conf->storages[i];
+
+        if (!setup_endpoint_at(c->endpoint, j->own))
+            continue;
+        if (setup_zone_agrees(&j->s, j->zone_option, c) != 0)
+            return CLI_FAILED;
+        zone = zone ? zone : c->zone;
+    }
+    json_array_foreach(j->replace ? json_object_get(j->doc, "stores") : NULL, k, st) {
+        const char *old = json_text(st, "zone", "");
+
+        if (!zone && *old && !name_is_address(old, &address) && setup_endpoint_at(json_text(st, "endpoint", ""), j->old))
+            zone = old;
+    }
+    snprintf(j->zone, sizeof j->zone, "%s", zone && *zone ? zone : j->own);
+    return 0;
+}
+
 static bool port_used(const struct join *j, const char *endpoint)
 {
     for (uint32_t i = 0; i < j->conf->n_storages; i++)
@@ -192,21 +233,29 @@ static int plan_disk(struct join *j, struct disk *d)
     }
     json_array_foreach(json_object_get(j->doc, "stores"), k, st)
         top = MAX(top, (uint32_t)json_u64(st, "node", 0));
-    d->node = top + 1;
-    d->fresh = !d->before;
+    d->node = d->before ? 0 : replace_node_in(j, d->dir);
+    d->fresh = !d->before && !d->node;
+    if (d->fresh)
+        d->node = replace_next_node(j);
+    d->inherited = d->node != 0;
+    if (!d->inherited)
+        d->node = top + 1;
+    if (d->inherited) /* a hand-written configuration may still list the old node */
+        j->text = config_text_without(j->text, "storage", d->node);
     if (d->before)
         j->text = config_text_without(j->text, "storage", d->before);
-    for (int port = SETUP_PORT_STORAGE; d->fresh; port++) {
+    for (int port = SETUP_PORT_STORAGE; !d->before; port++) {
         snprintf(d->endpoint, sizeof d->endpoint, "tcp://%s:%d", j->own, port);
         if (!port_used(j, d->endpoint))
             break;
     }
-    conf_add(j, "storage", d->node, d->endpoint, d->dir, j->own);
+    conf_add(j, "storage", d->node, d->endpoint, d->dir, j->zone);
     if (conf_read(j) != 0)
         return CLI_FAILED;
     if (strcmp(config_storage(j->conf, d->node)->data, d->dir) != 0)
-        return cli_failed(j->s.cli, "a configuration cannot name '%s'; nothing was changed. Use a plainer path", d->dir);
-    return d->fresh ? setup_disk_check(&j->s, d->dir) : 0;
+        return cli_failed(j->s.cli, "the path %s contains characters that a configuration file cannot hold; nothing was changed",
+                          cli_quote(d->dir));
+    return d->fresh ? setup_disk_check(&j->s, d->dir) : d->inherited ? setup_sandbox_check(&j->s, d->dir) : 0;
 }
 
 /* Until data is placed each machine has one node: else two copies of the same would be on one. */
@@ -217,15 +266,16 @@ static int check_spread(const struct join *j)
     size_t k;
 
     for (unsigned i = 0; i < j->n_disks; i++)
-        here += j->disks[i].fresh;
+        here += j->disks[i].fresh && !j->disks[i].inherited;
     if (here == 0 || join_table(j) || json_u64(j->doc, "n", 1) == 1)
         return 0;
     json_array_foreach(json_object_get(j->doc, "stores"), k, st)
         here += setup_endpoint_at(json_text(st, "endpoint", ""), j->own);
     if (here <= 1)
         return 0;
-    return cli_failed(j->s.cli, "one disk for each machine until %" PRIu64 " machines are in, so that copies are on different ones; "
-                      "nothing was changed. Join the others first, then the further disks of this one", json_u64(j->doc, "n", 1));
+    return cli_failed(j->s.cli, "each server can add only one disk until %" PRIu64 " servers have joined, so that replicas are placed on "
+                      "different servers; nothing was changed. Join the other servers first, then add the remaining disks",
+                      json_u64(j->doc, "n", 1));
 }
 
 int join_plan(struct join *j)
@@ -234,11 +284,18 @@ int join_plan(struct join *j)
 
     j->conf = config_free(j->conf);
     status = plan_members(j);
-    for (unsigned i = 0; i < j->n_disks && status == 0; i++) {
-        j->disks[i].fresh = false;
-        j->disks[i].before = 0;
-        status = plan_disk(j, &j->disks[i]);
+    if (status == 0)
+        status = plan_zone(j);
+    for (unsigned i = 0; i < j->n_disks; i++) {
+        j->disks[i].fresh = j->disks[i].inherited = false;
+        j->disks[i].node = j->disks[i].before = 0;
     }
+    for (unsigned i = 0; i < j->n_disks && status == 0; i++) /* before an empty disk can take its ID */
+        if (replace_node_in(j, j->disks[i].dir))
+            status = plan_disk(j, &j->disks[i]);
+    for (unsigned i = 0; i < j->n_disks && status == 0; i++)
+        if (!j->disks[i].node)
+            status = plan_disk(j, &j->disks[i]);
     if (status == 0)
         status = plan_meta(j);
     if (status == 0)
@@ -246,7 +303,7 @@ int join_plan(struct join *j)
     if (status == 0 && j->meta_fresh)
         status = setup_port_check(&j->s, j->meta_endpoint, j->leader);
     for (unsigned i = 0; i < j->n_disks && status == 0; i++)
-        if (j->disks[i].fresh)
+        if (j->disks[i].fresh || j->disks[i].inherited)
             status = setup_port_check(&j->s, j->disks[i].endpoint, j->leader);
     return status;
 }

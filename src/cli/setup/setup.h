@@ -7,13 +7,18 @@
  */
 #pragma once
 
-#include "common/config_text.h"
-#include "tercet.h"
+#include "admin/group.h"
+#include "admin/tolerance.h"
+#include "cli/tercet.h"
+#include "common/config/config_text.h"
+#include "common/env/names.h"
 
 /* At a host that somebody has just typed, silence is more likely a mistake than an outage. */
 #define SETUP_FIRST_CONTACT (&(const struct leader_search){.limits.outage_ms = 4000})
 
 #define SETUP_PORT_STORAGE 7201 /* of the first disk of a machine; the next ones follow */
+#define SETUP_SILENT_MS 2000    /* after this long, the leader reports a metadata server as down */
+#define SETUP_NAME_MS 5000      /* for resolving a host name */
 #define SETUP_STATE "/var/lib/tercet"
 #define SETUP_MEMBERS 3 /* machines that keep metadata: any one of them may fail */
 
@@ -26,15 +31,15 @@ struct setup {
 };
 
 #define SETUP_OPTIONS(s_)                                                                                                     \
-    {.name = "dry-run", .text = "print what would be written and started, and change nothing", .flag = &(s_)->dry},          \
-    {.name = "no-systemd", .text = "start the daemons in the background, as where systemd does not run",         \
+    {.name = "dry-run", .text = "show what would be done without changing anything", .flag = &(s_)->dry},                     \
+    {.name = "no-systemd", .text = "run the daemons as background processes instead of systemd units",                        \
      .flag = &(s_)->no_systemd},                                                                                              \
-    {.name = "allow-system-disk", .text = "the directory may be on the disk of /", .flag = &(s_)->system_disk},               \
-    {.name = "allow-hidden-dir", .text = "accept a directory that the systemd units hide, if you have overridden them",       \
+    {.name = "allow-system-disk", .text = "allow a data directory on the root filesystem", .flag = &(s_)->system_disk},        \
+    {.name = "allow-hidden-dir", .text = "allow a directory that systemd sandboxing hides (needs a unit override)",           \
      .flag = &(s_)->hidden_dir},                                                                                              \
-    {.name = "allow-public", .text = "the address may be one of the Internet, where anybody reaches it",      \
+    {.name = "allow-public", .text = "allow the daemons to listen on a public IP address",                                    \
      .flag = &(s_)->public_address},                                                                                          \
-    {.name = "state", .value = "DIR", .text = "where metadata is kept (" SETUP_STATE ")", .string = &(s_)->state},            \
+    {.name = "state", .value = "DIR", .text = "where to store metadata", .by_default = SETUP_STATE, .string = &(s_)->state},   \
     OPTION_JSON(&(s_)->json)
 
 /* ---- setup_machine.c: nothing here changes anything ---- */
@@ -58,8 +63,14 @@ bool setup_address_towards(const char *endpoint, char ret[64]);
 bool setup_endpoint_here(const char *endpoint);
 /* May others be told @address? */
 int setup_address_check(const struct setup *s, const char *address);
+/* Checks the value of --zone, which may be NULL. */
+int setup_zone_check(const struct setup *s, const char *zone);
+/* Refuses a --zone that differs from that of @node, a storage node that this host has already. */
+int setup_zone_agrees(const struct setup *s, const char *zone, const struct config_node *node);
 /* Can a daemon keep new data in @dir, which need not exist yet, inside the sandbox of its systemd unit? */
 int setup_sandbox_check(const struct setup *s, const char *dir);
+bool setup_holds_node(const char *dir);
+bool setup_on_system_disk(const char *dir);
 /* Is @dir a place for a new storage node? */
 int setup_disk_check(const struct setup *s, const char *dir);
 /* Can a daemon listen at @own? With @member: can that one connect to it? SETUP_AGAIN: it died meanwhile, ask another. */
@@ -74,6 +85,17 @@ bool setup_ask_key(const struct setup *s, const char *host, bool server);
 void setup_pause(const struct setup *s, uint64_t ms);
 /* Is the store of which a status document says @store up, and was heard since @since? What was stopped counts as up for a moment. */
 bool setup_store_up(const struct setup *s, const json_t *store, uint64_t since);
+
+/* ---- setup_cluster.c ---- */
+
+/* One change of the metadata cluster. The caller frees the result's text. */
+struct group_changed setup_change(const struct setup *s, const struct tool_members *m, uint32_t op, uint32_t member, const char *endpoint);
+/* The ID of the metadata server that responds at @endpoint, or 0. */
+uint32_t setup_server_at(const struct setup *s, const char *endpoint);
+/* The cluster's fault tolerance, after daemons that have just started have had a moment to catch up. */
+struct tolerance setup_verdict(const struct setup *s, struct tool_members *m);
+/* Prints a warning unless any one server can fail. */
+void setup_tell_risk(const struct tolerance *verdict);
 
 /* ---- setup_daemons.c ---- */
 
@@ -100,5 +122,3 @@ int setup_write(const struct setup *s, const char *path, const char *was, const 
 
 /* What --dry-run says: @path would have @text, and then @then is what would follow. */
 int setup_tell_dry(const struct setup *s, const char *path, const char *text, const char *then);
-/* What --json says. Takes @o. */
-void setup_tell_json(json_t *o);

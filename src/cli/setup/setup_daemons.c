@@ -18,8 +18,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "common/daemon.h"
-#include "setup.h"
+#include "cli/setup/setup.h"
+#include "common/config/daemon.h"
 
 #define START_S 120 /* a long log is read first */
 #define STOP_S 15
@@ -124,17 +124,10 @@ bool setup_marked(const struct setup *s, const char *kind, uint32_t id)
 int setup_tell_dry(const struct setup *s, const char *path, const char *text, const char *then)
 {
     if (s->json)
-        setup_tell_json(json_pack("{s:b,s:s,s:s,s:s}", "dry_run", 1, "file", path, "text", text, "then", then));
+        json_print(json_pack("{s:b,s:s,s:s,s:s}", "dry_run", 1, "file", path, "text", text, "then", then));
     else
-        printf("%s would be:\n\n%s\nThen %s.\n", path, text, then);
+        printf("%s would contain:\n\n%s\nThen %s.\n", cli_quote(path), text, then);
     return 0;
-}
-
-void setup_tell_json(json_t *o)
-{
-    json_dumpf(o, stdout, JSON_INDENT(2));
-    putchar('\n');
-    json_decref(o);
 }
 
 /* ---- without systemd ---- */
@@ -182,7 +175,7 @@ static int notify_socket(char name[64])
 static int failed_start(const struct setup *s, const char *kind, uint32_t id, const char *log, off_t from)
 {
     FILE *f = fopen(log, "re");
-    char line[1024], last[1024] = "it says nothing";
+    char line[1024], last[1024] = "no error was logged";
 
     while (f && fseeko(f, from, SEEK_SET) == 0 && fgets(line, sizeof line, f)) {
         from = ftello(f);
@@ -192,7 +185,8 @@ static int failed_start(const struct setup *s, const char *kind, uint32_t id, co
     }
     if (f)
         (void)fclose(f);
-    return cli_failed(s->cli, "tercet-%s --id=%" PRIu32 " does not start: %s (log: %s). Then run this command again", kind, id, last, log);
+    return cli_failed(s->cli, "tercet-%s --id=%" PRIu32 " failed to start: %s (log: %s). Fix that, then run this command again",
+                      kind, id, last, cli_quote(log));
 }
 
 /* Until it says that it serves. */
@@ -206,8 +200,9 @@ static int await_ready(const struct setup *s, const char *kind, uint32_t id, pid
         if (waitpid(pid, NULL, WNOHANG) == pid)
             return failed_start(s, kind, id, log, from);
     }
-    return cli_failed(s->cli, "tercet-%s --id=%" PRIu32 " runs, and does not serve after %d s; see %s, and run this command again", kind,
-                      id, START_S, log);
+    return cli_failed(s->cli, "tercet-%s --id=%" PRIu32 " is running but still not ready after %d s; check %s, then run this command again",
+                      kind,
+                      id, START_S, cli_quote(log));
 }
 
 static int start_plain(const struct setup *s, const char *kind, uint32_t id)
@@ -229,7 +224,7 @@ static int start_plain(const struct setup *s, const char *kind, uint32_t id)
     out = open(log, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0640);
     fd = notify_socket(address);
     if (out < 0 || fd < 0 || fstat(out, &st) < 0) {
-        status = cli_failed(s->cli, "cannot start daemons: %s: %s", log, strerror(errno));
+        status = cli_failed(s->cli, "cannot start the daemon: %s: %s", cli_quote(log), strerror(errno));
         goto out;
     }
     (void)setenv("NOTIFY_SOCKET", address, 1);
@@ -275,7 +270,7 @@ static int stop_plain(const struct setup *s, const char *kind, uint32_t id)
     if (p.fd >= 0) {
         (void)kill(pid, SIGTERM);
         if (poll(&p, 1, STOP_S * 1000) != 1) /* readable when it has closed its ports, too */
-            status = cli_failed(s->cli, "tercet-%s --id=%" PRIu32 " (pid %d) does not end", kind, id, (int)pid);
+            status = cli_failed(s->cli, "tercet-%s --id=%" PRIu32 " (pid %d) did not exit after SIGTERM", kind, id, (int)pid);
         (void)close(p.fd);
     }
     if (status == 0)
@@ -293,7 +288,8 @@ static int systemctl(const struct setup *s, const char *verb, const char *kind, 
     int r = setup_run(argv, false), status = 0;
 
     if (r != 0)
-        status = cli_failed(s->cli, "systemctl %s --now %s failed: see journalctl -u %s -n 20. Then run this command again", verb, unit,
+        status = cli_failed(s->cli, "`systemctl %s --now %s` failed; check `journalctl -u %s -n 20`, then run this command again. If "
+                            "Tercet's systemd units are not installed, use --no-systemd", verb, unit,
                             unit);
     free(unit);
     return status;

@@ -4,11 +4,11 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "common/daemon.h"
-#include "common/os_env.h"
-#include "common/own_key.h"
-#include "setup.h"
-#include "terminal.h"
+#include "cli/setup/setup.h"
+#include "cli/terminal.h"
+#include "common/auth/own_key.h"
+#include "common/config/daemon.h"
+#include "common/env/os_env.h"
 
 #define TRIES 3
 
@@ -32,21 +32,21 @@ bool setup_ask_key(const struct setup *s, const char *host, bool server)
     if (s->dry || !own_key_watched() || access(own_key_path(), F_OK) == 0 || !isatty(STDIN_FILENO) || !isatty(STDERR_FILENO))
         return false;
     if (server)
-        fprintf(stderr, "The cluster of %s wants the key of its servers. There, `tail -n 1 %s` shows it.\n", host, KEYFILE_PATH);
+        fprintf(stderr, "Joining %s requires the cluster key. To display it, run `tail -n 1 %s` on that server.\n", host, KEYFILE_PATH);
     else
-        fprintf(stderr, "The cluster of %s wants a key. There, `tercet key add NAME` makes one for this machine.\n", host);
+        fprintf(stderr, "%s requires a key. To create one for this host, run `tercet key add NAME` on that server.\n", host);
     for (int i = 0; i < TRIES && !done; i++) {
-        if (!terminal_ask("Its last line (it is not shown here): ", line, sizeof line) || !line[0])
+        if (!terminal_ask("Paste the last line of the key (input is hidden): ", line, sizeof line) || !line[0])
             break;
         snprintf(text, sizeof text, "%s\n", line);
-        if (keyfile_parse(text, "what was typed", &k, err, sizeof err) < 0) {
+        if (keyfile_parse(text, "the input", &k, err, sizeof err) < 0) {
             fprintf(stderr, "%s\n", err);
             continue;
         }
         if (server && !k.lines[0].server)
-            fprintf(stderr, "that is the key of a client\n");
+            fprintf(stderr, "That is a client key, but a server needs the cluster key.\n");
         else if (!server && k.lines[0].server)
-            fprintf(stderr, "that is the servers': whoever has it has the cluster\n");
+            fprintf(stderr, "That is the cluster key, which grants full control. Use a client key instead.\n");
         else if (!write_key(s, text))
             break;
         else

@@ -14,10 +14,11 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/names.h"
-#include "common/os_env.h"
-#include "common/own_key.h"
-#include "setup.h"
+#include "cli/setup/setup.h"
+#include "common/auth/own_key.h"
+#include "common/base/text.h"
+#include "common/env/names.h"
+#include "common/env/os_env.h"
 
 #define CONNECT_MS 5000
 #define PREFER_PUBLIC 2 /* IPV6_PREFER_SRC_PUBLIC of linux/in6.h, which cannot be included beside netinet/in.h */
@@ -27,7 +28,7 @@
 void setup_tell_clients(const char *host)
 {
     if (own_key()->n > 0)
-        printf("For every machine that uses it, first here, then there:\n"
+        printf("For each client, run the first command here and the second on the client:\n"
                "    tercet key add NAME | ssh NAME 'umask 077; mkdir -p /etc/tercet; cat >/etc/tercet/key'\n");
     printf("    tercet mount %s /mnt/tercet\n", host);
 }
@@ -50,10 +51,11 @@ static int key_open(struct setup *s)
 int setup_server_key(const struct setup *s)
 {
     if (s->cli->key)
-        return cli_usage_error(s->cli, "--key would not reach the daemons: their key is the file `key` beside the configuration");
+        return cli_usage_error(s->cli, "--key cannot be used here: the daemons read the file `key` in the directory of the configuration");
     if (own_key()->n > 0 && !own_key()->lines[0].server)
-        return cli_failed(s->cli, "%s is the client key %s, and a server needs the cluster's; nothing was changed. Move that file away",
-                          own_key_path(), own_key()->name);
+        return cli_failed(s->cli, "%s holds the client key %s, but a server needs the cluster key; nothing was changed. Move that file out "
+                          "of the way",
+                          cli_quote(own_key_path()), cli_quote(own_key()->name));
     return 0;
 }
 
@@ -67,14 +69,15 @@ int setup_begin(struct setup *s)
     if (s->state[0] != '/' || s->conf[0] != '/')
         return cli_usage_error(s->cli, "--state and --config must be absolute paths");
     if (setup_systemd(s) && strcmp(s->conf, CONFIG_PATH_DEFAULT) != 0)
-        return cli_usage_error(s->cli, "the units of systemd read " CONFIG_PATH_DEFAULT "; --config=%s needs --no-systemd", s->conf);
+        return cli_usage_error(s->cli, "the systemd units read " CONFIG_PATH_DEFAULT ", so --config=%s requires --no-systemd",
+                               cli_quote(s->conf));
     if (!s->dry && setup_systemd(s) && geteuid() != 0)
-        return cli_failed(s->cli, "only root can do that: it writes %s, and starts daemons", s->conf);
+        return cli_failed(s->cli, "this command must be run as root because it writes %s and starts daemons", cli_quote(s->conf));
     status = key_open(s);
     if (status != 0)
         return status;
     if (os_env_new(&(struct os_env_options){.threads = 1}, &s->env) < 0)
-        return cli_failed(s->cli, "cannot start");
+        return cli_failed(s->cli, "cannot initialize the event loop");
     return 0;
 }
 
@@ -106,7 +109,7 @@ int setup_servers(const struct setup *s, const char *host, struct tool_members *
 
     *ret = (struct tool_members){0};
     if (n < 1)
-        return cli_usage_error(s->cli, "'%s' is no host: HOST[:PORT],...", host);
+        return cli_usage_error(s->cli, "invalid host %s: expected HOST[:PORT],...", cli_quote(host));
     if (n == 1 && is_own_name(endpoints[0]) && access(s->conf, F_OK) == 0 && config_load(s->conf, &c, err, sizeof err) < 0)
         c = NULL; /* others say what is wrong with it */
     for (uint32_t i = 0; c && i < c->n_metas; i++)
@@ -205,8 +208,28 @@ int setup_address_here(const struct setup *s, char ret[64])
         if (n == 1)
             return 0;
     }
-    return cli_failed(s->cli, "this machine has %s: name the one where others reach it, --address=ADDRESS",
-                      n ? "several addresses" : "no address but loopback");
+    return cli_failed(s->cli, "this host has %s; %s to say where other hosts can reach it",
+                      n ? "several addresses" : "only a loopback address",
+                      strstr(s->cli->synopsis, "ADDRESS") ? "give an ADDRESS" : "use --address=ADDRESS");
+}
+
+int setup_zone_check(const struct setup *s, const char *zone)
+{
+    static const char allowed[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-";
+
+    if (!zone || (*zone && strlen(zone) <= CONFIG_ZONE_MAX && !zone[strspn(zone, allowed)]))
+        return 0;
+    return cli_usage_error(s->cli, "invalid zone %s: expected a name such as rack1, of up to %d letters, digits, dots, hyphens and "
+                           "underscores", cli_quote(zone), CONFIG_ZONE_MAX);
+}
+
+int setup_zone_agrees(const struct setup *s, const char *zone, const struct config_node *node)
+{
+    if (!zone || (node->zone && strcmp(zone, node->zone) == 0))
+        return 0;
+    return cli_failed(s->cli, "this host's storage node %u is not in zone %s, and all disks of a server belong in the same zone; nothing "
+                      "was changed. To move the server, set `zone` for each of its storage nodes in %s and restart them",
+                      (unsigned)node->id, cli_quote(zone), cli_quote(s->conf));
 }
 
 bool setup_endpoint_here(const char *endpoint)
@@ -285,22 +308,26 @@ int setup_no_answer(const struct setup *s, const char *host, const struct tool_m
     const char *port;
 
     if (m->n != 1 || name_of_endpoint(m->endpoints[0], name, &port) < 0)
-        return cli_failed(s->cli, "no metadata member answers at %s" UNCHANGED "Are the machines on, and their ports %d open?", host,
+        return cli_failed(s->cli, "no metadata server responds at %s" UNCHANGED
+                          "Check that the servers are up and that TCP port %d is open",
+                          host,
                           CONFIG_PORT_META);
     if (!name_is_address(name, &f))
         names_find((const char *const[]){name}, 1, CONNECT_MS, &f);
     if (f.err)
-        return cli_failed(s->cli, "%s: %s" UNCHANGED "Name an address instead", name, name_error(&f));
+        return cli_failed(s->cli, "%s: %s" UNCHANGED "Check the host name, or use an IP address", name, name_error(&f));
     if (name_is_loopback(&f) || setup_endpoint_here(m->endpoints[0]))
-        return cli_failed(s->cli, "%s is this machine, and no metadata member runs here" UNCHANGED "Name a machine of the cluster. To make "
-                          "a new one: tercet init DIR", name);
+        return cli_failed(s->cli, "%s is this host, and no metadata server is running "
+                          "here" UNCHANGED "Give another server of the cluster, or "
+                          "start the metadata server on this one", name);
     if (setup_address_towards(m->endpoints[0], own))
-        return cli_failed(s->cli, "something listens at port %s of %s, and does not answer as a metadata member" UNCHANGED "Is it another "
-                          "program?", port, name);
+        return cli_failed(s->cli, "port %s on %s is open, but does not respond like a metadata server" UNCHANGED "Check whether "
+                          "another program uses that port", port, name);
     if (errno == ECONNREFUSED)
-        return cli_failed(s->cli, "no metadata member runs on %s (port %s)" UNCHANGED "The first machine of a cluster begins with `tercet "
-                          "init DIR`. Of a larger cluster name one of the first three", name, port);
-    return cli_failed(s->cli, "%s cannot be reached at port %s (%s)" UNCHANGED "Is it on, and the port open in its firewall?", name, port,
+        return cli_failed(s->cli, "no metadata server is running on %s (port %s)" UNCHANGED "Start it, or give another host that runs one "
+                          "(normally the first three servers do)", name, port);
+    return cli_failed(s->cli, "cannot reach %s on port %s (%s)" UNCHANGED "Check that it is up and that its firewall allows that "
+                      "port, or give another server of the cluster", name, port,
                       strerror(errno));
 }
 
@@ -331,13 +358,14 @@ int setup_address_check(const struct setup *s, const char *address)
     bool loopback;
 
     if (!name_is_address(address, &f) || strcmp(address, "*") == 0 || strcmp(address, "0.0.0.0") == 0)
-        return cli_usage_error(s->cli, "'%s' is no address of one machine: 192.168.7.11, [fd00::11]", address);
+        return cli_usage_error(s->cli, "%s is not the IP address of a single host; expected an address such as 192.168.7.11 or [fd00::11]",
+                               cli_quote(address));
     if (!is_private(address, &loopback) && !loopback && !s->public_address)
-        return cli_failed(s->cli, "%s is an address of the Internet, and whoever reaches the ports can read and change everything. Name a "
-                          "private one with --address, or, behind a firewall, add --allow-public", address);
+        return cli_failed(s->cli, "%s is a public address, which would expose the cluster's ports to the Internet. Choose a private one "
+                          "with --address, or add --allow-public if a firewall protects the ports", address);
     if (loopback)
-        return cli_failed(s->cli, "%s is loopback, where no other machine can reach this one: name another with --address. To try Tercet "
-                          "on one machine there is tools/quickstart", address);
+        return cli_failed(s->cli, "%s is a loopback address, which other hosts cannot reach; choose another with --address. To try Tercet "
+                          "on a single host, use tools/quickstart", address);
     return 0;
 }
 
@@ -368,7 +396,7 @@ static bool has_files(const char *dir, char name[256])
     return found;
 }
 
-static bool is_node(const char *dir)
+bool setup_holds_node(const char *dir)
 {
     char *path = tc_asprintf("%s/identity.0", dir);
     bool yes = access(path, F_OK) == 0;
@@ -377,11 +405,11 @@ static bool is_node(const char *dir)
     return yes;
 }
 
-static bool is_within(const char *path, const char *dir)
+bool setup_on_system_disk(const char *dir)
 {
-    size_t n = strlen(dir);
+    struct stat st, root;
 
-    return strncmp(path, dir, n) == 0 && (path[n] == '/' || path[n] == 0);
+    return stat(dir, &st) == 0 && stat("/", &root) == 0 && root.st_dev == st.st_dev;
 }
 
 /* Resolves the longest leading part of the absolute @path that exists. */
@@ -411,7 +439,7 @@ static bool units_have(const char *setting)
 
 int setup_sandbox_check(const struct setup *s, const char *dir)
 {
-    /* What PrivateTmp=, ProtectHome= and ProtectSystem= do in the units in tools/systemd. */
+    /* What PrivateTmp=, ProtectHome= and ProtectSystem= do in the units in packaging/systemd. */
     static const char deleted[] = "is private to the daemon and deleted whenever it stops", hidden[] = "is hidden from the daemon",
                       read_only[] = "is read-only for the daemon";
     static const struct {
@@ -427,11 +455,12 @@ int setup_sandbox_check(const struct setup *s, const char *dir)
         return 0;
     resolve_existing(dir, real);
     for (size_t i = 0; i < ARRAY_SIZE(places); i++) {
-        bool within = is_within(dir, places[i].top) || (realpath(places[i].top, top) && is_within(real, top));
+        bool within = path_is_within(dir, places[i].top) || (realpath(places[i].top, top) && path_is_within(real, top));
 
         if (within && units_have(places[i].setting))
             return cli_failed(s->cli, "%s cannot hold data: under the systemd units, %s %s" UNCHANGED "Use a directory elsewhere, such as "
-                              "under /srv, or --no-systemd. If the units can reach it in another way, add --allow-hidden-dir", dir,
+                              "under /srv, or --no-systemd. If the units can reach it in another way, add --allow-hidden-dir",
+                              cli_quote(dir),
                               places[i].top, places[i].why);
     }
     return 0;
@@ -439,25 +468,28 @@ int setup_sandbox_check(const struct setup *s, const char *dir)
 
 int setup_disk_check(const struct setup *s, const char *dir)
 {
-    struct stat st, root;
+    struct stat st;
     char name[256];
 
     if (setup_sandbox_check(s, dir) != 0)
         return CLI_FAILED;
     if (stat(dir, &st) < 0)
-        return cli_failed(s->cli, "%s: %s; nothing was changed. Make it, and mount the disk there", dir, strerror(errno));
+        return cli_failed(s->cli, "%s: %s; nothing was changed. Create the directory and mount the disk on it",
+                          cli_quote(dir), strerror(errno));
     if (!S_ISDIR(st.st_mode))
-        return cli_failed(s->cli, "%s is not a directory; nothing was changed. Name the one where the disk is mounted", dir);
+        return cli_failed(s->cli, "%s is not a directory; nothing was changed. Give the mount point of the disk", cli_quote(dir));
     if (access(dir, R_OK | W_OK | X_OK) < 0)
-        return cli_failed(s->cli, "%s: %s; nothing was changed", dir, strerror(errno));
-    if (has_files(dir, name) && is_node(dir))
-        return cli_failed(s->cli, "%s has what a storage node kept" UNCHANGED "If nobody needs it any more: rm -r %s/*", dir, dir);
+        return cli_failed(s->cli, "%s: %s; nothing was changed", cli_quote(dir), strerror(errno));
+    if (has_files(dir, name) && setup_holds_node(dir))
+        return cli_failed(s->cli, "%s already contains the data of a storage node" UNCHANGED "It may be the last replica of some files. "
+                          "To recover that cluster from its data disks, copy its key to this host and run `tercet rebuild HOST,HOST,... "
+                          "%s`; otherwise use an empty disk", cli_quote(dir), cli_quote(dir));
     if (has_files(dir, name))
-        return cli_failed(s->cli, "%s is not empty, it has '%s'; nothing was changed. Tercet needs a directory of its own: name an empty "
-                          "one", dir, name);
-    if (!s->system_disk && stat("/", &root) == 0 && root.st_dev == st.st_dev)
-        return cli_failed(s->cli, "%s is on the disk of /; nothing was changed. Is its disk mounted? If it shall be there: "
-                          "--allow-system-disk", dir);
+        return cli_failed(s->cli, "%s is not empty (it contains %s); nothing was changed. A storage node needs an empty directory of its "
+                          "own", cli_quote(dir), cli_quote(name));
+    if (!s->system_disk && setup_on_system_disk(dir))
+        return cli_failed(s->cli, "%s is on the root filesystem; nothing was changed. Check that its disk is mounted, or add "
+                          "--allow-system-disk to use it anyway", cli_quote(dir));
     return 0;
 }
 
@@ -515,16 +547,17 @@ int setup_port_check(const struct setup *s, const char *own, const char *member)
     int r, status = 0;
 
     if (os_env_new(&(struct os_env_options){.threads = 1}, &env) < 0)
-        return cli_failed(s->cli, "cannot start");
+        return cli_failed(s->cli, "cannot initialize the event loop");
     r = env_listen(env, own, on_msg, &b, &b.port);
     if (r < 0)
-        status = cli_failed(s->cli, "cannot listen at %s: %s; nothing was changed. `ss -ltnp` shows who uses the port", own,
+        status = cli_failed(s->cli, "cannot listen on %s: %s; nothing was changed. `ss -ltnp` shows which process uses the port", own,
                             tc_strerror(r));
     else if (member && !ask_back(env, own, member, &b))
         status = SETUP_AGAIN;
     else if (member && !b.reached)
-        status = cli_failed(s->cli, "%s cannot reach %s; nothing was changed. Open that port in this machine's firewall, or name another "
-                            "address with --address. (A member of version 0.1.0 cannot try it: upgrade it first)", member, own);
+        status = cli_failed(s->cli, "%s cannot reach %s; nothing was changed. Open that port in this host's firewall, or choose another "
+                            "address with --address. (A leader that runs version 0.1.0 cannot perform this check; upgrade it first)",
+                            member, own);
     if (r == 0)
         env_port_close(b.port);
     os_env_free(env);

@@ -8,7 +8,7 @@
  */
 #include "client/inodes/fetch.h"
 
-#include "common/test_rules.h"
+#include "common/base/test_rules.h"
 
 struct layer {
     struct qread q;

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * How a client divides its memory limit (docs/FUSE.md 9). The shares are fixed, because memory that one cache frees rarely serves
- * another: the heap is fragmented, and the takeover state (common/keep.h) is a mapping of its own.
+ * How a client divides its memory limit (docs/internals/FUSE.md 9). The shares are fixed, because memory that one cache frees rarely serves
+ * another: the heap is fragmented, and the takeover state (common/env/keep.h) is a mapping of its own.
  */
 #pragma once
 
-#include "common/base.h"
+#include "common/base/base.h"
 
 /* All in bytes. */
 struct budget {

@@ -7,7 +7,7 @@
  * An inode is pinned from commit_queued until its part is answered, and has at most one commit under way.
  */
 #include "client/inodes/inodes.h"
-#include "common/test_rules.h"
+#include "common/base/test_rules.h"
 
 void lease_commit(struct tc_client *c, struct inode *i)
 {
@@ -28,7 +28,7 @@ void lease_commit(struct tc_client *c, struct inode *i)
 
 static uint32_t end_state(const struct inode *i)
 {
-    if (i->x->gave_up)
+    if (i->x->rec->gave_up)
         return DATA_UNCLEAN;
     if (!TC_RULE(CLEAN) || ((i->x->was_clean || !TC_RULE(CLEAN_BEFORE)) && i->x->all_acked && i->n_tails == 0))
         return DATA_CLEAN;
@@ -40,28 +40,32 @@ static void commit_item(struct inode *i, struct commit_item *it)
     struct xlease *x = i->x;
     bool quiet = i->dirty_blocks == 0 && i->n_flights == 0;
 
-    *it = (struct commit_item){.ino = i->ino, .epoch = x->epoch, .gterm = i->gterm, .gcount = i->gcount,
-                               .vseq = x->seq, .blocks = x->new_blocks, .reach = x->reach_want, .unwritten = !x->wrote,
+    *it = (struct commit_item){.ino = i->ino, .epoch = x->rec->epoch, .gterm = i->gterm, .gcount = i->gcount,
+                               .vseq = x->rec->seq, .blocks = x->rec->new_blocks, .reach = x->reach_want, .unwritten = !x->rec->wrote,
                                .want = i->c->link.level >= LEVEL_QUOTA ? x->want : 0};
-    if ((quiet || !TC_RULE(SIZE_AFTER_BLOCKS)) && (x->meta_dirty || i->ask == ASK_COMMIT)) {
+    if ((quiet || !TC_RULE(SIZE_AFTER_BLOCKS)) && (x->rec->meta_dirty || i->ask == ASK_COMMIT)) {
         it->has_size = true;
-        it->size = x->size;
-        it->mtime = x->mtime;
+        it->size = x->rec->size;
+        it->mtime = x->rec->mtime;
     } else if (i->ask == ASK_COMMIT) {
         it->has_size = true;
         it->size = i->ask_size;
         it->mtime = i->ask_mtime;
     }
-    if (x->cut) { /* nothing that is new has left yet */
-        it->cut = x->cut;
+    if (x->rec->cut) { /* nothing that is new has left yet */
+        it->cut = x->rec->cut;
+        it->unkept = x->rec->cut_unkept;
+        it->cut_size = x->rec->committed_size;
+        it->cut_mtime = x->rec->committed_mtime;
+        it->cut_blocks = x->cut_blocks;
         it->blocks = 0;
         it->has_size = true;
-        it->size = quiet ? x->size : 0;
-        it->mtime = x->mtime;
+        it->size = quiet ? x->rec->size : 0;
+        it->mtime = x->rec->mtime;
     }
     if (i->ask == ASK_COMMIT)
         it->recall = i->ask_recall;
-    if (it->has_size && it->size > MAX(x->reach, it->reach))
+    if (it->has_size && it->size > MAX(x->rec->reach, it->reach))
         it->reach = MAX(UINT64_C(64) << 20, it->size * 2); /* grown without a block: nothing has asked for reach */
     if (i->phase == RECALL_COMMIT) {
         ASSERT(quiet);
@@ -74,8 +78,10 @@ static void commit_item(struct inode *i, struct commit_item *it)
     }
     it->rewritten = x->rewritten;
     x->rewritten = 0;
-    x->sent_size = it->has_size ? it->size : x->committed_size;
-    x->sent_mtime = it->has_size ? it->mtime : x->committed_mtime;
+    it->replaced = x->replaced + 1;
+    x->replaced = 0;
+    x->sent_size = it->has_size ? it->size : x->rec->committed_size;
+    x->sent_mtime = it->has_size ? it->mtime : x->rec->committed_mtime;
     x->sent_blocks = it->blocks;
     x->sent_reach = it->reach;
     x->sent_want = it->want;
@@ -88,11 +94,10 @@ static void cut_told(struct tc_client *c, struct inode *i, const struct attr *a)
 {
     struct xlease *x = i->x;
 
-    x->cut = 0;
-    x->epoch = a->epoch;
-    x->seq = 0;
-    x->size_max = x->size;
-    x->new_blocks = 0;
+    x->rec->cut = 0;
+    x->rec->size_max = x->rec->size;
+    x->rec->new_blocks = 0;
+    x_enter_epoch(x, a->epoch);
     if (i->ask > ASK_WANTED)
         i->ask = ASK_WANTED;
     i->flush_wanted = true; /* until it has landed the file is empty for everybody else */
@@ -117,13 +122,14 @@ static bool lease_left(struct tc_client *c, struct inode *i, uint32_t action, co
 
 static void want_told(struct xlease *x, const struct commit_result *res)
 {
-    x->reach = MAX(x->reach, res->reach);
-    if (x->reach < x->sent_want) {
+    x->rec->reach = MAX(x->rec->reach, res->reach);
+    if (x->rec->reach < x->sent_want) {
         x->refusals++;
         x->refused = x->sent_want;
         x->full = res->full;
+        x->fits = res->fits;
     }
-    if (x->want == x->sent_want || x->want <= x->reach)
+    if (x->want == x->sent_want || x->want <= x->rec->reach)
         x->want = 0;
 }
 
@@ -135,20 +141,20 @@ static void commit_result(struct tc_client *c, struct inode *i, const struct com
     bool cacheable = false; /* under an X that goes on, what was cached still is */
 
     i->commit_inflight = false;
-    if (x && x->epoch == it->epoch && i->gterm == it->gterm && i->gcount == it->gcount) {
+    if (x && x->rec->epoch == it->epoch && i->gterm == it->gterm && i->gcount == it->gcount) {
         if (status == 0 && it->cut && !(res->has_attr && res->attr.epoch > it->epoch))
             status = -TC_E_BAD_MESSAGE;
         if (status != 0) {
             lease_lost(c, i, 0);
         } else {
-            x->new_blocks -= x->sent_blocks;
-            x->committed_size = x->sent_size;
-            x->committed_mtime = x->sent_mtime;
+            x->rec->new_blocks -= x->sent_blocks;
+            x->rec->committed_size = x->sent_size;
+            x->rec->committed_mtime = x->sent_mtime;
             if (it->has_size && i->attr.mtime < it->mtime) /* the answer need not say it */
                 i->attr.mtime = it->mtime;
             if (x->sent_reach) {
-                x->reach = MAX(x->reach, x->sent_reach);
-                if (x->reach_want <= x->reach)
+                x->rec->reach = MAX(x->rec->reach, x->sent_reach);
+                if (x->reach_want <= x->rec->reach)
                     x->reach_want = 0;
             }
             if (x->sent_want)
@@ -161,7 +167,7 @@ static void commit_result(struct tc_client *c, struct inode *i, const struct com
                 i->ask = ASK_NONE;
             if (it->cut)
                 cut_told(c, i, &res->attr);
-            x->meta_dirty = x->size != x->committed_size || x->mtime != x->committed_mtime;
+            x->rec->meta_dirty = x_differs(x->rec);
             if (it->action != COMMIT_KEEP) {
                 x_end(c, i);
                 cacheable = lease_left(c, i, it->action, res && res->has_grant ? &res->grant : NULL, r);
@@ -178,11 +184,10 @@ static void commit_result(struct tc_client *c, struct inode *i, const struct com
     } else if (x && i->phase == RECALL_COMMIT) {
         lease_commit(c, i); /* it named the epoch before a truncate of ours: the end is still to come */
     }
-    kept_x(c, i);
     waitq_wake(&i->wq);
     waitq_wake(&i->io_wq);
     recall_progress(c, i);
-    if (i->x && (i->dirty_blocks || i->x->cut))
+    if (i->x && (i->dirty_blocks || i->x->rec->cut))
         (void)flush_pending(c, i);
     inode_unpin(c, i);
 }

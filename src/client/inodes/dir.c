@@ -13,8 +13,8 @@
  * room go into a sieve. It ends whenever the directory would cease to be complete. One directory at a time has one.
  */
 #include "client/inodes/dir.h"
-#include "client/inodes/sieve.h"
-#include "client/inodes/stream.h"
+#include "client/writeback/sieve.h"
+#include "client/writeback/stream.h"
 
 #define ENTRY_COST 24 /* beside the struct and the name: the allocator and the hash table */
 

@@ -12,8 +12,8 @@
  */
 #include "client/inodes/inodes.h"
 
-#include "common/keep.h"
-#include "common/test_rules.h"
+#include "common/base/test_rules.h"
+#include "common/env/keep.h"
 
 /* What is allocated beside the data of a flight, roughly. */
 #define FLIGHT_COST 1536
@@ -182,7 +182,7 @@ static bool block_ready(const struct inode *i, uint64_t block)
 {
     const uint8_t *p;
 
-    return block * BLOCK_SIZE >= i->x->data_end || local_block(i, block, &p);
+    return block * BLOCK_SIZE >= i->x->rec->data_end || local_block(i, block, &p);
 }
 
 bool dirty_needs(const struct inode *i, uint64_t off, size_t len, uint64_t *ret_block)
@@ -192,11 +192,11 @@ bool dirty_needs(const struct inode *i, uint64_t off, size_t len, uint64_t *ret_
     if (len == 0)
         return false;
     /* A tail that reaches the end of the file leaves nothing of the old block but what is before it. */
-    if ((off % BLOCK_SIZE || (head == tail && end % BLOCK_SIZE && end < i->x->size)) && !block_ready(i, head)) {
+    if ((off % BLOCK_SIZE || (head == tail && end % BLOCK_SIZE && end < i->x->rec->size)) && !block_ready(i, head)) {
         *ret_block = head;
         return true;
     }
-    if (tail != head && end % BLOCK_SIZE && end < i->x->size && !block_ready(i, tail)) {
+    if (tail != head && end % BLOCK_SIZE && end < i->x->rec->size && !block_ready(i, tail)) {
         *ret_block = tail;
         return true;
     }
@@ -327,13 +327,20 @@ static void write_piece(struct tc_client *c, struct inode *i, struct buf *data, 
 static void dirty_changed(struct tc_client *c, struct inode *i)
 {
     i->data_gen++;
-    if (!i->on_dirty_list && i->dirty_blocks) {
-        i->on_dirty_list = true;
+    if (!i->dirty_prev && i->dirty_blocks) {
         i->dirty_since = env_now(c->env);
         DL_APPEND2(c->dirty_list, i, dirty_prev, dirty_next);
         if (!env_timer_armed(&c->age_timer))
             env_timer_set(c->env, &c->age_timer, i->dirty_since + c->dirty_age);
     }
+}
+
+void dirty_list_update(struct tc_client *c, struct inode *i)
+{
+    if (i->dirty_blocks || !i->dirty_prev)
+        return;
+    DL_DELETE2(c->dirty_list, i, dirty_prev, dirty_next);
+    i->dirty_prev = NULL;
 }
 
 /* The takeover state also holds the requests that wait here, so it alone never stops all writing. */
@@ -459,10 +466,7 @@ void dirty_drop(struct tc_client *c, struct inode *i)
     }
     kept_cut(c, i, 0);
     i->data_gen++;
-    if (i->on_dirty_list) {
-        i->on_dirty_list = false;
-        DL_DELETE2(c->dirty_list, i, dirty_prev, dirty_next);
-    }
+    dirty_list_update(c, i);
     i->flush_wanted = false;
     if (c->dirty_bytes < c->dirty_max)
         waitq_wake(&c->room_wq);
@@ -493,10 +497,9 @@ void dirty_truncate(struct tc_client *c, struct inode *i, uint64_t size)
     }
     kept_cut(c, i, size);
     i->data_gen++;
-    if (i->x)
-        i->x->data_end = MIN(i->x->data_end, size);
-    if (i->dirty_blocks == 0 && i->on_dirty_list) {
-        i->on_dirty_list = false;
-        DL_DELETE2(c->dirty_list, i, dirty_prev, dirty_next);
+    if (i->x) {
+        i->x->rec->data_end = MIN(i->x->rec->data_end, size);
+        i->x->sent_end = MIN(i->x->sent_end, size);
     }
+    dirty_list_update(c, i);
 }

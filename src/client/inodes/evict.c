@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Eviction keeps the table of inodes within its share of the memory limit, least recently used first (docs/FUSE.md 9).
+ * Eviction keeps the table of inodes within its share of the memory limit, least recently used first (docs/internals/FUSE.md 9).
  *
  * The caller's references do not keep an inode: node ids are inode numbers, so a later request finds it again at the leader. What the
  * kernel caches of it must not outlive the lease, though. Such an inode first ends its lease as a recall would (recall.c):
@@ -10,13 +10,13 @@
  *
  * Inodes that are open or have work under way stay. Calls that would add inodes wait while eviction lags behind.
  */
-#include "client/inodes/stream.h"
+#include "client/writeback/stream.h"
 
-#include "common/keep.h"
+#include "common/env/keep.h"
 
 /* What is allocated beside struct inode, roughly. */
 #define INODE_COST (sizeof(struct inode) + 32)
-#define X_COST (sizeof(struct xlease) + 128)
+#define X_COST (sizeof(struct xlease) + sizeof(struct lease_record) + 32)
 #define DIR_COST 1280 /* struct dir and two hash tables */
 
 /* Each new inode pays for a few steps past those that have to stay, so the table has at most an eighth more than these. */

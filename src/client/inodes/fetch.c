@@ -4,12 +4,12 @@
  */
 #include "client/inodes/fetch.h"
 
-#include "common/log.h"
-#include "common/test_rules.h"
+#include "common/base/log.h"
+#include "common/base/test_rules.h"
 
 size_t block_visible(const struct inode *i, uint64_t epoch, uint64_t start)
 {
-    uint64_t end = i->x ? i->x->size : i->attr.size;
+    uint64_t end = i->x ? i->x->rec->size : i->attr.size;
 
     for (uint32_t h = 0; h < i->attr.horizons.n; h++) {
         if (epoch < i->attr.horizons.items[h].epoch && TC_RULE(HORIZON))
@@ -37,7 +37,7 @@ static bool still_ours(const struct fetch *f)
 {
     const struct inode *i = f->ino;
 
-    return f->status == 0 && i->x && i->x->epoch == f->epoch && f->data_gen == i->data_gen && f->breaks == i->breaks;
+    return f->status == 0 && i->x && i->x->rec->epoch == f->epoch && f->data_gen == i->data_gen && f->breaks == i->breaks;
 }
 
 static void block_fetched(struct tc_client *c, struct fetch *f)
@@ -58,7 +58,7 @@ static void block_fetched(struct tc_client *c, struct fetch *f)
         else if (i->writers > 0 && !local_block(i, f->first, &p)) /* else nobody waits for it, and X may be ending */
             block_rewrite(c, i, b, f->first);
     } else if (f->status != 0) {
-        LOG_WARN("client", "block for a partial write cannot be read", "ino=%lu error=%s", (unsigned long)i->ino,
+        LOG_WARN("client", "cannot read a block that is being partly overwritten", "ino=%lu error=%s", (unsigned long)i->ino,
                  tc_error_name(f->status));
         if (f->status != -TC_E_FENCED) {
             waitq_fail(&i->fetch_wq, f->status);
@@ -110,8 +110,10 @@ static struct fetch *fetch_new(struct tc_client *c, struct inode *i, uint64_t fi
 {
     struct fetch *f = tc_calloc(1, sizeof(*f));
     bool unclean = i->attr.data_state >= DATA_UNCLEAN; /* what we gave up ourselves is written anew: block_unsettled() */
-    /* On full disks only the blocks that a caller needs are written, and only where the replicas differ (PROTOCOL 3.6). */
-    bool sparing = unclean && i->x && c->link.tight;
+    /* On full disks and in undersized groups, only the blocks that a caller needs are written, and only where the replicas differ
+     * (PROTOCOL 3.6, 6.8). */
+    bool sparing =
+        unclean && i->x && (c->link.tight || quorum_undersized(c->link.quorum, inode_in_stores(i), (uint32_t)(first / BLOCKS_PER_CHUNK)));
 
     f->ino = i;
     f->first = first;
@@ -119,7 +121,7 @@ static struct fetch *fetch_new(struct tc_client *c, struct inode *i, uint64_t fi
     f->running = true;
     f->breaks = i->breaks;
     f->data_gen = i->data_gen;
-    f->epoch = i->x ? i->x->epoch : 0;
+    f->epoch = i->x ? i->x->rec->epoch : 0;
     f->q = (struct qread){.ino = inode_in_stores(i),
                           .below = i->attr.below,
                           .index = (uint32_t)(first / BLOCKS_PER_CHUNK),

@@ -9,9 +9,10 @@
  */
 #include "client/inodes/inodes.h"
 
-#include "common/log.h"
-#include "common/sum.h"
-#include "common/test_rules.h"
+#include "common/base/log.h"
+#include "common/base/sum.h"
+#include "common/base/test_rules.h"
+#include "common/env/keep.h"
 
 static void age_tick(struct env_timer *t);
 
@@ -51,39 +52,62 @@ void flights_drop(struct inode *i)
 
 /* ---- X ---------------------------------------------------------------------------------------------------------- */
 
+void x_begin(struct tc_client *c, struct inode *i, struct lease_record *rec)
+{
+    i->x = tc_calloc(1, sizeof(*i->x));
+    i->x->rec = rec;
+    i->x->flushed_at = env_now(c->env);
+    i->gterm = rec->gterm;
+    i->gcount = rec->gcount;
+    i->barrier = rec->barrier;
+    DL_APPEND2(c->x_list, i, x_prev, x_next);
+    c->n_x++;
+    lease_x_used(c, i);
+}
+
 void x_new(struct tc_client *c, struct inode *i, const struct grant *g, const struct attr *a)
 {
-    struct xlease *x = tc_calloc(1, sizeof(*x));
+    const struct lease_record init = {.ino = i->ino, .epoch = g->epoch, .gterm = g->gterm, .gcount = g->gcount, .barrier = g->barrier,
+                                      .size = a->size, .size_max = a->size, .committed_size = a->size, .data_end = a->size,
+                                      .mtime = a->mtime, .committed_mtime = a->mtime, .reach = g->reach};
 
     ASSERT(!i->x);
-    x->epoch = g->epoch;
-    x->size = x->size_max = x->committed_size = x->data_end = a->size;
-    x->mtime = x->committed_mtime = a->mtime;
-    x->reach = g->reach;
-    x->was_clean = g->was_clean;
-    x->all_acked = true;
-    x->flushed_at = env_now(c->env);
-    i->x = x;
+    x_begin(c, i, kept_lease_new(c, i, &init));
+    i->x->was_clean = g->was_clean;
+    i->x->below_quota = g->quota;
+    i->x->all_acked = true;
     i->attr_cached = i->recall_count == i->get_stamp; /* the attributes of this answer follow */
-    lease_x_used(c, i);
+}
+
+void x_truncated(struct xlease *x, const struct attr *a)
+{
+    x->rec->size = x->rec->size_max = x->rec->committed_size = a->size;
+    x->rec->mtime = x->rec->committed_mtime = a->mtime;
+    x->rec->size_acked = 0;
+    x->rec->meta_dirty = false;
+}
+
+void x_enter_epoch(struct xlease *x, uint64_t epoch)
+{
+    keep_store(&x->rec->epoch, epoch);
+    x->rec->seq = 0;
 }
 
 void x_end(struct tc_client *c, struct inode *i)
 {
-    c->n_x -= i->on_x_list;
-    if (i->on_x_list)
-        DL_DELETE2(c->x_list, i, x_prev, x_next);
-    i->on_x_list = false;
+    c->n_x--;
+    DL_DELETE2(c->x_list, i, x_prev, x_next);
     i->ask = ASK_NONE;
     doubt_over(c, i);
+    undone_lease_ends(i);
     /* What callers see next is what was committed. */
     if (i->attr.change && !x_is_over(i)) {
-        i->attr.size = i->x->committed_size;
-        i->attr.mtime = i->x->committed_mtime;
+        i->attr.size = i->x->rec->committed_size;
+        i->attr.mtime = i->x->rec->committed_mtime;
     }
-    free(i->x);
-    i->x = NULL;
-    kept_x(c, i);
+    if (!i->saved || i->saved->x.rec != i->x->rec)
+        kept_lease_end(c, i, i->x->rec);
+    free(TAKE(i->x));
 }
 
 void file_fails(struct tc_file *f, int error, bool for_good)
@@ -141,8 +165,9 @@ static void flight_lost(struct xlease *x, const struct flight *f)
     uint64_t end = f->first + f->w.count;
 
     lost_add(x, (struct lost_range){f->first, end, f->w.vepoch, f->w.vseq});
-    x->gave_up = true;
-    x->data_end = MAX(x->data_end, end * BLOCK_SIZE);
+    x->rec->gave_up = true;
+    kept_x(f->ino);
+    x->rec->data_end = MAX(x->rec->data_end, end * BLOCK_SIZE);
 }
 
 static void flight_done(struct qwrite *w, int status)
@@ -150,7 +175,7 @@ static void flight_done(struct qwrite *w, int status)
     struct flight *f = container_of(w, struct flight, w);
     struct inode *i = f->ino;
     struct tc_client *c = i->c;
-    struct xlease *x = i->x && i->x->epoch == w->vepoch ? i->x : NULL;
+    struct xlease *x = i->x && i->x->rec->epoch == w->vepoch ? i->x : NULL;
     uint64_t bytes = w->zero ? 0 : (uint64_t)w->count * BLOCK_SIZE;
 
     f->done = true;
@@ -162,9 +187,11 @@ static void flight_done(struct qwrite *w, int status)
     c->flight_bytes -= bytes;
     c->dirty_bytes -= bytes;
     if (status == 0 && x) {
-        x->size_acked = MAX(x->size_acked, w->size);
-        x->data_end = MAX(x->data_end, (f->first + w->count) * BLOCK_SIZE);
-        x->new_blocks += (int64_t)w->new_blocks - w->freed_blocks;
+        x->rec->size_acked = MAX(x->rec->size_acked, w->size);
+        x->rec->data_end = MAX(x->rec->data_end, (f->first + w->count) * BLOCK_SIZE);
+        x->rec->new_blocks += (int64_t)MAX(w->new_blocks, f->fresh) - w->freed_blocks;
+        /* Older storage nodes do not count them: then every overwritten block is taken for one. */
+        x->replaced += w->replaced ? w->replaced - 1 : w->zero ? w->freed_blocks : w->count - MIN(w->count, w->new_blocks);
         clean_keep(c, i, f);
     }
     if (x)
@@ -177,18 +204,19 @@ static void flight_done(struct qwrite *w, int status)
     c->tail_bytes += bytes;
     w->impatient = c->tail_bytes > c->dirty_max / 4;
     if (status == -TC_E_FENCED || status == -TC_E_SESSION_EXPIRED) {
-        if (x || (i->saved && i->saved->x.epoch == w->vepoch))
+        if (x || (i->saved && i->saved->x.rec->epoch == w->vepoch))
             saved_flight(c, i, f);
         if (x)
             lease_lost(c, i, 0);
         saved_ask(c, i);
     } else if (status != 0) {
         if (f->anew) { /* whoever reads it hears so; nobody wrote it */
-            LOG_WARN("client", "data of which a part may be lost cannot be made sure of", "ino=%lu block=%lu count=%u error=%s",
+            LOG_WARN("client", "cannot rewrite blocks after a failed write; reads of them may fail", "ino=%lu block=%lu count=%u error=%s",
                      (unsigned long)i->ino, (unsigned long)f->first, w->count, tc_error_name(status));
             quiet_check(c, i);
         } else {
-            LOG_ERR("client", "data could not be written and is dropped", "ino=%lu block=%lu count=%u error=%s",
+            LOG_ERR("client", "write-back failed and the data was discarded; the application gets an error",
+                    "ino=%lu block=%lu count=%u error=%s",
                     (unsigned long)i->ino, (unsigned long)f->first, w->count, tc_error_name(status));
             c->stats.errors++;
             files_error(i, status, false);
@@ -237,7 +265,25 @@ static void flight_all_done(struct qwrite *w, bool all)
 /* A changed block has a new version. */
 static uint64_t next_seq(struct xlease *x)
 {
-    return TC_RULE(SEQ_ANEW) || !x->seq ? ++x->seq : x->seq;
+    return TC_RULE(SEQ_ANEW) || !x->rec->seq ? ++x->rec->seq : x->rec->seq;
+}
+
+/* Storage nodes do not count a block as new while they still have its truncated predecessor. */
+static uint32_t fresh_blocks(struct xlease *x, const struct extent *e)
+{
+    uint64_t used = (MAX(x->rec->data_end, x->sent_end) + BLOCK_SIZE - 1) / BLOCK_SIZE, end = e->first + e->count;
+
+    x->sent_end = MAX(x->sent_end, end * BLOCK_SIZE);
+    return (uint32_t)(end - MIN(end, MAX(used, e->first)));
+}
+
+static bool opened_synchronously(const struct inode *i)
+{
+    const struct tc_file *f = i->files;
+
+    while (f && !(f->flags & TC_OPEN_SYNC))
+        f = f->next;
+    return f != NULL;
 }
 
 static void flight_launch(struct tc_client *c, struct inode *i, struct extent *e)
@@ -249,23 +295,25 @@ static void flight_launch(struct tc_client *c, struct inode *i, struct extent *e
     f->ino = i;
     f->first = e->first;
     f->anew = e->anew;
+    f->fresh = e->buf ? fresh_blocks(x, e) : 0;
     f->w = (struct qwrite){.ino = i->ino,
                            .index = (uint32_t)(e->first / BLOCKS_PER_CHUNK),
                            .first = (uint32_t)(e->first % BLOCKS_PER_CHUNK),
                            .count = e->count,
-                           .vepoch = x->epoch,
+                           .vepoch = x->rec->epoch,
                            .vseq = next_seq(x),
-                           .size = TC_RULE(BLOCK_BEARS) ? x->size : x->committed_size,
-                           .mtime = TC_RULE(BLOCK_BEARS) ? x->mtime : x->committed_mtime,
+                           .size = TC_RULE(BLOCK_BEARS) ? x->rec->size : x->rec->committed_size,
+                           .mtime = TC_RULE(BLOCK_BEARS) ? x->rec->mtime : x->rec->committed_mtime,
                            .zero = !e->buf,
                            .settles = e->anew,
+                           .synchronous = opened_synchronously(i),
                            .barrier = i->barrier,
                            .data_off = e->off,
                            .sums = f->sums,
                            .deadline = UINT64_MAX,
                            .done = flight_done,
                            .all_done = flight_all_done};
-    ASSERT(f->w.first + f->w.count <= BLOCKS_PER_CHUNK && (x->size <= x->reach || !TC_RULE(REACH)));
+    ASSERT(f->w.first + f->w.count <= BLOCKS_PER_CHUNK && (x->rec->size <= x->rec->reach || !TC_RULE(REACH)));
     if (e->buf) {
         f->w.data = TAKE(e->buf);
         f->w.data->len = MAX(f->w.data->len, (uint32_t)(e->off + bytes)); /* own buffers count in blocks */
@@ -273,7 +321,7 @@ static void flight_launch(struct tc_client *c, struct inode *i, struct extent *e
             f->sums[b] = block_sum(f->w.data->data + e->off + (size_t)b * BLOCK_SIZE);
     }
     free(e);
-    kept_launched(c, i, f);
+    f->stamp = kept_stamp(c);
     inode_pin(i);
     DL_APPEND(i->flights, f);
     i->n_flights++;
@@ -292,7 +340,7 @@ static bool may_launch(struct tc_client *c, struct inode *i)
 
     if (x->doubt || (i->making && TC_RULE(MADE_FIRST))) /* looked at again when a commit is answered, or the stream (PROTOCOL 11.10) */
         return false;
-    if (x->cut && TC_RULE(CUT_FIRST)) {
+    if (x->rec->cut && TC_RULE(CUT_FIRST)) {
         lease_commit(c, i);
         return false;
     }
@@ -302,30 +350,22 @@ static bool may_launch(struct tc_client *c, struct inode *i)
     }
     if (x->truncating && TC_RULE(TRUNCATE_ALONE))
         return false;
-    if (x->size + (x->size < x->reach ? (16u << 20) : 0) > x->reach && !x->reach_want && i->phase != RECALL_COMMIT) {
-        if (x->size > x->reach || c->link.level < LEVEL_QUOTA)
-            x->reach_want = MAX(UINT64_C(64) << 20, x->size * 2); /* ahead of need */
-        else if (x->reach >= UINT64_C(64) << 20 && !x->refusals && !x->want) /* a smaller one is a quota's: its writer asks */
-            x->want = x->size + (16u << 20);
+    if (x->rec->size + (x->rec->size < x->rec->reach ? (16u << 20) : 0) > x->rec->reach && !x->reach_want && i->phase != RECALL_COMMIT) {
+        if (x->rec->size > x->rec->reach || c->link.level < LEVEL_QUOTA)
+            x->reach_want = MAX(UINT64_C(64) << 20, x->rec->size * 2); /* ahead of need */
+        else if (x->rec->reach >= UINT64_C(64) << 20 && !x->refusals && !x->want) /* a smaller one is a quota's: its writer asks */
+            x->want = x->rec->size + (16u << 20);
         if (x->reach_want || x->want)
             lease_commit(c, i);
     }
-    return x->size <= x->reach || !TC_RULE(REACH);
-}
-
-static void dirty_list_remove(struct tc_client *c, struct inode *i)
-{
-    if (!i->on_dirty_list)
-        return;
-    i->on_dirty_list = false;
-    DL_DELETE2(c->dirty_list, i, dirty_prev, dirty_next);
+    return x->rec->size <= x->rec->reach || !TC_RULE(REACH);
 }
 
 bool flush_launch(struct tc_client *c, struct inode *i, uint64_t first, uint64_t last)
 {
     unsigned at;
 
-    if (!i->x || (i->dirty_blocks == 0 && !i->x->cut))
+    if (!i->x || (i->dirty_blocks == 0 && !i->x->rec->cut))
         return true;
     if (!may_launch(c, i)) {
         i->flush_wanted = true;
@@ -341,8 +381,7 @@ bool flush_launch(struct tc_client *c, struct inode *i, uint64_t first, uint64_t
         ext_remove(c, i, at);
         flight_launch(c, i, e);
     }
-    if (i->dirty_blocks == 0)
-        dirty_list_remove(c, i);
+    dirty_list_update(c, i);
     return true;
 }
 
@@ -352,7 +391,7 @@ bool flush_all(struct tc_client *c, struct inode *i)
     struct extent **old = i->ext;
     unsigned n = i->n_ext, keep = 0;
 
-    if (!i->x || (i->dirty_blocks == 0 && !i->x->cut))
+    if (!i->x || (i->dirty_blocks == 0 && !i->x->rec->cut))
         return true;
     if (!may_launch(c, i)) {
         i->flush_wanted = true;
@@ -375,7 +414,7 @@ bool flush_all(struct tc_client *c, struct inode *i)
     }
     i->n_ext = keep;
     ASSERT(i->dirty_blocks == 0);
-    dirty_list_remove(c, i);
+    dirty_list_update(c, i);
     return true;
 }
 
@@ -390,7 +429,7 @@ bool flush_pending(struct tc_client *c, struct inode *i)
 bool flights_upto(const struct inode *i, uint64_t seq)
 {
     for (const struct flight *f = i->flights; f; f = f->next) {
-        if (i->x && f->w.vepoch == i->x->epoch)
+        if (i->x && f->w.vepoch == i->x->rec->epoch)
             return f->w.vseq <= seq;
     }
     return false;

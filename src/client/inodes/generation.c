@@ -3,7 +3,7 @@
  * What becomes of all leases at once: the session ends, or a caching generation, and the next leader is sent the complete
  * list (PROTOCOL 3.1).
  */
-#include "client/inodes/stream.h"
+#include "client/writeback/stream.h"
 
 /* The session is over, and all that was held under it. */
 void leases_session_ended(struct tc_client *c)
@@ -163,7 +163,9 @@ void lease_list(struct tc_client *c)
     p->req.gen_n = c->link.want_gen_n;
     HASH_ITER(hh, c->inodes, i, tmp)
     {
-        if (i->held && !i->making && (i->x || i->opens > 0 || i->asserted))
+        if (i->making)
+            own_end(c, i); /* A delegation without a grant ID cannot be listed, and a new leader might never learn of it. */
+        else if (i->held && (i->x || i->own || i->opens > 0 || i->asserted))
             p->items[p->n++] = (struct lease_item){.ino = i->ino, .gterm = i->gterm, .gcount = i->gcount, .kind = i->held};
     }
     list_page_send(c, p);

@@ -14,7 +14,7 @@
  */
 #include "client/inodes/inodes.h"
 
-#include "common/test_rules.h"
+#include "common/base/test_rules.h"
 
 /* Too many: the nearest two become one. */
 static void lost_join(struct xlease *x)
@@ -83,7 +83,7 @@ bool block_unsettled(const struct inode *i, const struct qblock *b, uint64_t blo
         return false;
     if (block_lost(x, b, block))
         return true;
-    return i->attr.data_state >= DATA_UNCLEAN && b->vepoch != x->epoch && !b->everywhere;
+    return i->attr.data_state >= DATA_UNCLEAN && b->vepoch != x->rec->epoch && !b->everywhere;
 }
 
 void block_rewrite(struct tc_client *c, struct inode *i, const struct qblock *b, uint64_t block)
@@ -125,7 +125,7 @@ static void entry_choose(struct inode *i)
             best = k;
     }
     x->rw.entry = h[best].epoch;
-    x->rw.epoch = x->epoch;
+    x->rw.epoch = x->rec->epoch;
     x->rw.from = h[best].size;
     x->rw.at = h[best].size / BLOCK_SIZE;
     x->rw.end = (h[best + 1].size + BLOCK_SIZE - 1) / BLOCK_SIZE;
@@ -148,7 +148,7 @@ void horizon_fetched(struct tc_client *c, struct inode *i, uint64_t first, uint3
     x->rw.fetching = false;
     if (status != 0 && status != -TC_E_FENCED)
         x->rw.error = status;
-    if (!blocks || !x->rw.entry || x->rw.epoch != x->epoch || x->rw.at != first || x->truncating || i->phase != RECALL_IDLE)
+    if (!blocks || !x->rw.entry || x->rw.epoch != x->rec->epoch || x->rw.at != first || x->truncating || i->phase != RECALL_IDLE)
         return; /* looked at again, if anybody still wants it */
     for (uint32_t n = 0; n < count; n++) {
         const struct qblock *b = &blocks[n];
@@ -169,7 +169,7 @@ void horizon_fetched(struct tc_client *c, struct inode *i, uint64_t first, uint3
 /* What was under way no longer fits: another truncate came, or the entry is gone. */
 static bool stale(const struct inode *i)
 {
-    return i->x->rw.epoch != i->x->epoch || entry_find(i, i->x->rw.entry) + 1 >= i->attr.horizons.n;
+    return i->x->rw.epoch != i->x->rec->epoch || entry_find(i, i->x->rw.entry) + 1 >= i->attr.horizons.n;
 }
 
 bool horizon_busy(const struct inode *i)
@@ -181,7 +181,7 @@ bool horizon_make_room(struct tc_call *call, struct inode *i)
 {
     struct tc_client *c = call->c;
     struct xlease *x = i->x;
-    bool unclean = i->attr.data_state >= DATA_UNCLEAN || x->gave_up;
+    bool unclean = i->attr.data_state >= DATA_UNCLEAN || x->rec->gave_up;
     uint64_t end;
 
     ASSERT(i->phase == RECALL_IDLE);

@@ -2,9 +2,11 @@
 /*
  * The table of inodes: attributes by the rule of the newer change, and references. Eviction is in evict.c.
  */
-#include "client/inodes/stream.h"
+#include "client/writeback/stream.h"
 
-#include "common/test_rules.h"
+#include <sys/stat.h>
+
+#include "common/base/test_rules.h"
 
 static void inode_check_dead(struct tc_client *c, struct inode *i);
 
@@ -94,8 +96,8 @@ void inodes_fini(struct tc_client *c)
         flights_drop(i);
         saved_drop(c, i, 0);
         dirty_drop(c, i);
-        free(i->x);
-        i->x = NULL;
+        if (i->x)
+            x_end(c, i);
         inode_free(c, i);
     }
     env_defer_cancel(c->env, &c->evict.task);
@@ -124,7 +126,7 @@ void inode_take_attr(struct tc_client *c, struct inode *i, const struct attr *a,
     /* What is written from here on is later. Else the group keeps this time, and stat() here said another one. */
     c->link.last_time = MAX(c->link.last_time, a->ctime);
     /* Answers to our own mutations do not say so, and may be newer than the one that did. */
-    if (i->x && i->phase == RECALL_COMMIT && (a->epoch > i->x->epoch || (a->epoch == i->x->epoch && (a->flags & ATTR_FREE))))
+    if (i->x && i->phase == RECALL_COMMIT && (a->epoch > i->x->rec->epoch || (a->epoch == i->x->rec->epoch && (a->flags & ATTR_FREE))))
         i->x->over = true;
     if (own_mutation && a->change > i->min_change && TC_RULE(OWN_CHANGE))
         i->min_change = a->change;
@@ -132,13 +134,14 @@ void inode_take_attr(struct tc_client *c, struct inode *i, const struct attr *a,
         return;
     if (a->change < i->min_change)
         cacheable = false;
+    undone_see_attr(i, a);
     attr_copy(&i->attr, a);
     i->alone = i->alone && a->nlink == 0;
     i->attr_known = true;
     if (cacheable)
         i->attr_cached = true;
-    if (i->x && a->mtime > i->x->mtime && !i->x->meta_dirty)
-        i->x->mtime = a->mtime;
+    if (i->x && a->mtime > i->x->rec->mtime && !i->x->rec->meta_dirty)
+        i->x->rec->mtime = a->mtime;
     if (a->nlink == 0)
         inode_check_dead(c, i);
 }
@@ -173,23 +176,26 @@ void inode_attr(const struct inode *i, struct attr *ret)
     ret->bases.items = NULL;
     ret->bases.n = 0;
     if (i->saved) {
-        ret->size = i->saved->x.size;
-        ret->mtime = i->saved->x.mtime;
+        ret->size = i->saved->x.rec->size;
+        ret->mtime = i->saved->x.rec->mtime;
         ret->ctime = MAX(ret->ctime, ret->mtime);
     }
     if (i->x && !x_is_over(i)) {
-        ret->size = i->hidden ? MIN(i->x->size, i->shown_size) : i->x->size;
-        if (i->x->meta_dirty) {
-            ret->mtime = i->x->mtime;
-            if (i->x->mtime > ret->ctime)
-                ret->ctime = i->x->mtime;
+        ret->size = i->hidden ? MIN(i->x->rec->size, i->shown_size) : i->x->rec->size;
+        if (i->x->rec->meta_dirty) {
+            ret->mtime = i->x->rec->mtime;
+            if (i->x->rec->mtime > ret->ctime)
+                ret->ctime = i->x->rec->mtime;
         }
-        if (i->x->new_blocks > 0)
-            ret->blocks += (uint64_t)i->x->new_blocks;
+        if (i->x->rec->new_blocks > 0)
+            ret->blocks += (uint64_t)i->x->rec->new_blocks;
         else
-            ret->blocks -= MIN(ret->blocks, (uint64_t)-i->x->new_blocks);
-        ret->blocks = MIN(ret->blocks + i->dirty_data, (ret->size + BLOCK_SIZE - 1) / BLOCK_SIZE); /* some are written over */
+            ret->blocks -= MIN(ret->blocks, (uint64_t)-i->x->rec->new_blocks);
+        ret->blocks += i->dirty_data;
     }
+    /* Blocks that are overwritten count twice while they are dirty, and for good if a storage node had missed the first write. */
+    if (S_ISREG(ret->mode))
+        ret->blocks = MIN(ret->blocks, (ret->size + BLOCK_SIZE - 1) / BLOCK_SIZE);
 }
 
 void inode_entry(struct inode *i, struct tc_entry *ret)
@@ -198,6 +204,11 @@ void inode_entry(struct inode *i, struct tc_entry *ret)
     inode_attr(i, &ret->attr);
     if (ret->attr.ino == 0)
         ret->attr.ino = i->ino;
+}
+
+bool tc_is_snapshots(uint64_t ino)
+{
+    return ino >> INO_VIEW_SLOT == INO_VIEW >> INO_VIEW_SLOT;
 }
 
 bool inode_has_writer(const struct inode *i)
@@ -224,7 +235,7 @@ static void inode_check_dead(struct tc_client *c, struct inode *i)
             return; /* the idle release finds it */
         if (i->alone || !TC_RULE(REMOVED_READ)) { /* else it is written out for who still reads it */
             dirty_drop(c, i);
-            i->x->cut = 0;
+            i->x->rec->cut = 0;
         }
         if (c->link.tight) /* its room is wanted; else its end goes with those of others that are not used any more: nobody waits */
             lease_end_unasked(c, i);

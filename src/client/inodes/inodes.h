@@ -25,7 +25,7 @@
 #include "client/inodes/budget.h"
 #include "client/link/link.h"
 #include "client/quorum/quorum.h"
-#include "common/map.h"
+#include "common/wire/map.h"
 
 /* ---- limits --------------------------------------------------------------------------------------------- */
 
@@ -64,6 +64,7 @@ struct flight {
     uint64_t first;
     bool done;
     bool anew; /* as of its extent */
+    uint32_t fresh; /* its blocks past all earlier data of the file */
     int status;
     struct flight *prev, *next; /* ino->flights, ascending seq; after done: ino->tails */
     uint64_t stamp; /* of kept.c, at launch */
@@ -88,38 +89,62 @@ struct lost_range {
     uint64_t first, end, epoch, seq;
 };
 
-/* Exists while X is held. */
+/*
+ * What the next process needs to continue under a write lease. This is its only copy, and it lies in the takeover state if there is one
+ * (kept.c), so the layout is released: add fields only at the end. The process can die between any two stores.
+ */
+struct lease_record {
+    uint64_t ino, epoch;
+    uint64_t seq;                    /* last version given */
+    uint64_t gterm, gcount, barrier; /* copied from the inode by kept_x() */
+    uint64_t size, size_max;         /* the latter is the largest since the last horizon entry (5.1) */
+    uint64_t mtime, committed_size, committed_mtime;
+    uint64_t size_acked;     /* largest size on a block of this epoch with W acknowledgements */
+    uint64_t data_end;       /* blocks from here on have no data in the stores */
+    uint64_t reach;          /* committed */
+    uint64_t cut;            /* cut to nothing, and only we know (replace.c): the largest size till then, and one; 0: no */
+    int64_t new_blocks;      /* acknowledged as newly in use since the last commit */
+    uint32_t meta_dirty;     /* size or mtime differs from what is committed */
+    uint32_t wrote : 1;      /* a caller has written */
+    uint32_t cut_unkept : 1; /* the committed size and the stored blocks are not the content that the held cut removed */
+    uint32_t gave_up;        /* writes were given up: xlease.lost has their blocks */
+    uint32_t incomplete;     /* the takeover state had no space for all that was written */
+    struct {
+        uint64_t first, end;
+    } lost[LOST_MAX]; /* copied from xlease.lost by kept_x(); end 0: none */
+};
+
+static inline bool x_differs(const struct lease_record *rec)
+{
+    return rec->size != rec->committed_size || rec->mtime != rec->committed_mtime;
+}
+
+/* Exists while X is held. A takeover loses everything here but the record. */
 struct xlease {
-    uint64_t epoch;
-    uint64_t seq;        /* last version given */
-    uint64_t size, mtime;
-    uint64_t size_max;   /* largest since the last horizon entry (5.1) */
-    uint64_t reach;      /* committed */
+    struct lease_record *rec;
     uint64_t reach_want; /* asked for; 0: none */
     uint64_t want;       /* the least that a writer waits for, or ahead of need: it may be refused (PROTOCOL 15.2) */
     uint64_t sent_want;
     uint64_t refusals, refused; /* how often; what was last ... */
-    bool full;                  /* ... and there is no use in asking again */
-    uint64_t size_acked; /* largest size on a block of this epoch with W acknowledgements */
-    uint64_t data_end;   /* blocks from here on have no data in the stores */
-    uint64_t committed_size, committed_mtime;
+    bool full;                  /* ... and there is no use in asking again ... */
+    uint64_t fits;              /* ... for more than this size */
+    bool below_quota;
+    uint64_t sent_end;   /* as rec->data_end, counting blocks that are still in flight; 0: none were sent */
     uint64_t sent_size, sent_mtime, sent_reach; /* of the commit in flight */
     int64_t sent_blocks;
     bool sent_ask;
-    int64_t new_blocks;  /* acknowledged as newly in use since the last commit */
+    uint64_t replaced;   /* blocks of older generations that were overwritten since the last commit was sent */
     struct rewriting rw;
     uint64_t rewritten;  /* entry to name in the next commit; 0: none */
     bool was_clean, all_acked;
-    bool gave_up;        /* writes to the blocks of ... */
-    struct lost_range lost[LOST_MAX + 1]; /* ... these, by first; the last is free */
+    struct lost_range lost[LOST_MAX + 1]; /* writes that were given up, by first; the last is free */
     unsigned n_lost;
     bool over;           /* some answer said so */
-    uint64_t cut;        /* cut to nothing, and only we know (replace.c): the largest size till then, and one; 0: no */
     uint64_t cut_at;     /* env_now() of the last cut to nothing */
+    uint64_t scratch_until; /* content that is truncated before this time leaves no version; fsync sets it to 0 */
+    int64_t cut_blocks;  /* new_blocks of the content that the held cut removed */
     bool truncating;     /* no block is sent */
     uint64_t truncating_since;
-    bool meta_dirty;     /* size or mtime differs from what is committed */
-    bool wrote;          /* a caller has written */
     uint32_t doubt;      /* as of this incarnation it may have been taken: not used before a commit says no; 0: it is ours */
     uint32_t sent_doubt; /* of the commit in flight */
     bool held_back;      /* counted in n_doubts */
@@ -135,6 +160,15 @@ struct saved {
     bool judged;     /* nobody has written since, said the answer that brings X */
     uint64_t gterm, gcount;
 };
+
+/* How this client's last write lease left a file (undone.c). */
+struct last_write {
+    uint64_t epoch; /* 0: nothing is known */
+    uint64_t size, mtime;
+};
+
+/* Has a restore of the metadata undone that? */
+enum undone { UNDONE_NO, UNDONE_UNREPORTED, UNDONE_PERHAPS, UNDONE_PERHAPS_WHILE_OPEN };
 
 /* ---- inodes (inodes.c), leases (lease.c) ------------------------------------------------------------------------ */
 
@@ -220,6 +254,7 @@ struct inode {
     uint64_t breaks;      /* times the lease ended: what began under it is begun again */
     uint64_t kept;        /* of them, those that were no end: S was asserted to the next leader */
     uint32_t getting;     /* LEASE_S or LEASE_X: request under way */
+    uint64_t write_end, write_append; /* of the write that is about to ask for X: as in lease_get_req */
     struct waitq wq;      /* calls that wait for the lease */
     struct waitq io_wq;   /* calls that wait until a flight has landed, or a commit, a truncate or a fetch has ended; or X is lost */
     struct env_timer get_timer; /* to ask again */
@@ -243,6 +278,8 @@ struct inode {
     unsigned asked;   /* changes of it, or of its names, that the leader was asked for: none is made here meanwhile */
     enum { OWN_NONE, OWN_HELD, OWN_ENDING, OWN_ENDED } own; /* D of this directory (own.c); ENDED: END is in the stream */
     uint64_t own_count; /* times that it was had */
+    uint64_t credit;       /* of that D: the directory of the nearest quota (PROTOCOL 15.5); 0: there is none */
+    uint32_t credit_reach; /* below a quota: of the files that are made under that D, or of this file while it is being made; else 0 */
     bool own_doubt;     /* it may have been taken: its end leaves nothing that is sure. So if this was not the incarnation: */
     uint32_t own_incarnation;
     enum { CLAIM_NONE, CLAIM_AWAITED, CLAIM_SLOW } claiming; /* it is asked for (claim.c); AWAITED: changes wait for it */
@@ -276,6 +313,8 @@ struct inode {
     uint64_t shown_size;
     unsigned ungranted; /* answers in a row that brought no lease */
     unsigned unlocks;   /* of its locks, that no caller waits for (locks.c) */
+    struct last_write last_write;
+    enum undone undone;
     int unheard;       /* an error that no caller was told yet: whoever opens the file hears of it, too */
     bool kernel_pages; /* data was given out that may be cached outside */
     bool followed;       /* kernel_size.c: a background call is updating the kernel's size */
@@ -303,10 +342,8 @@ struct inode {
     unsigned n_ext, cap_ext;
     uint64_t dirty_blocks, dirty_data; /* the latter without zero marks */
     uint64_t dirty_since;
-    bool on_dirty_list;
     bool flush_wanted; /* could not be launched; tried again when what stood in the way is gone */
-    struct inode *dirty_prev, *dirty_next;
-    bool on_x_list;
+    struct inode *dirty_prev, *dirty_next; /* c->dirty_list; dirty_prev is NULL if it is not listed */
     struct inode *x_prev, *x_next;
     struct flight *flights, *tails; /* not yet at W; at W, not yet at N */
     unsigned n_flights, n_tails;
@@ -315,7 +352,7 @@ struct inode {
     bool fetching;
     struct waitq fetch_wq;
 
-    struct kept_lease *lasting;    /* kept.c: of i->x, or of what is saved */
+    struct lease_record *lasting;  /* kept.c: that of i->x, or of what is saved, if it is in the takeover state */
     struct kept_chunk *lasting_chunks; /* with blocks that are dirty or in flight */
 
     struct inode *commit_next_q; /* c->commits.queue */
@@ -374,6 +411,7 @@ struct tc_client {
     struct calls calls;
     struct link link;
     const struct lock_hooks *lock_hooks;
+    void (*check_phase)(const struct inode *i, enum recall_phase to); /* set only by the simulator (tests/sim/check_client.c) */
     struct stream *stream; /* NULL: each change of a name is asked for */
 
     struct { /* client.c */
@@ -606,6 +644,10 @@ void dir_remove_from_pages(struct inode *d, const char *name);
 /* ---- dirty.c -------------------------------------------------------------------------------------------------------- */
 
 void x_new(struct tc_client *c, struct inode *i, const struct grant *g, const struct attr *a);
+void x_begin(struct tc_client *c, struct inode *i, struct lease_record *rec); /* the same, from a record that exists */
+void x_truncated(struct xlease *x, const struct attr *a); /* a truncate was committed with the result @a */
+/* The last step of a truncate: the next process applies it again unless the record has its epoch. */
+void x_enter_epoch(struct xlease *x, uint64_t epoch);
 void x_end(struct tc_client *c, struct inode *i); /* X has ended properly: nothing dirty is left */
 /* The extent that holds @block, or NULL. */
 struct extent *ext_find(const struct inode *i, uint64_t block);
@@ -624,6 +666,7 @@ void dirty_add_clean(struct tc_client *c, struct inode *i, uint64_t block, const
 /* Do @len more bytes of written data fit into the memory limit? */
 bool dirty_has_room(struct tc_client *c, uint64_t len);
 void dirty_truncate(struct tc_client *c, struct inode *i, uint64_t size);
+void dirty_list_update(struct tc_client *c, struct inode *i); /* removes @i from c->dirty_list if nothing is dirty */
 void dirty_drop(struct tc_client *c, struct inode *i); /* everything, without writing */
 void clean_drop(struct tc_client *c, struct inode *i);
 void clean_keep(struct tc_client *c, struct inode *i, const struct flight *f);
@@ -642,6 +685,15 @@ void flights_drop(struct inode *i); /* the engine is closed */
 void file_fails(struct tc_file *f, int error, bool for_good);
 /* Give @error to every open file that has unsaved data. */
 void files_error(struct inode *i, int error, bool fail);
+
+/* ---- undone.c ------------------------------------------------------------------------------------------------------- */
+
+void undone_lease_ends(struct inode *i);
+void undone_see_attr(struct inode *i, const struct attr *a);
+void undone_restored(struct tc_client *c); /* The session that has just opened belongs to a restored cluster. */
+void undone_judge(struct tc_client *c, struct inode *i, const struct attr *a); /* @a came with a lease. */
+bool undone_wait(struct tc_call *call, struct inode *i); /* True: the call waits for the verdict. It fails if the file is gone. */
+int undone_error(struct inode *i);                       /* for an fsync, once */
 
 /* ---- saved.c -------------------------------------------------------------------------------------------------------- */
 
@@ -666,10 +718,13 @@ void saved_flight(struct tc_client *c, struct inode *i, const struct flight *f);
 /* A truncate of ours that was under way under epoch @was has ended; @e: it was done. False: it is not about what is saved. */
 bool saved_truncated(struct tc_client *c, struct inode *i, uint64_t was, const struct rpc *r, const struct entry_res *e);
 
-/* ---- kept.c: kept.h has what handover.c needs -------------------------------------------------------------------------- */
+/* ---- kept.c: kept_internal.h has what handover.c needs ----------------------------------------------------------------- */
 
 void kept_errors(const struct tc_file *f); /* f->error or f->failed has changed */
-void kept_x(struct tc_client *c, struct inode *i); /* i->x or i->saved has changed, or gone */
+/* The record of a new write lease, with the content of @init. Its user ends it once it is neither i->x nor i->saved any more. */
+struct lease_record *kept_lease_new(struct tc_client *c, struct inode *i, const struct lease_record *init);
+void kept_lease_end(struct tc_client *c, struct inode *i, struct lease_record *rec);
+void kept_x(const struct inode *i); /* the grant of i->x or its lost ranges have changed */
 /* What was just written by dirty_write(). */
 void kept_write(struct tc_client *c, struct inode *i, struct buf *data, size_t data_off, uint64_t len, uint64_t off);
 /* Where an append goes: to the end, or where another process had put it. It is about to be put there. */
@@ -678,7 +733,7 @@ void kept_appended(const struct tc_client *c, const struct buf *data, uint64_t o
 /* Its bytes are taken, and wait; or do not any more. */
 void kept_waits(const struct tc_client *c, const struct buf *data, bool waits);
 void kept_cut(struct tc_client *c, struct inode *i, uint64_t size);
-void kept_launched(const struct tc_client *c, const struct inode *i, struct flight *f); /* it is about to be */
+uint64_t kept_stamp(const struct tc_client *c); /* for a flight that is launched now */
 void kept_landed(struct tc_client *c, struct inode *i, const struct flight *f); /* or was given up */
 uint64_t kept_heap_bytes(const struct tc_client *c); /* that track the blocks which are kept */
 void kept_fini(struct tc_client *c); /* records stay */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Keeps the kernel's idea of the size of an open file correct (docs/FUSE.md 3.6). An invalidation only marks that size as expired,
+ * Keeps the kernel's idea of the size of an open file correct (FUSE.md 3.6). An invalidation only marks that size as expired,
  * and several system calls use it without asking for a new one.
  *
  * Too small: copy_file_range, sendfile and splice stop at the kernel's size and send no request. So a file that is open for reading

@@ -7,10 +7,11 @@
  * has another id, the older id is released. X has a struct xlease as long as it is held.
  */
 #include "client/inodes/kernel_size.h"
-#include "client/inodes/stream.h"
+#include "client/takeover/resume.h"
+#include "client/writeback/stream.h"
 
-#include "common/log.h"
-#include "common/test_rules.h"
+#include "common/base/log.h"
+#include "common/base/test_rules.h"
 
 #include <sys/stat.h>
 
@@ -168,14 +169,10 @@ void writer_leave(struct tc_call *call)
 void lease_x_used(struct tc_client *c, struct inode *i)
 {
     i->x->last_use = env_now(c->env);
-    if (i->on_x_list)
-        DL_DELETE2(c->x_list, i, x_prev, x_next);
-    c->n_x += !i->on_x_list;
-    i->on_x_list = true;
+    DL_DELETE2(c->x_list, i, x_prev, x_next);
     DL_APPEND2(c->x_list, i, x_prev, x_next);
     if (!env_timer_armed(&c->sweep_timer))
         env_timer_set(c->env, &c->sweep_timer, env_now(c->env) + SWEEP_NS);
-    kept_x(c, i);
 }
 
 /* ---- asking ---------------------------------------------------------------------------------------------------- */
@@ -228,8 +225,8 @@ static void lease_get_done(struct rpc *r, int status, const void *res)
 /* The leader grants nothing to who holds X. A process before may have got it, and died before it could note that. */
 static bool may_hold_x(const struct tc_client *c, const struct inode *i)
 {
-    return i->ungranted >= UNGRANTED_MAX && c->link.resume && S_ISREG(i->attr.mode) && !session_reads_only(&c->link) &&
-           !ino_is_view(i->ino);
+    return i->ungranted >= UNGRANTED_MAX && session_took_over(&c->link) && S_ISREG(i->attr.mode) &&
+           !session_reads_only(&c->link) && !ino_is_view(i->ino);
 }
 
 void lease_get(struct tc_client *c, struct inode *i, uint32_t kind)
@@ -241,7 +238,11 @@ void lease_get(struct tc_client *c, struct inode *i, uint32_t kind)
         i->ungranted = 0;
     }
     req.want = kind;
-    req.after = kind == LEASE_X && i->saved ? i->saved->x.epoch : 0;
+    req.after = kind == LEASE_X && i->saved ? i->saved->x.rec->epoch : 0;
+    if (kind == LEASE_X) {
+        req.end = i->write_end;
+        req.append = i->write_append;
+    }
     i->getting = kind;
     i->get_stamp = i->recall_count;
     inode_pin(i);
@@ -328,7 +329,11 @@ static bool dir_take_grant(struct tc_client *c, struct inode *d, const struct gr
     d->gcount = g->gcount;
     d->barrier = g->barrier;
     d->min_change = MAX(d->min_change, a->change); /* what was asked for before says nothing */
+    d->credit = g->credit;
+    d->credit_reach = g->credit ? (uint32_t)MIN(g->reach, UINT32_MAX) : 0;
     own_begin(c, d);
+    refused = refused || own_credit_spent(c, g);
+    refused = refused || g->gterm < c->link.term_seen; /* A new leader repeated the reply, and our lease list may lack this grant. */
     if (refused) /* recalled before we knew of it */
         own_end(c, d);
     return !refused;
@@ -355,7 +360,7 @@ bool lease_take_grant(struct tc_client *c, struct inode *i, const struct grant *
     if (i->own || (g->kind == LEASE_X && S_ISDIR(a ? a->mode : i->attr.mode)))
         return dir_take_grant(c, i, g, r, a);
     if (g->kind == LEASE_X) {
-        if (i->x && (i->x->epoch >= g->epoch || !a))
+        if (i->x && (i->x->rec->epoch >= g->epoch || !a))
             return same && counter_ok;
         if (is_refused(i, g->gterm, g->gcount) || !a) {
             x_decline(c, g);
@@ -365,10 +370,8 @@ bool lease_take_grant(struct tc_client *c, struct inode *i, const struct grant *
             lease_queue_release(c, i->ino, i->gterm, i->gcount, i->held, 0);
         if (i->x)
             lease_lost(c, i, -TC_E_IO); /* a newer epoch: what we held is over */
+        undone_judge(c, i, a);
         i->held = LEASE_X;
-        i->gterm = g->gterm;
-        i->gcount = g->gcount;
-        i->barrier = g->barrier;
         x_new(c, i, g, a);
         if (i->saved && r && (r->type == MSG_LEASE_GET_X || i->saved->judged))
             saved_taken(c, i);
@@ -408,15 +411,19 @@ bool lease_take_grant(struct tc_client *c, struct inode *i, const struct grant *
 
 /* ---- giving back ------------------------------------------------------------------------------------------------- */
 
-static void plain_done(struct rpc *r TC_UNUSED, int status TC_UNUSED, const void *res TC_UNUSED)
+/* The status does not matter: a reference of a session or term that is over is over anyway. */
+static void items_done(struct rpc *r, int status TC_UNUSED, const void *res TC_UNUSED)
 {
-    /* A reference of a session or term that is over is over anyway. */
+    free(r->arg);
 }
 
-static void items_done(struct rpc *r, int status, const void *res)
+static void batch_add(struct lease_batch *b, struct lease_item item)
 {
-    plain_done(r, status, res);
-    free(r->arg);
+    if (b->n == b->cap) {
+        b->cap = b->cap ? b->cap * 2 : 16;
+        b->items = tc_realloc(b->items, b->cap * sizeof(*b->items));
+    }
+    b->items[b->n++] = item;
 }
 
 static void release_send(struct env_timer *t)
@@ -437,11 +444,7 @@ static void release_send(struct env_timer *t)
 
 void lease_queue_release(struct tc_client *c, uint64_t ino, uint64_t gterm, uint64_t gcount, uint32_t kind, uint32_t keep)
 {
-    if (c->releases.n == c->releases.cap) {
-        c->releases.cap = c->releases.cap ? c->releases.cap * 2 : 64;
-        c->releases.items = tc_realloc(c->releases.items, c->releases.cap * sizeof(*c->releases.items));
-    }
-    c->releases.items[c->releases.n++] = (struct lease_item){.ino = ino, .gterm = gterm, .gcount = gcount, .kind = kind, .keep = keep};
+    batch_add(&c->releases, (struct lease_item){.ino = ino, .gterm = gterm, .gcount = gcount, .kind = kind, .keep = keep});
     if (!env_timer_armed(&c->release_timer))
         env_timer_set(c->env, &c->release_timer, env_now(c->env) + RELEASE_DELAY_NS);
 }
@@ -487,8 +490,8 @@ void lease_lost(struct tc_client *c, struct inode *i, int error)
         return;
     if (error == 0) {
         saved_keep(c, i);
-    } else if (i->dirty_blocks > 0 || i->n_flights > 0 || i->x->cut) {
-        LOG_ERR("client", "lease lost with unsaved data", "ino=%lu blocks=%lu error=%s", (unsigned long)i->ino,
+    } else if (i->dirty_blocks > 0 || i->n_flights > 0 || i->x->rec->cut) {
+        LOG_ERR("client", "write lease lost; buffered writes were discarded", "ino=%lu blocks=%lu error=%s", (unsigned long)i->ino,
                 (unsigned long)i->dirty_blocks, tc_error_name(error));
         files_error(i, error, true);
     }
@@ -518,10 +521,10 @@ void lease_end_unasked(struct tc_client *c, struct inode *i)
 
 #define CUT_HELD_NS (30 * NS_PER_S) /* by whoever writes nothing */
 
-/* May a cut (replace.c) go on being held back, though nothing is written? */
+/* May a cut (replace.c) go on being held back, though nothing is written? Below a quota, its effect should show in df. */
 static bool cut_waits(struct tc_client *c, const struct inode *i)
 {
-    return i->x->cut && !c->link.tight && env_now(c->env) < i->x->cut_at + CUT_HELD_NS && inode_has_writer(i);
+    return i->x->rec->cut && !c->link.tight && !i->x->below_quota && env_now(c->env) < i->x->cut_at + CUT_HELD_NS && inode_has_writer(i);
 }
 
 static void sweep_idle(struct env_timer *t)
@@ -564,11 +567,7 @@ static void ack_send(struct env_task *t)
 
 void lease_ack(struct tc_client *c, const struct recall *rc, uint32_t keep)
 {
-    if (c->acks.n == c->acks.cap) {
-        c->acks.cap = c->acks.cap ? c->acks.cap * 2 : 16;
-        c->acks.items = tc_realloc(c->acks.items, c->acks.cap * sizeof(*c->acks.items));
-    }
-    c->acks.items[c->acks.n++] = (struct lease_item){.ino = rc->ino->ino, .gterm = rc->gterm, .gcount = rc->gcount,
-                                               .kind = rc->kind, .recall = rc->counter, .keep = keep};
+    batch_add(&c->acks, (struct lease_item){.ino = rc->ino->ino, .gterm = rc->gterm, .gcount = rc->gcount, .kind = rc->kind,
+                                            .recall = rc->counter, .keep = keep});
     env_defer(c->env, &c->ack_task);
 }

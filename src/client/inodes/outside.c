@@ -9,7 +9,7 @@
  *  - Attributes are taken back by invalidate_inode, which waits for nothing. Those of a regular file are given only
  *    while S alone is held and nobody here has it open: nothing of ours can change them then, and no read() or
  *    append, which go by the size that the kernel has, depends on an answer that a notification made void
- *    (docs/FUSE.md 4; model outside). Of a file that is being made (stream.h) nobody else knows: its attributes are given.
+ *    (docs/internals/FUSE.md 4; model outside). Of a file that is being made (stream.h) nobody else knows: its attributes are given.
  *  - A name is taken back by invalidate_entry, which may have to wait for the directory's lock in the kernel, held by
  *    a request of our own that may itself wait for this very recall. So its time running out counts as well,
  *    whichever is first; and for a while the directory gives out no more, so that a contended one pays once.
@@ -18,7 +18,7 @@
  *    (session.c; model caching: outside-list), or run out.
  *
  * A reply under way when something is taken back: the kernel discards attributes older than the notification,
- * and holds the directory's lock over a lookup, or has the entry unhashed (docs/FUSE.md).
+ * and holds the directory's lock over a lookup, or has the entry unhashed (docs/internals/FUSE.md).
  */
 #include "client/inodes/kernel_size.h"
 
@@ -101,7 +101,7 @@ bool outside_wait_moved(struct tc_call *call, const struct inode *from)
  * page, which may be locked under a READ that we hold back until we have the lease again. Then it would cut what
  * that READ brings, which is longer by then. So the size of a file that is open here is told under the lease only, and
  * not any more once a recall has begun; and when the recall is through, answers that the kernel has not yet looked
- * at are void by its notification (docs/FUSE.md 3.6).
+ * at are void by its notification (docs/internals/FUSE.md 3.6).
  */
 bool outside_told(const struct tc_client *c, const struct inode *i)
 {

@@ -50,7 +50,7 @@ struct fetch *readahead_find(struct tc_client *c, struct inode *i, uint64_t firs
 /* Have the rest of the chunk from @block fetched and kept. */
 static void ra_start(struct tc_client *c, struct inode *i, uint64_t block)
 {
-    uint64_t size = i->x ? i->x->size : i->attr.size;
+    uint64_t size = i->x ? i->x->rec->size : i->attr.size;
     uint64_t end = (block / BLOCKS_PER_CHUNK + 1) * BLOCKS_PER_CHUNK;
     struct fetch **slot;
 

@@ -14,9 +14,9 @@
  * recall_progress() is called whenever something that a phase may wait for has happened: a reader or writer
  * left, a flight landed, an invalidation is done, a commit was answered.
  */
-#include "client/inodes/stream.h"
+#include "client/writeback/stream.h"
 
-#include "common/test_rules.h"
+#include "common/base/test_rules.h"
 
 #include <sys/stat.h>
 
@@ -33,9 +33,7 @@ static void recall_free(struct tc_client *c, struct recall *rc)
 
 static void recall_ack(struct tc_client *c, struct recall *rc)
 {
-    uint32_t keep = rc->ino->held;
-
-    lease_ack(c, rc, keep);
+    lease_ack(c, rc, rc->ino->held);
     recall_free(c, rc);
 }
 
@@ -44,13 +42,25 @@ static bool ends_lease(const struct recall *rc)
     return rc->kind == RECALL_ALL || rc->kind == RECALL_DOWNGRADE;
 }
 
+static void phase_enter(struct inode *i, enum recall_phase to)
+{
+    if (i->c->check_phase)
+        i->c->check_phase(i, to);
+    i->phase = to;
+}
+
+static void machine_idle(struct tc_client *c, struct inode *i)
+{
+    phase_enter(i, RECALL_IDLE);
+    i->unasked = false;
+    evict_lease_ended(c, i);
+}
+
 void recalls_drop(struct tc_client *c, struct inode *i)
 {
     struct recall *rc, *tmp;
 
-    i->phase = RECALL_IDLE;
-    i->unasked = false;
-    evict_lease_ended(c, i);
+    machine_idle(c, i);
     DL_FOREACH_SAFE(i->recalls, rc, tmp)
     {
         if (ends_lease(rc) || rc->kind == RECALL_ASK)
@@ -153,7 +163,7 @@ static bool purge_start(struct tc_client *c, struct inode *i)
 
 static bool has_dirty(const struct inode *i)
 {
-    return TC_RULE(RECALL_FLUSH) && (i->dirty_blocks > 0 || i->n_flights > 0 || (i->x && i->x->cut));
+    return TC_RULE(RECALL_FLUSH) && (i->dirty_blocks > 0 || i->n_flights > 0 || (i->x && i->x->rec->cut));
 }
 
 static bool held_is_named(const struct inode *i)
@@ -172,9 +182,7 @@ static void machine_finish(struct tc_client *c, struct inode *i)
 {
     struct recall *rc, *tmp;
 
-    i->phase = RECALL_IDLE;
-    i->unasked = false;
-    evict_lease_ended(c, i);
+    machine_idle(c, i);
     DL_FOREACH_SAFE(i->recalls, rc, tmp)
     {
         /* One for all of it that came while a downgrade was committed has not been done by that; nor is it when a new generation
@@ -201,13 +209,13 @@ static bool machine_wanted(const struct inode *i, bool *ret_downgrade)
     }
     if (!any && i->unasked)
         all = i->evicting || !(i->attr.nlink > 0 && (i->lookups > 0 || i->opens > 0));
-    *ret_downgrade = (any || i->unasked) && !all && i->x && i->attr.data_state < DATA_UNCLEAN && !i->x->gave_up;
+    *ret_downgrade = (any || i->unasked) && !all && i->x && i->attr.data_state < DATA_UNCLEAN && !i->x->rec->gave_up;
     return any || i->unasked;
 }
 
 static void machine_commit(struct tc_client *c, struct inode *i)
 {
-    i->phase = RECALL_COMMIT;
+    phase_enter(i, RECALL_COMMIT);
     if (i->downgrade)
         i->end_action = COMMIT_DOWNGRADE;
     else
@@ -218,7 +226,7 @@ static void machine_commit(struct tc_client *c, struct inode *i)
 /* The lease is over already, without its caches having been dropped: nobody gets in until they are. */
 void recall_purge_now(struct tc_client *c, struct inode *i)
 {
-    i->phase = RECALL_BLOCK;
+    phase_enter(i, RECALL_BLOCK);
     i->downgrade = false;
     i->purge_read_gen = i->read_gen - 1;
     recall_progress(c, i);
@@ -226,6 +234,8 @@ void recall_purge_now(struct tc_client *c, struct inode *i)
 
 void recall_commit_done(struct tc_client *c, struct inode *i)
 {
+    if (i->held == LEASE_O && i->opens == 0) /* it was closed while the commit was under way */
+        lease_release(c, i);
     machine_finish(c, i);
 }
 
@@ -266,7 +276,7 @@ static bool machine_step(struct tc_client *c, struct inode *i)
     case RECALL_IDLE:
         if (!machine_wanted(i, &i->downgrade))
             return false;
-        i->phase = RECALL_DRAIN;
+        phase_enter(i, RECALL_DRAIN);
         i->purge_pass = 0;
         return true;
     case RECALL_DRAIN:
@@ -290,26 +300,26 @@ static bool machine_step(struct tc_client *c, struct inode *i)
             drain_again(c, i, until);
             return false;
         }
-        i->phase = RECALL_PURGE;
+        phase_enter(i, RECALL_PURGE);
         i->purge_pass++;
         return !purge_start(c, i);
     case RECALL_PURGE:
         if (i->purge_pending > 0)
             return false;
         if (i->x && (has_dirty(i) || i->writers > 0)) {
-            i->phase = RECALL_DRAIN;
+            phase_enter(i, RECALL_DRAIN);
             return true;
         }
         if (i->purge_read_gen != i->read_gen && i->purge_pass < RECALL_PASSES && i->kernel_pages) {
             i->purge_pass++;
             return !purge_start(c, i);
         }
-        i->phase = RECALL_BLOCK;
+        phase_enter(i, RECALL_BLOCK);
         return true;
     case RECALL_BLOCK:
         if (i->readers > 0 || i->writers > 0)
             return false;
-        i->phase = RECALL_PURGE2;
+        phase_enter(i, RECALL_PURGE2);
         if (i->purge_read_gen != i->read_gen)
             return !purge_start(c, i);
         return true;
@@ -348,9 +358,9 @@ static void ask_progress(struct tc_client *c, struct inode *i)
 
     if (i->ask == ASK_WANTED && !x->truncating && flush_all(c, i)) {
         i->ask = ASK_FLUSHING;
-        i->ask_seq = x->seq;
-        i->ask_size = x->size;
-        i->ask_mtime = x->mtime;
+        i->ask_seq = x->rec->seq;
+        i->ask_size = x->rec->size;
+        i->ask_mtime = x->rec->mtime;
     }
     if (i->ask == ASK_FLUSHING && (!i->flights || i->flights->w.vseq > i->ask_seq))
         i->ask = ASK_COMMIT;

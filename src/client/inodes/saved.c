@@ -10,8 +10,8 @@
  */
 #include "client/inodes/inodes.h"
 
-#include "common/log.h"
-#include "common/test_rules.h"
+#include "common/base/log.h"
+#include "common/base/test_rules.h"
 
 #define SAVED_AGAIN_NS (250 * NS_PER_MS)
 
@@ -21,7 +21,8 @@ bool inode_unsaved(const struct inode *i)
 
     if (!x)
         return i->saved;
-    return i->dirty_blocks > 0 || i->n_flights > 0 || x->truncating || x->cut || x->size > MAX(x->committed_size, x->size_acked);
+    return i->dirty_blocks > 0 || i->n_flights > 0 || x->truncating || x->rec->cut ||
+           x->rec->size > MAX(x->rec->committed_size, x->rec->size_acked);
 }
 
 void saved_keep(struct tc_client *c, struct inode *i)
@@ -50,8 +51,8 @@ static void saved_free(struct tc_client *c, struct inode *i)
     struct saved *s = TAKE(i->saved);
 
     DL_DELETE(c->loss.saved, s);
+    kept_lease_end(c, i, s->x.rec);
     free(s);
-    kept_x(c, i);
 }
 
 void saved_drop(struct tc_client *c, struct inode *i, int error)
@@ -59,10 +60,11 @@ void saved_drop(struct tc_client *c, struct inode *i, int error)
     if (!i->saved)
         return;
     if (error && (i->dirty_blocks > 0 || i->n_flights > 0)) {
-        LOG_ERR("client", "unsaved data is lost", "ino=%lu blocks=%lu error=%s", (unsigned long)i->ino,
+        LOG_ERR("client", "buffered writes were lost; the application gets an error", "ino=%lu blocks=%lu error=%s", (unsigned long)i->ino,
                 (unsigned long)i->dirty_blocks, tc_error_name(error));
         c->stats.errors++;
         files_error(i, -TC_E_IO, true);
+        i->last_write.epoch = 0; /* The loss is reported only once. */
     }
     saved_free(c, i);
     dirty_drop(c, i);
@@ -81,7 +83,7 @@ bool saved_wait(struct tc_call *call, struct inode *i)
 
 void saved_ask(struct tc_client *c, struct inode *i)
 {
-    if (!i->saved || i->saved->x.truncating || (i->saved->x.cut && i->commit_inflight) || i->n_flights || i->getting ||
+    if (!i->saved || i->saved->x.truncating || (i->saved->x.rec->cut && i->commit_inflight) || i->n_flights || i->getting ||
         i->phase != RECALL_IDLE || !session_valid(&c->link) || env_timer_armed(&i->get_timer))
         return;
     if (c->link.level < LEVEL_SLEEP) /* nobody could say whether others have written */
@@ -210,22 +212,23 @@ void saved_taken(struct tc_client *c, struct inode *i)
     const struct xlease *old = &i->saved->x;
     struct xlease *x = i->x;
 
-    LOG_INFO("client", "lease had again, unsaved data goes out", "ino=%lu blocks=%lu", (unsigned long)i->ino,
+    LOG_INFO("client", "write lease reacquired; flushing buffered writes", "ino=%lu blocks=%lu", (unsigned long)i->ino,
              (unsigned long)i->dirty_blocks);
-    x->size = MAX(x->size, old->size);
-    x->size_max = MAX(x->size, old->size_max);
-    if (old->cut) { /* nobody has been told (PROTOCOL 5.6): what is there is what was cut */
-        x->cut = MAX(old->cut, x->size + 1);
+    x->rec->size = MAX(x->rec->size, old->rec->size);
+    x->rec->size_max = MAX(x->rec->size, old->rec->size_max);
+    if (old->rec->cut) { /* nobody has been told (PROTOCOL 5.6): what is there is what was cut */
+        x->rec->cut = MAX(old->rec->cut, x->rec->size + 1);
         x->cut_at = old->cut_at;
-        x->data_end = 0;
-        x->size = old->size;
+        x->rec->cut_unkept = old->rec->cut_unkept;
+        x->rec->data_end = 0;
+        x->rec->size = old->rec->size;
     }
-    if (old->meta_dirty)
-        x->mtime = old->mtime;
-    x->meta_dirty = x->size != x->committed_size || x->mtime != x->committed_mtime;
-    x->wrote = true;
+    if (old->rec->meta_dirty)
+        x->rec->mtime = old->rec->mtime;
+    x->rec->meta_dirty = x_differs(x->rec);
+    x->rec->wrote = true;
     saved_free(c, i);
-    if (!i->dirty_blocks && x->meta_dirty)
+    if (!i->dirty_blocks && x->rec->meta_dirty)
         lease_commit(c, i); /* a size alone */
 }
 
@@ -233,13 +236,13 @@ void saved_cut(struct tc_client *c, struct inode *i, const struct commit_item *i
 {
     struct xlease *x = i->saved ? &i->saved->x : NULL;
 
-    if (!x || !x->cut || x->epoch != it->epoch)
+    if (!x || !x->rec->cut || x->rec->epoch != it->epoch)
         return;
     if (a && a->epoch > it->epoch) { /* told before X was lost */
-        x->epoch = a->epoch;
-        x->cut = 0;
-        x->size_acked = 0;
-        x->committed_size = it->size;
+        x->rec->epoch = a->epoch;
+        x->rec->cut = 0;
+        x->rec->size_acked = 0;
+        x->rec->committed_size = it->size;
     }
     saved_ask(c, i);
 }
@@ -248,16 +251,13 @@ bool saved_truncated(struct tc_client *c, struct inode *i, uint64_t was, const s
 {
     struct xlease *x;
 
-    if (!i->saved || i->saved->x.epoch != was || !i->saved->x.truncating)
+    if (!i->saved || i->saved->x.rec->epoch != was || !i->saved->x.truncating)
         return false;
     x = &i->saved->x;
     x->truncating = false;
     if (e) {
         dirty_truncate(c, i, e->attr.size);
-        x->size = x->size_max = x->committed_size = e->attr.size;
-        x->mtime = x->committed_mtime = e->attr.mtime;
-        x->size_acked = 0;
-        x->meta_dirty = false;
+        x_truncated(x, &e->attr);
     }
     if (e && r->session == c->link.session && (e->grant.gterm != i->saved->gterm || e->grant.gcount != i->saved->gcount)) {
         /* It took X anew, perhaps from somebody who had written. */
@@ -267,7 +267,7 @@ bool saved_truncated(struct tc_client *c, struct inode *i, uint64_t was, const s
         return false;
     }
     if (e) /* done before X was lost */
-        x->epoch = e->attr.epoch;
+        x->rec->epoch = e->attr.epoch;
     saved_ask(c, i);
     return true;
 }

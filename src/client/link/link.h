@@ -9,7 +9,7 @@
 
 #include "client/call.h"
 #include "client/quorum/quorum.h"
-#include "common/map.h"
+#include "common/wire/map.h"
 
 struct keep;
 
@@ -24,6 +24,7 @@ struct rpc;
 
 /* Whom the link speaks to, upwards. All are called from the loop, with the client. */
 struct link_owner {
+    void (*restored)(struct tc_client *c); /* The metadata was restored since the previous session; session_open follows. */
     void (*session_open)(struct tc_client *c);
     void (*session_ended)(struct tc_client *c); /* all leases and locks held under it are gone */
     bool (*leaving)(struct tc_client *c);       /* no other session is needed */
@@ -61,6 +62,7 @@ struct rpc {
     bool anywhere;           /* sent once, to a member that need not lead, under an id of its own */
     bool behind_lost;        /* it was to follow a change that was lost with its session */
     bool refused;            /* the last answer was "not now": resend at next_at, to nobody else before */
+    bool redirected; /* the server that it was last sent to has answered that it is not the leader */
     uint64_t behalf;         /* as calls.behalf */
     const void *answer;      /* resume.c */
     bool here;               /* no request at all: answered by the client itself (ops/here.c) */
@@ -126,6 +128,7 @@ struct link {
     const char *const *stores; /* asked where the group is, if no map has told of others */
     unsigned n_stores;
     bool read_anywhere;
+    const char *zone;     /* as quorum_set_zone() */
     uint64_t message_max; /* as quorum_limit_messages() */
     tc_status_fn *ready;
     void *ready_arg;
@@ -178,12 +181,14 @@ struct link {
     struct env_timer ready_timer, session_timer;
     int refused; /* why no session was opened the last time: logged once */
     uint64_t nonce, ttl_ns, previous;
+    uint64_t session_map_epoch; /* the last that the leader told this session; a restore makes it leap (PROTOCOL 1.10) */
     uint64_t open_sent;
     uint64_t alive_sent;  /* sending of the last answered keepalive */
     uint64_t held_term; /* of the last generation entered: S held is of it */
     struct ka_sent ka[KA_RING];
     unsigned ka_head;
     uint64_t ka_id, ka_last_sent, ka_last_try;
+    uint64_t greet_at; /* when the followers are next reminded of this client */
     bool ka_outstanding;
     int64_t time_offset; /* leader time - env_now */
     bool right_was; /* caching right as of the last look */

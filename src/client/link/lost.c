@@ -1,32 +1,30 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * When nobody of the metadata group answers: it may be that none of the members we know is in it any more, for we were
- * cut off, or stood still, while they were replaced. The stores know (PROTOCOL 2.6), so every two seconds one of them, each in
- * its turn, is asked for its map. In an outage of the group that costs a small message: who has no newer map says so. Who has no
- * map with stores, a mount that begins with an old configuration for one, asks those it was started with.
+ * The client's side of discovery (common/wire/discovery.h). Until it has a map with storage nodes, for example when it is mounted
+ * with an outdated configuration, it asks the nodes that it was started with.
  *
  * The port is to the store asked last, and lives until the next one is asked or the group answers.
  */
 #include "client/link/link_internal.h"
 
-#include "common/log.h"
+#include "common/base/log.h"
+#include "common/wire/discovery.h"
 
-#define LOST_NS (2 * NS_PER_S)
-
-static void on_answer(void *arg, uint64_t peer TC_UNUSED, struct buf *head, struct buf *payload TC_UNUSED)
+static void on_answer(void *arg, uint64_t peer TC_UNUSED, struct buf *head, struct buf *payload)
 {
     struct link *l = arg;
-    struct wire_header h;
+    struct rpc_reply reply;
+    const struct wire_header *h = &reply.header;
     struct cluster_map m;
-    struct slice body;
 
-    if (wire_check_frame(slice_of(head->data, head->len), &h, &body) < 0 || h.kind != WIRE_REPLY ||
-        h.type != MSG_MAP_GET || h.status != 0 || h.id != l->lost_id || (l->cluster_tag && h.cluster != l->cluster_tag))
+    if (rpc_parse_reply(head, payload, &reply) < 0 || h->kind != WIRE_REPLY || h->type != MSG_MAP_GET || h->id != l->lost_id ||
+        (l->cluster_tag && h->cluster != l->cluster_tag))
         return;
     wire_arena_reset(&l->arena);
-    if (wire_decode(body, &cluster_map_schema, &l->arena, &m) < 0 || m.epoch <= l->map->epoch)
+    if (!discovery_newer_map(&reply, l->map->epoch, &l->arena, &m))
         return;
-    LOG_INFO("client", "a store knows a newer map", "epoch=%lu have=%lu", (unsigned long)m.epoch, (unsigned long)l->map->epoch);
+    LOG_INFO("client", "a storage node has a newer cluster map",
+             "epoch=%lu have=%lu", (unsigned long)m.epoch, (unsigned long)l->map->epoch);
     map_take(l, &m);
 }
 
@@ -46,20 +44,17 @@ static const char *candidate(const struct link *l, uint32_t i)
     return s ? s->endpoint : NULL;
 }
 
-static void ask(struct link *l)
+static bool ask(void *arg, uint32_t index)
 {
-    struct wire_header h = {.kind = WIRE_REQUEST, .type = MSG_MAP_GET, .cluster = l->cluster_tag};
+    struct link *l = arg;
     struct map_get_req req = {.have = l->map->epoch};
+    const char *endpoint = candidate(l, index);
 
-    for (uint32_t n = 0, of = candidates(l); n < of; n++) {
-        const char *endpoint = candidate(l, l->lost_store++ % of);
-
-        if (!endpoint || env_connect(l->env, endpoint, on_answer, l, &l->lost_port) < 0)
-            continue;
-        h.id = l->lost_id = env_random(l->env) | 1;
-        (void)env_send(l->lost_port, 0, wire_encode_frame(&h, &map_get_req_schema, &req), NULL); /* the next one is asked soon */
-        return;
-    }
+    if (!endpoint || env_connect(l->env, endpoint, on_answer, l, &l->lost_port) < 0)
+        return false;
+    l->lost_id = env_random(l->env) | 1;
+    (void)rpc_send_request(l->lost_port, l->cluster_tag, l->lost_id, MSG_MAP_GET, &map_get_req_schema, &req, NULL);
+    return true; /* If it was not sent, the next node is asked soon. */
 }
 
 static void lost_tick(struct env_timer *t)
@@ -68,10 +63,10 @@ static void lost_tick(struct env_timer *t)
     uint64_t now = env_now(l->env);
 
     lost_stop(l);
-    if (l->state == SESSION_CLOSED || l->state == SESSION_NONE || (session_valid(l) && now < l->alive_sent + LOST_NS))
+    if (l->state == SESSION_CLOSED || l->state == SESSION_NONE || (session_valid(l) && now < l->alive_sent + DISCOVERY_INTERVAL_NS))
         return;
-    ask(l);
-    env_timer_set(l->env, t, now + LOST_NS);
+    discovery_ask_next(&l->lost_store, candidates(l), ask, l);
+    env_timer_set(l->env, t, now + DISCOVERY_INTERVAL_NS);
 }
 
 void lost_watch(struct link *l)
@@ -80,7 +75,7 @@ void lost_watch(struct link *l)
         return;
     l->lost_timer.fn = lost_tick;
     l->lost_store = (uint32_t)env_random(l->env);
-    env_timer_set(l->env, &l->lost_timer, env_now(l->env) + LOST_NS);
+    env_timer_set(l->env, &l->lost_timer, env_now(l->env) + DISCOVERY_INTERVAL_NS);
 }
 
 void lost_stop(struct link *l)

@@ -16,10 +16,14 @@
  * finished; at most MUTATION_WINDOW seqs are above it, the last MUTATION_RESERVED only for urgent ones.
  */
 #include "client/link/link_internal.h"
-#include "client/link/resume.h"
+#include "client/takeover/resume.h"
 
-#include "common/log.h"
-#include "common/test_rules.h"
+#include "common/base/build.h"
+#include "common/base/log.h"
+#include "common/base/test_rules.h"
+#include "common/wire/rpc.h"
+
+#define GREET_NS (4 * NS_PER_S) /* A server that has restarted knows its clients again within this time. */
 
 static void rpc_tick(struct env_timer *t);
 static bool rpc_may_go(const struct rpc *r);
@@ -117,7 +121,6 @@ static bool rpc_is_plain_read(const struct rpc *r)
 static void rpc_transmit(struct rpc *r, unsigned member)
 {
     struct link *l = r->link;
-    struct wire_header h = {.kind = WIRE_REQUEST, .type = r->type, .id = r->id, .cluster = l->cluster_tag};
     uint64_t now = env_now(l->env);
 
     if (r->anywhere && r->tries > 0) {
@@ -126,7 +129,6 @@ static void rpc_transmit(struct rpc *r, unsigned member)
         r->anywhere = false;
         rpc_renew(r);
         member = l->leader;
-        h.id = r->id;
     }
     if (!rpc_number(r)) { /* asked again under another seq, and there is none */
         r->next_at = now + RPC_RESEND_NS;
@@ -149,7 +151,7 @@ static void rpc_transmit(struct rpc *r, unsigned member)
         r->gen_n = l->gen_n;
     }
     r->member = member;
-    r->refused = false;
+    r->refused = r->redirected = false;
     r->tries++;
     r->sent_at = now;
     r->next_at = now + (r->tries <= 1 ? RPC_RESEND_NS : backoff(l, r->tries));
@@ -157,7 +159,7 @@ static void rpc_transmit(struct rpc *r, unsigned member)
     if (r->tries > 1)
         l->stats->rpc_resends++;
     if (l->members[member].port) /* resent if lost */
-        (void)env_send(l->members[member].port, 0, wire_encode_frame(&h, r->req_schema, r->req), NULL);
+        (void)rpc_send_request(l->members[member].port, l->cluster_tag, r->id, r->type, r->req_schema, r->req, NULL);
     if (!env_timer_armed(&l->rpc_timer))
         env_timer_set(l->env, &l->rpc_timer, now + 25 * NS_PER_MS);
 }
@@ -346,7 +348,7 @@ static void follow(struct link *l, unsigned member)
     l->leader_known = true;
     DL_FOREACH_SAFE(l->inflight, r, tmp)
     {
-        if (r->member != member && (r->no_session || l->state == SESSION_VALID))
+        if ((r->member != member || r->redirected) && (r->no_session || l->state == SESSION_VALID))
             rpc_transmit(r, member);
     }
     session_followed(l);
@@ -386,6 +388,7 @@ static void on_not_leader(struct rpc *r, struct slice body)
         rpc_transmit(r, l->leader);
         return;
     }
+    r->redirected = true;
     if (!l->leader_known) {
         if (r->member == l->leader)
             l->leader = meta_member_behind(l, l->leader, 1);
@@ -479,7 +482,7 @@ static void on_reply(struct meta_member_port *m, const struct wire_header *h, st
     if (status == 0 && r->res_schema) {
         res = tc_malloc(r->res_schema->size);
         if (wire_decode(body, r->res_schema, &l->arena, res) < 0) {
-            LOG_WARN("client", "answer cannot be decoded, asking again", "type=%u", r->type);
+            LOG_WARN("client", "cannot decode a reply from the metadata server; retrying", "type=%u", r->type);
             free(res);
             r->next_at = env_now(l->env) + RPC_RESEND_NS;
             return;
@@ -546,9 +549,23 @@ void rpc_on_msg(void *arg, uint64_t peer TC_UNUSED, struct buf *head, struct buf
     }
 }
 
+/*
+ * Servers announce a new leader to the clients that they have heard from in the last minute. An idle client would otherwise notice the
+ * change only when a keepalive stays unanswered, and the new leader makes other clients wait for its lease list (PROTOCOL 2.6).
+ */
+static void greet_followers(struct link *l)
+{
+    if (env_now(l->env) < l->greet_at)
+        return;
+    l->greet_at = env_now(l->env) + GREET_NS;
+    for (unsigned i = 0; i < l->n_members; i++) {
+        if (i != l->leader && l->members[i].port && !l->members[i].gone) /* No request has the ID 0, so the reply is dropped. */
+            (void)rpc_send_request(l->members[i].port, l->cluster_tag, 0, MSG_WHO_LEADS, &empty_msg_schema, &(struct empty_msg){0}, NULL);
+    }
+}
+
 void meta_send_keepalive(struct link *l, uint64_t id, bool next_member)
 {
-    struct wire_header h = {.kind = WIRE_REQUEST, .type = MSG_KEEPALIVE, .id = id, .cluster = l->cluster_tag};
     struct keepalive_req req = {
         .ctx = {.session = l->session, .incarnation = l->incarnation, .watermark = l->watermark,
                 .gen_term = l->gen_term, .gen_n = l->gen_n},
@@ -557,6 +574,8 @@ void meta_send_keepalive(struct link *l, uint64_t id, bool next_member)
         .caching = l->gen_term != 0 && !l->listing,
         .progress = l->recall_landed,
         .level = LEVEL_NOW,
+        .version = wire_str_of(tc_version),
+        .commit = wire_str_of(tc_commit),
     };
     uint64_t mute[MUTE_MAX];
     char *counts = l->owner->counts(l->client);
@@ -571,8 +590,9 @@ void meta_send_keepalive(struct link *l, uint64_t id, bool next_member)
     if (!TC_RULE(ASK_NEXT))
         to = l->leader;
     if (l->members[to].port) /* next one follows */
-        (void)env_send(l->members[to].port, 0, wire_encode_frame(&h, &keepalive_req_schema, &req), NULL);
+        (void)rpc_send_request(l->members[to].port, l->cluster_tag, id, MSG_KEEPALIVE, &keepalive_req_schema, &req, NULL);
     free(counts);
+    greet_followers(l);
 }
 
 /* ---- sessions come and go --------------------------------------------------------------------------------------- */

@@ -5,7 +5,7 @@
  */
 #include "client/link/link_internal.h"
 
-#include "common/log.h"
+#include "common/base/log.h"
 
 static bool member_is(const struct meta_member_port *m, struct wire_str endpoint)
 {
@@ -88,7 +88,7 @@ void meta_conn_learn(struct link *l, const struct cluster_map *map)
         int r = meta_member_at(l, map->members.items[i].endpoint);
 
         if (r < 0)
-            LOG_WARN("client", "member cannot be connected to", "member=%u error=%s", map->members.items[i].id,
+            LOG_WARN("client", "cannot connect to a metadata server", "member=%u error=%s", map->members.items[i].id,
                      tc_error_name(r));
         else
             l->members[r].in_map = true;

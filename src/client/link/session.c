@@ -15,10 +15,10 @@
  * be dropped, they run out. A new leader need not wait for that: while our right runs, the list asserts the S that covers them.
  */
 #include "client/link/link_internal.h"
-#include "client/link/resume.h"
+#include "client/takeover/resume.h"
 
-#include "common/log.h"
-#include "common/test_rules.h"
+#include "common/base/log.h"
+#include "common/base/test_rules.h"
 
 #define STORES_HEARD_NS (2 * NS_PER_S) /* by a new leader */
 
@@ -135,8 +135,8 @@ static void session_open_done(struct rpc *r, int status, const void *res)
         return;
     if (status != 0) {
         if (status != l->refused)
-            LOG_WARN("client", "session refused, trying again", "error=%s%s", tc_error_name(status),
-                     status == -TC_E_PERM ? " why=\"this cluster wants a key, or another one\"" : "");
+            LOG_WARN("client", "session refused; retrying", "error=%s%s", tc_error_name(status),
+                     status == -TC_E_PERM ? " why=\"this cluster requires a key, or a different key\"" : "");
         l->refused = status;
         if (l->ready && status != -TC_E_SESSION_EXPIRED && status != -TC_E_SESSION_UNKNOWN) {
             l->state = SESSION_NONE;
@@ -152,7 +152,9 @@ static void session_open_done(struct rpc *r, int status, const void *res)
     l->incarnation = s->incarnation;
     l->ttl_ns = MIN((uint64_t)s->ttl_ms * NS_PER_MS, TC_RULE(RIGHT_TO_X) ? CACHING_NS : UINT64_MAX);
     if (l->root && l->root != s->root)
-        LOG_ERR("client", "another directory is the root now, as with a key for one directory: mount it again", "was=%lu is=%lu",
+        LOG_ERR("client",
+                "the root directory of this mount has changed, for example because its key is now restricted to a directory; remount it",
+                "was=%lu is=%lu",
                 (unsigned long)l->root, (unsigned long)s->root);
     l->root = s->root;
     l->level = MAX(s->level, (uint32_t)LEVEL_RELEASED);
@@ -166,6 +168,9 @@ static void session_open_done(struct rpc *r, int status, const void *res)
     l->caching_sent = 0;
     kept_open(l);
     LOG_INFO("client", "session open", "session=%lu", (unsigned long)l->session);
+    if (l->previous && s->map_epoch >= l->session_map_epoch + MAP_LEAP / 2)
+        l->owner->restored(l->client);
+    l->session_map_epoch = s->map_epoch;
     map_need(l, MAX(s->map_epoch, 1));
     keepalive_send(l, false);
     rpc_session_valid(l);
@@ -209,7 +214,7 @@ void session_ended(struct link *l)
 
     if (l->state != SESSION_VALID && l->state != SESSION_SUSPENDED)
         return;
-    LOG_ERR("client", "session expired, opening another", "session=%lu", (unsigned long)old);
+    LOG_ERR("client", "session expired; opening a new one", "session=%lu", (unsigned long)old);
     l->stats->expiries++;
     l->state = SESSION_NONE;
     l->previous = old;
@@ -255,7 +260,7 @@ static void check_right(struct link *l)
 
     if (l->right_was && !right && !l->listing && l->gen_term) {
         /* Outside caches must not outlive the right. S is asked for again when there is one. */
-        LOG_INFO("client", "caching right ran out", "session=%lu", (unsigned long)l->session);
+        LOG_INFO("client", "read leases expired; invalidating caches", "session=%lu", (unsigned long)l->session);
         l->owner->caching_over(l->client, false);
     }
     l->right_was = right;
@@ -273,7 +278,9 @@ static void session_tick(struct env_timer *t)
     if (l->state != SESSION_VALID && l->state != SESSION_SUSPENDED)
         return;
     if (l->state == SESSION_VALID && !session_valid(l)) {
-        LOG_WARN("client", "suspended: no answer from the metadata group for the session's time", "session=%lu",
+        LOG_WARN("client",
+                 "client suspended: the metadata cluster did not answer within the session timeout; operations wait until it does",
+                 "session=%lu",
                  (unsigned long)l->session);
         l->state = SESSION_SUSPENDED;
         calls_suspended(l->calls);
@@ -346,6 +353,7 @@ void session_on_keepalive(struct link *l, uint64_t id, int status, const struct 
     }
     if (res->time)
         l->time_offset = (int64_t)res->time - (int64_t)now; /* never ahead: the group would lower what a commit says */
+    l->session_map_epoch = MAX(l->session_map_epoch, res->map_epoch);
     if (res->map_epoch)
         map_need(l, res->map_epoch);
     if (l->tight && res->gen_term != l->tight_term)
@@ -360,7 +368,7 @@ void session_on_keepalive(struct link *l, uint64_t id, int status, const struct 
     if (l->state == SESSION_SUSPENDED) {
         if (!(now < l->alive_sent + l->ttl_ns))
             return;
-        LOG_INFO("client", "session valid again", "session=%lu", (unsigned long)l->session);
+        LOG_INFO("client", "session resumed", "session=%lu", (unsigned long)l->session);
         l->state = SESSION_VALID;
         rpc_session_valid(l);
         if (l->quorum)
@@ -414,7 +422,7 @@ void map_take(struct link *l, const struct cluster_map *m)
         if (e == -TC_E_STALE_MAP)
             l->map_whole = true;
         else if (e < 0)
-            LOG_WARN("client", "map refused", "error=%s", tc_error_name(e));
+            LOG_WARN("client", "rejected an invalid cluster map", "error=%s", tc_error_name(e));
         else
             l->map_whole = false;
         meta_conn_learn(l, m);
@@ -428,6 +436,7 @@ void map_take(struct link *l, const struct cluster_map *m)
         e = quorum_open(l->env, &owner, l->cluster_tag, &l->quorum);
         ASSERT(e == 0);
         quorum_count(l->quorum, l->calls->counts);
+        quorum_set_zone(l->quorum, l->zone);
         quorum_limit_messages(l->quorum, l->message_max);
         quorum_reads_only(l->quorum, session_reads_only(l));
     }
@@ -439,10 +448,14 @@ void map_take(struct link *l, const struct cluster_map *m)
 static void map_done(struct rpc *r, int status, const void *res)
 {
     struct link *l = r->link;
+    bool had_table = l->map->pgs;
 
     l->map_getting = false;
     if (status == 0)
         map_take(l, res);
+    /* A new cluster raises its feature level just before it makes its first placement table, and only a keepalive reports the level. */
+    if (!had_table && l->map->pgs && l->state == SESSION_VALID && l->session_map_epoch < l->map->epoch)
+        keepalive_send(l, false);
     if (l->map->epoch < l->map_want || !l->map->pgs)
         env_timer_set(l->env, &l->map_timer, env_now(l->env) + MAP_RETRY_NS);
 }

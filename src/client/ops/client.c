@@ -5,11 +5,11 @@
  * Leaving: everything dirty is flushed, X is given back, then the session is closed by an entry; each step is
  * looked at again every few milliseconds until the time allowed is up.
  */
-#include "client/inodes/stream.h"
 #include "client/ops/ops.h"
+#include "client/writeback/stream.h"
 
-#include "common/keep.h"
-#include "common/log.h"
+#include "common/base/log.h"
+#include "common/env/keep.h"
 
 #define SHUTDOWN_POLL_NS (5 * NS_PER_MS)
 
@@ -30,6 +30,7 @@ static void taken(struct tc_client *c)
 
 static const struct link_owner link_owner = {
     .after = stream_after,
+    .restored = undone_restored,
     .session_open = saved_soon,
     .session_ended = leases_session_ended,
     .leaving = leaving,
@@ -59,7 +60,7 @@ int tc_client_open(struct env *env, const struct tc_client_config *cfg, tc_statu
     c->link = (struct link){.env = env, .client = c, .owner = &link_owner, .calls = &c->calls, .stats = &c->stats,
                             .name = c->name, .root_path = c->root_path, .stores = cfg->stores, .n_stores = cfg->n_stores,
                             .read_anywhere = cfg->read_anywhere, .ready = handover_ready, .ready_arg = c, .map = map_new(),
-                            .keep = cfg->keep, .resume_at = cfg->resume_at, .message_max = c->budget.message};
+                            .keep = cfg->keep, .resume_at = cfg->resume_at, .message_max = c->budget.message, .zone = cfg->zone};
     c->ready = ready;
     c->ready_arg = arg;
     c->lock_hooks = &lock_hooks;
@@ -111,9 +112,30 @@ uint32_t tc_client_limits(const struct tc_client *c)
     return c->link.limits;
 }
 
+uint32_t tc_client_level(const struct tc_client *c)
+{
+    return c->link.level;
+}
+
 bool tc_client_is_heard(struct tc_client *c)
 {
     return session_valid(&c->link);
+}
+
+unsigned tc_client_members(const struct tc_client *c, const char **ret, unsigned max)
+{
+    unsigned n = 0;
+
+    for (unsigned i = 0; i < c->link.n_members && n < max; i++) {
+        if (c->link.members[i].in_map && !c->link.members[i].gone)
+            ret[n++] = c->link.members[i].endpoint;
+    }
+    return n;
+}
+
+const uint8_t *tc_client_cluster(const struct tc_client *c)
+{
+    return c->link.map ? c->link.map->cluster : NULL;
 }
 
 uint64_t tc_client_root(const struct tc_client *c)
@@ -140,7 +162,7 @@ static void close_done(struct rpc *r, int status, const void *res TC_UNUSED)
     struct tc_client *c = r->c;
 
     if (status != 0 && status != -TC_E_FENCED)
-        LOG_WARN("client", "session could not be closed", "error=%s", tc_error_name(status));
+        LOG_WARN("client", "cannot close the session; the metadata servers will expire it", "error=%s", tc_error_name(status));
     if (c->leave.done)
         shutdown_finish(c, 0);
 }
@@ -165,7 +187,7 @@ static void shutdown_tick(struct env_timer *t)
         return;
     DL_FOREACH_SAFE2(c->x_list, i, tmp, x_next)
     {
-        if (i->dirty_blocks || i->x->cut)
+        if (i->dirty_blocks || i->x->rec->cut)
             (void)flush_all(c, i);
         else if (!i->n_flights && !i->writers && (!i->n_tails || now >= c->leave.started + NS_PER_S))
             lease_end_unasked(c, i);

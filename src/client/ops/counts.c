@@ -4,7 +4,7 @@
  */
 #include "client/inodes/inodes.h"
 
-#include "common/log.h"
+#include "common/base/log.h"
 
 #define TELL_NS (5 * NS_PER_S)
 #define TELL_WATCHED_NS (900 * NS_PER_MS) /* somebody looks on: nearly every second keepalive */

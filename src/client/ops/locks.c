@@ -16,30 +16,12 @@
  */
 #include "client/ops/ops.h"
 
-#include "common/test_rules.h"
+#include "common/base/test_rules.h"
 
 #define LOOK_NS (2 * NS_PER_MS)
 #define LOOK_MAX_NS (64 * NS_PER_MS)
 #define SAVE_NS (10 * NS_PER_S) /* an unlock waits no longer for stores: well within the time for a recall */
 #define IDLE_NS (1 * NS_PER_S) /* L without a lock is given back */
-
-struct lock_state { /* of an inode, which it pins; exists while it is not empty */
-    struct inode *ino;
-    struct lock_table own;
-    struct lock_table maybe;  /* another process had asked for these, and did not hear the answer: the leader may have them */
-    struct lock_call *asking; /* its request for a lock is under way */
-    bool local;    /* L is held */
-    bool busy;     /* a request is under way */
-    bool saves;    /* ... or follows when the file is written out */
-    bool recalled; /* L is to end */
-    bool undecided; /* busy with a request of the previous process, which the leader may still carry out */
-    bool owes;     /* under L an exclusive lock was given up before what it guarded was saved */
-    struct waitq turn;    /* until what is under way is done */
-    struct waitq blocked; /* until another lock may have gone */
-    struct lock_item *sent; /* what a LOCK_END under way says */
-    struct env_timer timer; /* SHARED: to look again; LOCAL: to give L back */
-    uint64_t again;         /* between looks */
-};
 
 struct lock_call {
     struct tc_call call;

@@ -4,8 +4,8 @@
  * leader, whose answer then fills the cache.
  */
 #include "client/inodes/kernel_size.h"
-#include "client/inodes/stream.h"
 #include "client/ops/ops.h"
+#include "client/writeback/stream.h"
 
 /* ---- answers that tell of an inode ------------------------------------------------------------------------------ */
 
@@ -177,7 +177,7 @@ struct getattr_call {
 
 static void getattr_tick(struct tc_call *call);
 
-/* The answer itself must not change the kernel's size of a file that is being read (docs/FUSE.md 3.6). */
+/* The answer itself must not change the kernel's size of a file that is being read (docs/internals/FUSE.md 3.6). */
 static void getattr_finish(struct getattr_call *g, struct inode *i)
 {
     if (!outside_told(g->e.call.c, i) || !kernel_size_wait_attr(&g->e.call, &g->size_waits))

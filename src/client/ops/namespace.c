@@ -4,8 +4,8 @@
  *
  * Each is one request. Its answer, which bears the directory's change, updates what is cached of names here.
  */
-#include "client/inodes/stream.h"
 #include "client/ops/ops.h"
+#include "client/writeback/stream.h"
 
 #include <stdio.h> /* RENAME_EXCHANGE */
 #include <sys/stat.h>
@@ -110,7 +110,7 @@ static void make_tick(struct tc_call *call)
     struct make_call *m = container_of(call, struct make_call, e.call);
     struct make_req req = {.parent = call->ino->ino, .name = wire_str_of(m->e.name), .mode = m->mode,
                            .umask = m->cred.umask, .uid = m->cred.uid, .gid = m->cred.gid, .rdev = m->rdev,
-                           .excl = m->excl, .want = make_wants(call->c, m->mode)};
+                           .excl = m->excl, .want = make_wants(call->c, m->mode), .takes_credit = S_ISDIR(m->mode)};
 
     if (evict_wait(call) || change_waits(call, call->ino, NULL))
         return;
@@ -233,11 +233,31 @@ static struct condition condition_of(const struct expected *expect)
     return expect ? (struct condition){true, *expect} : (struct condition){0};
 }
 
+/* A call's own copy of who deletes. A mount gives no name, so it allocates nothing. */
+struct author {
+    bool given;
+    uint32_t uid;
+    char *user;
+};
+
+static struct author author_of(const struct deleter *by)
+{
+    if (!by)
+        return (struct author){0};
+    return (struct author){.given = true, .uid = by->uid, .user = by->user.n ? tc_asprintf("%.*s", (int)by->user.n, by->user.p) : NULL};
+}
+
+static struct deleter author_wire(const struct author *a)
+{
+    return (struct deleter){.uid = a->uid, .user = a->user ? wire_str_of(a->user) : (struct wire_str){0}};
+}
+
 struct unlink_call {
     struct tc_call call; /* call.ino: the directory */
     char *name;
     bool dir;       /* rmdir */
     struct condition only;
+    struct author by;
     uint64_t stamp; /* of the directory, when it was sent */
 };
 
@@ -263,27 +283,44 @@ static void unlink_done(struct rpc *r, int status, const void *res)
     call_finish(call, status);
 }
 
-/* The file behind a name that is about to go, if there is data of it that was not written out. */
-static uint64_t unsaved(struct tc_client *c, struct inode *d, const char *name)
-{
-    const struct inode *i;
-    uint64_t ino;
+/* What an UNLINK or RENAME says of the file behind a name that is about to go. */
+struct going {
+    uint64_t unsaved; /* the file, if there is data of it that was not written out */
+    uint64_t closed;  /* the file, if it is not open here (PROTOCOL 15.9) */
+    bool written;     /* it may have data that the metadata cluster does not know of, and is kept however young it is (PROTOCOL 14.3) */
+    uint64_t size;    /* with @written, if it is known */
+};
 
-    if (!dir_find(c, d, name, &ino) || !ino)
-        return 0;
-    i = inode_find(c, ino);
-    return i && i->x && i->dirty_blocks ? ino : 0;
+static struct going going_of(struct tc_client *c, struct inode *d, const char *name)
+{
+    uint64_t ino = 0;
+    bool known = dir_find(c, d, name, &ino);
+    const struct inode *i = ino ? inode_find(c, ino) : NULL;
+    struct going g = {.unsaved = i && i->x && i->dirty_blocks ? ino : 0, .closed = i && i->opens ? 0 : ino};
+
+    /* A new cluster raises its level and enables the trash at once, which can be just after the last keepalive. */
+    if (c->link.level < LEVEL_TRASH || (c->link.trash && c->link.level >= LEVEL_RETENTION)) {
+        g.size = i && i->x ? i->x->rec->size : 0;
+        g.written = !known || g.size > 0;
+    }
+    return g;
 }
 
 static void unlink_tick(struct tc_call *call)
 {
     struct unlink_call *u = container_of(call, struct unlink_call, call);
     struct unlink_req req = {.parent = call->ino->ino, .name = wire_str_of(u->name), .dir = u->dir,
-                             .has_expect = u->only.given, .expect = u->only.expect};
+                             .has_expect = u->only.given, .expect = u->only.expect,
+                             .has_deleter = u->by.given, .deleter = author_wire(&u->by)};
+    struct going g;
 
-    if (change_waits(call, call->ino, NULL) || together_wait_sole(call, call->ino, u->name))
+    if (change_waits(call, call->ino, NULL) || together_wait_sole(call, call->ino, u->name) || cut_before_name(call, call->ino, u->name))
         return;
-    req.unsaved = unsaved(call->c, call->ino, u->name);
+    g = going_of(call->c, call->ino, u->name);
+    req.unsaved = g.unsaved;
+    req.closed = g.closed;
+    req.written = g.written;
+    req.size = g.size;
     u->stamp = name_stamp(call->ino);
     call->busy = true;
     CHANGE(call->c, MSG_UNLINK, unlink_req, &req, unlink_done, u);
@@ -291,7 +328,10 @@ static void unlink_tick(struct tc_call *call)
 
 static void unlink_fini(struct tc_call *call)
 {
-    free(container_of(call, struct unlink_call, call)->name);
+    struct unlink_call *u = container_of(call, struct unlink_call, call);
+
+    free(u->name);
+    free(u->by.user);
     call_unpin(call);
 }
 
@@ -300,11 +340,11 @@ static const struct call_kind unlink_kind = {
 
 struct tc_call *tc_unlink(struct tc_client *c, uint64_t parent, const char *name, bool dir, tc_status_fn *fn, void *arg)
 {
-    return tc_unlink_if(c, parent, name, dir, NULL, fn, arg);
+    return tc_unlink_if(c, parent, name, dir, NULL, NULL, fn, arg);
 }
 
 struct tc_call *tc_unlink_if(struct tc_client *c, uint64_t parent, const char *name, bool dir, const struct expected *expect,
-                             tc_status_fn *fn, void *arg)
+                             const struct deleter *by, tc_status_fn *fn, void *arg)
 {
     struct tc_call *call = call_op(&c->calls, &unlink_kind, arg);
     struct unlink_call *u = container_of(call, struct unlink_call, call);
@@ -313,6 +353,7 @@ struct tc_call *tc_unlink_if(struct tc_client *c, uint64_t parent, const char *n
     u->name = tc_strdup(name);
     u->dir = dir;
     u->only = condition_of(expect);
+    u->by = author_of(by);
     call_pin(call, inode_get(c, parent));
     return call_start(call);
 }
@@ -337,6 +378,7 @@ struct rename_call {
     char *new_name;
     uint32_t flags; /* of renameat2(2) */
     struct condition only, only_new;
+    struct author by;
     enum rename_stage stage;
     uint64_t saved; /* inode that was written out for it; 0: none */
     uint64_t from_stamp, to_stamp; /* name_stamp() of both, when it was sent */
@@ -419,12 +461,14 @@ static void rename_done(struct rpc *r, int status, const void *res)
 static void rename_send(struct rename_call *mv)
 {
     struct inode *from = mv->call.ino;
+    struct going g = going_of(mv->call.c, mv->to, mv->new_name);
     struct rename_req req = {.parent = from->ino, .name = wire_str_of(mv->name), .new_parent = mv->to->ino,
                              .new_name = wire_str_of(mv->new_name), .flags = mv->flags, .saved = mv->saved,
                              .has_expect = mv->only.given, .expect = mv->only.expect,
-                             .has_expect_new = mv->only_new.given, .expect_new = mv->only_new.expect};
+                             .has_expect_new = mv->only_new.given, .expect_new = mv->only_new.expect,
+                             .has_deleter = mv->by.given, .deleter = author_wire(&mv->by),
+                             .unsaved = g.unsaved, .closed = g.closed, .written = g.written, .size = g.size};
 
-    req.unsaved = unsaved(mv->call.c, mv->to, mv->new_name);
     mv->stage = RENAME_SENT;
     mv->from_stamp = name_stamp(from);
     mv->to_stamp = name_stamp(mv->to);
@@ -460,7 +504,8 @@ static void rename_tick(struct tc_call *call)
         return;
     }
     if (crosses_border(call, call->ino->ino, mv->to->ino) || change_waits(call, call->ino, mv->to) ||
-        together_wait_sole(call, call->ino, mv->name))
+        together_wait_sole(call, call->ino, mv->name) || cut_before_name(call, call->ino, mv->name) ||
+        cut_before_name(call, mv->to, mv->new_name))
         return;
     i = mv->flags ? NULL : replace_found(call->c, call->ino, mv->name, mv->to, mv->new_name);
     mv->saved = i ? i->ino : 0;
@@ -478,6 +523,7 @@ static void rename_fini(struct tc_call *call)
 
     free(mv->name);
     free(mv->new_name);
+    free(mv->by.user);
     call_unpin(call);
     inode_unpin(call->c, mv->to);
 }
@@ -488,11 +534,12 @@ static const struct call_kind rename_kind = {
 struct tc_call *tc_rename(struct tc_client *c, uint64_t parent, const char *name, uint64_t new_parent, const char *new_name,
                           uint32_t flags, tc_status_fn *fn, void *arg)
 {
-    return tc_rename_if(c, parent, name, new_parent, new_name, flags, NULL, NULL, fn, arg);
+    return tc_rename_if(c, parent, name, new_parent, new_name, flags, NULL, NULL, NULL, fn, arg);
 }
 
 struct tc_call *tc_rename_if(struct tc_client *c, uint64_t parent, const char *name, uint64_t new_parent, const char *new_name,
-                             uint32_t flags, const struct expected *expect, const struct expected *expect_new, tc_status_fn *fn, void *arg)
+                             uint32_t flags, const struct expected *expect, const struct expected *expect_new, const struct deleter *by,
+                             tc_status_fn *fn, void *arg)
 {
     struct tc_call *call = call_op(&c->calls, &rename_kind, arg);
     struct rename_call *mv = container_of(call, struct rename_call, call);
@@ -501,6 +548,7 @@ struct tc_call *tc_rename_if(struct tc_client *c, uint64_t parent, const char *n
     mv->name = tc_strdup(name);
     mv->new_name = tc_strdup(new_name);
     mv->flags = flags;
+    mv->by = author_of(by);
     mv->only = condition_of(expect);
     mv->only_new = condition_of(expect_new);
     call_pin(call, inode_get(c, parent));

@@ -51,11 +51,17 @@ struct reach_wait { /* of a call that makes its file larger. Zero-initialised */
     struct env_timer timer;
     struct tc_call *call;
     bool asked;
+    bool raised;              /* reach_answer_waits() has seen that there is room */
     uint64_t epoch, refusals; /* of X when it was */
     uint64_t pause, until;    /* then it is EDQUOT; 0: nobody has refused yet */
 };
 /* The file of @call is to be @end large, and X is held. True: the call waits for that, or has ended with DQUOT. */
 bool reach_waits(struct tc_call *call, struct reach_wait *w, uint64_t end);
+bool reach_covers(const struct tc_client *c, const struct inode *i, uint64_t end); /* may it be that large without asking? */
+/* The length of a write, which is less than @len if the quota has room for only a part of it. */
+size_t reach_part(const struct inode *i, struct reach_wait *w, uint64_t off, size_t len);
+/* A call that is a writer only while reach_waits() asks begins each tick with this. The result is that of reach_waits(). */
+bool reach_answer_waits(struct tc_call *call, struct reach_wait *w, uint64_t end);
 void reach_wait_end(struct tc_client *c, struct reach_wait *w); /* part of its fini */
 
 /* ---- handover.c ---- */
@@ -73,8 +79,9 @@ void handover_fini(struct tc_client *c); /* records stay */
 
 /* A change of names or attributes. @done has its answer, in this turn if all that it concerns is ours; else the leader's. @req may be
  * changed. */
-void change(struct tc_client *c, uint16_t type, const struct wire_schema *schema, void *req, size_t size, rpc_done_fn *done, void *arg);
-#define CHANGE(c, type, req_type, req, done, arg) change(c, type, &req_type##_schema, req, sizeof(struct req_type), done, arg)
+void change_submit(struct tc_client *c, uint16_t type, const struct wire_schema *schema, void *req, size_t size, rpc_done_fn *done,
+                   void *arg);
+#define CHANGE(c, type, req_type, req, done, arg) change_submit(c, type, &req_type##_schema, req, sizeof(struct req_type), done, arg)
 /* The same; the leader is asked in any case. */
 void change_ask(struct tc_client *c, uint16_t type, const struct wire_schema *schema, const void *req, size_t size, rpc_done_fn *done,
                 void *arg);
@@ -136,7 +143,8 @@ struct setattr_call {
     uint64_t epoch;     /* of the X under which a truncate was sent; 0: none was held */
     uint64_t own_mtime; /* as set here under X from the sending on; 0: it was not */
     struct caps_check caps;
-    bool saving;        /* what is about to be cut was written out, for the trash */
+    uint64_t saved;     /* the epoch whose content was written out for the trash; 0: none */
+    bool ended_x;       /* X was ended first, to fence writes that had failed */
     bool grows; /* a quota has no room for that at once: X, and reach, first */
     struct reach_wait reach;
 };
@@ -146,6 +154,12 @@ void truncate_to_open(struct tc_client *c, uint64_t ino, tc_entry_fn *fn, void *
 bool cut_hold(struct setattr_call *s);
 /* Before a cut to nothing: what the trash is to keep is written out and committed (replace.c). True: the call waits. */
 bool cut_saves(struct setattr_call *s);
+/* After cut_saves(): the servers do not have the content that is truncated, or no space for it, and must keep no version. */
+bool cut_unkept(const struct setattr_call *s);
+/* Commits a held truncate of the file @name in @dir before that name changes. True: @call waits. */
+bool cut_before_name(struct tc_call *call, struct inode *dir, const char *name);
+/* Commits the truncates that were held at the time @began, so that the trash has their versions. True: @call waits. */
+bool cuts_before_trash(struct tc_call *call, uint64_t began);
 /* @f is closed for the last time: what is new leaves (replace.c). */
 void cut_closed(struct tc_client *c, const struct tc_file *f);
 
@@ -188,6 +202,24 @@ struct tc_call *inode_sync(struct tc_client *c, struct inode *i, tc_status_fn *f
 void soughts_drop(struct tc_client *c); /* the engine is closed */
 
 /* ---- locks.c ---- */
+
+struct lock_state { /* of an inode, which it pins; exists while it is not empty */
+    struct inode *ino;
+    struct lock_table own;
+    struct lock_table maybe;  /* another process had asked for these, and did not hear the answer: the leader may have them */
+    struct lock_call *asking; /* its request for a lock is under way */
+    bool local;    /* L is held */
+    bool busy;     /* a request is under way */
+    bool saves;    /* ... or follows when the file is written out */
+    bool recalled; /* L is to end */
+    bool undecided; /* busy with a request of the previous process, which the leader may still carry out */
+    bool owes;     /* under L an exclusive lock was given up before what it guarded was saved */
+    struct waitq turn;    /* until what is under way is done */
+    struct waitq blocked; /* until another lock may have gone */
+    struct lock_item *sent; /* what a LOCK_END under way says */
+    struct env_timer timer; /* SHARED: to look again; LOCAL: to give L back */
+    uint64_t again;         /* between looks */
+};
 
 extern const struct lock_hooks lock_hooks;
 void locks_release(struct tc_client *c, struct tc_file *f); /* the caller closes it for the last time */

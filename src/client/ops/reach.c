@@ -4,18 +4,21 @@
  * (PROTOCOL 15.2). Beyond that the writer waits for an answer.
  *
  *   asked ──► raised, the write goes on
- *     ▲ ├───► the quota is full: EDQUOT
- *     │ └───► others have reserved what it needs, and are asked for that ──► pause ──┐
- *     └──────────────────────────────────────────────────────────────────────────────┘
+ *     ▲ ├───► the quota is full: the part that fits is written, or EDQUOT
+ *     │ └───► the leader is finding out what the other clients really use ──► pause ──┐
+ *     └───────────────────────────────────────────────────────────────────────────────┘
+ *
+ * While it waits for an answer, the call counts as a writer. A recall therefore cannot take the lease before the write is made.
  */
 #include "client/ops/ops.h"
+#include "client/writeback/stream.h"
 
-#include "common/test_rules.h"
+#include "common/base/test_rules.h"
 
 #define PAUSE_NS (10 * NS_PER_MS) /* others write out what they have, and give back X; doubled each time ... */
 #define PAUSE_MAX_NS (160 * NS_PER_MS)
 #define TRY_NS (40 * NS_PER_S) /* a mount that gives nothing back is ended by then */
-#define MAKING_REACH (UINT64_C(64) << 20) /* of a file that nobody else knows of yet; it is below no quota */
+#define MAKING_REACH (UINT64_C(64) << 20) /* of a file that nobody else knows of yet, unless it is below a quota */
 
 static void on_pause(struct env_timer *t)
 {
@@ -25,7 +28,7 @@ static void on_pause(struct env_timer *t)
     call_wake(w->call);
 }
 
-static void refused(struct tc_call *call, struct reach_wait *w)
+static void pause_or_fail(struct tc_call *call, struct reach_wait *w)
 {
     uint64_t now = env_now(call->c->env);
 
@@ -38,6 +41,21 @@ static void refused(struct tc_call *call, struct reach_wait *w)
     w->call = call;
     w->timer.fn = on_pause;
     env_timer_set(call->c->env, &w->timer, now + w->pause);
+    call_leave(call); /* the leader may be recalling this very lease */
+}
+
+bool reach_covers(const struct tc_client *c, const struct inode *i, uint64_t end)
+{
+    uint64_t reach = i->x->rec->reach;
+
+    if (i->making)
+        reach = i->credit_reach ? i->credit_reach : MAX(reach, MAKING_REACH);
+    return end <= i->x->rec->size || end <= reach || c->link.level < LEVEL_QUOTA || !TC_RULE(REACH_FIRST);
+}
+
+static bool was_refused(const struct xlease *x, const struct reach_wait *w, uint64_t end)
+{
+    return w->asked && w->epoch == x->rec->epoch && w->refusals != x->refusals && x->refused <= end;
 }
 
 bool reach_waits(struct tc_call *call, struct reach_wait *w, uint64_t end)
@@ -46,24 +64,47 @@ bool reach_waits(struct tc_call *call, struct reach_wait *w, uint64_t end)
     struct inode *i = call->ino;
     struct xlease *x = i->x;
 
-    if (end <= x->size || end <= (i->making ? MAX(x->reach, MAKING_REACH) : x->reach) || c->link.level < LEVEL_QUOTA)
+    if (reach_covers(c, i, end))
         return false;
-    if (!TC_RULE(REACH_FIRST))
-        return false;
-    if (env_timer_armed(&w->timer))
+    if (env_timer_armed(&w->timer)) {
+        call_leave(call);
         return true;
-    call_leave(call); /* who is asked to give back this very X need not wait for us */
-    if (w->asked && w->epoch == x->epoch && w->refusals != x->refusals && x->refused <= end) {
-        refused(call, w);
+    }
+    if (was_refused(x, w, end)) {
+        pause_or_fail(call, w);
         return true;
     }
     w->asked = true;
-    w->epoch = x->epoch;
+    w->epoch = x->rec->epoch;
     w->refusals = x->refusals;
     x->want = x->want ? MIN(x->want, end) : end;
+    writer_enter(call);
     lease_commit(c, i);
+    if (i->making)
+        stream_hurry(c);
     call_wait(call, &i->io_wq);
     return true;
+}
+
+size_t reach_part(const struct inode *i, struct reach_wait *w, uint64_t off, size_t len)
+{
+    const struct xlease *x = i->x;
+
+    if (!was_refused(x, w, off + len) || !x->full || x->fits <= off || x->fits >= off + len)
+        return len;
+    w->asked = false;
+    return (size_t)(x->fits - off);
+}
+
+bool reach_answer_waits(struct tc_call *call, struct reach_wait *w, uint64_t end)
+{
+    if (call->entered && call->ino->x) {
+        if (reach_waits(call, w, end))
+            return true;
+        w->raised = true;
+    }
+    call_leave(call);
+    return false;
 }
 
 void reach_wait_end(struct tc_client *c, struct reach_wait *w)

@@ -130,7 +130,7 @@ static enum composed compose(struct read_call *r, size_t n)
         for (unsigned k = 0; k < r->n && !b && block < r->end / BLOCK_SIZE + (end <= r->end); k++)
             b = fetched(r->part[k], block);
         /* Neither here nor fetched, or fetched when the file ended in it and was shorter. */
-        if (!b && (!i->x || block * BLOCK_SIZE < i->x->data_end))
+        if (!b && (!i->x || block * BLOCK_SIZE < i->x->rec->data_end))
             return COMPOSE_FETCH;
         if (b && block_unsettled(i, b, block)) {
             block_rewrite(c, i, b, block);
@@ -156,7 +156,7 @@ static bool gather(struct read_call *r, size_t n)
     struct tc_client *c = r->call.c;
     struct inode *i = r->call.ino;
     uint64_t block = r->off / BLOCK_SIZE, last = (r->off + n - 1) / BLOCK_SIZE;
-    uint64_t data_end = i->x ? (i->x->data_end + BLOCK_SIZE - 1) / BLOCK_SIZE : UINT64_MAX;
+    uint64_t data_end = i->x ? (i->x->rec->data_end + BLOCK_SIZE - 1) / BLOCK_SIZE : UINT64_MAX;
     const uint8_t *p;
 
     r->base = block & ~(uint64_t)(BLOCKS_PER_CHUNK - 1);
@@ -326,7 +326,7 @@ static void read_tick(struct tc_call *call)
             return;
         if (step == STEP_AGAIN)
             continue;
-        size = i->x ? i->x->size : i->attr.size;
+        size = i->x ? i->x->rec->size : i->attr.size;
         if (i->x)
             lease_x_used(c, i);
         n = r->off >= size ? 0 : (size_t)MIN(r->len, size - r->off);

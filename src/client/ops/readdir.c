@@ -2,8 +2,8 @@
 /* Reading directories, page by page: out of those that are kept (dir.c), or from the leader. */
 #include "client/inodes/dir.h"
 #include "client/inodes/kernel_size.h"
-#include "client/inodes/stream.h"
 #include "client/ops/ops.h"
+#include "client/writeback/stream.h"
 
 #include <sys/stat.h>
 

@@ -16,7 +16,7 @@
  */
 #include "client/ops/ops.h"
 
-#include "common/test_rules.h"
+#include "common/base/test_rules.h"
 
 #include <sys/stat.h>
 
@@ -39,7 +39,7 @@ int replace_saved(struct tc_client *c, uint64_t ino, int status)
 
     if (status != 0 || !i)
         return status;
-    if (i->x && i->x->gave_up)
+    if (i->x && i->x->rec->gave_up)
         return i->write_error ? i->write_error : -TC_E_IO; /* the old content is the better one */
     status = i->unheard; /* so it is if the data was dropped with its X, and nobody knows */
     i->unheard = 0;
@@ -67,10 +67,53 @@ static bool may_hold(const struct setattr_call *s)
         return false;
     if (!i->x)
         return i->attr.size > 0;
-    return MAX(i->x->committed_size, i->x->size_acked) > 0 && !i->x->gave_up && !i->x->rw.entry && i->attr.horizons.n < HORIZON_MAX - 1;
+    return MAX(i->x->rec->committed_size, i->x->rec->size_acked) > 0 && !i->x->rec->gave_up && !i->x->rw.entry &&
+           i->attr.horizons.n < HORIZON_MAX - 1;
 }
 
-/* What was written less than a second after the cut before is scratch, as of a journal: nobody waits for that. */
+/* The holder has content or a size that the servers do not know of. A truncate to a size above 0 clears meta_dirty, but not the blocks. */
+static bool is_uncommitted(const struct inode *i)
+{
+    return i->x->rec->size > 0 && (i->x->rec->meta_dirty || i->x->rec->cut || i->dirty_blocks || i->n_flights);
+}
+
+/* Content that was neither synced nor a second old is skipped whole. That needs the servers to know nothing of its size. */
+static bool is_scratch(const struct tc_client *c, const struct xlease *x)
+{
+    return env_now(c->env) < x->scratch_until && (x->rec->cut || x->rec->committed_size == 0);
+}
+
+/* All blocks are stored, and the commit of the held truncate can carry their size. That saves a journal one round trip per cycle. */
+static bool is_told_with_cut(const struct setattr_call *s)
+{
+    const struct inode *i = s->e.call.ino;
+
+    return s->e.call.c->link.level >= LEVEL_RETENTION && !i->x->rec->cut && !i->dirty_blocks && !i->n_flights &&
+           i->x->rec->size <= i->x->rec->reach && may_hold(s);
+}
+
+/* A failed write may still reach a storage node and change the version. Ending X fences it. */
+static bool fence_waits(struct setattr_call *s)
+{
+    struct tc_call *call = &s->e.call;
+    struct inode *i = call->ino;
+
+    if (s->ended_x || call->c->link.level < LEVEL_RETENTION)
+        return false;
+    lease_end_unasked(call->c, i);
+    s->ended_x = i->phase != RECALL_IDLE;
+    if (!s->ended_x && !i->commit_inflight && !i->commit_queued)
+        return false;
+    call_wait(call, &i->wq);
+    return true;
+}
+
+/* A new cluster enables the trash when it raises its feature level, which can be just after the first keepalive of a mount. */
+static bool trash_is_off(const struct tc_client *c)
+{
+    return !c->link.trash && c->link.level >= LEVEL_TRASH;
+}
+
 bool cut_saves(struct setattr_call *s)
 {
     struct tc_call *call = &s->e.call;
@@ -78,18 +121,42 @@ bool cut_saves(struct setattr_call *s)
     struct inode *i = call->ino;
     const struct xlease *x = i->x;
 
-    if (s->set.size > 0 || !x || !c->link.trash || !c->link.clones || c->link.tight || i->attr.nlink == 0)
+    if (s->set.size > 0 || !x || trash_is_off(c) || c->link.tight || i->attr.nlink == 0)
         return false;
-    if (!s->saving) {
-        if (!x->meta_dirty || x->size == 0 || x->cut || (x->cut_at && env_now(c->env) < x->cut_at + TRASH_SCRATCH_NS))
+    if (x->rec->gave_up)
+        return x->rec->size > 0 && fence_waits(s);
+    if (s->saved != x->rec->epoch) {
+        if (!is_uncommitted(i) || is_scratch(c, x) || is_told_with_cut(s))
             return false;
-        s->saving = true;
+        s->saved = x->rec->epoch;
         lease_ask(c, i, i->ask ? i->ask_recall : 0);
     }
     if (!i->x || i->ask == ASK_NONE)
         return false;
     call_wait(call, &i->io_wq);
     return true;
+}
+
+/* This also covers a client that has not heard yet that the trash was enabled. */
+bool cut_unkept(const struct setattr_call *s)
+{
+    const struct inode *i = s->e.call.ino;
+
+    return s->e.call.c->link.tight || (i->x && (i->x->rec->gave_up || (is_uncommitted(i) && s->saved != i->x->rec->epoch)));
+}
+
+/* What the commit of a truncate that is about to be held says of the content before it. */
+static void removed_note(const struct setattr_call *s)
+{
+    struct xlease *x = s->e.call.ino->x;
+    bool told = !is_scratch(s->e.call.c, x) && is_told_with_cut(s);
+
+    x->rec->cut_unkept = !told && cut_unkept(s);
+    x->cut_blocks = told ? x->rec->new_blocks : 0;
+    if (told) { /* these two survive a takeover of the mount */
+        x->rec->committed_size = x->rec->size;
+        x->rec->committed_mtime = x->rec->mtime;
+    }
 }
 
 bool cut_hold(struct setattr_call *s)
@@ -99,7 +166,7 @@ bool cut_hold(struct setattr_call *s)
     struct inode *i = call->ino;
     struct xlease *x = i->x;
 
-    if (s->set.size > FILE_SIZE_MAX || !((x && x->cut) || may_hold(s)))
+    if (s->set.size > FILE_SIZE_MAX || !((x && x->rec->cut) || may_hold(s)))
         return false;
     if (caps_drop(call, &s->caps) || lease_need_x(call, i))
         return true;
@@ -108,29 +175,66 @@ bool cut_hold(struct setattr_call *s)
         call_wait(call, &i->io_wq);
         return true;
     }
-    if (!only_size(s)) { /* an entry of its own, behind the cut's */
+    if (!only_size(s) || !reach_covers(c, i, s->set.size)) { /* an entry of its own, behind the cut's */
         (void)flush_all(c, i);
         call_wait(call, &i->io_wq);
         return true;
     }
-    if (!x->cut) {
-        x->cut = MAX(x->size_max, x->size) + 1;
-        x->cut_at = env_now(c->env);
-        x->new_blocks = -(int64_t)i->attr.blocks;
-        x->size_acked = 0;
-    }
+    if (!x->rec->cut)
+        removed_note(s);
+    if (s->set.size == 0)
+        x->scratch_until = env_now(c->env) + TRASH_SCRATCH_NS;
     dirty_truncate(c, i, s->set.size);
     readahead_drop(c, i);
-    x->size = s->set.size;
-    x->mtime = session_time(&c->link);
-    x->meta_dirty = x->wrote = true;
+    if (!x->rec->cut) {
+        x->rec->cut = MAX(x->rec->size_max, x->rec->size) + 1;
+        x->cut_at = env_now(c->env);
+        x->rec->new_blocks = -(int64_t)i->attr.blocks;
+        x->rec->size_acked = 0;
+    }
+    x->rec->size = s->set.size;
+    x->rec->mtime = session_time(&c->link);
+    x->rec->meta_dirty = x->rec->wrote = true;
     lease_x_used(c, i);
     entry_finish(&s->e, i);
     return true;
 }
 
+/* True if @i has a held truncate. It is sent, and @call waits. */
+static bool cut_awaited(struct tc_call *call, struct inode *i)
+{
+    if (!i || !i->x || !i->x->rec->cut)
+        return false;
+    (void)flush_all(call->c, i);
+    call_wait(call, &i->io_wq);
+    return true;
+}
+
+bool cuts_before_trash(struct tc_call *call, uint64_t began)
+{
+    struct inode *i, *tmp, *last = NULL;
+
+    DL_FOREACH_SAFE2(call->c->x_list, i, tmp, x_next)
+    {
+        if (!i->x->rec->cut || i->x->cut_at > began)
+            continue;
+        (void)flush_all(call->c, i);
+        last = i;
+    }
+    return cut_awaited(call, last);
+}
+
+/* The version is kept under the name that the file has when the truncate is committed, and a deleted file has none. */
+bool cut_before_name(struct tc_call *call, struct inode *dir, const char *name)
+{
+    struct tc_client *c = call->c;
+    uint64_t ino;
+
+    return c->link.trash && dir_find(c, dir, name, &ino) && ino && cut_awaited(call, inode_find(c, ino));
+}
+
 void cut_closed(struct tc_client *c, const struct tc_file *f)
 {
-    if ((f->flags & TC_OPEN_WRITE) && f->ino->x && f->ino->x->cut)
+    if ((f->flags & TC_OPEN_WRITE) && f->ino->x && f->ino->x->rec->cut)
         (void)flush_all(c, f->ino);
 }

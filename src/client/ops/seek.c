@@ -127,7 +127,7 @@ static uint64_t local_next(const struct inode *i, uint64_t block)
 /* Blocks from here on are in no store. */
 static uint64_t stored_end(const struct inode *i, uint64_t size)
 {
-    return (MIN(size, i->x ? i->x->data_end : size) + BLOCK_SIZE - 1) / BLOCK_SIZE;
+    return (MIN(size, i->x ? i->x->rec->data_end : size) + BLOCK_SIZE - 1) / BLOCK_SIZE;
 }
 
 /* ---- a window --------------------------------------------------------------------------------------------- */
@@ -301,7 +301,7 @@ static void seek_tick(struct tc_call *call)
             reader_enter(call);
             s->breaks = i->breaks;
         }
-        size = i->x ? i->x->size : i->attr.size;
+        size = i->x ? i->x->rec->size : i->attr.size;
         if (s->off >= size) {
             drop(s);
             s->off = size;

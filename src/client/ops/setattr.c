@@ -6,11 +6,12 @@
  * that blocks sent meanwhile carry them. A truncate under X first awaits what is in flight and holds back
  * what is not; the answer's epoch is that of all later blocks. Without X it takes X in the same entry.
  */
-#include "client/inodes/stream.h"
 #include "client/ops/ops.h"
+#include "client/writeback/stream.h"
 
-#include "common/acl.h"
-#include "common/test_rules.h"
+#include "common/base/test_rules.h"
+#include "namespace/acl.h"
+#include "namespace/rules.h"
 
 #include <sys/stat.h>
 
@@ -20,7 +21,7 @@ static void truncate_take(struct setattr_call *s, struct rpc *r, const struct en
     struct inode *i = s->e.call.ino;
     struct xlease *x = i->x;
     uint64_t epoch = e->has_grant && e->grant.epoch ? e->grant.epoch : e->attr.epoch;
-    bool ours = x && x->epoch == s->epoch;
+    bool ours = x && x->rec->epoch == s->epoch;
 
     if (ours && e->has_grant && (e->grant.gterm != i->gterm || e->grant.gcount != i->gcount)) {
         lease_lost(c, i, 0); /* X was taken meanwhile, and this took it anew */
@@ -41,19 +42,17 @@ static void truncate_take(struct setattr_call *s, struct rpc *r, const struct en
     x->truncating = false;
     dirty_truncate(c, i, s->set.size);
     readahead_drop(c, i);
-    if (epoch > x->epoch && TC_RULE(EPOCH_AFTER)) {
-        x->epoch = epoch;
-        x->seq = 0;
-    }
-    x->size_max = s->set.size < x->size_max ? s->set.size : MAX(x->size_max, s->set.size);
-    x->size = x->committed_size = e->attr.size;
-    x->size_acked = 0;
-    if (x->size == 0)
-        x->cut_at = env_now(c->env);
-    x->new_blocks = MIN(x->new_blocks, (int64_t)((x->size + BLOCK_SIZE - 1) / BLOCK_SIZE) - (int64_t)e->attr.blocks);
-    x->mtime = x->committed_mtime = e->attr.mtime;
-    x->meta_dirty = false;
-    x->reach = MAX(x->reach, e->has_grant ? e->grant.reach : e->attr.reach); /* that of the file may be of an X before */
+    x->rec->size_max = s->set.size < x->rec->size_max ? s->set.size : MAX(x->rec->size_max, s->set.size);
+    x->rec->size = x->rec->committed_size = e->attr.size;
+    x->rec->size_acked = 0;
+    if (x->rec->size == 0)
+        x->scratch_until = env_now(c->env) + TRASH_SCRATCH_NS;
+    x->rec->new_blocks = MIN(x->rec->new_blocks, (int64_t)((x->rec->size + BLOCK_SIZE - 1) / BLOCK_SIZE) - (int64_t)e->attr.blocks);
+    x->rec->mtime = x->rec->committed_mtime = e->attr.mtime;
+    x->rec->meta_dirty = false;
+    x->rec->reach = MAX(x->rec->reach, e->has_grant ? e->grant.reach : e->attr.reach); /* that of the file may be of an X before */
+    if (epoch > x->rec->epoch && TC_RULE(EPOCH_AFTER))
+        x_enter_epoch(x, epoch);
     if (i->ask > ASK_WANTED)
         i->ask = ASK_WANTED;
     lease_x_used(c, i);
@@ -71,14 +70,17 @@ static void setattr_done(struct rpc *r, int status, const void *res)
     call->busy = false;
     if (truncate && i->getting == LEASE_X && !s->epoch)
         i->getting = 0;
+    if (truncate && (status != 0 || !e->has_attr)) { /* it had no effect, so blocks may be sent again */
+        if (i->x && i->x->rec->epoch == s->epoch)
+            i->x->truncating = false;
+        (void)saved_truncated(c, i, s->epoch, r, NULL);
+    }
     if (status == -TC_E_DQUOT && truncate && c->link.level >= LEVEL_QUOTA) {
         s->grows = true;
+        s->reach.raised = false;
         status = -TC_E_CROSSED;
     }
     if (status == -TC_E_CROSSED && !call->answered) {
-        if (truncate && i->x && i->x->epoch == s->epoch)
-            i->x->truncating = false;
-        (void)saved_truncated(c, i, s->epoch, r, NULL);
         s->sent = false;
         recall_progress(c, i);
         waitq_wake(&i->wq);
@@ -86,9 +88,6 @@ static void setattr_done(struct rpc *r, int status, const void *res)
         return;
     }
     if (status == -TC_E_LIMIT && truncate && !call->answered && (!i->x || i->attr.horizons.n >= HORIZON_MAX - 1)) {
-        if (i->x && i->x->epoch == s->epoch)
-            i->x->truncating = false;
-        (void)saved_truncated(c, i, s->epoch, r, NULL);
         s->crowded = true; /* the horizon is full: X, and room, first */
         s->sent = false;
         if (i->x)
@@ -105,18 +104,13 @@ static void setattr_done(struct rpc *r, int status, const void *res)
         else if (e->has_grant)
             cacheable = lease_take_grant(c, i, &e->grant, r, &e->attr);
         if (i->x && (s->set.mask & (SET_MTIME | SET_MTIME_NOW))) {
-            i->x->committed_mtime = e->attr.mtime;
-            if (!i->x->meta_dirty || i->x->mtime == s->own_mtime)
-                i->x->mtime = e->attr.mtime;
-            i->x->meta_dirty = i->x->size != i->x->committed_size || i->x->mtime != i->x->committed_mtime;
+            i->x->rec->committed_mtime = e->attr.mtime;
+            if (!i->x->rec->meta_dirty || i->x->rec->mtime == s->own_mtime)
+                i->x->rec->mtime = e->attr.mtime;
+            i->x->rec->meta_dirty = x_differs(i->x->rec);
         }
         inode_take_attr(c, i, &e->attr, cacheable, true);
-    } else if (truncate && i->x && i->x->epoch == s->epoch) {
-        i->x->truncating = false;
-    } else if (truncate) {
-        (void)saved_truncated(c, i, s->epoch, r, NULL);
     }
-    kept_x(c, i);
     waitq_wake(&i->wq);
     waitq_wake(&i->io_wq);
     if (i->x)
@@ -145,7 +139,7 @@ static bool truncate_ready(struct setattr_call *s)
         call_wait(call, i->x && i->phase == RECALL_IDLE ? &i->io_wq : &i->wq);
         return true;
     }
-    if (((s->crowded || s->grows) && !i->x) || i->saved || (i->x && i->x->doubt))
+    if (((s->crowded || (s->grows && !s->reach.raised)) && !i->x) || i->saved || (i->x && i->x->doubt))
         return lease_need_x(call, i);
     if (i->x && reach_waits(call, &s->reach, s->set.size))
         return true;
@@ -163,8 +157,8 @@ static bool truncate_ready(struct setattr_call *s)
     }
     i->x->truncating = true;
     i->x->truncating_since = env_now(c->env);
-    s->epoch = i->x->epoch;
-    s->set.size_max = MAX(i->x->size_max, i->x->size);
+    s->epoch = i->x->rec->epoch;
+    s->set.size_max = MAX(i->x->rec->size_max, i->x->rec->size);
     return false;
 }
 
@@ -238,14 +232,14 @@ static void setattr_tick(struct tc_call *call)
     struct inode *i = call->ino;
     struct setattr_req req;
 
-    if (s->sent || change_waits(call, NULL, NULL))
+    if (s->sent || reach_answer_waits(call, &s->reach, s->set.size) || change_waits(call, NULL, NULL))
         return;
     if ((s->set.mask & (SET_SIZE | SET_KILL_PRIV)) == SET_SIZE && caps_drop(call, &s->caps))
         return;
     if ((s->set.mask & SET_SIZE) && (cut_saves(s) || cut_hold(s) || truncate_ready(s)))
         return;
     if (i->x) {
-        s->set.vseq = i->x->seq;
+        s->set.vseq = i->x->rec->seq;
         if (!(s->set.mask & SET_SIZE) && (i->commit_inflight || i->commit_queued)) {
             call_wait(call, &i->io_wq); /* it may bear older times */
             return;
@@ -253,13 +247,13 @@ static void setattr_tick(struct tc_call *call)
         if (s->set.mask & (SET_MTIME | SET_MTIME_NOW)) {
             if (s->set.mask & SET_MTIME_NOW)
                 s->set.mtime = session_time(&call->c->link);
-            i->x->mtime = s->own_mtime = s->set.mtime;
+            i->x->rec->mtime = s->own_mtime = s->set.mtime;
         }
     }
     s->sent = true;
     call->busy = true;
     req = s->set;
-    if ((req.mask & SET_SIZE) && (call->c->link.tight || (i->x && i->x->gave_up)))
+    if ((req.mask & SET_SIZE) && req.size == 0 && cut_unkept(s))
         req.mask |= SET_UNKEPT;
     CHANGE(call->c, MSG_SETATTR, setattr_req, &req, setattr_done, s);
 }
@@ -271,7 +265,8 @@ static void setattr_fini(struct tc_call *call)
 }
 
 static const struct call_kind setattr_kind = {
-    .size = sizeof(struct setattr_call), .op = MOUNT_OP_SETATTR, .tick = setattr_tick, .answer = entry_answer, .fini = setattr_fini};
+    .size = sizeof(struct setattr_call), .op = MOUNT_OP_SETATTR, .tick = setattr_tick, .answer = entry_answer,
+    .leave = writer_leave, .fini = setattr_fini};
 
 static struct tc_call *setattr_start(struct tc_call *call, const struct setattr_req *set, bool to_open, tc_entry_fn *fn)
 {
@@ -425,13 +420,11 @@ static bool is_chmod(struct tc_client *c, const struct inode *i, const struct se
 {
     struct wire_str acl = wire_str_of(ACL_ACCESS);
     bool equal = false;
-    uint32_t mode;
 
     if (!stream_ready(c) || req->flags || req->name.n != acl.n || memcmp(req->name.p, acl.p, acl.n) != 0 || acl_check(req->value) < 0 ||
         !i->attr_cached || i->attr.xattrs || S_ISLNK(i->attr.mode))
         return false;
-    mode = (i->attr.mode & 07000) | acl_to_mode(req->value, &equal);
-    *ret = (struct setattr_req){.ino = i->ino, .mask = SET_MODE, .mode = req->kill_sgid ? mode & ~(uint32_t)S_ISGID : mode};
+    *ret = (struct setattr_req){.ino = i->ino, .mask = SET_MODE, .mode = ns_mode_with_acl(req, i->attr.mode, &equal) & 07777};
     return equal;
 }
 

@@ -9,7 +9,9 @@
 
 bool snapshots_named(const struct entry_call *l)
 {
-    return l->name && strcmp(l->name, SNAPSHOTS_NAME) == 0 && !ino_share(l->call.ino->ino); /* nor in a view, which has a share's bits */
+    const char *snapdir = l->call.c->cfg.snapdir ? l->call.c->cfg.snapdir : SNAPSHOTS_NAME;
+
+    return l->name && strcmp(l->name, snapdir) == 0 && !ino_share(l->call.ino->ino); /* nor in a view, which has a share's bits */
 }
 
 static void look_done(struct rpc *r, int status, const void *res)
@@ -38,6 +40,7 @@ void snapshots_look(struct entry_call *l)
 struct snapshot_call {
     struct entry_call e; /* e.call.ino: the directory `.snapshots` */
     bool remove;
+    uint32_t uid;
 };
 
 static void snapshot_done(struct rpc *r, int status, const void *res)
@@ -57,7 +60,8 @@ static void snapshot_done(struct rpc *r, int status, const void *res)
 static void snapshot_tick(struct tc_call *call)
 {
     struct snapshot_call *s = container_of(call, struct snapshot_call, e.call);
-    struct snapshot_req req = {.ino = call->ino->ino & ~INO_VIEW, .name = wire_str_of(s->e.name), .remove = s->remove};
+    struct snapshot_req req = {.ino = call->ino->ino & ~INO_VIEW, .name = wire_str_of(s->e.name), .remove = s->remove,
+                               .uid = s->uid, .with_uid = !s->remove};
 
     call->busy = true;
     RPC(call->c, MSG_SNAPSHOT, RPC_MUTATION, snapshot_req, &req, entry_res, snapshot_done, s);
@@ -74,16 +78,12 @@ static const struct call_kind make_kind = {
 static const struct call_kind remove_kind = {
     .size = sizeof(struct snapshot_call), .op = MOUNT_OP_UNLINK, .tick = snapshot_tick, .answer = removed_answer, .fini = entry_fini};
 
-bool tc_is_snapshots(uint64_t ino)
-{
-    return ino >> INO_VIEW_SLOT == INO_VIEW >> INO_VIEW_SLOT;
-}
-
-struct tc_call *tc_snapshot(struct tc_client *c, uint64_t list, const char *name, tc_entry_fn *fn, void *arg)
+struct tc_call *tc_snapshot(struct tc_client *c, uint64_t list, const char *name, uint32_t uid, tc_entry_fn *fn, void *arg)
 {
     struct tc_call *call = call_op(&c->calls, &make_kind, arg);
 
     entry_init(container_of(call, struct entry_call, call), fn, inode_get(c, list), name);
+    container_of(call, struct snapshot_call, e.call)->uid = uid;
     return call_start(call);
 }
 

@@ -3,10 +3,10 @@
  * What is buffered, made durable: fsync, close (where room is short), and syncfs, which is an fsync of each inode that X is
  * held of, or was until it was lost.
  */
-#include "client/inodes/stream.h"
 #include "client/ops/ops.h"
+#include "client/writeback/stream.h"
 
-#include "common/test_rules.h"
+#include "common/base/test_rules.h"
 
 /* ---- one file ----------------------------------------------------------------------------------------------------- */
 
@@ -32,24 +32,26 @@ bool sync_step(struct tc_call *call, struct syncing *s, int *ret_status)
         return true;
     }
     if (s->stage == SYNC_START && i->x) {
+        if (i->x->rec->size)
+            i->x->scratch_until = 0;
         if (i->dirty_blocks && map_wait(&call->c->link, call, i->barrier))
             return true;
         if (!flush_all(c, i)) {
             call_wait(call, &i->io_wq);
             return true;
         }
-        s->epoch = i->x->epoch;
-        s->seq = i->x->seq;
-        s->size = i->x->size;
+        s->epoch = i->x->rec->epoch;
+        s->seq = i->x->rec->seq;
+        s->size = i->x->rec->size;
         s->stage = SYNC_FLIGHTS;
     }
-    if (s->stage == SYNC_FLIGHTS && i->x && i->x->epoch == s->epoch) {
+    if (s->stage == SYNC_FLIGHTS && i->x && i->x->rec->epoch == s->epoch) {
         if (flights_upto(i, s->seq)) {
             call_wait(call, &i->io_wq);
             return true;
         }
         /* The size must ride on a block of this epoch, or be committed (PROTOCOL 4.7). */
-        if (s->size > i->x->size_acked && s->size > i->x->committed_size && s->size <= i->x->size) {
+        if (s->size > i->x->rec->size_acked && s->size > i->x->rec->committed_size && s->size <= i->x->rec->size) {
             lease_ask(c, i, 0);
             if (i->x && i->ask != ASK_NONE) {
                 call_wait(call, &i->io_wq);
@@ -66,6 +68,9 @@ bool sync_step(struct tc_call *call, struct syncing *s, int *ret_status)
         return true;
     if (TC_RULE(SYNC_VALID) && session_revalidate(&call->c->link, call)) /* PROTOCOL 4.5 */
         return true;
+    if (undone_wait(call, i))
+        return true;
+    *ret_status = undone_error(i);
     if (call->file && call->file->error)
         *ret_status = file_error(call->file);
     return false;
@@ -84,8 +89,14 @@ static void fsync_tick(struct tc_call *call)
         call_finish(call, status);
 }
 
+/* A restore has removed a file that is still open, so its handle is stale (PROTOCOL 3.9). */
+static void fsync_answer(struct tc_call *call, int status)
+{
+    status_answer(call, status == -TC_E_NOENT ? -TC_E_STALE : status);
+}
+
 static const struct call_kind fsync_kind = {
-    .size = sizeof(struct fsync_call), .op = MOUNT_OP_FSYNC, .tick = fsync_tick, .answer = status_answer, .fini = call_unpin};
+    .size = sizeof(struct fsync_call), .op = MOUNT_OP_FSYNC, .tick = fsync_tick, .answer = fsync_answer, .fini = call_unpin};
 
 struct tc_call *tc_fsync(struct tc_client *c, struct tc_file *f, tc_status_fn *fn, void *arg)
 {
@@ -121,7 +132,7 @@ static void flush_tick(struct tc_call *call)
 }
 
 static const struct call_kind flush_kind = {
-    .size = sizeof(struct fsync_call), .op = MOUNT_OP_FLUSH, .tick = flush_tick, .answer = status_answer, .fini = call_unpin};
+    .size = sizeof(struct fsync_call), .op = MOUNT_OP_FLUSH, .tick = flush_tick, .answer = fsync_answer, .fini = call_unpin};
 
 struct tc_call *tc_flush(struct tc_client *c, struct tc_file *f, tc_status_fn *fn, void *arg)
 {
@@ -148,7 +159,7 @@ static void names_tick(struct tc_call *call)
 
     if (stream_wait(call, n->op))
         return;
-    lost = d ? d->lost || d->times_lost != n->losses : call->c->stream->losses != n->losses;
+    lost = d ? d->lost || d->times_lost != n->losses : stream_losses(call->c) != n->losses;
     if (d)
         d->lost = false;
     call_finish(call, lost ? -TC_E_IO : 0);
@@ -217,7 +228,7 @@ static void sync_tick(struct tc_call *call)
 
         names->fn.status = file_synced;
         container_of(names, struct names_call, call)->op = stream_next(c) - 1;
-        container_of(names, struct names_call, call)->losses = c->stream->losses;
+        container_of(names, struct names_call, call)->losses = stream_losses(c);
         s->pending++;
         (void)call_start(names);
     }

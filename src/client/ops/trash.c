@@ -5,11 +5,14 @@
  */
 #include "client/ops/ops.h"
 
-#include "common/schedule.h"
+#include "common/wire/diff.h"
+#include "common/wire/schedule.h"
+#include "namespace/ops.h"
 
 struct trash_call {
     struct tc_call call;
     uint16_t type;
+    uint64_t began;
     struct buf *body;        /* the request; what is decoded from it borrows */
     struct wire_arena arena;
     struct buf *answer;
@@ -38,18 +41,22 @@ static void trash_tick(struct tc_call *call)
         struct trash_list_req trash_list;
         struct snapshot_req snapshot;
         struct snapshot_list_req snapshot_list;
+        struct snapshot_diff_req snapshot_diff;
         struct clone_tree_req clone_tree;
+        struct usage_req usage;
     } req;
+    unsigned flags = t->type == MSG_USAGE ? RPC_NO_CTX | RPC_TO_LEADER : ns_op_find(t->type) ? RPC_MUTATION : RPC_READ;
     int r;
 
+    if ((t->type == MSG_TRASH || t->type == MSG_TRASH_LIST) && cuts_before_trash(call, t->began))
+        return;
     wire_arena_reset(&t->arena);
     r = wire_decode(slice_of(t->body->data, t->body->len), schema, &t->arena, &req);
     call->busy = r == 0;
     if (r < 0)
         call_finish(call, r);
     else
-        rpc_send(&call->c->link, t->type, t->type >= MSG_SESSION_OPEN ? RPC_MUTATION : RPC_READ, schema, &req, schema->size,
-                 schema_of(t->type, WIRE_REPLY), trash_done, t);
+        rpc_send(&call->c->link, t->type, flags, schema, &req, schema->size, schema_of(t->type, WIRE_REPLY), trash_done, t);
 }
 
 static void trash_answer(struct tc_call *call, int status)
@@ -80,6 +87,7 @@ static struct tc_call *start(struct tc_client *c, const struct call_kind *kind, 
 
     call->fn.bytes = fn;
     t->type = type;
+    t->began = env_now(c->env);
     t->body = body;
     return call_start(call);
 }
@@ -116,6 +124,20 @@ struct tc_call *tc_snapshot_list(struct tc_client *c, uint64_t dir, uint32_t aft
 
     req_has_ctx(&req);
     return start(c, &list_kind, MSG_SNAPSHOT_LIST, wire_encode(&snapshot_list_req_schema, &req), fn, arg);
+}
+
+struct tc_call *tc_snapshot_diff(struct tc_client *c, const struct snapshot_diff_req *req, tc_bytes_fn *fn, void *arg)
+{
+    struct snapshot_diff_req with = *req;
+
+    with.ctx = (struct req_ctx){0};
+    req_has_ctx(&with);
+    return start(c, &list_kind, MSG_SNAPSHOT_DIFF, wire_encode(&snapshot_diff_req_schema, &with), fn, arg);
+}
+
+struct tc_call *tc_usage(struct tc_client *c, uint64_t dir, bool above, tc_bytes_fn *fn, void *arg)
+{
+    return start(c, &list_kind, MSG_USAGE, wire_encode(&usage_req_schema, &(struct usage_req){.ino = dir, .above = above}), fn, arg);
 }
 
 struct tc_call *tc_clone_tree(struct tc_client *c, const struct clone_tree_req *req, tc_bytes_fn *fn, void *arg)

@@ -3,8 +3,8 @@
  * Writing: write, pages written back from mappings, fallocate. What they write stays here under X (dirty.c).
  */
 #include "client/inodes/kernel_size.h"
-#include "client/inodes/stream.h"
 #include "client/ops/ops.h"
+#include "client/writeback/stream.h"
 
 #include <sys/stat.h>
 
@@ -13,6 +13,7 @@ struct writer {
     struct tc_call call;
     bool mapped;    /* from a mapping: waits for less, as the kernel holds the page */
     bool kill_priv; /* suid and sgid go */
+    bool kill_sgid; /* sgid goes even if the group may not execute the file */
     bool killed;    /* they are gone */
     struct caps_check caps;
 };
@@ -23,6 +24,7 @@ struct write_call {
     size_t data_off, len;
     uint64_t off; /* where it went, once it is done */
     bool append;
+    bool partial; /* the caller accepts a short write */
     struct syncing sync; /* with TC_OPEN_SYNC */
     struct reach_wait reach;
 };
@@ -61,7 +63,13 @@ static bool write_kill_priv(struct writer *w)
 
     if (!w->kill_priv)
         return !w->mapped && caps_drop(call, &w->caps);
-    if (w->killed || !(bits || i->attr.xattrs) || i->killed_change == i->attr.change)
+    if (w->kill_sgid && (i->attr.mode & S_ISGID)) {
+        req.mask |= SET_MODE;
+        req.mode = i->attr.mode & 07777 & ~(uint32_t)(S_ISUID | S_ISGID);
+    } else if (!(bits || i->attr.xattrs) || i->killed_change == i->attr.change) {
+        return false;
+    }
+    if (w->killed)
         return false;
     call->busy = true;
     CHANGE_ASK(call->c, MSG_SETATTR, setattr_req, &req, kill_done, w);
@@ -93,12 +101,12 @@ static void write_changed(struct tc_client *c, struct inode *i, uint64_t end)
 {
     struct xlease *x = i->x;
 
-    if (end > x->size) {
-        x->size = end;
-        x->size_max = MAX(x->size_max, end);
+    if (end > x->rec->size) {
+        x->rec->size = end;
+        x->rec->size_max = MAX(x->rec->size_max, end);
     }
-    x->mtime = session_time(&c->link);
-    x->meta_dirty = x->wrote = true;
+    x->rec->mtime = session_time(&c->link);
+    x->rec->meta_dirty = x->rec->wrote = true;
     lease_x_used(c, i);
 }
 
@@ -113,6 +121,19 @@ static bool write_room(struct write_call *w)
     flush_pressure(c);
     call_wait(&w->w.call, &c->room_wq);
     return true;
+}
+
+/* A request for the lease names what the write needs, which below a quota saves a commit in every turn. */
+static bool write_enter_for(struct write_call *w)
+{
+    struct inode *i = w->w.call.ino;
+    bool waits;
+
+    i->write_end = w->append || w->w.mapped ? 0 : w->off + w->len;
+    i->write_append = w->append ? w->len : 0;
+    waits = write_enter(&w->w);
+    i->write_end = i->write_append = 0;
+    return waits;
 }
 
 static void write_synced(struct write_call *w)
@@ -179,11 +200,11 @@ static void write_tick(struct tc_call *call)
         call_finish(call, -TC_E_IO);
         return;
     }
-    if (write_enter(&w->w))
+    if (write_enter_for(w))
         return;
-    off = w->append ? kept_append(c, w->data, i->x->size) : w->off;
+    off = w->append ? kept_append(c, w->data, i->x->rec->size) : w->off;
     if (w->w.mapped) { /* a mapping never extends the file */
-        w->len = off >= i->x->size ? 0 : (size_t)MIN(w->len, i->x->size - off);
+        w->len = off >= i->x->rec->size ? 0 : (size_t)MIN(w->len, i->x->rec->size - off);
         if (w->len == 0) {
             call_finish(call, 0);
             return;
@@ -193,6 +214,8 @@ static void write_tick(struct tc_call *call)
         call_finish(call, -TC_E_FBIG);
         return;
     }
+    if (w->partial)
+        w->len = reach_part(i, &w->reach, off, w->len);
     if (reach_waits(call, &w->reach, off + w->len) || write_kill_priv(&w->w) || write_room(w))
         return;
     if (dirty_needs(i, off, w->len, &block)) {
@@ -251,8 +274,8 @@ static const struct call_kind write_kind = {
     .size = sizeof(struct write_call), .op = MOUNT_OP_WRITE, .tick = write_tick, .answer = write_answer, .leave = writer_leave,
     .fini = write_fini};
 
-struct tc_call *tc_write(struct tc_client *c, struct tc_file *f, struct buf *data, size_t data_off, size_t len, uint64_t off,
-                         bool append, bool kill_priv, tc_write_fn *fn, void *arg)
+struct tc_call *tc_write_with(struct tc_client *c, struct tc_file *f, struct buf *data, size_t data_off, size_t len, uint64_t off,
+                              uint32_t flags, tc_write_fn *fn, void *arg)
 {
     struct tc_call *call = call_op(&c->calls, &write_kind, arg);
     struct write_call *w = container_of(call, struct write_call, w.call);
@@ -263,13 +286,20 @@ struct tc_call *tc_write(struct tc_client *c, struct tc_file *f, struct buf *dat
     w->data_off = data_off;
     w->len = len;
     w->off = off;
-    w->append = append || (f->flags & TC_OPEN_APPEND);
-    w->w.kill_priv = kill_priv;
+    w->append = (flags & TC_WRITE_APPEND) || (f->flags & TC_OPEN_APPEND);
+    w->partial = flags & TC_WRITE_PARTIAL;
+    w->w.kill_priv = flags & TC_WRITE_KILL_PRIV;
     if (len == 0) {
         call_finish(call, 0);
         return call;
     }
     return call_start(call);
+}
+
+struct tc_call *tc_write(struct tc_client *c, struct tc_file *f, struct buf *data, size_t data_off, size_t len, uint64_t off,
+                         bool append, bool kill_priv, tc_write_fn *fn, void *arg)
+{
+    return tc_write_with(c, f, data, data_off, len, off, (append ? TC_WRITE_APPEND : 0u) | (kill_priv ? TC_WRITE_KILL_PRIV : 0u), fn, arg);
 }
 
 /* ---- from mappings --------------------------------------------------------------------------------------------------- */
@@ -364,23 +394,29 @@ static void room_told(struct rpc *r, int status, const void *res)
         fallocate_tick(call);
 }
 
-/* More than is free is refused: programs that ask for space want to know early. Nothing is set aside. True: it ends, or waits. */
+/*
+ * More than is free is refused: programs that ask for space want to know early. Nothing is set aside. The trash counts as free, because
+ * it gives way to writes. True: it ends, or waits.
+ */
 static bool no_room(struct fallocate_call *f)
 {
     struct tc_call *call = &f->w.call;
     struct tc_client *c = call->c;
+    const struct statfs_res *room = &c->room.res;
     struct statfs_req req = {.has_ctx = true};
     struct attr attr;
+    bool fits;
 
     inode_attr(call->ino, &attr);
-    if ((f->mode & TC_FALLOC_PUNCH) || f->len <= attr.blocks * BLOCK_SIZE)
+    if ((f->mode & TC_FALLOC_PUNCH) || f->len <= attr.blocks * BLOCK_SIZE || call->entered)
         return false;
-    if (!f->room_asked && !(c->room.at && !c->room.ino && env_now(c->env) < c->room.at + NS_PER_S / 2)) {
+    fits = f->len - attr.blocks * BLOCK_SIZE <= room->bytes_free + room->bytes_trash;
+    if (!f->room_asked && !(fits && c->room.at && !c->room.ino && env_now(c->env) < c->room.at + NS_PER_S / 2)) {
         f->room_asked = call->busy = true;
         RPC(c, MSG_STATFS, RPC_READ, statfs_req, &req, statfs_res, room_told, call);
         return true;
     }
-    if (!c->room.res.bytes_total || c->room.ino || f->len - attr.blocks * BLOCK_SIZE <= c->room.res.bytes_free)
+    if (!room->bytes_total || c->room.ino || fits)
         return false;
     call_finish(call, -TC_E_NOSPC);
     return true;
@@ -402,8 +438,8 @@ static void fallocate_tick(struct tc_call *call)
     if (no_room(f) || write_enter(&f->w) || (!keep && reach_waits(call, &f->reach, end)) || write_kill_priv(&f->w))
         return;
     /* One that reaches the end has all of the last block: it becomes a hole, too. */
-    n = end < i->x->size ? end : (i->x->size + BLOCK_SIZE - 1) & ~(uint64_t)(BLOCK_SIZE - 1);
-    if (zero && f->off < i->x->size) {
+    n = end < i->x->rec->size ? end : (i->x->rec->size + BLOCK_SIZE - 1) & ~(uint64_t)(BLOCK_SIZE - 1);
+    if (zero && f->off < i->x->rec->size) {
         if (dirty_needs(i, f->off, (size_t)(n - f->off), &block)) {
             if (!map_wait(&call->c->link, call, i->barrier))
                 block_fetch(call, i, block);
@@ -413,7 +449,7 @@ static void fallocate_tick(struct tc_call *call)
         kept_write(c, i, NULL, 0, n - f->off, f->off);
         call->file->dirtied = true;
     }
-    if (zero || (!keep && end > i->x->size))
+    if (zero || (!keep && end > i->x->rec->size))
         write_changed(c, i, keep ? 0 : end);
     kernel_size_extended(i, keep ? 0 : end);
     call_finish(call, 0);
@@ -429,6 +465,12 @@ static const struct call_kind fallocate_kind = {
     .size = sizeof(struct fallocate_call), .op = MOUNT_OP_FALLOCATE, .tick = fallocate_tick, .answer = status_answer,
     .leave = writer_leave, .fini = fallocate_fini};
 
+bool tc_file_setgid(const struct tc_file *f, uint32_t *ret_gid)
+{
+    *ret_gid = f->ino->attr.gid;
+    return f->ino->attr.mode & S_ISGID;
+}
+
 struct tc_call *tc_fallocate(struct tc_client *c, struct tc_file *file, uint32_t mode, uint64_t off, uint64_t len,
                              tc_status_fn *fn, void *arg)
 {
@@ -441,6 +483,7 @@ struct tc_call *tc_fallocate(struct tc_client *c, struct tc_file *file, uint32_t
     f->off = off;
     f->len = len;
     f->w.kill_priv = mode & TC_FALLOC_KILL_PRIV;
+    f->w.kill_sgid = mode & TC_FALLOC_KILL_SGID;
     if (len == 0 || off + len < off)
         call_finish(call, -TC_E_INVAL);
     else if (off + len > FILE_SIZE_MAX)

@@ -8,7 +8,7 @@
  */
 #include "client/quorum/quorum_internal.h"
 
-#include "common/log.h"
+#include "common/base/log.h"
 
 static void send_task(struct env_task *t);
 static void sweep(struct env_timer *t);
@@ -83,11 +83,13 @@ void quorum_close(struct quorum *q)
             qread_free((struct qread_op *)op);
     }
     qseek_close(q);
+    relay_fini(q);
     HASH_ITER(hh, q->stores, s, stmp)
     {
         store_free(q, s);
     }
     wire_arena_fini(&q->arena);
+    free(q->near.nodes);
     env_defer_cancel(q->env, &q->send_task);
     env_timer_cancel(q->env, &q->sweep_timer);
     free(q);
@@ -204,6 +206,13 @@ unsigned quorum_mute(struct quorum *q, uint64_t *ids, unsigned max)
     return n;
 }
 
+bool quorum_undersized(struct quorum *q, uint64_t ino, uint32_t index)
+{
+    const struct map *m = q->owner.map(q->owner.arg);
+
+    return m && m->pgs && m->pgs[map_pg_of(m, ino, index)].n < m->w;
+}
+
 void quorum_stale_map(struct quorum *q)
 {
     q->owner.look_map(q->owner.arg);
@@ -251,6 +260,7 @@ static void fail_request(struct qrequest *req, int status)
 
 static void on_write_res(struct qrequest *req, const struct write_res *res)
 {
+    req->store->cannot_relay = !res->can_relay;
     if (res->items.n != req->n) {
         fail_request(req, -TC_E_BAD_MESSAGE);
         return;
@@ -292,6 +302,8 @@ static void on_read_res(struct qrequest *req, const struct read_res *res, struct
         }
         off += len;
     }
+    if (payload)
+        qstore_time_read(req->store, req->sent_at, payload->len);
 }
 
 static void learn_latency(struct qstore *s, uint64_t latency)
@@ -351,15 +363,21 @@ static void on_message(void *arg, uint64_t peer TC_UNUSED, struct buf *head, str
     int r;
 
     r = wire_check_frame(slice_of(head->data, head->len), &h, &body);
-    if (r < 0 || h.kind != WIRE_REPLY) {
-        LOG_WARN("quorum", "bad frame from a store, dropped", "store=%llx error=%s", (unsigned long long)s->id,
+    if (r < 0 || h.kind != (h.type == MSG_RECEIPT ? WIRE_NOTICE : WIRE_REPLY)) {
+        LOG_WARN("quorum", "dropped a malformed message from a storage node", "store=%llx error=%s", (unsigned long long)s->id,
                  tc_error_name(r));
         return;
     }
     s->mute_since = 0;
     HASH_FIND(hh, q->by_id, &h.id, sizeof(h.id), req);
-    if (!req || req->store != s)
+    req = req && req->store == s ? req : NULL;
+    relay_on_heard(s, req);
+    if (!req)
         return; /* answered before, or given up */
+    if (h.type == MSG_RECEIPT) {
+        relay_on_receipt(req, body);
+        return;
+    }
     s->other = tc_error_from_wire(h.status) == -TC_E_WRONG_STORE;
     if (!s->other)
         learn_latency(s, env_now(q->env) - req->sent_at);
@@ -375,11 +393,20 @@ static void on_message(void *arg, uint64_t peer TC_UNUSED, struct buf *head, str
     else
         decode_reply(q, req, &h, body, payload);
     request_free(q, req);
-    if (s->write_queue || s->read_queue)
+    if (s->write_queue || s->read_queue || q->relay.waiting)
         env_defer(q->env, &q->send_task);
 }
 
 /* ---- sending ---- */
+
+/* A request whose data will not come is not answered for a long time, which must not make its node seem silent. */
+static void request_withdraw(struct qrequest *req)
+{
+    struct qstore *s = req->store;
+
+    request_free(s->q, req);
+    s->silent_since = s->requests ? MAX(s->silent_since, s->requests->sent_at) : 0;
+}
 
 void qitem_leave(struct qitem *it)
 {
@@ -393,11 +420,14 @@ void qitem_leave(struct qitem *it)
             DL_DELETE(s->read_queue, it);
         it->state = QITEM_IDLE;
     } else if (it->state == QITEM_SENT) {
-        if (it->req)
+        if (it->req && it->role == QROLE_RECIPIENT)
+            request_withdraw(it->req);
+        else if (it->req)
             it->req->items[it->req_pos].it = NULL;
         it->req = NULL;
         it->state = QITEM_IDLE;
     }
+    it->role = QROLE_DIRECT;
 }
 
 /* A port to where @s is now, in the place of the one it has, if any. */
@@ -407,7 +437,7 @@ static bool store_open(struct qstore *s, const char *endpoint)
     int r = env_connect(s->q->env, endpoint, on_message, s, &port);
 
     if (r < 0) {
-        LOG_WARN("quorum", "cannot connect to a store", "store=%llx endpoint=%s error=%s", (unsigned long long)s->id,
+        LOG_WARN("quorum", "cannot connect to a storage node", "store=%llx endpoint=%s error=%s", (unsigned long long)s->id,
                  endpoint, tc_error_name(r));
         return false;
     }
@@ -421,7 +451,7 @@ static bool store_open(struct qstore *s, const char *endpoint)
     return true;
 }
 
-static struct qstore *store_connect(struct quorum *q, uint64_t id)
+struct qstore *quorum_connect(struct quorum *q, uint64_t id)
 {
     struct map *m = q->owner.map(q->owner.arg);
     const struct map_store *ms = m ? map_store(m, id) : NULL;
@@ -467,7 +497,7 @@ static void stores_move(struct quorum *q)
 void qitem_queue(struct qitem *it)
 {
     struct quorum *q = it->op->q;
-    struct qstore *s = store_connect(q, it->store);
+    struct qstore *s = quorum_connect(q, it->store);
 
     ASSERT(it->state == QITEM_IDLE || it->state == QITEM_FAILED);
     if (!s) {
@@ -481,6 +511,13 @@ void qitem_queue(struct qitem *it)
     else
         DL_APPEND(s->read_queue, it);
     env_defer(q->env, &q->send_task);
+}
+
+/* The sweep must run for as long as anything is in flight or queued: nothing else reopens the window of a silent store. */
+static void sweep_arm(struct quorum *q)
+{
+    if (!env_timer_armed(&q->sweep_timer))
+        env_timer_set(q->env, &q->sweep_timer, env_now(q->env) + QUORUM_PROBE_EVERY);
 }
 
 static struct qrequest *request_new(struct qstore *s, enum qop_kind kind, uint32_t n)
@@ -501,8 +538,7 @@ static struct qrequest *request_new(struct qstore *s, enum qop_kind kind, uint32
         s->silent_since = req->sent_at;
     if (!s->mute_since)
         s->mute_since = req->sent_at;
-    if (!env_timer_armed(&q->sweep_timer))
-        env_timer_set(q->env, &q->sweep_timer, req->sent_at + QUORUM_PROBE_EVERY);
+    sweep_arm(q);
     return req;
 }
 
@@ -566,7 +602,7 @@ static void send_request(struct qrequest *req, enum msg_type type, const struct 
 
     h.payload_len = payload ? payload->len : 0;
     head = wire_encode_frame(&h, schema, body);
-    req->bytes = head->len + h.payload_len;
+    req->bytes += head->len + h.payload_len;
     req->store->bytes_in_flight += req->bytes;
     r = env_send(req->store->port, 0, head, payload);
     if (r < 0) {
@@ -583,14 +619,16 @@ static void send_writes(struct qstore *s, struct write_req *msg, struct shared_p
     struct qrequest *req;
     uint64_t bytes = 0;
     uint32_t n = 0;
+    uint64_t recipients[QUORUM_ITEMS_MAX];
+    enum qitem_role role = s->write_queue->role;
 
     msg->barrier = 0;
-    while (s->write_queue && n < QUORUM_MSG_ITEMS_MAX) {
+    while (s->write_queue && n < (role == QROLE_DIRECT ? QUORUM_MSG_ITEMS_MAX : 1)) {
         struct qitem *it = s->write_queue;
         struct qwrite *w = ((struct qwrite_op *)it->op)->w;
         uint64_t len = w->zero ? 0 : (uint64_t)w->count * BLOCK_SIZE;
 
-        if (n > 0 && bytes + len > s->q->message_max)
+        if (n > 0 && (bytes + len > s->q->message_max || it->role != QROLE_DIRECT))
             break;
         DL_DELETE(s->write_queue, it);
         qwrite_fill((struct qwrite_op *)it->op, &items[n]);
@@ -605,7 +643,13 @@ static void send_writes(struct qstore *s, struct write_req *msg, struct shared_p
         request_take(req, i, batch[i]);
     msg->items.items = items;
     msg->items.n = n;
-    send_request(req, MSG_WRITE, &write_req_schema, msg, payload_of(sh, writes, n, bytes));
+    msg->recipients = (struct wire_u64s){recipients, 0};
+    if (role == QROLE_RELAY)
+        msg->recipients.n = relay_recipients((struct qwrite_op *)batch[0]->op, recipients);
+    msg->relayed = role == QROLE_RECIPIENT;
+    req->to_relay = msg->recipients.n > 0;
+    req->bytes = msg->relayed ? bytes : 0; /* the data takes the node's memory by whichever route it comes */
+    send_request(req, MSG_WRITE, &write_req_schema, msg, msg->relayed ? NULL : payload_of(sh, writes, n, bytes));
 }
 
 static void send_reads(struct qstore *s, struct read_req *msg)
@@ -639,12 +683,15 @@ static void send_reads(struct qstore *s, struct read_req *msg)
     send_request(req, MSG_READ, &read_req_schema, msg, NULL);
 }
 
-static bool window_open(const struct qstore *s)
+bool qstore_silent(const struct qstore *s)
 {
-    uint64_t now = env_now(s->q->env);
+    return s->other || (s->silent_since && env_now(s->q->env) > s->silent_since + QUORUM_SILENT_AFTER);
+}
 
-    if (s->other || (s->silent_since && now > s->silent_since + QUORUM_SILENT_AFTER))
-        return now > s->last_sent + QUORUM_PROBE_EVERY;
+bool qstore_window_open(const struct qstore *s)
+{
+    if (qstore_silent(s))
+        return env_now(s->q->env) > s->last_sent + QUORUM_PROBE_EVERY;
     if (s->n_requests > 0 && !env_has_room(s->port)) /* an answer brings us back here */
         return false;
     return s->n_requests < QUORUM_WINDOW_REQUESTS && s->bytes_in_flight < QUORUM_WINDOW_BYTES;
@@ -652,14 +699,14 @@ static bool window_open(const struct qstore *s)
 
 int quorum_ask_seek(struct qseek_op *o, uint64_t store, const struct chunk_seek_req *msg)
 {
-    struct qstore *s = store_connect(o->q, store);
+    struct qstore *s = quorum_connect(o->q, store);
     struct qrequest *req;
     uint64_t session;
     uint32_t incarnation;
 
     if (!s)
         return -TC_E_UNREACHABLE;
-    if (!window_open(s) || !o->q->owner.session(o->q->owner.arg, &session, &incarnation))
+    if (!qstore_window_open(s) || !o->q->owner.session(o->q->owner.arg, &session, &incarnation))
         return -TC_E_BACKPRESSURE;
     req = request_new(s, QOP_SEEK, 0);
     req->seek = o;
@@ -690,20 +737,23 @@ static void send_task(struct env_task *t)
         return; /* quorum_session_changed() comes back here */
     rmsg.session = wmsg.session;
     rmsg.incarnation = wmsg.incarnation;
+    relay_route(q);
     /* Reads first: somebody waits for them. Then writes round-robin, a message per store at a time, so that
      * equal batches follow each other and share their payload. */
     HASH_ITER(hh, q->stores, s, tmp)
     {
-        while (s->read_queue && window_open(s))
+        while (s->read_queue && qstore_window_open(s))
             send_reads(s, &rmsg);
     }
     for (bool more = true; more;) {
         more = false;
         HASH_ITER(hh, q->stores, s, tmp)
         {
-            if (s->write_queue && window_open(s)) {
+            if (s->write_queue && qstore_window_open(s)) {
                 send_writes(s, &wmsg, &sh);
                 more = true;
+            } else if (s->write_queue || s->read_queue) {
+                sweep_arm(q);
             }
         }
     }
@@ -730,7 +780,7 @@ static void sweep(struct env_timer *t)
     }
     env_defer(q->env, &q->send_task);
     if (busy)
-        env_timer_set(q->env, &q->sweep_timer, now + QUORUM_PROBE_EVERY);
+        sweep_arm(q);
 }
 
 /* ---- the owner's events ---- */

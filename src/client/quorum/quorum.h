@@ -9,10 +9,10 @@
  */
 #pragma once
 
-#include "common/map.h"
-#include "common/env.h"
-#include "common/schema.h"
-#include "common/stats.h"
+#include "common/wire/map.h"
+#include "common/env/env.h"
+#include "common/wire/schema.h"
+#include "common/base/stats.h"
 
 struct quorum;
 
@@ -30,8 +30,14 @@ int quorum_open(struct env *env, const struct quorum_owner *owner, uint64_t clus
 void quorum_count(struct quorum *q, struct mount_stats *counts);
 /* Reads and writes are gathered into messages of at most @bytes. */
 void quorum_limit_messages(struct quorum *q, uint64_t bytes);
+/* Reads prefer replicas in @zone, which is borrowed for the engine's life. NULL: the zone of the storage nodes on this machine. */
+void quorum_set_zone(struct quorum *q, const char *zone);
+/* For the simulator: writes of any size are relayed (PROTOCOL 4.11). */
+void quorum_relay_everything(struct quorum *q);
 /* The session may not write: copies that lag are left as they are. */
 void quorum_reads_only(struct quorum *q, bool on);
+/* Whether the chunk's placement group has fewer than W replicas, so that writes to it wait (PROTOCOL 6.8). */
+bool quorum_undersized(struct quorum *q, uint64_t ino, uint32_t index);
 void quorum_close(struct quorum *q); /* operations in flight get no callback */
 /* The map was replaced: operations in flight are resent where voters changed. */
 void quorum_map_changed(struct quorum *q);
@@ -53,6 +59,7 @@ struct qwrite {
     uint64_t size, mtime;
     bool zero; /* zero mark: no data */
     bool settles; /* a read waits for it, so it may use reserved space (WRITE_SETTLE) */
+    bool synchronous; /* the application waits for every write, so it is not relayed */
     uint64_t barrier;
     struct buf *data;   /* count x 4 KiB from data_off; NULL with zero */
     uint32_t data_off;
@@ -65,6 +72,7 @@ struct qwrite {
     void (*all_done)(struct qwrite *w, bool all);
     bool impatient; /* done() may set it: the memory is needed, so voters that have failed or long been silent are not waited for */
     uint32_t new_blocks, freed_blocks; /* the most any voter counted */
+    uint32_t replaced;                 /* likewise, as in write_result */
     void *impl;
 };
 void quorum_write(struct quorum *q, struct qwrite *w);

@@ -19,7 +19,7 @@
 #include <utlist.h>
 
 #include "client/quorum/quorum.h"
-#include "common/test_rules.h"
+#include "common/base/test_rules.h"
 
 #define QUORUM_ITEMS_MAX (2 * PG_VOTERS_MAX)
 /* One message: large enough to amortize it, small enough to keep a slow store's pipe short. */
@@ -45,6 +45,8 @@
 #define QUORUM_MUTE_AFTER (5 * NS_PER_S)
 #define QUORUM_HEDGE_MIN (2 * NS_PER_MS)
 #define QUORUM_HEDGE_MAX (50 * NS_PER_MS)
+/* A node that leaves a read unanswered this long is busy, and is no longer preferred for being near. */
+#define QUORUM_BUSY_AFTER (200 * NS_PER_MS)
 #define QUORUM_RETRY_DELAY (20 * NS_PER_MS)
 /* Background repairs of laggards at one time; further ones are left to the next read or to recovery. */
 #define QUORUM_REPAIRS_MAX 64u
@@ -52,6 +54,9 @@
 enum qitem_state { QITEM_IDLE, QITEM_QUEUED, QITEM_SENT, QITEM_ACKED, QITEM_FAILED };
 enum qop_kind { QOP_WRITE, QOP_READ, QOP_SEEK };
 enum qitem_set { QSET_C1 = 1, QSET_C2 = 2 };
+/* How a write's data gets to a replica (quorum_relay.c). An item is DIRECT again once its receipt has come, or it has left its request. */
+enum qitem_role { QROLE_DIRECT, QROLE_RELAY, QROLE_RECIPIENT };
+enum relay_stage { RELAY_NONE, RELAY_WAITING, RELAY_TO_RELAY, RELAY_TO_RECIPIENTS };
 
 struct qitem {
     struct qop *op;
@@ -61,6 +66,8 @@ struct qitem {
     bool want_data;   /* reads */
     int status;       /* FAILED: why */
     uint64_t sent_at;
+    enum qitem_role role;
+    uint64_t progress_at; /* the wait for its receipt counts from here */
     struct qrequest *req;
     uint32_t req_pos;
     struct qitem *prev, *next; /* in the store's queue */
@@ -90,6 +97,12 @@ struct qwrite_op {
     struct env_task done_task;
     int done_status;
     bool all;
+    struct {
+        enum relay_stage stage;
+        struct qstore *via;     /* the relay that was chosen last */
+        uint64_t counted_bytes; /* in qrelay.unfinished_bytes */
+        struct qwrite_op *prev, *next;
+    } relay;
 };
 
 struct qread_op {
@@ -101,6 +114,8 @@ struct qread_op {
     bool finished;  /* result taken by r; freed by quorum_read_free */
     bool abandoned; /* the caller let go while blocks are written back: the last of those frees */
     uint64_t data_at; /* when the first answer with data came; 0: none yet */
+    uint32_t data_blocks;   /* its part of quorum.blocks_reading */
+    uint64_t blocks_shared; /* the most blocks that the engine was seen reading at once during this read */
     unsigned repairs_pending;
     int repair_status;
     struct env_task done_task;
@@ -134,7 +149,15 @@ struct qstore {
     uint64_t silent_since; /* something is unanswered since then; 0: nothing is */
     uint64_t mute_since;   /* nothing came from it since then, though it was asked; 0: it answers */
     uint64_t pinged;
+    uint64_t last_read_reply, slow_until; /* see qstore_time_read() */
+    uint32_t read_percent;                /* moving average of the time that its reads take, relative to the time allowed */
     bool other;            /* another store listens at its address: as if it were silent for long */
+    bool cannot_relay;     /* it runs an older release */
+    uint64_t heard_at;     /* of its last message, receipts included */
+    uint64_t overdue_at;   /* a receipt became overdue then, and nothing has come from it since; 0: none is */
+    uint64_t relay_bytes;  /* on their way to it as a relay */
+    uint64_t relay_turn;   /* qrelay.turns when it was last chosen */
+    struct relay_path *failed_paths;
     UT_hash_handle hh;
 };
 
@@ -144,6 +167,7 @@ struct qrequest {
     enum qop_kind kind;
     uint64_t sent_at;
     uint64_t bytes;
+    bool to_relay;         /* it names recipients, and no receipt has come */
     struct qseek_op *seek; /* QOP_SEEK; NULL: it no longer cares */
     uint32_t n;
     struct qrequest *prev, *next;
@@ -152,6 +176,33 @@ struct qrequest {
         struct qitem *it; /* NULL: its operation no longer cares */
         bool want_data;   /* as asked: the answer's payload is laid out by it */
     } items[];
+};
+
+enum distance { DISTANCE_MACHINE, DISTANCE_ZONE, DISTANCE_FAR };
+
+struct nearness {
+    const char *zone; /* as configured, or NULL */
+    struct near_node {
+        uint64_t store;
+        enum distance distance;
+    } *nodes; /* sorted by store */
+    uint32_t n_nodes;
+    uint64_t map_epoch, survey_at, interval;
+    bool warned; /* that no node is in the zone */
+};
+
+#define RELAY_SAMPLES 7u
+
+struct qrelay {
+    struct qwrite_op *waiting, *moving; /* RELAY_WAITING, and the two stages after it */
+    uint64_t window_bytes;              /* of the writes in RELAY_TO_RELAY */
+    uint64_t unfinished_bytes;          /* of the writes that have no quorum yet, repairs aside */
+    uint64_t turns;
+    uint64_t transits[RELAY_SAMPLES], n_transits, transit; /* the latest times from sending to a relay's receipt, and their median */
+    struct env_timer timer;
+    uint64_t tick_at;
+    bool tick_skipped;
+    bool everything;
 };
 
 struct quorum {
@@ -163,6 +214,7 @@ struct quorum {
     uint64_t next_id;
     struct qop *ops;
     struct qseek_op *seeks;
+    struct qrelay relay;
     struct env_task send_task;
     struct env_timer sweep_timer;
     struct wire_arena arena;
@@ -170,6 +222,8 @@ struct quorum {
     uint64_t repair_bytes; /* background repairs stop at two messages' worth */
     unsigned n_repairs;
     bool reads_only;
+    struct nearness near;
+    uint64_t blocks_reading; /* by unfinished reads that want data */
     struct mount_stats *counts; /* NULL: nobody wants to know */
 };
 
@@ -180,6 +234,9 @@ bool qop_place(struct qop *op, uint64_t ino, uint32_t index); /* items from the 
 void qitem_queue(struct qitem *it);
 void qitem_leave(struct qitem *it); /* queue or request: becomes IDLE */
 struct qstore *quorum_store(struct quorum *q, uint64_t id);
+struct qstore *quorum_connect(struct quorum *q, uint64_t id); /* NULL: it has no usable address */
+bool qstore_silent(const struct qstore *s);                   /* for so long that it only gets probes */
+bool qstore_window_open(const struct qstore *s);
 bool qstore_suspect(const struct qstore *s, uint64_t now);
 void quorum_stale_map(struct quorum *q);
 
@@ -188,10 +245,17 @@ TC_MUST_CHECK int quorum_ask_seek(struct qseek_op *o, uint64_t store, const stru
 void quorum_forget_seek(struct qseek_op *o);
 
 /* Of so many voters a read needs to know the version. */
-static inline unsigned quorum_votes(const struct map *m)
+static inline unsigned quorum_votes(const struct map *m, uint64_t pg)
 {
-    return TC_RULE(READ_QUORUM) ? m->r : 1;
+    return TC_RULE(READ_QUORUM) ? map_read_quorum(m->r, &m->pgs[pg]) : 1;
 }
+
+/* near replicas (quorum_near.c) */
+enum distance quorum_distance(struct quorum *q, uint64_t store);
+/* The node has answered a read with @bytes of data. */
+void qstore_time_read(struct qstore *s, uint64_t sent_at, uint64_t bytes);
+/* Whether the node is silent, slow or busy. Accepts NULL. */
+bool qstore_overloaded(const struct qstore *s, uint64_t now);
 
 /* seeks (quorum_seek.c) */
 void qseek_on_result(struct qseek_op *o, uint64_t store, const struct chunk_seek_res *res);
@@ -200,7 +264,19 @@ void qseek_on_map(struct quorum *q);
 void qseek_on_fenced(struct quorum *q);
 void qseek_close(struct quorum *q); /* no callbacks */
 
+/* relayed writes (quorum_relay.c) */
+void relay_begin(struct qwrite_op *o); /* a new write; in RELAY_WAITING, its idle items are left to relay_route() */
+void relay_reported(struct qwrite_op *o);
+void relay_end(struct qwrite_op *o);
+void relay_route(struct quorum *q); /* queues the items of as many waiting writes as may go */
+uint32_t relay_recipients(struct qwrite_op *o, uint64_t ret[QUORUM_ITEMS_MAX]); /* when the request to its relay is sent */
+void relay_on_heard(struct qstore *s, const struct qrequest *req); /* any message; @req: what it is about, or NULL */
+void relay_on_receipt(struct qrequest *req, struct slice body);
+void relay_on_answer(struct qwrite_op *o, struct qitem *it, int status); /* @it is ACKED or FAILED, and may be queued again */
+void relay_fini(struct quorum *q);
+
 /* writes */
+bool qwrite_awaits_replicas(const struct qwrite_op *o);
 void qwrite_fill(struct qwrite_op *o, struct write_item *ret);
 void qwrite_on_result(struct qwrite_op *o, struct qitem *it, const struct write_result *res);
 void qwrite_on_fail(struct qwrite_op *o, struct qitem *it, int status);

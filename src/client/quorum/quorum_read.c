@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Quorum reads (PROTOCOL 4.4, 4.9): data from one voter of C1, versions from another; per block the newest
- * of R votes wins.
+ * Quorum reads (PROTOCOL 4.4, 4.9): data from the nearest voter of C1, versions from another; per block the
+ * newest of R votes wins.
  *
  *   PLACING ──► ASKING ──► (FETCHING) ──► (WRITING BACK) ──► done
  *
@@ -11,11 +11,12 @@
  */
 #include "client/quorum/quorum_internal.h"
 
-#include "common/log.h"
-#include "common/sum.h"
-#include "common/test_rules.h"
+#include "common/base/log.h"
+#include "common/base/sum.h"
+#include "common/base/test_rules.h"
 
 #define ALONE_NS (300 * NS_PER_MS) /* a clean file's read waits so long for a second voter */
+#define LINK_NS_PER_BLOCK (60 * NS_PER_US) /* a link of 1 Gbit/s needs 35 */
 
 static void read_timer(struct env_timer *t);
 static void read_done_task(struct env_task *t);
@@ -60,6 +61,7 @@ void qread_forget(struct qread_op *o, unsigned i)
 void qread_free(struct qread_op *o)
 {
     if (!o->finished) {
+        o->op.q->blocks_reading -= o->data_blocks;
         qop_fini(&o->op);
         env_defer_cancel(o->op.q->env, &o->done_task);
     }
@@ -95,6 +97,7 @@ static void read_done_task(struct env_task *t)
     struct qread_op *o = container_of(t, struct qread_op, done_task);
     struct qread *r = o->r;
 
+    o->op.q->blocks_reading -= o->data_blocks;
     qop_fini(&o->op);
     o->finished = true;
     free_votes(o);
@@ -110,24 +113,71 @@ static bool asked(const struct qitem *it)
     return it->state == QITEM_QUEUED || it->state == QITEM_SENT;
 }
 
-/* The best voter not yet asked: not suspect first, then by turns so that load spreads. */
+/* Whether some other replica is farther away than that of @it. */
+static bool is_nearer(struct qread_op *o, const struct qitem *it)
+{
+    enum distance distance = quorum_distance(o->op.q, it->store);
+
+    for (unsigned i = 0; distance != DISTANCE_FAR && i < o->op.n_items; i++) {
+        if ((o->op.items[i].set & QSET_C1) && quorum_distance(o->op.q, o->op.items[i].store) > distance)
+            return true;
+    }
+    return false;
+}
+
+/* Lower is better: replicas by distance, then near ones that are slow or busy, then those that do not answer. */
+static unsigned rank_of(struct qread_op *o, const struct qitem *it)
+{
+    const struct qstore *s = quorum_store(o->op.q, it->store);
+    uint64_t now = env_now(o->op.q->env);
+
+    if (qstore_suspect(s, now))
+        return DISTANCE_FAR + 2u + quorum_distance(o->op.q, it->store);
+    if (qstore_overloaded(s, now) && is_nearer(o, it))
+        return DISTANCE_FAR + 1;
+    return quorum_distance(o->op.q, it->store);
+}
+
+/* The best voter not yet asked. Those of equal rank take turns, so that the load spreads. */
 static struct qitem *next_voter(struct qread_op *o)
 {
-    uint64_t now = env_now(o->op.q->env);
-    unsigned start = (unsigned)((o->r->ino + o->r->index) % (o->op.n_items ? o->op.n_items : 1));
-    struct qitem *second = NULL;
+    unsigned start = (unsigned)((o->r->ino + o->r->index) % (o->op.n_items ? o->op.n_items : 1)), best_rank = 0;
+    struct qitem *best = NULL;
 
     for (unsigned k = 0; k < o->op.n_items; k++) {
         struct qitem *it = &o->op.items[(start + k) % o->op.n_items];
+        unsigned rank;
 
         if (!(it->set & QSET_C1) || it->state != QITEM_IDLE || o->votes[item_pos(o, it)])
             continue;
-        if (!qstore_suspect(quorum_store(o->op.q, it->store), now))
-            return it;
-        if (!second)
-            second = it;
+        rank = rank_of(o, it);
+        if (!best || rank < best_rank) {
+            best = it;
+            best_rank = rank;
+        }
     }
-    return second;
+    return best;
+}
+
+/*
+ * Whether the data is on its way and should not be fetched a second time yet. The hedge timer fires for one read in twenty. That would
+ * move as much of a near replica's data over the network, and would only lengthen the queue when the client's own link is the limit.
+ */
+static bool awaits_data(struct qread_op *o)
+{
+    struct quorum *q = o->op.q;
+    uint64_t now = env_now(q->env), age = now - o->op.started;
+    bool in_transit;
+
+    o->blocks_shared = MAX(o->blocks_shared, q->blocks_reading);
+    in_transit = age < MIN(o->blocks_shared * LINK_NS_PER_BLOCK, QUORUM_SUSPECT_AFTER);
+    for (unsigned i = 0; age < QUORUM_BUSY_AFTER && i < o->op.n_items; i++) {
+        const struct qitem *it = &o->op.items[i];
+
+        if (asked(it) && it->want_data && (in_transit || is_nearer(o, it)) && !qstore_overloaded(quorum_store(q, it->store), now))
+            return true;
+    }
+    return false;
 }
 
 static bool ask_next(struct qread_op *o, bool data)
@@ -168,7 +218,7 @@ static void set_hedge(struct qread_op *o)
 
 static void read_start(struct qread_op *o)
 {
-    unsigned need = quorum_votes(o->op.q->owner.map(o->op.q->owner.arg));
+    unsigned need = quorum_votes(o->op.q->owner.map(o->op.q->owner.arg), o->op.pg);
 
     ASSERT(!o->r->expect || !(o->r->write_back || o->r->versions_only));
     if (o->r->expect)
@@ -230,7 +280,7 @@ static void expand_runs(struct qread_op *o, const struct qitem *it, const struct
             v[b].data = data;
             data += BLOCK_SIZE;
             if (block_sum(v[b].data) != v[b].sum) {
-                LOG_ERR("quorum", "block from a store fails its checksum, asking another",
+                LOG_ERR("quorum", "checksum mismatch in a block from a storage node; reading another replica",
                         "ino=%llu chunk=%u block=%u store=%llx", (unsigned long long)o->r->ino, o->r->index,
                         o->r->first + b, (unsigned long long)it->store);
                 v[b].kind = RUN_UNKNOWN;
@@ -317,7 +367,7 @@ void qread_on_fail(struct qread_op *o, struct qitem *it TC_UNUSED, int status)
         return;
     }
     /* Ask another at once; when there is none, the timer tries all again. */
-    if (!o->op.blocked && ask_next(o, !have_data(o)))
+    if (!o->op.blocked && ask_next(o, !have_data(o) && !awaits_data(o)))
         return;
     env_timer_set(o->op.q->env, &o->op.timer,
                   MIN(o->r->deadline, env_now(o->op.q->env) + QUORUM_RETRY_DELAY));
@@ -423,7 +473,7 @@ static unsigned votes_needed(const struct qread_op *o)
 {
     if (o->r->clean && env_now(o->op.q->env) >= o->op.started + ALONE_NS)
         return 1;
-    return quorum_votes(o->op.q->owner.map(o->op.q->owner.arg));
+    return quorum_votes(o->op.q->owner.map(o->op.q->owner.arg), o->op.pg);
 }
 
 static enum verdict judge(struct qread_op *o)
@@ -438,7 +488,8 @@ static enum verdict judge(struct qread_op *o)
         enum verdict v = judge_block(o, b, need, &from);
 
         if (v == READ_CLASH) {
-            LOG_ERR("quorum", "two contents under one version", "ino=%llu chunk=%u block=%u",
+            LOG_ERR("quorum", "replicas hold different data for the same block version; run tercet verify on the file",
+                    "ino=%llu chunk=%u block=%u",
                     (unsigned long long)o->r->ino, o->r->index, o->r->first + b);
             return v;
         }
@@ -641,6 +692,10 @@ static void read_timer(struct env_timer *t)
         if (o->done_task.queued || o->repairs_pending > 0)
             return;
     }
+    if (awaits_data(o)) {
+        set_hedge(o);
+        return;
+    }
     for (unsigned i = 0; i < o->op.n_items; i++) {
         struct qitem *it = &o->op.items[i];
 
@@ -712,6 +767,9 @@ void quorum_read(struct quorum *q, struct qread *r)
     o->result = tc_calloc(r->count, sizeof(struct qblock));
     o->op.timer.fn = read_timer;
     o->done_task.fn = read_done_task;
+    o->data_blocks = r->versions_only ? 0 : r->count;
+    q->blocks_reading += o->data_blocks;
+    o->blocks_shared = q->blocks_reading;
     qop_init(q, &o->op, QOP_READ);
     if (qop_place(&o->op, r->ino, r->index))
         read_start(o);

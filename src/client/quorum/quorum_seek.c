@@ -13,7 +13,7 @@
  */
 #include "client/quorum/quorum_internal.h"
 
-#include "common/test_rules.h"
+#include "common/base/test_rules.h"
 
 #define SEEK_WAIT_NS (300 * NS_PER_MS)
 
@@ -78,7 +78,7 @@ static bool complete(struct qseek_op *o, const struct map *m)
 
             votes += v && v->state == VOTER_VOTED;
         }
-        if (votes < quorum_votes(m))
+        if (votes < quorum_votes(m, o->pg))
             return false;
     }
     return true;

@@ -11,8 +11,8 @@
  */
 #include "client/quorum/quorum_internal.h"
 
-#include "common/log.h"
-#include "common/test_rules.h"
+#include "common/base/log.h"
+#include "common/base/test_rules.h"
 
 static void write_tick(struct env_timer *t);
 static void write_done_task(struct env_task *t);
@@ -48,6 +48,7 @@ void qwrite_fill(struct qwrite_op *o, struct write_item *ret)
 
 static void write_free(struct qwrite_op *o)
 {
+    relay_end(o);
     qop_fini(&o->op);
     env_defer_cancel(o->op.q->env, &o->done_task);
     buf_unref(o->w->data);
@@ -84,7 +85,7 @@ static bool laggard_may_answer(const struct qwrite_op *o)
         const struct qitem *it = &o->op.items[i];
         const struct qstore *s = it->state == QITEM_QUEUED || it->state == QITEM_SENT ? quorum_store(o->op.q, it->store) : NULL;
 
-        if (s && !s->other && !(s->silent_since && now > s->silent_since + QUORUM_LAGGARD_WAIT))
+        if (s && !s->other && !s->overdue_at && !(s->silent_since && now > s->silent_since + QUORUM_LAGGARD_WAIT))
             return true;
     }
     return false;
@@ -99,6 +100,7 @@ static void write_done_task(struct env_task *t)
     end = o->all || o->done_status < 0;
     if (!o->reported) {
         o->reported = true;
+        relay_reported(o);
         o->reported_at = env_now(o->op.q->env);
         if (!end)
             env_timer_set(o->op.q->env, &o->op.timer, o->reported_at + QUORUM_LAGGARD_WAIT);
@@ -155,13 +157,19 @@ static bool on_quorum(const struct qwrite_op *o)
     return count_set(o, QSET_C2) == 0 || !TC_RULE(NEXT_QUORUM) || count_acks(o, QSET_C2) >= m->w;
 }
 
+/* All replicas of an undersized group may be fewer than W. A write then waits until the group has grown (PROTOCOL 6.8). */
+bool qwrite_awaits_replicas(const struct qwrite_op *o)
+{
+    return !o->repair && !o->op.blocked && count_set(o, QSET_C1) < o->op.q->owner.map(o->op.q->owner.arg)->w;
+}
+
 static bool on_all(const struct qwrite_op *o)
 {
     for (unsigned i = 0; i < o->op.n_items; i++) {
         if (o->op.items[i].set && o->op.items[i].state != QITEM_ACKED)
             return false;
     }
-    return o->op.n_items > 0 && !o->op.blocked;
+    return o->op.n_items > 0 && !o->op.blocked && !qwrite_awaits_replicas(o);
 }
 
 static void write_check(struct qwrite_op *o)
@@ -198,6 +206,7 @@ void qwrite_on_fail(struct qwrite_op *o, struct qitem *it, int status)
 {
     uint64_t now = env_now(o->op.q->env);
 
+    relay_on_answer(o, it, status);
     switch (-status) {
     case TC_E_FENCED:
         write_report(o, status);
@@ -207,7 +216,7 @@ void qwrite_on_fail(struct qwrite_op *o, struct qitem *it, int status)
         write_retry_at(o, now + QUORUM_RETRY_DELAY);
         return;
     case TC_E_VERSION_CLASH:
-        LOG_ERR("quorum", "a store holds another content under this version",
+        LOG_ERR("quorum", "a storage node holds different data for the same block version; run tercet verify on the file",
                 "ino=%llu chunk=%u store=%llx version=%llu.%llu", (unsigned long long)o->w->ino, o->w->index,
                 (unsigned long long)it->store, (unsigned long long)o->w->vepoch, (unsigned long long)o->w->vseq);
         break;
@@ -237,9 +246,11 @@ void qwrite_on_result(struct qwrite_op *o, struct qitem *it, const struct write_
 {
     if (res->status == 0) {
         it->state = QITEM_ACKED;
+        relay_on_answer(o, it, 0);
         count_ack(o, it);
         o->w->new_blocks = MAX(o->w->new_blocks, res->new_blocks);
         o->w->freed_blocks = MAX(o->w->freed_blocks, res->freed_blocks);
+        o->w->replaced = MAX(o->w->replaced, res->replaced);
         write_check(o);
         return;
     }
@@ -252,10 +263,12 @@ void qwrite_on_result(struct qwrite_op *o, struct qitem *it, const struct write_
 
 static void write_send(struct qwrite_op *o)
 {
-    for (unsigned i = 0; i < o->op.n_items; i++) {
+    unsigned n = qwrite_awaits_replicas(o) ? 0 : o->op.n_items;
+
+    for (unsigned i = 0; i < n; i++) {
         struct qitem *it = &o->op.items[i];
 
-        if (it->set && (it->state == QITEM_IDLE || it->state == QITEM_FAILED))
+        if (it->set && ((it->state == QITEM_IDLE && o->relay.stage != RELAY_WAITING) || it->state == QITEM_FAILED))
             qitem_queue(it);
     }
     write_retry_at(o, env_now(o->op.q->env) + o->op.resend_delay);
@@ -265,7 +278,7 @@ static void write_tick(struct env_timer *t)
 {
     struct qwrite_op *o = op_of(container_of(t, struct qop, timer));
     uint64_t now = env_now(o->op.q->env);
-    bool waiting = false;
+    bool waiting = o->relay.stage == RELAY_WAITING;
 
     if (o->reported) {
         if (!o->done_task.queued)
@@ -328,7 +341,7 @@ static struct qwrite_op *write_start(struct quorum *q, struct qwrite *w)
     ASSERT(w->zero || w->data_off + (uint64_t)w->count * BLOCK_SIZE <= w->data->len);
     o->w = w;
     w->impl = o;
-    w->new_blocks = w->freed_blocks = 0;
+    w->new_blocks = w->freed_blocks = w->replaced = 0;
     if (w->data)
         buf_ref(w->data);
     o->op.timer.fn = write_tick;
@@ -343,8 +356,10 @@ void quorum_write(struct quorum *q, struct qwrite *w)
 {
     struct qwrite_op *o = write_start(q, w);
 
-    if (qop_place(&o->op, w->ino, w->index))
-        write_send(o);
+    if (!qop_place(&o->op, w->ino, w->index))
+        return;
+    relay_begin(o);
+    write_send(o);
 }
 
 /* ---- write-back of what was read (PROTOCOL 4.4) ---- */

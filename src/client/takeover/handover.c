@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A client goes on where that of another process has ended (docs/FUSE.md 7.2 to 7.4):
+ * A client goes on where that of another process has ended (docs/internals/FUSE.md 7.2 to 7.4):
  *
  *   open files and X are here again ──► session valid ──► what was under way is decided ──► the caller is told,
  *                                                                                            and each X is asked for by a commit
@@ -9,13 +9,13 @@
  */
 #include <sys/stat.h>
 
-#include "client/inodes/kept.h"
 #include "client/inodes/kernel_size.h"
-#include "client/inodes/stream.h"
-#include "client/link/resume.h"
 #include "client/ops/ops.h"
-#include "common/keep.h"
-#include "common/log.h"
+#include "client/takeover/kept_internal.h"
+#include "client/takeover/resume_internal.h"
+#include "client/writeback/stream.h"
+#include "common/base/log.h"
+#include "common/env/keep.h"
 
 void tc_on_behalf(struct tc_client *c, uint64_t request)
 {
@@ -123,14 +123,6 @@ static void files_restore(struct tc_client *c)
 }
 
 /* ---- locks ---------------------------------------------------------------------------------------------------------------- */
-
-struct kept_locks {
-    uint64_t ino;
-    uint32_t local; /* L was held */
-    uint32_t n, n_lockers;
-    uint32_t n_maybe;
-    struct file_lock locks[]; /* then @n_lockers of struct kept_locker, then @n_maybe locks that were asked for */
-};
 
 /* Who has locked through which file. */
 struct kept_locker {
@@ -325,7 +317,7 @@ void handover_ready(void *arg, int status)
         handover_end(c, status);
         return;
     }
-    LOG_INFO("client", "goes on where another process has ended", "session=%lu same=%d unsaved=%lu", (unsigned long)c->link.session,
+    LOG_INFO("client", "took over the state of the previous daemon", "session=%lu same=%d unsaved=%lu", (unsigned long)c->link.session,
              session_resumed(&c->link), (unsigned long)c->dirty_bytes);
     seqs_decide(&c->link, all_decided);
 }

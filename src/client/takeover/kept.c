@@ -1,29 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "client/inodes/kept.h"
+#include "client/takeover/kept_internal.h"
 
-#include "common/keep.h"
-#include "common/log.h"
-
-/* Blocks of one record that are live: it goes with the last. */
-struct kept_run {
-    void *record;
-    struct buf *buf; /* the record is a request's; NULL: it is ours alone */
-    uint64_t stamp;
-    uint32_t live;
-};
-
-struct chunk_key {
-    uint64_t ino, index;
-};
-
-/* Exists while a block of it is live. */
-struct kept_chunk {
-    struct chunk_key key;
-    UT_hash_handle hh;
-    struct kept_chunk *prev, *next; /* ino->lasting_chunks */
-    unsigned live;
-    struct kept_run *runs[BLOCKS_PER_CHUNK]; /* by block */
-};
+#include "common/base/log.h"
+#include "common/env/keep.h"
 
 void kept_errors(const struct tc_file *f)
 {
@@ -35,51 +14,47 @@ void kept_errors(const struct tc_file *f)
 
 /* ---- leases ---------------------------------------------------------------------------------------------------------- */
 
-static void lease_note(struct kept_lease *k, const struct inode *i)
+static struct lease_record *record_on_heap(const struct lease_record *from)
+{
+    return memcpy(tc_malloc(sizeof(*from)), from, sizeof(*from));
+}
+
+struct lease_record *kept_lease_new(struct tc_client *c, struct inode *i, const struct lease_record *init)
+{
+    bool incomplete = i->lasting && i->lasting->incomplete;
+
+    if (i->lasting) /* the new lease inherits the record of the lost one, together with its blocks */
+        i->saved->x.rec = record_on_heap(i->lasting);
+    else if (c->link.keep)
+        i->lasting = keep_new(c->link.keep, sizeof(*init));
+    if (!i->lasting)
+        return record_on_heap(init);
+    *i->lasting = *init;
+    i->lasting->incomplete = incomplete;
+    keep_add_kind(i->lasting, KEEP_LEASE);
+    return i->lasting;
+}
+
+void kept_lease_end(struct tc_client *c, struct inode *i, struct lease_record *rec)
+{
+    if (rec != i->lasting) {
+        free(rec);
+        return;
+    }
+    kept_cut(c, i, 0);
+    keep_drop(c->link.keep, TAKE(i->lasting));
+}
+
+void kept_x(const struct inode *i)
 {
     const struct xlease *x = i->x;
 
-    k->epoch = x->epoch;
-    k->seq = x->seq;
-    k->gterm = i->gterm;
-    k->gcount = i->gcount;
-    k->barrier = i->barrier;
-    k->size = x->size;
-    k->size_max = x->size_max;
-    k->mtime = x->mtime;
-    k->committed_size = x->committed_size;
-    k->committed_mtime = x->committed_mtime;
-    k->size_acked = x->size_acked;
-    k->data_end = x->data_end;
-    k->reach = x->reach;
-    k->cut = x->cut;
-    k->new_blocks = x->new_blocks;
-    k->meta_dirty = x->meta_dirty;
-    k->wrote = x->wrote;
-    k->unclean = x->gave_up;
-    for (unsigned n = 0; x->gave_up && n < LOST_MAX; n++) {
-        k->lost[n].first = x->lost[n].first;
-        k->lost[n].end = n < x->n_lost ? x->lost[n].end : 0;
-    }
-}
-
-void kept_x(struct tc_client *c, struct inode *i)
-{
-    if (!c->link.keep || (!i->x && !i->lasting))
-        return;
-    if (i->x && !i->lasting) {
-        i->lasting = keep_new(c->link.keep, sizeof(*i->lasting));
-        if (!i->lasting)
-            return; /* no room: X will be found by whoever wants it */
-        memset(i->lasting, 0, sizeof(*i->lasting));
-        i->lasting->ino = i->ino;
-        lease_note(i->lasting, i);
-        keep_add_kind(i->lasting, KEEP_LEASE);
-    } else if (i->x) {
-        lease_note(i->lasting, i);
-    } else if (!i->saved) {
-        kept_cut(c, i, 0);
-        keep_drop(c->link.keep, TAKE(i->lasting));
+    x->rec->gterm = i->gterm;
+    x->rec->gcount = i->gcount;
+    x->rec->barrier = i->barrier;
+    for (unsigned n = 0; n < LOST_MAX; n++) {
+        x->rec->lost[n].first = x->lost[n].first;
+        x->rec->lost[n].end = n < x->n_lost ? x->lost[n].end : 0;
     }
 }
 
@@ -219,9 +194,6 @@ void kept_write(struct tc_client *c, struct inode *i, struct buf *data, size_t d
     uint64_t end = off + len, first = (off + BLOCK_SIZE - 1) / BLOCK_SIZE, last = end / BLOCK_SIZE;
     uint8_t *record;
 
-    if (!c->link.keep)
-        return;
-    kept_x(c, i);
     if (!i->lasting || !len)
         return;
     if (off % BLOCK_SIZE)
@@ -272,7 +244,7 @@ void kept_cut(struct tc_client *c, struct inode *i, uint64_t size)
     struct kept_chunk *k, *tmp;
     const uint8_t *p;
 
-    if (!c->link.keep)
+    if (!i->lasting)
         return;
     DL_FOREACH_SAFE(i->lasting_chunks, k, tmp)
     {
@@ -285,16 +257,14 @@ void kept_cut(struct tc_client *c, struct inode *i, uint64_t size)
         chunk_put(c, i, k);
     }
     /* The block of the new end has other bytes now. */
-    if (size % BLOCK_SIZE && i->lasting && local_block(i, first - 1, &p) && (k = chunk_of(c, i, first - 1, false)) &&
+    if (size % BLOCK_SIZE && local_block(i, first - 1, &p) && (k = chunk_of(c, i, first - 1, false)) &&
         k->runs[(first - 1) % BLOCKS_PER_CHUNK])
         blocks_copy(c, i, first - 1, 1);
 }
 
-void kept_launched(const struct tc_client *c, const struct inode *i, struct flight *f)
+uint64_t kept_stamp(const struct tc_client *c)
 {
-    f->stamp = c->kept.stamp;
-    if (i->lasting)
-        i->lasting->seq = i->x->seq;
+    return c->kept.stamp;
 }
 
 void kept_landed(struct tc_client *c, struct inode *i, const struct flight *f)
@@ -309,7 +279,6 @@ void kept_landed(struct tc_client *c, struct inode *i, const struct flight *f)
     }
     if (k)
         chunk_put(c, i, k);
-    kept_x(c, i);
 }
 
 uint64_t kept_heap_bytes(const struct tc_client *c)
@@ -321,6 +290,12 @@ void kept_fini(struct tc_client *c)
 {
     struct kept_chunk *k, *tmp;
 
+    /* The records belong to the next process now, and freeing the client must not change them. */
+    for (struct inode *i = c->inodes; i; i = i->hh.next) {
+        if (i->lasting)
+            (i->x ? i->x : &i->saved->x)->rec = record_on_heap(TAKE(i->lasting));
+        i->lasting_chunks = NULL;
+    }
     HASH_ITER(hh, c->kept.chunks, k, tmp)
     {
         HASH_DEL(c->kept.chunks, k);
@@ -360,29 +335,22 @@ static void blocks_restore(struct tc_client *c, struct inode *i, void *record)
     run_track(c, i, record, data);
 }
 
-static void lease_restore(struct tc_client *c, struct kept_lease *l)
+static void lease_restore(struct tc_client *c, struct lease_record *l)
 {
     struct inode *i = inode_get(c, l->ino);
-    struct xlease *x = tc_calloc(1, sizeof(*x));
 
-    *x = (struct xlease){.epoch = l->epoch, .seq = l->seq, .size = l->size, .size_max = l->size_max, .mtime = l->mtime,
-                         .committed_size = l->committed_size, .committed_mtime = l->committed_mtime, .size_acked = l->size_acked,
-                         .data_end = l->data_end, .reach = l->reach, .cut = l->cut, .cut_at = env_now(c->env),
-                         .new_blocks = l->new_blocks, .meta_dirty = l->meta_dirty, .wrote = l->wrote, .gave_up = l->unclean,
-                         .flushed_at = env_now(c->env), .doubt = 1};
-    for (unsigned n = 0; n < LOST_MAX && l->lost[n].end; n++) /* of which version is not known any more */
-        lost_add(x, (struct lost_range){l->lost[n].first, l->lost[n].end, l->epoch, l->seq});
-    i->x = x;
     i->lasting = l;
     i->held = LEASE_X;
-    i->gterm = l->gterm;
-    i->gcount = l->gcount;
-    i->barrier = l->barrier;
+    x_begin(c, i, l);
+    i->x->cut_at = env_now(c->env);
+    i->x->doubt = 1;
+    for (unsigned n = 0; n < LOST_MAX && l->lost[n].end; n++) /* of which version is not known any more */
+        lost_add(i->x, (struct lost_range){l->lost[n].first, l->lost[n].end, l->epoch, l->seq});
     if (l->incomplete) {
-        LOG_ERR("client", "not all that was written has outlived its process", "ino=%lu", (unsigned long)l->ino);
+        LOG_ERR("client", "some buffered writes were lost when the previous daemon exited; the application gets an error",
+                "ino=%lu", (unsigned long)l->ino);
         files_error(i, -TC_E_IO, false);
     }
-    lease_x_used(c, i);
 }
 
 void kept_restore(struct tc_client *c)
@@ -412,9 +380,6 @@ void kept_learn_grant(struct tc_client *c, const struct grant *g, const struct a
     if (i->x || g->kind != LEASE_X)
         return;
     i->held = LEASE_X;
-    i->gterm = g->gterm;
-    i->gcount = g->gcount;
-    i->barrier = g->barrier;
     x_new(c, i, g, a);
     inode_take_attr(c, i, a, false, false);
     inode_drop_attr(i); /* it may have been taken since */
@@ -426,21 +391,17 @@ void kept_learn_cut(struct tc_client *c, const struct attr *a, bool truncate)
     struct inode *i = inode_find(c, a->ino);
     struct xlease *x = i ? i->x : NULL;
 
-    if (!x || i->making || a->epoch <= x->epoch) /* one that is being made has no epoch yet, and nobody cuts it */
+    if (!x || i->making || a->epoch <= x->rec->epoch) /* one that is being made has no epoch yet, and nobody cuts it */
         return;
-    x->epoch = a->epoch;
-    x->seq = 0; /* no block has left since */
-    x->size_acked = 0;
-    x->new_blocks = 0;
-    x->reach = MAX(x->reach, c->link.level >= LEVEL_QUOTA ? a->size : a->reach);
+    x->rec->size_acked = 0;
+    x->rec->new_blocks = 0;
+    x->rec->reach = MAX(x->rec->reach, c->link.level >= LEVEL_QUOTA ? a->size : a->reach);
     if (truncate) {
         dirty_truncate(c, i, a->size);
-        x->size = x->size_max = x->committed_size = a->size;
-        x->mtime = x->committed_mtime = a->mtime;
-        x->meta_dirty = false;
+        x_truncated(x, a);
     }
-    x->cut = 0;
-    kept_x(c, i);
+    x->rec->cut = 0;
+    x_enter_epoch(x, a->epoch); /* no block has left since */
 }
 
 void kept_confirm(struct tc_client *c)

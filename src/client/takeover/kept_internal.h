@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What callers had written, and the X under which they did, in memory that outlives the process (docs/FUSE.md 7.4).
+ * What callers had written, and the X under which they did, in memory that outlives the process (docs/internals/FUSE.md 7.4).
  *
- *  - Each X has a record as long as it is held, or something saved of it. It says what the holder alone knows.
+ *  - Each X has a record as long as it is held, or something saved of it. It is struct lease_record, which the client works on in place.
  *  - Each block that is dirty or in flight is live in exactly one record: in the request that brought it, where that has the whole
  *    block, else in a copy.
  *
@@ -13,18 +13,6 @@
 
 #include "client/inodes/inodes.h"
 
-struct kept_lease {
-    uint64_t ino, epoch, seq, gterm, gcount, barrier;
-    uint64_t size, size_max, mtime, committed_size, committed_mtime, size_acked, data_end, reach, cut;
-    int64_t new_blocks;
-    uint32_t meta_dirty, wrote;
-    uint32_t unclean;    /* writes were given up */
-    uint32_t incomplete; /* there was no room for all that was written */
-    struct {
-        uint64_t first, end;
-    } lost[LOST_MAX]; /* of them the blocks; end 0: none */
-};
-
 /* An open file (handover.c). */
 struct kept_file {
     uint64_t ino;
@@ -34,6 +22,35 @@ struct kept_file {
     uint32_t dir;
     uint32_t failed;
     uint32_t error; /* still to be told; as on the wire */
+};
+
+/* Blocks of one record that are live: it goes with the last. */
+struct kept_run {
+    void *record;
+    struct buf *buf; /* the record is a request's; NULL: it is ours alone */
+    uint64_t stamp;
+    uint32_t live;
+};
+
+struct chunk_key {
+    uint64_t ino, index;
+};
+
+/* Exists while a block of it is live. */
+struct kept_chunk {
+    struct chunk_key key;
+    UT_hash_handle hh;
+    struct kept_chunk *prev, *next; /* ino->lasting_chunks */
+    unsigned live;
+    struct kept_run *runs[BLOCKS_PER_CHUNK]; /* by block */
+};
+
+struct kept_locks {
+    uint64_t ino;
+    uint32_t local; /* L was held */
+    uint32_t n, n_lockers;
+    uint32_t n_maybe;
+    struct file_lock locks[]; /* then @n_lockers of struct kept_locker, then @n_maybe locks that were asked for */
 };
 
 /* All X of the process before. They are not used, nor given back in order, before kept_confirm(). */

@@ -1,27 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "client/link/resume.h"
+#include "client/takeover/resume_internal.h"
 
 #include "client/link/link_internal.h"
-#include "common/keep.h"
-#include "common/log.h"
+#include "common/base/log.h"
+#include "common/env/keep.h"
+#include "namespace/ops.h"
 
 /* No inode has this number: a commit of it changes nothing, and its answer looks like no other. */
 #define NOTHING UINT64_MAX
-
-struct kept_seq {
-    uint64_t behalf; /* keep_id() of the caller's request; 0: nobody needs its reply again */
-    uint32_t type;
-    uint32_t unused;
-};
-
-/* The record. Numbers that are used are noted before. */
-struct kept_session {
-    uint64_t session, root, ttl_ns, cluster_tag;
-    uint64_t next_seq, watermark;
-    uint32_t incarnation, level;
-    struct kept_seq seqs[MUTATION_WINDOW];
-    char members[CLIENT_MEMBERS_MAX][128];
-};
 
 /* A record of its own for each reply that a caller's request has had, until that is answered. */
 struct kept_reply {
@@ -91,12 +77,6 @@ void kept_incarnation(struct link *l)
     }
 }
 
-/* Others matter to this client alone: the next process begins without them. A lock that is asked for again is the same lock. */
-static bool is_callers(uint16_t type)
-{
-    return (type >= MSG_MAKE && type <= MSG_REMOVEXATTR) || type == MSG_TRASH || type == MSG_SNAPSHOT || type == MSG_CLONE_TREE;
-}
-
 void kept_numbered(struct link *l, const struct rpc *r)
 {
     struct kept_seq *s;
@@ -105,7 +85,7 @@ void kept_numbered(struct link *l, const struct rpc *r)
         return;
     s = seq_at(l, r->seq);
     *s = (struct kept_seq){.type = r->type};
-    if (r->behalf && is_callers(r->type) && keep_find(l->keep, r->behalf, KEEP_REQUEST)) {
+    if (r->behalf && ns_op_has(r->type, NS_KEEPS_REPLY) && keep_find(l->keep, r->behalf, KEEP_REQUEST)) {
         s->behalf = r->behalf;
         l->n_behalf++;
     }
@@ -118,7 +98,7 @@ static void reply_keep(struct link *l, uint64_t session, uint64_t seq, uint64_t 
 {
     struct kept_reply *k;
 
-    if (!is_callers(type) || !keep_find(l->keep, behalf, KEEP_REQUEST))
+    if (!ns_op_has(type, NS_KEEPS_REPLY) || !keep_find(l->keep, behalf, KEEP_REQUEST))
         return;
     k = keep_new(l->keep, sizeof(*k) + body.len);
     if (!k)
@@ -259,6 +239,11 @@ bool session_resume(struct link *l)
     }
     l->state = SESSION_SUSPENDED; /* until a keepalive is answered */
     return true;
+}
+
+bool session_took_over(const struct link *l)
+{
+    return l->resume;
 }
 
 bool session_resumed(const struct link *l)

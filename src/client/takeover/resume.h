@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A session that outlives its process (docs/FUSE.md 7.3): its numbers are in a record of keep.h, and the next process goes on in it as
+ * A session that outlives its process (FUSE.md 7.3): its numbers are in a record of keep.h, and the next process goes on in it as
  * a client does that slept (PROTOCOL 2.9).
  *
  * Requests of callers are done once. Each mutation is noted with its seq, and with the caller's request on behalf of which it was
@@ -11,17 +11,6 @@
 #pragma once
 
 #include "client/link/link.h"
-
-/* What became of a mutation that the process before had sent. */
-struct decided {
-    uint64_t behalf;
-    uint64_t seq; /* while its fate is asked for: that request borrows it */
-    uint32_t type;
-    bool known; /* it was done: */
-    bool over;  /* in a session that has ended: what it granted has, too */
-    int status;
-    struct buf *body;
-};
 
 /* ---- notes: all do nothing where nothing outlives the process ---- */
 
@@ -36,14 +25,8 @@ void kept_answered(struct link *l, uint64_t behalf);     /* the caller has its a
 
 /* False: there is no session to go on in. */
 bool session_resume(struct link *l);
-/* Is this the session that was resumed? Else that one is over. */
-bool session_resumed(const struct link *l);
-/* In a valid session: what became of all that was sent? @done is called from the loop. */
-void seqs_decide(struct link *l, void (*done)(struct tc_client *c));
-/* One that is known, or NULL; @n counts from 0. */
-const struct decided *seqs_decided(const struct link *l, unsigned n);
+bool session_took_over(const struct link *l); /* this process began with the session of another */
 /* Was a request of this type sent on behalf of the caller who is served now, and is its reply known? */
 bool decided_before(const struct link *l, uint16_t type);
 /* True: the same was done on behalf of the same caller, and r->done() follows in the next turn. */
 bool decided_take(struct rpc *r);
-void resume_fini(struct link *l);

@@ -13,8 +13,8 @@
  * it is asked for ahead. Their entries share one sync, and the program removes other names meanwhile.
  */
 #include "client/inodes/dir.h"
-#include "client/inodes/stream.h"
 #include "client/ops/ops.h"
+#include "client/writeback/stream_internal.h"
 
 #include <sys/stat.h>
 
@@ -111,7 +111,7 @@ static bool may_claim(struct tc_client *c, const struct inode *d)
 
 static void claim_begin(struct tc_client *c, struct inode *d, bool ahead)
 {
-    struct lease_get_req req = {.ino = d->ino, .want = LEASE_X};
+    struct lease_get_req req = {.ino = d->ino, .want = LEASE_X, .takes_credit = true};
     struct claim *cl = tc_calloc(1, sizeof(*cl));
 
     d->claiming = CLAIM_AWAITED;

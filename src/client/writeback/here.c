@@ -2,26 +2,33 @@
 /*
  * Here or at the leader: the one place where that is decided for changes of names and attributes (PROTOCOL section 11).
  *
- * An operation builds the same request either way. If all that it concerns is this client's own, what the state machine would
- * decide is decided here, by the same rules, on the same inputs. The result is the answer that the leader would have given, and
- * the operation goes on with it as with any other. The request itself goes into the stream (stream.h). Whatever cannot be judged
- * here is the leader's.
+ * An operation builds the same request either way. If this client holds everything involved, it gets an error or a plan from the
+ * rules that the state machine uses (namespace/rules.h), and applies the plan to copies of the cached attributes. Those form the reply
+ * that the leader would have sent, which reaches the cache like any other, and the request goes into the write-back log (stream.h).
+ * Whatever cannot be decided here goes to the leader.
  *
  * While the leader is asked to change an inode, or names in a directory, nothing of it is changed here (inode.asked).
  */
-#include "client/inodes/stream.h"
-#include "client/link/resume.h"
 #include "client/ops/ops.h"
-#include "common/newinode.h"
-#include "common/test_rules.h"
+#include "client/takeover/resume.h"
+#include "client/writeback/stream.h"
+#include "common/base/test_rules.h"
+#include "namespace/ops.h"
+#include "namespace/rules.h"
 
 #include <sys/stat.h>
 
+/* The result of here_name() if the leader has to decide. The rules pass it on when it is given as ns_entry.pinned. */
+#define ASK_LEADER (-TC_E_LEASE_CONFLICT)
+
 struct here {
     struct tc_client *c;
+    struct ns_plan plan;
+    struct inode *inodes[NS_ROLES];                     /* NULL for the inode that is created */
+    struct ns_inode copies[NS_ROLES], *attrs[NS_ROLES]; /* two roles of one inode share a copy */
+    bool written;                                       /* see unlink_req */
     struct entry_res res;
-    int status;
-    uint64_t time, ino;
+    uint64_t ino;    /* that is created */
     uint64_t change; /* that everything has which is changed by it */
     uint64_t touched[STREAM_TOUCHED];
     unsigned n_touched;
@@ -59,243 +66,203 @@ static bool links_ours(struct here *h, struct inode *i)
     return attr_ours(h, i) && !S_ISDIR(i->attr.mode) && own_is_sole(h->c, i) && (i->attr.nlink == 1 || i->x);
 }
 
-/* ---- what is changed ------------------------------------------------------------------------------------------------ */
+/* ---- applying a plan ---------------------------------------------------------------------------------------------- */
 
-/* The attributes of @i as they will be: to be changed by the caller. */
-static void touch(struct here *h, const struct inode *i, struct attr *ret)
+/* Copies the fields of struct ns_inode from or to a struct attr. */
+#define ATTRS_COPY(to, from) \
+    ((to)->ino = (from)->ino, (to)->mode = (from)->mode, (to)->uid = (from)->uid, (to)->gid = (from)->gid, (to)->nlink = (from)->nlink, \
+     (to)->size = (from)->size, (to)->rdev = (from)->rdev, (to)->atime = (from)->atime, (to)->mtime = (from)->mtime, \
+     (to)->ctime = (from)->ctime, (to)->btime = (from)->btime)
+
+/* Gives @i a role in the operation, and returns the copy of its attributes. */
+static struct ns_inode *operand(struct here *h, enum ns_role role, struct inode *i)
 {
-    *ret = i->attr;
-    ret->change = h->change;
+    h->inodes[role] = i;
+    if (role == NS_DIR2 && i == h->inodes[NS_DIR])
+        return h->attrs[role] = h->attrs[NS_DIR];
     h->touched[h->n_touched++] = i->ino;
+    ATTRS_COPY(&h->copies[role], &i->attr);
+    return h->attrs[role] = &h->copies[role];
 }
 
-static void touch_dir(struct here *h, const struct inode *d, struct attr *ret)
+/* Fills in the reply's attributes for @role. Returns false if no inode has that role alone. */
+static bool reply_attr(const struct here *h, enum ns_role role, struct attr *ret)
 {
-    touch(h, d, ret);
-    ret->mtime = ret->ctime = h->time;
-}
+    const struct ns_inode *a = &h->copies[role];
 
-static void touch_links(struct here *h, const struct inode *i, struct attr *ret, int more)
-{
-    touch(h, i, ret);
-    ret->ctime = MAX(ret->ctime, h->time);
-    ret->nlink = S_ISDIR(ret->mode) && more < 0 ? 0 : (uint32_t)((int64_t)ret->nlink + more);
-}
-
-/* True: judged here, and an error. */
-static bool fails(struct here *h, int status)
-{
-    h->status = status;
-    return status != 0;
-}
-
-static bool here_make(struct here *h, struct make_req *req)
-{
-    struct tc_client *c = h->c;
-    struct inode *d = inode_find(c, req->parent);
-    struct attr *a = &h->res.attr;
-    struct new_inode n;
-    uint64_t there;
-
-    if (!dir_ours(h, d))
+    if (h->attrs[role] != a)
         return false;
-    if (fails(h, new_inode_check(req)))
-        return true;
-    if (!dir_find(c, d, req->name.p, &there))
-        return false;
-    if (there)
-        return (req->excl || !S_ISREG(req->mode)) && fails(h, -TC_E_EXIST);
-    if ((d->attr.xattrs && !S_ISLNK(req->mode)) || d->attr.nlink >= NLINK_MAX) /* there may be a default ACL */
-        return false;
-    h->ino = stream_ino(c);
-    if (!h->ino)
-        return false;
-    h->ino = ino_made_in(h->ino, d->ino);
-    new_inode_init(&n, req, d->attr.mode, d->attr.gid, (struct wire_bin){0});
-    *a = (struct attr){.ino = h->ino, .mode = n.mode, .uid = n.uid, .gid = n.gid, .nlink = n.nlink, .size = n.size, .rdev = n.rdev,
-                       .atime = h->time, .mtime = h->time, .ctime = h->time, .btime = h->time, .change = h->change,
-                       .data_state = DATA_CLEAN, .parent = S_ISDIR(n.mode) ? d->ino : 0};
-    h->res.has_attr = h->res.has_dir = true;
-    touch_dir(h, d, &h->res.dir);
-    h->touched[h->n_touched++] = h->ino;
-    h->res.dir.size++;
-    h->res.dir.nlink += S_ISDIR(n.mode);
-    if (S_ISREG(n.mode) || S_ISDIR(n.mode)) { /* under an id above all others, until the entry is known */
-        req->want = LEASE_X;
-        h->res.has_grant = true;
-        h->res.grant = (struct grant){.ino = h->ino, .kind = LEASE_X, .gterm = UINT64_MAX, .gcount = h->change & ~CHANGE_HERE,
-                                      .barrier = c->link.map->epoch, .recall = 1, .was_clean = true,
-                                      .reach = TC_RULE(MADE_FIRST) ? 0 : CHUNK_SIZE};
-    }
-    return true;
-}
-
-static bool here_link(struct here *h, const struct link_req *req)
-{
-    struct tc_client *c = h->c;
-    struct inode *d = inode_find(c, req->parent), *i = inode_find(c, req->ino);
-    uint64_t there;
-
-    if (!dir_ours(h, d) || !links_ours(h, i) || i->attr.nlink >= NLINK_MAX)
-        return false;
-    if (i->attr.nlink > 1 && !i->x)
-        return false;
-    if (fails(h, name_check(req->name)))
-        return true;
-    if (!dir_find(c, d, req->name.p, &there))
-        return false;
-    if (there)
-        return fails(h, -TC_E_EXIST);
-    h->res.has_attr = h->res.has_dir = true;
-    touch_links(h, i, &h->res.attr, 1);
-    touch_dir(h, d, &h->res.dir);
-    h->res.dir.size++;
-    own_linked(i, d);
-    return true;
-}
-
-/* May @i lose a name, and be gone with its last? @dir: it is asked for as a directory. */
-static bool may_go(struct here *h, struct inode *i, bool dir)
-{
-    if (!i || !i->attr_cached)
-        return false;
-    if (dir != S_ISDIR(i->attr.mode))
-        return fails(h, dir ? -TC_E_NOTDIR : -TC_E_ISDIR);
-    if (!dir)
-        return links_ours(h, i);
-    if (!dir_ours(h, i))
-        return false;
-    (void)fails(h, i->attr.size > 0 ? -TC_E_NOTEMPTY : 0);
+    if (h->inodes[role])
+        *ret = h->inodes[role]->attr;
+    ATTRS_COPY(ret, a);
+    ret->change = h->change;
     return true;
 }
 
 /* It has lost its last name. Will it stay in the trash (PROTOCOL 14.3)? Then what was not written out yet is written out. */
 static bool is_kept(const struct here *h, const struct inode *i)
 {
-    return h->c->link.trash && (h->time >= i->attr.btime + TRASH_SCRATCH_NS || (i->x ? i->x->committed_size : i->attr.size));
+    return h->c->link.trash && (h->plan.now >= i->attr.btime + TRASH_SCRATCH_NS || (i->x ? i->x->rec->committed_size : i->attr.size));
 }
 
-static void goes(struct here *h, struct inode *i, const struct inode *d)
+/* Returns true if the plan gives an inode a new name. */
+static bool plan_apply(struct here *h)
 {
-    own_unlinked(i, d);
-    h->res.has_replaced = true;
-    touch_links(h, i, &h->res.replaced, -1);
-    h->res.alone = h->res.replaced.nlink == 0 && S_ISREG(i->attr.mode) && !is_kept(h, i);
+    struct entry_res *res = &h->res;
+    bool adds = false;
+
+    for (const struct ns_change *k = h->plan.changes; k < h->plan.changes + h->plan.n; k++) {
+        struct inode *i = h->inodes[k->inode], *d = h->inodes[k->dir], *other = h->inodes[ns_other_dir(k->dir)];
+        bool moves = k->kind == NS_ENTRY_MOVE && d != other;
+
+        ns_apply(&h->plan, k, h->attrs);
+        adds = adds || k->kind == NS_ENTRY_ADD;
+        if (moves || k->kind == NS_ENTRY_REMOVE)
+            own_unlinked(i, moves ? other : d);
+        if (moves || (k->kind == NS_ENTRY_ADD && i))
+            own_linked(i, d);
+    }
+    res->has_dir = reply_attr(h, NS_DIR, &res->dir);
+    res->has_dir2 = reply_attr(h, NS_DIR2, &res->dir2);
+    res->has_attr = reply_attr(h, NS_INODE, &res->attr);
+    res->has_replaced = reply_attr(h, NS_REPLACED, &res->replaced);
+    res->alone = res->has_replaced && res->replaced.nlink == 0 && S_ISREG(res->replaced.mode) && !h->written &&
+                 !is_kept(h, h->inodes[NS_REPLACED]);
+    return adds;
 }
 
-static bool here_unlink(struct here *h, const struct unlink_req *req)
+/* ---- operations: here_name() finds the operands in the cache, and returns 0 with a plan, an error, or ASK_LEADER ---- */
+
+static int here_make(struct here *h, struct make_req *req)
 {
     struct tc_client *c = h->c;
-    struct inode *d = inode_find(c, req->parent), *i;
-    uint64_t ino;
+    struct inode *d = inode_find(c, req->parent);
+    uint64_t there;
+    int r = dir_ours(h, d) ? new_inode_check(req) : ASK_LEADER;
 
-    if (req->has_expect || !dir_ours(h, d)) /* conditions are evaluated by the metadata cluster alone (PROTOCOL 9.6) */
+    if (r < 0)
+        return r;
+    if (!dir_find(c, d, req->name.p, &there))
+        return ASK_LEADER;
+    if (!there && ((d->attr.xattrs && !S_ISLNK(req->mode)) || d->attr.nlink >= NLINK_MAX)) /* there may be a default ACL */
+        return ASK_LEADER;
+    r = ns_create(req, operand(h, NS_DIR, d), there, false, &h->plan);
+    if (r < 0)
+        return r;
+    h->ino = there ? 0 : stream_ino(c);
+    if (!h->ino)
+        return ASK_LEADER;
+    h->ino = h->copies[NS_INODE].ino = h->touched[h->n_touched++] = ino_made_in(h->ino, d->ino);
+    h->attrs[NS_INODE] = &h->copies[NS_INODE];
+    h->res.attr = (struct attr){.data_state = DATA_CLEAN, .parent = S_ISDIR(req->mode) ? d->ino : 0};
+    if (S_ISREG(req->mode) || S_ISDIR(req->mode)) { /* under an id above all others, until the entry is known */
+        req->want = LEASE_X;
+        req->reach = d->credit_reach;
+        h->res.has_grant = true;
+        h->res.grant = (struct grant){.ino = h->ino, .kind = LEASE_X, .gterm = UINT64_MAX, .gcount = h->change & ~CHANGE_HERE,
+                                      .barrier = c->link.map->epoch, .recall = 1, .was_clean = true,
+                                      .reach = TC_RULE(MADE_FIRST) ? 0 : CHUNK_SIZE, .quota = d->credit != 0};
+        if (S_ISDIR(req->mode)) {
+            h->res.grant.credit = d->credit;
+            h->res.grant.reach = d->credit_reach;
+        }
+    }
+    return 0;
+}
+
+static int here_link(struct here *h, const struct link_req *req)
+{
+    struct inode *d = inode_find(h->c, req->parent), *i = inode_find(h->c, req->ino);
+    uint64_t there;
+    int r = dir_ours(h, d) && links_ours(h, i) && i->attr.nlink < NLINK_MAX ? name_check(req->name) : ASK_LEADER;
+
+    if (r < 0)
+        return r;
+    if (!dir_find(h->c, d, req->name.p, &there) || (d->credit && d->credit != inode_find(h->c, i->sole[0].dir)->credit))
+        return ASK_LEADER; /* The leader decides about a link into a quota (PROTOCOL 15.4). */
+    r = ns_link(operand(h, NS_INODE, i), there, &h->plan);
+    (void)operand(h, NS_DIR, d);
+    return r;
+}
+
+/* The inode @ino is to lose the name @entry, and the caller expects a directory if @dir. Returns false if its attributes are unknown. */
+static bool victim_find(struct here *h, uint64_t ino, bool dir, struct ns_entry *entry)
+{
+    struct inode *i = inode_find(h->c, ino);
+
+    if (!i || !i->attr_cached)
         return false;
-    if (fails(h, name_check(req->name)))
-        return true;
-    if (!dir_find(c, d, req->name.p, &ino))
-        return false;
-    if (!ino)
-        return fails(h, -TC_E_NOENT);
-    i = inode_find(c, ino);
-    if (!may_go(h, i, req->dir))
-        return false;
-    if (h->status)
-        return true;
-    h->res.has_dir = true;
-    touch_dir(h, d, &h->res.dir);
-    h->res.dir.size--;
-    h->res.dir.nlink -= req->dir;
-    goes(h, i, d);
+    entry->inode = operand(h, NS_REPLACED, i);
+    entry->pinned = (dir ? S_ISDIR(i->attr.mode) && dir_ours(h, i) : links_ours(h, i)) ? 0 : ASK_LEADER;
     return true;
 }
 
-enum { NOREPLACE = 1 };
+static int here_unlink(struct here *h, const struct unlink_req *req)
+{
+    struct inode *d = inode_find(h->c, req->parent);
+    struct ns_entry entry = {0};
+    uint64_t ino;
+    /* Only the metadata cluster evaluates conditions (PROTOCOL 9.6). */
+    int r = !req->has_expect && dir_ours(h, d) ? name_check(req->name) : ASK_LEADER;
 
-static bool here_rename(struct here *h, const struct rename_req *req)
+    if (r < 0)
+        return r;
+    entry.dir = operand(h, NS_DIR, d);
+    if (!dir_find(h->c, d, req->name.p, &ino) || (ino && !victim_find(h, ino, req->dir, &entry)))
+        return ASK_LEADER;
+    h->written = req->written;
+    return ns_unlink(req, &entry, &h->plan);
+}
+
+static int here_rename(struct here *h, const struct rename_req *req)
 {
     struct tc_client *c = h->c;
-    struct inode *d = inode_find(c, req->parent), *d2 = inode_find(c, req->new_parent), *i, *old;
+    struct inode *d = inode_find(c, req->parent), *d2 = inode_find(c, req->new_parent), *i;
+    struct ns_entry from = {0}, to = {0};
+    struct ns_inode unknown = {0};
     uint64_t ino, there;
     bool dir;
+    int r;
 
-    if ((req->flags & ~(uint32_t)NOREPLACE) || req->has_expect || req->has_expect_new || !dir_ours(h, d) || !dir_ours(h, d2))
-        return false;
-    if (fails(h, name_check(req->name)) || fails(h, name_check(req->new_name)))
-        return true;
+    if ((req->flags & ~(uint32_t)RENAME_FLAG_NOREPLACE) || req->has_expect || req->has_expect_new || !dir_ours(h, d) || !dir_ours(h, d2))
+        return ASK_LEADER;
+    if (d->credit != d2->credit) /* It moves between quotas. */
+        return ASK_LEADER;
+    r = name_check(req->name);
+    if (r == 0)
+        r = name_check(req->new_name);
+    if (r < 0)
+        return r;
     if (!dir_find(c, d, req->name.p, &ino) || !dir_find(c, d2, req->new_name.p, &there))
-        return false;
-    if (!ino)
-        return fails(h, -TC_E_NOENT);
-    i = inode_find(c, ino);
-    dir = i && S_ISDIR(i->attr.mode);
-    if (ino == there || !(dir ? attr_ours(h, i) && d == d2 : links_ours(h, i))) /* a directory's new ancestors may be moving */
-        return false;
-    old = there ? inode_find(c, there) : NULL;
-    if (there && (req->flags & NOREPLACE))
-        return fails(h, -TC_E_EXIST);
-    if (there && !may_go(h, old, dir))
-        return false;
-    if (h->status)
-        return true;
-    h->res.has_attr = h->res.has_dir = true;
-    touch_dir(h, d, &h->res.dir);
-    h->res.dir.size--;
-    if (d2 != d) {
-        h->res.has_dir2 = true;
-        touch_dir(h, d2, &h->res.dir2);
+        return ASK_LEADER;
+    from.dir = operand(h, NS_DIR, d);
+    to.dir = operand(h, NS_DIR2, d2);
+    if (ino) {
+        i = inode_find(c, ino);
+        dir = i && S_ISDIR(i->attr.mode);
+        if (ino == there || !(dir ? attr_ours(h, i) && d == d2 : links_ours(h, i))) /* a directory's new ancestors may be moving */
+            return ASK_LEADER;
+        from.inode = operand(h, NS_INODE, i);
+        if (there && (req->flags & RENAME_FLAG_NOREPLACE))
+            to.inode = &unknown; /* only its existence matters */
+        else if (there && !victim_find(h, there, dir, &to))
+            return ASK_LEADER;
     }
-    if (!old)
-        (d2 == d ? &h->res.dir : &h->res.dir2)->size++;
-    touch_links(h, i, &h->res.attr, 0);
-    if (old) {
-        (d2 == d ? &h->res.dir : &h->res.dir2)->nlink -= dir;
-        goes(h, old, d2);
-    }
-    if (d2 != d) {
-        own_unlinked(i, d);
-        own_linked(i, d2);
-    }
-    return true;
+    h->written = req->written;
+    return ns_rename(req, &from, &to, &h->plan);
 }
 
-static void set_times(struct here *h, const struct setattr_req *req, struct attr *a)
-{
-    if (req->mask & SET_ATIME)
-        a->atime = req->atime;
-    if (req->mask & SET_ATIME_NOW)
-        a->atime = h->time;
-    if (req->mask & SET_MTIME)
-        a->mtime = req->mtime;
-    if (req->mask & SET_MTIME_NOW)
-        a->mtime = h->time;
-    a->ctime = MAX(a->ctime, h->time);
-}
-
-static bool here_setattr(struct here *h, const struct setattr_req *req)
+static int here_setattr(struct here *h, const struct setattr_req *req)
 {
     struct inode *i = inode_find(h->c, req->ino);
-    bool kill = req->mask & (SET_UID | SET_GID | SET_KILL_PRIV);
-    struct attr *a = &h->res.attr;
 
-    if ((req->mask & SET_SIZE) || !attr_ours(h, i) || (S_ISLNK(i->attr.mode) && (req->mask & SET_MODE)))
-        return false;
-    if (kill && i->attr.xattrs) /* capabilities may go */
-        return false;
-    h->res.has_attr = true;
-    touch(h, i, a);
-    set_times(h, req, a);
-    if (req->mask & SET_UID)
-        a->uid = req->uid;
-    if (req->mask & SET_GID)
-        a->gid = req->gid;
-    if (kill && !S_ISDIR(a->mode))
-        a->mode = mode_without_priv(a->mode);
-    if (req->mask & SET_MODE)
-        a->mode = (a->mode & S_IFMT) | (req->mode & 07777);
+    if ((req->mask & SET_SIZE) || !attr_ours(h, i) || (ns_setattr_kills_priv(req) && i->attr.xattrs)) /* capabilities may go */
+        return ASK_LEADER;
+    if (ns_setattr(req, operand(h, NS_INODE, i), &h->plan) < 0) /* the leader reports the error */
+        return ASK_LEADER;
     if (i->own)
         own_used(h->c, i);
-    return true;
+    return 0;
 }
 
 /* ---- the leader is asked ------------------------------------------------------------------------------------------ */
@@ -304,6 +271,8 @@ struct asked {
     rpc_done_fn *done;
     void *arg;
     struct inode *inos[3]; /* pinned */
+    bool names;            /* the operation changes directory entries ... */
+    bool relinks;          /* ... of inodes that already exist */
 };
 
 static void asked_of(struct tc_client *c, struct asked *a, uint64_t ino)
@@ -342,13 +311,13 @@ static void asked_done(struct rpc *r, int status, const void *res)
     r->arg = a->arg;
     for (unsigned n = 0; n < ARRAY_SIZE(a->inos) && a->inos[n]; n++)
         a->inos[n]->asked--;
-    if (status == 0 && r->type >= MSG_LINK && r->type <= MSG_RENAME) {
+    if (status == 0 && a->relinks) {
         names_asked(r->c, e->has_attr ? e->attr.ino : 0);
         names_asked(r->c, e->has_replaced ? e->replaced.ino : 0);
     }
     a->done(r, status, res);
     for (unsigned n = 0; n < ARRAY_SIZE(a->inos) && a->inos[n]; n++) {
-        if (status == 0 && r->type <= MSG_RENAME && S_ISDIR(a->inos[n]->attr.mode))
+        if (status == 0 && a->names && S_ISDIR(a->inos[n]->attr.mode))
             claim_look(r->c, a->inos[n]);
         inode_unpin(r->c, a->inos[n]);
     }
@@ -358,33 +327,20 @@ static void asked_done(struct rpc *r, int status, const void *res)
 void change_ask(struct tc_client *c, uint16_t type, const struct wire_schema *schema, const void *req, size_t size, rpc_done_fn *done,
                 void *arg)
 {
-    struct asked *a;
-
     if (c->stream) {
-        a = tc_calloc(1, sizeof(*a));
-        a->done = done;
-        a->arg = arg;
-        if (type == MSG_MAKE) {
-            asked_of(c, a, ((const struct make_req *)req)->parent);
-        } else if (type == MSG_LINK) {
-            asked_of(c, a, ((const struct link_req *)req)->parent);
-            asked_of(c, a, ((const struct link_req *)req)->ino);
-            names_asked(c, ((const struct link_req *)req)->ino);
-        } else if (type == MSG_UNLINK) {
-            asked_of(c, a, ((const struct unlink_req *)req)->parent);
-            name_asked(c, ((const struct unlink_req *)req)->parent, ((const struct unlink_req *)req)->name.p);
-        } else if (type == MSG_RENAME) {
-            asked_of(c, a, ((const struct rename_req *)req)->parent);
-            asked_of(c, a, ((const struct rename_req *)req)->new_parent);
-            name_asked(c, ((const struct rename_req *)req)->parent, ((const struct rename_req *)req)->name.p);
-            name_asked(c, ((const struct rename_req *)req)->new_parent, ((const struct rename_req *)req)->new_name.p);
-        } else if (type == MSG_SETATTR) {
-            asked_of(c, a, ((const struct setattr_req *)req)->ino);
-        } else if (type == MSG_CLONE) {
-            asked_of(c, a, ((const struct clone_req *)req)->ino);
-        } else { /* one table: XATTR_REQ */
-            asked_of(c, a, ((const struct setxattr_req *)req)->ino);
-        }
+        const struct ns_operands o = ns_op_find(type)->operands(req);
+        bool takes = ns_op_has(type, NS_TAKES_NAME);
+        struct asked *a = tc_malloc(sizeof(*a));
+
+        *a = (struct asked){.done = done, .arg = arg, .names = o.n_names > 0, .relinks = takes || (o.n_names && o.has_ino)};
+        for (unsigned n = 0; n < o.n_names; n++)
+            asked_of(c, a, o.names[n].dir);
+        if (o.has_ino)
+            asked_of(c, a, o.ino);
+        if (a->relinks)
+            names_asked(c, o.ino);
+        for (unsigned n = 0; takes && n < o.n_names; n++)
+            name_asked(c, o.names[n].dir, o.names[n].name.p);
         done = asked_done;
         arg = a;
     }
@@ -393,29 +349,23 @@ void change_ask(struct tc_client *c, uint16_t type, const struct wire_schema *sc
 
 /* ---- the decision ------------------------------------------------------------------------------------------------- */
 
-static bool judge(struct here *h, uint16_t type, void *req)
+static int decide(struct here *h, uint16_t type, void *req)
 {
-    switch (type) {
-    case MSG_MAKE:
-        return here_make(h, req);
-    case MSG_LINK:
-        return here_link(h, req);
-    case MSG_UNLINK:
-        return here_unlink(h, req);
-    case MSG_RENAME:
-        return here_rename(h, req);
-    case MSG_SETATTR:
-        return here_setattr(h, req);
-    default:
-        return false;
-    }
+#define DECIDE(message, request, name, ...) \
+    if (type == MSG_##message) \
+        return here_##name(h, req);
+    NS_WRITEBACK_OPS(DECIDE)
+    ASSERT(ns_op_find(type)); /* it is one of NS_LEADER_OPS */
+    return ASK_LEADER;
 }
 
-void change(struct tc_client *c, uint16_t type, const struct wire_schema *schema, void *req, size_t size, rpc_done_fn *done, void *arg)
+void change_submit(struct tc_client *c, uint16_t type, const struct wire_schema *schema, void *req, size_t size, rpc_done_fn *done,
+                   void *arg)
 {
     struct rpc r = {.c = c, .link = &c->link, .type = type, .mutation = true, .here = true, .arg = arg, .session = c->link.session,
                     .incarnation = c->link.incarnation};
     struct here h = {.c = c};
+    int status;
 
     if (stream_was_changed(c, type, &h.res)) {
         r.here = false;
@@ -426,21 +376,28 @@ void change(struct tc_client *c, uint16_t type, const struct wire_schema *schema
         change_ask(c, type, schema, req, size, done, arg);
         return;
     }
-    h.time = session_time(&c->link);
+    h.plan.now = session_time(&c->link);
     h.change = CHANGE_HERE | (type == MSG_SETATTR ? stream_next_set(c, req) : stream_next(c));
-    if (!judge(&h, type, req)) {
+    status = decide(&h, type, req);
+    if (status == ASK_LEADER) {
         change_ask(c, type, schema, req, size, done, arg);
         return;
     }
-    if (h.status == 0) {
+    if (status == 0) {
+        bool adds = plan_apply(&h);
+
         req_has_ctx(req);
-        stream_note_change(c, type, type == MSG_MAKE || type == MSG_LINK ? &h.res.attr : NULL);
-        stream_append(c, type, h.time, h.ino, h.touched, schema, req);
-        if (h.ino)
-            inode_get(c, h.ino)->making = h.res.has_grant;
+        stream_note_change(c, type, adds ? &h.res.attr : NULL);
+        stream_append(c, type, h.plan.now, h.ino, h.touched, schema, req);
+        if (h.ino) {
+            struct inode *made = inode_get(c, h.ino);
+
+            made->making = h.res.has_grant;
+            made->credit_reach = h.inodes[NS_DIR]->credit_reach;
+        }
     }
-    done(&r, h.status, &h.res);
-    if (type == MSG_MAKE && h.status == 0)
+    done(&r, status, &h.res);
+    if (h.ino)
         own_sole(inode_get(c, h.ino), inode_get(c, h.res.dir.ino), 1);
 }
 

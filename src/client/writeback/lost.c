@@ -4,9 +4,9 @@
  * session has ended. That is loud. Files that were to be made fail for ever. Whatever was open and is concerned says so at its
  * next fsync, and each directory at its next change.
  */
-#include "client/inodes/stream.h"
+#include "client/writeback/stream_internal.h"
 
-#include "common/log.h"
+#include "common/base/log.h"
 
 #include <sys/stat.h>
 
@@ -87,7 +87,8 @@ void stream_lose(struct tc_client *c, uint64_t from, int status)
     if (!any)
         return;
     if (first)
-        LOG_ERR("client", "changes of names that were answered are lost", "error=%s lost=%u first=%s ino=%lu dir=%lu",
+        LOG_ERR("client", "asynchronous metadata operations were lost after they had been acknowledged to applications",
+                "error=%s lost=%u first=%s ino=%lu dir=%lu",
                 tc_error_name(status), n, msg_name(first->type), (unsigned long)first->ino, (unsigned long)first->touched[0]);
     c->stats.errors += n;
     s->tell = true;

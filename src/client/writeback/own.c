@@ -10,9 +10,9 @@
  * An inode in such a directory is *sole* if nobody else refers to it. Its links may be changed then, and its attributes. That
  * is over with the D under which it was so: own_count tells one D of a directory from the next.
  */
-#include "client/inodes/stream.h"
+#include "client/writeback/stream_internal.h"
 
-#include "common/test_rules.h"
+#include "common/base/test_rules.h"
 
 #include <sys/stat.h>
 
@@ -22,7 +22,7 @@
 #define OWN_MAX 4096u
 #define OWN_LOOK_NS (250 * NS_PER_MS)
 
-static void own_sweep(struct env_timer *t)
+void own_sweep(struct env_timer *t)
 {
     struct stream *s = container_of(t, struct stream, own_timer);
     struct tc_client *c = s->c;
@@ -37,16 +37,6 @@ static void own_sweep(struct env_timer *t)
     }
     if (s->own)
         env_timer_set(c->env, t, now + OWN_LOOK_NS);
-}
-
-void own_init(struct tc_client *c)
-{
-    c->stream->own_timer.fn = own_sweep;
-}
-
-void own_fini(struct tc_client *c)
-{
-    env_timer_cancel(c->env, &c->stream->own_timer);
 }
 
 bool own_held(struct tc_client *c, const struct inode *d)
@@ -106,6 +96,23 @@ void own_end_all(struct tc_client *c)
     }
 }
 
+void own_end_credited(struct tc_client *c, uint64_t index)
+{
+    struct inode *d, *tmp;
+
+    c->stream->spent_index = index;
+    DL_FOREACH_SAFE2(c->stream->own, d, tmp, own_next)
+    {
+        if (d->credit)
+            own_end(c, d);
+    }
+}
+
+bool own_credit_spent(const struct tc_client *c, const struct grant *g)
+{
+    return g->credit && g->gcount < c->stream->spent_index && g->gterm != UINT64_MAX; /* One made here inherits a credit in use. */
+}
+
 void own_said(struct tc_client *c, struct inode *d)
 {
     if (d->own != OWN_ENDING)
@@ -115,11 +122,10 @@ void own_said(struct tc_client *c, struct inode *d)
     d->own_incarnation = c->link.incarnation;
 }
 
-bool own_put_ends(struct tc_client *c)
+void own_put_ends(struct tc_client *c)
 {
     struct stream *s = c->stream;
     struct inode *d, *tmp;
-    bool any = false;
 
     DL_FOREACH_SAFE2(s->ending, d, tmp, own_next)
     {
@@ -129,9 +135,7 @@ bool own_put_ends(struct tc_client *c)
             break;
         own_said(c, d);
         stream_append(c, STREAM_OP_END, session_time(&c->link), d->ino, touched, NULL, NULL);
-        any = true;
     }
-    return any;
 }
 
 void own_ended(struct tc_client *c, struct inode *d, const struct stream_res *res)

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A Bloom filter of names: four bits for each. */
-#include "client/inodes/sieve.h"
+#include "client/writeback/sieve.h"
 
 #include <xxhash.h>
 

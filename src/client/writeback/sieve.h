@@ -2,7 +2,7 @@
 /* A set of names, too many to be kept. It knows for sure only which ones were never added. */
 #pragma once
 
-#include "common/base.h"
+#include "common/base/base.h"
 
 struct sieve;
 

@@ -9,10 +9,11 @@
  * the next. An entry costs all members the same, whether it has one operation or a hundred. So while nobody waits, a batch leaves
  * PACE_NS behind the one before at the earliest, and GATHER_NS behind its own first operation.
  */
-#include "client/inodes/stream.h"
+#include "client/writeback/stream_internal.h"
 
-#include "common/keep.h"
-#include "common/test_rules.h"
+#include "common/base/test_rules.h"
+#include "common/env/keep.h"
+#include "namespace/ops.h"
 
 #include <sys/stat.h>
 
@@ -21,6 +22,8 @@
 #define GATHER_NS (2 * NS_PER_MS) /* a program removes a journal, makes the next and sets its owner within that time */
 #define REFUSED_NS (10 * NS_PER_S) /* then it is asked again */
 #define LOG_RESERVE (64u << 10) /* for ENDs */
+
+static_assert(STREAM_BEHIND_MAX <= STREAM_OPS_MAX, "a credit covers two batches (PROTOCOL 15.5)");
 
 static void stream_send(struct env_task *t);
 static void stream_due(struct env_timer *t);
@@ -33,15 +36,15 @@ void stream_init(struct tc_client *c)
     s->log = stream_log_open(c, &s->kept);
     s->task.fn = stream_send;
     s->timer.fn = stream_due;
+    s->own_timer.fn = own_sweep;
     c->stream = s;
-    own_init(c);
 }
 
 void stream_fini(struct tc_client *c)
 {
     if (!c->stream)
         return;
-    own_fini(c);
+    env_timer_cancel(c->env, &c->stream->own_timer);
     env_defer_cancel(c->env, &c->stream->task);
     env_timer_cancel(c->env, &c->stream->timer);
     if (!c->stream->kept)
@@ -73,6 +76,11 @@ bool stream_ready(struct tc_client *c)
 bool stream_idle(const struct tc_client *c)
 {
     return !c->stream || (c->stream->log->from == c->stream->log->to && !c->stream->inflight && !c->stream->ending);
+}
+
+uint64_t stream_losses(const struct tc_client *c)
+{
+    return c->stream->losses;
 }
 
 uint64_t stream_next(const struct tc_client *c)
@@ -212,7 +220,7 @@ static struct stream_record *record_new(struct stream *s, uint32_t size)
 
         pad->size = (uint32_t)left;
         pad->type = 0;
-        stream_log_set(&s->log->to, s->log->to + left);
+        keep_store(&s->log->to, s->log->to + left);
     }
     ASSERT(s->log->to + size - s->log->from <= STREAM_LOG_BYTES);
     return record_at(s, s->log->to);
@@ -279,7 +287,7 @@ static void append(struct stream *s, struct stream_record head, const struct wir
         memcpy(r->body, body->data, head.len);
     buf_unref(body);
     s->set_at = s->log->to;
-    stream_log_set(&s->log->to, s->log->to + head.size);
+    keep_store(&s->log->to, s->log->to + head.size);
 }
 
 void stream_append(struct tc_client *c, uint32_t type, uint64_t time, uint64_t ino, const uint64_t *touched,
@@ -332,16 +340,16 @@ static void made(struct tc_client *c, struct inode *i, const struct stream_res *
     i->barrier = res->barrier;
     if (!i->x)
         return;
-    i->attr.epoch = i->x->epoch = res->epoch;
-    i->attr.reach = i->x->reach = res->reach;
-    kept_x(c, i); /* before the operation leaves the log */
+    i->attr.epoch = i->x->rec->epoch = res->epoch;
+    i->attr.reach = i->x->rec->reach = i->credit_reach ? i->credit_reach : res->reach;
+    kept_x(i); /* before the operation leaves the log */
     map_need(&c->link, res->barrier);
     if (c->stream->incarnation != c->link.incarnation) /* it may have been taken before the answer came */
         doubt_one(c, i);
     if (i->commit_late)
         lease_commit(c, i);
     i->commit_late = false;
-    if (i->dirty_blocks || i->x->cut)
+    if (i->dirty_blocks || i->x->rec->cut)
         (void)flush_pending(c, i);
     waitq_wake(&i->wq);
     waitq_wake(&i->io_wq);
@@ -394,9 +402,8 @@ static void batch_settle(struct tc_client *c, const struct stream_res *res)
         s->n_behind = 0;
     }
     s->log->sent = to;
-    stream_log_set(&s->log->from, to);
-    stream_log_set(&s->log->n, res->n);
-    s->n_sent = 0;
+    keep_store(&s->log->from, to);
+    keep_store(&s->log->n, res->n);
 }
 
 static void stream_done(struct rpc *r, int status, const void *res)
@@ -414,8 +421,12 @@ static void stream_done(struct rpc *r, int status, const void *res)
         s->want_inos = false;
         stream_lose(c, s->log->from, status);
         s->log->from = s->log->sent = s->log->to;
-        s->n_sent = s->n_behind = 0;
+        s->n_behind = 0;
     } else {
+        const struct stream_res *reply = res;
+
+        if (reply->spent)
+            own_end_credited(c, reply->gcount);
         inos_take(s, res);
         batch_settle(c, res);
     }
@@ -452,8 +463,7 @@ static void stream_send(struct env_task *t)
         keep_need_version(c->link.keep, KEEP_VERSION_NAMES);
     s->tell = false;
     s->log->sent = at;
-    stream_log_set(&s->log->under_way, req.n);
-    s->n_sent = req.ops.n;
+    keep_store(&s->log->under_way, req.n);
     s->n_behind -= s->again ? 0 : req.ops.n;
     s->inflight = true;
     s->sent_at = env_now(c->env);
@@ -476,9 +486,9 @@ void stream_session_ended(struct tc_client *c)
     s->log->from = s->log->sent = s->log->to;
     memset(s->log->inos, 0, sizeof(s->log->inos));
     s->log->next = 1;
-    s->n_sent = s->n_behind = 0;
+    s->n_behind = 0;
     s->tell = s->want_inos = s->again = false;
-    c->link.settled = s->awaited = 0;
+    c->link.settled = s->awaited = s->spent_index = 0;
     waitq_wake(&s->settled_wq);
     waitq_wake(&s->room_wq);
 }
@@ -492,13 +502,6 @@ static uint64_t op_of(struct tc_client *c, uint64_t ino)
     return i ? i->op : 0;
 }
 
-static bool is_dir(struct tc_client *c, uint64_t ino)
-{
-    const struct inode *i = inode_find(c, ino);
-
-    return i && S_ISDIR(i->attr.mode);
-}
-
 static uint64_t op_of_items(struct tc_client *c, const struct commit_req *req)
 {
     uint64_t op = 0;
@@ -508,54 +511,43 @@ static uint64_t op_of_items(struct tc_client *c, const struct commit_req *req)
     return op;
 }
 
-static uint64_t after(struct tc_client *c, uint16_t type, const void *req)
+/* The last operation in the log that a request about the inode @ino has to follow, or 0. */
+static uint64_t follow(struct tc_client *c, enum ns_follows follows, uint64_t ino, const void *req)
 {
     uint64_t last = c->stream->log->next - 1;
+    const struct inode *i;
 
-    switch (type) {
-    case MSG_MAKE:
-    case MSG_LINK:
-    case MSG_UNLINK:
-    case MSG_RENAME:
-    case MSG_SETXATTR:
-    case MSG_REMOVEXATTR:
-    case MSG_SESSION_CLOSE:
-    case MSG_TRASH:
-    case MSG_TRASH_LIST:
-    case MSG_SNAPSHOT:
-    case MSG_CLONE_TREE:
-        return last;
-    case MSG_SETATTR: /* what is about one file's data waits for that file alone */
-        return ((const struct setattr_req *)req)->mask & SET_SIZE ? op_of(c, ((const struct setattr_req *)req)->ino) : last;
-    case MSG_CLONE:
-        return MAX(op_of(c, ((const struct clone_req *)req)->ino), op_of(c, ((const struct clone_req *)req)->from));
-    case MSG_COMMIT:
-        return op_of_items(c, req);
-    case MSG_LOOKUP:
-        return op_of(c, ((const struct lookup_req *)req)->parent);
-    case MSG_READDIR:
-        return op_of(c, ((const struct readdir_req *)req)->ino);
-    case MSG_GETXATTR:
-        return op_of(c, ((const struct getxattr_req *)req)->ino);
-    case MSG_GETATTR:
-        if (tc_is_snapshots(((const struct getattr_req *)req)->ino)) /* of a directory that was made just now, perhaps */
-            return op_of(c, ((const struct getattr_req *)req)->ino & ~INO_VIEW);
-        return op_of(c, ((const struct getattr_req *)req)->ino);
-    case MSG_READLINK:
-    case MSG_LISTXATTR:
-    case MSG_LEASE_GET_READ:
-    case MSG_LEASE_GET_X: /* one table: INO_REQ */
-        if (type == MSG_LEASE_GET_X && is_dir(c, ((const struct lease_get_req *)req)->ino))
-            return last;
-        return op_of(c, ((const struct getattr_req *)req)->ino);
-    case MSG_LOCK:
-    case MSG_LOCK_LOOK:
-        return op_of(c, ((const struct lock_req *)req)->ino);
-    case MSG_LOCK_END:
-        return op_of(c, ((const struct lock_end_req *)req)->ino);
-    default:
+    switch (follows) {
+    case NS_AFTER_NOTHING:
         return 0;
+    case NS_AFTER_ALL:
+        break;
+    case NS_AFTER_INODE:
+        return op_of(c, ino);
+    case NS_AFTER_GETATTR: /* the snapshots of a directory that was made just now, perhaps */
+        return op_of(c, tc_is_snapshots(ino) ? ino & ~INO_VIEW : ino);
+    case NS_AFTER_SETATTR: /* what is about one file's data waits for that file alone */
+        return ((const struct setattr_req *)req)->mask & SET_SIZE ? op_of(c, ino) : last;
+    case NS_AFTER_LEASE:
+        i = inode_find(c, ino);
+        return i && S_ISDIR(i->attr.mode) ? last : op_of(c, ino);
+    case NS_AFTER_CLONE:
+        return MAX(op_of(c, ino), op_of(c, ((const struct clone_req *)req)->from));
+    case NS_AFTER_COMMIT:
+        return op_of_items(c, req);
     }
+    return last;
+}
+
+static uint64_t after(struct tc_client *c, uint16_t type, const void *req)
+{
+    const struct ns_op *op = ns_op_find(type);
+
+#define FOLLOW_READ(message, request, field, follows) \
+    if (type == MSG_##message) \
+        return follow(c, follows, ((const struct request *)req)->field, req);
+    NS_READS(FOLLOW_READ)
+    return op ? follow(c, op->follows, op->operands(req).ino, req) : 0; /* the other messages are not about the namespace */
 }
 
 /* Only X that nobody uses any more is given back: nobody waits for that. */

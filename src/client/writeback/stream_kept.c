@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Names written behind outlive their process (docs/FUSE.md 7.6). The stream's log is a record of keep.h. Beside it there are:
+ * Names written behind outlive their process (docs/internals/FUSE.md 7.6). The stream's log is a record of keep.h. Beside it there are:
  *
  *  - a record for each directory that is the client's own, from its D on until END is applied,
  *  - what became of each change that was answered here, until the caller's request is answered, too. The next process, asked for the
@@ -9,17 +9,20 @@
  * A change is done from the moment that the log's end is behind it. What is noted for its caller counts if its number was given.
  *
  * The next process sends the batch under way again as it was, and goes on behind it. It has all D, and knows nothing of the names there.
+ * It cannot know whether a credit was spent (PROTOCOL 15.5), so it ends the delegations below quotas.
  */
-#include "client/inodes/stream.h"
+#include "client/writeback/stream_internal.h"
 
-#include <stdatomic.h>
 #include <sys/stat.h>
 
-#include "common/keep.h"
-#include "common/log.h"
+#include "common/base/log.h"
+#include "common/env/keep.h"
+
+#define CREDIT_UNKNOWN UINT64_MAX /* The delegation has a credit, and is about to end. */
 
 struct kept_own {
     uint64_t ino;
+    uint64_t credit; /* Earlier releases, which take no credits, have a record without this field. */
 };
 
 struct kept_change {
@@ -67,13 +70,6 @@ struct stream_log *stream_log_open(struct tc_client *c, bool *ret_kept)
     }
     l->next = 1;
     return l;
-}
-
-void stream_log_set(uint64_t *word, uint64_t to)
-{
-    atomic_signal_fence(memory_order_seq_cst);
-    *(volatile uint64_t *)word = to;
-    atomic_signal_fence(memory_order_seq_cst);
 }
 
 /* ---- what callers were told --------------------------------------------------------------------------------------------- */
@@ -157,7 +153,7 @@ void stream_changes_over(struct tc_client *c)
 
 void own_keep(struct tc_client *c, struct inode *d)
 {
-    const struct kept_own k = {d->ino};
+    const struct kept_own k = {d->ino, d->credit};
 
     if (!d->lasting_own)
         d->lasting_own = kept_new(c, sizeof(k), KEEP_OWN, &k);
@@ -187,6 +183,7 @@ void own_learn(struct tc_client *c, const struct grant *g)
         return;
     d->gterm = g->gterm;
     d->gcount = g->gcount;
+    d->credit = g->credit;
     own_again(c, d);
     own_end(c, d); /* it may have ended already: then END does nothing */
 }
@@ -210,13 +207,15 @@ static void make_restore(struct tc_client *c, const struct stream_record *r)
     if (wire_decode(slice_of(r->body, (size_t)r->len), &make_req_schema, &c->link.arena, &m) < 0)
         return;
     i->making = S_ISREG(m.mode) || S_ISDIR(m.mode);
+    i->credit_reach = (uint32_t)m.reach;
     if (S_ISDIR(m.mode)) {
+        i->credit = m.reach ? CREDIT_UNKNOWN : 0;
         own_again(c, i);
+        if (i->credit)
+            own_end(c, i);
     } else if (S_ISREG(m.mode) && !i->x) { /* it ended right behind the change */
         i->held |= LEASE_X;
-        i->gterm = UINT64_MAX;
-        i->gcount = r->number;
-        x_new(c, i, &(struct grant){.ino = r->ino, .was_clean = true}, &(struct attr){.mtime = r->time});
+        x_new(c, i, &(struct grant){.gterm = UINT64_MAX, .gcount = r->number, .was_clean = true}, &(struct attr){.mtime = r->time});
         i->attr_cached = false;
         i->x->doubt = 1;
     }
@@ -276,6 +275,8 @@ static void owns_restore(struct tc_client *c)
         }
         d->lasting_own = k;
         own_again(c, d);
+        if (keep_size(k) >= sizeof(*k) && k->credit)
+            own_end(c, d);
     }
     free(list);
 }
@@ -310,7 +311,7 @@ void stream_restore(struct tc_client *c)
     records_restore(c);
     changes_restore(c);
     if (s->log->next > c->link.settled + 1)
-        LOG_INFO("client", "names that another process has answered go on", "operations=%lu",
+        LOG_INFO("client", "resuming the pending metadata operations of the previous daemon", "operations=%lu",
                  (unsigned long)(s->log->next - c->link.settled - 1));
     stream_kick(c);
 }

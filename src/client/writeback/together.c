@@ -9,8 +9,8 @@
  * A small directory without such a page is asked for as a whole, once a good part of its names was.
  */
 #include "client/inodes/dir.h"
-#include "client/inodes/stream.h"
 #include "client/ops/ops.h"
+#include "client/writeback/stream.h"
 
 #define SINGLE_MAX 2u   /* names that are asked for one by one ... */
 #define AGAIN_SHIFT 3u  /* ... and eight times as many after each time: what was said is forgotten, or does not help */

@@ -3,7 +3,7 @@
  * OpenSSL 3.0 does not use VAES. Where the processor has it with AVX-512, Intel's ipsec-mb is three times as fast, so it is taken
  * there if the build has it. Everywhere else OpenSSL computes.
  */
-#include "common/gcm.h"
+#include "common/auth/gcm.h"
 
 #include <string.h>
 

@@ -6,7 +6,7 @@
  */
 #pragma once
 
-#include "common/buf.h"
+#include "common/base/buf.h"
 
 #define GCM_KEY_BYTES 32
 #define GCM_NONCE_BYTES 12

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "common/keyfile.h"
+#include "common/auth/keyfile.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -12,7 +12,7 @@
 
 #include <sodium.h>
 
-#include "common/error.h"
+#include "common/base/error.h"
 
 #define VARIANT sodium_base64_VARIANT_URLSAFE_NO_PADDING
 static_assert(sodium_base64_ENCODED_LEN(ENV_KEY_BYTES, VARIANT) == KEY_TEXT_SIZE, "43 characters");
@@ -80,9 +80,9 @@ static bool number(const char **p, char end, uint64_t max, uint64_t *ret)
 
 static bool value(const char *p, uint8_t ret[ENV_KEY_BYTES])
 {
-    size_t n, len = strcspn(p, " \t\r");
+    size_t n, len = strcspn(p, " \t");
 
-    return p[len + strspn(p + len, " \t\r")] == '\0' && len == KEY_TEXT_SIZE - 1 &&
+    return p[len + strspn(p + len, " \t")] == '\0' && len == KEY_TEXT_SIZE - 1 &&
            sodium_base642bin(ret, ENV_KEY_BYTES, p, len, NULL, &n, NULL, VARIANT) == 0 && n == ENV_KEY_BYTES;
 }
 
@@ -92,14 +92,14 @@ static const char *parse_line(const char *p, struct keyfile_line *ret)
 
     *ret = (struct keyfile_line){.server = strncmp(p, "tercet-server ", 14) == 0};
     if (!ret->server && strncmp(p, "tercet-client ", 14) != 0)
-        return "a line must begin with tercet-client or tercet-server";
+        return "expected a line that starts with tercet-client or tercet-server";
     p += 14;
     if (!ret->server && (!number(&p, '.', KEY_NUMBER_MAX, &key) || !number(&p, ' ', KEY_GENERATION_MAX, &generation)))
-        return "behind tercet-client belong two numbers with a dot, as in 7.1: copy the line again";
+        return "expected a key number such as 7.1 after tercet-client; copy the line again";
     if (!number(&p, ' ', UINT32_MAX, &secret))
-        return "the number of the secret is missing: copy the line again";
+        return "the secret number is missing or invalid; copy the line again";
     if (!value(p, ret->value))
-        return "43 letters and digits must end the line: it was cut off or changed, copy it again";
+        return "the line must end with a key of 43 characters; it was truncated or altered, so copy it again";
     ret->key = key;
     ret->generation = (uint32_t)generation;
     ret->secret = (uint32_t)secret;
@@ -111,7 +111,7 @@ static void take_name(const char *line, struct keyfile *k)
     const char *p = strstr(line, ": key ");
 
     if (p && !k->name[0])
-        snprintf(k->name, sizeof k->name, "%.*s", (int)strcspn(p + 6, ". \r"), p + 6);
+        snprintf(k->name, sizeof k->name, "%.*s", (int)strcspn(p + 6, ". "), p + 6);
 }
 
 static const char *add_line(const char *line, struct keyfile *k)
@@ -121,13 +121,13 @@ static const char *add_line(const char *line, struct keyfile *k)
 
     if (line[0] == '#')
         take_name(line, k);
-    if (line[0] == '#' || line[strspn(line, " \t\r")] == '\0')
+    if (line[0] == '#' || line[strspn(line, " \t")] == '\0')
         return NULL;
     why = parse_line(line, &l);
     if (!why && k->n == KEYFILE_LINES)
-        why = "there are too many keys: one line will do, two while the secret is replaced";
+        why = "too many keys; one is enough, or two while the secret is being rotated";
     if (!why && k->n > 0 && !(l.server && k->lines[0].server))
-        why = "one client's key, or secrets of servers alone, belong in a file";
+        why = "a key file holds either one client key or only server secrets";
     if (!why && l.server && keyfile_secret(k, l.secret))
         why = "two secrets have the same number";
     if (!why)
@@ -143,20 +143,24 @@ int keyfile_parse(const char *text, const char *path, struct keyfile *ret, char 
     char line[256];
     int at = 0, r = -TC_E_CONFIG;
 
+    if (strncmp(text, "\xef\xbb\xbf", 3) == 0) /* a byte order mark */
+        text += 3;
     while (*text && !why) {
-        size_t n = strcspn(text, "\n");
+        size_t n;
 
+        text += strspn(text, " \t");
+        n = strcspn(text, "\r\n");
         at++;
         if (n >= sizeof line && text[0] != '#')
             why = "the line is too long for a key";
         snprintf(line, sizeof line, "%.*s", (int)MIN(n, sizeof line - 1), text);
         why = why ? why : add_line(line, &k);
-        text += n + (text[n] == '\n');
+        text += n + (text[n] == '\r' && text[n + 1] == '\n' ? 2 : text[n] != '\0');
     }
     if (why) {
         snprintf(err, err_size, "%s:%d: %s", path, at, why);
     } else if (k.n == 0) {
-        snprintf(err, err_size, "%s: there is no key in it", path);
+        snprintf(err, err_size, "%s: the file contains no key", path);
     } else {
         *ret = k;
         r = 0;
@@ -174,11 +178,11 @@ static int load_fd(int fd, const char *path, struct keyfile *ret, char *err, siz
     int r;
 
     if (fstat(fd, &st) < 0 || !S_ISREG(st.st_mode) || st.st_size > KEYFILE_TEXT_MAX) {
-        snprintf(err, err_size, "%s: this is no key file", path);
+        snprintf(err, err_size, "%s: not a key file", path);
         return -TC_E_CONFIG;
     }
     if (st.st_mode & (S_IROTH | S_IWOTH)) {
-        snprintf(err, err_size, "every user of this machine can read %s, it is not used: chmod o= %s", path, path);
+        snprintf(err, err_size, "refusing to use the key %s because other users can access it; run chmod o= %s", path, path);
         return -TC_E_CONFIG;
     }
     n = read(fd, text, sizeof text - 1);
@@ -190,7 +194,7 @@ static int load_fd(int fd, const char *path, struct keyfile *ret, char *err, siz
     text[n] = '\0';
     r = strlen(text) == (size_t)n ? keyfile_parse(text, path, ret, err, err_size) : -TC_E_CONFIG;
     if (strlen(text) != (size_t)n)
-        snprintf(err, err_size, "%s: this is no key file", path);
+        snprintf(err, err_size, "%s: not a key file, or encoded as UTF-16; key files are plain ASCII text", path);
     sodium_memzero(text, sizeof text);
     return r;
 }
@@ -201,8 +205,8 @@ int keyfile_load(const char *path, struct keyfile *ret, char *err, size_t err_si
 
     if (fd < 0) {
         r = tc_error_from_errno(errno);
-        snprintf(err, err_size, r == -TC_E_ACCES ? "cannot read %s: %s. Name one of your own: key=FILE" : "cannot read %s: %s", path,
-                 tc_strerror(r));
+        snprintf(err, err_size, "cannot read %s: %s%s", path, tc_strerror(r),
+                 r == -TC_E_ACCES ? "; run as root, or use your own key with --key=FILE (mount option key=FILE)" : "");
         return r;
     }
     r = load_fd(fd, path, ret, err, err_size);

@@ -10,8 +10,8 @@
  */
 #pragma once
 
-#include "common/base.h"
-#include "common/env.h"
+#include "common/base/base.h"
+#include "common/env/env.h"
 
 #define KEYFILE_PATH "/etc/tercet/key"
 #define KEYFILE_NONE "none" /* in place of a path: speak without a key */

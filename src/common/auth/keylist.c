@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "common/keylist.h"
+#include "common/auth/keylist.h"
 
-#include "common/rights.h"
+#include "common/auth/rights.h"
 
 bool keylist_ok(const struct cluster_keys *list)
 {

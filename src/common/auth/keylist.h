@@ -2,7 +2,7 @@
 /* The list of clients' keys (schema.h: cluster_keys) in memory of its own: for the state machine and the map. Nothing in it is secret. */
 #pragma once
 
-#include "common/schema.h"
+#include "common/wire/schema.h"
 
 /* Zero-initialise: no keys, and everybody may speak without one. */
 struct keylist {

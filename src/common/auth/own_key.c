@@ -1,16 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "common/own_key.h"
+#include "common/auth/own_key.h"
 
 #include <stdio.h>
 #include <string.h>
-#include <sys/resource.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/error.h"
-#include "common/log.h"
+#include "common/auth/process.h"
+#include "common/base/error.h"
+#include "common/base/log.h"
 
-static struct {
+struct own_key_state {
     char path[PATH_MAX]; /* "": no key, and none is looked for */
     char preferred[PATH_MAX];
     bool server;
@@ -19,8 +19,25 @@ static struct {
     struct own_key_kept *kept;
     struct stat seen; /* the file as it was looked at last */
     char refused[2 * PATH_MAX];
-    char unread[PATH_MAX + 128]; /* why the file here could not be read */
-} own;
+    char unread[PATH_MAX + 256]; /* why the file here could not be read */
+};
+
+static struct own_key_state of_process;
+static _Thread_local struct own_key_state *own = &of_process;
+
+void own_key_thread_begin(void)
+{
+    ASSERT(own == &of_process);
+    own = tc_calloc(1, sizeof *own);
+}
+
+void own_key_thread_end(void)
+{
+    ASSERT(own != &of_process);
+    keyfile_wipe(&own->keys);
+    free(own);
+    own = &of_process;
+}
 
 static bool same_file(const struct stat *a, const struct stat *b)
 {
@@ -41,33 +58,23 @@ static bool same_keys(const struct keyfile *a, const struct keyfile *b)
     return same;
 }
 
-/* A core file would have the key. Who wants one raises the limit again: prlimit --core=unlimited --pid=PID. */
-static void no_core_file(void)
-{
-    struct rlimit l;
-
-    if (getrlimit(RLIMIT_CORE, &l) < 0)
-        return;
-    l.rlim_cur = 0;
-    (void)setrlimit(RLIMIT_CORE, &l);
-}
-
 static int load(struct keyfile *ret, char *err, size_t err_size)
 {
     struct keyfile k;
     int r;
 
-    if (stat(own.path, &own.seen) < 0)
-        own.seen = (struct stat){0};
-    r = keyfile_load(own.path, &k, err, err_size);
+    if (stat(own->path, &own->seen) < 0)
+        own->seen = (struct stat){0};
+    r = keyfile_load(own->path, &k, err, err_size);
     if (r < 0)
         return r;
-    if (own.server && !k.lines[0].server) {
-        snprintf(err, err_size, "%s is the client key %s; a server needs the cluster's: copy it from another server", own.path, k.name);
+    if (own->server && !k.lines[0].server) {
+        snprintf(err, err_size, "%s is the client key %s, but a server needs the cluster key; copy it from another server", own->path,
+                 k.name);
         keyfile_wipe(&k);
         return -TC_E_CONFIG;
     }
-    no_core_file();
+    process_disable_core_files();
     *ret = k;
     keyfile_wipe(&k);
     return 0;
@@ -94,75 +101,75 @@ static bool whole_path(const char *path, char ret[PATH_MAX])
 
 void own_key_prefer(const char *path)
 {
-    (void)whole_path(path, own.preferred);
+    (void)whole_path(path, own->preferred);
 }
 
 int own_key_open(const char *path, bool must, bool server, char *err, size_t err_size)
 {
     int r;
 
-    own.path[0] = own.preferred[0] = own.refused[0] = own.unread[0] = '\0';
-    own.server = server;
-    own.version++;
-    keyfile_wipe(&own.keys);
+    own->path[0] = own->preferred[0] = own->refused[0] = own->unread[0] = '\0';
+    own->server = server;
+    own->version++;
+    keyfile_wipe(&own->keys);
     if (strcmp(path, KEYFILE_NONE) == 0)
         return 0;
-    if (!whole_path(path, own.path)) {
+    if (!whole_path(path, own->path)) {
         snprintf(err, err_size, "key=%s: the path is too long", path);
         return -TC_E_CONFIG;
     }
-    r = load(&own.keys, err, err_size);
+    r = load(&own->keys, err, err_size);
     if (r == 0 || must || (r == -TC_E_ACCES && server))
         return r;
     if (r != -TC_E_NOENT && r != -TC_E_ACCES)
         return r;
     if (r == -TC_E_ACCES) /* of root, and for his programs; others may do without while the cluster lets them */
-        snprintf(own.unread, sizeof own.unread, "%s", err);
+        snprintf(own->unread, sizeof own->unread, "%s", err);
     return 0;
 }
 
 const struct keyfile *own_key(void)
 {
-    return &own.keys;
+    return &own->keys;
 }
 
 uint64_t own_key_version(void)
 {
-    return own.version;
+    return own->version;
 }
 
 const char *own_key_path(void)
 {
-    return own.path[0] ? own.path : KEYFILE_PATH;
+    return own->path[0] ? own->path : KEYFILE_PATH;
 }
 
 bool own_key_watched(void)
 {
-    return own.path[0];
+    return own->path[0];
 }
 
 bool own_key_is_servers(void)
 {
-    return own.server;
+    return own->server;
 }
 
 void own_key_keep(struct own_key_kept *k)
 {
-    own.kept = k;
+    own->kept = k;
     if (!k)
         return;
-    memcpy(k->path, own.path, sizeof k->path);
-    k->keys = own.keys;
+    memcpy(k->path, own->path, sizeof k->path);
+    k->keys = own->keys;
 }
 
 void own_key_follow(const struct own_key_kept *k)
 {
-    memcpy(own.path, k->path, sizeof own.path);
-    own.keys = k->keys;
-    own.seen = (struct stat){0};
-    own.version++;
-    if (own.keys.n > 0)
-        no_core_file();
+    memcpy(own->path, k->path, sizeof own->path);
+    own->keys = k->keys;
+    own->seen = (struct stat){0};
+    own->version++;
+    if (own->keys.n > 0)
+        process_disable_core_files();
     own_key_look();
 }
 
@@ -172,22 +179,22 @@ void own_key_look(void)
     struct keyfile k;
     struct stat st;
 
-    if (own.preferred[0] && stat(own.preferred, &st) == 0) {
-        memcpy(own.path, own.preferred, sizeof own.path);
-        own.preferred[0] = '\0';
+    if (own->preferred[0] && stat(own->preferred, &st) == 0) {
+        memcpy(own->path, own->preferred, sizeof own->path);
+        own->preferred[0] = '\0';
     }
-    if (!own.path[0] || stat(own.path, &st) < 0 || same_file(&st, &own.seen))
+    if (!own->path[0] || stat(own->path, &st) < 0 || same_file(&st, &own->seen))
         return;
     if (load(&k, err, sizeof err) < 0) {
-        LOG_WARN("key", "the key file has changed and is not used: all goes on as before", "why=\"%s\"", err);
+        LOG_WARN("key", "the key file has changed but is invalid; keeping the previous key", "why=\"%s\"", err);
         return;
     }
-    if (!same_keys(&k, &own.keys)) {
-        own.keys = k;
-        own.version++;
-        own.refused[0] = '\0';
-        own_key_keep(own.kept);
-        LOG_INFO("key", "the key file has changed and is used from now on", "file=%s", own.path);
+    if (!same_keys(&k, &own->keys)) {
+        own->keys = k;
+        own->version++;
+        own->refused[0] = '\0';
+        own_key_keep(own->kept);
+        LOG_INFO("key", "reloaded the key file", "file=%s", own->path);
     }
     keyfile_wipe(&k);
 }
@@ -195,18 +202,18 @@ void own_key_look(void)
 void own_key_refused(const char *text)
 {
     if (text)
-        snprintf(own.refused, sizeof own.refused, "%s", text);
-    else if (own.keys.n > 0 && !own.refused[0])
-        snprintf(own.refused, sizeof own.refused, "the key in %s may not do that. On a server \"tercet key list\" shows what it may",
-                 own.path);
-    else if (own.unread[0])
-        snprintf(own.refused, sizeof own.refused, "this cluster wants a key. %s", own.unread);
-    else if (!own.refused[0])
-        snprintf(own.refused, sizeof own.refused, "this cluster wants a key, and there is no %s here. On a server \"tercet key add NAME\" "
-                 "makes one", own.path[0] ? own.path : KEYFILE_PATH);
+        snprintf(own->refused, sizeof own->refused, "%s", text);
+    else if (own->keys.n > 0 && !own->refused[0])
+        snprintf(own->refused, sizeof own->refused, "the key in %s is not authorized for this operation; run the command on a server, or "
+                 "create an admin key there with 'tercet key add NAME --admin' and pass it with --key=FILE", own->path);
+    else if (own->unread[0])
+        snprintf(own->refused, sizeof own->refused, "this cluster requires a key: %s", own->unread);
+    else if (!own->refused[0])
+        snprintf(own->refused, sizeof own->refused, "this cluster requires a key, but %s%s; create one on a server with "
+                 "'tercet key add NAME'", own->path, own->path[0] ? " does not exist" : "none was given");
 }
 
 const char *own_key_why(void)
 {
-    return own.refused[0] ? own.refused : NULL;
+    return own->refused[0] ? own->refused : NULL;
 }

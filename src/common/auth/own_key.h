@@ -7,9 +7,16 @@
 
 #include <limits.h>
 
-#include "common/keyfile.h"
+#include "common/auth/keyfile.h"
 
 #define OWN_KEY_LOOK_NS (10 * NS_PER_S) /* between looks at the file */
+
+/*
+ * Between these two calls, all functions in this header use a key that is private to the calling thread, and so do the envs that it runs.
+ * This gives each connection of libtercet its own key.
+ */
+void own_key_thread_begin(void);
+void own_key_thread_end(void);
 
 /*
  * @path: KEYFILE_NONE for no key. @must: there has to be one. @server: it must be the cluster's. Blocking.

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * OpenSSL shakes hands and derives keys; records are framed here, as Linux does it for its TLS sockets. OpenSSL's way to a record is
- * long, and out of the caches again for each message: it took a tenth of a small read (docs/SECURITY.md).
+ * long, and out of the caches again for each message: it took a tenth of a small read.
  *
  * Only what Tercet sends is taken: data without padding, in full records but for the last. Before them one KeyUpdate may
  * come, which asks for none in return. Numbers of sections are those of RFC 8446.
  */
-#include "common/records.h"
+#include "common/auth/records.h"
 
 #include <string.h>
 

@@ -7,8 +7,8 @@
  */
 #pragma once
 
-#include "common/buf.h"
-#include "common/gcm.h"
+#include "common/auth/gcm.h"
+#include "common/base/buf.h"
 
 #define RECORDS_SECRET_BYTES 48
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "common/rights.h"
+#include "common/auth/rights.h"
 
 #include <arpa/inet.h>
 #include <stddef.h>
@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <time.h>
 
-#include "common/test_rules.h"
+#include "common/base/test_rules.h"
 
 #define MAPPED_BITS 96 /* in front of an IPv4 address */
 
@@ -145,17 +145,18 @@ static int admit_key(const struct key_info *k, const struct env_sender *who, cha
         return -TC_E_ACCES;
     }
     if (who->generation > k->newest) {
-        snprintf(text, RIGHTS_TEXT_MAX, "this file of key %.*s is newer than the cluster's list: was a backup loaded? "
-                 "\"tercet key renew %.*s\" on a server makes another", n, k->name.p, n, k->name.p);
+        snprintf(text, RIGHTS_TEXT_MAX, "the file for key %.*s is newer than the cluster's key list, perhaps after a restore; run "
+                 "\"tercet key renew %.*s\" on a server", n, k->name.p, n, k->name.p);
         return -TC_E_AGAIN;
     }
     if (who->generation < k->oldest) {
-        snprintf(text, RIGHTS_TEXT_MAX, "key %.*s was renewed, and this is the old one: \"tercet key renew %.*s\" on a server "
-                 "makes another", n, k->name.p, n, k->name.p);
+        snprintf(text, RIGHTS_TEXT_MAX,
+                 "key %.*s was renewed, and this is the old file; run \"tercet key renew %.*s\" on a server to get a new one",
+                 n, k->name.p, n, k->name.p);
         return -TC_E_ACCES;
     }
     if (!addresses_have(k->from, who->address)) {
-        snprintf(text, RIGHTS_TEXT_MAX, "key %.*s may be used from %.*s only, not from %s", n, k->name.p, (int)MIN(k->from.n, 200U),
+        snprintf(text, RIGHTS_TEXT_MAX, "key %.*s may only be used from %.*s, not from %s", n, k->name.p, (int)MIN(k->from.n, 200U),
                  k->from.p, address_text(who->address, address));
         return -TC_E_ACCES;
     }
@@ -173,8 +174,8 @@ int rights_admit(const struct rights *r, const struct env_sender *who, char text
         k = r->known ? rights_key(r, who->key) : NULL;
         if (k)
             return admit_key(k, who, text);
-        snprintf(text, RIGHTS_TEXT_MAX, "this key is not in the cluster's list: was a backup loaded that is older? "
-                 "\"tercet key add NAME\" on a server makes another");
+        snprintf(text, RIGHTS_TEXT_MAX, "this key is not in the cluster's key list, perhaps after a restore of an older backup; run "
+                 "\"tercet key add NAME\" on a server");
         return -TC_E_AGAIN;
     case SENDER_PLAIN:
         if (!TC_RULE(PLAINTEXT))

@@ -5,8 +5,8 @@
  */
 #pragma once
 
-#include "common/env.h"
-#include "common/schema.h"
+#include "common/env/env.h"
+#include "common/wire/schema.h"
 
 /* What a server goes by now. */
 struct rights {

@@ -11,11 +11,10 @@
  * When the handshake is over, OpenSSL's connection is freed and records.c goes on with its two traffic secrets. That begins with
  * the first nonce, so OpenSSL must have sent nothing under them.
  */
-#include "common/secure.h"
+#include "common/auth/secure.h"
 
 #include <assert.h>
 #include <inttypes.h>
-#include <malloc.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -24,11 +23,12 @@
 #include <openssl/ssl.h>
 #include <sodium.h>
 
-#include "common/error.h"
-#include "common/gcm.h"
-#include "common/le.h"
-#include "common/log.h"
-#include "common/records.h"
+#include "common/auth/gcm.h"
+#include "common/auth/process.h"
+#include "common/auth/records.h"
+#include "common/base/error.h"
+#include "common/base/le.h"
+#include "common/base/log.h"
 
 #define IDENTITY_MAX 96
 #define PREFIX 5 /* length, and whether a payload's key follows */
@@ -57,38 +57,6 @@ struct secure {
     char identity[IDENTITY_MAX];
     struct records *sends, *gets;
 };
-
-/* ---- OpenSSL's memory. It frees a connection with its secrets in it: here all that it frees is wiped. ---- */
-
-static void *wiped_malloc(size_t n, const char *file TC_UNUSED, int line TC_UNUSED)
-{
-    return malloc(n);
-}
-
-static void wiped_free(void *p, const char *file TC_UNUSED, int line TC_UNUSED)
-{
-    if (p)
-        sodium_memzero(p, malloc_usable_size(p));
-    free(p);
-}
-
-static void *wiped_realloc(void *p, size_t n, const char *file, int line)
-{
-    void *q = n ? malloc(n) : NULL;
-
-    if (n && !q)
-        return NULL;
-    if (p && q)
-        memcpy(q, p, MIN(n, malloc_usable_size(p)));
-    wiped_free(p, file, line);
-    return q;
-}
-
-/* OpenSSL takes them only before its first allocation. If a preloaded library was earlier, it keeps its own. */
-__attribute__((constructor)) static void wipe_from_the_start(void)
-{
-    (void)CRYPTO_set_mem_functions(wiped_malloc, wiped_realloc, wiped_free);
-}
 
 /* ---- pre-shared keys ---- */
 
@@ -280,9 +248,7 @@ struct secure_home *secure_home_new(uint64_t run)
 {
     struct secure_home *h = tc_calloc(1, sizeof *h);
 
-    /* The machine's openssl.cnf is for others: it could allow or forbid what must be as it is here. */
-    if (!OPENSSL_init_crypto(OPENSSL_INIT_NO_LOAD_CONFIG, NULL) || !OPENSSL_init_ssl(OPENSSL_INIT_NO_LOAD_CONFIG, NULL))
-        ASSERT(!"OpenSSL does not start");
+    process_init_openssl();
     h->run = run;
     h->carrier = carrier_new();
     h->connects = ctx_new(TLS_client_method());

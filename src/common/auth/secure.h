@@ -8,8 +8,8 @@
  */
 #pragma once
 
-#include "common/buf.h"
-#include "common/keyfile.h"
+#include "common/auth/keyfile.h"
+#include "common/base/buf.h"
 
 /* What a process has: its keys, and a number by which it knows itself. */
 struct secure_home;

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "common/shakes.h"
+#include "common/auth/shakes.h"
 
 #include <string.h>
 
 #include <xxhash.h>
 
-#include "common/rights.h"
+#include "common/auth/rights.h"
 
 static struct shakes_server *server_at(struct shakes *s, const uint8_t address[16])
 {

@@ -5,7 +5,7 @@
  */
 #pragma once
 
-#include "common/base.h"
+#include "common/base/base.h"
 
 #define SHAKES_A_SECOND 1000  /* of all together */
 #define SHAKES_OF_ADDRESS 100 /* it may be a whole office */

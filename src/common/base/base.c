@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "common/base.h"
+#include "common/base/base.h"
 
 #include <stdarg.h>
 #include <stdio.h>

@@ -9,7 +9,7 @@
 #include <stdatomic.h>
 #include <string.h>
 
-#include "common/base.h"
+#include "common/base/base.h"
 
 struct buf {
     atomic_uint refs;

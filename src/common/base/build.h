@@ -11,3 +11,8 @@ extern const char tc_build[];   /* both, for people: "0.2.0 (commit 1a2b3c4)" */
 
 /* Room for a version or a commit that another daemon reports, with the terminating zero. */
 #define BUILD_TEXT_SIZE 24
+
+/* The first two releases report the same version and no commit, so status names them by these. */
+#define UNNUMBERED_VERSION "0.1.0"
+#define FIRST_RELEASE_COMMIT "eb08b9e"
+#define SECOND_RELEASE_COMMIT "ae601a4"

@@ -10,7 +10,7 @@
 
 #include <errno.h>
 
-#include "common/base.h"
+#include "common/base/base.h"
 
 /* clang-format off */
 /*    name             num  errno         text */
@@ -47,41 +47,41 @@
     X(NXIO,            30, ENXIO,        "no such device or address")                           \
     X(MFILE,           31, EMFILE,       "too many open files")                                 \
     X(NOTCONN,         32, ENOTCONN,     "not connected")                                       \
-    X(NOLCK,           33, ENOLCK,       "no more locks")                                       \
-    X(DEADLK,          34, EDEADLK,      "two locks would wait for each other")                 \
+    X(NOLCK,           33, ENOLCK,       "no locks available")                                  \
+    X(DEADLK,          34, EDEADLK,      "deadlock detected")                                   \
     X(UNKNOWN,        199, EIO,          "unclassified system error")                           \
-    X(NOT_LEADER,     200, EAGAIN,       "this member does not lead the metadata group")        \
-    X(NO_QUORUM,      201, EIO,          "no quorum of the metadata group answers")             \
+    X(NOT_LEADER,     200, EAGAIN,       "this metadata server is not the leader")              \
+    X(NO_QUORUM,      201, EIO,          "the metadata cluster has no quorum")                  \
     X(BAD_MESSAGE,    202, EIO,          "malformed message")                                   \
-    X(WRONG_CLUSTER,  203, EIO,          "message or directory of another cluster")             \
-    X(VERSION,        204, EIO,          "newer protocol or format version than this program knows") \
-    X(NO_GENESIS,     205, EIO,          "this member has not been formatted")                  \
-    X(ALREADY_FORMATTED, 206, EEXIST,    "the cluster is formatted already")                    \
-    X(STALE_EPOCH,    207, ESTALE,       "request carries an old placement group epoch")        \
-    X(STALE_MAP,      208, EAGAIN,       "replica has an older map than the request's barrier") \
-    X(NOT_VOTER,      209, ESTALE,       "this store is not a voter of the placement group")    \
-    X(FENCED,         210, EIO,          "the session, or its lease, has ended")                \
+    X(WRONG_CLUSTER,  203, EIO,          "message or data directory belongs to another cluster") \
+    X(VERSION,        204, EIO,          "protocol or format version is newer than this program supports") \
+    X(NO_GENESIS,     205, EIO,          "this metadata server has not been formatted")         \
+    X(ALREADY_FORMATTED, 206, EEXIST,    "the cluster is already formatted")                    \
+    X(STALE_EPOCH,    207, ESTALE,       "stale placement group epoch")                         \
+    X(STALE_MAP,      208, EAGAIN,       "the replica's cluster map is older than the request requires") \
+    X(NOT_VOTER,      209, ESTALE,       "this storage node is not a replica of the placement group") \
+    X(FENCED,         210, EIO,          "the session or its lease has expired")                \
     X(SESSION_EXPIRED,211, EIO,          "the session has expired")                             \
     X(SESSION_UNKNOWN,212, EIO,          "no such session")                                     \
-    X(LEASE_LOST,     213, EIO,          "the lease named by the request has ended")            \
+    X(LEASE_LOST,     213, EIO,          "the lease has expired or was revoked")                \
     X(LEASE_CONFLICT, 214, EAGAIN,       "a conflicting lease is held")                         \
-    X(CHUNK_CORRUPT,  215, EIO,          "stored checksum does not match")                      \
-    X(UNKNOWN_BLOCK,  216, EIO,          "the replica cannot say what it has for this block")   \
-    X(VERSION_CLASH,  217, EIO,          "two contents under one version")                      \
-    X(QUORUM_LOST,    218, EIO,          "fewer replicas than the quorum acknowledged")         \
-    X(BACKPRESSURE,   219, EAGAIN,       "queue full, slow down")                               \
-    X(UNREACHABLE,    220, EIO,          "the peer cannot be reached")                          \
-    X(DEADLINE,       221, ETIMEDOUT,    "deadline passed")                                     \
+    X(CHUNK_CORRUPT,  215, EIO,          "checksum mismatch")                                   \
+    X(UNKNOWN_BLOCK,  216, EIO,          "the replica cannot read this block")                  \
+    X(VERSION_CLASH,  217, EIO,          "different data for the same block version")           \
+    X(QUORUM_LOST,    218, EIO,          "too few replicas acknowledged the request")           \
+    X(BACKPRESSURE,   219, EAGAIN,       "the request queue is full")                           \
+    X(UNREACHABLE,    220, EIO,          "the peer is unreachable")                             \
+    X(DEADLINE,       221, ETIMEDOUT,    "deadline exceeded")                                   \
     X(CANCELLED,      222, EINTR,        "operation cancelled")                                 \
-    X(DAMAGED,        223, EIO,          "stored state is damaged")                             \
+    X(DAMAGED,        223, EIO,          "stored data is corrupt")                              \
     X(CONFIG,         224, EINVAL,       "configuration error")                                 \
-    X(LIMIT,          225, EIO,          "a configured limit is reached")                       \
-    X(DUPLICATE,      226, EIO,          "request at or below the watermark, ignored")          \
+    X(LIMIT,          225, EIO,          "a limit has been reached")                            \
+    X(DUPLICATE,      226, EIO,          "duplicate request ignored")                           \
     X(NO_MAP,         227, EAGAIN,       "the placement table does not exist yet")              \
-    X(CROSSED,        228, ESTALE,       "mutation crossed a recall, retry")                    \
+    X(CROSSED,        228, ESTALE,       "the operation raced with a lease recall; retry it")   \
     X(LOCKED_DIR,     229, EBUSY,        "directory is in use by another process")              \
     X(SHUTDOWN,       230, EIO,          "shutting down")                                       \
-    X(WRONG_STORE,    231, EIO,          "another store listens at this address")             \
+    X(WRONG_STORE,    231, EIO,          "a different storage node is listening at this address") \
     X(CHANGED,        232, ESTALE,       "the file is not in the expected state")
 /* clang-format on */
 

@@ -6,10 +6,11 @@
 #pragma once
 
 #include <string.h>
+#include <time.h>
 
 #include <jansson.h>
 
-#include "common/text.h"
+#include "common/base/text.h"
 
 /* Bytes that are no UTF-8 become "\xNN". Returns: caller owns, or hands on to "s:o". */
 static inline json_t *json_any(const char *s, size_t n)
@@ -25,4 +26,14 @@ static inline json_t *json_any(const char *s, size_t n)
 static inline json_t *json_name(const char *s)
 {
     return json_any(s, strlen(s));
+}
+
+/* @ns since 1970 as "2026-12-26T19:00:00Z". */
+static inline json_t *json_time(uint64_t ns)
+{
+    time_t t = (time_t)(ns / NS_PER_S);
+    char text[32];
+    struct tm tm;
+
+    return gmtime_r(&t, &tm) && strftime(text, sizeof text, "%Y-%m-%dT%H:%M:%SZ", &tm) ? json_string(text) : json_null();
 }

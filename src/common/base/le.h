@@ -8,6 +8,21 @@
 #include <stdint.h>
 #include <string.h>
 
+/* @n bytes, at most 8. */
+static inline void put_le(uint8_t *p, uint64_t v, unsigned n)
+{
+    v = htole64(v);
+    memcpy(p, &v, n);
+}
+
+static inline uint64_t get_le(const uint8_t *p, unsigned n)
+{
+    uint64_t v = 0;
+
+    memcpy(&v, p, n);
+    return le64toh(v);
+}
+
 static inline void put32(uint8_t *p, uint32_t v)
 {
     v = htole32(v);

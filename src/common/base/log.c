@@ -5,7 +5,7 @@
  * A call site writes at most LOG_SITE_MAX lines a second; what it suppressed is told by its next line.
  * With a sink set (the simulator) nothing is suppressed and no clock is read: the sink stamps.
  */
-#include "common/log.h"
+#include "common/base/log.h"
 
 #include <inttypes.h>
 #include <stdarg.h>

@@ -10,7 +10,7 @@
 
 #include <assert.h>
 
-#include "common/base.h"
+#include "common/base/base.h"
 
 #define STATS_BUCKETS 14
 #define STATS_TEXT_MAX 8192 /* of a mount: nobody needs a tenth of it */

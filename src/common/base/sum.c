@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "common/sum.h"
+#include "common/base/sum.h"
 
 #include <xxhash.h>
 
-#include "common/schema.h"
+#include "common/wire/schema.h"
 
 /*
  * The same with the widest vectors that the processor has, in a quarter of the time. Not every libxxhash has it. It looks at the

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "common/test_rules.h"
+#include "common/base/test_rules.h"
 
 #ifdef TC_TEST_RULES_BUILD
 #include <fcntl.h>

@@ -5,7 +5,7 @@
  */
 #pragma once
 
-#include "common/base.h"
+#include "common/base/base.h"
 
 /* clang-format off */
 #define TC_TEST_RULES(X) \

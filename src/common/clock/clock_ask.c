@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "common/clock_ask.h"
+#include "common/clock/clock_ask.h"
 
 #include <netdb.h>
 #include <stdio.h>
@@ -8,8 +8,8 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "common/names.h"
-#include "common/os_env.h"
+#include "common/env/names.h"
+#include "common/env/os_env.h"
 
 #define ANSWER_NS (3 * NS_PER_S) /* for the name and the answer */
 #define SOON_NS (16 * NS_PER_S)  /* RFC 4330, section 10, forbids intervals below 15 s */
@@ -104,10 +104,11 @@ static void refused(struct asked *s, enum sntp_refusal why)
 {
     if (why == SNTP_AWAY) {
         s->away = true;
-        LOG_WARN("time", "a time server refuses this machine: it is not asked again", "server=%s", s->a->watch->server[s->i].name);
+        LOG_WARN("time", "a time server denied access; it will not be queried again", "server=%s", s->a->watch->server[s->i].name);
     } else if (why == SNTP_SLOWER && s->slower < SLOWER_MAX) {
         s->slower++;
-        LOG_WARN("time", "a time server wants to be asked less often", "server=%s every_s=%llu", s->a->watch->server[s->i].name,
+        LOG_WARN("time", "a time server is rate limiting this host; querying it less often",
+                 "server=%s every_s=%llu", s->a->watch->server[s->i].name,
                  (unsigned long long)(usual(s) / NS_PER_S));
     }
     ended(s, NULL, why == SNTP_UNSYNCED ? CLOCK_SERVER_UNSYNCED : CLOCK_SERVER_REFUSES);
@@ -258,21 +259,4 @@ struct clock_ask *clock_ask_new(struct env *env, const struct config *config, st
     clock_watch_name_servers(w, list, a->n);
     plan(a);
     return a;
-}
-
-void clock_ask_free(struct clock_ask *a)
-{
-    if (!a)
-        return;
-    env_timer_cancel(a->env, &a->timer);
-    for (unsigned i = 0; i < a->n; i++) {
-        a->all[i].name = name_ask_free(a->all[i].name);
-        if (a->all[i].fd >= 0) {
-            os_env_remove_fd(a->env, a->all[i].fd);
-            (void)close(a->all[i].fd);
-        }
-    }
-    os_env_remove_fd(a->env, a->names_fd);
-    (void)close(a->names_fd);
-    free(a);
 }

@@ -9,12 +9,10 @@
  */
 #pragma once
 
-#include "common/clock_watch.h"
-#include "common/config.h"
+#include "common/clock/clock_watch.h"
+#include "common/config/config.h"
 
 struct clock_ask;
 
-/* @env is an os_env, @w outlives the result. NULL: no servers are configured. */
+/* @env is an os_env, the result lasts as long as the process. NULL: no servers are configured. */
 struct clock_ask *clock_ask_new(struct env *env, const struct config *config, struct clock_watch *w);
-/* Accepts NULL. */
-void clock_ask_free(struct clock_ask *a);

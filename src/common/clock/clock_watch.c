@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "common/clock_watch.h"
+#include "common/clock/clock_watch.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -11,9 +11,9 @@
  */
 #pragma once
 
-#include "common/env.h"
-#include "common/schema.h"
-#include "common/sntp.h"
+#include "common/clock/sntp.h"
+#include "common/env/env.h"
+#include "common/wire/schema.h"
 
 enum { CLOCK_MEMBERS_MAX = 16, CLOCK_READINGS = 20, CLOCK_POINTS = 30, CLOCK_RUNNING = 3 };
 #define CLOCK_APART ((int64_t)(2 * NS_PER_S)) /* clocks that are nearer agree */

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "common/sntp.h"
+#include "common/clock/sntp.h"
 
 #include <ctype.h>
 #include <stdlib.h>

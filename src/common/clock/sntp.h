@@ -7,8 +7,8 @@
  */
 #pragma once
 
-#include "common/base.h"
-#include "common/error.h"
+#include "common/base/base.h"
+#include "common/base/error.h"
 
 enum { SNTP_PACKET = 48, SNTP_SERVERS_MAX = 8, SNTP_PORT = 123, SNTP_HOST_MAX = 256 };
 

@@ -2,7 +2,7 @@
 /*
  * Divides a server's memory limit into shares (budget.h). tools/bench-memory checks the result on a real cluster.
  */
-#include "common/budget.h"
+#include "common/config/budget.h"
 
 /* The program and its libraries take about 25 MiB. The rest is for stacks, the cluster map and the buffers of compactions. */
 #define FIXED_BYTES (UINT64_C(40) << 20)
@@ -26,6 +26,7 @@ struct storage_budget budget_of_storage(uint64_t memory_max)
         .stalled = 6 * percent,
         .reads = 8 * percent,
         .unsent = 6 * percent,
+        .relayed = 3 * percent,
         .listings = 2 * percent,
         .replay = 25 * percent,
     };
@@ -47,6 +48,7 @@ void storage_budget_complete(struct storage_budget *b)
     complete(&b->stalled, MIN(usual.stalled, b->pending));
     complete(&b->reads, usual.reads);
     complete(&b->unsent, usual.unsent);
+    complete(&b->relayed, usual.relayed);
     complete(&b->listings, usual.listings);
     complete(&b->replay, usual.replay);
 }

@@ -8,7 +8,7 @@
  */
 #pragma once
 
-#include "common/base.h"
+#include "common/base/base.h"
 
 /* The smallest limit that a server can honour. Smaller ones are valid in a configuration, and get the budget of this one. */
 #define BUDGET_MIN (UINT64_C(96) << 20)
@@ -27,6 +27,7 @@ struct storage_budget {
     uint64_t stalled;     /* writes that wait for pending data to be merged */
     uint64_t reads;       /* read replies that are being assembled; as much again for chunks fetched from other nodes */
     uint64_t unsent;      /* replies that clients have not received yet */
+    uint64_t relayed;     /* relayed data that no write has claimed yet; as much again for data being relayed to other nodes */
     uint64_t listings;    /* each of three lists of chunks: to compare or rebuild, to repair, and to check for orphans */
     uint64_t replay;      /* what a restart rebuilds from the journal, while the other shares are still unused */
 };

@@ -1,57 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "common/cli.h"
+#include "common/config/cli.h"
 
-#include <errno.h>
 #include <getopt.h>
 #include <inttypes.h>
-#include <malloc.h>
-#include <signal.h>
-#include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/resource.h>
 #include <unistd.h>
 
-#include "common/ballast.h"
-#include "common/budget.h"
-#include "common/build.h"
-#include "common/daemon.h"
-#include "common/os_env.h"
-#include "common/own_key.h"
-#include "common/reach.h"
+#include "common/auth/own_key.h"
+#include "common/base/build.h"
+#include "common/config/daemon.h"
+#include "common/config/reach.h"
 
 #define OPTIONS_MAX 24
-#define FILES_WANTED 65536
-#define MMAP_THRESHOLD (32 << 20)
 
 enum { OPT_HELP = 256, OPT_VERSION, OPT_CONFIG, OPT_CHECK, OPT_KEY, OPT_OWN };
-
-static void print_error(const struct cli *c, const char *fmt, va_list ap)
-{
-    fprintf(stderr, "%s: ", c->program);
-    vfprintf(stderr, fmt, ap);
-    fputc('\n', stderr);
-}
-
-int cli_usage_error(const struct cli *c, const char *fmt, ...)
-{
-    va_list ap;
-
-    va_start(ap, fmt);
-    print_error(c, fmt, ap);
-    va_end(ap);
-    return CLI_USAGE;
-}
-
-int cli_failed(const struct cli *c, const char *fmt, ...)
-{
-    va_list ap;
-
-    va_start(ap, fmt);
-    print_error(c, fmt, ap);
-    va_end(ap);
-    return CLI_FAILED;
-}
 
 /* Letters to change, add, leave out or exchange with the next until @a is @b; at most WORD_MAX of either are looked at. */
 enum { WORD_MAX = 16 };
@@ -89,13 +52,16 @@ const char *cli_meant(const char *word, const char *const *names, size_t n)
     return best;
 }
 
-static void print_option(char letter, const char *name, const char *value, const char *text)
+static void print_option(const struct cli_option *o)
 {
     char left[64];
 
-    snprintf(left, sizeof left, "%c%c%s--%s%s%s", letter ? '-' : ' ', letter ? letter : ' ',
-             letter ? ", " : "  ", name, value ? "=" : "", value ? value : "");
-    printf("  %-26s %s\n", left, text);
+    snprintf(left, sizeof left, "%c%c%s--%s%s%s", o->letter ? '-' : ' ', o->letter ? o->letter : ' ', o->letter ? ", " : "  ", o->name,
+             o->value ? "=" : "", o->value ? o->value : "");
+    printf("  %-25s  %s", left, o->text);
+    if (o->by_default)
+        printf(" (default: %s)", o->by_default);
+    putchar('\n');
 }
 
 static bool own_letter(const struct cli *c, char letter)
@@ -109,39 +75,50 @@ static bool own_letter(const struct cli *c, char letter)
 
 static void print_help(const struct cli *c)
 {
-    printf("usage: %s %s\n\n%s\n\n", c->program, c->synopsis, c->summary);
+    printf("usage: %s %s\n\n%s\n\nOptions:\n", c->program, c->synopsis, c->summary);
     for (const struct cli_option *o = c->options; o && o->name; o++)
-        print_option(o->letter, o->name, o->value, o->text);
-    if (c->config)
-        print_option(0, "config", "FILE", "the cluster's configuration (" CONFIG_PATH_DEFAULT ")");
-    if (c->config && !c->writes_config)
-        print_option(0, "check-config", NULL, "check the configuration, say what is wrong, and exit");
-    print_option(own_letter(c, 'h') ? 0 : 'h', "help", NULL, "this");
-    print_option(0, "version", NULL, "version and commit of the program");
+        print_option(o);
+    if (c->config && !c->hides_config)
+        print_option(&(struct cli_option){.name = "config", .value = "FILE", .text = "the configuration file",
+                                          .by_default = "$" CONFIG_PATH_VARIABLE " or " CONFIG_PATH_DEFAULT});
+    if (c->config && !c->hides_config && !c->writes_config) {
+        print_option(&(struct cli_option){.name = "key", .value = "FILE", .text = "the key to authenticate with, or none"});
+        print_option(&(struct cli_option){.name = "check-config", .text = "check the configuration and exit"});
+    }
+    print_option(&(struct cli_option){.name = "help", .letter = own_letter(c, 'h') ? 0 : 'h', .text = "show this help"});
+    print_option(&(struct cli_option){.name = "version", .text = "show the version and commit"});
+    if (c->examples)
+        printf("\nExamples:\n");
+    for (const char *line = c->examples; line && *line;) {
+        size_t n = strcspn(line, "\n");
+
+        printf("  %.*s\n", (int)n, line);
+        line += n + (line[n] == '\n');
+    }
     if (c->config && c->settings)
-        printf("\ntercet.conf(5) has the settings of the configuration.\n");
-}
-
-static bool parse_u64(const char *s, uint64_t *ret)
-{
-    char *end;
-
-    if (*s < '0' || *s > '9')
-        return false;
-    errno = 0;
-    *ret = strtoull(s, &end, 10);
-    return errno == 0 && *end == '\0';
+        printf("\nSee tercet.conf(5) for the configuration file.\n");
 }
 
 /* Take the value of own option @o. Returns 0 or a status. */
 static int take_own(const struct cli *c, const struct cli_option *o)
 {
-    if (o->flag)
+    struct parsed p;
+    char text[DURATION_TEXT];
+
+    if (o->flag) {
         *o->flag = true;
-    else if (o->string)
+        return 0;
+    }
+    if (o->string) {
         *o->string = optarg;
-    else if (!parse_u64(optarg, o->number))
-        return cli_usage_error(c, "--%s=%s: not a number", o->name, optarg);
+        return 0;
+    }
+    p = o->unit_ns ? parse_duration(optarg, o->unit_ns) : parse_number(optarg);
+    if (p.error)
+        return cli_usage_error(c, "invalid --%s %s: %s", o->name, cli_quote(optarg), p.error);
+    if (p.ambiguous && parse_number(optarg).error) /* the option's help gives the unit of a bare number */
+        cli_note(c, "interpreting %s as %s", cli_quote(optarg), format_duration(p.value, o->unit_ns, text));
+    *o->number = p.value;
     return 0;
 }
 
@@ -176,22 +153,29 @@ static size_t fill_options(const struct cli *c, struct option *longs, char *lett
     return n;
 }
 
-static int no_such_option(const struct cli *c, const char *given)
+/* getopt_long() has refused the long option @given. */
+static int bad_option(const struct cli *c, const char *given)
 {
     struct option longs[OPTIONS_MAX + 1];
-    char letters[2 * OPTIONS_MAX + 3], *word = tc_strdup(given + strspn(given, "-"));
-    const char *names[OPTIONS_MAX], *best;
-    size_t n = fill_options(c, longs, letters);
+    char letters[2 * OPTIONS_MAX + 3], *option = tc_asprintf("%.*s", (int)strcspn(given, "="), given);
+    const char *names[OPTIONS_MAX], *matches[OPTIONS_MAX], *word = option + strspn(option, "-"), *best;
+    size_t n = fill_options(c, longs, letters), n_matches = 0;
 
-    for (size_t i = 0; i < n; i++)
+    for (size_t i = 0; i < n; i++) {
         names[i] = longs[i].name;
-    word[strcspn(word, "=")] = 0;
+        if (*word && strncmp(names[i], word, strlen(word)) == 0)
+            matches[n_matches++] = names[i];
+    }
     best = cli_meant(word, names, n);
-    if (best && strcmp(best, word) != 0)
-        (void)cli_usage_error(c, "%s: no such option; did you mean --%s? See --help", given, best);
+    if (optopt)
+        (void)cli_usage_error(c, "option %s does not take a value", cli_quote(option));
+    else if (n_matches > 1)
+        (void)cli_usage_error(c, "option %s is ambiguous; did you mean --%s or --%s?", cli_quote(option), matches[0], matches[1]);
+    else if (best)
+        (void)cli_usage_error(c, "unknown option %s; did you mean --%s?", cli_quote(option), best);
     else
-        (void)cli_usage_error(c, "%s: no such option, or a value where none belongs; see --help", given);
-    free(word);
+        (void)cli_usage_error(c, "unknown option %s; see --help", cli_quote(option));
+    free(option);
     return CLI_USAGE;
 }
 
@@ -210,6 +194,7 @@ static int take_option(struct cli *c, int opt, char **argv)
     case OPT_CONFIG:
         c->config_path = optarg;
         c->config_given = true;
+        c->config_from_env = false;
         return -1;
     case OPT_CHECK:
         c->check_config = true;
@@ -218,11 +203,11 @@ static int take_option(struct cli *c, int opt, char **argv)
         c->key = optarg;
         return -1;
     case ':':
-        return cli_usage_error(c, "%s needs a value; see --help", argv[optind - 1]);
+        return cli_usage_error(c, "option %s needs a value; see --help", argv[optind - 1]);
     case '?':
-        if (optopt && optopt < 256)
+        if (optopt && optopt < OPT_HELP)
             return cli_usage_error(c, "unknown option -%c; see --help", optopt);
-        return no_such_option(c, argv[optind - 1]);
+        return bad_option(c, argv[optind - 1]);
     default:
         break;
     }
@@ -241,14 +226,28 @@ static int take_option(struct cli *c, int opt, char **argv)
     return r == 0 ? -1 : r;
 }
 
+/* Removes the last argument if it is the optional path that selects the cluster. */
+static void take_path(struct cli *c)
+{
+    const char *last = c->n_args > 0 ? c->args[c->n_args - 1] : NULL;
+
+    if (!last || c->takes_path == CLI_NO_PATH)
+        return;
+    if (c->takes_path == CLI_PATH_ONLY || strcmp(last, ".") == 0 || strcmp(last, "..") == 0 || (strchr(last, '/') && !strstr(last, "://")))
+        c->cluster_path = c->args[--c->n_args];
+}
+
 bool cli_parse(struct cli *c, int argc, char **argv, int *ret_status)
 {
     struct option longs[OPTIONS_MAX + 1];
     char letters[2 * OPTIONS_MAX + 3];
+    const char *from_env = c->config ? secure_getenv(CONFIG_PATH_VARIABLE) : NULL;
     int opt;
 
     fill_options(c, longs, letters);
-    c->config_path = CONFIG_PATH_DEFAULT;
+    c->config_from_env = from_env && *from_env;
+    c->config_path = c->config_from_env ? from_env : CONFIG_PATH_DEFAULT;
+    c->argv = argv;
     optind = 0;
     opterr = 0;
     while ((opt = getopt_long(argc, argv, letters, longs, NULL)) != -1) {
@@ -261,7 +260,7 @@ bool cli_parse(struct cli *c, int argc, char **argv, int *ret_status)
     }
     c->n_args = argc - optind;
     c->args = argv + optind;
-    c->argv = argv;
+    take_path(c);
     return true;
 }
 
@@ -297,7 +296,8 @@ bool cli_key(struct cli *c, const struct config *config, int *ret_status)
     char *beside = own_key_beside(c->config_path), err[1024];
     char *own = tc_asprintf("%.*s%s", (int)(strlen(beside) - 3), beside, c->key_name ? c->key_name : "key");
     bool named = given || (c->key_name && access(own, F_OK) == 0);
-    int r = own_key_open(given ? given : named ? own : beside, named, c->server != NULL, err, sizeof err);
+    const char *path = c->key ? c->key : c->mount_key ? c->mount_key : given ? given : named ? own : beside;
+    int r = own_key_open(path, named && path != c->mount_key, c->server != NULL, err, sizeof err);
 
     if (r == 0 && c->key_name && !named)
         own_key_prefer(own);
@@ -317,7 +317,7 @@ bool cli_config(struct cli *c, struct config **ret_config, int *ret_status)
     int r = config_load(c->config_path, ret_config, err, sizeof err);
 
     if (r < 0) {
-        *ret_status = cli_failed(c, "%s", err);
+        *ret_status = cli_failed(c, "%s%s", c->config_from_env ? CONFIG_PATH_VARIABLE ": " : "", err);
         if (c->server && !c->check_config)
             *ret_status = CLI_CONFIG;
         return false;
@@ -329,98 +329,16 @@ bool cli_config(struct cli *c, struct config **ret_config, int *ret_status)
     if (c->check_config) {
         const struct config *g = *ret_config;
 
-        printf("%s: good: cluster %s, %" PRIu32 " metadata members, %" PRIu32
-               " storage nodes, n=%" PRIu64 " w=%" PRIu64 " r=%" PRIu64 "\n",
-               c->config_path, g->cluster.name, g->n_metas, g->n_storages, g->cluster.n, g->cluster.w,
-               g->cluster.r);
+        printf("%s is valid: cluster %s, %" PRIu32 " metadata server%s, %" PRIu32 " storage node%s, n=%" PRIu64 " w=%" PRIu64 " r=%" PRIu64
+               "\n", cli_quote(c->config_path), cli_quote(g->cluster.name), g->n_metas, plural(g->n_metas), g->n_storages,
+               plural(g->n_storages), g->cluster.n, g->cluster.w, g->cluster.r);
         (void)fflush(stdout);
+        for (const char *line = g->notes; line && *line; line += strcspn(line, "\n") + 1)
+            cli_note(c, "%.*s", (int)strcspn(line, "\n"), line);
         (void)reach_warn(g, stderr);
         *ret_status = check_directory(c, g);
         *ret_config = config_free(*ret_config);
         return false;
     }
     return true;
-}
-
-int cli_daemon_env(const struct cli *c, const struct config *config, struct env **ret_env)
-{
-    struct rlimit files;
-    int r;
-
-    (void)signal(SIGPIPE, SIG_IGN);
-    /* Buffers of up to 1 MiB come and go all the time: not by mmap and page faults, each time. */
-    (void)mallopt(M_MMAP_THRESHOLD, MMAP_THRESHOLD);
-    (void)mallopt(M_TRIM_THRESHOLD, 2 * MMAP_THRESHOLD);
-    /*
-     * A server's loop moves between threads (os_env_do_quick_jobs), and memory freed in one arena is never reused by another.
-     * With several arenas, each of them would grow to the size of the whole working set.
-     */
-    (void)mallopt(M_ARENA_MAX, c->server ? 1 : 4);
-    if (getrlimit(RLIMIT_NOFILE, &files) == 0 && files.rlim_cur < FILES_WANTED) {
-        files.rlim_cur = MIN(files.rlim_max, (rlim_t)FILES_WANTED);
-        (void)setrlimit(RLIMIT_NOFILE, &files); /* fewer will do for a small cluster */
-    }
-    log_setup(config ? (enum log_level)config->log.level : LOG_LEVEL_INFO, 2);
-    if (config && config->notes)
-        LOG_WARN("config", "read in a way that may not be expected", "notes=\"%s\"", config->notes);
-    if (c->server && config && config->limits.memory_max < BUDGET_MIN)
-        LOG_WARN("config", "memory_max is below the minimum that a server needs; the minimum applies instead",
-                 "memory_max=%llu minimum=%llu", (unsigned long long)config->limits.memory_max, (unsigned long long)BUDGET_MIN);
-    r = os_env_new(NULL, ret_env);
-    return r;
-}
-
-bool cli_files(const struct cli *c, uint32_t *ret_files, int *ret_status)
-{
-    struct rlimit files;
-
-    *ret_files = FILES_WANTED;
-    if (getrlimit(RLIMIT_NOFILE, &files) < 0)
-        return true;
-    *ret_files = (uint32_t)MIN(files.rlim_cur, (rlim_t)FILES_WANTED);
-    if (*ret_files >= CLI_FILES_MIN)
-        return true;
-    *ret_status = cli_failed(c, "it may open %u files, and needs %d: raise the limit (ulimit -n, LimitNOFILE= of its unit)", *ret_files,
-                             CLI_FILES_MIN);
-    return false;
-}
-
-#define ROOM_VARIABLE "TERCET_AWAIT_ROOM"
-
-/* What is kept back is for this, too. */
-static bool room(const char *dir)
-{
-    uint64_t total, avail;
-
-    if (vfs_space(vfs_posix(), dir, &total, &avail) < 0)
-        return true; /* opening it will say why */
-    return avail + ballast_held(vfs_posix(), dir) >= ballast_size(total) / 4;
-}
-
-int cli_again(const struct cli *c, const char *why)
-{
-    sigset_t none;
-
-    LOG_WARN("main", "starting again", "why=\"%s\"", why);
-    (void)sigemptyset(&none);
-    (void)sigprocmask(SIG_SETMASK, &none, NULL);
-    (void)execv("/proc/self/exe", c->argv);
-    return cli_failed(c, "cannot start again: %s", strerror(errno));
-}
-
-int cli_again_with_room(const struct cli *c, const char *dir)
-{
-    LOG_ERR("main", "the disk is full: ending, to start again when there is room", "dir=%s", dir);
-    (void)setenv(ROOM_VARIABLE, "1", 1);
-    return cli_again(c, "disk full");
-}
-
-void cli_await_room(const char *dir)
-{
-    if (!getenv(ROOM_VARIABLE))
-        return;
-    (void)unsetenv(ROOM_VARIABLE);
-    do
-        (void)sleep(1);
-    while (!room(dir));
 }

@@ -5,7 +5,9 @@
  */
 #pragma once
 
-#include "common/config.h"
+#include "common/base/timestamp.h"
+#include "common/base/units.h"
+#include "common/config/config.h"
 
 /* CLI_CONFIG (EX_CONFIG of sysexits.h): of a daemon that only a person can help; its unit does not start it again. */
 enum { CLI_OK = 0, CLI_FAILED = 1, CLI_USAGE = 2, CLI_CONFIG = 78 };
@@ -16,26 +18,40 @@ struct cli_option {
     char letter;      /* or 0 */
     const char *value; /* what --help calls its value; NULL: a flag */
     const char *text;
+    const char *by_default; /* --help appends "(default: ...)" */
     bool *flag;
     const char **string;
-    uint64_t *number; /* value >= 0; sizes as 512M */
+    uint64_t *number; /* value >= 0 */
+    uint64_t unit_ns; /* if set, @number is a duration in this unit, and values such as 2min are accepted */
+};
+
+/* Whether the last argument may be a path that selects the cluster. cli_parse() moves it from cli.args to cli.cluster_path. */
+enum cli_path {
+    CLI_NO_PATH,
+    CLI_PATH_ONLY, /* the command has no other arguments */
+    CLI_PATH_LAST, /* it has others, so the path must contain a slash, or be "." or ".." */
 };
 
 struct cli {
     const char *program;  /* "tercet-meta" */
     const char *synopsis; /* "--config=FILE --id=N" */
     const char *summary;  /* a sentence or two for --help */
+    const char *examples; /* command lines for --help, one per line, each with an optional "# comment" */
+    enum cli_path takes_path;
     const struct cli_option *options; /* ends with a NULL name; may be NULL */
     bool config;          /* takes --config=FILE and --check-config ... */
     bool writes_config;   /* ... or, as it makes that file, --config alone */
+    bool hides_config;    /* the command works through a mount and only tolerates these options, so --help omits them */
     bool settings;        /* --help says where the settings of the configuration are */
     const char *key_name; /* its own key file beside the configuration, if there is one; NULL: "key", like all */
     const char *server;   /* "meta", "storage": --check-config with --id looks at its directory, too; NULL: no server */
 
     /* filled by cli_parse() */
     const char *key; /* of --key=FILE; NULL: not given */
-    const char *config_path; /* CONFIG_PATH_DEFAULT if not given */
-    bool config_given;
+    const char *config_path; /* --config, or else $TERCET_CONFIG, or else CONFIG_PATH_DEFAULT */
+    bool config_given, config_from_env;
+    const char *cluster_path; /* a path on a mount of the cluster that is meant, or NULL; commands may set it themselves */
+    const char *mount_key;    /* the key file of that mount, to be used in place of the configuration's; NULL otherwise */
     bool check_config;
     int n_args; /* what follows the options; borrowed from argv */
     char **args;
@@ -51,9 +67,34 @@ TC_MUST_CHECK bool cli_config(struct cli *c, struct config **ret_config, int *re
  * cli_config() does it. */
 TC_MUST_CHECK bool cli_key(struct cli *c, const struct config *config, int *ret_status);
 
-/* "PROGRAM: text" on stderr. Return CLI_USAGE and CLI_FAILED. */
+/* Print "PROGRAM: text" on stderr, with any control characters quoted. They return CLI_USAGE and CLI_FAILED. */
 int cli_usage_error(const struct cli *c, const char *fmt, ...) TC_PRINTF(2, 3);
 int cli_failed(const struct cli *c, const char *fmt, ...) TC_PRINTF(2, 3);
+/* The same for a warning or a remark, which does not make the command fail. */
+void cli_note(const struct cli *c, const char *fmt, ...) TC_PRINTF(2, 3);
+/* @fn is called before each such message, to erase a progress line. */
+void cli_before_report(void (*fn)(void));
+/* The errors that have been printed, one per line. */
+const char *cli_errors(void);
+/* text_quote() for use as a printf() argument. The result stays valid for the next 15 calls. Only the main thread may call these. */
+const char *cli_quote(const char *name);
+const char *cli_printable(const char *text); /* for messages, which are quoted only if they would disturb a terminal */
+const char *cli_quote_n(const char *name, size_t n);
+
+/*
+ * Parse a value (units.h, timestamp.h). They return 0, or CLI_USAGE after printing "invalid @what TEXT: reason". If the value is
+ * ambiguous, they print how it was understood.
+ */
+TC_MUST_CHECK int cli_size(const struct cli *c, const char *what, const char *text, uint64_t *ret);
+TC_MUST_CHECK int cli_count(const struct cli *c, const char *what, const char *text, uint64_t *ret);
+TC_MUST_CHECK int cli_duration(const struct cli *c, const char *what, const char *text, uint64_t unit_ns, uint64_t *ret);
+enum {
+    CLI_TIME_UTC = 1,  /* a time without a zone is in UTC, not in local time */
+    CLI_TIME_END = 2,  /* a day or a minute stands for its end, not its start */
+    CLI_TIME_PAST = 4, /* a time in the future is refused */
+};
+TC_MUST_CHECK int cli_time(const struct cli *c, const char *what, const char *text, unsigned flags, uint64_t *ret);
+
 /* The one of @names that was meant by a mistyped @word; NULL: none is like it. */
 const char *cli_meant(const char *word, const char *const *names, size_t n);
 /* What a daemon that failed with @err ends with: CLI_CONFIG or CLI_FAILED. */

@@ -8,7 +8,7 @@
  *
  * The first error wins: it is written to the parser's buffer, and the rest is read without effect.
  */
-#include "common/config.h"
+#include "common/config/config.h"
 
 #include <ctype.h>
 #include <inttypes.h>
@@ -20,92 +20,106 @@
 #include <sys/stat.h>
 #include <ini.h>
 
-#include "common/config_value.h"
-#include "common/sntp.h"
+#include "common/clock/sntp.h"
+#include "common/config/config_value.h"
 
 #define FILE_MAX (1 << 20)
+#define FIND_LEADER_MS 800 /* for a storage node to give up on a heartbeat to a dead leader and send one to the next */
 #define BYTE_ORDER_MARK "\xef\xbb\xbf"
 
 #define AT(type, field) (uint32_t)offsetof(struct type, field)
 
 /* clang-format off */
 static const struct config_setting settings[] = {
-    {"cluster", "name", "tercet", "name of the cluster, shown by status",
+    {"cluster", "name", "tercet", "The name of the cluster, as shown by tercet status",
      0, 0, CONFIG_STRING, AT(config_cluster, name)},
-    {"cluster", "n", "3", "copies of each block; fixed when the cluster is formatted, as are w, r and pg_count",
+    {"cluster", "n", "3", "The replication factor: the number of replicas of each block",
      1, 7, CONFIG_NUMBER, AT(config_cluster, n)},
-    {"cluster", "w", "2", "copies that must be durable before a write is acknowledged; 2w > n",
+    {"cluster", "w", "2", "The write quorum: replicas that must be durable before a write is acknowledged. 2w must exceed n",
      1, 7, CONFIG_NUMBER, AT(config_cluster, w)},
-    {"cluster", "r", "2", "copies whose versions a read compares; w + r > n",
+    {"cluster", "r", "2", "The read quorum: replicas whose versions a read compares. w + r must exceed n",
      1, 7, CONFIG_NUMBER, AT(config_cluster, r)},
-    {"cluster", "pg_count", "4096", "placement groups that chunks are hashed to",
+    {"cluster", "pg_count", "4096", "The number of placement groups that chunks are hashed to",
      1, CONFIG_PG_COUNT_MAX, CONFIG_NUMBER, AT(config_cluster, pg_count)},
-    {"cluster", "rebuild_after_ms", "0", "how long a storage node is down before its copies are made on others; 0: at once",
+    {"cluster", "rebuild_after_ms", "0", "How long a storage node may be down before its replicas are rebuilt elsewhere; 0 means no delay",
      0, UINT64_C(30) * 86400 * 1000, CONFIG_MS, AT(config_cluster, rebuild_after_ms)},
-    {"cluster", "key", "", "file with the key that lets programs in, if it is not \"key\" beside this one; none: they speak without",
+    /* A node that hears no leader for 2 s compares all its replicas, which limits the interval. Older nodes always use 200 ms. */
+    {"cluster", "node_heartbeat_ms", "200", "The interval between the heartbeats of storage nodes",
+     50, 1000, CONFIG_MS, AT(config_cluster, node_heartbeat_ms)},
+    {"cluster", "node_suspect_ms", "1000", "The time without a heartbeat after which a storage node is suspect and gets no new replicas",
+     600, 60000, CONFIG_MS, AT(config_cluster, node_suspect_ms)},
+    {"cluster", "node_down_ms", "1800", "The time without a heartbeat after which a storage node is down",
+     1000, 600000, CONFIG_MS, AT(config_cluster, node_down_ms)},
+    {"cluster", "key", "", "The key file, or \"none\" to connect without a key. By default it is the file \"key\" next to this one",
      0, 0, CONFIG_STRING, AT(config_cluster, key)},
-    {"meta.", "endpoint", NULL, "where others reach this metadata member: tcp://HOST:PORT",
+    {"meta.", "endpoint", NULL, "The address at which others reach this metadata server, as tcp://HOST:PORT",
      0, 0, CONFIG_ENDPOINT, AT(config_node, endpoint)},
-    {"meta.", "listen", "", "where it listens, if not at its endpoint: tcp://ADDRESS:PORT or tcp://*:PORT",
+    {"meta.", "listen", "", "The address to listen on, if it differs from the endpoint: tcp://ADDRESS:PORT or tcp://*:PORT",
      0, 0, CONFIG_ENDPOINT, AT(config_node, listen)},
-    {"meta.", "data", NULL, "its data directory, an absolute path",
+    {"meta.", "data", NULL, "The absolute path of the data directory",
      0, 0, CONFIG_PATH, AT(config_node, data)},
-    {"storage.", "endpoint", NULL, "where others reach this storage node: tcp://HOST:PORT",
+    {"storage.", "endpoint", NULL, "The address at which others reach this storage node, as tcp://HOST:PORT",
      0, 0, CONFIG_ENDPOINT, AT(config_node, endpoint)},
-    {"storage.", "listen", "", "where it listens, if not at its endpoint: tcp://ADDRESS:PORT or tcp://*:PORT",
+    {"storage.", "listen", "", "The address to listen on, if it differs from the endpoint: tcp://ADDRESS:PORT or tcp://*:PORT",
      0, 0, CONFIG_ENDPOINT, AT(config_node, listen)},
-    {"storage.", "data", NULL, "its data directory, an absolute path",
+    {"storage.", "data", NULL, "The absolute path of the data directory",
      0, 0, CONFIG_PATH, AT(config_node, data)},
-    {"storage.", "zone", "", "what fails together with it (rack, room): copies go to different zones",
+    {"storage.", "zone", "", "The failure domain, such as a rack or a room. Replicas are placed in different zones",
      0, CONFIG_ZONE_MAX, CONFIG_STRING, AT(config_node, zone)},
     {"storage.", "reserve", "0",
-     "bytes of its disk never given to data; 0: 5 % of the disk, at least 64M (of a small one a quarter), at most 256M",
+     "Disk space that is never used for file data. 0 reserves 5% of the disk, between 64M and 256M, or a quarter of a small disk",
      0, UINT64_C(1) << 50, CONFIG_BYTES, AT(config_node, reserve)},
-    {"raft", "heartbeat_ms", "50", "between heartbeats of the metadata leader",
+    {"raft", "heartbeat_ms", "50", "The interval between heartbeats of the metadata leader",
      5, 60000, CONFIG_MS, AT(config_raft, heartbeat_ms)},
-    {"raft", "election_ms", "300", "silence after which an election begins (up to twice that, at random)",
+    {"raft", "election_ms", "300", "The election timeout. A follower waits a random time between this and 1.5 times this",
      50, 600000, CONFIG_MS, AT(config_raft, election_ms)},
-    {"limits", "memory_max", "512M", "limit of each server's resident memory; a value below 96M has the effect of 96M",
+    {"limits", "memory_max", "512M", "The limit on each server daemon's resident memory. Values below 96M are treated as 96M",
      UINT64_C(64) << 20, UINT64_C(1) << 44, CONFIG_BYTES, AT(config_limits, memory_max)},
-    {"limits", "client_memory_max", "256M", "limit of each mount's resident memory",
+    {"limits", "client_memory_max", "256M", "The limit on each mount's resident memory",
      UINT64_C(32) << 20, UINT64_C(1) << 44, CONFIG_BYTES, AT(config_limits, client_memory_max)},
-    {"scrub", "rate", "32M", "bytes a second that a storage node reads to find damage",
+    {"scrub", "rate", "32M", "The bytes per second that each storage node reads during a scrub",
      UINT64_C(64) << 10, UINT64_C(1) << 40, CONFIG_BYTES, AT(config_scrub, rate)},
-    {"scrub", "interval", "604800", "seconds from the beginning of one scrub to the next; 0: only by command",
+    {"scrub", "interval", "7d", "The time from the start of one scrub to the start of the next; 0 disables scheduled scrubs",
      0, 315360000, CONFIG_SECONDS, AT(config_scrub, interval)},
-    {"time", "servers", "", "time servers to compare the clocks with: HOST[:PORT], ...; none are asked unless named here",
+    {"backup", "interval", "1h", "The time between metadata backups onto the data disks; 0 disables scheduled backups",
+     0, 315360000, CONFIG_SECONDS, AT(config_backup, interval)},
+    {"time", "servers", "", "NTP servers to compare the clocks with, as HOST[:PORT],... By default none are contacted",
      0, 0, CONFIG_STRING, AT(config_time, servers)},
-    {"time", "warn", "1s", "status warns of a clock that is off by more",
+    {"time", "warn", "1s", "The clock offset above which tercet status warns",
      10, 3600000, CONFIG_MS, AT(config_time, warn_ms)},
-    {"log", "level", "info", "what is logged: err, warn, info or debug",
+    {"log", "level", "info", "The log level: err, warn, info or debug",
      0, 0, CONFIG_LEVEL, AT(config_log, level)},
-    {"gateway", "listen", "127.0.0.1:7480", "where tercet-gateway listens: ADDRESS:PORT; beyond this machine only with users",
+    {"gateway", "listen", "127.0.0.1:7480", "The ADDRESS:PORT that the gateway listens on. Anything but loopback requires a users file",
      0, 0, CONFIG_STRING, AT(config_gateway, listen)},
-    {"gateway", "root", "/", "the directory of the cluster that it serves as /",
+    {"gateway", "root", "/", "The directory of the cluster that the gateway serves as /",
      0, 0, CONFIG_PATH, AT(config_gateway, root)},
-    {"gateway", "users", "", "file of those who may log in: NAME:HASH[:ROLE[:DIRECTORY]]; tercet gateway user writes it",
+    {"gateway", "users", "", "The file of users and tokens, which tercet gateway maintains",
      0, 0, CONFIG_PATH, AT(config_gateway, users)},
-    {"gateway", "local", "none", "role of programs on this machine that do not log in, with a users file: none, read, write, admin",
+    {"gateway", "local", "none", "The role of unauthenticated local requests when there is a users file: none, read, write or admin",
      0, 0, CONFIG_STRING, AT(config_gateway, local)},
-    {"gateway", "names", "", "names of hosts that it answers to beside addresses and localhost: a list with commas",
+    {"gateway", "names", "", "Comma-separated host names that the gateway answers to, besides IP addresses and localhost",
      0, 0, CONFIG_STRING, AT(config_gateway, names)},
-    {"gateway", "wait", "30s", "how long a request waits for servers",
+    {"gateway", "wait", "30s", "How long a request waits for unavailable servers",
      1000, 600000, CONFIG_MS, AT(config_gateway, wait_ms)},
-    {"gateway", "upload_max", "0", "bytes of the largest file that is taken; 0: any",
+    {"gateway", "upload_max", "0", "The maximum size of an upload; 0 means no limit",
      0, UINT64_C(1) << 60, CONFIG_BYTES, AT(config_gateway, upload_max)},
-    {"gateway", "tls_cert", "", "certificate and those above it, PEM: it then speaks HTTPS",
+    {"gateway", "tls_cert", "", "The certificate chain, in PEM format. Setting it enables HTTPS",
      0, 0, CONFIG_PATH, AT(config_gateway, tls_cert)},
-    {"gateway", "tls_key", "", "the key of that certificate, PEM",
+    {"gateway", "tls_key", "", "The private key of that certificate, in PEM format",
      0, 0, CONFIG_PATH, AT(config_gateway, tls_key)},
-    {"gateway", "web", "", "a directory of pages instead of the built-in ones, for developing",
+    {"gateway", "web", "", "A directory to serve the dashboard from instead of the built-in files, for development",
      0, 0, CONFIG_PATH, AT(config_gateway, web)},
+    {"gateway", "access_log", "", "the access log: a file, - for standard output, or off; the service logs to /var/log/tercet-gateway",
+     0, 0, CONFIG_STRING, AT(config_gateway, access_log)},
+    {"gateway", "s3_listen", "", "The ADDRESS:PORT of the S3 API, which requires a users file. By default S3 is not served",
+     0, 0, CONFIG_STRING, AT(config_gateway, s3_listen)},
 };
 /* clang-format on */
 
 static const char *const level_names[] = {"err", "warn", "info", "debug"};
 
 /* Sections that may be there once. */
-static const char *const single_names[] = {"cluster", "raft", "limits", "log", "scrub", "gateway", "time"};
+static const char *const single_names[] = {"cluster", "raft", "limits", "log", "scrub", "gateway", "time", "backup"};
 enum { SINGLE_CLUSTER = 0, SINGLE_RAFT = 1, SINGLE_TIME = 6 };
 
 struct parser {
@@ -144,7 +158,7 @@ static TC_PRINTF(3, 4) void fail(struct parser *p, uint32_t line, const char *fm
 bool config_endpoint_ok(const char *s)
 {
     const char *host = s + 6, *colon = strrchr(s, ':');
-    uint64_t port;
+    struct parsed port;
 
     if (strncmp(s, "tcp://", 6) != 0 || strlen(s) > 200 || !colon || colon <= host)
         return false;
@@ -154,36 +168,8 @@ bool config_endpoint_ok(const char *s)
     }
     if (memchr(host, ':', (size_t)(colon - host)) && (*host != '[' || colon[-1] != ']'))
         return false;
-    return config_read_number(colon + 1, CONFIG_NUMBER, &port) && port >= 1 && port <= 65535;
-}
-
-static void set_number(struct parser *p, const struct config_setting *s, const char *value,
-                       uint64_t *out)
-{
-    uint64_t v;
-
-    if (!config_read_number(value, s->type, &v)) {
-        fail(p, p->line, "%s=%s: not a number%s", s->key, value,
-             s->type == CONFIG_BYTES     ? " of bytes (use 1048576, 512M, 2G)"
-             : s->type == CONFIG_MS      ? " of milliseconds (use 500, 30s, 10min)"
-             : s->type == CONFIG_SECONDS ? " of seconds (use 3600, 12h, 7d)"
-                                         : "");
-    } else if (v < s->min || v > s->max) {
-        fail(p, p->line, "%s=%s: must be from %" PRIu64 " to %" PRIu64, s->key, value, s->min, s->max);
-    } else {
-        *out = v;
-    }
-}
-
-static void set_level(struct parser *p, const char *value, uint64_t *out)
-{
-    for (size_t i = 0; i < ARRAY_SIZE(level_names); i++) {
-        if (strcasecmp(value, level_names[i]) == 0) {
-            *out = i;
-            return;
-        }
-    }
-    fail(p, p->line, "level=%s: must be err, warn, info or debug", value);
+    port = parse_number(colon + 1);
+    return !port.error && !colon[1 + strspn(colon + 1, "0123456789")] && port.value >= 1 && port.value <= 65535;
 }
 
 static TC_PRINTF(2, 3) void note(struct parser *p, const char *fmt, ...)
@@ -196,6 +182,38 @@ static TC_PRINTF(2, 3) void note(struct parser *p, const char *fmt, ...)
     va_end(ap);
     p->config->notes = tc_asprintf("%s%s:%" PRIu32 ": %s\n", before ? before : "", p->path, p->line, text);
     free(before);
+}
+
+static void set_number(struct parser *p, const struct config_setting *s, const char *value,
+                       uint64_t *out)
+{
+    struct parsed v = config_parse_number(value, s->type);
+    bool duration = s->type == CONFIG_MS || s->type == CONFIG_SECONDS, bare = !parse_number(value).error;
+    char min[DURATION_TEXT], max[DURATION_TEXT], understood[DURATION_TEXT];
+
+    if (v.error) {
+        fail(p, p->line, "%s=%s: %s", s->key, value, v.error);
+    } else if (v.value < s->min || v.value > s->max) {
+        fail(p, p->line, "%s=%s: must be from %s to %s%s", s->key, value, config_format_number(s->min, s->type, min),
+             config_format_number(s->max, s->type, max),
+             bare && s->type == CONFIG_MS ? " (a number without a unit is in milliseconds)" : "");
+    } else {
+        *out = v.value;
+        /* The manual gives each key's unit, and says that GB means GiB. */
+        if (v.ambiguous && !bare && (duration || strpbrk(value, ",.")))
+            note(p, "interpreting %s=%s as %s", s->key, value, config_format_number(v.value, s->type, understood));
+    }
+}
+
+static void set_level(struct parser *p, const char *value, uint64_t *out)
+{
+    for (size_t i = 0; i < ARRAY_SIZE(level_names); i++) {
+        if (strcasecmp(value, level_names[i]) == 0) {
+            *out = i;
+            return;
+        }
+    }
+    fail(p, p->line, "level=%s: must be err, warn, info or debug", value);
 }
 
 /* A directory that was made when comments were a part of the value: what is in it shall not be taken for lost. */
@@ -217,13 +235,13 @@ static char *read_value(struct parser *p, const struct config_setting *s, const 
         return endpoint;
     }
     if (s->type == CONFIG_PATH && is_old_path(written, value)) {
-        note(p, "%s: the directory \"%s\" exists and is used, '#' and all that follows with it. Stop the daemon, rename the "
-                "directory to \"%s\", and start it again", s->key, written, value);
+        note(p, "%s: using the existing directory \"%s\", whose name includes the comment or quotes. Stop the daemon, rename the "
+                "directory to \"%s\", and restart it", s->key, written, value);
         free(value);
         return tc_strdup(written);
     }
     if (s->type <= CONFIG_PATH && !config_is_utf8(value))
-        note(p, "%s is not in UTF-8: save the file as UTF-8, or it looks different elsewhere", s->key);
+        note(p, "%s is not valid UTF-8 and may be displayed incorrectly; save the file as UTF-8", s->key);
     return value;
 }
 
@@ -275,6 +293,8 @@ static void *section_base(struct parser *p)
         return &c->raft;
     if (strcmp(p->section, "scrub") == 0)
         return &c->scrub;
+    if (strcmp(p->section, "backup") == 0)
+        return &c->backup;
     if (strcmp(p->section, "limits") == 0)
         return &c->limits;
     if (strcmp(p->section, "gateway") == 0)
@@ -313,20 +333,20 @@ static void section_end(struct parser *p)
 static void node_begin(struct parser *p, const char *id_text, struct config_node **nodes, uint32_t *n,
                        uint32_t n_max)
 {
-    uint64_t id;
+    uint64_t id = strchr(id_text, ',') ? 0 : parse_number(id_text).value;
 
-    if (!config_read_number(id_text, CONFIG_NUMBER, &id) || id < 1 || id > 100000) {
+    if (id < 1 || id > 100000) {
         fail(p, p->line, "[%s]: the id must be a number from 1 to 100000", p->section);
         p->section[0] = '\0';
         return;
     }
     for (uint32_t i = 0; i < *n; i++) {
         if ((*nodes)[i].id == id)
-            fail(p, p->line, "[%s] was there before, in line %" PRIu32 "; give each one an id of its own",
+            fail(p, p->line, "duplicate section [%s], first defined on line %" PRIu32 "; each needs its own id",
                  p->section, (*nodes)[i].line);
     }
     if (*n == n_max) {
-        fail(p, p->line, "[%s]: more than %" PRIu32 " of them", p->section, n_max);
+        fail(p, p->line, "[%s]: at most %" PRIu32 " such sections are allowed", p->section, n_max);
         p->section[0] = '\0';
         return;
     }
@@ -353,12 +373,13 @@ static void section_begin(struct parser *p, const char *name)
         if (strcmp(name, single_names[i]) != 0)
             continue;
         if (p->line_single[i] > 0)
-            fail(p, p->line, "[%s] was there before, in line %" PRIu32, name, p->line_single[i]);
+            fail(p, p->line, "duplicate section [%s], first defined on line %" PRIu32, name, p->line_single[i]);
         p->line_single[i] = p->line;
         return;
     }
     fail(p, p->line,
-         "unknown section [%s]; known are [cluster], [meta.ID], [storage.ID], [raft], [limits], [scrub], [time], [log] and [gateway]",
+         "unknown section [%s]; expected [cluster], [meta.ID], [storage.ID], [raft], [limits], [scrub], [backup], [time], [log] or "
+         "[gateway]",
          name);
     p->section[0] = '\0';
 }
@@ -372,7 +393,7 @@ static void fail_unknown_key(struct parser *p, const char *key)
         if (section_is(p->section, settings[i].section) && n < sizeof known)
             n += (size_t)snprintf(known + n, sizeof known - n, "%s%s", n ? ", " : "", settings[i].key);
     }
-    fail(p, p->line, "unknown key '%s' in [%s]; known are: %s", key, p->section, known);
+    fail(p, p->line, "unknown key '%s' in [%s]; valid keys are %s", key, p->section, known);
 }
 
 /* libinih's handler: one key. */
@@ -383,7 +404,7 @@ static int on_key(void *user, const char *section, const char *key, const char *
     if (p->failed)
         return 1;
     if (section[0] == '\0') {
-        fail(p, p->line, "'%s' stands before any section; put it under one, as [cluster]", key);
+        fail(p, p->line, "'%s' is outside any section; put it below a header such as [cluster]", key);
         return 1;
     }
     for (size_t i = 0; i < ARRAY_SIZE(settings); i++) {
@@ -392,7 +413,7 @@ static int on_key(void *user, const char *section, const char *key, const char *
         if (!section_is(p->section, settings[i].section) || strcasecmp(key, settings[i].key) != 0)
             continue;
         if (p->seen[i]) {
-            fail(p, p->line, "%s is given twice in [%s]", key, p->section);
+            fail(p, p->line, "%s is set twice in [%s]", key, p->section);
             return 1;
         }
         p->seen[i] = true;
@@ -452,7 +473,7 @@ static char *next_line(char *str, int num, void *stream)
 
         close = strchr(str, ']');
         if (!close || (size_t)(close - str) >= sizeof name) {
-            fail(p, p->line, "a section must look like [cluster] or [meta.1]");
+            fail(p, p->line, "a section header must look like [cluster] or [meta.1]");
         } else {
             section_name(str + 1, close, name);
             section_begin(p, name);
@@ -469,12 +490,12 @@ static void check_quorum(struct parser *p)
     uint32_t line = p->line_single[SINGLE_CLUSTER];
 
     if (c->w > c->n || c->r > c->n)
-        fail(p, line, "w=%" PRIu64 " r=%" PRIu64 ": neither may be above n=%" PRIu64, c->w, c->r, c->n);
+        fail(p, line, "w=%" PRIu64 " r=%" PRIu64 ": neither may exceed n=%" PRIu64, c->w, c->r, c->n);
     else if (c->w + c->r <= c->n)
-        fail(p, line, "w + r must be above n, or a read may miss a write: w=%" PRIu64 " r=%" PRIu64
+        fail(p, line, "w + r must exceed n, or a read could miss a write: w=%" PRIu64 " r=%" PRIu64
              " n=%" PRIu64 "; use n=3 w=2 r=2", c->w, c->r, c->n);
     else if (2 * c->w <= c->n)
-        fail(p, line, "2w must be above n, or two writes may miss each other: w=%" PRIu64 " n=%" PRIu64
+        fail(p, line, "2w must exceed n, or two writes could miss each other: w=%" PRIu64 " n=%" PRIu64
              "; use n=3 w=2 r=2", c->w, c->n);
 }
 
@@ -489,9 +510,9 @@ static bool same_host(const char *a, const char *b)
 static void check_pair(struct parser *p, const struct config_node *a, const struct config_node *b)
 {
     if (strcmp(a->endpoint, b->endpoint) == 0)
-        fail(p, b->line, "endpoint %s is used in line %" PRIu32 " already", b->endpoint, a->line);
+        fail(p, b->line, "endpoint %s is already used on line %" PRIu32, b->endpoint, a->line);
     else if (same_host(a->endpoint, b->endpoint) && strcmp(a->data, b->data) == 0)
-        fail(p, b->line, "data=%s is used by the section in line %" PRIu32 " on the same host", b->data,
+        fail(p, b->line, "data=%s is already used on the same host, by the section on line %" PRIu32, b->data,
              a->line);
 }
 
@@ -512,8 +533,22 @@ static void check_time(struct parser *p)
     const char *bad;
 
     if (p->config->time.servers && sntp_servers(p->config->time.servers, list, &bad) < 0)
-        fail(p, p->line_single[SINGLE_TIME], "servers=%s: from \"%.60s\" on: must be up to %d of HOST or HOST:PORT with commas between",
+        fail(p, p->line_single[SINGLE_TIME], "servers=%s: error at \"%.60s\"; expected up to %d comma-separated HOST[:PORT] entries",
              p->config->time.servers, bad, SNTP_SERVERS_MAX);
+}
+
+/* A node is suspect for at least one heartbeat before it is down, and has the time to find a new leader. */
+static void check_failure_detection(struct parser *p)
+{
+    const struct config_cluster *c = &p->config->cluster;
+    uint64_t least_down_ms = MAX(c->node_suspect_ms + c->node_heartbeat_ms, c->node_heartbeat_ms + FIND_LEADER_MS);
+
+    if (c->node_suspect_ms < 3 * c->node_heartbeat_ms)
+        fail(p, p->line_single[SINGLE_CLUSTER], "node_suspect_ms=%" PRIu64 " must be at least three times node_heartbeat_ms=%" PRIu64,
+             c->node_suspect_ms, c->node_heartbeat_ms);
+    else if (c->node_down_ms < least_down_ms)
+        fail(p, p->line_single[SINGLE_CLUSTER], "node_down_ms=%" PRIu64 " must be at least %" PRIu64 " with node_suspect_ms=%" PRIu64
+             " and node_heartbeat_ms=%" PRIu64, c->node_down_ms, least_down_ms, c->node_suspect_ms, c->node_heartbeat_ms);
 }
 
 static void check(struct parser *p)
@@ -523,12 +558,12 @@ static void check(struct parser *p)
     if (p->failed)
         return;
     check_quorum(p);
+    check_failure_detection(p);
     check_time(p);
     if (c->n_metas == 0)
-        fail(p, 0, "no metadata member; add a section [meta.1] with endpoint= and data=");
+        fail(p, 0, "no metadata server is defined; add a section [meta.1] with endpoint= and data=");
     if (c->n_storages == 0) /* `tercet format` wants n of them; a machine that joined a cluster names its own */
-        fail(p, p->line_single[SINGLE_CLUSTER], "0 storage nodes are too few for n=%" PRIu64
-             " copies; add sections [storage.ID] or lower n, w and r", c->cluster.n);
+        fail(p, p->line_single[SINGLE_CLUSTER], "no storage node is defined; add a section [storage.1] with endpoint= and data=");
     if (c->raft.election_ms < 3 * c->raft.heartbeat_ms)
         fail(p, p->line_single[SINGLE_RAFT], "election_ms=%" PRIu64 " must be at least three times heartbeat_ms=%" PRIu64,
              c->raft.election_ms, c->raft.heartbeat_ms);
@@ -550,6 +585,7 @@ struct config *config_new(void)
     set_defaults(&p, "cluster", &p.config->cluster);
     set_defaults(&p, "raft", &p.config->raft);
     set_defaults(&p, "scrub", &p.config->scrub);
+    set_defaults(&p, "backup", &p.config->backup);
     set_defaults(&p, "limits", &p.config->limits);
     set_defaults(&p, "log", &p.config->log);
     set_defaults(&p, "gateway", &p.config->gateway);
@@ -581,7 +617,7 @@ int config_parse(const char *text, const char *path, struct config **ret_config,
     p.config->path = tc_strdup(path);
     r = ini_parse_stream(next_line, &p, on_key, &p);
     if (r > 0)
-        fail(&p, (uint32_t)r, "neither a section, nor key=value, nor a comment");
+        fail(&p, (uint32_t)r, "expected a [section], key=value or a comment");
     section_end(&p);
     check(&p);
     if (p.failed) {
@@ -603,7 +639,7 @@ int config_load(const char *path, struct config **ret_config, char *err, size_t 
 
     if (!f) {
         r = tc_error_from_errno(errno);
-        snprintf(err, err_size, "%s: %s; name the cluster's configuration with --config=FILE", path,
+        snprintf(err, err_size, "%s: %s; use --config=FILE to specify the configuration", path,
                  strerror(errno));
         return r;
     }
@@ -612,13 +648,13 @@ int config_load(const char *path, struct config **ret_config, char *err, size_t 
     r = ferror(f) ? -TC_E_IO : 0;
     (void)fclose(f);
     if (r < 0 || n > FILE_MAX) {
-        snprintf(err, err_size, "%s: %s", path, r < 0 ? "cannot be read" : "too long for a configuration");
+        snprintf(err, err_size, "%s: %s", path, r < 0 ? "cannot be read" : "too large for a configuration file");
         r = r < 0 ? r : -TC_E_CONFIG;
     } else if (memchr(text, '\0', n)) {
         bool marked = memcmp(text, "\xff\xfe", 2) == 0 || memcmp(text, "\xfe\xff", 2) == 0;
         bool utf16 = n > 1 && (marked || !text[0] != !text[1]);
 
-        snprintf(err, err_size, "%s: %s", path, utf16 ? "saved as UTF-16 (\"Unicode\"); save it as UTF-8" : "not a text file");
+        snprintf(err, err_size, "%s: %s", path, utf16 ? "encoded as UTF-16 (\"Unicode\"); save it as UTF-8" : "not a text file");
         r = -TC_E_CONFIG;
     } else {
         text[n] = '\0';
@@ -653,6 +689,8 @@ struct config *config_free(struct config *c)
     free(c->gateway.tls_cert);
     free(c->gateway.tls_key);
     free(c->gateway.web);
+    free(c->gateway.access_log);
+    free(c->gateway.s3_listen);
     free(c->cluster.name);
     free(c->cluster.name_written);
     free(c->cluster.key);
@@ -728,6 +766,7 @@ void config_print_man(FILE *f)
 
     for (size_t i = 0; i < ARRAY_SIZE(settings); i++) {
         const struct config_setting *s = &settings[i];
+        char min[DURATION_TEXT], max[DURATION_TEXT];
 
         if (strcmp(section, s->section) != 0) {
             section = s->section;
@@ -739,9 +778,11 @@ void config_print_man(FILE *f)
         else if (*s->value_default)
             fprintf(f, " Default: %s.", s->value_default);
         if (s->type > CONFIG_PATH && s->type != CONFIG_LEVEL)
-            fprintf(f, " From %" PRIu64 " to %" PRIu64 ".", s->min, s->max);
+            fprintf(f, " Range: %s to %s.", config_format_number(s->min, s->type, min), config_format_number(s->max, s->type, max));
         else if (s->max)
             fprintf(f, " At most %" PRIu64 " bytes.", s->max);
+        if (s->type == CONFIG_MS || s->type == CONFIG_SECONDS)
+            fprintf(f, " A number without a unit is in %s.", s->type == CONFIG_MS ? "milliseconds" : "seconds");
         fputc('\n', f);
     }
 }

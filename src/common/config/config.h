@@ -9,9 +9,9 @@
 
 #include <stdio.h>
 
-#include "common/base.h"
-#include "common/error.h"
-#include "common/log.h"
+#include "common/base/base.h"
+#include "common/base/error.h"
+#include "common/base/log.h"
 
 #define CONFIG_METAS_MAX 7
 #define CONFIG_STORAGES_MAX 1024
@@ -19,12 +19,14 @@
 #define CONFIG_ZONE_MAX 63 /* bytes; the metadata servers store no more */
 #define CONFIG_PORT_META 7101 /* where a metadata member is looked for when only a host is named */
 #define CONFIG_PATH_DEFAULT "/etc/tercet/tercet.conf"
+#define CONFIG_PATH_VARIABLE "TERCET_CONFIG" /* the environment variable that replaces the default */
 
 struct config_cluster {
     char *name;
     char *name_written; /* with quotes and what may be a comment: programs before took it so, and clusters are called so */
     uint64_t n, w, r, pg_count;
     uint64_t rebuild_after_ms;
+    uint64_t node_heartbeat_ms, node_suspect_ms, node_down_ms;
     char *key; /* own_key.h; NULL: where it is looked for */
 };
 
@@ -50,13 +52,17 @@ struct config_scrub {
     uint64_t rate, interval; /* bytes, seconds; interval 0: on request only */
 };
 
+struct config_backup {
+    uint64_t interval; /* seconds; 0: on request only */
+};
+
 struct config_time {
     char *servers; /* as sntp_servers() reads them; NULL: none is asked */
     uint64_t warn_ms;
 };
 
 struct config_gateway { /* paths and texts: NULL if not given */
-    char *listen, *root, *users, *local, *names, *tls_cert, *tls_key, *web;
+    char *listen, *root, *users, *local, *names, *tls_cert, *tls_key, *web, *access_log, *s3_listen;
     uint64_t wait_ms, upload_max; /* upload_max 0: none */
 };
 
@@ -70,6 +76,7 @@ struct config {
     struct config_raft raft;
     struct config_limits limits;
     struct config_scrub scrub;
+    struct config_backup backup;
     struct config_log log;
     struct config_gateway gateway;
     struct config_time time;

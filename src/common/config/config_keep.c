@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "common/config_keep.h"
+#include "common/config/config_keep.h"
 
 #include <string.h>
 
-#include "common/names.h"
+#include "common/env/names.h"
 
 struct config_keeper {
     struct env *env;
@@ -55,9 +55,9 @@ static void done(struct env_job *j)
     struct config_keeper *k = container_of(j, struct config_keeper, job);
 
     if (k->changed && k->status == 0)
-        LOG_INFO("main", "the configuration names the metadata members of today", "file=%s members=%u", k->path, k->n_seen);
+        LOG_INFO("main", "updated the list of metadata servers in the configuration", "file=%s members=%u", k->path, k->n_seen);
     else if (k->status < 0 && k->status != -TC_E_AGAIN)
-        LOG_WARN("main", "the configuration cannot be kept up to date", "why=\"%s\"", k->why);
+        LOG_WARN("main", "cannot update the list of metadata servers in the configuration", "why=\"%s\"", k->why);
     if (k->status != -TC_E_AGAIN) {
         memcpy(k->done, k->seen, sizeof k->done);
         k->n_done = k->n_seen;

@@ -6,8 +6,8 @@
  */
 #pragma once
 
-#include "common/config_text.h"
-#include "common/env.h"
+#include "common/config/config_text.h"
+#include "common/env/env.h"
 
 /* The group as the daemon knows it, at most CONFIG_METAS_MAX. 0: it knows none. */
 typedef uint32_t config_group_fn(void *arg, struct config_member *ret);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "common/config_text.h"
+#include "common/config/config_text.h"
 
 #include <fcntl.h>
 #include <inttypes.h>
@@ -9,9 +9,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/daemon.h"
-#include "common/names.h"
-#include "common/vfs_tree.h"
+#include "common/config/daemon.h"
+#include "common/env/names.h"
+#include "common/env/vfs_tree.h"
 
 #define FILE_MAX (1 << 20)
 
@@ -85,7 +85,7 @@ int config_text_replace(const char *path, const char *was, const char *text, cha
         if (lock >= 0)
             (void)close(lock);
         if (r == -TC_E_AGAIN)
-            snprintf(why, why_size, "%s was changed by somebody else just now", to);
+            snprintf(why, why_size, "%s was modified by another process at the same time", to);
         else if (r < 0)
             snprintf(why, why_size, "cannot write %s: %s", to, tc_strerror(r));
     }
@@ -127,6 +127,28 @@ char *config_text_with(char *text, const char *kind, uint32_t id, const char *en
     return out;
 }
 
+char *config_text_set(char *text, const char *kind, uint32_t id, const char *key, const char *value)
+{
+    char *head = tc_asprintf("[%s.%" PRIu32 "]", kind, id), *out = NULL;
+    size_t n = strlen(key);
+    bool within = false;
+
+    for (char *line = text, *end; *line && !out; line = end + (*end == '\n')) {
+        char *word = line + strspn(line, " \t");
+
+        end = line + strcspn(line, "\n");
+        if (*word == '[')
+            within = strncasecmp(word, head, strlen(head)) == 0;
+        else if (within && strncasecmp(word, key, n) == 0 && word[n] && strchr(" \t=:", word[n]))
+            out = tc_asprintf("%.*s%s = %s%s", (int)(word - text), text, key, value, end);
+    }
+    free(head);
+    if (!out)
+        return text;
+    free(text);
+    return out;
+}
+
 static bool is_at(const char *endpoint, const char *host)
 {
     char at[NAME_MAX_BYTES];
@@ -150,9 +172,12 @@ char *config_text_members(char *text, const struct config *c, const struct confi
     }
     for (uint32_t k = 0; k < n; k++) {
         char *data = tc_asprintf("%s/meta-%" PRIu32, dir, members[k].id);
+        const struct config_node *known = config_meta(c, members[k].id);
 
-        if (!config_meta(c, members[k].id))
+        if (!known)
             text = config_text_with(text, "meta", members[k].id, members[k].endpoint, data, NULL);
+        else if (strcmp(known->endpoint, members[k].endpoint) != 0 && !is_at(known->endpoint, own))
+            text = config_text_set(text, "meta", members[k].id, "endpoint", members[k].endpoint);
         free(data);
     }
     free(dir);

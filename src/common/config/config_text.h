@@ -6,7 +6,7 @@
  */
 #pragma once
 
-#include "common/config.h"
+#include "common/config/config.h"
 
 /* What the commands write begins so. While this stands in the file, daemons keep its metadata members as the group is. */
 #define CONFIG_KEPT "# Written by tercet"
@@ -24,7 +24,9 @@ TC_MUST_CHECK int config_text_replace(const char *path, const char *was, const c
 /* Each takes @text. Returns: caller frees. */
 char *config_text_without(char *text, const char *kind, uint32_t id); /* section [@kind.@id] */
 char *config_text_with(char *text, const char *kind, uint32_t id, const char *endpoint, const char *data, const char *zone);
+/* Gives the line of @key in [@kind.@id], if there is one, another value. */
+char *config_text_set(char *text, const char *kind, uint32_t id, const char *key, const char *value);
 /* The [meta.N] of those @members, where @c is what @text says. A section at @own, the host of this machine, stays in any case: it may be
- * about to join. What is written about those that stay is kept. New ones have their data in @state; NULL: as the others. */
+ * about to join. Those that stay keep all but their endpoint. New ones have their data in @state; NULL: as the others. */
 char *config_text_members(char *text, const struct config *c, const struct config_member *members, uint32_t n, const char *own,
                           const char *state);

@@ -1,59 +1,30 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "common/config_value.h"
+#include "common/config/config_value.h"
 
-#include <ctype.h>
+#include <inttypes.h>
 #include <string.h>
 #include <strings.h>
 
-#include "common/text.h"
+#include "common/base/text.h"
 
-struct unit {
-    const char *name;
-    uint64_t times;
-};
-
-static const struct unit bytes[] = {
-    {"B", 1}, {"K", 1 << 10}, {"M", 1 << 20}, {"G", 1 << 30}, {"T", UINT64_C(1) << 40}, {NULL, 0},
-};
-static const struct unit times[] = { /* in ms */
-    {"ms", 1}, {"s", 1000}, {"sec", 1000}, {"m", 60000}, {"min", 60000}, {"h", 3600000}, {"d", 86400000}, {"w", 604800000}, {NULL, 0},
-};
-
-static uint64_t unit_of(const struct unit *u, const char *s, bool of_bytes)
+struct parsed config_parse_number(const char *s, enum config_type type)
 {
-    size_t len = strlen(s);
-
-    if (of_bytes && len > 1 && toupper((unsigned char)s[len - 1]) == 'B') /* KB, KiB */
-        len -= len > 2 && tolower((unsigned char)s[len - 2]) == 'i' ? 2 : 1;
-    for (; u->name; u++)
-        if (strlen(u->name) == len && strncasecmp(u->name, s, len) == 0)
-            return u->times;
-    return 0;
+    if (type == CONFIG_MS || type == CONFIG_SECONDS)
+        return parse_duration(s, type == CONFIG_MS ? NS_PER_MS : NS_PER_S);
+    return type == CONFIG_BYTES ? parse_size(s) : parse_number(s);
 }
 
-bool config_read_number(const char *s, enum config_type type, uint64_t *ret)
+const char *config_format_number(uint64_t value, enum config_type type, char out[DURATION_TEXT])
 {
-    uint64_t value = 0, unit = 1;
+    static const char *const units[] = {"", "K", "M", "G", "T", "P", "E"};
+    unsigned unit = 0;
 
-    if (!isdigit((unsigned char)*s))
-        return false;
-    for (; isdigit((unsigned char)*s); s++) {
-        if (value > (UINT64_MAX - 9) / 10)
-            return false;
-        value = value * 10 + (uint64_t)(*s - '0');
-    }
-    while (*s == ' ' || *s == '\t')
-        s++;
-    if (*s) {
-        if (type != CONFIG_BYTES && type != CONFIG_MS && type != CONFIG_SECONDS)
-            return false;
-        unit = unit_of(type == CONFIG_BYTES ? bytes : times, s, type == CONFIG_BYTES);
-        if (unit == 0 || value > UINT64_MAX / unit || (type == CONFIG_SECONDS && value * unit % 1000))
-            return false;
-        value = type == CONFIG_SECONDS ? value * unit / 1000 : value * unit;
-    }
-    *ret = value;
-    return true;
+    if (value && (type == CONFIG_MS || type == CONFIG_SECONDS))
+        return format_duration(value, type == CONFIG_MS ? NS_PER_MS : NS_PER_S, out);
+    for (; type == CONFIG_BYTES && value && value % 1024 == 0; unit++)
+        value /= 1024;
+    snprintf(out, DURATION_TEXT, "%" PRIu64 "%s", value, units[unit]);
+    return out;
 }
 
 /* A blank, or the first byte of a non-breaking one, which comes along from web pages. */

@@ -2,10 +2,13 @@
 /* What people write behind a "=": numbers with units, quotes, comments. For config.c. */
 #pragma once
 
-#include "common/config.h"
+#include "common/base/units.h"
+#include "common/config/config.h"
 
 /* "512M", "1 GB", "10 min", "7d" into bytes, ms or seconds; plain numbers too. */
-TC_MUST_CHECK bool config_read_number(const char *s, enum config_type type, uint64_t *ret);
+struct parsed config_parse_number(const char *s, enum config_type type);
+/* @value as it could be written in the file: "64M", "10 minutes". Returns @out. */
+const char *config_format_number(uint64_t value, enum config_type type, char out[DURATION_TEXT]);
 /* Without what begins with " #", blanks around it and quotes. Returns: caller frees. */
 char *config_read_text(const char *value);
 /* "m1:7101" into "tcp://m1:7101". Returns: caller frees. */

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "common/daemon.h"
+#include "common/config/daemon.h"
 
 #include <mntent.h>
 #include <stddef.h>
@@ -9,7 +9,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-#include "common/vfs_tree.h"
+#include "common/env/vfs_tree.h"
 
 /* sd_notify(3): one datagram to the socket that NOTIFY_SOCKET names; "@" stands for the first byte of an abstract one. */
 void daemon_ready(void)
@@ -28,7 +28,7 @@ void daemon_ready(void)
         sa.sun_path[0] = '\0';
     fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
     if (fd < 0 || sendto(fd, text, sizeof text - 1, MSG_NOSIGNAL, (struct sockaddr *)&sa, len) < 0)
-        LOG_WARN("main", "the supervisor cannot be told that the daemon runs", "socket=%s error=\"%s\"", path, strerror(errno));
+        LOG_WARN("main", "cannot notify the service manager that the daemon is ready", "socket=%s error=\"%s\"", path, strerror(errno));
     if (fd >= 0)
         (void)close(fd);
 }
@@ -67,7 +67,7 @@ static int check_mounted(const char *dir, char *why, size_t why_size)
     (void)mount_above("/proc/self/mounts", dir, there, sizeof there);
     if (strlen(there) >= strlen(wanted))
         return 0;
-    snprintf(why, why_size, "%s: %s is in /etc/fstab, and nothing is mounted there", dir, wanted);
+    snprintf(why, why_size, "%s: %s is listed in /etc/fstab but is not mounted", dir, wanted);
     return -TC_E_NOENT;
 }
 
@@ -129,7 +129,7 @@ int daemon_check_dir(const char *dir, const char *foreign, char *why, size_t why
         r = check_mounted(dir, why, why_size);
     } else if (vfs_has_name(vfs_posix(), dir, foreign) == 1) {
         r = -TC_E_CONFIG;
-        snprintf(why, why_size, "%s: has %s, it belongs to a server of the other kind", dir, foreign);
+        snprintf(why, why_size, "%s: contains %s, so it belongs to the other type of server", dir, foreign);
     }
     free(at);
     return r;

@@ -2,7 +2,7 @@
 /* What a server's main() has to do with the machine it starts on: its data directory, and its supervisor. */
 #pragma once
 
-#include "common/config.h"
+#include "common/config/config.h"
 
 /* Tell systemd (Type=notify) that the daemon serves. Does nothing under another supervisor. */
 void daemon_ready(void);

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "common/reach.h"
+#include "common/config/reach.h"
 
 #include <inttypes.h>
 #include <netdb.h>
 #include <string.h>
 
-#include "common/log.h"
-#include "common/names.h"
+#include "common/base/log.h"
+#include "common/env/names.h"
 
 #define WAIT_MS 5000
 
@@ -81,7 +81,8 @@ char *reach_listen(const struct config *c, const struct config_node *own)
             all = tc_asprintf("tcp://*:%s", port);
     }
     if (all)
-        LOG_WARN("net", "no address for others under its own name here, listening on all", "name=%s is=\"%s\" port=%s", host,
+        LOG_WARN("net", "this host's name does not resolve to an address that other hosts can reach; listening on all addresses",
+                 "name=%s is=\"%s\" port=%s", host,
                  f.n ? f.list[0].text : name_error(&f), port);
     hosts_free(&h);
     return all ? all : tc_strdup(endpoint);
@@ -97,15 +98,18 @@ static uint32_t warn_node(const struct config *c, const char *kind, const struct
     bool number = name[0] == '[' || (a->n && strcmp(name, a->list[0].text) == 0);
 
     if (a->err == 0 && (strcmp(name, "*") == 0 || strcmp(name, "0.0.0.0") == 0 || strcmp(a->list[0].text, "[::]") == 0))
-        fprintf(f, "%s:%" PRIu32 ": warning: [%s.%" PRIu32 "] endpoint=%s: nobody can connect to \"all addresses\". Name the "
-                "machine there, and set listen=tcp://*:PORT\n", c->path, n->line, kind, n->id, n->endpoint);
+        fprintf(f, "%s:%" PRIu32 ": warning: [%s.%" PRIu32
+                "] endpoint=%s: other hosts cannot connect to a wildcard address. Use the host's name here, and set listen=tcp://*:PORT\n",
+                c->path, n->line, kind, n->id, n->endpoint);
     else if (a->err != 0)
-        fprintf(f, "%s:%" PRIu32 ": warning: [%s.%" PRIu32 "] endpoint=%s: %s: %s. Every machine must know it, by /etc/hosts or DNS\n",
+        fprintf(f, "%s:%" PRIu32 ": warning: [%s.%" PRIu32
+                "] endpoint=%s: %s: %s. Every host must be able to resolve it, through DNS or /etc/hosts\n",
                 c->path, n->line, kind, n->id, n->endpoint, name, name_error(a));
     else if (name_is_loopback(a) && others_elsewhere(h, i))
-        fprintf(f, "%s:%" PRIu32 ": warning: [%s.%" PRIu32 "] endpoint=%s: %s%s%s here, where no other machine can reach it%s\n",
+        fprintf(f, "%s:%" PRIu32 ": warning: [%s.%" PRIu32 "] endpoint=%s: %s%s%s on this host, so other hosts cannot reach it%s\n",
                 c->path, n->line, kind, n->id, n->endpoint, name, number ? " is loopback" : " is ", number ? "" : a->list[0].text,
-                number ? "" : " (/etc/hosts). Its own daemon listens on all addresses; elsewhere the name must be another address");
+                number ? "" :
+                " (/etc/hosts). Its daemon listens on all addresses; on other hosts the name must resolve to a routable address");
     else
         return 0;
     return 1;
@@ -119,11 +123,12 @@ uint32_t reach_warn(const struct config *c, FILE *f)
     fputs(c->notes ? c->notes : "", f);
     hosts_find(&h, c);
     if (c->n_metas % 2 == 0 && ++n)
-        fprintf(f, "%s: warning: %" PRIu32 " metadata members bear no more failures than %" PRIu32 ". Use 1, 3 or 5\n", c->path,
+        fprintf(f, "%s: warning: %" PRIu32 " metadata servers tolerate no more failures than %" PRIu32 ". Use 1, 3 or 5\n", c->path,
                 c->n_metas, c->n_metas - 1);
     if (c->n_storages < c->cluster.n && ++n)
-        fprintf(f, "%s: warning: %" PRIu32 " storage nodes are too few for n=%" PRIu64 " copies, unless others came by tercet join. Else "
-                "add sections [storage.ID]\n", c->path, c->n_storages, c->cluster.n);
+        fprintf(f, "%s: warning: %" PRIu32 " storage nodes are too few for n=%" PRIu64
+                " replicas, unless others were added with tercet join. Add [storage.ID] sections\n",
+                c->path, c->n_storages, c->cluster.n);
     for (uint32_t i = 0; i < c->n_metas; i++)
         n += warn_node(c, "meta", &c->metas[i], &h, f);
     for (uint32_t i = 0; i < c->n_storages; i++)

@@ -5,7 +5,7 @@
  */
 #pragma once
 
-#include "common/config.h"
+#include "common/config/config.h"
 
 /*
  * Where the daemon of @own listens. Its `listen`, else its endpoint; but where that is a name that means loopback on this

@@ -13,10 +13,10 @@
  */
 #pragma once
 
-#include "common/base.h"
-#include "common/buf.h"
-#include "common/error.h"
-#include "common/vfs.h"
+#include "common/base/base.h"
+#include "common/base/buf.h"
+#include "common/base/error.h"
+#include "common/env/vfs.h"
 
 struct env;
 struct net_port;
@@ -105,6 +105,7 @@ struct env_ops {
     void (*keys_only)(struct env *e);
     bool (*backlogged)(struct net_port *p, uint64_t peer, uint64_t bytes); /* NULL: never */
     bool (*has_room)(struct net_port *p); /* may be NULL: always */
+    bool (*is_local)(struct env *e, const char *endpoint); /* may be NULL: never */
 };
 
 struct env {
@@ -197,6 +198,12 @@ TC_MUST_CHECK static inline int env_connect(struct env *e, const char *endpoint,
                                             struct net_port **ret_port)
 {
     return e->ops->connect(e, endpoint, fn, arg, ret_port);
+}
+
+/* Whether @endpoint is on this machine. It never blocks: for a host name, the answer is false until the name has been resolved. */
+static inline bool env_is_local(struct env *e, const char *endpoint)
+{
+    return e->ops->is_local && e->ops->is_local(e, endpoint);
 }
 
 /*

@@ -9,7 +9,7 @@
  * when they have not been needed for a while. Slots are not aligned to pages, whose size depends on the kernel, so only pages that lie
  * wholly inside a run of free slots are given back. New pages of small slots are requested many at a time, which saves page faults.
  */
-#include "common/keep.h"
+#include "common/env/keep.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -18,7 +18,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/error.h"
+#include "common/base/error.h"
 
 #ifndef MADV_POPULATE_WRITE
 #define MADV_POPULATE_WRITE 23
@@ -122,6 +122,12 @@ static void advise(const struct keep *k, const void *from, uint64_t len, int adv
 
     if (start < end)
         (void)madvise(k->base + start, end - start, advice);
+}
+
+void keep_populate(const struct keep *k, void *from, uint64_t len)
+{
+    ((volatile uint8_t *)from)[len - 1] = 0; /* the last page may be shared with the next record */
+    advise(k, from, len, MADV_POPULATE_WRITE);
 }
 
 static uint32_t warm_slots(const struct keep *k, unsigned c)

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Memory that outlives its process: records in a memfd that somebody else holds open, too. Whoever comes next maps it, and finds
- * each record as the last instruction of the one before has left it (docs/FUSE.md 7).
+ * each record as the last instruction of the one before has left it (docs/internals/FUSE.md 7).
  *
  * A record is there while it has a kind, and may have several. It is filled first and gets its kind last, so it is never found half
  * made. Nothing here is durable: a machine that loses power loses it all.
@@ -10,7 +10,7 @@
  */
 #pragma once
 
-#include "common/buf.h"
+#include "common/base/buf.h"
 
 /* Raised when an older or a newer program could misread what is there. Records may grow at their end without that. Memory has the
  * lowest version that its records need. */
@@ -22,17 +22,17 @@
 enum keep_kind {
     KEEP_MOUNT = 1u << 0,   /* fuse/takeover.h */
     KEEP_REQUEST = 1u << 1, /* fuse/requests.h: read from the kernel, and not answered */
-    KEEP_BYTES = 1u << 2,   /* client/inodes/kept.h: written by a caller, and not on the stores */
-    KEEP_SESSION = 1u << 3, /* client/link/resume.h */
-    KEEP_LEASE = 1u << 4,   /* client/inodes/kept.h */
-    KEEP_FILE = 1u << 5,    /* client/ops/handover.h */
-    KEEP_LOCKS = 1u << 6,   /* client/ops/handover.h */
-    KEEP_NAMES = 1u << 7,   /* client/inodes/stream.h: names changed here, answered, and not applied */
+    KEEP_BYTES = 1u << 2,   /* client/takeover/kept.c: written by a caller, and not on the stores */
+    KEEP_SESSION = 1u << 3, /* client/takeover/resume.c */
+    KEEP_LEASE = 1u << 4,   /* client/inodes/inodes.h */
+    KEEP_FILE = 1u << 5,    /* client/takeover/handover.c */
+    KEEP_LOCKS = 1u << 6,   /* client/takeover/handover.c */
+    KEEP_NAMES = 1u << 7,   /* client/writeback/stream_internal.h: names changed here, answered, and not applied */
     KEEP_ANSWER = 1u << 8,  /* fuse/requests.h: answered, or about to be */
     KEEP_AGAIN = 1u << 9,   /* answered, and to be done again: pages of a mapping, for which there is no X yet */
-    KEEP_OWN = 1u << 10,    /* client/inodes/stream_kept.c: a directory that is the client's own */
+    KEEP_OWN = 1u << 10,    /* client/writeback/stream_kept.c: a directory that is the client's own */
     KEEP_CHANGED = 1u << 11, /* the same: what became of a change of names, for a request that is not answered */
-    KEEP_REPLY = 1u << 12,  /* client/link/resume.h */
+    KEEP_REPLY = 1u << 12,  /* client/takeover/resume.c */
     KEEP_KEY = 1u << 13,    /* fuse/takeover.h: the mount's key */
 };
 
@@ -70,6 +70,8 @@ bool keep_trim(struct keep *k);
 
 /* A record without a kind; its bytes are whatever they were. NULL: there is no room. */
 void *keep_new(struct keep *k, size_t size);
+/* Maps the pages of these bytes of a new record, whose first page is in use already, so that writing to them causes no fault. */
+void keep_populate(const struct keep *k, void *from, uint64_t len);
 /* Memory of a record that nobody refers to by a buffer. Its kinds end with it. */
 void keep_drop(struct keep *k, void *record);
 void keep_add_kind(void *record, enum keep_kind kind);
@@ -97,6 +99,14 @@ void *keep_first(struct keep *k, enum keep_kind kind);
 struct buf *keep_buf(struct keep *k, void *data, uint32_t len);
 /* The record behind @b; NULL: it is other memory. */
 void *keep_of_buf(const struct keep *k, const struct buf *b);
+
+/* Stores a word of a record after all earlier stores and before all later ones, wherever the process dies. */
+static inline void keep_store(uint64_t *word, uint64_t value)
+{
+    atomic_signal_fence(memory_order_seq_cst);
+    *(volatile uint64_t *)word = value;
+    atomic_signal_fence(memory_order_seq_cst);
+}
 
 /* A set of numbers that forgets: adding @n may drop another one, which is returned; else 0. */
 uint64_t keep_note(struct keep *k, uint64_t n);

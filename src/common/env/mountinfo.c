@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "common/mountinfo.h"
+#include "common/env/mountinfo.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -27,16 +27,21 @@ bool mountinfo_next(FILE *f, struct mountinfo *ret)
     size_t size = 0;
 
     while (!found && getline(&text, &size, f) > 0) {
-        const char *type = strstr(text, " - ");
+        const char *type = strstr(text, " - "), *owner = type ? strrchr(type, ' ') : NULL;
         char mode[3] = "";
 
-        found = type && sscanf(type, " - %63s", ret->type) == 1 &&
+        owner = owner ? strstr(owner, ",user_id=") : NULL;
+        ret->owner = owner ? (unsigned)strtoul(owner + strlen(",user_id="), NULL, 10) : 0;
+        ret->source[0] = '\0';
+        found = type && sscanf(type, " - %63s %2047s", ret->type, ret->source) >= 1 &&
                 sscanf(text, "%*s %*s %31s %*s %4095s %2s", ret->dev, ret->dir, mode) == 3;
         ret->read_only = strcmp(mode, "ro") == 0;
     }
     free(text);
-    if (found)
+    if (found) {
         unescape(ret->dir);
+        unescape(ret->source);
+    }
     return found;
 }
 

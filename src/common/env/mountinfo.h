@@ -10,6 +10,8 @@ struct mountinfo {
     char dev[32]; /* "0:42" */
     char dir[PATH_MAX];
     char type[64]; /* "fuse.tercet" */
+    char source[2048];
+    unsigned owner; /* the user who made a FUSE mount */
     bool read_only;
 };
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "common/names.h"
+#include "common/env/names.h"
 
 #include <arpa/inet.h>
 #include <netdb.h>
@@ -35,6 +35,14 @@ int name_of_endpoint(const char *endpoint, char host[NAME_MAX_BYTES], const char
     host[colon - start] = '\0';
     *ret_port = colon + 1;
     return 0;
+}
+
+bool name_same_host(const char *a, const char *b)
+{
+    char host_a[NAME_MAX_BYTES], host_b[NAME_MAX_BYTES];
+    const char *port;
+
+    return name_of_endpoint(a, host_a, &port) == 0 && name_of_endpoint(b, host_b, &port) == 0 && strcmp(host_a, host_b) == 0;
 }
 
 static bool is_loopback(const struct sockaddr *sa)
@@ -112,12 +120,47 @@ bool name_endpoint_is_loopback(const char *endpoint)
     return name_is_address(host, &f) ? name_is_loopback(&f) : strcmp(host, "localhost") == 0;
 }
 
+/*
+ * Connecting a datagram socket sends nothing, and makes the kernel choose a source, which for a local address is that address. IPv4
+ * would choose the interface's primary address, so the socket is bound first. Binding alone proves nothing with ip_nonlocal_bind.
+ */
+static bool is_own_address(const char *text)
+{
+    struct addrinfo hints = {.ai_socktype = SOCK_DGRAM, .ai_flags = AI_NUMERICHOST | AI_NUMERICSERV}, *a = NULL;
+    struct sockaddr_in6 source = {0};
+    socklen_t len = sizeof source;
+    char bare[NAME_MAX_BYTES];
+    bool own;
+    int fd;
+
+    snprintf(bare, sizeof bare, "%.*s", (int)strcspn(text, "]") - (text[0] == '['), text + (text[0] == '['));
+    if (getaddrinfo(bare, "0", &hints, &a) != 0)
+        return false;
+    fd = socket(a->ai_family, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+    own = fd >= 0 && (a->ai_family == AF_INET6 || bind(fd, a->ai_addr, a->ai_addrlen) == 0) && connect(fd, a->ai_addr, a->ai_addrlen) == 0;
+    if (own && a->ai_family == AF_INET6)
+        own = getsockname(fd, (struct sockaddr *)&source, &len) == 0 &&
+              IN6_ARE_ADDR_EQUAL(&source.sin6_addr, &((const struct sockaddr_in6 *)(const void *)a->ai_addr)->sin6_addr);
+    if (fd >= 0)
+        (void)close(fd);
+    freeaddrinfo(a);
+    return own;
+}
+
+bool name_is_local(const struct name_found *f)
+{
+    for (uint32_t i = 0; i < f->n; i++)
+        if (f->list[i].loopback || is_own_address(f->list[i].text))
+            return true;
+    return false;
+}
+
 const char *name_error(const struct name_found *f)
 {
     if (f->err == EAI_NONAME || f->err == EAI_NODATA)
         return "no such host";
     if (f->err == NAME_SILENT || f->err == EAI_AGAIN)
-        return "the name server does not answer";
+        return "the DNS server does not answer";
     return f->err ? gai_strerror(f->err) : "found";
 }
 

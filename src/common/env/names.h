@@ -7,8 +7,8 @@
  */
 #pragma once
 
-#include "common/base.h"
-#include "common/error.h"
+#include "common/base/base.h"
+#include "common/base/error.h"
 
 enum { NAME_ADDRESSES_MAX = 8, NAME_MAX_BYTES = 256 };
 #define NAME_SILENT 1 /* beside the EAI_ numbers, which are negative: nobody answered in time */
@@ -26,12 +26,16 @@ struct name_found {
 
 /* "tcp://HOST:PORT" into HOST ("[::1]" with its brackets) and a pointer to PORT. INVAL: it is no such thing. */
 TC_MUST_CHECK int name_of_endpoint(const char *endpoint, char host[NAME_MAX_BYTES], const char **ret_port);
+/* Whether two endpoints spell their host in the same way. */
+bool name_same_host(const char *a, const char *b);
 /* Is @host an address already, or "*"? Then @ret has it, and nobody need be asked. */
 bool name_is_address(const char *host, struct name_found *ret);
 /* Are all of them of this machine alone? */
 bool name_is_loopback(const struct name_found *f);
 /* The same of "tcp://HOST:PORT", without asking anybody: HOST is such an address, or "localhost". */
 bool name_endpoint_is_loopback(const char *endpoint);
+/* Whether any of the addresses belongs to this machine, on loopback or on another interface. */
+bool name_is_local(const struct name_found *f);
 /* "no such host", "the name server does not answer", ... Static storage. */
 const char *name_error(const struct name_found *f);
 

@@ -6,7 +6,7 @@
  * job writes the eventfd only when the loop sleeps or is about to (sleeping is set before the loop looks
  * for the last time), so a busy loop costs no wake-ups.
  */
-#include "common/os_env.h"
+#include "common/env/os_env.h"
 
 #include <signal.h>
 #include <string.h>
@@ -17,7 +17,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "common/os_keys.h"
+#include "common/env/os_keys.h"
 
 #define THREADS_DEFAULT 8
 #define THREADS_MAX 64
@@ -563,6 +563,7 @@ static const struct env_ops os_ops = {
     .connect = os_secure_connect,
     .send = os_secure_send,
     .has_room = os_secure_has_room,
+    .is_local = os_name_is_local,
     .port_close = os_secure_close,
     .sender = os_net_sender,
     .refuse = os_net_refuse,

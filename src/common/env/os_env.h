@@ -19,7 +19,7 @@
 
 #include <poll.h>
 
-#include "common/env.h"
+#include "common/env/env.h"
 
 #define OS_ENV_MSGS_PER_TURN 64
 #define OS_ENV_HOLD_MS 300

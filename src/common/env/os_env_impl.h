@@ -14,8 +14,8 @@
 
 #include <uthash.h>
 
-#include "common/names.h"
-#include "common/os_env.h"
+#include "common/env/names.h"
+#include "common/env/os_env.h"
 
 struct os_port;
 struct os_keys;
@@ -218,6 +218,7 @@ void os_net_found(struct os_env *e, struct os_name *n);
 
 /* ---- os_names.c ---- */
 
+bool os_name_is_local(struct env *env, const char *endpoint);
 /* New ones are asked for at once. */
 struct os_name *os_name_get(struct os_env *e, const char *host);
 /* Who connects to it had no success for a while: has it another address? Calls as often as one likes ask once a second. */

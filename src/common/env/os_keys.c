@@ -3,13 +3,13 @@
  * A payload that goes to several servers in one turn is sealed once. Servers trust each other; two clients never get the same
  * sealed bytes, for who has a payload's key can forge another that fits.
  */
-#include "common/os_keys.h"
+#include "common/env/os_keys.h"
 
 #include <string.h>
 
 #include <sodium.h>
 
-#include "common/own_key.h"
+#include "common/auth/own_key.h"
 
 static void forget_last(struct os_keys *k)
 {

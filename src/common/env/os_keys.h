@@ -8,9 +8,9 @@
  */
 #pragma once
 
-#include "common/os_env_impl.h"
-#include "common/secure.h"
-#include "common/shakes.h"
+#include "common/auth/secure.h"
+#include "common/auth/shakes.h"
+#include "common/env/os_env_impl.h"
 
 struct secure_port;
 

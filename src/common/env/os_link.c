@@ -3,14 +3,14 @@
  * Whatever is wrong with a link ends it: the connecting side begins another. RESET and NOT can be forged by anybody on the way;
  * they cause a handshake or a text, and never that something is said without a key.
  */
-#include "common/os_keys.h"
+#include "common/env/os_keys.h"
 
 #include <string.h>
 
 #include <sodium.h>
 
-#include "common/le.h"
-#include "common/own_key.h"
+#include "common/auth/own_key.h"
+#include "common/base/le.h"
 
 static const char magic[4] = {'T', 'C', 'S', '1'};
 

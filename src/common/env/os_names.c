@@ -12,8 +12,8 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
-#include "common/log.h"
-#include "common/os_env_impl.h"
+#include "common/base/log.h"
+#include "common/env/os_env_impl.h"
 
 #define AGAIN_NS NS_PER_S
 #define ASKS_MAX 16 /* under way at once: each is a thread */
@@ -35,9 +35,9 @@ static void answered(struct os_env *e, struct os_name *n, const struct name_foun
     bool same = f->n == n->found.n && memcmp(f->list, n->found.list, sizeof f->list) == 0;
 
     if (f->err == 0 && !same)
-        LOG_INFO("net", "address of a machine", "name=%s address=%s more=%u", n->host, f->list[0].text, f->n - 1);
+        LOG_INFO("net", "resolved a host name", "name=%s address=%s more=%u", n->host, f->list[0].text, f->n - 1);
     if (f->err != 0 && f->err != n->err)
-        LOG_WARN("net", "name of a machine not found, retrying", "name=%s why=\"%s\" address=%s", n->host, name_error(f),
+        LOG_WARN("net", "cannot resolve a host name; retrying", "name=%s why=\"%s\" address=%s", n->host, name_error(f),
                  n->found.n ? n->found.list[0].text : "none");
     n->err = f->err;
     if (f->err == 0)
@@ -92,6 +92,19 @@ void os_name_again(struct os_env *e, struct os_name *n)
 {
     if (env_now(&e->base) >= n->asked_at + AGAIN_NS)
         ask(e, n);
+}
+
+bool os_name_is_local(struct env *env, const char *endpoint)
+{
+    char host[NAME_MAX_BYTES];
+    const char *port;
+    struct name_found f;
+
+    if (name_of_endpoint(endpoint, host, &port) < 0)
+        return false;
+    if (!name_is_address(host, &f))
+        f = os_name_get(os_env_of(env), host)->found;
+    return name_is_local(&f);
 }
 
 void os_names_free(struct os_env *e)

@@ -20,9 +20,9 @@
 #include <string.h>
 #include <zmq.h>
 
-#include "common/log.h"
-#include "common/os_env_impl.h"
-#include "common/rights.h"
+#include "common/auth/rights.h"
+#include "common/base/log.h"
+#include "common/env/os_env_impl.h"
 
 #define MARK_SEND 16384              /* messages per peer; the window binds long before */
 #define MARK_RECV 128                /* messages per peer read ahead of us; then TCP pushes back */
@@ -319,7 +319,9 @@ bool os_net_backlogged(struct net_port *np, uint64_t peer, uint64_t bytes)
     struct os_port *p = port_of(np);
     uint64_t total = 0;
 
-    if (p->closed || atomic_load(&window_of(p, peer)->bytes) == 0)
+    for (uint32_t i = 0; i < p->n_held; i++)
+        total += p->held[i].payload ? p->held[i].payload->len : 0;
+    if (p->closed || total + atomic_load(&window_of(p, peer)->bytes) == 0)
         return false;
     for (const struct window *w = p->windows; w && total <= bytes; w = w->hh.next)
         total += atomic_load(&w->bytes);
@@ -457,7 +459,7 @@ static bool read_one(struct os_port *p)
         buf_unref(b);
     }
     if (extra || (p->router && peer == 0)) {
-        LOG_WARN("net", "message of an unknown kind, dropped", "endpoint=%s", p->endpoint);
+        LOG_WARN("net", "dropped a message of unknown type", "endpoint=%s", p->endpoint);
     } else {
         os_env_of(p->base.env)->now_valid = false;
         p->fn(p->arg, peer, head, payload);
@@ -647,8 +649,8 @@ int os_net_listen(struct env *env, const char *endpoint, net_on_msg_fn *fn, void
     names_find(hosts, 1, NAME_WAIT_MS, &f);
     r = f.n ? bind_all(p, &f, port) : -TC_E_NXIO;
     if (r == -TC_E_NXIO)
-        LOG_ERR("net", "cannot listen there: name an address of this machine, or all, with listen = tcp://*:PORT", "endpoint=%s why=\"%s\"",
-                endpoint, f.n ? "not an address of this machine" : name_error(&f));
+        LOG_ERR("net", "cannot listen on this address; use an address of this host, or set listen = tcp://*:PORT", "endpoint=%s why=\"%s\"",
+                endpoint, f.n ? "not an address of this host" : name_error(&f));
     if (r < 0) {
         port_free(p);
         return r;
@@ -700,7 +702,7 @@ void os_net_found(struct os_env *e, struct os_name *n)
             continue;
         p->turn = false;
         if (connect_to(p, next_address(p, &n->found)) < 0)
-            LOG_WARN("net", "cannot connect, retrying", "endpoint=%s", p->endpoint);
+            LOG_WARN("net", "cannot connect; retrying", "endpoint=%s", p->endpoint);
     }
 }
 

@@ -18,10 +18,10 @@
 
 #include <utlist.h>
 
-#include "common/log.h"
-#include "common/os_keys.h"
-#include "common/own_key.h"
-#include "common/rights.h"
+#include "common/auth/own_key.h"
+#include "common/auth/rights.h"
+#include "common/base/log.h"
+#include "common/env/os_keys.h"
 
 #define HELD_MAX 64
 #define HELLO_AGAIN_NS (500 * NS_PER_MS)
@@ -159,7 +159,7 @@ static void tell_why(struct secure_port *p, const char *text)
     if (p->keys->told_at && now - p->keys->told_at < TOLD_NS)
         return;
     p->keys->told_at = now;
-    LOG_WARN("net", "not let in, trying again", "endpoint=%s why=\"%s\"", p->endpoint, own_key_why());
+    LOG_WARN("net", "authentication failed; retrying", "endpoint=%s why=\"%s\"", p->endpoint, own_key_why());
 }
 
 /* The other end does not take the key. */
@@ -170,11 +170,15 @@ static void not_taken(struct secure_port *p, enum link_why why)
     link_free(&p->next);
     p->asked_at = 0;
     if (why == WHY_OLDER)
-        snprintf(text, sizeof text, "at %s is an older program that knows no keys; key=none goes on in plaintext", p->endpoint);
+        snprintf(text, sizeof text,
+                 "the server at %s runs an older version that does not support keys; use key=none to connect in plaintext",
+                 p->endpoint);
     else if (why == WHY_NO_KEY)
-        snprintf(text, sizeof text, "the server at %s has no key: copy the cluster's there, or key=none goes on in plaintext", p->endpoint);
+        snprintf(text, sizeof text, "the server at %s has no key; copy the cluster key to it, or use key=none to connect in plaintext",
+                 p->endpoint);
     else
-        snprintf(text, sizeof text, "the key in %s is none of the cluster at %s: another cluster's, or its secret was replaced",
+        snprintf(text, sizeof text,
+                 "the key in %s is not accepted by the cluster at %s: it belongs to another cluster, or the cluster's secret was replaced",
                  own_key_path(), p->endpoint);
     if (p->plain || p->now.tls) { /* a trial */
         if (why == WHY_WRONG_KEY)
@@ -593,7 +597,12 @@ int os_secure_send(struct net_port *np, uint64_t peer, struct buf *head, struct 
 
 bool os_secure_backlogged(struct net_port *np, uint64_t peer, uint64_t bytes)
 {
-    return os_net_backlogged(port_of(np)->raw, peer & RAW_PEER, bytes);
+    struct secure_port *p = port_of(np);
+    uint64_t held = 0;
+
+    for (uint32_t i = 0; i < p->n_held; i++)
+        held += p->held[i].payload ? p->held[i].payload->len : 0;
+    return held > bytes || os_net_backlogged(p->raw, peer & RAW_PEER, bytes - held);
 }
 
 void os_net_sender(struct net_port *np, uint64_t peer, struct env_sender *ret)

@@ -15,7 +15,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "common/os_env_impl.h"
+#include "common/env/os_env_impl.h"
 
 #define LOOK_NS (8 * NS_PER_MS)
 #define LONG_NS (1 * NS_PER_MS) /* a job that took so long, or longer, while something else came, ... */

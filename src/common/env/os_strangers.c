@@ -12,7 +12,7 @@
 
 #include <zmq.h>
 
-#include "common/os_keys.h"
+#include "common/env/os_keys.h"
 
 #define OF_ADDRESS 64 /* a whole office may have one */
 #define IN_ALL 1024

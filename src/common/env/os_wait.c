@@ -21,7 +21,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "common/os_env_impl.h"
+#include "common/env/os_env_impl.h"
 
 #define SLEEP_NS_MAX (500 * NS_PER_MS) /* the kernel does not count suspend: look again this often */
 #define SHORT_WAITS_MIN 3

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* What every vfs can do by its operations. */
-#include "common/vfs.h"
+#include "common/env/vfs.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -14,9 +14,9 @@
 
 #include <sys/uio.h>
 
-#include "common/base.h"
-#include "common/error.h"
-#include "common/test_rules.h"
+#include "common/base/base.h"
+#include "common/base/error.h"
+#include "common/base/test_rules.h"
 
 enum {
     VFS_RDONLY = 0,
@@ -36,6 +36,11 @@ struct vfs_disk {
     uint64_t files_free;  /* so many more files can be made; UINT64_MAX: as many as there is room for */
     uint64_t id;          /* the same for all directories on it, and for no other's; 0: not known */
     bool few_files;       /* they run out before the bytes do */
+};
+
+/* Requests that a block device has completed, for any program. */
+struct vfs_device_counts {
+    uint64_t reads, writes;
 };
 
 #define VFS_FILE_BYTES (UINT64_C(1) << 20) /* what a file holds, at most: a chunk */
@@ -66,6 +71,8 @@ struct vfs_ops {
     int (*through_cache)(struct vfs_file *f);
     /* Writes all of it or fails. */
     int (*pwritev)(struct vfs_file *f, const struct iovec *iov, int n, uint64_t off);
+    /* Starts writing the file's dirty pages to the disk. That makes nothing durable, and the next sync reports any error. May be NULL. */
+    void (*write_out)(struct vfs_file *f);
     int (*sync)(struct vfs_file *f); /* fdatasync: bytes and size */
     int (*truncate)(struct vfs_file *f, uint64_t size);
     int (*punch)(struct vfs_file *f, uint64_t off, uint64_t len); /* keeps the size */
@@ -87,6 +94,10 @@ struct vfs_ops {
     void (*room_used)(struct vfs *v, int made, uint64_t bytes);
     /* The file is @len zeros, and has its place on the disk. May be NULL: they are written. */
     int (*allocate)(struct vfs_file *f, uint64_t len);
+    /* Opens the I/O statistics of the block device that holds @path, for device_counts(). May be NULL: there are none. */
+    int (*device_open)(struct vfs *v, const char *path, struct vfs_file **ret_file);
+    /* Never waits for the disk. */
+    int (*device_counts)(struct vfs_file *f, struct vfs_device_counts *ret);
     /* Exclusive advisory lock on the (created) file, held until close. LOCKED_DIR if another process has it. */
     int (*lock)(struct vfs *v, const char *path, struct vfs_file **ret_file);
 };
@@ -156,6 +167,12 @@ TC_MUST_CHECK static inline int vfs_pwrite(struct vfs_file *f, const void *data,
     return f->vfs->ops->pwritev(f, &iov, 1, off);
 }
 
+static inline void vfs_write_out(struct vfs_file *f)
+{
+    if (f->vfs->ops->write_out)
+        f->vfs->ops->write_out(f);
+}
+
 TC_MUST_CHECK static inline int vfs_sync(struct vfs_file *f)
 {
     return f->vfs->ops->sync(f);
@@ -210,6 +227,17 @@ TC_MUST_CHECK static inline int vfs_list(struct vfs *v, const char *path,
 TC_MUST_CHECK static inline int vfs_space(struct vfs *v, const char *path, uint64_t *ret_total, uint64_t *ret_free)
 {
     return v->ops->space(v, path, ret_total, ret_free);
+}
+
+/* Fails on filesystems that have no block device of their own, such as btrfs, ZFS and tmpfs. */
+TC_MUST_CHECK static inline int vfs_device_open(struct vfs *v, const char *path, struct vfs_file **ret_file)
+{
+    return v->ops->device_open ? v->ops->device_open(v, path, ret_file) : -TC_E_NOENT;
+}
+
+TC_MUST_CHECK static inline int vfs_device_counts(struct vfs_file *f, struct vfs_device_counts *ret)
+{
+    return f->vfs->ops->device_counts(f, ret);
 }
 
 /* What vfs_space() says, and what limits it. */

@@ -15,11 +15,12 @@
 #include <sys/stat.h>
 #include <sys/statfs.h>
 #include <sys/statvfs.h>
+#include <sys/sysmacros.h>
 #include <unistd.h>
 
 #include <xxhash.h>
 
-#include "common/vfs.h"
+#include "common/env/vfs.h"
 
 #define PWRITEV_BATCH 64 /* iovecs per system call */
 #define CACHED_PAGES_MAX 512
@@ -183,6 +184,12 @@ static int posix_pwritev(struct vfs_file *f, const struct iovec *iov, int n, uin
         n -= k;
     }
     return 0;
+}
+
+/* It must not wait for the pages: that would consume a writeback error which the next sync has to report. */
+static void posix_write_out(struct vfs_file *f)
+{
+    (void)sync_file_range(fd_of(f), 0, 0, SYNC_FILE_RANGE_WRITE);
 }
 
 static int posix_sync(struct vfs_file *f)
@@ -387,6 +394,36 @@ static int posix_allocate(struct vfs_file *f, uint64_t len)
     return r == EDQUOT ? -TC_E_NOSPC : tc_error_from_errno(r);
 }
 
+static int posix_device_open(struct vfs *v, const char *path, struct vfs_file **ret_file)
+{
+    struct stat st;
+    char name[64];
+
+    if (stat(path, &st) < 0)
+        return last_error();
+    snprintf(name, sizeof name, "/sys/dev/block/%u:%u/stat", major(st.st_dev), minor(st.st_dev));
+    return posix_open(v, name, VFS_RDONLY, ret_file);
+}
+
+/* The first and the fifth number of the line count completed reads and writes. */
+static int posix_device_counts(struct vfs_file *f, struct vfs_device_counts *ret)
+{
+    char line[512], *at = line, *end;
+    ssize_t n = pread(fd_of(f), line, sizeof line - 1, 0);
+    uint64_t fields[5];
+
+    if (n < 0)
+        return last_error();
+    line[n] = '\0';
+    for (size_t i = 0; i < ARRAY_SIZE(fields); i++, at = end) {
+        fields[i] = strtoull(at, &end, 10);
+        if (end == at)
+            return -TC_E_INVAL;
+    }
+    *ret = (struct vfs_device_counts){.reads = fields[0], .writes = fields[4]};
+    return 0;
+}
+
 static int posix_lock(struct vfs *v, const char *path, struct vfs_file **ret_file)
 {
     int fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
@@ -414,6 +451,7 @@ static const struct vfs_ops posix_ops = {
     .expect = posix_expect,
     .through_cache = posix_through_cache,
     .pwritev = posix_pwritev,
+    .write_out = posix_write_out,
     .sync = posix_sync,
     .truncate = posix_truncate,
     .punch = posix_punch,
@@ -427,6 +465,8 @@ static const struct vfs_ops posix_ops = {
     .space = posix_space,
     .disk = posix_disk,
     .allocate = posix_allocate,
+    .device_open = posix_device_open,
+    .device_counts = posix_device_counts,
     .lock = posix_lock,
 };
 

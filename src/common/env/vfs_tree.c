@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "common/vfs_tree.h"
+#include "common/env/vfs_tree.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -5,7 +5,7 @@
  */
 #pragma once
 
-#include "common/vfs.h"
+#include "common/env/vfs.h"
 
 /* @dir/@name holds just @text, durably; its name is so once @dir is synced. */
 TC_MUST_CHECK int vfs_write_text(struct vfs *vfs, const char *dir, const char *name, const char *text);

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "common/aside.h"
+#include "common/store/aside.h"
 
 #include <inttypes.h>
 #include <string.h>
 
-#include "common/log.h"
+#include "common/base/log.h"
 
 /* ---- PREFIX-N ---- */
 
@@ -125,9 +125,9 @@ static void keeper_done(struct env_job *job)
         return;
     }
     if (k->cleaning && k->err < 0)
-        LOG_ERR("aside", "what was put aside cannot be removed", "dir=%s err=%s", k->dir, tc_error_name(k->err));
+        LOG_ERR("aside", "cannot delete quarantined files", "dir=%s err=%s", k->dir, tc_error_name(k->err));
     else if (k->cleaning)
-        LOG_INFO("aside", "what was put aside is removed", "dir=%s", k->dir);
+        LOG_INFO("aside", "deleted quarantined files", "dir=%s", k->dir);
     if (k->wanted)
         keeper_start(k, true);
 }

@@ -5,8 +5,8 @@
  */
 #pragma once
 
-#include "common/env.h"
-#include "common/vfs_tree.h"
+#include "common/env/env.h"
+#include "common/env/vfs_tree.h"
 
 /* How many PREFIX-N there are; @ret_last: the highest N, 0: none. Blocking. */
 TC_MUST_CHECK int aside_count(struct vfs *vfs, const char *dir, const char *prefix, uint32_t *ret_n, uint64_t *ret_last);

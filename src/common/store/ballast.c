@@ -3,13 +3,13 @@
  * See ballast.h. Files of the vfs below are handed on as they are, but that their operations come from here: only writing
  * differs. Several disk threads may find the disk full at once; each gives up what it needs and tries again.
  */
-#include "common/ballast.h"
+#include "common/store/ballast.h"
 
 #include <pthread.h>
 #include <stdio.h>
 #include <string.h>
 
-#include "common/log.h"
+#include "common/base/log.h"
 
 struct ballast {
     struct vfs vfs;
@@ -140,7 +140,7 @@ static bool again(struct ballast *b, int r, uint64_t *given)
     more = b->given != *given; /* another thread's may do for both */
     if (!more) {
         if (b->have == (1u << BALLAST_PIECES) - 1)
-            LOG_WARN("disk", "the disk is full: what is kept back for the log and the index is being used", "dir=%s", b->dir);
+            LOG_WARN("disk", "the disk is full; using the space reserved for the log and the index", "dir=%s", b->dir);
         more = give(b);
     }
     *given = b->given;
@@ -307,6 +307,11 @@ static int b_lock(struct vfs *v, const char *path, struct vfs_file **ret_file)
     return vfs_lock(of(v)->under, path, ret_file);
 }
 
+static int b_device_open(struct vfs *v, const char *path, struct vfs_file **ret_file)
+{
+    return vfs_device_open(of(v)->under, path, ret_file);
+}
+
 struct vfs *ballast_new(struct vfs *under, const char *dir)
 {
     struct ballast *b = tc_calloc(1, sizeof *b);
@@ -327,6 +332,7 @@ struct vfs *ballast_new(struct vfs *under, const char *dir)
     b->ops.sync_dir = b_sync_dir;
     b->ops.list = b_list;
     b->ops.lock = b_lock;
+    b->ops.device_open = b_device_open;
     b->vfs.ops = &b->ops;
     pthread_mutex_init(&b->lock, NULL);
     return &b->vfs;

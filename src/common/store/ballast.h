@@ -13,7 +13,7 @@
  */
 #pragma once
 
-#include "common/vfs.h"
+#include "common/env/vfs.h"
 
 #define BALLAST_MAX (UINT64_C(32) << 20)
 #define BALLAST_PIECES 16

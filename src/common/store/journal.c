@@ -16,8 +16,8 @@
 #include <limits.h>
 #include <string.h>
 
-#include "common/journal_internal.h"
-#include "common/test_rules.h"
+#include "common/base/test_rules.h"
+#include "common/store/journal_internal.h"
 
 enum {
     BATCH_BYTES_MAX = 8 << 20,   /* what one sync carries: bounds the wait of the next batch */

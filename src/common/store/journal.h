@@ -2,7 +2,7 @@
 /*
  * An append-only log of records in segment files, with group commit. The truth in front of a kv.
  *
- * Disk format: docs/DISK_FORMAT.md. Segments are written once (zero-filled) before use and recycled; a
+ * Disk format: docs/internals/DISK_FORMAT.md. Segments are written once (zero-filled) before use and recycled; a
  * record's checksum (XXH3) covers journal id, segment id and position, so an old record in a recycled
  * segment never passes. Each batch records up to which position earlier batches are known to be synced
  * (PROTOCOL 1.5): a bad record behind that is a torn tail and is cut; one before it is damage.
@@ -11,7 +11,7 @@
  */
 #pragma once
 
-#include "common/env.h"
+#include "common/env/env.h"
 
 struct journal;
 struct stats_hist;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The journal's bytes: segment headers and record frames. Pure; docs/DISK_FORMAT.md describes it.
+ * The journal's bytes: segment headers and record frames. Pure; docs/internals/DISK_FORMAT.md describes it.
  *
  * Every checksum is seeded with (journal id, segment id, position), so bytes that were written for
  * another place, another journal or an earlier life of the file never pass.
@@ -10,8 +10,8 @@
 #define XXH_STATIC_LINKING_ONLY /* for the size of the state, to have it on the stack */
 #include <xxhash.h>
 
-#include "common/journal_internal.h"
-#include "common/le.h"
+#include "common/base/le.h"
+#include "common/store/journal_internal.h"
 
 enum { /* offsets in the segment header */
     H_MAGIC = 0,

@@ -13,8 +13,8 @@
 
 #include <pthread.h>
 
-#include "common/journal.h"
-#include "common/stats.h"
+#include "common/base/stats.h"
+#include "common/store/journal.h"
 
 #define JOURNAL_MAGIC "TCJRNL1\n"
 enum {

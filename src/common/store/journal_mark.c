@@ -6,7 +6,7 @@
  *
  * The job runs in the queue of the batches, so it never comes after one that was submitted later.
  */
-#include "common/journal_internal.h"
+#include "common/store/journal_internal.h"
 
 #define JOURNAL_MARK_MS 200
 

@@ -17,10 +17,10 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "common/journal_internal.h"
-#include "common/le.h"
-#include "common/log.h"
-#include "common/test_rules.h"
+#include "common/base/le.h"
+#include "common/base/log.h"
+#include "common/base/test_rules.h"
+#include "common/store/journal_internal.h"
 
 enum { SEGMENT_BYTES_DEFAULT = 16 << 20, SPARE_DEFAULT = 4 };
 
@@ -130,9 +130,9 @@ static int open_segment(struct opening *o, uint64_t id, bool first, struct segme
                h.journal.lo != j->id.lo))
         r = -TC_E_DAMAGED;
     if (r == -TC_E_VERSION)
-        LOG_ERR("journal", "segment has a newer format version than this program knows", "file=%s", path);
+        LOG_ERR("journal", "journal segment was written by a newer version; upgrade this server", "file=%s", path);
     else if (r)
-        LOG_ERR("journal", "segment header is damaged, or not of this journal", "file=%s", path);
+        LOG_ERR("journal", "journal segment header is corrupt or belongs to another journal", "file=%s", path);
     free(path);
     if (r) {
         vfs_close(s->file);
@@ -158,7 +158,7 @@ static int open_load(struct opening *o, struct segment *s)
         return 0;
     /* It had its size, in synced blocks, before it got its name: nothing that a crash does makes it shorter. */
     o->damage = s->id * o->j->segment_bytes + (uint64_t)n;
-    LOG_ERR("journal", "segment is cut short", "dir=%s id=%016" PRIx64 " bytes=%" PRIi64, o->j->dir, s->id, n);
+    LOG_ERR("journal", "journal segment is truncated", "dir=%s id=%016" PRIx64 " bytes=%" PRIi64, o->j->dir, s->id, n);
     return -TC_E_DAMAGED;
 }
 
@@ -275,7 +275,7 @@ static int open_one(struct opening *o, uint32_t i)
 
     if (i && o->live[i] != o->live[i - 1] + 1) {
         o->damage = (o->live[i - 1] + 1) * j->segment_bytes;
-        LOG_ERR("journal", "segment is missing", "dir=%s id=%016" PRIx64, j->dir, o->live[i - 1] + 1);
+        LOG_ERR("journal", "journal segment is missing", "dir=%s id=%016" PRIx64, j->dir, o->live[i - 1] + 1);
         return -TC_E_DAMAGED;
     }
     r = open_segment(o, o->live[i], i == 0, &h);
@@ -360,7 +360,7 @@ static int open_all(struct opening *o)
         return r;
     if (!o->cut) { /* the last one is closed, and the next, made before that, is gone */
         o->damage = (o->live[o->n_live - 1] + 1) * j->segment_bytes;
-        LOG_ERR("journal", "last segment is missing", "dir=%s", j->dir);
+        LOG_ERR("journal", "last journal segment is missing", "dir=%s", j->dir);
         return -TC_E_DAMAGED;
     }
     r = open_settle(o);
@@ -380,7 +380,7 @@ int journal_open(struct env *env, const char *dir, const struct journal_options 
     free(o.bytes);
     if (r) {
         if (o.damage) {
-            LOG_ERR("journal", "damaged record before the synced mark", "dir=%s pos=%" PRIu64, dir, o.damage);
+            LOG_ERR("journal", "corrupt record in the synced part of the journal", "dir=%s pos=%" PRIu64, dir, o.damage);
             if (ret_damage_pos)
                 *ret_damage_pos = o.damage;
         }

@@ -10,7 +10,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "common/journal_internal.h"
+#include "common/store/journal_internal.h"
 
 /* The page cache keeps what one call wrote as one folio. Each later write and sync in a folio goes through all of its blocks. */
 #define FILL_BYTES (32u << 10)

@@ -2,7 +2,7 @@
 /*
  * The door to the key-value stores: checks what every implementation relies on, and forwards.
  */
-#include "common/kv_impl.h"
+#include "common/store/kv_impl.h"
 
 #include <stdio.h>
 
@@ -12,9 +12,30 @@ void kv_close(struct kv *kv)
         kv->ops->close(kv);
 }
 
+void kv_on_progress(struct kv *kv, void (*fn)(void *arg), void *arg)
+{
+    kv->progress = fn;
+    kv->progress_arg = arg;
+}
+
+static void progress(const struct kv *kv)
+{
+    if (kv->progress)
+        kv->progress(kv->progress_arg);
+}
+
+static void iter_progress(const struct kv_iter *it)
+{
+    if (it->on_loop)
+        progress(it->kv);
+}
+
 int kv_get(struct kv *kv, struct slice key, struct kv_value *ret_value)
 {
-    return kv->ops->get(kv, key, ret_value);
+    int r = kv->ops->get(kv, key, ret_value);
+
+    progress(kv);
+    return r;
 }
 
 void kv_value_free(struct kv_value *v)
@@ -79,6 +100,7 @@ int kv_write(struct kv *kv, struct kv_batch *b)
         return 0;
     r = kv->ops->write(kv, b);
     kv_batch_clear(b);
+    progress(kv);
     return r;
 }
 
@@ -88,6 +110,8 @@ struct kv_iter *kv_iter_new(struct kv *kv, struct kv_snapshot *snap, struct slic
     struct kv_iter *it = kv->ops->iter_new(kv, snap, from, to);
 
     it->kv = kv;
+    it->on_loop = !snap;
+    iter_progress(it);
     return it;
 }
 
@@ -106,11 +130,26 @@ void kv_iter_next(struct kv_iter *it)
 {
     ASSERT(kv_iter_valid(it));
     it->kv->ops->iter_next(it);
+    iter_progress(it);
 }
 
 void kv_iter_seek(struct kv_iter *it, struct slice key)
 {
     it->kv->ops->iter_seek(it, key);
+    iter_progress(it);
+}
+
+void kv_iter_seek_before(struct kv_iter *it, struct slice key)
+{
+    it->kv->ops->iter_seek_before(it, key);
+    iter_progress(it);
+}
+
+void kv_iter_prev(struct kv_iter *it)
+{
+    ASSERT(kv_iter_valid(it));
+    it->kv->ops->iter_prev(it);
+    iter_progress(it);
 }
 
 struct slice kv_iter_key(struct kv_iter *it)

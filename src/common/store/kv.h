@@ -15,10 +15,10 @@
  */
 #pragma once
 
-#include "common/budget.h"
-#include "common/buf.h"
-#include "common/error.h"
-#include "common/vfs.h"
+#include "common/base/buf.h"
+#include "common/base/error.h"
+#include "common/config/budget.h"
+#include "common/env/vfs.h"
 
 struct kv;
 struct kv_batch;
@@ -47,6 +47,12 @@ TC_MUST_CHECK int kv_open_mem(struct vfs *vfs, const char *path, struct kv **ret
 /* Accepts NULL. Does not flush. */
 void kv_close(struct kv *kv);
 
+/*
+ * @fn is called after each get, write and iterator step of the owner's loop, any of which may have waited for the disk. It must not
+ * use the store. This lets the owner show signs of life during a long run of them. NULL: nothing is called.
+ */
+void kv_on_progress(struct kv *kv, void (*fn)(void *arg), void *arg);
+
 /* NOENT if absent. Memory of *ret_value is valid until kv_value_free(). */
 TC_MUST_CHECK int kv_get(struct kv *kv, struct slice key, struct kv_value *ret_value);
 void kv_value_free(struct kv_value *v);
@@ -73,6 +79,9 @@ void kv_iter_free(struct kv_iter *it);
 bool kv_iter_valid(struct kv_iter *it);
 void kv_iter_next(struct kv_iter *it);
 void kv_iter_seek(struct kv_iter *it, struct slice key); /* first key >= key within the bounds */
+/* Moves to the last key < @key within the bounds; @key must not be above them. Use kv_iter_prev() or a seek afterwards. */
+void kv_iter_seek_before(struct kv_iter *it, struct slice key);
+void kv_iter_prev(struct kv_iter *it);
 struct slice kv_iter_key(struct kv_iter *it);            /* borrowed until next/seek/free */
 struct slice kv_iter_value(struct kv_iter *it);
 /* 0, or the error that ended the iteration early. */

@@ -5,7 +5,7 @@
  */
 #pragma once
 
-#include "common/kv.h"
+#include "common/store/kv.h"
 
 struct kv_ops {
     void (*close)(struct kv *kv);
@@ -23,6 +23,8 @@ struct kv_ops {
     bool (*iter_valid)(struct kv_iter *it);
     void (*iter_next)(struct kv_iter *it);
     void (*iter_seek)(struct kv_iter *it, struct slice key);
+    void (*iter_seek_before)(struct kv_iter *it, struct slice key);
+    void (*iter_prev)(struct kv_iter *it);
     struct slice (*iter_key)(struct kv_iter *it);
     struct slice (*iter_value)(struct kv_iter *it);
     int (*iter_error)(struct kv_iter *it);
@@ -35,6 +37,8 @@ struct kv_ops {
 
 struct kv {
     const struct kv_ops *ops;
+    void (*progress)(void *arg);
+    void *progress_arg;
 };
 
 struct kv_batch {
@@ -44,5 +48,6 @@ struct kv_batch {
 
 struct kv_iter {
     struct kv *kv;
+    bool on_loop; /* it reads no snapshot */
 };
 

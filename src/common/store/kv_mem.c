@@ -14,11 +14,11 @@
 
 #include <xxhash.h>
 
-#include "common/kv_impl.h"
-#include "common/kv_mem.h"
-#include "common/kv_tree.h"
-#include "common/le.h"
-#include "common/log.h"
+#include "common/base/le.h"
+#include "common/base/log.h"
+#include "common/store/kv_impl.h"
+#include "common/store/kv_mem.h"
+#include "common/store/kv_tree.h"
 
 enum { FILE_HEADER = 16, ENTRY_HEADER = 8, FILE_SUM = 8, WRITE_PIECE = 256 << 10 };
 static const char file_magic[8] = {'T', 'C', 'K', 'V', 'M', 'E', 'M', '1'};
@@ -237,6 +237,20 @@ static void mem_iter_seek(struct kv_iter *iter, struct slice key)
     kv_tree_seek(&it->pos, it->root, key);
 }
 
+static void mem_iter_seek_before(struct kv_iter *iter, struct slice key)
+{
+    struct mem_iter *it = iter_of(iter);
+
+    kv_tree_seek_before(&it->pos, it->root, key);
+    if (it->pos.depth && it->from.data && slice_cmp(kv_tree_key(&it->pos), it->from) < 0)
+        it->pos.depth = 0;
+}
+
+static void mem_iter_prev(struct kv_iter *it)
+{
+    mem_iter_seek_before(it, kv_tree_key(&iter_of(it)->pos));
+}
+
 static struct slice mem_iter_key(struct kv_iter *it)
 {
     return kv_tree_key(&iter_of(it)->pos);
@@ -371,7 +385,7 @@ static int mem_flush(struct kv *kv)
     if (r == 0)
         r = vfs_rename(m->vfs, tmp, name);
     else if (vfs_unlink(m->vfs, tmp) < 0) /* to give the space back */
-        LOG_WARN("kv", "left-over file stays, harmless", "path=%s", tmp);
+        LOG_WARN("kv", "cannot delete an obsolete file; this is harmless", "path=%s", tmp);
     if (r == 0)
         r = vfs_sync_dir(m->vfs, m->path);
     if (r == 0)
@@ -403,6 +417,8 @@ static const struct kv_ops mem_ops = {
     .iter_valid = mem_iter_valid,
     .iter_next = mem_iter_next,
     .iter_seek = mem_iter_seek,
+    .iter_seek_before = mem_iter_seek_before,
+    .iter_prev = mem_iter_prev,
     .iter_key = mem_iter_key,
     .iter_value = mem_iter_value,
     .iter_error = mem_iter_error,

@@ -4,8 +4,8 @@
  */
 #pragma once
 
-#include "common/buf.h"
-#include "common/kv_tree.h"
+#include "common/base/buf.h"
+#include "common/store/kv_tree.h"
 
 /* The map in a whole file. Errors: DAMAGED, VERSION. *ret_root: drop with kv_tree_unref(). */
 TC_MUST_CHECK int kv_mem_parse(struct slice file, struct kv_node **ret_root);

@@ -19,8 +19,8 @@
 
 #include <rocksdb/c.h>
 
-#include "common/kv_impl.h"
-#include "common/log.h"
+#include "common/base/log.h"
+#include "common/store/kv_impl.h"
 
 enum { BUFFERS = 4, CACHE_SHARD_BITS = 4, OPEN_FILES_MAX = 256, ERROR_TEXT_MAX = 200 };
 #define CACHE_BYTES (UINT64_C(64) << 20)
@@ -104,7 +104,7 @@ static int error_take(const char *what, char *err)
         r = -TC_E_DAMAGED;
     else if (strncmp(err, "Invalid argument", 16) == 0 || strncmp(err, "Not implemented", 15) == 0)
         r = -TC_E_CONFIG;
-    LOG_WARN("kv", "RocksDB failed", "op=%s error=%s text=\"%.*s\"", what, tc_error_name(r),
+    LOG_WARN("kv", "RocksDB operation failed", "op=%s error=%s text=\"%.*s\"", what, tc_error_name(r),
              ERROR_TEXT_MAX, err);
     rocksdb_free(err);
     return r;
@@ -237,6 +237,18 @@ static struct slice rocks_iter_key(struct kv_iter *it)
     const char *p = rocksdb_iter_key(iter_of(it)->it, &n);
 
     return slice_of(p, n);
+}
+
+static void rocks_iter_prev(struct kv_iter *it)
+{
+    rocksdb_iter_prev(iter_of(it)->it);
+}
+
+static void rocks_iter_seek_before(struct kv_iter *it, struct slice key)
+{
+    rocksdb_iter_seek_for_prev(iter_of(it)->it, key.data, key.len);
+    if (rocks_iter_valid(it) && slice_cmp(rocks_iter_key(it), key) == 0)
+        rocks_iter_prev(it);
 }
 
 static struct slice rocks_iter_value(struct kv_iter *it)
@@ -419,6 +431,8 @@ static const struct kv_ops rocks_ops = {
     .iter_valid = rocks_iter_valid,
     .iter_next = rocks_iter_next,
     .iter_seek = rocks_iter_seek,
+    .iter_seek_before = rocks_iter_seek_before,
+    .iter_prev = rocks_iter_prev,
     .iter_key = rocks_iter_key,
     .iter_value = rocks_iter_value,
     .iter_error = rocks_iter_error,

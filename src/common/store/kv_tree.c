@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "common/kv_tree.h"
+#include "common/store/kv_tree.h"
 
 #include <xxhash.h>
 
@@ -238,6 +238,21 @@ void kv_tree_seek(struct kv_tree_pos *p, const struct kv_node *root, struct slic
             root = root->right;
         }
     }
+}
+
+void kv_tree_seek_before(struct kv_tree_pos *p, const struct kv_node *root, struct slice key)
+{
+    const struct kv_node *last = NULL;
+
+    for (const struct kv_node *n = root; n;) {
+        bool before = slice_cmp(node_key(n), key) < 0;
+
+        last = before ? n : last;
+        n = before ? n->right : n->left;
+    }
+    p->depth = 0;
+    if (last)
+        kv_tree_seek(p, root, node_key(last));
 }
 
 void kv_tree_next(struct kv_tree_pos *p)

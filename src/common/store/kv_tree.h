@@ -12,7 +12,7 @@
  */
 #pragma once
 
-#include "common/buf.h"
+#include "common/base/buf.h"
 
 struct kv_node;
 
@@ -36,6 +36,8 @@ struct kv_tree_pos {
 
 /* First key >= @key (data NULL: the first of all). */
 void kv_tree_seek(struct kv_tree_pos *p, const struct kv_node *root, struct slice key);
+/* Last key < @key. */
+void kv_tree_seek_before(struct kv_tree_pos *p, const struct kv_node *root, struct slice key);
 void kv_tree_next(struct kv_tree_pos *p);
 struct slice kv_tree_key(const struct kv_tree_pos *p);
 struct slice kv_tree_value(const struct kv_tree_pos *p);

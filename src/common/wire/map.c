@@ -1,9 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "common/map.h"
+#include "common/wire/map.h"
 
 #include <string.h>
 
 #include <xxhash.h>
+
+#include "common/base/le.h"
 
 struct map *map_new(void)
 {
@@ -33,25 +35,11 @@ struct map *map_free(struct map *m)
     free_stores(m->stores, m->n_stores);
     free_members(m);
     keylist_fini(&m->keys);
+    free(m->snapshots.live.items);
     free(m->pgs);
     free(m->dead);
     free(m);
     return NULL;
-}
-
-static uint64_t get_le(const uint8_t *p, unsigned n)
-{
-    uint64_t v = 0;
-
-    for (unsigned i = 0; i < n; i++)
-        v |= (uint64_t)p[i] << (8 * i);
-    return v;
-}
-
-static void put_le(uint8_t *p, uint64_t v, unsigned n)
-{
-    for (unsigned i = 0; i < n; i++)
-        p[i] = (uint8_t)(v >> (8 * i));
 }
 
 static bool set_valid(const struct pg_set *s)
@@ -117,6 +105,19 @@ static void copy_members(struct map *m, const struct cluster_map *msg)
         m->members[i] = (struct map_member){msg->members.items[i].id, dup_str(msg->members.items[i].endpoint)};
 }
 
+static void copy_snapshots(struct map *m, const struct cluster_map *msg)
+{
+    const struct wire_u64s *live = &msg->snapshots.live;
+
+    free(m->snapshots.live.items);
+    m->snapshots = (struct snapshot_set){.made = msg->snapshots.made};
+    m->has_snapshots = msg->has_snapshots;
+    if (!live->n)
+        return;
+    m->snapshots.live = (struct wire_u64s){tc_calloc(live->n, sizeof(*live->items)), live->n};
+    memcpy(m->snapshots.live.items, live->items, live->n * sizeof(*live->items));
+}
+
 int map_apply(struct map *m, const struct cluster_map *msg)
 {
     struct map_store *stores;
@@ -152,6 +153,7 @@ int map_apply(struct map *m, const struct cluster_map *msg)
     m->stores = stores;
     m->n_stores = msg->stores.n;
     copy_members(m, msg);
+    copy_snapshots(m, msg);
     if (msg->has_keys && keylist_set(&m->keys, &msg->keys) == 0)
         m->has_keys = true;
     free(m->dead);
@@ -210,6 +212,8 @@ void map_to_msg(const struct map *m, struct wire_arena *a, struct cluster_map *m
     msg->names = m->names;
     msg->has_keys = m->has_keys;
     msg->keys = m->keys.list;
+    msg->has_snapshots = m->has_snapshots;
+    msg->snapshots = m->snapshots;
     stores_to_msg(m, a, msg);
     if (!m->pgs)
         return;

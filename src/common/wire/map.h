@@ -5,7 +5,7 @@
  */
 #pragma once
 
-#include "common/keylist.h"
+#include "common/auth/keylist.h"
 
 #define PG_VOTERS_MAX 7
 
@@ -45,6 +45,8 @@ struct map {
     uint32_t names; /* enum cluster_names */
     struct keylist keys;
     bool has_keys; /* false: of a program that knows none */
+    struct snapshot_set snapshots; /* owns its list */
+    bool has_snapshots;
 };
 
 /* When the metadata is restored, the epoch leaps by so much, or a multiple (PROTOCOL 1.10). */
@@ -65,5 +67,10 @@ const struct map_store *map_store(const struct map *m, uint64_t store); /* NULL:
 const struct map_store *map_store_there(const struct map *m, uint64_t store);
 bool map_session_dead(const struct map *m, uint64_t session, uint32_t incarnation);
 bool map_is_voter(const struct map_pg *pg, uint64_t store); /* of C1 or C2 */
+/* How many replicas of C1 a read needs: @r, or all of them in a group that is smaller than that (PROTOCOL 6.8). */
+static inline uint32_t map_read_quorum(uint32_t r, const struct map_pg *pg)
+{
+    return MIN(r, (uint32_t)pg->n);
+}
 /* First 8 bytes of the cluster id: wire_header.cluster. */
 uint64_t map_cluster_tag(const uint8_t cluster[16]);

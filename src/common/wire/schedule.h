@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Scheduled snapshots (PROTOCOL 13.17): what is said of them between mounts and metadata members, and among these. */
+/* Messages that list snapshots and drive their schedules (PROTOCOL 13.17 and 13.18). */
 #pragma once
 
-#include "common/schema.h"
+#include "common/wire/schema.h"
 
-enum { MSG_SNAPSHOT_LIST = 25, CMD_SCHEDULE = 238 }; /* of enum msg_type */
+enum { MSG_SNAPSHOT_LIST = 25, MSG_SNAPSHOT_SURVEY = 56, CMD_SCHEDULE = 238 }; /* of enum msg_type */
 
 enum every { EVERY_HOUR, EVERY_DAY, EVERY_WEEK, EVERY_MONTH };
 
@@ -21,7 +21,8 @@ WIRE_DECLARE(snapshot_list_req, SNAPSHOT_LIST_REQ)
     F(u64, until, 4, false) /* when the schedule will remove it; 0: it will not */             \
     F(u32, every, 5, false) /* the kind that it is kept as until then: enum every */           \
     F(boolean, scheduled, 6, false)                                                            \
-    F(u64, dir, 7, false) /* that it is of: this one, or one above */
+    F(u64, dir, 7, false) /* that it is of: this one, or one above */                          \
+    F(u64, owner, 8, false) /* 1 + the uid that owns it; 0 from an earlier release */
 WIRE_DECLARE(snapshot_item, SNAPSHOT_ITEM)
 #define SNAPSHOT_LIST_MAX 48u
 #define SNAPSHOT_LIST_RES(F, S, L)                                                             \
@@ -31,6 +32,34 @@ WIRE_DECLARE(snapshot_item, SNAPSHOT_ITEM)
     F(u64, next, 4, false)          /* when one is due */                                      \
     F(u64, dir, 5, false)
 WIRE_DECLARE(snapshot_list_res, SNAPSHOT_LIST_RES)
+
+/* The snapshots of @dir and of all directories below it, oldest first, and the policy. It needs no session. */
+#define SNAPSHOT_SURVEY_REQ(F, S, L)                                                           \
+    F(ino, dir, 1, true)                                                                       \
+    F(u32, after, 2, false)    /* for the next page: the last number of the one before */      \
+    F(boolean, refresh, 3, false) /* estimate the space again */
+WIRE_DECLARE(snapshot_survey_req, SNAPSHOT_SURVEY_REQ)
+#define SNAPSHOT_FACTS(F, S, L)                                                                \
+    F(u32, k, 1, true)                                                                         \
+    F(str, name, 2, false) /* empty: the temporary snapshot of a clone */                      \
+    F(str, path, 3, false) /* empty if it is longer than PATH_MAX */                           \
+    F(u64, made, 4, false)                                                                     \
+    F(u32, owner, 5, false)                                                                    \
+    F(boolean, scheduled, 6, false)                                                            \
+    F(boolean, estimated, 7, false)                                                            \
+    F(u64, bytes, 8, false)  /* that deleting only this snapshot would free */                 \
+    F(u64, shared, 9, false) /* that no newer snapshot holds, but older ones or the trash do */ \
+    F(u64, dir, 10, false)
+WIRE_DECLARE(snapshot_facts, SNAPSHOT_FACTS)
+#define SNAPSHOT_SURVEY_RES(F, S, L)                                                           \
+    L(snapshot_facts, items, 1, false)                                                         \
+    F(u32, next, 2, false)         /* `after` for the next page; 0: this is the last */        \
+    F(u64, scans, 3, false)        /* estimates that this leader has completed */              \
+    F(u64, fresh_at, 4, false)     /* with refresh: `scans` when the new estimate is ready */  \
+    S(snapshot_policy, policy, 5, false)                                                       \
+    F(u32, count, 6, false)        /* numbers in use in the whole cluster */                   \
+    F(u32, reserved, 7, false)     /* numbers that stay free for root, its schedules included */
+WIRE_DECLARE(snapshot_survey_res, SNAPSHOT_SURVEY_RES)
 
 /* One is made, and those go that the schedule does not keep any more. Or room is needed, and a scheduled one goes. */
 #define CMD_SCHEDULE_BODY(F, S, L)                                                             \

@@ -3,9 +3,13 @@
  * The descriptors of all messages (schema.h), and the registry by which the printer, the inspectors and
  * the fuzz targets find them. A new message needs its WIRE_DEFINE and its line in `messages`.
  */
-#include "common/schema.h"
+#include "common/wire/schema.h"
 
-#include "common/schedule.h"
+#include "common/wire/diff.h"
+#include "common/wire/digests.h"
+#include "common/wire/events.h"
+#include "common/wire/recovery.h"
+#include "common/wire/schedule.h"
 
 WIRE_DEFINE(req_ctx, REQ_CTX)
 WIRE_DEFINE(horizon, HORIZON)
@@ -47,6 +51,7 @@ WIRE_DEFINE(quota_req, QUOTA_REQ)
 WIRE_DEFINE(make_req, MAKE_REQ)
 WIRE_DEFINE(link_req, LINK_REQ)
 WIRE_DEFINE(expected, EXPECTED)
+WIRE_DEFINE(deleter, DELETER)
 WIRE_DEFINE(unlink_req, UNLINK_REQ)
 WIRE_DEFINE(rename_req, RENAME_REQ)
 WIRE_DEFINE(setattr_req, SETATTR_REQ)
@@ -95,6 +100,13 @@ WIRE_DEFINE(checkpoint_res, CHECKPOINT_RES)
 WIRE_DEFINE(dump_req, DUMP_REQ)
 WIRE_DEFINE(dump_res, DUMP_RES)
 WIRE_DEFINE(load_req, LOAD_REQ)
+WIRE_DEFINE(snapshot_set, SNAPSHOT_SET)
+WIRE_DEFINE(backup_info, BACKUP_INFO)
+WIRE_DEFINE(backup_req, BACKUP_REQ)
+WIRE_DEFINE(backup_res, BACKUP_RES)
+WIRE_DEFINE(backup_put_req, BACKUP_PUT_REQ)
+WIRE_DEFINE(backup_list_res, BACKUP_LIST_RES)
+WIRE_DEFINE(backup_get_req, BACKUP_GET_REQ)
 WIRE_DEFINE(cmd_recover, CMD_RECOVER_BODY)
 WIRE_DEFINE(status_req, STATUS_REQ)
 WIRE_DEFINE(status_res, STATUS_RES)
@@ -106,6 +118,7 @@ WIRE_DEFINE(store_beat_req, STORE_BEAT_REQ)
 WIRE_DEFINE(gc_item, GC_ITEM)
 WIRE_DEFINE(store_beat_res, STORE_BEAT_RES)
 WIRE_DEFINE(node_admin_req, NODE_ADMIN_REQ)
+WIRE_DEFINE(snapshot_policy, SNAPSHOT_POLICY)
 WIRE_DEFINE(cluster_settings, CLUSTER_SETTINGS)
 WIRE_DEFINE(ino_check_req, INO_CHECK_REQ)
 WIRE_DEFINE(ino_trim, INO_TRIM)
@@ -113,6 +126,8 @@ WIRE_DEFINE(ino_kept, INO_KEPT)
 WIRE_DEFINE(ino_check_res, INO_CHECK_RES)
 WIRE_DEFINE(write_item, WRITE_ITEM)
 WIRE_DEFINE(write_req, WRITE_REQ)
+WIRE_DEFINE(relay_req, RELAY_REQ)
+WIRE_DEFINE(receipt_msg, RECEIPT_MSG)
 WIRE_DEFINE(write_result, WRITE_RESULT)
 WIRE_DEFINE(write_res, WRITE_RES)
 WIRE_DEFINE(read_item, READ_ITEM)
@@ -123,6 +138,11 @@ WIRE_DEFINE(read_res, READ_RES)
 WIRE_DEFINE(manifest_req, MANIFEST_REQ)
 WIRE_DEFINE(manifest_item, MANIFEST_ITEM)
 WIRE_DEFINE(manifest_res, MANIFEST_RES)
+WIRE_DEFINE(digests_req, DIGESTS_REQ)
+WIRE_DEFINE(digests_res, DIGESTS_RES)
+WIRE_DEFINE(chunk_share, CHUNK_SHARE)
+WIRE_DEFINE(recent_chunks_req, RECENT_CHUNKS_REQ)
+WIRE_DEFINE(recent_chunks_res, RECENT_CHUNKS_RES)
 WIRE_DEFINE(size_query_req, SIZE_QUERY_REQ)
 WIRE_DEFINE(size_query_res, SIZE_QUERY_RES)
 WIRE_DEFINE(chunk_seek_req, CHUNK_SEEK_REQ)
@@ -131,7 +151,7 @@ WIRE_DEFINE(reconcile_req, RECONCILE_REQ)
 WIRE_DEFINE(scrub_req, SCRUB_REQ)
 WIRE_DEFINE(command, COMMAND)
 WIRE_DEFINE(cmd_sessions, CMD_SESSIONS_BODY)
-WIRE_DEFINE(cmd_reap, CMD_INOS_BODY)
+WIRE_DEFINE(cmd_reap, CMD_REAP_BODY)
 WIRE_DEFINE(cmd_size_recovered, CMD_SIZE_RECOVERED_BODY)
 WIRE_DEFINE(cmd_reconciled, CMD_RECONCILED_BODY)
 WIRE_DEFINE(pg_move, PG_MOVE)
@@ -141,8 +161,23 @@ WIRE_DEFINE(cmd_members, CMD_MEMBERS_BODY)
 WIRE_DEFINE(cmd_trash, CMD_TRASH_BODY)
 WIRE_DEFINE(cmd_snapshot_sweep, CMD_SNAPSHOT_SWEEP_BODY)
 WIRE_DEFINE(cmd_level, CMD_LEVEL_BODY)
+WIRE_DEFINE(cluster_event, CLUSTER_EVENT)
+WIRE_DEFINE(cmd_events, CMD_EVENTS_BODY)
 WIRE_DEFINE(cmd_usage, CMD_USAGE_BODY)
+WIRE_DEFINE(snapshot_survey_req, SNAPSHOT_SURVEY_REQ)
+WIRE_DEFINE(snapshot_facts, SNAPSHOT_FACTS)
+WIRE_DEFINE(snapshot_survey_res, SNAPSHOT_SURVEY_RES)
+WIRE_DEFINE(snapshot_diff_req, SNAPSHOT_DIFF_REQ)
+WIRE_DEFINE(diff_entry, DIFF_ENTRY)
+WIRE_DEFINE(dir_settings, DIR_SETTINGS)
+WIRE_DEFINE(snapshot_diff_res, SNAPSHOT_DIFF_RES)
 WIRE_DEFINE(cmd_schedule, CMD_SCHEDULE_BODY)
+WIRE_DEFINE(risk_scan_req, RISK_SCAN_REQ)
+WIRE_DEFINE(risk_item, RISK_ITEM)
+WIRE_DEFINE(risk_scan_res, RISK_SCAN_RES)
+WIRE_DEFINE(abandon_nodes, ABANDON_NODES)
+WIRE_DEFINE(abandoned_msg, ABANDONED_MSG)
+WIRE_DEFINE(recovery_row, RECOVERY_ROW)
 
 #define ANY(t) &t##_schema
 static const struct msg_desc messages[] = { /* ascending */
@@ -196,6 +231,8 @@ static const struct msg_desc messages[] = { /* ascending */
     {MSG_RECALL, "RECALL", NULL, NULL, ANY(recall_msg), RIGHT_SERVERS},
     {MSG_LEADER, "LEADER", NULL, NULL, ANY(leader_msg), RIGHT_SERVERS},
     {MSG_QUOTA, "QUOTA", ANY(quota_req), ANY(empty_msg), NULL, RIGHT_ADMIN},
+    {MSG_SNAPSHOT_SURVEY, "SNAPSHOT_SURVEY", ANY(snapshot_survey_req), ANY(snapshot_survey_res), NULL, RIGHT_READ},
+    {MSG_SNAPSHOT_DIFF, "SNAPSHOT_DIFF", ANY(snapshot_diff_req), ANY(snapshot_diff_res), NULL, RIGHT_READ},
     {MSG_STORE_REGISTER, "STORE_REGISTER", ANY(store_register_req), ANY(store_register_res), NULL, RIGHT_SERVERS},
     {MSG_STORE_BEAT, "STORE_BEAT", ANY(store_beat_req), ANY(store_beat_res), NULL, RIGHT_SERVERS},
     {MSG_WRITE, "WRITE", ANY(write_req), ANY(write_res), NULL, RIGHT_WRITE},
@@ -206,8 +243,20 @@ static const struct msg_desc messages[] = { /* ascending */
     {MSG_STORE_STATUS, "STORE_STATUS", ANY(status_req), ANY(status_res), NULL, RIGHT_READ},
     {MSG_CHUNK_SEEK, "CHUNK_SEEK", ANY(chunk_seek_req), ANY(chunk_seek_res), NULL, RIGHT_READ},
     {MSG_SCRUB, "SCRUB", ANY(scrub_req), ANY(status_res), NULL, RIGHT_READ},
+    {MSG_RISK_SCAN, "RISK_SCAN", ANY(risk_scan_req), ANY(risk_scan_res), NULL, RIGHT_SERVERS},
+    {MSG_ABANDON_NODES, "ABANDON_NODES", ANY(abandon_nodes), ANY(empty_msg), NULL, RIGHT_SERVERS},
+    {MSG_ABANDONED, "ABANDONED", NULL, NULL, ANY(abandoned_msg), RIGHT_SERVERS},
+    {MSG_BACKUP, "BACKUP", ANY(backup_req), ANY(backup_res), NULL, RIGHT_ADMIN},
+    {MSG_BACKUP_PUT, "BACKUP_PUT", ANY(backup_put_req), ANY(empty_msg), NULL, RIGHT_SERVERS},
+    {MSG_BACKUP_LIST, "BACKUP_LIST", ANY(empty_msg), ANY(backup_list_res), NULL, RIGHT_SERVERS},
+    {MSG_BACKUP_GET, "BACKUP_GET", ANY(backup_get_req), ANY(bytes_res), NULL, RIGHT_SERVERS},
+    {MSG_EVENTS, "EVENTS", ANY(cmd_events), ANY(empty_msg), NULL, RIGHT_SERVERS},
     {MSG_RAFT, "RAFT", NULL, NULL, NULL, RIGHT_SERVERS}, /* the raft directory has its own tables */
     {MSG_RAFT_RAISED, "RAFT_RAISED", NULL, NULL, NULL, RIGHT_SERVERS},
+    {MSG_RELAY, "RELAY", ANY(relay_req), ANY(empty_msg), NULL, RIGHT_SERVERS},
+    {MSG_RECEIPT, "RECEIPT", NULL, NULL, ANY(receipt_msg), RIGHT_SERVERS},
+    {MSG_DIGESTS, "DIGESTS", ANY(digests_req), ANY(digests_res), NULL, RIGHT_SERVERS},
+    {MSG_RECENT_CHUNKS, "RECENT_CHUNKS", ANY(recent_chunks_req), ANY(recent_chunks_res), NULL, RIGHT_SERVERS},
     {CMD_GENESIS, "CMD_GENESIS", ANY(genesis), NULL, NULL, RIGHT_SERVERS},
     {CMD_SESSION_EXPIRE, "CMD_SESSION_EXPIRE", ANY(cmd_sessions), NULL, NULL, RIGHT_SERVERS},
     {CMD_REAP, "CMD_REAP", ANY(cmd_reap), NULL, NULL, RIGHT_SERVERS},
@@ -232,6 +281,9 @@ static const struct msg_desc messages[] = { /* ascending */
     {CMD_SCHEDULE, "CMD_SCHEDULE", ANY(cmd_schedule), NULL, NULL, RIGHT_SERVERS},
     {CMD_CLONES, "CMD_CLONES", ANY(empty_msg), NULL, NULL, RIGHT_SERVERS},
     {CMD_RECOVER, "CMD_RECOVER", ANY(cmd_recover), NULL, NULL, RIGHT_SERVERS},
+    {CMD_QUOTA_RELEASE, "CMD_QUOTA_RELEASE", ANY(cmd_reap), NULL, NULL, RIGHT_SERVERS},
+    {CMD_ABANDON_NODES, "CMD_ABANDON_NODES", ANY(abandon_nodes), NULL, NULL, RIGHT_SERVERS},
+    {CMD_EVENTS, "CMD_EVENTS", ANY(cmd_events), NULL, NULL, RIGHT_SERVERS},
 };
 
 static const struct wire_schema *const schemas[] = {
@@ -275,6 +327,7 @@ static const struct wire_schema *const schemas[] = {
     ANY(make_req),
     ANY(link_req),
     ANY(expected),
+    ANY(deleter),
     ANY(unlink_req),
     ANY(rename_req),
     ANY(setattr_req),
@@ -324,6 +377,13 @@ static const struct wire_schema *const schemas[] = {
     ANY(dump_req),
     ANY(dump_res),
     ANY(load_req),
+    ANY(snapshot_set),
+    ANY(backup_info),
+    ANY(backup_req),
+    ANY(backup_res),
+    ANY(backup_put_req),
+    ANY(backup_list_res),
+    ANY(backup_get_req),
     ANY(cmd_recover),
     ANY(status_req),
     ANY(status_res),
@@ -340,6 +400,8 @@ static const struct wire_schema *const schemas[] = {
     ANY(ino_check_res),
     ANY(write_item),
     ANY(write_req),
+    ANY(relay_req),
+    ANY(receipt_msg),
     ANY(write_result),
     ANY(write_res),
     ANY(read_item),
@@ -350,6 +412,11 @@ static const struct wire_schema *const schemas[] = {
     ANY(manifest_req),
     ANY(manifest_item),
     ANY(manifest_res),
+    ANY(digests_req),
+    ANY(digests_res),
+    ANY(chunk_share),
+    ANY(recent_chunks_req),
+    ANY(recent_chunks_res),
     ANY(size_query_req),
     ANY(size_query_res),
     ANY(chunk_seek_req),
@@ -368,8 +435,24 @@ static const struct wire_schema *const schemas[] = {
     ANY(cmd_trash),
     ANY(cmd_snapshot_sweep),
     ANY(cmd_level),
+    ANY(cluster_event),
+    ANY(cmd_events),
     ANY(cmd_usage),
     ANY(cmd_schedule),
+    ANY(risk_scan_req),
+    ANY(risk_item),
+    ANY(risk_scan_res),
+    ANY(abandon_nodes),
+    ANY(abandoned_msg),
+    ANY(recovery_row),
+    ANY(snapshot_policy),
+    ANY(snapshot_survey_req),
+    ANY(snapshot_facts),
+    ANY(snapshot_survey_res),
+    ANY(snapshot_diff_req),
+    ANY(diff_entry),
+    ANY(dir_settings),
+    ANY(snapshot_diff_res),
 };
 
 const struct msg_desc *msg_find(uint32_t type)
@@ -418,10 +501,16 @@ uint64_t *request_store(uint32_t type, void *body)
     switch (type) {
     case MSG_WRITE:
         return &((struct write_req *)body)->store;
+    case MSG_RELAY:
+        return &((struct relay_req *)body)->store;
     case MSG_READ:
         return &((struct read_req *)body)->store;
     case MSG_MANIFEST:
         return &((struct manifest_req *)body)->store;
+    case MSG_DIGESTS:
+        return &((struct digests_req *)body)->store;
+    case MSG_RECENT_CHUNKS:
+        return &((struct recent_chunks_req *)body)->store;
     case MSG_SIZE_QUERY:
         return &((struct size_query_req *)body)->store;
     case MSG_CHUNK_SEEK:
@@ -430,6 +519,10 @@ uint64_t *request_store(uint32_t type, void *body)
         return &((struct reconcile_req *)body)->store;
     case MSG_SCRUB:
         return &((struct scrub_req *)body)->store;
+    case MSG_BACKUP_PUT:
+        return &((struct backup_put_req *)body)->store;
+    case MSG_BACKUP_GET:
+        return &((struct backup_get_req *)body)->store;
     default:
         return NULL;
     }

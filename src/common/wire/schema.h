@@ -9,7 +9,7 @@
  */
 #pragma once
 
-#include "common/wire.h"
+#include "common/wire/wire.h"
 
 #define CHUNK_SIZE (1u << 20)
 #define BLOCK_SIZE 4096u
@@ -63,8 +63,11 @@ enum cluster_level {
     LEVEL_CLONES = 15,  /* files share data; what is cut to nothing is kept in the trash (PROTOCOL 16) */
     LEVEL_RECOVER = 16, /* a recovered member leaps as a dump does, and both beyond what the stores know (PROTOCOL 1.10) */
     LEVEL_EXPECT = 17,  /* renames and unlinks can be conditional (PROTOCOL 9.6) */
-    LEVEL_NOW = LEVEL_EXPECT,
-    LEVEL_FORMATTED = LEVEL_RECOVER, /* where a new cluster starts; higher levels wait for their first use */
+    LEVEL_RETENTION = 18, /* one rule for the trash, complete restores, snapshot limits, exact quotas (PROTOCOL 13 to 16) */
+    LEVEL_REBUILD = 19, /* metadata backups on the storage nodes, recovery from one replica, the event history */
+    LEVEL_SCALE = 20,   /* directories below a quota are delegated (PROTOCOL 15.5) */
+    LEVEL_NOW = LEVEL_SCALE,
+    LEVEL_FORMATTED = LEVEL_SCALE, /* where a new cluster starts; higher levels wait for their first use */
 };
 
 static inline uint64_t ino_share(uint64_t ino)
@@ -114,7 +117,7 @@ enum msg_type {
     MSG_CHECKPOINT = 27, /* any member answers */
     MSG_DUMP = 28,       /* a backup of the metadata: the leader begins it, the same member goes on */
     MSG_LOAD = 29,
-    /* client -> meta leader; mutations: each is one log entry, exactly once by (session, seq) */
+    /* client -> meta leader; mutations: each is one log entry, exactly once by (session, seq), and has a row in namespace/ops.h */
     MSG_SESSION_OPEN = 30,
     MSG_SESSION_CLOSE = 31,
     MSG_MAKE = 32,
@@ -133,12 +136,12 @@ enum msg_type {
     MSG_SNAPSHOT = 45, /* of a directory and all that is below it: made or removed */
     MSG_CLONE = 46,    /* an empty file gets the data of another (PROTOCOL 16) */
     MSG_CLONE_TREE = 47, /* a directory with all below it is cloned: begun, or one step more */
-    MSG_MUTATIONS_END, /* behind the last of them; meta/fsm/mutations.h has a row for each */
     /* meta leader -> client; notices */
     MSG_RECALL = 50,
     MSG_LEADER = 51,
     /* client -> meta leader; the numbers below 30 are all taken */
     MSG_QUOTA = 55, /* an operator's word about a quota: one log entry */
+    /* 56: schedule.h */
     /* stores -> meta leader */
     MSG_STORE_REGISTER = 60,
     MSG_STORE_BEAT = 61,
@@ -151,9 +154,17 @@ enum msg_type {
     MSG_STORE_STATUS = 75,
     MSG_CHUNK_SEEK = 76,
     MSG_SCRUB = 79,
-    /* between meta members: 100 to 129, see below */
+    /* metadata backups (PROTOCOL 17) */
+    MSG_BACKUP = 88,      /* operator -> meta leader */
+    MSG_BACKUP_PUT = 89,  /* meta leader -> store */
+    MSG_BACKUP_LIST = 90, /* rebuild command -> store */
+    MSG_BACKUP_GET = 91,
+    /* between meta members */
     MSG_RAFT = 100,
     MSG_RAFT_RAISED = 101, /* the same above LEVEL_RELEASED: programs that know no levels take no notice of it */
+    /* relayed writes */
+    MSG_RELAY = 102,
+    MSG_RECEIPT = 103,
     /* commands that only the leader proposes (log entries beside the mutations): 200 to 249 */
     CMD_GENESIS = 200,
     CMD_SESSION_EXPIRE = 201,
@@ -179,6 +190,7 @@ enum msg_type {
     /* 238: schedule.h */
     CMD_CLONES = 239, /* all stores keep older generations: there may be clones from here on */
     CMD_RECOVER = 240, /* written by tercet meta recover */
+    CMD_QUOTA_RELEASE = 245, /* body: cmd_reap; deleted files that nobody has open any more (PROTOCOL 15.9); LEVEL_RETENTION */
 };
 
 /* ---- building blocks ------------------------------------------------------------------------------ */
@@ -201,7 +213,8 @@ WIRE_DECLARE(req_ctx, REQ_CTX)
 WIRE_DECLARE(horizon, HORIZON)
 
 /* A kept state of a file, which shows where a clone has nothing newer; the next one, where that state has not (PROTOCOL 16.2). */
-#define BASES_MAX 8u
+#define BASES_MAX 24u
+#define BASES_COPY_MAX 8u /* where a copy stops sharing; clients below LEVEL_RETENTION read no longer chain */
 #define BASE(F, S, L)                                                                          \
     F(u64, file, 1, true)  /* by which stores know it */                                       \
     F(u32, below, 2, true) /* its versions are of generations below this */                    \
@@ -263,7 +276,9 @@ enum lease_kind { LEASE_NONE = 0, LEASE_O = 1, LEASE_S = 2, LEASE_X = 4 }; /* bi
     F(u64, recall, 8, false) /* recall counter as of the state read (PROTOCOL 3.2) */          \
     F(u64, epoch, 9, false)  /* X: versions are written under this epoch */                    \
     F(u64, reach, 10, false)                                                                   \
-    F(boolean, was_clean, 11, false) /* X: granted on a clean inode */
+    F(boolean, was_clean, 11, false) /* X: granted on a clean inode */                         \
+    F(boolean, quota, 12, false)     /* X: the file is below a quota */                        \
+    F(u64, credit, 13, false) /* D: the nearest quota's directory; each new file may then be written up to `reach` (PROTOCOL 15.5) */
 WIRE_DECLARE(grant, GRANT)
 
 #define EMPTY(F, S, L) F(u32, reserved, 1, false)
@@ -320,7 +335,8 @@ WIRE_DECLARE(session_close_req, CTX_ONLY)
     F(u64, progress, 4, false)    /* pieces of recalled files written out so far */            \
     F(u32, level, 5, false)       /* of the program; 0: LEVEL_RELEASED */                      \
     F(u64s, mute, 6, false)       /* stores that do not answer this client, MUTE_MAX at most */ \
-    F(str, stats, 40, false)      /* every few seconds: what the mount has counted (stats.h); never in the log */
+    F(str, stats, 40, false)      /* every few seconds: what the mount has counted (stats.h); never in the log */ \
+    F(str, version, 50, false) F(str, commit, 51, false) /* of the program, for status */
 WIRE_DECLARE(keepalive_req, KEEPALIVE_REQ)
 
 #define KEEPALIVE_RES(F, S, L)                                                                 \
@@ -397,7 +413,10 @@ WIRE_DECLARE(lookup_req, LOOKUP_REQ)
     S(req_ctx, ctx, 1, true)                                                                   \
     F(ino, ino, 2, true)                                                                       \
     F(u32, want, 3, false)                                                                     \
-    F(u64, after, 4, false) /* GET_X: only if nobody has written under a higher epoch (PROTOCOL 3.8); LEVEL_SLEEP */
+    F(u64, after, 4, false) /* GET_X: only if nobody has written under a higher epoch (PROTOCOL 3.8); LEVEL_SLEEP */ \
+    F(u64, end, 10, false)    /* GET_X: a write that waits ends here ... */                    \
+    F(u64, append, 11, false) /* ... or appends so many bytes (PROTOCOL 15.2); LEVEL_RETENTION */ \
+    F(boolean, takes_credit, 12, false) /* GET_X of a directory: the sender can use a delegation below a quota; LEVEL_SCALE */
 WIRE_DECLARE(getattr_req, INO_REQ)
 WIRE_DECLARE(readlink_req, INO_REQ)
 WIRE_DECLARE(listxattr_req, INO_REQ)
@@ -457,13 +476,15 @@ WIRE_DECLARE(statfs_req, STATFS_REQ)
     F(u64, bytes_free, 2, true)                                                                \
     F(u64, inodes, 3, true)                                                                    \
     F(u64, bytes_used, 4, false)                                                               \
-    F(u64, inodes_max, 5, false) /* by a quota */
+    F(u64, inodes_max, 5, false) /* by a quota */                                              \
+    F(u64, bytes_trash, 6, false) /* held by the trash, which gives way when space is needed */
 WIRE_DECLARE(statfs_res, STATFS_RES)
 
 /* Sums of everything below a directory (PROTOCOL 15.1). VERSION: a member is too old to count. */
 #define USAGE_REQ(F, S, L)                                                                     \
     F(ino, ino, 1, true)                                                                       \
-    F(boolean, quotas, 2, false) /* all quotas, by the numbers of their directories, above ino */
+    F(boolean, quotas, 2, false) /* all quotas, by the numbers of their directories, above ino */ \
+    F(boolean, above, 3, false)  /* the item of ino is followed by the quotas that apply to it, nearest first and without paths */
 WIRE_DECLARE(usage_req, USAGE_REQ)
 #define USAGE_ITEM(F, S, L)                                                                    \
     F(u64, ino, 1, true)                                                                       \
@@ -475,13 +496,16 @@ WIRE_DECLARE(usage_req, USAGE_REQ)
     F(u64, hard_bytes, 7, false) F(u64, soft_bytes, 8, false) /* of its quota; 0: none */      \
     F(u64, hard_files, 9, false) F(u64, soft_files, 10, false) /* directories count, too */    \
     F(u64, bytes_since, 11, false) F(u64, files_since, 12, false) /* over the soft limit, leader time */ \
-    F(u64, reserved, 13, false) /* bytes, by those who write */
+    F(u64, reserved, 13, false) /* bytes, by those who write */                                \
+    F(u64, deleted, 14, false)  /* bytes of deleted files that are still open (PROTOCOL 15.9) */ \
+    F(u32, up, 15, false)       /* with `above`: the quota is on the directory that is this many levels up */
 WIRE_DECLARE(usage_item, USAGE_ITEM)
 #define USAGE_RES(F, S, L)                                                                     \
     L(usage_item, items, 1, true)                                                              \
     F(boolean, counting, 2, false) /* the cluster was there before LEVEL_USAGE: the sums are not complete yet ... */ \
     F(u64, counted, 3, false)      /* ... but have so many */                                  \
-    F(u64, inodes, 4, false)       /* of these */
+    F(u64, inodes, 4, false)       /* of these */                                              \
+    F(boolean, above, 5, false)    /* the leader has understood usage_req.above */
 WIRE_DECLARE(usage_res, USAGE_RES)
 
 enum quota_mask { QUOTA_BYTES = 1, QUOTA_SOFT_BYTES = 2, QUOTA_FILES = 4, QUOTA_SOFT_FILES = 8 };
@@ -509,7 +533,9 @@ WIRE_DECLARE(quota_req, QUOTA_REQ)
     F(str, target, 9, false)                                                                   \
     F(boolean, excl, 10, false) /* else an existing file is answered with existed */           \
     F(u32, want, 11, false)     /* regular files: LEASE_X grants it in this very entry; directories: D, from LEVEL_STREAM on */ \
-    F(boolean, share, 12, false) /* a directory that begins a share, for keys of its own; LEVEL_SHARES */
+    F(boolean, share, 12, false) /* a directory that begins a share, for keys of its own; LEVEL_SHARES */ \
+    F(boolean, takes_credit, 13, false) /* a directory: as in lease_get_req */                 \
+    F(u64, reach, 14, false) /* a file in a batch, below a quota: how far it may have been written (PROTOCOL 15.5); LEVEL_SCALE */
 WIRE_DECLARE(make_req, MAKE_REQ)
 
 #define LINK_REQ(F, S, L)                                                                      \
@@ -528,13 +554,24 @@ WIRE_DECLARE(link_req, LINK_REQ)
     F(u64, mtime_below, 5, false) /* if not 0: a file modified before this time, or no file */
 WIRE_DECLARE(expected, EXPECTED)
 
+/* Who deletes a file, as the client reports it. From LEVEL_RETENTION on, the trash records it. */
+#define DELETER_NAME_MAX 128u
+#define DELETER(F, S, L)                                                                       \
+    F(u32, uid, 1, false)  /* of the process on a mount */                                     \
+    F(str, user, 2, false) /* a gateway user; then uid means nothing */
+WIRE_DECLARE(deleter, DELETER)
+
 #define UNLINK_REQ(F, S, L)                                                                    \
     S(req_ctx, ctx, 1, true)                                                                   \
     F(ino, parent, 2, true)                                                                    \
     F(str, name, 3, true)                                                                      \
     F(boolean, dir, 4, false)  /* rmdir */                                                     \
     F(ino, unsaved, 5, false) /* the file, if the sender has written data that it has not written out (5.7) */ \
-    S(expected, expect, 6, false)
+    S(expected, expect, 6, false)                                                              \
+    F(ino, closed, 7, false) /* the file, if the sender knows that it does not have it open (15.9) */ \
+    F(boolean, written, 8, false) /* the sender may have uncommitted data in the file, and writes it out for the trash (14.3) */ \
+    F(u64, size, 9, false)        /* with written: the size including that data, if the sender knows it */ \
+    S(deleter, deleter, 20, false)
 WIRE_DECLARE(unlink_req, UNLINK_REQ)
 
 #define RENAME_REQ(F, S, L)                                                                    \
@@ -547,7 +584,11 @@ WIRE_DECLARE(unlink_req, UNLINK_REQ)
     F(ino, saved, 7, false) /* what moves, if the sender has written out all it has of it (5.5) */ \
     F(ino, unsaved, 8, false) /* what is replaced, as in UNLINK */                           \
     S(expected, expect, 9, false)      /* of name */                                           \
-    S(expected, expect_new, 10, false) /* of new_name */
+    S(expected, expect_new, 10, false) /* of new_name */                                       \
+    F(ino, closed, 11, false)          /* what is replaced, as in UNLINK */                    \
+    F(boolean, written, 12, false)     /* likewise */                                          \
+    F(u64, size, 13, false)                                                                    \
+    S(deleter, deleter, 20, false)
 WIRE_DECLARE(rename_req, RENAME_REQ)
 
 enum setattr_mask {
@@ -560,7 +601,7 @@ enum setattr_mask {
     SET_ATIME_NOW = 1 << 6,
     SET_MTIME_NOW = 1 << 7,
     SET_KILL_PRIV = 1 << 8, /* clear suid, sgid (if group-executable) and security.capability */
-    SET_UNKEPT = 1 << 9,    /* what is cut is not for the trash: a write of it was given up, or room is short (PROTOCOL 16.6) */
+    SET_UNKEPT = 1 << 9,    /* keep no version: the content was not written out, or space is low (PROTOCOL 16.6) */
 };
 
 #define SETATTR_REQ(F, S, L)                                                                   \
@@ -595,7 +636,10 @@ enum commit_action { COMMIT_KEEP = 0, COMMIT_DOWNGRADE = 1 /* to S */, COMMIT_RE
     F(u64, rewritten, 15, false)   /* horizon entry (its epoch) rewritten up to the next one's size (5.1): it goes */ \
     F(boolean, unwritten, 16, false) /* no caller has written under this X so far (PROTOCOL 3.8) */ \
     F(u64, cut, 17, false)         /* the file was cut to nothing before all this; its largest size till then, and one (5.6); LEVEL_CUT */ \
-    F(u64, want, 18, false)        /* 0, or a reach that a writer waits for: it may be refused (15.2); LEVEL_QUOTA */
+    F(u64, want, 18, false)        /* 0, or a reach that a writer waits for: it may be refused (15.2); LEVEL_QUOTA */ \
+    F(boolean, unkept, 19, false)  /* with cut: as SET_UNKEPT; LEVEL_RETENTION */ \
+    F(u64, replaced, 21, false)    /* 1 + the blocks of older generations overwritten since the last commit (13.18); 0: unknown */ \
+    F(u64, cut_size, 25, false) F(u64, cut_mtime, 26, false) F(i64, cut_blocks, 27, false) /* of what the cut removed; LEVEL_RETENTION */
 WIRE_DECLARE(commit_item, COMMIT_ITEM)
 
 #define COMMIT_ITEMS_MAX 256 /* of one request */
@@ -612,7 +656,8 @@ WIRE_DECLARE(commit_req, COMMIT_REQ)
     S(attr, attr, 3, false)                                                                    \
     S(grant, grant, 4, false) /* downgrade: the S it became */                                 \
     F(u64, reach, 5, false)   /* as it is now, to who wants more; below `want`: the quota has no room ... */ \
-    F(boolean, full, 6, false) /* ... and gets none when others give back what they do not use */
+    F(boolean, full, 6, false) /* ... and gets none when others give back what they do not use */ \
+    F(u64, fits, 7, false)     /* with `full`: the largest size that the file can have (15.3) */
 WIRE_DECLARE(commit_result, COMMIT_RESULT)
 
 #define COMMIT_RES(F, S, L) L(commit_result, items, 1, false)
@@ -652,7 +697,8 @@ WIRE_DECLARE(stream_req, STREAM_REQ)
     F(u64, reach, 10, false) /* of a file that it made */                                      \
     F(u64, change, 11, false) /* that all inodes have which it touched */                      \
     F(u64, gen_term, 12, false) F(u64, gen_n, 13, false) F(u64, recall, 14, false) /* as in `grant`; recall 0: no S was left. The \
-                                                                                       leader's, not in a kept answer */
+                                                                                       leader's, not in a kept answer */ \
+    F(boolean, spent, 15, false) /* a credit was not renewed, so the session's delegations below quotas must end (PROTOCOL 15.5) */
 WIRE_DECLARE(stream_res, STREAM_RES)
 
 /* How many snapshots of each kind are kept; 0: none are made. */
@@ -662,7 +708,8 @@ WIRE_DECLARE(stream_res, STREAM_RES)
     F(u32, daily, 2, false)                                                                    \
     F(u32, weekly, 3, false)                                                                   \
     F(u32, monthly, 4, false)                                                                  \
-    F(u64, done, 5, false) /* in a row: what was due until then was made */
+    F(u64, done, 5, false) /* in a row: what was due until then was made */ \
+    F(u64, owner, 6, false) /* in a row: 1 + the user who set it; 0: unknown; LEVEL_RETENTION */
 WIRE_DECLARE(schedule, SCHEDULE)
 
 /* Answered by an entry_res: the directory as the snapshot shows it. */
@@ -672,7 +719,8 @@ WIRE_DECLARE(schedule, SCHEDULE)
     F(str, name, 3, true)                                                                      \
     F(boolean, remove, 4, false)                                                               \
     S(schedule, schedule, 5, false) /* none is made now, but from time to time; LEVEL_SCHEDULE */ \
-    F(u32, uid, 6, false)           /* who says so */
+    F(u32, uid, 6, false)           /* who says so */ \
+    F(boolean, with_uid, 7, false)  /* Older clients give uid only with a schedule. */
 WIRE_DECLARE(snapshot_req, SNAPSHOT_REQ)
 
 /*
@@ -836,6 +884,12 @@ WIRE_DECLARE(key_info, KEY_INFO)
     F(u64, last, 4, false)      /* highest number ever given */
 WIRE_DECLARE(cluster_keys, CLUSTER_KEYS)
 
+/* A snapshot whose number is at most `made` and is not in `live` has been deleted (PROTOCOL 17.5). From LEVEL_REBUILD on. */
+#define SNAPSHOT_SET(F, S, L)                                                                  \
+    F(u32, made, 1, false)                                                                     \
+    F(u64s, live, 2, false) /* ascending */
+WIRE_DECLARE(snapshot_set, SNAPSHOT_SET)
+
 #define CLUSTER_MAP(F, S, L)                                                                   \
     F(u64, epoch, 1, true)                                                                     \
     F(u64, from, 2, false) /* 0: whole; else a delta that brings `from` (or later) to epoch: pg_ids are what changed */ \
@@ -853,15 +907,27 @@ WIRE_DECLARE(cluster_keys, CLUSTER_KEYS)
     L(member_info, members, 14, false)                                                         \
     F(bin, cluster, 15, false) /* 16 bytes */                                                  \
     S(cluster_keys, keys, 16, false) /* for servers alone; absent: of a program that knows none */ \
-    F(u32, names, 17, false) /* enum cluster_names */
+    F(u32, names, 17, false) /* enum cluster_names */                                          \
+    S(snapshot_set, snapshots, 20, false) /* for servers alone */
 WIRE_DECLARE(cluster_map, CLUSTER_MAP)
 
 /* When a change of a name is durable, on mounts that do not say it themselves (PROTOCOL 11). 0 is that of clusters formatted before there
  * was a choice, and as NAMES_SYNCED. */
 enum cluster_names { NAMES_SYNCED = 1, NAMES_BEHIND = 2 };
 
+/* Who may take snapshots, and how many (PROTOCOL 13.19). Root is always exempt. In a change, a field that is 0 keeps its value. */
+enum snapshot_allow { SNAPSHOT_ALLOW_OWNERS = 1, SNAPSHOT_ALLOW_LISTED };
+#define SNAPSHOT_POLICY_UIDS_MAX 1024u
+#define SNAPSHOT_POLICY(F, S, L)                                                               \
+    F(u32, allow, 1, false)    /* enum snapshot_allow */                                       \
+    F(u64s, uids, 2, false)    /* with SNAPSHOT_ALLOW_LISTED; none: only root */               \
+    F(u32, per_user, 3, false) /* FSM_SNAPSHOTS_MAX: no limit */                               \
+    F(u32, reserve, 4, false)  /* 1 + the numbers that stay free for root */
+WIRE_DECLARE(snapshot_policy, SNAPSHOT_POLICY)
+
 #define CLUSTER_SETTINGS(F, S, L)                                                              \
-    F(u32, names, 1, false) /* enum cluster_names; 0: as it was */
+    F(u32, names, 1, false) /* enum cluster_names; 0: as it was */ \
+    S(snapshot_policy, snapshots, 2, false) /* LEVEL_RETENTION; it has a row of its own */
 WIRE_DECLARE(cluster_settings, CLUSTER_SETTINGS) /* MSG_SETTINGS' request and CMD_SETTINGS' body */
 
 #define MAP_GET_REQ(F, S, L)                                                                   \
@@ -873,7 +939,8 @@ WIRE_DECLARE(map_get_req, MAP_GET_REQ)
 
 #define TRASH_PAIRS_MAX 1000u
 #define TRASH_KEEP_MAX (UINT64_C(366) * 86400) /* seconds */
-/* What had no data and lived no longer is not kept: lock files, and what was never written out. */
+#define TRASH_UNDO_MAX UINT64_C(3600)           /* seconds: the longest minimum retention that a DROP may ask for */
+/* An empty file that existed for less than this time, such as a lock file, is not kept. */
 #define TRASH_SCRATCH_NS (UINT64_C(1000) * 1000 * 1000)
 
 enum trash_op {
@@ -884,20 +951,29 @@ enum trash_op {
 #define TRASH_REQ(F, S, L)                                                                     \
     S(req_ctx, ctx, 1, true)                                                                   \
     F(u32, op, 2, true)   /* enum trash_op */                                                  \
-    F(u32, uid, 3, true)  /* who asks: 0, or the owner of the directories concerned */         \
+    F(u32, uid, 3, true)  /* the caller, whose permissions are checked (14.6) */                \
     F(ino, dir, 4, false) /* RESTORE: that it was removed from; KEEP */                        \
     F(u64, id, 5, false)  /* RESTORE */                                                        \
     F(ino, to, 6, false)  /* RESTORE: the directory ... */                                     \
     F(str, name, 7, false) /* ... and the name that it gets */                                 \
     F(u64s, drop, 8, false) /* DROP: directory, id, directory, id, ...; TRASH_PAIRS_MAX pairs */ \
-    F(u64, keep, 9, false) /* KEEP: seconds, 0: not at all */                                  \
+    F(u64, keep, 9, false) /* seconds. KEEP: the retention, 0 for none. DROP with a name: the minimum retention */ \
     F(boolean, inherit, 10, false) /* KEEP: as the directory above */                         \
-    S(expected, expect, 11, false) /* DROP with a name: of that name */
+    S(expected, expect, 11, false) /* DROP with a name: of that name */                        \
+    F(u64s, groups, 12, false) /* the caller's groups; without any, only owners of directories have access */ \
+    F(str, entry, 13, false)   /* RESTORE without an id: this entry of @dir, which is in a tree that was deleted whole */ \
+    F(u64, since, 14, false)   /* RESTORE of a directory: entries deleted before this time stay in the trash */ \
+    S(deleter, deleter, 20, false) \
+    F(boolean, replace, 25, false) /* RESTORE: in place of the file that has the name (16.9); LEVEL_RETENTION */ \
+    F(u64, version, 26, false)     /* with replace: this file of a snapshot, instead of an entry of the trash */
 WIRE_DECLARE(trash_req, TRASH_REQ)
 #define TRASH_RES(F, S, L)                                                                     \
     F(u64, ino, 1, false)    /* what came back */                                              \
     F(boolean, more, 2, false) /* names of a large tree are still to be put together */        \
-    F(u64, names, 3, false)  /* that this request brought back, or dropped */
+    F(u64, names, 3, false)  /* that this request brought back, or dropped */               \
+    F(u64, id, 4, false)     /* DROP with a name: the new trash entry */                       \
+    F(boolean, newest, 5, false)  /* RESTORE: the newest entry of each name is restored, as from LEVEL_RETENTION on */ \
+    F(u64, quotas_lost, 6, false) /* RESTORE: directories restored without their quota, because of QUOTAS_MAX */
 WIRE_DECLARE(trash_res, TRASH_RES)
 
 #define TRASH_LIST_REQ(F, S, L)                                                                \
@@ -909,7 +985,9 @@ WIRE_DECLARE(trash_res, TRASH_RES)
     F(u64, since, 6, false)                                                                    \
     F(u64, after, 7, false)    /* the next page: what the last one said */                     \
     F(u64, after_id, 8, false)                                                                 \
-    F(u32, max, 9, false)
+    F(u32, max, 9, false)                                                                      \
+    F(u64s, groups, 10, false)    /* as in trash_req */                                        \
+    F(boolean, inside, 11, false) /* the entries that @dir still has, in a tree that was deleted whole; their id is 0 */
 WIRE_DECLARE(trash_list_req, TRASH_LIST_REQ)
 #define TRASH_ITEM(F, S, L)                                                                    \
     F(u64, dir, 1, true)                                                                       \
@@ -925,7 +1003,10 @@ WIRE_DECLARE(trash_list_req, TRASH_LIST_REQ)
     F(str, by, 11, false) /* the mount */                                                      \
     F(u32, uid, 12, false)                                                                     \
     F(u64, mtime, 13, false)                                                                   \
-    F(u64, btime, 14, false)
+    F(u64, btime, 14, false)                                                                   \
+    F(boolean, whole, 15, false) /* a directory that still has its entries: see trash_list_req.inside */ \
+    F(boolean, replaced, 16, false) /* with here: a previous version of the file that has this name now */ \
+    S(deleter, deleter, 20, false)
 WIRE_DECLARE(trash_item, TRASH_ITEM)
 #define TRASH_LIST_RES(F, S, L)                                                                \
     L(trash_item, items, 1, false)                                                             \
@@ -933,7 +1014,8 @@ WIRE_DECLARE(trash_item, TRASH_ITEM)
     F(u64, after, 3, false)                                                                    \
     F(u64, after_id, 4, false)                                                                 \
     F(u64, keep, 5, false) /* seconds for which what is removed from @dir is kept */           \
-    F(u64, from, 6, false) /* the directory that says so; 0: none does */
+    F(u64, from, 6, false) /* the directory that says so; 0: none does */                   \
+    F(u64, withheld, 7, false) /* with here: entries on this page that belong to other users and are not shown */
 WIRE_DECLARE(trash_list_res, TRASH_LIST_RES)
 
 /* ---- genesis, status ---------------------------------------------------------------------------------------- */
@@ -958,12 +1040,12 @@ WIRE_DECLARE(trash_list_res, TRASH_LIST_RES)
     F(u32, names, 18, false)     /* enum cluster_names, the same */
 WIRE_DECLARE(genesis, GENESIS) /* MSG_FORMAT's request and CMD_GENESIS's body */
 
-enum meta_change_op { META_ADD = 1, META_REMOVE = 2, META_PROMOTE = 3, META_TRANSFER = 4 };
+enum meta_change_op { META_ADD = 1, META_REMOVE = 2, META_PROMOTE = 3, META_TRANSFER = 4, META_UPGRADE = 5, META_MOVE = 6 };
 
 #define META_CHANGE_REQ(F, S, L)                                                               \
     F(u32, op, 1, true)       /* enum meta_change_op */                                        \
     F(u32, member, 2, false)  /* TRANSFER: 0 for the best */                                   \
-    F(str, endpoint, 3, false) /* ADD */
+    F(str, endpoint, 3, false) /* ADD, MOVE */
 WIRE_DECLARE(meta_change_req, META_CHANGE_REQ)
 /* Answered when it is committed; with a status other than 0 and NOT_LEADER, text says why it was refused. */
 #define META_CHANGE_RES(F, S, L)                                                               \
@@ -1039,8 +1121,60 @@ enum load_step { LOAD_ROWS = 1, LOAD_END = 2 };
     F(u64, id, 2, true)  /* of the dump: another one is refused once this has begun */         \
     F(u64, seq, 3, true) /* 1, 2, ...; one that was applied already is acknowledged again */   \
     F(bin, rows, 4, false) /* END: the dump's row of table `a` */                              \
-    F(bin, stores_map, 5, false) /* END: the newest cluster_map that stores have, whole; empty: not known. LEVEL_RECOVER */
+    F(bin, stores_map, 5, false) /* END: the newest cluster_map that stores have, whole; empty: not known. LEVEL_RECOVER */ \
+    F(boolean, snapshots, 10, false) /* in every piece: the snapshots are loaded too (PROTOCOL 17.5); LEVEL_REBUILD */
 WIRE_DECLARE(load_req, LOAD_REQ)
+
+/* A metadata backup is the state as of one log entry. Backups are ordered by term and then by index, also across restores. */
+#define BACKUP_INFO(F, S, L)                                                                   \
+    F(u64, term, 1, true)                                                                      \
+    F(u64, index, 2, true)                                                                     \
+    F(u64, time, 3, false)  /* when it was taken */                                            \
+    F(u64, bytes, 4, false)
+WIRE_DECLARE(backup_info, BACKUP_INFO)
+
+static inline bool backup_is_newer(const struct backup_info *a, const struct backup_info *b)
+{
+    return a->term != b->term ? a->term > b->term : a->index > b->index;
+}
+
+static inline bool backup_is_same(const struct backup_info *a, const struct backup_info *b)
+{
+    return a->term == b->term && a->index == b->index;
+}
+
+/* Takes a backup now. The answer is AGAIN until it has ended. If it failed or has too few copies, `text` gives the reason. */
+#define BACKUP_REQ(F, S, L) F(u64, id, 1, true) /* random and not 0; a retry has the same */
+WIRE_DECLARE(backup_req, BACKUP_REQ)
+#define BACKUP_RES(F, S, L)                                                                    \
+    S(backup_info, backup, 1, false)                                                           \
+    F(u64s, nodes, 2, false) /* on which it is durable */                                      \
+    F(u32, wanted, 3, false) /* on how many it should be */                                    \
+    F(str, text, 4, false)
+WIRE_DECLARE(backup_res, BACKUP_RES)
+
+/* One piece of a backup. STALE: the store has a newer backup, or is not at this point of this transfer. */
+#define BACKUP_PUT_REQ(F, S, L)                                                                \
+    F(u64, transfer, 1, true) /* random and not 0 */                                           \
+    S(backup_info, backup, 2, true)                                                            \
+    F(u64, offset, 3, false)                                                                   \
+    F(bin, data, 4, false)                                                                     \
+    F(boolean, last, 5, false) /* answered once the backup is durable under its final name */  \
+    F(u64, store, 20, false)
+WIRE_DECLARE(backup_put_req, BACKUP_PUT_REQ)
+
+#define BACKUP_LIST_RES(F, S, L)                                                               \
+    F(u64, store, 1, true)                                                                     \
+    L(backup_info, backups, 2, false) /* the newest first */
+WIRE_DECLARE(backup_list_res, BACKUP_LIST_RES)
+
+#define BACKUP_PIECE_BYTES (256u << 10)
+/* Answered by a bytes_res with BACKUP_PIECE_BYTES, or fewer at the end of the file. */
+#define BACKUP_GET_REQ(F, S, L)                                                                \
+    S(backup_info, backup, 1, true)                                                            \
+    F(u64, offset, 2, false)                                                                   \
+    F(u64, store, 20, false)
+WIRE_DECLARE(backup_get_req, BACKUP_GET_REQ)
 
 #define CMD_RECOVER_BODY(F, S, L)                                                              \
     F(bin, stores_map, 1, false) /* as above */                                                \
@@ -1052,12 +1186,13 @@ enum status_what {
     STATUS_PGS = 1,    /* with every placement group */
     STATUS_STATS = 2,  /* with what was counted; older servers leave it out */
     STATUS_MOUNTS = 3, /* with every mount; older members leave them out */
+    STATUS_EVENTS = 4, /* with the event history; older servers leave it out */
 };
 #define STATUS_REQ(F, S, L)                                                                    \
     F(u32, what, 1, false) /* enum status_what */                                              \
     F(str, back, 2, false) /* an endpoint that the member is to connect to; older members do not. Stores never do */
 WIRE_DECLARE(status_req, STATUS_REQ)
-#define STATUS_RES(F, S, L) F(str, json, 1, true) /* documented in docs/STATUS.md */
+#define STATUS_RES(F, S, L) F(str, json, 1, true) /* documented in docs/reference/status.md */
 WIRE_DECLARE(status_res, STATUS_RES)
 
 /* ---- stores and the leader ------------------------------------------------------------------------------------ */
@@ -1073,7 +1208,8 @@ WIRE_DECLARE(status_res, STATUS_RES)
     F(bin, cluster, 8, false)   /* as the directory has it; empty: new directory */           \
     F(u64, run, 9, false)       /* random per process: a retry of the same start bears the same */ \
     F(str, dir, 10, false)      /* its path, for messages */                                   \
-    F(boolean, mounted, 11, false) /* it is itself where a disk is mounted */
+    F(boolean, mounted, 11, false) /* it is itself where a disk is mounted */                  \
+    S(snapshot_set, snapshots, 20, false) /* as in its durable map */
 WIRE_DECLARE(store_register_req, STORE_REGISTER_REQ)
 
 /* Why a store is not let in now (PROTOCOL 6.1), with BUSY. It asks again. */
@@ -1143,7 +1279,7 @@ WIRE_DECLARE(clock_state, CLOCK_STATE)
     L(pg_ready, ready, 8, false) /* newcomer: all chunks durable at this epoch */              \
     F(u64, gc_done, 9, false)    /* every gc row up to this id is done here */                 \
     F(u64, chunks, 10, false)                                                                  \
-    F(u64, behind, 11, false) /* chunks still to be brought up to date */                      \
+    F(u64, behind, 11, false) /* placement groups to check plus chunks known to be outdated */ \
     F(u64, found, 30, false)  /* damaged blocks ever found ... */                              \
     F(u64, repaired, 31, false) /* ... and repaired */                                         \
     F(u64, unrepaired, 32, false) /* chunks damaged now that could not be repaired so far */   \
@@ -1155,7 +1291,9 @@ WIRE_DECLARE(clock_state, CLOCK_STATE)
     F(u64, disk, 38, false) /* the same for all stores on one disk; 0: not known */            \
     S(clock_state, clock, 39, false)                                                           \
     F(str, version, 40, false) /* of the program, for status; absent before 0.2.0 */           \
-    F(str, commit, 41, false)
+    F(str, commit, 41, false)                                                                  \
+    F(u64, behind_groups, 50, false) /* the placement groups in `behind` */                    \
+    S(backup_info, backup, 60, false) /* the newest metadata backup that it holds */
 WIRE_DECLARE(store_beat_req, STORE_BEAT_REQ)
 
 enum store_flags {
@@ -1182,10 +1320,13 @@ WIRE_DECLARE(gc_item, GC_ITEM)
     F(u64, time, 3, false)                                                                     \
     F(boolean, unknown, 4, false) /* register again */                                         \
     F(u32, sharing, 5, false)     /* stores that live on the same disk, itself counted; 0: not known */ \
-    F(u64, clock, 6, false)       /* of most members, ns since 1970, as it is; `time` never falls. 0: not known */
+    F(u64, clock, 6, false)       /* of most members, ns since 1970, as it is; `time` never falls. 0: not known */ \
+    F(u32, beat_ms, 20, false)    /* the interval for further heartbeats; 0: the node's default */
 WIRE_DECLARE(store_beat_res, STORE_BEAT_RES)
 
-#define INO_CHECK_REQ(F, S, L) F(u64s, inos, 1, true)
+#define INO_CHECK_REQ(F, S, L)                                                                 \
+    F(u64s, inos, 1, true)                                                                     \
+    F(u64, map_epoch, 10, false) /* durable at a store that will delete what the answer allows (PROTOCOL 17.5); 0: not stated */
 WIRE_DECLARE(ino_check_req, INO_CHECK_REQ)
 #define INO_TRIM(F, S, L)                                                                      \
     F(u32, at, 1, true) /* which of the inodes asked for */                                    \
@@ -1241,6 +1382,8 @@ WIRE_DECLARE(write_item, WRITE_ITEM)
     F(u32, incarnation, 2, false)                                                              \
     F(u64, barrier, 3, true)                                                                   \
     L(write_item, items, 4, true)                                                              \
+    F(u64s, recipients, 5, false) /* replicas to relay the payload of the only item to (PROTOCOL 4.11) */ \
+    F(boolean, relayed, 6, false) /* the payload of the only item comes from a relay */        \
     F(u64, store, 20, false)
 WIRE_DECLARE(write_req, WRITE_REQ)
 
@@ -1248,14 +1391,32 @@ WIRE_DECLARE(write_req, WRITE_REQ)
     F(u32, status, 1, true) /* 0: durable here at this version, or a newer seq of the same epoch */ \
     F(u32, new_blocks, 2, false)                                                               \
     F(u64, epoch, 3, false) /* FENCED: the higher epoch found; STALE_EPOCH: the PG's epoch here */ \
-    F(u32, freed_blocks, 4, false) /* zero marks: blocks that held data */
+    F(u32, freed_blocks, 4, false) /* zero marks: blocks that held data */ \
+    F(u32, replaced, 5, false)     /* 1 + the blocks that held data of an older generation; 0: unknown */
 WIRE_DECLARE(write_result, WRITE_RESULT)
 
 /* Whole-request failures (STALE_MAP, FENCED session, WRONG_CLUSTER) are the header's status. */
 #define WRITE_RES(F, S, L)                                                                     \
     L(write_result, items, 1, false)                                                           \
-    F(u64, map_epoch, 2, false)
+    F(u64, map_epoch, 2, false)                                                                \
+    F(boolean, can_relay, 3, false) /* this node implements PROTOCOL 4.11 */
 WIRE_DECLARE(write_res, WRITE_RES)
+
+/* From one replica to another: the payload is the data of these blocks at this version (PROTOCOL 4.11). It changes nothing until a
+ * WRITE claims it, and only errors are answered. */
+#define RELAY_REQ(F, S, L)                                                                     \
+    F(ino, ino, 1, true)                                                                       \
+    F(u32, index, 2, true)                                                                     \
+    F(u32, first, 3, true)                                                                     \
+    F(u32, count, 4, true)                                                                     \
+    F(u64, vepoch, 5, true)                                                                    \
+    F(u64, vseq, 6, true)                                                                      \
+    F(u64, store, 20, false)
+WIRE_DECLARE(relay_req, RELAY_REQ)
+
+/* A notice under the id of a WRITE: its data is in the node's memory. This is no acknowledgement. */
+#define RECEIPT_MSG(F, S, L) F(u64s, skipped, 1, false) /* recipients to which the relay did not send the data */
+WIRE_DECLARE(receipt_msg, RECEIPT_MSG)
 
 #define READ_ITEM(F, S, L)                                                                     \
     F(u64, pg, 1, true)                                                                        \
@@ -1376,7 +1537,7 @@ WIRE_DECLARE(chunk_seek_res, CHUNK_SEEK_RES)
     F(u64, store, 20, false)
 WIRE_DECLARE(reconcile_req, RECONCILE_REQ)
 
-/* Looking for damage, and after repairs. Any store answers, with a document (docs/OPERATIONS.md). */
+/* Looking for damage, and after repairs. Any store answers, with a document (docs/guide/operating.md). */
 enum scrub_action {
     SCRUB_REPORT = 0,
     SCRUB_START = 1, /* all of the store, from the beginning */
@@ -1413,8 +1574,10 @@ WIRE_DECLARE(command, COMMAND)
 #define CMD_SESSIONS_BODY(F, S, L) L(dead_session, sessions, 1, true)
 WIRE_DECLARE(cmd_sessions, CMD_SESSIONS_BODY) /* SESSION_EXPIRE, SESSION_FORGET */
 
-#define CMD_INOS_BODY(F, S, L) F(u64s, inos, 1, true)
-WIRE_DECLARE(cmd_reap, CMD_INOS_BODY)
+#define CMD_REAP_BODY(F, S, L)                                                                 \
+    F(u64s, inos, 1, true)                                                                     \
+    F(u64s, held, 2, false) /* orphaned directories that a client still refers to: only their content is released */
+WIRE_DECLARE(cmd_reap, CMD_REAP_BODY)
 
 #define CMD_SIZE_RECOVERED_BODY(F, S, L)                                                       \
     F(u64, ino, 1, true)                                                                       \
@@ -1492,12 +1655,15 @@ const struct wire_schema *schema_of(uint32_t type, enum wire_frame_kind kind);
 /* Room for any request to a store. */
 union store_request {
     struct write_req write;
+    struct relay_req relay;
     struct read_req read;
     struct manifest_req manifest;
     struct size_query_req size;
     struct chunk_seek_req seek;
     struct reconcile_req reconcile;
     struct scrub_req scrub;
+    struct backup_put_req backup_put;
+    struct backup_get_req backup_get;
     struct map_get_req map;
     struct status_req status;
 };

@@ -11,8 +11,8 @@
  * An encoder first adds up an upper bound of the size, so that the body is packed straight into the
  * buffer that is sent: one allocation per message. Stateless.
  */
-#include "common/wire.h"
-#include "common/le.h"
+#include "common/wire/wire.h"
+#include "common/base/le.h"
 
 #include <assert.h>
 #include <endian.h>
@@ -216,20 +216,6 @@ struct buf *wire_encode(const struct wire_schema *schema, const void *in)
 
 /* ---- frames ---------------------------------------------------------------------------------- */
 
-static void put16(uint8_t *p, uint16_t v)
-{
-    v = htole16(v);
-    memcpy(p, &v, sizeof v);
-}
-
-static uint16_t get16(const uint8_t *p)
-{
-    uint16_t v;
-
-    memcpy(&v, p, sizeof v);
-    return le16toh(v);
-}
-
 /* @b has room for the header, then the body. */
 static struct buf *frame_seal(struct wire_header *h, struct buf *b)
 {
@@ -247,7 +233,7 @@ static struct buf *frame_seal(struct wire_header *h, struct buf *b)
     memcpy(p, magic, sizeof magic);
     p[3] = WIRE_VERSION;
     p[OFF_KIND] = h->kind;
-    put16(p + OFF_TYPE, h->type);
+    put_le(p + OFF_TYPE, h->type, 2);
     put32(p + OFF_STATUS, h->status);
     put32(p + OFF_BODY_LEN, h->body_len);
     put32(p + OFF_PAYLOAD_LEN, h->payload_len);
@@ -295,7 +281,7 @@ static struct wire_header header_of(const uint8_t *p)
 {
     return (struct wire_header){
         .kind = p[OFF_KIND],
-        .type = get16(p + OFF_TYPE),
+        .type = (uint16_t)get_le(p + OFF_TYPE, 2),
         .status = get32(p + OFF_STATUS),
         .body_len = get32(p + OFF_BODY_LEN),
         .payload_len = get32(p + OFF_PAYLOAD_LEN),

@@ -24,8 +24,8 @@
 
 #include <stdio.h>
 
-#include "common/buf.h"
-#include "common/error.h"
+#include "common/base/buf.h"
+#include "common/base/error.h"
 
 struct wire_str {
     const char *p; /* not terminated */

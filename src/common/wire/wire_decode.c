@@ -7,7 +7,7 @@
  * bytes left, so a body needs no shape check before (log entries, kv values) to be safe; frames get one
  * all the same, because it bounds the depth of what is skipped and refuses early.
  */
-#include "common/wire.h"
+#include "common/wire/wire.h"
 
 #include <endian.h>
 #include <string.h>

@@ -2,7 +2,7 @@
 /*
  * The printer and the comparer of messages (wire.h), by the same tables as the codec.
  */
-#include "common/wire.h"
+#include "common/wire/wire.h"
 
 #include <inttypes.h>
 #include <string.h>

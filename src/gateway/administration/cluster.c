@@ -5,8 +5,9 @@
 #include "admin/documents.h"
 #include "admin/leader.h"
 #include "admin/metrics_flow.h"
-#include "gateway/cluster.h"
-#include "gateway/metrics.h"
+#include "gateway/administration/cluster.h"
+#include "gateway/administration/metrics.h"
+#include "gateway/http/flags.h"
 
 #define AGAIN_NS (200 * NS_PER_MS)
 
@@ -19,6 +20,7 @@ struct question {
     json_t *(*doc)(struct gateway *g, const struct report *r); /* NULL: none can be made, for nobody leads */
     struct leader_wait wait; /* when it ends, that is the answer */
     struct env_timer again;
+    uint64_t began;
     bool answered;
 };
 
@@ -44,7 +46,7 @@ static bool still_wanted(struct question *q)
 
 static void no_leader(struct exchange *x)
 {
-    exchange_error(x, 503, "no_leader", "try again; the problems in /api/v1/status say what to do", "no metadata member leads now");
+    exchange_error(x, 503, "no_leader", "try again; /api/v1/status lists the cluster's problems", "the metadata cluster has no leader");
 }
 
 static void on_text(struct watch_waiter *w, const char *json)
@@ -128,12 +130,15 @@ static void on_doc(struct watch_waiter *w, const char *json TC_UNUSED)
         no_leader(q->x);
 }
 
-static void say_serves(struct exchange *x, bool good)
+/* A load balancer must keep using a gateway that serves a degraded cluster, so fault tolerance decides the status only on request. */
+static void say_serves(struct exchange *x, bool serves, bool tolerant)
 {
-    const char *text = good ? "{\"serves\": true}\n" : "{\"serves\": false}\n";
+    bool good = serves && (tolerant || !flag_is_set(x, "fault_tolerant"));
+    char *text = tc_asprintf("{\"serves\": %s, \"fault_tolerant\": %s}\n", serves ? "true" : "false", tolerant ? "true" : "false");
 
     exchange_add(x, "Cache-Control", "no-store");
     exchange_text(x, good ? 200 : 503, "application/json", text, strlen(text));
+    free(text);
 }
 
 static void on_serves(struct watch_waiter *w, const char *json)
@@ -141,7 +146,43 @@ static void on_serves(struct watch_waiter *w, const char *json)
     struct question *q = container_of(w, struct question, waiter);
 
     if (still_wanted(q))
-        say_serves(q->x, json && q->g->files.client);
+        say_serves(q->x, json && q->g->files.client, watch_leader(q->g->watch)->tolerance.level == TOLERANCE_ONE_MACHINE);
+}
+
+/* The names in ?hosts=, which is a comma-separated list. */
+static json_t *hosts_of(const struct exchange *x)
+{
+    const char *list = exchange_argument(x, "hosts");
+    json_t *hosts = json_array();
+
+    for (; list && *list; list += *list == ',') {
+        size_t n = strcspn(list, ",");
+
+        json_array_append_new(hosts, json_any(list, n));
+        list += n;
+    }
+    return hosts;
+}
+
+static void on_ok_to_stop(struct watch_waiter *w, const char *json TC_UNUSED)
+{
+    struct question *q = container_of(w, struct question, waiter);
+    json_t *hosts = q->x ? hosts_of(q->x) : NULL;
+    bool early = false;
+    json_t *answer = q->x ? tolerance_ok_to_stop(&watch_report(q->g->watch)->s, hosts, q->began, &early) : NULL;
+    const char *unknown = json_string_value(json_array_get(json_object_get(answer, "unknown"), 0));
+
+    if (early) {
+        env_timer_set(q->g->env, &q->again, env_now(q->g->env) + AGAIN_NS);
+    } else if (still_wanted(q)) {
+        if (unknown)
+            exchange_error(q->x, 400, "bad_parameter", "use the hosts of the endpoints in /api/v1/status, meta.ID or storage.ID",
+                           "%s matches no server or daemon of this cluster", unknown);
+        else
+            exchange_json(q->x, json_is_true(json_object_get(answer, "ok")) ? 200 : 409, json_incref(answer));
+    }
+    json_decref(answer);
+    json_decref(hosts);
 }
 
 static void ask(struct gateway *g, struct exchange *x, void (*fn)(struct watch_waiter *w, const char *json),
@@ -151,6 +192,7 @@ static void ask(struct gateway *g, struct exchange *x, void (*fn)(struct watch_w
     struct question *q = tc_calloc(1, sizeof *q);
 
     *q = (struct question){.g = g, .x = x, .waiter.fn = fn, .watch = watch, .doc = doc, .again.fn = on_again,
+                           .began = env_now(g->env),
                            .wait = leader_wait_begin(g->env, watch_members(g->watch), (struct leader_limits){0})};
     exchange_own(x, &ops, q);
     watch(g->watch, &q->waiter);
@@ -182,6 +224,11 @@ static json_t *health(struct gateway *g, const struct report *r)
 static json_t *repair(struct gateway *g TC_UNUSED, const struct report *r)
 {
     return r->leader ? doc_repair(r->leader) : NULL;
+}
+
+static json_t *clocks(struct gateway *g TC_UNUSED, const struct report *r)
+{
+    return json_pack("{s:o}", "clocks", report_clocks_json(r));
 }
 
 /* Up to where the members' stores hold what their logs do. */
@@ -217,7 +264,7 @@ static json_t *old_status(struct gateway *g TC_UNUSED, const struct report *r)
 static void get_health(struct gateway *g, struct exchange *x, const struct exchange_request *req TC_UNUSED)
 {
     if (files_limits(&g->files) & KEY_ONE_DIR) /* such a key is told nothing of the cluster */
-        say_serves(x, tc_client_is_heard(g->files.client));
+        say_serves(x, tc_client_is_heard(g->files.client), false);
     else
         ask(g, x, on_serves, watch_serves, NULL);
 }
@@ -225,6 +272,16 @@ static void get_health(struct gateway *g, struct exchange *x, const struct excha
 static void get_status(struct gateway *g, struct exchange *x, const struct exchange_request *req TC_UNUSED)
 {
     ask(g, x, on_text, watch_status, NULL);
+}
+
+static void get_ok_to_stop(struct gateway *g, struct exchange *x, const struct exchange_request *req TC_UNUSED)
+{
+    const char *hosts = exchange_argument(x, "hosts");
+
+    if (!hosts || !*hosts)
+        exchange_error(x, 400, "bad_parameter", "add ?hosts=HOST,...", "the parameter ?hosts is missing");
+    else
+        ask(g, x, on_ok_to_stop, watch_status, NULL);
 }
 
 static void get_mounts(struct gateway *g, struct exchange *x, const struct exchange_request *req TC_UNUSED)
@@ -257,6 +314,11 @@ static void get_checkpoint(struct gateway *g, struct exchange *x, const struct e
     ask(g, x, on_doc, watch_status, checkpoint);
 }
 
+static void get_time(struct gateway *g, struct exchange *x, const struct exchange_request *req TC_UNUSED)
+{
+    ask(g, x, on_doc, watch_status, clocks);
+}
+
 static void get_old_status(struct gateway *g, struct exchange *x, const struct exchange_request *req TC_UNUSED)
 {
     ask(g, x, on_doc, watch_status, old_status);
@@ -265,9 +327,12 @@ static void get_old_status(struct gateway *g, struct exchange *x, const struct e
 const struct route cluster_routes[] = {
     {"GET", "/health", ROLE_NONE, get_health},
     {"GET", "/api/v1/status", ROLE_READ, get_status},
+    {"GET", "/api/v1/ok-to-stop", ROLE_READ, get_ok_to_stop},
     {"GET", "/api/v1/nodes", ROLE_READ, get_nodes},
     {"GET", "/api/v1/members", ROLE_READ, get_members},
     {"GET", "/api/v1/mounts", ROLE_READ, get_mounts},
+    {"GET", "/api/v1/events", ROLE_READ, cluster_get_events},
+    {"GET", "/api/v1/time", ROLE_READ, get_time},
     {"GET", "/api/v1/scrub", ROLE_READ, cluster_get_scrub},
     {"GET", "/api/v1/explain/", ROLE_READ, cluster_explain},
     {"GET", "/api/v1/verify/", ROLE_READ, cluster_verify},

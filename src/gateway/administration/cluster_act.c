@@ -9,7 +9,7 @@
 #include "admin/documents.h"
 #include "admin/group.h"
 #include "admin/nodes.h"
-#include "gateway/cluster.h"
+#include "gateway/administration/cluster.h"
 
 #define LOOK_NS NS_PER_S
 
@@ -27,7 +27,7 @@ bool cluster_target(const char *rest, uint64_t *ret_id, const char **ret_verb)
 
 void cluster_unknown(struct exchange *x, const char *what)
 {
-    exchange_error(x, 404, "not_found", "docs/API.md lists them", "%s", what);
+    exchange_error(x, 404, "not_found", "see the HTTP API reference", "%s", what);
 }
 
 /* ---- storage nodes ---- */
@@ -73,22 +73,22 @@ static void node_refused(struct job *job, enum node_verb verb, const struct node
         unsigned status;
         const char *error, *cure;
     } known[] = {
-        {-TC_E_NOENT, 404, "no_node", "GET /api/v1/nodes lists them"},
+        {-TC_E_NOENT, 404, "no_node", "GET /api/v1/nodes lists the storage nodes"},
         {-TC_E_QUORUM_LOST, 409, "too_few", "start or add storage nodes first"},
-        {-TC_E_BUSY, 409, "in_use", "drain it first"},
-        {-TC_E_AGAIN, 409, "nobody_waits", "start tercet-storage there with an empty directory"},
-        {0, 409, "is_drained", "POST /api/v1/nodes/N/drain/stop ends that"},
+        {-TC_E_BUSY, 409, "in_use", "drain the node first"},
+        {-TC_E_AGAIN, 409, "nobody_waits", "start tercet-storage on that host with an empty data directory"},
+        {0, 409, "is_drained", "cancel the drain with POST /api/v1/nodes/N/drain/stop"},
     };
 
     for (size_t i = 0; i < ARRAY_SIZE(known); i++) {
         if (said->err == known[i].err && (said->err != -TC_E_AGAIN || verb == NODE_REPLACE)) {
-            const char *cure = verb == NODE_REPLACE && said->err == -TC_E_BUSY ? "stop it first" : known[i].cure;
+            const char *cure = verb == NODE_REPLACE && said->err == -TC_E_BUSY ? "stop the node first" : known[i].cure;
 
             job_failed(job, known[i].status, known[i].error, cure, "%s", said->text);
             return;
         }
     }
-    job_failed(job, 503, "unavailable", "try again; the problems in /api/v1/status say what to do", "%s", said->text);
+    job_failed(job, 503, "unavailable", "try again; /api/v1/status lists the cluster's problems", "%s", said->text);
 }
 
 static void node_end(struct node_act *a, const char *message)
@@ -141,10 +141,10 @@ static void on_look(struct watch_waiter *w, const char *json TC_UNUSED)
     if (r->leader)
         node_progress_look(p, r->leader);
     if (a->stopped) {
-        node_end(a, "nobody watches any more; the servers go on by themselves");
+        node_end(a, "stopped monitoring; the operation continues in the background");
     } else if (p->gone || p->off) {
-        job_failed(a->job, 409, p->gone ? "gone" : "called_off", "GET /api/v1/nodes shows how it is now",
-                   p->gone ? "node %u was removed or replaced meanwhile" : "the drain of node %u was called off meanwhile", p->node);
+        job_failed(a->job, 409, p->gone ? "gone" : "called_off", "GET /api/v1/nodes shows the current state",
+                   p->gone ? "node %u was removed or replaced during the operation" : "the drain of node %u was cancelled", p->node);
         free(a);
     } else if (p->unheard) {
         p->unheard = false;
@@ -179,7 +179,7 @@ static void on_said(void *arg)
         job_goes_on(a->job);
         env_timer_set(a->g->env, &a->timer, env_now(a->g->env) + LOOK_NS);
     } else {
-        node_end(a, text ? text : a->progress.verb == NODE_DRAIN_STOP ? "the drain has ended: it takes part again" : "done");
+        node_end(a, text ? text : a->progress.verb == NODE_DRAIN_STOP ? "the drain was stopped, and the node is back in service" : "done");
     }
     free(text);
 }
@@ -192,7 +192,7 @@ void cluster_post_node(struct gateway *g, struct exchange *x, const struct excha
     size_t i = 0;
 
     if (!cluster_target(req->path + strlen("/api/v1/nodes/"), &node, &verb)) {
-        cluster_unknown(x, "say it of a node: /api/v1/nodes/N/drain");
+        cluster_unknown(x, "expected a node number and an action, as in /api/v1/nodes/2/drain");
         return;
     }
     if (strcmp(verb, "scrub") == 0 || strcmp(verb, "scrub/stop") == 0) {
@@ -202,7 +202,8 @@ void cluster_post_node(struct gateway *g, struct exchange *x, const struct excha
     while (i < ARRAY_SIZE(node_verbs) && strcmp(verb, node_verbs[i].name) != 0)
         i++;
     if (i == ARRAY_SIZE(node_verbs)) {
-        cluster_unknown(x, "a node knows add, drain, drain/stop, maintenance, maintenance/stop, replace, remove, scrub, scrub/stop");
+        cluster_unknown(x,
+                        "unknown action; use add, drain, drain/stop, maintenance, maintenance/stop, replace, remove, scrub or scrub/stop");
         return;
     }
     a = tc_calloc(1, sizeof *a);
@@ -233,9 +234,9 @@ static const struct {
     uint32_t op;
     const char *done;
 } member_verbs[] = {
-    {"transfer", META_TRANSFER, "leads now"},
-    {"promote", META_PROMOTE, "votes now"},
-    {"remove", META_REMOVE, "was removed; stop it, and take it out of the configuration"},
+    {"transfer", META_TRANSFER, "is now the leader"},
+    {"promote", META_PROMOTE, "is now a voter"},
+    {"remove", META_REMOVE, "was removed; stop it and delete it from the configuration"},
 };
 
 static void ignore_stop(void *arg TC_UNUSED)
@@ -253,20 +254,21 @@ static void on_changed(void *arg)
     while (member_verbs[i].op != a->req.op)
         i++;
     if (c->end == GROUP_DONE) {
-        char *text = tc_asprintf("member %u %s", c->member, member_verbs[i].done);
+        char *text = tc_asprintf("metadata server %u %s", c->member, member_verbs[i].done);
 
         job_end(a->job, 200, json_pack("{s:I, s:s}", "member", (json_int_t)c->member, "message", text));
         free(text);
     } else if (c->end == GROUP_REFUSED) {
-        job_failed(a->job, 409, "refused", "GET /api/v1/members shows how they are", "refused: %s", c->text);
+        job_failed(a->job, 409, "refused", "GET /api/v1/members shows the state of the metadata servers", "refused: %s", c->text);
     } else if (c->end == GROUP_NO_LEADER) {
-        job_failed(a->job, 503, "no_leader", "the problems in /api/v1/status say what to do",
-                   "the metadata group has no leader; nothing was changed");
+        job_failed(a->job, 503, "no_leader", "/api/v1/status lists the cluster's problems",
+                   "the metadata cluster has no leader; nothing was changed");
     } else if (c->end == GROUP_NO_ANSWER) {
-        job_failed(a->job, 503, "no_answer", "GET /api/v1/members shows what became of it", "the leader did not answer: %s",
+        job_failed(a->job, 503, "no_answer", "check GET /api/v1/members to see whether the change took effect",
+                   "the leader did not respond: %s",
                    tc_strerror(c->status));
     } else {
-        job_failed(a->job, 503, "no_leader", "the problems in /api/v1/status say what to do", "nobody took over within %d s",
+        job_failed(a->job, 503, "no_leader", "/api/v1/status lists the cluster's problems", "no new leader was elected within %d s",
                    GROUP_LEADER_MS / 1000);
     }
     free(c->text);
@@ -278,7 +280,7 @@ static void member_change(struct gateway *g, struct exchange *x, uint32_t op, ui
     struct member_act *a = tc_calloc(1, sizeof *a);
 
     *a = (struct member_act){.g = g, .req = {.op = op, .member = (uint32_t)member}};
-    a->job = job_begin(g->jobs, x, ignore_stop, a, "%s member %llu", verb, (unsigned long long)member);
+    a->job = job_begin(g->jobs, x, ignore_stop, a, "%s metadata server %llu", verb, (unsigned long long)member);
     if (a->job)
         group_change_start(g->env, watch_members(g->watch), &a->req, &a->changed, on_changed, a);
     else
@@ -300,7 +302,7 @@ void cluster_post_member(struct gateway *g, struct exchange *x, const struct exc
             return;
         }
     }
-    cluster_unknown(x, "members know transfer, or one of them: /api/v1/members/N/transfer, promote, remove");
+    cluster_unknown(x, "unknown action; use /api/v1/members/transfer, or /api/v1/members/N/ with transfer, promote or remove");
 }
 
 /* ---- checkpoint ---- */

@@ -9,10 +9,11 @@
 #include <sys/stat.h>
 
 #include "admin/copies.h"
-#include "common/json_any.h"
-#include "gateway/cluster.h"
+#include "common/base/json_any.h"
+#include "gateway/administration/cluster.h"
+#include "gateway/http/json_body.h"
 
-#define BODY_MAX (64u << 10)    /* of JSON with a path in it: names are up to 4096 bytes, six characters each when escaped */
+#define VERIFY_HINT "send {\"file_path\": \"directory/name\"}"
 #define VERIFIES_MAX 4          /* at once: each reads as fast as it can. Others wait */
 #define TURN_NS (100 * NS_PER_MS)
 #define EXPLAIN_CHUNKS_MAX 1024 /* of one answer, some 1 KiB each */
@@ -74,9 +75,9 @@ static void on_done(void *arg)
 
     l->g->verifying -= l->verifies;
     if (why)
-        job_failed(l->job, 503, "no_leader", "try again; the problems in /api/v1/status say what to do", "%s", why);
+        job_failed(l->job, 503, "no_leader", "try again; /api/v1/status lists the cluster's problems", "%s", why);
     else if (l->stopped)
-        job_failed(l->job, 409, "stopped", "ask again", "this was stopped before its end");
+        job_failed(l->job, 409, "stopped", "repeat the request", "the job was cancelled before it finished");
     else
         job_end(l->job, 200, l->verifies ? verify_json(l->verify, l->name) : explain_doc(l));
     look_free(l);
@@ -106,7 +107,7 @@ static void on_turn(struct env_timer *t)
     struct gateway *g = l->g;
 
     if (l->stopped) {
-        job_failed(l->job, 409, "stopped", "ask again", "this was stopped before its end");
+        job_failed(l->job, 409, "stopped", "repeat the request", "the job was cancelled before it finished");
         look_free(l);
         return;
     }
@@ -135,7 +136,7 @@ static void on_layers(void *arg, int status, const struct base *layers, unsigned
 
     l->file = data_file_of(l->walk.facts.ino, l->walk.facts.size);
     for (unsigned k = 0; k < n; k++) {
-        l->file.layers[k] = (struct data_layer){layers[k].file, layers[k].size, layers[k].below};
+        l->file.layers[k] = data_layer_of(&layers[k]);
         l->file.n_layers = k + 1;
     }
     walked(l);
@@ -143,15 +144,17 @@ static void on_layers(void *arg, int status, const struct base *layers, unsigned
         on_turn(&l->turn);
         return;
     }
-    if (status == -TC_E_NOENT || status == -TC_E_NOTDIR)
-        job_failed(l->job, 404, "not_found", "GET /files/ lists what there is", "there is no file %s", l->name);
-    else if (status == 0)
-        job_failed(l->job, 409, "no_file", "name a file in it", "%s is no regular file: it has no copies on storage nodes", l->name);
-    else if (status == -TC_E_ACCES || status == -TC_E_PERM)
-        job_failed(l->job, 403, "forbidden", "name another file", "%s is not for you", l->name);
-    else
-        job_failed(l->job, 503, "unavailable", "try again; the problems in /api/v1/status say what to do", "%s: %s", l->name,
-                   tc_strerror(status));
+    if (status == 0) {
+        job_failed(l->job, 409, "no_file", "give the path of a regular file", "%s is not a regular file, so it has no replicas", l->name);
+    } else {
+        const struct failure *f = failure_of(status == -TC_E_NOTDIR ? -TC_E_NOENT : status == -TC_E_ACCES ? -TC_E_PERM : status);
+
+        if (f)
+            job_failed(l->job, f->status, f->name, f->cure, "%s: %s", l->name, f->message);
+        else
+            job_failed(l->job, 503, "unavailable", "try again; /api/v1/status lists the cluster's problems", "%s: %s", l->name,
+                       tc_strerror(status));
+    }
     look_free(l);
 }
 
@@ -170,9 +173,8 @@ static void begin(struct gateway *g, struct exchange *x, struct path *p, bool ve
 {
     struct look *l;
 
-    if (!g->files.client) {
+    if (!files_ready(&g->files, x)) {
         path_fini(p);
-        exchange_error(x, 503, "unavailable", "see tercet status", "the metadata members have not answered yet");
         return;
     }
     l = tc_calloc(1, sizeof *l);
@@ -191,12 +193,9 @@ static void begin(struct gateway *g, struct exchange *x, struct path *p, bool ve
 /* @raw: as in an address, from its first "/" on. */
 static void begin_raw(struct gateway *g, struct exchange *x, const char *raw, bool verifies, uint32_t from)
 {
-    const char *why;
     struct path p;
 
-    if (!path_parse(raw, &p, &why))
-        exchange_error(x, 400, "bad_name", "encode each name by itself", "the path has %s", why);
-    else
+    if (files_path(x, raw, &p))
         begin(g, x, &p, verifies, from);
 }
 
@@ -207,7 +206,8 @@ void cluster_explain(struct gateway *g, struct exchange *x, const struct exchang
     unsigned long at = from ? strtoul(from, &end, 10) : 0;
 
     if (from && (*from < '0' || *from > '9' || *end || at > UINT32_MAX))
-        exchange_error(x, 400, "bad_from", "use the next of the answer before", "from must be the number of a chunk");
+        exchange_error(x, 400, "bad_from", "use the value of next from the previous response",
+                       "the parameter ?from must be a chunk number");
     else
         begin_raw(g, x, req->path + strlen("/api/v1/explain"), false, (uint32_t)at);
 }
@@ -218,23 +218,6 @@ void cluster_verify(struct gateway *g, struct exchange *x, const struct exchange
 }
 
 /* ---- POST /repair/verify {"file_path": "a/b"} ---- */
-
-struct body {
-    struct gateway *g;
-    struct exchange *x;
-    size_t len;
-    char text[BODY_MAX];
-};
-
-static size_t on_body(void *op, const void *data, size_t len)
-{
-    struct body *b = op;
-
-    if (b->len + len <= sizeof b->text)
-        memcpy(b->text + b->len, data, len);
-    b->len = MIN(b->len + len, sizeof b->text + 1);
-    return len;
-}
 
 /* A name as it is, of a document: nothing in it is encoded. False: no path. */
 static bool path_of_text(const char *text, struct path *ret, const char **ret_why)
@@ -255,51 +238,20 @@ static bool path_of_text(const char *text, struct path *ret, const char **ret_wh
     return ok;
 }
 
-static void on_nothing(void *op TC_UNUSED)
+static void on_verify_body(struct gateway *g, struct exchange *x, const json_t *doc)
 {
-}
-
-static void on_body_end(void *op)
-{
-    static const struct exchange_ops none = {.over = on_nothing};
-    struct body *b = op;
-    struct exchange *x = b->x;
-    struct gateway *g = b->g;
-    bool large = b->len > sizeof b->text;
-    json_error_t error;
-    json_t *doc = large ? NULL : json_loadb(b->text, b->len, 0, &error);
     const char *text = json_text(doc, "file_path", NULL), *why;
     struct path p;
 
-    exchange_own(x, &none, NULL); /* a job may take it now */
-    free(b);
-    if (large)
-        exchange_error(x, 413, "too_large", "send {\"file_path\": \"directory/name\"}", "the body is longer than %u KiB", BODY_MAX >> 10);
-    else if (!doc)
-        exchange_error(x, 400, "bad_json", "send {\"file_path\": \"directory/name\"}", "the body is no JSON: %s, line %d", error.text,
-                       error.line);
-    else if (!text)
-        exchange_error(x, 400, "bad_json", "send {\"file_path\": \"directory/name\"}", "the body has no text called file_path");
+    if (!text)
+        exchange_error(x, 400, "bad_json", VERIFY_HINT, "the request body has no string named file_path");
     else if (!path_of_text(text, &p, &why))
-        exchange_error(x, 400, "bad_name", "name a file as it is below /files", "file_path has %s", why);
+        exchange_error(x, 400, "bad_name", "give the file's path as it appears below /files", "invalid file_path: %s", why);
     else
         begin(g, x, &p, true, 0);
-    json_decref(doc);
-}
-
-static void on_body_over(void *op)
-{
-    free(op);
 }
 
 void cluster_post_verify(struct gateway *g, struct exchange *x, const struct exchange_request *req TC_UNUSED)
 {
-    static const struct exchange_ops ops = {.body = on_body, .body_end = on_body_end, .over = on_body_over};
-    struct body *b = tc_malloc(sizeof *b);
-
-    b->g = g;
-    b->x = x;
-    b->len = 0;
-    exchange_own(x, &ops, b);
-    exchange_take_body(x);
+    json_body_read(g, x, VERIFY_HINT, on_verify_body);
 }

@@ -10,7 +10,7 @@
 #include "admin/documents.h"
 #include "admin/nodes.h"
 #include "admin/scrub.h"
-#include "gateway/cluster.h"
+#include "gateway/administration/cluster.h"
 
 #define LOOK_NS (250 * NS_PER_MS)
 #define LOOK_SLOW_NS NS_PER_S /* once nobody waits for the answer */
@@ -77,7 +77,8 @@ static struct behind behind_of(const struct scrub_servers *s)
             b.silent++;
             json_object_set_new(o, "error", json_string(tc_strerror(s->statuses[i])));
         } else if (!json_object_get(doc, "behind")) {
-            json_object_set_new(o, "message", json_string("its program is older: it compares by itself, every 10 minutes"));
+            json_object_set_new(o, "message",
+                                json_string("this node runs an older release, which compares its replicas automatically every 10 minutes"));
         } else {
             json_object_set(o, "behind", json_object_get(doc, "behind"));
             json_object_set(o, "speed", json_object_get(doc, "speed"));
@@ -155,7 +156,8 @@ static void compare_look(struct store_act *a)
 
     if (a->kind == RECOVER && b.silent) {
         json_decref(o);
-        job_failed(a->job, 409, "is_down", "start it; it compares its copies by itself then", "node %u does not answer any more",
+        job_failed(a->job, 409, "is_down", "start the node; it then resynchronizes its replicas automatically",
+                   "node %u stopped responding",
                    (unsigned)a->node);
         act_free(a);
         return;
@@ -167,9 +169,9 @@ static void compare_look(struct store_act *a)
         look_later(a);
         return;
     }
-    json_object_set_new(o, "message", json_string(b.chunks   ? "nobody watches any more; the stores go on by themselves"
-                                                  : b.silent ? "done; stores that do not answer compare when they are back"
-                                                             : "nothing is missing"));
+    json_object_set_new(o, "message", json_string(b.chunks   ? "stopped monitoring; recovery continues in the background"
+                                                  : b.silent ? "done; unreachable storage nodes will resynchronize when they return"
+                                                             : "no replicas are missing"));
     end(a, o);
 }
 
@@ -193,7 +195,7 @@ static void on_said(void *arg)
 
     watch_changed(a->g->watch);
     if (a->said.refused) {
-        job_failed(a->job, 503, "unavailable", "try again; the problems in /api/v1/status say what to do", "%s", a->said.text);
+        job_failed(a->job, 503, "unavailable", "try again; /api/v1/status lists the cluster's problems", "%s", a->said.text);
         act_free(a);
         return;
     }
@@ -206,11 +208,11 @@ static bool may_recover(struct store_act *a, const json_t *node)
     unsigned n = (unsigned)a->node;
 
     if (leader_newcomer(data_leader(&a->d), n))
-        job_failed(a->job, 409, "is_empty", "if its disk is lost: POST /api/v1/nodes/N/replace",
-                   "node %u has started with an empty directory", n);
+        job_failed(a->job, 409, "is_empty", "if its disk is lost, replace it with POST /api/v1/nodes/N/replace",
+                   "node %u was started with an empty data directory", n);
     else if (strcmp(json_text(node, "state", ""), "up") != 0)
-        job_failed(a->job, 409, "is_down", "start tercet-storage on its machine; if its disk is lost, with an empty directory",
-                   "node %u (%s) is down, and a gateway starts no programs", n, json_text(node, "endpoint", "?"));
+        job_failed(a->job, 409, "is_down", "start tercet-storage on its host, with an empty data directory if the disk is lost",
+                   "node %u (%s) is down, and the gateway cannot start it", n, json_text(node, "endpoint", "?"));
     else
         return true;
     return false;
@@ -243,7 +245,7 @@ static void on_probed(void *arg)
     a->s = tc_calloc(1, sizeof *a->s);
     scrub_servers_init(a->s, &a->d, a->node, !a->node && a->kind <= SCRUB_END);
     if (a->node && !a->s->n_stores) {
-        job_failed(a->job, 404, "no_node", "GET /api/v1/nodes lists them", "there is no storage node %u", (unsigned)a->node);
+        job_failed(a->job, 404, "no_node", "GET /api/v1/nodes lists the storage nodes", "there is no storage node %u", (unsigned)a->node);
         act_free(a);
     } else if (a->kind == RECOVER) {
         recover(a);
@@ -257,7 +259,7 @@ static void on_open(void *arg)
     struct store_act *a = arg;
 
     if (a->d.why) {
-        job_failed(a->job, 503, "no_leader", "try again; the problems in /api/v1/status say what to do", "%s", a->d.why);
+        job_failed(a->job, 503, "no_leader", "try again; /api/v1/status lists the cluster's problems", "%s", a->d.why);
         act_free(a);
         return;
     }
@@ -286,7 +288,7 @@ static void begin(struct gateway *g, struct exchange *x, enum act_kind kind, uin
 
 void cluster_scrub(struct gateway *g, struct exchange *x, uint64_t node, bool stop)
 {
-    begin(g, x, stop ? SCRUB_END : SCRUB, node, stop ? "end the scrub of" : "scrub");
+    begin(g, x, stop ? SCRUB_END : SCRUB, node, stop ? "stop the scrub of" : "scrub");
 }
 
 void cluster_get_scrub(struct gateway *g, struct exchange *x, const struct exchange_request *req TC_UNUSED)
@@ -301,7 +303,7 @@ void cluster_post_scrub(struct gateway *g, struct exchange *x, const struct exch
 
 void cluster_post_scrub_stop(struct gateway *g, struct exchange *x, const struct exchange_request *req TC_UNUSED)
 {
-    begin(g, x, SCRUB_END, 0, "end the scrub");
+    begin(g, x, SCRUB_END, 0, "stop the scrub");
 }
 
 void cluster_get_recovery(struct gateway *g, struct exchange *x, const struct exchange_request *req TC_UNUSED)
@@ -311,7 +313,7 @@ void cluster_get_recovery(struct gateway *g, struct exchange *x, const struct ex
 
 void cluster_post_sync(struct gateway *g, struct exchange *x, const struct exchange_request *req TC_UNUSED)
 {
-    begin(g, x, SYNC, 0, "compare all copies");
+    begin(g, x, SYNC, 0, "resynchronize all replicas");
 }
 
 void cluster_post_recover(struct gateway *g, struct exchange *x, const struct exchange_request *req)
@@ -323,6 +325,7 @@ void cluster_post_recover(struct gateway *g, struct exchange *x, const struct ex
     if (cluster_target(path, &node, &rest) && !*rest)
         begin(g, x, RECOVER, node, "recover");
     else
-        exchange_error(x, 404, "no_node", "GET /api/v1/nodes lists them", "name a storage node by its number: /recover/2");
+        exchange_error(x, 404, "no_node", "GET /api/v1/nodes lists the storage nodes",
+                       "expected the number of a storage node, as in /recover/2");
     free(path);
 }

@@ -3,7 +3,7 @@
  * A point every 5 s, 720 of them; each 24 make one of the day. Points are what was done a second, or a mean time; a value that
  * nobody could tell is negative here and null in the document.
  */
-#include "gateway/history.h"
+#include "gateway/administration/history.h"
 
 #include <inttypes.h>
 #include <stdio.h>

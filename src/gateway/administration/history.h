@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What the cluster did in the last hour and day, in this gateway's memory: for charts (docs/METRICS.md has the document). */
+/* What the cluster did in the last hour and day, in this gateway's memory: for charts (docs/reference/http-api.md has the document). */
 #pragma once
 
-#include "gateway/metrics.h"
+#include "gateway/administration/metrics.h"
 
 struct history;
 

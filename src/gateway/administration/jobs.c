@@ -1,12 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "gateway/jobs.h"
+#include "gateway/administration/jobs.h"
 
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
-#include <time.h>
 
-#include "common/json_any.h"
+#include "common/base/json_any.h"
 
 #define ID_SIZE 17
 
@@ -41,13 +40,7 @@ struct jobs {
 
 static json_t *time_text(uint64_t ns)
 {
-    time_t t = (time_t)(ns / NS_PER_S);
-    char text[32];
-    struct tm tm;
-
-    if (!ns || !gmtime_r(&t, &tm) || !strftime(text, sizeof text, "%Y-%m-%dT%H:%M:%SZ", &tm))
-        return json_null();
-    return json_string(text);
+    return ns ? json_time(ns) : json_null();
 }
 
 static const char *state_of(const struct job *job)
@@ -179,7 +172,8 @@ struct job *job_begin(struct jobs *j, struct exchange *x, void (*stop)(void *arg
 
     sweep(j);
     if (j->n_running >= max || j->leaving) {
-        exchange_error(x, 503, "too_many_jobs", "wait for some to end, or stop them: GET /api/v1/jobs", "%u jobs run already",
+        exchange_error(x, 503, "too_many_jobs", "wait for a job to finish, or cancel one; GET /api/v1/jobs lists them",
+                       "%u jobs are already running",
                        j->n_running);
         return NULL;
     }
@@ -270,9 +264,9 @@ void jobs_free(struct jobs *j)
 
 static void unknown(struct exchange *x)
 {
-    exchange_error(x, 404, "no_job", "GET /api/v1/nodes and /api/v1/members show what became of it",
-                   "there is no such job here: each is known to the gateway that began it, until that restarts or 10 minutes "
-                   "after its end");
+    exchange_error(x, 404, "no_job", "check GET /api/v1/nodes or /api/v1/members for the outcome",
+                   "unknown job; a job is known only to the gateway that started it, and is forgotten 10 minutes "
+                   "after it finishes or when that gateway restarts");
 }
 
 void jobs_list(struct jobs *j, struct exchange *x)

@@ -7,7 +7,7 @@
  */
 #pragma once
 
-#include "gateway/http.h"
+#include "gateway/http/http.h"
 
 #define JOB_PATIENCE_NS (2 * NS_PER_S)
 #define JOB_KEPT_NS (600 * NS_PER_S)

@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "gateway/metrics.h"
+#include "gateway/administration/metrics.h"
 
 #include <stdio.h>
 #include <string.h>
 
 #include "admin/tradeoffs.h"
 #include "client/ops/measure.h"
+#include "gateway/administration/history.h"
 #include "gateway/gateway.h"
-#include "gateway/history.h"
+#include "gateway/s3/s3.h"
 
 #define FRESH_NS (1 * NS_PER_S)
 #define TEXT_TYPE "text/plain; version=0.0.4; charset=utf-8"
@@ -147,7 +148,7 @@ static void add_gateway(struct metrics *m, const struct http_counts *c)
 {
     char code[16];
 
-    metrics_family(m, "gateway_requests_total", METRIC_COUNTER, "HTTP requests that this gateway answered.");
+    metrics_family(m, "gateway_requests_total", METRIC_COUNTER, "HTTP requests handled by this gateway.");
     for (unsigned i = 0; i < HTTP_CODES_MAX && c->codes[i].code; i++) {
         snprintf(code, sizeof code, "%u", c->codes[i].code);
         for (unsigned k = 0; k < HTTP_METHODS; k++) {
@@ -155,7 +156,7 @@ static void add_gateway(struct metrics *m, const struct http_counts *c)
                 metrics_value(m, LABELS("method", http_methods[k], "code", code), (double)c->codes[i].n[k]);
         }
     }
-    metrics_family(m, "gateway_request_seconds", METRIC_HISTOGRAM, "Until all of the answer was sent, at the client's pace.");
+    metrics_family(m, "gateway_request_seconds", METRIC_HISTOGRAM, "Duration of HTTP requests, including the time to send the response.");
     for (unsigned k = 0; k < HTTP_METHODS; k++) {
         if (stats_count(&c->seconds[k]))
             metrics_hist(m, LABELS("method", http_methods[k]), &c->seconds[k]);
@@ -168,6 +169,8 @@ static char *say_metrics(const struct question *q, const json_t *facts)
 
     metrics_cluster(m, facts);
     add_gateway(m, http_counts(q->g->http));
+    if (q->g->s3)
+        s3_metrics(q->g->s3, m);
     return metrics_end(m);
 }
 
@@ -220,11 +223,12 @@ static void on_measured(void *arg, int status, const struct mount_stats *load, d
 static void measure_tradeoffs(struct gateway *g, struct exchange *x, const struct exchange_request *req TC_UNUSED)
 {
     if (!g->files.client) {
-        exchange_error(x, 503, "unavailable", "try again; tercet status says which servers are missing", "there is no session yet");
+        exchange_error(x, 503, "unavailable", "try again; tercet status shows which servers are down",
+                       "the gateway is not connected to the metadata cluster yet");
         return;
     }
     if (g->counted->measuring) {
-        exchange_error(x, 409, "busy", "wait 5 seconds", "a measurement is under way");
+        exchange_error(x, 409, "busy", "try again in 5 seconds", "a measurement is already in progress");
         return;
     }
     g->counted->measuring = true;
@@ -241,8 +245,8 @@ static void get_history(struct gateway *g, struct exchange *x, const struct exch
     double from = after ? strtod(after, &end) : 0;
 
     if ((span && strcmp(span, "hour") != 0 && strcmp(span, "day") != 0) || (after && (*end || end == after || !(from >= 0)))) {
-        exchange_error(x, 400, "bad_argument", "use ?span=hour or ?span=day, and &after= with the \"end\" of an earlier answer",
-                       "there is no such part of the history");
+        exchange_error(x, 400, "bad_argument", "use ?span=hour or ?span=day, and for &after= the value of end from an earlier response",
+                       "invalid value for ?span or ?after");
         return;
     }
     text = history_json(g->counted->history, span && strcmp(span, "day") == 0, from);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "gateway/archive.h"
+#include "gateway/archive/archive.h"
 
 #include <string.h>
 

@@ -8,7 +8,7 @@
  */
 #pragma once
 
-#include "common/base.h"
+#include "common/base/base.h"
 
 struct bytes {
     char *data;

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * GET of a directory with ?archive=zip or =tar: all that is in it, sent while it is read.
+ * GET of a directory with ?archive=zip or =tar: all that is in it, sent while it is read. Repeated ?select=NAME parameters
+ * restrict the archive to those entries of the directory.
  *
  *   names of a directory ──► each: look it up ──► directory: its names ──► ...
  *                                     ├──► link: where it leads
@@ -13,11 +14,13 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "common/log.h"
-#include "gateway/ahead.h"
-#include "gateway/archive.h"
+#include "common/base/log.h"
+#include "gateway/archive/archive.h"
+#include "gateway/files/ahead.h"
+#include "gateway/files/operation.h"
 
 #define NAMES 256                         /* a page */
+#define SELECTED_MAX 1000
 #define LEVELS_MAX 4096                   /* a path of Linux has half as many names */
 #define CENTRAL_MAX ((size_t)64 << 20)    /* of zip's directory: some 600 000 files */
 #define CENTRAL_ALL ((size_t)128 << 20)   /* of all zips together */
@@ -35,14 +38,12 @@ struct level {
 };
 
 struct packing {
-    struct files *f;
-    struct exchange *x; /* NULL: over */
-    struct path path;
-    struct tc_call *call;
+    struct operation op;
     struct archive archive;
     size_t sent; /* of archive.out */
     size_t counted; /* its part of f->zip_bytes */
 
+    uint64_t top; /* the user's own directory */
     struct level *levels;
     size_t n_levels;
     struct bytes at; /* the path of what is being packed, from the archive's root, with its NUL */
@@ -53,6 +54,7 @@ struct packing {
     struct ahead ahead;
     bool zeros; /* for the rest of it */
     struct bytes complaints;
+    bool selects; /* the names of the first level come from the request */
     bool done, broken;
 };
 
@@ -63,9 +65,9 @@ static void next(struct packing *p);
 static void close_file(struct packing *p)
 {
     if (p->file)
-        tc_release(p->f->client, TAKE(p->file));
+        tc_release(p->op.f->client, TAKE(p->file));
     if (p->ino)
-        tc_forget(p->f->client, p->ino, 1);
+        tc_forget(p->op.f->client, p->ino, 1);
     p->ino = 0;
 }
 
@@ -73,45 +75,28 @@ static void pop(struct packing *p)
 {
     struct level *l = &p->levels[--p->n_levels];
 
-    tc_forget(p->f->client, l->ino, 1);
+    tc_forget(p->op.f->client, l->ino, 1);
     bytes_fini(&l->names);
 }
 
-static void packing_free(struct packing *p)
+static void packing_fini(void *state)
 {
+    struct packing *p = state;
+
     close_file(p);
     while (p->n_levels > 0)
         pop(p);
     free(p->levels);
     ahead_fini(&p->ahead);
     archive_fini(&p->archive);
-    p->f->zip_bytes -= p->counted;
+    p->op.f->zip_bytes -= p->counted;
     bytes_fini(&p->at);
     bytes_fini(&p->complaints);
-    path_fini(&p->path);
-    p->f->n_ops--;
-    free(p);
 }
 
-/* A call has ended. False: nobody waits for it any more, and the operation is gone. */
-static bool goes_on(struct packing *p)
+static bool packing_cancel(void *state)
 {
-    p->call = NULL;
-    if (p->x)
-        return true;
-    packing_free(p);
-    return false;
-}
-
-static void on_over(void *op)
-{
-    struct packing *p = op;
-
-    p->x = NULL;
-    if (p->call)
-        tc_client_cancel(p->f->client, p->call); /* its callback frees */
-    else if (!ahead_stop(&p->ahead))
-        packing_free(p);
+    return ahead_stop(&((struct packing *)state)->ahead);
 }
 
 /* ---- what went wrong ---- */
@@ -119,9 +104,9 @@ static void on_over(void *op)
 /* The client sees that the answer has no end. */
 static void break_off(struct packing *p, const char *why)
 {
-    LOG_WARN("gateway", "an archive is broken off", "at=\"%s\" why=\"%s\"", p->at.data, why);
+    LOG_WARN("gateway", "aborting an archive download", "at=\"%s\" why=\"%s\"", p->at.data, why);
     p->broken = true;
-    exchange_go_on(p->x);
+    exchange_go_on(p->op.x);
 }
 
 /* Errors of one file alone; any other would come with the next, too. */
@@ -163,14 +148,14 @@ static struct archive_entry entry_of(const struct packing *p, const struct attr 
 /* A header, or what is behind a file, is there to be sent. */
 static void send_out(struct packing *p)
 {
-    p->f->zip_bytes += p->archive.central.len - p->counted;
+    p->op.f->zip_bytes += p->archive.central.len - p->counted;
     p->counted = p->archive.central.len;
     if (p->counted > CENTRAL_MAX)
-        break_off(p, "too many files for zip; tar has no limit");
-    else if (p->counted > CENTRAL_SMALL && p->f->zip_bytes > CENTRAL_ALL)
-        break_off(p, "too many large zip archives at once; tar has no limit");
+        break_off(p, "too many files for a zip archive; use tar instead");
+    else if (p->counted > CENTRAL_SMALL && p->op.f->zip_bytes > CENTRAL_ALL)
+        break_off(p, "too many large zip downloads at once; use tar instead");
     else
-        exchange_go_on(p->x);
+        exchange_go_on(p->op.x);
 }
 
 static void end_file(struct packing *p)
@@ -183,10 +168,10 @@ static void on_ready(struct ahead *a)
 {
     struct packing *p = container_of(a, struct packing, ahead);
 
-    if (p->x)
-        exchange_go_on(p->x);
+    if (p->op.x)
+        exchange_go_on(p->op.x);
     else
-        packing_free(p);
+        operation_free(&p->op);
 }
 
 static void on_open(void *arg, int status, const struct tc_entry *entry)
@@ -194,11 +179,11 @@ static void on_open(void *arg, int status, const struct tc_entry *entry)
     struct packing *p = arg;
     struct archive_entry e;
 
-    if (!goes_on(p))
+    if (!operation_resume(&p->op, 0))
         return;
     if (status < 0 && is_own_fault(status)) {
         if (status != -TC_E_NOENT && status != -TC_E_STALE)
-            complain(p, ": could not be opened, and is not here\n");
+            complain(p, ": omitted because it could not be opened\n");
         close_file(p);
         next(p);
         return;
@@ -211,7 +196,7 @@ static void on_open(void *arg, int status, const struct tc_entry *entry)
     archive_begin(&p->archive, &e);
     p->zeros = false;
     ahead_fini(&p->ahead);
-    p->ahead = (struct ahead){.f = p->f, .file = p->file, .end = e.size, .ready = on_ready};
+    p->ahead = (struct ahead){.f = p->op.f, .file = p->file, .end = e.size, .ready = on_ready};
     if (e.size == 0)
         end_file(p);
     send_out(p);
@@ -223,7 +208,7 @@ static void on_link(void *arg, int status, const void *data, size_t len)
     struct archive_entry e = p->link;
     char *link;
 
-    if (!goes_on(p))
+    if (!operation_resume(&p->op, 0))
         return;
     close_file(p);
     if (status < 0 && !is_own_fault(status)) {
@@ -234,10 +219,7 @@ static void on_link(void *arg, int status, const void *data, size_t len)
         next(p);
         return;
     }
-    link = tc_malloc(len + 1);
-    memcpy(link, data, len);
-    link[len] = '\0';
-    e.link = link;
+    e.link = link = tc_asprintf("%.*s", (int)len, (const char *)data);
     archive_begin(&p->archive, &e);
     archive_end(&p->archive);
     free(link);
@@ -257,10 +239,14 @@ static void on_entry(void *arg, int status, const struct tc_entry *entry)
 
     if (status == 0)
         p->ino = entry->ino;
-    if (!goes_on(p))
+    if (!operation_resume(&p->op, 0))
         return;
     if (status < 0 && !is_own_fault(status)) {
         break_off(p, tc_error_name(status));
+    } else if (p->selects && p->n_levels == 1 && (!p->ino || tc_is_snapshots(p->ino))) {
+        complain(p, ": does not exist\n");
+        close_file(p);
+        next(p);
     } else if (p->ino && S_ISDIR(entry->attr.mode) && p->n_levels < LEVELS_MAX) {
         set_path(p, p->at.len - 1, "", true);
         e = entry_of(p, &entry->attr);
@@ -270,13 +256,13 @@ static void on_entry(void *arg, int status, const struct tc_entry *entry)
         p->ino = 0;
         send_out(p);
     } else if (p->ino && S_ISREG(entry->attr.mode)) {
-        p->call = tc_open(p->f->client, p->ino, TC_OPEN_READ, &p->file, on_open, p);
+        p->op.call = tc_open(p->op.f->client, p->ino, TC_OPEN_READ, &p->file, on_open, p);
     } else if (p->ino && S_ISLNK(entry->attr.mode)) {
         p->link = entry_of(p, &entry->attr);
-        p->call = tc_readlink(p->f->client, p->ino, on_link, p);
+        p->op.call = tc_readlink(p->op.f->client, p->ino, on_link, p);
     } else { /* gone, or a socket, pipe or device */
         if (p->ino && S_ISDIR(entry->attr.mode))
-            complain(p, ": lies too deep, and is not here\n");
+            complain(p, ": omitted because it is nested too deeply\n");
         close_file(p);
         next(p);
     }
@@ -295,7 +281,7 @@ static void on_names(void *arg, int status, const struct tc_dirent *entries, uns
 
         l->cookie = e->cookie;
         if (e->entry)
-            tc_forget(p->f->client, e->ino, 1);
+            tc_forget(p->op.f->client, e->ino, 1);
         bytes_add(&l->names, e->name.p, e->name.n);
         bytes_add(&l->names, "", 1);
         if (strcmp(l->names.data + before, ".") == 0 || strcmp(l->names.data + before, "..") == 0 ||
@@ -303,7 +289,7 @@ static void on_names(void *arg, int status, const struct tc_dirent *entries, uns
             l->names.len = before;
     }
     l->eof = eof || status < 0;
-    if (!goes_on(p))
+    if (!operation_resume(&p->op, 0))
         return;
     if (status < 0 && !is_own_fault(status))
         break_off(p, tc_error_name(status));
@@ -315,7 +301,7 @@ static void on_names(void *arg, int status, const struct tc_dirent *entries, uns
 static void finish(struct packing *p)
 {
     if (p->complaints.len > 0) {
-        struct archive_entry e = {.mode = S_IFREG | 0644, .size = p->complaints.len, .mtime = env_realtime(p->f->env)};
+        struct archive_entry e = {.mode = S_IFREG | 0644, .size = p->complaints.len, .mtime = env_realtime(p->op.f->env)};
 
         set_path(p, 0, COMPLAINTS_NAME, false);
         e.path = p->at.data;
@@ -325,7 +311,7 @@ static void finish(struct packing *p)
     }
     archive_finish(&p->archive);
     p->done = true;
-    exchange_go_on(p->x);
+    exchange_go_on(p->op.x);
 }
 
 static void next(struct packing *p)
@@ -338,11 +324,11 @@ static void next(struct packing *p)
 
             l->name += strlen(name) + 1;
             set_path(p, l->path_len, name, false);
-            p->call = tc_lookup(p->f->client, l->ino, name, on_entry, p);
+            p->op.call = tc_lookup_below(p->op.f->client, p->top, l->ino, name, on_entry, p);
             return;
         }
         if (!l->eof) {
-            p->call = tc_readdir(p->f->client, l->ino, l->cookie, NAMES, true, on_names, p);
+            p->op.call = tc_readdir(p->op.f->client, l->ino, l->cookie, NAMES, true, on_names, p);
             return;
         }
         pop(p);
@@ -361,14 +347,14 @@ static ssize_t send_content(struct packing *p, char *buf, size_t max)
         ssize_t got = ahead_take(&p->ahead, buf, n);
 
         if (got < 0 && !is_own_fault((int)got)) {
-            LOG_WARN("gateway", "an archive is broken off", "at=\"%s\" error=%s", p->at.data, tc_error_name((int)got));
+            LOG_WARN("gateway", "aborting an archive download", "at=\"%s\" error=%s", p->at.data, tc_error_name((int)got));
             return -1;
         }
         if (got == 0)
             return 0;
         if (got < 0)
-            complain(p, got == -TC_E_NODATA ? ": got shorter while it was read; zeros fill the rest\n"
-                                            : ": could not be read to its end; zeros fill the rest\n");
+            complain(p, got == -TC_E_NODATA ? ": was truncated while it was being read; padded with zeros\n"
+                                            : ": could not be read completely; padded with zeros\n");
         p->zeros = got < 0;
         n = got < 0 ? n : (size_t)got;
     }
@@ -401,7 +387,7 @@ static ssize_t on_send(void *op, char *buf, size_t max)
         if (p->archive.left > 0)
             return send_content(p, buf, max);
         next(p);
-        if (p->call)
+        if (p->op.call)
             return 0;
     }
 }
@@ -417,32 +403,73 @@ static void add_name(struct packing *p, const char *name, const char *ending)
             *s = '_';
     }
     value = tc_asprintf("attachment; filename=\"%s.%s\"; filename*=UTF-8''%s.%s", plain, ending, strrchr(href, '/') + 1, ending);
-    exchange_add(p->x, "Content-Disposition", value);
+    exchange_add(p->op.x, "Content-Disposition", value);
     free(value);
     free(href);
     free(plain);
 }
 
+static int compare_names(const void *a, const void *b)
+{
+    return strcmp(a, b);
+}
+
+/* Makes the selected names, without duplicates, the content of the first level. Returns false if the request has been answered. */
+static bool read_selection(struct packing *p, const struct facts *dir)
+{
+    const char *raw[SELECTED_MAX], *why = NULL;
+    unsigned n = exchange_arguments(p->op.x, "select", raw, SELECTED_MAX);
+    struct level *l = &p->levels[0];
+    char(*names)[PATH_NAME_MAX + 1];
+
+    if (n > SELECTED_MAX) {
+        exchange_error(p->op.x, 400, "too_many", "select fewer entries, or download the whole directory",
+                       "more than %d entries are selected", SELECTED_MAX);
+        return false;
+    }
+    names = tc_calloc(n, sizeof *names);
+    for (unsigned i = 0; i < n && !why; i++) {
+        why = path_decode_name(raw[i], names[i]);
+        if (!why && is_own(dir, names[i]))
+            why = "the name " PATH_OWN " is reserved";
+    }
+    if (why)
+        exchange_error(p->op.x, 400, "bad_name", "select entries of this directory by name, percent-encoded", "invalid selection: %s", why);
+    else
+        qsort(names, n, sizeof *names, compare_names);
+    for (unsigned i = 0; i < n && !why; i++) {
+        if (i == 0 || strcmp(names[i], names[i - 1]) != 0)
+            bytes_add(&l->names, names[i], strlen(names[i]) + 1);
+    }
+    l->eof = true;
+    free(names);
+    return !why;
+}
+
 void archive_start(struct files *f, struct exchange *x, struct path *path, const struct facts *dir)
 {
-    static const struct exchange_ops ops = {.read = on_send, .over = on_over};
+    static const struct operation_ops ops = {.exchange = {.read = on_send, .over = operation_over}, .fini = packing_fini,
+                                             .cancel = packing_cancel};
     const char *kind = exchange_argument(x, "archive"), *name;
-    struct packing *p = tc_calloc(1, sizeof *p);
+    struct packing *p = operation_new(sizeof *p, &ops, f, x, path);
+    bool selects = exchange_has_argument(x, "select"), wraps = path->n > 0 && !selects;
 
-    *p = (struct packing){.f = f, .x = x, .path = *path, .archive.format = archive_format(kind ? kind : "")};
-    f->n_ops++;
-    exchange_own(x, &ops, p);
+    p->top = dir->top;
+    p->selects = selects;
+    p->archive.format = archive_format(kind ? kind : "");
     name = path->n ? path->names[path->n - 1] : "files";
-    set_path(p, 0, path->n ? name : "", path->n > 0);
+    set_path(p, 0, wraps ? name : "", wraps);
     push(p, dir->ino);
     if (!p->archive.format) {
-        exchange_error(x, 400, "bad_archive", "ask for ?archive=zip or ?archive=tar", "there is no such kind of archive");
+        exchange_error(x, 400, "bad_archive", "use ?archive=zip or ?archive=tar", "unknown archive format");
         return;
     }
+    if (selects && !read_selection(p, dir))
+        return;
     exchange_add(x, "Content-Type", p->archive.format->type);
     exchange_add(x, "Cache-Control", "no-store");
     add_name(p, name, p->archive.format->name);
-    if (path->n > 0) {
+    if (wraps) {
         archive_begin(&p->archive, &(struct archive_entry){.path = p->at.data, .mode = dir->mode, .uid = dir->uid, .gid = dir->gid,
                                                            .mtime = dir->mtime});
         archive_end(&p->archive);

@@ -6,8 +6,8 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "common/text.h"
-#include "gateway/archive.h"
+#include "common/base/text.h"
+#include "gateway/archive/archive.h"
 
 #define BLOCK 512
 #define NAME_SIZE 100

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "gateway/guesses.h"
+#include "gateway/auth/guesses.h"
 
 #include <arpa/inet.h>
 #include <netinet/in.h>
 #include <string.h>
 
-#include "common/log.h"
+#include "common/base/log.h"
 
 bool peer_is_local(const struct sockaddr *a)
 {
@@ -92,7 +92,7 @@ void guesses_add(struct guesses *g, const struct peer *p, const uint8_t guess[GU
     if (f->n == 0 || memcmp(&f->peer, p, sizeof *p) != 0 || now >= f->since + GUESSES_NS)
         *f = (struct failures){.peer = *p, .since = now};
     format_peer(p, text);
-    LOG_INFO("gateway", "a login failed", "address=%s", text);
+    LOG_INFO("gateway", "login failed", "address=%s", text);
     if (++f->n == GUESSES_MAX)
-        LOG_WARN("gateway", "many failed logins from one address: it waits a minute", "address=%s", text);
+        LOG_WARN("gateway", "too many failed logins; blocking this address for a minute", "address=%s", text);
 }

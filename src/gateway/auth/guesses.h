@@ -7,7 +7,7 @@
 
 #include <sys/socket.h>
 
-#include "common/base.h"
+#include "common/base/base.h"
 
 #define GUESSES_MAX 10
 #define GUESSES_NS (60 * NS_PER_S)

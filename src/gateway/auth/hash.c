@@ -5,10 +5,13 @@
 #include <sodium.h>
 #include <string.h>
 
-#include "gateway/users.h"
+#include "gateway/auth/users.h"
 
 #define TOKEN_HASH "$token$"
 #define TOKEN_PREFIX "tct_"
+#define S3_HASH "$s3$"
+#define S3_SECRET_MIN 16
+#define S3_SECRET_LEN 40
 #define BASE64_OF_32 43
 #define BCRYPT_LEN 60
 #define BCRYPT_COST_MAX 15 /* 2 s */
@@ -21,19 +24,24 @@ bool hash_is_token(const char *hash)
     return strncmp(hash, TOKEN_HASH, strlen(TOKEN_HASH)) == 0;
 }
 
+const char *hash_s3_secret(const char *hash)
+{
+    return strncmp(hash, S3_HASH, strlen(S3_HASH)) == 0 ? hash + strlen(S3_HASH) : NULL;
+}
+
 static const char *bcrypt_problem(const char *hash)
 {
     unsigned long cost = strtoul(hash + 4, NULL, 10);
 
     if (strlen(hash) != BCRYPT_LEN || hash[6] != '$')
-        return "the hash is not whole";
-    return cost > BCRYPT_COST_MAX ? "the hash costs many seconds at each login: make one with htpasswd -B -C 10" : NULL;
+        return "the hash is truncated or malformed";
+    return cost > BCRYPT_COST_MAX ? "the hash would take several seconds per login; create one with htpasswd -B -C 10" : NULL;
 }
 
 static const char *sha_problem(const char *hash)
 {
     if (strncmp(hash + 3, "rounds=", 7) == 0 && strtoul(hash + 10, NULL, 10) > SHA_ROUNDS_MAX)
-        return "the hash costs many seconds at each login: use 1000000 rounds at most";
+        return "the hash would take several seconds per login; use at most 1000000 rounds";
     return NULL;
 }
 
@@ -41,8 +49,8 @@ static const char *sha_problem(const char *hash)
 static const char *yescrypt_problem(const char *hash)
 {
     if (hash[3] != 'j' || !hash[4] || !hash[5] || hash[6] != '$')
-        return "the parameters of the yescrypt hash are not known";
-    return hash[4] > YESCRYPT_N_MAX || hash[5] > 'T' ? "the yescrypt hash needs more than 64 MiB at each login" : NULL;
+        return "the parameters of the yescrypt hash are not supported";
+    return hash[4] > YESCRYPT_N_MAX || hash[5] > 'T' ? "the yescrypt hash needs more than 64 MiB of memory per login" : NULL;
 }
 
 const char *hash_problem(const char *hash)
@@ -54,16 +62,18 @@ const char *hash_problem(const char *hash)
                  {"$y$", yescrypt_problem}, {"$6$", sha_problem},     {"$5$", sha_problem}};
 
     if (*hash == '\0')
-        return "there is no hash behind the name";
+        return "the password hash is missing";
+    if (hash_s3_secret(hash))
+        return strlen(hash) >= strlen(S3_HASH) + S3_SECRET_MIN ? NULL : "the S3 secret is shorter than 16 characters";
     if (hash_is_token(hash))
-        return strlen(hash) == strlen(TOKEN_HASH) + BASE64_OF_32 ? NULL : "the hash is not whole";
+        return strlen(hash) == strlen(TOKEN_HASH) + BASE64_OF_32 ? NULL : "the hash is truncated or malformed";
     for (size_t i = 0; i < ARRAY_SIZE(known); i++) {
         if (strncmp(hash, known[i].prefix, strlen(known[i].prefix)) == 0)
             return known[i].problem(hash);
     }
     if (strncmp(hash, "$apr1$", 6) == 0 || strncmp(hash, "{SHA}", 5) == 0)
-        return "this kind of hash is too weak: make one with htpasswd -B";
-    return "the hash is none of bcrypt, yescrypt, SHA-512 and SHA-256: make one with htpasswd -B, or tercet gateway user";
+        return "this kind of hash is too weak; create one with htpasswd -B";
+    return "the hash is not bcrypt, yescrypt, SHA-512 or SHA-256; create one with tercet gateway user or htpasswd -B";
 }
 
 static void hash_token(const char *token, char ret[BASE64_OF_32 + 1])
@@ -88,7 +98,7 @@ bool hash_matches(const char *hash, const char *password)
     char *made, token[BASE64_OF_32 + 1];
     bool good;
 
-    if (hash_problem(hash))
+    if (hash_problem(hash) || hash_s3_secret(hash))
         return false;
     if (hash_is_token(hash)) {
         hash_token(password, token);
@@ -115,6 +125,13 @@ char *hash_new(const char *password, const uint8_t random[16])
     sodium_memzero(data, sizeof *data);
     free(data);
     return hash;
+}
+
+char *s3_secret_new(const uint8_t random[20])
+{
+    char secret[S3_SECRET_LEN + 1];
+
+    return tc_asprintf(S3_HASH "%s", sodium_bin2hex(secret, sizeof secret, random, S3_SECRET_LEN / 2));
 }
 
 char *token_new(const uint8_t random[32], char ret_token[TOKEN_SIZE])

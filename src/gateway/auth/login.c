@@ -6,16 +6,16 @@
  *
  * Requests with the same password share a check. A wait belongs to its exchange, a check to the login.
  */
-#include "gateway/login.h"
+#include "gateway/auth/login.h"
 
 #include <sodium.h>
 #include <stdio.h>
 #include <string.h>
 
-#include "common/log.h"
-#include "gateway/conditions.h"
-#include "gateway/guesses.h"
-#include "gateway/users_file.h"
+#include "common/base/log.h"
+#include "gateway/auth/guesses.h"
+#include "gateway/auth/users_file.h"
+#include "gateway/http/conditions.h"
 
 #define KNOWN_MAX 1024
 #define KNOWN_NS (300 * NS_PER_S)
@@ -23,7 +23,7 @@
 #define CHECKS_OF_ADDRESS_MAX 16
 #define ENDED_MAX 1024
 
-#define WRONG "the name or the password is wrong"
+#define WRONG "incorrect user name or password"
 
 struct wait {
     struct check *check;
@@ -80,13 +80,13 @@ void login_refuse(struct exchange *x, const char *message)
 
     exchange_add(x, "WWW-Authenticate",
                  by_script ? "Bearer realm=\"Tercet\"" : "Basic realm=\"Tercet\", charset=\"UTF-8\"");
-    exchange_error(x, 401, "login", "send a name and a password, or a token", "%s", message);
+    exchange_error(x, 401, "login", "log in with a user name and password, or send a token", "%s", message);
 }
 
 static void refuse_many(struct exchange *x)
 {
     exchange_add(x, "Retry-After", "60");
-    exchange_error(x, 429, "too_many", "wait a minute", "too many logins from this address have failed");
+    exchange_error(x, 429, "too_many", "try again in a minute", "too many failed logins from this address");
 }
 
 /* ---- what is known ---- */
@@ -195,7 +195,7 @@ static const char *others_hash(const struct login *l, const char *name)
     for (unsigned i = 0; i < us->n; i++) {
         const char *hash = us->list[(digest[0] + i) % us->n]->hash;
 
-        if (!hash_is_token(hash))
+        if (hash_is_password(hash))
             return hash;
     }
     return "";
@@ -206,7 +206,7 @@ static void check_start(struct login *l, struct check *c)
     const struct user *u = users_find(users(l), c->name);
 
     free(c->hash);
-    c->hash = tc_strdup(u ? u->hash : others_hash(l, c->name));
+    c->hash = tc_strdup(u && !hash_s3_secret(u->hash) ? u->hash : others_hash(l, c->name));
     c->reading = l->n_readings;
     env_job_submit(l->env, &l->queue, &c->job);
 }
@@ -229,7 +229,7 @@ static void check_done(struct env_job *j)
         check_start(l, c);
         return;
     }
-    if (c->good && u) {
+    if (c->good && u && !hash_s3_secret(u->hash)) {
         remember(l, c);
         check_end(l, u, false);
     } else {
@@ -290,7 +290,7 @@ void login_password(struct login *l, struct exchange *x, const char *name, const
     }
     c = check_for(l, &peer, name, password, digest);
     if (!c) {
-        exchange_error(x, 503, "busy", "try again", "too many logins are being checked");
+        exchange_error(x, 503, "busy", "try again", "too many logins are in progress");
         return;
     }
     w = tc_calloc(1, sizeof *w);
@@ -402,6 +402,13 @@ struct user *login_by_link(struct login *l, const char *key)
 
 /* ---- who asks ---- */
 
+struct user *login_s3_user(const struct login *l, const char *access_key)
+{
+    struct user *u = users_find(users(l), access_key);
+
+    return u && hash_s3_secret(u->hash) && !users_file_is_public(l->file) ? u : NULL;
+}
+
 /* A browser adds the cookie to whatever a page asks: a change must come from a page of ours. */
 static bool page_is_ours(struct exchange *x, const char *method)
 {
@@ -409,8 +416,8 @@ static bool page_is_ours(struct exchange *x, const char *method)
         return true;
     if (exchange_header(x, "X-Tercet") && !from_other_site(NULL, NULL, exchange_header(x, "Sec-Fetch-Site")))
         return true;
-    exchange_error(x, 403, "no_header", "send the header X-Tercet, from a page of this gateway",
-                   "a change with a browser's cookie needs more");
+    exchange_error(x, 403, "no_header", "add the header X-Tercet, or authenticate with a token or password",
+                   "a request that uses a session cookie to make changes must come from the dashboard");
     return false;
 }
 
@@ -422,7 +429,7 @@ static void by_authorization(struct login *l, struct exchange *x, const char *he
     struct user *u;
 
     if (!authorization_parse(header, &name, &secret)) {
-        login_refuse(x, "the header Authorization is neither Basic nor Bearer, or is broken");
+        login_refuse(x, "the Authorization header is malformed, or is neither Basic nor Bearer");
     } else if (name) {
         login_password(l, x, name, secret, done, arg);
     } else if ((u = users_by_token(users(l), secret))) {
@@ -434,7 +441,7 @@ static void by_authorization(struct login *l, struct exchange *x, const char *he
         } else {
             if (!guesses_known(&l->guesses, digest))
                 guesses_add(&l->guesses, &peer, digest, env_now(l->env));
-            login_refuse(x, "there is no such token");
+            login_refuse(x, "invalid token");
         }
     }
     if (secret)

@@ -7,8 +7,8 @@
  */
 #pragma once
 
-#include "gateway/http.h"
-#include "gateway/session.h"
+#include "gateway/auth/session.h"
+#include "gateway/http/http.h"
 
 struct login;
 
@@ -26,6 +26,9 @@ typedef void login_fn(void *arg, struct exchange *x, struct user *user);
 void login_ask(struct login *l, struct exchange *x, const char *method, login_fn *done, void *arg);
 /* The same for a name and a password that came otherwise. */
 void login_password(struct login *l, struct exchange *x, const char *name, const char *password, login_fn *done, void *arg);
+
+/* Returns the user with this S3 access key, borrowed. No S3 key is valid while the users file is world-readable. */
+struct user *login_s3_user(const struct login *l, const char *access_key);
 
 /* Sets or, with @u NULL, takes away the browser's cookie. */
 void login_set_cookie(struct login *l, struct exchange *x, const struct user *u);

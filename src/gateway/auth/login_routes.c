@@ -2,8 +2,8 @@
 /* What a page needs to let somebody in and out. */
 #include <string.h>
 
-#include "common/json_any.h"
-#include "common/log.h"
+#include "common/base/json_any.h"
+#include "common/base/log.h"
 #include "gateway/gateway.h"
 
 #define FORM_MAX 4096
@@ -35,8 +35,10 @@ static json_t *key_forbids(const struct gateway *g)
 
 static void say_who(struct gateway *g, struct exchange *x, const struct user *u)
 {
-    exchange_json(x, 200, json_pack("{s:o, s:s, s:b, s:o*}", "name", json_name(u->name), "role", role_name(u->role), "login",
-                                   g->login != NULL && u != g->local, "key_forbids", key_forbids(g)));
+    exchange_json(x, 200, json_pack("{s:o, s:s, s:b, s:b, s:b, s:o, s:o, s:o*}", "name", json_name(u->name), "role", role_name(u->role),
+                                    "login", g->login != NULL && u != g->local, "can_login", g->login != NULL, "confined", u->root.n > 0,
+                                    "uid", u->mapped ? json_integer(u->uid) : json_null(), "gid",
+                                    u->mapped ? json_integer(u->gid) : json_null(), "key_forbids", key_forbids(g)));
 }
 
 static void get_me(struct gateway *g, struct exchange *x, const struct exchange_request *req)
@@ -47,7 +49,8 @@ static void get_me(struct gateway *g, struct exchange *x, const struct exchange_
 static bool no_users(struct gateway *g, struct exchange *x)
 {
     if (!g->login)
-        exchange_error(x, 409, "no_users", "go on without", "this gateway has no users file: everybody on this machine may do all");
+        exchange_error(x, 409, "no_users", "continue without logging in",
+                       "this gateway has no users file, so every local client has the admin role");
     return !g->login;
 }
 
@@ -58,6 +61,7 @@ static void on_user(void *arg, struct exchange *x, struct user *u)
     struct gateway *g = arg;
 
     LOG_INFO("gateway", "logged in", "user=\"%s\"", u->name);
+    exchange_set_user(x, u);
     login_set_cookie(g->login, x, u);
     say_who(g, x, u);
 }
@@ -113,8 +117,8 @@ static void form_end(void *op)
     json_decref(doc);
     explicit_bzero(f->text, sizeof f->text);
     if (f->len > FORM_MAX || !name || !password) {
-        exchange_error(x, 400, "bad_login", "send {\"name\": ..., \"password\": ...}, or the same as a form",
-                       "there is no name and password");
+        exchange_error(x, 400, "bad_login", "send {\"name\": ..., \"password\": ...}, or the same fields as a form",
+                       "the user name or password is missing");
     } else {
         exchange_own(x, NULL, NULL);
         free(f);
@@ -155,19 +159,21 @@ static void get_login(struct gateway *g, struct exchange *x, const struct exchan
 {
     const char *key = strcmp(req->method, "GET") == 0 ? exchange_argument(x, "key") : NULL; /* HEAD: somebody looks what it is */
     struct user *u = key && g->login ? login_by_link(g->login, key) : NULL;
+    bool expired = key && g->login && !u && !login_has_session(g->login, x);
 
-    if (key && g->login && !u && !login_has_session(g->login, x)) {
-        exchange_error(x, 403, "old_link", "tercet gateway link makes another, and so does quickstart; or log in with a password",
-                       "this link was used, or is older than 10 minutes");
+    if (expired && !wants_html(exchange_header(x, "Accept"))) {
+        exchange_error(x, 403, "old_link", "create a new link with tercet gateway link or quickstart, or log in with a password",
+                       "this login link has already been used or has expired");
         return;
     }
     if (u) {
-        LOG_INFO("gateway", "logged in by a link", "user=\"%s\"", u->name);
+        LOG_INFO("gateway", "logged in with a link", "user=\"%s\"", u->name);
+        exchange_set_user(x, u);
         login_set_cookie(g->login, x, u);
     }
     exchange_add(x, "Referrer-Policy", "no-referrer");
     exchange_add(x, "Cache-Control", "no-store");
-    exchange_add(x, "Location", "/");
+    exchange_add(x, "Location", expired ? "/?link=expired" : "/");
     exchange_empty(x, 303);
 }
 

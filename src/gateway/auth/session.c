@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* NAME.UNTIL.MAC: the name in base64url, the time in hexadecimal, a keyed hash of kind, name and time. */
-#include "gateway/session.h"
+#include "gateway/auth/session.h"
 
 #include <inttypes.h>
 #include <sodium.h>
@@ -47,7 +47,7 @@ struct user *session_user(const struct users *us, enum session_kind kind, const 
     name[n] = '\0';
     u = users_find(us, name);
     until = strtoull(time + 1, NULL, 16);
-    if (!u || until <= now)
+    if (!u || until <= now || hash_s3_secret(u->hash)) /* the holder of an S3 key knows its line, and could sign for it */
         return NULL;
     sign(u, kind, until, good);
     if (sodium_memcmp(good, mac + 1, MAC_TEXT_SIZE - 1) != 0)

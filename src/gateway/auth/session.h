@@ -5,7 +5,7 @@
  */
 #pragma once
 
-#include "gateway/users.h"
+#include "gateway/auth/users.h"
 
 enum session_kind { SESSION_COOKIE = 'c', SESSION_LINK = 'l' };
 

@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "gateway/users.h"
+#include "gateway/auth/users.h"
 
 #include <sodium.h>
 #include <string.h>
 #include <strings.h>
 
+#define BLANKS " \t"
+#define SYNTAX "expected NAME:HASH[:ROLE[:UID:GID][:DIRECTORY]]"
 
 static const char *const role_names[] = {"none", "read", "write", "admin"};
 
@@ -42,6 +44,7 @@ void user_unref(struct user *u)
         return;
     free(u->name);
     free(u->hash);
+    free(u->comment);
     path_fini(&u->root);
     free(u);
 }
@@ -59,28 +62,28 @@ static const char *read_directory(const char *text, struct path *ret)
         char *name;
 
         if (n > PATH_NAME_MAX)
-            return "the directory has a name of more than 255 bytes";
+            return "a name in the directory path is longer than 255 bytes";
         name = tc_malloc(n + 1);
         memcpy(name, text, n);
         name[n] = '\0';
         ret->names = tc_realloc(ret->names, (ret->n + 1) * sizeof(char *));
         ret->names[ret->n++] = name;
         if (strcmp(name, ".") == 0 || strcmp(name, "..") == 0)
-            return "the names . and .. cannot be a part of the directory";
+            return "the directory path cannot contain . or ..";
         text += n;
     }
-    return ret->n > 0 && strcmp(ret->names[0], PATH_OWN) == 0 ? "/" PATH_OWN " is Tercet's own directory" : NULL;
+    return ret->n > 0 && strcmp(ret->names[0], PATH_OWN) == 0 ? "/" PATH_OWN " is reserved" : NULL;
 }
 
 static const char *name_problem(const char *name)
 {
     if (*name == '\0')
-        return "there is no name before the first :";
+        return "the user name is missing";
     if (strlen(name) > USER_NAME_MAX)
-        return "the name has more than 128 bytes";
+        return "the user name is longer than 128 bytes";
     for (const char *s = name; *s; s++) {
         if ((unsigned char)*s < ' ' || *s == 0x7f)
-            return "the name has a control character";
+            return "the user name contains a control character";
     }
     return NULL;
 }
@@ -96,22 +99,111 @@ static void make_key(struct user *u, const char *line, const uint8_t *salt)
     (void)crypto_generichash_final(&s, u->key, USER_KEY_SIZE);
 }
 
-/* Into @u. NULL: good, else what is wrong: nobody can log in by this line. */
-static const char *read_line(const char *line, const uint8_t *salt, struct user *u)
+bool users_read_id(const char *text, uint32_t *ret)
+{
+    size_t digits = strspn(text, "0123456789");
+    unsigned long long id = strtoull(text, NULL, 10);
+
+    *ret = (uint32_t)id;
+    return digits > 0 && !text[digits] && id < UINT32_MAX;
+}
+
+static bool is_blank(char c)
+{
+    return c == ' ' || c == '\t';
+}
+
+/* The comment within the first @n bytes of @text, or NULL. */
+static const char *find_comment(const char *text, size_t n)
+{
+    for (size_t i = 1; i < n; i++) {
+        if (text[i] == '#' && is_blank(text[i - 1]))
+            return text + i;
+    }
+    return NULL;
+}
+
+/* Takes the next field from @rest, without the blanks around it. A comment ends the line. Returns "" if no field is left. */
+static char *next_field(char **rest, struct user *u)
+{
+    static char none[] = "";
+    const char *comment = *rest ? find_comment(*rest, strcspn(*rest, ":")) : NULL;
+    char *field;
+    size_t n;
+
+    if (!*rest)
+        return none;
+    if (comment) {
+        u->comment = tc_strdup(comment);
+        (*rest)[comment - *rest] = '\0';
+    }
+    field = strsep(rest, ":");
+    field += strspn(field, BLANKS);
+    for (n = strlen(field); n > 0 && is_blank(field[n - 1]); n--)
+        field[n - 1] = '\0';
+    return field;
+}
+
+static bool is_directory_next(const char *rest)
+{
+    return rest && rest[strspn(rest, BLANKS)] == '/';
+}
+
+/*
+ * Earlier releases take everything after the slash literally, and files may already be stored under such a name. Trimming it would
+ * also give the user another directory, which may be someone else's. So it stays as it is, with a warning. A final slash says that
+ * the name is intended.
+ */
+static const char *directory_warning(const char *text)
+{
+    size_t n = strlen(text);
+
+    if (text[n - 1] == '/')
+        return NULL;
+    if (find_comment(text, n))
+        return "the text after # is part of the directory name; move a comment to its own line, or end the directory with /";
+    return is_blank(text[n - 1]) ? "the trailing white space is part of the directory name; remove it, or end the directory with /" : NULL;
+}
+
+/* Reads [UID:GID][:DIRECTORY]. */
+static const char *read_tail(char *rest, struct user *u, const char **ret_warning)
+{
+    if (!is_directory_next(rest)) {
+        const char *uid = next_field(&rest, u), *gid = is_directory_next(rest) ? "" : next_field(&rest, u);
+
+        if (*uid && !*gid && !users_read_id(uid, &u->uid))
+            return "the directory must begin with /";
+        u->mapped = *uid || *gid;
+        if (u->mapped && (!users_read_id(uid, &u->uid) || !users_read_id(gid, &u->gid)))
+            return "the uid and gid must both be given, as numbers: UID:GID";
+    }
+    if (!is_directory_next(rest))
+        return *next_field(&rest, u) || rest ? "the directory must begin with /" : NULL;
+    rest += strspn(rest, BLANKS);
+    if (directory_warning(rest))
+        *ret_warning = directory_warning(rest);
+    return read_directory(rest, &u->root);
+}
+
+/* Reads @line into @u. Returns NULL, or the reason why the line is invalid. */
+static const char *read_line(const char *line, const uint8_t *salt, struct user *u, const char **ret_warning)
 {
     char *copy = tc_strdup(line), *rest = copy;
-    const char *name = strsep(&rest, ":"), *hash = strsep(&rest, ":"), *role = strsep(&rest, ":"), *why;
+    const char *name = strsep(&rest, ":"), *why = rest ? name_problem(name) : SYNTAX, *role;
 
     u->name = tc_strdup(name);
-    u->role = !role || !*role ? ROLE_READ : role_parse(role);
+    u->hash = tc_strdup(next_field(&rest, u));
+    role = next_field(&rest, u);
+    u->role = *role ? role_parse(role) : ROLE_READ;
     u->root.dir = true;
-    if (!hash)
-        why = "it must be NAME:HASH[:ROLE[:DIRECTORY]]";
-    else if (!(why = name_problem(name)) && !(why = hash_problem(hash)) && u->role == ROLE_NONE)
-        why = "the role must be read, write or admin";
-    else if (!why && rest && *rest)
-        why = read_directory(rest, &u->root);
-    u->hash = tc_strdup(hash ? hash : "");
+    if (!why && (is_blank(name[0]) || is_blank(name[strlen(name) - 1])))
+        *ret_warning = "the leading or trailing space is part of the user name";
+    if (!why)
+        why = hash_problem(u->hash);
+    if (!why)
+        why = u->role == ROLE_NONE ? "the role must be read, write or admin" : read_tail(rest, u, ret_warning);
+    if (!why && u->comment && strstr(u->comment, ":/")) /* ignoring it could leave a user unconfined */
+        why = "a comment cannot come before the directory; move it to its own line";
     make_key(u, line, salt);
     free(copy);
     return why;
@@ -132,45 +224,61 @@ static void take_line(struct reader *r, const char *text, size_t n)
     struct users *us = r->users;
     struct user *u;
     char *line;
-    const char *why;
+    const char *why, *warning = NULL;
+    size_t indent = 0;
 
-    if (n > 0 && text[n - 1] == '\r')
-        n--;
-    if (n == 0 || text[0] == '#' || strspn(text, " \t") >= n)
+    while (indent < n && is_blank(text[indent]))
+        indent++;
+    if (indent == n || text[indent] == '#')
         return;
     line = tc_malloc(n + 1);
     memcpy(line, text, n);
     line[n] = '\0';
     u = tc_calloc(1, sizeof *u);
     u->refs = 1;
-    why = strlen(line) < n ? "a NUL stands in it" : read_line(line, r->salt, u);
+    why = strlen(line) < n ? "the line contains a NUL byte" : read_line(line, r->salt, u, &warning);
     if (!why) {
         for (unsigned i = 0; i < us->n && !why; i++)
-            why = strcmp(us->list[i]->name, u->name) == 0 ? "the name was there before, and that line counts" : NULL;
+            why = strcmp(us->list[i]->name, u->name) == 0 ? "duplicate user name; the earlier line is in effect" : NULL;
     }
     if (why) {
-        r->problem(r->arg, r->line, why);
+        r->problem(r->arg, r->line, why, true);
         user_unref(u);
     } else {
+        if (warning)
+            r->problem(r->arg, r->line, warning, false);
         us->list = tc_realloc(us->list, (us->n + 1) * sizeof *us->list);
         us->list[us->n++] = u;
     }
     free(line);
 }
 
+size_t users_line(const char *text, size_t len, size_t *ret_next)
+{
+    size_t n = 0;
+
+    while (n < len && text[n] != '\n' && text[n] != '\r')
+        n++;
+    *ret_next = MIN(len, n + (n + 1 < len && text[n] == '\r' && text[n + 1] == '\n' ? 2 : 1));
+    return n;
+}
+
+size_t users_bom(const char *text, size_t len)
+{
+    return len >= 3 && memcmp(text, "\xef\xbb\xbf", 3) == 0 ? 3 : 0;
+}
+
 struct users *users_parse(const char *text, size_t len, const uint8_t *salt, users_problem_fn *problem, void *arg)
 {
     struct reader r = {.users = tc_calloc(1, sizeof *r.users), .salt = salt, .problem = problem, .arg = arg};
-    const char *end = text + len;
 
-    if (len >= 3 && memcmp(text, "\xef\xbb\xbf", 3) == 0)
-        text += 3;
-    while (text < end) {
-        const char *eol = memchr(text, '\n', (size_t)(end - text));
-
+    if (len >= 2 && (memcmp(text, "\xff\xfe", 2) == 0 || memcmp(text, "\xfe\xff", 2) == 0)) {
+        problem(arg, 1, "the file is encoded as UTF-16; save it as UTF-8", true);
+        return r.users;
+    }
+    for (size_t at = users_bom(text, len), next; at < len; at += next) {
         r.line++;
-        take_line(&r, text, (size_t)((eol ? eol : end) - text));
-        text = eol ? eol + 1 : end;
+        take_line(&r, text + at, users_line(text + at, len - at, &next));
     }
     return r.users;
 }

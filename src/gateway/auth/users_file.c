@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "gateway/users_file.h"
+#include "gateway/auth/users_file.h"
 
 #include <inttypes.h>
 #include <string.h>
 #include <sys/stat.h>
 
-#include "common/log.h"
+#include "common/base/log.h"
 
 #define LOOK_NS NS_PER_S
 #define SETTLE_NS (100 * NS_PER_MS) /* a file that is just being written is not whole: it counts when it is twice the same */
@@ -61,12 +61,15 @@ static struct content read_all(struct vfs *vfs, const char *path)
     return c;
 }
 
-static void on_problem(void *arg, uint32_t line, const char *what)
+static void on_problem(void *arg, uint32_t line, const char *what, bool ignored)
 {
     const struct users_file *f = arg;
 
-    LOG_ERR("gateway", "a line of the users file is broken: nobody can log in with it", "file=\"%s\" line=%" PRIu32 " why=\"%s\"", f->path,
-            line, what);
+    if (ignored)
+        LOG_ERR("gateway", "ignoring an invalid line of the users file", "file=\"%s\" line=%" PRIu32 " why=\"%s\"", f->path, line, what);
+    else
+        LOG_WARN("gateway", "a line of the users file may not mean what was intended", "file=\"%s\" line=%" PRIu32 " why=\"%s\"", f->path,
+                 line, what);
 }
 
 /* Sessions are signed with what is in the file: who can read it could make himself one. */
@@ -76,11 +79,12 @@ static void take(struct users_file *f, struct content *c)
     f->now = *c;
     *c = (struct content){0};
     if (f->now.open)
-        LOG_WARN("gateway", "every user of this machine may read the users file: sessions end with the gateway, and are good at no other",
+        LOG_WARN("gateway",
+                 "the users file is world-readable, so sessions end when this gateway restarts and are not valid at other gateways",
                  "file=\"%s\" cure=\"chmod o= FILE\"", f->path);
     users_free(f->users);
     f->users = users_parse(f->now.text, f->now.len, f->now.open ? f->salt : NULL, on_problem, f);
-    LOG_INFO("gateway", "users file read", "file=\"%s\" users=%u", f->path, f->users->n);
+    LOG_INFO("gateway", "loaded the users file", "file=\"%s\" users=%u", f->path, f->users->n);
 }
 
 static void run_look(struct env_job *j)
@@ -103,7 +107,7 @@ static void look_done(struct env_job *j)
     env_timer_set(f->env, &f->look, env_now(f->env) + LOOK_NS);
     if (c->status < 0) {
         if (!f->missing)
-            LOG_WARN("gateway", "the users file cannot be read: what it said last counts", "file=\"%s\" error=%s", f->path,
+            LOG_WARN("gateway", "the users file cannot be read; keeping the current users", "file=\"%s\" error=%s", f->path,
                      tc_error_name(c->status));
         f->missing = true;
         return;
@@ -128,6 +132,11 @@ static void on_look(struct env_timer *t)
 
     f->job = (struct env_job){.run = run_look, .done = look_done};
     env_job_submit(f->env, &f->queue, &f->job);
+}
+
+bool users_file_is_public(const struct users_file *f)
+{
+    return f->now.open;
 }
 
 const struct users *users_file_now(const struct users_file *f)

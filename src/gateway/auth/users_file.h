@@ -2,8 +2,8 @@
 /* The users file on disk, and what was read of it last. */
 #pragma once
 
-#include "common/env.h"
-#include "gateway/users.h"
+#include "common/env/env.h"
+#include "gateway/auth/users.h"
 
 struct users_file;
 
@@ -14,5 +14,7 @@ struct users_file;
 TC_MUST_CHECK int users_file_open(struct env *env, const char *path, void (*changed)(void *arg), void *arg, struct users_file **ret);
 /* Accepts NULL. */
 void users_file_close(struct users_file *f);
+/* Whether everyone on this machine can read it. */
+bool users_file_is_public(const struct users_file *f);
 /* Borrowed until it changes. */
 const struct users *users_file_now(const struct users_file *f);

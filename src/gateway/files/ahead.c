@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "gateway/ahead.h"
+#include "gateway/files/ahead.h"
 
 #include <string.h>
 
@@ -31,10 +31,7 @@ static void on_read(void *arg, int status, const struct iovec *iov, int n_iov, s
     struct ahead *a = arg;
 
     a->call = NULL;
-    for (int i = 0; status == 0 && i < n_iov; i++) {
-        memcpy(a->coming.data + a->coming.len, iov[i].iov_base, iov[i].iov_len);
-        a->coming.len += iov[i].iov_len;
-    }
+    a->coming.len += read_gather(a->coming.data + a->coming.len, status, iov, n_iov);
     a->off += a->coming.len;
     a->status = status < 0 ? status : len == 0 ? -TC_E_NODATA : 0;
     if (!a->waits)

@@ -2,7 +2,7 @@
 /* A file on its way to a client: one piece is sent while the next is read. */
 #pragma once
 
-#include "gateway/files.h"
+#include "gateway/files/files.h"
 
 struct ahead {
     struct files *f;

@@ -6,8 +6,8 @@
  * unlink, so that the metadata cluster checks it again atomically. If-None-Match needs no second check: "*" becomes RENAME_NOREPLACE,
  * and a file never returns to an ETag that it had before.
  */
-#include "gateway/conditions.h"
-#include "gateway/files.h"
+#include "gateway/files/files.h"
+#include "gateway/http/conditions.h"
 
 static struct conditions conditions_of(const struct exchange *x)
 {
@@ -26,7 +26,7 @@ enum verdict read_verdict(struct exchange *x, const struct facts *f)
     facts_etag(f, etag);
     is = conditions_check(&c, etag, f->mtime, true);
     if (is == FAILED)
-        exchange_error(x, 412, "changed", "look at it as it is now", "the file is not as the request wants it");
+        exchange_error(x, 412, "changed", "fetch the current version and try again", "the file does not match the request's preconditions");
     return is;
 }
 
@@ -38,8 +38,9 @@ bool change_allowed(struct exchange *x, const struct facts *f)
     facts_etag(f, etag);
     if (conditions_check(&c, f->ino ? etag : NULL, f->mtime, false) == GO_ON)
         return true;
-    exchange_error(x, 412, "changed", "look at it as it is now", "%s",
-                   f->ino ? "it is there, and not as the request wants it" : "there is nothing with this name");
+    exchange_error(x, 412, "changed", "fetch the current version and try again", "%s",
+                   f->ino ? "the file exists and does not match the request's preconditions"
+                              : "the request's preconditions require a file that does not exist");
     return false;
 }
 

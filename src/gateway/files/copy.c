@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * COPY. All of it is made in a directory of the trash that is like the one it goes to, so that it inherits the same; then it takes
- * its name with one rename. What had the name changes places with it and is removed with that directory.
+ * its name with one rename. What had the name goes to the trash under its own path (transfer.c).
  *
  *   source, destination ──► directory in the trash ──► tree.c ──► rights of a file that is replaced ──► rename ──► 201, 204
  *                                                                         ▲                              │
@@ -11,13 +11,12 @@
 #include <strings.h>
 #include <sys/stat.h>
 
-#include "common/expect.h"
-#include "common/log.h"
-#include "gateway/transfer.h"
-#include "gateway/trash.h"
-#include "gateway/tree.h"
+#include "common/base/log.h"
+#include "gateway/files/transfer.h"
+#include "gateway/files/trash.h"
+#include "gateway/files/tree.h"
+#include "namespace/expect.h"
 
-#define RACES_MAX 8  /* a name that others make and remove all the time */
 #define COPIES_MAX 8 /* each has up to 8 files in hand, and 8 MiB for each of those that are large */
 #define INNER "copy" /* its name until it has its own */
 
@@ -26,60 +25,52 @@ struct copy {
     struct bin bin;
     struct tree tree;
     struct facts made; /* the copy; referred to */
-    bool acting;       /* from now on its own steps end it */
     bool placed;       /* there is a directory in the trash */
     bool answered;
-    unsigned raced;
     int status;
 };
 
-static void copy_free(struct copy *c)
+static void copy_fini(void *state)
 {
-    struct files *f = c->t.f;
+    struct copy *c = state;
+    struct files *f = c->t.op.f;
 
     if (c->tree.place.ino)
         tc_forget(f->client, c->tree.place.ino, 1);
     if (c->made.ino)
         tc_forget(f->client, c->made.ino, 1);
     bin_drop(&c->bin);
-    transfer_drop(&c->t);
+    transfer_fini(&c->t);
     f->copies--;
-    f->n_ops--;
-    free(c);
 }
 
-static void on_over(void *op)
+static bool copy_cancel(void *state)
 {
-    struct copy *c = op;
+    struct copy *c = state;
 
-    if (transfer_over(&c->t))
-        return;
-    if (c->acting)
-        tree_stop(&c->tree, -TC_E_CANCELLED);
-    else
-        copy_free(c);
+    if (transfer_cancel(&c->t))
+        return true;
+    if (!c->t.op.busy)
+        return false;
+    tree_stop(&c->tree, -TC_E_CANCELLED);
+    return true;
 }
 
 /* ---- the end ---- */
 
 static void answer(struct copy *c)
 {
-    struct exchange *x = c->t.x;
+    struct exchange *x = c->t.op.x;
     int status = c->status;
 
-    c->acting = false;
-    if (!x)
-        copy_free(c);
-    else if (c->answered)
+    if (!operation_resume(&c->t.op, 0) || c->answered)
         return;
-    else if (status == -TC_E_PERM)
-        exchange_error(x, 409, "device", "copy it on a mount, as root", "a device cannot be copied here: %s", c->tree.culprit);
+    if (status == -TC_E_PERM)
+        exchange_error(x, 409, "device", "copy it through a mount, as root", "cannot copy the device file %s", c->tree.culprit);
     else if (status == -TC_E_LIMIT)
-        exchange_error(x, 409, "too_deep", "copy it on a mount", "there are too many directories in each other");
-    else if (status < 0)
-        exchange_failed(x, status);
+        exchange_error(x, 409, "too_deep", "copy it through a mount", "the directories are nested too deeply to be copied");
     else
-        exchange_empty(x, c->t.to.it.ino ? 204 : 201);
+        transfer_answer(&c->t, status);
 }
 
 static void on_discarded(struct bin *b, int status)
@@ -87,9 +78,10 @@ static void on_discarded(struct bin *b, int status)
     struct copy *c = container_of(b, struct copy, bin);
 
     if (status < 0)
-        LOG_WARN("gateway", "the rest of a copy stays for a day", "error=%s", tc_error_name(status));
+        LOG_WARN("gateway", "cannot delete the temporary files of a copy; they will be deleted after a day", "error=%s",
+                 tc_error_name(status));
     else
-        trash_empty(c->t.f);
+        trash_empty(c->t.op.f);
     answer(c);
 }
 
@@ -104,24 +96,14 @@ static void finish(struct copy *c, int status)
 
 /* ---- its name ---- */
 
-static void dress(struct copy *c);
-
-static void on_named(void *arg, int status)
+static void on_renamed(struct transfer *t, int status)
 {
-    struct copy *c = arg;
-
-    if ((status == -TC_E_EXIST || (status == -TC_E_NOENT && c->t.to.it.ino)) && c->raced++ < RACES_MAX)
-        transfer_look(&c->t);
-    else
-        finish(c, status);
+    finish(container_of(t, struct copy, t), status);
 }
 
 static void give_name(struct copy *c)
 {
-    const struct place *to = &c->t.to;
-
-    (void)tc_rename(c->t.f->client, c->tree.place.ino, INNER, to->dir.facts.ino, place_name(to),
-                    to->it.ino ? RENAME_EXCHANGE : RENAME_NOREPLACE, on_named, c);
+    transfer_rename(&c->t, c->tree.place.ino, INNER, NULL);
 }
 
 /* ---- a file that is replaced keeps owner, mode and ACL, as with PUT ---- */
@@ -144,7 +126,7 @@ static void on_acl_set(void *arg, int status)
     if (status < 0)
         finish(c, status);
     else
-        (void)tc_setattr(c->t.f->client, &set, on_mode, c);
+        (void)tc_setattr(c->t.op.f->client, &set, on_mode, c);
 }
 
 static void on_acl(void *arg, int status, const void *data, size_t len)
@@ -154,13 +136,13 @@ static void on_acl(void *arg, int status, const void *data, size_t len)
     if (status < 0 && status != -TC_E_NODATA)
         finish(c, status);
     else
-        (void)tc_setxattr(c->t.f->client, c->made.ino, ACL_ACCESS, status < 0 ? "" : data, status < 0 ? 0 : len, 0, on_acl_set, c);
+        (void)tc_setxattr(c->t.op.f->client, c->made.ino, ACL_ACCESS, status < 0 ? "" : data, status < 0 ? 0 : len, 0, on_acl_set, c);
 }
 
 static void dress(struct copy *c)
 {
     if (S_ISREG(c->made.mode) && S_ISREG(c->t.to.it.mode))
-        (void)tc_getxattr(c->t.f->client, c->t.to.it.ino, ACL_ACCESS, on_acl, c);
+        (void)tc_getxattr(c->t.op.f->client, c->t.to.it.ino, ACL_ACCESS, on_acl, c);
     else
         give_name(c);
 }
@@ -184,7 +166,7 @@ static void find_copy(struct copy *c, int status)
     if (status < 0)
         finish(c, status);
     else
-        (void)tc_lookup(c->t.f->client, c->tree.place.ino, INNER, on_made, c);
+        (void)tc_lookup(c->t.op.f->client, c->tree.place.ino, INNER, on_made, c);
 }
 
 /* The request's condition held before the copy began. If it still holds, the copy is of the version that the request named. */
@@ -212,6 +194,7 @@ static void on_copied(struct tree *t, int status)
 static void begin(struct copy *c)
 {
     c->tree.above = c->t.from.dir.facts.ino;
+    c->tree.top = c->t.from.dir.facts.top;
     c->tree.source = place_name(&c->t.from);
     c->tree.trash = c->bin.trash.facts.ino;
     tree_copy(&c->tree, c->t.from.it.ino, INNER);
@@ -234,7 +217,7 @@ static void on_default(void *arg, int status, const void *data, size_t len)
     else if (status < 0)
         finish(c, status);
     else
-        (void)tc_setxattr(c->t.f->client, c->tree.place.ino, ACL_DEFAULT, data, len, 0, on_default_set, c);
+        (void)tc_setxattr(c->t.op.f->client, c->tree.place.ino, ACL_DEFAULT, data, len, 0, on_default_set, c);
 }
 
 static void on_place(void *arg, int status, const struct tc_entry *entry)
@@ -249,7 +232,7 @@ static void on_place(void *arg, int status, const struct tc_entry *entry)
     c->placed = true;
     c->tree.place = facts_of(&entry->attr);
     if (dir->xattrs)
-        (void)tc_getxattr(c->t.f->client, dir->ino, ACL_DEFAULT, on_default, c);
+        (void)tc_getxattr(c->t.op.f->client, dir->ino, ACL_DEFAULT, on_default, c);
     else
         begin(c);
 }
@@ -258,7 +241,7 @@ static void on_reserved(struct bin *b, int status)
 {
     struct copy *c = container_of(b, struct copy, bin);
     const struct facts *dir = &c->t.to.dir.facts;
-    struct tc_cred cred = {.uid = dir->uid, .gid = dir->gid};
+    struct tc_cred cred = new_owner(c->t.user, dir);
 
     b->done = on_discarded;
     if (status < 0)
@@ -272,38 +255,34 @@ static void on_found(struct transfer *t, bool found)
 {
     struct copy *c = container_of(t, struct copy, t);
 
-    if (c->acting && found) { /* the destination has changed */
+    if (c->t.op.busy && found) { /* the destination has changed */
         dress(c);
-    } else if (c->acting) {
-        c->answered = t->x != NULL;
+    } else if (c->t.op.busy) {
+        c->answered = t->op.x != NULL;
         finish(c, -TC_E_CANCELLED);
     } else if (found) {
-        c->acting = true;
+        c->t.op.busy = true;
         bin_reserve(&c->bin);
-    } else if (!t->x) {
-        copy_free(c);
+    } else {
+        (void)operation_resume(&t->op, 0);
     }
 }
 
 void copy_start(struct files *f, struct exchange *x, struct path *p)
 {
-    static const struct exchange_ops ops = {.over = on_over};
+    static const struct operation_ops ops = {.exchange = {.over = operation_over}, .fini = copy_fini, .cancel = copy_cancel};
     const char *depth = exchange_header(x, "Depth");
     struct copy *c;
 
     if (f->copies == COPIES_MAX) {
-        exchange_error(x, 503, "busy", "try again when one has ended", "%u copies are being made already", COPIES_MAX);
+        exchange_error(x, 503, "busy", "try again when one of them has finished", "%u copy operations are already in progress", COPIES_MAX);
         path_fini(p);
         return;
     }
-    c = tc_calloc(1, sizeof *c);
-    *c = (struct copy){.t = {.f = f, .x = x, .copies = true, .done = on_found}, .bin = {.f = f, .done = on_reserved},
-                       .tree = {.f = f, .done = on_copied, .shallow = depth && strcmp(depth, "0") == 0}};
-    if (!transfer_start(&c->t, p)) {
-        free(c);
-        return;
-    }
+    c = operation_new(sizeof *c, &ops, f, x, p);
+    c->t = (struct transfer){.op = c->t.op, .copies = true, .done = on_found, .renamed = on_renamed};
+    c->bin = (struct bin){.f = f, .done = on_reserved};
+    c->tree = (struct tree){.f = f, .done = on_copied, .shallow = depth && strcmp(depth, "0") == 0};
     f->copies++;
-    f->n_ops++;
-    exchange_own(x, &ops, c);
+    transfer_start(&c->t);
 }

@@ -1,58 +1,95 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* What a client is told when a call of the client library fails. */
-#include "common/log.h"
-#include "gateway/files.h"
-#include "gateway/http.h"
-#include "gateway/path.h"
+#include "gateway/files/discard.h"
+#include "gateway/files/files.h"
+#include "gateway/http/http.h"
+#include "gateway/http/path.h"
 
-void exchange_failed(struct exchange *x, int status)
+bool files_ready(const struct files *f, struct exchange *x)
 {
-    static const struct {
-        int error;
-        unsigned status;
-        const char *name, *message, *cure;
-    } known[] = {
-        {TC_E_NOENT, 404, "not_found", "there is no such file or directory", "GET the directory above to see its names"},
-        {TC_E_NXIO, 404, "no_directory", "the directory that the users file gives you does not exist",
-         "ask who looks after the gateway to make it"},
-        {TC_E_STALE, 404, "not_found", "it was removed meanwhile", "GET the directory above to see its names"},
-        {WALK_OUTSIDE, 404, "link_outside", "a symbolic link in this path is absolute, or leads out of what is served here",
+    if (!f->client && f->key_refused)
+        exchange_error(x, 503, "unavailable", GATEWAY_KEY_HINT, "the gateway has no valid key for this cluster");
+    else if (!f->client)
+        exchange_error(x, 503, "unavailable", "try again; tercet status shows the state of the cluster",
+                       "the gateway is not connected to the metadata cluster yet");
+    return f->client != NULL;
+}
+
+bool files_path(struct exchange *x, const char *raw, struct path *ret)
+{
+    const char *why;
+
+    if (path_parse(raw, ret, &why))
+        return true;
+    exchange_error(x, 400, "bad_name", "percent-encode each name in the path separately", "invalid path: %s", why);
+    return false;
+}
+
+const struct failure *failure_of(int status)
+{
+    static const struct failure known[] = {
+        {TC_E_NOENT, 404, "not_found", "no such file or directory", "check the path, or list the parent directory"},
+        {TC_E_NXIO, 404, "no_directory", "your home directory does not exist", "ask the gateway's administrator to create it"},
+        {TC_E_STALE, 404, "not_found", "the file or directory was deleted during the request", "list the parent directory again"},
+        {WALK_OUTSIDE, 404, "link_outside", "a symbolic link in the path is absolute or points outside the served directory",
          "use a mount, or make the link relative"},
-        {TC_E_XDEV, 409, "other_tree", "this would cross the border of a directory with keys of its own",
+        {WALK_TOO_DEEP, 400, "too_deep", "the request would create more than 256 nested directories", "use a shorter path"},
+        {TC_E_XDEV, 409, "other_tree", "the operation would cross the boundary of a directory that has its own keys",
          "use a mount, or a gateway that serves that directory"},
-        {TC_E_LOOP, 404, "link_loop", "the symbolic links in this path lead in a circle, or through too many others", "correct them"},
-        {TC_E_ACCES, 403, "reserved", "/" PATH_OWN " is Tercet's own", "choose another name"},
-        {TC_E_PERM, 403, "forbidden", "the cluster does not let the gateway do that", "tercet key list says what the gateway's key may"},
-        {TC_E_NOTDIR, 409, "not_directory", "a part of this path is no directory", "name a directory"},
-        {TC_E_ISDIR, 409, "is_directory", "this is a directory", "name a file in it"},
-        {TC_E_NOTEMPTY, 409, "not_empty", "the directory is not empty", "delete what is in it first, or add ?recursive"},
-        {TC_E_EXIST, 412, "exists", "there is such a file already", "choose another name, or leave If-None-Match out"},
+        {TC_E_LOOP, 404, "link_loop", "too many levels of symbolic links", "check the links in the path for a loop"},
+        {TC_E_ACCES, 403, "reserved", "the name /" PATH_OWN " is reserved", "choose another name"},
+        {TC_E_PERM, 403, "forbidden", "the cluster does not allow the gateway to do this",
+         "check the permissions of the gateway's key with tercet key list"},
+        {TC_E_NOTDIR, 409, "not_directory", "a component of the path is not a directory", "check the path"},
+        {TC_E_ISDIR, 409, "is_directory", "this is a directory", "add a file name to the path"},
+        {TC_E_NOTEMPTY, 409, "not_empty", "the directory is not empty", "delete its contents first, or add ?recursive"},
+        {DISCARD_SNAPSHOTS, 409, "has_snapshots", "this directory or one of its subdirectories has snapshots",
+         "delete those snapshots first; tercet snapshot list --all shows them"},
+        {TC_E_ROFS, 403, "read_only", "snapshots are read-only", "copy the file out of the snapshot, or restore it from Versions"},
+        {TC_E_EXIST, 412, "exists", "a file with this name already exists", "choose another name, or omit If-None-Match"},
         {TC_E_CHANGED, 412, "changed", "the file was changed while the request was in progress", "fetch its current version and try again"},
-        {TC_E_MLINK, 409, "too_many", "a directory has no room for more directories, or a file for more names", "use another one"},
-        {TC_E_NAMETOOLONG, 400, "bad_name", "a name has more than 255 bytes", "choose a shorter one"},
-        {TC_E_NOSPC, 507, "full", "the storage nodes, or the metadata members, are full", "remove files, or add storage nodes"},
-        {TC_E_DQUOT, 507, "quota", "the quota of this directory, or of one above it, is full",
-         "remove files there, or ask who looks after the cluster for more"},
-        {TC_E_FBIG, 413, "too_large", "the file is larger than a file can be", "split it"},
+        {TC_E_MLINK, 409, "too_many", "the directory has too many subdirectories, or the file has too many hard links",
+         "use another directory or file"},
+        {TC_E_NAMETOOLONG, 400, "bad_name", "a name is longer than 255 bytes", "choose a shorter name"},
+        {TC_E_NOSPC, 507, "full", "the cluster is out of space", "delete files, or add storage capacity"},
+        {TC_E_DQUOT, 507, "quota", "the quota of this directory or of a parent directory is exceeded",
+         "delete files, or ask an administrator to raise the quota"},
+        {TC_E_FBIG, 413, "too_large", "the file exceeds the maximum file size", "split it into smaller files"},
     };
+
+    for (size_t i = 0; i < ARRAY_SIZE(known); i++) {
+        if (status == -known[i].error)
+            return &known[i];
+    }
+    return NULL;
+}
+
+bool failure_is_temporary(int status)
+{
     static const int waits[] = {TC_E_DEADLINE, TC_E_NO_QUORUM, TC_E_QUORUM_LOST, TC_E_UNREACHABLE, TC_E_TIMEDOUT, TC_E_AGAIN,
                                 TC_E_SHUTDOWN, TC_E_CANCELLED, TC_E_NO_MAP, TC_E_BACKPRESSURE, TC_E_BUSY, TC_E_SESSION_EXPIRED,
                                 TC_E_SESSION_UNKNOWN, TC_E_LEASE_LOST, TC_E_FENCED, TC_E_NOT_LEADER,
                                 TC_E_LIMIT};
 
-    for (size_t i = 0; i < ARRAY_SIZE(known); i++) {
-        if (status == -known[i].error) {
-            exchange_error(x, known[i].status, known[i].name, known[i].cure, "%s", known[i].message);
-            return;
-        }
-    }
     for (size_t i = 0; i < ARRAY_SIZE(waits); i++) {
-        if (status == -waits[i]) {
-            exchange_error(x, 503, "unavailable", "try again; tercet status says which servers are missing",
-                           "the servers do not answer in time: %s", tc_strerror(status));
-            return;
-        }
+        if (status == -waits[i])
+            return true;
     }
-    LOG_WARN("gateway", "request failed", "error=%s", tc_error_name(status));
-    exchange_error(x, 500, "failed", "see tercet status, and tercet verify FILE for its copies", "%s", tc_strerror(status));
+    return false;
+}
+
+void exchange_failed(struct exchange *x, int status)
+{
+    const struct failure *f = failure_of(status);
+
+    if (f) {
+        exchange_error(x, f->status, f->name, f->cure, "%s", f->message);
+        return;
+    }
+    if (failure_is_temporary(status)) {
+        exchange_error(x, 503, "unavailable", "try again; tercet status shows which servers are down",
+                       "the cluster did not respond in time: %s", tc_strerror(status));
+        return;
+    }
+    exchange_error(x, 500, "failed", "check tercet status, and the file's replicas with tercet verify FILE", "%s", tc_strerror(status));
 }

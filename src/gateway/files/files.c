@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Which request about files goes where. */
-#include "gateway/files.h"
+#include "gateway/files/files.h"
 
 #include <string.h>
 
+#include "gateway/files/versions.h"
 #include "gateway/gateway.h"
-#include "gateway/versions.h"
+#include "gateway/http/flags.h"
 
 typedef void start_fn(struct files *f, struct exchange *x, struct path *p);
 
@@ -29,33 +30,26 @@ static void request(struct gateway *g, struct exchange *x, const struct exchange
     struct files *f = &g->files;
     size_t i = 0;
     struct path p;
-    const char *why;
 
-    if (!path_parse(strchrnul(req->path + 1, '/'), &p, &why)) {
-        exchange_error(x, 400, "bad_name", "encode each name by itself", "the path has %s", why);
+    if (!files_path(x, strchrnul(req->path + 1, '/'), &p))
         return;
-    }
     while (strcmp(starts[i].method, req->method) != 0)
         i++;
     if (p.n == 0 && starts[i].start != read_start && starts[i].start != head_start)
-        exchange_error(x, 409, "is_root", "name a file in it", "this is the root directory");
-    else if (!f->client)
-        exchange_error(x, 503, "unavailable", "see tercet status", "the metadata members have not answered yet");
-    else if (p.n && starts[i].start == read_start && exchange_has_argument(x, "versions")) {
+        exchange_error(x, 409, "is_root", "add a file name to the path", "the root directory cannot be changed");
+    else if (!files_ready(f, x))
+        path_fini(&p);
+    else if (p.n && starts[i].start == read_start && flag_is_set(x, "versions"))
         versions_list_start(f, x, &p);
-        return;
-    } else {
+    else
         starts[i].start(f, x, &p);
-        return;
-    }
-    path_fini(&p);
 }
 
 /* What the systems that Tercet began from asked of each other. */
 static void gone(struct gateway *g TC_UNUSED, struct exchange *x, const struct exchange_request *req TC_UNUSED)
 {
-    exchange_error(x, 410, "gone", "write and delete files; GET /recovery/status tells of copies that are still missing",
-                   "the storage nodes copy and remove content among themselves");
+    exchange_error(x, 410, "gone", "use /files to write and delete files; GET /recovery/status reports missing replicas",
+                   "this endpoint no longer exists, because replication is automatic");
 }
 
 const struct route files_routes[] = {
@@ -80,5 +74,10 @@ const struct route files_routes[] = {
     {"GET", "/delete-content", ROLE_READ, gone},
     {"POST", "/delete-content", ROLE_READ, gone},
     {"DELETE", "/delete-content", ROLE_READ, gone},
+    {"GET", "/replicate/", ROLE_READ, gone},
+    {"POST", "/replicate/", ROLE_READ, gone},
+    {"GET", "/delete-content/", ROLE_READ, gone},
+    {"POST", "/delete-content/", ROLE_READ, gone},
+    {"DELETE", "/delete-content/", ROLE_READ, gone},
     {0},
 };

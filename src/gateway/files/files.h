@@ -2,16 +2,13 @@
 /*
  * /files: what HTTP asks of the filesystem, by calls of the client library. files.c reads and lists, upload.c writes, delete.c and
  * move.c change names, walk.c and place.c find what a path names.
- *
- * An operation belongs to its exchange until that is over, then to the call that is in flight, whose end frees it.
- * Each call has the client's deadline, so nothing is held for longer.
  */
 #pragma once
 
 #include "client/client.h"
-#include "gateway/conditions.h"
-#include "gateway/http.h"
-#include "gateway/path.h"
+#include "gateway/http/conditions.h"
+#include "gateway/http/http.h"
+#include "gateway/http/path.h"
 
 struct emptying;
 
@@ -23,6 +20,7 @@ struct files {
     struct emptying *emptying; /* of the trash; NULL: not now */
     struct env_timer empty_again;
     bool leaving;
+    bool key_refused; /* there is no session because the cluster wants a key, or a different one */
     unsigned copies; /* being made */
     size_t zip_bytes; /* in the central directories of all zip archives that are being sent */
     uint64_t upload_max;  /* bytes of one file; 0: any */
@@ -35,12 +33,38 @@ static inline uint32_t files_limits(const struct files *f)
     return f->client ? tc_client_limits(f->client) : 0;
 }
 
+#define GATEWAY_KEY_HINT "create its key on a server: tercet key add gateway --admin >/etc/tercet/gateway.key; see tercet-gateway(8)"
+/* Whether files can be served yet. If not, the request has been answered with 503. */
+bool files_ready(const struct files *f, struct exchange *x);
+/* How a client is told about an error of the client library. */
+struct failure {
+    int error;
+    unsigned status;
+    const char *name, *message, *cure;
+};
+/* Returns NULL unless @status is caused by the request itself. */
+const struct failure *failure_of(int status);
+/* Whether the error means that the cluster is unavailable for the moment. */
+bool failure_is_temporary(int status);
+/* path_parse() for a request. On failure the request has been answered with 400. */
+TC_MUST_CHECK bool files_path(struct exchange *x, const char *raw, struct path *ret);
+
 /* What is remembered of an inode. */
 struct facts {
     uint64_t ino, size, mtime, ctime;
     uint32_t mode, uid, gid, xattrs;
+    uint64_t top; /* of what a walk has found: the user's own directory, for tc_lookup_below() */
+    uint64_t file; /* the inode number, which for a view is that of the file itself */
+    uint64_t epoch, change, btime;
 };
 struct facts facts_of(const struct attr *a);
+/* The owner of what @user (NULL: the gateway itself) creates in @dir: their mapped uid and gid, or else the directory's. */
+struct tc_cred new_owner(const struct user *user, const struct facts *dir);
+/* Fills @room with the user's name, for the trash. Returns @room, or NULL if nobody has logged in. The name is borrowed. */
+const struct deleter *deleter_of(const struct user *user, struct deleter *room);
+#define DELETED_BY(user) deleter_of(user, &(struct deleter){0})
+/* The permissions of a directory created in @dir; those of a file are these without the execute bits. */
+uint32_t new_mode(const struct facts *dir);
 #define ETAG_SIZE 64
 void facts_etag(const struct facts *f, char out[ETAG_SIZE]);
 
@@ -66,6 +90,8 @@ struct walk {
     struct tc_call *call; /* in flight */
     void (*done)(struct walk *w, int status); /* NOENT: something is missing, or is a link to nothing */
 };
+#define WALK_MAKES_MAX 256 /* missing directories that one request may create */
+#define WALK_TOO_DEEP TC_E_DEADLK /* it would take more */
 #define WALK_OUTSIDE TC_E_RANGE /* a link leads out of the root */
 /*
  * Is it the directory that Tercet keeps for itself? No request gets there. It is in the cluster's own root; a gateway that serves
@@ -78,6 +104,10 @@ bool is_own(const struct facts *dir, const char *name);
  */
 void walk_start(struct walk *w, struct user *user);
 void walk_drop(struct walk *w);
+/* Returns @status of a walk to the parent of @name, or the error if that is not a directory in which requests may use the name. */
+int walk_parent_status(const struct walk *w, int status, const char *name);
+/* Copies the result of a tc_read() to @to, and returns its length, which is 0 after an error. */
+size_t read_gather(void *to, int status, const struct iovec *iov, int n_iov);
 
 /* The name of a path, and what has it. */
 struct place {
@@ -142,6 +172,8 @@ void upload_start(struct files *f, struct exchange *x, struct path *p);
 
 /* Do the request's conditions allow to write over @target (ino 0: there is none), and can it be? Else there is an answer. */
 bool upload_allowed(struct exchange *x, const struct facts *target);
+/* The same as hidden_place.allowed, for a handler whose state begins with a struct operation. */
+bool upload_may_replace(void *state, const struct facts *target, struct expected *ret_expect);
 uint64_t upload_length(const struct exchange *x); /* of the body; 0: not known */
 /* Larger than upload_max? Then that is the answer. */
 bool upload_too_large(const struct files *f, struct exchange *x, uint64_t size);

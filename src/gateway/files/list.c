@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * GET of a directory: a page of its names as JSON.
+ * GET of a directory: a page of its names as JSON. With ?find=TEXT, only the names that contain the text are listed. Such a page ends
+ * when its share of the directory has been searched, so it can be empty without being the last one.
  *
  *   readdir ... ──► attributes that were not known ──► JSON
  */
@@ -8,12 +9,14 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <time.h>
 
-#include "common/json_any.h"
-#include "gateway/files.h"
+#include "common/base/json_any.h"
+#include "gateway/files/name_filter.h"
+#include "gateway/files/operation.h"
 
 #define PAGE 1000
+#define FIND_ENTRIES 50000 /* that one request searches at most */
+#define FIND_NS (2 * NS_PER_S)
 #define FLIGHT 16 /* questions about files that others write */
 
 struct item {
@@ -24,46 +27,24 @@ struct item {
 };
 
 struct listing {
-    struct files *f;
-    struct exchange *x; /* NULL: over */
-    struct path path;
+    struct operation op;
     struct facts dir; /* referred to */
-    struct tc_call *call;
     struct item *items; /* of the page */
     unsigned n_items, at, flying;
     int status;
     uint64_t cookie;
     bool eof;
+    struct name_filter *filter; /* NULL: all names are listed */
+    uint64_t scanned, until;
 };
 
-static void listing_free(struct listing *o)
+static void listing_fini(void *state)
 {
-    tc_forget(o->f->client, o->dir.ino, 1);
-    path_fini(&o->path);
+    struct listing *o = state;
+
+    tc_forget(o->op.f->client, o->dir.ino, 1);
     free(o->items);
-    o->f->n_ops--;
-    free(o);
-}
-
-/* A call has ended. False: nobody waits for it any more, and the operation is gone. */
-static bool goes_on(struct listing *o)
-{
-    o->call = NULL;
-    if (o->x)
-        return true;
-    listing_free(o);
-    return false;
-}
-
-static void on_over(void *op)
-{
-    struct listing *o = op;
-
-    o->x = NULL;
-    if (o->call)
-        tc_client_cancel(o->f->client, o->call); /* its callback frees */
-    else if (o->flying == 0) /* else the last of them frees */
-        listing_free(o);
+    free(o->filter);
 }
 
 static const char *kind(uint32_t mode)
@@ -74,17 +55,14 @@ static const char *kind(uint32_t mode)
 /* @path: of the directory. */
 static json_t *item_json(const struct listing *o, const char *path, const struct item *i)
 {
-    char *href = path_href(&o->path, i->name, S_ISDIR(i->facts.mode)), etag[ETAG_SIZE], time[32];
+    char *href = path_href(&o->op.path, i->name, S_ISDIR(i->facts.mode)), etag[ETAG_SIZE];
     char *id = tc_asprintf("%s%s%s", path + 1, path[1] ? "/" : "", i->name); /* for programs that put it behind /files/ */
-    time_t t = (time_t)(i->facts.mtime / NS_PER_S);
-    struct tm tm;
     json_t *j;
 
-    (void)gmtime_r(&t, &tm);
-    (void)strftime(time, sizeof time, "%Y-%m-%dT%H:%M:%SZ", &tm);
     facts_etag(&i->facts, etag);
-    j = json_pack("{s:o, s:o, s:s, s:s, s:I, s:s, s:s}", "name", json_name(i->name), "id", json_name(id), "href", href, "type",
-                  kind(i->facts.mode), "size", (json_int_t)(S_ISDIR(i->facts.mode) ? 0 : i->facts.size), "mtime", time, "etag", etag);
+    j = json_pack("{s:o, s:o, s:s, s:s, s:I, s:o, s:s}", "name", json_name(i->name), "id", json_name(id), "href", href, "type",
+                  kind(i->facts.mode), "size", (json_int_t)(S_ISDIR(i->facts.mode) ? 0 : i->facts.size), "mtime", json_time(i->facts.mtime),
+                  "etag", etag);
     free(id);
     free(href);
     return j;
@@ -92,7 +70,7 @@ static json_t *item_json(const struct listing *o, const char *path, const struct
 
 static void send_list(struct listing *o)
 {
-    char *path = path_text(&o->path), next[24];
+    char *path = path_text(&o->op.path), next[24];
     json_t *entries = json_array();
 
     for (unsigned i = 0; i < o->n_items; i++) {
@@ -100,8 +78,9 @@ static void send_list(struct listing *o)
             json_array_append_new(entries, item_json(o, path, &o->items[i]));
     }
     snprintf(next, sizeof next, "%" PRIu64, o->cookie);
-    exchange_json(o->x, 200, json_pack("{s:o, s:o, s:o}", "path", json_name(path), "entries", entries, "next",
-                                       o->eof ? json_null() : json_string(next)));
+    exchange_json(o->op.x, 200, json_pack("{s:o, s:o, s:o, s:b, s:o*}", "path", json_name(path), "entries", entries, "next",
+                                       o->eof ? json_null() : json_string(next), "read_only", ino_is_view(o->dir.ino), "scanned",
+                                       o->filter ? json_integer((json_int_t)o->scanned) : NULL));
     free(path);
 }
 
@@ -116,7 +95,7 @@ static void on_item(void *arg, int status, const struct tc_entry *entry)
     if (status == 0 && entry->ino) {
         i->facts = facts_of(&entry->attr);
         i->known = true;
-        tc_forget(o->f->client, entry->ino, 1);
+        tc_forget(o->op.f->client, entry->ino, 1);
     } else if (status < 0 && status != -TC_E_NOENT) { /* if it was removed meanwhile it is left out */
         o->status = status;
     }
@@ -125,22 +104,17 @@ static void on_item(void *arg, int status, const struct tc_entry *entry)
 
 static void ask_unknown(struct listing *o)
 {
-    for (; o->at < o->n_items && o->flying < FLIGHT && o->x && o->status == 0; o->at++) {
+    for (; o->at < o->n_items && o->flying < FLIGHT && o->op.x && o->status == 0; o->at++) {
         struct item *i = &o->items[o->at];
 
         if (i->known)
             continue;
         i->o = o;
         o->flying++;
-        (void)tc_lookup(o->f->client, o->dir.ino, i->name, on_item, i);
+        (void)tc_lookup(o->op.f->client, o->dir.ino, i->name, on_item, i);
     }
-    if (o->flying > 0)
-        return;
-    if (!o->x)
-        listing_free(o);
-    else if (o->status < 0)
-        exchange_failed(o->x, o->status);
-    else
+    o->op.busy = o->flying > 0;
+    if (!o->op.busy && operation_resume(&o->op, o->status))
         send_list(o);
 }
 
@@ -149,31 +123,33 @@ static void list_more(struct listing *o);
 static void on_entries(void *arg, int status, const struct tc_dirent *entries, unsigned n, bool eof)
 {
     struct listing *o = arg;
+    unsigned i;
 
-    for (unsigned i = 0; status == 0 && i < n; i++) {
+    for (i = 0; status == 0 && i < n && o->n_items < PAGE; i++) { /* only a search reads more than fits, and it holds no references */
         const struct tc_dirent *e = &entries[i];
         struct item *item = &o->items[o->n_items];
 
         o->cookie = e->cookie;
         if (e->entry)
-            tc_forget(o->f->client, e->ino, 1);
+            tc_forget(o->op.f->client, e->ino, 1);
         if (e->name.n > PATH_NAME_MAX)
             continue;
         memcpy(item->name, e->name.p, e->name.n);
         item->name[e->name.n] = '\0';
         if (strcmp(item->name, ".") == 0 || strcmp(item->name, "..") == 0 || is_own(&o->dir, item->name))
             continue;
+        o->scanned++;
+        if (o->filter && !name_filter_matches(o->filter, item->name))
+            continue;
         item->known = e->entry != NULL;
         if (item->known)
             item->facts = facts_of(&e->entry->attr);
         o->n_items++;
     }
-    o->eof = eof;
-    if (!goes_on(o))
+    o->eof = eof && i == n;
+    if (!operation_resume(&o->op, status))
         return;
-    if (status < 0)
-        exchange_failed(o->x, status);
-    else if (eof || o->n_items == PAGE)
+    if (o->eof || o->n_items == PAGE || (o->filter && (o->scanned >= FIND_ENTRIES || env_now(o->op.f->env) >= o->until)))
         ask_unknown(o);
     else
         list_more(o);
@@ -181,50 +157,61 @@ static void on_entries(void *arg, int status, const struct tc_dirent *entries, u
 
 static void list_more(struct listing *o)
 {
-    o->call = tc_readdir(o->f->client, o->dir.ino, o->cookie, PAGE - o->n_items, true, on_entries, o);
+    unsigned max = o->filter ? (unsigned)MIN((uint64_t)PAGE, FIND_ENTRIES - o->scanned) : PAGE - o->n_items;
+
+    o->op.call = tc_readdir(o->op.f->client, o->dir.ino, o->cookie, max, !o->filter, on_entries, o);
 }
 
-/* A person: the dashboard shows him what programs get as JSON. */
-static bool is_browser(const struct exchange *x)
+/* Returns false if the request has been answered with an error. */
+static bool read_filter(struct listing *o)
 {
-    const char *accept = exchange_header(x, "Accept");
+    char text[PATH_NAME_MAX + 1];
+    const char *why = path_decode(exchange_argument(o->op.x, "find"), text);
 
-    return accept && strcasestr(accept, "text/html") != NULL;
+    if (why) {
+        exchange_error(o->op.x, 400, "bad_parameter", "give a part of a file name, percent-encoded", "invalid search text: %s", why);
+        return false;
+    }
+    o->filter = tc_malloc(sizeof *o->filter);
+    name_filter_init(o->filter, text);
+    o->until = env_now(o->op.f->env) + FIND_NS;
+    return true;
 }
 
+/* A browser is sent to the dashboard, which shows what programs get as JSON. */
 static void send_to_dashboard(struct listing *o)
 {
-    char *href = path_href(&o->path, NULL, true), *page = tc_asprintf("/#%s", href);
+    char *href = path_href(&o->op.path, NULL, true), *page = tc_asprintf("/#%s", href);
 
-    exchange_add(o->x, "Location", page);
-    exchange_add(o->x, "Vary", "Accept");
-    exchange_add(o->x, "Cache-Control", "no-store");
-    exchange_empty(o->x, 302);
+    exchange_add(o->op.x, "Location", page);
+    exchange_add(o->op.x, "Vary", "Accept");
+    exchange_add(o->op.x, "Cache-Control", "no-store");
+    exchange_empty(o->op.x, 302);
     free(page);
     free(href);
 }
 
 void list_start(struct files *f, struct exchange *x, struct path *p, const struct facts *dir)
 {
-    static const struct exchange_ops ops = {.over = on_over};
+    static const struct operation_ops ops = {.exchange = {.over = operation_over}, .fini = listing_fini};
     const char *after = exchange_argument(x, "after");
-    struct listing *o = tc_calloc(1, sizeof *o);
+    struct listing *o = operation_new(sizeof *o, &ops, f, x, p);
     char *end;
 
-    *o = (struct listing){.f = f, .x = x, .path = *p, .dir = *dir};
-    f->n_ops++;
-    exchange_own(x, &ops, o);
-    if (is_browser(x)) {
+    o->dir = *dir;
+    if (wants_html(exchange_header(x, "Accept"))) {
         send_to_dashboard(o);
         return;
     }
     if (after) {
         o->cookie = strtoull(after, &end, 10);
         if (*end || *after < '0' || *after > '9') {
-            exchange_error(x, 400, "bad_after", "give what stood as next in the page before", "?after= is no number");
+            exchange_error(x, 400, "bad_after", "use the value of next from the previous page", "the parameter ?after is not a number");
             return;
         }
     }
+    if (exchange_has_argument(x, "find") && !read_filter(o))
+        return;
     o->items = tc_calloc(PAGE, sizeof *o->items);
     list_more(o);
 }

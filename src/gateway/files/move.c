@@ -1,146 +1,49 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * MOVE. One rename, also of whole directories. What a rename cannot replace, as a directory with something in it, goes to the
- * trash first, and comes back if the rename fails.
- *
- *   source, destination ──► rename ──► 201, 204
- *            ▲               ├─ the name was taken meanwhile: looked at again
- *            └───────────────┤
- *                            └─ cannot replace it ──► to the trash ──► rename ──► 204
- */
-#include <sys/stat.h>
+/* MOVE: one rename, also of a whole directory. transfer.c deals with whatever is at the destination. */
+#include "gateway/files/transfer.h"
 
-#include "common/log.h"
-#include "gateway/transfer.h"
-#include "gateway/trash.h"
-
-#define RACES_MAX 8 /* a name that others make and remove all the time */
-
-struct move {
-    struct transfer t;
-    struct bin bin;
-    bool acting;   /* from now on it goes on whether somebody waits or not */
-    bool replaced; /* something had the name */
-    bool binned;   /* and is in the trash */
-    unsigned raced;
-    int status;
-};
-
-static void move_free(struct move *m)
+static void on_renamed(struct transfer *t, int status)
 {
-    struct files *f = m->t.f;
-
-    if (m->binned)
-        trash_empty(f);
-    bin_drop(&m->bin);
-    transfer_drop(&m->t);
-    f->n_ops--;
-    free(m);
+    if (operation_resume(&t->op, 0))
+        transfer_answer(t, status);
 }
 
-static void on_over(void *op)
+static void rename_source(struct transfer *t)
 {
-    struct move *m = op;
-
-    if (!transfer_over(&m->t) && !m->acting)
-        move_free(m);
+    transfer_rename(t, t->from.dir.facts.ino, place_name(&t->from), expected_if_any(&t->expect));
 }
 
-static void answer(struct move *m, int status)
-{
-    m->acting = false;
-    if (!m->t.x)
-        move_free(m);
-    else if (status < 0)
-        transfer_failed(&m->t, status);
-    else
-        exchange_empty(m->t.x, m->replaced ? 204 : 201);
-}
-
+/* CHANGED: they were not two links, but another client renamed the file between the two lookups. */
 static void on_unlinked(void *arg, int status)
 {
-    answer(arg, status);
-}
-
-static void on_back(void *arg, int status)
-{
-    struct move *m = arg;
-
-    if (status < 0)
-        LOG_WARN("gateway", "what a failed move was to replace is gone", "name=%s error=%s", m->bin.name, tc_error_name(status));
-    m->binned = status < 0;
-    answer(m, m->status);
-}
-
-static void on_moved(void *arg, int status)
-{
-    struct move *m = arg;
-    struct place *to = &m->t.to;
-
-    if (status == -TC_E_EXIST && m->raced++ < RACES_MAX) {
-        transfer_look(&m->t);
-    } else if (to->it.ino && (status == -TC_E_NOTEMPTY || status == -TC_E_ISDIR || status == -TC_E_NOTDIR)) {
-        bin_drop(&m->bin);
-        bin_put(&m->bin, to->dir.facts.ino, place_name(to));
-    } else if (status < 0 && m->binned) {
-        m->status = status;
-        (void)tc_rename(m->t.f->client, m->bin.trash.facts.ino, m->bin.name, to->dir.facts.ino, place_name(to), RENAME_NOREPLACE,
-                        on_back, m);
-    } else {
-        answer(m, status);
-    }
-}
-
-static void act(struct move *m)
-{
-    struct tc_client *c = m->t.f->client;
-    const struct place *from = &m->t.from, *to = &m->t.to;
-    const struct expected *expect = expected_if_any(&m->t.expect);
-
-    m->acting = true;
-    if (to->it.ino)
-        m->replaced = true;
-    if (to->it.ino == from->it.ino) /* two names of one file: a rename would leave both */
-        (void)tc_unlink_if(c, from->dir.facts.ino, place_name(from), false, expect, on_unlinked, m);
+    if (status == -TC_E_CHANGED)
+        rename_source(arg);
     else
-        (void)tc_rename_if(c, from->dir.facts.ino, place_name(from), to->dir.facts.ino, place_name(to), to->it.ino ? 0 : RENAME_NOREPLACE,
-                           expect, NULL, on_moved, m);
-}
-
-static void on_binned(struct bin *b, int status)
-{
-    struct move *m = container_of(b, struct move, bin);
-
-    if (status < 0 && status != -TC_E_NOENT) {
-        answer(m, status);
-        return;
-    }
-    m->binned = status == 0;
-    place_forget(&m->t.to);
-    act(m);
+        on_renamed(arg, status);
 }
 
 static void on_found(struct transfer *t, bool found)
 {
-    struct move *m = container_of(t, struct move, t);
+    const struct place *from = &t->from;
+    const struct expected same = facts_expected(&from->it);
 
-    m->acting = false;
-    if (found)
-        act(m);
-    else if (!t->x)
-        move_free(m);
+    t->op.busy = found; /* From here on, the move is completed even if the HTTP client leaves. */
+    if (found && t->to.it.ino == from->it.ino) { /* two names of one file: a rename would leave both */
+        t->replaced = true;
+        (void)tc_unlink_if(t->op.f->client, from->dir.facts.ino, place_name(from), false, &same, DELETED_BY(t->user), on_unlinked, t);
+    } else if (found) {
+        rename_source(t);
+    } else {
+        (void)operation_resume(&t->op, 0);
+    }
 }
 
 void move_start(struct files *f, struct exchange *x, struct path *p)
 {
-    static const struct exchange_ops ops = {.over = on_over};
-    struct move *m = tc_calloc(1, sizeof *m);
+    static const struct operation_ops ops = {.exchange = {.over = operation_over}, .fini = transfer_fini, .cancel = transfer_cancel};
+    struct transfer *t = operation_new(sizeof *t, &ops, f, x, p);
 
-    *m = (struct move){.t = {.f = f, .x = x, .done = on_found}, .bin = {.f = f, .done = on_binned}};
-    if (!transfer_start(&m->t, p)) {
-        free(m);
-        return;
-    }
-    f->n_ops++;
-    exchange_own(x, &ops, m);
+    t->done = on_found;
+    t->renamed = on_renamed;
+    transfer_start(t);
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include <sys/stat.h>
 
-#include "gateway/files.h"
+#include "gateway/files/files.h"
 
 void place_forget(struct place *p)
 {
@@ -23,17 +23,14 @@ static void on_found(void *arg, int status, const struct tc_entry *entry)
 void place_look(struct place *p)
 {
     place_forget(p);
-    p->call = tc_lookup(p->f->client, p->dir.facts.ino, place_name(p), on_found, p);
+    p->call = tc_lookup_below(p->f->client, p->dir.facts.top, p->dir.facts.ino, place_name(p), on_found, p);
 }
 
 static void on_dir(struct walk *w, int status)
 {
     struct place *p = container_of(w, struct place, dir);
 
-    if (status == 0 && !S_ISDIR(w->facts.mode))
-        status = -TC_E_NOTDIR;
-    else if (status == 0 && is_own(&w->facts, place_name(p)))
-        status = -TC_E_ACCES;
+    status = walk_parent_status(w, status, place_name(p));
     if (status < 0)
         p->done(p, status);
     else

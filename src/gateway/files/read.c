@@ -11,20 +11,16 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "gateway/conditions.h"
-#include "gateway/files.h"
-#include "gateway/removed.h"
-#include "gateway/types.h"
+#include "gateway/files/operation.h"
+#include "gateway/files/removed.h"
+#include "gateway/http/conditions.h"
+#include "gateway/http/flags.h"
+#include "gateway/http/types.h"
 
 #define READ_PIECE (256u << 10)
 
 struct reading {
-    struct files *f;
-    struct exchange *x; /* NULL: over */
-    struct path path;
-    struct walk walk;
-    struct tc_call *call;
-
+    struct operation op;
     bool head;            /* HEAD */
     char type[TYPE_SIZE]; /* as whoever wrote it said; "": as its ending says */
     struct tc_file *file;
@@ -38,66 +34,42 @@ struct reading {
     bool broken;
 };
 
-static void reading_free(struct reading *o)
+static void reading_fini(void *state)
 {
+    struct reading *o = state;
+
     if (o->file)
-        tc_release(o->f->client, o->file);
-    walk_drop(&o->walk);
-    path_fini(&o->path);
+        tc_release(o->op.f->client, o->file);
     free(o->piece);
-    o->f->n_ops--;
-    free(o);
-}
-
-/* A call has ended. False: nobody waits for it any more, and the operation is gone. */
-static bool goes_on(struct reading *o)
-{
-    o->call = NULL;
-    if (o->x)
-        return true;
-    reading_free(o);
-    return false;
-}
-
-static void on_over(void *op)
-{
-    struct reading *o = op;
-    struct tc_call *call = o->call ? o->call : o->walk.call;
-
-    o->x = NULL;
-    if (call)
-        tc_client_cancel(o->f->client, call); /* its callback frees */
-    else
-        reading_free(o);
 }
 
 /* ---- headers ---- */
 
 static const char *last_name(const struct reading *o)
 {
-    return o->path.n ? o->path.names[o->path.n - 1] : "";
+    return o->op.path.n ? o->op.path.names[o->op.path.n - 1] : "";
 }
 
 /* A user's file never runs as a page of this origin. */
 static void add_headers(struct reading *o, const struct facts *f, const char *etag)
 {
     const char *type = o->type[0] == '\0' ? type_of(last_name(o)) : strcmp(o->type, "text/plain") == 0 ? type_of(".txt") : o->type;
-    uint64_t now = env_realtime(o->f->env);
+    uint64_t now = env_realtime(o->op.f->env);
     char date[HTTP_DATE_SIZE];
 
     http_date(now, date);
-    exchange_add(o->x, "Date", date);
+    exchange_add(o->op.x, "Date", date);
     http_date(MIN(f->mtime, now), date); /* RFC 9110, 8.8.2.1: never later than Date */
-    exchange_add(o->x, "ETag", etag);
-    exchange_add(o->x, "Last-Modified", date);
-    exchange_add(o->x, "Accept-Ranges", "bytes");
-    exchange_add(o->x, "Cache-Control", "no-cache");
-    exchange_add(o->x, "Content-Type", type);
+    exchange_add(o->op.x, "ETag", etag);
+    exchange_add(o->op.x, "Last-Modified", date);
+    exchange_add(o->op.x, "Accept-Ranges", "bytes");
+    exchange_add(o->op.x, "Cache-Control", "no-cache");
+    exchange_add(o->op.x, "Content-Type", type);
     /* Browsers show no PDF in a sandbox; their viewers let no program in it reach this origin. */
-    exchange_add(o->x, "Content-Security-Policy",
+    exchange_add(o->op.x, "Content-Security-Policy",
                  strcmp(type, "application/pdf") == 0 ? "default-src 'none'" : "sandbox; default-src 'none'");
     if (!type_is_shown(type))
-        exchange_add(o->x, "Content-Disposition", "attachment");
+        exchange_add(o->op.x, "Content-Disposition", "attachment");
 }
 
 /* The Range that counts: with If-Range only if the file is still the same. */
@@ -119,36 +91,44 @@ static void answer(struct reading *o)
     add_headers(o, &o->now, etag);
     if (o->part) {
         snprintf(text, sizeof text, "bytes %" PRIu64 "-%" PRIu64 "/%" PRIu64, o->first, o->end - 1, o->now.size);
-        exchange_add(o->x, "Content-Range", text);
+        exchange_add(o->op.x, "Content-Range", text);
     }
     o->answered = true;
     if (len == 0)
-        exchange_empty(o->x, 200);
+        exchange_empty(o->op.x, 200);
     else
-        exchange_stream(o->x, o->part ? 206 : 200, len);
+        exchange_stream(o->op.x, o->part ? 206 : 200, len);
 }
 
 /* ---- data ---- */
+
+size_t read_gather(void *to, int status, const struct iovec *iov, int n_iov)
+{
+    size_t len = 0;
+
+    for (int i = 0; status == 0 && i < n_iov; i++) {
+        memcpy((char *)to + len, iov[i].iov_base, iov[i].iov_len);
+        len += iov[i].iov_len;
+    }
+    return len;
+}
 
 static void on_read(void *arg, int status, const struct iovec *iov, int n_iov, size_t len)
 {
     struct reading *o = arg;
 
-    if (!goes_on(o))
+    if (!operation_resume(&o->op, 0))
         return;
-    o->piece_at = o->piece_len = 0;
-    for (int i = 0; status == 0 && i < n_iov; i++) {
-        memcpy(o->piece + o->piece_len, iov[i].iov_base, iov[i].iov_len);
-        o->piece_len += iov[i].iov_len;
-    }
+    o->piece_at = 0;
+    o->piece_len = read_gather(o->piece, status, iov, n_iov);
     o->off += len;
     if (status == 0 && len == 0)
         status = -TC_E_AGAIN; /* cut short meanwhile */
     if (o->answered) {
         o->broken = status < 0; /* what was promised cannot be sent */
-        exchange_go_on(o->x);
+        exchange_go_on(o->op.x);
     } else if (status < 0) {
-        exchange_failed(o->x, status);
+        exchange_failed(o->op.x, status);
     } else {
         answer(o);
     }
@@ -158,7 +138,7 @@ static void read_piece(struct reading *o)
 {
     if (!o->piece)
         o->piece = tc_malloc(READ_PIECE);
-    o->call = tc_read(o->f->client, o->file, o->off, (size_t)MIN(READ_PIECE, o->end - o->off), on_read, o);
+    o->op.call = tc_read(o->op.f->client, o->file, o->off, (size_t)MIN(READ_PIECE, o->end - o->off), on_read, o);
 }
 
 static ssize_t send_piece(void *op, char *buf, size_t max)
@@ -185,26 +165,23 @@ static void on_open(void *arg, int status, const struct tc_entry *entry)
     enum verdict is;
     enum range range;
 
-    if (!goes_on(o))
+    if (!operation_resume(&o->op, status))
         return;
-    if (status < 0) {
-        exchange_failed(o->x, status);
-        return;
-    }
     o->now = facts_of(&entry->attr);
     facts_etag(&o->now, etag);
     len = o->now.size;
-    is = read_verdict(o->x, &o->now);
+    is = read_verdict(o->op.x, &o->now);
     if (is == FAILED)
         return;
-    range = range_parse(o->head ? NULL : range_of(o->x, &o->now, etag), o->now.size, &from, &len); /* ranges are for GET alone */
+    range = range_parse(o->head ? NULL : range_of(o->op.x, &o->now, etag), o->now.size, &from, &len); /* ranges are for GET alone */
     if (is == NOT_MODIFIED) {
         add_headers(o, &o->now, etag);
-        exchange_not_modified(o->x, o->now.size);
+        exchange_not_modified(o->op.x, o->now.size);
     } else if (range == RANGE_NONE) {
         snprintf(text, sizeof text, "bytes */%" PRIu64, o->now.size);
-        exchange_add(o->x, "Content-Range", text);
-        exchange_error(o->x, 416, "no_such_range", "ask for bytes below the size", "the file has %" PRIu64 " bytes", o->now.size);
+        exchange_add(o->op.x, "Content-Range", text);
+        exchange_error(o->op.x, 416, "no_such_range", "request a range within the file",
+                       "the range is outside the file, which has %" PRIu64 " bytes", o->now.size);
     } else {
         o->part = range == RANGE_PART;
         o->first = o->off = from;
@@ -218,7 +195,7 @@ static void on_open(void *arg, int status, const struct tc_entry *entry)
 
 static void open_file(struct reading *o)
 {
-    o->call = tc_open(o->f->client, o->walk.facts.ino, TC_OPEN_READ, &o->file, on_open, o);
+    o->op.call = tc_open(o->op.f->client, o->op.walk.facts.ino, TC_OPEN_READ, &o->file, on_open, o);
 }
 
 /* Set on a mount it may be anything: only what can stand in a header is taken. */
@@ -229,7 +206,7 @@ static void on_type(void *arg, int status, const void *data, size_t len)
 
     if (status == 0 && len < sizeof text)
         memcpy(text, data, len);
-    if (!goes_on(o))
+    if (!operation_resume(&o->op, 0))
         return;
     if (!type_given(text, last_name(o), o->type))
         o->type[0] = '\0';
@@ -239,51 +216,47 @@ static void on_type(void *arg, int status, const void *data, size_t len)
 /* Somebody else answers. */
 static void hand_over(struct reading *o, void (*to)(struct files *f, struct exchange *x, struct path *p, const struct facts *it))
 {
-    struct facts it = o->walk.facts;
-    struct path p = o->path;
+    struct facts it = o->op.walk.facts;
+    struct path p = o->op.path;
 
-    o->walk.facts.ino = 0;
-    o->path = (struct path){0};
-    to(o->f, o->x, &p, &it);
-    reading_free(o);
+    o->op.walk.facts.ino = 0;
+    o->op.path = (struct path){0};
+    to(o->op.f, o->op.x, &p, &it);
+    operation_free(&o->op);
 }
 
 static void on_walked(struct walk *w, int status)
 {
-    struct reading *o = container_of(w, struct reading, walk);
+    struct reading *o = container_of(w, struct reading, op.walk);
 
-    if (!goes_on(o))
-        return;
-    if (status == 0 && o->path.dir && !S_ISDIR(w->facts.mode))
+    if (status == 0 && o->op.path.dir && !S_ISDIR(w->facts.mode))
         status = -TC_E_NOTDIR;
-    if (status < 0)
-        exchange_failed(o->x, status);
-    else if (S_ISDIR(w->facts.mode) && read_verdict(o->x, &w->facts) == FAILED)
+    if (!operation_resume(&o->op, status))
+        return;
+    if (S_ISDIR(w->facts.mode) && read_verdict(o->op.x, &w->facts) == FAILED)
         return; /* never 304: the ETag of a directory does not cover the files in it */
     else if (S_ISDIR(w->facts.mode))
-        hand_over(o, exchange_has_argument(o->x, "archive")   ? archive_start
-                     : exchange_has_argument(o->x, "removed") ? removed_list_start
-                                                              : list_start);
+        hand_over(o, exchange_has_argument(o->op.x, "archive")   ? archive_start
+                     : flag_is_set(o->op.x, "removed")           ? removed_list_start
+                                                                 : list_start);
     else if (!S_ISREG(w->facts.mode))
-        exchange_error(o->x, 409, "no_file", "use a mount for it", "this is a special file");
-    else if (exchange_has_argument(o->x, "sha256"))
+        exchange_error(o->op.x, 409, "no_file", "access it through a mount", "this is a device, socket or pipe, not a regular file");
+    else if (flag_is_set(o->op.x, "sha256"))
         hand_over(o, sum_start);
     else if (w->facts.xattrs)
-        o->call = tc_getxattr(o->f->client, w->facts.ino, "user.mime_type", on_type, o);
+        o->op.call = tc_getxattr(o->op.f->client, w->facts.ino, "user.mime_type", on_type, o);
     else
         open_file(o);
 }
 
 static void start(struct files *f, struct exchange *x, struct path *p, bool head)
 {
-    static const struct exchange_ops ops = {.read = send_piece, .over = on_over};
-    struct reading *o = tc_calloc(1, sizeof *o);
+    static const struct operation_ops ops = {.exchange = {.read = send_piece, .over = operation_over}, .fini = reading_fini};
+    struct reading *o = operation_new(sizeof *o, &ops, f, x, p);
 
-    *o = (struct reading){.f = f, .x = x, .path = *p, .head = head};
-    o->walk = (struct walk){.f = f, .names = o->path.names, .n = o->path.n, .follow = true, .done = on_walked};
-    f->n_ops++;
-    exchange_own(x, &ops, o);
-    walk_start(&o->walk, exchange_user(x));
+    o->head = head;
+    o->op.walk = (struct walk){.f = f, .names = o->op.path.names, .n = o->op.path.n, .follow = true, .done = on_walked};
+    walk_start(&o->op.walk, exchange_user(x));
 }
 
 void read_start(struct files *f, struct exchange *x, struct path *p)

@@ -2,7 +2,7 @@
 /* What was removed from directories, and is kept for a time. */
 #pragma once
 
-#include "gateway/files.h"
+#include "gateway/files/files.h"
 
 /* GET with ?removed. Takes @p, and a reference to the directory. */
 void removed_list_start(struct files *f, struct exchange *x, struct path *p, const struct facts *dir);

@@ -9,23 +9,20 @@
 #include <sodium.h>
 #include <string.h>
 
-#include "common/json_any.h"
-#include "gateway/files.h"
+#include "common/base/json_any.h"
+#include "gateway/files/operation.h"
 
 #define PIECE (1u << 20)
 #define SIGN_NS NS_PER_S
 
 struct sum {
-    struct files *f;
-    struct exchange *x; /* NULL: over */
-    struct path path;
+    struct operation op;
     struct facts facts; /* referred to */
-    struct tc_call *call;
     struct tc_file *file;
     uint64_t off, sign_at;
     struct env_queue queue;
     struct env_job job; /* hashes the piece */
-    bool hashing, answered;
+    bool answered;
     char *piece;
     size_t piece_len;
     crypto_hash_sha256_state state;
@@ -34,44 +31,21 @@ struct sum {
     int status;
 };
 
-static void sum_free(struct sum *s)
+static void sum_fini(void *state)
 {
+    struct sum *s = state;
+
     if (s->file)
-        tc_release(s->f->client, s->file);
-    tc_forget(s->f->client, s->facts.ino, 1);
-    path_fini(&s->path);
+        tc_release(s->op.f->client, s->file);
+    tc_forget(s->op.f->client, s->facts.ino, 1);
     free(s->piece);
     free(s->text);
-    s->f->n_ops--;
-    free(s);
-}
-
-/* A call or a job has ended. False: nobody waits for it any more, and the operation is gone. */
-static bool goes_on(struct sum *s)
-{
-    s->call = NULL;
-    s->hashing = false;
-    if (s->x)
-        return true;
-    sum_free(s);
-    return false;
-}
-
-static void on_over(void *op)
-{
-    struct sum *s = op;
-
-    s->x = NULL;
-    if (s->call)
-        tc_client_cancel(s->f->client, s->call);
-    else if (!s->hashing)
-        sum_free(s);
 }
 
 static void write_answer(struct sum *s, bool same, const char *etag)
 {
     uint8_t hash[crypto_hash_sha256_BYTES];
-    char hex[2 * sizeof hash + 1], *path = path_text(&s->path);
+    char hex[2 * sizeof hash + 1], *path = path_text(&s->op.path);
     json_t *doc;
 
     (void)crypto_hash_sha256_final(&s->state, hash);
@@ -82,7 +56,7 @@ static void write_answer(struct sum *s, bool same, const char *etag)
     ASSERT(s->text);
     json_decref(doc);
     free(path);
-    exchange_go_on(s->x);
+    exchange_go_on(s->op.x);
 }
 
 /* If it was written meanwhile the sum is of no state that it ever had, perhaps: then it bears no tag. */
@@ -96,7 +70,7 @@ static void on_facts(void *arg, int status, const struct tc_entry *entry)
         now = facts_of(&entry->attr);
         facts_etag(&now, after);
     }
-    if (!goes_on(s))
+    if (!operation_resume(&s->op, 0))
         return;
     facts_etag(&s->facts, before);
     write_answer(s, strcmp(before, after) == 0, before);
@@ -106,7 +80,7 @@ static void on_read(void *arg, int status, const struct iovec *iov, int n_iov, s
 
 static void read_more(struct sum *s)
 {
-    s->call = tc_read(s->f->client, s->file, s->off, PIECE, on_read, s);
+    s->op.call = tc_read(s->op.f->client, s->file, s->off, PIECE, on_read, s);
 }
 
 static void hash(struct env_job *j)
@@ -120,10 +94,10 @@ static void on_hashed(struct env_job *j)
 {
     struct sum *s = container_of(j, struct sum, job);
 
-    if (!goes_on(s))
+    if (!operation_resume(&s->op, 0))
         return;
-    if (env_now(s->f->env) >= s->sign_at)
-        exchange_go_on(s->x);
+    if (env_now(s->op.f->env) >= s->sign_at)
+        exchange_go_on(s->op.x);
     read_more(s);
 }
 
@@ -133,43 +107,35 @@ static void answer(struct sum *s)
     if (s->answered)
         return;
     s->answered = true;
-    exchange_add(s->x, "Content-Type", "application/json");
-    exchange_add(s->x, "Cache-Control", "no-store");
-    exchange_stream(s->x, 200, EXCHANGE_ANY);
+    exchange_add(s->op.x, "Content-Type", "application/json");
+    exchange_add(s->op.x, "Cache-Control", "no-store");
+    exchange_stream(s->op.x, 200, EXCHANGE_ANY);
 }
 
 static void on_read(void *arg, int status, const struct iovec *iov, int n_iov, size_t len)
 {
     struct sum *s = arg;
 
-    s->piece_len = 0;
-    for (int i = 0; status == 0 && i < n_iov; i++) {
-        memcpy(s->piece + s->piece_len, iov[i].iov_base, iov[i].iov_len);
-        s->piece_len += iov[i].iov_len;
-    }
+    s->piece_len = read_gather(s->piece, status, iov, n_iov);
     s->off += len;
-    if (!goes_on(s))
+    if (!operation_resume(&s->op, s->answered ? 0 : status))
         return;
-    if (status < 0 && !s->answered) {
-        exchange_failed(s->x, status);
-        return;
-    }
     answer(s);
     if (status < 0) {
         s->status = status;
-        exchange_go_on(s->x);
+        exchange_go_on(s->op.x);
     } else if (len == 0) {
-        s->call = tc_getattr(s->f->client, s->facts.ino, on_facts, s);
+        s->op.call = tc_getattr(s->op.f->client, s->facts.ino, on_facts, s);
     } else {
-        s->hashing = true;
-        env_job_submit(s->f->env, &s->queue, &s->job);
+        s->op.busy = true;
+        env_job_submit(s->op.f->env, &s->queue, &s->job);
     }
 }
 
 static ssize_t send_answer(void *op, char *buf, size_t max)
 {
     struct sum *s = op;
-    uint64_t now = env_now(s->f->env);
+    uint64_t now = env_now(s->op.f->env);
     size_t n;
 
     if (s->status < 0)
@@ -191,16 +157,12 @@ static void on_open(void *arg, int status, const struct tc_entry *entry)
 {
     struct sum *s = arg;
 
-    if (!goes_on(s))
+    if (!operation_resume(&s->op, status))
         return;
-    if (status < 0) {
-        exchange_failed(s->x, status);
-        return;
-    }
     s->facts = facts_of(&entry->attr);
-    if (read_verdict(s->x, &s->facts) == FAILED)
+    if (read_verdict(s->op.x, &s->facts) == FAILED)
         return;
-    s->sign_at = env_now(s->f->env) + SIGN_NS;
+    s->sign_at = env_now(s->op.f->env) + SIGN_NS;
     s->piece = tc_malloc(PIECE);
     (void)crypto_hash_sha256_init(&s->state);
     read_more(s);
@@ -208,12 +170,11 @@ static void on_open(void *arg, int status, const struct tc_entry *entry)
 
 void sum_start(struct files *f, struct exchange *x, struct path *p, const struct facts *file)
 {
-    static const struct exchange_ops ops = {.read = send_answer, .over = on_over};
-    struct sum *s = tc_calloc(1, sizeof *s);
+    static const struct operation_ops ops = {.exchange = {.read = send_answer, .over = operation_over}, .fini = sum_fini};
+    struct sum *s = operation_new(sizeof *s, &ops, f, x, p);
 
-    *s = (struct sum){.f = f, .x = x, .path = *p, .facts = *file, .job = {.run = hash, .done = on_hashed}};
+    s->facts = *file;
+    s->job = (struct env_job){.run = hash, .done = on_hashed};
     env_queue_init(f->env, &s->queue, true);
-    f->n_ops++;
-    exchange_own(x, &ops, s);
-    s->call = tc_open(f->client, file->ino, TC_OPEN_READ, &s->file, on_open, s);
+    s->op.call = tc_open(f->client, file->ino, TC_OPEN_READ, &s->file, on_open, s);
 }

@@ -1,26 +1,24 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What is in a directory of the trash is removed, but a directory in it is moved beside it: so there are no levels to remember, and
- * whoever goes on after a crash finds everything in one place.
+ * Leftovers in /.tercet/trash are deleted like any other tree (discard.c), so the root's retention applies to them.
  *
- *   pass: a page of the trash ──► up to ITEMS of them at once, each: names ──► unlink, move beside ... ──► rmdir ──► next page
- *     └── again, as long as something was removed; then a look every LOOK_NS
+ *   pass: a page of the directory ──► up to ITEMS entries at once ──► next page
+ *     └── again if something arrived meanwhile; then a look every LOOK_NS
  *
  * Several gateways may do so at once: what is gone already is no error.
  */
-#include "gateway/trash.h"
+#include "gateway/files/trash.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
 
-#include "common/log.h"
+#include "common/base/log.h"
+#include "gateway/files/discard.h"
 
-#define ITEMS 4  /* directories being emptied at once, */
-#define FLIGHT 8 /* and calls in flight for each: the members write many changes with one sync */
+#define ITEMS 4 /* entries being deleted at once */
 #define PAGE 64
-#define RACES_MAX 8 /* a directory that somebody fills meanwhile */
 #define LOOK_NS (600 * NS_PER_S)
 #define RETRY_NS (30 * NS_PER_S) /* when servers did not answer */
 #define KEEP "new-"              /* in front of names of what is being built */
@@ -52,31 +50,14 @@ static void on_trash(struct walk *w, int status)
 {
     struct bin *b = container_of(w, struct bin, trash);
 
-    if (status < 0 || !b->dir)
-        b->done(b, status);
-    else
-        (void)tc_rename_if(b->f->client, b->dir, b->what, w->facts.ino, b->name, RENAME_NOREPLACE, expected_if_any(&b->expect), NULL,
-                           on_put, b);
-}
-
-static void bin_start(struct bin *b, const char *prefix)
-{
-    new_name(b->f, prefix, b->name);
-    b->trash = (struct walk){.f = b->f, .names = own_names, .n = ARRAY_SIZE(own_names), .make = true, .own_mode = 0700, .done = on_trash};
-    walk_start(&b->trash, NULL);
-}
-
-void bin_put(struct bin *b, uint64_t dir, const char *name)
-{
-    b->dir = dir;
-    b->what = name;
-    bin_start(b, "");
+    b->done(b, status);
 }
 
 void bin_reserve(struct bin *b)
 {
-    b->dir = 0;
-    bin_start(b, KEEP);
+    new_name(b->f, KEEP, b->name);
+    b->trash = (struct walk){.f = b->f, .names = own_names, .n = ARRAY_SIZE(own_names), .make = true, .own_mode = 0700, .done = on_trash};
+    walk_start(&b->trash, NULL);
 }
 
 void bin_discard(struct bin *b)
@@ -98,13 +79,7 @@ void bin_drop(struct bin *b)
 struct removal {
     struct emptying *e; /* NULL: free */
     char name[PATH_NAME_MAX + 1];
-    uint64_t ino; /* of a directory; referred to */
-    struct entry {
-        char name[PATH_NAME_MAX + 1];
-        bool dir;
-    } *entries;
-    unsigned n, at, flying, raced;
-    int status;
+    struct discard discard;
 };
 
 struct emptying {
@@ -114,7 +89,7 @@ struct emptying {
     unsigned n, at, running;
     uint64_t cookie;
     bool eof;
-    bool again; /* something was removed, or came: it may have left, or brought, directories */
+    bool again; /* something arrived during this pass */
     int status; /* the first failure */
     struct removal removals[ITEMS];
 };
@@ -127,95 +102,19 @@ static void item_end(struct removal *r, int status)
 
     if (status < 0 && e->status == 0)
         e->status = status;
-    if (r->ino)
-        tc_forget(e->f->client, r->ino, 1);
-    free(r->entries);
     *r = (struct removal){0};
     e->running--;
     item_next(e);
 }
 
-static void entries_read(struct removal *r);
-
-static void on_item_gone(void *arg, int status)
+static void on_discarded(struct discard *d, int status)
 {
-    struct removal *r = arg;
+    struct removal *r = container_of(d, struct removal, discard);
 
-    if (status == 0)
-        r->e->again = true;
-    if (status == -TC_E_NOTEMPTY && r->raced++ < RACES_MAX)
-        entries_read(r);
-    else
-        item_end(r, status == -TC_E_NOENT ? 0 : status);
-}
-
-static void entries_remove(struct removal *r);
-
-static void on_entry_gone(void *arg, int status)
-{
-    struct removal *r = arg;
-
-    r->flying--;
-    if (status < 0 && status != -TC_E_NOENT)
-        r->status = status;
-    entries_remove(r);
-}
-
-static void entries_remove(struct removal *r)
-{
-    struct files *f = r->e->f;
-    char beside[TRASH_NAME_SIZE];
-
-    if (f->leaving)
-        r->status = -TC_E_SHUTDOWN;
-    while (r->at < r->n && r->flying < FLIGHT && r->status == 0) {
-        const struct entry *entry = &r->entries[r->at++];
-
-        r->flying++;
-        if (entry->dir) {
-            new_name(f, "", beside);
-            (void)tc_rename(f->client, r->ino, entry->name, r->e->trash.facts.ino, beside, RENAME_NOREPLACE, on_entry_gone, r);
-        } else {
-            (void)tc_unlink(f->client, r->ino, entry->name, false, on_entry_gone, r);
-        }
-    }
-    if (r->flying > 0)
-        return;
-    if (r->status < 0)
-        item_end(r, r->status);
-    else
-        entries_read(r);
-}
-
-static void on_entries(void *arg, int status, const struct tc_dirent *entries, unsigned n, bool eof TC_UNUSED)
-{
-    struct removal *r = arg;
-
-    r->n = r->at = 0;
-    for (unsigned i = 0; status == 0 && i < n; i++) {
-        struct entry *entry = &r->entries[r->n];
-
-        if (entries[i].name.n > PATH_NAME_MAX)
-            continue;
-        memcpy(entry->name, entries[i].name.p, entries[i].name.n);
-        entry->name[entries[i].name.n] = '\0';
-        entry->dir = S_ISDIR(entries[i].mode);
-        if (strcmp(entry->name, ".") != 0 && strcmp(entry->name, "..") != 0)
-            r->n++;
-    }
-    if (status < 0)
-        item_end(r, status == -TC_E_NOENT || status == -TC_E_STALE ? 0 : status);
-    else if (r->n == 0)
-        (void)tc_unlink(r->e->f->client, r->e->trash.facts.ino, r->name, true, on_item_gone, r);
-    else
-        entries_remove(r);
-}
-
-static void entries_read(struct removal *r)
-{
-    if (!r->entries)
-        r->entries = tc_calloc(PAGE, sizeof *r->entries);
-    (void)tc_readdir(r->e->f->client, r->ino, 0, PAGE, false, on_entries, r);
+    /* Gateways of earlier releases moved such trees here. They stay for the operator, and must not hold up the other entries. */
+    if (status == -DISCARD_SNAPSHOTS)
+        LOG_WARN("gateway", "a deleted directory still has snapshots; move it back or delete them", "path=/" PATH_OWN "/trash/%s", r->name);
+    item_end(r, status == -TC_E_NOENT || status == -DISCARD_SNAPSHOTS ? 0 : status);
 }
 
 static bool kept(const struct removal *r, const struct attr *a)
@@ -228,13 +127,13 @@ static void on_item(void *arg, int status, const struct tc_entry *entry)
     struct removal *r = arg;
 
     if (status == 0 && entry->ino)
-        r->ino = entry->ino;
-    if (status < 0 || !r->ino || kept(r, &entry->attr))
+        tc_forget(r->e->f->client, entry->ino, 1);
+    if (status < 0 || !entry->ino || kept(r, &entry->attr)) {
         item_end(r, status == -TC_E_NOENT ? 0 : status);
-    else if (S_ISDIR(entry->attr.mode))
-        entries_read(r);
-    else
-        (void)tc_unlink(r->e->f->client, r->e->trash.facts.ino, r->name, false, on_item_gone, r);
+        return;
+    }
+    r->discard = (struct discard){.f = r->e->f, .dir = r->e->trash.facts.ino, .name = r->name, .done = on_discarded};
+    discard_start(&r->discard);
 }
 
 static void finish(struct emptying *e)
@@ -242,7 +141,7 @@ static void finish(struct emptying *e)
     struct files *f = e->f;
 
     if (e->status < 0 && !f->leaving)
-        LOG_WARN("gateway", "what was deleted is not removed yet", "error=%s", tc_error_name(e->status));
+        LOG_WARN("gateway", "cannot clean up the gateway's temporary files yet", "error=%s", tc_error_name(e->status));
     walk_drop(&e->trash);
     free(e->items);
     f->emptying = NULL;

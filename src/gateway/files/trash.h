@@ -5,23 +5,18 @@
  */
 #pragma once
 
-#include "gateway/files.h"
+#include "gateway/files/files.h"
 
 #define TRASH_NAME_SIZE 40
 
-/* One thing on its way there, or a place for a new one. */
+/* A place there for a new thing. */
 struct bin {
     struct files *f;
     struct walk trash; /* to the directory */
     char name[TRASH_NAME_SIZE];
     void (*done)(struct bin *b, int status);
-    uint64_t dir; /* of what moves; 0: nothing does */
-    const char *what;
-    struct expected expect; /* optional, set before bin_put(): the condition on what moves */
 };
-/* @b: zeroed but for f, done. @name of @dir moves to b->name of the trash, at once. @name is borrowed until done is called. */
-void bin_put(struct bin *b, uint64_t dir, const char *name);
-/* Only finds the directory and an unused name, which is kept for a day. */
+/* @b: zeroed but for f, done. Finds the directory and an unused name, which is kept for a day. */
 void bin_reserve(struct bin *b);
 /* What was made there under that name is to be removed. done follows. */
 void bin_discard(struct bin *b);

@@ -8,13 +8,13 @@
  * What changes meanwhile is copied as it is found; what is gone by then is left out. A directory that is removed may have lost some
  * of its names before they were read: so when all of it is copied it must still have its own name, else its copy goes, too.
  */
-#include "gateway/tree.h"
+#include "gateway/files/tree.h"
 
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
 
-#include "gateway/trash.h"
+#include "gateway/files/trash.h"
 
 #define LEAVES 8
 #define RACES_MAX 1000 /* directories that others remove while they are copied */
@@ -240,7 +240,7 @@ static void enter(struct tree *t, const struct tree_entry *entry)
     level->eof = false;
     memcpy(t->name, entry->name, sizeof t->name);
     t->n = t->at = 0;
-    (void)tc_lookup(t->f->client, level->from, t->name, on_dir, t);
+    (void)tc_lookup_below(t->f->client, t->top, level->from, t->name, on_dir, t);
 }
 
 static void next(struct tree *t)

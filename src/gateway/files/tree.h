@@ -7,7 +7,7 @@
  */
 #pragma once
 
-#include "gateway/attributes.h"
+#include "gateway/files/attributes.h"
 
 #define TREE_PAGE 64
 
@@ -22,6 +22,7 @@ struct tree {
     struct files *f;
     struct facts place; /* the directory that the copy is made in: all of it gets its owner. Its time says that the work goes on */
     uint64_t above;     /* the directory where the source has its name, 0: not known */
+    uint64_t top;       /* the user's own directory */
     const char *source; /* the name; borrowed */
     uint64_t trash;     /* the directory, for copies of what was removed meanwhile */
     void (*done)(struct tree *t, int status); /* 0: all of it is durable */

@@ -1,228 +1,171 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * POST with ?version=SNAPSHOT: a file is as that has it. It is copied to a hidden file, which takes its name when all of it is
- * durable. What had the name is in the trash then, like with an upload.
+ * POST with ?version=SNAPSHOT restores a file from a snapshot, and the file that it replaces goes to the trash.
  *
- *   the file in the snapshot ──► open ──► hidden file ──► read, write ... ──► sync ──► attributes ──► its name ──► 201, 204
+ * As for tercet versions, the metadata cluster does that in one step (PROTOCOL 16.9). Where that step does not apply, the version is
+ * copied to a hidden file and takes its name like an upload.
+ *
+ *   the file in the snapshot ──► the current file ──► replaced in place ──► 204
+ *                                      └──► open ──► hidden file ──► content.c ──► its name ──► 201, 204
  */
-#include "gateway/versions.h"
+#include "gateway/files/versions.h"
 
-#include <string.h>
 #include <sys/stat.h>
 
-#include "gateway/attributes.h"
-#include "gateway/hidden.h"
-
-#define PIECE (256u << 10)
+#include "gateway/files/content.h"
+#include "gateway/files/operation.h"
+#include "gateway/upload/hidden.h"
 
 struct back {
-    struct files *f;
-    struct exchange *x; /* NULL: over */
-    struct path path, there;
-    struct walk walk; /* to the file in the snapshot */
-    struct tc_call *call;
+    struct operation op;
+    struct path there; /* in the snapshot */
+    struct place current; /* borrows op.path */
     struct tc_file *file;
     struct hidden *hidden;
-    struct attributes attributes;
-    bool acting; /* attributes are copied: that cannot be called off */
-    char *piece;
-    size_t len, written;
-    uint64_t off;
+    struct content content;
+    int stop;
 };
 
-static void back_free(struct back *b)
+static void back_fini(void *state)
 {
+    struct back *b = state;
+
     hidden_drop(b->hidden);
     if (b->file)
-        tc_release(b->f->client, b->file);
-    walk_drop(&b->walk);
-    path_fini(&b->path);
+        tc_release(b->op.f->client, b->file);
+    b->current.path = (struct path){0};
+    place_drop(&b->current);
     path_fini(&b->there);
-    free(b->piece);
-    b->f->n_ops--;
-    free(b);
 }
 
-/* A call has ended. False: nobody waits for it any more, and the operation is gone. */
-static bool goes_on(struct back *b)
+static bool back_cancel(void *state)
 {
-    b->call = NULL;
-    b->acting = false;
-    if (b->x)
-        return true;
-    back_free(b);
-    return false;
-}
+    struct back *b = state;
+    struct tc_call *call = place_call(&b->current);
 
-static void on_over(void *op)
-{
-    struct back *b = op;
-    struct tc_call *call = b->call ? b->call : b->walk.call;
-
-    b->x = NULL;
+    b->stop = -TC_E_CANCELLED;
     if (call)
-        tc_client_cancel(b->f->client, call); /* its callback frees */
-    else if (!b->acting)
-        back_free(b);
-}
-
-/* ---- its name ---- */
-
-static bool allowed(void *arg, const struct facts *target, struct expected *ret_expect)
-{
-    struct back *b = arg;
-
-    *ret_expect = change_expects(b->x, target);
-    return upload_allowed(b->x, target);
+        tc_client_cancel(b->op.f->client, call);
+    return call != NULL;
 }
 
 static void on_placed(void *arg, int status)
 {
     struct back *b = arg;
 
-    if (status < 0)
-        exchange_failed(b->x, status);
-    else
-        exchange_empty(b->x, status == HIDDEN_NEW ? 201 : 204);
+    if (operation_resume(&b->op, status))
+        exchange_empty(b->op.x, status == HIDDEN_NEW ? 201 : 204);
 }
 
-static void on_attributes(struct attributes *a, int status)
+static void on_copied(struct content *c, int status)
 {
-    struct back *b = container_of(a, struct back, attributes);
-    struct hidden_place place = {.allowed = allowed, .has_mtime = true, .mtime = b->walk.facts.mtime};
+    struct back *b = container_of(c, struct back, content);
+    const struct facts *from = &b->op.walk.facts;
+    struct hidden_place place = {.allowed = upload_may_replace, .has_mtime = true, .mtime = from->mtime, .like = from};
 
-    if (!goes_on(b))
+    if (!operation_resume(&b->op, status == 0 && c->off < c->size ? -TC_E_IO : status)) /* A file in a snapshot cannot shrink. */
         return;
-    if (status < 0) {
-        exchange_failed(b->x, status);
-        return;
-    }
-    place.user = exchange_user(b->x);
-    place.path = b->path;
-    b->path = (struct path){0};
+    place.user = exchange_user(b->op.x);
+    place.path = b->op.path;
+    b->op.path = (struct path){0};
     hidden_place(b->hidden, &place, on_placed);
 }
-
-static void on_synced(void *arg, int status)
-{
-    struct back *b = arg;
-
-    if (status < 0) {
-        exchange_failed(b->x, status);
-        return;
-    }
-    b->attributes = (struct attributes){.f = b->f, .from = b->walk.facts.ino, .to = hidden_ino(b->hidden), .done = on_attributes};
-    b->acting = true;
-    attributes_copy(&b->attributes);
-}
-
-/* ---- data ---- */
-
-static void copy_more(struct back *b);
-
-static void on_read(void *arg, int status, const struct iovec *iov, int n_iov, size_t len)
-{
-    struct back *b = arg;
-
-    b->len = b->written = 0;
-    for (int i = 0; status == 0 && i < n_iov; i++) {
-        memcpy(b->piece + b->len, iov[i].iov_base, iov[i].iov_len);
-        b->len += iov[i].iov_len;
-    }
-    if (!goes_on(b))
-        return;
-    if (status == 0 && len == 0)
-        status = -TC_E_IO; /* nothing is cut in a snapshot */
-    b->off += len;
-    if (status < 0)
-        exchange_failed(b->x, status);
-    else
-        copy_more(b);
-}
-
-static void copy_more(struct back *b)
-{
-    b->written += hidden_write(b->hidden, b->piece + b->written, b->len - b->written);
-    if (b->written < b->len)
-        return; /* on_room() follows */
-    if (b->off == b->walk.facts.size)
-        hidden_sync(b->hidden, on_synced);
-    else
-        b->call = tc_read(b->f->client, b->file, b->off, (size_t)MIN(PIECE, b->walk.facts.size - b->off), on_read, b);
-}
-
-static void on_room(void *arg, int status)
-{
-    struct back *b = arg;
-
-    if (status < 0)
-        exchange_failed(b->x, status);
-    else
-        copy_more(b);
-}
-
-/* ---- the beginning ---- */
 
 static void on_made(void *arg, int status)
 {
     struct back *b = arg;
+    const struct facts *from = &b->op.walk.facts;
 
-    if (status < 0)
-        exchange_failed(b->x, status);
-    else
-        copy_more(b);
+    if (!operation_resume(&b->op, status))
+        return;
+    b->content = (struct content){.attributes = {.f = b->op.f, .from = from->ino, .to = hidden_ino(b->hidden)}, .in = b->file,
+                                  .out = hidden_file(b->hidden), .size = from->size, .xattrs = true, .stop = &b->stop, .done = on_copied};
+    b->op.busy = true;
+    content_copy(&b->content, false);
 }
 
 static void on_open(void *arg, int status, const struct tc_entry *entry TC_UNUSED)
 {
     struct back *b = arg;
 
-    if (!goes_on(b))
+    if (!operation_resume(&b->op, status))
         return;
-    if (status < 0) {
-        exchange_failed(b->x, status);
+    b->hidden = hidden_new(b->op.f, NULL, b);
+    hidden_make(b->hidden, b->op.walk.facts.size, on_made);
+}
+
+static void copy_instead(struct back *b)
+{
+    b->op.call = tc_open(b->op.f->client, b->op.walk.facts.ino, TC_OPEN_READ, &b->file, on_open, b);
+}
+
+/* A refusal has changed nothing, and the copy reports the reason if it applies there too. */
+static void on_replaced(void *arg, int status, const void *data TC_UNUSED, size_t len TC_UNUSED)
+{
+    struct back *b = arg;
+
+    if (!operation_resume(&b->op, 0))
+        return;
+    if (status == 0)
+        exchange_empty(b->op.x, 204);
+    else
+        copy_instead(b);
+}
+
+/* The single step cannot check a precondition, or leave out the setuid bit and the attributes that the gateway never restores. */
+static void on_current(struct place *p, int status)
+{
+    struct back *b = container_of(p, struct back, current);
+    const struct facts *from = &b->op.walk.facts;
+    struct trash_req req = {.op = TRASH_RESTORE, .replace = true, .version = from->ino, .dir = p->dir.facts.ino, .to = p->dir.facts.ino,
+                            .name = wire_str_of(place_name(p))};
+    struct expected expect = {0};
+
+    if (!operation_resume(&b->op, 0) || (status == 0 && !upload_may_replace(b, &p->it, &expect)))
+        return;
+    if (status < 0 || !p->it.ino || expected_if_any(&expect) || (from->mode & 07000) || from->xattrs) {
+        copy_instead(b);
         return;
     }
-    b->piece = tc_malloc(PIECE);
-    b->hidden = hidden_new(b->f, on_room, b);
-    hidden_make(b->hidden, b->walk.facts.size, on_made);
+    req.has_deleter = deleter_of(exchange_user(b->op.x), &req.deleter) != NULL;
+    b->op.busy = true;
+    (void)tc_trash(b->op.f->client, &req, on_replaced, b);
 }
 
 static void on_walked(struct walk *w, int status)
 {
-    struct back *b = container_of(w, struct back, walk);
+    struct back *b = container_of(w, struct back, op.walk);
 
-    if (!goes_on(b))
+    if (!operation_resume(&b->op, 0))
         return;
     if (status == -TC_E_NOENT)
-        exchange_error(b->x, 404, "no_version", "GET it with ?versions to see what there is", "that snapshot does not have this file");
+        exchange_error(b->op.x, 404, "no_version", "list the file's versions with ?versions", "that snapshot does not contain this file");
     else if (status < 0)
-        exchange_failed(b->x, status);
+        exchange_failed(b->op.x, status);
     else if (!S_ISREG(w->facts.mode))
-        exchange_error(b->x, 409, "no_file", "use a mount for it", "this is no file there");
+        exchange_error(b->op.x, 409, "no_file", "access it through a mount", "this is not a regular file in that snapshot");
     else
-        b->call = tc_open(b->f->client, w->facts.ino, TC_OPEN_READ, &b->file, on_open, b);
+        place_find(&b->current, b->op.x);
 }
 
 void version_back_start(struct files *f, struct exchange *x, struct path *p)
 {
-    static const struct exchange_ops ops = {.over = on_over};
+    static const struct operation_ops ops = {.exchange = {.over = operation_over}, .fini = back_fini, .cancel = back_cancel};
     const char *name = exchange_argument(x, "version"), *why;
     char *text = tc_asprintf("/%s", name ? name : "");
-    struct back *b = tc_calloc(1, sizeof(*b));
+    struct back *b = operation_new(sizeof *b, &ops, f, x, p);
     struct path version;
     bool good = path_parse(text, &version, &why);
 
-    *b = (struct back){.f = f, .x = x, .path = *p};
-    f->n_ops++;
-    exchange_own(x, &ops, b);
     free(text);
     if (good && version.n == 1) {
-        b->there = version_path(&b->path, version.names[0]);
-        b->walk = (struct walk){.f = f, .names = b->there.names, .n = b->there.n, .done = on_walked};
-        walk_start(&b->walk, exchange_user(x));
+        b->there = version_path(&b->op.path, version.names[0]);
+        b->current = (struct place){.f = f, .path = b->op.path, .done = on_current};
+        b->op.walk = (struct walk){.f = f, .names = b->there.names, .n = b->there.n, .done = on_walked};
+        walk_start(&b->op.walk, exchange_user(x));
     } else {
-        exchange_error(x, 400, "bad_version", "GET it with ?versions to see what there is", "?version= is no snapshot's name");
+        exchange_error(x, 400, "bad_version", "list the file's versions with ?versions",
+                       "the parameter ?version is not a valid snapshot name");
     }
     if (good)
         path_fini(&version);

@@ -6,29 +6,28 @@
  *
  * One question after the other: there are some dozens of snapshots, and a client has most of the answers after the first time.
  */
-#include "gateway/versions.h"
+#include "gateway/files/versions.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <time.h>
 
-#include "common/json_any.h"
-#include "common/schedule.h"
-#include "common/versions.h"
+#include "common/base/json_any.h"
+#include "common/wire/schedule.h"
+#include "gateway/files/operation.h"
+#include "namespace/versions.h"
 
 struct where {
-    char *snapshot; /* NULL: not in one */
+    char *snapshot; /* the newest that has this version; NULL: none */
+    json_t *all;    /* the names of all that have it, newest first */
     uint64_t id;    /* in the trash; 0: not there */
 };
 
 struct looking {
-    struct files *f;
-    struct exchange *x; /* NULL: over */
-    struct path path, there; /* there: in the snapshot that is looked into */
-    struct walk dir, walk;
-    struct tc_call *call;
+    struct operation op;
+    struct path there; /* in the snapshot that is looked into */
+    uint64_t dir;      /* referred to */
     struct wire_arena arena;
     struct snapshot_seen {
         char *name;
@@ -57,46 +56,34 @@ static void drop(void *it)
     struct where *w = it;
 
     free(w->snapshot);
+    json_decref(w->all);
     free(w);
 }
 
-static void looking_free(struct looking *l)
+static void merge(void *newer, void *older)
 {
+    struct where *w = newer, *was = older;
+
+    if (!w->snapshot)
+        w->snapshot = TAKE(was->snapshot);
+    json_array_extend(w->all, was->all);
+    drop(was);
+}
+
+static void looking_fini(void *state)
+{
+    struct looking *l = state;
+
     for (size_t i = 0; i < l->n; i++)
         drop(l->list[i].it);
     for (uint32_t i = 0; i < l->n_snapshots; i++)
         free(l->snapshots[i].name);
     free(l->list);
     free(l->snapshots);
-    walk_drop(&l->dir);
-    walk_drop(&l->walk);
-    path_fini(&l->path);
+    if (l->dir)
+        tc_forget(l->op.f->client, l->dir, 1);
     path_fini(&l->there);
     wire_arena_fini(&l->arena);
-    l->f->n_ops--;
-    free(l);
-}
-
-/* A call has ended. False: nobody waits for it any more, and the operation is gone. */
-static bool goes_on(struct looking *l)
-{
-    l->call = NULL;
-    if (l->x)
-        return true;
-    looking_free(l);
-    return false;
-}
-
-static void on_over(void *op)
-{
-    struct looking *l = op;
-    struct tc_call *call = l->call ? l->call : l->walk.call ? l->walk.call : l->dir.call;
-
-    l->x = NULL;
-    if (call)
-        tc_client_cancel(l->f->client, call); /* its callback frees */
-    else
-        looking_free(l);
 }
 
 static void add(struct looking *l, struct file_version one, const char *snapshot, uint64_t id)
@@ -104,6 +91,7 @@ static void add(struct looking *l, struct file_version one, const char *snapshot
     struct where *w = tc_calloc(1, sizeof(*w));
 
     w->snapshot = snapshot ? tc_strdup(snapshot) : NULL;
+    w->all = snapshot ? json_pack("[o]", json_name(snapshot)) : json_array();
     w->id = id;
     one.it = w;
     l->list = tc_realloc(l->list, (l->n + 1) * sizeof(*l->list));
@@ -115,21 +103,18 @@ static void add(struct looking *l, struct file_version one, const char *snapshot
 static json_t *version_json(const struct looking *l, const struct file_version *one)
 {
     const struct where *w = one->it;
-    json_t *j = json_pack("{s:s, s:I, s:i}", "where", w->snapshot ? "snapshot" : w->id ? "trash" : "now", "size", (json_int_t)one->size,
-                          "same", (int)one->same);
-    time_t t = (time_t)(one->at / NS_PER_S);
+    const char *where = one->at == VERSION_NOW ? "now" : w->snapshot ? "snapshot" : "trash";
+    json_t *j = json_pack("{s:s, s:I, s:i}", "where", where, "size", (json_int_t)one->size, "same", (int)one->same);
     char text[32], *href;
-    struct tm tm;
 
-    if (one->at != VERSION_NOW) {
-        (void)strftime(text, sizeof text, "%Y-%m-%dT%H:%M:%SZ", gmtime_r(&t, &tm));
-        json_object_set_new(j, "when", json_string(text));
-    }
+    if (one->at != VERSION_NOW)
+        json_object_set_new(j, "when", json_time(one->at));
     if (w->snapshot) {
-        struct path p = version_path(&l->path, w->snapshot);
+        struct path p = version_path(&l->op.path, w->snapshot);
 
         href = path_href(&p, NULL, false);
         json_object_set_new(j, "snapshot", json_name(w->snapshot));
+        json_object_set(j, "snapshots", w->all);
         json_object_set_new(j, "href", json_string(href));
         free(href);
         path_fini(&p);
@@ -143,15 +128,16 @@ static json_t *version_json(const struct looking *l, const struct file_version *
 static void answer(struct looking *l)
 {
     json_t *list = json_array();
-    char *path = path_text(&l->path);
+    char *path = path_text(&l->op.path);
 
-    l->n = versions_fold(l->list, l->n, drop);
+    l->n = versions_fold(l->list, l->n, merge);
     for (size_t i = 0; i < l->n; i++)
         json_array_append_new(list, version_json(l, &l->list[i]));
     if (l->n)
-        exchange_json(l->x, 200, json_pack("{s:o, s:O}", "path", json_name(path), "versions", list));
+        exchange_json(l->op.x, 200, json_pack("{s:o, s:O}", "path", json_name(path), "versions", list));
     else
-        exchange_error(l->x, 404, "not_found", "GET its directory with ?removed", "there is no such file, neither now nor in a snapshot");
+        exchange_error(l->op.x, 404, "not_found", "list its directory with ?removed to see the trash",
+                       "the file does not exist, and no snapshot contains it");
     json_decref(list);
     free(path);
 }
@@ -160,14 +146,15 @@ static void answer(struct looking *l)
 
 static struct file_version version_of(const struct facts *it, uint64_t at)
 {
-    return (struct file_version){.at = at, .since = it->ctime, .size = it->size, .mtime = it->mtime, .ctime = it->ctime};
+    return (struct file_version){.at = at, .since = it->ctime, .size = it->size, .mtime = it->mtime, .ctime = it->ctime,
+                                 .ino = ino_count(it->ino)};
 }
 
 static void on_now(struct walk *w, int status)
 {
-    struct looking *l = container_of(w, struct looking, walk);
+    struct looking *l = container_of(w, struct looking, op.walk);
 
-    if (!goes_on(l))
+    if (!operation_resume(&l->op, 0))
         return;
     if (status == 0 && !S_ISDIR(w->facts.mode))
         add(l, version_of(&w->facts, VERSION_NOW), NULL, 0);
@@ -181,7 +168,7 @@ static void on_trash(void *arg, int status, const void *data, size_t len)
     struct looking *l = arg;
     struct trash_list_res res = {0};
 
-    if (!goes_on(l))
+    if (!operation_resume(&l->op, 0))
         return;
     wire_arena_reset(&l->arena);
     if (status == 0 && wire_decode(slice_of(data, len), &trash_list_res_schema, &l->arena, &res) < 0)
@@ -190,33 +177,31 @@ static void on_trash(void *arg, int status, const void *data, size_t len)
         const struct trash_item *it = &res.items.items[i];
 
         if (!S_ISDIR(it->mode))
-            add(l,
-                (struct file_version){.at = it->removed, .since = MAX(it->mtime, it->btime), .size = it->bytes, .mtime = it->mtime},
-                NULL, it->id);
+            add(l, version_in_trash(it), NULL, it->id);
     }
     l->trash.after_id = res.after_id;
     if (status == 0 && !res.eof) {
         look_trash(l);
         return;
     }
-    l->walk = (struct walk){.f = l->f, .names = l->path.names, .n = l->path.n, .done = on_now};
-    walk_start(&l->walk, exchange_user(l->x));
+    l->op.walk = (struct walk){.f = l->op.f, .names = l->op.path.names, .n = l->op.path.n, .done = on_now};
+    walk_start(&l->op.walk, exchange_user(l->op.x));
 }
 
 static void look_trash(struct looking *l)
 {
-    l->call = tc_trash_list(l->f->client, &l->trash, on_trash, l);
+    l->op.call = tc_trash_list(l->op.f->client, &l->trash, on_trash, l);
 }
 
 static void look_into(struct looking *l);
 
 static void on_looked(struct walk *w, int status)
 {
-    struct looking *l = container_of(w, struct looking, walk);
+    struct looking *l = container_of(w, struct looking, op.walk);
 
-    if (!goes_on(l))
+    if (!operation_resume(&l->op, 0))
         return;
-    if (status == 0 && !S_ISDIR(w->facts.mode))
+    if (status == 0 && !S_ISDIR(w->facts.mode) && ino_is_view(w->facts.ino)) /* A stored .snapshots holds no versions. */
         add(l, version_of(&w->facts, l->snapshots[l->at].made), l->snapshots[l->at].name, 0);
     walk_drop(w);
     l->at++;
@@ -228,13 +213,13 @@ static void look_into(struct looking *l)
     path_fini(&l->there);
     l->there = (struct path){0};
     if (l->at == l->n_snapshots) {
-        l->trash = (struct trash_list_req){.dir = l->dir.facts.ino, .here = true, .name = wire_str_of(l->path.names[l->path.n - 1])};
+        l->trash = (struct trash_list_req){.dir = l->dir, .here = true, .name = wire_str_of(l->op.path.names[l->op.path.n - 1])};
         look_trash(l);
         return;
     }
-    l->there = version_path(&l->path, l->snapshots[l->at].name);
-    l->walk = (struct walk){.f = l->f, .names = l->there.names, .n = l->there.n, .done = on_looked};
-    walk_start(&l->walk, exchange_user(l->x));
+    l->there = version_path(&l->op.path, l->snapshots[l->at].name);
+    l->op.walk = (struct walk){.f = l->op.f, .names = l->there.names, .n = l->there.n, .done = on_looked};
+    walk_start(&l->op.walk, exchange_user(l->op.x));
 }
 
 static void on_snapshots(void *arg, int status, const void *data, size_t len)
@@ -242,15 +227,11 @@ static void on_snapshots(void *arg, int status, const void *data, size_t len)
     struct looking *l = arg;
     struct snapshot_list_res res = {0};
 
-    if (!goes_on(l))
-        return;
     wire_arena_reset(&l->arena);
     if (status == 0 && wire_decode(slice_of(data, len), &snapshot_list_res_schema, &l->arena, &res) < 0)
         status = -TC_E_BAD_MESSAGE;
-    if (status < 0) {
-        exchange_failed(l->x, status);
+    if (!operation_resume(&l->op, status))
         return;
-    }
     l->snapshots = tc_realloc(l->snapshots, (l->n_snapshots + res.items.n + 1) * sizeof(*l->snapshots));
     for (uint32_t i = 0; i < res.items.n; i++) {
         const struct snapshot_item *it = &res.items.items[i];
@@ -261,33 +242,26 @@ static void on_snapshots(void *arg, int status, const void *data, size_t len)
     if (res.eof)
         look_into(l);
     else
-        l->call = tc_snapshot_list(l->f->client, l->dir.facts.ino, l->after, on_snapshots, l);
+        l->op.call = tc_snapshot_list(l->op.f->client, l->dir, l->after, on_snapshots, l);
 }
 
 static void on_dir(struct walk *w, int status)
 {
-    struct looking *l = container_of(w, struct looking, dir);
+    struct looking *l = container_of(w, struct looking, op.walk);
 
-    if (status == 0 && !S_ISDIR(w->facts.mode))
-        status = -TC_E_NOTDIR;
-    else if (status == 0 && is_own(&w->facts, l->path.names[l->path.n - 1]))
-        status = -TC_E_ACCES;
-    if (!goes_on(l))
+    status = walk_parent_status(w, status, l->op.path.names[l->op.path.n - 1]);
+    if (!operation_resume(&l->op, status))
         return;
-    if (status < 0)
-        exchange_failed(l->x, status);
-    else
-        l->call = tc_snapshot_list(l->f->client, w->facts.ino, 0, on_snapshots, l);
+    l->dir = w->facts.ino;
+    w->facts.ino = 0;
+    l->op.call = tc_snapshot_list(l->op.f->client, l->dir, 0, on_snapshots, l);
 }
 
 void versions_list_start(struct files *f, struct exchange *x, struct path *p)
 {
-    static const struct exchange_ops ops = {.over = on_over};
-    struct looking *l = tc_calloc(1, sizeof(*l));
+    static const struct operation_ops ops = {.exchange = {.over = operation_over}, .fini = looking_fini};
+    struct looking *l = operation_new(sizeof *l, &ops, f, x, p);
 
-    *l = (struct looking){.f = f, .x = x, .path = *p};
-    f->n_ops++;
-    exchange_own(x, &ops, l);
-    l->dir = (struct walk){.f = f, .names = l->path.names, .n = l->path.n - 1, .follow = true, .done = on_dir};
-    walk_start(&l->dir, exchange_user(x));
+    l->op.walk = (struct walk){.f = f, .names = l->op.path.names, .n = l->op.path.n - 1, .follow = true, .done = on_dir};
+    walk_start(&l->op.walk, exchange_user(x));
 }

@@ -2,7 +2,7 @@
 /* Older states of a file: in snapshots of its directory, and in the trash. */
 #pragma once
 
-#include "gateway/files.h"
+#include "gateway/files/files.h"
 
 /* GET with ?versions, also of what was removed. Takes @p, which is not the root. */
 void versions_list_start(struct files *f, struct exchange *x, struct path *p);

@@ -4,7 +4,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "gateway/files.h"
+#include "gateway/files/files.h"
 
 #define RACES_MAX 8 /* a directory that is made and removed by others all the time */
 #define LINKS_MAX 40   /* as Linux */
@@ -13,7 +13,29 @@
 struct facts facts_of(const struct attr *a)
 {
     return (struct facts){.ino = a->ino, .size = a->size, .mtime = a->mtime, .ctime = a->ctime, .mode = a->mode,
-                          .uid = a->uid, .gid = a->gid, .xattrs = a->xattrs};
+                          .uid = a->uid, .gid = a->gid, .xattrs = a->xattrs, .file = a->file ? a->file : a->ino, .epoch = a->epoch,
+                          .change = a->change, .btime = a->btime};
+}
+
+struct tc_cred new_owner(const struct user *user, const struct facts *dir)
+{
+    if (!user || !user->mapped)
+        return (struct tc_cred){.uid = dir->uid, .gid = dir->gid};
+    return (struct tc_cred){.uid = user->uid, .gid = dir->mode & S_ISGID ? dir->gid : user->gid};
+}
+
+const struct deleter *deleter_of(const struct user *user, struct deleter *room)
+{
+    if (!user || !user->name[0])
+        return NULL;
+    *room = (struct deleter){.user = wire_str_of(user->name)};
+    return room;
+}
+
+/* The sticky bit says that the users who share a directory must not change each other's files. */
+uint32_t new_mode(const struct facts *dir)
+{
+    return dir->mode & (dir->mode & S_ISVTX ? 0755 : 0777);
 }
 
 void facts_etag(const struct facts *f, char out[ETAG_SIZE])
@@ -46,9 +68,16 @@ bool is_own(const struct facts *dir, const char *name)
     return (ino_count(dir->ino) == INO_ROOT || share_of(dir->ino)) && strcmp(name, PATH_OWN) == 0; /* in snapshots, too */
 }
 
+int walk_parent_status(const struct walk *w, int status, const char *name)
+{
+    return status != 0 ? status : !S_ISDIR(w->facts.mode) ? -TC_E_NOTDIR : is_own(&w->facts, name) ? -TC_E_ACCES : 0;
+}
+
 static void end(struct walk *w, int status)
 {
-    if (w->uploads && (status == 0 || status == -TC_E_NOENT) && share_of(w->facts.ino) != share_of(top(w->f)))
+    if (w->uploads && (status == 0 || status == -TC_E_NOENT) && ino_is_view(w->facts.ino))
+        status = -TC_E_ROFS;
+    else if (w->uploads && (status == 0 || status == -TC_E_NOENT) && share_of(w->facts.ino) != share_of(top(w->f)))
         status = -TC_E_XDEV;
     path_fini(&w->expanded);
     user_unref(TAKE(w->user));
@@ -75,6 +104,17 @@ static void step(struct walk *w)
         w->at++;
 }
 
+/* The walk continues at @attr. */
+static void arrive(struct walk *w, const struct attr *attr)
+{
+    uint64_t top = is_above(w) ? attr->ino : w->facts.top;
+
+    walk_drop(w);
+    w->facts = facts_of(attr);
+    w->facts.top = top;
+    step(w);
+}
+
 static void next(struct walk *w);
 
 static void on_made(void *arg, int status, const struct tc_entry *entry)
@@ -90,16 +130,15 @@ static void on_made(void *arg, int status, const struct tc_entry *entry)
         end(w, status);
         return;
     }
-    walk_drop(w);
-    w->facts = facts_of(&entry->attr);
-    step(w);
+    arrive(w, &entry->attr);
     next(w);
 }
 
 static void make(struct walk *w)
 {
-    struct tc_cred cred = {.uid = w->facts.uid, .gid = w->facts.gid};
-    uint32_t mode = w->own_mode ? w->own_mode : w->facts.mode & (0777 | S_ISGID);
+    bool shared = is_above(w) && w->above + 1 < w->user->root.n; /* a parent of the user's home, such as /home */
+    struct tc_cred cred = new_owner(shared ? NULL : w->user, &w->facts);
+    uint32_t mode = w->own_mode ? w->own_mode : new_mode(&w->facts) | (w->facts.mode & S_ISGID);
 
     w->call = tc_make(w->f->client, w->facts.ino, wanted(w), S_IFDIR | mode, 0, NULL, &cred, true, on_made, w);
 }
@@ -108,12 +147,8 @@ static void make(struct walk *w)
 
 static void add(struct path *p, const char *name, size_t len)
 {
-    char *copy = tc_malloc(len + 1);
-
-    memcpy(copy, name, len);
-    copy[len] = '\0';
     p->names = tc_realloc(p->names, (p->n + 1) * sizeof(char *));
-    p->names[p->n++] = copy;
+    p->names[p->n++] = tc_asprintf("%.*s", (int)len, name);
 }
 
 /* @text stands in the place of names[at]. */
@@ -191,6 +226,10 @@ static void on_found(void *arg, int status, const struct tc_entry *entry)
     w->call = NULL;
     if (status == 0 && entry->ino == 0)
         status = -TC_E_NOENT;
+    if (status == -TC_E_NOENT && w->make && ino_is_view(w->facts.ino))
+        status = -TC_E_ROFS; /* a missing directory of an upload must not become a snapshot */
+    if (status == -TC_E_NOENT && (w->make || w->uploads) && w->n - w->at > WALK_MAKES_MAX + (w->make ? 0u : 1u))
+        status = -WALK_TOO_DEEP;
     if (status == -TC_E_NOENT && (w->make || (is_above(w) && w->user->role >= ROLE_WRITE))) {
         make(w);
         return;
@@ -206,9 +245,7 @@ static void on_found(void *arg, int status, const struct tc_entry *entry)
         w->call = tc_readlink(w->f->client, w->link, on_link, w);
         return;
     }
-    walk_drop(w);
-    w->facts = facts_of(&entry->attr);
-    step(w);
+    arrive(w, &entry->attr);
     next(w);
 }
 
@@ -223,7 +260,7 @@ static void next(struct walk *w)
     else if (w->user && is_own(&w->facts, wanted(w)))
         end(w, -TC_E_ACCES);
     else
-        w->call = tc_lookup(w->f->client, w->facts.ino, wanted(w), on_found, w);
+        w->call = tc_lookup_below(w->f->client, w->facts.top, w->facts.ino, wanted(w), on_found, w);
 }
 
 static void on_root(void *arg, int status, const struct tc_entry *entry)
@@ -236,6 +273,7 @@ static void on_root(void *arg, int status, const struct tc_entry *entry)
         return;
     }
     w->facts = facts_of(&entry->attr);
+    w->facts.top = entry->ino;
     next(w);
 }
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "gateway/conditions.h"
+#include "gateway/http/conditions.h"
 
 #include <arpa/inet.h>
 #include <stdio.h>
@@ -183,6 +183,11 @@ bool host_in(const char *names, const char *host)
         s += n;
     }
     return false;
+}
+
+bool wants_html(const char *accept)
+{
+    return accept && strcasestr(accept, "text/html") != NULL;
 }
 
 bool from_other_site(const char *host, const char *origin, const char *fetch_site)

@@ -2,7 +2,7 @@
 /* What headers say of a file's state: ranges, tags, dates; and from whom a request comes. Pure. */
 #pragma once
 
-#include "common/base.h"
+#include "common/base/base.h"
 
 enum range { RANGE_ALL, RANGE_PART, RANGE_NONE /* of it there is nothing: 416 */ };
 /* A Range header (NULL: none) of a file of @size. Several ranges, other units and what is malformed mean all of it. */
@@ -33,5 +33,7 @@ bool seconds_parse(const char *text, uint64_t *ret_ns);
 bool host_is_local(const char *host);
 /* Is it one of @names, a list with commas? The port does not matter. NULL: there are none. */
 bool host_in(const char *names, const char *host);
+/* Whether an Accept header (NULL: none) is that of a browser that is opening a page. */
+bool wants_html(const char *accept);
 /* Does a browser say that a page of another site asks? Each may be NULL. */
 bool from_other_site(const char *host, const char *origin, const char *fetch_site);

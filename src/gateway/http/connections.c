@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "gateway/connections.h"
+#include "gateway/http/connections.h"
 
 #include <sys/socket.h>
 #include <utlist.h>
 
-#include "common/log.h"
+#include "common/base/log.h"
 
 #define GRACE_NS NS_PER_S /* a client that has just connected, or has just been answered, is probably about to send a request */
 
@@ -28,7 +28,7 @@ static void on_timer(struct env_timer *t)
     struct connection *c = all->idle;
 
     if (connections_full(all) && c && env_now(all->env) >= c->idle_since + GRACE_NS) {
-        LOG_INFO("gateway", "closing an idle connection to make room for new clients", "limit=%d", CONNECTIONS_MAX);
+        LOG_INFO("gateway", "closing an idle connection to accept new clients", "limit=%d", CONNECTIONS_MAX);
         connection_busy(all, c);
         c->closing = true;
         all->n--;

@@ -2,7 +2,7 @@
 /* The HTTP connections that are open. At the limit, the one that has been idle longest is closed so that a new client can get in. */
 #pragma once
 
-#include "common/env.h"
+#include "common/env/env.h"
 
 #define CONNECTIONS_MAX 256
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "gateway/destination.h"
+#include "gateway/http/destination.h"
 
 #include <string.h>
 
@@ -61,11 +61,11 @@ enum destination destination_parse(const char *text, const char *host, struct pa
         text += n;
     }
     if (strncmp(text, FILES, strlen(FILES)) != 0 || (text[strlen(FILES)] != '/' && text[strlen(FILES)])) {
-        *ret_why = "no address below /files/";
+        *ret_why = "it is not a path below /files/";
         return DESTINATION_BAD;
     }
     if (strpbrk(text, "?#")) {
-        *ret_why = "a ? or # that is not encoded, as %3F or %23";
+        *ret_why = "? and # must be encoded as %3F and %23";
         return DESTINATION_BAD;
     }
     return path_parse(text + strlen(FILES), ret, ret_why) ? DESTINATION_GOOD : DESTINATION_BAD;

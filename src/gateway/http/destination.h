@@ -2,7 +2,7 @@
 /* The header Destination of MOVE and COPY. Pure. */
 #pragma once
 
-#include "gateway/path.h"
+#include "gateway/http/path.h"
 
 enum destination { DESTINATION_GOOD, DESTINATION_BAD /* 400 */, DESTINATION_ELSEWHERE /* 502 */ };
 /*

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "gateway/digest.h"
+#include "gateway/http/digest.h"
 
 #include <string.h>
 #include <strings.h>
@@ -39,15 +39,17 @@ const char *digest_start(struct digest *d, const char *header)
     if (value) {
         d->kind = DIGEST_SHA256;
         crypto_hash_sha256_init(&d->sha256);
-        return read_value(value, d->wanted, crypto_hash_sha256_BYTES) ? NULL : "sha-256 is not 32 bytes in base64 between colons";
+        return read_value(value, d->wanted,
+                          crypto_hash_sha256_BYTES) ? NULL : "the sha-256 value must be 32 bytes in base64, between colons";
     }
     value = find(header, "sha-512");
     if (value) {
         d->kind = DIGEST_SHA512;
         crypto_hash_sha512_init(&d->sha512);
-        return read_value(value, d->wanted, crypto_hash_sha512_BYTES) ? NULL : "sha-512 is not 64 bytes in base64 between colons";
+        return read_value(value, d->wanted,
+                          crypto_hash_sha512_BYTES) ? NULL : "the sha-512 value must be 64 bytes in base64, between colons";
     }
-    return "it has neither sha-256 nor sha-512";
+    return "only sha-256 and sha-512 are supported";
 }
 
 void digest_add(struct digest *d, const void *data, size_t len)

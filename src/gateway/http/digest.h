@@ -4,7 +4,7 @@
 
 #include <sodium.h>
 
-#include "common/base.h"
+#include "common/base/base.h"
 
 struct digest {
     enum { DIGEST_NONE, DIGEST_SHA256, DIGEST_SHA512 } kind;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "gateway/form.h"
+#include "gateway/http/form.h"
 
 #include <string.h>
 #include <strings.h>
@@ -154,7 +154,7 @@ static enum form_event read_headers(struct form *f, const char **data, size_t *l
         size_t n = end ? (size_t)(end - *data) : *len;
 
         if (f->line_len + n > FORM_LINE_MAX)
-            return bad(f, "a part has a header of more than 8192 bytes");
+            return bad(f, "a header in the form is longer than 8192 bytes");
         memcpy(f->line + f->line_len, *data, n);
         f->line_len += n;
         *data += n + (end != NULL);
@@ -164,7 +164,7 @@ static enum form_event read_headers(struct form *f, const char **data, size_t *l
         if (f->line_len > 0 && f->line[f->line_len - 1] == '\r')
             f->line_len--;
         if (memchr(f->line, '\0', f->line_len))
-            return bad(f, "a part has a header with a NUL in it");
+            return bad(f, "a header in the form contains a NUL byte");
         f->line[f->line_len] = '\0';
         if (f->line_len == 0) {
             f->at = FORM_AT_DATA;
@@ -197,7 +197,7 @@ static enum form_event read_delimiter(struct form *f, const char **data, size_t 
             f->filename[0] = f->type[0] = '\0';
             return FORM_MORE;
         } else if (c != ' ' && c != '\t' && c != '\r') {
-            return bad(f, "a line begins with the boundary and goes on");
+            return bad(f, "a boundary in the form is followed by unexpected text");
         }
     }
     return FORM_MORE;

@@ -6,7 +6,7 @@
  */
 #pragma once
 
-#include "common/base.h"
+#include "common/base/base.h"
 
 #define FORM_BOUNDARY_MAX 200
 #define FORM_LINE_MAX 8192 /* of a part's headers: a path, each byte written as three */

@@ -7,7 +7,7 @@
  * the end it calls again after each resuming. What was suspended in the first call begins with the first call again: so an upload can
  * be refused before the client is told to continue.
  */
-#include "gateway/http.h"
+#include "gateway/http/http.h"
 
 #include <microhttpd.h>
 #include <stdarg.h>
@@ -15,17 +15,19 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "common/json_any.h"
-#include "common/log.h"
-#include "common/os_env.h"
-#include "gateway/conditions.h"
-#include "gateway/connections.h"
-#include "gateway/tls.h"
+#include "common/base/json_any.h"
+#include "common/base/log.h"
+#include "common/env/os_env.h"
+#include "gateway/http/access_log.h"
+#include "gateway/http/conditions.h"
+#include "gateway/http/connections.h"
+#include "gateway/http/tls.h"
 
 #define CONNECTION_MEMORY (128u << 10)
 #define IDLE_S 60                          /* a client that sends and takes nothing */
 #define SWALLOW_MAX (UINT64_C(64) << 20) /* of a body that nobody wants any more, so that its sender gets to read why */
 #define READ_BLOCK (128u << 10)
+#define HEADERS_STEP 16
 
 /* TLS 1.2 and 1.3 (RFC 8996), with forward secrecy and authenticated encryption only (RFC 9325). */
 #define TLS_PRIORITIES "NORMAL:-VERS-ALL:+VERS-TLS1.3:+VERS-TLS1.2:-KX-ALL:+ECDHE-ECDSA:+ECDHE-RSA:-CIPHER-ALL:+AES-256-GCM:+AES-128-GCM:" \
@@ -74,11 +76,14 @@ struct exchange {
     uint64_t began;
     enum phase phase;
     bool held, wants_body, queued;
+    bool unframed; /* the end of the body cannot be found */
     uint64_t swallowed;
     struct MHD_Response *response;
     unsigned status;
     json_t *about;
-    struct header headers[16];
+    struct access access;
+    char *failure; /* the message of an error response */
+    struct header *headers;
     unsigned n_headers;
     char *joined[ARRAY_SIZE(repeatables)]; /* request headers that came in several lines */
     const char *ambiguous;                 /* the name of one that must not */
@@ -188,6 +193,51 @@ const char *exchange_argument(const struct exchange *x, const char *name)
     return MHD_lookup_connection_value(x->connection, MHD_GET_ARGUMENT_KIND, name);
 }
 
+struct argument_search {
+    const char *name, **values;
+    unsigned n, max;
+};
+
+static enum MHD_Result on_argument(void *arg, enum MHD_ValueKind kind TC_UNUSED, const char *name, const char *value)
+{
+    struct argument_search *s = arg;
+
+    if (strcasecmp(name, s->name) == 0 && s->n++ < s->max)
+        s->values[s->n - 1] = value ? value : "";
+    return MHD_YES;
+}
+
+unsigned exchange_arguments(const struct exchange *x, const char *name, const char **ret_values, unsigned max)
+{
+    struct argument_search s = {.name = name, .values = ret_values, .max = max};
+
+    (void)MHD_get_connection_values(x->connection, MHD_GET_ARGUMENT_KIND, on_argument, &s);
+    return s.n;
+}
+
+struct field_visit {
+    exchange_field_fn *fn;
+    void *arg;
+};
+
+static enum MHD_Result on_field(void *arg, enum MHD_ValueKind kind TC_UNUSED, const char *name, const char *value)
+{
+    const struct field_visit *v = arg;
+
+    v->fn(v->arg, name, value ? value : "");
+    return MHD_YES;
+}
+
+void exchange_each_header(const struct exchange *x, exchange_field_fn *fn, void *arg)
+{
+    (void)MHD_get_connection_values(x->connection, MHD_HEADER_KIND, on_field, &(struct field_visit){fn, arg});
+}
+
+void exchange_each_argument(const struct exchange *x, exchange_field_fn *fn, void *arg)
+{
+    (void)MHD_get_connection_values(x->connection, MHD_GET_ARGUMENT_KIND, on_field, &(struct field_visit){fn, arg});
+}
+
 const struct sockaddr *exchange_peer(const struct exchange *x)
 {
     const union MHD_ConnectionInfo *info = MHD_get_connection_info(x->connection, MHD_CONNECTION_INFO_CLIENT_ADDRESS);
@@ -213,8 +263,24 @@ struct user *exchange_user(const struct exchange *x)
 
 void exchange_set_user(struct exchange *x, struct user *user)
 {
-    ASSERT(!x->req.user);
+    struct user *previous = x->req.user;
+
     x->req.user = user_ref(user);
+    user_unref(previous);
+}
+
+void exchange_log_target(struct exchange *x, const struct path *p)
+{
+    char *href = path_href(p, NULL, false);
+
+    access_note(&x->access, "target", href);
+    free(href);
+}
+
+void exchange_log_failure(struct exchange *x, const char *message)
+{
+    free(x->failure);
+    x->failure = tc_strdup(message);
 }
 
 bool exchange_has_argument(const struct exchange *x, const char *name)
@@ -226,7 +292,8 @@ bool exchange_has_argument(const struct exchange *x, const char *name)
 
 void exchange_add(struct exchange *x, const char *name, const char *value)
 {
-    ASSERT(x->n_headers < ARRAY_SIZE(x->headers));
+    if (x->n_headers % HEADERS_STEP == 0)
+        x->headers = tc_realloc(x->headers, (x->n_headers + HEADERS_STEP) * sizeof *x->headers);
     x->headers[x->n_headers++] = (struct header){tc_strdup(name), tc_strdup(value)};
 }
 
@@ -236,7 +303,8 @@ static void answer(struct exchange *x, unsigned status, struct MHD_Response *res
     x->response = response;
     x->status = status;
     exchange_add(x, "X-Content-Type-Options", "nosniff");
-    exchange_add(x, "Cross-Origin-Resource-Policy", "same-origin");
+    if (!x->http->config.signed_requests)
+        exchange_add(x, "Cross-Origin-Resource-Policy", "same-origin");
     if (connections_full(&x->http->connections)) /* clients that are never idle for long must make way, too */
         exchange_add(x, "Connection", "close");
     for (unsigned i = 0; i < x->n_headers; i++)
@@ -252,6 +320,7 @@ void exchange_empty(struct exchange *x, unsigned status)
 void exchange_text(struct exchange *x, unsigned status, const char *type, const void *text, size_t len)
 {
     exchange_add(x, "Content-Type", type);
+    x->access.sent = strcmp(x->req.method, "HEAD") == 0 ? 0 : len;
     answer(x, status, MHD_create_response_from_buffer(len, (void *)text, MHD_RESPMEM_MUST_COPY));
 }
 
@@ -273,6 +342,8 @@ static ssize_t on_read(void *arg, uint64_t pos TC_UNUSED, char *buf, size_t max)
 
     if (n == 0)
         hold(x);
+    if (n > 0)
+        x->access.sent += (uint64_t)n;
     if (n == EXCHANGE_END)
         return MHD_CONTENT_READER_END_OF_STREAM;
     return n < 0 ? MHD_CONTENT_READER_END_WITH_ERROR : n;
@@ -310,13 +381,17 @@ void exchange_error(struct exchange *x, unsigned status, const char *error, cons
     if (vasprintf(&message, fmt, ap) < 0)
         message = NULL;
     va_end(ap);
+    x->failure = message;
+    if (x->http->config.refuse) {
+        x->http->config.refuse(x, status, message ? message : error);
+        return;
+    }
     if (status == MHD_HTTP_SERVICE_UNAVAILABLE)
         exchange_add(x, "Retry-After", "5");
     doc = json_pack("{s:s, s:o, s:s}", "error", error, "message", json_name(message ? message : error), "cure", cure);
     if (x->about)
         (void)json_object_update(doc, x->about);
     exchange_json(x, status, doc);
-    free(message);
 }
 
 /* ---- what the library calls ---- */
@@ -335,22 +410,26 @@ static bool guard(struct exchange *x, const char *method)
     bool changes = strcmp(method, "GET") != 0 && strcmp(method, "HEAD") != 0;
 
     if (x->ambiguous) {
-        exchange_error(x, 400, "repeated_header", "send it once", "the header %s appears with different values", x->ambiguous);
+        exchange_error(x, 400, "repeated_header", "send the header only once", "the header %s appears with different values", x->ambiguous);
         return false;
     }
     if (coding && strcasecmp(coding, "chunked") != 0) {
+        x->unframed = true;
         exchange_error(x, 501, "transfer_encoding", "send the body with Content-Length, or chunked only",
                        "the Transfer-Encoding %s is not supported", coding);
         return false;
     }
+    if (x->http->config.signed_requests)
+        return true;
     if (host && !host_is_local(host) && !host_in(x->http->config.names, host)) {
-        exchange_error(x, 421, "foreign_host", "use its address, or add the name to names= in [gateway] of its configuration",
-                       "this gateway does not answer to the name %s", host);
+        exchange_error(x, 421, "foreign_host",
+                       "use the gateway's IP address, or add the host name to names in the [gateway] section of its configuration",
+                       "this gateway is not configured for the host name %s", host);
         return false;
     }
     if (changes && !exchange_header(x, "X-Tercet") &&
         from_other_site(host, exchange_header(x, "Origin"), exchange_header(x, "Sec-Fetch-Site"))) {
-        exchange_error(x, 403, "other_site", "send the header X-Tercet with it", "a page of another site asks for a change");
+        exchange_error(x, 403, "other_site", "add the header X-Tercet to the request", "cross-site requests cannot make changes");
         return false;
     }
     return true;
@@ -401,7 +480,7 @@ static bool is_answered_early(const struct exchange *x)
 {
     const char *length = exchange_header(x, "Content-Length");
 
-    if (x->status == MHD_HTTP_NOT_IMPLEMENTED || x->ambiguous) /* the end of the body may be unknown */
+    if (x->unframed || x->ambiguous) /* the end of the body may be unknown */
         return true;
     return exchange_header(x, "Expect") || (length && strtoull(length, NULL, 10) > SWALLOW_MAX);
 }
@@ -419,13 +498,14 @@ static enum MHD_Result take(struct exchange *x, const char *data, size_t *size)
     }
     n = x->ops->body(x->op, data, *size);
     *size -= n;
+    x->access.received += n;
     if (*size > 0 && !x->response)
         hold(x);
     return MHD_YES;
 }
 
 static enum MHD_Result on_request(void *cls, struct MHD_Connection *connection, const char *url, const char *method,
-                                  const char *version TC_UNUSED, const char *data, size_t *size, void **state)
+                                  const char *version, const char *data, size_t *size, void **state)
 {
     struct exchange *x = *state;
 
@@ -433,6 +513,7 @@ static enum MHD_Result on_request(void *cls, struct MHD_Connection *connection, 
         x = *state = exchange_new(cls, connection);
         x->req = (struct exchange_request){.method = method, .path = url};
         x->began = env_now(x->http->env);
+        access_begin(&x->access, x, version, env_realtime(x->http->env));
         if (guard(x, method))
             x->http->fn(x->http->arg, x, &x->req);
         if (!x->response && !x->wants_body)
@@ -465,6 +546,20 @@ static enum MHD_Result on_request(void *cls, struct MHD_Connection *connection, 
     return MHD_YES;
 }
 
+static void log_request(struct exchange *x)
+{
+    struct access *a = &x->access;
+
+    a->user = x->req.user ? x->req.user->name : NULL;
+    a->status = x->response ? x->status : ACCESS_CLIENT_LEFT;
+    if (x->http->config.access_log)
+        access_log_add(x->http->config.access_log, a);
+    if (a->status >= MHD_HTTP_INTERNAL_SERVER_ERROR && x->failure)
+        access_warn(a, x->failure);
+    access_fini(a);
+    free(x->failure);
+}
+
 static void on_completed(void *cls TC_UNUSED, struct MHD_Connection *connection, void **state,
                          enum MHD_RequestTerminationCode why TC_UNUSED)
 {
@@ -477,12 +572,14 @@ static void on_completed(void *cls TC_UNUSED, struct MHD_Connection *connection,
         http_count(&x->http->counts, x->req.method, x->status, env_now(x->http->env) - x->began);
     if (x->ops)
         x->ops->over(x->op);
+    log_request(x);
     if (x->response)
         MHD_destroy_response(x->response);
     for (unsigned i = 0; i < x->n_headers; i++) {
         free(x->headers[i].name);
         free(x->headers[i].value);
     }
+    free(x->headers);
     for (size_t i = 0; i < ARRAY_SIZE(x->joined); i++)
         free(x->joined[i]);
     connection_idle(&x->http->connections, connection_of(connection));

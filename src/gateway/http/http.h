@@ -15,10 +15,11 @@
 #include <sys/socket.h>
 #include <sys/types.h>
 
-#include "common/env.h"
-#include "gateway/http_counts.h"
-#include "gateway/users.h"
+#include "common/env/env.h"
+#include "gateway/auth/users.h"
+#include "gateway/http/http_counts.h"
 
+struct access_log;
 struct http;
 struct exchange;
 
@@ -43,10 +44,17 @@ struct exchange_request {
 
 typedef void http_handler_fn(void *arg, struct exchange *x, const struct exchange_request *req);
 
+/* Answers a request that was refused before it reached the handler. */
+typedef void http_refuse_fn(struct exchange *x, unsigned status, const char *message);
+
 struct http_config {
     int fd;            /* listening: taken */
     const char *names; /* hosts it answers to beside addresses and localhost, a list with commas; may be NULL. Borrowed */
     bool tls;          /* with what tls_open() has read */
+    struct access_log *access_log; /* borrowed; NULL: there is none */
+    /* Every request is authenticated by a signature and none by a cookie, so other host names and other sites need no guard. */
+    bool signed_requests;
+    http_refuse_fn *refuse; /* NULL: errors are JSON documents */
 };
 
 /* Errors: NOMEM, ... */
@@ -61,6 +69,12 @@ void http_free(struct http *h);
 /* ---- the request: NULL if it has no such thing. Borrowed ---- */
 const char *exchange_header(const struct exchange *x, const char *name); /* the lines of a list header are joined */
 const char *exchange_argument(const struct exchange *x, const char *name); /* of the query */
+/* Returns how often the parameter @name occurs, and stores its first @max values, which are still percent-encoded. */
+unsigned exchange_arguments(const struct exchange *x, const char *name, const char **ret_values, unsigned max);
+/* Calls @fn for each header line, or for each parameter, which is still percent-encoded. A missing value is "". */
+typedef void exchange_field_fn(void *arg, const char *name, const char *value);
+void exchange_each_header(const struct exchange *x, exchange_field_fn *fn, void *arg);
+void exchange_each_argument(const struct exchange *x, exchange_field_fn *fn, void *arg);
 bool exchange_has_body(const struct exchange *x);
 bool exchange_has_argument(const struct exchange *x, const char *name); /* also without a value */
 const struct sockaddr *exchange_peer(const struct exchange *x);
@@ -69,11 +83,15 @@ bool exchange_is_secure(const struct exchange *x); /* by TLS of ours */
 const struct exchange_request *exchange_asks(const struct exchange *x);
 /* Who asks: the request's user. */
 struct user *exchange_user(const struct exchange *x);
-/* Takes a reference; until then there is none. */
+/* Takes a reference, and replaces the previous user if there is one. */
 void exchange_set_user(struct exchange *x, struct user *user);
 
 /* ---- what happens with it. None of them calls back from inside ---- */
 void exchange_own(struct exchange *x, const struct exchange_ops *ops, void *op);
+/* Names the file in the access log, for a request whose URL does not. */
+void exchange_log_target(struct exchange *x, const struct path *p);
+/* The reason that is logged if the response is a server error. */
+void exchange_log_failure(struct exchange *x, const char *message);
 void exchange_take_body(struct exchange *x);
 void exchange_go_on(struct exchange *x);
 /* A header of the answer. */

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "gateway/http_counts.h"
+#include "gateway/http/http_counts.h"
 
 #include <string.h>
 

@@ -2,7 +2,7 @@
 /* Requests to this gateway, by method and status. Clients choose the method: what is not known counts as "other". */
 #pragma once
 
-#include "common/stats.h"
+#include "common/base/stats.h"
 
 #define HTTP_METHODS 11
 #define HTTP_CODES_MAX 32 /* statuses that this gateway answers with; there are fewer */

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "gateway/listen.h"
+#include "gateway/http/listen.h"
 
 #include <arpa/inet.h>
 #include <errno.h>
@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 #define BACKLOG 256
-#define WRONG "it must be ADDRESS:PORT, as 127.0.0.1:7480 or [::1]:7480"
+#define WRONG "expected ADDRESS:PORT, such as 127.0.0.1:7480 or [::1]:7480"
 
 static const char *parse(const char *text, struct sockaddr_storage *ret, socklen_t *ret_len)
 {

@@ -2,7 +2,7 @@
 /* The socket that a gateway listens on. */
 #pragma once
 
-#include "common/base.h"
+#include "common/base/base.h"
 
 /* Is @text ADDRESS:PORT? @ret_local: only this machine can reach it. NULL: good, else what is wrong. */
 const char *listen_check(const char *text, bool *ret_local);

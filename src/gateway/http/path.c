@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "gateway/path.h"
+#include "gateway/http/path.h"
 
 #include <string.h>
+
+#define TOO_LONG "a name is longer than 255 bytes"
+#define DOTS "the names . and .. are not allowed"
 
 static int hex(char c)
 {
@@ -22,18 +25,35 @@ static const char *decode(const char *s, size_t n, char *out)
 
         if (c == '%') {
             if (i + 2 >= n || hex(s[i + 1]) < 0 || hex(s[i + 2]) < 0)
-                return "a % that no two hexadecimal digits follow; write a % itself as %25";
+                return "a % is not followed by two hexadecimal digits (write a literal % as %25)";
             c = hex(s[i + 1]) * 16 + hex(s[i + 2]);
             i += 2;
         }
         if (c == 0 || c == '/')
-            return "a name with a NUL or a / in it";
+            return "a name cannot contain a slash or a NUL byte";
         if (len == PATH_NAME_MAX)
-            return "a name of more than 255 bytes";
+            return TOO_LONG;
         out[len++] = (char)c;
     }
     out[len] = '\0';
-    return strcmp(out, ".") == 0 || strcmp(out, "..") == 0 ? "the names . and .. are not followed" : NULL;
+    return NULL;
+}
+
+static const char *decode_name(const char *s, size_t n, char *out)
+{
+    const char *why = decode(s, n, out);
+
+    return !why && (strcmp(out, ".") == 0 || strcmp(out, "..") == 0) ? DOTS : why;
+}
+
+const char *path_decode(const char *raw, char out[PATH_NAME_MAX + 1])
+{
+    return decode(raw, raw ? strlen(raw) : 0, out);
+}
+
+const char *path_decode_name(const char *raw, char out[PATH_NAME_MAX + 1])
+{
+    return raw && *raw ? decode_name(raw, strlen(raw), out) : "the name is empty";
 }
 
 bool path_parse(const char *raw, struct path *ret, const char **ret_why)
@@ -46,7 +66,7 @@ bool path_parse(const char *raw, struct path *ret, const char **ret_why)
 
         p.dir = n == 0;
         if (n > 0) {
-            const char *why = decode(raw, n, name);
+            const char *why = decode_name(raw, n, name);
 
             if (why) {
                 *ret_why = why;
@@ -66,7 +86,7 @@ bool path_parse(const char *raw, struct path *ret, const char **ret_why)
     return true;
 }
 
-static void path_add(struct path *p, const char *name)
+void path_add(struct path *p, const char *name)
 {
     p->names = tc_realloc(p->names, (p->n + 1) * sizeof(char *));
     p->names[p->n++] = tc_strdup(name);
@@ -76,19 +96,19 @@ bool path_extend(struct path *p, const char *text, const char **ret_why)
 {
     char name[PATH_NAME_MAX + 1];
 
-    *ret_why = "it names no file";
+    *ret_why = "the file name is missing";
     p->dir = true;
     while (*text) {
         size_t n = strcspn(text, "/");
 
         if (n > PATH_NAME_MAX) {
-            *ret_why = "a name of more than 255 bytes";
+            *ret_why = TOO_LONG;
             return false;
         }
         memcpy(name, text, n);
         name[n] = '\0';
         if (strcmp(name, ".") == 0 || strcmp(name, "..") == 0) {
-            *ret_why = "the names . and .. are not followed";
+            *ret_why = DOTS;
             return false;
         }
         if (n > 0)
@@ -126,14 +146,14 @@ bool path_is_above(const struct path *above, const struct path *p)
     return above->n < p->n;
 }
 
-static char *encode(char *out, const char *name)
+char *path_encode(char *out, const char *name, bool keep_slash)
 {
     static const char digits[] = "0123456789ABCDEF";
 
     for (; *name; name++) {
         unsigned char c = (unsigned char)*name;
 
-        if ((c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || strchr("-._~", c)) {
+        if ((c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || strchr("-._~", c) || (keep_slash && c == '/')) {
             *out++ = (char)c;
         } else {
             *out++ = '%';
@@ -155,11 +175,11 @@ char *path_href(const struct path *p, const char *name, bool dir)
     memcpy(href, "/files/", 7);
     out = href + 7;
     for (unsigned i = 0; i < p->n; i++) {
-        out = encode(out, p->names[i]);
+        out = path_encode(out, p->names[i], false);
         *out++ = '/';
     }
     if (name) {
-        out = encode(out, name);
+        out = path_encode(out, name, false);
         *out++ = '/';
     }
     if (!dir && out[-1] == '/' && (name || p->n > 0))

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "gateway/tls.h"
+#include "gateway/http/tls.h"
 
 #include <stdio.h>
 #include <string.h>
 
-#include "common/log.h"
+#include "common/base/log.h"
 
 #define CERTS_MAX 16
 #define FILE_MAX (256u << 10)
@@ -102,13 +102,13 @@ static struct pair *parse(const char *text, const char **ret_why)
     p->n = CERTS_MAX;
     if (gnutls_pcert_list_import_x509_raw(p->certs, &p->n, &cert, GNUTLS_X509_FMT_PEM, 0) < 0 || p->n == 0) {
         p->n = 0;
-        *ret_why = "tls_cert is no certificate in PEM";
+        *ret_why = "tls_cert is not a certificate in PEM format";
     } else if (gnutls_privkey_init(&p->key) < 0 || gnutls_privkey_import_x509_raw(p->key, &key, GNUTLS_X509_FMT_PEM, NULL, 0) < 0) {
-        *ret_why = "tls_key is no key in PEM, or has a password";
+        *ret_why = "tls_key is not an unencrypted private key in PEM format";
     } else if (gnutls_pubkey_init(&pub) == 0) {
         if (gnutls_pubkey_import_privkey(pub, p->key, 0, 0) < 0 || gnutls_pubkey_get_key_id(pub, 0, a, &n_a) < 0 ||
             gnutls_pubkey_get_key_id(p->certs[0].pubkey, 0, b, &n_b) < 0 || n_a != n_b || memcmp(a, b, n_a) != 0)
-            *ret_why = "tls_key is not the key of the first certificate in tls_cert";
+            *ret_why = "tls_key does not match the first certificate in tls_cert";
         gnutls_pubkey_deinit(pub);
     }
     return *ret_why ? pair_free(p) : p;
@@ -149,17 +149,17 @@ static void look_done(struct env_job *j)
     env_timer_set(t->env, &t->look, env_now(t->env) + LOOK_NS);
     if (t->status < 0 || same_text(t->next, t->text)) {
         if (t->status < 0)
-            LOG_WARN("gateway", "the certificate cannot be read again: the old one stays", "error=%s", tc_error_name(t->status));
+            LOG_WARN("gateway", "cannot reload the certificate; keeping the current one", "error=%s", tc_error_name(t->status));
         free(TAKE(t->next));
         return;
     }
     p = parse(t->next, &why);
     if (!p) {
-        LOG_WARN("gateway", "the new certificate cannot be used: the old one stays", "why=\"%s\"", why);
+        LOG_WARN("gateway", "the new certificate is invalid; keeping the current one", "why=\"%s\"", why);
         free(TAKE(t->next));
         return;
     }
-    LOG_INFO("gateway", "new certificate", "file=\"%s\"", t->cert_path);
+    LOG_INFO("gateway", "loaded a new certificate", "file=\"%s\"", t->cert_path);
     pair_free(t->before);
     t->before = t->now;
     t->now = p;

@@ -4,7 +4,7 @@
 
 #include <gnutls/abstract.h>
 
-#include "common/env.h"
+#include "common/env/env.h"
 
 struct tls;
 

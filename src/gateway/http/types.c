@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "gateway/types.h"
+#include "gateway/http/types.h"
 
 #include <string.h>
 

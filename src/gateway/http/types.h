@@ -2,7 +2,7 @@
 /* Content types by the ending of a name. Pure. */
 #pragma once
 
-#include "common/base.h"
+#include "common/base/base.h"
 
 #define TYPE_ANY "application/octet-stream"
 

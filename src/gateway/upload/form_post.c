@@ -9,20 +9,19 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "common/json_any.h"
-#include "gateway/form.h"
+#include "common/base/json_any.h"
+#include "gateway/files/operation.h"
+#include "gateway/files/removed.h"
+#include "gateway/files/versions.h"
 #include "gateway/gateway.h"
-#include "gateway/hidden.h"
-#include "gateway/removed.h"
-#include "gateway/versions.h"
+#include "gateway/http/flags.h"
+#include "gateway/http/form.h"
+#include "gateway/upload/hidden.h"
 
 #define FILES_MAX 10000 /* of one form: the answer lists them */
 
 struct post {
-    struct files *f;
-    struct exchange *x;
-    struct path dir;
-    struct walk walk;
+    struct operation op;
     struct form form;
     struct hidden *hidden; /* the file that is being written */
     struct path path;      /* its name */
@@ -30,29 +29,16 @@ struct post {
     const char *rest; /* data of the parser that had no room: before anything else */
     size_t rest_len;
     json_t *done;
-    bool one, over, busy, answered, ended, complete;
+    bool one, busy, answered, ended, complete;
 };
 
-static void post_free(struct post *p)
+static void post_fini(void *state)
 {
-    walk_drop(&p->walk);
-    path_fini(&p->dir);
+    struct post *p = state;
+
+    hidden_drop(p->hidden);
     path_fini(&p->path);
     json_decref(p->done);
-    p->f->n_ops--;
-    free(p);
-}
-
-static void on_over(void *op)
-{
-    struct post *p = op;
-
-    hidden_drop(TAKE(p->hidden));
-    p->over = true;
-    if (p->walk.call)
-        tc_client_cancel(p->f->client, p->walk.call); /* its end frees */
-    else
-        post_free(p);
 }
 
 /* If there is an error it says which file it is about, and what is there already. */
@@ -60,7 +46,7 @@ static void set_about(struct post *p)
 {
     char *name = p->path.n ? path_text(&p->path) : NULL;
 
-    exchange_about(p->x, json_pack("{s:o, s:O}", "file", name ? json_name(name) : json_null(), "done", p->done));
+    exchange_about(p->op.x, json_pack("{s:o, s:O}", "file", name ? json_name(name) : json_null(), "done", p->done));
     free(name);
 }
 
@@ -70,18 +56,18 @@ static struct exchange *fails(struct post *p)
     set_about(p);
     hidden_drop(TAKE(p->hidden));
     p->answered = true;
-    return p->x;
+    return p->op.x;
 }
 
 static void answer(struct post *p)
 {
     p->answered = true;
     if (!p->complete)
-        exchange_error(fails(p), 400, "bad_form", "send all of it", "the form breaks off before its end");
+        exchange_error(fails(p), 400, "bad_form", "send the complete form", "the form is truncated");
     else if (json_array_size(p->done) == 0)
-        exchange_error(fails(p), 400, "no_file", "send it as curl -F file=@NAME does", "there is no file in the form");
+        exchange_error(fails(p), 400, "no_file", "attach a file, as curl -F file=@NAME does", "the form contains no file");
     else
-        exchange_json(p->x, 201, json_incref(p->one && json_array_size(p->done) == 1 ? json_array_get(p->done, 0) : p->done));
+        exchange_json(p->op.x, 201, json_incref(p->one && json_array_size(p->done) == 1 ? json_array_get(p->done, 0) : p->done));
 }
 
 /* ---- a file ends ---- */
@@ -109,7 +95,7 @@ static void on_placed(void *arg, int status)
     if (p->ended)
         answer(p);
     else
-        exchange_go_on(p->x);
+        exchange_go_on(p->op.x);
 }
 
 static bool allowed(void *arg, const struct facts *target, struct expected *ret_expect)
@@ -117,15 +103,15 @@ static bool allowed(void *arg, const struct facts *target, struct expected *ret_
     struct post *p = arg;
 
     set_about(p);
-    *ret_expect = change_expects(p->x, target);
-    p->answered = !upload_allowed(p->x, target);
+    *ret_expect = change_expects(p->op.x, target);
+    p->answered = !upload_allowed(p->op.x, target);
     return !p->answered;
 }
 
 static void on_synced(void *arg, int status)
 {
     struct post *p = arg;
-    struct hidden_place place = {.user = exchange_user(p->x), .path = path_copy(&p->path), .allowed = allowed, .type = p->form.type};
+    struct hidden_place place = {.user = exchange_user(p->op.x), .path = path_copy(&p->path), .allowed = allowed, .type = p->form.type};
 
     if (status == 0) {
         hidden_place(p->hidden, &place, on_placed);
@@ -144,7 +130,7 @@ static void on_room(void *arg, int status)
     if (status < 0)
         exchange_failed(fails(p), status);
     else
-        exchange_go_on(p->x);
+        exchange_go_on(p->op.x);
 }
 
 static void on_made(void *arg, int status)
@@ -162,19 +148,19 @@ static void begin_file(struct post *p)
 {
     const char *why;
 
-    p->path = path_copy(&p->dir);
+    p->path = path_copy(&p->op.path);
     if (!path_extend(&p->path, p->form.filename, &why)) {
-        exchange_error(fails(p), 400, "bad_name", "choose another name", "the form's file cannot have its name: %s", why);
+        exchange_error(fails(p), 400, "bad_name", "choose another name", "invalid file name in the form: %s", why);
         return;
     }
     if (json_array_size(p->done) == FILES_MAX) {
-        exchange_error(fails(p), 413, "too_many", "send the rest in another form", "a form may have %d files", FILES_MAX);
+        exchange_error(fails(p), 413, "too_many", "send the rest in another form", "a form can contain at most %d files", FILES_MAX);
         return;
     }
     p->size = 0;
     p->busy = true;
-    p->hidden = hidden_new(p->f, on_room, p);
-    hidden_make(p->hidden, json_array_size(p->done) == 0 ? upload_length(p->x) : 0, on_made);
+    p->hidden = hidden_new(p->op.f, on_room, p);
+    hidden_make(p->hidden, json_array_size(p->done) == 0 ? upload_length(p->op.x) : 0, on_made);
 }
 
 /* ---- the body ---- */
@@ -193,12 +179,12 @@ static void take_event(struct post *p, enum form_event e, const char *data, size
     if (e == FORM_PART && p->form.is_file && p->form.filename[0]) /* without a name: a field that was left empty */
         begin_file(p);
     else if (e == FORM_BAD)
-        exchange_error(fails(p), 400, "bad_form", "send it as browsers and curl -F do", "%s", p->form.why);
+        exchange_error(fails(p), 400, "bad_form", "send valid multipart/form-data, as browsers and curl -F do", "%s", p->form.why);
     else if (e == FORM_END)
         p->complete = true;
     else if (!p->hidden)
         return;
-    else if (e == FORM_DATA && upload_too_large(p->f, p->x, p->size + len)) {
+    else if (e == FORM_DATA && upload_too_large(p->op.f, p->op.x, p->size + len)) {
         hidden_drop(TAKE(p->hidden));
         p->answered = true;
     } else if (e == FORM_DATA)
@@ -244,56 +230,53 @@ static void on_body_end(void *op)
 
 static void on_directory(struct walk *w, int status)
 {
-    struct post *p = container_of(w, struct post, walk);
+    struct post *p = container_of(w, struct post, op.walk);
 
-    if (p->over)
-        post_free(p);
-    else if (status == 0 && !S_ISDIR(w->facts.mode))
+    if (!operation_resume(&p->op, 0))
+        return;
+    if (status == 0 && !S_ISDIR(w->facts.mode))
         exchange_failed(fails(p), -TC_E_NOTDIR);
     else if (status < 0 && status != -TC_E_NOENT)
         exchange_failed(fails(p), status);
     else
-        exchange_take_body(p->x);
+        exchange_take_body(p->op.x);
 }
 
 /* @one: if there is just one, the answer tells of it, not a list. */
 static void start(struct files *f, struct exchange *x, struct path *dir, bool one)
 {
-    static const struct exchange_ops ops = {.body = on_body, .body_end = on_body_end, .over = on_over};
-    struct post *p = tc_calloc(1, sizeof *p);
+    static const struct operation_ops ops = {.exchange = {.body = on_body, .body_end = on_body_end, .over = operation_over},
+                                             .fini = post_fini};
+    struct post *p = operation_new(sizeof *p, &ops, f, x, dir);
 
-    *p = (struct post){.f = f, .x = x, .dir = *dir, .one = one, .done = json_array()};
-    f->n_ops++;
-    exchange_own(x, &ops, p);
+    p->one = one;
+    p->done = json_array();
     if (!form_start(&p->form, exchange_header(x, "Content-Type"))) {
         exchange_error(fails(p), 415, "no_form", "send multipart/form-data as curl -F file=@NAME does, or PUT the file",
-                       "the body is not a form with files");
+                       "the request body is not a multipart form");
         return;
     }
-    p->walk = (struct walk){.f = f, .names = p->dir.names, .n = p->dir.n, .uploads = true, .done = on_directory};
-    walk_start(&p->walk, exchange_user(x));
+    p->op.walk = (struct walk){.f = f, .names = p->op.path.names, .n = p->op.path.n, .uploads = true, .done = on_directory};
+    walk_start(&p->op.walk, exchange_user(x));
 }
 
 void form_request(struct gateway *g, struct exchange *x, const struct exchange_request *req)
 {
-    const char *below = strchrnul(req->path + 1, '/'), *name = exchange_argument(x, "name"), *why;
+    const char *below = strchrnul(req->path + 1, '/'), *name = exchange_argument(x, "name");
     char *path = tc_asprintf("%s%s%s", below, name ? "/" : "", name ? name : ""); /* both are encoded */
-    struct path p;
+    struct path p = {0};
 
-    if (!path_parse(path, &p, &why)) {
-        exchange_error(x, 400, "bad_name", "encode each name by itself", "the path has %s", why);
-    } else if (!g->files.client) {
+    if (!files_path(x, path, &p) || !files_ready(&g->files, x)) {
         path_fini(&p);
-        exchange_error(x, 503, "unavailable", "see tercet status", "the metadata members have not answered yet");
-    } else if (p.n && exchange_has_argument(x, "restore")) {
+    } else if (p.n && flag_is_set(x, "restore")) {
         removed_restore_start(&g->files, x, &p);
     } else if (p.n && exchange_has_argument(x, "version")) {
         version_back_start(&g->files, x, &p);
     } else if (!name && !p.dir) {
         path_fini(&p);
         exchange_add(x, "Allow", "GET, HEAD, PUT, DELETE, MKCOL, MOVE, COPY");
-        exchange_error(x, 405, "bad_method", "PUT writes a file; a form goes to a directory, with a / at its end",
-                       "POST is not served here");
+        exchange_error(x, 405, "bad_method", "use PUT to write a file, or POST a form to a directory path that ends with /",
+                       "the method POST is not allowed for this path");
     } else if (name) {
         upload_start(&g->files, x, &p);
     } else {

@@ -3,15 +3,15 @@
  * One call is in flight at a time, beside it the next piece is gathered. What is dropped in the middle of a call is freed by the
  * call's end. A hidden file that could not be removed, or whose gateway died, is found by upload_sweep() a day later.
  */
-#include "gateway/hidden.h"
+#include "gateway/upload/hidden.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
 
-#include "common/log.h"
-#include "gateway/hidden_int.h"
+#include "common/base/log.h"
+#include "gateway/upload/hidden_int.h"
 
 #define PIECE (1u << 20)
 #define PIECE_SMALL (64u << 10)          /* when many upload at once */
@@ -40,7 +40,7 @@ static void hidden_free(struct hidden *h)
     if (h->target.ino)
         tc_forget(h->f->client, h->target.ino, 1);
     path_fini(&h->place.path);
-    free(h->attributes);
+    user_unref(h->place.user);
     h->f->n_ops--;
     free(h);
 }
@@ -50,7 +50,8 @@ static void on_removed(void *arg, int status)
     struct hidden *h = arg;
 
     if (status < 0 && status != -TC_E_NOENT)
-        LOG_WARN("gateway", "a broken upload stays for a day", "name=%s error=%s", h->name, tc_error_name(status));
+        LOG_WARN("gateway", "cannot delete the temporary file of a failed upload; it will be deleted after a day", "name=%s error=%s",
+                 h->name, tc_error_name(status));
     hidden_free(h);
 }
 
@@ -73,20 +74,23 @@ void hidden_drop(struct hidden *h)
         return;
     h->dropped = true;
     env_defer_cancel(h->f->env, &h->later);
-    call = h->call ? h->call : h->own.call ? h->own.call : h->dir.call;
+    call = h->call ? h->call : h->own.call ? h->own.call : h->dir.call ? h->dir.call : h->attributes.call;
     if (!call)
         finish(h);
     else if (!h->renaming) /* that one is waited for: it may have been done */
         tc_client_cancel(h->f->client, call);
 }
 
-bool hidden_goes_on(struct hidden *h)
+bool hidden_resume(struct hidden *h, int status)
 {
     h->call = NULL;
-    if (!h->dropped)
-        return true;
-    finish(h);
-    return false;
+    if (h->dropped) {
+        finish(h);
+        return false;
+    }
+    if (status < 0)
+        hidden_done(h, status);
+    return status >= 0;
 }
 
 void hidden_done(struct hidden *h, int status)
@@ -145,7 +149,7 @@ static void on_synced(void *arg, int status)
 {
     struct hidden *h = arg;
 
-    if (!hidden_goes_on(h))
+    if (!hidden_resume(h, 0))
         return;
     h->failed = status;
     h->synced = h->syncing;
@@ -157,7 +161,7 @@ static void on_written(void *arg, int status, size_t len, uint64_t off TC_UNUSED
     struct hidden *h = arg;
 
     h->f->upload_room -= h->writing_cap;
-    if (!hidden_goes_on(h))
+    if (!hidden_resume(h, 0))
         return;
     h->failed = status == 0 && len != h->writing ? -TC_E_IO : status;
     h->writing = 0;
@@ -226,7 +230,7 @@ static void on_made(void *arg, int status, const struct tc_entry *entry)
         h->ino = entry->ino;
         h->file = tc_file_new(h->f->client, h->ino, TC_OPEN_WRITE);
     }
-    if (hidden_goes_on(h))
+    if (hidden_resume(h, 0))
         hidden_done(h, status);
 }
 
@@ -242,13 +246,9 @@ static void on_room(void *arg, int status, const struct statfs_res *res)
 {
     struct hidden *h = arg;
 
-    if (!hidden_goes_on(h))
-        return;
     if (status == 0 && res->bytes_free < h->expected)
         status = -TC_E_NOSPC;
-    if (status < 0)
-        hidden_done(h, status);
-    else
+    if (hidden_resume(h, status))
         make(h);
 }
 
@@ -256,11 +256,9 @@ static void on_dir(struct walk *w, int status)
 {
     struct hidden *h = container_of(w, struct hidden, own);
 
-    if (!hidden_goes_on(h))
+    if (!hidden_resume(h, status))
         return;
-    if (status < 0)
-        hidden_done(h, status);
-    else if (h->expected >= CHECKED_MIN)
+    if (h->expected >= CHECKED_MIN)
         h->call = tc_statfs(h->f->client, 0, on_room, h);
     else
         make(h);
@@ -279,7 +277,7 @@ static void on_cut(void *arg, int status, const struct tc_entry *entry TC_UNUSED
 {
     struct hidden *h = arg;
 
-    if (hidden_goes_on(h))
+    if (hidden_resume(h, 0))
         hidden_done(h, status);
 }
 
@@ -288,10 +286,10 @@ static void on_opened(void *arg, int status, const struct tc_entry *entry)
     struct hidden *h = arg;
     struct setattr_req set = {.ino = h->ino, .mask = SET_SIZE, .size = h->off};
 
-    if (!hidden_goes_on(h))
+    if (!hidden_resume(h, 0))
         return;
     if (status == 0 && entry->attr.size < h->off) {
-        LOG_ERR("gateway", "a hidden file is shorter than what was durable of it", "name=%s", h->name);
+        LOG_ERR("gateway", "the temporary file of a resumable upload is shorter than its recorded offset", "name=%s", h->name);
         status = -TC_E_IO;
     }
     if (status < 0 || entry->attr.size == h->off)
@@ -306,13 +304,9 @@ static void on_found(void *arg, int status, const struct tc_entry *entry)
 
     if (status == 0)
         h->ino = entry->ino;
-    if (!hidden_goes_on(h))
-        return;
     if (status == 0 && !h->ino)
         status = -TC_E_NOENT;
-    if (status < 0)
-        hidden_done(h, status);
-    else
+    if (hidden_resume(h, status))
         h->call = tc_open(h->f->client, h->ino, TC_OPEN_WRITE, &h->file, on_opened, h);
 }
 
@@ -320,23 +314,29 @@ static void on_dir_again(struct walk *w, int status)
 {
     struct hidden *h = container_of(w, struct hidden, own);
 
-    if (!hidden_goes_on(h))
-        return;
-    if (status < 0)
-        hidden_done(h, status);
-    else
+    if (hidden_resume(h, status))
         h->call = tc_lookup(h->f->client, w->facts.ino, h->name, on_found, h);
 }
 
-void hidden_open(struct hidden *h, const char *name, uint64_t size, hidden_fn *done)
+static void open_at(struct hidden *h, char *const *dir, unsigned n, const char *name, uint64_t size, hidden_fn *done)
 {
     ASSERT(strlen(name) < sizeof h->name);
     hidden_begin(h, done);
     h->off = h->synced = size;
     h->made = h->keep = true;
     snprintf(h->name, sizeof h->name, "%s", name);
-    h->own = (struct walk){.f = h->f, .names = hidden_dir, .n = HIDDEN_DIR_N, .done = on_dir_again};
+    h->own = (struct walk){.f = h->f, .names = dir, .n = n, .done = on_dir_again};
     walk_start(&h->own, NULL);
+}
+
+void hidden_open(struct hidden *h, const char *name, uint64_t size, hidden_fn *done)
+{
+    open_at(h, hidden_dir, HIDDEN_DIR_N, name, size, done);
+}
+
+void hidden_open_in(struct hidden *h, const struct path *dir, const char *name, uint64_t size, hidden_fn *done)
+{
+    open_at(h, dir->names, dir->n, name, size, done);
 }
 
 void hidden_keep(struct hidden *h, bool keep)
@@ -352,6 +352,11 @@ const char *hidden_name(const struct hidden *h)
 uint64_t hidden_ino(const struct hidden *h)
 {
     return h->ino;
+}
+
+struct tc_file *hidden_file(const struct hidden *h)
+{
+    return h->file;
 }
 
 struct hidden *hidden_new(struct files *f, hidden_fn *room, void *arg)

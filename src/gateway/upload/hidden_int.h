@@ -2,8 +2,9 @@
 /* Shared by hidden.c (the file) and hidden_place.c (its name). */
 #pragma once
 
-#include "gateway/hidden.h"
-#include "gateway/types.h"
+#include "gateway/files/attributes.h"
+#include "gateway/http/types.h"
+#include "gateway/upload/hidden.h"
 
 #define HIDDEN_DIR_N 2
 extern char *const hidden_dir[HIDDEN_DIR_N]; /* its names, from the root */
@@ -37,12 +38,11 @@ struct hidden {
     char type[TYPE_SIZE];
     bool renaming, dressed; /* dressed: it has an ACL */
     unsigned raced;
-    char *attributes; /* names, each with its NUL */
-    size_t attributes_len, attribute;
+    struct attributes attributes; /* of the file that is replaced */
 };
 
-/* A call has ended. False: it was dropped meanwhile, and is gone. */
-bool hidden_goes_on(struct hidden *h);
+/* Called first in every callback. Returns false if @h was dropped and is gone, or if @status is an error, which ends the command. */
+bool hidden_resume(struct hidden *h, int status);
 /* A command begins, and ends. */
 void hidden_begin(struct hidden *h, hidden_fn *done);
 void hidden_done(struct hidden *h, int status);

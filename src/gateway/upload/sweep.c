@@ -7,8 +7,8 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "common/log.h"
-#include "gateway/hidden_int.h"
+#include "common/base/log.h"
+#include "gateway/upload/hidden_int.h"
 
 #define PAGE 1000
 
@@ -42,7 +42,7 @@ static void on_candidate(void *arg, int status, const struct tc_entry *entry)
     if (status == 0 && entry->ino)
         tc_forget(s->f->client, entry->ino, 1);
     if (old) {
-        LOG_INFO("gateway", "an upload that nobody goes on with is removed", "name=%s", s->names[s->n]);
+        LOG_INFO("gateway", "deleting an abandoned upload", "name=%s", s->names[s->n]);
         (void)tc_unlink(s->f->client, s->walk.facts.ino, s->names[s->n], false, on_removed, s);
     } else {
         next(s);

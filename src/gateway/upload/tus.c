@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "gateway/tus.h"
+#include "gateway/upload/tus.h"
 
 #include <jansson.h>
 #include <sodium.h>

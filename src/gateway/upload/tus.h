@@ -2,7 +2,7 @@
 /* What tus 1.0 has in headers, and what is remembered of an upload. Pure. */
 #pragma once
 
-#include "common/schema.h"
+#include "common/wire/schema.h"
 
 #define TUS_METADATA_MAX 8192 /* of a header: a path in base64, and more */
 

@@ -2,8 +2,8 @@
 /* Shared by tus_serve.c (requests and their bodies) and tus_open.c (what comes before a body). */
 #pragma once
 
-#include "gateway/hidden.h"
-#include "gateway/tus.h"
+#include "gateway/upload/hidden.h"
+#include "gateway/upload/tus.h"
 
 #define TUS_STATE "user.tercet.upload." /* and a number: who takes an upload over writes the next one, and removes this */
 #define TUS_STATE_SIZE 40

@@ -5,9 +5,9 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "gateway/conditions.h"
-#include "gateway/hidden_int.h"
-#include "gateway/tus_int.h"
+#include "gateway/http/conditions.h"
+#include "gateway/upload/hidden_int.h"
+#include "gateway/upload/tus_int.h"
 
 /* ---- one that is there ---- */
 
@@ -92,11 +92,13 @@ static void append(struct tus *t)
     uint64_t offset = 0;
 
     if (!tus_number(exchange_header(t->x, "Upload-Offset"), &offset) || offset != t->state.offset) {
-        exchange_error(tus_asker(t), 409, "offset", "ask for it with HEAD, and send what follows", "the upload stands at %" PRIu64,
+        exchange_error(tus_asker(t), 409, "offset", "read the offset with HEAD, and resume from there",
+                       "wrong offset; the upload is at byte %" PRIu64,
                        t->state.offset);
         tus_end(t);
     } else if (upload_length(t->x) > t->state.length - offset) {
-        exchange_error(tus_asker(t), 413, "too_long", "end where Upload-Length said", "the upload was to have %" PRIu64 " bytes",
+        exchange_error(tus_asker(t), 413, "too_long", "send no more than Upload-Length bytes",
+                       "the upload exceeds its declared length of %" PRIu64 " bytes",
                        t->state.length);
         tus_end(t);
     } else {
@@ -164,7 +166,7 @@ static void on_locked(void *arg, int status)
 
     t->locked = status == 0;
     if (status == -TC_E_DEADLINE && t->x) {
-        exchange_error(tus_asker(t), 423, "busy", "ask again in a while", "another gateway still writes this upload");
+        exchange_error(tus_asker(t), 423, "busy", "try again shortly", "another gateway is still writing this upload");
         t->call = NULL;
         tus_end(t);
     } else if (tus_goes_on(t, status)) {
@@ -275,28 +277,29 @@ static bool read_creation(struct tus *t)
     uint64_t length;
 
     if (exchange_header(t->x, "Upload-Defer-Length")) {
-        exchange_error(tus_asker(t), 400, "no_length", "send Upload-Length", "the length has to be known at the beginning");
+        exchange_error(tus_asker(t), 400, "no_length", "send the Upload-Length header", "uploads with a deferred length are not supported");
         return false;
     }
     if (!tus_number(exchange_header(t->x, "Upload-Length"), &length)) {
-        exchange_error(tus_asker(t), 400, "no_length", "send Upload-Length: and the number of bytes",
-                       "Upload-Length is missing, or no number");
+        exchange_error(tus_asker(t), 400, "no_length", "send the file's size in bytes as Upload-Length",
+                       "the Upload-Length header is missing or is not a number");
         return false;
     }
     if (metadata && !tus_metadata_good(metadata)) {
-        exchange_error(tus_asker(t), 400, "bad_metadata", "write each as: key BASE64, with commas between",
-                       "Upload-Metadata cannot be read");
+        exchange_error(tus_asker(t), 400, "bad_metadata", "send comma-separated pairs of a key and a base64 value",
+                       "the Upload-Metadata header is malformed");
         return false;
     }
     t->state = (struct tus_state){.length = length, .only_new = none && etag_any(none), .user = tc_strdup(t->user->name),
                                   .metadata = tc_strdup(metadata ? metadata : "")};
     if (!set_path(t, &why)) {
-        exchange_error(tus_asker(t), 400, "bad_name", "put the file's path, or filename, into Upload-Metadata",
-                       "it is not said where the file goes: %s", why);
+        exchange_error(tus_asker(t), 400, "bad_name", "set path or filename in Upload-Metadata",
+                       "the upload has no valid destination: %s", why);
         return false;
     }
     if (upload_length(t->x) > length) {
-        exchange_error(tus_asker(t), 413, "too_long", "end where Upload-Length says", "more bytes come than Upload-Length says");
+        exchange_error(tus_asker(t), 413, "too_long", "send no more than Upload-Length bytes",
+                       "the request body is longer than Upload-Length");
         return false;
     }
     if (upload_too_large(t->f, t->x, length)) {

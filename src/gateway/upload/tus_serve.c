@@ -19,10 +19,10 @@
 #include <sys/stat.h>
 #include <sys/xattr.h>
 
-#include "common/expect.h"
-#include "gateway/conditions.h"
 #include "gateway/gateway.h"
-#include "gateway/tus_int.h"
+#include "gateway/http/conditions.h"
+#include "gateway/upload/tus_int.h"
+#include "namespace/expect.h"
 
 #define VERSION "1.0.0"
 #define EXTENSIONS "creation,creation-with-upload,termination,expiration"
@@ -187,9 +187,10 @@ static bool allowed(void *arg, const struct facts *target, struct expected *ret_
         return true;
     x = tus_asker(t);
     if (x && S_ISREG(target->mode))
-        exchange_error(x, 412, "exists", "DELETE the upload, and begin another", "a file got this name meanwhile");
+        exchange_error(x, 412, "exists", "DELETE the upload and start a new one", "a file with this name was created during the upload");
     else if (x)
-        exchange_error(x, 409, "no_file", "move it away, and ask again; or DELETE the upload", "what has this name is no file");
+        exchange_error(x, 409, "no_file", "rename the existing entry and try again, or DELETE the upload",
+                       "the destination exists and is not a regular file");
     tus_end(t);
     return false;
 }
@@ -199,6 +200,8 @@ void tus_place(struct tus *t)
     char *type = tus_metadata_get(t->state.metadata, "filetype"), *mtime = tus_metadata_get(t->state.metadata, "mtime");
     struct hidden_place p = {.user = t->user, .path = path_copy(&t->path), .allowed = allowed, .type = type};
 
+    if (t->x)
+        exchange_log_target(t->x, &t->path);
     p.has_mtime = mtime && seconds_parse(mtime, &p.mtime);
     hidden_place(t->hidden, &p, on_placed);
     free(type);
@@ -278,7 +281,7 @@ static void interrupt(struct tus *t, const char *why)
     struct exchange *x = tus_asker(t);
 
     if (x)
-        exchange_error(x, 503, "interrupted", "ask where it stands with HEAD, and go on from there", "%s", why);
+        exchange_error(x, 503, "interrupted", "read the offset with HEAD, and resume from there", "%s", why);
     if (t->busy)
         return;
     if (t->body)
@@ -292,7 +295,7 @@ static void on_idle(struct env_timer *timer)
     struct tus *t = container_of(timer, struct tus, idle);
 
     if (env_now(t->f->env) >= t->heard + IDLE_NS && !t->busy)
-        interrupt(t, "nothing came for a while");
+        interrupt(t, "the upload timed out because no data arrived");
     else
         env_timer_set(t->f->env, timer, t->heard + IDLE_NS > env_now(t->f->env) ? t->heard + IDLE_NS : env_now(t->f->env) + IDLE_NS);
 }
@@ -308,7 +311,8 @@ static size_t on_body(void *op, const void *data, size_t len)
     size = hidden_size(t->hidden);
     save_at = (size / SAVE_EACH + 1) * SAVE_EACH;
     if (len > t->state.length - size) {
-        exchange_error(tus_asker(t), 413, "too_long", "end where Upload-Length said", "the upload was to have %" PRIu64 " bytes",
+        exchange_error(tus_asker(t), 413, "too_long", "send no more than Upload-Length bytes",
+                       "the upload exceeds its declared length of %" PRIu64 " bytes",
                        t->state.length);
         tus_next(t);
         return len;
@@ -393,7 +397,7 @@ static void start(struct files *f, struct exchange *x, enum tus_what what, const
     for (struct tus *o = t->next, *following; o; o = following) { /* the same client, before its connection broke */
         following = o->next;
         if (strcmp(o->id, id) == 0 && o->what == TUS_APPEND && !o->ended && !o->answered)
-            interrupt(o, "the upload was taken up by another request");
+            interrupt(o, "the upload was resumed by another request");
     }
     tus_open(t);
 }
@@ -436,18 +440,17 @@ static void request(struct gateway *g, struct exchange *x, const struct exchange
         i++;
     if (!version || strcmp(version, VERSION) != 0) {
         exchange_add(x, "Tus-Version", VERSION);
-        exchange_error(x, 412, "version", "send Tus-Resumable: " VERSION, "this address speaks tus " VERSION);
+        exchange_error(x, 412, "version", "send Tus-Resumable: " VERSION, "this endpoint requires tus " VERSION);
     } else if (i == ARRAY_SIZE(known) || (known[i].what == TUS_CREATE) != endpoint) {
-        exchange_error(x, 405, "bad_method", "POST to /uploads begins an upload; HEAD, PATCH and DELETE are for what it says as Location",
-                       "%s is not served here", method);
+        exchange_error(x, 405, "bad_method", "start an upload with POST /uploads, then use HEAD, PATCH or DELETE on its Location",
+                       "the method %s is not allowed for this path", method);
     } else if (known[i].what != TUS_CREATE && !read_id(req->path, id)) {
-        exchange_error(x, 404, "not_found", "begin it again with POST /uploads", "there is no such upload");
+        exchange_error(x, 404, "not_found", "start it again with POST /uploads", "the upload does not exist or has expired");
     } else if ((known[i].what == TUS_APPEND || (known[i].what == TUS_CREATE && exchange_has_body(x))) &&
                (!type || strcmp(type, PART_TYPE) != 0)) {
-        exchange_error(x, 415, "bad_type", "send Content-Type: " PART_TYPE, "the body is not marked as a part of an upload");
-    } else if (!g->files.client) {
-        exchange_error(x, 503, "unavailable", "see tercet status", "the metadata members have not answered yet");
-    } else {
+        exchange_error(x, 415, "bad_type", "send Content-Type: " PART_TYPE,
+                       "the request has the wrong Content-Type for a resumable upload");
+    } else if (files_ready(&g->files, x)) {
         start(&g->files, x, known[i].what, id);
     }
 }

@@ -1,81 +1,78 @@
-// Words to the cluster: each says first what will happen, and which command does the same.
-import {Refusal, again, ask} from './live.js';
+// Administrative actions. Each first explains what will happen and shows the equivalent command.
+import {failed, question, say} from './dialogs.js';
+import {duration, many, percent} from './format.js';
+import {Refusal, STATUS, again, ask} from './live.js';
 import {may} from './login.js';
-import {bar, duration, failed, h, many, question, say} from './ui.js';
+import {bar, h} from './ui.js';
 
 const pause = ms => new Promise(resolve => setTimeout(resolve, ms));
 
-// What takes longer than two seconds is a job of the gateway: wait for its end, and return that.
-export async function settle(said, progress) {
-  for (; said.state === 'running'; said = await ask(said.href)) {
-    progress?.(said.progress);
+// The gateway turns a request that takes more than two seconds into a job. Waits for that job and returns its result.
+export async function settle(job, progress) {
+  for (; job.state === 'running'; job = await ask(job.href)) {
+    progress?.(job.progress);
     await pause(1000);
   }
-  if (said.status >= 400) throw new Refusal(said.status, said.result);
-  return said.result || said;
+  if (job.status >= 400) throw new Refusal(job.status, job.result);
+  return job.result || job;
 }
 
-// @word: {name, text, command, address, kind, done}
-async function tell({name, text, command, address, kind, done, title}) {
-  if (!await question({title: title || `${name}?`, text, command, buttons: [['yes', name, `main ${kind || ''}`]]})) return;
-  const said = await ask(address, {method: 'POST'});
-  again('/api/v1/status');
-  if (done) say(done);
-  else {
-    const {message} = await settle(said);
-    say(message && message !== 'done' ? message : `${name}: done`);
-    again('/api/v1/status');
-  }
+// An action with @started continues in the background. For any other, this waits for the result.
+async function perform({name, title, text, shell, address, kind, started}) {
+  if (!await question({title, text, shell, buttons: [['yes', name, `main ${kind || ''}`]]})) return;
+  const job = await ask(address, {method: 'POST'}), {message} = started ? {message: started} : await settle(job);
+  say(message && message !== 'done' ? message : `${name} complete.`);
+  again(STATUS);
 }
-export const button = word => h('button', {class: word.kind, onclick: () => tell(word).catch(failed)}, word.name);
+export const button = action => h('button', {class: action.kind, onclick: () => perform(action).catch(failed)}, action.name);
 
 // ---- storage nodes ----
 
 export const groups = s => s.pgs + s.coming;
 
-export function nodeWords(s, leader) {
-  const n = s.node, at = verb => `/api/v1/nodes/${n}/${verb}`, up = s.state === 'up', words = [];
-  const add = (when, name, address, command, text, more) => {
-    const title = `Node ${n}: ${name[0].toLowerCase()}${name.slice(1)}?`;
-    if (when) words.push({name, address: at(address), command: `tercet ${command}`, text, title, ...more});
-  };
-  add(s.admin === 'in', 'Maintenance', 'maintenance', `node maintenance ${n} on`,
-    'It may be switched off for a while. Until you end this it gets nothing new, and what it holds is not copied elsewhere.',
-    {done: `Node ${n} may be switched off`});
-  add(s.admin === 'maintenance', 'End maintenance', 'maintenance/stop', `node maintenance ${n} off`,
-    'It takes part again, and gets what it has missed.', {done: `Node ${n} takes part again`});
-  add(s.admin !== 'drain', 'Drain', 'drain', `node drain ${n}`,
-    'All that it holds is copied to other nodes. Files can be used meanwhile. When it is empty it can be removed.',
-    {done: `Node ${n} is being emptied`});
-  add(s.admin === 'drain', groups(s) ? 'Stop draining' : 'Take it back', 'drain/stop', `node drain ${n} --cancel`,
-    'It takes part again, and is filled like the others.', {done: `Node ${n} takes part again`});
-  add(up && !s.scrub.permille, 'Check its data', 'scrub', `scrub node ${n}`,
-    'It reads all that it holds, behind other work, and repairs what is damaged from the other copies.',
-    {done: `Node ${n} checks its data`});
-  add(up && s.scrub.permille, 'Stop checking', 'scrub/stop', `scrub node ${n} --stop`,
-    'The check ends where it is. The next one begins anew.', {done: `Node ${n} has stopped`});
-  add(leader?.newcomers.some(o => o.node === n), 'Replace its disk', 'replace', `node replace ${n}`,
-    'What was on its old disk is given up. It begins anew with an empty directory, and gets its copies from the others.',
-    {kind: 'danger', done: `Node ${n} is being filled`});
-  add(!groups(s) && (s.admin === 'drain' || !up), 'Remove', 'remove', `node remove ${n}`,
-    'The cluster forgets it. It holds nothing any more.', {kind: 'danger', done: `Node ${n} is removed`});
-  return words;
+export function nodeActions(s, leader) {
+  const n = s.node, node = `storage node ${n}`, up = s.state === 'up';
+  return [
+    s.admin === 'in' && {name: 'Start maintenance', title: `Put ${node} into maintenance?`, route: 'maintenance',
+      shell: `node maintenance ${n} on`, started: `${node} is in maintenance and can be shut down.`,
+      text: 'You can then shut it down. Until you end maintenance, it is assigned no new data and its replicas are not rebuilt elsewhere.'},
+    s.admin === 'maintenance' && {name: 'End maintenance', title: `End the maintenance of ${node}?`, route: 'maintenance/stop',
+      shell: `node maintenance ${n} off`, started: `${node} is back in service.`,
+      text: 'It returns to service and catches up on the writes that it missed.'},
+    s.admin !== 'drain' && {name: 'Drain', title: `Drain ${node}?`, route: 'drain', shell: `node drain ${n}`,
+      started: `${node} is being drained.`,
+      text: 'Its replicas move to other nodes, and files stay available meanwhile. Once it is empty, you can remove it.'},
+    s.admin === 'drain' && {name: groups(s) ? 'Stop draining' : 'Return to service', title: `Return ${node} to service?`,
+      route: 'drain/stop', shell: `node drain ${n} --cancel`, started: `${node} is back in service.`,
+      text: 'Data is rebalanced so that it holds its share again.'},
+    up && !s.scrub.permille && {name: 'Scrub', title: `Scrub ${node}?`, route: 'scrub', shell: `scrub node ${n}`,
+      started: `${node} is being scrubbed.`,
+      text: 'It verifies all of its data at low priority and repairs corrupt blocks from other replicas.'},
+    up && s.scrub.permille > 0 && {name: 'Stop scrub', title: `Stop scrubbing ${node}?`, route: 'scrub/stop',
+      shell: `scrub node ${n} --stop`, started: `The scrub of ${node} was stopped.`, text: 'The next scrub starts from the beginning.'},
+    leader.newcomers.some(o => o.node === n) && {name: 'Replace disk', title: `Replace the disk of ${node}?`, route: 'replace',
+      shell: `node replace ${n}`, kind: 'danger', started: `${node} is being rebuilt.`,
+      text: 'The data on its old disk is abandoned. The node starts with an empty directory and is rebuilt from the other replicas.'},
+    !groups(s) && (s.admin === 'drain' || !up) && {name: 'Remove', title: `Remove ${node}?`, route: 'remove', shell: `node remove ${n}`,
+      kind: 'danger', started: `${node} was removed.`, text: 'It holds no replicas and will be removed from the cluster.'},
+  ].filter(a => a).map(a => ({...a, address: `/api/v1/nodes/${n}/${a.route}`, shell: `tercet ${a.shell}`}));
 }
 
 export function draining(s, leader) {
   const left = groups(s), {of = left, since_ms: since = 0} = s.drain || {}, part = of > left ? 1 - left / of : 0;
   if (s.admin !== 'drain' || !left) return null;
-  return h('div', {class: 'progress', 'data-key': `drain ${s.node}`}, h('p', null, h('b', null, `Node ${s.node} is being emptied`), ' ',
-    h('span', {class: 'soft'}, `${many(left, 'group')} to go${part ? `, about ${duration(since / 1000 * (1 - part) / part)}` : ''}`)),
-  bar(part, `${Math.floor(100 * part)} % done`), may('admin') && button(nodeWords(s, leader).find(w => w.name === 'Stop draining')));
+  return h('div', {class: 'progress', 'data-key': `drain ${s.node}`}, h('p', null, h('b', null, `Draining storage node ${s.node}`), ' ',
+    h('span', {class: 'soft'}, `${many(left, 'placement group')} left`,
+      part > 0 && `, about ${duration(since / 1000 * (1 - part) / part)}`)),
+  bar(part, `${percent(part)} done`), may('admin') && button(nodeActions(s, leader).find(a => a.route === 'drain/stop')));
 }
 
-// ---- the metadata members, and all together ----
+// ---- the metadata servers, and the whole cluster ----
 
-export const LEAD = {name: 'Hand over the lead', address: '/api/v1/members/transfer', command: 'tercet meta transfer',
-  text: 'The best of the other members leads from now on. Requests wait for less than a second.'};
-export const CHECKPOINT = {name: 'Checkpoint', address: '/api/v1/checkpoint', command: 'tercet meta checkpoint',
-  text: 'All members write out what their logs hold. They do so by themselves, too; now, a restart would be quicker.'};
-export const SCRUB = {name: 'Check all data', address: '/api/v1/scrub', command: 'tercet scrub',
-  text: 'All servers read all that they hold, behind other work, and repair what is damaged from other copies. This may take days.',
-  done: 'All servers check their data'};
+export const TRANSFER = {name: 'Transfer leadership', title: 'Transfer leadership?', address: '/api/v1/members/transfer',
+  shell: 'tercet meta transfer', text: 'The most up-to-date follower becomes the leader. Requests pause for less than a second.'};
+export const CHECKPOINT = {name: 'Checkpoint', title: 'Write a checkpoint?', address: '/api/v1/checkpoint', shell: 'tercet meta checkpoint',
+  text: 'Each metadata server flushes its log to its database. This also happens automatically; doing it now shortens the next restart.'};
+export const SCRUB = {name: 'Scrub all', title: 'Scrub all servers?', address: '/api/v1/scrub', shell: 'tercet scrub',
+  text: 'Every server verifies all of its data at low priority and repairs corrupt blocks from other replicas. This can take days.',
+  started: 'All servers are being scrubbed.'};

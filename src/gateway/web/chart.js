@@ -1,6 +1,7 @@
 // A line over time. Its value is read out under the pointer, or by the arrow keys: of all charts at the same moment.
+import {DASH, timestamp} from './format.js';
 import {draw} from './live.js';
-import {h, moment} from './ui.js';
+import {h} from './ui.js';
 
 let cursor = 0, frame = 0; // 0: the newest
 function point(at) {
@@ -13,6 +14,8 @@ function ceiling(v, base) {
   const unit = base === 1024 ? 1024 ** Math.floor(Math.log2(v || 1) / 10) : 1, ten = 10 ** Math.floor(Math.log10(v / unit || 1));
   return [1, 2, 5, 10].map(n => n * ten * unit).find(n => n >= v) || v;
 }
+
+const time = (at, seconds) => timestamp(at, {date: false, seconds});
 
 function shape(points, x, y) {
   let line = '', area = '', first = null, last = null;
@@ -32,7 +35,7 @@ function shape(points, x, y) {
 export function chart(name, points, format, base, control) {
   const known = points.filter(p => p[1] != null);
   if (known.length < 2) return h('div', {class: 'chart', 'data-key': name}, h('h3', null, name, control),
-    h('p', {class: 'soft'}, 'Nothing of this kind yet.'));
+    h('p', {class: 'value'}, format(points.at(-1)?.[1])), h('p', {class: 'soft'}, 'Not enough data for a chart yet'));
   const from = points[0][0], to = points.at(-1)[0], highest = Math.max(...known.map(p => p[1])), top = ceiling(highest, base);
   const x = t => 1000 * (t - from) / (to - from), y = v => 98 - 94 * v / top;
   const [at, value] = cursor ? known.reduce((a, b) => Math.abs(b[0] - cursor) < Math.abs(a[0] - cursor) ? b : a) : known.at(-1);
@@ -44,13 +47,14 @@ export function chart(name, points, format, base, control) {
     point(known[Math.min(known.length - 1, Math.max(0, index + step))][0]);
   };
   return h('div', {class: 'chart', 'data-key': name}, h('h3', null, name, control),
-    h('p', {class: 'value'}, format(value), cursor ? h('small', null, moment(at, true)) : ''),
+    h('p', {class: 'value'}, cursor || at === to ? format(value) : DASH,
+      h('small', null, cursor ? time(at, true) : `peak ${format(highest)}`)),
     h('svg', {viewBox: '0 0 1000 100', preserveAspectRatio: 'none', tabindex: 0, role: 'slider', 'aria-label': name, 'aria-valuemin': 0,
       'aria-valuemax': known.length - 1, 'aria-valuenow': index,
-      'aria-valuetext': `${format(value)} at ${new Date(at).toLocaleTimeString()}`, onkeydown: keys, onblur: () => point(0),
+      'aria-valuetext': `${format(value)} at ${time(at, true)}`, onkeydown: keys, onblur: () => point(0),
         onpointerleave: () => point(0),
       onpointermove(e) { const r = this.getBoundingClientRect(); point(from + (to - from) * (e.clientX - r.left) / r.width); }},
     h('path', {class: 'area', d: area}), h('path', {class: 'line', d: line}),
-      cursor && h('path', {class: 'cursor', d: `M${x(at).toFixed(1)} 0V100`})),
-    h('p', {class: 'scale'}, moment(from, true), highest > 0 && h('span', null, `top: ${format(top)}`), moment(to, true)));
+      cursor > 0 && h('path', {class: 'cursor', d: `M${x(at).toFixed(1)} 0V100`})),
+    h('p', {class: 'scale'}, h('span', null, time(from)), h('span', null, time(to))));
 }

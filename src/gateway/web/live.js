@@ -1,73 +1,98 @@
-// Documents of the gateway, fresh while a page shows them.
+// Requests to the gateway, and documents that stay up to date while a page shows them.
 
-export const ME = '/api/v1/me';
-const known = new Map(); // by address: {value, at, error, used, busy, timer}
+export const ME = '/api/v1/me', STATUS = '/api/v1/status';
+const known = new Map(); // by address: {value, at, error, used, busy, stale, timer}
 let drawn = () => {}, turn = 0;
 
+// A failed request. The status is 0 if there was no response.
 export class Refusal extends Error {
-  constructor(status, said) {
-    super(said.message || `the gateway answered with ${status}`);
+  constructor(status, body) {
+    super(body.message || `the gateway responded with status ${status}`);
     this.status = status;
-    this.code = said.error;
-    this.cure = said.cure;
+    this.code = body.error;
+    this.cure = body.cure;
   }
 }
 
-// Ask the gateway. Whatever it refuses comes as a Refusal, with what it says.
-export async function ask(address, options = {}) {
-  const answer = await fetch(address, {signal: AbortSignal.timeout(options.wait || 40000), ...options,
-    headers: {Accept: 'application/json', 'X-Tercet': '1', ...options.headers}});
-  const text = await answer.text();
-  let said = {};
-  if ((answer.headers.get('Content-Type') || '').startsWith('application/json')) said = JSON.parse(text);
-  if (!answer.ok) throw new Refusal(answer.status, said);
-  return said;
+// Resolves to the response and its body as bytes. Every failure is a Refusal.
+export async function request(address, options = {}) {
+  let response, bytes;
+  try {
+    response = await fetch(address, {signal: AbortSignal.timeout(options.wait || 40000), ...options,
+      headers: {Accept: 'application/json', 'X-Tercet': '1', ...options.headers}});
+    bytes = new Uint8Array(await response.arrayBuffer());
+  } catch (e) {
+    throw new Refusal(0, {error: e.name === 'TimeoutError' ? 'timeout' : 'network', message: e.message});
+  }
+  if (!response.ok) throw new Refusal(response.status, json({response, bytes}));
+  return {response, bytes};
+}
+
+const json = ({response, bytes}) => bytes.length && response.headers.get('Content-Type')?.startsWith('application/json')
+  ? JSON.parse(new TextDecoder().decode(bytes)) : {};
+
+export const ask = (address, options) => request(address, options).then(json);
+export const send = (method, address, body) => ask(address, {method, headers: {'Content-Type': 'application/json'},
+  body: JSON.stringify(body)});
+
+// Fetches a list page by page, until it has @limit entries or @each returns false. Resolves to the last page with all the entries.
+export async function pages(address, limit, each) {
+  const entries = [];
+  for (let after = ''; ;) {
+    const page = await ask(after ? `${address}${address.includes('?') ? '&' : '?'}after=${encodeURIComponent(after)}` : address);
+    entries.push(...page.entries);
+    after = page.next;
+    if (!after || entries.length >= limit || each?.(entries) === false) return {...page, entries, partial: !!after};
+  }
 }
 
 async function refresh(address, d) {
   clearTimeout(d.timer);
   if (d.busy) return;
   d.busy = true;
+  d.stale = false;
   try {
-    const had = d.join && d.value, said = await ask(had ? d.next(had) : address);
-    d.value = had ? d.join(had, said) : said;
+    d.value = await d.load(address, d.value);
     d.at = Date.now();
     d.error = null;
   } catch (e) {
     d.error = e;
-    if (e.status === 401 && address !== ME) again(ME); // the login has ended
+    if (e.status === 401 && address !== ME) again(ME); // The session has expired.
   }
   d.busy = false;
   if (d.used === turn) drawn();
-  plan(address, d);
+  if (d.used === turn && !document.hidden) d.timer = setTimeout(refresh, d.stale ? 0 : d.every, address, d);
 }
 
-function plan(address, d) {
-  clearTimeout(d.timer);
-  if (d.used === turn && !document.hidden) d.timer = setTimeout(refresh, d.every, address, d);
-}
-
-// What the gateway says at @address, asked for again every @every ms while the page calls this and can be seen.
-// {value, at, error}: value is undefined until there is an answer, and stays when a later one fails.
-// @more: {next, join}, where only what is new is asked for.
-export function live(address, every = 2000, more) {
+// The document at @address, fetched again every @every ms for as long as the visible page calls this.
+// Returns {value, at, error}. The value is undefined until the first response, and is kept when a later request fails.
+// @load(address, previous value) replaces the plain request.
+export function live(address, every = 2000, load = a => ask(a)) {
   let d = known.get(address);
-  if (!d) known.set(address, d = {...more});
+  if (!d) known.set(address, d = {});
   const asleep = d.used !== turn && d.used !== turn - 1;
-  d.used = turn;
-  d.every = every;
-  if (asleep) refresh(address, d);
+  Object.assign(d, {used: turn, every, load});
+  if (asleep) {
+    d.error = null;
+    refresh(address, d);
+  }
   return d;
 }
 
-export const again = address => known.get(address) && refresh(address, known.get(address));
+// Fetches a document again after a change. A request that is already in flight may predate the change, so another follows it.
+export function again(address) {
+  const d = known.get(address);
+  if (!d) return undefined;
+  d.stale = true;
+  return refresh(address, d);
+}
 
-// @draw shows the page; live() in it says which documents it needs.
-export function begin(draw) {
+// @render shows the page, and its calls of live() determine which documents are kept up to date.
+export function begin(render) {
   drawn = () => {
     turn++;
-    draw();
-    for (const [address, d] of known) if (d.used !== turn) { clearTimeout(d.timer); d.used = -9; }
+    render();
+    for (const d of known.values()) if (d.used !== turn) { clearTimeout(d.timer); d.used = -9; }
   };
   document.addEventListener('visibilitychange', () => {
     for (const [address, d] of known) if (d.used === turn) document.hidden ? clearTimeout(d.timer) : refresh(address, d);
@@ -76,3 +101,10 @@ export function begin(draw) {
 }
 
 export const draw = () => drawn();
+
+// Counts the changes that affect the file table, which is too large to rebuild at every draw().
+export let revision = 0;
+export function changed() {
+  revision++;
+  draw();
+}

@@ -1,37 +1,55 @@
-// Who asks, and the way in and out.
+// Who the user is and what they may do, and logging in and out.
+import {failed} from './dialogs.js';
+import {explain} from './errors.js';
 import {ME, ask, live} from './live.js';
-import {failed, h, mark} from './ui.js';
+import {h, mark} from './ui.js';
 
-// {name, role, login, key_forbids}; {}: not known yet; out: a name and a password are wanted.
+// {name, role, login, can_login, confined, key_forbids}. It is {} until known, and {out: true} if the user has to log in.
 export function me() {
-  const {value, error} = live(ME, 60000);
-  return error?.status === 401 ? {out: true} : value || {};
+  const {value, error} = live(ME, user.role || user.out ? 60000 : 2000);
+  return user = error?.status === 401 ? {out: true} : value || {error};
 }
+let user = {};
+
 const ROLES = ['none', 'read', 'write', 'admin'];
-// What the gateway's own key may not: 'write', 'admin', or see the 'cluster'.
-export const forbids = what => !!me().key_forbids?.includes(what);
-export const may = role => ROLES.indexOf(me().role) >= ROLES.indexOf(role) && !forbids(role);
+// Whether the gateway's own key rules out 'write', 'admin', or seeing the 'cluster'.
+export const forbids = what => !!user.key_forbids?.includes(what);
+export const may = role => ROLES.indexOf(user.role) >= ROLES.indexOf(role) && !forbids(role);
+export const isConfined = () => !!user.confined || forbids('cluster');
+// An operator sees the state of the cluster and advice on how to repair it.
+export const isOperator = () => !!user.role && !forbids('cluster') && (!user.confined || user.role === 'admin');
+
+function restart() {
+  history.replaceState(null, '', location.hash.startsWith('#/login') ? '/' : `/${location.hash}`);
+  location.reload();
+}
+
+const TEXTS = {login: () => ['The user name or password is incorrect.'],
+  too_many: () => ['Too many logins from this address have failed.', 'Try again in a minute.']};
 
 async function enter(e) {
   e.preventDefault();
-  const form = e.target, button = form.querySelector('button'), said = form.querySelector('[role=alert]');
+  const form = e.target, button = form.querySelector('button');
   button.disabled = true;
-  said.textContent = '';
   try {
     await ask('/login', {method: 'POST', headers: {'Content-Type': 'application/json'},
       body: JSON.stringify(Object.fromEntries(new FormData(form)))});
-    location.reload();
+    restart();
   } catch (error) {
-    said.textContent = error.status === 401 ? 'This name and password do not fit.' : `${error.message}. ${error.cure || ''}`;
+    form.querySelector('[role=alert]').textContent = alert = explain(error, {texts: TEXTS}).filter(t => t).join(' ');
     form.elements.password.select();
   }
   button.disabled = false;
 }
 
-export const leave = () => ask('/logout', {method: 'POST'}).then(() => location.reload(), failed);
+export const logOut = () => ask('/logout', {method: 'POST'}).then(restart, failed);
+
+const linkExpired = new URLSearchParams(location.search).get('link') === 'expired';
+let alert = linkExpired ? 'This login link has expired or was already used. Log in with your password, or get a new link.' : '';
+if (linkExpired) history.replaceState(null, '', '/#/login');
 
 export const login = () => h('form', {class: 'panel login', 'data-key': 'login', onsubmit: enter}, mark(), h('h1', null, 'Log in'),
-  h('label', null, 'Name', h('input', {name: 'name', autocomplete: 'username', required: true, autocapitalize: 'none',
+  h('label', null, 'User name', h('input', {name: 'name', autocomplete: 'username', required: true, autocapitalize: 'none',
     spellcheck: 'false'})),
   h('label', null, 'Password', h('input', {name: 'password', type: 'password', autocomplete: 'current-password', required: true})),
-  h('p', {role: 'alert'}), h('button', {class: 'main'}, 'Log in'));
+  h('p', {role: 'alert'}, alert), h('button', {class: 'main'}, 'Log in'));

@@ -1,28 +1,32 @@
-// Who has the filesystem open.
+// The clients that are connected to the cluster: mounts and gateways.
+import {refused} from './errors.js';
+import {duration, latency, many, number, opsRate, size, throughput} from './format.js';
 import {live} from './live.js';
-import {ms, often} from './speed.js';
-import {cell, duration, h, idle, many, moment, refused, size, state, table, waiting} from './ui.js';
+import {cell, h, idle, moment, state, table, waiting} from './ui.js';
+
+const rate = (column, value, format, more) => value > 0 ? cell(column, format(value), more && h('small', null, more))
+  : idle(column, format(value));
 
 function row(m) {
-  const [, machine, where] = m.client.match(/^([^:]*):(.*)$/) || [null, m.client, ''], silent = m.silent_ms / 1000;
+  const [, machine, where] = m.client.match(/^([^:]*):(.*)$/) || [null, m.client, ''];
   return h('tr', {'data-key': String(m.session)},
-    h('th', {scope: 'row'}, machine, h('small', null, m.kind === 'gateway' ? where.replace(/^gateway:/, 'gateway at ') : where)),
-    cell('State', m.silent ? state('warning', `silent for ${duration(silent)}`) : m.mute
-      ? state('warning', `cannot reach ${many(m.mute, 'storage node')}`) : state('ok', 'in touch')),
+    h('th', {scope: 'row'}, machine, h('small', null, m.kind === 'gateway' ? where.replace(/^gateway:/, 'Gateway at ') : where)),
+    cell('State', m.silent ? state('warning', `Not responding for ${duration(m.silent_ms / 1000)}`)
+      : m.mute ? state('warning', `Cannot reach ${many(m.mute, 'storage node')}`) : state('ok', 'Connected')),
     cell('Since', moment(m.opened / 1e6)),
-    m.read > 0 ? cell('Reads', `${size(m.read)}/s`) : idle('Reads', m.read === 0 && 'nothing'),
-    m.written > 0 ? cell('Writes', `${size(m.written)}/s`, m.dirty_bytes > 0 && h('small', null, `${size(m.dirty_bytes)} not saved yet`))
-      : idle('Writes', m.written === 0 && 'nothing'),
-    m.operations > 0 ? cell('Operations', often(m.operations), h('small', null, `slowest 1 %: ${ms(m.slowest)}`))
-      : idle('Operations', m.operations === 0 && 'none'));
+    m.version ? cell('Version', m.version, h('small', null, m.build_commit)) : idle('Version'),
+    rate('Read', m.read, throughput),
+    rate('Write', m.written, throughput, m.dirty_bytes > 0 && `${size(m.dirty_bytes)} not yet flushed`),
+    rate('Operations', m.operations, opsRate, `p99 latency ${latency(m.slowest)}`));
 }
 
-export function mounts() {
+export function mounts({health}) {
+  if (health.noMetadata) return [h('h1', null, 'Clients'),
+    h('p', {class: 'soft'}, 'The list of clients is unknown until the metadata cluster has a leader.')];
   const {value, error} = live('/api/v1/mounts');
   return [
-    h('div', {class: 'title'}, h('h1', null, 'Mounts'),
-      value && h('p', {class: 'soft'}, `${many(value.count, 'program')} with the filesystem open`)),
-    value ? table('Mounts', ['Where', 'State', 'Since', 'Reads', 'Writes', 'Operations'], value.mounts.map(row)) : error ? refused(error)
-      : waiting(),
+    h('div', {class: 'title'}, h('h1', null, 'Clients'), value && h('p', {class: 'soft'}, `${number(value.count)} connected`)),
+    value ? table('Clients', ['Client', 'State', 'Since', 'Version', 'Read', 'Write', 'Operations'], value.mounts.map(row))
+      : error ? refused(error) : waiting(),
   ];
 }

@@ -1,79 +1,100 @@
-// Addresses, menu, keys. A page is a function of the rest of its address that returns what to show.
-import {fill, h, icon, mark, moment, state, waiting} from './ui.js';
-import {begin, draw, live} from './live.js';
-import {files} from './files.js';
-import {forbids, leave, login, me} from './login.js';
+// Routing, the menu and keyboard shortcuts. A page is a function of the cluster's state and of the rest of its address.
+import {dialog, dismissError} from './dialogs.js';
+import {VIEWS, directory} from './directory.js';
+import {refused} from './errors.js';
+import {events} from './events.js';
+import {health, leaderOf} from './health.js';
+import {STATUS, begin, draw, live} from './live.js';
+import {forbids, isConfined, isOperator, logOut, login, me} from './login.js';
 import {mounts} from './mounts.js';
 import {overview} from './overview.js';
 import {servers} from './servers.js';
 import {speed} from './speed.js';
+import {fill, h, icon, mark, notice, waiting} from './ui.js';
 
-const PAGES = [['', 'Overview', overview, 'o'], ['files', 'Files', files, 'f'], ['servers', 'Servers', servers, 's'],
-  ['mounts', 'Mounts', mounts, 'm'], ['speed', 'Speed', speed, 'p']];
-const KEYS = [['g then o, f, s, m, p', 'go to a page'], ['/', 'filter files'], ['↑ ↓ Enter', 'move among files, and open one'],
-  ['?', 'these keys'], ['Esc', 'close what is open']];
+const PAGES = [{path: 'overview', title: 'Overview', show: overview, key: 'o'}, {path: 'files', title: 'Files', show: directory, key: 'f'},
+  {path: 'servers', title: 'Servers', show: servers, key: 's'}, {path: 'mounts', title: 'Clients', show: mounts, key: 'c'},
+  {path: 'speed', title: 'Performance', show: speed, key: 'p'}, {path: 'events', title: 'Events', show: events, key: 'e'}];
+const [OVERVIEW, FILES] = PAGES, LOGIN = {path: 'login', title: 'Log in', show: login};
 
 const $ = id => document.getElementById(id);
-let shown, name = '';
+const pages = () => isOperator() ? PAGES : [FILES];
+let shownPage, shownPlace, clusterName = '';
 
-const pages = () => PAGES.filter(p => p[0] === 'files' || !forbids('cluster'));
-
-function place() {
+function route(user) {
   const [, name = '', rest = ''] = location.hash.match(/^#\/([a-z]*)\/?(.*)$/) || [];
-  return {page: PAGES.find(p => p[0] === name) || PAGES[0], rest};
+  if (user.out || (name === 'login' && user.can_login && !user.login)) return {page: LOGIN};
+  if (Object.hasOwn(VIEWS, name)) return {page: FILES, name, rest};
+  const page = pages().find(p => p.path === name) || (isConfined() ? FILES : OVERVIEW);
+  return {page, name: page.path, rest: page.path === name ? rest : ''};
 }
 
-function menu(page, status) {
-  name = leading(status)?.name || name;
-  const count = (status?.problems || []).filter(p => p.severity !== 'info').length;
+// A user who may not read the status document still learns from /health whether files are available.
+function cluster(user) {
+  if (!user.role) return {health: {}};
+  const {value: status, at, error} = forbids('cluster') ? {} : live(STATUS);
+  if (!forbids('cluster') && error?.status !== 403) return {status, error, leader: leaderOf(status), health: health({status, error, at})};
+  const down = live('/health').error;
+  return {health: !down ? {} : down.status ? {kind: 'error', noData: true} : health({error: down})};
+}
+
+function menu(page, user, {leader, health: {kind, badge, title}}) {
+  clusterName = leader?.name || clusterName;
   return [
-    h('a', {class: 'mark', href: '#/'}, mark(),
-      h('b', null, 'Tercet'), name && h('span', null, name)),
-    me().role && h('nav', {'aria-label': 'Pages'}, pages().map(([path, title]) =>
-      h('a', {href: path === 'files' ? '#/files/' : `#/${path}`, 'aria-current': page[0] === path && 'page'}, icon(path || 'overview'),
-        h('span', null, title),
-        !path && count > 0 && h('i', {'aria-label': `${count} to look at`}, String(count))))),
-    h('div', {class: 'tools'}, me().login && h('button', {class: 'quiet', onclick: leave}, h('span', {class: 'wide'}, me().name, ' · '),
-      'Log out'), h('button', {class: 'quiet', 'aria-label': 'Keys', title: 'Keys', onclick: help}, '?')),
+    h('a', {class: 'mark', href: '#/'}, mark(), h('b', null, 'Tercet'), clusterName && h('span', {class: 'wide'}, clusterName)),
+    isOperator() && h('nav', {'aria-label': 'Pages'}, PAGES.map(p => h('a', {href: `#/${p.path}`, 'aria-current': p === page && 'page'},
+      icon(p.path), h('span', null, p.title)))),
+    isOperator() && badge && h('a', {class: `badge ${kind}`, href: '#/overview', title}, badge),
+    h('div', {class: 'tools'},
+      user.login ? h('button', {class: 'quiet', onclick: logOut}, h('span', {class: 'wide'}, user.name, ' · '), 'Log out')
+        : user.can_login && page !== LOGIN && h('a', {class: 'button quiet', href: '#/login'}, 'Log in'),
+      h('button', {class: 'quiet wide', 'aria-label': 'Keyboard shortcuts', title: 'Keyboard shortcuts', onclick: help}, '?')),
   ];
 }
 
-// What the member that leads says of the cluster; undefined: nobody leads.
-export const leading = status => status?.members.find(m => m.answers && m.status.id === status.leader)?.status;
+// Every page says when files are unavailable. The overview does so in its headline.
+function outage({kind, title, detail, noData, noMetadata}, page) {
+  if (kind !== 'error' || page === OVERVIEW || page === LOGIN) return null;
+  if (!isOperator() && (noData || noMetadata))
+    return notice('error', h('b', null, 'Your files are temporarily unavailable'),
+      h('p', null, 'Some of the servers that store them are down. This page updates when they are back.'));
+  return (isOperator() || title.startsWith('Status unknown')) && notice('error', h('b', null, title), h('p', null, detail));
+}
 
 function show() {
-  if (!pages().includes(place().page)) location.replace('#/files/');
-  const {page, rest} = place(), who = me(), {value: status, at, error} = who.out || forbids('cluster') ? {} : live('/api/v1/status'),
-    title = `${page[1]} – Tercet`;
-  fill($('top'), menu(page, status));
-  const old = error && at && page[0] && h('p', {'data-key': 'old'},
-    state('error', ['The gateway does not answer. This is how it was at ', moment(at)]));
-  if (who.out) fill($('main'), login());
-  else if (!who.role && !error) fill($('main'), waiting());
-  else fill($('main'), old, page[2]({status, at, error, leader: leading(status)}, rest));
+  const user = me(), {page, name, rest = ''} = route(user), now = cluster(user);
+  const title = `${isOperator() && now.health.badge ? `${now.health.badge} – ` : ''}${page.title} – Tercet`;
+  const place = `${name} ${rest.replace(/[^/]*$/, '')}`;
+  fill($('top'), menu(page, user, now));
+  if (user.role || user.out) fill($('main'), outage(now.health, page), page.show(now, rest, name));
+  else fill($('main'), user.error ? refused(user.error) : waiting());
   if (document.title !== title) document.title = title;
-  if (shown !== page) {
-    if (shown) { $('main').focus({preventScroll: true}); scrollTo(0, 0); }
-    shown = page;
-  }
+  if (shownPlace !== place) dismissError();
+  if (shownPage && shownPage !== page) $('main').focus({preventScroll: true});
+  if (shownPage && shownPlace !== place) scrollTo(0, 0);
+  if (user.role || user.out) [shownPage, shownPlace] = [page, place];
 }
 
 function help() {
-  const box = h('dialog', {'aria-labelledby': 'keys', onclose: () => box.remove()}, h('h2', {id: 'keys'}, 'Keys'),
-    h('dl', {class: 'pairs'}, KEYS.flatMap(([key, does]) => [h('dt', null, h('kbd', null, key)), h('dd', null, does)])),
-    h('form', {method: 'dialog', class: 'row end'}, h('button', null, 'Close')));
-  document.body.append(box);
-  box.showModal();
+  const shortcuts = [...pages().map(p => [`g ${p.key}`, `Go to ${p.title}`]), ['/', 'Search this directory'],
+    ['↑ ↓', 'Go to the previous or next file'], ['Enter', 'Open the file'], ['Space', 'Select the file'], ['Esc', 'Close a dialog'],
+    ['?', 'Show these shortcuts']];
+  dialog('Keyboard shortcuts', [
+    h('dl', {class: 'pairs'}, shortcuts.map(([key, effect]) => [h('dt', null, h('kbd', null, key)), h('dd', null, effect)])),
+    h('form', {method: 'dialog'}, h('div', {class: 'row end'}, h('button', null, 'Close')))]);
 }
 
-let g = false;
+let afterG = false;
 addEventListener('keydown', e => {
-  if (e.ctrlKey || e.altKey || e.metaKey || e.target.matches?.('input, textarea, select') || document.querySelector('dialog[open]')) return;
-  const page = g && pages().find(p => p[3] === e.key);
-  g = e.key === 'g';
-  if (page) location.hash = `#/${page[0]}`;
+  const typing = e.target.matches?.('input:not([type=checkbox]), textarea, select');
+  if (e.ctrlKey || e.altKey || e.metaKey || typing || document.querySelector('dialog[open]')) return;
+  const page = afterG && pages().find(p => p.key === e.key || p.path[0] === e.key); // "g m" also leads to the mounts.
+  afterG = e.key === 'g';
+  if (page) location.hash = `#/${page.path}`;
   else if (e.key === '?') help();
   else if (e.key === '/' && $('filter')) { e.preventDefault(); $('filter').focus(); }
 });
+// The address after "#" selects the page, so the skip link must not navigate.
+document.querySelector('.skip').onclick = e => { e.preventDefault(); $('main').focus(); };
 addEventListener('hashchange', draw);
 begin(show);

@@ -1,57 +1,69 @@
-// What was removed from a directory and below it, and its way back.
-import {ask, draw} from './live.js';
+// The trash of a directory: what was deleted in or below it, by whom, and restoring it.
+import {failed, say} from './dialogs.js';
+import {refused} from './errors.js';
+import {DASH, duration, many, number, quoted, size} from './format.js';
+import {reload} from './listing.js';
+import {again, ask, draw, live, pages} from './live.js';
 import {may} from './login.js';
-import {cell, duration, failed, h, icon, many, moment, refused, say, size, waiting} from './ui.js';
+import {nameOf} from './paths.js';
+import {refreshSpace} from './quotas.js';
+import {buttonsCell, cell, fileIcon, h, moment, nothing, notice, table, waiting} from './ui.js';
 
-const KEPT = 5000; // names in this page's memory
+const LIMIT = 5000, ROWS = 200; // entries that are kept in memory, and rows that are rendered at a time
 
-let open = null; // the directory that is looked at
+let at = {}; // {here, filter, shown}
 
-async function read(address) {
-  const d = open = {address, entries: open?.address === address ? open.entries : null}, entries = [];
+// Tells a user who is about to delete or replace @what whether that can be undone, by the retention of each of @directories.
+export async function retention(directories, what) {
+  const lists = await Promise.all([...new Set(directories)].map(d => ask(`${d}?removed`, {wait: 10000}))).catch(() => null);
+  if (!lists) return 'The trash could not be checked, so this may be permanent.';
+  const periods = lists.map(l => l.keep_seconds), shortest = Math.min(...periods), differ = periods.some(p => p !== shortest);
+  if (shortest) return `You can restore ${what} from the trash for ${differ ? 'at least ' : ''}${duration(shortest)}.`;
+  return `The trash is turned off ${differ ? 'for some of them' : 'here'}, so this cannot be undone.`;
+}
+
+async function load(address) {
+  const list = await pages(address, LIMIT);
+  list.entries.sort((a, b) => b.removed.localeCompare(a.removed));
+  return list;
+}
+
+async function restore(e, address) {
+  const texts = {exists: it => [`${it} cannot be restored, because that name is in use again.`, 'Rename the existing one first.']};
   try {
-    for (let next = '', page; next !== null && entries.length < KEPT; next = page.next) {
-      page = await ask(`${address}?removed${next && `&after=${encodeURIComponent(next)}`}`);
-      entries.push(...page.entries);
-      d.keep = page.keep_seconds;
-    }
-    d.entries = entries.sort((a, b) => b.removed.localeCompare(a.removed));
-  } catch (e) {
-    d.error = e;
+    await ask(`${e.href}?restore=${e.id}`, {method: 'POST', wait: 600000});
+    say(`Restored ${quoted(e.name)}.`);
+  } catch (error) {
+    failed(error, {name: e.name, texts});
   }
-  draw();
+  again(address);
+  reload();
+  refreshSpace();
 }
 
-// What a person is told before something is removed from there.
-export async function wayBack(address) {
-  const keep = await ask(`${address}?removed`).then(page => page.keep_seconds, () => 0);
-  return keep ? `For ${duration(keep)} it can be brought back from “Removed”.` : 'It cannot be brought back.';
-}
+const row = (e, address) => h('tr', {'data-key': `${e.href} ${e.id}`},
+  h('th', {scope: 'row'}, h('div', {class: 'named'}, fileIcon(e.type), h('span', null, e.name))),
+  cell('Size', size(e.size), e.type === 'directory' && h('small', null, many(e.files, 'file'))),
+  cell('Deleted', moment(e.removed, {seconds: true}), h('small', null, 'expires ', moment(e.until))),
+  cell('Deleted by', e.by || DASH),
+  buttonsCell(may('write') && h('button', {'aria-label': `Restore ${e.name}`, onclick: () => restore(e, address)}, 'Restore')));
 
-async function restore(e, changed) {
-  await ask(`${e.href}?restore=${e.id}`, {method: 'POST', wait: 600000});
-  say(`“${e.name}” is back`);
-  changed();
-  await read(open.address);
-}
-
-const row = (e, changed) => h('tr', {'data-key': e.id},
-  h('th', {scope: 'row'}, icon(e.type === 'directory' ? 'files' : e.type === 'symlink' ? 'link' : 'file'), h('span', null, e.name)),
-  cell('Size', size(e.size), e.type === 'directory' && h('span', {class: 'soft'}, ` in ${many(e.files, 'file')}`)),
-  cell('Removed', moment(Date.parse(e.removed))),
-  h('td', {class: 'last'}, may('write') && h('button', {'aria-label': `Bring back ${e.name}`,
-    onclick: () => restore(e, changed).catch(failed)}, 'Bring back')));
-
-export const removedButton = address => h('button', {'aria-expanded': String(open?.address === address),
-  onclick() { if (open?.address === address) { open = null; draw(); } else read(address); }}, 'Removed');
-
-// @changed is called when something came back.
-export function removed(address, changed) {
-  if (open?.address !== address) return null;
-  const {entries, error, keep} = open, kept = keep ? `What is removed here is kept for ${duration(keep)}.` : 'What is removed here is not kept.';
-  return error ? refused(error) : !entries ? waiting() : h('section', {'aria-label': 'Removed files'},
-    h('p', {class: 'soft'}, entries.length ? kept : `Nothing is in the trash. ${kept}`),
-    entries.length > 0 && h('table', {class: 'list', id: 'removed', 'aria-label': 'Removed files'},
-      h('thead', null, h('tr', null, ['Name', 'Size', 'Removed'].map(n => h('th', {scope: 'col'}, n)), h('td'))),
-      h('tbody', null, entries.slice(0, 500).map(e => row(e, changed)))));
+export function trash(here) {
+  if (at.here !== here) at = {here, filter: '', shown: ROWS};
+  const address = `${here}?removed`, {value, error} = live(address, 30000, load);
+  if (error || !value) return error ? refused(error, {name: nameOf(here)}) : waiting();
+  const {entries, partial, keep_seconds: keep} = value, found = entries.filter(e => e.name.toLowerCase().includes(at.filter.toLowerCase()));
+  return [
+    h('div', {class: 'title'}, h('div', null, h('h2', null, 'Trash'), h('p', {class: 'soft'}, keep
+      ? `Files deleted in this directory can be restored for ${duration(keep)}.` : 'The trash is turned off for this directory.')),
+    entries.length > 0 && h('input', {type: 'search', placeholder: 'Search the trash', 'aria-label': 'Search the trash',
+      '.value': at.filter,
+      oninput() { at.filter = this.value; draw(); }})),
+    partial && notice('warning', `This list is partial: the trash has more than ${number(LIMIT)} entries here. ` +
+      'Open the trash of a subdirectory to see others.'),
+    found.length > at.shown && h('p', {class: 'soft'}, `Showing the ${number(at.shown)} most recent of ${number(found.length)} entries.`),
+    found.length ? table('Trash', ['Name', 'Size', 'Deleted', 'Deleted by', ''], found.slice(0, at.shown).map(e => row(e, address)))
+      : nothing(entries.length ? `No name in this list contains ${quoted(at.filter)}` : 'The trash is empty'),
+    found.length > at.shown && h('button', {onclick() { at.shown += ROWS; draw(); }}, 'Show more'),
+  ];
 }

@@ -1,90 +1,99 @@
-// Storage nodes and metadata members: how they are, and what can be done with them.
-import {CHECKPOINT, LEAD, SCRUB, button, groups, nodeWords} from './act.js';
+// Storage nodes and metadata servers: their state, and the actions that apply to them.
+import {CHECKPOINT, SCRUB, TRANSFER, button, groups, nodeActions} from './act.js';
+import {refused} from './errors.js';
+import {DASH, duration, latency, many, number, percent, sentence, size} from './format.js';
+import {nodesOf} from './health.js';
 import {may} from './login.js';
 import {work} from './overview.js';
-import {ms} from './speed.js';
-import {bar, cell, duration, h, icon, idle, many, moment, number, refused, size, state, table, waiting} from './ui.js';
+import {bar, cell, h, icon, idle, moment, state, table, waiting} from './ui.js';
 
 const host = endpoint => endpoint.replace(/^tcp:\/\//, '');
 
 function nodeState(s) {
-  if (s.state !== 'up') return state('error', s.state);
-  if (s.admin === 'drain') return groups(s) ? state('wait', 'being emptied') : state('info', 'empty');
-  return s.admin === 'maintenance' ? state('wait', 'maintenance') : state('ok', 'up');
+  if (s.state !== 'up') return [state(s.state === 'suspect' ? 'warning' : 'error', sentence(s.state)),
+    s.admin !== 'in' && h('small', null, s.admin === 'drain' ? 'draining' : 'in maintenance')];
+  if (s.admin === 'drain') return groups(s) ? state('wait', 'Draining') : state('info', 'Drained');
+  return s.admin === 'maintenance' ? state('wait', 'Maintenance') : state('ok', 'Up');
 }
 
-const FLAGS = {full: 'its disk is full', nearly_full: 'its disk is nearly full', few_files: 'its file system has few inodes left',
-  disk_error: 'its disk reports errors', system_disk: 'its data is on the system\'s disk'};
+const FLAGS = {full: 'full', nearly_full: 'nearly full', few_files: 'low on inodes', disk_error: 'reporting I/O errors',
+  system_disk: 'shared with the operating system'};
 
-// How far a clock is off, as the status says.
+// A node that is not up reports nothing, and the zeros or old values in its status do not describe its disk.
+const reports = s => s.state === 'up' && s.capacity > 0 && s.silent_ms < 2 ** 40;
+
 function clock(status, kind, id) {
   const c = status.clocks?.find(o => o.kind === kind && o.id === id);
   if (typeof c?.offset !== 'number') return null;
-  const text = Math.abs(c.offset) < Math.max(c.error, 0.001) ? 'right' : `${ms(Math.abs(c.offset))} ${c.offset > 0 ? 'ahead' : 'behind'}`;
+  const text = Math.abs(c.offset) < Math.max(c.error, 0.001) ? 'In sync'
+    : `${latency(Math.abs(c.offset))} ${c.offset > 0 ? 'ahead' : 'behind'}`;
   return c.off ? state('warning', text) : text;
 }
 
 function details(s, status, leader) {
   const {found, repaired, unrepaired, aside_bytes: aside} = s.scrub, seen = s.seen, facts = [
-    seen && [s.state === 'up' ? 'Up for' : 'Away for',
-      [seen.at_least && 'at least ', duration(seen.since_ms / 1000),
+    seen && [s.state === 'up' ? 'Uptime' : 'Downtime', [seen.at_least && 'At least ', duration(seen.since_ms / 1000),
       seen.failures > 0 && `, ${many(seen.failures, 'failure')} in the last hour`]],
-    ['Damage', found ? `${many(found, 'block')} found ever, ${number(repaired)} repaired` : 'none found ever'],
-    unrepaired > 0 && ['Damaged now', many(unrepaired, 'chunk')],
+    ['Corruption', found ? `${many(found, 'block')} found in total, ${number(repaired)} repaired` : reports(s) ? 'None found' : DASH],
+    unrepaired > 0 && ['Unrepaired', many(unrepaired, 'chunk')],
+    aside > 0 && ['Quarantined', size(aside)],
     s.zone && ['Zone', s.zone],
-    ['Clock', clock(status, 'store', s.node) || 'not known yet'],
-    aside > 0 && ['Put aside', `${size(aside)} of damaged files`],
-    s.flags.length > 0 && ['Disk', s.flags.map(f => FLAGS[f] || f).join('; ')],
+    ['Clock', clock(status, 'store', s.node) || DASH],
+    ['Version', s.build_commit ? `${s.version} (${s.build_commit})` : s.version || DASH],
+    s.flags.length > 0 && ['Disk', sentence(s.flags.map(f => FLAGS[f] || f).join(', '))],
   ];
   return h('tr', {'data-key': `more ${s.store}`, class: 'actions'},
     h('td', {colspan: 7}, h('dl', {class: 'pairs'},
-    facts.filter(f => f).flatMap(([name, text]) => [h('dt', null, name), h('dd', null, text)])),
-    may('admin') && h('div', {class: 'row'}, nodeWords(s, leader).map(button))));
+      facts.filter(f => f).flatMap(([name, text]) => [h('dt', null, name), h('dd', null, text)])),
+    may('admin') && h('div', {class: 'row'}, nodeActions(s, leader).map(button))));
 }
 
 function node(s, chosen, status, leader) {
-  const full = 1 - s.free / s.capacity, open = String(s.node) === chosen;
-  const todo = [s.behind && `${many(s.behind, 'chunk')} to copy`, s.coming && `${many(s.coming, 'group')} to get`,
-    s.leaving && `${many(s.leaving, 'group')} to give`].filter(t => t);
-  const checked = s.scrub.permille ? `${s.scrub.permille / 10} % done` : s.scrub.scrubbed && moment(s.scrub.scrubbed / 1e6);
+  const full = 1 - s.free / s.capacity, open = String(s.node) === chosen, known = reports(s);
+  const toggle = {href: open ? '#/servers' : `#/servers/${s.node}`, 'aria-expanded': String(open)};
+  const outdated = s.behind - (s.behind_groups || 0);
+  const pending = [known && s.behind_groups && `${many(s.behind_groups, 'group')} to check`,
+    known && outdated && `${many(outdated, 'chunk')} to resync`, s.coming && `${many(s.coming, 'group')} incoming`,
+    s.leaving && `${many(s.leaving, 'group')} outgoing`].filter(t => t);
+  const scrub = known && s.scrub.permille ? `${percent(s.scrub.permille / 1000)} done` : s.scrub.scrubbed && moment(s.scrub.scrubbed / 1e6);
   return [h('tr', {'data-key': s.store, class: open && 'open'},
-    h('th', {scope: 'row'}, h('a', {class: 'name', href: open ? '#/servers' : `#/servers/${s.node}`, 'aria-expanded': String(open)},
-      `Node ${s.node}`), h('small', null, host(s.endpoint))),
+    h('th', {scope: 'row'}, h('a', {class: 'name', ...toggle}, `Node ${s.node}`), h('small', null, host(s.endpoint))),
     cell('State', nodeState(s)),
-    cell('Disk', h('div', {class: 'disk'}, bar(full, `${Math.round(100 * full)} % full`, full > 0.9 ? 'warning' : ''),
+    cell('Disk', !known ? DASH : h('div', {class: 'disk'}, bar(full, `${percent(full)} full`, full > 0.9 ? 'warning' : ''),
       h('span', null, `${size(s.free)} free`))),
-    cell('Data', `${size(s.used)}`, h('small', null, many(s.pgs, 'group'))),
-    todo.length ? cell('To do', todo.join(', ')) : idle('To do', 'nothing'),
-    checked ? cell('Checked', checked) : idle('Checked', 'not yet'),
-    h('td', {class: 'last'}, h('a', {class: 'button quiet', href: open ? '#/servers' : `#/servers/${s.node}`,
-      'aria-label': `More about node ${s.node}`, 'aria-expanded': String(open)}, icon('more')))),
+    cell('Data', known ? size(s.used) : DASH, h('small', null, many(s.pgs, 'placement group'))),
+    pending.length ? cell('Pending', pending.join(', ')) : idle('Pending', known ? 'None' : DASH),
+    scrub ? cell('Last scrub', scrub) : idle('Last scrub', known ? 'Never' : DASH),
+    h('td', {class: 'last'}, h('a', {class: 'button quiet', ...toggle, 'aria-label': `Details of node ${s.node}`}, icon('more')))),
   open && details(s, status, leader)];
 }
 
-function member(m, status, leader) {
-  const said = leader?.members.find(o => o.id === m.id), leads = m.id === status.leader;
+function server(m, status, leader) {
+  const lag = m.answers ? leader?.members.find(o => o.id === m.id)?.lag : undefined, time = clock(status, 'member', m.id);
+  const role = m.id === status.leader ? 'Leader' : m.status?.role === 'follower' ? 'Follower' : 'Up, not voting';
   return h('tr', {'data-key': m.endpoint},
-    h('th', {scope: 'row'}, m.id ? `Member ${m.id}` : 'Member', h('small', null, host(m.endpoint))),
-    cell('State', !m.answers ? [state('error', 'down'), h('small', null, m.error)] : !leader ? state('wait', 'waits for others')
-      : state('ok', leads ? 'leads' : 'follows')),
-    said?.lag > 50 ? cell('Behind', many(said.lag, 'entry', 'entries')) : idle('Behind', 'nothing'),
-    cell('Clock', clock(status, 'member', m.id)), cell('Version', m.answers && m.status.version));
+    h('th', {scope: 'row'}, m.id ? `Server ${m.id}` : 'Server', h('small', null, host(m.endpoint))),
+    cell('State', !m.answers ? [state('error', 'Down'), h('small', null, sentence(m.error))]
+      : leader ? state('ok', role) : state('wait', 'Up, no leader')),
+    lag > 0 ? cell('Log lag', many(lag, 'entry', 'entries')) : idle('Log lag', lag === 0 ? 'None' : DASH),
+    time ? cell('Clock', time) : idle('Clock'),
+    m.answers ? cell('Version', m.status.version, h('small', null, m.status.build_commit)) : idle('Version'));
 }
 
-const head = (name, ...words) => h('div', {class: 'title'}, h('h2', null, name),
-  may('admin') && h('div', {class: 'row'}, words.filter(w => w).map(button)));
+const heading = (name, ...actions) => h('div', {class: 'title'}, h('h2', null, name),
+  may('admin') && h('div', {class: 'row'}, actions.filter(a => a).map(button)));
 
 export function servers({status, leader, error}, chosen) {
   if (!status) return [h('h1', null, 'Servers'), error ? refused(error) : waiting()];
-  const stores = (leader?.stores || []).filter(s => s.state !== 'replaced').sort((a, b) => a.zone.localeCompare(b.zone) || a.node - b.node);
+  const nodes = nodesOf(leader).sort((a, b) => a.zone.localeCompare(b.zone) || a.node - b.node);
   return [
     h('h1', null, 'Servers'),
     work(leader),
-    h('section', null, head('Storage nodes', leader && SCRUB),
-      leader ? table('Storage nodes', ['Node', 'State', 'Disk', 'Data', 'To do', 'Checked', ''],
-      stores.map(s => node(s, chosen, status, leader)))
-      : h('p', null, 'No metadata member leads, so nobody knows how the storage nodes are.')),
-    h('section', null, head('Metadata members', leader && CHECKPOINT, leader && status.members.length > 1 && LEAD),
-      table('Metadata members', ['Member', 'State', 'Behind', 'Clock', 'Version'], status.members.map(m => member(m, status, leader)))),
+    h('section', null, heading('Storage nodes', leader && SCRUB),
+      leader ? table('Storage nodes', ['Node', 'State', 'Disk', 'Data', 'Pending', 'Last scrub', ''],
+        nodes.map(s => node(s, chosen, status, leader)))
+        : h('p', {class: 'soft'}, 'The state of the storage nodes is unknown until the metadata cluster has a leader.')),
+    h('section', null, heading('Metadata servers', leader && CHECKPOINT, leader && status.members.length > 1 && TRANSFER),
+      table('Metadata servers', ['Server', 'State', 'Log lag', 'Clock', 'Version'], status.members.map(m => server(m, status, leader)))),
   ];
 }

@@ -1,15 +1,18 @@
-// How fast it is, and what other settings would cost or save.
+// Throughput and latency over time, and what other settings would cost or save.
 import {chart} from './chart.js';
+import {failed, question} from './dialogs.js';
+import {refused} from './errors.js';
+import {duration, latency, many, opsRate, sentence, throughput} from './format.js';
 import {again, ask, draw, live} from './live.js';
 import {may} from './login.js';
-import {cell, duration, failed, h, many, number, question, refused, size, table, waiting} from './ui.js';
+import {cell, h, table, waiting} from './ui.js';
 
-const KINDS = {lookup: 'finding a name', list: 'listing', open: 'opening', read: 'reading', write: 'writing', sync: 'saving (fsync)',
-  change: 'making and renaming', lock: 'locking'};
-const POINTS = 720;
+const KINDS = {lookup: 'lookup', list: 'directory listing', open: 'open', read: 'read', write: 'write', sync: 'fsync',
+  change: 'metadata change', lock: 'lock'};
+const POINTS = 720, TRADEOFFS = '/api/v1/tradeoffs';
 let kind = 'read', measuring = false;
 
-// What is new is added to what was there.
+// Appends the points of @now to those of @old.
 function join(old, now) {
   if (!old || now.step !== old.step) return now;
   if (Array.isArray(now)) return [...old, ...now].slice(-POINTS);
@@ -19,52 +22,52 @@ function join(old, now) {
   return both;
 }
 
-export function history(span = '') {
-  const address = `/api/v1/history?span=${span || 'hour'}`;
-  return live(address, span ? 60000 : 5000, {next: had => `${address}&after=${had.end}`, join});
-}
+export const history = (span = 'hour') => live(`/api/v1/history?span=${span}`, span === 'hour' ? 5000 : 60000,
+  async (address, had) => join(had, await ask(had ? `${address}&after=${had.end}` : address)));
 export const points = ({end, step}, values) => values.map((v, i) => [1000 * (end - (values.length - 1 - i) * step), v]);
-
-export const rate = v => `${size(v)}/s`;
-export const often = v => `${v < 10 ? number(Math.round(v * 10) / 10) : number(Math.round(v))} a second`;
-export const ms = s => s < 1 ? `${number(Number((1000 * s).toPrecision(2)))} ms` : `${number(Math.round(s * 10) / 10)} s`;
 
 function charts(d) {
   const one = (name, values, format, base, control) => chart(name, points(d, values), format, base, control);
-  const kinds = h('select', {'aria-label': 'Which operations', onchange() { kind = this.value; draw(); }},
+  const kinds = h('select', {'aria-label': 'Type of operation', onchange() { kind = this.value; draw(); }},
     Object.entries(KINDS).map(([value, name]) => h('option', {value, selected: value === kind}, name)));
-  return h('section', {class: 'charts'}, one('Read', d.read, rate, 1024), one('Written', d.written, rate, 1024),
-    one('Operations', d.operations, often),
-    one('Programs wait for', d.latency[kind], ms, 0, kinds), one('Until enough copies are safe', d.quorum, ms),
-      one('One sync of a disk', d.sync, ms));
+  return h('section', {class: 'charts'}, one('Read throughput', d.read, throughput, 1024),
+    one('Write throughput', d.written, throughput, 1024), one('Operations', d.operations, opsRate),
+    one('Latency of', d.latency[kind], latency, 0, kinds), one('Write quorum latency', d.quorum, latency),
+    one('Disk sync latency', d.sync, latency));
 }
 
 async function measure() {
-  if (!await question({title: 'Measure now?',
-    text: 'This writes 64 MiB into a hidden file and reads them again. It takes 5 seconds at most.',
-    command: 'tercet tradeoffs --measure', buttons: [['yes', 'Measure', 'main']]})) return;
+  if (!await question({title: 'Run a measurement?', shell: 'tercet tradeoffs --measure', buttons: [['yes', 'Measure', 'main']],
+    text: 'This writes 64 MiB to a temporary file and reads it back. It takes at most 5 seconds.'})) return;
   measuring = true;
   draw();
-  try { await ask('/api/v1/tradeoffs', {method: 'POST'}); } finally { measuring = false; }
-  await again('/api/v1/tradeoffs');
+  try { await ask(TRADEOFFS, {method: 'POST'}); } finally { measuring = false; draw(); }
+  await again(TRADEOFFS);
 }
 
-const choice = c => h('tr', {'data-key': c.choice}, h('th', {scope: 'row'}, c.choice, h('small', null, c.changed_by)), cell('Now', c.now),
-  cell('Measured', c.said,
-  h('small', null, `${many(c.samples, 'sample')}${c.period ? ` in ${duration(c.period)}` : ''}`)));
+const choice = c => h('tr', {'data-key': c.choice}, h('th', {scope: 'row'}, c.choice, h('small', null, sentence(c.changed_by))),
+  cell('Current', sentence(c.now)),
+  cell('Measured', sentence(c.said), h('small', null, `${many(c.samples, 'sample')}${c.period ? ` in ${duration(c.period)}` : ''}`)));
 
-export function speed(now, span) {
-  const past = history(span === 'day' ? 'day' : ''), offs = live('/api/v1/tradeoffs', 30000);
-  const part = (name, address) => h('a', {class: 'button', href: address,
-    'aria-current': String(address.endsWith('day') === (span === 'day'))}, name);
+function tradeoffs() {
+  const {value, error} = live(TRADEOFFS, 30000);
+  if (!value) return error ? refused(error) : waiting();
+  const measured = value.choices.filter(c => c.enough), missing = value.choices.length - measured.length;
+  return [measured.length > 0 && table('Trade-offs', ['Setting', 'Current', 'Measured'], measured.map(choice)),
+    missing > 0 && h('p', {class: 'soft'}, 'There has not been enough activity yet to evaluate ',
+      measured.length ? many(missing, 'more setting') : 'any setting', '.')];
+}
+
+export function speed({health}, rest) {
+  const span = rest === 'day' ? 'day' : 'hour', past = history(span);
+  const pick = (name, href, own) => h('a', {class: 'button', href, 'aria-current': String(own === span)}, name);
   return [
-    h('div', {class: 'title'}, h('h1', null, 'Speed'),
-      h('div', {class: 'row pick'}, part('Last hour', '#/speed'), part('Last day', '#/speed/day'))),
+    h('div', {class: 'title'}, h('h1', null, 'Performance'),
+      h('div', {class: 'row pick'}, pick('Last hour', '#/speed', 'hour'), pick('Last 24 hours', '#/speed/day', 'day'))),
     past.value ? charts(past.value) : past.error ? refused(past.error) : waiting(),
-    h('section', null, h('div', {class: 'title'}, h('h2', null, 'What other settings would cost or save'),
-      may('write') && h('button', {disabled: measuring, onclick: () => measure().catch(failed)},
-        measuring ? 'Measuring …' : 'Measure now')),
-    offs.value ? table('Trade-offs', ['Choice', 'Now', 'Measured'], offs.value.choices.map(choice)) : offs.error ? refused(offs.error)
-      : waiting()),
+    !health.noMetadata && h('section', null, h('div', {class: 'title'},
+      h('div', null, h('h2', null, 'Trade-offs'), h('p', {class: 'soft'}, 'What other settings would cost or save on this cluster')),
+      may('write') && h('button', {disabled: measuring || health.noData, onclick: () => measure().catch(failed)},
+        measuring ? 'Measuring…' : 'Measure now')), tradeoffs()),
   ];
 }

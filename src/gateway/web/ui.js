@@ -1,27 +1,31 @@
-// What pages are made of. Texts only ever become text nodes and attributes: a name can be no markup.
+// Building blocks of the dashboard. Text only ever becomes a text node or an attribute, so a file name cannot inject markup, and it
+// passes through visible(), so a file name cannot hide or reorder anything.
+import {DASH, timestamp, visible} from './format.js';
 
 const SVG = new Set(['svg', 'path', 'circle', 'rect', 'line', 'g', 'polyline', 'text']);
 
-// An element. Properties named on... are functions, the others attributes; false, null and undefined leave them out.
+// Creates an element. In @props, "onNAME" is an event handler, ".NAME" is a DOM property, and the rest are attributes, which false,
+// null and undefined omit.
 export function h(tag, props, ...children) {
   const e = SVG.has(tag) ? document.createElementNS('http://www.w3.org/2000/svg', tag) : document.createElement(tag);
   for (const [name, value] of Object.entries(props || {})) {
     if (name.startsWith('on')) (e.handlers ||= {})[name] = e[name] = value;
-    else if (value !== false && value != null) e.setAttribute(name, value === true ? '' : value);
+    else if (name.startsWith('.')) (e.properties ||= {})[name.slice(1)] = e[name.slice(1)] = value;
+    else if (value !== false && value != null) e.setAttribute(name, value === true ? '' : visible(value));
   }
   e.append(...nodes(children));
   return e;
 }
 
 function nodes(list) {
-  return list.flat(9).filter(c => c !== false && c != null && c !== '').map(c => c.nodeType ? c : document.createTextNode(c));
+  return list.flat(9).filter(c => c !== false && c != null && c !== '').map(c => c.nodeType ? c : document.createTextNode(visible(c)));
 }
 
 function alike(a, b) {
   return a.nodeName === b.nodeName && (a.nodeType !== 1 || (a.id === b.id && a.getAttribute('data-key') === b.getAttribute('data-key')));
 }
 
-// Turn @old into @now without replacing it: focus, selection and what is open stay where they are.
+// Updates @old in place to match @now, which preserves focus, text selection and scroll positions.
 function become(old, now) {
   if (now.same) return;
   if (old.nodeType !== 1) {
@@ -32,6 +36,7 @@ function become(old, now) {
   for (const {name, value} of now.attributes) if (old.getAttribute(name) !== value) old.setAttribute(name, value);
   for (const name of Object.keys(old.handlers || {})) if (!now.handlers?.[name]) old[name] = null;
   Object.assign(old, old.handlers = now.handlers);
+  for (const [name, value] of Object.entries(old.properties = now.properties || {})) if (old[name] !== value) old[name] = value;
   fill(old, [...now.childNodes]);
 }
 
@@ -42,6 +47,8 @@ export function fill(parent, ...list) {
     let old = at;
     while (old && !alike(old, now)) old = old.nextSibling;
     if (old) become(old, now);
+    // Moving an element would take the focus from it, so the elements before it are removed instead.
+    while (old && old !== at && old.contains(document.activeElement)) (at = at.nextSibling).previousSibling.remove();
     if (old && old === at) at = at.nextSibling;
     else parent.insertBefore(old || now, at);
   }
@@ -52,7 +59,7 @@ export function fill(parent, ...list) {
   }
 }
 
-// A large element that only changes with @of: while all of that is the same, what is on the page stays as it is.
+// Skips rebuilding a large element for as long as the values in @of stay the same.
 const made = new Map();
 export function unless(of, tag, key, make) {
   const had = made.get(key);
@@ -61,68 +68,16 @@ export function unless(of, tag, key, make) {
   return make();
 }
 
-// ---- words ----
-
-const LANGUAGE = navigator.language.startsWith('en') ? navigator.language : 'en-GB'; // the pages are English, the clock is the reader's
-
-// As the gateway writes addresses: also what browsers leave as it is.
-export const encode = name => encodeURIComponent(name).replace(/[!'()*]/g, c => `%${c.charCodeAt(0).toString(16).toUpperCase()}`);
-
-export const number = n => n.toLocaleString(LANGUAGE);
-export const many = (n, one, more = one + 's') => `${number(n)} ${n === 1 ? one : more}`;
-export const sentence = text => !text || /^(tercet|systemctl|journalctl)\b/.test(text) ? text
-  : text[0].toUpperCase() + text.slice(1); // commands stay commands
-
-export function size(bytes) {
-  let unit = 0;
-  while (bytes >= 1000 && unit < 6) { bytes /= 1024; unit++; }
-  const digits = unit && bytes < 99.95 ? (bytes < 9.995 ? 2 : 1) : 0;
-  return `${bytes.toLocaleString(LANGUAGE, {maximumFractionDigits: digits})} ${['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB', 'EiB'][unit]}`;
-}
-
-export function duration(s) {
-  if (s < 1) return `${number(Math.round(s * 1000))} ms`;
-  for (const [unit, length] of [['day', 86400], ['hour', 3600], ['minute', 60]]) if (s >= length) return many(Math.round(s / length), unit);
-  return many(Math.round(s), 'second');
-}
-
-const clock = new Intl.DateTimeFormat(LANGUAGE, {hour: 'numeric', minute: '2-digit'});
-const second = new Intl.DateTimeFormat(LANGUAGE, {timeStyle: 'medium'});
-const day = new Intl.DateTimeFormat(LANGUAGE, {day: 'numeric', month: 'short'});
-const date = new Intl.DateTimeFormat(LANGUAGE, {day: 'numeric', month: 'short', year: 'numeric'});
-const exact = new Intl.DateTimeFormat(LANGUAGE, {dateStyle: 'full', timeStyle: 'long'});
-
-export function moment(ms, seconds) {
-  const d = new Date(ms), today = new Date().setHours(0, 0, 0, 0), age = today - d.setHours(0, 0, 0, 0);
-  const text = seconds ? second.format(ms) : age <= 0 && age > -86400000 ? clock.format(ms) : age > 0 && age < 90000000
-    ? `yesterday, ${clock.format(ms)}`
-    : (new Date(ms).getFullYear() === new Date().getFullYear() ? day : date).format(ms);
-  return h('time', {datetime: new Date(ms).toISOString(), title: exact.format(ms)}, text);
-}
-
-// A sentence with commands in it: they stand out, and can be copied.
-const WORDS = 'node|meta|clean|member|verify|status|scrub|explain|drain|add|remove|replace|recover|promote|maintenance|off|list|N|FILE';
-const COMMAND = new RegExp(
-  `\\b(?:tercet(?:-[a-z]+)?|systemctl|journalctl)(?: (?:--?[a-z][^\\s;,]*|${WORDS}|\\d+|tercet-[a-z]+@\\d+))+`, 'g');
-export function withCommands(text) {
-  const parts = [];
-  let from = 0;
-  for (const m of text.matchAll(COMMAND)) {
-    parts.push(text.slice(from, m.index), h('code', null, m[0]));
-    from = m.index + m[0].length;
-  }
-  return [...parts, text.slice(from)];
-}
-
 // ---- pieces ----
 
 const PATHS = {
   ok: 'M5 10.5l3.2 3.2L15 7', error: 'M10 5v6M10 14.2v.1', warning: 'M10 6v5.5M10 14v.1', info: 'M10 9v5M10 6v.1', wait: 'M10 6v4.5l3 1.6',
   overview: 'M3 11l7-7 7 7M5 9.5V16h10V9.5', files: 'M3 5.5h5l1.5 2H17V16H3z',
-    servers: 'M3.5 4.5h13v4.5h-13zM3.5 11h13v4.5h-13zM6.5 6.8v.1M6.5 13.3v.1',
+  servers: 'M3.5 4.5h13v4.5h-13zM3.5 11h13v4.5h-13zM6.5 6.8v.1M6.5 13.3v.1',
   mounts: 'M3.5 4.5h13v8.5h-13zM7 16.5h6M10 13v3.5', speed: 'M3 15.5l4.5-5 3 3 6.5-8', file: 'M5.5 3h6l3 3v11h-9zM11.5 3v3h3',
   link: 'M8.5 11.5l3-3M9 6.5l1.5-1.5a3 3 0 014.5 4.5L13.5 11M11 13.5L9.5 15A3 3 0 015 10.5L6.5 9', up: 'M10 16V5M5.5 9L10 4.5 14.5 9',
-    more: 'M5 10v.1M10 10v.1M15 10v.1',
+  events: 'M4 5.5v.1M4 10v.1M4 14.5v.1M7.5 5.5h9M7.5 10h9M7.5 14.5h9',
+  more: 'M5 10v.1M10 10v.1M15 10v.1', copy: 'M7.5 7.5h9v9h-9zM4 12.5V4h8.5',
 };
 export const icon = (name, more = '') => h('svg', {class: `icon ${name} ${more}`.trim(), viewBox: '0 0 20 20', 'aria-hidden': 'true'},
   h('path', {d: PATHS[name]}));
@@ -130,58 +85,67 @@ export const icon = (name, more = '') => h('svg', {class: `icon ${name} ${more}`
 export const mark = () => h('svg', {class: 'sign', viewBox: '0 0 16 16', 'aria-hidden': 'true'},
   h('path', {d: 'M2 3.5h12M2 8h8.5M2 12.5h11'}));
 
-// A state: a sign, a word, and a colour, in this order of weight.
+export const fileIcon = type => icon({directory: 'files', symlink: 'link'}[type] || 'file');
+
+// A status is an icon, a text and a colour, so that it never depends on colour alone.
 export const state = (kind, text) => h('span', {class: `state ${kind}`}, icon(kind), h('span', null, text));
 
+// An unknown ratio has no bar.
 export function bar(ratio, text, kind = '') {
   const full = 100 * Math.min(1, Math.max(ratio > 0 ? 0.02 : 0, ratio));
-  return h('svg', {class: `bar ${kind}`, viewBox: '0 0 100 8', preserveAspectRatio: 'none', role: 'img', 'aria-label': text},
-    h('rect', {height: 8, width: full}));
+  return Number.isFinite(ratio) && h('svg', {class: `bar ${kind}`, viewBox: '0 0 100 8', preserveAspectRatio: 'none', role: 'img',
+    'aria-label': text}, h('rect', {height: 8, width: full}));
 }
 
-export const waiting = () => h('p', {class: 'waiting'}, 'Asking …');
-export const refused = e => h('section', {class: 'panel empty'}, state('error', sentence(e.message)),
-  e.cure && h('p', {class: 'soft'}, withCommands(sentence(e.cure))));
+export const moment = (when, options) => h('time', {title: timestamp(when, {seconds: true})}, timestamp(when, options));
+export const waiting = (text = 'Loading…') => h('p', {class: 'waiting'}, text);
+export const nothing = (title, text) => h('section', {class: 'panel empty'}, h('h2', null, title), text && h('p', {class: 'soft'}, text));
+export const notice = (kind, text, ...more) => h('div', {class: `notice ${kind}`, role: 'note'}, icon(kind),
+  h('div', null, h('p', null, text), ...more));
 
-// A table that becomes cards where there is little room: each cell knows its column.
+export const figure = (name, kind, value, ...more) => h('div', {class: `figure ${kind}`.trim()}, h('dt', null, name),
+  h('dd', {class: 'value'}, value), h('dd', {class: 'soft'}, ...more));
+
+// A table that turns into cards on a narrow screen, where each cell shows the name of its column.
 export function table(name, columns, rows) {
   return h('table', {class: 'cards', 'aria-label': name},
-    h('thead', null, h('tr', null, columns.map(c => h('th', {scope: 'col'}, c)))),
+    h('thead', null, h('tr', null, columns.map(c => c ? h('th', {scope: 'col'}, c) : h('td')))),
     h('tbody', null, rows));
 }
 export const cell = (column, ...children) => h('td', {'data-name': column}, h('div', null, ...children));
-export const idle = (column, text) => h('td', {'data-name': column, class: 'idle'},
-  h('div', null, text)); // nothing to say: left out of cards
+// A cell with nothing to report. Cards omit it.
+export const idle = (column, text = DASH) => h('td', {'data-name': column, class: 'idle'}, h('div', null, text));
+export const buttonsCell = (...buttons) => h('td', {class: 'buttons'}, h('div', null, ...buttons));
 
-// ---- talking to people ----
+// ---- commands ----
 
-// A question. What it promises: the value of the button, or of the field if there is one; null if it was closed.
-export function question({title, text, command, field, buttons}) {
-  return new Promise(resolve => {
-    const input = field && h('input', {name: 'field', value: field.value, 'aria-label': field.name, autocomplete: 'off',
-      spellcheck: 'false'});
-    const box = h('dialog', {'aria-labelledby': 'question', onclose() {
-      box.remove();
-      resolve(!box.returnValue ? null : input ? input.value : box.returnValue);
-    }}, h('h2', {id: 'question'}, title),
-    h('form', {method: 'dialog'}, text && h('div', {class: 'soft'}, text), input,
-      command && h('p', {class: 'same'}, 'The same as a command:', h('code', null, command)),
-      // the first button is what Enter presses: it stands last
-      h('div', {class: 'row end reverse'}, buttons.map(([value, name, kind]) => h('button', {value, class: kind}, name)),
-        h('button', {type: 'button', class: 'quiet', autofocus: buttons.some(b => b[2]?.includes('danger')), onclick: () => box.close('')},
-        'Cancel'))));
-    document.body.append(box);
-    box.showModal();
-    if (input) input.setSelectionRange(0, field.select ?? input.value.length);
-  });
+async function copy({currentTarget: button}) {
+  getSelection().selectAllChildren(button.previousSibling);
+  try {
+    await navigator.clipboard.writeText(button.previousSibling.textContent);
+  } catch { // The clipboard API is missing on pages served over plain HTTP.
+    if (!document.execCommand('copy')) return;
+  }
+  button.animate({color: ['var(--good)', 'var(--good)'], background: ['var(--good-back)', 'transparent']}, 1200);
 }
 
-// A line at the foot of the page: good news goes by itself, what failed stays until it is closed.
-export function say(text, cure, bad) {
-  const line = h('div', {class: `line ${bad ? 'error' : 'ok'}`}, icon(bad ? 'error' : 'ok'),
-    h('div', null, sentence(text), cure && h('small', null, withCommands(sentence(cure)))),
-    h('button', {class: 'quiet', 'aria-label': 'Close', onclick: () => line.remove()}, '×'));
-  document.getElementById('said').replaceChildren(line);
-  if (!bad) setTimeout(() => line.remove(), 6000);
+// A shell command with a button that copies it. Lines break only between its words.
+export const command = text => h('span', {class: 'command'},
+  h('code', null, text.split(' ').map((word, i) => [i > 0 && ' ', h('span', null, word)])),
+  h('button', {type: 'button', class: 'quiet', title: 'Copy', 'aria-label': `Copy the command ${text}`, onclick: copy}, icon('copy')));
+
+const WORDS = 'node|meta|clean|member|verify|status|scrub|explain|drain|add|remove|replace|recover|promote|maintenance|off|list|key|new|' +
+  'dump|load|format|upgrade|quota|set|trash|empty|snapshot|schedule|usage|start|restart|[A-Z]+';
+const ARGUMENT = `--?[a-z][^\\s;,)]*(?<!\\.)|tercet-[a-z]+(?:@\\d+)?|(?:${WORDS}|\\d+)\\b`;
+const COMMAND = new RegExp(`\`([^\`]+)\`|\\b(?:tercet(?:-[a-z]+)?|systemctl|journalctl)(?: (?:${ARGUMENT}))+|\\btimedatectl\\b`, 'g');
+
+// A sentence from a server, with the commands in it marked up. They are either in backticks or recognized by their words.
+export function withCommands(text) {
+  const parts = [];
+  let from = 0;
+  for (const m of text.matchAll(COMMAND)) {
+    parts.push(text.slice(from, m.index), command(m[1] || m[0]));
+    from = m.index + m[0].length;
+  }
+  return [...parts, text.slice(from)];
 }
-export const failed = e => say(e.message, e.cure, true);

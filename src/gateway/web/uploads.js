@@ -1,6 +1,9 @@
 // Files on their way to the cluster, two at a time. They go on while other pages are looked at.
+import {complain, question, say} from './dialogs.js';
+import {explain} from './errors.js';
+import {many, number, quoted} from './format.js';
 import {Refusal, ask, draw} from './live.js';
-import {encode, number, question, say} from './ui.js';
+import {encode} from './paths.js';
 
 const AT_ONCE = 2;
 export const LARGE = 16 << 20; // from here on an upload can go on where it broke off
@@ -25,7 +28,7 @@ function send(item, method, address, headers, body) {
       try { said = JSON.parse(request.responseText); } catch { /* a proxy's own words */ }
       reject(new Refusal(request.status, said));
     };
-    request.onerror = request.onabort = () => reject(new Refusal(0, {message: 'the connection broke'}));
+    request.onerror = request.onabort = () => reject(new Refusal(0, {error: 'network'}));
     request.send(body);
   });
 }
@@ -43,9 +46,9 @@ async function patiently(item, fn) {
     try {
       return await fn();
     } catch (e) {
-      const passes = !e.status || e.status === 423 || e.code === 'offset' || (e.status >= 500 && e.status !== 507);
+      const passes = !e.status || e.status === 423 || e.code === 'offset' || [502, 503, 504].includes(e.status);
       if (!passes || item.state !== 'going') throw e;
-      item.trouble = e.message;
+      item.trouble = e;
     }
     if (item.sent > before) tries = 0;
     before = item.sent;
@@ -97,15 +100,15 @@ async function inPieces(item, only) {
     delete localStorage[key];
   } catch (e) {
     if ([404, 410, 412].includes(e.status)) forgetParts(item);
-    throw e.status === 404 ? new Refusal(0, {message: 'it begins again'}) : e;
+    throw e.status === 404 ? new Refusal(0, {message: 'the partial upload has expired, so it starts again'}) : e;
   }
 }
 
 // What exists already is asked about once for all that came together.
 function mayReplace(item) {
-  return item.batch.answer ||= question({title: 'Some names exist already',
-    text: `“${item.name}” is one of them. What about all such files of this upload?`,
-    buttons: [['replace', 'Replace them', 'main'], ['skip', 'Keep the old ones']]});
+  return item.batch.answer ||= question({title: `${quoted(item.name)} already exists`,
+    text: 'Your choice applies to every file in this upload that already exists.',
+    buttons: [['replace', 'Replace', 'main'], ['skip', 'Skip']]});
 }
 
 async function upload(item) {
@@ -138,8 +141,12 @@ function next() {
 }
 
 function end() {
-  const done = uploads.filter(u => u.state === 'done');
-  if (done.length) say(done.length === 1 ? `“${done[0].name}” is uploaded` : `${number(done.length)} files are uploaded`);
+  const done = uploads.filter(u => u.state === 'done'), failures = uploads.filter(u => u.state === 'failed' && !u.reported);
+  const all = done.length + failures.length;
+  if (failures.length) complain(...(all > 1 ? [`Uploaded ${number(done.length)} of ${many(all, 'file')}.`] : []),
+    ...explain(failures[0].error, failures[0]));
+  else if (done.length) say(`Uploaded ${done.length === 1 ? quoted(done[0].name) : many(done.length, 'file')}.`);
+  for (const u of failures) u.reported = true;
   uploads.splice(0, uploads.length, ...uploads.filter(u => u.state === 'failed'));
   at = uploads.length;
   marks = [];

@@ -1,57 +1,66 @@
-// Older states of a file, and their way back.
-import {ask, draw} from './live.js';
+// The previous versions of a file in snapshots and in the trash: viewing, downloading and restoring them.
+import {failed, question, say} from './dialogs.js';
+import {refused} from './errors.js';
+import {joined, many, number, quoted, size, timestamp} from './format.js';
+import {reload} from './listing.js';
+import {ask, changed} from './live.js';
 import {may} from './login.js';
-import {wayBack} from './removed.js';
-import {failed, h, many, moment, question, refused, say, size, waiting} from './ui.js';
+import {parent} from './paths.js';
+import {preview} from './preview.js';
+import {retention} from './removed.js';
+import {h, waiting} from './ui.js';
 
-let open = {}; // {href, list, error}
-export let looks = 0; // rises with what is shown
-function changed() {
-  looks++;
-  draw();
-}
+const ROWS = 500, NAMES = 3; // versions that are listed, and snapshots that are named in one row
 
-export async function lookBack(href) {
-  if (open.href === href) { open = {}; changed(); return; }
-  await read(href);
-}
+let current = {}; // {href, list, error, previewed}
 
-async function read(href) {
-  const o = open = {href, list: open.href === href ? open.list : null};
-  changed();
+export async function loadVersions(href) {
+  const c = current = {href};
   try {
-    o.list = (await ask(`${href}?versions`, {wait: 60000})).versions;
+    c.list = (await ask(`${href}?versions`, {wait: 60000})).versions;
   } catch (e) {
-    o.error = e;
+    c.error = e;
   }
   changed();
 }
 
-async function putBack(name, href, v, reread) {
-  const when = moment(Date.parse(v.when)).title;
-  const text = `It will be as it was on ${when}. What is there now is replaced. ${await wayBack(href.replace(/[^/]*$/, ''))}`;
-  if (!await question({title: `Put “${name}” back?`, text,
-    buttons: [['yes', 'Put back', 'main']]})) return;
-  await ask(`${href}?${v.snapshot ? `version=${encodeURIComponent(v.snapshot)}` : `restore=${v.id}&over`}`, {method: 'POST', wait: 600000});
-  say(`“${name}” is as it was on ${when}`);
-  reread();
-  await read(href);
+const when = v => timestamp(v.when, {seconds: true});
+
+async function restore({name, href}, v) {
+  const text = `The current version will be replaced by that of ${when(v)}. ${await retention([parent(href)], 'the replaced version')}`;
+  if (!await question({title: `Restore this version of ${quoted(name)}?`, text, buttons: [['yes', 'Restore', 'main']]})) return;
+  await ask(`${href}?${v.snapshot ? `version=${v.href.match(/\/\.snapshots\/([^/]+)/)[1]}` : `restore=${v.id}&over`}`,
+    {method: 'POST', wait: 600000});
+  say(`Restored ${quoted(name)} to the version of ${when(v)}.`);
+  reload();
+  await loadVersions(href);
 }
 
-const where = v => v.snapshot ? `snapshot ${v.snapshot}` : v.id ? 'from “Removed”' : 'the file';
+function source(v) {
+  const all = v.snapshots || (v.snapshot ? [v.snapshot] : []), more = all.length - NAMES;
+  if (!all.length) return v.when ? ', in the trash' : '';
+  return `, ${v.when ? '' : 'also '}in ${all.length > 1 ? 'snapshots' : 'snapshot'} ` +
+    joined([...all.slice(0, NAMES).map(quoted), ...(more > 0 ? [`${number(more)} more`] : [])]);
+}
 
-const row = (name, href, v, reread) => h('li', {'data-key': v.when || 'now'},
-  h('div', null, v.when ? moment(Date.parse(v.when)) : 'Now',
-    h('div', {class: 'soft'}, `${size(v.size)}, ${where(v)}${v.same ? `, and ${many(v.same, 'older state')} like it` : ''}`)),
-  v.snapshot && h('a', {class: 'button', href: v.href, download: name, 'aria-label': `Download ${name} as of ${v.when}`}, 'Download'),
-  v.when && may('write') && h('button', {'aria-label': `Put back ${name} as of ${v.when}`,
-    onclick: () => putBack(name, href, v, reread).catch(failed)}, 'Put back'));
+function row(file, v) {
+  const open = current.previewed === v, label = verb => `${verb} the version of ${when(v)}`;
+  return h('li', {'data-key': v.when ? `${v.snapshot} ${v.id}` : 'now'},
+    h('div', null, v.when ? when(v) : 'Current version', h('small', null, size(v.size), source(v))),
+    v.when && v.href && [
+      h('button', {'aria-label': label('Preview'), 'aria-expanded': String(open),
+        onclick() { current.previewed = open ? null : v; changed(); }}, 'Preview'),
+      h('a', {class: 'button', href: v.href, download: file.name, 'aria-label': label('Download')}, 'Download')],
+    v.when && may('write') && h('button', {'aria-label': label('Restore'), onclick: () => restore(file, v).catch(e => failed(e, file))},
+      'Restore'),
+    open && preview({name: file.name, href: v.href, size: v.size, etag: v.when}));
+}
 
-// @reread is called when an older state was put back.
-export function versions(name, href, reread) {
-  const {list, error} = open;
-  if (open.href !== href) return null;
-  return error ? refused(error) : !list ? waiting() : h('section', {class: 'versions', 'aria-label': `Versions of ${name}`},
-    list.length < 2 ? h('p', {class: 'soft'}, 'There is no other version: no snapshot and no removed file has one.')
-      : h('ul', null, list.slice(0, 500).map(v => row(name, href, v, reread))));
+export function versions(file) {
+  const {list, error} = current;
+  if (!list) return error ? refused(error, file) : waiting();
+  return h('section', {class: 'versions', 'aria-label': `Versions of ${file.name}`},
+    list.length > ROWS && h('p', {class: 'soft'}, `Showing the ${number(ROWS)} most recent of ${many(list.length, 'version')}.`),
+    list.some(v => v.when) ? h('ul', null, list.slice(0, ROWS).map(v => row(file, v)))
+      : h('p', {class: 'soft'}, 'No snapshot has a different version of this file, and there is none in the trash.'));
 }

@@ -1,18 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Clones are made (PROTOCOL 16): an empty file gets a state of another one as its base (fsm_state.c). And a file that is cut to nothing
- * leaves a clone of itself in the trash.
+ * Clones are made (PROTOCOL 16): an empty file gets a state of another one as its base (fsm_state.c).
  *
  * Whatever cannot be cloned is refused with OPNOTSUPP, and its caller copies the bytes.
  */
-#include "meta/fsm/fsm_past.h"
-
-#include <inttypes.h>
-#include <stdio.h>
-
-#define CUTS_PER_HOUR 60u /* of one file: what is written anew all the time does not fill the trash */
-
-/* ---- on request ---- */
+#include "meta/clone/clone_int.h"
 
 static bool is_settled(const struct inode *in)
 {
@@ -38,7 +30,7 @@ static int clone_from(struct fsm *f, struct inode *in, uint64_t file, const stru
     if (r < 0)
         return r;
     if (in->size == 0) {
-        state = state_keep(f, file, from, UINT32_MAX);
+        state = state_keep(f, file, from, STATE_COPY, NULL);
         if (!state)
             return -TC_E_OPNOTSUPP;
         epoch_next(f, in);
@@ -74,43 +66,6 @@ int op_clone(struct fsm *f, const struct clone_req *req)
     if (r < 0)
         return r;
     attr_fill(f, req->ctx.session, in, &f->arena, &res.attr);
-    answer(f, &entry_res_schema, &res);
+    fsm_reply(f, &entry_res_schema, &res);
     return 0;
-}
-
-/* ---- into the trash ---- */
-
-/* The file as it is, without a name. It takes over the blocks that are counted for @in. */
-static struct inode *file_again(struct fsm *f, const struct inode *in, struct inode *state)
-{
-    struct inode *old = inode_again(f, in, in->ino);
-
-    old->btime = f->now;
-    old->epoch++;
-    base_set(f, old, state, in->size);
-    old->base.blocks = in->base.blocks;
-    inode_blocks_set(f, old, in->blocks);
-    return old;
-}
-
-void cut_keep(struct fsm *f, struct inode *in)
-{
-    uint64_t home = in->home ? in->home : in->nlink == 1 ? in->parent : 0;
-    char room[NAME_LEN_MAX];
-    struct inode *dir, *state;
-    struct wire_str name;
-
-    if (!fsm_clones_on(f) || in->size == 0 || in->nlink == 0 || in->unclean_from || !home)
-        return;
-    dir = fsm_inode_get(f, home);
-    if (!dir || !trash_keep_of(f, dir, NULL))
-        return;
-    state = state_keep(f, in->ino, in, CUTS_PER_HOUR);
-    if (!state)
-        return;
-    name = dslot_name(f, dir, in, room);
-    if (!name.n)
-        name = (struct wire_str){room, (uint32_t)snprintf(room, sizeof(room), "inode-%" PRIu64, in->ino)};
-    trash_take(f, dir, name, file_again(f, in, state));
-    trash_added(dir); /* if the directory goes next, it comes back with the file, not with this */
 }

@@ -10,7 +10,7 @@
  *
  * Rows, by the new directory: the snapshot; directories that are still to be filled; files with several names that were met.
  */
-#include "meta/fsm/fsm_past.h"
+#include "meta/clone/clone_int.h"
 
 #define STEP_NAMES 256u               /* of one entry: others wait for it */
 #define BEGUN_NS (120 * NS_PER_S)     /* for which it waits for its next step */
@@ -40,35 +40,14 @@ static void work_put(struct fsm *f, struct key k, uint64_t a, uint64_t b)
     row_put(f, k, row, sizeof(row));
 }
 
-/* Its first number; 0: there is no such row. */
-static uint64_t work_get(struct fsm *f, struct key k)
-{
-    struct kv_value v = {0};
-    struct rowget g;
-    uint64_t a;
-
-    if (row_get(f, k, &v) < 0)
-        return 0;
-    g = rowget_of(value_slice(&v));
-    a = get_u64(&g);
-    kv_value_free(&v);
-    return a;
-}
-
 static struct snapshot *snapshot_of(struct fsm *f, const struct inode *root)
 {
-    uint64_t k = work_get(f, work_key(root, ROW_SNAPSHOT, 0));
-
-    for (uint32_t i = 0; k && i < f->past->n; i++) {
-        if (f->past->list[i]->k == k && f->past->list[i]->state == SNAPSHOT_LIVE)
-            return f->past->list[i];
-    }
-    return NULL;
+    return snapshot_live(f, (uint32_t)row_get_u64(f, work_key(root, ROW_SNAPSHOT, 0)));
 }
 
 bool clone_tree_begun(struct fsm *f, const struct inode *root)
 {
-    return S_ISDIR(root->mode) && fsm_clones_on(f) && work_get(f, work_key(root, ROW_SNAPSHOT, 0));
+    return S_ISDIR(root->mode) && fsm_clones_on(f) && row_get_u64(f, work_key(root, ROW_SNAPSHOT, 0));
 }
 
 void clone_tree_end(struct fsm *f, const struct inode *root, uint32_t *left)
@@ -109,13 +88,12 @@ static struct inode *inode_like(struct fsm *f, const struct inode *from)
     return in;
 }
 
-/* NULL: its data cannot be shared, and nothing was changed. */
-static struct inode *inode_clone(struct fsm *f, struct work *w, const struct inode *from)
+struct inode *inode_cloned(struct fsm *f, const struct inode *from, enum state_use use)
 {
     struct inode *state = NULL, *in;
 
     if (S_ISREG(from->mode) && from->size) {
-        state = state_keep(f, ino_count(from->ino), from, UINT32_MAX);
+        state = state_keep(f, ino_count(from->ino), from, use, NULL);
         if (!state)
             return NULL;
     }
@@ -124,8 +102,18 @@ static struct inode *inode_clone(struct fsm *f, struct work *w, const struct ino
         in->epoch++;
         base_set(f, in, state, from->size);
         in->base.blocks = from->blocks + from->base.blocks;
-        w->res.bytes += in->size;
     }
+    return in;
+}
+
+/* NULL: its data cannot be shared, and nothing was changed. */
+static struct inode *inode_clone(struct fsm *f, struct work *w, const struct inode *from)
+{
+    struct inode *in = inode_cloned(f, from, STATE_TREE);
+
+    if (!in)
+        return NULL;
+    w->res.bytes += S_ISREG(in->mode) ? in->size : 0;
     if (S_ISDIR(in->mode))
         work_put(f, work_key(w->root, ROW_TO_FILL, in->ino), ino_count(from->ino), 0);
     else if (from->nlink > 1)
@@ -148,7 +136,7 @@ static int name_clone(struct fsm *f, struct work *w, struct inode *dir, struct w
     from = inode_peek(f, view_ino(w->snapshot->slot, ino), &room);
     if (!from || dslot_find(f, dir->ino, name, &slot) < 0 || slot.found)
         return -TC_E_DAMAGED;
-    linked = !S_ISDIR(from->mode) && from->nlink > 1 ? work_get(f, work_key(w->root, ROW_LINKED, ino)) : 0;
+    linked = !S_ISDIR(from->mode) && from->nlink > 1 ? row_get_u64(f, work_key(w->root, ROW_LINKED, ino)) : 0;
     in = linked ? fsm_inode_get(f, linked) : inode_clone(f, w, from);
     if (!in)
         return -TC_E_LIMIT;
@@ -244,7 +232,7 @@ static int step(struct fsm *f, const struct clone_tree_req *req)
             clone_tree_end(f, w.root, &w.left);
             w.res.more = w.left == 0;
         }
-        answer(f, &clone_tree_res_schema, &w.res);
+        fsm_reply(f, &clone_tree_res_schema, &w.res);
     }
     kv_value_free(&row);
     return w.snapshot ? 0 : -TC_E_STALE;
@@ -274,16 +262,16 @@ static int begin(struct fsm *f, const struct clone_tree_req *req)
     int r = begin_check(f, req, from, to);
 
     if (r == 0 && !s)
-        r = snapshot_make(f, from, wire_str_of(""), false);
+        r = snapshot_make(f, from, wire_str_of(""), false, UINT64_C(1) + req->uid);
     if (r < 0)
         return r;
-    s = s ? s : f->past->list[f->past->n - 1];
+    s = s ? s : snapshot_live(f, fsm_snapshots_made(f));
     root = inode_like(f, from);
-    res.id = trash_tree(f, to, req->name, root, f->now + BEGUN_NS);
+    res.id = trash_tree(f, to, req->name, root, f->now + BEGUN_NS, NULL);
     trash_added(to); /* it is no part of what is removed there */
     work_put(f, work_key(root, ROW_SNAPSHOT, 0), s->k, 0);
     work_put(f, work_key(root, ROW_TO_FILL, root->ino), ino_count(from->ino), 0);
-    answer(f, &clone_tree_res_schema, &res);
+    fsm_reply(f, &clone_tree_res_schema, &res);
     return 0;
 }
 

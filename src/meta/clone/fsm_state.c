@@ -9,12 +9,22 @@
  * A state counts its holders: inodes whose base it is, other states among them, and rows that are kept for snapshots. It ends in the
  * entry that takes the last one away.
  */
-#include "meta/fsm/fsm_int.h"
-#include "meta/fsm/fsm_past.h"
+#include "meta/clone/clone_int.h"
 
-#include "common/test_rules.h"
+#include "common/base/test_rules.h"
 
 #define HOUR_NS (3600 * NS_PER_S)
+#define CUTS_PER_HOUR 60u /* below LEVEL_RETENTION: a file with so many new states gets none by a truncate */
+
+/* A copy can fall back to copying the bytes and the others cannot, so each use leaves room for the next. */
+static const struct limits {
+    unsigned depth;
+    uint32_t states;
+} limits[] = {
+    [STATE_COPY] = {BASES_COPY_MAX, FSM_STATES_COPY_MAX},
+    [STATE_TREE] = {(BASES_COPY_MAX + BASES_MAX) / 2, (FSM_STATES_COPY_MAX + FSM_STATES_MAX) / 2},
+    [STATE_VERSION] = {BASES_MAX, FSM_STATES_MAX},
+};
 
 static struct key state_key(uint64_t file, uint32_t below)
 {
@@ -57,18 +67,7 @@ static uint32_t shown_gen(const struct fsm *f, const struct inode *in)
 /* The state that shows what @in has; 0: there is none yet. */
 static uint64_t state_find(struct fsm *f, uint64_t file, const struct inode *in)
 {
-    struct kv_value v = {0};
-    struct rowget g;
-    uint64_t ino;
-
-    if (base_alone(f, in))
-        return in->base.state;
-    if (row_get(f, state_key(file, shown_gen(f, in) + 1), &v) < 0)
-        return 0;
-    g = rowget_of(value_slice(&v));
-    ino = get_u64(&g);
-    kv_value_free(&v);
-    return ino;
+    return base_alone(f, in) ? in->base.state : row_get_u64(f, state_key(file, shown_gen(f, in) + 1));
 }
 
 bool state_is(struct fsm *f, uint64_t state, uint64_t file, const struct inode *in)
@@ -76,7 +75,7 @@ bool state_is(struct fsm *f, uint64_t state, uint64_t file, const struct inode *
     return state_find(f, file, in) == state;
 }
 
-static bool file_has_room(struct fsm *f, uint64_t file, uint32_t per_hour)
+static bool file_has_room(struct fsm *f, uint64_t file, uint32_t max, uint32_t per_hour)
 {
     struct row_bounds bounds;
     struct kv_iter *it = row_iter(f, &bounds, key_u64(TAB_STATES, file), key_u64(TAB_STATES, file + 1));
@@ -89,7 +88,7 @@ static bool file_has_room(struct fsm *f, uint64_t file, uint32_t per_hour)
         lately += get_u64(&g) + HOUR_NS > f->now;
     }
     row_iter_end(f, it);
-    return n < FSM_STATES_MAX && lately < per_hour;
+    return n < max && lately < per_hour;
 }
 
 static unsigned bases_count(struct fsm *f, const struct inode *in)
@@ -109,11 +108,42 @@ static void state_hold(struct fsm *f, struct inode *state)
     inode_dirty(f, state);
 }
 
+void state_version_set(struct fsm *f, const struct inode *state, uint64_t dir, uint64_t id)
+{
+    uint8_t row[32];
+    struct rowbuf b = {row, row + sizeof(row), false};
+
+    put_u64(&b, state->ino);
+    put_u64(&b, f->now);
+    if (id) {
+        put_u64(&b, dir);
+        put_u64(&b, id);
+    }
+    row_put(f, state_key(state->state.file, state->state.below), row, (size_t)(b.p - row));
+}
+
+uint32_t state_versions(struct fsm *f, uint64_t file, struct state_version *ret, uint32_t max)
+{
+    struct row_bounds bounds;
+    struct kv_iter *it = row_iter(f, &bounds, key_u64(TAB_STATES, file), key_u64(TAB_STATES, file + 1));
+    uint32_t n = 0;
+
+    for (; n < max && kv_iter_valid(it); kv_iter_next(it)) {
+        struct rowget g = rowget_of(kv_iter_value(it));
+
+        ret[n].state = get_u64(&g);
+        ret[n].time = get_u64(&g);
+        ret[n].dir = get_u64(&g);
+        ret[n].id = get_u64(&g);
+        n += !g.bad;
+    }
+    row_iter_end(f, it);
+    return n;
+}
+
 static struct inode *state_new(struct fsm *f, uint64_t file, const struct inode *in)
 {
     struct inode *state = inode_new(f, f->next_ino++);
-    uint8_t row[16];
-    struct rowbuf b = {row, row + sizeof(row), false};
 
     state->state = (struct inode_state){.file = file, .below = shown_gen(f, in) + 1};
     state->size = in->size;
@@ -125,25 +155,46 @@ static struct inode *state_new(struct fsm *f, uint64_t file, const struct inode 
     state->base = in->base;
     if (state->base.state)
         state_hold(f, state_get(f, state->base.state));
-    put_u64(&b, state->ino);
-    put_u64(&b, f->now);
-    row_put(f, state_key(file, state->state.below), row, sizeof(row));
+    state_version_set(f, state, 0, 0);
     return state;
 }
 
-struct inode *state_keep(struct fsm *f, uint64_t file, const struct inode *in, uint32_t per_hour)
+static enum fsm_refusal refusal(struct fsm *f, uint64_t file, const struct inode *in, enum state_use use, bool state_exists)
+{
+    bool retention = fsm_level(f) >= LEVEL_RETENTION, truncate = use == STATE_VERSION;
+    const struct limits *most = &limits[retention ? use : STATE_COPY];
+    const struct inode *live = fsm_inode_get(f, file);
+
+    if (state_exists)
+        return retention && bases_count(f, in) + !base_alone(f, in) > most->depth ? REFUSAL_DEPTH : REFUSAL_NONE;
+    if (live && live != in && live->has_lease && inode_gen(f, live) == shown_gen(f, in))
+        return REFUSAL_WRITER; /* the number of a view, but of a file that is not in that snapshot */
+    if (bases_count(f, in) >= most->depth)
+        return REFUSAL_DEPTH;
+    if (!past_generation_allowed(f, shown_gen(f, in) + 1, truncate))
+        return REFUSAL_PACE;
+    return file_has_room(f, file, most->states, truncate && !retention ? CUTS_PER_HOUR : UINT32_MAX) ? REFUSAL_NONE : REFUSAL_STATES;
+}
+
+enum fsm_refusal state_refusal(struct fsm *f, uint64_t file, const struct inode *in, enum state_use use)
+{
+    return refusal(f, file, in, use, state_find(f, file, in));
+}
+
+struct inode *state_keep(struct fsm *f, uint64_t file, const struct inode *in, enum state_use use, enum fsm_refusal *ret_why)
 {
     uint64_t found = state_find(f, file, in);
+    enum fsm_refusal why = refusal(f, file, in, use, found);
     struct inode *live = fsm_inode_get(f, file);
-    bool goes_on = live && inode_gen(f, live) == shown_gen(f, in);
 
+    if (ret_why)
+        *ret_why = why;
+    if (why != REFUSAL_NONE)
+        return NULL;
     if (found)
         return state_get(f, found);
-    if (goes_on && live != in && live->has_lease)
-        return NULL; /* the number of a view, but of a file that is not in that snapshot */
-    if (bases_count(f, in) >= BASES_MAX || !file_has_room(f, file, per_hour) || !past_generation(f, shown_gen(f, in) + 1))
-        return NULL;
-    if (goes_on) /* also of a snapshot, which may end first */
+    past_generation(f, shown_gen(f, in) + 1, use == STATE_VERSION);
+    if (live && inode_gen(f, live) == shown_gen(f, in)) /* also of a snapshot, which may end first */
         generation_close(f, live, true);
     return state_new(f, file, in);
 }
@@ -172,10 +223,7 @@ static void state_trim(struct fsm *f, const struct inode *state)
     } else if (inode_gen(f, live) < state->state.below) { /* nothing was written since: the generation goes on */
         generation_close(f, live, false);
     } else {
-        if (!live->n_horizon || live->horizon[0].size >= CHUNK_SIZE)
-            gc_add(f, file, 0, 0, state->bound);
-        for (uint32_t i = 0; i < live->n_horizon && live->horizon[i].size < state->bound; i++)
-            gc_add(f, file, live->horizon[i].size, live->horizon[i].epoch, state->bound);
+        past_trim(f, live, state->bound);
     }
 }
 
@@ -281,12 +329,10 @@ static void base_fill(const struct inode *state, struct wire_arena *a, struct ba
 
 void bases_fill(struct fsm *f, const struct inode *in, struct wire_arena *a, struct attr *ret)
 {
-    struct base *list = wire_arena_alloc(a, BASES_MAX * sizeof(*list));
+    struct base list[BASES_MAX];
     uint64_t size = UINT64_MAX;
     struct inode room;
 
-    ASSERT(list);
-    ret->bases.items = list;
     ret->unwritten = base_alone(f, in);
     ret->blocks = MIN(in->blocks + in->base.blocks, (in->size + BLOCK_SIZE - 1) / BLOCK_SIZE);
     while (in->base.state && ret->bases.n < BASES_MAX) {
@@ -297,20 +343,23 @@ void bases_fill(struct fsm *f, const struct inode *in, struct wire_arena *a, str
         in = inode_peek(f, in->base.state, &room);
         if (!in) { /* the base has no file then, and no client reads it */
             io_fail(f, -TC_E_DAMAGED);
-            return;
+            break;
         }
         base_fill(in, a, b);
         size = MIN(size, in->size);
         b->size = size;
     }
+    ret->bases.items = wire_arena_alloc(a, ret->bases.n * sizeof(list[0]));
+    ASSERT(ret->bases.items);
+    memcpy(ret->bases.items, list, ret->bases.n * sizeof(list[0]));
 }
 
-bool fsm_is_clone(struct fsm *f, uint64_t ino)
+unsigned fsm_clone_depth(struct fsm *f, uint64_t ino)
 {
-    const struct inode *in = fsm_clones_on(f) ? fsm_inode_get(f, ino) : NULL;
+    unsigned depth = fsm_clones_on(f) ? bases_count(f, fsm_inode_get(f, ino)) : 0;
 
     f->io_error = 0;
-    return in && in->base.state;
+    return depth;
 }
 
 static int by_value(const void *a, const void *b)

@@ -4,6 +4,7 @@
  *
  * A store of an older program would replace what a clone sees, and a mount would read zeros. So there is no clone before every store
  * has said that it is newer, and none is made while an older mount works. One that comes later gets no lease on a clone.
+ * Likewise, a mount below LEVEL_RETENTION gets none on a clone with more bases than it reads.
  */
 #include "meta/server/server_internal.h"
 
@@ -25,19 +26,11 @@ static bool mount_too_old(struct meta_server *s)
     return false;
 }
 
-static void turned_on(struct meta_server *s, struct meta_op *op TC_UNUSED, int status TC_UNUSED)
-{
-    s->lead->clones_inflight = false;
-}
-
 void clones_tick(struct meta_server *s)
 {
-    struct lead *l = s->lead;
-
-    if (fsm_level(s->fsm) < LEVEL_CLONES || fsm_clones_on(s->fsm) || l->clones_inflight || !fsm_has_table(s->fsm) || !stores_keep_past(s) ||
-        mount_too_old(s))
+    if (fsm_level(s->fsm) < LEVEL_CLONES || fsm_clones_on(s->fsm) || !fsm_has_table(s->fsm) || !stores_keep_past(s) || mount_too_old(s))
         return;
-    l->clones_inflight = internal_propose(s, CMD_CLONES, &empty_msg_schema, &(struct empty_msg){0}, turned_on, NULL) == 0;
+    (void)proposal_submit(s, &s->lead->clones_on, CMD_CLONES, &empty_msg_schema, &(struct empty_msg){0}, NULL);
 }
 
 /* Somebody wants clones. 0; AGAIN: soon; VERSION: a program is too old. */
@@ -56,9 +49,10 @@ static int clones_ask(struct meta_server *s)
 bool clone_refuses(struct meta_server *s, const struct request *q)
 {
     bool question = q->type == MSG_CLONE && ((const struct clone_req *)q->msg)->len == 0;
+    bool version = q->type == MSG_TRASH && ((const struct trash_req *)q->msg)->version;
     int r;
 
-    if (q->type != MSG_CLONE && q->type != MSG_CLONE_TREE)
+    if (q->type != MSG_CLONE && q->type != MSG_CLONE_TREE && !version)
         return false;
     r = question || fsm_clones_on(s->fsm) ? clones_ask(s) : -TC_E_VERSION; /* a plain cp raises no level */
     if (r < 0)
@@ -70,7 +64,7 @@ bool clone_refuses(struct meta_server *s, const struct request *q)
 
 int clone_unreadable(struct meta_server *s, const struct meta_session *x, uint64_t ino)
 {
-    if (!x || x->level >= LEVEL_CLONES || !fsm_is_clone(s->fsm, ino))
+    if (!x || x->level >= LEVEL_RETENTION || fsm_clone_depth(s->fsm, ino) <= (x->level >= LEVEL_CLONES ? BASES_COPY_MAX : 0))
         return 0;
     return is_unknown(x) ? -TC_E_BACKPRESSURE : -TC_E_OPNOTSUPP;
 }
@@ -82,4 +76,20 @@ int clone_unwritable(const struct meta_op *op)
     if (op->type != MSG_LEASE_GET_X && !(op->type == MSG_SETATTR && (set->mask & SET_SIZE) && set->size))
         return 0;
     return clone_unreadable(op->s, lead_session(op->s, op->session), op->inos[0]);
+}
+
+void version_lost_log(uint64_t ino, enum fsm_refusal why)
+{
+    static const char *const reasons[] = {
+        [REFUSAL_CLIENT] = "a storage node is nearly full, or the client had not flushed the file",
+        [REFUSAL_NO_CLONES] = "clones are not enabled yet",
+        [REFUSAL_NO_PATH] = "the file is deleted, or its directory is not known yet",
+        [REFUSAL_UNCLEAN] = "failed writes have not been reconciled yet",
+        [REFUSAL_WRITER] = "another client is writing the file",
+        [REFUSAL_DEPTH] = "its chain of clones is too long",
+        [REFUSAL_STATES] = "too many of its versions are in use",
+        [REFUSAL_PACE] = "it is truncated too often",
+    };
+
+    LOG_WARN("meta", "no previous version was kept of a truncated file", "ino=%lu reason=\"%s\"", (unsigned long)ino, reasons[why]);
 }

@@ -4,8 +4,10 @@
  */
 #include "meta/fsm/fsm_int.h"
 
-#include "common/test_rules.h"
-#include "meta/fsm/mutations.h"
+#include "common/base/test_rules.h"
+#include "meta/events/events.h"
+#include "meta/fsm/fsm_recovery.h"
+#include "namespace/ops.h"
 
 #include <sodium.h>
 
@@ -21,6 +23,10 @@ int fsm_open(struct kv *kv, struct fsm **ret_fsm)
     f->kv = kv;
     f->cache_max = FSM_CACHE_INODES;
     f->batch = kv_batch_new(kv);
+    keys_open(f);
+    quota_open(f);
+    snapshots_open(f);
+    trash_open(f);
     r = meta_load(f);
     if (r == 0)
         r = cluster_load(f);
@@ -57,13 +63,11 @@ struct fsm *fsm_close(struct fsm *f)
         free(s);
     }
     inode_cache_drop(f);
-    past_unload(f);
-    busy_unload(f);
     cluster_unload(f);
-    free(f->keeps);
-    free(f->schedules);
-    quota_unload(f);
-    free(f->sums);
+    keys_close(f);
+    quota_close(f);
+    snapshots_close(f);
+    trash_close(f);
     wire_arena_fini(&f->arena);
     kv_batch_free(f->batch);
     free(f);
@@ -144,7 +148,7 @@ struct fsm_effect *effect_add(struct fsm *f, enum fsm_effect_kind kind, uint64_t
     return &res->effects[res->n_effects++];
 }
 
-void answer(struct fsm *f, const struct wire_schema *schema, const void *body)
+void fsm_reply(struct fsm *f, const struct wire_schema *schema, const void *body)
 {
     ASSERT(!f->res->body);
     f->res->body = wire_encode(schema, body);
@@ -155,35 +159,27 @@ void answer(struct fsm *f, const struct wire_schema *schema, const void *body)
 #define MUTATION_REQUEST(message, request, ...) struct request request;
 union mutation {
     struct session_close_req ctx; /* every one begins with its context */
-    META_MUTATIONS(MUTATION_REQUEST)
+    NS_OPS(MUTATION_REQUEST)
 };
 static_assert(offsetof(union mutation, make_req.ctx) == 0 && offsetof(union mutation, commit_req.ctx) == 0,
               "context first");
 
-static const struct wire_schema *mutation_schema(uint32_t type)
-{
-#define MUTATION_SCHEMA(message, request, ...) \
-    case MSG_##message: \
-        return &request##_schema;
-    switch (type) {
-        META_MUTATIONS(MUTATION_SCHEMA)
-    default:
-        return NULL;
-    }
-}
-
-static int session_close(struct fsm *f, const struct session_close_req *m)
+static int op_close(struct fsm *f, const struct session_close_req *m)
 {
     return op_session_close(f, session_find(f, m->ctx.session));
 }
 
 static int mutate(struct fsm *f, uint32_t type, const union mutation *m)
 {
-#define MUTATION_APPLY(message, request, apply, ...) \
+#define APPLY_WRITEBACK(message, request, name, ...) \
     case MSG_##message: \
-        return apply(f, &m->request);
+        return op_##name(f, &m->request, NULL);
+#define APPLY(message, request, name, ...) \
+    case MSG_##message: \
+        return op_##name(f, &m->request);
     switch (type) {
-        META_MUTATIONS(MUTATION_APPLY)
+        NS_WRITEBACK_OPS(APPLY_WRITEBACK)
+        NS_LEADER_OPS(APPLY)
     default:
         return -TC_E_BAD_MESSAGE;
     }
@@ -267,8 +263,7 @@ static int op_level(struct fsm *f, const struct cmd_level *cmd)
         f->io_error = -TC_E_VERSION;
         return -TC_E_VERSION;
     }
-    if (fsm_level(f) < LEVEL_USAGE && cmd->level >= LEVEL_USAGE)
-        usage_begin(f);
+    usage_level(f, cmd->level);
     f->level = MAX(f->level, cmd->level);
     return 0;
 }
@@ -288,9 +283,11 @@ static int op_level(struct fsm *f, const struct cmd_level *cmd)
     X(CMD_MEMBERS,        cmd_members,        op_members) \
     X(CMD_STORE_REGISTER, store_register_req, op_store_register) \
     X(MSG_STORE_REGISTER, store_register_req, op_store_register) \
+    X(CMD_ABANDON_NODES,  abandon_nodes,      op_abandon_nodes) \
     X(CMD_STORE_ADMIN,    node_admin_req,     op_store_admin) \
     X(CMD_LOAD,           load_req,           op_load) \
     X(CMD_LEVEL,          cmd_level,          op_level) \
+    X(CMD_EVENTS,         cmd_events,         op_events) \
     X(CMD_KEYS,           cluster_keys,       op_keys) \
     X(CMD_TRASH,          cmd_trash,          op_trash_due) \
     X(CMD_SNAPSHOT_SWEEP, cmd_snapshot_sweep, op_snapshot_sweep) \
@@ -298,6 +295,7 @@ static int op_level(struct fsm *f, const struct cmd_level *cmd)
     X(CMD_USAGE,          cmd_usage,          op_usage) \
     X(CMD_SCHEDULE,       cmd_schedule,       op_schedule) \
     X(CMD_QUOTA,          quota_req,          op_quota) \
+    X(CMD_QUOTA_RELEASE,  cmd_reap,           op_quota_release) \
     X(CMD_CLONES,         empty_msg,          op_clones) \
     X(CMD_RECOVER,        cmd_recover,        op_recover)
 /* clang-format on */
@@ -329,7 +327,7 @@ static void obey(struct fsm *f, const struct command *cmd)
 
 static void apply_command(struct fsm *f, const struct command *cmd)
 {
-    const struct wire_schema *schema = mutation_schema(cmd->type);
+    const struct wire_schema *schema = ns_op_find(cmd->type) ? schema_of((uint16_t)cmd->type, WIRE_REQUEST) : NULL;
 
     f->res->type = cmd->type;
     f->clock = TC_RULE(FSM_CLOCK) ? MAX(f->clock, cmd->time) : cmd->time;

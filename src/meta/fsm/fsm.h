@@ -20,8 +20,8 @@
  */
 #pragma once
 
-#include "common/kv.h"
-#include "common/schema.h"
+#include "common/store/kv.h"
+#include "common/wire/schema.h"
 
 #define FSM_SESSION_TTL_MS 10000u /* unless SESSION_OPEN's command.expected names another */
 #define FSM_SEQ_WINDOW 256u /* kept replies per session: watermark < seq <= watermark + window */
@@ -50,6 +50,8 @@ void fsm_row_restore(struct slice key, void *value, size_t len);
 uint64_t fsm_applied(const struct fsm *f);      /* log index, 0: none */
 uint64_t fsm_applied_term(const struct fsm *f); /* the Raft term of that entry */
 uint64_t fsm_clock(const struct fsm *f);        /* highest command.time applied, ns */
+/* A storage node may delete data only once its map has this epoch, which shows every snapshot that was deleted (PROTOCOL 17.5). */
+uint64_t fsm_trim_barrier(const struct fsm *f);
 uint32_t fsm_level(const struct fsm *f); /* in force: enum cluster_level */
 struct load_req;
 uint32_t fsm_load_level(const struct load_req *req); /* that must be in force when this piece of a dump comes in */
@@ -88,6 +90,21 @@ enum fsm_effect_kind {
     FSM_LOCKS_ENDED = 16,   /* ino, session: holds L no longer */
     FSM_QUOTA_FULL = 17,    /* ino: its writer found no room; epoch: the directory with the quota */
     FSM_QUOTA_ENTERED = 18, /* ino: a directory that was moved below one */
+    FSM_VERSION_LOST = 19,  /* ino: truncated to zero without a previous version; epoch: enum fsm_refusal */
+    FSM_CREDITS_WANTED = 20, /* ino: a directory whose file quota is short only because of credits (PROTOCOL 15.5) */
+};
+
+/* Why no state or previous version of a file can be kept (PROTOCOL 16.5, 16.6). */
+enum fsm_refusal {
+    REFUSAL_NONE,
+    REFUSAL_CLIENT,
+    REFUSAL_NO_CLONES,
+    REFUSAL_NO_PATH,
+    REFUSAL_UNCLEAN,
+    REFUSAL_WRITER,
+    REFUSAL_DEPTH,
+    REFUSAL_STATES,
+    REFUSAL_PACE,
 };
 
 struct fsm_effect {
@@ -202,6 +219,8 @@ struct fsm_trash {
     uint32_t mode; /* S_IFMT bits */
     uint64_t removed, until, session, files, bytes;
     struct wire_str name; /* borrowed from the row */
+    bool has_deleter;
+    struct deleter deleter; /* its name is borrowed too */
 };
 bool fsm_trashed(struct fsm *f, uint64_t ino); /* some removed name of it is kept */
 uint64_t fsm_trash_ino(struct fsm *f, uint64_t dir, uint64_t id); /* 0: there is no such entry */
@@ -211,14 +230,32 @@ void fsm_trash_room(const struct fsm *f, uint64_t *ret_names, uint64_t *ret_bloc
 /* NOENT, NOTDIR, PERM. At most TRASH_LIST_MAX items; fewer than there are, or none, is no end: eof says so. */
 TC_MUST_CHECK int fsm_trash_list(struct fsm *f, const struct trash_list_req *req, struct wire_arena *a, struct trash_list_res *ret);
 /*
- * Names whose time ends first, behind (*until, *id), which move on: pairs for CMD_TRASH, at most @max. Those whose time is
- * before @now; as many more as have @bytes together.
+ * Names whose time ends first, behind (*until, *id), which move on: pairs for CMD_TRASH, at most @max. Only those whose time has
+ * come by @now.
  */
-uint32_t fsm_trash_due(struct fsm *f, uint64_t *until, uint64_t *id, uint64_t now, uint64_t bytes, uint64_t *ret_pairs, uint32_t max);
+uint32_t fsm_trash_due(struct fsm *f, uint64_t *until, uint64_t *id, uint64_t now, uint64_t *ret_pairs, uint32_t max);
+/* A shortage that makes entries expire early (PROTOCOL 14.5). */
+struct fsm_shortage {
+    bool names;      /* the amounts count names; otherwise bytes */
+    uint64_t now;    /* entries that have expired by this time are not chosen, because fsm_trash_due() gives them */
+    uint64_t wanted; /* to be freed */
+    uint64_t spare;  /* a trash no larger than this is left alone */
+    uint64_t cursor; /* the directory at which the next call continues its search; 0 at first */
+    uint64_t freed;  /* result: what the chosen entries hold */
+    bool spent;      /* result: the trash has nothing more to give */
+};
+/* Chooses at most @max entries, as pairs for CMD_TRASH, and returns their number. */
+uint32_t fsm_trash_evict(struct fsm *f, struct fsm_shortage *s, uint64_t *ret_pairs, uint32_t max);
+/* Is @dir an orphaned directory that keeps other inodes alive? *ret_hidden: only by trash entries, so that cmd_reap.held may name it. */
+bool fsm_trash_holds(struct fsm *f, uint64_t dir, bool *ret_hidden);
+
 /* ---- snapshots (PROTOCOL 13) ---- */
 
 #define FSM_SNAPSHOTS_MAX 4095u /* at a time */
-#define FSM_STATES_MAX 2048u    /* of one file, that clones have */
+#define FSM_STATES_COPY_MAX 2048u /* states of one file at which copies stop sharing */
+#define FSM_STATES_MAX 3072u      /* the rest is reserved for cloned trees and previous versions */
+#define FSM_VERSIONS_MAX 200u     /* previous versions of one file in the trash */
+#define FSM_VERSIONS_NEWEST 60u   /* of these, the newest are never dropped for another one */
 #define FSM_KEPT_MAX (FSM_SNAPSHOTS_MAX + FSM_STATES_MAX)
 struct fsm_snapshot {
     uint32_t k;
@@ -233,8 +270,6 @@ bool fsm_snapshot_next(const struct fsm *f, uint32_t after, struct fsm_snapshot 
 bool fsm_snapshot_ended(const struct fsm *f, struct fsm_snapshot *ret); /* the first of those */
 /* The first directory above @after for which one was due before @now. */
 bool fsm_schedule_due(struct fsm *f, uint64_t now, uint64_t after, uint64_t *ret_dir, uint64_t *ret_since);
-#define FSM_PATH_SHOWN 256
-void fsm_dir_path(struct fsm *f, uint64_t ino, char out[FSM_PATH_SHOWN]); /* for people: the beginning may be missing */
 struct cmd_schedule;
 bool fsm_schedule_spare(const struct fsm *f, struct cmd_schedule *ret); /* the oldest scheduled one that is not its directory's newest */
 struct snapshot_list_req;
@@ -244,7 +279,9 @@ bool fsm_has_snapshots(const struct fsm *f, uint64_t dir); /* of its own: it can
 uint32_t fsm_snapshots_made(const struct fsm *f); /* ever; generations that clones have begun are among them */
 bool fsm_past_used(const struct fsm *f); /* every store has to keep older generations */
 bool fsm_clones_on(const struct fsm *f);
-bool fsm_is_clone(struct fsm *f, uint64_t ino);
+bool fsm_replaces(const struct fsm *f, const struct trash_req *req); /* it restores a version in place of a file (PROTOCOL 16.9) */
+uint64_t fsm_quota_short_version(struct fsm *f, const struct trash_req *req); /* the quota that is too small for that; 0: none */
+unsigned fsm_clone_depth(struct fsm *f, uint64_t ino); /* the number of its bases; 0: it is no clone */
 /* Snapshots and states of clones that see the data of a file, ascending; their number, or an error of the store. Perhaps some more.
  * Whatever comes to see it later has a number above *ret_made. The file may be gone. */
 TC_MUST_CHECK int fsm_kept(struct fsm *f, uint64_t ino, uint64_t ret_ks[FSM_KEPT_MAX], uint32_t *ret_made);

@@ -6,22 +6,20 @@
  * refused here (LEASE_CONFLICT: the leader recalls first). Sizes change by the horizon
  * (PROTOCOL 5.1): no data moves.
  */
-#include "common/test_rules.h"
+#include "common/base/test_rules.h"
 #include "meta/fsm/fsm_int.h"
 
 static void answer_attr(struct fsm *f, uint64_t session, const struct inode *in, bool granted, uint64_t written)
 {
     struct entry_res res = {.has_attr = true, .replica_time = f->now, .written = written};
 
-    if (f->in_stream)
-        return;
     attr_fill(f, session, in, &f->arena, &res.attr);
     if (granted) {
         res.has_grant = true;
         lease_to_grant(f, in, &res.grant);
     }
     effect_add(f, FSM_ATTR_CHANGED, in->ino, session);
-    answer(f, &entry_res_schema, &res);
+    fsm_reply(f, &entry_res_schema, &res);
 }
 
 /* What every change of attributes needs. */
@@ -35,14 +33,18 @@ static int attr_begin(struct fsm *f, uint64_t ino, uint64_t session, struct inod
     return lease_check(f, in, session);
 }
 
+static void xattr_drop(struct fsm *f, struct inode *in, struct wire_str name, size_t old_len)
+{
+    row_del(f, key_xattr(in->ino, name));
+    in->xattrs--;
+    in->xattr_bytes -= (uint32_t)(name.n + old_len);
+    inode_dirty(f, in);
+}
+
 /* ---- setattr --------------------------------------------------------------------------------- */
 
 static int check_size(const struct inode *in, const struct setattr_req *req)
 {
-    if (S_ISDIR(in->mode))
-        return -TC_E_ISDIR;
-    if (!S_ISREG(in->mode))
-        return -TC_E_INVAL;
     if (req->size > FSM_SIZE_MAX || req->size_max > FSM_SIZE_MAX)
         return -TC_E_FBIG;
     if (req->size < MAX(in->since, req->size_max) &&
@@ -58,12 +60,12 @@ static void set_size(struct fsm *f, struct inode *in, const struct setattr_req *
     bool own = lease_own(f, in, session);
 
     epoch_lift(f, in);
-    if (req->size == 0 && !(req->mask & SET_UNKEPT))
-        cut_keep(f, in);
+    if (req->size == 0)
+        cut_keep(f, in, req->mask & SET_UNKEPT);
     in->since = MAX(MAX(in->since, in->size), req->size_max);
     in->bound = MAX(MAX(in->bound, in->since), req->size);
     in->size = req->size;
-    if (f->n_quotas)
+    if (fsm_has_quotas(f))
         usage_sized(f, in);
     if (own) {
         struct fsm_effect *e = effect_add(f, FSM_X_EPOCH, in->ino, session);
@@ -82,37 +84,17 @@ static void set_size(struct fsm *f, struct inode *in, const struct setattr_req *
     in->since = MAX(in->since, in->size);
     if (blocks < in->blocks)
         inode_blocks_set(f, in, blocks);
-    in->mtime = f->now;
     in->written = 0;
-}
-
-static void set_times(struct fsm *f, struct inode *in, const struct setattr_req *req)
-{
-    if (req->mask & SET_ATIME)
-        in->atime = req->atime;
-    if (req->mask & SET_ATIME_NOW)
-        in->atime = f->now;
-    if (req->mask & SET_MTIME)
-        in->mtime = req->mtime;
-    if (req->mask & SET_MTIME_NOW)
-        in->mtime = f->now;
-    if (req->mask & (SET_MTIME | SET_MTIME_NOW)) {
-        in->utimes_epoch = in->epoch;
-        in->utimes_seq = req->vseq;
-    }
 }
 
 /* security.capability goes when a file is written or given away. */
 static void kill_caps(struct fsm *f, struct inode *in)
 {
-    struct key k = key_xattr(in->ino, wire_str_of("security.capability"));
+    struct wire_str name = wire_str_of("security.capability");
     struct kv_value v = {0};
 
-    if (in->xattrs == 0 || row_get(f, k, &v) < 0)
-        return;
-    in->xattrs--;
-    in->xattr_bytes -= (uint32_t)(strlen("security.capability") + v.len);
-    row_del(f, k);
+    if (in->xattrs && row_get(f, key_xattr(in->ino, name), &v) == 0)
+        xattr_drop(f, in, name, v.len);
     kv_value_free(&v);
 }
 
@@ -125,57 +107,54 @@ bool has_capabilities(struct fsm *f, const struct inode *in)
     return has;
 }
 
-static void set_mode(struct fsm *f, struct inode *in, uint32_t mode)
+/* The access ACL follows a chmod. */
+static void acl_follow_mode(struct fsm *f, const struct inode *in)
 {
     struct key k = key_xattr(in->ino, wire_str_of(ACL_ACCESS));
     struct kv_value v = {0};
     uint8_t *acl;
 
-    in->mode = (in->mode & S_IFMT) | (mode & 07777);
     if (in->xattrs == 0 || row_get(f, k, &v) < 0)
         return;
     acl = tc_malloc(v.len);
     memcpy(acl, v.data, v.len);
-    acl_chmod(acl, v.len, mode);
+    acl_chmod(acl, v.len, in->mode);
     row_put(f, k, acl, v.len);
     free(acl);
     kv_value_free(&v);
 }
 
-int op_setattr(struct fsm *f, const struct setattr_req *req)
+int op_setattr(struct fsm *f, const struct setattr_req *req, const struct stream_op *batched)
 {
+    struct ns_plan plan = {.now = f->now};
     struct inode *in;
-    bool give = req->mask & (SET_UID | SET_GID);
     uint64_t written = 0;
     int r;
 
     r = attr_begin(f, req->ino, req->ctx.session, &in);
+    if (r == 0)
+        r = ns_setattr(req, &in->ns, &plan);
     if (r == 0 && (req->mask & SET_SIZE))
         r = check_size(in, req);
     if (r == 0 && (req->mask & SET_SIZE))
         r = quota_size(f, in, req->ctx.session, req->size);
-    if (r == 0 && (req->mask & SET_MODE) && S_ISLNK(in->mode))
-        r = -TC_E_OPNOTSUPP;
     if (r < 0)
         return r;
     if ((req->mask & SET_SIZE) && fsm_level(f) >= LEVEL_SLEEP && !lease_own(f, in, req->ctx.session))
         written = written_last(in);
     if (req->mask & SET_SIZE)
         set_size(f, in, req);
-    set_times(f, in, req);
-    if (req->mask & SET_UID)
-        in->uid = req->uid;
-    if (req->mask & SET_GID)
-        in->gid = req->gid;
-    if ((give || (req->mask & SET_KILL_PRIV)) && !S_ISDIR(in->mode)) {
-        in->mode = mode_without_priv(in->mode);
-        kill_caps(f, in);
+    plan_apply_attrs(f, &plan, in);
+    if (req->mask & (SET_MTIME | SET_MTIME_NOW)) {
+        in->utimes_epoch = in->epoch;
+        in->utimes_seq = req->vseq;
     }
+    if (ns_setattr_kills_priv(req) && !S_ISDIR(in->mode))
+        kill_caps(f, in);
     if (req->mask & SET_MODE)
-        set_mode(f, in, req->mode);
-    in->ctime = MAX(in->ctime, f->now);
-    inode_touch(f, in);
-    answer_attr(f, req->ctx.session, in, req->mask & SET_SIZE, written);
+        acl_follow_mode(f, in);
+    if (!batched)
+        answer_attr(f, req->ctx.session, in, req->mask & SET_SIZE, written);
     return 0;
 }
 
@@ -212,14 +191,6 @@ void xattrs_copy(struct fsm *f, const struct inode *from, struct inode *to)
         row_put(f, key_xattr(to->ino, name), kv_iter_value(it).data, kv_iter_value(it).len);
     }
     row_iter_end(f, it);
-}
-
-static void xattr_drop(struct fsm *f, struct inode *in, struct wire_str name, size_t old_len)
-{
-    row_del(f, key_xattr(in->ino, name));
-    in->xattrs--;
-    in->xattr_bytes -= (uint32_t)(name.n + old_len);
-    inode_dirty(f, in);
 }
 
 static bool name_is(struct wire_str name, const char *s)
@@ -269,11 +240,8 @@ static int xattr_acl(struct inode *in, const struct setxattr_req *req, uint32_t 
     }
     if (acl_check(req->value) < 0)
         return -TC_E_INVAL;
-    if (access) {
-        *mode = (in->mode & ~0777u) | acl_to_mode(req->value, ret_drop);
-        if (req->kill_sgid)
-            *mode &= ~(uint32_t)S_ISGID;
-    }
+    if (access)
+        *mode = ns_mode_with_acl(req, in->mode, ret_drop);
     return 0;
 }
 

@@ -7,7 +7,7 @@
  */
 #include "meta/fsm/fsm_int.h"
 
-#include "common/config.h"
+#include "common/config/config.h"
 
 void map_touch(struct fsm *f)
 {
@@ -186,8 +186,9 @@ void fsm_map(struct fsm *f, uint64_t have, struct wire_arena *a, struct cluster_
         ret_map->members.items[i].endpoint.p = endpoint;
     }
     ret_map->has_keys = true;
-    ret_map->keys = f->keys.list; /* until the next entry */
+    ret_map->keys = *fsm_keys(f); /* until the next entry */
     map_stores(f, a, ret_map);
+    snapshots_to_map(f, a, ret_map);
     if (f->pgs)
         map_groups(f, have, a, ret_map);
 }
@@ -287,11 +288,6 @@ static int genesis_take(struct fsm *f, struct slice body)
     return 0;
 }
 
-static struct key genesis_key(void)
-{
-    return (struct key){.b = {TAB_GENESIS}, .n = 1};
-}
-
 int op_genesis(struct fsm *f, struct slice body)
 {
     struct inode *root;
@@ -303,9 +299,9 @@ int op_genesis(struct fsm *f, struct slice body)
     if (r < 0)
         return r;
     f->now = f->clock = MAX(f->clock, f->genesis.time);
-    row_put(f, genesis_key(), body.data, body.len);
+    row_put(f, key_table(TAB_GENESIS), body.data, body.len);
     f->loading = f->genesis.loading;
-    f->keys.list.plaintext = MIN(f->genesis.plaintext, (uint32_t)PLAINTEXT_NEVER);
+    keys_first(f);
     settings_first(f);
     root = inode_new(f, INO_ROOT);
     root->mode = S_IFDIR | (f->genesis.root_mode ? f->genesis.root_mode & 07777 : 0755);
@@ -318,24 +314,6 @@ int op_genesis(struct fsm *f, struct slice body)
     f->n_inodes = 1;
     map_touch(f);
     return 0;
-}
-
-static int load_table(struct fsm *f, uint8_t table,
-                      int (*row)(struct fsm *f, uint64_t id, struct slice value))
-{
-    struct row_bounds bounds;
-    struct kv_iter *it = row_iter(f, &bounds, (struct key){.b = {table}, .n = 1},
-                                  (struct key){.b = {(uint8_t)(table + 1)}, .n = 1});
-    int r = 0;
-
-    for (; r == 0 && kv_iter_valid(it); kv_iter_next(it)) {
-        if (kv_iter_key(it).len != 9)
-            r = -TC_E_DAMAGED;
-        else
-            r = row(f, key_get_u64(kv_iter_key(it), 1), kv_iter_value(it));
-    }
-    row_iter_end(f, it);
-    return r < 0 ? r : f->io_error;
 }
 
 static int load_store(struct fsm *f, uint64_t id, struct slice value)
@@ -379,7 +357,7 @@ int cluster_load(struct fsm *f)
     if (!f->formatted)
         return 0;
     f->formatted = false;
-    r = row_get(f, genesis_key(), &v);
+    r = row_get(f, key_table(TAB_GENESIS), &v);
     if (r == 0)
         r = genesis_take(f, value_slice(&v));
     kv_value_free(&v);
@@ -408,7 +386,6 @@ void cluster_unload(struct fsm *f)
     f->genesis_body = buf_unref(f->genesis_body);
     wire_arena_fini(&f->genesis_arena);
     members_unload(f);
-    keys_unload(f);
     free(f->stores);
     free(f->pgs);
     free(f->pg_changed);

@@ -35,6 +35,7 @@ void dir_lease_end(struct fsm *f, struct inode *dir, uint32_t keep, uint64_t rec
     e->gcount2 = f->index;
     e->recall = recall;
     e->keep = keep;
+    credit_return(f, dir->ino);
     dir->has_lease = false;
     dir->lease = (struct inode_lease){0};
     inode_dirty(f, dir);
@@ -70,20 +71,20 @@ static void dir_fill(struct fsm *f, struct inode *dir)
     dir->tells = true;
 }
 
-int dir_get_x(struct fsm *f, struct inode *dir, uint64_t session)
+int dir_get_x(struct fsm *f, struct inode *dir, uint64_t session, bool takes_credit)
 {
     struct entry_res res = {.has_attr = true, .has_grant = true, .replica_time = f->now};
 
     if (dir->nlink == 0)
         return -TC_E_NOENT;
     if (lease_check(f, dir, session) < 0 || fsm_has_snapshots(f, dir->ino) || /* or its holder might take it for one that can be removed */
-        quota_above(f, dir))                                                  /* what it makes has to be counted first (PROTOCOL 15.5) */
+        !credit_take(f, dir, session, takes_credit))
         return -TC_E_BUSY;
     dir_fill(f, dir);
     dir_lease_grant(f, dir, session);
     attr_fill(f, session, dir, &f->arena, &res.attr);
     lease_to_grant(f, dir, &res.grant);
-    answer(f, &entry_res_schema, &res);
+    fsm_reply(f, &entry_res_schema, &res);
     return 0;
 }
 

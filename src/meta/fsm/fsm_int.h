@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The inside of the metadata state machine; included by src/meta/fsm*.c only.
+ * The inside of the metadata state machine; included by its own files and by those of the features (feature.h).
  *
  * One entry is one transaction. An operation checks everything before it changes anything, so a
  * refused one leaves no trace but its kept reply. Inode rows are changed in the cache and written
@@ -19,14 +19,16 @@
 #include <sys/stat.h>
 #include <uthash.h>
 
-#include "common/acl.h"
-#include "common/keylist.h"
-#include "common/map.h"
-#include "common/newinode.h"
-#include "common/rights.h"
-#include "common/schedule.h"
+#include "common/wire/map.h"
+#include "common/wire/schedule.h"
+#include "meta/clone/clone.h"
 #include "meta/fsm/fsm.h"
-#include "meta/fsm/quota.h"
+#include "meta/keys/keys.h"
+#include "meta/quota/quota.h"
+#include "meta/snapshot/snapshot.h"
+#include "meta/trash/trash.h"
+#include "namespace/acl.h"
+#include "namespace/rules.h"
 
 #define FSM_FORMAT_VERSION 1
 #define FSM_HORIZON_ROOM 32 /* room in memory: HORIZON_MAX, and recoveries in a row */
@@ -34,6 +36,7 @@
 #define FSM_CACHE_DIR_LIVES 4 /* every name below leads through it */
 #define FSM_CACHE_VISITS 64u
 #define FSM_COOKIE_MIN 16u
+#define HINT_SHIFT 47 /* of a cookie's 63 bits a file knows the upper 16 */
 
 /* First bytes of the keys. */
 enum fsm_table {
@@ -44,7 +47,7 @@ enum fsm_table {
     TAB_KEYS = 'e',    /* one row: clients' keys, once there are any; key -> when its last session ended; 0 -> fsm_leap_ino() */
     TAB_TRASH = 'f',   /* what was removed and is kept: fsm_trash.c */
     TAB_GC = 'g',      /* id */
-    TAB_KEPT = 'h',    /* key of a row, snapshot: its value as of then (fsm_past.h) */
+    TAB_KEPT = 'h',    /* key of a row, snapshot: its value as of then (snapshot_int.h) */
     TAB_INODE = 'i',   /* ino */
     TAB_KEPT_BY = 'j', /* snapshot, key of a row */
     TAB_XHELD = 'k',   /* session, ino: X rows by session */
@@ -63,11 +66,26 @@ enum fsm_table {
     TAB_XATTR = 'x',   /* ino, name */
     TAB_STREAM = 'y',  /* session: where its stream is */
     TAB_SNAPSHOT = 'z', /* number */
-    TAB_QUOTA = '{',   /* directory */
+    TAB_QUOTA = '{',   /* directory; 0, ino: a deleted file that is charged */
     TAB_SCHEDULE = '|', /* directory: snapshots from time to time */
     TAB_STATES = '}',  /* file, generation: its states that clones have (fsm_state.c) */
-    TAB_END = '~',     /* behind the last */
+    TAB_CREDIT = '~',  /* session, directory of a quota; 0, delegated directory (fsm_quota_credit.c) */
+    TAB_END,           /* behind the last */
 };
+
+/* Binary search: the first index @i below @n for which the expression @is_before is false, or @n. */
+#define LOWER_BOUND(i, n, is_before)                \
+    ({                                              \
+        uint32_t low_ = 0, high_ = (n);             \
+        while (low_ < high_) {                      \
+            uint32_t i = low_ + (high_ - low_) / 2; \
+            if (is_before)                          \
+                low_ = i + 1;                       \
+            else                                    \
+                high_ = i;                          \
+        }                                           \
+        low_;                                       \
+    })
 
 struct key {
     uint8_t b[288];
@@ -88,7 +106,10 @@ struct inode_lease {
 struct inode_trash {
     uint32_t names; /* removed names that lead to it and are kept */
     uint32_t held;  /* a directory: names that were removed from it and are kept */
-    /* Of these, those that went one after another, the last of all: they belong to it when it is removed itself. */
+    /*
+     * The latest run of deletions without an addition or a pause. Below LEVEL_RETENTION only that run is restored with the directory
+     * and counted in files and bytes. From that level on, the run only determines the mtime of the restored directory.
+     */
     uint64_t first;       /* id of the first; 0: none, something was added since */
     uint64_t began, last; /* times of the first and the last */
     uint64_t mtime;       /* its own, before the first went */
@@ -112,11 +133,12 @@ struct inode_state {
 };
 
 struct inode {
-    uint64_t ino;
-    uint32_t mode, uid, gid, nlink;
-    uint64_t size; /* directories: number of entries */
-    uint64_t atime, mtime, ctime, btime;
-    uint64_t rdev;
+    union { /* the attributes that the namespace rules decide, as a whole and by name */
+        struct ns_inode ns;
+        struct {
+            NS_INODE_FIELDS
+        };
+    };
     uint64_t blocks;
     uint64_t change;
     uint64_t epoch;
@@ -126,10 +148,14 @@ struct inode {
     uint64_t utimes_epoch, utimes_seq; /* where an explicit utimes was ordered (PROTOCOL 9.1) */
     uint64_t unclean_from;             /* oldest epoch of the unclean mark, 0: not set */
     uint64_t home;    /* the directory that it is counted in, 0: none (fsm_usage.c) */
-    uint64_t cookie;  /* a directory's: of its name there */
+    union {
+        uint64_t cookie;        /* a directory's: of its name there */
+        uint64_t deleted_below; /* a regular file without a name: the nearest quota above its last one (PROTOCOL 15.9) */
+    };
     uint64_t counted; /* in memory alone: its size as it is counted there */
     struct fsm_below below; /* a directory's; what f->sums has comes on top */
     uint64_t written; /* the last epoch under which a caller wrote or cut (PROTOCOL 3.8); 0: perhaps that of now */
+    uint64_t replaced; /* 1 + the blocks of older generations that were ever overwritten (PROTOCOL 13.18); 0: not counted */
     uint32_t xattrs, xattr_bytes;
     bool clean; /* durable on all voters; false while X is held */
     bool tells; /* a directory: what has its only name here knows that */
@@ -153,14 +179,16 @@ struct inode {
     UT_hash_handle hh;
 };
 
-/* What a directory, and those above, are still to be told of what is below them. */
-struct usage_sum {
-    uint64_t dir;
-    struct fsm_below n; /* modulo 2^64 */
-};
-#define USAGE_SUMS_MAX 32u
-#define USAGE_SUM_BYTES 32u
-#define USAGE_ROOM (USAGE_SUMS_MAX * USAGE_SUM_BYTES + 1)
+/* Something was added to @dir, which ends the current run of deletions (struct inode_trash). */
+static inline void trash_added(struct inode *dir)
+{
+    dir->trash.first = 0;
+}
+/* Blocks of it that only the trash still has. */
+static inline uint64_t trash_blocks(const struct inode *in)
+{
+    return in->nlink == 0 && in->trash.names ? in->blocks : 0;
+}
 
 /* Where the stream of a session is (PROTOCOL 11.2). Its row is fsm_stream.c's. */
 #define STREAM_ANSWER_MAX 160
@@ -220,14 +248,8 @@ struct fsm {
     uint64_t change_base, term_floor;    /* a dump was loaded: all changes and terms of its group were below these */
     uint64_t trash_id, trash_names, trash_blocks; /* last id given; what there is */
     uint64_t shares;                     /* that were ever begun: their numbers are never used again */
-
     uint64_t count_dir, count_cookie;    /* names up to here are counted; UINT64_MAX: all */
-    struct usage_sum *sums;              /* what directories are still to be told of what is below them */
-    uint32_t n_sums, cap_sums;
-    struct quota *quotas; /* fsm_quota.c, in ascending order of directories */
-    uint32_t n_quotas;
-    struct quota_charge *charges;
-    bool quota_moves; /* this entry moved a directory that is not empty, or took its name */
+    struct usage_sums *sums;             /* what directories are still to be told of what is below them; one allocation, or NULL */
 
     struct genesis genesis;
     struct buf *genesis_body; /* what genesis borrows from */
@@ -235,9 +257,6 @@ struct fsm {
     struct cmd_members members; /* n is 0: as in genesis */
     struct buf *members_body;
     struct wire_arena members_arena;
-    struct keylist keys;
-    struct trash_keep *keeps; /* of directories that say for themselves, in ascending order */
-    uint32_t n_keeps;
     struct cluster_settings settings;
     struct session *sessions; /* in ascending order of ids */
     struct fsm_store *stores; /* in ascending order of ids */
@@ -247,10 +266,13 @@ struct fsm {
     struct dead_session *dead; /* in ascending order */
     uint32_t n_dead;
 
-    struct scheduled *schedules; /* fsm_schedule.c; in ascending order of directories */
-    uint32_t n_schedules;
+    /* the features (feature.h) */
+    struct keylist *keys;
+    struct quota_state *quota;
+    struct trash_state *trash;
+    struct schedules *schedules;
     uint32_t snapshots; /* that there are: only then anything of the past is kept */
-    struct past *past;  /* fsm_past.h; NULL: none was ever made */
+    struct past *past;  /* snapshot_int.h; NULL: none was ever made */
     struct busy *busy;  /* fsm_busy.c; NULL: not asked for yet */
     bool test_snapshots;
 
@@ -265,8 +287,6 @@ struct fsm {
     uint64_t expected; /* command.expected */
     uint64_t asker;    /* command.key */
     struct fsm_result *res;
-    bool in_stream;     /* an operation of a batch: it has no answer of its own, and ... */
-    uint64_t given_ino; /* ... what it makes has this number */
     uint64_t changes;   /* that rises with whatever is changed */
     struct {            /* what an operation looked up when it was judged, for its doing */
         uint64_t changes, parent;
@@ -281,6 +301,12 @@ struct fsm {
     bool failed;
 };
 
+/* Is the entry being applied a batch from a client's write-back log? */
+static inline bool entry_is_batch(const struct fsm *f)
+{
+    return f->res && f->res->type == MSG_STREAM;
+}
+
 /* The kv could not be read, or holds what no entry has written. */
 static inline void io_fail(struct fsm *f, int err)
 {
@@ -289,7 +315,21 @@ static inline void io_fail(struct fsm *f, int err)
         f->store_error = err;
 }
 
+/* Ends a read outside an entry: returns its I/O error, if it had one, and otherwise @r. */
+static inline int io_error_take(struct fsm *f, int r)
+{
+    int e = f->io_error;
+
+    f->io_error = 0;
+    return e < 0 ? e : r;
+}
+
 /* ---- fsm_row.c: keys, rows, cache ------------------------------------------------------------ */
+/* The first key of a table, and the key of its row if it has only one. */
+static inline struct key key_table(uint8_t table)
+{
+    return (struct key){.b = {table}, .n = 1};
+}
 struct key key_u64(uint8_t table, uint64_t a);
 struct key key_u64x2(uint8_t table, uint64_t a, uint64_t b);
 struct key key_xattr(uint64_t ino, struct wire_str name);
@@ -298,11 +338,18 @@ static inline struct slice key_slice(const struct key *k)
 {
     return slice_of(k->b, k->n);
 }
+static inline bool key_is_view(const struct key *k)
+{
+    const uint8_t t = k->b[0];
+
+    return (t == TAB_DENTRY || t == TAB_INODE || t == TAB_TARGET || t == TAB_XATTR) && k->b[1] >> 6 == 1;
+}
 void row_put(struct fsm *f, struct key k, const void *value, size_t len);
 void row_del(struct fsm *f, struct key k);
 void row_del_once(struct fsm *f, struct key k); /* of tables whose rows are put once and always removed so: kv_batch_del_once() */
 /* 0 or NOENT; another error sets io_error and is returned, too. */
 int row_get(struct fsm *f, struct key k, struct kv_value *ret);
+uint64_t row_get_u64(struct fsm *f, struct key k); /* the number that the row begins with; 0: there is no such row */
 /* Rows of [from, to) by table; the bounds are copied into *bounds, which must live as long as the
  * iterator. */
 struct row_bounds {
@@ -310,6 +357,8 @@ struct row_bounds {
 };
 struct kv_iter *row_iter(struct fsm *f, struct row_bounds *bounds, struct key from, struct key to);
 void row_iter_end(struct fsm *f, struct kv_iter *it);
+/* Calls @row for each row of a table whose keys are one number, until it fails. */
+int load_table(struct fsm *f, uint8_t table, int (*row)(struct fsm *f, uint64_t id, struct slice value));
 
 /* The row in the cache; NULL if there is none. Valid until the next entry or read call. */
 struct inode *fsm_inode_get(struct fsm *f, uint64_t ino);
@@ -348,11 +397,12 @@ bool dslot_decode(struct slice value, uint64_t *ret_ino, uint32_t *ret_mode,
                   struct wire_str *ret_name);
 /* An existing directory that is still linked, and whose names @session may change: STALE, NOTDIR, NOENT, LEASE_CONFLICT. */
 int dir_get(struct fsm *f, uint64_t ino, uint64_t session, struct inode **ret);
+bool dir_is_within(struct fsm *f, uint64_t ino, const struct inode *top); /* Is the directory @ino @top, or below it? */
 
 /* ---- fsm.c ----------------------------------------------------------------------------------- */
 struct fsm_effect *effect_add(struct fsm *f, enum fsm_effect_kind kind, uint64_t ino,
                               uint64_t session);
-void answer(struct fsm *f, const struct wire_schema *schema, const void *body);
+void fsm_reply(struct fsm *f, const struct wire_schema *schema, const void *body);
 /* The inode was changed by this entry. */
 static inline void inode_touch(struct fsm *f, struct inode *in)
 {
@@ -376,6 +426,11 @@ TC_MUST_CHECK int expect_check(const struct fsm *f, const struct expected *e, co
 int lease_check(const struct fsm *f, const struct inode *in, uint64_t session);
 bool lease_own(const struct fsm *f, const struct inode *in, uint64_t session);
 void lease_grant(struct fsm *f, struct inode *in, uint64_t session);
+/* No block of @in is of a higher generation. */
+static inline uint32_t inode_gen(const struct fsm *f, const struct inode *in)
+{
+    return epoch_gen(MAX(in->epoch, f->epoch_floor));
+}
 void epoch_next(struct fsm *f, struct inode *in);
 uint64_t epoch_held_next(const struct fsm *f, struct inode *in); /* of an X that goes on */
 void epoch_lift(struct fsm *f, struct inode *in); /* before the size changes: above what a loaded dump does not know */
@@ -400,87 +455,7 @@ void dir_lease_grant(struct fsm *f, struct inode *dir, uint64_t session);
 void dir_lease_end(struct fsm *f, struct inode *dir, uint32_t keep, uint64_t recall);
 /* fsm_sole() of @in, which has a name in @dir. */
 bool dir_alone(const struct fsm *f, uint64_t session, const struct inode *dir, const struct inode *in);
-int dir_get_x(struct fsm *f, struct inode *dir, uint64_t session); /* LEASE_GET_X */
-
-/* ---- fsm_past.c: before anything that a snapshot sees is changed ---- */
-void past_row(struct fsm *f, const struct key *row); /* it will be put or removed */
-void past_inode(struct fsm *f, struct inode *in);    /* its row will */
-void past_leaves(struct fsm *f, struct inode *in);   /* it loses a name, or moves to another directory */
-void past_applied(struct fsm *f);
-uint64_t past_epoch(struct fsm *f, const struct inode *in); /* no X granted on it from now on has a lower one (PROTOCOL 13) */
-uint32_t past_sweep(struct fsm *f, uint32_t k, uint32_t max); /* how many rows that were kept for it */
-
-/* ---- fsm_snapshot.c ---- */
-int past_load(struct fsm *f);
-void past_unload(struct fsm *f);
-void past_restore(struct fsm *f, const struct key *row, struct slice value); /* a row of a dump: all that is taken of its snapshots */
-void past_recover(struct fsm *f); /* the same leap, of a state that stays */
-void past_skip(struct fsm *f);    /* one more generation counts as begun */
-void past_leap(struct fsm *f, uint64_t age, uint32_t more); /* the state is so old, in ns; @more leaps than past_restore() made */
-uint64_t past_epoch_floor(const struct fsm *f);
-bool past_generation(struct fsm *f, uint32_t gen); /* a file is to go on in it. False: too many were begun of late */
-int op_clones(struct fsm *f, const struct empty_msg *cmd);
-int op_snapshot(struct fsm *f, const struct snapshot_req *req);
-int op_snapshot_sweep(struct fsm *f, const struct cmd_snapshot_sweep *cmd);
-
-/* ---- fsm_state.c: states of files that clones have (PROTOCOL 16) ---- */
-/* No block of @in is of a higher generation. */
-static inline uint32_t inode_gen(const struct fsm *f, const struct inode *in)
-{
-    return epoch_gen(MAX(in->epoch, f->epoch_floor));
-}
-/* The base for a clone of @in, which is the file @file or its row in a snapshot. @per_hour: new states that the file may get.
- * NULL: past a limit, and nothing was changed. Else base_set() has to follow. */
-struct inode *state_keep(struct fsm *f, uint64_t file, const struct inode *in, uint32_t per_hour);
-bool state_is(struct fsm *f, uint64_t state, uint64_t file, const struct inode *in); /* would state_keep() give that one? */
-void base_set(struct fsm *f, struct inode *in, struct inode *state, uint64_t size); /* under its epoch of now */
-void base_drop(struct fsm *f, struct inode *in);
-bool base_alone(const struct fsm *f, const struct inode *in); /* it is a clone, and has no block of its own */
-void base_row_kept(struct fsm *f, struct slice row, bool kept); /* the row of an inode comes into table `h`, or leaves it */
-void bases_fill(struct fsm *f, const struct inode *in, struct wire_arena *a, struct attr *ret);
-uint32_t states_add(struct fsm *f, uint64_t file, uint64_t *ks, uint32_t n); /* to the @n ascending @ks; how many they are now */
-bool state_restore(struct fsm *f, const struct key *row, struct slice value); /* a row of a dump. True: it was put */
-void state_reap(struct fsm *f, struct inode *state);
-
-/* ---- fsm_clone.c ---- */
-int op_clone(struct fsm *f, const struct clone_req *req);
-void cut_keep(struct fsm *f, struct inode *in); /* it is about to be cut to nothing */
-
-/* ---- fsm_clone_tree.c ---- */
-int op_clone_tree(struct fsm *f, const struct clone_tree_req *req);
-bool clone_tree_begun(struct fsm *f, const struct inode *root); /* and not whole yet */
-void clone_tree_end(struct fsm *f, const struct inode *root, uint32_t *left); /* at most *left of its rows go; if some is left, all have */
-
-/* ---- fsm_busy.c ---- */
-void busy_written(struct fsm *f, const struct inode *in); /* its row is: each time */
-void busy_unload(struct fsm *f);
-/* All that are held in X or unclean, by their rows; some twice. Dead X is among the unclean if it is not its session's any more. */
-void busy_each(struct fsm *f, void (*fn)(struct fsm *f, const struct inode *in));
-
-/* ---- fsm_schedule.c ---- */
-int schedule_load(struct fsm *f);
-void schedule_drop(struct fsm *f, uint64_t dir);
-void schedule_copy(struct fsm *f, uint64_t from, uint64_t to); /* the directory is another inode from now on */
-int op_schedule(struct fsm *f, const struct cmd_schedule *cmd);
-
-/* ---- fsm_view.c: inodes by their numbers in a snapshot ---- */
-uint64_t view_ino(uint32_t slot, uint64_t ino);
-uint64_t view_beside(uint64_t beside, uint64_t ino); /* in the same snapshot as @beside, or as it is */
-static inline bool key_is_view(const struct key *k)
-{
-    const uint8_t t = k->b[0];
-
-    return (t == TAB_DENTRY || t == TAB_INODE || t == TAB_TARGET || t == TAB_XATTR) && k->b[1] >> 6 == 1;
-}
-int view_get(struct fsm *f, struct key k, struct kv_value *ret);
-struct kv_iter *view_iter(struct fsm *f, struct key from, struct key to);
-bool view_inode(const struct fsm *f, struct inode *in); /* just decoded. False: the snapshot is older */
-void view_attr(const struct fsm *f, const struct inode *in, struct attr *ret);
-int view_list_getattr(struct fsm *f, uint64_t ino, struct attr *ret);
-int view_list_lookup(struct fsm *f, uint64_t session, uint64_t ino, struct wire_str name, struct wire_arena *a, struct attr *ret_attr,
-                     struct attr *ret_dir);
-int view_list_readdir(struct fsm *f, uint64_t session, uint64_t ino, uint64_t cookie, uint32_t max, bool plus, struct wire_arena *a,
-                      struct readdir_res *ret);
+int dir_get_x(struct fsm *f, struct inode *dir, uint64_t session, bool takes_credit); /* LEASE_GET_X */
 
 /* ---- fsm_locks.c ----------------------------------------------------------------------------- */
 int op_lock(struct fsm *f, const struct lock_req *req);
@@ -489,79 +464,45 @@ void locks_reap(struct fsm *f, uint64_t ino); /* the inode goes */
 int locks_load(struct fsm *f);
 
 /* ---- fsm_names.c ----------------------------------------------------------------------------- */
-int op_make(struct fsm *f, const struct make_req *req);
-int op_link(struct fsm *f, const struct link_req *req);
-int op_unlink(struct fsm *f, const struct unlink_req *req);
-int op_rename(struct fsm *f, const struct rename_req *req);
+/* @batched is the record in a write-back batch, or NULL. Such an operation has completed, so it gets no reply and no quota check. */
+int op_make(struct fsm *f, const struct make_req *req, const struct stream_op *batched);
+int op_link(struct fsm *f, const struct link_req *req, const struct stream_op *batched);
+int op_unlink(struct fsm *f, const struct unlink_req *req, const struct stream_op *batched);
+int op_rename(struct fsm *f, const struct rename_req *req, const struct stream_op *batched);
 int op_reap(struct fsm *f, const struct cmd_reap *cmd);
+/* Applies a plan that changes the attributes of @in and no directory entry. */
+void plan_apply_attrs(struct fsm *f, const struct ns_plan *plan, struct inode *in);
 
+/* What a request says about a name that it deletes or replaces. */
+struct deletion {
+    bool written;      /* see unlink_req */
+    uint64_t size;
+    uint64_t min_keep; /* seconds */
+    bool version;      /* the inode was made for the trash and has no other name, so it must be kept */
+    bool purge;        /* the directory is deleted for good: nothing enters the trash, and the caller deletes the slot */
+    bool tree;         /* the inode is a directory that enters the trash with all its entries ... */
+    uint64_t until;    /* ... and expires at this time */
+    const struct deleter *by; /* NULL: not known */
+};
+/* The value for deletion.by, from a request with the field `deleter`. */
+#define DELETER_OF(req) ((req)->has_deleter ? &(req)->deleter : NULL)
+/* Deletes @name, which is in the slot @cookie of @dir and leads to @in, which is no directory. All checks have been made. */
+void name_delete(struct fsm *f, struct inode *dir, uint64_t cookie, struct wire_str name, struct inode *in, const struct deletion *how);
 void orphan_add(struct fsm *f, struct inode *in); /* nothing leads to it any more */
-void name_moved(const struct fsm *f, struct inode *in, const struct inode *from, const struct inode *to);
 
-/* ---- fsm_trash.c ----------------------------------------------------------------------------- */
-/* @name of @dir led to @in, which has one less by now. Is it kept? Then in->trash says so. */
-void trash_take(struct fsm *f, struct inode *dir, struct wire_str name, struct inode *in);
-/* Something was added to @dir: what was removed before is not part of what will be. */
-static inline void trash_added(struct inode *dir)
-{
-    dir->trash.first = 0;
-}
-/* Blocks of it that only the trash still has. */
-static inline uint64_t trash_blocks(const struct inode *in)
-{
-    return in->nlink == 0 && in->trash.names ? in->blocks : 0;
-}
-/* What @dir, an orphan, still has of names goes, at most *left of them. True: there are none. */
-bool trash_emptied(struct fsm *f, struct inode *dir, uint32_t *left);
-/* A new inode in @share's share with the attributes of @old; without names, size and data. */
-struct inode *inode_again(struct fsm *f, const struct inode *old, uint64_t share);
-void name_put(struct fsm *f, struct inode *dir, uint64_t cookie, struct wire_str name, struct inode *in); /* it leads to @in from now on */
-/* The directory @in, which has no place and keeps what is in it, is @name in the trash of @dir. Returns its id. */
-uint64_t trash_tree(struct fsm *f, struct inode *dir, struct wire_str name, struct inode *in, uint64_t until);
-int op_trash(struct fsm *f, const struct trash_req *req);
-int op_trash_due(struct fsm *f, const struct cmd_trash *cmd);
-int trash_load(struct fsm *f);
-bool trash_has(struct fsm *f, const struct inode *dir); /* with a directory above it, perhaps: it is in no tree */
-/* It is of a tree that is being restored or cloned. That work relies on its names, and its number is easily guessed. */
-bool trash_builds(struct fsm *f, const struct inode *dir);
-
-/* ---- fsm_trash_rows.c ------------------------------------------------------------------------ */
-enum trash_rows {
-    TRASH_CLONES = 'c', /* directory that is being cloned, what is still to do: fsm_clone_tree.c */
-    TRASH_KEEPS = 'k', /* directory, 0: seconds */
-    TRASH_NAMES = 'n', /* directory, id: struct fsm_trash */
-    TRASH_PARTS = 'p', /* directory that comes back, removed directory in it: its new inode */
-    TRASH_TIMES = 't', /* until, id: directory */
+/* ---- dentry.c -------------------------------------------------------------------------------- */
+struct dentry {
+    struct inode *dir;
+    uint64_t cookie; /* of its slot */
+    struct wire_str name;
+    bool reused; /* a rename passes the slot from one inode directly to another */
 };
-struct trash_keep {
-    uint64_t dir, seconds;
-};
-struct key key_trash(enum trash_rows rows, uint64_t a, uint64_t b);
-bool trash_decode(struct slice row, struct fsm_trash *ret); /* all but dir and id */
-int trash_get(struct fsm *f, uint64_t dir, uint64_t id, struct kv_value *ret_row, struct fsm_trash *ret);
-void trash_put(struct fsm *f, const struct fsm_trash *t);
-void trash_keep_set(struct fsm *f, uint64_t dir, uint64_t seconds);
-void trash_keep_drop(struct fsm *f, uint64_t dir);
-const struct trash_keep *trash_keep_find(const struct fsm *f, uint64_t dir);
-/* For how long what is removed from @dir is kept, in seconds; whose word that is (0: nobody's). */
-uint64_t trash_keep_of(struct fsm *f, const struct inode *dir, uint64_t *ret_from);
-
-/* ---- fsm_shares.c ---------------------------------------------------------------------------- */
-int share_check(const struct fsm *f, const struct make_req *req); /* may it begin a share, if it is to? */
-/* The number of what @req makes in @dir, by the next one of the counter. */
-uint64_t share_ino(struct fsm *f, const struct make_req *req, const struct inode *dir, uint64_t count);
-/* XDEV: names do not go from one share to another. */
-int share_border(uint64_t a, uint64_t b);
-/* Snapshots leave shares out: their inodes have no room for the number of one. */
-static inline bool share_hidden(uint64_t dir, uint64_t ino)
-{
-    return ino_is_view(dir) && ino_share(ino);
-}
-/* The directory to mount: for a key of a share @path leads into that, from the root of all or from its own. */
-int share_resolve(struct fsm *f, struct wire_str path, uint64_t *ret_ino);
+/* The entry @to refers to @in from now on. If @from is not NULL, the inode moves from that entry. */
+void dentry_add(struct fsm *f, const struct dentry *to, struct inode *in, const struct dentry *from);
+void dentry_remove(struct fsm *f, const struct dentry *e, struct inode *in, const struct deletion *how);
 
 /* ---- fsm_attr.c ------------------------------------------------------------------------------ */
-int op_setattr(struct fsm *f, const struct setattr_req *req);
+int op_setattr(struct fsm *f, const struct setattr_req *req, const struct stream_op *batched);
 int op_setxattr(struct fsm *f, const struct setxattr_req *req);
 int op_removexattr(struct fsm *f, const struct removexattr_req *req);
 void xattrs_copy(struct fsm *f, const struct inode *from, struct inode *to); /* @to is new */
@@ -615,57 +556,10 @@ int op_members(struct fsm *f, const struct cmd_members *cmd);
 int members_load(struct fsm *f);
 void members_unload(struct fsm *f);
 
-/* ---- fsm_keys.c ------------------------------------------------------------------------------ */
-int op_keys(struct fsm *f, const struct cluster_keys *cmd);
-void key_used(struct fsm *f, uint64_t key); /* a session of it ends now */
-void keys_leap(struct fsm *f);               /* notes fsm_leap_ino() */
-int keys_load(struct fsm *f);
-void settings_first(struct fsm *f); /* fsm_settings.c */
+/* ---- fsm_settings.c ---- */
+void settings_first(struct fsm *f);
 int settings_load(struct fsm *f);
 int op_settings(struct fsm *f, const struct cluster_settings *cmd);
-void keys_unload(struct fsm *f);
-
-/* ---- fsm_usage.c: what is below directories ---- */
-/* A name leads to @in from now on, or does so no more: it was removed, or is in no directory for now. What comes and goes with a
- * directory is all that is below it. Sizes need no call: usage_finish() looks at each inode that an entry has changed. */
-void usage_name_put(struct fsm *f, const struct inode *dir, uint64_t cookie, struct inode *in);
-void usage_name_gone(struct fsm *f, const struct inode *dir, uint64_t cookie, struct inode *in);
-void usage_name_moved(struct fsm *f, struct inode *in, const struct inode *from, uint64_t from_cookie, const struct inode *to,
-                      uint64_t to_cookie);
-void usage_sized(struct fsm *f, struct inode *in); /* its size or reach as of now counts; done for all at the end of an entry */
-struct fsm_below usage_below(struct fsm *f, uint64_t ino);
-void usage_finish(struct fsm *f); /* before the entry's inodes are written */
-void usage_begin(struct fsm *f);  /* the level was raised */
-int op_usage(struct fsm *f, const struct cmd_usage *cmd);
-struct rowbuf;
-struct rowget;
-void usage_encode(const struct fsm *f, struct rowbuf *b); /* at the end of the meta row */
-bool usage_decode(struct fsm *f, struct rowget *row); /* and cuts it off */
-void usage_take(struct fsm *f, struct fsm *old);      /* of a dump */
-
-/* ---- fsm_quota.c ---- */
-int quota_load(struct fsm *f);
-void quota_unload(struct fsm *f);
-int op_quota(struct fsm *f, const struct quota_req *req);
-void quota_drop(struct fsm *f, uint64_t dir);
-void quota_lost(struct fsm *f, const struct inode *dir); /* it has no name any more, but perhaps names in it */
-bool quota_above(struct fsm *f, const struct inode *dir); /* at @dir or above it */
-/* How far a holder of X may write who may up to @from anyhow; @want without a quota. */
-uint64_t quota_reach(struct fsm *f, const struct inode *in, uint64_t from, uint64_t want);
-/* Its holder waits for that reach. False: there is not so much left, whatever others have reserved. */
-bool quota_want(struct fsm *f, struct inode *in, uint64_t want);
-/* 0, DQUOT or XDEV, before anything is changed: a file becomes @size large; something is made in @dir; @in moves from @from to @to, where
- * @old is replaced, or goes the other way. */
-int quota_size(struct fsm *f, const struct inode *in, uint64_t session, uint64_t size);
-int quota_make(struct fsm *f, const struct inode *dir);
-int quota_move(struct fsm *f, const struct inode *in, const struct inode *from, const struct inode *old, const struct inode *to,
-               bool exchange);
-int quota_back(struct fsm *f, const struct inode *in, const struct inode *to); /* @in had no name, and gets one in @to */
-int quota_link(struct fsm *f, const struct inode *in, const struct inode *dir); /* it gets one more name there */
-unsigned quota_depth(struct fsm *f, uint64_t dir); /* so many quotas are above it */
-void quota_charge(struct fsm *f, const struct inode *in);
-void quota_moved(struct fsm *f);
-void quota_enters(struct fsm *f, const struct inode *in, const struct inode *to); /* it was moved there */
 
 /* ---- fsm_load.c ----------------------------------------------------------------------------- */
 int op_load(struct fsm *f, const struct load_req *req);

@@ -10,7 +10,9 @@
  * Another state may have leapt from here already, and was lost in its turn. The stores' map tells how far. It also tells where
  * the data is now.
  */
+#include "meta/events/events.h"
 #include "meta/fsm/fsm_int.h"
+#include "meta/fsm/fsm_recovery.h"
 
 #define LEAP (UINT64_C(1) << 32)
 #define LEAP_SMALL MAP_LEAP /* map and group epochs, session ids */
@@ -59,15 +61,12 @@ void leap_counters(struct fsm *f, const struct fsm *old, uint64_t age, uint32_t 
 
 void leap_cluster(struct fsm *f, const struct map *newer, uint32_t times)
 {
-    struct session *s, *tmp;
-
     map_touch(f);
     if (newer && newer->pgs)
         stores_take(f, newer);
-    HASH_ITER (hh, f->sessions, s, tmp) {
-        if (s->state == FSM_SESSION_LIVE)
-            session_end(f, s, FSM_SESSION_EXPIRED);
-    }
+    if (newer && newer->has_snapshots)
+        snapshots_reconcile(f, &newer->snapshots);
+    sessions_expire_all(f);
     for (uint32_t i = 0; f->pgs && i < f->genesis.pg_count; i++) {
         f->pgs[i].epoch += times * LEAP_SMALL;
         pg_save(f, i);
@@ -99,11 +98,13 @@ int op_recover(struct fsm *f, const struct cmd_recover *cmd)
     struct map *newer = leap_map(f, cmd->stores_map, f->map_epoch);
     uint32_t times = leap_times(f, f->map_epoch, newer, cmd->age);
 
+    events_recovered(f, f->clock + cmd->age);
     past_recover(f);
     leap_counters(f, f, cmd->age, times);
     past_skip(f); /* a file whose generation was closed goes on above the floor, and the next snapshot has to see that */
     garbage_move(f, gc_first, gc_next);
     leap_cluster(f, newer, times);
+    abandon_members(f, cmd->age);
     map_free(newer);
     return 0;
 }

@@ -11,7 +11,7 @@
  * mark; so an unchanged epoch there means that nothing was added since the comparison began.
  */
 #include "meta/fsm/fsm_int.h"
-#include "common/test_rules.h"
+#include "common/base/test_rules.h"
 
 bool lease_held(const struct fsm *f, const struct inode *in)
 {
@@ -151,6 +151,7 @@ void lease_to_grant(const struct fsm *f, const struct inode *in, struct grant *r
                           .epoch = in->lease.epoch,
                           .reach = in->lease.reach,
                           .was_clean = in->lease.was_clean};
+    fsm_credit_describe(f, ret);
 }
 
 void inode_blocks_set(struct fsm *f, struct inode *in, uint64_t blocks)
@@ -214,7 +215,7 @@ int op_lease_get_x(struct fsm *f, const struct lease_get_req *req)
     if (!in)
         return -TC_E_STALE;
     if ((req->want & LEASE_X) && S_ISDIR(in->mode) && fsm_level(f) >= LEVEL_STREAM)
-        return dir_get_x(f, in, req->ctx.session);
+        return dir_get_x(f, in, req->ctx.session, req->takes_credit);
     if (!(req->want & LEASE_X) || (!S_ISREG(in->mode) && TC_RULE(X_DIRECTORY)))
         return S_ISDIR(in->mode) ? -TC_E_ISDIR : -TC_E_INVAL;
     r = lease_check(f, in, req->ctx.session);
@@ -223,9 +224,10 @@ int op_lease_get_x(struct fsm *f, const struct lease_get_req *req)
     if (req->after && fsm_level(f) >= LEVEL_SLEEP && written_last(in) > req->after && TC_RULE(WRITTEN_SINCE))
         return -TC_E_LEASE_LOST;
     lease_grant(f, in, req->ctx.session);
+    quota_offer(f, in, MAX(req->end, in->size + MIN(req->append, FSM_SIZE_MAX)));
     attr_fill(f, req->ctx.session, in, &f->arena, &res.attr);
     lease_to_grant(f, in, &res.grant);
-    answer(f, &entry_res_schema, &res);
+    fsm_reply(f, &entry_res_schema, &res);
     return 0;
 }
 
@@ -271,11 +273,17 @@ static void commit_values(struct fsm *f, struct inode *in, const struct commit_i
 }
 
 /* A caller of the holder had cut the file to nothing before what the commit says (PROTOCOL 5.6). */
-static void commit_cut(struct fsm *f, struct inode *in, uint64_t size_max)
+static void commit_cut(struct fsm *f, struct inode *in, const struct commit_item *it)
 {
-    struct fsm_effect *e = effect_add(f, FSM_X_EPOCH, in->ino, in->lease.session);
+    bool retention = fsm_level(f) >= LEVEL_RETENTION;
+    uint64_t size_max = it->cut - 1;
+    struct fsm_effect *e;
 
-    cut_keep(f, in);
+    if (retention && it->cut_size)
+        commit_values(f, in, &(struct commit_item){.has_size = true, .size = MIN(it->cut_size, in->lease.reach), .mtime = it->cut_mtime,
+                                                   .blocks = it->cut_blocks, .epoch = it->epoch, .vseq = it->vseq});
+    cut_keep(f, in, retention && it->unkept);
+    e = effect_add(f, FSM_X_EPOCH, in->ino, in->lease.session);
     in->since = MAX(MAX(in->since, in->size), MIN(size_max, in->lease.reach));
     in->bound = MAX(in->bound, in->since);
     in->size = 0;
@@ -348,7 +356,8 @@ static int commit_one(struct fsm *f, struct session *s, const struct commit_item
         return 0;
     }
     if (it->cut && fsm_level(f) >= LEVEL_CUT)
-        commit_cut(f, in, it->cut - 1);
+        commit_cut(f, in, it);
+    space_committed(f, in, it);
     commit_values(f, in, it);
     if (it->want && fsm_level(f) >= LEVEL_QUOTA) {
         res->full = !quota_want(f, in, it->want);
@@ -358,7 +367,7 @@ static int commit_one(struct fsm *f, struct session *s, const struct commit_item
         in->written = 0;
     if (it->action != COMMIT_KEEP)
         commit_end(f, in, s, it, res);
-    if (f->n_quotas)
+    if (fsm_has_quotas(f))
         usage_sized(f, in); /* the next item is judged by it */
     effect_add(f, FSM_ATTR_CHANGED, in->ino, s->id)->recall = it->recall;
     res->has_attr = true;
@@ -392,7 +401,7 @@ int op_commit(struct fsm *f, const struct commit_req *req)
     }
     if (fence)
         session_fence(f, s); /* one map epoch for all of them */
-    answer(f, &commit_res_schema, &res);
+    fsm_reply(f, &commit_res_schema, &res);
     return 0;
 }
 

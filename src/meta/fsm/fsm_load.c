@@ -5,6 +5,7 @@
  * The storage nodes have gone on since the dump was made, so at the end its counters leap (fsm_leap.c).
  *
  * Rows of the log itself (`a`), of genesis and members, and garbage (whose ids the stores have passed) are not loaded.
+ * Snapshots (`h`, `j`, `z`) are loaded only on request, and then leap as they do in op_recover() (PROTOCOL 17.5).
  */
 #include "meta/fsm/fsm_int.h"
 
@@ -13,8 +14,18 @@ static bool table_is_loaded(uint8_t table)
     return table && strchr("bdefiknopqrstuvwx{|}", table);
 }
 
+static bool table_is_of_snapshots(uint8_t table)
+{
+    return table == TAB_KEPT || table == TAB_KEPT_BY || table == TAB_SNAPSHOT;
+}
+
+static bool with_snapshots(const struct fsm *f, const struct load_req *req)
+{
+    return req->snapshots && fsm_level(f) >= LEVEL_REBUILD;
+}
+
 /* Rows as in a dump: key length u32, value length u32, key, value. */
-static int load_rows(struct fsm *f, struct wire_bin rows)
+static int load_rows(struct fsm *f, struct wire_bin rows, bool snapshots)
 {
     struct rowget g = rowget_of(slice_of(rows.p, rows.n));
 
@@ -26,9 +37,14 @@ static int load_rows(struct fsm *f, struct wire_bin rows)
             return -TC_E_BAD_MESSAGE;
         memcpy(key.b, g.p, k);
         key.n = k;
-        if (table_is_loaded(key.b[0]) && !state_restore(f, &key, slice_of(g.p + k, v)))
-            row_put(f, key, g.p + k, v);
-        past_restore(f, &key, slice_of(g.p + k, v));
+        if (snapshots) {
+            if (table_is_loaded(key.b[0]) || table_is_of_snapshots(key.b[0]))
+                row_put(f, key, g.p + k, v);
+        } else {
+            if (table_is_loaded(key.b[0]) && !state_restore(f, &key, slice_of(g.p + k, v)))
+                row_put(f, key, g.p + k, v);
+            past_restore(f, &key, slice_of(g.p + k, v));
+        }
         g.p += (size_t)k + v;
     }
     return 0;
@@ -58,7 +74,7 @@ uint32_t fsm_load_level(const struct load_req *req)
     if (req->step != LOAD_END || meta_decode(&old, slice_of(req->rows.p, req->rows.n)) < 0)
         old.level = LEVEL_RELEASED;
     free(old.sums);
-    return fsm_level(&old);
+    return MAX(fsm_level(&old), req->snapshots ? (uint32_t)LEVEL_REBUILD : 0);
 }
 
 uint64_t fsm_row_map_epoch(struct slice meta)
@@ -87,10 +103,18 @@ static int load_end(struct fsm *f, const struct load_req *req)
     }
     usage_take(f, &old);
     newer = leap_map(f, req->stores_map, old.map_epoch);
+    if (with_snapshots(f, req)) {
+        past_unload(f); /* A server that restarted during the load has some of them in memory. */
+        r = past_load(f);
+        past_recover(f);
+    }
     times = counters_take(f, &old, newer);
+    if (with_snapshots(f, req))
+        past_skip(f);
     inode_cache_drop(f); /* the root that genesis made */
     busy_unload(f);
-    r = cluster_load_rows(f);
+    if (r == 0)
+        r = cluster_load_rows(f);
     if (r == 0)
         r = session_load(f);
     if (r == 0)
@@ -120,7 +144,7 @@ int op_load(struct fsm *f, const struct load_req *req)
         return -TC_E_ALREADY_FORMATTED;
     if ((f->load_id && req->id != f->load_id) || req->seq != f->load_seq + 1)
         return -TC_E_INVAL;
-    r = req->step == LOAD_END ? load_end(f, req) : load_rows(f, req->rows);
+    r = req->step == LOAD_END ? load_end(f, req) : load_rows(f, req->rows, with_snapshots(f, req));
     if (r == 0) {
         f->load_id = req->id;
         f->load_seq = req->seq;

@@ -9,9 +9,9 @@
  * What a session has goes with it: rows are not touched when it ends, its locks are left out when a row is read. A row that
  * nobody asks for again stays until its inode goes.
  */
-#include "common/locks.h"
-#include "common/test_rules.h"
+#include "common/base/test_rules.h"
 #include "meta/fsm/fsm_int.h"
+#include "namespace/locks.h"
 
 #define LOCK_BYTES 38u /* of one in a row */
 
@@ -105,7 +105,7 @@ void locks_reap(struct fsm *f, uint64_t ino)
 int locks_load(struct fsm *f)
 {
     struct row_bounds bounds;
-    struct kv_iter *it = row_iter(f, &bounds, (struct key){.b = {TAB_LOCKS}, .n = 1}, (struct key){.b = {TAB_LOCKS + 1}, .n = 1});
+    struct kv_iter *it = row_iter(f, &bounds, key_table(TAB_LOCKS), key_table(TAB_LOCKS + 1));
 
     for (; kv_iter_valid(it); kv_iter_next(it))
         f->n_locked++;
@@ -217,7 +217,7 @@ static int lock_apply(struct fsm *f, const struct lock_req *req, struct lock_row
         res.local = row->holder == req->ctx.session;
         row_save(f, req->ino, row);
     }
-    answer(f, &lock_res_schema, &res);
+    fsm_reply(f, &lock_res_schema, &res);
     return 0;
 }
 

@@ -9,11 +9,6 @@
 #define MEMBERS_MAX 9u
 #define ENDPOINT_MAX 255u
 
-static struct key members_key(void)
-{
-    return (struct key){.b = {TAB_MEMBERS}, .n = 1};
-}
-
 const struct member_info *fsm_members(const struct fsm *f, uint32_t *ret_n)
 {
     if (f->members.members.n) {
@@ -60,7 +55,7 @@ int op_members(struct fsm *f, const struct cmd_members *cmd)
     if (r < 0)
         return r;
     body = wire_encode(&cmd_members_schema, cmd);
-    row_put(f, members_key(), body->data, body->len);
+    row_put(f, key_table(TAB_MEMBERS), body->data, body->len);
     map_touch(f);
     return members_take(f, body);
 }
@@ -68,7 +63,7 @@ int op_members(struct fsm *f, const struct cmd_members *cmd)
 int members_load(struct fsm *f)
 {
     struct kv_value v = {0};
-    int r = row_get(f, members_key(), &v);
+    int r = row_get(f, key_table(TAB_MEMBERS), &v);
 
     if (r == -TC_E_NOENT)
         return 0;

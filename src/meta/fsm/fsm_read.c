@@ -6,19 +6,14 @@
  */
 #include "meta/fsm/fsm_int.h"
 
-#include "common/test_rules.h"
+#include "namespace/acl.h"
+#include "namespace/lineage.h"
+
+#include "common/base/test_rules.h"
 
 #include <xxhash.h>
 
-#define READDIR_MAX 4096u
-
-static int io_error_take(struct fsm *f, int r)
-{
-    int e = f->io_error;
-
-    f->io_error = 0;
-    return e < 0 ? e : r;
-}
+#define READDIR_MAX 2000u
 
 void attr_fill(struct fsm *f, uint64_t session, const struct inode *in, struct wire_arena *a,
                struct attr *ret)
@@ -104,7 +99,7 @@ static int lookup(struct fsm *f, uint64_t parent, struct wire_str name, struct i
     r = dslot_find(f, parent, name, ret_slot);
     if (r < 0)
         return r;
-    if (share_hidden(parent, ret_slot->ino))
+    if (view_hides(f, parent, ret_slot->ino))
         return -TC_E_NOENT;
     ret_slot->ino = view_beside(parent, ret_slot->ino);
     return ret_slot->found ? 0 : -TC_E_NOENT;
@@ -203,7 +198,7 @@ int fsm_readdir(struct fsm *f, uint64_t session, uint64_t ino, uint64_t cookie, 
         *d = (struct dirent_item){.cookie = key_get_u64(kv_iter_key(it), 9)};
         if (!dslot_decode(kv_iter_value(it), &d->ino, &d->mode, &name))
             continue;
-        if (share_hidden(ino, d->ino))
+        if (view_hides(f, ino, d->ino))
             continue;
         d->ino = view_beside(ino, d->ino);
         if (ret->entries.n == max || (max_bytes && bytes >= max_bytes))
@@ -250,17 +245,33 @@ int fsm_readlink(struct fsm *f, uint64_t ino, struct wire_arena *a, struct wire_
     return get_bytes(f, key_u64(TAB_TARGET, ino), -TC_E_DAMAGED, a, ret_target);
 }
 
+/* A snapshot directory has the access ACL of its directory, limited to its own mode, and no other extended attribute. */
+static int list_getxattr(struct fsm *f, uint64_t ino, struct wire_str name, struct wire_arena *a, struct wire_bin *ret_value)
+{
+    struct attr list;
+    int r;
+
+    if (name.n != strlen(ACL_ACCESS) || memcmp(name.p, ACL_ACCESS, name.n) != 0 || view_list_getattr(f, ino, &list) < 0)
+        return io_error_take(f, -TC_E_NODATA);
+    r = get_bytes(f, key_xattr(list.file, name), -TC_E_NODATA, a, ret_value);
+    if (r == 0)
+        acl_chmod((uint8_t *)ret_value->p, ret_value->n, list.mode); /* This is a copy in the arena. */
+    return r;
+}
+
 int fsm_getxattr(struct fsm *f, uint64_t ino, struct wire_str name, struct wire_arena *a,
                  struct wire_bin *ret_value)
 {
     const struct inode *in = fsm_inode_get(f, ino);
 
-    if (fsm_is_list(ino)) /* kernels ask for an ACL, and nobody else than the owner gets on without an answer */
-        return -TC_E_NODATA;
+    if (fsm_is_list(ino))
+        return list_getxattr(f, ino, name, a, ret_value);
     if (!in)
         return io_error_take(f, -TC_E_NOENT);
     if (name.n == 0 || name.n > FSM_XATTR_NAME_MAX)
         return -TC_E_RANGE;
+    if (ino_is_view(ino) && name.n == strlen(LINEAGE_XATTR) && memcmp(name.p, LINEAGE_XATTR, name.n) == 0)
+        return lineage_recorded(f, ino, a, ret_value);
     if (in->xattrs == 0)
         return -TC_E_NODATA;
     return get_bytes(f, key_xattr(ino, name), -TC_E_NODATA, a, ret_value);
@@ -452,8 +463,7 @@ static uint32_t list_inos(struct fsm *f, uint8_t table, uint64_t after, uint64_t
                           uint32_t max)
 {
     struct row_bounds bounds;
-    struct kv_iter *it = row_iter(f, &bounds, key_u64(table, after + 1),
-                                  (struct key){.b = {(uint8_t)(table + 1)}, .n = 1});
+    struct kv_iter *it = row_iter(f, &bounds, key_u64(table, after + 1), key_table((uint8_t)(table + 1)));
     uint32_t n = 0;
 
     for (; n < max && kv_iter_valid(it); kv_iter_next(it))
@@ -473,8 +483,7 @@ static uint32_t list_dead_x(struct fsm *f, struct fsm_unclean_cursor *c, uint64_
                             uint32_t max)
 {
     struct row_bounds bounds;
-    struct kv_iter *it = row_iter(f, &bounds, key_u64x2(TAB_XHELD, c->session, c->ino + 1),
-                                  (struct key){.b = {TAB_XHELD + 1}, .n = 1});
+    struct kv_iter *it = row_iter(f, &bounds, key_u64x2(TAB_XHELD, c->session, c->ino + 1), key_table(TAB_XHELD + 1));
     uint32_t n = 0;
 
     while (n < max && kv_iter_valid(it)) {
@@ -527,8 +536,7 @@ uint64_t fsm_state_hash(struct fsm *f)
 {
     XXH3_state_t *x = XXH3_createState();
     struct row_bounds bounds;
-    struct kv_iter *it = row_iter(f, &bounds, (struct key){.b = {TAB_META}, .n = 1},
-                                  (struct key){.b = {TAB_END}, .n = 1});
+    struct kv_iter *it = row_iter(f, &bounds, key_table(TAB_META), key_table(TAB_END));
     uint64_t h;
 
     ASSERT(x);

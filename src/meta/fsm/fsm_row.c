@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Rows of the state machine: keys, the inode row and its cache, directory slots, the meta row.
- * The forms are written down in docs/DISK_FORMAT.md.
+ * The forms are written down in docs/internals/DISK_FORMAT.md.
  */
 #include "meta/fsm/fsm_int.h"
 
@@ -97,6 +97,20 @@ int row_get(struct fsm *f, struct key k, struct kv_value *ret)
     return r;
 }
 
+uint64_t row_get_u64(struct fsm *f, struct key k)
+{
+    struct kv_value v = {0};
+    struct rowget g;
+    uint64_t first;
+
+    if (row_get(f, k, &v) < 0)
+        return 0;
+    g = rowget_of(value_slice(&v));
+    first = get_u64(&g);
+    kv_value_free(&v);
+    return first;
+}
+
 struct kv_iter *row_iter(struct fsm *f, struct row_bounds *bounds, struct key from, struct key to)
 {
     bounds->from = from;
@@ -115,6 +129,22 @@ void row_iter_end(struct fsm *f, struct kv_iter *it)
     kv_iter_free(it);
 }
 
+int load_table(struct fsm *f, uint8_t table, int (*row)(struct fsm *f, uint64_t id, struct slice value))
+{
+    struct row_bounds bounds;
+    struct kv_iter *it = row_iter(f, &bounds, key_table(table), key_table((uint8_t)(table + 1)));
+    int r = 0;
+
+    for (; r == 0 && kv_iter_valid(it); kv_iter_next(it)) {
+        if (kv_iter_key(it).len != 9)
+            r = -TC_E_DAMAGED;
+        else
+            r = row(f, key_get_u64(kv_iter_key(it), 1), kv_iter_value(it));
+    }
+    row_iter_end(f, it);
+    return r < 0 ? r : f->io_error;
+}
+
 /* ---- the inode row --------------------------------------------------------------------------- */
 
 enum { ROW_CLEAN = 1, ROW_LEASE = 2, ROW_WAS_CLEAN = 4, ROW_ENDED = 8 };
@@ -127,7 +157,7 @@ enum { ROW_CLOSED = 128, ROW2_HINT = 32, ROW2_BASE = 64 }; /* LEVEL_CLONES */
         &(in)->trash.first, &(in)->trash.began, &(in)->trash.last, &(in)->trash.mtime, &(in)->trash.files,          \
             &(in)->trash.bytes, &(in)->trash.until                                                                  \
     }
-#define INODE_ROW_MAX (4 + 16 + 15 * 8 + 8 + 44 + FSM_HORIZON_ROOM * 16 + 8 + 16 + 24 + 8 + 7 * 8 + 2 + 32 + 28)
+#define INODE_ROW_MAX (4 + 16 + 15 * 8 + 8 + 44 + FSM_HORIZON_ROOM * 16 + 8 + 16 + 24 + 8 + 7 * 8 + 2 + 32 + 28 + 8)
 
 static bool has_trash(const struct inode *in)
 {
@@ -250,6 +280,8 @@ static size_t inode_encode(const struct inode *in, uint8_t *row)
     if (has_trash(in))
         trash_encode(in, &b);
     clones_encode(in, &b);
+    if (in->replaced) /* LEVEL_RETENTION; no flag is left for it, so it has to stay last */
+        put_u64(&b, in->replaced);
     return (size_t)(b.p - row);
 }
 
@@ -317,6 +349,7 @@ bool inode_decode(struct slice row, uint64_t ino, struct inode *in)
         trash_words_decode(in, &g);
     in->closed = bits & ROW_CLOSED;
     clones_decode(in, bits2, &g);
+    in->replaced = S_ISREG(in->mode) && g.p < g.end ? get_u64(&g) : 0;
     in->dirty = in->gone = false;
     in->lives = 0;
     in->kept = 0;
@@ -475,11 +508,6 @@ void inode_cache_drop(struct fsm *f)
 
 /* ---- the meta row ---------------------------------------------------------------------------- */
 
-static struct key meta_key(void)
-{
-    return (struct key){.b = {TAB_META}, .n = 1};
-}
-
 /* The first META_WORDS are in every row; what came later is behind them and 0 where the row ends before. */
 enum { META_WORDS = 11, META_WORDS_LOAD = 15 };
 /* The row's version once the level was raised: programs that know no levels refuse the store. */
@@ -509,7 +537,7 @@ void meta_save(struct fsm *f)
         put_u64(&b, *words[i]);
     if (f->level >= LEVEL_USAGE)
         usage_encode(f, &b);
-    row_put(f, meta_key(), row, (size_t)(b.p - row));
+    row_put(f, key_table(TAB_META), row, (size_t)(b.p - row));
 }
 
 int meta_decode(struct fsm *f, struct slice row)
@@ -531,7 +559,7 @@ int meta_decode(struct fsm *f, struct slice row)
 int meta_load(struct fsm *f)
 {
     struct kv_value v = {0};
-    int r = row_get(f, meta_key(), &v);
+    int r = row_get(f, key_table(TAB_META), &v);
 
     if (r == -TC_E_NOENT) {
         f->next_ino = INO_ROOT + 1;
@@ -554,7 +582,6 @@ int meta_load(struct fsm *f)
  * found.
  */
 
-#define HINT_SHIFT 47 /* of a cookie's 63 bits a file knows the upper 16 */
 #define NAME_SEARCH_MAX 4096u
 
 static uint64_t name_cookie(const struct fsm *f, struct wire_str name)
@@ -616,14 +643,14 @@ int dslot_find(struct fsm *f, uint64_t parent, struct wire_str name, struct dslo
 {
     int r;
 
-    for (unsigned i = 0; i < ARRAY_SIZE(f->found) && f->in_stream; i++) {
+    for (unsigned i = 0; i < ARRAY_SIZE(f->found) && entry_is_batch(f); i++) {
         if (f->found[i].name == name.p && f->found[i].parent == parent && f->found[i].changes == f->changes) {
             *ret = f->found[i].slot;
             return 0;
         }
     }
     r = slot_look(f, parent, name, ret);
-    if (r == 0 && f->in_stream) {
+    if (r == 0 && entry_is_batch(f)) {
         f->found[1] = f->found[0];
         f->found[0].changes = f->changes;
         f->found[0].parent = parent;
@@ -709,4 +736,13 @@ int dir_get(struct fsm *f, uint64_t ino, uint64_t session, struct inode **ret)
         return -TC_E_LEASE_CONFLICT;
     *ret = in;
     return 0;
+}
+
+bool dir_is_within(struct fsm *f, uint64_t ino, const struct inode *top)
+{
+    const struct inode *dir = fsm_inode_get(f, ino);
+
+    while (dir && dir != top && dir->nlink && dir->ino != INO_ROOT)
+        dir = fsm_inode_get(f, dir->parent);
+    return dir == top;
 }

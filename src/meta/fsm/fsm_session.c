@@ -9,8 +9,8 @@
  * The watermark is in every kept reply's row, so it costs no row of its own: the reply that bore
  * the highest one is never below it, hence still kept.
  */
-#include "common/test_rules.h"
-#include "common/text.h"
+#include "common/base/test_rules.h"
+#include "common/base/text.h"
 #include "meta/fsm/fsm_int.h"
 
 struct session *session_find(const struct fsm *f, uint64_t id)
@@ -204,33 +204,16 @@ int reply_load(struct fsm *f, uint64_t session, uint64_t seq, struct fsm_result 
 
 /* ---- loading --------------------------------------------------------------------------------- */
 
-static struct key table_start(uint8_t table)
+static int load_session(struct fsm *f, uint64_t id, struct slice row)
 {
-    return (struct key){.b = {table}, .n = 1};
-}
-
-static int load_rows(struct fsm *f)
-{
-    struct row_bounds bounds;
-    struct kv_iter *it =
-        row_iter(f, &bounds, table_start(TAB_SESSION), table_start(TAB_SESSION + 1));
-    int r = 0;
-
-    for (; kv_iter_valid(it) && r == 0; kv_iter_next(it)) {
-        if (kv_iter_key(it).len != 9 ||
-            !session_decode(session_new(f, key_get_u64(kv_iter_key(it), 1)), kv_iter_value(it)))
-            r = -TC_E_DAMAGED;
-    }
-    row_iter_end(f, it);
-    return r;
+    return session_decode(session_new(f, id), row) ? 0 : -TC_E_DAMAGED;
 }
 
 static int load_replies(struct fsm *f)
 {
     for (int pass = 0; pass < 2; pass++) { /* the watermarks first: what is kept lies above them */
         struct row_bounds bounds;
-        struct kv_iter *it =
-            row_iter(f, &bounds, table_start(TAB_REPLY), table_start(TAB_REPLY + 1));
+        struct kv_iter *it = row_iter(f, &bounds, key_table(TAB_REPLY), key_table(TAB_REPLY + 1));
         int r = 0;
 
         for (; kv_iter_valid(it) && r == 0; kv_iter_next(it)) {
@@ -258,13 +241,13 @@ int session_load(struct fsm *f)
 {
     struct row_bounds bounds;
     struct kv_iter *it;
-    int r = load_rows(f);
+    int r = load_table(f, TAB_SESSION, load_session);
 
     if (r == 0)
         r = load_replies(f);
     if (r < 0)
         return r;
-    it = row_iter(f, &bounds, table_start(TAB_XHELD), table_start(TAB_XHELD + 1));
+    it = row_iter(f, &bounds, key_table(TAB_XHELD), key_table(TAB_XHELD + 1));
     for (; kv_iter_valid(it); kv_iter_next(it)) {
         struct session *s = session_find(f, key_get_u64(kv_iter_key(it), 1));
 
@@ -309,6 +292,7 @@ void session_end(struct fsm *f, struct session *s, enum fsm_session_state state)
 {
     s->state = state;
     s->ended = f->now;
+    credits_session_ended(f, s->id);
     session_save(f, s);
     key_used(f, s->key);
     effect_add(f, FSM_SESSION_ENDED, 0, s->id);
@@ -332,8 +316,7 @@ void session_belongs(struct fsm *f, struct session *s)
 /* The key that it belongs to may not write. */
 static bool session_reads_only(const struct fsm *f, const struct session *s)
 {
-    struct rights r = {.known = true, .keys = f->keys.list.keys.items, .n_keys = f->keys.list.keys.n};
-    const struct key_info *k = s->key && s->key != KEY_OF_SERVERS ? rights_key(&r, s->key) : NULL;
+    const struct key_info *k = keys_find(f, s->key);
 
     return k && !(k->flags & KEY_WRITE);
 }
@@ -350,7 +333,7 @@ static void answer_open(struct fsm *f, const struct session *s)
                                    .read_only = session_reads_only(f, s)};
 
     f->res->session = s->id;
-    answer(f, &session_open_res_schema, &res);
+    fsm_reply(f, &session_open_res_schema, &res);
 }
 
 /* May who asks end @s? One that is no key's is whose it is only where anybody could name it. */
@@ -358,7 +341,7 @@ static bool session_ends_for(const struct fsm *f, const struct session *s)
 {
     if (s->key)
         return s->key == f->asker;
-    return !f->asker || f->keys.list.plaintext == PLAINTEXT_EVERYWHERE || fsm_level(f) < LEVEL_SHARES;
+    return !f->asker || fsm_keys(f)->plaintext == PLAINTEXT_EVERYWHERE || fsm_level(f) < LEVEL_SHARES;
 }
 
 int op_session_open(struct fsm *f, const struct session_open_req *req)

@@ -4,11 +4,6 @@
  */
 #include "meta/fsm/fsm_int.h"
 
-static struct key settings_key(void)
-{
-    return (struct key){.b = {TAB_SETTINGS}, .n = 1};
-}
-
 const struct cluster_settings *fsm_settings(const struct fsm *f)
 {
     return &f->settings;
@@ -25,10 +20,12 @@ int op_settings(struct fsm *f, const struct cluster_settings *cmd)
 
     if (cmd->names > NAMES_BEHIND)
         return -TC_E_INVAL;
+    if (cmd->has_snapshots && fsm_level(f) >= LEVEL_RETENTION)
+        return cmd->names ? -TC_E_INVAL : policy_change(f, &cmd->snapshots);
     if (cmd->names)
         f->settings.names = cmd->names;
     row = wire_encode(&cluster_settings_schema, &f->settings);
-    row_put(f, settings_key(), row->data, row->len);
+    row_put(f, key_table(TAB_SETTINGS), row->data, row->len);
     buf_unref(row);
     map_touch(f);
     return 0;
@@ -37,7 +34,7 @@ int op_settings(struct fsm *f, const struct cluster_settings *cmd)
 int settings_load(struct fsm *f)
 {
     struct kv_value v = {0};
-    int r = row_get(f, settings_key(), &v);
+    int r = row_get(f, key_table(TAB_SETTINGS), &v);
 
     settings_first(f);
     if (r == 0 && (wire_decode(value_slice(&v), &cluster_settings_schema, &f->arena, &f->settings) < 0))

@@ -6,7 +6,8 @@
 
 #include <stdio.h>
 
-#include "common/test_rules.h"
+#include "common/base/test_rules.h"
+#include "meta/fsm/fsm_recovery.h"
 
 #define STORES_MAX 1024u
 
@@ -109,7 +110,7 @@ static bool store_named(const struct fsm *f, uint64_t id)
 }
 
 /* Replaced stores that no group names any more are forgotten. */
-static void stores_prune(struct fsm *f)
+void stores_prune(struct fsm *f)
 {
     for (uint32_t i = f->n_stores; i-- > 0;) {
         uint64_t id = f->stores[i].store;
@@ -319,8 +320,10 @@ int op_store_register(struct fsm *f, const struct store_register_req *req)
     res.removed = res.rolled_back && (!st || st->state == STORE_REPLACED);
     if (!res.rolled_back)
         register_store(f, req);
+    if (req->has_snapshots)
+        snapshots_reconcile(f, &req->snapshots);
     res.map_epoch = f->map_epoch;
-    answer(f, &store_register_res_schema, &res);
+    fsm_reply(f, &store_register_res_schema, &res);
     return 0;
 }
 
@@ -414,9 +417,10 @@ int op_store_admin(struct fsm *f, const struct node_admin_req *cmd)
 
 /* ---- moves ----------------------------------------------------------------------------------- */
 
+/* From LEVEL_REBUILD, groups of an existing table can be undersized (PROTOCOL 6.8). */
 static bool set_valid(const struct fsm *f, const struct wire_u64s *set)
 {
-    if (set->n != f->genesis.n)
+    if (set->n > f->genesis.n || set->n < (f->pgs && fsm_level(f) >= LEVEL_REBUILD ? 1 : f->genesis.n))
         return false;
     for (uint32_t i = 0; i < set->n; i++) {
         if (!store_find(f, set->items[i]) || set_has(set->items, i, set->items[i]))
@@ -434,7 +438,7 @@ static bool set_equal(const struct wire_u64s *a, const uint64_t *b, uint32_t n)
 static bool move_allowed(const struct map_pg *pg, const struct pg_move *m)
 {
     if (set_equal(&m->voters, pg->voters, pg->n))
-        return true;
+        return m->next.n == 0 || m->next.n >= pg->n;
     return m->next.n == 0 && pg->n_next > 0 && set_equal(&m->voters, pg->next, pg->n_next);
 }
 

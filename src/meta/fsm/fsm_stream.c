@@ -9,8 +9,9 @@
  * The sender asked nobody. So it may change only what nobody else can have a say in: names of directories whose X (called D) it
  * holds, and inodes that have no other name or whose X it holds. That nobody else refers to them the leader has told it.
  */
-#include "common/test_rules.h"
+#include "common/base/test_rules.h"
 #include "meta/fsm/fsm_int.h"
+#include "namespace/ops.h"
 
 /* ---- numbers for what is made ---- */
 
@@ -113,9 +114,9 @@ static int may_set(struct fsm *f, const struct session *s, uint64_t ino)
     return may_change_ino(f, s, in) ? 0 : -TC_E_LEASE_LOST;
 }
 
-/* ---- operations ---- */
+/* ---- operations: admit_name() checks that the sender was entitled to complete one itself ---- */
 
-static int do_make(struct fsm *f, struct session *s, const struct stream_op *op, struct make_req *m)
+static int admit_make(struct fsm *f, const struct session *s, const struct stream_op *op, struct make_req *m)
 {
     int r = may_fill(f, s, m->parent);
 
@@ -123,53 +124,42 @@ static int do_make(struct fsm *f, struct session *s, const struct stream_op *op,
         return r;
     if (!in_range(&s->stream, 0, op->ino) && !in_range(&s->stream, 1, op->ino))
         return -TC_E_INVAL;
-    if (m->share || (ino_share(op->ino) != ino_share(m->parent) && TC_RULE(SHARE_MADE)))
-        return -TC_E_INVAL;
-    m->excl = true;
-    f->given_ino = op->ino;
-    r = op_make(f, m);
-    if (r == 0)
-        ino_used(&s->stream, op->ino);
-    return r;
+    m->excl = true; /* the sender has reported a new inode, so an existing one will not do */
+    return m->share || (ino_share(op->ino) != ino_share(m->parent) && TC_RULE(SHARE_MADE)) ? -TC_E_INVAL : 0;
 }
 
-static int do_link(struct fsm *f, struct session *s, const struct stream_op *op, struct link_req *m)
+static int admit_link(struct fsm *f, const struct session *s, const struct stream_op *op, const struct link_req *m)
 {
     const struct inode *in = fsm_inode_get(f, m->ino);
-
-    (void)op;
     int r = may_fill(f, s, m->parent);
 
+    (void)op;
     /* One more name takes nothing from anybody: with X of the inode it does not matter where it has the others. */
     if (r == 0 && in && in->nlink && !S_ISDIR(in->mode) && !lease_own(f, in, s->id) && !may_change_ino(f, s, in))
         r = -TC_E_LEASE_LOST;
-    return r < 0 ? r : op_link(f, m);
+    return r;
 }
 
-static int do_unlink(struct fsm *f, struct session *s, const struct stream_op *op, struct unlink_req *m)
+static int admit_unlink(struct fsm *f, const struct session *s, const struct stream_op *op, const struct unlink_req *m)
 {
-    int r = may_take(f, s, m->parent, m->name, true);
-
     (void)op;
-    return r < 0 ? r : op_unlink(f, m);
+    quota_batch_closed(f, m->closed);
+    return may_take(f, s, m->parent, m->name, true);
 }
 
-static int do_rename(struct fsm *f, struct session *s, const struct stream_op *op, struct rename_req *m)
+static int admit_rename(struct fsm *f, const struct session *s, const struct stream_op *op, const struct rename_req *m)
 {
     int r = may_take(f, s, m->parent, m->name, false);
 
     (void)op;
-    if (r == 0)
-        r = may_take(f, s, m->new_parent, m->new_name, !(m->flags & 2 /* EXCHANGE */));
-    return r < 0 ? r : op_rename(f, m);
+    quota_batch_closed(f, m->closed);
+    return r < 0 ? r : may_take(f, s, m->new_parent, m->new_name, !(m->flags & RENAME_FLAG_EXCHANGE));
 }
 
-static int do_setattr(struct fsm *f, struct session *s, const struct stream_op *op, struct setattr_req *m)
+static int admit_setattr(struct fsm *f, const struct session *s, const struct stream_op *op, const struct setattr_req *m)
 {
-    int r = m->mask & SET_SIZE ? -TC_E_INVAL : may_set(f, s, m->ino); /* a cut may have to wait for others */
-
     (void)op;
-    return r < 0 ? r : op_setattr(f, m);
+    return m->mask & SET_SIZE ? -TC_E_INVAL : may_set(f, s, m->ino); /* a cut may have to wait for others */
 }
 
 static int do_end(struct fsm *f, struct session *s, const struct stream_op *op)
@@ -181,23 +171,23 @@ static int do_end(struct fsm *f, struct session *s, const struct stream_op *op)
     return 0;
 }
 
-#define OPERATIONS(X) X(MAKE, make) X(LINK, link) X(UNLINK, unlink) X(RENAME, rename) X(SETATTR, setattr)
-
 static int operate(struct fsm *f, struct session *s, const struct stream_op *op)
 {
     struct slice body = slice_of(op->body.p, op->body.n);
     int r;
 
-#define OPERATE(message, name) \
+#define OPERATE(message, request, name, ...) \
     case MSG_##message: { \
-        struct name##_req m; \
+        struct request m; \
 \
-        r = wire_decode(body, &name##_req_schema, &f->arena, &m); \
+        r = wire_decode(body, &request##_schema, &f->arena, &m); \
         m.ctx.session = s->id; \
-        return r < 0 ? r : do_##name(f, s, op, &m); \
+        if (r == 0) \
+            r = admit_##name(f, s, op, &m); \
+        return r < 0 ? r : op_##name(f, &m, op); \
     }
     switch (op->type) {
-        OPERATIONS(OPERATE)
+        NS_WRITEBACK_OPS(OPERATE)
     case STREAM_OP_END:
         return do_end(f, s, op);
     default:
@@ -238,20 +228,16 @@ static bool stream_decode(struct stream *t, struct slice row)
     return true;
 }
 
+static int load_stream(struct fsm *f, uint64_t session, struct slice row)
+{
+    struct session *s = session_find(f, session);
+
+    return s && stream_decode(&s->stream, row) ? 0 : -TC_E_DAMAGED;
+}
+
 int stream_load(struct fsm *f)
 {
-    struct row_bounds bounds;
-    struct kv_iter *it = row_iter(f, &bounds, (struct key){.b = {TAB_STREAM}, .n = 1}, (struct key){.b = {TAB_STREAM + 1}, .n = 1});
-    int r = 0;
-
-    for (; kv_iter_valid(it) && r == 0; kv_iter_next(it)) {
-        struct session *s = session_find(f, key_get_u64(kv_iter_key(it), 1));
-
-        if (!s || !stream_decode(&s->stream, kv_iter_value(it)))
-            r = -TC_E_DAMAGED;
-    }
-    row_iter_end(f, it);
-    return r;
+    return load_table(f, TAB_STREAM, load_stream);
 }
 
 void stream_forget(struct fsm *f, const struct session *s)
@@ -271,6 +257,8 @@ static uint32_t operate_all(struct fsm *f, struct session *s, const struct strea
 
         f->now = op->time ? MIN(op->time, f->clock) : f->clock; /* the leader has seen to it that the clock is not behind */
         *ret_status = operate(f, s, op);
+        if (*ret_status == 0 && op->type == MSG_MAKE)
+            ino_used(&s->stream, op->ino);
         if (f->io_error < 0)
             break;
         ASSERT(*ret_status == 0 || f->changes == changes); /* of one that failed nothing is left */
@@ -341,16 +329,15 @@ int op_stream(struct fsm *f, const struct stream_req *req)
     for (uint32_t i = 0; i < req->ops.n; i++)
         inode_cache_trim(f);
     pending_begin(f);
-    f->in_stream = true;
     res.done = operate_all(f, s, req, &status);
-    f->in_stream = false;
     pending_end(f);
     res.status = tc_error_to_wire(status);
+    res.spent = credit_take_spent(f);
     t->n = req->n;
     settle(t, req, res.done);
     if (req->want_inos)
         ino_give(f, t, &res);
-    answer(f, &stream_res_schema, &res);
+    fsm_reply(f, &stream_res_schema, &res);
     ASSERT(f->res->body->len <= STREAM_ANSWER_MAX);
     t->answer_len = (uint8_t)f->res->body->len;
     memcpy(t->answer, f->res->body->data, t->answer_len);

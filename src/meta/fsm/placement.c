@@ -7,6 +7,8 @@
 
 #include <string.h>
 
+#include "common/env/names.h"
+
 struct seat {
     uint32_t at;     /* in the caller's array */
     uint64_t weight;
@@ -14,9 +16,11 @@ struct seat {
     uint32_t firsts; /* of them, where it is in the first place */
 };
 
-static bool same_zone(const struct placement_store *a, const struct placement_store *b)
+uint32_t placement_overlap(const struct placement_store *a, const struct placement_store *b)
 {
-    return a->zone && b->zone && a->zone[0] && !strcmp(a->zone, b->zone);
+    if (!a->zone || !b->zone || !a->zone[0] || strcmp(a->zone, b->zone) != 0)
+        return 0;
+    return a->endpoint && b->endpoint && name_same_host(a->endpoint, b->endpoint) ? PLACEMENT_SAME_MACHINE : PLACEMENT_SAME_ZONE;
 }
 
 /* a before b: less for its weight; then the lower id. */
@@ -39,7 +43,7 @@ static uint32_t pick(const struct placement_store *s, const struct seat *seats, 
 
         for (uint32_t t = 0; t < n_taken; t++) {
             used |= taken[t] == i;
-            shared += same_zone(&s[seats[taken[t]].at], &s[seats[i].at]);
+            shared += placement_overlap(&s[seats[taken[t]].at], &s[seats[i].at]);
         }
         if (used)
             continue;

@@ -4,7 +4,7 @@
  */
 #pragma once
 
-#include "common/map.h"
+#include "common/wire/map.h"
 
 enum placement_role {
     PLACEMENT_LIVE, /* holds copies and may get more */
@@ -15,6 +15,7 @@ enum placement_role {
 struct placement_store {
     uint64_t store;
     const char *zone;  /* "" or NULL: a zone of its own */
+    const char *endpoint; /* tells the machines of one zone apart; NULL: a machine of its own */
     uint64_t capacity; /* weight; 0 counts as the average */
     /* for placement_plan() */
     enum placement_role role;
@@ -22,13 +23,19 @@ struct placement_store {
     bool failing; /* ... but not for long: what it holds does not wait for its turn */
 };
 
+/* The cost of two replicas in one zone, and on one machine of a zone. The latter outweighs any number of the former. */
+enum { PLACEMENT_SAME_ZONE = 1, PLACEMENT_SAME_MACHINE = PG_VOTERS_MAX + 1 };
+
+/* The cost of keeping two replicas of a group on @a and @b; 0 if their zones differ. */
+uint32_t placement_overlap(const struct placement_store *a, const struct placement_store *b);
+
 /* What a store of so many bytes counts for beside the others: MiB, so that small disks are told apart, too. From 1 to 2^32. */
 uint64_t placement_weight(uint64_t capacity);
 
 /*
  * Voters of @pg_count groups of @n, from at least @n stores: @ret_voters[pg * n + i]. Voters of a
- * group lie in different zones if there are that many, else in as many as there are, and always on
- * different stores. Groups per store follow capacity; the first place rotates. The same input gives
+ * group lie in different zones if there are that many, else in as many as there are and on different machines of each,
+ * and always on different stores. Groups per store follow capacity; the first place rotates. The same input gives
  * the same output. INVAL: fewer than n stores.
  */
 TC_MUST_CHECK int placement_compute(const struct placement_store *stores, uint32_t n_stores,
@@ -46,6 +53,7 @@ struct placement_task {
     const uint8_t *why;     /* per group in transition: enum placement_reason; NULL: all unknown */
     const uint64_t *former; /* per group: a store that may still have its chunks, or 0; NULL: none */
     uint32_t moving_max;    /* groups that nothing endangers move so many at once */
+    bool spread;            /* an undersized group grows only into zones that it does not use yet */
 };
 
 struct placement_move {
@@ -68,7 +76,8 @@ struct placement_plan {
  * What to do next so that every group is on stores that last, in different zones, by capacity, with the least movement.
  * The order: what nothing is to be gained from any more is called off; groups with the fewest live copies get spares,
  * the next class only when they have them; drained stores are emptied; zones are mended; then loads are balanced. Stores
- * that hold a group and are not OUT keep it but for balance. The same input gives the same output.
+ * that hold a group and are not OUT keep it but for balance. An undersized group takes as many spares as there are, even if that does not
+ * complete it. The same input gives the same output.
  */
 void placement_plan(const struct placement_task *t, struct placement_plan *ret_plan);
 void placement_plan_fini(struct placement_plan *p);

@@ -18,6 +18,8 @@ struct seat {
     uint64_t weight;
     uint64_t quota;  /* x SCALE */
     uint32_t groups; /* of targets */
+    uint32_t zone;   /* the first seat of its zone */
+    uint32_t machine; /* the first seat of its machine in that zone */
 };
 
 struct planner {
@@ -58,24 +60,37 @@ static bool has(const uint32_t *set, uint32_t n, uint32_t seat)
     return false;
 }
 
-static bool same_zone(const struct planner *p, uint32_t a, uint32_t b)
+/* As placement_overlap(), without comparing strings. */
+static uint32_t overlap(const struct planner *p, uint32_t a, uint32_t b)
 {
-    const char *x, *y;
-
-    if (a == NOBODY || b == NOBODY || a == b)
-        return false;
-    x = p->t->stores[a].zone;
-    y = p->t->stores[b].zone;
-    return x && y && x[0] && !strcmp(x, y);
+    if (a == NOBODY || b == NOBODY || a == b || p->seats[a].zone != p->seats[b].zone)
+        return 0;
+    return p->seats[a].machine == p->seats[b].machine ? PLACEMENT_SAME_MACHINE : PLACEMENT_SAME_ZONE;
 }
 
-/* How many of @set, but for place @but, are in the zone of @seat. */
+static void number_zones(struct planner *p)
+{
+    for (uint32_t i = 0; i < p->t->n_stores; i++) {
+        const char *zone = p->t->stores[i].zone;
+        uint32_t first = zone && zone[0] ? 0 : i;
+
+        while (first < i && !(p->t->stores[first].zone && !strcmp(p->t->stores[first].zone, zone)))
+            first++;
+        p->seats[i].zone = first;
+        while (first < i && (p->seats[first].machine != first ||
+                             placement_overlap(&p->t->stores[first], &p->t->stores[i]) != PLACEMENT_SAME_MACHINE))
+            first++;
+        p->seats[i].machine = first;
+    }
+}
+
+/* How much @seat overlaps with @set, except for place @but; 0 if none of them is in its zone. */
 static uint32_t shared(const struct planner *p, const uint32_t *set, uint32_t but, uint32_t seat)
 {
     uint32_t n = 0;
 
     for (uint32_t i = 0; i < p->t->n; i++)
-        n += i != but && same_zone(p, set[i], seat);
+        n += i != but ? overlap(p, set[i], seat) : 0;
     return n;
 }
 
@@ -162,8 +177,10 @@ static void move_out(struct planner *p, uint32_t pg, enum placement_reason why, 
 
     *m = (struct placement_move){.pg = pg, .reason = (uint8_t)why};
     p->busy[pg] = 1;
-    for (uint32_t i = 0; set && i < p->t->n; i++)
-        m->next[m->n_next++] = p->t->stores[set[i]].store;
+    for (uint32_t i = 0; set && i < p->t->n; i++) {
+        if (set[i] != NOBODY)
+            m->next[m->n_next++] = p->t->stores[set[i]].store;
+    }
 }
 
 static void seats_of(const struct planner *p, const uint64_t *stores, uint32_t *ret)
@@ -187,6 +204,15 @@ static uint32_t count_alive(const struct planner *p, const uint32_t *set)
 
     for (uint32_t i = 0; i < p->t->n; i++)
         n += set[i] != NOBODY && p->t->stores[set[i]].alive;
+    return n;
+}
+
+static uint32_t count_filled(const struct planner *p, const uint32_t *set)
+{
+    uint32_t n = 0;
+
+    for (uint32_t i = 0; i < p->t->n; i++)
+        n += set[i] != NOBODY;
     return n;
 }
 
@@ -259,7 +285,7 @@ static void keep(struct planner *p, uint32_t pg)
         if (v.moving)
             take_newcomers(p, v.c2, to);
     }
-    p->busy[pg] = v.moving;
+    p->busy[pg] = v.moving || p->t->pgs[pg].n < p->t->n; /* an undersized group only grows */
     p->plan->moving += v.moving;
     for (uint32_t i = 0; i < p->t->n; i++) {
         if (to[i] != NOBODY)
@@ -277,6 +303,8 @@ static bool deal(struct planner *p, uint32_t pg, const struct view *v)
         if (to[i] != NOBODY)
             continue;
         to[i] = pick(p, to, i);
+        if (p->t->spread && p->t->pgs[pg].n < p->t->n && shared(p, to, i, to[i]))
+            to[i] = NOBODY; /* writes would be acknowledged by two nodes of one server */
         if (to[i] != NOBODY)
             p->seats[to[i]].groups++;
         else
@@ -285,6 +313,12 @@ static bool deal(struct planner *p, uint32_t pg, const struct view *v)
     for (uint32_t i = 0; i < p->t->n && !all; i++) {
         if (to[i] == NOBODY && !has(to, p->t->n, v->c1[i]))
             to[i] = v->c1[i]; /* it stays where it is */
+    }
+    for (uint32_t i = 0, k = 0; i < p->t->n && p->t->pgs[pg].n < p->t->n; i++) { /* an undersized group has room for them elsewhere */
+        while (k < p->t->pgs[pg].n && has(to, p->t->n, v->c1[k]))
+            k++;
+        if (to[i] == NOBODY && k < p->t->pgs[pg].n)
+            to[i] = v->c1[k];
     }
     return all;
 }
@@ -298,7 +332,8 @@ struct urgency {
 
 static void repair_look(struct planner *p, uint32_t pg, struct urgency *u)
 {
-    uint32_t *to = &p->target[(size_t)pg * p->t->n], alive;
+    const struct map_pg *g = &p->t->pgs[pg];
+    uint32_t *to = &p->target[(size_t)pg * p->t->n], alive, quorum = map_read_quorum(p->t->quorum, g);
     struct view v;
     bool all;
 
@@ -309,15 +344,20 @@ static void repair_look(struct planner *p, uint32_t pg, struct urgency *u)
         return;
     }
     if (v.as_is) {
-        if (v.why != PLACEMENT_BALANCE && count_role(p, v.c1, PLACEMENT_OUT) && alive >= p->t->quorum)
+        if (v.why != PLACEMENT_BALANCE && count_role(p, v.c1, PLACEMENT_OUT) && alive >= quorum)
             u->lowest = MIN(u->lowest, alive);
         return;
     }
     all = deal(p, pg, &v);
     p->plan->stuck += !all;
-    if (has(to, p->t->n, NOBODY) || same(p, to, v.moving ? v.c2 : v.c1))
+    if (has(to, p->t->n, NOBODY) && count_filled(p, to) <= g->n) {
+        if (v.moving && g->n < p->t->n) /* the nodes that it was growing onto are gone */
+            move_out(p, pg, PLACEMENT_REPAIR, NULL);
         return;
-    if (alive < p->t->quorum) {
+    }
+    if (same(p, to, v.moving ? v.c2 : v.c1))
+        return;
+    if (alive < quorum) {
         p->plan->stuck += all;
         return;
     }
@@ -373,7 +413,7 @@ static void shift(struct planner *p, uint32_t pg, uint32_t place, uint32_t seat)
     p->budget--;
 }
 
-/* A group with two copies in a zone, and a store elsewhere: the fuller of the two gives it away. */
+/* A group with two copies in a zone, and a store elsewhere: the one that overlaps most, or else the fuller one, gives it away. */
 static void zone_mend(struct planner *p, uint32_t pg)
 {
     uint32_t *to = &p->target[(size_t)pg * p->t->n], worst = NOBODY, seat;
@@ -383,7 +423,8 @@ static void zone_mend(struct planner *p, uint32_t pg)
             return;
         if (!shared(p, to, i, to[i]) || p->t->stores[to[i]].role != PLACEMENT_LIVE)
             continue;
-        if (worst == NOBODY || better(p, to[worst], to[i]))
+        if (worst == NOBODY || shared(p, to, i, to[i]) > shared(p, to, worst, to[worst]) ||
+            (shared(p, to, i, to[i]) == shared(p, to, worst, to[worst]) && better(p, to[worst], to[i])))
             worst = i;
     }
     if (worst == NOBODY)
@@ -402,36 +443,88 @@ static int64_t excess(const struct planner *p, uint32_t seat)
     return (int64_t)p->seats[seat].groups * SCALE - (int64_t)p->seats[seat].quota;
 }
 
-/* A group that can go from one seat to another; zones get no worse. One whose chunks are still there is best. */
-static bool shift_one(struct planner *p, uint32_t from, uint32_t seat)
-{
-    uint32_t found = NOBODY, found_place = 0;
+/*
+ * The planner runs on the leader's event loop, so it must not search the whole table for every move. Each seat has an ascending list of
+ * the groups that it holds, and another of those that it held before. A group that cannot move between two seats does not become able
+ * to within one call, so each pair of seats continues its search where it stopped.
+ */
+struct group_list {
+    uint32_t *pgs;
+    uint32_t n;
+};
 
-    for (uint32_t pg = 0; pg < p->t->pg_count; pg++) {
-        uint32_t *to = &p->target[(size_t)pg * p->t->n], place = 0;
+struct search {
+    struct group_list *held, *former; /* for each seat */
+    struct cursor {
+        uint32_t held, former;
+    } *cursors; /* for each pair of seats */
+};
+
+static void list_append(struct group_list *lists, uint32_t seat, uint32_t pg)
+{
+    struct group_list *l = seat == NOBODY ? NULL : &lists[seat];
+
+    if (!l)
+        return;
+    if ((l->n & (l->n + 1)) == 0)
+        l->pgs = tc_realloc(l->pgs, 2 * ((size_t)l->n + 1) * sizeof(*l->pgs));
+    l->pgs[l->n++] = pg;
+}
+
+static void search_init(struct search *s, const struct planner *p)
+{
+    const struct placement_task *t = p->t;
+
+    s->held = tc_calloc(t->n_stores, sizeof(*s->held));
+    s->former = tc_calloc(t->n_stores, sizeof(*s->former));
+    s->cursors = tc_calloc((size_t)t->n_stores * t->n_stores, sizeof(*s->cursors));
+    for (uint32_t pg = 0; pg < t->pg_count; pg++) {
+        for (uint32_t i = 0; i < t->n; i++)
+            list_append(s->held, p->target[(size_t)pg * t->n + i], pg);
+        if (t->former && t->former[pg])
+            list_append(s->former, seat_of(p, t->former[pg]), pg);
+    }
+}
+
+static void search_fini(struct search *s, uint32_t n_stores)
+{
+    for (uint32_t i = 0; s->held && i < n_stores; i++) {
+        free(s->held[i].pgs);
+        free(s->former[i].pgs);
+    }
+    free(s->held);
+    free(s->former);
+    free(s->cursors);
+}
+
+/* Moves the next group of @list that can go from one seat to the other without making its zones worse. */
+static bool shift_next(struct planner *p, const struct group_list *list, uint32_t *cursor, uint32_t from, uint32_t seat)
+{
+    while (*cursor < list->n) {
+        uint32_t pg = list->pgs[(*cursor)++], place = 0;
+        const uint32_t *to = &p->target[(size_t)pg * p->t->n];
 
         if (p->busy[pg] || has(to, p->t->n, seat))
             continue;
         while (place < p->t->n && to[place] != from)
             place++;
-        if (place == p->t->n || shared(p, to, place, seat) > shared(p, to, place, from))
-            continue;
-        if (p->t->former && p->t->former[pg] == p->t->stores[seat].store) {
-            found = pg;
-            found_place = place;
-            break;
+        if (place < p->t->n && shared(p, to, place, seat) <= shared(p, to, place, from)) {
+            shift(p, pg, place, seat);
+            return true;
         }
-        if (found == NOBODY) {
-            found = pg;
-            found_place = place;
-        }
-        if (!p->t->former)
-            break;
     }
-    if (found == NOBODY)
-        return false;
-    shift(p, found, found_place, seat);
-    return true;
+    return false;
+}
+
+/* A group whose chunks are still on @seat is preferred. */
+static bool shift_one(struct planner *p, struct search *s, uint32_t from, uint32_t seat)
+{
+    struct cursor *c;
+
+    if (!s->held)
+        search_init(s, p);
+    c = &s->cursors[(size_t)from * p->t->n_stores + seat];
+    return shift_next(p, &s->former[seat], &c->former, from, seat) || shift_next(p, &s->held[from], &c->held, from, seat);
 }
 
 /* The pair with most to gain of those that can; false: balanced. */
@@ -462,6 +555,7 @@ static void balance(struct planner *p)
     const uint32_t n = p->t->n_stores;
     uint8_t *blocked = tc_calloc((size_t)n * n, 1);
     uint32_t from = 0, to = 0;
+    struct search search = {0};
 
     while (pair(p, blocked, &from, &to)) {
         if (!p->budget) {
@@ -469,9 +563,10 @@ static void balance(struct planner *p)
                 p->plan->waiting += excess(p, i) < -SCALE ? (uint32_t)(-excess(p, i) / SCALE) : 0;
             break;
         }
-        if (!shift_one(p, from, to))
+        if (!shift_one(p, &search, from, to))
             blocked[(size_t)from * n + to] = 1;
     }
+    search_fini(&search, n);
     free(blocked);
 }
 
@@ -486,6 +581,7 @@ void placement_plan(const struct placement_task *t, struct placement_plan *ret_p
     p.seats = tc_calloc(t->n_stores + 1, sizeof(*p.seats));
     p.target = tc_calloc((size_t)t->pg_count * t->n, sizeof(*p.target));
     p.busy = tc_calloc(t->pg_count, 1);
+    number_zones(&p);
     weigh(&p);
     quotas(&p);
     if (repair(&p)) {

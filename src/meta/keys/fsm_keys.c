@@ -4,24 +4,37 @@
  * travels with the map. No secret is in it. Sessions belong to the key that opened them, and end with it. When a key's last
  * session ended stands in a row of its own, for people.
  */
-#include "common/test_rules.h"
+#include "common/auth/keylist.h"
+#include "common/base/test_rules.h"
 #include "meta/fsm/fsm_int.h"
 
-static struct key keys_key(void)
+void keys_open(struct fsm *f)
 {
-    return (struct key){.b = {TAB_KEYS}, .n = 1};
+    f->keys = tc_calloc(1, sizeof(*f->keys));
+}
+
+void keys_close(struct fsm *f)
+{
+    keylist_fini(f->keys);
+    free(f->keys);
 }
 
 const struct cluster_keys *fsm_keys(const struct fsm *f)
 {
-    return &f->keys.list;
+    return &f->keys->list;
 }
 
-/* What genesis says counts until there is a row. */
-static void plaintext_first(struct fsm *f)
+const struct key_info *keys_find(const struct fsm *f, uint64_t id)
 {
-    if (!f->keys.body)
-        f->keys.list.plaintext = MIN(f->genesis.plaintext, (uint32_t)PLAINTEXT_NEVER);
+    struct rights r = {.known = true, .keys = f->keys->list.keys.items, .n_keys = f->keys->list.keys.n};
+
+    return id && id != KEY_OF_SERVERS ? rights_key(&r, id) : NULL;
+}
+
+void keys_first(struct fsm *f)
+{
+    if (!f->keys->body)
+        f->keys->list.plaintext = MIN(f->genesis.plaintext, (uint32_t)PLAINTEXT_NEVER);
 }
 
 static void number_put(struct fsm *f, uint64_t key, uint64_t number)
@@ -32,20 +45,6 @@ static void number_put(struct fsm *f, uint64_t key, uint64_t number)
     row_put(f, key_u64(TAB_KEYS, key), row, sizeof row);
 }
 
-static uint64_t number_get(struct fsm *f, uint64_t key)
-{
-    struct kv_value v = {0};
-    struct rowget g;
-    uint64_t number;
-
-    if (row_get(f, key_u64(TAB_KEYS, key), &v) < 0)
-        return 0;
-    g = rowget_of(value_slice(&v));
-    number = get_u64(&g);
-    kv_value_free(&v);
-    return number;
-}
-
 void key_used(struct fsm *f, uint64_t key)
 {
     if (key && key != KEY_OF_SERVERS)
@@ -54,7 +53,7 @@ void key_used(struct fsm *f, uint64_t key)
 
 uint64_t fsm_key_used(struct fsm *f, uint64_t key)
 {
-    return number_get(f, key);
+    return row_get_u64(f, key_u64(TAB_KEYS, key));
 }
 
 void keys_leap(struct fsm *f)
@@ -64,7 +63,7 @@ void keys_leap(struct fsm *f)
 
 uint64_t fsm_leap_ino(struct fsm *f)
 {
-    return number_get(f, 0);
+    return row_get_u64(f, key_u64(TAB_KEYS, 0));
 }
 
 /* Of keys that @next no longer has. */
@@ -72,19 +71,18 @@ static void used_forget(struct fsm *f, const struct cluster_keys *next)
 {
     struct rights r = {.known = true, .keys = next->keys.items, .n_keys = next->keys.n};
 
-    for (uint32_t i = 0; i < f->keys.list.keys.n; i++) {
-        if (!rights_key(&r, f->keys.list.keys.items[i].id))
-            row_del(f, key_u64(TAB_KEYS, f->keys.list.keys.items[i].id));
+    for (uint32_t i = 0; i < f->keys->list.keys.n; i++) {
+        if (!rights_key(&r, f->keys->list.keys.items[i].id))
+            row_del(f, key_u64(TAB_KEYS, f->keys->list.keys.items[i].id));
     }
 }
 
 static void sessions_end(struct fsm *f)
 {
-    struct rights r = {.known = true, .keys = f->keys.list.keys.items, .n_keys = f->keys.list.keys.n};
     struct session *s, *tmp;
 
     HASH_ITER (hh, f->sessions, s, tmp) {
-        const struct key_info *k = s->key && s->key != KEY_OF_SERVERS ? rights_key(&r, s->key) : NULL;
+        const struct key_info *k = keys_find(f, s->key);
 
         if (k && k->revoked && s->state == FSM_SESSION_LIVE && TC_RULE(KEY_ENDS_SESSIONS))
             session_end(f, s, FSM_SESSION_EXPIRED);
@@ -95,14 +93,14 @@ int op_keys(struct fsm *f, const struct cluster_keys *cmd)
 {
     int r;
 
-    if (cmd->version != f->keys.list.version + 1)
+    if (cmd->version != f->keys->list.version + 1)
         return -TC_E_AGAIN; /* made from a list that is not the last */
     if (keylist_ok(cmd))
         used_forget(f, cmd);
-    r = keylist_set(&f->keys, cmd);
+    r = keylist_set(f->keys, cmd);
     if (r < 0)
         return r;
-    row_put(f, keys_key(), f->keys.body->data, f->keys.body->len);
+    row_put(f, key_table(TAB_KEYS), f->keys->body->data, f->keys->body->len);
     sessions_end(f);
     map_touch(f);
     return 0;
@@ -113,18 +111,13 @@ int keys_load(struct fsm *f)
     struct kv_value v = {0};
     struct wire_arena arena = {0};
     struct cluster_keys list;
-    int r = row_get(f, keys_key(), &v);
+    int r = row_get(f, key_table(TAB_KEYS), &v);
 
-    keylist_fini(&f->keys);
-    if (r == 0 && (wire_decode(value_slice(&v), &cluster_keys_schema, &arena, &list) < 0 || keylist_set(&f->keys, &list) < 0))
+    keylist_fini(f->keys);
+    if (r == 0 && (wire_decode(value_slice(&v), &cluster_keys_schema, &arena, &list) < 0 || keylist_set(f->keys, &list) < 0))
         r = -TC_E_DAMAGED;
     wire_arena_fini(&arena);
     kv_value_free(&v);
-    plaintext_first(f);
+    keys_first(f);
     return r == -TC_E_NOENT ? 0 : r;
-}
-
-void keys_unload(struct fsm *f)
-{
-    keylist_fini(&f->keys);
 }

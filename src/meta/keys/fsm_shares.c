@@ -5,7 +5,7 @@
  */
 #include <stdio.h>
 
-#include "common/test_rules.h"
+#include "common/base/test_rules.h"
 #include "meta/fsm/fsm_int.h"
 
 int share_check(const struct fsm *f, const struct make_req *req)
@@ -33,8 +33,7 @@ int share_border(uint64_t a, uint64_t b)
 
 int share_resolve(struct fsm *f, struct wire_str path, uint64_t *ret_ino)
 {
-    struct rights r = {.known = true, .keys = f->keys.list.keys.items, .n_keys = f->keys.list.keys.n};
-    const struct key_info *k = f->asker && f->asker != KEY_OF_SERVERS ? rights_key(&r, f->asker) : NULL;
+    const struct key_info *k = keys_find(f, f->asker);
     const struct inode *root;
 
     if (!k || !k->root)

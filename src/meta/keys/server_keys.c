@@ -5,8 +5,9 @@
  * Each change is an entry with the whole list. One is under way at a time (s->keys); it is answered when its entry is
  * applied. A new key is derived from this server's secret for that answer, and kept nowhere.
  */
-#include "meta/server/server_internal.h"
+#include "meta/keys/keys_int.h"
 
+#include <jansson.h>
 #include <ctype.h>
 #include <inttypes.h>
 #include <limits.h>
@@ -16,8 +17,8 @@
 
 #include <sodium.h>
 
-#include "common/rights.h"
-#include "common/test_rules.h"
+#include "common/auth/rights.h"
+#include "common/base/test_rules.h"
 
 #define STRANGER_NS (60 * NS_PER_S) /* between two log lines about those without a key */
 #define NAME_MAX_LEN 63
@@ -27,6 +28,17 @@
 #define LIST_BYTES_MAX (REPLICA_ENTRY_MAX / 2) /* of a list that a key is added to: a revocation always fits into an entry */
 #define NUMBER_STEP (1u << 24)                 /* at most, from one key to the next */
 #define GENERATION_LEAP 256                    /* at least, and four times that at most: for the first renewal after a restore */
+
+void keys_server_open(struct meta_server *s)
+{
+    s->keys = tc_calloc(1, sizeof(*s->keys));
+}
+
+void keys_server_close(struct meta_server *s)
+{
+    keylist_fini(&s->keys->ahead);
+    free(s->keys);
+}
 
 /* A dump that is being loaded has not brought its list yet, and its genesis may be of a time without keys. */
 static bool state_known(const struct meta_server *s)
@@ -67,9 +79,10 @@ static void refuse_plain(struct meta_server *s, uint64_t peer, const struct wire
         reply_no_leader(s, peer, h);
         return;
     }
-    if (!s->keys.stranger_at || now - s->keys.stranger_at >= STRANGER_NS) {
-        s->keys.stranger_at = now;
-        LOG_WARN("meta", "refused: it speaks without a key", "from=%s request=%s", address_text(who->address, address), msg_name(h->type));
+    if (!s->keys->stranger_at || now - s->keys->stranger_at >= STRANGER_NS) {
+        s->keys->stranger_at = now;
+        LOG_WARN("meta", "rejected an unauthenticated request; the sender needs a key",
+                 "from=%s request=%s", address_text(who->address, address), msg_name(h->type));
     }
     if (h->kind == WIRE_REQUEST)
         server_reply(s, peer, h->id, h->type, -TC_E_PERM, NULL, NULL);
@@ -162,9 +175,9 @@ static bool claims_keep(struct meta_server *s)
 
         if (!x->key || !fsm_session(s->fsm, x->lease.id, &f) || f.key || f.state != FSM_SESSION_LIVE || r < 0)
             continue;
-        s->keys.claims = x->key;
+        s->keys->claims = x->key;
         r = internal_propose(s, MSG_COMMIT, &commit_req_schema, &none, NULL, NULL);
-        s->keys.claims = 0;
+        s->keys->claims = 0;
     }
     return r == 0;
 }
@@ -182,7 +195,7 @@ bool keys_allow(struct meta_server *s, const struct env_sender *who, const struc
     if (err == 0 && q->type == MSG_MAKE && ((const struct make_req *)q->msg)->share && server_ready(s))
         err = level_ask(s, LEVEL_SHARES);
     /* Just formatted: no entry could say whose the session is, and nobody could claim it. */
-    if (err == 0 && q->type == MSG_SESSION_OPEN && server_ready(s) && !may_claim(s, who) && !level_use(s, LEVEL_KEYS))
+    if (err == 0 && q->type == MSG_SESSION_OPEN && server_ready(s) && !may_claim(s, who) && level_ask(s, LEVEL_KEYS) < 0)
         err = -TC_E_AGAIN;
     if (err < 0) {
         server_reply(s, q->peer, q->id, q->type, err == -TC_E_AGAIN ? -TC_E_BACKPRESSURE : err, NULL, NULL);
@@ -199,7 +212,7 @@ bool keys_allow(struct meta_server *s, const struct env_sender *who, const struc
 void keys_raft(struct meta_server *s, const struct env_sender *who)
 {
     if (who->kind == SENDER_PLAIN)
-        s->keys.raft_plain_at = env_now(s->env);
+        s->keys->raft_plain_at = env_now(s->env);
 }
 
 uint64_t keys_asker(struct meta_server *s, const struct meta_op *op)
@@ -209,7 +222,7 @@ uint64_t keys_asker(struct meta_server *s, const struct meta_op *op)
     if (fsm_level(s->fsm) < LEVEL_KEYS)
         return 0;
     if (op->kind == OP_INTERNAL)
-        return s->keys.claims;
+        return s->keys->claims;
     if (op->n_waiters == 0 || op->kind != OP_MUTATION)
         return 0;
     env_sender(s->port, op->waiters[op->n_waiters - 1].peer, &who);
@@ -236,6 +249,7 @@ void keys_hide(struct meta_server *s, uint64_t peer, struct cluster_map *map)
 
     env_sender(s->port, peer, &who);
     map->has_keys = map->has_keys && who.kind != SENDER_CLIENT;
+    map->has_snapshots = map->has_snapshots && who.kind != SENDER_CLIENT;
 }
 
 /* ---- who speaks without a key ---- */
@@ -261,13 +275,13 @@ static void plain_servers(struct meta_server *s, char *text, size_t size)
     const struct fsm_store *st = fsm_stores(s->fsm, &n);
 
     text[0] = '\0';
-    if (s->keys.raft_plain_at && env_now(s->env) - s->keys.raft_plain_at < RAFT_PLAIN_NS)
-        add_text(text, size, "a metadata member (no key file there)");
+    if (s->keys->raft_plain_at && env_now(s->env) - s->keys->raft_plain_at < RAFT_PLAIN_NS)
+        add_text(text, size, "a metadata server (it has no key file)");
     for (uint32_t i = 0; i < n; i++) {
         const struct meta_store *h = store_find_health(s, st[i].store);
 
         if (st[i].state != STORE_REPLACED && h && h->plain && store_up(s, st[i].store))
-            add_text(text, size, "storage node %u (no key file there)", st[i].node);
+            add_text(text, size, "storage node %u (it has no key file)", st[i].node);
     }
 }
 
@@ -285,7 +299,7 @@ static void plain_mounts(struct meta_server *s, enum plaintext next, char *text,
             continue;
         unknown = who.kind == SENDER_GONE && f.state == FSM_SESSION_LIVE && !f.key && !x->key; /* later it could claim no session */
         if (unknown || (who.kind == SENDER_PLAIN && !(next == PLAINTEXT_LOOPBACK && address_is_loopback(who.address))))
-            add_text(text, size, "mount %.*s%s", 100, f.client && f.client[0] ? f.client : "?", unknown ? " (when it was last heard)" : "");
+            add_text(text, size, "mount %.*s%s", 100, f.client && f.client[0] ? f.client : "?", unknown ? " (when last seen)" : "");
     }
 }
 
@@ -335,6 +349,7 @@ static void list(struct meta_server *s, const struct request *q)
     struct env_sender who;
     struct fsm_session f;
     char plain[1024], address[46];
+    json_t *by_client = sessions_by_client(s);
 
     plain_servers(s, plain, sizeof plain);
     res.plain = wire_str_of(plain);
@@ -345,7 +360,7 @@ static void list(struct meta_server *s, const struct request *q)
         struct key_use *u = &res.uses.items[res.uses.n];
         char *text = wire_arena_alloc(&s->arena, sizeof address);
 
-        if (!text || !fsm_session(s->fsm, x->lease.id, &f))
+        if (!text || !fsm_session(s->fsm, x->lease.id, &f) || (session_silent(s, x) && session_superseded(by_client, &f)))
             continue;
         env_sender(s->port, x->peer, &who);
         *u = (struct key_use){.key = who.kind > SENDER_PLAIN ? key_of(&who) : f.key, .client = wire_str_of(f.client ? f.client : ""),
@@ -354,6 +369,7 @@ static void list(struct meta_server *s, const struct request *q)
             u->address = wire_str_of(strcpy(text, address_text(who.address, address)));
         res.uses.n++;
     }
+    json_decref(by_client);
     answer(s, (struct waiter){q->peer, q->id}, 0, &res);
 }
 
@@ -384,7 +400,7 @@ static bool name_ok(struct wire_str name)
 /* Every server must know the list, or it is lost on its way. False: answered. */
 static bool all_know(struct meta_server *s, const struct request *q, enum cluster_level level)
 {
-    const char *what = level == LEVEL_KEYS ? "keys" : "keys for one directory";
+    const char *what = level == LEVEL_KEYS ? "keys" : "directory keys";
     uint32_t n;
     const struct fsm_store *st = fsm_stores(s->fsm, &n);
     int r;
@@ -393,16 +409,17 @@ static bool all_know(struct meta_server *s, const struct request *q, enum cluste
         const struct meta_store *h = store_find_health(s, st[i].store);
 
         if (st[i].state != STORE_REPLACED && h && h->heard_at && h->level < level) {
-            refuse(s, q, -TC_E_VERSION, "storage node %u runs an older version that knows no %s: upgrade it first", st[i].node, what);
+            refuse(s, q, -TC_E_VERSION, "storage node %u runs an older version that does not support %s; upgrade it first",
+                   st[i].node, what);
             return false;
         }
     }
     r = level_ask(s, level);
     if (r == -TC_E_VERSION)
-        refuse(s, q, r, "metadata member %u runs an older version that knows no %s, or does not answer: upgrade or start it first",
+        refuse(s, q, r, "metadata server %u is down or runs an older version that does not support %s; start or upgrade it first",
                level_blocked_by(s), what);
     else if (r < 0)
-        refuse(s, q, -TC_E_AGAIN, "the group is getting ready for keys");
+        refuse(s, q, -TC_E_AGAIN, "the cluster is still enabling key support; try again");
     return r == 0;
 }
 
@@ -439,11 +456,11 @@ static bool begins_share(struct meta_server *s, const struct request *q)
     int n = (int)MIN(req->dir.n, 500U);
 
     if (req->dir.n >= PATH_MAX || fsm_getattr(s->fsm, 0, req->root, &s->arena, &a) < 0 || !S_ISDIR(a.mode) || a.nlink == 0)
-        refuse(s, q, -TC_E_NOENT, "there is no directory %.*s", n, req->dir.p);
+        refuse(s, q, -TC_E_NOENT, "directory %.*s does not exist", n, req->dir.p);
     else if (!ino_share(req->root) || ino_share(a.parent))
-        refuse(s, q, -TC_E_INVAL, "%.*s is part of another tree: name a new directory", n, req->dir.p);
+        refuse(s, q, -TC_E_INVAL, "%.*s cannot be given its own key; choose a new directory", n, req->dir.p);
     else if (req->flags & KEY_ADMIN)
-        refuse(s, q, -TC_E_INVAL, "who may administer the cluster reaches all of it: say --admin or --dir");
+        refuse(s, q, -TC_E_INVAL, "--admin and --dir cannot be combined, because an administrator has access to the whole filesystem");
     else
         return true;
     return false;
@@ -469,23 +486,25 @@ static struct key_info *change_add(struct meta_server *s, const struct request *
     uint64_t floor = req->root ? share_floor(s, l, req->root) : 0;
 
     if (!name_ok(req->name)) {
-        refuse(s, q, -TC_E_INVAL, "a key's name has letters, digits and -_.@ only, %d at most", NAME_MAX_LEN);
+        refuse(s, q, -TC_E_INVAL, "a key name may contain only letters, digits and -_.@, and at most %d characters", NAME_MAX_LEN);
         return NULL;
     }
     if (k && !k->revoked) {
-        refuse(s, q, -TC_E_EXIST, "there is a key %.*s: \"tercet key renew %.*s\" makes its file anew", (int)k->name.n, k->name.p,
+        refuse(s, q, -TC_E_EXIST, "key %.*s already exists; to issue a new key file for it, run `tercet key renew %.*s`",
+               (int)k->name.n, k->name.p,
                (int)k->name.n, k->name.p);
         return NULL;
     }
     if (req->from.n > FROM_MAX_LEN || !addresses_ok(req->from)) {
-        refuse(s, q, -TC_E_INVAL, "--from=%.*s: say addresses, as in 10.0.3.0/24,10.0.4.7", (int)MIN(req->from.n, 200U), req->from.p);
+        refuse(s, q, -TC_E_INVAL, "invalid --from=%.*s: expected addresses such as 10.0.3.0/24,10.0.4.7",
+               (int)MIN(req->from.n, 200U), req->from.p);
         return NULL;
     }
     if (req->root && !begins_share(s, q))
         return NULL;
     while (is_full(l)) {
         if (!forget_oldest(l)) {
-            refuse(s, q, -TC_E_LIMIT, "the list of keys is full, with %u of them; revoke one first", l->keys.n);
+            refuse(s, q, -TC_E_LIMIT, "the key list is full (%u keys); revoke one first", l->keys.n);
             return NULL;
         }
     }
@@ -513,7 +532,7 @@ static struct key_info *change_one(struct meta_server *s, const struct request *
     int n = (int)MIN(req->name.n, 100U);
 
     if (!k || (k->revoked && req->op != KEY_REVOKE)) {
-        refuse(s, q, -TC_E_NOENT, k ? "key %.*s was revoked: \"tercet key add\" makes another" : "there is no key %.*s",
+        refuse(s, q, -TC_E_NOENT, k ? "key %.*s was revoked; create a new one with `tercet key add`" : "there is no key %.*s",
                n, req->name.p);
         return NULL;
     }
@@ -523,7 +542,7 @@ static struct key_info *change_one(struct meta_server *s, const struct request *
         uint32_t next = next_generation(s, k);
 
         if (next > UINT16_MAX) {
-            refuse(s, q, -TC_E_LIMIT, "key %.*s was renewed too often: revoke it, and add another", n, req->name.p);
+            refuse(s, q, -TC_E_LIMIT, "key %.*s has been renewed too many times; revoke it and add a new one", n, req->name.p);
             return NULL;
         }
         k->newest = next;
@@ -553,7 +572,7 @@ static bool change_plaintext(struct meta_server *s, const struct request *q, str
     char text[900];
 
     if (req->plaintext > PLAINTEXT_NEVER) {
-        refuse(s, q, -TC_E_INVAL, "say never, loopback or everywhere");
+        refuse(s, q, -TC_E_INVAL, "expected never, loopback or everywhere");
         return false;
     }
     if (req->plaintext > l->plaintext && !req->force) {
@@ -562,17 +581,17 @@ static bool change_plaintext(struct meta_server *s, const struct request *q, str
         plain_servers(s, text, sizeof text);
         plain_mounts(s, req->plaintext, text, sizeof text);
         if (text[0]) {
-            refuse(s, q, -TC_E_BUSY, "Refused: in plaintext are %s. --force cuts them off", text);
+            refuse(s, q, -TC_E_BUSY, "refused: these are still connected without a key: %s. Use --force to disconnect them", text);
             return false;
         }
         if (away) {
-            refuse(s, q, -TC_E_BUSY, "Refused: metadata member %u does not answer, and would let in strangers until it hears of this. "
-                   "Start it first, or say --force", away);
+            refuse(s, q, -TC_E_BUSY, "refused: metadata server %u does not respond, and would accept unauthenticated connections until it "
+                   "learns of the change. Start it first, or use --force", away);
             return false;
         }
     }
     if (req->plaintext > l->plaintext && !claims_keep(s)) {
-        refuse(s, q, -TC_E_AGAIN, "too much is under way");
+        refuse(s, q, -TC_E_AGAIN, "the metadata leader is busy; try again");
         return false;
     }
     l->plaintext = req->plaintext;
@@ -589,24 +608,23 @@ static uint32_t sessions_of(struct meta_server *s, uint64_t key)
     return n;
 }
 
-static void applied(struct meta_server *s, struct meta_op *op TC_UNUSED, int status)
+static void applied(struct meta_server *s, int status)
 {
     struct rights r = rights_now(s);
-    const struct key_info *k = rights_key(&r, s->keys.key);
-    struct key_admin_res res = {.ended = s->keys.ended};
+    const struct key_info *k = rights_key(&r, s->keys->key);
+    struct key_admin_res res = {.ended = s->keys->ended};
     uint8_t value[ENV_KEY_BYTES];
 
     if (status == 0 && k) {
         res.has_key = true;
         res.key = *k;
-        if (s->keys.op == KEY_ADD || s->keys.op == KEY_RENEW) {
+        if (s->keys->op == KEY_ADD || s->keys->op == KEY_RENEW) {
             status = env_derive(s->env, k->id, k->newest, &res.secret, value);
             res.value = (struct wire_bin){value, status == 0 ? sizeof value : 0};
         }
     }
-    answer(s, s->keys.waiter, status, &res);
+    answer(s, s->keys->waiter, status, &res);
     sodium_memzero(value, sizeof value);
-    s->keys.op = 0;
 }
 
 static void propose(struct meta_server *s, const struct request *q, struct cluster_keys *l, const struct key_info *k)
@@ -614,16 +632,13 @@ static void propose(struct meta_server *s, const struct request *q, struct clust
     int r;
 
     l->version++;
-    s->keys.op = ((const struct key_admin_req *)q->msg)->op;
-    s->keys.waiter = (struct waiter){q->peer, q->id};
-    s->keys.key = k ? k->id : 0;
-    s->keys.ended = k && s->keys.op == KEY_REVOKE ? sessions_of(s, k->id) : 0;
-    s->keys.term = s->lead->term;
-    r = internal_propose(s, CMD_KEYS, &cluster_keys_schema, l, applied, NULL);
-    if (r < 0) {
-        s->keys.op = 0;
+    s->keys->op = ((const struct key_admin_req *)q->msg)->op;
+    s->keys->waiter = (struct waiter){q->peer, q->id};
+    s->keys->key = k ? k->id : 0;
+    s->keys->ended = k && s->keys->op == KEY_REVOKE ? sessions_of(s, k->id) : 0;
+    r = proposal_submit(s, &s->lead->key_change, CMD_KEYS, &cluster_keys_schema, l, applied);
+    if (r < 0)
         refuse(s, q, r == -TC_E_BACKPRESSURE ? -TC_E_AGAIN : r, "%s", tc_strerror(r));
-    }
 }
 
 void key_admin(struct meta_server *s, const struct request *q)
@@ -636,16 +651,16 @@ void key_admin(struct meta_server *s, const struct request *q)
         list(s, q);
         return;
     }
-    if (s->keys.op && s->keys.term == s->lead->term) {
-        refuse(s, q, -TC_E_AGAIN, "another change is under way");
+    if (s->lead->key_change.in_flight) {
+        refuse(s, q, -TC_E_AGAIN, "another key change is in progress; try again");
         return;
     }
     if (!env_keyed(s->env)) {
-        refuse(s, q, -TC_E_NOENT, "the metadata leader has no key file: copy it from this server");
+        refuse(s, q, -TC_E_NOENT, "the metadata leader has no key file; copy the cluster key to it from this server");
         return;
     }
     if ((req->op == KEY_PLAINTEXT || req->op == KEY_ADD) && stores_unheard(s)) { /* whether they have keys, or know them */
-        refuse(s, q, -TC_E_AGAIN, "the metadata leader is new, and has not heard all storage nodes yet");
+        refuse(s, q, -TC_E_AGAIN, "the newly elected leader has not heard from all storage nodes yet; try again");
         return;
     }
     if (!all_know(s, q, req->root ? LEVEL_SHARES : LEVEL_KEYS))
@@ -661,7 +676,7 @@ void key_admin(struct meta_server *s, const struct request *q)
         return;
     }
     if (req->op < KEY_ADD || req->op > KEY_FINISH) {
-        refuse(s, q, -TC_E_INVAL, "this member does not know what is asked: it is older than the command");
+        refuse(s, q, -TC_E_INVAL, "the metadata leader runs an older version that does not support this operation");
         return;
     }
     k = req->op == KEY_ADD ? change_add(s, q, &l) : change_one(s, q, &l);
@@ -682,9 +697,9 @@ void keys_tick(struct meta_server *s)
     env_open_to(s->env, r.plaintext == PLAINTEXT_EVERYWHERE);
     if (r.plaintext == PLAINTEXT_NEVER)
         env_keys_only(s->env);
-    if (r.plaintext == s->keys.plaintext || !s->lead)
+    if (r.plaintext == s->keys->plaintext || !s->lead)
         return;
-    s->keys.plaintext = r.plaintext;
+    s->keys->plaintext = r.plaintext;
     HASH_ITER(hh, s->lead->sessions, x, tmp)
     { /* recalls have names in them: none to who may not speak */
         env_sender(s->port, x->peer, &who);

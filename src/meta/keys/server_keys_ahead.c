@@ -6,7 +6,7 @@
  *
  * That list may never be committed. Then nobody got a file for what it adds, and it opens nothing to those without a key.
  */
-#include "meta/server/server_internal.h"
+#include "meta/keys/keys_int.h"
 
 static void take(struct meta_server *s, uint64_t index)
 {
@@ -19,10 +19,10 @@ static void take(struct meta_server *s, uint64_t index)
     if (!entry.len || wire_decode(entry, &command_schema, &s->arena, &cmd) < 0 || cmd.type != CMD_KEYS)
         return;
     if (wire_decode(slice_of(cmd.body.p, cmd.body.n), &cluster_keys_schema, &s->arena, &list) < 0 || list.version != version + 1 ||
-        keylist_set(&s->keys.ahead, &list) < 0)
+        keylist_set(&s->keys->ahead, &list) < 0)
         return; /* the state machine will not take it either */
-    s->keys.ahead_index = index;
-    s->keys.ahead_term = term;
+    s->keys->ahead_index = index;
+    s->keys->ahead_term = term;
 }
 
 void keys_ahead_read(struct meta_server *s)
@@ -33,14 +33,14 @@ void keys_ahead_read(struct meta_server *s)
 
 void keys_ahead_applied(struct meta_server *s, uint64_t index, uint64_t term)
 {
-    if (s->keys.ahead.body && (index >= s->keys.ahead_index || term > s->keys.ahead_term)) /* applied, or it never will be */
-        keylist_fini(&s->keys.ahead);
+    if (s->keys->ahead.body && (index >= s->keys->ahead_index || term > s->keys->ahead_term)) /* applied, or it never will be */
+        keylist_fini(&s->keys->ahead);
 }
 
 struct cluster_keys keys_in_force(const struct meta_server *s)
 {
     const struct cluster_keys *applied = fsm_keys(s->fsm);
-    struct cluster_keys l = s->keys.ahead.body ? s->keys.ahead.list : *applied;
+    struct cluster_keys l = s->keys->ahead.body ? s->keys->ahead.list : *applied;
 
     l.plaintext = MAX(l.plaintext, applied->plaintext);
     return l;

@@ -2,54 +2,51 @@
 /*
  * Quotas of directories (PROTOCOL 15.2 to 15.5): what is below one, and what holders of X may still write there, never exceeds it.
  *
- * What is used fsm_usage.c knows. What is reserved is the sum of (reach - size) of all files below that somebody holds in X, alive or
- * dead. It is in no row: f->charges has the files that reserve something, and is made from the X rows when the state is opened.
+ * fsm_usage.c knows the sizes of the files that have a name. fsm_quota_charge.c adds what writers have reserved, and deleted files that
+ * are still open.
  *
- * Without quotas nothing here costs anything: f->n_quotas is 0, and every hook looks at that first.
+ * Without quotas nothing here costs anything: f->quota->n is 0, and every hook looks at that first.
  */
-#include "meta/fsm/fsm_int.h"
+#include "meta/quota/quota_int.h"
+
+#include "namespace/quota_rule.h"
 
 #define SLICE_MIN (UINT64_C(64) << 10)
 #define SLICE_MAX (UINT64_C(64) << 20)
 #define SLICE_PART 1024 /* of what is left: thousands may write at once */
-#define NONE UINT64_MAX
-
-struct quota {
-    uint64_t dir;
-    struct quota_limits limits;
-    uint64_t reserved; /* in memory alone */
-};
-
-struct quota_charge {
-    uint64_t ino, home, reserved;
-    UT_hash_handle hh;
-};
+#define RAISE_PART 8    /* for a writer that has used up its reach */
 
 /* ---- which there are ---- */
 
 static struct quota *quota_at(const struct fsm *f, uint64_t dir)
 {
-    uint32_t low = 0, high = f->n_quotas;
+    uint32_t at = LOWER_BOUND(i, f->quota->n, f->quota->list[i].dir < dir);
 
-    while (low < high) {
-        uint32_t mid = (low + high) / 2;
+    return at < f->quota->n && f->quota->list[at].dir == dir ? &f->quota->list[at] : NULL;
+}
 
-        if (f->quotas[mid].dir < dir)
-            low = mid + 1;
-        else
-            high = mid;
-    }
-    return low < f->n_quotas && f->quotas[low].dir == dir ? &f->quotas[low] : NULL;
+/* Is @dir the top of a tree that is in the trash as a whole? Such a tree has left the quotas above it. */
+static bool is_trash_top(const struct fsm *f, const struct inode *dir)
+{
+    return dir->trash.names && dir->nlink && fsm_level(f) >= LEVEL_RETENTION;
 }
 
 /* A directory without a name is nowhere: what was above it may go before it. What a file has for a parent may lead anywhere. */
 static const struct inode *above(struct fsm *f, const struct inode *dir)
 {
-    return dir->ino == INO_ROOT || dir->nlink == 0 || !S_ISDIR(dir->mode) ? NULL : fsm_inode_get(f, dir->parent);
+    return dir->ino == INO_ROOT || dir->nlink == 0 || !S_ISDIR(dir->mode) || is_trash_top(f, dir) ? NULL : fsm_inode_get(f, dir->parent);
 }
 
-/* The next quota at or above *@dir, which becomes the directory above that; NULL: none. */
-static struct quota *quota_next(struct fsm *f, const struct inode **dir)
+const struct inode *quota_trash_top(struct fsm *f, uint64_t ino)
+{
+    const struct inode *dir = f->trash_names ? fsm_inode_get(f, ino) : NULL;
+
+    while (dir && !is_trash_top(f, dir))
+        dir = above(f, dir);
+    return dir;
+}
+
+struct quota *quota_next(struct fsm *f, const struct inode **dir)
 {
     struct quota *q = NULL;
 
@@ -58,12 +55,25 @@ static struct quota *quota_next(struct fsm *f, const struct inode **dir)
     return q;
 }
 
-bool quota_above(struct fsm *f, const struct inode *dir)
+/* A closed credit may be charged to a directory whose quota has been removed. */
+bool quota_has_charges(const struct fsm *f, uint64_t dir)
 {
-    return f->n_quotas && quota_next(f, &dir);
+    return f->quota->n_closed || ((f->quota->n_deleted || f->quota->credits) && quota_at(f, dir));
 }
 
-static bool is_below(struct fsm *f, uint64_t ino, const struct inode *dir)
+uint64_t quota_nearest(struct fsm *f, const struct inode *dir)
+{
+    const struct quota *q = f->quota->n ? quota_next(f, &dir) : NULL;
+
+    return q ? q->dir : 0;
+}
+
+bool quota_above(struct fsm *f, const struct inode *dir)
+{
+    return quota_nearest(f, dir) != 0;
+}
+
+bool quota_is_below(struct fsm *f, uint64_t ino, const struct inode *dir)
 {
     for (; dir; dir = above(f, dir)) {
         if (dir->ino == ino)
@@ -74,46 +84,67 @@ static bool is_below(struct fsm *f, uint64_t ino, const struct inode *dir)
 
 /* ---- what is left ---- */
 
-static uint64_t limit_now(const struct fsm *f, uint64_t hard, uint64_t soft, uint64_t since)
-{
-    bool binds = soft && since && f->clock >= since + QUOTA_GRACE_NS;
-
-    return binds && (!hard || soft < hard) ? soft : hard;
-}
-
 static uint64_t left(uint64_t limit, uint64_t used)
 {
-    return !limit ? NONE : used < limit ? limit - used : 0;
+    return !limit ? QUOTA_NONE : used < limit ? limit - used : 0;
 }
 
-struct quota_room {
-    uint64_t bytes, files; /* NONE: no limit */
-    uint64_t unused;       /* bytes, if nobody had reserved any */
-    uint64_t dir;          /* whose quota leaves fewest bytes */
-};
+static uint64_t files_left(const struct fsm *f, const struct quota *q, uint64_t used)
+{
+    return left(quota_limit_at(f->clock, q->limits.files, q->limits.soft_files, q->limits.files_since), used + q->credits * CREDIT_FILES);
+}
 
 /* Below @dir, by all quotas above it but those that are above @except, too. While the cluster is counted none binds. */
-static struct quota_room room_in(struct fsm *f, const struct inode *dir, const struct inode *except)
+static struct quota_room room_in(struct fsm *f, const struct inode *dir, const struct inode *except, uint64_t need)
 {
-    struct quota_room r = {NONE, NONE, NONE, 0};
+    struct quota_room r = {QUOTA_NONE, QUOTA_NONE, QUOTA_NONE, 0};
     const struct quota *q;
 
     while (!fsm_counting(f) && (q = quota_next(f, &dir))) {
         const struct quota_limits *l = &q->limits;
-        uint64_t limit = limit_now(f, l->bytes, l->soft_bytes, l->bytes_since), bytes;
+        uint64_t limit = quota_limit_at(f->clock, l->bytes, l->soft_bytes, l->bytes_since), bytes;
         struct fsm_below n;
 
-        if (except && is_below(f, q->dir, except))
+        if (except && quota_is_below(f, q->dir, except))
             break; /* and all further up */
         n = usage_below(f, q->dir);
-        bytes = left(limit, n.bytes + q->reserved);
-        if (bytes < r.bytes || !r.dir)
-            r.dir = q->dir;
+        bytes = left(limit, n.bytes + q->deleted + q->reserved + q->credit_bytes);
+        if (bytes < need)
+            r.short_dir = q->dir;
         r.bytes = MIN(r.bytes, bytes);
-        r.unused = MIN(r.unused, left(limit, n.bytes));
-        r.files = MIN(r.files, left(limit_now(f, l->files, l->soft_files, l->files_since), n.files + n.dirs));
+        r.unused = MIN(r.unused, left(limit, n.bytes + q->deleted));
+        r.files = MIN(r.files, files_left(f, q, n.files + n.dirs));
     }
     return r;
+}
+
+struct quota_room quota_room_in(struct fsm *f, const struct inode *dir)
+{
+    return room_in(f, dir, NULL, 0);
+}
+
+/*
+ * The error for @need files that do not fit below @dir; @except as in room_in(). A credit hides the files that it reserves, and as many
+ * deletions that have not been applied yet. If that could make the difference, the leader recalls the credits and the client retries.
+ */
+static int files_refusal(struct fsm *f, const struct inode *dir, const struct inode *except, uint64_t need)
+{
+    uint64_t outermost = 0;
+    const struct quota *q;
+
+    while ((q = quota_next(f, &dir)) && !(except && quota_is_below(f, q->dir, except))) {
+        struct fsm_below n = usage_below(f, q->dir);
+        uint64_t room = files_left(f, q, n.files + n.dirs);
+
+        if (need <= room)
+            continue;
+        if (need - room > 2 * CREDIT_FILES * q->credits)
+            return -TC_E_DQUOT;
+        outermost = q->dir;
+    }
+    if (f->res) /* Otherwise the leader is only looking ahead. */
+        effect_add(f, FSM_CREDITS_WANTED, outermost, 0);
+    return -TC_E_LEASE_CONFLICT;
 }
 
 /* What a file of @size gets beyond what its writer has asked for. Near the end that is nothing: whoever needs some asks. */
@@ -122,65 +153,96 @@ static uint64_t slice(uint64_t size, uint64_t room)
     return MIN(MIN(MAX(size, SLICE_MIN), SLICE_MAX), room / SLICE_PART) & ~(uint64_t)(BLOCK_SIZE - 1);
 }
 
-static struct quota_room room_of(struct fsm *f, const struct inode *in)
+/* A writer that has used up its reach is likely to continue. It gets a larger share, so that few of its writes wait for a commit. */
+static uint64_t raise_slice(const struct fsm *f, uint64_t size, uint64_t room)
 {
-    return room_in(f, f->n_quotas && in->home ? fsm_inode_get(f, in->home) : NULL, NULL);
+    if (fsm_level(f) < LEVEL_RETENTION)
+        return slice(size, room);
+    return MAX(MIN(MIN(size, SLICE_MAX), room / RAISE_PART), MIN(SLICE_MIN, room / 2));
+}
+
+/* The room for the file @in to grow from @from to @to bytes. */
+static struct quota_room room_of(struct fsm *f, const struct inode *in, uint64_t from, uint64_t to)
+{
+    uint64_t need = to > from ? to - from : 0;
+    const struct inode *home = f->quota->n && in->home ? fsm_inode_get(f, in->home) : NULL, *dir = charge_dir(f, in);
+    struct quota_room r = room_in(f, dir, NULL, need), inner;
+
+    if (!home || home == dir)
+        return r;
+    inner = room_in(f, home, NULL, need); /* a tree in the trash keeps its own quotas */
+    return inner.unused < r.unused ? inner : r;
 }
 
 /* ---- files ---- */
 
 uint64_t quota_reach(struct fsm *f, const struct inode *in, uint64_t from, uint64_t want)
 {
-    struct quota_room r = {.bytes = NONE};
+    struct quota_room r = {.bytes = QUOTA_NONE};
 
-    if (!f->in_stream) /* what was made behind the sender may have written already */
-        r = room_of(f, in);
-    return r.bytes == NONE ? MAX(from, want) : from + slice(from, r.bytes);
+    charge_reopened(f, in);
+    if (!entry_is_batch(f)) /* what was made behind the sender may have written already */
+        r = room_of(f, in, 0, 0);
+    return r.bytes == QUOTA_NONE ? MAX(from, want) : from + slice(from, r.bytes);
+}
+
+void quota_offer(struct fsm *f, struct inode *in, uint64_t want)
+{
+    if (!f->quota->n || fsm_level(f) < LEVEL_RETENTION)
+        return;
+    usage_sized(f, in);
+    if (!room_of(f, in, MAX(in->size, in->lease.reach), want).short_dir)
+        (void)quota_want(f, in, want);
 }
 
 bool quota_want(struct fsm *f, struct inode *in, uint64_t want)
 {
     uint64_t from = MAX(in->size, in->lease.reach);
+    struct fsm_effect *e;
     struct quota_room r;
 
     if (want <= from || want > FSM_SIZE_MAX)
         return true;
-    if (f->n_quotas)
+    charge_reopened(f, in);
+    if (f->quota->n)
         usage_sized(f, in);
-    r = room_of(f, in);
-    if (r.bytes == NONE) {
+    r = room_of(f, in, from, want);
+    if (r.bytes == QUOTA_NONE) {
         in->lease.reach = MIN(MAX(FSM_REACH_MIN, 2 * want), FSM_SIZE_MAX);
-    } else if (want - from <= r.bytes) {
-        in->lease.reach = MIN(want + slice(want, r.bytes - (want - from)), FSM_SIZE_MAX);
-    } else {
-        effect_add(f, FSM_QUOTA_FULL, in->ino, 0)->epoch = r.dir;
-        return want - in->size <= r.unused;
+        return true;
     }
-    return true;
+    if (!r.short_dir) {
+        in->lease.reach = MIN(want + raise_slice(f, want, r.bytes - (want - from)), FSM_SIZE_MAX);
+        return true;
+    }
+    e = effect_add(f, FSM_QUOTA_FULL, in->ino, 0);
+    e->epoch = r.short_dir;
+    e->keep = want - in->size <= r.unused;
+    return e->keep || fsm_level(f) >= LEVEL_RETENTION; /* only the leader knows whether a refusal is final (15.3) */
 }
 
 int quota_size(struct fsm *f, const struct inode *in, uint64_t session, uint64_t size)
 {
     uint64_t from = lease_own(f, in, session) ? MAX(in->size, in->lease.reach) : in->size;
 
-    return f->n_quotas && size > from && size - from > room_of(f, in).bytes ? -TC_E_DQUOT : 0;
+    return room_of(f, in, from, size).short_dir ? -TC_E_DQUOT : 0;
 }
 
 /* ---- names ---- */
 
 int quota_make(struct fsm *f, const struct inode *dir)
 {
-    return f->n_quotas && !f->in_stream && room_in(f, dir, NULL).files == 0 ? -TC_E_DQUOT : 0;
+    return f->quota->n && room_in(f, dir, NULL, 0).files == 0 ? files_refusal(f, dir, NULL, 1) : 0;
 }
 
 /* A file counts in one directory (15.1). None of its other names is in a quota that this one is not in: so it never comes to count in
  * one when a name goes (quota_depth). */
 int quota_link(struct fsm *f, const struct inode *in, const struct inode *dir)
 {
-    const struct inode *home = f->n_quotas && !f->in_stream && in->home ? fsm_inode_get(f, in->home) : NULL;
+    const struct inode *home = f->quota->n && in->home ? fsm_inode_get(f, in->home) : NULL;
     const struct quota *q = home ? quota_next(f, &dir) : NULL;
 
-    return q && !is_below(f, q->dir, home) ? -TC_E_XDEV : 0;
+    return q && !quota_is_below(f, q->dir, home) ? -TC_E_XDEV : 0;
 }
 
 unsigned quota_depth(struct fsm *f, uint64_t dir)
@@ -193,111 +255,122 @@ unsigned quota_depth(struct fsm *f, uint64_t dir)
     return n;
 }
 
-/* All that comes along with a name of @in in @from. */
-static struct fsm_below weight(struct fsm *f, const struct inode *in, const struct inode *from)
+/* All that a name of @in brings along. A file under a write lease may already be as large as its reach. */
+static struct fsm_below weight(struct fsm *f, const struct inode *in)
 {
-    struct fsm_below n = {0};
+    struct fsm_below n = {.files = 1};
 
     if (S_ISDIR(in->mode)) {
         n = usage_below(f, in->ino);
         n.dirs++;
-        for (const struct quota_charge *c = f->charges; c; c = c->hh.next)
-            n.bytes += is_below(f, in->ino, fsm_inode_get(f, c->home)) ? c->reserved : 0;
-    } else if (!in->listed && in->home == from->ino) {
-        n.files = 1;
-        n.bytes = S_ISREG(in->mode) ? MAX(in->size, in->has_lease ? in->lease.reach : 0) : 0;
+        n.bytes += charges_below(f, in->ino);
+    } else if (S_ISREG(in->mode)) {
+        n.bytes = MAX(in->size, in->has_lease ? in->lease.reach : 0);
     }
     return n;
 }
 
-static bool fits(struct fsm *f, const struct fsm_below *in, const struct fsm_below *out, const struct inode *to, const struct inode *from)
+static struct fsm_below weight_in(struct fsm *f, const struct inode *in, const struct inode *dir)
 {
-    struct quota_room r = room_in(f, to, from);
-    uint64_t files = in->files + in->dirs, gone = out->files + out->dirs;
+    return S_ISDIR(in->mode) || (!in->listed && in->home == dir->ino) ? weight(f, in) : (struct fsm_below){0};
+}
 
-    return (in->bytes <= out->bytes || in->bytes - out->bytes <= r.bytes) && (files <= gone || files - gone <= r.files);
+struct verdict {
+    int status;
+    uint64_t short_dir; /* as in struct quota_room */
+};
+
+/* May @in enter the quotas of @to that are not above @from, while @out leaves them? */
+static struct verdict admit(struct fsm *f, struct fsm_below in, struct fsm_below out, const struct inode *to, const struct inode *from)
+{
+    struct quota_room r = room_in(f, to, from, in.bytes > out.bytes ? in.bytes - out.bytes : 0);
+    uint64_t files = in.files + in.dirs, gone = out.files + out.dirs;
+
+    if (files > gone && files - gone > r.files)
+        return (struct verdict){.status = files_refusal(f, to, from, files - gone), .short_dir = f->quota->credits ? r.short_dir : 0};
+    return (struct verdict){.status = r.short_dir ? -TC_E_DQUOT : 0, .short_dir = r.short_dir};
+}
+
+static struct verdict admit_move(struct fsm *f, const struct inode *in, const struct inode *from, const struct inode *old,
+                                 const struct inode *to, bool exchange)
+{
+    struct fsm_below comes, goes = {0};
+    struct verdict v = {0};
+
+    if (!f->quota->n || from == to || (!quota_above(f, to) && !(exchange && quota_above(f, from))))
+        return v;
+    if ((in->listed && quota_link(f, in, to) < 0) || (exchange && old->listed && quota_link(f, old, from) < 0))
+        return (struct verdict){.status = -TC_E_XDEV};
+    comes = weight_in(f, in, from);
+    if (old)
+        goes = weight_in(f, old, to);
+    if (old && !exchange && (S_ISDIR(old->mode) || charge_outlives_name(f, old)))
+        goes.bytes = 0; /* deleted files that are open continue to count */
+    v = admit(f, comes, goes, to, from);
+    return v.status == 0 && exchange ? admit(f, goes, comes, from, to) : v;
 }
 
 int quota_move(struct fsm *f, const struct inode *in, const struct inode *from, const struct inode *old, const struct inode *to,
                bool exchange)
 {
-    struct fsm_below comes, goes = {0};
+    return admit_move(f, in, from, old, to, exchange).status;
+}
 
-    if (!f->n_quotas || f->in_stream || from == to || (!quota_above(f, to) && !(exchange && quota_above(f, from))))
-        return 0;
-    if ((in->listed && quota_link(f, in, to) < 0) || (exchange && old->listed && quota_link(f, old, from) < 0))
-        return -TC_E_XDEV;
-    comes = weight(f, in, from);
-    if (old)
-        goes = weight(f, old, to);
-    return fits(f, &comes, &goes, to, from) && (!exchange || fits(f, &goes, &comes, from, to)) ? 0 : -TC_E_DQUOT;
+/* @in has no name, and would bring @bytes. Quotas that count it already, as a deleted file, need no room for them. */
+static struct verdict admit_back(struct fsm *f, const struct inode *in, uint64_t bytes, const struct inode *to)
+{
+    struct fsm_below names = weight(f, in), none = {0};
+    struct verdict v;
+
+    names.bytes = 0;
+    v = admit(f, names, none, to, NULL);
+    if (v.status < 0)
+        return v;
+    if (S_ISDIR(in->mode))
+        return admit(f, (struct fsm_below){.bytes = bytes}, (struct fsm_below){.bytes = charges_counted(f, in->ino, to)}, to, NULL);
+    return admit(f, (struct fsm_below){.bytes = bytes}, none, to, fsm_quota_is_deleted(f, in->ino) ? charge_dir(f, in) : NULL);
+}
+
+int quota_replace(struct fsm *f, const struct inode *in, const struct inode *old, const struct inode *to, uint64_t *ret_short_dir)
+{
+    struct fsm_below goes = weight_in(f, old, to);
+    struct verdict v = {0};
+
+    if (charge_outlives_name(f, old))
+        goes.bytes = 0;
+    if (f->quota->n)
+        v = admit(f, weight(f, in), goes, to, NULL);
+    if (ret_short_dir)
+        *ret_short_dir = v.short_dir;
+    return v.status;
 }
 
 int quota_back(struct fsm *f, const struct inode *in, const struct inode *to)
 {
-    struct fsm_below comes = {0}, goes = {0};
+    uint64_t bytes = S_ISREG(in->mode) ? in->size : 0;
 
-    if (!f->n_quotas)
+    if (!f->quota->n)
         return 0;
     if (in->home)
         return quota_link(f, in, to);
-    if (S_ISDIR(in->mode))
-        comes = usage_below(f, in->ino);
-    else if (S_ISREG(in->mode))
-        comes.bytes = in->size;
-    comes.files++;
-    return fits(f, &comes, &goes, to, NULL) ? 0 : -TC_E_DQUOT;
-}
-
-/* ---- what is reserved ---- */
-
-static void reserve(struct fsm *f, uint64_t home, uint64_t n)
-{
-    const struct inode *dir = home && n ? fsm_inode_get(f, home) : NULL;
-    struct quota *q;
-
-    while ((q = quota_next(f, &dir)))
-        q->reserved += n;
-}
-
-void quota_charge(struct fsm *f, const struct inode *in)
-{
-    bool held = S_ISREG(in->mode) && !in->gone && in->home && in->has_lease;
-    uint64_t n = held && in->lease.reach > in->size ? in->lease.reach - in->size : 0;
-    struct quota_charge *c;
-
-    HASH_FIND(hh, f->charges, &in->ino, sizeof(in->ino), c);
-    if (!c && !n)
-        return;
-    if (!c) {
-        c = tc_calloc(1, sizeof(*c));
-        c->ino = in->ino;
-        HASH_ADD(hh, f->charges, ino, sizeof(c->ino), c);
-    }
-    reserve(f, c->home, -c->reserved);
-    c->home = in->home;
-    c->reserved = n;
-    reserve(f, c->home, n);
-    if (!n) {
-        HASH_DEL(f->charges, c); // NOLINT(clang-analyzer-unix.Malloc): it does not follow uthash
-        free(c);
-    }
-}
-
-/* A directory has moved with what is below it. */
-void quota_moved(struct fsm *f)
-{
-    for (uint32_t i = 0; i < f->n_quotas; i++)
-        f->quotas[i].reserved = 0;
-    for (const struct quota_charge *c = f->charges; c; c = c->hh.next)
-        reserve(f, c->home, c->reserved);
-    f->quota_moves = false;
+    if (fsm_level(f) >= LEVEL_RETENTION)
+        bytes = weight(f, in).bytes;
+    else if (S_ISDIR(in->mode))
+        bytes = usage_below(f, in->ino).bytes;
+    return admit_back(f, in, bytes, to).status;
 }
 
 void quota_enters(struct fsm *f, const struct inode *in, const struct inode *to)
 {
-    if (f->n_quotas && S_ISDIR(in->mode) && quota_above(f, to))
+    if (f->quota->n && S_ISDIR(in->mode) && quota_above(f, to))
         effect_add(f, FSM_QUOTA_ENTERED, in->ino, 0);
+    if (fsm_has_credit(f, in->ino) && !entry_is_batch(f)) /* A batch renames directories only within their parent. */
+        f->quota->moves = true;
+}
+
+void quota_batch_closed(struct fsm *f, uint64_t ino)
+{
+    f->quota->closed_file = fsm_level(f) >= LEVEL_SCALE ? ino : 0;
 }
 
 /* ---- rows ---- */
@@ -306,15 +379,41 @@ void quota_enters(struct fsm *f, const struct inode *in, const struct inode *to)
 
 static struct quota *quota_insert(struct fsm *f, uint64_t dir)
 {
-    uint32_t at = 0;
+    uint32_t at = LOWER_BOUND(i, f->quota->n, f->quota->list[i].dir < dir);
 
-    while (at < f->n_quotas && f->quotas[at].dir < dir)
-        at++;
-    f->quotas = tc_realloc(f->quotas, (f->n_quotas + 1) * sizeof(*f->quotas));
-    memmove(&f->quotas[at + 1], &f->quotas[at], (f->n_quotas - at) * sizeof(*f->quotas));
-    f->n_quotas++;
-    f->quotas[at] = (struct quota){.dir = dir};
-    return &f->quotas[at];
+    f->quota->list = tc_realloc(f->quota->list, (f->quota->n + 1) * sizeof(*f->quota->list));
+    memmove(&f->quota->list[at + 1], &f->quota->list[at], (f->quota->n - at) * sizeof(*f->quota->list));
+    f->quota->n++;
+    f->quota->list[at] = (struct quota){.dir = dir};
+    return &f->quota->list[at];
+}
+
+const struct quota_limits *quota_limits_of(const struct fsm *f, uint64_t dir)
+{
+    const struct quota *q = quota_at(f, dir);
+
+    return q ? &q->limits : NULL;
+}
+
+static void quota_unload(struct fsm *f)
+{
+    charges_unload(f);
+    free(f->quota->list);
+    f->quota->list = NULL;
+    f->quota->n = 0;
+}
+
+void quota_open(struct fsm *f)
+{
+    f->quota = tc_calloc(1, sizeof(*f->quota));
+}
+
+void quota_close(struct fsm *f)
+{
+    quota_unload(f);
+    credits_unload(f);
+    free(f->quota);
+    free(f->sums);
 }
 
 void quota_drop(struct fsm *f, uint64_t dir)
@@ -323,17 +422,20 @@ void quota_drop(struct fsm *f, uint64_t dir)
 
     if (!q)
         return;
+    charges_pass_up(f, dir);
+    credits_close_below(f, dir);
+    f->quota->moves = f->quota->moves || f->quota->credits;
     row_del(f, key_u64(TAB_QUOTA, dir));
-    f->n_quotas--;
-    memmove(q, q + 1, (size_t)(f->quotas + f->n_quotas - q) * sizeof(*q));
-    if (!f->n_quotas)
+    f->quota->n--;
+    memmove(q, q + 1, (size_t)(f->quota->list + f->quota->n - q) * sizeof(*q));
+    if (!f->quota->n)
         quota_unload(f);
 }
 
 void quota_lost(struct fsm *f, const struct inode *dir)
 {
     quota_drop(f, dir->ino);
-    f->quota_moves = f->n_quotas > 0;
+    f->quota->moves = f->quota->n > 0;
 }
 
 static void quota_save(struct fsm *f, struct quota *q)
@@ -351,7 +453,7 @@ static void quota_save(struct fsm *f, struct quota *q)
 int quota_load(struct fsm *f)
 {
     struct row_bounds bounds;
-    struct kv_iter *it = row_iter(f, &bounds, (struct key){.b = {TAB_QUOTA}, .n = 1}, (struct key){.b = {TAB_QUOTA + 1}, .n = 1});
+    struct kv_iter *it = row_iter(f, &bounds, key_u64(TAB_QUOTA, 1), key_table(TAB_QUOTA + 1));
     int r = 0;
 
     quota_unload(f);
@@ -366,22 +468,13 @@ int quota_load(struct fsm *f)
         r = g.bad ? -TC_E_DAMAGED : 0;
     }
     row_iter_end(f, it);
-    if (r == 0 && f->n_quotas)
+    if (r == 0)
+        r = charges_load(f);
+    if (r == 0)
+        r = credits_load(f);
+    if (r == 0 && f->quota->n)
         busy_each(f, quota_charge);
     return r;
-}
-
-void quota_unload(struct fsm *f)
-{
-    struct quota_charge *c, *tmp;
-
-    HASH_ITER (hh, f->charges, c, tmp) {
-        HASH_DEL(f->charges, c); // NOLINT(clang-analyzer-unix.Malloc): it does not follow uthash
-        free(c);
-    }
-    free(f->quotas);
-    f->quotas = NULL;
-    f->n_quotas = 0;
 }
 
 /* ---- setting them ---- */
@@ -395,17 +488,24 @@ static void quota_look(struct fsm *f, struct quota *q)
 {
     struct fsm_below n = usage_below(f, q->dir);
 
-    q->limits.bytes_since = since(q->limits.bytes_since, q->limits.soft_bytes, n.bytes, f->clock);
+    q->limits.bytes_since = since(q->limits.bytes_since, q->limits.soft_bytes, n.bytes + q->deleted, f->clock);
     q->limits.files_since = since(q->limits.files_since, q->limits.soft_files, n.files + n.dirs, f->clock);
     quota_save(f, q);
+}
+
+void quota_limits_set(struct quota_limits *l, const struct quota_req *req)
+{
+    l->bytes = req->mask & QUOTA_BYTES ? req->bytes : l->bytes;
+    l->soft_bytes = req->mask & QUOTA_SOFT_BYTES ? req->soft_bytes : l->soft_bytes;
+    l->files = req->mask & QUOTA_FILES ? req->files : l->files;
+    l->soft_files = req->mask & QUOTA_SOFT_FILES ? req->soft_files : l->soft_files;
 }
 
 int op_quota(struct fsm *f, const struct quota_req *req)
 {
     const struct inode *dir = fsm_inode_get(f, req->dir);
     struct quota *q = quota_at(f, req->dir);
-    struct quota_limits *l;
-    bool first = f->n_quotas == 0;
+    bool first = f->quota->n == 0;
 
     if (!dir || dir->nlink == 0)
         return -TC_E_NOENT;
@@ -417,15 +517,13 @@ int op_quota(struct fsm *f, const struct quota_req *req)
         quota_drop(f, req->dir);
         return 0;
     }
-    if (!q && f->n_quotas >= QUOTAS_MAX)
+    if (!q && f->quota->n >= QUOTAS_MAX)
         return -TC_E_LIMIT;
     q = q ? q : quota_insert(f, req->dir);
-    l = &q->limits;
-    l->bytes = req->mask & QUOTA_BYTES ? req->bytes : l->bytes;
-    l->soft_bytes = req->mask & QUOTA_SOFT_BYTES ? req->soft_bytes : l->soft_bytes;
-    l->files = req->mask & QUOTA_FILES ? req->files : l->files;
-    l->soft_files = req->mask & QUOTA_SOFT_FILES ? req->soft_files : l->soft_files;
+    quota_limits_set(&q->limits, req);
     quota_look(f, q);
+    if (req->mask)
+        credits_close_below(f, req->dir);
     if (first)
         busy_each(f, quota_charge);
     quota_moved(f);
@@ -438,26 +536,42 @@ static void tell(struct fsm *f, const struct quota *q, struct fsm_quota *ret)
 {
     const struct quota_limits *l = &q->limits;
 
-    *ret = (struct fsm_quota){.dir = q->dir, .limits = *l, .used = usage_below(f, q->dir), .reserved = q->reserved,
-                              .bytes_now = limit_now(f, l->bytes, l->soft_bytes, l->bytes_since),
-                              .files_now = limit_now(f, l->files, l->soft_files, l->files_since)};
+    *ret = (struct fsm_quota){.dir = q->dir, .limits = *l, .used = usage_below(f, q->dir), .reserved = q->reserved + q->credit_bytes,
+                              .deleted = q->deleted,
+                              .bytes_now = quota_limit_at(f->clock, l->bytes, l->soft_bytes, l->bytes_since),
+                              .files_now = quota_limit_at(f->clock, l->files, l->soft_files, l->files_since)};
 }
 
 bool fsm_has_quotas(const struct fsm *f)
 {
-    return f->n_quotas > 0;
+    return f->quota->n > 0;
 }
 
 bool fsm_quota_next(struct fsm *f, uint64_t after, struct fsm_quota *ret)
 {
-    uint32_t i = 0;
+    uint32_t at = LOWER_BOUND(i, f->quota->n, f->quota->list[i].dir <= after);
 
     inode_cache_trim(f);
-    while (i < f->n_quotas && f->quotas[i].dir <= after)
-        i++;
-    if (i < f->n_quotas)
-        tell(f, &f->quotas[i], ret);
-    return i < f->n_quotas;
+    if (at < f->quota->n)
+        tell(f, &f->quota->list[at], ret);
+    return at < f->quota->n;
+}
+
+void fsm_quotas_above(struct fsm *f, uint64_t ino, bool (*fn)(void *arg, const struct fsm_quota *q, uint32_t up), void *arg)
+{
+    uint32_t up = 0;
+
+    inode_cache_trim(f);
+    for (const struct inode *dir = f->quota->n ? fsm_inode_get(f, ino) : NULL; dir; dir = above(f, dir), up++) {
+        const struct quota *q = quota_at(f, dir->ino);
+        struct fsm_quota told;
+
+        if (!q)
+            continue;
+        tell(f, q, &told);
+        if (!fn(arg, &told, up))
+            return;
+    }
 }
 
 bool fsm_quota_of(struct fsm *f, uint64_t ino, struct fsm_quota *ret)
@@ -466,61 +580,72 @@ bool fsm_quota_of(struct fsm *f, uint64_t ino, struct fsm_quota *ret)
     const struct quota *q;
 
     inode_cache_trim(f);
-    dir = f->n_quotas ? fsm_inode_get(f, ino) : NULL;
+    dir = f->quota->n ? fsm_inode_get(f, ino) : NULL;
     if (dir && !S_ISDIR(dir->mode))
-        dir = dir->home ? fsm_inode_get(f, dir->home) : NULL;
+        dir = charge_dir(f, dir);
     q = quota_next(f, &dir);
     if (q)
         tell(f, q, ret);
     return q;
 }
 
-/* Files held in X below @dir, and below @too or this itself. */
-static uint32_t held(struct fsm *f, uint64_t dir, uint64_t too, uint64_t *ret_inos, uint32_t max)
+uint64_t fsm_quota_fits(struct fsm *f, uint64_t ino)
 {
-    uint32_t n = 0;
+    const struct inode *in;
+    uint64_t fits = 0;
 
-    for (const struct quota_charge *c = f->charges; c && n < max; c = c->hh.next) {
-        const struct inode *home = fsm_inode_get(f, c->home);
-
-        if (is_below(f, dir, home) || (too && (c->ino == too || is_below(f, too, home))))
-            ret_inos[n++] = c->ino;
-    }
-    f->io_error = 0;
-    return n;
-}
-
-uint32_t fsm_quota_held(struct fsm *f, uint64_t dir, uint64_t *ret_inos, uint32_t max)
-{
     inode_cache_trim(f);
-    return held(f, dir, 0, ret_inos, max);
+    in = fsm_inode_get(f, ino);
+    if (in)
+        fits = MAX(in->size + MIN(room_of(f, in, 0, 0).unused, FSM_SIZE_MAX), in->lease.reach);
+    f->io_error = 0;
+    return fits;
 }
 
-enum quota_entry fsm_quota_enters(struct fsm *f, const struct rename_req *req, uint64_t *ret_inos, uint32_t *n)
+uint64_t fsm_quota_short_rename(struct fsm *f, const struct rename_req *req, uint64_t moved, uint64_t replaced, bool *ret_dir_enters)
 {
-    const struct inode *from, *to, *in, *old, *top;
-    struct dslot a = {0}, b = {0};
-    const struct quota *q;
-    uint32_t max = *n;
+    const struct inode *from, *to, *in, *old;
+    uint64_t dir = 0;
 
-    *n = 0;
-    if (!f->n_quotas || req->parent == req->new_parent)
-        return QUOTA_SAME;
     inode_cache_trim(f);
     from = fsm_inode_get(f, req->parent);
-    top = to = fsm_inode_get(f, req->new_parent);
-    q = quota_next(f, &top);
-    if (!from || !q || is_below(f, q->dir, from) || dslot_find(f, from->ino, req->name, &a) < 0 || !a.found ||
-        dslot_find(f, to->ino, req->new_name, &b) < 0) {
-        f->io_error = 0;
-        return QUOTA_SAME;
-    }
-    in = fsm_inode_get(f, a.ino);
-    old = b.found ? fsm_inode_get(f, b.ino) : NULL;
-    if (in && (!b.found || old) && quota_move(f, in, from, old, to, false) == -TC_E_DQUOT)
-        *n = held(f, room_in(f, to, from).dir, in->ino, ret_inos, max);
+    to = fsm_inode_get(f, req->new_parent);
+    in = fsm_inode_get(f, moved);
+    old = replaced ? fsm_inode_get(f, replaced) : NULL;
+    *ret_dir_enters = from && in && S_ISDIR(in->mode) && quota_nearest(f, from) != quota_nearest(f, to);
+    if (from && to && in)
+        dir = admit_move(f, in, from, old, to, old && (req->flags & RENAME_FLAG_EXCHANGE)).short_dir;
     f->io_error = 0;
-    return in && S_ISDIR(in->mode) ? QUOTA_DIR_ENTERS : QUOTA_ENTERS;
+    return dir;
+}
+
+uint64_t fsm_quota_short_restore(struct fsm *f, uint64_t ino, uint64_t to)
+{
+    const struct inode *in, *target;
+    uint64_t dir = 0;
+
+    inode_cache_trim(f);
+    in = fsm_inode_get(f, ino);
+    target = fsm_inode_get(f, to);
+    if (in && !in->home && quota_above(f, target))
+        dir = admit_back(f, in, weight(f, in).bytes, target).short_dir;
+    f->io_error = 0;
+    return dir;
+}
+
+uint64_t fsm_quota_short_clone(struct fsm *f, const struct clone_req *req)
+{
+    const struct inode *in, *from;
+    struct inode room;
+    uint64_t dir = 0;
+
+    inode_cache_trim(f);
+    in = fsm_inode_get(f, req->ino);
+    from = inode_peek(f, req->from, &room);
+    if (in && from && req->off < from->size)
+        dir = room_of(f, in, in->size, req->off + MIN(req->len, from->size - req->off)).short_dir;
+    f->io_error = 0;
+    return dir;
 }
 
 int fsm_path_of(struct fsm *f, uint64_t ino, char *ret, size_t room)

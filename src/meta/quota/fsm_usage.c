@@ -13,7 +13,18 @@
  * A cluster that is older than LEVEL_USAGE is counted name by name, in the order of the rows (op_usage). What happens to names
  * behind the cursor meanwhile is left to it.
  */
-#include "meta/fsm/fsm_int.h"
+#include "meta/quota/quota_int.h"
+
+/* What a directory, and those above, are still to be told of what is below them. */
+struct usage_sum {
+    uint64_t dir;
+    struct fsm_below n; /* modulo 2^64 */
+};
+
+struct usage_sums {
+    uint32_t n, cap;
+    struct usage_sum list[];
+};
 
 static void below_add(struct fsm_below *to, const struct fsm_below *n)
 {
@@ -24,20 +35,28 @@ static void below_add(struct fsm_below *to, const struct fsm_below *n)
 
 /* ---- what directories are still to be told ---- */
 
+static uint32_t n_sums(const struct fsm *f)
+{
+    return f->sums ? f->sums->n : 0;
+}
+
 static void sum_add(struct fsm *f, uint64_t dir, const struct fsm_below *n)
 {
-    uint32_t i = 0;
+    uint32_t i = 0, count = n_sums(f);
 
-    while (i < f->n_sums && f->sums[i].dir != dir)
+    while (i < count && f->sums->list[i].dir != dir)
         i++;
-    if (i == f->n_sums) {
-        if (i == f->cap_sums) {
-            f->cap_sums = f->cap_sums ? 2 * f->cap_sums : 2 * USAGE_SUMS_MAX;
-            f->sums = tc_realloc(f->sums, f->cap_sums * sizeof(*f->sums));
+    if (i == count) {
+        if (!f->sums || i == f->sums->cap) {
+            uint32_t cap = 2 * MAX(i, USAGE_SUMS_MAX);
+
+            f->sums = tc_realloc(f->sums, sizeof(*f->sums) + cap * sizeof(struct usage_sum));
+            f->sums->cap = cap;
         }
-        f->sums[f->n_sums++] = (struct usage_sum){.dir = dir};
+        f->sums->list[i] = (struct usage_sum){.dir = dir};
+        f->sums->n = i + 1;
     }
-    below_add(&f->sums[i].n, n);
+    below_add(&f->sums->list[i].n, n);
 }
 
 static struct fsm_below what_is(const struct inode *in)
@@ -58,7 +77,7 @@ static void home_leave(struct fsm *f, struct inode *in)
     n = (struct fsm_below){-n.bytes, -n.files, -n.dirs};
     sum_add(f, in->home, &n);
     in->home = 0;
-    if (f->n_quotas && S_ISREG(in->mode))
+    if (f->quota->n && S_ISREG(in->mode))
         quota_charge(f, in); /* while its home is still where it was */
     inode_dirty(f, in);
 }
@@ -71,31 +90,32 @@ static void home_enter(struct fsm *f, struct inode *in, uint64_t dir)
     in->home = dir;
     n = what_is(in);
     sum_add(f, dir, &n);
+    quota_named(f, in);
     inode_dirty(f, in);
 }
 
 static void sums_tell(struct fsm *f)
 {
-    for (uint32_t i = 0; i < f->n_sums; i++) {
-        struct inode *dir = fsm_inode_get(f, f->sums[i].dir); /* NULL: it was removed, and left nothing above */
+    for (uint32_t i = 0; i < n_sums(f); i++) {
+        struct inode *dir = fsm_inode_get(f, f->sums->list[i].dir); /* NULL: it was removed, and left nothing above */
 
         for (; dir; dir = dir->home ? fsm_inode_get(f, dir->home) : NULL) {
-            below_add(&dir->below, &f->sums[i].n);
+            below_add(&dir->below, &f->sums->list[i].n);
             inode_dirty(f, dir);
         }
     }
-    f->n_sums = 0;
+    f->sums->n = 0;
 }
 
 /* The row of @dir is written anyhow: what it is to be told goes there, and on to the directory above. */
 static void sum_up(struct fsm *f, struct inode *dir)
 {
-    for (uint32_t i = 0; i < f->n_sums; i++) {
-        struct fsm_below n = f->sums[i].n;
+    for (uint32_t i = 0; i < n_sums(f); i++) {
+        struct fsm_below n = f->sums->list[i].n;
 
-        if (f->sums[i].dir != dir->ino)
+        if (f->sums->list[i].dir != dir->ino)
             continue;
-        f->sums[i] = f->sums[--f->n_sums];
+        f->sums->list[i] = f->sums->list[--f->sums->n];
         below_add(&dir->below, &n);
         if (dir->home)
             sum_add(f, dir->home, &n);
@@ -111,7 +131,7 @@ void usage_sized(struct fsm *f, struct inode *in)
         sum_add(f, in->home, &(struct fsm_below){.bytes = in->size - in->counted});
         in->counted = in->size;
     }
-    if (f->n_quotas)
+    if (f->quota->n)
         quota_charge(f, in);
 }
 
@@ -119,13 +139,13 @@ void usage_finish(struct fsm *f)
 {
     for (struct inode *in = f->dirty; in; in = in->next_dirty)
         usage_sized(f, in);
-    for (struct inode *in = f->dirty; in && f->n_sums; in = in->next_dirty) {
+    for (struct inode *in = f->dirty; in && n_sums(f); in = in->next_dirty) {
         if (S_ISDIR(in->mode) && !in->gone)
             sum_up(f, in);
     }
-    if (f->quota_moves)
+    if (f->quota->moves)
         quota_moved(f);
-    if (f->n_sums > USAGE_SUMS_MAX)
+    if (n_sums(f) > USAGE_SUMS_MAX)
         sums_tell(f);
     if (f->has_pending)
         pending_end(f);
@@ -193,7 +213,7 @@ static uint64_t place_next(struct fsm *f, const struct inode *in, uint64_t first
     unsigned depth = 0;
     struct place p;
 
-    for (uint64_t dir = f->n_quotas ? first : 0; dir; dir = place_get(f, in, dir).next) {
+    for (uint64_t dir = f->quota->n ? first : 0; dir; dir = place_get(f, in, dir).next) {
         unsigned d = quota_depth(f, dir);
 
         best = d > depth ? dir : best;
@@ -262,10 +282,10 @@ static bool is_counted(const struct fsm *f, uint64_t dir, uint64_t cookie)
     return dir < f->count_dir || (dir == f->count_dir && cookie <= f->count_cookie);
 }
 
-/* What is reserved below a directory goes with it, whether it is counted or not. */
+/* What is charged below a directory goes with it, whether it is counted or not. */
 static void dir_moves(struct fsm *f, const struct inode *in)
 {
-    f->quota_moves = f->quota_moves || (f->n_quotas && S_ISDIR(in->mode) && in->size);
+    f->quota->moves = f->quota->moves || (f->quota->n && S_ISDIR(in->mode) && (in->size || quota_has_charges(f, in->ino)));
 }
 
 void usage_name_put(struct fsm *f, const struct inode *dir, uint64_t cookie, struct inode *in)
@@ -281,7 +301,7 @@ void usage_name_put(struct fsm *f, const struct inode *dir, uint64_t cookie, str
         home_enter(f, in, dir->ino);
 }
 
-void usage_name_gone(struct fsm *f, const struct inode *dir, uint64_t cookie, struct inode *in)
+static void name_gone(struct fsm *f, const struct inode *dir, uint64_t cookie, struct inode *in)
 {
     dir_moves(f, in);
     if (!is_counted(f, dir->ino, cookie) || !in->home)
@@ -290,6 +310,15 @@ void usage_name_gone(struct fsm *f, const struct inode *dir, uint64_t cookie, st
         name_less(f, in, dir->ino);
     else
         home_leave(f, in);
+}
+
+void usage_name_gone(struct fsm *f, const struct inode *dir, uint64_t cookie, struct inode *in)
+{
+    uint64_t home = in->home;
+
+    name_gone(f, dir, cookie, in);
+    if (in->home != home)
+        quota_unlinked(f, in, dir);
 }
 
 void usage_name_moved(struct fsm *f, struct inode *in, const struct inode *from, uint64_t from_cookie, const struct inode *to,
@@ -304,16 +333,18 @@ void usage_name_moved(struct fsm *f, struct inode *in, const struct inode *from,
     }
     if (listed) /* the new place takes over from the old one */
         usage_name_put(f, to, to_cookie, in);
-    usage_name_gone(f, from, from_cookie, in);
+    name_gone(f, from, from_cookie, in);
     if (!listed)
         usage_name_put(f, to, to_cookie, in);
 }
 
 /* ---- counting what was there before ---- */
 
-void usage_begin(struct fsm *f)
+void usage_level(struct fsm *f, uint32_t level)
 {
-    f->count_dir = f->n_inodes == 1 ? UINT64_MAX : 0;
+    if (fsm_level(f) < LEVEL_USAGE && level >= LEVEL_USAGE)
+        f->count_dir = f->n_inodes == 1 ? UINT64_MAX : 0;
+    f->quota->moves = f->quota->n > 0; /* from LEVEL_RETENTION, reservations in the trash count for no quota above */
 }
 
 int op_usage(struct fsm *f, const struct cmd_usage *cmd)
@@ -326,7 +357,7 @@ int op_usage(struct fsm *f, const struct cmd_usage *cmd)
         return 0;
     for (uint32_t i = 0; i < MIN(cmd->names, USAGE_NAMES_MAX); i += 32)
         inode_cache_trim(f);
-    it = row_iter(f, &bounds, key_u64x2(TAB_DENTRY, f->count_dir, f->count_cookie + 1), (struct key){.b = {TAB_DENTRY + 1}, .n = 1});
+    it = row_iter(f, &bounds, key_u64x2(TAB_DENTRY, f->count_dir, f->count_cookie + 1), key_table(TAB_DENTRY + 1));
     for (; kv_iter_valid(it) && n < MIN(cmd->names, USAGE_NAMES_MAX); kv_iter_next(it), n++) {
         struct inode *dir = fsm_inode_get(f, key_get_u64(kv_iter_key(it), 1)), *in;
         struct wire_str name;
@@ -354,13 +385,13 @@ int op_usage(struct fsm *f, const struct cmd_usage *cmd)
 
 void usage_encode(const struct fsm *f, struct rowbuf *b)
 {
-    for (uint32_t i = 0; i < f->n_sums; i++) {
-        put_u64(b, f->sums[i].dir);
-        put_u64(b, f->sums[i].n.bytes);
-        put_u64(b, f->sums[i].n.files);
-        put_u64(b, f->sums[i].n.dirs);
+    for (uint32_t i = 0; i < n_sums(f); i++) {
+        put_u64(b, f->sums->list[i].dir);
+        put_u64(b, f->sums->list[i].n.bytes);
+        put_u64(b, f->sums->list[i].n.files);
+        put_u64(b, f->sums->list[i].n.dirs);
     }
-    put_u8(b, (uint8_t)f->n_sums);
+    put_u8(b, (uint8_t)n_sums(f));
 }
 
 /* The number of sums is the last byte, so that what comes before them may grow. */
@@ -375,7 +406,6 @@ bool usage_decode(struct fsm *f, struct rowget *row)
     if ((size_t)(g.end - g.p) < (size_t)n * USAGE_SUM_BYTES)
         return false;
     g.p = row->end = g.end - (size_t)n * USAGE_SUM_BYTES;
-    f->n_sums = 0;
     while (n--) {
         uint64_t dir = get_u64(&g);
         struct fsm_below b = {0};
@@ -392,8 +422,6 @@ void usage_take(struct fsm *f, struct fsm *old)
 {
     free(f->sums);
     f->sums = old->sums;
-    f->n_sums = old->n_sums;
-    f->cap_sums = old->cap_sums;
     old->sums = NULL;
     f->count_dir = old->count_dir;
     f->count_cookie = old->count_cookie;
@@ -413,13 +441,13 @@ struct fsm_below usage_below(struct fsm *f, uint64_t ino)
 
     if (in)
         sum = in->below;
-    for (uint32_t i = 0; i < f->n_sums; i++) {
-        const struct inode *dir = fsm_inode_get(f, f->sums[i].dir);
+    for (uint32_t i = 0; i < n_sums(f); i++) {
+        const struct inode *dir = fsm_inode_get(f, f->sums->list[i].dir);
 
         while (dir && dir->ino != ino)
             dir = dir->home ? fsm_inode_get(f, dir->home) : NULL;
         if (dir)
-            below_add(&sum, &f->sums[i].n);
+            below_add(&sum, &f->sums->list[i].n);
     }
     return sum;
 }

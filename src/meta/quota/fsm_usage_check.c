@@ -38,7 +38,7 @@ static uint64_t tally_names(struct fsm *f, struct tally **all, bool dirs)
 {
     struct tally *seen = NULL, *t, *tmp;
     struct row_bounds bounds;
-    struct kv_iter *it = row_iter(f, &bounds, (struct key){.b = {TAB_DENTRY}, .n = 1}, (struct key){.b = {TAB_DENTRY + 1}, .n = 1});
+    struct kv_iter *it = row_iter(f, &bounds, key_table(TAB_DENTRY), key_table(TAB_DENTRY + 1));
     uint64_t wrong = 0;
 
     for (; kv_iter_valid(it); kv_iter_next(it)) {

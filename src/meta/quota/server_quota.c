@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Quotas as the leader sees them (fsm_quota.c decides): an operator's word becomes an entry, and holds for what mounts had before;
- * what writers have reserved and do not use is asked back when another one finds no room (PROTOCOL 15.3); soft limits are looked at;
- * status says who is near a limit.
+ * soft limits are looked at; status says who is near a limit. server_quota_settle.c has what precedes a refusal.
  *
  *   SET ──► entry ──► X and D that were given before it end ──► answer
  */
@@ -11,68 +10,34 @@
 
 #include <jansson.h>
 
-#include "common/json_any.h"
-#include "common/log.h"
-#include "meta/server/server_quota.h"
+#include "common/base/json_any.h"
+#include "common/base/text.h"
+#include "common/base/log.h"
+#include "meta/quota/server_quota_int.h"
 
-#define ASKED_MAX 4096u
-#define ASK_NS (20 * NS_PER_MS)
 #define LOOK_NS (2 * NS_PER_S)
 #define PATH_ROOM 1024
 #define TOLD_MAX 20u /* problems; `tercet quota list` shows all */
 
 /* ---- what is held ---- */
 
-/* Of those files, what was given up to entry @index. Their writers get a smaller reach with the next X. */
-static void ask_back(struct meta_server *s, struct meta_op *op, const uint64_t *inos, uint32_t n, uint64_t index)
-{
-    struct fsm_lease f;
-
-    for (uint32_t i = 0; i < n; i++) {
-        if (fsm_lease(s->fsm, inos[i], &f) && f.gcount <= index)
-            x_ask_back(s, op, inos[i], &f);
-    }
-    server_turn(s);
-}
-
+/* The write leases below @dir that were granted up to entry @index. Their writers get a smaller reach with the next one. */
 static void ask_below(struct meta_server *s, struct meta_op *op, uint64_t dir, uint64_t index)
 {
-    uint64_t *inos = tc_malloc(ASKED_MAX * sizeof(*inos));
+    struct wire_u64s files = fsm_quota_charged(s->fsm, dir);
+    struct fsm_lease f;
 
-    ask_back(s, op, inos, fsm_quota_held(s->fsm, dir, inos, ASKED_MAX), index);
-    free(inos);
-}
-
-void quota_full(struct meta_server *s, uint64_t dir)
-{
-    uint64_t now = env_now(s->env);
-
-    if (now < s->lead->quota.asked_at + ASK_NS)
-        return; /* the writer asks again */
-    s->lead->quota.asked_at = now;
-    ask_below(s, NULL, dir, UINT64_MAX);
-}
-
-bool quota_waits(struct meta_op *op)
-{
-    uint64_t *inos;
-    uint32_t n = ASKED_MAX;
-
-    if (op->type != MSG_RENAME || op->enters || !fsm_has_quotas(op->s->fsm))
-        return false;
-    op->enters = true;
-    inos = tc_malloc(ASKED_MAX * sizeof(*inos));
-    if (fsm_quota_enters(op->s->fsm, op->msg, inos, &n) == QUOTA_DIR_ENTERS)
-        (void)dirs_ask_back(op->s, op, op->named[0]);
-    ask_back(op->s, op, inos, n, UINT64_MAX);
-    free(inos);
-    return op->lease.waits > 0;
+    for (uint32_t i = 0; i < files.n; i++) {
+        if (fsm_lease(s->fsm, files.items[i], &f) && f.gcount <= index)
+            x_ask_back(s, op, files.items[i], &f);
+    }
+    free(files.items);
 }
 
 /* Of a directory that has moved in, all was asked back but D that came in that moment. Its files have reserved what they may write. */
 void quota_dirs_unsure(struct meta_server *s)
 {
-    s->lead->quota.no_dirs_held = false;
+    s->lead->quota->no_dirs_held = false;
 }
 
 /* With every tick: until its D has ended, the holder gets D of the directories that he makes there. */
@@ -80,9 +45,10 @@ static void ask_dirs(struct meta_server *s)
 {
     struct lead *l = s->lead;
 
-    if (l->quota.no_dirs_held || !fsm_has_quotas(s->fsm))
+    credits_ask_back_closed(s, NULL, ANY_QUOTA);
+    if (l->quota->no_dirs_held || !fsm_has_quotas(s->fsm))
         return;
-    l->quota.no_dirs_held = !dirs_ask_back(s, NULL, ANY_QUOTA);
+    l->quota->no_dirs_held = !dirs_ask_back_uncredited(s, NULL, ANY_QUOTA) && !l->grace; /* Lease lists may still bring more. */
     server_turn(s);
 }
 
@@ -134,7 +100,7 @@ static int mounts_ready(struct meta_server *s)
         if (is_old(x) && !session_silent(s, x))
             return -TC_E_OPNOTSUPP;
     }
-    return fsm_has_quotas(s->fsm) || (s->lead->quota.told_at && env_now(s->env) >= s->lead->quota.told_at) ? 0 : -TC_E_AGAIN;
+    return fsm_has_quotas(s->fsm) || (s->lead->quota->told_at && env_now(s->env) >= s->lead->quota->told_at) ? 0 : -TC_E_AGAIN;
 }
 
 /* ---- an operator's word ---- */
@@ -143,65 +109,83 @@ static void answer(struct meta_server *s, int status)
 {
     struct lead *l = s->lead;
 
-    if (l->quota.id)
-        server_reply(s, l->quota.peer, l->quota.id, MSG_QUOTA, status, NULL, NULL);
-    l->quota.id = 0;
+    if (l->quota->id)
+        server_reply(s, l->quota->peer, l->quota->id, MSG_QUOTA, status, NULL, NULL);
+    l->quota->id = 0;
 }
 
 /* What mounts had before the quota does not obey it: the answer waits until that has ended. */
 static void settle(struct meta_server *s)
 {
     struct lead *l = s->lead;
-    struct meta_op *op = l->quota.op;
+    struct meta_op *op = l->quota->op;
 
     if (!op || op->lease.waits)
         return;
-    (void)dirs_ask_back(s, op, l->quota.dir);
-    if (!op->lease.waits) /* what was made there comes with the end of D */
-        ask_below(s, op, l->quota.dir, l->quota.index);
+    (void)dirs_ask_back_uncredited(s, op, l->quota->dir);
+    credits_ask_back_closed(s, op, l->quota->dir);
+    if (op->lease.waits) {
+        l->quota->index = 0; /* The files that are created until these delegations end have the old reach too. */
+    } else {
+        l->quota->index = l->quota->index ? l->quota->index : fsm_applied(s->fsm);
+        ask_below(s, op, l->quota->dir, l->quota->index);
+    }
     server_turn(s);
     if (op->lease.waits)
         return;
-    l->quota.op = NULL;
+    l->quota->op = NULL;
     op_free(op);
     answer(s, 0);
 }
 
-static void quota_applied(struct meta_server *s, struct meta_op *op, int status)
+static void quota_applied(struct meta_server *s, int status)
 {
     struct lead *l = s->lead;
 
-    (void)op;
-    l->quota.inflight = false;
-    if (status == 0 && l->quota.id && l->quota.dir)
-        l->quota.op = op_new(s, OP_INTERNAL, NULL);
-    if (!l->quota.op) {
+    if (status == 0 && l->quota->id && l->quota->dir)
+        l->quota->op = op_new(s, OP_INTERNAL, NULL);
+    if (!l->quota->op) {
         answer(s, status);
         return;
     }
-    l->quota.index = fsm_applied(s->fsm);
+    l->quota->index = fsm_applied(s->fsm);
     settle(s);
+}
+
+/* RANGE: a soft limit would be above its hard limit. Limits that the request does not concern are left as they are. */
+static int limits_check(struct meta_server *s, const struct quota_req *req)
+{
+    struct quota_limits l = {0};
+    struct fsm_quota q;
+
+    if (fsm_quota_of(s->fsm, req->dir, &q) && q.dir == req->dir)
+        l = q.limits;
+    quota_limits_set(&l, req);
+    if ((req->mask & (QUOTA_BYTES | QUOTA_SOFT_BYTES)) && l.bytes && l.soft_bytes > l.bytes)
+        return -TC_E_RANGE;
+    return (req->mask & (QUOTA_FILES | QUOTA_SOFT_FILES)) && l.files && l.soft_files > l.files ? -TC_E_RANGE : 0;
 }
 
 void quota_request(struct meta_server *s, const struct request *q)
 {
     const struct quota_req *req = q->msg;
     struct lead *l = s->lead;
-    int r = level_ask(s, LEVEL_QUOTA);
+    int r = req->remove && fsm_level(s->fsm) < LEVEL_QUOTA ? -TC_E_NODATA : level_ask(s, LEVEL_QUOTA);
 
-    l->quota.wanted = true;
+    l->quota->wanted = true;
+    if (r == 0 && !req->remove)
+        r = limits_check(s, req);
     if (r == 0 && !req->remove)
         r = mounts_ready(s);
     if (r == 0)
-        r = l->quota.inflight || l->quota.op ? -TC_E_AGAIN : internal_propose(s, CMD_QUOTA, &quota_req_schema, req, quota_applied, NULL);
+        r = l->quota->op ? -TC_E_AGAIN : proposal_submit(s, &l->quota->change, CMD_QUOTA, &quota_req_schema, req, quota_applied);
     if (r < 0) {
         server_reply(s, q->peer, q->id, q->type, r == -TC_E_BACKPRESSURE ? -TC_E_AGAIN : r, NULL, NULL);
         return;
     }
-    l->quota.inflight = true;
-    l->quota.peer = q->peer;
-    l->quota.id = q->id;
-    l->quota.dir = req->remove ? 0 : req->dir;
+    l->quota->peer = q->peer;
+    l->quota->id = q->id;
+    l->quota->dir = req->remove ? 0 : req->dir;
 }
 
 /* ---- soft limits ---- */
@@ -217,21 +201,22 @@ void quota_tick(struct meta_server *s, uint64_t now)
     struct lead *l = s->lead;
     struct fsm_quota q;
 
-    if (!l->quota.told_at && fsm_level(s->fsm) >= LEVEL_QUOTA)
-        l->quota.told_at = now + session_right_ns(s);
+    if (!l->quota->told_at && fsm_level(s->fsm) >= LEVEL_QUOTA)
+        l->quota->told_at = now + session_right_ns(s);
     settle(s);
     ask_dirs(s);
-    if (l->quota.inflight || l->quota.op || now < l->quota.look_at)
+    quota_settle_tick(s, now);
+    if (l->quota->change.in_flight || l->quota->op || now < l->quota->look_at)
         return;
-    l->quota.look_at = now + LOOK_NS;
+    l->quota->look_at = now + LOOK_NS;
     for (uint64_t after = 0; fsm_quota_next(s->fsm, after, &q); after = q.dir) {
         struct quota_req req = {.dir = q.dir};
 
-        if (is_over(q.limits.soft_bytes, q.used.bytes) == !!q.limits.bytes_since &&
+        if (is_over(q.limits.soft_bytes, q.used.bytes + q.deleted) == !!q.limits.bytes_since &&
             is_over(q.limits.soft_files, q.used.files + q.used.dirs) == !!q.limits.files_since)
             continue;
-        l->quota.inflight = internal_propose(s, CMD_QUOTA, &quota_req_schema, &req, quota_applied, NULL) == 0;
-        l->quota.look_at = now;
+        (void)proposal_submit(s, &l->quota->change, CMD_QUOTA, &quota_req_schema, &req, quota_applied);
+        l->quota->look_at = now;
         return;
     }
 }
@@ -245,7 +230,7 @@ void quota_statfs(struct meta_server *s, uint64_t ino, struct statfs_res *res)
 
     if (!ino || !fsm_quota_of(s->fsm, ino, &q))
         return;
-    used = q.used.bytes;
+    used = q.used.bytes + q.deleted;
     limit = q.bytes_now;
     if (limit) {
         res->bytes_free = MIN(res->bytes_free, limit > used ? limit - used : 0);
@@ -258,6 +243,14 @@ void quota_statfs(struct meta_server *s, uint64_t ino, struct statfs_res *res)
     }
 }
 
+struct usage_item quota_usage(const struct fsm_quota *q)
+{
+    return (struct usage_item){.ino = q->dir, .bytes = q->used.bytes, .files = q->used.files, .dirs = q->used.dirs,
+                               .hard_bytes = q->limits.bytes, .soft_bytes = q->limits.soft_bytes, .hard_files = q->limits.files,
+                               .soft_files = q->limits.soft_files, .bytes_since = q->limits.bytes_since,
+                               .files_since = q->limits.files_since, .reserved = q->reserved, .deleted = q->deleted};
+}
+
 bool quota_item(struct meta_server *s, uint64_t after, struct usage_item *ret)
 {
     char *path = wire_arena_alloc(&s->arena, PATH_ROOM);
@@ -267,10 +260,8 @@ bool quota_item(struct meta_server *s, uint64_t after, struct usage_item *ret)
         return false;
     if (fsm_path_of(s->fsm, q.dir, path, PATH_ROOM) < 0)
         snprintf(path, PATH_ROOM, "inode %llu", (unsigned long long)q.dir);
-    *ret = (struct usage_item){.ino = q.dir, .bytes = q.used.bytes, .files = q.used.files, .dirs = q.used.dirs,
-                               .path = wire_str_of(path), .hard_bytes = q.limits.bytes, .soft_bytes = q.limits.soft_bytes,
-                               .hard_files = q.limits.files, .soft_files = q.limits.soft_files,
-                               .bytes_since = q.limits.bytes_since, .files_since = q.limits.files_since, .reserved = q.reserved};
+    *ret = quota_usage(&q);
+    ret->path = wire_str_of(path);
     return true;
 }
 
@@ -278,15 +269,19 @@ static void quota_problem(json_t *list, const char *path, const struct fsm_quota
 {
     uint64_t since = q->limits.bytes_since && q->limits.files_since ? MIN(q->limits.bytes_since, q->limits.files_since)
                                                                     : MAX(q->limits.bytes_since, q->limits.files_since);
-    bool full = (q->bytes_now && q->used.bytes >= q->bytes_now) || (q->files_now && q->used.files + q->used.dirs >= q->files_now);
-    char *what;
+    bool full = (q->bytes_now && q->used.bytes + q->deleted >= q->bytes_now) ||
+                (q->files_now && q->used.files + q->used.dirs >= q->files_now);
+    char *what, *quoted;
 
     if (!full && !since)
         return;
-    what = tc_asprintf(full ? "the quota of %s is full" : "%s is over its soft limit", path);
+    quoted = text_quote(path, strlen(path));
+    what = tc_asprintf(full ? "the quota of %s is full" : "%s is over its soft limit", quoted);
+    free(quoted);
     json_array_append_new(list, json_pack("{s:s,s:o,s:s,s:I,s:b}", "severity", "info", "what", json_name(what), "cure",
-                                          full ? "remove files there, or raise it: tercet quota set"
-                                               : "remove files there: seven days after it was crossed the limit is a hard one",
+                                          full ? "delete files in that directory, or raise the limit with `tercet quota set`"
+                                               : "delete files in that directory; a soft limit is enforced once it has been exceeded for 7 "
+                                                 "days",
                                           "since", (json_int_t)(since / NS_PER_S), "full", full));
     free(what);
 }
@@ -303,9 +298,10 @@ static void old_mounts(struct meta_server *s, json_t *list)
 
         if (!is_old(x) || session_silent(s, x) || json_array_size(list) >= TOLD_MAX || !fsm_session(s->fsm, x->lease.id, &f))
             continue;
-        what = tc_asprintf("the mount %s runs an older version, which knows no quotas", f.client ? f.client : "?");
+        what = tc_asprintf("client %s runs an older version that does not support quotas", f.client ? f.client : "?");
         json_array_append_new(list, json_pack("{s:s,s:o,s:s,s:b}", "severity", "info", "what", json_name(what), "cure",
-                                              "upgrade it: below a quota it can only read and remove", "mount", true));
+                                              "upgrade the client; until then it can only read and delete files in directories with a "
+                                              "quota", "mount", true));
         free(what);
     }
 }
@@ -321,7 +317,7 @@ json_t *quotas_json(struct meta_server *s)
             snprintf(path, sizeof(path), "inode %llu", (unsigned long long)q.dir);
         quota_problem(list, path, &q);
     }
-    if (fsm_has_quotas(s->fsm) || s->lead->quota.wanted)
+    if (fsm_has_quotas(s->fsm) || s->lead->quota->wanted)
         old_mounts(s, list);
     return list;
 }

@@ -2,44 +2,28 @@
 /*
  * What is below directories: answers about it, and the counting of a cluster that is older than LEVEL_USAGE (fsm_usage.c).
  *
- * Counting begins a while after the upgrade, or when somebody asks. One entry counts some names, and the next one follows
+ * Counting begins once the feature level allows it. One entry counts some names, and the next one follows
  * with the tick after it was applied.
  */
-#include "meta/fsm/below.h"
-#include "meta/server/server_quota.h"
-#include "meta/server/server_usage.h"
+#include "meta/quota/server_quota_int.h"
 
-#define BEGIN_NS (60 * NS_PER_S) /* of leading, with a cluster that does not count yet */
 #define NAMES 500u               /* an entry's: some milliseconds, in which nothing else is applied */
 
-static void counted(struct meta_server *s, struct meta_op *op, int status)
+static void counted(struct meta_server *s, int status)
 {
-    (void)op;
     (void)status; /* the next tick goes on where the state machine is */
     if (!fsm_counting(s->fsm))
-        LOG_INFO("meta", "all directories know what is below them", "index=%llu", (unsigned long long)fsm_applied(s->fsm));
+        LOG_INFO("meta", "directory usage scan complete", "index=%llu", (unsigned long long)fsm_applied(s->fsm));
 }
 
-static bool is_under_way(const struct lead *l)
-{
-    const struct meta_op *op;
-
-    DL_FOREACH(l->ops, op)
-    {
-        if (op->applied == counted)
-            return true;
-    }
-    return false;
-}
-
-void usage_tick(struct meta_server *s, uint64_t now)
+void usage_tick(struct meta_server *s)
 {
     struct cmd_usage cmd = {.names = NAMES};
 
-    if (!fsm_counting(s->fsm) || !fsm_has_table(s->fsm) || is_under_way(s->lead))
+    if (!fsm_counting(s->fsm) || !fsm_has_table(s->fsm) || s->lead->quota->usage_scan.in_flight)
         return;
-    if ((fsm_level(s->fsm) >= LEVEL_USAGE || now - s->lead->began >= BEGIN_NS) && level_use(s, LEVEL_USAGE))
-        (void)internal_propose(s, CMD_USAGE, &cmd_usage_schema, &cmd, counted, NULL); /* or with the next tick */
+    if (fsm_level(s->fsm) >= LEVEL_USAGE)
+        (void)proposal_submit(s, &s->lead->quota->usage_scan, CMD_USAGE, &cmd_usage_schema, &cmd, counted); /* or with the next tick */
 }
 
 /* ---- answers ---- */
@@ -54,14 +38,28 @@ static void usage_one(struct meta_server *s, uint64_t ino, struct usage_item *re
     *ret = (struct usage_item){.ino = ino, .status = tc_error_to_wire(r), .bytes = n.bytes, .files = n.files, .dirs = n.dirs};
 }
 
+/* Of the quotas outside a directory's share, its keys learn no more than STATFS tells them: the nearest, if there is none inside. */
+static bool add_above(void *arg, const struct fsm_quota *q, uint32_t up)
+{
+    struct usage_res *res = arg;
+    struct usage_item *item = &res->items.items[res->items.n];
+
+    if (res->items.n > 1 && ino_share(q->dir) != ino_share(res->items.items[0].ino))
+        return false;
+    *item = quota_usage(q);
+    item->up = up;
+    return ++res->items.n < USAGE_QUOTAS;
+}
+
 void usage_request(struct meta_server *s, const struct request *q)
 {
     const struct usage_req *req = q->msg;
-    uint32_t n = req->quotas ? USAGE_QUOTAS : 1;
+    uint32_t n = req->quotas || req->above ? USAGE_QUOTAS : 1;
     struct usage_res res = {.counting = fsm_counting(s->fsm)};
     struct fsm_below all = {0};
     uint64_t blocks;
-    int r = level_ask(s, LEVEL_USAGE);
+    /* `tercet usage` starts the count. The dashboard and the lists of quotas only look, and must not raise the level. */
+    int r = req->above || req->quotas ? 0 : level_ask(s, LEVEL_USAGE);
 
     if (r == -TC_E_VERSION) {
         server_reply(s, q->peer, q->id, q->type, r, NULL, NULL);
@@ -72,6 +70,9 @@ void usage_request(struct meta_server *s, const struct request *q)
         after = res.items.items[res.items.n++].ino;
     if (!req->quotas)
         usage_one(s, req->ino, &res.items.items[res.items.n++]);
+    res.above = req->above && !req->quotas;
+    if (res.above)
+        fsm_quotas_above(s->fsm, req->ino, add_above, &res);
     fsm_usage(s->fsm, &res.inodes, &blocks);
     if (res.counting && fsm_below(s->fsm, INO_ROOT, &all) == 0)
         res.counted = all.files + all.dirs;

@@ -10,8 +10,8 @@
 
 #include <stdatomic.h>
 
-#include "common/kv.h"
-#include "common/vfs.h"
+#include "common/env/vfs.h"
+#include "common/store/kv.h"
 
 /* Write the view @snap of @kv to @f from its start; not synced. Stops with CANCELLED when *cancel is set;
  * @kv is touched only while @lock is held (let go between batches), so that who sets *cancel and then

@@ -4,7 +4,7 @@
 #include <string.h>
 #include <xxhash.h>
 
-#include "common/schema.h"
+#include "common/wire/schema.h"
 
 WIRE_DEFINE(raft_wire, RAFT_WIRE)
 

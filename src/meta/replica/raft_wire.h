@@ -8,7 +8,7 @@
  */
 #pragma once
 
-#include "common/wire.h"
+#include "common/wire/wire.h"
 #include "raft/raft.h"
 
 #define RAFT_WIRE(F, S, L)                                                                     \

@@ -10,9 +10,9 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "common/log.h"
-#include "common/test_rules.h"
-#include "common/schema.h"
+#include "common/base/log.h"
+#include "common/base/test_rules.h"
+#include "common/wire/schema.h"
 #include "meta/replica/replica_int.h"
 
 enum { APPLY_PER_TURN = 256, LOG_BYTES_DEFAULT = 256 << 20 };
@@ -27,6 +27,8 @@ static void replica_send(struct replica *r, const struct raft_msg *m)
     struct buf *payload;
     struct buf *head;
 
+    if (l)
+        replica_link_sending(r, l, m);
     if (!l || !l->port)
         return;
     if (r->leading) {
@@ -34,7 +36,7 @@ static void replica_send(struct replica *r, const struct raft_msg *m)
         from.clock_error = l->clock_error;
     }
     if (l->heard_at + NS_PER_S < env_now(r->env)) /* perhaps it does not know where we are */
-        from.endpoint = replica_endpoint(r, r->id);
+        from.endpoint = replica_announced(r);
     head = raft_wire_encode(m, &from, &payload);
     /* What is refused is lost, as on any network: Raft sends it again. */
     (void)env_send(l->port, 0, head, payload);
@@ -122,7 +124,10 @@ void replica_fail(struct replica *r, int err, const char *what)
 {
     if (r->failed || r->closing)
         return;
-    LOG_ERR("raft", err == -TC_E_DAMAGED ? "files of this member cannot be used" : "disk of the log failed",
+    LOG_ERR("raft",
+            err == -TC_E_DAMAGED  ? "this server's Raft files are unusable"
+            : err == -TC_E_CONFIG ? "this server is no longer part of the cluster"
+                                  : "I/O error on the Raft log; check the disk",
             "what=\"%s\" error=%s", what, tc_error_name(err));
     r->failed = true;
     r->fail_err = err;
@@ -154,7 +159,7 @@ static bool cluster_matches(struct replica *r, const struct wire_header *h,
 {
     if (r->state.cluster != 0 && h->cluster != 0 && h->cluster != r->state.cluster) {
         if (r->wrong_cluster++ % 100 == 0)
-            LOG_WARN("raft", "message of another cluster refused", "from=%" PRIu64 " n=%" PRIu64, m->from,
+            LOG_WARN("raft", "rejected a message from another cluster", "from=%" PRIu64 " n=%" PRIu64, m->from,
                      r->wrong_cluster);
         r->wrong_cluster_at = env_now(r->env);
         replica_foreign(r, m->from, h->cluster, m->type == RAFT_MSG_APPEND || m->type == RAFT_MSG_SNAPSHOT);
@@ -192,16 +197,17 @@ static bool level_fits(struct replica *r, struct replica_peer_link *l, uint64_t 
     if (now - l->unfit_at > 60 * NS_PER_S || l->unfit_at == 0) {
         l->unfit_at = now;
         if (r->scratch.need > r->level_known)
-            LOG_ERR("raft", "the group uses what this program does not know: install the version that the others run",
+            LOG_ERR("raft", "the cluster's feature level is too high for this version; install the version that the other servers run",
                     "from=%" PRIu64 " level=%u known=%u", from, r->scratch.need, r->level_known);
         else
-            LOG_ERR("raft", "a member runs a program that is too old for this group: install the version that the others run",
+            LOG_ERR("raft",
+                    "a metadata server is too old for the cluster's feature level; upgrade it to the version that the other servers run",
                     "member=%" PRIu64 " level=%u needed=%u", from, r->scratch.level, r->level);
     }
     return false;
 }
 
-void replica_recv(struct replica *r, const struct wire_header *h, struct slice body,
+bool replica_recv(struct replica *r, const struct wire_header *h, struct slice body,
                   struct buf *payload)
 {
     struct raft_msg m;
@@ -209,28 +215,33 @@ void replica_recv(struct replica *r, const struct wire_header *h, struct slice b
     struct replica_peer_link *l;
 
     if (!r->started || r->closing || r->failed || r->format.busy)
-        return;
+        return false;
     if (raft_wire_decode(body, payload, &r->scratch, &m) < 0) {
-        LOG_WARN("raft", "malformed message dropped", "bytes=%zu", body.len);
-        return;
+        LOG_WARN("raft", "dropped a malformed message", "bytes=%zu", body.len);
+        return false;
     }
     if (m.to != r->id || m.from == r->id || !cluster_matches(r, h, &m))
-        return;
+        return false;
+    if (replica_from_abandoned(r, &m))
+        return true;
     l = replica_link(r, m.from);
     if (!l)
         l = replica_learn(r, m.from, r->scratch.endpoint);
     if (!l)
-        return;
+        return false;
     if (!level_fits(r, l, m.from))
-        return;
+        return false;
+    replica_link_received(r, l, &m, r->scratch.endpoint);
     l->heard_at = env_now(r->env);
     replica_clock_heard(r, l, &m);
     l->full = r->scratch.full;
     replica_step(r, &ev);
     if (raft_parted(r->core) && !r->parted)
-        LOG_ERR("raft", "the leader lacks what was committed here: it is of members that were given up; nothing of it is taken",
+        LOG_ERR("raft",
+                "ignoring a leader that lacks entries committed here; it belongs to metadata servers that were abandoned in a recovery",
                 "leader=%" PRIu64, m.from);
     r->parted = raft_parted(r->core);
+    return false;
 }
 
 /* -- the owner is called ---------------------------------------------------------------------- */
@@ -340,7 +351,7 @@ static void work_installed(struct replica *r)
     r->kv_path = TAKE(r->in.kv_path);
     r->applied = r->in.index;
     r->apply_to = MAX(r->apply_to, r->applied);
-    LOG_INFO("raft", "snapshot installed", "index=%" PRIu64, r->in.index);
+    LOG_INFO("raft", "installed a Raft snapshot", "index=%" PRIu64, r->in.index);
     r->ops->snapshot_installed(r->arg, r->kv_path, r->in.index, r->in.term);
     replica_dir_remove(env_vfs(r->env), old);
     free(old);
@@ -353,7 +364,7 @@ static void work_mended(struct replica *r)
     raft_get_status(r->core, &s);
     if (!s.voter || s.last == 0)
         return;
-    LOG_INFO("raft", "this member is whole and votes again", "was=\"%s\"", r->damage);
+    LOG_INFO("raft", "this server has been rebuilt and is voting again", "was=\"%s\"", r->damage);
     r->damage = NULL;
 }
 
@@ -394,7 +405,7 @@ static void on_work(struct env_task *t)
 static void replica_free(struct replica *r)
 {
     for (unsigned i = 0; i < r->n_peers; i++)
-        free(r->peers[i].endpoint);
+        replica_link_close(&r->peers[i]);
     raft_free(r->core);
     buf_unref(r->format.entry);
     free(r->scratch.entries);
@@ -426,10 +437,11 @@ struct replica *replica_close(struct replica *r)
     r->closing = true;
     env_timer_cancel(r->env, &r->timer);
     env_timer_cancel(r->env, &r->retry_timer);
+    env_timer_cancel(r->env, &r->abandoned_timer);
     env_defer_cancel(r->env, &r->flush_task);
     env_defer_cancel(r->env, &r->work_task);
     for (unsigned i = 0; i < r->n_peers; i++)
-        env_port_close(r->peers[i].port);
+        env_port_close(TAKE(r->peers[i].port));
     replica_snap_drop_out(r);
     replica_log_close(r);
     if (r->jobs == 0)
@@ -478,6 +490,8 @@ static int config_copy(struct replica *r, const struct replica_config *cfg)
             return -TC_E_CONFIG;
         r->peers[i].id = cfg->peers[i].id;
         r->peers[i].endpoint = tc_strdup(cfg->peers[i].endpoint);
+        r->peers[i].listed = tc_strdup(cfg->peers[i].endpoint);
+        r->peers[i].configured = tc_strdup(cfg->peers[i].endpoint);
         r->n_peers++;
     }
     return 0;
@@ -497,9 +511,11 @@ int replica_open(struct env *env, const struct replica_config *cfg, char *why, s
     env_queue_init(env, &r->check_queue, false);
     err = config_copy(r, cfg);
     if (err < 0)
-        snprintf(why, why_size, "members of the group: ids must be above 0, different, at most %d",
+        snprintf(why, why_size, "metadata server IDs must be positive and unique, and there can be at most %d servers",
                  REPLICA_PEERS_MAX);
     else
+        err = replica_abandoned_check(r, why, why_size);
+    if (err == 0)
         err = replica_log_open(r, why, why_size);
     if (err < 0) {
         replica_close(r);
@@ -633,7 +649,7 @@ int replica_start(struct replica *r, uint64_t applied)
         char why[REPLICA_WHY_MAX];
         int marked;
 
-        snprintf(why, sizeof why, "log and store do not meet: the store is as of entry %" PRIu64, applied);
+        snprintf(why, sizeof why, "the Raft log does not match the database, which is at entry %" PRIu64, applied);
         marked = replica_mark_damaged(env_vfs(r->env), r->dir, REPLICA_DAMAGE_ALL, why);
         if (marked < 0)
             return marked;
@@ -651,5 +667,6 @@ int replica_start(struct replica *r, uint64_t applied)
     r->role_changed = true;
     replica_work(r);
     replica_step(r, &ev);
+    replica_abandoned_ask(r);
     return 0;
 }

@@ -2,7 +2,7 @@
 /*
  * One member of the replicated log: the Raft core joined to journal, network and state machine.
  *
- * Directory layout (docs/DISK_FORMAT.md): `state-a`, `state-b` (term, vote, incarnation, cluster; both
+ * Directory layout (docs/internals/DISK_FORMAT.md): `state-a`, `state-b` (term, vote, incarnation, cluster; both
  * written at each change), `base` (what compaction dropped, and which of the numbered directories
  * count), `log-N/` (the journal), `kv-N/` (the state machine's store), `snap-*` (transfers).
  *
@@ -17,10 +17,10 @@
  */
 #pragma once
 
-#include "common/clock_watch.h"
-#include "common/env.h"
-#include "common/kv.h"
-#include "common/wire.h"
+#include "common/clock/clock_watch.h"
+#include "common/env/env.h"
+#include "common/store/kv.h"
+#include "common/wire/wire.h"
 
 struct replica;
 
@@ -118,15 +118,22 @@ bool replica_formatted(const struct replica *r);
 struct slice replica_genesis(const struct replica *r);
 
 /* Offline, after replica_open() and instead of replica_start(): make this member, whose log is whole, the only one of the
- * group. @entries (copied) follow its log, all or none. @done: 0, or why it could not be written; perhaps from inside the call. Then
- * close. */
-void replica_recover(struct replica *r, const struct slice *entries, unsigned n, void (*done)(void *arg, int err), void *arg);
+ * group. Entries with the feature @level, with @cmd and with the new list of servers follow its log, all or none (PROTOCOL 1.10).
+ * @done: 0, or why it could not be written; perhaps from inside the call. Then close. */
+struct cmd_recover;
+void replica_recover(struct replica *r, uint32_t level, const struct cmd_recover *cmd, void (*done)(void *arg, int err), void *arg);
 
 /* The level in force (enum cluster_level), as the state machine has it: members whose programs do not know it take no part. */
 void replica_set_level(struct replica *r, uint32_t level);
+/* Voters whose term is not above @up_to were abandoned in a recovery (PROTOCOL 1.11); 0: there are none. */
+void replica_set_abandoned(struct replica *r, uint64_t up_to);
+/* Takes a MSG_ABANDONED, and returns what replica_recv() does. The replica fails with CONFIG if it learns that it was abandoned. */
+bool replica_abandoned_recv(struct replica *r, const struct wire_header *h, struct slice body);
+struct buf *replica_abandoned_verdict(const struct replica *r); /* a frame, which the caller owns */
 
-/* A MSG_RAFT or MSG_RAFT_RAISED frame that the owner's port received. Borrows. */
-void replica_recv(struct replica *r, const struct wire_header *h, struct slice body,
+/* A MSG_RAFT or MSG_RAFT_RAISED frame that the owner's port received. Borrows.
+ * Returns true if the sender was abandoned in a recovery. Answer it with replica_abandoned_verdict(). */
+bool replica_recv(struct replica *r, const struct wire_header *h, struct slice body,
                   struct buf *payload);
 
 /* Append @data (copied; at most REPLICA_ENTRY_MAX) to the log. All proposals of one turn of the loop travel
@@ -181,6 +188,8 @@ TC_MUST_CHECK int replica_change(struct replica *r, uint32_t id, enum replica_ch
 void replica_set_peers(struct replica *r, const struct replica_peer *peers, unsigned n);
 /* Where @id is; NULL: not known. Borrowed until the next event. */
 const char *replica_endpoint(const struct replica *r, uint32_t id);
+/* The same if @id answers there and replica_set_peers() was given another endpoint; otherwise NULL. */
+const char *replica_found_elsewhere(const struct replica *r, uint32_t id);
 
 /* Let the group go on in a term above @term. The leader steps down; whoever is elected then leads in a higher one. */
 void replica_raise_term(struct replica *r, uint64_t term);

@@ -13,8 +13,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "common/aside.h"
-#include "common/log.h"
+#include "common/base/log.h"
+#include "common/store/aside.h"
 #include "meta/replica/replica_int.h"
 
 enum { ASIDE_KEPT = 3, FOREIGN_MESSAGES = 20 };
@@ -31,7 +31,7 @@ int replica_mark_damaged(struct vfs *vfs, const char *dir, enum replica_damage_k
 
     if (err == 0)
         err = vfs_sync_dir(vfs, dir);
-    LOG_ERR("raft", "files of this member are damaged: they will be set aside", "dir=%s why=\"%s\" written=%s", dir, what,
+    LOG_ERR("raft", "this server's files are corrupt and will be quarantined", "dir=%s why=\"%s\" written=%s", dir, what,
             tc_error_name(err));
     free(text);
     return err;
@@ -58,7 +58,7 @@ bool replica_marked(struct replica *r, enum replica_damage_kind *ret_kind)
     bool marked = read_text(env_vfs(r->env), path, text, sizeof text) >= 0;
 
     if (marked && vfs_settle(env_vfs(r->env), path) < 0)
-        LOG_WARN("raft", "the mark of damage may not outlive a loss of power", "file=%s", path);
+        LOG_WARN("raft", "cannot sync the corruption marker; it may not survive a power failure", "file=%s", path);
     free(path);
     if (!marked)
         return false;
@@ -71,7 +71,7 @@ bool replica_marked(struct replica *r, enum replica_damage_kind *ret_kind)
             *ret_kind = (enum replica_damage_kind)i;
     if (line && strchr(line, '\n'))
         *strchr(line, '\n') = '\0';
-    replica_damaged(r, line && *line ? line : "marked as damaged");
+    replica_damaged(r, line && *line ? line : "marked as corrupt");
     return true;
 }
 
@@ -120,14 +120,15 @@ static int aside_move(struct replica *r, const char *const *prefixes)
     aside = tc_asprintf("%s/aside-%" PRIu64, r->dir, last + 1);
     err = vfs_make_dir(vfs, aside);
     if (err == 0)
-        err = write_why(vfs, aside, r->damage ? r->damage : "not known");
+        err = write_why(vfs, aside, r->damage ? r->damage : "unknown");
     if (err == 0)
         err = aside_fill(vfs, r->dir, aside, &l);
     if (err == 0)
-        LOG_WARN("raft", "damaged files were set aside", "to=%s why=\"%s\"", aside, r->damage ? r->damage : "");
+        LOG_WARN("raft", "quarantined corrupt files; this server will be rebuilt from the others",
+                 "to=%s why=\"%s\"", aside, r->damage ? r->damage : "");
     free(aside);
     if (err == 0 && last >= ASIDE_KEPT && aside_remove(vfs, r->dir, "aside", last + 1 - ASIDE_KEPT) < 0)
-        LOG_WARN("raft", "old damaged files cannot be removed", "dir=%s", r->dir);
+        LOG_WARN("raft", "cannot delete older quarantined files", "dir=%s", r->dir);
     vfs_names_free(&l);
     return err;
 }
@@ -240,7 +241,7 @@ void replica_foreign(struct replica *r, uint64_t from, uint64_t tag, bool leads)
     }
     if (++r->foreign.n < FOREIGN_MESSAGES || now - r->foreign.since < FOREIGN_NS)
         return;
-    replica_damaged(r, "its files are of another cluster than those of the other members");
+    replica_damaged(r, "its files belong to another cluster than those of the other metadata servers");
     if (replica_mark_damaged(env_vfs(r->env), r->dir, REPLICA_DAMAGE_FOREIGN, r->damage) == 0)
         replica_fail(r, -TC_E_DAMAGED, "files of another cluster");
 }

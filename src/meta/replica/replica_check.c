@@ -12,7 +12,7 @@
 #include <inttypes.h>
 #include <string.h>
 
-#include "common/log.h"
+#include "common/base/log.h"
 #include "meta/replica/replica_int.h"
 
 struct check_job {
@@ -79,7 +79,7 @@ static void journal_done(struct env_job *job)
     if (!replica_job_over(r)) {
         if (c->damage_pos && !replaced && !r->failed) {
             c->bad |= REPLICA_BAD_LOG;
-            LOG_ERR("raft", "a record of the log is damaged on disk: all entries are written anew", "dir=%s pos=%" PRIu64,
+            LOG_ERR("raft", "corrupt record in the Raft log on disk; rewriting all entries. Check the disk", "dir=%s pos=%" PRIu64,
                     r->dir, c->damage_pos);
             replica_log_rewrite(r);
         }
@@ -100,7 +100,7 @@ static void small_done(struct env_job *job)
     }
     if (c->bad) {
         r->state.seq = MAX(r->state.seq, c->state.seq);
-        LOG_ERR("raft", "a file of this member is damaged on disk, written anew", "dir=%s what=\"%s\" error=%s", r->dir,
+        LOG_ERR("raft", "corrupt Raft state file on disk; rewriting it. Check the disk", "dir=%s what=\"%s\" error=%s", r->dir,
                 c->bad & REPLICA_BAD_STATE ? "term and vote" : "base", tc_error_name(c->err));
     }
     if (c->err < 0)

@@ -6,8 +6,8 @@
 #include <string.h>
 #include <xxhash.h>
 
-#include "common/log.h"
-#include "common/vfs_tree.h"
+#include "common/base/log.h"
+#include "common/env/vfs_tree.h"
 
 static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "disk formats are little-endian");
 
@@ -122,7 +122,7 @@ int replica_state_read(struct vfs *vfs, const char *dir, struct replica_state *r
     else
         return err_b == -TC_E_NOENT && err_a == -TC_E_DAMAGED ? -TC_E_NOENT : err_a;
     if (err_a < 0 || err_b < 0)
-        LOG_WARN("raft", "one copy of term and vote is missing or damaged, written anew from the other",
+        LOG_WARN("raft", "one of the two Raft state files is missing or corrupt; restoring it from the other",
                  "dir=%s file=state-%c error=%s", dir, err_a < 0 ? 'a' : 'b', tc_error_name(err_a < 0 ? err_a : err_b));
     /* Always: a vote whose sync failed may be in the page cache alone (vfs_settle() in vfs_tree.h). */
     return replica_state_write(vfs, dir, ret);

@@ -9,7 +9,7 @@
  */
 #pragma once
 
-#include "common/vfs.h"
+#include "common/env/vfs.h"
 #include "raft/raft.h"
 
 struct replica_state {

@@ -11,6 +11,7 @@
  *  replica_snap.c  snapshots out and in
  *  replica_disk.c  the small files
  *  replica_recover.c  the only member left, offline
+ *  replica_abandoned.c  the servers that a recovery left behind
  *  replica_check.c files read again while it runs
  *  replica_clock.c the time, by most members
  *  replica_aside.c damage: what becomes of a directory that cannot be used
@@ -21,14 +22,20 @@
 
 #include <pthread.h>
 
-#include "common/journal.h"
+#include "common/store/journal.h"
 #include "meta/replica/raft_wire.h"
 #include "meta/replica/replica.h"
 #include "meta/replica/replica_disk.h"
 
 struct replica_peer_link {
     uint32_t id;
-    char *endpoint;
+    char *endpoint;        /* where messages are sent; normally the listed one */
+    char *listed;          /* according to the membership */
+    char *configured;      /* according to the configuration file at the start; NULL: it has none */
+    bool announced;        /* @endpoint is what the peer said */
+    bool confirmed;        /* the peer has received messages since @endpoint was chosen */
+    uint64_t deaf_since;   /* it has been saying since then that it receives nothing from us; 0: it has not */
+    uint64_t asked_since;  /* our requests for its vote have been unanswered since then; 0: they have not */
     struct net_port *port; /* NULL for this member */
     uint64_t heard_at;
     int64_t clock;     /* its wall clock, from env_now() here; as of ... */
@@ -96,6 +103,9 @@ struct replica {
     const char *damage; /* damage_text, or NULL: the files were whole, or the member votes again */
     char damage_text[REPLICA_WHY_MAX];
     bool parted; /* said in the log */
+    uint64_t abandoned_up_to; /* replica_set_abandoned() */
+    struct env_timer abandoned_timer;
+    unsigned abandoned_asked;
     bool own_heard; /* a message of the own cluster came */
     struct {
         uint64_t tag, from, since, n;
@@ -185,7 +195,18 @@ struct replica_peer_link *replica_link(struct replica *r, uint64_t id);
 TC_MUST_CHECK int replica_link_open(struct replica *r, struct replica_peer_link *l);
 /* A member that this one does not know said where it is: known from now on. NULL: no room, or it did not. */
 struct replica_peer_link *replica_learn(struct replica *r, uint64_t id, struct wire_str endpoint);
+void replica_link_close(struct replica_peer_link *l);
+/* These follow a peer to a new address. Call them before @m is sent, and when it has been received but heard_at is not yet updated. */
+void replica_link_sending(struct replica *r, struct replica_peer_link *l, const struct raft_msg *m);
+void replica_link_received(struct replica *r, struct replica_peer_link *l, const struct raft_msg *m, struct wire_str announced);
+/* Where this server tells its peers that it is. */
+const char *replica_announced(struct replica *r);
 void replica_members_work(struct replica *r);
+
+/* replica_abandoned.c */
+TC_MUST_CHECK int replica_abandoned_check(struct replica *r, char *why, size_t why_size); /* CONFIG: this server was abandoned */
+void replica_abandoned_ask(struct replica *r); /* after a start, before any election can succeed */
+bool replica_from_abandoned(const struct replica *r, const struct raft_msg *m);
 
 /* replica_clock.c */
 void replica_clock_heard(struct replica *r, struct replica_peer_link *l, const struct raft_msg *m); /* r->scratch has what it said */

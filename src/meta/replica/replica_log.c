@@ -11,7 +11,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "common/log.h"
+#include "common/base/log.h"
 #include "meta/replica/replica_int.h"
 
 enum { RECORD_BYTES_MAX = 1 << 20, RETRY_MS = 200 };
@@ -119,7 +119,7 @@ static void save_wait(struct replica *r, struct replica_save *s)
     struct replica_save **at = &r->full_first;
 
     if (!*at)
-        LOG_WARN("raft", "no room for the log, retrying", "dir=%s", r->dir);
+        LOG_WARN("raft", "no space left for the Raft log; retrying", "dir=%s", r->dir);
     while (*at && (*at)->seq <= s->seq)
         at = &(*at)->next;
     s->next = *at;
@@ -206,7 +206,7 @@ static void rewrite_done(struct replica *r)
 {
     r->rewriting = false;
     marks_trim(r, r->base.index);
-    LOG_INFO("raft", "the entries of the log were written anew", "dir=%s", r->dir);
+    LOG_INFO("raft", "rewrote the Raft log", "dir=%s", r->dir);
 }
 
 /* They come behind any that are under way, and a replay passes over what it has already: so a crash between two of them
@@ -350,7 +350,7 @@ static void base_done(struct env_job *j)
             marks_trim(r, r->base.index);
         } else {
             r->compact_to = r->base.index; /* the next checkpoint tries again */
-            LOG_WARN("raft", "the log could not be cut, later again", "error=%s",
+            LOG_WARN("raft", "cannot compact the Raft log; will retry later", "error=%s",
                      tc_error_name(b->err));
         }
         if (r->install_waits)

@@ -7,7 +7,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "common/log.h"
+#include "common/base/log.h"
 #include "meta/replica/replica_int.h"
 
 static int on_record(void *arg, uint64_t pos, struct slice record)
@@ -56,7 +56,7 @@ static int log_replay(struct replica *r)
     err = journal_open(r->env, path, NULL, on_record, r, &where, &r->log);
     free(path);
     if (err == 0 && !journal_is_whole(r->log) && journal_bytes(r->log) == 0) { /* a trim always leaves a record */
-        LOG_ERR("raft", "the segment with the entries of the log is missing", "dir=%s", r->dir);
+        LOG_ERR("raft", "the segment that holds the Raft log entries is missing", "dir=%s", r->dir);
         journal_close(TAKE(r->log));
         return -TC_E_DAMAGED;
     }
@@ -112,38 +112,38 @@ static int log_judge(struct replica *r, char *why, size_t why_size, bool *ret_as
         return -TC_E_VERSION;
     }
     if (err_state == 0 && r->state.id != r->id) {
-        snprintf(why, why_size, "%s: belongs to member %" PRIu64 ", not to %u", r->dir, r->state.id,
+        snprintf(why, why_size, "%s: belongs to metadata server %" PRIu64 ", not to %u", r->dir, r->state.id,
                  r->id);
         return -TC_E_WRONG_CLUSTER;
     }
     if (err_state < 0 && err_state != -TC_E_NOENT && err_state != -TC_E_DAMAGED) {
-        say(why, why_size, "cannot read term and vote", r->dir, err_state);
+        say(why, why_size, "cannot read the Raft term and vote", r->dir, err_state);
         return err_state;
     }
     if (err_base < 0 && err_base != -TC_E_NOENT && err_base != -TC_E_DAMAGED) {
-        say(why, why_size, "cannot read the log's base", r->dir, err_base);
+        say(why, why_size, "cannot read the Raft log's base record", r->dir, err_base);
         return err_base;
     }
     if (err_base < 0)
         r->base = (struct replica_base){.kv_gen = 1, .log_gen = 1};
     here = log_exists(r);
     if (here < 0) {
-        say(why, why_size, "cannot read the directory of the log", r->dir, here);
+        say(why, why_size, "cannot read the Raft log directory", r->dir, here);
         return here;
     }
     if (err_state == -TC_E_DAMAGED) { /* for a human: nothing reads them again */
         int err;
 
-        replica_damaged(r, "term and vote (state-a, state-b) are damaged");
+        replica_damaged(r, "the Raft state files (state-a, state-b) are corrupt");
         err = replica_set_state_aside(r);
         if (err < 0)
             return err;
         r->damage = NULL; /* the log may be whole: judged by the caller */
     }
     if (err_base == -TC_E_DAMAGED)
-        replica_damaged(r, "the record of the log's beginning (base) is damaged");
+        replica_damaged(r, "the Raft log's base record (base) is corrupt");
     else if (err_state == 0 && !here)
-        replica_damaged(r, "the log is missing");
+        replica_damaged(r, "the Raft log is missing");
     *ret_aside = r->damage != NULL;
     if (err_state < 0)
         r->state = (struct replica_state){.id = r->id, .incarnation = fresh_incarnation(r)};
@@ -157,8 +157,8 @@ static int refuse_alone(struct replica *r, char *why, size_t why_size)
     if (r->n_peers > 1)
         return 0;
     snprintf(why, why_size,
-             "%s: %s; there is no other member to fill this one from, nothing was changed. Bring back a copy of the "
-             "directory, or restore a dump: tercet meta load",
+             "%s: %s; there is no other metadata server to rebuild from, and nothing was changed. Restore a copy of the directory, or "
+             "load a dump with tercet meta load",
              r->dir, r->damage);
     return -TC_E_DAMAGED;
 }
@@ -175,7 +175,7 @@ static int log_open(struct replica *r, bool aside, char *why, size_t why_size)
     if (!aside) {
         err = log_replay(r);
         if (err == -TC_E_DAMAGED) {
-            replica_damaged(r, "the log is damaged");
+            replica_damaged(r, "the Raft log is corrupt");
             aside = true;
         } else if (err == 0 && kv_only) {
             err = replica_set_kv_aside(r);
@@ -193,7 +193,7 @@ static int log_open(struct replica *r, bool aside, char *why, size_t why_size)
             err = log_replay(r);
     }
     if (err < 0)
-        say(why, why_size, "cannot open the log", r->dir, err);
+        say(why, why_size, "cannot open the Raft log", r->dir, err);
     return err;
 }
 
@@ -217,7 +217,7 @@ int replica_log_open(struct replica *r, char *why, size_t why_size)
         return err;
     raft_get_status(r->core, &s);
     if (stateless && s.last > 0) {
-        replica_damaged(r, "term and vote (state-a, state-b) are missing or damaged");
+        replica_damaged(r, "the Raft state files (state-a, state-b) are missing or corrupt");
         err = refuse_alone(r, why, why_size);
         if (err < 0)
             return err;
@@ -228,7 +228,7 @@ int replica_log_open(struct replica *r, char *why, size_t why_size)
         replica_core_new(r);
     }
     if (r->damage)
-        LOG_ERR("raft", "this member starts without a vote, to be filled by the others", "dir=%s why=\"%s\"", r->dir,
+        LOG_ERR("raft", "this server starts as a non-voter until it has been rebuilt from the others", "dir=%s why=\"%s\"", r->dir,
                 r->damage);
     replica_dir_clean(vfs, r->dir, "log", r->base.log_gen);
     replica_dir_clean(vfs, r->dir, "kv", r->base.kv_gen);

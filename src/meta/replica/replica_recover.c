@@ -5,10 +5,11 @@
  *
  * A configuration entry that names this member alone is put behind its log, in a term well above all it has
  * seen. Whatever the lost ones had acknowledged and this one never got is gone; what it has and nobody committed
- * counts from now on. Members that were given up must never come back with their files: they could elect a leader of
- * their own among themselves. The leap of the term makes everybody who hears of both follow this one.
+ * counts from now on. Members that were given up could elect a leader of their own among themselves if they came back with their files.
+ * The leap of the term makes everybody who hears of both follow this one, and from LEVEL_REBUILD they are stopped (replica_abandoned.c).
  */
-#include "common/log.h"
+#include "common/base/log.h"
+#include "common/wire/schema.h"
 #include "meta/replica/replica_int.h"
 
 #define TERM_LEAP 1000
@@ -46,7 +47,7 @@ static struct buf *record_make(const struct replica *r, uint64_t index, uint64_t
     return b;
 }
 
-void replica_recover(struct replica *r, const struct slice *entries, unsigned n, void (*done)(void *arg, int err), void *arg)
+static void recover_append(struct replica *r, const struct slice *entries, unsigned n, void (*done)(void *arg, int err), void *arg)
 {
     struct recover *c = tc_calloc(1, sizeof *c);
     struct raft_status s;
@@ -70,4 +71,28 @@ void replica_recover(struct replica *r, const struct slice *entries, unsigned n,
         err = journal_append(r->log, &iov, 1, &c->req);
     if (err < 0)
         on_written(&c->req, err);
+}
+
+/* Returns: caller drops. Its time is 0, so the leader's clock counts as before. */
+static struct buf *entry_of(uint32_t type, const void *body)
+{
+    struct buf *b = wire_encode(schema_of(type, WIRE_REQUEST), body);
+    struct buf *entry = wire_encode(&command_schema, &(struct command){.type = type, .body = {b->data, b->len}});
+
+    buf_unref(b);
+    return entry;
+}
+
+void replica_recover(struct replica *r, uint32_t level, const struct cmd_recover *cmd, void (*done)(void *arg, int err), void *arg)
+{
+    struct member_info self = {.id = r->id, .endpoint = wire_str_of(replica_endpoint(r, r->id))};
+    struct buf *bufs[] = {entry_of(CMD_LEVEL, &(struct cmd_level){.level = level}), entry_of(CMD_RECOVER, cmd),
+                          entry_of(CMD_MEMBERS, &(struct cmd_members){.members = {&self, 1}})};
+    struct slice entries[ARRAY_SIZE(bufs)];
+
+    for (size_t i = 0; i < ARRAY_SIZE(bufs); i++)
+        entries[i] = slice_of(bufs[i]->data, bufs[i]->len);
+    recover_append(r, entries, ARRAY_SIZE(entries), done, arg);
+    for (size_t i = 0; i < ARRAY_SIZE(bufs); i++)
+        buf_unref(bufs[i]);
 }

@@ -10,8 +10,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "common/log.h"
-#include "common/test_rules.h"
+#include "common/base/log.h"
+#include "common/base/test_rules.h"
 #include "meta/replica/kv_dump.h"
 #include "meta/replica/replica_int.h"
 
@@ -68,7 +68,7 @@ static void export_run(struct env_job *j)
         return;
     /* On a disk that is full the log needs what it has taken. */
     if (vfs_unlink(env_vfs(s->r->env), s->path) < 0)
-        LOG_WARN("raft", "a snapshot that was not made stays until the next one", "path=%s", s->path);
+        LOG_WARN("raft", "cannot delete an incomplete Raft snapshot; the next one replaces it", "path=%s", s->path);
 }
 
 static void out_tell(struct replica *r)
@@ -97,10 +97,10 @@ static void export_done(struct env_job *j)
         r->out.state = s->err == 0 ? SNAP_OUT_READY : SNAP_OUT_NONE;
         r->out.size = s->size;
         if (s->err == 0)
-            LOG_INFO("raft", "snapshot made", "index=%" PRIu64 " bytes=%" PRIu64, r->out.index,
+            LOG_INFO("raft", "created a Raft snapshot", "index=%" PRIu64 " bytes=%" PRIu64, r->out.index,
                      s->size);
         else
-            LOG_WARN("raft", "snapshot not made, retrying", "error=%s", tc_error_name(s->err));
+            LOG_WARN("raft", "cannot create a Raft snapshot; retrying", "error=%s", tc_error_name(s->err));
         out_tell(r);
     }
     pthread_mutex_destroy(&s->lock);
@@ -182,11 +182,11 @@ static void verify_done(struct env_job *j)
     if (!replica_job_over(r) && !r->failed && r->out.verifying == v->id) {
         r->out.verifying = 0;
         if (v->err < 0) {
-            LOG_WARN("raft", "the snapshot is damaged on disk, another one is made", "index=%" PRIu64 " error=%s",
+            LOG_WARN("raft", "the Raft snapshot on disk is corrupt; creating a new one", "index=%" PRIu64 " error=%s",
                      r->out.index, tc_error_name(v->err));
             export_begin(r);
         } else {
-            LOG_WARN("raft", "a member refuses a snapshot that is whole: its own log says why", "member=%" PRIu64
+            LOG_WARN("raft", "a follower rejected a valid Raft snapshot; see its log for the reason", "member=%" PRIu64
                      " index=%" PRIu64, v->peer, r->out.index);
             out_tell(r);
         }
@@ -373,7 +373,7 @@ static void store_run(struct env_job *j)
         return;
     /* What is there of it would be in the way of the next, on a disk that is full. */
     if (vfs_unlink(env_vfs(s->r->env), s->path) < 0)
-        LOG_WARN("raft", "a refused snapshot stays until the next one", "path=%s", s->path);
+        LOG_WARN("raft", "cannot delete a rejected Raft snapshot; the next one replaces it", "path=%s", s->path);
     if (s->last)
         replica_dir_remove(env_vfs(s->r->env), s->kv_path);
 }
@@ -382,7 +382,7 @@ static void in_refuse(struct replica *r, int err)
 {
     struct raft_event ev = {.type = RAFT_EV_SNAP_REFUSED, .snap_id = r->in.id};
 
-    LOG_WARN("raft", "snapshot refused, retrying", "error=%s", tc_error_name(err));
+    LOG_WARN("raft", "rejected a Raft snapshot; retrying", "error=%s", tc_error_name(err));
     r->in.id = 0;
     r->in.refused = err;
     if (r->in.log)

@@ -4,7 +4,7 @@
  */
 #include "meta/server/lease_internal.h"
 
-#include "common/test_rules.h"
+#include "common/base/test_rules.h"
 
 #include <utlist.h>
 
@@ -323,10 +323,29 @@ void lease_reclaim(struct leases *l, struct lease_session *s, uint32_t n, uint64
 #define ORPHAN_ASK_NS (5 * NS_PER_S) /* first; doubled each time */
 #define ORPHAN_ASK_MAX_NS (320 * NS_PER_S)
 
+void lease_ask_open(struct leases *l, struct lease_op *op, struct lease_ref *r, uint64_t now)
+{
+    bool all = op && !(r->kinds & LEASE_S); /* older clients keep an O that they no longer need until it is recalled */
+    struct lease_recall *c = recall_new(l, r->session, r->inode->ino, all ? RECALL_ALL : RECALL_ATTR, now);
+
+    c->reclaim = all;
+    c->gterm = r->gterm;
+    c->gcount = r->gcount;
+    c->orphan = true;
+    recall_wait(c, op);
+}
+
+bool lease_hurry_orphan(struct lease_ref *r, uint64_t now)
+{
+    if (r->orphan_at)
+        return false;
+    r->orphan_wait = ORPHAN_ASK_NS / 2;
+    r->orphan_at = now;
+    return true;
+}
+
 void lease_ask_orphan(struct leases *l, struct lease_ref *r, uint64_t now)
 {
-    struct lease_recall *c;
-
     if (!r->orphan_at) { /* most go by themselves */
         r->orphan_wait = ORPHAN_ASK_NS;
         r->orphan_at = now + r->orphan_wait;
@@ -335,10 +354,7 @@ void lease_ask_orphan(struct leases *l, struct lease_ref *r, uint64_t now)
         return;
     r->orphan_wait = MIN(2 * r->orphan_wait, ORPHAN_ASK_MAX_NS);
     r->orphan_at = now + r->orphan_wait;
-    c = recall_new(l, r->session, r->inode->ino, RECALL_ATTR, now);
-    c->gterm = r->gterm;
-    c->gcount = r->gcount;
-    c->orphan = true;
+    lease_ask_open(l, NULL, r, now);
 }
 
 bool lease_wait_recovery(struct leases *l, struct lease_op *op, uint64_t ino)

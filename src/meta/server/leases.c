@@ -6,7 +6,7 @@
  */
 #include "meta/server/lease_internal.h"
 
-#include "common/test_rules.h"
+#include "common/base/test_rules.h"
 
 #include <utlist.h>
 

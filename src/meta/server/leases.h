@@ -22,7 +22,7 @@
 
 #include <uthash.h>
 
-#include "common/schema.h"
+#include "common/wire/schema.h"
 
 #define LEASE_OP_INOS 4
 #define LEASE_REFS_MAX (2u << 20) /* the limit for leases that clients need; those they merely cache have a lower one (lease_reclaim) */
@@ -217,6 +217,10 @@ void lease_recall_x(struct leases *l, struct lease_op *op, uint64_t ino, struct 
 /* @r is of an inode without a name. Ask its session, now and then, whether it needs it still: grants that it could not
  * use, and names that its kernel keeps, would hold the inode for as long as the session lives. */
 void lease_ask_orphan(struct leases *l, struct lease_ref *r, uint64_t now);
+/* The same question, at once. The reference ends unless the inode is open there. @op (may be NULL) waits for the answer. */
+void lease_ask_open(struct leases *l, struct lease_op *op, struct lease_ref *r, uint64_t now);
+/* Skips the wait before the first lease_ask_orphan(). Returns false if that was called already. */
+bool lease_hurry_orphan(struct lease_ref *r, uint64_t now);
 /* Wait for the recovery of @ino (lease_recovered). True: it is the first, so recovery has to be begun. */
 bool lease_wait_recovery(struct leases *l, struct lease_op *op, uint64_t ino);
 void lease_recovered(struct leases *l, uint64_t ino);

@@ -2,13 +2,13 @@
 /*
  * The member: its start, its turns, its end (server.h). What comes in: server_dispatch.c; its store: server_store.c.
  */
-#include "meta/server/server_internal.h"
+#include "meta/server/server_backup.h"
 
 #include <stdio.h>
 
-#include "common/config.h"
-#include "common/test_rules.h"
-#include "common/vfs_tree.h"
+#include "common/base/test_rules.h"
+#include "common/config/config.h"
+#include "common/env/vfs_tree.h"
 
 /* ---- time, proposals ---- */
 
@@ -36,7 +36,10 @@ uint64_t server_time(struct meta_server *s)
 
 void server_time_shown(struct meta_server *s, uint64_t time)
 {
-    s->last_time = MAX(s->last_time, MIN(time, replica_time(s->replica) + SHOWN_AHEAD_NS));
+    /* The clock of the log can be far ahead of this server's, after a leader whose clock was fast. Mounts follow the former. */
+    uint64_t inherited = s->lead->clock_began + (env_now(s->env) - s->lead->began);
+
+    s->last_time = MAX(s->last_time, MIN(time, MAX(replica_time(s->replica), inherited) + SHOWN_AHEAD_NS));
 }
 
 int server_propose(struct meta_server *s, uint32_t type, struct slice body, void *cookie)
@@ -51,6 +54,8 @@ int server_propose(struct meta_server *s, uint32_t type, struct slice body, void
         cmd.expected = s->cfg.session_ttl_ms;
     if (type == MSG_STREAM)
         cmd.expected = replica_has_room(s->replica, &other); /* for what inodes of another range take */
+    if (ns_op_has(type, NS_DELETES))
+        cmd.expected = quota_closed(s, cookie);
     cmd.key = keys_asker(s, cookie);
     b = wire_encode(&command_schema, &cmd);
     r = replica_propose(s->replica, slice_of(b->data, b->len), cookie, NULL);
@@ -90,7 +95,7 @@ void server_fail(struct meta_server *s, int err, const char *what)
     if (err == -TC_E_DAMAGED && !replica_failed(s->replica) &&
         replica_mark_damaged(env_vfs(s->env), s->dir, REPLICA_DAMAGE_KV, what) < 0)
         err = -TC_E_IO; /* start it again: the same will be found */
-    LOG_ERR("meta", "this member can go on no longer", "what=\"%s\" error=\"%s\"", what, tc_strerror(err));
+    LOG_ERR("meta", "fatal error; this metadata server is stopping", "what=\"%s\" error=\"%s\"", what, tc_strerror(err));
     lead_end(s);
     if (s->cfg.failed)
         s->cfg.failed(s->cfg.arg, err, what);
@@ -101,7 +106,7 @@ void server_fail(struct meta_server *s, int err, const char *what)
 static void turn_run(struct meta_server *s)
 {
     if (s->fsm && fsm_store_error(s->fsm) < 0)
-        server_fail(s, -TC_E_DAMAGED, "the store (kv) is damaged: found when it was read");
+        server_fail(s, -TC_E_DAMAGED, "the database (kv) is corrupt: detected during a read");
     if (s->failed)
         return;
     if (s->lead_again) {
@@ -133,6 +138,7 @@ static void on_tick(struct env_timer *t)
     env_timer_set(s->env, t, env_now(s->env) + TICK_MS * NS_PER_MS);
     if (s->failed)
         return;
+    backups_watch_keys(s);
     if (s->lead)
         lead_tick(s);
     server_checkpoint_tick(s);
@@ -141,6 +147,7 @@ static void on_tick(struct env_timer *t)
     stats_tick(s);
     clock_tick(s);
     keys_tick(s);
+    events_tick(s);
     turn_run(s);
 }
 
@@ -206,6 +213,7 @@ static void config_copy(struct meta_server *s, const struct meta_server_config *
     DEFAULT(caching_ms, 2000);
     DEFAULT(recall_timeout_ms, 30000);
     DEFAULT(recall_resend_ms, 100);
+    DEFAULT(store_beat_ms, 200);
     DEFAULT(store_suspect_ms, 1000);
     DEFAULT(store_down_ms, 1800);
     DEFAULT(checkpoint_ms, 30000);
@@ -244,7 +252,7 @@ static int open_dir(struct meta_server *s, char *why, size_t why_size)
     }
     /* Taken for an empty one it would be a lost disk. */
     if (r > 0) {
-        snprintf(why, why_size, "the data directory %s is that of a storage node: look what is in the wrong place", s->dir);
+        snprintf(why, why_size, "the data directory %s belongs to a storage node; check the configured path and the mounted disk", s->dir);
         return -TC_E_CONFIG;
     }
     path = tc_asprintf("%s/lock", s->dir);
@@ -287,7 +295,7 @@ static int open_replica(struct meta_server *s, char *why, size_t why_size)
     int r;
 
     if (s->n_members > REPLICA_PEERS_MAX || s->n_members == 0) {
-        snprintf(why, why_size, "%u metadata members are configured, between 1 and %u are possible", s->n_members,
+        snprintf(why, why_size, "%u metadata servers are configured; the number must be between 1 and %u", s->n_members,
                  (unsigned)REPLICA_PEERS_MAX);
         return -TC_E_CONFIG;
     }
@@ -300,9 +308,9 @@ static int open_replica(struct meta_server *s, char *why, size_t why_size)
     }
     r = server_store_open(s, replica_kv_path(s->replica));
     if (r == -TC_E_DAMAGED)
-        return open_damaged(s, REPLICA_DAMAGE_KV, "the store (kv) is damaged: it does not open");
+        return open_damaged(s, REPLICA_DAMAGE_KV, "the database (kv) is corrupt: it cannot be opened");
     if (r < 0)
-        snprintf(why, why_size, "the store in %s does not open: %s", replica_kv_path(s->replica), tc_strerror(r));
+        snprintf(why, why_size, "cannot open the database in %s: %s", replica_kv_path(s->replica), tc_strerror(r));
     return r;
 }
 
@@ -313,9 +321,9 @@ static int check_files(struct meta_server *s)
     uint64_t cluster = replica_cluster(s->replica), term = replica_term_at(s->replica, fsm_applied(s->fsm));
 
     if (g && cluster && cluster != map_cluster_tag(g->cluster.p))
-        return open_damaged(s, REPLICA_DAMAGE_FOREIGN, "term and vote are of one cluster, the store is of another");
+        return open_damaged(s, REPLICA_DAMAGE_FOREIGN, "the Raft state and the database belong to different clusters");
     if (term && fsm_applied(s->fsm) && term != fsm_applied_term(s->fsm))
-        return open_damaged(s, REPLICA_DAMAGE_ALL, "the log is not the one that the store was made from");
+        return open_damaged(s, REPLICA_DAMAGE_ALL, "the database was not built from this Raft log");
     return 0;
 }
 
@@ -326,12 +334,13 @@ static int check_cluster(const struct meta_server *s, const struct config *confi
     if (!g)
         return 0;
     if (config && !config_name_is(config, g->name.p, g->name.n)) {
-        snprintf(why, why_size, "the data directory %s belongs to cluster \"%.*s\", the configuration is of \"%s\"", s->dir,
+        snprintf(why, why_size, "the data directory %s belongs to cluster \"%.*s\", but the configuration is for \"%s\"", s->dir,
                  (int)g->name.n, g->name.p, config->cluster.name);
         return -TC_E_WRONG_CLUSTER;
     }
     if (members_outside(s))
-        LOG_WARN("meta", "removed from the group, or its addition has not arrived here yet: takes no part", "id=%u", s->cfg.id);
+        LOG_WARN("meta", "this server was removed from the metadata cluster, or has not yet learned that it was added; it stays idle",
+                 "id=%u", s->cfg.id);
     return 0;
 }
 
@@ -340,12 +349,15 @@ static int open_port(struct meta_server *s, const char *endpoint, char *why, siz
     int r;
 
     if (!endpoint) {
-        snprintf(why, why_size, "no metadata member has the id %u", s->cfg.id);
+        snprintf(why, why_size, "no metadata server has the ID %u", s->cfg.id);
         return -TC_E_CONFIG;
     }
     r = env_listen(s->env, endpoint, server_on_msg, s, &s->port);
     if (r == -TC_E_ADDRINUSE)
         snprintf(why, why_size, "cannot listen on %s: the port is in use by another process", endpoint);
+    else if (r == -TC_E_NXIO)
+        snprintf(why, why_size, "cannot listen on %s: this host does not have that address. If it has changed, run `tercet set-address`",
+                 endpoint);
     else if (r < 0)
         snprintf(why, why_size, "cannot listen on %s: %s", endpoint, tc_strerror(r));
     if (r < 0)
@@ -377,13 +389,13 @@ static int open_log(struct meta_server *s, const struct config *config, char *wh
             s->checkpoint_index = fsm_applied(s->fsm);
             r = replica_start(s->replica, fsm_applied(s->fsm));
             if (r < 0)
-                snprintf(why, why_size, "log and store in %s do not fit together: %s", s->dir, tc_strerror(r));
+                snprintf(why, why_size, "the Raft log and the database in %s do not match: %s", s->dir, tc_strerror(r));
             else
                 keys_ahead_read(s);
         }
     }
     if (r == -TC_E_DAMAGED && !why[0])
-        snprintf(why, why_size, "the data directory %s is damaged", s->dir);
+        snprintf(why, why_size, "the data directory %s is corrupt", s->dir);
     return r;
 }
 
@@ -402,6 +414,8 @@ int meta_server_open(struct env *env, const struct meta_server_config *cfg, char
     s->env = env;
     s->started = s->flush_at = env_now(env);
     config_copy(s, cfg);
+    keys_server_open(s);
+    events_open(s);
     s->jobs = tc_calloc(1, sizeof(*s->jobs));
     env_queue_init(env, s->jobs, true);
     s->tick.fn = on_tick;
@@ -461,7 +475,8 @@ struct meta_server *meta_server_close(struct meta_server *s)
     vfs_close(s->lock);
     for (unsigned i = 0; i < s->n_members; i++)
         free((void *)(uintptr_t)s->members[i].endpoint);
-    keylist_fini(&s->keys.ahead);
+    keys_server_close(s);
+    events_close(s);
     free(s->members);
     free(s->dir);
     free(s->aside);

@@ -13,8 +13,8 @@
  */
 #pragma once
 
-#include "common/env.h"
-#include "common/kv.h"
+#include "common/env/env.h"
+#include "common/store/kv.h"
 
 struct meta_server;
 
@@ -41,6 +41,7 @@ struct meta_server_config {
     uint64_t caching_ms;        /* 2000: PROTOCOL 3.1 */
     uint64_t recall_timeout_ms; /* 30000: no acknowledgement and no progress */
     uint64_t recall_resend_ms;  /* 100 */
+    uint64_t store_beat_ms;     /* 200: the leader tells the storage nodes */
     uint64_t store_suspect_ms;  /* 1000 */
     uint64_t store_down_ms;     /* 1800: noticed within 2 s */
     uint64_t rebuild_after_ms;  /* 0: a store that is down so long more has its copies made elsewhere */
@@ -48,6 +49,7 @@ struct meta_server_config {
     uint64_t checkpoint_bytes;  /* a third of the log's share of the memory, at most 64 MiB */
     uint64_t clock_warn_ms;     /* 1000: a clock that is off by more is told */
     uint64_t check_interval_ns; /* its files are read again so often; 0: only by command */
+    uint64_t backup_interval_ns; /* between metadata backups onto the storage nodes; 0: only on request */
     uint32_t keep_entries;      /* 10000: of the log, behind a checkpoint */
     uint64_t sweep_ms;          /* 1000: turns of the reaper, the sweeper and the planner */
     uint32_t raft_rules_off; /* tests: a set bit turns one rule of the Raft core off (enum raft_rule) */

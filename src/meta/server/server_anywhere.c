@@ -6,11 +6,9 @@
  * never answered here: two answers to it, one with the grant, would be taken for doubles. What only the leader may
  * show, because a mount holds X on it, is left to the leader.
  */
-#include "common/test_rules.h"
+#include "common/base/test_rules.h"
 #include "meta/server/server_internal.h"
 
-#define READDIR_MAX 2000u
-#define READDIR_BYTES_MAX (512u << 10)
 #define ANYWHERE_MAX 4096 /* reads that wait for their index */
 
 struct anywhere {
@@ -110,8 +108,7 @@ static bool readdir_run(struct meta_server *s, const struct request *q)
 {
     const struct readdir_req *req = q->msg;
     struct readdir_res res = {0};
-    int r = fsm_readdir(s->fsm, q->ctx->session, req->ino, req->cookie, MIN(req->max, READDIR_MAX), READDIR_BYTES_MAX,
-                        req->plus, &s->arena, &res);
+    int r = fsm_readdir(s->fsm, q->ctx->session, req->ino, req->cookie, req->max, READDIR_BYTES_MAX, req->plus, &s->arena, &res);
 
     for (uint32_t i = 0; i < res.entries.n; i++)
         res.entries.items[i].sole = false; /* the leader says that */
@@ -121,16 +118,9 @@ static bool readdir_run(struct meta_server *s, const struct request *q)
 
 static bool bytes_read(struct meta_server *s, const struct request *q)
 {
-    const struct getxattr_req *x = q->msg;
     struct bytes_res res = {0};
-    int r;
+    int r = read_bytes(s, q, &res.value);
 
-    if (q->type == MSG_READLINK)
-        r = fsm_readlink(s->fsm, ((const struct readlink_req *)q->msg)->ino, &s->arena, &res.value);
-    else if (q->type == MSG_GETXATTR)
-        r = fsm_getxattr(s->fsm, x->ino, x->name, &s->arena, &res.value);
-    else
-        r = fsm_listxattr(s->fsm, ((const struct listxattr_req *)q->msg)->ino, &s->arena, &res.value);
     server_reply(s, q->peer, q->id, q->type, r, r == 0 ? &bytes_res_schema : NULL, r == 0 ? &res : NULL);
     return true;
 }

@@ -15,7 +15,9 @@
 static void grant_patch(struct meta_server *s, const struct meta_op *op, const struct meta_session *x, struct grant *g)
 {
     struct leases *ls = s->lead->leases;
+    struct fsm_quota quota;
 
+    g->quota = g->kind == LEASE_X && fsm_has_quotas(s->fsm) && fsm_quota_of(s->fsm, g->ino, &quota);
     g->gen_term = s->lead->term;
     g->gen_n = x->lease.gen_n;
     g->recall = lease_changing(ls, g->ino, &op->lease) ? 0 : lease_counter(ls);
@@ -36,12 +38,14 @@ static bool grant_of_x(struct meta_server *s, const struct meta_session *x, uint
                         .epoch = f.epoch,
                         .reach = f.reach,
                         .was_clean = f.was_clean};
+    fsm_credit_describe(s->fsm, g);
     return true;
 }
 
 static struct buf *commit_patched(struct meta_server *s, const struct meta_op *op, const struct meta_session *x,
                                   struct slice body)
 {
+    const struct commit_req *req = op->msg;
     struct commit_res m;
 
     if (wire_decode(body, &commit_res_schema, &s->arena, &m) < 0)
@@ -49,6 +53,7 @@ static struct buf *commit_patched(struct meta_server *s, const struct meta_op *o
     for (uint32_t i = 0; i < m.items.n; i++) {
         struct commit_result *c = &m.items.items[i];
 
+        quota_answer(s, i < req->items.n ? req->items.items[i].want : 0, c);
         if (!c->has_grant && c->status == 0)
             c->has_grant = grant_of_x(s, x, c->ino, &c->grant);
         if (c->has_grant)
@@ -108,7 +113,7 @@ static void mutation_answer(struct meta_server *s, struct meta_op *op, const str
     }
     if (x && res->status == 0 && res->body && !res->duplicate && op->type == MSG_STREAM)
         patched = stream_patched(s, op, x, res);
-    else if (x && res->status == 0 && res->body && !res->duplicate && type_grants(op->type))
+    else if (x && res->status == 0 && res->body && !res->duplicate && ns_op_has(op->type, NS_GRANTS))
         patched = reply_patched(s, op, x, res);
     if (patched)
         body = slice_of(patched->data, patched->len);
@@ -156,6 +161,8 @@ void mutation_applied(struct meta_server *s, struct meta_op *op, const struct fs
         if (op->applied)
             op->applied(s, op, res->status);
     } else if (!op->answered) {
+        if (op->type == MSG_SNAPSHOT && res->status == 0)
+            survey_log(s, op->msg);
         mutation_answer(s, op, res);
     }
     op_free(op);
@@ -183,6 +190,41 @@ int internal_propose(struct meta_server *s, uint32_t type, const struct wire_sch
     }
     op->proposed = true;
     return 0;
+}
+
+static void proposal_applied(struct meta_server *s, struct meta_op *op, int status)
+{
+    struct proposal *p = op->arg;
+    struct proposal done = *p; /* the callback may submit the next one */
+
+    p->in_flight = false;
+    if (done.applied)
+        done.applied(s, status);
+    if (done.reply_type)
+        server_reply(s, done.waiter.peer, done.waiter.id, done.reply_type, status, NULL, NULL);
+}
+
+int proposal_submit(struct meta_server *s, struct proposal *p, uint32_t type, const struct wire_schema *schema, const void *body,
+                    void (*applied)(struct meta_server *s, int status))
+{
+    int r = p->in_flight ? -TC_E_AGAIN : internal_propose(s, type, schema, body, proposal_applied, p);
+
+    if (r == 0)
+        *p = (struct proposal){.in_flight = true, .applied = applied};
+    return r;
+}
+
+void proposal_forward(struct meta_server *s, struct proposal *p, uint32_t type, const struct request *q,
+                      void (*applied)(struct meta_server *s, int status))
+{
+    int r = proposal_submit(s, p, type, schema_of(q->type, WIRE_REQUEST), q->msg, applied);
+
+    if (r < 0) {
+        server_reply(s, q->peer, q->id, q->type, r, NULL, NULL);
+        return;
+    }
+    p->waiter = (struct waiter){q->peer, q->id};
+    p->reply_type = q->type;
 }
 
 void release_unknown_x(struct meta_server *s, struct meta_session *x, uint64_t ino)

@@ -4,16 +4,12 @@
  * loading one into a new group (fsm_load.c).
  *
  * A dump is a view of the store, taken by the leader inside its lease and kept until it was read to its end or
- * nobody asked for DUMP_IDLE. Its pieces are read by a disk job that holds the lock; who drops the dump takes the
- * lock, so that the store is not closed under a reader.
+ * nobody asked for DUMP_IDLE. The backups that go to the storage nodes are in server_backup_send.c.
  */
 #include "meta/server/server_internal.h"
 
-#include <pthread.h>
+#include "meta/server/db_view.h"
 
-#include "meta/replica/kv_dump.h"
-
-#define DUMP_PIECE_BYTES (256u << 10)
 #define DUMP_IDLE (20 * NS_PER_S)
 
 /* ---- checkpoints ---- */
@@ -61,87 +57,39 @@ void checkpoint_done(struct meta_server *s, int status)
 /* ---- dump ---- */
 
 struct dump {
-    struct env_job job;
-    struct meta_server *s; /* NULL: dropped while the job runs; the job's end frees it */
-    struct kv *kv;
-    struct kv_snapshot *view; /* NULL: dropped */
-    pthread_mutex_t lock;
-    uint64_t id, index, term, used_at;
+    struct db_view *view;
+    uint64_t id, index, used_at;
+    struct waiter waiter; /* for the piece being read */
     bool busy;
-    /* the piece being read */
-    struct waiter waiter;
-    struct buf *from, *next;
-    struct buf *rows;
-    uint64_t count;
-    int status;
 };
-
-static void dump_free(struct dump *d)
-{
-    pthread_mutex_destroy(&d->lock);
-    buf_unref(d->from);
-    buf_unref(d->next);
-    buf_unref(d->rows);
-    free(d);
-}
 
 void dump_drop(struct meta_server *s)
 {
+    struct dump *d = TAKE(s->dump);
+
+    if (d)
+        db_view_close(d->view);
+    free(d);
+}
+
+static void dump_piece_read(void *arg, int status, const struct dump_res *piece)
+{
+    struct meta_server *s = arg;
     struct dump *d = s->dump;
+    struct dump_res res = *piece;
 
-    s->dump = NULL;
-    if (!d)
-        return;
-    pthread_mutex_lock(&d->lock);
-    kv_snapshot_free(d->kv, d->view);
-    d->view = NULL;
-    d->s = NULL;
-    pthread_mutex_unlock(&d->lock);
-    if (!d->busy)
-        dump_free(d);
-}
-
-static void dump_run(struct env_job *j)
-{
-    struct dump *d = container_of(j, struct dump, job);
-
-    pthread_mutex_lock(&d->lock);
-    d->status = d->view ? kv_dump_piece(d->kv, d->view, d->from, DUMP_PIECE_BYTES, &d->rows, &d->next, &d->count)
-                        : -TC_E_CANCELLED;
-    pthread_mutex_unlock(&d->lock);
-}
-
-static struct wire_bin bin_of(const struct buf *b)
-{
-    return b ? (struct wire_bin){b->data, b->len} : (struct wire_bin){0};
-}
-
-static void dump_done(struct env_job *j)
-{
-    struct dump *d = container_of(j, struct dump, job);
-    struct meta_server *s = d->s;
-    struct dump_res res = {.id = d->id, .index = d->index, .rows = bin_of(d->rows), .count = d->count,
-                           .next = bin_of(d->next)};
-
+    res.id = d->id;
+    res.index = d->index;
     d->busy = false;
-    if (!s) {
-        dump_free(d);
-        return;
-    }
-    server_reply(s, d->waiter.peer, d->waiter.id, MSG_DUMP, d->status, d->status ? NULL : &dump_res_schema,
-                 d->status ? NULL : &res);
-    d->rows = buf_unref(d->rows);
-    d->from = buf_unref(d->from);
-    if (d->status == 0 && !d->next)
+    server_reply(s, d->waiter.peer, d->waiter.id, MSG_DUMP, status, status ? NULL : &dump_res_schema, status ? NULL : &res);
+    if (status == 0 && !piece->next.n)
         dump_drop(s); /* that was all */
-    else
-        d->next = buf_unref(d->next);
 }
 
 static void dump_begin(struct meta_server *s, const struct request *q)
 {
     struct dump *d = s->dump;
-    struct dump_res res = {0};
+    struct dump_res res;
     struct buf *genesis;
 
     if (d && (d->busy || env_now(s->env) - d->used_at < DUMP_IDLE)) {
@@ -149,20 +97,15 @@ static void dump_begin(struct meta_server *s, const struct request *q)
         return;
     }
     dump_drop(s);
-    d = tc_calloc(1, sizeof(*d));
-    pthread_mutex_init(&d->lock, NULL);
-    d->s = s;
-    d->kv = s->kv;
-    d->view = kv_snapshot_new(s->kv);
+    d = s->dump = tc_calloc(1, sizeof(*d));
+    d->view = db_view_open(s->env, s->jobs, s->kv, dump_piece_read, s);
     d->id = env_random(s->env) | 1;
     d->index = fsm_applied(s->fsm);
-    d->term = fsm_applied_term(s->fsm);
     d->used_at = env_now(s->env);
-    s->dump = d;
     genesis = wire_encode(&genesis_schema, fsm_genesis(s->fsm));
-    res = (struct dump_res){.id = d->id, .index = d->index, .term = d->term, .time = fsm_clock(s->fsm),
-                            .genesis = bin_of(genesis)};
-    LOG_INFO("meta", "a dump begins", "index=%llu", (unsigned long long)d->index);
+    res = (struct dump_res){.id = d->id, .index = d->index, .term = fsm_applied_term(s->fsm), .time = fsm_clock(s->fsm),
+                            .genesis = {genesis->data, genesis->len}};
+    LOG_INFO("meta", "metadata dump started", "index=%llu", (unsigned long long)d->index);
     server_reply(s, q->peer, q->id, q->type, 0, &dump_res_schema, &res);
     buf_unref(genesis);
 }
@@ -185,10 +128,7 @@ void dump_request(struct meta_server *s, const struct request *q)
     d->used_at = env_now(s->env);
     d->busy = true;
     d->waiter = (struct waiter){q->peer, q->id};
-    d->from = req->from.n ? buf_copy(req->from.p, req->from.n) : NULL;
-    d->count = 0;
-    d->job = (struct env_job){.run = dump_run, .done = dump_done};
-    env_job_submit(s->env, s->jobs, &d->job);
+    db_view_read(d->view, req->from);
 }
 
 /* ---- load ---- */
@@ -200,7 +140,7 @@ static void load_applied(struct meta_server *s, struct meta_op *op, int status)
         server_reply(s, s->load_waiter.peer, s->load_waiter.id, MSG_LOAD, status, NULL, NULL);
     s->load_waiter.id = 0;
     if (status == 0 && !fsm_loading(s->fsm)) {
-        LOG_INFO("meta", "a dump was loaded", "index=%llu", (unsigned long long)fsm_applied(s->fsm));
+        LOG_INFO("meta", "metadata dump loaded", "index=%llu", (unsigned long long)fsm_applied(s->fsm));
         s->lead_again = true;
         server_turn(s);
     }

@@ -8,7 +8,7 @@
  */
 #include <stdio.h>
 
-#include "common/log.h"
+#include "common/base/log.h"
 #include "meta/server/server_internal.h"
 
 #define FIRST_NS (3600 * NS_PER_S) /* times the id: not all at once, and also where nothing runs for a week */
@@ -17,7 +17,7 @@ static void check_end(struct meta_server *s)
 {
     s->check.running = false;
     s->check.ended = server_time(s);
-    LOG_INFO("meta", "files of this member were read again", "found=%u", s->check.found);
+    LOG_INFO("meta", "verified this server's files", "found=%u", s->check.found);
 }
 
 static void log_checked(void *arg, unsigned bad)
@@ -52,9 +52,10 @@ void check_store_done(struct meta_server *s, int status)
         s->check.store_bad = true;
     }
     if (status < 0 && r.n_peers > 1)
-        server_fail(s, -TC_E_DAMAGED, "the store (kv) is damaged: found when it was read again");
+        server_fail(s, -TC_E_DAMAGED, "the database (kv) is corrupt: detected during verification");
     else if (status < 0)
-        LOG_ERR("meta", "the store (kv) is damaged, and no other member could fill this one: make a dump now", "dir=%s error=%s",
+        LOG_ERR("meta", "the database (kv) is corrupt, and there is no other metadata server to rebuild from; run tercet meta dump now",
+                "dir=%s error=%s",
                 s->dir, tc_error_name(status));
     check_end(s);
 }

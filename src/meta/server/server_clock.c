@@ -23,7 +23,8 @@ static void hand_over(struct meta_server *s, uint32_t to)
         return;
     s->clock.handed = now;
     if (replica_transfer(s->replica, to) == 0)
-        LOG_WARN("meta", "the clock of this member is minutes off: handing over to one that agrees with the others", "member=%u", to);
+        LOG_WARN("meta", "this server's clock is off by minutes; transferring leadership to a server whose clock agrees with the others",
+                 "member=%u", to);
 }
 
 void clock_tick(struct meta_server *s)

@@ -1,28 +1,23 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What a mutation concerns, and who has to hear of it before it is proposed: mutations.h has a row for each, whose functions are here.
+ * What a mutation concerns, and who has to hear of it before it is proposed: the leader's columns of namespace/ops.h.
  *
  * Two kinds of recall: those that keep the grant are sent once, as nothing new is granted while the operation goes on ("tells");
  * those that take it away, or ask for what only its holder knows, are repeated until nothing is in the way ("waits for").
  */
 #include "meta/server/server_internal.h"
 
-#include "common/test_rules.h"
-#include "meta/fsm/mutations.h"
+#include "common/base/test_rules.h"
+#include "meta/server/server_contention.h"
 #include "meta/server/server_expect.h"
+#include "namespace/rules.h"
 
-struct dir_name {
-    uint64_t dir;
-    struct wire_str name;
-};
+static struct ns_operands op_operands(const struct meta_op *op)
+{
+    const struct ns_op *row = op->kind == OP_MUTATION ? ns_op_find(op->type) : NULL;
 
-struct mutation_kind {
-    enum lease_mode (*concerns)(struct meta_op *op); /* fills op->inos, says in which mode; NULL: no inode that others hold */
-    unsigned (*names)(const void *msg, struct dir_name names[2]); /* that it changes */
-    void (*tells)(struct meta_op *op);
-    void (*waits)(struct meta_op *op);
-    enum mutation_traits traits;
-};
+    return row ? row->operands(op->msg) : (struct ns_operands){0};
+}
 
 /* ---- the inodes that it concerns ---- */
 
@@ -52,62 +47,20 @@ static void resolve_name(struct meta_op *op, unsigned i, uint64_t parent, struct
         resolve_add(op, op->named[i]);
 }
 
-static enum lease_mode make_concerns(struct meta_op *op)
+/* Its inode, its directories, and the inodes that lose one of its names. */
+static enum lease_mode operands_concern(struct meta_op *op)
 {
-    resolve_add(op, ((const struct make_req *)op->msg)->parent);
-    return LEASE_MODE_CHANGE;
-}
+    const struct ns_operands o = op_operands(op);
 
-static enum lease_mode link_concerns(struct meta_op *op)
-{
-    const struct link_req *m = op->msg;
-
-    resolve_add(op, m->ino);
-    resolve_add(op, m->parent);
-    return LEASE_MODE_CHANGE;
-}
-
-static enum lease_mode unlink_concerns(struct meta_op *op)
-{
-    const struct unlink_req *m = op->msg;
-
-    resolve_name(op, 0, m->parent, m->name);
-    return LEASE_MODE_CHANGE;
-}
-
-static enum lease_mode rename_concerns(struct meta_op *op)
-{
-    const struct rename_req *m = op->msg;
-
-    resolve_name(op, 0, m->parent, m->name);
-    resolve_name(op, 1, m->new_parent, m->new_name);
-    return LEASE_MODE_CHANGE;
-}
-
-static enum lease_mode setattr_concerns(struct meta_op *op)
-{
-    const struct setattr_req *m = op->msg;
-
-    resolve_add(op, m->ino);
-    return m->mask & SET_SIZE ? LEASE_MODE_EXCLUSIVE : LEASE_MODE_CHANGE;
-}
-
-static enum lease_mode xattr_concerns(struct meta_op *op)
-{
-    resolve_add(op, ((const struct setxattr_req *)op->msg)->ino);
-    return LEASE_MODE_CHANGE;
-}
-
-static enum lease_mode unxattr_concerns(struct meta_op *op)
-{
-    resolve_add(op, ((const struct removexattr_req *)op->msg)->ino);
-    return LEASE_MODE_CHANGE;
-}
-
-static enum lease_mode lease_concerns(struct meta_op *op)
-{
-    resolve_add(op, ((const struct lease_get_req *)op->msg)->ino);
-    return LEASE_MODE_EXCLUSIVE;
+    if (o.has_ino)
+        resolve_add(op, o.ino);
+    for (unsigned i = 0; i < o.n_names; i++) {
+        if (ns_op_has(op->type, NS_TAKES_NAME))
+            resolve_name(op, i, o.names[i].dir, o.names[i].name);
+        else
+            resolve_add(op, o.names[i].dir);
+    }
+    return o.has_ino && o.takes_x ? LEASE_MODE_EXCLUSIVE : LEASE_MODE_CHANGE;
 }
 
 static enum lease_mode lock_concerns(struct meta_op *op)
@@ -126,68 +79,24 @@ static enum lease_mode clone_concerns(struct meta_op *op)
     return LEASE_MODE_EXCLUSIVE;
 }
 
-/* A directory leaves its place, with all that is in it. */
-static bool is_take(const struct trash_req *m)
-{
-    return m->op == TRASH_DROP && m->name.n;
-}
-
 static enum lease_mode trash_concerns(struct meta_op *op)
 {
     const struct trash_req *m = op->msg;
 
-    if (is_take(m))
+    if (trash_req_takes(m))
         resolve_name(op, 0, m->dir, m->name);
     if (m->op != TRASH_RESTORE)
         return LEASE_MODE_CHANGE;
-    op->named[0] = fsm_trash_ino(op->s->fsm, m->dir, m->id);
+    if (m->entry.n)
+        resolve_name(op, 0, m->dir, m->entry);
+    else
+        op->named[0] = fsm_trash_ino(op->s->fsm, m->dir, m->id);
     resolve_add(op, m->to);
     if (op->named[0])
         resolve_add(op, op->named[0]);
+    if (m->replace && !m->entry.n)
+        resolve_name(op, 1, m->to, m->name);
     return LEASE_MODE_CHANGE;
-}
-
-/* ---- the names that it changes: at most two ---- */
-
-static unsigned make_names(const void *msg, struct dir_name names[2])
-{
-    const struct make_req *m = msg;
-
-    names[0] = (struct dir_name){m->parent, m->name};
-    return 1;
-}
-
-static unsigned link_names(const void *msg, struct dir_name names[2])
-{
-    const struct link_req *m = msg;
-
-    names[0] = (struct dir_name){m->parent, m->name};
-    return 1;
-}
-
-static unsigned unlink_names(const void *msg, struct dir_name names[2])
-{
-    const struct unlink_req *m = msg;
-
-    names[0] = (struct dir_name){m->parent, m->name};
-    return 1;
-}
-
-static unsigned rename_names(const void *msg, struct dir_name names[2])
-{
-    const struct rename_req *m = msg;
-
-    names[0] = (struct dir_name){m->parent, m->name};
-    names[1] = (struct dir_name){m->new_parent, m->new_name};
-    return 2;
-}
-
-static unsigned trash_names(const void *msg, struct dir_name names[2])
-{
-    const struct trash_req *m = msg;
-
-    names[0] = (struct dir_name){is_take(m) ? m->dir : m->to, m->name};
-    return m->op == TRASH_RESTORE || is_take(m);
 }
 
 /* ---- told once ---- */
@@ -210,52 +119,21 @@ static void tell_attr(struct meta_op *op, uint64_t ino)
         lease_recall_x(s->lead->leases, &op->lease, ino, &x->lease, RECALL_ATTR, f.gterm, f.gcount, now);
 }
 
-static void tell_entry(struct meta_op *op, uint64_t dir, struct wire_str name)
+/* Invalidates the names that it changes, and the attributes of the inodes that gain or lose one. */
+static void tell_names(struct meta_op *op)
 {
-    lease_recall_s(op->s->lead->leases, &op->lease, dir, op->session, RECALL_ENTRY, name, env_now(op->s->env));
-}
+    const struct ns_operands o = op_operands(op);
 
-static void make_tells(struct meta_op *op)
-{
-    const struct make_req *m = op->msg;
+    if (o.n_names == 0)
+        return;
+    for (unsigned i = 0; i < o.n_names; i++) {
+        uint32_t kind = contention_change(op->s, o.names[i].dir, op->session) ? RECALL_ALL : RECALL_ENTRY;
 
-    tell_entry(op, m->parent, m->name);
-}
-
-static void link_tells(struct meta_op *op)
-{
-    const struct link_req *m = op->msg;
-
-    tell_entry(op, m->parent, m->name);
-    tell_attr(op, m->ino);
-}
-
-static void unlink_tells(struct meta_op *op)
-{
-    const struct unlink_req *m = op->msg;
-
-    tell_entry(op, m->parent, m->name);
-    tell_attr(op, op->named[0]);
-}
-
-static void rename_tells(struct meta_op *op)
-{
-    const struct rename_req *m = op->msg;
-
-    tell_entry(op, m->parent, m->name);
-    tell_entry(op, m->new_parent, m->new_name);
+        lease_recall_s(op->s->lead->leases, &op->lease, o.names[i].dir, op->session, kind, o.names[i].name, env_now(op->s->env));
+    }
+    tell_attr(op, o.ino);
     tell_attr(op, op->named[0]);
     tell_attr(op, op->named[1]);
-}
-
-static void trash_tells(struct meta_op *op)
-{
-    const struct trash_req *m = op->msg;
-
-    if (m->op != TRASH_RESTORE && !is_take(m))
-        return;
-    tell_entry(op, is_take(m) ? m->dir : m->to, m->name);
-    tell_attr(op, op->named[0]);
 }
 
 /* ---- waited for ---- */
@@ -340,7 +218,7 @@ void lock_refused(struct meta_server *s, uint64_t session)
     struct meta_session *x = lead_session(s, session);
 
     if (x && session_silent(s, x))
-        session_expire(s, x, "silent, and somebody wants what it has locked");
+        session_expire(s, x, "unresponsive, and another client wants one of its locks");
 }
 
 /* Whoever holds L of the inode has to say what is locked. */
@@ -372,9 +250,9 @@ static void wait_saved(struct meta_op *op)
     struct meta_session *x;
     struct fsm_lease f;
 
-    if (!op->named[1] || (req->flags & 1) || !TC_RULE(ASK_HOLDER) || !TC_RULE(REPLACE_SAVED))
+    if (!op->named[1] || (req->flags & RENAME_FLAG_NOREPLACE) || !TC_RULE(ASK_HOLDER) || !TC_RULE(REPLACE_SAVED))
         return;
-    for (unsigned i = 0; i < ((req->flags & 2) ? 2 : 1); i++) { /* 2: both take a place */
+    for (unsigned i = 0; i < ((req->flags & RENAME_FLAG_EXCHANGE) ? 2 : 1); i++) {
         if (!fsm_lease(s->fsm, op->named[i], &f) || f.dead || op->saving[i] == f.gcount)
             continue;
         x = lead_session(s, f.session);
@@ -393,33 +271,23 @@ static void rename_waits(struct meta_op *op)
 
 /* ---- by the table ---- */
 
-#define MUTATION_ROW(message, request, apply, concerns, names, tells, waits, traits) \
-    [MSG_##message - MSG_SESSION_OPEN] = {concerns, names, tells, waits, traits},
-static const struct mutation_kind kinds[MSG_MUTATIONS_END - MSG_SESSION_OPEN] = {META_MUTATIONS(MUTATION_ROW)};
+struct mutation_kind {
+    enum lease_mode (*concerns)(struct meta_op *op); /* fills op->inos, says in which mode; NULL: no inode that others hold */
+    void (*waits)(struct meta_op *op);
+};
 
 static const struct mutation_kind *kind_of(uint16_t type)
 {
-    static const struct mutation_kind registration; /* of a store: no inode */
+#define KIND_ROW(message, request, name, operands, follows, barrier, concerns, waits, traits) [MSG_##message] = {concerns, waits},
+    static const struct mutation_kind kinds[] = {[MSG_SESSION_OPEN] = {0}, [MSG_STORE_REGISTER] = {0}, NS_OPS(KIND_ROW)};
 
-    if (type == MSG_STORE_REGISTER)
-        return &registration;
-    ASSERT(type_is_mutation(type));
-    return &kinds[type - MSG_SESSION_OPEN];
+    ASSERT(type_is_mutation(type) || type == MSG_STORE_REGISTER);
+    return &kinds[type];
 }
 
 bool type_is_mutation(uint16_t type)
 {
-    return type >= MSG_SESSION_OPEN && type < MSG_MUTATIONS_END;
-}
-
-bool type_grants(uint16_t type)
-{
-    return kind_of(type)->traits & GRANTS;
-}
-
-bool type_grows(uint16_t type)
-{
-    return type_is_mutation(type) && kind_of(type)->traits & GROWS;
+    return type == MSG_SESSION_OPEN || ns_op_find(type);
 }
 
 void op_resolve(struct meta_op *op)
@@ -433,22 +301,14 @@ void op_resolve(struct meta_op *op)
     op->mode = kind->concerns ? kind->concerns(op) : LEASE_MODE_CHANGE;
 }
 
-static unsigned op_names(const struct meta_op *op, struct dir_name names[2])
-{
-    const struct mutation_kind *kind = op->kind == OP_MUTATION ? kind_of(op->type) : NULL;
-
-    return kind && kind->names ? kind->names(op->msg, names) : 0;
-}
-
 static bool names_clash(const struct lease_op *ahead, const struct lease_op *op)
 {
-    struct dir_name a[2], b[2];
-    unsigned n_a = op_names(container_of(ahead, struct meta_op, lease), a);
-    unsigned n_b = op_names(container_of(op, struct meta_op, lease), b);
+    const struct ns_operands x = op_operands(container_of(ahead, struct meta_op, lease));
+    const struct ns_operands y = op_operands(container_of(op, struct meta_op, lease));
 
-    for (unsigned i = 0; i < n_a; i++) {
-        for (unsigned k = 0; k < n_b; k++) {
-            if (a[i].dir == b[k].dir && a[i].name.n == b[k].name.n && !memcmp(a[i].name.p, b[k].name.p, a[i].name.n))
+    for (const struct ns_name *a = x.names; a < x.names + x.n_names; a++) {
+        for (const struct ns_name *b = y.names; b < y.names + y.n_names; b++) {
+            if (a->dir == b->dir && a->name.n == b->name.n && !memcmp(a->name.p, b->name.p, a->name.n))
                 return true;
         }
     }
@@ -459,14 +319,14 @@ bool op_admissible(const struct meta_op *op)
 {
     if (!lease_op_admissible(&op->lease))
         return false;
-    return !(kind_of(op->type)->traits & TAKES_NAME) || !lease_op_clashes(&op->lease, names_clash);
+    return !ns_op_has(op->type, NS_TAKES_NAME) || !lease_op_clashes(&op->lease, names_clash);
 }
 
 bool op_bypasses(const struct meta_op *op)
 {
     struct fsm_lease f;
 
-    if (!(kind_of(op->type)->traits & PASSES))
+    if (!ns_op_has(op->type, NS_HOLDER_PASSES))
         return op->n_inos == 0;
     return fsm_lease(op->s->fsm, op->inos[0], &f) && !f.dead && f.session == op->session && TC_RULE(HOLDER_PASSES);
 }
@@ -477,9 +337,27 @@ void op_recall(struct meta_op *op)
 
     if (!op->told && TC_RULE(RECALL)) {
         op->told = true;
-        if (kind->tells)
-            kind->tells(op);
+        tell_names(op);
     }
     if (kind->waits)
         kind->waits(op);
+}
+
+void x_recall(struct meta_server *s, struct meta_op *op, uint64_t ino, const struct fsm_lease *f, uint32_t kind)
+{
+    struct leases *ls = s->lead->leases;
+    struct meta_session *x = f->dead ? NULL : lead_session(s, f->session);
+
+    if (f->dead) {
+        if (op)
+            (void)lease_wait_recovery(ls, &op->lease, ino);
+        recovery_size(s, ino);
+    } else if (x) {
+        lease_recall_x(ls, op ? &op->lease : NULL, ino, &x->lease, kind, f->gterm, f->gcount, env_now(s->env));
+    }
+}
+
+void x_ask_back(struct meta_server *s, struct meta_op *op, uint64_t ino, const struct fsm_lease *f)
+{
+    x_recall(s, op, ino, f, RECALL_DOWNGRADE);
 }

@@ -9,7 +9,7 @@
  */
 #include "meta/server/server_internal.h"
 
-#include "common/locks.h"
+#include "namespace/locks.h"
 
 #include <utlist.h>
 

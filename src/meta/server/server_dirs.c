@@ -6,7 +6,8 @@
  * D is a promise that others have to wait for. So it is given where one session works, and not where several take turns: a
  * directory whose D was recalled has a pause, which grows.
  */
-#include "common/test_rules.h"
+#include "common/base/test_rules.h"
+#include "meta/server/server_contention.h"
 #include "meta/server/server_internal.h"
 
 #define SHARED_MAX 4u /* sessions that have S of a directory and are asked to give it up */
@@ -109,6 +110,8 @@ static bool is_shared(struct meta_server *s, uint64_t session, uint64_t ino)
     const struct lease_ref *r;
     unsigned n = 0;
 
+    if (contention_seen(s, ino))
+        return true;
     for (r = lease_refs_of(s->lead->leases, ino); r; r = r->next) {
         if (!(r->kinds & LEASE_S) || r->session->id == session)
             continue;
@@ -131,7 +134,8 @@ bool dir_refuses(struct meta_server *s, const struct request *q)
     if (!is_claim(s, q->type, q->msg))
         return false;
     p = pause_of(s, req->ino);
-    if (level_use(s, LEVEL_STREAM) && !fsm_has_snapshots(s->fsm, req->ino) && !fsm_dir_held(s->fsm, q->ctx->session, req->ino, true) &&
+    if (level_ask(s, LEVEL_STREAM) == 0 && /* Only a mount with asynchronous metadata asks, which somebody has to choose. */
+        !fsm_has_snapshots(s->fsm, req->ino) && !fsm_dir_held(s->fsm, q->ctx->session, req->ino, true) &&
         !(p && env_now(s->env) < p->until && TC_RULE(D_PAUSE)) && !is_shared(s, q->ctx->session, req->ino))
         return false;
     server_reply(s, q->peer, q->id, q->type, -TC_E_BUSY, NULL, NULL);
@@ -170,4 +174,73 @@ bool is_unreferred(struct meta_server *s, const struct meta_session *x, uint64_t
 bool is_sole(struct meta_server *s, const struct meta_session *x, uint64_t dir, uint64_t ino)
 {
     return is_unreferred(s, x, ino) && fsm_sole(s->fsm, x->lease.id, dir, ino);
+}
+
+/*
+ * D has no rows by session. But its holder has a reference, under the number of an entry. A new leader has that reference only if the
+ * holder listed it, which earlier releases do not, so the delegation of @dir itself is also looked up in the state machine.
+ */
+static bool ask_back(struct meta_server *s, struct meta_op *op, uint64_t dir, bool spare_credits)
+{
+    struct meta_session *x, *tmp;
+    struct fsm_lease f;
+    struct fsm_quota q;
+    bool any = false;
+
+    HASH_ITER(hh, s->lead->sessions, x, tmp)
+    {
+        for (const struct lease_ref *r = x->lease.x_refs; r; r = r->xnext) {
+            uint64_t ino = lease_ref_ino(r);
+
+            if ((r->gcount & GCOUNT_MEMORY) || !fsm_is_dir(s->fsm, ino) || !fsm_lease(s->fsm, ino, &f) ||
+                (spare_credits && fsm_has_credit(s->fsm, ino)) ||
+                !(dir == ANY_QUOTA ? fsm_quota_of(s->fsm, ino, &q) : fsm_is_below(s->fsm, ino, dir)))
+                continue;
+            x_ask_back(s, op, ino, &f);
+            any = true;
+        }
+    }
+    if (any || dir == ANY_QUOTA || !fsm_is_dir(s->fsm, dir) || !fsm_lease(s->fsm, dir, &f) ||
+        (spare_credits && fsm_has_credit(s->fsm, dir)))
+        return any;
+    x_ask_back(s, op, dir, &f);
+    return true;
+}
+
+bool dirs_ask_back(struct meta_server *s, struct meta_op *op, uint64_t dir)
+{
+    return ask_back(s, op, dir, false);
+}
+
+bool dirs_ask_back_uncredited(struct meta_server *s, struct meta_op *op, uint64_t dir)
+{
+    return ask_back(s, op, dir, true);
+}
+
+/* The state machine lists these delegations, so they are found even if their holder never sends its lease list. */
+static void credited_ask_back(struct meta_server *s, struct meta_op *op, uint64_t dir, bool only_closed)
+{
+    struct wire_u64s dirs = fsm_credit_dirs(s->fsm, dir, only_closed);
+    struct fsm_lease f;
+
+    for (uint32_t i = 0; i < dirs.n; i++) {
+        if (!fsm_lease(s->fsm, dirs.items[i], &f))
+            continue;
+        x_ask_back(s, op, dirs.items[i], &f);
+        if (!only_closed)
+            pause_begin(s, dirs.items[i]);
+    }
+    if (dirs.n)
+        server_turn(s);
+    free(dirs.items);
+}
+
+void credits_ask_back(struct meta_server *s, struct meta_op *op, uint64_t dir)
+{
+    credited_ask_back(s, op, dir, false);
+}
+
+void credits_ask_back_closed(struct meta_server *s, struct meta_op *op, uint64_t dir)
+{
+    credited_ask_back(s, op, dir, true);
 }

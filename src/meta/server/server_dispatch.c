@@ -7,9 +7,10 @@
  */
 #include "meta/server/server_internal.h"
 
-#include "common/schedule.h"
-#include "meta/server/server_quota.h"
-#include "meta/server/server_usage.h"
+#include "common/wire/diff.h"
+#include "common/wire/schedule.h"
+#include "meta/server/server_abandon.h"
+#include "meta/server/server_backup.h"
 
 /* ---- replies ---- */
 
@@ -31,6 +32,7 @@ void server_reply(struct meta_server *s, uint64_t peer, uint64_t id, uint16_t ty
     if (!store_whole(s))
         return;
     s->n.replies++;
+    events_answered(s, peer, id, status);
     (void)env_send(s->port, peer, wire_encode_frame(&h, schema, body), NULL); /* lost: the requester asks again */
 }
 
@@ -143,7 +145,11 @@ void server_announce(struct meta_server *s)
 
 static void dispatch_leader(struct meta_server *s, struct request *q)
 {
+    events_command(s, q);
     switch (q->type) {
+    case MSG_EVENTS:
+        events_request(s, q);
+        break;
     case MSG_KEEPALIVE:
         keepalive(s, q);
         break;
@@ -161,6 +167,9 @@ static void dispatch_leader(struct meta_server *s, struct request *q)
         break;
     case MSG_NODE_ADMIN:
         node_admin(s, q);
+        break;
+    case MSG_ABANDON_NODES:
+        abandon_request(s, q);
         break;
     case MSG_STORE_BEAT:
         store_beat(s, q);
@@ -183,6 +192,9 @@ static void dispatch_leader(struct meta_server *s, struct request *q)
     case MSG_DUMP:
         dump_request(s, q);
         break;
+    case MSG_BACKUP:
+        backups_request(s, q);
+        break;
     case MSG_LOAD:
         load_request(s, q);
         break;
@@ -192,12 +204,18 @@ static void dispatch_leader(struct meta_server *s, struct request *q)
     case MSG_TRASH_LIST:
         trash_list(s, q);
         break;
+    case MSG_SNAPSHOT_SURVEY:
+        survey_request(s, q);
+        break;
+    case MSG_SNAPSHOT_DIFF:
+        snapshot_diff_request(s, q);
+        break;
     case MSG_SNAPSHOT_LIST:
         snapshot_list(s, q);
         break;
     default:
         if (type_is_mutation(q->type))
-            mutation(s, q);
+            mutation_receive(s, q);
         else
             read_request(s, q);
     }
@@ -224,6 +242,9 @@ static void dispatch_request(struct meta_server *s, const struct wire_header *h,
         return;
     case MSG_SCRUB:
         check_request(s, q);
+        return;
+    case MSG_RISK_SCAN:
+        risk_scan_request(s, q);
         return;
     case MSG_CHECKPOINT:
         checkpoint_request(s, q);
@@ -256,6 +277,8 @@ static void dispatch_request(struct meta_server *s, const struct wire_header *h,
         server_hold(s, q->peer, head, payload);
         return;
     }
+    if ((q->ctx || q->type == MSG_SESSION_OPEN) && abandon_quiesces(s))
+        return; /* the client asks again */
     if (!stream_holds(s, q, head, payload))
         dispatch_leader(s, q);
 }
@@ -263,9 +286,15 @@ static void dispatch_request(struct meta_server *s, const struct wire_header *h,
 static void bad_message(struct meta_server *s, uint64_t peer, const struct wire_header *h, int err)
 {
     s->n.bad++;
-    LOG_WARN("meta", "a message was refused", "type=%s error=\"%s\"", msg_name(h->type), tc_strerror(err));
+    LOG_WARN("meta", "rejected a message", "type=%s error=\"%s\"", msg_name(h->type), tc_strerror(err));
     if (h->kind == WIRE_REQUEST)
         server_reply(s, peer, h->id, h->type, err, NULL, NULL);
+}
+
+static bool for_storage_nodes(uint16_t type)
+{
+    return type >= MSG_WRITE && type != MSG_SCRUB && type != MSG_BACKUP && type != MSG_RISK_SCAN && type != MSG_ABANDON_NODES &&
+           type != MSG_EVENTS;
 }
 
 void server_dispatch(struct meta_server *s, uint64_t peer, struct buf *head, struct buf *payload)
@@ -296,15 +325,17 @@ void server_dispatch(struct meta_server *s, uint64_t peer, struct buf *head, str
         if (who.kind == SENDER_CLIENT)
             return; /* no member of the group */
         keys_raft(s, &who);
-        replica_recv(s->replica, &h, body, payload);
+        if (replica_recv(s->replica, &h, body, payload))
+            (void)env_send(s->port, peer, replica_abandoned_verdict(s->replica), NULL); /* lost: it asks for votes again */
         return;
     }
+    if (h.type == MSG_ABANDONED && who.kind != SENDER_CLIENT && replica_abandoned_recv(s->replica, &h, body))
+        (void)env_send(s->port, peer, replica_abandoned_verdict(s->replica), NULL); /* as above */
     if (h.kind != WIRE_REQUEST)
         return; /* an answer that nobody here waits for */
     peer_seen(s, peer);
     schema = schema_of(h.type, WIRE_REQUEST);
-    if (!schema || h.type >= MSG_RAFT || schema->size > sizeof(msg) ||
-        (h.type >= MSG_WRITE && h.type < MSG_RAFT && h.type != MSG_SCRUB)) {
+    if (!schema || h.type >= MSG_RAFT || schema->size > sizeof(msg) || for_storage_nodes(h.type)) {
         bad_message(s, peer, &h, -TC_E_BAD_MESSAGE);
         return;
     }

@@ -9,8 +9,8 @@
  */
 #include "meta/server/server_expect.h"
 
-#include "common/expect.h"
-#include "common/test_rules.h"
+#include "common/base/test_rules.h"
+#include "namespace/expect.h"
 
 /* The conditions of @op, in the order of op->named. Returns whether there is any. */
 static bool conditions_of(const struct meta_op *op, const struct expected *ret[2])
@@ -31,14 +31,6 @@ static bool conditions_of(const struct meta_op *op, const struct expected *ret[2
         ret[0] = m->has_expect && m->op == TRASH_DROP ? &m->expect : NULL;
     }
     return ret[0] || ret[1];
-}
-
-void expect_start(struct meta_op *op)
-{
-    const struct expected *e[2];
-
-    if (conditions_of(op, e))
-        (void)level_use(op->s, LEVEL_EXPECT);
 }
 
 void expect_waits(struct meta_op *op)

@@ -4,8 +4,6 @@
 
 #include "meta/server/server_internal.h"
 
-/* The first conditional operation raises the feature level, if all metadata servers support it. */
-void expect_start(struct meta_op *op);
 /* Recall the write leases on the files that the conditions refer to, including the sender's own. */
 void expect_waits(struct meta_op *op);
 /* Call just before proposing. True: the feature level is not in force and a condition is false, so a refusal is proposed instead. */

@@ -6,18 +6,18 @@
  *   server_lead.c       a term as leader: sessions, keepalives, recalls on their way, expiry
  *   server_dispatch.c   requests in, replies out
  *   server_mutations.c  requests that become log entries, until they are proposed
- *   server_conflicts.c  what a mutation concerns, and who has to hear of it before (mutations.h)
+ *   server_conflicts.c  what a mutation concerns, and who has to hear of it before (namespace/ops.h)
  *   server_applied.c    what became of them, and entries of the leader's own
  *   server_anywhere.c   the same without the leader lease, at any member
  *   server_reads.c      requests answered from the store
  *   server_backup.c     CHECKPOINT, DUMP, LOAD
+ *   server_backup_*.c   backups onto the storage nodes (server_backup.h)
  *   server_stores.c     stores: registration, beats, the PG table, transitions, gc
  *   server_recovery.c   unclean inodes (PROTOCOL 3.6)
  *   server_reap.c       orphans, and sessions to be forgotten
  *   server_sleep.c      what is taken from mounts that are silent
  *   server_members.c    the members' endpoints, META_CHANGE
  *   server_settings.c   settings of the whole cluster
- *   server_keys.c       who is let in, and may ask what; KEY_ADMIN
  *   server_levels.c     what all members' programs know
  *   server_stats.c      what is counted
  *   server_dirs.c       directories that a session has to itself
@@ -33,15 +33,21 @@
 #include <uthash.h>
 #include <utlist.h>
 
-#include "common/aside.h"
-#include "common/build.h"
-#include "common/log.h"
-#include "common/map.h"
-#include "common/stats.h"
-#include "meta/fsm/fsm.h"
+#include "common/store/aside.h"
+#include "common/base/build.h"
+#include "common/base/log.h"
+#include "common/wire/map.h"
+#include "common/base/stats.h"
+#include "meta/clone/clone.h"
+#include "meta/events/events.h"
+#include "meta/keys/keys.h"
+#include "meta/quota/quota.h"
+#include "meta/snapshot/snapshot.h"
+#include "meta/trash/trash.h"
 #include "meta/server/leases.h"
 #include "meta/replica/replica.h"
 #include "meta/server/server.h"
+#include "namespace/ops.h"
 
 #define TICK_MS 50
 #define PEERS_MAX 4096       /* connections that a new leader announces itself to */
@@ -52,11 +58,22 @@
 #define REAP_BATCH 256
 #define RECALL_BATCH 512     /* items in one message */
 #define MSG_STRUCT_MAX 1024  /* the largest struct of a request */
+#define READDIR_BYTES_MAX (512u << 10)
 #define RECOVERIES_MAX 64    /* inodes being recovered at a time */
+#define MEMBER_DOWN_MS 2000  /* of silence, after which a metadata server counts as down */
+#define NEARLY_FULL(total, avail) ((total) && (avail) < (total) / 10)
 #define OPEN_TRIES 3         /* damage found one after the other: store, log, both */
 
 struct waiter {
     uint64_t peer, id;
+};
+
+/* Lets the leader have one log entry of a kind in flight at a time: see proposal_submit(). It belongs to one term (struct lead). */
+struct proposal {
+    bool in_flight;
+    void (*applied)(struct meta_server *s, int status);
+    struct waiter waiter; /* gets the entry's status, if reply_type is not 0 */
+    uint16_t reply_type;
 };
 
 enum op_kind { OP_MUTATION, OP_READ, OP_INTERNAL };
@@ -88,7 +105,10 @@ struct meta_op {
     uint64_t asked;   /* inode whose holder was asked for this request */
     uint64_t asked_x; /* that X's gcount */
     uint64_t saving[2]; /* RENAME: the X (gcount) of named[i] that was asked to write out */
-    bool enters; /* RENAME: what was held below it, or in a full quota, was asked back (server_quota.c) */
+    bool credits_asked; /* the credits in a quota that is too small have been recalled */
+    bool enters;        /* it was checked against the quotas that it enters (server_quota_settle.c) ... */
+    uint64_t short_dir; /* ... and waits until this one is settled ... */
+    bool undecided;     /* ... for which not a recall is missing, but a client's list of leases */
     uint64_t inos[LEASE_OP_INOS]; /* what its names resolved to */
     unsigned n_inos;
     enum lease_mode mode;         /* in which it concerns them */
@@ -109,6 +129,7 @@ struct meta_session {
     uint64_t progress; /* as its last keepalive said */
     uint64_t key;      /* that spoke first for it, where the state machine does not know of one yet */
     uint32_t level;    /* of its program, as its last keepalive said; 0: not heard in this term */
+    char version[BUILD_TEXT_SIZE], commit[BUILD_TEXT_SIZE]; /* of its program; empty until a keepalive has told */
     uint64_t mute[MUTE_MAX]; /* stores that do not answer it, as that said, too */
     unsigned n_mute;
     char *stats; /* as the mount told last (stats.h); NULL: nothing yet */
@@ -122,6 +143,7 @@ struct meta_session {
 struct lead {
     uint64_t term;
     uint64_t began;
+    uint64_t clock_began; /* the time of the last log entry when this leadership began */
     uint64_t awake_at; /* it was last seen to run */
     struct leases *leases;
     struct meta_session *sessions;
@@ -131,6 +153,7 @@ struct lead {
     bool grace;          /* until they have asserted, or their caching right has run out */
     bool settled;        /* every old session asserted or expired: reaping may begin */
     struct dir_pause *pauses; /* server_dirs.c */
+    struct contention *contention; /* server_contention.c */
     struct behind *behind; /* server_stream.c: requests that came before the batch that they follow */
     unsigned n_behind;
     bool behind_again;
@@ -138,70 +161,41 @@ struct lead {
     bool reap_more; /* there were more orphans than go at once */
     struct lock_wait *lock_waits; /* server_deadlock.c */
     unsigned n_lock_waits;
-    bool reaping;
+    struct proposal reap;
     struct recovery *recoveries; /* server_recovery.c */
     unsigned n_recoveries;
     struct fsm_unclean_cursor sweep;
     uint64_t sweep_at;
     uint32_t sweeps; /* that have ended */
     uint64_t unclean_seen, unclean_count;
-    bool pg_update_inflight, gc_trim_inflight, table_inflight;
+    struct proposal pg_update, gc_trim, first_table;
     uint64_t table_wait_since;
     /* server_placement.c */
     uint8_t *plan_why;     /* per group: enum placement_reason */
     uint64_t *plan_former; /* per group: store that left it last */
+    struct abandon *abandon; /* server_abandon.c */
     uint64_t plan_at;      /* next run of the planner; 0: now */
     uint32_t plan_waiting, plan_stuck;
     bool plan_idle; /* nothing moves and nothing is to move */
-    bool admin_inflight;
-    struct { /* server_settings.c */
-        bool inflight;
-        uint64_t peer, id;
-    } settings;
-    uint64_t admin_peer, admin_id; /* who waits for it */
+    struct proposal node_admin;
+    struct proposal settings;      /* server_settings.c */
     struct newcomer *newcomers;    /* server_newcomers.c; NULL: none so far */
-    bool taking_back;              /* an entry that does is under way */
+    struct proposal take_back;     /* reinstates a replaced storage node ... */
+    uint64_t take_back_store;      /* ... which is this one */
     uint64_t replacing;            /* store that took another's place last: its entry may be under way */
     uint64_t reap_inos[REAP_BATCH];
-    struct cmd_reap reap_cmd;
+    uint32_t n_reap_inos;
     uint64_t reaped_at, forgot_at;
-    /* server_snapshot.c */
-    struct gate *gate;     /* a snapshot is being made */
-    bool snapshots_wanted; /* somebody asked for one, or for clones */
-    bool clones_inflight;
-    struct meta_op *views; /* waits until nobody reads a removed one ... */
-    uint32_t views_of;     /* ... with this number */
-    bool sweep_inflight;
-    struct {
-        uint64_t next;  /* look */
-        uint64_t tried; /* the directory that had its turn last */
-        uint64_t room_next;
-        uint64_t lacks_since; /* a store lacks room, and the trash was empty then; 0: no */
-    } schedule; /* server_schedule.c */
-    /* server_quota.c */
-    struct {
-        bool wanted; /* somebody asked for one */
-        bool inflight;
-        uint64_t peer, id;  /* who waits for it; 0: nobody */
-        uint64_t dir;       /* what was held below it when it got its quota ... */
-        uint64_t index;     /* ... by this entry, is asked back */
-        struct meta_op *op; /* waits for that */
-        bool no_dirs_held;  /* no D is held below any quota; a new leader does not know that */
-        uint64_t told_at;   /* every mount that works knows that there may be quotas; 0: the level is lower */
-        uint64_t asked_at, look_at;
-    } quota;
-    /* server_levels.c */
-    bool level_inflight;
+    struct proposal level; /* server_levels.c */
     uint32_t level_wanted; /* asked for last */
     struct mount_stats mounts; /* server_stats.c: what all have done since this lead began */
-    struct {
-        uint64_t next;      /* look */
-        uint64_t until, id; /* the last that went */
-        uint64_t gc_at;     /* names ended, or the stores had removed something */
-        uint64_t early_at;  /* something went before its time; */
-        uint64_t going;     /* bytes of that which may still be in the stores */
-        bool dropping;
-    } trash; /* server_trash.c */
+    struct backups *backups;   /* server_backup_plan.c */
+
+    /* the features (feature.h) */
+    struct snapshots_lead *snapshots;
+    struct quota_lead *quota;
+    struct trash_lead *trash;
+    struct proposal clones_on, key_change, events;
 };
 
 /* Since when a server is up, or down, and how often it went: server_seen.c. Times of env_now(). */
@@ -213,20 +207,23 @@ struct seen {
     uint64_t since;
     uint64_t failures[SEEN_FAILURES]; /* the last ones, in a ring */
     uint32_t n_failures;
+    uint64_t awaited, awaited_since; /* of a metadata server: a log index that it does not have yet, and since when the leader does */
 };
 
 /* A store as the leader hears it. Lives as long as the server: health is known at once in the next term. */
 struct meta_store {
     uint64_t id;
     uint64_t heard_at; /* 0: never in this process */
-    uint64_t came_at;  /* it registered: its first heartbeat is to come */
+    uint64_t came_at;  /* it registered, or the leader stalled: a heartbeat is to come */
     uint64_t start;
-    uint64_t capacity, free, used, chunks, behind, gc_done, map_epoch;
+    uint64_t capacity, free, used, chunks, behind, behind_groups, gc_done, map_epoch;
     uint64_t found, repaired, unrepaired, scrubbed; /* damage, as its beats say */
     uint32_t scrub_permille, aside;
     uint32_t level; /* of its program */
     char version[BUILD_TEXT_SIZE], commit[BUILD_TEXT_SIZE]; /* likewise; empty if its heartbeats have none */
     uint64_t aside_bytes;
+    struct backup_info backup; /* the newest metadata backup that it holds; index 0: none */
+    uint64_t backup_acked_at;
     uint64_t quota; /* groups that are its share, as planned last */
     uint32_t flags;
     uint64_t disk; /* 0: not known */
@@ -298,6 +295,7 @@ struct meta_server {
     char *dir;
     struct meta_member *members; /* of the configuration */
     unsigned n_members;
+    uint32_t members_moved; /* bit i: the log has changed the address of members[i], so the configuration no longer overrides it */
     struct net_port *port;
     struct vfs_file *lock;
     struct replica *replica;
@@ -351,6 +349,11 @@ struct meta_server {
         uint64_t due, ended;            /* env_now; server_time, 0: never */
     } check;
 
+    struct { /* the key list's version, and the log position at which this process first saw it (server_backup_plan.c) */
+        uint64_t version;
+        struct backup_info at;
+    } keys_changed;
+
     /* backup: one dump, one load at a time */
     struct dump *dump;
     struct waiter load_waiter; /* id 0: nobody waits */
@@ -371,16 +374,8 @@ struct meta_server {
         uint64_t peer, id, index, term;
     } change;
 
-    struct { /* server_keys.c: the change under way, op 0: none */
-        uint32_t op, ended;
-        uint64_t key, term;
-        struct waiter waiter;
-        uint64_t stranger_at, raft_plain_at; /* when somebody without a key was logged, and a member was one */
-        uint64_t claims;          /* whose the session is that an entry of the leader's own speaks for; 0: nobody's */
-        enum plaintext plaintext; /* when sessions were looked at last */
-        struct keylist ahead;     /* server_keys_ahead.c: of an entry that was in the log at the start, and is not applied */
-        uint64_t ahead_index, ahead_term;
-    } keys;
+    struct keys_server *keys;
+    struct events_server *events;
 
     /* format */
     bool formatting, checkpoint_soon;
@@ -409,8 +404,6 @@ struct request {
     const struct req_ctx *ctx; /* NULL: the message has none */
     struct meta_op *op;
 };
-
-struct json_t;
 
 /* ---- server.c ---- */
 uint64_t server_time(struct meta_server *s); /* leader time, ns: what a command would bear now */
@@ -492,13 +485,11 @@ void op_ready(struct meta_op *op); /* from the ready list */
 void op_join(struct meta_op *op, const struct request *q);
 /* The operation of a request that is applied once by (@session, @seq). NULL: it has joined the one under way, or was refused. */
 struct meta_op *op_once(struct meta_server *s, const struct request *q, uint64_t session, uint64_t seq);
-void mutation(struct meta_server *s, const struct request *q);
+void mutation_receive(struct meta_server *s, const struct request *q);
 void mutation_start(struct meta_op *op);
 
 /* ---- server_conflicts.c ---- */
 bool type_is_mutation(uint16_t type);
-bool type_grants(uint16_t type); /* a mutation whose answer may bear leases */
-bool type_grows(uint16_t type);  /* a mutation that takes room for good */
 /* Which inodes it concerns as things are now: op->inos, op->mode. */
 void op_resolve(struct meta_op *op);
 /* May it leave its queues? Whoever takes a name from an inode tells those who hold that inode, so it has to know what
@@ -513,6 +504,9 @@ void op_recall(struct meta_op *op);
  * await size recovery, for @op. True if it has to wait. kind: RECALL_ASK, DOWNGRADE, ALL.
  */
 bool op_wait_x(struct meta_op *op, uint64_t ino, uint32_t kind);
+/* Whoever has that X gives it back; a dead one's size is recovered. @op waits for it; NULL: nobody does. */
+void x_ask_back(struct meta_server *s, struct meta_op *op, uint64_t ino, const struct fsm_lease *f);
+void x_recall(struct meta_server *s, struct meta_op *op, uint64_t ino, const struct fsm_lease *f, uint32_t kind); /* the same, or all */
 /* A lock of that session is in the way of another one: if it is dead, that is to be known. */
 void lock_refused(struct meta_server *s, uint64_t session);
 
@@ -522,6 +516,12 @@ void mutation_applied(struct meta_server *s, struct meta_op *op, const struct fs
 /* A command of the leader's own: @applied follows, unless the lead ends before. */
 int internal_propose(struct meta_server *s, uint32_t type, const struct wire_schema *schema, const void *body,
                      void (*applied)(struct meta_server *s, struct meta_op *op, int status), void *arg);
+/* Like internal_propose(), but fails with AGAIN while the previous entry of @p is in flight. @applied may be NULL. */
+int proposal_submit(struct meta_server *s, struct proposal *p, uint32_t type, const struct wire_schema *schema, const void *body,
+                    void (*applied)(struct meta_server *s, int status));
+/* Submits the message of @q as the command @type. @q is answered with the entry's status, or at once if it cannot be proposed. */
+void proposal_forward(struct meta_server *s, struct proposal *p, uint32_t type, const struct request *q,
+                      void (*applied)(struct meta_server *s, int status));
 /* End X of @ino, unclean: its holder says that it does not hold it. */
 void release_unknown_x(struct meta_server *s, struct meta_session *x, uint64_t ino);
 
@@ -546,48 +546,24 @@ bool dir_refuses(struct meta_server *s, const struct request *q);
 bool dir_claims(struct meta_op *op);
 bool dir_claimed(struct meta_op *op); /* That is over. False: others came meanwhile, and go first */
 void dir_granted(struct meta_server *s, uint64_t ino); /* X of any inode */
+/* Recalls the delegations of all directories below @dir, as x_ask_back() does. False: there are none. */
+bool dirs_ask_back(struct meta_server *s, struct meta_op *op, uint64_t dir);
+#define ANY_QUOTA 0 /* as @dir: below any directory that has a quota */
+/* The same for the delegations that have no credit (PROTOCOL 15.5). */
+bool dirs_ask_back_uncredited(struct meta_server *s, struct meta_op *op, uint64_t dir);
+/* Recalls the delegations whose credits take up part of the quota of @dir, and does not grant them again for a while. */
+void credits_ask_back(struct meta_server *s, struct meta_op *op, uint64_t dir);
+/* Recalls the delegations below @dir whose credits are closed. */
+void credits_ask_back_closed(struct meta_server *s, struct meta_op *op, uint64_t dir);
 void dirs_end(struct lead *l);
 /* @x holds @dir, where @ino has a name, and nobody else refers to it. Who does from now on waits for the end of that (op_wait_dir). */
 bool is_sole(struct meta_server *s, const struct meta_session *x, uint64_t dir, uint64_t ino);
 bool is_unreferred(struct meta_server *s, const struct meta_session *x, uint64_t ino); /* the latter */
 
-/* ---- server_snapshot.c ---- */
-bool snapshot_refuses(struct meta_server *s, const struct request *q); /* a SNAPSHOT that cannot be: answered */
-bool snapshot_takes(struct meta_op *op); /* it makes a snapshot, or would change one (answered): not the way of others */
-void snapshot_ready(struct meta_op *op); /* what it waited for is over */
-bool snapshot_holds(struct meta_op *op); /* until a snapshot is made: it is asked again then */
-/* Whoever has that X gives it back; a dead one's size is recovered. @op waits for it; NULL: nobody does. */
-void x_ask_back(struct meta_server *s, struct meta_op *op, uint64_t ino, const struct fsm_lease *f);
-void x_recall(struct meta_server *s, struct meta_op *op, uint64_t ino, const struct fsm_lease *f, uint32_t kind); /* the same, or all */
-bool dirs_ask_back(struct meta_server *s, struct meta_op *op, uint64_t dir); /* the same for every D below it; false: there is none */
-void snapshot_freed(struct meta_op *op); /* of any kind */
-void snapshots_tick(struct meta_server *s, uint64_t now);
-uint64_t snapshot_wanted(uint16_t type, const void *msg); /* the directory of which this request makes one; 0: none */
-bool stores_keep_past(struct meta_server *s);
-/* Somebody wants what needs that, and @level. 0; AGAIN: soon; OPNOTSUPP: status names the member or the store that is too old. */
-int past_ask(struct meta_server *s, uint32_t level);
-/* One of @dir is due: @applied follows, unless it has to wait for too long. */
-void snapshot_due(struct meta_server *s, uint64_t dir, void (*applied)(struct meta_server *s, struct meta_op *op, int status));
-uint32_t snapshots_blocked_by(struct meta_server *s); /* the storage node that is too old for what somebody asked for; 0: none */
-/* What the items of an answer to a beat have to say of snapshots; how many of them may go. */
-uint32_t snapshots_of_gc(struct meta_server *s, struct gc_item *items, uint32_t n);
-void snapshots_of_inos(struct meta_server *s, const struct ino_check_req *req, uint8_t *states, uint8_t *held, struct ino_check_res *res);
-
-/* ---- server_clone.c ---- */
-void clones_tick(struct meta_server *s);
-bool clone_refuses(struct meta_server *s, const struct request *q); /* true: answered */
-/* 0, or the answer to a mount that would misread @ino, and wants S; or whose @op would give it X. */
-int clone_unreadable(struct meta_server *s, const struct meta_session *x, uint64_t ino);
-int clone_unwritable(const struct meta_op *op);
-
-/* ---- server_schedule.c ---- */
-void schedule_tick(struct meta_server *s, uint64_t now);
-void schedule_problems(struct meta_server *s, struct json_t *problems); /* adds those that are late */
-void snapshot_list(struct meta_server *s, const struct request *q);
-
 /* ---- server_reads.c ---- */
 void read_request(struct meta_server *s, struct request *q);
 void read_ready(struct meta_op *op);
+int read_bytes(struct meta_server *s, const struct request *q, struct wire_bin *ret); /* READLINK, GETXATTR or LISTXATTR */
 /* The inode, or the directory, that it is about; 0: none that another may have changed for itself. */
 uint64_t read_concerns(const struct request *q);
 /* Fill @g with a grant of @want to @x, or with the S that it has. The counter is of before the changes under way
@@ -603,6 +579,9 @@ void anywhere_end(struct meta_server *s);
 
 /* ---- server_stores.c ---- */
 void store_register(struct meta_server *s, const struct request *q);
+/* Takes the version and the commit that a program of @level reports. The released programs report neither, but their level tells. */
+void build_take(char version[BUILD_TEXT_SIZE], char commit[BUILD_TEXT_SIZE], uint32_t level, struct wire_str said_version,
+                struct wire_str said_commit);
 void store_beat(struct meta_server *s, const struct request *q);
 bool store_may_live(struct meta_server *s, uint64_t id); /* or a new leader has not heard all yet */
 void store_came(struct meta_server *s, uint64_t id);
@@ -615,16 +594,26 @@ bool store_up(struct meta_server *s, uint64_t id);
 struct net_port *store_port(struct meta_server *s, uint64_t id);
 /* Some store that lives has little room: what is written behind may meet a full disk. */
 bool stores_tight(struct meta_server *s);
+uint64_t stores_tight_capacity(struct meta_server *s); /* of the smallest storage node that is nearly full; 0: none is */
 uint64_t stores_lack(struct meta_server *s); /* what is to be removed, for the fullest of these to have some room again; 0: nothing */
 bool stores_unheard(struct meta_server *s); /* this leader is new, and some store that may be up has not spoken to it yet */
 void store_capacity(struct meta_server *s, uint64_t *ret_total, uint64_t *ret_free, uint64_t *ret_used);
 
 /* ---- server_status.c ---- */
 /* Groups that a store holds, those of them that it will hold no more, and those it is being filled with. */
-void store_count_groups(struct meta_server *s, uint64_t store, uint64_t *ret_pgs, uint64_t *ret_leaving, uint64_t *ret_coming);
+struct group_counts {
+    uint64_t pgs, leaving, coming; /* the placement groups that a storage node holds, is giving up and is receiving */
+};
+/* The `replica_sets` of the status document. Adds to @counts, which has an element for each of fsm_stores(). */
+struct json_t *replica_sets_json(struct meta_server *s, struct group_counts *counts);
+uint64_t seen_member_behind_ms(struct meta_server *s, uint32_t id); /* how long a log entry has been waiting for that server */
+/* Maps each client name to the time at which its newest responsive session was opened. For session_superseded(); the caller drops it. */
+struct json_t *sessions_by_client(struct meta_server *s);
+/* Whether @f is the session of a mount that has since been mounted again, for example after a power failure. */
+bool session_superseded(const struct json_t *by_client, const struct fsm_session *f);
+void stores_awake(struct meta_server *s, uint64_t stalled_ns); /* the leader has stalled, and so could not hear any storage node */
 
 /* ---- server_seen.c ---- */
-struct json_t;
 void seen_tick(struct meta_server *s);
 void seen_look(struct meta_server *s); /* now: what is said below agrees with the rest of a status */
 /* {since_ms, at_least, failures, watched_ms}; the caller owns it. NULL: not looked at yet. */
@@ -632,6 +621,8 @@ struct json_t *seen_store_json(struct meta_server *s, const struct meta_store *h
 struct json_t *seen_member_json(struct meta_server *s, uint32_t id);
 /* Every mount; the caller owns it. */
 struct json_t *mounts_json(struct meta_server *s);
+/* The builds that clients run, each with the number of its clients and the names of some. The caller owns it. */
+struct json_t *client_versions_json(struct meta_server *s);
 
 /* ---- server_reach.c ---- */
 void reach_beat(struct meta_server *s, struct meta_store *h, const struct fsm_store *st); /* asks it, if it is time */
@@ -676,18 +667,14 @@ void session_sleep_tick(struct meta_server *s, struct meta_session *x, uint64_t 
 void sessions_silent_tick(struct meta_server *s, uint64_t now); /* what silent sessions take up has a limit */
 
 /* ---- server_reap.c ---- */
+void reap_held(struct meta_server *s, uint64_t ino); /* ends the hold of silent sessions on a deleted file */
 bool reap_waits(struct meta_server *s); /* there are orphans, and this leader may not reap yet */
 void reap_tick(struct meta_server *s, uint64_t now);
-
-/* ---- server_trash.c ---- */
-void trash_tick(struct meta_server *s, uint64_t now);
-void trash_list(struct meta_server *s, const struct request *q);
-struct json_t *trash_json(struct meta_server *s); /* the caller's */
-bool trash_refuses(struct meta_server *s, const struct request *q); /* its level is not in force: answered */
 
 /* ---- server_members.c ---- */
 void members_refresh(struct meta_server *s); /* the state machine may know other members now */
 void members_seen(void *arg, struct slice data);
+void members_record_addresses(struct meta_server *s);
 void members_applied(struct meta_server *s, uint64_t index, uint64_t term, const struct fsm_result *res);
 void members_change(struct meta_server *s, const struct request *q);
 /* The state machine, as far as it has got here, does not know this member: it was removed, or its addition has not
@@ -712,30 +699,13 @@ void backup_end(struct meta_server *s);
 /*
  * May entries, rows and fields of @level be made (enum cluster_level)? 0: yes. AGAIN: the level is being raised, by this
  * call or an earlier one. VERSION: a member's program does not know it, or is down; status names it.
+ * Raising the level ends the chance to roll back, so call this only for an operator's command or the deliberate first use of a
+ * feature. Anything that happens by itself, or in an ordinary workload, compares fsm_level() and does without.
  */
 int level_ask(struct meta_server *s, uint32_t level);
-bool level_use(struct meta_server *s, uint32_t level); /* the same, for whoever does without where it is not in force */
 uint32_t level_blocked_by(struct meta_server *s); /* the member that the level asked for last waits for; 0: none */
+bool level_can_rise(struct meta_server *s); /* every metadata server knows a higher level than the one in force */
 void level_applied(struct meta_server *s, const struct fsm_result *res);
-
-/* ---- server_keys.c ---- */
-/* Before anything else looks at a message: may its sender speak here at all? False: he was answered, if that is due. */
-bool keys_admit(struct meta_server *s, uint64_t peer, const struct wire_header *h, struct env_sender *ret_who);
-/* May he ask this? False: answered. */
-bool keys_allow(struct meta_server *s, const struct env_sender *who, const struct request *q);
-void keys_raft(struct meta_server *s, const struct env_sender *who); /* a member spoke */
-uint64_t keys_asker(struct meta_server *s, const struct meta_op *op); /* command.key */
-uint32_t keys_limits(struct meta_server *s, uint64_t peer); /* enum key_limits */
-void keys_hide(struct meta_server *s, uint64_t peer, struct cluster_map *map); /* from clients */
-void key_admin(struct meta_server *s, const struct request *q);
-void keys_tick(struct meta_server *s);
-
-/* ---- server_keys_ahead.c ---- */
-
-void keys_ahead_read(struct meta_server *s); /* once, when log and store are open */
-void keys_ahead_applied(struct meta_server *s, uint64_t index, uint64_t term);
-/* Whom this member lets in. It borrows from the state. */
-struct cluster_keys keys_in_force(const struct meta_server *s);
 
 /* ---- server_stats.c ---- */
 void stats_applied(struct meta_server *s, const struct meta_op *op); /* NULL: not of our proposing */

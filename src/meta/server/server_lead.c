@@ -6,9 +6,9 @@
  * of liveness are this member's own and begin anew with each term (PROTOCOL 2.4).
  */
 #include "meta/server/server_internal.h"
-#include "meta/server/server_quota.h"
 
-#include "common/test_rules.h"
+#include "common/base/test_rules.h"
+#include "meta/server/server_backup.h"
 
 /* A session that does not know an X gives it back when it learns of it; after so long we take it. */
 #define DISOWNED_NS (2 * NS_PER_S)
@@ -108,14 +108,13 @@ void session_expire(struct meta_server *s, struct meta_session *x, const char *w
 
     if (x->expiring)
         return;
-    /* What its client saves is told from what others write by marks of that level (PROTOCOL 3.8). */
-    if (x->level != LEVEL_RELEASED && level_ask(s, LEVEL_SLEEP) == -TC_E_AGAIN)
-        return; /* the next tick */
     if (internal_propose(s, CMD_SESSION_EXPIRE, &cmd_sessions_schema, &cmd, NULL, NULL) < 0)
         return;
     x->expiring = true;
     s->n.expired++;
-    LOG_WARN("meta", "a session expires", "session=%llu why=\"%s\" silent_ms=%llu", (unsigned long long)x->lease.id, why,
+    event_client(s, x->lease.id, "was expired; any writes that it had not flushed may be lost");
+    LOG_WARN("meta", "expiring a client session; any writes that it has not flushed may be lost",
+             "session=%llu why=\"%s\" silent_ms=%llu", (unsigned long long)x->lease.id, why,
              (unsigned long long)((env_now(s->env) - x->heard_at) / NS_PER_MS));
 }
 
@@ -148,7 +147,11 @@ void lead_begin(struct meta_server *s)
     s->lead = l;
     l->term = s->leads_term;
     l->began = l->awake_at = env_now(s->env);
+    l->clock_began = fsm_clock(s->fsm);
     l->leases = leases_new(l->term);
+    quota_lead_begin(l);
+    snapshots_lead_begin(l);
+    trash_lead_begin(l);
     for (uint64_t after = 0; fsm_session_next(s->fsm, after, &f); after = f.id) {
         if (f.state != FSM_SESSION_LIVE)
             continue;
@@ -186,9 +189,14 @@ void lead_end(struct meta_server *s)
     }
     s->lead = NULL;
     placement_end(l);
+    backups_end(l);
     stream_end(l);
     dirs_end(l);
+    free(l->contention);
     lock_waits_end(l);
+    quota_lead_end(l);
+    snapshots_lead_end(l);
+    free(l->trash);
     free(l);
 }
 
@@ -232,10 +240,16 @@ static void effect(struct meta_server *s, const struct fsm_effect *e, const stru
         lease_recovered(ls, e->ino);
         break;
     case FSM_QUOTA_FULL:
-        quota_full(s, e->epoch);
+        quota_full(s, e->ino, e->epoch, e->keep);
+        break;
+    case FSM_CREDITS_WANTED:
+        credits_ask_back(s, NULL, e->ino);
         break;
     case FSM_QUOTA_ENTERED:
         quota_dirs_unsure(s);
+        break;
+    case FSM_VERSION_LOST:
+        version_lost_log(e->ino, (enum fsm_refusal)e->epoch);
         break;
     case FSM_UNCLEAN:
         s->lead->sweep_at = 0; /* soon */
@@ -281,6 +295,7 @@ void keepalive(struct meta_server *s, const struct request *q)
         lease_progress(&x->lease, x->heard_at);
     x->progress = req->progress;
     x->level = MAX(req->level, (uint32_t)LEVEL_RELEASED);
+    build_take(x->version, x->commit, x->level, req->version, req->commit);
     x->n_mute = MIN(req->mute.n, (uint32_t)MUTE_MAX);
     for (unsigned i = 0; i < x->n_mute; i++)
         x->mute[i] = req->mute.items[i];
@@ -467,7 +482,7 @@ static void session_tick(struct meta_server *s, struct meta_session *x, uint64_t
         return;
     lease_expire_caching(s->lead->leases, &x->lease, now);
     if (now - x->heard_at >= s->cfg.session_idle_ms * NS_PER_MS && TC_RULE(IDLE_EXPIRY)) {
-        session_expire(s, x, "silent for long");
+        session_expire(s, x, "unresponsive for too long");
         return;
     }
     if (now - x->heard_at > session_right_ns(s) && session_sleeps(s, x))
@@ -475,7 +490,7 @@ static void session_tick(struct meta_server *s, struct meta_session *x, uint64_t
     DL_FOREACH(x->lease.recalls, c)
     {
         if (session_silent(s, x) && (!c->of_x || c->kind == RECALL_LOCKS || !session_sleeps(s, x)) && TC_RULE(CONFLICT_EXPIRY)) {
-            session_expire(s, x, "silent, and something waits for it");
+            session_expire(s, x, "unresponsive, and a request is waiting for it");
             return;
         }
         if (c->disowned_at && now - c->disowned_at > DISOWNED_NS) {
@@ -483,7 +498,7 @@ static void session_tick(struct meta_server *s, struct meta_session *x, uint64_t
             release_unknown_x(s, x, c->ino);
         }
         if (now - c->progress_at > s->cfg.recall_timeout_ms * NS_PER_MS && TC_RULE(RECALL_LIMIT)) {
-            session_expire(s, x, "a recall is not acknowledged");
+            session_expire(s, x, "a lease recall was not acknowledged");
             return;
         }
     }
@@ -516,6 +531,7 @@ void lead_awake(struct meta_server *s)
     s->lead->awake_at = now;
     if (stood < STOOD_NS)
         return;
+    stores_awake(s, stood);
     HASH_ITER(hh, s->lead->sessions, x, tmp)
     {
         x->heard_at = MIN(now, x->heard_at + stood);
@@ -542,9 +558,11 @@ void lead_tick(struct meta_server *s)
     sessions_silent_tick(s, now);
     grace_tick(s, now);
     reclaim_tick(s, now);
+    members_record_addresses(s);
     stores_tick(s);
     snapshots_tick(s, now);
     clones_tick(s);
+    backups_tick(s);
     seen_tick(s);
     recovery_tick(s);
 }

@@ -3,9 +3,9 @@
  * Levels: what the programs of a cluster can do (enum cluster_level, PROTOCOL 1.9).
  *
  * A member skips a log entry of a type that it does not know, and a field too: its state would differ from then on. So what
- * is newer is used only when all members know it, and from then on they let no other take part (replica.c: level_fits). The
- * first use raises the level by an entry; until then a cluster can go back to the version it came from. A new one came from
- * none: its level is raised before it has a placement table.
+ * is newer is used only when all members know it, and from then on they let no other take part (replica.c: level_fits). Only
+ * `tercet meta upgrade` or the deliberate first use of a feature raises the level, by an entry; until then a cluster can be rolled
+ * back. A new cluster has no release to roll back to, so its level is raised before it has a placement table.
  *
  * A level says nothing of mounts and stores: they come and go. What they can do is in `level` of struct meta_session and
  * struct meta_store, and whoever uses something newer with one of them looks there.
@@ -13,14 +13,6 @@
 #include "meta/server/server_internal.h"
 
 #define MEMBER_HEARD_MS 5000 /* silent for longer: perhaps it comes back as another program */
-
-static void raised(struct meta_server *s, struct meta_op *op, int status)
-{
-    (void)op;
-    (void)status; /* the next use looks again */
-    if (s->lead)
-        s->lead->level_inflight = false;
-}
 
 /* The member that stands in the way of @level, 0: none. */
 static uint32_t too_old(struct meta_server *s, uint32_t level)
@@ -42,6 +34,11 @@ uint32_t level_blocked_by(struct meta_server *s)
     return s->lead && fsm_level(s->fsm) < s->lead->level_wanted ? too_old(s, s->lead->level_wanted) : 0;
 }
 
+bool level_can_rise(struct meta_server *s)
+{
+    return s->lead && fsm_has_table(s->fsm) && fsm_level(s->fsm) < LEVEL_NOW && !too_old(s, LEVEL_NOW);
+}
+
 int level_ask(struct meta_server *s, uint32_t level)
 {
     struct cmd_level cmd = {.level = level};
@@ -49,13 +46,12 @@ int level_ask(struct meta_server *s, uint32_t level)
     ASSERT(level <= LEVEL_NOW);
     if (fsm_level(s->fsm) >= level)
         return 0;
-    if (!s->lead || s->lead->level_inflight)
+    if (!s->lead || s->lead->level.in_flight)
         return -TC_E_AGAIN;
     s->lead->level_wanted = level;
     if (too_old(s, level))
         return -TC_E_VERSION;
-    if (internal_propose(s, CMD_LEVEL, &cmd_level_schema, &cmd, raised, NULL) == 0)
-        s->lead->level_inflight = true;
+    (void)proposal_submit(s, &s->lead->level, CMD_LEVEL, &cmd_level_schema, &cmd, NULL); /* the next use looks again */
     return -TC_E_AGAIN;
 }
 
@@ -64,16 +60,11 @@ int meta_server_level(struct meta_server *s, uint32_t level)
     return level_ask(s, level);
 }
 
-bool level_use(struct meta_server *s, uint32_t level)
-{
-    return level_ask(s, level) == 0;
-}
-
 void level_applied(struct meta_server *s, const struct fsm_result *res)
 {
     if (res->type != CMD_LEVEL || res->status < 0)
         return;
-    LOG_INFO("meta", "the group uses what programs of an older version do not know: they take no part any more", "level=%u",
+    LOG_INFO("meta", "feature level raised; metadata servers of older versions can no longer take part", "level=%u",
              fsm_level(s->fsm));
     replica_set_level(s->replica, fsm_level(s->fsm));
     s->checkpoint_soon = true; /* from then on an older program refuses the store */

@@ -4,17 +4,17 @@
  *
  * Where a member is: as the state machine has it, once that was changed by command; as the configuration file
  * has it, where genesis is all that the state machine knows (so that a machine's new name needs an edit of the
- * file only).
+ * file only). A server that answers at another address is followed there (replica_peers.c), and the leader records that address.
  *
  * A change is one entry: Raft's configuration and, behind it, CMD_MEMBERS with the whole list for the state
- * machine. One is under way at a time (s->change); it is answered when its entry is applied. When the lead ends
- * before that its fate is not known here: no answer, the tool looks.
+ * machine; a change of address is CMD_MEMBERS alone. One is under way at a time (s->change); it is answered when its entry is
+ * applied. When the lead ends before that its fate is not known here: no answer, the tool looks.
  */
 #include "meta/server/server_internal.h"
 
 #include <stdio.h>
 
-#include "common/config.h"
+#include "common/config/config.h"
 
 static const struct member_info *info_find(const struct member_info *list, uint32_t n, uint32_t id)
 {
@@ -28,7 +28,7 @@ static const struct member_info *info_find(const struct member_info *list, uint3
 static const char *configured(const struct meta_server *s, uint32_t id)
 {
     for (unsigned i = 0; i < s->n_members; i++) {
-        if (s->members[i].id == id)
+        if (s->members[i].id == id && !(s->members_moved >> i & 1))
             return s->members[i].endpoint;
     }
     return NULL;
@@ -39,14 +39,20 @@ static bool same(struct wire_str a, struct wire_str b)
     return a.n == b.n && memcmp(a.p, b.p, a.n) == 0;
 }
 
-/* Returns: caller frees. */
-static char *endpoint_of(const struct meta_server *s, const struct member_info *m)
+static bool as_formatted(const struct meta_server *s, const struct member_info *m)
 {
     const struct genesis *g = fsm_genesis(s->fsm);
     const struct member_info *first = g ? info_find(g->members.items, g->members.n, m->id) : NULL;
+
+    return first && same(first->endpoint, m->endpoint);
+}
+
+/* Returns: caller frees. */
+static char *endpoint_of(const struct meta_server *s, const struct member_info *m)
+{
     const char *conf = configured(s, m->id);
 
-    if (conf && first && same(first->endpoint, m->endpoint))
+    if (conf && as_formatted(s, m))
         return tc_strdup(conf);
     return tc_asprintf("%.*s", (int)m->endpoint.n, m->endpoint.p);
 }
@@ -57,6 +63,12 @@ static void peers_set(struct meta_server *s, const struct member_info *list, uin
     char *endpoints[REPLICA_PEERS_MAX];
 
     n = MIN(n, (uint32_t)REPLICA_PEERS_MAX);
+    for (unsigned i = 0; i < s->n_members && fsm_formatted(s->fsm); i++) {
+        const struct member_info *m = info_find(list, n, s->members[i].id);
+
+        if (m && !as_formatted(s, m))
+            s->members_moved |= 1u << i;
+    }
     for (uint32_t i = 0; i < n; i++) {
         endpoints[i] = endpoint_of(s, &list[i]);
         peers[i] = (struct replica_peer){list[i].id, endpoints[i]};
@@ -118,42 +130,46 @@ static void change_refuse(struct meta_server *s, const struct request *q, int er
 
     switch (err) {
     case -TC_E_BUSY:
-        snprintf(text, sizeof(text), "another change or a transfer is under way; wait for it");
+        snprintf(text, sizeof(text), "another membership change or leadership transfer is in progress; try again when it has finished");
         break;
     case -TC_E_EXIST:
-        snprintf(text, sizeof(text), req->op == META_PROMOTE ? "member %u votes already" : "member %u is one already",
+        snprintf(text, sizeof(text), req->op == META_PROMOTE ? "metadata server %u is already a "
+                 "voter" : "metadata server %u is already in the cluster",
                  req->member);
         break;
     case -TC_E_NOENT:
-        snprintf(text, sizeof(text), "there is no member %u", req->member);
+        snprintf(text, sizeof(text), "there is no metadata server %u", req->member);
         break;
     case -TC_E_LIMIT:
-        snprintf(text, sizeof(text), "a group has at most %d members; remove one first", REPLICA_PEERS_MAX);
+        snprintf(text, sizeof(text), "a cluster can have at most %d metadata servers; remove one first", REPLICA_PEERS_MAX);
         break;
     case -TC_E_AGAIN:
-        snprintf(text, sizeof(text), "member %u is too far behind to vote; wait until tercet meta list shows it caught up",
+        snprintf(text, sizeof(text), "metadata server %u is too far behind to vote; wait until `tercet meta list` shows that it has caught "
+                 "up",
                  req->member);
         break;
     case -TC_E_UNREACHABLE:
         if (req->op == META_TRANSFER && req->member)
-            snprintf(text, sizeof(text), "member %u cannot take over: it must vote, answer and be up to date; see tercet meta list",
+            snprintf(text, sizeof(text), "metadata server %u cannot take over: it must be a voter, reachable and up to date; see `tercet "
+                     "meta list`",
                      req->member);
         else if (req->op == META_TRANSFER)
-            snprintf(text, sizeof(text), "nobody who votes and answers can take over");
+            snprintf(text, sizeof(text), "no other reachable voter can take over as leader");
         else
-            snprintf(text, sizeof(text), "member %u does not answer: is tercet-meta --id=%u running, with this endpoint?",
+            snprintf(text, sizeof(text), "metadata server %u does not respond; check that `tercet-meta --id=%u` is running at that "
+                     "endpoint",
                      req->member, req->member);
         break;
     case -TC_E_NO_QUORUM:
-        snprintf(text, sizeof(text), "the voters that answer now would be no majority of the group afterwards; "
-                 "bring members up, or remove one that is down, first");
+        snprintf(text, sizeof(text), "the reachable voters would not form a majority after this change; first start the servers that are "
+                 "down, or remove one of them");
         break;
     case -TC_E_ADDRINUSE:
-        snprintf(text, sizeof(text), "at %.*s is another member or a storage node already", (int)MIN(req->endpoint.n, 200U),
+        snprintf(text, sizeof(text), "%.*s is already used by another metadata server or a storage node", (int)MIN(req->endpoint.n, 200U),
                  req->endpoint.p);
         break;
     case -TC_E_INVAL:
-        snprintf(text, sizeof(text), req->op == META_REMOVE ? "member %u is the last that votes" : "malformed request",
+        snprintf(text, sizeof(text), req->op == META_REMOVE ? "metadata server %u is the last voter" : "malformed request",
                  req->member);
         break;
     default:
@@ -181,6 +197,8 @@ static struct buf *change_entry(struct meta_server *s, const struct meta_change_
         list[k] = now[i];
         if (now[i].id == req->member && req->op == META_PROMOTE)
             list[k].learner = false;
+        if (now[i].id == req->member && req->op == META_MOVE)
+            list[k].endpoint = req->endpoint;
         k++;
     }
     if (req->op == META_ADD && (k == 0 || list[k - 1].id < req->member))
@@ -219,33 +237,73 @@ static int endpoint_check(struct meta_server *s, const struct meta_change_req *r
     return used ? -TC_E_ADDRINUSE : 0;
 }
 
-static int change_begin(struct meta_server *s, const struct request *q)
+/* Every entry carries the whole list, so the next is made only when the state machine has the last one. */
+static bool change_pending(struct meta_server *s)
+{
+    return s->change.index > fsm_applied(s->fsm) && s->change.term == s->lead->term;
+}
+
+/* @id is that of the request to answer, or 0. */
+static int change_begin(struct meta_server *s, const struct meta_change_req *req, uint64_t peer, uint64_t id)
 {
     static const enum replica_change_how how[] = {
         [META_ADD] = REPLICA_ADD, [META_REMOVE] = REPLICA_REMOVE, [META_PROMOTE] = REPLICA_PROMOTE};
-    const struct meta_change_req *req = q->msg;
+    uint32_t n;
+    const struct member_info *members = fsm_members(s->fsm, &n);
     struct buf *e;
     int r;
 
-    if (req->member == 0 || req->op < META_ADD || req->op > META_PROMOTE)
+    if (req->member == 0 || req->op < META_ADD || (req->op > META_PROMOTE && req->op != META_MOVE))
         return -TC_E_INVAL;
-    r = req->op == META_ADD ? endpoint_check(s, req) : 0;
+    if (req->op == META_MOVE && !info_find(members, n, req->member))
+        return -TC_E_NOENT;
+    r = req->op == META_ADD || req->op == META_MOVE ? endpoint_check(s, req) : 0;
     if (r < 0)
         return r;
-    if (s->change.index > fsm_applied(s->fsm))
+    if (change_pending(s))
         return -TC_E_BUSY;
     e = change_entry(s, req);
-    r = replica_change(s->replica, req->member, how[req->op], slice_of(e->data, e->len), &s->change.index);
+    if (req->op == META_MOVE)
+        r = replica_propose(s->replica, slice_of(e->data, e->len), NULL, &s->change.index);
+    else
+        r = replica_change(s->replica, req->member, how[req->op], slice_of(e->data, e->len), &s->change.index);
     buf_unref(e);
     if (r < 0)
         return r;
-    s->change.peer = q->peer;
-    s->change.id = q->id;
+    s->change.peer = peer;
+    s->change.id = id;
     s->change.term = s->lead->term;
     s->n.proposals++;
-    LOG_INFO("meta", "the group changes", "op=%u member=%u index=%llu", req->op, req->member,
+    LOG_INFO("meta", "changing the metadata cluster's membership", "op=%u member=%u index=%llu", req->op, req->member,
              (unsigned long long)s->change.index);
     return 0;
+}
+
+/* Clients and storage nodes find the servers through the map, so it must list a server where the leader has found it. */
+void members_record_addresses(struct meta_server *s)
+{
+    uint32_t n;
+    const struct member_info *members = fsm_members(s->fsm, &n);
+
+    for (uint32_t i = 0; i < n; i++) {
+        const char *found = replica_found_elsewhere(s->replica, members[i].id);
+        struct meta_change_req req = {.op = META_MOVE, .member = members[i].id, .endpoint = wire_str_of(found ? found : "")};
+
+        if (found && !same(req.endpoint, members[i].endpoint))
+            (void)change_begin(s, &req, 0, 0); /* the next tick tries again */
+    }
+}
+
+/* The operator finalizes an upgrade. The command repeats its request while the entry is on its way. */
+static void finalize(struct meta_server *s, const struct request *q)
+{
+    char text[128] = "";
+    int r = level_ask(s, LEVEL_NOW);
+
+    if (r == -TC_E_VERSION)
+        snprintf(text, sizeof(text), "metadata server %u is down or runs an older version; start or upgrade it first",
+                 level_blocked_by(s));
+    change_reply(s, q->peer, q->id, r, 0, text);
 }
 
 void members_change(struct meta_server *s, const struct request *q)
@@ -253,19 +311,23 @@ void members_change(struct meta_server *s, const struct request *q)
     const struct meta_change_req *req = q->msg;
     int r;
 
+    if (req->op == META_UPGRADE) {
+        finalize(s, q);
+        return;
+    }
     if (req->op != META_TRANSFER) {
-        r = change_begin(s, q);
+        r = change_begin(s, req, q->peer, q->id);
         if (r < 0)
             change_refuse(s, q, r);
         return;
     }
     r = req->member == s->cfg.id ? -TC_E_INVAL : replica_transfer(s->replica, req->member);
     if (r == -TC_E_INVAL)
-        change_reply(s, q->peer, q->id, r, 0, "this member leads already");
+        change_reply(s, q->peer, q->id, r, 0, "that metadata server is already the leader");
     else if (r < 0)
         change_refuse(s, q, r);
     else
-        change_reply(s, q->peer, q->id, 0, 0, "handing over");
+        change_reply(s, q->peer, q->id, 0, 0, "transferring leadership");
 }
 
 void members_applied(struct meta_server *s, uint64_t index, uint64_t term, const struct fsm_result *res)

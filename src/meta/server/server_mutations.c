@@ -12,12 +12,11 @@
  */
 #include "meta/server/server_internal.h"
 #include "meta/server/server_expect.h"
-#include "meta/server/server_quota.h"
 
 #include <sys/stat.h>
 
-#include "common/schedule.h"
-#include "common/test_rules.h"
+#include "common/base/test_rules.h"
+#include "common/wire/schedule.h"
 
 /* ---- operations ---- */
 
@@ -209,14 +208,8 @@ void op_ready(struct meta_op *op)
         read_ready(op);
     else if (op->type == CMD_SCHEDULE)
         snapshot_ready(op);
-}
-
-/* Without the level a cut is an entry at once, and a time that is to come is lost with the next write. */
-static bool wants_level(const struct meta_op *op)
-{
-    const struct setattr_req *m = op->msg;
-
-    return op->type == MSG_SETATTR && (m->mask & SET_SIZE || (m->mask & SET_MTIME && m->mtime > server_time(op->s)));
+    else if (op->type == CMD_QUOTA_RELEASE)
+        quota_round_ready(op);
 }
 
 /* A mount that would answer changes of names itself (PROTOCOL 11). */
@@ -229,11 +222,8 @@ static bool wants_dir(const struct meta_op *op)
 
 void mutation_start(struct meta_op *op)
 {
-    if (wants_level(op))
-        (void)level_use(op->s, LEVEL_CUT);
     if (wants_dir(op))
-        (void)level_use(op->s, LEVEL_STREAM);
-    expect_start(op);
+        (void)level_ask(op->s, LEVEL_STREAM);
     op_resolve(op);
     if (snapshot_takes(op))
         return;
@@ -299,7 +289,7 @@ struct meta_op *op_once(struct meta_server *s, const struct request *q, uint64_t
     // NOLINTNEXTLINE(clang-analyzer-core.UndefinedBinaryOperatorResult): it does not follow uthash
     HASH_FIND(hh, s->lead->by_seq, &key, OP_KEY_SIZE, op);
     if (op && q->type == MSG_COMMIT && op->type != MSG_COMMIT && !op->proposed) {
-        op_withdraw(op); /* the next process has the seq decided (docs/FUSE.md 7.3), and @op may wait for that very process */
+        op_withdraw(op); /* the next process has the seq decided (docs/internals/FUSE.md 7.3), and @op may wait for that very process */
     } else if (op) {
         op_join(op, q);
         return NULL;
@@ -317,7 +307,7 @@ struct meta_op *op_once(struct meta_server *s, const struct request *q, uint64_t
     return op;
 }
 
-void mutation(struct meta_server *s, const struct request *q)
+void mutation_receive(struct meta_server *s, const struct request *q)
 {
     uint64_t session = q->ctx->session, seq = q->ctx->seq;
     struct meta_session *x = NULL;
@@ -327,11 +317,6 @@ void mutation(struct meta_server *s, const struct request *q)
     if (q->type == MSG_SESSION_OPEN) {
         const struct session_open_req *open = q->msg;
 
-        /* It may have unsaved data of the session before. */
-        if (open->previous && open->level >= LEVEL_SLEEP && level_ask(s, LEVEL_SLEEP) == -TC_E_AGAIN) {
-            server_reply(s, q->peer, q->id, q->type, -TC_E_BACKPRESSURE, NULL, NULL);
-            return;
-        }
         session = 0;
         seq = open->nonce;
     } else {

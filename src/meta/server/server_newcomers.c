@@ -25,7 +25,7 @@
 #define GONE_NS (5 * NS_PER_S)     /* it asks several times a second */
 #define LOOK_NS (500 * NS_PER_MS)  /* what was refused is not looked at sooner again: that takes all groups */
 #define TEXT_MAX 512
-#define GONE "this store was removed from the cluster, or another took its place"
+#define GONE "this data directory belongs to a storage node that was removed or replaced"
 
 struct newcomer {
     uint64_t store;
@@ -175,14 +175,13 @@ static bool entry_under_way(struct meta_server *s)
 {
     const struct lead *l = s->lead;
 
-    return l->pg_update_inflight || l->taking_back || (l->replacing && store_registering(s, l->replacing));
+    return l->pg_update.in_flight || l->take_back.in_flight || (l->replacing && store_registering(s, l->replacing));
 }
 
-static void back_applied(struct meta_server *s, struct meta_op *op, int status)
+static void back_applied(struct meta_server *s, int status)
 {
-    s->lead->taking_back = false;
     if (status == 0)
-        store_came(s, (uint64_t)(uintptr_t)op->arg); /* it asks again, and is let in */
+        store_came(s, s->lead->take_back_store); /* it asks again, and is let in */
 }
 
 /* ---- what people are told --------------------------------------------------------------------------------------------- */
@@ -197,25 +196,26 @@ static void what_text(const struct newcomer *c, char out[TEXT_MAX])
         snprintf(held, sizeof(held), "%llu MiB", (unsigned long long)(c->held >> 20));
     else
         snprintf(held, sizeof(held), "%llu placement groups", (unsigned long long)c->groups);
-    snprintf(out, TEXT_MAX, "storage node %u starts with an empty directory%s%s, but held %s", c->node, c->dir[0] ? " " : "", c->dir,
+    snprintf(out, TEXT_MAX, "storage node %u started with an empty data directory%s%s, but previously held %s",
+             c->node, c->dir[0] ? " " : "", c->dir,
              held);
 }
 
 static void cure_text(const struct newcomer *c, char out[TEXT_MAX])
 {
-    const char *mounted = "is its disk mounted? When it is, the node goes on by itself";
+    const char *mounted = "check that its disk is mounted; the node resumes automatically once it is";
 
     switch (c->wait) {
     case STORE_WAIT_COPIES:
-        snprintf(out, TEXT_MAX, "%s. %llu placement groups need what it held: start the other storage nodes, and wait until they are "
-                 "up to date. Keep the old disk", mounted, (unsigned long long)c->lacking);
+        snprintf(out, TEXT_MAX, "%s. Keep the old disk: %llu placement groups still need its data. Start the other storage nodes and wait "
+                 "until they have caught up", mounted, (unsigned long long)c->lacking);
         return;
     case STORE_WAIT_REBUILD:
-        snprintf(out, TEXT_MAX, "%s. It is filled anew after rebuild_after_ms, when no maintenance is on. At once, if the disk is "
-                 "lost: tercet node replace %u", mounted, c->node);
+        snprintf(out, TEXT_MAX, "%s. Otherwise it is rebuilt after rebuild_after_ms, unless a node is in maintenance. If the disk is lost, "
+                 "start the rebuild now with `tercet node replace %u`", mounted, c->node);
         return;
     default:
-        snprintf(out, TEXT_MAX, "%s. If the disk is lost: tercet node replace %u", mounted, c->node);
+        snprintf(out, TEXT_MAX, "%s. If the disk is lost, run `tercet node replace %u`", mounted, c->node);
     }
 }
 
@@ -255,7 +255,7 @@ bool newcomer_waits(struct meta_server *s, const struct request *q)
             server_reply(s, q->peer, q->id, q->type, -TC_E_AGAIN, NULL, NULL);
             return true;
         }
-        LOG_INFO("meta", "a newcomer takes the place of a store", "node=%u store=%016llx groups=%llu by=%s", req->node,
+        LOG_INFO("meta", "a replacement is taking over from a storage node", "node=%u store=%016llx groups=%llu by=%s", req->node,
                  (unsigned long long)old->store, (unsigned long long)c->groups, c->granted ? "operator" : "itself");
         l->replacing = req->store;
         *c = (struct newcomer){0};
@@ -264,7 +264,7 @@ bool newcomer_waits(struct meta_server *s, const struct request *q)
     what_text(c, what);
     cure_text(c, cure);
     if (c->wait != was)
-        LOG_WARN("meta", "an empty directory in the place of a store", "node=%u what=\"%s\" cure=\"%s\"", req->node, what, cure);
+        LOG_WARN("meta", "a storage node started with an empty data directory", "node=%u what=\"%s\" cure=\"%s\"", req->node, what, cure);
     why = tc_asprintf("%s: %s", what, cure);
     refuse(s, q, c->wait, why);
     free(why);
@@ -293,11 +293,11 @@ static void answer_gone(struct meta_server *s, const struct request *q)
     stuck = groups_stuck(s, c->since);
 
     if (stuck)
-        snprintf(why, sizeof(why), GONE ". Do NOT empty the directory: %llu placement groups have no quorum now, and it may hold what "
-                 "they need. Start the other storage nodes", (unsigned long long)stuck);
+        snprintf(why, sizeof(why), GONE ". Do NOT empty the directory: %llu placement groups have no quorum, and it may hold the only "
+                 "replica of their data. Start the other storage nodes", (unsigned long long)stuck);
     else
-        snprintf(why, sizeof(why), GONE "; every placement group has a quorum without it. To let the node take part again "
-                 "move the files out of its directory");
+        snprintf(why, sizeof(why), GONE "; every placement group has a quorum without it. To return the node to service, move the files "
+                 "out of its data directory");
     res.why = wire_str_of(why);
     server_reply(s, q->peer, q->id, q->type, 0, &store_register_res_schema, &res);
 }
@@ -307,10 +307,9 @@ static void take_back(struct meta_server *s, const struct request *q, const stru
     struct store_info info = {.store = st->store, .node = st->node, .endpoint = wire_str_of(st->endpoint),
                               .zone = wire_str_of(st->zone), .start = st->start, .state = STORE_BACK};
 
-    if (!entry_under_way(s) && internal_propose(s, CMD_STORE_STATE, &store_info_schema, &info, back_applied,
-                                                    (void *)(uintptr_t)st->store) == 0) {
-        s->lead->taking_back = true;
-        LOG_INFO("meta", "a store that was replaced is taken back", "node=%u store=%016llx endpoint=%.*s", st->node,
+    if (!entry_under_way(s) && proposal_submit(s, &s->lead->take_back, CMD_STORE_STATE, &store_info_schema, &info, back_applied) == 0) {
+        s->lead->take_back_store = st->store;
+        LOG_INFO("meta", "a replaced storage node has been reinstated", "node=%u store=%016llx endpoint=%.*s", st->node,
                  (unsigned long long)st->store, (int)((const struct store_register_req *)q->msg)->endpoint.n,
                  ((const struct store_register_req *)q->msg)->endpoint.p);
     }
@@ -321,7 +320,6 @@ bool store_returns(struct meta_server *s, const struct request *q)
 {
     const struct store_register_req *req = q->msg;
     const struct fsm_store *st = fsm_store(s->fsm, req->store), *other;
-    int r;
 
     if (req->empty || (st && st->state != STORE_REPLACED))
         return false;
@@ -329,13 +327,11 @@ bool store_returns(struct meta_server *s, const struct request *q)
     if (!st || st->node != req->node || older(st, req))
         answer_gone(s, q);
     else if (other && store_may_live(s, other->store))
-        refuse(s, q, STORE_WAIT_TAKEN, "another store took its place, is up, and is being filled. Until that is done this "
-               "one may be needed: keep its directory. It is taken back if the other one ends");
-    else if ((r = level_ask(s, LEVEL_TAKE_BACK)) == -TC_E_VERSION)
-        refuse(s, q, STORE_WAIT_TAKEN, "another store took its place and is not filled. This one is taken back when all "
-               "metadata members are up and run this version: keep its directory");
-    else if (r < 0)
-        server_reply(s, q->peer, q->id, q->type, -TC_E_AGAIN, NULL, NULL);
+        refuse(s, q, STORE_WAIT_TAKEN, "this node was replaced, and its replacement is still being rebuilt. Keep this data directory until "
+               "the rebuild is complete: it is used again if the replacement fails");
+    else if (fsm_level(s->fsm) < LEVEL_TAKE_BACK)
+        refuse(s, q, STORE_WAIT_TAKEN, "this node was replaced, but its replacement has not been rebuilt. Keep this data directory: it is "
+               "used again once the upgrade is finalized with `tercet meta upgrade`");
     else
         take_back(s, q, st);
     return true;
@@ -358,7 +354,7 @@ int newcomer_grant(struct meta_server *s, uint32_t node)
         return store_up(s, old->store) ? -TC_E_BUSY : -TC_E_AGAIN;
     if (groups_lacking(s, old->store, false, c->since, NULL))
         return -TC_E_QUORUM_LOST;
-    LOG_INFO("meta", "an operator lets a newcomer take the place of a store", "node=%u store=%016llx", node,
+    LOG_INFO("meta", "an administrator approved the replacement of a storage node", "node=%u store=%016llx", node,
              (unsigned long long)old->store);
     c->granted = true;
     return 0;

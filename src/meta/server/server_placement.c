@@ -9,8 +9,9 @@
  */
 #include "meta/server/server_internal.h"
 
-#include "common/test_rules.h"
+#include "common/base/test_rules.h"
 #include "meta/fsm/placement.h"
+#include "meta/server/server_abandon.h"
 
 #define TABLE_WAIT_NS (3 * NS_PER_S) /* for the rest of the configured stores, and for members, once n stores are up */
 #define MOVING_MAX 512               /* groups that move for balance or a drain at once */
@@ -98,32 +99,28 @@ static void moves_fini(struct moves *m)
     free(m->caps);
 }
 
-static void pg_update_applied(struct meta_server *s, struct meta_op *op, int status)
+static void pg_update_applied(struct meta_server *s, int status)
 {
-    (void)op;
-    s->lead->pg_update_inflight = false;
     s->lead->plan_at = 0;
     if (status < 0)
-        LOG_ERR("meta", "a change of placement was refused", "error=\"%s\"", tc_strerror(status));
+        LOG_ERR("meta", "a placement change was rejected", "error=\"%s\"", tc_strerror(status));
 }
 
 static void moves_propose(struct meta_server *s, struct moves *m)
 {
     struct cmd_pg_update cmd = {.moves = {m->items, m->n}};
 
-    if (m->n && internal_propose(s, CMD_PG_UPDATE, &cmd_pg_update_schema, &cmd, pg_update_applied, NULL) == 0)
-        s->lead->pg_update_inflight = true;
+    if (m->n)
+        (void)proposal_submit(s, &s->lead->pg_update, CMD_PG_UPDATE, &cmd_pg_update_schema, &cmd, pg_update_applied);
     moves_fini(m);
 }
 
 /* ---- the first table ---- */
 
-static void table_applied(struct meta_server *s, struct meta_op *op, int status)
+static void table_applied(struct meta_server *s TC_UNUSED, int status)
 {
-    (void)op;
-    s->lead->table_inflight = false;
     if (status < 0)
-        LOG_ERR("meta", "the placement table was refused", "error=\"%s\"", tc_strerror(status));
+        LOG_ERR("meta", "the placement table was rejected", "error=\"%s\"", tc_strerror(status));
 }
 
 static void table_make(struct meta_server *s, const struct placement_store *stores, uint32_t n_stores)
@@ -139,8 +136,7 @@ static void table_make(struct meta_server *s, const struct placement_store *stor
         for (uint32_t i = 0; i < m.n; i++)
             m.items[i].expected.n = 0;
         cmd = (struct cmd_pg_update){.moves = {m.items, m.n}};
-        if (internal_propose(s, CMD_PG_UPDATE, &cmd_pg_update_schema, &cmd, table_applied, NULL) == 0)
-            s->lead->table_inflight = true;
+        (void)proposal_submit(s, &s->lead->first_table, CMD_PG_UPDATE, &cmd_pg_update_schema, &cmd, table_applied);
         moves_fini(&m);
     }
     free(voters);
@@ -151,6 +147,8 @@ static bool table_due(struct meta_server *s, bool complete, bool waited)
 {
     int r = complete || waited ? level_ask(s, LEVEL_FORMATTED) : -TC_E_AGAIN;
 
+    if (r == -TC_E_VERSION && waited) /* a server of the previous release takes part: start where that release does */
+        r = level_ask(s, LEVEL_RECOVER);
     return r == 0 || (r == -TC_E_VERSION && waited);
 }
 
@@ -161,7 +159,7 @@ static void table_tick(struct meta_server *s, uint64_t now)
     const struct fsm_store *st;
     uint32_t n, up = 0;
 
-    if (!g || fsm_has_table(s->fsm) || s->lead->table_inflight)
+    if (!g || fsm_has_table(s->fsm) || s->lead->first_table.in_flight)
         return;
     st = fsm_stores(s->fsm, &n);
     ps = tc_calloc(n ? n : 1, sizeof(*ps));
@@ -169,7 +167,8 @@ static void table_tick(struct meta_server *s, uint64_t now)
         if (st[i].state != STORE_REPLACED && st[i].admin != STORE_DRAIN && store_up(s, st[i].store) &&
             store_reached(store_find_health(s, st[i].store)))
             ps[up++] = (struct placement_store){
-                .store = st[i].store, .zone = st[i].zone, .capacity = store_find_health(s, st[i].store)->capacity};
+                .store = st[i].store, .zone = st[i].zone, .endpoint = st[i].endpoint,
+                .capacity = store_find_health(s, st[i].store)->capacity};
     }
     if (up < g->n) {
         s->lead->table_wait_since = 0;
@@ -210,7 +209,7 @@ static bool transitions_end(struct meta_server *s)
         move_add(&m, pg->next, pg->n_next, NULL, 0, i, pg->epoch);
     }
     moves_propose(s, &m);
-    return s->lead->pg_update_inflight;
+    return s->lead->pg_update.in_flight;
 }
 
 /* ---- the planner ---- */
@@ -266,7 +265,7 @@ static void plan_take(struct meta_server *s, const struct placement_plan *p)
     l->plan_stuck = p->stuck;
     l->plan_idle = p->n_moves == 0 && p->moving == 0 && p->waiting == 0;
     if (p->n_moves)
-        LOG_INFO("meta", "placement groups move", "begun=%u moving=%u waiting=%u stuck=%u", p->n_moves, p->moving,
+        LOG_INFO("meta", "moving placement groups", "begun=%u moving=%u waiting=%u stuck=%u", p->n_moves, p->moving,
                  p->waiting, p->stuck);
     moves_propose(s, &m);
 }
@@ -278,7 +277,7 @@ static void plan_make(struct meta_server *s)
     struct placement_plan p;
     struct placement_store *ps;
     struct placement_task t = {.n = g->n, .quorum = MAX(g->r, 1), .pgs = fsm_pg(s->fsm, 0), .pg_count = g->pg_count,
-                               .why = l->plan_why, .former = l->plan_former, .moving_max = MOVING_MAX};
+                               .why = l->plan_why, .former = l->plan_former, .moving_max = MOVING_MAX, .spread = abandon_spreads(s)};
     const struct fsm_store *st = fsm_stores(s->fsm, &t.n_stores);
     bool last = true;
 
@@ -286,7 +285,7 @@ static void plan_make(struct meta_server *s)
     for (uint32_t i = 0; i < t.n_stores; i++) {
         const struct meta_store *h;
 
-        ps[i] = (struct placement_store){.store = st[i].store, .zone = st[i].zone, .capacity = st[i].capacity};
+        ps[i] = (struct placement_store){.store = st[i].store, .zone = st[i].zone, .endpoint = st[i].endpoint, .capacity = st[i].capacity};
         ps[i].role = role_of(s, &st[i], &ps[i].alive);
         h = store_find_health(s, st[i].store);
         ps[i].failing = h && h->flags & STORE_DISK_ERROR;
@@ -314,7 +313,7 @@ void placement_soon(struct meta_server *s)
 
 void placement_ready(struct meta_server *s)
 {
-    if (s->lead->plan_why && !s->lead->pg_update_inflight)
+    if (s->lead->plan_why && !s->lead->pg_update.in_flight)
         (void)transitions_end(s);
 }
 
@@ -324,7 +323,8 @@ void placement_tick(struct meta_server *s)
     uint64_t now = env_now(s->env);
 
     table_tick(s, now);
-    if (!fsm_has_table(s->fsm) || l->pg_update_inflight || now < l->plan_at)
+    abandon_tick(s);
+    if (!fsm_has_table(s->fsm) || l->pg_update.in_flight || now < l->plan_at)
         return;
     if (!l->plan_why) {
         l->plan_why = tc_calloc(fsm_genesis(s->fsm)->pg_count, sizeof(*l->plan_why));
@@ -338,6 +338,7 @@ void placement_tick(struct meta_server *s)
 
 void placement_end(struct lead *l)
 {
+    abandon_end(l);
     free(l->plan_why);
     free(l->plan_former);
     free(l->newcomers);
@@ -345,15 +346,10 @@ void placement_end(struct lead *l)
 
 /* ---- what operators want ---- */
 
-static void admin_applied(struct meta_server *s, struct meta_op *op, int status)
+static void admin_applied(struct meta_server *s, int status TC_UNUSED)
 {
-    struct lead *l = s->lead;
-
-    (void)op;
-    l->admin_inflight = false;
-    l->plan_idle = false;
-    l->plan_at = 0;
-    server_reply(s, l->admin_peer, l->admin_id, MSG_NODE_ADMIN, status, NULL, NULL);
+    s->lead->plan_idle = false;
+    s->lead->plan_at = 0;
 }
 
 /* Would a drain of @node have anywhere to go? Only stores that take new groups count; the entry counts again who lasts. */
@@ -376,9 +372,8 @@ void node_admin(struct meta_server *s, const struct request *q)
 {
     const struct node_admin_req *req = q->msg;
     struct lead *l = s->lead;
-    int r;
 
-    if (l->admin_inflight) {
+    if (l->node_admin.in_flight) {
         server_reply(s, q->peer, q->id, q->type, -TC_E_AGAIN, NULL, NULL);
         return;
     }
@@ -390,13 +385,6 @@ void node_admin(struct meta_server *s, const struct request *q)
         server_reply(s, q->peer, q->id, q->type, newcomer_grant(s, req->node), NULL, NULL);
         return;
     }
-    LOG_INFO("meta", "an operator's word about a store", "node=%u admin=%u", req->node, req->admin);
-    r = internal_propose(s, CMD_STORE_ADMIN, &node_admin_req_schema, req, admin_applied, NULL);
-    if (r < 0) {
-        server_reply(s, q->peer, q->id, q->type, r, NULL, NULL);
-        return;
-    }
-    l->admin_inflight = true;
-    l->admin_peer = q->peer;
-    l->admin_id = q->id;
+    LOG_INFO("meta", "storage node admin command", "node=%u admin=%u", req->node, req->admin);
+    proposal_forward(s, &l->node_admin, CMD_STORE_ADMIN, q, admin_applied);
 }

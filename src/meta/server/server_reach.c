@@ -12,7 +12,7 @@
 #include <jansson.h>
 #include <stdio.h>
 
-#include "common/config.h"
+#include "common/config/config.h"
 
 #define ASK_NS (300 * NS_PER_MS)
 #define AGAIN_NS (5 * NS_PER_S)  /* one that answered */
@@ -75,13 +75,13 @@ json_t *reach_json(struct meta_server *s)
 
         if (!h || st[i].state == STORE_REPLACED || !unreachable(s, h))
             continue;
-        snprintf(what, sizeof(what), "storage node %u sends heartbeats, but metadata member %u, which leads, cannot reach it at %s",
+        snprintf(what, sizeof(what), "storage node %u sends heartbeats, but the leader (metadata server %u) cannot reach it at %s",
                  st[i].node, s->cfg.id, st[i].endpoint);
         json_array_append_new(list, json_pack("{s:I,s:s,s:b,s:s,s:s,s:s}", "node", (json_int_t)st[i].node, "endpoint", st[i].endpoint,
                                               "reached", h->reach.answered != 0, "severity", "warning", "what", what, "cure",
-                                              "on that machine, look what the name of the endpoint is (127.0.0.1 or 127.0.1.1 in "
-                                              "/etc/hosts is wrong), and whether a firewall closes the port; until then "
-                                              "it gets no new data"));
+                                              "on that host, check that the endpoint's name does not resolve to 127.0.0.1 or 127.0.1.1 in "
+                                              "/etc/hosts, and that no firewall blocks the port; until then, no new data is placed on the "
+                                              "node"));
     }
     return list;
 }

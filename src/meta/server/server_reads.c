@@ -7,12 +7,10 @@
  * from its frame when the wait is over.
  */
 #include "meta/server/server_internal.h"
-#include "meta/server/server_quota.h"
 
-#include "common/test_rules.h"
+#include "common/base/test_rules.h"
+#include "meta/server/server_contention.h"
 
-#define READDIR_MAX 2000u
-#define READDIR_BYTES_MAX (512u << 10)
 #define ATTR_BLOCK 4096u
 
 /* Reads share lead->by_seq with mutations; their keys have this bit in the session and the wire id as seq. */
@@ -130,6 +128,12 @@ bool grant_fill(struct meta_server *s, struct meta_session *x, uint64_t ino, uin
     return grant_beside(s, x, ino, fsm_lease(s->fsm, ino, &f) ? &f : NULL, want, request_id, own, g);
 }
 
+/* The part of @want that is granted with a reply to a client that does not depend on the lease. */
+static uint32_t lease_worthwhile(struct meta_server *s, uint64_t ino, uint32_t want)
+{
+    return lease_affordable(s, contention_read(s, ino, want));
+}
+
 static void lookup(struct meta_server *s, struct request *q, struct meta_session *x)
 {
     const struct lookup_req *req = q->msg;
@@ -148,8 +152,8 @@ static void lookup(struct meta_server *s, struct request *q, struct meta_session
     res.change = res.dir.change;
     res.replica_time = server_time(s);
     if (res.has_attr)
-        res.has_grant = grant_fill(s, x, res.attr.ino, lease_affordable(s, req->want), q->id, NULL, &res.grant);
-    res.has_dir_grant = grant_fill(s, x, req->parent, req->want_dir, q->id, NULL, &res.dir_grant);
+        res.has_grant = grant_fill(s, x, res.attr.ino, lease_worthwhile(s, res.attr.ino, req->want), q->id, NULL, &res.grant);
+    res.has_dir_grant = grant_fill(s, x, req->parent, contention_read(s, req->parent, req->want_dir), q->id, NULL, &res.dir_grant);
     res.sole = res.has_attr && is_sole(s, x, req->parent, res.attr.ino);
     read_done(s, q, 0, &entry_res_schema, &res);
 }
@@ -179,7 +183,7 @@ static void getattr(struct meta_server *s, struct request *q, struct meta_sessio
     if (attr_waits(s, q, &res.attr))
         return;
     res.replica_time = server_time(s);
-    want = q->type == MSG_LEASE_GET_READ ? req->want : lease_affordable(s, req->want);
+    want = q->type == MSG_LEASE_GET_READ ? req->want : lease_worthwhile(s, req->ino, req->want);
     res.has_grant = !closed && grant_fill(s, x, req->ino, want, q->id, NULL, &res.grant);
     read_done(s, q, 0, &entry_res_schema, &res);
 }
@@ -250,8 +254,7 @@ static void readdir_run(struct meta_server *s, struct request *q, struct meta_se
     struct readdir_res res = {0};
     int r;
 
-    r = fsm_readdir(s->fsm, q->ctx->session, req->ino, req->cookie, MIN(req->max, READDIR_MAX), READDIR_BYTES_MAX,
-                    req->plus, &s->arena, &res);
+    r = fsm_readdir(s->fsm, q->ctx->session, req->ino, req->cookie, req->max, READDIR_BYTES_MAX, req->plus, &s->arena, &res);
     if (r < 0) {
         read_done(s, q, r, NULL, NULL);
         return;
@@ -263,18 +266,22 @@ static void readdir_run(struct meta_server *s, struct request *q, struct meta_se
     read_done(s, q, 0, &readdir_res_schema, &res);
 }
 
+int read_bytes(struct meta_server *s, const struct request *q, struct wire_bin *ret)
+{
+    const struct getxattr_req *x = q->msg;
+
+    if (q->type == MSG_READLINK)
+        return fsm_readlink(s->fsm, ((const struct readlink_req *)q->msg)->ino, &s->arena, ret);
+    if (q->type == MSG_GETXATTR)
+        return fsm_getxattr(s->fsm, x->ino, x->name, &s->arena, ret);
+    return fsm_listxattr(s->fsm, ((const struct listxattr_req *)q->msg)->ino, &s->arena, ret);
+}
+
 static void bytes_read(struct meta_server *s, struct request *q)
 {
     struct bytes_res res = {0};
-    int r;
+    int r = read_bytes(s, q, &res.value);
 
-    if (q->type == MSG_READLINK)
-        r = fsm_readlink(s->fsm, ((const struct readlink_req *)q->msg)->ino, &s->arena, &res.value);
-    else if (q->type == MSG_GETXATTR)
-        r = fsm_getxattr(s->fsm, ((const struct getxattr_req *)q->msg)->ino, ((const struct getxattr_req *)q->msg)->name,
-                         &s->arena, &res.value);
-    else
-        r = fsm_listxattr(s->fsm, ((const struct listxattr_req *)q->msg)->ino, &s->arena, &res.value);
     read_done(s, q, r, r == 0 ? &bytes_res_schema : NULL, r == 0 ? &res : NULL);
 }
 
@@ -282,7 +289,7 @@ static void statfs_run(struct meta_server *s, struct request *q)
 {
     const struct genesis *g = fsm_genesis(s->fsm);
     struct statfs_res res = {0};
-    uint64_t total, avail, used, blocks;
+    uint64_t total, avail, used, blocks, names;
 
     if (stores_unheard(s)) { /* their room would count as none */
         read_done(s, q, -TC_E_BACKPRESSURE, NULL, NULL);
@@ -293,6 +300,8 @@ static void statfs_run(struct meta_server *s, struct request *q)
     res.bytes_free = avail / g->n;
     res.bytes_used = blocks * ATTR_BLOCK;
     res.bytes_total = res.bytes_used + res.bytes_free; /* the rest of the disks is others', or kept back */
+    fsm_trash_room(s->fsm, &names, &blocks);
+    res.bytes_trash = blocks * BLOCK_SIZE;
     quota_statfs(s, ((const struct statfs_req *)q->msg)->ino, &res);
     read_done(s, q, 0, &statfs_res_schema, &res);
 }
@@ -343,6 +352,10 @@ static void ino_check(struct meta_server *s, struct request *q)
 
     if (!states || !held || !trims || req->inos.n > 65536) {
         read_done(s, q, -TC_E_BAD_MESSAGE, NULL, NULL);
+        return;
+    }
+    if (req->map_epoch && req->map_epoch < fsm_trim_barrier(s->fsm)) {
+        read_done(s, q, -TC_E_STALE_MAP, NULL, NULL);
         return;
     }
     for (uint32_t i = 0; i < req->inos.n; i++) {

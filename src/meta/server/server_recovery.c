@@ -10,8 +10,6 @@
  * where the next window begins is asked first, of every voter: SEEK. It may be sparse, and of any size.
  */
 #include "meta/server/server_internal.h"
-#include "meta/server/server_quota.h"
-#include "meta/server/server_usage.h"
 
 #define RESEND_NS (300 * NS_PER_MS)
 #define RESEND_DOUBLES 5 /* a large file takes a store a while */
@@ -38,7 +36,7 @@ struct recovery {
     unsigned n_asked;
     bool at_once;
     bool found;
-    uint64_t vseq, size, mtime;
+    uint64_t vepoch, vseq, size, mtime;
     uint64_t next; /* SEEK: the first chunk that was told of; UINT64_MAX: none */
     /* RECONCILE: the window and what is being asked */
     uint64_t base;
@@ -159,7 +157,7 @@ static bool all_answered(struct recovery *r, uint64_t now)
         n_seen++;
         for (unsigned v = 0; p && v < p->n; v++)
             have += asked_get(r, p->voters[v])->answered;
-        if (p && have < (r->phase == SIZE ? g->r : p->n)) /* every voter's chunks are compared */
+        if (p && have < (r->phase == SIZE ? map_read_quorum(g->r, p) : p->n)) /* every voter's chunks are compared */
             all = false;
     }
     free(seen);
@@ -181,7 +179,7 @@ static void size_applied(struct meta_server *s, struct meta_op *op, int status)
     if (!r)
         return;
     if (status < 0)
-        LOG_WARN("meta", "size recovery was refused", "ino=%llu error=\"%s\"", (unsigned long long)r->ino,
+        LOG_WARN("meta", "file size recovery was rejected", "ino=%llu error=\"%s\"", (unsigned long long)r->ino,
                  tc_strerror(status));
     lease_recovered(s->lead->leases, r->ino); /* whoever waits looks again */
     recovery_free(r);
@@ -247,8 +245,9 @@ static void size_answer(struct recovery *r, uint64_t store, struct slice body)
         return;
     a = asked_get(r, store);
     a->answered = true;
-    if (res.found && res.vepoch == r->epoch && (!r->found || res.vseq > r->vseq)) {
+    if (res.found && res.vepoch >= r->epoch && (!r->found || res.vepoch > r->vepoch || (res.vepoch == r->vepoch && res.vseq > r->vseq))) {
         r->found = true;
+        r->vepoch = res.vepoch;
         r->vseq = res.vseq;
         r->size = res.size;
         r->mtime = res.mtime;
@@ -507,6 +506,6 @@ void recovery_tick(struct meta_server *s)
     sweep(s, now);
     reap_tick(s, now);
     trash_tick(s, now);
-    usage_tick(s, now);
+    usage_tick(s);
     quota_tick(s, now);
 }

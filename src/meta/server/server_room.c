@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The room on the disks of the members. Whoever removes something must write, too: so near the end growing is refused, and
- * everything else goes on with what is kept back (common/ballast.h).
+ * everything else goes on with what is kept back (common/store/ballast.h).
  *
  * A member is full when half its ballast or less is free beside it: that bears the entries that are under way and those
  * that pass. Stores on the same disk refuse data before (chunk_store.c). It says so in every message of Raft. The leader
@@ -10,7 +10,7 @@
  */
 #include "meta/server/server_internal.h"
 
-#include "common/ballast.h"
+#include "common/store/ballast.h"
 
 #define LARGE (UINT64_C(16) << 30) /* nobody fills so much between two looks */
 #define LOOK_NS (5 * NS_PER_S)
@@ -47,7 +47,8 @@ static void space_done(struct env_job *j)
         s->data_free = p->free;
         s->space = NULL;
         if (full != s->full)
-            LOG_WARN("meta", full ? "the disk is full: nothing new is taken in, removing goes on" : "there is room on the disk again",
+            LOG_WARN("meta", full ?
+                     "the disk is full; new files are refused, but files can still be deleted" : "the disk has free space again",
                      "dir=%s free=%llu", s->dir, (unsigned long long)p->free);
         s->full = full;
         replica_set_full(s->replica, full);
@@ -65,7 +66,7 @@ void server_space_tick(struct meta_server *s)
     if (s->full && s->lead && now - s->room_handed >= HAND_OVER_NS && replica_has_room(s->replica, &other) && other) {
         s->room_handed = now;
         if (replica_transfer(s->replica, other) == 0)
-            LOG_INFO("meta", "handing over to a member that has room", "member=%u", other);
+            LOG_INFO("meta", "transferring leadership to a server with free space", "member=%u", other);
     }
     if (s->space || (s->space_at && now - s->space_at < (s->data_free < LARGE ? LOOK_SOON_NS : LOOK_NS)))
         return;
@@ -99,7 +100,7 @@ bool room_refuses(struct meta_server *s, const struct request *q)
     uint32_t other, mode;
     uint64_t ino;
 
-    if (!type_grows(q->type) || replica_has_room(s->replica, &other))
+    if (!ns_op_has(q->type, NS_GROWS) || replica_has_room(s->replica, &other))
         return false;
     /* A name that is there needs no room: it is answered, or refused for that. */
     return q->type != MSG_MAKE || fsm_dentry(s->fsm, m->parent, m->name, &ino, &mode) == -TC_E_NOENT;
@@ -121,7 +122,7 @@ int room_propose_refusal(struct meta_server *s, struct meta_op *op)
 
 int room_status(uint16_t type, int status)
 {
-    if (status == -TC_E_BAD_MESSAGE && (type == MSG_UNLINK || type == MSG_RENAME || type == MSG_TRASH))
+    if (status == -TC_E_BAD_MESSAGE && ns_op_has(type, NS_DELETES))
         return -TC_E_CHANGED; /* these need no space, so the refusal came from expect_refuses() */
-    return status == -TC_E_BAD_MESSAGE && type_grows(type) ? -TC_E_NOSPC : status;
+    return status == -TC_E_BAD_MESSAGE && ns_op_has(type, NS_GROWS) ? -TC_E_NOSPC : status;
 }

@@ -5,13 +5,15 @@
  */
 #include "meta/server/server_internal.h"
 
+#include <stdio.h>
+
 #include <jansson.h>
 
-#include "common/json_any.h"
+#include "common/base/json_any.h"
 
 #define LOOK_NS (200 * NS_PER_MS)
+#define NAMED_CLIENTS_MAX 20 /* of one build, in every status document */
 #define HOUR_NS (3600 * NS_PER_S)
-#define MEMBER_DOWN_MS 2000 /* as status says */
 
 static json_t *num(uint64_t v)
 {
@@ -77,7 +79,7 @@ static void members_forget(struct meta_server *s, const struct replica_status *r
 static void look_drain(struct meta_server *s, struct meta_store *h)
 {
     const struct fsm_store *st = fsm_store(s->fsm, h->id);
-    uint64_t pgs, leaving, coming;
+    const struct map_pg *pg;
 
     if (!st || st->admin != STORE_DRAIN) {
         h->drain_of = 0;
@@ -85,8 +87,8 @@ static void look_drain(struct meta_server *s, struct meta_store *h)
     }
     if (h->drain_of)
         return;
-    store_count_groups(s, h->id, &pgs, &leaving, &coming);
-    h->drain_of = pgs + coming;
+    for (uint32_t i = 0; (pg = fsm_pg(s->fsm, i)); i++)
+        h->drain_of += map_is_voter(pg, h->id);
     h->drain_at = env_now(s->env);
 }
 
@@ -112,6 +114,10 @@ void seen_look(struct meta_server *s)
         struct seen *x = member_seen(s, p->id, true);
         bool up = p->self || p->heard_ms <= MEMBER_DOWN_MS;
 
+        if (x && (p->match >= x->awaited || x->awaited_since < s->lead->began)) {
+            x->awaited = r.last;
+            x->awaited_since = now;
+        }
         if (x && (up || now - s->lead->began >= MEMBER_DOWN_MS * NS_PER_MS))
             look(s, x, up, p->message_at);
     }
@@ -150,6 +156,64 @@ json_t *seen_member_json(struct meta_server *s, uint32_t id)
     return x ? seen_json(s, x) : NULL;
 }
 
+uint64_t seen_member_behind_ms(struct meta_server *s, uint32_t id)
+{
+    const struct seen *x = member_seen(s, id, false);
+
+    return x && s->lead ? (env_now(s->env) - x->awaited_since) / NS_PER_MS : 0;
+}
+
+json_t *sessions_by_client(struct meta_server *s)
+{
+    json_t *newest = json_object();
+    struct fsm_session f;
+
+    for (struct meta_session *x = s->lead->sessions; x; x = x->hh.next) {
+        if (!session_silent(s, x) && fsm_session(s->fsm, x->lease.id, &f) && f.client && !session_superseded(newest, &f))
+            json_object_set_new_nocheck(newest, f.client, num(f.opened));
+    }
+    return newest;
+}
+
+bool session_superseded(const json_t *by_client, const struct fsm_session *f)
+{
+    return f->client && f->client[0] && (uint64_t)json_integer_value(json_object_get(by_client, f->client)) > f->opened;
+}
+
+static void set_build(json_t *o, const struct meta_session *x)
+{
+    if (x->version[0])
+        json_object_set_new(o, "version", json_string(x->version));
+    if (x->commit[0])
+        json_object_set_new(o, "build_commit", json_string(x->commit));
+}
+
+json_t *client_versions_json(struct meta_server *s)
+{
+    json_t *builds = json_object(), *list = json_array();
+    struct fsm_session f;
+
+    for (const struct meta_session *x = s->lead->sessions; x; x = x->hh.next) {
+        char build[2 * BUILD_TEXT_SIZE];
+        json_t *o, *names;
+
+        (void)snprintf(build, sizeof build, "%s %s", x->version, x->commit);
+        o = json_object_get(builds, build);
+        if (!o) {
+            o = json_pack("{s:i, s:[]}", "count", 0, "clients");
+            set_build(o, x);
+            json_object_set_new(builds, build, o);
+            json_array_append(list, o);
+        }
+        json_object_set_new(o, "count", json_integer(json_integer_value(json_object_get(o, "count")) + 1));
+        names = json_object_get(o, "clients");
+        if (json_array_size(names) < NAMED_CLIENTS_MAX && fsm_session(s->fsm, x->lease.id, &f))
+            json_array_append_new(names, json_name(f.client ? f.client : ""));
+    }
+    json_decref(builds);
+    return list;
+}
+
 json_t *mounts_json(struct meta_server *s)
 {
     uint64_t now = env_now(s->env);
@@ -165,6 +229,7 @@ json_t *mounts_json(struct meta_server *s)
                                               json_name(f.client ? f.client : ""), "opened", num(f.opened), "silent_ms",
                                               num((now - x->heard_at) / NS_PER_MS), "silent", session_silent(s, x), "writing",
                                               num(f.n_x), "leases", num(x->lease.n_refs), "mute", num(x->n_mute)));
+        set_build(json_array_get(list, json_array_size(list) - 1), x);
     }
     return list;
 }

@@ -4,27 +4,16 @@
  */
 #include "meta/server/server_internal.h"
 
-static void applied(struct meta_server *s, struct meta_op *op, int status)
-{
-    struct lead *l = s->lead;
-
-    (void)op;
-    l->settings.inflight = false;
-    server_reply(s, l->settings.peer, l->settings.id, MSG_SETTINGS, status, NULL, NULL);
-}
-
 void settings_change(struct meta_server *s, const struct request *q)
 {
-    struct lead *l = s->lead;
-    int r = l->settings.inflight ? -TC_E_AGAIN : level_ask(s, LEVEL_SETTINGS);
+    struct proposal *p = &s->lead->settings;
+    const struct cluster_settings *change = q->msg;
+    /* Confirming the mode of an upgraded cluster is no reason to raise its level. */
+    bool same = fsm_level(s->fsm) < LEVEL_SETTINGS && !change->has_snapshots && change->names == fsm_settings(s->fsm)->names;
+    int r = same ? 0 : p->in_flight ? -TC_E_AGAIN : level_ask(s, change->has_snapshots ? LEVEL_RETENTION : LEVEL_SETTINGS);
 
-    if (r == 0)
-        r = internal_propose(s, CMD_SETTINGS, &cluster_settings_schema, q->msg, applied, NULL);
-    if (r < 0) {
+    if (r < 0 || same)
         server_reply(s, q->peer, q->id, q->type, r, NULL, NULL);
-        return;
-    }
-    l->settings.inflight = true;
-    l->settings.peer = q->peer;
-    l->settings.id = q->id;
+    else
+        proposal_forward(s, p, CMD_SETTINGS, q, NULL);
 }

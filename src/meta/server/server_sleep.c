@@ -6,7 +6,7 @@
  *
  * Only clients that look then, and that use X for no longer than S, can be treated so (LEVEL_SLEEP). The sessions of others end.
  */
-#include "common/test_rules.h"
+#include "common/base/test_rules.h"
 #include "meta/server/server_internal.h"
 
 #define TAKE_BATCH 64u
@@ -16,7 +16,7 @@
 
 bool session_sleeps(struct meta_server *s, const struct meta_session *x)
 {
-    return x->level >= LEVEL_SLEEP && TC_RULE(SLEEP) && level_ask(s, LEVEL_SLEEP) != -TC_E_VERSION;
+    return x->level >= LEVEL_SLEEP && TC_RULE(SLEEP) && fsm_level(s->fsm) >= LEVEL_SLEEP;
 }
 
 static void taken(struct meta_server *s, struct meta_op *op, int status)
@@ -36,7 +36,7 @@ static void session_take(struct meta_server *s, struct meta_session *x, const ui
                              .items = {items, 0}, .unheard = x->unheard ? x->incarnation : 0};
     struct fsm_lease f;
 
-    if (x->taking || x->expiring || !level_use(s, LEVEL_SLEEP))
+    if (x->taking || x->expiring || fsm_level(s->fsm) < LEVEL_SLEEP)
         return; /* the next tick */
     for (uint32_t i = 0; i < n; i++) {
         if (!fsm_lease(s->fsm, inos[i], &f) || f.dead || f.session != x->lease.id)
@@ -48,9 +48,11 @@ static void session_take(struct meta_server *s, struct meta_session *x, const ui
         return;
     if (internal_propose(s, MSG_COMMIT, &commit_req_schema, &req, taken, (void *)(uintptr_t)x->lease.id) < 0)
         return;
+    if (!x->unheard)
+        event_client(s, x->lease.id, "stopped responding, and its write leases were revoked");
     x->taking = true;
     s->n.taken += req.items.n;
-    LOG_INFO("meta", "leases are taken from a mount that is silent", "session=%llu n=%u silent_ms=%llu",
+    LOG_INFO("meta", "revoking the leases of an unresponsive client", "session=%llu n=%u silent_ms=%llu",
              (unsigned long long)x->lease.id, req.items.n, (unsigned long long)((env_now(s->env) - x->heard_at) / NS_PER_MS));
 }
 
@@ -93,5 +95,5 @@ void sessions_silent_tick(struct meta_server *s, uint64_t now)
             lease_session_forget(s->lead->leases, &x->lease);
     }
     if (n > SILENT_MAX)
-        session_expire(s, longest, "too many are silent, this one for longest");
+        session_expire(s, longest, "too many clients are unresponsive, and this one has been unresponsive the longest");
 }

@@ -7,7 +7,7 @@
  */
 #include "meta/server/server_internal.h"
 
-#include "common/json_any.h"
+#include "common/base/json_any.h"
 
 #define MOUNTS_TOLD_MAX 4096 /* in one document; the sum is of all */
 #define WATCHED_NS (3 * NS_PER_S) /* who asks again within this looks on */

@@ -1,15 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What any member answers: STATUS (docs/STATUS.md has the document), WHO_LEADS, FORMAT.
+ * What any member answers: STATUS (docs/reference/status.md has the document), WHO_LEADS, FORMAT.
  */
 #include "meta/server/server_internal.h"
-#include "meta/server/server_quota.h"
 
 #include <stdio.h>
 
-#include "common/json_any.h"
-
-#define NEARLY_FULL(total, avail) ((total) && (avail) < (total) / 10)
+#include "common/base/json_any.h"
+#include "meta/server/server_backup.h"
 
 static json_t *num(uint64_t v)
 {
@@ -53,36 +51,38 @@ static const char *role_of(const struct replica_status *r)
     return r->voter ? "follower" : "learner";
 }
 
-#define STORE_BAD_CURE "make a dump now (tercet meta dump FILE), add members if it can, and look at its disk"
+#define STORE_BAD_CURE "back up the metadata now with `tercet meta dump FILE`, add metadata servers if possible, and check the disk"
 
-#define PARTED "the leader lacks what was committed here: it is of members that were given up in `tercet meta recover`"
-#define PARTED_CURE "now stop all members, keep their directories, and start this one alone; the others with empty directories, as " \
-                    "docs/BACKUP.md says. This one forgets its part when it is started beside them"
+#define PARTED "the leader is missing changes that were committed here, because it belongs to the servers that `tercet meta recover` " \
+               "abandoned"
+#define PARTED_CURE "stop all metadata servers now and keep their data directories. Start this one alone, then start the others with " \
+                    "empty directories, as the backup and recovery guide describes. If it is restarted alongside them, it discards its " \
+                    "changes"
 
 static void status_damage(struct meta_server *s, json_t *j, const struct replica_status *r, json_t *problems)
 {
-    const char *what = s->failed ? "a disk failed" : r->parted ? PARTED : r->damage;
-    const char *cure = s->failed ? "look at its log, replace the disk if it is at fault, and start it again"
-                       : r->parted ? PARTED_CURE : "wait: the others fill it again, if a majority of them runs; then look at its disk. "
-                         "What is damaged is kept in aside-N of its data directory";
+    const char *what = s->failed ? "its disk has failed" : r->parted ? PARTED : r->damage;
+    const char *cure = s->failed ? "check its log, replace the disk if it is faulty, and restart the server"
+                       : r->parted ? PARTED_CURE : "check its disk; it is rebuilt automatically as long as a majority of the metadata "
+                           "servers is running. The corrupt files are quarantined in aside-N in its data directory";
     struct aside aside = aside_keeper_now(s->kept);
 
     if (what) {
         json_object_set_new(j, "trouble", json_string(what));
         json_object_set_new(j, "trouble_cure", json_string(cure));
-        problem(problems, "error", cure, "member %u: %s", s->cfg.id, what);
+        problem(problems, "error", cure, "metadata server %u: %s", s->cfg.id, what);
     }
     if (s->fsm && fsm_loading(s->fsm)) {
         json_object_set_new(j, "loading", json_true());
-        problem(problems, "error", "run `tercet meta load FILE` to its end, again if it was cut short",
-                "a dump is being loaded: nobody is served");
+        problem(problems, "error", "wait for `tercet meta load FILE` to finish, or run it again if it was interrupted",
+                "a metadata dump is being loaded; clients are blocked until it is complete");
     }
     json_object_set_new(j, "check", json_pack("{s:b,s:o,s:o}", "running", s->check.running, "found", num(s->check.found),
                                               "ended", num(s->check.ended)));
     if (s->check.store_bad && !s->failed) {
-        json_object_set_new(j, "trouble", json_string("its store (kv) is damaged on disk"));
+        json_object_set_new(j, "trouble", json_string("its database (kv) is corrupt on disk"));
         json_object_set_new(j, "trouble_cure", json_string(STORE_BAD_CURE));
-        problem(problems, "error", STORE_BAD_CURE, "member %u: its store (kv) is damaged on disk", s->cfg.id);
+        problem(problems, "error", STORE_BAD_CURE, "metadata server %u: its database (kv) is corrupt on disk", s->cfg.id);
     }
     if (s->aside && (aside.n || aside.busy)) {
         json_object_set_new(j, "aside_bytes", num(aside.bytes));
@@ -142,6 +142,9 @@ static void status_member(struct meta_server *s, json_t *j, const struct replica
     json_object_set_new(j, "version", json_string(tc_version));
     json_object_set_new(j, "build_commit", json_string(tc_commit));
     json_object_set_new(j, "id", num(s->cfg.id));
+    for (unsigned i = 0; i < s->n_members; i++)
+        if (s->members[i].id == s->cfg.id)
+            json_object_set_new(j, "endpoint", json_string(s->members[i].endpoint));
     json_object_set_new(j, "clock", num(env_realtime(s->env)));
     json_object_set_new(j, "time", clock_own_json(s));
     json_object_set_new(j, "formatted", json_boolean(r->formatted));
@@ -163,9 +166,10 @@ static void status_member(struct meta_server *s, json_t *j, const struct replica
     json_object_set_new(j, "installing", json_boolean(r->installing));
     if (r->refused) {
         json_object_set_new(j, "snapshot_refused", json_string(tc_error_name(r->refused)));
-        problem(problems, "error", r->refused == -TC_E_NOSPC ? "free space on its data directory's file system; it is tried again"
-                                                             : "look at its disk and its log; it is tried again",
-                "member %u cannot take the leader's snapshot: %s", s->cfg.id, tc_error_name(r->refused));
+        problem(problems, "error", r->refused == -TC_E_NOSPC ? "free up space on the filesystem that holds its data directory; the "
+                "transfer is retried automatically"
+                                                             : "check its disk and its log; the transfer is retried automatically",
+                "metadata server %u cannot install the leader's Raft snapshot: %s", s->cfg.id, tc_error_name(r->refused));
     }
     json_object_set_new(j, "first", num(r->first));
     json_object_set_new(j, "last", num(r->last));
@@ -175,30 +179,34 @@ static void status_member(struct meta_server *s, json_t *j, const struct replica
     json_object_set_new(j, "log_bytes", num(r->log_bytes));
     status_damage(s, j, r, problems);
     if (r->outgrown)
-        problem(problems, "error", "install the version that the other members run",
-                "member %u runs a program that is too old for this group: it takes no part", s->cfg.id);
+        problem(problems, "error", "upgrade it to the version that the other metadata servers run",
+                "metadata server %u cannot participate: its version is too old for this cluster", s->cfg.id);
     if (r->wrong_cluster)
-        problem(problems, "error", "look which data directory or configuration is in the wrong place",
-                "member %u is spoken to by members of another cluster", s->cfg.id);
+        problem(problems, "error", "check that every metadata server uses this cluster's configuration and data directory",
+                "metadata server %u is receiving messages from another cluster", s->cfg.id);
     if (r->wrong_cluster)
         json_object_set_new(j, "wrong_cluster", json_true());
     if (s->full)
         json_object_set_new(j, "full", json_true());
     if (NEARLY_FULL(s->data_total, s->data_free)) {
         json_object_set_new(j, "disk_free", num(s->data_free));
-        problem(problems, "warning", "free space on its data directory's file system, or move it to a larger one",
-                "member %u: disk nearly full, %llu MiB free", s->cfg.id, (unsigned long long)(s->data_free >> 20));
+        problem(problems, "warning", "free up space on the filesystem that holds its data directory, or move the directory to a larger "
+                "disk",
+                "the disk of metadata server %u is nearly full: %llu MiB free", s->cfg.id, (unsigned long long)(s->data_free >> 20));
     }
     if (members_outside(s))
-        problem(problems, "info", "wait if it was just added; else stop it. To have it back: empty its data directory, start "
-                "it, and tercet meta add", "member %u takes no part: it was removed, or its addition has not arrived there yet",
+        problem(problems, "info", "if it was just added, wait; otherwise stop it. To add it back, rename its data directory, start it "
+                "and run `tercet meta add N`",
+                "metadata server %u is not in the metadata cluster: it was removed, or it has not yet learned "
+                "that it was added",
                 s->cfg.id);
     if (!r->formatted)
-        problem(problems, "error", "run `tercet format`; a member that lost its disk waits for the leader to fill it",
-                "member %u is not formatted", s->cfg.id);
+        problem(problems, "error", "run `tercet format` if this is a new cluster; a server whose disk was replaced is rebuilt by the "
+                "leader automatically",
+                "metadata server %u is not formatted", s->cfg.id);
     else if (!r->leader)
-        problem(problems, "error", "start the other members, or mend the network between them, until a majority runs",
-                "member %u knows no leader: a majority of the members does not answer", s->cfg.id);
+        problem(problems, "error", "start the other metadata servers, or repair the network between them, until a majority is reachable",
+                "metadata server %u has no leader: a majority of the metadata servers does not respond", s->cfg.id);
 }
 
 /* ---- the leader ---- */
@@ -217,7 +225,7 @@ static void status_members(struct meta_server *s, json_t *j, const struct replic
 
     for (unsigned i = 0; i < r->n_peers; i++) {
         const struct replica_peer_status *p = &r->peers[i];
-        bool silent = !p->self && p->heard_ms > 2000;
+        bool silent = !p->self && p->heard_ms > MEMBER_DOWN_MS;
 
         json_array_append_new(
             list, json_pack("{s:o,s:s,s:b,s:b,s:o,s:o,s:o,s:s,s:o,s:o}", "id", num(p->id), "endpoint",
@@ -225,40 +233,46 @@ static void status_members(struct meta_server *s, json_t *j, const struct replic
                             num(p->match), "lag", num(p->lag), "silent_ms", num(p->self ? 0 : p->heard_ms), "state",
                             p->state, "snapshot_bytes", num(p->snapshot_bytes),
                             "snapshot_refusals", num(p->snapshot_refusals)));
+        json_object_set_new(json_array_get(list, i), "behind_ms", num(seen_member_behind_ms(s, p->id)));
+        set_if(json_array_get(list, i), "full", p->full ? json_true() : NULL);
         set_if(json_array_get(list, i), "seen", seen_member_json(s, p->id));
         voters += p->voter;
         away += p->voter && silent;
         if (p->id == too_old)
-            problem(problems, "info", "upgrade it, or start it: some features wait until all members know them",
-                    "member %u runs an older version of Tercet, or is down", p->id);
+            problem(problems, "info", "upgrade or start it; some features are unavailable until all metadata servers support them",
+                    "metadata server %u runs an older version of Tercet, or is down", p->id);
         if (silent)
-            problem(problems, "warning", "start tercet-meta there, or mend the network to it",
-                    "member %u (%s) is down", p->id, p->endpoint ? p->endpoint : "?");
+            problem(problems, "warning", "start tercet-meta on that host, or check the network to it",
+                    "metadata server %u (%s) is down", p->id, p->endpoint ? p->endpoint : "?");
         else if (p->snapshot_refusals > 1) /* one may have been damaged on the way */
-            problem(problems, "error", "look at its own status: its disk may be full",
-                    "member %u (%s) refuses the snapshot that it is to be filled by", p->id, p->endpoint ? p->endpoint : "?");
+            problem(problems, "error", "check its log; its disk may be full",
+                    "metadata server %u (%s) cannot be rebuilt: it rejects the leader's Raft snapshot",
+                    p->id, p->endpoint ? p->endpoint : "?");
         else if (p->standby)
-            problem(problems, "info", "when it has caught up: tercet meta promote", "member %u was added and does not vote yet",
+            problem(problems, "info", "run `tercet meta promote N` once it has caught up",
+                    "metadata server %u was added as a learner and does not vote yet",
                     p->id);
         else if (!p->voter || p->blank)
-            problem(problems, "warning", "wait: the leader fills it", "member %u is being filled and does not vote yet",
+            problem(problems, "warning", "no action is needed; it votes again once it has caught up with the leader",
+                    "metadata server %u is being rebuilt and does not vote yet",
                     p->id);
         else if (p->lag > 50000)
-            problem(problems, "warning", "wait, or look at its disk and network", "member %u is %llu entries behind",
+            problem(problems, "warning", "it should catch up automatically; if it does not, check its log, disk and network",
+                    "metadata server %u is %llu log entries behind the leader",
                     p->id, (unsigned long long)p->lag);
     }
     json_object_set_new(j, "members", list);
     if (voters && 2 * (voters - away) <= voters)
-        problem(problems, "error", "start members until a majority runs", "no quorum: %u of %u members are away", away,
+        problem(problems, "error", "start metadata servers until a majority is running",
+                "no quorum: %u of %u metadata servers are down", away,
                 voters);
 }
 
-static const char *store_state_name(struct meta_server *s, const struct fsm_store *st, const struct meta_store *h,
-                                    uint64_t silent_ms)
+static const char *store_state_name(struct meta_server *s, const struct fsm_store *st, uint64_t silent_ms)
 {
     if (st->state == STORE_REPLACED)
         return "replaced";
-    if (!h || !h->heard_at || silent_ms >= s->cfg.store_down_ms)
+    if (!store_may_live(s, st->store))
         return "down";
     return silent_ms >= s->cfg.store_suspect_ms ? "suspect" : "up";
 }
@@ -291,52 +305,36 @@ static json_t *scrub_json(const struct meta_store *h)
 static void store_problems(const struct fsm_store *st, const struct meta_store *h, const char *state, json_t *problems)
 {
     if (strcmp(state, "down") == 0)
-        problem(problems, "warning", "start tercet-storage there; if its disk is lost, mount a new one in its place first",
+        problem(problems, "warning", "start tercet-storage on that host; if its disk has failed, first mount a new one at the same path",
                 "storage node %u (%s) is down", st->node, st->endpoint);
     if (!h || strcmp(state, "up") != 0)
         return;
     if (h->behind)
-        problem(problems, "warning", "wait: it is being brought up to date", "storage node %u is behind by %llu chunks",
-                st->node, (unsigned long long)h->behind);
+        problem(problems, "warning", "no action is needed; it catches up automatically",
+                "storage node %u is catching up", st->node);
     if (h->unrepaired)
-        problem(problems, "error", "start all storage nodes; what no quorum has undamaged is lost there: tercet verify FILE",
-                "storage node %u has %llu damaged chunks that could not be repaired", st->node,
+        problem(problems, "error", "start any storage nodes that are down; if all are up, `tercet verify FILE` shows whether a file has "
+                "lost data",
+                "storage node %u has %llu corrupt chunks that could not be repaired", st->node,
                 (unsigned long long)h->unrepaired);
     if (h->aside)
-        problem(problems, "info", "look at its disk; when all else is healthy: tercet clean node N",
-                "storage node %u keeps %llu MiB of damaged files that were put aside", st->node,
+        problem(problems, "info", "check its disk; once the cluster is otherwise healthy, delete the files with `tercet clean node N`",
+                "storage node %u has quarantined %llu MiB of corrupt files", st->node,
                 (unsigned long long)(h->aside_bytes >> 20));
     if (h->flags & STORE_DISK_ERROR)
-        problem(problems, "error", "replace its disk", "storage node %u has disk errors", st->node);
+        problem(problems, "error", "replace the disk: stop the node, mount a new disk at the same path and start the node again",
+                "storage node %u reports disk errors", st->node);
     if (h->flags & STORE_FULL)
-        problem(problems, "error", "remove files, or add storage nodes or larger disks", "storage node %u is full",
+        problem(problems, "error", "delete files, add storage nodes or install a larger disk", "storage node %u is full",
                 st->node);
     else if (h->flags & STORE_NEARLY_FULL || NEARLY_FULL(h->capacity, h->free))
-        problem(problems, "warning", "remove files, or add storage nodes or larger disks",
-                "storage node %u: disk nearly full, %llu MiB free", st->node, (unsigned long long)(h->free >> 20));
+        problem(problems, "warning", "delete files, add storage nodes or install a larger disk",
+                "the disk of storage node %u is nearly full: %llu MiB free", st->node, (unsigned long long)(h->free >> 20));
 }
 
 static const char *admin_name(uint32_t admin)
 {
     return admin == STORE_DRAIN ? "drain" : admin == STORE_MAINTENANCE ? "maintenance" : "in";
-}
-
-void store_count_groups(struct meta_server *s, uint64_t store, uint64_t *ret_pgs, uint64_t *ret_leaving, uint64_t *ret_coming)
-{
-    const struct map_pg *p;
-
-    *ret_pgs = *ret_leaving = *ret_coming = 0;
-    for (uint32_t i = 0; (p = fsm_pg(s->fsm, i)); i++) {
-        bool c1 = false, c2 = false;
-
-        for (unsigned v = 0; v < p->n; v++)
-            c1 = c1 || p->voters[v] == store;
-        for (unsigned v = 0; v < p->n_next; v++)
-            c2 = c2 || p->next[v] == store;
-        *ret_pgs += c1;
-        *ret_leaving += c1 && p->n_next && !c2;
-        *ret_coming += c2 && !c1;
-    }
 }
 
 /* Mounts that get no answer of a store, though it sends heartbeats. */
@@ -355,15 +353,13 @@ static uint64_t count_mute(struct meta_server *s, uint64_t store)
     return n;
 }
 
-static void store_groups(struct meta_server *s, const struct fsm_store *st, const struct meta_store *h, json_t *j)
+static void store_groups(struct meta_server *s, const struct fsm_store *st, const struct meta_store *h, const struct group_counts *c,
+                         json_t *j)
 {
-    uint64_t pgs, leaving, coming;
-
-    store_count_groups(s, st->store, &pgs, &leaving, &coming);
     json_object_set_new(j, "admin", json_string(admin_name(st->admin)));
-    json_object_set_new(j, "pgs", num(pgs));
-    json_object_set_new(j, "leaving", num(leaving));
-    json_object_set_new(j, "coming", num(coming));
+    json_object_set_new(j, "pgs", num(c->pgs));
+    json_object_set_new(j, "leaving", num(c->leaving));
+    json_object_set_new(j, "coming", num(c->coming));
     json_object_set_new(j, "share", num(h ? h->quota : 0));
     if (h && h->drain_of && st->admin == STORE_DRAIN)
         json_object_set_new(j, "drain", json_pack("{s:o,s:o}", "of", num(h->drain_of), "since_ms",
@@ -377,23 +373,26 @@ static void status_stores(struct meta_server *s, json_t *j, json_t *problems)
     uint64_t now = env_now(s->env);
     json_t *list = json_array(), *said;
     uint32_t n, up = 0, too_old = snapshots_blocked_by(s);
+    struct group_counts *counts;
 
     st = fsm_stores(s->fsm, &n);
+    counts = tc_calloc(n + 1, sizeof *counts);
+    json_object_set_new(j, "replica_sets", replica_sets_json(s, counts));
     for (uint32_t i = 0; i < n; i++) {
         const struct meta_store *h = store_find_health(s, st[i].store);
         uint64_t silent = h && h->heard_at ? (now - h->heard_at) / NS_PER_MS : INT64_MAX;
-        const char *state = store_state_name(s, &st[i], h, silent);
+        const char *state = store_state_name(s, &st[i], silent);
         char id[17];
 
         snprintf(id, sizeof(id), "%016llx", (unsigned long long)st[i].store);
-        up += strcmp(state, "up") == 0 || strcmp(state, "suspect") == 0;
+        up += st[i].state != STORE_REPLACED && store_up(s, st[i].store);
         json_t *o = json_pack("{s:o,s:s,s:s,s:o,s:s,s:o,s:o,s:o,s:o,s:o,s:o,s:o}", "node", num(st[i].node), "store", id,
                             "endpoint", st[i].endpoint, "zone", json_name(st[i].zone), "state", state, "silent_ms", num(silent),
                             "capacity", num(h ? h->capacity : st[i].capacity), "free", num(h ? h->free : 0), "used",
                             num(h ? h->used : 0), "chunks", num(h ? h->chunks : 0), "behind", num(h ? h->behind : 0),
                             "flags", store_flags_json(h ? h->flags : 0));
         if (h && h->heard_at) /* every build that reports no version calls itself 0.1.0 */
-            json_object_set_new(o, "version", json_string(h->version[0] ? h->version : "0.1.0"));
+            json_object_set_new(o, "version", json_string(h->version[0] ? h->version : UNNUMBERED_VERSION));
         if (h && h->commit[0])
             json_object_set_new(o, "build_commit", json_string(h->commit));
         json_object_set_new(o, "scrub", scrub_json(h));
@@ -401,14 +400,16 @@ static void status_stores(struct meta_server *s, json_t *j, json_t *problems)
         set_if(o, "seen", seen_store_json(s, h));
         if (h && h->has_clock)
             json_object_set_new(o, "time", clock_json(&h->clock));
-        store_groups(s, &st[i], h, o);
+        set_if(o, "behind_groups", h && h->behind_groups ? num(h->behind_groups) : NULL);
+        store_groups(s, &st[i], h, &counts[i], o);
         json_object_set_new(o, "mute_to", num(strcmp(state, "up") == 0 ? count_mute(s, st[i].store) : 0));
         json_array_append_new(list, o);
         store_problems(&st[i], h, state, problems);
         if (st[i].node == too_old)
-            problem(problems, "info", "upgrade it, or start it: it does not keep what snapshots see",
+            problem(problems, "info", "upgrade or start it; older versions do not preserve data for snapshots",
                     "storage node %u runs an older version of Tercet, or is down", too_old);
     }
+    free(counts);
     if (s->lead && stores_unheard(s))
         json_object_set_new(j, "stores_unheard", json_true());
     if (s->lead)
@@ -423,15 +424,16 @@ static void status_stores(struct meta_server *s, json_t *j, json_t *problems)
     json_object_set_new(j, "stores_configured", num(g->stores));
     json_object_set_new(j, "stores", list);
     if (!fsm_has_table(s->fsm))
-        problem(problems, "error", "start the storage nodes of the configuration",
+        problem(problems, "error", "start the storage nodes that are listed in the configuration",
                 "waiting for storage nodes: %u of %u are up", up, g->n);
 }
 
 static void status_pgs(struct meta_server *s, json_t *j, json_t *problems, bool each)
 {
     const struct genesis *g = fsm_genesis(s->fsm);
-    uint64_t total = 0, healthy = 0, degraded = 0, moving = 0, unavailable = 0;
+    uint64_t total = 0, healthy = 0, degraded = 0, moving = 0, unavailable = 0, too_few = 0;
     json_t *list = each ? json_array() : NULL;
+    bool unheard = !s->lead || stores_unheard(s); /* a new leader does not declare data unavailable before it has listened */
     const struct map_pg *p;
 
     for (uint32_t i = 0; (p = fsm_pg(s->fsm, i)); i++) {
@@ -440,11 +442,12 @@ static void status_pgs(struct meta_server *s, json_t *j, json_t *problems, bool 
         for (unsigned v = 0; v < p->n; v++)
             up += store_up(s, p->voters[v]);
         total++;
-        if (up < MAX(g->w, g->r))
+        too_few += p->n < g->w;
+        if ((unheard ? p->n : up) < MAX(g->w, g->r))
             unavailable++;
         else if (p->n_next)
             moving++;
-        else if (up < p->n)
+        else if (up < g->n)
             degraded++;
         else
             healthy++;
@@ -460,14 +463,16 @@ static void status_pgs(struct meta_server *s, json_t *j, json_t *problems, bool 
     json_object_set_new(j, "pgs", json_pack("{s:o,s:o,s:o,s:o,s:o}", "total", num(total), "healthy", num(healthy),
                                             "degraded", num(degraded), "moving", num(moving), "unavailable",
                                             num(unavailable)));
+    set_if(json_object_get(j, "pgs"), "undersized", too_few ? num(too_few) : NULL);
     if (each)
         json_object_set_new(j, "pg_list", list);
     if (unavailable)
-        problem(problems, "error", "start storage nodes until a quorum of every group runs",
-                "no quorum for %llu of %llu placement groups: reads and writes there wait",
+        problem(problems, "error", "start the storage nodes that are down; until then, reads and writes of the affected data are blocked",
+                "no quorum for %llu of %llu placement groups: reads and writes of their data are blocked",
                 (unsigned long long)unavailable, (unsigned long long)total);
     if (g->n == 1)
-        problem(problems, "warning", "format a cluster with more copies if the data matters", "no redundancy: one copy");
+        problem(problems, "warning", "if the data matters, create a cluster with a higher replication factor",
+                "no redundancy: the replication factor is 1");
 }
 
 #define ORPHANS_COUNTED 256
@@ -476,7 +481,7 @@ static void status_pgs(struct meta_server *s, json_t *j, json_t *problems, bool 
  * writing; each becomes unclean when somebody uses it, or after an hour. */
 static uint64_t status_silent(struct meta_server *s, json_t *j, json_t *problems)
 {
-    json_t *list = json_array();
+    json_t *list = json_array(), *by_client = sessions_by_client(s);
     struct meta_session *x, *tmp;
     struct fsm_session f;
     uint64_t files = 0;
@@ -488,15 +493,19 @@ static uint64_t status_silent(struct meta_server *s, json_t *j, json_t *problems
         if (!session_silent(s, x) || !fsm_session(s->fsm, x->lease.id, &f))
             continue;
         files += f.n_x;
+        if (session_superseded(by_client, &f))
+            continue;
         json_array_append_new(list, json_pack("{s:o,s:o,s:o}", "client", json_name(f.client ? f.client : ""), "silent_ms", num(silent),
                                               "writing", num(f.n_x)));
         if (f.n_x == 0 && silent > 3600 * 1000)
             continue;
         problem(problems, "info",
-                "if it is gone nothing has to be done: whoever needs its files gets them, and after 7 days it is given up",
-                "mount %s is silent for %llu s, it was writing %llu files", f.client ? f.client : "?",
+                "no action is needed: other clients can take over its files, and its session expires after 7 days. A client that is only "
+                "suspended keeps its unwritten data",
+                "client %s has not responded for %llu s; it had %llu files open for writing", f.client ? f.client : "?",
                 (unsigned long long)(silent / 1000), (unsigned long long)f.n_x);
     }
+    json_decref(by_client);
     json_object_set_new(j, "silent_sessions", list);
     return files;
 }
@@ -515,7 +524,12 @@ static void status_leader(struct meta_server *s, json_t *j, const struct replica
     json_object_set_new(j, "r", num(g->r));
     json_object_set_new(j, "pg_count", num(g->pg_count));
     json_object_set_new(j, "level", num(fsm_level(s->fsm)));
+    if (level_can_rise(s))
+        json_object_set_new(j, "level_available", num(LEVEL_NOW));
     json_object_set_new(j, "names", json_string(fsm_settings(s->fsm)->names == NAMES_BEHIND ? "behind" : "synced"));
+    json_object_set_new(j, "election_ms", num(s->cfg.election_min_ms));
+    json_object_set_new(j, "failure_detection", json_pack("{s:o,s:o,s:o}", "heartbeat_ms", num(s->cfg.store_beat_ms), "suspect_ms",
+                                                          num(s->cfg.store_suspect_ms), "down_ms", num(s->cfg.store_down_ms)));
     json_object_set_new(j, "members_formatted", num(g->members.n));
     json_object_set_new(j, "map_epoch", num(fsm_map_epoch(s->fsm)));
     status_members(s, j, r, problems);
@@ -524,8 +538,8 @@ static void status_leader(struct meta_server *s, json_t *j, const struct replica
     status_pgs(s, j, problems, each);
     json_object_set_new(j, "open_to_all", json_boolean(fsm_keys(s->fsm)->plaintext == PLAINTEXT_EVERYWHERE));
     if (fsm_keys(s->fsm)->plaintext == PLAINTEXT_EVERYWHERE)
-        problem(problems, "info", "give servers and clients keys, while all goes on: tercet key new, and docs/SECURITY.md",
-                "without a key whoever reaches the ports can read and change everything");
+        problem(problems, "info", "enable authentication, which needs no downtime: see `tercet key --help`",
+                "authentication is disabled: anyone who can reach the cluster's ports can read and modify all data");
     fsm_usage(s->fsm, &inodes, &blocks);
     store_capacity(s, &total, &avail, &used);
     json_object_set_new(j, "inodes", num(inodes));
@@ -544,14 +558,18 @@ static void status_leader(struct meta_server *s, json_t *j, const struct replica
         uint64_t unclean = MAX(l->unclean_count, l->unclean_seen) + status_silent(s, j, problems);
         uint64_t inos[ORPHANS_COUNTED];
 
-        schedule_problems(s, problems);
+        json_object_set_new(j, "snapshots", survey_json(s));
+        backups_status(s, j, problems);
+        json_array_extend(problems, json_object_get(json_object_get(j, "snapshots"), "problems"));
         json_object_set_new(j, "unclean", num(unclean));
         json_object_set_new(j, "orphans", num(fsm_orphans(s->fsm, 0, inos, ORPHANS_COUNTED)));
         json_object_set_new(j, "sessions", num(HASH_COUNT(l->sessions)));
+        json_object_set_new(j, "client_versions", client_versions_json(s));
         json_object_set_new(j, "leases", num(leases_refs(l->leases)));
         if (unclean)
-            problem(problems, "warning", "start all storage nodes, and wait: their copies are being compared",
-                    "%llu unclean files: a writer of theirs was lost", (unsigned long long)unclean);
+            problem(problems, "warning", "no action is needed; the replicas are reconciled once all their storage nodes are up, and "
+                    "read-write mounts can use the files in the meantime",
+                    "%llu files are unclean: a client disconnected while writing to them", (unsigned long long)unclean);
     }
     json_object_set_new(
         j, "counters",
@@ -573,6 +591,8 @@ static char *status_text(struct meta_server *s, uint32_t what)
         status_leader(s, j, &r, problems, what == STATUS_PGS);
     if (what == STATUS_MOUNTS && s->lead)
         json_object_set_new(j, "mounts", mounts_json(s));
+    if (what == STATUS_EVENTS && s->fsm && r.formatted)
+        events_status(s, j);
     if (what == STATUS_STATS)
         json_object_set_new(j, "stats", stats_json(s));
     json_object_set_new(j, "problems", problems);

@@ -2,6 +2,7 @@
 /*
  * The member and its store: entries that the log applies to it, snapshots, checkpoints.
  */
+#include "meta/server/server_abandon.h"
 #include "meta/server/server_internal.h"
 
 /* ---- the log ---- */
@@ -12,7 +13,7 @@ void server_formatted(struct meta_server *s)
 
     if (g && !s->cluster_tag) {
         s->cluster_tag = map_cluster_tag(g->cluster.p);
-        LOG_INFO("meta", "member of a cluster", "name=%.*s n=%u w=%u r=%u pgs=%u", (int)g->name.n, g->name.p, g->n, g->w,
+        LOG_INFO("meta", "joined the cluster", "name=%.*s n=%u w=%u r=%u pgs=%u", (int)g->name.n, g->name.p, g->n, g->w,
                  g->r, g->pg_count);
     }
 }
@@ -28,8 +29,8 @@ static void on_apply(void *arg, uint64_t index, uint64_t term, struct slice data
     r = fsm_apply(s->fsm, index, term, data, &res);
     if (r < 0) {
         fsm_result_fini(&res);
-        server_fail(s, r, r == -TC_E_DAMAGED ? "the store (kv) is damaged: found when an entry was applied"
-                                             : "the store does not take an entry");
+        server_fail(s, r, r == -TC_E_DAMAGED ? "the database (kv) is corrupt: detected while applying a log entry"
+                                             : "cannot write a log entry to the database");
         return;
     }
     if (!s->cluster_tag) {
@@ -38,6 +39,10 @@ static void on_apply(void *arg, uint64_t index, uint64_t term, struct slice data
     }
     members_applied(s, index, term, &res);
     level_applied(s, &res);
+    if (res.type == CMD_RECOVER) {
+        abandon_refresh(s);
+        s->checkpoint_soon = true; /* so that a restart knows the abandoned servers before it answers any of them */
+    }
     keys_ahead_applied(s, index, term);
     if (s->lead) {
         lead_effects(s, &res);
@@ -55,7 +60,7 @@ static void on_leader_changed(void *arg, uint64_t term, uint32_t leader, bool se
 {
     struct meta_server *s = arg;
 
-    LOG_INFO("meta", self ? "leads" : "follows", "id=%u term=%llu leader=%u", s->cfg.id, (unsigned long long)term,
+    LOG_INFO("meta", self ? "became leader" : "became follower", "id=%u term=%llu leader=%u", s->cfg.id, (unsigned long long)term,
              leader);
     if (s->lead && (!self || term != s->lead->term))
         lead_end(s);
@@ -104,6 +109,7 @@ int server_store_open(struct meta_server *s, const char *path)
     } else {
         fsm_limit_cache(s->fsm, s->cfg.memory.inodes);
         replica_set_level(s->replica, fsm_level(s->fsm));
+        abandon_refresh(s);
     }
     return r == -TC_E_IO ? -TC_E_DAMAGED : r; /* rows that cannot be read */
 }
@@ -129,17 +135,20 @@ static void on_snapshot_installed(void *arg, const char *kv_path, uint64_t index
     server_store_close(s);
     r = server_store_open(s, kv_path);
     if (r < 0) {
-        server_fail(s, r, "the store that the leader sent does not open");
+        server_fail(s, r, "cannot open the database received from the leader");
         return;
     }
-    LOG_INFO("meta", "filled by the leader", "index=%llu", (unsigned long long)index);
+    LOG_INFO("meta", "rebuilt from the leader's snapshot", "index=%llu", (unsigned long long)index);
     server_formatted(s);
     members_refresh(s);
 }
 
 static void on_failed(void *arg, int err)
 {
-    server_fail(arg, err, err == -TC_E_DAMAGED ? "its files cannot be used" : "the log cannot be written");
+    server_fail(arg, err,
+                err == -TC_E_DAMAGED  ? "its Raft files are unusable"
+                : err == -TC_E_CONFIG ? "it was abandoned in a recovery"
+                                      : "cannot write the Raft log");
 }
 
 const struct replica_ops server_replica_ops = {
@@ -176,9 +185,9 @@ static void flush_done(struct env_job *j)
     if (f->orphan) {
         kv_close(f->kv);
     } else if (s && f->status == -TC_E_DAMAGED) {
-        server_fail(s, f->status, "the store (kv) is damaged: found at a checkpoint");
+        server_fail(s, f->status, "the database (kv) is corrupt: detected during a checkpoint");
     } else if (f->status < 0) {
-        LOG_ERR("meta", "checkpoint failed, the log is kept", "error=\"%s\"", tc_strerror(f->status));
+        LOG_ERR("meta", "checkpoint failed; the Raft log is kept until one succeeds", "error=\"%s\"", tc_strerror(f->status));
     } else if (s) {
         s->checkpoint_index = f->index;
         replica_compact(s->replica, f->index);

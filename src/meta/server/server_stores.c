@@ -5,10 +5,13 @@
  */
 #include "meta/server/server_internal.h"
 
-#include "common/ballast.h"
-#include "common/test_rules.h"
+#include "common/base/test_rules.h"
+#include "common/store/ballast.h"
+#include "meta/server/server_backup.h"
 
 #define GC_BATCH 256u
+#define BEAT_LATE_NS (2 * NS_PER_S) /* A heartbeat may have been sent before an acknowledgement that arrived up to this much earlier. */
+#define FIND_LEADER_MS 1600 /* besides the heartbeat interval: for a storage node to try two dead servers before the new leader */
 
 struct meta_store *store_find_health(struct meta_server *s, uint64_t id)
 {
@@ -62,6 +65,17 @@ bool store_up(struct meta_server *s, uint64_t id)
     return h && h->heard_at && env_now(s->env) - h->heard_at < s->cfg.store_down_ms * NS_PER_MS;
 }
 
+/* The heartbeats of a node that was up before the stall are probably waiting in the socket, so its time starts anew. */
+void stores_awake(struct meta_server *s, uint64_t stalled_ns)
+{
+    uint64_t now = env_now(s->env);
+
+    for (struct meta_store *h = s->stores; h; h = h->hh.next) {
+        if (h->heard_at && now - h->heard_at < stalled_ns + s->cfg.store_down_ms * NS_PER_MS)
+            h->came_at = now;
+    }
+}
+
 /* ---- ports to stores ---- */
 
 static void store_on_msg(void *arg, uint64_t peer, struct buf *head, struct buf *payload)
@@ -76,8 +90,10 @@ static void store_on_msg(void *arg, uint64_t peer, struct buf *head, struct buf 
         return;
     wire_arena_reset(&h->s->arena);
     reach_on_reply(h->s, h, &hdr);
-    if (h->s->lead)
-        recovery_on_reply(h->s, h->id, &hdr, body);
+    if (!h->s->lead)
+        return;
+    backups_on_reply(h->s, &hdr);
+    recovery_on_reply(h->s, h->id, &hdr, body);
 }
 
 struct net_port *store_port(struct meta_server *s, uint64_t id)
@@ -103,7 +119,9 @@ struct net_port *store_port(struct meta_server *s, uint64_t id)
 /* It lives, or may: a new leader has not heard all. */
 bool store_may_live(struct meta_server *s, uint64_t store)
 {
-    return store_up(s, store) || env_now(s->env) - s->lead->began < s->cfg.store_down_ms * NS_PER_MS;
+    const struct meta_store *h = store_find_health(s, store);
+
+    return store_up(s, store) || !s->lead || env_now(s->env) - MAX(s->lead->began, h ? h->came_at : 0) < s->cfg.store_down_ms * NS_PER_MS;
 }
 
 /* A store that lives already has this place: the newcomer is a mistake of configuration, or too early. So is the very
@@ -155,7 +173,7 @@ void store_register(struct meta_server *s, const struct request *q)
         return;
     }
     if (place_taken(s, req)) {
-        LOG_WARN("meta", "a store wants the place of one that lives", "node=%u endpoint=%.*s", req->node,
+        LOG_WARN("meta", "rejected a storage node whose ID is in use by a running node", "node=%u endpoint=%.*s", req->node,
                  (int)req->endpoint.n, req->endpoint.p);
         server_reply(s, q->peer, q->id, q->type, -TC_E_BUSY, NULL, NULL);
         return;
@@ -237,12 +255,25 @@ static void build_text_take(char out[BUILD_TEXT_SIZE], struct wire_str text)
     out[n] = '\0';
 }
 
+void build_take(char version[BUILD_TEXT_SIZE], char commit[BUILD_TEXT_SIZE], uint32_t level, struct wire_str said_version,
+                struct wire_str said_commit)
+{
+    if (!said_version.n && level <= LEVEL_RECOVER) {
+        said_version = wire_str_of(UNNUMBERED_VERSION);
+        said_commit = wire_str_of(level == LEVEL_RECOVER ? SECOND_RELEASE_COMMIT : level == LEVEL_RELEASED ? FIRST_RELEASE_COMMIT : "");
+    }
+    if (!said_version.n)
+        return;
+    build_text_take(version, said_version);
+    build_text_take(commit, said_commit);
+}
+
 void store_beat(struct meta_server *s, const struct request *q)
 {
     const struct store_beat_req *req = q->msg;
     const struct fsm_store *st = fsm_store(s->fsm, req->store);
     struct store_beat_res res = {.map_epoch = fsm_map_epoch(s->fsm), .time = server_time(s),
-                                 .clock = clock_for_stores(s)};
+                                 .clock = clock_for_stores(s), .beat_ms = (uint32_t)s->cfg.store_beat_ms};
     struct gc_item gc[GC_BATCH];
     struct meta_store *h;
     bool turned;
@@ -254,7 +285,7 @@ void store_beat(struct meta_server *s, const struct request *q)
     }
     h = health_get(s, req->store);
     if (!h->heard_at || env_now(s->env) - h->heard_at >= s->cfg.store_down_ms * NS_PER_MS) {
-        LOG_INFO("meta", "a store is up", "node=%u endpoint=%s", st->node, st->endpoint);
+        LOG_INFO("meta", "storage node is up", "node=%u endpoint=%s", st->node, st->endpoint);
         placement_soon(s);
     }
     h->heard_at = env_now(s->env);
@@ -264,10 +295,11 @@ void store_beat(struct meta_server *s, const struct request *q)
     h->used = req->used;
     h->chunks = req->chunks;
     h->behind = req->behind;
+    h->behind_groups = MIN(req->behind_groups, req->behind);
     if (req->flags & ~h->flags & STORE_DISK_ERROR)
-        LOG_WARN("meta", "the disk of a store fails", "node=%u endpoint=%s", st->node, st->endpoint);
+        LOG_WARN("meta", "storage node reports disk errors", "node=%u endpoint=%s", st->node, st->endpoint);
     else if (h->flags & ~req->flags & STORE_DISK_ERROR)
-        LOG_INFO("meta", "the disk of a store is well again", "node=%u endpoint=%s", st->node, st->endpoint);
+        LOG_INFO("meta", "storage node no longer reports disk errors", "node=%u endpoint=%s", st->node, st->endpoint);
     turned = (req->flags ^ h->flags) & STORE_DISK_ERROR;
     h->flags = req->flags;
     h->disk = req->disk;
@@ -281,9 +313,10 @@ void store_beat(struct meta_server *s, const struct request *q)
     h->scrub_permille = req->scrub_permille;
     h->aside = req->aside;
     h->aside_bytes = req->aside_bytes;
+    if (!h->backup_acked_at || h->heard_at - h->backup_acked_at >= BEAT_LATE_NS)
+        h->backup = req->has_backup ? req->backup : (struct backup_info){0};
     h->level = MAX(req->level, (uint32_t)LEVEL_RELEASED);
-    build_text_take(h->version, req->version);
-    build_text_take(h->commit, req->commit);
+    build_take(h->version, h->commit, h->level, req->version, req->commit);
     h->gc_done = req->gc_done;
     h->down = false;
     store_served(s, h, st);
@@ -294,7 +327,8 @@ void store_beat(struct meta_server *s, const struct request *q)
     }
     res.sharing = sharing(s, h);
     res.gc.items = gc;
-    res.gc.n = snapshots_of_gc(s, gc, fsm_gc(s->fsm, req->gc_done, gc, GC_BATCH));
+    if (!req->map_epoch || req->map_epoch >= fsm_trim_barrier(s->fsm)) /* A node without a map trims nothing. */
+        res.gc.n = snapshots_of_gc(s, gc, fsm_gc(s->fsm, req->gc_done, gc, GC_BATCH));
     server_reply(s, q->peer, q->id, q->type, 0, &store_beat_res_schema, &res);
     if (turned) {
         placement_soon(s);
@@ -303,14 +337,6 @@ void store_beat(struct meta_server *s, const struct request *q)
 }
 
 /* ---- gc ---- */
-
-static void trim_applied(struct meta_server *s, struct meta_op *op, int status)
-{
-    (void)op;
-    (void)status;
-    s->lead->gc_trim_inflight = false;
-    s->lead->trash.gc_at = env_now(s->env);
-}
 
 static bool holds_groups(struct meta_server *s, uint64_t store)
 {
@@ -334,7 +360,7 @@ static void gc_tick(struct meta_server *s)
     uint32_t n;
 
     fsm_gc_range(s->fsm, &first, &last);
-    if (first > last || s->lead->gc_trim_inflight || !fsm_has_table(s->fsm))
+    if (first > last || s->lead->gc_trim.in_flight || !fsm_has_table(s->fsm))
         return;
     st = fsm_stores(s->fsm, &n);
     for (uint32_t i = 0; i < n; i++) {
@@ -350,8 +376,7 @@ static void gc_tick(struct meta_server *s)
     cmd.upto = MIN(upto, last);
     if (cmd.upto < first || upto == UINT64_MAX)
         return;
-    if (internal_propose(s, CMD_GC_TRIM, &cmd_gc_trim_schema, &cmd, trim_applied, NULL) == 0)
-        s->lead->gc_trim_inflight = true;
+    (void)proposal_submit(s, &s->lead->gc_trim, CMD_GC_TRIM, &cmd_gc_trim_schema, &cmd, trash_space_freed);
 }
 
 void stores_tick(struct meta_server *s)
@@ -367,9 +392,9 @@ void stores_tick(struct meta_server *s)
             health_free(s, h);
             continue;
         }
-        if (h->heard_at && !h->down && now - h->heard_at >= s->cfg.store_down_ms * NS_PER_MS) {
+        if (h->heard_at && !h->down && !store_may_live(s, h->id)) {
             h->down = true;
-            LOG_WARN("meta", "a store is down", "node=%u endpoint=%s", st->node, st->endpoint);
+            LOG_WARN("meta", "storage node is down", "node=%u endpoint=%s", st->node, st->endpoint);
             placement_soon(s);
         }
     }
@@ -397,6 +422,17 @@ bool stores_tight(struct meta_server *s)
     return false;
 }
 
+uint64_t stores_tight_capacity(struct meta_server *s)
+{
+    uint64_t least = 0;
+
+    for (const struct meta_store *h = s->stores; h; h = h->hh.next) {
+        if (is_tight(s, h) && (!least || h->capacity < least))
+            least = h->capacity;
+    }
+    return least;
+}
+
 uint64_t stores_lack(struct meta_server *s)
 {
     struct meta_store *h, *tmp;
@@ -418,7 +454,7 @@ bool stores_unheard(struct meta_server *s)
     const struct fsm_store *st;
     uint32_t n;
 
-    if (env_now(s->env) - s->lead->began >= s->cfg.store_down_ms * NS_PER_MS)
+    if (env_now(s->env) - s->lead->began >= MIN(s->cfg.store_down_ms, s->cfg.store_beat_ms + FIND_LEADER_MS) * NS_PER_MS)
         return false;
     st = fsm_stores(s->fsm, &n);
     for (uint32_t i = 0; i < n; i++) {

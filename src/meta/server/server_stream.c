@@ -5,7 +5,7 @@
  *
  * A batch waits for nobody: it goes past all queues, and is proposed at once. The state machine says whether it may be applied.
  */
-#include "common/test_rules.h"
+#include "common/base/test_rules.h"
 #include "meta/server/server_internal.h"
 
 #define BEHIND_MAX 4096u /* requests that wait for a batch; more are asked again */

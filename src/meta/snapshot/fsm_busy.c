@@ -5,7 +5,7 @@
  *
  * All of it follows from the rows: it is read from them when it is first needed, and then kept with each inode that is written.
  */
-#include "meta/fsm/fsm_past.h"
+#include "meta/snapshot/snapshot_int.h"
 
 #include <utlist.h>
 
@@ -106,7 +106,7 @@ void busy_unload(struct fsm *f)
 static void read_rows(struct fsm *f, uint8_t table, void (*fn)(struct fsm *f, const struct inode *in))
 {
     struct row_bounds bounds;
-    struct kv_iter *it = row_iter(f, &bounds, (struct key){.b = {table}, .n = 1}, (struct key){.b = {(uint8_t)(table + 1)}, .n = 1});
+    struct kv_iter *it = row_iter(f, &bounds, key_table(table), key_table((uint8_t)(table + 1)));
     struct inode *room = tc_malloc(sizeof(*room));
 
     for (; kv_iter_valid(it); kv_iter_next(it)) {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The old values of rows, kept for snapshots (fsm_past.h, PROTOCOL 13).
+ * The old values of rows, kept for snapshots (snapshot_int.h, PROTOCOL 13).
  *
  * Whatever changes a row of a directory, an inode, an extended attribute or a symlink comes by here first. Which snapshots may see it
  * is found by walking up from its inode: those made of the directories on the way. An inode that leaves its place has its row kept at
@@ -9,7 +9,7 @@
  * All members must keep the same rows. So nothing here depends on what is in a cache, but for answers that a look into the store
  * would give as well.
  */
-#include "meta/fsm/fsm_past.h"
+#include "meta/snapshot/snapshot_int.h"
 
 #define FORM 1
 enum { KEPT_PRESENT = 1, KEPT_ANY = 2 };
@@ -37,15 +37,31 @@ struct key kept_key(const struct key *row, uint32_t k)
     return h;
 }
 
+bool kept_since(struct fsm *f, const struct key *row, uint32_t k)
+{
+    struct row_bounds bounds;
+    struct kv_iter *it = row_iter(f, &bounds, kept_key(row, k), kept_key(row, KEPT_END));
+    bool found = kv_iter_valid(it);
+
+    row_iter_end(f, it);
+    return found;
+}
+
+struct key kept_index_start(uint32_t k)
+{
+    struct key j = {.b = {TAB_KEPT_BY}, .n = 5};
+    uint32_t be = htobe32(k);
+
+    memcpy(j.b + 1, &be, 4);
+    return j;
+}
+
 /* Of table `j`: the row of `h` by its snapshot. */
 static struct key by_key(const struct key *kept, uint32_t k)
 {
-    uint32_t be = htobe32(k);
-    struct key j;
+    struct key j = kept_index_start(k);
 
     ASSERT(kept->n + 4 <= sizeof(j.b));
-    j.b[0] = TAB_KEPT_BY;
-    memcpy(j.b + 1, &be, 4);
     memcpy(j.b + 5, kept->b + 1, kept->n - 1);
     j.n = kept->n + 4;
     return j;
@@ -59,7 +75,7 @@ static uint32_t kept_k(struct slice kept)
     return be32toh(be);
 }
 
-static void record_put(struct fsm *f, const struct key *row, uint32_t k, const struct seers *s, const struct kv_value *old)
+void record_put(struct fsm *f, const struct key *row, uint32_t k, const struct seers *s, const struct kv_value *old)
 {
     size_t len = 8 + SEERS_DIRS * 8 + (old ? old->len : 0);
     uint8_t *value = tc_malloc(len);
@@ -112,10 +128,10 @@ static bool seers_match(const struct seers *s, const struct snapshot *snap)
 
 const struct snapshot *seers_newest(const struct past *p, const struct seers *s, uint32_t above, uint32_t below)
 {
-    for (uint32_t i = p->n; i > 0 && p->list[i - 1]->k > above; i--) {
+    for (uint32_t i = snapshot_from(p, below); i > 0 && p->list[i - 1]->k > above; i--) {
         const struct snapshot *snap = p->list[i - 1];
 
-        if (snap->k < below && snap->state == SNAPSHOT_LIVE && seers_match(s, snap))
+        if (snap->state == SNAPSHOT_LIVE && seers_match(s, snap))
             return snap;
     }
     return NULL;
@@ -207,17 +223,9 @@ static void seers_walk(struct fsm *f, const struct inode *in, struct seers *s)
 /* Snapshots are in the order of their times: the first that is not older than @born. */
 static uint32_t first_since(const struct past *p, uint64_t born)
 {
-    uint32_t lo = 0, hi = p->n;
+    uint32_t at = LOWER_BOUND(i, p->n, p->list[i]->made < born);
 
-    while (lo < hi) {
-        uint32_t mid = (lo + hi) / 2;
-
-        if (p->list[mid]->made < born)
-            lo = mid + 1;
-        else
-            hi = mid;
-    }
-    return lo < p->n ? p->list[lo]->k : UINT32_MAX;
+    return at < p->n ? p->list[at]->k : UINT32_MAX;
 }
 
 static const struct seers *seers_of(struct fsm *f, const struct inode *in)
@@ -276,8 +284,7 @@ static bool is_kept(struct fsm *f, const struct key *row, uint32_t k)
     return found;
 }
 
-/* True: some snapshot may see it. */
-static bool keep_inode(struct fsm *f, struct inode *in)
+bool past_inode(struct fsm *f, struct inode *in)
 {
     const struct seers *s = seers_of(f, in);
     struct key row = key_u64(TAB_INODE, in->ino);
@@ -300,16 +307,11 @@ static bool keep_inode(struct fsm *f, struct inode *in)
     return true;
 }
 
-void past_inode(struct fsm *f, struct inode *in)
-{
-    (void)keep_inode(f, in);
-}
-
 void past_leaves(struct fsm *f, struct inode *in)
 {
     if (!f->snapshots)
         return;
-    if (keep_inode(f, in))
+    if (past_inode(f, in))
         in->moved = true;
     f->past->memo_ino = 0; /* it will be elsewhere, and all below it */
 }
@@ -392,15 +394,22 @@ int fsm_kept(struct fsm *f, uint64_t ino, uint64_t ret_ks[FSM_KEPT_MAX], uint32_
     struct inode *room = tc_malloc(sizeof(*room));
     const struct inode *in = inode_peek(f, ino, room);
     uint32_t n = states_add(f, ino, ret_ks, kept_by_snapshots(f, ino, in, ret_ks));
-    int r = f->io_error;
 
     *ret_made = in && TC_RULE(STATE_LATE) ? MIN(fsm_snapshots_made(f), inode_gen(f, in)) : fsm_snapshots_made(f);
     free(room);
-    f->io_error = 0;
-    return r < 0 ? r : (int)n;
+    return io_error_take(f, (int)n);
 }
 
 /* ---- the end of a snapshot ---- */
+
+/* Overwritten blocks go with any trim. Truncated ones were spared by the trim of their horizon entry, which is therefore repeated. */
+void past_trim(struct fsm *f, const struct inode *live, uint64_t bound)
+{
+    if (!live->n_horizon || live->horizon[0].size >= CHUNK_SIZE)
+        gc_add(f, live->ino, 0, 0, bound);
+    for (uint32_t i = 0; i < live->n_horizon && live->horizon[i].size < bound; i++)
+        gc_add(f, live->ino, live->horizon[i].size, live->horizon[i].epoch, bound);
+}
 
 /* An inode's kept row has gone. What only that snapshot saw of the file's data goes, too, if anything was written since. */
 static void data_swept(struct fsm *f, uint64_t ino, uint32_t k, struct slice old)
@@ -411,8 +420,12 @@ static void data_swept(struct fsm *f, uint64_t ino, uint32_t k, struct slice old
 
     if (!in && inode_decode(old, ino, room))
         in = room;
-    if (in && S_ISREG(in->mode) && inode_reach(in) && (!lives || epoch_gen(in->epoch) >= k))
-        gc_add(f, ino, 0, lives ? 0 : UINT64_MAX, inode_reach(in));
+    if (in && S_ISREG(in->mode) && inode_reach(in) && (!lives || epoch_gen(in->epoch) >= k)) {
+        if (lives && fsm_level(f) >= LEVEL_RETENTION)
+            past_trim(f, in, inode_reach(in));
+        else
+            gc_add(f, ino, 0, lives ? 0 : UINT64_MAX, inode_reach(in));
+    }
     free(room);
 }
 
@@ -466,14 +479,11 @@ static void sweep_one(struct fsm *f, uint32_t k, const struct key *kept)
 
 uint32_t past_sweep(struct fsm *f, uint32_t k, uint32_t max)
 {
-    struct key from = {.b = {TAB_KEPT_BY}, .n = 5}, to = from, *keys = tc_malloc(max * sizeof(*keys));
-    uint32_t be = htobe32(k), end = htobe32(k + 1), n = 0;
+    struct key *keys = tc_malloc(max * sizeof(*keys));
     struct row_bounds bounds;
-    struct kv_iter *it;
+    struct kv_iter *it = row_iter(f, &bounds, kept_index_start(k), kept_index_start(k + 1));
+    uint32_t n = 0;
 
-    memcpy(from.b + 1, &be, 4);
-    memcpy(to.b + 1, &end, 4);
-    it = row_iter(f, &bounds, from, to);
     for (; n < max && kv_iter_valid(it); kv_iter_next(it)) {
         struct slice j = kv_iter_key(it);
 

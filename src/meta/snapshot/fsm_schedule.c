@@ -6,7 +6,7 @@
  * made. So after a week without power that is one, not 168. Each hour, day and so on is represented by its first snapshot, and the
  * newest of these are kept, as many as the schedule says. Time alone removes nothing: as long as none is made, none goes.
  */
-#include "meta/fsm/fsm_past.h"
+#include "meta/snapshot/snapshot_int.h"
 
 #include <stdio.h>
 
@@ -91,21 +91,21 @@ static uint64_t next_due(const struct schedule *s)
 
 static struct scheduled *find(const struct fsm *f, uint64_t dir)
 {
-    for (uint32_t i = 0; i < f->n_schedules; i++) {
-        if (f->schedules[i].dir == dir)
-            return &f->schedules[i];
+    for (uint32_t i = 0; i < f->schedules->n; i++) {
+        if (f->schedules->list[i].dir == dir)
+            return &f->schedules->list[i];
     }
     return NULL;
 }
 
 static void insert(struct fsm *f, uint64_t dir, const struct schedule *s)
 {
-    uint32_t i = f->n_schedules++;
+    uint32_t i = f->schedules->n++;
 
-    f->schedules = tc_realloc(f->schedules, f->n_schedules * sizeof(*f->schedules));
-    for (; i > 0 && f->schedules[i - 1].dir > dir; i--)
-        f->schedules[i] = f->schedules[i - 1];
-    f->schedules[i] = (struct scheduled){dir, *s};
+    f->schedules->list = tc_realloc(f->schedules->list, f->schedules->n * sizeof(*f->schedules->list));
+    for (; i > 0 && f->schedules->list[i - 1].dir > dir; i--)
+        f->schedules->list[i] = f->schedules->list[i - 1];
+    f->schedules->list[i] = (struct scheduled){dir, *s};
 }
 
 static void put(struct fsm *f, uint64_t dir, const struct schedule *s)
@@ -127,7 +127,7 @@ void schedule_drop(struct fsm *f, uint64_t dir)
 
     if (!d)
         return;
-    memmove(d, d + 1, (size_t)(f->schedules + --f->n_schedules - d) * sizeof(*d));
+    memmove(d, d + 1, (size_t)(f->schedules->list + --f->schedules->n - d) * sizeof(*d));
     row_del(f, key_u64(TAB_SCHEDULE, dir));
 }
 
@@ -142,23 +142,20 @@ void schedule_copy(struct fsm *f, uint64_t from, uint64_t to)
     put(f, to, &s);
 }
 
+static int load_schedule(struct fsm *f, uint64_t dir, struct slice row)
+{
+    struct schedule s;
+
+    if (wire_decode(row, &schedule_schema, &f->arena, &s) < 0)
+        return -TC_E_DAMAGED;
+    insert(f, dir, &s);
+    return 0;
+}
+
 int schedule_load(struct fsm *f)
 {
-    struct row_bounds bounds;
-    struct kv_iter *it = row_iter(f, &bounds, key_u64(TAB_SCHEDULE, 0), key_u64(TAB_SCHEDULE, UINT64_MAX));
-    int r = 0;
-
-    f->n_schedules = 0;
-    for (; r == 0 && kv_iter_valid(it); kv_iter_next(it)) {
-        struct schedule s;
-
-        if (kv_iter_key(it).len != 9 || wire_decode(kv_iter_value(it), &schedule_schema, &f->arena, &s) < 0)
-            r = -TC_E_DAMAGED;
-        else
-            insert(f, key_get_u64(kv_iter_key(it), 1), &s);
-    }
-    row_iter_end(f, it);
-    return r < 0 ? r : f->io_error;
+    f->schedules->n = 0;
+    return load_table(f, TAB_SCHEDULE, load_schedule);
 }
 
 /* ---- which go ---- */
@@ -265,11 +262,12 @@ int schedule_set(struct fsm *f, const struct snapshot_req *req, const struct ino
     if (req->uid && req->uid != dir->uid)
         return -TC_E_PERM;
     s.done = old && next_due(&old->s) <= f->now ? old->s.done : f->now; /* what is late now stays so */
+    s.owner = fsm_level(f) >= LEVEL_RETENTION ? UINT64_C(1) + req->uid : 0;
     if (next_due(&s) == UINT64_MAX) {
         schedule_drop(f, dir->ino);
         return 0;
     }
-    if (!old && f->n_schedules >= SCHEDULES_MAX)
+    if (!old && f->schedules->n >= SCHEDULES_MAX)
         return -TC_E_LIMIT;
     put(f, dir->ino, &s);
     return 0;
@@ -277,15 +275,12 @@ int schedule_set(struct fsm *f, const struct snapshot_req *req, const struct ino
 
 static int drop(struct fsm *f, const struct cmd_schedule *cmd)
 {
-    for (uint32_t i = 0; f->past && i < f->past->n; i++) {
-        struct snapshot *s = f->past->list[i];
+    struct snapshot *s = snapshot_live(f, cmd->drop);
 
-        if (s->k == cmd->drop && s->dir == cmd->dir && s->scheduled && s->state == SNAPSHOT_LIVE) {
-            snapshot_end(f, s);
-            return 0;
-        }
-    }
-    return -TC_E_NOENT;
+    if (!s || s->dir != cmd->dir || !s->scheduled)
+        return -TC_E_NOENT;
+    snapshot_end(f, s);
+    return 0;
 }
 
 /*
@@ -322,7 +317,7 @@ int op_schedule(struct fsm *f, const struct cmd_schedule *cmd)
     date_of(f->now / NS_PER_S / DAY, &year, &month, &day);
     snprintf(name, sizeof(name), "%04u-%02u-%02u_%02u%02u", (unsigned)year, month, day, (unsigned)(f->now / NS_PER_S / HOUR % 24),
              (unsigned)(f->now / NS_PER_S / 60 % 60));
-    r = snapshot_make(f, dir, wire_str_of(name), true);
+    r = snapshot_make(f, dir, wire_str_of(name), true, d->s.owner);
     if (r < 0)
         return r == -TC_E_MLINK ? make_room(f, cmd->dir) : r;
     s = d->s;
@@ -333,6 +328,52 @@ int op_schedule(struct fsm *f, const struct cmd_schedule *cmd)
 }
 
 /* ---- what the leader asks ---- */
+
+const struct schedule *schedule_of(const struct fsm *f, uint64_t dir)
+{
+    const struct scheduled *d = find(f, dir);
+
+    return d ? &d->s : NULL;
+}
+
+uint64_t schedule_keeps(const struct schedule *s)
+{
+    uint64_t sum = 0;
+
+    for (enum every e = EVERY_HOUR; e <= EVERY_MONTH; e++)
+        sum += number_kept(s, e) == SCHEDULE_ALL ? 0 : number_kept(s, e);
+    return sum;
+}
+
+uint64_t schedules_of_root_keep(struct fsm *f)
+{
+    uint64_t sum = 0;
+
+    for (uint32_t i = 0; i < f->schedules->n; i++) {
+        const struct scheduled *d = &f->schedules->list[i];
+        const struct inode *dir = fsm_inode_get(f, d->dir);
+
+        if (dir && dir->nlink && (d->s.owner ? d->s.owner == 1 : dir->uid == 0))
+            sum += schedule_keeps(&d->s);
+    }
+    return sum;
+}
+
+uint32_t schedule_replaces(const struct fsm *f, uint64_t dir, uint64_t now)
+{
+    const struct snapshot coming = {.made = now};
+    struct fate *fates;
+    uint32_t n = 0;
+
+    if (!f->snapshots)
+        return 0;
+    fates = tc_calloc(f->past->n, sizeof(*fates));
+    judge_all(f, dir, &coming, fates);
+    for (uint32_t i = 0; i < f->past->n; i++)
+        n += fates[i].goes;
+    free(fates);
+    return n;
+}
 
 /* A removed directory that may come back has its schedule, but no turn. */
 static bool has_turn(struct fsm *f, uint64_t ino)
@@ -346,8 +387,8 @@ bool fsm_schedule_due(struct fsm *f, uint64_t now, uint64_t after, uint64_t *ret
 {
     bool found = false;
 
-    for (uint32_t i = 0; i < f->n_schedules && !found; i++) {
-        const struct scheduled *d = &f->schedules[i];
+    for (uint32_t i = 0; i < f->schedules->n && !found; i++) {
+        const struct scheduled *d = &f->schedules->list[i];
 
         if (d->dir <= after || next_due(&d->s) > now || !has_turn(f, d->dir))
             continue;
@@ -357,35 +398,6 @@ bool fsm_schedule_due(struct fsm *f, uint64_t now, uint64_t after, uint64_t *ret
     }
     f->io_error = 0;
     return found;
-}
-
-/* Each directory knows where its name is (fsm_usage.c). */
-void fsm_dir_path(struct fsm *f, uint64_t ino, char out[FSM_PATH_SHOWN])
-{
-    const struct inode *in = fsm_inode_get(f, ino);
-    size_t at = FSM_PATH_SHOWN - 1; /* it is written from its end */
-
-    out[at] = '\0';
-    while (in && in->ino != INO_ROOT) {
-        struct wire_str name = {0};
-        struct kv_value row = {0};
-        uint64_t there;
-        uint32_t mode;
-        bool fits = row_get(f, key_u64x2(TAB_DENTRY, in->parent, in->cookie), &row) == 0 &&
-                    dslot_decode(value_slice(&row), &there, &mode, &name) && there == in->ino && name.n < at;
-
-        if (fits) {
-            at -= name.n + 1;
-            out[at] = '/';
-            memcpy(out + at + 1, name.p, name.n);
-        }
-        kv_value_free(&row);
-        in = fits ? fsm_inode_get(f, in->parent) : NULL;
-    }
-    if (at == FSM_PATH_SHOWN - 1)
-        out[--at] = '/';
-    memmove(out, out + at, FSM_PATH_SHOWN - at);
-    f->io_error = 0;
 }
 
 bool fsm_schedule_spare(const struct fsm *f, struct cmd_schedule *ret)
@@ -402,6 +414,14 @@ bool fsm_schedule_spare(const struct fsm *f, struct cmd_schedule *ret)
     return false;
 }
 
+uint64_t schedule_next(const struct fsm *f, uint64_t after)
+{
+    const struct schedules *all = f->schedules;
+    uint32_t at = LOWER_BOUND(i, all->n, all->list[i].dir <= after);
+
+    return at < all->n ? all->list[at].dir : UINT64_MAX;
+}
+
 int fsm_snapshot_list(struct fsm *f, const struct snapshot_list_req *req, struct wire_arena *a, struct snapshot_list_res *ret)
 {
     const struct inode *dir = fsm_inode_get(f, req->dir);
@@ -409,7 +429,6 @@ int fsm_snapshot_list(struct fsm *f, const struct snapshot_list_req *req, struct
     const struct past *p = f->past;
     struct fate *fates;
     uint32_t i;
-    int r;
 
     if (ino_is_view(req->dir))
         return -TC_E_ROFS;
@@ -433,11 +452,9 @@ int fsm_snapshot_list(struct fsm *f, const struct snapshot_list_req *req, struct
             judge_all(f, s->dir, NULL, fates);
         ret->items.items[ret->items.n++] =
             (struct snapshot_item){.k = s->k, .name = {s->name, s->name_len}, .made = s->made, .scheduled = s->scheduled, .dir = s->dir,
-                                   .until = fates[i].until, .every = fates[i].every};
+                                   .until = fates[i].until, .every = fates[i].every, .owner = UINT64_C(1) + snapshot_owner(f, s)};
     }
     ret->eof = !p || i == p->n;
     free(fates);
-    r = f->io_error;
-    f->io_error = 0;
-    return r;
+    return io_error_take(f, 0);
 }

@@ -5,13 +5,16 @@
  * An entry that makes one is refused while somebody may write below the directory, or may have written there what is not on all
  * voters yet. The leader has seen to that before it proposed it (server_snapshot.c).
  */
-#include "meta/fsm/fsm_past.h"
+#include "meta/snapshot/snapshot_int.h"
 
 #define FORM 1
+#define FORM_OWNED 2 /* of a snapshot's row that names its owner; LEVEL_RETENTION */
 #define LEAP 4096u /* after a dump was loaded: more than are made meanwhile */
-/* Generations that clones and cuts begin (PROTOCOL 16.5): they last for 15 years, and snapshots have the other half. */
+/* Generations that clones and truncates begin (PROTOCOL 16.5): they last for 8 years or more, and snapshots have the other half. */
 #define PACE_NS (60 * NS_PER_S)
 #define PACE_BURST 1024u
+#define PACE_BURST_CUTS 4096u
+#define PACE_RESERVE_CUTS 256u /* on top of that, for the first truncate after a snapshot */
 
 /* ---- in memory ---- */
 
@@ -22,7 +25,7 @@ static struct past *past_of(struct fsm *f)
     return f->past;
 }
 
-void past_dirs(struct fsm *f)
+static void past_dirs(struct fsm *f)
 {
     struct past *p = f->past;
     struct snap_dir *d, *tmp;
@@ -50,7 +53,7 @@ void past_dirs(struct fsm *f)
     p->memo_ino = 0;
 }
 
-static struct snapshot *snapshot_add(struct past *p, const struct snapshot *s)
+static void snapshot_add(struct past *p, const struct snapshot *s)
 {
     struct snapshot *copy = tc_malloc(sizeof(*copy));
 
@@ -58,7 +61,11 @@ static struct snapshot *snapshot_add(struct past *p, const struct snapshot *s)
     p->list = tc_realloc(p->list, (p->n + 1) * sizeof(struct snapshot *));
     p->list[p->n++] = copy;
     p->slots[s->slot] = copy;
-    return copy;
+}
+
+void snapshots_open(struct fsm *f)
+{
+    f->schedules = tc_calloc(1, sizeof(*f->schedules));
 }
 
 void past_unload(struct fsm *f)
@@ -70,8 +77,15 @@ void past_unload(struct fsm *f)
     f->past->n = 0;
     past_dirs(f);
     free(f->past->list);
-    free(f->past);
-    f->past = NULL;
+    free(TAKE(f->past));
+}
+
+void snapshots_close(struct fsm *f)
+{
+    busy_unload(f);
+    free(f->schedules->list);
+    free(f->schedules);
+    past_unload(f);
 }
 
 /* ---- rows ---- */
@@ -79,7 +93,7 @@ void past_unload(struct fsm *f)
 /* Row 0 says how many were made; the others are snapshots by their number. */
 static void made_put(struct fsm *f, bool whole)
 {
-    uint8_t row[1 + 4 + 1 + 8];
+    uint8_t row[1 + 4 + 1 + 8 + 8];
     struct rowbuf b = {row, row + sizeof(row), false};
 
     put_u8(&b, FORM);
@@ -88,6 +102,8 @@ static void made_put(struct fsm *f, bool whole)
         put_u8(&b, f->past->used);
         put_u64(&b, f->past->paced);
     }
+    if (whole && f->past->paced_cuts)
+        put_u64(&b, f->past->paced_cuts);
     row_put(f, key_u64(TAB_SNAPSHOT, 0), row, (size_t)(b.p - row));
 }
 
@@ -107,20 +123,23 @@ static bool made_decode(struct fsm *f, struct slice row)
     p->made = get_u32(&g);
     p->used = g.p == g.end || get_u8(&g);
     p->paced = g.p == g.end ? 0 : get_u64(&g);
+    p->paced_cuts = g.p == g.end ? 0 : get_u64(&g);
     return !g.bad;
 }
 
 static void snapshot_save(struct fsm *f, const struct snapshot *s)
 {
-    uint8_t row[2 + 4 + 3 * 8 + NAME_LEN_MAX];
+    uint8_t row[2 + 4 + 4 * 8 + NAME_LEN_MAX];
     struct rowbuf b = {row, row + sizeof(row), false};
 
-    put_u8(&b, FORM);
+    put_u8(&b, s->owner ? FORM_OWNED : FORM);
     put_u8(&b, s->state);
     put_u32(&b, s->slot);
     put_u64(&b, s->dir);
     put_u64(&b, s->made);
     put_u64(&b, s->scheduled);
+    if (s->owner)
+        put_u64(&b, s->owner);
     put_bytes(&b, s->name, s->name_len);
     row_put(f, key_u64(TAB_SNAPSHOT, s->k), row, (size_t)(b.p - row));
 }
@@ -135,33 +154,34 @@ static bool snapshot_decode(struct slice row, struct snapshot *s)
     s->dir = get_u64(&g);
     s->made = get_u64(&g);
     s->scheduled = get_u64(&g);
-    if (g.bad || form != FORM || s->slot == 0 || s->slot > SNAPSHOTS_MAX || g.end - g.p > (ptrdiff_t)NAME_LEN_MAX)
+    s->owner = form == FORM_OWNED ? get_u64(&g) : 0;
+    if (g.bad || (form != FORM && form != FORM_OWNED) || s->slot == 0 || s->slot > SNAPSHOTS_MAX || g.end - g.p > (ptrdiff_t)NAME_LEN_MAX)
         return false;
     s->name_len = (uint8_t)(g.end - g.p);
     memcpy(s->name, g.p, s->name_len);
     return true;
 }
 
+static int load_snapshot(struct fsm *f, uint64_t k, struct slice row)
+{
+    struct snapshot s = {.k = (uint32_t)k};
+
+    if (s.k == 0)
+        return made_decode(f, row) ? 0 : -TC_E_DAMAGED;
+    if (!snapshot_decode(row, &s) || !f->past || f->past->slots[s.slot])
+        return -TC_E_DAMAGED;
+    snapshot_add(f->past, &s);
+    return 0;
+}
+
 int past_load(struct fsm *f)
 {
-    struct row_bounds bounds;
-    struct kv_iter *it = row_iter(f, &bounds, (struct key){.b = {TAB_SNAPSHOT}, .n = 1}, (struct key){.b = {TAB_SNAPSHOT + 1}, .n = 1});
-    int r = 0;
+    int r = load_table(f, TAB_SNAPSHOT, load_snapshot);
 
-    for (; kv_iter_valid(it) && r == 0; kv_iter_next(it)) {
-        struct snapshot s = {.k = (uint32_t)key_get_u64(kv_iter_key(it), 1)};
-
-        if (s.k == 0) {
-            r = made_decode(f, kv_iter_value(it)) ? 0 : -TC_E_DAMAGED;
-        } else if (snapshot_decode(kv_iter_value(it), &s) && f->past && !f->past->slots[s.slot]) {
-            (void)snapshot_add(f->past, &s);
-        } else {
-            r = -TC_E_DAMAGED;
-        }
-    }
-    row_iter_end(f, it);
-    if (f->past)
+    if (f->past) {
         past_dirs(f);
+        f->past->trim_barrier = f->map_epoch;
+    }
     return r;
 }
 
@@ -188,28 +208,42 @@ void past_skip(struct fsm *f)
 /* Also if the dump knows no generations: the first may have been begun since. */
 void past_leap(struct fsm *f, uint64_t age, uint32_t more)
 {
+    uint64_t paced = PACE_BURST + 1 + age / PACE_NS + more * (uint64_t)(2 * LEAP);
     struct past *p;
 
     if (fsm_level(f) < LEVEL_CLONES)
         return;
+    if (fsm_level(f) >= LEVEL_RETENTION) /* each further leap covers the burst of truncates and the age of a leap */
+        paced += PACE_BURST_CUTS + PACE_RESERVE_CUTS + 1 + age / PACE_NS + more * (uint64_t)(2 * LEAP);
     p = past_of(f);
-    p->made = (uint32_t)MIN((p->made ? p->made : LEAP) + PACE_BURST + 1 + age / PACE_NS + more * (uint64_t)(2 * LEAP),
-                            (uint64_t)SNAPSHOTS_EVER);
+    p->made = (uint32_t)MIN((p->made ? p->made : LEAP) + paced, (uint64_t)SNAPSHOTS_EVER);
     made_save(f);
 }
 
-bool past_generation(struct fsm *f, uint32_t gen)
+/* A snapshot lifts every file that is written to the highest generation. The reserve keeps those clear of another file's churn. */
+bool past_generation_allowed(const struct fsm *f, uint32_t gen, bool truncate)
 {
-    struct past *p = f->past;
+    const struct past *p = f->past;
 
     if (gen <= p->made)
         return true;
-    if (gen > SNAPSHOTS_EVER / 2 || p->paced >= f->now + PACE_BURST * PACE_NS)
+    if (gen > SNAPSHOTS_EVER / 2)
         return false;
+    if (truncate && fsm_level(f) >= LEVEL_RETENTION)
+        return p->paced_cuts < f->now + (PACE_BURST_CUTS + (p->newest == p->made ? PACE_RESERVE_CUTS : 0)) * PACE_NS;
+    return p->paced < f->now + PACE_BURST * PACE_NS;
+}
+
+void past_generation(struct fsm *f, uint32_t gen, bool truncate)
+{
+    struct past *p = f->past;
+    uint64_t *paced = truncate && fsm_level(f) >= LEVEL_RETENTION ? &p->paced_cuts : &p->paced;
+
+    if (gen <= p->made)
+        return;
     p->made = gen;
-    p->paced = MAX(p->paced, f->now) + PACE_NS;
+    *paced = MAX(*paced, f->now) + PACE_NS;
     made_save(f);
-    return true;
 }
 
 int op_clones(struct fsm *f, const struct empty_msg *cmd TC_UNUSED)
@@ -247,6 +281,15 @@ bool fsm_has_snapshots(const struct fsm *f, uint64_t dir)
     return d;
 }
 
+bool snapshots_within(struct fsm *f, const struct inode *top)
+{
+    for (const struct snap_dir *d = f->snapshots ? f->past->dirs : NULL; d; d = d->hh.next) {
+        if (dir_is_within(f, d->ino, top))
+            return true;
+    }
+    return false;
+}
+
 struct snapshot *snapshot_find(const struct past *p, uint64_t dir, struct wire_str name)
 {
     for (uint32_t i = p->n; i > 0; i--) {
@@ -256,6 +299,26 @@ struct snapshot *snapshot_find(const struct past *p, uint64_t dir, struct wire_s
             return s;
     }
     return NULL;
+}
+
+uint32_t snapshot_from(const struct past *p, uint32_t k)
+{
+    return LOWER_BOUND(i, p->n, p->list[i]->k < k);
+}
+
+struct snapshot *snapshot_live(const struct fsm *f, uint32_t k)
+{
+    const struct past *p = f->past;
+    uint32_t i = p ? snapshot_from(p, k) : 0;
+
+    return p && i < p->n && p->list[i]->k == k && p->list[i]->state == SNAPSHOT_LIVE ? p->list[i] : NULL;
+}
+
+uint32_t snapshot_owner(struct fsm *f, const struct snapshot *s)
+{
+    const struct inode *dir = s->owner ? NULL : fsm_inode_get(f, s->dir);
+
+    return s->owner ? (uint32_t)(s->owner - 1) : dir ? dir->uid : 0;
 }
 
 /* The number is free, and was so for as long as is easily had: a mount may still show who had it. */
@@ -276,11 +339,11 @@ static void answer_view(struct fsm *f, const struct inode *dir, const struct sna
     *view = *dir;
     view->ino = view_ino(s->slot, dir->ino);
     attr_fill(f, 0, view, &f->arena, &res.attr);
-    answer(f, &entry_res_schema, &res);
+    fsm_reply(f, &entry_res_schema, &res);
     free(view);
 }
 
-int snapshot_make(struct fsm *f, const struct inode *dir, struct wire_str name, bool scheduled)
+int snapshot_make(struct fsm *f, const struct inode *dir, struct wire_str name, bool scheduled, uint64_t owner)
 {
     struct past *p = past_of(f);
     struct snapshot s = {.k = p->made + 1, .dir = dir->ino, .made = f->clock, .scheduled = scheduled, .name_len = (uint8_t)name.n};
@@ -296,11 +359,13 @@ int snapshot_make(struct fsm *f, const struct inode *dir, struct wire_str name, 
         return -TC_E_BUSY;
     memcpy(s.name, name.p, name.n);
     s.slot = slot_free(p);
+    s.owner = fsm_level(f) >= LEVEL_RETENTION ? owner : 0;
     p->made++;
     p->used = true;
     made_save(f);
     snapshot_save(f, &s);
-    (void)snapshot_add(p, &s);
+    lineage_record(f, &s, dir);
+    snapshot_add(p, &s);
     past_dirs(f);
     return 0;
 }
@@ -311,11 +376,15 @@ void snapshot_end(struct fsm *f, struct snapshot *s)
     snapshot_save(f, s);
     view_forget(f, s->slot);
     past_dirs(f);
+    if (fsm_level(f) >= LEVEL_REBUILD) { /* Nodes learn of it before they can lose any of its blocks (PROTOCOL 17.5). */
+        map_touch(f);
+        f->past->trim_barrier = f->map_epoch;
+    }
 }
 
 static int make(struct fsm *f, const struct snapshot_req *req, const struct inode *dir)
 {
-    int r = snapshot_make(f, dir, req->name, false);
+    int r = snapshot_make(f, dir, req->name, false, UINT64_C(1) + (req->with_uid ? req->uid : dir->uid));
 
     if (r == 0)
         answer_view(f, dir, f->past->list[f->past->n - 1]);
@@ -360,11 +429,9 @@ int op_snapshot(struct fsm *f, const struct snapshot_req *req)
 int op_snapshot_sweep(struct fsm *f, const struct cmd_snapshot_sweep *cmd)
 {
     struct past *p = f->past;
-    uint32_t i = 0;
+    uint32_t i = p ? snapshot_from(p, cmd->k) : 0;
 
-    while (p && i < p->n && p->list[i]->k != cmd->k)
-        i++;
-    if (!p || i == p->n || p->list[i]->state == SNAPSHOT_LIVE)
+    if (!p || i == p->n || p->list[i]->k != cmd->k || p->list[i]->state == SNAPSHOT_LIVE)
         return -TC_E_NOENT;
     if (p->list[i]->state == SNAPSHOT_ENDED) {
         p->list[i]->state = SNAPSHOT_SWEPT;
@@ -397,14 +464,12 @@ static struct fsm_snapshot shown(const struct snapshot *s)
 bool fsm_snapshot_next(const struct fsm *f, uint32_t after, struct fsm_snapshot *ret)
 {
     const struct past *p = f->past;
+    uint32_t at = p ? LOWER_BOUND(i, p->n, p->list[i]->k <= after) : 0;
 
-    for (uint32_t i = 0; p && i < p->n; i++) {
-        if (p->list[i]->k <= after)
-            continue;
-        *ret = shown(p->list[i]);
-        return true;
-    }
-    return false;
+    if (!p || at == p->n)
+        return false;
+    *ret = shown(p->list[at]);
+    return true;
 }
 
 bool fsm_snapshot_ended(const struct fsm *f, struct fsm_snapshot *ret)

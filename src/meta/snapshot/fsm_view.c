@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Reading the past (fsm_past.h, PROTOCOL 13). Whoever asks for a row or a range of an inode by its number in a view gets it as of
+ * Reading the past (snapshot_int.h, PROTOCOL 13). Whoever asks for a row or a range of an inode by its number in a view gets it as of
  * that snapshot. So reads of views and of what there is now are the same code.
  *
  * Slot 0 is no snapshot: INO_VIEW + the number of a directory is its `.snapshots`, whose names are the snapshots that have that
@@ -8,7 +8,7 @@
  */
 #include <limits.h>
 
-#include "meta/fsm/fsm_past.h"
+#include "meta/snapshot/snapshot_int.h"
 
 #define INO_LOW ((UINT64_C(1) << INO_VIEW_SLOT) - 1)
 
@@ -39,10 +39,10 @@ const struct snapshot *view_snapshot(const struct fsm *f, uint64_t ino)
     return s && s->state == SNAPSHOT_LIVE ? s : NULL;
 }
 
-/* The key as rows have it; those of others than inodes are never asked for so. */
-static struct key true_key(struct key k)
+/* The key @k with the inode number @ino. Only tables whose keys start with an inode are read through views. */
+static struct key key_for(struct key k, uint64_t ino)
 {
-    uint64_t be = htobe64(key_get_u64(key_slice(&k), 1) & INO_LOW);
+    uint64_t be = htobe64(ino);
 
     memcpy(k.b + 1, &be, 8);
     return k;
@@ -72,7 +72,7 @@ int view_get(struct fsm *f, struct key k, struct kv_value *ret)
 
     if (!snap)
         return -TC_E_NOENT;
-    k = true_key(k);
+    k = key_for(k, view_true_ino(f, key_get_u64(key_slice(&k), 1)));
     it = row_iter(f, &bounds, kept_key(&k, snap->k), kept_key(&k, KEPT_END));
     if (kv_iter_valid(it)) {
         if (!kept_decode(kv_iter_value(it), &s, &present, &old))
@@ -109,11 +109,11 @@ void view_forget(struct fsm *f, uint32_t slot)
     }
 }
 
-void view_attr(const struct fsm *f, const struct inode *in, struct attr *ret)
+void view_attr(struct fsm *f, const struct inode *in, struct attr *ret)
 {
     const struct snapshot *snap = f->past ? f->past->slots[slot_of(in->ino)] : NULL;
 
-    ret->file = in->ino & INO_LOW;
+    ret->file = view_true_ino(f, in->ino);
     ret->below = snap ? snap->k : 0;
     ret->flags = 0;
     if (ret->parent)
@@ -208,11 +208,12 @@ static int view_end(void *arg, bool last)
 struct kv_iter *view_iter(struct fsm *f, struct key from, struct key to)
 {
     static const struct kv_made made = {view_next, view_end};
-    const struct snapshot *snap = view_snapshot(f, key_get_u64(key_slice(&from), 1));
+    uint64_t view = key_get_u64(key_slice(&from), 1), ino = view_true_ino(f, view);
+    const struct snapshot *snap = view_snapshot(f, view);
     struct view_iter *v = tc_calloc(1, sizeof(*v));
 
-    from = true_key(from);
-    to = snap ? true_key(to) : from;
+    from = key_for(from, ino);
+    to = snap ? key_for(to, ino + (key_get_u64(key_slice(&to), 1) - view)) : from;
     v->k = snap ? snap->k : 0;
     v->now = row_iter(f, &v->now_bounds, from, to);
     v->kept = row_iter(f, &v->kept_bounds, kept_key(&from, 0), kept_key(&to, 0));
@@ -227,7 +228,7 @@ static bool has_dir(struct fsm *f, const struct snapshot *s, uint64_t dir)
     const struct inode *in = fsm_inode_get(f, view_ino(s->slot, dir));
 
     while (in && in->nlink && (in->ino & INO_LOW) != s->dir) {
-        if ((in->ino & INO_LOW) == INO_ROOT)
+        if ((in->ino & INO_LOW) == INO_ROOT || in->trash.names) /* A tree that was deleted whole still has a parent. */
             return false;
         in = fsm_inode_get(f, view_ino(s->slot, in->parent));
     }

@@ -5,31 +5,31 @@
  * Nothing is remembered here but whose turn it is. What is due says the state machine, by the cluster's clock: so a new leader goes
  * on where the last one was, and an entry that comes twice finds nothing to do.
  */
-#include "meta/server/server_internal.h"
+#include "meta/snapshot/server_snapshot_int.h"
 
 #include <jansson.h>
 
-#include "common/json_any.h"
-#include "common/schedule.h"
+#include "common/base/json_any.h"
+#include "common/wire/schedule.h"
 
 #define LOOK_NS NS_PER_S
 #define AGAIN_NS (30 * NS_PER_S) /* for those that could not be made */
 #define LATE_NS (300 * NS_PER_S) /* then status says so */
-#define LATE_CURE "mend what else is wrong here; tercet snapshot create there says what stands in its way"
+#define LATE_CHECKED 10u         /* schedules that one status document reports at most */
+#define LATE_CURE "fix any other problems first; running `tercet snapshot create` on that directory shows why it fails"
+#define REFUSED_CURE "see `tercet snapshot policy`; delete snapshots of that user, set the schedule again as root, or turn it off"
 #define ROOM_NS (60 * NS_PER_S)  /* in which the stores tell what came back */
 #define TRASH_NS (3 * NS_PER_S)  /* the same for the last of the trash */
 
-static void made(struct meta_server *s, struct meta_op *op, int status)
+static void made(struct meta_server *s TC_UNUSED, struct meta_op *op TC_UNUSED, int status)
 {
-    (void)s;
-    (void)op;
     if (status < 0 && status != -TC_E_NOENT) /* that was another leader, or the schedule has ended */
-        LOG_WARN("meta", "a scheduled snapshot was not made; it is tried again", "error=\"%s\"", tc_strerror(status));
+        LOG_WARN("meta", "cannot take a scheduled snapshot; will retry", "error=\"%s\"", tc_strerror(status));
 }
 
 static void make_due(struct meta_server *s, uint64_t now)
 {
-    struct lead *l = s->lead;
+    struct snapshots_lead *l = s->lead->snapshots;
     uint64_t dir, since;
 
     if (l->gate || now < l->schedule.next)
@@ -38,7 +38,8 @@ static void make_due(struct meta_server *s, uint64_t now)
     if (fsm_schedule_due(s->fsm, server_time(s), l->schedule.tried, &dir, &since)) {
         l->schedule.tried = dir;
         l->schedule.next = now;
-        snapshot_due(s, dir, made);
+        if (fsm_policy_check_due(s->fsm, dir, server_time(s)) == 0)
+            snapshot_due(s, dir, made);
     } else if (l->schedule.tried) { /* all had their turn */
         l->schedule.tried = 0;
         if (fsm_schedule_due(s->fsm, server_time(s), 0, &dir, &since))
@@ -49,23 +50,23 @@ static void make_due(struct meta_server *s, uint64_t now)
 /* The trash goes first, and never the newest snapshot of a directory. */
 static void make_room(struct meta_server *s, uint64_t now)
 {
-    struct lead *l = s->lead;
+    struct snapshots_lead *l = s->lead->snapshots;
     struct fsm_snapshot ended;
     struct cmd_schedule cmd;
-    uint64_t names, blocks;
+    bool trash_first;
 
     if (!stores_lack(s) || reap_waits(s)) {
         l->schedule.lacks_since = 0;
         return;
     }
-    fsm_trash_room(s->fsm, &names, &blocks);
-    if (!names && !l->schedule.lacks_since)
+    trash_first = trash_can_free_space(s);
+    if (!trash_first && !l->schedule.lacks_since)
         l->schedule.lacks_since = now;
-    if (names || now < l->schedule.room_next || now < l->schedule.lacks_since + TRASH_NS)
+    if (trash_first || now < l->schedule.room_next || now < l->schedule.lacks_since + TRASH_NS)
         return;
     if (fsm_snapshot_ended(s->fsm, &ended) || !fsm_schedule_spare(s->fsm, &cmd))
         return;
-    LOG_INFO("meta", "room is needed: a scheduled snapshot goes before its time", "snapshot=%u", cmd.drop);
+    LOG_INFO("meta", "space is low; deleting a scheduled snapshot early", "snapshot=%u", cmd.drop);
     if (internal_propose(s, CMD_SCHEDULE, &cmd_schedule_schema, &cmd, NULL, NULL) == 0)
         l->schedule.room_next = now + ROOM_NS;
 }
@@ -76,19 +77,34 @@ void schedule_tick(struct meta_server *s, uint64_t now)
     make_room(s, now);
 }
 
+static json_t *late_problem(struct meta_server *s, uint64_t dir, uint64_t late_ns, int refusal)
+{
+    char *quoted = survey_path_quoted(s, dir), *what;
+    json_t *problem;
+
+    if (refusal)
+        what = tc_asprintf("scheduled snapshots of %s are not being taken: %s", quoted,
+                           refusal == -TC_E_PERM    ? "the snapshot policy does not allow its owner to take any"
+                           : refusal == -TC_E_DQUOT ? "its owner has reached the limit per user"
+                                                    : "the remaining snapshot numbers are reserved for root");
+    else
+        what = tc_asprintf("the scheduled snapshot of %s is late by %llu minutes", quoted, (unsigned long long)(late_ns / NS_PER_S / 60));
+    problem = json_pack("{s:s,s:s,s:s}", "severity", refusal ? "info" : "warning", "what", what, "cure",
+                        refusal ? REFUSED_CURE : LATE_CURE);
+    free(quoted);
+    free(what);
+    return problem;
+}
+
 void schedule_problems(struct meta_server *s, struct json_t *problems)
 {
     uint64_t now = server_time(s), dir = 0, since;
 
-    while (fsm_schedule_due(s->fsm, now, dir, &dir, &since)) {
-        char path[FSM_PATH_SHOWN], what[FSM_PATH_SHOWN + 80];
+    for (unsigned n = 0; n < LATE_CHECKED && fsm_schedule_due(s->fsm, now, dir, &dir, &since); n++) {
+        int refusal = fsm_policy_check_due(s->fsm, dir, now);
 
-        if (now - since < LATE_NS)
-            continue;
-        fsm_dir_path(s->fsm, dir, path);
-        snprintf(what, sizeof(what), "the scheduled snapshot of %s is late by %llu minutes", path,
-                 (unsigned long long)((now - since) / NS_PER_S / 60));
-        json_array_append_new(problems, json_pack("{s:s,s:o,s:s}", "severity", "warning", "what", json_name(what), "cure", LATE_CURE));
+        if (refusal || now - since >= LATE_NS)
+            json_array_append_new(problems, late_problem(s, dir, now - since, refusal));
     }
 }
 

@@ -8,12 +8,11 @@
  * before anybody has to wait. CLOSED: nobody gets X or D there, and what there still is ends. Then nothing that was acknowledged is
  * anywhere but in the state machine and on the stores, and the entry follows. Whoever waited at the gate goes on.
  */
-#include "meta/server/server_internal.h"
+#include "meta/snapshot/server_snapshot_int.h"
 
 #include <sys/stat.h>
 
-#include "common/schedule.h"
-#include "meta/server/server_quota.h"
+#include "common/wire/schedule.h"
 
 #define GATE_NS (2 * NS_PER_S) /* nobody waits longer for a snapshot of others */
 #define GATE_TRIES 3u
@@ -34,49 +33,18 @@ struct gate {
     uint32_t serial; /* of the closing: an older fence says nothing */
 };
 
+void snapshots_lead_begin(struct lead *l)
+{
+    l->snapshots = tc_calloc(1, sizeof(*l->snapshots));
+}
+
+void snapshots_lead_end(struct lead *l)
+{
+    free(l->snapshots->survey);
+    free(l->snapshots);
+}
+
 /* ---- what is asked back ---- */
-
-void x_recall(struct meta_server *s, struct meta_op *op, uint64_t ino, const struct fsm_lease *f, uint32_t kind)
-{
-    struct leases *ls = s->lead->leases;
-    struct meta_session *x = f->dead ? NULL : lead_session(s, f->session);
-
-    if (f->dead) {
-        if (op)
-            (void)lease_wait_recovery(ls, &op->lease, ino);
-        recovery_size(s, ino);
-    } else if (x) {
-        lease_recall_x(ls, op ? &op->lease : NULL, ino, &x->lease, kind, f->gterm, f->gcount, env_now(s->env));
-    }
-}
-
-void x_ask_back(struct meta_server *s, struct meta_op *op, uint64_t ino, const struct fsm_lease *f)
-{
-    x_recall(s, op, ino, f, RECALL_DOWNGRADE);
-}
-
-/* D has no rows by session. But its holder has a reference, under the number of an entry. */
-bool dirs_ask_back(struct meta_server *s, struct meta_op *op, uint64_t dir)
-{
-    struct meta_session *x, *tmp;
-    struct fsm_lease f;
-    struct fsm_quota q;
-    bool any = false;
-
-    HASH_ITER(hh, s->lead->sessions, x, tmp)
-    {
-        for (const struct lease_ref *r = x->lease.x_refs; r; r = r->xnext) {
-            uint64_t ino = lease_ref_ino(r);
-
-            if ((r->gcount & GCOUNT_MEMORY) || !fsm_is_dir(s->fsm, ino) || !fsm_lease(s->fsm, ino, &f) ||
-                !(dir == ANY_QUOTA ? fsm_quota_of(s->fsm, ino, &q) : fsm_is_below(s->fsm, ino, dir)))
-                continue;
-            x_ask_back(s, op, ino, &f);
-            any = true;
-        }
-    }
-    return any;
-}
 
 /* True: no file is held below the directory, and none there is unclean. */
 static bool ask_files(struct gate *g)
@@ -121,27 +89,16 @@ static bool is_unclean(const struct gate *g)
 /* It may bring an X, or what is held in X, below the directory. */
 static bool op_passes_gate(const struct meta_op *op, const struct gate *g)
 {
-    struct fsm *f = op->s->fsm;
+    const struct ns_op *row = ns_op_find(op->type); /* every operation that enters the queues has a row */
 
-    switch (op->type) {
-    case MSG_MAKE:
-        return !(((const struct make_req *)op->msg)->want & LEASE_X) || !fsm_is_below(f, op->inos[0], g->dir);
-    case MSG_SETATTR:
-        return !(((const struct setattr_req *)op->msg)->mask & SET_SIZE) || !fsm_is_below(f, op->inos[0], g->dir);
-    case MSG_LEASE_GET_X:
-        return !fsm_is_below(f, op->inos[0], g->dir);
-    case MSG_LINK:
-    case MSG_RENAME:
-    case MSG_TRASH:
-        return false;
-    default:
-        return true;
-    }
+    if (row->barrier == NS_WAIT_IF_X)
+        return !row->operands(op->msg).takes_x || !fsm_is_below(op->s->fsm, op->inos[0], g->dir);
+    return row->barrier == NS_PASS;
 }
 
 bool snapshot_holds(struct meta_op *op)
 {
-    const struct gate *g = op->s->lead->gate;
+    const struct gate *g = op->s->lead->snapshots->gate;
 
     return g && g->phase == GATE_CLOSED && !op_passes_gate(op, g);
 }
@@ -160,7 +117,7 @@ static void gate_open(struct meta_server *s, struct gate *g)
 
 static void fenced(struct meta_server *s, struct meta_op *op, int status)
 {
-    struct gate *g = s->lead->gate;
+    struct gate *g = s->lead->snapshots->gate;
 
     (void)status;
     if (!g || (uintptr_t)op->arg != g->serial)
@@ -186,7 +143,7 @@ static void gate_begin(struct meta_op *op, uint64_t dir)
 
     g->op = op;
     g->dir = dir;
-    op->s->lead->gate = g;
+    op->s->lead->snapshots->gate = g;
     (void)dirs_ask_back(op->s, op, dir);
     if (!op->lease.waits)
         snapshot_ready(op);
@@ -223,7 +180,7 @@ bool snapshot_takes(struct meta_op *op)
 void snapshot_ready(struct meta_op *op)
 {
     struct meta_server *s = op->s;
-    struct gate *g = s->lead->gate;
+    struct gate *g = s->lead->snapshots->gate;
 
     if (op->answered || op->lease.waits) {
         if (!op->lease.waits)
@@ -256,13 +213,13 @@ void snapshot_ready(struct meta_op *op)
 void snapshot_freed(struct meta_op *op)
 {
     struct lead *l = op->s->lead;
-    struct gate *g = l->gate;
+    struct gate *g = l->snapshots->gate;
 
     if (!g || g->op != op)
         return;
     if (l->leases && g->phase == GATE_CLOSED)
         gate_open(op->s, g);
-    l->gate = NULL;
+    l->snapshots->gate = NULL;
     free(g);
 }
 
@@ -271,7 +228,10 @@ static void gate_tick(struct meta_server *s, struct gate *g, uint64_t now)
     if (g->op->proposed || g->op->answered)
         return;
     if (g->phase == GATE_CLOSED && now - g->closed_at >= GATE_NS) {
-        LOG_WARN("meta", "a snapshot has to wait: a mount does not give up what it writes", "dir=%llu", (unsigned long long)g->dir);
+        LOG_WARN("meta",
+                 is_unclean(g) ? "a snapshot is delayed because a file has failed writes that are not reconciled yet"
+                               : "a snapshot is delayed because a client has not released its write leases",
+                 "dir=%llu", (unsigned long long)g->dir);
         gate_open(s, g);
         if (++g->tries >= GATE_TRIES)
             op_reply(g->op, -TC_E_BUSY, slice_of(NULL, 0));
@@ -302,47 +262,39 @@ static void recall_views(struct meta_op *op, uint32_t slot)
     }
 }
 
-static void swept(struct meta_server *s, struct meta_op *op, int status)
-{
-    (void)op;
-    (void)status;
-    s->lead->sweep_inflight = false;
-}
-
 /* One entry a turn: clients go first. */
 static void sweep_tick(struct meta_server *s)
 {
-    struct lead *l = s->lead;
+    struct snapshots_lead *state = s->lead->snapshots;
     struct fsm_snapshot f;
-    struct cmd_snapshot_sweep cmd;
 
-    if (l->sweep_inflight || !l->settled || !fsm_snapshot_ended(s->fsm, &f))
+    if (state->sweep.in_flight || !s->lead->settled || !fsm_snapshot_ended(s->fsm, &f))
         return;
-    if (l->views_of != f.k) {
-        if (!l->views)
-            l->views = op_new(s, OP_INTERNAL, NULL);
-        if (!l->views)
+    if (state->views_of != f.k) {
+        if (!state->views)
+            state->views = op_new(s, OP_INTERNAL, NULL);
+        if (!state->views)
             return;
-        l->views_of = f.k;
-        recall_views(l->views, f.slot);
+        state->views_of = f.k;
+        recall_views(state->views, f.slot);
         server_turn(s);
     }
-    if (l->views && l->views->lease.waits)
+    if (state->views && state->views->lease.waits)
         return;
-    if (l->views)
-        op_free(l->views);
-    l->views = NULL;
-    cmd.k = f.k;
-    l->sweep_inflight = internal_propose(s, CMD_SNAPSHOT_SWEEP, &cmd_snapshot_sweep_schema, &cmd, swept, NULL) == 0;
+    if (state->views)
+        op_free(state->views);
+    state->views = NULL;
+    (void)proposal_submit(s, &state->sweep, CMD_SNAPSHOT_SWEEP, &cmd_snapshot_sweep_schema, &(struct cmd_snapshot_sweep){.k = f.k}, NULL);
 }
 
 void snapshots_tick(struct meta_server *s, uint64_t now)
 {
-    if (s->lead->gate)
-        gate_tick(s, s->lead->gate, now);
+    if (s->lead->snapshots->gate)
+        gate_tick(s, s->lead->snapshots->gate, now);
     if (fsm_snapshots_made(s->fsm))
         sweep_tick(s);
     schedule_tick(s, now);
+    survey_tick(s, now);
 }
 
 /* ---- requests ---- */
@@ -365,7 +317,7 @@ static const struct fsm_store *store_too_old(struct meta_server *s)
 
 uint32_t snapshots_blocked_by(struct meta_server *s)
 {
-    const struct fsm_store *st = s->lead && (s->lead->snapshots_wanted || fsm_past_used(s->fsm)) ? store_too_old(s) : NULL;
+    const struct fsm_store *st = s->lead && (s->lead->snapshots->wanted || fsm_past_used(s->fsm)) ? store_too_old(s) : NULL;
 
     return st ? st->node : 0;
 }
@@ -379,7 +331,7 @@ int past_ask(struct meta_server *s, uint32_t level)
 {
     int r;
 
-    s->lead->snapshots_wanted = true;
+    s->lead->snapshots->wanted = true;
     if (store_too_old(s))
         return env_now(s->env) - s->lead->began < STORES_HEARD_NS ? -TC_E_AGAIN : -TC_E_OPNOTSUPP;
     r = level_ask(s, level);
@@ -408,12 +360,16 @@ bool snapshot_refuses(struct meta_server *s, const struct request *q)
         return false;
     if (ino_share(dir) && !ino_is_view(dir)) /* as the entry would: but a share is not to close the gate on everybody else */
         r = q->type == MSG_SNAPSHOT ? -TC_E_OPNOTSUPP : -TC_E_XDEV;
+    else if (q->type == MSG_SNAPSHOT && req->remove && fsm_level(s->fsm) < LEVEL_SNAPSHOTS && !s->cfg.snapshots)
+        r = -TC_E_NOENT; /* There can be none, and finding that out must not raise the level. */
     else
         r = may_make(s);
     if (r == 0 && q->type == MSG_SNAPSHOT && req->has_schedule)
         r = may_schedule(s);
-    if (r == -TC_E_AGAIN || (r == 0 && dir && s->lead->gate))
+    if (r == -TC_E_AGAIN || (r == 0 && dir && s->lead->snapshots->gate))
         r = -TC_E_BACKPRESSURE; /* it is asked again */
+    if (r == 0) /* The gate admits one snapshot at a time, so no other can be taken between this check and the entry. */
+        r = fsm_policy_check(s->fsm, q->type, q->msg);
     if (r < 0)
         server_reply(s, q->peer, q->id, q->type, r, NULL, NULL);
     return r < 0;

@@ -15,23 +15,6 @@
 #define KEPT_END 0x01000000u               /* behind every k */
 #define SEERS_DIRS 6u                      /* directories with snapshots, one in the other; more: any */
 
-enum snapshot_state {
-    SNAPSHOT_LIVE,
-    SNAPSHOT_ENDED, /* removed: nobody gets anything of it any more, but mounts may still read */
-    SNAPSHOT_SWEPT, /* what it kept goes (op_snapshot_sweep) */
-};
-
-struct snapshot {
-    uint32_t k;
-    uint32_t slot; /* of its views' inode numbers: 1 to SNAPSHOTS_MAX */
-    uint8_t state; /* enum snapshot_state */
-    uint64_t dir;
-    uint64_t made;  /* leader time, ns */
-    bool scheduled; /* else made by hand, and removed so */
-    uint8_t name_len;
-    char name[NAME_LEN_MAX];
-};
-
 /* Snapshots that may see an inode: those of the directories above it. Too many cost room, too few the past. */
 struct seers {
     uint32_t top;  /* the newest; 0: none */
@@ -47,11 +30,18 @@ struct snap_dir { /* a directory with live ones */
     UT_hash_handle hh;
 };
 
+struct schedules {
+    struct scheduled *list; /* in ascending order of directories */
+    uint32_t n;
+};
+
 struct past {
     uint32_t made;          /* the highest generation that a file may have, and number that a snapshot has had */
     bool used;              /* stores are relied on to keep older generations */
     uint64_t paced;         /* leader time until which generations were begun for clones, at one a minute */
+    uint64_t paced_cuts;    /* the same for truncates, from LEVEL_RETENTION on */
     uint32_t newest;        /* live one; 0: none */
+    uint64_t trim_barrier;  /* see fsm_trim_barrier(); only the leader reads it, so it need not be the same on all servers */
     uint32_t n;             /* in list: ascending k, those of all states */
     struct snapshot **list;
     struct snapshot *slots[SNAPSHOTS_MAX + 1];
@@ -59,28 +49,44 @@ struct past {
     struct kept_row *fresh; /* kept by the entry being applied: the kv does not show them yet */
     uint64_t memo_ino, memo_index;
     struct seers memo; /* of memo_ino, in the entry memo_index */
+    uint64_t known_inos[4096], recent_share; /* hints for view_true_ino(), which are not replicated */
 };
 
 /* ---- fsm_past.c ---- */
+uint32_t past_sweep(struct fsm *f, uint32_t k, uint32_t max); /* how many rows that were kept for it */
 struct key kept_key(const struct key *row, uint32_t k);
+bool kept_since(struct fsm *f, const struct key *row, uint32_t k); /* Does snapshot @k, or a newer one, keep a pre-image of @row? */
+struct key kept_index_start(uint32_t k);                           /* the start of the rows of snapshot @k in table `j` */
+/* Keeps @old, or NULL for a row that is absent, as the value of @row in snapshot @k. */
+void record_put(struct fsm *f, const struct key *row, uint32_t k, const struct seers *s, const struct kv_value *old);
 /* A row of `h`. False: damaged. */
 bool kept_decode(struct slice value, struct seers *ret_seers, bool *ret_present, struct slice *ret_old);
 /* The newest snapshot above @above and below @below that is one of @s; NULL: none. */
 const struct snapshot *seers_newest(const struct past *p, const struct seers *s, uint32_t above, uint32_t below);
 
 /* ---- fsm_snapshot.c ---- */
-void past_dirs(struct fsm *f); /* the list has changed */
 struct snapshot *snapshot_find(const struct past *p, uint64_t dir, struct wire_str name); /* of @dir itself; NULL: none that lives */
-int snapshot_make(struct fsm *f, const struct inode *dir, struct wire_str name, bool scheduled);
-void snapshot_end(struct fsm *f, struct snapshot *s);
+uint32_t snapshot_owner(struct fsm *f, const struct snapshot *s);
+uint32_t snapshot_from(const struct past *p, uint32_t k); /* the position in the list of the first one whose number is at least @k */
+
+/* ---- fsm_lineage.c ---- */
+void lineage_record(struct fsm *f, const struct snapshot *s, const struct inode *dir); /* @s is being taken of @dir */
+
+/* ---- fsm_mirror.c ---- */
+bool snapshot_shows_shares(const struct fsm *f, const struct snapshot *s); /* @s may be NULL */
+uint64_t view_true_ino(struct fsm *f, uint64_t view); /* the number of the inode that @view shows, including its share */
 
 /* ---- fsm_busy.c ---- */
 uint32_t busy_below(struct fsm *f, uint64_t dir, uint64_t *ret_inos, uint32_t max); /* as fsm_busy_below() */
 
 /* ---- fsm_schedule.c ---- */
 int schedule_set(struct fsm *f, const struct snapshot_req *req, const struct inode *dir);
+const struct schedule *schedule_of(const struct fsm *f, uint64_t dir);
+uint64_t schedule_next(const struct fsm *f, uint64_t after); /* the next directory that has one, or UINT64_MAX */
+uint64_t schedule_keeps(const struct schedule *s); /* snapshots at most, not counting the kinds of which it keeps all */
+uint64_t schedules_of_root_keep(struct fsm *f);
+uint32_t schedule_replaces(const struct fsm *f, uint64_t dir, uint64_t now); /* snapshots that would end if one were taken at @now */
 
 /* ---- fsm_view.c ---- */
-const struct snapshot *view_snapshot(const struct fsm *f, uint64_t ino); /* NULL: none, or it has ended */
 void view_forget(struct fsm *f, uint32_t slot); /* inodes in the cache */
 bool view_shows(struct fsm *f, uint64_t dir, const struct snapshot *s); /* in its `.snapshots` */

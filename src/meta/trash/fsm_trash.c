@@ -9,41 +9,41 @@
  *   in the tree ──unlink, rmdir, rename over it──► kept ──its time passes, or room is needed──► orphan ──► reaped
  *        ▲                                           │
  *        └──────────────── restored ─────────────────┘
- *
- * A tree goes back in steps, as it may be large. Its directories get new inodes: kernels take a removed directory for dead for
- * good. They are put together where nobody can see them. The last step gives the topmost its name: the tree is there whole or not
- * at all. Until then it stays in the trash, and can be begun again by anybody.
- *
- * What is removed from a directory one after another belongs together. So a directory comes back with what went with it, and not
- * with what had been removed from it before.
  */
-#include "meta/fsm/fsm_int.h"
+#include "meta/trash/trash_int.h"
 
-#define PAUSE_NS (60 * NS_PER_S) /* between two removals that belong together */
+#include "namespace/trash_rule.h"
+
+#define LINKS_SCANNED_MAX 4096u /* rows of hard links that one entry examines */
 #define KEEPS_MAX 1000u          /* directories that say for themselves how long */
-#define BEGUN_NS (3600 * NS_PER_S) /* for which a tree that is being restored is kept at least */
 
 /* ---- into it --------------------------------------------------------------------------------- */
 
-/* It has no data that anybody could miss: a lock, or what was never written out. */
-static bool is_scratch(const struct fsm *f, const struct inode *in)
+/* Is it too short-lived to be kept? From LEVEL_RETENTION on, that is true only of a file that is certainly empty, such as a lock. */
+static bool is_scratch(const struct fsm *f, const struct inode *in, const struct deletion *how)
 {
+    bool empty = in->size == 0 && in->blocks == 0;
+
     if (f->now >= in->btime + TRASH_SCRATCH_NS)
         return false;
-    return S_ISDIR(in->mode) || in->nlink > 0 || (in->size == 0 && in->blocks == 0);
+    if (fsm_level(f) < LEVEL_RETENTION)
+        return S_ISDIR(in->mode) || in->nlink > 0 || empty;
+    return S_ISREG(in->mode) && empty && !how->written && lease_check(f, in, f->res->session) == 0;
 }
 
 /* One more name is held by @dir. */
-static void hold(struct inode *dir, const struct fsm_trash *t, uint64_t began, uint64_t mtime)
+static void hold(struct fsm *f, struct inode *dir, const struct fsm_trash *t, uint64_t began, uint64_t mtime)
 {
     struct inode_trash *h = &dir->trash;
 
-    if (!h->first || began > h->last + PAUSE_NS) {
+    if (!h->first || began > h->last + TRASH_PAUSE_NS) {
         h->first = t->id;
         h->began = began;
         h->mtime = mtime;
-        h->files = h->bytes = 0;
+        if (fsm_level(f) < LEVEL_RETENTION)
+            h->files = h->bytes = 0;
     }
+    f->trash->recent[dir->ino % ARRAY_SIZE(f->trash->recent)] = dir->ino;
     h->last = MAX(h->last, t->removed);
     h->until = MAX(h->until, t->until);
     h->files += t->files;
@@ -51,33 +51,47 @@ static void hold(struct inode *dir, const struct fsm_trash *t, uint64_t began, u
     h->held++;
 }
 
-void trash_take(struct fsm *f, struct inode *dir, struct wire_str name, struct inode *in)
+static void set_deleter(const struct fsm *f, struct fsm_trash *t, const struct deleter *by)
+{
+    t->has_deleter = by && fsm_level(f) >= LEVEL_RETENTION;
+    if (t->has_deleter)
+        t->deleter = (struct deleter){.uid = by->uid, .user = {by->user.p, MIN(by->user.n, DELETER_NAME_MAX)}};
+}
+
+void trash_take(struct fsm *f, struct inode *dir, struct wire_str name, struct inode *in, const struct deletion *how)
 {
     struct fsm_trash t = {.dir = dir->ino, .ino = in->ino, .mode = in->mode & S_IFMT, .removed = f->now, .name = name, .files = 1,
                           .session = f->res->session};
     uint64_t began = f->now, keep;
-    bool holds = in->trash.held > 0;
+    bool holds = in->trash.held > 0, one_rule = fsm_level(f) >= LEVEL_RETENTION;
 
     if (fsm_level(f) < LEVEL_TRASH)
         return;
-    keep = trash_keep_of(f, S_ISDIR(in->mode) ? in : dir, NULL) * NS_PER_S;
-    if ((!keep || is_scratch(f, in)) && !holds) {
+    keep = MAX(trash_keep_of(f, S_ISDIR(in->mode) ? in : dir, NULL), how->min_keep) * NS_PER_S;
+    if (one_rule && S_ISDIR(in->mode))
+        keep = MAX(keep, trash_keep_of(f, dir, NULL) * NS_PER_S);
+    if (one_rule && !how->version && trash_is_unfinished_copy(name, in->mode))
+        keep = 0;
+    if ((!keep || is_scratch(f, in, how)) && !holds && !how->min_keep) {
         f->trash_blocks += trash_blocks(in); /* another name of it may be kept */
         return;
     }
-    if (in->trash.first && f->now > in->trash.last + PAUSE_NS)
-        in->trash.first = 0; /* what was removed from it long ago is no part of it */
+    if (in->trash.first && f->now > in->trash.last + TRASH_PAUSE_NS)
+        in->trash.first = 0; /* the run has ended */
     if (S_ISREG(in->mode)) {
-        t.bytes = in->size;
+        t.bytes = one_rule && how->size ? MIN(how->size, FSM_SIZE_MAX) : in->size;
     } else if (S_ISDIR(in->mode)) {
-        t.files = in->trash.first ? in->trash.files : 0;
-        t.bytes = in->trash.first ? in->trash.bytes : 0;
+        t.files = one_rule || in->trash.first ? in->trash.files : 0;
+        t.bytes = one_rule || in->trash.first ? in->trash.bytes : 0;
         began = in->trash.first ? in->trash.began : f->now;
+        if (one_rule)
+            trash_quota_save(f, in->ino);
     }
     t.id = ++f->trash_id;
     t.until = MAX(f->now + keep, holds ? in->trash.until : 0); /* not before what is in it */
+    set_deleter(f, &t, how->by);
     trash_put(f, &t);
-    hold(dir, &t, began, dir->mtime);
+    hold(f, dir, &t, began, dir->mtime);
     in->trash.names++;
     f->trash_names++;
     f->trash_blocks += trash_blocks(in);
@@ -85,13 +99,20 @@ void trash_take(struct fsm *f, struct inode *dir, struct wire_str name, struct i
     inode_dirty(f, in);
 }
 
-uint64_t trash_tree(struct fsm *f, struct inode *dir, struct wire_str name, struct inode *in, uint64_t until)
+uint64_t trash_tree(struct fsm *f, struct inode *dir, struct wire_str name, struct inode *in, uint64_t until, const struct deleter *by)
 {
     struct fsm_trash t = {.dir = dir->ino, .id = ++f->trash_id, .ino = in->ino, .mode = S_IFDIR, .removed = f->now, .until = until,
                           .name = name, .session = f->res->session};
 
+    if (fsm_level(f) >= LEVEL_RETENTION) {
+        struct fsm_below below = usage_below(f, in->ino);
+
+        t.files = below.files;
+        t.bytes = below.bytes;
+    }
+    set_deleter(f, &t, by);
     trash_put(f, &t);
-    hold(dir, &t, f->now, dir->mtime);
+    hold(f, dir, &t, f->now, dir->mtime);
     in->trash.names = 1;
     in->parent = INO_ROOT;
     f->trash_names++;
@@ -102,7 +123,7 @@ uint64_t trash_tree(struct fsm *f, struct inode *dir, struct wire_str name, stru
 /* ---- out of it ------------------------------------------------------------------------------- */
 
 /* @dir does not hold it any more; the inode is as it was. */
-static void let_go(struct fsm *f, struct inode *dir, const struct fsm_trash *t)
+void trash_let_go(struct fsm *f, struct inode *dir, const struct fsm_trash *t)
 {
     struct inode_trash *h = &dir->trash;
 
@@ -110,7 +131,7 @@ static void let_go(struct fsm *f, struct inode *dir, const struct fsm_trash *t)
     row_del(f, key_trash(TRASH_TIMES, t->until, t->id));
     ASSERT(h->held > 0);
     h->held--;
-    if (h->first && t->id >= h->first) {
+    if (fsm_level(f) >= LEVEL_RETENTION || (h->first && t->id >= h->first)) {
         h->files -= MIN(h->files, t->files);
         h->bytes -= MIN(h->bytes, t->bytes);
     }
@@ -120,7 +141,7 @@ static void let_go(struct fsm *f, struct inode *dir, const struct fsm_trash *t)
 }
 
 /* No name in the trash leads to @in by this one any more. */
-static void name_ends(struct fsm *f, struct inode *in)
+void trash_name_ends(struct fsm *f, struct inode *in)
 {
     uint64_t blocks = trash_blocks(in);
 
@@ -137,12 +158,12 @@ static void forget(struct fsm *f, struct inode *dir, const struct fsm_trash *t)
 {
     struct inode *in = fsm_inode_get(f, t->ino);
 
-    let_go(f, dir, t);
+    trash_let_go(f, dir, t);
     if (!in) {
         io_fail(f, -TC_E_DAMAGED);
         return;
     }
-    name_ends(f, in);
+    trash_name_ends(f, in);
     if (S_ISDIR(in->mode) && in->nlink) { /* removed as a tree, or put together already, and it never got its name */
         in->nlink = 0;
         quota_lost(f, in);
@@ -151,29 +172,29 @@ static void forget(struct fsm *f, struct inode *dir, const struct fsm_trash *t)
         orphan_add(f, in);
 }
 
+void trash_drop_entry(struct fsm *f, const struct fsm_trash *t)
+{
+    struct inode *dir = fsm_inode_get(f, t->dir);
+
+    if (dir)
+        forget(f, dir, t);
+    else
+        io_fail(f, -TC_E_DAMAGED);
+}
+
 /* An inode that is in a directory which goes. */
-static void lose(struct fsm *f, const struct inode *dir, uint64_t cookie, uint64_t ino)
+static void lose(struct fsm *f, struct inode *dir, uint64_t cookie, uint64_t ino)
 {
     struct inode *in = fsm_inode_get(f, ino);
 
-    if (!in || in->nlink == 0) {
+    if (!in || in->nlink == 0)
         io_fail(f, -TC_E_DAMAGED);
-        return;
-    }
-    past_leaves(f, in);
-    in->nlink = S_ISDIR(in->mode) ? 0 : in->nlink - 1;
-    if (S_ISDIR(in->mode))
-        quota_lost(f, in);
-    name_moved(f, in, dir, NULL);
-    usage_name_gone(f, dir, cookie, in);
-    f->trash_blocks += trash_blocks(in);
-    inode_touch(f, in);
-    if (in->nlink == 0 && !in->trash.names)
-        orphan_add(f, in);
+    else
+        dentry_remove(f, &(struct dentry){.dir = dir, .cookie = cookie}, in, &(struct deletion){.purge = true});
 }
 
 /* Removed directories whose content is on its way to @root. */
-static struct kv_iter *parts_of(struct fsm *f, struct row_bounds *bounds, const struct inode *root)
+struct kv_iter *trash_parts_of(struct fsm *f, struct row_bounds *bounds, const struct inode *root)
 {
     return row_iter(f, bounds, key_trash(TRASH_PARTS, root->ino, 0), key_trash(TRASH_PARTS, root->ino + 1, 0));
 }
@@ -181,13 +202,13 @@ static struct kv_iter *parts_of(struct fsm *f, struct row_bounds *bounds, const 
 static void parts_end(struct fsm *f, const struct inode *root, uint32_t *left)
 {
     struct row_bounds bounds;
-    struct kv_iter *it = parts_of(f, &bounds, root);
+    struct kv_iter *it = trash_parts_of(f, &bounds, root);
 
     for (; *left && kv_iter_valid(it); kv_iter_next(it), --*left) {
         struct inode *old = fsm_inode_get(f, key_get_u64(kv_iter_key(it), 10));
 
         if (old) {
-            name_ends(f, old);
+            trash_name_ends(f, old);
             orphan_add(f, old);
         }
         kv_batch_del(f->batch, kv_iter_key(it));
@@ -205,7 +226,7 @@ bool trash_emptied(struct fsm *f, struct inode *dir, uint32_t *left)
     parts_end(f, dir, left);
     clone_tree_end(f, dir, left);
     if (dir->trash.held) {
-        it = row_iter(f, &bounds, key_trash(TRASH_NAMES, dir->ino, 0), key_trash(TRASH_NAMES, dir->ino + 1, 0));
+        it = trash_oldest(f, &bounds, dir->ino, 0);
         for (; *left && kv_iter_valid(it); kv_iter_next(it), --*left) {
             struct fsm_trash t = {.dir = dir->ino, .id = key_get_u64(kv_iter_key(it), 10)};
 
@@ -228,7 +249,6 @@ bool trash_emptied(struct fsm *f, struct inode *dir, uint32_t *left)
             if (!dslot_decode(kv_iter_value(it), &ino, &mode, &name))
                 continue;
             lose(f, dir, key_get_u64(kv_iter_key(it), 9), ino);
-            dir->size--;
             inode_dirty(f, dir);
         }
         row_iter_end(f, it);
@@ -236,7 +256,22 @@ bool trash_emptied(struct fsm *f, struct inode *dir, uint32_t *left)
     if (!*left || dir->trash.held || dir->size)
         return false;
     trash_keep_drop(f, dir->ino);
+    if (trash_quota_get(f, dir->ino, &(struct quota_req){0}))
+        row_del(f, key_trash(TRASH_QUOTAS, dir->ino, 0));
     return true;
+}
+
+bool fsm_trash_holds(struct fsm *f, uint64_t dir, bool *ret_hidden)
+{
+    const struct inode *in;
+
+    inode_cache_trim(f);
+    in = fsm_inode_get(f, dir);
+    f->io_error = 0;
+    if (!in || !S_ISDIR(in->mode) || in->nlink || in->trash.names)
+        return false;
+    *ret_hidden = in->size == 0;
+    return in->trash.held || in->size;
 }
 
 int op_trash_due(struct fsm *f, const struct cmd_trash *cmd)
@@ -272,311 +307,26 @@ int op_trash_due(struct fsm *f, const struct cmd_trash *cmd)
     return f->io_error;
 }
 
-/* ---- back ------------------------------------------------------------------------------------ */
-
-static bool is_owner(const struct inode *dir, uint32_t uid)
-{
-    return uid == 0 || dir->uid == uid;
-}
-
-struct inode *inode_again(struct fsm *f, const struct inode *old, uint64_t share)
-{
-    struct inode *in = inode_new(f, ino_made_in(f->next_ino++, share));
-
-    in->mode = old->mode;
-    in->uid = old->uid;
-    in->gid = old->gid;
-    in->nlink = S_ISDIR(in->mode) ? 2 : 0;
-    in->epoch = f->epoch_floor;
-    in->atime = old->atime;
-    in->mtime = old->mtime;
-    in->btime = old->btime;
-    in->ctime = f->now;
-    in->clean = true;
-    in->tells = S_ISDIR(in->mode);
-    in->change = f->change_base + f->index;
-    f->n_inodes++;
-    xattrs_copy(f, old, in);
-    return in;
-}
-
-/* A directory like @old, without names, above which is @parent. */
-static struct inode *dir_again(struct fsm *f, const struct inode *old, uint64_t parent)
-{
-    struct inode *in = inode_again(f, old, old->ino);
-    const struct trash_keep *keep = trash_keep_find(f, old->ino);
-
-    in->parent = parent;
-    if (old->trash.first)
-        in->mtime = old->trash.mtime;
-    if (keep)
-        trash_keep_set(f, in->ino, keep->seconds);
-    schedule_copy(f, old->ino, in->ino);
-    return in;
-}
-
-void name_put(struct fsm *f, struct inode *dir, uint64_t cookie, struct wire_str name, struct inode *in)
-{
-    uint64_t blocks = trash_blocks(in);
-
-    dslot_put(f, dir->ino, cookie, name, in->ino, in->mode);
-    dir->size++;
-    if (S_ISDIR(in->mode)) {
-        dir->nlink++;
-        in->parent = dir->ino;
-    } else {
-        if (in->nlink == 0)
-            in->parent = dir->ino; /* the only one, and so known */
-        else
-            name_moved(f, in, NULL, dir);
-        in->nlink++;
-        in->ctime = MAX(in->ctime, f->now);
-    }
-    f->trash_blocks -= blocks;
-    usage_name_put(f, dir, cookie, in);
-    trash_added(dir);
-    inode_touch(f, dir);
-    inode_touch(f, in);
-}
-
-/* A tree that was being put together, and was not finished, is part of another one: that one goes on with it. */
-static void parts_join(struct fsm *f, const struct inode *part, const struct inode *root)
-{
-    struct row_bounds bounds;
-    struct kv_iter *it = parts_of(f, &bounds, part);
-
-    for (; kv_iter_valid(it); kv_iter_next(it)) {
-        row_put(f, key_trash(TRASH_PARTS, root->ino, key_get_u64(kv_iter_key(it), 10)), kv_iter_value(it).data, kv_iter_value(it).len);
-        kv_batch_del(f->batch, kv_iter_key(it));
-    }
-    row_iter_end(f, it);
-}
-
-/* @t was removed with its directory @old, which is @dir now. */
-static void part_back(struct fsm *f, struct inode *root, struct inode *old, struct inode *dir, const struct fsm_trash *t)
-{
-    bool belongs = old->trash.first && t->id >= old->trash.first;
-    struct inode *in = fsm_inode_get(f, t->ino);
-    struct dslot slot;
-
-    if (!in || dslot_find(f, dir->ino, t->name, &slot) < 0) {
-        io_fail(f, -TC_E_DAMAGED);
-        return;
-    }
-    let_go(f, old, t);
-    if (!belongs || slot.found) {
-        /* Removed from it before: it is in the trash of the same directory as ever, for as long as others. */
-        struct fsm_trash moved = *t;
-
-        moved.dir = dir->ino;
-        moved.until = MAX(t->until, f->now + PAUSE_NS);
-        trash_put(f, &moved);
-        dir->trash.held++;
-        dir->trash.until = MAX(dir->trash.until, moved.until);
-        inode_dirty(f, dir);
-        return;
-    }
-    if (S_ISDIR(in->mode) && in->nlink == 0) {
-        struct inode *again = dir_again(f, in, dir->ino);
-
-        name_put(f, dir, slot.cookie, t->name, again);
-        if (in->trash.held) { /* what was in it follows; until then it is needed */
-            uint64_t be = htobe64(again->ino);
-
-            row_put(f, key_trash(TRASH_PARTS, root->ino, in->ino), &be, sizeof(be));
-            return;
-        }
-    } else {
-        if (S_ISDIR(in->mode))
-            parts_join(f, in, root);
-        name_put(f, dir, slot.cookie, t->name, in);
-    }
-    name_ends(f, in);
-    if (in->nlink == 0 && !in->trash.names)
-        orphan_add(f, in);
-}
-
-/* As many names as fit into this entry go from one removed directory to what it is now. */
-static uint32_t part_fill(struct fsm *f, struct inode *root, struct inode *old, struct inode *dir, uint32_t max)
-{
-    struct row_bounds bounds;
-    struct kv_iter *it = row_iter(f, &bounds, key_trash(TRASH_NAMES, old->ino, 0), key_trash(TRASH_NAMES, old->ino + 1, 0));
-    uint32_t n = 0;
-
-    for (; n < max && kv_iter_valid(it) && !f->io_error; kv_iter_next(it), n++) {
-        struct fsm_trash t = {.dir = old->ino, .id = key_get_u64(kv_iter_key(it), 10)};
-
-        if (!trash_decode(kv_iter_value(it), &t)) {
-            io_fail(f, -TC_E_DAMAGED);
-            break;
-        }
-        part_back(f, root, old, dir, &t);
-    }
-    row_iter_end(f, it);
-    return n;
-}
-
-/* Some more of the tree below @root is put together. False: it was whole before. */
-static bool tree_fill(struct fsm *f, struct inode *root, uint64_t *ret_names)
-{
-    struct row_bounds bounds;
-    struct kv_iter *it = parts_of(f, &bounds, root);
-    bool any = kv_iter_valid(it);
-    uint32_t n = 0;
-
-    pending_begin(f);
-    for (; n < TRASH_PAIRS_MAX && kv_iter_valid(it) && !f->io_error; kv_iter_next(it)) {
-        struct inode *old = fsm_inode_get(f, key_get_u64(kv_iter_key(it), 10)), *dir = NULL;
-
-        if (kv_iter_value(it).len == 8)
-            dir = fsm_inode_get(f, key_get_u64(kv_iter_value(it), 0));
-        if (!old || !dir) {
-            io_fail(f, -TC_E_DAMAGED);
-            break;
-        }
-        if (old->trash.held)
-            n += part_fill(f, root, old, dir, TRASH_PAIRS_MAX - n);
-        if (old->trash.held)
-            break;
-        row_del(f, key_trash(TRASH_PARTS, root->ino, old->ino));
-        name_ends(f, old);
-        orphan_add(f, old);
-        n++;
-    }
-    pending_end(f);
-    row_iter_end(f, it);
-    *ret_names = n;
-    return any;
-}
-
-/* The removed directory @old, of entry @t, gets the inode with which it will come back. */
-static struct inode *tree_begin(struct fsm *f, struct fsm_trash *t, struct inode *old)
-{
-    struct inode *root = dir_again(f, old, INO_ROOT);
-    uint64_t be = htobe64(root->ino);
-
-    row_del(f, key_trash(TRASH_TIMES, t->until, t->id));
-    t->ino = root->ino;
-    t->until = MAX(t->until, f->now + BEGUN_NS);
-    trash_put(f, t);
-    root->trash.names = 1;
-    if (old->trash.held) {
-        f->trash_names++; /* the old one keeps its own until it is empty */
-        row_put(f, key_trash(TRASH_PARTS, root->ino, old->ino), &be, sizeof(be));
-        return root;
-    }
-    old->trash.names--;
-    inode_dirty(f, old);
-    orphan_add(f, old);
-    return root;
-}
-
-/* The root, or what is in the trash with @dir in it. NULL: that is gone. */
-static const struct inode *topmost(struct fsm *f, const struct inode *dir)
-{
-    while (dir && !dir->trash.names && dir->ino != INO_ROOT)
-        dir = fsm_inode_get(f, dir->parent);
-    return dir;
-}
-
-bool trash_has(struct fsm *f, const struct inode *dir)
-{
-    dir = topmost(f, dir);
-    return !dir || dir->trash.names;
-}
-
-bool trash_builds(struct fsm *f, const struct inode *dir)
-{
-    const struct inode *root = f->trash_names ? topmost(f, dir) : NULL;
-    struct row_bounds bounds;
-    struct kv_iter *it;
-    bool parts;
-
-    if (!root || !root->trash.names)
-        return false;
-    it = parts_of(f, &bounds, root);
-    parts = kv_iter_valid(it);
-    row_iter_end(f, it);
-    return parts || clone_tree_begun(f, root);
-}
-
-struct restore {
-    struct inode *from, *to, *in;
-    struct dslot slot;
-    struct fsm_trash t;
-};
-
-static int restore_check(struct fsm *f, const struct trash_req *req, struct restore *r)
-{
-    int status = name_check(req->name);
-
-    if (status == 0)
-        status = share_border(req->dir, req->to);
-    r->from = fsm_inode_get(f, req->dir);
-    if (status < 0)
-        return status;
-    if (!r->from || !S_ISDIR(r->from->mode))
-        return -TC_E_NOENT;
-    status = dir_get(f, req->to, 0, &r->to);
-    if (status < 0)
-        return status;
-    if (!is_owner(r->from, req->uid) || !is_owner(r->to, req->uid))
-        return -TC_E_PERM;
-    if (trash_has(f, r->to)) /* it may be what comes back that has it, or it is being put together itself */
-        return -TC_E_NOENT;
-    r->in = fsm_inode_get(f, r->t.ino);
-    if (!r->in)
-        return -TC_E_DAMAGED;
-    if (clone_tree_begun(f, r->in))
-        return -TC_E_NOENT;
-    status = dslot_find(f, r->to->ino, req->name, &r->slot);
-    if (status < 0)
-        return status;
-    if (r->slot.found)
-        return -TC_E_EXIST;
-    if ((S_ISDIR(r->in->mode) ? r->to : r->in)->nlink >= NLINK_MAX)
-        return -TC_E_MLINK;
-    return quota_back(f, r->in, r->to);
-}
-
-static int restore(struct fsm *f, const struct trash_req *req, struct trash_res *res)
-{
-    struct kv_value row = {0};
-    struct restore r = {0};
-    int status = trash_get(f, req->dir, req->id, &row, &r.t);
-
-    if (status == 0)
-        status = restore_check(f, req, &r);
-    if (status < 0) {
-        kv_value_free(&row);
-        return status;
-    }
-    for (unsigned i = 0; i < 16; i++)
-        inode_cache_trim(f); /* room for what this brings in */
-    if (S_ISDIR(r.in->mode) && r.in->nlink == 0) {
-        bool holds = r.in->trash.held;
-
-        r.in = tree_begin(f, &r.t, r.in);
-        res->more = holds;
-    } else if (S_ISDIR(r.in->mode)) {
-        res->more = tree_fill(f, r.in, &res->names);
-    }
-    res->ino = r.in->ino;
-    if (!res->more) {
-        let_go(f, r.from, &r.t);
-        name_put(f, r.to, r.slot.cookie, req->name, r.in);
-        name_ends(f, r.in);
-        r.to->mtime = r.to->ctime = f->now;
-        res->names = 1;
-    }
-    kv_value_free(&row);
-    return 0;
-}
-
 /* ---- what else is asked for ------------------------------------------------------------------ */
+
+/* True also if the entry no longer exists. */
+static bool may_drop(struct fsm *f, const struct inode *dir, uint64_t id, const struct trash_user *u)
+{
+    enum trash_access access = trash_access(f, dir, u);
+    struct kv_value row = {0};
+    const struct inode *in;
+    struct fsm_trash t;
+
+    if (access != ACCESS_OWN || trash_get(f, dir->ino, id, &row, &t) < 0)
+        return access != ACCESS_NONE;
+    kv_value_free(&row);
+    in = fsm_inode_get(f, t.ino);
+    return in && in->uid == u->uid;
+}
 
 static int drop(struct fsm *f, const struct trash_req *req, struct trash_res *res)
 {
+    const struct trash_user user = trash_user_of(f, req);
     const struct wire_u64s *l = &req->drop;
 
     if (l->n % 2 || l->n > 2 * TRASH_PAIRS_MAX)
@@ -584,7 +334,7 @@ static int drop(struct fsm *f, const struct trash_req *req, struct trash_res *re
     for (uint32_t i = 0; i < l->n; i += 2) {
         struct inode *dir = fsm_inode_get(f, l->items[i]);
 
-        if (dir && !is_owner(dir, req->uid))
+        if (dir && !may_drop(f, dir, l->items[i + 1], &user))
             return -TC_E_PERM;
         if (!req->dir || (ino_share(req->dir) && ino_share(l->items[i]) != ino_share(req->dir)))
             return -TC_E_PERM; /* a key that is for one directory was judged by req->dir (PROTOCOL 12.5) */
@@ -613,25 +363,88 @@ static int keep(struct fsm *f, const struct trash_req *req)
     if (r < 0 && r != -TC_E_LEASE_CONFLICT)
         return r;
     dir = fsm_inode_get(f, req->dir);
-    if (!is_owner(dir, req->uid))
+    if (!trash_is_owner(dir, req->uid))
         return -TC_E_PERM;
     if (req->keep > TRASH_KEEP_MAX)
         return -TC_E_INVAL;
     if (req->inherit)
         trash_keep_drop(f, dir->ino);
-    else if (f->n_keeps >= KEEPS_MAX && !trash_keep_find(f, dir->ino))
+    else if (f->trash->n_keeps >= KEEPS_MAX && !trash_keep_find(f, dir->ino))
         return -TC_E_LIMIT;
     else
         trash_keep_set(f, dir->ino, req->keep);
     return 0;
 }
 
-/* DROP of a name: a directory leaves its place whole, with the names of all that is in it. NODATA: it would not be kept. */
+/*
+ * Could a file in the tree @top have a hard link outside it? The names in a tree that is deleted whole keep counting as links, so that
+ * file would have a wrong link count, and its size could stay with the tree instead of the quota of its remaining name.
+ */
+static bool may_link_outside(struct fsm *f, const struct inode *top)
+{
+    struct row_bounds bounds;
+    struct kv_iter *it = row_iter(f, &bounds, key_u64(TAB_NAMES, 0), key_u64(TAB_NAMES, UINT64_MAX));
+    bool found = false, was_inside = false;
+    uint64_t previous = 0;
+
+    for (uint32_t n = 0; !found && kv_iter_valid(it); kv_iter_next(it), n++) {
+        uint64_t ino = key_get_u64(kv_iter_key(it), 1);
+        bool inside = dir_is_within(f, key_get_u64(kv_iter_key(it), 9), top);
+
+        found = n == LINKS_SCANNED_MAX || (ino == previous && inside != was_inside);
+        previous = ino;
+        was_inside = inside;
+    }
+    row_iter_end(f, it);
+    return found;
+}
+
+/* When the tree @top expires if it is deleted from @dir now: no sooner than @dir, or any directory in the tree, asks for. */
+static uint64_t tree_until(struct fsm *f, const struct inode *dir, const struct inode *top, uint64_t min_keep)
+{
+    uint64_t seconds = MAX(trash_keep_of(f, dir, NULL), min_keep);
+
+    for (uint32_t i = 0; i < f->trash->n_keeps; i++) {
+        if (f->trash->keeps[i].seconds > seconds && dir_is_within(f, f->trash->keeps[i].dir, top))
+            seconds = f->trash->keeps[i].seconds;
+    }
+    return MAX(f->now + seconds * NS_PER_S, top->trash.until);
+}
+
+/* The directory @in moves to the trash with all its entries. NODATA: it has to be deleted entry by entry instead. */
+static int take_tree(struct fsm *f, struct inode *dir, uint64_t cookie, const struct trash_req *req, struct inode *in)
+{
+    uint64_t until;
+
+    if (fsm_level(f) < LEVEL_RETENTION) {
+        until = f->now + trash_keep_of(f, in, NULL) * NS_PER_S;
+        if (until == f->now || f->snapshots)
+            return -TC_E_NODATA;
+    } else {
+        if (snapshots_within(f, in))
+            return -TC_E_NOTEMPTY;
+        if (may_link_outside(f, in))
+            return -TC_E_NODATA;
+        until = tree_until(f, dir, in, MIN(req->keep, TRASH_UNDO_MAX));
+    }
+    dentry_remove(f, &(struct dentry){.dir = dir, .cookie = cookie, .name = req->name}, in,
+                  &(struct deletion){.tree = true, .until = until, .by = DELETER_OF(req)});
+    if (fsm_level(f) >= LEVEL_RETENTION)
+        in->parent = dir->ino; /* like any deleted directory, so that permissions can be checked along its former path */
+    in->ctime = f->now;
+    dir->mtime = dir->ctime = f->now;
+    inode_touch(f, dir);
+    inode_touch(f, in);
+    return 0;
+}
+
+/* DROP with a name deletes a directory entry in one step, whatever is below it. */
 static int take(struct fsm *f, const struct trash_req *req, struct trash_res *res)
 {
+    bool any_type = fsm_level(f) >= LEVEL_RETENTION;
+    uint64_t last_id = f->trash_id;
     struct inode *dir, *in;
     struct dslot slot = {0};
-    uint64_t seconds;
     int r = name_check(req->name);
 
     if (r == 0)
@@ -641,27 +454,19 @@ static int take(struct fsm *f, const struct trash_req *req, struct trash_res *re
     if (r < 0)
         return r;
     in = slot.found ? fsm_inode_get(f, slot.ino) : NULL;
-    if (!in || !S_ISDIR(in->mode))
+    if (!in || (!S_ISDIR(in->mode) && !any_type))
         return in ? -TC_E_NOTDIR : -TC_E_NOENT;
-    if (!is_owner(dir, req->uid))
+    if (!trash_is_owner(dir, req->uid))
         return -TC_E_PERM;
     r = req->has_expect ? expect_check(f, &req->expect, in, 0) : 0;
-    if (r < 0)
-        return r;
-    seconds = trash_keep_of(f, in, NULL);
-    if (!seconds || f->snapshots) /* a directory below it may have some of its own, and has to stay */
-        return -TC_E_NODATA;
+    if (r == 0 && S_ISDIR(in->mode))
+        r = take_tree(f, dir, slot.cookie, req, in);
+    else if (r == 0)
+        name_delete(f, dir, slot.cookie, req->name, in,
+                    &(struct deletion){.written = true, .min_keep = MIN(req->keep, TRASH_UNDO_MAX), .by = DELETER_OF(req)});
     res->ino = in->ino;
-    dslot_del(f, dir->ino, slot.cookie, 0);
-    usage_name_gone(f, dir, slot.cookie, in);
-    (void)trash_tree(f, dir, req->name, in, f->now + seconds * NS_PER_S);
-    in->ctime = f->now;
-    dir->size--;
-    dir->nlink--;
-    dir->mtime = dir->ctime = f->now;
-    inode_touch(f, dir);
-    inode_touch(f, in);
-    return 0;
+    res->id = any_type && f->trash_id != last_id ? f->trash_id : 0;
+    return r;
 }
 
 int op_trash(struct fsm *f, const struct trash_req *req)
@@ -671,13 +476,15 @@ int op_trash(struct fsm *f, const struct trash_req *req)
 
     if (fsm_level(f) < LEVEL_TRASH)
         return -TC_E_VERSION;
-    if (req->op == TRASH_RESTORE)
-        r = restore(f, req, &res);
+    if (fsm_replaces(f, req))
+        r = version_restore(f, req, &res);
+    else if (req->op == TRASH_RESTORE)
+        r = trash_restore(f, req, &res);
     else if (req->op == TRASH_DROP)
         r = req->name.n ? take(f, req, &res) : drop(f, req, &res);
     else if (req->op == TRASH_KEEP)
         r = keep(f, req);
     if (r == 0)
-        answer(f, &trash_res_schema, &res);
+        fsm_reply(f, &trash_res_schema, &res);
     return r;
 }

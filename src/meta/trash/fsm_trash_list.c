@@ -5,10 +5,11 @@
  * Names are found by the time when they end, whatever directory they are from. Those of a removed directory are part of that and
  * not shown. A page looks at a bounded number of rows: it may have few names, or none, and not be the last.
  *
- * Nobody is shown a name that he could not have read: every directory from the one asked for down to the name's own is his, or
- * open to everybody.
+ * Users are shown no name that they could not have listed. In a directory that they do not own, they see only their own files, unless
+ * they own the directory that was asked for and everything on the way down is open to everybody.
  */
-#include "meta/fsm/fsm_int.h"
+#include "meta/trash/trash_int.h"
+#include "namespace/trash_rule.h"
 
 #define ROWS_MAX 20000u /* looked at for one page */
 #define ITEMS_MAX 1000u
@@ -20,7 +21,7 @@
 /* A directory that names were removed from. */
 struct place {
     uint64_t dir;
-    bool shown;
+    enum trash_access access;
     struct wire_str path;
 };
 
@@ -29,6 +30,8 @@ struct looking {
     const struct trash_list_req *req;
     struct wire_arena *a;
     struct trash_list_res *res;
+    struct trash_user user;
+    enum trash_access access; /* to the directory that was asked for */
     struct place places[PLACES];
     uint32_t n_places, rows, summed;
     struct inode room;
@@ -59,7 +62,7 @@ uint64_t fsm_trash_ino(struct fsm *f, uint64_t dir, uint64_t id)
 
 bool fsm_trash_on(const struct fsm *f)
 {
-    return fsm_level(f) >= LEVEL_TRASH && (f->genesis.trash || f->n_keeps || f->trash_names);
+    return fsm_level(f) >= LEVEL_TRASH && (f->genesis.trash || f->trash->n_keeps || f->trash_names);
 }
 
 void fsm_trash_room(const struct fsm *f, uint64_t *ret_names, uint64_t *ret_blocks)
@@ -112,23 +115,28 @@ static bool path_prepend(struct looking *l, uint64_t parent, uint64_t ino, char 
     return found;
 }
 
-static bool place_look(struct looking *l, uint64_t ino, struct wire_str *ret_path)
+static enum trash_access place_look(struct looking *l, uint64_t ino, struct wire_str *ret_path)
 {
     const struct inode *dir = fsm_inode_get(l->f, ino);
+    bool owned = dir && trash_is_owner(dir, l->user.uid), open = l->access == ACCESS_ALL;
     char path[PATH_MAX_BYTES], *copy;
     uint32_t n = 0;
 
     while (dir && dir->ino != l->req->dir) {
-        if (!in_tree(dir) || dir->ino == INO_ROOT || !may_read(dir, l->req->uid) || !path_prepend(l, dir->parent, dir->ino, path, &n))
-            return false;
+        bool readable = may_read(dir, l->user.uid);
+
+        if (!in_tree(dir) || dir->ino == INO_ROOT || !(readable || trash_permits(l->f, dir, &l->user, MAY_READ | MAY_SEARCH)) ||
+            !path_prepend(l, dir->parent, dir->ino, path, &n))
+            return ACCESS_NONE;
+        open = open && readable;
         dir = fsm_inode_get(l->f, dir->parent);
     }
     copy = dir ? wire_arena_alloc(l->a, n + 1) : NULL;
     if (!copy)
-        return false;
+        return ACCESS_NONE;
     memcpy(copy, path + PATH_MAX_BYTES - n, n);
     *ret_path = (struct wire_str){copy, n};
-    return true;
+    return owned || open ? ACCESS_ALL : ACCESS_OWN;
 }
 
 static const struct place *place_of(struct looking *l, uint64_t dir)
@@ -141,7 +149,7 @@ static const struct place *place_of(struct looking *l, uint64_t dir)
     }
     p = &l->places[l->n_places++ % PLACES];
     *p = (struct place){.dir = dir};
-    p->shown = place_look(l, dir, &p->path);
+    p->access = place_look(l, dir, &p->path);
     return p;
 }
 
@@ -158,34 +166,85 @@ static struct wire_str copy_str(struct wire_arena *a, struct wire_str s)
     return (struct wire_str){to, s.n};
 }
 
+/* While a client holds the write lease, the size that it gave with the deletion may be newer than the committed one. */
+static uint64_t size_of(const struct fsm_trash *t, const struct inode *in)
+{
+    return !S_ISREG(in->mode) ? 0 : in->has_lease ? MAX(in->size, t->bytes) : in->size;
+}
+
+struct seen_name {
+    UT_hash_handle hh;
+    char name[];
+};
+
+/* Adds @name to the set, in the memory of the answer. False: it was there already. */
+static bool first_of_name(struct looking *l, struct seen_name **seen, struct wire_str name)
+{
+    struct seen_name *s;
+
+    HASH_FIND(hh, *seen, name.p, name.n, s);
+    if (s)
+        return false;
+    s = wire_arena_alloc(l->a, sizeof(*s) + name.n);
+    if (s) {
+        memcpy(s->name, name.p, name.n);
+        HASH_ADD_KEYPTR(hh, *seen, s->name, name.n, s);
+    }
+    return true;
+}
+
+static bool is_spent_journal(struct seen_name *seen, const struct fsm_trash *t)
+{
+    struct wire_str database = trash_journal_database(t->name, t->mode);
+    struct seen_name *s;
+
+    HASH_FIND(hh, seen, database.p, database.n, s);
+    return s != NULL;
+}
+
 /*
- * Files in the removed directory @dir, from id @first on. What was counted when they went lacks what their writers had not said by
- * then. False: too many for one page.
+ * Adds up the files that a restore of the deleted directory @dir brings back. The totals in its entry include previous versions, and may
+ * lack sizes that were uncommitted at the time. False: there are too many for one page.
  */
-static bool sum_up(struct looking *l, uint64_t dir, uint64_t first, unsigned depth, uint64_t *files, uint64_t *bytes)
+static bool sum_up(struct looking *l, uint64_t dir, unsigned depth, uint64_t *files, uint64_t *bytes)
 {
     struct row_bounds bounds;
-    struct kv_iter *it = row_iter(l->f, &bounds, key_trash(TRASH_NAMES, dir, first), key_trash(TRASH_NAMES, dir + 1, 0));
+    struct kv_iter *it = trash_newest(l->f, &bounds, dir);
+    struct seen_name *seen = NULL;
     bool whole = depth < SUM_DEPTH;
 
-    for (; whole && first && kv_iter_valid(it); kv_iter_next(it)) {
+    for (; whole && kv_iter_valid(it); kv_iter_prev(it)) {
         struct fsm_trash t;
         const struct inode *in = trash_decode(kv_iter_value(it), &t) ? inode_peek(l->f, t.ino, &l->room) : NULL;
 
-        if (!in || ++l->summed > SUM_MAX || (S_ISDIR(in->mode) && in->nlink))
-            whole = false;
-        else if (S_ISDIR(in->mode))
-            whole = sum_up(l, t.ino, in->trash.first, depth + 1, files, bytes);
-        else {
-            *files += 1;
-            *bytes += S_ISREG(in->mode) ? in->size : 0;
+        whole = in && ++l->summed <= SUM_MAX;
+        if (!whole || is_spent_journal(seen, &t) || !first_of_name(l, &seen, t.name))
+            continue;
+        if (S_ISDIR(in->mode) && in->nlink == 0) {
+            whole = sum_up(l, t.ino, depth + 1, files, bytes);
+        } else {
+            *files += t.files;
+            *bytes += S_ISDIR(in->mode) ? t.bytes : size_of(&t, in);
         }
     }
+    HASH_CLEAR(hh, seen);
     row_iter_end(l->f, it);
     return whole;
 }
 
-static void add(struct looking *l, const struct fsm_trash *t, struct wire_str path)
+/* Did the file that has the entry's name now exist already when the entry was made? Then the name was never missing. */
+static bool is_replaced(struct looking *l, const struct fsm_trash *t)
+{
+    const struct inode *now;
+    struct dslot slot;
+
+    if (!t->id || dslot_find(l->f, t->dir, t->name, &slot) < 0 || !slot.found)
+        return false;
+    now = inode_peek(l->f, slot.ino, &l->room);
+    return now && now->btime <= t->removed;
+}
+
+static void add(struct looking *l, const struct fsm_trash *t, struct wire_str path, enum trash_access access)
 {
     const struct trash_list_req *req = l->req;
     uint64_t files = 0, bytes = 0;
@@ -196,20 +255,35 @@ static void add(struct looking *l, const struct fsm_trash *t, struct wire_str pa
     if (t->removed < req->since || (req->name.n && (req->name.n != t->name.n || memcmp(req->name.p, t->name.p, t->name.n) != 0)))
         return;
     in = inode_peek(l->f, t->ino, &l->room);
-    if (!in || (in->nlink && clone_tree_begun(l->f, in)))
+    if (!in || t->until == t->removed || (in->nlink && clone_tree_begun(l->f, in))) /* without retention it only awaits the reaper */
         return;
+    if (access != ACCESS_ALL && in->uid != l->user.uid) {
+        l->res->withheld += req->here;
+        return;
+    }
     s = session_find(l->f, t->session);
     it = &l->res->items.items[l->res->items.n++];
     *it = (struct trash_item){.dir = t->dir, .id = t->id, .ino = t->ino, .mode = in->mode, .name = copy_str(l->a, t->name), .path = path,
                               .removed = t->removed, .until = t->until, .files = S_ISDIR(in->mode) ? t->files : 0, .bytes = t->bytes,
                               .by = s ? copy_str(l->a, wire_str_of(s->shown)) : (struct wire_str){0}, .uid = in->uid, .mtime = in->mtime,
-                              .btime = in->btime};
+                              .btime = in->btime, .has_deleter = t->has_deleter, .deleter.uid = t->deleter.uid};
+    if (t->deleter.user.n)
+        it->deleter.user = copy_str(l->a, t->deleter.user);
     if (S_ISREG(in->mode)) {
-        it->bytes = in->size;
-    } else if (S_ISDIR(in->mode) && in->nlink == 0 && sum_up(l, t->ino, in->trash.first, 0, &files, &bytes)) {
-        it->files = files;
-        it->bytes = bytes;
+        it->bytes = size_of(t, in);
+    } else if (S_ISDIR(in->mode) && in->nlink == 0) {
+        bool counted = sum_up(l, t->ino, 0, &files, &bytes);
+
+        it->files = counted ? files : it->files;
+        it->bytes = counted ? bytes : it->bytes;
+    } else if (S_ISDIR(in->mode) && in->nlink && !trash_builds(l->f, in)) {
+        struct fsm_below below = usage_below(l->f, t->ino);
+
+        it->whole = true;
+        it->files = below.files;
+        it->bytes = below.bytes;
     }
+    it->replaced = req->here && !S_ISDIR(it->mode) && is_replaced(l, t);
 }
 
 /* Names of one directory, by id. */
@@ -217,8 +291,7 @@ static void list_here(struct looking *l, uint32_t max)
 {
     const struct trash_list_req *req = l->req;
     struct row_bounds bounds;
-    struct key from = key_trash(TRASH_NAMES, req->dir, req->after_id + 1);
-    struct kv_iter *it = row_iter(l->f, &bounds, from, key_trash(TRASH_NAMES, req->dir + 1, 0));
+    struct kv_iter *it = trash_oldest(l->f, &bounds, req->dir, req->after_id + 1);
 
     for (; kv_iter_valid(it) && l->rows < ROWS_MAX && l->res->items.n < max; kv_iter_next(it)) {
         struct fsm_trash t = {.dir = req->dir, .id = key_get_u64(kv_iter_key(it), 10)};
@@ -226,7 +299,35 @@ static void list_here(struct looking *l, uint32_t max)
         l->rows++;
         l->res->after_id = t.id;
         if (trash_decode(kv_iter_value(it), &t))
-            add(l, &t, (struct wire_str){0});
+            add(l, &t, (struct wire_str){0}, l->access);
+    }
+    l->res->eof = !kv_iter_valid(it);
+    row_iter_end(l->f, it);
+}
+
+/* The entries that @dir still has, if it is part of a tree that was deleted whole. */
+static void list_inside(struct looking *l, const struct inode *dir, uint32_t max)
+{
+    const struct trash_list_req *req = l->req;
+    const struct inode *top = dir;
+    struct row_bounds bounds;
+    struct kv_iter *it;
+
+    l->res->eof = true;
+    if (!dir->nlink || ino_is_view(dir->ino) || trash_builds(l->f, dir))
+        return;
+    while (top && !top->trash.names) /* an ancestor without links is of a tree that has expired */
+        top = top->nlink && top->ino != INO_ROOT ? fsm_inode_get(l->f, top->parent) : NULL;
+    if (!top)
+        return;
+    it = row_iter(l->f, &bounds, key_u64x2(TAB_DENTRY, dir->ino, req->after_id + 1), key_u64(TAB_DENTRY, dir->ino + 1));
+    for (; kv_iter_valid(it) && l->rows < ROWS_MAX && l->res->items.n < max; kv_iter_next(it)) {
+        struct fsm_trash t = {.dir = dir->ino, .removed = top->ctime}; /* the deletion set that time */
+
+        l->rows++;
+        l->res->after_id = key_get_u64(kv_iter_key(it), 9);
+        if (dslot_decode(kv_iter_value(it), &t.ino, &t.mode, &t.name))
+            add(l, &t, (struct wire_str){0}, l->access);
     }
     l->res->eof = !kv_iter_valid(it);
     row_iter_end(l->f, it);
@@ -249,9 +350,9 @@ static void list_below(struct looking *l, uint32_t max)
         l->rows++;
         l->res->after = key_get_u64(kv_iter_key(it), 2);
         l->res->after_id = id;
-        if (!p->shown || trash_get(l->f, dir, id, &row, &t) < 0)
+        if (p->access == ACCESS_NONE || trash_get(l->f, dir, id, &row, &t) < 0)
             continue;
-        add(l, &t, p->path);
+        add(l, &t, p->path, p->access);
         kv_value_free(&row);
     }
     l->res->eof = !kv_iter_valid(it);
@@ -261,9 +362,10 @@ static void list_below(struct looking *l, uint32_t max)
 int fsm_trash_list(struct fsm *f, const struct trash_list_req *req, struct wire_arena *a, struct trash_list_res *ret)
 {
     uint32_t max = MIN(req->max ? req->max : ITEMS_MAX, ITEMS_MAX);
+    const struct trash_user user = {.uid = req->uid, .groups = req->groups, .session = req->ctx.session};
+    enum trash_access access;
     const struct inode *dir;
     struct looking *l;
-    int r;
 
     inode_cache_trim(f);
     dir = fsm_inode_get(f, req->dir);
@@ -271,62 +373,39 @@ int fsm_trash_list(struct fsm *f, const struct trash_list_req *req, struct wire_
         return -TC_E_NOENT;
     if (!S_ISDIR(dir->mode))
         return -TC_E_NOTDIR;
-    if (req->uid && dir->uid != req->uid)
+    access = trash_access(f, dir, &user);
+    if (access == ACCESS_NONE)
         return -TC_E_PERM;
+    if (req->here && dir->nlink && trash_builds(f, dir))
+        return -TC_E_BUSY; /* a restore has begun, so its entries are in two places */
     *ret = (struct trash_list_res){0};
     ret->items.items = wire_arena_alloc(a, max * sizeof(struct trash_item));
     if (!ret->items.items)
         return -TC_E_LIMIT;
     ret->keep = trash_keep_of(f, dir, &ret->from);
     l = tc_calloc(1, sizeof(*l));
-    *l = (struct looking){.f = f, .req = req, .a = a, .res = ret};
-    if (req->here)
+    *l = (struct looking){.f = f, .req = req, .a = a, .res = ret, .user = user, .access = access};
+    if (req->inside)
+        list_inside(l, dir, max);
+    else if (req->here)
         list_here(l, max);
     else
         list_below(l, max);
     free(l);
-    r = f->io_error;
-    f->io_error = 0;
-    return r;
+    return io_error_take(f, 0);
 }
 
 /* ---- what ends ---- */
 
-/* Room that comes back when @t ends; @unknown: of a directory that went whole. */
-static uint64_t room_of(struct fsm *f, const struct fsm_trash *t, uint64_t unknown)
-{
-    const struct inode *dir = fsm_inode_get(f, t->dir), *in = fsm_inode_get(f, t->ino);
-
-    if (!dir || !in || dir->nlink == 0)
-        return 0; /* what is part of a removed directory goes with that */
-    if (!S_ISDIR(in->mode)) /* a clone may be the last to hold its base; if not, the stores ask again */
-        return (in->blocks + in->base.blocks) * BLOCK_SIZE + 1;
-    return (in->nlink ? unknown : t->bytes) + 1;
-}
-
-uint32_t fsm_trash_due(struct fsm *f, uint64_t *until, uint64_t *id, uint64_t now, uint64_t bytes, uint64_t *ret_pairs, uint32_t max)
+uint32_t fsm_trash_due(struct fsm *f, uint64_t *until, uint64_t *id, uint64_t now, uint64_t *ret_pairs, uint32_t max)
 {
     struct row_bounds bounds;
     struct kv_iter *it = row_iter(f, &bounds, key_trash(TRASH_TIMES, *until, *id + 1), key_trash(TRASH_TIMES, UINT64_MAX, UINT64_MAX));
-    uint64_t early = 0;
     uint32_t n = 0;
 
-    for (; n < max && kv_iter_valid(it); kv_iter_next(it)) {
-        uint64_t at = key_get_u64(kv_iter_key(it), 2), which = key_get_u64(kv_iter_key(it), 10);
-        struct kv_value row = {0};
-        struct fsm_trash t;
-
-        if (at > now && early >= bytes)
-            break;
-        if (at > now && trash_get(f, key_get_u64(kv_iter_value(it), 0), which, &row, &t) == 0) {
-            early += room_of(f, &t, bytes);
-            kv_value_free(&row);
-        }
-        *until = at;
-        *id = which;
-        ret_pairs[2 * (size_t)n] = at;
-        ret_pairs[2 * (size_t)n + 1] = which;
-        n++;
+    for (; n < max && kv_iter_valid(it) && key_get_u64(kv_iter_key(it), 2) <= now; kv_iter_next(it), n++) {
+        *until = ret_pairs[2 * (size_t)n] = key_get_u64(kv_iter_key(it), 2);
+        *id = ret_pairs[2 * (size_t)n + 1] = key_get_u64(kv_iter_key(it), 10);
     }
     row_iter_end(f, it);
     f->io_error = 0;

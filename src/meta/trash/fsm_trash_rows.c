@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Rows of the trash (PROTOCOL 14), and how long directories keep what is removed from them. docs/DISK_FORMAT.md has the forms.
+ * Rows of the trash (PROTOCOL 14), and how long directories keep what is removed from them. docs/internals/DISK_FORMAT.md has the forms.
  *
  * Few directories say anything for themselves. So what they say is in memory, too, and a removal asks no row for it.
  */
-#include "meta/fsm/fsm_int.h"
+#include "meta/trash/trash_int.h"
 
 struct key key_trash(enum trash_rows rows, uint64_t a, uint64_t b)
 {
@@ -21,7 +21,7 @@ struct key key_trash(enum trash_rows rows, uint64_t a, uint64_t b)
 void trash_put(struct fsm *f, const struct fsm_trash *t)
 {
     const uint64_t words[] = {t->ino, t->removed, t->until, t->session, t->files, t->bytes};
-    uint8_t row[2 + sizeof(words) + NAME_LEN_MAX];
+    uint8_t row[2 + sizeof(words) + NAME_LEN_MAX + 1 + 4 + DELETER_NAME_MAX];
     struct rowbuf b = {row, row + sizeof(row), false};
     uint64_t dir = htobe64(t->dir);
 
@@ -30,6 +30,12 @@ void trash_put(struct fsm *f, const struct fsm_trash *t)
     for (size_t i = 0; i < ARRAY_SIZE(words); i++)
         put_u64(&b, words[i]);
     put_bytes(&b, t->name.p, t->name.n);
+    if (t->has_deleter) { /* a name cannot contain a NUL byte */
+        put_u8(&b, 0);
+        put_u32(&b, t->deleter.uid);
+        if (t->deleter.user.n)
+            put_bytes(&b, t->deleter.user.p, t->deleter.user.n);
+    }
     row_put(f, key_trash(TRASH_NAMES, t->dir, t->id), row, (size_t)(b.p - row));
     row_put(f, key_trash(TRASH_TIMES, t->until, t->id), &dir, sizeof(dir));
 }
@@ -43,8 +49,15 @@ bool trash_decode(struct slice row, struct fsm_trash *ret)
     ret->mode = (uint32_t)get_u8(&g) << 12;
     for (size_t i = 0; i < ARRAY_SIZE(words); i++)
         *words[i] = get_u64(&g);
-    ret->name = (struct wire_str){(const char *)g.p, (uint32_t)(g.end - g.p)};
-    return !g.bad && version == FSM_FORMAT_VERSION;
+    ret->name = (struct wire_str){(const char *)g.p, g.bad ? 0 : (uint32_t)strnlen((const char *)g.p, (size_t)(g.end - g.p))};
+    ret->has_deleter = !g.bad && g.p + ret->name.n < g.end;
+    ret->deleter = (struct deleter){0};
+    if (ret->has_deleter) {
+        g.p += ret->name.n + 1;
+        ret->deleter.uid = get_u32(&g);
+        ret->deleter.user = (struct wire_str){(const char *)g.p, (uint32_t)(g.end - g.p)};
+    }
+    return !g.bad && ret->deleter.user.n <= DELETER_NAME_MAX && version == FSM_FORMAT_VERSION;
 }
 
 int trash_get(struct fsm *f, uint64_t dir, uint64_t id, struct kv_value *ret_row, struct fsm_trash *ret)
@@ -63,41 +76,90 @@ int trash_get(struct fsm *f, uint64_t dir, uint64_t id, struct kv_value *ret_row
     return 0;
 }
 
+struct kv_iter *trash_oldest(struct fsm *f, struct row_bounds *bounds, uint64_t dir, uint64_t first)
+{
+    return row_iter(f, bounds, key_trash(TRASH_NAMES, dir, first), key_trash(TRASH_NAMES, dir + 1, 0));
+}
+
+struct kv_iter *trash_newest(struct fsm *f, struct row_bounds *bounds, uint64_t dir)
+{
+    struct key last = key_trash(TRASH_NAMES, dir, UINT64_MAX);
+    struct kv_iter *it = trash_oldest(f, bounds, dir, 0);
+
+    kv_iter_seek_before(it, key_slice(&last));
+    return it;
+}
+
+/* ---- quotas of deleted directories ----------------------------------------------------------- */
+
+void trash_quota_save(struct fsm *f, uint64_t dir)
+{
+    const struct quota_limits *l = quota_limits_of(f, dir);
+    uint8_t row[1 + 4 * 8];
+    struct rowbuf b = {row, row + sizeof(row), false};
+
+    if (!l)
+        return;
+    put_u8(&b, FSM_FORMAT_VERSION);
+    put_u64(&b, l->bytes);
+    put_u64(&b, l->soft_bytes);
+    put_u64(&b, l->files);
+    put_u64(&b, l->soft_files);
+    row_put(f, key_trash(TRASH_QUOTAS, dir, 0), row, sizeof(row));
+}
+
+bool trash_quota_get(struct fsm *f, uint64_t dir, struct quota_req *ret)
+{
+    struct kv_value row = {0};
+    struct rowget g;
+
+    if (fsm_level(f) < LEVEL_RETENTION || row_get(f, key_trash(TRASH_QUOTAS, dir, 0), &row) < 0)
+        return false;
+    g = rowget_of(value_slice(&row));
+    (void)get_u8(&g);
+    *ret = (struct quota_req){.mask = QUOTA_BYTES | QUOTA_SOFT_BYTES | QUOTA_FILES | QUOTA_SOFT_FILES};
+    ret->bytes = get_u64(&g);
+    ret->soft_bytes = get_u64(&g);
+    ret->files = get_u64(&g);
+    ret->soft_files = get_u64(&g);
+    kv_value_free(&row);
+    if (g.bad)
+        io_fail(f, -TC_E_DAMAGED);
+    return !g.bad;
+}
+
 /* ---- how long -------------------------------------------------------------------------------- */
 
 /* Where @dir is, or would be. */
 static uint32_t keep_at(const struct fsm *f, uint64_t dir)
 {
-    uint32_t lo = 0, hi = f->n_keeps;
-
-    while (lo < hi) {
-        uint32_t mid = lo + (hi - lo) / 2;
-
-        if (f->keeps[mid].dir < dir)
-            lo = mid + 1;
-        else
-            hi = mid;
-    }
-    return lo;
+    return LOWER_BOUND(i, f->trash->n_keeps, f->trash->keeps[i].dir < dir);
 }
 
 const struct trash_keep *trash_keep_find(const struct fsm *f, uint64_t dir)
 {
     uint32_t at = keep_at(f, dir);
 
-    return at < f->n_keeps && f->keeps[at].dir == dir ? &f->keeps[at] : NULL;
+    return at < f->trash->n_keeps && f->trash->keeps[at].dir == dir ? &f->trash->keeps[at] : NULL;
+}
+
+uint64_t trash_keep_next(const struct fsm *f, uint64_t after)
+{
+    uint32_t at = LOWER_BOUND(i, f->trash->n_keeps, f->trash->keeps[i].dir <= after);
+
+    return at < f->trash->n_keeps ? f->trash->keeps[at].dir : UINT64_MAX;
 }
 
 static void keep_insert(struct fsm *f, uint64_t dir, uint64_t seconds)
 {
     uint32_t at = keep_at(f, dir);
 
-    if (at == f->n_keeps || f->keeps[at].dir != dir) {
-        f->keeps = tc_realloc(f->keeps, (f->n_keeps + 1) * sizeof(*f->keeps));
-        memmove(&f->keeps[at + 1], &f->keeps[at], (f->n_keeps - at) * sizeof(*f->keeps));
-        f->n_keeps++;
+    if (at == f->trash->n_keeps || f->trash->keeps[at].dir != dir) {
+        f->trash->keeps = tc_realloc(f->trash->keeps, (f->trash->n_keeps + 1) * sizeof(*f->trash->keeps));
+        memmove(&f->trash->keeps[at + 1], &f->trash->keeps[at], (f->trash->n_keeps - at) * sizeof(*f->trash->keeps));
+        f->trash->n_keeps++;
     }
-    f->keeps[at] = (struct trash_keep){dir, seconds};
+    f->trash->keeps[at] = (struct trash_keep){dir, seconds};
 }
 
 void trash_keep_set(struct fsm *f, uint64_t dir, uint64_t seconds)
@@ -114,9 +176,20 @@ void trash_keep_drop(struct fsm *f, uint64_t dir)
 
     if (!trash_keep_find(f, dir))
         return;
-    f->n_keeps--;
-    memmove(&f->keeps[at], &f->keeps[at + 1], (f->n_keeps - at) * sizeof(*f->keeps));
+    f->trash->n_keeps--;
+    memmove(&f->trash->keeps[at], &f->trash->keeps[at + 1], (f->trash->n_keeps - at) * sizeof(*f->trash->keeps));
     row_del(f, key_trash(TRASH_KEEPS, dir, 0));
+}
+
+void trash_open(struct fsm *f)
+{
+    f->trash = tc_calloc(1, sizeof(*f->trash));
+}
+
+void trash_close(struct fsm *f)
+{
+    free(f->trash->keeps);
+    free(f->trash);
 }
 
 int trash_load(struct fsm *f)
@@ -125,7 +198,7 @@ int trash_load(struct fsm *f)
     struct kv_iter *it = row_iter(f, &bounds, key_trash(TRASH_KEEPS, 0, 0), key_trash(TRASH_KEEPS, UINT64_MAX, UINT64_MAX));
     int r = 0;
 
-    f->n_keeps = 0;
+    f->trash->n_keeps = 0;
     for (; r == 0 && kv_iter_valid(it); kv_iter_next(it)) {
         struct rowget g = rowget_of(kv_iter_value(it));
         uint64_t seconds = get_u64(&g);
@@ -139,11 +212,16 @@ int trash_load(struct fsm *f)
     return r < 0 ? r : f->io_error;
 }
 
+bool trash_has_keeps(const struct fsm *f)
+{
+    return f->trash->n_keeps > 0;
+}
+
 uint64_t trash_keep_of(struct fsm *f, const struct inode *dir, uint64_t *ret_from)
 {
     const struct trash_keep *k = NULL;
 
-    for (; f->n_keeps && dir; dir = fsm_inode_get(f, dir->parent)) {
+    for (; f->trash->n_keeps && dir; dir = fsm_inode_get(f, dir->parent)) {
         k = trash_keep_find(f, dir->ino);
         if (k || dir->ino == INO_ROOT)
             break;

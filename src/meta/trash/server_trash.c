@@ -3,8 +3,8 @@
  * The trash, at the leader (PROTOCOL 14): who looks into it, and when its content ends.
  *
  * What has been kept for its time becomes an orphan, and the reaper takes it when nobody has it open (server_reap.c). While a
- * store is nearly full, or the disks of the members are, that happens before its time: what would end first goes first, and no
- * more than is needed.
+ * store is nearly full, or the disks of the members are, that happens before its time: no more than is needed, and as
+ * fsm_trash_evict.c chooses.
  */
 #include "meta/server/server_internal.h"
 
@@ -15,6 +15,26 @@
 #define GONE_NS (5 * NS_PER_S)          /* for which the stores' room is waited for: one that is down never tells */
 #define TOLD_NS NS_PER_S                /* in which stores that have removed it tell their room */
 #define NAMES_MAX (UINT64_C(10) << 20) /* that are kept: about 4 GiB of each member's disk */
+/* A remainder this small would not end a shortage, so it stays: a fraction of a storage node's capacity, or a number of names. */
+#define SPARE_DIVISOR 256u
+#define SPARE_BYTES_MAX (UINT64_C(64) << 20)
+#define SPARE_NAMES 1000u
+
+struct trash_lead {
+    struct proposal drop;
+    uint64_t next;      /* look */
+    uint64_t until, id; /* the last that went */
+    uint64_t gc_at;     /* names ended, or the stores had removed something */
+    uint64_t early_at;  /* something went before its time; */
+    uint64_t going;     /* bytes of that which may still be in the stores */
+    uint64_t cursor;    /* fsm_shortage.cursor */
+    bool spent;         /* space is short, and the trash has nothing more to give */
+};
+
+void trash_lead_begin(struct lead *l)
+{
+    l->trash = tc_calloc(1, sizeof(*l->trash));
+}
 
 void trash_list(struct meta_server *s, const struct request *q)
 {
@@ -47,71 +67,96 @@ bool trash_refuses(struct meta_server *s, const struct request *q)
     return r < 0;
 }
 
-static void due_applied(struct meta_server *s, struct meta_op *op, int status)
+void trash_space_freed(struct meta_server *s, int status TC_UNUSED)
 {
-    (void)op;
-    (void)status;
-    s->lead->trash.dropping = false;
-    s->lead->trash.gc_at = env_now(s->env);
+    s->lead->trash->gc_at = env_now(s->env);
+}
+
+bool trash_can_free_space(struct meta_server *s)
+{
+    uint64_t names, blocks;
+
+    fsm_trash_room(s->fsm, &names, &blocks);
+    return names && !s->lead->trash->spent;
 }
 
 /*
- * Bytes that are to go before their time: what the fullest store lacks, but for what has gone already and is still on its way out of
- * the stores.
+ * What has to go before its time. That is names while the metadata servers are short of space. Otherwise it is the bytes that the fullest
+ * storage node lacks, less those that were dropped already and are still on their way out.
  */
-static uint64_t wanted(struct meta_server *s, uint64_t now)
+static struct fsm_shortage shortage(struct meta_server *s, uint64_t now)
 {
     const struct genesis *g = fsm_genesis(s->fsm);
     struct lead *l = s->lead;
     uint64_t names, blocks, first, last, lack;
     uint32_t other, n_stores;
 
-    if (l->trash.going && reap_waits(s)) /* it has not begun to go */
-        l->trash.early_at = now;
+    if (l->trash->going && reap_waits(s)) /* it has not begun to go */
+        l->trash->early_at = now;
     fsm_trash_room(s->fsm, &names, &blocks);
     if (!names)
-        return 0;
+        return (struct fsm_shortage){0};
     if (names > NAMES_MAX || !replica_has_room(s->replica, &other))
-        return UINT64_MAX; /* as many as fit into one entry */
+        return (struct fsm_shortage){.names = true, .wanted = TRASH_PAIRS_MAX, .spare = SPARE_NAMES};
     fsm_gc_range(s->fsm, &first, &last);
-    if (now > l->trash.early_at + GONE_NS || (first > last && now > MAX(l->trash.early_at, l->trash.gc_at) + TOLD_NS))
-        l->trash.going = 0;
+    if (now > l->trash->early_at + GONE_NS || (first > last && now > MAX(l->trash->early_at, l->trash->gc_at) + TOLD_NS))
+        l->trash->going = 0;
     (void)fsm_stores(s->fsm, &n_stores);
     lack = stores_lack(s) * MAX(1, n_stores / MAX(1, g->n));
-    return lack > l->trash.going ? lack - l->trash.going : 0;
+    return (struct fsm_shortage){.wanted = lack > l->trash->going ? lack - l->trash->going : 0,
+                                 .spare = MIN(stores_tight_capacity(s) / SPARE_DIVISOR, SPARE_BYTES_MAX)};
 }
 
-static void next_due(struct meta_server *s, uint64_t early, struct cmd_trash *cmd)
+static uint32_t expired(struct meta_server *s, uint64_t *ret_pairs)
 {
     struct lead *l = s->lead;
+    uint32_t n = fsm_trash_due(s->fsm, &l->trash->until, &l->trash->id, server_time(s), ret_pairs, TRASH_PAIRS_MAX);
 
-    cmd->rows.n = 2 * fsm_trash_due(s->fsm, &l->trash.until, &l->trash.id, server_time(s), early, cmd->rows.items, TRASH_PAIRS_MAX);
+    if (n || !l->trash->until)
+        return n;
+    l->trash->until = l->trash->id = 0; /* some that came later end earlier */
+    return fsm_trash_due(s->fsm, &l->trash->until, &l->trash->id, server_time(s), ret_pairs, TRASH_PAIRS_MAX);
+}
+
+static uint32_t evicted(struct meta_server *s, uint64_t now, struct fsm_shortage *need, uint64_t *ret_pairs, uint32_t max)
+{
+    struct lead *l = s->lead;
+    uint32_t n;
+
+    need->now = server_time(s);
+    need->cursor = l->trash->cursor;
+    n = fsm_trash_evict(s->fsm, need, ret_pairs, max);
+    l->trash->cursor = need->cursor;
+    l->trash->spent = need->spent;
+    if (n == 0)
+        return 0;
+    if (now > l->trash->early_at + GONE_NS)
+        LOG_INFO("meta", "space is low: deleted files are dropped from the trash before their retention ends", "%s=%llu",
+                 need->names ? "names" : "bytes", (unsigned long long)need->wanted);
+    l->trash->early_at = now;
+    l->trash->going += need->names ? 0 : need->freed;
+    return n;
 }
 
 void trash_tick(struct meta_server *s, uint64_t now)
 {
     struct lead *l = s->lead;
-    uint64_t pairs[2 * TRASH_PAIRS_MAX], early;
+    uint64_t pairs[2 * TRASH_PAIRS_MAX];
     struct cmd_trash cmd = {.rows = {pairs, 0}};
+    struct fsm_shortage need;
+    uint32_t n;
 
     if (fsm_has_table(s->fsm) && fsm_genesis(s->fsm)->trash) /* a member was missing when the group began at its level */
-        (void)level_use(s, LEVEL_TRASH);
-    if (l->trash.dropping || now < l->trash.next || !fsm_trash_on(s->fsm))
+        (void)level_ask(s, LEVEL_TRASH);
+    if (l->trash->drop.in_flight || now < l->trash->next || !fsm_trash_on(s->fsm))
         return;
-    early = wanted(s, now);
-    next_due(s, early, &cmd);
-    if (cmd.rows.n == 0 && l->trash.until) { /* some that came later end earlier */
-        l->trash.until = l->trash.id = 0;
-        next_due(s, early, &cmd);
-    }
-    l->trash.next = now + (early ? TIGHT_MS : cmd.rows.n == 2 * TRASH_PAIRS_MAX ? 0 : DUE_MS) * NS_PER_MS;
-    if (cmd.rows.n == 0)
-        return;
-    if (early && pairs[cmd.rows.n - 2] > server_time(s)) {
-        if (l->trash.going == 0)
-            LOG_INFO("meta", "room is needed: what was removed goes before its time", "bytes=%llu", (unsigned long long)early);
-        l->trash.early_at = now;
-        l->trash.going += early;
-    }
-    l->trash.dropping = internal_propose(s, CMD_TRASH, &cmd_trash_schema, &cmd, due_applied, NULL) == 0;
+    need = shortage(s, now);
+    n = expired(s, pairs);
+    l->trash->next = now + (n == TRASH_PAIRS_MAX ? 0 : need.wanted || stores_tight(s) ? TIGHT_MS : DUE_MS) * NS_PER_MS;
+    l->trash->spent = false;
+    if (need.wanted && n < TRASH_PAIRS_MAX)
+        n += evicted(s, now, &need, pairs + 2 * (size_t)n, TRASH_PAIRS_MAX - n);
+    cmd.rows.n = 2 * n;
+    if (n)
+        (void)proposal_submit(s, &l->trash->drop, CMD_TRASH, &cmd_trash_schema, &cmd, trash_space_freed);
 }

@@ -7,7 +7,7 @@
  */
 #include "storage/chunks/chunk_impl.h"
 
-#include "common/log.h"
+#include "common/base/log.h"
 
 #define UNREADABLE_MAX 20 /* blocks in an hour: above, the disk counts as failing */
 #define HOUR_NS (3600 * NS_PER_S)
@@ -96,7 +96,7 @@ void cs_unreadable(struct chunk_store *cs, uint32_t blocks)
         cs->unreadable_low = cs->unreadable;
     }
     cs->unreadable += blocks;
-    LOG_ERR("storage", "blocks of a chunk file cannot be read", "blocks=%u hour=%llu", blocks,
+    LOG_ERR("storage", "cannot read blocks of a chunk file; check the disk", "blocks=%u hour=%llu", blocks,
             (unsigned long long)(cs->unreadable - cs->unreadable_low));
     if (cs->unreadable - cs->unreadable_low > UNREADABLE_MAX)
         cs->disk_error = true;

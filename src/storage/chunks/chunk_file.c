@@ -13,7 +13,7 @@
 
 #include <stdio.h>
 
-#include "common/log.h"
+#include "common/base/log.h"
 
 int chunk_file_dir(const struct chunk_key *key)
 {
@@ -85,7 +85,7 @@ bool chunk_files_fewer(struct chunk_store *cs, int status)
     if (status != -TC_E_MFILE || cs->n_files <= FILES_OPEN_MIN)
         return false;
     cs->opt.files_max = MAX(MIN(cs->n_files, cs->opt.files_max) / 2, (uint32_t)FILES_OPEN_MIN);
-    LOG_WARN("storage", "too many open files: fewer are kept open from now on", "files=%u", cs->opt.files_max);
+    LOG_WARN("storage", "too many open files; reducing the number of chunk files kept open", "files=%u", cs->opt.files_max);
     while (cs->n_files > cs->opt.files_max)
         detach(cs, cs->files);
     return true;
@@ -260,7 +260,7 @@ void sync_begin(struct sync_req *r, const struct chunk_file *fh)
     r->errors_before = fh ? fh->sync_errors : 0;
 }
 
-void sync_submit(struct chunk_store *cs, struct sync_req *r)
+void sync_add(struct chunk_store *cs, struct sync_req *r)
 {
     r->cs = cs;
     r->status = 0;
@@ -272,8 +272,14 @@ void sync_submit(struct chunk_store *cs, struct sync_req *r)
         r->left++;
         r->dir_next = d->waiting;
         d->waiting = r;
-        if (!d->running)
-            dir_start(d);
+    }
+}
+
+void sync_start(struct chunk_store *cs)
+{
+    for (int i = 0; i < FILE_DIRS; i++) {
+        if (cs->dirs[i].waiting && !cs->dirs[i].running)
+            dir_start(&cs->dirs[i]);
     }
     file_start_next(cs);
 }

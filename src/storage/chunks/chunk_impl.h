@@ -35,7 +35,8 @@
 #define BULK_SLOTS 4096
 #define NOWAIT_BLOCKS 16          /* reads up to this size are tried on the loop first: a thread costs more */
 #define SYNC_JOBS_MAX 8           /* file syncs at once */
-#define MERGE_JOBS_MAX 4          /* merging chunks at once */
+#define MERGE_JOBS_MAX 32         /* merging chunks at once: enough to fill a batch */
+#define MERGE_WAYS_MAX 4          /* of them, those that first copy blocks of older generations, which takes memory */
 #define RECORD_BYTES_MAX (2u << 20) /* data of one journal record, about */
 
 /* LENT: of an older generation, and still in the file of the newest (chunk_older.c). */
@@ -70,6 +71,17 @@ struct older { /* what older generations left (chunk_older.c) */
     bool swept;       /* some may have nothing left */
 };
 
+struct digest_sum { /* of index rows (chunk_digests.c) */
+    uint64_t sum;
+    uint64_t corrupt; /* unknown blocks, and chunks that are in doubt */
+};
+
+static inline void digest_sum_add(struct digest_sum *to, struct digest_sum more)
+{
+    to->sum += more.sum;
+    to->corrupt += more.corrupt;
+}
+
 struct chunk {
     struct chunk_key key;
     UT_hash_handle hh;
@@ -81,6 +93,7 @@ struct chunk {
     struct pending *pend; /* cap of them, or NULL */
     uint32_t n_pend;
     struct chunk_pair pair;
+    struct digest_sum stored; /* its row's share of the group's digest */
     uint64_t file;      /* number of the chunk's file, never reused; 0: none */
     uint16_t kv_have;   /* packed blocks that have a row in the kv */
     bool exists_kv;     /* has a row in the kv ... */
@@ -119,6 +132,33 @@ struct dir_sync {
     struct sync_req *waiting, *served;
 };
 
+struct file_queue;
+
+/* A write to a chunk's file, and its sync (chunk_batch.c). Zero-initialise it, and set the fields up to `done`. */
+struct file_write {
+    struct chunk *chunk;   /* has a file number, and stays referenced until done() */
+    uint32_t blocks, gaps; /* how much is written, and how often the blocks are not adjacent */
+    int (*write)(struct file_write *w);             /* in a job; gets the file from file_write_open() */
+    void (*done)(struct file_write *w, int status); /* 0: the blocks and the file's name are durable */
+    uint64_t file; /* the chunk's file number at submission */
+    bool written;  /* an error is that of the sync */
+    int status;
+    struct file_queue *queue;
+    struct chunk_file *fh;
+    struct vfs_file *opened;
+    struct env_job job;
+    struct sync_req sync;
+    struct file_write *prev, *next;
+};
+
+struct file_queue {
+    struct chunk_store *cs;
+    struct file_write *waiting, *batch;
+    uint64_t bytes; /* admitted to the batch, with a surcharge for seeks */
+    uint32_t files, writing, unsynced;
+    bool syncing;
+};
+
 struct unlink_work { /* a file that is no chunk's any more; gone before the kv's position passes */
     struct chunk_key key;
     uint64_t file;
@@ -148,6 +188,13 @@ struct watch {
     bool hangs;
     struct vfs_file *file, *direct; /* `probe`, to write and to read; NULL: there is none */
     void *block;
+    struct vfs_file *device;       /* the block device's statistics; NULL: there are none */
+    struct vfs_device_counts seen; /* what they said last ... */
+    uint64_t seen_at;              /* ... at this time */
+    struct env_timer idle_timer;
+    bool active;     /* something other than a probe has ended since that timer fired last */
+    bool idle_probe; /* the read probe in flight was started by that timer */
+    bool dead;       /* its result: the block could be neither read nor rewritten */
 };
 
 /* chunk_past.c */
@@ -203,6 +250,7 @@ struct chunk_store {
     struct unlink_work *unlinks;
     struct chunk_file *files; /* LRU, oldest first */
     uint32_t n_files;
+    struct file_queue direct_writes, merge_writes; /* Two queues, so that no client waits for a batch of a merge. */
     struct sync_req *sync_queue;
     uint32_t sync_jobs;
     struct dir_sync dirs[FILE_DIRS];
@@ -215,6 +263,7 @@ struct chunk_store {
     uint64_t flushed; /* position of the last flush */
     uint64_t replay_bytes; /* memory that a restart would need for what was merged since then */
 
+    struct digests *digests;
     struct sweep *sweep;
     uint64_t removed[REMOVED_SLOTS]; /* inodes by hash; 0: none */
     uint64_t bulk_read[BULK_SLOTS];  /* hashes of chunks that were read past the page cache; 0: none */
@@ -291,6 +340,19 @@ void chunk_free_all(struct chunk_store *cs);
 void chunk_evict(struct chunk_store *cs, uint32_t looks_max);
 uint64_t chunk_memory(const struct chunk *c); /* without its pending data */
 
+/* chunk_digests.c */
+TC_MUST_CHECK int digests_open(struct chunk_store *cs); /* after cs_meta_load(), before the replay */
+void digests_close(struct chunk_store *cs);
+struct digest_sum digest_share(const struct chunk *c); /* of this row alone, without older generations */
+void digests_row_put(struct chunk_store *cs, struct chunk *c);
+void digests_put(struct chunk_store *cs); /* in every batch that has rows */
+void digests_forget(struct chunk_store *cs, uint64_t pg);
+void digests_log(struct chunk_store *cs, const struct chunk_key *key, bool trimmed);
+/* A listing reports each page, if digests_page_begin() says that it continues the recount. */
+bool digests_page_begin(struct chunk_store *cs, uint64_t pg, const struct chunk_key *after);
+void digests_page_add(struct chunk_store *cs, const struct chunk_key *key, struct digest_sum share);
+void digests_last_page(struct chunk_store *cs, uint64_t pg);
+
 /* chunk_file.c */
 void chunk_file_path(const struct chunk_store *cs, const struct chunk_key *key, uint64_t file, char *to, size_t n);
 int chunk_file_dir(const struct chunk_key *key);
@@ -304,12 +366,18 @@ void chunk_file_forget(struct chunk_store *cs, struct chunk *c); /* the chunk le
 void chunk_file_retire(struct chunk_store *cs, struct chunk *c); /* and of its file, which is to be removed */
 void chunk_file_keep(struct chunk_store *cs, const struct chunk_key *key, uint64_t file); /* but not this one */
 void sync_begin(struct sync_req *r, const struct chunk_file *fh); /* before anything is written; NULL: not open yet */
-void sync_submit(struct chunk_store *cs, struct sync_req *r);
+void sync_add(struct chunk_store *cs, struct sync_req *r);
+void sync_start(struct chunk_store *cs); /* of all that were added */
 void cs_job(struct chunk_store *cs, struct env_queue *q, struct env_job *j);
 void cs_job_done(struct chunk_store *cs, struct env_job *j);
 /* Every req->done() begins with cs_append_done(). */
 TC_MUST_CHECK int cs_append(struct chunk_store *cs, const struct iovec *iov, int n, struct journal_req *req);
 void cs_append_done(struct chunk_store *cs);
+
+/* chunk_batch.c */
+void file_write_submit(struct file_queue *q, struct file_write *w);
+/* For w->write(): the file, which is created and opened with the additional @flags unless it is open already. */
+TC_MUST_CHECK int file_write_open(struct file_write *w, int flags, struct vfs_file **ret_file);
 
 struct rec_item;
 
@@ -396,6 +464,7 @@ void merge_unblock(struct chunk_store *cs, struct chunk *c);
 /* Put the rows of one placement group that the round has taken and not put yet in the batch. Returns whether there are any. */
 bool merge_rows_put(struct chunk_store *cs, uint64_t pg);
 uint32_t merge_first_of(const struct chunk_store *cs, uint64_t ino, uint32_t from, uint32_t to); /* of them; @to: none */
+struct chunk *const *merge_chunks(const struct chunk_store *cs, uint32_t *ret_n); /* all that the round has taken */
 void merge_timer_fire(struct env_timer *t);
 void merge_free(struct chunk_store *cs);
 

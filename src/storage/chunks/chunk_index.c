@@ -7,8 +7,9 @@
 
 #include <xxhash.h>
 
-#include "common/le.h"
-#include "common/log.h"
+#include "common/base/le.h"
+#include "common/base/log.h"
+#include "storage/chunks/chunk_digests.h"
 
 #define CHUNK_OVERHEAD (sizeof(struct chunk) + 64)
 #define EVICT_LOOKS 64 /* for each chunk that is loaded: a large one displaces dozens of small ones */
@@ -157,7 +158,7 @@ static void make_unknown(struct chunk_store *cs, struct chunk *c)
 int cs_kv_trouble(struct chunk_store *cs, int r)
 {
     if (r == -TC_E_DAMAGED)
-        cs_fail(cs, r, "the index is damaged");
+        cs_fail(cs, r, "the index is corrupt");
     cs->disk_error = cs->disk_error || r == -TC_E_IO;
     return r;
 }
@@ -174,17 +175,22 @@ static int load(struct chunk_store *cs, struct chunk *c)
     if (r < 0)
         return cs_kv_trouble(cs, r);
     whole = chunk_row_decode(cs, c, v.data, v.len);
+    if (whole)
+        c->stored = digest_share(c);
+    else
+        digests_forget(cs, c->key.pg);
     if (!whole && c->key.gen) {
         chunk_mark_dirty(cs, c); /* what it had is not known: all of its kind are in doubt */
         cs->corrupt++;
-        LOG_ERR("storage", "index entry of older blocks is damaged, they are unknown until repaired", "ino=%llu index=%u",
+        LOG_ERR("storage", "corrupt index entry for snapshot or clone blocks; they are unreadable on this node until repaired",
+                "ino=%llu index=%u",
                 (unsigned long long)c->key.ino, c->key.index);
         older_lose(cs, &c->key);
     } else if (!whole) {
         make_unknown(cs, c);
         cs->corrupt += BLOCKS_PER_CHUNK;
         chunk_mark_dirty(cs, c);
-        LOG_ERR("storage", "index entry of a chunk is damaged, its blocks are unknown until repaired", "ino=%llu index=%u",
+        LOG_ERR("storage", "corrupt index entry for a chunk; its blocks are unreadable on this node until repaired", "ino=%llu index=%u",
                 (unsigned long long)c->key.ino, c->key.index);
         cs_damaged(cs, &c->key);
         older_find(cs, c);
@@ -249,6 +255,7 @@ void chunk_mark_dirty(struct chunk_store *cs, struct chunk *c)
     if (c->dirty)
         return;
     c->dirty = true;
+    digests_log(cs, &c->key, false);
     if (cs->n_dirty == cs->cap_dirty) {
         cs->cap_dirty = cs->cap_dirty ? cs->cap_dirty * 2 : 256;
         cs->dirty = tc_realloc(cs->dirty, cs->cap_dirty * sizeof(*cs->dirty));
@@ -265,6 +272,7 @@ void chunk_mark_dirty(struct chunk_store *cs, struct chunk *c)
 struct listed {
     struct chunk c; /* the newest */
     uint64_t older;
+    struct digest_sum share; /* of the group's digest */
     uint32_t older_blocks;
     bool damaged;
 };
@@ -334,11 +342,25 @@ static void digest_of(const struct listed *l, struct chunk_digest *d)
     d->damaged = d->damaged || l->damaged || (c->older && c->older->doubt);
 }
 
+uint64_t chunk_listed_digest(const struct chunk_block *blocks, uint32_t n, const struct chunk_pair *pair)
+{
+    struct block own[BLOCKS_PER_CHUNK];
+    struct listed l = {.c = {.blocks = own, .n = n, .pair = *pair}};
+    struct chunk_digest d;
+
+    ASSERT(n <= BLOCKS_PER_CHUNK);
+    for (uint32_t b = 0; b < n; b++)
+        own[b] = (struct block){blocks[b].vepoch, blocks[b].vseq, blocks[b].sum, blocks[b].kind, PLACE_NONE};
+    digest_of(&l, &d);
+    return d.digest;
+}
+
 /* The rows of one placement group must be in the kv before they can be walked in order: those of the chunks that are
  * dirty, and of those that a merge round has on its list. */
 static int rows_flush(struct chunk_store *cs, uint64_t pg)
 {
     bool any = merge_rows_put(cs, pg);
+    int r;
 
     for (uint32_t i = 0; i < cs->n_dirty; i++) {
         if (cs->dirty[i]->key.pg == pg) {
@@ -349,7 +371,10 @@ static int rows_flush(struct chunk_store *cs, uint64_t pg)
     if (!any)
         return 0;
     cs_meta_put(cs, false, 0);
-    return kv_write(cs->kv, cs->batch);
+    r = kv_write(cs->kv, cs->batch);
+    if (r < 0)
+        digests_forget(cs, pg); /* It already counts the rows that were not written. */
+    return r;
 }
 
 /* A row that does not check: what memory has is put in its place, or the chunk is taken up as damaged. */
@@ -365,8 +390,10 @@ static int row_mend(struct chunk_store *cs, const struct chunk_key *key)
     return 0;
 }
 
-static void listed_end(struct chunk_store *cs, struct listed *l, struct chunk_digest *item)
+static void listed_end(struct chunk_store *cs, struct listed *l, bool recounts, struct chunk_digest *item)
 {
+    if (recounts)
+        digests_page_add(cs, &l->c.key, l->share);
     digest_of(l, item);
     account(cs, &l->c, -1);
     older_free(&l->c);
@@ -384,10 +411,12 @@ static bool list_row(struct chunk_store *cs, struct listed *l, const struct chun
         whole = chunk_row_decode(cs, &l->c, row.data, row.len);
         if (!whole)
             make_unknown(cs, &l->c);
+        digest_sum_add(&l->share, digest_share(&l->c));
         return whole;
     }
     account(cs, &p, 1);
     whole = chunk_row_decode(cs, &p, row.data, row.len);
+    digest_sum_add(&l->share, digest_share(&p));
     list_older(cs, l, &p);
     l->damaged = l->damaged || !whole;
     account(cs, &p, -1);
@@ -403,6 +432,7 @@ int chunk_store_manifest(struct chunk_store *cs, uint64_t pg, const struct chunk
     struct chunk_key k = {.pg = pg};
     struct listed l = {0};
     bool open = false; /* @l has a chunk, of which more may come */
+    bool recounts;
     struct kv_iter *it;
     uint32_t max = *n, bad = 0;
     int r = rows_flush(cs, pg);
@@ -411,6 +441,7 @@ int chunk_store_manifest(struct chunk_store *cs, uint64_t pg, const struct chunk
     *ret_eof = true;
     if (r < 0)
         return r;
+    recounts = digests_page_begin(cs, pg, after);
     if (after) {
         k = *after;
         k.gen = UINT32_MAX; /* behind all of it */
@@ -428,7 +459,7 @@ int chunk_store_manifest(struct chunk_store *cs, uint64_t pg, const struct chunk
             continue;
         chunk_key_get(key.data, &k);
         if (open && (k.ino != l.c.key.ino || k.index != l.c.key.index)) {
-            listed_end(cs, &l, &items[(*n)++]);
+            listed_end(cs, &l, recounts, &items[(*n)++]);
             open = false;
         }
         if (*n == max) {
@@ -443,9 +474,13 @@ int chunk_store_manifest(struct chunk_store *cs, uint64_t pg, const struct chunk
         bad += !list_row(cs, &l, &k, kv_iter_value(it));
     }
     if (open)
-        listed_end(cs, &l, &items[(*n)++]);
+        listed_end(cs, &l, recounts, &items[(*n)++]);
     r = cs_kv_trouble(cs, kv_iter_error(it));
     kv_iter_free(it);
+    if (r < 0 || bad)
+        digests_forget(cs, pg);
+    else if (recounts && *ret_eof)
+        digests_last_page(cs, pg);
     for (uint32_t i = 0; i < *n && bad && r == 0; i++) {
         if (items[i].damaged)
             r = row_mend(cs, &items[i].key);

@@ -104,7 +104,7 @@ static uint32_t owner(struct chunk_store *cs, struct chunk *c, uint32_t b)
         if (r == -TC_E_NOENT)
             continue;
         if (r < 0) {
-            cs_fail(cs, r, "index store failed");
+            cs_fail(cs, r, "index write failed");
             return k.gen; /* nothing is written over it */
         }
         lent = b < p->n && p->blocks[b].place == PLACE_LENT;

@@ -13,9 +13,9 @@
  */
 #include "storage/chunks/chunk_impl.h"
 
-#include "common/ballast.h"
-#include "common/log.h"
-#include "common/test_rules.h"
+#include "common/base/log.h"
+#include "common/base/test_rules.h"
+#include "common/store/ballast.h"
 
 #define ROWS_PER_TURN 64
 #define BYTES_PER_TURN (256u << 10)
@@ -34,14 +34,8 @@ struct merge_block {
 };
 
 struct merge_file {
-    struct env_job job;
-    struct sync_req sync;
+    struct file_write write;
     struct merge *m;
-    struct chunk *chunk;
-    struct chunk_file *fh;
-    struct vfs_file *opened;
-    uint64_t file;
-    int status;
     uint32_t n;
     struct merge_block blocks[];
 };
@@ -53,6 +47,7 @@ struct merge {
     uint32_t n;
     uint32_t next;    /* FILES: to be started; ROWS: to be put */
     uint32_t jobs;
+    uint32_t ways;    /* FILES: of the jobs, those that copy blocks of older generations */
     uint32_t blocked; /* FILES: chunks that wait for direct writes */
     int status;
     uint64_t pos;
@@ -83,41 +78,34 @@ static bool wants_file(const struct chunk *c)
     return false;
 }
 
-static void file_finish(struct merge_file *mf, int status)
+static void file_finish(struct file_write *fw, int status)
 {
+    struct merge_file *mf = container_of(fw, struct merge_file, write);
     struct merge *m = mf->m;
     struct chunk_store *cs = m->cs;
-    struct chunk *c = mf->chunk;
+    struct chunk *c = fw->chunk;
 
     if (status < 0) {
         m->status = status;
         cs->disk_error = cs->disk_error || status == -TC_E_IO;
-        LOG_WARN("storage", "merging a chunk failed, retrying", "err=%s", tc_error_name(status));
-    } else if (c->file == mf->file) {
-        c->file_durable = true;
+        LOG_WARN("storage", "cannot merge a chunk; retrying", "err=%s", tc_error_name(status));
     }
     for (uint32_t i = 0; i < mf->n; i++) {
         struct merge_block *mb = &mf->blocks[i];
         struct block *blk = mb->block < c->n ? &c->blocks[mb->block] : NULL;
 
         if (status == 0 && blk && blk->kind == RUN_DATA && blk->place == PLACE_JOURNAL && blk->vepoch == mb->vepoch &&
-            blk->vseq == mb->vseq && c->file == mf->file) {
+            blk->vseq == mb->vseq && c->file == fw->file) {
             blk->place = PLACE_FILE;
             chunk_pend_drop(cs, c, mb->block);
         }
         buf_unref(mb->buf);
     }
     c->merging = false;
-    chunk_file_unref(cs, mf->fh);
     free(mf);
     m->jobs--;
     write_resume(cs);
     merge_step(m);
-}
-
-static void file_on_sync(struct sync_req *r)
-{
-    file_finish(container_of(r, struct merge_file, sync), r->status);
 }
 
 /* Neighbours go out in one write. */
@@ -137,53 +125,24 @@ static int write_blocks(struct merge_file *mf, struct vfs_file *f)
     return 0;
 }
 
-static void file_try(struct merge_file *mf)
+static int file_try(struct merge_file *mf)
 {
-    struct vfs_file *f = mf->fh ? mf->fh->f : mf->opened;
-    struct chunk_store *cs = mf->m->cs;
-    char path[512];
+    struct vfs_file *f = NULL;
+    int r = file_write_open(&mf->write, 0, &f);
 
-    mf->status = 0;
-    if (!f) {
-        chunk_file_path(cs, &mf->chunk->key, mf->file, path, sizeof path);
-        mf->status = vfs_open(cs->vfs, path, VFS_RDWR | VFS_CREATE | VFS_GROWS, &mf->opened);
-        f = mf->opened;
-    }
-    if (mf->status == 0)
-        mf->status = write_blocks(mf, f);
+    return r < 0 ? r : write_blocks(mf, f);
 }
 
 /* It was acknowledged when there was room, and the journal cannot be cut before it has its place. */
-static void file_run(struct env_job *j)
+static int file_run(struct file_write *fw)
 {
-    struct merge_file *mf = container_of(j, struct merge_file, job);
+    struct merge_file *mf = container_of(fw, struct merge_file, write);
     struct chunk_store *cs = mf->m->cs;
+    int r = file_try(mf);
 
-    file_try(mf);
-    if (mf->status == -TC_E_NOSPC && vfs_make_room(cs->vfs, cs->dir, (mf->n + 2u) * (uint64_t)BLOCK_SIZE) >= 0)
-        file_try(mf);
-}
-
-static void file_done(struct env_job *j)
-{
-    struct merge_file *mf = container_of(j, struct merge_file, job);
-    struct chunk_store *cs = mf->m->cs;
-
-    cs_job_done(cs, j);
-    if (chunk_files_fewer(cs, mf->status)) {
-        cs_job(cs, j->queue, j);
-        return;
-    }
-    if (mf->opened)
-        mf->fh = chunk_file_adopt(cs, mf->chunk, mf->file, mf->opened);
-    if (mf->status < 0) {
-        file_finish(mf, mf->status);
-        return;
-    }
-    mf->sync.fh = mf->fh;
-    mf->sync.dir = mf->chunk->file_durable && mf->chunk->file == mf->file ? -1 : chunk_file_dir(&mf->chunk->key);
-    mf->sync.done = file_on_sync;
-    sync_submit(cs, &mf->sync);
+    if (r == -TC_E_NOSPC && vfs_make_room(cs->vfs, cs->dir, (mf->n + 2u) * (uint64_t)BLOCK_SIZE) >= 0)
+        r = file_try(mf);
+    return r;
 }
 
 static void chunk_file(struct merge *m, struct chunk *c);
@@ -201,9 +160,10 @@ static void way_made(void *arg, int status)
 
     free(way);
     m->jobs--;
+    m->ways--;
     if (status < 0) {
         m->status = status;
-        LOG_WARN("storage", "copying blocks of an older generation failed, retrying", "err=%s", tc_error_name(status));
+        LOG_WARN("storage", "cannot copy blocks of an older generation; retrying", "err=%s", tc_error_name(status));
     } else if (m->status == 0 && c->n_pend && wants_file(c)) {
         chunk_file(m, c);
     }
@@ -224,6 +184,7 @@ static bool make_way(struct merge *m, struct chunk *c)
         return false;
     }
     m->jobs++;
+    m->ways++;
     return true;
 }
 
@@ -238,21 +199,18 @@ static void file_start(struct merge *m, struct chunk *c)
     if (!c->file)
         c->file = ++cs->file_last;
     mf->m = m;
-    mf->chunk = c;
-    mf->file = c->file;
-    mf->fh = chunk_file_ref(c);
-    sync_begin(&mf->sync, mf->fh);
+    mf->write = (struct file_write){.chunk = c, .blocks = c->n_pend, .write = file_run, .done = file_finish};
     for (uint32_t b = 0; b < c->n; b++) {
         if (c->pend[b].buf)
             mf->blocks[mf->n++] = (struct merge_block){b, c->blocks[b].vepoch, c->blocks[b].vseq,
                                                        buf_ref(c->pend[b].buf), c->pend[b].data};
     }
     ASSERT(mf->n == c->n_pend);
+    for (uint32_t i = 1; i < mf->n; i++)
+        mf->write.gaps += mf->blocks[i].block != mf->blocks[i - 1].block + 1;
     c->merging = true;
-    mf->job.run = file_run;
-    mf->job.done = file_done;
     m->jobs++;
-    cs_job(cs, &cs->disk, &mf->job);
+    file_write_submit(&cs->merge_writes, &mf->write);
 }
 
 /* Direct writes must not be overtaken on blocks they write: no merge while one is under way. */
@@ -284,7 +242,7 @@ static void chunk_file(struct merge *m, struct chunk *c)
 
 static bool files_step(struct merge *m)
 {
-    while (m->next < m->n && m->jobs < MERGE_JOBS_MAX && m->status == 0) {
+    while (m->next < m->n && m->jobs < MERGE_JOBS_MAX && m->ways < MERGE_WAYS_MAX && m->status == 0) {
         struct chunk *c = m->chunks[m->next++];
 
         if (!c->n_pend || !wants_file(c))
@@ -330,7 +288,7 @@ static void unlinks_done(struct env_job *j)
         free(w);
     }
     if (status < 0) /* an orphan file wastes space, no more */
-        LOG_WARN("storage", "removing a chunk file failed", "err=%s", tc_error_name(status));
+        LOG_WARN("storage", "cannot delete a chunk file", "err=%s", tc_error_name(status));
     if (m->status < 0) { /* of the files before: perhaps they find room now */
         merge_end(m);
         return;
@@ -384,7 +342,7 @@ static int rows_step(struct merge *m)
     cs_meta_put(cs, last && !cs->hold, m->pos);
     r = kv_write(cs->kv, cs->batch);
     if (r < 0)
-        cs_fail(cs, r, "index store failed");
+        cs_fail(cs, r, "index write failed");
     return r < 0 ? r : last;
 }
 
@@ -400,6 +358,12 @@ bool merge_rows_put(struct chunk_store *cs, uint64_t pg)
         any = true;
     }
     return any;
+}
+
+struct chunk *const *merge_chunks(const struct chunk_store *cs, uint32_t *ret_n)
+{
+    *ret_n = cs->merge ? cs->merge->n : 0;
+    return cs->merge ? cs->merge->chunks : NULL;
 }
 
 uint32_t merge_first_of(const struct chunk_store *cs, uint64_t ino, uint32_t from, uint32_t to)
@@ -464,7 +428,7 @@ static void flush_done(struct env_job *j)
         journal_trim(cs->journal, m->pos);
     } else {
         cs->disk_error = cs->disk_error || m->status == -TC_E_IO;
-        LOG_ERR("storage", "checkpoint failed, retrying", "err=%s", tc_error_name(m->status));
+        LOG_ERR("storage", "checkpoint failed; retrying", "err=%s", tc_error_name(m->status));
     }
     merge_end(m);
 }
@@ -521,7 +485,7 @@ static void merge_step(struct merge *m)
         write_resume(cs);
         if (r < 0) {
             if (r != -TC_E_NOSPC)
-                cs_fail(cs, r, "index store failed");
+                cs_fail(cs, r, "index write failed");
             m->status = r;
             merge_end(m);
         } else if (r == 0) {

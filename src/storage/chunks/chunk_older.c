@@ -20,8 +20,8 @@
  */
 #include "storage/chunks/chunk_impl.h"
 
-#include "common/le.h"
-#include "common/test_rules.h"
+#include "common/base/le.h"
+#include "common/base/test_rules.h"
 
 #define NEVER UINT32_MAX /* nothing has replaced it */
 
@@ -79,7 +79,7 @@ static struct chunk *older_get(struct chunk_store *cs, const struct chunk *c, ui
     k.gen = key;
     r = chunk_get(cs, &k, create, &p);
     if (r < 0 && r != -TC_E_NOENT)
-        cs_fail(cs, r, "index store failed");
+        cs_fail(cs, r, "index write failed");
     return r < 0 ? NULL : p;
 }
 
@@ -327,9 +327,9 @@ static bool goes(const struct chunk_trim_op *op, const struct block *blk, uint64
 
     if (blk->kind == RUN_UNKNOWN && !blk->vepoch)
         return start >= op->size && op->epoch == UINT64_MAX && !op->n_kept;
-    if (next != NEVER && (next <= op->made || !TC_RULE(LATE_TRIM)))
-        cut = true;
-    return cut && !seen(op, gen, next);
+    if (cut) /* Snapshots that were taken after the truncate have its horizon entry, which masks the block. */
+        return !seen(op, gen, MIN(next, epoch_gen(op->epoch)));
+    return next != NEVER && (next <= op->made || !TC_RULE(LATE_TRIM)) && !seen(op, gen, next);
 }
 
 void older_trim(struct chunk_store *cs, struct chunk *c, const struct chunk_trim_op *op)

@@ -10,8 +10,8 @@
 
 #include <xxhash.h>
 
-#include "common/log.h"
-#include "common/sum.h"
+#include "common/base/log.h"
+#include "common/base/sum.h"
 
 #define READ_TRIES_MAX 8
 
@@ -53,7 +53,7 @@ static void mark_damaged(struct chunk_store *cs, struct chunk *c, uint32_t b)
     struct block *blk = chunk_block_at(cs, c, b);
 
     ASSERT(blk->kind == RUN_DATA);
-    LOG_ERR("storage", "stored block does not match its checksum, unknown until repaired",
+    LOG_ERR("storage", "checksum mismatch in a stored block; it is unreadable on this node until repaired",
             "ino=%llu index=%u block=%u version=%llu.%llu place=%u file=%llu", (unsigned long long)c->key.ino, c->key.index, b,
             (unsigned long long)blk->vepoch, (unsigned long long)blk->vseq, blk->place, (unsigned long long)c->file);
     blk->kind = RUN_UNKNOWN; /* version and sum stay: an older write must not take its place */
@@ -218,7 +218,7 @@ static void file_done(struct env_job *j)
     if (fr->status < 0) {
         cs->disk_error = cs->disk_error || fr->status != -TC_E_MFILE;
         fr->item->status = fr->status;
-        LOG_ERR("storage", "read of a chunk file failed", "err=%s", tc_error_name(fr->status));
+        LOG_ERR("storage", "cannot read a chunk file", "err=%s", tc_error_name(fr->status));
     }
     for (uint32_t i = 0; fr->bad && fr->status == 0 && i < fr->n; i++)
         check_extent(fr, &fr->extents[i], true);

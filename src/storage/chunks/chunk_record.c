@@ -12,35 +12,21 @@
 
 #include <endian.h>
 
-#include "common/log.h"
-#include "common/test_rules.h"
+#include "common/base/le.h"
+#include "common/base/log.h"
+#include "common/base/test_rules.h"
 
 #define REC_VERSION 1
 #define REC_VERSION_OLDER 2 /* generations: of versions, and of what a trim leaves */
 #define TRIM_BYTES 60
 enum { ITEM_ZERO = 1, ITEM_INLINE = 2, ITEM_REPAIR = 4 };
 
-static void put(uint8_t *p, uint64_t v, unsigned n)
-{
-    for (unsigned i = 0; i < n; i++)
-        p[i] = (uint8_t)(v >> (8 * i));
-}
-
-static uint64_t get(const uint8_t *p, unsigned n)
-{
-    uint64_t v = 0;
-
-    for (unsigned i = 0; i < n; i++)
-        v |= (uint64_t)p[i] << (8 * i);
-    return v;
-}
-
 void rec_put_head(uint8_t *p, uint8_t type, uint16_t n)
 {
     memset(p, 0, REC_HEAD);
     p[0] = type;
     p[1] = REC_VERSION;
-    put(p + 2, n, 2);
+    put_le(p + 2, n, 2);
 }
 
 void rec_put_newer(uint8_t *p)
@@ -50,15 +36,15 @@ void rec_put_newer(uint8_t *p)
 
 static void put_key(uint8_t *p, const struct chunk_key *k)
 {
-    put(p, k->pg, 2);
-    put(p + 4, k->gen, 4);
-    put(p + 8, k->ino, 8);
-    put(p + 16, k->index, 4);
+    put_le(p, k->pg, 2);
+    put_le(p + 4, k->gen, 4);
+    put_le(p + 8, k->ino, 8);
+    put_le(p + 16, k->index, 4);
 }
 
 static struct chunk_key get_key(const uint8_t *p)
 {
-    return (struct chunk_key){get(p, 2), get(p + 8, 8), (uint32_t)get(p + 16, 4), (uint32_t)get(p + 4, 4)};
+    return (struct chunk_key){get_le(p, 2), get_le(p + 8, 8), (uint32_t)get_le(p + 16, 4), (uint32_t)get_le(p + 4, 4)};
 }
 
 void rec_put_item(uint8_t *p, const struct rec_item *it)
@@ -66,15 +52,15 @@ void rec_put_item(uint8_t *p, const struct rec_item *it)
     put_key(p, &it->key);
     p[2] = (uint8_t)((it->zero ? ITEM_ZERO : 0) | (it->inl ? ITEM_INLINE : 0) | (it->repair ? ITEM_REPAIR : 0));
     p[3] = 0;
-    put(p + 20, it->first, 2);
-    put(p + 22, it->count, 2);
-    put(p + 24, it->file, 8);
-    put(p + 32, it->vepoch, 8);
-    put(p + 40, it->vseq, 8);
-    put(p + 48, it->pair.vepoch, 8);
-    put(p + 56, it->pair.vseq, 8);
-    put(p + 64, it->pair.size, 8);
-    put(p + 72, it->pair.mtime, 8);
+    put_le(p + 20, it->first, 2);
+    put_le(p + 22, it->count, 2);
+    put_le(p + 24, it->file, 8);
+    put_le(p + 32, it->vepoch, 8);
+    put_le(p + 40, it->vseq, 8);
+    put_le(p + 48, it->pair.vepoch, 8);
+    put_le(p + 56, it->pair.vseq, 8);
+    put_le(p + 64, it->pair.size, 8);
+    put_le(p + 72, it->pair.mtime, 8);
 }
 
 static int get_item(const uint8_t **p, const uint8_t *end, struct rec_item *it)
@@ -85,12 +71,12 @@ static int get_item(const uint8_t **p, const uint8_t *end, struct rec_item *it)
     if (end - q < REC_ITEM)
         return -TC_E_DAMAGED;
     *it = (struct rec_item){.key = get_key(q), .zero = q[2] & ITEM_ZERO, .inl = q[2] & ITEM_INLINE, .repair = q[2] & ITEM_REPAIR};
-    it->first = (uint32_t)get(q + 20, 2);
-    it->count = (uint32_t)get(q + 22, 2);
-    it->file = get(q + 24, 8);
-    it->vepoch = get(q + 32, 8);
-    it->vseq = get(q + 40, 8);
-    it->pair = (struct chunk_pair){get(q + 48, 8), get(q + 56, 8), get(q + 64, 8), get(q + 72, 8)};
+    it->first = (uint32_t)get_le(q + 20, 2);
+    it->count = (uint32_t)get_le(q + 22, 2);
+    it->file = get_le(q + 24, 8);
+    it->vepoch = get_le(q + 32, 8);
+    it->vseq = get_le(q + 40, 8);
+    it->pair = (struct chunk_pair){get_le(q + 48, 8), get_le(q + 56, 8), get_le(q + 64, 8), get_le(q + 72, 8)};
     if (it->first + it->count > BLOCKS_PER_CHUNK)
         return -TC_E_DAMAGED;
     q += REC_ITEM;
@@ -139,7 +125,7 @@ uint32_t rec_apply(struct chunk_store *cs, struct chunk *c, const struct rec_ite
     for (uint32_t i = 0; i < it->count; i++) {
         uint32_t b = it->first + i;
         struct block *blk = chunk_block_at(cs, c, b);
-        uint64_t sum = it->zero ? 0 : get(it->sums + 8 * i, 8);
+        uint64_t sum = it->zero ? 0 : get_le(it->sums + 8 * i, 8);
         int cmp = version_cmp(it->vepoch, it->vseq, blk->vepoch, blk->vseq);
 
         if (c->older && blk->kind == RUN_NONE && older_covers(cs, c, b, epoch_gen(it->vepoch))) {
@@ -210,6 +196,7 @@ void chunk_trim_one(struct chunk_store *cs, struct chunk *c, const struct chunk_
     uint64_t start = (uint64_t)c->key.index * CHUNK_SIZE, size = op->size, epoch = op->epoch;
     bool was_empty = chunk_is_empty(c), any = false;
 
+    digests_log(cs, &c->key, true);
     if (c->older || op->n_kept) {
         older_trim(cs, c, op);
         return;
@@ -249,19 +236,19 @@ size_t rec_trim_bytes(const struct chunk_trim_op *op)
 void rec_put_trim(uint8_t *p, const struct chunk_trim_op *op)
 {
     rec_put_head(p, REC_TRIM, 1);
-    put(p + 8, op->ino, 8);
-    put(p + 16, op->size, 8);
-    put(p + 24, op->epoch, 8);
-    put(p + 32, op->from, 8);
-    put(p + 40, op->to, 8);
-    put(p + 48, op->gc_id, 8);
-    put(p + 56, op->pg_count, 4);
+    put_le(p + 8, op->ino, 8);
+    put_le(p + 16, op->size, 8);
+    put_le(p + 24, op->epoch, 8);
+    put_le(p + 32, op->from, 8);
+    put_le(p + 40, op->to, 8);
+    put_le(p + 48, op->gc_id, 8);
+    put_le(p + 56, op->pg_count, 4);
     if (!op->made && !op->n_kept)
         return;
     rec_put_newer(p);
-    put(p + TRIM_BYTES, op->made, 4);
+    put_le(p + TRIM_BYTES, op->made, 4);
     for (uint32_t i = 0; i < op->n_kept; i++)
-        put(p + TRIM_BYTES + 4 + 4 * (size_t)i, op->kept[i], 4);
+        put_le(p + TRIM_BYTES + 4 + 4 * (size_t)i, op->kept[i], 4);
 }
 
 int trim_parse(const uint8_t *p, size_t n, struct chunk_trim_op *op)
@@ -271,18 +258,18 @@ int trim_parse(const uint8_t *p, size_t n, struct chunk_trim_op *op)
 
     if (n < TRIM_BYTES + (newer ? 4u : 0) || n % 4 || (n > TRIM_BYTES && !newer))
         return -TC_E_DAMAGED;
-    *op = (struct chunk_trim_op){.ino = get(p + 8, 8), .size = get(p + 16, 8), .epoch = get(p + 24, 8),
-                                 .from = get(p + 32, 8), .to = get(p + 40, 8),
-                                 .gc_id = get(p + 48, 8), .pg_count = (uint32_t)get(p + 56, 4)};
+    *op = (struct chunk_trim_op){.ino = get_le(p + 8, 8), .size = get_le(p + 16, 8), .epoch = get_le(p + 24, 8),
+                                 .from = get_le(p + 32, 8), .to = get_le(p + 40, 8),
+                                 .gc_id = get_le(p + 48, 8), .pg_count = (uint32_t)get_le(p + 56, 4)};
     if (!op->pg_count || op->to > UINT32_MAX)
         return -TC_E_DAMAGED;
     if (!newer)
         return 0;
-    op->made = (uint32_t)get(p + TRIM_BYTES, 4);
+    op->made = (uint32_t)get_le(p + TRIM_BYTES, 4);
     op->n_kept = (uint32_t)(n - TRIM_BYTES - 4) / 4;
     op->own = kept = tc_calloc(op->n_kept + 1, sizeof(*kept));
     for (uint32_t i = 0; i < op->n_kept; i++)
-        kept[i] = (uint32_t)get(p + TRIM_BYTES + 4 + 4 * (size_t)i, 4);
+        kept[i] = (uint32_t)get_le(p + TRIM_BYTES + 4 + 4 * (size_t)i, 4);
     op->kept = kept;
     return 0;
 }
@@ -291,7 +278,7 @@ size_t rec_put_drop(uint8_t *p, const struct chunk_key *key)
 {
     rec_put_head(p, REC_DROP, 1);
     put_key(p + 8, key);
-    put(p + 10, 0, 2);
+    put_le(p + 10, 0, 2);
     return 28;
 }
 
@@ -300,7 +287,7 @@ size_t rec_put_drop(uint8_t *p, const struct chunk_key *key)
 static int replay_write(struct chunk_store *cs, const uint8_t *p, size_t len)
 {
     const uint8_t *end = p + len, *q = p + REC_HEAD, *data;
-    uint32_t n = (uint32_t)get(p + 2, 2);
+    uint32_t n = (uint32_t)get_le(p + 2, 2);
     uint64_t inline_bytes = 0;
     struct rec_item it;
     struct buf *buf;

@@ -10,8 +10,8 @@
 
 #include <xxhash.h>
 
-#include "common/le.h"
-#include "common/log.h"
+#include "common/base/le.h"
+#include "common/base/log.h"
 
 #define ROW_VERSION 1
 #define ROW_VERSION_OLDER 2 /* says what older generations left, too */
@@ -256,6 +256,7 @@ void chunk_row_put(struct chunk_store *cs, struct chunk *c, bool data)
         free(row);
     if (c->key.gen)
         cs->n_older_kv += (uint64_t)chunk_data_blocks(c) - c->blocks_kv; /* modulo 2^64: it may be less */
+    digests_row_put(cs, c);
     c->exists_kv = !empty;
     c->counted_kv = !chunk_is_empty(c);
     c->blocks_kv = chunk_data_blocks(c);
@@ -291,6 +292,7 @@ void cs_meta_put(struct chunk_store *cs, bool with_pos, uint64_t pos)
 {
     uint8_t v[32] = {0};
 
+    digests_put(cs);
     if (cs->older_used) {
         put64(v, META_VERSION_OLDER);
         put64(v + 8, cs->n_older_kv);
@@ -393,7 +395,7 @@ void chunk_store_recount_end(struct chunk_store *cs, struct chunk_recount *rc)
     rc->snap = NULL;
     if (!rc->whole || (rc->found_chunks == rc->chunks && rc->found_blocks == rc->blocks && rc->found_older == rc->older))
         return;
-    LOG_WARN("storage", "the totals of the index were wrong, and are corrected",
+    LOG_WARN("storage", "corrected wrong totals in the index",
              "chunks=%llu counted=%llu blocks=%llu counted_blocks=%llu", (unsigned long long)rc->chunks,
              (unsigned long long)rc->found_chunks, (unsigned long long)rc->blocks, (unsigned long long)rc->found_blocks);
     cs->n_chunks += rc->found_chunks - rc->chunks; /* modulo 2^64: it may be less */
@@ -405,5 +407,5 @@ void chunk_store_recount_end(struct chunk_store *cs, struct chunk_recount *rc)
     cs_meta_put(cs, false, 0);
     r = kv_write(cs->kv, cs->batch);
     if (r < 0)
-        cs_fail(cs, r, "index store failed");
+        cs_fail(cs, r, "index write failed");
 }

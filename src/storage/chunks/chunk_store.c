@@ -6,8 +6,8 @@
 
 #include <stdio.h>
 
-#include "common/ballast.h"
-#include "common/log.h"
+#include "common/base/log.h"
+#include "common/store/ballast.h"
 
 #define RESERVE_MAX (256u << 20)
 #define RESERVE_MIN (64u << 20) /* the journal grows, the kv flushes and compacts, and starting anew has room */
@@ -36,7 +36,7 @@ void cs_fail(struct chunk_store *cs, int err, const char *why)
     cs->fail_err = err;
     cs->fail_why = why;
     cs->disk_error = true;
-    LOG_ERR("storage", "the store failed", "why=\"%s\" err=%s", why, tc_error_name(err));
+    LOG_ERR("storage", "the chunk store has failed", "why=\"%s\" err=%s", why, tc_error_name(err));
     env_defer(cs->env, &cs->fail_task);
 }
 
@@ -172,6 +172,7 @@ static void init(struct chunk_store *cs, struct env *env, const struct chunk_sto
     cs->fail_task.fn = fail_task;
     cs->merge_timer.fn = merge_timer_fire;
     cs->space_timer.fn = space_fire;
+    cs->direct_writes.cs = cs->merge_writes.cs = cs;
     watch_open(cs);
     for (int i = 0; i < FILE_DIRS; i++)
         cs->dirs[i].cs = cs;
@@ -194,19 +195,22 @@ static int open_state(struct chunk_store *cs)
     if (r < 0)
         return r;
     space_set(cs, &space);
+    kv_on_progress(cs->kv, cs->opt.progress, cs->opt.progress_arg);
     cs->batch = kv_batch_new(cs->kv);
     r = cs_meta_load(cs, &cs->applied);
+    if (r == 0)
+        r = digests_open(cs);
     if (r < 0)
         return r;
     watch_files(cs);
     cs->flushed = cs->applied;
     r = journal_open(cs->env, cs->journal_dir, &cs->opt.journal, rec_replay, cs, &damage, &cs->journal);
     if (r == -TC_E_DAMAGED)
-        LOG_ERR("storage", "the journal is damaged", "pos=%llu", (unsigned long long)damage);
+        LOG_ERR("storage", "the journal is corrupt", "pos=%llu", (unsigned long long)damage);
     if (r < 0)
         return r;
     if (journal_end(cs->journal) < cs->applied || (journal_begin(cs->journal) > cs->applied && cs->applied)) {
-        LOG_ERR("storage", "the journal does not reach back to the index", "begin=%llu end=%llu index=%llu",
+        LOG_ERR("storage", "the journal lacks records that the index needs", "begin=%llu end=%llu index=%llu",
                 (unsigned long long)journal_begin(cs->journal), (unsigned long long)journal_end(cs->journal),
                 (unsigned long long)cs->applied);
         return -TC_E_DAMAGED;
@@ -254,6 +258,7 @@ void chunk_store_close(struct chunk_store *cs)
     merge_free(cs);
     journal_close(cs->journal);
     chunk_free_all(cs);
+    digests_close(cs);
     if (cs->batch)
         kv_batch_free(cs->batch);
     kv_close(cs->kv);

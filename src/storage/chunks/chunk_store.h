@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The chunk store: versioned, checksummed 4 KiB blocks of chunks on one disk (docs/DISK_FORMAT.md: storage node).
+ * The chunk store: versioned, checksummed 4 KiB blocks of chunks on one disk (docs/internals/DISK_FORMAT.md: storage node).
  *
  * The journal is the truth; the kv holds the index (and small chunks' data) as of some position in it; chunk
  * files hold the data of larger chunks. What write, trim and drop have reported done is durable, and only
@@ -11,10 +11,10 @@
  */
 #pragma once
 
-#include "common/env.h"
-#include "common/journal.h"
-#include "common/kv.h"
-#include "common/schema.h"
+#include "common/env/env.h"
+#include "common/store/journal.h"
+#include "common/store/kv.h"
+#include "common/wire/schema.h"
 
 struct chunk_store;
 struct chunk;
@@ -50,6 +50,9 @@ struct chunk_store_options {
     /* The disk hangs, or goes on: disk_error of the stats is another. From inside calls: take note, no more. NULL: none. */
     void (*hangs)(void *arg);
     void *hangs_arg;
+    /* The index was accessed on the loop, which may have waited for the disk. From inside calls: must not use the store. NULL: none. */
+    void (*progress)(void *arg);
+    void *progress_arg;
 };
 
 /* Blocking. Errors: DAMAGED, VERSION, IO, NOSPC. */
@@ -76,6 +79,7 @@ struct chunk_write {
     /* result */
     int status; /* 0: durable here at this version or a newer one; FENCED, VERSION_CLASH, NOSPC, ... */
     uint32_t new_blocks, freed_blocks; /* that hold data now and did not, and the other way round */
+    uint32_t replaced_blocks;          /* that held data of an older generation */
     uint64_t epoch; /* FENCED: the higher epoch found */
     /* the store's own */
     struct chunk *chunk;
@@ -233,6 +237,9 @@ struct chunk_recount {
 void chunk_store_recount_begin(struct chunk_store *cs, struct chunk_recount *rc);
 void chunk_store_recount_run(struct chunk_store *cs, struct chunk_recount *rc);
 void chunk_store_recount_end(struct chunk_store *cs, struct chunk_recount *rc);
+
+/* Starts the search for orphaned chunk files that a large store left out when it was opened. It runs once in a life, at most. */
+void chunk_store_sweep_all(struct chunk_store *cs);
 
 /* Something on the disk could not be read or written: for chunk_store_stats. */
 void chunk_store_disk_error(struct chunk_store *cs);

@@ -5,15 +5,20 @@
  * all removed files, through the next merge round. File numbers of this life are higher, and are left alone.
  *
  * A directory whose names do not fit into the memory budget is listed several times, for one range of file numbers each time.
+ *
+ * Looking up every file would read the whole index after each start. A large store therefore checks only the newest files, which are
+ * the ones that a crash can have interrupted, and leaves the older ones (whose deletion may have been lost) to the next scrub.
  */
 #include "storage/chunks/chunk_impl.h"
 
 #include <stdio.h>
 
-#include "common/log.h"
+#include "common/base/log.h"
+#include "storage/chunks/chunk_digests.h"
 
 #define SWEEP_AFTER_NS (10 * NS_PER_S)
 #define NAMES_PER_TURN 128
+#define NEWEST_NUMBERS (UINT64_C(4) * FILE_NUMBERS_LOST) /* Every start skips FILE_NUMBERS_LOST. */
 
 struct sweep {
     struct chunk_store *cs;
@@ -22,6 +27,7 @@ struct sweep {
     struct env_timer timer;
     int dir, status;
     uint64_t floor; /* highest number of earlier lives */
+    uint64_t first; /* the lowest number that this sweep checks */
     uint64_t low, high; /* the file numbers of this listing, both included */
     struct unlink_work *names; /* of the directory at hand: array */
     uint32_t n, cap, at;
@@ -62,6 +68,13 @@ static int on_name(void *arg, const char *name)
     return 0;
 }
 
+static int by_index_order(const void *a, const void *b)
+{
+    const struct chunk_key *x = &((const struct unlink_work *)a)->key, *y = &((const struct unlink_work *)b)->key;
+
+    return x->pg == y->pg ? chunk_key_cmp(x, y) : x->pg < y->pg ? -1 : 1;
+}
+
 static void list_run(struct env_job *j)
 {
     struct sweep *sw = container_of(j, struct sweep, job);
@@ -69,6 +82,8 @@ static void list_run(struct env_job *j)
     sw->n = sw->at = 0;
     sw->high = sw->floor;
     sw->status = vfs_list(sw->cs->vfs, sw->cs->file_dirs[sw->dir], on_name, sw);
+    if (sw->n)
+        qsort(sw->names, sw->n, sizeof(*sw->names), by_index_order);
 }
 
 static void list_done(struct env_job *j)
@@ -123,13 +138,13 @@ static void sweep_task(struct env_task *t)
         env_defer(cs->env, t);
         return;
     }
-    sw->low = sw->high < sw->floor ? sw->high + 1 : 0;
-    if (sw->low || ++sw->dir < FILE_DIRS) {
+    sw->low = sw->high < sw->floor ? sw->high + 1 : sw->first;
+    if (sw->low > sw->first || ++sw->dir < FILE_DIRS) {
         list_next(sw);
         return;
     }
     if (sw->found)
-        LOG_INFO("storage", "files that a crash left behind are removed", "files=%llu", (unsigned long long)sw->found);
+        LOG_INFO("storage", "deleted orphaned files left by a crash", "files=%llu", (unsigned long long)sw->found);
     free(sw->names);
     sw->names = NULL;
     sw->cap = sw->n = 0;
@@ -148,10 +163,24 @@ void sweep_open(struct chunk_store *cs)
 
     sw->cs = cs;
     sw->floor = cs->file_last;
+    if (cs->n_chunks * sizeof(*sw->names) > cs->opt.memory.listings && sw->floor > NEWEST_NUMBERS)
+        sw->low = sw->first = sw->floor - NEWEST_NUMBERS;
     sw->task.fn = sweep_task;
     sw->timer.fn = sweep_fire;
     cs->sweep = sw;
     env_timer_set(cs->env, &sw->timer, env_now(cs->env) + SWEEP_AFTER_NS);
+}
+
+void chunk_store_sweep_all(struct chunk_store *cs)
+{
+    struct sweep *sw = cs->sweep;
+
+    if (!sw->first || sw->dir < FILE_DIRS) /* Nothing was left out, or the first sweep has not ended. */
+        return;
+    sw->floor = sw->first - 1;
+    sw->first = sw->low = sw->found = 0;
+    sw->dir = 0;
+    list_next(sw);
 }
 
 void sweep_close(struct chunk_store *cs)

@@ -4,7 +4,7 @@
  * journal: a write behind it in the journal is never taken by it, live no more than in a replay. What a wide window has
  * is sought when it is applied, not before: a write ahead of it in the journal is not missed.
  */
-#include "common/test_rules.h"
+#include "common/base/test_rules.h"
 #include "storage/chunks/chunk_impl.h"
 
 #include <endian.h>
@@ -140,7 +140,7 @@ static void trim_done(struct journal_req *req, int status)
         int r = trim_apply(cs, op);
 
         if (r < 0)
-            cs_fail(cs, r, "index store failed");
+            cs_fail(cs, r, "index write failed");
         cs_apply_pos(cs, req->end);
         merge_kick(cs);
     } else if (status != -TC_E_NOSPC) {
@@ -182,7 +182,7 @@ static void drop_done(struct journal_req *req, int status)
             chunk_drop_one(cs, c);
             chunk_put(cs, c);
         } else if (r != -TC_E_NOENT) {
-            cs_fail(cs, r, "index store failed");
+            cs_fail(cs, r, "index write failed");
         }
         cs_apply_pos(cs, req->end);
         merge_kick(cs);

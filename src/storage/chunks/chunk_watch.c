@@ -17,12 +17,18 @@
  * The moment anything ends this is judged anew: a needless alarm costs the moves of placement groups that were begun
  * meanwhile, and they are called off.
  *
+ * A saturated disk can keep even the probes waiting for seconds, for example behind another program's writes. The kernel's
+ * statistics tell it from a hung one: requests that the block device completes for anybody count like a probe that ended.
+ *
+ * An idle node writes nothing. It reads the probe block every IDLE_NS, so that a dead disk does not pass for a replica until
+ * somebody needs it. Nobody waits for that read, so it is given OWN_NS, which is enough for a drive to spin up.
+ *
  * Time counts between looks, each for no more than LOOK_MAX_NS: while the machine was suspended, or the process
  * stopped, no disk was waited for.
  */
 #include "storage/chunks/chunk_impl.h"
 
-#include "common/log.h"
+#include "common/base/log.h"
 
 #define LOOK_NS (250 * NS_PER_MS)
 #define LOOK_MAX_NS (2 * LOOK_NS)
@@ -33,6 +39,7 @@
 #define ONE_MAX_NS (5 * NS_PER_S)
 #define OWN_NS (15 * NS_PER_S)
 #define SLOW_FOR_NS (120 * NS_PER_S)
+#define IDLE_NS (30 * NS_PER_S)
 #define PROBE_BYTES (2 * DISK_ALIGN)
 
 /* ---- the clock --------------------------------------------------------------------------------------------- */
@@ -44,6 +51,30 @@ static void look(struct chunk_store *cs)
 
     w->clock += MIN(now - w->last, (uint64_t)LOOK_MAX_NS);
     w->last = now;
+}
+
+/* ---- the block device --------------------------------------------------------------------------------------- */
+
+/*
+ * Completed reads alone do not show that syncs can end, since a frozen filesystem still reads. They do if the read probe is
+ * waiting too, because then the device's queue is just long. Progress is dated to the previous look, the earliest possible time.
+ */
+static void look_at_device(struct watch *w)
+{
+    struct watch_kind *syncs = &w->kinds[WATCH_SYNCS], *files = &w->kinds[WATCH_FILES];
+    struct vfs_device_counts now;
+    bool reads, writes;
+
+    if (!w->device || vfs_device_counts(w->device, &now) < 0)
+        return;
+    reads = now.reads != w->seen.reads;
+    writes = now.writes != w->seen.writes;
+    if (reads || writes)
+        files->ended_at = MAX(files->ended_at, w->seen_at);
+    if (writes || (reads && files->probing && files->probed_at < w->seen_at))
+        syncs->ended_at = MAX(syncs->ended_at, w->seen_at);
+    w->seen = now;
+    w->seen_at = w->clock;
 }
 
 /* ---- the verdict -------------------------------------------------------------------------------------------- */
@@ -68,6 +99,8 @@ static uint64_t patience(const struct watch *w, enum watched kind)
     const struct watch_kind *k = &w->kinds[kind];
     uint64_t twice = UINT64_MAX;
 
+    if (kind == WATCH_FILES && w->idle_probe && !k->asked)
+        return OWN_NS;
     for (int i = 0; i < 2; i++)
         twice = MIN(twice, w->last - k->slow[i].at < SLOW_FOR_NS ? k->slow[i].ns : 0);
     return MAX((uint64_t)ONE_NS, MIN(2 * twice, (uint64_t)ONE_MAX_NS));
@@ -128,10 +161,10 @@ static void judge(struct chunk_store *cs)
         return;
     w->hangs = hangs;
     if (hangs)
-        LOG_ERR("storage", "the disk hangs: what was asked of it does not end", "dir=%s syncs_ms=%llu reads_ms=%llu", cs->dir,
+        LOG_ERR("storage", "the disk is hung: I/O requests are not completing", "dir=%s syncs_ms=%llu reads_ms=%llu", cs->dir,
                 (unsigned long long)(stuck(w, WATCH_SYNCS) / NS_PER_MS), (unsigned long long)(stuck(w, WATCH_FILES) / NS_PER_MS));
     else
-        LOG_WARN("storage", "the disk hung, and goes on", "dir=%s", cs->dir);
+        LOG_WARN("storage", "the disk is responding again", "dir=%s", cs->dir);
     if (cs->opt.hangs)
         cs->opt.hangs(cs->opt.hangs_arg);
 }
@@ -148,28 +181,44 @@ static void ended(struct chunk_store *cs, struct watch_kind *k, bool probe)
     if (t >= OTHER_NS)
         k->long_at = w->clock;
     k->ended_at = w->clock;
-    if (!probe)
+    if (!probe) {
         k->own_at = w->clock;
+        w->active = true;
+    }
     if (w->hangs)
         judge(cs);
 }
 
 /* ---- probes ------------------------------------------------------------------------------------------------- */
 
+static int probe_write(struct watch *w, uint64_t off)
+{
+    static const uint8_t zeros[DISK_ALIGN];
+    int r = vfs_pwrite(w->file, zeros, sizeof zeros, off);
+
+    return r < 0 ? r : vfs_sync(w->file);
+}
+
+static int probe_read(struct watch *w)
+{
+    vfs_uncache(w->direct); /* if the filesystem cannot read past the page cache */
+    return (int)vfs_pread(w->direct, w->block, DISK_ALIGN, 0);
+}
+
 static void sync_run(struct env_job *j)
 {
     struct watch *w = container_of(j, struct watch, kinds[WATCH_SYNCS].job);
 
-    if (vfs_pwrite(w->file, "probe", 5, DISK_ALIGN) == 0)
-        (void)!vfs_sync(w->file); /* an error is an answer, too; whoever writes what matters meets it */
+    (void)probe_write(w, DISK_ALIGN); /* an error is an answer, too; whoever writes what matters meets it */
 }
 
+/* Rewriting the block cures a single bad sector, which is no reason to give up the disk. */
 static void read_run(struct env_job *j)
 {
     struct watch *w = container_of(j, struct watch, kinds[WATCH_FILES].job);
 
-    vfs_uncache(w->direct); /* if the filesystem cannot read past the page cache */
-    (void)!vfs_pread(w->direct, w->block, DISK_ALIGN, 0);
+    if (probe_read(w) == -TC_E_IO && w->idle_probe)
+        w->dead = probe_write(w, 0) == -TC_E_IO || probe_read(w) == -TC_E_IO;
 }
 
 static void probe_done(struct chunk_store *cs, struct watch_kind *k)
@@ -190,10 +239,15 @@ static void read_done(struct env_job *j)
 {
     struct chunk_store *cs = container_of(j, struct chunk_store, watch.kinds[WATCH_FILES].job);
 
+    if (cs->watch.dead && !cs->disk_error) {
+        LOG_ERR("storage", "cannot read the probe file; the disk has failed", "dir=%s", cs->dir);
+        cs->disk_error = true;
+    }
+    cs->watch.idle_probe = false;
     probe_done(cs, &cs->watch.kinds[WATCH_FILES]);
 }
 
-static void probe(struct chunk_store *cs, struct watch_kind *k)
+static void probe(struct chunk_store *cs, struct watch_kind *k, bool idle)
 {
     struct watch *w = &cs->watch;
 
@@ -201,6 +255,8 @@ static void probe(struct chunk_store *cs, struct watch_kind *k)
         return;
     if (!k->asked)
         k->ended_at = w->clock;
+    if (idle)
+        w->idle_probe = true;
     k->probing = true;
     k->probed_at = w->clock;
     cs->busy++;
@@ -217,6 +273,7 @@ static void watch_fire(struct env_timer *t)
     uint64_t next = LOOK_NS;
 
     look(cs);
+    look_at_device(w);
     judge(cs);
     for (enum watched i = 0; i < WATCHED; i++) {
         struct watch_kind *k = &w->kinds[i];
@@ -224,8 +281,8 @@ static void watch_fire(struct env_timer *t)
 
         asked = asked || k->asked || k->probing;
         if (own >= DOUBT_NS) {
-            probe(cs, &w->kinds[WATCH_SYNCS]);
-            probe(cs, &w->kinds[WATCH_FILES]);
+            probe(cs, &w->kinds[WATCH_SYNCS], false);
+            probe(cs, &w->kinds[WATCH_FILES], false);
         } else if (own) {
             next = MIN(next, DOUBT_NS - own);
         }
@@ -236,11 +293,27 @@ static void watch_fire(struct env_timer *t)
         env_timer_set(cs->env, t, env_now(cs->env) + next);
 }
 
+static void idle_fire(struct env_timer *t)
+{
+    struct chunk_store *cs = container_of(t, struct chunk_store, watch.idle_timer);
+    struct watch *w = &cs->watch;
+
+    if (!w->active && !cs->disk_error && !env_timer_armed(&w->timer)) {
+        look(cs);
+        probe(cs, &w->kinds[WATCH_FILES], true);
+        env_timer_set(cs->env, &w->timer, w->last + LOOK_NS);
+    }
+    w->active = false;
+    env_timer_set(cs->env, t, env_now(cs->env) + IDLE_NS);
+}
+
 void watch_open(struct chunk_store *cs)
 {
     struct watch *w = &cs->watch;
 
     w->timer.fn = watch_fire;
+    w->idle_timer.fn = idle_fire;
+    env_timer_set(cs->env, &w->idle_timer, env_now(cs->env) + IDLE_NS);
     w->kinds[WATCH_SYNCS].job = (struct env_job){.run = sync_run, .done = sync_done};
     w->kinds[WATCH_FILES].job = (struct env_job){.run = read_run, .done = read_done};
     for (enum watched i = 0; i < WATCHED; i++) {
@@ -266,8 +339,10 @@ void watch_files(struct chunk_store *cs)
     if (r == 0)
         r = vfs_open(cs->vfs, path, VFS_RDONLY | VFS_DIRECT, &w->direct);
     if (r < 0)
-        LOG_WARN("storage", "no file to ask the disk by", "file=%s err=%s", path, tc_error_name(r));
+        LOG_WARN("storage", "cannot create the probe file that is used to detect a hung disk", "file=%s err=%s", path, tc_error_name(r));
     free(path);
+    if (vfs_device_open(cs->vfs, cs->dir, &w->device) < 0)
+        w->device = NULL;
 }
 
 void watch_close(struct chunk_store *cs)
@@ -275,6 +350,8 @@ void watch_close(struct chunk_store *cs)
     struct watch *w = &cs->watch;
 
     env_timer_cancel(cs->env, &w->timer);
+    env_timer_cancel(cs->env, &w->idle_timer);
+    vfs_close(w->device);
     vfs_close(w->direct);
     vfs_close(w->file);
     free(w->block);

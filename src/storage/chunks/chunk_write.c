@@ -4,7 +4,7 @@
  *
  *   nothing   what is here is as new already (a retry, a newer write of the same epoch), or it is refused
  *   journal   data and all in one record; shown to readers when the record is durable
- *   direct    many blocks that were never written: into the chunk's file, synced, then a record without data
+ *   direct    many blocks that were never written: into the chunk's file, synced with others, then a record without data
  *
  * All journal items of one operation share a record. An operation is the caller's; it is done when its last
  * part is. What decides between two writes of one block is the order of their records, so the check before
@@ -14,9 +14,9 @@
 
 #include <endian.h>
 
-#include "common/log.h"
-#include "common/sum.h"
-#include "common/test_rules.h"
+#include "common/base/log.h"
+#include "common/base/sum.h"
+#include "common/base/test_rules.h"
 
 struct part { /* blocks of one item in one record */
     uint32_t item, first, count;
@@ -33,15 +33,11 @@ struct write_record {
 };
 
 struct direct {
-    struct env_job job;
+    struct file_write write;
     struct journal_req req;
-    struct sync_req sync;
     struct chunk_write_op *op;
     struct chunk_write *item;
-    struct chunk_file *fh;
-    struct vfs_file *opened;
     uint8_t *record;
-    int status;
     bool alone; /* nobody else has the file yet */
 };
 
@@ -136,7 +132,7 @@ static int check_blocks(struct chunk_store *cs, struct chunk_write *w)
         if (((blk.kind == RUN_ZERO) != !!(w->flags & WRITE_ZERO) ||
              (blk.kind == RUN_DATA && blk.sum != sum_at(w->sums, i))) &&
             TC_RULE(CLASH)) {
-            LOG_ERR("storage", "two contents under one version", "ino=%llu index=%u block=%u version=%llu.%llu",
+            LOG_ERR("storage", "received different data for the same block version", "ino=%llu index=%u block=%u version=%llu.%llu",
                     (unsigned long long)c->key.ino, c->key.index, w->first + i, (unsigned long long)w->vepoch,
                     (unsigned long long)w->vseq);
             return -TC_E_VERSION_CLASH;
@@ -186,7 +182,7 @@ static void classify(struct chunk_store *cs, struct chunk_write *w)
 
     w->route = ROUTE_NONE;
     w->chunk = NULL;
-    w->new_blocks = w->freed_blocks = 0;
+    w->new_blocks = w->freed_blocks = w->replaced_blocks = 0;
     w->epoch = 0;
     w->status = 0;
     if (cs->failed || !shape_ok(w)) {
@@ -231,11 +227,15 @@ static void apply(struct chunk_store *cs, struct chunk_write *w, const struct pa
     struct rec_item it = {w->key, p->first, p->count, w->vepoch, w->vseq, w->pair, file,
                           w->flags & WRITE_ZERO, buf != NULL, NULL, false};
 
+    if (w->makes_way && !older_lent(w->chunk, p->first)) /* A trim has taken this single block while it was being moved. */
+        return;
     if (w->sums)
         it.sums = w->sums + 8u * (p->first - w->first);
     for (uint32_t b = p->first; !(w->flags & WRITE_REPAIR) && b < p->first + p->count; b++) {
-        uint64_t epoch = chunk_block_get(w->chunk, b).vepoch;
+        struct block old = chunk_block_get(w->chunk, b);
+        uint64_t epoch = old.vepoch;
 
+        w->replaced_blocks += old.kind == RUN_DATA && epoch_gen(epoch) < epoch_gen(w->vepoch);
         if (epoch > w->vepoch) { /* it came in between */
             w->epoch = MAX(w->epoch, epoch);
             item_fail(w, -TC_E_FENCED);
@@ -413,7 +413,6 @@ static void direct_finish(struct direct *d, int status)
     direct_mark(d->item, false);
     c->direct_n--;
     merge_unblock(cs, c);
-    chunk_file_unref(cs, d->fh);
     free(d->record);
     free(d);
     part_done(op);
@@ -437,18 +436,23 @@ static void direct_on_journal(struct journal_req *req, int status)
     direct_finish(d, status);
 }
 
-static void direct_on_sync(struct sync_req *r)
+static void direct_on_file(struct file_write *fw, int status)
 {
-    struct direct *d = container_of(r, struct direct, sync);
+    struct direct *d = container_of(fw, struct direct, write);
     struct chunk_store *cs = d->op->cs;
     struct chunk_write *w = d->item;
     struct rec_item it = {w->key, w->first, w->count, w->vepoch, w->vseq, w->pair, w->file, false, false, NULL, false};
     struct iovec iov;
-    int status = r->status;
 
+    if (status < 0 && !fw->written) {
+        cs->disk_error = cs->disk_error || status == -TC_E_IO;
+        LOG_WARN("storage", "cannot write a chunk file", "err=%s", tc_error_name(status));
+        direct_finish(d, status);
+        return;
+    }
     if (status < 0) {
         cs->disk_error = cs->disk_error || (status != -TC_E_NOSPC && status != -TC_E_MFILE);
-        LOG_ERR("storage", "sync of a chunk file failed", "err=%s", tc_error_name(status));
+        LOG_ERR("storage", "cannot sync a chunk file", "err=%s", tc_error_name(status));
         direct_finish(d, status);
         return;
     }
@@ -456,8 +460,6 @@ static void direct_on_sync(struct sync_req *r)
         direct_finish(d, -TC_E_FENCED);
         return;
     }
-    if (w->chunk->file == w->file)
-        w->chunk->file_durable = true;
     iov.iov_len = REC_HEAD + REC_ITEM + w->count * 8u;
     iov.iov_base = d->record = tc_malloc(iov.iov_len);
     rec_put_head(d->record, REC_WRITE, 1);
@@ -474,49 +476,18 @@ static void direct_on_sync(struct sync_req *r)
     direct_finish(d, status);
 }
 
-static void direct_run(struct env_job *j)
+static int direct_write(struct file_write *fw)
 {
-    struct direct *d = container_of(j, struct direct, job);
+    struct direct *d = container_of(fw, struct direct, write);
     struct chunk_write *w = d->item;
-    struct chunk_store *cs = d->op->cs;
-    struct vfs_file *f = d->fh ? d->fh->f : NULL;
     size_t len = (size_t)w->count * BLOCK_SIZE;
     uint64_t off = (uint64_t)w->first * BLOCK_SIZE;
-    char path[512];
+    struct vfs_file *f = NULL;
+    int r = sums_match(w) ? file_write_open(fw, d->alone ? VFS_DIRECT : 0, &f) : -TC_E_CHUNK_CORRUPT;
 
-    d->status = sums_match(w) ? 0 : -TC_E_CHUNK_CORRUPT;
-    if (d->status == 0 && !f) {
-        chunk_file_path(cs, &w->key, w->file, path, sizeof path);
-        d->status = vfs_open(cs->vfs, path, VFS_RDWR | VFS_CREATE | VFS_GROWS | (d->alone ? VFS_DIRECT : 0), &d->opened);
-        f = d->opened;
-    }
-    if (d->status == 0)
-        d->status = d->alone ? past_write(&cs->past, f, w->data, len, off) : vfs_pwrite(f, w->data, len, off);
-}
-
-static void direct_done(struct env_job *j)
-{
-    struct direct *d = container_of(j, struct direct, job);
-    struct chunk_write *w = d->item;
-    struct chunk_store *cs = d->op->cs;
-
-    cs_job_done(cs, j);
-    if (chunk_files_fewer(cs, d->status)) {
-        cs_job(cs, j->queue, j);
-        return;
-    }
-    if (d->opened)
-        d->fh = chunk_file_adopt(cs, w->chunk, w->file, d->opened);
-    if (d->status < 0) {
-        cs->disk_error = cs->disk_error || d->status == -TC_E_IO;
-        LOG_WARN("storage", "write of a chunk file failed", "err=%s", tc_error_name(d->status));
-        direct_finish(d, d->status);
-        return;
-    }
-    d->sync.fh = d->fh;
-    d->sync.dir = w->chunk->file_durable && w->chunk->file == w->file ? -1 : chunk_file_dir(&w->key);
-    d->sync.done = direct_on_sync;
-    sync_submit(cs, &d->sync);
+    if (r < 0)
+        return r;
+    return d->alone ? past_write(&d->op->cs->past, f, w->data, len, off) : vfs_pwrite(f, w->data, len, off);
 }
 
 static void start_direct(struct chunk_store *cs, struct chunk_write_op *op, struct chunk_write *w)
@@ -529,14 +500,11 @@ static void start_direct(struct chunk_store *cs, struct chunk_write_op *op, stru
     w->file = w->chunk->file;
     d->op = op;
     d->item = w;
-    d->fh = chunk_file_ref(w->chunk);
-    sync_begin(&d->sync, d->fh);
-    d->job.run = direct_run;
-    d->job.done = direct_done;
+    d->write = (struct file_write){.chunk = w->chunk, .blocks = w->count, .write = direct_write, .done = direct_on_file};
     w->chunk->direct_n++;
     direct_mark(w, true);
     op->left++;
-    cs_job(cs, &cs->disk, &d->job);
+    file_write_submit(&cs->direct_writes, &d->write);
 }
 
 /* ---- taking in ---------------------------------------------------------------------------------------------- */

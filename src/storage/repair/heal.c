@@ -20,8 +20,8 @@
  */
 #include <endian.h>
 
-#include "common/log.h"
-#include "common/test_rules.h"
+#include "common/base/log.h"
+#include "common/base/test_rules.h"
 #include "storage/repair/heal_int.h"
 
 #define TRIES_MAX 4
@@ -442,7 +442,6 @@ static void party_add(struct heal_work *w, uint64_t store, bool source)
         if (w->parties[i].store == store)
             return;
     }
-    ASSERT(w->n < PARTIES_MAX);
     w->parties[w->n++] = (struct party){.w = w, .store = store, .self = self, .source = source,
                                         .target = w->h->mode == HEAL_ALL || self};
 }
@@ -451,7 +450,7 @@ void heal_start(struct heal *h)
 {
     struct storage_server *s = h->s;
     const struct map_pg *pg = &s->map->pgs[h->key.pg];
-    struct heal_work *w = tc_calloc(1, sizeof(*w));
+    struct heal_work *w = tc_calloc(1, sizeof(*w) + ((size_t)pg->n + pg->n_next) * sizeof(struct party));
 
     ASSERT(h->key.pg < s->map->pg_count);
     w->h = h;

@@ -4,7 +4,6 @@
 
 #include "storage/server/server_int.h"
 
-#define PARTIES_MAX (2 * PG_VOTERS_MAX + 1)
 #define HEAL_CALL_NS (5 * NS_PER_S)
 
 enum heal_state { LOOK, FETCH, WRITE };
@@ -49,7 +48,7 @@ struct heal_work {
     struct chunk_block newest[BLOCKS_PER_CHUNK];
     struct chunk_pair pair;
     const uint8_t *data[BLOCKS_PER_CHUNK];
-    struct party parties[PARTIES_MAX];
+    struct party parties[]; /* one for each replica of both sets, at most */
 };
 
 static inline int version_cmp(const struct chunk_block *a, const struct chunk_block *b)

@@ -11,9 +11,9 @@
  * knows which of its blocks were acknowledged under the transition, which it must not drop. A voter of C1 was complete
  * once, so it counts as joined.
  */
-#include "common/le.h"
-#include "common/log.h"
-#include "common/test_rules.h"
+#include "common/base/le.h"
+#include "common/base/log.h"
+#include "common/base/test_rules.h"
 #include "storage/server/server_int.h"
 
 #define JOINED_VERSION 1
@@ -152,7 +152,7 @@ static void job_done(struct env_job *j)
 
     s->busy--;
     if (s->joined_status < 0) {
-        server_fatal(s, s->joined_status, "the list of placement groups cannot be stored");
+        server_fatal(s, s->joined_status, "cannot save the list of placement groups");
         return;
     }
     decode(s->joined_bytes, s->joined, s->n_joined);

@@ -7,7 +7,7 @@
  */
 #pragma once
 
-#include "common/base.h"
+#include "common/base/base.h"
 
 #define PACE_ONE 256u                   /* a chunk at a time */
 #define PACE_MAX (32 * PACE_ONE)

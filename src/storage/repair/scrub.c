@@ -18,9 +18,9 @@
  */
 #include <stdio.h>
 
-#include "common/le.h"
-#include "common/log.h"
-#include "common/test_rules.h"
+#include "common/base/le.h"
+#include "common/base/log.h"
+#include "common/base/test_rules.h"
 #include "storage/repair/scrub_int.h"
 
 #define RATE_DEFAULT (32u << 20)
@@ -70,7 +70,7 @@ static void save_run(struct env_job *j)
     struct scrub *c = container_of(j, struct scrub, save_job);
 
     if (durable_save(&c->file, slice_of(c->saving->data, c->saving->len)) < 0)
-        LOG_WARN("storage", "progress of the scrub cannot be stored", "node=%u", c->s->cfg.node);
+        LOG_WARN("storage", "cannot save the scrub's progress", "node=%u", c->s->cfg.node);
 }
 
 static void save_done(struct env_job *j)
@@ -175,7 +175,7 @@ static void ask(struct scrub *c)
 {
     struct walk *w = &c->walk;
     uint64_t inos[SCRUB_PAGE];
-    struct ino_check_req req = {.inos = {inos, w->n}};
+    struct ino_check_req req = {.inos = {inos, w->n}, .map_epoch = c->s->map->epoch};
 
     for (uint32_t i = 0; i < w->n; i++)
         inos[i] = w->page[i].key.ino;
@@ -197,7 +197,7 @@ static void drop(struct scrub *c, const struct chunk_key *key)
         free(op);
     else
         c->walk.dropped++;
-    LOG_INFO("storage", "a chunk of an inode that is gone is removed", "ino=%llu index=%u", (unsigned long long)key->ino,
+    LOG_INFO("storage", "deleted an orphaned chunk", "ino=%llu index=%u", (unsigned long long)key->ino,
              key->index);
 }
 
@@ -268,17 +268,17 @@ static void check_done(struct env_job *j)
     if (w->journal_bad) {
         c->found++;
         c->repaired++;
-        LOG_ERR("storage", "a record of the journal is damaged on disk: all of it goes to its place now",
+        LOG_ERR("storage", "corrupt journal record on disk; flushing the journal to the chunk files now. Check the disk",
                 "node=%u pos=%llu", c->s->cfg.node, (unsigned long long)w->journal_bad);
         chunk_store_renew_journal(c->s->cs);
     }
     if (w->index_status == -TC_E_DAMAGED) {
         c->found++;
-        server_damaged(c->s, "the index is damaged");
+        server_damaged(c->s, "the index is corrupt");
         return;
     }
     if (w->index_status < 0) {
-        LOG_ERR("storage", "the index cannot be read, or not all of it", "node=%u err=%s", c->s->cfg.node, tc_error_name(w->index_status));
+        LOG_ERR("storage", "cannot read all of the index", "node=%u err=%s", c->s->cfg.node, tc_error_name(w->index_status));
         chunk_store_disk_error(c->s->cs);
     }
     again(c);
@@ -286,13 +286,15 @@ static void check_done(struct env_job *j)
 
 static void check(struct scrub *c)
 {
+    if (c->walk.checking) /* A scrub was stopped and started again during the check. */
+        return;
     c->walk.checking = true;
     c->walk.journal_from = chunk_store_journal_begin(c->s->cs);
     chunk_store_recount_begin(c->s->cs, &c->walk.recount);
     c->walk.job.run = check_run;
     c->walk.job.done = check_done;
     c->s->busy++;
-    env_job_submit(c->s->env, &c->s->jobs, &c->walk.job);
+    env_job_submit(c->s->env, &c->walk.checks, &c->walk.job);
 }
 
 /* ---- the walk: chunks -------------------------------------------------------------------------------------------------- */
@@ -321,7 +323,7 @@ static void pass_begin(struct scrub *c, bool resumed)
         c->verified = tc_calloc(c->n_pgs + 1, sizeof(*c->verified));
     }
     c->save_wanted = true;
-    LOG_INFO("storage", resumed ? "scrub goes on" : "scrub begins", "node=%u rate=%llu", c->s->cfg.node,
+    LOG_INFO("storage", resumed ? "scrub resumed" : "scrub started", "node=%u rate=%llu", c->s->cfg.node,
              (unsigned long long)w->rate);
     check(c);
 }
@@ -332,10 +334,11 @@ static void pass_end(struct scrub *c)
     uint64_t found, repaired;
 
     w->running = false;
+    chunk_store_sweep_all(c->s->cs);
     c->ended = MAX(leader_time(c->s), c->begun);
     c->save_wanted = true;
     totals(c, &found, &repaired);
-    LOG_INFO("storage", "scrub is done",
+    LOG_INFO("storage", "scrub complete",
              "node=%u chunks=%llu bytes=%llu dropped=%llu trimmed=%llu found=%llu repaired=%llu unrepaired=%u",
              c->s->cfg.node, (unsigned long long)w->chunks, (unsigned long long)w->bytes, (unsigned long long)w->dropped,
              (unsigned long long)w->trimmed, (unsigned long long)found, (unsigned long long)repaired, c->n_failed);
@@ -409,7 +412,7 @@ static bool page_next(struct scrub *c)
     w->n = SCRUB_PAGE;
     r = chunk_store_manifest(s->cs, w->pg, resume ? &after : NULL, w->page, &w->n, &w->eof);
     if (r < 0) { /* this group and those behind it were not read, and do not count as that */
-        LOG_ERR("storage", "the scrub ends: the index cannot be read", "node=%u err=%s", s->cfg.node, tc_error_name(r));
+        LOG_ERR("storage", "scrub aborted: cannot read the index", "node=%u err=%s", s->cfg.node, tc_error_name(r));
         w->n = 0;
         stop(c);
     }
@@ -603,7 +606,7 @@ void handle_scrub(struct request *q)
         break;
     case SCRUB_STOP:
         if (c->walk.running)
-            LOG_INFO("storage", "scrub is stopped", "node=%u", s->cfg.node);
+            LOG_INFO("storage", "scrub stopped", "node=%u", s->cfg.node);
         stop(c);
         break;
     case SCRUB_COMPARE:
@@ -643,6 +646,7 @@ void scrub_open(struct storage_server *s)
 
     c->s = s;
     c->timer.fn = tick;
+    env_queue_init(s->env, &c->walk.checks, true);
     durable_init(&c->file, s->vfs, s->dir, "scrub");
     load(c);
     s->scrub = c;

@@ -29,6 +29,7 @@ struct walk { /* one pass over the store */
     uint32_t made[SCRUB_PAGE];   /* generations, as of INO_CHECK; 0: none, or not known */
     uint32_t *kept[SCRUB_PAGE];  /* those that see each inode */
     uint32_t n_kept[SCRUB_PAGE];
+    struct env_queue checks; /* Reading a large index takes minutes, for which saving a map must not wait. */
     struct env_job job; /* index and journal */
     bool checking;
     int index_status;

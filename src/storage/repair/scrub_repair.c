@@ -12,8 +12,8 @@
  * acknowledged is then on a quorum of the others, so what these have may take its place, and what none of them has
  * was never written.
  */
-#include "common/log.h"
-#include "common/test_rules.h"
+#include "common/base/log.h"
+#include "common/base/test_rules.h"
 #include "storage/repair/scrub_int.h"
 
 #define HEALS_MAX 4
@@ -66,7 +66,7 @@ static void later(struct patient *p, bool failed)
     if (failed && !p->failed) {
         p->failed = true;
         c->n_failed++;
-        LOG_WARN("storage", "a damaged chunk cannot be repaired yet", "ino=%llu index=%u",
+        LOG_WARN("storage", "cannot repair a corrupt chunk yet; check that its other replicas are up", "ino=%llu index=%u",
                  (unsigned long long)p->key.ino, p->key.index);
     }
     p->delay = failed ? MIN(MAX(2 * p->delay, RETRY_NS), RETRY_NS_MAX) : 0;
@@ -78,7 +78,7 @@ static bool whole(struct patient *p)
 {
     if (chunk_store_unknown(p->c->s->cs, &p->key, NULL))
         return false;
-    LOG_INFO("storage", "a damaged chunk is whole again", "ino=%llu index=%u", (unsigned long long)p->key.ino, p->key.index);
+    LOG_INFO("storage", "repaired a corrupt chunk", "ino=%llu index=%u", (unsigned long long)p->key.ino, p->key.index);
     p->c->save_wanted = true;
     patient_free(p);
     return true;
@@ -150,7 +150,7 @@ static void patient_start(struct patient *p)
 {
     struct storage_server *s = p->c->s;
     uint32_t bare, n = chunk_store_unknown(s->cs, &p->key, &bare);
-    struct ino_check_req req = {.inos = {&p->key.ino, 1}};
+    struct ino_check_req req = {.inos = {&p->key.ino, 1}, .map_epoch = s->map->epoch};
 
     if (p->key.pg >= s->map->pg_count || !map_is_voter(&s->map->pgs[p->key.pg], s->id.store)) {
         patient_free(p); /* it goes, or is filled as a newcomer's */

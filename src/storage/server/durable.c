@@ -4,8 +4,8 @@
 #include <stdio.h>
 #include <xxhash.h>
 
-#include "common/le.h"
-#include "common/vfs_tree.h"
+#include "common/base/le.h"
+#include "common/env/vfs_tree.h"
 
 #define DURABLE_MAGIC UINT32_C(0x46444354) /* "TCDF" */
 #define DURABLE_VERSION 1
@@ -71,7 +71,7 @@ static int settle(struct durable *d, int i)
     return r;
 }
 
-int durable_load(struct durable *d, struct buf **ret_buf)
+static int load(struct durable *d, bool peek, struct buf **ret_buf)
 {
     struct buf *b[2] = {NULL, NULL};
     uint64_t count[2] = {0, 0};
@@ -88,7 +88,7 @@ int durable_load(struct durable *d, struct buf **ret_buf)
         return r[0] == -TC_E_NOENT || r[1] == -TC_E_NOENT ? -TC_E_NOENT : -TC_E_DAMAGED;
     best = r[1] == 0 && (r[0] < 0 || count[1] > count[0]);
     buf_unref(b[!best]);
-    r[best] = settle(d, best);
+    r[best] = peek ? 0 : settle(d, best);
     if (r[best] < 0) {
         buf_unref(b[best]);
         return r[best];
@@ -96,6 +96,16 @@ int durable_load(struct durable *d, struct buf **ret_buf)
     d->count = count[best];
     *ret_buf = b[best];
     return 0;
+}
+
+int durable_load(struct durable *d, struct buf **ret_buf)
+{
+    return load(d, false, ret_buf);
+}
+
+int durable_peek(struct durable *d, struct buf **ret_buf)
+{
+    return load(d, true, ret_buf);
 }
 
 int durable_save(struct durable *d, struct slice bytes)

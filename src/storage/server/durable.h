@@ -5,8 +5,8 @@
  */
 #pragma once
 
-#include "common/buf.h"
-#include "common/vfs.h"
+#include "common/base/buf.h"
+#include "common/env/vfs.h"
 
 struct durable {
     struct vfs *vfs;
@@ -20,5 +20,7 @@ void durable_fini(struct durable *d);
 /* The newest copy that checks. NOENT: none was ever finished. DAMAGED: two copies, and none checks.
  * VERSION: written by a newer program. Blocking. Returns: caller drops with buf_unref(). */
 TC_MUST_CHECK int durable_load(struct durable *d, struct buf **ret_buf);
+/* The same without writing anything, for a reader that does not own the directory. */
+TC_MUST_CHECK int durable_peek(struct durable *d, struct buf **ret_buf);
 /* Blocking; one at a time. 0: durable. */
 TC_MUST_CHECK int durable_save(struct durable *d, struct slice bytes);

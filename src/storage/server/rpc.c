@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "storage/server/rpc.h"
 
-#include "common/log.h"
+#include "common/base/log.h"
 
 #define SWEEP_NS (20 * NS_PER_MS)
 
@@ -48,18 +48,17 @@ static void sweep(struct env_timer *t)
 static void on_msg(void *arg, uint64_t peer TC_UNUSED, struct buf *head, struct buf *payload)
 {
     struct rpc_link *l = arg;
-    struct rpc_reply reply = {.payload = payload};
+    struct rpc_reply reply;
     struct rpc_call *c;
 
-    if (wire_check_frame(slice_of(head->data, head->len), &reply.header, &reply.body) < 0) {
-        LOG_WARN("storage", "bad frame from a server, dropped", "from=%s", l->endpoint);
+    if (rpc_parse_reply(head, payload, &reply) < 0) {
+        LOG_WARN("storage", "dropped a malformed message from a server", "from=%s", l->endpoint);
         return;
     }
     if (reply.header.kind == WIRE_NOTICE && l->notice)
         l->notice(l->arg, &reply.header, reply.body);
     if (reply.header.kind != WIRE_REPLY)
         return;
-    reply.status = tc_error_from_wire(reply.header.status);
     l->silent = reply.status == -TC_E_WRONG_STORE ? env_now(l->env) : 0; /* the one that is meant is not there */
     HASH_FIND(hh, l->calls, &reply.header.id, sizeof(uint64_t), c);
     if (!c)
@@ -104,19 +103,17 @@ void rpc_link_close(struct rpc_link *l)
 void rpc_call(struct rpc_link *l, struct rpc_call *c, uint16_t type, const struct wire_schema *schema, const void *body,
               struct buf *payload, uint64_t timeout_ns)
 {
-    struct wire_header h = {.kind = WIRE_REQUEST, .type = type, .cluster = *l->cluster,
-                            .payload_len = payload ? payload->len : 0};
     int r;
 
     ASSERT(!c->link);
-    c->id = h.id = ++l->next_id;
+    c->id = ++l->next_id;
     c->link = l;
     c->deadline = env_now(l->env) + timeout_ns;
     c->task = (struct env_task){.fn = early_task};
     HASH_ADD(hh, l->calls, id, sizeof(c->id), c);
     if (!env_timer_armed(&l->timer))
         env_timer_set(l->env, &l->timer, env_now(l->env) + SWEEP_NS);
-    r = env_send(l->port, 0, wire_encode_frame(&h, schema, body), payload ? buf_ref(payload) : NULL);
+    r = rpc_send_request(l->port, *l->cluster, c->id, type, schema, body, payload);
     if (r < 0) {
         c->early = r;
         env_defer(l->env, &c->task);

@@ -7,17 +7,9 @@
 
 #include <uthash.h>
 
-#include "common/env.h"
-#include "common/schema.h"
+#include "common/wire/rpc.h"
 
 struct rpc_link;
-
-struct rpc_reply {
-    int status; /* of the header, or DEADLINE, UNREACHABLE, BACKPRESSURE, BAD_MESSAGE */
-    struct wire_header header;
-    struct slice body;   /* borrowed for the call of done() */
-    struct buf *payload; /* borrowed; take a reference to keep it */
-};
 
 struct rpc_call {
     void (*done)(struct rpc_call *c, const struct rpc_reply *reply); /* the call is the caller's again */

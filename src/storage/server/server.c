@@ -2,16 +2,16 @@
 /*
  * The storage node: opening and closing, the port, taking requests in and answering them.
  *
- * A request is owned from its arrival to request_reply(), which is called exactly once for each. Those that name
- * a newer map than is durable here wait for it (PROTOCOL 4.6).
+ * A request is owned from its arrival to request_reply(), which is called exactly once for each but a valid RELAY.
+ * Those that name a newer map than is durable here wait for it (PROTOCOL 4.6).
  */
 #include "storage/server/server_int.h"
 
 #include <stdio.h>
 
-#include "common/log.h"
-#include "common/test_rules.h"
-#include "common/vfs_tree.h"
+#include "common/base/log.h"
+#include "common/base/test_rules.h"
+#include "common/env/vfs_tree.h"
 
 #define STRANGER_NS (60 * NS_PER_S) /* between two log lines about one peer */
 #define GIVING_MIN 2 /* peers have deadlines */
@@ -76,7 +76,7 @@ static void turn_over(struct request *q)
 
 /* ---- answering ------------------------------------------------------------------------------------------- */
 
-static void request_free(struct request *q)
+void request_free(struct request *q)
 {
     struct storage_server *s = q->s;
 
@@ -198,6 +198,13 @@ static const struct wire_schema *request_schema(uint16_t type)
         return &status_req_schema;
     case MSG_SCRUB:
         return &scrub_req_schema;
+    case MSG_DIGESTS:
+    case MSG_RECENT_CHUNKS:
+    case MSG_RELAY:
+    case MSG_BACKUP_PUT:
+    case MSG_BACKUP_LIST:
+    case MSG_BACKUP_GET:
+        return schema_of(type, WIRE_REQUEST);
     default:
         return NULL;
     }
@@ -222,7 +229,8 @@ static bool for_another(struct request *q)
     now = env_now(s->env);
     if (who->peer != q->peer || !who->told || now - who->told >= STRANGER_NS) {
         *who = (struct stranger){q->peer, now};
-        LOG_WARN("storage", "asked for another store, refused", "node=%u store=%016llx asked=%016llx request=%s peer=%llx",
+        LOG_WARN("storage", "rejected a request meant for a different storage node; check for duplicate endpoints",
+                 "node=%u store=%016llx asked=%016llx request=%s peer=%llx",
                  s->cfg.node, (unsigned long long)s->id.store, (unsigned long long)*store, msg_name(q->type),
                  (unsigned long long)q->peer);
     }
@@ -245,7 +253,7 @@ static void on_msg(void *arg, uint64_t peer, struct buf *head, struct buf *paylo
         return;
     }
     if (wire_check_frame(slice_of(head->data, head->len), &h, &body) < 0 || h.kind != WIRE_REQUEST) {
-        LOG_WARN("storage", "bad frame, dropped", "len=%u", head->len);
+        LOG_WARN("storage", "dropped a malformed message", "len=%u", head->len);
         return;
     }
     schema = request_schema(h.type);
@@ -317,9 +325,9 @@ void server_fatal(struct storage_server *s, int err, const char *why)
         return;
     s->fatal_told = true;
     if (err == -TC_E_AGAIN)
-        LOG_INFO("storage", "ending, to start anew", "node=%u why=\"%s\"", s->cfg.node, why);
+        LOG_INFO("storage", "stopping in order to restart", "node=%u why=\"%s\"", s->cfg.node, why);
     else
-        LOG_ERR("storage", "cannot go on", "node=%u why=\"%s\" err=%s", s->cfg.node, why, tc_error_name(err));
+        LOG_ERR("storage", "fatal error; this storage node is stopping", "node=%u why=\"%s\" err=%s", s->cfg.node, why, tc_error_name(err));
     if (err == -TC_E_IO) {
         s->failing = true;
         leader_last_word(s);
@@ -353,7 +361,8 @@ static int open_dir(struct storage_server *s)
     if (r == 0)
         r = vfs_has_name(s->vfs, s->dir, "state-b");
     if (r > 0) {
-        LOG_ERR("storage", "the data directory is that of a metadata member: look what is in the wrong place", "dir=%s", s->dir);
+        LOG_ERR("storage", "the data directory belongs to a metadata server; check the configured path and the mounted disk",
+                "dir=%s", s->dir);
         r = -TC_E_CONFIG; /* taken for an empty one it would be a lost disk */
     }
     if (r == 0)
@@ -362,7 +371,7 @@ static int open_dir(struct storage_server *s)
     if (r == -TC_E_LOCKED_DIR)
         LOG_ERR("storage", "data directory is in use by another process", "dir=%s", s->dir);
     else if (r < 0)
-        LOG_ERR("storage", "data directory cannot be used", "dir=%s err=%s", s->dir, tc_error_name(r));
+        LOG_ERR("storage", "cannot use the data directory", "dir=%s err=%s", s->dir, tc_error_name(r));
     return r;
 }
 
@@ -388,11 +397,13 @@ static int open_store(struct storage_server *s)
         .fatal_arg = s,
         .hangs = store_hangs,
         .hangs_arg = s,
+        .progress = leader_repeat_beat,
+        .progress_arg = s,
     };
     int r = chunk_store_open(s->env, &opt, &s->cs);
 
     if (r < 0)
-        LOG_ERR("storage", "chunk store cannot be opened", "dir=%s err=%s text=\"%s\"", s->dir, tc_error_name(r),
+        LOG_ERR("storage", "cannot open the chunk store", "dir=%s err=%s text=\"%s\"", s->dir, tc_error_name(r),
                 tc_strerror(r));
     return r;
 }
@@ -448,6 +459,7 @@ static int open_all(struct storage_server *s)
     keys_map_changed(s);
     s->aside = aside_keeper_new(s->env, s->dir, "damaged");
     scrub_open(s);
+    backups_open(s);
     r = recovery_open(s);
     return r < 0 ? r : leader_open(s);
 }
@@ -481,7 +493,8 @@ int storage_server_open(struct env *env, const struct storage_config *cfg, struc
              (unsigned long long)s->id.store, (unsigned long long)s->id.start, s->listen,
              (unsigned long long)(s->map ? s->map->epoch : 0));
     if (s->empty && s->cfg.system_disk)
-        LOG_WARN("storage", "the new data directory is on the system's disk: is its own mounted?", "node=%u dir=%s", s->cfg.node, s->dir);
+        LOG_WARN("storage", "the new data directory is on the root filesystem; check that the node's own disk is mounted",
+                 "node=%u dir=%s", s->cfg.node, s->dir);
     *ret_server = s;
     return 0;
 }
@@ -494,6 +507,8 @@ void storage_server_close(struct storage_server *s)
         return;
     s->closing = true;
     scrub_close(s);
+    backups_close(s);
+    relay_close(s);
     recovery_close(s);
     leader_close(s);
     for (uint32_t i = 0; i < s->n_peers; i++)
@@ -530,6 +545,11 @@ uint32_t storage_server_busy(const struct storage_server *s)
 void storage_server_checkpoint(struct storage_server *s)
 {
     chunk_store_checkpoint(s->cs);
+}
+
+struct chunk_store *storage_server_chunks(struct storage_server *s)
+{
+    return s->cs;
 }
 
 const struct map *storage_server_map(const struct storage_server *s)

@@ -6,10 +6,10 @@
  */
 #pragma once
 
-#include "common/clock_watch.h"
-#include "common/env.h"
-#include "common/journal.h"
-#include "common/kv.h"
+#include "common/clock/clock_watch.h"
+#include "common/env/env.h"
+#include "common/store/journal.h"
+#include "common/store/kv.h"
 
 struct storage_server;
 
@@ -34,6 +34,7 @@ struct storage_config {
     uint64_t clock_warn_ms;  /* a clock that is off by more is told; 0: a second */
     uint64_t scrub_rate;     /* bytes a second; 0: default 32 MiB */
     uint64_t scrub_interval_ns; /* between the beginnings of two scrubs; 0: default 7 days; UINT64_MAX: on request only */
+    uint64_t quick_compare_ns;  /* between quick replica comparisons; 0: 30 seconds */
     /* The node cannot go on (journal or disk failed, its directory was rolled back): close it, and end the
      * process or open it anew. CONFIG, WRONG_CLUSTER: only a person can mend it. AGAIN: another disk was mounted over @dir,
      * open it anew. Called on the loop, at most once, not from inside open. May be NULL (abort). */
@@ -68,4 +69,6 @@ struct clock_watch *storage_server_clock(struct storage_server *s);
 uint32_t storage_server_busy(const struct storage_server *s);
 /* Write the index now, as it is when the journal has grown; for tests. */
 void storage_server_checkpoint(struct storage_server *s);
+/* For tests. */
+struct chunk_store *storage_server_chunks(struct storage_server *s);
 void storage_server_status(struct storage_server *s, struct storage_status *ret_status);

@@ -12,8 +12,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "common/aside.h"
-#include "common/log.h"
+#include "common/base/log.h"
+#include "common/store/aside.h"
 #include "storage/server/server_int.h"
 
 #define ASIDE_MAX 4 /* damaged so often, something is wrong with the machine */
@@ -87,8 +87,8 @@ int aside_put(struct storage_server *s, bool damaged)
     if (r < 0 && r != -TC_E_NOENT)
         goto out;
     if (!n && n_aside >= ASIDE_MAX) {
-        LOG_ERR("storage", "damaged files were put aside too often: look at the disk, then remove damaged-N", "dir=%s",
-                s->dir);
+        LOG_ERR("storage", "files have been quarantined too many times; check the disk, then move the damaged-N directories to another "
+                "disk, because they may hold the last replica of some data", "dir=%s", s->dir);
         r = -TC_E_DAMAGED;
         goto out;
     }
@@ -103,9 +103,9 @@ int aside_put(struct storage_server *s, bool damaged)
     if (r == 0)
         r = vfs_sync_dir(s->vfs, s->dir);
     if (r < 0) {
-        LOG_ERR("storage", "damaged files cannot be put aside", "dir=%s err=%s", s->dir, tc_error_name(r));
+        LOG_ERR("storage", "cannot quarantine corrupt files", "dir=%s err=%s", s->dir, tc_error_name(r));
     } else {
-        LOG_ERR("storage", "index or journal was damaged: all files are put aside, the node starts as an empty store",
+        LOG_ERR("storage", "the index or journal was corrupt; all files were quarantined, and the node starts empty to be rebuilt",
                 "node=%u files=%s", s->cfg.node, to);
     }
 out:
@@ -118,6 +118,6 @@ out:
 void server_damaged(struct storage_server *s, const char *why)
 {
     if (!s->fatal_told && mark_write(s, 0) < 0) /* then the next start sees for itself, or the next scrub */
-        LOG_WARN("storage", "the damage cannot be marked", "dir=%s", s->dir);
+        LOG_WARN("storage", "cannot write the corruption marker", "dir=%s", s->dir);
     server_fatal(s, -TC_E_DAMAGED, why);
 }

@@ -2,7 +2,7 @@
 /* What this store has counted of clients' requests: for STORE_STATUS with `what` 2, and for a line in the log. */
 #include "storage/server/server_int.h"
 
-#include "common/log.h"
+#include "common/base/log.h"
 
 void counts_served(struct storage_server *s, enum pace_kind kind, uint64_t ns, uint64_t bytes)
 {
@@ -32,9 +32,11 @@ char *counts_json(struct storage_server *s)
     char *read = stats_hist_json(&c->seconds[PACE_READ]), *write = stats_hist_json(&c->seconds[PACE_WRITE]);
     char *sync = stats_hist_json(chunk_store_syncs(s->cs));
     char *json = tc_asprintf("{\"request_seconds\":{\"read\":%s,\"write\":%s},\"sync_seconds\":%s,\"read_bytes\":%llu,"
-                             "\"written_bytes\":%llu,\"copied_chunks\":%llu,\"copying_ns\":%llu}", read, write, sync,
+                             "\"written_bytes\":%llu,\"copied_chunks\":%llu,\"copying_ns\":%llu,"
+                             "\"relayed_bytes\":%llu,\"unclaimed_bytes\":%llu}", read, write, sync,
                              (unsigned long long)c->bytes[PACE_READ], (unsigned long long)c->bytes[PACE_WRITE],
-                             (unsigned long long)c->copied, (unsigned long long)(c->copying_ns + running));
+                             (unsigned long long)c->copied, (unsigned long long)(c->copying_ns + running),
+                             (unsigned long long)s->relay.forwarded_bytes, (unsigned long long)s->relay.parked_bytes);
 
     free(read);
     free(write);

@@ -10,8 +10,8 @@
 
 #include <stdio.h>
 
-#include "common/log.h"
-#include "common/test_rules.h"
+#include "common/base/log.h"
+#include "common/base/test_rules.h"
 
 #define MANIFEST_MAX 4096
 
@@ -94,7 +94,7 @@ static void write_done(struct chunk_write_op *op)
     struct request *q = container_of(op, struct request, op.write);
     struct storage_server *s = q->s;
     struct write_result *results = q->results;
-    struct write_res res = {.map_epoch = s->map->epoch};
+    struct write_res res = {.map_epoch = s->map->epoch, .can_relay = true};
 
     if (q->u.write.session && TC_RULE(FENCING) && map_session_dead(s->map, q->u.write.session, q->u.write.incarnation)) {
         request_reply(q, -TC_E_FENCED, NULL, NULL, NULL);
@@ -108,6 +108,7 @@ static void write_done(struct chunk_write_op *op)
         r->status = tc_error_to_wire(op->items[i].status);
         r->new_blocks = op->items[i].new_blocks;
         r->freed_blocks = op->items[i].freed_blocks;
+        r->replaced = op->items[i].replaced_blocks + 1;
         r->epoch = op->items[i].epoch;
         if (op->items[i].status == 0 && pg_moved(s, it->pg, it->pg_epoch) &&
             (!(it->flags & WRITE_REPAIR) || TC_RULE(REPAIR_EPOCH))) {
@@ -154,7 +155,7 @@ static void handle_write(struct request *q)
 {
     struct storage_server *s = q->s;
     const struct write_req *req = &q->u.write;
-    uint64_t left = q->payload ? q->payload->len : 0, at = 0;
+    uint64_t left, at = 0;
     struct write_result *results;
     bool wait = false;
     uint32_t k = 0;
@@ -165,6 +166,13 @@ static void handle_write(struct request *q)
         request_reply(q, -TC_E_LIMIT, NULL, NULL, NULL);
         return;
     }
+    if (!relay_shape(req)) {
+        request_reply(q, -TC_E_BAD_MESSAGE, NULL, NULL, NULL);
+        return;
+    }
+    if (req->relayed && !q->payload && !relay_claim(q))
+        return;
+    left = q->payload ? q->payload->len : 0;
     results = need(q, req->items.n, sizeof(*results));
     free(q->items);
     free(q->slots);
@@ -185,6 +193,9 @@ static void handle_write(struct request *q)
         r = check_pg(s, it->pg, epoch, true, !req->session, &wait);
         if (r == 0 && (it->pg != map_pg_of(s->map, it->ino, it->index) || it->gen))
             r = -TC_E_INVAL;
+        /* Older clients take the acknowledgements of all replicas for a quorum, however few they are (PROTOCOL 6.8). */
+        if (r == 0 && !(it->flags & WRITE_REPAIR) && s->map->pgs[it->pg].n < s->map->w)
+            r = -TC_E_BUSY;
         results[i].status = tc_error_to_wire(r);
         if (r == -TC_E_STALE_EPOCH)
             results[i].epoch = s->map->pgs[it->pg].epoch;
@@ -203,6 +214,8 @@ static void handle_write(struct request *q)
         request_wait_map(q, s->map->epoch + 1);
         return;
     }
+    if (req->recipients.n && k)
+        relay_forward(q);
     q->results = results;
     q->op.write = (struct chunk_write_op){.items = q->items, .n = k, .payload = q->payload, .done = write_done};
     chunk_store_write(s->cs, &q->op.write);
@@ -440,11 +453,20 @@ void handle_data(struct request *q)
     case MSG_WRITE:
         handle_write(q);
         return;
+    case MSG_RELAY:
+        handle_relay(q);
+        return;
     case MSG_READ:
         handle_read(q);
         return;
     case MSG_MANIFEST:
         handle_manifest(q);
+        return;
+    case MSG_DIGESTS:
+        handle_digests(q);
+        return;
+    case MSG_RECENT_CHUNKS:
+        handle_recent_chunks(q);
         return;
     case MSG_SIZE_QUERY:
         handle_size_query(q);
@@ -460,6 +482,11 @@ void handle_data(struct request *q)
         return;
     case MSG_SCRUB:
         handle_scrub(q);
+        return;
+    case MSG_BACKUP_PUT:
+    case MSG_BACKUP_LIST:
+    case MSG_BACKUP_GET:
+        handle_backup(q);
         return;
     default:
         handle_status(q);

@@ -6,7 +6,7 @@
  * replaces the disk, or finds that it was the cable, removes the file. If not even the file can be made, the next start
  * fails too, for it has its identity to store.
  */
-#include "common/log.h"
+#include "common/base/log.h"
 #include "storage/server/server_int.h"
 
 #define MARK DISK_ERROR_MARK
@@ -19,7 +19,8 @@ int failing_load(struct storage_server *s)
 
     if (r == 0) {
         s->failing = true;
-        LOG_ERR("storage", "the disk failed before: nothing more is kept here; when it is sound, remove the file and start again",
+        LOG_ERR("storage",
+                "this disk failed earlier, so the node accepts no new data; if the disk is healthy, delete this file and restart the node",
                 "node=%u file=%s", s->cfg.node, path);
     }
     vfs_close(f);
@@ -40,7 +41,7 @@ void failing_mark(struct storage_server *s, const char *why)
     if (r == 0)
         r = vfs_sync_dir(s->vfs, s->dir);
     if (r < 0)
-        LOG_WARN("storage", "the failure of the disk cannot be marked", "file=%s err=%s", path, tc_error_name(r));
+        LOG_WARN("storage", "cannot write the disk error marker", "file=%s err=%s", path, tc_error_name(r));
     vfs_close(f);
     free(path);
 }

@@ -4,6 +4,8 @@
  *
  *   server.c        opening, closing, the port, dispatch
  *   server_data.c   WRITE, READ, MANIFEST, MAP_GET, STORE_STATUS
+ *   server_digests.c  DIGESTS, RECENT_CHUNKS
+ *   server_relay.c  RELAY, and the writes whose data it carries
  *   server_unclean.c  SIZE_QUERY, CHUNK_SEEK, RECONCILE
  *   server_leader.c registration, heartbeats, the durable map
  *   server_lost.c   no leader answers: other stores say who is in the group
@@ -11,12 +13,13 @@
  *   server_keys.c   who is let in, and may ask what
  *   server_clock.c  how right the clock is
  *   server_aside.c  a damaged directory put out of the way
+ *   server_backup.c metadata backups
  *   server_counts.c  what is counted
  *   server_failing.c a disk that failed is remembered
  *   heal.c          one chunk brought up to date from its other voters, or all of them
  *   pace.c          how fast what is copied goes behind what clients ask
  *   joined.c        since when this store is a voter of each placement group
- *   recovery.c      which chunks of which placement groups are due
+ *   recovery*.c     which chunks of which placement groups are due
  *   scrub*.c        damage found on disk and repaired; garbage that nobody removed
  */
 #pragma once
@@ -24,9 +27,10 @@
 #include <uthash.h>
 #include <utlist.h>
 
-#include "common/aside.h"
-#include "common/map.h"
-#include "common/stats.h"
+#include "common/store/aside.h"
+#include "common/wire/digests.h"
+#include "common/wire/map.h"
+#include "common/base/stats.h"
 #include "storage/chunks/chunk_store.h"
 #include "storage/server/durable.h"
 #include "storage/repair/pace.h"
@@ -62,7 +66,11 @@ struct request {
     uint64_t deadline; /* of waiting for the map */
     uint64_t need;     /* map epoch waited for */
     bool waiting;
-    union store_request u;
+    union {
+        union store_request u;
+        struct digests_req digests;
+        struct recent_chunks_req recent_chunks;
+    };
     union {
         struct chunk_write_op write;
         struct chunk_read_op read;
@@ -121,6 +129,7 @@ struct storage_server {
     bool empty;      /* formatted in this life */
     uint64_t opened_on; /* size of the disk that it was opened on */
     bool registered;
+    uint64_t registered_epoch; /* of the leader's map at the last registration */
     uint64_t cluster_tag;
 
     struct map *map;       /* durable */
@@ -161,6 +170,8 @@ struct storage_server {
     uint64_t lost_at; /* no leader answers: another store is asked then */
     uint32_t lost_store; /* the next one */
     uint64_t last_beat; /* time of the last one answered */
+    struct buf *beat_frame; /* the last one sent, for leader_repeat_beat(); NULL: none yet */
+    uint64_t beat_sent;     /* when, by the wall clock */
     struct env_job id_job;
     struct identity id_new;
     int id_status;
@@ -170,6 +181,13 @@ struct storage_server {
         struct clock_readings group; /* the clock of most members, as answers to beats told */
         uint64_t looked, beat_sent;
     } clock;
+
+    struct { /* server_relay.c */
+        struct relay_half *parked, *claims; /* oldest first */
+        uint32_t n_parked, n_claims;
+        uint64_t parked_bytes, forwarded_bytes;
+        struct env_timer timer;
+    } relay;
 
     struct gc_run *gc; /* under way */
 
@@ -183,6 +201,7 @@ struct storage_server {
     uint32_t n_peers;
     struct recovery *recovery;
     struct scrub *scrub;
+    struct backups *backups;
     uint64_t time_off; /* leader's time less this machine's, as of the last beat; 0: not known */
     struct aside_keeper *aside; /* of damaged directories that were put aside */
     struct pace pace;    /* of what is copied, behind clients */
@@ -200,6 +219,7 @@ void server_fatal(struct storage_server *s, int err, const char *why);
 void server_damaged(struct storage_server *s, const char *why);
 /* Takes @payload. */
 void request_reply(struct request *q, int status, const struct wire_schema *schema, const void *body, struct buf *payload);
+void request_free(struct request *q); /* in place of a reply, for a request that expects none */
 void request_dispatch(struct request *q);
 /* A peer's read of data: false: it waits for its turn, and is dispatched again. */
 bool request_turn(struct request *q);
@@ -220,6 +240,12 @@ void counts_tick(struct storage_server *s);
 /* server_aside.c */
 /* If marked, or @damaged: all files out of the way. */
 TC_MUST_CHECK int aside_put(struct storage_server *s, bool damaged);
+
+/* server_backup.c */
+void backups_open(struct storage_server *s); /* blocking */
+void backups_close(struct storage_server *s);
+void backups_beat(struct storage_server *s, struct store_beat_req *req); /* after scrub_beat() */
+void handle_backup(struct request *q);
 
 /* server_failing.c */
 #define DISK_ERROR_MARK "disk-error" /* name of a file in the directory */
@@ -243,6 +269,19 @@ void joined_kick(struct storage_server *s); /* shed[] changed */
 void handle_data(struct request *q);
 /* 0: go on with it. Else it was answered, or waits for the map. */
 int request_admit(struct request *q, uint64_t session, uint32_t incarnation, uint64_t barrier);
+
+/* server_digests.c */
+void handle_digests(struct request *q);
+void handle_recent_chunks(struct request *q);
+
+/* server_relay.c */
+bool relay_shape(const struct write_req *req);
+/* Sends the payload of a WRITE whose item has been admitted to its recipients, and a receipt to the client. */
+void relay_forward(struct request *q);
+/* Gives a relayed WRITE its payload. False: it was answered, or it waits and is dispatched again. */
+bool relay_claim(struct request *q);
+void handle_relay(struct request *q);
+void relay_close(struct storage_server *s);
 
 /* server_unclean.c */
 void handle_size_query(struct request *q);
@@ -271,6 +310,7 @@ int leader_open(struct storage_server *s);
 /* A last word to the leader: the disk fails. */
 void leader_last_word(struct storage_server *s);
 void leader_tell(struct storage_server *s); /* the next beat now */
+void leader_repeat_beat(void *server); /* if the next beat is overdue; safe inside any callback */
 void leader_close(struct storage_server *s);
 void leader_want_map(struct storage_server *s, uint64_t epoch);
 /* The members are those that @m names. Not from a callback of a link to a member. */
@@ -285,7 +325,7 @@ void lost_heard(struct storage_server *s);
 /* server_refused.c; true: what is to be said and done about it was. */
 void server_look(struct storage_server *s); /* is its directory still there? */
 bool server_dir_other(struct storage_server *s); /* the same, blocking: is it another one? */
-#define SERVER_DIR_OTHER "another directory is there now: a disk was mounted"
+#define SERVER_DIR_OTHER "a disk was mounted over the data directory"
 bool register_refused(struct storage_server *s, const struct rpc_reply *reply);
 void register_removed(struct storage_server *s, const struct store_register_res *res);
 
@@ -312,7 +352,12 @@ void recovery_map_changed(struct storage_server *s);
 /* This store was not heard for a while: it may have missed writes. */
 void recovery_cut_off(struct storage_server *s);
 double recovery_speed(const struct storage_server *s); /* how many of those a second, as of late */
-uint64_t recovery_behind(const struct storage_server *s);
+uint64_t recovery_behind(const struct storage_server *s); /* placement groups still to be compared or filled, plus chunks that are due */
+/* The part of that work which makes the node count as catching up, and which it reports to the leader. */
+struct recovery_backlog {
+    uint64_t groups, chunks;
+};
+struct recovery_backlog recovery_backlog(const struct storage_server *s);
 /* Up to @max placement groups that this newcomer has complete. */
 uint32_t recovery_ready(struct storage_server *s, struct pg_ready *to, uint32_t max);
 

@@ -3,8 +3,8 @@
  * Keys at a storage node (PROTOCOL 12): who is let in, and who may ask what. The list of keys comes with the map; a request
  * with a key that is not in it waits for a newer one.
  */
-#include "common/log.h"
-#include "common/rights.h"
+#include "common/auth/rights.h"
+#include "common/base/log.h"
 #include "storage/server/server_int.h"
 
 #define PLAIN_TOLD_NS (60 * NS_PER_S) /* between two log lines about those without a key */
@@ -32,7 +32,7 @@ bool keys_let_in(struct storage_server *s, uint64_t peer, const struct wire_head
     now = env_now(s->env);
     if (!s->plain_told || now - s->plain_told >= PLAIN_TOLD_NS) {
         s->plain_told = now;
-        LOG_WARN("storage", "refused: it speaks without a key", "node=%u from=%s request=%s", s->cfg.node,
+        LOG_WARN("storage", "rejected an unauthenticated request; the sender needs a key", "node=%u from=%s request=%s", s->cfg.node,
                  address_text(who.address, address), msg_name(h->type));
     }
     return false;
@@ -70,6 +70,7 @@ void map_hide_keys(const struct request *q, struct cluster_map *map)
 
     env_sender(q->s->port, q->peer, &who);
     map->has_keys = map->has_keys && who.kind != SENDER_CLIENT;
+    map->has_snapshots = map->has_snapshots && who.kind != SENDER_CLIENT;
 }
 
 void keys_map_changed(struct storage_server *s)

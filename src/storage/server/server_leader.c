@@ -8,14 +8,16 @@
  */
 #include "storage/server/server_int.h"
 
-#include "common/build.h"
-#include "common/le.h"
-#include "common/log.h"
-#include "common/test_rules.h"
+#include "common/base/build.h"
+#include "common/base/le.h"
+#include "common/base/log.h"
+#include "common/base/test_rules.h"
 
 #define CALL_NS (600 * NS_PER_MS)
 #define MAP_CALL_NS (250 * NS_PER_MS)
-#define BEAT_MS_DEFAULT 200
+#define BEAT_MS_DEFAULT 200 /* until the leader names an interval */
+#define BEAT_MS_MIN 50u
+#define BEAT_MS_MAX 1000u /* well below CUT_OFF_NS */
 #define RETRY_NS (50 * NS_PER_MS)
 #define READY_MAX 1024
 #define FULL_BYTES (2u << 20)
@@ -50,7 +52,7 @@ static int identity_make(struct storage_server *s)
     if (r < 0)
         return r;
     if (found) {
-        LOG_ERR("storage", "data directory has chunks but no identity", "dir=%s", s->dir);
+        LOG_ERR("storage", "the data directory contains chunks but no identity file", "dir=%s", s->dir);
         return -TC_E_DAMAGED;
     }
     do
@@ -79,9 +81,9 @@ int identity_load(struct storage_server *s)
         buf_unref(b);
     }
     if (r == -TC_E_VERSION)
-        LOG_ERR("storage", "data directory was written by a newer version of this program", "dir=%s", s->dir);
+        LOG_ERR("storage", "the data directory was written by a newer version; upgrade this node", "dir=%s", s->dir);
     else if (r < 0)
-        LOG_ERR("storage", "identity of the data directory cannot be read", "dir=%s err=%s", s->dir, tc_error_name(r));
+        LOG_ERR("storage", "cannot read the identity file in the data directory", "dir=%s err=%s", s->dir, tc_error_name(r));
     s->cluster_tag = map_cluster_tag(s->id.cluster);
     return r;
 }
@@ -131,7 +133,7 @@ int map_load(struct storage_server *s)
             r = -TC_E_WRONG_CLUSTER;
     }
     if (r < 0)
-        LOG_ERR("storage", "the stored cluster map cannot be used", "dir=%s err=%s", s->dir, tc_error_name(r));
+        LOG_ERR("storage", "cannot load the saved cluster map", "dir=%s err=%s", s->dir, tc_error_name(r));
     return r;
 }
 
@@ -152,7 +154,7 @@ static void map_job_done(struct env_job *j)
 
     s->busy--;
     if (s->map_save_status < 0) {
-        server_fatal(s, s->map_save_status, "the cluster map cannot be stored");
+        server_fatal(s, s->map_save_status, "cannot save the cluster map");
         return;
     }
     s->map_link = 0;
@@ -174,12 +176,23 @@ static void map_job_done(struct env_job *j)
         map_fetch(s);
 }
 
+/* A node that kept running through a restore may be the only one to know that a snapshot was deleted (PROTOCOL 17.5). */
+static bool must_report_snapshots(const struct storage_server *s, const struct cluster_map *msg)
+{
+    return s->map && s->map->has_snapshots && msg->snapshots.live.n > 0 &&
+           msg->epoch >= MAX(s->map->epoch, s->registered_epoch) + MAP_LEAP / 2;
+}
+
 static void map_take(struct storage_server *s, const struct cluster_map *msg)
 {
     int r;
 
     if (s->map_new || msg->epoch <= (s->map ? s->map->epoch : 0))
         return;
+    if (must_report_snapshots(s, msg)) {
+        s->registered = false;
+        return;
+    }
     r = s->map ? map_decode(slice_of(s->map_bytes->data, s->map_bytes->len), &s->map_new) : 0;
     if (r == 0 && !s->map_new)
         s->map_new = map_new();
@@ -188,7 +201,7 @@ static void map_take(struct storage_server *s, const struct cluster_map *msg)
     if (r == 0 && memcmp(s->map_new->cluster, s->id.cluster, 16))
         r = -TC_E_WRONG_CLUSTER;
     if (r < 0) {
-        LOG_WARN("storage", "a map was not usable, asking again", "err=%s", tc_error_name(r));
+        LOG_WARN("storage", "received an unusable cluster map; requesting it again", "err=%s", tc_error_name(r));
         s->map_new = map_free(s->map_new);
         return;
     }
@@ -397,7 +410,7 @@ static bool call_failed(struct storage_server *s, const struct rpc_reply *reply)
     else
         leader_next(s);
     if (s->misses == 50)
-        LOG_WARN("storage", "no leader of the metadata group answers, serving on", "node=%u last=%s", s->cfg.node,
+        LOG_WARN("storage", "cannot reach the metadata leader; still serving data", "node=%u last=%s", s->cfg.node,
                  tc_error_name(reply->status));
     lost_silence(s);
     beat_later(s, true);
@@ -418,7 +431,7 @@ static void id_job_done(struct env_job *j)
 
     s->busy--;
     if (s->id_status < 0) {
-        server_fatal(s, s->id_status, s->id_status == -TC_E_AGAIN ? SERVER_DIR_OTHER : "the identity cannot be stored");
+        server_fatal(s, s->id_status, s->id_status == -TC_E_AGAIN ? SERVER_DIR_OTHER : "cannot save the identity file");
         return;
     }
     s->id = s->id_new;
@@ -446,12 +459,13 @@ static void register_reply(struct storage_server *s, const struct store_register
         return;
     }
     if (res->rolled_back) {
-        server_damaged(s, "the data directory is an old copy: a newcomer takes its place");
+        server_damaged(s, "the data directory is an outdated copy; the node will be rebuilt");
         return;
     }
     s->id_new = s->id;
     memcpy(s->id_new.cluster, res->cluster.p, 16);
     s->id_new.start = res->start;
+    s->registered_epoch = res->map_epoch;
     s->map_wanted = MAX(s->map_wanted, res->map_epoch);
     s->id_job.run = id_job_run;
     s->id_job.done = id_job_done;
@@ -490,8 +504,16 @@ static void send_register(struct storage_server *s)
     req.capacity = s->empty ? s->opened_on : st.total; /* not that of a disk that was mounted meanwhile */
     if (memcmp(s->id.cluster, none, 16))
         req.cluster = (struct wire_bin){s->id.cluster, 16};
+    req.has_snapshots = s->map && s->map->has_snapshots;
+    if (req.has_snapshots)
+        req.snapshots = s->map->snapshots;
     s->leader_call.done = register_on_reply;
     rpc_call(leader_current(s), &s->leader_call, MSG_STORE_REGISTER, &store_register_req_schema, &req, NULL, CALL_NS);
+}
+
+static bool is_cut_off(const struct storage_server *s)
+{
+    return s->last_beat && env_now(s->env) > s->last_beat + CUT_OFF_NS;
 }
 
 static void beat_on_reply(struct rpc_call *c, const struct rpc_reply *reply)
@@ -502,13 +524,15 @@ static void beat_on_reply(struct rpc_call *c, const struct rpc_reply *reply)
 
     if (s->closing || call_failed(s, reply))
         return;
-    if (s->last_beat && env_now(s->env) > s->last_beat + CUT_OFF_NS)
+    if (is_cut_off(s))
         recovery_cut_off(s);
     s->last_beat = env_now(s->env);
     if (wire_decode(reply->body, &store_beat_res_schema, &a, &res) == 0) {
         if (res.unknown)
             s->registered = false;
         s->time_off = res.time > s->last_beat ? res.time - s->last_beat : 0;
+        if (res.beat_ms)
+            s->cfg.beat_ms = MIN(MAX(res.beat_ms, BEAT_MS_MIN), BEAT_MS_MAX);
         clock_on_beat(s, &res);
         chunk_store_sharing(s->cs, res.sharing);
         leader_want_map(s, res.map_epoch);
@@ -520,14 +544,49 @@ static void beat_on_reply(struct rpc_call *c, const struct rpc_reply *reply)
     wire_arena_fini(&a);
 }
 
+/*
+ * The index is read on the loop. When it is not cached and the disk is busy, a single turn can wait for hundreds of seeks, and no
+ * timer fires meanwhile. The node is alive, however, and being declared down would add a rebuild to the load. So it sends its last
+ * heartbeat again between two accesses, which to the leader is a duplicate like any other; the reply is ignored.
+ *
+ * env_now() stands still within a callback, hence the wall clock. A jump of it only causes one more duplicate.
+ */
+void leader_repeat_beat(void *server)
+{
+    struct storage_server *s = server;
+    uint64_t now;
+
+    if (!s->beat_frame || !s->registered || s->closing || s->fatal_told)
+        return;
+    now = env_realtime(s->env);
+    if (now - s->beat_sent < s->cfg.beat_ms * NS_PER_MS * 3 / 2)
+        return;
+    s->beat_sent = now;
+    (void)env_send(leader_current(s)->port, 0, buf_ref(s->beat_frame), NULL);
+}
+
+static void beat_remember(struct storage_server *s, const struct store_beat_req *req)
+{
+    struct wire_header h = {.kind = WIRE_REQUEST, .type = MSG_STORE_BEAT, .cluster = s->cluster_tag};
+
+    buf_unref(s->beat_frame);
+    s->beat_frame = wire_encode_frame(&h, &store_beat_req_schema, req);
+    s->beat_sent = env_realtime(s->env);
+}
+
 static void send_beat(struct storage_server *s)
 {
     struct pg_ready ready[READY_MAX];
     struct chunk_store_stats st;
+    struct recovery_backlog backlog = recovery_backlog(s);
     struct store_beat_req req = {.store = s->id.store, .start = s->id.start, .map_epoch = s->map ? s->map->epoch : 0,
                                  .level = LEVEL_NOW, .version = wire_str_of(tc_version), .commit = wire_str_of(tc_commit),
-                                 .gc_done = chunk_store_gc_cursor(s->cs), .behind = recovery_behind(s)};
+                                 .gc_done = chunk_store_gc_cursor(s->cs), .behind = backlog.groups + backlog.chunks,
+                                 .behind_groups = backlog.groups};
 
+    /* The leader may hear a node that gets no replies. Such a node cannot follow the map, so nothing may rely on it. */
+    if (is_cut_off(s) && !req.behind)
+        req.behind = req.behind_groups = 1;
     server_look(s);
     counts_tick(s);
     chunk_store_stats(s->cs, &st);
@@ -547,11 +606,13 @@ static void send_beat(struct storage_server *s)
     if (s->cfg.system_disk)
         req.flags |= STORE_SYSTEM_DISK;
     scrub_beat(s, &req);
+    backups_beat(s, &req);
     req.aside = aside_keeper_now(s->aside).n;
     req.aside_bytes = aside_keeper_now(s->aside).bytes;
     clock_beat(s, &req);
     req.ready.items = ready;
     req.ready.n = recovery_ready(s, ready, READY_MAX);
+    beat_remember(s, &req);
     s->leader_call.done = beat_on_reply;
     rpc_call(leader_current(s), &s->leader_call, MSG_STORE_BEAT, &store_beat_req_schema, &req, NULL, CALL_NS);
 }
@@ -617,5 +678,6 @@ void leader_close(struct storage_server *s)
     for (uint32_t i = 0; i < s->n_links; i++)
         rpc_link_close(s->links[i].link);
     free(s->links);
+    s->beat_frame = buf_unref(s->beat_frame);
     server_gc_end(s);
 }

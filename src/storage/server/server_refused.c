@@ -9,8 +9,8 @@
  */
 #include "storage/server/server_int.h"
 
-#include "common/le.h"
-#include "common/log.h"
+#include "common/base/le.h"
+#include "common/base/log.h"
 
 #define TAKEN_MAX 60 /* answers, some 4 s: one that moved to another address is let in when the leader misses it there */
 #define ASK_NS (500 * NS_PER_MS)
@@ -28,7 +28,7 @@ bool server_dir_other(struct storage_server *s)
     int r;
 
     durable_init(&d, s->vfs, s->dir, "identity");
-    r = durable_load(&d, &b);
+    r = durable_peek(&d, &b);
     other = r == -TC_E_NOENT || (r == 0 && b->len >= IDENTITY_BYTES && get64(b->data + 24) != s->id.store);
     buf_unref(b);
     durable_fini(&d);
@@ -69,12 +69,12 @@ void server_look(struct storage_server *s)
 static void place_taken(struct storage_server *s)
 {
     if (s->taken++ == 0)
-        LOG_WARN("storage", s->empty ? "another store has the place of this node and is up: waiting until it is down"
-                                     : "this store is up at another address: waiting until it is down there",
+        LOG_WARN("storage", s->empty ? "another running storage node has this node's ID; waiting until it is down"
+                                     : "this storage node is already running at another address; waiting until it is down there",
                  "node=%u store=%016llx dir=%s", s->cfg.node, (unsigned long long)s->id.store, s->dir);
     if (!s->empty && s->taken == TAKEN_MAX)
-        server_fatal(s, -TC_E_CONFIG, "this store runs at another address already: the data directory is a copy of its own. Stop "
-                                      "one; a copy must never take part");
+        server_fatal(s, -TC_E_CONFIG, "this storage node is already running at another address, so one data directory is a copy of the "
+                     "other. Stop one; never run a node from a copy");
 }
 
 /* True: the leader says what for. */
@@ -86,7 +86,7 @@ static bool waits(struct storage_server *s, struct slice body)
     if (!body.len || wire_decode(body, &store_register_res_schema, &a, &res) < 0)
         res.wait = 0;
     if (res.wait && res.wait != s->wait)
-        LOG_WARN("storage", "waiting to be let in", "node=%u dir=%s why=\"%.*s\"", s->cfg.node, s->dir, (int)res.why.n,
+        LOG_WARN("storage", "waiting to be admitted to the cluster", "node=%u dir=%s why=\"%.*s\"", s->cfg.node, s->dir, (int)res.why.n,
                  res.why.n ? res.why.p : "");
     s->wait = res.wait;
     wire_arena_fini(&a);
@@ -103,8 +103,8 @@ bool register_refused(struct storage_server *s, const struct rpc_reply *reply)
         server_fatal(s, reply->status, "the data directory belongs to another cluster");
         return true;
     case -TC_E_CONFIG:
-        server_fatal(s, reply->status, "the data directory is that of another storage node: start it under that number, or give "
-                                       "this node a directory of its own");
+        server_fatal(s, reply->status, "the data directory belongs to another storage node; start it with that node's ID, or give this "
+                     "node its own directory");
         return true;
     case -TC_E_BUSY:
         s->misses = 0;
@@ -123,8 +123,8 @@ bool register_refused(struct storage_server *s, const struct rpc_reply *reply)
 void register_removed(struct storage_server *s, const struct store_register_res *res)
 {
     char *why = res->why.n ? tc_asprintf("%.*s", (int)res->why.n, res->why.p)
-                           : tc_strdup("this store was removed from the cluster, or another took its place. Keep the directory until "
-                                       "tercet status says HEALTHY; after that the node can take part again with a new one");
+                           : tc_strdup("this storage node was removed or replaced. Keep its data directory until tercet status reports "
+                                       "no problems; the node can then rejoin with an empty one");
 
     server_fatal(s, -TC_E_CONFIG, why);
     free(why);

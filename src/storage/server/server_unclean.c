@@ -25,7 +25,10 @@ static int size_of_chunk(struct request *q, uint64_t pg, uint32_t index)
 
     if (r < 0)
         return r == -TC_E_NOENT ? 0 : r;
-    if (p.vepoch == req->epoch && (!res->found || p.vseq >= res->vseq))
+    /* A restored cluster may not know of later leases, whose sizes have replaced those of the epoch that it asks about (PROTOCOL 3.6). */
+    if (p.vepoch < req->epoch || (p.vepoch > req->epoch && req->barrier < MAP_LEAP))
+        return 0;
+    if (!res->found || p.vepoch > res->vepoch || (p.vepoch == res->vepoch && p.vseq >= res->vseq))
         *res = (struct size_query_res){true, p.vepoch, p.vseq, p.size, p.mtime};
     return 0;
 }

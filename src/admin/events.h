@@ -1,0 +1,22 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The event history for `tercet events` and the gateway, merged from all metadata servers that answer, with or without a quorum. */
+#pragma once
+
+#include "admin/members.h"
+
+#define EVENTS_TIMEOUT_MS 2000
+
+/* A filter as the user gave it. NULL and 0 mean no restriction. */
+struct events_query {
+    const char *since, *until; /* as for parse_time() */
+    const char *types;         /* separated by commas */
+    const char *severity;      /* the lowest to show */
+    uint64_t node;
+    uint64_t limit; /* only this many of the newest */
+};
+
+/* Returns NULL, or what is wrong with @q, which the caller frees. */
+char *events_query_check(const struct events_query *q, uint64_t now);
+/* The matching events, oldest first, from answers to STATUS_EVENTS. Returns NULL if no answer has a history; see events_why_none(). */
+json_t *events_document(const struct tool_status *s, const struct events_query *q, uint64_t now);
+const char *events_why_none(const struct tool_status *s);

@@ -1,0 +1,61 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* tercet meta backup: the leader backs up the metadata onto the storage nodes now (PROTOCOL 17). */
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "cli/tercet.h"
+
+#define PATIENCE_NS (UINT64_C(6) * 3600 * NS_PER_S) /* The leader bounds each piece, so this only has to exceed the largest backup. */
+
+static int tell(const struct cli *cli, const struct backup_res *res, bool json)
+{
+    json_t *nodes = json_array();
+    char size[16], when[TIME_TEXT];
+
+    for (uint32_t i = 0; i < res->nodes.n; i++)
+        json_array_append_new(nodes, json_integer((json_int_t)res->nodes.items[i]));
+    if (json) {
+        json_print(json_pack("{s:b,s:I,s:I,s:I,s:O,s:I}", "ok", res->text.n == 0, "time", (json_int_t)res->backup.time, "index",
+                             (json_int_t)res->backup.index, "bytes", (json_int_t)res->backup.bytes, "nodes", nodes, "wanted",
+                             (json_int_t)res->wanted));
+    } else {
+        printf("Backed up the metadata as of %s (%s) to storage node%s", format_time(res->backup.time, when),
+               format_bytes(res->backup.bytes, size), plural(res->nodes.n));
+        for (uint32_t i = 0; i < res->nodes.n; i++)
+            printf("%s %" PRIu64, i ? "," : "", res->nodes.items[i]);
+        printf(".\n");
+    }
+    json_decref(nodes);
+    if (!res->text.n)
+        return 0;
+    return cli_failed(cli, "the backup has only %" PRIu32 " of %" PRIu32 " copies: %.*s; see `tercet status`", res->nodes.n, res->wanted,
+                      (int)res->text.n, res->text.p);
+}
+
+int meta_backup(const struct cli *cli, struct env *env, struct tool_members *m, bool json)
+{
+    const struct leader_request req = {.type = MSG_BACKUP, .body = &(struct backup_req){.id = env_random(env) | 1},
+                                       .search.limits.until = env_now(env) + PATIENCE_NS};
+    struct wire_arena arena = {0};
+    struct leader_reply reply;
+    struct backup_res res = {0};
+    int r = leader_ask(env, m, &req, &reply), status;
+
+    if (r == 0)
+        r = wire_decode(reply.answer.body, &backup_res_schema, &arena, &res);
+    if (r == 0 && res.has_backup)
+        status = tell(cli, &res, json);
+    else if (r == 0)
+        status = cli_failed(cli, "no backup was taken: %.*s; see `tercet status`", (int)res.text.n, res.text.n ? res.text.p : "");
+    else if (r == -TC_E_PERM)
+        status = cli_failed(cli, "a backup requires the cluster key, or a client key created with --admin");
+    else if (r == -TC_E_BAD_MESSAGE)
+        status = cli_failed(cli, "the leader runs an older version, which takes no backups; upgrade it, or use `tercet meta dump`");
+    else if (!reply.answered)
+        status = cli_failed(cli, "no backup was taken: the metadata cluster has no leader; see `tercet status`");
+    else
+        status = cli_failed(cli, "no backup was taken: %s", tc_strerror(r));
+    wire_arena_fini(&arena);
+    leader_reply_fini(&reply);
+    return status;
+}

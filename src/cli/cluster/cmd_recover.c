@@ -1,0 +1,600 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * tercet recover: continues from the surviving servers after a majority is permanently lost (PROTOCOL 1.11 and 6.8).
+ *
+ *   assess ──► save the report ──► recover the metadata ──► assess ──► save the report ──► abandon the nodes ──► complete the report
+ *
+ * Each step is chosen by what the cluster says and not by what an earlier run did, so an interrupted recovery resumes when the command is
+ * run again. The files are listed before the nodes are abandoned, while the missing quorum still preserves their state.
+ */
+#include <inttypes.h>
+#include <sodium.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "cli/cluster/recover.h"
+#include "cli/setup/setup.h"
+#include "common/wire/map.h"
+#include "meta/fsm/fsm_recovery.h"
+
+#define PROBE_MS 2000
+#define RESTART_MS 120000 /* the recovered server applies its whole log first */
+#define NAMED_MAX 1024
+
+struct recover {
+    struct setup s;
+    struct tool_members m;
+    const struct config_node *own; /* the metadata server of this host, or NULL */
+    bool sure;
+    bool resumed; /* an earlier run was interrupted */
+    uint64_t id;
+    uint32_t named[NAMED_MAX]; /* --lost */
+    unsigned n_named;
+
+    /* The last assessment. */
+    bool has_leader;
+    char endpoint[256]; /* of the leader, or else of this host's metadata server */
+    struct map *map;
+    struct wire_u64s lost; /* the storage nodes that do not respond */
+    uint8_t *risks;        /* an enum pg_risk for each placement group */
+    uint32_t without_quorum, without_replica;
+    json_t *metadata; /* the report's account of the metadata recovery, or NULL if there is none */
+};
+
+/* ---- the metadata cluster ---- */
+
+static const json_t *own_status(const struct recover *r, const struct tool_status *s)
+{
+    for (unsigned i = 0; r->own && i < s->n; i++) {
+        if (r->m.ids[i] == r->own->id && json_is_true(json_object_get(s->docs[i], "formatted")))
+            return s->docs[i];
+    }
+    return NULL;
+}
+
+static bool own_responds(const struct recover *r)
+{
+    const struct rpc_request req = {.type = MSG_STATUS, .body = &(struct status_req){0}, .timeout_ms = PROBE_MS};
+    const char *endpoint = r->own->endpoint;
+    struct rpc_answer answer;
+    bool responds;
+
+    rpc_ask(r->s.env, &endpoint, 1, &req, &answer);
+    responds = answer.frame != NULL;
+    rpc_answers_fini(&answer, 1);
+    return responds;
+}
+
+static bool more_recent(const json_t *a, const json_t *b)
+{
+    uint64_t x = json_u64(a, "term", 0), y = json_u64(b, "term", 0);
+
+    return x != y ? x > y : json_u64(a, "last", 0) > json_u64(b, "last", 0);
+}
+
+/* Without a leader, this host's metadata server must be the only one that responds. */
+static int survivor_check(const struct recover *r, const struct tool_status *s, const json_t *own)
+{
+    const struct cli *cli = r->s.cli;
+    uint32_t other = 0, best = 0, up = 0;
+    const json_t *newest = own;
+
+    for (unsigned i = 0; i < s->n; i++) {
+        if (!json_is_true(json_object_get(s->docs[i], "formatted")))
+            continue;
+        up++;
+        other = s->docs[i] == own ? other : r->m.ids[i];
+        if (!newest || more_recent(s->docs[i], newest)) {
+            newest = s->docs[i];
+            best = r->m.ids[i];
+        }
+    }
+    if (s->leader >= 0 || json_u64(own, "leader", 0) || (other && 2 * up > s->n))
+        return cli_failed(cli, "%u of %u metadata servers respond, but no leader serves requests yet; see `tercet status`, then run this "
+                          "command again", up, s->n);
+    if (best)
+        return cli_failed(cli, "metadata server %" PRIu32 " is the most recent of those that respond; run this command on its host", best);
+    if (!r->own)
+        return cli_failed(cli, "no metadata server responds, and this host has none; run this command on a host whose metadata server "
+                          "survived, or name it with --id. If all are lost, see the backup and recovery guide");
+    if (!own)
+        return cli_failed(cli, "metadata server %" PRIu32 " on this host does not respond, or has no data; start it with `systemctl start "
+                          "tercet-meta@%" PRIu32 "`, then run this command again", r->own->id, r->own->id);
+    if (other)
+        return cli_failed(cli, "metadata server %" PRIu32 " would be abandoned, but still responds. It is not more recent than this one, "
+                          "so stop it with `systemctl stop tercet-meta@%" PRIu32 "` on its host, then run this command again",
+                          other, other);
+    return 0;
+}
+
+static json_t *server_json(uint32_t id, const char *endpoint)
+{
+    return json_pack("{s:I,s:o}", "id", (json_int_t)id, "endpoint", json_name(endpoint));
+}
+
+static int assess_survivor(struct recover *r, const struct tool_status *s)
+{
+    const json_t *own = own_status(r, s);
+    int status = survivor_check(r, s, own);
+    uint8_t cluster[16] = {0};
+
+    if (status == 0 && r->own) {
+        const char *hex = json_text(own, "cluster", "");
+        json_t *abandoned = json_array();
+
+        for (unsigned i = 0; i < r->m.n; i++) {
+            if (r->m.ids[i] != r->own->id)
+                json_array_append_new(abandoned, server_json(r->m.ids[i], r->m.endpoints[i]));
+        }
+        json_decref(r->metadata);
+        r->metadata = json_pack("{s:I,s:o}", "survivor", (json_int_t)r->own->id, "abandoned", abandoned);
+        snprintf(r->endpoint, sizeof r->endpoint, "%s", r->own->endpoint);
+        (void)!sodium_hex2bin(cluster, sizeof cluster, hex, strlen(hex), NULL, NULL, NULL);
+        r->map = stores_newest_map(r->s.env, r->m.config, map_cluster_tag(cluster));
+    }
+    return status;
+}
+
+static void leader_map(struct recover *r)
+{
+    struct leader_request req = {.type = MSG_MAP_GET, .body = &(struct map_get_req){0}};
+    struct wire_arena arena = {0};
+    struct leader_reply reply;
+    struct cluster_map msg;
+
+    r->map = map_new();
+    if (leader_ask(r->s.env, &r->m, &req, &reply) == 0 && wire_decode(reply.answer.body, &cluster_map_schema, &arena, &msg) == 0)
+        (void)!map_apply(r->map, &msg); /* otherwise it stays empty */
+    wire_arena_fini(&arena);
+    leader_reply_fini(&reply);
+}
+
+static bool await_leader(struct recover *r, struct leader_limits limits)
+{
+    struct tool_status s;
+
+    r->has_leader = leader_find(r->s.env, &r->m, &(struct leader_search){.limits = limits}, &s);
+    if (r->has_leader)
+        snprintf(r->endpoint, sizeof r->endpoint, "%s", r->m.endpoints[s.leader]);
+    tool_status_fini(&s);
+    return r->has_leader;
+}
+
+/* Finds the leader and its map, or else checks this host's server and takes the storage nodes' map. */
+static int assess_metadata(struct recover *r)
+{
+    struct tool_status s;
+    unsigned up = 0;
+    int status = 0;
+
+    tool_status_ask(r->s.env, &r->m, PROBE_MS, &s);
+    for (unsigned i = 0; i < s.n; i++)
+        up += json_is_true(json_object_get(s.docs[i], "formatted"));
+    /* After an interrupted run, the configuration may still list the abandoned servers. */
+    if (s.leader >= 0 || 2 * up > s.n || (r->resumed && up > 0))
+        (void)await_leader(r, (struct leader_limits){0});
+    if (r->has_leader)
+        leader_map(r);
+    else
+        status = assess_survivor(r, &s);
+    tool_status_fini(&s);
+    return status;
+}
+
+/* ---- the storage nodes ---- */
+
+/* Another node at the same address, such as one on a new disk, does not count. A refusal does, because it may be the node's own. */
+static bool node_responds(const struct map_store *node, const struct rpc_answer *answer)
+{
+    struct wire_arena arena = {0};
+    struct status_res res;
+    bool same = answer->frame != NULL;
+
+    if (answer->status == 0 && wire_decode(answer->body, &status_res_schema, &arena, &res) == 0) {
+        json_t *doc = json_loadb(res.json.p, res.json.n, 0, NULL);
+
+        same = !doc || strtoull(json_text(doc, "store", ""), NULL, 16) == node->store;
+        json_decref(doc);
+    }
+    wire_arena_fini(&arena);
+    return same;
+}
+
+static void find_lost(struct recover *r)
+{
+    const struct rpc_request req = {.type = MSG_STORE_STATUS, .body = &(struct status_req){0}, .timeout_ms = PROBE_MS};
+    const struct map *m = r->map;
+    struct rpc_answer *answers = tc_calloc(m->n_stores, sizeof(*answers));
+    const char **endpoints = tc_calloc(m->n_stores, sizeof(*endpoints));
+
+    for (uint32_t i = 0; i < m->n_stores; i++)
+        endpoints[i] = m->stores[i].endpoint;
+    rpc_ask(r->s.env, endpoints, m->n_stores, &req, answers);
+    r->lost.items = tc_calloc(m->n_stores, sizeof(uint64_t));
+    for (uint32_t i = 0; i < m->n_stores; i++) {
+        if (m->stores[i].state != STORE_REPLACED && !node_responds(&m->stores[i], &answers[i]))
+            r->lost.items[r->lost.n++] = m->stores[i].store;
+    }
+    rpc_answers_fini(answers, m->n_stores);
+    free(answers);
+    free(endpoints);
+}
+
+static bool is_named(const struct recover *r, uint32_t node)
+{
+    for (unsigned i = 0; i < r->n_named; i++) {
+        if (r->named[i] == node)
+            return true;
+    }
+    return false;
+}
+
+static bool is_lost(const struct recover *r, uint64_t store)
+{
+    for (uint32_t i = 0; i < r->lost.n; i++) {
+        if (r->lost.items[i] == store)
+            return true;
+    }
+    return false;
+}
+
+/* The operator must have named exactly the nodes that do not respond, so that none is abandoned that failed after the plan was shown. */
+static int named_check(const struct recover *r)
+{
+    const struct cli *cli = r->s.cli;
+    unsigned found = 0, up = 0;
+
+    for (uint32_t i = 0; i < r->map->n_stores; i++) {
+        const struct map_store *st = &r->map->stores[i];
+        bool named = is_named(r, st->node), lost = is_lost(r, st->store);
+
+        if (st->state == STORE_REPLACED)
+            continue;
+        found += named;
+        up += !lost;
+        if (named && !lost)
+            return cli_failed(cli, "storage node %" PRIu32 " still responds at %s, so it cannot be abandoned; run `tercet recover` without "
+                              "--lost to see what is needed now", st->node, st->endpoint);
+        if (lost && !named && r->without_quorum && (r->sure || r->n_named))
+            return cli_failed(cli, "storage node %" PRIu32 " at %s does not respond; start it, or add it to --lost if it is permanently "
+                              "lost", st->node, st->endpoint);
+    }
+    if (!up)
+        return cli_failed(cli, "no storage node responds; start the surviving ones, then run this command again");
+    if (found < r->n_named && r->without_quorum)
+        return cli_failed(cli, "--lost names a storage node that is not in the cluster; run `tercet recover` without it to see their IDs");
+    return 0;
+}
+
+static void assessment_clear(struct recover *r)
+{
+    r->map = map_free(r->map);
+    free(TAKE(r->lost.items));
+    free(TAKE(r->risks));
+    r->lost.n = r->without_quorum = r->without_replica = 0;
+}
+
+static int assess(struct recover *r)
+{
+    int status = 0;
+
+    assessment_clear(r);
+    if (r->has_leader)
+        leader_map(r);
+    else
+        status = assess_metadata(r);
+    if (status != 0)
+        return status;
+    if (!r->map || !r->map->pgs)
+        return cli_failed(r->s.cli, "cannot get the cluster map; start the surviving storage nodes, then run this command again");
+    find_lost(r);
+    r->risks = tc_calloc(r->map->pg_count, 1);
+    for (uint32_t i = 0; i < r->map->pg_count; i++) {
+        r->risks[i] = (uint8_t)pg_risk_of(r->map, &r->map->pgs[i], r->lost);
+        r->without_quorum += r->risks[i] != PG_SAFE;
+        r->without_replica += r->risks[i] == PG_NO_REPLICA;
+    }
+    return named_check(r);
+}
+
+/* ---- the report ---- */
+
+/* Nodes are abandoned only if some placement group has no quorum without them. Otherwise the ordinary rebuild loses nothing. */
+static json_t *lost_nodes_json(const struct recover *r)
+{
+    json_t *nodes = json_array();
+
+    for (uint32_t i = 0; i < r->lost.n && r->without_quorum; i++) {
+        const struct map_store *st = map_store(r->map, r->lost.items[i]);
+        json_t *node = server_json(st->node, st->endpoint);
+        size_t at = 0;
+
+        json_object_set_new(node, "store", json_sprintf("%016" PRIx64, st->store));
+        while (at < json_array_size(nodes) && json_u64(json_array_get(nodes, at), "id", 0) < st->node)
+            at++;
+        json_array_insert_new(nodes, at, node);
+    }
+    return nodes;
+}
+
+static json_t *command_json(const struct recover *r, const json_t *nodes)
+{
+    char *text = NULL;
+    size_t size, i;
+    FILE *f = open_memstream(&text, &size);
+    const json_t *node;
+    json_t *command;
+
+    ASSERT(f);
+    fputs("tercet recover", f);
+    if (r->s.cli->config_given)
+        fprintf(f, " --config=%s", cli_quote(r->s.conf));
+    if (strcmp(r->s.state, SETUP_STATE) != 0)
+        fprintf(f, " --state=%s", cli_quote(r->s.state));
+    if (r->s.no_systemd)
+        fputs(" --no-systemd", f);
+    if (r->id)
+        fprintf(f, " --id=%" PRIu64, r->id);
+    json_array_foreach(nodes, i, node)
+        fprintf(f, "%s%" PRIu64, i ? "," : " --lost=", json_u64(node, "id", 0));
+    fputs(" --yes-i-lose-data", f);
+    (void)fclose(f);
+    command = json_name(text);
+    free(text);
+    return command;
+}
+
+/* Replaces *@report with one of the last assessment. */
+static int report_make(struct recover *r, json_t **report)
+{
+    json_t *nodes = lost_nodes_json(r);
+    int status;
+
+    json_decref(*report);
+    *report = json_pack("{s:b,s:b,s:o,s:O?,s:o,s:{s:I,s:I,s:I},s:I}", "needed", true, "complete", false, "command", command_json(r, nodes),
+                        "metadata", r->metadata, "lost_nodes", nodes, "placement_groups", "total", (json_int_t)r->map->pg_count,
+                        "without_quorum", (json_int_t)r->without_quorum, "without_replica", (json_int_t)r->without_replica, "write_quorum",
+                        (json_int_t)r->map->w);
+    status = recover_list_files(r->s.cli, r->s.env, r->endpoint, (struct wire_bin){r->risks, r->map->pg_count}, *report);
+    if (!r->has_leader) {
+        json_object_set(r->metadata, "known_until", json_object_get(*report, "known_until"));
+        json_object_set_new(r->metadata, "map_epoch", json_integer((json_int_t)r->map->epoch));
+    }
+    json_object_del(*report, "known_until");
+    return status;
+}
+
+/* Whether the nodes of an interrupted run's @report have been abandoned, so that its list of files cannot be made again. */
+static bool report_applied(const struct recover *r, const json_t *report)
+{
+    const json_t *nodes = json_object_get(report, "lost_nodes"), *node;
+    size_t i;
+
+    json_array_foreach(nodes, i, node)
+    {
+        if (map_store(r->map, strtoull(json_text(node, "store", ""), NULL, 16)))
+            return false;
+    }
+    return r->has_leader && json_array_size(nodes) > 0;
+}
+
+/* Whether the metadata was recovered since @report was saved, which makes the map's epoch leap. */
+static bool report_recovered_metadata(const struct recover *r, const json_t *report)
+{
+    const json_t *metadata = json_object_get(report, "metadata");
+
+    return json_is_object(metadata) && r->map->epoch >= json_u64(metadata, "map_epoch", 0) + MAP_LEAP / 2;
+}
+
+/* ---- the steps ---- */
+
+static int recover_metadata(struct recover *r)
+{
+    int status = setup_stop(&r->s, "meta", r->own->id), started;
+
+    if (status != 0)
+        return status;
+    status = meta_recover_stopped(r->s.cli, r->s.env, r->m.config, r->own);
+    started = setup_start(&r->s, "meta", r->own->id);
+    if (status != 0 || started != 0)
+        return CLI_FAILED;
+    if (!await_leader(r, (struct leader_limits){env_now(r->s.env) + RESTART_MS * NS_PER_MS, RESTART_MS}))
+        return cli_failed(r->s.cli, "metadata server %" PRIu32 " has not become the leader; check its log, then run this command again",
+                          r->own->id);
+    return 0;
+}
+
+static int abandon_nodes(struct recover *r)
+{
+    struct leader_request req = {.type = MSG_ABANDON_NODES, .body = &(struct abandon_nodes){r->lost},
+                                 .search.limits.until = env_now(r->s.env) + RESTART_MS * NS_PER_MS};
+    struct leader_reply reply;
+    int err = leader_ask(r->s.env, &r->m, &req, &reply);
+
+    leader_reply_fini(&reply);
+    if (err == -TC_E_BUSY)
+        return cli_failed(r->s.cli, "one of the storage nodes still sends heartbeats, so none was abandoned; see `tercet status`");
+    if (err == -TC_E_VERSION)
+        return cli_failed(r->s.cli, "a server runs an older version, or a metadata server is down; restart the daemons with this version, "
+                          "remove lost metadata servers with `tercet meta remove`, then run this command again");
+    return err < 0 ? cli_failed(r->s.cli, "cannot abandon the storage nodes: %s; run this command again", tc_strerror(err)) : 0;
+}
+
+static int report_renew(struct recover *r, json_t **report)
+{
+    int status = report_make(r, report);
+
+    return status != 0 ? status : recover_report_save(r->s.cli, r->s.state, *report);
+}
+
+static int report_complete(struct recover *r, json_t *report)
+{
+    json_object_set_new(report, "complete", json_true());
+    return recover_report_save(r->s.cli, r->s.state, report);
+}
+
+static int carry_out(struct recover *r, json_t **report)
+{
+    int status = report_renew(r, report);
+
+    if (status == 0 && !r->has_leader) {
+        status = recover_metadata(r);
+        if (status == 0)
+            status = assess(r);
+        if (status == 0)
+            status = report_renew(r, report);
+    }
+    if (status == 0 && r->without_quorum)
+        status = abandon_nodes(r);
+    return status != 0 ? status : report_complete(r, *report);
+}
+
+static void tell_unneeded(const struct recover *r, bool earlier)
+{
+    if (r->s.json) {
+        json_print(json_pack("{s:b}", "needed", false));
+        return;
+    }
+    printf("Nothing to recover: the metadata cluster has a leader, and every placement group can be read. See `tercet status`.\n");
+    if (earlier)
+        printf("The report of the last recovery is " RECOVER_REPORT " in %s.\n", cli_quote(r->s.state));
+}
+
+/* @report is that of an interrupted run, or NULL. */
+static int proceed(struct recover *r, json_t **report)
+{
+    int status;
+
+    if (!r->metadata && json_is_object(json_object_get(*report, "metadata")))
+        r->metadata = json_incref(json_object_get(*report, "metadata"));
+    if (report_applied(r, *report))
+        status = r->sure ? report_complete(r, *report) : 0;
+    else
+        status = r->sure ? carry_out(r, report) : report_make(r, report);
+    if (status != 0)
+        return status;
+    if (r->s.json)
+        json_print(json_incref(*report));
+    else if (r->sure || report_applied(r, *report))
+        recover_print_result(*report, r->s.state);
+    else
+        recover_print_plan(*report);
+    return 0;
+}
+
+/* Drops the @report of an interrupted run unless there is something to resume. The operator may never have repeated that run. */
+static int drop_outdated(struct recover *r, json_t **report)
+{
+    bool applied = report_applied(r, *report);
+    int status = 0;
+
+    if (applied ? !r->without_quorum : report_recovered_metadata(r, *report))
+        return 0;
+    if (applied && r->sure) /* This is another failure, and only a complete report is kept beside the next one. */
+        status = report_complete(r, *report);
+    json_decref(TAKE(*report));
+    return status;
+}
+
+static int run(struct recover *r)
+{
+    json_t *report = recover_report_load(r->s.state);
+    bool earlier = json_is_true(json_object_get(report, "complete"));
+    int status = 0;
+
+    if (earlier)
+        json_decref(TAKE(report));
+    r->resumed = report != NULL;
+    if (r->sure && r->own && json_is_object(json_object_get(report, "metadata")) && !own_responds(r)) /* that run had stopped it */
+        status = setup_start(&r->s, "meta", r->own->id);
+    if (status == 0)
+        status = assess(r);
+    if (status == 0)
+        status = drop_outdated(r, &report);
+    if (status == 0 && r->has_leader && !r->without_quorum && !report)
+        tell_unneeded(r, earlier);
+    else if (status == 0)
+        status = proceed(r, &report);
+    json_decref(report);
+    return status;
+}
+
+/* ---- the command line ---- */
+
+static int named_parse(struct recover *r, const char *list)
+{
+    for (const char *at = list; at;) {
+        char *end;
+        unsigned long id = strtoul(at, &end, 10);
+
+        if (*at < '1' || *at > '9' || id > UINT32_MAX || (*end && *end != ',') || r->n_named == NAMED_MAX)
+            return cli_usage_error(r->s.cli, "invalid --lost=%s: expected storage node IDs, such as 2,3", cli_quote(list));
+        if (!is_named(r, (uint32_t)id))
+            r->named[r->n_named++] = (uint32_t)id;
+        at = *end ? end + 1 : NULL;
+    }
+    return 0;
+}
+
+static int find_own(struct recover *r)
+{
+    const struct config *c = r->m.config;
+
+    if (!c)
+        return cli_failed(r->s.cli, "this host is not a server of the cluster; run this command on one");
+    for (uint32_t i = 0; i < c->n_metas && !r->own; i++) {
+        if (r->id ? c->metas[i].id == r->id : setup_endpoint_here(c->metas[i].endpoint))
+            r->own = &c->metas[i];
+    }
+    if (r->id && !r->own)
+        return cli_usage_error(r->s.cli, "%s has no section [meta.%" PRIu64 "]", cli_quote(r->s.cli->config_path), r->id);
+    return 0;
+}
+
+int cmd_recover(int argc, char **argv)
+{
+    struct recover r = {0};
+    const char *lost = NULL;
+    const struct cli_option options[] = {
+        {.name = "lost", .value = "IDS", .text = "the storage nodes that are permanently lost, separated by commas", .string = &lost},
+        {.name = "yes-i-lose-data", .text = "carry out the recovery instead of showing it", .flag = &r.sure},
+        {.name = "id", .value = "N", .text = "the surviving metadata server", .by_default = "the one on this host", .number = &r.id},
+        {.name = "no-systemd", .text = "run the metadata server as a background process instead of a systemd unit",
+         .flag = &r.s.no_systemd},
+        {.name = "state", .value = "DIR", .text = "where to save the report", .by_default = SETUP_STATE, .string = &r.s.state},
+        OPTION_JSON(&r.s.json),
+        {0},
+    };
+    struct cli cli = {
+        .program = "tercet recover",
+        .synopsis = "[--lost=IDS --yes-i-lose-data] [OPTION...]",
+        .summary = "Continue from the surviving servers after a majority of the metadata servers, or of the replicas of\n"
+                   "some data, is permanently lost. Run it on a surviving server. Without --yes-i-lose-data, it only shows\n"
+                   "the plan and the files that may have lost data. If the command is interrupted, run it again to resume.",
+        .options = options,
+        .config = true,
+        .examples = "tercet recover                               # show the plan and the files at risk\n"
+                    "tercet recover --lost=2,3 --yes-i-lose-data  # abandon storage nodes 2 and 3, and their metadata servers",
+    };
+    int status = 0;
+
+    r.s.cli = &cli;
+    if (!cli_parse(&cli, argc, argv, &status))
+        return status;
+    if (cli.n_args > 0)
+        return cli_usage_error(&cli, "unexpected argument %s; name the lost storage nodes with --lost", cli_quote(cli.args[0]));
+    status = named_parse(&r, lost);
+    if (status != 0 || !tool_cluster_open(&cli, NULL, &r.m, &status))
+        return status;
+    r.s.dry = !r.sure;
+    status = find_own(&r);
+    if (status == 0)
+        status = setup_begin(&r.s);
+    if (status == 0)
+        status = run(&r);
+    assessment_clear(&r);
+    json_decref(r.metadata);
+    setup_end(&r.s);
+    tool_members_fini(&r.m);
+    return status;
+}

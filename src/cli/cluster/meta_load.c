@@ -1,0 +1,328 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Loads a dump or a backup into new metadata servers. The whole file is checked first. The servers are then formatted with the dump's
+ * genesis, and its rows are sent as entries of the new log. A load that was interrupted resumes when it is run again.
+ */
+#include "cli/cluster/meta_load.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <sodium.h>
+#include <string.h>
+
+#include "meta/fsm/fsm.h"
+
+enum { ROW_MAX = 16 << 20, PIECE_BYTES = 256 << 10 };
+#define PIECE_MS 10000
+#define LOAD_PATIENCE_MS 90000 /* a restore also waits for servers that restart */
+
+/* ---- the file ---- */
+
+static const char *in_head(struct dump_input *in)
+{
+    int r;
+
+    in->first = buf_new(DUMP_HEAD_MAX);
+    in->first->len = (uint32_t)fread(in->first->data, 1, DUMP_HEAD_MAX, in->f);
+    r = dump_head_decode(slice_of(in->first->data, in->first->len), &in->arena, &in->head);
+    if (r == 0)
+        return NULL;
+    if (r == -TC_E_VERSION)
+        return "the dump was written by a newer version of Tercet";
+    return r == -TC_E_INVAL ? "not a Tercet metadata dump" : "the dump is corrupt (invalid header)";
+}
+
+static bool in_rewind(struct dump_input *in)
+{
+    return fseek(in->f, (long)in->head.bytes + DUMP_STREAM_HEAD_BYTES, SEEK_SET) == 0;
+}
+
+/* The next row as it stands in the file; 0 at the end, -1 if the file ends early. */
+static int in_row(struct dump_input *in, uint8_t **buf, size_t *cap, size_t *ret_len)
+{
+    uint32_t head[2];
+    size_t len;
+
+    if (fread(head, 8, 1, in->f) != 1)
+        return -1;
+    len = 8;
+    if (head[0] != DUMP_STREAM_END) {
+        if (head[0] > ROW_MAX || head[1] > ROW_MAX)
+            return -1;
+        len += (size_t)head[0] + head[1];
+    }
+    if (len > *cap) {
+        *cap = len * 2;
+        *buf = tc_realloc(*buf, *cap);
+    }
+    memcpy(*buf, head, 8);
+    if (len > 8 && fread(*buf + 8, len - 8, 1, in->f) != 1)
+        return -1;
+    *ret_len = len;
+    return head[0] != DUMP_STREAM_END;
+}
+
+/* From end to end, before anything is changed. */
+static const char *in_check(struct dump_input *in)
+{
+    uint32_t key_len, value_len;
+    XXH3_state_t *state = XXH3_createState();
+    uint64_t count = 0, told = 0, sum = 0;
+    struct fsm_store store;
+    bool good = false;
+    uint8_t *row = tc_malloc(4096);
+    size_t cap = 4096, len;
+    int more;
+
+    ASSERT(state);
+    XXH3_64bits_reset(state);
+    XXH3_64bits_update(state, DUMP_STREAM_HEAD, DUMP_STREAM_HEAD_BYTES);
+    while ((more = in_row(in, &row, &cap, &len)) > 0) {
+        XXH3_64bits_update(state, row, len);
+        count++;
+        memcpy(&key_len, row, 4);
+        memcpy(&value_len, row + 4, 4);
+        if (key_len == 1 && row[8] == 'a') {
+            buf_unref(in->meta);
+            in->meta = buf_copy(row + 9, value_len);
+        } else if (fsm_row_store(slice_of(row + 8, key_len), slice_of(row + 8 + key_len, value_len), &store)) {
+            in->stores = tc_realloc(in->stores, (in->n_stores + 1) * sizeof store);
+            in->stores[in->n_stores++] = store;
+        }
+    }
+    if (more == 0) {
+        XXH3_64bits_update(state, row, len);
+        good = fread(&told, 8, 1, in->f) == 1;
+        XXH3_64bits_update(state, &told, 8);
+        good = fread(&sum, 8, 1, in->f) == 1 && good && sum == XXH3_64bits_digest(state) && told == count &&
+               fgetc(in->f) == EOF;
+    }
+    XXH3_freeState(state);
+    free(row);
+    in->id = sum | 1;
+    return good && in->meta ? NULL : "the dump is corrupt or truncated";
+}
+
+const char *dump_input_open(FILE *f, struct dump_input *in)
+{
+    const char *why;
+
+    *in = (struct dump_input){.f = f};
+    why = in_head(in);
+    if (!why)
+        why = in_rewind(in) ? in_check(in) : strerror(errno);
+    return why || in_rewind(in) ? why : strerror(errno);
+}
+
+struct older_state dump_input_state(const struct dump_input *in, enum placement placement)
+{
+    return (struct older_state){map_cluster_tag(in->head.genesis.cluster.p), in->stores, in->n_stores,
+                                fsm_row_map_epoch(slice_of(in->meta->data, in->meta->len)), placement};
+}
+
+uint32_t dump_input_level(const struct dump_input *in)
+{
+    return fsm_load_level(&(struct load_req){.step = LOAD_END, .rows = {in->meta->data, in->meta->len}});
+}
+
+void dump_input_fini(struct dump_input *in)
+{
+    if (in->f)
+        fclose(in->f);
+    wire_arena_fini(&in->arena);
+    buf_unref(in->first);
+    buf_unref(in->meta);
+    free(in->stores);
+    buf_unref(in->map);
+    *in = (struct dump_input){0};
+}
+
+/* ---- the metadata servers ---- */
+
+/* A member has the genesis of loading this dump, and nothing else: the format before the load was interrupted. */
+static bool genesis_of_this(const struct cli *cli, const struct tool_members *m, const json_t *doc, const struct dump_input *in)
+{
+    const char *begun = json_text(doc, "genesis", NULL);
+    struct wire_arena arena = {0};
+    struct genesis g;
+    bool same = begun && format_genesis_begun(cli, m, begun, &arena, &g) == 0 && g.loading &&
+                memcmp(g.cluster.p, in->head.genesis.cluster.p, 16) == 0;
+
+    wire_arena_fini(&arena);
+    return same;
+}
+
+int load_check(const struct cli *cli, struct env *env, struct tool_members *m, const struct dump_input *in, bool *ret_begun)
+{
+    struct tool_status s;
+    int status = 0;
+    char hex[33];
+
+    sodium_bin2hex(hex, sizeof hex, in->head.genesis.cluster.p, 16);
+    tool_status_ask(env, m, TOOL_TIMEOUT_MS, &s);
+    *ret_begun = false;
+    for (unsigned i = 0; i < s.n; i++)
+        *ret_begun = *ret_begun || (s.docs[i] && json_is_true(json_object_get(s.docs[i], "loading")) &&
+                                    strcmp(json_text(s.docs[i], "cluster", ""), hex) == 0);
+    for (unsigned i = 0; i < s.n && status == 0 && !*ret_begun; i++) {
+        if (!s.docs[i])
+            status = format_member_silent(cli, m, &s, i);
+        else if (!json_is_false(json_object_get(s.docs[i], "formatted")) && !genesis_of_this(cli, m, s.docs[i], in))
+            status = cli_failed(cli, "metadata server meta.%" PRIu32 " (%s) is not empty (cluster %s); nothing was changed. A dump can "
+                                "only be loaded into unformatted servers: move their data directories aside and restart them with empty "
+                                "ones",
+                                m->ids[i], m->endpoints[i], json_text(s.docs[i], "cluster", "?"));
+    }
+    tool_status_fini(&s);
+    return status;
+}
+
+static int group_format(const struct cli *cli, struct env *env, struct tool_members *m, const struct dump_input *in)
+{
+    struct member_info members[CONFIG_METAS_MAX] = {0};
+    struct genesis g = in->head.genesis;
+    int status;
+
+    for (unsigned i = 0; i < m->n; i++) {
+        members[i].id = m->ids[i];
+        members[i].endpoint = wire_str_of(m->endpoints[i]);
+    }
+    g.members.items = members;
+    g.members.n = m->n;
+    g.loading = true;
+    status = format_send(cli, env, m, &g);
+    return status ? status : format_wait_leader(cli, env, m);
+}
+
+static struct leader_limits load_limits(struct env *env, const struct tool_members *m)
+{
+    return (struct leader_limits){leader_deadline(env, m) + LOAD_PATIENCE_MS * NS_PER_MS, LOAD_PATIENCE_MS};
+}
+
+static bool piece_may_pass(int status)
+{
+    return status != 0 && status != -TC_E_INVAL && status != -TC_E_ALREADY_FORMATTED && status != -TC_E_BAD_MESSAGE && status != -TC_E_PERM;
+}
+
+/* One piece, until it is committed. Pieces are numbered, so one that is sent again is not applied twice. */
+static int piece_send(struct env *env, struct tool_members *m, const struct load_req *body)
+{
+    const struct leader_request req = {.type = MSG_LOAD, .body = body, .search.limits = load_limits(env, m), .transient = piece_may_pass,
+                                       .transient_ms = PIECE_MS};
+    struct leader_reply reply;
+    int r = leader_ask(env, m, &req, &reply);
+
+    leader_reply_fini(&reply);
+    return r;
+}
+
+static bool serves_dump(const json_t *leader, void *arg)
+{
+    return !json_is_true(json_object_get(leader, "loading")) && leader_knows_stores(leader, arg);
+}
+
+/* The leader that took the dump steps down for a higher term (PROTOCOL 1.10), so an election follows every load. */
+static int load_await(const struct cli *cli, struct env *env, struct tool_members *m)
+{
+    const struct leader_search search = {.limits = load_limits(env, m), .accept = serves_dump};
+    struct tool_status s;
+    int status = 0;
+
+    if (!leader_find(env, m, &search, &s))
+        status = cli_failed(cli, "the dump was loaded completely, but no leader has been elected yet; see `tercet status`");
+    tool_status_fini(&s);
+    return status;
+}
+
+static int rows_send(struct env *env, struct tool_members *m, struct dump_input *in)
+{
+    struct load_req req = {.step = LOAD_ROWS, .id = in->id ^ (in->snapshots ? 2 : 0), .snapshots = in->snapshots}; /* The two never mix. */
+    struct buf *piece = buf_new(PIECE_BYTES + 1024);
+    uint8_t *row = tc_malloc(4096);
+    size_t cap = 4096, len = 0;
+    int more = 1, r = 0;
+    uint32_t key_len;
+
+    piece->len = 0;
+    while (r == 0 && more > 0) {
+        more = in_row(in, &row, &cap, &len);
+        if (piece->len > 0 && (more <= 0 || piece->len + len > PIECE_BYTES)) {
+            req.seq++;
+            req.rows = (struct wire_bin){piece->data, piece->len};
+            r = piece_send(env, m, &req);
+            piece->len = 0;
+        }
+        if (more <= 0 || r < 0)
+            continue;
+        if (len > PIECE_BYTES) {
+            r = -TC_E_LIMIT;
+            continue;
+        }
+        memcpy(&key_len, row, 4);
+        fsm_row_restore(slice_of(row + 8, key_len), row + 8 + key_len, len - 8 - key_len);
+        memcpy(piece->data + piece->len, row, len);
+        piece->len += (uint32_t)len;
+    }
+    free(row);
+    buf_unref(piece);
+    if (r < 0)
+        return r;
+    req.seq++;
+    req.step = LOAD_END;
+    req.stores_map = (struct wire_bin){in->map->data, in->map->len};
+    req.rows = (struct wire_bin){in->meta->data, in->meta->len};
+    return piece_send(env, m, &req);
+}
+
+int load_run(const struct cli *cli, struct env *env, struct tool_members *m, struct dump_input *in, bool begun)
+{
+    int status = begun ? 0 : group_format(cli, env, m, in), r;
+
+    if (status != 0)
+        return status;
+    r = rows_send(env, m, in);
+    if (r == -TC_E_INVAL)
+        return cli_failed(cli, "the metadata servers hold part of a different dump. Resume the command that was loading it, or restart "
+                          "the metadata servers with empty data directories");
+    if (r < 0)
+        return cli_failed(cli, "loading was interrupted: %s. Clients are blocked until it is complete; run the same command again",
+                          tc_strerror(r));
+    return load_await(cli, env, m);
+}
+
+int meta_load_file(const struct cli *cli, struct env *env, struct tool_members *m, const char *file, enum placement placement)
+{
+    FILE *f = fopen(file, "re");
+    struct dump_input in;
+    const struct genesis *g = &in.head.genesis;
+    const char *why;
+    bool begun = false;
+    int status = 0;
+
+    if (!f)
+        return cli_failed(cli, "%s: %s", cli_quote(file), strerror(errno));
+    why = dump_input_open(f, &in);
+    if (why)
+        status = cli_failed(cli, "%s: %s; nothing was changed", cli_quote(file), why);
+    else if (!config_name_is(m->config, g->name.p, g->name.n))
+        status = cli_failed(cli, "%s is a dump of cluster %s, but the configuration is for cluster %s; nothing was changed",
+                            cli_quote(file), cli_quote_n(g->name.p, g->name.n), cli_quote(m->config->cluster.name));
+    if (status == 0)
+        status = load_check(cli, env, m, &in, &begun);
+    if (status == 0) {
+        struct older_state o = dump_input_state(&in, placement);
+
+        status = stores_map(cli, env, m->config, &o, &in.map);
+        in.snapshots = dump_input_level(&in) >= LEVEL_REBUILD && restore_map_lists_snapshots(in.map);
+    }
+    if (status == 0)
+        status = load_run(cli, env, m, &in, begun);
+    if (status == 0)
+        printf("Loaded the metadata as of log entry %" PRIu64 ". Storage nodes and clients reconnect automatically.\n%s\n"
+               "Access control has reverted to the time of the dump: keys revoked since then are valid again, plaintext may be\n"
+               "allowed again, and keys added or renewed since then must be added or renewed again. Check `tercet key list`.\n",
+               in.head.index, in.snapshots ? "The snapshots in the dump were restored, except those that have been deleted since."
+                                           : "No snapshots were restored, because it is not known which of them are still intact.");
+    dump_input_fini(&in);
+    return status;
+}

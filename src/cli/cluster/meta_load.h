@@ -1,0 +1,37 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Loading a dump into new metadata servers, for `tercet meta load` and `tercet rebuild`. */
+#pragma once
+
+#include <stdio.h>
+
+#include "cli/tercet.h"
+#include "common/store/dump_file.h"
+
+struct dump_input {
+    FILE *f;
+    struct buf *first; /* the start of the file, from which the header borrows */
+    struct wire_arena arena;
+    struct dump_head head;
+    uint64_t id;
+    struct buf *meta; /* its row of table `a` */
+    struct fsm_store *stores;
+    uint32_t n_stores;
+    /* The caller sets these before load_run(). */
+    struct buf *map; /* from stores_map() */
+    bool snapshots;  /* They are loaded too (PROTOCOL 17.5). */
+};
+
+/* Takes @f and checks all of it. Returns NULL, or what is wrong with it. End with dump_input_fini() in either case. */
+const char *dump_input_open(FILE *f, struct dump_input *in);
+void dump_input_fini(struct dump_input *in);
+struct older_state dump_input_state(const struct dump_input *in, enum placement placement);
+uint32_t dump_input_level(const struct dump_input *in);
+
+/* These return 0, or an exit status after printing the reason. */
+
+/* Are the servers ready for the dump? *@ret_begun: they were formatted by a load that was interrupted. It changes nothing. */
+int load_check(const struct cli *cli, struct env *env, struct tool_members *m, const struct dump_input *in, bool *ret_begun);
+/* Returns once a leader serves the loaded metadata. */
+int load_run(const struct cli *cli, struct env *env, struct tool_members *m, struct dump_input *in, bool begun);
+/* tercet meta load */
+int meta_load_file(const struct cli *cli, struct env *env, struct tool_members *m, const char *file, enum placement placement);

@@ -1,0 +1,164 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The list of files that a recovery may damage. The server sends directory entries in its own order, and the paths are built here. */
+#include <string.h>
+#include <uthash.h>
+
+#include "cli/cluster/recover.h"
+
+#define ATTEMPTS 3
+
+struct entry {
+    struct risk_item item; /* its name is the one below */
+    char *path;
+    UT_hash_handle hh;
+    char name[];
+};
+
+struct listing {
+    struct entry *dirs; /* by inode number */
+    struct entry **files;
+    size_t n_files, cap_files;
+};
+
+static struct entry *dir_find(const struct listing *l, uint64_t ino)
+{
+    struct entry *dir;
+
+    HASH_FIND(hh, l->dirs, &ino, sizeof(ino), dir);
+    return dir;
+}
+
+static void listing_add(struct listing *l, const struct risk_item *item)
+{
+    struct entry *e;
+
+    if (item->risk == RISK_NONE && dir_find(l, item->ino))
+        return; /* it was moved during the scan */
+    e = tc_calloc(1, sizeof(*e) + item->name.n + 1);
+    e->item = *item;
+    if (item->name.n)
+        memcpy(e->name, item->name.p, item->name.n);
+    if (item->risk == RISK_NONE) {
+        HASH_ADD(hh, l->dirs, item.ino, sizeof(e->item.ino), e);
+        return;
+    }
+    if (l->n_files == l->cap_files) {
+        l->cap_files = l->cap_files ? 2 * l->cap_files : 64;
+        l->files = tc_realloc(l->files, l->cap_files * sizeof(struct entry *));
+    }
+    l->files[l->n_files++] = e;
+}
+
+static void listing_fini(struct listing *l)
+{
+    struct entry *dir = l->dirs;
+
+    HASH_CLEAR(hh, l->dirs);
+    while (dir) {
+        struct entry *next = dir->hh.next;
+
+        free(dir);
+        dir = next;
+    }
+    for (size_t i = 0; i < l->n_files; i++) {
+        free(l->files[i]->path);
+        free(l->files[i]);
+    }
+    free(l->files);
+}
+
+/* NULL if the file is not below the root, but in a deleted directory. The caller frees the path. */
+static char *path_of(const struct listing *l, const struct entry *file)
+{
+    size_t length = 0, depth = 0;
+    const struct entry *e = file;
+    char *path;
+
+    for (; e && e->item.parent != INO_ROOT; e = dir_find(l, e->item.parent)) {
+        length += 1 + e->item.name.n;
+        if (depth++ > HASH_COUNT(l->dirs))
+            return NULL; /* renames during the scan have made a cycle of it */
+    }
+    if (!e)
+        return NULL;
+    length += 1 + e->item.name.n;
+    path = tc_calloc(1, length + 1);
+    for (e = file; length > 0; e = dir_find(l, e->item.parent)) {
+        length -= e->item.name.n;
+        memcpy(path + length, e->name, e->item.name.n);
+        path[--length] = '/';
+    }
+    return path;
+}
+
+static int by_path(const void *a, const void *b)
+{
+    const char *x = (*(struct entry *const *)a)->path, *y = (*(struct entry *const *)b)->path;
+
+    return strcmp(x ? x : "", y ? y : "");
+}
+
+static void listing_report(struct listing *l, json_t *report)
+{
+    static const char *const reasons[] = {[RISK_UNCONFIRMED] = "unconfirmed", [RISK_OPEN] = "open", [RISK_NO_REPLICA] = "no_replica"};
+    json_t *files = json_array();
+
+    for (size_t i = 0; i < l->n_files; i++)
+        l->files[i]->path = path_of(l, l->files[i]);
+    if (l->n_files)
+        qsort(l->files, l->n_files, sizeof(struct entry *), by_path);
+    for (size_t i = 0; i < l->n_files; i++) {
+        const struct entry *e = l->files[i];
+
+        if (e->path)
+            json_array_append_new(files, json_pack("{s:o,s:s,s:I,s:I,s:o}", "path", json_name(e->path), "reason",
+                                                   reasons[MIN(e->item.risk, (uint32_t)RISK_NO_REPLICA)], "inode", (json_int_t)e->item.ino,
+                                                   "size", (json_int_t)e->item.size, "mtime", json_time(e->item.mtime)));
+    }
+    json_object_set_new(report, "deleted_files", json_integer((json_int_t)(l->n_files - json_array_size(files))));
+    json_object_set_new(report, "files", files);
+}
+
+/* Adds the next page to @l, and advances @req. @ret has no items, because they would borrow from the reply. */
+static int page_read(struct env *env, const char *endpoint, struct risk_scan_req *req, struct listing *l, struct risk_scan_res *ret)
+{
+    const struct rpc_request rpc = {.type = MSG_RISK_SCAN, .body = req, .timeout_ms = TOOL_TIMEOUT_MS};
+    struct wire_arena arena = {0};
+    struct rpc_answer answer;
+    struct risk_scan_res res;
+    int r;
+
+    rpc_ask(env, &endpoint, 1, &rpc, &answer);
+    r = answer.status;
+    if (r == 0)
+        r = wire_decode(answer.body, &risk_scan_res_schema, &arena, &res);
+    if (r == 0) {
+        for (uint32_t i = 0; i < res.items.n; i++)
+            listing_add(l, &res.items.items[i]);
+        req->parent = res.parent;
+        req->cookie = res.cookie;
+        *ret = (struct risk_scan_res){.eof = res.eof, .clock = res.clock};
+    }
+    wire_arena_fini(&arena);
+    rpc_answers_fini(&answer, 1);
+    return r;
+}
+
+int recover_list_files(const struct cli *cli, struct env *env, const char *endpoint, struct wire_bin pg_risks, json_t *report)
+{
+    struct risk_scan_req req = {.pgs = pg_risks};
+    struct risk_scan_res res = {0};
+    struct listing l = {0};
+    int r = 0;
+
+    for (unsigned failures = 0; !res.eof && failures < ATTEMPTS; failures = r < 0 ? failures + 1 : 0)
+        r = page_read(env, endpoint, &req, &l, &res);
+    if (r == 0) {
+        listing_report(&l, report);
+        json_object_set_new(report, "known_until", json_time(res.clock));
+    }
+    listing_fini(&l);
+    if (r == -TC_E_BAD_MESSAGE)
+        return cli_failed(cli, "the metadata server at %s runs an older version; restart it, then run this command again", endpoint);
+    return r < 0 ? cli_failed(cli, "cannot list the files at risk on the metadata server at %s: %s", endpoint, tc_strerror(r)) : 0;
+}

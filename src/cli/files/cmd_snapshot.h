@@ -1,0 +1,18 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The subcommands of tercet snapshot that have files of their own. Each function returns an exit status. */
+#pragma once
+
+#include "cli/tercet.h"
+
+struct snapshot_options {
+    bool json, dry_run, all, walk;
+    const char *servers, *allow, *per_user, *reserve;
+};
+
+/* Explains why the snapshot @name of @dir could not be created or deleted. @err is an errno. */
+int snapshot_failed(struct cli *cli, const char *dir, const char *name, int err);
+int snapshot_restore(struct cli *cli, const char *dir, const char *name, bool dry_run, bool json);
+int snapshot_diff(struct cli *cli, const char *dir, const struct snapshot_options *o);
+/* @dir is NULL for the whole cluster. */
+int snapshot_list_all(struct cli *cli, const struct snapshot_options *o, const char *dir);
+int snapshot_policy(struct cli *cli, const struct snapshot_options *o);

@@ -1,0 +1,234 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* tercet snapshot list --all and tercet snapshot policy: they ask the metadata leader, and need a key instead of a mount. */
+#include <inttypes.h>
+#include <pwd.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "cli/files/cluster_query.h"
+#include "cli/files/cmd_snapshot.h"
+#include "cli/user_name.h"
+#include "common/wire/schedule.h"
+#include "meta/fsm/fsm.h"
+
+#define ESTIMATE_WAIT_MS 10000u /* After that, the list shows the previous estimate. */
+#define ESTIMATE_POLL_MS 100u
+#define LEVEL_MS 5000 /* for a new leader to learn which versions the others run */
+#define NO_ITEMS UINT32_MAX /* as `after` */
+
+struct admin {
+    struct cli *cli;
+    struct cluster_query query;
+    struct snapshot_survey_res res; /* valid until the next request */
+};
+
+static int survey(struct admin *c, uint32_t after, bool refresh)
+{
+    const struct snapshot_survey_req req = {.dir = c->query.dir ? c->query.ino : INO_ROOT, .after = after, .refresh = refresh};
+
+    return cluster_query_leader(&c->query, &(struct leader_request){.type = MSG_SNAPSHOT_SURVEY, .body = &req}, &c->res);
+}
+
+static int refused(const struct admin *c, int r)
+{
+    if (r == -TC_E_VERSION || r == -TC_E_BAD_MESSAGE)
+        return cli_failed(c->cli, "a metadata server runs an older version or is down; upgrade or start it first (see tercet status)");
+    if (r == -TC_E_UNREACHABLE)
+        return cli_failed(c->cli, "the metadata cluster has no leader; see tercet status");
+    if (r == -TC_E_PERM)
+        return CLI_FAILED; /* main() explains what is wrong with the key */
+    return cli_failed(c->cli, "the metadata leader: %s", tc_strerror(r));
+}
+
+/* ---- list --all ---- */
+
+static json_t *facts_json(const struct snapshot_facts *f)
+{
+    return json_pack("{s:o, s:o, s:I, s:I, s:o, s:f, s:b, s:b, s:o, s:o}", "name", json_any(f->name.p, f->name.n), "directory",
+                     f->path.n ? json_any(f->path.p, f->path.n) : json_null(), "inode", (json_int_t)f->dir, "uid", (json_int_t)f->owner,
+                     "owner", json_name(user_name(f->owner)), "made", (double)f->made / 1e9, "scheduled", f->scheduled, "temporary",
+                     f->name.n == 0, "estimated_bytes", f->estimated ? json_integer((json_int_t)f->bytes) : json_null(),
+                     "estimated_shared_bytes", f->estimated ? json_integer((json_int_t)f->shared) : json_null());
+}
+
+static void facts_print(const struct snapshot_facts *f)
+{
+    char *path = f->path.n ? text_quote(f->path.p, f->path.n) : tc_asprintf("(inode %" PRIu64 ")", f->dir);
+    const char *name = f->name.n ? cli_quote_n(f->name.p, f->name.n) : "-";
+    char own[16], shared[16], made[32];
+
+    printf("%10s %10s  %-12s %-25s  %-9s  %s  %s\n", f->estimated ? format_bytes(f->bytes, own) : "-",
+           f->estimated ? format_bytes(f->shared, shared) : "-", user_name(f->owner), format_time(f->made, made),
+           f->scheduled ? "scheduled" : f->name.n ? "manual" : "clone", path, name);
+    free(path);
+}
+
+static int estimate_await(struct admin *c)
+{
+    uint64_t until = env_now(c->query.env) + ESTIMATE_WAIT_MS * NS_PER_MS;
+    int r = survey(c, NO_ITEMS, true);
+    uint64_t fresh_at = c->res.fresh_at;
+
+    while (r == 0 && c->res.count && c->res.scans < fresh_at) {
+        if (env_now(c->query.env) >= until) {
+            cli_note(c->cli, "a new estimate is still being computed; the sizes are from the previous one");
+            break;
+        }
+        (void)usleep(ESTIMATE_POLL_MS * 1000);
+        r = survey(c, NO_ITEMS, false);
+    }
+    return r;
+}
+
+static int list_pages(struct admin *c, json_t *all, uint64_t *ret_n)
+{
+    uint32_t after = 0;
+    int r;
+
+    do {
+        r = survey(c, after, false);
+        for (uint32_t i = 0; r == 0 && i < c->res.items.n; i++, ++*ret_n) {
+            if (!all && !*ret_n)
+                printf("%10s %10s  %-12s %-25s  %-9s  %s\n", "FREES", "SHARED", "OWNER", "CREATED", "TYPE", "DIRECTORY  NAME");
+            if (all)
+                json_array_append_new(all, facts_json(&c->res.items.items[i]));
+            else
+                facts_print(&c->res.items.items[i]);
+        }
+        after = c->res.next;
+    } while (r == 0 && after);
+    return r;
+}
+
+int snapshot_list_all(struct cli *cli, const struct snapshot_options *o, const char *dir)
+{
+    struct admin c = {.cli = cli};
+    int r = cluster_query_open(&c.query, cli, o->servers, dir, true);
+    uint64_t n = 0;
+    bool confined;
+    json_t *all;
+
+    if (r)
+        return r;
+    all = o->json ? json_array() : NULL;
+    r = estimate_await(&c);
+    confined = r == -TC_E_ACCES && c.query.reply.answered; /* The key is limited to a directory, which has no snapshots. */
+    r = confined ? 0 : r < 0 ? r : list_pages(&c, all, &n);
+    if (r == 0 && all)
+        json_print(json_incref(all));
+    else if (r == 0 && !n)
+        puts(confined ? "There are no snapshots in the directory that this key is limited to." : "There are no snapshots.");
+    else if (r == 0)
+        printf("\n%u of %u snapshot numbers are in use. Sizes are estimates, before replication.\n"
+               "FREES is the space that deleting only that snapshot would free. SHARED is freed as well once\n"
+               "the older snapshots are deleted and the trash no longer holds those files.\n", c.res.count, FSM_SNAPSHOTS_MAX);
+    r = r < 0 ? refused(&c, r) : 0;
+    json_decref(all);
+    cluster_query_close(&c.query);
+    return r;
+}
+
+/* ---- policy ---- */
+
+static bool read_number(const char *text, uint64_t max, uint64_t *ret)
+{
+    struct parsed n = parse_number(text);
+
+    *ret = n.value;
+    return !n.error && n.value <= max;
+}
+
+static int read_users(struct cli *cli, const char *text, struct wire_u64s *uids)
+{
+    char *copy = tc_strdup(text), *rest = copy;
+    int status = 0;
+
+    for (const char *user; status == 0 && (user = strsep(&rest, ","));) {
+        const struct passwd *pw = NULL;
+        uint64_t uid;
+
+        if (!read_number(user, UINT32_MAX - 1, &uid) && !(pw = getpwnam(user)))
+            status = cli_usage_error(cli, "--allow: '%s' is not a user; expected owners, root, or comma-separated names or uids", user);
+        else if (uids->n == SNAPSHOT_POLICY_UIDS_MAX)
+            status = cli_usage_error(cli, "--allow takes at most %u users", SNAPSHOT_POLICY_UIDS_MAX);
+        else if (pw ? pw->pw_uid : uid) /* Root is always allowed. */
+            uids->items[uids->n++] = pw ? pw->pw_uid : uid;
+    }
+    free(copy);
+    return status;
+}
+
+static int read_policy(struct cli *cli, const struct snapshot_options *o, struct snapshot_policy *p)
+{
+    uint64_t n = FSM_SNAPSHOTS_MAX;
+
+    if (o->per_user && strcmp(o->per_user, "unlimited") != 0 && (!read_number(o->per_user, FSM_SNAPSHOTS_MAX, &n) || n == 0))
+        return cli_usage_error(cli, "--per-user expects 1 to %u, or unlimited; --allow=root allows none", FSM_SNAPSHOTS_MAX);
+    p->per_user = o->per_user ? (uint32_t)n : 0;
+    if (o->reserve && !read_number(o->reserve, FSM_SNAPSHOTS_MAX, &n))
+        return cli_usage_error(cli, "--reserve expects 0 to %u", FSM_SNAPSHOTS_MAX);
+    p->reserve = o->reserve ? (uint32_t)n + 1 : 0;
+    p->allow = !o->allow ? 0 : strcmp(o->allow, "owners") == 0 ? SNAPSHOT_ALLOW_OWNERS : SNAPSHOT_ALLOW_LISTED;
+    return p->allow == SNAPSHOT_ALLOW_LISTED ? read_users(cli, o->allow, &p->uids) : 0;
+}
+
+static bool may_pass(int status)
+{
+    return status == -TC_E_AGAIN || status == -TC_E_BACKPRESSURE || status == -TC_E_VERSION;
+}
+
+static void policy_print_json(const struct snapshot_survey_res *res)
+{
+    const struct snapshot_policy *p = &res->policy;
+    json_t *uids = json_array(), *o;
+
+    for (uint32_t i = 0; i < p->uids.n; i++)
+        json_array_append_new(uids, json_integer((json_int_t)p->uids.items[i]));
+    o = json_pack("{s:s, s:o, s:o, s:I, s:I, s:I, s:I}", "allow",
+                  p->allow == SNAPSHOT_ALLOW_OWNERS ? "owners" : p->uids.n ? "uids" : "root", "uids", uids,
+                  "per_user", p->per_user < FSM_SNAPSHOTS_MAX ? json_integer(p->per_user) : json_null(), "reserve",
+                  (json_int_t)p->reserve - 1, "reserved", (json_int_t)res->reserved, "count", (json_int_t)res->count, "limit",
+                  (json_int_t)FSM_SNAPSHOTS_MAX);
+    json_print(o);
+}
+
+static void policy_print(const struct snapshot_survey_res *res)
+{
+    const struct snapshot_policy *p = &res->policy;
+
+    printf("allowed   root%s", p->allow == SNAPSHOT_ALLOW_OWNERS ? ", and every user in their own directories" : "");
+    for (uint32_t i = 0; i < p->uids.n; i++)
+        printf(", %s", user_name((uint32_t)p->uids.items[i]));
+    if (p->per_user < FSM_SNAPSHOTS_MAX)
+        printf("\nper user  %u (root is exempt)\n", p->per_user);
+    else
+        printf("\nper user  unlimited\n");
+    printf("reserve   %u numbers for root, and %u more that its schedules will need\n", p->reserve - 1, res->reserved - (p->reserve - 1));
+    printf("in use    %u of %u\n", res->count, FSM_SNAPSHOTS_MAX);
+}
+
+int snapshot_policy(struct cli *cli, const struct snapshot_options *o)
+{
+    uint64_t uids[SNAPSHOT_POLICY_UIDS_MAX];
+    struct cluster_settings change = {.has_snapshots = true, .snapshots = {.uids = {uids, 0}}};
+    const struct leader_request req = {.type = MSG_SETTINGS, .body = &change, .transient = may_pass, .transient_ms = LEVEL_MS};
+    struct admin c = {.cli = cli};
+    int r = read_policy(cli, o, &change.snapshots);
+
+    cli->cluster_path = cli->n_args > 1 ? cli->args[1] : NULL;
+    if (r == 0)
+        r = cluster_query_open(&c.query, cli, o->servers, NULL, true);
+    if (r)
+        return r;
+    r = survey(&c, NO_ITEMS, false); /* An older leader refuses this, whereas it would accept the change and ignore it. */
+    if (r == 0 && (o->allow || o->per_user || o->reserve)) {
+        r = cluster_query_leader(&c.query, &req, NULL);
+        r = r < 0 ? r : survey(&c, NO_ITEMS, false);
+    }
+    if (r == 0)
+        (o->json ? policy_print_json : policy_print)(&c.res);
+    r = r < 0 ? refused(&c, r) : 0;
+    cluster_query_close(&c.query);
+    return r;
+}

@@ -1,0 +1,181 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* tercet snapshot restore DIR NAME: saves the present state in a new snapshot, then rolls the directory back (rollback.c). */
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "cli/files/cmd_snapshot.h"
+#include "cli/files/rollback.h"
+#include "cli/mount/mount_path.h"
+#include "fuse/control.h"
+
+#define UNDO_NAME_MAX 64
+#define UNDO_TRIES 1000 /* restores of one directory within a second */
+
+struct restore {
+    struct cli *cli;
+    const char *name;
+    char *dir_quoted, *name_quoted;
+    bool json;
+    int snapshots; /* the snapshot directory of the live directory */
+    struct rollback r;
+};
+
+static char *quote(const char *s)
+{
+    return text_quote(s, strlen(s));
+}
+
+/* Opens the snapshot, and verifies that it shows the live directory and nothing else. Returns the descriptor or -errno. */
+static int saved_open(const struct restore *c)
+{
+    int fd = openat(c->snapshots, c->name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    struct stat live, saved, list;
+
+    if (fd < 0)
+        return -errno;
+    if (fstat(c->r.live, &live) == 0 && fstat(fd, &saved) == 0 && live.st_dev == saved.st_dev && ino_is_view(saved.st_ino) &&
+        ino_count(saved.st_ino) == live.st_ino && fstat(c->snapshots, &list) == 0 && list.st_ino != saved.st_ino) /* not "." */
+        return fd;
+    (void)close(fd);
+    return -ENOENT;
+}
+
+static int open_all(struct restore *c)
+{
+    char snapdir[NAME_MAX + 1], *path = mount_snapshot_path(c->cli, c->r.path, c->name);
+    struct stat st;
+
+    if (!path)
+        return CLI_FAILED;
+    free(path);
+    c->r.live = open(c->r.path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+    if (c->r.live < 0)
+        return cli_failed(c->cli, "%s: %s", c->dir_quoted,
+                          errno == ENOTDIR || errno == ELOOP ? "is a symbolic link; name the directory itself" : strerror(errno));
+    mount_snapdir(c->r.live, snapdir);
+    c->snapshots = openat(c->r.live, snapdir, O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+    c->r.saved = c->snapshots >= 0 && fstat(c->snapshots, &st) == 0 && ino_is_view(st.st_ino) ? saved_open(c) : -ENOENT;
+    if (c->r.saved == -ENOENT)
+        return cli_failed(c->cli, "%s is not in a snapshot called %s; see tercet snapshot list. If the directory was created again since, "
+                                  "restore its parent", c->dir_quoted, c->name_quoted);
+    if (c->r.saved < 0)
+        return cli_failed(c->cli, "%s: cannot open snapshot %s: %s", c->dir_quoted, c->name_quoted, strerror(-c->r.saved));
+    return 0;
+}
+
+/* Takes the snapshot that undoes the restore, and prints its name at once, in case the restore is interrupted. */
+static int save_present(struct restore *c)
+{
+    char name[UNDO_NAME_MAX], *command;
+    time_t now = time(NULL);
+    struct tm tm;
+    size_t n = strftime(name, sizeof(name), "before-restore-%Y-%m-%d_%H%M%S", gmtime_r(&now, &tm));
+
+    for (int i = 2; mkdirat(c->snapshots, name, 0777) < 0; i++) {
+        if (errno != EEXIST || i > UNDO_TRIES) {
+            (void)snapshot_failed(c->cli, c->r.path, name, errno);
+            return cli_failed(c->cli, "nothing was changed, because the present state could not be saved in a snapshot");
+        }
+        (void)snprintf(name + n, sizeof(name) - n, "-%d", i);
+    }
+    command = tc_asprintf("tercet snapshot restore %s%s %s", *c->r.path == '-' ? "./" : "", c->dir_quoted, name);
+    if (c->json) {
+        json_t *o = json_pack("{s:s, s:s}", "undo_snapshot", name, "undo_command", command);
+
+        putchar('{');
+        json_dumpf(o, stdout, JSON_EMBED);
+        puts(",");
+        json_decref(o);
+    } else {
+        printf("The present state is saved. To undo this restore, run:\n  %s\n", command);
+    }
+    free(command);
+    return fflush(stdout) == 0 ? 0 : cli_failed(c->cli, "cannot write the output, so nothing was changed: %s", strerror(errno));
+}
+
+static void planned(struct rollback *r, const char *action, const char *path)
+{
+    if (r->changes)
+        json_array_append_new(r->changes, json_pack("{s:s, s:o}", "action", action, "path", json_name(path)));
+    else
+        printf("%-8s%s\n", action, cli_quote(path));
+}
+
+/* The restore is complete only if it is durable, and if the snapshot was there throughout. */
+static void finish(struct restore *c)
+{
+    struct stat before, after;
+    int fd = saved_open(c);
+
+    if (fd < 0 || fstat(fd, &after) < 0 || fstat(c->r.saved, &before) < 0 || before.st_ino != after.st_ino)
+        rollback_problem(&c->r, tc_strdup(c->r.path), tc_strdup("the snapshot was deleted or became unreadable during the restore"));
+    if (fd >= 0)
+        (void)close(fd);
+    if (!c->r.dry_run && ioctl(c->r.live, TERCET_IOC_SYNC) < 0)
+        rollback_problem(&c->r, tc_strdup(c->r.path), tc_asprintf("cannot make the changes durable: %s", strerror(errno)));
+}
+
+static void print_json(const struct restore *c)
+{
+    const struct rollback *r = &c->r;
+    json_t *missing = json_array(), *o;
+
+    for (size_t i = 0; i < r->n_problems; i++)
+        json_array_append_new(missing,
+                              json_pack("{s:o, s:o}", "path", json_name(r->problems[i].path), "reason", json_name(r->problems[i].reason)));
+    o = json_pack("{s:o, s:o, s:b, s:b, s:I, s:I, s:I, s:I, s:o, s:O*}", "directory", json_name(r->path), "snapshot", json_name(c->name),
+                  "dry_run", r->dry_run, "complete", r->n_problems == 0, "restored", (json_int_t)r->restored, "deleted",
+                  (json_int_t)r->deleted, "moved", (json_int_t)r->moved, "unchanged", (json_int_t)r->unchanged, "missing", missing,
+                  "changes", r->changes);
+    (void)fputs(r->dry_run ? "{" : " ", stdout); /* Otherwise save_present() has opened the object. */
+    json_dumpf(o, stdout, JSON_EMBED);
+    puts("}");
+    json_decref(o);
+}
+
+static void print_text(const struct restore *c)
+{
+    const struct rollback *r = &c->r;
+
+    (void)fflush(stdout);
+    for (size_t i = 0; i < r->n_problems; i++)
+        (void)cli_failed(c->cli, "%s: %s", cli_quote(r->problems[i].path), r->problems[i].reason);
+    printf("%s %s %s to snapshot %s: %" PRIu64 " restored, %" PRIu64 " deleted, %" PRIu64 " moved back, %" PRIu64 " unchanged",
+           c->dir_quoted, r->dry_run ? "would be" : "was", r->n_problems ? "only partly rolled back" : "rolled back", c->name_quoted,
+           r->restored, r->deleted, r->moved, r->unchanged);
+    if (r->n_problems)
+        printf(", %zu not restored (listed above)", r->n_problems);
+    putchar('\n');
+}
+
+int snapshot_restore(struct cli *cli, const char *dir, const char *name, bool dry_run, bool json)
+{
+    struct restore c = {.cli = cli, .name = name, .dir_quoted = quote(dir), .name_quoted = quote(name), .json = json, .snapshots = -1,
+                        .r = {.path = dir, .saved = -1, .live = -1, .dry_run = dry_run, .planned = planned,
+                              .changes = json && dry_run ? json_array() : NULL}};
+    int status = open_all(&c);
+
+    if (status == 0 && !dry_run)
+        status = save_present(&c);
+    if (status == 0) {
+        if (!dry_run)
+            (void)ioctl(c.r.live, TERCET_IOC_CLONES); /* A cluster that cannot clone copies the data. */
+        rollback_run(&c.r);
+        finish(&c);
+        (json ? print_json : print_text)(&c);
+        status = c.r.n_problems ? CLI_FAILED : 0;
+    }
+    for (const int *fd = (const int[]){c.r.live, c.snapshots, c.r.saved, -1}; *fd >= 0; fd++)
+        (void)close(*fd);
+    rollback_problems_clear(&c.r);
+    json_decref(c.r.changes);
+    free(c.dir_quoted);
+    free(c.name_quoted);
+    return status;
+}

@@ -1,0 +1,25 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Makes a live directory equal to its counterpart in a snapshot, using only the calls that its owner could make. */
+#pragma once
+
+#include "cli/tercet.h"
+
+struct rollback {
+    const char *path;  /* of the live directory, for messages */
+    int saved, live;   /* the two directories */
+    bool dry_run;
+    /* A dry run calls this for each change that it would make. */
+    void (*planned)(struct rollback *r, const char *action, const char *path);
+
+    uint64_t restored, deleted, moved, unchanged;
+    json_t *changes; /* for the use of planned() */
+    struct rollback_problem {
+        char *path, *reason;
+    } *problems; /* everything that still differs from the snapshot */
+    size_t n_problems;
+};
+
+void rollback_run(struct rollback *r);
+/* Adds a problem, and takes both strings. */
+void rollback_problem(struct rollback *r, char *path, char *reason);
+void rollback_problems_clear(struct rollback *r);

@@ -1,0 +1,93 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What the parts of tercet trash share. Every request goes through the mount, with the permissions of the caller. */
+#pragma once
+
+#include "cli/mount/mount_ask.h"
+#include "namespace/versions.h"
+
+struct trash {
+    const struct cli *cli;
+    struct mount_ask mount;
+    bool json;
+    const char *to, *since_text;
+    uint64_t since; /* ns; 0: no limit */
+    uint64_t id;
+};
+
+/* An entry of the trash, as struct trash_item describes it. */
+struct trash_entry {
+    uint64_t dir, id, ino, removed, until, files, bytes;
+    uint32_t mode;
+    struct file_version version;
+    bool whole, replaced;
+    bool before_tree; /* it was deleted before the tree that holds it was deleted whole, so it is no part of that tree */
+    bool in_deleted;  /* the directory that holds it is deleted too */
+    int fd;           /* the live directory through which it was found; borrowed */
+    char *path;       /* relative to the directory that was listed */
+    char *by;         /* who deleted it, for people */
+    char *client;     /* the client that deleted it; empty once its session has ended */
+    char *user;       /* the gateway user who deleted it, or NULL */
+    bool has_uid;     /* it was deleted through a mount by this uid */
+    uint32_t uid;
+};
+
+struct trash_entries {
+    struct trash_entry *items;
+    size_t n, cap;
+    uint64_t keep;     /* retention of the directory that was listed last, in seconds */
+    uint64_t withheld; /* entries of other users that are not shown */
+};
+
+/* ---- trash_find.c. These functions return what mount_ask() does, unless they say otherwise. ---- */
+int trash_ask_list(struct trash *t, int fd, struct trash_list_req *req, struct trash_list_res *res);
+int trash_ask_change(struct trash *t, int fd, struct trash_req *req, struct trash_res *res);
+/* Prints why a request about @path failed with @r, and returns the exit status. */
+int trash_refused(const struct trash *t, const char *path, int r);
+/* Appends all pages of the answer to @req. */
+int trash_read(struct trash *t, int fd, struct trash_list_req req, struct trash_entries *ret);
+/* Appends the entries of the deleted directory @dir; only those called @name, unless that is NULL. */
+int trash_read_deleted(struct trash *t, const struct trash_entry *dir, const char *name, struct trash_entries *ret);
+void trash_entry_free(struct trash_entry *e);
+void trash_entries_free(struct trash_entries *l);
+int trash_newest_first(const void *a, const void *b); /* for qsort() */
+
+/* The entries that a path may refer to. */
+struct trash_found {
+    struct trash_entries entries; /* newest first */
+    char *path;                   /* absolute */
+    const char *name;             /* its last component */
+    unsigned missing;             /* its last components that lie below the deepest existing directory; at least 1 */
+    int *fds;                     /* the existing directories on the path, as far as they can be opened; the deepest is last */
+    size_t n_fds;
+};
+/*
+ * Looks for @path in the trash of the deepest directory on it that exists, and in deleted directories that had the same path as one of
+ * its ancestors. Finding nothing is no error. Returns an exit status, after printing the reason. Call trash_found_free() in any case.
+ */
+int trash_find(struct trash *t, const char *path, struct trash_found *ret);
+void trash_found_free(struct trash_found *found);
+
+/* ---- trash_merge.c ---- */
+
+/* The outcome of restoring one path. */
+struct trash_report {
+    uint64_t files, bytes; /* restored */
+    uint64_t entries;      /* restored by one request each */
+    uint64_t older;        /* stay in the trash because a newer version exists, or by --since */
+    uint64_t journals;     /* stay in the trash: see namespace/trash_rule.h */
+    uint64_t missing;      /* problems that were reported */
+    uint64_t left;         /* entries and problems that remain in deleted directories */
+    bool uncounted;        /* part of what was restored is unreadable, and is missing from files and bytes */
+    bool newest;           /* the servers restore the newest entry of each name */
+    json_t *problems;      /* borrowed array that receives the problems with --json */
+};
+/* Reports that @path was not restored, or not completely. */
+void trash_missing(const struct trash *t, struct trash_report *report, const char *path, const char *reason);
+/* Restores @e as @name in the directory @fd, with everything below it. Problems below it go to @report. Returns as mount_ask() does. */
+int trash_restore_entry(struct trash *t, const struct trash_entry *e, int fd, const char *name, const char *path,
+                        struct trash_report *report);
+/* Restores what was deleted from the directory @fd and below it, and the content of @n deleted directories that had its path. */
+void trash_merge(struct trash *t, int fd, const char *path, const struct trash_entry *sources, size_t n, struct trash_report *report);
+
+/* ---- trash_restore.c ---- */
+int trash_restore_paths(struct trash *t, int n, char **paths);

@@ -1,0 +1,346 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Restores directories completely: the newest deleted entry of each path comes back, and nothing that exists is overwritten.
+ *
+ * One walk serves two purposes. It merges the trash into directories that exist. It also follows every tree that the servers have just
+ * restored, where it brings back what they left (below feature level 18, or from an earlier directory of the same path), and counts what
+ * came back and what stays.
+ */
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "cli/files/trash.h"
+#include "cli/progress.h"
+#include "common/base/json_any.h"
+#include "namespace/trash_rule.h"
+
+/* All entries of one name, newest first. */
+struct group {
+    struct trash_entry *first;
+    size_t n;
+    size_t n_sources; /* deleted directories, moved to the front, whose content is still to be merged */
+    bool restored;    /* the name came back just now ... */
+    bool counted;     /* ... as a tree that was deleted whole, whose totals are in the report */
+};
+
+struct merge {
+    struct trash *t;
+    struct trash_report *report;
+    int fd;
+    const char *path;
+    bool fresh; /* this command restored the directory, so a name that is taken is no conflict but a newer version */
+    struct trash_entries entries;
+    struct group *groups; /* ordered by name */
+    size_t n_groups;
+};
+
+static void merge_dir(struct merge *m, const struct trash_entry *sources, size_t n);
+
+void trash_missing(const struct trash *t, struct trash_report *report, const char *path, const char *reason)
+{
+    (void)cli_failed(t->cli, "%s: %s", cli_quote(path), reason);
+    json_array_append_new(report->problems, json_pack("{s:o, s:s}", "path", json_name(path), "reason", reason));
+    report->missing++;
+    report->left++;
+}
+
+static void failed(struct merge *m, const char *name, const char *what, int r)
+{
+    const char *why = r == 1 ? strerror(errno) : r == -TC_E_BUSY ? "an earlier restore did not finish; use --to" : tc_strerror(r);
+    char *reason = r ? tc_asprintf("%s: %s", what, why) : tc_strdup(what);
+    char *path = tc_asprintf("%s%s%s", m->path, *name ? "/" : "", name);
+
+    trash_missing(m->t, m->report, path, reason);
+    free(path);
+    free(reason);
+}
+
+/* ---- one entry ---- */
+
+static int restore(struct trash *t, const struct trash_entry *e, int fd, const char *name, const char *path, struct trash_report *report)
+{
+    struct trash_req req = {.op = TRASH_RESTORE, .dir = e->dir, .id = e->id, .name = wire_str_of(name), .since = t->since,
+                            .entry = wire_str_of(e->id ? "" : e->path)};
+    struct trash_res res;
+    int r;
+
+    t->mount.source = e->fd == fd ? 0 : e->fd;
+    do {
+        progress_show("restoring %s", cli_quote(path));
+        r = trash_ask_change(t, fd, &req, &res);
+        if (r == 0 && res.quotas_lost)
+            trash_missing(t, report, path, "a directory in it lost its quota, because the cluster has the maximum number of quotas");
+    } while (r == 0 && res.more);
+    t->mount.source = 0;
+    if (r)
+        return r;
+    report->entries++;
+    report->newest = res.newest;
+    if (e->whole) {
+        report->files += e->files;
+        report->bytes += e->bytes;
+    }
+    return 0;
+}
+
+static void count_file(struct trash_report *report, int fd, const char *name)
+{
+    struct stat st;
+
+    report->files++;
+    progress_show("restoring: %" PRIu64 " file%s", report->files, plural(report->files));
+    if (fstatat(fd, name, &st, AT_SYMLINK_NOFOLLOW) < 0)
+        report->uncounted = true;
+    else if (S_ISREG(st.st_mode))
+        report->bytes += (uint64_t)st.st_size;
+}
+
+/* Leaves errno unchanged. */
+static bool is_writable(int fd, const char *name)
+{
+    int err = errno;
+    bool writable = faccessat(fd, name, W_OK, 0) == 0;
+
+    errno = err;
+    return writable;
+}
+
+/* Continues in the subdirectory @name of @above. */
+static void enter(struct merge *above, const char *name, const char *path, bool fresh, const struct trash_entry *sources, size_t n)
+{
+    struct merge m = {.t = above->t, .report = above->report, .path = path, .fresh = fresh};
+    struct stat here, there;
+
+    m.fd = openat(above->fd, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+    if (m.fd < 0 && errno == EACCES && n == 0 && (fresh ? m.report->newest : !is_writable(above->fd, name))) {
+        m.report->uncounted = m.report->uncounted || fresh; /* the servers restored all of it, or the caller cannot have deleted there */
+    } else if (m.fd < 0) {
+        failed(&m, "", "some of its deleted files may not have been restored", 1);
+    } else {
+        if (fstat(above->fd, &here) == 0 && fstat(m.fd, &there) == 0 && here.st_dev != there.st_dev)
+            m.report->left += n; /* another filesystem is mounted there */
+        else
+            merge_dir(&m, sources, n);
+        (void)close(m.fd);
+    }
+}
+
+int trash_restore_entry(struct trash *t, const struct trash_entry *e, int fd, const char *name, const char *path,
+                        struct trash_report *report)
+{
+    struct merge above = {.t = t, .report = report, .fd = fd};
+    int r = restore(t, e, fd, name, path, report);
+
+    if (r == 0 && !S_ISDIR(e->mode))
+        count_file(report, fd, name);
+    else if (r == 0 && !e->whole)
+        enter(&above, name, path, true, NULL, 0);
+    return r;
+}
+
+/* ---- the names of one directory ---- */
+
+static int by_name_then_age(const void *a, const void *b)
+{
+    const struct trash_entry *x = a, *y = b;
+    int order = strcmp(x->path, y->path);
+
+    if (order || x->dir != y->dir || !x->id || !y->id)
+        return order ? order : trash_newest_first(a, b);
+    return (x->id < y->id) - (x->id > y->id); /* as the servers order them */
+}
+
+static int group_by_name(const void *name, const void *group)
+{
+    return strcmp(name, ((const struct group *)group)->first->path);
+}
+
+static void groups_make(struct merge *m)
+{
+    struct trash_entries *l = &m->entries;
+
+    if (l->n)
+        qsort(l->items, l->n, sizeof(*l->items), by_name_then_age);
+    m->groups = tc_calloc(l->n + 1, sizeof(*m->groups));
+    for (size_t i = 0; i < l->n; i++) {
+        if (i == 0 || strcmp(l->items[i].path, l->items[i - 1].path) != 0)
+            m->groups[m->n_groups++].first = &l->items[i];
+        m->groups[m->n_groups - 1].n++;
+    }
+}
+
+/* Names are restored in sorted order, so a database is back before its journal is considered. */
+static bool is_journal(const struct merge *m, const struct trash_entry *e)
+{
+    struct wire_str name = trash_journal_database(wire_str_of(e->path), e->mode);
+    char *database = e->id && name.n ? tc_asprintf("%.*s", (int)name.n, name.p) : NULL;
+    struct stat st;
+    bool found = database && fstatat(m->fd, database, &st, AT_SYMLINK_NOFOLLOW) == 0;
+
+    free(database);
+    return found;
+}
+
+static bool is_wanted(const struct merge *m, const struct trash_entry *e)
+{
+    return e->removed >= m->t->since && !e->before_tree && !is_journal(m, e);
+}
+
+/* Restores @e if its name is free. Returns true if the name now leads to a directory. */
+static bool name_restore(struct merge *m, struct group *g, const struct trash_entry *e)
+{
+    bool look = m->fresh || e->replaced || S_ISDIR(e->mode); /* otherwise the name is most likely free */
+    struct stat st;
+    int r = -TC_E_EXIST;
+
+    if (!look || fstatat(m->fd, e->path, &st, AT_SYMLINK_NOFOLLOW) < 0)
+        r = restore(m->t, e, m->fd, e->path, m->path, m->report);
+    if (r == 0) {
+        g->restored = true;
+        g->counted = e->whole;
+        return S_ISDIR(e->mode);
+    }
+    if (r != -TC_E_EXIST || fstatat(m->fd, e->path, &st, AT_SYMLINK_NOFOLLOW) < 0) {
+        failed(m, e->path, "not restored", r);
+        return false;
+    }
+    if (S_ISDIR(st.st_mode) && S_ISDIR(e->mode))
+        return true;
+    if (m->fresh || (e->replaced && !e->in_deleted) || st.st_ino == e->ino) {
+        m->report->older++;
+        m->report->left += e->in_deleted;
+    } else {
+        failed(m, e->path, "not restored, because the name is in use; use --to=PLACE to restore it elsewhere", 0);
+    }
+    return S_ISDIR(st.st_mode);
+}
+
+static void group_restore(struct merge *m, struct group *g)
+{
+    bool tried = false, is_dir = false;
+
+    for (size_t i = 0; i < g->n; i++) {
+        struct trash_entry e = g->first[i];
+        bool wanted = is_wanted(m, &e), newest = wanted && !tried;
+
+        if (newest)
+            is_dir = name_restore(m, g, &e);
+        tried = tried || wanted;
+        if (wanted && is_dir && S_ISDIR(e.mode) && !(newest && g->restored) && !(g->counted && !newest)) {
+            g->first[i] = g->first[g->n_sources];
+            g->first[g->n_sources++] = e;
+        } else if (!newest) {
+            *(is_journal(m, &e) ? &m->report->journals : &m->report->older) += 1;
+            m->report->left += e.in_deleted;
+        }
+    }
+}
+
+/* Counts the files that came back, and continues in every subdirectory. */
+static void visit(struct merge *m, const struct dirent *d)
+{
+    struct group *g = bsearch(d->d_name, m->groups, m->n_groups, sizeof(*m->groups), group_by_name);
+    bool fresh = m->fresh || (g && g->restored);
+    char *path;
+
+    if (strcmp(d->d_name, ".") == 0 || strcmp(d->d_name, "..") == 0 || (g && g->counted))
+        return;
+    if (d->d_type != DT_DIR) {
+        if (fresh)
+            count_file(m->report, m->fd, d->d_name);
+        return;
+    }
+    path = tc_asprintf("%s/%s", m->path, d->d_name);
+    enter(m, d->d_name, path, fresh, g ? g->first : NULL, g ? g->n_sources : 0);
+    if (g)
+        g->n_sources = 0;
+    free(path);
+}
+
+static void visit_all(struct merge *m)
+{
+    int fd = openat(m->fd, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    DIR *dir = fd < 0 ? NULL : fdopendir(fd);
+    const struct dirent *d;
+
+    while (dir && (errno = 0, d = readdir(dir)))
+        visit(m, d);
+    if (errno)
+        failed(m, "", "deleted files in its subdirectories may not have been restored", 1);
+    if (dir)
+        (void)closedir(dir);
+    else if (fd >= 0)
+        (void)close(fd);
+    for (size_t i = 0; i < m->n_groups; i++) {
+        if (m->groups[i].n_sources)
+            failed(m, m->groups[i].first->path, "not restored", -TC_E_NOENT); /* it was deleted again meanwhile */
+    }
+}
+
+static void read_entries(struct merge *m, const struct trash_entry *sources, size_t n)
+{
+    bool complete = m->fresh && m->report->newest; /* the servers have restored this directory's own entries */
+    int r = trash_read(m->t, m->fd, (struct trash_list_req){.here = true}, &m->entries);
+    char text[96];
+
+    if (r == -TC_E_PERM && (complete || (!m->fresh && !is_writable(m->fd, "."))))
+        r = 0; /* without write permission, the caller has deleted nothing here */
+    if (r)
+        failed(m, "", "some of its deleted files may not have been restored", r);
+    if (complete) {
+        m->report->older += m->entries.withheld;
+        m->entries.withheld = 0;
+    }
+    for (size_t i = 0; i < n; i++) {
+        r = trash_read_deleted(m->t, &sources[i], NULL, &m->entries);
+        if (r)
+            failed(m, "", "the deleted directory of this name was not merged into it", r);
+    }
+    if (m->entries.withheld) {
+        snprintf(text, sizeof text, "not restored: %" PRIu64 " deleted %s of other users", m->entries.withheld,
+                 m->entries.withheld == 1 ? "entry" : "entries");
+        trash_missing(m->t, m->report, m->path, text);
+    }
+}
+
+/* Deleted directories that have been merged completely hold nothing any more. If one cannot be dropped, it expires. */
+static void sources_drop(struct merge *m, const struct trash_entry *sources, size_t n)
+{
+    for (size_t i = 0; i < n; i++) {
+        uint64_t pair[] = {sources[i].dir, sources[i].id};
+        struct trash_req req = {.op = TRASH_DROP, .drop = {pair, ARRAY_SIZE(pair)}};
+        struct trash_res res;
+
+        if (sources[i].id)
+            (void)trash_ask_change(m->t, sources[i].fd, &req, &res);
+    }
+}
+
+static void merge_dir(struct merge *m, const struct trash_entry *sources, size_t n)
+{
+    uint64_t left = m->report->left;
+
+    read_entries(m, sources, n);
+    groups_make(m);
+    for (size_t i = 0; i < m->n_groups; i++)
+        group_restore(m, &m->groups[i]);
+    visit_all(m);
+    if (m->report->left == left && m->report->newest) /* older servers cannot list all that a deleted directory holds */
+        sources_drop(m, sources, n);
+    else
+        m->report->left += n;
+    free(m->groups);
+    trash_entries_free(&m->entries);
+}
+
+void trash_merge(struct trash *t, int fd, const char *path, const struct trash_entry *sources, size_t n, struct trash_report *report)
+{
+    merge_dir(&(struct merge){.t = t, .report = report, .fd = fd, .path = path}, sources, n);
+}

@@ -1,0 +1,225 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* tercet trash restore: decides what each path refers to and where it goes, and reports the outcome. */
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "cli/files/trash.h"
+#include "cli/progress.h"
+
+struct restoring {
+    struct trash *t;
+    const char *path; /* as it was given */
+    struct trash_found found;
+    const struct trash_entry *entry; /* the one that is meant; NULL if there is none */
+    struct trash_report report;
+};
+
+/* Reports the problem and frees @reason. */
+static void refuse(struct restoring *r, char *reason)
+{
+    trash_missing(r->t, &r->report, r->path, reason);
+    free(reason);
+}
+
+static void entry_choose(struct restoring *r)
+{
+    const struct trash_entries *l = &r->found.entries;
+
+    for (size_t i = 0; i < l->n; i++) {
+        const struct trash_entry *e = &l->items[i];
+
+        if (!r->entry && e->removed >= r->t->since && (!r->t->id || e->id == r->t->id))
+            r->entry = e;
+        else if (!r->t->id)
+            r->report.older++;
+    }
+}
+
+static void not_found(struct restoring *r)
+{
+    const struct trash_entries *l = &r->found.entries;
+
+    if (l->withheld)
+        refuse(r, tc_strdup("it belongs to another user, who can restore it, as can the owner of the directory and root"));
+    else if (l->keep == 0 && l->n == 0)
+        refuse(r, tc_strdup("not in the trash, which is disabled for that directory; see tercet trash keep"));
+    else
+        refuse(r, tc_asprintf("not in the trash%s; see tercet trash list", r->t->since ? " for the given --since" : ""));
+}
+
+/* Opens the directory that --to names, or the one that contains it. *ret_name then points into @to, which is modified. */
+static int open_target(struct restoring *r, char *to, const char **ret_name)
+{
+    int fd = open(to, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    struct stat from, there;
+    char *slash;
+
+    if (fd < 0) {
+        while (strlen(to) > 1 && to[strlen(to) - 1] == '/')
+            to[strlen(to) - 1] = '\0';
+        slash = strrchr(to, '/');
+        *ret_name = slash ? slash + 1 : to;
+        if (slash)
+            *slash = '\0';
+        fd = open(!slash ? "." : slash == to ? "/" : to, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    }
+    if (fd < 0) {
+        refuse(r, tc_asprintf("the directory given with --to cannot be opened: %s", strerror(errno)));
+        return -1;
+    }
+    if (fstat(fd, &there) == 0 && fstat(r->entry->fd, &from) == 0 && there.st_dev == from.st_dev)
+        return fd;
+    refuse(r, tc_asprintf("the destination given with --to is not on %s mount", mount_has_fd(fd) ? "the same" : "a Tercet"));
+    (void)close(fd);
+    return -1;
+}
+
+static void parent_is_gone(struct restoring *r)
+{
+    char *top = tc_strdup(r->found.path);
+
+    for (unsigned i = 1; i < r->found.missing; i++)
+        *strrchr(top, '/') = '\0';
+    refuse(r, tc_asprintf("%s was deleted too; restore that directory, or use --to=PLACE to restore only this part", cli_quote(top)));
+    free(top);
+}
+
+/* Gives the entry a name that does not exist. Returns true if it has that name now. */
+static bool restore_entry(struct restoring *r)
+{
+    char *to = r->t->to ? tc_strdup(r->t->to) : NULL, *as;
+    const char *name = r->found.name;
+    int fd = to ? open_target(r, to, &name) : r->found.fds[r->found.n_fds - 1], status = -1;
+
+    if (fd >= 0) {
+        as = to && name == r->found.name ? tc_asprintf("%s/%s", to, name) : tc_strdup(to ? r->t->to : r->path);
+        status = trash_restore_entry(r->t, r->entry, fd, name, as, &r->report);
+        if (status == -TC_E_EXIST)
+            refuse(r, tc_strdup("a file with that name already exists; use --to=PLACE to restore it elsewhere"));
+        else if (status == -TC_E_NOENT && r->entry->id)
+            refuse(r, tc_strdup("it is not in the trash any more"));
+        else if (status == -TC_E_NOENT)
+            refuse(r, tc_strdup("it is not in the trash any more, or a metadata server is too old to restore part of this tree"));
+        else if (status == -TC_E_PERM)
+            refuse(r, tc_strdup("permission denied: you must own the directories involved, or own the file and be able to write to them"));
+        else if (status)
+            refuse(r, tc_strdup(status == 1 ? strerror(errno) : tc_strerror(status)));
+        free(as);
+    }
+    if (to && fd >= 0)
+        (void)close(fd);
+    free(to);
+    return status == 0;
+}
+
+/* The directory exists. Returns true if anything came back. */
+static bool restore_into(struct restoring *r)
+{
+    bool source = r->entry && S_ISDIR(r->entry->mode);
+    int fd = mount_open(&r->t->mount, r->path), status;
+    struct trash_list_res res;
+
+    if (fd < 0) {
+        r->report.missing++;
+        return false;
+    }
+    status = trash_ask_list(r->t, fd, &(struct trash_list_req){.here = true, .max = 1}, &res);
+    if (status && !source) {
+        (void)trash_refused(r->t, r->path, status);
+        r->report.missing++;
+    } else if (r->entry && !source) {
+        r->report.older++; /* a file had this name before the directory */
+    }
+    if (status == 0 || source)
+        trash_merge(r->t, fd, r->path, r->entry, source, &r->report);
+    if (r->report.entries == 0 && r->report.missing == 0)
+        refuse(r, tc_asprintf("nothing to restore: the directory exists, and any files missing from it are not in the trash%s",
+                              r->t->since ? " for the given --since" : ""));
+    (void)close(fd);
+    return r->report.entries > 0;
+}
+
+static void print_outcome(const struct restoring *r, bool is_dir)
+{
+    const struct trash_report *report = &r->report;
+    const char *path = cli_quote(r->path), *to = r->t->to ? cli_quote(r->t->to) : NULL;
+    char bytes[16];
+
+    progress_end();
+    printf("%s %s%s%s: ", report->missing ? "Only partly restored" : "Restored", path, to ? " as " : "", to ? to : "");
+    if (is_dir)
+        printf("%" PRIu64 " %s, ", report->files, report->files == 1 ? "file" : "files");
+    printf("%s\n", format_bytes(report->bytes, bytes));
+    if (report->older)
+        printf("%" PRIu64 " older %s in the trash; see tercet trash list\n", report->older,
+               report->older == 1 ? "entry remains" : "entries remain");
+    if (report->journals)
+        printf("%" PRIu64 " *-journal %s in the trash; restoring one could make SQLite roll back a committed transaction\n",
+               report->journals, report->journals == 1 ? "file remains" : "files remain");
+}
+
+static void restore_path(struct restoring *r)
+{
+    struct trash *t = r->t;
+    bool restored = false, merges;
+    struct stat st;
+
+    if (trash_find(t, r->path, &r->found)) {
+        r->report.missing++;
+        return;
+    }
+    entry_choose(r);
+    merges = !t->to && lstat(r->found.path, &st) == 0 && S_ISDIR(st.st_mode) && (!t->id || (r->entry && S_ISDIR(r->entry->mode)));
+    if (merges)
+        restored = restore_into(r);
+    else if (!r->entry)
+        not_found(r);
+    else if (r->found.missing > 1 && !t->to)
+        parent_is_gone(r);
+    else
+        restored = restore_entry(r);
+    if (restored && !merges && r->report.uncounted) {
+        r->report.files = MAX(r->report.files, r->entry->files);
+        r->report.bytes = MAX(r->report.bytes, r->entry->bytes);
+    }
+    if (restored && !t->json)
+        print_outcome(r, merges || S_ISDIR(r->entry->mode));
+}
+
+int trash_restore_paths(struct trash *t, int n, char **paths)
+{
+    struct trash_report total = {0};
+    json_t *problems, *o;
+    int complete = 0;
+
+    if (n == 0)
+        return cli_usage_error(t->cli, "expected the path that the deleted file had; tercet trash list shows what can be restored");
+    if ((t->to || t->id) && n > 1)
+        return cli_usage_error(t->cli, "--to and --id require a single path");
+    problems = json_array();
+    for (int i = 0; i < n; i++) { /* a failure does not stop the others */
+        struct restoring r = {.t = t, .path = paths[i], .report = {.problems = problems}};
+
+        restore_path(&r);
+        progress_end();
+        trash_found_free(&r.found);
+        complete += r.report.missing == 0;
+        total.files += r.report.files;
+        total.bytes += r.report.bytes;
+        total.older += r.report.older + r.report.journals;
+    }
+    o = json_pack("{s:i, s:b, s:I, s:I, s:I, s:o}", "restored", complete, "complete", complete == n, "files", (json_int_t)total.files,
+                  "bytes", (json_int_t)total.bytes, "older", (json_int_t)total.older, "missing", problems);
+    if (t->json) {
+        json_dumpf(o, stdout, 0);
+        putchar('\n');
+    }
+    json_decref(o);
+    return complete == n ? 0 : CLI_FAILED;
+}

@@ -1,0 +1,246 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "cli/files/tree_walk.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <string.h>
+#include <sys/sysmacros.h>
+#include <unistd.h>
+
+#define OPEN_LEVELS 16u /* Deeper directories are closed while the walk is below them. */
+
+static void drop(int *fd)
+{
+    if (*fd >= 0)
+        (void)close(*fd);
+    *fd = -1;
+}
+
+int walk_open(int dir, const char *name, struct stat *ret)
+{
+    int fd = openat(dir, name, O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC), r;
+    struct statx here, there;
+
+    if (fd < 0 || statx(dir, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_MNT_ID, &here) < 0 ||
+        statx(fd, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_MNT_ID, &there) < 0)
+        r = -errno;
+    else if (here.stx_mnt_id != there.stx_mnt_id || here.stx_dev_major != there.stx_dev_major || here.stx_dev_minor != there.stx_dev_minor)
+        r = -EXDEV;
+    else if (fstat(fd, ret) == 0)
+        return fd;
+    else
+        r = -errno;
+    drop(&fd);
+    return r < 0 ? r : -EIO;
+}
+
+/* Like walk_open(), but the directory has to be the inode @ino. */
+static int open_known(int dir, const char *name, uint64_t ino, struct stat *ret)
+{
+    int fd = walk_open(dir, name, ret);
+
+    if (fd < 0 || ret->st_ino == ino)
+        return fd;
+    drop(&fd);
+    return -ESTALE;
+}
+
+/* ---- places ---- */
+
+int walk_open_place(const struct tree_walk *w, const struct place *p, struct stat *ret)
+{
+    const struct place **chain;
+    size_t n = 0;
+    int fd;
+
+    for (const struct place *up = p; up->parent; up = up->parent) {
+        if (++n > HASH_COUNT(w->places)) /* Concurrent renames can make the notes circular. */
+            return -ESTALE;
+    }
+    chain = tc_calloc(n + 1, sizeof(const struct place *));
+    for (size_t i = n; i > 0; p = p->parent)
+        chain[--i] = p;
+    fd = walk_open(w->top[LIVE], ".", ret);
+    for (size_t i = 0; i < n && fd >= 0; i++) {
+        int next = open_known(fd, chain[i]->name, chain[i]->ino, ret);
+
+        drop(&fd);
+        fd = next;
+    }
+    free(chain);
+    return fd;
+}
+
+struct place *walk_find(const struct tree_walk *w, uint64_t ino)
+{
+    struct place *p;
+
+    HASH_FIND(hh, w->places, &ino, sizeof(ino), p);
+    return p;
+}
+
+struct place *walk_note(struct tree_walk *w, uint64_t ino, const char *name)
+{
+    struct place *p = walk_find(w, ino);
+
+    if (!p) {
+        p = tc_calloc(1, sizeof(*p));
+        p->ino = ino;
+        HASH_ADD(hh, w->places, ino, sizeof(p->ino), p);
+    }
+    free(p->name);
+    p->name = tc_strdup(name);
+    p->parent = w->depth ? walk_here(w)->place : NULL;
+    return p;
+}
+
+/* ---- listings ---- */
+
+static int by_name(const void *a, const void *b)
+{
+    return strcmp(*(char *const *)a + 1, *(char *const *)b + 1);
+}
+
+static int names_read(int dir, struct walk_names *names)
+{
+    int fd = openat(dir, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC), r;
+    DIR *d = fd < 0 ? NULL : fdopendir(fd);
+    const struct dirent *e;
+    size_t capacity = 0;
+
+    if (!d) {
+        r = -errno;
+        drop(&fd);
+        return r;
+    }
+    for (errno = 0; (e = readdir(d)); errno = 0) {
+        if (strcmp(e->d_name, ".") == 0 || strcmp(e->d_name, "..") == 0)
+            continue;
+        if (names->n == capacity) {
+            capacity = 2 * capacity + 4;
+            names->items = tc_realloc(names->items, capacity * sizeof(char *));
+        }
+        names->items[names->n++] = tc_asprintf("%c%s", e->d_type == DT_DIR || e->d_type == DT_UNKNOWN ? 'd' : '-', e->d_name);
+    }
+    r = -errno;
+    (void)closedir(d);
+    if (names->n)
+        qsort(names->items, names->n, sizeof(char *), by_name);
+    return r;
+}
+
+static void level_fini(struct walk_level *l)
+{
+    for (enum side s = SAVED; s < SIDES; s++) {
+        drop(&l->fd[s]);
+        for (size_t i = 0; i < l->names[s].n; i++)
+            free(l->names[s].items[i]);
+        free(l->names[s].items);
+    }
+}
+
+/* ---- moving about ---- */
+
+int walk_enter(struct tree_walk *w, const char *name, int saved, int live, struct place *place)
+{
+    struct walk_level l = {.name = name, .has = {saved >= 0, live >= 0}, .fd = {saved, live}, .place = place};
+    struct stat st = {0};
+    int r = saved >= 0 && fstat(saved, &st) < 0 ? -errno : 0;
+
+    for (enum side s = SAVED; s < SIDES && r == 0; s++)
+        r = l.has[s] ? names_read(l.fd[s], &l.names[s]) : 0;
+    if (r < 0) {
+        level_fini(&l);
+        return r;
+    }
+    ASSERT(w->levels || (w->depth == 0 && w->capacity == 0));
+    l.saved_ino = st.st_ino;
+    for (enum side s = SAVED; s < SIDES; s++) {
+        if (w->depth > OPEN_LEVELS && l.has[s])
+            drop(&walk_here(w)->fd[s]);
+    }
+    if (w->depth == w->capacity) {
+        w->capacity = 2 * w->capacity + OPEN_LEVELS;
+        w->levels = tc_realloc(w->levels, w->capacity * sizeof(l));
+    }
+    w->levels[w->depth++] = l;
+    return 0;
+}
+
+bool walk_next(struct tree_walk *w, struct walk_entry *ret)
+{
+    struct walk_names *names = walk_here(w)->names;
+    const char *next[SIDES];
+    int order;
+
+    for (enum side s = SAVED; s < SIDES; s++)
+        next[s] = names[s].next < names[s].n ? names[s].items[names[s].next] : NULL;
+    if (!next[SAVED] && !next[LIVE])
+        return false;
+    order = !next[SAVED] ? 1 : !next[LIVE] ? -1 : strcmp(next[SAVED] + 1, next[LIVE] + 1);
+    *ret = (struct walk_entry){.has = {order <= 0, order >= 0}};
+    for (enum side s = SAVED; s < SIDES; s++) {
+        if (!ret->has[s] || !next[s])
+            continue;
+        names[s].next++;
+        ret->name = next[s] + 1;
+        ret->is_dir = ret->is_dir || *next[s] == 'd';
+    }
+    return true;
+}
+
+void walk_repeat_saved(struct tree_walk *w)
+{
+    walk_here(w)->names[SAVED].next--;
+}
+
+int walk_leave(struct tree_walk *w)
+{
+    struct walk_level *child, *l;
+    struct stat st;
+    int r = 0;
+
+    ASSERT(w->levels && w->depth);
+    child = &w->levels[--w->depth];
+    l = w->depth ? walk_here(w) : NULL;
+    if (l && l->has[SAVED] && l->fd[SAVED] < 0)
+        r = l->fd[SAVED] = open_known(child->fd[SAVED], "..", l->saved_ino, &st);
+    if (l && l->has[LIVE] && l->fd[LIVE] < 0 && r >= 0) {
+        r = open_known(child->fd[LIVE], "..", l->place->ino, &st);
+        r = l->fd[LIVE] = r >= 0 ? r : walk_open_place(w, l->place, &st);
+    }
+    level_fini(child);
+    while (r < 0 && w->depth)
+        level_fini(&w->levels[--w->depth]);
+    return MIN(r, 0);
+}
+
+char *walk_path(const struct tree_walk *w, const char *name)
+{
+    size_t n = name ? strlen(name) + 1 : 1;
+    char *path, *p;
+
+    for (size_t i = 0; i < w->depth; i++)
+        n += strlen(w->levels[i].name) + 1;
+    path = p = tc_calloc(1, n);
+    for (size_t i = 0; i < w->depth + (name != NULL); i++) {
+        if (p > path && p[-1] != '/')
+            *p++ = '/';
+        p = stpcpy(p, i < w->depth ? w->levels[i].name : name);
+    }
+    return path;
+}
+
+void walk_fini(struct tree_walk *w)
+{
+    struct place *p = w->places, *next;
+
+    HASH_CLEAR(hh, w->places);
+    for (; p; p = next) {
+        next = p->hh.next;
+        free(p->name);
+        free(p);
+    }
+    free(w->levels);
+}

@@ -1,0 +1,76 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Walks a directory in a snapshot and its live counterpart side by side, name by name.
+ *
+ * The walk uses neither recursion nor paths, and a bounded number of descriptors, so the depth of a tree does not matter. It never
+ * follows a symbolic link or enters another mount, whatever happens to the live tree meanwhile.
+ */
+#pragma once
+
+#include <sys/stat.h>
+#include <uthash.h>
+
+#include "common/base/base.h"
+
+enum side { SAVED, LIVE, SIDES };
+
+/* Where a live directory was last seen. */
+struct place {
+    uint64_t ino;
+    struct place *parent; /* NULL at the top */
+    char *name;
+    bool wanted;  /* The snapshot contains this very directory, possibly under another path. */
+    bool counted; /* It was reported as changed. */
+    UT_hash_handle hh;
+};
+
+struct walk_level {
+    const char *name;
+    bool has[SIDES];
+    int fd[SIDES];
+    uint64_t saved_ino;
+    struct place *place; /* NULL without a live side */
+    struct walk_names {
+        char **items; /* Each is the entry's d_type, followed by its name. */
+        size_t n, next;
+    } names[SIDES];
+    unsigned marks; /* for the caller */
+};
+
+struct tree_walk {
+    int top[SIDES];
+    struct walk_level *levels;
+    size_t depth, capacity;
+    struct place *places;
+};
+
+struct walk_entry {
+    const char *name;
+    bool has[SIDES];
+    bool is_dir; /* on either side, according to the listing */
+};
+
+/* Opens the directory @name in @dir with O_PATH. Returns the descriptor or -errno; -EXDEV means that it is a mount point. */
+int walk_open(int dir, const char *name, struct stat *ret);
+/* Opens the live directory @p in the same way, starting from the top. Fails with -ESTALE if it is no longer there. */
+int walk_open_place(const struct tree_walk *w, const struct place *p, struct stat *ret);
+struct place *walk_find(const struct tree_walk *w, uint64_t ino);
+/* Records that the live directory @ino is called @name in the current directory. */
+struct place *walk_note(struct tree_walk *w, uint64_t ino, const char *name);
+
+/* Lists a pair of directories and enters it. A side that does not exist is -1. Takes the descriptors. Returns 0 or -errno. */
+TC_MUST_CHECK int walk_enter(struct tree_walk *w, const char *name, int saved, int live, struct place *place);
+/* Returns false at the end of the current directory. */
+bool walk_next(struct tree_walk *w, struct walk_entry *ret);
+/* The entry that walk_next() just returned will be returned once more, without its live side. */
+void walk_repeat_saved(struct tree_walk *w);
+/* Returns to the parent. An error means that the parent can no longer be reached; then the walk is over. */
+TC_MUST_CHECK int walk_leave(struct tree_walk *w);
+/* The path of @name in the current directory, or of that directory if @name is NULL. The caller frees it. */
+char *walk_path(const struct tree_walk *w, const char *name);
+void walk_fini(struct tree_walk *w);
+
+static inline struct walk_level *walk_here(const struct tree_walk *w)
+{
+    return &w->levels[w->depth - 1];
+}

@@ -1,0 +1,44 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Everything that a mirror copies of a file besides its name and data. No function here follows a symbolic link. */
+#pragma once
+
+#include <sys/stat.h>
+
+#include "cli/mirror/support.h"
+
+/* What a destination does without, because its filesystem or its user cannot store it. */
+enum without {
+    WITHOUT_OWNERS = 1, /* also the setuid and setgid bits and privileged extended attributes; the copy's user gets read and write access */
+    WITHOUT_ACLS = 2,
+    WITHOUT_XATTRS = 4,
+    WITHOUT_SUBSECONDS = 8,
+    WITHOUT_ALL = 15,
+};
+/* Parses a list such as "owners,acls". */
+TC_MUST_CHECK int without_parse(const char *text, uint32_t *ret);
+const char *without_format(uint32_t without, char out[48]);
+bool xattr_is_copied(const char *name, uint32_t without);
+/* Changes the attributes of a file at the source into those that its copy gets. */
+void stat_reduce(struct stat *st, uint32_t without);
+
+struct attributes {
+    uint32_t mode, uid, gid;
+    uint64_t size; /* of a regular file */
+    uint64_t rdev;
+    struct timespec mtime;
+    const char *target;     /* of a symbolic link */
+    struct wire_bin xattrs; /* sorted by name: the name, a NUL, the length as a 32-bit little-endian number, and the value */
+};
+
+/* These return 0, or -1 with errno set and no message. */
+TC_MUST_CHECK int attributes_read(int dir, const char *name, uint32_t without, struct wire_arena *pool, struct attributes *ret);
+/* Changes only what differs. The file must have the type that @a says. */
+TC_MUST_CHECK int attributes_apply(int dir, const char *name, uint32_t without, const struct attributes *a);
+
+bool attributes_equal(const struct attributes *a, const struct attributes *b);
+bool attributes_valid(const struct attributes *a, uint32_t without);
+
+static inline bool same_time(struct timespec a, struct timespec b)
+{
+    return a.tv_sec == b.tv_sec && a.tv_nsec == b.tv_nsec;
+}

@@ -1,0 +1,15 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Which blocks of a file differ between two snapshots (PROTOCOL 18.2). The functions return -1 with errno set and no message. */
+#pragma once
+
+#include "common/base/base.h"
+
+/* Returns 0 to continue. Any other value ends the search and is its result. */
+typedef int range_fn(void *arg, uint64_t offset, uint64_t length, bool zeros);
+
+/* Returns 0 if the two views of a file certainly have the same content, and otherwise 1. It asks no storage node. */
+TC_MUST_CHECK int blocks_may_differ(int old_fd, int new_fd);
+/* Calls @fn, in ascending order, for the ranges of the new file from @from on that differ from the old file followed by zeros. */
+TC_MUST_CHECK int blocks_changed(int old_fd, int new_fd, uint64_t from, range_fn *fn, void *arg);
+/* The same for the ranges of a file of @size bytes that may hold data. */
+TC_MUST_CHECK int blocks_with_data(int fd, uint64_t size, uint64_t from, range_fn *fn, void *arg);

@@ -1,0 +1,558 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* tercet mirror: the command line and the output. The design is in PROTOCOL 18. */
+#include <time.h>
+#include <unistd.h>
+
+#include "cli/mirror/destination.h"
+#include "cli/mirror/sender.h"
+#include "cli/mirror/settings.h"
+#include "cli/progress.h"
+#include "cli/tercet.h"
+
+#define INTERVAL_DEFAULT_S 3600u
+#define INTERVAL_MAX_S (UINT64_C(366) * 86400)
+#define RATE_MIN 16384u
+
+static struct mirror_cmd {
+    struct cli cli;
+    const char *every, *rate, *ssh, *keep, *after, *without, *servers;
+    bool take_over, no_systemd, restart, quick, repair, force, own_keys, json;
+    struct mirror_store store;
+    struct mirror mirror;
+} command;
+
+static int failed(struct mirror_cmd *c)
+{
+    return c->mirror.name ? cli_failed(&c->cli, "%s: %s", c->mirror.name, mirror_error()) : cli_failed(&c->cli, "%s", mirror_error());
+}
+
+static void note(const char *text)
+{
+    cli_note(&command.cli, "%s: %s", command.mirror.name, text);
+}
+
+static void note_waiting(const char *name TC_UNUSED)
+{
+    note("waiting for another run or verification to finish");
+}
+
+static bool has_timers(const struct mirror_cmd *c)
+{
+    return c->store.is_system && !c->no_systemd && access("/run/systemd/system", F_OK) == 0;
+}
+
+/* The definition is read under the lock, because the mirror may be changed or removed during the wait. */
+static int lock_and_load(struct mirror_cmd *c)
+{
+    const char *name = c->mirror.name;
+
+    if (mirrors_has(&c->store, name) && mirrors_lock(&c->store, name, note_waiting) < 0)
+        return -1;
+    return mirrors_load(&c->store, name, &c->mirror);
+}
+
+/* Reads a duration in seconds, or the word @zero. Returns 0 or an exit status. */
+static int read_seconds(struct mirror_cmd *c, const char *option, const char *text, const char *zero, uint64_t *value)
+{
+    if (!text)
+        return 0;
+    if (strcmp(text, zero) == 0) {
+        *value = 0;
+        return 0;
+    }
+    if (cli_duration(&c->cli, option, text, NS_PER_S, value) != 0)
+        return CLI_USAGE;
+    return *value ? 0 : cli_usage_error(&c->cli, "invalid %s %s: expected at least one second, or %s", option, cli_quote(text), zero);
+}
+
+/* ---- add ---- */
+
+static int read_add_options(struct mirror_cmd *c, uint32_t *ret_without)
+{
+    struct mirror *m = &c->mirror;
+
+    m->interval_s = INTERVAL_DEFAULT_S;
+    m->keep_s = KEEP_DEFAULT_S;
+    m->ssh = c->ssh && *c->ssh ? c->ssh : NULL;
+    m->after = c->after && *c->after ? c->after : NULL;
+    if (read_seconds(c, "--every", c->every, "manual", &m->interval_s) || read_seconds(c, "--keep", c->keep, "off", &m->keep_s) ||
+        (c->rate && cli_size(&c->cli, "--rate", c->rate, &m->rate)))
+        return CLI_USAGE;
+    if (m->interval_s > INTERVAL_MAX_S)
+        return cli_usage_error(&c->cli, "invalid --every %s: the maximum is 366 days", cli_quote(c->every));
+    if (m->rate && (m->rate < RATE_MIN || m->rate > INT64_MAX))
+        return cli_usage_error(&c->cli, "invalid --rate %s: expected at least 16K, or 0 for no limit", cli_quote(c->rate));
+    for (int i = 1; c->cli.argv[i]; i++) {
+        if (!text_is_utf8(c->cli.argv[i], strlen(c->cli.argv[i])))
+            return cli_usage_error(&c->cli, "%s is not valid UTF-8, which a mirror's definition must be", cli_quote(c->cli.argv[i]));
+    }
+    return without_parse(c->without ? c->without : "", ret_without) < 0 ? cli_usage_error(&c->cli, "%s", mirror_error()) : 0;
+}
+
+/* The canonical form of a path whose last component need not exist, or NULL. The caller frees it. */
+static char *canonical(const char *path)
+{
+    char *real = realpath(path, NULL), *copy = tc_strdup(path), *parent, *slash;
+    size_t n = strlen(copy);
+
+    while (n > 1 && copy[n - 1] == '/')
+        copy[--n] = '\0';
+    slash = strrchr(copy, '/');
+    if (!real && errno == ENOENT && n > 0) {
+        if (slash)
+            *slash = '\0';
+        parent = realpath(!slash ? "." : *copy ? copy : "/", NULL);
+        real = parent ? tc_asprintf("%s/%s", parent[1] ? parent : "", slash ? slash + 1 : copy) : NULL;
+        free(parent);
+    }
+    free(copy);
+    return real;
+}
+
+static int check_definition(struct mirror_cmd *c)
+{
+    const struct mirror *m = &c->mirror;
+    struct mirror old = {0};
+    int r = 0;
+
+    if (destination_local(m->destination) && (path_is_within(m->destination, m->source) || path_is_within(m->source, m->destination)))
+        return mirror_fail("the source and the destination must not contain each other");
+    if (!destination_local(m->destination) && (m->destination[0] == ':' || m->destination[strlen(m->destination) - 1] == ':'))
+        return mirror_fail("invalid destination %s: expected a path, or HOST:PATH", cli_quote(m->destination));
+    if (mirrors_has(&c->store, m->name) && (r = mirrors_load(&c->store, m->name, &old)) == 0 &&
+        (strcmp(old.source, m->source) != 0 || strcmp(old.destination, m->destination) != 0))
+        r = mirror_fail("this name is in use for %s; choose another, or remove that mirror first", cli_quote(old.source));
+    json_decref(old.doc);
+    return r;
+}
+
+/* Reading the settings proves that the mount, the cluster and the user can run a mirror. */
+static int try_source(struct sender *s)
+{
+    int top = source_enter(&s->source, s->source.snapshots[0].id);
+    char *settings = top < 0 ? NULL : settings_collect(top);
+    int r = settings ? 0 : -1;
+
+    close_fd(&top);
+    free(settings);
+    return r;
+}
+
+static void print_added(const struct mirror_cmd *c, bool needs_repair)
+{
+    const struct mirror *m = &c->mirror;
+    char every[DURATION_TEXT];
+
+    if (c->json) {
+        json_print(json_pack("{s:b,s:s,s:b,s:b}", "ok", true, "name", m->name, "timer", m->interval_s && has_timers(c), "needs_repair",
+                             needs_repair));
+        return;
+    }
+    printf("Added mirror %s from %s to %s.\n", m->name, cli_quote(m->source), cli_quote(m->destination));
+    (void)format_duration(m->interval_s, NS_PER_S, every);
+    if (needs_repair)
+        printf("The destination already holds files. To make them match the source, run: tercet mirror verify --repair %s\n", m->name);
+    if (m->interval_s && has_timers(c))
+        printf("It starts now and then runs every %s; see tercet mirror status.\n", every);
+    else if (m->interval_s)
+        printf("No timer was installed, so arrange for `tercet mirror run %s` to run every %s.\n", m->name, every);
+    else
+        printf("Run it with: tercet mirror run %s\n", m->name);
+}
+
+static int add_mirror(struct mirror_cmd *c, uint32_t without)
+{
+    const struct frame_snapshot none = {0};
+    struct sender s;
+    bool needs_repair;
+    int r;
+
+    if (mirrors_lock(&c->store, c->mirror.name, note_waiting) < 0 || check_definition(c) < 0)
+        return -1;
+    r = sender_open(&s, &c->mirror, c->take_over ? HELLO_TAKE_OVER : HELLO_ADD, without);
+    if (r == 0 && (try_source(&s) < 0 || mirrors_save(&c->store, &c->mirror) < 0)) {
+        r = -1;
+        if (s.source.snapshots[0].added && !mirrors_has(&c->store, c->mirror.name))
+            (void)!source_keep_only(&s.source, none, none); /* A mirror that does not exist must not raise an alert. */
+    }
+    needs_repair = !s.far.empty && !source_has(&s.source, s.far.copied);
+    sender_close(&s);
+    if (r == 0 && has_timers(c))
+        r = timers_set(c->mirror.name, c->mirror.interval_s);
+    if (r == 0)
+        print_added(c, needs_repair);
+    return r;
+}
+
+static int do_add(struct mirror_cmd *c)
+{
+    const char *given = c->cli.args[3];
+    char *source, *destination = NULL;
+    uint32_t without = 0;
+    int status = read_add_options(c, &without);
+
+    if (status)
+        return status;
+    source = realpath(c->cli.args[2], NULL);
+    if (source)
+        destination = destination_local(given) ? canonical(given) : tc_strdup(given);
+    c->mirror.source = source;
+    c->mirror.destination = destination;
+    if (!destination)
+        status = cli_failed(&c->cli, "%s: %s", cli_quote(source ? given : c->cli.args[2]), strerror(errno));
+    else if (add_mirror(c, without) < 0)
+        status = failed(c);
+    free(source);
+    free(destination);
+    return status;
+}
+
+/* ---- run ---- */
+
+static void print_run(const struct mirror_cmd *c, const struct sender *s)
+{
+    char time[TIME_TEXT], changes[32], sent[16];
+
+    if (c->json)
+        json_print(json_pack("{s:b,s:s,s:f,s:I,s:I,s:I,s:s,s:b,s:b}", "ok", true, "name", c->mirror.name, "as_of",
+                             (double)s->far.copied.made / 1e9, "changes", (json_int_t)s->changes, "data_bytes", (json_int_t)s->data_bytes,
+                             "sent_bytes", (json_int_t)s->channel.sent, "method", s->walked ? "walk" : "index", "resumed", s->resumed,
+                             "repaired", s->repaired));
+    else
+        printf("Mirror %s is a copy as of %s: %s change%s, %s sent\n", c->mirror.name, format_time(s->far.copied.made, time),
+               format_count(s->changes, changes), plural(s->changes), format_bytes(s->channel.sent, sent));
+}
+
+static int do_run(struct mirror_cmd *c)
+{
+    struct sender s;
+    int r;
+
+    if (lock_and_load(c) < 0)
+        return failed(c);
+    r = sender_open(&s, &c->mirror, HELLO_USE, 0) < 0 ? -1 : mirror_run(&s, c->restart, note);
+    sender_close(&s);
+    mirrors_record(&c->store, c->mirror.name, "run", r < 0 ? mirror_error() : NULL);
+    if (r < 0 && s.resumed && s.far.pending.number)
+        note("the interrupted run could not be completed; if you have since fixed the cause in the source, use --restart");
+    if (r < 0)
+        return failed(c);
+    print_run(c, &s);
+    return CLI_OK;
+}
+
+/* ---- verify ---- */
+
+static void report_difference(void *arg, const char *path, const char *difference)
+{
+    progress_end();
+    if (arg)
+        json_array_append_new(arg, json_pack("{s:o,s:s}", "path", json_name(path), "difference", difference));
+    else
+        printf("%s: %s\n", cli_quote(path), difference);
+}
+
+static int do_verify(struct mirror_cmd *c)
+{
+    struct verification v = {.quick = c->quick, .repair = c->repair, .report = report_difference};
+    char time[TIME_TEXT], entries[32];
+    struct sender s;
+    bool differs;
+    int r;
+
+    if (lock_and_load(c) < 0)
+        return failed(c);
+    v.arg = c->json ? json_array() : NULL;
+    r = sender_open(&s, &c->mirror, HELLO_USE, 0) < 0 ? -1 : mirror_verify(&s, &v);
+    sender_close(&s);
+    differs = r == 0 && v.differences && !c->repair;
+    if (differs)
+        (void)mirror_fail("the copy differs from the source in %llu place%s; repair it with tercet mirror verify --repair %s",
+                          (unsigned long long)v.differences, plural(v.differences), c->mirror.name);
+    mirrors_record(&c->store, c->mirror.name, "verify", r < 0 || differs ? mirror_error() : NULL);
+    if (r == 0 && c->json)
+        json_print(json_pack("{s:b,s:s,s:f,s:I,s:b,s:b,s:O}", "ok", !differs, "name", c->mirror.name, "as_of",
+                             (double)s.far.copied.made / 1e9, "entries", (json_int_t)v.entries, "quick", c->quick, "repaired", s.repaired,
+                             "differences", v.arg));
+    else if (r == 0 && !differs)
+        printf("Mirror %s %s the source as of %s: %s files and directories compared%s\n", c->mirror.name,
+               s.repaired ? "was repaired, and matches" : "matches", format_time(s.far.copied.made, time), format_count(v.entries, entries),
+               c->quick ? ", without their content" : "");
+    json_decref(v.arg);
+    return r < 0 || differs ? failed(c) : CLI_OK;
+}
+
+/* ---- status ---- */
+
+static json_t *status_of(const struct mirror_cmd *c, const char *name)
+{
+    json_t *o = json_pack("{s:s}", "name", name), *results = mirrors_results(&c->store, name);
+    struct source source = {.dir = -1};
+    const char *state = "unknown";
+    struct mirror m;
+
+    if (mirrors_load(&c->store, name, &m) == 0) {
+        json_object_update_new(o, json_pack("{s:s,s:s,s:I}", "source", m.source, "destination", m.destination, "interval_s",
+                                            (json_int_t)m.interval_s));
+        if (source_open(&source, &m) == 0 && source.n == 0)
+            (void)mirror_fail("its snapshot was deleted");
+    }
+    if (*mirror_error() || source.n == 0) {
+        json_object_set_new(o, "error", json_name(mirror_error()));
+    } else {
+        uint64_t made = source.snapshots[0].id.made, lag_s = MAX((uint64_t)time(NULL), made / NS_PER_S) - made / NS_PER_S;
+
+        state = mirror_is_late(lag_s, (uint32_t)m.interval_s) ? "late" : source.snapshots[0].added ? "new" : "ok";
+        json_object_set_new(o, "lag_s", json_integer((json_int_t)lag_s));
+        json_object_set_new(o, "as_of", source.snapshots[0].added ? json_null() : json_real((double)made / 1e9));
+    }
+    for (const char *const *kind = (const char *const[]){"run", "verify", NULL}; *kind; kind++) {
+        json_t *last = json_object_get(results, *kind);
+
+        json_object_set_new(o, strcmp(*kind, "run") == 0 ? "last_run" : "last_verify", last ? json_incref(last) : json_null());
+        if (json_object_get(last, "error") && (strcmp(state, "ok") == 0 || strcmp(state, "new") == 0))
+            state = "failed";
+    }
+    json_object_set_new(o, "state", json_string(state));
+    mirror_error_clear();
+    source_close(&source);
+    json_decref(m.doc);
+    json_decref(results);
+    return o;
+}
+
+static void print_last(const char *label, const json_t *last)
+{
+    char time[TIME_TEXT];
+
+    printf("  %-14s%s", label, format_time(json_u64(last, "time", 0) * NS_PER_S, time));
+    if (json_object_get(last, "error"))
+        printf(", failed: %s", cli_printable(json_text(last, "error", "")));
+    putchar('\n');
+}
+
+static void print_status(const json_t *o)
+{
+    uint64_t every_s = json_u64(o, "interval_s", 0);
+    const json_t *as_of = json_object_get(o, "as_of");
+    char time[TIME_TEXT], text[DURATION_TEXT];
+
+    printf("%s: %s\n", json_text(o, "name", ""), json_text(o, "state", ""));
+    printf("  Source:       %s\n", cli_quote(json_text(o, "source", "-")));
+    printf("  Destination:  %s\n", cli_quote(json_text(o, "destination", "-")));
+    printf("  Interval:     %s\n", every_s ? format_duration(every_s, NS_PER_S, text) : "manual");
+    if (json_is_real(as_of))
+        printf("  Copy as of:   %s (%s ago)\n", format_time((uint64_t)json_real_value(as_of) * NS_PER_S, time),
+               mirror_lag_text(json_u64(o, "lag_s", 0), text));
+    else if (as_of)
+        printf("  Copy as of:   no complete copy yet\n");
+    else
+        printf("  Copy as of:   - (%s)\n", cli_printable(json_text(o, "error", "")));
+    print_last("Last run:", json_object_get(o, "last_run"));
+    print_last("Last verify:", json_object_get(o, "last_verify"));
+}
+
+static int do_status(struct mirror_cmd *c)
+{
+    json_t *list, *o;
+    struct listing names;
+    bool healthy = true;
+    size_t i;
+
+    if (c->mirror.name && !mirrors_has(&c->store, c->mirror.name))
+        return cli_failed(&c->cli, "%s: this host has no such mirror", c->mirror.name);
+    if (mirrors_list(&c->store, &names) < 0) {
+        listing_free(&names);
+        return failed(c);
+    }
+    list = json_array();
+    for (i = 0; i < names.n; i++) {
+        if (!c->mirror.name || strcmp(c->mirror.name, names.entries[i].name) == 0)
+            json_array_append_new(list, status_of(c, names.entries[i].name));
+    }
+    json_array_foreach(list, i, o) {
+        healthy = healthy && (strcmp(json_text(o, "state", ""), "ok") == 0 || strcmp(json_text(o, "state", ""), "new") == 0);
+        if (!c->json)
+            print_status(o);
+    }
+    if (c->json)
+        json_print(json_incref(list));
+    else if (names.n == 0)
+        printf("This host sends no mirrors. `tercet status` shows those of the whole cluster.\n");
+    json_decref(list);
+    listing_free(&names);
+    return healthy ? CLI_OK : CLI_FAILED;
+}
+
+/* ---- remove ---- */
+
+static int do_remove(struct mirror_cmd *c)
+{
+    const struct frame_snapshot none = {0};
+    struct source source;
+    int r;
+
+    if (lock_and_load(c) < 0)
+        return failed(c);
+    r = source_open(&source, &c->mirror) < 0 ? -1 : source_keep_only(&source, none, none);
+    source_close(&source);
+    if (r < 0 && !c->force)
+        return cli_failed(&c->cli, "%s: %s; use --force to remove the mirror without deleting its snapshots", c->mirror.name,
+                          mirror_error());
+    if (r < 0)
+        note("its snapshots were not deleted; see tercet snapshot list --all");
+    mirror_error_clear();
+    if ((has_timers(c) && timers_set(c->mirror.name, 0) < 0) || mirrors_delete(&c->store, c->mirror.name) < 0)
+        return failed(c);
+    printf("Removed mirror %s. The copy at %s was left as it is.\n", c->mirror.name, cli_quote(c->mirror.destination));
+    return CLI_OK;
+}
+
+/* ---- the receiver, and the way back ---- */
+
+static int read_receiver_options(struct mirror_cmd *c, uint64_t keep_s, struct receiver_options *ret)
+{
+    *ret = (struct receiver_options){.path = c->cli.args[1], .keep_s = keep_s, .after = c->after && *c->after ? c->after : NULL};
+    return read_seconds(c, "--keep", c->keep, "off", &ret->keep_s);
+}
+
+static int do_serve(struct mirror_cmd *c)
+{
+    struct receiver_options options;
+    bool reported;
+
+    if (read_receiver_options(c, KEEP_DEFAULT_S, &options))
+        return CLI_USAGE;
+    if (isatty(STDIN_FILENO))
+        return cli_usage_error(&c->cli, "serve is started by the sender of a mirror, directly or through ssh; see tercet mirror add");
+    return mirror_serve(&options, &reported) == 0 ? CLI_OK : reported ? CLI_FAILED : failed(c);
+}
+
+static int do_finish(struct mirror_cmd *c)
+{
+    struct receiver_options options;
+    struct destination d;
+    char time[TIME_TEXT];
+    int r;
+
+    if (read_receiver_options(c, KEEP_UNKNOWN, &options))
+        return CLI_USAGE;
+    r = destination_open(&d, &options, NULL) < 0 ? -1 : destination_complete(&d);
+    destination_close(&d);
+    if (r == 0 && !d.copied.number)
+        r = mirror_fail("%s holds no complete copy", cli_quote(options.path));
+    if (r < 0)
+        return failed(c);
+    if (c->json)
+        json_print(json_pack("{s:b,s:s,s:f}", "ok", true, "name", d.mirror, "as_of", (double)d.copied.made / 1e9));
+    else
+        printf("%s/tree is a complete copy as of %s\n", cli_quote(options.path), format_time(d.copied.made, time));
+    return CLI_OK;
+}
+
+static int do_settings(struct mirror_cmd *c)
+{
+    return settings_restore(&c->cli, &(struct settings_restore){c->cli.args[1], c->cli.args[2], c->servers, c->own_keys});
+}
+
+/* ---- the command ---- */
+
+static const struct subcommand {
+    const char *name, *arguments, *options; /* each option is surrounded by spaces */
+    int least, most;
+    bool names_mirror, needs_root;
+    int (*run)(struct mirror_cmd *c);
+} subcommands[] = {
+    {"add", "NAME DIR [HOST:]DEST", " every rate ssh keep after without take-over no-systemd ", 3, 3, true, true, do_add},
+    {"run", "NAME", " restart ", 1, 1, true, true, do_run},
+    {"status", "[NAME]", "", 0, 1, true, false, do_status},
+    {"verify", "NAME", " quick repair ", 1, 1, true, true, do_verify},
+    {"remove", "NAME", " force no-systemd ", 1, 1, true, true, do_remove},
+    {"serve", "DEST", " keep after ", 1, 1, false, false, do_serve},
+    {"finish", "DEST", " keep after ", 1, 1, false, false, do_finish},
+    {"settings", "FILE DIR", " own-keys servers ", 2, 2, false, false, do_settings},
+};
+
+static int check_options(struct mirror_cmd *c, const struct subcommand *sub)
+{
+    for (const struct cli_option *o = c->cli.options; o->name; o++) {
+        char word[32];
+
+        (void)snprintf(word, sizeof(word), " %s ", o->name);
+        if ((o->flag ? *o->flag : *o->string != NULL) && o->flag != &c->json && !strstr(sub->options, word))
+            return cli_usage_error(&c->cli, "--%s does not apply to %s", o->name, sub->name);
+    }
+    return 0;
+}
+
+static int dispatch(struct mirror_cmd *c)
+{
+    const struct subcommand *sub = subcommands;
+    int n = c->cli.n_args - 1, status;
+
+    if (c->cli.check_config)
+        return tool_check_config(&c->cli);
+    while (n >= 0 && sub < subcommands + ARRAY_SIZE(subcommands) && strcmp(sub->name, c->cli.args[0]) != 0)
+        sub++;
+    if (n < 0 || sub == subcommands + ARRAY_SIZE(subcommands))
+        return cli_usage_error(&c->cli, "expected one of add, run, status, verify, remove, serve, finish and settings; see --help");
+    if (n < sub->least || n > sub->most)
+        return cli_usage_error(&c->cli, "expected: tercet mirror %s %s", sub->name, sub->arguments);
+    if (check_options(c, sub))
+        return CLI_USAGE;
+    c->mirror.name = sub->names_mirror && n > 0 ? c->cli.args[1] : NULL;
+    if (c->mirror.name && !mirror_name_valid(c->mirror.name))
+        return cli_usage_error(&c->cli, "invalid name %s: expected up to %d letters, digits, '_' and '-'", cli_quote(c->mirror.name),
+                               MIRROR_NAME_MAX);
+    if (sub->needs_root && geteuid() != 0)
+        return cli_failed(&c->cli, "%s must be run as root, because a mirror reads the files of all users", sub->name);
+    mirrors_open(&c->store, c->cli.config_path);
+    status = sub->run(c);
+    mirrors_close(&c->store);
+    json_decref(c->mirror.doc);
+    return status;
+}
+
+int cmd_mirror(int argc, char **argv)
+{
+    struct mirror_cmd *c = &command;
+    static const struct cli_option options[] = {
+        {.name = "every", .value = "TIME", .text = "add: the time between runs, or manual", .by_default = "1h", .string = &command.every},
+        {.name = "rate", .value = "SIZE", .text = "add: send at most this much per second", .string = &command.rate},
+        {.name = "ssh", .value = "COMMAND", .text = "add: the ssh command with its options", .by_default = "ssh", .string = &command.ssh},
+        {.name = "without", .value = "LIST", .text = "add: do not copy owners, acls, xattrs or subseconds", .string = &command.without},
+        {.name = "take-over", .text = "add: use a destination that belongs to another source", .flag = &command.take_over},
+        {.name = "no-systemd", .text = "add, remove: do not change systemd timers", .flag = &command.no_systemd},
+        {.name = "keep", .value = "TIME", .text = "add, serve, finish: retain snapshots of a DEST on Tercet, or off", .by_default = "30d",
+         .string = &command.keep},
+        {.name = "after", .value = "COMMAND", .text = "add, serve, finish: run this in DEST after each run", .string = &command.after},
+        {.name = "restart", .text = "run: abandon an interrupted run instead of resuming it", .flag = &command.restart},
+        {.name = "quick", .text = "verify: compare names and attributes, but not content", .flag = &command.quick},
+        {.name = "repair", .text = "verify: make the destination match the source", .flag = &command.repair},
+        {.name = "force", .text = "remove: continue even if the source cannot be reached", .flag = &command.force},
+        {.name = "own-keys", .text = "settings: only create the directories that had their own keys", .flag = &command.own_keys},
+        OPTION_JSON(&command.json),
+        OPTION_SERVERS(&command.servers),
+        {0},
+    };
+    int status = 0;
+
+    c->cli = (struct cli){
+        .program = "tercet mirror",
+        .synopsis = "add NAME DIR [HOST:]DEST | run|verify|remove NAME | status [NAME] | serve|finish DEST | settings FILE DIR",
+        .summary = "Keep a copy of DIR in DEST/tree, an ordinary directory on this or another host, by sending what has changed.\n"
+                   "  add       define a mirror or change its options, and enable its timer\n"
+                   "  run       bring the copy up to date, resuming an interrupted run\n"
+                   "  status    show how far behind each mirror of this host is\n"
+                   "  verify    compare every file of the copy with the source\n"
+                   "  remove    stop a mirror and delete its snapshots, but not the copy\n"
+                   "  serve     receive a mirror; the sender starts this, or ssh as a forced command\n"
+                   "  finish    at the destination: complete an interrupted run without the source\n"
+                   "  settings  after a restore: apply the quotas, schedules and retentions in DEST/settings.json",
+        .options = options,
+        .config = true,
+        .examples = "tercet mirror add home /mnt/tercet/home backup-host:/srv/home --every=1h\n"
+                    "tercet mirror verify home",
+    };
+    return cli_parse(&c->cli, argc, argv, &status) ? dispatch(c) : status;
+}

@@ -1,0 +1,285 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The state directory of a destination: its lock, its status file and what makes changes durable. */
+#include "cli/mirror/destination.h"
+
+#include <fcntl.h>
+#include <linux/magic.h>
+#include <sys/file.h>
+#include <sys/vfs.h>
+#include <unistd.h>
+
+#include "admin/members.h"
+#include "cli/mount/mount_path.h"
+#include "fuse/control.h"
+
+#define STATUS_FILE "status.json"
+#define STATUS_FORMAT 1
+#define LOCK_WAIT_S 60 /* for the receiver of an interrupted run to exit */
+
+static const char *const phase_names[] = {"idle", "receiving", "detaching", "attaching", "finishing"};
+
+/* ---- the status file ---- */
+
+static json_t *snapshot_json(struct frame_snapshot s)
+{
+    return s.number ? json_pack("{s:I,s:I}", "number", (json_int_t)s.number, "time_ns", (json_int_t)s.made) : json_null();
+}
+
+static struct frame_snapshot snapshot_of(const json_t *o)
+{
+    return (struct frame_snapshot){(uint32_t)json_u64(o, "number", 0), json_u64(o, "time_ns", 0)};
+}
+
+int destination_save(struct destination *d, enum phase phase)
+{
+    char without[48];
+
+    if (json_save(d->state, STATUS_FILE,
+                  json_pack("{s:i,s:s,s:I,s:s,s:s,s:o,s:o,s:s,s:I,s:I,s:I}", "format", STATUS_FORMAT, "cluster", d->cluster, "directory",
+                            (json_int_t)d->directory, "mirror", d->mirror, "without", without_format(d->without, without), "copied",
+                            snapshot_json(d->copied), "pending", snapshot_json(d->pending), "phase", phase_names[phase], "item",
+                            (json_int_t)d->item, "offset", (json_int_t)d->offset, "patch_bytes", (json_int_t)d->patch_bytes)) < 0)
+        return -1;
+    d->phase = phase;
+    return 0;
+}
+
+static int not_a_destination(const struct destination *d)
+{
+    return mirror_fail("%s is not the destination of a mirror; check that its disk is mounted, or run tercet mirror add",
+                       cli_quote(d->options.path));
+}
+
+/* Returns 1 if there is no status file, or if it is corrupt and may be replaced. */
+static int status_load(struct destination *d, bool replaceable)
+{
+    json_t *doc = json_read(d->state, STATUS_FILE);
+    size_t phase = 0;
+    int r;
+
+    if (!doc && (errno == ENOENT || (errno == EBADMSG && replaceable)))
+        return 1;
+    if (!doc)
+        return mirror_fail_errno("cannot read state/" STATUS_FILE " (tercet mirror add --take-over replaces a corrupt one)");
+    while (phase < ARRAY_SIZE(phase_names) && strcmp(phase_names[phase], json_text(doc, "phase", "")) != 0)
+        phase++;
+    (void)snprintf(d->cluster, sizeof(d->cluster), "%s", json_text(doc, "cluster", ""));
+    (void)snprintf(d->mirror, sizeof(d->mirror), "%s", json_text(doc, "mirror", ""));
+    d->directory = json_u64(doc, "directory", 0);
+    d->copied = snapshot_of(json_object_get(doc, "copied"));
+    d->pending = snapshot_of(json_object_get(doc, "pending"));
+    d->item = (uint32_t)json_u64(doc, "item", 0);
+    d->offset = json_u64(doc, "offset", 0);
+    d->patch_bytes = json_u64(doc, "patch_bytes", 0);
+    if (json_u64(doc, "format", 0) != STATUS_FORMAT || phase == ARRAY_SIZE(phase_names)) {
+        r = mirror_fail("state/" STATUS_FILE " was written by a newer version of tercet; upgrade this host");
+    } else {
+        d->phase = (enum phase)phase;
+        r = without_parse(json_text(doc, "without", ""), &d->without);
+    }
+    json_decref(doc);
+    return r;
+}
+
+/* ---- opening ---- */
+
+static int lock(struct destination *d)
+{
+    d->lock = openat(d->state, "lock", O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
+    for (unsigned tenths = 0; d->lock < 0 || flock(d->lock, LOCK_EX | LOCK_NB) < 0; tenths++) {
+        if (d->lock < 0 || errno != EWOULDBLOCK)
+            return mirror_fail_errno("cannot lock %s", cli_quote(d->options.path));
+        if (tenths == 10 * LOCK_WAIT_S)
+            return mirror_fail("%s is in use by another run; try again later", cli_quote(d->options.path));
+        (void)usleep(100000);
+    }
+    return 0;
+}
+
+static int open_subdirectory(const struct destination *d, const char *name, int *ret)
+{
+    *ret = openat(d->root, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+    return *ret < 0 ? mirror_fail_errno("cannot open %s/%s", cli_quote(d->options.path), name) : 0;
+}
+
+static int open_directories(struct destination *d, bool create)
+{
+    struct statfs fs;
+
+    if (create && mkdir(d->options.path, 0700) < 0 && errno != EEXIST)
+        return mirror_fail_errno("cannot create %s", cli_quote(d->options.path));
+    d->root = open(d->options.path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (d->root < 0)
+        return errno == ENOENT ? not_a_destination(d) : mirror_fail_errno("cannot open %s", cli_quote(d->options.path));
+    if (mount_has_fd(d->root)) {
+        d->sync = SYNC_TERCET;
+        mount_snapdir(d->root, d->snapdir);
+    } else if (fstatfs(d->root, &fs) == 0 && fs.f_type == FUSE_SUPER_MAGIC) { /* syncfs(2) does not reach the daemon. */
+        d->sync = SYNC_EACH_FILE;
+    }
+    if (create && destination_create(d) < 0)
+        return -1;
+    if (faccessat(d->root, "state/new", F_OK, 0) < 0 && errno == ENOENT)
+        return not_a_destination(d);
+    if (open_subdirectory(d, "state", &d->state) < 0 || open_subdirectory(d, "tree", &d->tree) < 0 ||
+        open_subdirectory(d, "state/held", &d->held) < 0 || open_subdirectory(d, "state/new", &d->fresh) < 0)
+        return -1;
+    return lock(d);
+}
+
+static bool text_is(const char *text, struct wire_str other)
+{
+    return strlen(text) == other.n && memcmp(text, other.p, other.n) == 0;
+}
+
+/* The tree is left alone, but it no longer counts as a copy of any snapshot. */
+static int adopt(struct destination *d, const struct frame_hello *hello)
+{
+    (void)snprintf(d->cluster, sizeof(d->cluster), "%.*s", (int)hello->cluster.n, hello->cluster.p);
+    (void)snprintf(d->mirror, sizeof(d->mirror), "%.*s", (int)hello->mirror.n, hello->mirror.p);
+    d->directory = hello->directory;
+    d->without = hello->without & WITHOUT_ALL;
+    d->copied = d->pending = (struct frame_snapshot){0};
+    if (destination_probe(d, d->without) < 0)
+        return -1;
+    if (sync_at(d->root, ".") < 0)
+        return mirror_fail_errno("cannot sync %s", cli_quote(d->options.path));
+    return destination_save(d, PHASE_IDLE);
+}
+
+int destination_open(struct destination *d, const struct receiver_options *options, const struct frame_hello *hello)
+{
+    uint32_t action = hello ? hello->action : HELLO_USE;
+    int r;
+
+    *d = (struct destination){.options = *options, .root = -1, .state = -1, .lock = -1, .tree = -1, .held = -1, .fresh = -1};
+    if (hello && (hello->cluster.n == 0 || hello->mirror.n == 0 || action > HELLO_TAKE_OVER))
+        return mirror_fail("the sender did not identify itself");
+    r = open_directories(d, action != HELLO_USE) < 0 ? -1 : status_load(d, action == HELLO_TAKE_OVER);
+    if (r < 0)
+        return -1;
+    if (!hello || action == HELLO_USE) {
+        if (r > 0 || !hello)
+            return r > 0 ? not_a_destination(d) : 0;
+    } else if (r > 0 || action == HELLO_TAKE_OVER) {
+        return adopt(d, hello);
+    }
+    if (!text_is(d->cluster, hello->cluster) || d->directory != hello->directory || !text_is(d->mirror, hello->mirror))
+        return mirror_fail("%s belongs to another source, the mirror %s of cluster %s; if you mean to replace that source, use tercet "
+                           "mirror add --take-over", cli_quote(options->path), cli_quote(d->mirror), cli_quote(d->cluster));
+    if (action == HELLO_ADD && hello->without != d->without)
+        return mirror_fail("%s was set up with a different --without; use --take-over to change it", cli_quote(options->path));
+    return 0;
+}
+
+void destination_close(struct destination *d)
+{
+    int *const fds[] = {&d->root, &d->state, &d->tree, &d->held, &d->fresh, &d->lock};
+
+    for (size_t i = 0; i < ARRAY_SIZE(fds); i++)
+        close_fd(fds[i]);
+    plan_fini(&d->plan);
+}
+
+/* ---- durability ---- */
+
+static int sync_each(struct destination *d, struct plan_tree *t, uint32_t from, uint32_t to, bool staged)
+{
+    for (uint32_t i = from; i < to; i++) {
+        const struct item *it = &d->plan.items[i];
+        bool is_file = t->side == NEW && S_ISREG(it->attrs.mode) && !(it->flags & ITEM_LINK);
+        const char *name;
+        int dir;
+
+        if (!item_in(it, t->side) || (staged ? !item_is_created(it) : !is_file && !S_ISDIR(it->attrs.mode)))
+            continue;
+        dir = plan_tree_find(t, i, &name);
+        if (dir < 0 || ((is_file || S_ISDIR(it->attrs.mode)) && sync_at(dir, name) < 0) || (staged && sync_at(dir, ".") < 0))
+            return -1;
+    }
+    return fsync(d->held) < 0 || fsync(d->fresh) < 0 ? -1 : fsync(d->state);
+}
+
+int destination_sync(struct destination *d, struct plan_tree *t, uint32_t from, uint32_t to, bool staged)
+{
+    int r = d->sync == SYNC_EACH_FILE ? sync_each(d, t, from, to, staged)
+            : d->sync == SYNC_TERCET  ? ioctl(d->root, TERCET_IOC_SYNC)
+                                      : syncfs(d->root);
+
+    return r < 0 ? mirror_fail_errno("cannot sync %s", cli_quote(d->options.path)) : 0;
+}
+
+/* ---- the files of a run ---- */
+
+int destination_channel(const struct destination *d, const char *name, int flags, struct channel *ret)
+{
+    int fd = openat(d->root, name, flags | O_NOFOLLOW | O_CLOEXEC, 0600);
+    bool reads = (flags & O_ACCMODE) == O_RDONLY;
+    FILE *file = fd < 0 ? NULL : fdopen(fd, reads ? "r" : "w");
+
+    *ret = (struct channel){.in = reads ? file : NULL, .out = reads ? NULL : file, .name = name, .is_file = true};
+    if (file)
+        return 0;
+    close_fd(&fd);
+    return mirror_fail_errno("cannot open %s", name);
+}
+
+int destination_load_plan(struct destination *d)
+{
+    struct channel file;
+    int r;
+
+    if (d->plan.n)
+        return 0;
+    r = destination_channel(d, "state/plan", O_RDONLY, &file) < 0 ? -1 : channel_receive_plan(&file, d->without, d->snapdir, &d->plan);
+    channel_close(&file);
+    if (r < 0)
+        plan_fini(&d->plan);
+    return r;
+}
+
+/* Deletes the files in the subdirectory @name of @top, and moves its own subdirectories up into @top. */
+static int dissolve(int top, const char *name)
+{
+    int dir = openat(top, name, O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+    struct listing l = {0};
+    int r = dir < 0 ? -1 : listing_read(dir, &l);
+
+    for (size_t i = 0; r == 0 && i < l.n; i++) {
+        char unique[32];
+
+        (void)snprintf(unique, sizeof(unique), "inode-%llu", (unsigned long long)l.entries[i].ino);
+        r = l.entries[i].is_dir ? renameat(dir, l.entries[i].name, top, unique) : unlinkat(dir, l.entries[i].name, 0);
+    }
+    listing_free(&l);
+    close_fd(&dir);
+    return r < 0 ? -1 : unlinkat(top, name, AT_REMOVEDIR);
+}
+
+/* Flattening the tree needs no recursion, and fails at a mount point instead of entering it. */
+int empty_directory(int dir)
+{
+    for (bool more = true; more;) {
+        struct listing l;
+        int r = listing_read(dir, &l);
+
+        more = false;
+        for (size_t i = 0; r == 0 && i < l.n; i++) {
+            more = more || l.entries[i].is_dir;
+            r = l.entries[i].is_dir ? dissolve(dir, l.entries[i].name) : unlinkat(dir, l.entries[i].name, 0);
+        }
+        listing_free(&l);
+        if (r < 0)
+            return -1;
+    }
+    return 0;
+}
+
+/* The plan goes first, which ends the run even on a disk that is too full for a new status file. */
+int destination_clear(struct destination *d)
+{
+    if ((unlinkat(d->state, "plan", 0) == 0 ? fsync(d->state) < 0 : errno != ENOENT) || empty_directory(d->held) < 0 ||
+        empty_directory(d->fresh) < 0 || (unlinkat(d->state, "patch", 0) < 0 && errno != ENOENT))
+        return mirror_fail_errno("cannot delete the leftovers in %s/state", cli_quote(d->options.path));
+    return 0;
+}

@@ -1,0 +1,24 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The differences between two snapshots of a directory, as a plan (PROTOCOL 18.1). */
+#pragma once
+
+#include "cli/mirror/plan.h"
+#include "common/wire/diff.h"
+
+struct diff_request {
+    int top[PLAN_SIDES]; /* the directory in each snapshot, opened for reading; the old one may be -1, which stands for an empty tree */
+    bool walk;           /* do not use the index */
+    bool exact;          /* set ITEM_PATCH only if the attributes or the blocks really differ */
+};
+
+struct diff_facts {
+    bool indexed;    /* the index was used */
+    uint64_t hidden; /* directories with their own keys that a snapshot omits; the index does not find all of them */
+};
+
+/* @ret is compact, but not described. The caller ends with plan_fini() in any case. */
+TC_MUST_CHECK int diff_compute(const struct diff_request *req, struct plan *ret, struct diff_facts *ret_facts);
+
+/* Calls @fn with the current settings of each directory in the snapshot @top that has any. */
+typedef void settings_fn(void *arg, const char *path, const struct dir_settings *settings);
+TC_MUST_CHECK int diff_settings(int top, settings_fn *fn, void *arg);

@@ -1,0 +1,44 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * What the walk (diff.c) and the index (diff_index.c) share. Both collect directories, which become items at once, and the entries of
+ * files, which become items when all entries of each inode are known.
+ */
+#pragma once
+
+#include <uthash.h>
+
+#include "cli/mirror/diff.h"
+
+struct diff_dir {
+    uint64_t ino;
+    uint32_t index; /* of its item */
+    UT_hash_handle hh;
+};
+
+struct diff_file {
+    uint64_t ino;
+    const char *name;
+    uint32_t dir;
+    uint32_t in; /* DIFF_IN_* */
+};
+
+struct diff {
+    struct plan *plan;
+    struct plan_tree trees[PLAN_SIDES];
+    struct diff_facts facts;
+    struct diff_dir *dirs; /* iterated in the order of their discovery */
+    struct diff_file *files;
+    size_t n_files;
+};
+
+int diff_begin(struct diff *d, const int top[PLAN_SIDES], struct plan *plan);
+void diff_end(struct diff *d);
+/* The item of the directory @ino, which is added if necessary. */
+uint32_t diff_dir(struct diff *d, uint64_t ino);
+void diff_add_file(struct diff *d, uint64_t ino, uint32_t dir, const char *name, uint32_t in);
+/* Sorts the entries by inode, and merges those with the same place. */
+void diff_sort_files(struct diff *d);
+TC_MUST_CHECK int diff_list(struct diff *d, uint32_t dir, int side, struct listing *ret);
+
+/* Returns 1 if the index is not available, and the trees have to be walked. */
+TC_MUST_CHECK int diff_by_index(struct diff *d);

@@ -1,0 +1,205 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "cli/mirror/mirrors.h"
+
+#include <fcntl.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "cli/setup/setup.h"
+#include "namespace/mirror_name.h"
+
+#define SUFFIX ".json"
+
+void mirrors_open(struct mirror_store *s, const char *config_path)
+{
+    const char *slash = strrchr(config_path, '/');
+
+    *s = (struct mirror_store){.is_system = strcmp(config_path, CONFIG_PATH_DEFAULT) == 0, .lock = -1};
+    s->definitions = tc_asprintf("%.*smirrors", slash ? (int)(slash + 1 - config_path) : 0, config_path);
+    s->results = tc_strdup(s->is_system ? SETUP_STATE "/mirrors" : s->definitions);
+}
+
+void mirrors_close(struct mirror_store *s)
+{
+    close_fd(&s->lock);
+    free(s->definitions);
+    free(s->results);
+}
+
+static int open_created(const char *path)
+{
+    char *parent = tc_strdup(path), *slash = strrchr(parent, '/');
+    int fd;
+
+    if (slash && slash != parent) {
+        *slash = '\0';
+        (void)mkdir(parent, 0755);
+    }
+    free(parent);
+    fd = mkdir(path, 0700) < 0 && errno != EEXIST ? -1 : open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    return fd < 0 ? mirror_fail_errno("cannot open %s", cli_quote(path)) : fd;
+}
+
+/* Takes @doc. */
+static int save_in(const char *path, const char *name, const char *suffix, json_t *doc)
+{
+    char *file = tc_asprintf("%s%s", name, suffix);
+    int dir = open_created(path), r = dir < 0 ? -1 : json_save(dir, file, json_incref(doc));
+
+    json_decref(doc);
+    close_fd(&dir);
+    free(file);
+    return r;
+}
+
+static json_t *read_in(const char *dir, const char *name, const char *suffix)
+{
+    char *path = tc_asprintf("%s/%s%s", dir, name, suffix);
+    json_t *doc = json_read(AT_FDCWD, path);
+
+    free(path);
+    return doc;
+}
+
+static int delete_in(const char *dir, const char *name, const char *suffix)
+{
+    char *path = tc_asprintf("%s/%s%s", dir, name, suffix);
+    int r = unlink(path) < 0 && errno != ENOENT ? mirror_fail_errno("cannot delete %s", cli_quote(path)) : 0;
+
+    free(path);
+    return r;
+}
+
+int mirrors_lock(struct mirror_store *s, const char *name, void (*waiting)(const char *name))
+{
+    char *file = tc_asprintf("%s.lock", name);
+    int dir = open_created(s->results);
+
+    s->lock = dir < 0 ? -1 : openat(dir, file, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
+    close_fd(&dir);
+    free(file);
+    if (s->lock >= 0 && flock(s->lock, LOCK_EX | LOCK_NB) == 0)
+        return 0;
+    if (s->lock >= 0 && errno == EWOULDBLOCK)
+        waiting(name);
+    return s->lock < 0 || flock(s->lock, LOCK_EX) < 0 ? mirror_fail_errno("cannot lock the mirror") : 0;
+}
+
+int mirrors_list(const struct mirror_store *s, struct listing *ret)
+{
+    int dir = open(s->definitions, O_PATH | O_DIRECTORY | O_CLOEXEC), r = 0;
+    size_t n = 0;
+
+    *ret = (struct listing){0};
+    if (dir < 0 ? errno != ENOENT : listing_read(dir, ret) < 0)
+        r = mirror_fail_errno("cannot list %s", cli_quote(s->definitions));
+    close_fd(&dir);
+    for (size_t i = 0; i < ret->n; i++) {
+        const char *name = ret->entries[i].name, *dot = strchr(name, '.');
+
+        if (dot && strcmp(dot, SUFFIX) == 0) {
+            ret->entries[n].name = pool_copy(&ret->names, name, (size_t)(dot - name));
+            n += mirror_name_valid(ret->entries[n].name);
+        }
+    }
+    ret->n = n;
+    return r;
+}
+
+bool mirrors_has(const struct mirror_store *s, const char *name)
+{
+    json_t *doc = read_in(s->definitions, name, SUFFIX);
+    bool found = doc || errno != ENOENT;
+
+    json_decref(doc);
+    return found;
+}
+
+int mirrors_load(const struct mirror_store *s, const char *name, struct mirror *ret)
+{
+    json_t *doc = read_in(s->definitions, name, SUFFIX);
+
+    *ret = (struct mirror){.name = name, .doc = doc};
+    if (!doc && errno == ENOENT)
+        return mirror_fail("this host has no such mirror; see tercet mirror status");
+    if (!doc)
+        return mirror_fail_errno("cannot read %s/%s" SUFFIX, cli_quote(s->definitions), name);
+    ret->source = json_text(doc, "source", NULL);
+    ret->destination = json_text(doc, "destination", NULL);
+    ret->ssh = json_text(doc, "ssh", NULL);
+    ret->after = json_text(doc, "after", NULL);
+    ret->interval_s = json_u64(doc, "interval_s", 0);
+    ret->rate = json_u64(doc, "rate", 0);
+    ret->keep_s = json_u64(doc, "keep_s", 0);
+    if (!ret->source || !ret->destination || ret->interval_s > UINT32_MAX)
+        return mirror_fail("%s/%s" SUFFIX " is incomplete; delete it and add the mirror again", cli_quote(s->definitions), name);
+    return 0;
+}
+
+int mirrors_save(const struct mirror_store *s, const struct mirror *m)
+{
+    return save_in(s->definitions, m->name, SUFFIX,
+                   json_pack("{s:s,s:s,s:I,s:I,s:I,s:s*,s:s*}", "source", m->source, "destination", m->destination, "interval_s",
+                             (json_int_t)m->interval_s, "rate", (json_int_t)m->rate, "keep_s", (json_int_t)m->keep_s, "ssh", m->ssh,
+                             "after", m->after));
+}
+
+int mirrors_delete(const struct mirror_store *s, const char *name)
+{
+    return delete_in(s->results, name, ".last") < 0 || delete_in(s->definitions, name, SUFFIX) < 0 ? -1
+                                                                                                   : delete_in(s->results, name, ".lock");
+}
+
+json_t *mirrors_results(const struct mirror_store *s, const char *name)
+{
+    json_t *doc = read_in(s->results, name, ".last");
+
+    return doc ? doc : json_object();
+}
+
+void mirrors_record(const struct mirror_store *s, const char *name, const char *kind, const char *error)
+{
+    json_t *doc = mirrors_results(s, name);
+
+    json_object_set_new(doc, kind, json_pack("{s:I,s:b,s:o*}", "time", (json_int_t)time(NULL), "ok", !error, "error",
+                                             error ? json_name(error) : NULL));
+    (void)save_in(s->results, name, ".last", doc); /* The cluster reports the lag regardless. */
+}
+
+/* ---- timers ---- */
+
+static int write_interval(const char *directory, uint64_t interval_s)
+{
+    char *text = tc_asprintf("# Written by tercet mirror add.\n[Timer]\nOnUnitActiveSec=%llu\n", (unsigned long long)interval_s);
+    int dir = mkdir(directory, 0755) < 0 && errno != EEXIST ? -1 : open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    int r = dir < 0 ? mirror_fail_errno("cannot create %s", directory) : file_replace(dir, "interval.conf", text, strlen(text));
+
+    if (r == 0)
+        (void)fchmodat(dir, "interval.conf", 0644, 0); /* systemd warns about units that not everyone can read. */
+    close_fd(&dir);
+    free(text);
+    return r;
+}
+
+int timers_set(const char *name, uint64_t interval_s)
+{
+    char *run = tc_asprintf("tercet-mirror@%s.timer", name), *verify = tc_asprintf("tercet-mirror-verify@%s.timer", name);
+    char *directory = tc_asprintf("/etc/systemd/system/%s.d", run);
+    const char *verb = interval_s ? "enable" : "disable";
+    const char *const reload[] = {"systemctl", "daemon-reload", NULL};
+    const char *const change[] = {"systemctl", "--quiet", verb, "--now", run, verify, NULL};
+    bool needed = interval_s || access(directory, F_OK) == 0;
+    int r = interval_s ? write_interval(directory, interval_s) : 0;
+
+    if (r == 0 && needed && (setup_run(reload, false) != 0 || setup_run(change, false) != 0))
+        r = mirror_fail("`systemctl %s --now %s %s` failed; if Tercet's systemd units are not installed, use --no-systemd", verb, run,
+                        verify);
+    if (r == 0 && !interval_s && delete_in(directory, "interval", ".conf") == 0)
+        (void)rmdir(directory);
+    free(run);
+    free(verify);
+    free(directory);
+    return r;
+}

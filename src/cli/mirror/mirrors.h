@@ -1,0 +1,39 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The mirrors that this host sends: their definitions, the outcome of their last runs, and their systemd timers. */
+#pragma once
+
+#include "cli/mirror/support.h"
+
+struct mirror {
+    const char *name, *source, *destination;
+    const char *ssh, *after; /* may be NULL */
+    uint64_t interval_s;     /* 0: it is run manually */
+    uint64_t rate, keep_s;
+    json_t *doc; /* owns the strings of a mirror that was loaded */
+};
+
+struct mirror_store {
+    char *definitions, *results; /* directories */
+    bool is_system;              /* They are the default ones, which the systemd units use. */
+    int lock;
+};
+
+void mirrors_open(struct mirror_store *s, const char *config_path);
+void mirrors_close(struct mirror_store *s);
+/* Waits until no other command on this host works on the mirror. */
+TC_MUST_CHECK int mirrors_lock(struct mirror_store *s, const char *name, void (*waiting)(const char *name));
+/* Lists the names of the mirrors. The caller ends with listing_free(). */
+TC_MUST_CHECK int mirrors_list(const struct mirror_store *s, struct listing *ret);
+bool mirrors_has(const struct mirror_store *s, const char *name);
+/* The caller releases @ret->doc. */
+TC_MUST_CHECK int mirrors_load(const struct mirror_store *s, const char *name, struct mirror *ret);
+TC_MUST_CHECK int mirrors_save(const struct mirror_store *s, const struct mirror *m);
+TC_MUST_CHECK int mirrors_delete(const struct mirror_store *s, const char *name);
+
+/* Records the outcome of a "run" or a "verify". @error is NULL on success. */
+void mirrors_record(const struct mirror_store *s, const char *name, const char *kind, const char *error);
+/* Returns an object with the keys "run" and "verify", either of which may be missing. */
+json_t *mirrors_results(const struct mirror_store *s, const char *name);
+
+/* Enables the timers of the mirror, or disables them if @interval_s is 0. */
+TC_MUST_CHECK int timers_set(const char *name, uint64_t interval_s);

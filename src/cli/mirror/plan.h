@@ -1,0 +1,103 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * A plan says how to turn one tree into another (PROTOCOL 18.5). Each item is a file or directory with its place in the old tree, in the
+ * new tree, or in both. A place is another item and one name, so a plan has no paths: it cannot lead out of the tree or through a
+ * symbolic link, its depth is unlimited, and a renamed tree is a single item.
+ */
+#pragma once
+
+#include "cli/mirror/attributes.h"
+
+enum { OLD, NEW, PLAN_SIDES };
+#define PLAN_TOP 0u /* the item of the top directory, whose name is "." */
+#define PLAN_ITEMS_MAX 200000000u
+
+enum item_flags {
+    ITEM_CHANGED = 1,  /* its attributes differ */
+    ITEM_PATCH = 2,    /* its data may differ */
+    ITEM_LINK = 4,     /* it is a new hard link to the item @link */
+    ITEM_EXPECTED = 8, /* @old_size and @old_mtime say what the destination should have */
+    ITEM_FLAGS = 15,
+};
+
+struct item {
+    struct item_place {
+        const char *name; /* NULL: the item is not in this tree */
+        uint32_t dir;
+        uint32_t depth; /* set by plan_measure() */
+    } at[PLAN_SIDES];
+    uint32_t flags, link;
+    struct attributes attrs; /* in the new tree; only the type is always known */
+    uint64_t old_size;
+    struct timespec old_mtime;
+};
+
+struct plan {
+    struct item *items;
+    uint32_t n;
+    struct wire_arena pool; /* for names and attributes */
+};
+
+void plan_init(struct plan *p); /* with the item PLAN_TOP */
+void plan_fini(struct plan *p);
+/* Adds an item that has no place yet. Pointers to items become invalid. */
+uint32_t plan_add(struct plan *p, uint32_t type);
+void plan_place(struct plan *p, uint32_t index, int side, uint32_t dir, const char *name);
+/* Sets the depths. Fails if a place is not in a directory of the same tree, or if directories contain each other. */
+TC_MUST_CHECK int plan_measure(struct plan *p);
+/*
+ * Drops the items that neither change nor lead to a change, and without @with_removed_content also what is removed together with its
+ * directory. Sorts the rest: directories from the top down, and then files by directory.
+ */
+TC_MUST_CHECK int plan_compact(struct plan *p, bool with_removed_content);
+/* The path relative to the top, which the caller frees. */
+char *plan_path(const struct plan *p, uint32_t index, int side);
+/* Records "cannot @verb PATH" with the text of errno, and returns -1. */
+int plan_fail(const struct plan *p, uint32_t index, const char *verb);
+
+static inline bool item_in(const struct item *it, int side)
+{
+    return it->at[side].name;
+}
+
+static inline bool item_moves(const struct item *it)
+{
+    return item_in(it, OLD) && item_in(it, NEW) && (it->at[OLD].dir != it->at[NEW].dir || strcmp(it->at[OLD].name, it->at[NEW].name) != 0);
+}
+
+/* Is it a new file or directory, as opposed to a new link? */
+static inline bool item_is_created(const struct item *it)
+{
+    return !item_in(it, OLD) && !(it->flags & ITEM_LINK);
+}
+
+/* Opens the directories of a plan in one of its trees, without following links or entering mounts, and caches the descriptors. */
+struct plan_tree {
+    const struct plan *plan;
+    int side, top;
+    /* Optional. Returns the directory that temporarily holds the item under its number, or -1 if it is in its place. */
+    int (*holder)(void *arg, uint32_t index);
+    void *arg;
+    char number[16];
+    struct {
+        uint32_t index; /* PLAN_TOP: unused */
+        int fd;
+    } cache[61];
+};
+/* Closes the cached descriptors. This must follow plan_compact(). */
+void plan_tree_flush(struct plan_tree *t);
+/* These return a descriptor that is valid until the next call, or -1 with errno set and no message. */
+int plan_tree_dir(struct plan_tree *t, uint32_t index);                           /* of the directory @index */
+int plan_tree_find(struct plan_tree *t, uint32_t index, const char **ret_name); /* of the directory that has the item */
+/* Opens the item, which must be a regular file. The caller closes the descriptor. */
+int plan_tree_open(struct plan_tree *t, uint32_t index, int flags);
+
+/* Reads the attributes of all items from the trees, of which @trees[OLD].top may be -1. */
+TC_MUST_CHECK int plan_describe(struct plan *p, struct plan_tree trees[PLAN_SIDES], uint32_t without);
+
+/* ---- plan_check.c ---- */
+
+/* Verifies that a plan from the other side is well-formed. No item may have the name @reserved, which may be empty. */
+TC_MUST_CHECK int plan_validate(struct plan *p, uint32_t without, const char *reserved);
+/* Returns 0 if the valid plan fits the old tree below @top, 1 with the path of a mismatch in *@ret_path, or -1. */
+TC_MUST_CHECK int plan_fits(const struct plan *p, int top, char **ret_path);

@@ -1,0 +1,190 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The receiver's side of the conversation in channel.h. It needs no cluster, and does not trust the sender. */
+#include <fcntl.h>
+#include <signal.h>
+#include <unistd.h>
+
+#include "cli/mirror/destination.h"
+#include "cli/mirror/verify_scan.h"
+
+#define BATCH_RECORDS 256u
+
+struct receiver {
+    struct channel channel;
+    struct destination d;
+    struct stage stage;
+};
+
+static int welcome(struct receiver *r)
+{
+    struct frame_welcome w = {.has_copied = true, .has_pending = true, .without = r->d.without};
+    char *stuck = destination_complete(&r->d) < 0 ? tc_strdup(mirror_error()) : NULL;
+    struct listing l = {0};
+    int result = 0;
+
+    mirror_error_clear();
+    w.copied = r->d.copied;
+    w.stuck = wire_str_of(stuck ? stuck : "");
+    if (r->d.phase == PHASE_RECEIVING && faccessat(r->d.state, "plan", F_OK, 0) == 0) {
+        w.pending = r->d.pending;
+        w.item = r->d.item;
+        w.offset = r->d.offset;
+    }
+    if (!w.copied.number && listing_read(r->d.tree, &l) < 0)
+        result = mirror_fail_errno("cannot list the tree");
+    w.empty = !w.copied.number && l.n == 0;
+    result = result < 0 ? -1 : channel_send(&r->channel, FRAME_WELCOME, &w);
+    listing_free(&l);
+    free(stuck);
+    return result;
+}
+
+static int store_plan(struct destination *d)
+{
+    struct channel file;
+    int r = destination_channel(d, "state/plan", O_WRONLY | O_CREAT | O_TRUNC, &file);
+
+    if (r == 0 && (channel_send_plan(&file, &d->plan) < 0 || channel_flush(&file) < 0))
+        r = -1;
+    if (r == 0 && fsync(fileno(file.out)) < 0)
+        r = mirror_fail_errno("cannot sync state/plan");
+    channel_close(&file);
+    return r;
+}
+
+/* A new plan replaces any unfinished one. What that left must be durably gone, because the new items use the same numbers. */
+static int begin(struct receiver *r, struct frame_snapshot target)
+{
+    struct destination *d = &r->d;
+    char *path = NULL;
+    int fits;
+
+    stage_end(&r->stage);
+    plan_fini(&d->plan);
+    if (channel_receive_plan(&r->channel, d->without, d->snapdir, &d->plan) < 0 || destination_may_snapshot(d) < 0)
+        return -1;
+    d->pending = (struct frame_snapshot){0};
+    d->item = 0;
+    d->offset = d->patch_bytes = 0;
+    if (destination_clear(d) < 0 || (d->phase != PHASE_IDLE && destination_save(d, PHASE_IDLE) < 0))
+        return -1;
+    fits = plan_fits(&d->plan, d->tree, &path);
+    if (fits != 0) {
+        fits = fits < 0 ? -1 : channel_send(&r->channel, FRAME_MISMATCH, &(struct frame_text){wire_str_of(path)});
+        free(path);
+        return fits;
+    }
+    d->pending = target;
+    if (destination_rehearse(d) < 0 || store_plan(d) < 0 || stage_begin(&r->stage, d) < 0 || stage_checkpoint(&r->stage) < 0)
+        return -1;
+    return channel_send(&r->channel, FRAME_READY, NULL);
+}
+
+static int resume(struct receiver *r)
+{
+    if (destination_load_plan(&r->d) < 0 || stage_begin(&r->stage, &r->d) < 0)
+        return -1;
+    return channel_send_plan(&r->channel, &r->d.plan);
+}
+
+static int commit(struct receiver *r, struct wire_str settings)
+{
+    int result = stage_commit(&r->stage, settings);
+
+    stage_end(&r->stage);
+    return result < 0 || destination_complete(&r->d) < 0 ? -1 : channel_send(&r->channel, FRAME_DONE, NULL);
+}
+
+static int send_records(struct receiver *r, bool quick)
+{
+    struct frame_record batch[BATCH_RECORDS];
+    struct frame_records frame = {.records.items = batch};
+    struct scan *scan = scan_new(r->d.tree, r->d.without, false);
+    struct wire_arena pool = {.limit = SIZE_MAX};
+    uint64_t sent_ns = monotonic_ns();
+    int result = 0;
+
+    while (result == 0 && !frame.last) {
+        struct scan_entry e;
+        int found = scan_next(scan, &e);
+
+        if (found < 0) {
+            result = -1;
+            break;
+        }
+        if (found && !quick && scan_content(scan, &e) < 0)
+            e.record.unreadable = true;
+        if (found) {
+            e.record.name.p = pool_copy(&pool, e.record.name.p, e.record.name.n);
+            e.record.xattrs.p = (const uint8_t *)pool_copy(&pool, e.record.xattrs.p, e.record.xattrs.n);
+            e.record.content.p = (const uint8_t *)pool_copy(&pool, e.record.content.p, e.record.content.n);
+            batch[frame.records.n++] = e.record;
+        }
+        frame.last = !found;
+        if (frame.last || frame.records.n == BATCH_RECORDS || monotonic_ns() - sent_ns > NS_PER_S / 10) {
+            result = channel_send(&r->channel, FRAME_RECORDS, &frame) < 0 ? -1 : channel_flush(&r->channel);
+            frame.records.n = 0;
+            wire_arena_reset(&pool);
+            sent_ns = monotonic_ns();
+        }
+    }
+    wire_arena_fini(&pool);
+    scan_free(scan);
+    return result;
+}
+
+static int converse(struct receiver *r)
+{
+    int result = welcome(r);
+
+    while (result == 0) {
+        union frame frame;
+        int type = channel_receive(&r->channel, &frame);
+
+        if (type == FRAME_END || type < 0) {
+            if (r->stage.d && stage_checkpoint(&r->stage) < 0) /* What has arrived need not be sent again. */
+                return -1;
+            return type < 0 ? -1 : 0;
+        }
+        if (type == FRAME_BEGIN && frame.begin.target.number)
+            result = begin(r, frame.begin.target);
+        else if (type == FRAME_RESUME && r->d.phase == PHASE_RECEIVING && !r->stage.d)
+            result = resume(r);
+        else if (type == FRAME_DATA && r->stage.d)
+            result = stage_data(&r->stage, &frame.data);
+        else if (type == FRAME_COMMIT && r->stage.d)
+            result = commit(r, frame.text.text);
+        else if (type == FRAME_SCAN)
+            result = send_records(r, frame.scan.quick);
+        else
+            result = channel_unexpected(&r->channel, type);
+    }
+    return result;
+}
+
+int mirror_serve(const struct receiver_options *options, bool *ret_reported)
+{
+    struct receiver r = {.channel = {.in = fdopen(STDIN_FILENO, "r"), .out = fdopen(fcntl(STDOUT_FILENO, F_DUPFD_CLOEXEC, 3), "w"),
+                                     .name = "the sender", .times_out = true}};
+    union frame frame;
+    int result;
+
+    *ret_reported = false;
+    if (!r.channel.in || !r.channel.out)
+        return mirror_fail_errno("cannot use standard input and output");
+    (void)signal(SIGPIPE, SIG_IGN); /* A plan that is being applied is completed without the sender. */
+    (void)signal(SIGALRM, SIG_DFL);
+    result = channel_expect(&r.channel, FRAME_HELLO, &frame);
+    if (result == 0 && frame.hello.protocol != MIRROR_PROTOCOL)
+        result = mirror_fail("this host speaks version %u of the mirror protocol, and the sender version %u; upgrade the older one",
+                             MIRROR_PROTOCOL, frame.hello.protocol);
+    if (result == 0) {
+        result = destination_open(&r.d, options, &frame.hello) < 0 ? -1 : converse(&r);
+        stage_end(&r.stage);
+        destination_close(&r.d);
+        *ret_reported = result < 0 && channel_send(&r.channel, FRAME_ERROR, &(struct frame_text){wire_str_of(mirror_error())}) == 0 &&
+                        channel_flush(&r.channel) == 0;
+    }
+    channel_close(&r.channel);
+    return result;
+}

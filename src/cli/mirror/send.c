@@ -1,0 +1,277 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* One run of a mirror: a new snapshot, the plan that leads to it from the destination's snapshot, and the data of that plan. */
+#include <fcntl.h>
+#include <unistd.h>
+
+#include "cli/mirror/blocks.h"
+#include "cli/mirror/diff.h"
+#include "cli/mirror/sender.h"
+#include "cli/mirror/settings.h"
+#include "cli/progress.h"
+#include "common/config/cli.h"
+
+struct transfer {
+    struct sender *s;
+    struct plan *plan;
+    struct frame_snapshot target;
+    struct plan_tree trees[PLAN_SIDES];
+    char *settings;
+    uint32_t item; /* that is being sent */
+    int fd;
+    uint8_t *buffer;
+};
+
+/* ---- data ---- */
+
+static bool all_zeros(const uint8_t *data, size_t n)
+{
+    return data[0] == 0 && memcmp(data, data + 1, n - 1) == 0;
+}
+
+/* The zeros of a new file are not sent. */
+static int send_piece(struct transfer *t, uint64_t offset, const uint8_t *data, uint64_t length)
+{
+    struct frame_data frame = {.item = t->item, .offset = offset, .bytes = {data, data ? (uint32_t)length : 0}, .zeros = data ? 0 : length};
+    char sent[16];
+
+    if (!data && !(t->plan->items[t->item].flags & ITEM_PATCH))
+        return 0;
+    t->s->data_bytes += frame.bytes.n;
+    progress_show("Sending: %u of %u items, %s", t->item, t->plan->n, format_bytes(t->s->data_bytes, sent));
+    return channel_send(&t->s->channel, FRAME_DATA, &frame);
+}
+
+static int send_buffer(struct transfer *t, uint64_t offset, size_t n)
+{
+    for (size_t start = 0, end = 0; start < n; start = end) {
+        bool zeros = all_zeros(t->buffer + start, MIN(n - start, (size_t)BLOCK_SIZE));
+
+        do
+            end = MIN(end + BLOCK_SIZE, n);
+        while (end < n && all_zeros(t->buffer + end, MIN(n - end, (size_t)BLOCK_SIZE)) == zeros);
+        if (send_piece(t, offset + start, zeros ? NULL : t->buffer + start, end - start) < 0)
+            return -1;
+    }
+    return 0;
+}
+
+static int send_range(void *arg, uint64_t offset, uint64_t length, bool zeros)
+{
+    struct transfer *t = arg;
+    /* A slow link gets small frames, so that the receiver hears from the sender in time. */
+    uint64_t rate = t->s->channel.rate, most = rate && rate < CHUNK_SIZE ? (rate / BLOCK_SIZE + 1) * BLOCK_SIZE : CHUNK_SIZE;
+
+    if (zeros)
+        return send_piece(t, offset, NULL, length);
+    for (uint64_t done = 0; done < length; done += most) {
+        size_t n = MIN(length - done, most);
+        ssize_t got = pread(t->fd, t->buffer, n, (off_t)(offset + done));
+
+        if (got != (ssize_t)n) {
+            errno = got < 0 ? errno : EIO;
+            return -1;
+        }
+        if (send_buffer(t, offset + done, n) < 0)
+            return -1;
+    }
+    return 0;
+}
+
+static int send_item(struct transfer *t, uint64_t from)
+{
+    const struct item *it = &t->plan->items[t->item];
+    bool patch = it->flags & ITEM_PATCH;
+    int old = -1, r;
+
+    if (!S_ISREG(it->attrs.mode) || it->attrs.size <= from || !(patch || item_is_created(it)))
+        return 0;
+    t->fd = plan_tree_open(&t->trees[NEW], t->item, O_RDONLY);
+    if (t->fd >= 0 && patch) {
+        (void)posix_fadvise(t->fd, 0, 0, POSIX_FADV_RANDOM);
+        old = plan_tree_open(&t->trees[OLD], t->item, O_RDONLY);
+    }
+    if (t->fd < 0 || (patch && old < 0))
+        r = -1;
+    else
+        r = patch ? blocks_changed(old, t->fd, from, send_range, t) : blocks_with_data(t->fd, it->attrs.size, from, send_range, t);
+    close_fd(&old);
+    close_fd(&t->fd);
+    return r < 0 ? plan_fail(t->plan, t->item, "read") : 0; /* A failure of the channel has left its own message. */
+}
+
+/* ---- a transfer ---- */
+
+static int transfer_init(struct transfer *t, struct sender *s, struct plan *plan, struct frame_snapshot target, const int top[PLAN_SIDES])
+{
+    *t = (struct transfer){.s = s, .plan = plan, .target = target, .buffer = tc_malloc(CHUNK_SIZE)};
+    for (int side = 0; side < PLAN_SIDES; side++)
+        t->trees[side] = (struct plan_tree){.plan = plan, .side = side, .top = top[side]};
+    t->settings = top[NEW] < 0 ? NULL : settings_collect(top[NEW]);
+    return t->settings ? 0 : -1;
+}
+
+static void transfer_fini(struct transfer *t)
+{
+    plan_tree_flush(&t->trees[OLD]);
+    plan_tree_flush(&t->trees[NEW]);
+    free(t->settings);
+    free(t->buffer);
+    progress_end();
+}
+
+static void count_changes(const struct transfer *t)
+{
+    for (uint32_t i = 0; i < t->plan->n; i++) {
+        const struct item *it = &t->plan->items[i];
+
+        t->s->changes += item_in(it, OLD) != item_in(it, NEW) || item_moves(it) || (it->flags & (ITEM_CHANGED | ITEM_PATCH));
+    }
+}
+
+/* The old snapshot is deleted only when the receiver has confirmed the new one. */
+static int transfer_data(struct transfer *t, uint32_t item, uint64_t offset)
+{
+    struct sender *s = t->s;
+    union frame done;
+
+    for (t->item = item; t->item < t->plan->n; t->item++) {
+        if (send_item(t, t->item == item ? offset : 0) < 0)
+            return -1;
+    }
+    progress_show("Applying the changes");
+    if (channel_send(&s->channel, FRAME_COMMIT, &(struct frame_text){wire_str_of(t->settings)}) < 0 ||
+        channel_expect(&s->channel, FRAME_DONE, &done) < 0)
+        return -1;
+    count_changes(t);
+    s->far.copied = t->target;
+    s->far.pending = (struct frame_snapshot){0};
+    free(TAKE(s->stuck));
+    return sender_tidy(s);
+}
+
+/* Returns 1, with a message, if the plan does not fit the destination's tree. */
+static int transfer_plan(struct transfer *t)
+{
+    struct channel *c = &t->s->channel;
+    union frame answer;
+    int type;
+
+    if (plan_compact(t->plan, false) < 0 || plan_describe(t->plan, t->trees, t->s->far.without) < 0)
+        return -1;
+    for (uint32_t i = 0; i < t->plan->n && t->s->repaired; i++) /* A time that the destination cannot store must not stop the mirror. */
+        t->plan->items[i].flags &= ~(uint32_t)ITEM_EXPECTED;
+    if (channel_send(c, FRAME_BEGIN, &(struct frame_begin){.target = t->target, .has_target = true}) < 0 ||
+        channel_send_plan(c, t->plan) < 0)
+        return -1;
+    type = channel_receive(c, &answer);
+    t->s->far.pending = (struct frame_snapshot){0};
+    if (type == FRAME_READY)
+        return transfer_data(t, 0, 0);
+    if (type != FRAME_MISMATCH)
+        return channel_unexpected(c, type);
+    (void)mirror_fail("%s was modified at the destination", cli_quote_n(answer.text.text.n ? answer.text.text.p : "", answer.text.text.n));
+    return 1;
+}
+
+int send_repair(struct sender *s, struct plan *plan, struct frame_snapshot target, int top)
+{
+    struct transfer t;
+    int r = transfer_init(&t, s, plan, target, (const int[]){-1, top}) < 0 ? -1 : transfer_plan(&t);
+
+    transfer_fini(&t);
+    return r == 0 ? 0 : -1;
+}
+
+/* ---- a run ---- */
+
+static int transfer_diff(struct transfer *t)
+{
+    struct diff_request req = {.top = {t->trees[OLD].top, t->trees[NEW].top}};
+    struct diff_facts facts;
+
+    if (diff_compute(&req, t->plan, &facts) < 0)
+        return -1;
+    if (facts.hidden)
+        return mirror_fail("the snapshot omits directories with their own keys; upgrade all metadata servers, and run the mirror as root");
+    t->s->walked = t->s->walked || !facts.indexed;
+    return transfer_plan(t);
+}
+
+/* The receiver has kept the plan, so it need not be computed again. */
+static int transfer_resumed(struct transfer *t)
+{
+    struct sender *s = t->s;
+
+    if (channel_send(&s->channel, FRAME_RESUME, NULL) < 0 || channel_receive_plan(&s->channel, s->far.without, "", t->plan) < 0)
+        return -1;
+    for (uint32_t i = 0; i < t->plan->n && t->trees[OLD].top < 0; i++) {
+        if (t->plan->items[i].flags & ITEM_PATCH)
+            return require_base(s) < 0 ? -1 : mirror_fail("the receiver's plan needs a snapshot that does not exist");
+    }
+    s->resumed = true;
+    return transfer_data(t, s->far.item, s->far.offset);
+}
+
+static int transfer_to(struct sender *s, struct frame_snapshot target, int (*send)(struct transfer *t))
+{
+    bool has_base = source_has(&s->source, s->far.copied);
+    int top[PLAN_SIDES] = {has_base ? source_enter(&s->source, s->far.copied) : -1, source_enter(&s->source, target)};
+    struct plan plan = {0};
+    struct transfer t;
+    int r = transfer_init(&t, s, &plan, target, top) < 0 || (has_base && top[OLD] < 0) ? -1 : send(&t);
+
+    transfer_fini(&t);
+    plan_fini(&plan);
+    close_fd(&top[OLD]);
+    close_fd(&top[NEW]);
+    return r;
+}
+
+/* A source that was restored from an older state must not overwrite a newer copy unasked. */
+int require_base(const struct sender *s)
+{
+    const char *name = s->source.mirror->name;
+    char time[TIME_TEXT];
+
+    if (s->stuck)
+        return mirror_fail("the destination cannot complete its last run: %s. Fix the cause and try again, or use tercet mirror verify "
+                           "--repair %s", s->stuck, name);
+    if (source_has(&s->source, s->far.copied))
+        return 0;
+    if (s->far.copied.number)
+        return mirror_fail("the destination is a copy as of %s, but the source no longer has that snapshot. If the source is the state "
+                           "to keep, overwrite the copy with tercet mirror verify --repair %s",
+                           format_time(s->far.copied.made, time), name);
+    if (s->far.empty)
+        return mirror_fail("there is no copy yet; make one with tercet mirror run %s", name);
+    return mirror_fail("the destination holds files that are not a known copy of this source. If the source is the state to keep, "
+                       "overwrite them with tercet mirror verify --repair %s", name);
+}
+
+static int send_new_snapshot(struct sender *s)
+{
+    struct frame_snapshot target;
+
+    return source_take(&s->source, NULL, &target) < 0 ? -1 : transfer_to(s, target, transfer_diff);
+}
+
+int mirror_run(struct sender *s, bool restart, void (*note)(const char *text))
+{
+    struct verification repair = {.quick = true, .repair = true};
+    int r;
+
+    if (!restart && source_has(&s->source, s->far.pending) && transfer_to(s, s->far.pending, transfer_resumed) < 0)
+        return -1;
+    if ((s->stuck || !s->far.empty) && require_base(s) < 0)
+        return -1;
+    r = send_new_snapshot(s);
+    if (r > 0 && source_has(&s->source, s->far.copied)) { /* The tree becomes the old snapshot again, so that patches fit. */
+        char *text = tc_asprintf("%s; comparing the whole copy to repair it", mirror_error());
+
+        note(text);
+        free(text);
+        mirror_error_clear();
+        r = mirror_verify(s, &repair) < 0 ? -1 : send_new_snapshot(s);
+    }
+    return r == 0 ? 0 : -1;
+}

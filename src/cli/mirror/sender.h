@@ -1,0 +1,78 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The sender's side of a mirror: the snapshots of its source, and the connection to its receiver. */
+#pragma once
+
+#include <limits.h>
+#include <pthread.h>
+
+#include "cli/mirror/channel.h"
+#include "cli/mirror/mirrors.h"
+
+struct source_snapshot {
+    struct frame_snapshot id;
+    bool added; /* It marks a mirror without a copy. */
+    char name[NAME_MAX + 1];
+};
+
+struct source {
+    const struct mirror *mirror;
+    int dir;
+    char snapdir[NAME_MAX + 1];
+    struct source_snapshot *snapshots; /* of this mirror, oldest first */
+    size_t n;
+};
+
+/* Call source_close() in any case. */
+TC_MUST_CHECK int source_open(struct source *s, const struct mirror *m);
+void source_close(struct source *s);
+bool source_has(const struct source *s, struct frame_snapshot id);
+/* @stamp is NULL for the current time. */
+TC_MUST_CHECK int source_take(struct source *s, const char *stamp, struct frame_snapshot *ret);
+/* Deletes all of the mirror's snapshots but these two, either of which may be none. */
+TC_MUST_CHECK int source_keep_only(struct source *s, struct frame_snapshot one, struct frame_snapshot other);
+/* Returns a descriptor of the directory in that snapshot, or -1. */
+int source_enter(const struct source *s, struct frame_snapshot id);
+
+struct sender {
+    struct source source;
+    struct channel channel;
+    pid_t child;
+    struct frame_welcome far; /* kept up to date */
+    char *stuck;              /* see frame_welcome; NULL if it is not */
+    pthread_t pinger;
+    pthread_mutex_t mutex;
+    pthread_cond_t closing;
+    bool pinging;
+
+    uint64_t changes, data_bytes; /* that were sent */
+    bool walked, resumed, repaired;
+};
+
+/* @without counts only if @action is not HELLO_USE. Call sender_close() in any case. */
+TC_MUST_CHECK int sender_open(struct sender *s, const struct mirror *m, enum hello_action action, uint32_t without);
+void sender_close(struct sender *s);
+/* Deletes the snapshots that are no longer needed, so that the oldest one tells the lag (PROTOCOL 18.4). */
+TC_MUST_CHECK int sender_tidy(struct sender *s);
+
+/* The path of a local destination, or NULL if it is HOST:PATH. */
+const char *destination_local(const char *destination);
+
+/* ---- send.c ---- */
+
+/* Brings the destination up to date. With @restart, an interrupted run is abandoned instead of resumed. */
+TC_MUST_CHECK int mirror_run(struct sender *s, bool restart, void (*note)(const char *text));
+/* Sends a plan that has no patches, and its data from the snapshot @target, which is open as @top. */
+TC_MUST_CHECK int send_repair(struct sender *s, struct plan *plan, struct frame_snapshot target, int top);
+/* Explains why the destination's tree cannot be the base of a run, and returns -1. Returns 0 if it can. */
+TC_MUST_CHECK int require_base(const struct sender *s);
+
+/* ---- verify.c ---- */
+
+struct verification {
+    bool quick, repair;
+    void (*report)(void *arg, const char *path, const char *difference); /* may be NULL */
+    void *arg;
+    uint64_t entries, differences;
+};
+/* Returns 0 if the comparison, and any repair, was carried out. */
+TC_MUST_CHECK int mirror_verify(struct sender *s, struct verification *v);

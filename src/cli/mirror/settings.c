@@ -1,0 +1,259 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "cli/mirror/settings.h"
+
+#include <ctype.h>
+#include <fcntl.h>
+#include <unistd.h>
+
+#include "admin/shares.h"
+#include "cli/files/cluster_query.h"
+#include "cli/mirror/diff.h"
+#include "cli/mount/mount_cluster.h"
+
+#define SETTINGS_FORMAT 1
+#define SETTINGS_BYTES_MAX (WIRE_BODY_MAX - 1024)
+
+static const char *const periods[] = {"hourly", "daily", "weekly", "monthly"};
+
+/* ---- paths: JSON has no place for arbitrary bytes, so those and '%' are written as %XX ---- */
+
+static json_t *path_encode(const char *path)
+{
+    size_t n = strlen(path), used = 0;
+    char *text = tc_malloc(3 * n + 1);
+    json_t *string;
+
+    for (size_t at = 0, length; at < n; at += length) {
+        length = path[at] == '%' ? 0 : text_printable_char(path + at, n - at);
+        memcpy(text + used, path + at, length);
+        used += length ? length : (size_t)snprintf(text + used, 4, "%%%02X", (unsigned char)path[at]);
+        length += !length;
+    }
+    string = json_stringn(text, used);
+    free(text);
+    return string;
+}
+
+static char *path_decode(const char *text)
+{
+    char *path = tc_strdup(text), *out = path;
+
+    for (; *text; text++) {
+        bool escaped = text[0] == '%' && isxdigit((unsigned char)text[1]) && isxdigit((unsigned char)text[2]);
+
+        *out++ = (char)(escaped ? strtol((const char[]){text[1], text[2], 0}, NULL, 16) : *text);
+        text += escaped ? 2 : 0;
+    }
+    *out = '\0';
+    return path;
+}
+
+/* ---- collecting ---- */
+
+static void add_directory(void *arg, const char *path, const struct dir_settings *s)
+{
+    const uint32_t kept[] = {s->schedule.hourly, s->schedule.daily, s->schedule.weekly, s->schedule.monthly};
+    json_t *o = json_pack("{s:o}", "path", path_encode(path)), *schedule = json_object();
+
+    if (s->bytes || s->soft_bytes || s->files || s->soft_files)
+        json_object_set_new(o, "quota", json_pack("{s:I,s:I,s:I,s:I}", "hard_bytes", (json_int_t)s->bytes, "soft_bytes",
+                                                  (json_int_t)s->soft_bytes, "hard_files", (json_int_t)s->files, "soft_files",
+                                                  (json_int_t)s->soft_files));
+    for (size_t i = 0; i < ARRAY_SIZE(periods); i++) {
+        if (kept[i])
+            json_object_set_new(schedule, periods[i], kept[i] == SCHEDULE_ALL ? json_string("all") : json_integer(kept[i]));
+    }
+    if (json_object_size(schedule))
+        json_object_set(o, "snapshot_schedule", schedule);
+    json_decref(schedule);
+    if (s->has_retention)
+        json_object_set_new(o, "trash_keep_seconds", json_integer((json_int_t)s->retention));
+    if (s->own_keys)
+        json_object_set_new(o, "own_keys", json_true());
+    json_array_append_new(arg, o);
+}
+
+char *settings_collect(int top)
+{
+    json_t *list = json_array(), *doc = json_pack("{s:i,s:o}", "format", SETTINGS_FORMAT, "directories", list);
+    char *text = diff_settings(top, add_directory, list) < 0 ? NULL : json_dumps(doc, JSON_INDENT(2));
+
+    json_decref(doc);
+    if (text && strlen(text) > SETTINGS_BYTES_MAX) {
+        (void)mirror_fail("the settings of the directories exceed 8 MiB; mirror the subdirectories separately");
+        free(TAKE(text));
+    }
+    return text;
+}
+
+/* ---- restoring ---- */
+
+struct restorer {
+    const struct settings_restore *r;
+    struct cluster_query query;
+    int top;
+    char *in_cluster; /* the path of the top from the root of the filesystem; only for --own-keys */
+};
+
+/* The file may come from a compromised host, so its paths can neither climb nor follow a link. @parents: create and open those. */
+static int open_below(int top, const char *path, bool parents)
+{
+    char *copy = tc_strdup(path), *rest = copy;
+    int fd = fcntl(top, F_DUPFD_CLOEXEC, 0);
+
+    for (const char *name; fd >= 0 && (name = strsep(&rest, "/"));) {
+        int next = -1;
+
+        errno = EINVAL;
+        if (*name && strcmp(name, "..") != 0) {
+            if (parents && !rest)
+                break;
+            if (!parents || mkdirat(fd, name, 0755) == 0 || errno == EEXIST)
+                next = openat(fd, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+        }
+        close_fd(&fd);
+        fd = next;
+    }
+    free(copy);
+    return fd;
+}
+
+static int create_with_own_keys(struct restorer *t, const char *path)
+{
+    char *full = tc_asprintf("%s/%s", t->in_cluster, path), why[600];
+    int parent = open_below(t->top, path, true), r;
+    uint64_t root;
+
+    if (parent < 0)
+        r = mirror_fail_errno("cannot create its parent");
+    else if (ioctl(parent, TERCET_IOC_SYNC) < 0)
+        r = mirror_fail_errno("cannot sync its parent");
+    else
+        r = share_get(t->query.env, &t->query.members, full, &root, why, sizeof(why)) < 0 ? mirror_fail("%s", why) : 0;
+    if (r == 0)
+        printf("Created %s; give its clients a new key with: tercet key add NAME --dir=%s\n", cli_quote(full), cli_quote(full));
+    close_fd(&parent);
+    free(full);
+    return r;
+}
+
+static int refused(const char *what, int r)
+{
+    return r == 0 ? 0 : mirror_fail("cannot set the %s: %s", what, r == 1 ? strerror(errno) : tc_strerror(r));
+}
+
+static int restore_quota(struct restorer *t, uint64_t ino, const json_t *q)
+{
+    struct quota_req req = {.dir = ino, .mask = QUOTA_BYTES | QUOTA_SOFT_BYTES | QUOTA_FILES | QUOTA_SOFT_FILES,
+                            .bytes = json_u64(q, "hard_bytes", 0), .soft_bytes = json_u64(q, "soft_bytes", 0),
+                            .files = json_u64(q, "hard_files", 0), .soft_files = json_u64(q, "soft_files", 0)};
+
+    return refused("quota", cluster_query_leader(&t->query, &(struct leader_request){.type = MSG_QUOTA, .body = &req}, NULL));
+}
+
+static int restore_schedule(struct restorer *t, int fd, const json_t *schedule)
+{
+    struct snapshot_req req = {.has_ctx = true, .name = wire_str_of(""), .has_schedule = true};
+    uint32_t *const kept[] = {&req.schedule.hourly, &req.schedule.daily, &req.schedule.weekly, &req.schedule.monthly};
+    struct entry_res res;
+
+    for (size_t i = 0; i < ARRAY_SIZE(periods); i++)
+        *kept[i] = json_is_string(json_object_get(schedule, periods[i])) ? SCHEDULE_ALL : (uint32_t)json_u64(schedule, periods[i], 0);
+    return refused("snapshot schedule", mount_ask(&t->query.mount, fd, MSG_SNAPSHOT, &req, &res));
+}
+
+static int restore_directory(struct restorer *t, const char *path, const json_t *o)
+{
+    const json_t *quota = json_object_get(o, "quota"), *schedule = json_object_get(o, "snapshot_schedule");
+    struct trash_req keep = {.has_ctx = true, .op = TRASH_KEEP, .keep = json_u64(o, "trash_keep_seconds", 0)};
+    int fd = open_below(t->top, path, false), r = 0;
+    struct stat st, top;
+    struct trash_res res;
+
+    if (fd < 0 || fstat(fd, &st) < 0 || fstat(t->top, &top) < 0 || st.st_dev != top.st_dev) {
+        r = fd < 0 ? mirror_fail_errno("cannot open it") : mirror_fail("it is on another filesystem");
+        close_fd(&fd);
+        return r;
+    }
+    if (quota)
+        r |= restore_quota(t, st.st_ino, quota);
+    if (schedule)
+        r |= restore_schedule(t, fd, schedule);
+    if (json_object_get(o, "trash_keep_seconds"))
+        r |= refused("trash retention", mount_ask(&t->query.mount, fd, MSG_TRASH, &keep, &res));
+    if (json_is_true(json_object_get(o, "own_keys")) && !ino_share(st.st_ino))
+        r = mirror_fail("it had its own keys, but is an ordinary directory now; delete it, run this command with --own-keys, and copy its "
+                        "files again");
+    close_fd(&fd);
+    return r;
+}
+
+/* The caller frees the result. Returns NULL unless @dir is on a mount of the whole filesystem. */
+static char *path_in_cluster(const char *dir)
+{
+    struct mount_cluster *mount = tc_calloc(1, sizeof(*mount));
+    char *real = realpath(dir, NULL), *path = NULL;
+    struct stat st;
+
+    if (real && mount_cluster_of_path(real, mount) == 0 && stat(mount->dir, &st) == 0 && st.st_ino == INO_ROOT &&
+        strncmp(real, mount->dir, strlen(mount->dir)) == 0)
+        path = tc_strdup(real + strlen(mount->dir));
+    free(real);
+    free(mount);
+    return path;
+}
+
+static int restore_all(struct cli *cli, struct restorer *t, const json_t *list)
+{
+    size_t i, done = 0, failed = 0;
+    const json_t *o;
+
+    json_array_foreach(list, i, o) {
+        char *path;
+
+        if (t->r->own_keys && !json_is_true(json_object_get(o, "own_keys")))
+            continue;
+        path = path_decode(json_text(o, "path", ""));
+        if ((t->r->own_keys ? create_with_own_keys(t, path) : restore_directory(t, path, o)) == 0) {
+            done++;
+        } else {
+            failed++;
+            (void)cli_failed(cli, "%s: %s", cli_quote(path), mirror_error());
+        }
+        mirror_error_clear();
+        free(path);
+    }
+    if (!t->r->own_keys)
+        printf("Restored the settings of %zu of %zu directories\n", done, done + failed);
+    else if (done + failed == 0)
+        printf("No directory had its own keys\n");
+    return failed ? CLI_FAILED : CLI_OK;
+}
+
+int settings_restore(struct cli *cli, const struct settings_restore *r)
+{
+    json_t *doc = json_read(AT_FDCWD, r->file);
+    struct restorer t = {.r = r, .top = -1};
+    int status;
+
+    if (!doc && errno != EBADMSG)
+        return cli_failed(cli, "%s: %s", cli_quote(r->file), strerror(errno));
+    if (json_u64(doc, "format", 0) != SETTINGS_FORMAT || !json_is_array(json_object_get(doc, "directories"))) {
+        json_decref(doc);
+        return cli_failed(cli, "%s is not the settings.json of a mirror, or was written by a newer version", cli_quote(r->file));
+    }
+    status = cluster_query_open(&t.query, cli, r->servers, r->dir, true);
+    t.top = status == 0 ? mount_dir_open(cli, r->dir, NULL) : -1;
+    t.in_cluster = t.top >= 0 && r->own_keys ? path_in_cluster(r->dir) : NULL;
+    if (t.top < 0)
+        status = status ? status : CLI_FAILED;
+    else if (r->own_keys && !t.in_cluster)
+        status = cli_failed(cli, "%s must be on a mount of the whole filesystem", cli_quote(r->dir));
+    else
+        status = restore_all(cli, &t, json_object_get(doc, "directories"));
+    cluster_query_close(&t.query);
+    close_fd(&t.top);
+    free(t.in_cluster);
+    json_decref(doc);
+    return status;
+}

@@ -1,0 +1,15 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The settings of directories that travel with a copy as DEST/settings.json: quotas, snapshot schedules, trash retention and own keys. */
+#pragma once
+
+#include "common/config/cli.h"
+
+/* The document for the directories in the snapshot @top, which the caller frees. Returns NULL after mirror_fail(). */
+char *settings_collect(int top);
+
+struct settings_restore {
+    const char *file, *dir, *servers;
+    bool own_keys; /* only create the directories that have their own keys, which must precede the files */
+};
+/* Returns an exit status. */
+int settings_restore(struct cli *cli, const struct settings_restore *r);

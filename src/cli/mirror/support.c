@@ -1,0 +1,218 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "cli/mirror/support.h"
+
+#include <dirent.h>
+#include <fcntl.h>
+#include <stdarg.h>
+#include <sys/stat.h>
+#include <time.h>
+#include <unistd.h>
+
+static char message[2048];
+
+static void record(const char *cause, const char *fmt, va_list args) TC_PRINTF(2, 0);
+static void record(const char *cause, const char *fmt, va_list args)
+{
+    size_t n;
+
+    if (*message)
+        return;
+    (void)vsnprintf(message, sizeof(message) - 128, fmt, args); /* A long path must leave room for the cause. */
+    n = strlen(message);
+    if (cause)
+        (void)snprintf(message + n, sizeof(message) - n, ": %s", cause);
+}
+
+int mirror_fail(const char *fmt, ...)
+{
+    va_list args;
+
+    va_start(args, fmt);
+    record(NULL, fmt, args);
+    va_end(args);
+    return -1;
+}
+
+int mirror_fail_errno(const char *fmt, ...)
+{
+    const char *cause = strerror(errno);
+    va_list args;
+
+    va_start(args, fmt);
+    record(cause, fmt, args);
+    va_end(args);
+    return -1;
+}
+
+const char *mirror_error(void)
+{
+    return message;
+}
+
+void mirror_error_clear(void)
+{
+    *message = '\0';
+}
+
+void close_fd(int *fd)
+{
+    int saved = errno;
+
+    if (*fd >= 0)
+        (void)close(*fd);
+    *fd = -1;
+    errno = saved;
+}
+
+char *pool_copy(struct wire_arena *pool, const void *data, size_t n)
+{
+    char *copy = wire_arena_alloc(pool, n + 1);
+
+    ASSERT(copy);
+    if (n)
+        memcpy(copy, data, n);
+    copy[n] = '\0';
+    return copy;
+}
+
+void *array_grow(void *array, size_t n, size_t size)
+{
+    return (n & (n - 1)) == 0 ? tc_realloc(array, MAX(2 * n, (size_t)1) * size) : array;
+}
+
+uint64_t monotonic_ns(void)
+{
+    struct timespec now;
+
+    (void)clock_gettime(CLOCK_MONOTONIC, &now);
+    return (uint64_t)now.tv_sec * NS_PER_S + (uint64_t)now.tv_nsec;
+}
+
+static int by_name(const void *a, const void *b)
+{
+    return strcmp(((const struct listed *)a)->name, ((const struct listed *)b)->name);
+}
+
+int listing_read(int dir, struct listing *ret)
+{
+    int fd = openat(dir, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC), error;
+    DIR *stream = fd < 0 ? NULL : fdopendir(fd);
+    const struct dirent *e;
+
+    *ret = (struct listing){.names.limit = SIZE_MAX};
+    if (!stream) {
+        close_fd(&fd);
+        return -1;
+    }
+    for (errno = 0; (e = readdir(stream)); errno = 0) {
+        struct stat st = {.st_mode = DTTOIF((mode_t)e->d_type)};
+
+        if (strcmp(e->d_name, ".") == 0 || strcmp(e->d_name, "..") == 0)
+            continue;
+        if (e->d_type == DT_UNKNOWN && fstatat(fd, e->d_name, &st, AT_SYMLINK_NOFOLLOW) < 0)
+            break;
+        ret->entries = array_grow(ret->entries, ret->n, sizeof(*ret->entries));
+        ret->entries[ret->n++] = (struct listed){pool_copy(&ret->names, e->d_name, strlen(e->d_name)), e->d_ino, S_ISDIR(st.st_mode)};
+    }
+    error = errno;
+    (void)closedir(stream);
+    if (ret->n)
+        qsort(ret->entries, ret->n, sizeof(*ret->entries), by_name);
+    errno = error;
+    return error ? -1 : 0;
+}
+
+void listing_free(struct listing *l)
+{
+    free(l->entries);
+    wire_arena_fini(&l->names);
+    *l = (struct listing){0};
+}
+
+int write_at(int fd, const void *data, size_t n, uint64_t offset)
+{
+    for (size_t done = 0; done < n;) {
+        ssize_t written = pwrite(fd, (const char *)data + done, n - done, (off_t)(offset + done));
+
+        if (written < 0 && errno != EINTR)
+            return -1;
+        done += written > 0 ? (size_t)written : 0;
+    }
+    return 0;
+}
+
+int sync_at(int dir, const char *name)
+{
+    int fd = openat(dir, name, O_RDONLY | O_NOFOLLOW | O_CLOEXEC), r = fd < 0 ? -1 : fsync(fd);
+
+    close_fd(&fd);
+    return r;
+}
+
+int file_replace(int dir, const char *name, const void *data, size_t n)
+{
+    char *temporary = tc_asprintf("%s.new", name);
+    int fd = openat(dir, temporary, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, 0600), r = 0;
+
+    if (fd < 0 || write_at(fd, data, n, 0) < 0 || fsync(fd) < 0 || renameat(dir, temporary, dir, name) < 0 || sync_at(dir, ".") < 0)
+        r = mirror_fail_errno("cannot write %s", name);
+    close_fd(&fd);
+    free(temporary);
+    return r;
+}
+
+int json_save(int dir, const char *name, json_t *doc)
+{
+    char *text = doc ? json_dumps(doc, JSON_INDENT(2)) : NULL, *line = text ? tc_asprintf("%s\n", text) : NULL;
+    int r = line ? file_replace(dir, name, line, strlen(line)) : mirror_fail("cannot write %s: a value is not valid UTF-8", name);
+
+    json_decref(doc);
+    free(text);
+    free(line);
+    return r;
+}
+
+json_t *json_read(int dir, const char *name)
+{
+    int fd = openat(dir, name, O_RDONLY | O_CLOEXEC);
+    FILE *file = fd < 0 ? NULL : fdopen(fd, "r");
+    json_t *doc;
+
+    if (!file) {
+        close_fd(&fd);
+        return NULL;
+    }
+    doc = json_loadf(file, 0, NULL);
+    (void)fclose(file);
+    if (json_is_object(doc))
+        return doc;
+    json_decref(doc);
+    errno = EBADMSG;
+    return NULL;
+}
+
+const char *utc_stamp(const char *format, char out[64])
+{
+    time_t now = time(NULL);
+    struct tm tm;
+
+    if (!gmtime_r(&now, &tm) || !strftime(out, 64, format, &tm))
+        *out = '\0';
+    return out;
+}
+
+char *stamped_mkdir(int dir, const char *parent, const char *name)
+{
+    for (unsigned attempt = 1;; attempt++) {
+        char *unique = attempt == 1 ? tc_strdup(name) : tc_asprintf("%s-%u", name, attempt), *path = tc_asprintf("%s/%s", parent, unique);
+        int error = mkdirat(dir, path, 0777) == 0 ? 0 : errno;
+
+        free(path);
+        if (error == 0)
+            return unique;
+        free(unique);
+        errno = error;
+        if (error != EEXIST)
+            return NULL;
+    }
+}

@@ -1,0 +1,57 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Errors and small file operations for the files of this folder. Unless a comment says otherwise, their functions return 0, or -1 after
+ * recording a message. The message is printed at the end of the command, or sent to the other side.
+ */
+#pragma once
+
+#include <jansson.h>
+
+#include "common/wire/wire.h"
+
+/* Records a message unless there is one already, and returns -1. */
+int mirror_fail(const char *fmt, ...) TC_PRINTF(1, 2);
+/* The same, with ": " and the text of errno appended. */
+int mirror_fail_errno(const char *fmt, ...) TC_PRINTF(1, 2);
+const char *mirror_error(void);
+void mirror_error_clear(void);
+
+void close_fd(int *fd); /* accepts -1, sets it to -1 and preserves errno */
+/* A terminated copy in @pool, whose limit must be SIZE_MAX. */
+char *pool_copy(struct wire_arena *pool, const void *data, size_t n);
+/* Returns @array with room for more than @n elements of @size bytes. The capacity is implied by @n. */
+void *array_grow(void *array, size_t n, size_t size);
+uint64_t monotonic_ns(void);
+
+/* The entries of a directory, sorted by name. */
+struct listing {
+    struct listed {
+        const char *name;
+        uint64_t ino;
+        bool is_dir;
+    } *entries;
+    size_t n;
+    struct wire_arena names;
+};
+/* @dir may be an O_PATH descriptor. Returns 0, or -1 with errno set and no message. listing_free() follows in either case. */
+TC_MUST_CHECK int listing_read(int dir, struct listing *ret);
+void listing_free(struct listing *l);
+
+/* Returns 0, or -1 with errno set and no message. */
+TC_MUST_CHECK int write_at(int fd, const void *data, size_t n, uint64_t offset);
+/* Syncs the regular file or directory @name in @dir. Returns like write_at(). */
+TC_MUST_CHECK int sync_at(int dir, const char *name);
+/* Replaces the file @name in @dir atomically and durably. */
+TC_MUST_CHECK int file_replace(int dir, const char *name, const void *data, size_t n);
+/* The same for a document, which it releases. */
+TC_MUST_CHECK int json_save(int dir, const char *name, json_t *doc);
+/* Returns NULL with errno set and no message on failure. EBADMSG means that the file is not a JSON object. */
+json_t *json_read(int dir, const char *name);
+
+/* The current time in UTC, in the strftime(3) @format. */
+const char *utc_stamp(const char *format, char out[64]) __attribute__((format(strftime, 1, 0)));
+/*
+ * Creates the directory @parent/@name in @dir, with a number appended if the name is taken. Returns the name, which the caller frees, or
+ * NULL with errno set and no message.
+ */
+char *stamped_mkdir(int dir, const char *parent, const char *name);

@@ -1,0 +1,284 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Compares the destination's tree with the snapshot that it should be a copy of. Both sides scan their tree in the same order, and only
+ * attributes and digests cross the connection. For a repair, the differences become a plan that replaces whole files.
+ */
+#include <uthash.h>
+
+#include "cli/mirror/sender.h"
+#include "cli/mirror/verify_scan.h"
+#include "cli/progress.h"
+#include "common/config/cli.h"
+
+/* The first entry of a file with several links. */
+struct linked {
+    uint64_t path_hash;
+    uint32_t index;
+    UT_hash_handle hh;
+};
+
+struct comparison {
+    struct sender *s;
+    struct verification *v;
+    struct scan *scan;
+    struct scan_entry ours;
+    bool has_ours;
+    union frame batch;
+    uint32_t next;                      /* in the batch */
+    const struct frame_record *theirs;  /* NULL at the end */
+    struct plan plan;
+    uint32_t *dirs, depth; /* the items of the directories that lead to the current entry */
+    struct linked *links;
+};
+
+/* ---- the two streams ---- */
+
+static int next_ours(struct comparison *c)
+{
+    int r = scan_next(c->scan, &c->ours);
+
+    c->has_ours = r > 0;
+    c->v->entries += c->has_ours;
+    progress_show("Verifying: %llu files and directories", (unsigned long long)c->v->entries);
+    return r < 0 ? -1 : 0;
+}
+
+static int next_theirs(struct comparison *c)
+{
+    struct frame_records *batch = &c->batch.records;
+
+    while (c->next == batch->records.n && !batch->last) {
+        if (channel_expect(&c->s->channel, FRAME_RECORDS, &c->batch) < 0)
+            return -1;
+        c->next = 0;
+    }
+    c->theirs = c->next < batch->records.n ? &batch->records.items[c->next++] : NULL;
+    return c->theirs && (c->theirs->name.n == 0 || c->theirs->name.n > NAME_MAX) ? channel_unexpected(&c->s->channel, FRAME_RECORDS) : 0;
+}
+
+/* A deeper entry comes first, because it is still inside a directory that the other side has left. */
+static int order_of(const struct comparison *c)
+{
+    const struct frame_record *a = &c->ours.record, *b = c->theirs;
+
+    if (!c->has_ours || !b)
+        return c->has_ours ? -1 : 1;
+    if (a->depth != b->depth)
+        return a->depth > b->depth ? -1 : 1;
+    return slice_cmp(slice_of(a->name.p, a->name.n), slice_of(b->name.p, b->name.n));
+}
+
+/* ---- the plan ---- */
+
+static char *path_of(const struct comparison *c, const struct frame_record *r)
+{
+    char *dir = r->depth > 1 ? plan_path(&c->plan, c->dirs[r->depth - 1], NEW) : NULL;
+    char *path = tc_asprintf("%s%s%.*s", dir ? dir : "", dir ? "/" : "", (int)r->name.n, r->name.p);
+
+    free(dir);
+    return path;
+}
+
+static void report(struct comparison *c, const struct frame_record *r, const char *difference)
+{
+    char *path = path_of(c, r);
+
+    c->v->differences++;
+    if (c->v->report)
+        c->v->report(c->v->arg, path, difference);
+    free(path);
+}
+
+static uint32_t add(struct comparison *c, const struct frame_record *r, bool in_old, bool in_new)
+{
+    uint32_t index = r->depth ? plan_add(&c->plan, r->mode & S_IFMT) : PLAN_TOP;
+    char name[NAME_MAX + 1];
+
+    (void)snprintf(name, sizeof(name), "%.*s", (int)r->name.n, r->name.p);
+    for (int side = 0; side < PLAN_SIDES && r->depth; side++) {
+        if (side == OLD ? in_old : in_new)
+            plan_place(&c->plan, index, side, c->dirs[r->depth - 1], name);
+    }
+    if (in_new && S_ISDIR(r->mode)) {
+        c->dirs = tc_realloc(c->dirs, (r->depth + 1) * sizeof(*c->dirs));
+        c->dirs[r->depth] = index;
+        c->depth = r->depth + 1;
+    }
+    return index;
+}
+
+static const struct linked *first_link(const struct comparison *c)
+{
+    const struct linked *l;
+
+    HASH_FIND(hh, c->links, &c->ours.record.link, sizeof(uint64_t), l);
+    return l;
+}
+
+/* Adds the source's current entry as one that stays, or else as a new file or link. */
+static uint32_t add_ours(struct comparison *c, bool stays)
+{
+    uint32_t index = add(c, &c->ours.record, stays, true);
+    const struct linked *first = first_link(c);
+
+    if (first && !stays) {
+        c->plan.items[index].flags = ITEM_LINK;
+        c->plan.items[index].link = first->index;
+    } else if (!first && c->ours.has_links) {
+        struct linked *l = tc_calloc(1, sizeof(*l));
+
+        l->path_hash = c->ours.path_hash;
+        l->index = index;
+        HASH_ADD(hh, c->links, path_hash, sizeof(l->path_hash), l);
+    }
+    return index;
+}
+
+/* ---- comparing ---- */
+
+static bool same_digest(struct wire_bin a, struct wire_bin b)
+{
+    return a.n == b.n && (a.n == 0 || memcmp(a.p, b.p, a.n) == 0);
+}
+
+/* These two return NULL if there is no such difference. This one needs a new file. */
+static const char *data_difference(const struct comparison *c)
+{
+    const struct frame_record *a = &c->ours.record, *b = c->theirs;
+
+    if (a->link != b->link)
+        return "hard links differ";
+    if (a->size != b->size)
+        return "size differs";
+    if (b->unreadable)
+        return "cannot be read";
+    if (a->rdev != b->rdev || !same_digest(a->content, b->content))
+        return "content differs";
+    if (c->v->quick && S_ISREG(a->mode) && (a->seconds != b->seconds || a->nanoseconds != b->nanoseconds))
+        return "modification time differs";
+    return NULL;
+}
+
+static const char *attribute_difference(const struct frame_record *a, const struct frame_record *b)
+{
+    if (a->uid != b->uid || a->gid != b->gid)
+        return "owner differs";
+    if (a->mode != b->mode)
+        return "mode differs";
+    if (!same_digest(a->xattrs, b->xattrs))
+        return "ACL or extended attributes differ";
+    return a->seconds != b->seconds || a->nanoseconds != b->nanoseconds ? "modification time differs" : NULL;
+}
+
+static int compare_pair(struct comparison *c)
+{
+    const struct frame_record *a = &c->ours.record;
+    const struct linked *first = first_link(c);
+    const char *data, *attribute = attribute_difference(a, c->theirs);
+
+    if (!c->v->quick && a->size == c->theirs->size && scan_content(c->scan, &c->ours) < 0) {
+        const char *cause = strerror(errno);
+        char *path = path_of(c, a);
+
+        (void)mirror_fail("cannot read %s at the source: %s", cli_quote(path), cause);
+        free(path);
+        return -1;
+    }
+    data = S_ISDIR(a->mode) ? NULL : data_difference(c);
+    if (data || attribute)
+        report(c, a, data ? data : attribute);
+    if (c->v->repair && (data || (first && item_is_created(&c->plan.items[first->index])))) {
+        (void)add(c, c->theirs, true, false);
+        (void)add_ours(c, false);
+    } else if (S_ISDIR(a->mode) || (c->v->repair && (attribute || c->ours.has_links))) {
+        uint32_t index = add_ours(c, true);
+
+        c->plan.items[index].flags = attribute ? ITEM_CHANGED : 0;
+    }
+    return next_ours(c) < 0 ? -1 : next_theirs(c);
+}
+
+static int skip_theirs(struct comparison *c)
+{
+    uint32_t depth = c->theirs->depth;
+
+    if (c->v->repair)
+        (void)add(c, c->theirs, true, false);
+    do {
+        if (next_theirs(c) < 0)
+            return -1;
+    } while (c->theirs && c->theirs->depth > depth);
+    return 0;
+}
+
+static int take_ours(struct comparison *c)
+{
+    uint32_t depth = c->ours.record.depth;
+
+    do {
+        if (c->v->repair)
+            (void)add_ours(c, false);
+        if (next_ours(c) < 0)
+            return -1;
+    } while (c->has_ours && c->ours.record.depth > depth);
+    return 0;
+}
+
+static int compare_next(struct comparison *c)
+{
+    int order = order_of(c);
+    const struct frame_record *first = order <= 0 ? &c->ours.record : c->theirs;
+
+    if (order == 0 && (c->ours.record.mode & S_IFMT) == (c->theirs->mode & S_IFMT))
+        return compare_pair(c);
+    if (first->depth == 0 || first->depth > c->depth)
+        return channel_unexpected(&c->s->channel, FRAME_RECORDS);
+    report(c, first, order < 0 ? "missing" : order > 0 ? "not in the source" : "type differs");
+    if (order >= 0 && skip_theirs(c) < 0)
+        return -1;
+    return order <= 0 ? take_ours(c) : 0;
+}
+
+static int compare(struct comparison *c, int top)
+{
+    int r = channel_send(&c->s->channel, FRAME_SCAN, &(struct frame_scan){.quick = c->v->quick});
+    struct linked *l, *next;
+
+    c->scan = scan_new(top, c->s->far.without, true);
+    r = r < 0 || next_ours(c) < 0 ? -1 : next_theirs(c);
+    while (r == 0 && (c->has_ours || c->theirs))
+        r = compare_next(c);
+    l = c->links;
+    HASH_CLEAR(hh, c->links);
+    for (; l; l = next) {
+        next = l->hh.next;
+        free(l);
+    }
+    scan_free(c->scan);
+    free(c->dirs);
+    progress_end();
+    return r;
+}
+
+int mirror_verify(struct sender *s, struct verification *v)
+{
+    struct comparison c = {.s = s, .v = v};
+    struct frame_snapshot target = s->far.copied;
+    bool has_base = !s->stuck && source_has(&s->source, target);
+    int top, r;
+
+    if (!has_base && (v->repair ? source_take(&s->source, NULL, &target) : require_base(s)) < 0)
+        return -1;
+    top = source_enter(&s->source, target);
+    if (top < 0)
+        return -1;
+    plan_init(&c.plan);
+    r = compare(&c, top);
+    if (r == 0 && v->repair && (v->differences || !has_base || s->far.pending.number)) {
+        r = send_repair(s, &c.plan, target, top);
+        s->repaired = r == 0 && v->differences;
+    }
+    plan_fini(&c.plan);
+    close_fd(&top);
+    return r;
+}

@@ -1,0 +1,244 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "cli/mount/mount_cluster.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <mntent.h>
+#include <pthread.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <sys/xattr.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "common/auth/keyfile.h"
+#include "common/config/config.h"
+#include "common/env/mountinfo.h"
+#include "fuse/control.h"
+
+#define PATIENCE_S 3
+
+/* ---- calls that may hang in a mount ---- */
+
+struct probe {
+    char path[PATH_MAX];
+    int err;
+    char dev[32];
+    char value[sizeof(struct mount_cluster)];
+    ssize_t len;
+};
+
+static void *find_device(void *arg)
+{
+    struct probe *p = arg;
+    struct statx st;
+
+    if (statx(AT_FDCWD, p->path, AT_STATX_DONT_SYNC | AT_NO_AUTOMOUNT, 0, &st) < 0)
+        p->err = errno;
+    else
+        snprintf(p->dev, sizeof p->dev, "%u:%u", st.stx_dev_major, st.stx_dev_minor);
+    return NULL;
+}
+
+static void *read_attributes(void *arg)
+{
+    struct probe *p = arg;
+    struct statx st;
+
+    p->err = statx(AT_FDCWD, p->path, AT_STATX_FORCE_SYNC | AT_NO_AUTOMOUNT, STATX_BASIC_STATS, &st) < 0 ? errno : 0;
+    return NULL;
+}
+
+static void *read_cluster(void *arg)
+{
+    struct probe *p = arg;
+
+    p->len = getxattr(p->path, TERCET_XATTR_CLUSTER, p->value, sizeof p->value - 4);
+    return NULL;
+}
+
+/* Runs @fn on a thread. Returns its result, which the caller frees, or NULL if it hangs: the thread then ends with the program. */
+static struct probe *probe(void *(*fn)(void *), const char *path)
+{
+    struct probe *p = tc_calloc(1, sizeof *p);
+    struct timespec end;
+    pthread_t thread;
+
+    snprintf(p->path, sizeof p->path, "%s", path);
+    (void)clock_gettime(CLOCK_REALTIME, &end);
+    end.tv_sec += PATIENCE_S;
+    if (pthread_create(&thread, NULL, fn, p) != 0) {
+        (void)fn(p);
+    } else if (pthread_timedjoin_np(thread, NULL, &end) != 0) {
+        (void)pthread_detach(thread);
+        return NULL;
+    }
+    return p;
+}
+
+/* ---- one mount, or one entry of fstab ---- */
+
+/* "m1,m2:/dir" names the servers. A mount that was made from a configuration has only "tercet" there. */
+static void set_source(struct mount_cluster *c, const char *dir, const char *source)
+{
+    const char *end = source;
+
+    for (const char *at = source; (at = strstr(at, ":/")); at++)
+        end = at;
+    *c = (struct mount_cluster){0};
+    snprintf(c->dir, sizeof c->dir, "%s", dir);
+    snprintf(c->servers, sizeof c->servers, "%.*s", (int)(end - source), source);
+}
+
+/* Any user can make a FUSE mount of our type. Only root's and our own may choose the files that this command reads. */
+static bool is_trusted(const struct mountinfo *m)
+{
+    return m->owner == 0 || m->owner == geteuid();
+}
+
+static void from_mount(const struct mountinfo *m, const char *path, struct mount_cluster *ret)
+{
+    struct probe *p = probe(read_cluster, path);
+
+    set_source(ret, m->dir, m->source);
+    if (p && p->len > 0) {
+        const char *config = p->value + strlen(p->value) + 1, *key = config + strlen(config) + 1;
+        size_t n = 0;
+
+        for (const char *s = p->value; *s && n < sizeof ret->servers - 1;) {
+            if (strncmp(s, "tcp://", 6) == 0)
+                s += 6;
+            else
+                ret->servers[n++] = *s++;
+        }
+        ret->servers[n] = '\0';
+        snprintf(ret->config, sizeof ret->config, "%.*s", PATH_MAX - 1, is_trusted(m) ? config : "");
+        snprintf(ret->key, sizeof ret->key, "%.*s", PATH_MAX - 1, is_trusted(m) ? key : "");
+        ret->never_connected = strcmp(key + strlen(key) + 1, TERCET_NEVER_CONNECTED) == 0;
+    }
+    free(p);
+}
+
+static bool next_in_fstab(FILE *fstab, struct mount_cluster *ret)
+{
+    const struct mntent *e;
+
+    while (fstab && (e = getmntent(fstab))) {
+        const char *key = hasmntopt(e, "key");
+
+        if (strcmp(e->mnt_type, "tercet") != 0 && strcmp(e->mnt_type, "fuse.tercet") != 0)
+            continue;
+        set_source(ret, e->mnt_dir, e->mnt_fsname);
+        key = key && key[3] == '=' ? key + 4 : KEYFILE_PATH;
+        snprintf(ret->key, sizeof ret->key, "%.*s", (int)strcspn(key, ","), key);
+        return true;
+    }
+    return false;
+}
+
+/* ---- lookups ---- */
+
+static bool is_below(const char *path, const char *dir)
+{
+    size_t n = strlen(dir);
+
+    while (n > 0 && dir[n - 1] == '/')
+        n--;
+    return strncmp(path, dir, n) == 0 && (path[n] == '/' || path[n] == '\0');
+}
+
+/* The mount of device @dev, or if that is unknown, the innermost mount whose mount point @path starts with. */
+static bool find_mount(const char *dev, const char *path, struct mountinfo *ret)
+{
+    FILE *table = fopen("/proc/self/mountinfo", "re");
+    struct mountinfo m;
+    bool found = false;
+
+    while (table && mountinfo_next(table, &m)) {
+        if (dev ? strcmp(m.dev, dev) != 0 : !is_below(path, m.dir) || (found && strlen(m.dir) < strlen(ret->dir)))
+            continue;
+        *ret = m;
+        found = true;
+    }
+    if (table)
+        (void)fclose(table);
+    return found && strcmp(ret->type, "fuse.tercet") == 0;
+}
+
+int mount_cluster_of_path(const char *path, struct mount_cluster *ret)
+{
+    struct probe *p = probe(find_device, path);
+    int err = p ? p->err : ETIMEDOUT;
+    bool silent = err == ETIMEDOUT || err == ENOTCONN || err == EIO, found;
+    char *cwd = path[0] == '/' ? NULL : getcwd(NULL, 0), *whole = tc_asprintf("%s%s%s", cwd ? cwd : "", cwd ? "/" : "", path);
+    struct mountinfo m;
+    FILE *fstab;
+
+    found = (!err || silent) && find_mount(err ? NULL : p->dev, whole, &m);
+    if (found)
+        from_mount(&m, err ? m.dir : path, ret);
+    fstab = found || err ? NULL : setmntent("/etc/fstab", "re");
+    while (!found && next_in_fstab(fstab, ret))
+        found = is_below(whole, ret->dir);
+    if (fstab)
+        (void)endmntent(fstab);
+    free(whole);
+    free(cwd);
+    free(p);
+    return found ? 0 : err ? err : ENODEV;
+}
+
+int mount_cluster_ping(const char *dir)
+{
+    struct probe *p = probe(read_attributes, dir);
+    int err = p ? p->err : ETIMEDOUT;
+
+    free(p);
+    return err;
+}
+
+bool mount_servers_overlap(const char *a, const char *b)
+{
+    char **ours = NULL, **theirs = NULL;
+    int n = config_parse_servers(a, &ours), m = config_parse_servers(b, &theirs);
+    bool found = false;
+
+    for (int i = 0; i < n; i++) {
+        for (int k = 0; k < m; k++)
+            found = found || strcmp(ours[i], theirs[k]) == 0;
+        free(ours[i]);
+    }
+    for (int k = 0; k < m; k++)
+        free(theirs[k]);
+    free(ours);
+    free(theirs);
+    return found;
+}
+
+size_t mount_clusters(struct mount_cluster **ret)
+{
+    FILE *table = fopen("/proc/self/mountinfo", "re"), *fstab;
+    struct mount_cluster *all = tc_malloc(sizeof *all); /* always has room for one more */
+    struct mountinfo m;
+    size_t n = 0;
+
+    while (table && mountinfo_next(table, &m)) {
+        if (strcmp(m.type, "fuse.tercet") != 0 || !is_trusted(&m))
+            continue;
+        from_mount(&m, m.dir, &all[n]);
+        n += all[n].servers[0] != '\0';
+        all = tc_realloc(all, (n + 1) * sizeof *all);
+    }
+    if (table)
+        (void)fclose(table);
+    fstab = n ? NULL : setmntent("/etc/fstab", "re");
+    while (next_in_fstab(fstab, &all[n])) {
+        n += all[n].servers[0] != '\0';
+        all = tc_realloc(all, (n + 1) * sizeof *all);
+    }
+    if (fstab)
+        (void)endmntent(fstab);
+    *ret = all;
+    return n;
+}

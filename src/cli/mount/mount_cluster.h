@@ -1,0 +1,24 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The cluster behind a mount or an entry of /etc/fstab. Nothing here waits long for a mount whose servers are down. */
+#pragma once
+
+#include <limits.h>
+
+#include "common/base/base.h"
+
+struct mount_cluster {
+    char dir[PATH_MAX];    /* the mount point */
+    char servers[2048];    /* HOST[:PORT],...; empty if an older mount does not tell */
+    char config[PATH_MAX]; /* the configuration that it was mounted with; may be empty */
+    char key[PATH_MAX];    /* its key file, or "none"; empty if unknown */
+    bool never_connected;  /* it has been waiting for its servers ever since it was mounted */
+};
+
+/* The mount that @path is on, or else the entry of /etc/fstab that would mount it. Returns 0, ENODEV if there is none, or an errno. */
+int mount_cluster_of_path(const char *path, struct mount_cluster *ret);
+/* Asks the mount on @dir for the attributes of its root. Returns 0, an errno, or ETIMEDOUT after a few seconds. */
+int mount_cluster_ping(const char *dir);
+/* Whether the lists @a and @b, both HOST[:PORT],..., have a server in common. */
+bool mount_servers_overlap(const char *a, const char *b);
+/* All mounts made by root or by this user, or if there are none, all entries of /etc/fstab. The caller frees *@ret. */
+size_t mount_clusters(struct mount_cluster **ret);

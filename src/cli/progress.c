@@ -1,0 +1,51 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "cli/progress.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/ioctl.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "common/base/text.h"
+#include "common/config/cli.h"
+
+#define FIRST_MS 500
+#define EVERY_MS 200
+
+static uint64_t due_ms; /* 0: no operation is running */
+static bool shown;
+
+void progress_show(const char *fmt, ...)
+{
+    struct winsize size;
+    struct timespec ts;
+    char line[256];
+    uint64_t now;
+    va_list ap;
+
+    (void)clock_gettime(CLOCK_MONOTONIC, &ts);
+    now = (uint64_t)ts.tv_sec * 1000 + (uint64_t)ts.tv_nsec / NS_PER_MS;
+    if (!due_ms)
+        due_ms = now + FIRST_MS;
+    if (now < due_ms)
+        return;
+    due_ms = now + EVERY_MS;
+    if (ioctl(STDERR_FILENO, TIOCGWINSZ, &size) < 0)
+        return;
+    va_start(ap, fmt);
+    vsnprintf(line, MIN(sizeof line, size.ws_col ? (size_t)size.ws_col : 80), fmt, ap);
+    va_end(ap);
+    fprintf(stderr, "\r%.*s\033[K", (int)text_printable(line, strlen(line)), line);
+    shown = true;
+    cli_before_report(progress_end);
+}
+
+void progress_end(void)
+{
+    if (shown)
+        fputs("\r\033[K", stderr);
+    shown = false;
+    due_ms = 0;
+}

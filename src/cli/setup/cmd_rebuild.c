@@ -1,0 +1,352 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * tercet rebuild HOST,... DIR...: a cluster whose metadata servers are all lost is rebuilt from the backups on its data disks
+ * (PROTOCOL 17.4). The same command line runs on every host:
+ *
+ *   does the cluster run? ──yes──► this host rejoins it
+ *        │ no
+ *   prepare this host ──► are all hosts prepared? ──► fetch the newest intact backup ──► show the plan ──(--yes)──► load it
+ *
+ * Every step starts from what it finds, so the command can be run again at any point and on any of the hosts.
+ */
+#include <inttypes.h>
+#include <sodium.h>
+#include <string.h>
+
+#include "cli/setup/rebuild.h"
+
+#define AWAIT_NS (60 * NS_PER_S)
+
+/* ---- is there anything to rebuild? ---- */
+
+static bool holds_metadata(const json_t *doc, const char *cluster)
+{
+    return strcmp(json_text(doc, "cluster", ""), cluster) == 0 && json_is_true(json_object_get(doc, "formatted")) &&
+           !json_is_true(json_object_get(doc, "loading")) && !json_object_get(doc, "genesis");
+}
+
+/* Adds to @ret the metadata servers that hold this cluster's metadata, whether at the new addresses or at the old ones. */
+static void survivors_find(const struct rebuild *r, struct tool_members *ret)
+{
+    struct tool_members m;
+    struct tool_status s;
+    char cluster[33];
+
+    sodium_bin2hex(cluster, sizeof cluster, r->own_map->cluster, sizeof r->own_map->cluster);
+    tool_members_copy(&r->metas, &m);
+    for (uint32_t i = 0; i < r->own_map->n_members; i++)
+        tool_members_learn(&m, 0, r->own_map->members[i].endpoint);
+    tool_status_ask(r->s.env, &m, REBUILD_ASK_MS, &s);
+    for (unsigned i = 0; i < s.n; i++) {
+        if (holds_metadata(s.docs[i], cluster))
+            tool_members_add(ret, 0, m.endpoints[i]);
+    }
+    tool_status_fini(&s);
+    tool_members_fini(&m);
+}
+
+static int rejoin(struct rebuild *r, struct tool_members *survivors)
+{
+    struct tool_status s;
+    int status;
+
+    if (leader_find(r->s.env, survivors, NULL, &s)) {
+        if (!r->s.json && !r->s.dry)
+            printf("The cluster is running, so no backup is restored. This host's disks rejoin it.\n");
+        status = rebuild_rejoin(r, s.docs[s.leader], survivors->endpoints[s.leader]);
+        if (status == 0 && r->s.json && !r->s.dry)
+            json_print(json_pack("{s:s}", "state", "rejoined"));
+    } else {
+        status = cli_failed(r->s.cli, "the metadata server at %s still has this cluster's metadata, which is newer than any backup; "
+                            "nothing was changed. Start the other metadata servers or, if they are lost, run `tercet meta recover` there",
+                            survivors->endpoints[0]);
+    }
+    tool_status_fini(&s);
+    return status;
+}
+
+/* ---- the plan ---- */
+
+static bool all_ready(const struct rebuild *r)
+{
+    for (uint32_t i = 0; i < r->n_hosts; i++) {
+        if (!r->hosts[i].ready)
+            return false;
+    }
+    return true;
+}
+
+static int tell_waiting(const struct rebuild *r)
+{
+    json_t *waiting = json_array();
+    char *names = tc_strdup("");
+    int status = 0;
+
+    for (uint32_t i = 0; i < r->n_hosts; i++) {
+        if (!r->hosts[i].ready) {
+            char *more = tc_asprintf("%s%s%s", names, *names ? ", " : "", cli_quote(r->hosts[i].name));
+
+            free(names);
+            names = more;
+            json_array_append_new(waiting, json_name(r->hosts[i].name));
+        }
+    }
+    if (r->yes)
+        status = cli_failed(r->s.cli, "the rebuild has not started, because these hosts are not prepared: %s. Run this command there with "
+                            "the same list of hosts and the same key. If a host is lost, leave it out of the list", names);
+    else if (r->s.json)
+        json_print(json_pack("{s:s,s:O}", "state", "waiting", "waiting_for", waiting));
+    else
+        printf("This host is prepared. Run the same command, with the same key, on: %s\n", names);
+    json_decref(waiting);
+    free(names);
+    return status;
+}
+
+/* Every node must be able to say which snapshots were deleted after the backup, unless it has seen nothing after the backup. */
+static bool snapshots_are_safe(const struct rebuild *r, const struct dump_input *in)
+{
+    uint64_t epoch = dump_input_state(in, PLACEMENT_NODES).map_epoch;
+
+    for (uint32_t i = 0; i < r->n_nodes; i++) {
+        if (!r->nodes[i].knows_snapshots && r->nodes[i].map_epoch > epoch)
+            return false;
+    }
+    return dump_input_level(in) >= LEVEL_REBUILD;
+}
+
+/* The numbers of the storage nodes whose disks were not found. The caller drops the array. */
+static json_t *missing_nodes(const struct rebuild *r)
+{
+    json_t *missing = json_array();
+
+    for (uint32_t i = 0; i < r->newest->n_stores; i++) {
+        const struct map_store *st = &r->newest->stores[i];
+
+        if (st->state != STORE_REPLACED && !rebuild_found(r, st->store))
+            json_array_append_new(missing, json_integer(st->node));
+    }
+    return missing;
+}
+
+static uint64_t age_of(const struct rebuild *r, const struct rebuild_copy *copy)
+{
+    uint64_t now = env_realtime(r->s.env);
+
+    return (now - MIN(now, copy->backup.time)) / NS_PER_S;
+}
+
+static void tell_plan(const struct rebuild *r, const struct dump_input *in, const struct rebuild_copy *copy, const json_t *missing)
+{
+    uint64_t age = age_of(r, copy), unit = age >= UINT64_C(2) * 86400 ? 86400 : age >= 7200 ? 3600 : age >= 120 ? 60 : 1;
+    char when[TIME_TEXT], size[16], ago[DURATION_TEXT];
+    const json_t *node;
+    size_t k;
+
+    printf("Cluster %s: found %" PRIu32 " data disk%s on %" PRIu32 " host%s.\n",
+           cli_quote_n(in->head.genesis.name.p, in->head.genesis.name.n), r->n_nodes, plural(r->n_nodes), r->n_hosts, plural(r->n_hosts));
+    json_array_foreach(missing, k, node)
+        printf("The disk of storage node %" PRIu64 " is missing. It can rejoin later, but a newer backup on it is then not used.\n",
+               (uint64_t)json_integer_value(node));
+    printf("The newest intact backup was taken at %s, %s ago (%s, on %s).\n\n"
+           "Everything that changed in the metadata after that time is lost:\n"
+           "  - Files created since then disappear, and the next scrub deletes their data.\n"
+           "  - Renames and changes of attributes are undone.\n"
+           "  - Files modified since then have their newer content, normally up to their old size.\n"
+           "  - Files deleted since then reappear. Their content is intact if the trash still held it, and zeros otherwise.\n"
+           "  - Quotas, schedules and client keys revert, so a key that was revoked since then works again.\n"
+           "  - %s\n\n",
+           format_time(copy->backup.time, when), format_duration(MAX(age / unit, UINT64_C(1)), unit * NS_PER_S, ago),
+           format_bytes(copy->backup.bytes, size), cli_quote(r->nodes[copy->node].host),
+           in->snapshots ? "Snapshots taken since then are lost, and those deleted since then stay deleted."
+                         : "ALL snapshots are lost, because the cluster had not been fully upgraded.");
+    (void)fflush(stdout);
+}
+
+static void tell_end(const struct rebuild *r, const struct dump_input *in, const struct rebuild_copy *copy, json_t *missing)
+{
+    if (r->s.json) {
+        json_print(json_pack("{s:s,s:{s:I,s:I,s:I,s:I},s:I,s:O,s:b}", "state", r->yes ? "rebuilt" : "planned", "backup", "time",
+                             (json_int_t)copy->backup.time, "age_s", (json_int_t)age_of(r, copy), "index", (json_int_t)copy->backup.index,
+                             "bytes", (json_int_t)copy->backup.bytes, "disks", (json_int_t)r->n_nodes, "missing_nodes", missing,
+                             "snapshots", in->snapshots));
+    } else if (!r->yes) {
+        printf("Nothing has been restored yet. To rebuild the cluster, run this command again with --yes.\n");
+    } else {
+        printf("The cluster has been rebuilt. Check `tercet status` and `tercet key list`.\n"
+               "If the servers' addresses have changed, run `tercet mount %s DIR` on each client.\n", cli_quote(r->hosts[0].name));
+        if (rebuild_groups_in_doubt(r))
+            printf("Some data stays unavailable until the missing disks are back, or you run `tercet recover`.\n");
+        else if (json_array_size(missing) > 0)
+            printf("Until the missing disks are back or replaced, the cluster is degraded.\n");
+    }
+}
+
+/* ---- carrying it out ---- */
+
+static int placement_take(const struct rebuild *r, struct dump_input *in)
+{
+    struct config found = {.storages = tc_calloc(r->n_nodes, sizeof(*found.storages)), .n_storages = r->n_nodes};
+    struct older_state state = dump_input_state(in, PLACEMENT_NODES);
+    int status;
+
+    for (uint32_t i = 0; i < r->n_nodes; i++)
+        found.storages[i].endpoint = r->nodes[i].endpoint;
+    state.n_stores = 0; /* Their old addresses mean nothing any more. */
+    status = stores_map(r->s.cli, r->s.env, &found, &state, &in->map);
+    free(found.storages);
+    return status;
+}
+
+/* A node that the newest map no longer lists is never admitted, so it is not waited for. */
+static bool nodes_are_up(const json_t *leader, void *arg)
+{
+    const struct rebuild *r = arg;
+
+    for (uint32_t i = 0; i < r->n_nodes; i++) {
+        bool up = !map_store_there(r->newest, r->nodes[i].store);
+        const json_t *st;
+        size_t k;
+
+        json_array_foreach(json_object_get(leader, "stores"), k, st)
+            up = up || (strcmp(json_text(st, "endpoint", ""), r->nodes[i].endpoint) == 0 && strcmp(json_text(st, "state", ""), "up") == 0);
+        if (!up)
+            return false;
+    }
+    return true;
+}
+
+static int load(struct rebuild *r, struct dump_input *in)
+{
+    const struct cli *cli = r->s.cli;
+    struct leader_search search = {.accept = nodes_are_up, .arg = r};
+    struct tool_status s;
+    bool begun = false;
+    int status = load_check(cli, r->s.env, &r->metas, in, &begun);
+
+    if (status == 0)
+        status = placement_take(r, in);
+    if (status == 0)
+        status = load_run(cli, r->s.env, &r->metas, in, begun);
+    if (status != 0)
+        return status;
+    search.limits.until = env_now(r->s.env) + AWAIT_NS;
+    if (!leader_find(r->s.env, &r->metas, &search, &s))
+        status = cli_failed(cli, "the metadata has been restored, but not all storage nodes have come up; see `tercet status`");
+    tool_status_fini(&s);
+    return status;
+}
+
+static int restore(struct rebuild *r)
+{
+    uint32_t in_doubt = rebuild_groups_in_doubt(r);
+    const struct rebuild_copy *copy = NULL;
+    struct dump_input in = {0};
+    json_t *missing;
+    int status;
+
+    if (in_doubt && !r->without_quorum)
+        return cli_failed(r->s.cli, "the rebuild has not started, because %" PRIu32 " of %" PRIu32 " placement groups have too few of "
+                          "their disks here to tell where their data is. Add the hosts with the missing disks to the list. If those disks "
+                          "are permanently lost, add --without-quorum", in_doubt, r->newest->pg_count);
+    status = rebuild_fetch(r, &in, &copy);
+    if (status != 0) {
+        dump_input_fini(&in);
+        return status;
+    }
+    in.snapshots = snapshots_are_safe(r, &in);
+    missing = missing_nodes(r);
+    if (!r->s.json)
+        tell_plan(r, &in, copy, missing);
+    if (in_doubt)
+        cli_note(r->s.cli, "%" PRIu32 " placement groups will have no quorum until you run `tercet recover`", in_doubt);
+    status = r->yes ? load(r, &in) : 0;
+    if (status == 0)
+        tell_end(r, &in, copy, missing);
+    json_decref(missing);
+    dump_input_fini(&in);
+    return status;
+}
+
+static int run(struct rebuild *r)
+{
+    struct tool_members survivors = {0};
+    int status = rebuild_wrote_config(r) ? setup_start_known(&r->s) : 0;
+
+    if (status != 0)
+        return status;
+    survivors_find(r, &survivors);
+    if (survivors.n > 0) {
+        status = rejoin(r, &survivors);
+        tool_members_fini(&survivors);
+        return status;
+    }
+    status = rebuild_prepare(r);
+    if (status != 0 || r->s.dry)
+        return status;
+    rebuild_survey(r);
+    return all_ready(r) ? restore(r) : tell_waiting(r);
+}
+
+static void rebuild_free(struct rebuild *r)
+{
+    rebuild_survey_fini(r);
+    for (uint32_t i = 0; i < r->n_disks; i++)
+        disk_info_fini(&r->disks[i].info);
+    tool_members_fini(&r->metas);
+    setup_end(&r->s);
+    free(r->hosts);
+    free(r->host_names);
+    free(r);
+}
+
+static int parse_and_run(struct rebuild *r, struct cli *cli, int argc, char **argv)
+{
+    int status = 0;
+
+    r->s.cli = cli;
+    if (!cli_parse(cli, argc, argv, &status))
+        return status;
+    if (cli->n_args < 2 || cli->n_args > REBUILD_DISKS_MAX + 1 || strchr(cli->args[0], '/'))
+        return cli_usage_error(cli, "expected all hosts, and then this host's data disks: tercet rebuild HOST,HOST,... DIR...");
+    status = setup_begin(&r->s);
+    if (status == 0)
+        status = setup_server_key(&r->s);
+    if (status == 0)
+        status = rebuild_look(r, cli->args[0], cli->args + 1, (uint32_t)cli->n_args - 1);
+    return status ? status : run(r);
+}
+
+int cmd_rebuild(int argc, char **argv)
+{
+    struct rebuild *r = tc_calloc(1, sizeof *r);
+    const struct cli_option options[] = {
+        {.name = "yes", .text = "restore the backup; without this, the command only prepares the host and shows the plan", .flag = &r->yes},
+        {.name = "without-quorum", .text = "continue although placement groups have permanently lost a quorum of their disks",
+         .flag = &r->without_quorum},
+        {.name = "address", .value = "ADDRESS", .text = "this host's IP address, if its name resolves to a loopback address here",
+         .string = &r->address},
+        SETUP_OPTIONS(&r->s),
+        {0},
+    };
+    struct cli cli = {
+        .program = "tercet rebuild",
+        .synopsis = "HOST,HOST,... DIR... [OPTION...]",
+        .summary = "Rebuild a cluster from its data disks after all of its metadata servers were lost. The hosts may have new\n"
+                   "addresses. Each needs the cluster key in /etc/tercet/key and its data disks mounted at DIR.\n"
+                   "\n"
+                   "Run the command on every host, with the same list of hosts. The first three run the metadata servers.\n"
+                   "Once all are prepared, it shows the age of the newest metadata backup and what will be lost. Then run it\n"
+                   "with --yes on any one host. If it is interrupted, run it again to resume. If the cluster is already\n"
+                   "running, this host's disks rejoin it.",
+        .options = options,
+        .config = true,
+        .writes_config = true,
+        .examples = "tercet rebuild m1,m2,m3 /srv/disk1        # on m1, m2 and m3\n"
+                    "tercet rebuild m1,m2,m3 /srv/disk1 --yes  # then on one of them",
+    };
+    int status = parse_and_run(r, &cli, argc, argv);
+
+    rebuild_free(r);
+    return status;
+}

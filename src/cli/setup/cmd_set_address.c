@@ -1,0 +1,440 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * tercet set-address: moves this host's daemons to another IP address.
+ *
+ * The daemons are stopped, the configuration is rewritten, and they are started again, so a daemon never runs with an address that the file
+ * does not have, and an interrupted run can be repeated. Storage nodes register their new address themselves. The metadata server's is
+ * recorded by the leader, and the daemons of the other hosts copy it into their configurations (config_keep.h).
+ */
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "admin/documents.h"
+#include "cli/setup/setup.h"
+
+#define AWAIT_NS (60 * NS_PER_S)
+#define ELECTION_MS 20000 /* the servers first have to find each other */
+#define POLL_MS 250
+#define ASK_MS 2000
+#define DAEMONS_MAX 128
+
+struct own_daemon {
+    const char *kind;
+    const struct config_node *node;
+    char *endpoint; /* the new one */
+    bool meta;
+};
+
+struct move {
+    struct setup s;
+    const char *from, *servers;
+    char old[NAME_MAX_BYTES], address[64];
+    char *was, *text; /* the configuration, before and after */
+    struct config *conf;
+    struct own_daemon daemons[DAEMONS_MAX];
+    unsigned n_daemons;
+    struct tool_members m;
+    struct tool_status found; /* before anything was changed */
+    const json_t *leader;     /* in @found; NULL: there was none */
+};
+
+static bool changes(const struct move *v)
+{
+    return strcmp(v->old, v->address) != 0;
+}
+
+static char *with_host(const char *endpoint, const char *host)
+{
+    return tc_asprintf("tcp://%s%s", host, strrchr(endpoint, ':'));
+}
+
+/* ---- the plan ---- */
+
+static void collect(struct move *v, const char *host)
+{
+    const struct config *c = v->conf;
+
+    for (uint32_t i = 0; i < c->n_metas + c->n_storages && v->n_daemons < DAEMONS_MAX; i++) {
+        bool meta = i < c->n_metas;
+        const struct config_node *node = meta ? &c->metas[i] : &c->storages[i - c->n_metas];
+
+        if (setup_endpoint_at(node->endpoint, host))
+            v->daemons[v->n_daemons++] = (struct own_daemon){.kind = meta ? "meta" : "storage", .node = node, .meta = meta};
+    }
+}
+
+/* The old address may be gone, so this host's sections are recognized by its storage nodes: init and join list no others. */
+static int find_daemons(struct move *v)
+{
+    const char *port;
+    char err[600];
+
+    v->was = config_text_read(v->s.conf);
+    if (!v->was)
+        return cli_failed(v->s.cli, "cannot read %s: %s. Run this command on the server whose address has changed", cli_quote(v->s.conf),
+                          strerror(errno));
+    if (config_parse(v->was, v->s.conf, &v->conf, err, sizeof err) < 0)
+        return cli_failed(v->s.cli, "%s; nothing was changed", err);
+    if (v->from && strchr(v->from, ':'))
+        setup_address_text(v->from, v->old);
+    else if (v->from)
+        snprintf(v->old, sizeof v->old, "%s", v->from);
+    for (uint32_t i = 0; !v->from && i < v->conf->n_storages; i++)
+        if (i == 0 ? name_of_endpoint(v->conf->storages[0].endpoint, v->old, &port) < 0
+                   : !setup_endpoint_at(v->conf->storages[i].endpoint, v->old))
+            v->old[0] = 0;
+    if (!v->old[0])
+        return cli_usage_error(v->s.cli, "%s does not tell which daemons run on this host; give its old address with --from",
+                               cli_quote(v->s.conf));
+    collect(v, v->old);
+    for (uint32_t i = 0; v->n_daemons == 0 && i < v->conf->n_metas + v->conf->n_storages; i++) { /* a second run with the same --from */
+        const char *endpoint = i < v->conf->n_metas ? v->conf->metas[i].endpoint : v->conf->storages[i - v->conf->n_metas].endpoint;
+
+        if (setup_endpoint_here(endpoint) && name_of_endpoint(endpoint, v->old, &port) == 0)
+            collect(v, v->old);
+    }
+    if (v->n_daemons == 0)
+        return cli_failed(v->s.cli, "%s lists no daemon at %s; nothing was changed", cli_quote(v->s.conf), cli_quote(v->old));
+    for (unsigned i = 0; i < v->n_daemons; i++) {
+        const struct own_daemon *d = &v->daemons[i];
+
+        if (d->meta ? access(d->node->data, F_OK) < 0 : !setup_holds_node(d->node->data))
+            return cli_failed(v->s.cli, "%s does not hold the data of [%s.%" PRIu32 "]; nothing was changed. Check that its disk is "
+                              "mounted and that this is the right host", cli_quote(d->node->data), d->kind, d->node->id);
+    }
+    return 0;
+}
+
+/* Asks the servers of --servers first: an ID is taken only once, and the configuration may be out of date. */
+static int find_cluster(struct move *v)
+{
+    int status = v->servers ? setup_servers(&v->s, v->servers, &v->m) : 0;
+
+    if (status != 0)
+        return status;
+    if (v->m.n) {
+        tool_status_ask(v->s.env, &v->m, ASK_MS, &v->found);
+        tool_status_fini(&v->found);
+    }
+    for (uint32_t i = 0; i < v->conf->n_metas; i++)
+        tool_members_learn(&v->m, v->conf->metas[i].id, v->conf->metas[i].endpoint);
+    if (leader_find(v->s.env, &v->m, &(struct leader_search){.limits = {env_now(v->s.env) + 10 * NS_PER_S, ASK_MS}}, &v->found))
+        v->leader = v->found.docs[v->found.leader];
+    return 0;
+}
+
+static int choose_address(struct move *v, const char *given)
+{
+    char *endpoint;
+    bool here;
+    int status = 0;
+
+    if (given)
+        setup_address_text(given, v->address);
+    for (unsigned i = 0; i < v->found.n && !v->address[0]; i++)
+        if (v->found.docs[i])
+            (void)setup_address_towards(v->m.endpoints[i], v->address);
+    if (!v->address[0])
+        status = setup_address_here(&v->s, v->address);
+    if (status == 0)
+        status = setup_address_check(&v->s, v->address);
+    if (status != 0)
+        return status;
+    endpoint = with_host(":0", v->address);
+    here = setup_endpoint_here(endpoint);
+    free(endpoint);
+    if (!here)
+        return cli_failed(v->s.cli, "%s is not an address of this host; nothing was changed. Configure the network interface first",
+                          v->address);
+    for (unsigned i = 0; i < v->n_daemons; i++)
+        v->daemons[i].endpoint = with_host(v->daemons[i].node->endpoint, v->address);
+    return 0;
+}
+
+static bool is_own(const struct move *v, bool meta, uint64_t id)
+{
+    for (unsigned i = 0; i < v->n_daemons; i++)
+        if (v->daemons[i].meta == meta && v->daemons[i].node->id == id)
+            return true;
+    return false;
+}
+
+static int check_unused(const struct move *v, bool meta)
+{
+    const json_t *e;
+    size_t k;
+
+    json_array_foreach(json_object_get(v->leader, meta ? "members" : "stores"), k, e)
+        if (setup_endpoint_at(json_text(e, "endpoint", ""), v->address) && !is_own(v, meta, json_u64(e, meta ? "id" : "node", 0)) &&
+            strcmp(json_text(e, "state", ""), "replaced") != 0)
+            return cli_failed(v->s.cli, "the cluster has another server at %s; nothing was changed. Change that server's address, or "
+                              "replace it, first", v->address);
+    return 0;
+}
+
+/* A host that still has its old address serves clients, and restarting its daemons is like a reboot. */
+static int check_restart(const struct move *v)
+{
+    struct tolerance verdict;
+    struct tool_members m;
+
+    if (!v->leader || !setup_endpoint_here(v->daemons[0].node->endpoint))
+        return 0;
+    for (unsigned i = 0; i < v->n_daemons; i++) {
+        char own[64];
+
+        if (!setup_address_towards(v->daemons[i].node->endpoint, own))
+            return 0; /* this host is what is missing, perhaps after an interrupted run */
+    }
+    tool_members_copy(&v->m, &m);
+    verdict = setup_verdict(&v->s, &m);
+    tool_members_fini(&m);
+    if (verdict.level != TOLERANCE_AT_RISK)
+        return 0;
+    return cli_failed(v->s.cli, "this host's daemons have to restart, but %s; nothing was changed. Run this command again once "
+                      "`tercet status` shows a healthy cluster", verdict.text);
+}
+
+static int check(const struct move *v)
+{
+    int status = check_unused(v, true);
+
+    if (status == 0)
+        status = check_unused(v, false);
+    if (status == 0)
+        status = check_restart(v);
+    for (unsigned i = 0; i < v->n_daemons && status == 0; i++) {
+        const struct own_daemon *d = &v->daemons[i];
+
+        if (d->meta && !setup_endpoint_here(d->node->endpoint) && setup_server_at(&v->s, d->node->endpoint) == d->node->id)
+            return cli_failed(v->s.cli, "metadata server %" PRIu32 " still responds at %s, so this host is a copy of a running server; "
+                              "nothing was changed. Do not start its daemons", d->node->id, d->node->endpoint);
+        if (!d->node->listen)
+            status = setup_port_check(&v->s, d->endpoint, v->leader ? v->m.endpoints[v->found.leader] : NULL);
+    }
+    return status == SETUP_AGAIN ? cli_failed(v->s.cli, "the leader stopped responding; nothing was changed. Run this command again")
+                                 : status;
+}
+
+static void rewrite(struct move *v)
+{
+    v->text = tc_strdup(v->was);
+    for (unsigned i = 0; i < v->n_daemons && changes(v); i++) {
+        const struct own_daemon *d = &v->daemons[i];
+
+        v->text = config_text_set(v->text, d->kind, d->node->id, "endpoint", d->endpoint);
+        if (d->node->zone && strcmp(d->node->zone, v->old) == 0) /* a disk that joins later gets the new address as its zone */
+            v->text = config_text_set(v->text, d->kind, d->node->id, "zone", v->address);
+        if (d->node->listen && setup_endpoint_at(d->node->listen, v->old)) {
+            char *listen = with_host(d->node->listen, v->address);
+
+            v->text = config_text_set(v->text, d->kind, d->node->id, "listen", listen);
+            free(listen);
+        }
+    }
+    for (unsigned i = 0; i < v->found.n && (changes(v) || !v->leader); i++) { /* the other servers may have moved too */
+        const struct config_node *known = config_meta(v->conf, v->m.ids[i]);
+        const char *endpoint = json_text(v->found.docs[i], "endpoint", NULL);
+
+        if (known && endpoint && config_endpoint_ok(endpoint) && !is_own(v, true, known->id) &&
+            strcmp(known->endpoint, v->m.endpoints[i]) != 0 && strcmp(known->endpoint, endpoint) != 0)
+            v->text = config_text_set(v->text, "meta", known->id, "endpoint", endpoint);
+    }
+}
+
+/* ---- the change ---- */
+
+static int restart(struct move *v)
+{
+    bool differs = strcmp(v->was, v->text) != 0;
+    int status = 0;
+
+    for (unsigned i = v->n_daemons; differs && status == 0 && i-- > 0;)
+        status = setup_stop(&v->s, v->daemons[i].kind, v->daemons[i].node->id);
+    if (differs && status == 0)
+        status = setup_write(&v->s, v->s.conf, v->was, v->text);
+    if (status == SETUP_AGAIN)
+        return cli_failed(v->s.cli, "%s was modified meanwhile, and this host's daemons are stopped; run this command again",
+                          cli_quote(v->s.conf));
+    for (unsigned i = 0; i < v->n_daemons && status == 0; i++)
+        status = setup_start(&v->s, v->daemons[i].kind, v->daemons[i].node->id);
+    return status;
+}
+
+/* Whether the cluster lists metadata server @id at @endpoint. If not, the leader is asked to, and *@why has its objection. */
+static bool record(struct move *v, const json_t *leader, uint32_t id, const char *endpoint, char **why)
+{
+    const json_t *listed = json_by_id(json_object_get(leader, "group"), id);
+    struct group_changed c;
+
+    if (!listed || strcmp(json_text(listed, "endpoint", ""), endpoint) == 0)
+        return true;
+    c = setup_change(&v->s, &v->m, META_MOVE, id, endpoint);
+    if (c.text) {
+        free(*why);
+        *why = c.status == -TC_E_INVAL ? tc_strdup("the leader runs an older version; upgrade the metadata servers") : tc_strdup(c.text);
+    }
+    free(c.text);
+    return false;
+}
+
+/* Servers that moved while there was no quorum could not record their own address, and the leader does not always notice. */
+static bool record_others(struct move *v, const json_t *leader, char **why)
+{
+    const json_t *m;
+    size_t k;
+
+    json_array_foreach(json_object_get(leader, "members"), k, m) {
+        uint32_t id = (uint32_t)json_u64(m, "id", 0);
+        const char *listed = json_text(json_by_id(json_object_get(leader, "group"), id), "endpoint", "");
+        const char *actual = json_text(id == json_u64(leader, "id", 0) ? leader : m, "endpoint", listed);
+
+        if (!is_own(v, true, id) && *listed && strcmp(listed, actual) != 0 && setup_server_at(&v->s, listed) != id &&
+            setup_server_at(&v->s, actual) == id)
+            return record(v, leader, id, actual, why);
+    }
+    return true;
+}
+
+static bool is_back(struct move *v, const json_t *leader, uint64_t since, char **why)
+{
+    bool back = record_others(v, leader, why);
+
+    for (unsigned i = 0; i < v->n_daemons && back; i++) {
+        const struct own_daemon *d = &v->daemons[i];
+        const json_t *st = leader_node(leader, d->node->id), *m = json_by_id(json_object_get(leader, "members"), d->node->id);
+
+        if (d->meta)
+            back = record(v, leader, d->node->id, d->endpoint, why) &&
+                   json_u64(m, "silent_ms", 0) <= (env_now(v->s.env) - since) / NS_PER_MS;
+        else
+            back = strcmp(json_text(st, "endpoint", ""), d->endpoint) == 0 && setup_store_up(&v->s, st, since);
+    }
+    return back;
+}
+
+static int await(struct move *v)
+{
+    uint64_t since = env_now(v->s.env);
+    struct tool_members others = v->m;
+    char *why = NULL;
+    int status = SETUP_AGAIN;
+
+    v->m = (struct tool_members){0};
+    for (unsigned i = 0; i < v->n_daemons; i++)
+        if (v->daemons[i].meta)
+            tool_members_add(&v->m, v->daemons[i].node->id, v->daemons[i].endpoint);
+    for (unsigned i = 0; i < others.n; i++)
+        tool_members_learn(&v->m, others.ids[i], others.endpoints[i]);
+    tool_members_fini(&others);
+    while (status == SETUP_AGAIN) {
+        struct leader_search search = {.limits = {env_now(v->s.env) + ELECTION_MS * NS_PER_MS, ASK_MS}};
+        struct tool_status t;
+
+        if (!leader_find(v->s.env, &v->m, &search, &t))
+            status = cli_failed(v->s.cli, "this host's daemons now run at %s, but the cluster has no quorum yet. If other servers have "
+                                "changed their address too, run `tercet set-address --servers=%s` on each of them. Otherwise start the "
+                                "servers that are down, and run this command again", v->address, v->address);
+        else if (is_back(v, t.docs[t.leader], since, &why))
+            status = 0;
+        else if (env_now(v->s.env) - since > AWAIT_NS)
+            status = cli_failed(v->s.cli, "the cluster does not use the new address yet%s%s. Check `tercet status`, then run this command "
+                                "again", why ? ": " : "", why ? why : "");
+        else
+            setup_pause(&v->s, POLL_MS);
+        tool_status_fini(&t);
+    }
+    free(why);
+    return status;
+}
+
+static int run(struct move *v, const char *given)
+{
+    struct tolerance verdict;
+    int status = find_daemons(v);
+
+    if (status == 0)
+        status = find_cluster(v);
+    if (status == 0)
+        status = choose_address(v, given);
+    if (status == 0 && changes(v))
+        status = check(v);
+    if (status != 0)
+        return status;
+    rewrite(v);
+    if (v->s.dry)
+        return setup_tell_dry(&v->s, v->s.conf, v->text, changes(v) ? "this host's daemons would be restarted at the new address"
+                                                                    : "this host's daemons would be started if they are not running");
+    if (changes(v) && !v->s.json)
+        printf("Moving this host's daemons from %s to %s.\n", cli_quote(v->old), v->address);
+    fflush(stdout);
+    status = restart(v);
+    if (status == 0)
+        status = await(v);
+    if (status != 0)
+        return status;
+    verdict = setup_verdict(&v->s, &v->m);
+    if (v->s.json) {
+        json_print(json_pack("{s:s,s:b,s:s}", "address", v->address, "changed", changes(v), "verdict", tolerance_name(verdict.level)));
+        return 0;
+    }
+    printf("The cluster reaches this host at %s.\n", v->address);
+    setup_tell_risk(&verdict);
+    return 0;
+}
+
+int cmd_set_address(int argc, char **argv)
+{
+    struct move *v = tc_calloc(1, sizeof *v);
+    const struct cli_option options[] = {
+        {.name = "servers", .value = "LIST", .text = "servers that have moved already, if several change their address at once",
+         .string = &v->servers},
+        {.name = "from", .value = "ADDRESS", .text = "the old address; needed only with a hand-written configuration", .string = &v->from},
+        {.name = "dry-run", .text = "show what would be done without changing anything", .flag = &v->s.dry},
+        {.name = "allow-public", .text = "allow the daemons to listen on a public IP address", .flag = &v->s.public_address},
+        {.name = "no-systemd", .text = "use the same setting as for `tercet init` or `tercet join`", .flag = &v->s.no_systemd},
+        {.name = "state", .value = "DIR", .text = "use the same setting as for `tercet init` or `tercet join`", .string = &v->s.state},
+        OPTION_JSON(&v->s.json),
+        {0},
+    };
+    struct cli cli = {
+        .program = "tercet set-address",
+        .synopsis = "[ADDRESS] [OPTION...]",
+        .summary = "Move this server's daemons to another IP address, which the host must already have. The default is the\n"
+                   "address from which it reaches the other servers. The daemons restart and keep their data, and the other\n"
+                   "servers and the clients learn the new address. If the command is interrupted, run it again to resume.",
+        .options = options,
+        .config = true,
+        .writes_config = true,
+        .examples = "tercet set-address                      # after this host's address has changed\n"
+                    "tercet set-address 10.0.1.12            # on a host with several addresses\n"
+                    "tercet set-address --servers=m1         # all servers have changed their address, and m1 is done",
+    };
+    int status = 0;
+
+    v->s.cli = &cli;
+    if (!cli_parse(&cli, argc, argv, &status))
+        goto out;
+    if (cli.n_args > 1)
+        status = cli_usage_error(&cli, "expected at most one argument, the new IP address of this host");
+    if (status == 0)
+        status = setup_begin(&v->s);
+    if (status == 0)
+        status = setup_server_key(&v->s);
+    if (status == 0)
+        status = run(v, cli.n_args ? cli.args[0] : NULL);
+    for (unsigned i = 0; i < v->n_daemons; i++)
+        free(v->daemons[i].endpoint);
+    if (v->found.n)
+        tool_status_fini(&v->found);
+    tool_members_fini(&v->m);
+    config_free(v->conf);
+    free(v->was);
+    free(v->text);
+    setup_end(&v->s);
+out:
+    free(v);
+    return status;
+}

@@ -1,0 +1,309 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * tercet join --replace: the steps that make a joining host take the place of a lost one.
+ *
+ * Each new disk takes over the ID of a lost storage node, so the leader rebuilds it directly from the other replicas. Lost nodes for which
+ * there is no new disk are drained and removed, and a disk that has survived resumes under its ID.
+ *
+ * The new metadata server gets an ID of its own and is added before the lost one is removed, so that an interrupted run can still see that
+ * one is needed. At the same address it takes over the old ID, and the leader rebuilds it.
+ */
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "cli/setup/join.h"
+#include "storage/server/disk_info.h"
+
+#define DYING_NS (10 * NS_PER_S) /* a host that has just failed still counts as up */
+#define STALLED_NS (60 * NS_PER_S)
+#define PROGRESS_NS (10 * NS_PER_S)
+#define POLL_MS 500
+
+static bool is_at(const json_t *daemon, const char *host)
+{
+    return setup_endpoint_at(json_text(daemon, "endpoint", ""), host) && strcmp(json_text(daemon, "state", ""), "replaced") != 0;
+}
+
+static bool has_daemons_at(const struct join *j, const char *host)
+{
+    const json_t *e;
+    bool found = false;
+    size_t k;
+
+    json_array_foreach(json_object_get(j->doc, "members"), k, e)
+        found = found || is_at(e, host);
+    json_array_foreach(json_object_get(j->doc, "stores"), k, e)
+        found = found || is_at(e, host);
+    return found;
+}
+
+/* Sets j->old to the host as the cluster's endpoints spell it, if it is in any of them. */
+static void resolve(struct join *j)
+{
+    struct name_found f = {0};
+    char given[64];
+
+    setup_address_text(j->replace, given);
+    snprintf(j->old, sizeof j->old, "%s", name_is_address(given, &f) ? given : j->replace);
+    if (has_daemons_at(j, j->old))
+        return;
+    names_find(&j->replace, 1, SETUP_NAME_MS, &f);
+    for (uint32_t i = 0; i < f.n; i++) {
+        const char *address = f.list[i].loopback ? j->own : f.list[i].text; /* the new host has the old one's name */
+
+        if (has_daemons_at(j, address))
+            snprintf(j->old, sizeof j->old, "%s", address);
+    }
+}
+
+const json_t *replace_member(const struct join *j)
+{
+    const json_t *m;
+    size_t k;
+
+    json_array_foreach(j->replace && strcmp(j->old, j->own) != 0 ? json_object_get(j->doc, "members") : NULL, k, m)
+        if (is_at(m, j->old))
+            return m;
+    return NULL;
+}
+
+/* A storage node of the lost host whose ID this host has not taken over. */
+static bool is_left(const struct join *j, const json_t *store)
+{
+    const struct config_node *own = config_storage(j->conf, (uint32_t)json_u64(store, "node", 0));
+
+    return j->replace && is_at(store, j->old) && !(own && setup_endpoint_at(own->endpoint, j->own));
+}
+
+uint32_t replace_next_node(const struct join *j)
+{
+    const json_t *st;
+    size_t k;
+
+    json_array_foreach(json_object_get(j->doc, "stores"), k, st)
+        if (is_left(j, st))
+            return (uint32_t)json_u64(st, "node", 0);
+    return 0;
+}
+
+uint32_t replace_node_in(const struct join *j, const char *dir)
+{
+    struct disk_info disk;
+    const json_t *st;
+    char id[17];
+    size_t k;
+
+    if (!j->replace || disk_info_read(vfs_posix(), dir, &disk) < 0)
+        return 0;
+    snprintf(id, sizeof id, "%016" PRIx64, disk.store);
+    disk_info_fini(&disk);
+    json_array_foreach(json_object_get(j->doc, "stores"), k, st)
+        if (is_left(j, st) && strcmp(json_text(st, "store", ""), id) == 0)
+            return (uint32_t)json_u64(st, "node", 0);
+    return 0;
+}
+
+/* ---- checks ---- */
+
+static bool is_inherited(const struct join *j, const json_t *store)
+{
+    for (unsigned i = 0; i < j->n_disks; i++)
+        if (j->disks[i].inherited && j->disks[i].node == json_u64(store, "node", 0))
+            return true;
+    return false;
+}
+
+/* The endpoint of a daemon of the old host that still runs, or NULL. The leader's view is not enough for a metadata server, because a new
+ * leader has not heard from every follower yet. */
+static const char *still_running(const struct join *j)
+{
+    const json_t *m = replace_member(j), *st;
+    const char *endpoint = json_text(m, "endpoint", NULL);
+    size_t k;
+
+    json_array_foreach(json_object_get(j->doc, "stores"), k, st)
+        if ((is_left(j, st) || is_inherited(j, st)) && strcmp(json_text(st, "state", ""), "down") != 0)
+            return json_text(st, "endpoint", "");
+    if (m && (json_u64(m, "silent_ms", 0) < SETUP_SILENT_MS || setup_server_at(&j->s, endpoint) == json_u64(m, "id", 0)))
+        return endpoint;
+    return NULL;
+}
+
+int replace_find(struct join *j)
+{
+    const json_t *st;
+    size_t k;
+
+    resolve(j);
+    if (has_daemons_at(j, j->old))
+        return 0;
+    json_array_foreach(json_object_get(j->doc, "stores"), k, st)
+        for (unsigned i = 0; i < MAX(j->n_disks, 1u); i++)
+            if (is_at(st, j->own) && (j->n_disks == 0 || setup_holds_node(j->disks[i].dir)))
+                return 0; /* an earlier run got this far */
+    return cli_failed(j->s.cli, "the cluster has no server at %s; nothing was changed. Give --replace the address that `tercet node list` "
+                      "shows for the lost host", cli_quote(j->replace));
+}
+
+int replace_check(struct join *j)
+{
+    uint64_t since = env_now(j->s.env), unavailable;
+    const char *running;
+
+    while ((running = still_running(j)) || !leader_knows_stores(j->doc, NULL)) {
+        if (running && env_now(j->s.env) - since > DYING_NS)
+            return cli_failed(j->s.cli, "%s is still running at %s; nothing was changed. To retire a working server, join this host "
+                              "without --replace, then run `tercet leave` on the old one", cli_quote(j->replace), running);
+        setup_pause(&j->s, POLL_MS);
+        if (join_look(j) != 0)
+            return CLI_FAILED;
+    }
+    unavailable = json_u64(json_object_get(j->doc, "pgs"), "unavailable", 0);
+    if (unavailable && join_adds_empty_disk(j))
+        return cli_failed(j->s.cli, "%" PRIu64 " placement groups have no quorum, so their data cannot be rebuilt; nothing was changed. "
+                          "Keep the old disks, and start the other servers that are down. If those are lost too, see `tercet recover "
+                          "--help`", unavailable);
+    return 0;
+}
+
+json_t *replace_steps(const struct join *j)
+{
+    const json_t *m = replace_member(j), *st;
+    json_t *steps = json_array();
+    size_t k;
+
+    if (j->meta_fresh)
+        json_array_append_new(steps, json_sprintf("add metadata server %" PRIu32 " on this host", j->meta));
+    else if (j->meta && !j->was)
+        json_array_append_new(steps, json_sprintf("rebuild metadata server %" PRIu32 " on this host", j->meta));
+    if (m)
+        json_array_append_new(steps, json_sprintf("remove metadata server %" PRIu64, json_u64(m, "id", 0)));
+    for (unsigned i = 0; i < j->n_disks; i++) {
+        const struct disk *d = &j->disks[i];
+        const char *verb = !d->fresh ? "start" : d->inherited ? "rebuild" : "add";
+
+        json_array_append_new(steps, json_sprintf("%s storage node %" PRIu32 " on %s", verb, d->node, cli_quote(d->dir)));
+    }
+    json_array_foreach(json_object_get(j->doc, "stores"), k, st)
+        if (is_left(j, st))
+            json_array_append_new(steps, json_sprintf("rebuild the data of storage node %" PRIu64 " on the other nodes, and remove it",
+                                                      json_u64(st, "node", 0)));
+    return steps;
+}
+
+/* ---- changes ---- */
+
+int replace_remove_member(struct join *j)
+{
+    uint64_t since = env_now(j->s.env);
+    const json_t *m;
+    int status = 0;
+
+    while (status == 0 && (m = replace_member(j))) {
+        uint32_t id = (uint32_t)json_u64(m, "id", 0);
+        struct group_changed c = setup_change(&j->s, &j->m, META_REMOVE, id, "");
+
+        if (c.end != GROUP_DONE && env_now(j->s.env) - since > STALLED_NS)
+            status = cli_failed(j->s.cli, "cannot remove metadata server %" PRIu32 ": %s. Check `tercet meta list`, then run this command "
+                                "again", id, c.text ? c.text : "the leader does not respond");
+        else if (c.end != GROUP_DONE)
+            setup_pause(&j->s, POLL_MS);
+        free(c.text);
+        if (status == 0)
+            status = join_look(j);
+    }
+    return status;
+}
+
+void replace_say(struct join *j, uint32_t node, enum node_verb verb)
+{
+    struct node_said said;
+    struct rpc_wait w;
+
+    rpc_wait_begin(&w, j->s.env);
+    node_say_start(j->s.env, &j->m, node, verb, &said, rpc_wait_done, &w);
+    rpc_wait(&w);
+    if (!said.refused) {
+        free(said.text);
+        return;
+    }
+    free(j->refusal);
+    j->refusal = said.text;
+}
+
+struct rebuild {
+    uint64_t groups; /* that are still to be copied */
+    bool done, moving;
+};
+
+/* Asks for whatever the storage node needs next, and adds its remaining work to @r. */
+static void advance_node(struct join *j, const json_t *st, struct rebuild *r)
+{
+    uint32_t node = (uint32_t)json_u64(st, "node", 0);
+    const char *admin = json_text(st, "admin", "in");
+    uint64_t coming = json_u64(st, "coming", 0), held = json_u64(st, "pgs", 0) + coming;
+
+    if (is_left(j, st)) {
+        if (held == 0 || strcmp(admin, "drain") != 0)
+            replace_say(j, node, held ? NODE_DRAIN : NODE_REMOVE);
+        r->groups += held;
+        r->moving = r->moving || json_u64(st, "leaving", 0) > 0;
+        r->done = false;
+        return;
+    }
+    for (unsigned i = 0; i < j->n_disks; i++) {
+        bool up = strcmp(json_text(st, "state", ""), "up") == 0, in = strcmp(admin, "in") == 0;
+
+        if (j->disks[i].node != node || !is_at(st, j->own))
+            continue;
+        if (!in) /* it has inherited the old node's maintenance or drain */
+            replace_say(j, node, NODE_ADD);
+        r->groups += coming;
+        r->moving = r->moving || (up && coming > 0);
+        r->done = r->done && up && in && coming == 0;
+    }
+}
+
+static struct rebuild advance(struct join *j)
+{
+    const json_t *m = json_by_id(json_object_get(j->doc, "members"), j->meta), *st;
+    struct rebuild r = {.done = true};
+    size_t k;
+
+    if (json_is_true(json_object_get(m, "learner")) && !json_is_true(json_object_get(m, "standby")))
+        r = (struct rebuild){.moving = json_u64(m, "silent_ms", 0) < SETUP_SILENT_MS};
+    json_array_foreach(json_object_get(j->doc, "stores"), k, st)
+        advance_node(j, st, &r);
+    r.moving = r.moving && json_u64(json_object_get(j->doc, "pgs"), "unavailable", 0) == 0;
+    return r;
+}
+
+int replace_await(struct join *j)
+{
+    uint64_t moved_at = env_now(j->s.env), told_at = 0;
+
+    for (;;) {
+        struct rebuild r;
+        uint64_t now;
+
+        if (join_look(j) != 0)
+            return CLI_FAILED;
+        r = advance(j);
+        now = env_now(j->s.env);
+        if (r.done)
+            return 0;
+        if (r.moving)
+            moved_at = now;
+        if (now - moved_at > STALLED_NS)
+            return cli_failed(j->s.cli, "the rebuild has stalled with %" PRIu64 " placement groups to go%s%s. Check `tercet status`, then "
+                              "run this command again", r.groups, j->refusal ? ": " : "", j->refusal ? j->refusal : "");
+        if (r.groups && !j->s.json && (!told_at || now - told_at > PROGRESS_NS)) {
+            printf("Rebuilding: %" PRIu64 " placement group%s to go.%s\n", r.groups, plural(r.groups),
+                   told_at ? "" : " If you interrupt this command, run it again to finish.");
+            fflush(stdout);
+            told_at = now;
+        }
+        setup_pause(&j->s, POLL_MS);
+    }
+}

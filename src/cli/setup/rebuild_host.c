@@ -1,0 +1,353 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The part of tercet rebuild that concerns this host: its disks, its address, its configuration and its daemons. */
+#include <errno.h>
+#include <inttypes.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "cli/setup/rebuild.h"
+#include "common/auth/own_key.h"
+#include "common/env/names.h"
+
+#define HEADING CONFIG_KEPT " rebuild."
+#define UNCHANGED "; nothing was changed"
+#define RESOLVE_MS 10000
+#define MEMBERS_FOR_FIVE_REPLICAS 5U
+
+/* ---- looking ---- */
+
+static int disk_read(struct rebuild *r, const char *dir)
+{
+    const struct cli *cli = r->s.cli;
+    struct rebuild_disk *d = &r->disks[r->n_disks];
+    int err;
+
+    if (!realpath(dir, d->dir))
+        return cli_failed(cli, "%s: %s" UNCHANGED ". Mount the data disk there", cli_quote(dir), strerror(errno));
+    err = disk_info_read(vfs_posix(), d->dir, &d->info);
+    if (err == -TC_E_NOENT)
+        return cli_failed(cli, "%s is not the data directory of a storage node" UNCHANGED ". Check that the disk is mounted. If this "
+                          "host's disk is lost, rebuild without this host and add it afterwards with `tercet join`", cli_quote(d->dir));
+    if (err < 0)
+        return cli_failed(cli, "cannot read the storage node's identity in %s: %s" UNCHANGED ". Keep the disk, and rebuild without it",
+                          cli_quote(d->dir), tc_strerror(err));
+    r->n_disks++;
+    r->own_map = r->disks[0].info.map;
+    if (!d->info.node)
+        return cli_failed(cli, "%s belongs to a storage node that was removed from its cluster" UNCHANGED ". Rebuild without it",
+                          cli_quote(d->dir));
+    for (const struct rebuild_disk *other = r->disks; other < d; other++) {
+        if (memcmp(other->info.map->cluster, d->info.map->cluster, sizeof d->info.map->cluster) != 0)
+            return cli_failed(cli, "%s and %s belong to different clusters" UNCHANGED, cli_quote(other->dir), cli_quote(d->dir));
+        if (other->info.node == d->info.node)
+            return cli_failed(cli, "%s and %s both hold storage node %" PRIu32 UNCHANGED ". Give only the one that was in use last",
+                              cli_quote(other->dir), cli_quote(d->dir), d->info.node);
+    }
+    return setup_sandbox_check(&r->s, d->dir);
+}
+
+static char *endpoint_at(const char *address, int port)
+{
+    return tc_asprintf("tcp://%s:%d", address, port);
+}
+
+/* A host's own name often resolves to a loopback address, which the others cannot use. */
+static int host_resolve(struct rebuild *r, struct rebuild_host *h)
+{
+    struct name_found found = {0};
+    char *endpoint;
+    int status = 0;
+
+    setup_address_text(h->name, h->address);
+    if (!name_is_address(h->address, &found))
+        names_find(&h->name, 1, RESOLVE_MS, &found);
+    if (found.err || !found.n)
+        return cli_failed(r->s.cli, "%s: %s" UNCHANGED ". Give host names or IP addresses, without ports", cli_quote(h->name),
+                          name_error(&found));
+    if (!name_is_loopback(&found))
+        snprintf(h->address, sizeof h->address, "%s", found.list[0].text);
+    else if (r->address)
+        setup_address_text(r->address, h->address);
+    else
+        status = setup_address_here(&r->s, h->address);
+    for (const struct rebuild_host *other = r->hosts; status == 0 && other < h; other++) {
+        if (strcmp(other->address, h->address) == 0)
+            return cli_usage_error(r->s.cli, "%s and %s are the same host", cli_quote(other->name), cli_quote(h->name));
+    }
+    endpoint = endpoint_at(h->address, CONFIG_PORT_META);
+    if (status == 0 && setup_endpoint_here(endpoint))
+        r->self = (uint32_t)(h - r->hosts);
+    if (status == 0 && r->metas.n < (r->own_map->n >= MEMBERS_FOR_FIVE_REPLICAS ? MEMBERS_FOR_FIVE_REPLICAS : SETUP_MEMBERS))
+        tool_members_add(&r->metas, r->metas.n + 1, endpoint);
+    free(endpoint);
+    return status;
+}
+
+static int hosts_resolve(struct rebuild *r, const char *list)
+{
+    char *rest = r->host_names = tc_strdup(list);
+    int status = 0;
+
+    r->self = UINT32_MAX;
+    r->hosts = tc_calloc(strlen(list) + 1, sizeof(*r->hosts));
+    while (rest && status == 0) {
+        struct rebuild_host *h = &r->hosts[r->n_hosts++];
+
+        h->name = strsep(&rest, ",");
+        if (!*h->name || r->n_hosts > CONFIG_STORAGES_MAX)
+            return cli_usage_error(r->s.cli, "invalid list of hosts %s: expected HOST,HOST,...", cli_quote(list));
+        status = host_resolve(r, h);
+    }
+    if (status == 0 && r->self == UINT32_MAX)
+        return cli_usage_error(r->s.cli, "this host is not among %s; list every host that has a data disk", cli_quote(list));
+    return status ? status : setup_address_check(&r->s, r->hosts[r->self].address);
+}
+
+int rebuild_look(struct rebuild *r, const char *hosts, char *const *dirs, uint32_t n_dirs)
+{
+    int status = 0;
+
+    for (uint32_t i = 0; i < n_dirs && status == 0; i++)
+        status = disk_read(r, dirs[i]);
+    if (status == 0 && own_key()->n == 0 && r->own_map->keys.list.plaintext != PLAINTEXT_EVERYWHERE)
+        return cli_failed(r->s.cli, "this cluster requires its key, but %s is missing" UNCHANGED ". Copy the cluster key there. If it is "
+                          "lost, run `tercet key new` on one host and copy that file to the others; each client then needs `tercet key "
+                          "renew`", cli_quote(own_key_path()));
+    return status ? status : hosts_resolve(r, hosts);
+}
+
+/* ---- the configuration ---- */
+
+bool rebuild_wrote_config(const struct rebuild *r)
+{
+    char *text = config_text_read(r->s.conf);
+    bool ours = text && strncmp(text, HEADING, strlen(HEADING)) == 0;
+
+    free(text);
+    return ours;
+}
+
+static char *text_begin(const struct rebuild *r, struct wire_str name)
+{
+    return tc_asprintf(HEADING " Tercet updates the [meta.N] sections as long as this line is present.\n"
+                       "# See tercet.conf(5) for all settings.\n"
+                       "[cluster]\nname = \"%.*s\"\nn = %" PRIu32 "\nw = %" PRIu32 "\nr = %" PRIu32 "\n",
+                       (int)name.n, name.n ? name.p : "", r->own_map->n, r->own_map->w, r->own_map->r);
+}
+
+static char *text_with_meta(const struct rebuild *r, char *text, uint32_t id, const char *endpoint)
+{
+    char *data = tc_asprintf("%s/meta-%" PRIu32, r->s.state, id);
+
+    text = config_text_with(text, "meta", id, endpoint, data, NULL);
+    free(data);
+    return text;
+}
+
+/* The disk gets the first free port. A zone that an administrator has named stays; one that was the old host's address follows it. */
+static char *text_with_disk(const struct rebuild *r, char *text, const struct rebuild_disk *d)
+{
+    const char *own = r->hosts[r->self].address, *zone = map_store(d->info.map, d->info.store)->zone;
+    struct name_found found;
+    char *endpoint = NULL;
+
+    for (int port = SETUP_PORT_STORAGE; !endpoint || strstr(text, endpoint); port++) {
+        free(endpoint);
+        endpoint = endpoint_at(own, port);
+    }
+    text = config_text_with(text, "storage", d->info.node, endpoint, d->dir, !*zone || name_is_address(zone, &found) ? own : zone);
+    free(endpoint);
+    return text;
+}
+
+/* The caller frees *@ret, also after an error. */
+static int text_parse(const struct rebuild *r, const char *text, struct config **ret)
+{
+    char err[600];
+
+    if (config_parse(text, r->s.conf, ret, err, sizeof err) < 0)
+        return cli_failed(r->s.cli, "%s" UNCHANGED, err);
+    return 0;
+}
+
+static int text_check_disks(const struct rebuild *r, const struct config *c)
+{
+    for (uint32_t i = 0; i < r->n_disks; i++) {
+        const struct rebuild_disk *d = &r->disks[i];
+        const struct config_node *node = config_storage(c, d->info.node);
+
+        if (!node || strcmp(node->data, d->dir) != 0)
+            return cli_failed(r->s.cli, "%s holds storage node %" PRIu32 ", but %s would have %s for that node" UNCHANGED,
+                              cli_quote(d->dir), d->info.node, cli_quote(r->s.conf), cli_quote(node ? node->data : ""));
+    }
+    return 0;
+}
+
+static int text_write(const struct rebuild *r, const char *was, const char *text)
+{
+    int status = setup_write(&r->s, r->s.conf, was, text);
+
+    return status == SETUP_AGAIN ? cli_failed(r->s.cli, "%s was changed by another process; run this command again", cli_quote(r->s.conf))
+                                 : status;
+}
+
+/* ---- preparing ---- */
+
+static bool same_nodes(const struct config_node *a, uint32_t n_a, const struct config_node *b, uint32_t n_b)
+{
+    for (uint32_t i = 0; i < n_a && n_a == n_b; i++) {
+        if (a[i].id != b[i].id || strcmp(a[i].endpoint, b[i].endpoint) != 0 || strcmp(a[i].data, b[i].data) != 0)
+            return false;
+    }
+    return n_a == n_b;
+}
+
+static int stop_all(const struct rebuild *r, const struct config *c)
+{
+    int status = 0;
+
+    for (uint32_t i = 0; i < c->n_metas && status == 0; i++)
+        status = setup_endpoint_here(c->metas[i].endpoint) ? setup_stop(&r->s, "meta", c->metas[i].id) : 0;
+    for (uint32_t i = 0; i < c->n_storages && status == 0; i++)
+        status = setup_stop(&r->s, "storage", c->storages[i].id);
+    return status;
+}
+
+/* The cluster's name is only in the backups. Returns the start of a configuration, or NULL if no backup is within reach. */
+static char *text_from_backup(struct rebuild *r)
+{
+    struct wire_arena arena = {0};
+    struct buf *first = NULL;
+    struct dump_head head;
+    char *text = NULL;
+
+    for (uint32_t i = 0; i < r->n_disks && !first; i++)
+        first = r->disks[i].info.backup_head ? buf_ref(r->disks[i].info.backup_head) : NULL;
+    if (!first)
+        first = rebuild_fetch_head(r);
+    if (first && dump_head_decode(slice_of(first->data, first->len), &arena, &head) == 0)
+        text = text_begin(r, head.genesis.name);
+    wire_arena_fini(&arena);
+    buf_unref(first);
+    return text;
+}
+
+/* An earlier run with other hosts or disks has its configuration replaced. One with the same is left as it is, with any edits. */
+static int configure(struct rebuild *r, const char *was, const struct config *old)
+{
+    char *text = old ? text_begin(r, wire_str_of(old->cluster.name)) : text_from_backup(r);
+    struct config *c = NULL;
+    int status;
+
+    if (!text)
+        return cli_failed(r->s.cli, "found no metadata backup on this host's disks" UNCHANGED ". Run this command on the other hosts "
+                          "first, and then here again. If no disk has a backup, see `tercet meta load --help`");
+    for (uint32_t i = 0; i < r->metas.n; i++)
+        text = text_with_meta(r, text, r->metas.ids[i], r->metas.endpoints[i]);
+    for (uint32_t i = 0; i < r->n_disks; i++)
+        text = text_with_disk(r, text, &r->disks[i]);
+    status = text_parse(r, text, &c);
+    if (status == 0)
+        status = text_check_disks(r, c);
+    if (status == 0 && r->s.dry) {
+        status = setup_tell_dry(&r->s, r->s.conf, text, "this host's daemons would be started");
+    } else if (status == 0 && !(old && same_nodes(old->metas, old->n_metas, c->metas, c->n_metas) &&
+                                same_nodes(old->storages, old->n_storages, c->storages, c->n_storages))) {
+        status = old ? stop_all(r, old) : 0;
+        status = status ? status : text_write(r, was, text);
+    }
+    config_free(c);
+    free(text);
+    return status;
+}
+
+int rebuild_prepare(struct rebuild *r)
+{
+    char *was = config_text_read(r->s.conf);
+    struct config *old = NULL;
+    int status = setup_sandbox_check(&r->s, r->s.state);
+
+    if (status == 0 && was && !rebuild_wrote_config(r))
+        status = cli_failed(r->s.cli, "%s exists" UNCHANGED ". If the metadata of every server is lost, stop and disable this host's "
+                            "daemons, move that file away, and run this command again", cli_quote(r->s.conf));
+    if (status == 0 && was)
+        status = text_parse(r, was, &old);
+    if (status == 0)
+        status = configure(r, was, old);
+    config_free(old);
+    free(was);
+    for (uint32_t i = 0; i < r->n_disks && status == 0 && !r->s.dry; i++)
+        status = setup_start(&r->s, "storage", r->disks[i].info.node);
+    if (status == 0 && !r->s.dry && r->self < r->metas.n) /* It comes last, so that its answer shows that the host is ready. */
+        status = setup_start(&r->s, "meta", r->self + 1);
+    return status;
+}
+
+/* ---- rejoining a cluster that runs ---- */
+
+static int check_still_listed(const struct rebuild *r, const json_t *leader, const struct rebuild_disk *d)
+{
+    const json_t *st;
+    char id[17];
+    size_t k;
+
+    snprintf(id, sizeof id, "%016" PRIx64, d->info.store);
+    json_array_foreach(json_object_get(leader, "stores"), k, st) {
+        if (strcmp(json_text(st, "store", ""), id) == 0)
+            return 0;
+    }
+    return cli_failed(r->s.cli, "the cluster is running, and has removed or replaced the storage node in %s" UNCHANGED ". Keep that disk "
+                      "until `tercet status` is healthy, and join this host with an empty one", cli_quote(d->dir));
+}
+
+static int run_join(const struct rebuild *r, const char *endpoint)
+{
+    char *self = setup_program("tercet"), *conf = tc_asprintf("--config=%s", r->s.conf), *state = tc_asprintf("--state=%s", r->s.state);
+    const char *argv[REBUILD_DISKS_MAX + 10] = {self, "join", endpoint + strlen("tcp://"), conf, state};
+    uint32_t n = 5;
+    int status;
+
+    for (uint32_t i = 0; i < r->n_disks; i++)
+        argv[n++] = r->disks[i].dir;
+    if (r->s.no_systemd)
+        argv[n++] = "--no-systemd";
+    if (r->s.public_address)
+        argv[n++] = "--allow-public";
+    if (r->s.hidden_dir)
+        argv[n++] = "--allow-hidden-dir";
+    status = setup_run(argv, r->s.json);
+    free(self);
+    free(conf);
+    free(state);
+    return status == 0 ? 0 : cli_failed(r->s.cli, "this host could not rejoin the cluster; fix the error above, then run this command "
+                                        "again");
+}
+
+int rebuild_rejoin(struct rebuild *r, const json_t *leader, const char *endpoint)
+{
+    char *was = config_text_read(r->s.conf);
+    char *text = was ? tc_strdup(was) : text_begin(r, wire_str_of(json_text(leader, "name", "tercet")));
+    struct config *old = NULL, *c = NULL;
+    int status = was ? text_parse(r, was, &old) : 0;
+    const json_t *m;
+    size_t k;
+
+    json_array_foreach(was ? NULL : json_object_get(leader, "members"), k, m)
+        text = text_with_meta(r, text, (uint32_t)json_u64(m, "id", 0), json_text(m, "endpoint", ""));
+    for (uint32_t i = 0; i < r->n_disks && status == 0; i++) {
+        status = check_still_listed(r, leader, &r->disks[i]);
+        if (!old || !config_storage(old, r->disks[i].info.node))
+            text = text_with_disk(r, text, &r->disks[i]);
+    }
+    status = status ? status : text_parse(r, text, &c);
+    status = status ? status : text_check_disks(r, c);
+    if (status == 0 && r->s.dry)
+        status = setup_tell_dry(&r->s, r->s.conf, text, "this host would rejoin the cluster, which is already running");
+    else if (status == 0 && (!was || strcmp(was, text) != 0))
+        status = text_write(r, was, text);
+    config_free(old);
+    config_free(c);
+    free(was);
+    free(text);
+    return status != 0 || r->s.dry ? status : run_join(r, endpoint);
+}

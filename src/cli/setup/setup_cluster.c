@@ -1,0 +1,62 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Requests that the setup commands send to a running cluster. */
+#include <stdio.h>
+
+#include "cli/setup/setup.h"
+
+#define PROBE_MS 1000
+#define POLL_MS 250
+#define UNSETTLED_NS (8 * NS_PER_S) /* a daemon that has just started still counts as down */
+#define SETTLING_NS (30 * NS_PER_S)
+
+struct group_changed setup_change(const struct setup *s, const struct tool_members *m, uint32_t op, uint32_t member, const char *endpoint)
+{
+    struct meta_change_req body = {.op = op, .member = member, .endpoint = wire_str_of(endpoint)};
+    struct group_changed c = {0};
+    struct rpc_wait w;
+
+    rpc_wait_begin(&w, s->env);
+    group_change_start(s->env, m, &body, &c, rpc_wait_done, &w);
+    rpc_wait(&w);
+    return c;
+}
+
+uint32_t setup_server_at(const struct setup *s, const char *endpoint)
+{
+    struct tool_members m = {0};
+    struct tool_status t;
+    uint32_t id;
+
+    tool_members_add(&m, 0, endpoint);
+    tool_status_ask(s->env, &m, PROBE_MS, &t);
+    id = (uint32_t)json_u64(t.docs[0], "id", 0);
+    tool_status_fini(&t);
+    tool_members_fini(&m);
+    return id;
+}
+
+struct tolerance setup_verdict(const struct setup *s, struct tool_members *m)
+{
+    uint64_t since = env_now(s->env);
+
+    for (;;) {
+        struct tool_status t;
+        struct tolerance verdict = tolerance_of(leader_find(s->env, m, SETUP_FIRST_CONTACT, &t) ? t.docs[t.leader] : NULL, NULL);
+
+        tool_status_fini(&t);
+        if (verdict.level >= TOLERANCE_NOT_REDUNDANT || env_now(s->env) - since > (verdict.settling ? SETTLING_NS : UNSETTLED_NS))
+            return verdict;
+        setup_pause(s, POLL_MS);
+    }
+}
+
+void setup_tell_risk(const struct tolerance *verdict)
+{
+    if (verdict->level == TOLERANCE_ONE_MACHINE)
+        return;
+    printf("%s: %s.\n", verdict->level == TOLERANCE_UNAVAILABLE ? "Warning: the filesystem is not fully available"
+                                                                : "Warning: the cluster cannot tolerate the failure of every server",
+           verdict->text);
+    if (verdict->action[0])
+        printf("  -> %s\n", verdict->action);
+}

@@ -1,0 +1,17 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A file to which a daemon appends lines, and which can be rotated without a signal. Every function may block. */
+#pragma once
+
+#include "common/base/base.h"
+
+struct log_file {
+    const char *path; /* borrowed; NULL for standard output */
+    int fd;
+    bool torn; /* the last write ended in the middle of a line */
+};
+
+/* Opens or creates @path with mode 0640; "-" is standard output. Returns 0 or a negative errno. */
+TC_MUST_CHECK int log_file_open(struct log_file *f, const char *path);
+/* Appends whole lines. If the file was renamed or deleted, a new one is created first. Returns 0 or a negative errno. */
+TC_MUST_CHECK int log_file_append(struct log_file *f, const char *lines, size_t len);
+void log_file_close(struct log_file *f);

@@ -1,0 +1,36 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Numbers, sizes and durations as users type them and as Tercet prints them. Commands, configuration and mount options all use these. */
+#pragma once
+
+#include "common/base/base.h"
+
+struct parsed {
+    uint64_t value;
+    const char *error; /* why the text was refused, as a static string; NULL if it was accepted */
+    bool ambiguous;    /* the user may have meant something else, and should be told how it was understood */
+};
+
+/* A whole number, optionally with thousands separators: 10000 or 10,000. */
+struct parsed parse_number(const char *text);
+/* A number of things, which may also have a decimal suffix: 500k, 1.5M, 2G. */
+struct parsed parse_count(const char *text);
+/* A size in bytes: 4096, 512M, 1.5T, "200 GB", "1.5 GiB". Every unit is a power of 1024. */
+struct parsed parse_size(const char *text);
+/*
+ * A duration: 90s, 1.5h, 1d12h, "2 days", 1y. The value counts units of @unit_ns, and so does a bare number, which is reported as
+ * ambiguous. A month has 30 days and a year 365; "M" means minutes, like "m".
+ */
+struct parsed parse_duration(const char *text, uint64_t unit_ns);
+/* The option wait= of mounts and of the library, in milliseconds; "forever" is UINT64_MAX. The error is a phrase to follow "expected". */
+struct parsed parse_wait_ms(const char *text);
+
+/* Each of these returns @out. The parsers above accept what they print. */
+const char *format_bytes(uint64_t bytes, char out[16]); /* "1.5 GiB" */
+const char *format_count(uint64_t n, char out[32]);     /* "4,112,904" */
+#define DURATION_TEXT 48
+const char *format_duration(uint64_t value, uint64_t unit_ns, char out[DURATION_TEXT]); /* "36 hours", in the largest exact unit */
+/* The suffix of a regular plural: printf("%u file%s", n, plural(n)). */
+static inline const char *plural(uint64_t n)
+{
+    return n == 1 ? "" : "s";
+}

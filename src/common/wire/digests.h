@@ -1,0 +1,43 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The messages with which replicas compare placement groups without listing them (PROTOCOL 6.6). Earlier releases answer both with
+ * BAD_MESSAGE. A digest of 0 means that the node cannot vouch for the group.
+ */
+#pragma once
+
+#include "common/wire/schema.h"
+
+enum { MSG_DIGESTS = 107, MSG_RECENT_CHUNKS = 108 }; /* of enum msg_type */
+
+#define DIGESTS_MAX 4096u      /* placement groups in one request */
+#define RECENT_CHUNKS_MAX 512u /* chunks that each side may name */
+
+#define DIGESTS_REQ(F, S, L)                                                                   \
+    F(u64, barrier, 1, true)                                                                   \
+    F(u64s, pgs, 2, false)                                                                     \
+    F(u64s, epochs, 3, false) /* of those groups */                                            \
+    F(u64, store, 20, false)
+WIRE_DECLARE(digests_req, DIGESTS_REQ)
+
+#define DIGESTS_RES(F, S, L) F(u64s, digests, 1, false)
+WIRE_DECLARE(digests_res, DIGESTS_RES)
+
+#define CHUNK_SHARE(F, S, L)                                                                   \
+    F(u64, ino, 1, true)                                                                       \
+    F(u32, index, 2, true)                                                                     \
+    F(u64, share, 3, false) /* the chunk's term in the group's digest; unused in a request */
+WIRE_DECLARE(chunk_share, CHUNK_SHARE)
+
+#define RECENT_CHUNKS_REQ(F, S, L)                                                             \
+    F(u64, barrier, 1, true)                                                                   \
+    F(u64, pg, 2, true)                                                                        \
+    F(u64, pg_epoch, 3, true)                                                                  \
+    L(chunk_share, chunks, 4, false) /* the sender's latest changes */                         \
+    F(u32, max, 5, false) /* how many of its own the receiver adds */                          \
+    F(u64, store, 20, false)
+WIRE_DECLARE(recent_chunks_req, RECENT_CHUNKS_REQ)
+
+#define RECENT_CHUNKS_RES(F, S, L)                                                             \
+    F(u64, digest, 1, false)                                                                   \
+    L(chunk_share, chunks, 2, false) /* in ascending order, as of the same moment as the digest */
+WIRE_DECLARE(recent_chunks_res, RECENT_CHUNKS_RES)

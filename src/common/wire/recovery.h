@@ -1,0 +1,62 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Messages for recovering from the permanent loss of a majority (PROTOCOL 1.11 and 6.8). */
+#pragma once
+
+#include "common/wire/schema.h"
+
+enum { MSG_RISK_SCAN = 83, MSG_ABANDON_NODES = 84, MSG_ABANDONED = 85, CMD_ABANDON_NODES = 247 }; /* of enum msg_type */
+
+/* What is left of a placement group without the lost nodes. */
+enum pg_risk { PG_SAFE, PG_NO_QUORUM, PG_NO_REPLICA };
+
+/* Why a file may have lost data, in ascending order of severity. */
+enum file_risk {
+    RISK_NONE,
+    RISK_UNCONFIRMED, /* some write was not confirmed by every replica */
+    RISK_OPEN,        /* it had a writer, or its last writer's blocks were not reconciled yet */
+    RISK_NO_REPLICA,  /* part of it lies in a placement group without a surviving replica */
+};
+
+/* One page of a scan of all directory entries. Any metadata server answers it from the state that it has applied. */
+#define RISK_SCAN_REQ(F, S, L)                                                                 \
+    F(bin, pgs, 1, true)     /* an enum pg_risk for each placement group */                    \
+    F(u64, parent, 2, false) /* where to continue, from the previous reply */                  \
+    F(u64, cookie, 3, false)
+WIRE_DECLARE(risk_scan_req, RISK_SCAN_REQ)
+/* A file at risk, or any directory, from which the caller builds the paths. */
+#define RISK_ITEM(F, S, L)                                                                     \
+    F(u64, parent, 1, true)                                                                    \
+    F(str, name, 2, true)                                                                      \
+    F(u64, ino, 3, true)                                                                       \
+    F(u32, risk, 4, false) /* enum file_risk; RISK_NONE for a directory */                     \
+    F(u64, size, 5, false)                                                                     \
+    F(u64, mtime, 6, false)
+WIRE_DECLARE(risk_item, RISK_ITEM)
+#define RISK_SCAN_RES(F, S, L)                                                                 \
+    L(risk_item, items, 1, false)                                                              \
+    F(boolean, eof, 2, false)                                                                  \
+    F(u64, parent, 3, false)                                                                   \
+    F(u64, cookie, 4, false)                                                                   \
+    F(u64, clock, 5, false) /* the time of the last entry that was applied */
+WIRE_DECLARE(risk_scan_res, RISK_SCAN_RES)
+
+/*
+ * The request and the command. Repeating it changes nothing. AGAIN: the leader is waiting for the clients' caching windows to close.
+ * BUSY: one of the nodes is up. QUORUM_LOST: no node would be left. VERSION: a server is too old.
+ */
+#define ABANDON_NODES(F, S, L) F(u64s, stores, 1, true)
+WIRE_DECLARE(abandon_nodes, ABANDON_NODES)
+
+/* A notice between metadata servers. With @up_to it is a verdict, and without it a server's question about itself. */
+#define ABANDONED_MSG(F, S, L)                                                                 \
+    F(u64, term, 1, false)  /* of the server that asks */                                      \
+    F(u64, up_to, 2, false) /* servers whose term is not above this were abandoned */
+WIRE_DECLARE(abandoned_msg, ABANDONED_MSG)
+
+/* The row in which the state machine remembers its recoveries. */
+#define RECOVERY_ROW(F, S, L)                                                                  \
+    F(u64, term_floor, 1, false)     /* after the last recovery of the metadata cluster */     \
+    F(u64, time, 2, false)           /* of that recovery */                                    \
+    L(member_info, members, 3, false) /* the metadata servers before it */                     \
+    F(boolean, spread, 4, false)     /* before nodes were abandoned, there was a zone for each replica */
+WIRE_DECLARE(recovery_row, RECOVERY_ROW)

@@ -1,0 +1,28 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * What /proc tells about the thread that made a request. A daemon whose PID namespace does not contain that thread learns nothing beyond
+ * the user and group in the request. None of these functions makes a request to a filesystem, so none can block on this mount.
+ */
+#pragma once
+
+#include "fuse/fuse_internal.h"
+#include "namespace/lineage.h"
+
+/* The caller of this function frees ret->groups. */
+void caller_identity(fuse_req_t req, struct identity *ret);
+
+#define CALLER_ROOTS_MAX 64u
+
+/*
+ * The directories of this filesystem that are mounted, and not covered by another mount, in the caller's mount namespace. A caller that
+ * shares the namespace and root directory of the daemon has the root of the mount.
+ */
+struct caller_roots {
+    uint32_t n; /* 0: it has none, or they are not known */
+    uint64_t ino[CALLER_ROOTS_MAX];
+    bool read_only[CALLER_ROOTS_MAX];
+};
+void caller_roots(fuse_req_t req, struct caller_roots *ret);
+
+/* The name of the caller's program, or an empty string. */
+void caller_program(fuse_req_t req, char ret[32]);

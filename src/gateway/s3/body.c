@@ -1,0 +1,273 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "gateway/s3/body.h"
+
+#include "gateway/s3/chunked.h"
+#include "gateway/s3/sink.h"
+
+struct s3_body {
+    struct s3_request *r;
+    bool framed;
+    struct s3_chunked chunked;
+    uint64_t length, received;
+    struct s3_sum sums[S3_SUMS];
+    uint8_t wanted[S3_SUMS][S3_SUM_MAX];
+    bool is_wanted[S3_SUMS];
+
+    struct s3_sink sink; /* if it has a file */
+    struct s3_fields *record;
+    struct bytes text; /* otherwise */
+    s3_done_fn *done;
+    void *arg;
+};
+
+/* ---- the headers ---- */
+
+static enum s3_error read_payload(struct s3_body *b)
+{
+    struct s3_request *r = b->r;
+    const char *payload = r->signature.payload;
+    const struct s3_algorithm *trailer = s3_checksum_find(s3_header(r, "x-amz-trailer"));
+
+    if (r->signature.presigned && s3_header(r, "x-amz-content-sha256") && strcmp(payload, S3_UNSIGNED_PAYLOAD) == 0)
+        payload = s3_header(r, "x-amz-content-sha256");
+    if (strcmp(payload, "STREAMING-AWS4-HMAC-SHA256-PAYLOAD") == 0 || strcmp(payload, "STREAMING-AWS4-HMAC-SHA256-PAYLOAD-TRAILER") == 0)
+        b->chunked.signature = &r->signature;
+    b->framed = b->chunked.signature || strcmp(payload, "STREAMING-UNSIGNED-PAYLOAD-TRAILER") == 0;
+    if (s3_header(r, "x-amz-trailer") && !strstr(payload, "-TRAILER"))
+        return S3_BAD_TRAILER;
+    if (s3_header(r, "x-amz-trailer") && !trailer)
+        return S3_NOT_IMPLEMENTED;
+    if (trailer) {
+        b->chunked.trailer_name = trailer->header;
+        s3_sum_start(&b->sums[S3_SUM_CHECKSUM], trailer);
+    }
+    if (b->framed)
+        return s3_field_number(&r->message.headers, "x-amz-decoded-content-length", &b->length) ? S3_OK : S3_NO_LENGTH;
+    if (s3_header(r, "transfer-encoding"))
+        b->length = S3_LENGTH_UNKNOWN;
+    else if (!s3_field_number(&r->message.headers, "content-length", &b->length))
+        b->length = 0;
+    if (strcmp(payload, S3_UNSIGNED_PAYLOAD) == 0)
+        return S3_OK;
+    b->is_wanted[S3_SUM_PAYLOAD] = true;
+    s3_sum_start(&b->sums[S3_SUM_PAYLOAD], s3_sha256);
+    return s3_sum_from_hex(s3_sha256, payload, b->wanted[S3_SUM_PAYLOAD]) ? S3_OK : S3_BAD_SHA256;
+}
+
+static enum s3_error read_checksum(struct s3_body *b)
+{
+    for (const struct s3_algorithm *a = s3_checksums; a->name; a++) {
+        const char *value = s3_header(b->r, a->header);
+
+        if (!value)
+            continue;
+        if (b->sums[S3_SUM_CHECKSUM].algorithm)
+            return S3_BAD_REQUEST;
+        if (!s3_sum_from_base64(a, value, b->wanted[S3_SUM_CHECKSUM]))
+            return S3_BAD_DIGEST;
+        b->is_wanted[S3_SUM_CHECKSUM] = true;
+        s3_sum_start(&b->sums[S3_SUM_CHECKSUM], a);
+    }
+    return S3_OK;
+}
+
+enum s3_error s3_body_prepare(struct s3_request *r, bool with_checksum)
+{
+    struct s3_body *b = r->body = tc_calloc(1, sizeof *b);
+    const char *md5 = s3_header(r, "content-md5");
+    enum s3_error error;
+
+    b->r = r;
+    b->is_wanted[S3_SUM_MD5] = md5 != NULL;
+    if (md5 && !s3_sum_from_base64(&s3_md5, md5, b->wanted[S3_SUM_MD5]))
+        return S3_INVALID_DIGEST;
+    s3_sum_start(&b->sums[S3_SUM_MD5], &s3_md5);
+    error = read_payload(b);
+    return error == S3_OK && with_checksum ? read_checksum(b) : error;
+}
+
+uint64_t s3_body_length(const struct s3_request *r)
+{
+    return r->body->length;
+}
+
+enum s3_error s3_body_require(struct s3_request *r, const struct s3_algorithm *algorithm)
+{
+    struct s3_sum *sum = &r->body->sums[S3_SUM_CHECKSUM];
+
+    if (algorithm && !sum->algorithm)
+        s3_sum_start(sum, algorithm);
+    return !algorithm || sum->algorithm == algorithm ? S3_OK : S3_BAD_REQUEST;
+}
+
+void s3_body_free(struct s3_body *b)
+{
+    if (!b)
+        return;
+    for (unsigned i = 0; i < S3_SUMS; i++)
+        s3_sum_fini(&b->sums[i]);
+    s3_chunked_fini(&b->chunked);
+    bytes_fini(&b->text);
+    free(b);
+}
+
+/* ---- the end of the body ---- */
+
+static enum s3_error check_sums(struct s3_body *b)
+{
+    if (b->chunked.trailer_name) {
+        b->is_wanted[S3_SUM_CHECKSUM] = true;
+        if (!s3_sum_from_base64(b->sums[S3_SUM_CHECKSUM].algorithm, b->chunked.trailer, b->wanted[S3_SUM_CHECKSUM]))
+            return S3_BAD_DIGEST;
+    }
+    for (unsigned i = 0; i < S3_SUMS; i++) {
+        if (b->is_wanted[i] && memcmp(b->wanted[i], b->sums[i].value, b->sums[i].algorithm->size) != 0)
+            return i == S3_SUM_PAYLOAD ? S3_BAD_SHA256 : S3_BAD_DIGEST;
+    }
+    return S3_OK;
+}
+
+static void on_closed(void *arg, int status)
+{
+    struct s3_body *b = arg;
+
+    if (status == 0)
+        status = (int)check_sums(b);
+    if (status == 0)
+        s3_record_set_sums(b->record, &b->sums[S3_SUM_MD5], &b->sums[S3_SUM_CHECKSUM]);
+    b->done(b->arg, status);
+}
+
+static enum s3_error parse_document(struct s3_body *b)
+{
+    enum s3_error error;
+
+    for (unsigned i = 0; i < S3_SUMS; i++) {
+        s3_sum_add(&b->sums[i], b->text.data, b->text.len);
+        s3_sum_end(&b->sums[i]);
+    }
+    error = check_sums(b);
+    if (error == S3_OK && b->text.len > 0) {
+        b->r->document = s3_xml_parse(b->text.data, b->text.len);
+        error = b->r->document ? S3_OK : S3_BAD_XML;
+    }
+    bytes_fini(&b->text);
+    return error;
+}
+
+/* Whatever else the client sends is discarded. */
+static void end(struct s3_body *b, int status)
+{
+    b->r->peer_ops = NULL;
+    if (b->sink.file)
+        s3_sink_close(&b->sink, status, on_closed);
+    else
+        b->done(b->arg, status ? status : (int)parse_document(b));
+}
+
+static void on_end(void *arg)
+{
+    struct s3_body *b = arg;
+    enum s3_error error = b->framed ? s3_chunked_end(&b->chunked) : S3_OK;
+
+    end(b, (int)(error == S3_OK && b->length != S3_LENGTH_UNKNOWN && b->received != b->length ? S3_BAD_LENGTH : error));
+}
+
+static void on_over(void *arg)
+{
+    end(arg, S3_BAD_LENGTH);
+}
+
+/* ---- the data ---- */
+
+static enum s3_error check_size(const struct s3_body *b, uint64_t size)
+{
+    uint64_t max = b->r->s3->f->upload_max;
+
+    if (size > b->length)
+        return S3_BAD_LENGTH;
+    if (!b->sink.file)
+        return size > S3_XML_MAX ? S3_XML_TOO_LARGE : S3_OK;
+    return max && size > max ? S3_TOO_LARGE : S3_OK;
+}
+
+static size_t take(struct s3_body *b, const char *data, size_t len)
+{
+    if (b->sink.file) {
+        len = s3_sink_write(&b->sink, data, len);
+        b->r->s3->bytes_received += len;
+    } else {
+        bytes_add(&b->text, data, len);
+    }
+    if (b->framed)
+        s3_chunked_data(&b->chunked, data, len);
+    b->received += len;
+    return len;
+}
+
+static size_t on_data(void *arg, const void *data, size_t len)
+{
+    struct s3_body *b = arg;
+    size_t at = 0;
+
+    while (at < len) {
+        size_t n, taken;
+        enum s3_error error;
+
+        if (b->framed)
+            at += s3_chunked_frame(&b->chunked, (const char *)data + at, len - at);
+        n = b->framed ? (size_t)MIN(len - at, b->chunked.left) : len - at;
+        error = b->chunked.error ? b->chunked.error : check_size(b, b->received + n);
+        if (error != S3_OK) {
+            end(b, (int)error);
+            return len;
+        }
+        taken = take(b, (const char *)data + at, n);
+        at += taken;
+        if (taken < n)
+            break;
+    }
+    return at;
+}
+
+static void on_room(void *arg)
+{
+    struct s3_body *b = arg;
+
+    if (b->sink.status != 0)
+        end(b, b->sink.status);
+    else
+        exchange_go_on(b->r->x);
+}
+
+static void receive(struct s3_body *b, s3_done_fn *done, void *arg)
+{
+    static const struct exchange_ops ops = {.body = on_data, .body_end = on_end, .over = on_over};
+    struct s3_request *r = b->r;
+
+    b->done = done;
+    b->arg = arg;
+    if (!r->x) {
+        on_over(b);
+    } else if (!exchange_has_body(r->x)) {
+        on_end(b);
+    } else {
+        r->peer_ops = &ops;
+        r->peer_arg = b;
+        exchange_take_body(r->x);
+    }
+}
+
+void s3_body_to_file(struct s3_request *r, struct tc_file *file, uint64_t off, struct s3_fields *record, s3_done_fn *done, void *arg)
+{
+    struct s3_body *b = r->body;
+
+    b->record = record;
+    b->sink = (struct s3_sink){.s3 = r->s3, .file = file, .off = off, .expected = b->length, .sums = b->sums, .room = on_room, .arg = b};
+    receive(b, done, arg);
+}
+
+void s3_body_to_document(struct s3_request *r, s3_done_fn *done, void *arg)
+{
+    receive(r->body, done, arg);
+}

@@ -1,0 +1,24 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Receives the body of a request and verifies its signatures, length and checksums. The header x-amz-content-sha256 alone says how it is
+ * framed, because some clients send aws-chunked bodies without a Content-Encoding.
+ */
+#pragma once
+
+#include "gateway/s3/request.h"
+
+#define S3_LENGTH_UNKNOWN UINT64_MAX
+
+/* Checks the headers that describe the body. Without @with_checksum, the x-amz-checksum- headers are about something else. */
+enum s3_error s3_body_prepare(struct s3_request *r, bool with_checksum);
+/* Accepts NULL. */
+void s3_body_free(struct s3_body *b);
+/* The announced length of the data. */
+uint64_t s3_body_length(const struct s3_request *r);
+/* Asks for a checksum of this kind. Fails if the client sends another kind. */
+enum s3_error s3_body_require(struct s3_request *r, const struct s3_algorithm *algorithm);
+
+/* Writes the data durably to @file at @off. On success, the ETag and any checksum have been set in @record. */
+void s3_body_to_file(struct s3_request *r, struct tc_file *file, uint64_t off, struct s3_fields *record, s3_done_fn *done, void *arg);
+/* Keeps the data in memory, and parses it into r->document unless it is empty. May call back from inside. */
+void s3_body_to_document(struct s3_request *r, s3_done_fn *done, void *arg);

@@ -1,0 +1,80 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The errors of the S3 API. A status in this folder is 0, a negative error of the client library, or one of these. */
+#pragma once
+
+#include "common/base/base.h"
+
+/* Name, HTTP status, S3 error code, message. */
+#define S3_ERRORS(E)                                                                                                                     \
+    E(ANONYMOUS, 403, "AccessDenied", "Requests must be signed; create a key with tercet gateway s3key.")                                \
+    E(READ_ONLY, 403, "AccessDenied", "This access key, or the gateway's own key, does not allow changes.")                              \
+    E(DENIED, 403, "AccessDenied", "Access to this name is not allowed.")                                                                \
+    E(UNSIGNED_HEADER, 403, "AccessDenied", "The Host header and all x-amz- headers must be signed.")                                    \
+    E(NO_DATE, 403, "AccessDenied", "The request has no valid x-amz-date or Date header.")                                               \
+    E(EXPIRED, 403, "AccessDenied", "The presigned URL has expired, or its lifetime exceeds 7 days.")                                    \
+    E(SKEWED, 403, "RequestTimeTooSkewed", "The clocks of the client and the gateway differ by more than 15 minutes.")                   \
+    E(UNKNOWN_KEY, 403, "InvalidAccessKeyId", "The gateway's users file has no such access key, or the file is world-readable.")         \
+    E(BAD_SIGNATURE, 403, "SignatureDoesNotMatch", "The signature is wrong; check the secret key.")                                      \
+    E(BAD_AUTHORIZATION, 400, "AuthorizationHeaderMalformed", "The Authorization header is malformed.")                                  \
+    E(BAD_PRESIGNED, 400, "AuthorizationQueryParametersError", "The X-Amz- parameters of the presigned URL are malformed.")              \
+    E(SIGNATURE_V2, 501, "NotImplemented", "Only signature version 4 (AWS4-HMAC-SHA256) is supported.")                                  \
+    E(NOT_IMPLEMENTED, 501, "NotImplemented", "This operation is not supported.")                                                        \
+    E(OLD_LEVEL, 501, "NotImplemented", "Conditional changes need a higher feature level; finish the upgrade of the cluster.")           \
+    E(DIRECTORY_CONDITION, 501, "NotImplemented", "Conditional changes are not supported for keys that end with a slash.")               \
+    E(BAD_URI, 400, "InvalidURI", "The URL has an invalid percent-encoding or a NUL byte.")                                              \
+    E(BAD_ARGUMENT, 400, "InvalidArgument", "A parameter or header has an invalid value.")                                               \
+    E(BAD_REQUEST, 400, "InvalidRequest", "The request is invalid.")                                                                     \
+    E(TOO_MANY_HEADERS, 400, "RequestHeaderSectionTooLarge", "The request has more than 256 headers or parameters.")                     \
+    E(BAD_BUCKET_NAME, 400, "InvalidBucketName", "A bucket name has 3 to 63 lowercase letters, digits, hyphens and dots.")               \
+    E(BAD_KEY, 400, "InvalidArgument", "A key must be a valid path: no component may be empty, . or ..")                                 \
+    E(RESERVED_KEY, 400, "InvalidArgument", "Keys that contain the component .snapshots or .tercet cannot be changed.")                  \
+    E(KEY_TOO_LONG, 400, "KeyTooLongError", "A key is limited to 1024 bytes, and to 255 bytes between slashes.")                         \
+    E(DIRECTORY_DATA, 400, "InvalidArgument", "A key that ends with a slash is a directory and cannot hold data.")                       \
+    E(METADATA_TOO_LARGE, 400, "MetadataTooLarge", "The metadata of an object is limited to 8 KiB.")                                     \
+    E(BAD_XML, 400, "MalformedXML", "The request body is not the XML document that this operation expects.")                             \
+    E(XML_TOO_LARGE, 400, "MaxMessageLengthExceeded", "The XML document is larger than 2 MiB.")                                          \
+    E(BAD_CHUNK, 400, "InvalidRequest", "The aws-chunked encoding of the body is malformed.")                                            \
+    E(BAD_TRAILER, 400, "MalformedTrailerError", "The trailer is missing, or is not the one that x-amz-trailer announced.")              \
+    E(BAD_LENGTH, 400, "IncompleteBody", "The body does not have the announced length.")                                                 \
+    E(NO_LENGTH, 411, "MissingContentLength", "An aws-chunked body needs the header x-amz-decoded-content-length.")                      \
+    E(INVALID_DIGEST, 400, "InvalidDigest", "The Content-MD5 header is not a base64-encoded MD5 digest.")                                \
+    E(BAD_DIGEST, 400, "BadDigest", "The data does not match the checksum that was sent with it.")                                       \
+    E(BAD_SHA256, 400, "XAmzContentSHA256Mismatch", "The body does not match x-amz-content-sha256.")                                     \
+    E(TOO_LARGE, 400, "EntityTooLarge", "The object exceeds the gateway's upload_max or the maximum file size.")                         \
+    E(PART_TOO_SMALL, 400, "EntityTooSmall", "Every part except the last must have at least 5 MiB.")                                     \
+    E(BAD_PART, 400, "InvalidPart", "A part does not exist, or has a different ETag or checksum.")                                       \
+    E(BAD_PART_ORDER, 400, "InvalidPartOrder", "The parts must be listed in ascending order.")                                           \
+    E(COPY_TO_ITSELF, 400, "InvalidRequest", "Copying an object onto itself requires x-amz-metadata-directive: REPLACE.")                \
+    E(NO_BUCKET, 404, "NoSuchBucket", "The bucket does not exist.")                                                                      \
+    E(NO_KEY, 404, "NoSuchKey", "The key does not exist.")                                                                               \
+    E(NO_VERSION, 404, "NoSuchVersion", "Versioning is off, so the only version is null.")                                               \
+    E(NO_UPLOAD, 404, "NoSuchUpload", "The multipart upload does not exist; it may have been completed or aborted.")                     \
+    E(NO_POLICY, 404, "NoSuchBucketPolicy", "The bucket has no policy.")                                                                 \
+    E(NO_CORS, 404, "NoSuchCORSConfiguration", "The bucket has no CORS configuration.")                                                  \
+    E(NO_LIFECYCLE, 404, "NoSuchLifecycleConfiguration", "The bucket has no lifecycle configuration.")                                   \
+    E(NO_LOCK, 404, "ObjectLockConfigurationNotFoundError", "The bucket has no object lock configuration.")                              \
+    E(NO_TAGS, 404, "NoSuchTagSet", "The bucket has no tags.")                                                                           \
+    E(NOT_EMPTY, 409, "BucketNotEmpty", "The bucket's directory contains files or has snapshots.")                                       \
+    E(NAME_TAKEN, 409, "BucketAlreadyExists", "A file has the name of this bucket.")                                                     \
+    E(IS_DIRECTORY, 409, "KeyConflict", "A directory, symbolic link or special file has the name of this key.")                          \
+    E(NOT_DIRECTORY, 409, "KeyConflict", "A prefix of this key is a file, so it cannot also be a directory.")                            \
+    E(OTHER_TREE, 409, "KeyConflict", "The directory has its own Tercet keys, and needs a gateway of its own.")                          \
+    E(PRECONDITION, 412, "PreconditionFailed", "The object does not match the preconditions of the request.")                            \
+    E(BAD_RANGE, 416, "InvalidRange", "The range is outside the object.")                                                                \
+    E(QUOTA, 403, "QuotaExceeded", "The quota of the directory is exceeded; delete objects or raise the quota.")                         \
+    E(NO_ROOM, 403, "QuotaExceeded", "The object is larger than the space that the quota or the cluster has left.")                      \
+    E(FULL, 507, "InsufficientStorage", "The cluster is out of space; delete files or add capacity.")                                    \
+    E(CONTENDED, 503, "SlowDown", "Other clients changed the object or its directory during the request; try again.")                    \
+    E(UNAVAILABLE, 503, "ServiceUnavailable", "The cluster did not respond in time; tercet status shows its state.")                     \
+    E(INTERNAL, 500, "InternalError", "The operation failed; check tercet status.")
+
+#define S3_ERROR_NAME(name, status, code, message) S3_##name,
+enum s3_error { S3_OK, S3_ERRORS(S3_ERROR_NAME) };
+
+struct s3_error_text {
+    unsigned status;
+    const char *code, *message;
+};
+
+/* @status is not 0. */
+const struct s3_error_text *s3_error_text(int status);

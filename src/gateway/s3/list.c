@@ -1,0 +1,175 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* ListObjects in both versions, and ListObjectVersions. A continuation token is just the last key, so any gateway can continue. */
+#include "gateway/s3/handlers.h"
+#include "gateway/s3/scan.h"
+
+#define PAGE_MAX 1000
+
+struct listing {
+    struct s3_request *r;
+    enum { LIST_V1, LIST_V2, LIST_VERSIONS } kind;
+    bool url;
+    char *token; /* decoded */
+    struct s3_trail trail; /* to the directory of the prefix */
+    struct s3_scan scan;
+};
+
+static void listing_fini(void *state)
+{
+    struct listing *l = state;
+
+    s3_scan_fini(&l->scan);
+    s3_trail_fini(&l->trail);
+    free(l->token);
+}
+
+bool s3_read_limit(struct s3_request *r, const char *name, unsigned max, unsigned *ret)
+{
+    uint64_t value = max;
+
+    if (s3_parameter(r, name) && !s3_field_number(&r->message.query, name, &value)) {
+        s3_fail_because(r, S3_BAD_ARGUMENT, "The parameter %s must be a number.", name);
+        return false;
+    }
+    *ret = (unsigned)MIN(value, (uint64_t)max);
+    return true;
+}
+
+bool s3_read_encoding(struct s3_request *r, bool *ret_url)
+{
+    const char *type = s3_field_text(&r->message.query, "encoding-type");
+
+    *ret_url = strcmp(type, "url") == 0;
+    if (*type && !*ret_url)
+        s3_fail_because(r, S3_BAD_ARGUMENT, "The only encoding-type is url.");
+    return !*type || *ret_url;
+}
+
+/* ---- the response ---- */
+
+static void write_markers(struct listing *l, const char *last)
+{
+    struct s3_request *r = l->r;
+    struct bytes *b = &r->out;
+
+    if (l->kind == LIST_V1) {
+        s3_xml_key(b, "Marker", s3_field_text(&r->message.query, "marker"), l->url);
+        s3_xml_key(b, "NextMarker", last, l->url);
+    } else if (l->kind == LIST_V2) {
+        s3_xml_text(b, "ContinuationToken", s3_parameter(r, "continuation-token"));
+        s3_xml_key(b, "NextContinuationToken", last, true);
+        s3_xml_key(b, "StartAfter", s3_parameter(r, "start-after"), l->url);
+        s3_xml_number(b, "KeyCount", l->scan.n);
+    } else {
+        s3_xml_key(b, "KeyMarker", s3_field_text(&r->message.query, "key-marker"), l->url);
+        s3_xml_text(b, "VersionIdMarker", s3_field_text(&r->message.query, "version-id-marker"));
+        s3_xml_key(b, "NextKeyMarker", last, l->url);
+        s3_xml_text(b, "NextVersionIdMarker", last ? "null" : NULL);
+    }
+}
+
+static void write_object(struct listing *l, const struct s3_item *item)
+{
+    const char *element = l->kind == LIST_VERSIONS ? "Version" : "Contents";
+    struct bytes *b = &l->r->out;
+    char etag[S3_ETAG_SIZE];
+
+    s3_xml_open(b, element);
+    s3_xml_key(b, "Key", item->key, l->url);
+    if (l->kind == LIST_VERSIONS)
+        s3_xml_raw(b, "<VersionId>null</VersionId><IsLatest>true</IsLatest>");
+    s3_xml_time(b, "LastModified", item->object.facts.mtime);
+    s3_xml_text(b, "ETag", s3_object_etag(&item->object, etag));
+    s3_xml_number(b, "Size", s3_object_size(&item->object));
+    if (l->kind != LIST_V2 || strcasecmp(s3_field_text(&l->r->message.query, "fetch-owner"), "true") == 0)
+        s3_xml_user(b, "Owner", l->r->user->name);
+    s3_xml_text(b, "StorageClass", "STANDARD");
+    s3_xml_close(b, element);
+}
+
+static void on_scanned(void *arg, int status)
+{
+    struct listing *l = arg;
+    const struct s3_scan *s = &l->scan;
+    const char *root = l->kind == LIST_VERSIONS ? "ListVersionsResult" : "ListBucketResult";
+    struct bytes *b = &l->r->out;
+
+    if (s3_failed(l->r, status))
+        return;
+    s3_xml_root(b, root);
+    s3_xml_text(b, "Name", l->r->bucket);
+    s3_xml_key(b, "Prefix", s->prefix, l->url && l->kind != LIST_V1); /* SDKs do not decode it in version 1 */
+    s3_xml_key(b, "Delimiter", *s->delimiter ? s->delimiter : NULL, l->url);
+    s3_xml_number(b, "MaxKeys", s->max);
+    s3_xml_text(b, "EncodingType", l->url ? "url" : NULL);
+    s3_xml_bool(b, "IsTruncated", s->truncated);
+    write_markers(l, s->truncated ? s->items[s->n - 1].key : NULL);
+    for (unsigned i = 0; i < s->n; i++) {
+        if (!s->items[i].is_prefix)
+            write_object(l, &s->items[i]);
+    }
+    for (unsigned i = 0; i < s->n; i++) {
+        if (s->items[i].is_prefix) {
+            s3_xml_open(b, "CommonPrefixes");
+            s3_xml_key(b, "Prefix", s->items[i].key, l->url);
+            s3_xml_close(b, "CommonPrefixes");
+        }
+    }
+    s3_scan_fini(&l->scan);
+    s3_respond_xml(l->r, root);
+}
+
+/* ---- the request ---- */
+
+static void on_directory(void *arg, int status)
+{
+    struct listing *l = arg;
+
+    if (status == 0 && S_ISDIR(l->trail.last.facts.mode))
+        s3_scan_start(&l->scan, &l->trail.last);
+    else
+        on_scanned(l, status);
+}
+
+static void find_directory(struct listing *l)
+{
+    const char *slash = strrchr(l->scan.prefix, '/');
+    char *key = tc_asprintf("%.*s", slash ? (int)(slash + 1 - l->scan.prefix) : 0, l->scan.prefix);
+    struct path path;
+    enum s3_error error = s3_key_path(l->r->bucket, key, &path);
+
+    free(key);
+    s3_trail_init(&l->trail, l->r->s3, l->r->user, path);
+    if (error != S3_OK || l->scan.max == 0)
+        on_scanned(l, 0);
+    else
+        s3_trail_follow(&l->trail, on_directory, l);
+}
+
+static void start(struct s3_request *r, bool versions)
+{
+    struct listing *l = s3_state(r, sizeof *l, listing_fini);
+    const struct s3_fields *q = &r->message.query;
+    const char *token = s3_field_text(q, "continuation-token"), *type = s3_field(q, "list-type");
+
+    l->r = r;
+    l->kind = versions ? LIST_VERSIONS : type ? LIST_V2 : LIST_V1;
+    l->token = s3_url_decode(token, strlen(token));
+    l->scan = (struct s3_scan){.s3 = r->s3, .prefix = s3_field_text(q, "prefix"), .delimiter = s3_field_text(q, "delimiter"),
+                               .marker = *token ? l->token : s3_field(q, versions ? "key-marker" : type ? "start-after" : "marker"),
+                               .done = on_scanned, .arg = l};
+    if (!l->token || (type && strcmp(type, "2") != 0))
+        s3_fail_because(r, S3_BAD_ARGUMENT, "The %s is invalid.", l->token ? "list-type" : "continuation token");
+    else if (s3_read_limit(r, "max-keys", PAGE_MAX, &l->scan.max) && s3_read_encoding(r, &l->url))
+        find_directory(l);
+}
+
+void s3_list_objects(struct s3_request *r)
+{
+    start(r, false);
+}
+
+void s3_list_versions(struct s3_request *r)
+{
+    start(r, true);
+}

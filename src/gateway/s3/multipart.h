@@ -1,0 +1,52 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * A multipart upload is the directory /.tercet/s3/ID, whose record holds the key and the headers. It contains the data file (layout.h)
+ * and one file for each part. That file's record holds the ETag, and an offset if the data is in the data file instead of the file itself.
+ * A part is renamed into place when it is durable, so a failed retry leaves the earlier part intact.
+ *
+ * An ID consists of the inode number of the bucket, the time and a random number, each as 16 hexadecimal digits.
+ */
+#pragma once
+
+#include "gateway/files/discard.h"
+#include "gateway/s3/request.h"
+
+#define S3_UPLOADS_DIR "s3"
+#define S3_UPLOAD_ID_SIZE 49
+#define S3_UPLOAD_PREFIX_SIZE 17
+#define S3_UPLOAD_DATA "data"
+#define S3_PART_PREFIX "part-"
+#define S3_PART_NAME_SIZE 16
+#define S3_PARTS_MAX 10000
+
+/* Zero-initialize. */
+struct s3_upload {
+    struct s3_request *r;
+    const char *id;
+    struct path path;
+    struct walk parent;
+    struct s3_object dir; /* referred to */
+    struct discard discard;
+    s3_done_fn *done;
+    void *arg;
+};
+
+/* Finds the upload that ?uploadId names, which must belong to the request's bucket and key. May call back from inside. */
+void s3_upload_find(struct s3_upload *u, struct s3_request *r, s3_done_fn *done, void *arg);
+/* Deletes it with all its parts. */
+void s3_upload_remove(struct s3_upload *u, s3_done_fn *done, void *arg);
+void s3_upload_fini(struct s3_upload *u);
+
+/* A walk to /.tercet/s3. */
+void s3_uploads_walk(struct walk *w, struct files *f, bool make, void (*done)(struct walk *w, int status));
+/* The start of the IDs of a bucket's uploads. */
+void s3_upload_prefix(uint64_t bucket, char out[S3_UPLOAD_PREFIX_SIZE]);
+/* The names of parts sort by their numbers. */
+void s3_part_name(unsigned number, char out[S3_PART_NAME_SIZE]);
+unsigned s3_part_number(const char *name);
+/* Reads a part number of a request. */
+TC_MUST_CHECK bool s3_part_number_parse(const char *text, unsigned *ret);
+uint64_t s3_part_size(const struct s3_object *part);
+
+/* Deletes the uploads of a bucket that no longer exists, in the background. */
+void s3_sweep_bucket(struct s3 *s3, uint64_t bucket);

@@ -1,0 +1,49 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The entries of a directory in the order of their keys. Directories are read in hash order, so one pass reads all entries and keeps the
+ * lowest ones that fit into memory. The result is cached for later pages and requests.
+ */
+#pragma once
+
+#include "gateway/s3/fields.h"
+#include "gateway/s3/service.h"
+
+#define S3_CONTINUATIONS 8
+
+struct s3_name {
+    bool special; /* neither a regular file nor a directory */
+    char text[];  /* that of a directory ends with a slash */
+};
+
+struct s3_names {
+    struct s3_name **items;
+    size_t n, cap;
+    bool complete; /* no entry follows the last */
+
+    struct s3_names *next;
+    struct facts dir; /* before the pass */
+    char *from;
+    size_t bytes;
+    unsigned refs; /* the cache holds none */
+    struct {
+        uint64_t marker_hash, until;
+    } continuations[S3_CONTINUATIONS];
+    unsigned n_continuations;
+};
+
+/*
+ * Returns a reference to a cached list that has the entries of @dir starting at @from, or NULL. It is current, except that a listing that
+ * continues at @marker may use the list of its previous page.
+ */
+struct s3_names *s3_names_cached(struct s3 *s3, const struct facts *dir, const char *from, const char *marker);
+/* Reads the directory. On success, @done receives a reference. */
+typedef void s3_names_fn(void *arg, int status, struct s3_names *names);
+void s3_names_read(struct s3 *s3, const struct facts *dir, const char *from, s3_names_fn *done, void *arg);
+/* Accepts NULL. */
+void s3_names_unref(struct s3 *s3, struct s3_names *names);
+
+/* Returns the index of the first entry that is not below @from. */
+size_t s3_names_seek(const struct s3_names *names, const char *from);
+/* Notes that a page has ended at @marker. */
+void s3_names_continue_at(struct s3 *s3, struct s3_names *names, const char *marker);
+void s3_names_free_all(struct s3 *s3);

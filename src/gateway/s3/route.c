@@ -1,0 +1,297 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * From an HTTP request to the handler of its operation.
+ *
+ *   headers ──► signature ──► operation ──► unsupported features ──► role ──► bucket and key ──► XML body, if any ──► handler
+ *
+ * Each operation names the parameters that it understands, and any other makes the request fail with 501. Otherwise a subresource such
+ * as PUT /bucket/key?tagging would reach PutObject and replace the object with XML.
+ */
+#include "gateway/s3/body.h"
+#include "gateway/s3/handlers.h"
+
+#define FIELDS_MAX 256
+
+enum target { SERVICE, BUCKET, OBJECT };
+enum {
+    WRITES = 1,
+    COPIES = 2,        /* chosen by the header x-amz-copy-source */
+    DOCUMENT = 4,      /* the body is XML */
+    OWN_CHECKSUM = 8,  /* the checksum headers describe the object instead of the body */
+    NEEDS_NO_BUCKET = 16,
+    CONDITIONAL = 32, /* a change that honors If-Match and If-None-Match */
+};
+
+#define LISTING "prefix delimiter max-keys encoding-type "
+#define READING "versionId partNumber response-content-type response-content-language response-expires response-cache-control " \
+                "response-content-disposition response-content-encoding"
+
+/* The first that matches is taken. */
+static const struct operation_route {
+    const char *name, *method;
+    enum target target;
+    unsigned flags;
+    const char *subresource; /* the parameter that selects it, or NULL */
+    const char *parameters;
+    s3_handler_fn *handler;
+} routes[] = {
+    {"ListBuckets", "GET", SERVICE, NEEDS_NO_BUCKET, NULL, "prefix max-buckets continuation-token", s3_list_buckets},
+    {"GetBucketLocation", "GET", BUCKET, 0, "location", "", s3_get_location},
+    {"GetBucketVersioning", "GET", BUCKET, 0, "versioning", "", s3_get_versioning},
+    {"GetBucketAcl", "GET", BUCKET, 0, "acl", "", s3_get_acl},
+    {"GetBucketPolicy", "GET", BUCKET, 0, "policy", "", s3_not_configured},
+    {"GetBucketCors", "GET", BUCKET, 0, "cors", "", s3_not_configured},
+    {"GetBucketLifecycle", "GET", BUCKET, 0, "lifecycle", "", s3_not_configured},
+    {"GetBucketTagging", "GET", BUCKET, 0, "tagging", "", s3_not_configured},
+    {"GetObjectLockConfiguration", "GET", BUCKET, 0, "object-lock", "", s3_not_configured},
+    {"ListMultipartUploads", "GET", BUCKET, 0, "uploads", "prefix delimiter max-uploads encoding-type key-marker upload-id-marker",
+     s3_list_uploads},
+    {"ListObjectVersions", "GET", BUCKET, 0, "versions", LISTING "key-marker version-id-marker", s3_list_versions},
+    {"ListObjectsV2", "GET", BUCKET, 0, "list-type", LISTING "continuation-token start-after fetch-owner", s3_list_objects},
+    {"ListObjects", "GET", BUCKET, 0, NULL, LISTING "marker", s3_list_objects},
+    {"HeadBucket", "HEAD", BUCKET, 0, NULL, "", s3_head_bucket},
+    {"PutBucketAcl", "PUT", BUCKET, WRITES | DOCUMENT, "acl", "", s3_put_acl},
+    {"CreateBucket", "PUT", BUCKET, WRITES | DOCUMENT | NEEDS_NO_BUCKET, NULL, "", s3_create_bucket},
+    {"DeleteBucket", "DELETE", BUCKET, WRITES, NULL, "", s3_delete_bucket},
+    {"DeleteObjects", "POST", BUCKET, WRITES | DOCUMENT, "delete", "", s3_delete_objects},
+    {"GetObjectAcl", "GET", OBJECT, 0, "acl", "versionId", s3_get_acl},
+    {"GetObjectTagging", "GET", OBJECT, 0, "tagging", "versionId", s3_get_tagging},
+    {"ListParts", "GET", OBJECT, 0, "uploadId", "max-parts part-number-marker", s3_list_parts},
+    {"GetObject", "GET", OBJECT, 0, NULL, READING, s3_get_object},
+    {"HeadObject", "HEAD", OBJECT, 0, NULL, READING, s3_head_object},
+    {"PutObjectAcl", "PUT", OBJECT, WRITES | DOCUMENT, "acl", "versionId", s3_put_acl},
+    {"UploadPartCopy", "PUT", OBJECT, WRITES | COPIES, "uploadId", "partNumber", s3_upload_part_copy},
+    {"UploadPart", "PUT", OBJECT, WRITES, "uploadId", "partNumber", s3_upload_part},
+    {"CopyObject", "PUT", OBJECT, WRITES | COPIES | CONDITIONAL, NULL, "", s3_copy_object},
+    {"PutObject", "PUT", OBJECT, WRITES | CONDITIONAL, NULL, "", s3_put_object},
+    {"CreateMultipartUpload", "POST", OBJECT, WRITES, "uploads", "", s3_create_upload},
+    {"CompleteMultipartUpload", "POST", OBJECT, WRITES | DOCUMENT | OWN_CHECKSUM | CONDITIONAL, "uploadId", "", s3_complete_upload},
+    {"AbortMultipartUpload", "DELETE", OBJECT, WRITES, "uploadId", "", s3_abort_upload},
+    {"DeleteObject", "DELETE", OBJECT, WRITES, NULL, "versionId", s3_delete_object},
+};
+
+/* Headers, by the start of their names, that ask for something that is not implemented unless they have one of these values. */
+static const struct {
+    const char *prefix, *harmless;
+} unsupported_headers[] = {
+    {"x-amz-acl", "private bucket-owner-full-control bucket-owner-read"},
+    {"x-amz-bucket-object-lock-enabled", "false False"},
+    {"x-amz-checksum-algorithm", "CRC32 CRC32C CRC64NVME SHA1 SHA256"},
+    {"x-amz-copy-source-server-side-encryption", ""},
+    {"x-amz-grant-", ""},
+    {"x-amz-object-lock-", ""},
+    {"x-amz-object-ownership", "BucketOwnerEnforced"},
+    {"x-amz-server-side-encryption", ""},
+    {"x-amz-storage-class", "STANDARD"},
+    {"x-amz-tagging", "COPY REPLACE"}, /* the values are those of x-amz-tagging-directive */
+    {"x-amz-website-redirect-location", ""},
+    {"x-amz-write-offset-bytes", ""},
+};
+
+static bool has_word(const char *list, const char *word)
+{
+    while (*list) {
+        size_t n = strcspn(list, " ");
+
+        if (n == strlen(word) && memcmp(list, word, n) == 0)
+            return true;
+        list += n + (list[n] == ' ');
+    }
+    return false;
+}
+
+/* ---- reading and authenticating ---- */
+
+struct reader {
+    struct s3_message *message;
+    unsigned n;
+    enum s3_error error;
+};
+
+static void on_header(void *arg, const char *name, const char *value)
+{
+    struct reader *reader = arg;
+
+    if (++reader->n > FIELDS_MAX)
+        reader->error = S3_TOO_MANY_HEADERS;
+    else
+        s3_fields_add_header(&reader->message->headers, name, value);
+}
+
+static void on_parameter(void *arg, const char *raw_name, const char *raw_value)
+{
+    struct reader *reader = arg;
+    char *name = s3_url_decode(raw_name, strlen(raw_name)), *value = s3_url_decode(raw_value, strlen(raw_value));
+
+    if (++reader->n > FIELDS_MAX)
+        reader->error = S3_TOO_MANY_HEADERS;
+    else if (!name || !value)
+        reader->error = S3_BAD_URI;
+    else if (*name)
+        s3_fields_add(&reader->message->query, name, value);
+    free(name);
+    free(value);
+}
+
+/* A presigned URL may carry headers as parameters. SDKs add the checksum of an empty body there, which cannot be meant. */
+static void hoist_parameters(struct s3_message *m)
+{
+    for (unsigned i = 0; i < m->query.n; i++) {
+        const struct s3_field *f = &m->query.items[i];
+
+        if (strncasecmp(f->name, "x-amz-", 6) == 0 && !s3_checksum_find(f->name) && strcasecmp(f->name, "x-amz-content-sha256") != 0 &&
+            !s3_field(&m->headers, f->name))
+            s3_fields_add_header(&m->headers, f->name, f->value);
+    }
+}
+
+static enum s3_error authenticate(struct s3_request *r, const struct exchange_request *req)
+{
+    struct reader reader = {.message = &r->message};
+    struct user *user;
+    enum s3_error error;
+
+    r->message = (struct s3_message){.method = req->method, .path = req->path};
+    exchange_each_header(r->x, on_header, &reader);
+    exchange_each_argument(r->x, on_parameter, &reader);
+    if (reader.error != S3_OK)
+        return reader.error;
+    if (!s3_resource_parse(req->path, strlen(req->path), &r->bucket, &r->key))
+        return S3_BAD_URI;
+    error = s3_signature_parse(&r->signature, &r->message);
+    if (error != S3_OK)
+        return error;
+    user = login_s3_user(r->s3->login, r->signature.access_key);
+    if (!user)
+        return S3_UNKNOWN_KEY;
+    error = s3_signature_verify(&r->signature, &r->message, hash_s3_secret(user->hash), env_realtime(r->s3->f->env) / NS_PER_S);
+    if (error != S3_OK)
+        return error;
+    r->user = user_ref(user);
+    exchange_set_user(r->x, user);
+    hoist_parameters(&r->message);
+    return S3_OK;
+}
+
+/* ---- choosing the operation ---- */
+
+static const struct operation_route *find_route(const struct s3_request *r, const char *method)
+{
+    enum target target = *r->key ? OBJECT : *r->bucket ? BUCKET : SERVICE;
+
+    for (const struct operation_route *o = routes; o < routes + ARRAY_SIZE(routes); o++) {
+        if (o->target == target && strcmp(o->method, method) == 0 && (!o->subresource || s3_parameter(r, o->subresource)) &&
+            (!(o->flags & COPIES) || s3_header(r, "x-amz-copy-source")))
+            return o;
+    }
+    return NULL;
+}
+
+static const char *unsupported_parameter(const struct s3_request *r, const struct operation_route *o)
+{
+    for (unsigned i = 0; i < r->message.query.n; i++) {
+        const char *name = r->message.query.items[i].name;
+
+        if (strncasecmp(name, "x-amz-", 6) != 0 && strcmp(name, "x-id") != 0 &&
+            !(o && (has_word(o->parameters, name) || (o->subresource && strcmp(name, o->subresource) == 0))))
+            return name;
+    }
+    return NULL;
+}
+
+static bool is_supported(const struct s3_field *header, unsigned flags)
+{
+    for (size_t i = 0; i < ARRAY_SIZE(unsupported_headers); i++) {
+        if (s3_starts_with(header->name, unsupported_headers[i].prefix))
+            return !*header->value || has_word(unsupported_headers[i].harmless, header->value);
+    }
+    if (s3_starts_with(header->name, "x-amz-checksum-"))
+        return s3_checksum_find(header->name) || has_word("x-amz-checksum-mode x-amz-checksum-type", header->name);
+    if (!(flags & WRITES))
+        return true;
+    if (strcmp(header->name, "if-none-match") == 0)
+        return flags & CONDITIONAL;
+    return !has_word("content-range if-unmodified-since", header->name);
+}
+
+/* Returns NULL after responding with an error. */
+static const struct operation_route *choose(struct s3_request *r, const char *method)
+{
+    const struct operation_route *o = find_route(r, method);
+    const char *parameter = unsupported_parameter(r, o);
+
+    if (parameter || !o) {
+        s3_fail_because(r, S3_NOT_IMPLEMENTED, "%s%s%s is not supported for %s.", method, parameter ? " with ?" : "",
+                        parameter ? parameter : "", *r->key ? "an object" : *r->bucket ? "a bucket" : "the service");
+        return NULL;
+    }
+    r->route = o;
+    r->operation = o->name;
+    for (unsigned i = 0; i < r->message.headers.n; i++) {
+        const struct s3_field *h = &r->message.headers.items[i];
+
+        if (!is_supported(h, o->flags)) {
+            s3_fail_because(r, S3_NOT_IMPLEMENTED, "The header %s asks for a feature that is not supported.", h->name);
+            return NULL;
+        }
+    }
+    return o;
+}
+
+/* ---- starting it ---- */
+
+static void on_document(void *arg, int status)
+{
+    struct s3_request *r = arg;
+
+    if (!s3_failed(r, status))
+        r->route->handler(r);
+}
+
+static void on_followed(void *arg, int status)
+{
+    struct s3_request *r = arg;
+    const struct operation_route *o = r->route;
+
+    if (status == 0 && !(o->flags & NEEDS_NO_BUCKET) && !s3_trail_has_bucket(&r->trail))
+        status = S3_NO_BUCKET;
+    if (status == 0 && (o->flags & DOCUMENT))
+        s3_body_to_document(r, on_document, r);
+    else
+        on_document(r, status);
+}
+
+static enum s3_error check(struct s3_request *r, const struct operation_route *o)
+{
+    const char *version = s3_parameter(r, "versionId");
+    struct path path = {.dir = true};
+    enum s3_error key_error = S3_OK, error;
+
+    if (o->target != SERVICE)
+        key_error = s3_key_path(r->bucket, r->key, &path);
+    s3_trail_init(&r->trail, r->s3, r->user, path);
+    if (!r->client)
+        return S3_UNAVAILABLE;
+    if ((o->flags & WRITES) && (r->user->role < ROLE_WRITE || (files_limits(r->s3->f) & KEY_NO_WRITE)))
+        return S3_READ_ONLY;
+    if (o->target != SERVICE && !s3_bucket_name_visible(r->bucket))
+        return o->flags & NEEDS_NO_BUCKET ? S3_BAD_BUCKET_NAME : S3_NO_BUCKET;
+    if (version && strcmp(version, "null") != 0)
+        return S3_NO_VERSION;
+    if (!(o->flags & WRITES) || strcmp(o->method, "DELETE") == 0)
+        return S3_OK;
+    error = key_error ? key_error : s3_key_writable(&path);
+    return error ? error : s3_body_prepare(r, !(o->flags & OWN_CHECKSUM));
+}
+
+void s3_serve(void *arg, struct exchange *x, const struct exchange_request *req)
+{
+    struct s3_request *r = s3_request_new(arg, x);
+    const struct operation_route *o;
+
+    if (s3_failed(r, (int)authenticate(r, req)))
+        return;
+    o = choose(r, req->method);
+    if (o && !s3_failed(r, (int)check(r, o)))
+        s3_trail_follow(&r->trail, on_followed, r);
+}

@@ -1,0 +1,25 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The S3 API. A bucket is a directory directly below the directory of the access key, and an object is the file that mounts see.
+ * Everything is stored in the filesystem, so any gateway can serve any request.
+ */
+#pragma once
+
+#include "gateway/auth/login.h"
+#include "gateway/files/files.h"
+
+struct metrics;
+struct s3;
+
+/* Both arguments are borrowed. */
+struct s3 *s3_new(struct files *f, struct login *login);
+/* Once the env is gone. Accepts NULL. */
+void s3_free(struct s3 *s3);
+
+/* The callbacks of the S3 port. The argument of s3_serve() is the struct s3. */
+http_handler_fn s3_serve;
+http_refuse_fn s3_refuse;
+
+/* Deletes the multipart uploads that have been idle for a week. */
+void s3_sweep(struct s3 *s3);
+void s3_metrics(const struct s3 *s3, struct metrics *m);

@@ -1,0 +1,52 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * One page of the keys below a directory, in byte order. It descends depth first, and looks up only the entries that it returns or enters.
+ * Any error fails the whole page, because a short listing would make a synchronizing client delete files.
+ */
+#pragma once
+
+#include "gateway/s3/record.h"
+#include "gateway/s3/service.h"
+
+enum s3_scan_mode {
+    S3_SCAN_OBJECTS,
+    S3_SCAN_DIRECTORIES, /* only the subdirectories themselves, except for those whose names begin with a dot */
+    S3_SCAN_EMPTY_TREE,  /* all directories at any depth; it fails with S3_NOT_EMPTY at the first object or other file */
+};
+
+struct s3_item {
+    char *key;
+    bool is_prefix;          /* a common prefix, which has no object */
+    uint64_t parent;         /* the directory that it is in */
+    struct s3_object object; /* its record lacks the headers */
+
+    struct s3_scan *scan;
+    bool skipped;
+};
+
+/* Zero-initialize, and set the members up to `arg`. Strings are borrowed, and NULL counts as "". */
+struct s3_scan {
+    struct s3 *s3;
+    enum s3_scan_mode mode;
+    const char *prefix, *delimiter;
+    const char *marker; /* only keys above it are returned */
+    unsigned max;
+    tc_status_fn *done; /* never called from inside */
+    void *arg;
+
+    struct s3_item *items;
+    unsigned n;
+    bool truncated;
+
+    struct s3_frame *frame; /* the directory that is being read */
+    uint64_t top;
+    unsigned flying;
+    bool paused;
+    int status;
+    struct env_task task;
+};
+
+/* Scans @dir, whose key is the part of the prefix up to its last slash. The caller refers to @dir until the scan is done. */
+void s3_scan_start(struct s3_scan *s, const struct s3_object *dir);
+/* Releases the page, after which the scan may be started again. */
+void s3_scan_fini(struct s3_scan *s);

@@ -1,0 +1,73 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "gateway/s3/service.h"
+
+#include <stdio.h>
+
+#include "admin/metrics.h"
+#include "gateway/s3/layout.h"
+#include "gateway/s3/names.h"
+#include "gateway/s3/record_cache.h"
+
+struct s3 *s3_new(struct files *f, struct login *login)
+{
+    struct s3 *s3 = tc_calloc(1, sizeof *s3);
+
+    s3->f = f;
+    s3->login = login;
+    env_queue_init(f->env, &s3->hashing, false);
+    return s3;
+}
+
+void s3_free(struct s3 *s3)
+{
+    if (!s3)
+        return;
+    s3_records_free(s3);
+    s3_names_free_all(s3);
+    s3_layouts_free(s3);
+    free(s3);
+}
+
+void s3_count(struct s3 *s3, const char *operation, unsigned status, uint64_t ns)
+{
+    struct s3_operation_counts *c = s3->operations;
+    unsigned i = 0;
+
+    while (c->name && strcmp(c->name, operation) != 0)
+        c++;
+    ASSERT(c + 1 < s3->operations + S3_OPERATIONS_MAX); /* the operations are those of route.c */
+    c->name = operation;
+    while (i < S3_STATUSES_MAX - 1 && c->responses[i].status && c->responses[i].status != status)
+        i++;
+    c->responses[i].status = status;
+    c->responses[i].n++;
+    stats_add(&c->seconds, ns);
+}
+
+static void add_counter(struct metrics *m, const char *name, const char *help, uint64_t value)
+{
+    metrics_family(m, name, METRIC_COUNTER, help);
+    metrics_value(m, NO_LABELS, (double)value);
+}
+
+void s3_metrics(const struct s3 *s3, struct metrics *m)
+{
+    char code[16];
+
+    metrics_family(m, "gateway_s3_requests_total", METRIC_COUNTER, "S3 requests handled by this gateway.");
+    for (const struct s3_operation_counts *c = s3->operations; c->name; c++) {
+        for (unsigned i = 0; i < S3_STATUSES_MAX && c->responses[i].status; i++) {
+            snprintf(code, sizeof code, "%u", c->responses[i].status);
+            metrics_value(m, LABELS("operation", c->name, "code", code), (double)c->responses[i].n);
+        }
+    }
+    metrics_family(m, "gateway_s3_request_seconds", METRIC_HISTOGRAM, "Duration of S3 requests, including the time to send the response.");
+    for (const struct s3_operation_counts *c = s3->operations; c->name; c++)
+        metrics_hist(m, LABELS("operation", c->name), &c->seconds);
+    add_counter(m, "gateway_s3_received_bytes_total", "Object data received from S3 clients.", s3->bytes_received);
+    add_counter(m, "gateway_s3_sent_bytes_total", "Object data sent to S3 clients.", s3->bytes_sent);
+    add_counter(m, "gateway_s3_assembled_bytes_total", "Data copied to complete multipart uploads whose parts were not written in place.",
+                s3->bytes_assembled);
+    add_counter(m, "gateway_s3_directory_passes_total", "Times that a directory was read and sorted for an S3 request.",
+                s3->directory_passes);
+}

@@ -1,0 +1,38 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The state that all S3 requests of a gateway share. None of it is needed for correctness after a restart. */
+#pragma once
+
+#include "common/base/stats.h"
+#include "gateway/s3/s3.h"
+
+#define S3_OPERATIONS_MAX 40
+#define S3_STATUSES_MAX 20
+
+struct s3_operation_counts {
+    const char *name; /* NULL: free */
+    struct {
+        unsigned status; /* 0: free */
+        uint64_t n;
+    } responses[S3_STATUSES_MAX];
+    struct stats_hist seconds;
+};
+
+struct s3 {
+    struct files *f;
+    struct login *login;
+    struct env_queue hashing;
+    struct s3_cached_record *records; /* record_cache.c */
+    struct s3_names *names;           /* names.c; the most recently used first */
+    size_t names_bytes;
+    struct s3_layout *layouts; /* layout.c; the oldest first */
+    unsigned n_layouts;
+    bool scratch_ready; /* scratch.c */
+
+    struct s3_operation_counts operations[S3_OPERATIONS_MAX];
+    uint64_t bytes_received, bytes_sent, bytes_assembled, directory_passes;
+};
+
+/* @operation is a static string. */
+void s3_count(struct s3 *s3, const char *operation, unsigned status, uint64_t ns);
+/* Turns the trash off for temporary files and parts, in the background and once. */
+void s3_scratch_prepare(struct s3 *s3);

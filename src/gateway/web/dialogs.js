@@ -1,0 +1,71 @@
+// Dialogs, and the messages at the bottom of the page.
+import {explain} from './errors.js';
+import {sentence} from './format.js';
+import {command, fill, h, icon, withCommands} from './ui.js';
+
+// Shows a modal dialog. Resolves to the value that it was closed with, or to null if it was dismissed.
+export function dialog(title, content) {
+  return new Promise(resolve => {
+    const box = h('dialog', {'aria-label': title, onclose() { box.remove(); resolve(box.returnValue || null); }},
+      h('h2', null, title), content);
+    document.body.append(box);
+    box.showModal();
+    const input = box.querySelector('input[data-select]');
+    input?.setSelectionRange(0, Number(input.dataset.select));
+  });
+}
+
+// Enter presses the first button, which is displayed last. A destructive dialog starts with the focus on Cancel.
+function footer(buttons, focus) {
+  const danger = buttons.some(b => b[2]?.includes('danger'));
+  return h('div', {class: 'row end reverse'},
+    buttons.map(([value, name, kind], i) => h('button', {value, class: kind, autofocus: focus && !danger && i === 0}, name)),
+    h('button', {type: 'button', class: 'quiet', autofocus: danger, onclick() { this.closest('dialog').close(''); }}, 'Cancel'));
+}
+
+// @buttons: a list of [value, label, class]. @shell: the command that does the same.
+export const question = ({title, text, shell, buttons}) => dialog(title, h('form', {method: 'dialog'}, h('div', {class: 'soft'}, text),
+  shell && h('p', {class: 'same'}, 'Equivalent command:', command(shell)), footer(buttons, true)));
+
+export const field = (label, name, value = '', more = {}) => h('label', null, label,
+  h('input', {name, '.value': value, autocomplete: 'off', autocapitalize: 'none', spellcheck: 'false', ...more}));
+
+// A form that stays open until @submit(values) succeeds, so that a mistake can be corrected. @about(values) is for explain().
+export function form({title, text, fields, button, submit, about}) {
+  const alert = h('div', {role: 'alert'});
+  async function onsubmit(e) {
+    e.preventDefault();
+    const values = Object.fromEntries(new FormData(this)), box = this.closest('dialog'), ok = this.querySelector('button.main');
+    ok.disabled = true;
+    fill(alert);
+    try {
+      await submit(values);
+      box.close('done');
+    } catch (error) {
+      const [what, advice] = explain(error, about?.(values));
+      if (box.open) fill(alert, what, advice && h('small', null, withCommands(advice)));
+      else complain(what, advice);
+    }
+    ok.disabled = false;
+  }
+  return dialog(title, h('form', {onsubmit}, text && h('div', {class: 'soft'}, text), fields, alert, footer([['done', button, 'main']])));
+}
+
+// ---- messages ----
+
+function message(kind, text, details) {
+  const line = h('div', {class: `line ${kind}`}, icon(kind),
+    h('div', null, text, details.map(d => d && h('small', null, withCommands(d)))),
+    h('button', {class: 'quiet', 'aria-label': 'Dismiss', onclick: () => line.remove()}, '×'));
+  document.getElementById('said').replaceChildren(line);
+  return line;
+}
+
+// A confirmation disappears after a few seconds. An error stays until it is dismissed or the user goes somewhere else.
+export function say(text) {
+  const line = message('ok', sentence(text), []);
+  setTimeout(() => line.remove(), 6000);
+}
+export const complain = (text, ...details) => { message('error', text, details); };
+export const failed = (e, about) => complain(...explain(e, about));
+export const dismissError = () => document.querySelector('#said .line.error')?.remove();

@@ -1,0 +1,66 @@
+// Turns the gateway's errors, which are written for API clients, into sentences for people.
+import {quoted, sentence} from './format.js';
+import {isOperator} from './login.js';
+import {h, state, withCommands} from './ui.js';
+
+const ADMIN = 'Ask your administrator.';
+
+// By error code: a function of the quoted name of the file and of its destination that returns [what happened, what to do].
+const TEXTS = {
+  network: () => ['The gateway is not responding.', 'Check your connection, then try again.'],
+  timeout: () => ['The gateway did not respond in time.', 'The operation may still complete. Check the result before you try again.'],
+  unavailable: () => ['The cluster is not responding.', isOperator() ? 'The Overview page shows which servers are down.'
+    : 'Try again later.'],
+  no_leader: () => ['The metadata cluster has no leader.', 'The Overview page shows which servers are down.'],
+  login: () => ['You are not logged in.', 'Reload the page to log in.'],
+  role: () => ['You do not have permission to do this.', ADMIN],
+  no_directory: () => ['Your home directory does not exist.', 'Ask your administrator to create it.'],
+  not_found: it => [`${it} does not exist.`, 'It may have been moved or deleted.'],
+  exists: (it, to) => [`${to.name || it} already exists.`, 'Choose another name, or rename the existing one first.'],
+  no_parent: (it, to) => [to.parent ? `The directory ${to.parent} does not exist.` : `The parent directory of ${it} does not exist.`,
+    'Create or restore that directory first.'],
+  not_directory: (it, to) => [`Part of the path to ${to.name || it} is not a directory.`],
+  is_directory: (it, to) => [`A directory named ${to.name || it} already exists.`, 'Choose another name.'],
+  not_empty: it => [`The directory ${it} is not empty.`],
+  inside: it => [`${it} cannot be moved into itself.`],
+  above: (it, to) => [`${to.name} already exists and contains ${it}.`],
+  same: it => [`${it} is already there.`],
+  is_root: () => ['The root directory cannot be changed or replaced.'],
+  bad_name: (it, to) => [`${to.name || it} is not a valid name.`, 'A name can be up to 255 bytes long and cannot be “.” or “..”.'],
+  reserved: () => ['The name “.tercet” is reserved for Tercet.'],
+  read_only: () => ['Snapshots are read-only.'],
+  has_snapshots: it => [`${it} cannot be deleted, because it or one of its subdirectories has snapshots.`,
+    'Delete those snapshots first.'],
+  changed: it => [`${it} was modified by someone else in the meantime.`, 'Check it, then try again.'],
+  no_file: it => [`${it} is not a regular file.`],
+  link_outside: it => [`${it} is behind a symbolic link that leads outside the files served here.`],
+  link_loop: it => [`The symbolic links in the path to ${it} form a loop.`],
+  quota: it => [`There is no space for ${it} within the quota.`, 'Delete some files, or ask your administrator to raise the quota.'],
+  full: it => [`There is no space for ${it}, because the cluster is full.`, isOperator() ? 'Delete files or add storage nodes.' : ADMIN],
+  too_large: it => [`${it} exceeds the maximum upload size.`],
+  not_removed: it => [`${it} is no longer in the trash.`],
+  no_version: it => [`That version of ${it} no longer exists.`],
+  no_job: () => ['The gateway has lost track of this operation.', 'The Servers page shows its result.'],
+  too_many_jobs: () => ['Too many operations are in progress.', 'Try again when some have finished.'],
+};
+TEXTS.bad_destination = TEXTS.bad_name;
+
+const API_TERMS = /\b(GET|HEAD|PUT|POST|PATCH|DELETE|MKCOL|MOVE|COPY|Destination|[Hh]eaders?|If-[A-Z]\w+)\b|\/api\/|(^|\s)\?[a-z]/;
+const COMMANDS = /\b(tercet|systemctl|journalctl)\b/;
+const period = text => /[.?!]$/.test(text) ? text : `${text}.`;
+
+// Returns [what happened, what to do]. @about: {name, to: {name, parent}, texts}, where texts overrides TEXTS for one operation.
+export function explain(e, {name, to = {}, texts} = {}) {
+  const it = name === undefined ? 'The file' : quoted(name), known = texts?.[e.code] || TEXTS[e.code];
+  const own = name === undefined && known?.length > 0 && !texts?.[e.code]; // Without a file, the server's message says more.
+  if (known && !own) return known(it, {name: to.name && quoted(to.name), parent: to.parent && quoted(to.parent)});
+  const what = API_TERMS.test(e.message) ? `the gateway refused the request (${e.code})` : e.message;
+  const advice = e.cure && !API_TERMS.test(e.cure) && (isOperator() || !COMMANDS.test(e.cure)) && sentence(e.cure);
+  return [period(name === undefined || what.includes(name) ? sentence(what) : `${it}: ${what}`), advice];
+}
+
+// A panel that takes the place of what could not be loaded.
+export function refused(e, about, ...more) {
+  const [what, advice] = explain(e, about);
+  return h('section', {class: 'panel empty'}, state('error', what), advice && h('p', {class: 'soft'}, withCommands(advice)), ...more);
+}

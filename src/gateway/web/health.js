@@ -1,0 +1,84 @@
+// What the cluster's status means for the user's data.
+import {joined, many, percent, timestamp} from './format.js';
+
+// The leader's own status document, or undefined if there is no leader.
+export const leaderOf = status => status?.members.find(m => m.answers && m.status.id === status.leader)?.status;
+export const nodesOf = leader => (leader?.stores || []).filter(s => s.state !== 'replaced');
+
+const are = (n, what, how) => `${many(n, what)} ${n === 1 ? 'is' : 'are'} ${how}`;
+const areDown = (n, what) => n > 0 && are(n, what, 'down');
+const holdersDown = leader => nodesOf(leader).filter(s => s.state !== 'up' && s.pgs > 0);
+
+// The number of placement groups that lack a replica. The leader counts those being rebuilt as moving rather than as degraded.
+const shortOfReplicas = leader => Math.max(leader.pgs.degraded, ...holdersDown(leader).map(s => s.pgs));
+const nodesBehind = leader => nodesOf(leader).filter(s => s.state === 'up' && s.behind > 0).length;
+
+// Returns [kind, value, explanation] for the replication of the data that is worst off.
+export function replication(leader) {
+  const {pgs, n, w, r} = leader, lacking = shortOfReplicas(leader), behind = nodesBehind(leader);
+  if (!pgs?.total) return ['error', 'Data unavailable', 'Waiting for storage nodes to register'];
+  if (pgs.unavailable) return ['error', 'Data unavailable', pgs.unavailable === pgs.total ? 'Too few replicas are online'
+    : `${percent(pgs.unavailable / pgs.total)} of the data has too few replicas online`];
+  if (lacking) return ['warning', `${Math.max(w, r, n - Math.max(1, holdersDown(leader).length))} of ${n} replicas`,
+    `Affects ${lacking === pgs.total ? 'all' : `${percent(lacking / pgs.total)} of the`} data${pgs.moving ? '; rebuilding' : ''}`];
+  if (behind) return ['warning', 'Recovering', are(behind, 'storage node', 'catching up')];
+  return ['', `${n} of ${many(n, 'replica')}`, pgs.moving ? 'Rebalancing is in progress' : 'All data is fully replicated'];
+}
+
+const unavailable = (cause, detail, more) => ({kind: 'error', badge: 'Unavailable', title: `Data unavailable: ${cause}`, detail, ...more});
+
+function withoutLeader({members}) {
+  const up = members.filter(m => m.answers), group = up.find(m => m.status.group)?.status.group;
+  const voters = group ? group.filter(m => !m.learner) : members, quorum = Math.floor(voters.length / 2) + 1;
+  const voting = up.filter(m => voters.some(v => v.id === m.id)).length, more = {noMetadata: true};
+  if (up.length && up.every(m => m.status.formatted === false))
+    return unavailable('the cluster is not formatted', 'Files can be stored once it has been formatted.', more);
+  if (voting >= quorum)
+    return unavailable('the metadata cluster has no leader', 'Files cannot be listed, read or written until a leader is elected.', more);
+  return unavailable('the metadata cluster has no quorum', 'Files cannot be listed, read or written. ' +
+    `${voting} of ${many(voters.length, 'metadata server')} ${voting === 1 ? 'is' : 'are'} up, and a quorum needs ${quorum}.`, more);
+}
+
+function withLeader(status, leader) {
+  const {pgs} = leader, count = severity => status.problems.filter(p => p.severity === severity).length;
+  const nodesDown = areDown(nodesOf(leader).filter(s => s.state !== 'up').length, 'storage node');
+  const serversDown = areDown(status.members.filter(m => !m.answers && leader.members.some(o => o.id === m.id)).length,
+    'metadata server');
+  const full = nodesOf(leader).filter(s => s.flags.includes('full')).length;
+  const down = joined([nodesDown, serversDown].filter(d => d)), available = 'All files are available.';
+  if (leader.stores_unheard) return {kind: 'wait', title: 'A new leader is checking the storage nodes',
+    detail: 'This takes a few seconds.'};
+  if (!pgs?.total) return unavailable('waiting for storage nodes', 'Files can be stored once enough storage nodes have registered.');
+  if (pgs.unavailable) return unavailable(nodesDown || 'too few replicas are online', pgs.unavailable === pgs.total
+    ? 'Files can be listed, but their contents cannot be read or written.'
+    : `${percent(pgs.unavailable / pgs.total)} of the data cannot be read or written. Files can still be listed.`, {noData: true});
+  if (leader.refuses_new) return {kind: 'error', badge: 'Full', title: 'Files cannot be created: the metadata servers are out of space',
+    detail: 'Existing files can still be read and deleted.'};
+  if (full > leader.n - leader.w) return {kind: 'error', badge: 'Full', title: `Writes can fail: ${are(full, 'storage node', 'full')}`,
+    detail: 'Files can still be read and deleted.'};
+  if (count('error')) return {kind: 'error', badge: 'Errors', title: 'Some reads or writes may fail',
+    detail: `${many(count('error'), 'error')} ${count('error') === 1 ? 'needs' : 'need'} your attention.`};
+  if (shortOfReplicas(leader) || serversDown)
+    return {kind: 'warning', badge: 'Degraded', title: `Degraded: ${down || 'some data lacks a replica'}`,
+      detail: `${available} Another failure could interrupt access.`};
+  if (nodesDown) return {kind: 'warning', badge: 'Warning', title: `Available: ${nodesDown}`,
+    detail: 'All files are available and fully replicated on the other nodes.'};
+  if (nodesBehind(leader)) return {kind: 'warning', badge: 'Recovering', title: 'Recovering: replicas are being resynchronized',
+    detail: available};
+  if (status.tolerance.level === 'at_risk')
+    return {kind: 'warning', badge: 'At risk', title: 'At risk: the failure of one machine could interrupt access', detail: available};
+  if (count('warning')) return {kind: 'warning', badge: 'Warning', title: `Available, with ${many(count('warning'), 'warning')}`,
+    detail: available};
+  if (status.verdict !== 'healthy') return {kind: 'ok', title: 'Available, but not redundant',
+    detail: `${available} The cluster cannot survive the failure of a machine, because ${status.tolerance.summary}.`};
+  return {kind: 'ok', title: 'Healthy', detail: 'All files are available, and any one machine can fail.'};
+}
+
+// Returns {kind, title, detail, badge, noMetadata, noData}. A healthy cluster has no badge.
+export function health({status, error, at}) {
+  if (error) return {kind: 'error', badge: 'Unknown', title: 'Status unknown: the gateway is not responding',
+    detail: `${at ? `The information shown is from ${timestamp(at, {seconds: true})}. ` : ''}The dashboard reconnects automatically.`};
+  if (!status) return {kind: 'wait', title: 'Loading the cluster status…', loading: true};
+  const leader = leaderOf(status);
+  return leader ? withLeader(status, leader) : withoutLeader(status);
+}

@@ -1,0 +1,61 @@
+// The entries of the current directory. Only the start of a large directory is loaded, and the gateway searches the rest.
+import {changed, draw, pages} from './live.js';
+
+export const LIMIT = 10000; // entries that are kept in memory
+const REFRESH_MS = 10000, LARGE = 1000, LARGE_REFRESH_MS = 300000, TYPING_MS = 250;
+
+let listed = {}, found = {}; // {address, entries, partial, error, busy, at}
+let typing = 0;
+
+// Fills @list, which stops when it is no longer wanted. The first page is shown while the others load.
+async function load(list, isWanted) {
+  const first = !list.entries;
+  list.busy = true;
+  try {
+    const {entries, partial, read_only: readOnly} = await pages(list.address, LIMIT, some => {
+      if (isWanted() && first && !list.entries?.length) {
+        Object.assign(list, {entries: [...some], partial: true});
+        draw();
+      }
+      return isWanted();
+    });
+    if (JSON.stringify(list.entries) !== JSON.stringify(entries)) list.entries = entries;
+    Object.assign(list, {partial, readOnly, error: null});
+  } catch (e) {
+    if (first || e.status === 404) list.error = e;
+  }
+  Object.assign(list, {busy: false, at: Date.now()});
+  changed();
+}
+
+function list(address) {
+  const mine = listed = listed.address === address ? {...listed} : {address};
+  load(mine, () => listed === mine);
+}
+
+function search(address, delay) {
+  const mine = found = found.address === address ? {...found, busy: true} : {address, busy: true};
+  clearTimeout(typing);
+  typing = setTimeout(() => load(mine, () => found === mine), delay);
+}
+
+// Loads the directory again after a change.
+export function reload() {
+  if (listed.address) list(listed.address);
+  if (found.address) search(found.address, 0);
+}
+
+// Other clients change the directory too.
+const due = l => !l.busy && Date.now() - l.at > (l.error || l.entries.length <= LARGE ? REFRESH_MS : LARGE_REFRESH_MS);
+
+// Returns {entries, partial, readOnly, busy, error, searched}. Unless searched is set, the caller has to apply @filter to the entries.
+export function listing(here, filter) {
+  if (listed.address !== here || due(listed)) list(here);
+  if (!filter || !listed.partial || listed.error) {
+    found = {};
+    return listed;
+  }
+  const address = `${here}?find=${encodeURIComponent(filter)}`;
+  if (found.address !== address) search(address, TYPING_MS);
+  return {...found, readOnly: listed.readOnly, searched: true};
+}

@@ -1,0 +1,25 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The permission checks that the kernel makes for a mount. Each returns 0 or the error to report. They behave as Linux does with
+ * fs.protected_symlinks and fs.protected_hardlinks enabled, which distributions do by default.
+ */
+#pragma once
+
+#include <unistd.h>
+
+#include "lib/blocking.h"
+
+bool access_is_owner(const struct tercet *fs, const struct node *node); /* or privileged */
+bool access_in_group(const struct tercet *fs, uint32_t gid);            /* or privileged */
+
+/* Whether the connection may change anything at all. */
+int access_writable(const struct tercet *fs);
+/* @want combines R_OK, W_OK and X_OK. */
+int access_check(struct tercet *fs, const struct node *node, uint32_t want);
+int access_create(struct tercet *fs, const struct node *dir);
+/* Also checks that @victim is a directory exactly if @is_dir. */
+int access_delete(struct tercet *fs, const struct node *dir, const struct node *victim, bool is_dir);
+int access_follow(const struct tercet *fs, const struct node *dir, const struct node *symlink);
+int access_link(struct tercet *fs, const struct node *source);
+/* Whether the connection may enter the directory @view, which it has found in a .snapshots directory (PROTOCOL 13.14). */
+int access_snapshot(struct tercet *fs, uint64_t view);

@@ -1,0 +1,104 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The public functions that read or change attributes by path. */
+#include "lib/path.h"
+
+#define FILES_UNLIMITED (UINT64_C(1) << 40) /* what a mount reports as free without a quota */
+
+int tercet_stat(struct tercet *fs, const char *path, struct tercet_stat *ret_stat, unsigned flags)
+{
+    struct path p = {0};
+    int r;
+
+    do {
+        r = ret_stat ? path_resolve(fs, path, flags, &p) : -EFAULT;
+        if (r == 0)
+            *ret_stat = p.node.st;
+    } while (path_retry(&p, &r));
+    return r;
+}
+
+int tercet_statfs(struct tercet *fs, const char *path, struct tercet_statfs *ret_statfs)
+{
+    struct statfs_res res = {0};
+    struct path p = {0};
+    uint64_t files_free;
+    int r;
+
+    if (!ret_statfs)
+        return -EFAULT;
+    do {
+        r = path_resolve(fs, path, 0, &p);
+        r = r < 0 ? r : blocking_statfs(fs, p.node.st.ino, &res);
+    } while (path_retry(&p, &r));
+    if (r < 0)
+        return r;
+    files_free = res.inodes_max ? res.inodes_max - MIN(res.inodes_max, res.inodes) : FILES_UNLIMITED;
+    *ret_statfs = (struct tercet_statfs){.bytes_total = res.bytes_total, .bytes_free = res.bytes_free,
+                                         .files_total = res.inodes + files_free, .files_free = files_free};
+    return 0;
+}
+
+/* ---- Changes ---- */
+
+static int check_chown(const struct tercet *fs, const struct node *node, const struct setattr_req *set)
+{
+    if (fs->settings.who.privileged)
+        return 0;
+    if (!access_is_owner(fs, node) || ((set->mask & SET_UID) && set->uid != node->st.uid))
+        return -EPERM;
+    return (set->mask & SET_GID) && set->gid != node->st.gid && !access_in_group(fs, set->gid) ? -EPERM : 0;
+}
+
+static int change(struct tercet *fs, const struct node *node, struct setattr_req set)
+{
+    int r = access_writable(fs);
+
+    if (r < 0 || set.mask == 0)
+        return r;
+    if (set.mask & (SET_UID | SET_GID))
+        r = check_chown(fs, node, &set);
+    else if (!access_is_owner(fs, node))
+        r = set.mask == (SET_ATIME_NOW | SET_MTIME_NOW) ? access_check(fs, node, W_OK) : -EPERM;
+    if (!access_in_group(fs, node->st.gid))
+        set.mode &= ~(uint32_t)S_ISGID;
+    set.ino = node->st.ino;
+    return r < 0 ? r : blocking_setattr(fs, &set);
+}
+
+static int change_path(struct tercet *fs, const char *path, unsigned flags, struct setattr_req set)
+{
+    struct path p = {0};
+    int r;
+
+    do {
+        r = path_resolve(fs, path, flags, &p);
+        r = r < 0 ? r : change(fs, &p.node, set);
+    } while (path_retry(&p, &r));
+    return r;
+}
+
+int tercet_chmod(struct tercet *fs, const char *path, uint32_t mode)
+{
+    return change_path(fs, path, 0, (struct setattr_req){.mask = SET_MODE, .mode = mode & 07777});
+}
+
+int tercet_chown(struct tercet *fs, const char *path, uint32_t uid, uint32_t gid, unsigned flags)
+{
+    uint32_t mask = (uid == TERCET_ID_KEEP ? 0u : SET_UID) | (gid == TERCET_ID_KEEP ? 0u : SET_GID);
+
+    return change_path(fs, path, flags, (struct setattr_req){.mask = mask, .uid = uid, .gid = gid});
+}
+
+static uint32_t time_mask(uint64_t ns, uint32_t given, uint32_t now)
+{
+    return ns == TERCET_TIME_KEEP ? 0 : ns == TERCET_TIME_NOW ? now : given;
+}
+
+int tercet_utimens(struct tercet *fs, const char *path, uint64_t atime_ns, uint64_t mtime_ns, unsigned flags)
+{
+    struct setattr_req set = {.mask = time_mask(atime_ns, SET_ATIME, SET_ATIME_NOW) | time_mask(mtime_ns, SET_MTIME, SET_MTIME_NOW)};
+
+    set.atime = set.mask & SET_ATIME ? atime_ns : 0;
+    set.mtime = set.mask & SET_MTIME ? mtime_ns : 0;
+    return change_path(fs, path, flags, set);
+}

@@ -1,0 +1,46 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The history of cluster events (PROTOCOL 19).
+ *
+ *   fsm_events.c       the stored history, and which event makes room for a new one
+ *   server_events.c    events on their way into it: the rate limit, the queue, and the list for STATUS
+ *   server_observe.c   changes of state that become events
+ *   server_commands.c  operators' commands
+ */
+#pragma once
+
+#include "common/wire/events.h"
+#include "meta/feature.h"
+
+/* ---- the state machine ---- */
+
+int op_events(struct fsm *f, const struct cmd_events *cmd);
+/* Records that the entry being applied recovers the metadata cluster from one server. */
+void events_recovered(struct fsm *f, uint64_t time);
+/* Visits the stored events by source, and within a source by time. The event is borrowed for the call. */
+void fsm_events(struct fsm *f, void (*visit)(void *arg, const struct cluster_event *e), void *arg);
+
+/* ---- the server ---- */
+
+struct event_source {
+    uint32_t topic, subject;
+};
+
+void events_open(struct meta_server *s);
+void events_close(struct meta_server *s);
+void events_tick(struct meta_server *s);
+void events_request(struct meta_server *s, const struct request *q);
+/* Adds the stored events and this server's queued ones to a status document. */
+void events_status(struct meta_server *s, struct json_t *doc);
+
+/* Records something that happened. */
+TC_PRINTF(4, 5) void event_add(struct meta_server *s, struct event_source from, enum event_severity severity, const char *fmt, ...);
+/* Records that the source is now in @state, unless its newest event says so already. */
+TC_PRINTF(5, 6)
+void event_change(struct meta_server *s, struct event_source from, uint64_t state, enum event_severity severity, const char *fmt, ...);
+/* Records "client NAME @what". */
+void event_client(struct meta_server *s, uint64_t session, const char *what);
+
+/* A request that is an operator's command becomes an event when it is answered with success. */
+void events_command(struct meta_server *s, const struct request *q);
+void events_answered(struct meta_server *s, uint64_t peer, uint64_t id, int status);

@@ -1,0 +1,38 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What the server's files of the event history share. */
+#pragma once
+
+#include "meta/server/server_internal.h"
+
+#define COMMANDS_MAX 16 /* commands that await their answer; a further one replaces the oldest */
+
+struct pending_command {
+    struct waiter asker;
+    uint32_t key;
+    char *text; /* NULL: the slot is free */
+};
+
+/* It lasts as long as the process, so that an event outlives the term in which it happened. */
+struct events_server {
+    struct source *sources;
+    struct queued *queue; /* oldest first */
+    unsigned n_queued;
+    uint64_t last_time; /* of an event of this server */
+    uint64_t send_at;
+    uint64_t loaded_term; /* in which the leader read the sources' states from the history; 0: they must be read again */
+    struct net_port *port; /* to the leader, while a follower passes events on */
+    uint64_t request;      /* the ID of that request; 0: none awaits its answer */
+
+    /* server_observe.c */
+    uint64_t observe_at;
+    uint64_t elected_term;
+    uint64_t leaderless_since; /* 0: a leader is known */
+
+    /* server_commands.c */
+    struct pending_command commands[COMMANDS_MAX];
+    unsigned n_commands, next_command;
+};
+
+/* The state that the newest event of the source reported. */
+uint64_t event_state(struct meta_server *s, struct event_source from);
+void events_observe(struct meta_server *s);

@@ -1,0 +1,158 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Operators' commands in the event history. The text is made when the request arrives, while its key and its arguments are at hand, and
+ * becomes an event only if the request is answered with success. Requests that change nothing are not recorded.
+ */
+#include <inttypes.h>
+
+#include "common/base/text.h"
+#include "common/base/units.h"
+#include "common/wire/recovery.h"
+#include "meta/events/events_int.h"
+
+#define NAME_SHOWN_MAX 100u /* bytes, so that a long argument leaves room for the rest of the text */
+
+static char *with_name(const char *command, struct wire_str name)
+{
+    char *quoted = text_quote(name.n ? name.p : "", MIN(name.n, NAME_SHOWN_MAX)), *text = tc_asprintf("%s %s", command, quoted);
+
+    free(quoted);
+    return text;
+}
+
+static char *describe_node(const struct node_admin_req *req)
+{
+    static const char *const verbs[] = {[STORE_IN] = "return to service", [STORE_DRAIN] = "drain", [STORE_REMOVE] = "remove",
+                                        [STORE_MAINTENANCE] = "start maintenance of", [STORE_REPLACE] = "replace"};
+
+    return req->admin < ARRAY_SIZE(verbs) ? tc_asprintf("%s storage node %" PRIu32, verbs[req->admin], req->node) : NULL;
+}
+
+static char *describe_members(const struct meta_change_req *req)
+{
+    static const char *const verbs[] = {[META_ADD] = "add", [META_REMOVE] = "remove", [META_PROMOTE] = "promote",
+                                        [META_TRANSFER] = "transfer leadership to", [META_MOVE] = "change the address of"};
+
+    if (req->op == META_UPGRADE)
+        return tc_strdup("finalize the upgrade");
+    if (req->op == META_TRANSFER && !req->member)
+        return tc_strdup("transfer leadership");
+    return req->op < ARRAY_SIZE(verbs) && verbs[req->op] ? tc_asprintf("%s metadata server %" PRIu32, verbs[req->op], req->member) : NULL;
+}
+
+static char *describe_key(const struct key_admin_req *req)
+{
+    switch (req->op) {
+    case KEY_ADD:
+        return with_name("add key", req->name);
+    case KEY_REVOKE:
+        return with_name("revoke key", req->name);
+    case KEY_RENEW:
+        return with_name("renew key", req->name);
+    case KEY_FINISH:
+        return with_name("finish the renewal of key", req->name);
+    case KEY_PLAINTEXT:
+        return tc_asprintf("accept connections without a key %s", req->plaintext == PLAINTEXT_NEVER      ? "from nowhere"
+                                                                  : req->plaintext == PLAINTEXT_LOOPBACK ? "from loopback only"
+                                                                                                         : "from everywhere");
+    default:
+        return NULL;
+    }
+}
+
+static char *describe_quota(struct meta_server *s, const struct quota_req *req)
+{
+    const char *command = req->remove ? "remove the quota of" : "set the quota of";
+    char path[NAME_SHOWN_MAX];
+
+    if (fsm_path_of(s->fsm, req->dir, path, sizeof path) >= 0)
+        return with_name(command, wire_str_of(path));
+    return tc_asprintf("%s directory inode %" PRIu64, command, req->dir);
+}
+
+static char *describe_settings(const struct cluster_settings *req)
+{
+    if (req->has_snapshots)
+        return tc_strdup("change the snapshot policy");
+    return req->names ? tc_asprintf("switch to %s metadata", req->names == NAMES_BEHIND ? "asynchronous" : "synchronous") : NULL;
+}
+
+static char *describe_abandon(const struct abandon_nodes *req)
+{
+    return tc_asprintf("abandon %" PRIu32 " lost storage node%s and continue from the surviving replicas", req->stores.n,
+                       plural(req->stores.n));
+}
+
+/* Returns what the request asks for, which the caller frees, or NULL if it is not an operator's command. */
+static char *describe(struct meta_server *s, const struct request *q)
+{
+    switch (q->type) {
+    case MSG_NODE_ADMIN:
+        return describe_node(q->msg);
+    case MSG_META_CHANGE:
+        return describe_members(q->msg);
+    case MSG_KEY_ADMIN:
+        return describe_key(q->msg);
+    case MSG_QUOTA:
+        return describe_quota(s, q->msg);
+    case MSG_SETTINGS:
+        return describe_settings(q->msg);
+    case MSG_ABANDON_NODES:
+        return describe_abandon(q->msg);
+    case MSG_DUMP:
+        return tc_strdup("dump the metadata");
+    case MSG_LOAD:
+        return ((const struct load_req *)q->msg)->step == LOAD_END ? tc_strdup("restore the metadata from a dump or backup") : NULL;
+    default:
+        return NULL;
+    }
+}
+
+static char *describe_sender(struct meta_server *s, const struct env_sender *who)
+{
+    const struct cluster_keys *keys = fsm_keys(s->fsm);
+
+    for (uint32_t i = 0; who->kind == SENDER_CLIENT && i < keys->keys.n; i++) {
+        if (keys->keys.items[i].id == who->key)
+            return with_name("with key", keys->keys.items[i].name);
+    }
+    return tc_strdup(who->kind == SENDER_SERVER ? "with the cluster key" : who->kind == SENDER_PLAIN ? "without a key" : "from an "
+                     "unknown sender");
+}
+
+void events_command(struct meta_server *s, const struct request *q)
+{
+    struct events_server *ev = s->events;
+    char *what = describe(s, q), *by;
+    struct pending_command *c = &ev->commands[ev->next_command];
+    struct env_sender who;
+
+    if (!what)
+        return;
+    env_sender(s->port, q->peer, &who);
+    by = describe_sender(s, &who);
+    ev->next_command = (ev->next_command + 1) % COMMANDS_MAX;
+    ev->n_commands += c->text == NULL;
+    free(c->text);
+    *c = (struct pending_command){.asker = {q->peer, q->id}, .key = who.kind == SENDER_CLIENT ? (uint32_t)who.key : 0,
+                                  .text = tc_asprintf("command %s: %s", by, what)};
+    free(by);
+    free(what);
+}
+
+void events_answered(struct meta_server *s, uint64_t peer, uint64_t id, int status)
+{
+    struct events_server *ev = s->events;
+
+    for (unsigned i = 0; ev->n_commands && i < COMMANDS_MAX; i++) {
+        struct pending_command *c = &ev->commands[i];
+
+        if (!c->text || c->asker.peer != peer || c->asker.id != id)
+            continue;
+        if (status == 0)
+            event_add(s, (struct event_source){EVENT_COMMAND, c->key}, EVENT_INFO, "%s", c->text);
+        free(TAKE(c->text));
+        ev->n_commands--;
+        return;
+    }
+}

@@ -1,0 +1,77 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Every directory entry is added by dentry_add() and removed by dentry_remove(). They write the slot, update sizes and link counts, and
+ * tell snapshots, usage, quotas and the trash. The caller has made all checks. Afterwards it sets the times and calls inode_touch().
+ *
+ * The order of the steps determines the contents of rows, so all servers of a cluster must use the same one, whatever their release.
+ */
+#include "meta/fsm/fsm_int.h"
+
+/*
+ * The parent of a file is the sum of the directories that contain its names, so with one name left it is that directory (PROTOCOL 11.7).
+ * It is 0 for a file created before LEVEL_STREAM, until that file moves with its only name.
+ */
+static void parent_update(const struct fsm *f, struct inode *in, const struct inode *from, const struct inode *to)
+{
+    if (S_ISDIR(in->mode)) {
+        in->parent = to ? to->ino : in->parent;
+        return;
+    }
+    if (fsm_level(f) < LEVEL_STREAM)
+        return;
+    if (in->parent && in->nlink)
+        in->parent += (to ? to->ino : 0) - (from ? from->ino : 0);
+    else if (to && in->nlink == (from ? 1 : 0)) /* this is its only name */
+        in->parent = to->ino;
+}
+
+void dentry_add(struct fsm *f, const struct dentry *to, struct inode *in, const struct dentry *from)
+{
+    if (from)
+        past_leaves(f, in);
+    dslot_put(f, to->dir->ino, to->cookie, to->name, in->ino, in->mode);
+    if (from && !from->reused)
+        dslot_del(f, from->dir->ino, from->cookie, from->dir == to->dir ? to->cookie : 0);
+    f->trash_blocks -= trash_blocks(in);
+    parent_update(f, in, from ? from->dir : NULL, to->dir);
+    ns_count_entry(&in->ns, from ? &from->dir->ns : NULL, &to->dir->ns);
+    if (from) {
+        usage_name_moved(f, in, from->dir, from->cookie, to->dir, to->cookie);
+        quota_enters(f, in, to->dir);
+    } else {
+        usage_name_put(f, to->dir, to->cookie, in);
+    }
+    if (!to->reused || (from && from->reused)) /* otherwise dentry_remove() follows for the inode that is replaced */
+        trash_added(to->dir);
+}
+
+void dentry_remove(struct fsm *f, const struct dentry *e, struct inode *in, const struct deletion *how)
+{
+    uint32_t nlink = in->nlink;
+
+    ASSERT(nlink > 0);
+    past_leaves(f, in);
+    if (!e->reused && !how->purge)
+        dslot_del(f, e->dir->ino, e->cookie, 0);
+    parent_update(f, in, e->dir, NULL);
+    usage_name_gone(f, e->dir, e->cookie, in);
+    ns_count_entry(&in->ns, &e->dir->ns, NULL);
+    if (how->tree) {
+        in->nlink = nlink; /* it keeps its entries */
+        (void)trash_tree(f, e->dir, e->name, in, how->until, how->by);
+        return;
+    }
+    inode_touch(f, in);
+    if (how->purge)
+        f->trash_blocks += trash_blocks(in);
+    else
+        trash_take(f, e->dir, e->name, in, how);
+    if (S_ISDIR(in->mode) && how->purge)
+        quota_lost(f, in);
+    else if (S_ISDIR(in->mode))
+        quota_drop(f, in->ino);
+    if (in->nlink == 0 && !in->trash.names)
+        orphan_add(f, in);
+    if (e->reused)
+        trash_added(e->dir);
+}

@@ -1,0 +1,116 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Finds the files that may lose data when storage nodes are abandoned (PROTOCOL 6.8).
+ *
+ * The metadata does not record which replicas acknowledged a write, only whether all of them have acknowledged every write to a file.
+ * The scan therefore errs on the side of listing a file.
+ */
+#include "meta/fsm/fsm_int.h"
+#include "meta/fsm/fsm_recovery.h"
+
+#define PAGE_ENTRIES 1024u
+#define PAGE_CHUNKS (1u << 18) /* that are hashed for one page */
+#define CHUNKS_PER_PG 16u      /* a file with so many chunks for each group is assumed to touch all groups */
+
+enum pg_risk pg_risk_of(const struct map *m, const struct map_pg *pg, struct wire_u64s lost)
+{
+    uint32_t left = 0;
+
+    for (unsigned v = 0; v < pg->n; v++) {
+        bool survives = map_store_there(m, pg->voters[v]) != NULL;
+
+        for (uint32_t i = 0; i < lost.n; i++)
+            survives = survives && lost.items[i] != pg->voters[v];
+        left += survives;
+    }
+    return left == 0 ? PG_NO_REPLICA : left < map_read_quorum(m->r, pg) ? PG_NO_QUORUM : PG_SAFE;
+}
+
+struct scan {
+    struct map map; /* only its pg_count */
+    const uint8_t *pgs;
+    uint32_t worst; /* of all groups */
+    uint64_t chunks;
+};
+
+/* The risk to the first @size bytes that the nodes store for @file. @doubt is what a missing quorum means for them. */
+static enum file_risk range_risk(struct scan *s, uint64_t file, uint64_t size, enum file_risk doubt)
+{
+    uint64_t chunks = (size + CHUNK_SIZE - 1) / CHUNK_SIZE;
+    uint32_t worst = chunks >= (uint64_t)CHUNKS_PER_PG * s->map.pg_count ? s->worst : PG_SAFE;
+
+    if (doubt == RISK_NONE && s->worst < PG_NO_REPLICA)
+        return RISK_NONE;
+    for (uint32_t i = 0; i < chunks && worst < s->worst; i++, s->chunks++)
+        worst = MAX(worst, (uint32_t)s->pgs[map_pg_of(&s->map, file, i)]);
+    return worst >= PG_NO_REPLICA ? RISK_NO_REPLICA : worst == PG_NO_QUORUM ? doubt : RISK_NONE;
+}
+
+static enum file_risk file_risk(struct scan *s, const struct attr *a)
+{
+    enum file_risk risk = RISK_NONE;
+
+    if (a->flags & ATTR_HELD || a->data_state >= DATA_UNCLEAN)
+        risk = range_risk(s, a->ino, MAX(a->size, a->reach), RISK_OPEN);
+    else if (!a->unwritten)
+        risk = range_risk(s, a->ino, a->size, a->data_state == DATA_CLEAN ? RISK_NONE : RISK_UNCONFIRMED);
+    for (uint32_t i = 0; i < a->bases.n; i++) {
+        const struct base *b = &a->bases.items[i];
+        enum file_risk shared = range_risk(s, b->file, b->size, b->clean ? RISK_NONE : RISK_UNCONFIRMED);
+
+        risk = MAX(risk, shared);
+    }
+    return risk;
+}
+
+/* Fills in @item, which has its inode number. Returns whether the file is at risk. */
+static bool file_examine(struct fsm *f, struct scan *s, struct risk_item *item)
+{
+    struct wire_arena scratch = {0};
+    struct inode room;
+    const struct inode *in = inode_peek(f, item->ino, &room);
+    struct attr attr;
+
+    if (!in)
+        return false;
+    attr_fill(f, 0, in, &scratch, &attr);
+    item->risk = file_risk(s, &attr);
+    item->size = attr.size;
+    item->mtime = attr.mtime;
+    wire_arena_fini(&scratch);
+    return item->risk != RISK_NONE;
+}
+
+int fsm_risk_scan(struct fsm *f, const struct risk_scan_req *req, struct wire_arena *a, struct risk_scan_res *ret)
+{
+    struct risk_scan_res res = {.items.items = wire_arena_alloc(a, PAGE_ENTRIES * sizeof(struct risk_item)), .clock = f->clock};
+    char *names = wire_arena_alloc(a, (size_t)PAGE_ENTRIES * NAME_LEN_MAX);
+    struct scan s = {.map.pg_count = f->genesis.pg_count, .pgs = req->pgs.p};
+    struct row_bounds bounds;
+    struct kv_iter *it;
+
+    if (req->pgs.n != f->genesis.pg_count || ino_is_view(req->parent) || !res.items.items || !names)
+        return -TC_E_INVAL;
+    for (uint32_t i = 0; i < req->pgs.n; i++)
+        s.worst = MAX(s.worst, (uint32_t)s.pgs[i]);
+    it = row_iter(f, &bounds, key_u64x2(TAB_DENTRY, req->parent, req->cookie), key_u64(TAB_DENTRY, INO_VIEW));
+    for (uint32_t n = 0; kv_iter_valid(it) && n < PAGE_ENTRIES && s.chunks < PAGE_CHUNKS; n++, kv_iter_next(it)) {
+        struct risk_item item = {.parent = key_get_u64(kv_iter_key(it), 1)};
+        uint32_t mode;
+
+        if (!dslot_decode(kv_iter_value(it), &item.ino, &mode, &item.name) || item.name.n > NAME_LEN_MAX)
+            continue;
+        if (!S_ISDIR(mode) && !(S_ISREG(mode) && file_examine(f, &s, &item)))
+            continue;
+        item.name.p = memcpy(names + (size_t)res.items.n * NAME_LEN_MAX, item.name.p, item.name.n);
+        res.items.items[res.items.n++] = item;
+    }
+    res.eof = !kv_iter_valid(it);
+    if (!res.eof) {
+        res.parent = key_get_u64(kv_iter_key(it), 1);
+        res.cookie = key_get_u64(kv_iter_key(it), 9);
+    }
+    row_iter_end(f, it);
+    *ret = res;
+    return 0;
+}

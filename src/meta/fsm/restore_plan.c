@@ -1,0 +1,110 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Storage nodes delete whatever the restored map does not assign to them. A restore therefore needs the newest map that exists, and
+ * goes ahead only if enough nodes have answered to be sure of it, or if the operator has chosen a placement.
+ */
+#include "meta/fsm/restore_plan.h"
+
+/* A silent node of @voters, if so many are silent that a write quorum of them could know a newer map; otherwise 0. */
+static uint32_t silent_of(const struct nodes_answer *a, const uint64_t *voters, unsigned n)
+{
+    uint32_t node = 0;
+    unsigned silent = 0;
+
+    for (unsigned i = 0; i < n; i++) {
+        const struct map_store *st = map_store(a->newest, voters[i]);
+
+        if (st && !a->has_map(a->arg, st->endpoint)) {
+            node = st->node;
+            silent++;
+        }
+    }
+    return silent >= MIN(a->newest->w, n) ? node : 0;
+}
+
+static uint32_t silent_node(const struct older_state *o, const struct nodes_answer *a)
+{
+    const struct map *m = a->newest;
+    uint32_t node = 0;
+
+    for (uint32_t i = 0; m->pgs && i < m->pg_count && !node; i++) {
+        node = silent_of(a, m->pgs[i].voters, m->pgs[i].n);
+        node = node ? node : silent_of(a, m->pgs[i].next, m->pgs[i].n_next);
+    }
+    for (uint32_t i = 0; !m->pgs && i < o->n_stores && !node; i++) { /* A map without a table has no quorums, so every node counts. */
+        if (o->stores[i].state != STORE_REPLACED && !a->has_map(a->arg, o->stores[i].endpoint))
+            node = o->stores[i].node;
+    }
+    return node;
+}
+
+/* A node of the state that the map lacks, or 0. */
+static uint32_t missing_node(const struct older_state *o, const struct map *m)
+{
+    for (uint32_t i = 0; i < o->n_stores; i++) {
+        if (o->stores[i].state != STORE_REPLACED && !map_store_there(m, o->stores[i].store))
+            return o->stores[i].node;
+    }
+    return 0;
+}
+
+/* If both have the same nodes, and each of them holds every placement group, the state's placement takes nothing from any node. */
+static bool all_hold_everything(const struct older_state *o, const struct map *m)
+{
+    uint32_t in_state = 0, in_map = 0;
+
+    for (uint32_t i = 0; i < o->n_stores; i++)
+        in_state += o->stores[i].state != STORE_REPLACED;
+    for (uint32_t i = 0; i < m->n_stores; i++)
+        in_map += m->stores[i].state != STORE_REPLACED;
+    return m->pgs && in_map <= m->n && (!o->n_stores || (in_state == in_map && !missing_node(o, m)));
+}
+
+struct restore_plan restore_plan(const struct older_state *o, const struct nodes_answer *a)
+{
+    const struct map *m = a->newest;
+    uint32_t silent, missing;
+
+    if (o->placement == PLACEMENT_OWN || (o->placement == PLACEMENT_AUTO && !a->asked))
+        return (struct restore_plan){.placement = PLACEMENT_OWN};
+    if (!m->epoch)
+        return (struct restore_plan){.refusal = RESTORE_NO_NODES};
+    if (o->placement == PLACEMENT_NODES)
+        return (struct restore_plan){.placement = PLACEMENT_NODES};
+    silent = silent_node(o, a);
+    missing = missing_node(o, m);
+    if (silent && !all_hold_everything(o, m))
+        return (struct restore_plan){.refusal = RESTORE_TOO_FEW_NODES, .node = silent};
+    if (missing && m->epoch >= o->map_epoch + MAP_LEAP / 2)
+        return (struct restore_plan){.refusal = RESTORE_EARLIER_RESTORE, .node = missing};
+    return (struct restore_plan){.placement = silent ? PLACEMENT_OWN : PLACEMENT_NODES, .node = silent};
+}
+
+/* Without a table, only the map's epoch and its list of snapshots count. */
+struct buf *restore_map_encode(const struct map *newest, enum placement placement)
+{
+    struct wire_arena arena = {0};
+    struct cluster_map msg;
+    struct buf *b;
+
+    if (!newest->epoch)
+        return buf_copy("", 0);
+    map_to_msg(newest, &arena, &msg);
+    msg.has_keys = false;
+    msg.dead.n = 0;
+    if (placement != PLACEMENT_NODES)
+        msg.sets.n = msg.pg_set_of.n = msg.pg_epochs.n = 0;
+    b = wire_encode(&cluster_map_schema, &msg);
+    wire_arena_fini(&arena);
+    return b;
+}
+
+bool restore_map_lists_snapshots(const struct buf *stores_map)
+{
+    struct wire_arena arena = {0};
+    struct cluster_map msg;
+    bool lists = wire_decode(slice_of(stores_map->data, stores_map->len), &cluster_map_schema, &arena, &msg) == 0 && msg.has_snapshots;
+
+    wire_arena_fini(&arena);
+    return lists;
+}

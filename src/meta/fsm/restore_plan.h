@@ -1,0 +1,44 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What a restore of the metadata takes over from the storage nodes, and when it must not go ahead (PROTOCOL 1.10). This does no I/O. */
+#pragma once
+
+#include "common/wire/map.h"
+#include "meta/fsm/fsm.h"
+
+enum placement { PLACEMENT_AUTO, PLACEMENT_OWN, PLACEMENT_NODES }; /* who is trusted to know where the data is */
+
+/* The state that is to be restored. */
+struct older_state {
+    uint64_t cluster; /* map_cluster_tag() */
+    const struct fsm_store *stores;
+    uint32_t n_stores;
+    uint64_t map_epoch;
+    enum placement placement;
+};
+
+/* What the storage nodes have answered. */
+struct nodes_answer {
+    const struct map *newest; /* Its epoch is 0 if no node has a map. */
+    bool asked;               /* The state or the configuration names a node. */
+    bool (*has_map)(const void *arg, const char *endpoint);
+    const void *arg;
+};
+
+enum restore_refusal {
+    RESTORE_ALLOWED,
+    RESTORE_NO_NODES,
+    RESTORE_TOO_FEW_NODES,  /* .node is one of the silent ones */
+    RESTORE_EARLIER_RESTORE /* The nodes' map comes from another restore, and lacks .node. */
+};
+
+struct restore_plan {
+    enum restore_refusal refusal;
+    uint32_t node;            /* If the restore is allowed, this is not 0 when too few nodes have answered to confirm the placement. */
+    enum placement placement; /* If it is allowed, this is not AUTO. */
+};
+
+struct restore_plan restore_plan(const struct older_state *o, const struct nodes_answer *a);
+/* The stores_map field of the entry, which is empty if no node has a map. The caller drops it. */
+struct buf *restore_map_encode(const struct map *newest, enum placement placement);
+/* Does such a field show which snapshots have been deleted (17.5)? */
+bool restore_map_lists_snapshots(const struct buf *stores_map);

@@ -1,0 +1,410 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Settling a quota before anything is refused (PROTOCOL 15.3, 15.9).
+ *
+ * The state machine counts too much rather than too little: reservations that are not used, sizes of files that their writers have
+ * truncated since, and deleted files that have been closed. So before an operation fails for lack of bytes, the leader recalls the
+ * write leases below the quota, asks who still has the deleted files open, and releases those that nobody has.
+ *
+ * A rename, restore or clone waits for that before it is proposed. A commit must never wait, so a writer is told to try again until a
+ * round of recalls that began after its first refusal is complete.
+ */
+#include <utlist.h>
+
+#include "meta/quota/server_quota_int.h"
+
+#define WRITER_NS (2 * NS_PER_S)     /* a refused writer that has not asked again for so long has given up */
+#define RELEASE_NS (250 * NS_PER_MS) /* between two looks at the deleted files */
+#define DECIDE_NS (40 * NS_PER_S)    /* as long as a writer tries */
+#define CLOSE_NS (3 * NS_PER_S)      /* for a client to give back the lease of a file that was closed */
+#define ASK_NS NS_PER_S              /* between two questions to the clients that may merely have one cached */
+
+struct quota_round {
+    uint64_t dir;
+    struct meta_op *op;     /* waits for the recalls; NULL: no round is running */
+    uint64_t began, passed; /* serial numbers: of the last round that began, and of the last that is complete */
+    uint64_t used_at;
+    struct quota_round *prev, *next;
+};
+
+struct quota_writer {
+    uint64_t ino, dir;
+    uint64_t since; /* the serial number of its first refusal */
+    uint64_t used_at;
+    bool settled;
+    UT_hash_handle hh;
+};
+
+/* ---- deleted files ---- */
+
+enum openness { CLOSED, OPEN, UNKNOWN };
+
+static enum openness openness(struct meta_server *s, uint64_t ino)
+{
+    enum openness is = CLOSED;
+    struct fsm_lease f;
+
+    if (!s->lead->settled)
+        return UNKNOWN;
+    if (fsm_lease(s->fsm, ino, &f))
+        return f.dead ? UNKNOWN : OPEN;
+    for (const struct lease_ref *r = lease_refs_of(s->lead->leases, ino); r; r = r->next) {
+        if (r->session->asserted)
+            return OPEN;
+        is = UNKNOWN; /* the client has not answered; it lists what it holds, or its session ends */
+    }
+    return is;
+}
+
+uint64_t quota_closed(struct meta_server *s, const struct meta_op *op)
+{
+    uint64_t ino = op->named[op->type != MSG_UNLINK]; /* a rename, or the restore of a version, replaces its second name */
+    uint64_t said = op->type == MSG_RENAME   ? ((const struct rename_req *)op->msg)->closed
+                    : op->type == MSG_UNLINK ? ((const struct unlink_req *)op->msg)->closed
+                                             : 0;
+    struct fsm_lease f;
+
+    if (!ino || !fsm_has_quotas(s->fsm) || fsm_level(s->fsm) < LEVEL_RETENTION || !s->lead->settled)
+        return 0;
+    if (fsm_lease(s->fsm, ino, &f) && (f.session != op->session || said != ino))
+        return 0;
+    for (const struct lease_ref *r = lease_refs_of(s->lead->leases, ino); r; r = r->next) {
+        if (r->session->id != op->session || said != ino)
+            return 0;
+    }
+    return ino;
+}
+
+static void released(struct meta_server *s, struct meta_op *op, int status)
+{
+    (void)op;
+    (void)status; /* what is still charged is found again */
+    s->lead->quota->releasing--;
+}
+
+/* Releases the deleted files below @dir that nobody has open. True: all that are charged there are known to be open. */
+static bool release(struct meta_server *s, uint64_t dir)
+{
+    struct wire_u64s files;
+    uint32_t closed = 0;
+    bool all_open = true;
+
+    if (!fsm_quota_has_deleted(s->fsm))
+        return true;
+    files = fsm_quota_deleted(s->fsm, dir);
+    for (uint32_t i = 0; i < files.n; i++) {
+        enum openness is = openness(s, files.items[i]);
+
+        all_open = all_open && is == OPEN;
+        if (is == CLOSED)
+            files.items[closed++] = files.items[i];
+    }
+    for (uint32_t at = 0; at < closed; at += REAP_BATCH) {
+        struct cmd_reap cmd = {.inos = {files.items + at, MIN(closed - at, (uint32_t)REAP_BATCH)}};
+
+        s->lead->quota->releasing += internal_propose(s, CMD_QUOTA_RELEASE, &cmd_reap_schema, &cmd, released, NULL) == 0;
+    }
+    free(files.items);
+    return all_open;
+}
+
+/* Asks the clients that hold a lease of one of these @kinds, but not the write lease, whether they have the deleted file open. */
+static void ask_open(struct meta_server *s, struct meta_op *op, uint64_t ino, uint32_t kinds)
+{
+    struct fsm_lease f;
+    uint64_t writer = fsm_lease(s->fsm, ino, &f) ? f.session : 0;
+
+    for (struct lease_ref *r = lease_refs_of(s->lead->leases, ino); r; r = r->next) {
+        if ((r->kinds & kinds) && r->session->id != writer && r->session->asserted)
+            lease_ask_open(s->lead->leases, op ? &op->lease : NULL, r, env_now(s->env));
+    }
+}
+
+static void deleted_tick(struct meta_server *s, uint64_t now)
+{
+    struct lead *l = s->lead;
+    struct wire_u64s files;
+
+    if (!fsm_quota_has_deleted(s->fsm) || l->quota->releasing || now < l->quota->release_at)
+        return;
+    l->quota->release_at = now + RELEASE_NS;
+    (void)release(s, 0);
+    if (now < l->quota->ask_at)
+        return;
+    l->quota->ask_at = now + ASK_NS;
+    files = fsm_quota_deleted(s->fsm, 0);
+    for (uint32_t i = 0; i < files.n; i++) {
+        reap_held(s, files.items[i]);
+        ask_open(s, NULL, files.items[i], LEASE_S); /* the other leases are given back unasked */
+    }
+    free(files.items);
+    server_turn(s);
+}
+
+/* ---- recalls ---- */
+
+static void recall_writer(struct meta_server *s, struct meta_op *op, uint64_t ino, uint32_t kind)
+{
+    struct fsm_lease f;
+
+    if (ino && fsm_lease(s->fsm, ino, &f) && !f.dir)
+        x_recall(s, op, ino, &f, kind);
+}
+
+static void recall_below(struct meta_server *s, struct meta_op *op, uint64_t dir, uint64_t except)
+{
+    struct wire_u64s files = fsm_quota_charged(s->fsm, dir);
+
+    for (uint32_t i = 0; i < files.n; i++) {
+        uint64_t ino = files.items[i];
+        bool deleted = fsm_quota_is_deleted(s->fsm, ino);
+
+        if (ino == except)
+            continue;
+        recall_writer(s, op, ino, deleted ? RECALL_ALL : RECALL_DOWNGRADE);
+        if (deleted)
+            ask_open(s, op, ino, LEASE_S | LEASE_O);
+    }
+    free(files.items);
+}
+
+/* ---- renames, restores and clones ---- */
+
+static uint64_t op_short_dir(struct meta_op *op)
+{
+    const struct trash_req *trash = op->msg;
+    struct meta_server *s = op->s;
+    bool dir_enters = false;
+    uint64_t dir;
+
+    if (op->type == MSG_CLONE)
+        return fsm_quota_short_clone(s->fsm, op->msg);
+    if (op->type == MSG_TRASH && fsm_replaces(s->fsm, trash))
+        return fsm_quota_short_version(s->fsm, trash);
+    if (op->type == MSG_TRASH)
+        return trash->op == TRASH_RESTORE ? fsm_quota_short_restore(s->fsm, op->named[0], trash->to) : 0;
+    dir = fsm_quota_short_rename(s->fsm, op->msg, op->named[0], op->named[1], &dir_enters);
+    if (dir_enters)
+        (void)dirs_ask_back(s, op, op->named[0]);
+    return dir;
+}
+
+/* Recalls what is held in the quota that is too small, and in what the operation moves or replaces. */
+static void op_settle(struct meta_op *op)
+{
+    struct meta_server *s = op->s;
+
+    recall_below(s, op, op->short_dir, 0);
+    for (unsigned i = 0; i < ARRAY_SIZE(op->named); i++) {
+        if (op->named[i] && fsm_is_dir(s->fsm, op->named[i]))
+            recall_below(s, op, op->named[i], 0);
+        else /* a replaced file frees its bytes only if no lease is left that could hide an open file */
+            recall_writer(s, op, op->named[i], i == 1 ? RECALL_ALL : RECALL_DOWNGRADE);
+    }
+    if (op->named[1] && !fsm_is_dir(s->fsm, op->named[1]))
+        lease_recall_s(s->lead->leases, &op->lease, op->named[1], 0, RECALL_ALL, (struct wire_str){0}, env_now(s->env));
+}
+
+/* May the file that @op replaces turn out to be closed? Old sessions have yet to report, or news of a close() is on its way. */
+static bool replaced_undecided(const struct meta_op *op)
+{
+    struct meta_server *s = op->s;
+
+    if (fsm_level(s->fsm) < LEVEL_RETENTION || fsm_is_dir(s->fsm, op->named[1]))
+        return false;
+    return !s->lead->settled || (env_now(s->env) < op->started + CLOSE_NS && !quota_closed(s, op));
+}
+
+/* Is a deleted file in its way of which a client has yet to say whether it is open? A silent client's session ends before long. */
+static bool op_undecided(const struct meta_op *op)
+{
+    struct wire_u64s files;
+    bool unknown = false;
+
+    if (!op->short_dir || env_now(op->s->env) > op->started + DECIDE_NS)
+        return false;
+    if (op->named[1] && replaced_undecided(op))
+        return true;
+    files = fsm_quota_deleted(op->s->fsm, op->short_dir);
+    for (uint32_t i = 0; i < files.n && !unknown; i++)
+        unknown = openness(op->s, files.items[i]) == UNKNOWN;
+    free(files.items);
+    return unknown;
+}
+
+static void ops_tick(struct meta_server *s)
+{
+    struct meta_op *op = s->lead->ops;
+
+    while (op) {
+        if (op->undecided && !op_undecided(op)) {
+            op->undecided = op->enters = false; /* it is checked again from the start */
+            op_ready(op);
+            op = s->lead ? s->lead->ops : NULL;
+        } else {
+            op = op->next;
+        }
+    }
+}
+
+bool quota_waits(struct meta_op *op)
+{
+    if ((op->type != MSG_RENAME && op->type != MSG_TRASH && op->type != MSG_CLONE) || !fsm_has_quotas(op->s->fsm))
+        return false;
+    if (!op->enters) {
+        op->short_dir = op_short_dir(op);
+        if (op->short_dir && !op->credits_asked) { /* The write leases of the files that they cover appear only when the credits end. */
+            op->credits_asked = true;
+            credits_ask_back(op->s, op, op->short_dir);
+            if (op->lease.waits)
+                return true;
+        }
+        op->enters = true;
+        if (op->short_dir)
+            op_settle(op);
+        if (op->lease.waits) {
+            server_turn(op->s);
+            return true;
+        }
+    }
+    op->undecided = op_undecided(op);
+    if (op->undecided)
+        return true;
+    if (op->short_dir)
+        (void)release(op->s, 0); /* this entry precedes that of the operation */
+    op->short_dir = 0;
+    return false;
+}
+
+/* ---- writers ---- */
+
+static struct quota_round *round_of(struct lead *l, uint64_t dir)
+{
+    struct quota_round *r;
+
+    DL_SEARCH_SCALAR(l->quota->rounds, r, dir, dir);
+    if (!r) {
+        r = tc_calloc(1, sizeof(*r));
+        r->dir = dir;
+        DL_APPEND(l->quota->rounds, r);
+    }
+    return r;
+}
+
+static void round_end(struct quota_round *r)
+{
+    r->passed = r->began;
+    op_free(TAKE(r->op));
+}
+
+void quota_round_ready(struct meta_op *op)
+{
+    struct quota_round *r = op->arg;
+    struct meta_server *s = op->s;
+
+    round_end(r);
+    (void)release(s, r->dir);
+}
+
+static void round_begin(struct meta_server *s, struct quota_round *r, uint64_t except)
+{
+    r->op = op_new(s, OP_INTERNAL, NULL);
+    if (!r->op)
+        return; /* the writer asks again */
+    r->op->type = CMD_QUOTA_RELEASE;
+    r->op->arg = r;
+    r->began = ++s->serial;
+    credits_ask_back(s, r->op, r->dir);
+    recall_below(s, r->op, r->dir, except);
+    if (r->op->lease.waits)
+        server_turn(s);
+    else
+        round_end(r);
+}
+
+static struct quota_writer *writer_find(const struct lead *l, uint64_t ino)
+{
+    struct quota_writer *w;
+
+    HASH_FIND(hh, l->quota->writers, &ino, sizeof(ino), w);
+    return w;
+}
+
+static void writer_free(struct lead *l, struct quota_writer *w)
+{
+    HASH_DEL(l->quota->writers, w); // NOLINT(clang-analyzer-unix.Malloc): it does not follow uthash
+    free(w);
+}
+
+void quota_full(struct meta_server *s, uint64_t ino, uint64_t dir, bool only_reserved)
+{
+    struct lead *l = s->lead;
+    struct quota_round *r = round_of(l, dir);
+    struct quota_writer *w = writer_find(l, ino);
+
+    if (!w) {
+        w = tc_calloc(1, sizeof(*w));
+        w->ino = ino;
+        HASH_ADD(hh, l->quota->writers, ino, sizeof(w->ino), w);
+    }
+    if (w->dir != dir || only_reserved) { /* reservations are recalled as often as they are in the way */
+        w->dir = dir;
+        w->since = ++s->serial;
+    }
+    w->used_at = r->used_at = env_now(s->env);
+    /* Writers that compete for the last bytes all give back what they have, or each would keep the others from getting them. */
+    if (!r->op && r->began < w->since)
+        round_begin(s, r, only_reserved ? 0 : ino);
+    w->settled = r->passed > w->since && release(s, dir);
+}
+
+void quota_answer(struct meta_server *s, uint64_t want, struct commit_result *res)
+{
+    struct quota_writer *w = want && res->status == 0 ? writer_find(s->lead, res->ino) : NULL;
+    uint64_t fits;
+
+    if (!w)
+        return;
+    fits = fsm_quota_fits(s->fsm, res->ino);
+    res->full = w->settled && want > fits;
+    res->fits = res->full ? fits : 0;
+    if (res->full || res->reach >= want)
+        writer_free(s->lead, w);
+}
+
+/* Forgets the writers and the finished rounds that were last used before @before. */
+static void forget(struct lead *l, uint64_t before)
+{
+    struct quota_writer *w, *next_writer;
+    struct quota_round *r, *next_round;
+
+    HASH_ITER (hh, l->quota->writers, w, next_writer) {
+        if (w->used_at < before)
+            writer_free(l, w);
+    }
+    DL_FOREACH_SAFE(l->quota->rounds, r, next_round)
+    {
+        if (r->used_at < before && (!r->op || before == UINT64_MAX)) {
+            DL_DELETE(l->quota->rounds, r);
+            free(r);
+        }
+    }
+}
+
+void quota_settle_tick(struct meta_server *s, uint64_t now)
+{
+    forget(s->lead, now > WRITER_NS ? now - WRITER_NS : 0);
+    deleted_tick(s, now);
+    ops_tick(s);
+}
+
+void quota_lead_begin(struct lead *l)
+{
+    l->quota = tc_calloc(1, sizeof(*l->quota));
+}
+
+void quota_lead_end(struct lead *l)
+{
+    forget(l, UINT64_MAX); /* the operations of the rounds end with all others */
+    free(l->quota);
+}

@@ -1,0 +1,38 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Metadata backups onto the storage nodes, at the leader (PROTOCOL 17). */
+#pragma once
+
+#include "meta/server/server_internal.h"
+
+/* ---- server_backup_send.c: one backup on its way ---- */
+
+struct backup_target {
+    uint64_t store;
+    uint32_t node;
+    uint64_t request; /* ID of the piece that it has not acknowledged yet; 0: none */
+    int status;       /* not 0: it was given up for this reason */
+};
+
+struct backup_targets {
+    struct backup_target items[PG_VOTERS_MAX];
+    uint32_t n;
+};
+
+struct backup_send;
+/* @backup is durable on the targets whose status is 0. The callback must call backup_send_free(). */
+typedef void backup_sent_fn(struct meta_server *s, const struct backup_info *backup, const struct backup_targets *targets);
+
+/* Starts sending the state as it is now. @done is never called from inside this call. */
+struct backup_send *backup_send_new(struct meta_server *s, const struct backup_targets *targets, backup_sent_fn *done);
+void backup_send_tick(struct backup_send *b);
+void backup_send_on_reply(struct backup_send *b, const struct wire_header *h);
+void backup_send_free(struct backup_send *b); /* accepts NULL */
+
+/* ---- server_backup_plan.c: when, and to which nodes ---- */
+
+void backups_watch_keys(struct meta_server *s); /* on followers too, because the next leader must know what its predecessor owed */
+void backups_tick(struct meta_server *s);
+void backups_on_reply(struct meta_server *s, const struct wire_header *h);
+void backups_request(struct meta_server *s, const struct request *q);
+void backups_status(struct meta_server *s, struct json_t *doc, struct json_t *problems);
+void backups_end(struct lead *l);

@@ -1,0 +1,358 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * When the leader backs up the metadata, and to which storage nodes (PROTOCOL 17.3). A backup makes no log entry, so it needs no feature
+ * level and does not count as a change. The leader learns from the nodes' heartbeats which backups exist.
+ */
+#include "meta/server/server_backup.h"
+
+#include <jansson.h>
+#include <stdio.h>
+
+#include "common/base/timestamp.h"
+#include "common/env/names.h"
+#include "common/store/ballast.h"
+
+#define COPIES_MIN 3U
+#define LOOK_NS NS_PER_S
+#define START_DELAY_NS (600 * NS_PER_S) /* A server that has just started has more urgent work. */
+#define URGENT_DELAY_NS (30 * NS_PER_S) /* replaces that delay for a backup that cannot wait */
+#define PAUSE_NS (10 * NS_PER_S)        /* after a backup that succeeded */
+#define RETRY_NS (300 * NS_PER_S)       /* after one that did not */
+#define OVERDUE_NS (600 * NS_PER_S)     /* A backup that is due may take this long before the status warns. */
+#define ANSWERS 64U                     /* Each request polls for its answer, and is carried out again if that is gone. */
+
+struct answer { /* to the request of an operator */
+    uint64_t id;
+    struct backup_info backup;
+    uint64_t nodes[PG_VOTERS_MAX];
+    uint32_t n_nodes;
+    char error[160];
+};
+
+struct backups {
+    struct backup_send *send; /* NULL: none is running */
+    uint64_t look_at;
+    uint64_t due_since; /* 0: no backup is due */
+    uint64_t refill_at; /* An unchanged state is sent at most once per interval, even if a node keeps refusing it. */
+    uint64_t asked;     /* ID of the operator's request that `send` serves, or 0 */
+    char error[160];    /* why the last attempt fell short; empty if it did not */
+    struct answer answers[ANSWERS];
+    uint32_t n_answered;
+};
+
+/* What the nodes that are up hold. */
+struct holdings {
+    struct backup_info newest; /* its index is 0 if there is none */
+    uint32_t copies, wanted;
+    uint64_t age;  /* of the newest, or of the cluster if there is none */
+    bool current;  /* nothing has changed since the newest */
+};
+
+static struct backups *backups_of(struct meta_server *s)
+{
+    if (!s->lead->backups)
+        s->lead->backups = tc_calloc(1, sizeof(struct backups));
+    return s->lead->backups;
+}
+
+void backups_end(struct lead *l)
+{
+    if (l->backups)
+        backup_send_free(l->backups->send);
+    free(l->backups);
+}
+
+static struct holdings holdings_of(struct meta_server *s)
+{
+    const struct genesis *g = fsm_genesis(s->fsm);
+    struct holdings all = {0};
+    uint64_t now = server_time(s), since;
+    uint32_t n, lasting = 0;
+    const struct fsm_store *st = fsm_stores(s->fsm, &n);
+
+    for (uint32_t i = 0; i < n; i++) {
+        const struct meta_store *h = store_find_health(s, st[i].store);
+
+        lasting += st[i].state != STORE_REPLACED && st[i].admin != STORE_DRAIN;
+        if (!store_up(s, st[i].store) || !h->backup.index || backup_is_newer(&all.newest, &h->backup))
+            continue;
+        all.copies = backup_is_same(&all.newest, &h->backup) ? all.copies + 1 : 1;
+        if (all.copies == 1 || h->backup.time > all.newest.time)
+            all.newest = h->backup;
+    }
+    since = all.copies ? all.newest.time : g->time;
+    all.age = now > since ? now - since : since - now; /* A time in the future must not put off the next backup. */
+    all.wanted = MIN(MAX(g->n, COPIES_MIN), lasting);
+    all.current = all.newest.index == fsm_applied(s->fsm) && all.newest.term == fsm_applied_term(s->fsm);
+    return all;
+}
+
+/* ---- choosing the nodes ---- */
+
+/* How well @st would complement the targets chosen so far. Lower is better, and UINT64_MAX rules it out. */
+static uint64_t target_cost(struct meta_server *s, const struct fsm_store *st, const struct backup_targets *chosen)
+{
+    const struct meta_store *h = store_find_health(s, st->store);
+    uint64_t tight, host = 0, zone = 0;
+
+    if (st->state == STORE_REPLACED || st->admin == STORE_DRAIN || !store_up(s, st->store) || h->level < LEVEL_REBUILD ||
+        h->flags & STORE_DISK_ERROR)
+        return UINT64_MAX;
+    for (uint32_t i = 0; i < chosen->n; i++) {
+        const struct fsm_store *other = fsm_store(s->fsm, chosen->items[i].store);
+
+        if (other == st)
+            return UINT64_MAX;
+        host |= name_same_host(st->endpoint, other->endpoint);
+        zone |= st->zone[0] && strcmp(st->zone, other->zone) == 0;
+    }
+    tight = h->free < store_tight_below(h->capacity);
+    return tight << 34 | host << 33 | zone << 32 | st->node; /* The node number keeps the choice stable. */
+}
+
+static struct backup_targets targets_choose(struct meta_server *s, uint32_t wanted)
+{
+    struct backup_targets chosen = {0};
+    uint32_t n;
+    const struct fsm_store *st = fsm_stores(s->fsm, &n);
+
+    while (chosen.n < wanted) {
+        const struct fsm_store *best = NULL;
+        uint64_t least = UINT64_MAX;
+
+        for (uint32_t i = 0; i < n; i++) {
+            uint64_t cost = target_cost(s, &st[i], &chosen);
+
+            best = cost < least ? &st[i] : best;
+            least = MIN(least, cost);
+        }
+        if (!best)
+            break;
+        chosen.items[chosen.n++] = (struct backup_target){.store = best->store, .node = best->node};
+    }
+    return chosen;
+}
+
+static void targets_drop_holders(struct meta_server *s, struct backup_targets *targets, const struct backup_info *backup)
+{
+    uint32_t n = 0;
+
+    for (uint32_t i = 0; i < targets->n; i++) {
+        if (!backup_is_same(&store_find_health(s, targets->items[i].store)->backup, backup))
+            targets->items[n++] = targets->items[i];
+    }
+    targets->n = n;
+}
+
+/* ---- one attempt ---- */
+
+static void error_set(struct backups *b, const struct backup_target *t)
+{
+    if (t->status == -TC_E_NOSPC)
+        snprintf(b->error, sizeof b->error, "storage node %u is nearly full", t->node);
+    else if (t->status == -TC_E_DEADLINE)
+        snprintf(b->error, sizeof b->error, "storage node %u stopped responding", t->node);
+    else
+        snprintf(b->error, sizeof b->error, "the transfer to storage node %u failed: %s", t->node, tc_strerror(t->status));
+}
+
+static void attempt_done(struct meta_server *s, const struct backup_info *backup, const struct backup_targets *targets)
+{
+    struct backups *b = s->lead->backups;
+    uint64_t nodes[PG_VOTERS_MAX] = {0}, interval = s->cfg.backup_interval_ns;
+    uint32_t n = 0;
+    struct holdings all;
+
+    b->error[0] = '\0';
+    for (uint32_t i = 0; i < targets->n; i++) {
+        const struct backup_target *t = &targets->items[i];
+        struct meta_store *h = store_find_health(s, t->store);
+
+        if (t->status < 0) {
+            error_set(b, t);
+        } else if (h) {
+            h->backup = *backup;
+            h->backup_acked_at = env_now(s->env);
+            nodes[n++] = t->node;
+        }
+    }
+    all = holdings_of(s);
+    if (!b->error[0] && (!n || all.copies < all.wanted))
+        snprintf(b->error, sizeof b->error, "too few storage nodes can take it; the others are down, failing or run an older version");
+    if (n) {
+        b->due_since = 0;
+        LOG_INFO("meta", "backed up the metadata", "index=%llu bytes=%llu copies=%u", (unsigned long long)backup->index,
+                 (unsigned long long)backup->bytes, all.copies);
+    }
+    if (b->error[0])
+        LOG_WARN("meta", n ? "the metadata backup has too few copies" : "the metadata backup failed", "why=\"%s\"", b->error);
+    event_change(s, (struct event_source){EVENT_BACKUP, 0}, !b->error[0] ? 0 : n ? 1 : 2, b->error[0] ? EVENT_WARNING : EVENT_INFO, "%s%s",
+                 !b->error[0] ? "the metadata backup succeeded again" : n ? "the metadata backup has too few copies: "
+                                                                          : "the metadata backup failed: ", b->error);
+    b->look_at = env_now(s->env) + MIN(interval, n ? PAUSE_NS : RETRY_NS);
+    if (b->asked) {
+        struct answer *a = &b->answers[b->n_answered++ % ANSWERS];
+
+        *a = (struct answer){.id = b->asked, .backup = *backup, .n_nodes = n};
+        memcpy(a->nodes, nodes, sizeof nodes);
+        memcpy(a->error, b->error, sizeof b->error);
+    }
+    b->asked = 0;
+    backup_send_free(TAKE(b->send));
+}
+
+static void attempt_begin(struct meta_server *s, struct backups *b, const struct backup_targets *targets)
+{
+    if (targets->n)
+        b->send = backup_send_new(s, targets, attempt_done);
+    else
+        attempt_done(s, &(struct backup_info){0}, targets);
+}
+
+void backups_on_reply(struct meta_server *s, const struct wire_header *h)
+{
+    if (h->type == MSG_BACKUP_PUT && s->lead->backups && s->lead->backups->send)
+        backup_send_on_reply(s->lead->backups->send, h);
+}
+
+/* ---- the schedule ---- */
+
+void backups_watch_keys(struct meta_server *s)
+{
+    if (!s->fsm || s->keys_changed.version == fsm_keys(s->fsm)->version)
+        return;
+    s->keys_changed.version = fsm_keys(s->fsm)->version;
+    s->keys_changed.at = (struct backup_info){.term = fsm_applied_term(s->fsm), .index = fsm_applied(s->fsm)};
+}
+
+void backups_tick(struct meta_server *s)
+{
+    struct backups *b = backups_of(s);
+    uint64_t now = env_now(s->env), interval = s->cfg.backup_interval_ns, delay = MIN(interval, START_DELAY_NS), due_age;
+    struct backup_targets targets;
+    struct holdings all;
+    bool keys_unsaved;
+
+    if (b->send) {
+        backup_send_tick(b->send);
+        return;
+    }
+    if (!interval || now < b->look_at || now - s->started < MIN(interval, URGENT_DELAY_NS) || !fsm_has_table(s->fsm) ||
+        fsm_loading(s->fsm) || stores_unheard(s))
+        return;
+    b->look_at = now + LOOK_NS;
+    all = holdings_of(s);
+    due_age = all.copies ? interval : 0;
+    /* A change of the keys does not wait for the interval, because a rebuild would otherwise undo a revocation. */
+    keys_unsaved = all.copies && backup_is_newer(&s->keys_changed.at, &all.newest);
+    if (all.age < due_age && !keys_unsaved)
+        return;
+    targets = targets_choose(s, all.wanted);
+    /* The delay is measured from the time at which the backup became due as well, so that restarts cannot postpone it for ever. */
+    if (now - s->started < delay && (!targets.n || (!keys_unsaved && all.age < due_age + delay)))
+        return;
+    if (all.current) {
+        targets_drop_holders(s, &targets, &all.newest);
+        if (!targets.n || now < b->refill_at)
+            return;
+        b->refill_at = now + interval;
+    }
+    b->due_since = b->due_since ? b->due_since : now;
+    attempt_begin(s, b, &targets);
+}
+
+static struct answer *answer_find(struct backups *b, uint64_t id)
+{
+    for (uint32_t i = 0; i < ANSWERS; i++) {
+        if (b->answers[i].id == id)
+            return &b->answers[i];
+    }
+    return NULL;
+}
+
+void backups_request(struct meta_server *s, const struct request *q)
+{
+    const struct backup_req *req = q->msg;
+    struct backups *b = backups_of(s);
+    uint32_t wanted = holdings_of(s).wanted;
+    struct answer *a;
+    struct backup_res res;
+
+    if (!req->id) {
+        server_reply(s, q->peer, q->id, q->type, -TC_E_INVAL, NULL, NULL);
+        return;
+    }
+    if (!answer_find(b, req->id) && !b->send && !stores_unheard(s)) {
+        struct backup_targets targets = targets_choose(s, wanted);
+
+        b->asked = req->id;
+        attempt_begin(s, b, &targets);
+    }
+    a = answer_find(b, req->id);
+    if (!a) {
+        server_reply(s, q->peer, q->id, q->type, -TC_E_AGAIN, NULL, NULL);
+        return;
+    }
+    res = (struct backup_res){.has_backup = a->n_nodes > 0, .backup = a->backup, .wanted = wanted,
+                              .nodes = {a->nodes, a->n_nodes}, .text = wire_str_of(a->error)};
+    server_reply(s, q->peer, q->id, q->type, 0, &backup_res_schema, &res);
+}
+
+/* ---- status ---- */
+
+/* An old backup of an idle cluster is as good as a new one, and a new leader gets the time to take one. */
+static bool is_stale(struct meta_server *s, const struct backups *b, const struct holdings *all)
+{
+    return b->due_since && !all->current && all->age > 2 * s->cfg.backup_interval_ns &&
+           (b->error[0] || env_now(s->env) - b->due_since >= OVERDUE_NS);
+}
+
+static bool has_old_node(struct meta_server *s)
+{
+    for (const struct meta_store *h = s->stores; h; h = h->hh.next) {
+        if (store_up(s, h->id) && h->level < LEVEL_REBUILD)
+            return true;
+    }
+    return false;
+}
+
+/* During a rolling upgrade it is only a notice, because the upgrade waits for a healthy status before each storage node. */
+static json_t *stale_problem(struct meta_server *s, const struct backups *b, const struct holdings *all)
+{
+    bool upgrading = has_old_node(s);
+    char when[TIME_TEXT];
+    char *what = tc_asprintf("the metadata has %s%s: %s", all->copies ? "not been backed up since " : "no backup",
+                             all->copies ? format_time(all->newest.time, when) : "",
+                             b->error[0] ? b->error : "the backup is taking very long");
+    json_t *problem = json_pack("{s:s,s:s,s:s}", "severity", upgrading ? "info" : "warning", "what", what, "cure",
+                                upgrading ? "upgrade the storage nodes; until then, use `tercet meta dump`"
+                                          : "start the storage nodes or free up space on them, and then run `tercet meta backup`");
+
+    free(what);
+    return problem;
+}
+
+void backups_status(struct meta_server *s, json_t *doc, json_t *problems)
+{
+    const struct backups *b = backups_of(s);
+    struct holdings all = holdings_of(s);
+    bool stale = is_stale(s, b, &all);
+    json_t *o = json_pack("{s:I,s:I,s:I,s:b,s:b,s:b}", "interval_s", (json_int_t)(s->cfg.backup_interval_ns / NS_PER_S), "copies",
+                          (json_int_t)all.copies, "wanted", (json_int_t)all.wanted, "current", all.current, "running", b->send != NULL,
+                          "stale", stale);
+    json_t *own = json_array();
+
+    if (all.copies) {
+        json_object_set_new(o, "time", json_integer((json_int_t)all.newest.time));
+        json_object_set_new(o, "age_s", json_integer((json_int_t)(all.age / NS_PER_S)));
+        json_object_set_new(o, "bytes", json_integer((json_int_t)all.newest.bytes));
+        json_object_set_new(o, "index", json_integer((json_int_t)all.newest.index));
+    }
+    if (b->error[0])
+        json_object_set_new(o, "error", json_string(b->error));
+    if (stale)
+        json_array_append_new(own, stale_problem(s, b, &all));
+    json_array_extend(problems, own);
+    json_object_set_new(o, "problems", own);
+    json_object_set_new(doc, "backup", o);
+}

@@ -1,0 +1,12 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Directories that several clients change at the same time (PROTOCOL 3.10). */
+#pragma once
+
+#include "meta/server/server_internal.h"
+
+/* Records that @session changes an entry of @dir. Returns true if the read leases on @dir should end. */
+bool contention_change(struct meta_server *s, uint64_t dir, uint64_t session);
+/* Records a read of @ino. Returns @want, without the read lease if @ino is a contended directory. */
+uint32_t contention_read(struct meta_server *s, uint64_t ino, uint32_t want);
+/* Are several clients changing @dir? */
+bool contention_seen(struct meta_server *s, uint64_t dir);

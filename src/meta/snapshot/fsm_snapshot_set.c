@@ -1,0 +1,43 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Which snapshots survive a restore (PROTOCOL 17.5). The map lists the live snapshots, and a storage node has that map before it trims or
+ * overwrites a block of a deleted one. Every node that may have lost such a block can therefore tell a restored cluster so.
+ */
+#include "meta/snapshot/snapshot_int.h"
+
+uint64_t fsm_trim_barrier(const struct fsm *f)
+{
+    return f->past && fsm_level(f) >= LEVEL_REBUILD ? f->past->trim_barrier : 0;
+}
+
+void snapshots_to_map(const struct fsm *f, struct wire_arena *a, struct cluster_map *map)
+{
+    const struct past *p = f->past;
+    struct wire_u64s *live = &map->snapshots.live;
+
+    map->has_snapshots = fsm_level(f) >= LEVEL_REBUILD;
+    if (!map->has_snapshots || !p)
+        return;
+    map->snapshots.made = p->made;
+    live->items = wire_arena_alloc(a, (p->n + 1) * sizeof(*live->items));
+    ASSERT(live->items);
+    for (uint32_t i = 0; i < p->n; i++) {
+        if (p->list[i]->state == SNAPSHOT_LIVE)
+            live->items[live->n++] = p->list[i]->k;
+    }
+}
+
+void snapshots_reconcile(struct fsm *f, const struct snapshot_set *set)
+{
+    const struct past *p = f->past;
+    uint32_t at = 0;
+
+    for (uint32_t i = 0; p && fsm_level(f) >= LEVEL_REBUILD && i < p->n && p->list[i]->k <= set->made; i++) {
+        struct snapshot *s = p->list[i];
+
+        while (at < set->live.n && set->live.items[at] < s->k)
+            at++;
+        if (s->state == SNAPSHOT_LIVE && (at == set->live.n || set->live.items[at] != s->k))
+            snapshot_end(f, s);
+    }
+}

@@ -1,0 +1,63 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The leader's part in mirrors (PROTOCOL 18): it answers requests for differences, and reports how far behind each mirror is. */
+#include "meta/snapshot/server_snapshot_int.h"
+
+#include <limits.h>
+
+#include "common/base/json_any.h"
+#include "meta/snapshot/diff.h"
+
+void snapshot_diff_request(struct meta_server *s, const struct request *q)
+{
+    struct snapshot_diff_res res;
+    int r;
+
+    if (!session_of(s, q))
+        return;
+    r = fsm_snapshot_diff(s->fsm, q->msg, &s->arena, &res);
+    server_reply(s, q->peer, q->id, q->type, r, r < 0 ? NULL : &snapshot_diff_res_schema, r < 0 ? NULL : &res);
+}
+
+static json_t *late_problem(struct meta_server *s, const struct fsm_mirror *m, uint64_t lag_s)
+{
+    char lag[DURATION_TEXT], *dir = survey_path_quoted(s, m->dir), *what, *cure;
+    const char *name = m->name.mirror;
+    json_t *problem;
+
+    (void)mirror_lag_text(lag_s, lag);
+    if (m->name.added)
+        what = tc_asprintf("mirror %s of %s has no complete copy yet, %s after it was added", name, dir, lag);
+    else
+        what = tc_asprintf("mirror %s of %s is %s behind, and its snapshot holds the space of everything deleted since", name, dir, lag);
+    cure = tc_asprintf("run `tercet mirror status` on the host that sends it. If that host is gone, add the mirror on another one, or "
+                       "delete the snapshots named " MIRROR_SNAPSHOT_PREFIX "%s.*", name);
+    problem = json_pack("{s:s,s:s,s:s}", "severity", "warning", "what", what, "cure", cure);
+    free(dir);
+    free(what);
+    free(cure);
+    return problem;
+}
+
+json_t *mirrors_json(struct meta_server *s, json_t *problems)
+{
+    uint64_t now = server_time(s);
+    json_t *list = json_array();
+    struct fsm_mirror *mirrors;
+    uint32_t n = fsm_mirrors(s->fsm, &mirrors);
+
+    for (const struct fsm_mirror *m = mirrors; m < mirrors + n; m++) {
+        uint64_t lag_s = (MAX(now, m->made) - m->made) / NS_PER_S;
+        bool late = mirror_is_late(lag_s, m->name.interval_s);
+        char path[PATH_MAX];
+        char *dir = fsm_path_of(s->fsm, m->dir, path, sizeof(path)) == 0 ? tc_strdup(path) : survey_path_quoted(s, m->dir);
+
+        json_array_append_new(list, json_pack("{s:s,s:o,s:I,s:I,s:b,s:b}", "name", m->name.mirror, "directory", json_name(dir),
+                                              "interval_s", (json_int_t)m->name.interval_s, "lag_s", (json_int_t)lag_s, "copied",
+                                              !m->name.added, "late", late));
+        if (late)
+            json_array_append_new(problems, late_problem(s, m, lag_s));
+        free(dir);
+    }
+    free(mirrors);
+    return list;
+}

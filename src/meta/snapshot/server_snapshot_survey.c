@@ -1,0 +1,263 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The operator's view of all snapshots (PROTOCOL 13.18): the list, the log, and the part of the status document that names them.
+ *
+ * The leader estimates their space in the background, a few rows per tick, and answers from the last complete estimate. It repeats
+ * that every few minutes, more often while disks are filling up, and when a command asks for it.
+ */
+#include "meta/snapshot/server_snapshot_int.h"
+
+#include <limits.h>
+#include <stdio.h>
+
+#include "common/base/json_any.h"
+
+#define SCAN_ROWS 1000u /* per tick */
+#define REST_NS (300 * NS_PER_S)
+#define REST_FILLING_NS (2 * NS_PER_S)
+#define REST_FACTOR 4u /* An unrequested scan also waits this many times as long as the last one took. */
+#define PAGE_ITEMS 256u
+#define PAGE_PATH_BYTES 65536u
+#define NAMED 3u /* snapshots or directories that status names */
+
+struct survey {
+    struct snapshot_space done, building;
+    uint64_t scans; /* completed */
+    uint64_t cursor, began, ended;
+    bool running, wanted;
+};
+
+/* ---- the estimate ---- */
+
+static bool disks_filling(struct meta_server *s)
+{
+    struct meta_store *h, *tmp;
+
+    HASH_ITER(hh, s->stores, h, tmp)
+    {
+        if (store_up(s, h->id) && ((h->flags & (STORE_FULL | STORE_NEARLY_FULL)) || h->free < h->capacity / 10))
+            return true;
+    }
+    return stores_tight(s);
+}
+
+static struct survey *survey_of(struct meta_server *s)
+{
+    if (!s->lead->snapshots->survey)
+        s->lead->snapshots->survey = tc_calloc(1, sizeof(struct survey));
+    return s->lead->snapshots->survey;
+}
+
+static bool is_due(struct meta_server *s, const struct survey *v, uint64_t now)
+{
+    uint64_t rested = now - v->ended;
+
+    if (v->wanted || !v->scans)
+        return true;
+    return rested >= MAX(REST_FILLING_NS, REST_FACTOR * (v->ended - v->began)) && (rested >= REST_NS || disks_filling(s));
+}
+
+void survey_tick(struct meta_server *s, uint64_t now)
+{
+    struct survey *v = s->lead->snapshots->survey || fsm_snapshots_live(s->fsm) ? survey_of(s) : NULL;
+    int r;
+
+    if (!v || (!v->running && !is_due(s, v, now)))
+        return;
+    if (!v->running) {
+        memset(&v->building, 0, sizeof(v->building));
+        v->building.made = fsm_snapshots_made(s->fsm);
+        v->cursor = 0;
+        v->began = now;
+        v->wanted = false;
+    }
+    r = fsm_space_scan(s->fsm, &v->cursor, SCAN_ROWS, &v->building);
+    v->running = r > 0;
+    if (v->running)
+        return;
+    v->done = v->building;
+    v->done.made = r < 0 ? 0 : v->done.made;
+    v->ended = now;
+    v->scans++;
+}
+
+static bool next_facts(struct meta_server *s, struct snapshot_facts *facts)
+{
+    return fsm_snapshot_facts(s->fsm, facts->k, s->lead->snapshots->survey ? &s->lead->snapshots->survey->done : NULL, facts);
+}
+
+/* ---- the list ---- */
+
+static void page_fill(struct meta_server *s, const struct snapshot_survey_req *req, char *paths, struct snapshot_survey_res *res)
+{
+    struct snapshot_facts facts = {.k = req->after};
+    size_t used = 0;
+
+    for (unsigned seen = 0; seen < PAGE_ITEMS && used + PATH_MAX <= PAGE_PATH_BYTES; seen++) {
+        res->next = next_facts(s, &facts) ? facts.k : 0;
+        if (!res->next)
+            return;
+        if (req->dir != INO_ROOT && !fsm_is_below(s->fsm, facts.dir, req->dir))
+            continue;
+        if (fsm_path_of(s->fsm, facts.dir, paths + used, PATH_MAX) == 0)
+            facts.path = wire_str_of(paths + used);
+        used += facts.path.n;
+        res->items.items[res->items.n++] = facts;
+    }
+}
+
+void survey_request(struct meta_server *s, const struct request *q)
+{
+    const struct snapshot_survey_req *req = q->msg;
+    struct snapshot_survey_res res = {.has_policy = true, .policy = fsm_policy(s->fsm, &s->arena), .count = fsm_snapshots_live(s->fsm)};
+    struct survey *v = survey_of(s);
+    char *paths = tc_malloc(PAGE_PATH_BYTES);
+
+    res.scans = v->scans;
+    res.reserved = fsm_policy_reserved(s->fsm, &res.policy);
+    if (req->refresh) {
+        v->wanted = true;
+        res.fresh_at = v->scans + 1 + v->running;
+    }
+    res.items.items = tc_calloc(PAGE_ITEMS, sizeof(struct snapshot_facts));
+    page_fill(s, req, paths, &res);
+    server_reply(s, q->peer, q->id, q->type, 0, &snapshot_survey_res_schema, &res);
+    free(res.items.items);
+    free(paths);
+}
+
+/* ---- status ---- */
+
+char *survey_path_quoted(struct meta_server *s, uint64_t dir)
+{
+    char path[PATH_MAX];
+
+    if (fsm_path_of(s->fsm, dir, path, sizeof(path)) < 0)
+        return tc_asprintf("/'(inode %llu)'", (unsigned long long)dir);
+    return text_quote(path, strlen(path));
+}
+
+void survey_log(struct meta_server *s, const struct snapshot_req *req)
+{
+    char *dir = survey_path_quoted(s, req->ino), *name = text_quote(req->name.p, req->name.n), uid[16] = "-";
+    const char *what = req->has_schedule ? "a snapshot schedule was changed"
+                       : req->remove     ? "a snapshot was deleted"
+                                         : "a snapshot was taken";
+    struct fsm_session session;
+
+    if (req->with_uid || req->has_schedule)
+        (void)snprintf(uid, sizeof(uid), "%u", req->uid);
+    LOG_INFO("meta", what, "directory=%s name=%s uid=%s client=\"%s\"", dir, name, uid,
+             fsm_session(s->fsm, req->ctx.session, &session) && session.client ? session.client : "-");
+    free(dir);
+    free(name);
+}
+
+/* Adds a problem that names a snapshot and continues with @after, with the command that deletes that snapshot. Frees @after. */
+static void name_one(struct meta_server *s, json_t *problems, const struct snapshot_facts *facts, char *after)
+{
+    char *dir = survey_path_quoted(s, facts->dir), *name = text_quote(facts->name.p, facts->name.n);
+    char *what = tc_asprintf("snapshot %s of %s, owned by uid %u, %s", name, dir, facts->owner, after);
+    char *cure = tc_asprintf("if it is no longer needed: `tercet snapshot remove %sMOUNT%s %s`, where MOUNT is the mount point",
+                             *name == '-' || name[1] == '-' ? "-- " : "", dir, name);
+
+    json_array_append_new(problems, json_pack("{s:s,s:s,s:s}", "severity", "info", "what", what, "cure", cure));
+    free(dir);
+    free(name);
+    free(what);
+    free(cure);
+    free(after);
+}
+
+static void summary(json_t *problems, const char *severity, char *what)
+{
+    json_array_append_new(problems, json_pack("{s:s,s:s,s:s}", "severity", severity, "what", what, "cure",
+                                              "`tercet snapshot list --all` shows them all, and `tercet snapshot policy` limits them"));
+    free(what);
+}
+
+static double mib(uint64_t bytes)
+{
+    return (double)bytes / (1 << 20);
+}
+
+static int by_space(const void *a, const void *b)
+{
+    const struct snapshot_facts *x = a, *y = b;
+    uint64_t p = x->bytes + x->shared, q = y->bytes + y->shared;
+
+    return p != q ? (p < q ? 1 : -1) : (x->k > y->k) - (x->k < y->k);
+}
+
+static void name_largest(struct meta_server *s, json_t *problems, struct snapshot_facts *all, uint32_t n, uint64_t total)
+{
+    summary(problems, "info",
+            tc_asprintf("disks are filling up, and snapshots hold about %.0f MiB of deleted or overwritten data", mib(total)));
+    qsort(all, n, sizeof(*all), by_space);
+    for (uint32_t i = 0; i < MIN(n, NAMED) && all[i].bytes + all[i].shared; i++)
+        name_one(s, problems, &all[i],
+                 all[i].shared > all[i].bytes / 10
+                     ? tc_asprintf("holds about %.1f MiB alone and %.1f MiB together with older snapshots or the trash", mib(all[i].bytes),
+                                   mib(all[i].shared))
+                     : tc_asprintf("holds about %.1f MiB", mib(all[i].bytes)));
+}
+
+static int by_owner(const void *a, const void *b)
+{
+    const struct snapshot_facts *x = a, *y = b;
+
+    return x->owner != y->owner ? (x->owner > y->owner ? 1 : -1) : (x->k > y->k) - (x->k < y->k);
+}
+
+/* Names the oldest snapshot of each of the users who have the most. */
+static void name_most(struct meta_server *s, json_t *problems, struct snapshot_facts *all, uint32_t n)
+{
+    struct {
+        uint32_t first, count;
+    } top[NAMED + 1] = {0};
+
+    qsort(all, n, sizeof(*all), by_owner);
+    for (uint32_t first = 0, end = 0; first < n; first = end) {
+        unsigned at = NAMED;
+
+        while (end < n && all[end].owner == all[first].owner)
+            end++;
+        for (; at > 0 && top[at - 1].count < end - first; at--)
+            top[at] = top[at - 1];
+        top[at].first = first;
+        top[at].count = end - first;
+    }
+    for (unsigned i = 0; i < NAMED && top[i].count; i++)
+        name_one(s, problems, &all[top[i].first], tc_asprintf("is the oldest of the %u snapshots of that user", top[i].count));
+}
+
+json_t *survey_json(struct meta_server *s)
+{
+    uint32_t count = fsm_snapshots_live(s->fsm), left = FSM_SNAPSHOTS_MAX - count, n = 0;
+    struct snapshot_facts facts = {0}, *named = tc_calloc(count + 1, sizeof(*named));
+    struct wire_arena a = {0};
+    struct snapshot_policy policy = fsm_policy(s->fsm, &a);
+    json_t *problems = json_array();
+    bool estimated = !count;
+    uint64_t total = 0;
+
+    while (next_facts(s, &facts)) {
+        total += facts.bytes + facts.shared;
+        estimated = estimated || facts.estimated;
+        if (facts.name.n)
+            named[n++] = facts;
+    }
+    if (total >= (1u << 20) && disks_filling(s))
+        name_largest(s, problems, named, n, total);
+    if (count && left <= fsm_policy_reserved(s->fsm, &policy)) {
+        summary(problems, left ? "info" : "warning",
+                tc_asprintf("%u of %u snapshot numbers are in use, so %s can take another snapshot", count, FSM_SNAPSHOTS_MAX,
+                            left ? "only root" : "nobody"));
+        name_most(s, problems, named, n);
+    }
+    schedule_problems(s, problems);
+    wire_arena_fini(&a);
+    free(named);
+    return json_pack("{s:I,s:I,s:o*,s:o,s:o}", "count", (json_int_t)count, "limit", (json_int_t)FSM_SNAPSHOTS_MAX, "bytes",
+                     estimated ? json_integer((json_int_t)total) : NULL, "mirrors", mirrors_json(s, problems), "problems", problems);
+}

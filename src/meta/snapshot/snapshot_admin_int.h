@@ -1,0 +1,37 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What the leader reads from the state machine to list snapshots, estimate their space and limit them (PROTOCOL 13.18 and 13.19). */
+#pragma once
+
+#include "common/wire/schedule.h"
+#include "meta/fsm/fsm.h"
+
+/* ---- fsm_snapshot_space.c ---- */
+
+/* In blocks, by the slot of the snapshot. */
+struct snapshot_space {
+    uint32_t made; /* It covers the snapshots up to this number. */
+    uint64_t own[FSM_SNAPSHOTS_MAX + 1], shared[FSM_SNAPSHOTS_MAX + 1];
+};
+
+/*
+ * Adds the files from the inode *@cursor on to @sum, until about @rows rows are read, and advances the cursor. Returns 1 if there are
+ * more, 0 at the end, or an error of the database.
+ */
+int fsm_space_scan(struct fsm *f, uint64_t *cursor, uint32_t rows, struct snapshot_space *sum);
+/* The oldest live snapshot above the number @after, without its path. @space may be NULL. The name is borrowed until the next entry. */
+bool fsm_snapshot_facts(struct fsm *f, uint32_t after, const struct snapshot_space *space, struct snapshot_facts *ret);
+uint32_t fsm_snapshots_live(const struct fsm *f);
+
+/* ---- fsm_snapshot_policy.c ---- */
+
+/* The policy with every field set. Its list is allocated in @a. */
+struct snapshot_policy fsm_policy(struct fsm *f, struct wire_arena *a);
+/* The numbers that only root may take: the reserve, and what root's schedules will still need. */
+uint32_t fsm_policy_reserved(struct fsm *f, const struct snapshot_policy *policy);
+/*
+ * May the request @msg take a snapshot, or set a schedule? Returns 0, PERM if its user is not allowed to, DQUOT at the limit per user,
+ * or MLINK if the remaining numbers are reserved.
+ */
+int fsm_policy_check(struct fsm *f, uint16_t type, const void *msg);
+/* The same for the snapshot that the schedule of @dir is due to take. */
+int fsm_policy_check_due(struct fsm *f, uint64_t dir, uint64_t now);

@@ -1,0 +1,376 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Restoring from the trash (PROTOCOL 14.4).
+ *
+ * A tree that was deleted name by name is restored in steps, because it may be large. Its directories get new inodes, as kernels treat a
+ * deleted directory as dead for good. They are assembled where nobody can see them, and the last step gives the topmost its name. Until
+ * then the tree stays in the trash, and any later request continues the work.
+ *
+ * A directory comes back with the newest entry of each name. Older entries move to the trash of the new directory.
+ */
+#include "meta/trash/trash_int.h"
+#include "namespace/trash_rule.h"
+
+#define BEGUN_NS (3600 * NS_PER_S) /* for which a tree that is being restored is kept at least */
+
+struct restore {
+    const struct trash_req *req;
+    struct trash_res *res;
+    struct inode *from, *to, *in;
+    struct dslot slot;
+    struct fsm_trash t;
+};
+
+struct inode *inode_again(struct fsm *f, const struct inode *old, uint64_t share)
+{
+    struct inode *in = inode_new(f, ino_made_in(f->next_ino++, share));
+
+    in->mode = old->mode;
+    in->uid = old->uid;
+    in->gid = old->gid;
+    in->nlink = S_ISDIR(in->mode) ? 2 : 0;
+    in->epoch = f->epoch_floor;
+    in->atime = old->atime;
+    in->mtime = old->mtime;
+    in->btime = old->btime;
+    in->ctime = f->now;
+    in->clean = true;
+    in->tells = S_ISDIR(in->mode);
+    in->change = f->change_base + f->index;
+    f->n_inodes++;
+    xattrs_copy(f, old, in);
+    return in;
+}
+
+/* A directory like @old, without names, above which is @parent. */
+static struct inode *dir_again(struct fsm *f, const struct inode *old, uint64_t parent, struct trash_res *res)
+{
+    struct inode *in = inode_again(f, old, old->ino);
+    const struct trash_keep *keep = trash_keep_find(f, old->ino);
+    struct quota_req quota;
+
+    in->parent = parent;
+    if (old->trash.first)
+        in->mtime = old->trash.mtime;
+    if (keep)
+        trash_keep_set(f, in->ino, keep->seconds);
+    schedule_copy(f, old->ino, in->ino);
+    if (trash_quota_get(f, old->ino, &quota)) {
+        quota.dir = in->ino;
+        res->quotas_lost += op_quota(f, &quota) < 0;
+    }
+    return in;
+}
+
+void name_put(struct fsm *f, struct inode *dir, uint64_t cookie, struct wire_str name, struct inode *in)
+{
+    dentry_add(f, &(struct dentry){.dir = dir, .cookie = cookie, .name = name}, in, NULL);
+    if (!S_ISDIR(in->mode))
+        in->ctime = MAX(in->ctime, f->now);
+    inode_touch(f, dir);
+    inode_touch(f, in);
+}
+
+/* A tree that was being put together, and was not finished, is part of another one: that one goes on with it. */
+static void parts_join(struct fsm *f, const struct inode *part, const struct inode *root)
+{
+    struct row_bounds bounds;
+    struct kv_iter *it = trash_parts_of(f, &bounds, part);
+
+    for (; kv_iter_valid(it); kv_iter_next(it)) {
+        row_put(f, key_trash(TRASH_PARTS, root->ino, key_get_u64(kv_iter_key(it), 10)), kv_iter_value(it).data, kv_iter_value(it).len);
+        kv_batch_del(f->batch, kv_iter_key(it));
+    }
+    row_iter_end(f, it);
+}
+
+/* Is the entry @t of the deleted directory @old, which leads to @in, restored with that directory unless its name is taken? */
+static bool belongs(struct fsm *f, const struct restore *r, const struct inode *old, const struct fsm_trash *t, const struct inode *in)
+{
+    if (fsm_level(f) < LEVEL_RETENTION)
+        return old->trash.first && t->id >= old->trash.first;
+    return t->removed >= r->req->since && t->until > t->removed && !(S_ISDIR(in->mode) && clone_tree_begun(f, in));
+}
+
+/* Entries are restored newest first, so a journal finds its database in @dir if it was deleted while that still existed. */
+static bool is_spent_journal(struct fsm *f, const struct inode *dir, const struct fsm_trash *t)
+{
+    struct wire_str database = trash_journal_database(t->name, t->mode);
+    struct dslot slot;
+
+    return fsm_level(f) >= LEVEL_RETENTION && database.n && dslot_find(f, dir->ino, database, &slot) == 0 && slot.found;
+}
+
+/* The entry @t, which leads to @in, is not restored. It stays in the trash of its directory, which is @dir now. */
+static void part_stays(struct fsm *f, struct inode *dir, const struct fsm_trash *t, struct inode *in)
+{
+    struct fsm_trash moved = *t;
+
+    moved.dir = dir->ino;
+    moved.until = MAX(t->until, f->now + TRASH_PAUSE_NS);
+    trash_put(f, &moved);
+    dir->trash.held++;
+    dir->trash.until = MAX(dir->trash.until, moved.until);
+    inode_dirty(f, dir);
+    if (fsm_level(f) < LEVEL_RETENTION)
+        return;
+    dir->trash.files += t->files;
+    dir->trash.bytes += t->bytes;
+    if (S_ISDIR(in->mode) && in->parent == t->dir) {
+        in->parent = dir->ino;
+        inode_dirty(f, in);
+    }
+}
+
+/* @t was removed from the directory @old, which is @dir now. */
+static void part_back(struct fsm *f, const struct restore *r, struct inode *old, struct inode *dir, const struct fsm_trash *t)
+{
+    struct inode *root = r->in, *in = fsm_inode_get(f, t->ino);
+    struct dslot slot;
+    bool back;
+
+    if (!in || dslot_find(f, dir->ino, t->name, &slot) < 0) {
+        io_fail(f, -TC_E_DAMAGED);
+        return;
+    }
+    back = !slot.found && belongs(f, r, old, t, in) && !is_spent_journal(f, dir, t);
+    trash_let_go(f, old, t);
+    if (!back) {
+        part_stays(f, dir, t, in);
+        return;
+    }
+    if (S_ISDIR(in->mode) && in->nlink == 0) {
+        struct inode *again = dir_again(f, in, dir->ino, r->res);
+
+        name_put(f, dir, slot.cookie, t->name, again);
+        if (in->trash.held) { /* what was in it follows; until then it is needed */
+            uint64_t be = htobe64(again->ino);
+
+            row_put(f, key_trash(TRASH_PARTS, root->ino, in->ino), &be, sizeof(be));
+            return;
+        }
+    } else {
+        if (S_ISDIR(in->mode))
+            parts_join(f, in, root);
+        name_put(f, dir, slot.cookie, t->name, in);
+    }
+    trash_name_ends(f, in);
+    if (in->nlink == 0 && !in->trash.names)
+        orphan_add(f, in);
+}
+
+/* As many names as fit into this entry go from one removed directory to what it is now. */
+static uint32_t part_fill(struct fsm *f, const struct restore *r, struct inode *old, struct inode *dir, uint32_t max)
+{
+    struct row_bounds bounds;
+    bool newest = fsm_level(f) >= LEVEL_RETENTION; /* the first entry of a name to be visited gets that name */
+    struct kv_iter *it = newest ? trash_newest(f, &bounds, old->ino) : trash_oldest(f, &bounds, old->ino, 0);
+    void (*step)(struct kv_iter *it) = newest ? kv_iter_prev : kv_iter_next;
+    uint32_t n = 0;
+
+    for (; n < max && kv_iter_valid(it) && !f->io_error; step(it), n++) {
+        struct fsm_trash t = {.dir = old->ino, .id = key_get_u64(kv_iter_key(it), 10)};
+
+        if (!trash_decode(kv_iter_value(it), &t)) {
+            io_fail(f, -TC_E_DAMAGED);
+            break;
+        }
+        part_back(f, r, old, dir, &t);
+    }
+    row_iter_end(f, it);
+    return n;
+}
+
+/* Some more of the tree is put together. False: it was whole before. */
+static bool tree_fill(struct fsm *f, const struct restore *r)
+{
+    const struct inode *root = r->in;
+    struct row_bounds bounds;
+    struct kv_iter *it = trash_parts_of(f, &bounds, root);
+    bool any = kv_iter_valid(it);
+    uint32_t n = 0;
+
+    pending_begin(f);
+    for (; n < TRASH_PAIRS_MAX && kv_iter_valid(it) && !f->io_error; kv_iter_next(it)) {
+        struct inode *old = fsm_inode_get(f, key_get_u64(kv_iter_key(it), 10)), *dir = NULL;
+
+        if (kv_iter_value(it).len == 8)
+            dir = fsm_inode_get(f, key_get_u64(kv_iter_value(it), 0));
+        if (!old || !dir) {
+            io_fail(f, -TC_E_DAMAGED);
+            break;
+        }
+        if (old->trash.held)
+            n += part_fill(f, r, old, dir, TRASH_PAIRS_MAX - n);
+        if (old->trash.held)
+            break;
+        row_del(f, key_trash(TRASH_PARTS, root->ino, old->ino));
+        trash_name_ends(f, old);
+        orphan_add(f, old);
+        n++;
+    }
+    pending_end(f);
+    row_iter_end(f, it);
+    r->res->names = n;
+    return any;
+}
+
+/* The removed directory @old, of entry @t, gets the inode with which it will come back. */
+static struct inode *tree_begin(struct fsm *f, struct fsm_trash *t, struct inode *old, struct trash_res *res)
+{
+    struct inode *root = dir_again(f, old, fsm_level(f) >= LEVEL_RETENTION ? t->dir : INO_ROOT, res);
+    uint64_t be = htobe64(root->ino);
+
+    row_del(f, key_trash(TRASH_TIMES, t->until, t->id));
+    t->ino = root->ino;
+    t->until = MAX(t->until, f->now + BEGUN_NS);
+    trash_put(f, t);
+    root->trash.names = 1;
+    if (old->trash.held) {
+        f->trash_names++; /* the old one keeps its own until it is empty */
+        row_put(f, key_trash(TRASH_PARTS, root->ino, old->ino), &be, sizeof(be));
+        return root;
+    }
+    old->trash.names--;
+    inode_dirty(f, old);
+    orphan_add(f, old);
+    return root;
+}
+
+/* The root, or what is in the trash with @dir in it. NULL: that is gone. */
+static const struct inode *topmost(struct fsm *f, const struct inode *dir)
+{
+    while (dir && !dir->trash.names && dir->ino != INO_ROOT)
+        dir = dir->nlink || fsm_level(f) < LEVEL_RETENTION ? fsm_inode_get(f, dir->parent) : NULL;
+    return dir;
+}
+
+bool trash_has(struct fsm *f, const struct inode *dir)
+{
+    dir = topmost(f, dir);
+    return !dir || dir->trash.names;
+}
+
+bool trash_builds(struct fsm *f, const struct inode *dir)
+{
+    const struct inode *root = f->trash_names ? topmost(f, dir) : NULL;
+    struct row_bounds bounds;
+    struct kv_iter *it;
+    bool parts;
+
+    if (!root || !root->trash.names)
+        return false;
+    it = trash_parts_of(f, &bounds, root);
+    parts = kv_iter_valid(it);
+    row_iter_end(f, it);
+    return parts || clone_tree_begun(f, root);
+}
+
+/* May the caller move @r->in from the trash of @r->from into @r->to? */
+static bool may_restore(struct fsm *f, const struct restore *r)
+{
+    const struct trash_user user = trash_user_of(f, r->req);
+
+    return trash_may_use(f, r->from, r->in, &user) &&
+           (trash_is_owner(r->to, user.uid) || trash_permits(f, r->to, &user, MAY_WRITE | MAY_SEARCH));
+}
+
+static int restore_check(struct fsm *f, const struct trash_req *req, struct restore *r)
+{
+    int status = name_check(req->name);
+
+    if (status == 0)
+        status = share_border(req->dir, req->to);
+    r->from = fsm_inode_get(f, req->dir);
+    if (status < 0)
+        return status;
+    if (!r->from || !S_ISDIR(r->from->mode))
+        return -TC_E_NOENT;
+    status = dir_get(f, req->to, 0, &r->to);
+    if (status < 0)
+        return status;
+    r->in = fsm_inode_get(f, r->t.ino);
+    if (!may_restore(f, r))
+        return -TC_E_PERM;
+    if (trash_has(f, r->to)) /* it may be what comes back that has it, or it is being put together itself */
+        return -TC_E_NOENT;
+    if (!r->in)
+        return -TC_E_DAMAGED;
+    if (clone_tree_begun(f, r->in))
+        return -TC_E_NOENT;
+    status = dslot_find(f, r->to->ino, req->name, &r->slot);
+    if (status < 0)
+        return status;
+    if (r->slot.found)
+        return -TC_E_EXIST;
+    if ((S_ISDIR(r->in->mode) ? r->to : r->in)->nlink >= NLINK_MAX)
+        return -TC_E_MLINK;
+    return quota_back(f, r->in, r->to);
+}
+
+/* A tree that was deleted whole still has its directory entries, so restoring one of them is a rename. */
+static int restore_inside(struct fsm *f, struct restore *r)
+{
+    const struct trash_req *req = r->req;
+    const struct rename_req rename = {.parent = req->dir, .name = req->entry, .new_parent = req->to, .new_name = req->name,
+                                      .flags = RENAME_FLAG_NOREPLACE};
+    int status = name_check(req->entry);
+
+    if (status == 0)
+        status = dir_get(f, req->dir, 0, &r->from);
+    if (status == 0)
+        status = dir_get(f, req->to, 0, &r->to);
+    if (status == 0)
+        status = dslot_find(f, req->dir, req->entry, &r->slot);
+    if (status != 0)
+        return status;
+    r->in = r->slot.found ? fsm_inode_get(f, r->slot.ino) : NULL;
+    if (!may_restore(f, r))
+        return -TC_E_PERM;
+    if (!r->in || !trash_has(f, r->from) || trash_has(f, r->to))
+        return -TC_E_NOENT;
+    status = op_rename(f, &rename, NULL);
+    buf_unref(f->res->body); /* the caller expects a trash_res */
+    f->res->body = NULL;
+    r->res->ino = r->in->ino;
+    r->res->names = 1;
+    return status;
+}
+
+int trash_restore(struct fsm *f, const struct trash_req *req, struct trash_res *res)
+{
+    struct kv_value row = {0};
+    struct restore r = {.req = req, .res = res};
+    int status;
+
+    res->newest = fsm_level(f) >= LEVEL_RETENTION;
+    if (req->entry.n && fsm_level(f) >= LEVEL_RETENTION)
+        return restore_inside(f, &r);
+    status = trash_get(f, req->dir, req->id, &row, &r.t);
+    if (status == 0)
+        status = restore_check(f, req, &r);
+    if (status < 0) {
+        kv_value_free(&row);
+        return status;
+    }
+    for (unsigned i = 0; i < 16; i++)
+        inode_cache_trim(f); /* room for what this brings in */
+    if (S_ISDIR(r.in->mode) && r.in->nlink == 0) {
+        bool holds = r.in->trash.held;
+
+        r.in = tree_begin(f, &r.t, r.in, res);
+        res->more = holds;
+    } else if (S_ISDIR(r.in->mode)) {
+        res->more = tree_fill(f, &r);
+    }
+    res->ino = r.in->ino;
+    if (!res->more) {
+        trash_let_go(f, r.from, &r.t);
+        name_put(f, r.to, r.slot.cookie, req->name, r.in);
+        trash_name_ends(f, r.in);
+        r.to->mtime = r.to->ctime = f->now;
+        res->names = 1;
+    }
+    kv_value_free(&row);
+    return 0;
+}

@@ -1,0 +1,11 @@
+# SPDX-License-Identifier: Apache-2.0
+namespace_lib = static_library('tc_namespace', files(
+  'acl.c',
+  'lineage.c',
+  'locks.c',
+  'mirror_name.c',
+  'ops.c',
+  'rules.c',
+  'versions.c',
+), dependencies: [common_dep])
+namespace_dep = declare_dependency(link_with: namespace_lib, dependencies: [common_dep])

@@ -1,0 +1,45 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The columns of the table of operations that the client and the leader share. */
+#include "namespace/ops.h"
+
+static unsigned trash_name_count(const struct trash_req *m)
+{
+    if (m->op == TRASH_RESTORE)
+        return m->entry.n ? 2 : 1;
+    return trash_req_takes(m);
+}
+
+/* The terms of the column `operands`, where `m` is the request. */
+#define NOTHING .n_names = 0
+#define INODE(field) .has_ino = true, .ino = m->field
+#define NAME(dir, name) .n_names = 1, .names = {{m->dir, m->name}}
+#define NAMES(dir, name, dir2, name2) .n_names = 2, .names = {{m->dir, m->name}, {m->dir2, m->name2}}
+#define TAKES_X(condition) .takes_x = (condition)
+#define TRASH_OPERANDS .n_names = trash_name_count(m), .names = {{trash_req_takes(m) ? m->dir : m->to, m->name}, {m->dir, m->entry}}
+
+#define UNWRAP(...) __VA_ARGS__
+#define DEFINE_OP(message, request, name, operands, follows, barrier, concerns, waits, traits) \
+    static struct ns_operands name##_operands(const void *req) \
+    { \
+        const struct request *m = req; \
+\
+        (void)m; \
+        return (struct ns_operands){UNWRAP operands}; \
+    } \
+    static const struct ns_op name##_op = {name##_operands, follows, barrier, traits};
+NS_OPS(DEFINE_OP)
+
+const struct ns_op *ns_op_find(uint32_t type)
+{
+#define OP_ROW(message, request, name, ...) [MSG_##message] = &name##_op,
+    static const struct ns_op *const ops[] = {NS_OPS(OP_ROW)};
+
+    return type < ARRAY_SIZE(ops) ? ops[type] : NULL;
+}
+
+bool ns_op_has(uint32_t type, enum ns_trait trait)
+{
+    const struct ns_op *op = ns_op_find(type);
+
+    return op && (op->traits & trait);
+}

@@ -1,0 +1,38 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * What replicas compare instead of listing their chunks: a digest of each placement group, and the chunks that changed last.
+ *
+ * A group's digest is the sum, modulo 2^64, of its chunks' shares. A share covers the version and checksum of every block, including
+ * those that snapshots retain, and the size record. It does not depend on where the bytes are stored.
+ */
+#pragma once
+
+#include "storage/chunks/chunk_store.h"
+
+/*
+ * The digests of the groups [first, first + n), from memory. A digest is 0 if the group has a corrupt block, or if it is not known. A
+ * complete listing with chunk_store_manifest() makes it known.
+ */
+void chunk_store_digests(struct chunk_store *cs, uint32_t first, uint32_t n, uint64_t *ret_digests);
+/* The share is 0 if the chunk does not exist. */
+TC_MUST_CHECK int chunk_store_share(struct chunk_store *cs, const struct chunk_key *key, uint64_t *ret_share);
+/* Makes the digests durable that listings have established, which an idle node would otherwise not do. */
+void chunk_store_save_digests(struct chunk_store *cs);
+/* The digest that a listing shows for a chunk which consists of exactly these blocks, starting with block 0. */
+uint64_t chunk_listed_digest(const struct chunk_block *blocks, uint32_t n, const struct chunk_pair *pair);
+
+/* The change log is in memory and has a fixed size, so its answers are only hints. */
+
+/* Up to @max of the group's latest changes, newest first. A chunk may appear more than once. */
+uint32_t chunk_store_recent(const struct chunk_store *cs, uint64_t pg, struct chunk_key *keys, uint32_t max);
+/* The current position in the log, and whether a trim was applied to a chunk after such a position. */
+uint64_t chunk_store_changes(const struct chunk_store *cs);
+bool chunk_store_trimmed_since(const struct chunk_store *cs, const struct chunk_key *key, uint64_t position);
+
+/* Orders the chunks of one placement group as listings do. */
+static inline int chunk_key_cmp(const struct chunk_key *a, const struct chunk_key *b)
+{
+    if (a->ino != b->ino)
+        return a->ino < b->ino ? -1 : 1;
+    return a->index == b->index ? 0 : a->index < b->index ? -1 : 1;
+}

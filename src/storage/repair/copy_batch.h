@@ -1,0 +1,35 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Copies many small chunks of one placement group with one read and one write (PROTOCOL 6.3). */
+#pragma once
+
+#include "storage/server/server_int.h"
+
+#define COPY_CHUNK_BLOCKS 16                /* Larger chunks are copied one by one. */
+#define COPY_BATCH_BLOCKS BLOCKS_PER_CHUNK  /* A batch is paced and budgeted like one full chunk. */
+
+struct copy_item {
+    struct chunk_key key;
+    uint64_t digest; /* on which the listings of a read quorum agree */
+    uint32_t blocks; /* of data, as listed; at least one */
+    void *owner;     /* the caller's */
+    bool copied;     /* the result; otherwise the chunk still needs heal_start() */
+};
+
+struct copy_batch {
+    struct storage_server *s;
+    uint64_t source, pg_epoch;
+    struct copy_item items[COPY_BATCH_BLOCKS];
+    uint32_t n;
+    void (*done)(struct copy_batch *b); /* on the loop, and never from inside copy_batch_start() */
+    struct rpc_call call;
+    struct chunk_write_op write;
+    struct chunk_write writes[COPY_BATCH_BLOCKS];
+    uint32_t item_of[COPY_BATCH_BLOCKS]; /* for each write */
+    uint8_t sums[COPY_BATCH_BLOCKS * 8];
+    uint32_t n_sums;
+};
+
+/* The fields after @done must be zero. */
+void copy_batch_start(struct copy_batch *b);
+/* Accepts NULL. A batch that is under way may be freed only while the server is closing. */
+void copy_batch_free(struct copy_batch *b);

@@ -1,0 +1,61 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What recovery.c, which schedules the placement groups, shares with recovery_group.c, which works on one of them. */
+#pragma once
+
+#include "storage/repair/compare.h"
+
+#define PGS_AT_ONCE 64 /* Most have few chunks, and spend their time waiting for replies. */
+
+enum work_kind { WORK_NONE, WORK_DIGEST, WORK_COMPARE, WORK_BACKFILL, WORK_DROP, WORK_SHED };
+
+struct pg_work;
+
+struct pg_state {
+    uint64_t ready; /* the epoch at which this new replica was complete */
+    uint64_t retry_at;
+    uint8_t want;    /* enum work_kind */
+    uint8_t routine; /* attempts left as a periodic comparison; 0 if there is a reason for the work */
+    bool quick;      /* The comparison is a quick one, which neither lists nor retries. */
+    bool postponed;  /* A quick comparison has failed, so the group waits for the next full one. */
+    bool again;      /* A reason to compare arose while a comparison was running. */
+    bool running;
+    bool endangered; /* A replica does not answer. */
+    bool no_quorum;  /* at the last attempt */
+};
+
+struct recovery {
+    struct storage_server *s;
+    struct pg_state *pgs;
+    uint32_t n_pgs, n_running, cursor, ready_cursor;
+    uint64_t n_want, n_due; /* groups to look at, and chunks known to be due */
+    uint64_t n_digest;      /* of n_want */
+    uint64_t n_drop;        /* of n_want */
+    uint64_t n_fill;        /* of n_want: groups that this node is joining */
+    uint32_t healing;       /* chunks and batches under way */
+    uint32_t page;          /* chunks in a page of a manifest */
+    uint64_t paused;        /* No chunk is started before this time. */
+    uint64_t probe_at;      /* the last turn that was given to a group without a quorum */
+    uint64_t looked;        /* when endangered groups were last looked for */
+    struct pg_work *works;
+    struct digest_round round; /* It is under way while it has groups. */
+    struct env_timer timer;
+    uint64_t full_at, quick_at; /* the next periodic comparisons */
+    uint64_t full_changes;      /* chunk_store_changes() when the last full one began */
+    uint64_t done;              /* chunks and groups, ever */
+    struct {                    /* recently */
+        uint64_t at, done;
+        double per_s;
+    } speed;
+};
+
+/* recovery.c */
+void recovery_run(struct recovery *r); /* starts whatever can start now */
+/* The group's work has ended and has been freed. */
+void recovery_group_done(struct recovery *r, uint64_t pg, uint64_t epoch, enum work_kind kind, int status);
+
+/* recovery_group.c */
+uint32_t group_page_size(uint64_t memory_bytes);
+void group_start(struct recovery *r, uint64_t pg, enum work_kind kind);
+void groups_resume(struct recovery *r); /* those that wait for their turn to copy */
+uint64_t groups_backlog(const struct recovery *r); /* chunks that are due, except in periodic comparisons and drops */
+void groups_free(struct recovery *r);

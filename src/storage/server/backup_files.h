@@ -1,0 +1,30 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The metadata backups in a storage node's directory `backup` (PROTOCOL 17.2). A backup is written to `partial` and gets its final name
+ * only when it is durable, so a file with such a name is always complete. All functions block.
+ */
+#pragma once
+
+#include "common/env/vfs.h"
+#include "common/wire/schema.h"
+
+#define BACKUP_DIR "backup"
+#define BACKUP_PARTIAL "partial"
+enum { BACKUP_GENERATIONS = 2 };
+
+struct backup_list {
+    struct backup_info items[BACKUP_GENERATIONS]; /* the newest first */
+    uint32_t n;
+};
+
+/* The caller frees the path. @dir is the directory `backup`, here and below. */
+char *backup_path(const char *dir, const struct backup_info *b);
+/* The newest backups whose headers are valid. It changes nothing, and a directory that cannot be read has none. */
+struct backup_list backup_files_list(struct vfs *vfs, const char *dir);
+/* Up to @max bytes from @offset on. The caller drops *@ret. */
+TC_MUST_CHECK int backup_file_read(struct vfs *vfs, const char *dir, const struct backup_info *b, uint64_t offset, uint32_t max,
+                                   struct buf **ret);
+/* Makes @partial the backup @b, durably, and then deletes the generations that are no longer needed. */
+TC_MUST_CHECK int backup_file_commit(struct vfs *vfs, const char *dir, struct vfs_file *partial, const struct backup_info *b);
+/* Deletes everything in @dir that is not in @keep. */
+void backup_files_prune(struct vfs *vfs, const char *dir, const struct backup_list *keep);

@@ -1,0 +1,309 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""tercet snapshot diff, and mirrors to a local directory: what they find, what they cost, verification, and the reports of lag.
+
+    test-mirror.py [PART...]        TERCET_SEED and TERCET_ROUNDS vary the random rounds.
+"""
+import json
+import os
+import random
+import shutil
+import subprocess
+import sys
+
+from cluster import read, sh, wait_until, write, write_tree
+from mirrors import BLOCK, MIB, Changes, MirrorCluster, judge, put
+
+
+def snapshot(top, name):
+    os.mkdir('%s/.snapshots/%s' % (top, name))
+
+
+def both_diffs(c, top, old, new):
+    """The index and the walk must agree, except in the name by which they list a changed file that has several."""
+    found = []
+    for method in 'index', 'walk':
+        doc = c.ask('snapshot', 'diff', top, old, new, *['--walk'] * (method == 'walk'))
+        assert doc['method'] == method, doc
+        places, changed = set(), set()
+        for e in doc['changes']:
+            if e['change'] == 'changed' or e.get('changed'):
+                changed.add(os.lstat('%s/.snapshots/%s/%s' % (top, new, e['path'])).st_ino)
+            if e['change'] != 'changed':
+                places |= {('gone', e['from'])} if e['change'] == 'renamed' else set()
+                places.add(('gone' if e['change'] == 'removed' else 'new', e['path']))
+        found.append((places, changed))
+    assert found[0] == found[1], (old, new, found[0][0] ^ found[1][0], found[0][1] ^ found[1][1])
+    return found[0]
+
+
+def lists_changes(c):
+    top = c.top + '/listed'
+    write_tree(top, {'same': '1', 'edited': '1', 'deleted': '1', 'tree/a': '1', 'tree/b': '1', 'mode': '1', 'opened': '1'})
+    snapshot(top, 'monday')
+    before = os.stat(top + '/edited')
+    put(top + '/edited', b'2')
+    os.utime(top + '/edited', ns=(before.st_atime_ns, before.st_mtime_ns))
+    os.close(os.open(top + '/opened', os.O_RDWR))
+    os.unlink(top + '/deleted')
+    os.rename(top + '/tree', top + '/moved')
+    os.chmod(top + '/mode', 0o600)
+    write(top + '/new\nline', '1')
+    snapshot(top, 'tuesday')
+    expected = "changed  ./\nremoved  deleted\nchanged  edited\nchanged  mode\nrenamed  tree/ -> moved/\nadded    $'new\\012line'\n"
+    for options in [], ['--walk']:
+        said = c.tercet('snapshot', 'diff', top, 'monday', 'tuesday', *options).stdout
+        assert said == expected, said
+    assert 'added    deleted\n' in c.tercet('snapshot', 'diff', top, 'tuesday', 'monday').stdout
+    assert c.ask('snapshot', 'diff', top, 'monday', 'monday')['changes'] == []
+    assert c.ask('snapshot', 'diff', top + '/moved', 'monday', 'tuesday') == {'method': 'index', 'changes': []}
+    c.refuses('is in no snapshot named friday', 'snapshot', 'diff', top, 'monday', 'friday')
+    c.refuses('two snapshots', 'snapshot', 'diff', top, 'monday', status=2)
+    # The index shows names regardless of permissions, so other users walk.
+    os.chmod(c.dir, 0o755)
+    tercet = shutil.copy(c.command()[0], c.dir)
+    said = subprocess.run([tercet, 'snapshot', 'diff', '--json', top, 'monday', 'tuesday'], user=1, group=1, extra_groups=[],
+                          stdout=subprocess.PIPE, check=True, timeout=60).stdout
+    assert json.loads(said)['method'] == 'walk' and len(json.loads(said)['changes']) == 6, said
+
+
+def hard_links(c):
+    """The only link inside the tree is gone by the time of the diff, or is in a directory that is too large for the leader to search."""
+    top, outside = c.top + '/links', c.top + '/links-outside'
+    write_tree(top, {'a/gone': '1'})
+    os.mkdir(outside)
+    os.mkdir(top + '/large')
+    for i in range(2100):
+        os.symlink('x', '%s/large/%d' % (top, i))
+    os.link(top + '/a/gone', outside + '/gone')
+    snapshot(top, 'one')
+    put(outside + '/gone', b'2')
+    last = os.listdir(top + '/large')[-1]
+    os.chown(top + '/large/' + last, 1, 1, follow_symlinks=False)
+    snapshot(top, 'two')
+    os.unlink(top + '/a/gone')
+    os.link(outside + '/gone', outside + '/another')
+    doc = c.ask('snapshot', 'diff', top, 'one', 'two')
+    assert doc['method'] == 'index' and [e['path'] for e in doc['changes']] == ['a/gone', 'large/' + last], doc
+
+
+def random_rounds(c):
+    seed, rounds = int(os.environ.get('TERCET_SEED', 1)), int(os.environ.get('TERCET_ROUNDS', 8))
+    source, far = c.add('random')
+    os.mkdir(c.top + '/outside')
+    changes = Changes(c, [c.top, c.mount('second').path], 'random', 'outside', random.Random(seed))
+    put(source + '/large', bytes(range(256)) * 8192)
+    c.ask('clone', source + '/large', source + '/clone')  # From now on, copy_file_range() makes clones too.
+    for n in range(rounds):
+        changes.make(50)
+        snapshot(source, 'round%d' % n)
+        result = c.run('random')
+        assert result['method'] == ('index' if n else 'walk') and not result['repaired'], result
+        judge(source, far + '/tree')
+        for old, new in (n - 1, n), (n - 3, n - 1):
+            if old >= 0:
+                both_diffs(c, source, 'round%d' % old, 'round%d' % new)
+        if n >= 3:
+            os.rmdir('%s/.snapshots/round%d' % (source, n - 3))
+    assert c.ask('mirror', 'verify', 'random')['entries'] > 10
+    assert c.run('random')['changes'] == 0
+    assert sorted(os.listdir(far + '/state')) == ['held', 'lock', 'new', 'status.json'] and not os.listdir(far + '/state/held')
+    assert len([name for name in os.listdir(source + '/.snapshots') if name.startswith('mirror.')]) == 1
+
+
+def leader_reads(c):
+    metrics = c.tercet('metrics').stdout.splitlines()
+    return next(float(line.split()[-1]) for line in metrics if line.startswith('tercet_member_requests_total') and '"read"' in line)
+
+
+def cost_follows_changes(c):
+    """bench/mirror.py compares much larger trees."""
+    requests = []
+    for name, directories in ('few', 10), ('many', 100):
+        source, _ = c.add(name)
+        for d in range(directories):
+            os.mkdir('%s/%d' % (source, d))
+            for f in range(10):
+                os.mknod('%s/%d/%d' % (source, d, f))
+        c.run(name)
+        for d in range(10):
+            write('%s/%d/7' % (source, d), 'changed')
+        before = leader_reads(c)
+        assert c.run(name)['changes'] == 10
+        requests.append(leader_reads(c) - before)
+    assert 0 < requests[1] < 2 * requests[0], requests
+
+
+def sends_little(c):
+    source, far = c.add('image')
+    os.mkdir(source + '/vm')
+    image, rnd = source + '/vm/disk', random.Random(1)
+    for offset in range(0, 1024 * MIB, 128 * MIB):
+        put(image, rnd.randbytes(2 * MIB), offset)
+    os.truncate(image, 1024 * MIB)
+    assert c.run('image')['data_bytes'] == 16 * MIB
+    before = os.stat(image)
+    put(image, rnd.randbytes(BLOCK), 513 * MIB)
+    os.utime(image, ns=(before.st_atime_ns, before.st_mtime_ns))
+    result = c.run('image')
+    assert result['data_bytes'] == BLOCK and result['sent_bytes'] < 100 << 10, result
+    os.rename(source + '/vm', source + '/renamed')
+    result = c.run('image')
+    assert result['data_bytes'] == 0 and result['sent_bytes'] < 100 << 10, result
+    image = source + '/renamed/disk'
+    fd = os.open(image, os.O_WRONLY)
+    for block in range(0, 1400, 2):  # more versions than one reply of the mount holds
+        os.pwrite(fd, rnd.randbytes(BLOCK), block * BLOCK)
+    os.close(fd)
+    assert c.run('image')['data_bytes'] == 700 * BLOCK
+    c.ask('mirror', 'verify', 'image')
+    sh('cmp -n %d %s %s/tree/renamed/disk' % (8 * MIB, image, far))
+
+
+def in_deep_directory(top, create):
+    fd = os.open(top, os.O_RDONLY)
+    for _ in range(30):
+        if create:
+            os.mkdir('d' * 200, dir_fd=fd)
+        below = os.open('d' * 200, os.O_RDONLY, dir_fd=fd)
+        os.close(fd)
+        fd = below
+    return fd
+
+
+def odd_names_and_sizes(c):
+    source, far = c.add('odd')
+    for name in b'new\nline', b'\xff\xfe', b'-rf', b'%41', b'x' * 255:
+        write(os.fsencode(source) + b'/' + name, name)
+    os.mknod(source + '/device', 0o020600, os.makedev(1, 3))
+    c.run('odd')
+    judge(source, far + '/tree')
+    put(source + '/sparse', b'middle', 1 << 39)
+    os.truncate(source + '/sparse', 1 << 40)
+    deep = in_deep_directory(source, True)
+    for text in b'first', b'other':
+        put('/proc/self/fd/%d/file' % deep, text)
+        put(source + '/sparse', text, (1 << 40) - 5)
+        assert not c.run('odd')['repaired']
+        copy = in_deep_directory(far + '/tree', False)
+        assert read('/proc/self/fd/%d/file' % copy) == text.decode()
+        os.close(copy)
+        with open(far + '/tree/sparse', 'rb') as f:
+            assert os.pread(f.fileno(), 6, 1 << 39) == b'middle' and os.pread(f.fileno(), 9, (1 << 40) - 5) == text
+            assert os.fstat(f.fileno()).st_blocks * 512 <= 8 * MIB
+    os.close(deep)
+    c.ask('mirror', 'verify', 'odd')
+    sh('rm -rf %s/ddd*' % source)
+    c.run('odd')
+    assert 'd' * 200 not in os.listdir(far + '/tree')
+
+
+def verifies_and_repairs(c):
+    source, far = c.add('checked')
+    c.refuses('there is no copy yet', 'mirror', 'verify', 'checked')
+    write_tree(source, {name: 'content' for name in ('flipped', 'removed', 'mode', 'owner', 'xattr', 'first', 'type/a', 'lost/d/a')})
+    os.link(source + '/first', source + '/second')
+    os.link(source + '/flipped', source + '/flipped-too')
+    os.symlink('here', source + '/symlink')
+    c.run('checked')
+    sh('''cd %s/tree; touch -r . ../time
+          printf C | dd of=flipped conv=notrunc status=none; touch -r %s/flipped flipped
+          rm -r removed lost type; touch type extra; chmod 600 mode; chown 5 owner; setfattr -n user.x -v 1 xattr
+          rm second; cp -p first second; ln -sfn there symlink; touch -r ../time .; rm ../time''' % (far, source))
+    expected = {'flipped': 'content differs', 'removed': 'missing', 'mode': 'mode differs', 'owner': 'owner differs', 'lost': 'missing',
+                'xattr': 'ACL or extended attributes differ', 'second': 'hard links differ', 'type': 'type differs',
+                'extra': 'not in the source', 'symlink': 'content differs'}
+    for options in [], ['--quick']:
+        found = {d['path']: d['difference'] for d in c.ask('mirror', 'verify', 'checked', *options, status=1)['differences']}
+        assert found == {path: text for path, text in expected.items() if not options or path != 'flipped'}, found
+    assert c.ask('mirror', 'status', 'checked', status=1)[0]['state'] == 'failed'
+    assert c.ask('mirror', 'verify', 'checked', '--repair')['repaired']
+    judge(source, far + '/tree')
+    assert c.ask('mirror', 'status', 'checked')[0]['state'] == 'ok'
+
+    # A run does not patch a file that was modified at the destination.
+    write(far + '/tree/mode', 'modified at the destination')
+    put(source + '/mode', b'C')
+    assert c.run('checked')['repaired']
+    judge(source, far + '/tree')
+
+    # Without the common snapshot, the source may be older than the copy.
+    for name in os.listdir(source + '/.snapshots'):
+        if name.startswith('mirror.'):
+            os.rmdir(source + '/.snapshots/' + name)
+    os.unlink(source + '/owner')
+    c.refuses('the source no longer has that snapshot', 'mirror', 'run', 'checked')
+    assert os.path.exists(far + '/tree/owner')
+    c.ask('mirror', 'verify', 'checked', '--repair')
+    judge(source, far + '/tree')
+    assert c.run('checked')['method'] == 'index'
+
+
+def own_keys(c):
+    source, far = c.add('tenants')
+    for name in 'one', 'two':
+        c.tercet('key', 'add', name, '--dir=/tenants/' + name)
+        write_tree(source + '/' + name, {'kept': name, 'dir/edited': 'old', 'dir/deleted': name})
+    os.link(source + '/two/kept', source + '/two/dir/link')
+    c.run('tenants')
+    judge(source, far + '/tree')
+    put(source + '/two/dir/edited', b'new')
+    put(source + '/two/kept', b'T')
+    os.unlink(source + '/one/dir/deleted')
+    os.rename(source + '/one/dir', source + '/one/renamed')
+    c.daemons['meta-1'].stop()  # The new leader has to find the directory of each inode again.
+    c.daemons['meta-1'].start()
+    c.ask('mirror', 'verify', 'tenants')
+    result = c.run('tenants')
+    assert result['method'] == 'index' and result['data_bytes'] == 6, result
+    judge(source, far + '/tree')
+    assert [d['path'] for d in json.loads(read(far + '/settings.json'))['directories'] if d.get('own_keys')] == ['one', 'two']
+    snapshot(source, 'ordinary')
+    assert os.listdir(source + '/.snapshots/ordinary') == []
+    assert 'their own keys were not compared' in c.tercet('snapshot', 'diff', '--walk', source, 'ordinary', 'ordinary').stdout
+    c.refuses('mirror a directory above it', 'mirror', 'add', 'one', source + '/one', c.far + '/one')
+
+
+def reports_lag(c):
+    """The cluster reports a mirror that nobody runs, as when its sender is dead."""
+    def reported():
+        return next(m for m in c.status_of('meta-1')['snapshots']['mirrors'] if m['name'] == 'slow')
+
+    source, _ = c.add('slow', '--every=1s')
+    wait_until('a warning', lambda: any('mirror slow of /slow has no complete copy yet' in p['what'] for p in c.problems()), 60)
+    c.run('slow')
+    wait_until('a warning', lambda: any('mirror slow of /slow is ' in p['what'] and p['severity'] == 'warning' for p in c.problems()), 60)
+    assert reported()['late'] and reported()['copied'] and reported()['lag_s'] >= 3
+    assert 'tercet_mirror_late{mirror="slow",directory="/slow"} 1' in c.tercet('metrics').stdout
+    assert 'behind (late)' in c.tercet('status', check=False).stdout
+    wait_until('mirror status', lambda: c.ask('mirror', 'status', 'slow', status=None)[0]['state'] == 'late')
+    c.add('slow', '--every=1h')
+    c.run('slow')
+    assert not reported()['late'] and not any('mirror' in p['what'] for p in c.problems())
+    assert c.tercet('mirror', 'status', 'slow').stdout.startswith('slow: ok\n')
+    c.ask('mirror', 'remove', 'slow')
+    assert not any(name.startswith('mirror.') for name in os.listdir(source + '/.snapshots'))
+    c.refuses('no such mirror', 'mirror', 'run', 'slow')
+
+
+def bad_input(c):
+    source, far = c.add('input')
+    write(c.far + '/unrelated', '')
+    for words, status, args in (
+            ('invalid name', 2, ['add', 'a.b', source, far]), ('invalid --every', 2, ['add', 'x', source, far, '--every=soon']),
+            ('invalid --without', 2, ['add', 'x', source, far, '--without=data']), ('does not apply', 2, ['run', 'input', '--quick']),
+            ('expected: tercet mirror add', 2, ['add', 'x', source]), ('not on a Tercet mount', 1, ['add', 'x', c.dir + '/log', far]),
+            ('must not contain each other', 1, ['add', 'x', source, source + '/copy']), ('is not empty', 1, ['add', 'x', source, c.far]),
+            ('belongs to another source', 1, ['add', 'x', source, far]), ('name is in use', 1, ['add', 'input', source, far + '2']),
+            ('no complete copy', 1, ['finish', far]), ('is not the settings.json', 1, ['settings', c.far + '/unrelated', source])):
+        c.refuses(words, 'mirror', *args, status=status)
+    assert not any(name.startswith('mirror.x') for name in os.listdir(source + '/.snapshots'))
+
+
+PARTS = [lists_changes, hard_links, cost_follows_changes, sends_little, odd_names_and_sizes, verifies_and_repairs, own_keys, reports_lag,
+         bad_input, random_rounds]
+
+with MirrorCluster() as cluster:
+    for part in [p for p in PARTS if p.__name__ in sys.argv[1:] or len(sys.argv) == 1]:
+        part(cluster)
+        print('ok:', part.__name__, flush=True)

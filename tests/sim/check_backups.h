@@ -1,0 +1,15 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Checks of the metadata backups on the simulated disks (PROTOCOL 17). */
+#pragma once
+
+#include "sim/cluster.h"
+#include "storage/server/backup_files.h"
+
+#define BACKUPS "store/" BACKUP_DIR
+
+/* Verifies the checksums of the file @name in the directory of backups. Returns 0 or an error. */
+int backup_verify(struct vfs *vfs, const char *name);
+/* Runs the cluster until the true time @until, and fails it if a running node has a corrupt backup at any whole second. */
+void backups_watch(struct cluster *c, uint64_t until);
+/* After the faults have ended, a backup must catch up with the leader. Returns false if the cluster has failed. */
+bool backups_catch_up(struct cluster *c);

@@ -1,0 +1,8 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Digests hide no difference between replicas (PROTOCOL 6.6). */
+#pragma once
+
+#include "sim/cluster.h"
+
+/* Fails the run unless every digest matches its node's listing, and nodes with equal digests have equal listings. */
+void check_digests(struct cluster *c);

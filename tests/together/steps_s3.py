@@ -1,0 +1,95 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Steps through the S3 API. The directory of the run is the bucket."""
+import hashlib
+import stat
+
+from compare import same_content, same_node
+from model import DIRECTORY, FILE, SNAPSHOTS, SYMLINK, Node, join
+from run import ALWAYS, Refused, expect, payload, require, step
+from s3 import SIGNED_CHUNKS, UNSIGNED_TRAILER
+
+
+def key_of(run, path):
+    return '/' + join(run.top, path)
+
+
+def succeeded(response, what, status=200):
+    expect(response.status == status and not response.code, '%s returned %s' % (what, response.code or response.status),
+           response.body[:300])
+    return response
+
+
+def commit(run, path, data, send):
+    """An object is created like any upload. `send` makes the request that gives it its name."""
+    old, parent = run.model.find(path), run.model.parent(path)
+    response = send()
+    if response.code == 'QuotaExceeded' and run.quota_errors([path], len(data), 1):
+        raise Refused(response.code)
+    succeeded(response, 'an S3 upload')
+    if old:
+        node = Node(FILE, old.mode, old.uid, old.gid, data, dict(old.xattrs))
+        run.delete(path)
+    else:
+        node = Node(FILE, parent.mode & (0o644 if parent.mode & stat.S_ISVTX else 0o666), parent.uid, parent.gid, data)
+    same_node(run.at('A', path), run.model.attach(path, node), run.model.root.links())
+    return node
+
+
+@step('s3', 3, ALWAYS, path='source')
+def s3_get(run, path):
+    """Whatever has happened to a file, an ETag that looks like an MD5 is that of its present content."""
+    node = run.existing(path, FILE)
+    response = succeeded(run.rig.s3().request('GET', key_of(run, path)), 'GetObject')
+    same_content(response.body, node, 'wrong content over S3', path)
+    etag = response.headers['ETag'].strip('"')
+    expect('-' in etag or etag == hashlib.md5(response.body).hexdigest(), 'stale ETag', path)
+
+
+@step('s3', 1, ALWAYS, path='directory', delimiter=['', '/'], page=[1, 3, 1000])
+def s3_list(run, path, delimiter, page):
+    node, prefix = run.existing(path, DIRECTORY), path + '/' if path else ''
+    if delimiter:
+        wanted = [prefix + name + '/' * (child.kind == DIRECTORY) for name, child in node.children.items() if child.kind != SYMLINK]
+    else:
+        wanted = [key for key, below in node.walk(path) if below.kind == FILE]
+    got = run.rig.s3().keys(run.top, prefix=prefix, delimiter=delimiter, max_keys=page)
+    expect(got == sorted(wanted), 'wrong listing over S3', '/%s: %s instead of %s' % (path, got, sorted(wanted)))
+
+
+@step('s3', 2, path='target', form=[None, SIGNED_CHUNKS, UNSIGNED_TRAILER])
+def s3_put(run, path, size, seed, form):
+    run.entry(path, FILE)
+    data = payload(seed, size)
+    commit(run, path, data, lambda: run.rig.s3().request('PUT', key_of(run, path), data, form=form))
+
+
+@step('s3', 1, path='target', resend=[False, True])
+def s3_multipart(run, path, size, seed, resend):
+    """A part that is sent twice makes the gateway assemble the object by copying."""
+    run.entry(path, FILE)
+    client, key, data = run.rig.s3(), key_of(run, path), payload(seed, size)
+    upload = client.create_upload(key)
+    etags = [client.put_part(key, upload, 1, part) for part in [b'replaced'] * resend + [data]]
+    try:
+        commit(run, path, data, lambda: client.complete(key, upload, {1: etags[-1]}))
+    except Refused:
+        succeeded(client.request('DELETE', key, query={'uploadId': upload}), 'AbortMultipartUpload', 204)
+        raise
+
+
+@step('s3', 1, path='target')
+def s3_copy(run, source, path):
+    original = run.existing(source, FILE)
+    require(run.entry(path, FILE) is not original and original.unsynced is None)
+    original.sharing += 1
+    node = commit(run, path, original.data, lambda: run.rig.s3().request('PUT', key_of(run, path), x_amz_copy_source=key_of(run, source)))
+    node.sharing = original.sharing
+
+
+@step('s3', 1, path='file')
+def s3_delete(run, path):
+    """The directories were made on a mount, so they stay even if they become empty."""
+    run.existing(path, FILE)
+    require(SNAPSHOTS not in path)
+    succeeded(run.rig.s3().request('DELETE', key_of(run, path)), 'DeleteObject', 204)
+    run.delete(path)
