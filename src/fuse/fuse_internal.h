@@ -90,6 +90,8 @@ struct tc_mount {
     struct env_timer io_timer; /* frees those that were kept to remember */
     struct size_probe *probes; /* size.c: lookups of our own that are in flight */
     uint64_t probes_started;
+    struct update *updates; /* size.c */
+    struct inval_piece *pieces; /* invalidate.c: every notification that has not ended */
     struct inval_piece *pieces_waiting; /* invalidate.c: page invalidations that wait for a thread */
     unsigned pieces_running;
     struct env_queue notify_queue;
@@ -169,6 +171,7 @@ int mount_take_over(struct tc_mount *m, const char *source, const char *options)
 int mount_start(struct tc_mount *m, const char *source, const char *options);
 void mount_opened(struct tc_mount *m); /* there is a session, and m->root is known */
 void mount_stop(struct tc_mount *m);
+void mount_free(struct tc_mount *m); /* Call it after freeing the env, whose threads may be sending notifications until then. */
 void mount_attr(const struct tc_mount *m, const struct attr *a, struct stat *ret_st);
 double mount_timeout(const struct tc_mount *m, uint64_t until); /* seconds left of a right to cache */
 void mount_entry(const struct tc_mount *m, const struct tc_entry *e, struct fuse_entry_param *ret_ep);
@@ -233,6 +236,7 @@ struct fuse_inode_io {
 
 /* size.c */
 void size_update(void *arg, uint64_t ino, void (*updated)(void *done_arg), void (*done)(void *done_arg, bool timed_out), void *done_arg);
+void size_free(struct tc_mount *m);
 /* True: the request was our own, and has been answered. */
 bool size_lookup(fuse_req_t req, const char *name);
 bool size_getattr(fuse_req_t req, uint64_t ino);

@@ -62,7 +62,15 @@ struct inval_piece {
     void (*done)(void *arg);
     void *done_arg;
     struct inval_piece *prev, *next;
+    struct inval_piece *all_prev, *all_next; /* m->pieces */
 };
+
+static void piece_free(struct inval_piece *p)
+{
+    DL_DELETE2(p->m->pieces, p, all_prev, all_next);
+    free(p->name);
+    free(p);
+}
 
 static struct fuse_inode_io *io_get(struct tc_mount *m, uint64_t ino)
 {
@@ -162,7 +170,7 @@ static void pieces_start(struct tc_mount *m)
 
         DL_DELETE2(m->pieces_waiting, p, queue_prev, queue_next);
         if (!p->inval) { /* superseded before it ran */
-            free(p);
+            piece_free(p);
             continue;
         }
         p->counted = true;
@@ -261,20 +269,26 @@ static void piece_done(struct env_job *j)
         DL_DELETE(v->pieces, p);
         inval_check(v);
     }
-    free(p->name);
-    free(p);
+    piece_free(p);
+}
+
+static struct inval_piece *piece_new(struct tc_mount *m, uint64_t ino)
+{
+    struct inval_piece *p = tc_calloc(1, sizeof(*p));
+
+    p->m = m;
+    p->ino = ino;
+    p->job = (struct env_job){.run = piece_run, .done = piece_done};
+    DL_APPEND2(m->pieces, p, all_prev, all_next);
+    return p;
 }
 
 static void start_piece(struct inval *v, struct range r, bool may_hang)
 {
-    struct inval_piece *p = tc_calloc(1, sizeof(*p));
+    struct inval_piece *p = piece_new(v->io->m, v->io->ino);
 
-    p->m = v->io->m;
-    p->ino = v->io->ino;
     p->inval = v;
     p->range = r;
-    p->job.run = piece_run;
-    p->job.done = piece_done;
     p->may_hang = may_hang;
     DL_APPEND(v->pieces, p);
     if (may_hang) {
@@ -339,15 +353,11 @@ void invalidate_inode(void *arg, uint64_t ino, uint64_t off, uint64_t len, void 
 void invalidate_entry(void *arg, uint64_t parent, const char *name, void (*done)(void *done_arg), void *done_arg)
 {
     struct tc_mount *m = arg;
-    struct inval_piece *p = tc_calloc(1, sizeof(*p));
+    struct inval_piece *p = piece_new(m, parent);
 
-    p->m = m;
-    p->ino = parent;
     p->name = tc_strdup(name);
     p->done = done;
     p->done_arg = done_arg;
-    p->job.run = piece_run;
-    p->job.done = piece_done;
     env_job_submit(m->env, &m->entry_queue, &p->job);
 }
 
@@ -455,10 +465,17 @@ void io_end(struct fop *op)
 void invalidate_free(struct tc_mount *m)
 {
     struct fuse_inode_io *io, *tmp;
+    struct inval *v, *next;
 
+    while (m->pieces)
+        piece_free(m->pieces);
     HASH_ITER(hh, m->io, io, tmp)
     {
+        DL_FOREACH_SAFE(io->invals, v, next)
+        {
+            free(v);
+        }
         HASH_DEL(m->io, io);
-        free(io); /* pieces still in the kernel are freed with the process */
+        free(io);
     }
 }

@@ -533,6 +533,7 @@ static int run(struct daemon *d)
     mount_stop(&d->mount);
     tc_client_free(d->mount.client);
     d->mount.env = os_env_free(d->mount.env);
+    mount_free(&d->mount);
     server_tracker_free(d->tracker);
     own_key_keep(NULL);
     d->mount.keep = keep_close(d->mount.keep);

@@ -515,10 +515,15 @@ void mount_stop(struct tc_mount *m)
     fuse_session_unmount(m->se);
     if (m->kept->generation > 1 && !m->unmounted)
         machine_unmount(m->mountpoint);
-    fuse_session_destroy(m->se);
-    m->se = NULL;
-    invalidate_free(m);
     views_free(m);
     free(TAKE(m->confinement));
     requests_free(m);
+}
+
+void mount_free(struct tc_mount *m)
+{
+    if (m->se)
+        fuse_session_destroy(TAKE(m->se));
+    invalidate_free(m);
+    size_free(m);
 }

@@ -35,6 +35,7 @@ struct update {
     void *arg;
     unsigned probes;
     struct env_timer timeout, retry;
+    struct update *prev, *next;
 };
 
 struct size_probe {
@@ -80,6 +81,7 @@ static void update_end(struct update *u, bool timed_out)
     }
     env_timer_cancel(u->m->env, &u->timeout);
     env_timer_cancel(u->m->env, &u->retry);
+    DL_DELETE(u->m->updates, u);
     u->done(u->arg, timed_out);
     free(u);
 }
@@ -156,7 +158,24 @@ void size_update(void *arg, uint64_t ino, void (*updated)(void *done_arg), void 
     u->retry.fn = update_retry;
     u->timeout.fn = update_timeout;
     env_timer_set(u->m->env, &u->timeout, env_now(u->m->env) + UPDATE_TIMEOUT_NS);
+    DL_APPEND(u->m->updates, u);
     probes_start(u);
+}
+
+void size_free(struct tc_mount *m)
+{
+    struct size_probe *p, *next_probe;
+    struct update *u, *next_update;
+
+    DL_FOREACH_SAFE(m->probes, p, next_probe)
+    {
+        free(p->path);
+        free(p);
+    }
+    DL_FOREACH_SAFE(m->updates, u, next_update)
+    {
+        free(u);
+    }
 }
 
 /* The probe that sent @req, if its update still runs; and the attributes to answer with. */

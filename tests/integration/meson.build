@@ -167,13 +167,13 @@ full_tests = [
 synced_tests = ['two-mounts', 'crash', 'outlive', 'basic', 'contend', 'replace']
 
 # tools/test --full repeats these in the AddressSanitizer build, where any report or leak of a daemon is a failure.
-sanitized_tests = ['basic', 'gateway', 'handles', 's3']
+sanitized_tests = ['basic', 'busy-exit', 'gateway', 'handles', 's3']
 
 executable('client-driver', 'client-driver.c', dependencies: [client_dep])
 executable('relay-driver', 'relay-driver.c', dependencies: [admin_dep, storage_dep])
 executable('library-threads', 'library-threads.c', dependencies: [libtercet_dep, threads_dep])
 executable('liar', 'liar.c', dependencies: [admin_dep])
-foreach name : ['fake-clock', 'hosts', 'bad-readdir', 'slow-sync']
+foreach name : ['fake-clock', 'hosts', 'bad-readdir', 'slow-sync', 'slow-notify']
   shared_library(name, name + '.c', override_options: ['b_sanitize=none'])
 endforeach
 

@@ -254,7 +254,7 @@ static void commit_send(struct env_task *t)
         req.items.n = b->n;
         c->stats.commits++;
         c->commits.inflight++;
-        RPC(c, MSG_COMMIT, RPC_MUTATION | RPC_URGENT, commit_req, &req, commit_res, commit_done, b);
+        RPC(c, MSG_COMMIT, RPC_MUTATION | RPC_URGENT | RPC_HEAP_ARG, commit_req, &req, commit_res, commit_done, b);
     }
 }
 

@@ -145,7 +145,7 @@ static void list_page_send(struct tc_client *c, struct list_op *p)
     p->req.items.n = MIN(p->n - p->sent, LEASE_ITEMS_MAX);
     p->sent += p->req.items.n;
     p->req.last = p->sent == p->n;
-    RPC(c, MSG_LEASE_LIST, RPC_READ | RPC_URGENT, lease_list_req, &p->req, empty_msg, list_page_done, p);
+    RPC(c, MSG_LEASE_LIST, RPC_READ | RPC_URGENT | RPC_HEAP_ARG, lease_list_req, &p->req, empty_msg, list_page_done, p);
 }
 
 void lease_list(struct tc_client *c)

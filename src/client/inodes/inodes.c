@@ -98,6 +98,8 @@ void inodes_fini(struct tc_client *c)
         dirty_drop(c, i);
         if (i->x)
             x_end(c, i);
+        recalls_fini(c, i);
+        free(i->size_update);
         inode_free(c, i);
     }
     env_defer_cancel(c->env, &c->evict.task);

@@ -467,6 +467,8 @@ struct tc_client {
         uint64_t until;
         struct env_timer timer, moved_timer;
         struct waitq moved_wq; /* renames: until a name moved with its time has run out */
+        struct attr_drop *attr_drops; /* invalidations in flight, which may not end before the client does */
+        struct outside_wait *name_drops;
     } outside;
 
     struct { /* kernel_size.c: open files that have lost their lease */
@@ -617,6 +619,7 @@ void lease_ended(struct tc_client *c, struct inode *i, uint32_t keep); /* S or X
 void lease_ack(struct tc_client *c, const struct recall *rc, uint32_t keep);
 void recall_progress(struct tc_client *c, struct inode *i); /* something a recall may wait for has happened */
 void recalls_drop(struct tc_client *c, struct inode *i); /* acknowledge all: nothing is held any more */
+void recalls_fini(struct tc_client *c, struct inode *i); /* The client is being freed, so nothing is acknowledged. */
 void recall_purge_now(struct tc_client *c, struct inode *i);
 void recall_commit_done(struct tc_client *c, struct inode *i);
 void recalls_of_own(struct tc_client *c, struct inode *d); /* D is S by now */

@@ -276,7 +276,7 @@ static void x_decline(struct tc_client *c, const struct grant *g)
     *it = (struct commit_item){.ino = g->ino, .epoch = g->epoch, .gterm = g->gterm, .gcount = g->gcount,
                                .action = COMMIT_RELEASE, .data_state = g->was_clean ? DATA_CLEAN : DATA_SETTLED,
                                .unwritten = true};
-    RPC(c, MSG_COMMIT, RPC_MUTATION | RPC_URGENT, commit_req, &req, commit_res, items_done, it);
+    RPC(c, MSG_COMMIT, RPC_MUTATION | RPC_URGENT | RPC_HEAP_ARG, commit_req, &req, commit_res, items_done, it);
 }
 
 /* An S that comes while a new generation is being entered cannot be used. The leader has it in place of what we had;
@@ -436,7 +436,7 @@ static void release_send(struct env_timer *t)
         struct lease_release_req req = {.items = {items, n}};
 
         memcpy(items, c->releases.items + at, n * sizeof(*items));
-        RPC(c, MSG_LEASE_RELEASE, RPC_READ, lease_release_req, &req, empty_msg, items_done, items);
+        RPC(c, MSG_LEASE_RELEASE, RPC_READ | RPC_HEAP_ARG, lease_release_req, &req, empty_msg, items_done, items);
         at += n;
     }
     c->releases.n = 0;
@@ -560,7 +560,7 @@ static void ack_send(struct env_task *t)
     if (c->acks.n == 0 || c->purges_before > 0)
         return;
     req = (struct recall_ack_req){.items = {c->acks.items, c->acks.n}};
-    RPC(c, MSG_RECALL_ACK, RPC_READ | RPC_URGENT, recall_ack_req, &req, empty_msg, items_done, c->acks.items);
+    RPC(c, MSG_RECALL_ACK, RPC_READ | RPC_URGENT | RPC_HEAP_ARG, recall_ack_req, &req, empty_msg, items_done, c->acks.items);
     c->acks.items = NULL;
     c->acks.n = c->acks.cap = 0;
 }

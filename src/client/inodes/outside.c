@@ -176,6 +176,7 @@ struct attr_drop {
     uint64_t gives;    /* as it began: none since, none are outside when it is done */
     void (*done)(void *arg);
     void *arg;
+    struct attr_drop *prev, *next;
 };
 
 static void attr_dropped(void *arg)
@@ -183,6 +184,7 @@ static void attr_dropped(void *arg)
     struct attr_drop *d = arg;
     struct inode *i = d->ino;
 
+    DL_DELETE(i->c->outside.attr_drops, d);
     if (i->attr_gives == d->gives)
         i->attr_given = 0;
     d->done(d->arg);
@@ -198,6 +200,7 @@ unsigned outside_drop(struct tc_client *c, struct inode *i, bool pages, void (*d
         struct attr_drop *d = tc_malloc(sizeof(*d));
 
         *d = (struct attr_drop){.ino = i, .gives = i->attr_gives, .done = done, .arg = arg};
+        DL_APPEND(c->outside.attr_drops, d);
         inode_pin(i);
         c->cfg.invalidate_inode(c->cfg.arg, i->ino, 0, 0, attr_dropped, d);
     }
@@ -211,6 +214,8 @@ struct outside_wait {
     struct env_timer timer;
     struct recall *rc; /* NULL: no longer of interest */
     void (*done)(void *arg);
+    struct tc_client *c;
+    struct outside_wait *prev, *next;
 };
 
 static void name_gone(struct outside_wait *w)
@@ -231,8 +236,9 @@ static void name_dropped(void *arg)
 {
     struct outside_wait *w = arg;
 
+    DL_DELETE(w->c->outside.name_drops, w);
     if (w->rc) {
-        env_timer_cancel(w->rc->ino->c->env, &w->timer);
+        env_timer_cancel(w->c->env, &w->timer);
         name_gone(w);
     }
     free(w);
@@ -247,6 +253,8 @@ void outside_recall_name(struct tc_client *c, struct recall *rc, void (*done)(vo
         return;
     d->names_quiet = env_now(c->env) + OUTSIDE_QUIET_NS;
     w = tc_calloc(1, sizeof(*w));
+    DL_APPEND(c->outside.name_drops, w);
+    w->c = c;
     w->rc = rc;
     w->done = done;
     w->timer.fn = name_ran_out;
@@ -306,6 +314,17 @@ bool outside_wait_all(struct tc_client *c)
 
 void outside_fini(struct tc_client *c)
 {
+    struct attr_drop *d, *next_attr;
+    struct outside_wait *w, *next_name;
+
+    DL_FOREACH_SAFE(c->outside.attr_drops, d, next_attr)
+    {
+        free(d);
+    }
+    DL_FOREACH_SAFE(c->outside.name_drops, w, next_name)
+    {
+        free(w);
+    }
     env_timer_cancel(c->env, &c->outside.timer);
     env_timer_cancel(c->env, &c->outside.moved_timer);
     env_timer_cancel(c->env, &c->follow.timer);

@@ -31,6 +31,13 @@ static void recall_free(struct tc_client *c, struct recall *rc)
     inode_unpin(c, i);
 }
 
+void recalls_fini(struct tc_client *c, struct inode *i)
+{
+    inode_pin(i); /* The caller frees it. */
+    while (i->recalls)
+        recall_free(c, i->recalls);
+}
+
 static void recall_ack(struct tc_client *c, struct recall *rc)
 {
     lease_ack(c, rc, rc->ino->held);

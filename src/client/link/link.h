@@ -59,6 +59,7 @@ struct rpc {
     bool to_leader;          /* it is sent for what the leader alone says: grants, and who else refers to an inode */
     bool no_session;         /* may be sent without one */
     bool queued;
+    bool heap_arg;
     bool anywhere;           /* sent once, to a member that need not lead, under an id of its own */
     bool behind_lost;        /* it was to follow a change that was lost with its session */
     bool refused;            /* the last answer was "not now": resend at next_at, to nobody else before */
@@ -87,7 +88,10 @@ static inline void req_has_ctx(void *req)
 
 /* Send @req (struct of @req_schema, @size bytes; copied, strings borrowed until done) until answered, for
  * ever. Mutations get their seq here. */
-enum rpc_flags { RPC_READ = 0, RPC_MUTATION = 1, RPC_URGENT = 2, RPC_NO_SESSION = 4, RPC_NO_CTX = 8, RPC_TO_LEADER = 16 };
+enum rpc_flags {
+    RPC_READ = 0, RPC_MUTATION = 1, RPC_URGENT = 2, RPC_NO_SESSION = 4, RPC_NO_CTX = 8, RPC_TO_LEADER = 16,
+    RPC_HEAP_ARG = 32, /* Only @done would free @arg, so the link does that if it is closed before the reply. */
+};
 void rpc_send(struct link *l, uint16_t type, unsigned flags, const struct wire_schema *req_schema, const void *req,
               size_t size, const struct wire_schema *res_schema, rpc_done_fn *done, void *arg);
 #define RPC_BY(l, type, flags, req_type, req, res_type, done, arg) \

@@ -51,6 +51,13 @@ static void rpc_free(struct rpc *r)
     free(r);
 }
 
+static void rpc_abandon(struct rpc *r)
+{
+    if (r->heap_arg)
+        free(r->arg);
+    rpc_free(r);
+}
+
 void meta_conn_close(struct link *l)
 {
     struct rpc *r, *tmp;
@@ -62,9 +69,9 @@ void meta_conn_close(struct link *l)
     }
     l->n_members = 0;
     DL_FOREACH_SAFE(l->inflight, r, tmp)
-    rpc_free(r);
+    rpc_abandon(r);
     DL_FOREACH_SAFE(l->rpc_queue, r, tmp)
-    rpc_free(r);
+    rpc_abandon(r);
     l->inflight = l->rpc_queue = NULL;
 }
 
@@ -259,6 +266,7 @@ static struct rpc *rpc_new(struct link *l, uint16_t type, unsigned flags, const 
     r->urgent = flags & RPC_URGENT;
     r->to_leader = flags & RPC_TO_LEADER;
     r->no_session = flags & RPC_NO_SESSION;
+    r->heap_arg = flags & RPC_HEAP_ARG;
     r->has_ctx = !(flags & RPC_NO_CTX);
     if (r->has_ctx) {
         memset(r->req, 0, sizeof(struct req_ctx));

@@ -344,7 +344,7 @@ void change_ask(struct tc_client *c, uint16_t type, const struct wire_schema *sc
         done = asked_done;
         arg = a;
     }
-    rpc_send(&c->link, type, RPC_MUTATION, schema, req, size, &entry_res_schema, done, arg);
+    rpc_send(&c->link, type, RPC_MUTATION | (done == asked_done ? RPC_HEAP_ARG : 0), schema, req, size, &entry_res_schema, done, arg);
 }
 
 /* ---- the decision ------------------------------------------------------------------------------------------------- */

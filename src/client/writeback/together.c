@@ -79,7 +79,7 @@ bool together_wait(struct tc_call *call, struct inode *d, const char *name)
             req.cookie = p->start;
             req.max = p->n;
         }
-        RPC(c, MSG_READDIR, RPC_READ | RPC_TO_LEADER, readdir_req, &req, readdir_res, together_done, t);
+        RPC(c, MSG_READDIR, RPC_READ | RPC_TO_LEADER | RPC_HEAP_ARG, readdir_req, &req, readdir_res, together_done, t);
     }
     call_wait(call, &d->wq);
     return true;
