@@ -106,6 +106,7 @@ gateway_lib = static_library('tc_gateway', web_files, files(
   's3/source.c',
   's3/sums.c',
   's3/sweep.c',
+  's3/token.c',
   's3/trail.c',
   's3/xml_read.c',
   's3/xml_write.c',

@@ -206,6 +206,24 @@ def listings(r):
     next_page(earlier)
     assert '0700-new' in next_page(later)[0]
 
+    # Nor may a listing that comes from another gateway, or one that starts where an earlier page happens to have ended.
+    next_page('')
+    r.b.put('/big/0400-new')
+    assert '0400-new' in next_page(r.b.page('big', max_keys=300)[1])[0]
+    last = next_page('')[0][-1]
+    r.b.put('/big/0401-new')
+    assert '0401-new' in r.a.page('big', start_after=last)[0]
+
+    # Version 1 continues in the same way, and a malformed marker is just a key.
+    passes, found, marker = r.gateways[0].metric('directory_passes_total'), [], '0'
+    while marker:
+        xml = r.a.request('GET', '/big', query={'marker': marker, 'max-keys': 300}).expect().xml
+        found, marker = found + [e.text for e in xml.findall('Contents/Key')], xml.findtext('NextMarker')
+        r.b.put('/big/!!%d' % len(found))
+    assert found == sorted(name for name in os.listdir(big) if name > '0') and r.gateways[0].metric('directory_passes_total') - passes <= 3
+    for tail in '', 'x', '1' * 15, '1' * 16, 'f' * 16 * 9:
+        assert r.a.page('big', continuation_token='1000//tercet_' + tail)[0][0] == '1001'
+
 
 def conditions(r):
     r.bucket('counter')

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* ListObjects in both versions, and ListObjectVersions. A continuation token is just the last key, so any gateway can continue. */
+/* ListObjects in both versions, and ListObjectVersions. The token holds all state, so any gateway can continue a listing. */
 #include "gateway/s3/handlers.h"
 #include "gateway/s3/scan.h"
 
@@ -9,7 +9,7 @@ struct listing {
     struct s3_request *r;
     enum { LIST_V1, LIST_V2, LIST_VERSIONS } kind;
     bool url;
-    char *token; /* decoded */
+    char *marker;
     struct s3_trail trail; /* to the directory of the prefix */
     struct s3_scan scan;
 };
@@ -20,7 +20,7 @@ static void listing_fini(void *state)
 
     s3_scan_fini(&l->scan);
     s3_trail_fini(&l->trail);
-    free(l->token);
+    free(l->marker);
 }
 
 bool s3_read_limit(struct s3_request *r, const char *name, unsigned max, unsigned *ret)
@@ -47,8 +47,9 @@ bool s3_read_encoding(struct s3_request *r, bool *ret_url)
 
 /* ---- the response ---- */
 
-static void write_markers(struct listing *l, const char *last)
+static void write_markers(struct listing *l)
 {
+    char *last = l->scan.truncated ? s3_token_format(l->scan.items[l->scan.n - 1].key, &l->scan.seen) : NULL;
     struct s3_request *r = l->r;
     struct bytes *b = &r->out;
 
@@ -66,6 +67,7 @@ static void write_markers(struct listing *l, const char *last)
         s3_xml_key(b, "NextKeyMarker", last, l->url);
         s3_xml_text(b, "NextVersionIdMarker", last ? "null" : NULL);
     }
+    free(last);
 }
 
 static void write_object(struct listing *l, const struct s3_item *item)
@@ -103,7 +105,7 @@ static void on_scanned(void *arg, int status)
     s3_xml_number(b, "MaxKeys", s->max);
     s3_xml_text(b, "EncodingType", l->url ? "url" : NULL);
     s3_xml_bool(b, "IsTruncated", s->truncated);
-    write_markers(l, s->truncated ? s->items[s->n - 1].key : NULL);
+    write_markers(l);
     for (unsigned i = 0; i < s->n; i++) {
         if (!s->items[i].is_prefix)
             write_object(l, &s->items[i]);
@@ -151,15 +153,17 @@ static void start(struct s3_request *r, bool versions)
     struct listing *l = s3_state(r, sizeof *l, listing_fini);
     const struct s3_fields *q = &r->message.query;
     const char *token = s3_field_text(q, "continuation-token"), *type = s3_field(q, "list-type");
+    const char *after = s3_field_text(q, versions ? "key-marker" : type ? "start-after" : "marker");
 
     l->r = r;
     l->kind = versions ? LIST_VERSIONS : type ? LIST_V2 : LIST_V1;
-    l->token = s3_url_decode(token, strlen(token));
+    l->marker = *token ? s3_url_decode(token, strlen(token)) : tc_strdup(after);
     l->scan = (struct s3_scan){.s3 = r->s3, .prefix = s3_field_text(q, "prefix"), .delimiter = s3_field_text(q, "delimiter"),
-                               .marker = *token ? l->token : s3_field(q, versions ? "key-marker" : type ? "start-after" : "marker"),
-                               .done = on_scanned, .arg = l};
-    if (!l->token || (type && strcmp(type, "2") != 0))
-        s3_fail_because(r, S3_BAD_ARGUMENT, "The %s is invalid.", l->token ? "list-type" : "continuation token");
+                               .marker = l->marker, .done = on_scanned, .arg = l};
+    if (l->marker)
+        s3_token_parse(l->marker, &l->scan.seen);
+    if (!l->marker || (type && strcmp(type, "2") != 0))
+        s3_fail_because(r, S3_BAD_ARGUMENT, "The %s is invalid.", l->marker ? "list-type" : "continuation token");
     else if (s3_read_limit(r, "max-keys", PAGE_MAX, &l->scan.max) && s3_read_encoding(r, &l->url))
         find_directory(l);
 }

@@ -12,8 +12,7 @@
 #define NAME_OVERHEAD 32
 #define LISTS_MAX 64
 #define PAGE 1000
-#define CONTINUATION_NS (60 * NS_PER_S)
-#define CONTINUATION_MIN 2000 /* entries; a smaller directory is simply read again when it has changed */
+#define OUTDATED_NS (60 * NS_PER_S)
 
 struct pass {
     struct s3 *s3;
@@ -79,53 +78,28 @@ void s3_names_free_all(struct s3 *s3)
     evict(s3, TOTAL_BYTES + 1);
 }
 
-void s3_names_continue_at(struct s3 *s3, struct s3_names *names, const char *marker)
+static uint64_t version_of(const struct facts *dir)
 {
-    unsigned i = names->n_continuations++ % S3_CONTINUATIONS;
+    const uint64_t state[] = {dir->ino, dir->change, dir->ctime, dir->size};
 
-    names->continuations[i].marker_hash = XXH3_64bits(marker, strlen(marker));
-    names->continuations[i].until = names->dir.size >= CONTINUATION_MIN ? env_now(s3->f->env) + CONTINUATION_NS : 0;
+    return XXH3_64bits(state, sizeof state);
 }
 
-/* Without this, a large directory that is being written would be read again for every page. */
-static bool take_continuation(struct s3 *s3, struct s3_names *l, const char *marker)
+struct s3_names *s3_names_cached(struct s3 *s3, const struct facts *dir, const char *from, const struct s3_seen *seen)
 {
-    uint64_t hash = XXH3_64bits(marker, strlen(marker));
+    uint64_t current = version_of(dir);
 
-    for (unsigned i = 0; i < S3_CONTINUATIONS; i++) {
-        if (l->continuations[i].marker_hash == hash && env_now(s3->f->env) < l->continuations[i].until) {
-            l->continuations[i].until = 0;
-            return true;
-        }
-    }
-    return false;
-}
-
-struct s3_names *s3_names_cached(struct s3 *s3, const struct facts *dir, const char *from, const char *marker)
-{
-    struct s3_names *newest = NULL;
-    bool usable = false;
-
-    /* Two listings can pass the same marker. The newest list serves both, so that neither gets one from before it began. */
     for (struct s3_names *l = s3->names; l; l = l->next) {
         if (l->dir.ino != dir->ino || strcmp(from, l->from) < 0 || (!l->complete && s3_names_seek(l, from) == l->n))
             continue;
-        if (l->dir.change == dir->change && l->dir.ctime == dir->ctime && l->dir.size == dir->size) {
-            (void)take_continuation(s3, l, marker);
-            newest = l;
-            usable = true;
-            break;
+        if (l->version == current || (s3_seen_has(seen, l->version) && env_now(s3->f->env) < l->read_at + OUTDATED_NS)) {
+            LL_DELETE(s3->names, l);
+            LL_PREPEND(s3->names, l);
+            l->refs++;
+            return l;
         }
-        usable = usable || take_continuation(s3, l, marker);
-        if (!newest || l->dir.change > newest->dir.change)
-            newest = l;
     }
-    if (!usable)
-        return NULL;
-    LL_DELETE(s3->names, newest);
-    LL_PREPEND(s3->names, newest);
-    newest->refs++;
-    return newest;
+    return NULL;
 }
 
 size_t s3_names_seek(const struct s3_names *names, const char *from)
@@ -217,6 +191,7 @@ static void on_entries(void *arg, int status, const struct tc_dirent *entries, u
     }
     if (status == 0) {
         sort(p->names);
+        p->names->read_at = env_now(p->s3->f->env);
         LL_PREPEND(p->s3->names, p->names);
     } else {
         list_free(p->s3, TAKE(p->names));
@@ -230,7 +205,7 @@ void s3_names_read(struct s3 *s3, const struct facts *dir, const char *from, s3_
     struct pass *p = tc_calloc(1, sizeof *p);
 
     *p = (struct pass){.s3 = s3, .names = tc_calloc(1, sizeof *p->names), .done = done, .arg = arg};
-    *p->names = (struct s3_names){.dir = *dir, .from = tc_strdup(from), .complete = true, .refs = 1};
+    *p->names = (struct s3_names){.version = version_of(dir), .dir = *dir, .from = tc_strdup(from), .complete = true, .refs = 1};
     s3->directory_passes++;
     (void)tc_readdir(s3->f->client, dir->ino, 0, PAGE, false, on_entries, p);
 }

@@ -7,8 +7,7 @@
 
 #include "gateway/s3/fields.h"
 #include "gateway/s3/service.h"
-
-#define S3_CONTINUATIONS 8
+#include "gateway/s3/token.h"
 
 struct s3_name {
     bool special; /* neither a regular file nor a directory */
@@ -19,23 +18,21 @@ struct s3_names {
     struct s3_name **items;
     size_t n, cap;
     bool complete; /* no entry follows the last */
+    uint64_t version; /* identifies the directory and its state before the pass */
 
     struct s3_names *next;
     struct facts dir; /* before the pass */
     char *from;
     size_t bytes;
     unsigned refs; /* the cache holds none */
-    struct {
-        uint64_t marker_hash, until;
-    } continuations[S3_CONTINUATIONS];
-    unsigned n_continuations;
+    uint64_t read_at;
 };
 
 /*
- * Returns a reference to a cached list that has the entries of @dir starting at @from, or NULL. It is current, except that a listing that
- * continues at @marker may use the list of its previous page.
+ * Returns a reference to a cached list that has the entries of @dir starting at @from, or NULL. The list is current, or else it was read
+ * within the last minute and its version is in @seen.
  */
-struct s3_names *s3_names_cached(struct s3 *s3, const struct facts *dir, const char *from, const char *marker);
+struct s3_names *s3_names_cached(struct s3 *s3, const struct facts *dir, const char *from, const struct s3_seen *seen);
 /* Reads the directory. On success, @done receives a reference. */
 typedef void s3_names_fn(void *arg, int status, struct s3_names *names);
 void s3_names_read(struct s3 *s3, const struct facts *dir, const char *from, s3_names_fn *done, void *arg);
@@ -44,6 +41,4 @@ void s3_names_unref(struct s3 *s3, struct s3_names *names);
 
 /* Returns the index of the first entry that is not below @from. */
 size_t s3_names_seek(const struct s3_names *names, const char *from);
-/* Notes that a page has ended at @marker. */
-void s3_names_continue_at(struct s3 *s3, struct s3_names *names, const char *marker);
 void s3_names_free_all(struct s3 *s3);

@@ -6,6 +6,7 @@
 #include "gateway/s3/record_cache.h"
 
 #define FLIGHT 32 /* lookups at a time */
+#define LARGE_DIRECTORY 2000 /* entries; a smaller one is simply read again when it has changed between two pages */
 
 struct s3_frame {
     struct s3_frame *above;
@@ -186,7 +187,7 @@ static void step(struct s3_scan *s)
     struct s3_frame *f = s->frame;
 
     if (!f->names)
-        use_names(f, s3_names_cached(s->s3, &f->dir, f->from, s->marker));
+        use_names(f, s3_names_cached(s->s3, &f->dir, f->from, &s->seen));
     if (!f->names) {
         s->paused = true;
         s3_names_read(s->s3, &f->dir, f->from, on_names, s);
@@ -226,6 +227,21 @@ static bool wants_more(const struct s3_scan *s)
     return s->status == 0 && s->frame && s->n <= s->max;
 }
 
+/* Outside of large directories, the next page needs nothing but the last key. */
+static void leave_all(struct s3_scan *s)
+{
+    bool large = false;
+
+    for (; s->frame; leave(s)) {
+        if (s->frame->names && s->frame->dir.size >= LARGE_DIRECTORY) {
+            s3_seen_add(&s->seen, s->frame->names->version);
+            large = true;
+        }
+    }
+    if (!large)
+        s->seen.n = 0;
+}
+
 /* The scan looks for one item more than the page holds, which shows that it is truncated. */
 static void advance(struct s3_scan *s)
 {
@@ -239,11 +255,7 @@ static void advance(struct s3_scan *s)
     s->truncated = s->n > s->max;
     if (s->truncated)
         item_fini(&s->items[--s->n]);
-    while (s->frame) {
-        if (s->truncated && s->n > 0 && s->frame->names)
-            s3_names_continue_at(s->s3, s->frame->names, s->items[s->n - 1].key);
-        leave(s);
-    }
+    leave_all(s);
     s->done(s->arg, s->status);
 }
 

@@ -7,6 +7,7 @@
 
 #include "gateway/s3/record.h"
 #include "gateway/s3/service.h"
+#include "gateway/s3/token.h"
 
 enum s3_scan_mode {
     S3_SCAN_OBJECTS,
@@ -30,6 +31,7 @@ struct s3_scan {
     enum s3_scan_mode mode;
     const char *prefix, *delimiter;
     const char *marker; /* only keys above it are returned */
+    struct s3_seen seen; /* by the earlier pages; the scan updates it */
     unsigned max;
     tc_status_fn *done; /* never called from inside */
     void *arg;
