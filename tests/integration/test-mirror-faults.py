@@ -234,11 +234,14 @@ def item(mode, old=None, new=None, flags=0, link=0, size=0, target=''):
     return fields
 
 
+def opening(far):
+    status = json.loads(read(far + '/state/status.json'))
+    return frame(HELLO, {1: 1, 2: status['cluster'], 3: status['directory'], 4: status['mirror']}) + frame(BEGIN, {1: {1: 99, 2: 99}})
+
+
 def offer(far, items, data=()):
     """Sends a whole run. Returns the types of the answers, and all that the receiver said."""
-    status = json.loads(read(far + '/state/status.json'))
-    stream = [frame(HELLO, {1: 1, 2: status['cluster'], 3: status['directory'], 4: status['mirror']}), frame(BEGIN, {1: {1: 99, 2: 99}}),
-              frame(ITEMS, {1: [item(stat.S_IFDIR, (0, '.'), (0, '.'))] + items, 2: True}), *[frame(DATA, d) for d in data],
+    stream = [opening(far), frame(ITEMS, {1: [item(stat.S_IFDIR, (0, '.'), (0, '.'))] + items, 2: True}), *[frame(DATA, d) for d in data],
               frame(COMMIT, {1: '{}'})]
     p = subprocess.run([program('tercet'), 'mirror', 'serve', far], input=b''.join(stream), stdout=subprocess.PIPE, timeout=120,
                        check=False)
@@ -286,6 +289,17 @@ def refuses_invalid_plans(c):
     assert read(far + '/tree/valid') == 'evil'
 
 
+def bounds_memory(c):
+    source, far = c.add('bounded')
+    write_tree(source, {'file': 'content'})
+    c.run('bounded')
+    endless = opening(far) + frame(ITEMS, {1: [item(stat.S_IFLNK, new=(0, 'link'), target='x' * 4000)] * 100}) * 200
+    p = subprocess.run(['prlimit', '--data=%d' % (64 << 20), program('tercet'), 'mirror', 'serve', far], input=endless,
+                       stdout=subprocess.PIPE, timeout=120, check=False)
+    assert p.returncode == 1 and b"half of the receiver's memory" in p.stdout, (p.returncode, p.stdout)
+    judge(source, far + '/tree')
+
+
 def source_is_lost(c):
     """This ends the cluster. Without it, a destination is exactly the old snapshot, or can be completed to the new one."""
     receiving, applying = Faulty(c, 'receiving'), Faulty(c, 'applying')
@@ -298,7 +312,7 @@ def source_is_lost(c):
         judge(expected, m.far + '/tree')
 
 
-PARTS = [refuses_invalid_plans, kills_receiver, kills_sender, loses_power, resumes, cannot_apply_for_a_while, full_disk,
+PARTS = [refuses_invalid_plans, bounds_memory, kills_receiver, kills_sender, loses_power, resumes, cannot_apply_for_a_while, full_disk,
          unprivileged_receiver, source_is_lost]
 
 with MirrorCluster() as cluster:

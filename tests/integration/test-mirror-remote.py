@@ -106,6 +106,18 @@ def second_cluster(c, sshd, top):
     assert json.loads(read('%s/.snapshots/%s/settings.json' % (far, earlier[0])))['directories'][0]['path'] == '.'
 
 
+def limits_snapshots(c, sshd, top):
+    """A run whose --after command fails is completed again at every connection, which must not take snapshots without end."""
+    far = top + '/limited'
+    sshd.authorize(program('tercet'), 'mirror', 'serve', far, '--after=false')
+    c.add('limited', sshd.option, destination='backup:' + far)
+    for year in range(3000, 3999):
+        os.mkdir('%s/.snapshots/received.%d-01-01T000000Z' % (far, year))
+    c.refuses('the --after command failed', 'mirror', 'run', 'limited')
+    c.refuses('already has 1000 snapshots', 'mirror', 'run', 'limited')
+    assert len(received(far)) == 1000
+
+
 with MirrorCluster() as first:
     server = Sshd(first)
     loses_connection(first, server)
@@ -113,3 +125,5 @@ with MirrorCluster() as first:
     with Cluster(metas=1, cluster_conf='pg_count=8') as second:
         second_cluster(first, server, second.start().mount().path)
         print('ok: second_cluster', flush=True)
+        limits_snapshots(first, server, second.mounts[0].path)
+        print('ok: limits_snapshots', flush=True)

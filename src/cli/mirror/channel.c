@@ -2,6 +2,7 @@
 #include "cli/mirror/channel.h"
 
 #include <time.h>
+#include <sys/resource.h>
 #include <unistd.h>
 
 #define BATCH_ITEMS 256u
@@ -221,10 +222,18 @@ static uint64_t item_bytes(const struct frame_item *f)
     return sizeof(struct item) + f->old_name.n + f->new_name.n + f->target.n + f->xattrs.n;
 }
 
+static uint64_t memory_limit(void)
+{
+    uint64_t physical = (uint64_t)sysconf(_SC_PHYS_PAGES) * (uint64_t)sysconf(_SC_PAGESIZE);
+    struct rlimit data;
+
+    return getrlimit(RLIMIT_DATA, &data) == 0 ? MIN(physical, (uint64_t)data.rlim_cur) : physical;
+}
+
 int channel_receive_plan(struct channel *c, uint32_t without, const char *reserved, struct plan *ret)
 {
     /* The sender is not trusted, and must not be able to exhaust this machine's memory. */
-    const uint64_t bytes_max = (uint64_t)sysconf(_SC_PHYS_PAGES) * (uint64_t)sysconf(_SC_PAGESIZE) / 2;
+    const uint64_t bytes_max = memory_limit() / 2;
     union frame frame = {0};
     uint64_t bytes = 0;
 

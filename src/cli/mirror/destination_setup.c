@@ -219,7 +219,7 @@ int destination_snapshot(const struct destination *d)
     const char *const argv[] = {"/bin/sh", "-c", "cd -- \"$1\" && exec /bin/sh -c \"$2\" </dev/null >&2", "sh", d->options.path,
                                 d->options.after, NULL};
 
-    if (takes_snapshots(d) && take_snapshot(d) < 0)
+    if (takes_snapshots(d) && (destination_may_snapshot(d) < 0 || take_snapshot(d) < 0))
         return -1;
     if (d->options.after && setup_run(argv, false) != 0)
         return mirror_fail("the copy is complete, but the --after command failed; it is repeated before the next run");
