@@ -65,7 +65,7 @@ def figures_of(result: str) -> Run:
 
 
 def measure(a: argparse.Namespace, options: list[str], label: str, kind: str) -> None:
-    with Testbed(a.link, a.server_links, a.spinning) as bed:
+    with Testbed(a.link, a.server_links, a.spinning, a.prefill) as bed:
         fs = FILESYSTEMS[kind](bed)
         for _ in range(a.runs):
             before, figures = bed.counters(), {}
@@ -118,6 +118,7 @@ def arguments() -> tuple[argparse.Namespace, list[str]]:
     p.add_argument('--link', metavar='RATE', help="limit the client's link in each direction, for example to 1gbit")
     p.add_argument('--server-links', action='store_true', help='put every server behind such a link, too')
     p.add_argument('--spinning', action='store_true', help='keep each replica on a modelled spinning disk of 4 GiB')
+    p.add_argument('--prefill', action='store_true', help='allocate the 12 GiB of memory for those disks before measuring')
     p.add_argument('--runs', type=int, default=1, help='runs on each filesystem; the table shows medians (default: 1)')
     p.add_argument('--results', metavar='DIR', help='keep the figures here; the table includes those of earlier runs with the same label')
     p.add_argument('--command', help='run this shell command instead of the workload, with $MOUNT and $TERCET_CONFIG set')

@@ -55,7 +55,7 @@ class Testbed(contextlib.ExitStack):
     Leaving the `with` block stops every process that start() has started, and deletes .dir.
     """
 
-    def __init__(self, link: str | None = None, server_links: bool = False, spinning: bool = False) -> None:
+    def __init__(self, link: str | None = None, server_links: bool = False, spinning: bool = False, prefill: bool = False) -> None:
         super().__init__()
         self.link, self.spinning = link, spinning
         self.devices: list[str] = []
@@ -67,7 +67,7 @@ class Testbed(contextlib.ExitStack):
             self.servers = [self.make_host(i) if server_links else self.switch for i in (1, 2, 3)]
             self.disks = [self.directory(f'disk{i}') for i in (1, 2, 3)]
             if spinning:
-                self.make_spinning_disks()
+                self.make_spinning_disks(prefill)
             on_failure.pop_all()
 
     def directory(self, name: str) -> str:
@@ -113,7 +113,7 @@ class Testbed(contextlib.ExitStack):
              f'ip link set lo up; ip addr add {host.address}/24 dev eth0; ip link set eth0 up; tc qdisc add dev eth0 {limit}'])
         return host
 
-    def make_spinning_disks(self) -> None:
+    def make_spinning_disks(self, prefill: bool) -> None:
         """The model is compiled here, so that every build under test gets the same one. Its images are kept in memory."""
         model, source = os.path.join(self.dir, 'slow-disk'), os.path.join(os.path.dirname(os.path.realpath(__file__)), 'slow-disk.c')
         run(f'cc -O2 -o {shlex.quote(model)} {shlex.quote(source)} $(pkg-config --cflags --libs fuse3)')
@@ -121,6 +121,8 @@ class Testbed(contextlib.ExitStack):
             image = self.enter_context(tempfile.NamedTemporaryFile(prefix='tercet-bench-', dir='/dev/shm'))
             image.truncate(DISK_BYTES)
             run(['mkfs.ext4', '-q', '-F', '-E', 'lazy_itable_init=0,lazy_journal_init=0', image.name])
+            if prefill:  # A virtual machine can take longer to provide a new page than the model allows for writing it.
+                run(['dd', 'if=' + image.name, 'of=' + image.name, 'bs=1M', 'conv=notrunc', 'status=none'])
             served = self.file(disk + '.model')
             daemon = self.start(self.switch, model, image.name, served)
             self.callback(run, f'umount -l {shlex.quote(served)} || :')  # lazily, because the loop device lets go asynchronously
