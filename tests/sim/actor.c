@@ -496,6 +496,18 @@ int a_clone_tree(struct actor *a, uint64_t from, uint64_t to, const char *name, 
     return r;
 }
 
+int a_snapshot_diff(struct actor *a, const struct snapshot_diff_req *req)
+{
+    CALL(a, "snapshot diff", tc_snapshot_diff(a->cl->tc, req, on_trash, a));
+    return call_wait(a);
+}
+
+int a_block_versions(struct actor *a, uint64_t view, uint64_t count)
+{
+    CALL(a, "block versions", tc_block_versions(a->cl->tc, view, 0, count, on_trash, a));
+    return call_wait(a);
+}
+
 int a_seek(struct actor *a, struct tc_file *f, uint64_t off, bool hole)
 {
     CALL(a, "seek", tc_seek(a->cl->tc, f, off, hole, on_seek, a));

@@ -76,6 +76,8 @@ int a_restore(struct actor *a, uint64_t dir, const char *name, uint64_t to, cons
 int a_drop(struct actor *a, uint64_t dir, const char *name); /* the same goes for good */
 int a_snapshot(struct actor *a, uint64_t dir, const char *name); /* ino: the directory as it was */
 int a_snapshot_remove(struct actor *a, uint64_t dir, const char *name);
+int a_snapshot_diff(struct actor *a, const struct snapshot_diff_req *req); /* data, len: the encoded reply */
+int a_block_versions(struct actor *a, uint64_t view, uint64_t count); /* data: a struct tc_block_versions */
 int a_list(struct actor *a, uint64_t ino); /* entries, n_entries: the whole directory */
 int a_open(struct actor *a, uint64_t ino, uint32_t flags, struct tc_file **ret_file);
 void a_release(struct actor *a, struct tc_file *f, uint64_t kills); /* kills: of the client when it was opened */

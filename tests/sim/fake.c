@@ -661,6 +661,20 @@ struct tc_call *tc_trash_list(struct tc_client *c TC_UNUSED, const struct trash_
     return NULL;
 }
 
+struct tc_call *tc_snapshot_diff(struct tc_client *c TC_UNUSED, const struct snapshot_diff_req *req TC_UNUSED, tc_bytes_fn *fn TC_UNUSED,
+                                 void *arg TC_UNUSED)
+{
+    ASSERT(!"no workload mirrors");
+    return NULL;
+}
+
+struct tc_call *tc_block_versions(struct tc_client *c TC_UNUSED, uint64_t view TC_UNUSED, uint64_t first TC_UNUSED,
+                                  uint64_t count TC_UNUSED, tc_bytes_fn *fn TC_UNUSED, void *arg TC_UNUSED)
+{
+    ASSERT(!"no workload mirrors");
+    return NULL;
+}
+
 /* Locks: none, no model of this kind is judged here. */
 
 bool session_valid(struct tc_client *c TC_UNUSED);
