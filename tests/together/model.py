@@ -45,6 +45,7 @@ class Node:
     origin: 'Node | None' = None    # the node that this one is a copy of
     origin_inode: int | None = None     # and its inode number at that time
     sharing: int = 0                # an upper bound on the copies that its data has been shared through
+    trashed_links: set = dataclasses.field(default_factory=set)     # its Deleted entries that may count as links (see the manual)
 
     def write(self, offset, new):
         self.data, self.mtime = overlay(self.data, offset, new), None
@@ -231,6 +232,13 @@ class Model:
             for entry in directories.pop().trash:
                 directories.append(entry.node)
                 yield entry
+
+    def assemble_in_trash(self, entries):
+        """The trees among @entries may now be assembled in the trash, where their names count as hard links."""
+        for entry in entries:
+            for inside in entry.node.trash:
+                inside.node.trashed_links.add(inside)
+            self.assemble_in_trash(entry.node.trash)
 
     def missing_from_trash(self, directory, listed):
         """The first entry that @directory's trash had to keep and that is not in @listed, a list of (name, kind, size), oldest first.

@@ -96,6 +96,7 @@ class Run:
         self.last_full = -math.inf  # when the disk was last seen nearly full
         self.quotas_before = {}     # of each directory with a quota: its usage before the current step
         self.started = self.hung = None
+        self.mirrored = set()       # the mounts whose mirror has run
         self.top = 'run%d' % next(rig.numbers)
 
     def at(self, mount, path):
@@ -169,6 +170,8 @@ class Run:
             if last_name and self.is_open(node):
                 self.model.charge(below, surely=not whole)
             self.model.uncharge(self.model.detach(below))
+        if whole:
+            self.model.assemble_in_trash(self.model.parent(path).trash[-1:])
 
     def truncate(self, node, size, any_content=False):
         """Truncate a file in the model. Truncating it to zero leaves its previous version in the trash."""

@@ -71,6 +71,7 @@ def take_restored(run, mount, path, candidates, siblings=()):
         path, ['%s of %d bytes from step %d' % (entry.node.kind, len(entry.node.data), entry.step) for _, entry in candidates]))
     for where, parent, entry in restored:
         parent.trash.remove(entry)
+        entry.node.trashed_links.discard(entry)
         for other in parent.trash:      # The command may have emptied and dropped it.
             other.required &= not (where != run.at(mount, path) and other.name == entry.name and other.node.kind == DIRECTORY)
         if entry.any_content and entry.node.kind == FILE and not run.model.names_of(entry.node):
@@ -100,6 +101,7 @@ def restore(run, mount, user, source, path):
         run.tercet('trash', 'restore', run.at(mount, source), *elsewhere, user=user, may_say=excuses)
     except Refused:
         expect(not os.path.lexists(run.at(mount, path)), 'a refused restore left something', path)
+        model.assemble_in_trash(candidates)
         raise
     take_restored(run, mount, path, [(directory, entry) for entry in candidates])
     compare(run, mount, path)
@@ -133,6 +135,8 @@ def restore_contents(run, mount, path):
 
     earlier = entries_of([model.parent(path)], posixpath.basename(path)) if path else []
     merge(path, top, deleted_directories(earlier))
+    if missing:
+        model.assemble_in_trash(model.all_deleted())
     for _, entry in earlier:
         entry.required &= entry.node.kind != DIRECTORY
     compare(run, mount, path)
