@@ -18,6 +18,7 @@
     E(BAD_AUTHORIZATION, 400, "AuthorizationHeaderMalformed", "The Authorization header is malformed.")                                  \
     E(BAD_PRESIGNED, 400, "AuthorizationQueryParametersError", "The X-Amz- parameters of the presigned URL are malformed.")              \
     E(SIGNATURE_V2, 501, "NotImplemented", "Only signature version 4 (AWS4-HMAC-SHA256) is supported.")                                  \
+    E(POST_FORM, 501, "NotImplemented", "Uploads from a POST form are not supported; use a presigned PUT.")                              \
     E(NOT_IMPLEMENTED, 501, "NotImplemented", "This operation is not supported.")                                                        \
     E(OLD_LEVEL, 501, "NotImplemented", "Conditional changes need a higher feature level; finish the upgrade of the cluster.")           \
     E(DIRECTORY_CONDITION, 501, "NotImplemented", "Conditional changes are not supported for keys that end with a slash.")               \

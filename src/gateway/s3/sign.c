@@ -102,6 +102,8 @@ enum s3_error s3_signature_parse(struct s3_signature *s, const struct s3_message
         return header ? S3_BAD_PRESIGNED : parse_query(s, &m->query);
     if (header && *header)
         return parse_header(s, m, header);
+    if (strcmp(m->method, "POST") == 0 && s3_starts_with(s3_field_text(&m->headers, "content-type"), "multipart/form-data"))
+        return S3_POST_FORM; /* Its signature would be in the body. */
     return s3_field(&m->query, "AWSAccessKeyId") ? S3_SIGNATURE_V2 : S3_ANONYMOUS;
 }
 
