@@ -6,6 +6,8 @@
 #include "cli/files/tree_walk.h"
 #include "common/config/cli.h"
 
+#define PREFETCH_MIN 8u
+
 void plan_init(struct plan *p)
 {
     *p = (struct plan){.pool.limit = SIZE_MAX};
@@ -276,9 +278,33 @@ static int describe(struct plan *p, uint32_t index, struct plan_tree trees[PLAN_
     return 0;
 }
 
+/*
+ * A mount fetches attributes a page at a time if it has the directory's listing, and otherwise needs a round trip for each name. In a large
+ * tree, the listings from the diff have long left its cache. A failure here only costs time.
+ */
+static void prefetch(struct plan_tree *t, uint32_t dir)
+{
+    struct listing l;
+
+    (void)!listing_read(plan_tree_dir(t, dir), &l);
+    listing_free(&l);
+}
+
+/* Is the item the first of many files in a new directory? A compact plan has the files of a directory together. */
+static bool begins_many(const struct plan *p, uint32_t index)
+{
+    const struct item *it = &p->items[index];
+    uint32_t dir = it->at[NEW].dir;
+
+    return index > 0 && p->n - index > PREFETCH_MIN && item_in(it, NEW) && item_is_created(&p->items[dir]) && it[-1].at[NEW].dir != dir &&
+           it[PREFETCH_MIN].at[NEW].dir == dir;
+}
+
 int plan_describe(struct plan *p, struct plan_tree trees[PLAN_SIDES], uint32_t without)
 {
     for (uint32_t i = 0; i < p->n; i++) {
+        if (begins_many(p, i))
+            prefetch(&trees[NEW], p->items[i].at[NEW].dir);
         if (describe(p, i, trees, without) < 0)
             return plan_fail(p, i, "read the attributes of");
     }
