@@ -3,9 +3,9 @@
 """A mirror beside rsync, in a cluster of its own with three metadata servers and three storage nodes.
 
 The tree has empty files, 1000 in each directory. It grows to each of the sizes in --files. At each size and in each round, 4 KiB are
-written to randomly chosen files, and then `tercet mirror run` and `rsync -aHAX --delete` each bring their own local copy up to date.
-rsync reads the live tree, with whatever the mount has cached from the previous round. The CPU time is that of the command and of all
-daemons together, and the requests are the reads that the metadata servers served. The medians of the rounds are printed.
+written to randomly chosen files, and `tercet mirror run` brings a local copy up to date; the medians of the rounds are printed. In the last
+round, `rsync -aHAX --delete` does the same for a copy of its own, from the live tree. The CPU time is that of the command and of all daemons
+together, and the requests are the reads that the metadata servers served.
 """
 import os
 import random
@@ -48,6 +48,19 @@ def measure(c: cl.Cluster, command: list[str]) -> tuple[float, float, float]:
     return time.monotonic() - began, cpu(c) - used, reads(c) - requests
 
 
+def change(top: str, numbers: list[int]) -> None:
+    for number in numbers:
+        with open(path_of(top, number), 'ab', buffering=0) as f:
+            f.write(os.urandom(4096))
+            os.fsync(f.fileno())
+    os.sync()  # The mirror syncs its destination, which must not pay for what the setup has written.
+
+
+def report(size: int, tool: str, rounds: list[tuple[float, float, float]]) -> None:
+    seconds, used, requests = map(statistics.median, zip(*rounds))
+    print(f'{size:9} {tool:8} {seconds:9.2f} {used:9.2f} {requests:9.0f}', flush=True)
+
+
 def main() -> None:
     p = parser(__doc__)
     p.add_argument('--files', default='1000,1000000', help='sizes of the tree, in ascending order (default: %(default)s)')
@@ -61,25 +74,21 @@ def main() -> None:
         top, copies = c.start().mount().path + '/tree', args.copies or c.dir
         os.mkdir(top)
         c.tercet('mirror', 'add', 'bench', top, copies + '/mirror', '--every=manual')
-        commands = {'mirror': [cl.program('tercet'), '--config=' + c.conf, 'mirror', 'run', 'bench'],
-                    'rsync': ['rsync', '-aHAX', '--delete', top + '/', copies + '/rsync/']}
+        mirror = [cl.program('tercet'), '--config=' + c.conf, 'mirror', 'run', 'bench']
+        rsync = ['rsync', '-aHAX', '--delete']
         print(f'{"files":>9} {"tool":8} {"seconds":>9} {"CPU":>9} {"requests":>9}')
         for size in map(int, args.files.split(',')):
             grow(top, have, size)
             have = size
-            for command in commands.values():
-                subprocess.run(command, check=True, stdout=subprocess.DEVNULL)
-            results: dict[str, list[tuple[float, float, float]]] = {tool: [] for tool in commands}
-            for _ in range(args.rounds):
-                for number in rnd.sample(range(size), args.changes):
-                    with open(path_of(top, number), 'ab') as f:
-                        f.write(rnd.randbytes(4096))
-                        os.fsync(f.fileno())
-                for tool, command in commands.items():
-                    results[tool].append(measure(c, command))
-            for tool, rounds in results.items():
-                seconds, used, requests = map(statistics.median, zip(*rounds))
-                print(f'{size:9} {tool:8} {seconds:9.2f} {used:9.2f} {requests:9.0f}', flush=True)
+            report(size, 'initial', [measure(c, mirror)])
+            rounds = []
+            for n in range(args.rounds):
+                if n == args.rounds - 1:
+                    subprocess.run([*rsync, copies + '/mirror/tree/', copies + '/rsync/'], check=True)
+                change(top, rnd.sample(range(size), args.changes))
+                rounds.append(measure(c, mirror))
+            report(size, 'mirror', rounds)
+            report(size, 'rsync', [measure(c, [*rsync, top + '/', copies + '/rsync/'])])
         cl.same_tree(copies + '/mirror/tree', copies + '/rsync')
 
 
