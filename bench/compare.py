@@ -4,7 +4,7 @@
 they take turns with the same work. Printed are medians of the rounds: the rate, its ratio to the first build's, and for each
 operation the processor time and the context switches of mount, stores and members.
 
-  compare.py [--data DIR] [--rounds N] [--work seq,append,rread,sqlite,mail] LABEL=BUILD[:MOUNT-OPTIONS]...
+  compare.py [--data DIR] [--rounds N] [--work seq,append,rread,sqlite,mail,creates,tree] LABEL=BUILD[:MOUNT-OPTIONS]...
 """
 import contextlib
 import mmap
@@ -15,7 +15,7 @@ import tempfile
 import time
 from collections.abc import Callable
 
-from fsops import MIB, create, repeat, sqlite_table, synced_log, write_file
+from fsops import MIB, create, repeat, run, sqlite_table, synced_log, write_file
 from harness import cl, cpu_of, keep_data_in, parser, pid_of
 
 Work = Callable[[str, float], int]
@@ -27,7 +27,7 @@ def usage(daemons: list[cl.Daemon]) -> tuple[float, int]:
     for d in daemons:
         proc = '/proc/%d' % pid_of(d)
         for task in os.listdir(proc + '/task'):
-            with open('%s/task/%s/status' % (proc, task)) as f:
+            with contextlib.suppress(FileNotFoundError, ProcessLookupError), open('%s/task/%s/status' % (proc, task)) as f:
                 switches += sum(int(line.split()[1]) for line in f if 'ctxt_switches' in line)
     return cpu_of(daemons) * 1e6, switches
 
@@ -66,6 +66,18 @@ def mail(path: str, seconds: float) -> int:
     """A file of 4 KiB is made, written and synced."""
     d, text = tempfile.mkdtemp(dir=path), random.randbytes(4096)
     return repeat(seconds, lambda n: create(['%s/%d' % (d, n)], text, sync=True))
+
+
+def creates(path: str, seconds: float) -> int:
+    """Files of 4 KiB are created without a sync."""
+    d, text = tempfile.mkdtemp(dir=path), random.randbytes(4096)
+    return repeat(seconds, lambda n: create(['%s/%d' % (d, n)], text))
+
+
+def tree(path: str, seconds: float) -> int:
+    """The kernel's headers are copied, listed, read and deleted."""
+    run('cp -a /usr/include/linux "$T" && ls -lR "$T" && grep -rc define "$T" && rm -r "$T"', os.environ | {'T': path + '/tree'})
+    return 1
 
 
 def measure(c: cl.Cluster, work: Work, seconds: float) -> list[float]:
@@ -109,7 +121,7 @@ def main() -> None:
     p = parser(__doc__)
     p.add_argument('--rounds', type=int, default=7)
     p.add_argument('--seconds', type=float, default=2)
-    p.add_argument('--work', default='seq,append,rread,sqlite,mail')
+    p.add_argument('--work', default='seq,append,rread,sqlite,mail,creates,tree')
     p.add_argument('builds', nargs='+', metavar='LABEL=BUILD')
     a = p.parse_args()
     keep_data_in(a.data)
