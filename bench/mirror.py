@@ -3,9 +3,9 @@
 """A mirror beside rsync, in a cluster of its own with three metadata servers and three storage nodes.
 
 The tree has empty files, 1000 in each directory. It grows to each of the sizes in --files. At each size and in each round, 4 KiB are
-written to randomly chosen files, and `tercet mirror run` brings a local copy up to date; the medians of the rounds are printed. In the last
-round, `rsync -aHAX --delete` does the same for a copy of its own, from the live tree. The CPU time is that of the command and of all daemons
-together, and the requests are the reads that the metadata servers served.
+written to randomly chosen files, and `tercet mirror run` brings a local copy up to date; the medians of the rounds are printed. In the
+last round, `rsync -aHAX --delete` does the same for a copy of its own, from the live tree. The CPU time is that of the command and of
+all daemons together, and the requests are the reads that the metadata servers served.
 """
 import os
 import random
