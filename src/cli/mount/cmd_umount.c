@@ -68,6 +68,8 @@ static int in_process(const struct umount *u, int (*fn)(const struct umount *u))
     fd = pid < 0 ? -1 : (int)syscall(SYS_pidfd_open, pid, 0);
     if (fd >= 0 && !await_end(u, fd)) {
         (void)kill(pid, SIGKILL);
+        /* It keeps the mount busy until the daemon has answered the interrupt. */
+        (void)poll(&(struct pollfd){.fd = fd, .events = POLLIN}, 1, UNMOUNT_MS);
         (void)close(fd);
         return -1;
     }
