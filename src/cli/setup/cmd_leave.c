@@ -23,10 +23,16 @@ static int look(struct leave *l)
 {
     struct tool_members m = {0};
     struct tool_status t;
+    const json_t *e;
+    size_t k;
 
-    l->doc = (json_decref(l->doc), NULL);
     for (uint32_t i = 0; i < l->conf->n_metas; i++)
         tool_members_add(&m, l->conf->metas[i].id, l->conf->metas[i].endpoint);
+    /* The configuration lags behind the cluster, and may list only the server that has just been removed. */
+    json_array_foreach(json_object_get(l->doc, "members"), k, e)
+        if (json_text(e, "endpoint", NULL))
+            tool_members_learn(&m, (uint32_t)json_u64(e, "id", 0), json_text(e, "endpoint", ""));
+    l->doc = (json_decref(l->doc), NULL);
     if (leader_find(l->s.env, &m, NULL, &t))
         l->doc = json_incref(t.docs[t.leader]);
     tool_status_fini(&t);

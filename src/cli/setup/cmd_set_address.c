@@ -218,8 +218,10 @@ static int check(const struct move *v)
                                  : status;
 }
 
-static void rewrite(struct move *v)
+/* @conf is the parsed form of v->was. */
+static void rewrite(struct move *v, const struct config *conf)
 {
+    free(v->text);
     v->text = tc_strdup(v->was);
     for (unsigned i = 0; i < v->n_daemons && changes(v); i++) {
         const struct own_daemon *d = &v->daemons[i];
@@ -235,7 +237,7 @@ static void rewrite(struct move *v)
         }
     }
     for (unsigned i = 0; i < v->found.n && (changes(v) || !v->leader); i++) { /* the other servers may have moved too */
-        const struct config_node *known = config_meta(v->conf, v->m.ids[i]);
+        const struct config_node *known = config_meta(conf, v->m.ids[i]);
         const char *endpoint = json_text(v->found.docs[i], "endpoint", NULL);
 
         if (known && endpoint && config_endpoint_ok(endpoint) && !is_own(v, true, known->id) &&
@@ -246,6 +248,22 @@ static void rewrite(struct move *v)
 
 /* ---- the change ---- */
 
+/* Until they were stopped, the daemons may have updated the file's list of metadata servers. */
+static int write_config(struct move *v)
+{
+    char *now = config_text_read(v->s.conf), err[600];
+    struct config *conf = NULL;
+
+    if (now && config_parse(now, v->s.conf, &conf, err, sizeof err) == 0) {
+        free(v->was);
+        v->was = TAKE(now);
+        rewrite(v, conf);
+        config_free(conf);
+    }
+    free(now);
+    return setup_write(&v->s, v->s.conf, v->was, v->text);
+}
+
 static int restart(struct move *v)
 {
     bool differs = strcmp(v->was, v->text) != 0;
@@ -254,7 +272,7 @@ static int restart(struct move *v)
     for (unsigned i = v->n_daemons; differs && status == 0 && i-- > 0;)
         status = setup_stop(&v->s, v->daemons[i].kind, v->daemons[i].node->id);
     if (differs && status == 0)
-        status = setup_write(&v->s, v->s.conf, v->was, v->text);
+        status = write_config(v);
     if (status == SETUP_AGAIN)
         return cli_failed(v->s.cli, "%s was modified meanwhile, and this host's daemons are stopped; run this command again",
                           cli_quote(v->s.conf));
@@ -363,7 +381,7 @@ static int run(struct move *v, const char *given)
         status = check(v);
     if (status != 0)
         return status;
-    rewrite(v);
+    rewrite(v, v->conf);
     if (v->s.dry)
         return setup_tell_dry(&v->s, v->s.conf, v->text, changes(v) ? "this host's daemons would be restarted at the new address"
                                                                     : "this host's daemons would be started if they are not running");
