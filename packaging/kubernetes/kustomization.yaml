@@ -9,4 +9,4 @@ configMapGenerator:
 images:
   - name: tercet
     # newName: registry.example.com/tercet
-    newTag: "0.2.0" # give every build its own tag: nodes keep using an image that they have pulled
+    newTag: "0.3.0" # give every build its own tag: nodes keep using an image that they have pulled
