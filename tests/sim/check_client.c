@@ -103,6 +103,9 @@ static const char *inode_invariant(const struct inode *i)
     REQUIRE(IMPLIES(i->ask, x));
     REQUIRE(!(i->commit_queued && i->commit_inflight));
 
+    /* A leader that keeps answering without a lease will never grant one. This is a minute of requests, twice the longest recall. */
+    REQUIRE(i->ungranted < 6000);
+
     /* The metadata servers hear nothing about an inode before its creation. */
     REQUIRE(IMPLIES(i->commit_late, i->making));
     REQUIRE(IMPLIES(i->making || i->own == OWN_ENDED, i->op > i->c->link.settled));

@@ -7,7 +7,7 @@ sim_dep = declare_dependency(link_with: sim_lib, include_directories: tests_inc,
 
 # The whole cluster: needs every library.
 cluster_sources = files('actor.c', 'check_backups.c', 'check_client.c', 'cluster.c', 'damage.c', 'guests.c', 'keyring.c', 'lockers.c', 'look.c', 'names.c', 'nemesis.c', 'nemesis_cut.c', 'nemesis_full.c', 'nemesis_hurt.c', 'nemesis_members.c', 'nemesis_mounts.c', 'nemesis_sync.c',
-  'nemesis_move.c', 'operator.c', 'registers.c', 'restore.c', 'rules.c', 'shots.c', 'trees.c', 'turns.c',
+  'kernel.c', 'nemesis_move.c', 'operator.c', 'registers.c', 'restore.c', 'rules.c', 'shots.c', 'trees.c', 'turns.c',
   'workload.c')
 cluster_lib = static_library('tc_cluster', cluster_sources, include_directories: tests_inc,
   dependencies: [sim_dep])
@@ -17,14 +17,14 @@ test('test-models',
     dependencies: [check_dep, sim_dep, namespace_dep]),
   protocol: 'tap', suite: 'sim', timeout: 120, env: {'CK_TAP_LOG_FILE_NAME': '-', 'CK_VERBOSITY': 'silent'})
 
-sim_exe = executable('sim', 'sim_main.c', 'sim_options.c', 'checks.c', 'check_digests.c', 'check_fence.c', 'check_issued.c', 'check_raft.c', 'coverage.c', 'kernel.c',
+sim_exe = executable('sim', 'sim_main.c', 'sim_options.c', 'checks.c', 'check_digests.c', 'check_fence.c', 'check_issued.c', 'check_raft.c', 'coverage.c',
   'restore_work.c', link_with: cluster_lib, include_directories: tests_inc,
   dependencies: [sim_dep, meta_dep, storage_dep, client_dep])
 
 # Scripted cases, by theme.
 foreach cases : ['test-cases-backup', 'test-cases-near', 'test-cases-relay',
   'test-cases-events', 'test-cases-mounts', 'test-cases-counts', 'test-cases-expect', 'test-cases-names',
-  'test-cases-creates', 'test-cases-failover', 'test-cases-mirror',
+  'test-cases-creates', 'test-cases-failover', 'test-cases-mirror', 'test-cases-liveness',
   'test-cases-addresses', 'test-cases-cut', 'test-cases-behind', 'test-cases-snapshots', 'test-cases-clones',
   'test-cases', 'test-cases-caching', 'test-cases-clocks', 'test-cases-data', 'test-cases-detection', 'test-cases-disks', 'test-cases-ended', 'test-cases-faults', 'test-cases-full', 'test-cases-handover', 'test-cases-keys', 'test-cases-locks', 'test-cases-quota', 'test-cases-replace',
   'test-cases-restore', 'test-cases-rot', 'test-cases-rules', 'test-cases-sleep', 'test-cases-survivor', 'test-cases-together', 'test-cases-trash']

@@ -37,6 +37,7 @@ struct scene {
     uint32_t level; /* see struct cluster_options */
     unsigned trash; /* seconds for which removed files are kept */
     bool keys; /* the servers have one, the clients have none yet (keyring.h) */
+    const struct kernel_ops *kernel; /* kernel.h; NULL: nothing is cached above the clients */
     uint64_t ino;
     struct tc_file *f;
     struct hold holds[HOLDS_MAX];

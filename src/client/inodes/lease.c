@@ -88,7 +88,7 @@ bool lease_need_s(struct tc_call *call, struct inode *i)
 {
     struct tc_client *c = call->c;
 
-    if (lease_s_ok(c, i))
+    if (lease_s_ok(c, i) || tc_is_snapshots(i->ino)) /* A list of snapshots is never leased or cached (PROTOCOL 13.14). */
         return false;
     if (saved_wait(call, i))
         return true;
