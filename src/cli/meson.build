@@ -71,6 +71,7 @@ cli_sources = files(
   'mount/cmd_umount.c',
   'mount/mount_ask.c',
   'mount/mount_cluster.c',
+  'mount/mount_daemon.c',
   'mount/mount_path.c',
   'mount/mount_upgrade.c',
   'mount/mounts.c',

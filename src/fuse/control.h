@@ -16,6 +16,17 @@
 /* The mount has never had a session, so it holds no open files and no unwritten data. */
 #define TERCET_NEVER_CONNECTED "never-connected"
 
+/*
+ * The content of a memfd with this name, which the supervisor of a mount holds and commands open through /proc. Older kernels tell
+ * neither which mount a process serves nor, except to its parent, how it exited.
+ */
+#define TERCET_RECORD "tercet-record"
+struct tercet_record {
+    char dev[32];        /* as in /proc/self/mountinfo */
+    uint64_t mounted_ms; /* CLOCK_MONOTONIC. The device number can be reused while an unmounted daemon is still flushing. */
+    uint64_t succeeded;  /* set just before the supervisor exits with status 0 */
+};
+
 /* On any directory of the mount: returns when all that this mount has buffered, of every program, is durable. */
 #define TERCET_IOC_SYNC _IO('t', 0xc0)
 

@@ -202,6 +202,7 @@ static bool mount_now(struct daemon *d)
         return false;
     }
     d->mounted = true;
+    keeper_record(&d->keeper, d->mount.mountpoint);
     LOG_INFO("fuse", "mounted", "mount=%s source=%s version=%s commit=%s", d->mount.mountpoint, d->source, tc_version, tc_commit);
     if (own_key()->n == 0 && own_key_watched()) /* not asked for by key=none */
         LOG_WARN("fuse", "no key is configured; traffic is neither encrypted nor authenticated", "file=%s", own_key_path());

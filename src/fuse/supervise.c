@@ -26,6 +26,7 @@
 #include "common/base/log.h"
 #include "common/env/keep.h"
 #include "common/env/mountinfo.h"
+#include "fuse/control.h"
 
 #define FOLLOWS "TERCET_FOLLOWS" /* in the environment of a daemon that takes over */
 #define QUICK_MAX 10 /* deaths of daemons that were never well */
@@ -37,7 +38,7 @@
 struct supervisor {
     const struct supervised *s;
     pid_t pid; /* 0: between two */
-    int memory, fuse, talk, signals;
+    int memory, fuse, talk, signals, record;
     uint64_t started, start_at;
     unsigned quick;
     bool leaving; /* told to, or nobody is needed any more */
@@ -81,6 +82,21 @@ void keeper_mounted(const struct keeper *k, int fuse)
         tell(k->talk, KEEPER_MOUNTED, k->fuse >= 0 ? -1 : fuse);
 }
 
+void keeper_record(struct keeper *k, const char *mountpoint)
+{
+    struct tercet_record r = {.mounted_ms = now_ms()};
+    struct mountinfo m;
+
+    if (k->record < 0)
+        return;
+    if (mountinfo_find(mountpoint, &m))
+        (void)snprintf(r.dev, sizeof(r.dev), "%s", m.dev);
+    if (pwrite(k->record, &r, sizeof(r), 0) < 0)
+        LOG_WARN("fuse", "cannot write the record that identifies this daemon to tercet umount", "errno=%d", errno);
+    (void)close(k->record);
+    k->record = -1;
+}
+
 void keeper_well(const struct keeper *k)
 {
     if (k->talk >= 0)
@@ -108,7 +124,7 @@ bool supervise_follows(struct keeper *ret)
     const char *text = getenv(FOLLOWS);
     char why = 0;
 
-    *ret = (struct keeper){.memory = -1, .fuse = -1, .talk = -1};
+    *ret = (struct keeper){.memory = -1, .fuse = -1, .talk = -1, .record = -1};
     if (!text || sscanf(text, "%d,%d,%d,%c", &ret->memory, &ret->fuse, &ret->talk, &why) != 4)
         return false;
     (void)unsetenv(FOLLOWS);
@@ -217,6 +233,9 @@ static void daemon_ended(struct supervisor *s, int status)
     } else if (s->fuse >= 0 && !s->there) {
         give_up(s, "no daemon can take it over");
     } else {
+        uint64_t succeeded = WEXITSTATUS(status) == 0;
+
+        (void)!pwrite(s->record, &succeeded, sizeof(succeeded), offsetof(struct tercet_record, succeeded));
         _exit(WEXITSTATUS(status));
     }
 }
@@ -332,7 +351,7 @@ void supervise(const struct supervised *what, struct keeper *ret)
     sigset_t set, was;
     int pair[2];
 
-    *ret = (struct keeper){.memory = -1, .fuse = -1, .talk = -1};
+    *ret = (struct keeper){.memory = -1, .fuse = -1, .talk = -1, .record = -1};
     if (s.memory < 0 || socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, pair) != 0)
         return; /* it has to do without */
     (void)sigemptyset(&set);
@@ -342,6 +361,7 @@ void supervise(const struct supervised *what, struct keeper *ret)
     (void)sigaddset(&set, SIGHUP);
     (void)sigprocmask(SIG_BLOCK, &set, &was);
     s.signals = signalfd(-1, &set, SFD_NONBLOCK | SFD_CLOEXEC);
+    s.record = memfd_create(TERCET_RECORD, MFD_CLOEXEC);
     s.started = now_ms();
     s.pid = s.signals < 0 ? -1 : fork();
     if (s.pid <= 0) {
@@ -353,7 +373,8 @@ void supervise(const struct supervised *what, struct keeper *ret)
         (void)close(pair[0]);
         if (s.signals >= 0)
             (void)close(s.signals);
-        *ret = (struct keeper){.memory = s.pid == 0 ? s.memory : -1, .fuse = -1, .talk = s.pid == 0 ? pair[1] : -1};
+        if (s.pid == 0)
+            *ret = (struct keeper){.memory = s.memory, .fuse = -1, .talk = pair[1], .record = s.record};
         return;
     }
     (void)close(pair[1]);

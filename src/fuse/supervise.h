@@ -17,6 +17,7 @@ struct keeper {
     int memory; /* memfd; -1: there is no supervisor */
     int fuse;   /* the mount to be taken over; -1: there is none yet */
     int talk;
+    int record; /* for keeper_record() */
     bool replaced;  /* by command, not by death */
     bool went_back; /* the program that should have followed could not */
 };
@@ -35,6 +36,8 @@ char *supervise_variable(const struct keeper *k, char why);
 bool supervise_follows(struct keeper *ret);
 /* From now on @fuse is the mount, and who dies is followed. */
 void keeper_mounted(const struct keeper *k, int fuse);
+/* The first daemon calls this once it has mounted, so that commands can find the supervisor (TERCET_RECORD in control.h). */
+void keeper_record(struct keeper *k, const char *mountpoint);
 /* Whatever waited has been handled, and the daemon lives: a later death is another matter. */
 void keeper_well(const struct keeper *k);
 /* Nobody shall follow: returns when the supervisor has closed the mount. */

@@ -86,6 +86,7 @@ default_tests = [
   'stale',
   'tapped',
   'umount',
+  'umount-paths',
   'usage',
   'memory',
 ]
@@ -122,6 +123,7 @@ full_tests = [
   'drill-disks lost-key',
   'confinement previous',
   'previous-trash',
+  'umount-paths previous',
   'mirror-faults',
   'mirror-remote',
   'mirror-drill',
@@ -173,7 +175,7 @@ executable('client-driver', 'client-driver.c', dependencies: [client_dep])
 executable('relay-driver', 'relay-driver.c', dependencies: [admin_dep, storage_dep])
 executable('library-threads', 'library-threads.c', dependencies: [libtercet_dep, threads_dep])
 executable('liar', 'liar.c', dependencies: [admin_dep])
-foreach name : ['fake-clock', 'hosts', 'bad-readdir', 'slow-sync', 'slow-notify']
+foreach name : ['fake-clock', 'hosts', 'bad-readdir', 'slow-sync', 'slow-notify', 'old-kernel']
   shared_library(name, name + '.c', override_options: ['b_sanitize=none'])
 endforeach
 

@@ -358,13 +358,14 @@ int cmd_mount(int argc, char **argv)
                     "tercet mount m1:/home /home -o ro       # mount one directory, read-only\n"
                     "tercet mount --upgrade --all            # after installing a new version",
     };
+    struct mountinfo existing;
     char *real, *colon, *key;
     int status = 0;
 
     m.s.cli = &cli;
     if (!cli_parse(&cli, argc, argv, &status))
         return status;
-    if (cli.n_args > 0) { /* With a trailing slash, realpath() would ask the mount whether it is a directory. */
+    if (cli.n_args > 0) { /* A mount point that does not exist yet is written to fstab as it is given. */
         char *dir = cli.args[cli.n_args - 1];
 
         for (size_t n = strlen(dir); n > 1 && dir[n - 1] == '/'; n--)
@@ -386,7 +387,7 @@ int cmd_mount(int argc, char **argv)
     m.below = tc_strdup(colon ? colon + 1 : "/");
     if (colon)
         *colon = 0;
-    real = realpath(cli.args[1], NULL);
+    real = mounts_find(cli.args[1], &existing) == 0 ? tc_strdup(existing.dir) : realpath(cli.args[1], NULL);
     if (!real && cli.args[1][0] != '/')
         status = cli_usage_error(&cli, "%s does not exist; give an absolute path to have the mount point created", cli_quote(cli.args[1]));
     else

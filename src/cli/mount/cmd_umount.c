@@ -16,11 +16,13 @@
 #include <string.h>
 #include <sys/ioctl.h>
 #include <sys/prctl.h>
+#include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
 
+#include "cli/mount/mount_daemon.h"
 #include "cli/mount/mounts.h"
 #include "cli/tercet.h"
 #include "common/env/mountinfo.h"
@@ -28,9 +30,17 @@
 
 #define UNMOUNT_MS 2000 /* for this step, whatever the one before took */
 
+/* The result of write_out(), unless it is the errno of a write that failed. */
+enum {
+    FLUSH_DONE = 0,
+    FLUSH_LATE = -1,       /* as returned by in_process() */
+    FLUSH_NO_ANSWER = 254, /* the mount gave up waiting for its servers */
+    FLUSH_NOT_ASKED = 255, /* because of --force, missing permissions, or a daemon of the first release */
+};
+
 struct umount {
     const struct cli *cli;
-    char dir[PATH_MAX];
+    const char *dir;
     bool lazy, force;
     uint64_t timeout_s;
     uint64_t end_ms;
@@ -80,16 +90,22 @@ static int in_process(const struct umount *u, int (*fn)(const struct umount *u))
     return WEXITSTATUS(status);
 }
 
-/* The errno of the first write that failed. */
 static int write_out(const struct umount *u)
 {
+    struct stat st;
     int fd;
 
     (void)prctl(PR_SET_NAME, "umount"); /* a mount that has not reached its servers yet answers nobody else */
     fd = open(u->dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (fd < 0 || ioctl(fd, TERCET_IOC_SYNC) == 0 || errno == ENOTTY || errno == ENOSYS)
-        return 0; /* there is nobody to ask, or one of a release that does not know the question */
-    return errno;
+    if (fd < 0 && errno == ENOTDIR && stat(u->dir, &st) == 0 && S_ISREG(st.st_mode)) /* a bind mount of one file */
+        fd = open(u->dir, O_RDONLY | O_CLOEXEC);
+    if (fd < 0 && (errno == ENOTCONN || errno == ECONNABORTED))
+        return FLUSH_DONE; /* The mount is dead or has never connected, so it holds no data. */
+    if (fd < 0)
+        return errno == ETIMEDOUT || errno == EIO ? FLUSH_NO_ANSWER : FLUSH_NOT_ASKED;
+    if (ioctl(fd, TERCET_IOC_SYNC) == 0)
+        return FLUSH_DONE;
+    return errno == ENOTTY || errno == ENOSYS ? FLUSH_NOT_ASKED : errno;
 }
 
 static int unmount(const struct umount *u)
@@ -103,73 +119,70 @@ static int unmount(const struct umount *u)
     return 127;
 }
 
-/* Linux 6.15 tells the exit status of a process that was another's child. */
-static bool ended_badly(int pidfd)
+static int unconfirmed(const struct umount *u)
 {
-    struct {
-        uint64_t mask, cgroup;
-        uint32_t ids[11];
-        int32_t exit_code;
-    } info = {.mask = 1u << 3 /* PIDFD_INFO_EXIT */};
-
-    return ioctl(pidfd, _IOC(_IOC_READ | _IOC_WRITE, 0xff, 11, sizeof(info)), &info) == 0 && (info.mask & 1u << 3) &&
-           info.exit_code != 0;
+    return cli_failed(u->cli, "%s is unmounted, but its daemon could not confirm that all written data is durable; see the mount's log",
+                      cli_quote(u->dir));
 }
 
-static int await_daemon(const struct umount *u, int daemon)
+static int await_daemon(const struct umount *u, const struct mount_daemon *daemon, int written)
 {
-    if (!await_end(u, daemon))
+    enum daemon_outcome outcome;
+
+    if (!await_end(u, daemon->pidfd))
         return cli_failed(u->cli, "%s is unmounted, but its daemon is still flushing data after %llu s; it continues in the background",
                           cli_quote(u->dir),
                           (unsigned long long)u->timeout_s);
-    if (ended_badly(daemon))
+    outcome = mount_daemon_outcome(daemon);
+    if (outcome == DAEMON_FAILED)
         return cli_failed(u->cli, "%s is unmounted, but some written data could not be saved; see the mount's log", cli_quote(u->dir));
-    return 0;
+    return outcome == DAEMON_UNKNOWN && (written == FLUSH_LATE || written == FLUSH_NO_ANSWER) ? unconfirmed(u) : CLI_OK;
 }
 
-/* It is unmounted; @written: errno, -1: not in time. */
-static int await_rest(const struct umount *u, const char *dev, int daemon, int written)
+/* It is unmounted; @written: the result of write_out(). */
+static int await_rest(const struct umount *u, const char *dev, const struct mount_daemon *daemon, int written)
 {
+    bool may_stay = written == FLUSH_DONE || u->force; /* The daemon need not be waited for if others still use it. */
     char *elsewhere;
 
-    if (written > 0)
+    if (written > 0 && written < FLUSH_NO_ANSWER)
         return cli_failed(u->cli, "%s is unmounted, but some written data could not be saved: %s", cli_quote(u->dir), strerror(written));
     elsewhere = mounts_elsewhere(dev);
     if (elsewhere) {
         (void)cli_failed(u->cli, "%s is unmounted here, but still mounted on %s. Its daemon keeps running until the last mount is gone%s",
-                         cli_quote(u->dir), elsewhere,
-                         written ? "; some written data is not durable yet" : "");
+                         cli_quote(u->dir), elsewhere, may_stay ? "" : "; some written data may not be durable yet");
         free(elsewhere);
-        return written ? CLI_FAILED : CLI_OK;
+        return may_stay ? CLI_OK : CLI_FAILED;
     }
-    if (daemon < 0 || (u->lazy && written == 0)) /* it lives as long as files are open */
+    if (u->lazy && may_stay) /* it lives as long as files are open */
         return CLI_OK;
-    return await_daemon(u, daemon);
+    if (daemon->pidfd < 0)
+        return written == FLUSH_DONE ? CLI_OK : unconfirmed(u);
+    return await_daemon(u, daemon, written);
 }
 
-static int umount_dir(struct umount *u)
+static int umount_dir(struct umount *u, const struct mountinfo *m)
 {
+    struct mount_daemon daemon = mount_daemon_open(m);
     uint64_t end_ms = u->end_ms;
-    int daemon, written, r;
-    struct mountinfo m;
+    int written, r;
 
-    if (!mountinfo_find(u->dir, &m) || strcmp(m.type, "fuse.tercet") != 0)
-        return cli_failed(u->cli, "%s is not a Tercet mount point", cli_quote(u->dir));
-    daemon = mounts_daemon(u->dir, m.dev);
-    written = u->force || daemon < 0 ? 0 : in_process(u, write_out);
-    u->end_ms = MAX(u->end_ms, now_ms() + UNMOUNT_MS);
+    u->dir = m->dir;
+    if (u->force) /* The mount is asked briefly, and only if the daemon's exit status may not become known. */
+        u->end_ms = now_ms() + UNMOUNT_MS;
+    written = u->force && daemon.record >= 0 ? FLUSH_NOT_ASKED : in_process(u, write_out);
+    u->end_ms = MAX(end_ms, now_ms() + UNMOUNT_MS);
     r = in_process(u, unmount);
     u->end_ms = end_ms;
     if (r == 0)
-        r = await_rest(u, m.dev, daemon, written);
+        r = await_rest(u, m->dev, &daemon, written);
     else if (r < 0)
         r = cli_failed(u->cli, "%s could not be unmounted within %llu s; try --force or --lazy",
                        cli_quote(u->dir), (unsigned long long)u->timeout_s);
     else
         r = cli_failed(u->cli, "cannot unmount %s; if it is busy, `fuser -m %s` shows which processes use it",
                        cli_quote(u->dir), cli_quote(u->dir));
-    if (daemon >= 0)
-        (void)close(daemon);
+    mount_daemon_close(&daemon);
     return r;
 }
 
@@ -193,8 +206,8 @@ int cmd_umount(int argc, char **argv)
         .examples = "tercet umount /mnt/tercet\n"
                     "tercet umount --force /mnt/tercet       # when the servers are unreachable",
     };
-    int status = 0;
-    size_t len;
+    struct mountinfo m;
+    int status = 0, r;
 
     if (!cli_parse(&cli, argc, argv, &status))
         return status;
@@ -202,16 +215,10 @@ int cmd_umount(int argc, char **argv)
         return cli_usage_error(&cli, "expected one mount point");
     u.cli = &cli;
     u.end_ms = now_ms() + MIN(u.timeout_s, (uint64_t)INT_MAX) * 1000;
-    len = strlen(cli.args[0]);
-    while (len > 1 && cli.args[0][len - 1] == '/') /* realpath() would ask the mount whether it is a directory */
-        cli.args[0][--len] = '\0';
-    if (!realpath(cli.args[0], u.dir)) {
-        /* The mount point of a dead daemon cannot be looked at: take it as it is written. */
-        if (errno != ENOTCONN)
-            return cli_failed(&cli, "%s: %s", cli_quote(cli.args[0]), strerror(errno));
-        snprintf(u.dir, sizeof u.dir, "%s", cli.args[0]);
-    }
-    status = umount_dir(&u);
+    r = mounts_find(cli.args[0], &m);
+    if (r < 0 && r != -EINVAL)
+        return cli_failed(&cli, "%s: %s", cli_quote(cli.args[0]), strerror(-r));
+    status = r < 0 ? cli_failed(&cli, "%s is not a Tercet mount point", cli_quote(cli.args[0])) : umount_dir(&u, &m);
     if (json)
         printf("{\"unmounted\": %s}\n", status == 0 ? "true" : "false");
     return status;

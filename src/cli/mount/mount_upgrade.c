@@ -102,15 +102,15 @@ static int upgrade_one(const struct cli *cli, const char *dir)
 int mounts_upgrade(const struct cli *cli, const char *dir)
 {
     FILE *f = dir ? NULL : fopen("/proc/self/mountinfo", "re");
-    char path[PATH_MAX], seen[64][sizeof(((struct mountinfo *)0)->dev)];
+    char seen[64][sizeof(((struct mountinfo *)0)->dev)];
     struct mountinfo m;
     int status = CLI_OK, one;
     unsigned n = 0;
 
-    if (dir && (!realpath(dir, path) || !mountinfo_find(path, &m) || strcmp(m.type, "fuse.tercet") != 0))
+    if (dir && mounts_find(dir, &m) < 0)
         return cli_failed(cli, "%s is not a Tercet mount point", cli_quote(dir));
     if (dir)
-        return upgrade_one(cli, path);
+        return upgrade_one(cli, m.dir);
     while (f && mountinfo_next(f, &m)) {
         bool again = strcmp(m.type, "fuse.tercet") != 0;
 

@@ -3,11 +3,12 @@
 
 #include <ctype.h>
 #include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/syscall.h>
 #include <unistd.h>
 
 #include "common/base/base.h"
@@ -15,8 +16,7 @@
 
 #define NAMED_MAX 5 /* of the places where it is mounted elsewhere */
 
-/* The first @size - 1 bytes of /proc/@pid/@file. */
-static size_t proc_read(const char *pid, const char *file, char *buf, size_t size)
+size_t proc_read(const char *pid, const char *file, char *buf, size_t size)
 {
     char path[96];
     size_t n = 0;
@@ -91,65 +91,32 @@ char *mounts_elsewhere(const char *dev)
     return more;
 }
 
-/* Newer kernels say of each descriptor of /dev/fuse which connection it serves: the minor number of the device. -1: they do not. */
-static int serves(const char *pid, const char *dev)
+/* Unlike realpath(), the kernel resolves a trailing slash without a request to the mount, even in the target of a symbolic link. */
+static bool resolve_in_kernel(const char *path, char ret[PATH_MAX])
 {
-    char path[64], text[512], file[32];
-    const char *minor = strchr(dev, ':') + 1, *at;
-    const struct dirent *e;
-    int found = -1;
-    DIR *d;
-
-    (void)snprintf(path, sizeof(path), "/proc/%.16s/fdinfo", pid);
-    d = opendir(path);
-    while (d && found <= 0 && (e = readdir(d))) {
-        (void)snprintf(file, sizeof(file), "fdinfo/%.16s", e->d_name);
-        (void)proc_read(pid, file, text, sizeof(text));
-        at = strstr(text, "fuse_connection:");
-        if (at)
-            found = atoi(at + strlen("fuse_connection:")) == atoi(minor);
-    }
-    if (d)
-        (void)closedir(d);
-    return found;
-}
-
-static bool is_daemon_of(const char *pid, const char *dir, const char *dev)
-{
-    char path[64], exe[PATH_MAX], args[8192];
-    const char *base;
+    int fd = open(path, O_PATH | O_CLOEXEC);
+    char link[32];
     ssize_t n;
-    size_t len;
 
-    (void)snprintf(path, sizeof(path), "/proc/%.16s/exe", pid);
-    n = readlink(path, exe, sizeof(exe) - 1);
-    if (n < 0)
+    if (fd < 0)
         return false;
-    exe[n] = '\0';
-    base = strrchr(exe, '/');
-    if (!base || strncmp(base + 1, "tercet-fuse", 11) != 0)
-        return false;
-    if (serves(pid, dev) >= 0)
-        return serves(pid, dev) > 0;
-    len = proc_read(pid, "cmdline", args, sizeof(args)); /* the mount point is among its arguments */
-    for (size_t i = 0; i < len; i += strlen(args + i) + 1) {
-        if (strcmp(args + i, dir) == 0)
-            return true;
-    }
-    return false;
+    (void)snprintf(link, sizeof(link), "/proc/self/fd/%d", fd);
+    n = readlink(link, ret, PATH_MAX - 1);
+    (void)close(fd);
+    ret[MAX(n, 0)] = '\0';
+    return n > 0;
 }
 
-int mounts_daemon(const char *dir, const char *dev)
+int mounts_find(const char *path, struct mountinfo *ret)
 {
-    DIR *d = opendir("/proc");
-    const struct dirent *e;
-    int fd = -1;
+    char dir[PATH_MAX];
 
-    while (d && fd < 0 && (e = readdir(d))) {
-        if (isdigit(e->d_name[0]) && is_daemon_of(e->d_name, dir, dev))
-            fd = (int)syscall(SYS_pidfd_open, atoi(e->d_name), 0);
+    /* The kernel's name is of no use for a bind mount of something that has been deleted. */
+    if (!resolve_in_kernel(path, dir) || !mountinfo_find(dir, ret)) {
+        if (!realpath(path, dir))
+            return -errno;
+        if (!mountinfo_find(dir, ret))
+            return -EINVAL;
     }
-    if (d)
-        (void)closedir(d);
-    return fd;
+    return strcmp(ret->type, "fuse.tercet") == 0 ? 0 : -EINVAL;
 }

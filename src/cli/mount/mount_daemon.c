@@ -1,0 +1,192 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "cli/mount/mount_daemon.h"
+
+#include <dirent.h>
+#include <fcntl.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+#include "cli/mount/mounts.h"
+#include "fuse/control.h"
+
+#define INFO_EXIT (1u << 3) /* PIDFD_INFO_EXIT, since Linux 6.15 */
+
+static DIR *proc_list(const char *pid, const char *name)
+{
+    char path[64];
+
+    (void)snprintf(path, sizeof(path), "/proc/%.16s/%s", pid, name);
+    return opendir(path);
+}
+
+/* Whether the last component of a link's target starts with @prefix. The kernel may have appended " (deleted)". */
+static bool links_to(DIR *dir, const char *link, const char *prefix)
+{
+    char target[PATH_MAX] = "";
+    const char *slash = readlinkat(dirfd(dir), link, target, sizeof(target) - 1) > 0 ? strrchr(target, '/') : NULL;
+
+    return slash && strncmp(slash + 1, prefix, strlen(prefix)) == 0;
+}
+
+/* Returns the ID of the next tercet-fuse process of the user @owner in /proc, or NULL. */
+static const char *next_process(DIR *proc, uid_t owner)
+{
+    for (const struct dirent *e; (e = readdir(proc));) {
+        struct stat st;
+        char exe[32];
+
+        (void)snprintf(exe, sizeof(exe), "%.16s/exe", e->d_name);
+        if (links_to(proc, exe, "tercet-fuse") && fstatat(dirfd(proc), e->d_name, &st, 0) == 0 && st.st_uid == owner)
+            return e->d_name;
+    }
+    return NULL;
+}
+
+static int open_process(const char *pid)
+{
+    return (int)syscall(SYS_pidfd_open, atoi(pid), 0);
+}
+
+static int open_record(const char *pid)
+{
+    DIR *fds = proc_list(pid, "fd");
+    int fd = -1;
+
+    if (!fds)
+        return -1;
+    for (const struct dirent *e; fd < 0 && (e = readdir(fds));) {
+        if (links_to(fds, e->d_name, "memfd:" TERCET_RECORD))
+            fd = openat(dirfd(fds), e->d_name, O_RDONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC);
+    }
+    (void)closedir(fds);
+    return fd;
+}
+
+static bool read_record(int fd, struct tercet_record *ret)
+{
+    return fd >= 0 && pread(fd, ret, sizeof(*ret), 0) == sizeof(*ret);
+}
+
+static struct mount_daemon find_by_record(DIR *proc, const struct mountinfo *m)
+{
+    struct mount_daemon found = {-1, -1};
+    uint64_t newest_ms = 0;
+
+    for (const char *pid; (pid = next_process(proc, m->owner));) {
+        struct mount_daemon d = {.pidfd = open_process(pid), .record = open_record(pid)};
+        struct tercet_record r;
+
+        if (read_record(d.record, &r) && strncmp(r.dev, m->dev, sizeof(r.dev)) == 0 && r.mounted_ms > newest_ms) {
+            mount_daemon_close(&found);
+            found = d;
+            newest_ms = r.mounted_ms;
+        } else {
+            mount_daemon_close(&d);
+        }
+    }
+    return found;
+}
+
+/* ---- mounts without a record, which were made by 0.2.0 or earlier ---- */
+
+/* The minor device number of the mount that @pid serves, or -1 if the kernel does not tell, like Linux 6.12. */
+static int connection_of(const char *pid)
+{
+    static const char label[] = "fuse_connection:";
+    DIR *fds = proc_list(pid, "fdinfo");
+    int found = -1;
+
+    if (!fds)
+        return -1;
+    for (const struct dirent *e; found < 0 && (e = readdir(fds));) {
+        char file[32], text[512];
+        const char *at;
+
+        (void)snprintf(file, sizeof(file), "fdinfo/%.16s", e->d_name);
+        (void)proc_read(pid, file, text, sizeof(text));
+        at = strstr(text, label);
+        if (at)
+            found = atoi(at + strlen(label));
+    }
+    (void)closedir(fds);
+    return found;
+}
+
+/* Whether an argument of @pid leads to a mount point of the device @dev. */
+static bool names_mount(const char *pid, const char *dev)
+{
+    char args[8192];
+    size_t len = proc_read(pid, "cmdline", args, sizeof(args));
+    bool found = false;
+
+    for (size_t i = strlen(args) + 1; i < len && !found; i += strlen(args + i) + 1) {
+        char *path = args[i] == '/' ? tc_strdup(args + i) : tc_asprintf("/proc/%s/cwd/%s", pid, args + i);
+        struct mountinfo m;
+
+        found = args[i] != '-' && mounts_find(path, &m) == 0 && strcmp(m.dev, dev) == 0;
+        free(path);
+    }
+    return found;
+}
+
+static int find_without_record(DIR *proc, const struct mountinfo *m)
+{
+    for (const char *pid; (pid = next_process(proc, m->owner));) {
+        int connection = connection_of(pid);
+
+        if (connection >= 0 ? connection == atoi(strchr(m->dev, ':') + 1) : names_mount(pid, m->dev))
+            return open_process(pid);
+    }
+    return -1;
+}
+
+static enum daemon_outcome outcome_without_record(int pidfd)
+{
+    struct {
+        uint64_t mask, cgroup;
+        uint32_t ids[11];
+        int32_t exit_code;
+    } info = {.mask = INFO_EXIT};
+
+    if (ioctl(pidfd, _IOC(_IOC_READ | _IOC_WRITE, 0xff, 11, sizeof(info)), &info) != 0 || !(info.mask & INFO_EXIT))
+        return DAEMON_UNKNOWN;
+    return info.exit_code ? DAEMON_FAILED : DAEMON_SUCCEEDED;
+}
+
+/* ---- any mount ---- */
+
+struct mount_daemon mount_daemon_open(const struct mountinfo *m)
+{
+    struct mount_daemon d = {-1, -1};
+    DIR *proc = opendir("/proc");
+
+    if (!proc)
+        return d;
+    d = find_by_record(proc, m);
+    rewinddir(proc);
+    if (d.record < 0)
+        d.pidfd = find_without_record(proc, m);
+    (void)closedir(proc);
+    return d;
+}
+
+void mount_daemon_close(struct mount_daemon *d)
+{
+    if (d->pidfd >= 0)
+        (void)close(d->pidfd);
+    if (d->record >= 0)
+        (void)close(d->record);
+    *d = (struct mount_daemon){-1, -1};
+}
+
+enum daemon_outcome mount_daemon_outcome(const struct mount_daemon *d)
+{
+    struct tercet_record r;
+
+    if (!read_record(d->record, &r))
+        return outcome_without_record(d->pidfd);
+    return r.succeeded ? DAEMON_SUCCEEDED : DAEMON_FAILED;
+}

@@ -1,0 +1,128 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""`tercet umount` succeeds only if the written data is durable, however the mount point is spelled and whatever the kernel tells.
+
+    test-umount-paths.py [previous]
+
+With "previous", the mounts run the daemon of the previous release.
+"""
+import os
+import signal
+import subprocess
+import sys
+from concurrent.futures import ThreadPoolExecutor
+
+from cluster import BUILD, LET_GO, Cluster, Mount, need_fuse, need_root, program, read, sh, wait_until, write
+from released import PREVIOUS, need_release, with_programs_of
+
+OLD_KERNEL = dict(os.environ, LD_PRELOAD=BUILD + '/tests/integration/libold-kernel.so')
+# How each mount point is given to the daemon and to the command.
+SPELLINGS = {
+    'slash': ('{}/slash/', '{}/slash'),
+    'relative': ('relative', './relative//'),
+    'linked': ('link', '{}/link/'),
+    'moved': ('{}/moved', '{}/bound'),  # only a bind mount is left
+    'hidden': ('{}/hidden', '{}/hidden'),  # the command cannot see the daemon
+}
+
+
+def umount(path, *options):
+    hide = ['unshare', '--pid', '--fork'] if path.endswith('hidden') else []
+    done = subprocess.run([*hide, program('tercet'), 'umount', *options, path], env=OLD_KERNEL, capture_output=True, text=True, timeout=120)
+    return done.returncode, done.stderr
+
+
+def mount(c, build, name, options=''):
+    m = Mount(c, c.dir + '/' + name, options)
+    with_programs_of(m, build)
+    if name in SPELLINGS:
+        m.args[-1] = SPELLINGS[name][0].format(c.dir)
+    c.mounts.append(m)
+    m.mount()
+    if name == 'moved':
+        sh('mkdir -p bound && mount --bind moved bound && umount -icl moved')
+        m.path = c.dir + '/bound'
+    write(m.path + '/' + name, 'synced')
+    return m
+
+
+def append(m, name):
+    """Leaves data in the daemon's buffer. The write covers a whole block, so that it needs no storage node."""
+    with open(m.path + '/' + name, 'r+b', buffering=0) as f:
+        f.seek(4096)
+        f.write(b'x' * 4096)
+
+
+def signal_nodes(c, number):
+    for name, daemon in c.daemons.items():
+        if name.startswith('storage'):
+            daemon.signal(number)
+
+
+def spellings(c, build, reader, outage):
+    mounts = {name: mount(c, build, name) for name in SPELLINGS}
+    if outage:
+        signal_nodes(c, signal.SIGSTOP)
+    for name, m in mounts.items():
+        append(m, name)
+    with ThreadPoolExecutor(len(mounts)) as pool:
+        results = list(pool.map(lambda name: umount(SPELLINGS[name][1].format(c.dir), *['--timeout=1'] * outage), mounts))
+    for (name, m), (status, said) in zip(mounts.items(), results):
+        assert status == outage and not m.is_mounted(), (name, status, said)
+        found = name != 'hidden' and (name != 'moved' or build == BUILD)
+        if outage:
+            assert ('still flushing' if found else 'could not confirm') in said, (name, said)
+        else:
+            assert not said and (not found or m.proc.poll() == 0), (name, said)
+    signal_nodes(c, signal.SIGCONT)
+    for name, m in mounts.items():
+        assert m.proc.wait(60) == 0
+        assert read(reader.path + '/' + name)[4096:] == 'x' * 4096, name
+
+
+def killed_while_flushing(c):
+    """With --force, only the daemon's exit status tells whether the data was saved."""
+    m = mount(c, BUILD, 'forced')
+    assert umount(m.path, '--force')[0] == 0
+    m = mount(c, BUILD, 'killed')
+    signal_nodes(c, signal.SIGSTOP)
+    append(m, 'killed')
+    with ThreadPoolExecutor() as pool:
+        result = pool.submit(umount, m.path, '--force')
+        wait_until('the unmount', lambda: not m.is_mounted())
+        m.kill()
+        status, said = result.result()
+    assert status == 1 and 'could not be saved' in said, (status, said)
+    signal_nodes(c, signal.SIGCONT)
+
+
+def dead(c, build):
+    """A mount whose daemon has died has nothing left to flush."""
+    for options in [], ['--force']:
+        m = mount(c, build, 'linked')
+        m.kill()
+        wait_until('the connection is closed', lambda: 'not connected' in sh('LC_ALL=C ls linked || true'))
+        assert umount('link', *options) == (0, '') and not m.is_mounted()
+
+
+def main():
+    need_fuse()
+    need_root('bind mounts')
+    if not os.environ.get('TERCET_UNSHARED'):  # so that no other test's namespace gets copies of these mounts
+        os.environ['TERCET_UNSHARED'] = '1'
+        os.execvp('unshare', ['unshare', '--mount', 'sh', '-c', LET_GO + 'exec "$@"', 'sh', sys.executable, *sys.argv])
+    build = need_release(PREVIOUS) if sys.argv[1:] == ['previous'] else BUILD
+    with Cluster(metas=1, cluster_conf='pg_count=64') as c:
+        os.chdir(c.dir)
+        os.symlink('linked/', 'link')
+        for daemon in c.daemons.values():
+            with_programs_of(daemon, build)
+        reader = c.start().mount('reader')
+        for outage in False, True:
+            spellings(c, build, reader, outage)
+        dead(c, build)
+        if build == BUILD:
+            killed_while_flushing(c)
+
+
+main()
