@@ -8,7 +8,7 @@
  *   kept ──session──► handled            killed meanwhile: EINTR; it was never begun
  *     └──there is no such directory──► ENOENT, until it is there
  *
- * Only umount(8) is answered: it asks for attributes and statfs before it unmounts, and wants to see a directory. The
+ * Only umount(8) and systemd are answered: they ask for attributes and statfs, and want to see a directory. The
  * answer lasts for no time, so everybody else's check asks again, and is kept.
  */
 #include "fuse/requests.h"
@@ -18,11 +18,17 @@
 
 #define EARLY_MAX 65536 /* one for each thread that waits; more are told ENOMEM */
 
-static bool is_umount(int tid)
+/*
+ * systemd examines mount points when it reloads and when it builds the sandbox of a service, and the cluster may need that service to
+ * come up. Until it executes the service, its child is named "(name)". Only root qualifies, whom the made-up mode denies nothing.
+ */
+static bool is_systemd(const struct taken *t, const char *name)
 {
-    char name[32];
+    struct fuse_in_header h;
 
-    return caller_read(tid, "comm", name, sizeof(name)) > 0 && strcmp(name, "umount\n") == 0;
+    memcpy(&h, t->b->data, sizeof(h));
+    return h.uid == 0 && h.nodeid == FUSE_ROOT_ID &&
+           (name[0] == '(' || strcmp(name, "systemd\n") == 0 || strcmp(name, "systemd-fstab-g\n") == 0);
 }
 
 /* True: it was answered. */
@@ -30,8 +36,10 @@ static bool answered(struct tc_mount *m, const struct taken *t)
 {
     struct fuse_attr_out attr = {.attr = {.ino = FUSE_ROOT_ID, .mode = S_IFDIR, .nlink = 2, .blksize = BLOCK_SIZE}};
     struct fuse_statfs_out statfs = {.st = {.bsize = BLOCK_SIZE, .frsize = BLOCK_SIZE, .namelen = 255}};
+    char name[32] = "";
+    bool is_umount = caller_read(t->tid, "comm", name, sizeof(name)) > 0 && strcmp(name, "umount\n") == 0;
 
-    if (is_umount(t->tid)) {
+    if (is_umount || ((t->q->opcode == FUSE_GETATTR || t->q->opcode == FUSE_STATFS) && is_systemd(t, name))) {
         if (t->q->opcode == FUSE_GETATTR)
             request_reply(m, t->unique, 0, &attr, sizeof(attr));
         else if (t->q->opcode == FUSE_STATFS)

@@ -282,6 +282,10 @@ static void refused(struct daemon *d, int status)
     env_timer_set(d->mount.env, &d->again, env_now(d->mount.env) + AGAIN_NS);
 }
 
+static void on_root_known(void *arg TC_UNUSED, int status TC_UNUSED, const struct tc_entry *entry TC_UNUSED)
+{
+}
+
 static void on_ready(void *arg, int status)
 {
     struct daemon *d = arg;
@@ -296,6 +300,8 @@ static void on_ready(void *arg, int status)
         return;
     }
     d->mount.root = tc_client_root(d->mount.client);
+    /* During an outage, umount and systemd get the root's last known attributes, even if no application has used the mount yet. */
+    (void)tc_getattr(d->mount.client, d->mount.root, on_root_known, NULL);
     if (d->mounted) {
         LOG_INFO("fuse", "connected to the metadata cluster", "mount=%s", d->mount.mountpoint);
         mount_opened(&d->mount);
