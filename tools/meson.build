@@ -13,6 +13,8 @@ executable('tercet-fuse', '../src/fuse/main.c', link_with: fuse_lib, link_whole:
   dependencies: [client_dep, fuse_dep], install: true, install_dir: get_option('sbindir'))
 gateway_exe = executable('tercet-gateway', '../src/gateway/main.c', dependencies: [gateway_dep], link_whole: build_lib, install: true,
   install_dir: get_option('sbindir'))
+executable('tercet-generator', '../src/cli/setup/systemd_generator.c', dependencies: [common_dep, jansson_dep], link_whole: build_lib,
+  install: true, install_dir: 'lib/systemd/system-generators')
 
 install_data('mount.tercet', 'umount.fuse.tercet', install_dir: get_option('sbindir'), install_mode: 'rwxr-xr-x')
 install_symlink('mount.fuse.tercet', pointing_to: 'mount.tercet', install_dir: get_option('sbindir'))

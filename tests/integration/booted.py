@@ -8,7 +8,7 @@ import re
 import shutil
 import subprocess
 import time
-from cluster import BUILD, read, skip, wait_until, write
+from cluster import BUILD, program, read, skip, wait_until, write
 from machines import ENDS, Lan, Machine
 
 UNITS = os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'packaging', 'systemd')
@@ -50,6 +50,7 @@ mount --bind {dir}/own/disk1 run/disk1
     ln -s /lib/systemd/system/remote-fs.target etc/systemd/system/multi-user.target.wants/
     cp {bin}/* usr/sbin/
     cp {units}/* lib/systemd/system/
+    mv usr/sbin/tercet-generator lib/systemd/system-generators/
     touch root/booted
 }}
 hostname m{number}
@@ -141,6 +142,7 @@ class BootedLan(Lan):
 
     def fill(self):
         """The units as they are installed, with the programs where the machines have them."""
+        shutil.copy(program('tercet-generator'), self.bin)
         os.mkdir(self.dir + '/units')
         for kind in ('meta', 'storage'):
             unit = 'tercet-%s@.service' % kind

@@ -135,6 +135,7 @@ full_tests = [
   's3-clients transfers',
   'gateway-web',
   'systemd',
+  'systemd-order',
   'docs installing',
   'secrets',
   'rolling',

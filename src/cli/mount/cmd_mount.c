@@ -5,7 +5,6 @@
  *
  * The command also repairs a mount whose servers are gone, so it accesses an existing mount only through mount_cluster.h.
  */
-#include <dirent.h>
 #include <inttypes.h>
 #include <limits.h>
 #include <mntent.h>
@@ -121,27 +120,6 @@ static char *escaped(const char *text)
     return out;
 }
 
-/* A mount must be written out before the daemons of this machine end. Returns: caller frees. */
-static char *after_own_units(void)
-{
-    DIR *d = opendir("/etc/systemd/system/multi-user.target.wants");
-    char *out = tc_strdup("");
-    const struct dirent *e;
-
-    while (d && (e = readdir(d))) {
-        char *more;
-
-        if (strncmp(e->d_name, "tercet-meta@", 12) != 0 && strncmp(e->d_name, "tercet-storage@", 15) != 0)
-            continue;
-        more = tc_asprintf("%s,x-systemd.after=%s", out, e->d_name);
-        free(out);
-        out = more;
-    }
-    if (d)
-        (void)closedir(d);
-    return out;
-}
-
 /* What fstab mounts at @dir. Returns its type; caller frees. NULL: nothing. */
 static char *type_in_fstab(const char *dir)
 {
@@ -163,7 +141,7 @@ static char *type_in_fstab(const char *dir)
 /* @text with the line of @dir, which had another source, or with one more. Takes @text. */
 static char *fstab_with(const struct mount *m, char *text)
 {
-    char *dir = escaped(m->dir), *source = escaped(m->source), *after = after_own_units(), *out = tc_strdup("");
+    char *dir = escaped(m->dir), *source = escaped(m->source), *out = tc_strdup("");
     bool there = false;
 
     for (char *line = text, *end; *line; line = end) {
@@ -183,8 +161,8 @@ static char *fstab_with(const struct mount *m, char *text)
     }
     if (!there) {
         size_t n = strlen(out);
-        char *more = tc_asprintf("%s%s%s %s tercet _netdev,nofail%s%s%s 0 0\n", out, n && out[n - 1] != '\n' ? "\n" : "", source, dir,
-                                 after, m->options ? "," : "", m->options ? m->options : "");
+        char *more = tc_asprintf("%s%s%s %s tercet _netdev,nofail%s%s 0 0\n", out, n && out[n - 1] != '\n' ? "\n" : "", source, dir,
+                                 m->options ? "," : "", m->options ? m->options : "");
 
         free(out);
         out = more;
@@ -192,7 +170,6 @@ static char *fstab_with(const struct mount *m, char *text)
     free(text);
     free(dir);
     free(source);
-    free(after);
     return out;
 }
 
