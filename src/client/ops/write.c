@@ -449,8 +449,7 @@ static void fallocate_tick(struct tc_call *call)
         kept_write(c, i, NULL, 0, n - f->off, f->off);
         call->file->dirtied = true;
     }
-    if (zero || (!keep && end > i->x->rec->size))
-        write_changed(c, i, keep ? 0 : end);
+    write_changed(c, i, keep ? 0 : end);
     kernel_size_extended(i, keep ? 0 : end);
     call_finish(call, 0);
 }
