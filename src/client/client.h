@@ -252,8 +252,9 @@ struct tc_call *tc_read(struct tc_client *c, struct tc_file *f, uint64_t off, si
  * done. kill_priv: clear suid and sgid as write(2) does. */
 struct tc_call *tc_write(struct tc_client *c, struct tc_file *f, struct buf *data, size_t data_off, size_t len,
                          uint64_t off, bool append, bool kill_priv, tc_write_fn *fn, void *arg);
-/* The same with flags. PARTIAL: if a quota has room for only a part of the data, that part is written, and the callback gets its length. */
-enum tc_write_flags { TC_WRITE_APPEND = 1, TC_WRITE_KILL_PRIV = 2, TC_WRITE_PARTIAL = 4 };
+/* The same with flags. PARTIAL: if a quota has room for only a part of the data, that part is written, and the callback gets its length.
+ * NO_APPEND: the data goes to @off despite TC_OPEN_APPEND, because fcntl() has cleared O_APPEND. */
+enum tc_write_flags { TC_WRITE_APPEND = 1, TC_WRITE_KILL_PRIV = 2, TC_WRITE_PARTIAL = 4, TC_WRITE_NO_APPEND = 8 };
 struct tc_call *tc_write_with(struct tc_client *c, struct tc_file *f, struct buf *data, size_t data_off, size_t len, uint64_t off,
                               uint32_t flags, tc_write_fn *fn, void *arg);
 /* A page written back by the kernel for a shared mapping: never waits (docs/internals/FUSE.md 3.2). */

@@ -347,7 +347,7 @@ static void reply_write(void *arg, int status, size_t len, uint64_t off)
 /* The kernel turns a short answer to an O_DIRECT write into EIO when it has sent the write asynchronously, which we cannot see. */
 static uint32_t write_flags(const struct fop *op, const struct fuse_file_info *fi, uint32_t raw)
 {
-    return (op->append ? TC_WRITE_APPEND : 0u) | (raw & FUSE_WRITE_KILL_SUIDGID ? TC_WRITE_KILL_PRIV : 0u) |
+    return (op->append ? TC_WRITE_APPEND : TC_WRITE_NO_APPEND) | (raw & FUSE_WRITE_KILL_SUIDGID ? TC_WRITE_KILL_PRIV : 0u) |
            (fi->flags & O_DIRECT ? 0u : TC_WRITE_PARTIAL);
 }
 
@@ -369,7 +369,7 @@ static void op_write(fuse_req_t req, fuse_ino_t ino, const char *data, size_t si
     op->len = size;
     op->file = f;
     op->append = (fi->flags & O_APPEND) && !fi->writepage;
-    op->direct = op->append && (tc_file_flags(op->file) & TC_OPEN_APPEND);
+    op->direct = !fi->writepage && (tc_file_flags(op->file) & TC_OPEN_APPEND);
     op->paged = !(raw & FUSE_WRITE_LOCKOWNER); /* as in op_read() */
     /* The kernel has it synced afterwards, but not where its cache is passed by. One write may ask for it: RWF_DSYNC. */
     op->sync = file_direct(op->file) && !fi->writepage && (fi->flags & (O_DSYNC | O_SYNC)) &&

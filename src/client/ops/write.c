@@ -176,7 +176,7 @@ static bool append_purge(struct write_call *w, uint64_t old_size)
     struct tc_client *c = call->c;
     struct inode *i = call->ino;
 
-    if (!w->append || !call->file || !(call->file->flags & TC_OPEN_APPEND) || !i->kernel_pages || !c->cfg.invalidate_inode)
+    if (!call->file || !(call->file->flags & TC_OPEN_APPEND) || !i->kernel_pages || !c->cfg.invalidate_inode)
         return false;
     if (i->hidden++ == 0)
         i->shown_size = old_size;
@@ -190,7 +190,7 @@ static void write_tick(struct tc_call *call)
     struct write_call *w = container_of(call, struct write_call, w.call);
     struct tc_client *c = call->c;
     struct inode *i = call->ino;
-    uint64_t off, end, block;
+    uint64_t off, end, block, old_size;
 
     if (w->sync.stage != SYNC_NONE) {
         write_synced(w);
@@ -224,6 +224,7 @@ static void write_tick(struct tc_call *call)
         return;
     }
     end = off + w->len;
+    old_size = w->append ? off : i->x->rec->size;
     if (w->append)
         kept_appended(c, w->data, off);
     dirty_write(c, i, w->data, w->data_off, w->len, off);
@@ -247,7 +248,7 @@ static void write_tick(struct tc_call *call)
         (void)flush_launch(c, i, off / CHUNK_SIZE * BLOCKS_PER_CHUNK, end / CHUNK_SIZE * BLOCKS_PER_CHUNK - 1);
     if (c->dirty_bytes > c->dirty_max / 2)
         flush_pressure(c);
-    if (!append_purge(w, off))
+    if (!append_purge(w, old_size))
         write_finish(w);
 }
 
@@ -286,7 +287,7 @@ struct tc_call *tc_write_with(struct tc_client *c, struct tc_file *f, struct buf
     w->data_off = data_off;
     w->len = len;
     w->off = off;
-    w->append = (flags & TC_WRITE_APPEND) || (f->flags & TC_OPEN_APPEND);
+    w->append = (flags & TC_WRITE_APPEND) || ((f->flags & TC_OPEN_APPEND) && !(flags & TC_WRITE_NO_APPEND));
     w->partial = flags & TC_WRITE_PARTIAL;
     w->w.kill_priv = flags & TC_WRITE_KILL_PRIV;
     if (len == 0) {
