@@ -11,7 +11,6 @@
 
 #include "fuse/control.h"
 #include "fuse/views.h"
-#include "namespace/lineage.h"
 
 /* An entry with a reference counted by the kernel: given back if the reply does not arrive. @cacheable: its attributes. */
 static void answer_entry(struct fop *op, int status, const struct tc_entry *e, bool cacheable)
@@ -452,6 +451,33 @@ static void op_statfs(fuse_req_t req, fuse_ino_t ino)
 
 /* ---- extended attributes ---- */
 
+static bool is_acl(const char *name)
+{
+    return strcmp(name, "system.posix_acl_access") == 0 || strcmp(name, "system.posix_acl_default") == 0;
+}
+
+/* The namespaces of xattr(7), the kernel has checked who may; others are no more known here than anywhere. */
+static int xattr_name_errno(const char *name)
+{
+    static const char *const spaces[] = {"user.", "trusted.", "security."};
+
+    for (size_t n = 0; n < ARRAY_SIZE(spaces); n++) {
+        if (strncmp(name, spaces[n], strlen(spaces[n])) == 0)
+            return name[strlen(spaces[n])] ? 0 : EINVAL;
+    }
+    return is_acl(name) ? 0 : EOPNOTSUPP;
+}
+
+/* Answers the request if no attribute can have that name. */
+static bool xattr_name_refused(fuse_req_t req, const char *name)
+{
+    int err = xattr_name_errno(name);
+
+    if (err)
+        fuse_reply_err(req, err);
+    return err != 0;
+}
+
 static void reply_xattr(void *arg, int status, const void *data, size_t len)
 {
     struct fop *op = arg;
@@ -475,17 +501,16 @@ static void reply_label(void *arg, int status, const void *data, size_t len)
 
 static void op_getxattr(fuse_req_t req, fuse_ino_t ino, const char *name, size_t size)
 {
-    struct fop *op = strcmp(name, TERCET_XATTR_CLUSTER) == 0 ? NULL : fop_new(req, ino);
+    struct fop *op;
 
-    if (!op) {
+    if (strcmp(name, TERCET_XATTR_CLUSTER) == 0) {
         cluster_info_reply(req, size);
         return;
     }
-    op->size = size;
-    if (strcmp(name, LINEAGE_XATTR) == 0) { /* It is internal, and describes directories that the caller may be unable to reach. */
-        reply_xattr(op, -TC_E_NODATA, NULL, 0);
+    if (xattr_name_refused(req, name)) /* This includes LINEAGE_XATTR, which describes directories that the caller may not reach. */
         return;
-    }
+    op = fop_new(req, ino);
+    op->size = size;
     op->call = tc_getxattr(op->m->client, op->ino, name, strcmp(name, "security.selinux") == 0 ? reply_label : reply_xattr,
                            op);
 }
@@ -522,32 +547,12 @@ static void op_listxattr(fuse_req_t req, fuse_ino_t ino, size_t size)
     op->call = tc_listxattr(op->m->client, op->ino, reply_list, op);
 }
 
-static bool is_acl(const char *name)
-{
-    return strcmp(name, "system.posix_acl_access") == 0 || strcmp(name, "system.posix_acl_default") == 0;
-}
-
-/* The namespaces of xattr(7), the kernel has checked who may; others are no more known here than anywhere. */
-static int xattr_name_errno(const char *name)
-{
-    static const char *const spaces[] = {"user.", "trusted.", "security."};
-
-    for (size_t n = 0; n < ARRAY_SIZE(spaces); n++) {
-        if (strncmp(name, spaces[n], strlen(spaces[n])) == 0)
-            return name[strlen(spaces[n])] ? 0 : EINVAL;
-    }
-    return is_acl(name) ? 0 : EOPNOTSUPP;
-}
-
 static void op_setxattr(fuse_req_t req, fuse_ino_t ino, const char *name, const char *value, size_t size, int flags)
 {
-    int err = xattr_name_errno(name);
     struct fop *op;
 
-    if (err) {
-        fuse_reply_err(req, err);
+    if (xattr_name_refused(req, name))
         return;
-    }
     op = fop_new(req, ino);
     op->call = tc_setxattr(op->m->client, op->ino, name, value, size, (uint32_t)flags | (op->m->kill_sgid ? TC_XATTR_KILL_SGID : 0),
                            reply_status, op);
@@ -561,8 +566,11 @@ static void reply_removed_acl(void *arg, int status)
 
 static void op_removexattr(fuse_req_t req, fuse_ino_t ino, const char *name)
 {
-    struct fop *op = fop_new(req, ino);
+    struct fop *op;
 
+    if (xattr_name_refused(req, name))
+        return;
+    op = fop_new(req, ino);
     op->call = tc_removexattr(op->m->client, op->ino, name, is_acl(name) ? reply_removed_acl : reply_status, op);
 }
 

@@ -55,7 +55,7 @@ def moved_out(a, b):
     assert read('notes') == 'secret' and not readable('notes', BOB) and not readable(report + '/.snapshots/night/notes', BOB)
     assert os.getcwd() == report + '/.snapshots/night'
     os.chdir('/')
-    assert fails_with(errno.ENODATA, os.getxattr, report + '/.snapshots/own', 'tercet.ancestors')
+    assert fails_with(errno.EOPNOTSUPP, os.getxattr, report + '/.snapshots/own', 'tercet.ancestors')
 
 
 def exchanged(a):
