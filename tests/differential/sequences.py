@@ -35,6 +35,8 @@ def comparable(step, local):
             return False    # The kernel does not ask a FUSE daemon to clear this setgid bit.
     if step['do'] == 'chown' and step['uid'] == step['gid'] == -1 and status.st_mode & (stat.S_ISUID | stat.S_ISGID):
         return False        # Nor does it pass on a chown without IDs, which locally clears both bits.
+    if step['do'] == 'truncate' and 'path' in step and stat.S_ISREG(status.st_mode) and step['length'] == status.st_size:
+        return False        # ext4 and Tercet set the modification time, but tmpfs does not always.
     return True
 
 
