@@ -35,6 +35,7 @@ common_sources = files(
   'config/config_value.c',
   'config/daemon.c',
   'config/reach.c',
+  'env/block_device.c',
   'env/keep.c',
   'env/mountinfo.c',
   'env/names.c',

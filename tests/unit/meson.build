@@ -10,6 +10,7 @@ unit_tests = {
   'test-units': [common_dep],
   'test-journal': [common_dep, sim_dep],
   'test-sim': [common_dep, sim_dep],
+  'test-block-device': [common_dep],
   'test-os-env': [common_dep],
   'test-quick': [common_dep],
   'test-names': [common_dep],

@@ -20,6 +20,7 @@
 
 #include <xxhash.h>
 
+#include "common/env/block_device.h"
 #include "common/env/vfs.h"
 
 #define PWRITEV_BATCH 64 /* iovecs per system call */
@@ -394,15 +395,24 @@ static int posix_allocate(struct vfs_file *f, uint64_t len)
     return r == EDQUOT ? -TC_E_NOSPC : tc_error_from_errno(r);
 }
 
+/* Other partitions and volumes of the same disk can saturate it too, so the statistics are those of the whole disk. */
 static int posix_device_open(struct vfs *v, const char *path, struct vfs_file **ret_file)
 {
     struct stat st;
-    char name[64];
+    char device[64], *base, *name;
+    int r;
 
     if (stat(path, &st) < 0)
         return last_error();
-    snprintf(name, sizeof name, "/sys/dev/block/%u:%u/stat", major(st.st_dev), minor(st.st_dev));
-    return posix_open(v, name, VFS_RDONLY, ret_file);
+    snprintf(device, sizeof device, "/sys/dev/block/%u:%u", major(st.st_dev), minor(st.st_dev));
+    base = block_device_base(device);
+    if (!base)
+        return last_error();
+    name = tc_asprintf("%s/stat", base);
+    r = posix_open(v, name, VFS_RDONLY, ret_file);
+    free(name);
+    free(base);
+    return r;
 }
 
 /* The first and the fifth number of the line count completed reads and writes. */
