@@ -108,7 +108,12 @@ groups:
           summary: "The mirror {{ $labels.mirror }} of {{ $labels.directory }} is at least three intervals behind."
           cure: Run tercet mirror status on the host that sends it, and check that this host and the destination are up.
       - alert: TercetClientErrors
-        expr: sum by (mount) (increase(tercet_mount_errors_total[5m])) > 0
+        # increase() ignores the first value of a series, so the second part covers errors before a new mount's first scrape.
+        expr: >-
+          sum by (mount) (increase(tercet_mount_errors_total[5m])) > 0
+          or sum by (mount) (tercet_mount_errors_total) > 0
+          unless on (mount) count_over_time(tercet_mount_errors_total[1h] offset 5m)
+          and on () tercet_healthy offset 5m
         labels: {severity: warning}
         annotations:
           summary: "Operations on {{ $labels.mount }} have failed because of a server, a disk or the network."

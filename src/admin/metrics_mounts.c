@@ -29,7 +29,7 @@ static void by_op(struct metrics *m, const struct row *rows, unsigned n, bool er
                    "Filesystem operations requested by applications.");
     for (unsigned i = 0; i < n; i++) {
         for (unsigned op = 0; op < MOUNT_OP_N; op++) {
-            if (rows[i].stats->ops[op])
+            if (errors || rows[i].stats->ops[op]) /* Prometheus sees an increase only if the series existed before. */
                 metrics_value(m, LABELS("mount", rows[i].name, "op", mount_op_names[op]),
                               (double)(errors ? rows[i].stats->errors[op] : rows[i].stats->ops[op]));
         }

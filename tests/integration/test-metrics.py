@@ -61,6 +61,7 @@ def counts(g, c, mount):
     assert total(text, 'tercet_mount_op_seconds_count', here, 'op="sync"') == 8
     assert total(text, 'tercet_mount_op_seconds_count', here, 'op="lookup"') >= 50
     assert total(text, 'tercet_mount_errors_total', here) == 0
+    assert any(here in line for line in re.findall(r'tercet_mount_errors_total.*op="readlink".*', text)), 'an unused operation'
     acks = [total(text, 'tercet_write_ack_seconds_count', here, 'answer="%d"' % i) for i in (1, 2, 3)]
     assert acks[0] == acks[1] >= acks[2] >= 8, acks
     assert total(text, 'tercet_store_written_bytes_total') - total(before, 'tercet_store_written_bytes_total') == 3 * 8 * MIB

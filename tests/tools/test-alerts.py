@@ -8,7 +8,7 @@ FREE = 'store_free_bytes{node="1"}'
 SCRUBBED = 'store_scrub_end_timestamp_seconds{node="1"}'
 LATE = 'mirror_late{mirror="home",directory="/home"}'
 OFFSET = 'clock_offset_seconds{server="meta-1"}'
-# Each series as (first value, change per sample). Time starts at 0.
+# Each series as (first value, change per sample), or in the notation of promtool. Time starts at 0.
 HEALTHY = {
     'fault_tolerant': (1, 0), 'redundancy_expected': (1, 0),
     'healthy': (1, 0), 'problems{severity="error"}': (0, 0), 'problems{severity="info"}': (2, 0),
@@ -43,6 +43,9 @@ CASES = [
     ('TercetBackupStale', HOUR, {'backup_stale': (1, 0)}),
     ('TercetMirrorLate', HOUR, {LATE: (1, 0)}),
     ('TercetClientErrors', HOUR, {'mount_errors_total{mount="a",op="read"}': (0, 1)}),
+    ('TercetClientErrors', 11 * STEP, {'mount_errors_total{mount="new",op="read"}': '_x10 1x5'}),  # before its first scrape
+    (None, 15 * STEP, {'mount_errors_total{mount="new",op="read"}': '_x10 1x5'}),
+    (None, 15 * STEP, {'mount_errors_total{mount="a",op="read"}': '7x3 _x10 7x3'}),  # old errors after a gap
     ('TercetClockOff', HOUR, {OFFSET: (-5, 0)}),
     ('TercetStatusError', HOUR, {'problems{severity="error"}': (1, 0)}),
     ('TercetUnhealthy', HOUR, {'healthy': (0, 0)}),
@@ -55,8 +58,8 @@ def check(alert, seconds, changes):
     series = {name: values for name, values in {**HEALTHY, **changes}.items() if values}
     test = {
         'interval': '%ds' % step,
-        'input_series': [{'series': 'tercet_' + name, 'values': '%s%+dx%d' % (first, change, seconds // step)}
-                         for name, (first, change) in series.items()],
+        'input_series': [{'series': 'tercet_' + name, 'values': v if isinstance(v, str) else '%s%+dx%d' % (*v, seconds // step)}
+                         for name, v in series.items()],
         'promql_expr_test': [{'expr': 'count by (alertname) (ALERTS{alertstate="firing"})', 'eval_time': '%ds' % seconds,
                               'exp_samples': [{'labels': '{alertname="%s"}' % alert, 'value': 1}] if alert else []}],
     }
