@@ -95,6 +95,7 @@ default_tests = [
 full_tests = [
   'auto-backup',
   'auto-backup previous',
+  'recipes',
   'drill-clients replaced',
   'drill-clients repair',
   'drill-rebuild moved',

@@ -7,7 +7,6 @@
 Every ```sh block of a page is either executed or listed in NOT_RUN. A block that begins with "# On m2 and m3" runs on those
 machines, one after the other; any other block runs in a checkout. The machines are namespaces (machines.py, booted.py).
 """
-import os
 import re
 import shlex
 import sys
@@ -15,25 +14,13 @@ import sys
 from booted import BootedLan
 from cluster import BUILD, need_fuse
 from machines import PATH, Lan, WithSsh
+from manual import SOURCE, sections
 
-SOURCE = os.path.abspath(os.path.join(os.path.dirname(__file__), '..', '..'))
 HOSTS = ('m1', 'm2', 'm3', 'c1')
 
 # The first commands of the blocks that need a package mirror, a block device or a container runtime.
 # test-package.py and test-manifests.py cover the packages and containers in other ways.
 NOT_RUN = ('tools/package', 'apt install ', 'tools/install-deps', 'mkfs.ext4 ', 'cd packaging/container')
-
-
-def sections(page):
-    """Maps each heading to the shell blocks below it that are to be run."""
-    with open(os.path.join(SOURCE, page), encoding='utf-8') as f:
-        text = f.read()
-    found, heading = {}, None
-    for title, language, block in re.findall(r'(?ms)^#+ ([^\n]*)|^```(\w*)\n(.*?)^```', text):
-        heading = title or heading
-        if language == 'sh' and not block.startswith(NOT_RUN):
-            found.setdefault(heading, []).append(block)
-    return found
 
 
 def run(machine, block, prelude=''):
@@ -81,11 +68,11 @@ def quickstart(blocks):
 def main():
     need_fuse()
     if sys.argv[1] == 'readme':
-        page = sections('README.md')
+        page = sections('README.md', omit=NOT_RUN)
         quickstart(page.pop('Tercet') + page.pop('How it works'))
         install(PlainLan, page.pop('Installation'))
     else:
-        page = sections('docs/guide/installing.md')
+        page = sections('docs/guide/installing.md', omit=NOT_RUN)
         install(SystemdLan, page.pop('Create a cluster'))
         install(SystemdLan, page.pop('Create a cluster manually'))
     assert not page, 'these sections have commands that were not run: %s' % ', '.join(page)

@@ -1,0 +1,18 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Extracts commands and configuration from the manual, so that tests run what the reader sees."""
+import os
+import re
+
+SOURCE = os.path.abspath(os.path.join(os.path.dirname(__file__), '..', '..'))
+
+
+def sections(page, language='sh', omit=()):
+    """Maps each heading to the code blocks in @language below it, except for those that begin with a string in @omit."""
+    with open(os.path.join(SOURCE, page), encoding='utf-8') as f:
+        text = f.read()
+    found, heading = {}, None
+    for title, marked, block in re.findall(r'(?ms)^#+ ([^\n]*)|^```(\w*)\n(.*?)^```', text):
+        heading = title or heading
+        if marked == language and not block.startswith(omit):
+            found.setdefault(heading, []).append(block)
+    return found
