@@ -132,6 +132,11 @@ struct mount_stats *tc_client_counts(struct tc_client *c);
 void tc_on_behalf(struct tc_client *c, uint64_t request);
 /* The request has its answer, which will not be asked for again. */
 void tc_answered(struct tc_client *c, uint64_t request);
+/* Describes, in static strings, the operation that is carrying out @request and what it waits for. Returns false if there is none. */
+struct tc_wait {
+    const char *operation, *reason;
+};
+bool tc_request_waits(struct tc_client *c, uint64_t request, struct tc_wait *ret);
 /* By which the next process knows an open file, or directory, too. @request: that opens it; until it is answered it opened nothing. */
 uint64_t tc_file_number(struct tc_client *c, struct tc_file *f, uint64_t request);
 uint64_t tc_dir_number(struct tc_client *c, uint64_t ino, uint64_t request);

@@ -45,6 +45,7 @@ client_sources = files(
   'ops/sync.c',
   'ops/trash.c',
   'ops/versions.c',
+  'ops/waits.c',
   'ops/write.c',
   'quorum/quorum.c',
   'quorum/quorum_near.c',

@@ -86,6 +86,7 @@ struct tc_mount {
     struct walk walks[WALKS_MAX]; /* by thread */
     struct fop *ops; /* in flight */
     struct env_timer interrupt_timer;
+    struct env_timer slow_timer;
     struct fuse_inode_io *io; /* reads, writes and invalidations by inode */
     struct env_timer io_timer; /* frees those that were kept to remember */
     struct size_probe *probes; /* size.c: lookups of our own that are in flight */
@@ -110,6 +111,8 @@ struct fop {
     fuse_req_t req;
     struct tc_call *call;
     uint64_t request; /* its number (requests.h) */
+    uint64_t began;
+    unsigned slow_reports;
     enum fop_kind kind;
     bool interrupted;
     bool any_signal; /* ends it, not only one that kills: waiting for a lock */
@@ -175,6 +178,10 @@ void mount_free(struct tc_mount *m); /* Call it after freeing the env, whose thr
 void mount_attr(const struct tc_mount *m, const struct attr *a, struct stat *ret_st);
 double mount_timeout(const struct tc_mount *m, uint64_t until); /* seconds left of a right to cache */
 void mount_entry(const struct tc_mount *m, const struct tc_entry *e, struct fuse_entry_param *ret_ep);
+
+/* slow.c */
+void slow_begin(struct fop *op);
+void slow_end(const struct fop *op);
 
 /* interrupt.c */
 void fop_on_interrupt(fuse_req_t req, void *arg);

@@ -17,6 +17,7 @@ fuse_sources = files(
   'order.c',
   'requests.c',
   'size.c',
+  'slow.c',
   'supervise.c',
   'takeover.c',
   'trial.c',

@@ -38,12 +38,14 @@ struct fop *fop_new(fuse_req_t req, uint64_t nodeid)
     DL_APPEND(m->ops, op);
     op->tid = (int)fuse_req_ctx(req)->pid;
     walk_begin(op);
+    slow_begin(op);
     fuse_req_interrupt_func(req, fop_on_interrupt, op);
     return op;
 }
 
 void fop_end(struct fop *op)
 {
+    slow_end(op);
     if (op->kind == FOP_GETATTR)
         attr_end(op);
     else if (op->kind != FOP_PLAIN)
@@ -503,6 +505,7 @@ void mount_stop(struct tc_mount *m)
         return;
     os_env_remove_fd(m->env, fuse_session_fd(m->se));
     env_timer_cancel(m->env, &m->interrupt_timer);
+    env_timer_cancel(m->env, &m->slow_timer);
     env_timer_cancel(m->env, &m->trim_timer);
     env_timer_cancel(m->env, &m->pause_timer);
     DL_FOREACH_SAFE(m->ops, op, tmp)

@@ -65,6 +65,7 @@ default_tests = [
   'linked-renames',
   'setup',
   'sleep',
+  'slow-operations',
   'power',
   'clocks',
   'command-line',
