@@ -12,6 +12,7 @@
 #include "common/env/mountinfo.h"
 
 #define STATUS_MAX (64u << 10) /* With more than about 5000 groups the rest is cut off, and the groups count as unknown. */
+#define ID_MAP_MAX (12u << 10) /* The kernel allows 340 lines of 33 bytes. */
 #define RESOLVE_TRIES 8        /* A lookup in the dentry cache fails if any mount on the machine changes meanwhile. */
 
 static int tid_of(fuse_req_t req)
@@ -60,26 +61,69 @@ static void read_groups(const char *list, struct identity *who)
     who->groups_known = true;
 }
 
-void caller_identity(fuse_req_t req, struct identity *ret)
+/* Adds the caller's groups to @who and returns its effective capabilities. If /proc does not tell, who->groups_known stays false. */
+static uint64_t read_credentials(fuse_req_t req, struct identity *who)
 {
-    const struct fuse_ctx *ctx = fuse_req_ctx(req);
-    const uint64_t override = 1u << CAP_DAC_OVERRIDE | 1u << CAP_DAC_READ_SEARCH;
+    char *status = tc_malloc(STATUS_MAX);
     const char *groups, *caps;
-    char *status;
+    uint64_t effective = 0;
 
-    *ret = (struct identity){.uid = ctx->uid, .gid = ctx->gid, .privileged = ctx->uid == 0};
-    if (ret->privileged)
-        return;
-    status = tc_malloc(STATUS_MAX);
     (void)caller_read(tid_of(req), "status", status, STATUS_MAX);
     groups = strstr(status, "\nGroups:");
     caps = strstr(status, "\nCapEff:");
     /* The NFS server and overlayfs act with borrowed credentials, which /proc does not show. */
-    if (groups && caps && fs_id_is(status, "\nUid:", ctx->uid) && fs_id_is(status, "\nGid:", ctx->gid)) {
-        read_groups(groups + strlen("\nGroups:"), ret);
-        ret->privileged = (strtoull(caps + strlen("\nCapEff:"), NULL, 16) & override) && shares(tid_of(req), "ns/user");
+    if (groups && caps && fs_id_is(status, "\nUid:", who->uid) && fs_id_is(status, "\nGid:", who->gid)) {
+        read_groups(groups + strlen("\nGroups:"), who);
+        effective = strtoull(caps + strlen("\nCapEff:"), NULL, 16);
     }
     free(status);
+    return effective;
+}
+
+void caller_identity(fuse_req_t req, struct identity *ret)
+{
+    const struct fuse_ctx *ctx = fuse_req_ctx(req);
+    const uint64_t override = 1u << CAP_DAC_OVERRIDE | 1u << CAP_DAC_READ_SEARCH;
+
+    *ret = (struct identity){.uid = ctx->uid, .gid = ctx->gid, .privileged = ctx->uid == 0};
+    if (!ret->privileged)
+        ret->privileged = (read_credentials(req, ret) & override) && shares(tid_of(req), "ns/user");
+}
+
+/* Whether the user namespace of thread @tid has @id, according to its @map file. */
+static bool is_mapped(int tid, const char *map, uint32_t id)
+{
+    char text[ID_MAP_MAX], *at = text;
+    unsigned long first, count;
+
+    (void)caller_read(tid, map, text, sizeof(text));
+    do {
+        (void)strtoul(at, &at, 10);
+        first = strtoul(at, &at, 10);
+        count = strtoul(at, &at, 10);
+    } while (count && (id < first || id - first >= count));
+    return count > 0;
+}
+
+/* The permission bits of @inode grant @want, or one of the capabilities @overrides applies to it. */
+static enum search decide(fuse_req_t req, const struct ancestor *inode, uint32_t want, uint64_t overrides)
+{
+    struct identity who = {.uid = fuse_req_ctx(req)->uid, .gid = fuse_req_ctx(req)->gid};
+    uint64_t caps = read_credentials(req, &who);
+    enum search verdict = ancestor_permits(inode, &who, want);
+    int tid = tid_of(req);
+
+    free(who.groups);
+    if (verdict != SEARCH_ALLOWED && !who.groups_known)
+        return who.uid == 0 ? SEARCH_ALLOWED : SEARCH_UNKNOWN;
+    if ((caps & overrides) && (shares(tid, "ns/user") || (is_mapped(tid, "uid_map", inode->uid) && is_mapped(tid, "gid_map", inode->gid))))
+        return SEARCH_ALLOWED;
+    return verdict;
+}
+
+enum search caller_may(fuse_req_t req, const struct ancestor *inode, uint32_t want)
+{
+    return decide(req, inode, want, 1u << CAP_DAC_OVERRIDE | (want & W_OK ? 0 : 1u << CAP_DAC_READ_SEARCH));
 }
 
 void caller_program(fuse_req_t req, char ret[32])

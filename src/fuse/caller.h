@@ -11,6 +11,12 @@
 /* The caller of this function frees ret->groups. */
 void caller_identity(fuse_req_t req, struct identity *ret);
 
+/*
+ * Whether the caller has the permissions @want on @inode, as the kernel would decide, with supplementary groups and capabilities.
+ * The result is SEARCH_UNKNOWN if it depends on those and /proc does not show them.
+ */
+enum search caller_may(fuse_req_t req, const struct ancestor *inode, uint32_t want);
+
 #define CALLER_ROOTS_MAX 64u
 
 /*

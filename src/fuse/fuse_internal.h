@@ -120,6 +120,10 @@ struct fop {
     uint64_t ino;
     void *state; /* of a handler with several steps */
     void (*free_state)(void *state);
+    const char *name; /* in the kernel's request, so it is valid until the reply */
+    unsigned retries;
+    void *check;         /* access.c */
+    tc_entry_fn *opened; /* open.c */
     uint64_t off;
     size_t len;
     struct tc_file *file;
@@ -168,6 +172,22 @@ static inline fuse_ino_t nodeid_of(const struct tc_mount *m, uint64_t ino)
 {
     return ino == m->root ? FUSE_ROOT_ID : ino;
 }
+static inline struct tc_cred cred_of(fuse_req_t req)
+{
+    const struct fuse_ctx *ctx = fuse_req_ctx(req);
+
+    return (struct tc_cred){.uid = ctx->uid, .gid = ctx->gid, .umask = ctx->umask};
+}
+/* Data passes the kernel's page cache by. */
+static inline bool file_direct(const struct tc_file *f)
+{
+    return tc_file_flags(f) & TC_OPEN_UNCACHED;
+}
+/* Counts a lost race. Each one needs a change by another client, so the limit only guards against an endless loop. */
+static inline bool fop_may_retry(struct fop *op)
+{
+    return ++op->retries < 1000;
+}
 /* With m->root 0 requests wait for mount_opened(). The mount of another process: @source and @options as it had them. Errors: VERSION, if
  * the kernel would be told something else than by that. */
 int mount_take_over(struct tc_mount *m, const char *source, const char *options);
@@ -204,8 +224,9 @@ struct taken *early_next(struct tc_mount *m);         /* NULL: none */
 /* handles.c. True: "." and ".." of a node, answered there */
 bool handle_lookup(fuse_req_t req, fuse_ino_t node, const char *name);
 
-/* names.c, files.c, control.c: the handlers */
+/* names.c, open.c, files.c, control.c: the handlers */
 void names_set_ops(struct fuse_lowlevel_ops *ops);
+void open_set_ops(struct fuse_lowlevel_ops *ops);
 void files_set_ops(struct fuse_lowlevel_ops *ops);
 void control_set_ops(struct fuse_lowlevel_ops *ops);
 

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 fuse_sources = files(
+  'access.c',
   'answers.c',
   'caller.c',
   'cluster_info.c',
@@ -13,6 +14,7 @@ fuse_sources = files(
   'machine.c',
   'mount.c',
   'names.c',
+  'open.c',
   'options.c',
   'order.c',
   'requests.c',

@@ -52,6 +52,7 @@ void fop_end(struct fop *op)
         io_end(op);
     if (op->state)
         op->free_state(op->state);
+    free(op->check);
     DL_DELETE(op->m->ops, op);
     free(op);
 }
@@ -390,6 +391,7 @@ static struct fuse_session *session_new(struct tc_mount *m, const char *source, 
         r = fuse_opt_add_opt(&opts, options);
     free(fsname);
     names_set_ops(&ops);
+    open_set_ops(&ops);
     files_set_ops(&ops);
     control_set_ops(&ops);
     if (r == 0 && fuse_opt_add_arg(&args, "tercet") == 0 && fuse_opt_add_arg(&args, "-o") == 0 &&

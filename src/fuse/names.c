@@ -75,13 +75,6 @@ static void reply_setattr(void *arg, int status, const struct tc_entry *e)
     answer_attr(arg, status, e, false);
 }
 
-static struct tc_cred cred_of(fuse_req_t req)
-{
-    const struct fuse_ctx *ctx = fuse_req_ctx(req);
-
-    return (struct tc_cred){.uid = ctx->uid, .gid = ctx->gid, .umask = ctx->umask};
-}
-
 static void lookup_size_updated(void *arg, int status TC_UNUSED)
 {
     struct fop *op = arg;

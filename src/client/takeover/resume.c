@@ -344,17 +344,19 @@ static void due_run(struct env_task *t)
     }
 }
 
+/* A request that lost a race may have been sent several times. The attempt that succeeded decides its result. */
 static struct decided *decided_of(const struct link *l, uint64_t behalf, uint16_t type)
 {
     struct resume *v = l->resume;
+    struct decided *found = NULL;
 
     for (unsigned i = 0; v && behalf && i < v->n_all; i++) {
         struct decided *d = &v->seqs[i];
 
-        if (d->known && d->behalf == behalf && d->type == type)
-            return d;
+        if (d->known && d->behalf == behalf && d->type == type && (!found || (found->status != 0 && d->status == 0)))
+            found = d;
     }
-    return NULL;
+    return found;
 }
 
 bool decided_before(const struct link *l, uint16_t type)
