@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # Small exhaustive models of the rules (explore.h). Fields of a state are bytes on purpose, so
 # -Wconversion would ask for a cast in every assignment: it is off here and only here.
-foreach name : ['backup', 'rebuild', 'survivor', 'digests', 'relay',
+foreach name : ['backup', 'rebuild', 'survivor', 'digests', 'relay', 'guard',
                 'quorum', 'leader-lease', 'horizon', 'caching', 'outside', 'sleep', 'clocks',
                 'replace', 'writebehind', 'quota', 'credit', 'snapshots', 'moment', 'mirror', 'clones', 'expect', 'addresses']
   test('model-' + name,
