@@ -181,6 +181,12 @@ struct tc_call *tc_unlink_if(struct tc_client *c, uint64_t parent, const char *n
 struct tc_call *tc_rename_if(struct tc_client *c, uint64_t parent, const char *name, uint64_t new_parent, const char *new_name,
                              uint32_t flags, const struct expected *expect, const struct expected *expect_new, const struct deleter *by,
                              tc_status_fn *fn, void *arg);
+/* The same for the user @uid, whose permissions the caller has checked. They fail with CHANGED if that check, as described by @guard,
+ * does not cover the inodes that have the names by now (PROTOCOL 9.7). The guard is copied, and is NULL for a privileged user. */
+struct tc_call *tc_unlink_as(struct tc_client *c, uint64_t parent, const char *name, bool dir, uint32_t uid, const struct guard *guard,
+                             tc_status_fn *fn, void *arg);
+struct tc_call *tc_rename_as(struct tc_client *c, uint64_t parent, const char *name, uint64_t new_parent, const char *new_name,
+                             uint32_t flags, uint32_t uid, const struct guard *guard, tc_status_fn *fn, void *arg);
 /* Snapshots of a directory. @list: its `.snapshots`, which tc_lookup() finds.
  * BUSY: somebody did not give up what he was writing below the directory. */
 bool tc_is_snapshots(uint64_t ino);
@@ -216,6 +222,9 @@ struct tc_call *tc_listxattr(struct tc_client *c, uint64_t ino, tc_bytes_fn *fn,
 struct tc_call *tc_setxattr(struct tc_client *c, uint64_t ino, const char *name, const void *value, size_t len,
                             uint32_t flags, tc_status_fn *fn, void *arg);
 struct tc_call *tc_removexattr(struct tc_client *c, uint64_t ino, const char *name, tc_status_fn *fn, void *arg);
+/* Sets an attribute, or deletes it if @value is NULL. If @guard is given and names another owner, it fails with CHANGED or NOSPC. */
+struct tc_call *tc_change_xattr(struct tc_client *c, uint64_t ino, const char *name, const void *value, size_t len, uint32_t flags,
+                                const struct guard *guard, tc_status_fn *fn, void *arg);
 
 /*
  * What was removed and is kept (PROTOCOL 14). The answer is an encoded struct trash_res or trash_list_res. @req: ctx ignored; uid is

@@ -13,6 +13,8 @@ import os, re, subprocess, sys, time
 # rule, or rules that cover for each other there: (program, test)
 CASES = {
     'EXPECT': ('unit/test-fsm-expect', 'one_of_two_renames'),
+    'GUARD': ('sim/test-cases-guard', 'unchecked_inodes'),
+    'GUARD_QUEUED': ('sim/test-cases-guard', 'owner_changes'),
     'EXPECT_HELD': ('unit/test-fsm-expect', 'write_lease'),
     'EXPECT_RECALL': ('sim/test-cases-expect', 'written_in_place'),
     'EXPECT_LEADER': ('sim/test-cases-expect', 'below_the_level'),

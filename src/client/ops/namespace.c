@@ -238,6 +238,8 @@ struct author {
     bool given;
     uint32_t uid;
     char *user;
+    bool guarded;
+    struct guard guard;
 };
 
 static struct author author_of(const struct deleter *by)
@@ -245,6 +247,11 @@ static struct author author_of(const struct deleter *by)
     if (!by)
         return (struct author){0};
     return (struct author){.given = true, .uid = by->uid, .user = by->user.n ? tc_asprintf("%.*s", (int)by->user.n, by->user.p) : NULL};
+}
+
+static struct author author_guarded(uint32_t uid, const struct guard *guard)
+{
+    return (struct author){.given = true, .uid = uid, .guarded = guard, .guard = guard ? *guard : (struct guard){0}};
 }
 
 static struct deleter author_wire(const struct author *a)
@@ -311,7 +318,7 @@ static void unlink_tick(struct tc_call *call)
     struct unlink_call *u = container_of(call, struct unlink_call, call);
     struct unlink_req req = {.parent = call->ino->ino, .name = wire_str_of(u->name), .dir = u->dir,
                              .has_expect = u->only.given, .expect = u->only.expect,
-                             .has_deleter = u->by.given, .deleter = author_wire(&u->by)};
+                             .has_deleter = u->by.given, .deleter = author_wire(&u->by), .has_guard = u->by.guarded, .guard = u->by.guard};
     struct going g;
 
     if (change_waits(call, call->ino, NULL) || together_wait_sole(call, call->ino, u->name) || cut_before_name(call, call->ino, u->name))
@@ -343,8 +350,8 @@ struct tc_call *tc_unlink(struct tc_client *c, uint64_t parent, const char *name
     return tc_unlink_if(c, parent, name, dir, NULL, NULL, fn, arg);
 }
 
-struct tc_call *tc_unlink_if(struct tc_client *c, uint64_t parent, const char *name, bool dir, const struct expected *expect,
-                             const struct deleter *by, tc_status_fn *fn, void *arg)
+static struct tc_call *unlink_start(struct tc_client *c, uint64_t parent, const char *name, bool dir, const struct expected *expect,
+                                    struct author by, tc_status_fn *fn, void *arg)
 {
     struct tc_call *call = call_op(&c->calls, &unlink_kind, arg);
     struct unlink_call *u = container_of(call, struct unlink_call, call);
@@ -353,9 +360,21 @@ struct tc_call *tc_unlink_if(struct tc_client *c, uint64_t parent, const char *n
     u->name = tc_strdup(name);
     u->dir = dir;
     u->only = condition_of(expect);
-    u->by = author_of(by);
+    u->by = by;
     call_pin(call, inode_get(c, parent));
     return call_start(call);
+}
+
+struct tc_call *tc_unlink_if(struct tc_client *c, uint64_t parent, const char *name, bool dir, const struct expected *expect,
+                             const struct deleter *by, tc_status_fn *fn, void *arg)
+{
+    return unlink_start(c, parent, name, dir, expect, author_of(by), fn, arg);
+}
+
+struct tc_call *tc_unlink_as(struct tc_client *c, uint64_t parent, const char *name, bool dir, uint32_t uid, const struct guard *guard,
+                             tc_status_fn *fn, void *arg)
+{
+    return unlink_start(c, parent, name, dir, NULL, author_guarded(uid, guard), fn, arg);
 }
 
 /* ---- rename -------------------------------------------------------------------------------------------------------- */
@@ -467,6 +486,7 @@ static void rename_send(struct rename_call *mv)
                              .has_expect = mv->only.given, .expect = mv->only.expect,
                              .has_expect_new = mv->only_new.given, .expect_new = mv->only_new.expect,
                              .has_deleter = mv->by.given, .deleter = author_wire(&mv->by),
+                             .has_guard = mv->by.guarded, .guard = mv->by.guard,
                              .unsaved = g.unsaved, .closed = g.closed, .written = g.written, .size = g.size};
 
     mv->stage = RENAME_SENT;
@@ -537,9 +557,9 @@ struct tc_call *tc_rename(struct tc_client *c, uint64_t parent, const char *name
     return tc_rename_if(c, parent, name, new_parent, new_name, flags, NULL, NULL, NULL, fn, arg);
 }
 
-struct tc_call *tc_rename_if(struct tc_client *c, uint64_t parent, const char *name, uint64_t new_parent, const char *new_name,
-                             uint32_t flags, const struct expected *expect, const struct expected *expect_new, const struct deleter *by,
-                             tc_status_fn *fn, void *arg)
+static struct tc_call *rename_start(struct tc_client *c, uint64_t parent, const char *name, uint64_t new_parent, const char *new_name,
+                                    uint32_t flags, const struct expected *expect, const struct expected *expect_new, struct author by,
+                                    tc_status_fn *fn, void *arg)
 {
     struct tc_call *call = call_op(&c->calls, &rename_kind, arg);
     struct rename_call *mv = container_of(call, struct rename_call, call);
@@ -548,11 +568,24 @@ struct tc_call *tc_rename_if(struct tc_client *c, uint64_t parent, const char *n
     mv->name = tc_strdup(name);
     mv->new_name = tc_strdup(new_name);
     mv->flags = flags;
-    mv->by = author_of(by);
+    mv->by = by;
     mv->only = condition_of(expect);
     mv->only_new = condition_of(expect_new);
     call_pin(call, inode_get(c, parent));
     mv->to = inode_get(c, new_parent);
     inode_pin(mv->to);
     return call_start(call);
+}
+
+struct tc_call *tc_rename_if(struct tc_client *c, uint64_t parent, const char *name, uint64_t new_parent, const char *new_name,
+                             uint32_t flags, const struct expected *expect, const struct expected *expect_new, const struct deleter *by,
+                             tc_status_fn *fn, void *arg)
+{
+    return rename_start(c, parent, name, new_parent, new_name, flags, expect, expect_new, author_of(by), fn, arg);
+}
+
+struct tc_call *tc_rename_as(struct tc_client *c, uint64_t parent, const char *name, uint64_t new_parent, const char *new_name,
+                             uint32_t flags, uint32_t uid, const struct guard *guard, tc_status_fn *fn, void *arg)
+{
+    return rename_start(c, parent, name, new_parent, new_name, flags, NULL, NULL, author_guarded(uid, guard), fn, arg);
 }

@@ -238,6 +238,11 @@ static void setattr_tick(struct tc_call *call)
         return;
     if ((s->set.mask & SET_SIZE) && (cut_saves(s) || cut_hold(s) || truncate_ready(s)))
         return;
+    /* The holder of the write lease knows the owner, and must not set the times below for a request that will be refused. */
+    if (i->x && i->attr_cached && s->set.has_guard && s->set.guard.uid != i->attr.uid && !(s->set.mask & SET_SIZE)) {
+        call_finish(call, -TC_E_CHANGED);
+        return;
+    }
     if (i->x) {
         s->set.vseq = i->x->rec->seq;
         if (!(s->set.mask & SET_SIZE) && (i->commit_inflight || i->commit_queued)) {
@@ -389,6 +394,8 @@ struct xattr_call {
     char *name;
     struct buf *value; /* NULL: it is removed */
     uint32_t flags;    /* as tc_setxattr() */
+    bool guarded;
+    struct guard guard;
 };
 
 static void xattr_done(struct rpc *r, int status, const void *res)
@@ -424,7 +431,8 @@ static bool is_chmod(struct tc_client *c, const struct inode *i, const struct se
     if (!stream_ready(c) || req->flags || req->name.n != acl.n || memcmp(req->name.p, acl.p, acl.n) != 0 || acl_check(req->value) < 0 ||
         !i->attr_cached || i->attr.xattrs || S_ISLNK(i->attr.mode))
         return false;
-    *ret = (struct setattr_req){.ino = i->ino, .mask = SET_MODE, .mode = ns_mode_with_acl(req, i->attr.mode, &equal) & 07777};
+    *ret = (struct setattr_req){.ino = i->ino, .mask = SET_MODE, .mode = ns_mode_with_acl(req, i->attr.mode, &equal) & 07777,
+                                .has_guard = req->has_guard, .guard = req->guard};
     return equal;
 }
 
@@ -432,7 +440,8 @@ static void setxattr_tick(struct tc_call *call)
 {
     struct xattr_call *x = container_of(call, struct xattr_call, call);
     struct setxattr_req req = {.ino = call->ino->ino, .name = wire_str_of(x->name), .value = {x->value->data, x->value->len},
-                               .flags = x->flags & ~TC_XATTR_KILL_SGID, .kill_sgid = x->flags & TC_XATTR_KILL_SGID};
+                               .flags = x->flags & ~TC_XATTR_KILL_SGID, .kill_sgid = x->flags & TC_XATTR_KILL_SGID,
+                               .has_guard = x->guarded, .guard = x->guard};
     struct setattr_req mode;
 
     if (change_waits(call, NULL, NULL))
@@ -448,24 +457,11 @@ static void setxattr_tick(struct tc_call *call)
 static const struct call_kind setxattr_kind = {
     .size = sizeof(struct xattr_call), .op = MOUNT_OP_SETXATTR, .tick = setxattr_tick, .answer = status_answer, .fini = xattr_fini};
 
-struct tc_call *tc_setxattr(struct tc_client *c, uint64_t ino, const char *name, const void *value, size_t len, uint32_t flags,
-                            tc_status_fn *fn, void *arg)
-{
-    struct tc_call *call = call_op(&c->calls, &setxattr_kind, arg);
-    struct xattr_call *x = container_of(call, struct xattr_call, call);
-
-    call->fn.status = fn;
-    x->name = tc_strdup(name);
-    x->value = buf_copy(value, (uint32_t)len);
-    x->flags = flags;
-    call_pin(call, inode_get(c, ino));
-    return call_start(call);
-}
-
 static void removexattr_tick(struct tc_call *call)
 {
     const struct inode *i = call->ino;
-    struct removexattr_req req = {.ino = call->ino->ino, .name = wire_str_of(container_of(call, struct xattr_call, call)->name)};
+    const struct xattr_call *x = container_of(call, struct xattr_call, call);
+    struct removexattr_req req = {.ino = i->ino, .name = wire_str_of(x->name), .has_guard = x->guarded, .guard = x->guard};
 
     if (i->attr_cached && i->attr.xattrs == 0 && lease_s_ok(call->c, call->ino)) { /* `cp -a` asks it of each directory */
         call_finish(call, -TC_E_NODATA);
@@ -479,12 +475,30 @@ static const struct call_kind removexattr_kind = {
     .size = sizeof(struct xattr_call), .op = MOUNT_OP_REMOVEXATTR, .tick = removexattr_tick, .answer = status_answer,
     .fini = xattr_fini};
 
-struct tc_call *tc_removexattr(struct tc_client *c, uint64_t ino, const char *name, tc_status_fn *fn, void *arg)
+struct tc_call *tc_change_xattr(struct tc_client *c, uint64_t ino, const char *name, const void *value, size_t len, uint32_t flags,
+                                const struct guard *guard, tc_status_fn *fn, void *arg)
 {
-    struct tc_call *call = call_op(&c->calls, &removexattr_kind, arg);
+    struct tc_call *call = call_op(&c->calls, value ? &setxattr_kind : &removexattr_kind, arg);
+    struct xattr_call *x = container_of(call, struct xattr_call, call);
 
     call->fn.status = fn;
-    container_of(call, struct xattr_call, call)->name = tc_strdup(name);
+    x->name = tc_strdup(name);
+    x->value = value ? buf_copy(value, (uint32_t)len) : NULL;
+    x->flags = flags;
+    x->guarded = guard;
+    if (guard)
+        x->guard = *guard;
     call_pin(call, inode_get(c, ino));
     return call_start(call);
+}
+
+struct tc_call *tc_setxattr(struct tc_client *c, uint64_t ino, const char *name, const void *value, size_t len, uint32_t flags,
+                            tc_status_fn *fn, void *arg)
+{
+    return tc_change_xattr(c, ino, name, value ? value : "", len, flags, NULL, fn, arg);
+}
+
+struct tc_call *tc_removexattr(struct tc_client *c, uint64_t ino, const char *name, tc_status_fn *fn, void *arg)
+{
+    return tc_change_xattr(c, ino, name, NULL, 0, 0, NULL, fn, arg);
 }

@@ -13,6 +13,7 @@
 #include "client/takeover/resume.h"
 #include "client/writeback/stream.h"
 #include "common/base/test_rules.h"
+#include "namespace/guard.h"
 #include "namespace/ops.h"
 #include "namespace/rules.h"
 
@@ -211,7 +212,8 @@ static int here_unlink(struct here *h, const struct unlink_req *req)
     if (!dir_find(h->c, d, req->name.p, &ino) || (ino && !victim_find(h, ino, req->dir, &entry)))
         return ASK_LEADER;
     h->written = req->written;
-    return ns_unlink(req, &entry, &h->plan);
+    r = ns_unlink(req, &entry, &h->plan);
+    return r == 0 && req->has_guard && !guard_covers_name(&req->guard, 0, &entry, false) ? -TC_E_CHANGED : r;
 }
 
 static int here_rename(struct here *h, const struct rename_req *req)
@@ -249,7 +251,10 @@ static int here_rename(struct here *h, const struct rename_req *req)
             return ASK_LEADER;
     }
     h->written = req->written;
-    return ns_rename(req, &from, &to, &h->plan);
+    r = ns_rename(req, &from, &to, &h->plan);
+    if (r == 0 && req->has_guard && !(guard_covers_name(&req->guard, 0, &from, d != d2) && guard_covers_name(&req->guard, 1, &to, false)))
+        return -TC_E_CHANGED;
+    return r;
 }
 
 static int here_setattr(struct here *h, const struct setattr_req *req)
@@ -260,6 +265,8 @@ static int here_setattr(struct here *h, const struct setattr_req *req)
         return ASK_LEADER;
     if (ns_setattr(req, operand(h, NS_INODE, i), &h->plan) < 0) /* the leader reports the error */
         return ASK_LEADER;
+    if (req->has_guard && !guard_covers_inode(&req->guard, h->attrs[NS_INODE], req))
+        return -TC_E_CHANGED;
     if (i->own)
         own_used(h->c, i);
     return 0;

@@ -199,6 +199,8 @@
     X(KEPT_SEEN, "13.5: a trim leaves what a snapshot sees (off: takes it)") \
     X(LATE_TRIM, "13.6: a trim takes nothing that a later generation replaced (off: it does)") \
     X(LENT_FIRST, "13.8: an older block has its own place before its bytes are overwritten (off: after)") \
+    X(GUARD, "9.7: the leader evaluates the permission guard of an operation (off: it ignores it)") \
+    X(GUARD_QUEUED, "9.7: a guarded operation waits for a change of the owner that is in the log (off: it does not)") \
     X(EXPECT, "9.6: the state machine evaluates the condition of a rename or unlink (off: it ignores it)") \
     X(EXPECT_HELD, "9.6: the state machine refuses a conditional entry while a write lease exists (off: it applies it)") \
     X(EXPECT_RECALL, "9.6: the leader recalls write leases before a conditional entry (off: it does not)") \

@@ -52,6 +52,7 @@ WIRE_DEFINE(make_req, MAKE_REQ)
 WIRE_DEFINE(link_req, LINK_REQ)
 WIRE_DEFINE(expected, EXPECTED)
 WIRE_DEFINE(deleter, DELETER)
+WIRE_DEFINE(guard, PERMISSION_GUARD)
 WIRE_DEFINE(unlink_req, UNLINK_REQ)
 WIRE_DEFINE(rename_req, RENAME_REQ)
 WIRE_DEFINE(setattr_req, SETATTR_REQ)
@@ -328,6 +329,7 @@ static const struct wire_schema *const schemas[] = {
     ANY(link_req),
     ANY(expected),
     ANY(deleter),
+    ANY(guard),
     ANY(unlink_req),
     ANY(rename_req),
     ANY(setattr_req),

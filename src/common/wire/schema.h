@@ -451,13 +451,22 @@ WIRE_DECLARE(dirent_item, DIRENT)
     S(attr, dir, 6, false)
 WIRE_DECLARE(readdir_res, READDIR_RES)
 
+/* What the sender's permission check covers. Otherwise the operation fails with CHANGED (PROTOCOL 9.7). */
+#define PERMISSION_GUARD(F, S, L)                                                              \
+    F(u32, uid, 1, false)     /* whatever this user may do as an owner */                      \
+    F(u32, gid, 2, false)     /* the setgid bit of a file of this group */                     \
+    F(u64, checked, 3, false) /* this inode behind the name, whoever owns it */                \
+    F(u64, checked_new, 4, false) /* the same for the second name of a rename */
+WIRE_DECLARE(guard, PERMISSION_GUARD)
+
 #define XATTR_REQ(F, S, L)                                                                     \
     S(req_ctx, ctx, 1, true)                                                                   \
     F(ino, ino, 2, true)                                                                       \
     F(str, name, 3, true)                                                                      \
     F(bin, value, 4, false)                                                                    \
     F(u32, flags, 5, false) /* 1 create, 2 replace */                                          \
-    F(boolean, kill_sgid, 6, false)
+    F(boolean, kill_sgid, 6, false)                                                            \
+    S(guard, guard, 21, false)
 WIRE_DECLARE(getxattr_req, XATTR_REQ)
 WIRE_DECLARE(setxattr_req, XATTR_REQ)
 WIRE_DECLARE(removexattr_req, XATTR_REQ)
@@ -571,7 +580,8 @@ WIRE_DECLARE(deleter, DELETER)
     F(ino, closed, 7, false) /* the file, if the sender knows that it does not have it open (15.9) */ \
     F(boolean, written, 8, false) /* the sender may have uncommitted data in the file, and writes it out for the trash (14.3) */ \
     F(u64, size, 9, false)        /* with written: the size including that data, if the sender knows it */ \
-    S(deleter, deleter, 20, false)
+    S(deleter, deleter, 20, false)                                                             \
+    S(guard, guard, 21, false)
 WIRE_DECLARE(unlink_req, UNLINK_REQ)
 
 #define RENAME_REQ(F, S, L)                                                                    \
@@ -588,7 +598,8 @@ WIRE_DECLARE(unlink_req, UNLINK_REQ)
     F(ino, closed, 11, false)          /* what is replaced, as in UNLINK */                    \
     F(boolean, written, 12, false)     /* likewise */                                          \
     F(u64, size, 13, false)                                                                    \
-    S(deleter, deleter, 20, false)
+    S(deleter, deleter, 20, false)                                                             \
+    S(guard, guard, 21, false)
 WIRE_DECLARE(rename_req, RENAME_REQ)
 
 enum setattr_mask {
@@ -615,7 +626,8 @@ enum setattr_mask {
     F(u64, atime, 8, false)                                                                    \
     F(u64, mtime, 9, false)                                                                    \
     F(u64, size_max, 10, false) /* largest size of the holder since its last horizon entry (5.1) */ \
-    F(u64, vseq, 11, false)     /* explicit times of an X holder: ordered after this version (9.1) */
+    F(u64, vseq, 11, false)     /* explicit times of an X holder: ordered after this version (9.1) */ \
+    S(guard, guard, 21, false)
 WIRE_DECLARE(setattr_req, SETATTR_REQ)
 
 enum commit_action { COMMIT_KEEP = 0, COMMIT_DOWNGRADE = 1 /* to S */, COMMIT_RELEASE = 2, COMMIT_RELEASE_KEEP_O = 3 };

@@ -10,6 +10,7 @@
 #include "common/base/test_rules.h"
 #include "meta/server/server_contention.h"
 #include "meta/server/server_expect.h"
+#include "meta/server/server_guard.h"
 #include "namespace/rules.h"
 
 static struct ns_operands op_operands(const struct meta_op *op)
@@ -317,7 +318,7 @@ static bool names_clash(const struct lease_op *ahead, const struct lease_op *op)
 
 bool op_admissible(const struct meta_op *op)
 {
-    if (!lease_op_admissible(&op->lease))
+    if (!lease_op_admissible(&op->lease) || guard_waits(op))
         return false;
     return !ns_op_has(op->type, NS_TAKES_NAME) || !lease_op_clashes(&op->lease, names_clash);
 }

@@ -12,6 +12,7 @@
  */
 #include "meta/server/server_internal.h"
 #include "meta/server/server_expect.h"
+#include "meta/server/server_guard.h"
 
 #include <sys/stat.h>
 
@@ -193,7 +194,7 @@ static void mutation_ready(struct meta_op *op)
         op_free(op);
         return;
     }
-    op->refused = expect_refuses(op);
+    op->refused = expect_refuses(op) || guard_refuses(op);
     lease_op_proposed(ls, &op->lease);
     op_propose(op);
 }
@@ -228,6 +229,7 @@ void mutation_start(struct meta_op *op)
     if (snapshot_takes(op))
         return;
     if (op->refused || op_bypasses(op)) {
+        op->refused = op->refused || guard_refuses(op);
         for (unsigned i = 0; i < op->n_inos; i++)
             lease_op_add(&op->lease, op->inos[i], op->mode);
         lease_op_bypass(op->s->lead->leases, &op->lease);

@@ -122,7 +122,7 @@ int room_propose_refusal(struct meta_server *s, struct meta_op *op)
 
 int room_status(uint16_t type, int status)
 {
-    if (status == -TC_E_BAD_MESSAGE && ns_op_has(type, NS_DELETES))
-        return -TC_E_CHANGED; /* these need no space, so the refusal came from expect_refuses() */
+    if (status == -TC_E_BAD_MESSAGE && (ns_op_has(type, NS_DELETES) || type == MSG_SETATTR || type == MSG_REMOVEXATTR))
+        return -TC_E_CHANGED; /* these need no space, so the refusal came from expect_refuses() or guard_refuses() */
     return status == -TC_E_BAD_MESSAGE && ns_op_has(type, NS_GROWS) ? -TC_E_NOSPC : status;
 }

@@ -1,0 +1,10 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Permission guards at the leader (PROTOCOL 9.7). Each function accepts any mutation. */
+#pragma once
+
+#include "meta/server/server_internal.h"
+
+/* Whether the queued @op has to wait, because a change of its inode's owner is in the log. */
+bool guard_waits(const struct meta_op *op);
+/* Call this just before proposing. If it returns true, the guard does not cover the operation, and a refusal is proposed instead. */
+bool guard_refuses(struct meta_op *op);
