@@ -126,6 +126,28 @@ enum search caller_may(fuse_req_t req, const struct ancestor *inode, uint32_t wa
     return decide(req, inode, want, 1u << CAP_DAC_OVERRIDE | (want & W_OK ? 0 : 1u << CAP_DAC_READ_SEARCH));
 }
 
+enum search caller_capable(fuse_req_t req, const struct attr *inode, unsigned capability)
+{
+    return decide(req, &(struct ancestor){.uid = inode->uid, .gid = inode->gid}, W_OK, 1u << capability); /* Mode 0 grants nothing. */
+}
+
+bool caller_outside_group(fuse_req_t req, uint32_t gid)
+{
+    int room = fuse_req_ctx(req)->gid == gid ? -1 : fuse_req_getgroups(req, 0, NULL), n;
+    bool outside;
+    gid_t *groups;
+
+    if (room <= 0)
+        return room == 0;
+    groups = tc_calloc((size_t)room, sizeof(*groups));
+    n = fuse_req_getgroups(req, room, groups);
+    outside = n >= 0 && n <= room;
+    for (int i = 0; outside && i < n; i++)
+        outside = groups[i] != gid;
+    free(groups);
+    return outside;
+}
+
 void caller_program(fuse_req_t req, char ret[32])
 {
     (void)caller_read(tid_of(req), "comm", ret, 32);

@@ -16,6 +16,10 @@ void caller_identity(fuse_req_t req, struct identity *ret);
  * The result is SEARCH_UNKNOWN if it depends on those and /proc does not show them.
  */
 enum search caller_may(fuse_req_t req, const struct ancestor *inode, uint32_t want);
+/* The same for a capability, such as CAP_FOWNER. In a user namespace it applies only to inodes whose owner and group are mapped. */
+enum search caller_capable(fuse_req_t req, const struct attr *inode, unsigned capability);
+/* FUSE sends only the caller's primary group. libfuse reads the others from /proc; where that fails, the caller counts as a member. */
+bool caller_outside_group(fuse_req_t req, uint32_t gid);
 
 #define CALLER_ROOTS_MAX 64u
 

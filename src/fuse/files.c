@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "common/env/keep.h"
+#include "fuse/caller.h"
 
 /* NULL: it is closed, as another process has done before it could say so; @req is answered. */
 static struct tc_file *file_of(fuse_req_t req, const struct fuse_file_info *fi)
@@ -269,24 +270,6 @@ static void op_fsync(fuse_req_t req, fuse_ino_t ino, int datasync TC_UNUSED, str
         op->call = tc_fsync(op->m->client, f, reply_status, op);
 }
 
-/* FUSE sends only the caller's primary group. libfuse reads the others from /proc; where that fails, the caller counts as a member. */
-static bool outside_group(fuse_req_t req, uint32_t gid)
-{
-    int room = fuse_req_ctx(req)->gid == gid ? -1 : fuse_req_getgroups(req, 0, NULL), n;
-    bool outside;
-    gid_t *groups;
-
-    if (room <= 0)
-        return room == 0;
-    groups = tc_calloc((size_t)room, sizeof(*groups));
-    n = fuse_req_getgroups(req, room, groups);
-    outside = n >= 0 && n <= room;
-    for (int i = 0; outside && i < n; i++)
-        outside = groups[i] != gid;
-    free(groups);
-    return outside;
-}
-
 static void op_fallocate(fuse_req_t req, fuse_ino_t ino, int mode, off_t off, off_t len, struct fuse_file_info *fi)
 {
     struct tc_file *f;
@@ -304,7 +287,7 @@ static void op_fallocate(fuse_req_t req, fuse_ino_t ino, int mode, off_t off, of
     f = file_of(req, fi);
     if (!f)
         return;
-    if ((ours & TC_FALLOC_KILL_PRIV) && tc_file_setgid(f, &gid) && outside_group(req, gid))
+    if ((ours & TC_FALLOC_KILL_PRIV) && tc_file_setgid(f, &gid) && caller_outside_group(req, gid))
         ours |= TC_FALLOC_KILL_SGID;
     op = fop_new(req, ino);
     op->call = tc_fallocate(op->m->client, f, ours, (uint64_t)off, (uint64_t)len, reply_status, op);

@@ -44,6 +44,12 @@ struct walk {
 };
 #define WALKS_MAX 4096
 
+/* A slot of the direct-mapped table in guarded.c. */
+struct told {
+    uint64_t key, value;
+};
+#define TOLD_MAX 4096
+
 struct tc_mount {
     struct env *env;
     struct tc_client *client;
@@ -84,6 +90,7 @@ struct tc_mount {
     int refused; /* errno that they get: the cluster has no such directory. 0: they wait */
 
     struct walk walks[WALKS_MAX]; /* by thread */
+    struct told told[TOLD_MAX];
     struct fop *ops; /* in flight */
     struct env_timer interrupt_timer;
     struct env_timer slow_timer;
@@ -195,9 +202,9 @@ int mount_start(struct tc_mount *m, const char *source, const char *options);
 void mount_opened(struct tc_mount *m); /* there is a session, and m->root is known */
 void mount_stop(struct tc_mount *m);
 void mount_free(struct tc_mount *m); /* Call it after freeing the env, whose threads may be sending notifications until then. */
-void mount_attr(const struct tc_mount *m, const struct attr *a, struct stat *ret_st);
+void mount_attr(struct tc_mount *m, const struct attr *a, struct stat *ret_st);
 double mount_timeout(const struct tc_mount *m, uint64_t until); /* seconds left of a right to cache */
-void mount_entry(const struct tc_mount *m, const struct tc_entry *e, struct fuse_entry_param *ret_ep);
+void mount_entry(struct tc_mount *m, const struct tc_entry *e, struct fuse_entry_param *ret_ep);
 
 /* slow.c */
 void slow_begin(struct fop *op);

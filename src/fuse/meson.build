@@ -8,6 +8,7 @@ fuse_sources = files(
   'control.c',
   'early.c',
   'files.c',
+  'guarded.c',
   'handles.c',
   'interrupt.c',
   'invalidate.c',

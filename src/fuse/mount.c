@@ -17,6 +17,7 @@
 #include "common/base/log.h"
 #include "common/env/keep.h"
 #include "common/env/mountinfo.h"
+#include "fuse/guarded.h"
 #include "fuse/machine.h"
 #include "fuse/requests.h"
 #include "fuse/supervise.h"
@@ -81,8 +82,9 @@ static struct timespec to_timespec(uint64_t ns)
     return (struct timespec){.tv_sec = (time_t)(ns / NS_PER_S), .tv_nsec = (long)(ns % NS_PER_S)};
 }
 
-void mount_attr(const struct tc_mount *m TC_UNUSED, const struct attr *a, struct stat *st)
+void mount_attr(struct tc_mount *m, const struct attr *a, struct stat *st)
 {
+    guarded_told_owner(m, a);
     *st = (struct stat){
         .st_ino = a->ino,
         .st_mode = a->mode,
@@ -106,7 +108,7 @@ double mount_timeout(const struct tc_mount *m, uint64_t until)
     return until > now ? (double)(until - now) / (double)NS_PER_S : 0.0;
 }
 
-void mount_entry(const struct tc_mount *m, const struct tc_entry *e, struct fuse_entry_param *ep)
+void mount_entry(struct tc_mount *m, const struct tc_entry *e, struct fuse_entry_param *ep)
 {
     *ep = (struct fuse_entry_param){
         .ino = nodeid_of(m, e->ino),

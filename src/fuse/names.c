@@ -10,6 +10,7 @@
 #include <sys/stat.h>
 
 #include "fuse/control.h"
+#include "fuse/guarded.h"
 #include "fuse/views.h"
 
 /* An entry with a reference counted by the kernel: given back if the reply does not arrive. @cacheable: its attributes. */
@@ -88,6 +89,7 @@ static void reply_lookup(void *arg, int status, const struct tc_entry *e)
     struct fop *op = arg;
     int err = walk_step(op, status, e);
 
+    guarded_told_name(op->m, op->ino, op->name, err == 0 && status == 0 ? e->ino : 0);
     if (err == 0 && status == 0 && tc_is_snapshots(op->ino)) {
         view_enter(op, e);
         return;
@@ -117,6 +119,7 @@ static void op_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
     if (handle_lookup(req, parent, name))
         return;
     op = fop_new(req, parent);
+    op->name = name;
     walk_name(op, name);
     op->call = tc_lookup(op->m->client, op->ino, name, reply_lookup, op);
 }
@@ -193,7 +196,7 @@ static void op_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *st, int to_s
     if (set.mask == 0) /* only ctime: nothing of it is the caller's to set */
         op->call = tc_getattr(op->m->client, op->ino, reply_setattr, op);
     else
-        op->call = tc_setattr(op->m->client, &set, reply_setattr, op);
+        guarded_setattr(op, &set, reply_setattr);
 }
 
 static void reply_link_target(void *arg, int status, const void *data, size_t len)
@@ -249,14 +252,9 @@ static void op_symlink(fuse_req_t req, const char *target, fuse_ino_t parent, co
     make(req, parent, name, S_IFLNK | 0777, 0, target);
 }
 
-static void remove_entry(fuse_req_t req, struct fop *op, const char *name, bool dir)
-{
-    op->call = tc_unlink_if(op->m->client, op->ino, name, dir, NULL, &(struct deleter){.uid = fuse_req_ctx(req)->uid}, reply_status, op);
-}
-
 static void op_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
-    remove_entry(req, fop_new(req, parent), name, false);
+    guarded_unlink(fop_new(req, parent), name, false);
 }
 
 static void op_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
@@ -266,7 +264,7 @@ static void op_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
     if (tc_is_snapshots(parent))
         op->call = tc_snapshot_remove(op->m->client, op->ino, name, reply_status, op);
     else
-        remove_entry(req, op, name, true);
+        guarded_unlink(op, name, true);
 }
 
 static void op_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t new_parent,
@@ -280,8 +278,7 @@ static void op_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_
     }
     op = fop_new(req, parent);
     walk_over(op);
-    op->call = tc_rename_if(op->m->client, op->ino, name, ino_of(op->m, new_parent), new_name, flags, NULL, NULL,
-                            &(struct deleter){.uid = fuse_req_ctx(req)->uid}, reply_status, op);
+    guarded_rename(op, name, ino_of(op->m, new_parent), new_name, flags);
 }
 
 static void op_link(fuse_req_t req, fuse_ino_t ino, fuse_ino_t parent, const char *name)
@@ -312,6 +309,7 @@ static bool fill(struct dir_fill *d, const char *name, uint64_t ino, uint32_t mo
         need = fuse_add_direntry(op->req, d->buf + d->used, op->size - d->used, name, &st, (off_t)next);
     } else {
         if (e) {
+            guarded_told_name(op->m, op->ino, name, ino);
             mount_entry(op->m, e, &ep);
             view_node(op->node, e, &ep);
         } else {
@@ -547,8 +545,10 @@ static void op_setxattr(fuse_req_t req, fuse_ino_t ino, const char *name, const 
     if (xattr_name_refused(req, name))
         return;
     op = fop_new(req, ino);
-    op->call = tc_setxattr(op->m->client, op->ino, name, value, size, (uint32_t)flags | (op->m->kill_sgid ? TC_XATTR_KILL_SGID : 0),
-                           reply_status, op);
+    if (is_acl(name))
+        guarded_acl(op, name, value, size, (uint32_t)flags | (op->m->kill_sgid ? TC_XATTR_KILL_SGID : 0), reply_status);
+    else
+        op->call = tc_setxattr(op->m->client, op->ino, name, value, size, (uint32_t)flags, reply_status, op);
 }
 
 /* To remove an ACL that is not there is no error. */
@@ -564,7 +564,10 @@ static void op_removexattr(fuse_req_t req, fuse_ino_t ino, const char *name)
     if (xattr_name_refused(req, name))
         return;
     op = fop_new(req, ino);
-    op->call = tc_removexattr(op->m->client, op->ino, name, is_acl(name) ? reply_removed_acl : reply_status, op);
+    if (is_acl(name))
+        guarded_acl(op, name, NULL, 0, 0, reply_removed_acl);
+    else
+        op->call = tc_removexattr(op->m->client, op->ino, name, reply_status, op);
 }
 
 void names_set_ops(struct fuse_lowlevel_ops *ops)
