@@ -2,6 +2,8 @@
 /* The public functions that read or change attributes by path. */
 #include "lib/path.h"
 
+#include "namespace/guard.h"
+
 #define FILES_UNLIMITED (UINT64_C(1) << 40) /* what a mount reports as free without a quota */
 
 int tercet_stat(struct tercet *fs, const char *path, struct tercet_stat *ret_stat, unsigned flags)
@@ -62,6 +64,8 @@ static int change(struct tercet *fs, const struct node *node, struct setattr_req
     if (!access_in_group(fs, node->st.gid))
         set.mode &= ~(uint32_t)S_ISGID;
     set.ino = node->st.ino;
+    set.has_guard = !fs->settings.who.privileged && setattr_needs_owner(&set);
+    set.guard = (struct guard){.uid = node->st.uid, .gid = node->st.gid};
     return r < 0 ? r : blocking_setattr(fs, &set);
 }
 

@@ -11,6 +11,7 @@ struct call {
     const char *name, *other_name;
     uint32_t mode, flags;
     const struct setattr_req *set;
+    const struct guard *guard;
     struct tc_file *file;
     struct buf *data;
     uint64_t offset;
@@ -193,33 +194,38 @@ int blocking_link(struct tercet *fs, uint64_t ino, uint64_t dir, const char *nam
     return run(fs, start_link, &(struct call){.ino = dir, .name = name, .other_ino = ino});
 }
 
+static const struct guard *guard_of(const struct call *c)
+{
+    return c->q.fs->settings.who.privileged ? NULL : c->guard;
+}
+
 static void start_unlink(struct tc_client *client, struct request *q)
 {
     struct call *c = call_of(q);
-    const struct deleter by = {.uid = q->fs->settings.who.uid};
 
     if (S_ISDIR(c->mode) && tc_is_snapshots(c->ino))
         (void)tc_snapshot_remove(client, c->ino, c->name, on_status, c);
     else
-        (void)tc_unlink_if(client, c->ino, c->name, S_ISDIR(c->mode), NULL, &by, on_status, c);
+        (void)tc_unlink_as(client, c->ino, c->name, S_ISDIR(c->mode), c->guard->uid, guard_of(c), on_status, c);
 }
 
-int blocking_unlink(struct tercet *fs, uint64_t dir, const char *name, bool is_dir)
+int blocking_unlink(struct tercet *fs, uint64_t dir, const char *name, bool is_dir, const struct guard *guard)
 {
-    return run(fs, start_unlink, &(struct call){.ino = dir, .name = name, .mode = is_dir ? S_IFDIR : 0});
+    return run(fs, start_unlink, &(struct call){.ino = dir, .name = name, .mode = is_dir ? S_IFDIR : 0, .guard = guard});
 }
 
 static void start_rename(struct tc_client *client, struct request *q)
 {
     struct call *c = call_of(q);
-    const struct deleter by = {.uid = q->fs->settings.who.uid};
 
-    (void)tc_rename_if(client, c->ino, c->name, c->other_ino, c->other_name, c->flags, NULL, NULL, &by, on_status, c);
+    (void)tc_rename_as(client, c->ino, c->name, c->other_ino, c->other_name, c->flags, c->guard->uid, guard_of(c), on_status, c);
 }
 
-int blocking_rename(struct tercet *fs, uint64_t dir, const char *name, uint64_t new_dir, const char *new_name, uint32_t flags)
+int blocking_rename(struct tercet *fs, uint64_t dir, const char *name, uint64_t new_dir, const char *new_name, uint32_t flags,
+                    const struct guard *guard)
 {
-    return run(fs, start_rename, &(struct call){.ino = dir, .name = name, .other_ino = new_dir, .other_name = new_name, .flags = flags});
+    return run(fs, start_rename,
+               &(struct call){.ino = dir, .name = name, .other_ino = new_dir, .other_name = new_name, .flags = flags, .guard = guard});
 }
 
 /* ---- Open files ---- */

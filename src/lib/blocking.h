@@ -37,8 +37,10 @@ int blocking_lineage(struct tercet *fs, uint64_t dir, struct lineage *ret_lineag
 /* Creates a directory, or with @target a symbolic link. A directory in .snapshots is a snapshot, here and in blocking_unlink(). */
 int blocking_make(struct tercet *fs, uint64_t dir, const char *name, uint32_t mode, const char *target);
 int blocking_link(struct tercet *fs, uint64_t ino, uint64_t dir, const char *name);
-int blocking_unlink(struct tercet *fs, uint64_t dir, const char *name, bool is_dir);
-int blocking_rename(struct tercet *fs, uint64_t dir, const char *name, uint64_t new_dir, const char *new_name, uint32_t flags);
+/* These two fail with ESTALE if @guard does not cover the inodes that have the names by now. */
+int blocking_unlink(struct tercet *fs, uint64_t dir, const char *name, bool is_dir, const struct guard *guard);
+int blocking_rename(struct tercet *fs, uint64_t dir, const char *name, uint64_t new_dir, const char *new_name, uint32_t flags,
+                    const struct guard *guard);
 
 /* What a descriptor refers to. */
 struct open_file {

@@ -85,6 +85,7 @@ ssize_t tercet_readlink(struct tercet *fs, const char *path, char *buffer, size_
 
 static int delete_last(struct tercet *fs, struct path *p, bool is_dir)
 {
+    struct guard guard = {.uid = fs->settings.who.uid};
     int r;
 
     if (p->kind != LAST_NAME)
@@ -96,7 +97,8 @@ static int delete_last(struct tercet *fs, struct path *p, bool is_dir)
     if (p->slash && !is_dir)
         return S_ISDIR(p->node.st.mode) ? -EISDIR : -ENOTDIR;
     r = access_delete(fs, path_dir(p), &p->node, is_dir);
-    return r < 0 ? r : blocking_unlink(fs, path_dir(p)->st.ino, p->name, is_dir);
+    guard.checked = p->node.st.ino;
+    return r < 0 ? r : blocking_unlink(fs, path_dir(p)->st.ino, p->name, is_dir, &guard);
 }
 
 static int delete_path(struct tercet *fs, const char *path, bool is_dir)
@@ -168,6 +170,7 @@ static int rename_check(struct tercet *fs, const struct path *from, const struct
 static int rename_last(struct tercet *fs, struct path *from, struct path *to, unsigned flags)
 {
     int r = rename_lookup(fs, from, to, flags);
+    struct guard guard = {.uid = fs->settings.who.uid, .checked = from->node.st.ino, .checked_new = to->exists ? to->node.st.ino : 0};
 
     if (r < 0)
         return r;
@@ -178,7 +181,7 @@ static int rename_last(struct tercet *fs, struct path *from, struct path *to, un
      */
     if ((r == -EACCES || r == -EPERM) && to->exists && to->node.st.ino == from->node.st.ino)
         return 0;
-    return r < 0 ? r : blocking_rename(fs, path_dir(from)->st.ino, from->name, path_dir(to)->st.ino, to->name, flags);
+    return r < 0 ? r : blocking_rename(fs, path_dir(from)->st.ino, from->name, path_dir(to)->st.ino, to->name, flags, &guard);
 }
 
 int tercet_rename(struct tercet *fs, const char *path, const char *new_path, unsigned flags)

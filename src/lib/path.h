@@ -43,7 +43,7 @@ bool path_is_below(const struct path *p, uint64_t ino);
 
 /*
  * Ends an attempt whose result is *@result, and frees what @p holds. Returns true if the operation must start again, because another
- * thread or client has deleted an inode after it was looked up. A different file may have its name by now.
+ * thread or client has deleted or replaced an inode, or changed its owner, after it was looked up.
  */
 bool path_retry(struct path *p, int *result);
 void path_fini(struct path *p);
