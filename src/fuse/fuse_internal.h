@@ -90,6 +90,8 @@ struct tc_mount {
     int refused; /* errno that they get: the cluster has no such directory. 0: they wait */
 
     struct walk walks[WALKS_MAX]; /* by thread */
+    uint8_t retry_lookups[WALKS_MAX]; /* walk.c: by thread */
+    struct held_file *held_files;     /* lookup.c */
     struct told told[TOLD_MAX];
     struct fop *ops; /* in flight */
     struct env_timer interrupt_timer;
@@ -134,6 +136,7 @@ struct fop {
     uint64_t off;
     size_t len;
     struct tc_file *file;
+    uint64_t found;     /* lookups: the inode, or 0 */
     uint64_t name_hash; /* lookups: of the name */
     int tid;
     bool told_gone; /* by its thread's last request but for lookups */
@@ -237,12 +240,21 @@ void open_set_ops(struct fuse_lowlevel_ops *ops);
 void files_set_ops(struct fuse_lowlevel_ops *ops);
 void control_set_ops(struct fuse_lowlevel_ops *ops);
 
+/* names.c */
+void answer_entry(struct fop *op, int status, const struct tc_entry *e, bool cacheable);
+
+/* lookup.c */
+void op_lookup(fuse_req_t req, fuse_ino_t parent, const char *name);
+void lookup_release(struct tc_mount *m, const struct fop *op); /* ends the holds for the OPEN @op, or all if that is NULL */
+
 /* walk.c */
 void walk_begin(struct fop *op);                   /* each request, first */
 void walk_name(struct fop *op, const char *name);  /* that of a lookup */
 int walk_step(struct fop *op, int status, const struct tc_entry *e); /* its answer: 0, or the errno to be told instead */
 void walk_over(struct fop *op);                    /* what the thread found counts no more */
 int walk_errno(struct fop *op, int status);        /* of an inode that the thread walked to */
+int walk_inode_errno(struct fop *op, int status);  /* the same for a request without a name, where NOENT is about the inode */
+bool walk_is_retry(const struct fop *op);          /* Call it once for a lookup that has found a file. */
 
 struct range {
     uint64_t start, end;

@@ -12,6 +12,7 @@ fuse_sources = files(
   'handles.c',
   'interrupt.c',
   'invalidate.c',
+  'lookup.c',
   'machine.c',
   'mount.c',
   'names.c',

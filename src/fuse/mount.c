@@ -517,6 +517,7 @@ void mount_stop(struct tc_mount *m)
         fuse_reply_err(op->req, EIO);
         fop_end(op);
     }
+    lookup_release(m, NULL);
     early_refuse(m, EIO);
     keeper_leave(m->keeper);
     fuse_session_unmount(m->se);

@@ -5,7 +5,6 @@
  */
 #include "fuse/fuse_internal.h"
 
-#include <limits.h>
 #include <stdlib.h>
 #include <sys/stat.h>
 
@@ -14,7 +13,7 @@
 #include "fuse/views.h"
 
 /* An entry with a reference counted by the kernel: given back if the reply does not arrive. @cacheable: its attributes. */
-static void answer_entry(struct fop *op, int status, const struct tc_entry *e, bool cacheable)
+void answer_entry(struct fop *op, int status, const struct tc_entry *e, bool cacheable)
 {
     struct tc_mount *m = op->m;
     struct fuse_entry_param ep = {0};
@@ -52,7 +51,7 @@ static void answer_attr(struct fop *op, int status, const struct tc_entry *e, bo
     struct stat st;
 
     if (status < 0) {
-        fuse_reply_err(op->req, walk_errno(op, status));
+        fuse_reply_err(op->req, walk_inode_errno(op, status));
     } else {
         mount_attr(op->m, &e->attr, &st);
         fuse_reply_attr(op->req, &st, cacheable ? mount_timeout(op->m, e->attr_until) : 0.0);
@@ -74,54 +73,6 @@ static void reply_setattr(void *arg, int status, const struct tc_entry *e)
     if (status == 0 && op->truncates)
         order_cut(op->m, op->ino, e->attr.size);
     answer_attr(arg, status, e, false);
-}
-
-static void lookup_size_updated(void *arg, int status TC_UNUSED)
-{
-    struct fop *op = arg;
-    struct tc_entry e = {.ino = op->ino};
-
-    reply_entry(op, tc_attr_known(op->m->client, e.ino, &e.attr) ? 0 : -TC_E_STALE, &e);
-}
-
-static void reply_lookup(void *arg, int status, const struct tc_entry *e)
-{
-    struct fop *op = arg;
-    int err = walk_step(op, status, e);
-
-    guarded_told_name(op->m, op->ino, op->name, err == 0 && status == 0 ? e->ino : 0);
-    if (err == 0 && status == 0 && tc_is_snapshots(op->ino)) {
-        view_enter(op, e);
-        return;
-    }
-    if (err == 0) { /* the answer must not change the kernel's size of a file that is being read (docs/internals/FUSE.md 3.6) */
-        op->call = status == 0 ? tc_size_update(op->m->client, e->ino, lookup_size_updated, op) : NULL;
-        if (op->call)
-            op->ino = e->ino;
-        else
-            reply_entry(op, status, e);
-        return;
-    }
-    tc_forget(op->m->client, e->ino, 1);
-    fuse_reply_err(op->req, err);
-    fop_end(op);
-}
-
-static void op_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
-{
-    struct fop *op;
-
-    if (strlen(name) > NAME_MAX) { /* "not there" would be no lie, but is not what is said elsewhere */
-        if (!size_lookup(req, name))
-            fuse_reply_err(req, ENAMETOOLONG);
-        return;
-    }
-    if (handle_lookup(req, parent, name))
-        return;
-    op = fop_new(req, parent);
-    op->name = name;
-    walk_name(op, name);
-    op->call = tc_lookup(op->m->client, op->ino, name, reply_lookup, op);
 }
 
 static void op_forget(fuse_req_t req, fuse_ino_t ino, uint64_t n)
@@ -205,7 +156,7 @@ static void reply_link_target(void *arg, int status, const void *data, size_t le
     struct iovec iov = {(void *)(uintptr_t)data, len};
 
     if (status < 0)
-        fuse_reply_err(op->req, tc_error_to_errno(status));
+        fuse_reply_err(op->req, walk_inode_errno(op, status));
     else
         fuse_reply_iov(op->req, &iov, 1);
     fop_end(op);
@@ -474,7 +425,7 @@ static void reply_xattr(void *arg, int status, const void *data, size_t len)
     struct fop *op = arg;
 
     if (status < 0)
-        fuse_reply_err(op->req, tc_error_to_errno(status));
+        fuse_reply_err(op->req, walk_inode_errno(op, status));
     else if (op->size == 0)
         fuse_reply_xattr(op->req, len);
     else if (len > op->size)

@@ -83,6 +83,7 @@ static void reply_open(void *arg, int status, const struct tc_entry *e TC_UNUSED
         if (fuse_reply_open(op->req, &fi) != 0)
             tc_release(op->m->client, op->file);
     }
+    lookup_release(op->m, op);
     fop_end(op);
 }
 

@@ -12,6 +12,9 @@
 #include <sys/stat.h>
 #include <sys/syscall.h>
 
+/* The end of a walk is not visible. This covers a few symbolic links and the file, each of which may be looked up twice. */
+#define RETRY_LOOKUPS 8
+
 static struct walk *slot_of(const struct fop *op)
 {
     return &op->m->walks[(unsigned)op->tid % WALKS_MAX];
@@ -47,7 +50,20 @@ int walk_errno(struct fop *op, int status)
     if (op->told_gone)
         return ENOENT;
     walk_of(op)->gone = true;
+    op->m->retry_lookups[(unsigned)op->tid % WALKS_MAX] = RETRY_LOOKUPS;
     return ESTALE;
+}
+
+int walk_inode_errno(struct fop *op, int status)
+{
+    return walk_errno(op, status == -TC_E_NOENT && !ino_is_view(op->ino) ? -TC_E_STALE : status);
+}
+
+bool walk_is_retry(const struct fop *op)
+{
+    uint8_t *left = &op->m->retry_lookups[(unsigned)op->tid % WALKS_MAX];
+
+    return *left > 0 && (*left)-- > 0;
 }
 
 /*
@@ -126,6 +142,7 @@ int walk_step(struct fop *op, int status, const struct tc_entry *e)
         w->last.hash = op->name_hash;
     }
     w->last.ino = status == 0 ? e->ino : 0;
+    w->gone = w->gone && status == 0; /* A walk ends at a missing name, and the next one may be repeated again. */
     if (status == 0)
         moved = has_moved(w, e, w->other.ino == e->ino);
     if (moved == WALK_AGAIN)

@@ -1,0 +1,131 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * LOOKUP, and the races between a path walk and other clients that it has to settle (docs/internals/FUSE.md 4).
+ *
+ * The kernel repeats a walk only once after ESTALE. A file that the second walk finds is therefore held open for a while, so that the
+ * caller can still use it if another client deletes that one too.
+ */
+#include <limits.h>
+#include <sys/stat.h>
+
+#include "fuse/guarded.h"
+#include "fuse/views.h"
+
+#define HOLD_NS (5 * NS_PER_S) /* Only an OPEN shows that the caller is done, and it may not send one. */
+
+struct held_file {
+    struct tc_mount *m;
+    struct tc_file *file;
+    uint64_t ino;
+    int tid;
+    struct env_timer timer;
+    struct held_file *prev, *next;
+};
+
+static void lookup_start(struct fop *op);
+
+/* ---- the reply ---- */
+
+static void size_updated(void *arg, int status TC_UNUSED)
+{
+    struct fop *op = arg;
+    struct tc_entry e = {.ino = op->found};
+
+    answer_entry(op, tc_attr_known(op->m->client, e.ino, &e.attr) ? 0 : -TC_E_STALE, &e, true);
+}
+
+static void answer(struct fop *op, int status, const struct tc_entry *e)
+{
+    int err = walk_step(op, status, e);
+
+    guarded_told_name(op->m, op->ino, op->name, err ? 0 : op->found);
+    if (err) {
+        tc_forget(op->m->client, op->found, 1);
+        fuse_reply_err(op->req, err);
+        fop_end(op);
+    } else if (status == 0 && tc_is_snapshots(op->ino)) {
+        view_enter(op, e);
+    } else { /* The reply must not change the kernel's size of a file that is being read (docs/internals/FUSE.md 3.6). */
+        op->call = status == 0 ? tc_size_update(op->m->client, op->found, size_updated, op) : NULL;
+        if (!op->call)
+            answer_entry(op, status, e, true);
+    }
+}
+
+/* ---- holding a file for the second walk ---- */
+
+static void hold_end(struct env_timer *t)
+{
+    struct held_file *h = container_of(t, struct held_file, timer);
+
+    env_timer_cancel(h->m->env, t);
+    tc_release(h->m->client, h->file);
+    DL_DELETE(h->m->held_files, h);
+    free(h);
+}
+
+void lookup_release(struct tc_mount *m, const struct fop *op)
+{
+    struct held_file *h, *next;
+
+    DL_FOREACH_SAFE(m->held_files, h, next)
+    {
+        if (!op || (h->tid == op->tid && h->ino == op->ino))
+            hold_end(&h->timer);
+    }
+}
+
+static void held(void *arg, int status, const struct tc_entry *e)
+{
+    struct fop *op = arg;
+
+    if (status == 0) {
+        struct held_file *h = tc_malloc(sizeof(*h));
+
+        *h = (struct held_file){.m = op->m, .file = op->file, .ino = op->found, .tid = op->tid, .timer.fn = hold_end};
+        DL_APPEND(op->m->held_files, h);
+        env_timer_set(op->m->env, &h->timer, env_now(op->m->env) + HOLD_NS);
+    } else {
+        tc_forget(op->m->client, op->found, 1);
+        op->found = 0;
+    }
+    if ((status == -TC_E_NOENT || status == -TC_E_STALE) && fop_may_retry(op))
+        lookup_start(op);
+    else
+        answer(op, status, e);
+}
+
+/* ---- the request ---- */
+
+static void looked_up(void *arg, int status, const struct tc_entry *e)
+{
+    struct fop *op = arg;
+
+    op->found = status == 0 ? e->ino : 0;
+    if (status == 0 && !S_ISDIR(e->attr.mode) && !ino_is_view(e->ino) && (op->retries || walk_is_retry(op)))
+        op->call = tc_open(op->m->client, e->ino, 0, &op->file, held, op);
+    else
+        answer(op, status, e);
+}
+
+static void lookup_start(struct fop *op)
+{
+    op->call = tc_lookup(op->m->client, op->ino, op->name, looked_up, op);
+}
+
+void op_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
+{
+    struct fop *op;
+
+    if (strlen(name) > NAME_MAX) {
+        if (!size_lookup(req, name))
+            fuse_reply_err(req, ENAMETOOLONG);
+        return;
+    }
+    if (handle_lookup(req, parent, name))
+        return;
+    op = fop_new(req, parent);
+    op->name = name;
+    walk_name(op, name);
+    lookup_start(op);
+}
