@@ -154,6 +154,11 @@ struct tc_call *tc_lookup_below(struct tc_client *c, uint64_t top, uint64_t pare
 /* The caller no longer refers to the inode: n references of those counted by successful lookup, make, link,
  * readdir-plus entries. */
 void tc_forget(struct tc_client *c, uint64_t ino, uint64_t n);
+/*
+ * The kernel is being given @ino, with a reference that has been counted, as @name in @dir. With @certain it has no other dentry for
+ * that inode. Returns false if it may have one elsewhere.
+ */
+bool tc_dentry_given(struct tc_client *c, uint64_t ino, uint64_t dir, const char *name, bool certain);
 /* A directory is opened, and closed again: what was removed stays for whoever has it open. @ino is referred to by the caller. */
 void tc_dir_open(struct tc_client *c, uint64_t ino);
 void tc_dir_close(struct tc_client *c, uint64_t ino);

@@ -12,6 +12,7 @@ client_sources = files(
   'inodes/generation.c',
   'inodes/horizon.c',
   'inodes/inodes.c',
+  'inodes/kernel_names.c',
   'inodes/kernel_size.c',
   'inodes/known.c',
   'inodes/lease.c',

@@ -31,6 +31,13 @@
 #define NODE_ENTRY (UINT64_C(1) << 63) /* the directory through which an inherited snapshot was entered */
 #define NODE_PATH (NODE_DEPTH | NODE_ENTRY)
 
+/* A second node ID for a live directory, which is used only as an operand of one rename (lookup.c). */
+#define NODE_STAND_IN NODE_ENTRY
+static inline bool is_stand_in(fuse_ino_t node)
+{
+    return (node & NODE_STAND_IN) && !ino_is_view(node & ~NODE_PATH);
+}
+
 /* The names that a thread looked up last (walk.c). */
 struct walk {
     int tid;      /* 0: nothing */
@@ -41,6 +48,10 @@ struct walk {
     struct {
         uint64_t parent, hash, ino; /* 0: none, or not found */
     } last, other;                  /* the last name, and the last one that is not this */
+    struct {
+        uint64_t parent, ino;
+    } moving;      /* a directory that it has found in a new parent, where the kernel may have failed to move the dentry */
+    bool stood_in; /* its last request was answered with a stand-in */
 };
 #define WALKS_MAX 4096
 
@@ -92,6 +103,7 @@ struct tc_mount {
     struct walk walks[WALKS_MAX]; /* by thread */
     uint8_t retry_lookups[WALKS_MAX]; /* walk.c: by thread */
     struct held_file *held_files;     /* lookup.c */
+    uint64_t stand_ins;
     struct told told[TOLD_MAX];
     struct fop *ops; /* in flight */
     struct env_timer interrupt_timer;
@@ -140,6 +152,8 @@ struct fop {
     uint64_t name_hash; /* lookups: of the name */
     int tid;
     bool told_gone; /* by its thread's last request but for lookups */
+    bool after_stand_in;
+    struct env_timer timer; /* repeats a lookup */
     uint32_t flags;
     size_t size;   /* readdir: room; xattr: size asked */
     bool plus;
@@ -254,6 +268,10 @@ int walk_step(struct fop *op, int status, const struct tc_entry *e); /* its answ
 void walk_over(struct fop *op);                    /* what the thread found counts no more */
 int walk_errno(struct fop *op, int status);        /* of an inode that the thread walked to */
 int walk_inode_errno(struct fop *op, int status);  /* the same for a request without a name, where NOENT is about the inode */
+void walk_getattr(struct fop *op);
+/* How to answer a lookup that has found a directory whose dentry may be in another parent. */
+enum walk_move { MOVE_DENTRY, MOVE_STAND_IN, MOVE_ASK_LATER };
+enum walk_move walk_moved_directory(struct fop *op);
 bool walk_is_retry(const struct fop *op);          /* Call it once for a lookup that has found a file. */
 
 struct range {

@@ -4,6 +4,9 @@
  *
  * The kernel repeats a walk only once after ESTALE. A file that the second walk finds is therefore held open for a while, so that the
  * caller can still use it if another client deletes that one too.
+ *
+ * A rename between directories holds the lock that the kernel needs to move a dentry, so it cannot look up a directory that another client
+ * has moved. Its second walk gets a stand-in: an uncacheable node that the kernel takes for a new directory. RENAME carries only names.
  */
 #include <limits.h>
 #include <sys/stat.h>
@@ -34,12 +37,37 @@ static void size_updated(void *arg, int status TC_UNUSED)
     answer_entry(op, tc_attr_known(op->m->client, e.ino, &e.attr) ? 0 : -TC_E_STALE, &e, true);
 }
 
+static void answer_stand_in(struct fop *op, const struct tc_entry *e)
+{
+    /* The node IDs vary, because the kernel may still have the dentry of an earlier stand-in. */
+    struct fuse_entry_param ep = {.ino = e->ino | NODE_STAND_IN | (++op->m->stand_ins << NODE_DEPTH_SHIFT & NODE_DEPTH), .generation = 1};
+
+    mount_attr(op->m, &e->attr, &ep.attr);
+    if (fuse_reply_entry(op->req, &ep) != 0)
+        tc_forget(op->m->client, e->ino, 1);
+    fop_end(op);
+}
+
+static void lookup_again(struct env_timer *t)
+{
+    lookup_start(container_of(t, struct fop, timer));
+}
+
 static void answer(struct fop *op, int status, const struct tc_entry *e)
 {
-    int err = walk_step(op, status, e);
+    bool moved = status == 0 && !tc_dentry_given(op->m->client, e->ino, op->ino, op->name, false) && S_ISDIR(e->attr.mode);
+    enum walk_move how = moved ? walk_moved_directory(op) : MOVE_DENTRY;
+    int err = how == MOVE_DENTRY ? walk_step(op, status, e) : 0;
 
     guarded_told_name(op->m, op->ino, op->name, err ? 0 : op->found);
-    if (err) {
+    if (how == MOVE_STAND_IN) {
+        answer_stand_in(op, e);
+    } else if (how == MOVE_ASK_LATER) {
+        tc_forget(op->m->client, op->found, 1);
+        op->call = NULL;
+        op->timer.fn = lookup_again;
+        env_timer_set(op->m->env, &op->timer, env_now(op->m->env) + NS_PER_MS);
+    } else if (err) {
         tc_forget(op->m->client, op->found, 1);
         fuse_reply_err(op->req, err);
         fop_end(op);
@@ -48,7 +76,7 @@ static void answer(struct fop *op, int status, const struct tc_entry *e)
     } else { /* The reply must not change the kernel's size of a file that is being read (docs/internals/FUSE.md 3.6). */
         op->call = status == 0 ? tc_size_update(op->m->client, op->found, size_updated, op) : NULL;
         if (!op->call)
-            answer_entry(op, status, e, true);
+            answer_entry(op, status, e, !moved); /* A GETATTR will show that the dentry has moved. */
     }
 }
 
@@ -120,6 +148,10 @@ void op_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
     if (strlen(name) > NAME_MAX) {
         if (!size_lookup(req, name))
             fuse_reply_err(req, ENAMETOOLONG);
+        return;
+    }
+    if (is_stand_in(parent)) { /* It was not the last component. Invalidations would not reach anything that is cached below it. */
+        fuse_reply_err(req, ESTALE);
         return;
     }
     if (handle_lookup(req, parent, name))

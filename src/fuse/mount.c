@@ -54,6 +54,7 @@ void fop_end(struct fop *op)
     if (op->state)
         op->free_state(op->state);
     free(op->check);
+    env_timer_cancel(op->m->env, &op->timer);
     DL_DELETE(op->m->ops, op);
     free(op);
 }

@@ -36,14 +36,22 @@ void answer_entry(struct fop *op, int status, const struct tc_entry *e, bool cac
 
 static void reply_entry(void *arg, int status, const struct tc_entry *e)
 {
-    answer_entry(arg, status, e, true);
+    struct fop *op = arg;
+
+    if (status == 0 && op->name)
+        (void)tc_dentry_given(op->m->client, e->ino, op->ino, op->name, true);
+    answer_entry(op, status, e, true);
 }
 
 /* Of an inode that the kernel may know: it takes the attributes of this answer whatever it was told meanwhile, so they
  * may not last. */
 static void reply_link(void *arg, int status, const struct tc_entry *e)
 {
-    answer_entry(arg, status, e, false);
+    struct fop *op = arg;
+
+    if (status == 0) /* It has several dentries now. */
+        (void)tc_dentry_given(op->m->client, e->ino, 0, "", false);
+    answer_entry(op, status, e, false);
 }
 
 static void answer_attr(struct fop *op, int status, const struct tc_entry *e, bool cacheable)
@@ -99,6 +107,7 @@ static void op_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi
     if (size_getattr(req, ino_of(mount_of(req), ino)))
         return;
     op = fop_new(req, ino);
+    walk_getattr(op);
     op->kind = FOP_GETATTR;
     attr_begin(op);
     op->call = tc_getattr(op->m->client, op->ino, reply_attr, op);
@@ -174,6 +183,7 @@ static void make(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mod
     struct fop *op = fop_new(req, parent);
     struct tc_cred cred = cred_of(req);
 
+    op->name = name;
     op->call = tc_make(op->m->client, op->ino, name, mode, rdev, target, &cred, true, reply_entry, op);
 }
 
@@ -227,6 +237,10 @@ static void op_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_
         fuse_reply_err(req, EINVAL);
         return;
     }
+    if (is_stand_in(parent) || is_stand_in(new_parent)) {
+        fuse_reply_err(req, ESTALE);
+        return;
+    }
     op = fop_new(req, parent);
     walk_over(op);
     guarded_rename(op, name, ino_of(op->m, new_parent), new_name, flags);
@@ -261,6 +275,7 @@ static bool fill(struct dir_fill *d, const char *name, uint64_t ino, uint32_t mo
     } else {
         if (e) {
             guarded_told_name(op->m, op->ino, name, ino);
+            (void)tc_dentry_given(op->m->client, ino, op->ino, name, false);
             mount_entry(op->m, e, &ep);
             view_node(op->node, e, &ep);
         } else {

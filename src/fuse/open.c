@@ -108,9 +108,11 @@ static void create_start(struct fop *op);
 
 static void reply_create(struct fop *op, const struct tc_entry *e)
 {
+    const struct create *c = op->state;
     struct fuse_entry_param ep;
     struct fuse_file_info fi;
 
+    (void)tc_dentry_given(op->m->client, e->ino, c->dir, op->name, !c->found.ino);
     mount_entry(op->m, e, &ep);
     if (!e->fresh)
         ep.attr_timeout = 0.0; /* The kernel does not check these attributes against intervening notifications. */

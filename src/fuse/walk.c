@@ -35,7 +35,8 @@ void walk_begin(struct fop *op)
     struct walk *w = slot_of(op);
 
     op->told_gone = op->tid && w->tid == op->tid && w->gone;
-    w->gone = false;
+    op->after_stand_in = w->tid == op->tid && w->stood_in;
+    w->gone = w->stood_in = false;
 }
 
 /*
@@ -74,7 +75,7 @@ bool walk_is_retry(const struct fop *op)
  * asks for the rename to be done, and the metadata group decides (docs/internals/FUSE.md 4). Calls that make a name fail with
  * whatever its lookup says, and need no such care: what the thread does is asked of the kernel.
  */
-enum in_rename { NOT_IN_RENAME, IN_RENAME, IN_EXCHANGE, NOT_KNOWN };
+enum in_rename { NOT_IN_RENAME, IN_RENAME, IN_EXCHANGE, NOT_KNOWN, RUNNING };
 
 static enum in_rename in_rename(int tid)
 {
@@ -84,7 +85,7 @@ static enum in_rename in_rename(int tid)
     if (caller_read(tid, "syscall", text, sizeof(text)) <= 0)
         return NOT_KNOWN;
     if (sscanf(text, "%lu %*x %*x %*x %*x %lx", &call, &flags) != 2)
-        return NOT_KNOWN; /* "running" */
+        return RUNNING; /* It has sent the request, but is not asleep yet. */
 #ifdef SYS_rename
     if (call == SYS_rename)
         return IN_RENAME;
@@ -113,7 +114,7 @@ static enum moved has_moved(struct walk *w, const struct tc_entry *e, bool same)
     if (w->told && !one_name)
         return UNMOVED;
     if (!w->again || w->told)
-        return in == NOT_KNOWN && !one_name ? UNMOVED : WALK_AGAIN;
+        return in >= NOT_KNOWN && !one_name ? UNMOVED : WALK_AGAIN;
     return renames && in != IN_EXCHANGE ? ASK_SERVER : UNMOVED;
 }
 
@@ -129,6 +130,40 @@ void walk_name(struct fop *op, const char *name)
         walk_of(op)->gone = true;
 }
 
+static void walk_restarted(struct walk *w)
+{
+    *w = (struct walk){.tid = w->tid, .again = true, .gone = w->gone, .moving = w->moving};
+}
+
+/* A walk checks the permissions of each directory that it enters. That shows a new walk, and a dentry that the kernel has moved. */
+void walk_getattr(struct fop *op)
+{
+    struct walk *w = slot_of(op);
+
+    if (w->tid != op->tid)
+        return;
+    if (w->told && w->last.parent == op->ino)
+        walk_restarted(w);
+    if (w->moving.ino == op->node) {
+        (void)tc_dentry_given(op->m->client, op->ino, w->moving.parent, "", true);
+        w->moving.ino = 0;
+    }
+}
+
+/* A rename that asks for the directory again without having used it has failed to move the dentry, and will not get a third walk. */
+enum walk_move walk_moved_directory(struct fop *op)
+{
+    struct walk *w = walk_of(op);
+    enum in_rename in = w->moving.ino == op->found || op->after_stand_in ? in_rename(op->tid) : NOT_IN_RENAME;
+
+    if (in == RUNNING && fop_may_retry(op))
+        return MOVE_ASK_LATER;
+    w->stood_in = in == IN_RENAME || in == IN_EXCHANGE;
+    w->moving.parent = op->ino;
+    w->moving.ino = w->stood_in ? 0 : op->found;
+    return w->stood_in ? MOVE_STAND_IN : MOVE_DENTRY;
+}
+
 int walk_step(struct fop *op, int status, const struct tc_entry *e)
 {
     struct walk *w = walk_of(op);
@@ -136,7 +171,7 @@ int walk_step(struct fop *op, int status, const struct tc_entry *e)
 
     if (w->last.parent != op->ino || w->last.hash != op->name_hash) { /* else the kernel asks once more, having dropped what it had */
         if (w->told)
-            *w = (struct walk){.tid = op->tid, .again = true, .gone = w->gone};
+            walk_restarted(w);
         w->other = w->last;
         w->last.parent = op->ino;
         w->last.hash = op->name_hash;
@@ -145,8 +180,10 @@ int walk_step(struct fop *op, int status, const struct tc_entry *e)
     w->gone = w->gone && status == 0; /* A walk ends at a missing name, and the next one may be repeated again. */
     if (status == 0)
         moved = has_moved(w, e, w->other.ino == e->ino);
-    if (moved == WALK_AGAIN)
+    if (moved == WALK_AGAIN) { /* The next walk must ask for the parent's attributes, even if it begins there. */
         w->again = w->told = true;
+        (void)fuse_lowlevel_notify_inval_inode(op->m->se, op->node, -1, 0);
+    }
     return moved == UNMOVED ? 0 : moved == WALK_AGAIN ? ESTALE : ENOENT;
 }
 

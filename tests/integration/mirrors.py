@@ -106,9 +106,8 @@ class MirrorCluster(Cluster):
 class Changes:
     """Random changes in @source and in @outside, which exchange files and trees. Each is made through one of the @mounts."""
 
-    # The paths are chosen from an outdated listing. A rename may fail with ESTALE after the other mount has moved a directory.
-    EXPECTED = (errno.ENOENT, errno.EEXIST, errno.ENOTDIR, errno.EISDIR, errno.ENOTEMPTY, errno.EINVAL, errno.ELOOP, errno.EPERM,
-                errno.ESTALE)
+    # The paths are chosen from an outdated listing.
+    EXPECTED = (errno.ENOENT, errno.EEXIST, errno.ENOTDIR, errno.EISDIR, errno.ENOTEMPTY, errno.EINVAL, errno.ELOOP, errno.EPERM)
 
     def __init__(self, cluster, mounts, source, outside, rnd):
         self.c, self.mounts, self.tops, self.rnd = cluster, mounts, (source, source, source, outside), rnd

@@ -23,13 +23,6 @@ def move_errors(run, source, target):
     return errors
 
 
-def look_up_directories(run, mount, *paths):
-    """As mv does. The kernel fails with ESTALE if a rename is the first call to find a directory that another client has moved."""
-    for path in paths:
-        if run.model.find(path) and run.model.find(path).kind == DIRECTORY:
-            os.lstat(run.at(mount, path))
-
-
 def unrelated(source, target):
     return source and not (target + '/').startswith(source + '/') and not (source + '/').startswith(target + '/')
 
@@ -67,7 +60,6 @@ def rename(run, mount, user, source, path):
     node = run.existing(source)
     old = run.entry(path, *[DIRECTORY] if node.kind == DIRECTORY else [FILE, SYMLINK])
     require(unrelated(source, path) and old is not node and not (old and (old.children or old.snapshots or old.unsynced)))
-    look_up_directories(run, mount, source, path)
     with run.call(user, run.model.may_move(user, source, path), move_errors(run, source, path)):
         os.rename(run.at(mount, source), run.at(mount, path))
     if old:
@@ -79,7 +71,6 @@ def rename(run, mount, user, source, path):
 def exchange(run, mount, user, source, path):
     model, one, other = run.model, run.existing(source), run.existing(path)
     require(path and unrelated(source, path) and one is not other)
-    look_up_directories(run, mount, source, path)
     with run.call(user, model.may_move(user, source, path) and model.may_move(user, path, source),
                   move_errors(run, source, path) + move_errors(run, path, source)):
         system.rename(run.at(mount, source), run.at(mount, path), system.RENAME_EXCHANGE)

@@ -322,6 +322,7 @@ struct inode {
     unsigned discarding; /* invalidations of pages whose write failed: fsync waits for them */
     uint64_t kernel_size_min, kernel_size_max; /* bounds of the size that the kernel has cached */
     struct size_update *size_update;
+    uint64_t kernel_dentry; /* kernel_names.c: the location of the kernel's only dentry; 0 if that is not known */
     /* Until when attributes of this inode, names of this directory, may be cached outside (outside.c). */
     uint64_t attr_given, names_given;
     uint64_t attr_gives; /* how often */

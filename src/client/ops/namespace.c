@@ -4,6 +4,7 @@
  *
  * Each is one request. Its answer, which bears the directory's change, updates what is cached of names here.
  */
+#include "client/inodes/kernel_names.h"
 #include "client/ops/ops.h"
 #include "client/writeback/stream.h"
 
@@ -456,7 +457,9 @@ static void rename_done(struct rpc *r, int status, const void *res)
     (void)take_dir(c, r, from, e, true);
     if (e->has_dir2 && e->dir2.ino == to->ino)
         inode_take_attr(c, to, &e->dir2, false, true);
-    (void)take_entry(c, r, e, true);
+    kernel_name_moved(take_entry(c, r, e, true), from->ino, mv->name, to->ino, mv->new_name);
+    if (e->has_replaced && (mv->flags & RENAME_EXCHANGE))
+        kernel_name_moved(inode_find(c, e->replaced.ino), to->ino, mv->new_name, from->ino, mv->name);
     take_replaced(c, e);
     change = e->has_dir ? e->dir.change : 0;
     /* Were both names of one inode, nothing happened: the old name may still be there. */

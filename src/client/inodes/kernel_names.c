@@ -1,0 +1,41 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Tracks where the kernel has its dentry for an inode. That can differ from the inode's real name, because the kernel learns of another
+ * client's rename only when it looks the name up again (docs/internals/FUSE.md 4).
+ *
+ * A directory has one dentry, which a lookup moves if it can. Any other inode gets one dentry for each name, and is tracked only while it
+ * has exactly one. The location is unknown if the kernel may have received the inode before an eviction or a takeover.
+ */
+#include "client/inodes/kernel_names.h"
+
+#include <sys/stat.h>
+#include <xxhash.h>
+
+#include "client/takeover/resume.h"
+
+/* Only a change of the parent matters for a directory. The result is never 0. */
+static uint64_t location(const struct inode *i, uint64_t dir, const char *name)
+{
+    return S_ISDIR(i->attr.mode) ? dir : XXH3_64bits_withSeed(name, strlen(name), dir) | 1;
+}
+
+bool tc_dentry_given(struct tc_client *c, uint64_t ino, uint64_t dir, const char *name, bool certain)
+{
+    struct inode *i = inode_find(c, ino);
+    uint64_t here;
+
+    if (!i || ino_is_view(ino))
+        return true;
+    here = location(i, dir, name);
+    if (certain || (i->lookups == 1 && !c->evict.lookups_lost && !session_took_over(&c->link)))
+        i->kernel_dentry = here;
+    else if (i->kernel_dentry != here)
+        i->kernel_dentry = 0;
+    return i->kernel_dentry == here;
+}
+
+void kernel_name_moved(struct inode *i, uint64_t dir, const char *name, uint64_t new_dir, const char *new_name)
+{
+    if (i && i->kernel_dentry == location(i, dir, name))
+        i->kernel_dentry = location(i, new_dir, new_name);
+}

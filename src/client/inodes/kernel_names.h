@@ -1,0 +1,8 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Where the kernel has its dentry for an inode. kernel_names.c explains the rules. */
+#pragma once
+
+#include "client/inodes/inodes.h"
+
+/* This client has renamed @i, which may be NULL, so the kernel moves the dentry. */
+void kernel_name_moved(struct inode *i, uint64_t dir, const char *name, uint64_t new_dir, const char *new_name);
