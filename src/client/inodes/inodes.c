@@ -87,6 +87,26 @@ void inode_unpin(struct tc_client *c, struct inode *i)
         inode_check_dead(c, i);
 }
 
+/* Something here has the inode open: it is kept, and what ends another lease leaves O. */
+void inode_opened(struct inode *i)
+{
+    inode_pin(i);
+    i->opens++;
+    /* The kernel refers to whatever it has open, even if it looked the inode up through a previous daemon. Counting that
+     * reference means that an inode with cached pages keeps a lookup count above zero until the kernel evicts it. */
+    if (i->c->cfg.invalidate_inode && i->lookups == 0)
+        i->lookups = 1;
+}
+
+void inode_closed(struct tc_client *c, struct inode *i)
+{
+    ASSERT(i->opens > 0);
+    i->opens--;
+    if (i->opens == 0 && i->held == LEASE_O && i->phase == RECALL_IDLE)
+        lease_release(c, i);
+    inode_unpin(c, i);
+}
+
 void inodes_fini(struct tc_client *c)
 {
     struct inode *i, *tmp;
@@ -253,8 +273,12 @@ void tc_forget(struct tc_client *c, uint64_t ino, uint64_t n)
     if (!i)
         return;
     i->lookups -= MIN(n, i->lookups);
-    if (i->lookups == 0)
+    if (i->lookups == 0 && i->kernel_holds) {
+        i->kernel_holds = false;
+        inode_closed(c, i);
+    } else if (i->lookups == 0) {
         inode_check_dead(c, i);
+    }
 }
 
 bool tc_referenced(struct tc_client *c, uint64_t ino)

@@ -322,6 +322,7 @@ struct inode {
     unsigned discarding; /* invalidations of pages whose write failed: fsync waits for them */
     uint64_t kernel_size_min, kernel_size_max; /* bounds of the size that the kernel has cached */
     struct size_update *size_update;
+    bool kernel_holds;      /* it has been deleted, and counts as open until the kernel forgets it */
     uint64_t kernel_dentry; /* kernel_names.c: the location of the kernel's only dentry; 0 if that is not known */
     /* Until when attributes of this inode, names of this directory, may be cached outside (outside.c). */
     uint64_t attr_given, names_given;
@@ -563,6 +564,8 @@ void outside_fini(struct tc_client *c);
 
 struct inode *inode_find(struct tc_client *c, uint64_t ino); /* NULL: not known */
 struct inode *inode_get(struct tc_client *c, uint64_t ino);  /* made if need be; touches the LRU */
+void inode_opened(struct inode *i);
+void inode_closed(struct tc_client *c, struct inode *i);
 void inode_pin(struct inode *i);
 void inode_unpin(struct tc_client *c, struct inode *i);
 void inode_free(struct tc_client *c, struct inode *i); /* nothing is held or under way */

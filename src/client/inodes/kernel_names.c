@@ -39,3 +39,12 @@ void kernel_name_moved(struct inode *i, uint64_t dir, const char *name, uint64_t
     if (i && i->kernel_dentry == location(i, dir, name))
         i->kernel_dentry = location(i, new_dir, new_name);
 }
+
+/* Without its only dentry, the kernel forgets the inode as soon as nothing uses it. Another, outdated dentry could keep it indefinitely. */
+void kernel_name_deleted(struct inode *i, uint64_t dir, const char *name)
+{
+    if (i->attr.nlink > 0 || S_ISDIR(i->attr.mode) || i->lookups == 0 || i->kernel_holds || i->kernel_dentry != location(i, dir, name))
+        return;
+    i->kernel_holds = true;
+    inode_opened(i);
+}

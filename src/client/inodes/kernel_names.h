@@ -6,3 +6,5 @@
 
 /* This client has renamed @i, which may be NULL, so the kernel moves the dentry. */
 void kernel_name_moved(struct inode *i, uint64_t dir, const char *name, uint64_t new_dir, const char *new_name);
+/* This client has deleted a name of @i. If it was the last, the inode is kept for any bind mount or O_PATH descriptor. */
+void kernel_name_deleted(struct inode *i, uint64_t dir, const char *name);

@@ -8,26 +8,6 @@
 #include "client/inodes/kernel_size.h"
 #include "client/ops/ops.h"
 
-/* Something here has the inode open: it is kept, and what ends another lease leaves O. */
-static void inode_opened(struct inode *i)
-{
-    inode_pin(i);
-    i->opens++;
-    /* The kernel refers to whatever it has open, even if it looked the inode up through a previous daemon. Counting that
-     * reference means that an inode with cached pages keeps a lookup count above zero until the kernel evicts it. */
-    if (i->c->cfg.invalidate_inode && i->lookups == 0)
-        i->lookups = 1;
-}
-
-static void inode_closed(struct tc_client *c, struct inode *i)
-{
-    ASSERT(i->opens > 0);
-    i->opens--;
-    if (i->opens == 0 && i->held == LEASE_O && i->phase == RECALL_IDLE)
-        lease_release(c, i);
-    inode_unpin(c, i);
-}
-
 void tc_dir_open(struct tc_client *c, uint64_t ino)
 {
     c->counts.ops[MOUNT_OP_OPENDIR]++;

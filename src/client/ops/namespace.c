@@ -210,7 +210,7 @@ struct tc_call *tc_link(struct tc_client *c, uint64_t ino, uint64_t parent, cons
 }
 
 /* What lost a name by our own mutation. */
-static void take_replaced(struct tc_client *c, const struct entry_res *e)
+static void take_replaced(struct tc_client *c, const struct entry_res *e, const struct inode *d, const char *name)
 {
     struct inode *i;
 
@@ -221,6 +221,7 @@ static void take_replaced(struct tc_client *c, const struct entry_res *e)
         return;
     i->alone = e->alone;
     inode_take_attr(c, i, &e->replaced, false, true);
+    kernel_name_deleted(i, d->ino, name);
 }
 
 /* The condition on a name, kept for the life of a call (PROTOCOL 9.6). */
@@ -282,7 +283,7 @@ static void unlink_done(struct rpc *r, int status, const void *res)
     if (status == 0) {
         (void)take_dir(c, r, call->ino, e, true);
         name_changed(c, call->ino, u->name, 0, e->has_dir ? e->dir.change : 0, u->stamp);
-        take_replaced(c, e);
+        take_replaced(c, e, call->ino, u->name);
         if (u->dir)
             claim_removed(c, call->ino);
     } else if (status == -TC_E_NOENT && !r->here) {
@@ -460,7 +461,7 @@ static void rename_done(struct rpc *r, int status, const void *res)
     kernel_name_moved(take_entry(c, r, e, true), from->ino, mv->name, to->ino, mv->new_name);
     if (e->has_replaced && (mv->flags & RENAME_EXCHANGE))
         kernel_name_moved(inode_find(c, e->replaced.ino), to->ino, mv->new_name, from->ino, mv->name);
-    take_replaced(c, e);
+    take_replaced(c, e, to, mv->new_name);
     change = e->has_dir ? e->dir.change : 0;
     /* Were both names of one inode, nothing happened: the old name may still be there. */
     unmoved = !r->here && (!e->has_attr || (!S_ISDIR(e->attr.mode) && e->attr.nlink > 1));
