@@ -7,6 +7,8 @@
  */
 #include "meta/server/server_internal.h"
 
+#include <sys/stat.h>
+
 #include "common/base/test_rules.h"
 #include "meta/server/server_contention.h"
 #include "meta/server/server_expect.h"
@@ -120,6 +122,21 @@ static void tell_attr(struct meta_op *op, uint64_t ino)
         lease_recall_x(s->lead->leases, &op->lease, ino, &x->lease, RECALL_ATTR, f.gterm, f.gcount, now);
 }
 
+/*
+ * Invalidating a name detaches every mount below it, although the operation may still fail. So the name of a directory is left to expire,
+ * which is what a client does when it loses the parent's whole lease (PROTOCOL 3.2).
+ */
+static bool must_expire(struct meta_op *op, const struct ns_name *name)
+{
+    const struct lease_ref *r = lease_refs_of(op->s->lead->leases, name->dir);
+    uint64_t ino;
+    uint32_t mode;
+
+    while (r && r->session->id == op->session)
+        r = r->next;
+    return r && fsm_dentry(op->s->fsm, name->dir, name->name, &ino, &mode) == 0 && S_ISDIR(mode);
+}
+
 /* Invalidates the names that it changes, and the attributes of the inodes that gain or lose one. */
 static void tell_names(struct meta_op *op)
 {
@@ -128,7 +145,7 @@ static void tell_names(struct meta_op *op)
     if (o.n_names == 0)
         return;
     for (unsigned i = 0; i < o.n_names; i++) {
-        uint32_t kind = contention_change(op->s, o.names[i].dir, op->session) ? RECALL_ALL : RECALL_ENTRY;
+        uint32_t kind = contention_change(op->s, o.names[i].dir, op->session) || must_expire(op, &o.names[i]) ? RECALL_ALL : RECALL_ENTRY;
 
         lease_recall_s(op->s->lead->leases, &op->lease, o.names[i].dir, op->session, kind, o.names[i].name, env_now(op->s->env));
     }
