@@ -253,8 +253,9 @@ struct tc_file *tc_file_new(struct tc_client *c, uint64_t ino, uint32_t flags);
 uint32_t tc_file_flags(const struct tc_file *f); /* as it was opened */
 /* It is mapped: what is read through it is cached outside from now on, also with TC_OPEN_UNCACHED. */
 void tc_file_mapped(struct tc_file *f);
-/* Updates the kernel's size of the file if it is open for reading and may be wrong. Otherwise returns NULL and calls nothing. */
-struct tc_call *tc_size_update(struct tc_client *c, uint64_t ino, tc_status_fn *fn, void *arg);
+/* Updates the kernel's size of the file if it may be wrong and the file is open with any of the flags @users.
+ * Otherwise returns NULL and calls nothing. */
+struct tc_call *tc_size_update(struct tc_client *c, uint64_t ino, uint32_t users, tc_status_fn *fn, void *arg);
 /* The kernel is about to take @size from the answer to a truncate. */
 void tc_size_truncated(struct tc_client *c, uint64_t ino, uint64_t size);
 /* The newest attributes that this client has seen, for the kernel. They are current only under a lease. False: there are none. */

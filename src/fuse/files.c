@@ -154,7 +154,7 @@ static void write_pages_dropped(void *arg)
     struct fop *op = arg;
 
     if (op->went > op->off) /* the kernel counts an append from its own end of file, which another mount has moved */
-        op->call = tc_size_update(op->m->client, op->ino, write_size_updated, op);
+        op->call = tc_size_update(op->m->client, op->ino, TC_OPEN_READ | TC_OPEN_WRITE, write_size_updated, op);
     if (!op->call)
         write_size_updated(op, 0);
 }
@@ -401,7 +401,7 @@ static void reply_locked(void *arg, int status)
 {
     struct fop *op = arg;
 
-    op->call = status == 0 ? tc_size_update(op->m->client, op->ino, lock_size_updated, op) : NULL;
+    op->call = status == 0 ? tc_size_update(op->m->client, op->ino, TC_OPEN_READ | TC_OPEN_WRITE, lock_size_updated, op) : NULL;
     if (!op->call)
         reply_status(op, status);
 }

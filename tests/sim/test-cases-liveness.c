@@ -83,7 +83,7 @@ static void query(struct play *p)
     FINISHES(tc_snapshot_list, p->ino, 0, on_bytes);
     FINISHES(tc_snapshot_diff, &(struct snapshot_diff_req){.older = p->ino, .newer = p->ino}, on_bytes);
     FINISHES(tc_trash_list, &(struct trash_list_req){.dir = p->ino}, on_bytes);
-    FINISHES(tc_size_update, p->ino, on_status);
+    FINISHES(tc_size_update, p->ino, TC_OPEN_READ | TC_OPEN_WRITE, on_status);
 }
 
 static void use_file(struct play *p, struct tc_file *f)

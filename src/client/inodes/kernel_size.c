@@ -14,6 +14,9 @@
  * the lock may be waiting for the next lease, and bring more data. So attributes of an open file are sent only after an update, and
  * change nothing.
  *
+ * Appends: the kernel derives the file offset after an append from its size. A file that is open only for appending is not followed,
+ * but its size is updated when a lock is granted, and after an append that went beyond the kernel's end of the file.
+ *
  * The client keeps a lower and an upper bound of the kernel's size, so that a file whose size only this mount changes needs no
  * update. An update runs under the lease, because it cancels any GETATTR in flight and must leave the current size.
  */
@@ -31,13 +34,13 @@ struct size_update {
     struct waitq calls;
 };
 
-static bool open_for_reading(const struct inode *i)
+static bool open_with(const struct inode *i, uint32_t flags)
 {
     const struct tc_file *f;
 
     DL_FOREACH(i->files, f)
     {
-        if (f->flags & TC_OPEN_READ)
+        if (f->flags & flags)
             return true;
     }
     return false;
@@ -88,7 +91,7 @@ void tc_size_truncated(struct tc_client *c, uint64_t ino, uint64_t size)
     i->kernel_size_min = size;
     i->truncated_here = true;
     /* With a reader, a READ may be answered before the kernel has processed the answer to the truncate. */
-    i->kernel_size_max = open_for_reading(i) ? MAX(i->kernel_size_max, size) : size;
+    i->kernel_size_max = open_with(i, TC_OPEN_READ) ? MAX(i->kernel_size_max, size) : size;
 }
 
 bool tc_attr_known(struct tc_client *c, uint64_t ino, struct attr *ret_attr)
@@ -174,24 +177,31 @@ bool kernel_size_wait(struct tc_call *call, uint64_t size, uint64_t off, uint64_
 
 struct follow_call {
     struct tc_call call;
+    uint32_t users;
     unsigned tries;
 };
 
-static bool is_followed(const struct tc_client *c, const struct inode *i)
+/* @users: the flags of the open files to which the size matters. */
+static bool is_followed(const struct tc_client *c, const struct inode *i, uint32_t users)
 {
-    return c->cfg.update_size && !c->leave.asked && !ino_is_view(i->ino) && open_for_reading(i);
+    return c->cfg.update_size && !c->leave.asked && !ino_is_view(i->ino) && open_with(i, users);
 }
 
-bool kernel_size_doubtful(struct tc_client *c, struct inode *i)
+static bool is_doubtful(struct tc_client *c, struct inode *i, uint32_t users)
 {
     uint64_t size;
 
-    if (!is_followed(c, i))
+    if (!is_followed(c, i, users))
         return false;
     size = size_now(i);
     if (!lease_s_ok(c, i) && !kernel_size_admits(c, i))
         return true;
     return update_pending(i) || i->kernel_size_min < size || (i->kernel_size_max > size && !i->truncated_here);
+}
+
+bool kernel_size_doubtful(struct tc_client *c, struct inode *i)
+{
+    return is_doubtful(c, i, TC_OPEN_READ);
 }
 
 bool kernel_size_wait_attr(struct tc_call *call, unsigned *tries)
@@ -201,9 +211,11 @@ bool kernel_size_wait_attr(struct tc_call *call, unsigned *tries)
 
 static void follow_tick(struct tc_call *call)
 {
-    if (is_followed(call->c, call->ino) && !kernel_size_admits(call->c, call->ino) && lease_need_s(call, call->ino))
+    struct follow_call *f = container_of(call, struct follow_call, call);
+
+    if (is_followed(call->c, call->ino, f->users) && !kernel_size_admits(call->c, call->ino) && lease_need_s(call, call->ino))
         return;
-    if (!kernel_size_wait_attr(call, &container_of(call, struct follow_call, call)->tries))
+    if (!is_doubtful(call->c, call->ino, f->users) || !update_await(call, &f->tries))
         call_finish(call, 0);
 }
 
@@ -223,21 +235,22 @@ static void follow_answer(struct tc_call *call, int status)
 static const struct call_kind follow_kind = {
     .size = sizeof(struct follow_call), .tick = follow_tick, .answer = follow_answer, .fini = follow_fini};
 
-static struct tc_call *follow_new(struct tc_client *c, struct inode *i, tc_status_fn *fn, void *arg)
+static struct tc_call *follow_new(struct tc_client *c, struct inode *i, uint32_t users, tc_status_fn *fn, void *arg)
 {
     struct tc_call *call = call_new(&c->calls, &follow_kind, arg);
 
     call->fn.status = fn;
+    container_of(call, struct follow_call, call)->users = users;
     call->ino = i;
     inode_pin(i);
     return call;
 }
 
-struct tc_call *tc_size_update(struct tc_client *c, uint64_t ino, tc_status_fn *fn, void *arg)
+struct tc_call *tc_size_update(struct tc_client *c, uint64_t ino, uint32_t users, tc_status_fn *fn, void *arg)
 {
     struct inode *i = inode_find(c, ino);
 
-    return i && kernel_size_doubtful(c, i) ? call_start(follow_new(c, i, fn, arg)) : NULL;
+    return i && is_doubtful(c, i, users) ? call_start(follow_new(c, i, users, fn, arg)) : NULL;
 }
 
 void kernel_size_unfollow(struct tc_client *c, struct tc_file *f)
@@ -265,7 +278,7 @@ static void follow_listed(struct env_timer *t)
             break;
         kernel_size_unfollow(c, f);
         f->ino->followed = true;
-        call = follow_new(c, f->ino, NULL, NULL);
+        call = follow_new(c, f->ino, TC_OPEN_READ, NULL, NULL);
         call->deadline = UINT64_MAX;
         call_wake(call);
     }
