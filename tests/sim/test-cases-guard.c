@@ -95,13 +95,38 @@ static void race_chown(struct actor *a)
     ck_assert_uint_gt(refused, 0);
 }
 
+/* Snapshots reuse inode numbers. A descriptor from a deleted one must not read the version in a later one, whose mode may forbid that. */
+static void outlive_snapshot(struct actor *a)
+{
+    struct scene *s = a->arg;
+    struct tc_file *old, *current;
+    uint64_t root, view;
+
+    ck_assert_int_eq(make_file(a, 6), 0);
+    ck_assert_int_eq(a_snapshot(a, INO_ROOT, "s"), 0);
+    root = a->ino;
+    ck_assert_int_eq(a_lookup(a, root, "f"), 0);
+    view = a->ino;
+    ck_assert_int_eq(a_open(a, view, TC_OPEN_READ, &old), 0);
+    ck_assert_int_eq(a_write(a, s->f, "secret", 6, 0, false), 0);
+    do {
+        ck_assert_int_eq(a_snapshot_remove(a, INO_ROOT, "s"), 0);
+        ck_assert_int_eq(a_snapshot(a, INO_ROOT, "s"), 0);
+    } while (a->ino != root);
+    ck_assert_int_eq(a_read(a, old, 0, 6), -TC_E_STALE);
+    a_release(a, old, a->cl->kills);
+    ck_assert_int_eq(a_open(a, view, TC_OPEN_READ, &current), 0);
+    ck_assert_int_eq(a_read(a, current, 0, 6), 0);
+    ck_assert_mem_eq(a->data, "secret", 6);
+}
+
 static void play(actor_fn *fn)
 {
     for (int behind = 0; behind < 2; behind++) {
-        struct scene s = {.behind = behind};
+        struct scene s = {.behind = behind, .snapshots = true};
 
         ck_assert(scene_start(&s, 2, NULL));
-        ck_assert_msg(scene_wait(&s, &actor_new(&s.c->clients[0], fn, &s)->done, 200000), "%s", s.c->why);
+        ck_assert_msg(scene_wait(&s, &actor_new(&s.c->clients[0], fn, &s)->done, 2000000), "%s", s.c->why);
         cluster_free(s.c);
     }
 }
@@ -118,9 +143,15 @@ START_TEST(owner_changes)
 }
 END_TEST
 
+START_TEST(reused_view)
+{
+    play(outlive_snapshot);
+}
+END_TEST
+
 int main(void)
 {
-    const TTest *const tests[] = {unchecked_inodes, owner_changes};
+    const TTest *const tests[] = {unchecked_inodes, owner_changes, reused_view};
 
     return cases_run("guard", tests, ARRAY_SIZE(tests));
 }

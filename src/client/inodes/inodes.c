@@ -102,6 +102,7 @@ void inode_closed(struct tc_client *c, struct inode *i)
 {
     ASSERT(i->opens > 0);
     i->opens--;
+    i->view_reused = i->view_reused && i->opens > 0;
     if (i->opens == 0 && i->held == LEASE_O && i->phase == RECALL_IDLE)
         lease_release(c, i);
     inode_unpin(c, i);
@@ -145,6 +146,8 @@ void inode_take_attr(struct tc_client *c, struct inode *i, const struct attr *a,
 {
     if (a->ino != i->ino)
         return;
+    if (ino_is_view(i->ino) && i->files && i->attr_known && a->below > i->attr.below)
+        i->view_reused = true;
     /* What is written from here on is later. Else the group keeps this time, and stat() here said another one. */
     c->link.last_time = MAX(c->link.last_time, a->ctime);
     /* Answers to our own mutations do not say so, and may be newer than the one that did. */

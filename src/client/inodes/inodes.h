@@ -322,6 +322,7 @@ struct inode {
     unsigned discarding; /* invalidations of pages whose write failed: fsync waits for them */
     uint64_t kernel_size_min, kernel_size_max; /* bounds of the size that the kernel has cached */
     struct size_update *size_update;
+    bool view_reused;       /* it is open, but its snapshot was deleted and a newer one has taken over the inode number */
     bool kernel_holds;      /* it has been deleted, and counts as open until the kernel forgets it */
     uint64_t kernel_dentry; /* kernel_names.c: the location of the kernel's only dentry; 0 if that is not known */
     /* Until when attributes of this inode, names of this directory, may be cached outside (outside.c). */

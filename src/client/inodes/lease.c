@@ -88,6 +88,10 @@ bool lease_need_s(struct tc_call *call, struct inode *i)
 {
     struct tc_client *c = call->c;
 
+    if (i->view_reused) { /* Those who have it open were permitted to read another version, and would share its page cache. */
+        call_finish(call, -TC_E_STALE);
+        return true;
+    }
     if (lease_s_ok(c, i) || tc_is_snapshots(i->ino)) /* A list of snapshots is never leased or cached (PROTOCOL 13.14). */
         return false;
     if (saved_wait(call, i))
