@@ -18,6 +18,8 @@ default_tests = [
   'mount-memory',
   'relay routes',
   'shares',
+  'shared-names',
+  'permission-races',
   'trash',
   'trash-restore',
   'crash',

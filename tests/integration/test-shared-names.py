@@ -1,0 +1,155 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""What one client does to a name does not disturb the path walks, mounts and file offsets of another."""
+import contextlib
+import ctypes
+import errno
+import fcntl
+import itertools
+import os
+import sys
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+from cluster import Cluster, fails_with, have_root, need_fuse, read, sh, wait_until, write, write_tree
+
+AT_FDCWD, RENAME_EXCHANGE = -100, 2
+libc = ctypes.CDLL(None, use_errno=True)
+
+
+def lock_files(a, b):
+    def cycle(top):
+        for _ in range(300):
+            os.close(os.open(top + '/lock', os.O_CREAT | os.O_RDWR))
+            fails_with(errno.ENOENT, os.unlink, top + '/lock')
+
+    with ThreadPoolExecutor() as pool:
+        list(pool.map(cycle, (a, b)))
+
+
+def replaced_files(a, b):
+    def replace(times):
+        for _ in range(times):
+            write(b + '/new', 'text')
+            os.rename(b + '/new', b + '/file')
+
+    replace(1)
+    with ThreadPoolExecutor() as pool:
+        replacing = pool.submit(replace, 100)
+        while not replacing.done():
+            assert read(a + '/file') == 'text'
+        replacing.result()
+
+
+def moved_directories(a, b):
+    """The rename is the first call that meets the directory in its new parent."""
+    for n, (target, relative, in_use) in enumerate(itertools.product(('old', 'new', 'third'), (False, True), (False, True))):
+        write_tree('%s/%d' % (a, n), {'old/d/file': 'text', 'new/file': '', 'third/file': ''})
+        fds = {name: os.open('%s/%d/%s' % (a, n, name), os.O_RDONLY) for name in ['old', 'new', 'third'] + ['old/d'] * in_use}
+        inode = os.stat('%s/%d/old/d' % (a, n)).st_ino
+        os.rename('%s/%d/old/d' % (b, n), '%s/%d/new/d' % (b, n))
+        if relative:
+            os.rename('d', 'e', src_dir_fd=fds['new'], dst_dir_fd=fds[target])
+        else:
+            os.rename('%s/%d/new/d' % (a, n), '%s/%d/%s/e' % (a, n, target))
+        os.rename('%s/%d/%s/e' % (a, n, target), '%s/%d/last' % (a, n))
+        for top in a, b:
+            assert os.stat('%s/%d/last' % (top, n)).st_ino == inode and read('%s/%d/last/file' % (top, n)) == 'text'
+        assert not in_use or os.readlink('/proc/self/fd/%d' % fds['old/d']) == '%s/%d/last' % (a, n)
+        for fd in fds.values():
+            os.close(fd)
+
+
+def both_operands_moved(a, b):
+    write_tree(a, {'x/file': 'x', 'y/file': 'y', 'p/file': '', 'q/file': ''})
+    os.rename(b + '/x', b + '/p/x')
+    os.rename(b + '/y', b + '/q/y')
+    assert libc.renameat2(AT_FDCWD, os.fsencode(a + '/p/x'), AT_FDCWD, os.fsencode(a + '/q/y'), RENAME_EXCHANGE) == 0, ctypes.get_errno()
+    assert [read(a + '/p/x/file'), read(a + '/q/y/file')] == ['y', 'x']
+
+
+def renamed_file(a, b):
+    write(b + '/first', 'text')
+    fd = os.open(a, os.O_RDONLY)
+    os.stat('first', dir_fd=fd)
+    os.rename(b + '/first', b + '/second')
+    os.rename('second', 'third', src_dir_fd=fd, dst_dir_fd=fd)
+    os.close(fd)
+    assert os.listdir(b) == ['third']
+
+
+def append_offsets(a, b):
+    fds = [os.open(top + '/log', os.O_CREAT | os.O_WRONLY | os.O_APPEND) for top in (a, b)]
+    for n, lock in enumerate([fcntl.flock] * 6 + [fcntl.lockf] * 6):
+        fd = fds[n % 2]
+        lock(fd, fcntl.LOCK_EX)
+        os.write(fd, bytes(100))
+        assert os.lseek(fd, 0, os.SEEK_CUR) == 100 * (n + 1)
+        lock(fd, fcntl.LOCK_UN)
+    os.write(fds[0], bytes(100))    # Without a lock, the kernel learns of the other client's change from this write.
+    os.write(fds[0], bytes(100))
+    assert os.lseek(fds[0], 0, os.SEEK_CUR) == 1400
+    os.truncate(b + '/log', 0)
+    fcntl.flock(fds[0], fcntl.LOCK_EX)
+    os.write(fds[0], bytes(100))
+    assert os.lseek(fds[0], 0, os.SEEK_CUR) == 100
+    for fd in fds:
+        os.close(fd)
+
+
+@contextlib.contextmanager
+def mounted(arguments, path):
+    sh('mount -i %s %s' % (arguments, path))
+    try:
+        yield
+    finally:
+        sh('umount -i -l %s || :' % path)
+
+
+def nested_mounts(a, b):
+    if not have_root('mounting a tmpfs'):
+        return
+    for n, attempt in enumerate((lambda top: os.rmdir(top + '/project'), lambda top: os.rename(top + '/other', top + '/project'),
+                                 lambda top: os.rename(top + '/project', top + '/other'))):
+        write_tree('%s/%d' % (b, n), {'project/scratch/hidden': '', 'other/file': ''})
+        scratch = '%s/%d/project/scratch' % (a, n)
+        with mounted('-t tmpfs -o size=1m none', scratch):
+            write(scratch + '/work', 'text')
+            assert fails_with(errno.ENOTEMPTY, attempt, '%s/%d' % (b, n))
+            assert os.listdir(scratch) == ['work']
+
+
+def inodes_used(top):
+    usage = os.statvfs(top)
+    return usage.f_files - usage.f_ffree
+
+
+def referenced_files(a, b):
+    """An O_PATH descriptor refers to a file without opening it, exactly as a bind mount does."""
+    time.sleep(1)   # The result of statvfs is cached briefly.
+    before = inodes_used(b)
+    write(a + '/ours', 'old')
+    write(b + '/theirs', 'old')
+    write(a + '/alias', 'old')
+    fds = [os.open(a + name, os.O_PATH) for name in ('/ours', '/theirs')]
+    assert read(a + '/theirs') == 'old'
+    sh('sed -i s/old/new/ %s/ours && rm %s/ours %s/theirs' % (a, a, a))
+    os.rename(b + '/alias', b + '/renamed')     # This leaves an outdated dentry, which must not keep the file.
+    os.unlink(a + '/renamed')
+    time.sleep(7)   # The leader asks for deleted inodes after 5 seconds.
+    for fd in fds:
+        assert read('/proc/self/fd/%d' % fd) == 'old'
+        os.close(fd)
+    wait_until('the files are reclaimed', lambda: inodes_used(b) == before, 120)
+
+
+TESTS = referenced_files, lock_files, replaced_files, moved_directories, both_operands_moved, renamed_file, append_offsets, nested_mounts
+
+need_fuse()
+with Cluster(metas=1, trash=False) as c:    # The trash would keep deleted files alive, and so hide the races with their deletion.
+    mounts = c.start().mount('a').path, c.mount('b').path
+    for test in TESTS:
+        if test.__name__ in sys.argv[1:] or not sys.argv[1:]:
+            print(test.__name__, flush=True)
+            os.mkdir('%s/%s' % (mounts[0], test.__name__))
+            test(*('%s/%s' % (mount, test.__name__) for mount in mounts))
