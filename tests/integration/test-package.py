@@ -2,11 +2,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """What is shipped: a package of this build is installed, removed and purged on a copy of this machine's system. It starts and enables
 nothing, and keeps data. Configurations that stand in packaging/ are good, and the image has all that its programs need."""
-import glob, json, os, re, shutil, subprocess, sys, tempfile
+import glob, os, re, shutil, subprocess, sys, tempfile
 
 from cluster import BUILD, LET_GO, need_root, program, skip
+from packages import SOURCE, make_packages, run
 
-SOURCE = os.path.abspath(os.path.join(os.path.dirname(__file__), '..', '..'))
 # An overlay of this system: what dpkg does there is gone with the namespace.
 WITHIN = 'set -e\n' + LET_GO + '''
 mount -t tmpfs tmpfs "$1"
@@ -16,31 +16,6 @@ mount --rbind /proc "$1/root/proc"
 mount -t tmpfs tmpfs "$1/root/run"
 exec chroot "$1/root" bash -euc "$2" bash
 '''
-
-
-def run(*args, **kw):
-    p = subprocess.run(args, capture_output=True, text=True, timeout=300, **kw)
-    assert p.returncode == 0, '%s: %s' % (' '.join(args), p.stdout[-2000:] + p.stderr[-2000:])
-    return p.stdout
-
-
-def make_packages(work):
-    """As tools/package does, but of what is built."""
-    tree = work + '/tercet'
-    os.mkdir(tree)
-    for name in ('debian', 'docs', 'README.md'):
-        run('cp', '-a', os.path.join(SOURCE, name), tree)
-    run('meson', 'install', '-C', BUILD, '--no-rebuild', '--destdir', work + '/installed')
-    options = json.loads(run('meson', 'introspect', BUILD, '--buildoptions'))
-    prefix = next(o['value'] for o in options if o['name'] == 'prefix')
-    os.mkdir(tree + '/ready')
-    shutil.move(work + '/installed' + prefix, tree + '/ready/usr')
-    shutil.move(tree + '/ready/usr/etc' if os.path.isdir(tree + '/ready/usr/etc') else work + '/installed/etc', tree + '/ready/etc')
-    with open(tree + '/debian/rules', 'a') as f:
-        f.write('\noverride_dh_auto_configure override_dh_auto_build override_dh_dwz: ;\n'
-                'override_dh_auto_install:\n\tmv ready debian/tmp\noverride_dh_builddeb:\n\tdh_builddeb -- -Zgzip -z1\n')
-    run('debian/rules', 'binary', cwd=tree, env=dict(os.environ, DEB_BUILD_OPTIONS='noautodbgsym'))
-    return glob.glob(work + '/*.deb')
 
 
 def test_packages(work):
