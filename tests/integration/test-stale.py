@@ -113,12 +113,13 @@ def dropped(a, b):
         writer = threading.Thread(target=os.pwrite, args=(here, b'new!' * 1024, 0))
         writer.start()
         wait_until('the page has the new bytes', lambda: os.pread(here, 4, 0) == b'new!')
-        mmap.mmap(appends, BLOCK, mmap.MAP_PRIVATE, mmap.PROT_READ).close()     # drops the file's pages (docs/internals/FUSE.md 3.1)
+        mapping = mmap.mmap(appends, BLOCK, mmap.MAP_PRIVATE, mmap.PROT_READ)     # drops the file's pages (docs/internals/FUSE.md 3.1)
         reader = threading.Thread(target=os.pread, args=(here, 4, 0))
         reader.start()
         reader.join(0.3)        # it may wait for the write
     finally:
         b.signal(signal.SIGCONT)
+    mapping.close()     # this closes a descriptor, which waits for the write on Linux 6.1 and 6.12
     writer.join()
     reader.join()
     assert os.pread(here, 4, 0) == os.pread(there, 4, 0) == b'new!', 'a page read under a write kept the old bytes'
