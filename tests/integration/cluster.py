@@ -231,6 +231,8 @@ class Cluster:
         os.makedirs(os.path.join(self.dir, 'log'))
         self.prepare()
         ports = free_ports(metas + storages)
+        if os.environ.get('TERCET_EMULATED') and 'pg_count' not in cluster_conf:
+            cluster_conf += '\npg_count=64'
         if SANITIZER_REPORTS and 'pg_count' not in cluster_conf:
             cluster_conf += '\npg_count=256'  # instrumented daemons take too long to compare 4096 placement groups
         lines = ['[cluster]', 'name=test', cluster_conf]
