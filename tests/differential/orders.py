@@ -13,15 +13,15 @@ import trees
 from calls import Process, acting_as, attempt
 
 ENTRY_CALLS = {'mkdir', 'mkfifo', 'symlink', 'unlink', 'rmdir', 'rename'}
+PATH_KEYS = ('path', 'to')
 PENDING = object()
 
 
-def resolve(process, step, key, cleanup):
+def resolve(process, step, key):
     """Returns a path through /proc that stays with what step[key] refers to now, or the name of an error."""
     def pin(path, flags):
-        fd = os.open(path, os.O_PATH | flags)
-        cleanup.callback(os.close, fd)
-        return '/proc/self/fd/%d' % fd
+        process.fds[key] = os.open(path, os.O_PATH | flags)
+        return '/proc/self/fd/%d' % process.fds[key]
 
     path = process.locate(step, key)
     flags = step['flags'] if step['do'] == 'open' else ''
@@ -31,32 +31,49 @@ def resolve(process, step, key, cleanup):
         return attempt(pin, path, os.O_NOFOLLOW if step['do'] == 'link' else 0)
 
 
-def whole(process, step, _cleanup):
+def whole(process, step):
     yield process.perform(step)
 
 
-def in_phases(process, step, cleanup):
-    for key in ('path', 'to'):
-        if key in step:
-            step = step | {key: resolve(process, step, key, cleanup)}
-            yield PENDING if step[key].startswith('/') else step[key]
-    yield process.perform(step | ({'follow': True} if step['do'] == 'link' else {}))
+def in_phases(process, step):
+    for key in filter(step.__contains__, PATH_KEYS):
+        result = resolve(process, step, key)
+        if not result.startswith('/'):
+            break
+        step = step | {key: result}
+        yield PENDING
+    else:
+        result = process.perform(step | ({'follow': True} if step['do'] == 'link' else {}))
+    for key in process.fds.keys() & PATH_KEYS:
+        os.close(process.fds.pop(key))
+    yield result
 
 
-def follow(top, histories, phases, schedule, alternatives):
-    """Lets the clients take turns as in @schedule, and then continues in any order that respects real time, adding the choices that
-    it does not take to @alternatives. Returns whether all results are those of the @histories."""
+def state(processes):
+    """Everything on which the results of further steps can depend."""
+    fds = [fd for process in processes for fd in process.fds.values()]
+    offsets = [{slot: attempt(os.lseek, fd, 0, os.SEEK_CUR) for slot, fd in process.fds.items()} for process in processes]
+    return repr((trees.describe(processes[0].top, fds), offsets))
+
+
+def follow(top, histories, phases, schedules, seen):
+    """Lets the clients take turns as in the last of the @schedules, and then continues in any order that respects real time, adding the
+    choices that it does not take to @schedules. Returns False at a wrong result, or at a choice that it has @seen before."""
     with contextlib.ExitStack() as cleanup:
-        queues, turns = [], []
-        for history in histories:
-            process = cleanup.enter_context(Process(top))
-            queues.append([(call, phases(process, call.request, cleanup)) for call in history])
+        processes = [cleanup.enter_context(Process(top)) for _ in histories]
+        queues = [[(call, phases(process, call.request)) for call in history] for process, history in zip(processes, histories)]
+        schedule, turns = schedules.pop(), []
         while heads := {client: queue[0][0] for client, queue in enumerate(queues) if queue}:
             if len(turns) < len(schedule):
                 client = schedule[len(turns)]
             else:
                 client, *others = sorted(heads, key=lambda client: heads[client].end)
-                alternatives += [turns + [other] for other in others if heads[other].start <= heads[client].end]
+                if choices := [turns + [other] for other in others if heads[other].start <= heads[client].end]:
+                    point = *map(len, queues), state(processes)
+                    if point in seen:
+                        return False
+                    seen.add(point)
+                    schedules += choices
             turns.append(client)
             result = next(queues[client][0][1])
             if result is not PENDING and result != queues[client].pop(0)[0].result:
@@ -69,10 +86,10 @@ def objections(top, entries, histories, tree):
     result is a list of reasons. The directory @top is created for each trial."""
     reasons = ['no order gives these results']
     for phases in (whole, in_phases):
-        schedules = [[]]
+        schedules, seen = [[]], set()
         while schedules:
             trees.build(top, entries)
-            if follow(top, histories, phases, schedules.pop(), schedules):
+            if follow(top, histories, phases, schedules, seen):
                 reasons = trees.differences(tree, trees.describe(top))
             shutil.rmtree(top)
             if not reasons:

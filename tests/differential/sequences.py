@@ -52,7 +52,7 @@ class Comparison:
     def run(self, make_steps):
         """Performs make_steps(local processes) in new trees. Returns a Failure at the first difference."""
         name, done, changes = '/%d' % next(self.numbers), [], []
-        with testbed.watchdog(self.bed), contextlib.ExitStack() as stack:
+        with testbed.watchdog(self.bed) as progress, contextlib.ExitStack() as stack:
             for parent in (self.bed.local, self.bed.mounts[0]):
                 trees.build(parent + name, TREE)
             stack.callback(shutil.rmtree, self.bed.local + name)
@@ -61,6 +61,7 @@ class Comparison:
             for step in itertools.chain(make_steps(local), ({'do': 'tree', 'mount': mount} for mount in (1, 0))):
                 if not comparable(step, local[step['mount']]):
                     continue
+                progress()
                 done.append(step)
                 expected = perform(step, local)
                 if lines := trees.differences(perform(step, mounted), expected):

@@ -66,15 +66,19 @@ def started(local=None):
 
 @contextlib.contextmanager
 def watchdog(bed):
-    """Turns a hang into a failure of the call that hangs, by killing the mounts' daemons."""
-    def abort():
-        print('HANG: no result after %d seconds' % HANG_SECONDS, flush=True)
-        for mount in bed.cluster.mounts:
-            mount.kill()
+    """Turns a hang into a failure of the call that hangs, by killing the mounts' daemons. Yields a function that reports progress."""
+    progress, finished = threading.Event(), threading.Event()
 
-    timer = threading.Timer(HANG_SECONDS, abort)
-    timer.start()
+    def watch():
+        while not finished.wait(HANG_SECONDS):
+            if not progress.is_set():
+                print('HANG: no result after %d seconds' % HANG_SECONDS, flush=True)
+                for mount in bed.cluster.mounts:
+                    mount.kill()
+            progress.clear()
+
+    threading.Thread(target=watch).start()
     try:
-        yield
+        yield progress.set
     finally:
-        timer.cancel()
+        finished.set()

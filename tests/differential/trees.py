@@ -32,20 +32,25 @@ def walk(top, name='.'):
             yield from walk(top, os.path.normpath(name + '/' + child))
 
 
-def describe(top):
-    tree, first_names = {}, {}
-    for name, status in walk(top):
-        path = os.path.join(top, name)
-        tree[name] = facts = attributes(status)
-        facts['same inode as'] = first_names.setdefault(status.st_ino, name)
-        for key in os.listxattr(path, follow_symlinks=False):
-            facts[key] = os.getxattr(path, key, follow_symlinks=False)
-        if stat.S_ISREG(status.st_mode):
-            with open(path, 'rb', buffering=0) as file:
-                facts['content'] = digest(file.read())
-        elif stat.S_ISLNK(status.st_mode):
-            facts['target'] = os.readlink(path)
-    return tree
+def describe_inode(path, status, follow=False):
+    facts = attributes(status)
+    for key in sorted(os.listxattr(path, follow_symlinks=follow)):
+        facts[key] = os.getxattr(path, key, follow_symlinks=follow)
+    if stat.S_ISREG(status.st_mode):
+        with open(path, 'rb', buffering=0) as file:
+            facts['content'] = digest(file.read())
+    elif stat.S_ISLNK(status.st_mode):
+        facts['target'] = os.readlink(path)
+    return facts
+
+
+def describe(top, descriptors=()):
+    """Maps each name below @top, and the index of each of the @descriptors, to what is known of its inode."""
+    inodes = [(name, os.path.join(top, name), status, False) for name, status in walk(top)]
+    inodes += [(index, '/proc/self/fd/%d' % fd, os.fstat(fd), True) for index, fd in enumerate(descriptors)]
+    first_names = {}
+    return {name: describe_inode(path, status, follow) | {'same inode as': first_names.setdefault(status.st_ino, name)}
+            for name, path, status, follow in inodes}
 
 
 def differences(got, expected, prefix=''):
