@@ -16,7 +16,7 @@ import sys
 
 import keys
 import library
-from cluster import Cluster, fails_with, free_ports, need_fuse, read, wait_until, write
+from cluster import Cluster, fails_with, free_ports, need_fuse, read, sh, wait_until, write
 from library import Connection, connect
 
 MIB = 1 << 20
@@ -202,6 +202,8 @@ def test_features(c, fs, top):
         assert user.read_file('draft/text') == b'public' and fails_with(errno.EACCES, user.read_file, 'draft/.snapshots/third/text')
         fs.chmod('project', 0o777)
         user.write_file('project/mine', b'')
+        sh('setfacl -m u:1000:x %s/draft; setfacl -m u:1000:rx %s/home' % (top, top))
+        assert fails_with(errno.EACCES, user.listdir, 'draft/.snapshots') and 'second' in user.listdir('home/.snapshots')
     made = os.stat(top + '/project/mine')
     assert (made.st_uid, made.st_gid, stat.S_IMODE(made.st_mode)) == (1000, 1001, 0o640)
     with connect(c, 'snapdir=none,memory=32M') as hidden:

@@ -259,6 +259,16 @@ static int list_getxattr(struct fsm *f, uint64_t ino, struct wire_str name, stru
     return r;
 }
 
+static int list_listxattr(struct fsm *f, uint64_t ino, struct wire_arena *a, struct wire_bin *ret_names)
+{
+    struct wire_bin acl;
+    int r = list_getxattr(f, ino, wire_str_of(ACL_ACCESS), a, &acl);
+
+    if (r == 0)
+        *ret_names = (struct wire_bin){(const uint8_t *)ACL_ACCESS, sizeof(ACL_ACCESS)};
+    return r == -TC_E_NODATA ? 0 : r;
+}
+
 int fsm_getxattr(struct fsm *f, uint64_t ino, struct wire_str name, struct wire_arena *a,
                  struct wire_bin *ret_value)
 {
@@ -287,7 +297,7 @@ int fsm_listxattr(struct fsm *f, uint64_t ino, struct wire_arena *a, struct wire
 
     *ret_names = (struct wire_bin){0};
     if (fsm_is_list(ino))
-        return 0;
+        return list_listxattr(f, ino, a, ret_names);
     if (!in)
         return io_error_take(f, -TC_E_NOENT);
     if (in->xattrs == 0)

@@ -312,7 +312,8 @@ static void list_attr(const struct fsm *f, const struct inode *dir, struct attr 
                          .mode = S_IFDIR | (dir->mode & 0555) | S_IWUSR,
                          .uid = dir->uid,
                          .gid = dir->gid,
-                         .nlink = 2,
+                         .nlink = 1, /* By convention this means that subdirectories are not counted, and 2 that there are none. */
+                         .xattrs = dir->xattrs > 0, /* It may have an ACL. */
                          .atime = changed,
                          .mtime = changed,
                          .ctime = changed,
