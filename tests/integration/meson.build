@@ -73,6 +73,7 @@ default_tests = [
   'command-line',
   'errors',
   'first-try',
+  'quickstart-users',
   'docs readme',
   'boot',
   'container',
