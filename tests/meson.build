@@ -5,6 +5,7 @@ check_dep = declare_dependency(dependencies: check_dep, link_args: '-Wl,--wrap=_
 # Tests start in this order. The integration tests mostly wait, and the others fill the CPU time that they leave.
 subdir('integration')
 subdir('together')
+subdir('differential')
 subdir('sim')
 subdir('unit')
 subdir('fuzz')

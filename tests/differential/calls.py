@@ -132,6 +132,13 @@ class Process:
         data = text.encode() * repeat
         return os.write(fd, data) if offset is None else os.pwrite(fd, data, offset)
 
+    def locked_append(self, fd, **arguments):
+        """posix.md promises the offset after an append only under a lock. Appends with pwrite(), which leaves it alone, take none."""
+        fcntl.flock(fd, fcntl.LOCK_EX)
+        result = attempt(self.write, fd, **arguments), self.seek(fd, 0, os.SEEK_CUR)
+        fcntl.flock(fd, fcntl.LOCK_UN)
+        return result
+
     def read(self, fd, size, offset=None):
         return digest(os.read(fd, size) if offset is None else os.pread(fd, size, offset))
 

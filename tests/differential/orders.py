@@ -8,6 +8,7 @@ component of a name that is created, deleted or renamed is resolved under the di
 import contextlib
 import os
 import shutil
+import stat
 
 import trees
 from calls import Process, acting_as, attempt
@@ -28,6 +29,9 @@ def resolve(process, step, key):
     with acting_as(step['user']):
         if key == 'to' or step['do'] in ENTRY_CALLS or 'EXCL' in flags or ('CREAT' in flags and not os.path.exists(path)):
             return attempt(lambda: pin(os.path.dirname(path), os.O_DIRECTORY) + '/' + os.path.basename(path))
+        if 'CREAT' in flags and os.stat(os.path.dirname(path)).st_mode & stat.S_ISVTX:
+            if error := attempt(process.open, path, 'RDONLY|CREAT'):    # fs.protected_regular does not apply through /proc.
+                return error
         return attempt(pin, path, os.O_NOFOLLOW if step['do'] == 'link' else 0)
 
 

@@ -3,6 +3,7 @@
 
 No path can leave the tree: symbolic links only lead downwards, and ".." only follows a name.
 """
+import fcntl
 import os
 import random
 import stat
@@ -21,9 +22,10 @@ FLAGS = {'CREAT': .4, 'EXCL': .15, 'TRUNC': .2, 'APPEND': .3, 'DIRECTORY': .05, 
 OFFSETS = [0, 0, 1, 7, 100, 4095, 4096, 9000, 70000, (1 << 20) - 2]
 XATTRS = ['user.a'] * 5 + ['user.b', 'trusted.a', 'security.a', 'user.', 'unknown.a']
 SLOTS = 3
-WEIGHTS = {'open': 14, 'close': 1, 'write': 10, 'read': 6, 'seek': 3, 'set_append': 1, 'fallocate': 2, 'fsync': 1, 'truncate': 4, 'stat': 10,
-           'access': 2, 'list': 3, 'mkdir': 4, 'mkfifo': 1, 'rmdir': 3, 'unlink': 4, 'rename': 8, 'link': 3, 'symlink': 2, 'readlink': 1,
-           'chmod': 5, 'chown': 4, 'utimes': 5, 'setxattr': 4, 'setacl': 5, 'getxattr': 3, 'listxattr': 2, 'removexattr': 2, 'tree': 1}
+WEIGHTS = {'open': 14, 'close': 1, 'write': 10, 'read': 6, 'seek': 3, 'set_append': 1, 'fallocate': 2, 'fsync': 1, 'truncate': 4,
+           'stat': 10, 'access': 2, 'list': 3, 'mkdir': 4, 'mkfifo': 1, 'rmdir': 3, 'unlink': 4, 'rename': 8, 'link': 3, 'symlink': 2,
+           'readlink': 1, 'chmod': 5, 'chown': 4, 'utimes': 5, 'setxattr': 4, 'setacl': 5, 'getxattr': 3, 'listxattr': 2,
+           'removexattr': 2, 'tree': 1}
 
 
 class Generator(random.Random):
@@ -143,4 +145,6 @@ class Generator(random.Random):
         arguments = self.arguments(do)
         if arguments.get('fd', 0) is None:
             do, arguments = 'open', self.arguments('open')
+        if do == 'write' and arguments['offset'] is None and fcntl.fcntl(self.process.fds[arguments['fd']], fcntl.F_GETFL) & os.O_APPEND:
+            do = 'locked_append'
         return {'do': do, 'mount': self.mount, 'user': self.choice([*USERS, 'root', 'owner'])} | arguments

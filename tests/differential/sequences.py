@@ -30,7 +30,7 @@ def comparable(step, local):
     except (OSError, TypeError, KeyError):
         return True
     user = USERS[step['user']]
-    if step['do'] in ('write', 'truncate') or (step['do'] == 'open' and 'TRUNC' in step['flags']):
+    if step['do'] in ('write', 'locked_append', 'truncate') or (step['do'] == 'open' and 'TRUNC' in step['flags']):
         if status.st_mode & (stat.S_ISGID | stat.S_IXGRP) == stat.S_ISGID and user.uid and status.st_gid not in (user.gid, *user.groups):
             return False    # The kernel does not ask a FUSE daemon to clear this setgid bit.
     if step['do'] == 'chown' and step['uid'] == step['gid'] == -1 and status.st_mode & (stat.S_ISUID | stat.S_ISGID):
