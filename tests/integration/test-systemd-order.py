@@ -63,6 +63,9 @@ def sessions(m):
         wait_until('a network mount', lambda: 'network.target' in show(m, path, 'After') and 'local-fs' not in show(m, path, 'Before'))
         add_unit(m, 'application%d' % i, APPLICATION.format(path))
         m.sh('systemctl start application%d' % i)
+    noted = m.sh('cat /run/mount/utab')
+    assert 'no such file' in m.sh('mkdir /mnt/failed; mount -t tercet -o wait=60s %s:/missing /mnt/failed' % m.address, 32)
+    assert m.sh('cat /run/mount/utab') == noted
     m.sh('systemctl stop session-0.scope session-1.scope; mountpoint /mnt/command && mountpoint /mnt/fstab')
     m.sh('sed -i /mnt.fstab/d /etc/fstab')
     m.reboot()
