@@ -152,9 +152,10 @@ static void write_size_updated(void *arg, int status TC_UNUSED)
 static void write_pages_dropped(void *arg)
 {
     struct fop *op = arg;
+    uint32_t users = TC_OPEN_READ | (op->paged ? 0 : TC_OPEN_WRITE); /* A buffered write freezes the size, so an update would time out. */
 
     if (op->went > op->off) /* the kernel counts an append from its own end of file, which another mount has moved */
-        op->call = tc_size_update(op->m->client, op->ino, TC_OPEN_READ | TC_OPEN_WRITE, write_size_updated, op);
+        op->call = tc_size_update(op->m->client, op->ino, users, write_size_updated, op);
     if (!op->call)
         write_size_updated(op, 0);
 }
