@@ -50,6 +50,7 @@ struct walk {
     } last, other;                  /* the last name, and the last one that is not this */
     struct {
         uint64_t parent, ino;
+        bool renames;
     } moving;      /* a directory that it has found in a new parent, where the kernel may have failed to move the dentry */
     bool stood_in; /* its last request was answered with a stand-in */
 };

@@ -15,6 +15,7 @@
 #include "fuse/views.h"
 
 #define HOLD_NS (5 * NS_PER_S) /* Only an OPEN shows that the caller is done, and it may not send one. */
+#define ASK_LATER_NS (NS_PER_MS / 50) /* for a caller that is about to sleep; it grows with each attempt */
 
 struct held_file {
     struct tc_mount *m;
@@ -66,7 +67,7 @@ static void answer(struct fop *op, int status, const struct tc_entry *e)
         tc_forget(op->m->client, op->found, 1);
         op->call = NULL;
         op->timer.fn = lookup_again;
-        env_timer_set(op->m->env, &op->timer, env_now(op->m->env) + NS_PER_MS);
+        env_timer_set(op->m->env, &op->timer, env_now(op->m->env) + op->retries * ASK_LATER_NS);
     } else if (err) {
         tc_forget(op->m->client, op->found, 1);
         fuse_reply_err(op->req, err);

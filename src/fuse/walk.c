@@ -154,11 +154,13 @@ void walk_getattr(struct fop *op)
 enum walk_move walk_moved_directory(struct fop *op)
 {
     struct walk *w = walk_of(op);
-    enum in_rename in = w->moving.ino == op->found || op->after_stand_in ? in_rename(op->tid) : NOT_IN_RENAME;
+    enum in_rename in = in_rename(op->tid);
+    bool repeated = (w->moving.ino == op->found && w->moving.renames) || op->after_stand_in;
 
     if (in == RUNNING && fop_may_retry(op))
         return MOVE_ASK_LATER;
-    w->stood_in = in == IN_RENAME || in == IN_EXCHANGE;
+    w->moving.renames = in == IN_RENAME || in == IN_EXCHANGE;
+    w->stood_in = repeated && w->moving.renames;
     w->moving.parent = op->ino;
     w->moving.ino = w->stood_in ? 0 : op->found;
     return w->stood_in ? MOVE_STAND_IN : MOVE_DENTRY;

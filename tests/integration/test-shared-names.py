@@ -7,6 +7,7 @@ import errno
 import fcntl
 import itertools
 import os
+import signal
 import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -119,6 +120,21 @@ def nested_mounts(a, b):
             assert os.listdir(scratch) == ['work']
 
 
+def nested_mounts_after_takeover(a, _):
+    """A new daemon does not know where the kernel has its directories, and must not take them for moved."""
+    if not have_root('mounting a tmpfs'):
+        return
+    write_tree(a, {'project/scratch/hidden': '', 'file': ''})
+    with mounted('-t tmpfs -o size=1m none', a + '/project/scratch'):
+        os.kill(c.mounts[0].served_by(), signal.SIGKILL)
+        os.listdir(a)
+        time.sleep(0.3)     # The dentry expires.
+        assert fails_with(errno.EEXIST, os.mkdir, a + '/project')
+        time.sleep(0.3)
+        os.rename(a + '/file', a + '/project/file')
+        assert os.listdir(a + '/project/scratch') == []
+
+
 def inodes_used(top):
     usage = os.statvfs(top)
     return usage.f_files - usage.f_ffree
@@ -143,7 +159,8 @@ def referenced_files(a, b):
     wait_until('the files are reclaimed', lambda: inodes_used(b) == before, 120)
 
 
-TESTS = referenced_files, lock_files, replaced_files, moved_directories, both_operands_moved, renamed_file, append_offsets, nested_mounts
+TESTS = (referenced_files, lock_files, replaced_files, moved_directories, both_operands_moved, renamed_file, append_offsets, nested_mounts,
+         nested_mounts_after_takeover)
 
 need_fuse()
 with Cluster(metas=1, trash=False) as c:    # The trash would keep deleted files alive, and so hide the races with their deletion.
