@@ -56,7 +56,7 @@ struct walk {
 };
 #define WALKS_MAX 4096
 
-/* A slot of the direct-mapped table in guarded.c. */
+/* An entry of the set-associative tables in guarded.c. */
 struct told {
     uint64_t key, value;
 };
@@ -105,7 +105,7 @@ struct tc_mount {
     uint8_t retry_lookups[WALKS_MAX]; /* walk.c: by thread */
     struct held_file *held_files;     /* lookup.c */
     uint64_t stand_ins;
-    struct told told[TOLD_MAX];
+    struct told told_names[TOLD_MAX], told_owners[TOLD_MAX];
     struct fop *ops; /* in flight */
     struct env_timer interrupt_timer;
     struct env_timer slow_timer;

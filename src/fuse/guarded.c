@@ -40,21 +40,31 @@ static uint64_t name_key(uint64_t dir, const char *name)
     return XXH3_64bits_withSeed(name, strlen(name), dir);
 }
 
-static uint64_t told_get(const struct tc_mount *m, uint64_t key)
+static uint64_t told_get(const struct told *table, uint64_t key)
 {
-    return m->told[key % TOLD_MAX].key == key ? m->told[key % TOLD_MAX].value : NOT_TOLD;
+    const struct told *set = &table[key % TOLD_MAX / 2 * 2];
+
+    return set[0].key == key ? set[0].value : set[1].key == key ? set[1].value : NOT_TOLD;
+}
+
+/* A set has two entries, so that the names of one rename cannot displace each other. */
+static void told_put(struct told *table, uint64_t key, uint64_t value)
+{
+    struct told *set = &table[key % TOLD_MAX / 2 * 2];
+
+    if (set[0].key != key)
+        set[1] = set[0];
+    set[0] = (struct told){key, value};
 }
 
 void guarded_told_name(struct tc_mount *m, uint64_t dir, const char *name, uint64_t ino)
 {
-    uint64_t key = name_key(dir, name);
-
-    m->told[key % TOLD_MAX] = (struct told){key, ino};
+    told_put(m->told_names, name_key(dir, name), ino);
 }
 
 void guarded_told_owner(struct tc_mount *m, const struct attr *a)
 {
-    m->told[a->ino % TOLD_MAX] = (struct told){a->ino, (uint64_t)a->uid << 32 | a->gid};
+    told_put(m->told_owners, a->ino, (uint64_t)a->uid << 32 | a->gid);
 }
 
 /* Returns 0, @denied, or CHANGED, which makes the kernel repeat its own check. @actual is the name's current inode. */
@@ -87,9 +97,9 @@ static void begin(struct fop *op, const struct guarded *arguments)
     op->free_state = guarded_free;
     *g = *arguments;
     g->guard = (struct guard){.uid = fuse_req_ctx(op->req)->uid, .gid = fuse_req_ctx(op->req)->gid};
-    g->told[0] = told_get(op->m, op->ino);
+    g->told[0] = told_get(op->m->told_owners, op->ino);
     for (unsigned i = 0; i < g->n_names; i++)
-        g->told[i] = told_get(op->m, name_key(g->dirs[i], g->names[i]));
+        g->told[i] = told_get(op->m->told_names, name_key(g->dirs[i], g->names[i]));
     attempt(op);
 }
 
@@ -174,10 +184,15 @@ static void check_name(struct fop *op, unsigned at)
 
 static void names_attempted(void *arg, int status)
 {
-    if (status == -TC_E_CHANGED && fop_may_retry(arg))
-        check_name(arg, 0);
+    struct fop *op = arg;
+    const struct guarded *g = op->state;
+
+    if (status == 0 && g->n_names == 2) /* The kernel moves its dentry. */
+        guarded_told_name(op->m, g->dirs[1], g->names[1], g->told[0]);
+    if (status == -TC_E_CHANGED && fop_may_retry(op))
+        check_name(op, 0);
     else
-        finish(arg, status, NULL);
+        finish(op, status, NULL);
 }
 
 static void send_unlink(struct fop *op, const struct guard *guard)
@@ -221,14 +236,17 @@ static int check_owner(const struct fop *op, const struct attr *a)
     return verdict == SEARCH_ALLOWED || (verdict == SEARCH_UNKNOWN && g->told[0] >> 32 == a->uid) ? 0 : -TC_E_PERM;
 }
 
-static bool may_setgid(const struct fop *op, const struct attr *a)
+/* As in the kernel, a caller outside the file's group does not get the setgid bit, and that is not an error. */
+static int check_setgid(const struct fop *op, const struct attr *a)
 {
-    const struct guarded *g = op->state;
+    struct guarded *g = op->state;
     enum search verdict = a->gid == fuse_req_ctx(op->req)->gid ? SEARCH_ALLOWED : caller_capable(op->req, a, CAP_FSETID);
 
-    if (verdict == SEARCH_UNKNOWN)
-        return (uint32_t)g->told[0] == a->gid;
-    return verdict == SEARCH_ALLOWED || !caller_outside_group(op->req, a->gid);
+    if (verdict == SEARCH_UNKNOWN && g->told[0] == NOT_TOLD)
+        return -TC_E_CHANGED;
+    if (verdict == SEARCH_UNKNOWN ? (uint32_t)g->told[0] != a->gid : verdict == SEARCH_DENIED && caller_outside_group(op->req, a->gid))
+        g->set.mode &= ~(uint32_t)S_ISGID;
+    return 0;
 }
 
 static void owner_loaded(void *arg, int status, const struct tc_entry *e)
@@ -240,12 +258,12 @@ static void owner_loaded(void *arg, int status, const struct tc_entry *e)
         status = -TC_E_NOSPC;
     if (status == 0)
         status = check_owner(op, &e->attr);
+    if (status == 0 && (g->set.mode & S_ISGID))
+        status = check_setgid(op, &e->attr);
     if (status < 0) {
         finish(op, status, NULL);
         return;
     }
-    if ((g->set.mode & S_ISGID) && !may_setgid(op, &e->attr))
-        g->set.mode &= ~(uint32_t)S_ISGID;
     g->guard = (struct guard){.uid = e->attr.uid, .gid = e->attr.gid};
     attempt(op);
 }

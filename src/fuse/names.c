@@ -272,6 +272,8 @@ static bool fill(struct dir_fill *d, const char *name, uint64_t ino, uint32_t mo
         struct stat st = {.st_ino = ino, .st_mode = mode};
 
         need = fuse_add_direntry(op->req, d->buf + d->used, op->size - d->used, name, &st, (off_t)next);
+    } else if (fuse_add_direntry_plus(op->req, NULL, 0, name, NULL, 0) > op->size - d->used) {
+        return false; /* Nothing may be recorded about an entry that the kernel will not see. */
     } else {
         if (e) {
             guarded_told_name(op->m, op->ino, name, ino);
