@@ -273,6 +273,8 @@ static void inode_attempted(void *arg, int status, const struct tc_entry *e)
     struct fop *op = arg;
     struct guarded *g = op->state;
 
+    if (status == -TC_E_BAD_MESSAGE && op->retries == 0) /* A leader older than 0.3.0 has repeated its predecessor's refusal. */
+        status = -TC_E_CHANGED;
     g->refusal = status; /* The log does not record why a SETXATTR was refused, so any refusal of one arrives as NOSPC. */
     if ((status == -TC_E_CHANGED || (status == -TC_E_NOSPC && g->value)) && fop_may_retry(op))
         op->call = tc_getattr(op->m->client, op->ino, owner_loaded, op);
