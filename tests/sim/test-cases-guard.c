@@ -82,7 +82,7 @@ static void race_chown(struct actor *a)
 
         snprintf(name, sizeof name, "%u", round);
         ino = make(a, INO_ROOT, name, S_IFREG | 0755, USER);
-        actor_sleep(a, round % 2 * 3 * NS_PER_S); /* with and without the creator's write lease */
+        actor_sleep(a, round % 2 * (3 * NS_PER_S)); /* with and without the creator's write lease */
         (void)tc_setattr(a->c->clients[1].tc, &(struct setattr_req){.ino = ino, .mask = SET_UID | SET_GID}, on_entry, &taken);
         actor_sleep(a, round * NS_PER_MS / 10);
         refused += chmod_as(a, ino, 04755, user) == -TC_E_CHANGED;
