@@ -6,8 +6,10 @@ from typing import Any
 from cluster import BUILD, Cluster, Daemon, fails_with, read, sh, skip, write
 from keys import key_file, refused
 
-FIRST = 'eb08b9e'  # feature level 1
-PREVIOUS = 'ae601a4'  # feature level 16; both call themselves 0.1.0
+FIRST, SECOND, PREVIOUS = 'eb08b9e', 'ae601a4', 'a142fd5'
+RELEASES = {'first': FIRST, 'second': SECOND, 'previous': PREVIOUS}  # as the arguments of tests name them
+VERSIONS = {FIRST: '0.1.0', SECOND: '0.1.0', PREVIOUS: '0.2.0'}
+LEVELS = {FIRST: 1, SECOND: 16, PREVIOUS: 20}
 PROGRAMS = ('tercet-meta', 'tercet-storage', 'tercet-fuse', 'tercet')
 Files = dict[str, dict[str, Any]]
 
@@ -93,7 +95,8 @@ def make_released(commit: str, there: str) -> bool:
         options = ['--buildtype=plain', '-Dc_args=-O0 -w -pipe', *msgpack_alias(there), *([] if commit == FIRST else ['-Dtests=false'])]
         sh(shlex.join(['meson', 'setup', 'build', *options]), cwd=there)
     programs = PROGRAMS + ('tercet-gateway',) * (commit != FIRST)
-    sh('ninja -C build ' + ' '.join('tools/' + p for p in programs), cwd=there, timeout=None)
+    targets = ['tools/' + p for p in programs] + ['src/lib/libtercet.so.1.0.0'] * (commit == PREVIOUS)
+    sh('ninja -C build ' + ' '.join(targets), cwd=there, timeout=None)
     return True
 
 
@@ -113,12 +116,12 @@ def need_release(commit: str) -> str:
     return released_build(commit) or skip('this clone does not have the commit %s from which to build the release' % commit)
 
 
-# ---- what the previous release added: keys, snapshots, trash, quotas and clones ----
+# ---- what the second release added: keys, snapshots, trash, quotas and clones ----
 
 def tercet(c: Cluster, build: str, *args: str) -> str:
     """Runs the command of @build, which must succeed, and returns its standard output."""
-    p = subprocess.run([os.path.join(build, 'tools', 'tercet'), '--config=' + c.conf, *args], stdin=subprocess.DEVNULL,
-                       capture_output=True, text=True, timeout=120)
+    p = subprocess.run([*c.within('tercet'), os.path.join(build, 'tools', 'tercet'), '--config=' + c.conf, *args],
+                       stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=120)
     assert p.returncode == 0, (args, p.stdout, p.stderr)
     return p.stdout
 

@@ -3,7 +3,7 @@
 """Scheduled metadata backups with real daemons: the configuration, the files on the data disks, the status and the metrics.
 
     test-auto-backup.py            with today's programs
-    test-auto-backup.py previous   while the storage nodes are upgraded from the previous release
+    test-auto-backup.py second     while the storage nodes are upgraded from ae601a4
 """
 import glob
 import os
@@ -12,7 +12,7 @@ import sys
 from concurrent.futures import ThreadPoolExecutor
 
 from cluster import BUILD, Cluster, need_fuse, read, wait_until, write
-from released import PREVIOUS, need_release, with_programs_of
+from released import SECOND, need_release, with_programs_of
 
 NODES = ('storage-1', 'storage-2', 'storage-3')
 REQUESTS = 8
@@ -120,7 +120,7 @@ def old_nodes(c, build):
 
 def main():
     need_fuse()
-    build = need_release(PREVIOUS) if sys.argv[1:] == ['previous'] else None
+    build = need_release(SECOND) if sys.argv[1:] == ['second'] else None
     with Cluster(cluster_conf='pg_count=32', extra_conf=EVERY_SECOND) as c:
         if build:
             old_nodes(c, build)

@@ -3,7 +3,7 @@
 """Root in a container that was given one directory by a bind mount reaches no other directory through the ioctls of the mount.
 
 The requests name a neighbouring volume by its inode numbers. Inside the volume every command keeps working. With the argument
-"previous", the commands are those of the previous release."""
+"second", the commands are those of ae601a4."""
 import errno
 import fcntl
 import json
@@ -145,7 +145,7 @@ def commands(top, command):
 def main():
     need_fuse()
     need_root('a mount namespace')
-    command = released.need_release(released.PREVIOUS) + '/tools/tercet' if sys.argv[1:] == ['previous'] else None
+    command = released.need_release(released.SECOND) + '/tools/tercet' if sys.argv[1:] == ['second'] else None
     with Boxed(metas=1) as c:
         os.chmod(c.dir, 0o755)
         m, box = c.start().mount('m').path, c.dir + '/box'

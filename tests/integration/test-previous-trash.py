@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""What the previous release (ae601a4) left in the trash and in /.tercet/trash can be restored after an upgrade.
+"""What the release ae601a4 left in the trash and in /.tercet/trash can be restored after an upgrade.
 
 The gateway keeps deleted directories before the upgrade is finalized, too, and `tercet meta upgrade` finalizes it.
 """
@@ -10,7 +10,7 @@ import time
 
 from cluster import BUILD, Cluster, Mount, need_fuse, read_tree, wait_until, write, write_tree
 from gateway import Gateway
-from released import PREVIOUS, need_release, tercet, with_programs_of
+from released import SECOND, need_release, tercet, with_programs_of
 
 TREE = {'README': 'top', 'src/main.c': 'main', 'src/lib/a.c': 'a'} | {'many/%d' % i: str(i) for i in range(70)}
 OLD_ENOUGH = 1.1    # seconds; below feature level 18 the trash may drop younger files
@@ -57,7 +57,7 @@ def is_reminded(c):
 
 
 def restore_hidden_trash(c, top):
-    """The previous release kept each directory of a deleted tree under a random name. Together they have every file."""
+    """That release kept each directory of a deleted tree under a random name. Together they have every file."""
     hidden = top + '/.tercet/trash'
     entries = json.loads(tercet(c, BUILD, 'trash', 'list', '--json', hidden))['removed']
     pieces = {}
@@ -75,7 +75,7 @@ def restore_hidden_trash(c, top):
 
 def main():
     need_fuse()
-    build = need_release(PREVIOUS)
+    build = need_release(SECOND)
     with Cluster(cluster_conf='pg_count=64\n') as c:
         gateway = Gateway(c)
         del c.daemons[gateway.name]
@@ -109,7 +109,7 @@ def main():
         tercet(c, BUILD, 'trash', 'restore', top + '/interrupted')
         assert read_tree(top + '/interrupted') == TREE
         restore_hidden_trash(c, top)
-        print('ok: everything that the previous release kept is restored')
+        print('ok: everything that ae601a4 kept is restored')
 
 
 main()

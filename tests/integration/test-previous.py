@@ -1,16 +1,20 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""The previous release (ae601a4) and today's programs, with keys, snapshots, trash, quotas and clones.
+"""The previous release (a142fd5) and today's programs, with keys, snapshots, trash, quotas, clones, S3, a mirror and libtercet.
 
     test-previous.py data       the directories and the dump that it wrote open whole
     test-previous.py upgrade    a rolling upgrade under load, in which old and new clients meet old and new servers
+
+With the further argument "second", the release is ae601a4, which has no S3, mirrors or libtercet.
 """
 import fcntl, glob, json, os, re, shutil, subprocess, sys, time
 
 from cluster import BUILD, Cluster, Mount, Writer, need_fuse, need_root, program, read, wait_until, write
-from released import PREVIOUS, features_work, need_release, observe, tercet, use_features, with_programs_of
+from released import LEVELS, PREVIOUS, RELEASES, VERSIONS, features_work, need_release, observe, tercet, use_features, with_programs_of
+from released_services import continue_bucket, continue_mirror, run_linked_programs, start_bucket, start_mirror
 
 SOURCE = os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..')
+RELEASE = RELEASES[sys.argv[2]] if sys.argv[2:] else PREVIOUS
 
 
 class Stored(Cluster):
@@ -23,7 +27,8 @@ class Stored(Cluster):
 
     def prepare(self) -> None:
         os.makedirs(self.data(''))
-        subprocess.run(['tar', '-C', self.data(''), '-xJf', os.path.join(SOURCE, 'tests', 'released', 'level-16.tar.xz')], check=True)
+        fixture = os.path.join(SOURCE, 'tests', 'released', 'level-%d.tar.xz' % LEVELS[RELEASE])
+        subprocess.run(['tar', '-C', self.data(''), '--xattrs', '-xJf', fixture], check=True)
         self.expected = json.loads(read(self.data('expected.json')))
         self.shift = self.expected['time'] + 60 - int(time.time())
 
@@ -41,6 +46,16 @@ def lasting(view: dict) -> dict:
     return {**view, 'trash': {**view['trash'], 'removed': [{**entry, 'by': None} for entry in view['trash']['removed']]}}
 
 
+def stored_services(c: Stored, mount: str) -> None:
+    for name in 's3.users', 'mirrors':
+        shutil.move(c.data(name), c.dir)
+    definition = c.dir + '/mirrors/copy.json'  # It has absolute paths.
+    write(definition, read(definition).replace(c.expected['directory'], c.dir))
+    continue_bucket(c, BUILD, c.expected['bucket'])
+    continue_mirror(c, BUILD, BUILD, mount)
+    print('ok: its S3 objects, unfinished upload and mirror')
+
+
 def data() -> None:
     with Stored() as c:
         seen = c.expected['seen']
@@ -54,8 +69,10 @@ def data() -> None:
         c.start(format=False)
         m.mount()
         features_work(c, BUILD, m.path + '/logged')
+        if RELEASE == PREVIOUS:
+            stored_services(c, m.path)
         m.umount()
-        print('ok: the directories of the previous release')
+        print('ok: the directories of', RELEASE)
         c.restore(c.data('dump'))
         m.mount()
         want = {part: value for part, value in seen['checkpointed'].items() if not part.startswith('snapshot')}  # a dump has none
@@ -83,7 +100,7 @@ def shows_builds(c: Cluster, upgraded: set[str]) -> None:
         docs = {'meta-%d' % m['id']: m for m in members} | {'storage-%d' % s['node']: s for m in members for s in m.get('stores', [])}
         return {name: (doc.get('version'), doc.get('build_commit')) for name, doc in docs.items()}
     build = own_build()
-    want = {name: build if name in upgraded else ('0.1.0', PREVIOUS) for name in c.daemons}
+    want = {name: build if name in upgraded else (VERSIONS[RELEASE], RELEASE) for name in c.daemons}
     wait_until('the versions %s' % want, lambda: shown() == want)
     wait_until('the versions as text', lambda: c.tercet('status', check=False).stdout.count(' %s (%s)\n' % build) == len(upgraded))
 
@@ -106,7 +123,8 @@ def upgrade_mount(c: Cluster, old: Mount, other: Mount) -> None:
         shutil.copy(program('tercet-fuse'), installed + '.new')
         os.rename(installed + '.new', installed)
         said = subprocess.check_output([program('tercet'), 'mount', '--upgrade', old.path], text=True, timeout=120)
-        assert 'version %s (commit %s) (previously 0.1.0).' % own_build() in said, said
+        before = VERSIONS[RELEASE] + (' (commit %s)' % RELEASE if RELEASE == PREVIOUS else '')
+        assert 'version %s (commit %s) (previously %s).' % (*own_build(), before) in said, said
         unsaved.write(b', after')
         assert os.pread(rival.fileno(), 100, 0) == b'before, after'
         assert os.pread(deleted.fileno(), 100, 0) == b'nameless'
@@ -132,8 +150,9 @@ def refused_format(build: str) -> None:
 
 
 def upgrade() -> None:
-    build = need_release(PREVIOUS)
-    refused_format(build)
+    build = need_release(RELEASE)
+    if RELEASE != PREVIOUS:
+        refused_format(build)
     with Cluster(cluster_conf='pg_count=64\n') as c:
         for d in c.daemons.values():
             with_programs_of(d, build)
@@ -160,6 +179,11 @@ def upgrade() -> None:
             c.wait_healthy()
 
         seen = {'by-new': make('new', 'by-new')}
+        if RELEASE == PREVIOUS:
+            bucket = start_bucket(c, BUILD, 'bucket')
+            start_mirror(c, build, old.path)
+            continue_mirror(c, BUILD, build, old.path)
+            run_linked_programs(c, build, BUILD, old.path, 'new-library')
         print('ok: new clients, old servers')
         writers = []
         for name, (_, m) in clients.items():
@@ -179,6 +203,10 @@ def upgrade() -> None:
         same(seen['by-new'], observe(c, build, old.path + '/by-new'))
         seen['last'] = make('old', 'last')
         features_work(c, build, old.path + '/by-new')
+        if RELEASE == PREVIOUS:
+            continue_bucket(c, build, bucket)
+            continue_mirror(c, build, BUILD, old.path)
+            run_linked_programs(c, build, build, old.path, 'old-library')
         print('ok: old clients, new servers')
         upgrade_mount(c, old, clients['new'][1])
         for w in writers:
@@ -193,5 +221,5 @@ def upgrade() -> None:
 
 need_fuse()
 need_root('setting the owner of a file')
-for part in sys.argv[1:] or ('data', 'upgrade'):
+for part in sys.argv[1:2] or ('data', 'upgrade'):
     {'data': data, 'upgrade': upgrade}[part]()

@@ -16,7 +16,7 @@ import time
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', 'chaos'))
 from cluster import BUILD, Cluster, Mount, need_fuse, need_root, program, traffic, wait_until, write  # noqa: E402
 from network import Network  # noqa: E402
-from released import FIRST, PREVIOUS, need_release, with_programs_of  # noqa: E402
+from released import FIRST, SECOND, need_release, with_programs_of  # noqa: E402
 
 MIB = 1 << 20
 DATA = random.Random(1).randbytes(12 * MIB)
@@ -187,4 +187,4 @@ def mixed(commit):
 if __name__ == '__main__':
     need_fuse()
     need_root('network namespaces')
-    {'routes': routes, 'limits': limits, 'first': lambda: mixed(FIRST), 'previous': lambda: mixed(PREVIOUS)}[sys.argv[1]]()
+    {'routes': routes, 'limits': limits, 'first': lambda: mixed(FIRST), 'second': lambda: mixed(SECOND)}[sys.argv[1]]()

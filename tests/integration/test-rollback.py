@@ -3,7 +3,8 @@
 """A cluster of a released version is upgraded completely, used, monitored and rolled back, and its data is intact.
 
     test-rollback.py first       from and to eb08b9e
-    test-rollback.py previous    from and to ae601a4
+    test-rollback.py second      from and to ae601a4
+    test-rollback.py previous    from and to a142fd5
 """
 import json
 import os
@@ -14,7 +15,8 @@ import time
 
 from cluster import BUILD, Cluster, Mount, Writer, need_fuse, need_root, read, read_tree, wait_until, write, write_tree
 from gateway import Gateway
-from released import FIRST, PREVIOUS, describe, differ, make_files, need_release, tercet, with_programs_of
+from released import FIRST, LEVELS, PREVIOUS, RELEASES, VERSIONS, describe, differ, make_files, need_release, tercet, with_programs_of
+from released_services import continue_bucket, continue_mirror, start_bucket, start_mirror
 
 TREE = {'top': 'one', 'below/file': 'two'}
 SERVERS = ('storage-1', 'meta-1', 'storage-2', 'meta-2', 'storage-3', 'meta-3')
@@ -49,7 +51,7 @@ def shows_old_servers(c, commit):
     with_programs_of(c.daemons['meta-1'], BUILD)
     c.daemons['meta-1'].start()
     wait_until('meta-1 leads', lambda: c.leader() == 'meta-1' or not c.tercet('meta', 'transfer', '1', check=False), 60, 0.5)
-    old = ' 0.1.0 (%s)' % commit
+    old = ' %s (%s)' % (VERSIONS[commit], commit)
     wait_until('five old daemons and an old client', lambda: c.tercet('status', check=False).stdout.count(old) == 6, 60, 0.5)
 
 
@@ -95,7 +97,8 @@ def commands(c, top):
     c.tercet('names', json.loads(c.tercet('names', '--json').stdout)['names'])
     c.tercet('meta', 'backup')
     events = json.loads(c.tercet('events', '--json').stdout)
-    assert events['events'] and not events['persistent'] and 'tercet meta upgrade' in events['note'], events
+    assert events['events'] and events['persistent'] == (level(c) >= 19), events
+    assert events['persistent'] or 'tercet meta upgrade' in events['note'], events
     refusal = c.tercet('meta', 'upgrade', '5', check=False)
     assert refusal.returncode == 2 and 'takes no arguments' in refusal.stdout, refusal
 
@@ -120,7 +123,7 @@ def main(commit):
         writer = start_writer(old, 'writer')
         shows_old_servers(c, commit)
         released_level = level(c)
-        assert released_level == {FIRST: 1, PREVIOUS: 16}[commit]
+        assert released_level == LEVELS[commit]
         replace_servers(c, BUILD, writer)
         new = c.mount('new')
         shows_clients(c, commit, old, new)
@@ -131,8 +134,11 @@ def main(commit):
         workload(top, old.path + '/work')
         through_the_gateway(c)
         commands(c, top)
-        if commit == PREVIOUS:
+        if commit != FIRST:
             undelete(c, top)
+        if commit == PREVIOUS:
+            bucket = start_bucket(c, BUILD, 'bucket')
+            start_mirror(c, BUILD, new.path)
         assert level(c) == released_level
         print('ok: using and monitoring the cluster leaves the feature level at %d' % released_level)
 
@@ -147,6 +153,9 @@ def main(commit):
         for name in before['work']:
             if os.path.isfile(top + '/' + name):
                 tercet(c, build, 'verify', top + '/' + name)
+        if commit == PREVIOUS:
+            continue_bucket(c, build, bucket)
+            continue_mirror(c, build, build, new.path)
         write(top + '/after', 'rolled back')
         assert read(old.path + '/work/after') == 'rolled back'
         new.umount()
@@ -156,5 +165,5 @@ def main(commit):
 
 need_fuse()
 need_root('setting the owner of a file')
-for part in sys.argv[1:] or ('first', 'previous'):
-    main({'first': FIRST, 'previous': PREVIOUS}[part])
+for part in sys.argv[1:] or RELEASES:
+    main(RELEASES[part])

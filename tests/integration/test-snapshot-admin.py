@@ -13,7 +13,7 @@ import sys
 from callers import tercet_as
 from cluster import Cluster, Mount, need_fuse, need_root, program, sh, skip_part, wait_until, write
 from keys import add
-from released import PREVIOUS, released_build, with_programs_of
+from released import SECOND, released_build, with_programs_of
 
 USER, OTHER = 2001, 2002
 MIB = 1 << 20
@@ -151,7 +151,7 @@ def limits(c, m):
     assert 'policy' in as_user(OTHER, 'snapshot', 'create', theirs, 'b').stdout
     assert 'policy' in as_user(OTHER, 'snapshot', 'schedule', theirs, 'daily=1').stdout
     assert as_user(OTHER, 'clone', theirs + '/tree', theirs + '/clone').returncode == 0
-    previous = released_build(PREVIOUS)
+    previous = released_build(SECOND)
     if previous:  # Its mounts do not say who asks, so the owner of the directory counts.
         old = Mount(c, c.dir + '/old', 'allow_other')
         with_programs_of(old, previous)
@@ -160,7 +160,7 @@ def limits(c, m):
         assert [take(old.path + '/theirs', 'b', OTHER), take(old.path + '/mine', 'c', USER)] == [errno.EPERM, errno.EDQUOT]
         old.umount()
     else:
-        skip_part('this clone does not have the commit of the previous release')
+        skip_part('this clone does not have the commit ae601a4')
 
     policy(c, '--allow=owners', '--per-user=unlimited', '--reserve=4000')
     c.tercet('snapshot', 'schedule', m, 'daily=91')

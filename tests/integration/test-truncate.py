@@ -3,7 +3,7 @@
 """Truncating a file to zero keeps a previous version in the trash, under the file's path and with the content that it really had."""
 import errno, json, os, random, sys
 from cluster import Cluster, fails_with, need_fuse, sh, skip_part, wait_until, write
-from released import PREVIOUS, released_build, with_programs_of
+from released import SECOND, released_build, with_programs_of
 
 MIB = 1 << 20
 
@@ -147,7 +147,7 @@ def logged(c, a):
 
 def main():
     need_fuse()
-    build = released_build(PREVIOUS)
+    build = released_build(SECOND)
     with Cluster(metas=1) as c:
         a, b = c.start().mount('a').path, c.mount('b').path
         write(a + '/first', 'x')
@@ -160,7 +160,7 @@ def main():
         if build:
             previous_release(c, build, data)
         else:
-            skip_part('this clone does not have the commit of the previous release')
+            skip_part('this clone does not have the commit ae601a4')
     print('ok')
 
 
