@@ -23,9 +23,10 @@ fuzz_targets = {
   's3-xml': [gateway_dep],
 }
 
+runner_lib = static_library('runner', 'runner.c', include_directories: tests_inc, dependencies: [common_dep])
 foreach name, deps : fuzz_targets
   test('fuzz-' + name,
-    executable('fuzz-' + name, 'fuzz-' + name + '.c', 'runner.c', wire_gen_src,
+    executable('fuzz-' + name, 'fuzz-' + name + '.c', link_with: [runner_lib, wire_gen_lib],
       include_directories: include_directories('..'), dependencies: deps),
     args: name == 'journal' ? ['--rounds=2000'] : [], suite: 'fuzz', timeout: 120)
 endforeach

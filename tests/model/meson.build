@@ -1,11 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
 # Small exhaustive models of the rules (explore.h). Fields of a state are bytes on purpose, so
 # -Wconversion would ask for a cast in every assignment: it is off here and only here.
+explore_lib = static_library('explore', 'explore.c', include_directories: tests_inc, dependencies: [common_dep],
+  c_args: ['-Wno-conversion'])
 foreach name : ['backup', 'rebuild', 'survivor', 'digests', 'relay', 'guard',
                 'quorum', 'leader-lease', 'horizon', 'caching', 'outside', 'sleep', 'clocks',
                 'replace', 'writebehind', 'quota', 'credit', 'snapshots', 'moment', 'mirror', 'clones', 'expect', 'addresses']
   test('model-' + name,
-    executable('model-' + name, name + '.c', 'explore.c',
+    executable('model-' + name, name + '.c', link_with: explore_lib,
       include_directories: include_directories('..'),
       dependencies: [common_dep, xxhash_dep], c_args: ['-Wno-conversion']),
     protocol: 'tap', suite: ['model', 'full'], timeout: 300)

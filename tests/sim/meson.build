@@ -21,6 +21,8 @@ sim_exe = executable('sim', 'sim_main.c', 'sim_options.c', 'checks.c', 'check_di
   'restore_work.c', link_with: cluster_lib, include_directories: tests_inc,
   dependencies: [sim_dep, meta_dep, storage_dep, client_dep])
 
+scene_lib = static_library('scene', 'scene.c', include_directories: tests_inc, dependencies: [check_dep, sim_dep])
+
 # Scripted cases, by theme.
 foreach cases : ['test-cases-backup', 'test-cases-near', 'test-cases-relay',
   'test-cases-events', 'test-cases-mounts', 'test-cases-counts', 'test-cases-expect', 'test-cases-names',
@@ -29,7 +31,7 @@ foreach cases : ['test-cases-backup', 'test-cases-near', 'test-cases-relay',
   'test-cases', 'test-cases-caching', 'test-cases-clocks', 'test-cases-data', 'test-cases-detection', 'test-cases-disks', 'test-cases-ended', 'test-cases-faults', 'test-cases-full', 'test-cases-handover', 'test-cases-keys', 'test-cases-locks', 'test-cases-quota', 'test-cases-replace',
   'test-cases-restore', 'test-cases-rot', 'test-cases-rules', 'test-cases-sleep', 'test-cases-survivor', 'test-cases-together', 'test-cases-trash']
   test(cases,
-    executable(cases, cases + '.c', 'scene.c', link_with: cluster_lib, include_directories: tests_inc,
+    executable(cases, cases + '.c', link_with: [scene_lib, cluster_lib], include_directories: tests_inc,
       dependencies: [check_dep, sim_dep, meta_dep, storage_dep, client_dep]),
     protocol: 'tap', suite: 'sim', timeout: 300, # a crash in the simulated world loses a node's memory
     env: {'CK_TAP_LOG_FILE_NAME': '-', 'CK_VERBOSITY': 'silent', 'ASAN_OPTIONS': 'detect_leaks=0:abort_on_error=1'})

@@ -46,14 +46,15 @@ foreach name, deps : unit_tests
     protocol: 'tap', suite: 'unit', timeout: 180, env: sim_dep in deps ? sim_env : unit_env)
 endforeach
 
-wire_gen_src = files('wire-gen.c') # random content for any message
+# random content for any message
+wire_gen_lib = static_library('wire_gen', 'wire-gen.c', include_directories: tests_inc, dependencies: [common_dep])
 test('test-wire',
-  executable('test-wire', 'test-wire.c', wire_gen_src, include_directories: include_directories('..'),
+  executable('test-wire', 'test-wire.c', link_with: [wire_gen_lib], include_directories: include_directories('..'),
     dependencies: [check_dep, common_dep]),
   protocol: 'tap', suite: 'unit', timeout: 60,
   env: unit_env + {'TC_GOLDEN_DIR': meson.project_source_root() / 'tests' / 'golden'})
 test('test-kv',
-  executable('test-kv', 'test-kv.c', wire_gen_src, include_directories: include_directories('..'),
+  executable('test-kv', 'test-kv.c', link_with: [wire_gen_lib], include_directories: include_directories('..'),
     dependencies: [check_dep, common_dep]),
   protocol: 'tap', suite: 'unit', timeout: 60, env: unit_env)
 
@@ -66,121 +67,130 @@ foreach name, other_end : {'test-links': link_end_src, 'test-links-out': link_en
     protocol: 'tap', suite: 'unit', timeout: 180, env: unit_env)
 endforeach
 
-lone_store_src = files('lone-store.c') # a chunk store on a simulated disk
+# a chunk store on a simulated disk
+lone_store_lib = static_library('lone_store', 'lone-store.c', include_directories: tests_inc, dependencies: [check_dep, storage_dep])
 foreach name : ['test-chunk-store', 'test-chunk-batch', 'test-chunk-older']
   test(name,
-    executable(name, name + '.c', lone_store_src, include_directories: include_directories('..'),
+    executable(name, name + '.c', link_with: [lone_store_lib], include_directories: include_directories('..'),
       dependencies: [check_dep, storage_dep, sim_dep]),
     protocol: 'tap', suite: 'unit', timeout: 180, env: sim_env)
 endforeach
 
-raft_net_src = files('raft-net.c') # Raft cores on a simulated network
+# Raft cores on a simulated network
+raft_net_lib = static_library('raft_net', 'raft-net.c', include_directories: tests_inc, dependencies: [check_dep, raft_dep])
 test('test-raft-random',
-  executable('test-raft-random', 'test-raft-random.c', raft_net_src, dependencies: [check_dep, raft_dep]),
+  executable('test-raft-random', 'test-raft-random.c', link_with: [raft_net_lib], dependencies: [check_dep, raft_dep]),
   protocol: 'tap', suite: 'unit', timeout: 120, env: unit_env)
 test('test-raft-rules',
-  executable('test-raft-rules', 'test-raft-rules.c', raft_net_src, dependencies: [check_dep, raft_dep]),
+  executable('test-raft-rules', 'test-raft-rules.c', link_with: [raft_net_lib], dependencies: [check_dep, raft_dep]),
   protocol: 'tap', suite: 'unit', timeout: 60, env: unit_env)
 test('test-raft',
-  executable('test-raft', 'test-raft.c', raft_net_src, dependencies: [check_dep, raft_dep]),
+  executable('test-raft', 'test-raft.c', link_with: [raft_net_lib], dependencies: [check_dep, raft_dep]),
   protocol: 'tap', suite: 'unit', timeout: 60,
   env: unit_env + {'TC_GOLDEN_DIR': meson.project_source_root() / 'tests' / 'golden'})
 
-fsm_world_src = files('fsm-world.c') # one state machine, and how to ask it
+# one state machine, and how to ask it
+fsm_world_lib = static_library('fsm_world', 'fsm-world.c', include_directories: tests_inc,
+  dependencies: [check_dep, meta_fsm_dep])
 test('test-fsm',
-  executable('test-fsm', 'test-fsm.c', fsm_world_src, include_directories: include_directories('..'),
+  executable('test-fsm', 'test-fsm.c', link_with: [fsm_world_lib], include_directories: include_directories('..'),
     dependencies: [check_dep, meta_fsm_dep]),
   protocol: 'tap', suite: 'unit', timeout: 60, env: unit_env)
 test('test-load',
-  executable('test-load', 'test-load.c', fsm_world_src, include_directories: include_directories('..'),
+  executable('test-load', 'test-load.c', link_with: [fsm_world_lib], include_directories: include_directories('..'),
     dependencies: [check_dep, meta_fsm_dep]),
   protocol: 'tap', suite: 'unit', timeout: 60, env: unit_env)
-pen_src = files('pen.c') # batches of a stream
+# batches of a stream
+pen_lib = static_library('pen', 'pen.c', include_directories: tests_inc, dependencies: [meta_fsm_dep])
 test('test-fsm-stream',
-  executable('test-fsm-stream', 'test-fsm-stream.c', fsm_world_src, pen_src, wire_gen_src,
+  executable('test-fsm-stream', 'test-fsm-stream.c', link_with: [fsm_world_lib, pen_lib, wire_gen_lib],
     include_directories: include_directories('..'), dependencies: [check_dep, meta_fsm_dep]),
   protocol: 'tap', suite: 'unit', timeout: 60, env: unit_env)
 test('test-shares',
-  executable('test-shares', 'test-shares.c', fsm_world_src, pen_src, include_directories: include_directories('..'),
+  executable('test-shares', 'test-shares.c', link_with: [fsm_world_lib, pen_lib], include_directories: include_directories('..'),
     dependencies: [check_dep, meta_fsm_dep]),
   protocol: 'tap', suite: 'unit', timeout: 60, env: unit_env)
 
 test('test-fsm-trash',
-  executable('test-fsm-trash', 'test-fsm-trash.c', fsm_world_src, wire_gen_src,
+  executable('test-fsm-trash', 'test-fsm-trash.c', link_with: [fsm_world_lib, wire_gen_lib],
     include_directories: include_directories('..'), dependencies: [check_dep, meta_fsm_dep]),
   protocol: 'tap', suite: 'unit', timeout: 60, env: unit_env)
 test('test-fsm-expect',
-  executable('test-fsm-expect', 'test-fsm-expect.c', fsm_world_src, include_directories: include_directories('..'),
+  executable('test-fsm-expect', 'test-fsm-expect.c', link_with: [fsm_world_lib], include_directories: include_directories('..'),
     dependencies: [check_dep, meta_fsm_dep]),
   protocol: 'tap', suite: 'unit', timeout: 60, env: unit_env)
 test('test-fsm-events',
-  executable('test-fsm-events', 'test-fsm-events.c', fsm_world_src, include_directories: include_directories('..'),
+  executable('test-fsm-events', 'test-fsm-events.c', link_with: [fsm_world_lib], include_directories: include_directories('..'),
     dependencies: [check_dep, meta_fsm_dep]),
   protocol: 'tap', suite: 'unit', timeout: 60, env: unit_env)
 test('test-schedule',
-  executable('test-schedule', 'test-schedule.c', fsm_world_src, include_directories: include_directories('..'),
+  executable('test-schedule', 'test-schedule.c', link_with: [fsm_world_lib], include_directories: include_directories('..'),
     dependencies: [check_dep, meta_fsm_dep]),
   protocol: 'tap', suite: 'unit', timeout: 60, env: unit_env)
 test('test-fsm-quota',
-  executable('test-fsm-quota', 'test-fsm-quota.c', fsm_world_src, include_directories: include_directories('..'),
+  executable('test-fsm-quota', 'test-fsm-quota.c', link_with: [fsm_world_lib], include_directories: include_directories('..'),
     dependencies: [check_dep, meta_fsm_dep]),
   protocol: 'tap', suite: 'unit', timeout: 60, env: unit_env)
 test('test-fsm-clone',
-  executable('test-fsm-clone', 'test-fsm-clone.c', fsm_world_src, wire_gen_src,
+  executable('test-fsm-clone', 'test-fsm-clone.c', link_with: [fsm_world_lib, wire_gen_lib],
     include_directories: include_directories('..'), dependencies: [check_dep, meta_fsm_dep]),
   protocol: 'tap', suite: 'unit', timeout: 120, env: unit_env)
 test('test-fsm-past',
-  executable('test-fsm-past', 'test-fsm-past.c', fsm_world_src, pen_src, wire_gen_src,
+  executable('test-fsm-past', 'test-fsm-past.c', link_with: [fsm_world_lib, pen_lib, wire_gen_lib],
     include_directories: include_directories('..'), dependencies: [check_dep, meta_fsm_dep]),
   protocol: 'tap', suite: 'unit', timeout: 120, env: unit_env)
 
 test('test-fsm-random',
-  executable('test-fsm-random', 'test-fsm-random.c', fsm_world_src, wire_gen_src,
+  executable('test-fsm-random', 'test-fsm-random.c', link_with: [fsm_world_lib, wire_gen_lib],
     include_directories: include_directories('..'), dependencies: [check_dep, meta_fsm_dep]),
   protocol: 'tap', suite: 'unit', timeout: 60, env: unit_env)
 
-meta_world_src = files('meta-world.c', 'row-count.c') # three metadata servers, and clients that are scripts
+# three metadata servers, and clients that are scripts
+meta_world_lib = static_library('meta_world', 'meta-world.c', 'row-count.c', include_directories: tests_inc,
+  dependencies: [check_dep, meta_dep])
 foreach name : ['test-meta-server', 'test-meta-rules', 'test-meta-stream', 'test-meta-snapshot', 'test-meta-quota', 'test-levels', 'test-keys']
   test(name,
-    executable(name, name + '.c', meta_world_src, pen_src, include_directories: include_directories('..'),
+    executable(name, name + '.c', link_with: [meta_world_lib, pen_lib], include_directories: include_directories('..'),
       dependencies: [check_dep, meta_dep, sim_dep]),
     protocol: 'tap', suite: 'unit', timeout: 60, env: sim_env)
 endforeach
-lies_src = [files('lies.c'), wire_gen_src] # what a client with a program of its own may send
+lies_src = files('lies.c') # what a client with a program of its own may send
 test('test-meta-liar',
-  executable('test-meta-liar', 'test-meta-liar.c', meta_world_src, lies_src, include_directories: include_directories('..'),
+  executable('test-meta-liar', 'test-meta-liar.c', lies_src, link_with: [meta_world_lib, wire_gen_lib], include_directories: include_directories('..'),
     dependencies: [check_dep, meta_dep, sim_dep]),
   protocol: 'tap', suite: ['unit', 'full'], timeout: 120, env: sim_env)
 
-storage_world_src = files('storage-world.c') # storage nodes in a simulated world with a leader that is only a map
+# storage nodes in a simulated world with a leader that is only a map
+storage_world_lib = static_library('storage_world', 'storage-world.c', include_directories: tests_inc,
+  dependencies: [check_dep, storage_dep])
 test('test-storage-server',
-  executable('test-storage-server', 'test-storage-server.c', storage_world_src,
+  executable('test-storage-server', 'test-storage-server.c', link_with: [storage_world_lib],
     dependencies: [check_dep, storage_dep, sim_dep]),
   protocol: 'tap', suite: 'unit', timeout: 60, env: unit_env)
 test('test-storage-relay',
-  executable('test-storage-relay', 'test-storage-relay.c', storage_world_src,
+  executable('test-storage-relay', 'test-storage-relay.c', link_with: [storage_world_lib],
     dependencies: [check_dep, storage_dep, sim_dep]),
   protocol: 'tap', suite: 'unit', timeout: 60, env: unit_env)
 test('test-storage-liar',
-  executable('test-storage-liar', 'test-storage-liar.c', storage_world_src, lies_src, include_directories: include_directories('..'),
+  executable('test-storage-liar', 'test-storage-liar.c', lies_src, link_with: [storage_world_lib, wire_gen_lib], include_directories: include_directories('..'),
     dependencies: [check_dep, storage_dep, sim_dep]),
   protocol: 'tap', suite: 'unit', timeout: 120, env: sim_env)
 test('test-replica',
   executable('test-replica', 'test-replica.c', dependencies: [check_dep, replica_dep, sim_dep]),
   protocol: 'tap', suite: 'unit', timeout: 120, env: sim_env)
 test('test-storage-older',
-  executable('test-storage-older', 'test-storage-older.c', storage_world_src,
+  executable('test-storage-older', 'test-storage-older.c', link_with: [storage_world_lib],
     dependencies: [check_dep, storage_dep, sim_dep]),
   protocol: 'tap', suite: 'unit', timeout: 60, env: unit_env)
 test('test-storage-snapshots',
-  executable('test-storage-snapshots', 'test-storage-snapshots.c', storage_world_src,
+  executable('test-storage-snapshots', 'test-storage-snapshots.c', link_with: [storage_world_lib],
     dependencies: [check_dep, storage_dep, client_dep, sim_dep]),
   protocol: 'tap', suite: 'unit', timeout: 120, env: unit_env)
 test('test-storage-digests',
-  executable('test-storage-digests', 'test-storage-digests.c', storage_world_src,
+  executable('test-storage-digests', 'test-storage-digests.c', link_with: [storage_world_lib],
     dependencies: [check_dep, storage_dep, sim_dep]),
   protocol: 'tap', suite: 'unit', timeout: 180, env: unit_env)
 test('test-storage-recovery',
-  executable('test-storage-recovery', 'test-storage-recovery.c', storage_world_src,
+  executable('test-storage-recovery', 'test-storage-recovery.c', link_with: [storage_world_lib],
     dependencies: [check_dep, storage_dep, sim_dep]),
   protocol: 'tap', suite: 'unit', timeout: 60, env: unit_env)
