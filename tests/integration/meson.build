@@ -151,6 +151,7 @@ full_tests = [
   'survivor disks',
   'survivor five',
   'prometheus',
+  'metrics promtool',
   'package',
   'full-shared',
   'client',

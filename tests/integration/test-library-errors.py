@@ -3,7 +3,8 @@
 """Makes the same random calls through a mount and through libtercet, on two identical trees and as several users.
 
 Every result, every errno value and the trees afterwards must be equal, so the kernel is the reference for path resolution and
-permissions.
+permissions. The library always applies fs.protected_symlinks and fs.protected_hardlinks. If this machine has disabled one of them, the
+kernel is no reference for the calls that it affects, so PROTECTED states their results.
 
     test-library-errors.py [FIRST_SEED LAST_SEED]
 """
@@ -18,7 +19,7 @@ import struct
 import sys
 
 import library
-from cluster import Cluster, need_fuse, need_root, read, skip
+from cluster import Cluster, need_fuse, need_root, read
 
 CALLS_PER_TREE = 250
 USERS = (0, 1000, 1001)     # each is in the group of the same number
@@ -28,6 +29,21 @@ NAMES = ['file', 'private', 'setuid', 'acl', 'dir', 'dir/file', 'dir/sub', 'dir/
          'dir//sub/../file', 'closed/.', 'closed/../file', 'n' * 255, 'n' * 256, 'n' * 256 + '/new', './' * 2048 + 'file']
 MODES = [0o600, 0o644, 0o666, 0o755, 0o777, 0o4777, 0o2777]
 FLAGS = [os.O_CREAT, os.O_CREAT, os.O_EXCL, os.O_TRUNC, os.O_APPEND, os.O_DIRECTORY, os.O_NOFOLLOW, os.O_SYNC]
+KERNEL_PROTECTS = {name: read('/proc/sys/fs/protected_' + name) == '1\n' for name in ('symlinks', 'hardlinks') if os.geteuid() == 0}
+PROTECTED = [  # the sysctl, the user, the call and its result
+    ('symlinks', 0, ('stat', ['sticky/link'], (0,)), 'EACCES'),
+    ('symlinks', 1000, ('open', ['sticky/link'], (os.O_RDONLY, 0, 0)), 'EACCES'),
+    ('symlinks', 1000, ('chmod', ['sticky/link'], (0o644,)), 'EACCES'),
+    ('symlinks', 1001, ('listdir', ['sticky/link'], ()), 'ENOTDIR'),      # The owner of the link may follow it.
+    ('symlinks', 1000, ('stat', ['sticky/link/below'], (0,)), 'ENOTDIR'),  # Only the last component is protected.
+    ('symlinks', 1000, ('symlink', ['indirect'], ('sticky/link',)), 0),
+    ('symlinks', 1000, ('stat', ['indirect'], (0,)), 'EACCES'),
+    ('symlinks', 0, ('symlink', ['sticky/trusted'], ('../file',)), 0),    # Its owner also owns the directory.
+    ('symlinks', 1000, ('chmod', ['sticky/trusted'], (0o644,)), 0),
+    *(('hardlinks', 1001, ('link', [name, 'new'], ()), 'EPERM') for name in ('file', 'setuid', 'acl', 'to-file')),
+    *(('hardlinks', 1000, ('link', [name, 'new%d' % n], ()), 0) for n, name in enumerate(('dir/file', 'setuid', 'acl'))),
+    ('hardlinks', 0, ('link', ['private', 'new'], ()), 0),
+]
 libc = ctypes.CDLL(None, use_errno=True)
 
 
@@ -139,10 +155,29 @@ def draw(chooser):
         ('utimens', [path()], (pick([7, library.TIME_NOW, library.TIME_KEEP]), pick([10 ** 17 + 1, library.TIME_NOW]), pick([0, 1])))])
 
 
-def comparable(top, name, paths, arguments):
+def ends_in_foreign_link(path, user):
+    """Whether the last component leads through another user's symbolic link in a sticky directory."""
+    for _ in range(41):
+        path = path.rstrip('/')
+        if not os.path.islink(path):
+            break
+        if os.lstat(path).st_uid != user and os.stat(os.path.dirname(path)).st_mode & stat.S_ISVTX:
+            return True
+        path = os.path.join(os.path.dirname(path), os.readlink(path))
+    return False
+
+
+def needs_disabled_protection(path, user, name):
+    if name == 'link' and not KERNEL_PROTECTS['hardlinks'] and os.path.lexists(path) and user not in (0, os.lstat(path).st_uid):
+        return True
+    follows = name not in ('rename', 'unlink', 'rmdir', 'mkdir', 'symlink')
+    return follows and not KERNEL_PROTECTS['symlinks'] and ends_in_foreign_link(path, user)
+
+
+def comparable(top, user, name, paths, arguments):
     """Excludes paths that have come to lead out of the tree, and O_CREAT in sticky directories, which depends on a sysctl."""
     real = [os.path.realpath(os.path.join(top, path)) for path in paths if len(path) < 4096]
-    if not all((path + '/').startswith(top + '/') for path in real):
+    if not all((path + '/').startswith(top + '/') for path in real) or needs_disabled_protection(top + '/' + paths[0], user, name):
         return False
     with contextlib.suppress(OSError, IndexError):
         if name == 'open' and arguments[0] & os.O_CREAT and os.path.lexists(os.path.join(top, paths[0])):
@@ -177,7 +212,7 @@ def compare(seed, mount, connections, outcomes):
     make_tree(mount + ours)
     for _ in range(CALLS_PER_TREE):
         user, call = chooser.choice(USERS), draw(chooser)
-        if not comparable(theirs, *call):
+        if not comparable(theirs, user, *call):
             continue
         with acting_as(user):
             expected = perform(Kernel(), theirs, *call)
@@ -193,16 +228,25 @@ def compare_read_only(mount, fs):
     chooser = random.Random(0)
     for _ in range(CALLS_PER_TREE):
         call = draw(chooser)
-        if comparable(mount + '/fixed', *call):
+        if comparable(mount + '/fixed', 0, *call):
             got, expected = perform(fs, '/fixed', *call), perform(Kernel(), mount + '/fixed', *call)
             assert got == expected, '%.700s gave %s, but %s on the read-only mount' % (call, got, expected)
+
+
+def check_protections(mount, connections):
+    make_tree(mount + '/kernel')
+    make_tree(mount + '/library')
+    for sysctl, user, call, expected in PROTECTED:
+        got = perform(connections[user], '/library', *call)
+        assert got == expected, (user, call, got)
+        if KERNEL_PROTECTS[sysctl]:
+            with acting_as(user):
+                assert perform(Kernel(), mount + '/kernel', *call) == expected, (user, call)
 
 
 def main():
     need_fuse()
     need_root('acting as several users')
-    if any(read('/proc/sys/fs/protected_' + name) != '1\n' for name in ('symlinks', 'hardlinks')):
-        skip('the library behaves like a kernel with fs.protected_symlinks and fs.protected_hardlinks', machine=True)
     first, last = map(int, sys.argv[1:] or (1, 4))
     os.umask(0o022)
     os.setgroups([])
@@ -211,6 +255,7 @@ def main():
         os.chmod(c.dir, 0o755)
         mount = c.start().mount().path
         connections = {user: stack.enter_context(library.connect(c, 'uid=%d,gid=%d' % (user, user))) for user in USERS}
+        check_protections(mount, connections)
         for seed in range(first, last + 1):
             compare(seed, mount, connections, outcomes)
         make_tree(mount + '/fixed')

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""What a cluster counts, as operators see it: /metrics of a gateway and tercet metrics, checked by promtool, under a load whose size is
-known."""
+"""What a cluster counts, as operators see it: /metrics of a gateway and tercet metrics, under a load whose size is known.
+With the argument "promtool", that program also checks the format."""
 import json, os, re, shutil, subprocess, sys, time, urllib.error, urllib.request
 
 from cluster import Cluster, Writer, need_fuse, program, skip_part, wait_until
@@ -24,6 +24,8 @@ def total(text, name, *having):
 
 
 def check(text):
+    if sys.argv[1:] != ['promtool']:
+        return
     if not shutil.which('promtool'):
         skip_part('promtool is not installed, so the format of the metrics was not checked')
         return
