@@ -34,8 +34,8 @@ def main(target: str) -> None:
         write(c.data('expected.json'), json.dumps({'time': int(time.time()), 'seen': seen, **services}, sort_keys=True))
         for key in glob.glob(c.dir + '/*key'):
             shutil.copy(key, c.data(''))
-        subprocess.run(['tar', '--sparse', '--sort=name', '--numeric-owner', '--xattrs', '--exclude=ballast', '--exclude=LOG*', '-C', c.data(''),
-                        '-cJf', os.path.abspath(target), '.'], check=True, env={**os.environ, 'XZ_OPT': '-9e'})
+        subprocess.run(['tar', '--sparse', '--sort=name', '--numeric-owner', '--xattrs', '--exclude=ballast', '--exclude=LOG*',
+                        '-C', c.data(''), '-cJf', os.path.abspath(target), '.'], check=True, env={**os.environ, 'XZ_OPT': '-9e'})
 
 
 main(sys.argv[1])
