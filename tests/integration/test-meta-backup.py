@@ -91,7 +91,9 @@ def dump_and_load(c, m, tree):
     names = [n for n in os.listdir(m.path + '/busy') if not n.endswith('.new')]
     assert set('f%d' % i for i in range(before)) <= set(names), 'files of before the dump are missing'
     for n in names:
-        assert open('%s/busy/%s' % (m.path, n)).read().endswith('/busy/' + n), n
+        path = '%s/busy/%s' % (m.path, n)
+        text = open(path).read()
+        assert text == path, (n, len(names), text, 'read again:', open(path).read(), c.tercet('explain', path, check=False).stdout)
     shutil.rmtree(m.path + '/busy') # and it can be changed: old files, new ones, and old ones that grow
     shutil.copytree(tree, m.path + '/new', symlinks=True)
     with open(m.path + '/tree/grown', 'a') as f:
