@@ -38,6 +38,10 @@ rocksdb_dep = cc.find_library('rocksdb')
 threads_dep = dependency('threads')
 math_dep = cc.find_library('m')
 
+# Optimizing instrumented code is slow, so sanitizer builds leave it out for code in which tests spend little time.
+sanitized = get_option('b_sanitize') not in ['none', '']
+cold_code = sanitized ? ['optimization=0'] : []
+
 src_inc = include_directories('src')
 
 # Lower rooms first: each directory is a static library that links only what it may use.

@@ -12,10 +12,12 @@ cluster_sources = files('actor.c', 'check_backups.c', 'check_client.c', 'cluster
 cluster_lib = static_library('tc_cluster', cluster_sources, include_directories: tests_inc,
   dependencies: [sim_dep])
 
-test('test-models',
-  executable('test-models', 'test-models.c', 'fake.c', link_with: cluster_lib, include_directories: tests_inc,
-    dependencies: [check_dep, sim_dep, namespace_dep]),
-  protocol: 'tap', suite: 'sim', timeout: 120, env: {'CK_TAP_LOG_FILE_NAME': '-', 'CK_VERBOSITY': 'silent'})
+if not sanitized # It tests the workloads against a fake filesystem; `sim` runs them under the sanitizers.
+  test('test-models',
+    executable('test-models', 'test-models.c', 'fake.c', link_with: cluster_lib, include_directories: tests_inc,
+      dependencies: [check_dep, sim_dep, namespace_dep]),
+    protocol: 'tap', suite: 'sim', timeout: 120, env: {'CK_TAP_LOG_FILE_NAME': '-', 'CK_VERBOSITY': 'silent'})
+endif
 
 sim_exe = executable('sim', 'sim_main.c', 'sim_options.c', 'checks.c', 'check_digests.c', 'check_fence.c', 'check_issued.c', 'check_raft.c', 'coverage.c',
   'restore_work.c', link_with: cluster_lib, include_directories: tests_inc,
@@ -31,61 +33,65 @@ foreach cases : ['test-cases-backup', 'test-cases-near', 'test-cases-relay',
   'test-cases', 'test-cases-caching', 'test-cases-clocks', 'test-cases-data', 'test-cases-detection', 'test-cases-disks', 'test-cases-ended', 'test-cases-faults', 'test-cases-full', 'test-cases-handover', 'test-cases-keys', 'test-cases-locks', 'test-cases-quota', 'test-cases-replace',
   'test-cases-restore', 'test-cases-rot', 'test-cases-rules', 'test-cases-sleep', 'test-cases-survivor', 'test-cases-together', 'test-cases-trash']
   test(cases,
-    executable(cases, cases + '.c', link_with: [scene_lib, cluster_lib], include_directories: tests_inc,
+    executable(cases, cases + '.c', link_with: [scene_lib, cluster_lib], include_directories: tests_inc, override_options: cold_code,
       dependencies: [check_dep, sim_dep, meta_dep, storage_dep, client_dep]),
     protocol: 'tap', suite: 'sim', timeout: 300, # a crash in the simulated world loses a node's memory
     env: {'CK_TAP_LOG_FILE_NAME': '-', 'CK_VERBOSITY': 'silent', 'ASAN_OPTIONS': 'detect_leaks=0:abort_on_error=1'})
 endforeach
 
+# Sanitizer builds repeat only the first seeds of each random run.
+fewer = sanitized ? ['--runs=1'] : []
+fewer_varied = sanitized ? ['--runs=3'] : []
+
 # Uploads: the gateway's handlers, without HTTP.
 sim_gateway = executable('sim-gateway', 'gateway_main.c', 'exchange.c', 'runs.c', link_with: cluster_lib, include_directories: tests_inc,
   dependencies: [sim_dep, meta_dep, storage_dep, client_dep, gateway_dep])
-test('sim gateway', sim_gateway, args: ['--runs=5', '--time=4'], suite: 'sim', timeout: 300,
+test('sim gateway', sim_gateway, args: ['--runs=5', '--time=4'] + fewer, suite: 'sim', timeout: 300,
   env: {'ASAN_OPTIONS': 'detect_leaks=0:abort_on_error=1'})
 sim_gateway_names = executable('sim-gateway-names', 'gateway_names.c', 'exchange.c', 'runs.c', link_with: cluster_lib, include_directories: tests_inc,
   dependencies: [sim_dep, meta_dep, storage_dep, client_dep, gateway_dep])
-test('sim gateway names', sim_gateway_names, args: ['--runs=6', '--time=4'], suite: 'sim', timeout: 300,
+test('sim gateway names', sim_gateway_names, args: ['--runs=6', '--time=4'] + fewer_varied, suite: 'sim', timeout: 300,
   env: {'ASAN_OPTIONS': 'detect_leaks=0:abort_on_error=1'})
 
 # What status and ok-to-stop promise. Twenty seeds combine each layout with each group of faults.
 sim_verdict = executable('sim-verdict', 'verdict_main.c', 'runs.c', link_with: cluster_lib, include_directories: tests_inc,
   dependencies: [sim_dep, meta_dep, storage_dep, client_dep, admin_dep])
-test('sim verdict', sim_verdict, args: ['--runs=20', '--time=5'], suite: 'sim', timeout: 600,
+test('sim verdict', sim_verdict, args: ['--runs=20', '--time=5'] + fewer_varied, suite: 'sim', timeout: 600,
   env: {'ASAN_OPTIONS': 'detect_leaks=0:abort_on_error=1'})
 
 # A few seeds in every test run; `sim --runs=N --seed=M` is the soak. The same seeds each time: a failure replays.
 foreach faults : ['none', 'all', 'net,kill-store,partition', 'kill-meta,pause,power', 'kill-client,partition,clock']
-  test('sim ' + faults, sim_exe, args: ['--runs=3', '--time=8', '--faults=' + faults],
+  test('sim ' + faults, sim_exe, args: ['--runs=3', '--time=8', '--faults=' + faults] + fewer,
     suite: faults == 'all' ? 'sim' : ['sim', 'full'], timeout: 300)
 endforeach
-test('sim swarm', sim_exe, args: ['--swarm', '--runs=12', '--time=4', '--coverage'], suite: 'sim', timeout: 300)
-test('sim kernel', sim_exe, args: ['--swarm', '--kernel', '--runs=8', '--time=4'], suite: 'sim', timeout: 300)
-test('sim locks', sim_exe, args: ['--swarm', '--lockers', '--runs=6', '--time=4'], suite: 'sim', timeout: 300)
-test('sim outlive', sim_exe, args: ['--outlive', '--runs=3', '--time=8', '--faults=kill-client,kill-meta,net,pause'], suite: ['sim', 'full'], timeout: 300)
-test('sim behind outlive', sim_exe, args: ['--behind', '--outlive', '--runs=3', '--time=6', '--faults=kill-client,kill-meta,net,pause'], suite: 'sim', timeout: 300)
-test('sim evict', sim_exe, args: ['--evict', '--kernel', '--behind', '--outlive', '--runs=3', '--time=6', '--faults=kill-client,kill-meta,net,pause'], suite: 'sim', timeout: 300)
-test('sim behind', sim_exe, args: ['--swarm', '--behind', '--runs=8', '--time=4'], suite: 'sim', timeout: 300)
-test('sim quota', sim_exe, args: ['--swarm', '--behind', '--quota', '--runs=4', '--time=4'], suite: 'sim', timeout: 300)
-test('sim clones', sim_exe, args: ['--swarm', '--clones', '--snapshots', '--runs=4', '--time=4'], suite: 'sim', timeout: 300)
-test('sim backups', sim_exe, args: ['--swarm', '--backups', '--runs=8', '--time=6'], suite: 'sim', timeout: 300)
+test('sim swarm', sim_exe, args: ['--swarm', '--runs=12', '--time=4', '--coverage'] + fewer_varied, suite: 'sim', timeout: 300)
+test('sim kernel', sim_exe, args: ['--swarm', '--kernel', '--runs=8', '--time=4'] + fewer_varied, suite: 'sim', timeout: 300)
+test('sim locks', sim_exe, args: ['--swarm', '--lockers', '--runs=6', '--time=4'] + fewer_varied, suite: 'sim', timeout: 300)
+test('sim outlive', sim_exe, args: ['--outlive', '--runs=3', '--time=8', '--faults=kill-client,kill-meta,net,pause'] + fewer, suite: ['sim', 'full'], timeout: 300)
+test('sim behind outlive', sim_exe, args: ['--behind', '--outlive', '--runs=3', '--time=6', '--faults=kill-client,kill-meta,net,pause'] + fewer, suite: 'sim', timeout: 300)
+test('sim evict', sim_exe, args: ['--evict', '--kernel', '--behind', '--outlive', '--runs=3', '--time=6', '--faults=kill-client,kill-meta,net,pause'] + fewer, suite: 'sim', timeout: 300)
+test('sim behind', sim_exe, args: ['--swarm', '--behind', '--runs=8', '--time=4'] + fewer_varied, suite: 'sim', timeout: 300)
+test('sim quota', sim_exe, args: ['--swarm', '--behind', '--quota', '--runs=4', '--time=4'] + fewer, suite: 'sim', timeout: 300)
+test('sim clones', sim_exe, args: ['--swarm', '--clones', '--snapshots', '--runs=4', '--time=4'] + fewer, suite: 'sim', timeout: 300)
+test('sim backups', sim_exe, args: ['--swarm', '--backups', '--runs=8', '--time=6'] + fewer_varied, suite: 'sim', timeout: 300)
 test('sim relay', sim_exe, suite: 'sim', timeout: 300,
-  args: ['--relay', '--runs=3', '--time=6', '--stores=5', '--faults=move,net,partition,pause,kill-store,kill-client'])
-test('sim moves', sim_exe, args: ['--runs=3', '--time=8', '--stores=5', '--faults=move'], suite: ['sim', 'full'], timeout: 300)
+  args: ['--relay', '--runs=3', '--time=6', '--stores=5', '--faults=move,net,partition,pause,kill-store,kill-client'] + fewer)
+test('sim moves', sim_exe, args: ['--runs=3', '--time=8', '--stores=5', '--faults=move'] + fewer, suite: ['sim', 'full'], timeout: 300)
 test('sim moves and faults', sim_exe, suite: 'sim', timeout: 300,
-  args: ['--runs=3', '--time=8', '--stores=5', '--faults=move,net,partition,kill-store,kill-client,kill-meta'])
-test('sim rot', sim_exe, args: ['--runs=3', '--time=8', '--faults=rot,kill-store,kill-client,net,partition'], suite: ['sim', 'full'],
+  args: ['--runs=3', '--time=8', '--stores=5', '--faults=move,net,partition,kill-store,kill-client,kill-meta'] + fewer)
+test('sim rot', sim_exe, args: ['--runs=3', '--time=8', '--faults=rot,kill-store,kill-client,net,partition'] + fewer, suite: ['sim', 'full'],
   timeout: 300)
-test('sim damage', sim_exe, args: ['--runs=2', '--time=5', '--stores=4', '--faults=damage,kill-meta,power'], suite: 'sim',
+test('sim damage', sim_exe, args: ['--runs=2', '--time=5', '--stores=4', '--faults=damage,kill-meta,power'] + fewer, suite: 'sim',
   timeout: 300)
 test('sim members', sim_exe, suite: 'sim', timeout: 300,
-  args: ['--runs=2', '--time=5', '--stores=4', '--faults=members,nodes,kill-meta,kill-store,partition,net'])
-test('sim keys', sim_exe, args: ['--swarm', '--keys', '--runs=8', '--time=5'], suite: 'sim', timeout: 300)
-test('sim full disks', sim_exe, args: ['--runs=4', '--time=8', '--faults=full,kill-meta,kill-store,power'], suite: ['sim', 'full'], timeout: 300)
-test('sim mounts', sim_exe, args: ['--runs=3', '--time=12', '--faults=mounts,kill-meta,net'], suite: ['sim', 'full'], timeout: 300)
-test('sim restores', sim_exe, args: ['--restores', '--behind', '--runs=3', '--time=12'], suite: 'sim', timeout: 300)
-test('sim restores and moves', sim_exe, args: ['--restores', '--runs=3', '--time=12', '--stores=5', '--faults=move,net,kill-store'],
+  args: ['--runs=2', '--time=5', '--stores=4', '--faults=members,nodes,kill-meta,kill-store,partition,net'] + fewer)
+test('sim keys', sim_exe, args: ['--swarm', '--keys', '--runs=8', '--time=5'] + fewer_varied, suite: 'sim', timeout: 300)
+test('sim full disks', sim_exe, args: ['--runs=4', '--time=8', '--faults=full,kill-meta,kill-store,power'] + fewer, suite: ['sim', 'full'], timeout: 300)
+test('sim mounts', sim_exe, args: ['--runs=3', '--time=12', '--faults=mounts,kill-meta,net'] + fewer, suite: ['sim', 'full'], timeout: 300)
+test('sim restores', sim_exe, args: ['--restores', '--behind', '--runs=3', '--time=12'] + fewer, suite: 'sim', timeout: 300)
+test('sim restores and moves', sim_exe, args: ['--restores', '--runs=3', '--time=12', '--stores=5', '--faults=move,net,kill-store'] + fewer,
   suite: ['sim', 'full'], timeout: 300)
-test('sim lost disks', sim_exe, args: ['--runs=3', '--time=4', '--faults=all,erase'], suite: 'sim', timeout: 300)
+test('sim lost disks', sim_exe, args: ['--runs=3', '--time=4', '--faults=all,erase'] + fewer, suite: 'sim', timeout: 300)
 
 # With a rule off some seed must fail, else the simulation proves nothing about it. The suite "rules" looks for seeds
 # anew, "rules-known" replays those that are known.

@@ -9,6 +9,7 @@ rule with the rule turned off by the environment (common/base/test_rules.h), whe
 them as a table. Rules that only a long run notices are in rules.py.
 """
 import os, re, subprocess, sys, time
+from concurrent.futures import ThreadPoolExecutor
 
 # rule, or rules that cover for each other there: (program, test)
 CASES = {
@@ -282,11 +283,15 @@ def main():
             print(f'| {name} | {section} | {text.split(" (off")[0]} | {program} {test} |')
         return
     print(f'1..{len(names)}', flush=True)
-    for n, name in enumerate(names, 1):
+
+    def result(n, name):
         begin = time.monotonic()
         wrong = programs.judge(name, *CASES[name])
-        print(f"{'not ok' if wrong else 'ok'} {n} - {name}: {wrong or ' '.join(CASES[name])}, "
-              f'{time.monotonic() - begin:.1f} s', flush=True)
+        return (f"{'not ok' if wrong else 'ok'} {n} - {name}: {wrong or ' '.join(CASES[name])}, "
+                f'{time.monotonic() - begin:.1f} s')
+    with ThreadPoolExecutor(os.cpu_count()) as pool:
+        for line in pool.map(result, range(1, len(names) + 1), names):
+            print(line, flush=True)
 
 
 main()

@@ -25,11 +25,20 @@ CASES = (
 for result, output, status, *wanted in CASES:
     with tempfile.TemporaryDirectory() as directory:
         with open(directory + '/stages', 'w') as f:
-            f.write('some tests\t61\t%d\n' % status)
+            f.write('some tests\t61\t7\t%d\n' % status)
         if result:
             with open(directory + '/some tests.json', 'w') as f:
-                json.dump({'name': 'a test', 'result': result, 'stdout': output}, f)
+                json.dump({'name': 'a test', 'result': result, 'stdout': output, 'duration': 9, 'stderr': 'CPU time: 3.0 s\n'}, f)
         for ci, want in zip(('', 'true'), wanted):
-            r = subprocess.run([sys.executable, SUMMARY, directory, '62'], env={**os.environ, 'CI': ci}, capture_output=True, text=True)
-            assert r.stdout.endswith('\n' + want + '\n') and '1:01  some tests' in r.stdout, (result, output, ci, r)
+            r = subprocess.run([sys.executable, SUMMARY, directory, '62', '60'], env={**os.environ, 'CI': ci},
+                               capture_output=True, text=True)
+            assert r.stdout.endswith('\n' + want + '\n') and '1:01    0:07  some tests' in r.stdout, (result, output, ci, r)
+            assert '0:02 OVER the budget' in r.stdout and ('0:09    0:03  a test' in r.stdout) == bool(result), r
             assert r.returncode == (0 if ' 0 failed' in want else 1), (result, output, ci, r)
+
+# Every test runs under measure.py, which must pass on its verdict.
+MEASURE = os.path.join(os.path.dirname(SUMMARY), 'measure.py')
+for niceness in '0', '5':
+    for script, status in (':', 0), ('exit 77', 77), ('kill -KILL $$', 137), ('(true &) | cat; exit 1', 1):
+        r = subprocess.run([sys.executable, MEASURE, niceness, 'sh', '-c', 'echo out; ' + script], capture_output=True, text=True)
+        assert (r.returncode, r.stdout) == (status, 'out\n') and r.stderr.startswith('\nCPU time: '), r
