@@ -6,6 +6,7 @@ check_dep = declare_dependency(dependencies: check_dep, link_args: '-Wl,--wrap=_
 subdir('integration')
 subdir('together')
 subdir('differential')
+subdir('kernel')
 subdir('sim')
 subdir('unit')
 subdir('fuzz')

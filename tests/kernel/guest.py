@@ -2,7 +2,7 @@
 """A QEMU guest without a network device. Its changes to the disk survive a reboot, but never reach the image."""
 import base64, functools, os, select, shutil, subprocess
 
-from cluster import need_root, read, skip
+from cluster import need_root, read, skip, write
 from machines import ENDS
 
 QEMU = ['qemu-system-x86_64', '-nodefaults', '-nic', 'none', '-display', 'none']
@@ -45,6 +45,7 @@ def kvm_works(kernel):
 class Guest:
     def __init__(self, kernel, image, console, memory='4G'):
         self.console = console
+        write(console, '')  # QEMU may exit before it creates the file
         self.emulated = not kvm_works(kernel)
         self.qemu = subprocess.Popen(
             [*ENDS, *QEMU, *(EMULATION if self.emulated else KVM), '-m', memory, '-kernel', kernel + '/vmlinuz',

@@ -1,0 +1,2 @@
+# SPDX-License-Identifier: Apache-2.0
+test('kernel-reboot', find_program('test-reboot.py'), args: '6.1', suite: 'full', timeout: 600, env: integration_env, priority: 1)
