@@ -106,7 +106,7 @@ def work_through(pending, kernel, disk, console, results):
 def run_tests(version, tests, jobs, results):
     kernel = kernels.fetch(version)
     if any('from released import' in read(script_of(test)) for test in tests.values()):
-        for commit in released.FIRST, released.PREVIOUS:
+        for commit in released.RELEASES.values():
             released.released_build(commit)
     print('Running %d tests on Linux %s, %s' % (len(tests), version, 'with KVM' if kvm_works(kernel) else 'emulated'), flush=True)
     with tempfile.TemporaryDirectory(prefix='tercet-kernel-') as work:
