@@ -450,6 +450,7 @@ static void fallocate_tick(struct tc_call *call)
         kept_write(c, i, NULL, 0, n - f->off, f->off);
         call->file->dirtied = true;
     }
+    i->x->rec->seq++; /* No block may follow, and only a later version replaces a time that utimes has set (PROTOCOL 9.1). */
     write_changed(c, i, keep ? 0 : end);
     kernel_size_extended(i, keep ? 0 : end);
     call_finish(call, 0);
