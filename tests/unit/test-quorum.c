@@ -427,6 +427,44 @@ START_TEST(one_silent)
 }
 END_TEST
 
+static struct op *op_read_from_all(struct world *w)
+{
+    struct op *o = tc_calloc(1, sizeof(*o));
+
+    o->world = w;
+    o->r = (struct qread){.ino = INO, .count = 4, .ask_all = true, .deadline = UINT64_MAX, .done = op_rdone};
+    quorum_read(w->q, &o->r);
+    return o;
+}
+
+/* On full disks, a replica that answers late must not cause a rewrite, and one that is gone must not delay every read. */
+START_TEST(all_replicas_are_awaited)
+{
+    struct world *w = world_new(2);
+    struct op *o = op_write(w, 0, 4, 5, 10, 'a');
+
+    ck_assert(sim_run(w->sim, sim_now(w->sim) + NS_PER_S, is_all_done, o) && o->all);
+    op_free(o);
+    w->stores[_i].silent = true;
+    o = op_read_from_all(w);
+    settle(w, 800);
+    w->stores[_i].silent = false;
+    finish(o, 3000);
+    ck_assert(o->status == 0 && o->r.blocks[3].everywhere);
+    op_free(o);
+
+    w->stores[_i].silent = true;
+    for (int n = 0; n < 40; n++) {
+        o = op_read_from_all(w);
+        finish(o, n ? 400 : 3500);
+        ck_assert(o->status == 0 && !o->r.blocks[3].everywhere);
+        op_free(o);
+        settle(w, 300);
+    }
+    world_free(w);
+}
+END_TEST
+
 /* Two silent: nothing is done; one back: done, without any call of the caller's. */
 START_TEST(no_quorum_waits)
 {
@@ -1141,6 +1179,7 @@ int main(void)
 
     tcase_add_test(t, round_trip);
     tcase_add_test(t, one_silent);
+    tcase_add_loop_test(t, all_replicas_are_awaited, 0, 3);
     tcase_add_test(t, no_quorum_waits);
     tcase_add_loop_test(t, resumes_after_reconnecting, 0, 2);
     tcase_add_test(t, laggard_is_mended);

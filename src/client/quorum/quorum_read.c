@@ -16,6 +16,7 @@
 #include "common/base/test_rules.h"
 
 #define ALONE_NS (300 * NS_PER_MS) /* a clean file's read waits so long for a second voter */
+#define ALL_NS (3 * NS_PER_S)      /* with ask_all, a read waits this long for the last replica */
 #define LINK_NS_PER_BLOCK (60 * NS_PER_US) /* a link of 1 Gbit/s needs 35 */
 
 static void read_timer(struct env_timer *t);
@@ -615,14 +616,16 @@ static void repair_laggards(struct qread_op *o)
 
 /* ---- blocks that every voter has (PROTOCOL 3.6) ---- */
 
+/* A missing answer costs a rewrite from the reserved space, so a busy replica is awaited much longer than other reads would. */
 static bool awaits_all(const struct qread_op *o)
 {
     uint64_t now = env_now(o->op.q->env);
 
-    for (unsigned i = 0; o->r->ask_all && now < o->op.started + ALONE_NS && i < o->op.n_items; i++) {
+    for (unsigned i = 0; o->r->ask_all && now < o->op.started + ALL_NS && i < o->op.n_items; i++) {
         const struct qitem *it = &o->op.items[i];
+        const struct qstore *s = asked(it) && !o->votes[i] ? quorum_store(o->op.q, it->store) : NULL;
 
-        if (asked(it) && !o->votes[i] && !qstore_suspect(quorum_store(o->op.q, it->store), now))
+        if (s && !s->other && (!s->mute_since || now < s->mute_since + ALL_NS))
             return true;
     }
     return false;
