@@ -51,6 +51,7 @@ struct walk {
     struct {
         uint64_t parent, ino;
         bool renames;
+        unsigned requests; /* of the thread since then */
     } moving;      /* a directory that it has found in a new parent, where the kernel may have failed to move the dentry */
     bool stood_in; /* its last request was answered with a stand-in */
 };

@@ -37,6 +37,7 @@ void walk_begin(struct fop *op)
     op->told_gone = op->tid && w->tid == op->tid && w->gone;
     op->after_stand_in = w->tid == op->tid && w->stood_in;
     w->gone = w->stood_in = false;
+    w->moving.requests++;
 }
 
 /*
@@ -130,6 +131,12 @@ void walk_name(struct fop *op, const char *name)
         walk_of(op)->gone = true;
 }
 
+/* Makes the next walk send a request before it repeats this lookup, even if it begins in the same directory. This never blocks. */
+static void expose_next_walk(const struct fop *op)
+{
+    (void)fuse_lowlevel_notify_inval_inode(op->m->se, op->node, -1, 0);
+}
+
 static void walk_restarted(struct walk *w)
 {
     *w = (struct walk){.tid = w->tid, .again = true, .gone = w->gone, .moving = w->moving};
@@ -150,17 +157,24 @@ void walk_getattr(struct fop *op)
     }
 }
 
-/* A rename that asks for the directory again without having used it has failed to move the dentry, and will not get a third walk. */
+/*
+ * A rename that asks for the directory again without having used it has failed to move the dentry, and will not get a third walk. Two
+ * lookups in a row belong to one walk, in which the first has revalidated an outdated dentry of that name.
+ */
 enum walk_move walk_moved_directory(struct fop *op)
 {
     struct walk *w = walk_of(op);
     enum in_rename in = in_rename(op->tid);
-    bool repeated = (w->moving.ino == op->found && w->moving.renames) || op->after_stand_in;
+    bool same = w->moving.ino == op->found && w->moving.renames, repeated = (same && w->moving.requests > 1) || op->after_stand_in;
 
     if (in == RUNNING && fop_may_retry(op))
         return MOVE_ASK_LATER;
     w->moving.renames = in == IN_RENAME || in == IN_EXCHANGE;
     w->stood_in = repeated && w->moving.renames;
+    if (!same)
+        w->moving.requests = 0;
+    if (w->moving.renames)
+        expose_next_walk(op);
     w->moving.parent = op->ino;
     w->moving.ino = w->stood_in ? 0 : op->found;
     return w->stood_in ? MOVE_STAND_IN : MOVE_DENTRY;
@@ -182,9 +196,9 @@ int walk_step(struct fop *op, int status, const struct tc_entry *e)
     w->gone = w->gone && status == 0; /* A walk ends at a missing name, and the next one may be repeated again. */
     if (status == 0)
         moved = has_moved(w, e, w->other.ino == e->ino);
-    if (moved == WALK_AGAIN) { /* The next walk must ask for the parent's attributes, even if it begins there. */
+    if (moved == WALK_AGAIN) {
         w->again = w->told = true;
-        (void)fuse_lowlevel_notify_inval_inode(op->m->se, op->node, -1, 0);
+        expose_next_walk(op);
     }
     return moved == UNMOVED ? 0 : moved == WALK_AGAIN ? ESTALE : ENOENT;
 }

@@ -69,6 +69,17 @@ def both_operands_moved(a, b):
     assert [read(a + '/p/x/file'), read(a + '/q/y/file')] == ['y', 'x']
 
 
+def moved_onto_known_names(a, b):
+    """The kernel looks such a name up twice in one walk, both in the middle of a path and at its end."""
+    write_tree(a, {'x/file': 'x', 'y/file': 'y', 'p/file': '', 'file': 'text'})
+    for name in 'x', 'y':
+        os.mkdir('%s/p/%s' % (a, name))
+        os.rename('%s/%s' % (b, name), '%s/p/%s' % (b, name))
+    os.rename(a + '/file', a + '/p/x/new')
+    os.rename(a + '/p/y', a + '/z')
+    assert [read(b + '/p/x/new'), read(b + '/z/file')] == ['text', 'y']
+
+
 def renamed_file(a, b):
     write(b + '/first', 'text')
     fd = os.open(a, os.O_RDONLY)
@@ -160,7 +171,7 @@ def referenced_files(a, b):
 
 
 TESTS = (referenced_files, lock_files, replaced_files, moved_directories, both_operands_moved, renamed_file, append_offsets, nested_mounts,
-         nested_mounts_after_takeover)
+         moved_onto_known_names, nested_mounts_after_takeover)
 
 need_fuse()
 with Cluster(metas=1, trash=False) as c:    # The trash would keep deleted files alive, and so hide the races with their deletion.
