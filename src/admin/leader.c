@@ -13,6 +13,7 @@
 static const uint64_t round_ms[] = {500, 1500, 3000, 5000};
 #define ANSWER_MS 5000
 #define PAUSE_NS (100 * NS_PER_MS)
+#define PAUSE_MAX_NS (2 * NS_PER_S)
 #define ELECTIONS 6 /* election timeouts that a deadline allows for; one election takes up to two */
 
 /* ---- the rule ---- */
@@ -34,6 +35,14 @@ static bool wait_continues(struct leader_wait *w, uint64_t now, bool quorum)
     if (quorum)
         w->quorum_at = now;
     return now < w->limits.until && now - w->quorum_at < w->limits.outage_ms * NS_PER_MS;
+}
+
+/* Every attempt costs each server a handshake. The pauses grow, so that waiting commands do not starve the election. */
+static uint64_t next_attempt(struct env *env, const struct leader_wait *w, uint64_t began)
+{
+    uint64_t now = env_now(env), at = now + MIN((now - began) / 3, PAUSE_MAX_NS);
+
+    return MAX(now + PAUSE_NS, MIN(at, w->limits.until));
 }
 
 static unsigned count_formatted(const struct tool_status *s)
@@ -71,6 +80,7 @@ struct finding {
     struct tool_members *m;
     struct leader_search search;
     struct leader_wait wait;
+    uint64_t began;
     struct tool_status *ret;
     unsigned round;
     struct env_timer pause;
@@ -110,7 +120,7 @@ static void on_round(void *arg)
 
     if (!usable(f)) {
         if (!locked_out(f) && leader_wait_continues(&f->wait, f->env, f->ret)) {
-            env_timer_set(f->env, &f->pause, env_now(f->env) + PAUSE_NS);
+            env_timer_set(f->env, &f->pause, next_attempt(f->env, &f->wait, f->began));
             return;
         }
         f->ret->leader = -1;
@@ -147,6 +157,7 @@ void leader_find_start(struct env *env, struct tool_members *m, const struct lea
     *f = (struct finding){.env = env, .m = m, .ret = ret, .pause.fn = on_next_round, .done = done, .arg = arg};
     if (search)
         f->search = *search;
+    f->began = env_now(env);
     f->wait = leader_wait_begin(env, m, f->search.limits);
     tool_status_start(env, m, round_ms[0], false, ret, on_round, f);
 }
