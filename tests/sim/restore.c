@@ -265,6 +265,8 @@ static void load(struct restorer *r, const struct restore_point *p, const struct
         req.seq++;
         req.rows = (struct wire_bin){rows->data, rows->len};
         if (i == p->n_pieces) {
+            if (p->pause_ms)
+                pass(c, p->pause_ms * NS_PER_MS);
             req.step = LOAD_END;
             req.stores_map = (struct wire_bin){map->data, map->len};
         }

@@ -19,6 +19,7 @@ struct restore_point {
     uint32_t level;
     struct buf *genesis, *meta, *pieces[DUMP_PIECES_MAX];
     unsigned n_pieces;
+    unsigned pause_ms; /* A load waits this long before it sends its last request. */
 };
 
 struct restorer;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Scripted cases about restoring older metadata (PROTOCOL 1.10, 3.9 and 17.5). Each runs twice: once with the recovery of a server that
+ * Scripted cases about restoring older metadata (PROTOCOL 1.10, 3.9 and 17.5). Most run twice: once with the recovery of a server that
  * was behind, and once with the load of a dump. Client 0 lives through the restore, and client 1 only reads afterwards.
  */
 #include <stdio.h>
@@ -373,6 +373,29 @@ static void check_open_at_the_time(bool recover)
 }
 BOTH_WAYS(open_at_the_time, check_open_at_the_time)
 
+/*
+ * The dump has the lease, and only the nodes know the size. The leader looks for the leases of dead sessions once a second. In one of
+ * these rounds, that falls between the proposal and the commit of the load's last entry, when it knows no node that it could ask.
+ */
+START_TEST(slow_load)
+{
+    enum { ROUND_TRIP_MS = 160 };
+
+    for (unsigned pause_ms = 0; pause_ms < 1000 + ROUND_TRIP_MS; pause_ms += ROUND_TRIP_MS) {
+        struct story t;
+
+        start(&t, false, 3);
+        t.name = "new";
+        ck_assert_int_eq(run(&t, 0, put), 0);
+        mark(&t);
+        t.point.pause_ms = pause_ms;
+        t.s.holds[0] = (struct hold){MSG_RAFT_RAISED, WIRE_NOTICE, NULL, ROUND_TRIP_MS / 2 * NS_PER_MS, UINT32_MAX};
+        fail_and_restore(&t);
+        ck_assert_int_eq(run(&t, 1, count), LEN);
+    }
+}
+END_TEST
+
 /* ---- snapshots (17.5) ---- */
 
 static void snapshots_start(struct story *t, bool recover)
@@ -494,8 +517,8 @@ BOTH_WAYS(one_node_of_three, check_one_of_three)
 int main(void)
 {
     const TTest *const tests[] = {append_written_back, append_closed, append_replaced, append_partly_buffered, truncate_undone, file_gone,
-                                  nothing_lost, open_at_the_time, snapshot_deleted, snapshot_deletion_known_to_one, data_has_moved,
-                                  one_node_of_three};
+                                  nothing_lost, open_at_the_time, slow_load, snapshot_deleted, snapshot_deletion_known_to_one,
+                                  data_has_moved, one_node_of_three};
 
     return cases_run("restore", tests, ARRAY_SIZE(tests));
 }

@@ -551,6 +551,9 @@ void lead_tick(struct meta_server *s)
         replica_raise_term(s->replica, fsm_term_floor(s->fsm));
         return;
     }
+    /* A decision based on a partly loaded dump could be applied after the entry that completes the load (PROTOCOL 1.10). */
+    if (fsm_loading(s->fsm))
+        return;
     HASH_ITER(hh, s->lead->sessions, x, tmp)
     {
         session_tick(s, x, now);
