@@ -16,10 +16,12 @@
 #include <unistd.h>
 
 #include "cli/mount/mounts.h"
+#include "common/base/build.h"
 #include "common/env/mountinfo.h"
 #include "fuse/control.h"
 
 #define WAIT_MS 60000
+#define ATTEMPTS 3
 
 /* What the child has found, in memory that it shares with the parent. Only the parent prints, so that --json collects everything. */
 struct outcome {
@@ -41,6 +43,13 @@ static void upgrade(const char *dir, struct outcome *o)
         o->after_error = errno;
 }
 
+/* The supervisor of ae601a4 can mistake a daemon whose threads are slow to exit for one that crashed, and restart the old program. */
+static bool old_program_restarted(const struct outcome *o)
+{
+    return !o->after_error && o->replace_error != ENOEXEC && o->after.generation > o->before.generation && !o->after.went_back &&
+           strcmp(o->after.version, UNNUMBERED_VERSION) == 0;
+}
+
 static int report(const struct cli *cli, const char *dir, const struct outcome *o)
 {
     int error = o->replace_error;
@@ -58,6 +67,9 @@ static int report(const struct cli *cli, const char *dir, const struct outcome *
     if (error == ENOEXEC || o->after.went_back)
         return cli_failed(cli, "%s: the installed version cannot take over this mount, so version %s continues to serve it; see the "
                           "mount's log", cli_quote(dir), o->after.version);
+    if (old_program_restarted(o))
+        return cli_failed(cli, "%s is still served by version %s; see the mount's log, and run this command again", cli_quote(dir),
+                          o->after.version);
     printf("%s is now served by version %s (previously %s).\n", cli_quote(dir), o->after.version, o->before.version);
     return CLI_OK;
 }
@@ -70,6 +82,10 @@ static int upgrade_in_child(const struct cli *cli, const char *dir, struct outco
 
     if (pid == 0) {
         upgrade(dir, o);
+        for (int attempt = 1; attempt < ATTEMPTS && old_program_restarted(o); attempt++) {
+            *o = (struct outcome){0};
+            upgrade(dir, o);
+        }
         _exit(0);
     }
     p.fd = pid < 0 ? -1 : (int)syscall(SYS_pidfd_open, pid, 0);
