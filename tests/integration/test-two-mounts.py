@@ -1,15 +1,14 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Two mounts of one cluster see each other's completed operations at once: names, sizes, data, appends."""
-import mmap, os, re, sys, threading, time
-from cluster import Cluster, need_fuse, sh, skip_part, wait_until
+import errno, mmap, os, re, sys, threading, time
+from cluster import Cluster, fails_with, need_fuse, sh, wait_until
+
+LINUX = tuple(int(n) for n in re.findall(r'\d+', os.uname().release)[:2])
 
 
 def followed(a, b):
     """What one mount appends and syncs, readers of another see whole and at once, however the two cross."""
-    if tuple(int(n) for n in re.findall(r'\d+', os.uname().release)[:2]) < (6, 6):
-        skip_part('reading during appends by another mount requires Linux 6.6 (docs/internals/FUSE.md 3.4)', machine=True)
-        return
     floor, wrong, over = [0], [], threading.Event()
     open(a + '/followed', 'w').close()
 
@@ -68,6 +67,10 @@ def mapped(a, b):
             f.write(bytes(10000))
         there = os.open(b.path + '/mapped', os.O_RDWR)
         fd = os.open(a.path + '/mapped', os.O_RDWR | (os.O_APPEND if i % 2 else 0))
+        if i % 2 and LINUX < (6, 6):  # the error and the workaround that docs/reference/posix.md describes
+            assert fails_with(errno.ENODEV, mmap.mmap, fd, 10000)
+            os.close(fd)
+            fd = os.open(a.path + '/mapped', os.O_RDWR)
         m = mmap.mmap(fd, 10000)
         for k in range(3):
             os.pwrite(there, b'%d there' % k, 8000)
