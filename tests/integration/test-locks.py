@@ -139,7 +139,7 @@ def interrupted(near, far):
 def count(path, kind, until, done):
     fd = os.open(path, os.O_RDWR)
     n = 0
-    while time.monotonic() < until:
+    while n == 0 or time.monotonic() < until:
         assert lock(fd, kind, 'w', True)
         value = int.from_bytes(os.pread(fd, 8, 0), 'little')
         os.pwrite(fd, (value + 1).to_bytes(8, 'little'), 0)
@@ -151,7 +151,7 @@ def count(path, kind, until, done):
 def insert(path, who, until, done):
     db = sqlite3.connect(path, timeout=120)
     n = 0
-    while time.monotonic() < until:
+    while n == 0 or time.monotonic() < until:
         with db:
             db.execute('BEGIN IMMEDIATE')
             top = db.execute('SELECT MAX(n) FROM t').fetchone()[0]
