@@ -33,11 +33,17 @@ def put(path, data, offset=0):
         os.close(fd)
 
 
-def need_xattrs(directory):
+def has_xattrs(directory):
     try:
         os.setxattr(directory, 'user.probe', b'1')
         os.removexattr(directory, 'user.probe')
     except OSError:
+        return False
+    return True
+
+
+def need_xattrs(directory):
+    if not has_xattrs(directory):
         skip('tmpfs has no user extended attributes on this kernel', machine=True)
 
 
@@ -53,7 +59,9 @@ class MirrorCluster(Cluster):
     def __enter__(self):
         try:
             self.far = self.disk('far', '-t tmpfs -o size=2G,mode=755 tmpfs')
-            need_xattrs(self.far)
+            if not has_xattrs(self.far):  # before Linux 6.6
+                sh('mkfs.ext4 -q {0}/image 2G'.format(self.far))
+                os.rmdir(self.disk('far', '-o loop,noinit_itable %s/image' % self.far) + '/lost+found')
             self.top = self.start().mount().path
         except BaseException as e:
             self.__exit__(type(e), e, None)
