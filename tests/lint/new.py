@@ -3,10 +3,7 @@
 """Checks of files that are newer than release 0.1.0: flake8 for Python, mypy for Python that is no test, clang-tidy for C.
 TAP on stdout.
 
-    new.py SOURCE-ROOT BUILD-ROOT [--all]
-
-clang-tidy takes about a second for each file. Without --all, it leaves out a file that passed in the last release if neither the file
-nor its header has changed since.
+    new.py SOURCE-ROOT BUILD-ROOT
 """
 import os
 import shutil
@@ -16,7 +13,6 @@ from concurrent.futures import ThreadPoolExecutor
 
 RELEASED = 'eb08b9e'
 C_TESTS_SINCE = 'ae601a4'  # clang-tidy would take minutes for the older tests
-LAST_RELEASE = 'a142fd5'
 RENAMES = ['--find-renames=40%', '-l0', '--diff-filter=R', '--name-status']
 FLAKE8 = ['flake8', '--max-line-length=140', '--extend-ignore=E401']
 MYPY = ['mypy', '--no-error-summary', '--ignore-missing-imports', '--disallow-untyped-defs', '--scripts-are-modules']
@@ -75,22 +71,15 @@ def added_since(commit: str) -> list[str]:
     return [path for path in present if path not in old and os.path.isfile(path) and not os.path.islink(path)]
 
 
-def changed_since(commit: str) -> set[str]:
-    """The paths have no extension, so that a source file and its header count as one."""
-    paths = git('diff', '--name-only', commit) + git('ls-files', '--others', '--exclude-standard')
-    return {os.path.splitext(path)[0] for path in paths}
-
-
 def main() -> int:
     os.chdir(sys.argv[1])
     try:
-        new, new_tests, changed = added_since(RELEASED), added_since(C_TESTS_SINCE), changed_since(LAST_RELEASE)
+        new, new_tests = added_since(RELEASED), added_since(C_TESTS_SINCE)
     except subprocess.CalledProcessError:
         print('1..0 # SKIP this clone does not have the history of the project')
         return 0
     python = [path for path in new if is_python(path)]
     c = [path for path in new if path.endswith('.c') and (path.startswith('src/') or path in new_tests)]
-    c = [path for path in c if '--all' in sys.argv or path.removesuffix('.c') in changed]
     with ThreadPoolExecutor(os.cpu_count()) as pool:
         results = {
             'flake8': run([*FLAKE8, *python]),
