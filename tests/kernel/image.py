@@ -10,8 +10,8 @@ from packages import SOURCE, make_packages, run
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 OMITTED = re.compile(r'/usr/share/(doc|info|locale|man)/|/(dev|proc|sys|run|tmp)/|.*(?<!libc_nonshared)(?<!libgcc)\.a$')
-# Maintainer scripts create these files, so no package lists them.
-GENERATED = ['/etc/pam.d/common-*', '/usr/lib/python3*/**/*.pyc']
+# Maintainer scripts or the administrator create these files, so no package lists them.
+GENERATED = ['/etc/pam.d/common-*', '/usr/lib/ssl/*.cnf', '/usr/lib/python3*/**/*.pyc']
 SETTINGS = {
     'etc/fstab': '',
     'etc/hostname': 'guest\n',
