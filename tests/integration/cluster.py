@@ -10,6 +10,7 @@ import atexit, contextlib, fcntl, json, os, random, shutil, signal, socket, subp
 BUILD = os.environ.get('TERCET_BUILD') or os.path.join(os.path.dirname(__file__), '..', '..', 'build')
 BUILD = os.path.abspath(BUILD)
 SKIP = 77
+EMULATED = bool(os.environ.get('TERCET_EMULATED'))  # tools/test-kernel sets this if it cannot use KVM
 # For a shell in a mount namespace of its own. That has copies of all mounts, and the daemon of a copied one does not end.
 LET_GO = """awk '$3 == "fuse.tercet" { print $2 }' /proc/self/mounts | xargs -r umount -i -l || :
 """
@@ -104,10 +105,11 @@ def free_ports(n):
 
 
 def wait_until(what, fn, timeout=30, every=None):
-    """Without @every, a long wait polls less often: most conditions run `tercet`, which costs CPU time."""
+    """Most conditions run `tercet`, which costs CPU time. It polls less often on a busy machine and, without @every, in a long wait."""
     began = time.monotonic()
     end = began + timeout
     while True:
+        asked = time.monotonic()
         try:
             value = fn()
         except (OSError, subprocess.SubprocessError, ValueError, KeyError, TypeError):
@@ -116,7 +118,8 @@ def wait_until(what, fn, timeout=30, every=None):
             return value
         if time.monotonic() > end:
             raise TimeoutError('%s: not within %s s' % (what, timeout))
-        time.sleep(every or min(0.05 + (time.monotonic() - began) / 10, 0.3))
+        now = time.monotonic()
+        time.sleep(max(every or min(0.05 + (now - began) / 10, 0.3), min(3 * (now - asked), 1)))
 
 
 class Daemon:
@@ -231,7 +234,7 @@ class Cluster:
         os.makedirs(os.path.join(self.dir, 'log'))
         self.prepare()
         ports = free_ports(metas + storages)
-        if os.environ.get('TERCET_EMULATED') and 'pg_count' not in cluster_conf:
+        if EMULATED and 'pg_count' not in cluster_conf:
             cluster_conf += '\npg_count=64'
         if SANITIZER_REPORTS and 'pg_count' not in cluster_conf:
             cluster_conf += '\npg_count=256'  # instrumented daemons take too long to compare 4096 placement groups
