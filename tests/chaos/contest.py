@@ -165,7 +165,8 @@ class Group:
 
     def check(self):
         """As far as is known how every call that had begun has ended."""
-        while self.taken < len(self.events):
+        end = len(self.events)  # On a slow machine, events arrive faster than they are checked.
+        while self.taken < end:
             op, ended = self.events[self.taken]
             if op.result is None:
                 break
