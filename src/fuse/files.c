@@ -106,6 +106,7 @@ static void op_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t off, stru
     op->paged = !(RAW_FIELD(op->m, struct fuse_read_in, read_flags) & FUSE_READ_LOCKOWNER);
     if (op->paged) {
         op->kind = FOP_READ;
+        op->restored = op->m->handling_restored;
         note_pages(op->m, op->ino);
         io_begin(op);
         if (file_direct(op->file))

@@ -79,6 +79,7 @@ struct tc_mount {
 
     /* the request being handled, as the kernel sent it: what libfuse hides of it is read here */
     struct buf *request;
+    bool handling_restored; /* the current request comes from the takeover state */
     uint64_t handling; /* its number (requests.h) */
     uint64_t init_unique;
     uint32_t init_offered;
@@ -166,6 +167,7 @@ struct fop {
     struct fop *prev, *next;
     struct fop *io_prev, *io_next; /* among the reads and writes, or GETATTRs, of its inode */
     bool paged;                    /* READ, WRITE: they may be locked under it */
+    bool restored;                 /* READ: a previous daemon may have answered it, so its pages may be up to date */
     bool held;                     /* READ: until the WRITEs over its pages are answered ... */
     void (*go)(struct fop *op);    /* ... and then this */
     bool overtaken;                /* READ: a WRITE over its pages came after it */

@@ -8,7 +8,8 @@
  *  - they leave out the ranges of READs in flight: a page locked under one is not up to date, nobody can
  *    read it before it is read afresh;
  *  - under a WRITE in flight all pages may be up to date, or one may be locked and is not. So its range is a piece
- *    of its own, which is given up when its thread is seen to sleep;
+ *    of its own, which is given up when its thread is seen to sleep. So is that of a READ which a
+ *    previous daemon may have answered;
  *  - a request that arrives meanwhile supersedes each piece it overlaps: the piece's thread may hang on it
  *    until it is answered, and new pieces do the rest of the range around it;
  *  - the range of a READ that was answered meanwhile is done once more before the end, as its pages may
@@ -307,7 +308,7 @@ static void split(struct inval *v, struct range r, enum fop_kind kind)
     {
         struct range held = pages_of(op);
 
-        if (!op->paged || op->kind != kind || held.end <= r.start || held.start >= r.end)
+        if (!op->paged || (op->restored ? FOP_WRITE : op->kind) != kind || held.end <= r.start || held.start >= r.end)
             continue;
         if (held.start > r.start)
             split(v, (struct range){r.start, held.start}, kind);

@@ -240,6 +240,7 @@ static void handle(struct tc_mount *m, struct taken *t)
     if (!m->init_done)
         look_at_init(m, t->b);
     b = look_at_setxattr(m, t->b);
+    m->handling_restored = t->restored;
     process(m, b, t->id);
     buf_unref(b);
 }

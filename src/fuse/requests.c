@@ -218,6 +218,7 @@ static void restore(struct tc_mount *m, struct request *q, void (*again)(struct 
     q->opcode = h.opcode;
     t = tc_calloc(1, sizeof(*t));
     *t = (struct taken){.q = q, .id = keep_id(m->keep, q), .unique = h.unique, .tid = (int)h.pid, .interrupted = q->interrupted};
+    t->restored = true;
     t->b = keep_buf(m->keep, q->raw, q->len);
     enter(m, t);
     again(m, t);

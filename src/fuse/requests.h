@@ -30,6 +30,7 @@ struct taken {
     uint64_t unique;
     int tid;
     bool interrupted;
+    bool restored; /* A previous daemon has read it, and may have answered it just before it died. */
 };
 
 /* Reads one. NULL: *ret_errno, or 0 at the end of the mount. */
