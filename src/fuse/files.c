@@ -36,7 +36,7 @@ struct cut_read {
     struct fop *op; /* NULL: it has been answered */
 };
 
-static void cut_read_answer(void *arg)
+static void cut_read_answer(void *arg, bool lags TC_UNUSED)
 {
     struct fop *op = TAKE(((struct cut_read *)arg)->op);
 
@@ -48,7 +48,7 @@ static void cut_read_answer(void *arg)
 
 static void cut_read_done(void *arg, bool timed_out TC_UNUSED)
 {
-    cut_read_answer(arg);
+    cut_read_answer(arg, false);
     free(arg);
 }
 

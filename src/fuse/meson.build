@@ -25,6 +25,7 @@ fuse_sources = files(
   'supervise.c',
   'takeover.c',
   'trial.c',
+  'truncation.c',
   'views.c',
   'walk.c',
 )

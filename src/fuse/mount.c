@@ -22,6 +22,7 @@
 #include "fuse/requests.h"
 #include "fuse/supervise.h"
 #include "fuse/takeover.h"
+#include "fuse/truncation.h"
 #include "fuse/views.h"
 
 /* ---- requests ---- */
@@ -483,6 +484,7 @@ int mount_take_over(struct tc_mount *m, const char *source, const char *options)
         return r;
     m->kept->generation++;
     keeper_mounted(m->keeper, -1);
+    truncations_adopt(m);
     requests_restore(m, m->keeper->fuse, early_add);
     os_env_add_fd(m->env, m->keeper->fuse, POLLIN, on_readable, m);
     return 0;
@@ -536,4 +538,5 @@ void mount_free(struct tc_mount *m)
         fuse_session_destroy(TAKE(m->se));
     invalidate_free(m);
     size_free(m);
+    truncations_free(m);
 }

@@ -8,6 +8,7 @@
  *
  * The probe that changes the size then waits in the kernel for the pages at and beyond it, which may be locked under a READ that waits
  * for us. So two probes run at once, and the other one reports the size. A probe whose answer the kernel ignored is repeated.
+ * If the update times out first, that probe's truncation is late, and no further probe raises the size until it has ended.
  */
 #include "fuse/fuse_internal.h"
 
@@ -19,10 +20,12 @@
 #include <unistd.h>
 
 #include "common/base/log.h"
+#include "fuse/truncation.h"
 
 #define PROBES_AT_ONCE 2
 #define PROBE_NAME_LEN (NAME_MAX + 1)
 #define RETRY_NS NS_PER_MS
+#define RETRY_LAGGING_NS (10 * NS_PER_MS)
 /* A truncate or an extending write on this mount freezes the kernel's size, and may be waiting for the recall that waits for us. */
 #define UPDATE_TIMEOUT_NS (100 * NS_PER_MS)
 
@@ -30,7 +33,7 @@ struct update {
     struct tc_mount *m;
     uint64_t ino;
     uint64_t size; /* when it began */
-    void (*updated)(void *arg); /* NULL once it has been called, or cannot succeed */
+    tc_size_fn *updated; /* NULL once it has succeeded, or cannot succeed */
     void (*done)(void *arg, bool timed_out);
     void *arg;
     unsigned probes;
@@ -44,6 +47,8 @@ struct size_probe {
     struct update *update; /* NULL: it has timed out */
     atomic_int tid;
     bool answered; /* the kernel has a directory entry of this name */
+    uint64_t keep_below; /* a smaller size than this is left unchanged */
+    struct truncation *truncation;
     int error;
     uint64_t size;
     char *path;
@@ -51,19 +56,32 @@ struct size_probe {
     struct size_probe *prev, *next;
 };
 
+static bool get_size(int fd, int sync, uint64_t *ret_size)
+{
+    struct statx st;
+
+    if (statx(fd, "", AT_EMPTY_PATH | sync, STATX_SIZE, &st) < 0)
+        return false;
+    *ret_size = st.stx_size;
+    return true;
+}
+
+static bool refresh_size(struct size_probe *p, int fd)
+{
+    if (p->keep_below && get_size(fd, AT_STATX_DONT_SYNC, &p->size) && p->size < p->keep_below)
+        return true;
+    /* The first call returns what we answered, and the second what the kernel has cached. */
+    return get_size(fd, AT_STATX_FORCE_SYNC, &p->size) && get_size(fd, AT_STATX_DONT_SYNC, &p->size);
+}
+
 static void probe_run(struct env_job *j)
 {
     struct size_probe *p = container_of(j, struct size_probe, job);
-    struct statx st;
     int fd;
 
     atomic_store(&p->tid, gettid());
     fd = open(p->path, O_PATH | O_NOFOLLOW | O_CLOEXEC);
-    /* The first call returns what we answered, and the second what the kernel has cached. */
-    if (fd >= 0 && statx(fd, "", AT_EMPTY_PATH | AT_STATX_FORCE_SYNC, STATX_SIZE, &st) == 0 &&
-        statx(fd, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_SIZE, &st) == 0)
-        p->size = st.stx_size;
-    else
+    if (fd < 0 || !refresh_size(p, fd))
         p->error = errno;
     atomic_store(&p->tid, 0);
     if (fd >= 0)
@@ -76,8 +94,11 @@ static void update_end(struct update *u, bool timed_out)
 
     DL_FOREACH(u->m->probes, p)
     {
-        if (p->update == u)
-            p->update = NULL;
+        if (p->update != u)
+            continue;
+        p->update = NULL;
+        if (p->truncation)
+            truncation_set_late(p->truncation);
     }
     env_timer_cancel(u->m->env, &u->timeout);
     env_timer_cancel(u->m->env, &u->retry);
@@ -88,7 +109,7 @@ static void update_end(struct update *u, bool timed_out)
 
 static void probe_result(struct update *u, const struct size_probe *p)
 {
-    void (*updated)(void *arg) = u->updated;
+    tc_size_fn *updated = u->updated;
     struct attr now;
 
     if (p->error || !tc_attr_known(u->m->client, u->ino, &now)) { /* for example, the mount point has been moved or covered */
@@ -96,9 +117,12 @@ static void probe_result(struct update *u, const struct size_probe *p)
         u->updated = NULL;
     } else if (p->size >= MIN(u->size, now.size) && p->size <= MAX(u->size, now.size)) { /* local writes may continue */
         u->updated = NULL;
-        updated(u->arg);
-    } else if (!env_timer_armed(&u->retry)) {
-        env_timer_set(u->m->env, &u->retry, env_now(u->m->env) + RETRY_NS);
+        updated(u->arg, false);
+    } else {
+        if (!env_timer_armed(&u->retry))
+            env_timer_set(u->m->env, &u->retry, env_now(u->m->env) + (p->keep_below ? RETRY_LAGGING_NS : RETRY_NS));
+        if (p->size < p->keep_below)
+            updated(u->arg, true);
     }
 }
 
@@ -112,6 +136,8 @@ static void probe_done(struct env_job *j)
     struct update *u = p->update;
 
     DL_DELETE(p->m->probes, p);
+    if (p->truncation)
+        truncation_end(p->truncation);
     if (p->answered) /* the entry would keep the inode in the kernel */
         invalidate_entry(p->m, p->m->root, p->name, entry_dropped, NULL);
     if (u && u->updated)
@@ -129,6 +155,7 @@ static void probes_start(struct update *u)
 
         p->m = u->m;
         p->update = u;
+        p->keep_below = truncation_is_late(u->m, u->ino) ? u->size : 0;
         p->path = tc_asprintf("%s/%0*lu", u->m->mountpoint, PROBE_NAME_LEN, (unsigned long)++u->m->probes_started);
         p->name = p->path + strlen(p->path) - PROBE_NAME_LEN;
         p->job.run = probe_run;
@@ -148,7 +175,7 @@ static void update_timeout(struct env_timer *t)
     update_end(container_of(t, struct update, timeout), true);
 }
 
-void size_update(void *arg, uint64_t ino, void (*updated)(void *done_arg), void (*done)(void *done_arg, bool timed_out), void *done_arg)
+void size_update(void *arg, uint64_t ino, tc_size_fn *updated, void (*done)(void *done_arg, bool timed_out), void *done_arg)
 {
     struct update *u = tc_calloc(1, sizeof(*u));
     struct attr now;
@@ -214,11 +241,18 @@ bool size_lookup(fuse_req_t req, const char *name)
 bool size_getattr(fuse_req_t req, uint64_t ino)
 {
     struct attr attr;
-    const struct size_probe *p = probe_of(req, &attr);
+    struct size_probe *p = probe_of(req, &attr);
+    int tid = fuse_req_ctx(req)->pid;
     struct stat st;
 
+    if (truncation_is_adopted(mount_of(req), tid)) { /* An ordinary GETATTR would wait for this thread to exit. */
+        fuse_reply_err(req, EINTR);
+        return true;
+    }
     if (!p || p->update->ino != ino)
         return false;
+    if (!p->truncation)
+        p->truncation = truncation_begin(p->m, ino, attr.size, tid);
     mount_attr(p->m, &attr, &st);
     fuse_reply_attr(req, &st, 0.0);
     return true;

@@ -17,6 +17,7 @@ struct notification {
     struct kernel *k;
     uint64_t ino; /* 0: it drops no pages */
     void (*done)(void *arg);
+    tc_size_fn *size_updated;
     void (*size_done)(void *arg, bool timed_out);
     void *arg;
     struct notification *prev, *next;
@@ -43,15 +44,20 @@ static void drop_pages(struct kernel *k, uint64_t ino)
 static void notification_ends(struct env_timer *t)
 {
     struct notification *n = container_of(t, struct notification, timer);
-    bool timed_out = n->size_done && sim_below(&n->k->rng, 8) == 0;
+    uint64_t luck = n->size_done ? sim_below(&n->k->rng, 8) : 0;
+    bool timed_out = luck <= 1, lags = luck == 1 || luck == 2;
 
     DL_DELETE(n->k->pending, n);
     if (n->ino)
         drop_pages(n->k, n->ino);
+    if (lags)
+        n->size_updated(n->arg, true);
     if (!timed_out)
-        n->done(n->arg);
+        n->size_updated(n->arg, false);
     if (n->size_done)
         n->size_done(n->arg, timed_out);
+    else
+        n->done(n->arg);
     free(n);
 }
 
@@ -75,10 +81,12 @@ static void invalidate_entry(void *arg, uint64_t parent TC_UNUSED, const char *n
     (void)notify(arg, done, done_arg);
 }
 
-static void update_size(void *arg, uint64_t ino TC_UNUSED, void (*updated)(void *arg), void (*done)(void *arg, bool timed_out),
-                        void *done_arg)
+static void update_size(void *arg, uint64_t ino TC_UNUSED, tc_size_fn *updated, void (*done)(void *arg, bool timed_out), void *done_arg)
 {
-    notify(arg, updated, done_arg)->size_done = done;
+    struct notification *n = notify(arg, NULL, done_arg);
+
+    n->size_updated = updated;
+    n->size_done = done;
 }
 
 static void kernel_boot(struct client *cl, struct env *env, struct tc_client_config *cfg)

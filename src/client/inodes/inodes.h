@@ -319,6 +319,7 @@ struct inode {
     bool kernel_pages; /* data was given out that may be cached outside */
     bool followed;       /* kernel_size.c: a background call is updating the kernel's size */
     bool truncated_here; /* under this lease: the kernel has that size, or is about to */
+    bool size_lags;      /* the kernel's size is too small, and cannot be raised until the READs in flight are answered */
     unsigned discarding; /* invalidations of pages whose write failed: fsync waits for them */
     uint64_t kernel_size_min, kernel_size_max; /* bounds of the size that the kernel has cached */
     struct size_update *size_update;

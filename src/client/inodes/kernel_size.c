@@ -12,7 +12,8 @@
  *
  * Changed by an answer: the kernel then zeroes the last page beyond the new size, as soon as it can lock that page. A READ that holds
  * the lock may be waiting for the next lease, and bring more data. So attributes of an open file are sent only after an update, and
- * change nothing.
+ * change nothing. If an update timed out before it got that lock, the kernel's size lags: it is not raised until the page has been
+ * invalidated, so READs must not wait for that.
  *
  * Appends: the kernel derives the file offset after an append from its size. A file that is open only for appending is not followed,
  * but its size is updated when a lock is granted, and after an append that went beyond the kernel's end of the file.
@@ -24,7 +25,8 @@
 
 #define FOLLOW_NS (250 * NS_PER_MS) /* each attempt makes a writer on another client flush, so it is not made more often */
 #define FOLLOW_BATCH 1024u          /* files per period */
-#define UPDATE_TRIES_MAX 10u /* then a call continues with the size that the kernel has */
+#define UPDATE_TRIES_MAX 100u       /* then a call continues with the size that the kernel has */
+#define FAILED_TRY_WEIGHT 10u       /* a size that only lags is worth a longer wait */
 
 /* Counts as a reader, so a recall waits for it. */
 struct size_update {
@@ -78,7 +80,7 @@ void kernel_size_unknown(struct tc_client *c, struct inode *i)
 
 void kernel_size_expired(struct tc_client *c, struct inode *i)
 {
-    i->truncated_here = false;
+    i->truncated_here = i->size_lags = false;
     kernel_size_follow(c, i);
 }
 
@@ -107,11 +109,14 @@ bool tc_attr_known(struct tc_client *c, uint64_t ino, struct attr *ret_attr)
 
 /* ---- updates ---------------------------------------------------------------------------------------------------------------- */
 
-static void update_succeeded(void *arg)
+static void update_progressed(void *arg, bool lags)
 {
     struct size_update *u = arg;
 
-    u->succeeded = true;
+    if (lags && u->ino->size_lags)
+        return;
+    u->ino->size_lags = lags;
+    u->succeeded = !lags;
     waitq_tick(&u->calls);
 }
 
@@ -120,8 +125,12 @@ static void update_ended(void *arg, bool timed_out)
     struct size_update *u = arg;
     struct inode *i = u->ino;
 
-    if (timed_out && !u->succeeded)
+    if (timed_out && i->size_lags) {
+        i->kernel_size_min = 0;
+        kernel_size_follow(i->c, i);
+    } else if (timed_out && !u->succeeded) {
         kernel_size_unknown(i->c, i);
+    }
     i->size_update = NULL;
     waitq_wake(&u->calls);
     free(u);
@@ -141,18 +150,19 @@ static bool update_await(struct tc_call *call, unsigned *tries)
     struct tc_client *c = call->c;
     struct inode *i = call->ino;
 
-    if (*tries == UPDATE_TRIES_MAX)
+    if (*tries >= UPDATE_TRIES_MAX)
         return false;
-    ++*tries;
+    *tries += i->size_lags ? 1 : FAILED_TRY_WEIGHT;
     if (!i->size_update) {
         i->size_update = tc_calloc(1, sizeof(*i->size_update));
         i->size_update->ino = i;
         i->size_update->breaks = i->breaks;
+        i->size_lags = i->size_lags && i->kernel_size_max <= size_now(i);
         i->kernel_size_min = i->kernel_size_max = size_now(i);
         i->readers++;
         inode_pin(i);
         waitq_wake(&i->wq); /* reads that a recall holds back are admitted now */
-        c->cfg.update_size(c->cfg.arg, i->ino, update_succeeded, update_ended, i->size_update);
+        c->cfg.update_size(c->cfg.arg, i->ino, update_progressed, update_ended, i->size_update);
     }
     call_leave(call);
     call_wait(call, &i->size_update->calls);
@@ -169,7 +179,7 @@ bool kernel_size_wait(struct tc_call *call, uint64_t size, uint64_t off, uint64_
     const struct inode *i = call->ino;
     bool too_large = off + len > size && i->kernel_size_max > MAX(size, off), too_small = i->kernel_size_min < MIN(size, off + len);
 
-    return call->c->cfg.update_size && outside_caches(call->file) && (too_large || too_small || update_pending(i)) &&
+    return call->c->cfg.update_size && outside_caches(call->file) && (too_large || ((too_small || update_pending(i)) && !i->size_lags)) &&
            update_await(call, tries);
 }
 

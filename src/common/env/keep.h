@@ -34,6 +34,7 @@ enum keep_kind {
     KEEP_CHANGED = 1u << 11, /* the same: what became of a change of names, for a request that is not answered */
     KEEP_REPLY = 1u << 12,  /* client/takeover/resume.c */
     KEEP_KEY = 1u << 13,    /* fuse/takeover.h: the mount's key */
+    KEEP_TRUNCATION = 1u << 14, /* fuse/truncation.c */
 };
 
 /* What a record of KEEP_BYTES says beside its own data: blocks of a file that begin at @at, if they are live. */

@@ -1,0 +1,24 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Tracks threads that may be truncating the kernel's page cache (docs/internals/FUSE.md 3.6).
+ *
+ * The thread that receives a new file size zeroes the last page beyond that size, as soon as it can lock the page. It cannot be
+ * interrupted, so it can outlive its size update, the lease and even the daemon. Such a truncation is late: it may zero data that was
+ * appended since. The kernel's size must not be raised until it has ended and the page has been invalidated.
+ */
+#pragma once
+
+#include "fuse/fuse_internal.h"
+
+/* The thread @tid is about to receive @size. */
+struct truncation *truncation_begin(struct tc_mount *m, uint64_t ino, uint64_t size, int tid);
+void truncation_set_late(struct truncation *t);
+/* The thread has returned from the kernel. This frees @t. */
+void truncation_end(struct truncation *t);
+bool truncation_is_late(const struct tc_mount *m, uint64_t ino);
+
+/* Takes over the truncations of previous daemons, which end when their threads have exited. */
+void truncations_adopt(struct tc_mount *m);
+bool truncation_is_adopted(const struct tc_mount *m, int tid);
+/* The takeover records remain. */
+void truncations_free(struct tc_mount *m);
