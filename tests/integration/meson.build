@@ -9,6 +9,7 @@ default_tests = [
   'kernel-caches',
   'gateway-cluster',
   'size-races',
+  'interrupted-reads',
   'full-reads',
   'quota',
   'quota-exact',
@@ -185,7 +186,7 @@ executable('client-driver', 'client-driver.c', dependencies: [client_dep])
 executable('relay-driver', 'relay-driver.c', dependencies: [admin_dep, storage_dep])
 executable('library-threads', 'library-threads.c', dependencies: [libtercet_dep, threads_dep])
 executable('liar', 'liar.c', dependencies: [admin_dep])
-foreach name : ['fake-clock', 'hosts', 'bad-readdir', 'slow-sync', 'slow-notify', 'old-kernel']
+foreach name : ['fake-clock', 'hosts', 'bad-readdir', 'slow-sync', 'slow-notify', 'old-kernel', 'die-after-reply']
   shared_library(name, name + '.c', override_options: ['b_sanitize=none'])
 endforeach
 
