@@ -43,6 +43,17 @@ class Op:
     def steps(self, state, progress):
         return getattr(self, 'step_' + self.kind)(state, progress, self.result, *self.args)
 
+    def settled(self, state, progress):
+        """A call that changes nothing rules out no order by ending as early as it can, so the checker need not try later moments."""
+        if progress == DONE or not (self.kind in ('stat', 'list') or self.result in ('ENOENT', 'EEXIST')):
+            return progress
+        for _, step in self.steps(state, progress):
+            if self.kind == 'list':
+                return step
+            if self.settled(state, step) == DONE:
+                return DONE
+        return progress
+
     def step_create(self, s, progress, r, name):
         if at(s, name):
             if r == 'EEXIST':
@@ -118,7 +129,7 @@ class Checker:
         self.most, self.checked = 1, 0
 
     def begin(self, op):
-        self.now = {(s, pending + ((op, None),)) for s, pending in self.now}
+        self.now = {(s, pending + ((op, op.settled(s, None)),)) for s, pending in self.now}
 
     def end(self, op):
         todo, seen, kept = list(self.now), set(self.now), set()
@@ -132,6 +143,8 @@ class Checker:
                     continue
                 for after, step in other.steps(state, progress):
                     c = after, pending[:i] + ((other, step),) + pending[i + 1:]
+                    if after != state:
+                        c = after, tuple((o, o.settled(after, p)) for o, p in c[1])
                     if c not in seen:
                         seen.add(c)
                         todo.append(c)
