@@ -23,11 +23,6 @@ struct transfer {
 
 /* ---- data ---- */
 
-static bool all_zeros(const uint8_t *data, size_t n)
-{
-    return data[0] == 0 && memcmp(data, data + 1, n - 1) == 0;
-}
-
 /* The zeros of a new file are not sent. */
 static int send_piece(struct transfer *t, uint64_t offset, const uint8_t *data, uint64_t length)
 {

@@ -65,3 +65,8 @@ char *tc_asprintf(const char *fmt, ...)
     ASSERT(n >= 0);
     return s;
 }
+
+bool all_zeros(const uint8_t *data, size_t n)
+{
+    return n == 0 || (data[0] == 0 && memcmp(data, data + 1, n - 1) == 0);
+}

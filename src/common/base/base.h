@@ -56,3 +56,5 @@ char *tc_asprintf(const char *fmt, ...) TC_PRINTF(1, 2);
 #define NS_PER_US UINT64_C(1000)
 #define NS_PER_MS UINT64_C(1000000)
 #define NS_PER_S UINT64_C(1000000000)
+
+bool all_zeros(const uint8_t *data, size_t n);

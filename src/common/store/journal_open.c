@@ -22,6 +22,8 @@
 #include "common/base/test_rules.h"
 #include "common/store/journal_internal.h"
 
+#define ZERO_RUN 4096u /* so many zeros are skipped at once in the search for frames */
+
 enum { SEGMENT_BYTES_DEFAULT = 16 << 20, SPARE_DEFAULT = 4 };
 
 struct opening {
@@ -210,6 +212,8 @@ static int open_scan(struct opening *o, struct segment *s, uint64_t off, bool *r
         struct frame f;
 
         /* Zeros are what most segments end with. If they passed, they would say that nothing had been synced. */
+        if (off % ZERO_RUN == 0 && off + ZERO_RUN <= S && all_zeros(o->bytes + off, ZERO_RUN))
+            off += ZERO_RUN - 2 * sizeof(uint64_t);
         if ((get64(o->bytes + off) | get64(o->bytes + off + 8)) == 0)
             continue;
         if (!frame_decode(o->j->id, s->id * S + off, o->bytes + off, &f))

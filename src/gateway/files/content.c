@@ -96,11 +96,6 @@ static void on_data(void *arg, int status, uint64_t off)
     copy_more(c);
 }
 
-static bool is_zero(const struct buf *b)
-{
-    return b->data[0] == 0 && memcmp(b->data, b->data + 1, b->len - 1) == 0;
-}
-
 static void on_read(void *arg, int status, const struct iovec *iov, int n_iov, size_t len)
 {
     struct content *c = arg;
@@ -115,7 +110,7 @@ static void on_read(void *arg, int status, const struct iovec *iov, int n_iov, s
     }
     b = buf_new((uint32_t)len);
     b->len = (uint32_t)read_gather(b->data, status, iov, n_iov);
-    if (is_zero(b)) {
+    if (all_zeros(b->data, b->len)) {
         c->off += len;
         (void)tc_seek(client, c->in, c->off, false, on_data, c);
     } else {
