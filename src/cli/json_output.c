@@ -77,7 +77,9 @@ void json_output_end(int status)
 
 void json_print(json_t *doc)
 {
-    (void)json_dumpf(doc, stdout, JSON_INDENT(2));
-    putchar('\n');
+    char *text = json_dumps(doc, JSON_INDENT(2)); /* json_dumpf() would cause a write for each line */
+
+    (void)puts(text ? text : "");
+    free(text);
     json_decref(doc);
 }
