@@ -12,5 +12,7 @@ subdir('unit')
 subdir('fuzz')
 subdir('tools')
 subdir('lint')
-subdir('model')
+if not sanitized # The models contain none of the product's logic.
+  subdir('model')
+endif
 subdir('powerfs')

@@ -29,5 +29,5 @@ admin_lib = static_library('tc_admin', files(
   'scrub.c',
   'verify.c',
   'watch.c',
-), dependencies: [namespace_dep, jansson_dep, xxhash_dep, sodium_dep])
+), override_options: cold_code, dependencies: [namespace_dep, jansson_dep, xxhash_dep, sodium_dep])
 admin_dep = declare_dependency(link_with: admin_lib, dependencies: [namespace_dep, jansson_dep])

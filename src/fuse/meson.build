@@ -30,4 +30,4 @@ fuse_sources = files(
   'walk.c',
 )
 
-fuse_lib = static_library('tc_fuse', fuse_sources, dependencies: [client_dep, fuse_dep])
+fuse_lib = static_library('tc_fuse', fuse_sources, override_options: cold_code, dependencies: [client_dep, fuse_dep])
