@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-check_dep = declare_dependency(dependencies: check_dep, link_args: '-Wl,--wrap=_tcase_add_test',
-  link_whole: static_library('only_case', 'unit/only-case.c', dependencies: check_dep))
+check_dep = declare_dependency(dependencies: check_dep, link_args: '-Wl,--wrap=_tcase_add_test,--wrap=_mark_point',
+  link_whole: static_library('check_hooks', 'unit/only-case.c', 'unit/mark-once.c', dependencies: check_dep))
 
 # Tests start in this order. The integration tests mostly wait, and the others fill the CPU time that they leave.
 subdir('integration')
