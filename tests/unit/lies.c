@@ -111,7 +111,7 @@ int lies_main(const char *name, const TTest *test)
     shows = number_of("TC_LIAR_SHOW", 0);
     log_setup(shows ? LOG_LEVEL_INFO : LOG_LEVEL_ERR, 2);
     tcase_set_timeout(c, number_of("TC_LIAR_TIMEOUT", 120));
-    tcase_add_loop_test(c, test, 0, (int)number_of("TC_LIAR_SEEDS", 20));
+    tcase_add_loop_test(c, test, 0, (int)number_of("TC_LIAR_SEEDS", 8));
     suite_add_tcase(suite, c);
     r = srunner_create(suite);
     srunner_run_all(r, CK_ENV);

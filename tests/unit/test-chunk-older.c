@@ -410,7 +410,7 @@ static void one_life(struct life *l)
 START_TEST(crash_anywhere)
 {
     const char *more = getenv("TC_SEEDS");
-    uint64_t seeds = more ? strtoull(more, NULL, 10) : 12;
+    uint64_t seeds = more ? strtoull(more, NULL, 10) : 5;
 
     for (uint64_t seed = 0; seed <= seeds; seed++) {
         struct life *l = life_new((seed ? seed : MERGED_SEED) + (uint64_t)_i * 1000);

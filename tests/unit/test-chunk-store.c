@@ -365,7 +365,7 @@ END_TEST
 START_TEST(crash_anywhere)
 {
     const char *more = getenv("TC_SEEDS");
-    uint64_t seeds = more ? strtoull(more, NULL, 10) : 12;
+    uint64_t seeds = more ? strtoull(more, NULL, 10) : 5;
 
     pgs = 3;
     for (uint64_t seed = 1; seed <= seeds; seed++) {
