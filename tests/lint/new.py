@@ -16,7 +16,10 @@ C_TESTS_SINCE = 'ae601a4'  # clang-tidy would take minutes for the older tests
 RENAMES = ['--find-renames=40%', '-l0', '--diff-filter=R', '--name-status']
 FLAKE8 = ['flake8', '--max-line-length=140', '--extend-ignore=E401']
 MYPY = ['mypy', '--no-error-summary', '--ignore-missing-imports', '--disallow-untyped-defs', '--scripts-are-modules']
-TIDY = '-*,bugprone-*,clang-analyzer-*,' + ','.join('-' + check for check in (
+TIDY = '-*,bugprone-*,clang-analyzer-*,clang-diagnostic-reserved-*,' + ','.join('-' + check for check in (
+    'bugprone-reserved-identifier',  # -Wreserved-identifier does the same, without searching the system headers
+    'bugprone-dangling-handle', 'clang-analyzer-*cplusplus.*', 'clang-analyzer-webkit.*',  # for C++
+    'clang-analyzer-*osx.*', 'clang-analyzer-fuchsia.*', 'clang-analyzer-optin.mpi.*',  # for other platforms
     'bugprone-easily-swappable-parameters',  # most pairs of numbers
     'bugprone-narrowing-conversions', 'bugprone-misplaced-widening-cast',  # gcc's -Wconversion looks at them
     'bugprone-sizeof-expression', 'bugprone-branch-clone', 'bugprone-not-null-terminated-result',  # taken for mistakes
@@ -52,7 +55,7 @@ def run(command: list[str]) -> list[str]:
 
 
 def tidy(build: str, path: str) -> list[str]:
-    said = run(['clang-tidy', '--quiet', '-p', build, '-checks=' + TIDY, *STEPS, path])
+    said = run(['clang-tidy', '--quiet', '-p', build, '-checks=' + TIDY, *STEPS, '-extra-arg=-Wreserved-identifier', path])
     return [line for line in said if 'warning:' in line or 'error:' in line]
 
 
