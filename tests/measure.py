@@ -6,6 +6,8 @@
 
 With autogroups (see sched(7)), a niceness counts only within a session, and meson gives every test its own. A command with a
 niceness therefore runs in a session that has this niceness too.
+
+Under SCHED_BATCH, a thread that wakes up does not preempt another, which saves context switches on a busy machine.
 """
 import contextlib
 import ctypes
@@ -22,6 +24,8 @@ def main() -> int:
     new_session = niceness > 0 and os.getsid(0) != os.getpid()
     ctypes.CDLL(None).prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
     os.nice(niceness)
+    with contextlib.suppress(OSError):
+        os.sched_setscheduler(0, os.SCHED_BATCH, os.sched_param(0))
     child = subprocess.Popen(command, start_new_session=new_session)
     for number in signal.SIGINT, signal.SIGTERM, signal.SIGHUP:  # These are sent to our whole process group.
         signal.signal(number, lambda received, _: os.killpg(child.pid, received) if new_session else None)
