@@ -1,14 +1,17 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""From a git address into a prefix of one's own: what is installed there makes a cluster and mounts it, when the clone is gone."""
-import os, shutil, subprocess, sys, tempfile
-from cluster import LET_GO, need_fuse, need_root, skip
+"""A shallow clone can be configured for the build. What is installed in a prefix of one's own makes a cluster and mounts it
+without the source and build directories. The programs do not contain the prefix, so those of the build under test are installed."""
+import glob, os, shutil, subprocess, sys, tempfile
+from cluster import BUILD, LET_GO, need_fuse, need_root, skip
 
 SOURCE = os.path.abspath(os.path.join(os.path.dirname(__file__), '..', '..'))
 # A machine of its own, but for its files: whatever is started ends with it.
 JOB = '''set -e
 mount --make-rprivate /
-''' + LET_GO + '''ip link add lan type veth peer name other
+''' + LET_GO + '''mount -t tmpfs hidden "$1"
+mount -t tmpfs hidden "$2"
+ip link add lan type veth peer name other
 ip addr add 10.202.0.1/24 dev lan
 ip link set lan up; ip link set other up; ip link set lo up
 mkdir data mnt
@@ -32,13 +35,15 @@ def main():
     work = tempfile.mkdtemp(prefix='tercet-clone-')
     try:
         subprocess.run(['git', 'clone', '-q', '--depth=1', 'file://' + SOURCE, work + '/clone'], check=True)
-        for step in (['meson', 'setup', 'build', '--prefix=' + work + '/else', '-Dtests=false', '-Dbuildtype=plain', '-Dc_args=-O0'],
-                     ['ninja', '-C', 'build', 'install']):
+        for step in (['meson', 'setup', 'build', '--prefix=' + work + '/else', '-Dtests=false'],
+                     ['ninja', '-C', 'build', '-n', 'install'],
+                     ['meson', 'install', '-C', BUILD, '--no-rebuild', '--destdir', work + '/staged']):
             r = subprocess.run(step, cwd=work + '/clone', capture_output=True, text=True, check=False)
             assert r.returncode == 0, r.stdout[-3000:] + r.stderr
-        shutil.rmtree(work + '/clone')
-        r = subprocess.run(['unshare', '--net', '--mount', '--pid', '--fork', '--kill-child', '--mount-proc', 'sh', '-c', JOB],
-                           cwd=work + '/else', capture_output=True, text=True, timeout=120, check=False)
+        sbin, = glob.glob(work + '/staged/**/sbin', recursive=True)
+        os.rename(os.path.dirname(sbin), work + '/else')
+        r = subprocess.run(['unshare', '--net', '--mount', '--pid', '--fork', '--kill-child', '--mount-proc', 'sh', '-c', JOB,
+                            'job', BUILD, SOURCE], cwd=work + '/else', capture_output=True, text=True, timeout=120, check=False)
         assert r.returncode == 0 and r.stdout.endswith('text\n'), r.stdout + r.stderr
     finally:
         shutil.rmtree(work)
