@@ -11,6 +11,7 @@ BUILD = os.environ.get('TERCET_BUILD') or os.path.join(os.path.dirname(__file__)
 BUILD = os.path.abspath(BUILD)
 SKIP = 77
 EMULATED = bool(os.environ.get('TERCET_EMULATED'))  # tools/test-kernel sets this if it cannot use KVM
+BRIEF = EMULATED or bool(os.environ.get('TERCET_BRIEF'))
 # For a shell in a mount namespace of its own. That has copies of all mounts, and the daemon of a copied one does not end.
 LET_GO = """awk '$3 == "fuse.tercet" { print $2 }' /proc/self/mounts | xargs -r umount -i -l || :
 """
@@ -37,6 +38,14 @@ def program(name):
     if os.path.exists(path):
         return path
     raise FileNotFoundError('%s is not built in %s' % (name, BUILD))
+
+
+def repeats(n):
+    """How often to do the same thing again. A test that is rerun in a further configuration does it a quarter as often.
+
+    Do not use this for a number that has to exceed a threshold in the product.
+    """
+    return -(-n // 4) if BRIEF else n
 
 
 def skip_part(why, machine=False):
@@ -478,7 +487,7 @@ class Writer(threading.Thread):
 
     def run(self):
         try:
-            while not self.ending.wait(self.pause):
+            while not self.ending.wait(self.pause + 0.1 * EMULATED):
                 began = time.monotonic()
                 with open('%s/w%d' % (self.path, self.n), 'w') as f:
                     f.write(str(self.n))

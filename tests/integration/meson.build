@@ -195,10 +195,10 @@ runs = [
   # prefix of the name, tests, suites, additional environment
   ['integration-', default_tests, ['integration'], {}],
   ['integration-', full_tests, ['integration', 'full'], {}],
-  ['integration-synced-', synced_tests, ['integration', 'full'], {'TERCET_MOUNT_OPTIONS': 'names=synced'}],
+  ['integration-synced-', synced_tests, ['integration', 'full'], {'TERCET_MOUNT_OPTIONS': 'names=synced', 'TERCET_BRIEF': '1'}],
 ]
 if get_option('b_sanitize').contains('address')
-  runs += [['sanitized-', sanitized_tests, ['sanitized'], {'TERCET_SANITIZED': '1'}]]
+  runs += [['sanitized-', sanitized_tests, ['sanitized'], {'TERCET_SANITIZED': '1', 'TERCET_BRIEF': '1'}]]
 endif
 foreach run : runs
   foreach line : run[1]

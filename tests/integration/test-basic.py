@@ -3,7 +3,7 @@
 """One mount, ordinary programs: what is copied in is there after a remount; cp, rsync, tar, git, sqlite3, cc, dd, mv,
 ln, find, du, df, vim-style save, hard links, unlink of open files, O_APPEND, truncate, xattrs."""
 import ast, os, random, sqlite3, sys
-from cluster import Cluster, have_root, make_tree, need_fuse, same_tree, sh
+from cluster import Cluster, have_root, make_tree, need_fuse, repeats, same_tree, sh
 
 
 def names(mnt):
@@ -230,13 +230,13 @@ def programs(mnt, tree):
 def main():
     need_fuse()
     with Cluster() as c:
-        tree = make_tree(c.dir + '/source')
+        tree = make_tree(c.dir + '/source', files=repeats(400))
         m = c.start().mount()
         names(m.path)
         want = data(m.path)
         privileges(m.path)
         rising([m.path + '/small'], c.dir + '/small', 60, 9000, 100000, 1)
-        rising([m.path + '/large'], c.dir + '/large', 60, 700000, 3000000, 2)
+        rising([m.path + '/large'], c.dir + '/large', 16 + repeats(44), 700000, 3000000, 2)
         other = c.mount('other')
         rising([m.path + '/shared', other.path + '/shared'], c.dir + '/shared', 60, 30000, 200000, 3)
         other.umount()

@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Clones through real mounts: cp and tercet clone share data, each side is written by itself, and the room comes back in the end."""
 import errno, json, os, random, shutil, subprocess, sys
-from cluster import Cluster, have_root, make_tree, need_fuse, program, read, sh, skip, wait_until, write
+from cluster import Cluster, have_root, make_tree, need_fuse, program, read, repeats, sh, skip, wait_until, write
 from released import describe, released_build
 
 MIB = 1 << 20
@@ -82,13 +82,13 @@ def files(c, a, b):
 
 
 def trees(c, a, b):
-    top = make_tree(a + '/golden', files=400)
+    top = make_tree(a + '/golden', files=repeats(400))
     os.mkfifo(top + '/fifo')
     os.setxattr(top + '/sparse', 'user.colour', b'blue')
     os.chown(top + '/sparse', 12, 34)
     was = describe(top)
     out = ask(c, 'clone', b + '/golden', b + '/test')
-    assert describe(a + '/test') == was and out['files'] == 404 and out['copied'] == 0, out
+    assert describe(a + '/test') == was and out['files'] == repeats(400) + 4 and out['copied'] == 0, out
     assert ask(c, 'usage', a + '/test')[0]['bytes'] == ask(c, 'usage', top)[0]['bytes'] == out['shared']
     assert os.listdir(top + '/.snapshots') == []
     c.tercet('snapshot', 'create', top, 'then')

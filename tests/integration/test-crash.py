@@ -3,7 +3,7 @@
 """Any one process may die, or hang, during a copy: no program sees an error, the copy ends, the trees are equal.
 Then all die at once: everything fsynced is there."""
 import hashlib, os, signal, subprocess, sys, threading, time
-from cluster import Cluster, make_tree, need_fuse, same_tree, sh, wait_until
+from cluster import Cluster, make_tree, need_fuse, repeats, same_tree, sh, wait_until
 
 
 class Copier(threading.Thread):
@@ -100,7 +100,7 @@ def main():
     need_fuse()
     hang = float(os.environ.get('TERCET_HANG', '4'))
     with Cluster() as c:
-        tree = make_tree(c.dir + '/source', files=250)
+        tree = make_tree(c.dir + '/source', files=repeats(250))
         m = c.start().mount()
         c.wait_healthy()
         during_copy(c, tree, m.path, 'leader killed', lambda: kill_and_restart(c, c.leader(), 2))

@@ -3,7 +3,7 @@
 """A store's, then a member's data directory is deleted while it is down: it comes back empty, is filled again, and
 then any other one may be stopped."""
 import os, shutil, sys, time
-from cluster import Cluster, make_tree, need_fuse, same_tree
+from cluster import Cluster, make_tree, need_fuse, repeats, same_tree
 
 
 def lose(c, name):
@@ -17,7 +17,7 @@ def lose(c, name):
 def main():
     need_fuse()
     with Cluster() as c:
-        tree = make_tree(c.dir + '/source', files=300)
+        tree = make_tree(c.dir + '/source', files=repeats(300))
         m = c.start().mount()
         shutil.copytree(tree, m.path + '/tree', symlinks=True)
         same_tree(tree, m.path + '/tree')

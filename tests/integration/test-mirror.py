@@ -11,7 +11,7 @@ import shutil
 import subprocess
 import sys
 
-from cluster import read, sh, wait_until, write, write_tree
+from cluster import read, repeats, sh, wait_until, write, write_tree
 from mirrors import BLOCK, MIB, Changes, MirrorCluster, judge, put
 
 
@@ -88,7 +88,7 @@ def hard_links(c):
 
 
 def random_rounds(c):
-    seed, rounds = int(os.environ.get('TERCET_SEED', 1)), int(os.environ.get('TERCET_ROUNDS', 8))
+    seed, rounds = int(os.environ.get('TERCET_SEED', 1)), int(os.environ.get('TERCET_ROUNDS', 3 + repeats(5)))
     source, far = c.add('random')
     os.mkdir(c.top + '/outside')
     changes = Changes(c, [c.top, c.mount('second').path], 'random', 'outside', random.Random(seed))

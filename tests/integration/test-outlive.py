@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """A mount outlives its daemon: it is killed while programs read, write and hold what they have, and none of them notices."""
 import fcntl, os, signal, sqlite3, subprocess, sys, threading, time
-from cluster import Cluster, Mount, make_tree, need_fuse, program, same_tree, sh, wait_until
+from cluster import Cluster, Mount, make_tree, need_fuse, program, repeats, same_tree, sh, wait_until
 
 
 def kill(m):
@@ -266,7 +266,7 @@ def main():
     with Cluster() as c:
         c.start()
         a, b = c.mount('a'), c.mount('b')
-        source = make_tree(c.dir + '/source', 200)
+        source = make_tree(c.dir + '/source', repeats(200))
         parts = {'idle': lambda: idle(a), 'unsaved': lambda: unsaved(a, b), 'locked': lambda: locked(a, b), 'mapped': lambda: mapped(a, b),
                  'names': lambda: names(a), 'copied': lambda: copied(a, source), 'upgraded': lambda: upgraded(c),
                  'committed': lambda: committed(a), 'cloned': lambda: cloned(a), 'removed': lambda: removed(a, source),

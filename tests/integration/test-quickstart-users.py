@@ -5,7 +5,7 @@ import os
 import re
 import shlex
 
-from cluster import BUILD, need_fuse
+from cluster import BRIEF, BUILD, need_fuse
 from machines import Lan
 
 SOURCE = os.path.abspath(os.path.join(os.path.dirname(__file__), '..', '..'))
@@ -56,6 +56,8 @@ def main():
     with Lan(1) as lan:
         machine = lan.machines[0]
         machine.sh('mkdir -m 700 /srv/home; cp -r %s/src /srv/source; chmod -R u=rwX,go=rX /srv/source' % shlex.quote(SOURCE))
+        if BRIEF:
+            machine.sh('cd /srv/source; rm -r client common gateway meta storage')
         check_users(machine, re.search('export PATH=.*', quickstart(machine, '--keys')).group())
 
         # A second cluster leaves the directory of the first one alone.

@@ -4,7 +4,7 @@
 attributes, links, data. Other users see and restore what is theirs alone. It outlives leaders and all daemons, a dump that is
 loaded, and mounts that die; a store that it has filled takes what is written."""
 import contextlib, json, os, shutil, stat, subprocess, time
-from cluster import Cluster, need_fuse, need_root, program, sh, wait_until
+from cluster import Cluster, need_fuse, need_root, program, repeats, sh, wait_until
 from gateway import Gateway
 
 USER = 1234
@@ -49,7 +49,7 @@ def refused(words, *args, **kw):
     assert r.returncode == 1 and words in r.stdout, (args, r.returncode, r.stdout)
 
 
-def includes(most=1200):
+def includes(most=repeats(1200)):
     """What is in /usr/include, but for the largest directories there if all that would take minutes."""
     size = {n: sum(1 + len(f) for _, _, f in os.walk('/usr/include/' + n)) for n in os.listdir('/usr/include')}
     while sum(size.values()) > most and not os.environ.get('TERCET_ALL_INCLUDES'):

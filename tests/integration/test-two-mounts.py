@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Two mounts of one cluster see each other's completed operations at once: names, sizes, data, appends."""
 import errno, mmap, os, re, sys, threading, time
-from cluster import Cluster, fails_with, need_fuse, sh, wait_until
+from cluster import Cluster, fails_with, make_tree, need_fuse, repeats, sh, wait_until
 
 LINUX = tuple(int(n) for n in re.findall(r'\d+', os.uname().release)[:2])
 
@@ -24,7 +24,7 @@ def followed(a, b):
     for t in readers:
         t.start()
     with open(a + '/followed', 'ab', buffering=0) as f:
-        for i in range(500):
+        for i in range(repeats(500)):
             floor[0] += f.write(b'x' * (40 + i * 97 % 1500))
             os.fsync(f.fileno())
     over.set()
@@ -35,7 +35,7 @@ def followed(a, b):
 
 def names(a, b, d):
     os.mkdir(a + d)
-    for i in range(100):
+    for i in range(repeats(100)):
         x, y = (a, b) if i % 2 else (b, a)
         with open('%s%s/f%d' % (x, d, i), 'w') as f:
             f.write('content %d' % i)
@@ -43,12 +43,12 @@ def names(a, b, d):
         assert open('%s%s/f%d' % (y, d, i)).read() == 'content %d' % i
         os.rename('%s%s/f%d' % (y, d, i), '%s%s/g%d' % (y, d, i))
         assert not os.path.exists('%s%s/f%d' % (x, d, i)) and os.path.exists('%s%s/g%d' % (x, d, i))
-    assert sorted(os.listdir(a + d)) == sorted(os.listdir(b + d)) and len(os.listdir(a + d)) == 100
+    assert sorted(os.listdir(a + d)) == sorted(os.listdir(b + d)) and len(os.listdir(a + d)) == repeats(100)
 
 
 def times(a, b):
     """The time of a write is the same for whoever asks, and whenever: make and rsync go by it."""
-    for i in range(200):
+    for i in range(repeats(200)):
         with open('%s/time%d' % (a, i), 'w') as f:
             f.write(str(i))
         seen = [os.stat('%s/time%d' % (m, i)).st_mtime_ns for m in (a, b, a)]
@@ -110,7 +110,7 @@ def main():
         # Appends from both: all there, none torn.
         def append(path, who):
             with open(path, 'ab', buffering=0) as f:
-                for i in range(150):
+                for i in range(repeats(150)):
                     f.write(b'%s %06d\n' % (who, i))
         ts = [threading.Thread(target=append, args=(p + '/log', w)) for p, w in ((a, b'A'), (b, b'B'), (a, b'C'), (b, b'D'))]
         for t in ts:
@@ -118,7 +118,7 @@ def main():
         for t in ts:
             t.join(120)
         lines = open(a + '/log', 'rb').read().splitlines()
-        assert sorted(lines) == sorted(b'%s %06d' % (w, i) for w in (b'A', b'B', b'C', b'D') for i in range(150))
+        assert sorted(lines) == sorted(b'%s %06d' % (w, i) for w in (b'A', b'B', b'C', b'D') for i in range(repeats(150)))
 
         # Attributes that the kernel keeps of files nobody has open: changed through the other mount, seen at once.
         open(a + '/kept', 'w').close()
@@ -203,7 +203,7 @@ def main():
         held.close()
         wait_until('removed files are gone', lambda: [m['status']['orphans'] for m in c.status()['members']
                                                       if 'orphans' in m.get('status', {})] == [0], 90)
-        sh('cp -a /usr/include/linux %s/inc && diff -r /usr/include/linux %s/inc' % (a, b))
+        sh('cp -a {0} {1}/inc && diff -r {0} {2}/inc'.format(make_tree(c.dir + '/source', files=repeats(400)), a, b))
         times(a, b)
         mapped(*mounts)
     return 0
