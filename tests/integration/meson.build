@@ -82,7 +82,6 @@ default_tests = [
   'contend',
   'handles',
   'machine',
-  'metrics',
   'mount',
   'mount-system',
   'replace',
@@ -94,11 +93,16 @@ default_tests = [
   'umount',
   'umount-paths',
   'usage',
-  'memory',
 ]
+
+# tools/test also runs these, but --full replaces each with a variant that does the same and more.
+abridged_tests = ['memory', 'metrics']
 
 # Only tools/test --full runs these: tests that need the packages of `install-deps --tests`, and long runs.
 full_tests = [
+  'gateway-web',
+  'memory phases',
+  'memory leases',
   'auto-backup',
   'recipes',
   'auto-backup second',
@@ -142,7 +146,6 @@ full_tests = [
   'clone',
   's3-clients faults',
   's3-clients transfers',
-  'gateway-web',
   'systemd',
   'systemd-order',
   'docs installing',
@@ -168,8 +171,6 @@ full_tests = [
   'syscalls',
   'btrfs',
   'bench',
-  'memory phases',
-  'memory leases',
   'gateway-memory',
   'manifests compose',
   'manifests kubernetes',
@@ -194,6 +195,7 @@ integration_env = {'TERCET_BUILD': meson.project_build_root()}
 runs = [
   # prefix of the name, tests, suites, additional environment
   ['integration-', default_tests, ['integration'], {}],
+  ['integration-', abridged_tests, ['integration', 'abridged'], {}],
   ['integration-', full_tests, ['integration', 'full'], {}],
   ['integration-synced-', synced_tests, ['integration', 'full'], {'TERCET_MOUNT_OPTIONS': 'names=synced', 'TERCET_BRIEF': '1'}],
 ]

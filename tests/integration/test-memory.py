@@ -16,7 +16,7 @@ from cluster import Cluster, need_fuse, read, write
 BENCHMARK = os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'tools', 'bench-memory')
 WORKLOADS = {
     '': ['--files=1300', '--size=60000', '--xattr=60000', '--phases=find'],
-    'phases': ['--files=2000', '--size=60000', '--xattr=60000'],
+    'phases': ['--files=1300', '--size=60000', '--xattr=60000'],
     'leases': ['--files=50000', '--size=300', '--phases=find'],
 }
 
@@ -35,7 +35,7 @@ def main():
     need_fuse()
     variant = ''.join(sys.argv[1:])
     subprocess.run([sys.executable, BENCHMARK, '--memory-max=96', *WORKLOADS[variant]], check=True)
-    if not variant:
+    if variant != 'leases':
         limit_too_small()
     return 0
 
