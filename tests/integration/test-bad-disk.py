@@ -103,7 +103,7 @@ def ended(c, i, why, m, rnd):
 def main():
     need_fuse()
     rnd = random.Random(5)
-    with BadDiskCluster(1, 4) as c:
+    with BadDiskCluster(1, 4, cluster_conf='pg_count=256') as c:
         m = c.start().mount()
         sums = put(m.path + '/first', rnd, 8, MIB)
         c.wait_healthy()

@@ -307,7 +307,7 @@ PARTS = (chunk_unreadable, chunk_unwritable, directories, journal_fails, synced_
 def main():
     need_fuse()
     rnd = random.Random(5)
-    with DiskCluster(3, 3) as c:
+    with DiskCluster(3, 3, cluster_conf='pg_count=256') as c:
         m = c.start().mount()
         c.wait_healthy()
         os.mkdir(m.path + '/busy')

@@ -146,7 +146,7 @@ def wrong_and_back(c: Cluster, m: Mount) -> None:
 
 def data_has_moved() -> None:
     """To storage nodes that the dump does not know."""
-    with Cluster(metas=1, storages=6, keys=True) as c:
+    with Cluster(metas=1, storages=6, cluster_conf='pg_count=256') as c:
         late = {n: c.daemons.pop(n) for n in ('storage-4', 'storage-5', 'storage-6')}
         whole = read(c.conf)
         write(c.conf, whole[:whole.index('[storage.4]')])
