@@ -50,7 +50,7 @@ def fill_directory(path: str, files: int, size: int, xattr: int) -> None:
         if os.write(fd, os.urandom(size)) != size:
             raise OSError(f'short write in {path}')
         if xattr:
-            os.setxattr(fd, 'user.benchmark', os.urandom(xattr))
+            os.setxattr(fd, 'user.benchmark', os.urandom(min(xattr, 64)).ljust(xattr))  # Compressing random bytes would be slow.
         os.close(fd)
     os.close(directory)
 
