@@ -25,7 +25,9 @@
 #define PROBES_AT_ONCE 2
 #define PROBE_NAME_LEN (NAME_MAX + 1)
 #define RETRY_NS NS_PER_MS
-#define RETRY_LAGGING_NS (10 * NS_PER_MS)
+#define RETRY_LAGGING_NS (20 * NS_PER_MS)
+/* Dropping a probe's entry queues for the root's lock, which a LOOKUP that waits for the update may hold. Later probes would be stuck. */
+#define KEEP_LAGGING_ENTRY_NS (12 * NS_PER_S)
 /* A truncate or an extending write on this mount freezes the kernel's size, and may be waiting for the recall that waits for us. */
 #define UPDATE_TIMEOUT_NS (100 * NS_PER_MS)
 
@@ -44,11 +46,12 @@ struct update {
 struct size_probe {
     struct env_job job;
     struct tc_mount *m;
-    struct update *update; /* NULL: it has timed out */
+    struct update *update; /* NULL: it has timed out, or this probe has finished */
     atomic_int tid;
     bool answered; /* the kernel has a directory entry of this name */
     uint64_t keep_below; /* a smaller size than this is left unchanged */
     struct truncation *truncation;
+    struct env_timer release;
     int error;
     uint64_t size;
     char *path;
@@ -130,22 +133,33 @@ static void entry_dropped(void *arg TC_UNUSED)
 {
 }
 
+static void probe_release(struct env_timer *t)
+{
+    struct size_probe *p = container_of(t, struct size_probe, release);
+
+    DL_DELETE(p->m->probes, p);
+    if (p->answered) /* the entry would keep the inode in the kernel */
+        invalidate_entry(p->m, p->m->root, p->name, entry_dropped, NULL);
+    free(p->path);
+    free(p);
+}
+
 static void probe_done(struct env_job *j)
 {
     struct size_probe *p = container_of(j, struct size_probe, job);
-    struct update *u = p->update;
+    struct update *u = TAKE(p->update);
 
-    DL_DELETE(p->m->probes, p);
     if (p->truncation)
-        truncation_end(p->truncation);
-    if (p->answered) /* the entry would keep the inode in the kernel */
-        invalidate_entry(p->m, p->m->root, p->name, entry_dropped, NULL);
+        truncation_end(TAKE(p->truncation));
     if (u && u->updated)
         probe_result(u, p);
     if (u && --u->probes == 0 && !u->updated)
         update_end(u, false);
-    free(p->path);
-    free(p);
+    p->release.fn = probe_release;
+    if (p->keep_below)
+        env_timer_set(p->m->env, &p->release, env_now(p->m->env) + KEEP_LAGGING_ENTRY_NS);
+    else
+        probe_release(&p->release);
 }
 
 static void probes_start(struct update *u)

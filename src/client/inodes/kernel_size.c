@@ -32,7 +32,7 @@
 struct size_update {
     struct inode *ino; /* pinned */
     uint64_t breaks;   /* of the lease under which it began */
-    bool succeeded;
+    bool succeeded, lags;
     struct waitq calls;
 };
 
@@ -113,6 +113,7 @@ static void update_progressed(void *arg, bool lags)
 {
     struct size_update *u = arg;
 
+    u->lags = lags;
     if (lags && u->ino->size_lags)
         return;
     u->ino->size_lags = lags;
@@ -125,6 +126,7 @@ static void update_ended(void *arg, bool timed_out)
     struct size_update *u = arg;
     struct inode *i = u->ino;
 
+    i->size_lags = i->size_lags && u->lags;
     if (timed_out && i->size_lags) {
         i->kernel_size_min = 0;
         kernel_size_follow(i->c, i);
