@@ -43,10 +43,13 @@ def resize(fd, old, new):
 def waits_for_page(mount):
     """Whether a thread of the daemon sleeps uninterruptibly, and keeps doing so."""
     def sleeping():
-        return {path for path in glob.glob('/proc/%d/task/*/stat' % mount.served_by()) if ') D ' in read(path)}
-    before = sleeping()
+        for path in glob.glob('/proc/%d/task/*/stat' % mount.served_by()):
+            with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+                if ') D ' in read(path):
+                    yield path
+    before = set(sleeping())
     time.sleep(0.2)
-    return bool(before & sleeping())
+    return bool(before & set(sleeping()))
 
 
 def daemon_dies(near, change):
