@@ -203,7 +203,7 @@ def main():
         held.close()
         wait_until('removed files are gone', lambda: [m['status']['orphans'] for m in c.status()['members']
                                                       if 'orphans' in m.get('status', {})] == [0], 90)
-        sh('cp -a {0} {1}/inc && diff -r {0} {2}/inc'.format(make_tree(c.dir + '/source', files=repeats(400)), a, b))
+        sh('cp -a {0} {1}/inc && diff -r --no-dereference {0} {2}/inc'.format(make_tree(c.dir + '/source', files=repeats(400)), a, b))
         times(a, b)
         mapped(*mounts)
     return 0
