@@ -13,17 +13,24 @@ WEEK = 7 * 86400
 
 class Clocks:
     """Those of the members alone: a schedule goes by them."""
-    def __init__(self, c, seconds):
+    def __init__(self, c):
         self.members = [d for n, d in c.daemons.items() if n.startswith('meta')]
         for d in self.members:
             d.args = ['env', 'LD_PRELOAD=' + SHIM, 'FAKE_CLOCK=0',
                       'ASAN_OPTIONS=verify_asan_link_order=0:' + os.environ.get('ASAN_OPTIONS', '')] + d.args
-        self.set(seconds)
+        self.set(3600 - int(time.time()) % 3600 + 600)  # Ten past the hour, so no hour begins unless the test says so.
 
     def set(self, seconds):
         self.seconds = seconds
         for d in self.members:
             d.args[2] = 'FAKE_CLOCK=%d' % seconds
+
+    def advance(self, seconds):
+        for member in self.members:
+            member.kill()
+        self.set(self.seconds + seconds)
+        for member in self.members:
+            member.start()
 
 
 def snapshot(*args, user=None):
@@ -64,7 +71,7 @@ def full():
     """Small stores: what a scheduled snapshot keeps alone makes way, and neither the newest one nor those made by hand."""
     with Cluster(metas=1, storages=3) as c:
         small = [c.data('storage-%d' % i) for i in (1, 2, 3)]
-        clocks = Clocks(c, 0)
+        clocks = Clocks(c)
         try:
             for d in small:
                 subprocess.run(['mount', '-t', 'tmpfs', '-o', 'size=240M', 'tmpfs', d], check=True)
@@ -80,21 +87,14 @@ def full():
 
             def names():
                 return [s['name'] for s in json.loads(said('list', m, '--json'))]
-
-            def hour():
-                for member in clocks.members:
-                    member.kill()
-                clocks.set(clocks.seconds + 3600)
-                for member in clocks.members:
-                    member.start()
             said('create', m, 'mine')
             said('schedule', m, 'hourly')
             fill('large', 122)  # nearly full, however small the journals are
-            hour()
+            clocks.advance(3600)
             wait_until('the first', lambda: len(names()) == 2, 60)
             oldest = names()[1]
             os.unlink(m + '/large')
-            hour()
+            clocks.advance(3600)
             wait_until('the next instead of the first', lambda: len(names()) == 2 and oldest not in names(), 120)
             assert names()[0] == 'mine'
             fill('new', 110)  # there would be no room for both
@@ -111,8 +111,7 @@ def full():
 def main():
     need_fuse()
     with Cluster() as c:
-        clocks = Clocks(c, 0)
-        clocks.set(3600 - int(time.time()) % 3600 - 45)
+        clocks = Clocks(c)
         os.chmod(c.dir, 0o755)
         m = c.start().mount('m', options='allow_other').path
         d = m + '/home'
@@ -125,18 +124,13 @@ def main():
 
         def remaining():
             return 3600 - (time.time() + clocks.seconds) % 3600
-        if remaining() > 60:  # a slow start: the hour is over
-            print('the first hour passed during startup; using the next one')
-            clocks.set(clocks.seconds + int(remaining()) - 20)
-            for member in clocks.members:
-                member.kill()
-                member.start()
         with open(d + '/f', 'w') as f:
             f.write('then')
         out = said('schedule', d, 'hourly=3', 'daily=2')
         assert re.search(r'next snapshot at 20\d\d-\d\d-\d\d \d\d:\d\d:00 \S+; keeping 3 hourly, 2 daily$', out.strip()), out
         said('create', d, 'by hand')
         assert [s['name'] for s in listed()] == ['by hand']
+        clocks.advance(int(remaining()) - 10)
         wait_until('the hour', lambda: remaining() > 3000 or remaining() < 1, 60, 0.05)
         c.daemons[c.leader()].kill()
         wait_until('a snapshot', lambda: len(listed()) == 2, 60)
@@ -146,11 +140,7 @@ def main():
         with open(d + '/f', 'w') as f:
             f.write('later')
         assert open('%s/.snapshots/%s/f' % (d, first['name'])).read() == 'then'
-        for member in clocks.members:
-            member.kill()
-        clocks.set(clocks.seconds + WEEK)
-        for member in clocks.members:
-            member.start()
+        clocks.advance(WEEK)
         wait_until('one more', lambda: len(listed()) == 3, 90)
         time.sleep(3)
         assert len(listed()) == 3, listed()
