@@ -88,7 +88,7 @@ class Machine:
         self.lan.connect(self)
 
     def args(self, command):
-        return ['nsenter', '-t', str(self.pid), '-m', '-n', '-p', 'sh', '-c', command]
+        return ['nsenter', '-t', str(self.pid), '-m', '-n', '-p', 'env', 'PATH=/usr/sbin:' + os.environ['PATH'], 'sh', '-c', command]
 
     def sh(self, command, status=0, timeout=60):
         """What it prints; it must end with @status."""
