@@ -728,6 +728,79 @@ static void run_actor(struct scene *s, actor_fn *fn)
     ck_assert(scene_wait(s, &s->ended, 10000));
 }
 
+/* Leaves operations pending that empty d/emptied, fill d/filled and set the time of d/link. None of them changes d itself. */
+static void child_changer(struct actor *a)
+{
+    struct scene *s = a->arg;
+    uint64_t emptied, filled, link;
+
+    first_maker(a);
+    actor_sleep(a, 100 * NS_PER_MS); /* The client receives its inode numbers. */
+    ck_assert_int_eq(a_make(a, s->ino, "emptied", S_IFDIR | 0755, true), 0);
+    emptied = a->ino;
+    ck_assert_int_eq(a_make(a, s->ino, "filled", S_IFDIR | 0755, true), 0);
+    filled = a->ino;
+    ck_assert_int_eq(a_symlink(a, s->ino, "link", "target"), 0);
+    link = a->ino;
+    ck_assert_int_eq(a_make(a, emptied, "f", S_IFREG | 0644, true), 0);
+    ck_assert_int_eq(a_sync(a), 0);
+    s->holds[0] = (struct hold){MSG_STREAM, WIRE_REQUEST, NULL, UINT64_MAX, UINT32_MAX};
+    ck_assert_int_eq(a_unlink(a, emptied, "f", false), 0);
+    ck_assert_int_eq(a_make(a, filled, "f", S_IFREG | 0644, true), 0);
+    ck_assert_int_eq(a_utimes(a, link, NS_PER_S), 0);
+    s->ended = true;
+}
+
+enum { RMDIR_EMPTIED, RMDIR_FILLED, REPLACE_EMPTIED, REPLACE_FILLED, STAT_LINK, CHILD_USES };
+
+/* Loads the attributes of the entries of d, with a listing if s->n is odd, and then relies on them. */
+static void child_user(struct actor *a)
+{
+    struct scene *s = a->arg;
+
+    ck_assert(actor_ready(a));
+    if (s->n % 2)
+        ck_assert_int_eq(a_list(a, s->ino), 0);
+    ck_assert_int_eq(a_lookup(a, s->ino, "emptied"), 0);
+    ck_assert_int_eq(a_lookup(a, s->ino, "filled"), 0);
+    switch (s->n / 2) {
+    case RMDIR_EMPTIED:
+        ck_assert_int_eq(a_unlink(a, s->ino, "emptied", true), 0);
+        break;
+    case RMDIR_FILLED:
+        ck_assert_int_eq(a_unlink(a, s->ino, "filled", true), -TC_E_NOTEMPTY);
+        break;
+    case REPLACE_EMPTIED:
+        ck_assert_int_eq(a_rename(a, s->ino, "filled", s->ino, "emptied", 0), 0);
+        break;
+    case REPLACE_FILLED:
+        ck_assert_int_eq(a_rename(a, s->ino, "emptied", s->ino, "filled", 0), -TC_E_NOTEMPTY);
+        break;
+    default:
+        ck_assert_int_eq(a_lookup(a, s->ino, "link"), 0);
+        ck_assert_uint_eq(a->mtime, NS_PER_S);
+    }
+    s->ended = a_sync(a) == 0;
+}
+
+/* A lookup or listing in the parent must not return attributes that predate the operations of the previous daemon. */
+START_TEST(resumed_in_child)
+{
+    for (unsigned n = 0; n < 2 * CHILD_USES; n++) {
+        struct scene s = {.behind = true, .n = n};
+
+        begin(&s, 1);
+        run_actor(&s, child_changer);
+        s.holds[0].ns = 300 * NS_PER_MS;
+        another_process(&s);
+        run_actor(&s, child_user);
+        ck_assert_uint_eq(stream_losses(s.c->clients[0].tc), 0);
+        ck_assert(!s.c->failed);
+        cluster_free(s.c);
+    }
+}
+END_TEST
+
 /* What the next process knows of the names by then has no say: the answer was given. */
 START_TEST(asked_and_own_since)
 {
@@ -864,6 +937,7 @@ int main(void)
                                   fenced_and_unanswered,
                                   names_behind,
                                   behind_once,
+                                  resumed_in_child,
                                   asked_and_own_since,
                                   waits_for_itself,
                                   checks_notice};

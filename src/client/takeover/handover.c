@@ -263,14 +263,34 @@ void handover_begin(struct tc_client *c)
 
 /* ---- the session is valid ------------------------------------------------------------------------------------------------- */
 
+/*
+ * The client is not ready until the inherited write-back log has been applied or lost. The cached attributes that reflected those
+ * operations ended with the previous process. A lookup or listing follows only the operations on its directory, so it could otherwise
+ * cache outdated attributes of an entry, such as the size that decides whether a subdirectory is empty.
+ */
+static void drain_tick(struct tc_call *call)
+{
+    if (!stream_wait(call, stream_next(call->c) - 1))
+        call_finish(call, 0);
+}
+
+static const struct call_kind drain_kind = {.size = sizeof(struct tc_call), .tick = drain_tick, .answer = status_answer};
+
 static void handover_end(struct tc_client *c, int status)
 {
     tc_status_fn *ready = TAKE(c->ready);
 
     if (status == 0)
         locks_decided(c);
-    if (ready)
+    if (status == 0 && !stream_idle(c)) {
+        struct tc_call *call = call_new(&c->calls, &drain_kind, c->ready_arg);
+
+        call->fn.status = ready;
+        call->deadline = UINT64_MAX; /* Like the other steps of a takeover, this one outlasts an outage. */
+        (void)call_start(call);
+    } else if (ready) {
         ready(c->ready_arg, status);
+    }
 }
 
 /* What the other process had done, and did not hear of any more. */
