@@ -18,7 +18,7 @@ def check(first, second):
 
         def all_reported():
             status = c.status_of('meta-1')
-            return len([s for s in status['stores'] if s['capacity']]) == 3 and status
+            return len([s for s in status['stores'] if s['free']]) == 3 and status  # The capacity is known before the first heartbeat.
         status = wait_until('three storage nodes', all_reported, 60, 0.2)
         size = {s['node']: s['capacity'] for s in status['stores']}
         assert status['capacity']['total'] == size[1] + size[3], (status['capacity'], size)
