@@ -121,7 +121,8 @@ def loses_power(c):
             fd = os.open(disk, os.O_RDONLY)
             fcntl.ioctl(fd, EXT4_IOC_SHUTDOWN, struct.pack('I', NO_LOG_FLUSH))
             os.close(fd)
-            sh('umount {0} && mount -o loop {1} {0}'.format(disk, image))
+            # Another test's mount namespace may keep the filesystem alive, and mounting the same image would then reuse it.
+            sh('umount {0} && cp {1} {1}.new && mv {1}.new {1} && mount -o loop {1} {0}'.format(disk, image))
             if not interrupted:
                 judge(m.source, m.far + '/tree')
             phases.add(m.recover(by_finish=n % 2))
