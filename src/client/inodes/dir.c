@@ -126,6 +126,8 @@ void dir_put(struct tc_client *c, struct inode *d, const char *name, size_t len,
     if (!names_kept(c, d)) {
         if (d->own) /* S follows, with what is known now */
             dir_drop(c, d);
+        else if (d->dir) /* A lease that is ending still serves lookups, which must not contradict this entry. */
+            dentries_drop(c, d->dir);
         return;
     }
     dir = dir_of(d);
