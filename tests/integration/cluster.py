@@ -5,11 +5,12 @@ Everything is started by this process and ended by pid; nothing is found by name
 machine. A test that leaves its `with` block has unmounted, killed and removed what it made (kept on failure
 when TERCET_KEEP is set).
 """
-import atexit, contextlib, fcntl, json, os, random, shutil, signal, socket, subprocess, sys, tempfile, threading, time
+import atexit, contextlib, ctypes, fcntl, json, os, random, shutil, signal, socket, subprocess, sys, tempfile, threading, time
 
 BUILD = os.environ.get('TERCET_BUILD') or os.path.join(os.path.dirname(__file__), '..', '..', 'build')
 BUILD = os.path.abspath(BUILD)
 SKIP = 77
+MNT_FORCE, MNT_DETACH = 1, 2
 EMULATED = bool(os.environ.get('TERCET_EMULATED'))  # tools/test-kernel sets this if it cannot use KVM
 BRIEF = EMULATED or bool(os.environ.get('TERCET_BRIEF'))
 # For a shell in a mount namespace of its own. That has copies of all mounts, and the daemon of a copied one does not end.
@@ -224,7 +225,8 @@ class Mount(Daemon):
         if self.alive():
             with contextlib.suppress(ProcessLookupError):
                 self.signal(signal.SIGCONT)
-        if self.is_mounted():
+        # A child process would close its copies of our descriptors. On Debian's kernels, that waits for any write or fsync on them.
+        if self.is_mounted() and ctypes.CDLL(None).umount2(os.fsencode(self.path), MNT_FORCE | MNT_DETACH) != 0:
             subprocess.run(['umount', '-f', '-l', self.path], stderr=subprocess.DEVNULL, timeout=30)
         self.kill()
 

@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Two of three stores gone: nothing wrong is answered, waiting follows wait=, clean files are read from the one that is left,
 and everything goes on when a second is back. Garbage: what was removed while a store was away goes there, too."""
-import errno, glob, hashlib, os, random, sys, threading, time
+import errno, glob, hashlib, os, random, subprocess, sys, threading, time
 from cluster import Cluster, fails_with, need_fuse, wait_until
 
 MIB = 1 << 20
@@ -69,15 +69,14 @@ def survivor(c, rnd):
 
     got = []
     reader = threading.Thread(target=lambda: got.append(get(m.path + '/changed')))     # wait=forever
-    writer = threading.Thread(target=lambda: got.append(put(m.path + '/waited', b'y' * MIB)))
-    for t in (reader, writer):
-        t.start()
+    reader.start()
+    # With a thread, the next child process would inherit the descriptor. On Debian's kernels, closing it waits for the fsync.
+    writer = subprocess.Popen(['dd', 'if=/dev/urandom', 'of=%s/waited' % m.path, 'bs=1M', 'count=1', 'conv=fsync', 'status=none'])
     time.sleep(2)
-    assert not got
+    assert not got and writer.poll() is None
     c.daemons['storage-1'].start()
-    for t in (reader, writer):
-        t.join(60)
-    assert len(got) == 2 and want in got, (got, want)
+    reader.join(60)
+    assert writer.wait(60) == 0 and got == [want], (got, want)
     wait_until('goes on', lambda: get(brief.path + '/changed') == want, 30, 0.2)
     c.daemons['storage-2'].start()
     c.wait_healthy(60)
