@@ -17,7 +17,9 @@ GUEST_SOURCE, GUEST_BUILD = '/opt/tercet', '/opt/tercet/build'
 # The tests use these, besides the packages that tools/install-deps installs only for them.
 BASE_PACKAGES = ['curl', 'gcc', 'libc6-dev', 'openssl', 'procps', 'python3']
 # A RAM disk is cheaper than an emulated one, and tmpfs has no user extended attributes before Linux 6.6.
-PREPARE = '''modprobe brd rd_nr=1 rd_size=67108864
+# It never frees the blocks of deleted files, so each test gets a new one.
+PREPARE = '''if mountpoint -q /tmp; then umount /tmp; rmmod brd; fi
+modprobe brd rd_nr=1 rd_size=67108864
 mke2fs -q -t ext4 -O ^has_journal,^metadata_csum,^resize_inode,uninit_bg -E nodiscard,lazy_itable_init /dev/ram0
 mount -o noinit_itable /dev/ram0 /tmp
 chmod 1777 /tmp
@@ -83,7 +85,7 @@ def run_test(guest, name, test, results):
     began, cpu = time.monotonic(), guest.cpu_seconds()
     versions = guest.sh('uname -r; tercet-fuse --version')
     try:
-        status, output = guest.run(command_of(test, guest.emulated), 4 * test['timeout'])  # as in tools/test
+        status, output = guest.run(PREPARE + command_of(test, guest.emulated), 4 * test['timeout'])  # as in tools/test
     except GuestError as error:
         status, output = 1, str(error)
     result, why = summary.verdict({'result': {0: 'OK', SKIP: 'SKIP'}.get(status, 'exit status %d' % status), 'stdout': output}, ci=False)
@@ -97,7 +99,6 @@ def work_through(pending, kernel, disk, console, results):
     """Takes tests from the iterator @pending, which all guests share."""
     for first in pending:
         with Guest(kernel, disk, console) as guest:
-            guest.sh(PREPARE)
             test = first
             while test and run_test(guest, *test, results):
                 test = next(pending, None)
