@@ -373,6 +373,7 @@ struct fallocate_call {
     uint32_t mode; /* enum tc_fallocate_mode */
     uint64_t off, len;
     bool room_asked; /* how much is free */
+    uint64_t overtaken; /* the last pending metadata operation when it asked, or 0 */
     struct reach_wait reach;
 };
 
@@ -414,12 +415,19 @@ static bool no_room(struct fallocate_call *f)
     fits = f->len - attr.blocks * BLOCK_SIZE <= room->bytes_free + room->bytes_trash;
     if (!f->room_asked && !(fits && c->room.at && !c->room.ino && env_now(c->env) < c->room.at + NS_PER_S / 2)) {
         f->room_asked = call->busy = true;
+        f->overtaken = stream_idle(c) ? 0 : stream_next(c) - 1;
         RPC(c, MSG_STATFS, RPC_READ, statfs_req, &req, statfs_res, room_told, call);
         return true;
     }
     if (!room->bytes_total || c->room.ino || fits)
         return false;
-    call_finish(call, -TC_E_NOSPC);
+    if (!f->overtaken) {
+        call_finish(call, -TC_E_NOSPC);
+    } else if (!stream_wait(call, f->overtaken)) { /* The answer may lack the space of files that were just deleted. */
+        f->overtaken = 0;
+        call->busy = true;
+        RPC(c, MSG_STATFS, RPC_READ, statfs_req, &req, statfs_res, room_told, call);
+    }
     return true;
 }
 
