@@ -3,7 +3,7 @@
 import errno, fcntl, hashlib, json, os, shlex, shutil, stat, subprocess
 from typing import Any
 
-from cluster import BUILD, Cluster, Daemon, fails_with, read, sh, skip, write
+from cluster import BUILD, Cluster, Daemon, fails_with, read, sh, skip, wait_until, write
 from keys import key_file, refused
 
 FIRST, SECOND, PREVIOUS = 'eb08b9e', 'ae601a4', 'a142fd5'
@@ -124,6 +124,12 @@ def tercet(c: Cluster, build: str, *args: str) -> str:
                        stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=120)
     assert p.returncode == 0, (args, p.stdout, p.stderr)
     return p.stdout
+
+
+def format_with(c: Cluster, build: str) -> None:
+    """The command of a release can miss a server that is still starting."""
+    wait_until('the metadata servers', lambda: all(m['answers'] for m in c.status()['members']), 60)
+    tercet(c, build, 'format')
 
 
 def use_features(c: Cluster, build: str, top: str) -> None:

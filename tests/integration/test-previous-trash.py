@@ -10,7 +10,7 @@ import time
 
 from cluster import BUILD, Cluster, Mount, need_fuse, read_tree, wait_until, write, write_tree
 from gateway import Gateway
-from released import SECOND, need_release, tercet, with_programs_of
+from released import SECOND, format_with, need_release, tercet, with_programs_of
 
 TREE = {'README': 'top', 'src/main.c': 'main', 'src/lib/a.c': 'a'} | {'many/%d' % i: str(i) for i in range(70)}
 OLD_ENOUGH = 1.1    # seconds; below feature level 18 the trash may drop younger files
@@ -83,7 +83,7 @@ def main():
             with_programs_of(daemon, build)
         c.start(format=False)
         c.daemons[gateway.name] = gateway
-        tercet(c, build, 'format')
+        format_with(c, build)
         use_previous_release(c, build, gateway)
 
         for name in 'storage-1', 'storage-2', 'storage-3', 'meta-1', 'meta-2':

@@ -10,7 +10,7 @@ With the further argument "second", the release is ae601a4, which has no S3, mir
 import fcntl, glob, json, os, re, shutil, subprocess, sys, time
 
 from cluster import BUILD, Cluster, Mount, Writer, need_fuse, need_root, program, read, wait_until, write
-from released import LEVELS, PREVIOUS, RELEASES, VERSIONS, features_work, need_release, observe, tercet, use_features, with_programs_of
+from released import LEVELS, PREVIOUS, RELEASES, VERSIONS, features_work, format_with, need_release, observe, use_features, with_programs_of
 from released_services import continue_bucket, continue_mirror, run_linked_programs, start_bucket, start_mirror
 
 SOURCE = os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..')
@@ -157,7 +157,7 @@ def upgrade() -> None:
         for d in c.daemons.values():
             with_programs_of(d, build)
         c.start(format=False)
-        tercet(c, build, 'format')
+        format_with(c, build)
         old = Mount(c, c.dir + '/old')
         old.args[0] = shutil.copy(os.path.join(build, 'tools', 'tercet-fuse'), c.dir)
         c.mounts.append(old)

@@ -15,7 +15,8 @@ import time
 
 from cluster import BUILD, Cluster, Mount, Writer, need_fuse, need_root, read, read_tree, wait_until, write, write_tree
 from gateway import Gateway
-from released import FIRST, LEVELS, PREVIOUS, RELEASES, VERSIONS, describe, differ, make_files, need_release, tercet, with_programs_of
+from released import (FIRST, LEVELS, PREVIOUS, RELEASES, VERSIONS, describe, differ, format_with, make_files, need_release, tercet,
+                      with_programs_of)
 from released_services import continue_bucket, continue_mirror, start_bucket, start_mirror
 
 TREE = {'top': 'one', 'below/file': 'two'}
@@ -118,7 +119,7 @@ def main(commit):
         for d in (*c.daemons.values(), old):
             with_programs_of(d, build)
         c.start(format=False)
-        tercet(c, build, 'format')
+        format_with(c, build)
         make_files(old.mount().path + '/files')
         writer = start_writer(old, 'writer')
         shows_old_servers(c, commit)
