@@ -43,10 +43,10 @@ struct walk {
     int tid;      /* 0: nothing */
     bool again;   /* it was told ESTALE, and walks once more ... */
     bool told;    /* ... or looks up once more the name for which it was, having dropped what it had */
-    bool renames; /* @last was looked up by a rename(), certainly */
     bool gone;    /* it was told ESTALE for an inode without names, and since then only looked up names */
     struct {
         uint64_t parent, hash, ino; /* 0: none, or not found */
+        bool renames;               /* It was certainly looked up by a rename(). */
     } last, other;                  /* the last name, and the last one that is not this */
     struct {
         uint64_t parent, ino;

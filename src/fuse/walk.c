@@ -105,10 +105,10 @@ enum moved { UNMOVED, WALK_AGAIN, ASK_SERVER };
 /* A thread found @e under a name, and had found the same under another one just before, if @same. Notes whether it renames. */
 static enum moved has_moved(struct walk *w, const struct tc_entry *e, bool same)
 {
-    bool one_name = S_ISDIR(e->attr.mode) || e->attr.nlink == 1, renames = w->renames;
+    bool one_name = S_ISDIR(e->attr.mode) || e->attr.nlink == 1;
     enum in_rename in = same || w->again ? in_rename(w->tid) : NOT_IN_RENAME;
 
-    w->renames = in == IN_RENAME;
+    w->last.renames = in == IN_RENAME;
     if (!same || in == NOT_IN_RENAME)
         return UNMOVED;
     /* With a relative path, the VFS's only retry begins with this very name, so a second ESTALE would reach the caller. */
@@ -116,7 +116,7 @@ static enum moved has_moved(struct walk *w, const struct tc_entry *e, bool same)
         return UNMOVED;
     if (!w->again || w->told)
         return in >= NOT_KNOWN && !one_name ? UNMOVED : WALK_AGAIN;
-    return renames && in != IN_EXCHANGE ? ASK_SERVER : UNMOVED;
+    return w->other.renames && in != IN_EXCHANGE ? ASK_SERVER : UNMOVED;
 }
 
 /* Its hash; a thread that was told that an inode is gone is in the same walk while it only looks up names. */
