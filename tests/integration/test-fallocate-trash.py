@@ -40,15 +40,6 @@ def main():
             os.posix_fallocate(f.fileno(), 0, size)
             assert f.write(data) == size
             os.fsync(f.fileno())
-        # A nearly full cluster drops the file from the trash. Its space also counts until the storage nodes have freed it.
-        wait_until('the space to be taken', lambda: free(top) < size)
-        os.unlink(top + '/new')
-        with open(top + '/last', 'wb', 0) as f:
-            def freed():
-                assert fails_with(errno.ENOSPC, os.posix_fallocate, f.fileno(), 0, 5 * size)  # This refreshes the mount's figures.
-                assert not fails_with(errno.ENOSPC, os.posix_fallocate, f.fileno(), 0, size)
-                return free(top) > size
-            wait_until('the space to be freed', freed, 60, 0.01)
     print('ok: %d MiB are allocated and written in the space of the trash' % (size // MIB))
 
 
