@@ -41,21 +41,27 @@ static void drop_pages(struct kernel *k, uint64_t ino)
     }
 }
 
-static void notification_ends(struct env_timer *t)
+static void size_update_ends(struct notification *n)
 {
-    struct notification *n = container_of(t, struct notification, timer);
-    uint64_t luck = n->size_done ? sim_below(&n->k->rng, 8) : 0;
+    uint64_t luck = sim_below(&n->k->rng, 8);
     bool timed_out = luck <= 1, lags = luck == 1 || luck == 2;
 
-    DL_DELETE(n->k->pending, n);
-    if (n->ino)
-        drop_pages(n->k, n->ino);
     if (lags)
         n->size_updated(n->arg, true);
     if (!timed_out)
         n->size_updated(n->arg, false);
+    n->size_done(n->arg, timed_out);
+}
+
+static void notification_ends(struct env_timer *t)
+{
+    struct notification *n = container_of(t, struct notification, timer);
+
+    DL_DELETE(n->k->pending, n);
+    if (n->ino)
+        drop_pages(n->k, n->ino);
     if (n->size_done)
-        n->size_done(n->arg, timed_out);
+        size_update_ends(n);
     else
         n->done(n->arg);
     free(n);
