@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Check writes the location of every assertion that passes to a file, so that it can say after which point a test crashed. In a loop,
- * that takes longer than the test. The linker routes these reports through this file (--wrap), which drops the repeated ones.
+ * those writes add up. The linker routes these reports through this file (--wrap), which drops the repeated ones.
  */
 #define SEEN_MAX 4096
 
