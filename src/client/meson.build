@@ -43,6 +43,7 @@ client_sources = files(
   'ops/seek.c',
   'ops/setattr.c',
   'ops/snapshot.c',
+  'ops/space.c',
   'ops/sync.c',
   'ops/trash.c',
   'ops/versions.c',
