@@ -248,6 +248,7 @@ struct chunk_store {
 
     uint64_t file_last; /* highest file number used */
     struct unlink_work *unlinks;
+    uint64_t n_retired; /* chunk files that were added to @unlinks since it was last emptied */
     struct chunk_file *files; /* LRU, oldest first */
     uint32_t n_files;
     struct file_queue direct_writes, merge_writes; /* Two queues, so that no client waits for a batch of a merge. */

@@ -19,6 +19,7 @@
 
 #define ROWS_PER_TURN 64
 #define BYTES_PER_TURN (256u << 10)
+#define RETIRED_DIVISOR 64u /* Deletions that exceed this fraction of the free space do not wait for a quiet moment. */
 #define MERGE_IDLE_NS (2 * NS_PER_S)
 #define MERGE_RETRY_NS (1 * NS_PER_S)
 #define QUIET_NS (1 * NS_PER_S)       /* a round on a timer waits for this much quiet: it would compete with writes ... */
@@ -305,6 +306,7 @@ static void unlinks_start(struct merge *m)
     m->state = MERGE_UNLINKS;
     m->unlinks = cs->unlinks;
     cs->unlinks = NULL;
+    cs->n_retired = 0;
     m->job.run = unlinks_run;
     m->job.done = unlinks_done;
     m->jobs++;
@@ -532,7 +534,7 @@ static bool merge_due(const struct chunk_store *cs)
 {
     if (!cs->n_dirty && !cs->unlinks && cs->applied == cs->flushed)
         return false;
-    if (cs->unlinks && room_is_awaited(cs))
+    if (cs->unlinks && (room_is_awaited(cs) || cs->n_retired * CHUNK_SIZE > cs->space_free / RETIRED_DIVISOR))
         return true;
     return cs->stalled || cs->pending_bytes + cs_cache_excess(cs) > cs->opt.memory.pending / 2 ||
            cs->n_dirty * (uint64_t)2048 > cs->opt.memory.chunk_cache / 2 || cs->checkpoint_wanted || flush_due(cs);
