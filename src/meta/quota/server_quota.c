@@ -233,7 +233,10 @@ void quota_statfs(struct meta_server *s, uint64_t ino, struct statfs_res *res)
     used = q.used.bytes + q.deleted;
     limit = q.bytes_now;
     if (limit) {
-        res->bytes_free = MIN(res->bytes_free, limit > used ? limit - used : 0);
+        uint64_t left = limit > used ? limit - used : 0;
+
+        res->bytes_free = MIN(res->bytes_free, left);
+        res->bytes_unsettled = MIN(res->bytes_unsettled, left - res->bytes_free);
         res->bytes_used = used;
         res->bytes_total = MAX(limit, used);
     }

@@ -217,6 +217,7 @@ struct meta_store {
     uint64_t came_at;  /* it registered, or the leader stalled: a heartbeat is to come */
     uint64_t start;
     uint64_t capacity, free, used, chunks, behind, behind_groups, gc_done, map_epoch;
+    uint64_t used_changed_at; /* env_now() */
     uint64_t found, repaired, unrepaired, scrubbed; /* damage, as its beats say */
     uint32_t scrub_permille, aside;
     uint32_t level; /* of its program */
@@ -593,6 +594,7 @@ bool store_up(struct meta_server *s, uint64_t id);
 /* The port to a store, opened when first needed; NULL: unknown or not possible. */
 struct net_port *store_port(struct meta_server *s, uint64_t id);
 /* Some store that lives has little room: what is written behind may meet a full disk. */
+bool stores_space_is_settled(struct meta_server *s); /* The reported free space reflects all writes and deletions. */
 bool stores_tight(struct meta_server *s);
 uint64_t stores_tight_capacity(struct meta_server *s); /* of the smallest storage node that is nearly full; 0: none is */
 uint64_t stores_lack(struct meta_server *s); /* what is to be removed, for the fullest of these to have some room again; 0: nothing */

@@ -289,7 +289,7 @@ static void statfs_run(struct meta_server *s, struct request *q)
 {
     const struct genesis *g = fsm_genesis(s->fsm);
     struct statfs_res res = {0};
-    uint64_t total, avail, used, blocks;
+    uint64_t total, avail, used, blocks, names;
 
     if (stores_unheard(s)) { /* their room would count as none */
         read_done(s, q, -TC_E_BACKPRESSURE, NULL, NULL);
@@ -300,7 +300,9 @@ static void statfs_run(struct meta_server *s, struct request *q)
     res.bytes_free = avail / g->n;
     res.bytes_used = blocks * ATTR_BLOCK;
     res.bytes_total = res.bytes_used + res.bytes_free; /* the rest of the disks is others', or kept back */
-    res.bytes_trash = trash_reclaimable_bytes(s);
+    fsm_trash_room(s->fsm, &names, &blocks);
+    res.bytes_trash = blocks * BLOCK_SIZE;
+    res.bytes_unsettled = stores_space_is_settled(s) ? 0 : (total - MIN(total, avail)) / g->n;
     quota_statfs(s, ((const struct statfs_req *)q->msg)->ino, &res);
     read_done(s, q, 0, &statfs_res_schema, &res);
 }

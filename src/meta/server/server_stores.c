@@ -11,6 +11,7 @@
 
 #define GC_BATCH 256u
 #define BEAT_LATE_NS (2 * NS_PER_S) /* A heartbeat may have been sent before an acknowledgement that arrived up to this much earlier. */
+#define SPACE_SETTLES_NS (4 * NS_PER_S) /* for a storage node to merge its journal, delete files and measure its disk */
 #define FIND_LEADER_MS 1600 /* besides the heartbeat interval: for a storage node to try two dead servers before the new leader */
 
 struct meta_store *store_find_health(struct meta_server *s, uint64_t id)
@@ -288,6 +289,8 @@ void store_beat(struct meta_server *s, const struct request *q)
         LOG_INFO("meta", "storage node is up", "node=%u endpoint=%s", st->node, st->endpoint);
         placement_soon(s);
     }
+    if (!h->heard_at || h->used != req->used)
+        h->used_changed_at = env_now(s->env);
     h->heard_at = env_now(s->env);
     h->start = req->start;
     h->capacity = req->capacity;
@@ -447,6 +450,18 @@ uint64_t stores_lack(struct meta_server *s)
             most = MAX(most, store_tight_below(h->capacity) / 2 * 3 - h->free);
     }
     return most;
+}
+
+bool stores_space_is_settled(struct meta_server *s)
+{
+    uint64_t first, last, orphan;
+
+    fsm_gc_range(s->fsm, &first, &last);
+    for (const struct meta_store *h = s->stores; h; h = h->hh.next) {
+        if (store_up(s, h->id) && ((first <= last && h->gc_done < last) || h->heard_at < h->used_changed_at + SPACE_SETTLES_NS))
+            return false;
+    }
+    return fsm_orphans(s->fsm, 0, &orphan, 1) == 0;
 }
 
 bool stores_unheard(struct meta_server *s)

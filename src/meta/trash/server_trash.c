@@ -80,14 +80,6 @@ bool trash_can_free_space(struct meta_server *s)
     return names && !s->lead->trash->spent;
 }
 
-uint64_t trash_reclaimable_bytes(struct meta_server *s)
-{
-    uint64_t names, blocks;
-
-    fsm_trash_room(s->fsm, &names, &blocks);
-    return blocks * BLOCK_SIZE + s->lead->trash->going;
-}
-
 /*
  * What has to go before its time. That is names while the metadata servers are short of space. Otherwise it is the bytes that the fullest
  * storage node lacks, less those that were dropped already and are still on their way out.
@@ -101,14 +93,14 @@ static struct fsm_shortage shortage(struct meta_server *s, uint64_t now)
 
     if (l->trash->going && reap_waits(s)) /* it has not begun to go */
         l->trash->early_at = now;
-    fsm_gc_range(s->fsm, &first, &last);
-    if (now > l->trash->early_at + GONE_NS || (first > last && now > MAX(l->trash->early_at, l->trash->gc_at) + TOLD_NS))
-        l->trash->going = 0;
     fsm_trash_room(s->fsm, &names, &blocks);
     if (!names)
         return (struct fsm_shortage){0};
     if (names > NAMES_MAX || !replica_has_room(s->replica, &other))
         return (struct fsm_shortage){.names = true, .wanted = TRASH_PAIRS_MAX, .spare = SPARE_NAMES};
+    fsm_gc_range(s->fsm, &first, &last);
+    if (now > l->trash->early_at + GONE_NS || (first > last && now > MAX(l->trash->early_at, l->trash->gc_at) + TOLD_NS))
+        l->trash->going = 0;
     (void)fsm_stores(s->fsm, &n_stores);
     lack = stores_lack(s) * MAX(1, n_stores / MAX(1, g->n));
     return (struct fsm_shortage){.wanted = lack > l->trash->going ? lack - l->trash->going : 0,

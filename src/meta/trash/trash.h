@@ -59,8 +59,6 @@ bool trash_may_use(struct fsm *f, const struct inode *dir, const struct inode *i
 void trash_lead_begin(struct lead *l); /* The state is one allocation, which lead_end() frees. */
 void trash_space_freed(struct meta_server *s, int status); /* Entries have expired, or the storage nodes have deleted data. */
 bool trash_can_free_space(struct meta_server *s);          /* It holds more than the small remainder that a shortage leaves. */
-/* The bytes in the trash, and those that it has dropped for lack of space but that the storage nodes may not have freed yet. */
-uint64_t trash_reclaimable_bytes(struct meta_server *s);
 void trash_tick(struct meta_server *s, uint64_t now);
 void trash_list(struct meta_server *s, const struct request *q);
 struct json_t *trash_json(struct meta_server *s); /* the caller's */
