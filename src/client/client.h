@@ -222,6 +222,11 @@ struct tc_call *tc_readdir(struct tc_client *c, uint64_t ino, uint64_t cookie, u
 struct tc_call *tc_readlink(struct tc_client *c, uint64_t ino, tc_bytes_fn *fn, void *arg);
 /* @ino: as the quota nearest above it leaves; 0: of the whole. */
 struct tc_call *tc_statfs(struct tc_client *c, uint64_t ino, tc_statfs_fn *fn, void *arg);
+/*
+ * Fails with NOSPC if @bytes exceed the space that tc_statfs() reports as free or in the trash. Before that, it waits up to 15 seconds
+ * for space that is being freed (PROTOCOL 14.5). It reserves nothing.
+ */
+struct tc_call *tc_check_space(struct tc_client *c, uint64_t ino, uint64_t bytes, tc_status_fn *fn, void *arg);
 struct tc_call *tc_getxattr(struct tc_client *c, uint64_t ino, const char *name, tc_bytes_fn *fn, void *arg);
 struct tc_call *tc_listxattr(struct tc_client *c, uint64_t ino, tc_bytes_fn *fn, void *arg);
 /* @flags: XATTR_CREATE, XATTR_REPLACE; with an ACL also: setgid goes, for whoever sets it is not in the file's group. */

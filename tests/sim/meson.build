@@ -31,7 +31,7 @@ foreach cases : ['test-cases-backup', 'test-cases-near', 'test-cases-relay',
   'test-cases-creates', 'test-cases-failover', 'test-cases-mirror', 'test-cases-liveness', 'test-cases-guard',
   'test-cases-addresses', 'test-cases-cut', 'test-cases-behind', 'test-cases-snapshots', 'test-cases-clones',
   'test-cases', 'test-cases-caching', 'test-cases-clocks', 'test-cases-data', 'test-cases-detection', 'test-cases-disks', 'test-cases-ended', 'test-cases-faults', 'test-cases-full', 'test-cases-handover', 'test-cases-keys', 'test-cases-locks', 'test-cases-quota', 'test-cases-replace',
-  'test-cases-restore', 'test-cases-rot', 'test-cases-rules', 'test-cases-sleep', 'test-cases-survivor', 'test-cases-together', 'test-cases-trash']
+  'test-cases-restore', 'test-cases-rot', 'test-cases-rules', 'test-cases-sleep', 'test-cases-space', 'test-cases-survivor', 'test-cases-together', 'test-cases-trash']
   test(cases,
     executable(cases, cases + '.c', link_with: [scene_lib, cluster_lib], include_directories: tests_inc, override_options: cold_code,
       dependencies: [check_dep, sim_dep, meta_dep, storage_dep, client_dep]),

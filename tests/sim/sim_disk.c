@@ -1005,6 +1005,19 @@ void sim_disk_power_loss(struct sim_disk *d, enum sim_loss how)
     tree_lose(d->root, &d->rng, ppm);
 }
 
+static void tree_commit(struct inode *f)
+{
+    if (f->n_changes)
+        dir_sync(f);
+    for (uint32_t i = 0; i < f->n_entries; i++)
+        tree_commit(f->entries[i].ino);
+}
+
+void sim_disk_commit(struct sim_disk *d)
+{
+    tree_commit(d->root);
+}
+
 void sim_disk_erase(struct sim_disk *d)
 {
     inode_unref(d->root); /* files still open by the dead keep their inodes until closed */

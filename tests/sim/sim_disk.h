@@ -34,6 +34,8 @@ struct vfs *sim_disk_vfs(struct sim_disk *d);
 /* Start of a new life: what crashed is over, faults armed by count are disarmed, old handles die. */
 void sim_disk_reopen(struct sim_disk *d);
 void sim_disk_power_loss(struct sim_disk *d, enum sim_loss how);
+/* Makes all directories durable, as a filesystem's journal commit does. A deleted file keeps its space until its directory is durable. */
+void sim_disk_commit(struct sim_disk *d);
 /* Everything is gone, as on a new disk. */
 void sim_disk_erase(struct sim_disk *d);
 

@@ -1,6 +1,23 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Reports the free space of the cluster, or of a directory with a quota. */
+/* Reports the free space of the cluster or of a quota, and checks whether a given amount of data fits. */
 #include "client/ops/ops.h"
+#include "client/writeback/stream.h"
+
+#define FRESH_NS (NS_PER_S / 2)
+#define ASK_AGAIN_NS (100 * NS_PER_MS)
+#define PATIENCE_NS (15 * NS_PER_S) /* The free space of a busy cluster never settles. */
+
+static void remember(struct tc_client *c, uint64_t ino, const struct statfs_res *res)
+{
+    c->room.res = *res;
+    c->room.at = env_now(c->env);
+    c->room.ino = ino;
+}
+
+static bool is_fresh(const struct tc_client *c, uint64_t ino)
+{
+    return c->room.at && c->room.ino == ino && env_now(c->env) < c->room.at + FRESH_NS;
+}
 
 struct statfs_call {
     struct tc_call call;
@@ -15,9 +32,8 @@ static void statfs_done(struct rpc *r, int status, const void *res)
 
     s->call.busy = false;
     if (status == 0) {
-        c->room.res = s->res = *(const struct statfs_res *)res;
-        c->room.at = env_now(c->env);
-        c->room.ino = s->ino;
+        s->res = *(const struct statfs_res *)res;
+        remember(c, s->ino, res);
     }
     call_finish(&s->call, status);
 }
@@ -36,7 +52,7 @@ static void statfs_tick(struct tc_call *call)
     struct statfs_req req = {.has_ctx = true, .ino = s->ino};
 
     /* Fresh enough; or nobody answers, and an unmount must not wait for that. */
-    if (c->link.state == SESSION_SUSPENDED || (c->room.at && c->room.ino == s->ino && env_now(c->env) < c->room.at + NS_PER_S / 2)) {
+    if (c->link.state == SESSION_SUSPENDED || is_fresh(c, s->ino)) {
         (void)statfs_known(call);
         call_finish(call, 0);
         return;
@@ -60,5 +76,85 @@ struct tc_call *tc_statfs(struct tc_client *c, uint64_t ino, tc_statfs_fn *fn, v
 
     call->fn.statfs = fn;
     container_of(call, struct statfs_call, call)->ino = ino;
+    return call_start(call);
+}
+
+struct space_check {
+    struct tc_call call;
+    uint64_t ino, bytes;
+    uint64_t pending; /* the last metadata operation that the first request may overtake, or 0 */
+    uint64_t until;   /* when it stops waiting for the space to settle; 0 before the first answer */
+    struct env_timer timer;
+};
+
+static uint64_t shortfall(const struct statfs_res *res, uint64_t bytes)
+{
+    return res->bytes_total ? bytes - MIN(bytes, res->bytes_free + res->bytes_trash) : 0; /* Without a total, nothing is known. */
+}
+
+static void check_answered(struct rpc *r, int status, const void *answer)
+{
+    struct space_check *s = r->arg;
+    struct tc_client *c = s->call.c;
+    const struct statfs_res *res = answer;
+    uint64_t now = env_now(c->env);
+
+    s->call.busy = false;
+    if (status == 0)
+        remember(c, s->ino, res);
+    if (!s->until)
+        s->until = now + MIN(PATIENCE_NS, (s->call.deadline - MIN(s->call.deadline, now)) / 2);
+    if (status < 0 || s->call.answered || !shortfall(res, s->bytes))
+        call_finish(&s->call, status);
+    else if (s->pending)
+        call_wake(&s->call);
+    else if (shortfall(res, s->bytes) <= res->bytes_unsettled && now < s->until)
+        env_timer_set(c->env, &s->timer, now + ASK_AGAIN_NS);
+    else
+        call_finish(&s->call, -TC_E_NOSPC);
+}
+
+static void check_tick(struct tc_call *call)
+{
+    struct tc_client *c = call->c;
+    struct space_check *s = container_of(call, struct space_check, call);
+    struct statfs_req req = {.has_ctx = true, .ino = s->ino};
+
+    if (is_fresh(c, s->ino) && !shortfall(&c->room.res, s->bytes)) {
+        call_finish(call, 0);
+        return;
+    }
+    if (s->until && s->pending) { /* The first answer may have lacked the space of files that this client had just deleted. */
+        if (stream_wait(call, s->pending))
+            return;
+        s->pending = 0;
+    }
+    call->busy = true;
+    RPC(c, MSG_STATFS, RPC_READ, statfs_req, &req, statfs_res, check_answered, s);
+}
+
+static void check_again(struct env_timer *timer)
+{
+    call_wake(&container_of(timer, struct space_check, timer)->call);
+}
+
+static void check_fini(struct tc_call *call)
+{
+    env_timer_cancel(call->c->env, &container_of(call, struct space_check, call)->timer);
+}
+
+static const struct call_kind check_kind = {
+    .size = sizeof(struct space_check), .tick = check_tick, .answer = status_answer, .fini = check_fini};
+
+struct tc_call *tc_check_space(struct tc_client *c, uint64_t ino, uint64_t bytes, tc_status_fn *fn, void *arg)
+{
+    struct tc_call *call = call_new(&c->calls, &check_kind, arg);
+    struct space_check *s = container_of(call, struct space_check, call);
+
+    call->fn.status = fn;
+    s->ino = ino;
+    s->bytes = bytes;
+    s->pending = stream_idle(c) ? 0 : stream_next(c) - 1;
+    s->timer.fn = check_again;
     return call_start(call);
 }

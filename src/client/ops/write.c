@@ -373,61 +373,33 @@ struct fallocate_call {
     uint32_t mode; /* enum tc_fallocate_mode */
     uint64_t off, len;
     bool room_asked; /* how much is free */
-    uint64_t overtaken; /* the last pending metadata operation when it asked, or 0 */
     struct reach_wait reach;
 };
 
 static void fallocate_tick(struct tc_call *call);
 
-static void room_told(struct rpc *r, int status, const void *res)
+static void room_told(void *arg, int status)
 {
-    struct tc_call *call = r->arg;
-    struct tc_client *c = call->c;
+    struct tc_call *call = arg;
 
     call->busy = false;
-    if (status == 0) {
-        c->room.res = *(const struct statfs_res *)res;
-        c->room.at = env_now(c->env);
-        c->room.ino = 0;
-    }
-    if (call->answered)
-        call_finish(call, 0);
+    if (call->answered || status == -TC_E_NOSPC)
+        call_finish(call, status);
     else
         fallocate_tick(call);
 }
 
-/*
- * More than is free is refused: programs that ask for space want to know early. Nothing is set aside. The trash counts as free, because
- * it gives way to writes. True: it ends, or waits.
- */
+/* Programs that ask for space want to know early whether it is there. Returns true if the call has to wait for that check. */
 static bool no_room(struct fallocate_call *f)
 {
     struct tc_call *call = &f->w.call;
-    struct tc_client *c = call->c;
-    const struct statfs_res *room = &c->room.res;
-    struct statfs_req req = {.has_ctx = true};
     struct attr attr;
-    bool fits;
 
     inode_attr(call->ino, &attr);
-    if ((f->mode & TC_FALLOC_PUNCH) || f->len <= attr.blocks * BLOCK_SIZE || call->entered)
+    if ((f->mode & TC_FALLOC_PUNCH) || f->len <= attr.blocks * BLOCK_SIZE || call->entered || f->room_asked)
         return false;
-    fits = f->len - attr.blocks * BLOCK_SIZE <= room->bytes_free + room->bytes_trash;
-    if (!f->room_asked && !(fits && c->room.at && !c->room.ino && env_now(c->env) < c->room.at + NS_PER_S / 2)) {
-        f->room_asked = call->busy = true;
-        f->overtaken = stream_idle(c) ? 0 : stream_next(c) - 1;
-        RPC(c, MSG_STATFS, RPC_READ, statfs_req, &req, statfs_res, room_told, call);
-        return true;
-    }
-    if (!room->bytes_total || c->room.ino || fits)
-        return false;
-    if (!f->overtaken) {
-        call_finish(call, -TC_E_NOSPC);
-    } else if (!stream_wait(call, f->overtaken)) { /* The answer may lack the space of files that were just deleted. */
-        f->overtaken = 0;
-        call->busy = true;
-        RPC(c, MSG_STATFS, RPC_READ, statfs_req, &req, statfs_res, room_told, call);
-    }
+    f->room_asked = call->busy = true;
+    (void)tc_check_space(call->c, 0, f->len - attr.blocks * BLOCK_SIZE, room_told, call);
     return true;
 }
 
