@@ -1,8 +1,9 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Space that only the trash holds is available to fallocate, and to the writes that follow."""
+"""Space that only the trash holds is available to fallocate, to the writes that follow, and to uploads."""
 import errno, os, subprocess
 from cluster import Cluster, fails_with, need_fuse, need_root, wait_until, write
+from gateway import Gateway
 
 MIB = 1 << 20
 
@@ -40,6 +41,22 @@ def main():
             os.posix_fallocate(f.fileno(), 0, size)
             assert f.write(data) == size
             os.fsync(f.fileno())
+        # A nearly full cluster drops the file from the trash. Its space also counts until the storage nodes have freed it.
+        wait_until('the space to be taken', lambda: free(top) < size)
+        os.unlink(top + '/new')
+        with open(top + '/last', 'wb', 0) as f:
+            def freed():
+                assert fails_with(errno.ENOSPC, os.posix_fallocate, f.fileno(), 0, 5 * size)  # This refreshes the mount's figures.
+                assert not fails_with(errno.ENOSPC, os.posix_fallocate, f.fileno(), 0, size)
+                return free(top) > size
+            wait_until('the space to be freed', freed, 60, 0.01)
+        assert size >= 64 * MIB, 'the gateway checks for space only before large uploads'
+        g = Gateway(c)
+        g.start_healthy()
+        assert g.put('/files/upload', data) == 201
+        wait_until('the space to be taken', lambda: free(top) < size)
+        os.unlink(top + '/upload')
+        assert g.put('/files/upload', data) == 201
     print('ok: %d MiB are allocated and written in the space of the trash' % (size // MIB))
 
 

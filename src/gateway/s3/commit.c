@@ -41,18 +41,12 @@ void s3_commit_fini(struct s3_commit *c)
 
 /* ---- the hidden file ---- */
 
-static void on_statfs(void *arg, int status, const struct statfs_res *res)
+static void on_space_checked(void *arg, int status)
 {
     struct s3_commit *c = arg;
-    const struct s3_object *replaced = s3_trail_object(&c->r->trail);
-    uint64_t size = c->object.facts.size;
 
-    /* A suspended client repeats its last answer, which may be empty or belong to another quota. The rename still enforces the quota. */
-    if (status == 0 && tc_client_is_heard(c->r->client) &&
-        size > res->bytes_free + res->bytes_trash + (replaced ? s3_object_size(replaced) : 0))
-        status = S3_NO_ROOM;
     if (status != 0)
-        c->done(c, status);
+        c->done(c, status == -TC_E_NOSPC ? S3_NO_ROOM : status);
     else
         hidden_make(c->hidden, 0, c->done);
 }
@@ -71,10 +65,14 @@ void s3_commit_prepare(struct s3_commit *c, uint64_t size, s3_done_fn *done)
     c->done = done;
     c->object.facts.size = size;
     c->hidden = hidden_new(r->s3->f, NULL, c);
-    if (size >= QUOTA_CHECKED_MIN)
-        (void)tc_statfs(r->client, t->steps[MIN(t->n_steps, t->path.n) - 1].ino, on_statfs, c);
-    else
+    if (size >= QUOTA_CHECKED_MIN) {
+        const struct s3_object *replaced = s3_trail_object(t);
+        uint64_t growth = size - (replaced ? MIN(size, s3_object_size(replaced)) : 0);
+
+        (void)tc_check_space(r->client, t->steps[MIN(t->n_steps, t->path.n) - 1].ino, growth, on_space_checked, c);
+    } else {
         hidden_make(c->hidden, 0, done);
+    }
 }
 
 /* ---- the name ---- */

@@ -242,12 +242,10 @@ static void make(struct hidden *h)
     h->call = tc_make(h->f->client, h->own.facts.ino, h->name, S_IFREG | 0600, 0, NULL, &cred, true, on_made, h);
 }
 
-static void on_room(void *arg, int status, const struct statfs_res *res)
+static void on_room(void *arg, int status)
 {
     struct hidden *h = arg;
 
-    if (status == 0 && res->bytes_free < h->expected)
-        status = -TC_E_NOSPC;
     if (hidden_resume(h, status))
         make(h);
 }
@@ -259,7 +257,7 @@ static void on_dir(struct walk *w, int status)
     if (!hidden_resume(h, status))
         return;
     if (h->expected >= CHECKED_MIN)
-        h->call = tc_statfs(h->f->client, 0, on_room, h);
+        h->call = tc_check_space(h->f->client, 0, h->expected, on_room, h);
     else
         make(h);
 }
