@@ -19,7 +19,7 @@ import struct
 import sys
 
 import library
-from cluster import Cluster, need_fuse, need_root, read, repeats
+from cluster import Cluster, need_fuse, need_root, read
 
 CALLS_PER_TREE = 250
 USERS = (0, 1000, 1001)     # each is in the group of the same number
@@ -247,7 +247,7 @@ def check_protections(mount, connections):
 def main():
     need_fuse()
     need_root('acting as several users')
-    first, last = map(int, sys.argv[1:] or (1, repeats(4)))
+    first, last = map(int, sys.argv[1:] or (1, 4))
     os.umask(0o022)
     os.setgroups([])
     outcomes = collections.Counter()
