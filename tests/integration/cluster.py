@@ -132,6 +132,16 @@ def wait_until(what, fn, timeout=30, every=None):
         time.sleep(max(every or min(0.05 + (now - began) / 10, 0.3), min(3 * (now - asked), 1)))
 
 
+def ram_directory():
+    """A new directory in memory, or None unless the test is one of meson.build's ram_tests and the machine has memory to spare."""
+    if not os.environ.get('TERCET_DATA_IN_RAM') or os.environ.get('TERCET_KEEP') or not os.access('/dev/shm', os.W_OK):
+        return None
+    available = int(read('/proc/meminfo').split('MemAvailable:')[1].split()[0]) << 10
+    if min(available, shutil.disk_usage('/dev/shm').free) < max(8, 3 * len(os.sched_getaffinity(0))) << 30:
+        return None
+    return tempfile.mkdtemp(prefix='tercet-test-', dir='/dev/shm')
+
+
 class Daemon:
     def __init__(self, name, args, log):
         self.name, self.args, self.log, self.proc = name, args, log, None
@@ -243,6 +253,7 @@ class Cluster:
         self.dir = tempfile.mkdtemp(prefix='tercet-test-')
         self.conf = os.path.join(self.dir, 'tercet.conf')
         os.makedirs(os.path.join(self.dir, 'log'))
+        self.data_dir = ram_directory() or os.path.join(self.dir, 'data')
         self.prepare()
         ports = free_ports(metas + storages)
         if EMULATED and 'pg_count' not in cluster_conf:
@@ -308,6 +319,7 @@ class Cluster:
         if failed and os.environ.get('TERCET_KEEP'):
             print('kept: %s' % self.dir, file=sys.stderr)
         else:
+            shutil.rmtree(self.data_dir, ignore_errors=True)
             shutil.rmtree(self.dir, ignore_errors=True)
         return False
 
@@ -331,7 +343,7 @@ class Cluster:
             print(sanitizer_reports(), file=sys.stderr)
 
     def data(self, name):
-        return os.path.join(self.dir, 'data', name)
+        return os.path.join(self.data_dir, name)
 
     def tercet(self, *args, check=True, timeout=60):
         return subprocess.run([*self.within('tercet'), program('tercet'), '--config=' + self.conf, *args], stdin=subprocess.DEVNULL,

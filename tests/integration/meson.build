@@ -183,6 +183,17 @@ synced_tests = ['two-mounts', 'crash', 'outlive', 'basic', 'contend', 'replace']
 # tools/test --full repeats these in the AddressSanitizer build, where any report or leak of a daemon is a failure.
 sanitized_tests = ['basic', 'busy-exit', 'gateway', 'handles', 's3']
 
+# These scripts do not test the servers' disks, so their clusters keep their data in memory, as do the repeats above.
+ram_tests = [
+  'busy-exit', 'client', 'clocks', 'clones', 'contend', 'creates', 'extremes', 'gateway', 'gateway-access', 'gateway-conditions',
+  'gateway-files', 'gateway-http', 'gateway-manage', 'gateway-memory', 'gateway-trash', 'gateway-uploads', 'gateway-web',
+  'handles', 'interrupted-reads', 'kernel-caches', 'keys', 'library', 'library-errors', 'library-threads', 'linked-renames',
+  'locks', 'memory', 'meta-clocks', 'mirror', 'mirror-faults', 'mirror-remote', 'mount', 'mount-memory', 'outlive',
+  'previous-trash', 'quota', 'quota-exact', 'replace', 'restore', 's3', 's3-clients', 'secrets', 'settings', 'shared-names',
+  'shares', 'size-races', 'sleep', 'snapdir', 'snapshot-access', 'snapshot-restore', 'snapshots', 'stale', 'trash-restore',
+  'two-mounts', 'upgrade', 'usage', 'versions',
+]
+
 executable('client-driver', 'client-driver.c', dependencies: [client_dep])
 executable('relay-driver', 'relay-driver.c', dependencies: [admin_dep, storage_dep])
 executable('library-threads', 'library-threads.c', dependencies: [libtercet_dep, threads_dep])
@@ -213,7 +224,9 @@ foreach run : runs
         args += word
       endif
     endforeach
-    test(run[0] + '-'.join(line.split()), find_program(script), args: args, suite: run[2], timeout: 600, env: integration_env + run[3])
+    in_ram = line.split()[0] in ram_tests or run[0] != 'integration-' ? {'TERCET_DATA_IN_RAM': '1'} : {}
+    test(run[0] + '-'.join(line.split()), find_program(script), args: args, suite: run[2], timeout: 600,
+      env: integration_env + run[3] + in_ram)
   endforeach
 endforeach
 
