@@ -134,7 +134,7 @@ static bool noticed(struct scene *s, uint64_t *ret_known, uint64_t *ret_moved)
 
     *ret_known = *ret_moved = 0;
     while (!*ret_moved && !s->c->failed && sim_now(s->c->s) - began < 20 * NS_PER_S) {
-        scene_run(s, 1);
+        scene_run(s, 20);
         if (!*ret_known && says_error(s))
             *ret_known = (sim_now(s->c->s) - began) / NS_PER_MS;
         if (*ret_known && stays_in(s) == 0)

@@ -47,7 +47,7 @@ static void hand_main(struct actor *a)
             h->len = a->len;
         h->op = OP_NONE;
         do
-            actor_sleep(a, 100 * NS_PER_US);
+            actor_sleep(a, NS_PER_MS);
         while (h->op == OP_NONE);
     }
 }
