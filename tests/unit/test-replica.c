@@ -1171,6 +1171,7 @@ int main(void)
 
     if (!getenv("TC_VERBOSE"))
         log_set_sink(no_line, NULL); /* damage and refusals are what this is about */
+    setenv("TERCET_SEGMENT_BYTES", "0x240000", 0); /* Every start reads a whole segment. This size still holds the largest entry. */
     tcase_set_timeout(tc, 120);
     tcase_add_test(tc, failover);
     tcase_add_test(tc, transfer);
