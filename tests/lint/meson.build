@@ -4,7 +4,7 @@ test('lint', find_program('python3'),
   depends: [raft_lib, client_lib], suite: 'lint', protocol: 'tap', timeout: 60)
 test('lint of new files', find_program('python3'),
   args: [files('new.py'), meson.project_source_root(), meson.project_build_root()],
-  suite: ['lint', 'full'], protocol: 'tap', timeout: 600)
+  suite: ['lint', 'full'], protocol: 'tap', timeout: 600, env: fast_malloc_env)
 test('reference pages', find_program('python3'),
   args: [files('reference.py'), meson.project_source_root()],
   suite: 'lint', protocol: 'tap')

@@ -10,5 +10,5 @@ foreach name : ['backup', 'rebuild', 'survivor', 'digests', 'relay', 'guard',
     executable('model-' + name, name + '.c', link_with: explore_lib,
       include_directories: include_directories('..'),
       dependencies: [common_dep, xxhash_dep], c_args: ['-Wno-conversion']),
-    protocol: 'tap', suite: ['model', 'full'], timeout: 300)
+    protocol: 'tap', suite: ['model', 'full'], timeout: 300, env: fast_malloc_env)
 endforeach
