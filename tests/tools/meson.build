@@ -5,7 +5,9 @@ test('test-status', find_program('test-status'), args: [tercet_exe, fake_meta],
   suite: 'tools', protocol: 'tap', timeout: 300)
 test('test-quickstart', find_program('test-quickstart'), args: [tercet_exe, fake_meta, gateway_exe],
   suite: 'tools', protocol: 'tap', timeout: 120)
-test('test-alerts', find_program('test-alerts.py'), suite: ['tools', 'full'], timeout: 240)
 test('test-help', find_program('test-help'), args: [tercet_exe, files('../../src/cli/completion.bash')],
   suite: 'tools', protocol: 'tap', timeout: 120)
-test('test-summary', find_program('test-summary.py'), suite: 'tools', timeout: 60)
+if not sanitized # These run none of the compiled programs.
+  test('test-alerts', find_program('test-alerts.py'), suite: ['tools', 'full'], timeout: 240)
+  test('test-summary', find_program('test-summary.py'), suite: 'tools', timeout: 60)
+endif
