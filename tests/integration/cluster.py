@@ -494,23 +494,37 @@ def make_tree(path, files=600, seed=1):
 class Writer(threading.Thread):
     """A program that creates a file, writes and fsyncs it, over and over, and must never see an error."""
 
+    # A separate process opens the files, so that the test's other children neither inherit them nor wait for them when they start.
+    PROGRAM = '''
+import os, sys
+while path := sys.stdin.readline().rstrip():
+    try:
+        with open(path, 'w') as f:
+            f.write(path.rpartition('/w')[2])
+            f.flush()
+            os.fsync(f.fileno())
+        print(0, flush=True)
+    except OSError as e:
+        print(e.errno, flush=True)
+'''
+
     def __init__(self, path, pause):
         super().__init__(daemon=True)
         self.path, self.pause, self.n, self.error, self.ending = path, pause, 0, None, threading.Event()
         self.longest = 0
 
     def run(self):
-        try:
-            while not self.ending.wait(self.pause + 0.1 * EMULATED):
-                began = time.monotonic()
-                with open('%s/w%d' % (self.path, self.n), 'w') as f:
-                    f.write(str(self.n))
-                    f.flush()
-                    os.fsync(f.fileno())
-                self.n += 1
-                self.longest = max(self.longest, time.monotonic() - began)
-        except OSError as e:
-            self.error = e
+        with subprocess.Popen([sys.executable, '-S', '-c', self.PROGRAM], stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0) as p:
+            try:
+                while not self.ending.wait(self.pause + 0.1 * EMULATED):
+                    began, path = time.monotonic(), '%s/w%d' % (self.path, self.n)
+                    p.stdin.write(os.fsencode(path + '\n'))
+                    if error := int(p.stdout.readline()):
+                        raise OSError(error, os.strerror(error), path)
+                    self.longest = max(self.longest, time.monotonic() - began)
+                    self.n += 1
+            except (OSError, ValueError) as e:
+                self.error = e
 
     def goes_on(self, files=2):
         """The timeout applies to each file, because it is meant to detect a hang and not a slow machine."""
