@@ -24,6 +24,7 @@ mke2fs -q -t ext4 -O ^has_journal,^metadata_csum,^resize_inode,uninit_bg -E nodi
 mount -o noinit_itable /dev/ram0 /tmp
 chmod 1777 /tmp
 echo 1 >/proc/sys/kernel/panic_on_oops
+echo 1 >/proc/sys/kernel/hung_task_panic
 '''
 
 
