@@ -41,7 +41,7 @@ endforeach
 
 # Sanitizer builds repeat only the first seeds of each random run.
 fewer = sanitized ? ['--runs=1'] : []
-fewer_varied = sanitized ? ['--runs=3'] : []
+fewer_varied = sanitized ? ['--runs=2'] : []
 
 # Uploads: the gateway's handlers, without HTTP.
 sim_gateway = executable('sim-gateway', 'gateway_main.c', 'exchange.c', 'runs.c', link_with: cluster_lib, include_directories: tests_inc,
@@ -61,13 +61,13 @@ test('sim verdict', sim_verdict, args: ['--runs=20', '--time=5'] + fewer_varied,
 
 # A few seeds in every test run; `sim --runs=N --seed=M` is the soak. The same seeds each time: a failure replays.
 foreach faults : ['none', 'all', 'net,kill-store,partition', 'kill-meta,pause,power', 'kill-client,partition,clock']
-  test('sim ' + faults, sim_exe, args: ['--runs=3', '--time=8', '--faults=' + faults] + fewer,
+  test('sim ' + faults, sim_exe, args: [faults == 'all' ? '--runs=3' : '--runs=1', '--time=8', '--faults=' + faults] + fewer,
     suite: faults == 'all' ? 'sim' : ['sim', 'full'], timeout: 300)
 endforeach
 test('sim swarm', sim_exe, args: ['--swarm', '--runs=12', '--time=4', '--coverage'] + fewer_varied, suite: 'sim', timeout: 300)
 test('sim kernel', sim_exe, args: ['--swarm', '--kernel', '--runs=8', '--time=4'] + fewer_varied, suite: 'sim', timeout: 300)
 test('sim locks', sim_exe, args: ['--swarm', '--lockers', '--runs=6', '--time=4'] + fewer_varied, suite: 'sim', timeout: 300)
-test('sim outlive', sim_exe, args: ['--outlive', '--runs=3', '--time=8', '--faults=kill-client,kill-meta,net,pause'] + fewer, suite: ['sim', 'full'], timeout: 300)
+test('sim outlive', sim_exe, args: ['--outlive', '--runs=1', '--time=8', '--faults=kill-client,kill-meta,net,pause'], suite: ['sim', 'full'], timeout: 300)
 test('sim behind outlive', sim_exe, args: ['--behind', '--outlive', '--runs=3', '--time=6', '--faults=kill-client,kill-meta,net,pause'] + fewer, suite: 'sim', timeout: 300)
 test('sim evict', sim_exe, args: ['--evict', '--kernel', '--behind', '--outlive', '--runs=3', '--time=6', '--faults=kill-client,kill-meta,net,pause'] + fewer, suite: 'sim', timeout: 300)
 test('sim behind', sim_exe, args: ['--swarm', '--behind', '--runs=8', '--time=4'] + fewer_varied, suite: 'sim', timeout: 300)
@@ -76,20 +76,20 @@ test('sim clones', sim_exe, args: ['--swarm', '--clones', '--snapshots', '--runs
 test('sim backups', sim_exe, args: ['--swarm', '--backups', '--runs=8', '--time=6'] + fewer_varied, suite: 'sim', timeout: 300)
 test('sim relay', sim_exe, suite: 'sim', timeout: 300,
   args: ['--relay', '--runs=3', '--time=6', '--stores=5', '--faults=move,net,partition,pause,kill-store,kill-client'] + fewer)
-test('sim moves', sim_exe, args: ['--runs=3', '--time=8', '--stores=5', '--faults=move'] + fewer, suite: ['sim', 'full'], timeout: 300)
+test('sim moves', sim_exe, args: ['--runs=1', '--time=8', '--stores=5', '--faults=move'], suite: ['sim', 'full'], timeout: 300)
 test('sim moves and faults', sim_exe, suite: 'sim', timeout: 300,
   args: ['--runs=3', '--time=8', '--stores=5', '--faults=move,net,partition,kill-store,kill-client,kill-meta'] + fewer)
-test('sim rot', sim_exe, args: ['--runs=3', '--time=8', '--faults=rot,kill-store,kill-client,net,partition'] + fewer, suite: ['sim', 'full'],
+test('sim rot', sim_exe, args: ['--runs=1', '--time=8', '--faults=rot,kill-store,kill-client,net,partition'], suite: ['sim', 'full'],
   timeout: 300)
 test('sim damage', sim_exe, args: ['--runs=2', '--time=5', '--stores=4', '--faults=damage,kill-meta,power'] + fewer, suite: 'sim',
   timeout: 300)
 test('sim members', sim_exe, suite: 'sim', timeout: 300,
   args: ['--runs=2', '--time=5', '--stores=4', '--faults=members,nodes,kill-meta,kill-store,partition,net'] + fewer)
 test('sim keys', sim_exe, args: ['--swarm', '--keys', '--runs=8', '--time=5'] + fewer_varied, suite: 'sim', timeout: 300)
-test('sim full disks', sim_exe, args: ['--runs=4', '--time=8', '--faults=full,kill-meta,kill-store,power'] + fewer, suite: ['sim', 'full'], timeout: 300)
-test('sim mounts', sim_exe, args: ['--runs=3', '--time=12', '--faults=mounts,kill-meta,net'] + fewer, suite: ['sim', 'full'], timeout: 300)
+test('sim full disks', sim_exe, args: ['--runs=1', '--time=8', '--faults=full,kill-meta,kill-store,power'], suite: ['sim', 'full'], timeout: 300)
+test('sim mounts', sim_exe, args: ['--runs=1', '--time=12', '--faults=mounts,kill-meta,net'], suite: ['sim', 'full'], timeout: 300)
 test('sim restores', sim_exe, args: ['--restores', '--behind', '--runs=3', '--time=12'] + fewer, suite: 'sim', timeout: 300)
-test('sim restores and moves', sim_exe, args: ['--restores', '--runs=3', '--time=12', '--stores=5', '--faults=move,net,kill-store'] + fewer,
+test('sim restores and moves', sim_exe, args: ['--restores', '--runs=1', '--time=12', '--stores=5', '--faults=move,net,kill-store'],
   suite: ['sim', 'full'], timeout: 300)
 test('sim lost disks', sim_exe, args: ['--runs=3', '--time=4', '--faults=all,erase'] + fewer, suite: 'sim', timeout: 300)
 

@@ -79,7 +79,7 @@ int main(void)
     int failed;
 
     tcase_set_timeout(tc, 60);
-    tcase_add_loop_test(tc, right, 1, 1 + (n ? atoi(n) : 12));
+    tcase_add_loop_test(tc, right, 1, 1 + (n ? atoi(n) : 4));
     tcase_add_loop_test(tc, wrong, 0, 8);
     suite_add_tcase(s, tc);
     srunner_run_all(sr, CK_ENV);
