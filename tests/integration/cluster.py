@@ -5,7 +5,7 @@ Everything is started by this process and ended by pid; nothing is found by name
 machine. A test that leaves its `with` block has unmounted, killed and removed what it made (kept on failure
 when TERCET_KEEP is set).
 """
-import atexit, contextlib, ctypes, fcntl, json, os, random, shutil, signal, socket, subprocess, sys, tempfile, threading, time
+import atexit, contextlib, ctypes, fcntl, glob, json, os, random, shutil, signal, socket, subprocess, sys, tempfile, threading, time
 
 BUILD = os.environ.get('TERCET_BUILD') or os.path.join(os.path.dirname(__file__), '..', '..', 'build')
 BUILD = os.path.abspath(BUILD)
@@ -136,10 +136,17 @@ def ram_directory():
     """A new directory in memory, or None unless the test is one of meson.build's ram_tests and the machine has memory to spare."""
     if not os.environ.get('TERCET_DATA_IN_RAM') or os.environ.get('TERCET_KEEP') or not os.access('/dev/shm', os.W_OK):
         return None
+    for path in glob.glob('/dev/shm/tercet-data-*/lock'):  # A test that was killed has left its directory unlocked.
+        with contextlib.suppress(OSError), open(path) as lock:
+            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            shutil.rmtree(os.path.dirname(path))
     available = int(read('/proc/meminfo').split('MemAvailable:')[1].split()[0]) << 10
     if min(available, shutil.disk_usage('/dev/shm').free) < max(8, 3 * len(os.sched_getaffinity(0))) << 30:
         return None
-    return tempfile.mkdtemp(prefix='tercet-test-', dir='/dev/shm')
+    directory = tempfile.mkdtemp(prefix='tercet-data-', dir='/dev/shm')
+    fcntl.flock(os.open(directory + '/new', os.O_CREAT | os.O_WRONLY, 0o600), fcntl.LOCK_EX)  # held until this process exits
+    os.rename(directory + '/new', directory + '/lock')
+    return directory
 
 
 class Daemon:
