@@ -504,6 +504,7 @@ class Writer(threading.Thread):
     # A separate process opens the files, so that the test's other children neither inherit them nor wait for them when they start.
     PROGRAM = '''
 import os, sys
+print('ready', flush=True)
 while path := sys.stdin.readline().rstrip():
     try:
         with open(path, 'w') as f:
@@ -521,8 +522,9 @@ while path := sys.stdin.readline().rstrip():
         self.longest = 0
 
     def run(self):
-        with subprocess.Popen([sys.executable, '-S', '-c', self.PROGRAM], stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0) as p:
-            try:
+        try:
+            with subprocess.Popen([sys.executable, '-Sc', self.PROGRAM], stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0) as p:
+                p.stdout.readline()  # Its startup must not count as a slow write.
                 while not self.ending.wait(self.pause + 0.1 * EMULATED):
                     began, path = time.monotonic(), '%s/w%d' % (self.path, self.n)
                     p.stdin.write(os.fsencode(path + '\n'))
@@ -530,8 +532,8 @@ while path := sys.stdin.readline().rstrip():
                         raise OSError(error, os.strerror(error), path)
                     self.longest = max(self.longest, time.monotonic() - began)
                     self.n += 1
-            except (OSError, ValueError) as e:
-                self.error = e
+        except (OSError, ValueError) as e:
+            self.error = e
 
     def goes_on(self, files=2):
         """The timeout applies to each file, because it is meant to detect a hang and not a slow machine."""
