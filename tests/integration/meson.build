@@ -183,7 +183,7 @@ synced_tests = ['two-mounts', 'crash', 'outlive', 'basic', 'contend', 'replace']
 # tools/test --full repeats these in the AddressSanitizer build, where any report or leak of a daemon is a failure.
 sanitized_tests = ['basic', 'busy-exit', 'gateway', 'handles', 's3']
 
-# These scripts do not test the servers' disks, so their clusters keep their data in memory, as do the repeats above.
+# These scripts do not test the servers' disks, so their clusters keep their data in memory, as do the synced repeats.
 ram_tests = [
   'busy-exit', 'client', 'clocks', 'clones', 'contend', 'creates', 'extremes', 'gateway', 'gateway-access', 'gateway-conditions',
   'gateway-files', 'gateway-http', 'gateway-manage', 'gateway-memory', 'gateway-trash', 'gateway-uploads', 'gateway-web',
@@ -224,7 +224,7 @@ foreach run : runs
         args += word
       endif
     endforeach
-    in_ram = line.split()[0] in ram_tests or run[0] != 'integration-' ? {'TERCET_DATA_IN_RAM': '1'} : {}
+    in_ram = line.split()[0] in ram_tests or run[0] == 'integration-synced-' ? {'TERCET_DATA_IN_RAM': '1'} : {}
     test(run[0] + '-'.join(line.split()), find_program(script), args: args, suite: run[2], timeout: 600,
       env: integration_env + run[3] + in_ram)
   endforeach
