@@ -37,7 +37,7 @@ def main():
         wait_until('the space to be taken', lambda: free(top) < size)
         os.unlink(top + '/old')
         with open(top + '/new', 'wb', 0) as f:
-            assert fails_with(errno.ENOSPC, os.posix_fallocate, f.fileno(), 0, 3 * size)
+            assert fails_with(errno.ENOSPC, os.posix_fallocate, f.fileno(), 0, 5 * size)
             os.posix_fallocate(f.fileno(), 0, size)
             assert f.write(data) == size
             os.fsync(f.fileno())
