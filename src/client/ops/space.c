@@ -89,7 +89,7 @@ struct space_check {
 
 static uint64_t shortfall(const struct statfs_res *res, uint64_t bytes)
 {
-    return res->bytes_total ? bytes - MIN(bytes, res->bytes_free + res->bytes_trash) : 0; /* Without a total, nothing is known. */
+    return bytes - MIN(bytes, res->bytes_free + res->bytes_trash);
 }
 
 static void check_answered(struct rpc *r, int status, const void *answer)
