@@ -2,6 +2,7 @@
 /* Scripted cases: the space of deleted data can be allocated at every moment until it shows as free (PROTOCOL 14.5). */
 #include <sys/stat.h>
 
+#include "client/inodes/inodes.h"
 #include "sim/nemesis.h"
 #include "sim/scene.h"
 
@@ -79,6 +80,19 @@ static void refused_within(struct actor *a, struct tc_file *f, uint64_t bytes, u
     ck_assert_uint_lt(sim_now(s->c->s) - began, seconds * NS_PER_S);
 }
 
+static void cancelled_while_waiting(struct actor *a, struct tc_file *f, uint64_t bytes)
+{
+    int status = 1;
+    struct tc_call *call = tc_fallocate(a->cl->tc, f, TC_FALLOC_KEEP_SIZE, 0, bytes, on_status, &status);
+
+    actor_sleep(a, NS_PER_S);
+    ck_assert_int_eq(status, 1);
+    tc_client_cancel(a->cl->tc, call);
+    actor_sleep(a, 200 * NS_PER_MS);
+    ck_assert_int_eq(status, -TC_E_CANCELLED);
+    ck_assert_ptr_null(a->cl->tc->calls.all);
+}
+
 static void allocator(struct actor *a)
 {
     static const uint8_t data[1 << 17] = {1};
@@ -96,6 +110,7 @@ static void allocator(struct actor *a)
         actor_new(&t->s.c->clients[1], logger, &t->s);
         actor_sleep(a, 2 * NS_PER_S);
         refused_within(a, next, wanted, 16);
+        cancelled_while_waiting(a, next, wanted);
     }
     ck_assert_int_eq(t->truncates ? a_truncate(a, ino, 0) : a_unlink(a, tc_client_root(a->cl->tc), "old", false), 0);
     t->s.replaced = true;

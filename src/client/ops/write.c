@@ -373,6 +373,7 @@ struct fallocate_call {
     uint32_t mode; /* enum tc_fallocate_mode */
     uint64_t off, len;
     bool room_asked; /* how much is free */
+    struct tc_call *check; /* tc_check_space(), until it has answered */
     struct reach_wait reach;
 };
 
@@ -382,8 +383,10 @@ static void room_told(void *arg, int status)
 {
     struct tc_call *call = arg;
 
-    call->busy = false;
-    if (call->answered || status == -TC_E_NOSPC)
+    container_of(call, struct fallocate_call, w.call)->check = NULL;
+    if (call->finished)
+        return;
+    if (status == -TC_E_NOSPC)
         call_finish(call, status);
     else
         fallocate_tick(call);
@@ -398,8 +401,8 @@ static bool no_room(struct fallocate_call *f)
     inode_attr(call->ino, &attr);
     if ((f->mode & TC_FALLOC_PUNCH) || f->len <= attr.blocks * BLOCK_SIZE || call->entered || f->room_asked)
         return false;
-    f->room_asked = call->busy = true;
-    (void)tc_check_space(call->c, 0, f->len - attr.blocks * BLOCK_SIZE, room_told, call);
+    f->room_asked = true;
+    f->check = tc_check_space(call->c, 0, f->len - attr.blocks * BLOCK_SIZE, room_told, call);
     return true;
 }
 
@@ -438,7 +441,13 @@ static void fallocate_tick(struct tc_call *call)
 
 static void fallocate_fini(struct tc_call *call)
 {
-    reach_wait_end(call->c, &container_of(call, struct fallocate_call, w.call)->reach);
+    struct fallocate_call *f = container_of(call, struct fallocate_call, w.call);
+
+    if (f->check) {
+        f->check->fn.status = NULL;
+        tc_client_cancel(call->c, f->check);
+    }
+    reach_wait_end(call->c, &f->reach);
     call_unpin(call);
 }
 
