@@ -226,3 +226,7 @@ void locks_release(struct tc_client *c, struct tc_file *f); /* the caller closes
 void locks_decided(struct tc_client *c); /* the requests of the previous process can no longer take effect */
 /* Another process had set @own, under L if @local, and had asked for @maybe. */
 void locks_resume(struct tc_client *c, struct inode *i, const struct lock_table *own, const struct lock_table *maybe, bool local);
+
+/* ---- space.c ---- */
+
+bool space_is_awaited(const struct tc_call *call); /* It is a tc_check_space() that will ask again. */

@@ -146,6 +146,11 @@ static void check_fini(struct tc_call *call)
 static const struct call_kind check_kind = {
     .size = sizeof(struct space_check), .tick = check_tick, .answer = status_answer, .fini = check_fini};
 
+bool space_is_awaited(const struct tc_call *call)
+{
+    return call->kind == &check_kind && !call->busy && !call->waiting;
+}
+
 struct tc_call *tc_check_space(struct tc_client *c, uint64_t ino, uint64_t bytes, tc_status_fn *fn, void *arg)
 {
     struct tc_call *call = call_new(&c->calls, &check_kind, arg);

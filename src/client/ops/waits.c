@@ -37,6 +37,8 @@ static const char *wait_reason(struct tc_client *c, const struct tc_call *call)
         return "the current cluster map";
     if (call->waiting == &c->room_wq || call->waiting == &c->evict.wq)
         return "memory, which is freed when buffered writes reach the storage nodes";
+    if (space_is_awaited(call))
+        return "the storage nodes to free the space of deleted files";
     if (reason)
         return reason;
     if (rpc_of(&c->link, call->behalf))
