@@ -594,11 +594,11 @@ bool store_up(struct meta_server *s, uint64_t id);
 /* The port to a store, opened when first needed; NULL: unknown or not possible. */
 struct net_port *store_port(struct meta_server *s, uint64_t id);
 /* Some store that lives has little room: what is written behind may meet a full disk. */
-bool stores_space_is_settled(struct meta_server *s); /* The reported free space reflects all writes and deletions. */
 bool stores_tight(struct meta_server *s);
 uint64_t stores_tight_capacity(struct meta_server *s); /* of the smallest storage node that is nearly full; 0: none is */
 uint64_t stores_lack(struct meta_server *s); /* what is to be removed, for the fullest of these to have some room again; 0: nothing */
 bool stores_unheard(struct meta_server *s); /* this leader is new, and some store that may be up has not spoken to it yet */
+bool stores_space_is_settled(struct meta_server *s); /* The reported free space reflects all writes and deletions. */
 void store_capacity(struct meta_server *s, uint64_t *ret_total, uint64_t *ret_free, uint64_t *ret_used);
 
 /* ---- server_status.c ---- */
