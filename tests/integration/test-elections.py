@@ -7,7 +7,7 @@
 import contextlib, json, math, os, random, select, socket, sys, threading
 from concurrent.futures import ThreadPoolExecutor
 
-from cluster import Cluster, need_fuse, wait_until
+from cluster import EMULATED, Cluster, need_fuse, wait_until
 from gateway import Gateway
 from keys import add, listed
 
@@ -19,7 +19,7 @@ def ok(c, *args):
 
 
 def together(*jobs):
-    with ThreadPoolExecutor(len(jobs)) as pool:
+    with ThreadPoolExecutor(4 if EMULATED else len(jobs)) as pool:  # More commands would starve the servers of the one slow CPU.
         for job in [pool.submit(j) for j in jobs]:
             job.result()
 
