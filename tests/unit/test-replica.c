@@ -1171,7 +1171,8 @@ int main(void)
 
     if (!getenv("TC_VERBOSE"))
         log_set_sink(no_line, NULL); /* damage and refusals are what this is about */
-    setenv("TERCET_SEGMENT_BYTES", "0x240000", 0); /* Every start reads a whole segment. This size still holds the largest entry. */
+    /* Every start reads a whole segment, so builds with rule switches use smaller ones. An entry of 1 MiB must fit into a quarter. */
+    setenv("TERCET_SEGMENT_BYTES", "0x500000", 0);
     tcase_set_timeout(tc, 120);
     tcase_add_test(tc, failover);
     tcase_add_test(tc, transfer);
