@@ -39,6 +39,7 @@ def main():
         with open(top + '/new', 'wb', 0) as f:
             assert fails_with(errno.ENOSPC, os.posix_fallocate, f.fileno(), 0, 5 * size)
             os.posix_fallocate(f.fileno(), 0, size)
+            assert fails_with(errno.ENOSPC, os.posix_fallocate, f.fileno(), 0, 3 * size)
             assert f.write(data) == size
             os.fsync(f.fileno())
         # A nearly full cluster drops the file from the trash. Its space also counts until the storage nodes have freed it.
