@@ -11,6 +11,7 @@ BUILD = os.environ.get('TERCET_BUILD') or os.path.join(os.path.dirname(__file__)
 BUILD = os.path.abspath(BUILD)
 SKIP = 77
 MNT_FORCE, MNT_DETACH = 1, 2
+CLONE_NEWNS = 0x20000
 EMULATED = bool(os.environ.get('TERCET_EMULATED'))  # tools/test-kernel sets this if it cannot use KVM
 BRIEF = EMULATED or bool(os.environ.get('TERCET_BRIEF'))
 # For a shell in a mount namespace of its own. That has copies of all mounts, and the daemon of a copied one does not end.
@@ -79,6 +80,16 @@ def have_root(what):
 def need_root(what):
     if not have_root(what):
         sys.exit(SKIP)
+
+
+def isolate_mounts():
+    """Enters a private mount namespace, so that namespaces which other tests create get no copies of this test's mounts.
+
+    Even a short-lived copy keeps a daemon running, and `tercet umount` reports it. Call this before any thread is started.
+    """
+    need_root('a mount namespace')
+    assert ctypes.CDLL(None).unshare(CLONE_NEWNS) == 0
+    sh('mount --make-rprivate / || exit\n' + LET_GO)
 
 
 PORTS_FIRST, PORTS_BLOCK, PORTS_BLOCKS = 20000, 20, 600     # below the range the kernel hands out by itself

@@ -12,7 +12,7 @@ import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
 
-from cluster import BUILD, LET_GO, Cluster, Mount, need_fuse, need_root, program, read, sh, wait_until, write
+from cluster import BUILD, Cluster, Mount, isolate_mounts, need_fuse, program, read, sh, wait_until, write
 from released import PREVIOUS, need_release, with_programs_of
 
 OLD_KERNEL = dict(os.environ, LD_PRELOAD=BUILD + '/tests/integration/libold-kernel.so')
@@ -107,10 +107,7 @@ def dead(c, build):
 
 def main():
     need_fuse()
-    need_root('bind mounts')
-    if not os.environ.get('TERCET_UNSHARED'):  # so that no other test's namespace gets copies of these mounts
-        os.environ['TERCET_UNSHARED'] = '1'
-        os.execvp('unshare', ['unshare', '--mount', 'sh', '-c', LET_GO + 'exec "$@"', 'sh', sys.executable, *sys.argv])
+    isolate_mounts()
     build = need_release(PREVIOUS) if sys.argv[1:] == ['previous'] else BUILD
     with Cluster(metas=1, cluster_conf='pg_count=64') as c:
         os.chdir(c.dir)

@@ -3,7 +3,7 @@
 """The end of a mount: `tercet umount`, and umount(8) by its helper, return when all is written; within --timeout in any case; and name who
 still has the filesystem when that is why its daemon goes on."""
 import os, shutil, signal, subprocess, sys
-from cluster import Cluster, need_fuse, program, wait_until
+from cluster import Cluster, isolate_mounts, need_fuse, program, wait_until
 
 TOOLS = os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'tools')
 
@@ -28,6 +28,7 @@ def read(path):
 
 def main():
     need_fuse()
+    isolate_mounts()
     with Cluster() as c:
         os.makedirs(c.dir + '/bin')
         shutil.copy(TOOLS + '/umount.fuse.tercet', c.dir + '/bin')
@@ -38,7 +39,8 @@ def main():
 
         # As umount(8) calls it. Whoever ends now takes nothing along.
         data = write(a.path + '/one')
-        assert umount(a.path, tool=helper) == (0, '')
+        status, said = umount(a.path, tool=helper)
+        assert (status, said) == (0, ''), (status, said)
         assert a.proc.poll() == 0 or a.proc.wait(5) == 0
         assert read(b.path + '/one') == data
 
