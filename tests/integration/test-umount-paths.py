@@ -6,15 +6,19 @@
 
 With "previous", the mounts run the daemon of the previous release.
 """
+import contextlib
+import ctypes
 import os
+import shutil
 import signal
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
 
-from cluster import BUILD, Cluster, Mount, isolate_mounts, need_fuse, program, read, sh, wait_until, write
+from cluster import BUILD, MNT_DETACH, Cluster, Mount, isolate_mounts, need_fuse, program, read, sh, wait_until, write
 from released import PREVIOUS, need_release, with_programs_of
 
+LIBC = ctypes.CDLL(None)
 OLD_KERNEL = dict(os.environ, LD_PRELOAD=BUILD + '/tests/integration/libold-kernel.so')
 # How each mount point is given to the daemon and to the command.
 SPELLINGS = {
@@ -26,9 +30,9 @@ SPELLINGS = {
 }
 
 
-def umount(path, *options):
+def umount(path, *options, env=OLD_KERNEL):
     hide = ['unshare', '--pid', '--fork'] if path.endswith('hidden') else []
-    done = subprocess.run([*hide, program('tercet'), 'umount', *options, path], env=OLD_KERNEL, capture_output=True, text=True, timeout=120)
+    done = subprocess.run([*hide, program('tercet'), 'umount', *options, path], env=env, capture_output=True, text=True, timeout=120)
     return done.returncode, done.stderr
 
 
@@ -96,6 +100,39 @@ def killed_while_flushing(c):
     signal_nodes(c, signal.SIGCONT)
 
 
+def minor_of(path):
+    """The minor device number of the mount on @path."""
+    mounts = [line.split() for line in read('/proc/self/mountinfo').splitlines()]
+    return [int(fields[2].split(':')[1]) for fields in mounts if fields[4] == path][-1]
+
+
+def reused_device(c, kind, options):
+    """A filesystem that is mounted right after the unmount gets the same device number, and must not be taken for a copy."""
+    m, scratch = mount(c, BUILD, 'reused-' + kind), c.dir + '/' + kind
+    minor, other = minor_of(m.path), scratch + '/other'
+    os.makedirs(other)
+    # This umount(8) returns only when the test has deleted umount.done.
+    write(scratch + '/umount', '#!/bin/sh -e\n%s "$@"; : >"$0.done"; while [ -e "$0.done" ]; do sleep 0.05; done' % shutil.which('umount'))
+    os.chmod(scratch + '/umount', 0o755)
+    signal_nodes(c, signal.SIGSTOP)
+    append(m, 'reused-' + kind)
+    with ThreadPoolExecutor() as pool, contextlib.ExitStack() as cleanup:
+        result = pool.submit(umount, m.path, '--force', env=dict(OLD_KERNEL, PATH=scratch + ':' + os.environ['PATH']))
+        wait_until('the unmount', lambda: os.path.exists(scratch + '/umount.done'))
+        m.kill()
+        while True:  # The kernel assigns the lowest free number.
+            os.mkdir(path := '%s/%d' % (other, len(os.listdir(other))))
+            with open('/dev/fuse', 'r+b', buffering=0) as fuse:
+                assert LIBC.mount(b'other', path.encode(), kind.encode(), 0, options.format(fuse.fileno()).encode()) == 0
+            cleanup.callback(LIBC.umount2, path.encode(), MNT_DETACH)
+            if minor_of(path) >= minor:
+                break
+        os.unlink(scratch + '/umount.done')
+        status, said = result.result()
+    assert status == 1 and 'could not be saved' in said, (kind, status, said)
+    signal_nodes(c, signal.SIGCONT)
+
+
 def dead(c, build):
     """A mount whose daemon has died has nothing left to flush."""
     for options in [], ['--force']:
@@ -120,6 +157,8 @@ def main():
         dead(c, build)
         if build == BUILD:
             killed_while_flushing(c)
+            reused_device(c, 'fuse.tercet', 'fd={},rootmode=40000,user_id=0,group_id=0')
+            reused_device(c, 'tmpfs', 'size=4k')
 
 
 main()

@@ -41,6 +41,7 @@ enum {
 struct umount {
     const struct cli *cli;
     const char *dir;
+    uint64_t instance; /* from mounts_instance(), before the unmount */
     bool lazy, force;
     uint64_t timeout_s;
     uint64_t end_ms;
@@ -147,7 +148,7 @@ static int await_rest(const struct umount *u, const char *dev, const struct moun
 
     if (written > 0 && written < FLUSH_NO_ANSWER)
         return cli_failed(u->cli, "%s is unmounted, but some written data could not be saved: %s", cli_quote(u->dir), strerror(written));
-    elsewhere = mounts_elsewhere(dev);
+    elsewhere = mounts_elsewhere(dev, u->instance);
     if (elsewhere) {
         (void)cli_failed(u->cli, "%s is unmounted here, but still mounted on %s. Its daemon keeps running until the last mount is gone%s",
                          cli_quote(u->dir), elsewhere, may_stay ? "" : "; some written data may not be durable yet");
@@ -168,6 +169,7 @@ static int umount_dir(struct umount *u, const struct mountinfo *m)
     int written, r;
 
     u->dir = m->dir;
+    u->instance = mounts_instance(m->dev);
     if (u->force) /* The mount is asked briefly, and only if the daemon's exit status may not become known. */
         u->end_ms = now_ms() + UNMOUNT_MS;
     written = u->force && daemon.record >= 0 ? FLUSH_NOT_ASKED : in_process(u, write_out);

@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "common/base/base.h"
@@ -42,7 +43,7 @@ static char *add_places(char *found, unsigned *n, const char *pid, const char *d
     (void)snprintf(path, sizeof(path), "/proc/%.16s/mountinfo", pid);
     f = fopen(path, "re");
     while (f && mountinfo_next(f, &m)) {
-        if (strcmp(m.dev, dev) != 0 || ++*n > NAMED_MAX)
+        if (strcmp(m.dev, dev) != 0 || strcmp(m.type, "fuse.tercet") != 0 || ++*n > NAMED_MAX)
             continue;
         (void)proc_read(pid, "comm", name, sizeof(name));
         name[strcspn(name, "\n")] = '\0';
@@ -55,7 +56,17 @@ static char *add_places(char *found, unsigned *n, const char *pid, const char *d
     return found;
 }
 
-char *mounts_elsewhere(const char *dev)
+/* Each FUSE superblock has a directory here, which is removed before its device number is freed. A successor's has a new inode. */
+uint64_t mounts_instance(const char *dev)
+{
+    struct stat st;
+    char path[64];
+
+    (void)snprintf(path, sizeof(path), "/sys/class/bdi/%s", dev);
+    return stat(path, &st) == 0 ? st.st_ino : 0;
+}
+
+char *mounts_elsewhere(const char *dev, uint64_t instance)
 {
     DIR *d = opendir("/proc");
     const struct dirent *e;
@@ -84,6 +95,10 @@ char *mounts_elsewhere(const char *dev)
     if (d)
         (void)closedir(d);
     free(seen);
+    if (mounts_instance(dev) != instance) { /* This comes last, because the number can be reused during the search. */
+        free(found);
+        return NULL;
+    }
     if (n <= NAMED_MAX)
         return found;
     more = tc_asprintf("%s and %u more", found, n - NAMED_MAX);
