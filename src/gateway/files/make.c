@@ -23,6 +23,24 @@ static void on_made(void *arg, int status, const struct tc_entry *entry)
     }
 }
 
+/* A request to create an existing name would make the other clients invalidate it, which detaches a mount on it. */
+static void on_found(void *arg, int status, const struct tc_entry *entry)
+{
+    struct operation *op = arg;
+    const struct facts *dir = &op->walk.facts;
+
+    if (status == 0)
+        tc_forget(op->f->client, entry->ino, 1);
+    if (status != -TC_E_NOENT) {
+        on_made(op, status == 0 ? -TC_E_EXIST : status, NULL);
+    } else if (operation_resume(op, 0)) {
+        struct tc_cred cred = new_owner(exchange_user(op->x), dir);
+
+        op->busy = true;
+        (void)tc_make(op->f->client, dir->ino, op->path.names[op->path.n - 1], S_IFDIR | new_mode(dir), 0, NULL, &cred, true, on_made, op);
+    }
+}
+
 static void on_walked(struct walk *w, int status)
 {
     struct operation *op = container_of(w, struct operation, walk);
@@ -35,11 +53,7 @@ static void on_walked(struct walk *w, int status)
     } else if (status < 0) {
         exchange_failed(op->x, status);
     } else if (change_allowed(op->x, &(struct facts){0})) { /* it succeeds only if the name is free */
-        struct tc_cred cred = new_owner(exchange_user(op->x), &w->facts);
-
-        op->busy = true;
-        (void)tc_make(op->f->client, w->facts.ino, op->path.names[op->path.n - 1], S_IFDIR | new_mode(&w->facts), 0, NULL, &cred, true,
-                      on_made, op);
+        op->call = tc_lookup_below(op->f->client, w->facts.top, w->facts.ino, op->path.names[op->path.n - 1], on_found, op);
     }
 }
 
