@@ -12,7 +12,9 @@ import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 
+import library
 from cluster import Cluster, fails_with, have_root, need_fuse, read, sh, wait_until, write, write_tree
+from gateway import Gateway
 
 AT_FDCWD, RENAME_EXCHANGE = -100, 2
 libc = ctypes.CDLL(None, use_errno=True)
@@ -131,6 +133,42 @@ def nested_mounts(a, b):
             assert os.listdir(scratch) == ['work']
 
 
+def mounts_on_files(a, b):
+    """Containers mount single files, such as .env, into a project directory. Each of these attempts leaves that name as it is."""
+    if not have_root('bind-mounting a file'):
+        return
+    gateway = Gateway(c)
+    gateway.start_healthy()
+
+    def url(path):
+        return '/files/' + os.path.relpath(path, c.mounts[1].path)
+
+    def exceeds_quota(top):
+        return fails_with(errno.EDQUOT, os.rename, top + '/file', top + '/full/file')
+
+    def enters_quota_with_links(top):
+        return fails_with(errno.EXDEV, os.rename, top + '/linked', top + '/full/linked')
+
+    def creates_directory(top):
+        return gateway.ask('MKCOL', url(top + '/file')) == 405
+
+    def renames_onto_itself(top):
+        with library.connect(c) as fs:
+            return fs.rename(*('/' + os.path.relpath(top + name, c.mounts[1].path) for name in ('/linked', '/link')), 0) == 0
+
+    write(c.dir + '/local', 'mounted')
+    for attempt, name in ((exceeds_quota, 'file'), (enters_quota_with_links, 'linked'), (creates_directory, 'file'),
+                          (renames_onto_itself, 'linked')):
+        top = '/' + attempt.__name__
+        write_tree(b + top, {'file': 'hidden', 'linked': 'hidden', 'full/file2': ''})
+        os.link(b + top + '/linked', b + top + '/link')
+        c.tercet('quota', 'set', b + top + '/full', '--files=1')
+        with mounted('--bind %s/local' % c.dir, '%s%s/%s' % (a, top, name)):
+            assert read('%s%s/%s' % (a, top, name)) == 'mounted'
+            assert attempt(b + top)
+            assert read('%s%s/%s' % (a, top, name)) == 'mounted', attempt.__name__
+
+
 def nested_mounts_after_takeover(a, _):
     """A new daemon does not know where the kernel has its directories, and must not take them for moved."""
     if not have_root('mounting a tmpfs'):
@@ -171,7 +209,7 @@ def referenced_files(a, b):
 
 
 TESTS = (referenced_files, lock_files, replaced_files, moved_directories, both_operands_moved, renamed_file, append_offsets, nested_mounts,
-         moved_onto_known_names, nested_mounts_after_takeover)
+         moved_onto_known_names, mounts_on_files, nested_mounts_after_takeover)
 
 need_fuse()
 with Cluster(metas=1, trash=False) as c:    # The trash would keep deleted files alive, and so hide the races with their deletion.

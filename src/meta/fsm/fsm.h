@@ -186,6 +186,9 @@ TC_MUST_CHECK int fsm_lookup(struct fsm *f, uint64_t session, uint64_t parent, s
 /* The same without attributes: for queues. *ret_mode gets the S_IFMT bits. */
 TC_MUST_CHECK int fsm_dentry(struct fsm *f, uint64_t parent, struct wire_str name,
                              uint64_t *ret_ino, uint32_t *ret_mode);
+/* Whether the request would change its names if it were applied now. These functions change nothing. */
+bool fsm_would_unlink(struct fsm *f, const struct unlink_req *req);
+bool fsm_would_rename(struct fsm *f, const struct rename_req *req);
 /*
  * Entries behind @cookie, at most @max and about @max_bytes of names and attributes (0: no bound).
  * Cookies are unique in a directory and stay valid whatever is added or removed. plus: with

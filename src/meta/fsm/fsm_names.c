@@ -245,24 +245,36 @@ void name_delete(struct fsm *f, struct inode *dir, uint64_t cookie, struct wire_
     plan_apply(f, &op.plan, &op);
 }
 
-int op_unlink(struct fsm *f, const struct unlink_req *req, const struct stream_op *batched)
+static int unlink_check(struct fsm *f, const struct unlink_req *req, struct names_op *op)
 {
-    struct names_op op = {.how = {.written = req->written, .size = req->size, .by = DELETER_OF(req)}, .plan.now = f->now};
     uint64_t session = req->ctx.session;
     struct ns_entry entry;
     int r = name_check(req->name);
 
     if (r == 0)
-        r = entry_find(f, &op, NS_DIR, req->parent, req->name, session);
+        r = entry_find(f, op, NS_DIR, req->parent, req->name, session);
     if (r == 0)
-        r = entry_load(f, &op, NS_DIR, NS_REPLACED);
-    if (r == 0 && op.inodes[NS_REPLACED] && req->has_expect)
-        r = expect_check(f, &req->expect, op.inodes[NS_REPLACED], session);
+        r = entry_load(f, op, NS_DIR, NS_REPLACED);
+    if (r == 0 && op->inodes[NS_REPLACED] && req->has_expect)
+        r = expect_check(f, &req->expect, op->inodes[NS_REPLACED], session);
     if (r != 0)
         return r;
-    entry = entry_of(f, op.inodes[NS_DIR], op.inodes[NS_REPLACED], session);
-    r = ns_unlink(req, &entry, &op.plan);
-    return r < 0 ? r : names_finish(f, session, &op, batched);
+    entry = entry_of(f, op->inodes[NS_DIR], op->inodes[NS_REPLACED], session);
+    return ns_unlink(req, &entry, &op->plan);
+}
+
+int op_unlink(struct fsm *f, const struct unlink_req *req, const struct stream_op *batched)
+{
+    struct names_op op = {.how = {.written = req->written, .size = req->size, .by = DELETER_OF(req)}, .plan.now = f->now};
+    int r = unlink_check(f, req, &op);
+
+    return r < 0 ? r : names_finish(f, req->ctx.session, &op, batched);
+}
+
+bool fsm_would_unlink(struct fsm *f, const struct unlink_req *req)
+{
+    inode_cache_trim(f);
+    return io_error_take(f, unlink_check(f, req, &(struct names_op){0})) == 0;
 }
 
 /* Returns INVAL if @in is the directory @dir or one of its ancestors. */
@@ -320,23 +332,38 @@ static int rename_plan(struct fsm *f, const struct rename_req *req, struct names
     return ns_rename(req, &from, &to, &op->plan);
 }
 
+static int rename_check(struct fsm *f, const struct rename_req *req, struct names_op *op, bool batched)
+{
+    bool exchange = req->flags & RENAME_FLAG_EXCHANGE;
+    int r = rename_find(f, req, op);
+
+    if (r == 0)
+        r = rename_plan(f, req, op);
+    if (r == 0 && op->plan.n && !batched)
+        r = quota_move(f, op->inodes[NS_INODE], op->inodes[NS_DIR], op->inodes[NS_REPLACED], op->inodes[NS_DIR2], exchange);
+    return r;
+}
+
 int op_rename(struct fsm *f, const struct rename_req *req, const struct stream_op *batched)
 {
     struct names_op op = {.how = {.written = req->written, .size = req->size, .by = DELETER_OF(req)}, .plan.now = f->now};
-    bool exchange = req->flags & RENAME_FLAG_EXCHANGE;
-    int r = rename_find(f, req, &op);
+    int r = rename_check(f, req, &op, batched);
 
-    if (r == 0)
-        r = rename_plan(f, req, &op);
-    if (r == 0 && op.plan.n && !batched)
-        r = quota_move(f, op.inodes[NS_INODE], op.inodes[NS_DIR], op.inodes[NS_REPLACED], op.inodes[NS_DIR2], exchange);
     if (r < 0)
         return r;
     if (op.plan.n == 0) /* both names refer to one inode, so nothing is replaced */
         op.inodes[NS_REPLACED] = NULL;
-    op.entries[NS_DIR].reused = exchange;
+    op.entries[NS_DIR].reused = req->flags & RENAME_FLAG_EXCHANGE;
     op.entries[NS_DIR2].reused = op.slots[NS_DIR2].found;
     return names_finish(f, req->ctx.session, &op, batched);
+}
+
+bool fsm_would_rename(struct fsm *f, const struct rename_req *req)
+{
+    struct names_op op = {0};
+
+    inode_cache_trim(f);
+    return io_error_take(f, rename_check(f, req, &op, false)) == 0 && op.plan.n > 0;
 }
 
 /* ---- reap ------------------------------------------------------------------------------------ */

@@ -123,8 +123,21 @@ static void tell_attr(struct meta_op *op, uint64_t ino)
 }
 
 /*
- * Invalidating a name detaches every mount below it, although the operation may still fail. So the name of a directory is left to expire,
- * which is what a client does when it loses the parent's whole lease (PROTOCOL 3.2).
+ * Whether @op may leave an existing file under its name. Clients look a name up before they create it, so a create meets only a file that
+ * is too new to be a mount point.
+ */
+static bool may_keep_file(struct meta_op *op)
+{
+    if (op->type != MSG_UNLINK && op->type != MSG_RENAME)
+        return op->type == MSG_TRASH;
+    if (guard_refuses(op) || expect_refuses(op))
+        return true;
+    return op->type == MSG_UNLINK ? !fsm_would_unlink(op->s->fsm, op->msg) : !fsm_would_rename(op->s->fsm, op->msg);
+}
+
+/*
+ * Invalidating a name detaches every mount at or below it, although the operation may still fail. So the name of a directory, or of a file
+ * that may stay, is left to expire, which is what a client does when it loses the parent's whole lease (PROTOCOL 3.2).
  */
 static bool must_expire(struct meta_op *op, const struct ns_name *name)
 {
@@ -134,7 +147,7 @@ static bool must_expire(struct meta_op *op, const struct ns_name *name)
 
     while (r && r->session->id == op->session)
         r = r->next;
-    return r && fsm_dentry(op->s->fsm, name->dir, name->name, &ino, &mode) == 0 && S_ISDIR(mode);
+    return r && fsm_dentry(op->s->fsm, name->dir, name->name, &ino, &mode) == 0 && (S_ISDIR(mode) || may_keep_file(op));
 }
 
 /* Invalidates the names that it changes, and the attributes of the inodes that gain or lose one. */
