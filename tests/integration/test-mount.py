@@ -33,9 +33,9 @@ def daemons_of(path):
         if not os.path.exists('/proc/%s/exe' % pid):
             continue
         with contextlib.suppress(FileNotFoundError, ProcessLookupError):  # any process of the machine may end just now
-            with open('/proc/%s/cmdline' % pid) as f, open('/proc/%s/stat' % pid) as s:
-                if f.read().endswith('\0%s\0' % path):
-                    found[int(pid)] = int(s.read().rsplit(')')[-1].split()[1])
+            with open('/proc/%s/cmdline' % pid, 'rb') as f, open('/proc/%s/stat' % pid, 'rb') as s:
+                if f.read().endswith(os.fsencode('\0%s\0' % path)):
+                    found[int(pid)] = int(s.read().rsplit(b')')[-1].split()[1])
     assert len(found) > 1, (path, found)  # one that was unmounted may still be leaving
     return sorted(found, key=lambda pid: found[pid] in found)
 
