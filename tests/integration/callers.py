@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Runs a part of a test in a child process, as another user or in a container that has only some directories of a mount."""
 import ctypes
+import functools
 import os
 import pickle
 import signal
@@ -9,6 +10,12 @@ import traceback
 from cluster import program, sh
 
 CLONE_NEWNS = 0x20000
+
+
+@functools.cache
+def executable():
+    """A descriptor of the command, because other users may be unable to reach the build directory."""
+    return os.open(program('tercet'), os.O_RDONLY)
 
 
 def enter_container(binds):
@@ -25,6 +32,7 @@ def enter_container(binds):
 
 def run_as(fn, uid=0, groups=(), binds=()):
     """Returns what @fn returns in the child."""
+    executable()    # The child may be unable to open it.
     r, w = os.pipe()
     pid = os.fork()
     if pid == 0:
@@ -50,16 +58,14 @@ def run_as(fn, uid=0, groups=(), binds=()):
     return value
 
 
-def tercet_as(uid, *args, **options):
-    """Runs the command through a descriptor, because other users may be unable to reach the build directory. @uid None keeps the user."""
-    ids = {} if uid is None else {'user': uid, 'group': uid, 'extra_groups': []}
-    with open(program('tercet'), 'rb') as exe:
-        return subprocess.run(['/proc/self/fd/%d' % exe.fileno(), *args], pass_fds=[exe.fileno()], text=True, **ids, **options)
+def tercet_as(uid, *args, groups=(), command=None, **options):
+    """Runs the command, or the copy at @command, as another user. @uid None keeps the user."""
+    ids = {} if uid is None else {'user': uid, 'group': uid, 'extra_groups': list(groups)}
+    return subprocess.run([command or '/proc/self/fd/%d' % executable(), *args], pass_fds=[executable()], text=True, **ids, **options)
 
 
 def tercet(*args, status=0, command=None):
     """The output of the command, which gets no configuration, as in a container."""
-    r = subprocess.run([command or program('tercet'), *args], stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
-                       text=True, timeout=120)
+    r = tercet_as(None, *args, command=command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, timeout=120)
     assert r.returncode == status, (args, r.returncode, r.stdout)
     return r.stdout

@@ -4,6 +4,7 @@
 leader. After a week in which all members were down that is one more, and none goes that the schedule keeps.
 A store that is nearly full takes the room of the oldest."""
 import json, os, re, subprocess, sys, time
+from callers import tercet_as
 from cluster import BUILD, Cluster, need_fuse, program, wait_until
 
 SHIM = os.path.join(BUILD, 'tests', 'integration', 'libfake-clock.so')
@@ -34,9 +35,7 @@ class Clocks:
 
 
 def snapshot(*args, user=None):
-    as_user = {'user': user, 'group': user, 'extra_groups': []} if user else {}
-    return subprocess.run([program('tercet'), 'snapshot', *args], stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
-                          stderr=subprocess.STDOUT, text=True, timeout=60, **as_user)
+    return tercet_as(user, 'snapshot', *args, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, timeout=60)
 
 
 def said(*args, **kw):

@@ -11,16 +11,15 @@ import struct
 import subprocess
 import time
 
-from cluster import Cluster, need_fuse, need_root, program, read_tree, sh, wait_until, write
+from callers import tercet_as
+from cluster import Cluster, need_fuse, need_root, read_tree, sh, wait_until, write
 from gateway import Gateway
 
 ALICE, BOB, TEAM = 2001, 2002, 3000
 
 
-def trash(*args, user=None, groups=(), status=0, **kw):
-    as_user = {'user': user, 'group': user, 'extra_groups': list(groups)} if user else {}
-    r = subprocess.run([program('tercet'), 'trash', *args], **{'stdin': subprocess.DEVNULL, **kw}, capture_output=True, text=True,
-                       timeout=600, **as_user)
+def trash(*args, user=None, status=0, **kw):
+    r = tercet_as(user, 'trash', *args, **{'stdin': subprocess.DEVNULL, **kw}, capture_output=True, timeout=600)
     assert r.returncode == status, (args, r.returncode, r.stdout, r.stderr)
     return r
 

@@ -4,7 +4,8 @@
 attributes, links, data. Other users see and restore what is theirs alone. It outlives leaders and all daemons, a dump that is
 loaded, and mounts that die; a store that it has filled takes what is written."""
 import contextlib, json, os, shutil, stat, subprocess, time
-from cluster import Cluster, need_fuse, need_root, program, repeats, sh, wait_until
+from callers import tercet_as
+from cluster import Cluster, need_fuse, need_root, repeats, sh, wait_until
 from gateway import Gateway
 
 USER = 1234
@@ -33,9 +34,7 @@ def describe(top):
 
 
 def trash(*args, user=None, check=True):
-    as_user = {'user': user, 'group': user, 'extra_groups': []} if user else {}
-    r = subprocess.run([program('tercet'), 'trash', *args], stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
-                       text=True, timeout=300, **as_user)
+    r = tercet_as(user, 'trash', *args, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, timeout=300)
     assert not check or r.returncode == 0, (args, r.stdout)
     return r
 

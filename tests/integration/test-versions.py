@@ -3,6 +3,7 @@
 """Older states of a file, out of snapshots and the trash, are listed and come back as they were: data, holes, owner, mode, times,
 attributes. What was there is in the trash then. The same through the gateway."""
 import json, os, shutil, signal, subprocess, sys, time, urllib.parse
+from callers import tercet_as
 from cluster import BUILD, Cluster, need_fuse, program, wait_until
 from gateway import Gateway
 
@@ -10,9 +11,7 @@ USER = 1234
 
 
 def run(*args, user=None, check=True):
-    as_user = {'user': user, 'group': user, 'extra_groups': []} if user else {}
-    r = subprocess.run([program('tercet'), *args], stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
-                       timeout=120, **as_user)
+    r = tercet_as(user, *args, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, timeout=120)
     assert not check or r.returncode == 0, (args, r.stdout)
     return r
 
