@@ -142,7 +142,7 @@ def links_in_archives(c, g, mount):
 
 
 def tar_names(c, g, mount):
-    names = [os.fsdecode(name) for name in (b't/caf\xe9', b't/caf\xe9' + b'e' * 120, b't/caf\xc3\xa9')]
+    names = [os.fsdecode(name) for name in (b't/resum\xe9', b't/resum\xe9' + b'e' * 120, b't/resum\xc3\xa9')]
     os.mkdir(mount + '/t')
     for name in names:
         write(mount + '/' + name, 'x')
