@@ -139,6 +139,8 @@ def users(m):
     os.unlink(d + '/mine')
     os.unlink(d + '/theirs/secret')
     assert set(listed(d)) == {'mine', 'theirs/secret'}
+    heading, *rows = trash('list', d).stdout.splitlines()[:3]
+    assert {row[heading.index('PATH'):] for row in rows} == {'mine', 'theirs/secret'}, (heading, rows)
     assert 'secret' not in trash('list', d, user=USER).stdout and 'mine' in trash('list', d, user=USER).stdout
     refused('only its owner', 'list', d, user=USER + 1)
     refused('only its owner', 'restore', d + '/mine', user=USER + 1)

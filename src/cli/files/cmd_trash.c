@@ -82,12 +82,15 @@ static void print_json(const struct trash_entries *l, const char *dir)
 static void print_lines(const struct trash_entries *l)
 {
     char at[32], bytes[16];
+    int width = 2;
 
-    printf("%-25s  %10s  %-20s  %s\n", "DELETED", "SIZE", "BY", "PATH");
+    for (size_t i = 0; i < l->n; i++)
+        width = MAX(width, (int)strlen(cli_printable(l->items[i].by)));
+    printf("%-25s  %10s  %-*s  %s\n", "DELETED", "SIZE", width, "BY", "PATH");
     for (size_t i = 0; i < l->n; i++) {
         const struct trash_entry *it = &l->items[i];
 
-        printf("%-25s  %10s  %-20s  %s", format_time(it->removed, at), format_bytes(it->bytes, bytes),
+        printf("%-25s  %10s  %-*s  %s", format_time(it->removed, at), format_bytes(it->bytes, bytes), width,
                !*it->by ? "-" : cli_printable(it->by), cli_quote(it->path));
         if (S_ISDIR(it->mode))
             printf("/ (%" PRIu64 " %s)", it->files, it->files == 1 ? "file" : "files");
