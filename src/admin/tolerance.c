@@ -404,7 +404,7 @@ static uint32_t storage_machines(const struct topology *t)
 static void describe_cause(const struct topology *t, const struct critical *c, struct tolerance *v)
 {
     const struct daemon *worst = NULL;
-    const char *action = "";
+    const char *action;
     unsigned voters = outage_of(t).voters;
     bool moving = json_u64(json_object_get(t->leader, "pgs"), "moving", 0) > 0;
 

@@ -146,6 +146,7 @@ static bool dump_from(struct restorer *r, const char *endpoint, struct restore_p
         piece_take(p, res.rows);
         req.from = res.next;
     } while (req.from.n);
+    ASSERT(p->meta);
     p->state.map_epoch = fsm_row_map_epoch(slice_of(p->meta->data, p->meta->len));
     p->level = fsm_load_level(&(struct load_req){.step = LOAD_END, .rows = {p->meta->data, p->meta->len}});
     return true;

@@ -170,8 +170,11 @@ int mirror_serve(const struct receiver_options *options, bool *ret_reported)
     int result;
 
     *ret_reported = false;
-    if (!r.channel.in || !r.channel.out)
-        return mirror_fail_errno("cannot use standard input and output");
+    if (!r.channel.in || !r.channel.out) {
+        result = mirror_fail_errno("cannot use standard input and output");
+        channel_close(&r.channel);
+        return result;
+    }
     (void)signal(SIGPIPE, SIG_IGN); /* A plan that is being applied is completed without the sender. */
     (void)signal(SIGALRM, SIG_DFL);
     result = channel_expect(&r.channel, FRAME_HELLO, &frame);

@@ -237,7 +237,7 @@ int rebuild_fetch(struct rebuild *r, struct dump_input *ret, const struct rebuil
         FILE *f;
         int status = temporary_open(r, &f);
 
-        if (status != 0)
+        if (!f)
             return status;
         *ret = (struct dump_input){.f = f};
         status = download(r, copy, f, &why);
