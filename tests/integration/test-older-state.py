@@ -4,7 +4,7 @@
 away, and of a dump that is loaded a second time. Nothing that was given since is given again."""
 import os
 import shutil
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import ProcessPoolExecutor
 
 from cluster import Cluster, Mount, need_fuse, read, wait_until, write
 from keys import add, key_file, listed, refused
@@ -203,7 +203,8 @@ def put_back() -> None:
 def main() -> None:
     need_fuse()
     parts = recovered, restored_twice, data_has_moved, put_back
-    with ThreadPoolExecutor(len(parts)) as pool:
+    # With threads, a command that one part starts would briefly inherit the open files of another, and keep its mount busy.
+    with ProcessPoolExecutor(len(parts)) as pool:
         for part, future in [(part, pool.submit(part)) for part in parts]:
             future.result()
             print('ok:', part.__name__)

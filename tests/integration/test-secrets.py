@@ -4,7 +4,7 @@
 copies are lost; and the first one of a cluster that was open to everybody. Programs look at their key file every 10 s, so this mostly
 waits: each part has a cluster and a thread of its own."""
 import os, re
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import ProcessPoolExecutor
 
 from cluster import Cluster, Writer, need_fuse, read, wait_until, write
 from keys import add, key_file, listed, no_mount, refused
@@ -123,10 +123,12 @@ def restored():
 def main():
     need_fuse()
     parts = after_a_theft, all_copies_lost, without_haste, open_to_everybody, restored
-    with ThreadPoolExecutor(len(parts)) as pool:
+    # With threads, a command that one part starts would briefly inherit the open files of another, and keep its mount busy.
+    with ProcessPoolExecutor(len(parts)) as pool:
         for part, future in [(part, pool.submit(part)) for part in parts]:
             future.result()
             print('ok:', part.__name__, flush=True)
 
 
-main()
+if __name__ == '__main__':
+    main()
