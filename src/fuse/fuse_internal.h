@@ -31,7 +31,7 @@
 #define NODE_ENTRY (UINT64_C(1) << 63) /* the directory through which an inherited snapshot was entered */
 #define NODE_PATH (NODE_DEPTH | NODE_ENTRY)
 
-/* A second node ID for a live directory, which is used only as an operand of one rename (lookup.c). */
+/* A second node ID for a live inode, which is used only as an operand of one rename (lookup.c). */
 #define NODE_STAND_IN NODE_ENTRY
 static inline bool is_stand_in(fuse_ino_t node)
 {
@@ -147,6 +147,7 @@ struct fop {
     void (*free_state)(void *state);
     const char *name; /* in the kernel's request, so it is valid until the reply */
     unsigned retries;
+    unsigned waits;      /* lookups: how often it has waited for its caller to sleep */
     void *check;         /* access.c */
     tc_entry_fn *opened; /* open.c */
     uint64_t off;
@@ -269,13 +270,14 @@ void lookup_release(struct tc_mount *m, const struct fop *op); /* ends the holds
 /* walk.c */
 void walk_begin(struct fop *op);                   /* each request, first */
 void walk_name(struct fop *op, const char *name);  /* that of a lookup */
-int walk_step(struct fop *op, int status, const struct tc_entry *e); /* its answer: 0, or the errno to be told instead */
 void walk_over(struct fop *op);                    /* what the thread found counts no more */
 int walk_errno(struct fop *op, int status);        /* of an inode that the thread walked to */
 int walk_inode_errno(struct fop *op, int status);  /* the same for a request without a name, where NOENT is about the inode */
 void walk_getattr(struct fop *op);
 /* How to answer a lookup that has found a directory whose dentry may be in another parent. */
-enum walk_move { MOVE_DENTRY, MOVE_STAND_IN, MOVE_ASK_LATER };
+/* How a lookup is answered: with its result, a stand-in, ESTALE or ENOENT, or not until it has been repeated. */
+enum walk_move { MOVE_DENTRY, MOVE_STAND_IN, MOVE_WALK_AGAIN, MOVE_HIDE, MOVE_ASK_LATER };
+enum walk_move walk_step(struct fop *op, int status, const struct tc_entry *e);
 enum walk_move walk_moved_directory(struct fop *op);
 bool walk_is_retry(const struct fop *op);          /* Call it once for a lookup that has found a file. */
 

@@ -7,6 +7,7 @@
  *
  * A rename between directories holds the lock that the kernel needs to move a dentry, so it cannot look up a directory that another client
  * has moved. Its second walk gets a stand-in: an uncacheable node that the kernel takes for a new directory. RENAME carries only names.
+ * A rename that finds one file under both of its names gets a stand-in too, because the kernel would otherwise not send it (walk.c).
  */
 #include <limits.h>
 #include <sys/stat.h>
@@ -44,6 +45,8 @@ static void answer_stand_in(struct fop *op, const struct tc_entry *e)
     struct fuse_entry_param ep = {.ino = e->ino | NODE_STAND_IN | (++op->m->stand_ins << NODE_DEPTH_SHIFT & NODE_DEPTH), .generation = 1};
 
     mount_attr(op->m, &e->attr, &ep.attr);
+    /* The kernel will expect a new ctime only of the stand-in. This notification never blocks. */
+    (void)fuse_lowlevel_notify_inval_inode(op->m->se, nodeid_of(op->m, e->ino), -1, 0);
     if (fuse_reply_entry(op->req, &ep) != 0)
         tc_forget(op->m->client, e->ino, 1);
     fop_end(op);
@@ -58,8 +61,11 @@ static void answer(struct fop *op, int status, const struct tc_entry *e)
 {
     bool moved = status == 0 && !tc_dentry_given(op->m->client, e->ino, op->ino, op->name, false) && S_ISDIR(e->attr.mode);
     enum walk_move how = moved ? walk_moved_directory(op) : MOVE_DENTRY;
-    int err = how == MOVE_DENTRY ? walk_step(op, status, e) : 0;
+    int err;
 
+    if (how == MOVE_DENTRY)
+        how = walk_step(op, status, e);
+    err = how == MOVE_WALK_AGAIN ? ESTALE : how == MOVE_HIDE ? ENOENT : 0;
     guarded_told_name(op->m, op->ino, op->name, err ? 0 : op->found);
     if (how == MOVE_STAND_IN) {
         answer_stand_in(op, e);
@@ -67,7 +73,7 @@ static void answer(struct fop *op, int status, const struct tc_entry *e)
         tc_forget(op->m->client, op->found, 1);
         op->call = NULL;
         op->timer.fn = lookup_again;
-        env_timer_set(op->m->env, &op->timer, env_now(op->m->env) + op->retries * ASK_LATER_NS);
+        env_timer_set(op->m->env, &op->timer, env_now(op->m->env) + op->waits * ASK_LATER_NS);
     } else if (err) {
         tc_forget(op->m->client, op->found, 1);
         fuse_reply_err(op->req, err);

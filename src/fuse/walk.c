@@ -14,6 +14,7 @@
 
 /* The end of a walk is not visible. This covers a few symbolic links and the file, each of which may be looked up twice. */
 #define RETRY_LOOKUPS 8
+#define WAITS_MAX 1000 /* about 10 s in total */
 
 static struct walk *slot_of(const struct fop *op)
 {
@@ -72,8 +73,8 @@ bool walk_is_retry(const struct fop *op)
  * rename() looks up both names, one after the other; if both are one inode, the kernel takes it for two links of one
  * file and does nothing, successfully. When another mount has moved the file in between, that is wrong. So a thread in
  * rename() that finds one inode under two names is told ESTALE, on which the VFS begins the call anew, once, and asks
- * for every name on its way. If it finds one inode again, it is told that the second name is not there: then the kernel
- * asks for the rename to be done, and the metadata group decides (docs/internals/FUSE.md 4). Calls that make a name fail with
+ * for every name on its way. If it finds one inode again, it gets a stand-in for a file, and is told that a directory is not
+ * there. The kernel then sends the rename, and the metadata cluster decides (docs/internals/FUSE.md 4). Calls that make a name fail with
  * whatever its lookup says, and need no such care: what the thread does is asked of the kernel.
  */
 enum in_rename { NOT_IN_RENAME, IN_RENAME, IN_EXCHANGE, NOT_KNOWN, RUNNING };
@@ -100,23 +101,31 @@ static enum in_rename in_rename(int tid)
     return flags & RENAME_EXCHANGE ? IN_EXCHANGE : IN_RENAME;
 }
 
-enum moved { UNMOVED, WALK_AGAIN, ASK_SERVER };
+/* The caller's system call is visible only once it sleeps. */
+static bool wait_for_caller(struct fop *op, enum in_rename in)
+{
+    return in == RUNNING && ++op->waits < WAITS_MAX;
+}
 
 /* A thread found @e under a name, and had found the same under another one just before, if @same. Notes whether it renames. */
-static enum moved has_moved(struct walk *w, const struct tc_entry *e, bool same)
+static enum walk_move has_moved(struct fop *op, struct walk *w, const struct tc_entry *e, bool same)
 {
     bool one_name = S_ISDIR(e->attr.mode) || e->attr.nlink == 1;
     enum in_rename in = same || w->again ? in_rename(w->tid) : NOT_IN_RENAME;
 
     w->last.renames = in == IN_RENAME;
     if (!same || in == NOT_IN_RENAME)
-        return UNMOVED;
-    /* With a relative path, the VFS's only retry begins with this very name, so a second ESTALE would reach the caller. */
-    if (w->told && !one_name)
-        return UNMOVED;
-    if (!w->again || w->told)
-        return in >= NOT_KNOWN && !one_name ? UNMOVED : WALK_AGAIN;
-    return w->other.renames && in != IN_EXCHANGE ? ASK_SERVER : UNMOVED;
+        return MOVE_DENTRY;
+    if (wait_for_caller(op, in))
+        return MOVE_ASK_LATER;
+    if (in >= NOT_KNOWN && !one_name)
+        return MOVE_DENTRY;
+    /* The name of a hard link may be the source, with which the VFS's only retry begins, so a second ESTALE could reach the caller. */
+    if (!w->again || (w->told && one_name))
+        return MOVE_WALK_AGAIN;
+    if (!S_ISDIR(e->attr.mode))
+        return in >= NOT_KNOWN || ino_is_view(e->ino) ? MOVE_DENTRY : MOVE_STAND_IN;
+    return w->other.renames && in != IN_EXCHANGE ? MOVE_HIDE : MOVE_DENTRY;
 }
 
 /* Its hash; a thread that was told that an inode is gone is in the same walk while it only looks up names. */
@@ -167,7 +176,7 @@ enum walk_move walk_moved_directory(struct fop *op)
     enum in_rename in = in_rename(op->tid);
     bool same = w->moving.ino == op->found && w->moving.renames, repeated = (same && w->moving.requests > 1) || op->after_stand_in;
 
-    if (in == RUNNING && fop_may_retry(op))
+    if (wait_for_caller(op, in))
         return MOVE_ASK_LATER;
     w->moving.renames = in == IN_RENAME || in == IN_EXCHANGE;
     w->stood_in = repeated && w->moving.renames;
@@ -180,10 +189,10 @@ enum walk_move walk_moved_directory(struct fop *op)
     return w->stood_in ? MOVE_STAND_IN : MOVE_DENTRY;
 }
 
-int walk_step(struct fop *op, int status, const struct tc_entry *e)
+enum walk_move walk_step(struct fop *op, int status, const struct tc_entry *e)
 {
     struct walk *w = walk_of(op);
-    enum moved moved = UNMOVED;
+    enum walk_move how = MOVE_DENTRY;
 
     if (w->last.parent != op->ino || w->last.hash != op->name_hash) { /* else the kernel asks once more, having dropped what it had */
         if (w->told)
@@ -195,12 +204,12 @@ int walk_step(struct fop *op, int status, const struct tc_entry *e)
     w->last.ino = status == 0 ? e->ino : 0;
     w->gone = w->gone && status == 0; /* A walk ends at a missing name, and the next one may be repeated again. */
     if (status == 0)
-        moved = has_moved(w, e, w->other.ino == e->ino);
-    if (moved == WALK_AGAIN) {
+        how = has_moved(op, w, e, w->other.ino == e->ino);
+    if (how == MOVE_WALK_AGAIN) {
         w->again = w->told = true;
         expose_next_walk(op);
     }
-    return moved == UNMOVED ? 0 : moved == WALK_AGAIN ? ESTALE : ENOENT;
+    return how;
 }
 
 void walk_over(struct fop *op)

@@ -1,9 +1,10 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""A thread that has just looked up one name of a file can rename another of its hard links."""
+"""Renames of hard links succeed after a lookup of another link, and fail if another client has moved the link first."""
 import ctypes, errno, os, time
+from concurrent.futures import ThreadPoolExecutor
 
-from cluster import Cluster, need_fuse, write
+from cluster import Cluster, fails_with, need_fuse, repeats, write
 
 AT_FDCWD, RENAME_NOREPLACE = -100, 1
 libc = ctypes.CDLL(None, use_errno=True)
@@ -33,3 +34,16 @@ with Cluster(metas=1) as c:
     os.stat(second + '/link')
     os.rename(second + '/source', second + '/target')
     assert sorted(os.listdir(first)) == ['link', 'one', 'target', 'three']
+
+    # Both clients move one link onto an existing file. The slower kernel can find the same inode under both names, and must not succeed.
+    def rename_fails(top, delay):
+        time.sleep(delay)
+        return fails_with(errno.ENOENT, os.rename, top + '/source', top + '/target')
+
+    with ThreadPoolExecutor(2) as pool:
+        for n in range(repeats(400)):
+            os.unlink(first + '/target')
+            os.close(os.open(first + '/target', os.O_CREAT))
+            os.link(first + '/one', first + '/source')
+            os.stat(second + '/target')
+            assert sum(pool.map(rename_fails, (first, second), (0, n % 40 / 20000))) == 1, n
