@@ -274,11 +274,10 @@ void walk_over(struct fop *op);                    /* what the thread found coun
 int walk_errno(struct fop *op, int status);        /* of an inode that the thread walked to */
 int walk_inode_errno(struct fop *op, int status);  /* the same for a request without a name, where NOENT is about the inode */
 void walk_getattr(struct fop *op);
-/* How to answer a lookup that has found a directory whose dentry may be in another parent. */
 /* How a lookup is answered: with its result, a stand-in, ESTALE or ENOENT, or not until it has been repeated. */
 enum walk_move { MOVE_DENTRY, MOVE_STAND_IN, MOVE_WALK_AGAIN, MOVE_HIDE, MOVE_ASK_LATER };
 enum walk_move walk_step(struct fop *op, int status, const struct tc_entry *e);
-enum walk_move walk_moved_directory(struct fop *op);
+enum walk_move walk_moved_directory(struct fop *op); /* for a directory whose dentry may be in another parent */
 bool walk_is_retry(const struct fop *op);          /* Call it once for a lookup that has found a file. */
 
 struct range {
