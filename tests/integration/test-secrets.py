@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The secret of a running cluster, as docs/guide/security.md has it: replaced after a theft, replaced without haste, made anew when all
 copies are lost; and the first one of a cluster that was open to everybody. Programs look at their key file every 10 s, so this mostly
-waits: each part has a cluster and a thread of its own."""
+waits: each part has a cluster and a process of its own."""
 import os, re
 from concurrent.futures import ProcessPoolExecutor
 
