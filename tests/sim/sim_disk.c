@@ -75,6 +75,7 @@ struct sim_disk {
     uint64_t life;
     uint64_t used, limit;
     uint64_t others; /* of it, by who is not simulated */
+    uint64_t inodes, inode_limit, others_inodes; /* the same three for files and directories */
     uint64_t ops, cost;
     bool frozen, crash_armed;
     uint64_t crash_left;
@@ -166,6 +167,24 @@ void sim_disk_others(struct sim_disk *d, bool take)
 void sim_disk_set_limit(struct sim_disk *d, uint64_t bytes)
 {
     d->limit = bytes;
+}
+
+void sim_disk_set_inodes(struct sim_disk *d, uint64_t inodes)
+{
+    d->inode_limit = inodes;
+}
+
+uint64_t sim_disk_inodes_free(const struct sim_disk *d)
+{
+    return d->inode_limit ? d->inode_limit - MIN(d->inodes, d->inode_limit) : UINT64_MAX;
+}
+
+void sim_disk_others_inodes(struct sim_disk *d, bool take)
+{
+    uint64_t more = take && d->inode_limit ? sim_disk_inodes_free(d) : 0;
+
+    d->inodes = take ? d->inodes + more : d->inodes - d->others_inodes;
+    d->others_inodes = take ? d->others_inodes + more : 0;
 }
 
 void sim_disk_fail(struct sim_disk *d, enum sim_disk_op op, uint64_t after, int err)
@@ -338,6 +357,7 @@ static struct inode *inode_new(struct sim_disk *d, bool is_dir)
     f->d = d;
     f->is_dir = is_dir;
     f->refs = 1;
+    d->inodes++;
     return f;
 }
 
@@ -374,6 +394,7 @@ static void inode_unref(struct inode *f)
     entries_clear(f->safe_entries, f->n_safe_entries);
     changes_clear(f);
     free(f->changes);
+    f->d->inodes--;
     free(f);
 }
 
@@ -550,7 +571,9 @@ static int sim_open(struct vfs *v, const char *path, int flags, struct vfs_file 
     r = disk_walk(d, path, &parent, &name, &ino);
     if (r)
         return r;
-    if (!ino && (flags & VFS_CREATE)) {
+    if (!ino && (flags & VFS_CREATE) && !sim_disk_inodes_free(d)) {
+        r = -TC_E_NOSPC;
+    } else if (!ino && (flags & VFS_CREATE)) {
         ino = inode_new(d, false);
         dir_change(parent, NULL, name, ino);
         ino->refs--; /* the entry has it */
@@ -821,6 +844,8 @@ static int sim_mkdir(struct vfs *v, const char *path)
         return r;
     if (ino && !ino->is_dir) {
         r = -TC_E_EXIST;
+    } else if (!ino && !sim_disk_inodes_free(d)) {
+        r = -TC_E_NOSPC;
     } else if (!ino) {
         ino = inode_new(d, true);
         dir_change(parent, NULL, name, ino);
@@ -881,14 +906,25 @@ static int sim_list(struct vfs *v, const char *path, int (*fn)(void *arg, const 
     return r;
 }
 
-static int sim_space(struct vfs *v, const char *path, uint64_t *ret_total, uint64_t *ret_free)
+static int sim_measure(struct vfs *v, const char *path TC_UNUSED, struct vfs_disk *ret)
 {
     struct sim_disk *d = disk_of(v);
 
-    (void)path;
-    *ret_total = d->limit ? d->limit : UINT64_C(1) << 40;
-    *ret_free = *ret_total > d->used ? *ret_total - d->used : 0;
+    ret->total = d->limit ? d->limit : UINT64_C(1) << 40;
+    ret->free = ret->total > d->used ? ret->total - d->used : 0;
+    ret->files_free = sim_disk_inodes_free(d);
+    ret->few_files = vfs_disk_room(ret) < ret->free;
     return d->frozen ? -TC_E_IO : 0;
+}
+
+static int sim_space(struct vfs *v, const char *path, uint64_t *ret_total, uint64_t *ret_free)
+{
+    struct vfs_disk disk = {0};
+    int r = sim_measure(v, path, &disk);
+
+    *ret_total = disk.total;
+    *ret_free = vfs_disk_room(&disk);
+    return r;
 }
 
 static int sim_lock(struct vfs *v, const char *path, struct vfs_file **ret_file)
@@ -948,6 +984,7 @@ static const struct vfs_ops sim_ops = {
     .sync_dir = sim_sync_dir,
     .list = sim_list,
     .space = sim_space,
+    .disk = sim_measure,
     .device_open = sim_device_open,
     .device_counts = sim_device_counts,
     .lock = sim_lock,

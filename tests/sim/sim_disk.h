@@ -6,7 +6,7 @@
  * power loss every unsynced 512-byte sector is kept or dropped on its own, an unsynced size likewise, and of
  * the unsynced changes of a directory any subset survives. A crash of the process alone loses nothing.
  *
- * Faults: a space limit, errors on chosen operations, flipped bits, and a crash in the middle of anything:
+ * Faults: limits on bytes and inodes, errors on chosen operations, flipped bits, and a crash in the middle of anything:
  * after a number of mutating operations the disk freezes and all that follows fails, without effect.
  *
  * The disk outlives its node's restarts. Handles opened before sim_disk_reopen() are dead (IO), but must
@@ -48,6 +48,11 @@ void sim_disk_freeze(struct sim_disk *d);
 void sim_disk_set_limit(struct sim_disk *d, uint64_t bytes); /* 0: none */
 /* Others take all that is free now, to the last byte; or give back what they took. Needs a limit. */
 void sim_disk_others(struct sim_disk *d, bool take);
+/* Limits the number of files and directories; 0: no limit. A deleted file keeps its inode for as long as it keeps its space. */
+void sim_disk_set_inodes(struct sim_disk *d, uint64_t inodes);
+uint64_t sim_disk_inodes_free(const struct sim_disk *d); /* UINT64_MAX without a limit */
+/* Other programs take all inodes that are free now, or give back all that they took. */
+void sim_disk_others_inodes(struct sim_disk *d, bool take);
 /* The (after+1)-th operation of kind @op from now fails with @err (-TC_E_x), once. */
 void sim_disk_fail(struct sim_disk *d, enum sim_disk_op op, uint64_t after, int err);
 /* Every operation of kind @op from now fails with @err; 0: no longer. */

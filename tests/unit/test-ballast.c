@@ -48,7 +48,7 @@ static uint64_t really_free(void)
 static int put(struct vfs *by, const char *path, int flags, uint64_t bytes)
 {
     static const uint8_t data[4096] = {1};
-    struct vfs_file *f;
+    struct vfs_file *f = NULL;
     int r = vfs_open(by, path, VFS_RDWR | VFS_CREATE | flags, &f);
 
     for (uint64_t at = 0; r == 0 && at < bytes; at += sizeof data)
@@ -160,6 +160,26 @@ START_TEST(files)
 }
 END_TEST
 
+static void others_take_inodes(void)
+{
+    sim_disk_set_inodes(disk, 100);
+    sim_disk_others_inodes(disk, true);
+}
+
+START_TEST(inodes_for_the_log)
+{
+    (void)room();
+    others_take_inodes();
+    ck_assert_uint_eq(room(), MIB);
+    ck_assert_int_eq(vfs_mkdir(sim_disk_vfs(disk), "other"), -TC_E_NOSPC);
+    ck_assert_int_eq(put(v, "own/chunk", VFS_GROWS, 4096), -TC_E_NOSPC);
+    ck_assert_int_eq(put(v, "own/log", 0, 4096), 0);
+    ck_assert_uint_eq(sim_disk_inodes_free(disk), 0);
+    sim_disk_others_inodes(disk, false);
+    ck_assert_int_eq(put(v, "own/chunk", VFS_GROWS, 4096), 0);
+}
+END_TEST
+
 static void quiet(void *arg, const char *line)
 {
     (void)arg;
@@ -180,6 +200,7 @@ int main(void)
     tcase_add_test(tc, side_by_side);
     tcase_add_test(tc, found_again);
     tcase_add_test(tc, files);
+    tcase_add_test(tc, inodes_for_the_log);
     suite_add_tcase(s, tc);
     log_set_sink(quiet, NULL);
     srunner_run_all(sr, CK_ENV);
