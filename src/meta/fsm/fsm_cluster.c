@@ -149,7 +149,7 @@ static void map_groups(const struct fsm *f, uint64_t have, struct wire_arena *a,
         const struct map_pg *pg = &f->pgs[first[s]];
 
         ret->sets.items[s] =
-            (struct pg_set){copy_set(a, pg->voters, pg->n), copy_set(a, pg->next, pg->n_next)};
+            (struct pg_set){.voters = copy_set(a, pg->voters, pg->n), .next = copy_set(a, pg->next, pg->n_next)};
     }
     if (have)
         ret->pg_ids = (struct wire_u64s){ids, n};
