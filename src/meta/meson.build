@@ -29,7 +29,9 @@ meta_fsm_sources = files(
   'fsm/fsm_stores.c',
   'fsm/fsm_stream.c',
   'fsm/placement.c',
+  'fsm/placement_balance.c',
   'fsm/placement_plan.c',
+  'fsm/placement_shares.c',
   'keys/fsm_keys.c',
   'keys/fsm_shares.c',
   'quota/fsm_quota.c',
@@ -57,8 +59,8 @@ meta_fsm_sources = files(
 )
 
 meta_fsm_lib = static_library('tc_meta_fsm', meta_fsm_sources,
-  include_directories: src_inc, dependencies: [namespace_dep])
-meta_fsm_dep = declare_dependency(link_with: meta_fsm_lib, include_directories: src_inc, dependencies: [namespace_dep])
+  include_directories: src_inc, dependencies: [namespace_dep, math_dep])
+meta_fsm_dep = declare_dependency(link_with: meta_fsm_lib, include_directories: src_inc, dependencies: [namespace_dep, math_dep])
 
 replica_sources = files(
   'replica/kv_dump.c',

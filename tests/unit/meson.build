@@ -16,6 +16,7 @@ unit_tests = {
   'test-names': [common_dep],
   'test-leases': [meta_dep],
   'test-placement': [meta_dep],
+  'test-layouts': [meta_dep],
   'test-pace': [storage_dep],
   'test-rights': [common_dep],
   'test-past': [storage_dep],

@@ -76,17 +76,13 @@ uint64_t placement_weight(uint64_t capacity)
     return MAX(MIN(capacity >> 20, UINT32_MAX), 1u);
 }
 
-static void weigh(const struct placement_store *s, uint32_t n, struct seat *seats)
+static void weigh(const struct placement_store *s, uint32_t n_stores, uint32_t n, struct seat *seats)
 {
-    uint64_t sum = 0, known = 0, average;
+    struct placement_seat *ideal = placement_seats(s, n_stores, n);
 
-    for (uint32_t i = 0; i < n; i++) {
-        sum += placement_weight(s[i].capacity);
-        known += s[i].capacity != 0;
-    }
-    average = known ? sum / known : 1;
-    for (uint32_t i = 0; i < n; i++)
-        seats[i] = (struct seat){.at = i, .weight = s[i].capacity ? placement_weight(s[i].capacity) : average};
+    for (uint32_t i = 0; i < n_stores; i++)
+        seats[i] = (struct seat){.at = i, .weight = (uint64_t)(ideal[i].share * 0x1p32)};
+    free(ideal);
 }
 
 int placement_compute(const struct placement_store *stores, uint32_t n_stores, uint32_t n,
@@ -99,7 +95,7 @@ int placement_compute(const struct placement_store *stores, uint32_t n_stores, u
         return -TC_E_INVAL;
     seats = tc_calloc(n_stores, sizeof(*seats));
     taken = tc_calloc(n, sizeof(*taken));
-    weigh(stores, n_stores, seats);
+    weigh(stores, n_stores, n, seats);
     for (uint32_t pg = 0; pg < pg_count; pg++) {
         for (uint32_t i = 0; i < n; i++)
             taken[i] = pick(stores, seats, n_stores, taken, i);

@@ -32,6 +32,20 @@ uint32_t placement_overlap(const struct placement_store *a, const struct placeme
 /* What a store of so many bytes counts for beside the others: MiB, so that small disks are told apart, too. From 1 to 2^32. */
 uint64_t placement_weight(uint64_t capacity);
 
+/* A seat is the planner's view of a storage node, and has the node's index. */
+struct placement_seat {
+    double share;     /* the fraction of all groups that it should hold; 0 if its role is PLACEMENT_OUT */
+    uint32_t groups;  /* that it holds once all planned moves are complete */
+    uint32_t zone;    /* the first seat of its zone */
+    uint32_t machine; /* the first seat of its machine in that zone */
+};
+
+/* Returns a seat for each of @stores, with the shares that give the most capacity at @n replicas. The caller frees the array. */
+struct placement_seat *placement_seats(const struct placement_store *stores, uint32_t n_stores, uint32_t n);
+
+/* The bytes of files that fit at @n replicas if every node holds its share, or 0 if fewer than @n nodes are not PLACEMENT_OUT. */
+uint64_t placement_capacity(const struct placement_store *stores, uint32_t n_stores, uint32_t n);
+
 /*
  * Voters of @pg_count groups of @n, from at least @n stores: @ret_voters[pg * n + i]. Voters of a
  * group lie in different zones if there are that many, else in as many as there are and on different machines of each,

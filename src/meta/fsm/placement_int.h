@@ -1,0 +1,78 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What the parts of the placement planner share. */
+#pragma once
+
+#include "meta/fsm/placement.h"
+
+#define NOBODY UINT32_MAX
+
+struct planner {
+    const struct placement_task *t;
+    struct placement_plan *plan;
+    struct placement_seat *seats;
+    uint32_t *target; /* n seats for each group, or NOBODY for a vacant place */
+    uint8_t *busy;    /* for each group: it is in transition, or this call has moved it */
+    uint32_t budget;  /* how many more paced transitions may start */
+};
+
+/* Returns the best live seat for @place of @set, or NOBODY. */
+uint32_t planner_pick(const struct planner *p, const uint32_t *set, uint32_t place);
+/* Adds a transition to @set to the plan, or cancels the group's transition if @set is NULL. */
+void planner_move(struct planner *p, uint32_t pg, enum placement_reason why, const uint32_t *set);
+/* Spends the budget on separating replicas that share a zone, and then on bringing each seat to its share. */
+void planner_balance(struct planner *p);
+
+static inline uint32_t seat_of(const struct planner *p, uint64_t store)
+{
+    uint32_t lo = 0, hi = p->t->n_stores;
+
+    while (lo < hi) {
+        uint32_t mid = lo + (hi - lo) / 2;
+
+        if (p->t->stores[mid].store < store)
+            lo = mid + 1;
+        else
+            hi = mid;
+    }
+    return lo < p->t->n_stores && p->t->stores[lo].store == store ? lo : NOBODY;
+}
+
+static inline enum placement_role role_of(const struct planner *p, uint32_t seat)
+{
+    return seat == NOBODY ? PLACEMENT_OUT : p->t->stores[seat].role;
+}
+
+static inline bool has(const uint32_t *set, uint32_t n, uint32_t seat)
+{
+    for (uint32_t i = 0; i < n; i++) {
+        if (set[i] == seat)
+            return true;
+    }
+    return false;
+}
+
+/* As placement_overlap(), without comparing strings. */
+static inline uint32_t overlap(const struct planner *p, uint32_t a, uint32_t b)
+{
+    if (a == NOBODY || b == NOBODY || a == b || p->seats[a].zone != p->seats[b].zone)
+        return 0;
+    return p->seats[a].machine == p->seats[b].machine ? PLACEMENT_SAME_MACHINE : PLACEMENT_SAME_ZONE;
+}
+
+/* How much @seat overlaps with @set, except for place @but; 0 if none of them is in its zone. */
+static inline uint32_t shared(const struct planner *p, const uint32_t *set, uint32_t but, uint32_t seat)
+{
+    uint32_t n = 0;
+
+    for (uint32_t i = 0; i < p->t->n; i++)
+        n += i != but ? overlap(p, set[i], seat) : 0;
+    return n;
+}
+
+/* Whether @a would be less loaded than @b after taking one more group. */
+static inline bool better(const struct planner *p, uint32_t a, uint32_t b)
+{
+    const struct placement_seat *x = &p->seats[a], *y = &p->seats[b];
+
+    return (x->groups + 1) * y->share < (y->groups + 1) * x->share;
+}

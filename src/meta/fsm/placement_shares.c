@@ -1,0 +1,167 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The fraction of the placement groups that each storage node should hold, and the capacity that follows from it.
+ *
+ * Zones, machines and nodes form a tree of failure domains. Keeping a group's replicas as far apart as possible gives each domain a lower
+ * and an upper bound on the replicas that it has of any group. Within those bounds, a domain's share is divided among its children so that
+ * they fill at the same rate.
+ */
+#include "meta/fsm/placement.h"
+
+#include <math.h>
+
+#define BISECTIONS 36 /* of a logarithmic range, which gives nine significant digits */
+
+struct domain {
+    struct domain *children, *next;
+    double weight; /* of a node */
+    double share;
+    uint32_t nodes;
+    uint32_t least, most; /* replicas of one group */
+};
+
+static void find_domains(const struct placement_store *stores, uint32_t n_stores, struct placement_seat *seats)
+{
+    for (uint32_t i = 0; i < n_stores; i++) {
+        uint32_t first = 0;
+
+        while (first < i && (seats[first].zone != first || !placement_overlap(&stores[first], &stores[i])))
+            first++;
+        seats[i].zone = first;
+        while (first < i && (seats[first].machine != first || placement_overlap(&stores[first], &stores[i]) != PLACEMENT_SAME_MACHINE))
+            first++;
+        seats[i].machine = first;
+    }
+}
+
+static void add_node(struct domain *parent, struct domain *child)
+{
+    if (child->nodes++ > 0)
+        return;
+    child->next = parent->children;
+    parent->children = child;
+}
+
+/* How many replicas the fullest machine of @zone has if the zone has @replicas. */
+static uint32_t per_machine(const struct domain *zone, uint32_t replicas)
+{
+    uint32_t level = 0;
+
+    for (uint32_t placed = 0; placed < replicas; level++) {
+        for (const struct domain *machine = zone->children; machine; machine = machine->next)
+            placed += machine->nodes > level;
+    }
+    return level;
+}
+
+/* How many replicas @zone can take before the next one would add more than @cost to the overlap of the group. */
+static uint32_t replicas_within(const struct domain *zone, uint32_t cost)
+{
+    uint32_t n = 0;
+
+    while (n < zone->nodes &&
+           n * PLACEMENT_SAME_ZONE + (per_machine(zone, n + 1) - 1) * (PLACEMENT_SAME_MACHINE - PLACEMENT_SAME_ZONE) <= cost)
+        n++;
+    return n;
+}
+
+static void set_bounds(struct domain *cluster, uint32_t replicas)
+{
+    for (uint32_t cost = 0, placed = 0; placed < replicas; cost++) {
+        placed = 0;
+        for (struct domain *zone = cluster->children; zone; zone = zone->next) {
+            zone->least = zone->most;
+            zone->most = replicas_within(zone, cost);
+            placed += zone->most;
+        }
+    }
+    for (struct domain *zone = cluster->children; zone; zone = zone->next) {
+        uint32_t level = per_machine(zone, zone->most);
+
+        for (struct domain *machine = zone->children; machine; machine = machine->next) {
+            machine->least = MIN(machine->nodes, level - 1);
+            machine->most = MIN(machine->nodes, level);
+        }
+    }
+}
+
+/* Gives each child of @d the share that it takes at @rate per unit of weight, and returns their sum. */
+static double offer(struct domain *d, double rate)
+{
+    double sum = 0;
+
+    for (struct domain *c = d->children; c; c = c->next) {
+        c->share = fmax(c->least, fmin(c->most, c->children ? offer(c, rate) : rate * c->weight));
+        sum += c->share;
+    }
+    return sum;
+}
+
+static void divide(struct domain *d)
+{
+    double low = 0x1p-64, high = 1;
+
+    if (!d->children)
+        return;
+    for (int i = 0; i < BISECTIONS; i++) {
+        double rate = sqrt(low * high);
+
+        *(offer(d, rate) < d->share ? &low : &high) = rate;
+    }
+    (void)offer(d, high);
+    for (struct domain *c = d->children; c; c = c->next)
+        divide(c);
+}
+
+static uint64_t average_weight(const struct placement_store *stores, uint32_t n_stores)
+{
+    uint64_t sum = 0, known = 0;
+
+    for (uint32_t i = 0; i < n_stores; i++) {
+        sum += stores[i].capacity ? placement_weight(stores[i].capacity) : 0;
+        known += stores[i].capacity != 0;
+    }
+    return known ? sum / known : 1;
+}
+
+struct placement_seat *placement_seats(const struct placement_store *stores, uint32_t n_stores, uint32_t n)
+{
+    struct placement_seat *seats = tc_calloc(n_stores + 1, sizeof(*seats));
+    struct domain *zones = tc_calloc(3 * (size_t)n_stores + 1, sizeof(*zones)), *machines = zones + n_stores, *nodes = machines + n_stores;
+    struct domain cluster = {0};
+    uint64_t average = average_weight(stores, n_stores);
+
+    find_domains(stores, n_stores, seats);
+    for (uint32_t i = 0; i < n_stores; i++) {
+        if (stores[i].role == PLACEMENT_OUT)
+            continue;
+        nodes[i].weight = (double)(stores[i].capacity ? placement_weight(stores[i].capacity) : average);
+        nodes[i].most = 1;
+        add_node(&machines[seats[i].machine], &nodes[i]);
+        add_node(&zones[seats[i].zone], &machines[seats[i].machine]);
+        add_node(&cluster, &zones[seats[i].zone]);
+        cluster.nodes++;
+    }
+    cluster.share = MIN(n, cluster.nodes);
+    set_bounds(&cluster, MIN(n, cluster.nodes));
+    divide(&cluster);
+    for (uint32_t i = 0; i < n_stores; i++) /* Rounding makes equal shares compare as equal. */
+        seats[i].share = nodes[i].nodes ? fmax(round(nodes[i].share * 0x1p24), 1) / 0x1p24 : 0;
+    free(zones);
+    return seats;
+}
+
+uint64_t placement_capacity(const struct placement_store *stores, uint32_t n_stores, uint32_t n)
+{
+    struct placement_seat *seats = placement_seats(stores, n_stores, n);
+    double fits = 0x1p63;
+    uint32_t nodes = 0;
+
+    for (uint32_t i = 0; i < n_stores; i++) {
+        nodes += seats[i].share > 0;
+        if (seats[i].share > 0 && stores[i].capacity)
+            fits = fmin(fits, (double)(placement_weight(stores[i].capacity) << 20) / seats[i].share);
+    }
+    free(seats);
+    return nodes >= n && fits < 0x1p63 ? (uint64_t)fits : 0;
+}
