@@ -12,6 +12,7 @@
 #include "common/wire/digests.h"
 #include "common/wire/events.h"
 #include "common/wire/recovery.h"
+#include "common/wire/replication.h"
 #include "common/wire/schedule.h"
 
 enum { READER = 1, WRITER, OPERATOR, REVOKED, OFFICE, RENEWED, SHARER };
@@ -61,6 +62,7 @@ static const struct {
     {MSG_LOCK_END, 'r'},       {MSG_STREAM, 'w'},         {MSG_TRASH, 'w'},          {MSG_SNAPSHOT, 'w'},
     {MSG_CLONE, 'w'},          {MSG_CLONE_TREE, 'w'},
     {MSG_QUOTA, 'o'},          {MSG_SNAPSHOT_SURVEY, 'r'}, {MSG_SNAPSHOT_DIFF, 'r'},
+    {MSG_REPLICATION, 'o'},
     {MSG_STORE_REGISTER, 's'}, {MSG_STORE_BEAT, 's'},    {MSG_WRITE, 's'},
     {MSG_READ, 'r'},           {MSG_MANIFEST, 's'},       {MSG_SIZE_QUERY, 's'},    {MSG_RECONCILE, 's'},
     {MSG_STORE_STATUS, 'r'},   {MSG_CHUNK_SEEK, 'r'},     {MSG_SCRUB, 'r'},
@@ -176,6 +178,7 @@ static const struct {
     {MSG_QUOTA, "-"},
     {MSG_SNAPSHOT_SURVEY, "dir"},
     {MSG_SNAPSHOT_DIFF, "older newer"}, /* views, which are in no share */
+    {MSG_REPLICATION, "-"},
     {MSG_STORE_REGISTER, "-"},
     {MSG_STORE_BEAT, "-"},
     {MSG_WRITE, "items.ino"},

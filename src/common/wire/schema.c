@@ -9,6 +9,7 @@
 #include "common/wire/digests.h"
 #include "common/wire/events.h"
 #include "common/wire/recovery.h"
+#include "common/wire/replication.h"
 #include "common/wire/schedule.h"
 
 WIRE_DEFINE(req_ctx, REQ_CTX)
@@ -80,6 +81,8 @@ WIRE_DEFINE(recall_msg, RECALL_MSG)
 WIRE_DEFINE(leader_msg, LEADER_MSG)
 WIRE_DEFINE(member_info, MEMBER_INFO)
 WIRE_DEFINE(store_info, STORE_INFO)
+WIRE_DEFINE(replication, REPLICATION)
+WIRE_DEFINE(replication_req, REPLICATION_REQ)
 WIRE_DEFINE(pg_set, PG_SET)
 WIRE_DEFINE(dead_session, DEAD_SESSION)
 WIRE_DEFINE(key_info, KEY_INFO)
@@ -234,6 +237,7 @@ static const struct msg_desc messages[] = { /* ascending */
     {MSG_QUOTA, "QUOTA", ANY(quota_req), ANY(empty_msg), NULL, RIGHT_ADMIN},
     {MSG_SNAPSHOT_SURVEY, "SNAPSHOT_SURVEY", ANY(snapshot_survey_req), ANY(snapshot_survey_res), NULL, RIGHT_READ},
     {MSG_SNAPSHOT_DIFF, "SNAPSHOT_DIFF", ANY(snapshot_diff_req), ANY(snapshot_diff_res), NULL, RIGHT_READ},
+    {MSG_REPLICATION, "REPLICATION", ANY(replication_req), ANY(status_res), NULL, RIGHT_ADMIN},
     {MSG_STORE_REGISTER, "STORE_REGISTER", ANY(store_register_req), ANY(store_register_res), NULL, RIGHT_SERVERS},
     {MSG_STORE_BEAT, "STORE_BEAT", ANY(store_beat_req), ANY(store_beat_res), NULL, RIGHT_SERVERS},
     {MSG_WRITE, "WRITE", ANY(write_req), ANY(write_res), NULL, RIGHT_WRITE},
@@ -284,6 +288,7 @@ static const struct msg_desc messages[] = { /* ascending */
     {CMD_RECOVER, "CMD_RECOVER", ANY(cmd_recover), NULL, NULL, RIGHT_SERVERS},
     {CMD_QUOTA_RELEASE, "CMD_QUOTA_RELEASE", ANY(cmd_reap), NULL, NULL, RIGHT_SERVERS},
     {CMD_ABANDON_NODES, "CMD_ABANDON_NODES", ANY(abandon_nodes), NULL, NULL, RIGHT_SERVERS},
+    {CMD_REPLICATION, "CMD_REPLICATION", ANY(replication_req), NULL, NULL, RIGHT_SERVERS},
     {CMD_EVENTS, "CMD_EVENTS", ANY(cmd_events), NULL, NULL, RIGHT_SERVERS},
 };
 
@@ -447,6 +452,8 @@ static const struct wire_schema *const schemas[] = {
     ANY(abandon_nodes),
     ANY(abandoned_msg),
     ANY(recovery_row),
+    ANY(replication),
+    ANY(replication_req),
     ANY(snapshot_policy),
     ANY(snapshot_survey_req),
     ANY(snapshot_facts),

@@ -66,8 +66,9 @@ enum cluster_level {
     LEVEL_RETENTION = 18, /* one rule for the trash, complete restores, snapshot limits, exact quotas (PROTOCOL 13 to 16) */
     LEVEL_REBUILD = 19, /* metadata backups on the storage nodes, recovery from one replica, the event history */
     LEVEL_SCALE = 20,   /* directories below a quota are delegated (PROTOCOL 15.5) */
-    LEVEL_NOW = LEVEL_SCALE,
-    LEVEL_FORMATTED = LEVEL_SCALE, /* where a new cluster starts; higher levels wait for their first use */
+    LEVEL_REPLICATION = 21, /* the replication factor can change, and each replica set has its own quorums (PROTOCOL 6.9) */
+    LEVEL_NOW = LEVEL_REPLICATION,
+    LEVEL_FORMATTED = LEVEL_REPLICATION, /* where a new cluster starts; higher levels wait for their first use */
 };
 
 static inline uint64_t ino_share(uint64_t ino)
@@ -141,7 +142,7 @@ enum msg_type {
     MSG_LEADER = 51,
     /* client -> meta leader; the numbers below 30 are all taken */
     MSG_QUOTA = 55, /* an operator's word about a quota: one log entry */
-    /* 56: schedule.h */
+    /* 56: schedule.h; 58: replication.h */
     /* stores -> meta leader */
     MSG_STORE_REGISTER = 60,
     MSG_STORE_BEAT = 61,
@@ -852,10 +853,16 @@ enum store_state { STORE_UP = 0, STORE_DOWN = 1, STORE_REPLACED = 2, STORE_BACK 
     F(u64, gc_cursor, 7, false)
 WIRE_DECLARE(store_info, STORE_INFO)
 
+/* A replication factor with its write and read quorums. */
+#define REPLICATION(F, S, L) F(u32, n, 1, true) F(u32, w, 2, true) F(u32, r, 3, true)
+WIRE_DECLARE(replication, REPLICATION)
+
 /* Voters of PGs are few different sets, so a PG is an index into them. */
 #define PG_SET(F, S, L)                                                                        \
     F(u64s, voters, 1, true) /* C1 */                                                          \
-    F(u64s, next, 2, false)  /* C2 while in transition */
+    F(u64s, next, 2, false)  /* C2 while in transition */                                      \
+    S(replication, quorums, 3, false) /* of C1; absent: those of the map */                    \
+    S(replication, next_quorums, 4, false)
 WIRE_DECLARE(pg_set, PG_SET)
 
 #define DEAD_SESSION(F, S, L)                                                                  \
@@ -921,7 +928,8 @@ WIRE_DECLARE(snapshot_set, SNAPSHOT_SET)
     F(bin, cluster, 15, false) /* 16 bytes */                                                  \
     S(cluster_keys, keys, 16, false) /* for servers alone; absent: of a program that knows none */ \
     F(u32, names, 17, false) /* enum cluster_names */                                          \
-    S(snapshot_set, snapshots, 20, false) /* for servers alone */
+    S(snapshot_set, snapshots, 20, false) /* for servers alone */                              \
+    S(replication, target, 21, false) /* during a change; n, w and r are then 0, so that older programs reject the map (PROTOCOL 6.9) */
 WIRE_DECLARE(cluster_map, CLUSTER_MAP)
 
 /* When a change of a name is durable, on mounts that do not say it themselves (PROTOCOL 11). 0 is that of clusters formatted before there
@@ -1615,7 +1623,8 @@ WIRE_DECLARE(pg_move, PG_MOVE)
 
 #define CMD_PG_UPDATE_BODY(F, S, L)                                                            \
     L(pg_move, moves, 1, true)                                                                 \
-    L(store_info, stores, 2, false) /* states that change with it */
+    L(store_info, stores, 2, false) /* states that change with it */                           \
+    F(boolean, completes, 3, false) /* the moves end transitions; otherwise one between equal sets would be taken as cancelled */
 WIRE_DECLARE(cmd_pg_update, CMD_PG_UPDATE_BODY)
 
 #define CMD_GC_TRIM_BODY(F, S, L)                                                              \
