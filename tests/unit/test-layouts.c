@@ -18,7 +18,7 @@ enum { PGS = 4096, DISKS_MAX = 200, SERVERS_MAX = 50, CHANGES = 4 };
 static struct placement_store disks[DISKS_MAX]; /* The ID of a disk is its index plus one. */
 static uint32_t server_of[DISKS_MAX], n_disks, n_servers, n_racks, replicas;
 static struct map_pg pgs[PGS];
-static uint8_t why[PGS];
+static uint8_t outdated[PGS];
 static uint64_t random_state;
 static double worst_capacity = 1;
 
@@ -68,13 +68,15 @@ static void settle(void)
 {
     for (uint32_t round = 0, moves = 1; moves; round++) {
         struct placement_task t = {.stores = disks, .n_stores = n_disks, .n = replicas, .quorum = 1, .pgs = pgs, .pg_count = PGS,
-                                   .why = why, .moving_max = 512};
+                                   .outdated = outdated, .moving_max = 512};
         struct placement_plan p;
 
         ck_assert_uint_lt(round, 100);
         placement_plan(&t, &p);
         moves = p.n_moves;
+        ck_assert_uint_eq(p.stuck, 0);
         for (const struct placement_move *m = p.moves; m < p.moves + moves; m++) {
+            outdated[m->pg] = 0;
             pgs[m->pg].n = m->n_next;
             memcpy(pgs[m->pg].voters, m->next, sizeof m->next);
         }
@@ -194,6 +196,24 @@ START_TEST(random_histories)
 }
 END_TEST
 
+START_TEST(replication_factor_changes)
+{
+    static const uint32_t factors[] = {3, 5, 3, 3, 1};
+
+    replicas = 1;
+    n_disks = n_servers = n_racks = 0;
+    for (uint32_t i = 0; i < 10; i++)
+        add_disk(i % 6, random_size());
+    first_table();
+    for (uint32_t i = 0; i < ARRAY_SIZE(factors); i++) {
+        replicas = factors[i];
+        memset(outdated, PLACEMENT_C1_OUTDATED, sizeof outdated);
+        settle_and_check(i);
+        ck_assert_ptr_null(memchr(outdated, PLACEMENT_C1_OUTDATED, sizeof outdated));
+    }
+}
+END_TEST
+
 /* A disk that its server cannot use must not shift groups between the disks of another server. */
 START_TEST(added_disk_keeps_capacity)
 {
@@ -219,6 +239,7 @@ int main(void)
 
     tcase_add_test(tc, random_histories);
     tcase_add_test(tc, added_disk_keeps_capacity);
+    tcase_add_test(tc, replication_factor_changes);
     suite_add_tcase(suite, tc);
     srunner_run_all(runner, CK_ENV);
     failed = srunner_ntests_failed(runner);

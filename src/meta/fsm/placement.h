@@ -58,6 +58,9 @@ TC_MUST_CHECK int placement_compute(const struct placement_store *stores, uint32
 /* Why a group is in transition. What a leader before this one began is UNKNOWN and is left to end. */
 enum placement_reason { PLACEMENT_UNKNOWN, PLACEMENT_REPAIR, PLACEMENT_BALANCE };
 
+/* A replica set is outdated if it was made under another replication factor or other quorums. */
+enum { PLACEMENT_C1_OUTDATED = 1, PLACEMENT_C2_OUTDATED = 2 };
+
 struct placement_task {
     const struct placement_store *stores; /* ascending ids */
     uint32_t n_stores;
@@ -66,6 +69,8 @@ struct placement_task {
     uint32_t pg_count;
     const uint8_t *why;     /* per group in transition: enum placement_reason; NULL: all unknown */
     const uint64_t *former; /* per group: a store that may still have its chunks, or 0; NULL: none */
+    const uint8_t *quorums;  /* per group: replaces @quorum; may be NULL */
+    const uint8_t *outdated; /* per group: PLACEMENT_C1_OUTDATED and PLACEMENT_C2_OUTDATED; may be NULL */
     uint32_t moving_max;    /* groups that nothing endangers move so many at once */
     bool spread;            /* an undersized group grows only into zones that it does not use yet */
 };
@@ -91,7 +96,7 @@ struct placement_plan {
  * The order: what nothing is to be gained from any more is called off; groups with the fewest live copies get spares,
  * the next class only when they have them; drained stores are emptied; zones are mended; then loads are balanced. Stores
  * that hold a group and are not OUT keep it but for balance. An undersized group takes as many spares as there are, even if that does not
- * complete it. The same input gives the same output.
+ * complete it. A group with an outdated C1 moves to a set of n at the pace of a drain. The same input gives the same output.
  */
 void placement_plan(const struct placement_task *t, struct placement_plan *ret_plan);
 void placement_plan_fini(struct placement_plan *p);

@@ -103,6 +103,16 @@ static void take_newcomers(const struct planner *p, const uint32_t *c2, uint32_t
     }
 }
 
+static bool is_outdated(const struct planner *p, uint32_t pg, uint8_t set)
+{
+    return p->t->outdated && (p->t->outdated[pg] & set);
+}
+
+static uint32_t quorum_of(const struct planner *p, uint32_t pg)
+{
+    return MIN(p->t->quorums ? p->t->quorums[pg] : p->t->quorum, (uint32_t)p->t->pgs[pg].n);
+}
+
 /* What is known of a group before spares are dealt. */
 struct view {
     uint32_t c1[PG_VOTERS_MAX], c2[PG_VOTERS_MAX];
@@ -127,6 +137,7 @@ static void look(const struct planner *p, uint32_t pg, struct view *v)
         newcomers_bad += !has(v->c1, p->t->n, v->c2[i]) && role_of(p, v->c2[i]) != PLACEMENT_LIVE;
     if (count_role(p, v->c1, PLACEMENT_OUT) == 0)
         v->call_off = v->why == PLACEMENT_REPAIR || newcomers_bad > 0 || count_role(p, v->c2, PLACEMENT_OUT) > 0;
+    v->call_off = v->call_off || is_outdated(p, pg, PLACEMENT_C2_OUTDATED);
     v->as_is = !v->call_off && count_role(p, v->c2, PLACEMENT_OUT) == 0;
 }
 
@@ -193,7 +204,7 @@ struct urgency {
 static void repair_look(struct planner *p, uint32_t pg, struct urgency *u)
 {
     const struct map_pg *g = &p->t->pgs[pg];
-    uint32_t *to = &p->target[(size_t)pg * p->t->n], alive, quorum = map_read_quorum(p->t->quorum, g);
+    uint32_t *to = &p->target[(size_t)pg * p->t->n], alive, quorum = quorum_of(p, pg);
     struct view v;
     bool all;
 
@@ -231,6 +242,88 @@ static void repair_look(struct planner *p, uint32_t pg, struct urgency *u)
     u->lowest = MIN(u->lowest, alive);
 }
 
+/* ---- groups whose C1 is outdated, and so may have any size ------------------------------------- */
+
+static bool is_member(const struct map_pg *g, uint64_t store)
+{
+    for (uint32_t i = 0; i < g->n; i++) {
+        if (g->voters[i] == store)
+            return true;
+    }
+    return false;
+}
+
+/* Keeps the group's transition if it can complete. Otherwise it is cancelled, and the next call plans another. */
+static void resize_keep(struct planner *p, uint32_t pg)
+{
+    const struct map_pg *g = &p->t->pgs[pg];
+    uint32_t *to = &p->target[(size_t)pg * p->t->n];
+    bool call_off = g->n_next && is_outdated(p, pg, PLACEMENT_C2_OUTDATED);
+
+    for (uint32_t i = 0; i < p->t->n; i++) {
+        to[i] = i < g->n_next ? seat_of(p, g->next[i]) : NOBODY;
+        if (to[i] != NOBODY)
+            p->seats[to[i]].groups++;
+        if (i < g->n_next && role_of(p, to[i]) != PLACEMENT_LIVE)
+            call_off = call_off || role_of(p, to[i]) == PLACEMENT_OUT || !is_member(g, g->next[i]);
+    }
+    p->busy[pg] = 1;
+    p->plan->moving += g->n_next > 0;
+    if (call_off)
+        planner_move(p, pg, PLACEMENT_REPAIR, NULL);
+}
+
+/* Returns the member of @g that is best kept in @place of @set, or NOBODY. */
+static uint32_t pick_member(const struct planner *p, const struct map_pg *g, const uint32_t *set, uint32_t place)
+{
+    uint32_t best = NOBODY, best_cost = 0;
+
+    for (uint32_t i = 0; i < g->n; i++) {
+        uint32_t seat = seat_of(p, g->voters[i]), cost;
+
+        if (role_of(p, seat) == PLACEMENT_OUT || has(set, p->t->n, seat))
+            continue;
+        cost = p->t->stores[seat].alive ? 2 * shared(p, set, place, seat) + (role_of(p, seat) != PLACEMENT_LIVE) : UINT32_MAX;
+        if (best == NOBODY || cost < best_cost || (cost == best_cost && better(p, seat, best))) {
+            best = seat;
+            best_cost = cost;
+        }
+    }
+    return best;
+}
+
+/* A group waits until it can have all n replicas, unless it has a member to replace and can do that without shrinking. */
+static void resize_look(struct planner *p, uint32_t pg, struct urgency *u)
+{
+    const struct map_pg *g = &p->t->pgs[pg];
+    uint32_t *to = &p->target[(size_t)pg * p->t->n], alive = 0, out = 0;
+    bool failing = false;
+
+    for (uint32_t i = 0; i < g->n; i++) {
+        uint32_t seat = seat_of(p, g->voters[i]);
+
+        alive += seat != NOBODY && p->t->stores[seat].alive;
+        failing = failing || (seat != NOBODY && p->t->stores[seat].failing);
+        out += role_of(p, seat) == PLACEMENT_OUT;
+    }
+    for (uint32_t i = 0; i < p->t->n; i++) {
+        to[i] = pick_member(p, g, to, i);
+        if (to[i] == NOBODY)
+            to[i] = planner_pick(p, to, i);
+        if (to[i] != NOBODY)
+            p->seats[to[i]].groups++;
+    }
+    if (alive < quorum_of(p, pg) || count_filled(p, to) < (out ? MIN((uint32_t)g->n, p->t->n) : p->t->n)) {
+        p->plan->stuck++;
+        return;
+    }
+    u->paced[pg] = !out || (alive == g->n && !failing);
+    u->alive[pg] = (uint8_t)(u->paced[pg] ? p->t->n : MIN(alive, p->t->n));
+    u->lowest = MIN(u->lowest, (uint32_t)u->alive[pg]);
+}
+
+/* ---- all of it ----------------------------------------------------------------------------------- */
+
 /* False: something is to be repaired first. */
 static bool repair(struct planner *p)
 {
@@ -238,11 +331,19 @@ static bool repair(struct planner *p)
     struct urgency u = {.lowest = NOBODY, .alive = tc_calloc(t->pg_count, 1), .paced = tc_calloc(t->pg_count, 1)};
     bool none = true;
 
-    for (uint32_t pg = 0; pg < t->pg_count; pg++)
-        keep(p, pg);
+    for (uint32_t pg = 0; pg < t->pg_count; pg++) {
+        if (is_outdated(p, pg, PLACEMENT_C1_OUTDATED))
+            resize_keep(p, pg);
+        else
+            keep(p, pg);
+    }
     p->budget = t->moving_max > p->plan->moving ? t->moving_max - p->plan->moving : 0;
-    for (uint32_t pg = 0; pg < t->pg_count; pg++)
-        repair_look(p, pg, &u);
+    for (uint32_t pg = 0; pg < t->pg_count; pg++) {
+        if (!is_outdated(p, pg, PLACEMENT_C1_OUTDATED))
+            repair_look(p, pg, &u);
+        else if (!t->pgs[pg].n_next)
+            resize_look(p, pg, &u);
+    }
     for (uint32_t pg = 0; pg < t->pg_count; pg++) {
         if (!u.alive[pg])
             continue;
@@ -259,8 +360,6 @@ static bool repair(struct planner *p)
     free(u.paced);
     return none;
 }
-
-/* ---- all of it ----------------------------------------------------------------------------------- */
 
 void placement_plan(const struct placement_task *t, struct placement_plan *ret_plan)
 {
