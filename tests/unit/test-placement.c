@@ -369,6 +369,43 @@ START_TEST(test_nothing_to_do)
 }
 END_TEST
 
+/* Full nodes give up groups to new ones, and take none from each other. */
+START_TEST(test_full_nodes_are_relieved)
+{
+    stores(6, NULL);
+    table(3);
+    for (int i = 0; i < 3; i++)
+        s[i].role = PLACEMENT_FULL;
+    settle();
+    for (int i = 0; i < 6; i++)
+        ck_assert_uint_le(held(s[i].store), PGS / 2 + 3);
+    ck_assert_uint_eq(begun, held(40) + held(50) + held(60));
+}
+END_TEST
+
+/* A rebuild that has filled its target continues on a new disk of that zone, and does not hold up the balancing in the meantime. */
+START_TEST(test_rebuild_runs_out_of_space)
+{
+    static const char *const zones[] = {"a", "b", "c", "c", "a", "c"};
+
+    stores(6, zones);
+    n_stores = 4;
+    table(4);
+    s[2].role = PLACEMENT_OUT;
+    s[2].alive = false;
+    ck_assert_uint_eq(plan(), PGS / 2);
+    s[3].role = PLACEMENT_FULL;
+    ck_assert_uint_eq(plan(), 0);
+    n_stores = 5;
+    ck_assert_uint_eq(plan(), 32);
+    ck_assert_uint_eq(moving(), PGS / 2 + 32);
+    n_stores = 6;
+    ck_assert_uint_eq(plan(), PGS / 2);
+    arrive(PGS);
+    ck_assert_uint_eq(held(60), PGS / 2);
+}
+END_TEST
+
 /* Every group has only node 10 left. Returns how many nodes the first move grows it to, or 0 if there is no move. */
 static unsigned grown_to(bool spread)
 {
@@ -425,6 +462,8 @@ int main(void)
     tcase_add_test(tc, test_machines_within_zones);
     tcase_add_test(tc, test_undersized);
     tcase_add_test(tc, test_nothing_to_do);
+    tcase_add_test(tc, test_full_nodes_are_relieved);
+    tcase_add_test(tc, test_rebuild_runs_out_of_space);
     suite_add_tcase(suite, tc);
     r = srunner_create(suite);
     srunner_run_all(r, CK_ENV);

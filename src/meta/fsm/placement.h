@@ -8,8 +8,9 @@
 
 enum placement_role {
     PLACEMENT_LIVE, /* holds copies and may get more */
-    PLACEMENT_KEEP, /* keeps what it has: in maintenance, silent for a moment, full */
+    PLACEMENT_KEEP, /* keeps what it has: in maintenance, silent for a moment */
     PLACEMENT_OUT,  /* is to hold nothing: drained, lost, its disk fails */
+    PLACEMENT_FULL, /* takes no more groups, and gives up those above its share */
 };
 
 struct placement_store {
@@ -86,6 +87,7 @@ struct placement_plan {
     struct placement_move *moves; /* to begin now; at most one for each group */
     uint32_t n_moves;
     uint32_t moving;  /* groups in transition now */
+    uint32_t stalled; /* those of them that wait for space on a new replica; they also count as stuck */
     uint32_t waiting; /* groups whose turn has not come, about */
     uint32_t stuck;   /* groups that should lose a store, but there is no other for it, or no quorum to copy */
     uint64_t *quota;  /* of each store: groups that are its share */

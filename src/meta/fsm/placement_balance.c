@@ -10,7 +10,7 @@
 
 static bool can_give(const struct planner *p, uint32_t seat)
 {
-    return role_of(p, seat) == PLACEMENT_LIVE;
+    return role_of(p, seat) == PLACEMENT_LIVE || role_of(p, seat) == PLACEMENT_FULL;
 }
 
 static void shift(struct planner *p, uint32_t pg, uint32_t place, uint32_t seat)

@@ -120,7 +120,25 @@ struct view {
     enum placement_reason why;
     bool call_off; /* the transition is pointless now */
     bool as_is;    /* it may end as it is */
+    bool stalled;  /* a new replica is short of space, and no other node would do as well */
 };
+
+/* Vacates the places of new replicas that are short of space, if that does not bring the group's replicas closer together. */
+static void look_for_space(const struct planner *p, struct view *v)
+{
+    for (uint32_t i = 0; i < p->t->n; i++) {
+        uint32_t other;
+
+        if (role_of(p, v->c2[i]) != PLACEMENT_FULL || has(v->c1, p->t->n, v->c2[i]))
+            continue;
+        other = planner_pick(p, v->c2, i);
+        if (other != NOBODY && shared(p, v->c2, i, other) <= shared(p, v->c2, i, v->c2[i])) {
+            v->c2[i] = NOBODY;
+            return; /* A second place might count on the same node. */
+        }
+        v->stalled = true;
+    }
+}
 
 static void look(const struct planner *p, uint32_t pg, struct view *v)
 {
@@ -132,6 +150,7 @@ static void look(const struct planner *p, uint32_t pg, struct view *v)
     if (!v->moving)
         return;
     seats_of(p, g->next, v->c2);
+    look_for_space(p, v);
     v->why = p->t->why ? p->t->why[pg] : PLACEMENT_UNKNOWN;
     for (uint32_t i = 0; i < p->t->n; i++)
         newcomers_bad += !has(v->c1, p->t->n, v->c2[i]) && role_of(p, v->c2[i]) != PLACEMENT_LIVE;
@@ -158,6 +177,7 @@ static void keep(struct planner *p, uint32_t pg)
     }
     p->busy[pg] = v.moving || p->t->pgs[pg].n < p->t->n; /* an undersized group only grows */
     p->plan->moving += v.moving;
+    p->plan->stalled += v.as_is && v.stalled;
     for (uint32_t i = 0; i < p->t->n; i++) {
         if (to[i] != NOBODY)
             p->seats[to[i]].groups++;
@@ -215,7 +235,9 @@ static void repair_look(struct planner *p, uint32_t pg, struct urgency *u)
         return;
     }
     if (v.as_is) {
-        if (v.why != PLACEMENT_BALANCE && count_role(p, v.c1, PLACEMENT_OUT) && alive >= quorum)
+        if (v.stalled) /* It must not hold up the balancing that may free the space. */
+            p->plan->stuck++;
+        else if (v.why != PLACEMENT_BALANCE && count_role(p, v.c1, PLACEMENT_OUT) && alive >= quorum)
             u->lowest = MIN(u->lowest, alive);
         return;
     }
@@ -337,7 +359,7 @@ static bool repair(struct planner *p)
         else
             keep(p, pg);
     }
-    p->budget = t->moving_max > p->plan->moving ? t->moving_max - p->plan->moving : 0;
+    p->budget = t->moving_max - MIN(t->moving_max, p->plan->moving - p->plan->stalled);
     for (uint32_t pg = 0; pg < t->pg_count; pg++) {
         if (!is_outdated(p, pg, PLACEMENT_C1_OUTDATED))
             repair_look(p, pg, &u);

@@ -233,6 +233,7 @@ struct meta_store {
         uint64_t asked, answered, id;    /* times; 0: never */
     } reach; /* server_reach.c */
     bool down, serving;
+    bool filled; /* it is too short of space to take more groups */
     bool plain; /* its last beat came without a key */
     struct seen seen;
     uint64_t drain_of, drain_at; /* groups it held when its drain was seen first, and when; 0: it is not drained */

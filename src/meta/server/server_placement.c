@@ -229,12 +229,11 @@ static enum placement_role role_of(struct meta_server *s, const struct fsm_store
         return PLACEMENT_KEEP;
     if (silent >= s->cfg.store_down_ms + s->cfg.rebuild_after_ms || (h && h->flags & STORE_DISK_ERROR))
         return PLACEMENT_OUT;
-    if (silent >= s->cfg.store_suspect_ms || !h || h->heard_at < s->lead->began || !store_reached(h) ||
-        (h->flags & (STORE_FULL | STORE_NEARLY_FULL)))
+    if (silent >= s->cfg.store_suspect_ms || !h || h->heard_at < s->lead->began || !store_reached(h))
         return PLACEMENT_KEEP;
     if (h->level < LEVEL_SNAPSHOTS && fsm_past_used(s->fsm)) /* it would replace what they see */
         return PLACEMENT_KEEP;
-    return PLACEMENT_LIVE;
+    return h->filled ? PLACEMENT_FULL : PLACEMENT_LIVE;
 }
 
 bool placement_rebuilds(struct meta_server *s, const struct fsm_store *st)

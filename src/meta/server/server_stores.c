@@ -9,6 +9,8 @@
 #include "common/store/ballast.h"
 #include "meta/server/server_backup.h"
 
+/* A nearly full node takes groups again once this part of its disk is free. The margin keeps a cancelled move from restarting. */
+#define RELIEVED_DIVISOR 16u
 #define GC_BATCH 256u
 #define BEAT_LATE_NS (2 * NS_PER_S) /* A heartbeat may have been sent before an acknowledgement that arrived up to this much earlier. */
 #define SPACE_SETTLES_NS (4 * NS_PER_S) /* for a storage node to merge its journal, delete files and measure its disk */
@@ -305,6 +307,7 @@ void store_beat(struct meta_server *s, const struct request *q)
         LOG_INFO("meta", "storage node no longer reports disk errors", "node=%u endpoint=%s", st->node, st->endpoint);
     turned = (req->flags ^ h->flags) & STORE_DISK_ERROR;
     h->flags = req->flags;
+    h->filled = (h->flags & (STORE_FULL | STORE_NEARLY_FULL)) || (h->filled && h->free < h->capacity / RELIEVED_DIVISOR);
     h->disk = req->disk;
     h->clock = req->clock;
     h->has_clock = req->has_clock;
