@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Random layouts of unequal disks, and random histories of added and removed disks. After every change the planner runs until it is idle,
- * and the capacity of its table is compared with an optimum that is calculated independently.
+ * and the capacity of its table is compared with an optimum that is calculated independently. The last table is filled with
+ * data at random, and what fits is compared with the figure for df.
  *
  * TC_LAYOUTS sets the number of layouts. With CK_FORK=no and TC_VERBOSE, the worst results are printed.
  */
@@ -10,7 +11,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "meta/fsm/placement.h"
+#include "meta/fsm/placement_space.h"
 
 enum { PGS = 4096, DISKS_MAX = 200, SERVERS_MAX = 50, CHANGES = 4 };
 #define GIB (UINT64_C(1) << 30)
@@ -20,7 +21,7 @@ static uint32_t server_of[DISKS_MAX], n_disks, n_servers, n_racks, replicas;
 static struct map_pg pgs[PGS];
 static uint8_t outdated[PGS];
 static uint64_t random_state;
-static double worst_capacity = 1;
+static double worst_capacity = 1, worst_df;
 
 static uint32_t below(uint32_t n)
 {
@@ -146,6 +147,55 @@ static void settle_and_check(uint32_t seed)
     worst_capacity = fmin(worst_capacity, ratio);
 }
 
+/* Writes pieces of @piece bytes to random groups, until @limit bytes are written or a replica does not fit. Returns the bytes written. */
+static uint64_t write_data(struct space_node *nodes, uint64_t piece, uint64_t limit)
+{
+    uint64_t written = 0;
+
+    for (; written < limit; written += piece) {
+        const struct map_pg *g = &pgs[below(PGS)];
+
+        for (uint32_t v = 0; v < g->n; v++) {
+            struct space_node *node = &nodes[g->voters[v] - 1];
+
+            if (node->free < piece)
+                return written;
+            node->free -= piece;
+            node->used += piece;
+        }
+    }
+    return written;
+}
+
+static struct space empty_space(struct space_node *nodes)
+{
+    for (uint32_t i = 0; i < n_disks; i++)
+        nodes[i] = (struct space_node){.total = disks[i].capacity, .free = disks[i].capacity};
+    return (struct space){.stores = disks, .nodes = nodes, .n_stores = n_disks, .n = replicas, .w = replicas / 2 + 1, .pgs = pgs,
+                          .pg_count = PGS};
+}
+
+/* Also checks that the suggested disks double the capacity. */
+static void check_df(uint32_t seed)
+{
+    const uint64_t piece = GIB / 16; /* Real chunks are smaller, and so spread more evenly. */
+    const uint64_t best = (uint64_t)optimum();
+    struct space_node nodes[DISKS_MAX];
+    struct space s = empty_space(nodes);
+    uint64_t needs[DISKS_MAX];
+    double error;
+
+    (void)write_data(nodes, piece, best / 100 * below(50));
+    space_measure(&s);
+    error = fabs((double)s.available / (double)write_data(nodes, piece, UINT64_MAX) - 1);
+    ck_assert_msg(error <= 0.1, "df is off by %.3f in layout %u", error, seed);
+    worst_df = fmax(worst_df, error);
+    (void)space_needs(&s, 2 * best, needs);
+    for (uint32_t i = 0; i < s.n_stores; i++)
+        disks[i].capacity += needs[i];
+    ck_assert_double_eq_tol(optimum() / (double)best, 2, 0.01);
+}
+
 static void random_layout(uint32_t seed)
 {
     static const uint32_t factors[] = {1, 2, 3, 3, 3, 3, 3, 5};
@@ -190,9 +240,10 @@ START_TEST(random_histories)
             random_change();
             settle_and_check(seed);
         }
+        check_df(seed);
     }
     if (getenv("TC_VERBOSE"))
-        printf("# the lowest capacity is %.3f of the optimum\n", worst_capacity);
+        printf("# the lowest capacity is %.3f of the optimum, and df is off by %.3f at most\n", worst_capacity, worst_df);
 }
 END_TEST
 
@@ -230,6 +281,47 @@ START_TEST(added_disk_keeps_capacity)
 }
 END_TEST
 
+static struct space space_of(struct space_node *nodes, const uint64_t *gib, uint32_t servers)
+{
+    replicas = 3;
+    n_disks = n_servers = n_racks = 0;
+    for (uint32_t i = 0; i < servers; i++)
+        add_disk(i, gib[i] * GIB);
+    first_table();
+    return empty_space(nodes);
+}
+
+START_TEST(stranded_space)
+{
+    struct space_node nodes[3];
+    struct space s = space_of(nodes, (uint64_t[]){900, 300, 900}, 3);
+    struct space_outlook o;
+    uint64_t needs[3];
+
+    space_measure(&s);
+    o = space_outlook(&s, false);
+    ck_assert_uint_eq(s.available, 300 * GIB);
+    ck_assert_uint_eq(s.writable, 900 * GIB);
+    ck_assert_uint_eq(o.stranded, 1200 * GIB);
+    ck_assert(space_needs(&s, o.complete, needs));
+    ck_assert(needs[0] == 0 && needs[1] == 600 * GIB && needs[2] == 0);
+}
+END_TEST
+
+START_TEST(shared_disk_counts_once)
+{
+    struct space_node nodes[4];
+    struct space s = space_of(nodes, (uint64_t[]){900, 900, 900, 900}, 4);
+
+    for (uint32_t i = 0; i < 4; i++)
+        nodes[i].disk = 7;
+    space_measure(&s);
+    ck_assert_uint_eq(s.available, 300 * GIB);
+    ck_assert_uint_eq(space_outlook(&s, false).usable, 300 * GIB);
+    ck_assert_uint_eq(space_outlook(&s, false).stranded, 0);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("layouts");
@@ -240,6 +332,8 @@ int main(void)
     tcase_add_test(tc, random_histories);
     tcase_add_test(tc, added_disk_keeps_capacity);
     tcase_add_test(tc, replication_factor_changes);
+    tcase_add_test(tc, stranded_space);
+    tcase_add_test(tc, shared_disk_counts_once);
     suite_add_tcase(suite, tc);
     srunner_run_all(runner, CK_ENV);
     failed = srunner_ntests_failed(runner);

@@ -24,6 +24,31 @@ struct placement_store {
     bool failing; /* ... but not for long: what it holds does not wait for its turn */
 };
 
+/* The index of @store in @stores, which are in ascending order, or UINT32_MAX. */
+static inline uint32_t placement_find(const struct placement_store *stores, uint32_t n_stores, uint64_t store)
+{
+    uint32_t lo = 0, hi = n_stores;
+
+    while (lo < hi) {
+        uint32_t mid = lo + (hi - lo) / 2;
+
+        if (stores[mid].store < store)
+            lo = mid + 1;
+        else
+            hi = mid;
+    }
+    return lo < n_stores && stores[lo].store == store ? lo : UINT32_MAX;
+}
+
+static inline bool placement_in_c1(const struct map_pg *g, uint64_t store)
+{
+    for (uint32_t i = 0; i < g->n; i++) {
+        if (g->voters[i] == store)
+            return true;
+    }
+    return false;
+}
+
 /* The cost of two replicas in one zone, and on one machine of a zone. The latter outweighs any number of the former. */
 enum { PLACEMENT_SAME_ZONE = 1, PLACEMENT_SAME_MACHINE = PG_VOTERS_MAX + 1 };
 

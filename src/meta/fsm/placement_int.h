@@ -24,17 +24,7 @@ void planner_balance(struct planner *p);
 
 static inline uint32_t seat_of(const struct planner *p, uint64_t store)
 {
-    uint32_t lo = 0, hi = p->t->n_stores;
-
-    while (lo < hi) {
-        uint32_t mid = lo + (hi - lo) / 2;
-
-        if (p->t->stores[mid].store < store)
-            lo = mid + 1;
-        else
-            hi = mid;
-    }
-    return lo < p->t->n_stores && p->t->stores[lo].store == store ? lo : NOBODY;
+    return placement_find(p->t->stores, p->t->n_stores, store);
 }
 
 static inline enum placement_role role_of(const struct planner *p, uint32_t seat)

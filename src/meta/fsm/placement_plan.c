@@ -266,15 +266,6 @@ static void repair_look(struct planner *p, uint32_t pg, struct urgency *u)
 
 /* ---- groups whose C1 is outdated, and so may have any size ------------------------------------- */
 
-static bool is_member(const struct map_pg *g, uint64_t store)
-{
-    for (uint32_t i = 0; i < g->n; i++) {
-        if (g->voters[i] == store)
-            return true;
-    }
-    return false;
-}
-
 /* Keeps the group's transition if it can complete. Otherwise it is cancelled, and the next call plans another. */
 static void resize_keep(struct planner *p, uint32_t pg)
 {
@@ -287,7 +278,7 @@ static void resize_keep(struct planner *p, uint32_t pg)
         if (to[i] != NOBODY)
             p->seats[to[i]].groups++;
         if (i < g->n_next && role_of(p, to[i]) != PLACEMENT_LIVE)
-            call_off = call_off || role_of(p, to[i]) == PLACEMENT_OUT || !is_member(g, g->next[i]);
+            call_off = call_off || role_of(p, to[i]) == PLACEMENT_OUT || !placement_in_c1(g, g->next[i]);
     }
     p->busy[pg] = 1;
     p->plan->moving += g->n_next > 0;

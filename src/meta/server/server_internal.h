@@ -177,6 +177,13 @@ struct lead {
     uint64_t plan_at;      /* next run of the planner; 0: now */
     uint32_t plan_waiting, plan_stuck;
     bool plan_idle; /* nothing moves and nothing is to move */
+    uint32_t plan_stalled;
+    struct {
+        uint64_t drifting_since; /* Some weight has differed from its node's usable size since then. */
+        uint64_t moved_at;       /* The planner last saw groups moving then. */
+        uint64_t available, writable;
+        bool current; /* No heartbeat has arrived since these two were calculated. */
+    } space; /* server_capacity.c */
     struct proposal node_admin;
     struct proposal settings;      /* server_settings.c */
     struct newcomer *newcomers;    /* server_newcomers.c; NULL: none so far */
@@ -234,6 +241,8 @@ struct meta_store {
     } reach; /* server_reach.c */
     bool down, serving;
     bool filled; /* it is too short of space to take more groups */
+    bool was_full; /* it is full, or has not caught up since */
+    uint64_t weight, weighed_at; /* the usable size that the planner works with */
     bool plain; /* its last beat came without a key */
     struct seen seen;
     uint64_t drain_of, drain_at; /* groups it held when its drain was seen first, and when; 0: it is not drained */
@@ -639,6 +648,8 @@ void reach_back_end(struct meta_server *s); /* of all */
 void placement_tick(struct meta_server *s);
 void placement_soon(struct meta_server *s);  /* something changed: the planner runs with the next tick */
 void placement_ready(struct meta_server *s); /* newcomers reported */
+struct placement_store;
+void placement_describe(struct meta_server *s, const struct fsm_store *st, struct placement_store *ret);
 void placement_end(struct lead *l);
 void node_admin(struct meta_server *s, const struct request *q);
 void settings_change(struct meta_server *s, const struct request *q);

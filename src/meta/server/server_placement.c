@@ -12,6 +12,7 @@
 #include "common/base/test_rules.h"
 #include "meta/fsm/placement.h"
 #include "meta/server/server_abandon.h"
+#include "meta/server/server_capacity.h"
 
 #define TABLE_WAIT_NS (3 * NS_PER_S) /* for the rest of the configured stores, and for members, once n stores are up */
 #define MOVING_MAX 512               /* groups that move for balance or a drain at once */
@@ -164,13 +165,13 @@ static void table_tick(struct meta_server *s, uint64_t now)
     if (!g || fsm_has_table(s->fsm) || s->lead->first_table.in_flight)
         return;
     st = fsm_stores(s->fsm, &n);
-    ps = tc_calloc(n ? n : 1, sizeof(*ps));
+    ps = capacity_stores(s, &n);
     for (uint32_t i = 0; i < n; i++) {
         if (st[i].state != STORE_REPLACED && st[i].admin != STORE_DRAIN && store_up(s, st[i].store) &&
             store_reached(store_find_health(s, st[i].store)))
             ps[up++] = (struct placement_store){
                 .store = st[i].store, .zone = st[i].zone, .endpoint = st[i].endpoint,
-                .capacity = store_find_health(s, st[i].store)->capacity};
+                .capacity = ps[i].capacity};
     }
     if (up < g->n) {
         s->lead->table_wait_since = 0;
@@ -236,6 +237,15 @@ static enum placement_role role_of(struct meta_server *s, const struct fsm_store
     return h->filled ? PLACEMENT_FULL : PLACEMENT_LIVE;
 }
 
+void placement_describe(struct meta_server *s, const struct fsm_store *st, struct placement_store *ret)
+{
+    const struct meta_store *h = store_find_health(s, st->store);
+
+    *ret = (struct placement_store){.store = st->store, .zone = st->zone, .endpoint = st->endpoint, .capacity = st->capacity,
+                                    .failing = h && h->flags & STORE_DISK_ERROR};
+    ret->role = role_of(s, st, &ret->alive);
+}
+
 bool placement_rebuilds(struct meta_server *s, const struct fsm_store *st)
 {
     bool alive;
@@ -264,6 +274,9 @@ static void plan_take(struct meta_server *s, const struct placement_plan *p)
     }
     l->plan_waiting = p->waiting;
     l->plan_stuck = p->stuck;
+    l->plan_stalled = p->stalled;
+    if (m.n || p->moving > p->stalled)
+        l->space.moved_at = env_now(s->env);
     l->plan_idle = p->n_moves == 0 && p->moving == 0 && p->waiting == 0;
     if (p->n_moves)
         LOG_INFO("meta", "moving placement groups", "begun=%u moving=%u waiting=%u stuck=%u", p->n_moves, p->moving,
@@ -282,15 +295,7 @@ static void plan_make(struct meta_server *s)
     const struct fsm_store *st = fsm_stores(s->fsm, &t.n_stores);
     bool last = true;
 
-    ps = tc_calloc(t.n_stores + 1, sizeof(*ps));
-    for (uint32_t i = 0; i < t.n_stores; i++) {
-        const struct meta_store *h;
-
-        ps[i] = (struct placement_store){.store = st[i].store, .zone = st[i].zone, .endpoint = st[i].endpoint, .capacity = st[i].capacity};
-        ps[i].role = role_of(s, &st[i], &ps[i].alive);
-        h = store_find_health(s, st[i].store);
-        ps[i].failing = h && h->flags & STORE_DISK_ERROR;
-    }
+    ps = capacity_stores(s, &t.n_stores);
     t.stores = ps;
     placement_plan(&t, &p);
     for (uint32_t i = 0; i < t.n_stores; i++) {

@@ -9,6 +9,7 @@
 #include "meta/server/server_internal.h"
 
 #include "common/base/test_rules.h"
+#include "meta/server/server_capacity.h"
 #include "meta/server/server_contention.h"
 
 #define ATTR_BLOCK 4096u
@@ -289,7 +290,7 @@ static void statfs_run(struct meta_server *s, struct request *q)
 {
     const struct genesis *g = fsm_genesis(s->fsm);
     struct statfs_res res = {0};
-    uint64_t total, avail, used, blocks, names;
+    uint64_t total, avail, used, blocks, names, redundant;
 
     if (stores_unheard(s)) { /* their room would count as none */
         read_done(s, q, -TC_E_BACKPRESSURE, NULL, NULL);
@@ -297,13 +298,17 @@ static void statfs_run(struct meta_server *s, struct request *q)
     }
     store_capacity(s, &total, &avail, &used);
     fsm_usage(s->fsm, &res.inodes, &blocks);
-    res.bytes_free = avail / g->n;
+    capacity_available(s, &redundant, &res.bytes_free);
     res.bytes_used = blocks * ATTR_BLOCK;
-    res.bytes_total = res.bytes_used + res.bytes_free; /* the rest of the disks is others', or kept back */
+    res.bytes_total = res.bytes_used + redundant; /* the rest of the disks is others', or kept back */
     fsm_trash_room(s->fsm, &names, &blocks);
     res.bytes_trash = blocks * BLOCK_SIZE;
     res.bytes_unsettled = stores_space_is_settled(s) ? 0 : (total - MIN(total, avail)) / g->n;
     quota_statfs(s, ((const struct statfs_req *)q->msg)->ino, &res);
+    if (res.bytes_free > redundant) { /* df omits the space that lacks a replica, but one full disk must not make fallocate fail. */
+        res.bytes_trash += res.bytes_free - redundant;
+        res.bytes_free = redundant;
+    }
     read_done(s, q, 0, &statfs_res_schema, &res);
 }
 

@@ -8,6 +8,7 @@
 
 #include "common/base/json_any.h"
 #include "meta/server/server_backup.h"
+#include "meta/server/server_capacity.h"
 
 static json_t *num(uint64_t v)
 {
@@ -413,8 +414,9 @@ static void status_stores(struct meta_server *s, json_t *j, json_t *problems)
     if (s->lead && stores_unheard(s))
         json_object_set_new(j, "stores_unheard", json_true());
     if (s->lead)
-        json_object_set_new(j, "placement", json_pack("{s:b,s:o,s:o}", "idle", s->lead->plan_idle, "waiting",
-                                                      num(s->lead->plan_waiting), "stuck", num(s->lead->plan_stuck)));
+        json_object_set_new(j, "placement", json_pack("{s:b,s:o,s:o,s:o}", "idle", s->lead->plan_idle, "waiting",
+                                                      num(s->lead->plan_waiting), "stuck", num(s->lead->plan_stuck),
+                                                      "stalled", num(s->lead->plan_stalled)));
     said = newcomers_json(s);
     json_array_extend(problems, said);
     json_object_set_new(j, "newcomers", said);
@@ -431,16 +433,22 @@ static void status_stores(struct meta_server *s, json_t *j, json_t *problems)
 static void status_pgs(struct meta_server *s, json_t *j, json_t *problems, bool each)
 {
     const struct genesis *g = fsm_genesis(s->fsm);
-    uint64_t total = 0, healthy = 0, degraded = 0, moving = 0, unavailable = 0, too_few = 0;
+    uint64_t total = 0, healthy = 0, degraded = 0, moving = 0, unavailable = 0, too_few = 0, incomplete = 0, no_space = 0;
     json_t *list = each ? json_array() : NULL;
     bool unheard = !s->lead || stores_unheard(s); /* a new leader does not declare data unavailable before it has listened */
     const struct map_pg *p;
 
     for (uint32_t i = 0; (p = fsm_pg(s->fsm, i)); i++) {
-        unsigned up = 0;
+        unsigned up = 0, full = 0, were_full = 0;
 
-        for (unsigned v = 0; v < p->n; v++)
-            up += store_up(s, p->voters[v]);
+        for (unsigned v = 0; v < p->n; v++) {
+            const struct meta_store *h = store_up(s, p->voters[v]) ? store_find_health(s, p->voters[v]) : NULL;
+
+            up += h != NULL;
+            full += h && (h->flags & STORE_FULL);
+            were_full += h && h->was_full;
+        }
+        no_space += full && up - full < g->w;
         total++;
         too_few += p->n < g->w;
         if ((unheard ? p->n : up) < MAX(g->w, g->r))
@@ -449,6 +457,8 @@ static void status_pgs(struct meta_server *s, json_t *j, json_t *problems, bool 
             moving++;
         else if (up < g->n)
             degraded++;
+        else if (were_full && g->w < p->n)
+            incomplete++;
         else
             healthy++;
         if (each) {
@@ -461,9 +471,11 @@ static void status_pgs(struct meta_server *s, json_t *j, json_t *problems, bool 
         }
     }
     json_object_set_new(j, "pgs", json_pack("{s:o,s:o,s:o,s:o,s:o}", "total", num(total), "healthy", num(healthy),
-                                            "degraded", num(degraded), "moving", num(moving), "unavailable",
+                                            "degraded", num(degraded + incomplete), "moving", num(moving), "unavailable",
                                             num(unavailable)));
     set_if(json_object_get(j, "pgs"), "undersized", too_few ? num(too_few) : NULL);
+    set_if(json_object_get(j, "pgs"), "incomplete", incomplete ? num(incomplete) : NULL);
+    json_object_set_new(json_object_get(j, "pgs"), "full", num(no_space));
     if (each)
         json_object_set_new(j, "pg_list", list);
     if (unavailable)
@@ -550,6 +562,7 @@ static void status_leader(struct meta_server *s, json_t *j, const struct replica
     if (s->lead) {
         json_t *quotas = quotas_json(s);
 
+        capacity_status(s, j);
         json_array_extend(problems, quotas);
         json_object_set_new(j, "quotas_over", quotas);
     }

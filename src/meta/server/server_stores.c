@@ -308,6 +308,8 @@ void store_beat(struct meta_server *s, const struct request *q)
     turned = (req->flags ^ h->flags) & STORE_DISK_ERROR;
     h->flags = req->flags;
     h->filled = (h->flags & (STORE_FULL | STORE_NEARLY_FULL)) || (h->filled && h->free < h->capacity / RELIEVED_DIVISOR);
+    h->was_full = (h->flags & STORE_FULL) || (h->was_full && h->behind);
+    s->lead->space.current = false;
     h->disk = req->disk;
     h->clock = req->clock;
     h->has_clock = req->has_clock;

@@ -1,0 +1,241 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Chunks are spread evenly over the placement groups, so a node that holds a given fraction of the groups receives that fraction of all new
+ * data. Every figure here follows from that. Nodes that share a disk are added up under the first of them.
+ */
+#include "meta/fsm/placement_space.h"
+
+#include <math.h>
+
+#include "common/env/vfs.h"
+
+struct disk {
+    double free, used, chunks;
+    double fraction; /* of new data that it receives */
+    double size;
+    uint32_t nodes; /* that are not PLACEMENT_OUT */
+};
+
+static uint64_t to_bytes(double bytes)
+{
+    return isfinite(bytes) && bytes > 0 ? (uint64_t)fmin(bytes, 0x1p62) : 0;
+}
+
+static void count_groups(struct space *s)
+{
+    for (const struct map_pg *g = s->pgs; s->pg_count && g < s->pgs + s->pg_count; g++) {
+        for (uint32_t v = 0; v < (uint32_t)g->n + g->n_next; v++) {
+            uint64_t store = v < g->n ? g->voters[v] : g->next[v - g->n];
+            uint32_t i = placement_find(s->stores, s->n_stores, store);
+
+            if (i < s->n_stores && v < g->n)
+                s->nodes[i].held += 1.0 / s->pg_count;
+            else if (i < s->n_stores && !placement_in_c1(g, store))
+                s->nodes[i].coming += 1.0 / s->pg_count;
+        }
+    }
+    for (uint32_t i = 0; i < s->n_stores && !s->pg_count; i++)
+        s->nodes[i].coming = (double)s->n / s->n_stores;
+}
+
+static void add_up_disks(struct space *s, struct disk *disks)
+{
+    for (uint32_t i = 0; i < s->n_stores; i++) {
+        struct space_node *node = &s->nodes[i];
+        struct disk *d;
+
+        node->first = node->disk ? 0 : i;
+        while (s->nodes[node->first].disk != node->disk)
+            node->first++;
+        d = &disks[node->first];
+        disks[i].free = INFINITY;
+        if (node->total && s->stores[i].alive)
+            d->free = fmin(d->free, (double)node->free);
+        d->used += (double)node->used;
+        d->chunks += (double)node->chunks;
+        d->fraction += node->held + node->coming;
+        d->nodes += s->stores[i].role != PLACEMENT_OUT;
+    }
+    for (uint32_t i = 0; i < s->n_stores; i++) { /* A disk whose nodes are all down counts as it was last reported. */
+        if (s->nodes[i].total && isinf(disks[i].free))
+            disks[i].free = (double)s->nodes[i].free;
+    }
+}
+
+/*
+ * Nodes count their data in whole blocks, which overstates small files, and an inode as VFS_FILE_BYTES of free space, which a sparse chunk
+ * uses up. One factor for all nodes corrects both. Balancing ends where free space is proportional to shares, whatever the factor is, but
+ * it would overshoot and oscillate with too low a factor, so the estimate is an upper bound.
+ */
+static double cost_of_a_byte(const struct space *s, const struct disk *disks)
+{
+    double in_bytes = 1, in_inodes = 0;
+
+    for (uint32_t i = 0; i < s->n_stores; i++) {
+        const struct disk *d = &disks[i];
+        double taken = (double)s->nodes[i].total - d->free;
+
+        if (!d->nodes || d->used == 0 || taken <= 0)
+            continue;
+        in_bytes = fmin(in_bytes, taken / d->used);
+        if (s->nodes[i].few_inodes)
+            in_inodes = fmax(in_inodes, fmin(taken, d->chunks * VFS_FILE_BYTES) / d->used);
+    }
+    return fmax(in_bytes, in_inodes);
+}
+
+/* A node that has not reported is assumed to have as much of its disk to itself as the others have. */
+static void set_sizes(struct space *s, const struct disk *disks)
+{
+    double usable = 1, total = 1;
+
+    for (uint32_t i = 0; i < s->n_stores; i++) {
+        const struct disk *d = &disks[s->nodes[i].first];
+
+        if (!s->nodes[i].total)
+            continue;
+        s->stores[i].capacity = MAX(to_bytes((d->used * s->cost + d->free) / MAX(d->nodes, 1u)), UINT64_C(1));
+        usable += (double)s->stores[i].capacity;
+        total += (double)s->nodes[i].total;
+    }
+    for (uint32_t i = 0; i < s->n_stores; i++) {
+        if (!s->nodes[i].total)
+            s->stores[i].capacity = to_bytes((double)s->stores[i].capacity * usable / total);
+    }
+}
+
+/* The bytes of files that fill the disk of node @i. */
+static double headroom(const struct space *s, const struct disk *disks, uint32_t i)
+{
+    const struct disk *d = i < s->n_stores ? &disks[s->nodes[i].first] : NULL;
+
+    return d && d->fraction > 0 && !s->stores[i].failing ? d->free / d->fraction : INFINITY;
+}
+
+static double quorum_headroom(const struct space *s, const struct disk *disks, const struct map_pg *g)
+{
+    double sorted[PG_VOTERS_MAX] = {0}; /* descending */
+
+    for (uint32_t v = 0; v < g->n; v++) {
+        double bytes = headroom(s, disks, placement_find(s->stores, s->n_stores, g->voters[v]));
+        uint32_t at = v;
+
+        for (; at > 0 && sorted[at - 1] < bytes; at--)
+            sorted[at] = sorted[at - 1];
+        sorted[at] = bytes;
+    }
+    return sorted[s->w - 1];
+}
+
+void space_measure(struct space *s)
+{
+    struct disk *disks = tc_calloc(s->n_stores + 1, sizeof(*disks));
+    double available = INFINITY, writable = INFINITY;
+
+    count_groups(s);
+    add_up_disks(s, disks);
+    s->cost = cost_of_a_byte(s, disks);
+    set_sizes(s, disks);
+    for (uint32_t i = 0; i < s->n_stores; i++)
+        available = fmin(available, headroom(s, disks, i));
+    for (uint32_t pg = 0; pg < s->pg_count && writable > available; pg++)
+        writable = fmin(writable, quorum_headroom(s, disks, &s->pgs[pg]));
+    s->available = to_bytes(available);
+    s->writable = MAX(s->available, to_bytes(writable));
+    free(disks);
+}
+
+/* Each node's data, divided by its fraction of the groups, is an estimate of all data. That of an incomplete node is too low. */
+static double stored(const struct space *s, bool moving, bool incomplete)
+{
+    double used = 0, held = 0, lowest = INFINITY;
+
+    for (uint32_t i = 0; i < s->n_stores; i++) {
+        const struct space_node *node = &s->nodes[i];
+
+        if (!node->total || !s->stores[i].alive || node->held == 0 || (node->incomplete && !incomplete))
+            continue;
+        used += (double)node->used;
+        held += node->held;
+        lowest = fmin(lowest, (double)node->used / node->held);
+    }
+    return held == 0 ? 0 : s->cost * (moving ? lowest : used / held);
+}
+
+struct space_outlook space_outlook(const struct space *s, bool moving)
+{
+    struct placement_seat *seats = placement_seats(s->stores, s->n_stores, s->n);
+    struct disk *disks = tc_calloc(s->n_stores + 1, sizeof(*disks));
+    double usable = INFINITY, complete = 0, size = 0, replicas = 0;
+
+    for (uint32_t i = 0; i < s->n_stores; i++) {
+        disks[s->nodes[i].first].fraction += seats[i].share;
+        disks[s->nodes[i].first].size += seats[i].share > 0 ? (double)(placement_weight(s->stores[i].capacity) << 20) : 0;
+    }
+    for (const struct disk *d = disks; d < disks + s->n_stores; d++) {
+        if (d->fraction == 0)
+            continue;
+        if (d->fraction * s->pg_count >= 1) { /* A smaller share is not worth one group. */
+            usable = fmin(usable, d->size / d->fraction);
+            complete = fmax(complete, d->size / d->fraction);
+        }
+        size += d->size;
+        replicas += d->fraction;
+    }
+    free(disks);
+    free(seats);
+    return (struct space_outlook){.usable = to_bytes(usable), .stranded = to_bytes(size - replicas * usable), .complete = to_bytes(complete),
+                                  .stored = to_bytes(fmax(stored(s, moving, false), stored(s, moving, true)))};
+}
+
+/* With a zone for each replica, a zone can use @usable bytes at most. Filling up the smallest zones takes the fewest disks. */
+static void needs_of_zones(const struct space *s, const struct placement_seat *seats, double *sizes, double usable, uint64_t *ret_bytes)
+{
+    double lacking = s->n * usable;
+
+    for (uint32_t i = 0; i < s->n_stores; i++)
+        lacking -= fmin(sizes[i], usable);
+    while (lacking > usable / 1000) {
+        double *smallest = &usable;
+        uint32_t node = 0;
+
+        for (uint32_t i = 0; i < s->n_stores; i++) {
+            if (seats[i].share > 0 && sizes[seats[i].zone] < *smallest) {
+                smallest = &sizes[seats[i].zone];
+                node = i;
+            }
+        }
+        if (smallest == &usable)
+            return;
+        ret_bytes[node] = to_bytes(fmin(lacking, usable - *smallest));
+        lacking -= usable - *smallest;
+        *smallest = usable;
+    }
+}
+
+bool space_needs(const struct space *s, uint64_t usable, uint64_t *ret_bytes)
+{
+    struct placement_seat *seats = placement_seats(s->stores, s->n_stores, s->n);
+    double *sizes = tc_calloc(s->n_stores + 1, sizeof(*sizes)); /* of zones */
+    uint32_t zones = 0;
+    bool racks = false;
+
+    for (uint32_t i = 0; i < s->n_stores; i++) {
+        ret_bytes[i] = 0;
+        if (seats[i].share == 0)
+            continue;
+        zones += sizes[seats[i].zone] == 0;
+        racks = racks || seats[i].machine != seats[i].zone;
+        sizes[seats[i].zone] += (double)(placement_weight(s->stores[i].capacity) << 20);
+    }
+    if (zones >= s->n)
+        needs_of_zones(s, seats, sizes, (double)usable, ret_bytes);
+    for (uint32_t i = 0; i < s->n_stores && zones < s->n; i++) { /* Otherwise each disk needs a companion to carry its present share. */
+        double size = (double)s->stores[i].capacity, lacking = (double)usable * seats[i].share - size;
+
+        ret_bytes[i] = lacking > size / 1000 ? to_bytes(lacking) : 0;
+    }
+    free(sizes);
+    free(seats);
+    return zones >= s->n && !racks;
+}

@@ -1,0 +1,196 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Derives the planner's weights, the figures of statfs and the capacity advice of status from the storage nodes' heartbeats. */
+#include "meta/server/server_capacity.h"
+
+#include <jansson.h>
+#include <math.h>
+
+#include "meta/fsm/placement_space.h"
+#include "meta/server/server_internal.h"
+
+#define DRIFT_NS (5 * NS_PER_S)      /* A node's figures disagree for about this long after writes and deletions. */
+#define LEFTOVERS_NS (40 * NS_PER_S) /* Nodes delete their former replicas within this time. */
+#define FILL_WARNING 0.85
+#define FILL_TARGET 0.70 /* Following the advice leads to this level. */
+#define CROWDED_DIVISOR 4u /* A node that can use less of its disk than this part is nearly full even at FILL_TARGET. */
+
+static struct space space_now(struct meta_server *s)
+{
+    const struct genesis *g = fsm_genesis(s->fsm);
+    struct space space = {.n = g->n, .w = g->w, .pgs = fsm_pg(s->fsm, 0), .pg_count = fsm_has_table(s->fsm) ? g->pg_count : 0};
+    const struct fsm_store *st = fsm_stores(s->fsm, &space.n_stores);
+
+    space.stores = tc_calloc(space.n_stores + 1, sizeof(*space.stores));
+    space.nodes = tc_calloc(space.n_stores + 1, sizeof(*space.nodes));
+    for (uint32_t i = 0; i < space.n_stores; i++) {
+        const struct meta_store *h = store_find_health(s, st[i].store);
+
+        placement_describe(s, &st[i], &space.stores[i]);
+        if (h && h->capacity)
+            space.nodes[i] = (struct space_node){.disk = h->disk, .total = h->capacity, .free = h->free, .used = h->used,
+                                                 .chunks = h->chunks, .few_inodes = h->flags & STORE_FEW_FILES, .incomplete = h->was_full};
+    }
+    space_measure(&space);
+    return space;
+}
+
+static void space_fini(struct space *space)
+{
+    free(space->stores);
+    free(space->nodes);
+}
+
+/*
+ * Other programs make the usable sizes fluctuate, and every change of the weights moves data. The weights are therefore renewed only when
+ * one has been off for a while, by an amount that matters for its node's free space. They are renewed together, to stay comparable.
+ */
+static bool weights_are_due(struct meta_server *s, const struct space *space)
+{
+    uint64_t now = env_now(s->env), *since = &s->lead->space.drifting_since;
+    bool drifting = false;
+
+    for (uint32_t i = 0; i < space->n_stores; i++) {
+        const struct meta_store *h = store_find_health(s, space->stores[i].store);
+        uint64_t size = space->stores[i].capacity;
+
+        if (!space->nodes[i].total || space->stores[i].role == PLACEMENT_OUT)
+            continue;
+        if (h->weighed_at <= s->lead->began)
+            return true;
+        drifting = drifting || MAX(size, h->weight) - MIN(size, h->weight) > MAX(MIN(h->free, size) / 16, size / 64);
+    }
+    *since = !drifting ? 0 : *since ? *since : now;
+    return drifting && now - *since >= DRIFT_NS;
+}
+
+struct placement_store *capacity_stores(struct meta_server *s, uint32_t *ret_n)
+{
+    struct space space = space_now(s);
+    bool renew = weights_are_due(s, &space);
+
+    for (uint32_t i = 0; i < space.n_stores; i++) {
+        struct meta_store *h = store_find_health(s, space.stores[i].store);
+
+        if (!space.nodes[i].total)
+            continue;
+        if (renew) {
+            h->weight = space.stores[i].capacity;
+            h->weighed_at = env_now(s->env);
+            s->lead->space.drifting_since = 0;
+        }
+        space.stores[i].capacity = h->weight;
+    }
+    free(space.nodes);
+    *ret_n = space.n_stores;
+    return space.stores;
+}
+
+void capacity_available(struct meta_server *s, uint64_t *ret_available, uint64_t *ret_writable)
+{
+    struct lead *l = s->lead;
+
+    if (!l->space.current) {
+        struct space space = space_now(s);
+
+        l->space.available = space.available;
+        l->space.writable = space.writable;
+        l->space.current = true;
+        space_fini(&space);
+    }
+    *ret_available = l->space.available;
+    *ret_writable = l->space.writable;
+}
+
+/* ---- status ---- */
+
+static json_t *bytes_json(double bytes)
+{
+    return json_integer((json_int_t)fmin(fmax(bytes, 0), 0x1p62));
+}
+
+/* The disks that would raise the usable capacity to @usable. */
+static json_t *growth_json(struct meta_server *s, const struct space *space, double usable)
+{
+    uint64_t *bytes = tc_calloc(space->n_stores + 1, sizeof(*bytes));
+    bool anywhere = space_needs(space, (uint64_t)fmin(usable, 0x1p62), bytes);
+    json_t *disks = json_array();
+
+    for (uint32_t i = 0; i < space->n_stores; i++) {
+        if (bytes[i])
+            json_array_append_new(disks, json_pack("{s:I, s:o}", "beside", (json_int_t)fsm_store(s->fsm, space->stores[i].store)->node,
+                                                   "bytes", bytes_json((double)bytes[i])));
+    }
+    free(bytes);
+    return json_pack("{s:o, s:o, s:b}", "usable", bytes_json(usable), "disks", disks, "new_servers", anywhere);
+}
+
+static bool is_crowded(const struct space *space, uint32_t i)
+{
+    uint64_t size = 0;
+
+    for (uint32_t k = 0; k < space->n_stores; k++)
+        size += space->nodes[k].first == space->nodes[i].first ? space->stores[k].capacity : 0;
+    return size < space->nodes[i].total / CROWDED_DIVISOR;
+}
+
+/* The highest fill level among the nodes that Tercet's own data has made nearly full, or 0. */
+static double fullest_node(const struct space *space, double trash)
+{
+    double most = 0;
+
+    for (uint32_t i = 0; i < space->n_stores; i++) {
+        const struct space_node *node = &space->nodes[i];
+
+        if (space->stores[i].role == PLACEMENT_FULL && !is_crowded(space, i))
+            most = fmax(most, ((double)node->used * space->cost - trash * node->held) / (double)space->stores[i].capacity);
+    }
+    return most;
+}
+
+/* The trash does not count, because it gives way. While data moves, the cluster is judged by the placement that it is heading for. */
+static void add_fill(struct meta_server *s, const struct space *space, const struct space_outlook *o, bool moving, json_t *capacity)
+{
+    uint64_t names, blocks;
+    double trash, live, fill, fullest = 0;
+
+    fsm_trash_room(s->fsm, &names, &blocks);
+    trash = (double)blocks * BLOCK_SIZE * space->cost;
+    live = fmax((double)o->stored - trash, 0);
+    fill = live / (double)o->usable;
+    if (!moving) {
+        fullest = fullest_node(space, trash);
+        fill = fmax(fmax(fill, fullest), live / (double)(o->stored + space->available + 1));
+    }
+    json_object_set_new(capacity, "percent_full", json_integer((json_int_t)(100 * fmin(fill, 1) + 0.5)));
+    if (fill < FILL_WARNING && fullest <= FILL_TARGET)
+        return;
+    json_object_set_new(capacity, "excess", bytes_json(live * (1 - FILL_TARGET / fill) / space->cost));
+    json_object_set_new(capacity, "to_relieve", growth_json(s, space, (double)o->usable * fill / FILL_TARGET));
+}
+
+void capacity_status(struct meta_server *s, json_t *doc)
+{
+    const struct lead *l = s->lead;
+    json_t *capacity = json_object_get(doc, "capacity");
+    struct space space = space_now(s);
+    bool moving = l->space.moved_at && env_now(s->env) - l->space.moved_at < LEFTOVERS_NS;
+    struct space_outlook o = space_outlook(&space, moving);
+
+    for (uint32_t i = 0; i < space.n_stores; i++) {
+        if (space.nodes[i].total)
+            json_object_update_new(json_array_get(json_object_get(doc, "stores"), i),
+                                   json_pack("{s:o, s:b}", "usable", bytes_json((double)space.stores[i].capacity), "crowded",
+                                             is_crowded(&space, i)));
+    }
+    if (o.usable && !stores_unheard(s)) {
+        bool stranded = o.stranded > o.usable / 100; /* Less than that is rounding. */
+
+        json_object_update_new(capacity, json_pack("{s:o, s:o, s:o}", "usable", bytes_json((double)o.usable), "available",
+                                                   bytes_json((double)space.available), "stranded",
+                                                   bytes_json(stranded ? (double)o.stranded : 0)));
+        if (stranded)
+            json_object_set_new(capacity, "to_use_stranded", growth_json(s, &space, (double)o.complete));
+        add_fill(s, &space, &o, moving, capacity);
+    }
+    space_fini(&space);
+}

@@ -1,0 +1,15 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The leader's view of the cluster's space. These functions need s->lead. */
+#pragma once
+
+#include "meta/fsm/placement.h"
+
+struct json_t;
+struct meta_server;
+
+/* Returns the planner's input for each of fsm_stores(), with its usable size as its capacity. The caller frees the array. */
+struct placement_store *capacity_stores(struct meta_server *s, uint32_t *ret_n);
+/* The bytes of files that can be written with full redundancy, and that can be written at all. */
+void capacity_available(struct meta_server *s, uint64_t *ret_available, uint64_t *ret_writable);
+/* Adds the usable space, and what would increase it, to `capacity` and `stores` of the status document @doc. */
+void capacity_status(struct meta_server *s, struct json_t *doc);
