@@ -24,6 +24,7 @@ admin_lib = static_library('tc_admin', files(
   'report_clocks.c',
   'report_headline.c', 'report_hosts.c',
   'report_members.c',
+  'report_space.c',
   'report_stores.c',
   'rpc.c',
   'scrub.c',

@@ -40,6 +40,8 @@ void report_conclude(struct report *r);
 json_t *report_json(const struct report *r);
 /* Everything that is wrong with the members. */
 void report_members(struct report *r);
+/* Full disks, a cluster that is filling up, and stranded space. Needs r->leader. */
+void report_space(struct report *r);
 void report_clocks(struct report *r);
 /* The list `clocks` of the document: {kind, id, endpoint, source, ...} each. The caller's. */
 json_t *report_clocks_json(const struct report *r);

@@ -73,6 +73,8 @@ char *report_headline(const struct report *r)
     else if (unavailable)
         line = tc_asprintf("%s is unavailable: %s", unavailable == total ? "Data" : "Some data",
                            down ? down : "too few storage nodes respond");
+    else if (json_u64(pgs, "full", 0) && !down)
+        line = tc_strdup("Data can be read, but writes fail: disks are full");
     else if (report_severity(json_array_get(r->problems, 0)) == SEVERITY_ERROR)
         line = tc_strdup("Some reads or writes may fail: see the errors below");
     else if (json_is_true(json_object_get(r->leader, "stores_unheard")))

@@ -24,22 +24,6 @@ static void check_aside(struct report *r, const json_t *s, uint64_t node, const 
     free(cure);
 }
 
-/* So many stores are full that some write finds no quorum of others. */
-static bool full_stops(const struct report *r)
-{
-    uint64_t n = json_u64(r->leader, "n", 0), w = json_u64(r->leader, "w", 0), full = 0;
-    const json_t *s;
-    size_t i;
-
-    json_array_foreach(json_object_get(r->leader, "stores"), i, s)
-    {
-        const char *state = json_text(s, "state", "");
-
-        full += strcmp(state, "replaced") != 0 && (node_has_flag(s, "full") || strcmp(state, "down") == 0);
-    }
-    return full > n - MIN(n, w);
-}
-
 /* What a node that is behind waits for. The caller frees. */
 static char *catch_up(const struct report *r)
 {
@@ -57,26 +41,6 @@ static char *catch_up(const struct report *r)
     if (!n || !json_u64(json_object_get(r->leader, "pgs"), "unavailable", 0))
         return tc_strdup("no action is needed; it catches up automatically");
     return tc_asprintf("it cannot catch up completely until storage node%s %s %s back up", n > 1 ? "s" : "", who, n > 1 ? "are" : "is");
-}
-
-static void check_room(struct report *r, const json_t *s, uint64_t node, const char *endpoint)
-{
-    bool files = node_has_flag(s, "few_files");
-    const char *cure = files ? "delete files, or recreate its filesystem with more inodes (`mkfs.ext4 -i 65536`)"
-                             : "delete files, add storage nodes or install a larger disk";
-    char *then;
-
-    if (node_has_flag(s, "full")) {
-        bool stops = full_stops(r);
-
-        then = tc_asprintf("%s; %s", cure, stops ? "until then, writes fail with ENOSPC" : "writes continue on the other nodes");
-        report_problem(r, stops ? SEVERITY_ERROR : SEVERITY_WARNING, then, "the disk of storage node %" PRIu64 " (%s) %s", node, endpoint,
-                       files ? "has no inodes left" : "is full");
-        free(then);
-    } else if (node_has_flag(s, "nearly_full")) {
-        report_problem(r, SEVERITY_WARNING, cure, "the disk of storage node %" PRIu64 " (%s) %s", node, endpoint,
-                       files ? "has few inodes left" : "is nearly full");
-    }
 }
 
 static void check_store(struct report *r, const json_t *s)
@@ -100,7 +64,6 @@ static void check_store(struct report *r, const json_t *s)
     if (node_has_flag(s, "disk_error"))
         report_problem(r, SEVERITY_WARNING, "replace the disk: stop the node, mount a new disk at the same path and start the node again",
                 "storage node %" PRIu64 " (%s) reports disk errors", node, endpoint);
-    check_room(r, s, node, endpoint);
     if (json_u64(json_object_get(s, "scrub"), "unrepaired", 0))
         report_problem(r, SEVERITY_ERROR, "start any storage nodes that are down; if all are up, `tercet verify FILE` shows whether a file "
                        "has lost data",
@@ -111,7 +74,7 @@ static void check_store(struct report *r, const json_t *s)
     if (behind > 0) {
         uint64_t groups = json_u64(s, "behind_groups", 0), chunks = node_chunks_behind(s);
 
-        cure = catch_up(r);
+        cure = node_has_flag(s, "full") ? tc_strdup("it catches up once it has free space") : catch_up(r);
         if (groups)
             report_problem(r, SEVERITY_WARNING, cure, "storage node %" PRIu64 " (%s) is catching up: %" PRIu64 " placement group%s left "
                            "to check, and %" PRIu64 " chunk%s known to be outdated", node, endpoint, groups, plural(groups), chunks,
@@ -177,7 +140,7 @@ static void check_stores(struct report *r)
     json_t *same = same_address(json_object_get(r->leader, "stores"));
     const json_t *stores = json_object_get(r->leader, "stores"), *pgs = json_object_get(r->leader, "pgs"), *s;
     uint64_t n = json_u64(r->leader, "n", 0), unclean = json_u64(r->leader, "unclean", 0), newest = 0;
-    uint64_t undersized = json_u64(pgs, "undersized", 0);
+    uint64_t undersized = json_u64(pgs, "undersized", 0), degraded = json_u64(pgs, "degraded", 0) - json_u64(pgs, "incomplete", 0);
     size_t i, present = 0;
 
     if (json_is_true(json_object_get(r->leader, "refuses_new")))
@@ -220,13 +183,15 @@ static void check_stores(struct report *r)
                        "blocked. If their disks are permanently lost, `tercet recover` shows how to continue without them",
                 "%" PRIu64 " of %" PRIu64 " placement groups have no quorum", json_u64(pgs, "unavailable", 0) - undersized,
                 json_u64(pgs, "total", 0));
-    if (json_u64(pgs, "degraded", 0) > 0 && !json_is_true(json_object_get(r->leader, "stores_unheard")))
+    if (degraded > 0 && !json_is_true(json_object_get(r->leader, "stores_unheard")))
         report_problem(r, SEVERITY_WARNING, present < n ? "add servers with `tercet join` before another one fails"
                                                         : "start or replace the storage nodes that are down before another one fails",
-                "%" PRIu64 " of %" PRIu64 " placement groups are degraded (missing a replica)", json_u64(pgs, "degraded", 0),
+                "%" PRIu64 " of %" PRIu64 " placement groups are degraded (missing a replica)", degraded,
                 json_u64(pgs, "total", 0));
     if (json_u64(pgs, "moving", 0) > 0)
-        report_problem(r, SEVERITY_WARNING, "no action is needed; the data is copied in the background",
+        report_problem(r, SEVERITY_WARNING, json_u64(json_object_get(r->leader, "placement"), "stalled", 0)
+                           ? "some of the new nodes are short of space; the copying completes once they have enough"
+                           : "no action is needed; the data is copied in the background",
                        "%" PRIu64 " placement groups are moving to other storage nodes",
                 json_u64(pgs, "moving", 0));
     if (unclean > 0)
@@ -285,6 +250,7 @@ void report_conclude(struct report *r)
     r->tolerance = tolerance_of(r->leader, &r->s);
     report_members(r);
     if (r->leader) {
+        report_space(r);
         check_stores(r);
         if (r->tolerance.level == TOLERANCE_AT_RISK)
             report_problem(r, SEVERITY_WARNING, r->tolerance.action, "%s", r->tolerance.text);

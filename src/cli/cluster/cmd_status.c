@@ -88,6 +88,19 @@ static void print_tolerance(const struct tolerance *t)
            text);
 }
 
+static void print_capacity(const json_t *capacity)
+{
+    char available[16], size[16];
+
+    if (!json_object_get(capacity, "usable"))
+        return;
+    printf("  Capacity:          %s available of %s usable (%" PRIu64 "%% full)", format_bytes(json_u64(capacity, "available", 0), available),
+           format_bytes(json_u64(capacity, "usable", 0), size), json_u64(capacity, "percent_full", 0));
+    if (json_u64(capacity, "stranded", 0))
+        printf("; %s of disk space is stranded", format_bytes(json_u64(capacity, "stranded", 0), size));
+    putchar('\n');
+}
+
 static void print_cluster(const json_t *leader, const struct tolerance *tolerance)
 {
     const json_t *pgs = json_object_get(leader, "pgs"), *snapshots = json_object_get(leader, "snapshots");
@@ -103,6 +116,7 @@ static void print_cluster(const json_t *leader, const struct tolerance *toleranc
     printf("  Placement groups:  %" PRIu64 " (%" PRIu64 " healthy, %" PRIu64 " degraded, %" PRIu64 " moving, %" PRIu64 " unavailable)\n",
            json_u64(pgs, "total", 0), json_u64(pgs, "healthy", 0), json_u64(pgs, "degraded", 0), json_u64(pgs, "moving", 0),
            json_u64(pgs, "unavailable", 0));
+    print_capacity(json_object_get(leader, "capacity"));
     printf("  Data:              %s in %s inode%s\n", format_bytes(json_u64(leader, "bytes", 0), size), format_count(inodes, count),
            plural(inodes));
     if (deleted)
