@@ -3,6 +3,7 @@ storage_lib = static_library('tc_storage', files(
   'chunks/chunk_batch.c',
   'chunks/chunk_damage.c',
   'chunks/chunk_digests.c',
+  'chunks/chunk_fast.c',
   'chunks/chunk_file.c',
   'chunks/chunk_index.c',
   'chunks/chunk_merge.c',

@@ -136,14 +136,19 @@ static enum watched watched_as(const struct chunk_store *cs, const struct env_qu
 void cs_job(struct chunk_store *cs, struct env_queue *q, struct env_job *j)
 {
     cs->busy++;
-    watch_begin(cs, watched_as(cs, q));
+    watch_begin(&cs->watch, watched_as(cs, q));
     env_job_submit(cs->env, q, j);
 }
 
 void cs_job_done(struct chunk_store *cs, struct env_job *j)
 {
     cs->busy--;
-    watch_end(cs, watched_as(cs, j->queue));
+    watch_end(&cs->watch, watched_as(cs, j->queue));
+}
+
+static struct watch *journal_watch(struct chunk_store *cs)
+{
+    return cs->opt.fast_dir ? &cs->fast_watch : &cs->watch;
 }
 
 int cs_append(struct chunk_store *cs, const struct iovec *iov, int n, struct journal_req *req)
@@ -152,7 +157,7 @@ int cs_append(struct chunk_store *cs, const struct iovec *iov, int n, struct jou
 
     if (r == 0) {
         cs->busy++;
-        watch_begin(cs, WATCH_SYNCS);
+        watch_begin(journal_watch(cs), WATCH_SYNCS);
     }
     return r;
 }
@@ -160,7 +165,7 @@ int cs_append(struct chunk_store *cs, const struct iovec *iov, int n, struct jou
 void cs_append_done(struct chunk_store *cs)
 {
     cs->busy--;
-    watch_end(cs, WATCH_SYNCS);
+    watch_end(journal_watch(cs), WATCH_SYNCS);
 }
 
 /* ---- syncs ------------------------------------------------------------------------------------------------- */

@@ -23,6 +23,7 @@
 #include <uthash.h>
 #include <utlist.h>
 
+#include "storage/chunks/chunk_fast.h"
 #include "storage/chunks/chunk_store.h"
 
 #define PACKED_BLOCKS 16          /* chunks up to this many blocks stay in the kv */
@@ -181,6 +182,8 @@ struct watch_kind { /* times are those of the watch's clock */
     struct env_job job;
 };
 struct watch {
+    struct chunk_store *cs;
+    const char *dir; /* on the device that it watches */
     struct watch_kind kinds[WATCHED];
     uint64_t clock; /* time while this process could see what ends ... */
     uint64_t last;  /* ... as of this env_now() */
@@ -285,6 +288,8 @@ struct chunk_store {
     uint64_t hour;           /* ... at this time */
     bool disk_error;
     struct watch watch;
+    struct fast_space fast;
+    struct watch fast_watch; /* used only with opt.fast_dir */
     struct past past;
 };
 
@@ -296,7 +301,7 @@ void cs_unreadable(struct chunk_store *cs, uint32_t blocks); /* chunk_damage.c *
 /* Less is free than what is kept for the store's own records. */
 static inline bool cs_short(const struct chunk_store *cs)
 {
-    return cs->space_free < cs->reserve;
+    return cs->space_free < cs->reserve || fast_space_below(cs, 0);
 }
 /* By how much the chunks that cannot be evicted overfill the cache. This counts as pending data, since a merge releases both. */
 static inline uint64_t cs_cache_excess(const struct chunk_store *cs)
@@ -470,11 +475,11 @@ void merge_timer_fire(struct env_timer *t);
 void merge_free(struct chunk_store *cs);
 
 /* chunk_watch.c */
-void watch_open(struct chunk_store *cs);
-void watch_files(struct chunk_store *cs); /* blocking: makes what is asked for in doubt */
-void watch_close(struct chunk_store *cs);
-void watch_begin(struct chunk_store *cs, enum watched kind);
-void watch_end(struct chunk_store *cs, enum watched kind);
+void watch_open(struct watch *w, struct chunk_store *cs, const char *dir);
+void watch_files(struct watch *w, const char *name); /* blocking: makes what is asked for in doubt */
+void watch_close(struct watch *w);
+void watch_begin(struct watch *w, enum watched kind);
+void watch_end(struct watch *w, enum watched kind);
 
 /* chunk_sweep.c */
 void sweep_open(struct chunk_store *cs);

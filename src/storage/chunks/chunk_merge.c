@@ -445,7 +445,8 @@ static bool flush_due(const struct chunk_store *cs)
         struct kv_stats kv;
 
         kv_stats(cs->kv, &kv);
-        return cs->checkpoint_wanted || journal_bytes(cs->journal) > segment || kv.unflushed > ballast_flush(cs->space_total);
+        return cs->checkpoint_wanted || journal_bytes(cs->journal) > segment ||
+               kv.unflushed > ballast_flush(cs->opt.fast_dir ? cs->fast.total : cs->space_total);
     }
     return cs->checkpoint_wanted || journal_bytes(cs->journal) > 4 * segment;
 }

@@ -67,7 +67,7 @@ int cs_no_space(struct chunk_store *cs, uint64_t bytes, bool rewrite)
 {
     uint64_t kept = rewrite ? MIN(cs->reserve, ballast_size(cs->space_total)) / 2 : cs->reserve, now = env_now(cs->env);
 
-    if (cs->space_free >= kept + cs->sharing * (cs->space_taken + bytes)) {
+    if (cs->space_free >= kept + cs->sharing * (cs->space_taken + bytes) && fast_space_admits(cs, bytes, rewrite)) {
         cs->space_taken += bytes;
         return 0;
     }
@@ -95,10 +95,11 @@ static void space_set(struct chunk_store *cs, const struct vfs_disk *d)
         cs->reserve = MAX(cs->reserve, ballast_size(total) + ballast_size(total) / 4);
     kv_stats(cs->kv, &kv);
     cs->space_taken = cs->pending_bytes + kv.unflushed; /* will take its place yet */
-    if (avail > cs->reserve + SPACE_ENOUGH)
+    fast_space_update(cs);
+    if (avail > cs->reserve + SPACE_ENOUGH && !fast_space_below(cs, SPACE_ENOUGH))
         cs->short_since = 0;
     if (cs->journal)
-        journal_save_room(cs->journal, avail < cs->reserve + SPACE_ENOUGH);
+        journal_save_room(cs->journal, avail < cs->reserve + SPACE_ENOUGH || fast_space_below(cs, SPACE_ENOUGH));
 }
 
 static void space_run(struct env_job *j)
@@ -107,6 +108,7 @@ static void space_run(struct env_job *j)
 
     if (vfs_disk(cs->vfs, cs->dir, &cs->space_new) < 0)
         cs->space_new.total = 0;
+    fast_space_measure(cs);
 }
 
 static void space_done(struct env_job *j)
@@ -145,7 +147,7 @@ static int make_dirs(struct chunk_store *cs)
     int r = vfs_make_dir(cs->vfs, cs->dir);
 
     if (r == 0)
-        r = vfs_mkdir(cs->vfs, data);
+        r = cs->opt.fast_dir ? vfs_make_dir(cs->vfs, data) : vfs_mkdir(cs->vfs, data);
     for (int i = 0; i < FILE_DIRS && r == 0; i++) {
         cs->file_dirs[i] = tc_asprintf("%s/%02x", data, i);
         r = vfs_mkdir(cs->vfs, cs->file_dirs[i]);
@@ -167,13 +169,15 @@ static void init(struct chunk_store *cs, struct env *env, const struct chunk_sto
     storage_budget_complete(&cs->opt.memory);
     cs->dir = tc_strdup(opt->dir);
     cs->opt.dir = cs->dir;
-    cs->kv_dir = tc_asprintf("%s/kv", cs->dir);
-    cs->journal_dir = tc_asprintf("%s/journal", cs->dir);
+    cs->kv_dir = tc_asprintf("%s/kv", opt->fast_dir ? opt->fast_dir : cs->dir);
+    cs->journal_dir = tc_asprintf("%s/journal", opt->fast_dir ? opt->fast_dir : cs->dir);
     cs->fail_task.fn = fail_task;
     cs->merge_timer.fn = merge_timer_fire;
     cs->space_timer.fn = space_fire;
     cs->direct_writes.cs = cs->merge_writes.cs = cs;
-    watch_open(cs);
+    watch_open(&cs->watch, cs, cs->dir);
+    if (opt->fast_dir)
+        watch_open(&cs->fast_watch, cs, opt->fast_dir);
     for (int i = 0; i < FILE_DIRS; i++)
         cs->dirs[i].cs = cs;
     env_queue_init(env, &cs->disk, false);
@@ -194,6 +198,7 @@ static int open_state(struct chunk_store *cs)
         r = vfs_disk(cs->vfs, cs->dir, &space);
     if (r < 0)
         return r;
+    fast_space_measure(cs);
     space_set(cs, &space);
     kv_on_progress(cs->kv, cs->opt.progress, cs->opt.progress_arg);
     cs->batch = kv_batch_new(cs->kv);
@@ -202,7 +207,9 @@ static int open_state(struct chunk_store *cs)
         r = digests_open(cs);
     if (r < 0)
         return r;
-    watch_files(cs);
+    watch_files(&cs->watch, "data/probe");
+    if (cs->opt.fast_dir)
+        watch_files(&cs->fast_watch, "probe");
     cs->flushed = cs->applied;
     r = journal_open(cs->env, cs->journal_dir, &cs->opt.journal, rec_replay, cs, &damage, &cs->journal);
     if (r == -TC_E_DAMAGED)
@@ -252,7 +259,9 @@ void chunk_store_close(struct chunk_store *cs)
     env_timer_cancel(cs->env, &cs->merge_timer);
     env_timer_cancel(cs->env, &cs->space_timer);
     env_defer_cancel(cs->env, &cs->fail_task);
-    watch_close(cs);
+    watch_close(&cs->watch);
+    if (cs->opt.fast_dir)
+        watch_close(&cs->fast_watch);
     sweep_close(cs);
     past_close(&cs->past);
     merge_free(cs);
@@ -304,8 +313,9 @@ void chunk_store_stats(const struct chunk_store *cs, struct chunk_store_stats *s
         .writes = cs->writes,
         .reads = cs->reads,
         .unreadable = cs->unreadable,
-        .disk_error = cs->disk_error || cs->watch.hangs,
+        .disk_error = cs->disk_error || cs->watch.hangs || cs->fast_watch.hangs,
     };
+    fast_space_report(cs, st);
 }
 
 void chunk_store_sharing(struct chunk_store *cs, uint32_t stores)

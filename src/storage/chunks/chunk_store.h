@@ -34,6 +34,7 @@ struct chunk_pair { /* newest (size, mtime) and the version it belongs to; epoch
 
 struct chunk_store_options {
     const char *dir;
+    const char *fast_dir; /* an existing directory on another device for the journal and the index, or NULL; borrowed */
     int (*kv_open)(void *arg, struct env *env, const char *path, struct kv **ret_kv); /* NULL: RocksDB */
     void *kv_arg;
     struct journal_options journal;
@@ -263,12 +264,15 @@ struct chunk_store_stats {
     uint64_t writes, reads;    /* items */
     uint64_t unreadable;       /* blocks that the disk did not give: of those found damaged */
     bool disk_error;
+    uint64_t fast_total, fast_free; /* like total and free, for the fast device; 0 without one */
+    bool fast_limits;               /* The fast device is nearly full, so `free` is its free space. */
 };
 const struct stats_hist *chunk_store_syncs(const struct chunk_store *cs); /* how long syncs of its journal took */
 void chunk_store_stats(const struct chunk_store *cs, struct chunk_store_stats *ret_stats);
 
 /* So many stores are on this disk, this one among them: each takes in as much as the others, until the disk is measured. */
 void chunk_store_sharing(struct chunk_store *cs, uint32_t stores);
+void chunk_store_fast_sharing(struct chunk_store *cs, uint32_t others); /* the same for the fast device, not counting this store */
 
 /* Whether trims and drops should pause, because the index entries that they have changed wait in memory for a merge. */
 bool chunk_store_congested(const struct chunk_store *cs);

@@ -23,6 +23,8 @@
  * An idle node writes nothing. It reads the probe block every IDLE_NS, so that a dead disk does not pass for a replica until
  * somebody needs it. Nobody waits for that read, so it is given OWN_NS, which is enough for a drive to spin up.
  *
+ * A fast device has a watch of its own, so that progress on one device cannot hide that the other one hangs.
+ *
  * Time counts between looks, each for no more than LOOK_MAX_NS: while the machine was suspended, or the process
  * stopped, no disk was waited for.
  */
@@ -44,10 +46,9 @@
 
 /* ---- the clock --------------------------------------------------------------------------------------------- */
 
-static void look(struct chunk_store *cs)
+static void look(struct watch *w)
 {
-    struct watch *w = &cs->watch;
-    uint64_t now = env_now(cs->env);
+    uint64_t now = env_now(w->cs->env);
 
     w->clock += MIN(now - w->last, (uint64_t)LOOK_MAX_NS);
     w->last = now;
@@ -152,29 +153,27 @@ static bool alone_slow(const struct watch *w, const struct watch_kind *k)
     return stuck(w, other) < OTHER_NS && (!at || w->clock - at >= OTHER_NS);
 }
 
-static void judge(struct chunk_store *cs)
+static void judge(struct watch *w)
 {
-    struct watch *w = &cs->watch;
     bool hangs = left(w) == 0;
 
     if (hangs == w->hangs)
         return;
     w->hangs = hangs;
     if (hangs)
-        LOG_ERR("storage", "the disk is hung: I/O requests are not completing", "dir=%s syncs_ms=%llu reads_ms=%llu", cs->dir,
+        LOG_ERR("storage", "the disk is hung: I/O requests are not completing", "dir=%s syncs_ms=%llu reads_ms=%llu", w->dir,
                 (unsigned long long)(stuck(w, WATCH_SYNCS) / NS_PER_MS), (unsigned long long)(stuck(w, WATCH_FILES) / NS_PER_MS));
     else
-        LOG_WARN("storage", "the disk is responding again", "dir=%s", cs->dir);
-    if (cs->opt.hangs)
-        cs->opt.hangs(cs->opt.hangs_arg);
+        LOG_WARN("storage", "the disk is responding again", "dir=%s", w->dir);
+    if (w->cs->opt.hangs)
+        w->cs->opt.hangs(w->cs->opt.hangs_arg);
 }
 
-static void ended(struct chunk_store *cs, struct watch_kind *k, bool probe)
+static void ended(struct watch *w, struct watch_kind *k, bool probe)
 {
-    struct watch *w = &cs->watch;
     uint64_t t;
 
-    look(cs);
+    look(w);
     t = w->clock - k->ended_at;
     if (t >= DOUBT_NS && alone_slow(w, k))
         was_slow(w, k, t);
@@ -186,7 +185,7 @@ static void ended(struct chunk_store *cs, struct watch_kind *k, bool probe)
         w->active = true;
     }
     if (w->hangs)
-        judge(cs);
+        judge(w);
 }
 
 /* ---- probes ------------------------------------------------------------------------------------------------- */
@@ -221,36 +220,34 @@ static void read_run(struct env_job *j)
         w->dead = probe_write(w, 0) == -TC_E_IO || probe_read(w) == -TC_E_IO;
 }
 
-static void probe_done(struct chunk_store *cs, struct watch_kind *k)
+static void probe_done(struct watch *w, struct watch_kind *k)
 {
-    cs->busy--;
+    w->cs->busy--;
     k->probing = false;
-    ended(cs, k, true);
+    ended(w, k, true);
 }
 
 static void sync_done(struct env_job *j)
 {
-    struct chunk_store *cs = container_of(j, struct chunk_store, watch.kinds[WATCH_SYNCS].job);
+    struct watch *w = container_of(j, struct watch, kinds[WATCH_SYNCS].job);
 
-    probe_done(cs, &cs->watch.kinds[WATCH_SYNCS]);
+    probe_done(w, &w->kinds[WATCH_SYNCS]);
 }
 
 static void read_done(struct env_job *j)
 {
-    struct chunk_store *cs = container_of(j, struct chunk_store, watch.kinds[WATCH_FILES].job);
+    struct watch *w = container_of(j, struct watch, kinds[WATCH_FILES].job);
 
-    if (cs->watch.dead && !cs->disk_error) {
-        LOG_ERR("storage", "cannot read the probe file; the disk has failed", "dir=%s", cs->dir);
-        cs->disk_error = true;
+    if (w->dead && !w->cs->disk_error) {
+        LOG_ERR("storage", "cannot read the probe file; the disk has failed", "dir=%s", w->dir);
+        w->cs->disk_error = true;
     }
-    cs->watch.idle_probe = false;
-    probe_done(cs, &cs->watch.kinds[WATCH_FILES]);
+    w->idle_probe = false;
+    probe_done(w, &w->kinds[WATCH_FILES]);
 }
 
-static void probe(struct chunk_store *cs, struct watch_kind *k, bool idle)
+static void probe(struct watch *w, struct watch_kind *k, bool idle)
 {
-    struct watch *w = &cs->watch;
-
     if (!w->direct || k->probing || (k->probed_at && w->clock - k->probed_at < DOUBT_NS))
         return;
     if (!k->asked)
@@ -259,30 +256,29 @@ static void probe(struct chunk_store *cs, struct watch_kind *k, bool idle)
         w->idle_probe = true;
     k->probing = true;
     k->probed_at = w->clock;
-    cs->busy++;
-    env_job_submit(cs->env, &k->queue, &k->job);
+    w->cs->busy++;
+    env_job_submit(w->cs->env, &k->queue, &k->job);
 }
 
 /* ---- watching ----------------------------------------------------------------------------------------------- */
 
 static void watch_fire(struct env_timer *t)
 {
-    struct chunk_store *cs = container_of(t, struct chunk_store, watch.timer);
-    struct watch *w = &cs->watch;
+    struct watch *w = container_of(t, struct watch, timer);
     bool asked = false;
     uint64_t next = LOOK_NS;
 
-    look(cs);
+    look(w);
     look_at_device(w);
-    judge(cs);
+    judge(w);
     for (enum watched i = 0; i < WATCHED; i++) {
         struct watch_kind *k = &w->kinds[i];
         uint64_t own = own_stuck(w, i);
 
         asked = asked || k->asked || k->probing;
         if (own >= DOUBT_NS) {
-            probe(cs, &w->kinds[WATCH_SYNCS], false);
-            probe(cs, &w->kinds[WATCH_FILES], false);
+            probe(w, &w->kinds[WATCH_SYNCS], false);
+            probe(w, &w->kinds[WATCH_FILES], false);
         } else if (own) {
             next = MIN(next, DOUBT_NS - own);
         }
@@ -290,45 +286,43 @@ static void watch_fire(struct env_timer *t)
     if (!w->hangs)
         next = MIN(next, left(w));
     if (asked)
-        env_timer_set(cs->env, t, env_now(cs->env) + next);
+        env_timer_set(w->cs->env, t, env_now(w->cs->env) + next);
 }
 
 static void idle_fire(struct env_timer *t)
 {
-    struct chunk_store *cs = container_of(t, struct chunk_store, watch.idle_timer);
-    struct watch *w = &cs->watch;
+    struct watch *w = container_of(t, struct watch, idle_timer);
 
-    if (!w->active && !cs->disk_error && !env_timer_armed(&w->timer)) {
-        look(cs);
-        probe(cs, &w->kinds[WATCH_FILES], true);
-        env_timer_set(cs->env, &w->timer, w->last + LOOK_NS);
+    if (!w->active && !w->cs->disk_error && !env_timer_armed(&w->timer)) {
+        look(w);
+        probe(w, &w->kinds[WATCH_FILES], true);
+        env_timer_set(w->cs->env, &w->timer, w->last + LOOK_NS);
     }
     w->active = false;
-    env_timer_set(cs->env, t, env_now(cs->env) + IDLE_NS);
+    env_timer_set(w->cs->env, t, env_now(w->cs->env) + IDLE_NS);
 }
 
-void watch_open(struct chunk_store *cs)
+void watch_open(struct watch *w, struct chunk_store *cs, const char *dir)
 {
-    struct watch *w = &cs->watch;
-
+    w->cs = cs;
+    w->dir = dir;
     w->timer.fn = watch_fire;
     w->idle_timer.fn = idle_fire;
-    env_timer_set(cs->env, &w->idle_timer, env_now(cs->env) + IDLE_NS);
+    env_timer_set(w->cs->env, &w->idle_timer, env_now(w->cs->env) + IDLE_NS);
     w->kinds[WATCH_SYNCS].job = (struct env_job){.run = sync_run, .done = sync_done};
     w->kinds[WATCH_FILES].job = (struct env_job){.run = read_run, .done = read_done};
     for (enum watched i = 0; i < WATCHED; i++) {
-        env_queue_init(cs->env, &w->kinds[i].queue, false);
+        env_queue_init(w->cs->env, &w->kinds[i].queue, false);
         w->kinds[i].queue.apart = true;
     }
 }
 
 /* A disk that is full has none, and is watched all the same. */
-void watch_files(struct chunk_store *cs)
+void watch_files(struct watch *w, const char *name)
 {
-    struct watch *w = &cs->watch;
-    char *path = tc_asprintf("%s/data/probe", cs->dir);
+    char *path = tc_asprintf("%s/%s", w->dir, name);
     uint64_t size = 0;
-    int r = vfs_open(cs->vfs, path, VFS_RDWR | VFS_CREATE, &w->file);
+    int r = vfs_open(w->cs->vfs, path, VFS_RDWR | VFS_CREATE, &w->file);
 
     w->block = tc_aligned(DISK_ALIGN, DISK_ALIGN);
     memset(w->block, 0, DISK_ALIGN);
@@ -337,48 +331,45 @@ void watch_files(struct chunk_store *cs)
     for (uint64_t at = 0; size < PROBE_BYTES && at < PROBE_BYTES && r == 0; at += DISK_ALIGN)
         r = vfs_pwrite(w->file, w->block, DISK_ALIGN, at);
     if (r == 0)
-        r = vfs_open(cs->vfs, path, VFS_RDONLY | VFS_DIRECT, &w->direct);
+        r = vfs_open(w->cs->vfs, path, VFS_RDONLY | VFS_DIRECT, &w->direct);
     if (r < 0)
         LOG_WARN("storage", "cannot create the probe file that is used to detect a hung disk", "file=%s err=%s", path, tc_error_name(r));
     free(path);
-    if (vfs_device_open(cs->vfs, cs->dir, &w->device) < 0)
+    if (vfs_device_open(w->cs->vfs, w->dir, &w->device) < 0)
         w->device = NULL;
 }
 
-void watch_close(struct chunk_store *cs)
+void watch_close(struct watch *w)
 {
-    struct watch *w = &cs->watch;
-
-    env_timer_cancel(cs->env, &w->timer);
-    env_timer_cancel(cs->env, &w->idle_timer);
+    env_timer_cancel(w->cs->env, &w->timer);
+    env_timer_cancel(w->cs->env, &w->idle_timer);
     vfs_close(w->device);
     vfs_close(w->direct);
     vfs_close(w->file);
     free(w->block);
 }
 
-void watch_begin(struct chunk_store *cs, enum watched kind)
+void watch_begin(struct watch *w, enum watched kind)
 {
-    struct watch *w = &cs->watch;
     struct watch_kind *k;
 
     if (kind == WATCH_NONE)
         return;
     k = &w->kinds[kind];
-    look(cs);
+    look(w);
     if (!k->asked && !k->probing)
         k->ended_at = w->clock;
     if (!k->asked++)
         k->own_at = w->clock;
     if (!env_timer_armed(&w->timer))
-        env_timer_set(cs->env, &w->timer, w->last + LOOK_NS);
+        env_timer_set(w->cs->env, &w->timer, w->last + LOOK_NS);
 }
 
-void watch_end(struct chunk_store *cs, enum watched kind)
+void watch_end(struct watch *w, enum watched kind)
 {
     if (kind == WATCH_NONE)
         return;
-    ASSERT(cs->watch.kinds[kind].asked > 0);
-    cs->watch.kinds[kind].asked--;
-    ended(cs, &cs->watch.kinds[kind], false);
+    ASSERT(w->kinds[kind].asked > 0);
+    w->kinds[kind].asked--;
+    ended(w, &w->kinds[kind], false);
 }

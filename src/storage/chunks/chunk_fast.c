@@ -1,0 +1,61 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* See chunk_fast.h. */
+#include "storage/chunks/chunk_impl.h"
+
+#include "common/store/ballast.h"
+
+/* The reserve is for the growth of the journal, and for flushes and compactions of the index. */
+#define RESERVE_MIN (UINT64_C(64) << 20)
+#define RESERVE_MAX (UINT64_C(1) << 30)
+
+void fast_space_measure(struct chunk_store *cs)
+{
+    if (cs->opt.fast_dir && vfs_disk(cs->vfs, cs->opt.fast_dir, &cs->fast.measured) < 0)
+        cs->fast.measured.total = 0;
+}
+
+void fast_space_update(struct chunk_store *cs)
+{
+    struct fast_space *f = &cs->fast;
+    struct kv_stats kv;
+
+    if (!f->measured.total)
+        return;
+    kv_stats(cs->kv, &kv);
+    f->total = f->measured.total;
+    f->free = vfs_disk_room(&f->measured);
+    f->reserve = MIN(f->total / 4, MIN(MAX(f->total / 20, RESERVE_MIN), RESERVE_MAX));
+    f->unflushed = cs->pending_bytes + kv.unflushed;
+    f->journal_end = cs->journal ? journal_end(cs->journal) : UINT64_MAX;
+}
+
+bool fast_space_below(const struct chunk_store *cs, uint64_t margin)
+{
+    return cs->fast.total && cs->fast.free < cs->fast.reserve + margin;
+}
+
+/* Large writes bypass the fast device, so only what the journal has received since the measurement counts against it. */
+bool fast_space_admits(const struct chunk_store *cs, uint64_t bytes, bool rewrite)
+{
+    const struct fast_space *f = &cs->fast;
+    uint64_t end = journal_end(cs->journal), taken = f->unflushed + (end - MIN(f->journal_end, end)) + bytes;
+
+    return !f->total || f->free >= (rewrite ? ballast_size(f->total) / 2 : f->reserve) + (f->others + 1) * taken;
+}
+
+/* The fast device receives a tiny fraction of most data, so its free space says little about the node's until it is nearly full. */
+void fast_space_report(const struct chunk_store *cs, struct chunk_store_stats *st)
+{
+    const struct fast_space *f = &cs->fast;
+
+    st->fast_total = f->total;
+    st->fast_free = f->free - MIN(f->reserve, f->free);
+    st->fast_limits = st->fast_free < MIN(f->total / 20, st->free);
+    if (st->fast_limits)
+        st->free = st->fast_free;
+}
+
+void chunk_store_fast_sharing(struct chunk_store *cs, uint32_t others)
+{
+    cs->fast.others = others;
+}

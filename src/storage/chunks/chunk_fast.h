@@ -1,0 +1,25 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Free space on the fast device, which holds the journal and the index. It has a reserve of its own, and writes need space on both
+ * devices. A store without a fast device may call all of these functions, and finds unlimited space.
+ */
+#pragma once
+
+#include "storage/chunks/chunk_store.h"
+
+struct fast_space {
+    struct vfs_disk measured; /* belongs to the job that measures it; `total` is 0 after an error */
+    uint64_t total, free, reserve;
+    uint64_t unflushed;   /* data that could still reach the index at the time of the measurement ... */
+    uint64_t journal_end; /* ... and where the journal ended */
+    uint32_t others;      /* stores that use the same device */
+};
+
+void fast_space_measure(struct chunk_store *cs); /* blocking */
+void fast_space_update(struct chunk_store *cs);  /* on the loop, afterwards */
+/* Whether less than @margin is free above the reserve. */
+bool fast_space_below(const struct chunk_store *cs, uint64_t margin);
+/* Whether a write of @bytes fits. A @rewrite may use a part of the reserve, as in cs_no_space(). */
+bool fast_space_admits(const struct chunk_store *cs, uint64_t bytes, bool rewrite);
+/* Adds the fast device to statistics that describe the data disk. */
+void fast_space_report(const struct chunk_store *cs, struct chunk_store_stats *st);
