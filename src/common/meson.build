@@ -50,6 +50,7 @@ common_sources = files(
   'env/os_wait.c',
   'env/vfs.c',
   'env/vfs_posix.c',
+  'env/vfs_split.c',
   'env/vfs_tree.c',
   'store/aside.c',
   'store/ballast.c',

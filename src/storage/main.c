@@ -17,12 +17,18 @@
 #include "common/env/os_env.h"
 #include "common/store/ballast.h"
 #include "common/wire/map.h"
+#include "storage/server/disk_info.h"
 #include "storage/server/server.h"
 
 #define LAST_WORD_US 100000 /* for what was sent last to leave: the leader is told that the disk fails */
+#define STOP_NS (2 * NS_PER_S) /* A hung disk must not delay a stop for longer. */
+
+_Static_assert(CONFIG_FAST_MAX < PLACE_BYTES, "the identity file holds the path of the fast device");
 
 struct daemon {
     struct env *env;
+    struct storage_server *server;
+    struct env_timer stop_timer;
     int err;
 };
 
@@ -35,12 +41,26 @@ static void on_fatal(void *arg, int err, const char *why)
     os_env_stop(d->env, CLI_FAILED);
 }
 
+static void on_stopped(void *arg)
+{
+    struct daemon *d = arg;
+
+    os_env_stop(d->env, CLI_OK);
+}
+
+static void on_stop_timer(struct env_timer *t)
+{
+    on_stopped(container_of(t, struct daemon, stop_timer));
+}
+
 static void on_signal(void *arg, int signo)
 {
     struct daemon *d = arg;
 
     LOG_INFO("storage", "stopping", "signal=%d", signo);
-    os_env_stop(d->env, CLI_OK);
+    d->stop_timer.fn = on_stop_timer;
+    env_timer_set(d->env, &d->stop_timer, env_now(d->env) + STOP_NS);
+    storage_server_stop(d->server, on_stopped, d);
 }
 
 static uint32_t group(void *arg, struct config_member *ret)
@@ -71,6 +91,23 @@ static void look_where(struct storage_config *cfg)
     free(above);
 }
 
+/* The node serves nothing meanwhile. It reports that it is ready, because the host's boot must not wait for a missing device. */
+static int await_halves(const struct cli *c, const struct config_node *node)
+{
+    struct disk_fast fast;
+    sigset_t stop;
+
+    (void)sigemptyset(&stop);
+    (void)sigaddset(&stop, SIGTERM);
+    (void)sigaddset(&stop, SIGINT);
+    daemon_ready();
+    do {
+        if (sigtimedwait(&stop, NULL, &(struct timespec){.tv_sec = 1}) > 0)
+            _exit(CLI_OK);
+    } while (disk_fast_read(vfs_posix(), node->data, node->fast ? node->fast : "", &fast) == 0 && fast.problem[0]);
+    return cli_again(c, "the data directory or the fast device has changed");
+}
+
 static int run(const struct cli *c, const struct config *config, uint32_t id)
 {
     const struct config_node *node = config_storage(config, id);
@@ -95,6 +132,9 @@ static int run(const struct cli *c, const struct config *config, uint32_t id)
     if (!cli_files(c, &files, &r))
         return r;
     cfg.files_max = MIN((files - CLI_FILES_OWN) / 2, 2048u);
+    cfg.fast = node->fast;
+    cfg.fast_vfs = d.env->vfs;
+    cfg.fast_unmounted = node->fast && daemon_check_mounted(node->fast, why, sizeof why) < 0;
     d.env->vfs = ballast_new(d.env->vfs, node->data);
     for (uint32_t i = 0; i < config->n_metas; i++)
         metas[i] = config->metas[i].endpoint;
@@ -117,6 +157,8 @@ static int run(const struct cli *c, const struct config *config, uint32_t id)
     os_env_on_signal(d.env, SIGTERM, on_signal, &d);
     os_env_on_signal(d.env, SIGINT, on_signal, &d);
     r = storage_server_open(d.env, &cfg, &server);
+    if (r == -TC_E_STALE)
+        return await_halves(c, node);
     if (r == -TC_E_NOSPC)
         return cli_again_with_room(c, cfg.dir);
     if (r == -TC_E_NXIO)
@@ -125,9 +167,11 @@ static int run(const struct cli *c, const struct config *config, uint32_t id)
     if (r == -TC_E_ADDRINUSE)
         return cli_failed(c, "cannot listen on %s: %s", cfg.listen, tc_strerror(r));
     if (r < 0) {
-        (void)cli_failed(c, "cannot open %s: %s", cfg.dir, tc_strerror(r));
+        (void)cli_failed(c, "cannot open %s%s%s: %s", cfg.dir, cfg.fast ? " with the fast device " : "", cfg.fast ? cfg.fast : "",
+                         tc_strerror(r));
         return cli_status_of(r);
     }
+    d.server = server;
     (void)clock_ask_new(d.env, config, storage_server_clock(server)); /* lives as long as the process */
     LOG_INFO("storage", "tercet-storage started", "version=%s commit=%s", tc_version, tc_commit);
     (void)config_keep(d.env, config->path, node->endpoint, group, server, CONFIG_KEEP_NS);
@@ -142,7 +186,7 @@ static int run(const struct cli *c, const struct config *config, uint32_t id)
     else if (d.err == -TC_E_DAMAGED)
         r = cli_again(c, "the index or journal is corrupt"); /* as an empty store: see server_aside.c */
     else if (d.err == -TC_E_AGAIN)
-        r = cli_again(c, "another disk was mounted over the data directory");
+        r = cli_again(c, "another disk was mounted over the data directory, or the fast device has changed");
     else if (d.err) {
         (void)cli_failed(c, "ended: %s", tc_strerror(d.err));
         r = cli_status_of(d.err);

@@ -20,6 +20,7 @@
 #include <sys/stat.h>
 #include <ini.h>
 
+#include "common/base/text.h"
 #include "common/clock/sntp.h"
 #include "common/config/config_value.h"
 
@@ -64,6 +65,9 @@ static const struct config_setting settings[] = {
      0, 0, CONFIG_ENDPOINT, AT(config_node, listen)},
     {"storage.", "data", NULL, "The absolute path of the data directory",
      0, 0, CONFIG_PATH, AT(config_node, data)},
+    {"storage.", "fast", "",
+     "A directory on a fast device for the journal and index, which several nodes may share. The node moves them when it starts",
+     0, CONFIG_FAST_MAX, CONFIG_PATH, AT(config_node, fast)},
     {"storage.", "zone", "", "The failure domain, such as a rack or a room. Replicas are placed in different zones",
      0, CONFIG_ZONE_MAX, CONFIG_STRING, AT(config_node, zone)},
     {"storage.", "reserve", "0",
@@ -234,7 +238,7 @@ static char *read_value(struct parser *p, const struct config_setting *s, const 
         free(value);
         return endpoint;
     }
-    if (s->type == CONFIG_PATH && is_old_path(written, value)) {
+    if (s->type == CONFIG_PATH && strcmp(s->key, "fast") != 0 && is_old_path(written, value)) { /* Old releases had no `fast`. */
         note(p, "%s: using the existing directory \"%s\", whose name includes the comment or quotes. Stop the daemon, rename the "
                 "directory to \"%s\", and restart it", s->key, written, value);
         free(value);
@@ -516,6 +520,13 @@ static void check_pair(struct parser *p, const struct config_node *a, const stru
              a->line);
 }
 
+/* A server that quarantines its directory would take the journals in it along. */
+static void check_fast(struct parser *p, const struct config_node *node, const struct config_node *other)
+{
+    if (node->fast && same_host(node->endpoint, other->endpoint) && path_is_within(node->fast, other->data))
+        fail(p, node->line, "fast=%s must be outside the data directory %s", node->fast, other->data);
+}
+
 static void check_nodes(struct parser *p)
 {
     const struct config *c = p->config;
@@ -524,6 +535,8 @@ static void check_nodes(struct parser *p)
         for (uint32_t j = 0; j < i && !p->failed; j++)
             check_pair(p, j < c->n_metas ? &c->metas[j] : &c->storages[j - c->n_metas],
                        i < c->n_metas ? &c->metas[i] : &c->storages[i - c->n_metas]);
+        for (uint32_t j = 0; j < c->n_storages && !p->failed; j++)
+            check_fast(p, &c->storages[j], i < c->n_metas ? &c->metas[i] : &c->storages[i - c->n_metas]);
     }
 }
 
@@ -670,6 +683,7 @@ static void nodes_free(struct config_node *nodes, uint32_t n)
         free(nodes[i].endpoint);
         free(nodes[i].listen);
         free(nodes[i].data);
+        free(nodes[i].fast);
         free(nodes[i].zone);
     }
     free(nodes);

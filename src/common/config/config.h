@@ -30,12 +30,15 @@ struct config_cluster {
     char *key; /* own_key.h; NULL: where it is looked for */
 };
 
+#define CONFIG_FAST_MAX 160 /* bytes of the path of a fast device */
+
 struct config_node { /* a [meta.ID] or [storage.ID] section */
     uint32_t id;
     uint32_t line; /* of the section, for messages */
     char *endpoint;
     char *listen; /* NULL: endpoint */
     char *data;
+    char *fast;       /* storage; NULL: none */
     char *zone;       /* storage; NULL: none */
     uint64_t reserve; /* storage; 0: its default */
 };

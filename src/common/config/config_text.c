@@ -127,24 +127,47 @@ char *config_text_with(char *text, const char *kind, uint32_t id, const char *en
     return out;
 }
 
-char *config_text_set(char *text, const char *kind, uint32_t id, const char *key, const char *value)
+/* Where @key begins in [@kind.@id], or NULL. */
+static char *find_key(char *text, const char *kind, uint32_t id, const char *key)
 {
-    char *head = tc_asprintf("[%s.%" PRIu32 "]", kind, id), *out = NULL;
+    char *head = tc_asprintf("[%s.%" PRIu32 "]", kind, id), *found = NULL;
     size_t n = strlen(key);
     bool within = false;
 
-    for (char *line = text, *end; *line && !out; line = end + (*end == '\n')) {
+    for (char *line = text, *end; *line && !found; line = end + (*end == '\n')) {
         char *word = line + strspn(line, " \t");
 
         end = line + strcspn(line, "\n");
         if (*word == '[')
             within = strncasecmp(word, head, strlen(head)) == 0;
         else if (within && strncasecmp(word, key, n) == 0 && word[n] && strchr(" \t=:", word[n]))
-            out = tc_asprintf("%.*s%s = %s%s", (int)(word - text), text, key, value, end);
+            found = word;
     }
     free(head);
-    if (!out)
+    return found;
+}
+
+char *config_text_set(char *text, const char *kind, uint32_t id, const char *key, const char *value)
+{
+    char *word = find_key(text, kind, id, key), *out;
+
+    if (!word)
         return text;
+    out = tc_asprintf("%.*s%s = %s%s", (int)(word - text), text, key, value, word + strcspn(word, "\n"));
+    free(text);
+    return out;
+}
+
+char *config_text_fast(char *text, uint32_t id, const char *dir)
+{
+    char *old = find_key(text, "storage", id, "fast"), *data = find_key(text, "storage", id, "data"), *from, *to, *out;
+
+    if (!old && !data)
+        return text;
+    from = to = strchrnul(old ? old : data, '\n');
+    if (old)
+        from = memrchr(text, '\n', (size_t)(old - text));
+    out = tc_asprintf("%.*s%s%s%s", (int)(from - text), text, *dir ? "\nfast = " : "", dir, to);
     free(text);
     return out;
 }

@@ -26,6 +26,8 @@ char *config_text_without(char *text, const char *kind, uint32_t id); /* section
 char *config_text_with(char *text, const char *kind, uint32_t id, const char *endpoint, const char *data, const char *zone);
 /* Gives the line of @key in [@kind.@id], if there is one, another value. */
 char *config_text_set(char *text, const char *kind, uint32_t id, const char *key, const char *value);
+/* Sets or adds the key `fast` of [storage.@id]. An empty @dir removes it. */
+char *config_text_fast(char *text, uint32_t id, const char *dir);
 /* The [meta.N] of those @members, where @c is what @text says. A section at @own, the host of this machine, stays in any case: it may be
  * about to join. Those that stay keep all but their endpoint. New ones have their data in @state; NULL: as the others. */
 char *config_text_members(char *text, const struct config *c, const struct config_member *members, uint32_t n, const char *own,

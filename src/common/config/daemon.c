@@ -58,7 +58,7 @@ static bool mount_above(const char *table, const char *dir, char *ret, size_t si
     return ret[0] != '\0';
 }
 
-static int check_mounted(const char *dir, char *why, size_t why_size)
+int daemon_check_mounted(const char *dir, char *why, size_t why_size)
 {
     char wanted[1024], there[1024];
 
@@ -92,7 +92,7 @@ int daemon_make_parents(const char *dir, char *why, size_t why_size)
     int r = 0;
 
     if (stat(up, &st) < 0 && errno == ENOENT) {
-        r = check_mounted(dir, why, why_size);
+        r = daemon_check_mounted(dir, why, why_size);
         if (r == 0)
             r = daemon_make_parents(up, why, why_size);
         if (r == 0) {
@@ -126,7 +126,7 @@ int daemon_check_dir(const char *dir, const char *foreign, char *why, size_t why
         r = tc_error_from_errno(errno);
         snprintf(why, why_size, "%s: cannot write to %s: %s", dir, at, strerror(errno));
     } else if (strcmp(at, dir) != 0) {
-        r = check_mounted(dir, why, why_size);
+        r = daemon_check_mounted(dir, why, why_size);
     } else if (vfs_has_name(vfs_posix(), dir, foreign) == 1) {
         r = -TC_E_CONFIG;
         snprintf(why, why_size, "%s: contains %s, so it belongs to the other type of server", dir, foreign);

@@ -13,5 +13,8 @@ void daemon_ready(void);
  */
 TC_MUST_CHECK int daemon_make_parents(const char *dir, char *why, size_t why_size);
 
+/* Fails if /etc/fstab has a mount point at or above @dir on which nothing is mounted. @why then says so. */
+TC_MUST_CHECK int daemon_check_mounted(const char *dir, char *why, size_t why_size);
+
 /* Could a daemon use @dir? Creates nothing; @foreign: a name that only directories of the other kind have. 0, or @why says. */
 TC_MUST_CHECK int daemon_check_dir(const char *dir, const char *foreign, char *why, size_t why_size);

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "storage/server/disk_info.h"
 
-#include "common/base/le.h"
+#include <stdio.h>
+
 #include "common/store/dump_file.h"
 #include "storage/server/backup_files.h"
 #include "storage/server/server_int.h"
@@ -31,27 +32,26 @@ static struct buf *backup_head(struct vfs *vfs, const char *dir)
 
 int disk_info_read(struct vfs *vfs, const char *dir, struct disk_info *ret)
 {
-    struct buf *identity = NULL, *bytes = NULL;
+    struct identity id;
+    struct buf *bytes = NULL;
     struct wire_arena arena = {0};
     struct map *map = map_new();
     struct cluster_map msg;
-    int r = peek(vfs, dir, "identity", &identity);
+    int r = identity_peek(vfs, dir, &id);
 
     if (r == 0)
         r = peek(vfs, dir, "map", &bytes);
-    if (r == 0 && (identity->len < IDENTITY_BYTES ||
-                   wire_decode(slice_of(bytes->data, bytes->len), &cluster_map_schema, &arena, &msg) < 0 ||
-                   map_apply(map, &msg) < 0 || memcmp(map->cluster, identity->data + 8, sizeof map->cluster) != 0))
+    if (r == 0 && (wire_decode(slice_of(bytes->data, bytes->len), &cluster_map_schema, &arena, &msg) < 0 ||
+                   map_apply(map, &msg) < 0 || memcmp(map->cluster, id.cluster, sizeof map->cluster) != 0))
         r = -TC_E_DAMAGED;
     if (r == 0) {
-        uint64_t store = get64(identity->data + 24);
+        uint64_t store = id.store;
         const struct map_store *own = map_store(map, store);
 
         *ret = (struct disk_info){.store = store, .node = own ? own->node : 0, .map = TAKE(map), .backup_head = backup_head(vfs, dir)};
     }
     map_free(map);
     wire_arena_fini(&arena);
-    buf_unref(identity);
     buf_unref(bytes);
     return r;
 }
@@ -61,4 +61,32 @@ void disk_info_fini(struct disk_info *d)
     map_free(d->map);
     buf_unref(d->backup_head);
     *d = (struct disk_info){0};
+}
+
+int disk_fast_read(struct vfs *vfs, const char *dir, const char *wanted, struct disk_fast *ret)
+{
+    struct halves h = {.data_vfs = vfs, .fast_vfs = vfs, .dir = dir};
+    char *problem = NULL;
+    int r;
+
+    /* A running node may renew its token between the reads of the two halves, so a problem counts only if the identity is unchanged. */
+    for (uint64_t counter = UINT64_MAX; (r = identity_peek(vfs, dir, &h.id)) == 0 && h.id.counter != counter; counter = h.id.counter) {
+        free(problem);
+        problem = halves_problem(&h, wanted ? wanted : h.id.home.dir);
+    }
+    if (r == 0) {
+        *ret = (struct disk_fast){.home = h.id.home, .moving = h.id.has_leftover, .admitted = h.id.start > 0, .bytes = halves_bytes(&h)};
+        snprintf(ret->problem, sizeof ret->problem, "%s", problem ? problem : "");
+    }
+    free(problem);
+    return r;
+}
+
+int disk_quarantine(struct vfs *vfs, const char *dir)
+{
+    char *failed = tc_asprintf("%s/" DISK_ERROR_MARK, dir);
+    int r = vfs_tree_remove(vfs, failed);
+
+    free(failed);
+    return r == 0 ? vfs_write_text(vfs, dir, DAMAGED_MARK, "0\n") : r;
 }

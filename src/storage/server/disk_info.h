@@ -4,6 +4,7 @@
 
 #include "common/env/vfs.h"
 #include "common/wire/map.h"
+#include "storage/server/identity.h"
 
 struct disk_info {
     uint64_t store;
@@ -15,3 +16,16 @@ struct disk_info {
 /* Blocking. Errors: NOENT if the directory has never served a cluster, DAMAGED, VERSION, IO. End with disk_info_fini(). */
 TC_MUST_CHECK int disk_info_read(struct vfs *vfs, const char *dir, struct disk_info *ret);
 void disk_info_fini(struct disk_info *d);
+
+/* Where a node's journal and index are. */
+struct disk_fast {
+    struct place_name home;
+    bool moving, admitted;
+    uint64_t bytes;
+    char problem[512]; /* why the node would not start, and what to do; empty if it would */
+};
+
+/* @wanted is the place in the configuration, or NULL for the present one. Blocking. Errors: those of identity_peek(). */
+TC_MUST_CHECK int disk_fast_read(struct vfs *vfs, const char *dir, const char *wanted, struct disk_fast *ret);
+/* Makes a stopped node quarantine its files and start empty, and forget that a device has failed. */
+TC_MUST_CHECK int disk_quarantine(struct vfs *vfs, const char *dir);

@@ -105,7 +105,10 @@ void request_reply(struct request *q, int status, const struct wire_schema *sche
     if (q->begun && status < 0 && stats_is_failure(status))
         q->s->stats.errors++;
     /* A peer that went away, or is too slow, asks again. */
-    (void)env_send(q->s->port, q->peer, wire_encode_frame(&h, schema, body), payload);
+    if (q->s->fast.stopped)
+        buf_unref(payload);
+    else
+        (void)env_send(q->s->port, q->peer, wire_encode_frame(&h, schema, body), payload);
     request_free(q);
 }
 
@@ -384,6 +387,7 @@ static int open_store(struct storage_server *s)
 {
     struct chunk_store_options opt = {
         .dir = s->dir,
+        .fast_dir = s->fast.halves.half,
         .kv_open = s->cfg.kv_open,
         .kv_arg = s->cfg.kv_arg,
         .journal = s->cfg.journal,
@@ -413,6 +417,8 @@ static int open_files(struct storage_server *s)
     int r = identity_load(s);
 
     if (r == 0)
+        r = fast_open(s);
+    if (r == 0)
         r = map_load(s);
     if (r == 0)
         r = joined_load(s);
@@ -421,6 +427,7 @@ static int open_files(struct storage_server *s)
 
 static void forget_files(struct storage_server *s)
 {
+    fast_close(s);
     s->map = map_free(s->map);
     s->map_bytes = buf_unref(s->map_bytes);
     s->id = (struct identity){0};
@@ -529,6 +536,7 @@ void storage_server_close(struct storage_server *s)
     durable_fini(&s->joined_file);
     joined_fini(s);
     s->aside = aside_keeper_free(s->aside);
+    fast_close(s);
     vfs_close(s->lock);
     free(s->dir);
     free(s->listen);

@@ -17,6 +17,9 @@ struct storage_config {
     uint32_t node;            /* storage.N of the configuration */
     const char *zone;         /* may be NULL */
     const char *dir;          /* data directory, made if absent; within env_vfs() */
+    const char *fast;         /* an existing directory on a fast device for the journal and the index; NULL: they belong in @dir */
+    struct vfs *fast_vfs;     /* where fast devices are, without ballast; NULL: env_vfs() */
+    bool fast_unmounted;      /* Nothing may be moved to @fast, because its device is not mounted. */
     const char *listen;       /* "tcp://0.0.0.0:7201" */
     const char *advertise;    /* endpoint others reach it by; NULL: listen */
     const char *const *metas; /* endpoints of the metadata members; strings are copied */
@@ -53,10 +56,13 @@ struct storage_status {
 
 /*
  * Open the directory (blocking: replays the journal), listen, and begin to register. Copies what it keeps of
- * @cfg. Errors, each logged as one line: WRONG_CLUSTER, VERSION, LOCKED_DIR, DAMAGED, ADDRINUSE, IO, NOSPC.
+ * @cfg. Errors, each logged as one line: WRONG_CLUSTER, VERSION, LOCKED_DIR, DAMAGED, ADDRINUSE, IO, NOSPC; STALE if the data
+ * directory and the fast device do not match.
  */
 TC_MUST_CHECK int storage_server_open(struct env *env, const struct storage_config *cfg,
                                       struct storage_server **ret_server);
+/* Begins an orderly stop, after which any earlier copy of one half is recognized as stale. @stopped may be called at once. */
+void storage_server_stop(struct storage_server *s, void (*stopped)(void *arg), void *arg);
 /* Flushes nothing: what was acknowledged is durable. No disk job may be running (storage_server_busy() is 0,
  * or the simulated node was killed); a daemon just exits. Accepts NULL. */
 void storage_server_close(struct storage_server *s);

@@ -17,7 +17,7 @@
 #include "storage/server/server_int.h"
 
 #define ASIDE_MAX 4 /* damaged so often, something is wrong with the machine */
-#define MARK "damaged"
+#define MARK DAMAGED_MARK
 
 static bool goes(const void *arg TC_UNUSED, const char *name)
 {
@@ -117,6 +117,10 @@ out:
 
 void server_damaged(struct storage_server *s, const char *why)
 {
+    if (fast_mismatched(s)) { /* Files that have merely been unmounted look corrupt too. */
+        server_fatal(s, -TC_E_AGAIN, SERVER_DIR_OTHER);
+        return;
+    }
     if (!s->fatal_told && mark_write(s, 0) < 0) /* then the next start sees for itself, or the next scrub */
         LOG_WARN("storage", "cannot write the corruption marker", "dir=%s", s->dir);
     server_fatal(s, -TC_E_DAMAGED, why);

@@ -16,6 +16,7 @@
  *   server_backup.c metadata backups
  *   server_counts.c  what is counted
  *   server_failing.c a disk that failed is remembered
+ *   server_fast.c   the journal and the index on a fast device
  *   heal.c          one chunk brought up to date from its other voters, or all of them
  *   pace.c          how fast what is copied goes behind what clients ask
  *   joined.c        since when this store is a voter of each placement group
@@ -32,7 +33,7 @@
 #include "common/wire/map.h"
 #include "common/base/stats.h"
 #include "storage/chunks/chunk_store.h"
-#include "storage/server/durable.h"
+#include "storage/server/halves.h"
 #include "storage/repair/pace.h"
 #include "storage/server/rpc.h"
 #include "storage/server/server.h"
@@ -49,11 +50,20 @@ struct recovery;
 struct gc_run;
 struct scrub;
 
-#define IDENTITY_BYTES 40 /* version, cluster, store (at 24), start: u64 but for the cluster */
-struct identity {
-    uint8_t cluster[16]; /* zero: not registered yet */
-    uint64_t store;
-    uint64_t start;
+enum { FAST_SURVEY = 1, FAST_RENEW = 2, FAST_CLEAN = 4 };
+struct fast_device { /* server_fast.c */
+    struct vfs *vfs; /* serves both halves; NULL: the node has no fast device */
+    struct env_timer timer;
+    struct env_job job;
+    unsigned running, wanted; /* FAST_x: the work of this job and of the next */
+    uint64_t syncs;           /* of the journal, when the timer fired last */
+    struct aside replaced;
+    void (*stopped)(void *arg); /* not NULL: the node is stopping, and acknowledges nothing */
+    void *stopped_arg;
+    /* These belong to the jobs. */
+    struct halves halves;
+    struct halves_survey surveyed;
+    int status, save_status;
 };
 
 struct request {
@@ -125,7 +135,8 @@ struct storage_server {
     bool failing; /* the disk failed in an earlier life, or just now */
 
     struct durable id_file, map_file, joined_file;
-    struct identity id;
+    struct identity id; /* Its token and places are current only in fast.halves. */
+    struct fast_device fast;
     bool empty;      /* formatted in this life */
     uint64_t opened_on; /* size of the disk that it was opened on */
     bool registered;
@@ -238,6 +249,7 @@ char *counts_json(struct storage_server *s); /* the caller frees */
 void counts_tick(struct storage_server *s);
 
 /* server_aside.c */
+#define DAMAGED_MARK "damaged"
 /* If marked, or @damaged: all files out of the way. */
 TC_MUST_CHECK int aside_put(struct storage_server *s, bool damaged);
 
@@ -251,6 +263,15 @@ void handle_backup(struct request *q);
 #define DISK_ERROR_MARK "disk-error" /* name of a file in the directory */
 TC_MUST_CHECK int failing_load(struct storage_server *s);
 void failing_mark(struct storage_server *s, const char *why); /* blocking: the process ends */
+
+/* server_fast.c */
+TC_MUST_CHECK int fast_open(struct storage_server *s); /* after identity_load(); blocking */
+void fast_close(struct storage_server *s);
+bool fast_mismatched(struct storage_server *s); /* Would the node have to wait if it started now? Blocking. */
+TC_MUST_CHECK int server_save_identity(struct storage_server *s); /* fast.halves.id, in a job of s->jobs */
+/* The quarantined files on both devices, and their deletion in the background. */
+struct aside server_quarantined(const struct storage_server *s);
+void server_clean(struct storage_server *s);
 
 /* joined.c */
 TC_MUST_CHECK int joined_load(struct storage_server *s); /* behind map_load() */
@@ -325,7 +346,7 @@ void lost_heard(struct storage_server *s);
 /* server_refused.c; true: what is to be said and done about it was. */
 void server_look(struct storage_server *s); /* is its directory still there? */
 bool server_dir_other(struct storage_server *s); /* the same, blocking: is it another one? */
-#define SERVER_DIR_OTHER "a disk was mounted over the data directory"
+#define SERVER_DIR_OTHER "a disk was mounted over the data directory, or the fast device has changed"
 bool register_refused(struct storage_server *s, const struct rpc_reply *reply);
 void register_removed(struct storage_server *s, const struct store_register_res *res);
 

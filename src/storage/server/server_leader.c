@@ -9,7 +9,6 @@
 #include "storage/server/server_int.h"
 
 #include "common/base/build.h"
-#include "common/base/le.h"
 #include "common/base/log.h"
 #include "common/base/test_rules.h"
 
@@ -21,20 +20,8 @@
 #define RETRY_NS (50 * NS_PER_MS)
 #define READY_MAX 1024
 #define FULL_BYTES (2u << 20)
-#define IDENTITY_VERSION 1
 
 /* ---- identity ------------------------------------------------------------------------------------------- */
-
-static int identity_save(struct storage_server *s, const struct identity *id)
-{
-    uint8_t b[IDENTITY_BYTES];
-
-    put64(b, IDENTITY_VERSION);
-    memcpy(b + 8, id->cluster, 16);
-    put64(b + 24, id->store);
-    put64(b + 32, id->start);
-    return durable_save(&s->id_file, slice_of(b, sizeof b));
-}
 
 static int see_name(void *arg, const char *name)
 {
@@ -59,8 +46,8 @@ static int identity_make(struct storage_server *s)
         s->id.store = env_random(s->env);
     while (!s->id.store);
     s->empty = true;
-    r = identity_save(s, &s->id);
-    return r < 0 ? r : identity_save(s, &s->id); /* both copies, before the first chunk */
+    r = identity_save(&s->id_file, &s->id);
+    return r < 0 ? r : identity_save(&s->id_file, &s->id); /* both copies, before the first chunk */
 }
 
 int identity_load(struct storage_server *s)
@@ -71,13 +58,8 @@ int identity_load(struct storage_server *s)
     if (r == -TC_E_NOENT) {
         r = identity_make(s);
     } else if (r == 0) {
-        r = b->len < IDENTITY_BYTES ? -TC_E_DAMAGED : get64(b->data) > IDENTITY_VERSION ? -TC_E_VERSION : 0;
-        if (r == 0) {
-            memcpy(s->id.cluster, b->data + 8, 16);
-            s->id.store = get64(b->data + 24);
-            s->id.start = get64(b->data + 32);
-            s->empty = s->id.start == 0; /* formatted, never confirmed */
-        }
+        r = identity_decode(b, &s->id);
+        s->empty = r == 0 && s->id.start == 0; /* formatted, never confirmed */
         buf_unref(b);
     }
     if (r == -TC_E_VERSION)
@@ -420,9 +402,12 @@ static bool call_failed(struct storage_server *s, const struct rpc_reply *reply)
 static void id_job_run(struct env_job *j)
 {
     struct storage_server *s = container_of(j, struct storage_server, id_job);
+    struct identity *id = &s->fast.halves.id;
 
-    /* A disk may have been mounted since the directory was opened: its identity is that of a store with data. */
-    s->id_status = server_dir_other(s) ? -TC_E_AGAIN : identity_save(s, &s->id_new);
+    memcpy(id->cluster, s->id_new.cluster, sizeof id->cluster);
+    id->start = s->id_new.start;
+    id->node = s->cfg.node;
+    s->id_status = server_save_identity(s);
 }
 
 static void id_job_done(struct env_job *j)
@@ -607,8 +592,8 @@ static void send_beat(struct storage_server *s)
         req.flags |= STORE_SYSTEM_DISK;
     scrub_beat(s, &req);
     backups_beat(s, &req);
-    req.aside = aside_keeper_now(s->aside).n;
-    req.aside_bytes = aside_keeper_now(s->aside).bytes;
+    req.aside = server_quarantined(s).n;
+    req.aside_bytes = server_quarantined(s).bytes;
     clock_beat(s, &req);
     req.ready.items = ready;
     req.ready.n = recovery_ready(s, ready, READY_MAX);

@@ -9,7 +9,6 @@
  */
 #include "storage/server/server_int.h"
 
-#include "common/base/le.h"
 #include "common/base/log.h"
 
 #define TAKEN_MAX 60 /* answers, some 4 s: one that moved to another address is let in when the leader misses it there */
@@ -22,17 +21,11 @@
 /* By its path: what was opened is below, if something is mounted there now. */
 bool server_dir_other(struct storage_server *s)
 {
-    struct durable d;
-    struct buf *b = NULL;
-    bool other;
-    int r;
+    struct identity id;
+    int r = identity_peek(s->vfs, s->dir, &id);
 
-    durable_init(&d, s->vfs, s->dir, "identity");
-    r = durable_peek(&d, &b);
-    other = r == -TC_E_NOENT || (r == 0 && b->len >= IDENTITY_BYTES && get64(b->data + 24) != s->id.store);
-    buf_unref(b);
-    durable_fini(&d);
-    return other;
+    return r == -TC_E_NOENT || (r == 0 && (id.store != s->id.store || id.token != s->fast.halves.id.token)) ||
+           halves_displaced(&s->fast.halves);
 }
 
 static void look_run(struct env_job *j)

@@ -1,0 +1,30 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The identity file of a storage node: which node the data directory belongs to, and where its journal and index are. */
+#pragma once
+
+#include "storage/server/durable.h"
+
+#define PLACE_BYTES 256
+
+/* A place is a directory on a fast device, as the configuration names it. The empty string stands for the data directory. */
+struct place_name {
+    char dir[PLACE_BYTES];
+};
+
+struct identity {
+    uint8_t cluster[16]; /* zero: not registered yet */
+    uint64_t store;
+    uint64_t start;
+    /* The rest belongs to halves.h. */
+    uint64_t counter, token;
+    uint32_t node;              /* as the leader confirmed it; 0: unknown */
+    struct place_name home;     /* of the journal and the index */
+    struct place_name leftover; /* of a copy that must be deleted */
+    bool has_leftover;
+};
+
+/* Errors: DAMAGED, VERSION. */
+TC_MUST_CHECK int identity_decode(const struct buf *b, struct identity *ret);
+/* Reads the file in @dir without writing anything. Blocking. Errors: as above, and those of durable_peek(). */
+TC_MUST_CHECK int identity_peek(struct vfs *vfs, const char *dir, struct identity *ret);
+TC_MUST_CHECK int identity_save(struct durable *file, const struct identity *id);
