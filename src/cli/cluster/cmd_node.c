@@ -2,6 +2,7 @@
 /*
  * tercet node: storage nodes as operators see them. list shows them; add, drain, replace, remove and maintenance are a word to
  * the metadata leader (one log entry), which does the rest by itself: this command only watches, and may be stopped.
+ * The subcommand fast works on this host instead (setup/node_fast.c).
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -10,7 +11,7 @@
 
 #include "admin/documents.h"
 #include "admin/nodes.h"
-#include "cli/tercet.h"
+#include "cli/setup/setup.h"
 #include "common/env/os_env.h"
 
 #define POLL_MS 250
@@ -26,6 +27,8 @@ struct node_cmd {
     uint32_t node;
     bool watching, drawn;
     const char *error; /* why the leader refused */
+    struct setup setup;
+    struct node_fast fast;
 };
 
 /* ---- list ---------------------------------------------------------------------------------------- */
@@ -199,24 +202,62 @@ static int run(struct node_cmd *c, const char *verb, const char *word)
     return say(c, strcmp(word, "on") == 0 ? NODE_MAINTENANCE : NODE_MAINTENANCE_STOP, NULL);
 }
 
+static int fast_options_refuse(const struct node_cmd *c)
+{
+    const struct setup *s = &c->setup;
+
+    if (c->fast.force || c->fast.rebuild || s->dry || s->no_systemd || s->system_disk || s->hidden_dir || s->state)
+        return cli_usage_error(c->cli, "one of these options applies only to fast; see --help");
+    return 0;
+}
+
+static int fast_words_check(struct node_cmd *c)
+{
+    struct cli *cli = c->cli;
+
+    if (cli->cluster_path) /* The last word was taken for a path on a mount. */
+        cli->n_args++;
+    cli->cluster_path = NULL;
+    if (cli->n_args != 3)
+        return cli_usage_error(cli, "tercet node fast takes a node ID followed by a directory or none");
+    if (c->fast.force && c->fast.rebuild)
+        return cli_usage_error(cli, "--force cannot be used with --rebuild, which needs the other replicas");
+    return 0;
+}
+
+static int run_fast(struct node_cmd *c, const char *servers)
+{
+    if (servers || c->no_wait)
+        return cli_usage_error(c->cli, "--servers and --no-wait do not apply to fast, which runs on the node's own server");
+    c->setup.cli = c->cli;
+    c->setup.json = c->json;
+    c->setup.fast_option = strcmp(c->cli->args[2], "none") == 0 ? NULL : c->cli->args[2];
+    c->fast.node = c->node;
+    return node_fast(&c->setup, &c->fast);
+}
+
 /* The words after the options make sense. */
 static bool words_check(struct node_cmd *c, int *ret_status)
 {
-    static const char *const verbs[] = {"list", "add", "drain", "replace", "remove", "maintenance"};
+    static const char *const verbs[] = {"list", "add", "drain", "replace", "remove", "maintenance", "fast"};
     struct cli *cli = c->cli;
-    bool known = false, list, maintenance;
+    bool known = false, list, maintenance, fast;
     char *end;
     unsigned long n;
 
     for (size_t i = 0; i < ARRAY_SIZE(verbs); i++)
         known = known || (cli->n_args > 0 && strcmp(cli->args[0], verbs[i]) == 0);
     if (!known) {
-        *ret_status = cli_usage_error(cli, "expected a subcommand: list, add, drain, replace, remove or maintenance");
+        *ret_status = cli_usage_error(cli, "expected a subcommand: list, add, drain, replace, remove, maintenance or fast");
         return false;
     }
     list = strcmp(cli->args[0], "list") == 0;
     maintenance = strcmp(cli->args[0], "maintenance") == 0;
-    if (cli->n_args != (list ? 1 : maintenance ? 3 : 2)) {
+    fast = strcmp(cli->args[0], "fast") == 0;
+    *ret_status = fast ? fast_words_check(c) : fast_options_refuse(c);
+    if (*ret_status != 0)
+        return false;
+    if (cli->n_args != (list ? 1 : maintenance || fast ? 3 : 2)) {
         *ret_status = cli_usage_error(cli, "tercet node %s%s", cli->args[0],
                                       list ? " takes no node ID" : maintenance ? " takes a node ID followed by on or "
                                           "off" : " takes one node ID");
@@ -245,7 +286,7 @@ static bool words_check(struct node_cmd *c, int *ret_status)
 /* For programs, what became of a word that no watch told of. */
 static void tell(const struct node_cmd *c, int status)
 {
-    if (!c->json || !c->node || (c->watching && status == 0))
+    if (!c->json || !c->node || ((c->watching || c->setup.dry) && status == 0))
         return;
     printf("{\"node\": %u, \"ok\": %s", c->node, status ? "false" : "true");
     if (status && c->error)
@@ -261,12 +302,21 @@ int cmd_node(int argc, char **argv)
         {.name = "json", .text = "print the result as JSON, and progress as one object per line", .flag = &c.json},
         {.name = "cancel", .text = "drain: stop the drain and return the node to service", .flag = &c.cancel},
         {.name = "no-wait", .text = "return immediately instead of showing progress", .flag = &c.no_wait},
+        {.name = "rebuild", .text = "fast: the old device is lost, so rebuild the node from the other replicas", .flag = &c.fast.rebuild},
+        {.name = "force", .text = "fast: restart the node even if files are unavailable meanwhile", .flag = &c.fast.force},
+        {.name = "dry-run", .text = "fast: show what would be done without changing anything", .flag = &c.setup.dry},
+        {.name = "allow-system-disk", .text = "fast: allow a directory on the root filesystem", .flag = &c.setup.system_disk},
+        {.name = "allow-hidden-dir", .text = "fast: allow a directory that systemd sandboxing hides", .flag = &c.setup.hidden_dir},
+        {.name = "no-systemd", .text = "fast: use the same setting as for `tercet init` or `tercet join`", .flag = &c.setup.no_systemd},
+        {.name = "state", .value = "DIR", .text = "fast: use the same setting as for `tercet init` or `tercet join`",
+         .string = &c.setup.state},
         OPTION_SERVERS(&servers),
         {0},
     };
     struct cli cli = {
         .program = "tercet node",
-        .synopsis = "(list | add NODE | drain NODE [--cancel] | replace NODE | remove NODE | maintenance NODE on|off) [PATH]",
+        .synopsis = "(list | add NODE | drain NODE [--cancel] | replace NODE | remove NODE | maintenance NODE on|off) [PATH]\n"
+                    "       tercet node fast NODE DIR|none",
         .summary = "Manage storage nodes. NODE is an ID from `tercet node list`, and PATH is any path on a Tercet mount.\n"
                    "  list         show each node's state, zone, space, placement groups and last heartbeat\n"
                    "  add          put a running node into service and follow the rebalancing\n"
@@ -274,6 +324,7 @@ int cmd_node(int argc, char **argv)
                    "  replace      rebuild a node whose disk was lost, once it is running with an empty directory\n"
                    "  remove       remove a node that is drained, or that is down and has been rebuilt elsewhere\n"
                    "  maintenance  while on, the node's replicas are not rebuilt elsewhere if it goes down\n"
+                   "  fast         on the node's server, move its journal and index to DIR on an SSD, or back with none\n"
                    "A new node enters service as soon as it starts. Interrupting this command does not stop the operation.",
         .options = options,
         .config = true,
@@ -282,6 +333,7 @@ int cmd_node(int argc, char **argv)
                     "tercet node remove 4                    # once it is drained\n"
                     "tercet node replace 3                   # after replacing its disk\n"
                     "tercet node add 4                       # return a drained node to service\n"
+                    "tercet node fast 4 /srv/ssd             # put an SSD in front of its spinning disk\n"
                     "tercet node maintenance 2 on            # before rebooting its server",
         .takes_path = CLI_PATH_LAST,
     };
@@ -290,6 +342,11 @@ int cmd_node(int argc, char **argv)
     c.cli = &cli;
     if (!cli_parse(&cli, argc, argv, &status) || !words_check(&c, &status))
         return status;
+    if (strcmp(cli.args[0], "fast") == 0) {
+        status = run_fast(&c, servers);
+        tell(&c, status);
+        return status;
+    }
     if (!tool_cluster_open(&cli, servers, &c.m, &status))
         return status;
     if (os_env_new(&(struct os_env_options){.threads = 1}, &c.env) < 0)

@@ -41,7 +41,7 @@ static int goes_on(struct init *i, const struct config *c)
     i->meta = tc_strdup(m->endpoint);
     i->storage = tc_strdup(st->endpoint);
     i->copies = c->cluster.n;
-    return setup_zone_agrees(&i->s, i->zone, st);
+    return setup_fast_agrees(&i->s, st) != 0 ? CLI_FAILED : setup_zone_agrees(&i->s, i->zone, st);
 }
 
 /* The secret of the new cluster, before anything listens. */
@@ -101,6 +101,10 @@ static int prepare(struct init *i)
     else
         status = setup_disk_check(&i->s, i->dir);
     config_free(c);
+    if (status == 0)
+        status = setup_fast_configure(&i->s, &text, 1, i->s.fast);
+    if (status == 0)
+        status = setup_fast_check(&i->s, i->dir, 0);
     if (status == 0)
         status = setup_sandbox_check(&i->s, i->s.state);
     if (status == 0)
@@ -253,6 +257,8 @@ int cmd_init(int argc, char **argv)
          .string = &i.zone},
         {.name = "plaintext", .text = "disable authentication and encryption; anyone who can reach the ports has full access",
          .flag = &i.plaintext},
+        {.name = "fast", .value = "DIR", .text = "keep the storage node's journal and index in this directory on an SSD",
+         .string = &i.s.fast_option},
         SETUP_OPTIONS(&i.s),
         {0},
     };

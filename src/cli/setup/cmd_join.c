@@ -450,6 +450,8 @@ int cmd_join(int argc, char **argv)
         {.name = "zone", .value = "NAME", .text = "this server's failure domain, such as its rack (default: the zone of its other disks or "
          "of the server that it replaces, or else the server itself)", .string = &j->zone_option},
         {.name = "metadata", .text = "run a fourth or fifth metadata server here; five tolerate two failures", .flag = &j->metadata},
+        {.name = "fast", .value = "DIR", .text = "keep the journal and index of each given disk in this directory on an SSD",
+         .string = &j->s.fast_option},
         SETUP_OPTIONS(&j->s),
         {0},
     };
@@ -468,6 +470,7 @@ int cmd_join(int argc, char **argv)
         .examples = "tercet join m1 /srv/disk1               # on a new server; m1 is any server of the cluster\n"
                     "tercet join m1 /srv/disk2               # add a second disk to this server\n"
                     "tercet join m1 /srv/disk1 --zone=rack2  # in a cluster whose failure domains are racks\n"
+                    "tercet join m1 /srv/hdd --fast=/srv/ssd # with an SSD in front of a spinning disk\n"
                     "tercet join m2 /srv/disk1 --replace=m1  # on a new server, after m1 was lost",
     };
     int status = 0;
@@ -480,6 +483,8 @@ int cmd_join(int argc, char **argv)
     else if (strchr(cli.args[0], '/'))
         status = cli_usage_error(&cli, "%s is not a host name; the server comes first: tercet join HOST DIR",
                                  cli_quote(cli.args[0]));
+    else if (cli.n_args == 1 && j->s.fast_option)
+        status = cli_usage_error(&cli, "--fast applies to the disks that are given; for an existing node, use `tercet node fast`");
     else
         status = setup_zone_check(&j->s, j->zone_option);
     if (status != 0)

@@ -145,6 +145,8 @@ static int leave_nodes(struct leave *l, bool last)
             status = setup_stop(&l->s, "storage", n->id);
         if (status == 0 && !l->s.json)
             printf("Removed storage node %" PRIu32 ".\n", n->id);
+        if (status == 0 && !l->s.json && n->fast)
+            printf("Its journal and index in %s are no longer used.\n", cli_quote(n->fast));
     }
     return status;
 }

@@ -326,6 +326,8 @@ int cmd_rebuild(int argc, char **argv)
          .flag = &r->without_quorum},
         {.name = "address", .value = "ADDRESS", .text = "this host's IP address, if its name resolves to a loopback address here",
          .string = &r->address},
+        {.name = "fast", .value = "DIR", .text = "where the disks' fast device is mounted now, if that has changed",
+         .string = &r->s.fast_option},
         SETUP_OPTIONS(&r->s),
         {0},
     };

@@ -213,6 +213,18 @@ bool join_taken(const struct join *j, uint32_t node, const char *endpoint)
     return st && strcmp(json_text(st, "endpoint", ""), endpoint) != 0 && setup_marked(&j->s, "storage", node);
 }
 
+/* A disk that has been used brings its fast device with it. */
+static int plan_fast(struct join *j, const struct disk *d)
+{
+    bool used = setup_holds_node(d->dir);
+    char found[PATH_MAX];
+    int status = used ? setup_fast_find(&j->s, d->dir, found) : setup_fast_check(&j->s, d->dir, 0);
+
+    if (status == 0)
+        status = setup_fast_configure(&j->s, &j->text, d->node, used ? found : j->s.fast);
+    return status ? status : conf_read(j);
+}
+
 static int plan_disk(struct join *j, struct disk *d)
 {
     const json_t *st;
@@ -228,7 +240,7 @@ static int plan_disk(struct join *j, struct disk *d)
         d->node = c->id;
         snprintf(d->endpoint, sizeof d->endpoint, "%s", c->endpoint);
         if (!join_taken(j, c->id, c->endpoint))
-            return 0;
+            return setup_fast_agrees(&j->s, c);
         d->before = c->id;
     }
     json_array_foreach(json_object_get(j->doc, "stores"), k, st)
@@ -255,7 +267,9 @@ static int plan_disk(struct join *j, struct disk *d)
     if (strcmp(config_storage(j->conf, d->node)->data, d->dir) != 0)
         return cli_failed(j->s.cli, "the path %s contains characters that a configuration file cannot hold; nothing was changed",
                           cli_quote(d->dir));
-    return d->fresh ? setup_disk_check(&j->s, d->dir) : d->inherited ? setup_sandbox_check(&j->s, d->dir) : 0;
+    if ((d->fresh ? setup_disk_check(&j->s, d->dir) : d->inherited ? setup_sandbox_check(&j->s, d->dir) : 0) != 0)
+        return CLI_FAILED;
+    return plan_fast(j, d);
 }
 
 /* Until data is placed each machine has one node: else two copies of the same would be on one. */

@@ -21,7 +21,7 @@ struct rebuild_host {
 };
 
 struct rebuild_disk { /* of this host */
-    char dir[PATH_MAX];
+    char dir[PATH_MAX], fast[PATH_MAX];
     struct disk_info info;
 };
 

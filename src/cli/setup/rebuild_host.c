@@ -43,7 +43,7 @@ static int disk_read(struct rebuild *r, const char *dir)
             return cli_failed(cli, "%s and %s both hold storage node %" PRIu32 UNCHANGED ". Give only the one that was in use last",
                               cli_quote(other->dir), cli_quote(d->dir), d->info.node);
     }
-    return setup_sandbox_check(&r->s, d->dir);
+    return setup_sandbox_check(&r->s, d->dir) != 0 ? CLI_FAILED : setup_fast_find(&r->s, d->dir, d->fast);
 }
 
 static char *endpoint_at(const char *address, int port)
@@ -157,7 +157,7 @@ static char *text_with_disk(const struct rebuild *r, char *text, const struct re
     }
     text = config_text_with(text, "storage", d->info.node, endpoint, d->dir, !*zone || name_is_address(zone, &found) ? own : zone);
     free(endpoint);
-    return text;
+    return config_text_fast(text, d->info.node, d->fast);
 }
 
 /* The caller frees *@ret, also after an error. */
@@ -179,6 +179,9 @@ static int text_check_disks(const struct rebuild *r, const struct config *c)
         if (!node || strcmp(node->data, d->dir) != 0)
             return cli_failed(r->s.cli, "%s holds storage node %" PRIu32 ", but %s would have %s for that node" UNCHANGED,
                               cli_quote(d->dir), d->info.node, cli_quote(r->s.conf), cli_quote(node ? node->data : ""));
+        if (strcmp(node->fast ? node->fast : "", d->fast) != 0)
+            return cli_failed(r->s.cli, "the journal and index of storage node %" PRIu32 " are in %s, but %s would name another place"
+                              UNCHANGED, d->info.node, cli_quote(d->fast[0] ? d->fast : d->dir), cli_quote(r->s.conf));
     }
     return 0;
 }
@@ -196,7 +199,8 @@ static int text_write(const struct rebuild *r, const char *was, const char *text
 static bool same_nodes(const struct config_node *a, uint32_t n_a, const struct config_node *b, uint32_t n_b)
 {
     for (uint32_t i = 0; i < n_a && n_a == n_b; i++) {
-        if (a[i].id != b[i].id || strcmp(a[i].endpoint, b[i].endpoint) != 0 || strcmp(a[i].data, b[i].data) != 0)
+        if (a[i].id != b[i].id || strcmp(a[i].endpoint, b[i].endpoint) != 0 || strcmp(a[i].data, b[i].data) != 0 ||
+            strcmp(a[i].fast ? a[i].fast : "", b[i].fast ? b[i].fast : "") != 0)
             return false;
     }
     return n_a == n_b;

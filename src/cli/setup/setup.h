@@ -7,6 +7,8 @@
  */
 #pragma once
 
+#include <limits.h>
+
 #include "admin/group.h"
 #include "admin/tolerance.h"
 #include "cli/tercet.h"
@@ -28,6 +30,8 @@ struct setup {
     const char *conf;  /* path of the configuration */
     const char *state; /* directory of metadata, and of pids and logs where systemd does not run */
     bool dry, json, no_systemd, system_disk, public_address, hidden_dir;
+    const char *fast_option; /* the fast device as given, or NULL */
+    char fast[PATH_MAX];     /* its real path, set by setup_begin(); empty: none */
 };
 
 #define SETUP_OPTIONS(s_)                                                                                                     \
@@ -86,6 +90,27 @@ void setup_pause(const struct setup *s, uint64_t ms);
 /* Is the store of which a status document says @store up, and was heard since @since? What was stopped counts as up for a moment. */
 bool setup_store_up(const struct setup *s, const json_t *store, uint64_t since);
 
+/* ---- setup_fast.c: nothing here changes a file; each returns 0, or an exit status after printing the reason ---- */
+
+int setup_fast_resolve(struct setup *s);
+/* Can s->fast, if it is set, take the journal and index of the node in @data, which now have @bytes? */
+int setup_fast_check(const struct setup *s, const char *data, uint64_t bytes);
+int setup_fast_space(const struct setup *s, const char *dir, uint64_t bytes); /* Has @dir that much free space? */
+/* Refuses a --fast that differs from that of @node, which this host has already. */
+int setup_fast_agrees(const struct setup *s, const struct config_node *node);
+/* Finds the fast device of the used disk @data, at its old path or at s->fast. The result is empty if it has none. */
+int setup_fast_find(const struct setup *s, const char *data, char ret[PATH_MAX]);
+/* Makes @dir, or none if it is empty, the fast device of @node in the configuration *@text, and validates the result. */
+int setup_fast_configure(const struct setup *s, char **text, uint32_t node, const char *dir);
+
+/* ---- node_fast.c ---- */
+
+struct node_fast {
+    uint32_t node;
+    bool force, rebuild;
+};
+int node_fast(struct setup *s, const struct node_fast *asked); /* to s->fast_option; returns an exit status */
+
 /* ---- setup_cluster.c ---- */
 
 /* One change of the metadata cluster. The caller frees the result's text. */
@@ -104,6 +129,7 @@ int setup_start(const struct setup *s, const char *kind, uint32_t id);
 /* The daemons of this machine that the configuration names: after a power cut nobody leads before enough of them run. */
 int setup_start_known(const struct setup *s);
 int setup_stop(const struct setup *s, const char *kind, uint32_t id);
+int setup_halt(const struct setup *s, const char *kind, uint32_t id); /* Unlike setup_stop(), it lets the daemon start at boot. */
 bool setup_systemd(const struct setup *s);
 /* Run a program and wait. Returns its exit status, -1: it cannot be run. @quiet: only what it says on stderr is seen. */
 int setup_run(const char *const *argv, bool quiet);

@@ -284,13 +284,13 @@ static int stop_plain(const struct setup *s, const char *kind, uint32_t id)
 static int systemctl(const struct setup *s, const char *verb, const char *kind, uint32_t id)
 {
     char *unit = tc_asprintf("tercet-%s@%" PRIu32, kind, id);
-    const char *const argv[] = {"systemctl", "--quiet", verb, "--now", unit, NULL};
+    bool now = strcmp(verb, "stop") != 0;
+    const char *const argv[] = {"systemctl", "--quiet", verb, now ? "--now" : unit, now ? unit : NULL, NULL};
     int r = setup_run(argv, false), status = 0;
 
     if (r != 0)
-        status = cli_failed(s->cli, "`systemctl %s --now %s` failed; check `journalctl -u %s -n 20`, then run this command again. If "
-                            "Tercet's systemd units are not installed, use --no-systemd", verb, unit,
-                            unit);
+        status = cli_failed(s->cli, "`systemctl %s%s %s` failed; check `journalctl -u %s -n 20`, then run this command again. If "
+                            "Tercet's systemd units are not installed, use --no-systemd", verb, now ? " --now" : "", unit, unit);
     free(unit);
     return status;
 }
@@ -303,6 +303,11 @@ int setup_start(const struct setup *s, const char *kind, uint32_t id)
 int setup_stop(const struct setup *s, const char *kind, uint32_t id)
 {
     return setup_systemd(s) ? systemctl(s, "disable", kind, id) : stop_plain(s, kind, id);
+}
+
+int setup_halt(const struct setup *s, const char *kind, uint32_t id)
+{
+    return setup_systemd(s) ? systemctl(s, "stop", kind, id) : stop_plain(s, kind, id);
 }
 
 static int start_list(const struct setup *s, const char *kind, const struct config_node *list, uint32_t n)

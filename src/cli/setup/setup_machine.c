@@ -73,7 +73,9 @@ int setup_begin(struct setup *s)
                                cli_quote(s->conf));
     if (!s->dry && setup_systemd(s) && geteuid() != 0)
         return cli_failed(s->cli, "this command must be run as root because it writes %s and starts daemons", cli_quote(s->conf));
-    status = key_open(s);
+    status = setup_fast_resolve(s);
+    if (status == 0)
+        status = key_open(s);
     if (status != 0)
         return status;
     if (os_env_new(&(struct os_env_options){.threads = 1}, &s->env) < 0)

@@ -86,6 +86,7 @@ static void order_nodes(const char *kind, const struct config_node *nodes, uint3
 
         (void)snprintf(id, sizeof(id), "%" PRIu32, nodes[i].id);
         after_mounts(kind, id, nodes[i].data);
+        after_mounts(kind, id, nodes[i].fast);
     }
 }
 

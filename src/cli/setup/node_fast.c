@@ -1,0 +1,257 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * tercet node fast: moves the journal and index of a storage node on this host.
+ *
+ *   checks ──► stop the node ──► change the configuration ──► start the node ──► wait until it is up
+ *
+ * The node itself moves the files when it starts (storage/server/halves.h), so an interruption of this command cannot harm them.
+ */
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "admin/documents.h"
+#include "admin/nodes.h"
+#include "cli/setup/join.h"
+#include "common/store/ballast.h"
+#include "storage/server/disk_info.h"
+
+#define UNCHANGED "; nothing was changed"
+#define AWAIT_NS (60 * NS_PER_S)
+#define POLL_MS 200
+
+struct move {
+    struct setup *s;
+    const struct node_fast *asked;
+    const struct config_node *node;
+    struct tool_members members;
+    struct disk_fast state;
+};
+
+static int read_state(struct move *m)
+{
+    int r = disk_fast_read(vfs_posix(), m->node->data, m->s->fast, &m->state);
+
+    if (r < 0)
+        return cli_failed(m->s->cli, "cannot read the identity of storage node %" PRIu32 " in %s: %s. Check that its disk is mounted",
+                          m->node->id, cli_quote(m->node->data), tc_strerror(r));
+    return 0;
+}
+
+static bool is_running(const struct move *m)
+{
+    char *path = tc_asprintf("%s/lock", m->node->data);
+    struct vfs_file *lock = NULL;
+    int r = vfs_lock(vfs_posix(), path, &lock);
+
+    vfs_close(lock);
+    free(path);
+    return r == -TC_E_LOCKED_DIR;
+}
+
+static bool is_local(const char *endpoint)
+{
+    char host[NAME_MAX_BYTES];
+    struct name_found found = {0};
+    const char *port;
+    bool local = false;
+
+    if (name_of_endpoint(endpoint, host, &port) == 0 && !name_is_address(host, &found))
+        names_find((const char *const[]){host}, 1, SETUP_NAME_MS, &found);
+    for (uint32_t i = 0; i < found.n && !local; i++) {
+        char *numeric = tc_asprintf("tcp://%s:%s", found.list[i].text, port);
+
+        local = found.list[i].loopback || setup_endpoint_here(numeric);
+        free(numeric);
+    }
+    return local;
+}
+
+static bool has_arrived(const struct move *m)
+{
+    return strcmp(m->state.home.dir, m->s->fast) == 0 && !m->state.problem[0];
+}
+
+static const char *destination(const struct move *m)
+{
+    return cli_quote(m->s->fast[0] ? m->s->fast : m->node->data);
+}
+
+/* Whether the leader has heard the node since @since. With @sound, it must not report a failed disk either. */
+static bool is_up(struct move *m, uint64_t since, bool sound)
+{
+    struct tool_status t;
+    const json_t *leader = leader_find(m->s->env, &m->members, NULL, &t) ? t.docs[t.leader] : NULL;
+    const json_t *store = join_by_node(json_object_get(leader, "stores"), m->node->id);
+    bool up = store && setup_store_up(m->s, store, since) && !(sound && node_has_flag(store, "disk_error"));
+
+    tool_status_fini(&t);
+    return up;
+}
+
+static int check_dispensable(const struct move *m)
+{
+    char *self = setup_program("tercet"), *conf = tc_asprintf("--config=%s", m->s->conf);
+    char *name = tc_asprintf("storage.%" PRIu32, m->node->id);
+    int status = setup_run((const char *const[]){self, "ok-to-stop", "--timeout=10s", name, conf, NULL}, true);
+
+    if (status != 0)
+        status = cli_failed(m->s->cli, "files would be unavailable without storage node %" PRIu32 UNCHANGED ". `tercet ok-to-stop %s` "
+                            "gives the reason. %s", m->node->id, name,
+                            m->asked->rebuild ? "Keep both of the node's devices" : "To accept the interruption, add --force");
+    free(self);
+    free(conf);
+    free(name);
+    return status;
+}
+
+static int check_target(const struct move *m)
+{
+    uint64_t bytes = m->asked->rebuild ? 0 : m->state.bytes;
+
+    if (has_arrived(m))
+        return 0;
+    if (!m->asked->rebuild && bytes == 0) /* The device was only mounted elsewhere, so nothing is copied. */
+        return setup_sandbox_check(m->s, m->s->fast);
+    if (m->s->fast[0])
+        return setup_fast_check(m->s, m->node->data, bytes);
+    return m->asked->rebuild ? 0 : setup_fast_space(m->s, m->node->data, bytes + 2 * BALLAST_MAX);
+}
+
+static int check(struct move *m)
+{
+    const struct cli *cli = m->s->cli;
+
+    if (m->state.problem[0] && !m->asked->rebuild)
+        return cli_failed(cli, "%s" UNCHANGED ". If it is lost, add --rebuild to rebuild the node from the other replicas",
+                          m->state.problem);
+    if (m->asked->rebuild && !m->state.problem[0] && (!m->state.home.dir[0] || is_up(m, 0, true)) && m->state.admitted)
+        return cli_failed(cli, "storage node %" PRIu32 " has not lost a fast device" UNCHANGED ". Omit --rebuild", m->node->id);
+    if (check_target(m) != 0)
+        return CLI_FAILED;
+    return m->asked->rebuild || (!m->asked->force && is_running(m)) ? check_dispensable(m) : 0;
+}
+
+/* The daemons rewrite the file too, so it is read again each time. */
+static int configure(const struct move *m, const char *dir, bool write)
+{
+    int status = SETUP_AGAIN;
+
+    while (status == SETUP_AGAIN) {
+        char *was = config_text_read(m->s->conf), *text = tc_strdup(was ? was : "");
+
+        status = setup_fast_configure(m->s, &text, m->node->id, dir);
+        if (status == 0 && write)
+            status = setup_write(m->s, m->s->conf, was, text);
+        else if (status == 0 && m->s->dry)
+            status = setup_tell_dry(m->s, m->s->conf, text, m->asked->rebuild ? "the node would quarantine its files and be rebuilt"
+                                                                              : "the node would restart and move its journal and index");
+        free(was);
+        free(text);
+    }
+    return status;
+}
+
+static int restart(struct move *m)
+{
+    int status = setup_halt(m->s, "storage", m->node->id), r = 0;
+
+    if (status != 0)
+        return status;
+    if (is_running(m))
+        return cli_failed(m->s->cli, "cannot stop storage node %" PRIu32 UNCHANGED ". Give the same --state and --no-systemd as for "
+                          "`tercet init` or `tercet join`. If you start the node in another way, set `fast` in its section of %s and "
+                          "restart it", m->node->id, cli_quote(m->s->conf));
+    status = configure(m, m->s->fast, true);
+    if (status == 0 && m->asked->rebuild && m->state.admitted)
+        r = disk_quarantine(vfs_posix(), m->node->data);
+    if (r < 0)
+        status = cli_failed(m->s->cli, "cannot write to %s: %s", cli_quote(m->node->data), tc_strerror(r));
+    r = setup_start(m->s, "storage", m->node->id);
+    return status ? status : r;
+}
+
+static int await_move(struct move *m)
+{
+    uint64_t since = env_now(m->s->env);
+    int status;
+
+    while ((status = read_state(m)) == 0 && m->state.moving && is_running(m) && !is_up(m, since, false))
+        setup_pause(m->s, POLL_MS);
+    status = status ? status : read_state(m);
+    if (status == 0 && has_arrived(m) && m->state.moving)
+        return cli_failed(m->s->cli, "storage node %" PRIu32 " now uses %s, but could not delete the old copy; its log gives the reason. "
+                          "It tries again at its next start", m->node->id, destination(m));
+    if (status != 0 || has_arrived(m))
+        return status;
+    (void)configure(m, m->state.home.dir, true);
+    return cli_failed(m->s->cli, "storage node %" PRIu32 " could not move its journal and index to %s, so they remain where they were; "
+                      "its log gives the reason", m->node->id, destination(m));
+}
+
+static int await_up(struct move *m)
+{
+    uint64_t since = env_now(m->s->env);
+
+    while (!is_up(m, since, false)) {
+        struct node_said said;
+        struct rpc_wait w;
+
+        if (env_now(m->s->env) - since > AWAIT_NS)
+            return cli_failed(m->s->cli, "storage node %" PRIu32 " now uses %s, but has not rejoined the cluster; check `tercet status`",
+                              m->node->id, destination(m));
+        if (m->asked->rebuild) { /* The leader refuses until the empty node has asked to be admitted. */
+            rpc_wait_begin(&w, m->s->env);
+            node_say_start(m->s->env, &m->members, m->node->id, NODE_REPLACE, &said, rpc_wait_done, &w);
+            rpc_wait(&w);
+            free(said.text);
+        }
+        setup_pause(m->s, POLL_MS);
+    }
+    return 0;
+}
+
+static int run(struct move *m)
+{
+    bool configured = strcmp(m->node->fast ? m->node->fast : "", m->s->fast) == 0, under_way;
+    int status = read_state(m);
+
+    under_way = status == 0 && configured && !m->asked->rebuild && (has_arrived(m) || m->state.moving) && is_running(m);
+    status = status || under_way ? status : check(m);
+    status = status ? status : configure(m, m->s->fast, false);
+    if (status != 0 || m->s->dry)
+        return status;
+    status = under_way ? 0 : restart(m);
+    status = status ? status : await_move(m);
+    status = status ? status : await_up(m);
+    if (status != 0 || m->s->json)
+        return status;
+    printf("Storage node %" PRIu32 " keeps its journal and index in %s.\n", m->node->id, destination(m));
+    if (m->asked->rebuild)
+        printf("It is being rebuilt from the other replicas; `tercet status` shows the progress. Its old files are quarantined.\n"
+               "Delete them with `tercet clean node %" PRIu32 "` afterwards, or earlier if the rebuild needs their space.\n", m->node->id);
+    return 0;
+}
+
+int node_fast(struct setup *s, const struct node_fast *asked)
+{
+    struct move m = {.s = s, .asked = asked};
+    struct config *c = NULL;
+    char err[600];
+    int status = setup_begin(s);
+
+    if (status == 0 && config_load(s->conf, &c, err, sizeof err) < 0)
+        status = cli_failed(s->cli, "%s. Run this command on the node's own server", err);
+    for (uint32_t i = 0; c && i < c->n_metas; i++)
+        tool_members_add(&m.members, c->metas[i].id, c->metas[i].endpoint);
+    m.node = c ? config_storage(c, asked->node) : NULL;
+    if (m.node && is_local(m.node->endpoint))
+        status = run(&m);
+    else if (status == 0)
+        status = cli_failed(s->cli, "storage node %" PRIu32 " is not on this host. Run this command on the server that `tercet node list` "
+                            "shows for it", asked->node);
+    tool_members_fini(&m.members);
+    config_free(c);
+    setup_end(s);
+    return status;
+}
