@@ -4,6 +4,7 @@ import contextlib
 import glob
 import json
 import os
+import re
 import shutil
 import signal
 import subprocess
@@ -80,6 +81,8 @@ class Tercet(Filesystem):
     def __init__(self, bed: Testbed, settings: str = '') -> None:
         super().__init__(bed)
         self.cluster = bed.enter_context(TercetCluster(bed, settings))
+        if bed.fast:
+            cl.write(self.cluster.conf, re.sub(r'\[storage\.\d]\n', lambda head: f'{head[0]}fast={bed.fast}\n', cl.read(self.cluster.conf)))
         self.cluster.start().wait_healthy()
         options = os.environ.get('TERCET_MOUNT_OPTIONS')
         self.client = [cl.program('tercet-fuse'), *(['-o', options] if options else []), '--config=' + self.cluster.conf, self.path]

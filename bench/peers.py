@@ -6,6 +6,7 @@
   peers.py --link=1gbit --phases=seq --scale=0.25            the client behind a rate-limited link
   peers.py --link=1gbit --server-links --phases=seq          each server behind a link of its own, too
   peers.py --spinning --phases=seq --scale=0.25              each replica on a modelled spinning disk
+  peers.py --spinning --fast --phases=append,sqlite tercet   the same with a fast device in front of each disk
   peers.py --runs=3 before=tercet:OLD-BUILD after=tercet     two builds of Tercet
 
 A FILESYSTEM is tercet, moosefs, cephfs, glusterfs or local (one disk, as a limit). Tercet's programs come from BUILD, $TERCET_BUILD
@@ -65,7 +66,7 @@ def figures_of(result: str) -> Run:
 
 
 def measure(a: argparse.Namespace, options: list[str], label: str, kind: str) -> None:
-    with Testbed(a.link, a.server_links, a.spinning, a.prefill) as bed:
+    with Testbed(a.link, a.server_links, a.spinning, a.prefill, a.fast) as bed:
         fs = FILESYSTEMS[kind](bed)
         for _ in range(a.runs):
             before, figures = bed.counters(), {}
@@ -118,6 +119,7 @@ def arguments() -> tuple[argparse.Namespace, list[str]]:
     p.add_argument('--link', metavar='RATE', help="limit the client's link in each direction, for example to 1gbit")
     p.add_argument('--server-links', action='store_true', help='put every server behind such a link, too')
     p.add_argument('--spinning', action='store_true', help='keep each replica on a modelled spinning disk of 4 GiB')
+    p.add_argument('--fast', action='store_true', help="keep Tercet's journals and indexes on the machine's own disk")
     p.add_argument('--prefill', action='store_true', help='allocate the 12 GiB of memory for those disks before measuring')
     p.add_argument('--runs', type=int, default=1, help='runs on each filesystem; the table shows medians (default: 1)')
     p.add_argument('--results', metavar='DIR', help='keep the figures here; the table includes those of earlier runs with the same label')

@@ -52,10 +52,12 @@ class Testbed(contextlib.ExitStack):
     """@link limits the client's link in each direction, with a rate as tc spells it. With @server_links, every server has such a link too.
 
     .disks are the servers' data directories. With @spinning, each is an ext4 filesystem on a modelled disk (slow-disk.c).
+    With @fast, .fast is a directory on the machine's own disk that Tercet uses as its fast device.
     Leaving the `with` block stops every process that start() has started, and deletes .dir.
     """
 
-    def __init__(self, link: str | None = None, server_links: bool = False, spinning: bool = False, prefill: bool = False) -> None:
+    def __init__(self, link: str | None = None, server_links: bool = False, spinning: bool = False, prefill: bool = False,
+                 fast: bool = False) -> None:
         super().__init__()
         self.link, self.spinning = link, spinning
         self.devices: list[str] = []
@@ -66,6 +68,7 @@ class Testbed(contextlib.ExitStack):
             self.client = self.make_host(100) if link else self.switch
             self.servers = [self.make_host(i) if server_links else self.switch for i in (1, 2, 3)]
             self.disks = [self.directory(f'disk{i}') for i in (1, 2, 3)]
+            self.fast = self.directory('fast') if fast else None
             if spinning:
                 self.make_spinning_disks(prefill)
             on_failure.pop_all()
