@@ -59,13 +59,14 @@ struct explain {
         uint64_t chunks; /* it has a copy of ... */
         uint64_t waits;  /* ... that would have no quorum without it ... */
         uint64_t lost;   /* ... that would have no up-to-date copy at all */
+        bool only;       /* It holds the only replica of some chunk. */
     } nodes[EXPLAIN_NODES_MAX];
     unsigned n_nodes;
     uint64_t waiting; /* chunks without a quorum now */
 };
 struct explain *explain_new(const struct data_file *f);
 void explain_free(struct explain *e);
-const char *explain_fate(const struct explain *e, const struct explain_node *x);
+const char *explain_fate(const struct explain_node *x);
 /* @name: as people call the file. Returns: caller drops with json_decref(). */
 json_t *explain_json(const struct explain *e, const char *name);
 

@@ -382,7 +382,7 @@ static void on_sought(void *arg)
         wire_arena_fini(&arena);
     }
     /* What was acknowledged is with somebody who answered. */
-    *w->ret = silent < w->d->map->w ? MAX(index, w->from) : w->from;
+    *w->ret = silent < map_least_write_quorum(w->d->map) ? MAX(index, w->from) : w->from;
     all_end(w);
 }
 

@@ -34,7 +34,7 @@ static json_t *copy_of(struct explain *e, const struct copy_version *v, const js
 /* Per voter: without it, is there a quorum, is there a newest copy? */
 static void conclude(struct explain *e, const struct chunk_copies *k, const struct copy_version *v)
 {
-    unsigned need = MAX(e->c.d.map->w, e->c.d.map->r), up = 0;
+    unsigned need = MAX(k->p->quorums.w, k->p->quorums.r), up = 0;
     uint64_t be = 0, bs = 0;
     bool ok[PG_VOTERS_MAX];
 
@@ -56,6 +56,7 @@ static void conclude(struct explain *e, const struct chunk_copies *k, const stru
         x->chunks++;
         x->waits += up - ok[i] < need;
         x->lost += others == 0;
+        x->only = x->only || k->p->n == 1;
     }
 }
 
@@ -75,9 +76,9 @@ static void on_chunk(struct copies *c, const struct chunk_copies *k)
     json_array_append_new(e->chunks, chunk_json(k, copies));
 }
 
-const char *explain_fate(const struct explain *e, const struct explain_node *x)
+const char *explain_fate(const struct explain_node *x)
 {
-    if (x->lost && e->c.d.map->n == 1)
+    if (x->lost && x->only)
         return "the file would be lost, because it has only one replica";
     if (x->lost)
         return "the latest writes to some chunks would be unavailable until it returns, because no other replica is up to date";
@@ -93,7 +94,7 @@ json_t *explain_json(const struct explain *e, const char *name)
     for (unsigned k = 0; k < e->n_nodes; k++)
         json_array_append_new(fates, json_pack("{s:I, s:I, s:I, s:I, s:s}", "node", (json_int_t)e->nodes[k].node, "chunks",
                                                (json_int_t)e->nodes[k].chunks, "waits", (json_int_t)e->nodes[k].waits, "alone",
-                                               (json_int_t)e->nodes[k].lost, "text", explain_fate(e, &e->nodes[k])));
+                                               (json_int_t)e->nodes[k].lost, "text", explain_fate(&e->nodes[k])));
     return json_pack("{s:o, s:I, s:I, s:I, s:O, s:o}", "file", json_name(name), "inode", (json_int_t)e->c.file.ino, "size",
                      (json_int_t)e->c.file.size, "waiting", (json_int_t)e->waiting, "chunks", e->chunks, "if_died", fates);
 }

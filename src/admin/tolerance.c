@@ -34,6 +34,11 @@ struct daemon {
     char machine[MACHINE_NAME_SIZE];
 };
 
+struct replicas {
+    uint32_t n, quorum;              /* Both are 0 for a set that does not exist. */
+    uint32_t daemons[PG_VOTERS_MAX]; /* indexes, or NOBODY */
+};
+
 struct topology {
     const json_t *leader;
     struct daemon *daemons; /* metadata servers first, then storage nodes by ascending ID */
@@ -41,9 +46,8 @@ struct topology {
     uint32_t n, quorum; /* replicas, and how many of them it takes to both read and write */
     struct set {
         uint64_t pgs;
-        bool moving;
+        struct replicas current, next;
     } *sets;            /* NULL if the leader is of a release that does not list them */
-    uint32_t *replicas; /* for each set, n current and n future indexes into daemons */
     size_t n_sets;
     uint32_t replaced; /* replaced nodes that placement groups still name; with sets, only whether a replica is missing */
 };
@@ -146,22 +150,40 @@ static int by_id(const void *a, const void *b)
     return (x->id > y->id) - (x->id < y->id);
 }
 
+/* After its count, a row has n nodes for each set, or an object for each while the replication factor is changing. */
+static struct replicas read_set(const struct topology *t, const json_t *row, size_t which)
+{
+    const json_t *own = json_array_get(row, 1 + which), *nodes = row;
+    struct replicas set = {.n = t->n, .quorum = t->quorum};
+    size_t first = 1 + which * t->n;
+
+    if (json_is_object(own)) {
+        nodes = json_object_get(own, "nodes");
+        first = 0;
+        set.n = (uint32_t)MIN(json_array_size(nodes), (size_t)PG_VOTERS_MAX);
+        set.quorum = (uint32_t)MAX(json_u64(own, "w", 1), json_u64(own, "r", 1));
+    } else if (which && first >= json_array_size(row)) {
+        return (struct replicas){0};
+    }
+    for (uint32_t k = 0; k < set.n; k++) {
+        struct daemon key = {.id = (uint64_t)json_integer_value(json_array_get(nodes, first + k))};
+        const struct daemon *d = bsearch(&key, t->daemons + t->n_servers, t->n_daemons - t->n_servers, sizeof key, by_id);
+
+        set.daemons[k] = d ? (uint32_t)(d - t->daemons) : NOBODY;
+    }
+    return set;
+}
+
 static void read_sets(struct topology *t, const json_t *rows)
 {
     t->n_sets = json_array_size(rows);
     t->sets = tc_calloc(t->n_sets + 1, sizeof *t->sets);
-    t->replicas = tc_calloc(t->n_sets * 2 * t->n + 1, sizeof *t->replicas);
     for (size_t i = 0; i < t->n_sets; i++) {
         const json_t *row = json_array_get(rows, i);
 
-        t->sets[i] = (struct set){(uint64_t)json_integer_value(json_array_get(row, 0)), json_array_size(row) > 1 + t->n};
-        for (uint32_t k = 0; k < 2 * t->n; k++) {
-            struct daemon key = {.id = (uint64_t)json_integer_value(json_array_get(row, 1 + k))};
-            const struct daemon *d = bsearch(&key, t->daemons + t->n_servers, t->n_daemons - t->n_servers, sizeof key, by_id);
-
-            t->replicas[i * 2 * t->n + k] = d ? (uint32_t)(d - t->daemons) : NOBODY;
-            t->replaced = t->replaced || (!d && k < t->n);
-        }
+        t->sets[i] = (struct set){(uint64_t)json_integer_value(json_array_get(row, 0)), read_set(t, row, 0), read_set(t, row, 1)};
+        for (uint32_t k = 0; k < t->sets[i].current.n; k++)
+            t->replaced = t->replaced || t->sets[i].current.daemons[k] == NOBODY;
     }
 }
 
@@ -204,7 +226,6 @@ static void topology_fini(struct topology *t)
 {
     free(t->daemons);
     free(t->sets);
-    free(t->replicas);
 }
 
 /* ---- the question ---- */
@@ -214,13 +235,13 @@ static bool counts(const struct daemon *d)
     return !d->fault && !d->stopped;
 }
 
-static bool has_quorum(const struct topology *t, const uint32_t *replicas)
+static bool has_quorum(const struct topology *t, const struct replicas *set)
 {
     uint32_t left = 0;
 
-    for (uint32_t i = 0; i < t->n; i++)
-        left += replicas[i] != NOBODY && counts(&t->daemons[replicas[i]]);
-    return left >= t->quorum;
+    for (uint32_t i = 0; i < set->n; i++)
+        left += set->daemons[i] != NOBODY && counts(&t->daemons[set->daemons[i]]);
+    return left >= set->quorum;
 }
 
 static bool first_of_zone(const struct topology *t, uint32_t i, bool among_lost)
@@ -270,9 +291,7 @@ static struct outage outage_of(const struct topology *t)
     if (!t->sets && worst_loss(t) + t->quorum > t->n)
         o.pgs = json_u64(json_object_get(t->leader, "pgs"), "total", 0);
     for (size_t i = 0; t->sets && i < t->n_sets; i++) {
-        const uint32_t *replicas = &t->replicas[i * 2 * t->n];
-
-        if (!has_quorum(t, replicas) || (t->sets[i].moving && !has_quorum(t, replicas + t->n)))
+        if (!has_quorum(t, &t->sets[i].current) || !has_quorum(t, &t->sets[i].next))
             o.pgs += t->sets[i].pgs;
     }
     return o;
@@ -406,7 +425,8 @@ static void describe_cause(const struct topology *t, const struct critical *c, s
     const struct daemon *worst = NULL;
     const char *action;
     unsigned voters = outage_of(t).voters;
-    bool moving = json_u64(json_object_get(t->leader, "pgs"), "moving", 0) > 0;
+    bool moving = json_u64(json_object_get(t->leader, "pgs"), "moving", 0) > 0 ||
+                  json_is_true(json_object_get(json_object_get(t->leader, "replication"), "changing"));
 
     for (const struct daemon *d = t->daemons; d < t->daemons + t->n_daemons; d++) {
         if (d->fault && (d->storage ? c->data && d->votes : c->metadata) && (!worst || worst->fault == catching_up))

@@ -85,7 +85,7 @@ static void choice_w(struct sums *s)
         said = more;
     }
     snprintf(now, sizeof now, "W = %u", s->w);
-    add(s, "Write quorum", now, "fixed when the cluster is created", "write_ack_seconds",
+    add(s, "Write quorum", now, "tercet replicas N --write=W", "write_ack_seconds",
         s->w >= 1 && s->w <= MOUNT_ANSWERS ? stats_count(&s->mounts.acks[s->w - 1]) : 0, s->period, said, values);
 }
 
@@ -99,7 +99,7 @@ static void choice_r(struct sums *s)
                              "W = %u", time, s->n);
 
     snprintf(now, sizeof now, "R = %u", s->r);
-    add(s, "Read quorum", now, "fixed when the cluster is created", "read_vote_seconds", stats_count(&s->mounts.confirm),
+    add(s, "Read quorum", now, "tercet replicas N --read=R", "read_vote_seconds", stats_count(&s->mounts.confirm),
         s->period, said, json_pack("[{s:s,s:f}]", "is", "R = 1 saves", "seconds", MAX(mean, 0.0)));
     free(time);
 }
@@ -129,7 +129,7 @@ static void choice_n(struct sums *s)
                        "node would take %.1f minutes", format_bytes(bytes, a), format_bytes(used, b), most,
                        speed > 0 ? (double)most / speed / 60 : 0.0);
     snprintf(now, sizeof now, "N = %u", s->n);
-    add(s, "Replication factor", now, "fixed when the cluster is created", "chunks copied between storage nodes",
+    add(s, "Replication factor", now, "tercet replicas N", "chunks copied between storage nodes",
         copied, period, said,
         json_pack("[{s:s,s:f},{s:s,s:f}]", "is", "disk bytes per byte of data", "ratio", bytes ? (double)used / (double)bytes : 0.0, "is",
                   "time to rebuild a storage node", "seconds", speed > 0 ? (double)most / speed : 0.0));

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "common/base/le.h"
+#include "meta/fsm/fsm_replication.h"
 #include "meta/replica/replica.h"
 #include "sim/keyring.h"
 
@@ -113,7 +114,11 @@ static void point_begin(const struct restorer *r, struct restore_point *p)
 static void piece_take(struct restore_point *p, struct wire_bin rows)
 {
     struct buf *b = buf_copy(rows.p, rows.n);
+    struct wire_arena arena = {0};
+    struct genesis g;
+    struct map_pg pg;
 
+    ASSERT(wire_decode(slice_of(p->genesis->data, p->genesis->len), &genesis_schema, &arena, &g) == 0);
     ASSERT(p->n_pieces < DUMP_PIECES_MAX);
     p->pieces[p->n_pieces++] = b;
     for (uint8_t *at = b->data; at < b->data + b->len;) {
@@ -126,9 +131,12 @@ static void piece_take(struct restore_point *p, struct wire_bin rows)
             p->meta = buf_copy(value, len);
         else if (fsm_row_store(key, slice_of(value, len), &p->stores[p->state.n_stores]))
             p->state.n_stores++;
+        else if (fsm_row_pg(&g, key, slice_of(value, len), &pg))
+            p->state.replicas = p->state.replicas ? MIN(p->state.replicas, pg.quorums.n) : pg.quorums.n;
         fsm_row_restore(key, value, len);
         at = value + len;
     }
+    wire_arena_fini(&arena);
 }
 
 static bool dump_from(struct restorer *r, const char *endpoint, struct restore_point *p)
@@ -195,6 +203,7 @@ bool restore_point_stop(struct restorer *r, struct restore_point *ret)
     ASSERT(ret->state.n_stores <= ARRAY_SIZE(ret->stores));
     memcpy(ret->stores, stores, ret->state.n_stores * sizeof *stores);
     ret->state.map_epoch = fsm_map_epoch(f);
+    ret->state.replicas = fsm_fewest_replicas(f);
     ret->behind->down = true;
     member_kill(ret->behind);
     return true;

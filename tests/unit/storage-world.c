@@ -22,8 +22,10 @@ static void leader_answer(struct fake_leader *f, uint64_t peer, const struct wir
 static void leader_map(struct fake_leader *f, struct map *m)
 {
     m->epoch = f->epoch;
-    m->n = 3;
+    m->n = f->single ? 1 : 3;
     m->w = m->r = f->single ? 1 : 2;
+    for (int i = 0; i < PGS; i++)
+        f->pgs[i].quorums = f->pgs[i].next_quorums = (struct replication){m->n, m->w, m->r};
     m->pg_count = PGS;
     memcpy(m->cluster, f->cluster, 16);
     m->stores = tc_calloc(STORES, sizeof(*m->stores));

@@ -200,7 +200,7 @@ static void owner_look_map(void *arg)
 static void set_voters(struct world *w, uint64_t epoch, unsigned first, unsigned next)
 {
     w->map->epoch = epoch;
-    w->map->pgs[0] = (struct map_pg){.epoch = epoch, .n = 3};
+    w->map->pgs[0] = (struct map_pg){.epoch = epoch, .n = 3, .quorums = {3, 2, 2}, .next_quorums = {3, 2, 2}};
     for (unsigned i = 0; i < 3; i++)
         w->map->pgs[0].voters[i] = w->stores[(first + i) % STORES].id;
     if (next) {

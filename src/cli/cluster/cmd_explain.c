@@ -42,7 +42,7 @@ static void print_human(const struct explain *e, const char *path)
                data_any_mute(&e->c.d) ? " as seen from this host" : "");
     for (unsigned k = 0; k < e->n_nodes; k++)
         printf("If storage node %" PRIu64 " (%" PRIu64 " chunk%s) failed now: %s\n", e->nodes[k].node, e->nodes[k].chunks,
-               plural(e->nodes[k].chunks), explain_fate(e, &e->nodes[k]));
+               plural(e->nodes[k].chunks), explain_fate(&e->nodes[k]));
 }
 
 int cmd_explain(int argc, char **argv)

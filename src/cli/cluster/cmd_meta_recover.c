@@ -11,6 +11,7 @@
 #include "cli/tercet.h"
 #include "common/env/os_env.h"
 #include "meta/fsm/fsm.h"
+#include "meta/fsm/fsm_replication.h"
 #include "meta/replica/replica.h"
 
 /* May it be done? Others are asked, as far as they answer. */
@@ -41,6 +42,7 @@ struct ahead {
     uint64_t age;
     uint64_t cluster;
     bool knows_deletions; /* of snapshots (PROTOCOL 17.5) */
+    uint32_t map_level;   /* that it takes to adopt the map */
 };
 
 /* The store behind the log: is it whole, of which cluster, how far? */
@@ -67,7 +69,9 @@ static int store_look(const struct cli *cli, struct env *env, const struct confi
         struct older_state o = {.cluster = ahead->cluster, .map_epoch = fsm_map_epoch(fsm), .placement = ahead->placement};
 
         o.stores = fsm_stores(fsm, &o.n_stores);
+        o.replicas = fsm_fewest_replicas(fsm);
         status = stores_map(cli, env, config, &o, &ahead->map);
+        ahead->map_level = fsm_adoption_level(g, (struct wire_bin){ahead->map->data, ahead->map->len});
         ahead->age = g ? env_realtime(env) - MIN(env_realtime(env), fsm_clock(fsm)) : 0;
         ahead->knows_deletions = fsm_level(fsm) >= LEVEL_REBUILD || restore_map_lists_snapshots(ahead->map);
     }
@@ -97,7 +101,7 @@ static int recover_write(struct env *env, struct replica *r, const struct ahead 
     struct cmd_recover leap = {.stores_map = {a->map ? a->map->data : NULL, a->map ? a->map->len : 0}, .age = a->age};
     struct written w = {.env = env};
 
-    replica_recover(r, level, &leap, on_recovered, &w);
+    replica_recover(r, MAX(level, a->map_level), &leap, on_recovered, &w);
     if (!w.done)
         (void)os_env_run(env);
     return w.err;

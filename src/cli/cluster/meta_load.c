@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "meta/fsm/fsm.h"
+#include "meta/fsm/fsm_replication.h"
 
 enum { ROW_MAX = 16 << 20, PIECE_BYTES = 256 << 10 };
 #define PIECE_MS 10000
@@ -69,6 +70,7 @@ static const char *in_check(struct dump_input *in)
     XXH3_state_t *state = XXH3_createState();
     uint64_t count = 0, told = 0, sum = 0;
     struct fsm_store store;
+    struct map_pg pg;
     bool good = false;
     uint8_t *row = tc_malloc(4096);
     size_t cap = 4096, len;
@@ -88,6 +90,8 @@ static const char *in_check(struct dump_input *in)
         } else if (fsm_row_store(slice_of(row + 8, key_len), slice_of(row + 8 + key_len, value_len), &store)) {
             in->stores = tc_realloc(in->stores, (in->n_stores + 1) * sizeof store);
             in->stores[in->n_stores++] = store;
+        } else if (fsm_row_pg(&in->head.genesis, slice_of(row + 8, key_len), slice_of(row + 8 + key_len, value_len), &pg)) {
+            in->replicas = in->replicas ? MIN(in->replicas, pg.quorums.n) : pg.quorums.n;
         }
     }
     if (more == 0) {
@@ -117,7 +121,7 @@ const char *dump_input_open(FILE *f, struct dump_input *in)
 struct older_state dump_input_state(const struct dump_input *in, enum placement placement)
 {
     return (struct older_state){map_cluster_tag(in->head.genesis.cluster.p), in->stores, in->n_stores,
-                                fsm_row_map_epoch(slice_of(in->meta->data, in->meta->len)), placement};
+                                fsm_row_map_epoch(slice_of(in->meta->data, in->meta->len)), placement, in->replicas};
 }
 
 uint32_t dump_input_level(const struct dump_input *in)

@@ -16,6 +16,7 @@ struct dump_input {
     struct buf *meta; /* its row of table `a` */
     struct fsm_store *stores;
     uint32_t n_stores;
+    uint32_t replicas; /* as in struct older_state */
     /* The caller sets these before load_run(). */
     struct buf *map; /* from stores_map() */
     bool snapshots;  /* They are loaded too (PROTOCOL 17.5). */

@@ -153,6 +153,8 @@ bool qop_place(struct qop *op, uint64_t ino, uint32_t index)
     op->pg = map_pg_of(m, ino, index);
     pg = &m->pgs[op->pg];
     op->pg_epoch = pg->epoch;
+    op->quorums = pg->quorums;
+    op->next_w = !pg->n_next ? 0 : TC_RULE(BOTH_QUORUMS) ? pg->next_quorums.w : pg->quorums.w;
     for (unsigned i = 0; i < op->n_items; i++)
         op->items[i].set = 0;
     for (unsigned i = 0; i < pg->n; i++)
@@ -209,8 +211,9 @@ unsigned quorum_mute(struct quorum *q, uint64_t *ids, unsigned max)
 bool quorum_undersized(struct quorum *q, uint64_t ino, uint32_t index)
 {
     const struct map *m = q->owner.map(q->owner.arg);
+    const struct map_pg *pg = m && m->pgs ? &m->pgs[map_pg_of(m, ino, index)] : NULL;
 
-    return m && m->pgs && m->pgs[map_pg_of(m, ino, index)].n < m->w;
+    return pg && pg->n < pg->quorums.w;
 }
 
 void quorum_stale_map(struct quorum *q)

@@ -78,6 +78,8 @@ struct qop {
     enum qop_kind kind;
     uint32_t pg;
     uint64_t pg_epoch;
+    struct replication quorums; /* of C1 in that epoch */
+    uint32_t next_w;            /* the write quorum of C2, or 0 without a transition */
     struct qitem items[QUORUM_ITEMS_MAX];
     unsigned n_items;
     struct env_timer timer;
@@ -247,7 +249,7 @@ void quorum_forget_seek(struct qseek_op *o);
 /* Of so many voters a read needs to know the version. */
 static inline unsigned quorum_votes(const struct map *m, uint64_t pg)
 {
-    return TC_RULE(READ_QUORUM) ? map_read_quorum(m->r, &m->pgs[pg]) : 1;
+    return TC_RULE(READ_QUORUM) ? map_read_quorum(&m->pgs[pg]) : 1;
 }
 
 /* near replicas (quorum_near.c) */

@@ -560,8 +560,8 @@ static bool needs_repair(const struct qread_op *o, uint32_t b, unsigned w)
 
     if (o->result[b].kind == RUN_NONE || o->r->versions_only || !TC_RULE(WRITE_BACK))
         return false;
-    if (o->r->write_back)
-        return (unsigned)__builtin_popcount(have) < w;
+    if (o->r->write_back) /* In a transition, the write-back itself finds out whether C2 has its quorum too. */
+        return (unsigned)__builtin_popcount(have) < w || o->op.next_w;
     return have != answered(o) && !o->op.q->reads_only && TC_RULE(LAGGARD);
 }
 
@@ -595,7 +595,7 @@ static void repair_run(struct qread_op *o, uint32_t b, uint32_t n)
 
 static void repair_laggards(struct qread_op *o)
 {
-    unsigned w = o->op.q->owner.map(o->op.q->owner.arg)->w;
+    unsigned w = o->op.quorums.w;
     uint32_t b = 0;
 
     o->r->blocks = o->result;
@@ -729,6 +729,8 @@ static void read_timer(struct env_timer *t)
 void qread_on_map(struct qread_op *o)
 {
     uint64_t before = o->op.pg_epoch;
+    struct replication quorums = o->op.quorums;
+    bool converted;
 
     if (o->done_task.queued || o->repairs_pending > 0)
         return;
@@ -736,10 +738,12 @@ void qread_on_map(struct qread_op *o)
      * what they answered (PROTOCOL 6.5), and a write-back would count them among those that have it. */
     if (!qop_place(&o->op, o->r->ino, o->r->index))
         return;
+    /* A replica may have answered before it copied what the new read quorum relies on (PROTOCOL 6.9). */
+    converted = !replication_equal(quorums, o->op.quorums) && TC_RULE(FRESH_REPLIES);
     for (unsigned i = 0; i < o->op.n_items; i++) {
         struct qitem *it = &o->op.items[i];
 
-        if (!(it->set & QSET_C1) || (o->op.pg_epoch > before + 1 && TC_RULE(MISSED_EPOCH))) {
+        if (!(it->set & QSET_C1) || converted || (o->op.pg_epoch > before + 1 && TC_RULE(MISSED_EPOCH))) {
             qitem_leave(it);
             qread_forget(o, i);
             it->state = QITEM_IDLE;

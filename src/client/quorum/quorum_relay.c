@@ -235,7 +235,7 @@ static bool link_is_congested(struct qwrite_op *o)
 
         prompt += o->op.items[i].set && !(s && s->overdue_at && env_now(q->env) < s->overdue_at + QUORUM_RESEND_MIN);
     }
-    return prompt < q->owner.map(q->owner.arg)->w;
+    return prompt < MAX(o->op.quorums.w, o->op.next_w);
 }
 
 /* Queues the items that are not under way yet, unless the write has to wait longer. */

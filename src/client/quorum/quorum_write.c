@@ -141,26 +141,24 @@ static unsigned count_set(const struct qwrite_op *o, uint8_t set)
 }
 
 /* So many stores have to acknowledge a write. */
-static unsigned acks_needed(const struct map *m)
+static unsigned acks_needed(const struct qwrite_op *o)
 {
-    return TC_RULE(WRITE_QUORUM) ? m->w : 1;
+    return TC_RULE(WRITE_QUORUM) ? o->op.quorums.w : 1;
 }
 
 static bool on_quorum(const struct qwrite_op *o)
 {
-    const struct map *m = o->op.q->owner.map(o->op.q->owner.arg);
-
     if (o->op.blocked || count_set(o, QSET_C1) == 0)
         return false;
-    if (count_acks(o, QSET_C1) < acks_needed(m))
+    if (count_acks(o, QSET_C1) < acks_needed(o))
         return false;
-    return count_set(o, QSET_C2) == 0 || !TC_RULE(NEXT_QUORUM) || count_acks(o, QSET_C2) >= m->w;
+    return !TC_RULE(NEXT_QUORUM) || count_acks(o, QSET_C2) >= o->op.next_w;
 }
 
 /* All replicas of an undersized group may be fewer than W. A write then waits until the group has grown (PROTOCOL 6.8). */
 bool qwrite_awaits_replicas(const struct qwrite_op *o)
 {
-    return !o->repair && !o->op.blocked && count_set(o, QSET_C1) < o->op.q->owner.map(o->op.q->owner.arg)->w;
+    return !o->repair && !o->op.blocked && count_set(o, QSET_C1) < o->op.quorums.w;
 }
 
 static bool on_all(const struct qwrite_op *o)
@@ -181,17 +179,16 @@ static void write_check(struct qwrite_op *o)
 }
 
 /* A full disk is final only when the others cannot make a quorum. */
-static bool no_space(const struct qwrite_op *o)
+static bool no_space(const struct qwrite_op *o, uint8_t set, unsigned w)
 {
-    const struct map *m = o->op.q->owner.map(o->op.q->owner.arg);
     unsigned full = 0;
 
     for (unsigned i = 0; i < o->op.n_items; i++) {
         const struct qitem *it = &o->op.items[i];
 
-        full += (it->set & QSET_C1) && it->state == QITEM_FAILED && it->status == -TC_E_NOSPC;
+        full += (it->set & set) && it->state == QITEM_FAILED && it->status == -TC_E_NOSPC;
     }
-    return m && full > 0 && count_set(o, QSET_C1) - full < m->w;
+    return full > 0 && count_set(o, set) - full < w;
 }
 
 static void write_retry_at(struct qwrite_op *o, uint64_t at)
@@ -221,7 +218,7 @@ void qwrite_on_fail(struct qwrite_op *o, struct qitem *it, int status)
                 (unsigned long long)it->store, (unsigned long long)o->w->vepoch, (unsigned long long)o->w->vseq);
         break;
     case TC_E_NOSPC:
-        if (!o->reported && no_space(o)) {
+        if (!o->reported && (no_space(o, QSET_C1, o->op.quorums.w) || no_space(o, QSET_C2, o->op.next_w))) {
             write_report(o, status);
             return;
         }

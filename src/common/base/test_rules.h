@@ -151,6 +151,11 @@
     X(CUT_HELD, "5.6: what is cut to nothing is there until what follows leaves (off: gone at once)") \
     X(CUT_FIRST, "5.6: blocks written behind a cut leave after it (off: before)") \
     X(MOVE_EPOCH, "6.3: a transition names the epoch it starts from (off: any will do)") \
+    X(BOTH_QUORUMS, "6.9: a write needs each set's own write quorum (off: that of C1 in both)") \
+    X(EVERYONE_COPIES, "6.9: when the quorums change, every member of C2 copies (off: only new replicas)") \
+    X(FRESH_REPLIES, "6.9: replies to a read do not count under other quorums (off: they do)") \
+    X(FRESH_SIZES, "6.9: size recovery asks again for a group that has changed (off: earlier replies count)") \
+    X(ADOPT_QUORUMS, "6.9: a restore takes N, W and R from the nodes' map (off: keeps its own)") \
     X(MISSED_EPOCH, "6.5: who missed an epoch forgets a newcomer's acknowledgements (off: counts them)") \
     X(CLEAN_BEFORE, "7: clean is claimed of an X granted on a clean inode (off: of any)") \
     X(STREAM_ONCE, "11.2: a batch is applied once, and in order (off: as it comes)") \

@@ -6,6 +6,7 @@
 #include <xxhash.h>
 
 #include "common/base/le.h"
+#include "common/base/test_rules.h"
 
 struct map *map_new(void)
 {
@@ -44,7 +45,13 @@ struct map *map_free(struct map *m)
 
 static bool set_valid(const struct pg_set *s)
 {
-    return s->voters.n >= 1 && s->voters.n <= PG_VOTERS_MAX && s->next.n <= PG_VOTERS_MAX;
+    return s->voters.n >= 1 && s->voters.n <= PG_VOTERS_MAX && s->next.n <= PG_VOTERS_MAX &&
+           (!s->has_quorums || replication_valid(s->quorums)) && (!s->has_next_quorums || replication_valid(s->next_quorums));
+}
+
+static struct replication target_of(const struct cluster_map *msg)
+{
+    return msg->has_target ? msg->target : (struct replication){msg->n, msg->w, msg->r};
 }
 
 /* Number of PG rows in @msg, or -1 if its parts do not fit together. */
@@ -52,7 +59,7 @@ static int64_t rows_of(const struct cluster_map *msg)
 {
     uint64_t rows;
 
-    if (msg->n < 1 || msg->n > PG_VOTERS_MAX || msg->w < 1 || msg->w > msg->n || msg->r < 1 || msg->r > msg->n)
+    if (!replication_valid(target_of(msg)))
         return -1;
     if (msg->pg_count < 1 || msg->pg_count > 65536 || msg->cluster.n != 16)
         return -1;
@@ -76,9 +83,11 @@ static int64_t rows_of(const struct cluster_map *msg)
     return (int64_t)rows;
 }
 
-static void copy_pg(struct map_pg *pg, const struct pg_set *s, uint64_t epoch)
+static void copy_pg(struct map_pg *pg, const struct pg_set *s, uint64_t epoch, struct replication target)
 {
     *pg = (struct map_pg){.epoch = epoch, .n = (uint8_t)s->voters.n, .n_next = (uint8_t)s->next.n};
+    pg->quorums = s->has_quorums ? s->quorums : target;
+    pg->next_quorums = s->has_next_quorums ? s->next_quorums : target;
     memcpy(pg->voters, s->voters.items, s->voters.n * sizeof(uint64_t));
     if (s->next.n)
         memcpy(pg->next, s->next.items, s->next.n * sizeof(uint64_t));
@@ -141,7 +150,7 @@ int map_apply(struct map *m, const struct cluster_map *msg)
         uint64_t pg = msg->from ? msg->pg_ids.items[i] : (uint64_t)i;
         uint64_t set = get_le(msg->pg_set_of.p + 2 * i, 2);
 
-        copy_pg(&m->pgs[pg], &msg->sets.items[set], get_le(msg->pg_epochs.p + 8 * i, 8));
+        copy_pg(&m->pgs[pg], &msg->sets.items[set], get_le(msg->pg_epochs.p + 8 * i, 8), target_of(msg));
     }
     stores = tc_calloc(msg->stores.n, sizeof(*stores));
     for (uint32_t i = 0; i < msg->stores.n; i++) {
@@ -163,19 +172,38 @@ int map_apply(struct map *m, const struct cluster_map *msg)
     m->n_dead = msg->dead.n;
     m->dead_below = msg->dead_below;
     m->names = msg->names;
-    m->n = msg->n;
-    m->w = msg->w;
-    m->r = msg->r;
+    m->n = target_of(msg).n;
+    m->w = target_of(msg).w;
+    m->r = target_of(msg).r;
     m->pg_count = msg->pg_count;
     memcpy(m->cluster, msg->cluster.p, 16);
     m->epoch = msg->epoch;
     return 0;
 }
 
-static bool same_voters(const struct map_pg *a, const struct map_pg *b)
+bool map_same_sets(const struct map_pg *a, const struct map_pg *b)
 {
     return a->n == b->n && a->n_next == b->n_next && !memcmp(a->voters, b->voters, a->n * sizeof(uint64_t)) &&
-           !memcmp(a->next, b->next, a->n_next * sizeof(uint64_t));
+           !memcmp(a->next, b->next, a->n_next * sizeof(uint64_t)) && replication_equal(a->quorums, b->quorums) &&
+           (!a->n_next || replication_equal(a->next_quorums, b->next_quorums));
+}
+
+struct pg_set map_pg_to_set(struct map_pg *pg, struct replication target)
+{
+    return (struct pg_set){.voters = {pg->voters, pg->n}, .next = {pg->next, pg->n_next},
+                           .quorums = pg->quorums, .has_quorums = !replication_equal(pg->quorums, target),
+                           .next_quorums = pg->next_quorums,
+                           .has_next_quorums = pg->n_next && !replication_equal(pg->next_quorums, target)};
+}
+
+/* An older program applies n, w and r to every group. While that would be wrong they are 0, which makes it reject the map. */
+void map_msg_set_target(struct cluster_map *msg, const struct map_pg *pgs, struct replication target)
+{
+    msg->has_target = map_unconverted(pgs, msg->pg_count, target) > 0;
+    msg->target = target;
+    msg->n = msg->has_target ? 0 : target.n;
+    msg->w = msg->has_target ? 0 : target.w;
+    msg->r = msg->has_target ? 0 : target.r;
 }
 
 static void stores_to_msg(const struct map *m, struct wire_arena *a, struct cluster_map *msg)
@@ -200,11 +228,13 @@ static void stores_to_msg(const struct map *m, struct wire_arena *a, struct clus
 
 void map_to_msg(const struct map *m, struct wire_arena *a, struct cluster_map *msg)
 {
+    const struct replication target = {m->n, m->w, m->r};
     uint32_t cap = 0;
     uint32_t *first = NULL; /* PG that shows each set */
     uint8_t *set_of, *epochs;
 
-    *msg = (struct cluster_map){.epoch = m->epoch, .n = m->n, .w = m->w, .r = m->r, .pg_count = m->pg_count};
+    *msg = (struct cluster_map){.epoch = m->epoch, .pg_count = m->pg_count};
+    map_msg_set_target(msg, m->pgs, target);
     msg->cluster = (struct wire_bin){m->cluster, 16};
     msg->dead.items = m->dead;
     msg->dead.n = m->n_dead;
@@ -223,7 +253,7 @@ void map_to_msg(const struct map *m, struct wire_arena *a, struct cluster_map *m
     for (uint32_t i = 0; i < m->pg_count; i++) {
         uint32_t s = 0;
 
-        while (s < msg->sets.n && !same_voters(&m->pgs[first[s]], &m->pgs[i]))
+        while (s < msg->sets.n && !map_same_sets(&m->pgs[first[s]], &m->pgs[i]))
             s++;
         if (s == msg->sets.n) {
             if (s == cap) {
@@ -238,11 +268,8 @@ void map_to_msg(const struct map *m, struct wire_arena *a, struct cluster_map *m
     }
     msg->sets.items = wire_arena_alloc(a, msg->sets.n * sizeof(struct pg_set));
     ASSERT(msg->sets.items);
-    for (uint32_t s = 0; s < msg->sets.n; s++) {
-        struct map_pg *pg = &m->pgs[first[s]];
-
-        msg->sets.items[s] = (struct pg_set){.voters = {pg->voters, pg->n}, .next = {pg->next, pg->n_next}};
-    }
+    for (uint32_t s = 0; s < msg->sets.n; s++)
+        msg->sets.items[s] = map_pg_to_set(&m->pgs[first[s]], target);
     free(first);
     msg->pg_set_of = (struct wire_bin){set_of, m->pg_count * 2};
     msg->pg_epochs = (struct wire_bin){epochs, m->pg_count * 8};
@@ -284,20 +311,50 @@ const struct map_store *map_store_there(const struct map *m, uint64_t store)
     return s && s->state != STORE_REPLACED && s->endpoint[0] ? s : NULL;
 }
 
-bool map_is_voter(const struct map_pg *pg, uint64_t store)
+static bool set_has(const uint64_t *set, unsigned n, uint64_t store)
 {
-    for (unsigned i = 0; i < pg->n; i++) {
-        if (pg->voters[i] == store)
-            return true;
-    }
-    for (unsigned i = 0; i < pg->n_next; i++) {
-        if (pg->next[i] == store)
+    for (unsigned i = 0; i < n; i++) {
+        if (set[i] == store)
             return true;
     }
     return false;
 }
 
+bool map_is_voter(const struct map_pg *pg, uint64_t store)
+{
+    return set_has(pg->voters, pg->n, store) || set_has(pg->next, pg->n_next, store);
+}
+
 uint64_t map_cluster_tag(const uint8_t cluster[16])
 {
     return get_le(cluster, 8);
+}
+
+bool replication_valid(struct replication q)
+{
+    return q.n <= PG_VOTERS_MAX && q.w <= q.n && q.r <= q.n && q.w + q.r > q.n && 2 * q.w > q.n;
+}
+
+bool map_must_copy(const struct map_pg *pg, uint64_t store)
+{
+    return set_has(pg->next, pg->n_next, store) &&
+           (!set_has(pg->voters, pg->n, store) || (map_pg_converts(pg) && TC_RULE(EVERYONE_COPIES)));
+}
+
+uint32_t map_unconverted(const struct map_pg *pgs, uint32_t count, struct replication target)
+{
+    uint32_t n = 0;
+
+    for (uint32_t i = 0; pgs && i < count; i++)
+        n += !replication_equal(pgs[i].quorums, target) || map_pg_converts(&pgs[i]);
+    return n;
+}
+
+uint32_t map_least_write_quorum(const struct map *m)
+{
+    uint32_t w = m->w;
+
+    for (uint32_t i = 0; m->pgs && i < m->pg_count; i++)
+        w = MIN(w, m->pgs[i].quorums.w);
+    return w;
 }

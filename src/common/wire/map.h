@@ -15,6 +15,7 @@ struct map_pg {
     uint8_t n_next; /* C2, 0 unless in transition */
     uint64_t voters[PG_VOTERS_MAX];
     uint64_t next[PG_VOTERS_MAX];
+    struct replication quorums, next_quorums; /* of C1, and of C2 if there is one (PROTOCOL 6.9) */
 };
 
 struct map_store {
@@ -32,7 +33,8 @@ struct map_member { /* of the metadata group */
 
 struct map {
     uint64_t epoch;
-    uint32_t n, w, r, pg_count;
+    uint32_t n, w, r; /* the target; reads and writes use the quorums of their placement group */
+    uint32_t pg_count;
     uint8_t cluster[16];
     struct map_store *stores;
     uint32_t n_stores;
@@ -67,10 +69,38 @@ const struct map_store *map_store(const struct map *m, uint64_t store); /* NULL:
 const struct map_store *map_store_there(const struct map *m, uint64_t store);
 bool map_session_dead(const struct map *m, uint64_t session, uint32_t incarnation);
 bool map_is_voter(const struct map_pg *pg, uint64_t store); /* of C1 or C2 */
-/* How many replicas of C1 a read needs: @r, or all of them in a group that is smaller than that (PROTOCOL 6.8). */
-static inline uint32_t map_read_quorum(uint32_t r, const struct map_pg *pg)
+/* How many replicas of C1 a read needs: R, or all of them in a group that is smaller than that (PROTOCOL 6.8). */
+static inline uint32_t map_read_quorum(const struct map_pg *pg)
 {
-    return MIN(r, (uint32_t)pg->n);
+    return MIN(pg->quorums.r, (uint32_t)pg->n);
 }
 /* First 8 bytes of the cluster id: wire_header.cluster. */
 uint64_t map_cluster_tag(const uint8_t cluster[16]);
+
+/* ---- the quorums of replica sets (PROTOCOL 6.9) ---- */
+
+/* Whether every write quorum meets every other one and every read quorum. */
+bool replication_valid(struct replication q);
+
+static inline bool replication_equal(struct replication a, struct replication b)
+{
+    return a.n == b.n && a.w == b.w && a.r == b.r;
+}
+
+/* Whether the group is in a transition that changes its replication factor or its quorums. */
+static inline bool map_pg_converts(const struct map_pg *pg)
+{
+    return pg->n_next && !replication_equal(pg->quorums, pg->next_quorums);
+}
+
+/* Whether @store has to copy from a read quorum of C1 before the group's transition can end. */
+bool map_must_copy(const struct map_pg *pg, uint64_t store);
+/* How many of @count groups have a set whose quorums are not @target. @pgs may be NULL. */
+uint32_t map_unconverted(const struct map_pg *pgs, uint32_t count, struct replication target);
+/* Every acknowledged write is on at least this many nodes. */
+uint32_t map_least_write_quorum(const struct map *m);
+
+/* These help to build a message. The set borrows from @pg. */
+bool map_same_sets(const struct map_pg *a, const struct map_pg *b);
+struct pg_set map_pg_to_set(struct map_pg *pg, struct replication target);
+void map_msg_set_target(struct cluster_map *msg, const struct map_pg *pgs, struct replication target);

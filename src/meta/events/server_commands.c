@@ -8,6 +8,7 @@
 #include "common/base/text.h"
 #include "common/base/units.h"
 #include "common/wire/recovery.h"
+#include "common/wire/replication.h"
 #include "meta/events/events_int.h"
 
 #define NAME_SHOWN_MAX 100u /* bytes, so that a long argument leaves room for the rest of the text */
@@ -83,6 +84,14 @@ static char *describe_abandon(const struct abandon_nodes *req)
                        plural(req->stores.n));
 }
 
+static char *describe_replication(const struct replication_req *req)
+{
+    if (req->dry_run)
+        return NULL;
+    return tc_asprintf("set the replication factor to %" PRIu32 " (write quorum %" PRIu32 ", read quorum %" PRIu32 ")", req->to.n,
+                       req->to.w, req->to.r);
+}
+
 /* Returns what the request asks for, which the caller frees, or NULL if it is not an operator's command. */
 static char *describe(struct meta_server *s, const struct request *q)
 {
@@ -99,6 +108,8 @@ static char *describe(struct meta_server *s, const struct request *q)
         return describe_settings(q->msg);
     case MSG_ABANDON_NODES:
         return describe_abandon(q->msg);
+    case MSG_REPLICATION:
+        return describe_replication(q->msg);
     case MSG_DUMP:
         return tc_strdup("dump the metadata");
     case MSG_LOAD:

@@ -145,7 +145,7 @@ static void observe_movement(struct meta_server *s)
 
     for (uint32_t i = 0; (pg = fsm_pg(s->fsm, i)); i++) {
         moving += pg->n_next > 0;
-        grows = grows || pg->n_next > pg->n;
+        grows = grows || (pg->n_next > pg->n && pg->n < pg->quorums.n);
         if (pg->n_next && !failed)
             failed = failed_holder(s, pg);
     }

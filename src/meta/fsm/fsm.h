@@ -350,7 +350,7 @@ bool fsm_session_next(struct fsm *f, uint64_t after, struct fsm_session *ret_ses
 uint64_t fsm_map_epoch(const struct fsm *f);
 bool fsm_has_table(const struct fsm *f);
 /* NULL until formatted. Borrowed until fsm_close(). */
-const struct genesis *fsm_genesis(const struct fsm *f);
+const struct genesis *fsm_genesis(const struct fsm *f); /* Its n, w and r are the current target (fsm_replication.h). */
 /* The metadata group with its endpoints. Borrowed until the next fsm_apply(). */
 const struct member_info *fsm_members(const struct fsm *f, uint32_t *ret_n);
 /* As of the last entry. */

@@ -103,7 +103,7 @@ static uint8_t survivors_of(const struct fsm *f, const struct abandon_nodes *cmd
 /* A group without a surviving replica starts over on one node: a new replica, which may have copied part of it, or else @spare. */
 static void pg_shrink(struct fsm *f, const struct abandon_nodes *cmd, uint32_t i, uint64_t spare)
 {
-    struct map_pg *pg = &f->pgs[i], left = {.epoch = pg->epoch + 1};
+    struct map_pg *pg = &f->pgs[i], left = {.epoch = pg->epoch + 1, .quorums = pg->quorums};
     uint64_t next[PG_VOTERS_MAX];
     uint8_t n_next = survivors_of(f, cmd, pg->next, pg->n_next, next);
 

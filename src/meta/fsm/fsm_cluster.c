@@ -8,6 +8,7 @@
 #include "meta/fsm/fsm_int.h"
 
 #include "common/config/config.h"
+#include "meta/fsm/fsm_replication.h"
 
 void map_touch(struct fsm *f)
 {
@@ -105,21 +106,6 @@ static void map_stores(const struct fsm *f, struct wire_arena *a, struct cluster
     ret->dead_below = f->dead_below;
 }
 
-static bool same_sets(const struct map_pg *a, const struct map_pg *b)
-{
-    return a->n == b->n && a->n_next == b->n_next &&
-           !memcmp(a->voters, b->voters, a->n * sizeof(uint64_t)) &&
-           !memcmp(a->next, b->next, a->n_next * sizeof(uint64_t));
-}
-
-static struct wire_u64s copy_set(struct wire_arena *a, const uint64_t *set, uint32_t n)
-{
-    struct wire_u64s s = {map_alloc(a, n * sizeof(uint64_t)), n};
-
-    memcpy(s.items, set, n * sizeof(uint64_t));
-    return s;
-}
-
 static void map_groups(const struct fsm *f, uint64_t have, struct wire_arena *a,
                        struct cluster_map *ret)
 {
@@ -135,7 +121,7 @@ static void map_groups(const struct fsm *f, uint64_t have, struct wire_arena *a,
 
         if (have && f->pg_changed[i] <= have)
             continue;
-        while (s < ret->sets.n && !same_sets(&f->pgs[first[s]], &f->pgs[i]))
+        while (s < ret->sets.n && !map_same_sets(&f->pgs[first[s]], &f->pgs[i]))
             s++;
         if (s == ret->sets.n)
             first[ret->sets.n++] = i;
@@ -146,10 +132,10 @@ static void map_groups(const struct fsm *f, uint64_t have, struct wire_arena *a,
     }
     ret->sets.items = map_alloc(a, ret->sets.n * sizeof(struct pg_set));
     for (uint32_t s = 0; s < ret->sets.n; s++) {
-        const struct map_pg *pg = &f->pgs[first[s]];
+        struct map_pg *pg = map_alloc(a, sizeof(*pg));
 
-        ret->sets.items[s] =
-            (struct pg_set){.voters = copy_set(a, pg->voters, pg->n), .next = copy_set(a, pg->next, pg->n_next)};
+        *pg = f->pgs[first[s]];
+        ret->sets.items[s] = map_pg_to_set(pg, fsm_replication(f));
     }
     if (have)
         ret->pg_ids = (struct wire_u64s){ids, n};
@@ -164,12 +150,10 @@ void fsm_map(struct fsm *f, uint64_t have, struct wire_arena *a, struct cluster_
     uint32_t n;
 
     *ret_map = (struct cluster_map){.epoch = f->map_epoch,
-                                    .n = g->n,
-                                    .w = g->w,
-                                    .r = g->r,
                                     .pg_count = g->pg_count,
                                     .names = f->settings.names,
                                     .cluster = g->cluster};
+    map_msg_set_target(ret_map, f->pgs, fsm_replication(f));
     if (have == f->map_epoch)
         return;
     if (have > f->map_epoch)
@@ -264,8 +248,7 @@ int fsm_genesis_check(const struct genesis *g)
 {
     if (g->cluster.n != 16 || g->siphash_key.n != 16 || g->members.n == 0)
         return -TC_E_INVAL;
-    if (g->n < 1 || g->n > PG_VOTERS_MAX || g->w < 1 || g->r < 1 || g->w > g->n || g->r > g->n ||
-        g->w + g->r <= g->n || 2 * g->w <= g->n)
+    if (!replication_valid((struct replication){g->n, g->w, g->r}))
         return -TC_E_INVAL;
     return g->pg_count < 1 || g->pg_count > CONFIG_PG_COUNT_MAX ? -TC_E_INVAL : 0;
 }
@@ -337,7 +320,7 @@ static int load_pg(struct fsm *f, uint64_t id, struct slice value)
         f->pgs = tc_calloc(f->genesis.pg_count, sizeof(*f->pgs));
         f->pg_changed = tc_calloc(f->genesis.pg_count, sizeof(*f->pg_changed));
     }
-    return pg_decode(&f->pgs[id], &f->pg_changed[id], value) ? 0 : -TC_E_DAMAGED;
+    return pg_decode(&f->pgs[id], &f->pg_changed[id], value, fsm_replication(f)) ? 0 : -TC_E_DAMAGED;
 }
 
 static int load_dead(struct fsm *f, uint64_t id, struct slice value)

@@ -534,7 +534,7 @@ void store_save(struct fsm *f, const struct fsm_store *st);
 void stores_take(struct fsm *f, const struct map *m); /* stores and groups as in @m, which has a table. The caller saves them */
 void pg_save(struct fsm *f, uint32_t i);
 bool store_decode(struct fsm_store *st, struct slice row);
-bool pg_decode(struct map_pg *pg, uint64_t *changed, struct slice row);
+bool pg_decode(struct map_pg *pg, uint64_t *changed, struct slice row, struct replication by_default);
 int op_store_register(struct fsm *f, const struct store_register_req *req);
 int op_store_admin(struct fsm *f, const struct node_admin_req *cmd);
 int op_store_state(struct fsm *f, const struct store_info *cmd);

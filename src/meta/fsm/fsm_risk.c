@@ -23,7 +23,7 @@ enum pg_risk pg_risk_of(const struct map *m, const struct map_pg *pg, struct wir
             survives = survives && lost.items[i] != pg->voters[v];
         left += survives;
     }
-    return left == 0 ? PG_NO_REPLICA : left < map_read_quorum(m->r, pg) ? PG_NO_QUORUM : PG_SAFE;
+    return left == 0 ? PG_NO_REPLICA : left < map_read_quorum(pg) ? PG_NO_QUORUM : PG_SAFE;
 }
 
 struct scan {

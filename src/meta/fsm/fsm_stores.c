@@ -8,6 +8,7 @@
 
 #include "common/base/test_rules.h"
 #include "meta/fsm/fsm_recovery.h"
+#include "meta/fsm/fsm_replication.h"
 
 #define STORES_MAX 1024u
 
@@ -135,10 +136,30 @@ const struct map_pg *fsm_pg(const struct fsm *f, uint32_t pg)
     return f->pgs && pg < f->genesis.pg_count ? &f->pgs[pg] : NULL;
 }
 
+static void put_quorums(struct rowbuf *b, struct replication q)
+{
+    put_u8(b, (uint8_t)q.n);
+    put_u8(b, (uint8_t)q.w);
+    put_u8(b, (uint8_t)q.r);
+}
+
+static struct replication get_quorums(struct rowget *g, struct replication by_default)
+{
+    struct replication q;
+
+    if (g->p == g->end)
+        return by_default;
+    q.n = get_u8(g);
+    q.w = get_u8(g);
+    q.r = get_u8(g);
+    g->bad = g->bad || !replication_valid(q);
+    return q;
+}
+
 void pg_save(struct fsm *f, uint32_t i)
 {
     const struct map_pg *pg = &f->pgs[i];
-    uint8_t row[3 + 16 + 2 * PG_VOTERS_MAX * 8];
+    uint8_t row[3 + 16 + 2 * (PG_VOTERS_MAX * 8 + 3)];
     struct rowbuf b = {row, row + sizeof(row), false};
 
     map_touch(f);
@@ -152,10 +173,15 @@ void pg_save(struct fsm *f, uint32_t i)
         put_u64(&b, pg->voters[v]);
     for (uint8_t v = 0; v < pg->n_next; v++)
         put_u64(&b, pg->next[v]);
+    if (fsm_level(f) >= LEVEL_REPLICATION) {
+        put_quorums(&b, pg->quorums);
+        if (pg->n_next)
+            put_quorums(&b, pg->next_quorums);
+    }
     row_put(f, key_u64(TAB_PG, i), row, (size_t)(b.p - row));
 }
 
-bool pg_decode(struct map_pg *pg, uint64_t *changed, struct slice row)
+bool pg_decode(struct map_pg *pg, uint64_t *changed, struct slice row, struct replication by_default)
 {
     struct rowget g = rowget_of(row);
     uint8_t version = get_u8(&g);
@@ -171,6 +197,8 @@ bool pg_decode(struct map_pg *pg, uint64_t *changed, struct slice row)
         pg->voters[v] = get_u64(&g);
     for (uint8_t v = 0; v < pg->n_next; v++)
         pg->next[v] = get_u64(&g);
+    pg->quorums = get_quorums(&g, by_default);
+    pg->next_quorums = get_quorums(&g, by_default);
     return !g.bad;
 }
 
@@ -197,8 +225,10 @@ static void store_replace(struct fsm *f, struct fsm_store *old, uint64_t fresh)
             continue;
         for (uint8_t v = 0; v < n; v++)
             pg->next[v] = base[v] == old->store ? fresh : base[v];
+        if (!pg->n_next)
+            pg->next_quorums = pg->quorums;
         pg->n_next = n;
-        if (n == pg->n && same_members(pg->next, pg->voters, n)) {
+        if (n == pg->n && !map_pg_converts(pg) && same_members(pg->next, pg->voters, n)) {
             memset(pg->next, 0, sizeof(pg->next));
             pg->n_next = 0;
         }
@@ -226,6 +256,12 @@ void stores_take(struct fsm *f, const struct map *m)
         f->pg_changed = tc_calloc(m->pg_count, sizeof(*f->pg_changed));
     }
     memcpy(f->pgs, m->pgs, m->pg_count * sizeof(*f->pgs));
+    if (fsm_level(f) >= LEVEL_REPLICATION && TC_RULE(ADOPT_QUORUMS)) {
+        replication_set(f, (struct replication){m->n, m->w, m->r});
+    } else {
+        for (uint32_t i = 0; i < m->pg_count; i++)
+            f->pgs[i].quorums = f->pgs[i].next_quorums = fsm_replication(f);
+    }
     stores_prune(f);
 }
 
@@ -417,10 +453,11 @@ int op_store_admin(struct fsm *f, const struct node_admin_req *cmd)
 
 /* ---- moves ----------------------------------------------------------------------------------- */
 
-/* From LEVEL_REBUILD, groups of an existing table can be undersized (PROTOCOL 6.8). */
+/* From LEVEL_REBUILD, groups of an existing table can be undersized (PROTOCOL 6.8), and from LEVEL_REPLICATION oversized. */
 static bool set_valid(const struct fsm *f, const struct wire_u64s *set)
 {
-    if (set->n > f->genesis.n || set->n < (f->pgs && fsm_level(f) >= LEVEL_REBUILD ? 1 : f->genesis.n))
+    if (set->n > (f->pgs && fsm_level(f) >= LEVEL_REPLICATION ? PG_VOTERS_MAX : f->genesis.n) ||
+        set->n < (f->pgs && fsm_level(f) >= LEVEL_REBUILD ? 1 : f->genesis.n))
         return false;
     for (uint32_t i = 0; i < set->n; i++) {
         if (!store_find(f, set->items[i]) || set_has(set->items, i, set->items[i]))
@@ -435,15 +472,20 @@ static bool set_equal(const struct wire_u64s *a, const uint64_t *b, uint32_t n)
 }
 
 /* The moves of PROTOCOL 6.3: begin or change a transition, call it off, or end it. */
-static bool move_allowed(const struct map_pg *pg, const struct pg_move *m)
+static bool move_allowed(const struct fsm *f, const struct map_pg *pg, const struct pg_move *m)
 {
     if (set_equal(&m->voters, pg->voters, pg->n))
-        return m->next.n == 0 || m->next.n >= pg->n;
+        return m->next.n == 0 || fsm_may_move_to(f, pg, m->next.n);
     return m->next.n == 0 && pg->n_next > 0 && set_equal(&m->voters, pg->next, pg->n_next);
 }
 
-static void pg_set_to(struct map_pg *pg, const struct pg_move *m)
+static void pg_set_to(const struct fsm *f, struct map_pg *pg, const struct pg_move *m, bool completes)
 {
+    if (!pg->n)
+        pg->quorums = fsm_replication(f);
+    else if (set_equal(&m->voters, pg->next, pg->n_next) && (completes || !set_equal(&m->voters, pg->voters, pg->n)))
+        pg->quorums = pg->next_quorums;
+    pg->next_quorums = fsm_replication(f);
     pg->n = (uint8_t)m->voters.n;
     pg->n_next = (uint8_t)m->next.n;
     memset(pg->voters, 0, sizeof(pg->voters));
@@ -479,7 +521,7 @@ static int table_make(struct fsm *f, const struct cmd_pg_update *cmd)
     return 0;
 }
 
-static void move_apply(struct fsm *f, const struct pg_move *m, bool first)
+static void move_apply(struct fsm *f, const struct pg_move *m, bool first, bool completes)
 {
     for (uint32_t j = 0; j < m->pgs.n; j++) {
         uint64_t i = m->pgs.items[j];
@@ -487,12 +529,12 @@ static void move_apply(struct fsm *f, const struct pg_move *m, bool first)
         if (i >= f->genesis.pg_count)
             continue;
         if (!first &&
-            (!move_allowed(&f->pgs[i], m) ||
+            (!move_allowed(f, &f->pgs[i], m) ||
              (m->expected.n && (j >= m->expected.n || (m->expected.items[j] != f->pgs[i].epoch && TC_RULE(MOVE_EPOCH))))))
             continue;
         if (first && f->pgs[i].n)
             continue;
-        pg_set_to(&f->pgs[i], m);
+        pg_set_to(f, &f->pgs[i], m, completes);
         pg_save(f, (uint32_t)i);
     }
 }
@@ -514,7 +556,7 @@ int op_pg_update(struct fsm *f, const struct cmd_pg_update *cmd)
             return r;
     }
     for (uint32_t i = 0; i < cmd->moves.n; i++)
-        move_apply(f, &cmd->moves.items[i], first);
+        move_apply(f, &cmd->moves.items[i], first, cmd->completes);
     for (uint32_t i = 0; i < cmd->stores.n; i++) {
         struct fsm_store *st = store_find(f, cmd->stores.items[i].store);
 

@@ -6,7 +6,7 @@
 #include "meta/fsm/restore_plan.h"
 
 /* A silent node of @voters, if so many are silent that a write quorum of them could know a newer map; otherwise 0. */
-static uint32_t silent_of(const struct nodes_answer *a, const uint64_t *voters, unsigned n)
+static uint32_t silent_of(const struct nodes_answer *a, const uint64_t *voters, unsigned n, uint32_t w)
 {
     uint32_t node = 0;
     unsigned silent = 0;
@@ -19,7 +19,7 @@ static uint32_t silent_of(const struct nodes_answer *a, const uint64_t *voters, 
             silent++;
         }
     }
-    return silent >= MIN(a->newest->w, n) ? node : 0;
+    return silent >= MIN(w, n) ? node : 0;
 }
 
 static uint32_t silent_node(const struct older_state *o, const struct nodes_answer *a)
@@ -28,8 +28,8 @@ static uint32_t silent_node(const struct older_state *o, const struct nodes_answ
     uint32_t node = 0;
 
     for (uint32_t i = 0; m->pgs && i < m->pg_count && !node; i++) {
-        node = silent_of(a, m->pgs[i].voters, m->pgs[i].n);
-        node = node ? node : silent_of(a, m->pgs[i].next, m->pgs[i].n_next);
+        node = silent_of(a, m->pgs[i].voters, m->pgs[i].n, m->pgs[i].quorums.w);
+        node = node ? node : silent_of(a, m->pgs[i].next, m->pgs[i].n_next, m->pgs[i].next_quorums.w);
     }
     for (uint32_t i = 0; !m->pgs && i < o->n_stores && !node; i++) { /* A map without a table has no quorums, so every node counts. */
         if (o->stores[i].state != STORE_REPLACED && !a->has_map(a->arg, o->stores[i].endpoint))
@@ -57,6 +57,8 @@ static bool all_hold_everything(const struct older_state *o, const struct map *m
         in_state += o->stores[i].state != STORE_REPLACED;
     for (uint32_t i = 0; i < m->n_stores; i++)
         in_map += m->stores[i].state != STORE_REPLACED;
+    if (map_unconverted(m->pgs, m->pg_count, (struct replication){m->n, m->w, m->r}) || (o->replicas < m->n && m->epoch <= o->map_epoch))
+        return false;
     return m->pgs && in_map <= m->n && (!o->n_stores || (in_state == in_map && !missing_node(o, m)));
 }
 
@@ -77,6 +79,8 @@ struct restore_plan restore_plan(const struct older_state *o, const struct nodes
         return (struct restore_plan){.refusal = RESTORE_TOO_FEW_NODES, .node = silent};
     if (missing && m->epoch >= o->map_epoch + MAP_LEAP / 2)
         return (struct restore_plan){.refusal = RESTORE_EARLIER_RESTORE, .node = missing};
+    if (o->replicas < m->n) /* The replication factor may have been raised since, and only the map keeps every group on every node. */
+        return (struct restore_plan){.placement = PLACEMENT_NODES};
     return (struct restore_plan){.placement = silent ? PLACEMENT_OWN : PLACEMENT_NODES, .node = silent};
 }
 

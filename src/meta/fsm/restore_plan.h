@@ -14,6 +14,7 @@ struct older_state {
     uint32_t n_stores;
     uint64_t map_epoch;
     enum placement placement;
+    uint32_t replicas; /* the lowest replication factor of its placement groups, or 0 if that is not known */
 };
 
 /* What the storage nodes have answered. */

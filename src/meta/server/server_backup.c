@@ -8,6 +8,7 @@
  */
 #include "meta/server/server_internal.h"
 
+#include "meta/fsm/fsm_replication.h"
 #include "meta/server/db_view.h"
 
 #define DUMP_IDLE (20 * NS_PER_S)
@@ -151,7 +152,7 @@ static void load_applied(struct meta_server *s, struct meta_op *op, int status)
 static int load_level(struct meta_server *s, const struct load_req *req)
 {
     static const uint32_t wanted[] = {LEVEL_RECOVER, LEVEL_CLONES, LEVEL_LEAP};
-    int r = level_ask(s, fsm_load_level(req));
+    int r = level_ask(s, MAX(fsm_load_level(req), fsm_adoption_level(fsm_genesis(s->fsm), req->stores_map)));
 
     for (size_t i = 0; r == 0 && req->step == LOAD_END && i < ARRAY_SIZE(wanted); i++) {
         if (level_ask(s, wanted[i]) == -TC_E_AGAIN)

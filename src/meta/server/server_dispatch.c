@@ -11,6 +11,7 @@
 #include "common/wire/schedule.h"
 #include "meta/server/server_abandon.h"
 #include "meta/server/server_backup.h"
+#include "meta/server/server_replication.h"
 
 /* ---- replies ---- */
 
@@ -179,6 +180,9 @@ static void dispatch_leader(struct meta_server *s, struct request *q)
         break;
     case MSG_SETTINGS:
         settings_change(s, q);
+        break;
+    case MSG_REPLICATION:
+        replication_request(s, q);
         break;
     case MSG_QUOTA:
         quota_request(s, q);

@@ -717,6 +717,7 @@ void backup_end(struct meta_server *s);
  * feature. Anything that happens by itself, or in an ordinary workload, compares fsm_level() and does without.
  */
 int level_ask(struct meta_server *s, uint32_t level);
+uint32_t level_lacked_by(struct meta_server *s, uint32_t level); /* a server that keeps the cluster below it; 0: none */
 uint32_t level_blocked_by(struct meta_server *s); /* the member that the level asked for last waits for; 0: none */
 bool level_can_rise(struct meta_server *s); /* every metadata server knows a higher level than the one in force */
 void level_applied(struct meta_server *s, const struct fsm_result *res);

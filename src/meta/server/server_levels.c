@@ -29,9 +29,14 @@ static uint32_t too_old(struct meta_server *s, uint32_t level)
     return 0;
 }
 
+uint32_t level_lacked_by(struct meta_server *s, uint32_t level)
+{
+    return fsm_level(s->fsm) < level ? too_old(s, level) : 0;
+}
+
 uint32_t level_blocked_by(struct meta_server *s)
 {
-    return s->lead && fsm_level(s->fsm) < s->lead->level_wanted ? too_old(s, s->lead->level_wanted) : 0;
+    return s->lead ? level_lacked_by(s, s->lead->level_wanted) : 0;
 }
 
 bool level_can_rise(struct meta_server *s)

@@ -65,7 +65,6 @@ static bool copy_good(struct meta_server *s, uint64_t store, bool whole, uint64_
 /* Groups that @store is to hold: how many of them have no quorum of the others. */
 static uint64_t groups_lacking(struct meta_server *s, uint64_t store, bool whole, uint64_t since, uint64_t *ret_groups)
 {
-    const uint32_t need = MAX(fsm_genesis(s->fsm)->r, 1u);
     uint64_t lacking = 0, groups = 0;
     const struct map_pg *pg;
 
@@ -78,7 +77,7 @@ static uint64_t groups_lacking(struct meta_server *s, uint64_t store, bool whole
         for (unsigned v = 0; of_it && v < pg->n; v++)
             others += pg->voters[v] != store && copy_good(s, pg->voters[v], whole, since);
         groups += of_it;
-        lacking += of_it && others < need;
+        lacking += of_it && others < pg->quorums.r;
     }
     if (ret_groups)
         *ret_groups = groups;
@@ -87,7 +86,6 @@ static uint64_t groups_lacking(struct meta_server *s, uint64_t store, bool whole
 
 static uint64_t groups_stuck(struct meta_server *s, uint64_t since)
 {
-    const struct genesis *g = fsm_genesis(s->fsm);
     const struct map_pg *pg;
     uint64_t stuck = 0;
 
@@ -96,7 +94,7 @@ static uint64_t groups_stuck(struct meta_server *s, uint64_t since)
 
         for (unsigned v = 0; v < pg->n; v++)
             up += copy_good(s, pg->voters[v], false, since);
-        stuck += up < MAX(g->w, g->r);
+        stuck += up < MAX(pg->quorums.w, pg->quorums.r);
     }
     return stuck;
 }

@@ -10,6 +10,7 @@
 #include "meta/server/server_internal.h"
 
 #include "common/base/test_rules.h"
+#include "meta/fsm/fsm_replication.h"
 #include "meta/fsm/placement.h"
 #include "meta/server/server_abandon.h"
 #include "meta/server/server_capacity.h"
@@ -17,16 +18,13 @@
 #define TABLE_WAIT_NS (3 * NS_PER_S) /* for the rest of the configured stores, and for members, once n stores are up */
 #define MOVING_MAX 512               /* groups that move for balance or a drain at once */
 
-/* Every newcomer of the transition has all chunks at this very epoch. */
+/* Every replica that has to copy has all chunks at this very epoch. */
 static bool pg_complete(struct meta_server *s, uint32_t i, const struct map_pg *pg)
 {
     for (unsigned v = 0; v < pg->n_next; v++) {
         const struct meta_store *h;
-        bool old = false;
 
-        for (unsigned o = 0; o < pg->n; o++)
-            old = old || pg->voters[o] == pg->next[v];
-        if (old)
+        if (!map_must_copy(pg, pg->next[v]))
             continue;
         h = store_find_health(s, pg->next[v]);
         if (!h || i >= h->n_ready || (TC_RULE(JOIN_EPOCH) ? h->ready[i] != pg->epoch : h->ready[i] == 0))
@@ -40,6 +38,7 @@ struct moves {
     struct pg_move *items;
     uint32_t n, cap;
     uint32_t *caps; /* of each move's lists */
+    bool completes; /* They end transitions. */
 };
 
 static bool set_is(const struct wire_u64s *set, const uint64_t *items, uint32_t n)
@@ -109,7 +108,7 @@ static void pg_update_applied(struct meta_server *s, int status)
 
 static void moves_propose(struct meta_server *s, struct moves *m)
 {
-    struct cmd_pg_update cmd = {.moves = {m->items, m->n}};
+    struct cmd_pg_update cmd = {.moves = {m->items, m->n}, .completes = m->completes};
 
     if (m->n)
         (void)proposal_submit(s, &s->lead->pg_update, CMD_PG_UPDATE, &cmd_pg_update_schema, &cmd, pg_update_applied);
@@ -202,7 +201,7 @@ static void remember_former(struct lead *l, uint32_t i, const struct map_pg *pg)
 /* True: some ended, and an entry is on its way. */
 static bool transitions_end(struct meta_server *s)
 {
-    struct moves m = {0};
+    struct moves m = {.completes = true};
     const struct map_pg *pg;
 
     for (uint32_t i = 0; (pg = fsm_pg(s->fsm, i)); i++) {
@@ -234,6 +233,8 @@ static enum placement_role role_of(struct meta_server *s, const struct fsm_store
         return PLACEMENT_KEEP;
     if (h->level < LEVEL_SNAPSHOTS && fsm_past_used(s->fsm)) /* it would replace what they see */
         return PLACEMENT_KEEP;
+    if (h->level < LEVEL_REPLICATION && fsm_unconverted(s->fsm)) /* It rejects the map (PROTOCOL 6.9). */
+        return PLACEMENT_KEEP;
     return h->filled ? PLACEMENT_FULL : PLACEMENT_LIVE;
 }
 
@@ -264,24 +265,48 @@ static void plan_take(struct meta_server *s, const struct placement_plan *p)
 {
     struct lead *l = s->lead;
     struct moves m = {0};
+    uint32_t refused = 0;
 
     for (uint32_t i = 0; i < p->n_moves; i++) {
         const struct placement_move *mv = &p->moves[i];
         const struct map_pg *pg = fsm_pg(s->fsm, mv->pg);
+        bool allowed = !mv->n_next || fsm_may_move_to(s->fsm, pg, mv->n_next);
 
+        refused += !allowed;
         l->plan_why[mv->pg] = mv->reason;
-        move_add(&m, pg->voters, pg->n, mv->next, mv->n_next, mv->pg, pg->epoch);
+        if (allowed || pg->n_next) /* Without enough nodes for a write quorum, the group stays as it is. */
+            move_add(&m, pg->voters, pg->n, mv->next, allowed ? mv->n_next : 0, mv->pg, pg->epoch);
     }
     l->plan_waiting = p->waiting;
-    l->plan_stuck = p->stuck;
+    l->plan_stuck = MAX(p->stuck, refused);
     l->plan_stalled = p->stalled;
     if (m.n || p->moving > p->stalled)
         l->space.moved_at = env_now(s->env);
     l->plan_idle = p->n_moves == 0 && p->moving == 0 && p->waiting == 0;
-    if (p->n_moves)
+    if (m.n)
         LOG_INFO("meta", "moving placement groups", "begun=%u moving=%u waiting=%u stuck=%u", p->n_moves, p->moving,
                  p->waiting, p->stuck);
     moves_propose(s, &m);
+}
+
+/* Tells the planner each group's own read quorum, and which of its sets lack the target's quorums. The caller frees the result. */
+static uint8_t *describe_quorums(struct meta_server *s, struct placement_task *t)
+{
+    struct replication target = fsm_replication(s->fsm);
+    uint8_t *quorums = tc_calloc(t->pg_count, 2), *outdated = quorums + t->pg_count;
+
+    for (uint32_t i = 0; i < t->pg_count; i++) {
+        const struct map_pg *pg = &t->pgs[i];
+
+        quorums[i] = (uint8_t)map_read_quorum(pg);
+        if (!replication_equal(pg->quorums, target))
+            outdated[i] |= PLACEMENT_C1_OUTDATED;
+        if (pg->n_next && !replication_equal(pg->next_quorums, target))
+            outdated[i] |= PLACEMENT_C2_OUTDATED;
+    }
+    t->quorums = quorums;
+    t->outdated = outdated;
+    return quorums;
 }
 
 static void plan_make(struct meta_server *s)
@@ -293,6 +318,7 @@ static void plan_make(struct meta_server *s)
     struct placement_task t = {.n = g->n, .quorum = MAX(g->r, 1), .pgs = fsm_pg(s->fsm, 0), .pg_count = g->pg_count,
                                .why = l->plan_why, .former = l->plan_former, .moving_max = MOVING_MAX, .spread = abandon_spreads(s)};
     const struct fsm_store *st = fsm_stores(s->fsm, &t.n_stores);
+    uint8_t *quorums = describe_quorums(s, &t);
     bool last = true;
 
     ps = capacity_stores(s, &t.n_stores);
@@ -308,6 +334,7 @@ static void plan_make(struct meta_server *s)
     plan_take(s, &p);
     l->plan_idle = l->plan_idle && last;
     placement_plan_fini(&p);
+    free(quorums);
     free(ps);
 }
 

@@ -11,6 +11,9 @@
  */
 #include "meta/server/server_internal.h"
 
+#include "common/base/test_rules.h"
+#include "meta/fsm/fsm_replication.h"
+
 #define RESEND_NS (300 * NS_PER_MS)
 #define RESEND_DOUBLES 5 /* a large file takes a store a while */
 #define RECONCILE_TIMEOUT_NS (10 * NS_PER_S)
@@ -34,6 +37,8 @@ struct recovery {
     uint64_t from;   /* RECONCILE: oldest epoch of the mark */
     struct asked *asked;
     unsigned n_asked;
+    uint64_t asked_epoch; /* of the map when this round of requests began */
+    uint8_t *settled;     /* for each placement group, whether enough replicas have answered the question in some round */
     bool at_once;
     bool found;
     uint64_t vepoch, vseq, size, mtime;
@@ -74,6 +79,7 @@ static void recovery_free(struct recovery *r)
     HASH_DEL(l->recoveries, r);
     l->n_recoveries--;
     free(r->asked);
+    free(r->settled);
     free(r);
 }
 
@@ -132,21 +138,35 @@ static void ask(struct recovery *r, struct asked *a, uint64_t now)
                                           : wire_encode_frame(&h, &chunk_seek_req_schema, &seek), NULL); /* sent again */
 }
 
-/* From the start, with another question. */
-static void ask_anew(struct recovery *r)
+static void round_begin(struct recovery *r)
 {
     r->serial = ++r->s->serial; /* late answers are to the one before */
     r->n_asked = 0;
+    r->asked_epoch = fsm_map_epoch(r->s->fsm);
 }
 
-/* Have R voters of every group answered; SEEK: all? Asks those that have not. */
-static bool all_answered(struct recovery *r, uint64_t now)
+/* From the start, with another question. */
+static void ask_anew(struct recovery *r)
+{
+    free(TAKE(r->settled));
+    round_begin(r);
+}
+
+enum round { ROUND_COMPLETE, ROUND_WAITING, ROUND_OUTDATED };
+
+/*
+ * A node may have answered before it had copied a group, so answers do not count for a group that has changed during the round
+ * (PROTOCOL 6.9). Only such groups need another round, so a large file makes progress while groups keep moving.
+ */
+static enum round round_count(struct recovery *r)
 {
     const struct genesis *g = fsm_genesis(r->s->fsm);
     uint8_t *seen = tc_calloc(g->pg_count, 1);
     uint32_t n_seen = 0;
-    bool all = true;
+    bool waiting = false, outdated = false;
 
+    if (!r->settled)
+        r->settled = tc_calloc(g->pg_count, 1);
     for (uint32_t i = 0; i < r->chunks && n_seen < g->pg_count; i++) {
         uint32_t pg = pg_of(g, r->ino, i), have = 0;
         const struct map_pg *p = fsm_pg(r->s->fsm, pg);
@@ -155,12 +175,30 @@ static bool all_answered(struct recovery *r, uint64_t now)
             continue;
         seen[pg] = 1;
         n_seen++;
-        for (unsigned v = 0; p && v < p->n; v++)
+        if (!p || r->settled[pg])
+            continue;
+        for (unsigned v = 0; v < p->n; v++)
             have += asked_get(r, p->voters[v])->answered;
-        if (p && have < (r->phase == SIZE ? map_read_quorum(g->r, p) : p->n)) /* every voter's chunks are compared */
-            all = false;
+        if (have < (r->phase == SIZE ? map_read_quorum(p) : p->n)) /* every voter's chunks are compared */
+            waiting = true;
+        else if (fsm_pg_changed(r->s->fsm, pg) > r->asked_epoch && TC_RULE(FRESH_SIZES))
+            outdated = true;
+        else
+            r->settled[pg] = 1;
     }
     free(seen);
+    return waiting ? ROUND_WAITING : outdated ? ROUND_OUTDATED : ROUND_COMPLETE;
+}
+
+/* Have R voters of every group answered; SEEK: all? Asks those that have not. */
+static bool all_answered(struct recovery *r, uint64_t now)
+{
+    enum round round;
+    bool all;
+
+    while ((round = round_count(r)) == ROUND_OUTDATED)
+        round_begin(r);
+    all = round == ROUND_COMPLETE;
     for (unsigned i = 0; i < r->n_asked && !all; i++) {
         struct asked *a = &r->asked[i];
 

@@ -8,10 +8,13 @@
 #include <jansson.h>
 #include <string.h>
 
+#include "meta/fsm/fsm_replication.h"
+
 #define NO_STORE UINT16_MAX
 
 struct replica_set {
     struct set_key {
+        struct replication quorums, next_quorums;
         uint16_t n, n_next;
         uint16_t current[PG_VOTERS_MAX], next[PG_VOTERS_MAX]; /* ascending indexes into fsm_stores() */
     } key;
@@ -66,6 +69,27 @@ static void append_nodes(json_t *row, const struct fsm_store *all, const uint16_
     }
 }
 
+static json_t *set_json(const struct fsm_store *all, const uint16_t *indexes, unsigned n, struct replication q)
+{
+    json_t *nodes = json_array();
+
+    append_nodes(nodes, all, indexes, n, q.n);
+    return json_pack("{s:o,s:i,s:i}", "nodes", nodes, "w", (int)q.w, "r", (int)q.r);
+}
+
+/* Sets that do not have the cluster's quorums are objects. An older command finds no replica in them, and lets no server be stopped. */
+static void append_sets(json_t *row, const struct fsm_store *all, const struct set_key *k, struct replication target)
+{
+    if (replication_equal(k->quorums, target) && replication_equal(k->next_quorums, target)) {
+        append_nodes(row, all, k->current, k->n, target.n);
+        append_nodes(row, all, k->next, k->n_next, target.n);
+        return;
+    }
+    json_array_append_new(row, set_json(all, k->current, k->n, k->quorums));
+    if (k->n_next)
+        json_array_append_new(row, set_json(all, k->next, k->n_next, k->next_quorums));
+}
+
 json_t *replica_sets_json(struct meta_server *s, struct group_counts *counts)
 {
     struct replica_set *table = NULL, *pool = tc_calloc(fsm_genesis(s->fsm)->pg_count, sizeof *pool);
@@ -79,6 +103,8 @@ json_t *replica_sets_json(struct meta_server *s, struct group_counts *counts)
         struct replica_set *set, *spare = &pool[n_sets];
 
         memset(&spare->key, 0, sizeof spare->key);
+        spare->key.quorums = pg->quorums;
+        spare->key.next_quorums = pg->n_next ? pg->next_quorums : pg->quorums;
         spare->key.n = pg->n;
         spare->key.n_next = pg->n_next;
         sorted_indexes(s, all, pg->voters, pg->n, spare->key.current);
@@ -94,8 +120,7 @@ json_t *replica_sets_json(struct meta_server *s, struct group_counts *counts)
         json_t *row = json_pack("[I]", (json_int_t)pool[i].pgs);
 
         count_set(&pool[i], counts);
-        append_nodes(row, all, pool[i].key.current, pool[i].key.n, fsm_genesis(s->fsm)->n);
-        append_nodes(row, all, pool[i].key.next, pool[i].key.n_next, fsm_genesis(s->fsm)->n);
+        append_sets(row, all, &pool[i].key, fsm_replication(s->fsm));
         json_array_append_new(list, row);
     }
     HASH_CLEAR(hh, table);

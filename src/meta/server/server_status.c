@@ -9,6 +9,7 @@
 #include "common/base/json_any.h"
 #include "meta/server/server_backup.h"
 #include "meta/server/server_capacity.h"
+#include "meta/server/server_replication.h"
 
 static json_t *num(uint64_t v)
 {
@@ -432,7 +433,6 @@ static void status_stores(struct meta_server *s, json_t *j, json_t *problems)
 
 static void status_pgs(struct meta_server *s, json_t *j, json_t *problems, bool each)
 {
-    const struct genesis *g = fsm_genesis(s->fsm);
     uint64_t total = 0, healthy = 0, degraded = 0, moving = 0, unavailable = 0, too_few = 0, incomplete = 0, no_space = 0;
     json_t *list = each ? json_array() : NULL;
     bool unheard = !s->lead || stores_unheard(s); /* a new leader does not declare data unavailable before it has listened */
@@ -448,16 +448,16 @@ static void status_pgs(struct meta_server *s, json_t *j, json_t *problems, bool 
             full += h && (h->flags & STORE_FULL);
             were_full += h && h->was_full;
         }
-        no_space += full && up - full < g->w;
+        no_space += full && up - full < p->quorums.w;
         total++;
-        too_few += p->n < g->w;
-        if ((unheard ? p->n : up) < MAX(g->w, g->r))
+        too_few += p->n < p->quorums.w;
+        if ((unheard ? p->n : up) < MAX(p->quorums.w, p->quorums.r))
             unavailable++;
         else if (p->n_next)
             moving++;
-        else if (up < g->n)
+        else if (up < p->quorums.n)
             degraded++;
-        else if (were_full && g->w < p->n)
+        else if (were_full && p->quorums.w < p->n)
             incomplete++;
         else
             healthy++;
@@ -482,9 +482,6 @@ static void status_pgs(struct meta_server *s, json_t *j, json_t *problems, bool 
         problem(problems, "error", "start the storage nodes that are down; until then, reads and writes of the affected data are blocked",
                 "no quorum for %llu of %llu placement groups: reads and writes of their data are blocked",
                 (unsigned long long)unavailable, (unsigned long long)total);
-    if (g->n == 1)
-        problem(problems, "warning", "if the data matters, create a cluster with a higher replication factor",
-                "no redundancy: the replication factor is 1");
 }
 
 #define ORPHANS_COUNTED 256
@@ -548,6 +545,7 @@ static void status_leader(struct meta_server *s, json_t *j, const struct replica
     json_object_set_new(j, "refuses_new", json_boolean(!replica_has_room(s->replica, &other)));
     status_stores(s, j, problems);
     status_pgs(s, j, problems, each);
+    replication_status(s, j, problems);
     json_object_set_new(j, "open_to_all", json_boolean(fsm_keys(s->fsm)->plaintext == PLAINTEXT_EVERYWHERE));
     if (fsm_keys(s->fsm)->plaintext == PLAINTEXT_EVERYWHERE)
         problem(problems, "info", "enable authentication, which needs no downtime: see `tercet key --help`",

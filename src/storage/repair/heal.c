@@ -329,8 +329,11 @@ static int compare(struct heal_work *w)
             struct party *p = &w->parties[i];
             bool unknown = p->blocks[b].kind == RUN_UNKNOWN;
 
-            if (unknown && p->self && w->h->unsettled && !p->blocks[b].vepoch && !w->below)
+            if (unknown && p->self && w->h->unsettled && !p->blocks[b].vepoch && !w->below) {
+                /* This may become the only replica, so the transition has to wait for the repair (PROTOCOL 6.9). */
+                w->unsure = w->unsure || map_must_copy(&w->s->map->pgs[w->h->key.pg], p->store);
                 continue;
+            }
             if (p->target && w->newest[b].vepoch >= w->h->from_epoch &&
                 (unknown || version_cmp(&p->blocks[b], &w->newest[b]) < 0))
                 lack(w, p, b);

@@ -2,7 +2,7 @@
 /*
  * Which placement groups need work on this node, and when. recovery_group.c does that work.
  *
- *   BACKFILL  this store is a newcomer of a transition: every chunk of a quorum of C1, then it reports ready
+ *   BACKFILL  this store is a newcomer of a transition, or the quorums change: every chunk of a quorum of C1, then it reports ready
  *   DIGEST    this node is a replica and may have missed writes; the digests of all such groups are compared together
  *   COMPARE   the digests were not equal, so the chunks that differ are found and copied
  *   SHED      this store is a newcomer and has remains of a former time as voter (joined.c): what a quorum of C1 does
@@ -210,7 +210,7 @@ static void compare_all(struct recovery *r, enum comparison how)
         }
         if (how == AFTER_ABSENCE) {
             p->routine = 0;
-            p->again = p->running && p->want == WORK_COMPARE;
+            p->again = p->running && map_is_c1(&s->map->pgs[i], s->id.store) && s->map->pgs[i].n > 1;
         }
     }
     r->quick_at = env_now(s->env) + s->cfg.quick_compare_ns;
@@ -263,8 +263,10 @@ static void survey(struct recovery *r)
         struct pg_state *p = &r->pgs[i];
 
         if (map_is_c1(pg, s->id.store)) {
-            if (p->want == WORK_BACKFILL || p->want == WORK_DROP || p->want == WORK_SHED)
-                want(r, i, p->want == WORK_DROP ? WORK_DIGEST : WORK_NONE);
+            if (map_must_copy(pg, s->id.store) && p->ready != pg->epoch)
+                want(r, i, WORK_BACKFILL);
+            else if (fills(p->want) || p->want == WORK_DROP) /* A cancelled backfill may have displaced a comparison. */
+                want(r, i, pg->n > 1 ? WORK_DIGEST : WORK_NONE);
         } else if (map_is_voter(pg, s->id.store)) {
             if (joined_has_leftovers(s, i)) {
                 if (s->shed[i] != pg->epoch && s->joined_next[i] == 0)
@@ -333,7 +335,7 @@ uint32_t recovery_ready(struct storage_server *s, struct pg_ready *to, uint32_t 
         uint64_t pg = r->ready_cursor++ % r->n_pgs;
         const struct map_pg *p = &s->map->pgs[pg];
 
-        if (r->pgs[pg].ready == p->epoch && p->n_next && !map_is_c1(p, s->id.store))
+        if (r->pgs[pg].ready == p->epoch && map_must_copy(p, s->id.store))
             to[n++] = (struct pg_ready){pg, p->epoch};
     }
     return n;

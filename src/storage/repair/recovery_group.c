@@ -177,7 +177,7 @@ static void sources_hurry(struct pg_work *w)
 
     for (uint32_t i = 0; i < w->n_sources; i++)
         ok += w->sources[i].done && w->sources[i].status == 0;
-    for (uint32_t i = 0; i < w->n_sources && ok >= map_read_quorum(m->r, &m->pgs[w->pg]); i++)
+    for (uint32_t i = 0; i < w->n_sources && ok >= map_read_quorum(&m->pgs[w->pg]); i++)
         rpc_hurry(&w->sources[i].call, COMPARE_HURRY_NS);
 }
 
@@ -262,9 +262,9 @@ static void work_task(struct env_task *t)
     work_step(w);
 }
 
-uint32_t heal_sources(const struct storage_server *s, const struct map_pg *pg)
+uint32_t heal_sources(const struct storage_server *s TC_UNUSED, const struct map_pg *pg)
 {
-    return TC_RULE(BACKFILL_QUORUM) ? map_read_quorum(s->map->r, pg) : 1;
+    return TC_RULE(BACKFILL_QUORUM) ? map_read_quorum(pg) : 1;
 }
 
 static int batches_first(const struct due *a, const struct due *b)
@@ -537,7 +537,7 @@ static bool heal_more(struct pg_work *w)
             continue;
         }
         d->work->heal = (struct heal){.s = s, .key = d->key, .mode = HEAL_LOCAL,
-                                      .unsettled = w->kind == WORK_COMPARE, .done = heal_done, .arg = d};
+                                      .unsettled = map_is_c1(&s->map->pgs[w->pg], s->id.store), .done = heal_done, .arg = d};
         heal_start(&d->work->heal);
     }
     return w->healing > 0 || (w->next_due && w->status == 0);
@@ -591,7 +591,7 @@ static bool enough_heard(struct storage_server *s, const struct map_pg *p)
 
         ok += l && !rpc_silent(l);
     }
-    return ok >= map_read_quorum(s->map->r, p);
+    return ok >= map_read_quorum(p);
 }
 
 /* Asks for the pages of the next range of keys. The PG's epoch is still that of the work. */

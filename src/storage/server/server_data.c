@@ -194,7 +194,7 @@ static void handle_write(struct request *q)
         if (r == 0 && (it->pg != map_pg_of(s->map, it->ino, it->index) || it->gen))
             r = -TC_E_INVAL;
         /* Older clients take the acknowledgements of all replicas for a quorum, however few they are (PROTOCOL 6.8). */
-        if (r == 0 && !(it->flags & WRITE_REPAIR) && s->map->pgs[it->pg].n < s->map->w)
+        if (r == 0 && !(it->flags & WRITE_REPAIR) && s->map->pgs[it->pg].n < s->map->pgs[it->pg].quorums.w)
             r = -TC_E_BUSY;
         results[i].status = tc_error_to_wire(r);
         if (r == -TC_E_STALE_EPOCH)

@@ -1,0 +1,90 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Changing the replication factor and the quorums (PROTOCOL 6.9).
+ *
+ * The entry only sets the target, which is kept in the genesis record. Every placement group keeps the quorums that its data was written
+ * under until an ordinary transition replaces its replica set.
+ */
+#include "meta/fsm/fsm_replication.h"
+
+#include "meta/fsm/fsm_int.h"
+
+static struct replication of_genesis(const struct genesis *g)
+{
+    return (struct replication){g->n, g->w, g->r};
+}
+
+struct replication fsm_replication(const struct fsm *f)
+{
+    return of_genesis(&f->genesis);
+}
+
+uint32_t fsm_unconverted(const struct fsm *f)
+{
+    return map_unconverted(f->pgs, f->genesis.pg_count, fsm_replication(f));
+}
+
+uint32_t fsm_fewest_replicas(const struct fsm *f)
+{
+    uint32_t fewest = f->pgs ? PG_VOTERS_MAX : 0;
+
+    for (uint32_t i = 0; f->pgs && i < f->genesis.pg_count; i++)
+        fewest = MIN(fewest, f->pgs[i].quorums.n);
+    return fewest;
+}
+
+bool fsm_may_move_to(const struct fsm *f, const struct map_pg *pg, uint32_t n_next)
+{
+    bool blocks_writes = n_next < f->genesis.w && pg->n >= pg->quorums.w;
+
+    return n_next <= f->genesis.n && n_next >= MIN((uint32_t)pg->n, f->genesis.n) && !blocks_writes;
+}
+
+uint64_t fsm_pg_changed(const struct fsm *f, uint32_t pg)
+{
+    return f->pg_changed[pg];
+}
+
+bool fsm_row_pg(const struct genesis *g, struct slice key, struct slice value, struct map_pg *ret)
+{
+    uint64_t changed;
+
+    return key.len == 9 && *(const uint8_t *)key.data == TAB_PG && pg_decode(ret, &changed, value, of_genesis(g));
+}
+
+uint32_t fsm_adoption_level(const struct genesis *g, struct wire_bin stores_map)
+{
+    struct wire_arena arena = {0};
+    struct cluster_map msg;
+    bool differs = wire_decode(slice_of(stores_map.p, stores_map.n), &cluster_map_schema, &arena, &msg) == 0 && msg.sets.n &&
+                   (!g || msg.has_target || !replication_equal((struct replication){msg.n, msg.w, msg.r}, of_genesis(g)));
+
+    wire_arena_fini(&arena);
+    return differs ? LEVEL_REPLICATION : LEVEL_RELEASED;
+}
+
+void replication_set(struct fsm *f, struct replication to)
+{
+    struct buf *row;
+
+    if (replication_equal(to, fsm_replication(f)))
+        return;
+    f->genesis.n = to.n;
+    f->genesis.w = to.w;
+    f->genesis.r = to.r;
+    row = wire_encode(&genesis_schema, &f->genesis);
+    row_put(f, key_table(TAB_GENESIS), row->data, row->len);
+    buf_unref(row);
+    map_touch(f);
+    /* A row that was written below LEVEL_REPLICATION has no quorums, and would be loaded with the new ones. */
+    for (uint32_t i = 0; f->pgs && i < f->genesis.pg_count; i++)
+        pg_save(f, i);
+}
+
+int op_replication(struct fsm *f, const struct replication_req *cmd)
+{
+    if (fsm_level(f) < LEVEL_REPLICATION || !replication_valid(cmd->to) || cmd->dry_run)
+        return -TC_E_INVAL;
+    replication_set(f, cmd->to);
+    return 0;
+}

@@ -1,0 +1,26 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The state machine's part in changing the replication factor and the quorums (PROTOCOL 6.9). */
+#pragma once
+
+#include "common/wire/map.h"
+#include "common/wire/replication.h"
+#include "meta/fsm/fsm.h"
+
+/* The target, which new replica sets get. fsm_genesis() has the same values. */
+struct replication fsm_replication(const struct fsm *f);
+/* The number of placement groups that have a replica set with other values. A change is in progress until it is 0. */
+uint32_t fsm_unconverted(const struct fsm *f);
+/* The lowest replication factor of any placement group, or 0 if there are none. */
+uint32_t fsm_fewest_replicas(const struct fsm *f);
+/* Whether @pg may start a transition to a set of @n_next nodes. */
+bool fsm_may_move_to(const struct fsm *f, const struct map_pg *pg, uint32_t n_next);
+/* The map epoch at which a group of the table last changed. */
+uint64_t fsm_pg_changed(const struct fsm *f, uint32_t pg);
+/* Decodes a row of a dump whose header has @g. Returns false unless the row describes a placement group. */
+bool fsm_row_pg(const struct genesis *g, struct slice key, struct slice value, struct map_pg *ret);
+/* The feature level that a restore needs to adopt the nodes' encoded map. @g is the restored state's, or NULL if it is not known. */
+uint32_t fsm_adoption_level(const struct genesis *g, struct wire_bin stores_map);
+
+/* The rest is for the state machine itself. */
+int op_replication(struct fsm *f, const struct replication_req *cmd);
+void replication_set(struct fsm *f, struct replication to);

@@ -1,0 +1,308 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Whether the replication factor can be changed, what a change would cost, and how far it has come (PROTOCOL 6.9).
+ *
+ * The planner does the conversion, so nothing here outlasts a request. The refusals only protect the operator from a change that could
+ * not finish or would block clients: no safety rule depends on them.
+ */
+#include "meta/server/server_replication.h"
+
+#include <inttypes.h>
+#include <jansson.h>
+
+#include "common/base/text.h"
+#include "common/base/units.h"
+#include "meta/fsm/placement.h"
+
+#define FILL_MAX 0.9 /* of the resulting capacity; the rest allows for uneven placement and for writes during the change */
+#define REDUNDANT 3u /* the lowest replication factor with which any one node can fail */
+
+struct survey {
+    struct placement_store *nodes; /* those that can take replicas; a node's capacity is its data plus its part of the free space */
+    uint32_t n_nodes, zones;
+    uint32_t most;          /* the highest replication factor of any group */
+    double bytes_per_group; /* of one replica, on average */
+};
+
+/* Why the node cannot copy replicas now, or NULL. */
+static const char *node_obstacle(struct meta_server *s, const struct fsm_store *st)
+{
+    const struct meta_store *h = store_find_health(s, st->store);
+
+    if (!store_up(s, st->store))
+        return "is down";
+    if (h->level < LEVEL_REPLICATION)
+        return "runs an older version";
+    if (h->flags & STORE_DISK_ERROR)
+        return "reports disk errors";
+    return st->admin == STORE_DRAIN ? "is being drained" : st->admin == STORE_MAINTENANCE ? "is in maintenance" : NULL;
+}
+
+static uint64_t node_space(struct meta_server *s, const struct meta_store *h)
+{
+    uint32_t sharing = 1;
+
+    for (const struct meta_store *other = s->stores; other; other = other->hh.next)
+        sharing += other != h && h->disk && other->disk == h->disk && store_up(s, other->id);
+    return MAX(h->used + h->free / sharing, 1);
+}
+
+static void survey_add(struct survey *v, struct placement_store node)
+{
+    bool new_zone = true;
+
+    for (uint32_t i = 0; i < v->n_nodes && new_zone; i++)
+        new_zone = placement_overlap(&v->nodes[i], &node) == 0;
+    v->zones += new_zone;
+    v->nodes[v->n_nodes++] = node;
+}
+
+/* The caller frees `nodes`. */
+static struct survey survey_take(struct meta_server *s)
+{
+    uint32_t n;
+    const struct fsm_store *st = fsm_stores(s->fsm, &n);
+    struct survey v = {.nodes = tc_calloc(n + 1, sizeof(*v.nodes))};
+    uint64_t used = 0, replicas = 0;
+    const struct map_pg *pg;
+
+    for (uint32_t i = 0; i < n; i++) {
+        const struct meta_store *h = store_find_health(s, st[i].store);
+
+        if (st[i].state == STORE_REPLACED || !store_up(s, st[i].store))
+            continue;
+        used += h->used;
+        if (!node_obstacle(s, &st[i]))
+            survey_add(&v, (struct placement_store){.store = st[i].store, .zone = st[i].zone, .endpoint = st[i].endpoint,
+                                                    .capacity = node_space(s, h)});
+    }
+    for (uint32_t i = 0; (pg = fsm_pg(s->fsm, i)); i++) {
+        v.most = MAX(v.most, pg->quorums.n);
+        for (unsigned k = 0; k < pg->n; k++)
+            replicas += store_up(s, pg->voters[k]);
+    }
+    v.bytes_per_group = replicas ? (double)used / (double)replicas : 0;
+    return v;
+}
+
+/* The name of an active client of an older release, quoted, or NULL. The caller frees it. */
+static char *older_client(struct meta_server *s)
+{
+    struct fsm_session f;
+
+    for (const struct meta_session *x = s->lead->sessions; x; x = x->hh.next) {
+        if (x->version[0] && x->level < LEVEL_REPLICATION && !session_silent(s, x) && fsm_session(s->fsm, x->lease.id, &f))
+            return text_quote(f.client, strlen(f.client));
+    }
+    return NULL;
+}
+
+/* A client tells its release in its first keepalive to each leader. */
+static bool clients_unheard(struct meta_server *s)
+{
+    for (const struct meta_session *x = s->lead->sessions; x; x = x->hh.next) {
+        if (x->old && !x->version[0] && !session_silent(s, x))
+            return true;
+    }
+    return false;
+}
+
+/* ---- a request ---- */
+
+static void refuse(json_t *refusals, const char *reason, json_t *text)
+{
+    json_array_append_new(refusals, json_pack("{s:s,s:o}", "reason", reason, "text", text));
+}
+
+/* A change that is in progress can always be reversed, because that is one way to let older programs work again. */
+static void check_versions(struct meta_server *s, json_t *refusals)
+{
+    uint32_t n, server = level_lacked_by(s, LEVEL_REPLICATION);
+    const struct fsm_store *st = fsm_stores(s->fsm, &n);
+    char *client;
+
+    if (fsm_unconverted(s->fsm))
+        return;
+    if (server)
+        refuse(refusals, "version", json_sprintf("metadata server %" PRIu32 " is down or runs an older version; start or upgrade it",
+                                                 server));
+    for (uint32_t i = 0; i < n; i++) {
+        if (st[i].state != STORE_REPLACED && store_up(s, st[i].store) && store_find_health(s, st[i].store)->level < LEVEL_REPLICATION)
+            refuse(refusals, "version", json_sprintf("storage node %" PRIu32 " runs an older version; upgrade it", st[i].node));
+    }
+    client = older_client(s);
+    if (client)
+        refuse(refusals, "clients", json_sprintf("client %s runs an older version and would be blocked during the change; upgrade or "
+                                                 "unmount it", client));
+    free(client);
+}
+
+static void check_zones(const struct survey *v, uint32_t n, json_t *refusals)
+{
+    if (v->most && n > v->most && v->zones < n)
+        refuse(refusals, "zones", json_sprintf("%" PRIu32 " replicas need storage nodes in %" PRIu32 " zones, but only %" PRIu32 " %s a "
+                                               "node in service; add servers with `tercet join`, or bring back the missing nodes", n, n,
+                                               v->zones, v->zones == 1 ? "has" : "have"));
+}
+
+/* The reply to a dry run. */
+static json_t *assess(struct meta_server *s, const struct survey *v, struct replication to)
+{
+    uint64_t data = (uint64_t)(v->bytes_per_group * fsm_genesis(s->fsm)->pg_count), added = 0, dropped = 0;
+    uint64_t capacity = placement_capacity(v->nodes, v->n_nodes, to.n);
+    json_t *refusals = json_array();
+    const struct map_pg *pg;
+    char a[16], b[16];
+
+    for (uint32_t i = 0; (pg = fsm_pg(s->fsm, i)); i++) {
+        added += to.n - MIN(to.n, (uint32_t)pg->n);
+        dropped += pg->n - MIN(to.n, (uint32_t)pg->n);
+    }
+    if (!replication_equal(to, fsm_replication(s->fsm))) {
+        check_versions(s, refusals);
+        if (!json_array_size(refusals))
+            check_zones(v, to.n, refusals);
+        if (to.n > fsm_replication(s->fsm).n && added && v->n_nodes >= to.n && (double)data > FILL_MAX * (double)capacity)
+            refuse(refusals, "space", json_sprintf("%s of data would fill more than %.0f%% of the %s that fit with %" PRIu32 " replicas; "
+                                                   "add disks or delete files", format_bytes(data, a), 100 * FILL_MAX,
+                                                   format_bytes(capacity, b), to.n));
+    }
+    return json_pack("{s:I,s:I,s:I,s:o,s:o}", "data_bytes", (json_int_t)data, "copy_bytes",
+                     (json_int_t)(v->bytes_per_group * (double)added), "delete_bytes", (json_int_t)(v->bytes_per_group * (double)dropped),
+                     "capacity_bytes", capacity ? json_integer((json_int_t)capacity) : json_null(), "refusals", refusals);
+}
+
+static void change_applied(struct meta_server *s, int status)
+{
+    struct replication now = fsm_replication(s->fsm);
+
+    if (status == 0)
+        LOG_INFO("meta", "changing the replication factor", "n=%u w=%u r=%u", now.n, now.w, now.r);
+    s->lead->plan_idle = false;
+    placement_soon(s);
+}
+
+/* The entry takes the planner's turn, so that no plan is applied under another target than it was made for. */
+static void change_propose(struct meta_server *s, const struct request *q)
+{
+    struct lead *l = s->lead;
+    struct proposal *turn = fsm_has_table(s->fsm) ? &l->pg_update : &l->first_table;
+    int r = turn->in_flight ? -TC_E_AGAIN : level_ask(s, LEVEL_REPLICATION);
+
+    if (r < 0)
+        server_reply(s, q->peer, q->id, q->type, r, NULL, NULL);
+    else
+        proposal_forward(s, turn, CMD_REPLICATION, q, change_applied);
+}
+
+void replication_request(struct meta_server *s, const struct request *q)
+{
+    const struct replication_req *req = q->msg;
+    int r = !replication_valid(req->to) ? -TC_E_INVAL : stores_unheard(s) || clients_unheard(s) ? -TC_E_AGAIN : 0;
+    struct survey v;
+    json_t *plan;
+
+    if (r < 0 || (!req->dry_run && replication_equal(req->to, fsm_replication(s->fsm)))) {
+        server_reply(s, q->peer, q->id, q->type, r, NULL, NULL);
+        return;
+    }
+    v = survey_take(s);
+    plan = assess(s, &v, req->to);
+    if (req->dry_run) {
+        char *text = json_dumps(plan, JSON_COMPACT);
+
+        server_reply(s, q->peer, q->id, q->type, 0, &status_res_schema, &(struct status_res){.json = wire_str_of(text)});
+        free(text);
+    } else if (json_array_size(json_object_get(plan, "refusals"))) {
+        server_reply(s, q->peer, q->id, q->type, -TC_E_BUSY, NULL, NULL);
+    } else {
+        change_propose(s, q);
+    }
+    json_decref(plan);
+    free(v.nodes);
+}
+
+/* ---- status ---- */
+
+static void report(json_t *problems, const char *severity, json_t *what, const char *action)
+{
+    json_array_append_new(problems, json_pack("{s:s,s:o,s:s}", "severity", severity, "what", what, "cure", action));
+}
+
+/* What may keep the change from finishing, or NULL. */
+static json_t *obstacle(struct meta_server *s)
+{
+    uint32_t n;
+    const struct fsm_store *st = fsm_stores(s->fsm, &n);
+
+    for (uint32_t i = 0; i < n && !stores_unheard(s); i++) {
+        const struct meta_store *h = store_find_health(s, st[i].store);
+        const char *why;
+
+        if (st[i].state == STORE_REPLACED || st[i].admin == STORE_DRAIN)
+            continue;
+        why = node_obstacle(s, &st[i]);
+        if (!why && h->flags & (STORE_FULL | STORE_NEARLY_FULL))
+            why = "is low on space";
+        if (!why && h->unrepaired)
+            why = "has corrupt chunks";
+        if (why)
+            return json_sprintf("storage node %" PRIu32 " %s", st[i].node, why);
+    }
+    return NULL;
+}
+
+static void status_changing(struct meta_server *s, json_t *doc, json_t *problems, uint32_t left)
+{
+    const struct genesis *g = fsm_genesis(s->fsm);
+    json_t *why = obstacle(s);
+    char *client = older_client(s);
+
+    report(problems, "info", json_sprintf("the replication factor is changing to %" PRIu32 ": %" PRIu32 " of %" PRIu32 " placement groups "
+                                          "are converted", g->n, g->pg_count - left, g->pg_count),
+           "follow the progress with `tercet replicas --wait`");
+    if (why) {
+        report(problems, "warning", json_sprintf("the change of the replication factor may not finish while %s", json_string_value(why)),
+               "repair that node, or go back to the previous replication factor with `tercet replicas`");
+        json_object_set_new(doc, "obstacle", why);
+    }
+    if (client)
+        report(problems, "warning", json_sprintf("client %s runs an older version, and cannot read or write file data while the "
+                                                 "replication factor changes", client), "upgrade that client, or wait");
+    free(client);
+}
+
+static void status_advice(struct meta_server *s, json_t *doc, json_t *problems)
+{
+    struct survey v = survey_take(s);
+
+    if (v.zones >= REDUNDANT) {
+        json_object_set_new(doc, "suggested", json_integer(REDUNDANT));
+        report(problems, "info", json_sprintf("the replication factor is %" PRIu32 ", although there are enough storage nodes to tolerate "
+                                              "a failure", fsm_replication(s->fsm).n), "keep three replicas with `tercet replicas 3`");
+    }
+    free(v.nodes);
+}
+
+void replication_status(struct meta_server *s, json_t *doc, json_t *problems)
+{
+    const struct genesis *g = fsm_genesis(s->fsm);
+    uint32_t left = fsm_unconverted(s->fsm), undersized = 0;
+    json_t *own = json_object(), *found = json_array();
+    const struct map_pg *pg;
+
+    for (uint32_t i = 0; (pg = fsm_pg(s->fsm, i)); i++)
+        undersized += pg->n < g->n && !map_unconverted(pg, 1, fsm_replication(s->fsm));
+    json_object_set_new(own, "changing", json_boolean(left));
+    json_object_set_new(own, "pgs_left", json_integer(left + undersized));
+    if (left && s->lead)
+        status_changing(s, own, found, left);
+    else if (g->n < REDUNDANT)
+        status_advice(s, own, found);
+    if (g->n == 1)
+        report(problems, "warning", json_string("no redundancy: the replication factor is 1"),
+               "if the data matters, run `tercet replicas 3`, which needs three servers");
+    json_array_extend(problems, found);
+    json_object_set_new(own, "problems", found);
+    json_object_set_new(doc, "replication", own);
+}
