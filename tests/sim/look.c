@@ -126,7 +126,7 @@ bool cluster_placed(struct cluster *c)
     for (uint32_t i = 0; i < c->opt.pg_count; i++) {
         const struct map_pg *pg = fsm_pg(f, i);
 
-        if (pg->n != c->opt.n || pg->n_next)
+        if (pg->n != c->opt.n || pg->n_next || !replication_equal(pg->quorums, (struct replication){c->opt.n, c->opt.w, c->opt.r}))
             return false;
         for (unsigned k = 0; k < pg->n; k++)
             if (!fsm_store(f, pg->voters[k]) || fsm_store(f, pg->voters[k])->state == STORE_REPLACED)

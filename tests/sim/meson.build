@@ -7,7 +7,7 @@ sim_dep = declare_dependency(link_with: sim_lib, include_directories: tests_inc,
 
 # The whole cluster: needs every library.
 cluster_sources = files('actor.c', 'check_backups.c', 'check_client.c', 'cluster.c', 'damage.c', 'guests.c', 'keyring.c', 'lockers.c', 'look.c', 'names.c', 'nemesis.c', 'nemesis_cut.c', 'nemesis_full.c', 'nemesis_hurt.c', 'nemesis_members.c', 'nemesis_mounts.c', 'nemesis_sync.c',
-  'kernel.c', 'nemesis_move.c', 'operator.c', 'registers.c', 'restore.c', 'rules.c', 'shots.c', 'trees.c', 'turns.c',
+  'kernel.c', 'nemesis_move.c', 'nemesis_replicas.c', 'operator.c', 'registers.c', 'restore.c', 'rules.c', 'shots.c', 'trees.c', 'turns.c',
   'workload.c')
 cluster_lib = static_library('tc_cluster', cluster_sources, include_directories: tests_inc,
   dependencies: [sim_dep])
@@ -26,7 +26,7 @@ sim_exe = executable('sim', 'sim_main.c', 'sim_options.c', 'checks.c', 'check_di
 scene_lib = static_library('scene', 'scene.c', include_directories: tests_inc, dependencies: [check_dep, sim_dep])
 
 # Scripted cases, by theme.
-foreach cases : ['test-cases-backup', 'test-cases-near', 'test-cases-relay',
+foreach cases : ['test-cases-backup', 'test-cases-near', 'test-cases-relay', 'test-cases-replicas',
   'test-cases-events', 'test-cases-mounts', 'test-cases-counts', 'test-cases-expect', 'test-cases-names',
   'test-cases-creates', 'test-cases-failover', 'test-cases-mirror', 'test-cases-liveness', 'test-cases-guard',
   'test-cases-addresses', 'test-cases-cut', 'test-cases-behind', 'test-cases-snapshots', 'test-cases-clones',
@@ -79,6 +79,8 @@ test('sim relay', sim_exe, suite: 'sim', timeout: 300,
 test('sim moves', sim_exe, args: ['--runs=1', '--time=8', '--stores=5', '--faults=move'], suite: ['sim', 'full'], timeout: 300)
 test('sim moves and faults', sim_exe, suite: 'sim', timeout: 300,
   args: ['--runs=3', '--time=8', '--stores=5', '--faults=move,net,partition,kill-store,kill-client,kill-meta'] + fewer)
+test('sim replicas', sim_exe, suite: 'sim', timeout: 300,
+  args: ['--runs=3', '--time=6', '--stores=5', '--faults=replicas,net,partition,power,kill-store,kill-client,kill-meta'] + fewer)
 test('sim rot', sim_exe, args: ['--runs=1', '--time=8', '--faults=rot,kill-store,kill-client,net,partition'], suite: ['sim', 'full'],
   timeout: 300)
 test('sim damage', sim_exe, args: ['--runs=2', '--time=5', '--stores=4', '--faults=damage,kill-meta,power'] + fewer, suite: 'sim',

@@ -29,6 +29,7 @@ enum fault {
     FAULT_FULL = 1 << 19,       /* others fill disks to the last byte, of one server or of many, for seconds */
     FAULT_SYNC = 1 << 20,       /* a sync fails: the disk never gets what memory goes on showing */
     FAULT_MOUNTS = 1 << 21,     /* stores start before their disks are mounted, several at once */
+    FAULT_REPLICAS = 1 << 22,   /* the replication factor and the quorums change */
     FAULTS_DRAWN = 12,
     FAULT_ALL = (1 << FAULTS_DRAWN) - 1,
 };

@@ -63,7 +63,7 @@ struct mounts { /* nemesis_mounts.c */
 
 struct nemesis {
     struct cluster *c;
-    struct sim_rng rng, move_rng, rot_rng;
+    struct sim_rng rng, move_rng, rot_rng, replicas_rng;
     struct hurt hurt;
     struct group group;
     struct nodes nodes;
@@ -100,5 +100,6 @@ bool members_idle(const struct nemesis *n);
 void mounts_tick(struct nemesis *n);
 void move_tick(struct nemesis *n);
 void nodes_tick(struct nemesis *n);
+void replicas_tick(struct nemesis *n);
 void sync_tick(struct nemesis *n);
 void sync_heal(struct nemesis *n);

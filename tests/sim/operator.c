@@ -6,6 +6,7 @@
 #include <stdio.h>
 
 #include "common/wire/recovery.h"
+#include "common/wire/replication.h"
 #include "sim/keyring.h"
 
 struct operator {
@@ -79,6 +80,11 @@ void cluster_say_key(struct cluster *c, const struct key_admin_req *req)
 void cluster_say_abandon(struct cluster *c, struct wire_u64s stores)
 {
     say(c, MSG_ABANDON_NODES, &(struct abandon_nodes){stores});
+}
+
+void cluster_say_replication(struct cluster *c, struct replication to)
+{
+    say(c, MSG_REPLICATION, &(struct replication_req){.to = to, .has_to = true});
 }
 
 void cluster_say_quota(struct cluster *c, const struct quota_req *req)

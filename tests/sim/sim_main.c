@@ -129,9 +129,10 @@ static bool await_redundancy(struct cluster *c)
         cluster_run_until(c, sim_now(c->s) + 15 * NS_PER_S);
     if ((opt.faults & (FAULT_DAMAGE | FAULT_MEMBERS)) && !cluster_run(c, until, cluster_group_whole))
         cluster_fail(c, "the group is never whole again");
-    if (opt.faults & (FAULT_NODES | FAULT_MOVE)) /* the last words about stores */
+    if (opt.faults & (FAULT_NODES | FAULT_MOVE | FAULT_REPLICAS)) /* the last words about stores */
         cluster_run_until(c, sim_now(c->s) + 12 * NS_PER_S);
-    if ((opt.faults & (FAULT_DAMAGE | FAULT_NODES | FAULT_MOVE | FAULT_MOUNTS)) && opt.n_store > opt.w && !cluster_run(c, until, cluster_placed))
+    if ((opt.faults & (FAULT_DAMAGE | FAULT_NODES | FAULT_MOVE | FAULT_MOUNTS | FAULT_REPLICAS)) && opt.n_store > opt.w &&
+        !cluster_run(c, until, cluster_placed))
         cluster_fail(c, "not all copies are there again");
     return !c->failed;
 }
@@ -139,7 +140,7 @@ static bool await_redundancy(struct cluster *c)
 /* So any one server may go. */
 static bool check_redundancy(struct cluster *c, struct workload *w)
 {
-    if (!(opt.faults & (FAULT_DAMAGE | FAULT_MEMBERS | FAULT_NODES | FAULT_MOUNTS)))
+    if (!(opt.faults & (FAULT_DAMAGE | FAULT_MEMBERS | FAULT_NODES | FAULT_MOUNTS | FAULT_REPLICAS)))
         return true;
     if (opt.n_store > opt.w)
         verify_without_store(c, w, (unsigned)sim_below(sim_rng(c->s), opt.n_store));

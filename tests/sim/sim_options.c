@@ -44,7 +44,8 @@ static const struct name fault_names[] = {
     {"erase", FAULT_ERASE},         {"move", FAULT_MOVE},             {"rot", FAULT_ROT},
     {"damage", FAULT_DAMAGE},       {"members", FAULT_MEMBERS},       {"nodes", FAULT_NODES},
     {"cut", FAULT_CUT},             {"full", FAULT_FULL},             {"sync", FAULT_SYNC},
-    {"mounts", FAULT_MOUNTS},         {"all", FAULT_ALL},             {"none", 0}};
+    {"mounts", FAULT_MOUNTS},         {"all", FAULT_ALL},             {"none", 0},
+    {"replicas", FAULT_REPLICAS}};
 static const struct name work_names[] = {{"shared", WORK_SHARED}, {"turns", WORK_TURNS}, {"names", WORK_NAMES},
                                          {"fight", WORK_FIGHT},   {"locks", WORK_LOCKS}, {"all", WORK_ALL},     {"none", 0}};
 
@@ -355,8 +356,15 @@ bool options_parse(int argc, char **argv, struct run_options *ret)
             return false;
         }
     }
-    if (b->restores && (b->swarm || b->keys || !b->n_client || (b->faults & ~(uint32_t)(FAULT_ALL | FAULT_MOVE | FAULT_CUT)))) {
-        fprintf(stderr, "sim: --restores needs clients, and works only with the faults all, move and cut, without --swarm or --keys\n");
+    if ((b->faults & FAULT_REPLICAS) && (b->faults & (FAULT_ROT | FAULT_DAMAGE | FAULT_SYNC | FAULT_MOUNTS))) {
+        fprintf(stderr, "sim: the fault replicas can leave one replica, so it does not work with rot, damage, sync or mounts\n");
+        ret->status = 2;
+        return false;
+    }
+    if (b->restores && (b->swarm || b->keys || !b->n_client ||
+                        (b->faults & ~(uint32_t)(FAULT_ALL | FAULT_MOVE | FAULT_CUT | FAULT_REPLICAS)))) {
+        fprintf(stderr, "sim: --restores needs clients, and works only with the faults all, move, cut and replicas, "
+                        "without --swarm or --keys\n");
         ret->status = 2;
         return false;
     }

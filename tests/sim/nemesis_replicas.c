@@ -1,0 +1,32 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * FAULT_REPLICAS: an operator asks for any replication factor and quorums that the nodes allow, often before the previous change has
+ * finished. When the faults end, the operator returns to the values of the options, which the final checks expect.
+ */
+#include "sim/nemesis_int.h"
+
+#define TICKS_PER_CHANGE 16
+
+static struct replication draw(struct sim_rng *rng, unsigned nodes)
+{
+    struct replication q = {.n = 1 + (uint32_t)sim_below(rng, nodes)};
+    bool usual = sim_below(rng, 4) != 0;
+
+    q.w = q.n / 2 + 1 + (usual ? 0 : (uint32_t)sim_below(rng, (q.n + 1) / 2));
+    q.r = q.n - q.w + 1 + (usual ? 0 : (uint32_t)sim_below(rng, q.w));
+    return q;
+}
+
+void replicas_tick(struct nemesis *n)
+{
+    struct cluster *c = n->c;
+    struct replication to = {c->opt.n, c->opt.w, c->opt.r};
+
+    if (!(c->opt.faults & FAULT_REPLICAS) || !c->opt.n_store || sim_below(&n->replicas_rng, TICKS_PER_CHANGE))
+        return;
+    if (n->until) {
+        to = draw(&n->replicas_rng, c->opt.n_store);
+        cluster_log(c, "operator: n=%u w=%u r=%u", to.n, to.w, to.r);
+    }
+    cluster_say_replication(c, to);
+}
