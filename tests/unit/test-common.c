@@ -5,6 +5,7 @@
  */
 #include <check.h>
 #include <fcntl.h>
+#include <malloc.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -255,6 +256,36 @@ START_TEST(states_of_a_file)
 }
 END_TEST
 
+/*
+ * A storage node that receives small files allocates in this pattern: large buffers that live until the next merge, between small index
+ * entries that stay. The memory of freed buffers must serve new ones. A sanitizer has its own heap, so there only alignment is checked.
+ */
+START_TEST(freed_buffers_are_reused)
+{
+    enum { ROUNDS = 16, BUFFERS = 32, BYTES = 256 << 10, ENTRIES = 64, ENTRY_BYTES = 120 };
+    static void *entries[ROUNDS * BUFFERS * ENTRIES];
+    size_t before = mallinfo2().arena, peak = before, n = 0;
+    struct buf *buffers[BUFFERS];
+
+    (void)mallopt(M_MMAP_THRESHOLD, 2 * BYTES); /* The daemons keep their buffers on the heap too. */
+    for (unsigned round = 0; round < ROUNDS; round++) {
+        for (unsigned i = 0; i < BUFFERS; i++) {
+            buffers[i] = buf_new(BYTES);
+            ck_assert_uint_eq((uintptr_t)buffers[i]->data % DISK_ALIGN, 0);
+            buffers[i]->data[BYTES + BUF_TAIL - 1] = 0;
+            for (unsigned k = 0; k < ENTRIES; k++)
+                entries[n++] = tc_malloc(ENTRY_BYTES);
+        }
+        peak = MAX(peak, mallinfo2().arena);
+        for (unsigned i = 0; i < BUFFERS; i++)
+            buf_unref(buffers[i]);
+    }
+    ck_assert_uint_le(peak - before, ((size_t)BUFFERS * BYTES + n * ENTRY_BYTES) * 5 / 4);
+    while (n)
+        free(entries[--n]);
+}
+END_TEST
+
 int main(void)
 {
     Suite *s = suite_create("common");
@@ -262,6 +293,7 @@ int main(void)
     SRunner *sr;
 
     tcase_add_test(tc, buf_counts_references);
+    tcase_add_test(tc, freed_buffers_are_reused);
     tcase_add_test(tc, smaller_and_larger);
     tcase_add_test(tc, slices_compare_as_bytes);
     tcase_add_test(tc, posix_files);

@@ -22,8 +22,12 @@ struct buf *buf_new(uint32_t cap)
         b = tc_malloc(sizeof *b + cap + BUF_TAIL);
         return buf_init(b, b + 1, 0, cap);
     }
-    b = tc_aligned(DISK_ALIGN, DISK_ALIGN + (size_t)cap + BUF_TAIL);
-    return buf_init(b, (uint8_t *)b + DISK_ALIGN, 0, cap);
+    /*
+     * glibc's aligned_alloc() needs a larger free block than it returns, and gives the surplus to small allocations. A freed buffer
+     * would then be too small for the next one of the same size, and the heap would keep growing.
+     */
+    b = tc_malloc(sizeof *b + DISK_ALIGN + (size_t)cap + BUF_TAIL);
+    return buf_init(b, (uint8_t *)(b + 1) + (DISK_ALIGN - (uintptr_t)(b + 1) % DISK_ALIGN), 0, cap);
 }
 
 struct buf *buf_copy(const void *data, uint32_t len)
