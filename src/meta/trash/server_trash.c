@@ -18,6 +18,7 @@
 /* A remainder this small would not end a shortage, so it stays: a fraction of a storage node's capacity, or a number of names. */
 #define SPARE_DIVISOR 256u
 #define SPARE_BYTES_MAX (UINT64_C(64) << 20)
+#define SPARE_BYTES_FULL CHUNK_SIZE /* For a node that refuses writes, anything more makes a difference. */
 #define SPARE_NAMES 1000u
 
 struct trash_lead {
@@ -27,7 +28,7 @@ struct trash_lead {
     uint64_t gc_at;     /* names ended, or the stores had removed something */
     uint64_t early_at;  /* something went before its time; */
     uint64_t going;     /* bytes of that which may still be in the stores */
-    uint64_t cursor;    /* fsm_shortage.cursor */
+    uint64_t cursors[2]; /* fsm_shortage.cursor, for bytes and for names */
     bool spent;         /* space is short, and the trash has nothing more to give */
 };
 
@@ -80,31 +81,48 @@ bool trash_can_free_space(struct meta_server *s)
     return names && !s->lead->trash->spent;
 }
 
-/*
- * What has to go before its time. That is names while the metadata servers are short of space. Otherwise it is the bytes that the fullest
- * storage node lacks, less those that were dropped already and are still on their way out.
- */
-static struct fsm_shortage shortage(struct meta_server *s, uint64_t now)
+static struct fsm_shortage shortage_of_names(struct meta_server *s)
+{
+    uint64_t names, blocks;
+    uint32_t other;
+
+    fsm_trash_room(s->fsm, &names, &blocks);
+    if (names > NAMES_MAX || (names && !replica_has_room(s->replica, &other)))
+        return (struct fsm_shortage){.names = true, .wanted = TRASH_PAIRS_MAX, .spare = SPARE_NAMES};
+    return (struct fsm_shortage){0};
+}
+
+/* Where inodes have run out, a single block may hold one of them, and is then worth as much as a whole chunk. */
+static uint64_t spare_bytes(struct meta_server *s)
+{
+    uint64_t spare = MIN(stores_tight_capacity(s) / SPARE_DIVISOR, SPARE_BYTES_MAX);
+
+    for (const struct meta_store *h = s->stores; h; h = h->hh.next) {
+        if (store_up(s, h->id) && (h->flags & STORE_FULL))
+            spare = MIN(spare, (uint64_t)SPARE_BYTES_FULL / (h->flags & STORE_FEW_FILES ? BLOCKS_PER_CHUNK : 1));
+    }
+    return spare;
+}
+
+/* The bytes that the fullest storage node lacks, less those that were dropped already and are still on their way out. */
+static struct fsm_shortage shortage_of_bytes(struct meta_server *s, uint64_t now)
 {
     const struct genesis *g = fsm_genesis(s->fsm);
     struct lead *l = s->lead;
     uint64_t names, blocks, first, last, lack;
-    uint32_t other, n_stores;
+    uint32_t n_stores;
 
     if (l->trash->going && reap_waits(s)) /* it has not begun to go */
         l->trash->early_at = now;
     fsm_trash_room(s->fsm, &names, &blocks);
     if (!names)
         return (struct fsm_shortage){0};
-    if (names > NAMES_MAX || !replica_has_room(s->replica, &other))
-        return (struct fsm_shortage){.names = true, .wanted = TRASH_PAIRS_MAX, .spare = SPARE_NAMES};
     fsm_gc_range(s->fsm, &first, &last);
     if (now > l->trash->early_at + GONE_NS || (first > last && now > MAX(l->trash->early_at, l->trash->gc_at) + TOLD_NS))
         l->trash->going = 0;
     (void)fsm_stores(s->fsm, &n_stores);
     lack = stores_lack(s) * MAX(1, n_stores / MAX(1, g->n));
-    return (struct fsm_shortage){.wanted = lack > l->trash->going ? lack - l->trash->going : 0,
-                                 .spare = MIN(stores_tight_capacity(s) / SPARE_DIVISOR, SPARE_BYTES_MAX)};
+    return (struct fsm_shortage){.wanted = lack > l->trash->going ? lack - l->trash->going : 0, .spare = spare_bytes(s)};
 }
 
 static uint32_t expired(struct meta_server *s, uint64_t *ret_pairs)
@@ -123,11 +141,12 @@ static uint32_t evicted(struct meta_server *s, uint64_t now, struct fsm_shortage
     struct lead *l = s->lead;
     uint32_t n;
 
+    if (!need->wanted || !max)
+        return 0;
     need->now = server_time(s);
-    need->cursor = l->trash->cursor;
+    need->cursor = l->trash->cursors[need->names];
     n = fsm_trash_evict(s->fsm, need, ret_pairs, max);
-    l->trash->cursor = need->cursor;
-    l->trash->spent = need->spent;
+    l->trash->cursors[need->names] = need->cursor;
     if (n == 0)
         return 0;
     if (now > l->trash->early_at + GONE_NS)
@@ -143,19 +162,21 @@ void trash_tick(struct meta_server *s, uint64_t now)
     struct lead *l = s->lead;
     uint64_t pairs[2 * TRASH_PAIRS_MAX];
     struct cmd_trash cmd = {.rows = {pairs, 0}};
-    struct fsm_shortage need;
-    uint32_t n;
+    struct fsm_shortage bytes, names;
+    uint32_t n, early;
 
     if (fsm_has_table(s->fsm) && fsm_genesis(s->fsm)->trash) /* a member was missing when the group began at its level */
         (void)level_ask(s, LEVEL_TRASH);
     if (l->trash->drop.in_flight || now < l->trash->next || !fsm_trash_on(s->fsm))
         return;
-    need = shortage(s, now);
+    bytes = shortage_of_bytes(s, now);
+    names = shortage_of_names(s);
     n = expired(s, pairs);
-    l->trash->next = now + (n == TRASH_PAIRS_MAX ? 0 : need.wanted || stores_tight(s) ? TIGHT_MS : DUE_MS) * NS_PER_MS;
-    l->trash->spent = false;
-    if (need.wanted && n < TRASH_PAIRS_MAX)
-        n += evicted(s, now, &need, pairs + 2 * (size_t)n, TRASH_PAIRS_MAX - n);
+    l->trash->next = now + (n == TRASH_PAIRS_MAX ? 0 : names.wanted || stores_tight(s) ? TIGHT_MS : DUE_MS) * NS_PER_MS;
+    /* Servers that share a disk lack both. One round serves only one shortage, so that no entry is chosen twice. */
+    early = evicted(s, now, &bytes, pairs + 2 * (size_t)n, TRASH_PAIRS_MAX - n);
+    n += early ? early : evicted(s, now, &names, pairs + 2 * (size_t)n, TRASH_PAIRS_MAX - n);
+    l->trash->spent = bytes.spent;
     cmd.rows.n = 2 * n;
     if (n)
         (void)proposal_submit(s, &l->trash->drop, CMD_TRASH, &cmd_trash_schema, &cmd, trash_space_freed);
