@@ -7,6 +7,7 @@
 #include <sys/stat.h>
 
 #include "client/inodes/inodes.h"
+#include "common/store/ballast.h"
 #include "meta/fsm/fsm.h"
 #include "sim/nemesis.h"
 #include "sim/scene.h"
@@ -245,9 +246,238 @@ START_TEST(trash_of_a_new_leader)
 }
 END_TEST
 
+/* ---- deleting files is the way out ---- */
+
+struct files {
+    struct scene s;
+    unsigned first, count; /* of the files to work on */
+    size_t piece;          /* Each file has this many bytes in the middle of each of its chunks. */
+    unsigned done;
+    uint8_t byte;
+};
+
+enum { FILE_CHUNKS = 8 };
+
+static uint64_t piece_offset(unsigned chunk)
+{
+    return (uint64_t)chunk * CHUNK_SIZE + CHUNK_SIZE / 2;
+}
+
+static const char *next_name(const struct files *t)
+{
+    static char name[16];
+
+    (void)snprintf(name, sizeof name, "f%u", t->first + t->done);
+    return name;
+}
+
+/* Stops at the first error. */
+static void write_files(struct actor *a)
+{
+    static uint8_t data[1 << 17];
+    struct files *t = a->arg;
+    struct tc_file *f = NULL;
+    int r = 0;
+
+    ck_assert(actor_ready(a));
+    memset(data, t->byte, t->piece);
+    for (; t->done < t->count && r == 0; t->done += r == 0) {
+        ck_assert_int_eq(a_make(a, tc_client_root(a->cl->tc), next_name(t), S_IFREG | 0644, false), 0);
+        ck_assert_int_eq(a_open(a, a->ino, TC_OPEN_WRITE, &f), 0);
+        for (unsigned i = 0; i < FILE_CHUNKS && r == 0; i++)
+            r = a_write(a, f, data, t->piece, piece_offset(i), false);
+        if (r == 0)
+            r = a_fsync(a, f);
+        tc_release(a->cl->tc, f);
+    }
+    t->s.status = r;
+    t->s.ended = true;
+}
+
+static void read_files(struct actor *a)
+{
+    struct files *t = a->arg;
+    struct tc_file *f = NULL;
+
+    ck_assert(actor_ready(a));
+    for (; t->done < t->count; t->done++) {
+        ck_assert_int_eq(a_lookup(a, tc_client_root(a->cl->tc), next_name(t)), 0);
+        ck_assert_int_eq(a_open(a, a->ino, TC_OPEN_READ, &f), 0);
+        for (unsigned i = 0; i < FILE_CHUNKS; i++) {
+            ck_assert_int_eq(a_read(a, f, piece_offset(i), t->piece), 0);
+            ck_assert(a->len == t->piece && a->data[0] == t->byte && a->data[a->len - 1] == t->byte);
+        }
+        tc_release(a->cl->tc, f);
+    }
+    t->s.ended = true;
+}
+
+static void delete_files(struct actor *a)
+{
+    struct files *t = a->arg;
+
+    for (; t->done < t->count; t->done++)
+        ck_assert_int_eq(a_unlink(a, tc_client_root(a->cl->tc), next_name(t), false), 0);
+    t->s.ended = true;
+}
+
+static void take_snapshot(struct actor *a)
+{
+    struct files *t = a->arg;
+
+    t->s.status = a_snapshot(a, tc_client_root(a->cl->tc), "before");
+    t->s.ended = true;
+}
+
+static struct sim_disk *node_disk(struct files *t, unsigned i)
+{
+    return sim_node_disk(t->s.c->stores[i].node);
+}
+
+/* Reads come from the second client, which has nothing cached. */
+static int with_files(struct files *t, void (*work)(struct actor *a), unsigned first, unsigned count)
+{
+    t->first = first;
+    t->count = count;
+    t->done = 0;
+    t->s.status = 0;
+    t->s.ended = false;
+    actor_new(&t->s.c->clients[work == read_files], work, t);
+    ck_assert(scene_wait(&t->s, &t->s.ended, 60000));
+    return t->s.status;
+}
+
+static void settle(struct files *t)
+{
+    for (unsigned round = 0; round < 100; round++) {
+        scene_run(&t->s, 100);
+        for (unsigned i = 0; i < t->s.stores; i++)
+            sim_disk_commit(node_disk(t, i));
+    }
+}
+
+static void files_start(struct files *t, unsigned nodes, size_t piece, uint64_t inodes)
+{
+    *t = (struct files){.s = {.ttl_ms = 10000, .faults = FAULT_FULL, .trash = 1000, .stores = nodes, .snapshots = true},
+                        .piece = piece, .byte = 1};
+    ck_assert(scene_start(&t->s, 2, NULL));
+    for (unsigned i = 0; i < nodes; i++)
+        sim_disk_set_inodes(node_disk(t, i), inodes);
+    scene_run(&t->s, 2000);
+}
+
+/* These disks reserve 48 inodes beside the ballast, of which the journal and the index may have taken a few. */
+static void check_inodes_are_left(struct files *t)
+{
+    settle(t);
+    for (unsigned i = 0; i < 3; i++) {
+        ck_assert_uint_ge(sim_disk_inodes_free(node_disk(t, i)), 44);
+        ck_assert_uint_le(sim_disk_inodes_free(node_disk(t, i)), 48 + FILE_CHUNKS);
+    }
+}
+
+static void restart_read_delete_write(struct files *t, unsigned files)
+{
+    for (unsigned i = 0; i < 3; i++) {
+        store_kill(&t->s.c->stores[i]);
+        store_boot(&t->s.c->stores[i]);
+    }
+    (void)with_files(t, read_files, 0, files);
+    (void)with_files(t, delete_files, 1, files - 1);
+    settle(t);
+    ck_assert_int_eq(with_files(t, write_files, 1000, 1), 0);
+    (void)with_files(t, read_files, 1000, 1);
+}
+
+/* A write of one block is acknowledged long before its chunk gets a file. The deleted files are tiny, but hold all the inodes. */
+START_TEST(sparse_files_take_the_inodes)
+{
+    struct files t;
+
+    files_start(&t, 3, BLOCK_SIZE, 200);
+    ck_assert_int_eq(with_files(&t, write_files, 0, 40), -TC_E_NOSPC);
+    check_inodes_are_left(&t);
+    restart_read_delete_write(&t, t.done);
+}
+END_TEST
+
+/* The blocks that a snapshot retains move to files of their own. */
+START_TEST(snapshots_take_the_inodes)
+{
+    struct files t;
+
+    files_start(&t, 3, BLOCK_SIZE, 200);
+    ck_assert_int_eq(with_files(&t, write_files, 0, 10), 0);
+    settle(&t);
+    ck_assert_int_eq(with_files(&t, take_snapshot, 0, 0), 0);
+    t.byte++;
+    ck_assert_int_eq(with_files(&t, write_files, 0, 10), -TC_E_NOSPC);
+    check_inodes_are_left(&t);
+    (void)with_files(&t, read_files, 0, t.done);
+}
+END_TEST
+
+START_TEST(others_take_the_inodes_before_a_merge)
+{
+    struct files t;
+
+    files_start(&t, 3, BLOCK_SIZE, 400);
+    ck_assert_int_eq(with_files(&t, write_files, 0, 12), 0);
+    settle(&t);
+    ck_assert_int_eq(with_files(&t, write_files, 12, 5), 0);
+    for (unsigned i = 0; i < 3; i++)
+        sim_disk_others_inodes(node_disk(&t, i), true);
+    settle(&t);
+    for (unsigned i = 0; i < 3; i++)
+        ck_assert_uint_ge(ballast_held(sim_disk_vfs(node_disk(&t, i)), "store"), 14u << 20);
+    restart_read_delete_write(&t, 17);
+}
+END_TEST
+
+/* Others fill the disks of the first @full_nodes storage nodes, and perhaps those of the metadata servers. */
+static void deleting_frees_space(unsigned nodes, unsigned full_nodes, bool metadata_too)
+{
+    struct files t;
+    uint64_t before;
+
+    files_start(&t, nodes, 1 << 17, 0);
+    ck_assert_int_eq(with_files(&t, write_files, 0, 12), 0);
+    settle(&t);
+    for (unsigned i = 0; i < full_nodes; i++)
+        sim_disk_others(node_disk(&t, i), true);
+    for (unsigned i = 0; i < 3; i++)
+        fill(&t.s, i, metadata_too);
+    settle(&t);
+    before = sim_disk_used(node_disk(&t, 0));
+    (void)with_files(&t, delete_files, 0, 12);
+    for (unsigned i = 0; i < (nodes > 3 ? 4 : 1); i++) /* A node whose groups have moved elsewhere keeps their data for 30 s. */
+        settle(&t);
+    ck_assert_uint_le(sim_disk_used(node_disk(&t, 0)), before - (8u << 20) * 3 / nodes);
+}
+
+START_TEST(deleting_when_all_disks_are_full)
+{
+    deleting_frees_space(3, 3, true);
+}
+END_TEST
+
+START_TEST(deleting_when_one_node_is_full)
+{
+    deleting_frees_space(3, 1, false);
+}
+END_TEST
+
+START_TEST(deleting_when_one_of_five_is_full)
+{
+    deleting_frees_space(5, 1, false);
+}
+END_TEST
+
 int main(void)
 {
-    const TTest *const tests[] = {members_full, refused_for_good, opened_after_a_loss, room_of_a_new_leader, trash_of_a_new_leader};
+    const TTest *const tests[] = {members_full, refused_for_good, opened_after_a_loss, room_of_a_new_leader, trash_of_a_new_leader,
+                                  sparse_files_take_the_inodes, snapshots_take_the_inodes, others_take_the_inodes_before_a_merge,
+                                  deleting_when_all_disks_are_full, deleting_when_one_node_is_full, deleting_when_one_of_five_is_full};
 
     return cases_run("full disks", tests, ARRAY_SIZE(tests));
 }

@@ -180,6 +180,23 @@ START_TEST(inodes_for_the_log)
 }
 END_TEST
 
+START_TEST(inodes_for_a_flush)
+{
+    int made;
+
+    (void)room();
+    ck_assert_int_eq(put(v, "own/old", VFS_GROWS, 4096), 0);
+    others_take_inodes();
+    made = vfs_make_room(v, "own", 10 * MIB); /* more than the ballast, but bytes are not what the disk lacks */
+    ck_assert_int_ge(made, 0);
+    ck_assert_uint_eq(sim_disk_inodes_free(disk), ballast_inodes_for(10 * MIB));
+    ck_assert_int_eq(put(v, "own/new", VFS_GROWS, 4096), -TC_E_NOSPC);
+    ck_assert_int_eq(put(v, "own/old", VFS_GROWS, 8192), 0);
+    vfs_room_used(v, made, 0);
+    ck_assert_uint_eq(ballast_held(v, "own"), MIB);
+}
+END_TEST
+
 static void quiet(void *arg, const char *line)
 {
     (void)arg;
@@ -201,6 +218,7 @@ int main(void)
     tcase_add_test(tc, found_again);
     tcase_add_test(tc, files);
     tcase_add_test(tc, inodes_for_the_log);
+    tcase_add_test(tc, inodes_for_a_flush);
     suite_add_tcase(s, tc);
     log_set_sink(quiet, NULL);
     srunner_run_all(sr, CK_ENV);

@@ -54,6 +54,11 @@ static void look(struct ballast *b)
     b->looked = true;
 }
 
+static unsigned pieces(const struct ballast *b)
+{
+    return (unsigned)__builtin_popcount(b->have);
+}
+
 /* Returns whether there was one. */
 static bool give(struct ballast *b)
 {
@@ -121,7 +126,6 @@ static void make_again(struct ballast *b, uint64_t total, uint64_t *avail)
 {
     uint64_t left = ballast_size(total);
 
-    look(b);
     b->piece = left / BALLAST_PIECES;
     if (b->piece && *avail > left + b->piece)
         *avail -= make_some(b, (unsigned)MIN((*avail - left) / b->piece, (uint64_t)BALLAST_PIECES));
@@ -158,6 +162,25 @@ static uint64_t given_so_far(struct ballast *b)
     return n;
 }
 
+/* While pieces are missing, such files are created one at a time, and leave a free inode for each of those pieces. */
+static int open_growing(struct ballast *b, const char *path, int flags, struct vfs_file **ret_file)
+{
+    struct vfs_disk d;
+    bool refused;
+    int r;
+
+    pthread_mutex_lock(&b->lock);
+    look(b);
+    if (pieces(b) == BALLAST_PIECES || !(flags & VFS_CREATE)) {
+        pthread_mutex_unlock(&b->lock);
+        return vfs_open(b->under, path, flags, ret_file);
+    }
+    refused = vfs_disk(b->under, b->dir, &d) == 0 && d.files_free <= BALLAST_PIECES - pieces(b);
+    r = vfs_open(b->under, path, refused ? flags & ~VFS_CREATE : flags, ret_file);
+    pthread_mutex_unlock(&b->lock);
+    return refused && r == -TC_E_NOENT ? -TC_E_NOSPC : r;
+}
+
 static int b_open(struct vfs *v, const char *path, int flags, struct vfs_file **ret_file)
 {
     struct ballast *b = of(v);
@@ -165,7 +188,7 @@ static int b_open(struct vfs *v, const char *path, int flags, struct vfs_file **
     int r;
 
     if (flags & VFS_GROWS)
-        return vfs_open(b->under, path, flags, ret_file);
+        return open_growing(b, path, flags, ret_file);
     do
         r = vfs_open(b->under, path, flags, ret_file);
     while (again(b, r, &given));
@@ -216,16 +239,21 @@ static int b_disk(struct vfs *v, const char *path, struct vfs_disk *ret)
 {
     struct ballast *b = of(v);
     int r = vfs_disk(b->under, path, ret);
-    uint64_t avail;
+    uint64_t avail, held;
+    unsigned before;
 
     if (r < 0)
         return r;
     avail = vfs_disk_room(ret);
     pthread_mutex_lock(&b->lock);
+    look(b);
+    before = pieces(b);
     make_again(b, ret->total, &avail);
     /* What is held is room to its owner, who keeps more than this from others anyway. */
-    ret->free = avail + (uint64_t)__builtin_popcount(b->have) * b->piece;
-    ret->files_free = UINT64_MAX; /* they are reckoned with */
+    held = pieces(b) * b->piece;
+    ret->free = avail + held;
+    if (ret->files_free != UINT64_MAX) /* It counts as inodes too, at the rate of vfs_disk_room(). */
+        ret->files_free = ret->files_free - MIN(ret->files_free, pieces(b) - before) + (held + VFS_FILE_BYTES - 1) / VFS_FILE_BYTES;
     pthread_mutex_unlock(&b->lock);
     return 0;
 }
@@ -249,21 +277,27 @@ static int b_space(struct vfs *v, const char *path, uint64_t *ret_total, uint64_
 static int b_make_room(struct vfs *v, const char *path, uint64_t bytes)
 {
     struct ballast *b = of(v);
-    uint64_t total, avail, held, given = 0;
+    uint64_t inodes = ballast_inodes_for(bytes);
+    unsigned given = 0;
+    struct vfs_disk d;
     int r;
 
     pthread_mutex_lock(&b->lock);
     look(b);
-    r = vfs_space(b->under, path, &total, &avail);
-    held = (uint64_t)__builtin_popcount(b->have) * b->piece;
-    if (r == 0 && avail + held < bytes)
+    r = vfs_disk(b->under, path, &d);
+    if (r == 0 && (d.free + pieces(b) * b->piece < bytes || MIN(d.files_free, inodes) + pieces(b) < inodes))
         r = -TC_E_NOSPC;
-    while (r == 0 && avail < bytes + ballast_size(total) && (given < bytes || avail < bytes) && give(b)) {
-        given += b->piece;
-        r = vfs_space(b->under, path, &total, &avail);
+    while (r == 0) {
+        bool lacks = d.free < bytes || d.files_free < inodes;
+        bool borrows = d.free < bytes + ballast_size(d.total) && given * b->piece < bytes;
+
+        if (!(lacks || borrows) || !give(b)) {
+            r = lacks ? -TC_E_NOSPC : (int)given;
+            break;
+        }
+        given++;
+        r = vfs_disk(b->under, path, &d);
     }
-    if (r == 0)
-        r = avail < bytes ? -TC_E_NOSPC : b->piece ? (int)(given / b->piece) : 0;
     pthread_mutex_unlock(&b->lock);
     return r;
 }

@@ -9,7 +9,8 @@
  * out, too). It is enough for one more segment of a journal (16 MiB) and one flush of the index behind it, when that is
  * done as soon as BALLAST_FLUSH of it is not on disk yet; the flush lets the journal be cut, whose segments are used again.
  *
- * Files opened with VFS_GROWS get nothing of it: a full disk is to be told to whoever makes it grow.
+ * Files opened with VFS_GROWS get nothing of it: a full disk is to be told to whoever makes it grow. Nor can they be
+ * created with the inodes that missing pieces have released.
  */
 #pragma once
 
@@ -18,6 +19,12 @@
 #define BALLAST_MAX (UINT64_C(32) << 20)
 #define BALLAST_PIECES 16
 #define BALLAST_PART 16 /* of a small disk, one part */
+
+/* The inodes that make_room() provides with @bytes: what RocksDB needs to open a database, and one for each table. */
+static inline uint64_t ballast_inodes_for(uint64_t bytes)
+{
+    return 5 + (bytes >> 25);
+}
 
 /* So much a directory keeps back on a disk of @total bytes. */
 static inline uint64_t ballast_size(uint64_t total)

@@ -20,6 +20,7 @@
 #include <rocksdb/c.h>
 
 #include "common/base/log.h"
+#include "common/store/ballast.h"
 #include "common/store/kv_impl.h"
 
 enum { BUFFERS = 4, CACHE_SHARD_BITS = 4, OPEN_FILES_MAX = 256, ERROR_TEXT_MAX = 200 };
@@ -32,6 +33,7 @@ enum { BUFFERS = 4, CACHE_SHARD_BITS = 4, OPEN_FILES_MAX = 256, ERROR_TEXT_MAX =
 #define SLOWDOWN_FILES "60"
 #define STOP_FILES "120"
 #define SLOWDOWN_SOON 20
+#define COMPACT_FILES 4 /* in level 0, at which RocksDB would begin a compaction */
 #define FORMAT_TEXT "tercet kv "
 #define FORMAT_LINE FORMAT_TEXT "1\n"
 
@@ -307,30 +309,39 @@ static void compacts_set(struct kv_rocks *k, enum compaction how)
     k->compacts = how;
 }
 
+static int level0_files(struct kv_rocks *k)
+{
+    char *text = rocksdb_property_value(k->db, "rocksdb.num-files-at-level0");
+    int n = text ? atoi(text) : SLOWDOWN_SOON;
+
+    rocksdb_free(text);
+    return n;
+}
+
 /*
  * A compaction writes what it read before that goes; one that finds no room has taken all there was for a moment, and after it none
  * begins for a while. So near the end there is one from here alone, when there is room for what it will leave: it gives the room of
- * removed rows back.
+ * removed rows back, and the inode that each flush has taken.
  */
 static void compact_by_room(struct kv_rocks *k)
 {
     uint64_t tables = property(k, TABLES), live = property(k, "rocksdb.estimate-num-keys");
-    uint64_t total, avail, need = MIN(tables, COMPACT_NEEDS) + MIN(tables, COMPACT_NEEDS) / 8 + FLUSH_MORE;
-    char *files;
+    uint64_t need = MIN(tables, COMPACT_NEEDS) + MIN(tables, COMPACT_NEEDS) / 8 + FLUSH_MORE;
+    struct vfs_disk d;
+    bool few_inodes;
     int made;
 
-    if (vfs_space(vfs_posix(), k->path, &total, &avail) < 0)
+    if (vfs_disk(vfs_posix(), k->path, &d) < 0)
         return;
-    if (avail >= need && k->compacts != BY_ITSELF) {
-        files = rocksdb_property_value(k->db, "rocksdb.num-files-at-level0");
-        compacts_set(k, files && atoi(files) < SLOWDOWN_SOON ? BY_ITSELF : RELEASED);
-        rocksdb_free(files);
+    few_inodes = d.files_free < ballast_inodes_for(need);
+    if (d.free >= need && !few_inodes) {
+        if (k->compacts != BY_ITSELF)
+            compacts_set(k, level0_files(k) < SLOWDOWN_SOON ? BY_ITSELF : RELEASED);
+        return;
     }
-    if (avail >= need)
-        return;
     compacts_set(k, HELD);
     need = (uint64_t)((double)tables * ((double)live + 1) / ((double)live + (double)k->removed + 1));
-    if (k->removed < live / 16 + 64 || tables > COMPACT_ALL_MAX)
+    if ((k->removed < live / 16 + 64 && !(few_inodes && level0_files(k) >= COMPACT_FILES)) || tables > COMPACT_ALL_MAX)
         return;
     made = vfs_make_room(k->vfs, k->path, need + need / 8 + FLUSH_MORE);
     if (made < 0)

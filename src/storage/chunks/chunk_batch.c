@@ -29,8 +29,10 @@ static void on_synced(struct sync_req *r)
     struct file_write *w = container_of(r, struct file_write, sync), *next;
     struct file_queue *q = w->queue;
 
-    if (r->status == 0 && w->chunk->file == w->file)
+    if (r->status == 0 && w->chunk->file == w->file) {
         w->chunk->file_durable = true;
+        cs_charge_inode(q->cs, w->chunk, false);
+    }
     if (--q->unsynced > 0)
         return;
     for (w = TAKE(q->batch); w; w = next) { /* What these callbacks submit waits, because the queue is still syncing. */

@@ -101,6 +101,7 @@ struct chunk {
     bool counted_kv;    /* ... which says that something is there (else: a file, being written) ... */
     uint32_t blocks_kv; /* ... and counts so many data blocks */
     bool file_durable;  /* the file's name is */
+    bool inode_charged; /* It has accepted data for which a file is still to be created. */
     bool dirty;         /* differs from its row, or has pending data */
     bool merge_filed;   /* this round put its pending data in the file */
     bool merging;       /* ... and is writing it: also blocks that were trimmed since */
@@ -279,6 +280,9 @@ struct chunk_store {
     bool space_few_files;
     uint32_t sharing; /* stores on the disk */
     uint64_t space_taken; /* since space_free was measured */
+    uint64_t inodes_free;
+    uint64_t inodes_charged, inodes_settled; /* how often a chunk's `inode_charged` was set, and cleared */
+    uint64_t inodes_measured, inodes_measuring; /* `inodes_settled` when the last measurement began, and the current one */
     uint64_t short_since; /* time since when writes find no space; 0: they do */
     uint64_t reserve;
 
@@ -309,8 +313,9 @@ static inline uint64_t cs_cache_excess(const struct chunk_store *cs)
     return cs->cache_bytes > cs->opt.memory.chunk_cache ? cs->cache_bytes - cs->opt.memory.chunk_cache : 0;
 }
 void cs_space_soon(struct chunk_store *cs); /* the disk is measured again */
-/* 0: taken. BACKPRESSURE: what was removed may still be going. NOSPC. */
-TC_MUST_CHECK int cs_no_space(struct chunk_store *cs, uint64_t bytes, bool rewrite);
+void cs_charge_inode(struct chunk_store *cs, struct chunk *c, bool charged);
+/* 0: taken, with an inode for @needs_file unless that is NULL. BACKPRESSURE: what was removed may still be going. NOSPC. */
+TC_MUST_CHECK int cs_no_space(struct chunk_store *cs, uint64_t bytes, struct chunk *needs_file, bool rewrite);
 
 /* chunk_index.c */
 /* An error of the index's store, as what asked for a row returns it. */

@@ -101,6 +101,8 @@ void chunk_pend_set(struct chunk_store *cs, struct chunk *c, uint32_t b, struct 
     c->pend[b].buf = buf_ref(buf);
     c->pend[b].data = data;
     c->n_pend++;
+    if (b >= PACKED_BLOCKS && !c->file_durable) /* Replayed blocks and those of older generations have not passed cs_no_space(). */
+        cs_charge_inode(cs, c, true);
     cs->pending_bytes += BLOCK_SIZE;
 }
 
@@ -111,6 +113,7 @@ static void chunk_free(struct chunk_store *cs, struct chunk *c)
     for (uint32_t b = 0; c->pend && b < c->n; b++)
         chunk_pend_drop(cs, c, b);
     chunk_file_forget(cs, c);
+    cs_charge_inode(cs, c, false);
     account(cs, c, -1);
     older_free(c);
     HASH_DEL(cs->chunks, c);
@@ -238,6 +241,8 @@ int chunk_get(struct chunk_store *cs, const struct chunk_key *key, bool create, 
 void chunk_put(struct chunk_store *cs, struct chunk *c)
 {
     ASSERT(c->refs > 0);
+    if (c->refs == 1 && !c->n_pend)
+        cs_charge_inode(cs, c, false);
     if (--c->refs > 0 || c->older || c->direct_n || !chunk_is_empty(c))
         return;
     if (!c->dirty && !c->exists_kv) {

@@ -134,16 +134,21 @@ static int file_try(struct merge_file *mf)
     return r < 0 ? r : write_blocks(mf, f);
 }
 
-/* It was acknowledged when there was room, and the journal cannot be cut before it has its place. */
+/*
+ * The data was acknowledged, and the journal cannot be trimmed before it is merged, so it may use the ballast. It leaves the inodes and
+ * a quarter of the bytes, which the node needs to restart and to delete files.
+ */
 static int file_run(struct file_write *fw)
 {
     struct merge_file *mf = container_of(fw, struct merge_file, write);
     struct chunk_store *cs = mf->m->cs;
+    uint64_t bytes = (mf->n + 2u) * (uint64_t)BLOCK_SIZE;
+    struct vfs_disk d;
     int r = file_try(mf);
 
-    if (r == -TC_E_NOSPC && vfs_make_room(cs->vfs, cs->dir, (mf->n + 2u) * (uint64_t)BLOCK_SIZE) >= 0)
-        r = file_try(mf);
-    return r;
+    if (r != -TC_E_NOSPC || vfs_disk(cs->vfs, cs->dir, &d) < 0 || d.few_files || d.free < bytes + ballast_size(d.total) / 4)
+        return r;
+    return vfs_make_room(cs->vfs, cs->dir, bytes) < 0 ? r : file_try(mf);
 }
 
 static void chunk_file(struct merge *m, struct chunk *c);

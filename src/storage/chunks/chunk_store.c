@@ -54,6 +54,23 @@ void cs_space_soon(struct chunk_store *cs)
         env_timer_set(cs->env, &cs->space_timer, MIN(cs->space_timer.at, env_now(cs->env) + SPACE_SHORT_NS));
 }
 
+void cs_charge_inode(struct chunk_store *cs, struct chunk *c, bool charged)
+{
+    cs->inodes_charged += charged && !c->inode_charged;
+    cs->inodes_settled += !charged && c->inode_charged;
+    c->inode_charged = charged;
+}
+
+/* The free space that would remain after all accepted writes, and so many more bytes and inodes. */
+static uint64_t space_left(const struct chunk_store *cs, uint64_t bytes, uint64_t inodes)
+{
+    struct vfs_disk left = {.free = cs->space_free, .files_free = cs->inodes_free};
+
+    left.free -= MIN(left.free, cs->sharing * (cs->space_taken + bytes));
+    left.files_free -= MIN(left.files_free, cs->sharing * (cs->inodes_charged - cs->inodes_measured + inodes));
+    return vfs_disk_room(&left);
+}
+
 /*
  * A write is journalled and merged: it may take its size twice for a while; the reserve covers the second time. A
  * @rewrite of blocks that have their place takes room in the journal only, and for a while: reading an unclean file
@@ -63,12 +80,14 @@ void cs_space_soon(struct chunk_store *cs)
  * the disk is measured. A writer who removes as much as he writes must not see a full disk, so for a while it is only
  * BACKPRESSURE: he tries again.
  */
-int cs_no_space(struct chunk_store *cs, uint64_t bytes, bool rewrite)
+int cs_no_space(struct chunk_store *cs, uint64_t bytes, struct chunk *needs_file, bool rewrite)
 {
     uint64_t kept = rewrite ? MIN(cs->reserve, ballast_size(cs->space_total)) / 2 : cs->reserve, now = env_now(cs->env);
 
-    if (cs->space_free >= kept + cs->sharing * (cs->space_taken + bytes) && fast_space_admits(cs, bytes, rewrite)) {
+    if (space_left(cs, bytes, needs_file && !needs_file->inode_charged) >= MAX(kept, 1u) && fast_space_admits(cs, bytes, rewrite)) {
         cs->space_taken += bytes;
+        if (needs_file)
+            cs_charge_inode(cs, needs_file, true);
         return 0;
     }
     if (!cs->short_since) {
@@ -86,6 +105,8 @@ static void space_set(struct chunk_store *cs, const struct vfs_disk *d)
 
     cs->space_total = total;
     cs->space_free = avail;
+    cs->inodes_free = d->files_free;
+    cs->inodes_measured = cs->inodes_measuring;
     cs->space_disk = d->id;
     cs->space_few_files = d->few_files;
     cs->reserve = cs->opt.reserve_bytes;
@@ -125,6 +146,7 @@ static void space_fire(struct env_timer *t)
 {
     struct chunk_store *cs = container_of(t, struct chunk_store, space_timer);
 
+    cs->inodes_measuring = cs->inodes_settled;
     cs->space_job.run = space_run;
     cs->space_job.done = space_done;
     cs_job(cs, &cs->maintenance, &cs->space_job);
@@ -296,7 +318,7 @@ const struct stats_hist *chunk_store_syncs(const struct chunk_store *cs)
 
 void chunk_store_stats(const struct chunk_store *cs, struct chunk_store_stats *st)
 {
-    uint64_t taken = cs->reserve + cs->sharing * cs->space_taken;
+    uint64_t left = space_left(cs, 0, 0);
 
     *st = (struct chunk_store_stats){
         .chunks = cs->n_chunks,
@@ -305,7 +327,7 @@ void chunk_store_stats(const struct chunk_store *cs, struct chunk_store_stats *s
         .total = cs->space_total,
         .disk = cs->space_disk,
         .few_files = cs->space_few_files,
-        .free = cs->space_free > taken ? cs->space_free - taken : 0,
+        .free = left - MIN(left, cs->reserve),
         .pending_bytes = cs->pending_bytes,
         .cache_bytes = cs->cache_bytes,
         .corrupt = cs->corrupt,

@@ -175,6 +175,18 @@ static bool all_filed(const struct chunk_write *w)
     return true;
 }
 
+/* Whether storing the data will create a file: the chunk's own, or one for the blocks that an older generation retains. */
+static bool needs_file(const struct chunk_write *w)
+{
+    for (uint32_t b = MAX(w->first, (uint32_t)PACKED_BLOCKS); b < w->first + w->count; b++) {
+        struct block blk = chunk_block_get(w->chunk, b);
+
+        if (!w->chunk->file_durable || older_lent(w->chunk, b) || (blk.kind != RUN_NONE && epoch_gen(blk.vepoch) != epoch_gen(w->vepoch)))
+            return true;
+    }
+    return false;
+}
+
 static void classify(struct chunk_store *cs, struct chunk_write *w)
 {
     uint64_t bytes = w->data ? (uint64_t)w->count * BLOCK_SIZE : 0;
@@ -202,7 +214,7 @@ static void classify(struct chunk_store *cs, struct chunk_write *w)
         return;
     }
     /* what makes way may use the ballast, as merges do */
-    r = bytes && !w->makes_way ? cs_no_space(cs, bytes, (w->flags & WRITE_SETTLE) || all_filed(w)) : 0;
+    r = bytes && !w->makes_way ? cs_no_space(cs, bytes, needs_file(w) ? w->chunk : NULL, (w->flags & WRITE_SETTLE) || all_filed(w)) : 0;
     if (r < 0) {
         w->status = r;
         return;
