@@ -47,6 +47,7 @@ static const struct {
     {"node", cmd_node, "list, add, drain, replace and remove storage nodes", "Cluster administration"},
     {"meta", cmd_meta, "manage the metadata servers; back up and restore the metadata", NULL},
     {"recover", cmd_recover, "continue from the surviving servers after a majority is permanently lost", NULL},
+    {"replicas", cmd_replicas, "show or change the replication factor", NULL},
     {"names", cmd_names, "choose between asynchronous and synchronous metadata", NULL},
     {"key", cmd_key, "create, list, renew and revoke authentication keys", NULL},
     {"gateway", cmd_gateway, "manage the users, tokens and S3 keys of the gateway and dashboard", NULL},
@@ -91,7 +92,8 @@ static int verb_first(int argc, char **argv)
                                              "--until",  "--type",    "--severity",   "--node",    "--limit",
                                              "--since",  "--to",      "--id",         "--trash",   "--restore",
                                              "--bytes",  "--soft",    "--files",      "--soft-files", "--lost",  "--zone",
-                                             "--every",  "--keep",    "--after",      "--ssh",     "--without"};
+                                             "--every",  "--keep",    "--after",      "--ssh",     "--without", "--write",
+                                             "--read"};
     int i = 1;
     char *verb;
 

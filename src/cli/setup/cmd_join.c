@@ -338,6 +338,11 @@ static void tell_text(const struct join *j, uint64_t missing, const struct toler
                voters(j), plural(voters(j)), own_key()->n > 0 ? "\n" : " On each client, run:\n");
     else
         setup_tell_risk(verdict);
+    if (json_u64(json_object_get(j->doc, "replication"), "suggested", 0))
+        printf("There are now enough servers to keep the data available when one fails. To replicate it, run:\n"
+               "    tercet replicas %" PRIu64 "\n", json_u64(json_object_get(j->doc, "replication"), "suggested", 0));
+    else if (json_u64(j->doc, "n", 3) == 1)
+        printf("Each disk holds the only replica of part of the data. Once there are three servers, run `tercet replicas 3`.\n");
     if (missing || j->replace || verdict->level == TOLERANCE_UNAVAILABLE)
         return;
     if (verdict->level != TOLERANCE_ONE_MACHINE)

@@ -143,13 +143,13 @@ void rebuild_survey_fini(struct rebuild *r)
     r->newest = map_free(r->newest);
 }
 
-static bool set_in_doubt(const struct rebuild *r, const uint64_t *replicas, uint32_t n)
+static bool set_in_doubt(const struct rebuild *r, const uint64_t *replicas, uint32_t n, uint32_t w)
 {
     uint32_t missing = 0;
 
     for (uint32_t i = 0; i < n; i++)
         missing += !rebuild_found(r, replicas[i]);
-    return missing >= r->newest->w;
+    return missing >= w;
 }
 
 uint32_t rebuild_groups_in_doubt(const struct rebuild *r)
@@ -159,7 +159,7 @@ uint32_t rebuild_groups_in_doubt(const struct rebuild *r)
     for (uint32_t i = 0; r->newest->pgs && i < r->newest->pg_count; i++) {
         const struct map_pg *pg = &r->newest->pgs[i];
 
-        n += set_in_doubt(r, pg->voters, pg->n) || set_in_doubt(r, pg->next, pg->n_next);
+        n += set_in_doubt(r, pg->voters, pg->n, pg->quorums.w) || set_in_doubt(r, pg->next, pg->n_next, pg->next_quorums.w);
     }
     return n;
 }

@@ -1,0 +1,344 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * tercet replicas: shows or changes the replication factor (PROTOCOL 6.9). The leader assesses a change and carries it out, so the command
+ * can be interrupted or repeated at any time.
+ */
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "admin/leader.h"
+#include "cli/json_output.h"
+#include "cli/progress.h"
+#include "cli/tercet.h"
+#include "common/base/text.h"
+#include "common/base/units.h"
+#include "common/env/os_env.h"
+#include "common/wire/replication.h"
+
+#define POLL_MS 250
+#define UNSET UINT64_MAX
+#define SERVERS_USUAL 3u /* metadata servers that `tercet join` sets up by itself, and the most that it sets up */
+#define SERVERS_MOST 5u
+
+struct replicas_cmd {
+    struct cli *cli;
+    struct env *env;
+    struct tool_members m;
+    bool json, dry_run, wait, yes;
+    uint64_t write, read;
+    struct replication to;
+    json_t *leader; /* its latest status document */
+    json_t *plan;   /* its assessment of the change, or NULL */
+};
+
+/* ---- the cluster's state ---- */
+
+static int look(struct replicas_cmd *c)
+{
+    struct tool_status s;
+    int status = 0;
+
+    if (leader_find(c->env, &c->m, NULL, &s)) {
+        json_decref(c->leader);
+        c->leader = json_incref(s.docs[s.leader]);
+    } else {
+        status = cli_failed(c->cli, "%s", tool_no_leader(&s));
+    }
+    tool_status_fini(&s);
+    return status;
+}
+
+static struct replication current(const struct replicas_cmd *c)
+{
+    return (struct replication){(uint32_t)json_u64(c->leader, "n", 0), (uint32_t)json_u64(c->leader, "w", 0),
+                                (uint32_t)json_u64(c->leader, "r", 0)};
+}
+
+static const json_t *progress(const struct replicas_cmd *c)
+{
+    return json_object_get(c->leader, "replication");
+}
+
+static uint64_t groups_left(const struct replicas_cmd *c)
+{
+    return json_u64(progress(c), "pgs_left", 0);
+}
+
+static uint64_t groups(const struct replicas_cmd *c)
+{
+    return json_u64(c->leader, "pg_count", 0);
+}
+
+static uint32_t failures_tolerated(struct replication q)
+{
+    return q.n - MAX(q.w, q.r);
+}
+
+static uint32_t voters(const struct replicas_cmd *c)
+{
+    const json_t *member;
+    uint32_t n = 0;
+    size_t i;
+
+    json_array_foreach(json_object_get(c->leader, "members"), i, member)
+        n += !json_is_true(json_object_get(member, "learner"));
+    return n;
+}
+
+static uint32_t voters_wanted(struct replication q)
+{
+    return MIN(2 * failures_tolerated(q) + 1, SERVERS_MOST);
+}
+
+/* ---- output ---- */
+
+static void print_server_advice(const struct replicas_cmd *c, struct replication q)
+{
+    uint32_t have = voters(c), want = voters_wanted(q);
+
+    if (have < want)
+        printf("The metadata needs %" PRIu32 " servers to tolerate as many failures as the file data, but has %" PRIu32 ". On %" PRIu32
+               " more server%s, run:\n    tercet join HOST%s\n", want, have, want - have, plural(want - have),
+               want > SERVERS_USUAL ? " --metadata" : "");
+}
+
+static void print_bytes(const struct replicas_cmd *c, const char *label, const char *key)
+{
+    uint64_t bytes = json_u64(c->plan, key, UNSET);
+    char text[16];
+
+    printf("%-20s %s\n", label, bytes == UNSET ? "-" : format_bytes(bytes, text));
+}
+
+static void print_plan(const struct replicas_cmd *c)
+{
+    struct replication from = current(c);
+
+    printf("%-20s %" PRIu32 " -> %" PRIu32 "\n", "Replication factor:", from.n, c->to.n);
+    printf("%-20s %" PRIu32 " -> %" PRIu32 "\n", "Write quorum:", from.w, c->to.w);
+    printf("%-20s %" PRIu32 " -> %" PRIu32 "\n", "Read quorum:", from.r, c->to.r);
+    printf("%-20s %" PRIu32 " -> %" PRIu32 "\n", "Failures tolerated:", failures_tolerated(from), failures_tolerated(c->to));
+    print_bytes(c, "File data:", "data_bytes");
+    print_bytes(c, "Replicas to copy:", "copy_bytes");
+    print_bytes(c, "Replicas to delete:", "delete_bytes");
+    print_bytes(c, "Resulting capacity:", "capacity_bytes");
+    fflush(stdout);
+}
+
+static void print_state(const struct replicas_cmd *c)
+{
+    struct replication q = current(c);
+
+    printf("The replication factor is %s%" PRIu32 ", with a write quorum of %" PRIu32 " and a read quorum of %" PRIu32 ".\n",
+           json_is_true(json_object_get(progress(c), "changing")) ? "changing to " : "", q.n, q.w, q.r);
+    if (groups_left(c))
+        printf("%" PRIu64 " of %" PRIu64 " placement groups are complete. Follow the progress with `tercet replicas --wait`.\n",
+               groups(c) - groups_left(c), groups(c));
+    if (json_text(progress(c), "obstacle", NULL))
+        printf("The change may not finish while %s.\n", json_text(progress(c), "obstacle", ""));
+    if (!c->plan && json_u64(progress(c), "suggested", 0))
+        printf("There are enough servers to tolerate the failure of one: run `tercet replicas %" PRIu64 "`.\n",
+               json_u64(progress(c), "suggested", 0));
+    print_server_advice(c, q);
+}
+
+static json_t *quorums_json(struct replication q)
+{
+    return json_pack("{s:i,s:i,s:i,s:i,s:i}", "n", (int)q.n, "w", (int)q.w, "r", (int)q.r, "failures_tolerated", (int)failures_tolerated(q),
+                     "metadata_servers_wanted", (int)voters_wanted(q));
+}
+
+static void print_json(const struct replicas_cmd *c, int status)
+{
+    json_t *doc = quorums_json(current(c));
+
+    json_object_update_new(doc, json_pack("{s:i,s:b,s:I,s:I,s:s?,s:O*}", "metadata_servers", (int)voters(c), "changing",
+                                          json_is_true(json_object_get(progress(c), "changing")), "pgs", (json_int_t)groups(c), "pgs_left",
+                                          (json_int_t)groups_left(c), "obstacle", json_text(progress(c), "obstacle", NULL), "plan",
+                                          c->plan));
+    if (status != 0)
+        json_object_update_new(doc, json_pack("{s:b,s:s,s:o}", "ok", false, "error", "failed", "message", json_name(cli_errors())));
+    json_print(doc);
+}
+
+/* ---- a change ---- */
+
+/* Sends the request, and keeps the reply to a dry run. */
+static int ask(struct replicas_cmd *c, bool dry_run)
+{
+    const struct replication_req body = {.to = c->to, .has_to = true, .dry_run = dry_run};
+    struct wire_arena arena = {0};
+    struct leader_reply reply;
+    struct status_res res;
+    int r = leader_ask(c->env, &c->m, &(struct leader_request){.type = MSG_REPLICATION, .body = &body}, &reply);
+
+    if (r == 0 && dry_run) {
+        if (wire_decode(reply.answer.body, &status_res_schema, &arena, &res) == 0)
+            c->plan = json_loadb(res.json.p, res.json.n, 0, NULL);
+        r = json_object_update_new(c->plan, quorums_json(c->to)) == 0 ? 0 : -TC_E_BAD_MESSAGE;
+    }
+    wire_arena_fini(&arena);
+    leader_reply_fini(&reply);
+    if (r == 0)
+        return 0;
+    if (r == -TC_E_BUSY || r == -TC_E_VERSION)
+        return cli_failed(c->cli, "the cluster's state has just changed, and the leader refused; run the command again to see why");
+    if (r == -TC_E_DEADLINE && !dry_run)
+        return cli_failed(c->cli, "the leader did not answer, so the change may or may not have started; run the command again");
+    return cli_failed(c->cli, "cannot change the replication factor: %s", tc_strerror(r));
+}
+
+static int check_plan(const struct replicas_cmd *c)
+{
+    struct replication from = current(c);
+    const json_t *refusal;
+    int status = 0;
+    size_t i;
+
+    json_array_foreach(json_object_get(c->plan, "refusals"), i, refusal)
+        status = cli_failed(c->cli, "%s. Nothing was changed", json_text(refusal, "text", "the leader refused"));
+    if (status != 0 || c->yes || c->dry_run)
+        return status;
+    if (c->to.n < from.n)
+        return cli_failed(c->cli, "lowering the replication factor deletes replicas%s; nothing was changed. To proceed, add --yes",
+                          c->to.n == 1 ? ", after which a failed disk or a corrupt block means lost data" : "");
+    if (c->to.w < from.w || failures_tolerated(c->to) < failures_tolerated(from))
+        return cli_failed(c->cli, "these quorums %s; nothing was changed. To proceed, add --yes",
+                          c->to.w < from.w ? "acknowledge a write with fewer replicas" : "tolerate fewer failures");
+    return 0;
+}
+
+static int change(struct replicas_cmd *c)
+{
+    int status;
+
+    if (!c->dry_run && replication_equal(c->to, current(c)))
+        return 0;
+    if (!progress(c))
+        return cli_failed(c->cli, "the metadata servers run an older version; upgrade them first. Nothing was changed");
+    status = ask(c, true);
+    if (status != 0)
+        return status;
+    if (!c->json)
+        print_plan(c);
+    status = check_plan(c);
+    if (status != 0 || c->dry_run)
+        return status;
+    status = ask(c, false);
+    return status ? status : look(c);
+}
+
+static int await_groups(struct replicas_cmd *c)
+{
+    char told[128] = "";
+    int status = 0;
+
+    while (status == 0 && groups_left(c) && replication_equal(c->to, current(c))) {
+        const char *obstacle = json_text(progress(c), "obstacle", "");
+
+        if (obstacle[0] && strcmp(obstacle, told) != 0)
+            cli_note(c->cli, "the change may not finish while %s; see `tercet status`", obstacle);
+        snprintf(told, sizeof told, "%s", obstacle);
+        progress_show("%" PRIu64 " of %" PRIu64 " placement groups are complete", groups(c) - groups_left(c), groups(c));
+        rpc_pause(c->env, POLL_MS);
+        status = look(c);
+    }
+    progress_end();
+    if (status == 0 && !replication_equal(c->to, current(c)))
+        return cli_failed(c->cli, "another change has replaced this one; see `tercet replicas`");
+    return status;
+}
+
+static int run(struct replicas_cmd *c)
+{
+    int status = look(c);
+
+    if (status != 0)
+        return status;
+    if (c->to.n)
+        status = change(c);
+    else
+        c->to = current(c);
+    if (status == 0 && c->wait)
+        status = await_groups(c);
+    if (c->json) {
+        print_json(c, status);
+    } else if (status == 0 && c->dry_run) {
+        print_server_advice(c, c->to);
+        printf("This was a dry run, so nothing was changed.\n");
+    } else if (status == 0) {
+        print_state(c);
+    }
+    return status;
+}
+
+/* ---- the command line ---- */
+
+static int parse_target(struct replicas_cmd *c)
+{
+    const struct cli *cli = c->cli;
+    const char *text = cli->n_args ? cli->args[0] : NULL;
+    uint32_t n;
+
+    if (c->dry_run && c->wait)
+        return cli_usage_error(cli, "--dry-run and --wait cannot be combined");
+    if (!text && !c->dry_run && !c->yes && c->write == UNSET && c->read == UNSET)
+        return 0;
+    if (cli->n_args != 1 || !text || text[0] < '1' || text[0] > '0' + PG_VOTERS_MAX || text[1])
+        return cli_usage_error(cli, "expected one replication factor from 1 to %d, as in `tercet replicas 3`", PG_VOTERS_MAX);
+    n = (uint32_t)(text[0] - '0');
+    if ((c->write != UNSET && (!c->write || c->write > n)) || (c->read != UNSET && (!c->read || c->read > n)))
+        return cli_usage_error(cli, "a quorum must be from 1 to the replication factor, %" PRIu32, n);
+    c->to.n = n;
+    c->to.w = c->write != UNSET ? (uint32_t)c->write : MAX(n / 2 + 1, c->read != UNSET ? n + 1 - (uint32_t)c->read : 0);
+    c->to.r = c->read != UNSET ? (uint32_t)c->read : n + 1 - c->to.w;
+    if (!replication_valid(c->to))
+        return cli_usage_error(cli, "these quorums could miss a write: --write must be at least %" PRIu32 ", and --write and --read must "
+                               "add up to more than %" PRIu32, n / 2 + 1, n);
+    return 0;
+}
+
+int cmd_replicas(int argc, char **argv)
+{
+    struct replicas_cmd c = {.write = UNSET, .read = UNSET};
+    const char *servers = NULL;
+    const struct cli_option options[] = {
+        {.name = "dry-run", .text = "show what the change would do, and whether it is possible", .flag = &c.dry_run},
+        {.name = "wait", .text = "show the progress until all data has the new number of replicas", .flag = &c.wait},
+        {.name = "yes", .text = "confirm a change that reduces redundancy", .flag = &c.yes},
+        {.name = "write", .value = "W", .text = "the write quorum", .by_default = "a majority", .number = &c.write},
+        {.name = "read", .value = "R", .text = "the read quorum", .by_default = "N - W + 1", .number = &c.read},
+        OPTION_JSON(&c.json),
+        OPTION_SERVERS(&servers),
+        {0},
+    };
+    struct cli cli = {
+        .program = "tercet replicas",
+        .synopsis = "[--config=FILE | --servers=LIST] [--dry-run | --wait] [--yes] [--json] [N] [PATH]",
+        .summary = "Show the replication factor, or change it to N while the filesystem stays in use.\n"
+                   "The change continues in the background. To reverse it, run the command with the previous value.\n"
+                   "PATH is any path on a Tercet mount.",
+        .options = options,
+        .config = true,
+        .examples = "tercet replicas 3 --dry-run             # show the data to copy and the resulting capacity\n"
+                    "tercet replicas 3 --wait                # keep three replicas, and wait until they exist",
+        .takes_path = CLI_PATH_LAST,
+    };
+    int status = 0;
+
+    c.cli = &cli;
+    if (!cli_parse(&cli, argc, argv, &status))
+        return status;
+    status = parse_target(&c);
+    if (status != 0 || !tool_cluster_open(&cli, servers, &c.m, &status))
+        return status;
+    if (os_env_new(&(struct os_env_options){.threads = 1}, &c.env) < 0)
+        status = cli_failed(&cli, "cannot initialize the event loop");
+    else
+        status = run(&c);
+    json_decref(c.leader);
+    json_decref(c.plan);
+    os_env_free(c.env);
+    tool_members_fini(&c.m);
+    return status;
+}
