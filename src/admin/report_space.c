@@ -11,7 +11,7 @@
 #include "common/base/text.h"
 
 #define DISKS_NAMED 8
-#define GENERAL_ACTION "delete files, add storage nodes or install a larger disk" /* for a leader that reports no usable space */
+#define GENERAL_ACTION "delete files, add storage nodes or install a larger disk" /* when the usable space is not known */
 
 static const json_t *capacity_of(const struct report *r)
 {
@@ -133,7 +133,7 @@ static void print_node_action(FILE *f, const struct report *r, const json_t *s)
     uint64_t usable = json_u64(s, "usable", 0);
     char size[16];
 
-    if (!json_object_get(capacity_of(r), "usable")) {
+    if (!json_object_get(capacity_of(r), "usable") || strcmp(json_text(s, "state", ""), "down") == 0) {
         fputs(GENERAL_ACTION, f);
     } else if (strcmp(json_text(s, "admin", ""), "drain") == 0) {
         fputs("complete its drain", f);

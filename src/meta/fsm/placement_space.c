@@ -104,12 +104,14 @@ static void set_sizes(struct space *s, const struct disk *disks)
     }
 }
 
-/* The bytes of files that fill the disk of node @i. */
+/* The bytes of files that fill the disk of node @i. A disk that is to be replaced sets no limit. */
 static double headroom(const struct space *s, const struct disk *disks, uint32_t i)
 {
     const struct disk *d = i < s->n_stores ? &disks[s->nodes[i].first] : NULL;
 
-    return d && d->fraction > 0 && !s->stores[i].failing ? d->free / d->fraction : INFINITY;
+    if (!d || d->fraction == 0 || s->stores[i].failing || (s->stores[i].role == PLACEMENT_OUT && !s->stores[i].alive))
+        return INFINITY;
+    return d->free / d->fraction;
 }
 
 static double quorum_headroom(const struct space *s, const struct disk *disks, const struct map_pg *g)
@@ -145,21 +147,31 @@ void space_measure(struct space *s)
     free(disks);
 }
 
-/* Each node's data, divided by its fraction of the groups, is an estimate of all data. That of an incomplete node is too low. */
-static double stored(const struct space *s, bool moving, bool incomplete)
+/*
+ * Each node's data, divided by its fraction of the groups, is an estimate of all data. Incomplete nodes give only lower bounds, of which
+ * that of the largest node is the most reliable.
+ */
+static double stored(const struct space *s, bool moving)
 {
+    const struct space_node *largest = NULL;
     double used = 0, held = 0, lowest = INFINITY;
 
     for (uint32_t i = 0; i < s->n_stores; i++) {
         const struct space_node *node = &s->nodes[i];
 
-        if (!node->total || !s->stores[i].alive || node->held == 0 || (node->incomplete && !incomplete))
+        if (!node->total || !s->stores[i].alive || node->held == 0)
             continue;
+        if (node->incomplete) {
+            largest = largest && largest->used > node->used ? largest : node;
+            continue;
+        }
         used += (double)node->used;
         held += node->held;
         lowest = fmin(lowest, (double)node->used / node->held);
     }
-    return held == 0 ? 0 : s->cost * (moving ? lowest : used / held);
+    if (moving && held > 0)
+        return s->cost * lowest;
+    return s->cost * fmax(held > 0 ? used / held : 0, largest ? (double)largest->used / largest->held : 0);
 }
 
 struct space_outlook space_outlook(const struct space *s, bool moving)
@@ -184,8 +196,8 @@ struct space_outlook space_outlook(const struct space *s, bool moving)
     }
     free(disks);
     free(seats);
-    return (struct space_outlook){.usable = to_bytes(usable), .stranded = to_bytes(size - replicas * usable), .complete = to_bytes(complete),
-                                  .stored = to_bytes(fmax(stored(s, moving, false), stored(s, moving, true)))};
+    return (struct space_outlook){.usable = to_bytes(usable), .stranded = to_bytes(size - replicas * usable),
+                                  .complete = to_bytes(complete), .stored = to_bytes(stored(s, moving))};
 }
 
 /* With a zone for each replica, a zone can use @usable bytes at most. Filling up the smallest zones takes the fewest disks. */
