@@ -43,6 +43,18 @@ static char *catch_up(const struct report *r)
     return tc_asprintf("it cannot catch up completely until storage node%s %s %s back up", n > 1 ? "s" : "", who, n > 1 ? "are" : "is");
 }
 
+/* The caller frees the result. */
+static char *down_action(const struct report *r, const json_t *s, uint64_t node, const char *endpoint)
+{
+    char *look = report_look_at(r, "tercet-storage", node, endpoint), *action, remove[64] = "";
+
+    if (!json_u64(s, "pgs", 1) && !json_u64(s, "coming", 0))
+        snprintf(remove, sizeof remove, ", or run `tercet node remove %" PRIu64 "`", node);
+    action = tc_asprintf("%s. If its disk has failed, mount a new one at the same path and start the node%s", look, remove);
+    free(look);
+    return action;
+}
+
 static void check_store(struct report *r, const json_t *s)
 {
     uint64_t node = json_u64(s, "node", 0), behind = json_u64(s, "behind", 0);
@@ -52,7 +64,7 @@ static void check_store(struct report *r, const json_t *s)
 
     /* With an empty directory its daemon runs: status says so where it matters. */
     if ((strcmp(state, "down") == 0 || strcmp(state, "suspect") == 0) && !leader_newcomer(r->leader, node)) {
-        cure = report_look_at(r, "tercet-storage", node, endpoint);
+        cure = down_action(r, s, node, endpoint);
         if (silent < SILENT_MS_MAX)
             snprintf(since, sizeof since, "no heartbeat for %.1f s", (double)silent / 1000);
         else
@@ -71,10 +83,10 @@ static void check_store(struct report *r, const json_t *s)
                 json_u64(json_object_get(s, "scrub"), "unrepaired", 0));
     if (json_u64(json_object_get(s, "scrub"), "aside", 0))
         check_aside(r, s, node, endpoint);
-    if (behind > 0) {
+    if (behind > 0 && !node_has_flag(s, "full")) { /* A full node is behind until it has space. */
         uint64_t groups = json_u64(s, "behind_groups", 0), chunks = node_chunks_behind(s);
 
-        cure = node_has_flag(s, "full") ? tc_strdup("it catches up once it has free space") : catch_up(r);
+        cure = catch_up(r);
         if (groups)
             report_problem(r, SEVERITY_WARNING, cure, "storage node %" PRIu64 " (%s) is catching up: %" PRIu64 " placement group%s left "
                            "to check, and %" PRIu64 " chunk%s known to be outdated", node, endpoint, groups, plural(groups), chunks,

@@ -28,6 +28,7 @@ struct daemon {
     bool storage; /* otherwise a metadata server */
     bool votes;   /* it votes in Raft, or holds replicas */
     bool stopped;
+    bool drained; /* or being drained */
     uint64_t id;
     const char *fault; /* why it does not count towards a quorum, or NULL */
     const char *zone;
@@ -210,7 +211,8 @@ static void topology_init(struct topology *t, const json_t *leader, const struct
     json_array_foreach(nodes, i, item)
     {
         struct daemon d = {.storage = true, .id = json_u64(item, "node", 0), .zone = json_text(item, "zone", ""),
-                           .votes = json_u64(item, "pgs", 1) + json_u64(item, "coming", 0) > 0, .fault = node_fault(leader, item)};
+                           .votes = json_u64(item, "pgs", 1) + json_u64(item, "coming", 0) > 0, .fault = node_fault(leader, item),
+                           .drained = strcmp(json_text(item, "admin", ""), "drain") == 0};
 
         if (strcmp(json_text(item, "state", ""), "replaced") == 0)
             t->replaced += d.votes;
@@ -412,7 +414,9 @@ static uint32_t storage_machines(const struct topology *t)
     for (uint32_t i = t->n_servers; i < t->n_daemons; i++) {
         uint32_t first = t->n_servers;
 
-        while (strcmp(t->daemons[first].machine, t->daemons[i].machine) != 0)
+        if (t->daemons[i].drained)
+            continue;
+        while (t->daemons[first].drained || strcmp(t->daemons[first].machine, t->daemons[i].machine) != 0)
             first++;
         n += first == i;
     }
@@ -450,9 +454,13 @@ static void describe_cause(const struct topology *t, const struct critical *c, s
         append(v->text, sizeof v->text, "replicas are being rebuilt or moved");
         v->settling = true;
         action = "do not stop any machine until that has finished";
+    } else if (storage_machines(t) < t->n) {
+        append(v->text, sizeof v->text, "some placement groups have several replicas on one machine");
+        action = "run `tercet join HOST DIR` on a server that has no storage node in service";
     } else {
         append(v->text, sizeof v->text, "some placement groups %s several replicas on one machine", t->sets ? "have" : "may have");
-        action = "use at least as many servers as replicas, and give the storage nodes of each server the same `zone` in the configuration";
+        action = "make sure that every server has free space, and give the storage nodes of each server the same `zone` in the "
+                 "configuration";
     }
     append(v->action, sizeof v->action, "%s", action);
 }
