@@ -38,6 +38,7 @@ class Rig(Cluster):
         self.down = set()       # the servers that were killed on purpose
         self.pending = None     # the timer of a fault that has been scheduled
         self.upgrade = None
+        self.redundant = True   # All data is known to have three replicas.
         self.clients = {}
         self.connections = {}   # of libtercet, by user
 
@@ -151,6 +152,8 @@ class Rig(Cluster):
                 action, args = launch, (self.upgrade.start,)
         else:
             self.revive('meta' if fault == 'kill-leader' else 'storage')
+            if fault != 'kill-leader':
+                self.restore_redundancy()
             victim = launch(self.leader, PATIENCE) if fault == 'kill-leader' else fault.removeprefix('kill-')
             self.down.add(victim)
             action, args = self.daemons[victim].kill, ()
@@ -173,6 +176,17 @@ class Rig(Cluster):
             launch(self.daemons[name].start)
             self.down.remove(name)
 
+    def set_replicas(self, *args):
+        """The leader refuses until it has heard from the servers that were just started."""
+        self.revive('storage')
+        self.redundant = False
+        wait_until('tercet replicas succeeds', lambda: self.tercet_as(ROOT, 'replicas', '--yes', *args).returncode == 0, PATIENCE)
+
+    def restore_redundancy(self):
+        if not self.redundant:
+            self.set_replicas('3', '--wait')
+        self.redundant = True
+
     def crashed(self):
         return [process.name for process in [*self.daemons.values(), *self.clients.values()]
                 if process.name not in self.down and not process.alive()]
@@ -182,6 +196,7 @@ class Rig(Cluster):
 
     def fill_disk(self):
         """Take the space as another program would. Call it again to take what the storage nodes have released since."""
+        self.restore_redundancy()
         while (excess := self.free_space() - FULL) > 0:    # In small pieces, because the storage nodes take space meanwhile.
             with open(self.filler, 'ab') as filler:
                 try:

@@ -39,6 +39,12 @@ def revive(run):
     run.rig.revive()
 
 
+@step('replicas', 0.5, factor=[1, 1, 2, 3], wait=[False, False, True])
+def change_replicas(run, factor, wait):
+    """Unless it waits, the following steps run during the change. The rig returns to three replicas before a storage node fails."""
+    run.rig.set_replicas(str(factor), *['--wait'] * wait)
+
+
 def unmount(run, mount):
     run.rig.settle()
     for slot in [slot for slot, handle in run.handles.items() if handle.mount == mount]:

@@ -89,6 +89,7 @@ class Session:
                 self.discard()
             else:
                 self.rig.revive()
+                self.rig.restore_redundancy()
             if not again or again.symptom != failure.symptom:
                 return None
             save(path, again, run.steps)
