@@ -71,6 +71,7 @@ struct nemesis {
     struct full full;
     struct syncs sync;
     struct mounts mounts;
+    struct replication replicas; /* what the operator asks for */
     uint64_t take_back_until; /* all stores are told to take part */
     uint64_t until;
     uint64_t back_at[NODES];   /* a killed node boots then; 0: it lives */

@@ -20,13 +20,15 @@ static struct replication draw(struct sim_rng *rng, unsigned nodes)
 void replicas_tick(struct nemesis *n)
 {
     struct cluster *c = n->c;
-    struct replication to = {c->opt.n, c->opt.w, c->opt.r};
 
-    if (!(c->opt.faults & FAULT_REPLICAS) || !c->opt.n_store || sim_below(&n->replicas_rng, TICKS_PER_CHANGE))
+    if (!(c->opt.faults & FAULT_REPLICAS) || !c->opt.n_store)
         return;
-    if (n->until) {
-        to = draw(&n->replicas_rng, c->opt.n_store);
-        cluster_log(c, "operator: n=%u w=%u r=%u", to.n, to.w, to.r);
+    if (!n->until) {
+        n->replicas = (struct replication){c->opt.n, c->opt.w, c->opt.r};
+    } else if (!n->replicas.n || sim_below(&n->replicas_rng, TICKS_PER_CHANGE) == 0) {
+        n->replicas = draw(&n->replicas_rng, c->opt.n_store);
+        cluster_log(c, "operator: n=%u w=%u r=%u", n->replicas.n, n->replicas.w, n->replicas.r);
     }
-    cluster_say_replication(c, to);
+    if (n->until || sim_below(&n->replicas_rng, TICKS_PER_CHANGE) == 0) /* Under faults, most requests are refused or lost. */
+        cluster_say_replication(c, n->replicas);
 }
