@@ -17,6 +17,7 @@
  */
 #include "common/base/log.h"
 #include "common/base/test_rules.h"
+#include "common/store/ballast.h"
 #include "storage/chunks/chunk_digests.h"
 #include "storage/repair/recovery_int.h"
 
@@ -27,6 +28,8 @@
 #define LOOK_NS (250 * NS_PER_MS)
 #define PROBE_NS (10 * NS_PER_MS) /* groups without a quorum take turns: retrying thousands twice a second would keep a CPU busy */
 #define DROP_AFTER_NS (30 * NS_PER_S)
+#define NO_SPACE_PROBE_NS (200 * NS_PER_MS) /* Groups take turns on a full disk, where most of what they fetch is refused. */
+#define SPACE_BACK_NS (3 * NS_PER_S) /* The other replicas get this long to finish the same trims, or their garbage would be copied back. */
 
 enum comparison { QUICK, FULL, AFTER_ABSENCE };
 
@@ -48,7 +51,7 @@ static void want(struct recovery *r, uint64_t pg, enum work_kind kind)
     r->n_drop += kind == WORK_DROP;
     r->n_drop -= p->want == WORK_DROP;
     if (kind == WORK_DROP && p->want != WORK_DROP)
-        p->retry_at = env_now(r->s->env) + DROP_AFTER_NS;
+        p->retry_at = env_now(r->s->env) + (r->tight ? 0 : DROP_AFTER_NS);
     else if (p->want == WORK_DROP && kind != WORK_DROP)
         p->retry_at = 0;
     p->want = (uint8_t)kind;
@@ -95,8 +98,8 @@ void recovery_group_done(struct recovery *r, uint64_t pg, uint64_t epoch, enum w
         if (p->routine)
             p->routine--;
         p->retry_at = env_now(s->env) + RETRY_NS;
-        if (p->no_quorum) {
-            r->probe_at = MAX(r->probe_at, env_now(s->env)) + PROBE_NS;
+        if (p->no_quorum || (r->no_space_at && kind != WORK_DROP)) {
+            r->probe_at = MAX(r->probe_at, env_now(s->env)) + (p->no_quorum ? PROBE_NS : NO_SPACE_PROBE_NS);
             p->retry_at = MAX(p->retry_at, r->probe_at);
         }
         LOG_DEBUG("storage", "recovery of a placement group failed, retrying", "pg=%llu err=%s",
@@ -220,6 +223,29 @@ static void compare_all(struct recovery *r, enum comparison how)
     r->full_changes = chunk_store_changes(s->cs);
 }
 
+/* A full node misses writes just as an absent one does. A nearly full one cannot afford to keep its former replicas. */
+static void watch_space(struct recovery *r)
+{
+    uint64_t now = env_now(r->s->env);
+    struct chunk_store_stats st;
+    bool tight, space_back;
+
+    chunk_store_stats(r->s->cs, &st);
+    if (st.total && st.free < 2 * (uint64_t)CHUNK_SIZE)
+        r->no_space_at = now;
+    tight = st.free < store_tight_below(st.total);
+    space_back = r->no_space_at && now >= r->no_space_at + SPACE_BACK_NS;
+    for (uint32_t i = 0; i < r->n_pgs && (space_back || (tight && !r->tight)); i++) {
+        if (r->pgs[i].want == WORK_DROP ? tight : space_back)
+            r->pgs[i].retry_at = 0;
+    }
+    r->tight = tight;
+    if (!space_back)
+        return;
+    r->no_space_at = r->probe_at = 0;
+    recovery_cut_off(r->s);
+}
+
 /* A mean in which the last seconds count most. */
 static void measure(struct recovery *r)
 {
@@ -243,7 +269,7 @@ static void tick(struct env_timer *t)
     struct storage_server *s = r->s;
 
     measure(r);
-
+    watch_space(r);
     if (r->n_pgs && env_now(s->env) >= MIN(r->full_at, r->quick_at)) {
         chunk_store_save_digests(s->cs);
         compare_all(r, env_now(s->env) >= r->full_at ? FULL : QUICK);
@@ -313,6 +339,7 @@ struct recovery_backlog recovery_backlog(const struct storage_server *s)
 
     for (uint32_t i = 0; i < r->n_pgs && b.groups; i++)
         b.groups -= r->pgs[i].routine != 0;
+    b.groups = MAX(b.groups, (uint64_t)(r->no_space_at != 0));
     return b;
 }
 

@@ -35,6 +35,8 @@ struct recovery {
     uint32_t page;          /* chunks in a page of a manifest */
     uint64_t paused;        /* No chunk is started before this time. */
     uint64_t probe_at;      /* the last turn that was given to a group without a quorum */
+    uint64_t no_space_at;   /* when the disk was last seen full; 0 once the groups have been compared since */
+    bool tight;             /* The disk is nearly full. */
     uint64_t looked;        /* when endangered groups were last looked for */
     struct pg_work *works;
     struct digest_round round; /* It is under way while it has groups. */
