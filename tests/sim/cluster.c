@@ -157,12 +157,12 @@ static void member_on_failed(void *arg, int err, const char *what)
 #define SMALL_DISK (UINT64_C(256) << 20)
 
 /* Where disks get full servers keep room back, as they do everywhere else. */
-static struct env *server_env(struct cluster *c, struct sim_node *node, const char *dir)
+static struct env *server_env(struct cluster *c, struct sim_node *node, const char *dir, uint64_t disk_bytes)
 {
     struct env *env = sim_node_boot(node);
 
     if (c->opt.faults & FAULT_FULL) {
-        sim_disk_set_limit(sim_node_disk(node), SMALL_DISK);
+        sim_disk_set_limit(sim_node_disk(node), disk_bytes);
         env->vfs = ballast_new(env->vfs, dir); /* goes with the node's memory */
     }
     return env;
@@ -199,7 +199,7 @@ void member_boot(struct member *m)
         if (c->members[i].in || &c->members[i] == m)
             all[cfg.n_members++] = (struct meta_member){c->members[i].id, c->members[i].endpoint};
     m->stopping = m->stopped = m->fatal = false;
-    env = server_env(c, m->node, cfg.dir);
+    env = server_env(c, m->node, cfg.dir, SMALL_DISK);
     r = meta_server_open(env, &cfg, why, sizeof why, &m->server);
     if (r) {
         m->server = NULL;
@@ -252,7 +252,6 @@ static void store_on_fatal(void *arg, int err, const char *why)
 void store_boot(struct store *s)
 {
     struct cluster *c = s->c;
-    static const char *const zones[STORES_MAX] = {"a", "b", "c", "d", "e", "f", "g"};
     const char *metas[MEMBERS_MAX];
     struct storage_config cfg = {.node = s->id,
                                  .dir = "store",
@@ -273,9 +272,9 @@ void store_boot(struct store *s)
     for (unsigned i = 0; i < c->n_members; i++)
         if (c->members[i].in)
             metas[cfg.n_metas++] = c->members[i].endpoint;
-    cfg.zone = c->opt.zones ? zones[(size_t)(s - c->stores) % c->opt.zones] : NULL;
+    cfg.zone = s->zone[0] ? s->zone : NULL;
     s->fatal = false;
-    env = server_env(c, s->node, cfg.dir);
+    env = server_env(c, s->node, cfg.dir, s->disk_bytes);
     if ((c->opt.faults & FAULT_SYNC) && vfs_unlink(env_vfs(env), "store/disk-error") == 0)
         cluster_log(c, "store %u: the disk is found to be sound", s->id);
     r = storage_server_open(env, &cfg, &s->server);
@@ -539,6 +538,22 @@ static void member_new(struct cluster *c, bool in)
     keyring_server(c, m->node);
 }
 
+struct store *store_new(struct cluster *c)
+{
+    unsigned i = c->opt.n_store++;
+    struct store *s = &c->stores[i];
+    char host[16];
+
+    ASSERT(i < STORES_MAX);
+    snprintf(host, sizeof host, "s%u", i + 1);
+    *s = (struct store){.c = c, .id = i + 1, .node = sim_node_new(c->s, host), .disk_bytes = SMALL_DISK};
+    snprintf(s->endpoint, sizeof s->endpoint, "tcp://%s:7201", host);
+    if (c->opt.zones)
+        s->zone[0] = (char)('a' + i % c->opt.zones);
+    keyring_server(c, s->node);
+    return s;
+}
+
 struct cluster *cluster_new(const struct cluster_options *opt)
 {
     struct cluster *c = tc_calloc(1, sizeof *c);
@@ -552,14 +567,8 @@ struct cluster *cluster_new(const struct cluster_options *opt)
     log_setup(opt->verbose ? LOG_LEVEL_DEBUG : LOG_LEVEL_INFO, 2);
     for (unsigned i = 0; i < opt->n_meta; i++)
         member_new(c, true);
-    for (unsigned i = 0; i < opt->n_store; i++) {
-        struct store *s = &c->stores[i];
-
-        snprintf(host, sizeof host, "s%u", i + 1);
-        *s = (struct store){.c = c, .id = i + 1, .node = sim_node_new(c->s, host)};
-        snprintf(s->endpoint, sizeof s->endpoint, "tcp://%s:7201", host);
-        keyring_server(c, s->node);
-    }
+    for (c->opt.n_store = 0; c->opt.n_store < opt->n_store;)
+        (void)store_new(c);
     for (unsigned i = 0; i < opt->n_client; i++) {
         snprintf(host, sizeof host, "c%u", i + 1);
         c->clients[i] = (struct client){.c = c, .index = i, .node = sim_node_new(c->s, host)};

@@ -13,7 +13,7 @@
 #include "sim/sim.h"
 #include "storage/server/server.h"
 
-enum { METAS_MAX = 5, SPARES_MAX = 2, MEMBERS_MAX = METAS_MAX + SPARES_MAX, STORES_MAX = 7, CLIENTS_MAX = 6, ACTORS_MAX = 64 };
+enum { METAS_MAX = 5, SPARES_MAX = 2, MEMBERS_MAX = METAS_MAX + SPARES_MAX, STORES_MAX = 32, CLIENTS_MAX = 6, ACTORS_MAX = 64 };
 
 struct cluster_options {
     uint64_t seed;
@@ -77,6 +77,8 @@ struct store {
     uint32_t id;
     char endpoint[64];
     bool fatal; /* it asked to be closed */
+    char zone[8];
+    uint64_t disk_bytes; /* with FAULT_FULL */
     bool not_needed; /* and said that its files may go */
     bool down;  /* not to be started by the nemesis */
 };
@@ -164,6 +166,7 @@ uint64_t cluster_store_of(struct cluster *c, uint32_t node); /* as the leader ha
 /* Is there a leader, and does it keep what is removed? A group that began without one of its members does not at first. */
 bool cluster_keeps_trash(struct cluster *c);
 uint32_t cluster_stranger(struct cluster *c); /* a node that the leader has and we do not; 0: none */
+struct store *store_new(struct cluster *c); /* adds one to opt.n_store, without booting it */
 void store_boot(struct store *s);
 void store_kill(struct store *s);
 /* An operator's word about a store (enum store_admin). */
