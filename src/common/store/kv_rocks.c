@@ -47,6 +47,7 @@ struct kv_rocks {
     struct kv kv;
     char *path;
     struct vfs *vfs;
+    bool read_only;
     enum compaction compacts;
     _Atomic uint64_t removed; /* rows, since it was told to last */
     rocksdb_t *db;
@@ -170,6 +171,8 @@ static int rocks_write(struct kv *kv, struct kv_batch *b)
     struct kv_rocks *k = rocks_of(kv);
     char *err = NULL;
 
+    if (k->read_only)
+        return -TC_E_NOSPC;
     rocksdb_write(k->db, k->write, batch_of(b)->wb, &err);
     return error_take("write", err);
 }
@@ -602,10 +605,32 @@ static int open_db(struct kv_rocks *k, const char *path, const struct kv_options
     rocksdb_writeoptions_disable_WAL(k->write, 1);
     k->flush = rocksdb_flushoptions_create();
     rocksdb_flushoptions_set_wait(k->flush, 1);
-    k->db = rocksdb_open(k->options, path, &err);
+    k->db = k->read_only ? rocksdb_open_for_read_only(k->options, path, 0, &err) : rocksdb_open(k->options, path, &err);
     missing = err && strstr(err, "No such file");
     r = error_take("open", err);
     return r == -TC_E_IO && missing ? -TC_E_DAMAGED : r; /* a file of the store is not there */
+}
+
+/* RocksDB writes its information logs and the record of its options, but never reads them. */
+static int delete_if_unneeded(void *arg, const char *name)
+{
+    struct kv_rocks *k = arg;
+    char *path = tc_asprintf("%s/%s", k->path, name);
+    int r = strncmp(name, "LOG", 3) == 0 || strncmp(name, "OPTIONS-", 8) == 0 ? vfs_unlink(vfs_posix(), path) : 0;
+
+    free(path);
+    return r;
+}
+
+/* This creates no file, and frees a little space for the owner's own. Only a normal open may conclude that the store is corrupt. */
+static int open_read_only(struct kv_rocks *k, const struct kv_options *opt)
+{
+    k->read_only = true;
+    if (vfs_list(vfs_posix(), k->path, delete_if_unneeded, k) < 0 || open_db(k, k->path, opt) < 0)
+        return -TC_E_NOSPC;
+    LOG_WARN("kv", "the disk is full; the database is read-only until space is freed", "dir=%s", k->path);
+    *opt->ret_read_only = true;
+    return 0;
 }
 
 struct kv_options kv_options_within(struct kv_budget budget, struct vfs *vfs)
@@ -628,7 +653,10 @@ int kv_open_rocks(const char *path, const struct kv_options *opt, struct kv **re
     k->path = tc_strdup(path);
     k->vfs = opt && opt->vfs ? opt->vfs : vfs;
     made = vfs_make_room(k->vfs, path, FLUSH_MORE); /* it begins new files */
-    r = made < 0 ? made : open_db(k, path, opt);
+    if (made == -TC_E_NOSPC && opt && opt->ret_read_only)
+        r = open_read_only(k, opt);
+    else
+        r = made < 0 ? made : open_db(k, path, opt);
     vfs_room_used(k->vfs, made, FLUSH_MORE / 2);
     if (r < 0) {
         rocks_close(&k->kv);

@@ -220,6 +220,8 @@ struct chunk_store {
     char *dir, *kv_dir, *journal_dir;
     char *file_dirs[FILE_DIRS];
     struct kv *kv;
+    bool kv_read_only; /* The disk was too full to open it for writing, so changes stay in the journal and in memory. */
+    bool kv_has_space; /* result of the space job: it could be opened for writing now */
     struct kv_batch *batch;
     struct journal *journal;
     struct env_queue disk;  /* parallel: reads, writes, merges */
@@ -305,7 +307,7 @@ void cs_unreadable(struct chunk_store *cs, uint32_t blocks); /* chunk_damage.c *
 /* Less is free than what is kept for the store's own records. */
 static inline bool cs_short(const struct chunk_store *cs)
 {
-    return cs->space_free < cs->reserve || fast_space_below(cs, 0);
+    return cs->kv_read_only || cs->space_free < cs->reserve || fast_space_below(cs, 0);
 }
 /* By how much the chunks that cannot be evicted overfill the cache. This counts as pending data, since a merge releases both. */
 static inline uint64_t cs_cache_excess(const struct chunk_store *cs)

@@ -360,13 +360,28 @@ uint64_t chunk_listed_digest(const struct chunk_block *blocks, uint32_t n, const
     return d.digest;
 }
 
+/* The @i-th of the chunks whose rows may be out of date, or NULL after the last. A chunk may appear twice. */
+static const struct chunk *unmerged(const struct chunk_store *cs, uint32_t i)
+{
+    uint32_t n;
+    struct chunk *const *merging = merge_chunks(cs, &n);
+
+    return i < n ? merging[i] : i - n < cs->n_dirty ? cs->dirty[i - n] : NULL;
+}
+
 /* The rows of one placement group must be in the kv before they can be walked in order: those of the chunks that are
  * dirty, and of those that a merge round has on its list. */
 static int rows_flush(struct chunk_store *cs, uint64_t pg)
 {
-    bool any = merge_rows_put(cs, pg);
+    const struct chunk *c;
+    bool any;
     int r;
 
+    for (uint32_t i = 0; cs->kv_read_only && (c = unmerged(cs, i)); i++) {
+        if (c->key.pg == pg)
+            return -TC_E_NOSPC;
+    }
+    any = merge_rows_put(cs, pg);
     for (uint32_t i = 0; i < cs->n_dirty; i++) {
         if (cs->dirty[i]->key.pg == pg) {
             chunk_row_put(cs, cs->dirty[i], false);
@@ -546,14 +561,33 @@ int chunk_store_stored(struct chunk_store *cs, uint64_t pg, uint64_t ino, uint32
     return r;
 }
 
+/* Keeps the list ascending. If it is full, the highest index is dropped. */
+static void index_insert(struct index_list *l, uint32_t index)
+{
+    uint32_t at = 0;
+
+    while (at < l->n && l->items[at] < index)
+        at++;
+    if (at == l->max || (at < l->n && l->items[at] == index))
+        return;
+    l->n = MIN(l->n + 1, l->max);
+    memmove(l->items + at + 1, l->items + at, (l->n - at - 1) * sizeof(*l->items));
+    l->items[at] = index;
+}
+
+/* This writes no rows, because a file whose writer has died must be recovered on a full disk too. */
 int chunk_store_indexes(struct chunk_store *cs, uint64_t pg, uint64_t ino, uint32_t from, uint32_t to,
                         uint32_t *indexes, uint32_t *n)
 {
-    int r = rows_flush(cs, pg);
+    struct index_list l = {indexes, *n, *n};
+    const struct chunk *c;
+    int r = chunk_store_stored(cs, pg, ino, from, to, indexes, &l.n);
 
-    if (r == 0)
-        return chunk_store_stored(cs, pg, ino, from, to, indexes, n);
-    *n = 0;
+    for (uint32_t i = 0; r == 0 && (c = unmerged(cs, i)); i++) {
+        if (c->key.pg == pg && c->key.ino == ino && c->key.index >= from && c->key.index < to)
+            index_insert(&l, c->key.index);
+    }
+    *n = l.n;
     return r;
 }
 

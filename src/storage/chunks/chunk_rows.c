@@ -393,6 +393,8 @@ void chunk_store_recount_end(struct chunk_store *cs, struct chunk_recount *rc)
 
     kv_snapshot_free(cs->kv, rc->snap);
     rc->snap = NULL;
+    if (cs->kv_read_only)
+        return;
     if (!rc->whole || (rc->found_chunks == rc->chunks && rc->found_blocks == rc->blocks && rc->found_older == rc->older))
         return;
     LOG_WARN("storage", "corrected wrong totals in the index",

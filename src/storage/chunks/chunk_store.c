@@ -130,6 +130,8 @@ static void space_run(struct env_job *j)
     if (vfs_disk(cs->vfs, cs->dir, &cs->space_new) < 0)
         cs->space_new.total = 0;
     fast_space_measure(cs);
+    if (cs->kv_read_only)
+        cs->kv_has_space = vfs_make_room(cs->vfs, cs->kv_dir, SPACE_ENOUGH) >= 0;
 }
 
 static void space_done(struct env_job *j)
@@ -139,7 +141,10 @@ static void space_done(struct env_job *j)
     cs_job_done(cs, j);
     if (cs->space_new.total)
         space_set(cs, &cs->space_new);
-    env_timer_set(cs->env, &cs->space_timer, env_now(cs->env) + (cs->short_since ? SPACE_SHORT_NS : SPACE_EVERY_NS));
+    if (cs->kv_has_space && cs->opt.fatal)
+        cs->opt.fatal(cs->opt.fatal_arg, -TC_E_AGAIN, "there is space to open the index for writing");
+    else
+        env_timer_set(cs->env, &cs->space_timer, env_now(cs->env) + (cs->short_since ? SPACE_SHORT_NS : SPACE_EVERY_NS));
 }
 
 static void space_fire(struct env_timer *t)
@@ -160,6 +165,7 @@ static int open_kv(struct chunk_store *cs)
 
     if (cs->opt.kv_open)
         return cs->opt.kv_open(cs->opt.kv_arg, cs->env, cs->kv_dir, &cs->kv);
+    opt.ret_read_only = &cs->kv_read_only;
     return kv_open_rocks(cs->kv_dir, &opt, &cs->kv);
 }
 

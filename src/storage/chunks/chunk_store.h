@@ -45,7 +45,7 @@ struct chunk_store_options {
     /* Blocks of a chunk were found damaged: unknown until repaired. From inside calls: take note, no more. */
     void (*damaged)(void *arg, const struct chunk_key *key);
     void *damaged_arg;
-    /* The store failed for good; deferred, at most once. DAMAGED: the index or the journal is. */
+    /* The store failed for good; deferred, at most once. DAMAGED: the index or the journal is. AGAIN: it only has to be reopened. */
     void (*fatal)(void *arg, int err, const char *why);
     void *fatal_arg;
     /* The disk hangs, or goes on: disk_error of the stats is another. From inside calls: take note, no more. NULL: none. */
@@ -204,7 +204,7 @@ TC_MUST_CHECK int chunk_store_manifest(struct chunk_store *cs, uint64_t pg, cons
 /* NOENT: no such chunk. UNKNOWN_BLOCK: its index entry was damaged, and is not whole again. */
 TC_MUST_CHECK int chunk_store_pair(struct chunk_store *cs, const struct chunk_key *key, struct chunk_pair *ret_pair);
 
-/* Up to *n indexes, ascending, of the inode's chunks [from, to) that there are in one placement group. */
+/* Up to *n indexes, ascending, of the inode's chunks [from, to) in one placement group. Some may just have been deleted. */
 TC_MUST_CHECK int chunk_store_indexes(struct chunk_store *cs, uint64_t pg, uint64_t ino, uint32_t from, uint32_t to,
                                       uint32_t *indexes, uint32_t *n);
 /* The same of those that are in the kv, and the first chunk, of any group, whose row is in memory alone (@to: none): together they miss
