@@ -180,7 +180,7 @@ def previous():
         with_programs_of(c.daemons['storage-3'], old)
         c.daemons['storage-3'].start()
         client.start()
-        wait_until('both reject the map', lambda: c.daemons['storage-3'].said('unusable cluster map') and client.said('invalid cluster map'))
+        wait_until('both rejections', lambda: c.daemons['storage-3'].said('unusable cluster map') and client.said('invalid cluster map'))
         wait_until('status names both', lambda: sum('runs an older version' in problem['what'] and 'replication' in problem['what']
                                                     for problem in c.problems()) == 2)
         restart('meta-1', BUILD)
