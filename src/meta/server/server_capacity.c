@@ -10,6 +10,7 @@
 
 #define DRIFT_NS (5 * NS_PER_S)      /* A node's figures disagree for about this long after writes and deletions. */
 #define LEFTOVERS_NS (40 * NS_PER_S) /* Nodes delete their former replicas within this time. */
+#define JOURNAL_BYTES (UINT64_C(96) << 20) /* A node's journal grows and shrinks by up to this much. */
 #define FILL_WARNING 0.85
 #define FILL_TARGET 0.70 /* Following the advice leads to this level. */
 #define CROWDED_DIVISOR 4u /* A node that can use less of its disk than this part is nearly full even at FILL_TARGET. */
@@ -40,50 +41,84 @@ static void space_fini(struct space *space)
     free(space->nodes);
 }
 
+/* ---- weights ---- */
+
+static bool is_weighed(const struct space *space, uint32_t i)
+{
+    return space->nodes[i].total && space->stores[i].role != PLACEMENT_OUT;
+}
+
+/* Whether @weight differs from the node's usable size by an amount that matters, given its free space. */
+static bool is_off(const struct space *space, uint32_t i, uint64_t weight)
+{
+    uint64_t size = space->stores[i].capacity, left = MIN(space->nodes[i].free, size);
+    uint64_t tolerance = MAX(left / 16, MIN(left / 2, JOURNAL_BYTES));
+
+    return MAX(size, weight) - MIN(size, weight) > MAX(tolerance, size / 64);
+}
+
+/* A new leader does not know its predecessor's weights. It takes those that the table implies unless one is off, so that nothing moves. */
+static void weigh(struct meta_server *s, const struct space *space, bool from_table)
+{
+    struct placement_seat *seats = placement_seats(space->stores, space->n_stores, space->n);
+    uint64_t *implied = tc_calloc(space->n_stores + 1, sizeof(*implied));
+
+    for (uint32_t i = 0; i < space->n_stores && from_table; i++) {
+        if (!is_weighed(space, i))
+            continue;
+        implied[i] = (uint64_t)fmin((double)space->stores[i].capacity * space->nodes[i].held / seats[i].share, 0x1p62);
+        from_table = space->nodes[i].coming == 0 && !is_off(space, i, implied[i]);
+    }
+    for (uint32_t i = 0; i < space->n_stores; i++) {
+        struct meta_store *h = store_find_health(s, space->stores[i].store);
+
+        if (!space->nodes[i].total)
+            continue;
+        h->weight = from_table && implied[i] ? implied[i] : space->stores[i].capacity;
+        h->weighed_at = env_now(s->env);
+    }
+    free(implied);
+    free(seats);
+}
+
 /*
  * Other programs make the usable sizes fluctuate, and every change of the weights moves data. The weights are therefore renewed only when
- * one has been off for a while, by an amount that matters for its node's free space. They are renewed together, to stay comparable.
+ * one has been off for a while. They are renewed together, to stay comparable.
  */
-static bool weights_are_due(struct meta_server *s, const struct space *space)
+static void update_weights(struct meta_server *s, const struct space *space)
 {
     uint64_t now = env_now(s->env), *since = &s->lead->space.drifting_since;
-    bool drifting = false;
+    bool missing = false, drifting = false;
 
     for (uint32_t i = 0; i < space->n_stores; i++) {
         const struct meta_store *h = store_find_health(s, space->stores[i].store);
-        uint64_t size = space->stores[i].capacity;
 
-        if (!space->nodes[i].total || space->stores[i].role == PLACEMENT_OUT)
-            continue;
-        if (h->weighed_at <= s->lead->began)
-            return true;
-        drifting = drifting || MAX(size, h->weight) - MIN(size, h->weight) > MAX(MIN(h->free, size) / 16, size / 64);
+        missing = missing || (is_weighed(space, i) && h->weighed_at <= s->lead->began);
+        drifting = drifting || (is_weighed(space, i) && is_off(space, i, h->weight));
     }
-    *since = !drifting ? 0 : *since ? *since : now;
-    return drifting && now - *since >= DRIFT_NS;
+    if (!drifting || !*since)
+        *since = drifting ? now : 0;
+    if (missing || (drifting && now - *since >= DRIFT_NS)) {
+        weigh(s, space, missing);
+        *since = 0;
+    }
 }
 
 struct placement_store *capacity_stores(struct meta_server *s, uint32_t *ret_n)
 {
     struct space space = space_now(s);
-    bool renew = weights_are_due(s, &space);
 
+    update_weights(s, &space);
     for (uint32_t i = 0; i < space.n_stores; i++) {
-        struct meta_store *h = store_find_health(s, space.stores[i].store);
-
-        if (!space.nodes[i].total)
-            continue;
-        if (renew) {
-            h->weight = space.stores[i].capacity;
-            h->weighed_at = env_now(s->env);
-            s->lead->space.drifting_since = 0;
-        }
-        space.stores[i].capacity = h->weight;
+        if (is_weighed(&space, i))
+            space.stores[i].capacity = store_find_health(s, space.stores[i].store)->weight;
     }
     free(space.nodes);
     *ret_n = space.n_stores;
     return space.stores;
 }
+
+/* ---- statfs ---- */
 
 void capacity_available(struct meta_server *s, uint64_t *ret_available, uint64_t *ret_writable)
 {
