@@ -45,20 +45,29 @@ groups:
         annotations:
           summary: "Storage node {{ $labels.node }} is down."
           cure: Start tercet-storage on its host. If its disk is lost, first mount a new one in its place.
+      - alert: TercetClusterFilling
+        expr: >-
+          max(tercet_fill_ratio) >= 0.8
+          or max(tercet_fill_ratio) >= 0.5 and max(predict_linear(tercet_fill_ratio[3d], 14 * 86400)) > 1
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "The cluster is {{ $value | humanizePercentage }} full, which is above 80% or leaves less than two weeks."
+          cure: Order disks, or delete files. If only some servers need a disk, tercet status names them.
       - alert: TercetDiskFull
         expr: min by (node) (predict_linear(tercet_store_free_bytes[6h], 4 * 86400)) < 0
         for: 30m
         labels: {severity: warning}
         annotations:
           summary: "The disk of storage node {{ $labels.node }} will be full within 4 days."
-          cure: Delete files, or add storage nodes or larger disks.
+          cure: Run tercet status, which says where to add disks or how much to delete.
       - alert: TercetDiskAlmostFull
         expr: min by (node) (tercet_store_free_bytes / tercet_store_capacity_bytes) < 0.05
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "Storage node {{ $labels.node }} has less than 5% free space."
-          cure: Delete files, or add storage nodes or larger disks.
+          cure: Run tercet status, which says where to add disks or how much to delete.
       - alert: TercetCorruptionFound
         expr: max by (node) (increase(tercet_store_damaged_blocks_total{result="found"}[1h])) > 0
         labels: {severity: warning}

@@ -61,6 +61,25 @@ static void health(struct metrics *m, const json_t *status)
     }
 }
 
+static void capacity(struct metrics *m, const json_t *space)
+{
+    static const struct {
+        const char *key, *name, *help;
+        double divisor;
+    } rows[] = {
+        {"usable", "usable_bytes", "File data that fits with full redundancy once the placement is balanced.", 1},
+        {"available", "available_bytes", "File data that can still be written with full redundancy, as df shows it.", 1},
+        {"stranded", "stranded_bytes", "Disk space that cannot be used, because there is no space for the other replicas.", 1},
+        {"percent_full", "fill_ratio", "Part of the usable capacity that is in use, not counting the trash.", 100},
+    };
+
+    for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+        metrics_family(m, rows[i].name, METRIC_GAUGE, rows[i].help);
+        if (json_object_get(space, rows[i].key))
+            metrics_value(m, NO_LABELS, (double)json_u64(space, rows[i].key, 0) / rows[i].divisor);
+    }
+}
+
 static void files(struct metrics *m, const json_t *leader)
 {
     static const struct {
@@ -374,6 +393,7 @@ void metrics_cluster(struct metrics *m, const json_t *facts)
     syncs(m, status, stores);
     stores_by_leader(m, json_object_get(leader, "stores"));
     stores_by_themselves(m, stores);
+    capacity(m, json_object_get(leader, "capacity"));
     files(m, leader);
     snapshots(m, leader);
     backup(m, leader);

@@ -18,7 +18,7 @@ HEALTHY = {
     'store_unrepaired_chunks{node="1"}': (0, 0), 'store_damaged_blocks_total{node="1",result="found"}': (3, 0), SCRUBBED: (1, 300),
     'quotas_over{limit="hard"}': (0, 0), 'quotas_over{limit="soft"}': (1, 0), 'mount_errors_total{mount="a",op="read"}': (7, 0),
     OFFSET: (0.01, 0), 'clock_error_seconds{server="meta-1"}': (0.001, 0), 'backup_stale': (0, 0),
-    LATE: (0, 0),
+    LATE: (0, 0), 'fill_ratio': (0.7, 0),
 }
 HOUR, DAY = 3600, 86400
 STEP = 120  # seconds between samples
@@ -33,6 +33,9 @@ CASES = [
     ('TercetLeaderFlapping', HOUR, {'elections_total{member="1"}': (1, 1)}),
     ('TercetGroupsWithoutQuorum', HOUR, {'groups{state="unavailable"}': (4, 0)}),
     ('TercetStoreDown', HOUR, {'store_up{node="1"}': (0, 0)}),
+    ('TercetClusterFilling', HOUR, {'fill_ratio': (0.8, 0)}),
+    ('TercetClusterFilling', HOUR, {'fill_ratio': '0.6+0.0001x30'}),
+    (None, HOUR, {'fill_ratio': '0+0.001x30'}),  # the first copy into a new cluster
     ('TercetDiskFull', HOUR, {FREE: (500000, -1000)}),
     ('TercetDiskAlmostFull', HOUR, {FREE: (100, 0)}),  # no trend predicts a disk that has stopped filling because it is full
     ('TercetCorruptionFound', HOUR, {'store_damaged_blocks_total{node="1",result="found"}': (0, 1)}),
