@@ -60,6 +60,7 @@ struct explain {
         uint64_t waits;  /* ... that would have no quorum without it ... */
         uint64_t lost;   /* ... that would have no up-to-date copy at all */
         bool only;       /* It holds the only replica of some chunk. */
+        uint64_t stuck;  /* ... that no other node has the space to take over */
     } nodes[EXPLAIN_NODES_MAX];
     unsigned n_nodes;
     uint64_t waiting; /* chunks without a quorum now */

@@ -1,6 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "admin/copies.h"
 
+#include <string.h>
+
+#include "admin/documents.h"
+
 static struct explain_node *node_of(struct explain *e, uint64_t id)
 {
     for (unsigned i = 0; i < e->n_nodes; i++) {
@@ -31,11 +35,29 @@ static json_t *copy_of(struct explain *e, const struct copy_version *v, const js
     return o;
 }
 
+/* The free space of the nodes that could take another replica of the chunk. */
+static uint64_t spare_space(const struct explain *e, const struct chunk_copies *k)
+{
+    const json_t *s;
+    uint64_t sum = 0;
+    size_t i;
+
+    json_array_foreach(json_object_get(data_leader(&e->c.d), "stores"), i, s) {
+        bool spare = strcmp(json_text(s, "state", ""), "up") == 0 && strcmp(json_text(s, "admin", "in"), "in") == 0 &&
+                     !node_has_flag(s, "full") && !node_has_flag(s, "nearly_full") && !node_has_flag(s, "disk_error");
+
+        for (unsigned v = 0; v < k->n; v++)
+            spare = spare && k->stores[v]->store != strtoull(json_text(s, "store", ""), NULL, 16);
+        sum += spare ? json_u64(s, "free", 0) : 0;
+    }
+    return sum;
+}
+
 /* Per voter: without it, is there a quorum, is there a newest copy? */
 static void conclude(struct explain *e, const struct chunk_copies *k, const struct copy_version *v)
 {
     unsigned need = MAX(k->p->quorums.w, k->p->quorums.r), up = 0;
-    uint64_t be = 0, bs = 0;
+    uint64_t be = 0, bs = 0, spare = spare_space(e, k);
     bool ok[PG_VOTERS_MAX];
 
     for (unsigned i = 0; i < k->n; i++) {
@@ -54,6 +76,7 @@ static void conclude(struct explain *e, const struct chunk_copies *k, const stru
         for (unsigned o = 0; o < k->n; o++)
             others += o != i && ok[o] && v[o].epoch == be && v[o].seq == bs;
         x->chunks++;
+        x->stuck += spare <= json_u64(data_store_status(&e->c.d, k->stores[i]->store), "used", 0);
         x->waits += up - ok[i] < need;
         x->lost += others == 0;
         x->only = x->only || k->p->n == 1;
@@ -84,6 +107,8 @@ const char *explain_fate(const struct explain_node *x)
         return "the latest writes to some chunks would be unavailable until it returns, because no other replica is up to date";
     if (x->waits)
         return "reads and writes of some chunks would block until a node returns";
+    if (x->stuck)
+        return "the file would remain available, but may lack a replica until the node is replaced, because spare capacity is short";
     return "the file would remain available, and the missing replicas would be rebuilt";
 }
 
