@@ -4,7 +4,7 @@
  *                       ▲                                                 │
  *                       └─────────────────────────────────────────────────┘──► done
  *
- * Of a clone each step is done for each layer.
+ * Of a clone each step is done for each layer. If a READ finds that its group has moved, it is repeated with a new map.
  */
 #include "admin/copies.h"
 
@@ -23,6 +23,7 @@ struct copies_walk {
     uint64_t ids[PG_VOTERS_MAX];
     const char *endpoints[PG_VOTERS_MAX];
     int statuses[PG_VOTERS_MAX];
+    struct data fresh; /* while a new map is fetched */
     void (*done)(void *arg);
     void *arg;
 };
@@ -80,6 +81,40 @@ static void on_read(void *arg)
     data_scrub(&c->d, w->endpoints, w->ids, w->k.n, &w->report, DATA_TIMEOUT_MS, w->k.scrubs, w->statuses, on_chunk, w);
 }
 
+static void on_probed_again(void *arg)
+{
+    layer_read(arg);
+}
+
+static void on_new_map(void *arg)
+{
+    struct copies_walk *w = arg;
+    struct data *d = &w->c->d;
+
+    if (w->fresh.why || w->fresh.map->pg_count != d->map->pg_count || w->fresh.map->pgs[w->k.pg].epoch <= w->item.pg_epoch) {
+        data_fini(&w->fresh);
+        on_read(w);
+        return;
+    }
+    rpc_answers_fini(w->k.answers, w->k.n);
+    data_fini(d);
+    *d = w->fresh;
+    data_probe(d, true, on_probed_again, w);
+}
+
+static void on_answers(void *arg)
+{
+    struct copies_walk *w = arg;
+
+    for (unsigned i = 0; i < w->k.n; i++) {
+        if (copy_version_of(&w->k.answers[i]).status == -TC_E_STALE_EPOCH) {
+            data_open(w->c->d.env, &w->c->d.members, &w->fresh, on_new_map, w);
+            return;
+        }
+    }
+    on_read(w);
+}
+
 static void layer_read(struct copies_walk *w)
 {
     struct copies *c = w->c;
@@ -106,7 +141,7 @@ static void layer_read(struct copies_walk *w)
         w->ids[i] = k->stores[i]->store;
         w->endpoints[i] = k->stores[i]->endpoint;
     }
-    data_ask(d, w->endpoints, k->n, &req, k->answers, on_read, w);
+    data_ask(d, w->endpoints, k->n, &req, k->answers, on_answers, w);
 }
 
 static void on_sought(void *arg)
