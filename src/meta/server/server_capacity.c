@@ -118,7 +118,29 @@ struct placement_store *capacity_stores(struct meta_server *s, uint32_t *ret_n)
     return space.stores;
 }
 
-/* ---- statfs ---- */
+/* ---- stored and available bytes ---- */
+
+static bool has_leftovers(const struct meta_server *s)
+{
+    return s->lead->space.moved_at && env_now(s->env) - s->lead->space.moved_at < LEFTOVERS_NS;
+}
+
+/* After a move, the nodes' figures include former replicas. The metadata's count does not, but it also leaves out snapshots. */
+uint64_t capacity_stored(struct meta_server *s)
+{
+    struct space space = space_now(s);
+    uint64_t stored = space_outlook(&space, false).stored, inodes, blocks;
+    struct fsm_snapshot snapshot;
+
+    if (has_leftovers(s)) {
+        double lowest = fsm_snapshot_next(s->fsm, 0, &snapshot) ? (double)space_outlook(&space, true).stored : 0;
+
+        fsm_usage(s->fsm, &inodes, &blocks);
+        stored = (uint64_t)MIN((double)stored, MAX(lowest, (double)blocks * BLOCK_SIZE * space.cost));
+    }
+    space_fini(&space);
+    return stored;
+}
 
 void capacity_available(struct meta_server *s, uint64_t *ret_available, uint64_t *ret_writable)
 {
@@ -205,10 +227,9 @@ static void add_fill(struct meta_server *s, const struct space *space, const str
 
 void capacity_status(struct meta_server *s, json_t *doc)
 {
-    const struct lead *l = s->lead;
     json_t *capacity = json_object_get(doc, "capacity");
     struct space space = space_now(s);
-    bool moving = l->space.moved_at && env_now(s->env) - l->space.moved_at < LEFTOVERS_NS;
+    bool moving = has_leftovers(s);
     struct space_outlook o = space_outlook(&space, moving);
 
     for (uint32_t i = 0; i < space.n_stores; i++) {

@@ -11,5 +11,7 @@ struct meta_server;
 struct placement_store *capacity_stores(struct meta_server *s, uint32_t *ret_n);
 /* The bytes of files that can be written with full redundancy, and that can be written at all. */
 void capacity_available(struct meta_server *s, uint64_t *ret_available, uint64_t *ret_writable);
+/* An estimate of the space that one replica of all data takes, comparable with those sizes. */
+uint64_t capacity_stored(struct meta_server *s);
 /* Adds the usable space, and what would increase it, to `capacity` and `stores` of the status document @doc. */
 void capacity_status(struct meta_server *s, struct json_t *doc);

@@ -12,16 +12,15 @@
 
 #include "common/base/text.h"
 #include "common/base/units.h"
-#include "meta/fsm/placement.h"
+#include "meta/server/server_capacity.h"
 
 #define FILL_MAX 0.9 /* of the resulting capacity; the rest allows for uneven placement and for writes during the change */
 #define REDUNDANT 3u /* the lowest replication factor with which any one node can fail */
 
 struct survey {
-    struct placement_store *nodes; /* those that can take replicas; a node's capacity is its data plus its part of the free space */
+    struct placement_store *nodes; /* those that can take replicas */
     uint32_t n_nodes, zones;
-    uint32_t most;          /* the highest replication factor of any group */
-    double bytes_per_group; /* of one replica, on average */
+    uint32_t most; /* the highest replication factor of any group */
 };
 
 /* Why the node cannot copy replicas now, or NULL. */
@@ -36,15 +35,6 @@ static const char *node_obstacle(struct meta_server *s, const struct fsm_store *
     if (h->flags & STORE_DISK_ERROR)
         return "reports disk errors";
     return st->admin == STORE_DRAIN ? "is being drained" : st->admin == STORE_MAINTENANCE ? "is in maintenance" : NULL;
-}
-
-static uint64_t node_space(struct meta_server *s, const struct meta_store *h)
-{
-    uint32_t sharing = 1;
-
-    for (const struct meta_store *other = s->stores; other; other = other->hh.next)
-        sharing += other != h && h->disk && other->disk == h->disk && store_up(s, other->id);
-    return MAX(h->used + h->free / sharing, 1);
 }
 
 static void survey_add(struct survey *v, struct placement_store node)
@@ -62,26 +52,15 @@ static struct survey survey_take(struct meta_server *s)
 {
     uint32_t n;
     const struct fsm_store *st = fsm_stores(s->fsm, &n);
-    struct survey v = {.nodes = tc_calloc(n + 1, sizeof(*v.nodes))};
-    uint64_t used = 0, replicas = 0;
+    struct survey v = {.nodes = capacity_stores(s, &n)};
     const struct map_pg *pg;
 
     for (uint32_t i = 0; i < n; i++) {
-        const struct meta_store *h = store_find_health(s, st[i].store);
-
-        if (st[i].state == STORE_REPLACED || !store_up(s, st[i].store))
-            continue;
-        used += h->used;
-        if (!node_obstacle(s, &st[i]))
-            survey_add(&v, (struct placement_store){.store = st[i].store, .zone = st[i].zone, .endpoint = st[i].endpoint,
-                                                    .capacity = node_space(s, h)});
+        if (st[i].state != STORE_REPLACED && !node_obstacle(s, &st[i]))
+            survey_add(&v, v.nodes[i]);
     }
-    for (uint32_t i = 0; (pg = fsm_pg(s->fsm, i)); i++) {
+    for (uint32_t i = 0; (pg = fsm_pg(s->fsm, i)); i++)
         v.most = MAX(v.most, pg->quorums.n);
-        for (unsigned k = 0; k < pg->n; k++)
-            replicas += store_up(s, pg->voters[k]);
-    }
-    v.bytes_per_group = replicas ? (double)used / (double)replicas : 0;
     return v;
 }
 
@@ -148,7 +127,8 @@ static void check_zones(const struct survey *v, uint32_t n, json_t *refusals)
 /* The reply to a dry run. */
 static json_t *assess(struct meta_server *s, const struct survey *v, struct replication to)
 {
-    uint64_t data = (uint64_t)(v->bytes_per_group * fsm_genesis(s->fsm)->pg_count), added = 0, dropped = 0;
+    uint64_t data = capacity_stored(s), added = 0, dropped = 0;
+    double per_group = (double)data / fsm_genesis(s->fsm)->pg_count;
     uint64_t capacity = placement_capacity(v->nodes, v->n_nodes, to.n);
     json_t *refusals = json_array();
     const struct map_pg *pg;
@@ -167,8 +147,8 @@ static json_t *assess(struct meta_server *s, const struct survey *v, struct repl
                                                    "add disks or delete files", format_bytes(data, a), 100 * FILL_MAX,
                                                    format_bytes(capacity, b), to.n));
     }
-    return json_pack("{s:I,s:I,s:I,s:o,s:o}", "data_bytes", (json_int_t)data, "copy_bytes",
-                     (json_int_t)(v->bytes_per_group * (double)added), "delete_bytes", (json_int_t)(v->bytes_per_group * (double)dropped),
+    return json_pack("{s:I,s:I,s:I,s:o,s:o}", "data_bytes", (json_int_t)data, "copy_bytes", (json_int_t)(per_group * (double)added),
+                     "delete_bytes", (json_int_t)(per_group * (double)dropped),
                      "capacity_bytes", capacity ? json_integer((json_int_t)capacity) : json_null(), "refusals", refusals);
 }
 
@@ -297,7 +277,7 @@ void replication_status(struct meta_server *s, json_t *doc, json_t *problems)
     json_object_set_new(own, "pgs_left", json_integer(left + undersized));
     if (left && s->lead)
         status_changing(s, own, found, left);
-    else if (g->n < REDUNDANT)
+    else if (g->n < REDUNDANT && s->lead)
         status_advice(s, own, found);
     if (g->n == 1)
         report(problems, "warning", json_string("no redundancy: the replication factor is 1"),
