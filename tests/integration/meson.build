@@ -32,6 +32,7 @@ default_tests = [
   'events',
   'extremes',
   'nodes',
+  'replicas',
   'lost-disk',
   'scrub',
   'gone',
@@ -120,6 +121,8 @@ full_tests = [
   'relay limits',
   'relay first',
   'relay second',
+  'replicas hosts',
+  'replicas previous',
   'rollback first',
   'rollback second',
   'rollback previous',
@@ -191,7 +194,7 @@ ram_tests = [
   'locks', 'memory', 'meta-clocks', 'mirror', 'mirror-faults', 'mirror-remote', 'mount', 'mount-memory', 'outlive',
   'previous-trash', 'quota', 'quota-exact', 'replace', 'restore', 's3', 's3-clients', 'secrets', 'settings', 'shared-names',
   'shares', 'size-races', 'sleep', 'snapdir', 'snapshot-access', 'snapshot-restore', 'snapshots', 'stale', 'trash-restore',
-  'two-mounts', 'upgrade', 'usage', 'versions',
+  'two-mounts', 'upgrade', 'usage', 'versions', 'replicas',
 ]
 
 executable('client-driver', 'client-driver.c', dependencies: [client_dep])
