@@ -60,7 +60,7 @@ static void first_table(void)
 
     ck_assert_int_eq(placement_compute(disks, n_disks, replicas, PGS, voters), 0);
     for (size_t i = 0; i < PGS; i++) {
-        pgs[i] = (struct map_pg){.epoch = 1, .n = (uint8_t)replicas};
+        pgs[i] = (struct map_pg){.epoch = 1, .n = (uint8_t)replicas, .quorums.w = replicas / 2 + 1};
         memcpy(pgs[i].voters, voters + i * replicas, replicas * sizeof(*voters));
     }
 }
@@ -171,8 +171,7 @@ static struct space empty_space(struct space_node *nodes)
 {
     for (uint32_t i = 0; i < n_disks; i++)
         nodes[i] = (struct space_node){.total = disks[i].capacity, .free = disks[i].capacity};
-    return (struct space){.stores = disks, .nodes = nodes, .n_stores = n_disks, .n = replicas, .w = replicas / 2 + 1, .pgs = pgs,
-                          .pg_count = PGS};
+    return (struct space){.stores = disks, .nodes = nodes, .n_stores = n_disks, .n = replicas, .pgs = pgs, .pg_count = PGS};
 }
 
 /* Also checks that the suggested disks double the capacity. */

@@ -94,8 +94,9 @@ static void print_capacity(const json_t *capacity)
 
     if (!json_object_get(capacity, "usable"))
         return;
-    printf("  Capacity:          %s available of %s usable (%" PRIu64 "%% full)", format_bytes(json_u64(capacity, "available", 0), available),
-           format_bytes(json_u64(capacity, "usable", 0), size), json_u64(capacity, "percent_full", 0));
+    printf("  Capacity:          %s available of %s usable (%" PRIu64 "%% full)",
+           format_bytes(json_u64(capacity, "available", 0), available), format_bytes(json_u64(capacity, "usable", 0), size),
+           json_u64(capacity, "percent_full", 0));
     if (json_u64(capacity, "stranded", 0))
         printf("; %s of disk space is stranded", format_bytes(json_u64(capacity, "stranded", 0), size));
     putchar('\n');

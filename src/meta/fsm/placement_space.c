@@ -126,7 +126,7 @@ static double quorum_headroom(const struct space *s, const struct disk *disks, c
             sorted[at] = sorted[at - 1];
         sorted[at] = bytes;
     }
-    return sorted[s->w - 1];
+    return sorted[MAX(g->quorums.w, 1u) - 1];
 }
 
 void space_measure(struct space *s)

@@ -19,7 +19,7 @@ struct space_node {
 struct space {
     struct placement_store *stores; /* by ascending ID */
     struct space_node *nodes;       /* one for each of them */
-    uint32_t n_stores, n, w;
+    uint32_t n_stores, n;
     const struct map_pg *pgs;
     uint32_t pg_count; /* 0 before the first table */
     /* space_measure() sets the rest. */

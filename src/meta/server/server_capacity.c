@@ -18,7 +18,7 @@
 static struct space space_now(struct meta_server *s)
 {
     const struct genesis *g = fsm_genesis(s->fsm);
-    struct space space = {.n = g->n, .w = g->w, .pgs = fsm_pg(s->fsm, 0), .pg_count = fsm_has_table(s->fsm) ? g->pg_count : 0};
+    struct space space = {.n = g->n, .pgs = fsm_pg(s->fsm, 0), .pg_count = fsm_has_table(s->fsm) ? g->pg_count : 0};
     const struct fsm_store *st = fsm_stores(s->fsm, &space.n_stores);
 
     space.stores = tc_calloc(space.n_stores + 1, sizeof(*space.stores));
