@@ -1,8 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Scripted cases: the space of deleted data can be allocated at every moment until it shows as free (PROTOCOL 14.5). */
+/*
+ * Scripted cases: the space of deleted data can be allocated at every moment until it shows as free (PROTOCOL 14.5), and placement follows
+ * the usable space of the disks.
+ */
 #include <sys/stat.h>
 
 #include "client/inodes/inodes.h"
+#include "meta/fsm/fsm.h"
 #include "sim/nemesis.h"
 #include "sim/scene.h"
 
@@ -179,9 +183,39 @@ START_TEST(with_a_node_down)
 }
 END_TEST
 
+static uint64_t map_epoch(struct scene *s)
+{
+    return fsm_map_epoch(meta_server_fsm(cluster_leader(s->c)->server));
+}
+
+/* Neither a brief nor a moderate loss of space moves data, even under a new leader. A disk that stays full gives up all its groups. */
+START_TEST(weights_follow_lasting_changes)
+{
+    struct scene s = {.stores = 4, .faults = FAULT_FULL};
+    struct sim_disk *disk;
+    uint64_t epoch;
+
+    ck_assert(scene_start(&s, 0, NULL));
+    disk = sim_node_disk(s.c->stores[0].node);
+    epoch = map_epoch(&s);
+    sim_disk_others(disk, true);
+    scene_run(&s, 2000);
+    sim_disk_others(disk, false);
+    sim_disk_set_limit(disk, s.c->stores[0].disk_bytes / 5 * 4);
+    scene_run(&s, 10000);
+    member_kill(cluster_leader(s.c));
+    scene_run(&s, 10000);
+    ck_assert_uint_eq(map_epoch(&s), epoch);
+    sim_disk_others(disk, true);
+    scene_run(&s, 15000);
+    ck_assert(!cluster_store_holds(s.c, cluster_store_of(s.c, 1)));
+}
+END_TEST
+
 int main(void)
 {
-    const TTest *const tests[] = {deleted, truncated, expires_from_the_trash, beside_a_writer, with_a_new_leader, with_a_node_down};
+    const TTest *const tests[] = {deleted, truncated, expires_from_the_trash, beside_a_writer, with_a_new_leader, with_a_node_down,
+                                  weights_follow_lasting_changes};
 
     return cases_run("free space", tests, ARRAY_SIZE(tests));
 }

@@ -1,0 +1,30 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A simulated cluster that ages (life_main.c), and an operator who does only what `tercet status` suggests (life_operator.c). */
+#pragma once
+
+#include "admin/report.h"
+#include "sim/cluster.h"
+
+#define MIB (UINT64_C(1) << 20)
+
+struct life_story {
+    struct cluster *c;
+    struct sim_rng rng;
+    struct env *observer;
+    struct tool_members members;
+    unsigned servers;
+    unsigned server_of[STORES_MAX]; /* counted from 1 */
+    bool other_data[STORES_MAX];    /* Another program has filled this disk. */
+    unsigned actions;
+};
+
+void life_wait(struct life_story *l, uint64_t ms);
+uint64_t life_random_disk(struct life_story *l);
+/* A @server of 0 is a new one. */
+void life_add_disk(struct life_story *l, unsigned server, uint64_t bytes);
+void life_delete(struct life_story *l, uint64_t bytes);
+
+/* Returns what `tercet status --json` would print, with the leader's document added as `cluster`. The caller drops it. */
+json_t *life_status(struct life_story *l);
+/* Follows the suggestions until the verdict is HEALTHY, and fails the run if that takes too long or too many actions. */
+void life_follow_advice(struct life_story *l);

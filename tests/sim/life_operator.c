@@ -1,0 +1,188 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The operator reads the text of the suggested actions, picks one of the alternatives at random, and does no more than it asks for. They
+ * know nothing else, except which disks have failed and where another program has left data.
+ */
+#include <inttypes.h>
+#include <string.h>
+
+#include "admin/documents.h"
+#include "sim/life.h"
+
+#define LOOK_MS 5000
+#define AFTER_ACTION_MS 15000
+#define PATIENCE_NS (600 * NS_PER_S)
+#define ACTIONS_MAX 8u
+
+static bool answered;
+
+static void on_answers(void *arg TC_UNUSED)
+{
+    answered = true;
+}
+
+static bool is_answered(struct cluster *c TC_UNUSED)
+{
+    return answered;
+}
+
+/* Each simulated daemon has its own host, so the endpoints are rewritten to show the servers of the story. */
+static void name_servers(const struct life_story *l, json_t *leader)
+{
+    json_t *node;
+    size_t i;
+
+    json_array_foreach(json_object_get(leader, "stores"), i, node) {
+        unsigned id = (unsigned)json_u64(node, "node", 1);
+
+        json_object_set_new(node, "endpoint", json_sprintf("tcp://m%u:%u", l->server_of[id - 1], 7200 + id));
+    }
+}
+
+json_t *life_status(struct life_story *l)
+{
+    struct report r = {.m = &l->members, .problems = json_array()};
+    json_t *doc;
+
+    if (l->c->failed)
+        return NULL;
+    answered = false;
+    tool_status_start(l->observer, &l->members, 500, true, &r.s, on_answers, NULL);
+    if (!cluster_run(l->c, sim_now(l->c->s) + 10 * NS_PER_S, is_answered)) {
+        cluster_fail(l->c, "status does not return");
+        return NULL;
+    }
+    if (r.s.leader >= 0)
+        name_servers(l, r.s.docs[r.s.leader]);
+    report_conclude(&r);
+    doc = report_json(&r);
+    if (r.leader)
+        json_object_set(doc, "cluster", r.s.docs[r.s.leader]);
+    json_decref(r.problems);
+    tool_status_fini(&r.s);
+    return doc;
+}
+
+/* Returns the text that follows @words, or NULL. */
+static const char *after(const char *text, const char *words)
+{
+    const char *at = strstr(text, words);
+
+    return at ? at + strlen(words) : NULL;
+}
+
+static uint32_t number_after(const char *text, const char *words)
+{
+    const char *at = after(text, words);
+
+    return at ? (uint32_t)strtoul(at, NULL, 10) : 0;
+}
+
+static uint64_t read_size(const char **text)
+{
+    char *unit;
+    double value = strtod(*text, &unit);
+
+    *text = strchr(unit, 'B') + 1;
+    return (uint64_t)(value * (unit[1] == 'G' ? 0x1p30 : unit[1] == 'M' ? 0x1p20 : unit[1] == 'K' ? 0x1p10 : 1));
+}
+
+/* @list is, for example, "90.0 MiB to m1, 80.0 MiB to m2 and 70.0 MiB to m3". */
+static void add_disks(struct life_story *l, const char *list)
+{
+    bool new_servers = strstr(list, "new server") && sim_below(&l->rng, 2);
+
+    while (*list >= '0' && *list <= '9') {
+        uint64_t bytes = read_size(&list);
+        char *end;
+        unsigned server = (unsigned)strtoul(list + strlen(" to m"), &end, 10);
+
+        life_add_disk(l, new_servers ? 0 : server, bytes);
+        list = end + strspn(end, ", and");
+    }
+}
+
+/* Returns whether the problem asked for an action. */
+static bool act(struct life_story *l, const char *what, const char *advice)
+{
+    const char *disks = after(advice, " of at least "), *files = after(advice, "delete at least ");
+    uint32_t node = number_after(what, "storage node ");
+    struct store *s = &l->c->stores[node ? node - 1 : 0];
+    bool first = sim_below(&l->rng, 2);
+
+    if (strstr(advice, "remove any other data") && l->other_data[node - 1] && first) {
+        l->other_data[node - 1] = false;
+        sim_disk_others(sim_node_disk(s->node), false);
+    } else if (files && first) {
+        life_delete(l, read_size(&files));
+    } else if (disks) {
+        add_disks(l, disks);
+        life_wait(l, 3000);
+        if (strstr(advice, "run `tercet node drain "))
+            cluster_say(l->c, node, STORE_DRAIN);
+    } else if (strstr(advice, "on a server that has no storage node") || strstr(advice, "add a storage node")) {
+        life_add_disk(l, 0, life_random_disk(l));
+    } else if (strstr(advice, "`tercet node remove ") && first) {
+        cluster_say(l->c, node, STORE_REMOVE);
+    } else if (strstr(advice, "If its disk has failed, mount a new one") && s->down) {
+        s->down = false;
+        s->disk_bytes = life_random_disk(l);
+        store_boot(s);
+    } else if (strstr(advice, "If the disk is lost, run `tercet node replace ")) {
+        cluster_say(l->c, node, STORE_REPLACE);
+    } else {
+        return false;
+    }
+    cluster_log(l->c, "operator: %s: %s (alternative %d)", what, advice, first);
+    return true;
+}
+
+static bool act_on_first(struct life_story *l, const json_t *problems)
+{
+    const json_t *p;
+    size_t i;
+
+    json_array_foreach(problems, i, p) {
+        if (report_severity(p) > SEVERITY_INFO && act(l, json_text(p, "what", ""), json_text(p, "cure", "")))
+            return true;
+    }
+    return false;
+}
+
+static void log_status(struct life_story *l, const json_t *status)
+{
+    const json_t *item;
+    size_t i;
+
+    json_array_foreach(json_object_get(json_object_get(status, "cluster"), "stores"), i, item)
+        cluster_log(l->c, "status: node %" PRIu64 " %s used=%" PRIu64 " free=%" PRIu64 " usable=%" PRIu64 " pgs=%" PRIu64 "+%" PRIu64,
+                    json_u64(item, "node", 0), node_state(item), json_u64(item, "used", 0) / MIB, json_u64(item, "free", 0) / MIB,
+                    json_u64(item, "usable", 0) / MIB, json_u64(item, "pgs", 0), json_u64(item, "coming", 0));
+    json_array_foreach(json_object_get(status, "problems"), i, item) {
+        if (report_severity(item) > SEVERITY_INFO)
+            cluster_log(l->c, "status: %s: %s", json_text(item, "what", ""), json_text(item, "cure", ""));
+    }
+}
+
+void life_follow_advice(struct life_story *l)
+{
+    uint64_t until = sim_now(l->c->s) + PATIENCE_NS;
+    unsigned before = l->actions;
+
+    for (bool healthy = false; !healthy && !l->c->failed;) {
+        json_t *status;
+
+        life_wait(l, LOOK_MS);
+        status = life_status(l);
+        healthy = strcmp(json_text(status, "verdict", ""), "healthy") == 0;
+        if (sim_now(l->c->s) > until || l->actions > before + ACTIONS_MAX) {
+            log_status(l, status);
+            cluster_fail(l->c, "the cluster is not HEALTHY after %u actions", l->actions - before);
+        } else if (act_on_first(l, json_object_get(status, "problems"))) {
+            log_status(l, status);
+            l->actions++;
+            life_wait(l, AFTER_ACTION_MS);
+        }
+        json_decref(status);
+    }
+}
