@@ -518,6 +518,9 @@ def outage(page, c):
     c.daemons['storage-2'].kill()
     page.see('Degraded: 1 storage node is down', 'All files are available', 'systemctl status tercet-storage@2')
     assert page.texts('.figure.warning .value')[0] == '2 of 3 replicas' and page.texts('.badge.warning') == ['Degraded']
+    assert page.b.run("""const top = s => document.querySelector(s).offsetTop;
+        document.querySelector('.mark span').textContent = 'a-cluster-with-a-rather-long-name';
+        return Math.abs(top('.tools') - top('nav')) < 20"""), 'the header wraps'
     page.b.look(360)
     assert page.b.run(CUT) == []
     assert page.b.run("return [...document.querySelectorAll('code span')].every(word => word.getClientRects().length === 1)")
@@ -552,6 +555,14 @@ def backup(page, c):
     page.go('/', 'Last metadata backup: 20', 'on 3 storage nodes')
 
 
+def free_space(page, c):
+    """The four nodes share one disk, so a third of its space is usable at most."""
+    page.go('/', 'usable capacity')
+    value, unit = page.texts('.figure .value')[1].split()
+    disk = os.statvfs(c.data('storage-1'))
+    assert 0 < float(value.replace(',', '')) * 1024 ** 'BKMGT'.index(unit[0]) < disk.f_bavail * disk.f_frsize / 2, (value, unit)
+
+
 def main():
     if not installed():
         skip('chromium and chromedriver are not installed (Debian: chromium, chromium-driver)')
@@ -574,7 +585,7 @@ def main():
             page = Page(b, url)
             gateway = next(n for n in c.daemons if n.startswith('gateway'))
             for what, args in ((small, ()), (looks, ()), (keyboard, ()), (uploads, (c,)), (scripts, ()), (previews, ()), (replicas, ()),
-                               (backup, (c,)),
+                               (backup, (c,)), (free_space, (c,)),
                                (quiet, ()), (several, ()), (errors, ()), (large, (c,)), (snapshots, ()), (quotas, ()), (acts, ()),
                                (events, ()), (resumes, (c, gateway)), (login, (c,)), (confined, (c,)), (outage, (c,)),
                                (narrow_keys, (c,))):  # last, because the first gateway also takes up the narrower key

@@ -54,8 +54,9 @@ function withLeader(status, leader) {
     : `${percent(pgs.unavailable / pgs.total)} of the data cannot be read or written. Files can still be listed.`, {noData: true});
   if (leader.refuses_new) return {kind: 'error', badge: 'Full', title: 'Files cannot be created: the metadata servers are out of space',
     detail: 'Existing files can still be read and deleted.'};
-  if (full > leader.n - leader.w) return {kind: 'error', badge: 'Full', title: `Writes can fail: ${are(full, 'storage node', 'full')}`,
-    detail: 'Files can still be read and deleted.'};
+  if (pgs.full ?? full > leader.n - leader.w)
+    return {kind: 'error', badge: 'Full', title: `Writes can fail: ${are(full, 'storage node', 'full')}`,
+      detail: 'Files can still be read and deleted.'};
   if (count('error')) return {kind: 'error', badge: 'Errors', title: 'Some reads or writes may fail',
     detail: `${many(count('error'), 'error')} ${count('error') === 1 ? 'needs' : 'need'} your attention.`};
   if (shortOfReplicas(leader) || serversDown)
@@ -67,6 +68,8 @@ function withLeader(status, leader) {
     detail: available};
   if (status.tolerance.level === 'at_risk')
     return {kind: 'warning', badge: 'At risk', title: 'At risk: the failure of one machine could interrupt access', detail: available};
+  if (leader.capacity.to_relieve) return {kind: 'warning', badge: 'Filling',
+    title: `Available, but ${percent(leader.capacity.percent_full / 100)} full`, detail: `${available} Add disks or delete files soon.`};
   if (count('warning')) return {kind: 'warning', badge: 'Warning', title: `Available, with ${many(count('warning'), 'warning')}`,
     detail: available};
   if (status.verdict !== 'healthy') return {kind: 'ok', title: 'Available, but not redundant',

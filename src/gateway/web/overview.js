@@ -16,11 +16,11 @@ function problem(p) {
     node && h('a', {class: 'button quiet', href: `#/servers/${node[1]}`, 'aria-label': `Details of storage node ${node[1]}`}, 'Details'));
 }
 
-function freeSpace({total, free, used}) {
-  if (!total) return ['', DASH, 'No storage node is reporting'];
-  const low = free < total / 10 ? 'warning' : '';
-  return [low, size(free), bar(1 - free / total, `${percent(1 - free / total)} full`, low),
-    `of ${size(total)} raw capacity`, h('small', null, `Tercet uses ${size(used)}`)];
+function freeSpace({total, usable, available, stranded, percent_full: full, to_relieve: short}) {
+  if (!usable) return ['', DASH, total ? 'The leader does not report usable space yet' : 'No storage node is reporting'];
+  const low = short ? 'warning' : '';
+  return [low, size(available), bar(full / 100, `${percent(full / 100)} full`, low), `of ${size(usable)} usable capacity`,
+    h('small', null, `${size(total)} raw${stranded ? `, ${size(stranded)} stranded` : ''}`)];
 }
 
 function figures(leader, why) {
@@ -58,6 +58,11 @@ function mirrors({snapshots}) {
     state(m.late ? 'warning' : m.copied ? 'ok' : 'wait', m.copied ? `${duration(Math.max(m.lag_s, 1))} behind` : 'no complete copy yet')));
 }
 
+function copies(leader) {
+  const lines = [backup(leader), ...mirrors(leader)].filter(line => line);
+  return lines.length > 0 && h('section', {class: 'panel split'}, h('div', null, h('h2', null, 'Backups'), lines));
+}
+
 // Long-running operations and their progress.
 export function work(leader) {
   const list = nodesOf(leader).map(s => draining(s, leader)).filter(w => w);
@@ -81,8 +86,7 @@ export function overview({status, leader, error, health: {kind, title, detail, l
     status && (error ? figures(null, 'Unknown') : figures(leader, 'Unknown without a leader')),
     !error && activity(),
     status && !error && servers(status, leader),
-    leader && !error && backup(leader),
-    ...(leader && !error ? mirrors(leader) : []),
+    leader && !error && copies(leader),
     notes.length > 0 && h('section', null, h('h2', null, 'Notes'), h('ul', {class: 'problems panel'}, notes.map(problem))),
   ];
 }
