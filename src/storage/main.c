@@ -25,6 +25,8 @@
 
 _Static_assert(CONFIG_FAST_MAX < PLACE_BYTES, "the identity file holds the path of the fast device");
 
+#define FULL_RETRY_S 5 /* between attempts to start on a full disk */
+
 struct daemon {
     struct env *env;
     struct storage_server *server;
@@ -125,7 +127,7 @@ static int run(const struct cli *c, const struct config *config, uint32_t id)
     }
     if (daemon_make_parents(node->data, why, sizeof why) < 0)
         return cli_failed(c, "[storage.%u] %s", id, why);
-    cli_await_room(node->data);
+    cli_await_room_for(node->data, FULL_RETRY_S);
     r = cli_daemon_env(c, config, &d.env);
     if (r < 0)
         return cli_failed(c, "cannot start: %s", tc_strerror(r));
@@ -186,7 +188,7 @@ static int run(const struct cli *c, const struct config *config, uint32_t id)
     else if (d.err == -TC_E_DAMAGED)
         r = cli_again(c, "the index or journal is corrupt"); /* as an empty store: see server_aside.c */
     else if (d.err == -TC_E_AGAIN)
-        r = cli_again(c, "another disk was mounted over the data directory, or the fast device has changed");
+        r = cli_again(c, "the data directory has to be reopened");
     else if (d.err) {
         (void)cli_failed(c, "ended: %s", tc_strerror(d.err));
         r = cli_status_of(d.err);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* What the main() of every daemon shares: process limits, logging, and restarting itself. */
 #include <errno.h>
+#include <limits.h>
 #include <malloc.h>
 #include <signal.h>
 #include <stdlib.h>
@@ -89,12 +90,17 @@ int cli_again_with_room(const struct cli *c, const char *dir)
     return cli_again(c, "disk full");
 }
 
-void cli_await_room(const char *dir)
+void cli_await_room_for(const char *dir, unsigned seconds)
 {
     if (!getenv(ROOM_VARIABLE))
         return;
     (void)unsetenv(ROOM_VARIABLE);
     do
         (void)sleep(1);
-    while (!room(dir));
+    while (!room(dir) && --seconds > 0);
+}
+
+void cli_await_room(const char *dir)
+{
+    cli_await_room_for(dir, UINT_MAX);
 }
