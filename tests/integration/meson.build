@@ -133,6 +133,7 @@ full_tests = [
   'drill-servers retire',
   'drill-addresses one',
   'drill-addresses all',
+  'life',
   'drill-disks replace',
   'drill-disks corrupt',
   'drill-disks power',
