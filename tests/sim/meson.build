@@ -93,6 +93,8 @@ test('sim mounts', sim_exe, args: ['--runs=1', '--time=12', '--faults=mounts,kil
 test('sim restores', sim_exe, args: ['--restores', '--behind', '--runs=3', '--time=12'] + fewer, suite: 'sim', timeout: 300)
 test('sim restores and moves', sim_exe, args: ['--restores', '--runs=1', '--time=12', '--stores=5', '--faults=move,net,kill-store'],
   suite: ['sim', 'full'], timeout: 300)
+test('sim restores and replicas', sim_exe, args: ['--restores', '--runs=2', '--time=12', '--stores=5', '--faults=replicas,net,kill-store'],
+  suite: ['sim', 'full'], timeout: 300)
 test('sim lost disks', sim_exe, args: ['--runs=3', '--time=4', '--faults=all,erase'] + fewer, suite: 'sim', timeout: 300)
 
 # With a rule off some seed must fail, else the simulation proves nothing about it. The suite "rules" looks for seeds

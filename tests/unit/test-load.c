@@ -13,6 +13,7 @@
 
 static struct world old, new;
 static struct buf *stores_map; /* what they say at the next restore; NULL: nothing */
+static bool restarts;         /* The server restarts before the last entry of a load. */
 
 static struct wire_bin said(void)
 {
@@ -34,6 +35,7 @@ static void teardown(void)
     world_close(&old);
     world_close(&new);
     stores_map = buf_unref(stores_map);
+    restarts = false;
 }
 
 static int load(struct load_req *req, enum load_step step, const struct buf *rows)
@@ -74,6 +76,8 @@ static void restore(uint32_t level)
     kv_iter_free(it);
     ck_assert_ptr_nonnull(meta);
     ck_assert_int_eq(load(&req, LOAD_ROWS, rows), 0);
+    if (restarts)
+        world_reopen(&new);
     ck_assert_int_eq(load(&req, LOAD_END, meta), 0);
     ck_assert(!fsm_loading(new.f));
     buf_unref(rows);
@@ -357,6 +361,27 @@ START_TEST(recovered)
 }
 END_TEST
 
+START_TEST(restart_during_the_load)
+{
+    struct store_register_req node = {.store = 9, .start = 1, .node = 1, .endpoint = wire_str_of("tcp://s:1"), .empty = true};
+    uint32_t before, after;
+    uint64_t hash;
+
+    ck_assert_int_eq(world_apply(&old, CMD_STORE_REGISTER, &store_register_req_schema, &node), 0);
+    ck_assert_int_eq(w_get_x(&old, w_find(&old, "f42")), 0);
+    restore(LEVEL_NOW);
+    hash = fsm_state_hash(new.f);
+    world_close(&new);
+    world_open(&new, false);
+    restarts = true;
+    restore(LEVEL_NOW);
+    (void)fsm_stores(old.f, &before);
+    (void)fsm_stores(new.f, &after);
+    ck_assert_uint_eq(after, before);
+    ck_assert_uint_eq(fsm_state_hash(new.f), hash);
+}
+END_TEST
+
 int main(void)
 {
     Suite *s = suite_create("load");
@@ -376,6 +401,7 @@ int main(void)
     tcase_add_test(tc, words);
     tcase_add_test(tc, again_and_again);
     tcase_add_test(tc, recovered);
+    tcase_add_test(tc, restart_during_the_load);
     suite_add_tcase(s, tc);
     sr = srunner_create(s);
     srunner_run_all(sr, CK_ENV);

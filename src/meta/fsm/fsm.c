@@ -55,14 +55,9 @@ int fsm_open(struct kv *kv, struct fsm **ret_fsm)
 
 struct fsm *fsm_close(struct fsm *f)
 {
-    struct session *s, *tmp;
-
     if (!f)
         return NULL;
-    HASH_ITER (hh, f->sessions, s, tmp) {
-        HASH_DEL(f->sessions, s);
-        free(s);
-    }
+    session_unload(f);
     inode_cache_drop(f);
     cluster_unload(f);
     keys_close(f);

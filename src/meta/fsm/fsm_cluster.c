@@ -349,8 +349,10 @@ int cluster_load(struct fsm *f)
 
 int cluster_load_rows(struct fsm *f)
 {
-    int r = load_table(f, TAB_STORE, load_store);
+    int r;
 
+    f->n_stores = f->n_dead = 0; /* A server that restarted during a load has read some of them already. */
+    r = load_table(f, TAB_STORE, load_store);
     if (r == 0)
         r = load_table(f, TAB_PG, load_pg);
     if (r == 0)

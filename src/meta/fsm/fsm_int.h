@@ -513,6 +513,7 @@ void xattr_set(struct fsm *f, struct inode *in, struct wire_str name, struct wir
 /* ---- fsm_session.c --------------------------------------------------------------------------- */
 struct session *session_find(const struct fsm *f, uint64_t id);
 int session_load(struct fsm *f);
+void session_unload(struct fsm *f);
 void session_end(struct fsm *f, struct session *s, enum fsm_session_state state);
 int op_session_open(struct fsm *f, const struct session_open_req *req);
 void session_belongs(struct fsm *f, struct session *s); /* to who asks, if to nobody so far */

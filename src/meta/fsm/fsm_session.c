@@ -237,12 +237,24 @@ static int load_replies(struct fsm *f)
     return 0;
 }
 
+void session_unload(struct fsm *f)
+{
+    struct session *s, *tmp;
+
+    HASH_ITER (hh, f->sessions, s, tmp) {
+        HASH_DEL(f->sessions, s);
+        free(s);
+    }
+}
+
 int session_load(struct fsm *f)
 {
     struct row_bounds bounds;
     struct kv_iter *it;
-    int r = load_table(f, TAB_SESSION, load_session);
+    int r;
 
+    session_unload(f); /* A server that restarted during a load has read some of them already. */
+    r = load_table(f, TAB_SESSION, load_session);
     if (r == 0)
         r = load_replies(f);
     if (r < 0)
