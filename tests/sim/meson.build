@@ -59,6 +59,11 @@ sim_verdict = executable('sim-verdict', 'verdict_main.c', 'runs.c', link_with: c
 test('sim verdict', sim_verdict, args: ['--runs=20', '--time=5'] + fewer_varied, suite: 'sim', timeout: 600,
   env: {'ASAN_OPTIONS': 'detect_leaks=0:abort_on_error=1'})
 
+# A cluster fills up and has mishaps, and the advice of status must make it healthy again.
+sim_life = executable('sim-life', 'life_main.c', 'life_operator.c', 'runs.c', link_with: cluster_lib, include_directories: tests_inc,
+  dependencies: [sim_dep, meta_dep, storage_dep, client_dep, admin_dep])
+test('sim life', sim_life, args: ['--runs=6'] + fewer, suite: 'sim', timeout: 600, env: {'ASAN_OPTIONS': 'detect_leaks=0:abort_on_error=1'})
+
 # A few seeds in every test run; `sim --runs=N --seed=M` is the soak. The same seeds each time: a failure replays.
 foreach faults : ['none', 'all', 'net,kill-store,partition', 'kill-meta,pause,power', 'kill-client,partition,clock']
   test('sim ' + faults, sim_exe, args: [faults == 'all' ? '--runs=3' : '--runs=1', '--time=8', '--faults=' + faults] + fewer,
