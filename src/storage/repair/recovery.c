@@ -174,6 +174,25 @@ static void look_for_endangered(struct recovery *r)
     }
 }
 
+/*
+ * A nearly full node stops copying new groups, or the failure of one server could fill the others and so stop all writes. It continues
+ * for a disk that was replaced, whose data has nowhere else to go, and for a group that accepts no writes until it has grown.
+ */
+bool recovery_spares_space(const struct recovery *r, uint64_t pg, enum work_kind kind)
+{
+    const struct map_pg *g = &r->s->map->pgs[pg];
+    struct chunk_store_stats st;
+
+    if (kind != WORK_BACKFILL || map_is_c1(g, r->s->id.store) || g->n < g->quorums.w)
+        return false;
+    for (unsigned v = 0; v < g->n; v++) {
+        if (!map_store_there(r->s->map, g->voters[v]))
+            return false;
+    }
+    chunk_store_stats(r->s->cs, &st);
+    return st.free < st.total / 20; /* as for STORE_NEARLY_FULL */
+}
+
 void recovery_run(struct recovery *r)
 {
     struct storage_server *s = r->s;
@@ -189,7 +208,8 @@ void recovery_run(struct recovery *r)
             uint64_t pg = r->cursor++ % r->n_pgs;
             struct pg_state *p = &r->pgs[pg];
 
-            if (p->want != WORK_NONE && p->want != WORK_DIGEST && !p->running && now >= p->retry_at && urgency_of(p) >= urgency)
+            if (p->want != WORK_NONE && p->want != WORK_DIGEST && !p->running && now >= p->retry_at && urgency_of(p) >= urgency &&
+                !recovery_spares_space(r, pg, p->want))
                 group_start(r, pg, p->want);
         }
     }

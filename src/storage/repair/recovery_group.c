@@ -567,6 +567,8 @@ static void work_step(struct pg_work *w)
     case HEALING:
         if (w->r->s->map->pgs[w->pg].epoch != w->epoch && w->status == 0)
             w->status = -TC_E_STALE_EPOCH;
+        if (recovery_spares_space(w->r, w->pg, w->kind) && w->status == 0)
+            w->status = -TC_E_NOSPC;
         if (heal_more(w))
             return;
         if (w->status < 0 || !w->more) {

@@ -36,7 +36,7 @@ struct recovery {
     uint64_t paused;        /* No chunk is started before this time. */
     uint64_t probe_at;      /* the last turn that was given to a group without a quorum */
     uint64_t no_space_at;   /* when the disk was last seen full; 0 once the groups have been compared since */
-    bool tight;             /* The disk is nearly full. */
+    bool tight;             /* Free space is below store_tight_below(). */
     uint64_t looked;        /* when endangered groups were last looked for */
     struct pg_work *works;
     struct digest_round round; /* It is under way while it has groups. */
@@ -51,6 +51,7 @@ struct recovery {
 };
 
 /* recovery.c */
+bool recovery_spares_space(const struct recovery *r, uint64_t pg, enum work_kind kind); /* That work must wait for free space. */
 void recovery_run(struct recovery *r); /* starts whatever can start now */
 /* The group's work has ended and has been freed. */
 void recovery_group_done(struct recovery *r, uint64_t pg, uint64_t epoch, enum work_kind kind, int status);
