@@ -149,16 +149,21 @@ static uint32_t most_loaded(const struct planner *p, const bool *done)
     return best;
 }
 
-/* Returns the least loaded seat that is not @blocked, if a group of @from is better off there, and otherwise NOBODY. */
-static uint32_t recipient(const struct planner *p, uint32_t from, const bool *blocked)
+/* Puts the least loaded seats first. A move displaces only two of them, so an insertion sort takes linear time. */
+static void sort_takers(const struct planner *p, uint32_t *takers, uint32_t n)
 {
-    uint32_t best = NOBODY;
+    for (uint32_t i = 1; i < n; i++) {
+        uint32_t seat = takers[i], at = i;
 
-    for (uint32_t i = 0; i < p->t->n_stores; i++) {
-        if (role_of(p, i) == PLACEMENT_LIVE && !blocked[i] && (best == NOBODY || better(p, i, best)))
-            best = i;
+        for (; at > 0 && better(p, seat, takers[at - 1]); at--)
+            takers[at] = takers[at - 1];
+        takers[at] = seat;
     }
-    return best != NOBODY && load(p, best, 1) * TOLERANCE < load(p, from, 0) ? best : NOBODY;
+}
+
+static bool is_worth_moving(const struct planner *p, uint32_t from, uint32_t to)
+{
+    return load(p, to, 1) * TOLERANCE < load(p, from, 0);
 }
 
 static uint32_t groups_lacking(const struct planner *p)
@@ -175,26 +180,31 @@ static uint32_t groups_lacking(const struct planner *p)
 
 void planner_balance(struct planner *p)
 {
-    const size_t n = p->t->n_stores;
-    bool *blocked = tc_calloc(n * n + n + 1, sizeof(*blocked)), *done = blocked + n * n;
+    bool *done = tc_calloc(p->t->n_stores + 1, sizeof(*done));
+    uint32_t *takers = tc_calloc(p->t->n_stores + 1, sizeof(*takers)), n_takers = 0;
     struct search search = {0};
 
     for (uint32_t pg = 0; pg < p->t->pg_count; pg++) {
         if (!p->busy[pg])
             zone_mend(p, pg);
     }
-    for (uint32_t from; (from = most_loaded(p, done)) != NOBODY;) {
-        uint32_t to = recipient(p, from, &blocked[from * n]);
-
-        if (to == NOBODY) {
-            done[from] = true;
-        } else if (!p->budget) {
+    for (uint32_t i = 0; i < p->t->n_stores; i++) {
+        if (role_of(p, i) == PLACEMENT_LIVE)
+            takers[n_takers++] = i;
+    }
+    for (uint32_t from; n_takers && (from = most_loaded(p, done)) != NOBODY;) {
+        sort_takers(p, takers, n_takers);
+        if (!is_worth_moving(p, from, takers[0]))
+            break;
+        if (!p->budget) {
             p->plan->waiting += groups_lacking(p);
             break;
-        } else if (!shift_one(p, &search, from, to)) {
-            blocked[from * n + to] = true;
         }
+        done[from] = true;
+        for (uint32_t i = 0; done[from] && i < n_takers && is_worth_moving(p, from, takers[i]); i++)
+            done[from] = !shift_one(p, &search, from, takers[i]);
     }
     search_fini(&search, p->t->n_stores);
-    free(blocked);
+    free(takers);
+    free(done);
 }
