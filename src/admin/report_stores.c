@@ -86,7 +86,7 @@ static void check_store(struct report *r, const json_t *s)
     if (behind > 0 && !node_has_flag(s, "full")) { /* A full node is behind until it has space. */
         uint64_t groups = json_u64(s, "behind_groups", 0), chunks = node_chunks_behind(s);
 
-        cure = catch_up(r);
+        cure = node_has_flag(s, "nearly_full") ? tc_strdup("it may need more free space to finish") : catch_up(r);
         if (groups)
             report_problem(r, SEVERITY_WARNING, cure, "storage node %" PRIu64 " (%s) is catching up: %" PRIu64 " placement group%s left "
                            "to check, and %" PRIu64 " chunk%s known to be outdated", node, endpoint, groups, plural(groups), chunks,

@@ -3,6 +3,7 @@
  * Scripted cases: the space of deleted data can be allocated at every moment until it shows as free (PROTOCOL 14.5), and placement follows
  * the usable space of the disks.
  */
+#include <string.h>
 #include <sys/stat.h>
 
 #include "client/inodes/inodes.h"
@@ -212,10 +213,49 @@ START_TEST(weights_follow_lasting_changes)
 }
 END_TEST
 
+/* Appends s->n chunks to the scene's file. */
+static void appender(struct actor *a)
+{
+    static uint8_t data[CHUNK_SIZE / 4];
+    struct scene *s = a->arg;
+
+    memset(data, 1, sizeof data);
+    s->status = s->f ? 0 : make_file(a, LEN);
+    for (; s->n && s->status == 0; s->n--) {
+        s->status = a_write(a, s->f, data, sizeof data, ++s->done * CHUNK_SIZE, false);
+        if (s->status == 0)
+            s->status = a_fsync(a, s->f);
+    }
+    s->ended = true;
+}
+
+static void append(struct scene *s, uint64_t chunks)
+{
+    s->n = chunks;
+    s->ended = false;
+    actor_new(&s->c->clients[0], appender, s);
+    ck_assert(scene_wait(s, &s->ended, 60000));
+    ck_assert_msg(s->status == 0, "chunk %u: %s", (unsigned)s->done, tc_error_name(s->status));
+}
+
+/* Four nodes hold more than three can. When one fails, its rebuild must not take the space that applications need. */
+START_TEST(rebuild_leaves_space)
+{
+    struct scene s = {.stores = 4, .ttl_ms = 10000, .faults = FAULT_FULL};
+
+    ck_assert(scene_start(&s, 1, NULL));
+    append(&s, 780);
+    store_kill(&s.c->stores[0]);
+    scene_run(&s, 30000);
+    ck_assert(cluster_store_holds(s.c, cluster_store_of(s.c, 1)));
+    append(&s, 16);
+}
+END_TEST
+
 int main(void)
 {
     const TTest *const tests[] = {deleted, truncated, expires_from_the_trash, beside_a_writer, with_a_new_leader, with_a_node_down,
-                                  weights_follow_lasting_changes};
+                                  weights_follow_lasting_changes, rebuild_leaves_space};
 
     return cases_run("free space", tests, ARRAY_SIZE(tests));
 }
