@@ -133,7 +133,10 @@ static void print_node_action(FILE *f, const struct report *r, const json_t *s)
     uint64_t usable = json_u64(s, "usable", 0);
     char size[16];
 
-    if (!json_object_get(capacity_of(r), "usable") || strcmp(json_text(s, "state", ""), "down") == 0) {
+    if (node_has_flag(s, "fast_device_low")) {
+        fprintf(f, "free up space on that device, or run `tercet node fast %" PRIu64 " DIR` on its server with a larger one",
+                json_u64(s, "node", 0));
+    } else if (!json_object_get(capacity_of(r), "usable") || strcmp(json_text(s, "state", ""), "down") == 0) {
         fputs(GENERAL_ACTION, f);
     } else if (strcmp(json_text(s, "admin", ""), "drain") == 0) {
         fputs("complete its drain", f);
@@ -164,8 +167,8 @@ static void check_node(struct report *r, const json_t *s)
     print_node_action(a.f, r, s);
     if (full)
         fputs(fail ? "; until then, writes fail with ENOSPC" : "; writes continue on the other nodes", a.f);
-    report_problem(r, fail ? SEVERITY_ERROR : SEVERITY_WARNING, action_end(&a), "the disk of storage node %" PRIu64 " (%s) %s",
-                   json_u64(s, "node", 0), json_text(s, "endpoint", "?"),
+    report_problem(r, fail ? SEVERITY_ERROR : SEVERITY_WARNING, action_end(&a), "the %s of storage node %" PRIu64 " (%s) %s",
+                   node_has_flag(s, "fast_device_low") ? "fast device" : "disk", json_u64(s, "node", 0), json_text(s, "endpoint", "?"),
                    inodes ? (full ? "has no inodes left" : "has few inodes left") : (full ? "is full" : "is nearly full"));
     free(a.text);
 }

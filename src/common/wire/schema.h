@@ -1323,6 +1323,7 @@ enum store_flags {
     STORE_DISK_ERROR = 1 << 2,
     STORE_FEW_FILES = 1 << 3,   /* the disk runs out of files before it does of bytes */
     STORE_SYSTEM_DISK = 1 << 4, /* its directory is on the filesystem of / */
+    STORE_FAST_LIMITS = 1 << 5, /* The free space is that of its fast device, which is nearly full. */
 };
 
 #define GC_ITEM(F, S, L)                                                                       \

@@ -291,6 +291,8 @@ static json_t *store_flags_json(uint32_t flags)
         json_array_append_new(f, json_string("disk_error"));
     if (flags & STORE_FEW_FILES)
         json_array_append_new(f, json_string("few_files"));
+    if (flags & STORE_FAST_LIMITS)
+        json_array_append_new(f, json_string("fast_device_low"));
     if (flags & STORE_SYSTEM_DISK)
         json_array_append_new(f, json_string("system_disk"));
     return f;

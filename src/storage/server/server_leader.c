@@ -585,6 +585,8 @@ static void send_beat(struct storage_server *s)
         req.flags |= STORE_NEARLY_FULL;
     if (st.few_files)
         req.flags |= STORE_FEW_FILES;
+    if (st.fast_limits)
+        req.flags |= STORE_FAST_LIMITS | STORE_NEARLY_FULL;
     req.disk = st.disk;
     if (st.disk_error || s->failing)
         req.flags |= STORE_DISK_ERROR;
