@@ -93,7 +93,7 @@ static int verb_first(int argc, char **argv)
                                              "--since",  "--to",      "--id",         "--trash",   "--restore",
                                              "--bytes",  "--soft",    "--files",      "--soft-files", "--lost",  "--zone",
                                              "--every",  "--keep",    "--after",      "--ssh",     "--without", "--write",
-                                             "--read"};
+                                             "--read",   "--fast"};
     int i = 1;
     char *verb;
 

@@ -249,6 +249,18 @@ static void store_on_fatal(void *arg, int err, const char *why)
     s->not_needed = err == -TC_E_CONFIG && why && strstr(why, "move the files out");
 }
 
+/* In half of the runs of a swarm, a node's journal and index may move at each start. Damage and filling expect them in one directory. */
+static const char *fast_place(const struct cluster *c, struct env *env)
+{
+    static const char *const places[] = {NULL, "fast1", "fast2"};
+    const char *place;
+
+    if (!c->opt.swarm || c->opt.seed % 4 < 2 || (c->opt.faults & (FAULT_DAMAGE | FAULT_FULL)))
+        return NULL;
+    place = places[env_random(env) % ARRAY_SIZE(places)];
+    return place && vfs_make_dir(env_vfs(env), place) == 0 ? place : NULL;
+}
+
 void store_boot(struct store *s)
 {
     struct cluster *c = s->c;
@@ -277,6 +289,7 @@ void store_boot(struct store *s)
     env = server_env(c, s->node, cfg.dir, s->disk_bytes);
     if ((c->opt.faults & FAULT_SYNC) && vfs_unlink(env_vfs(env), "store/disk-error") == 0)
         cluster_log(c, "store %u: the disk is found to be sound", s->id);
+    cfg.fast = fast_place(c, env);
     r = storage_server_open(env, &cfg, &s->server);
     if (r) {
         s->server = NULL;

@@ -12,7 +12,7 @@ import threading
 
 import keys
 import library
-from cluster import Cluster, Daemon, Mount, program, wait_until
+from cluster import Cluster, Daemon, Mount, program, read, wait_until, write
 from model import ROOT
 from s3 import Client, S3Gateway, make_key
 from system import force_unmount, launch
@@ -41,6 +41,7 @@ class Rig(Cluster):
         self.redundant = True   # All data is known to have three replicas.
         self.clients = {}
         self.connections = {}   # of libtercet, by user
+        self.set_fast_device('fast1')
 
     def prepare(self):
         os.chmod(self.dir, 0o755)
@@ -52,6 +53,15 @@ class Rig(Cluster):
 
     def data(self, name):
         return os.path.join(self.disk if name.startswith('storage') else self.dir + '/data', name)
+
+    def set_fast_device(self, name):
+        """Node 1 moves its journal and index there at its next start. The directory is on the shared disk, and fills up with it."""
+        line = ''
+        if name != 'none':
+            os.makedirs(os.path.join(self.disk, name), exist_ok=True)
+            line = 'fast=%s/%s\n' % (self.disk, name)
+        write(self.conf + '.new', re.sub(r'(\[storage\.1]\n)(fast=.*\n)?', lambda head: head[1] + line, read(self.conf)))
+        os.rename(self.conf + '.new', self.conf)
 
     def boot(self):
         """Mount A uses the servers' key. Mount B and the gateway have client keys of their own."""

@@ -45,6 +45,14 @@ def change_replicas(run, factor, wait):
     run.rig.set_replicas(str(factor), *['--wait'] * wait)
 
 
+@step('faults', 0.4, device=['fast1', 'fast2', 'none'])
+def move_journal(run, device):
+    """The following steps run while node 1 moves its journal and index, and may kill it meanwhile."""
+    run.rig.inject('kill-storage-1', None, 0)
+    run.rig.set_fast_device(device)
+    run.rig.revive('storage')
+
+
 def unmount(run, mount):
     run.rig.settle()
     for slot in [slot for slot, handle in run.handles.items() if handle.mount == mount]:
