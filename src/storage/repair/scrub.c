@@ -495,7 +495,7 @@ static void report(struct request *q)
     const struct walk *w = &c->walk;
     const struct scrub_req *req = &q->u.scrub;
     char verified[CHUNKS_MAX * 24] = "";
-    struct aside aside = aside_keeper_now(s->aside);
+    struct aside aside = server_quarantined(s);
     uint64_t found, repaired;
     struct status_res res;
     size_t at = 0;
@@ -613,7 +613,7 @@ void handle_scrub(struct request *q)
         recovery_cut_off(s); /* as after one: it may have missed writes */
         break;
     case SCRUB_CLEAN:
-        aside_keeper_clean(s->aside);
+        server_clean(s);
         break;
     default:
         break;
