@@ -2,7 +2,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """Measures the peak resident memory of every process of a cluster that holds many small files.
 
-  tools/bench-memory [--files N] [--size BYTES] [--xattr BYTES] [--memory-max MIB] [--client-memory-max MIB] [--phases A,B] [--data DIR]
+  tools/bench-memory [--files N] [--size BYTES] [--xattr BYTES] [--chunks N] [--writers N] [--no-keys] [--metadata-servers N]
+                     [--memory-max MIB] [--client-memory-max MIB] [--phases A,B] [--data DIR]
 
 The benchmark starts three metadata servers, three storage nodes and a mount in DIR ($TMPDIR or /tmp by default), configured as
 `tercet init` configures them. It always creates the files, and then runs these phases:
@@ -14,6 +15,8 @@ The benchmark starts three metadata servers, three storage nodes and a mount in 
   scrub     runs `tercet scrub`
   delete    deletes all files into the trash
   purge     empties the trash and waits until the storage nodes have freed the space
+  bursts    writes a few bytes into each of --chunks chunks of sparse files. To the storage nodes these are small files that arrive in
+            full batches, which creating files achieves only on a fast and idle machine.
 
 After each phase it prints the peak resident memory (VmHWM) of each process during that phase, in MiB, and the CPU time that all of
 them used. A peak above the configured limit is marked with "!" and makes the exit status 1.
@@ -33,7 +36,7 @@ from typing import Any
 from harness import cl, cpu_seconds, memory_mib
 
 FILES_PER_DIRECTORY = 1000
-WRITERS = 4
+CHUNKS_PER_BURST = 1024
 DEFAULT_LIMITS_MIB = {'memory_max': 512, 'client_memory_max': 256}
 
 
@@ -56,8 +59,9 @@ def fill_directory(path: str, files: int, size: int, xattr: int) -> None:
 
 
 class Benchmark:
-    def __init__(self, cluster: cl.Cluster, files: int, size: int, xattr: int, limits: dict[str, int]) -> None:
+    def __init__(self, cluster: cl.Cluster, files: int, size: int, xattr: int, chunks: int, writers: int, limits: dict[str, int]) -> None:
         self.cluster, self.files, self.size, self.xattr, self.limits = cluster, files, size, xattr, limits
+        self.chunks, self.writers = chunks, writers
         self.mount = cluster.start().mount()
         self.top = os.path.join(self.mount.path, 'tree')
         self.patience = 600 + files / 50  # seconds; only a cluster that is stuck takes so long
@@ -124,13 +128,13 @@ class Benchmark:
         os.makedirs(self.cluster.data(name))
 
     def fill_directories(self, writer: int) -> None:
-        for first in range(writer * FILES_PER_DIRECTORY, self.files, WRITERS * FILES_PER_DIRECTORY):
+        for first in range(writer * FILES_PER_DIRECTORY, self.files, self.writers * FILES_PER_DIRECTORY):
             path = f'{self.top}/dir-{first // FILES_PER_DIRECTORY:05}'
             fill_directory(path, min(FILES_PER_DIRECTORY, self.files - first), self.size, self.xattr)
 
     def create(self) -> None:
         os.mkdir(self.top)
-        writers = [multiprocessing.Process(target=self.fill_directories, args=(i,), daemon=True) for i in range(WRITERS)]
+        writers = [multiprocessing.Process(target=self.fill_directories, args=(i,), daemon=True) for i in range(self.writers)]
         for writer in writers:
             writer.start()
         for writer in writers:
@@ -178,8 +182,15 @@ class Benchmark:
         self.cluster.tercet('trash', 'empty', self.mount.path, timeout=self.patience)
         self.wait_for_replicas(0)
 
+    def bursts(self) -> None:
+        for first in range(0, self.chunks, CHUNKS_PER_BURST):
+            with open(f'{self.mount.path}/sparse-{first}', 'wb', buffering=0) as f:
+                for chunk in range(min(CHUNKS_PER_BURST, self.chunks - first)):
+                    os.pwrite(f.fileno(), os.urandom(300), chunk << 20)
+                os.fsync(f.fileno())
 
-PHASES = ['find', 'rebuild', 'restart', 'snapshot', 'scrub', 'delete', 'purge']
+
+PHASES = ['find', 'rebuild', 'restart', 'snapshot', 'scrub', 'delete', 'purge', 'bursts']
 
 
 def main() -> int:
@@ -187,6 +198,10 @@ def main() -> int:
     parser.add_argument('--files', type=int, default=300000, help='number of files (default: %(default)s)')
     parser.add_argument('--size', type=int, default=300, help='bytes in each file, at most 1 MiB (default: %(default)s)')
     parser.add_argument('--xattr', type=int, default=0, metavar='BYTES', help='give each file an extended attribute of this size')
+    parser.add_argument('--chunks', type=int, default=300000, help='chunks that the phase bursts writes (default: %(default)s)')
+    parser.add_argument('--writers', type=int, default=4, help='processes that create the files (default: %(default)s)')
+    parser.add_argument('--no-keys', action='store_true', help='run without encryption, as tools/quickstart does')
+    parser.add_argument('--metadata-servers', type=int, choices=(1, 3), default=3, help='one saves CPU time (default: %(default)s)')
     parser.add_argument('--memory-max', type=int, metavar='MIB', help='limit of each server, instead of the default')
     parser.add_argument('--client-memory-max', type=int, metavar='MIB', help='limit of the mount, instead of the default')
     parser.add_argument('--phases', default=','.join(PHASES), help='phases to run after the files are created (default: all)')
@@ -195,14 +210,17 @@ def main() -> int:
     phases = [phase for phase in args.phases.split(',') if phase]
     if not set(phases) <= set(PHASES) or ('purge' in phases and 'delete' not in phases):
         parser.error(f'--phases takes some of {",".join(PHASES)}; purge needs delete')
-    if args.files < 1 or not 1 <= args.size <= 1 << 20 or not 0 <= args.xattr <= 1 << 16:
-        parser.error('--files must be positive, --size between 1 and 1048576, and --xattr at most 65536')
+    if 'snapshot' in phases and args.metadata_servers == 1:
+        parser.error('the phase snapshot needs three metadata servers; leave it out of --phases')
+    if min(args.files, args.chunks, args.writers) < 1 or not 1 <= args.size <= 1 << 20 or not 0 <= args.xattr <= 1 << 16:
+        parser.error('--files, --chunks and --writers must be positive, --size between 1 and 1048576, and --xattr at most 65536')
     cl.need_fuse()
     signal.signal(signal.SIGTERM, lambda *_: sys.exit('bench-memory: terminated'))  # removes the cluster on the way out
     tempfile.tempdir = args.data
     chosen = {key: getattr(args, key) for key in DEFAULT_LIMITS_MIB if getattr(args, key)}
-    with cl.Cluster(extra_conf='[limits]\n' + ''.join(f'{key}={mib}M\n' for key, mib in chosen.items())) as cluster:
-        benchmark = Benchmark(cluster, args.files, args.size, args.xattr, {**DEFAULT_LIMITS_MIB, **chosen})
+    limits = '[limits]\n' + ''.join(f'{key}={mib}M\n' for key, mib in chosen.items())
+    with cl.Cluster(args.metadata_servers, extra_conf=limits, keys=not args.no_keys) as cluster:
+        benchmark = Benchmark(cluster, args.files, args.size, args.xattr, args.chunks, args.writers, {**DEFAULT_LIMITS_MIB, **chosen})
         benchmark.print_heading()
         for phase in ['create', *(phase for phase in PHASES if phase in phases)]:
             benchmark.measure(phase, getattr(benchmark, phase))
