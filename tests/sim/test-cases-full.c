@@ -447,11 +447,10 @@ static void deleting_frees_space(unsigned nodes, unsigned full_nodes, bool metad
         sim_disk_others(node_disk(&t, i), true);
     for (unsigned i = 0; i < 3; i++)
         fill(&t.s, i, metadata_too);
-    settle(&t);
     before = sim_disk_used(node_disk(&t, 0));
+    scene_run(&t.s, 2000);
     (void)with_files(&t, delete_files, 0, 12);
-    for (unsigned i = 0; i < (nodes > 3 ? 4 : 1); i++) /* A node whose groups have moved elsewhere keeps their data for 30 s. */
-        settle(&t);
+    settle(&t);
     ck_assert_uint_le(sim_disk_used(node_disk(&t, 0)), before - (8u << 20) * 3 / nodes);
 }
 
