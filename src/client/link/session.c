@@ -449,10 +449,13 @@ static void map_done(struct rpc *r, int status, const void *res)
 {
     struct link *l = r->link;
     bool had_table = l->map->pgs;
+    uint64_t before = l->map->epoch;
 
     l->map_getting = false;
     if (status == 0)
         map_take(l, res);
+    if (l->map->epoch > before) /* While groups are moving, one map follows another, so the next look may come sooner. */
+        l->map_asked -= MIN(l->map_asked, MAP_LOOK_NS - MAP_RETRY_NS);
     /* A new cluster raises its feature level just before it makes its first placement table, and only a keepalive reports the level. */
     if (!had_table && l->map->pgs && l->state == SESSION_VALID && l->session_map_epoch < l->map->epoch)
         keepalive_send(l, false);
