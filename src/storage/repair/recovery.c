@@ -27,6 +27,7 @@
 #define ROUTINE_ATTEMPTS 10 /* a periodic comparison that fails this often is reported as a backlog */
 #define LOOK_NS (250 * NS_PER_MS)
 #define PROBE_NS (10 * NS_PER_MS) /* groups without a quorum take turns: retrying thousands twice a second would keep a CPU busy */
+#define SHED_PLACES 16 /* beyond PGS_AT_ONCE, which long backfills may all occupy */
 #define DROP_AFTER_NS (30 * NS_PER_S)
 #define NO_SPACE_PROBE_NS (200 * NS_PER_MS) /* Groups take turns on a full disk, where most of what they fetch is refused. */
 #define SPACE_BACK_NS (3 * NS_PER_S) /* The other replicas get this long to finish the same trims, or their garbage would be copied back. */
@@ -48,6 +49,8 @@ static void want(struct recovery *r, uint64_t pg, enum work_kind kind)
     r->n_fill -= fills(p->want);
     r->n_digest += kind == WORK_DIGEST;
     r->n_digest -= p->want == WORK_DIGEST;
+    r->n_shed += kind == WORK_SHED;
+    r->n_shed -= p->want == WORK_SHED;
     r->n_drop += kind == WORK_DROP;
     r->n_drop -= p->want == WORK_DROP;
     if (kind == WORK_DROP && p->want != WORK_DROP)
@@ -203,6 +206,11 @@ void recovery_run(struct recovery *r)
     groups_resume(r);
     if (r->n_digest && !r->round.groups)
         round_start(r);
+    /* This node refuses a group's writes until it has shed, and a growing set may have no write quorum without it (PROTOCOL 6.9). */
+    for (uint32_t pg = 0; r->n_shed && pg < r->n_pgs && r->n_running < PGS_AT_ONCE + SHED_PLACES; pg++) {
+        if (r->pgs[pg].want == WORK_SHED && !r->pgs[pg].running && now >= r->pgs[pg].retry_at)
+            group_start(r, pg, WORK_SHED);
+    }
     for (int urgency = r->n_fill ? 2 : 0; urgency >= 0; urgency--) {
         for (uint32_t looked = 0; looked < r->n_pgs && r->n_running < PGS_AT_ONCE && r->n_want > r->n_digest; looked++) {
             uint64_t pg = r->cursor++ % r->n_pgs;

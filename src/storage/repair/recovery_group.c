@@ -510,7 +510,8 @@ static bool heal_more(struct pg_work *w)
     struct recovery *r = w->r;
     struct storage_server *s = r->s;
 
-    while (w->next_due && heal_turn(r) && w->status == 0) {
+    /* Writes may be waiting for a shed, so it always has one turn. */
+    while (w->next_due && (heal_turn(r) || (w->kind == WORK_SHED && !w->healing)) && w->status == 0) {
         struct due *d = w->next_due;
 
         w->next_due = d->hh.next;
@@ -677,7 +678,7 @@ void groups_resume(struct recovery *r)
     struct pg_work *w;
 
     DL_FOREACH(r->works, w) {
-        if (w->state == HEALING && w->next_due && heal_turn(r))
+        if (w->state == HEALING && w->next_due && (heal_turn(r) || r->s->map->pgs[w->pg].epoch != w->epoch))
             env_defer(r->s->env, &w->task);
     }
 }

@@ -29,6 +29,7 @@ struct recovery {
     uint32_t n_pgs, n_running, cursor, ready_cursor;
     uint64_t n_want, n_due; /* groups to look at, and chunks known to be due */
     uint64_t n_digest;      /* of n_want */
+    uint64_t n_shed;        /* of n_want */
     uint64_t n_drop;        /* of n_want */
     uint64_t n_fill;        /* of n_want: groups that this node is joining */
     uint32_t healing;       /* chunks and batches under way */
