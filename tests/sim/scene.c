@@ -35,7 +35,7 @@ struct cluster *scene_start(struct scene *s, unsigned clients, const uint64_t of
 {
     struct cluster_options opt = {.seed = s->seed ? s->seed : 7, .n_meta = s->metas ? s->metas : 3,
                                   .n_store = s->stores ? s->stores : 3, .n_client = clients, .n = 3, .w = 2, .r = 2,
-                                  .pg_count = 16, .ttl_ms = s->ttl_ms ? s->ttl_ms : 2000,
+                                  .pg_count = s->pgs ? s->pgs : 16, .ttl_ms = s->ttl_ms ? s->ttl_ms : 2000,
                                   .faults = s->faults, .keep_entries = s->keep_entries, .backup_ms = s->backup_ms, .behind = s->behind,
                                   .snapshots = s->snapshots, .level = s->level, .trash = s->trash, .keys = s->keys, .kernel = s->kernel};
 

@@ -29,6 +29,7 @@ struct scene {
     uint64_t ttl_ms; /* of sessions; 0: 2000 */
     unsigned metas;  /* 0: 3 */
     unsigned stores; /* 0: 3 */
+    unsigned pgs;    /* 0: 16 */
     uint32_t faults; /* what these need is there (spare members, another cluster); none happens by itself */
     unsigned keep_entries;
     bool behind; /* names are written behind */

@@ -6,7 +6,8 @@
  * a reader rely on the one node that missed a write.
  */
 #include <limits.h>
-#include <string.h>
+#include <stdio.h>
+#include <stdlib.h>
 
 #include "common/wire/digests.h"
 #include "meta/fsm/fsm_replication.h"
@@ -39,10 +40,20 @@ static bool accepted(struct scene *s, struct replication to)
     return replication_equal(fsm_replication(state(s)), to);
 }
 
+/* A group that was converted while a node was down may still have to grow. */
+static bool is_complete(struct scene *s, struct replication to)
+{
+    for (uint32_t i = 0; i < s->c->opt.pg_count; i++) {
+        if (fsm_pg(state(s), i)->n != to.n)
+            return false;
+    }
+    return !fsm_unconverted(state(s));
+}
+
 static void await_change(struct scene *s, struct replication to)
 {
     s->holds[HOLD_COPIES].times = 0;
-    for (unsigned i = 0; i < 300 && fsm_unconverted(state(s)); i++)
+    for (unsigned i = 0; i < 1200 && !is_complete(s, to); i++)
         scene_run(s, 100);
     for (uint32_t i = 0; i < s->c->opt.pg_count; i++) {
         ck_assert_uint_eq(fsm_pg(state(s), i)->n, to.n);
@@ -317,11 +328,69 @@ START_TEST(new_replicas_fail)
 }
 END_TEST
 
+/* ---- stalls, in simulated time ---- */
+
+/* Keeps the duration of its slowest synced write in s->n. */
+static void steady_writer(struct actor *a)
+{
+    struct scene *s = a->arg;
+
+    for (uint64_t i = 0; s->status == 0; i++) {
+        uint64_t began = sim_now(s->c->s);
+
+        s->status = a_write(a, s->f, &i, sizeof i, i % 64 * CHUNK_SIZE, false);
+        s->status = s->status ? s->status : a_fsync(a, s->f);
+        s->n = MAX(s->n, sim_now(s->c->s) - began);
+        s->done++;
+        actor_sleep(a, 20 * NS_PER_MS);
+    }
+}
+
+static void expect_stall_below(struct scene *s, uint64_t ms)
+{
+    uint64_t done = s->done;
+
+    scene_run(s, ms);
+    printf("# longest stall: %u ms\n", (unsigned)(s->n / NS_PER_MS));
+    (void)fflush(stdout);
+    ck_assert_int_eq(s->status, 0);
+    ck_assert_uint_gt(s->done, done);
+    ck_assert_uint_lt(s->n, ms * NS_PER_MS);
+    s->n = 0;
+}
+
+/* TC_PGS sets the number of placement groups. */
+START_TEST(writes_continue)
+{
+    struct scene s = {.stores = 5, .pgs = getenv("TC_PGS") ? (unsigned)strtoul(getenv("TC_PGS"), NULL, 10) : 64};
+
+    start_with_file(&s, ONE);
+    launch(&s, WRITER, steady_writer);
+    change(&s, THREE);
+    expect_stall_below(&s, 2000);
+    for (unsigned i = 0; i < 2; i++) {
+        struct member *leader = cluster_leader(s.c);
+
+        s.holds[HOLD_COPIES] = (struct hold){.type = MSG_MANIFEST, .kind = WIRE_REQUEST, .ns = NS_PER_S, .times = UINT_MAX};
+        ck_assert(accepted(&s, i ? THREE : FIVE));
+        member_kill(leader);
+        store_kill(&s.c->stores[i]);
+        s.holds[HOLD_COPIES].times = 0;
+        scene_run(&s, 4000);
+        member_boot(leader);
+        store_boot(&s.c->stores[i]);
+        await_change(&s, i ? THREE : FIVE);
+        expect_stall_below(&s, 2000);
+    }
+    finish(&s);
+}
+END_TEST
+
 int main(void)
 {
     const TTest *const tests[] = {lagging_replica_copies, both_quorums_until_reversed, read_across_the_change,
                                   size_recovery_across_the_change, dump_from_before, server_from_before, needs_a_zone_for_each_replica,
-                                  new_replicas_fail};
+                                  new_replicas_fail, writes_continue};
 
     return cases_run("replicas", tests, ARRAY_SIZE(tests));
 }
