@@ -154,8 +154,14 @@ def moves(c, count='12'):
 
 def full(c):
     def fill():
-        for i in range(4000):
+        for i in range(len(os.listdir(c.top + '/small')), 4000):
             write('%s/small/%d' % (c.top, i), os.urandom(60000))
+
+    def is_full():
+        """A compaction can take the last of the space for a moment."""
+        assert fails_with(errno.ENOSPC, fill)
+        said = c.tercet('status', check=False).stdout
+        return 'the fast device of storage node 1' in said and 'tercet node fast 1 DIR' in said and shutil.disk_usage(c.top).free < 16 * MIB
 
     c.make_ext4(c.ssd, '160M')
     c.make_ext4(c.disk, '1G')
@@ -163,9 +169,8 @@ def full(c):
     assert shutil.disk_usage(c.top).free > 700 * MIB
     write(c.top + '/large', os.urandom(MIB) * 170)
     os.mkdir(c.top + '/small')
-    assert fails_with(errno.ENOSPC, fill)
+    wait_until('the node stays full', is_full, 300)
     assert len(os.listdir(c.top + '/small')) > 500
-    wait_until('df shows that the node is full', lambda: shutil.disk_usage(c.top).free < 16 * MIB)
     c.node.kill()
     c.start_node()
     c.verify()
