@@ -52,3 +52,9 @@ static inline uint64_t store_tight_below(uint64_t capacity)
 {
     return MAX(capacity / 20, MIN(UINT64_C(512) << 20, capacity / 4));
 }
+
+/* With less free space, including the reserve, the space of deleted index rows is reclaimed at once. */
+static inline uint64_t store_reclaim_below(uint64_t capacity)
+{
+    return 2 * store_tight_below(capacity);
+}

@@ -190,6 +190,12 @@ int kv_check(struct kv *kv)
     return kv->ops->check ? kv->ops->check(kv) : 0;
 }
 
+void kv_reclaim(struct kv *kv)
+{
+    if (kv->ops->reclaim)
+        kv->ops->reclaim(kv);
+}
+
 void kv_stats(struct kv *kv, struct kv_stats *ret)
 {
     kv->ops->stats(kv, ret);

@@ -108,6 +108,8 @@ TC_MUST_CHECK int kv_flush(struct kv *kv);
 
 /* Read all of it as it is on disk. 0, DAMAGED, or the error that kept it from being read. Blocking: run it in a job. */
 TC_MUST_CHECK int kv_check(struct kv *kv);
+/* Reclaims the space of deleted rows if a flush had to postpone that. Blocking, and never during a flush; call it regularly. */
+void kv_reclaim(struct kv *kv);
 
 /* Approximate bytes on disk, in memory, and of what was written and is not on disk yet. From the owner's loop; cheap. */
 struct kv_stats {

@@ -31,6 +31,7 @@ struct kv_ops {
     struct kv_snapshot *(*snapshot_new)(struct kv *kv);
     void (*snapshot_free)(struct kv *kv, struct kv_snapshot *s);
     int (*flush)(struct kv *kv);
+    void (*reclaim)(struct kv *kv); /* may be NULL */
     int (*check)(struct kv *kv); /* may be NULL */
     void (*stats)(struct kv *kv, struct kv_stats *ret);
 };

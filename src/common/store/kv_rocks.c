@@ -20,6 +20,7 @@
 #include <rocksdb/c.h>
 
 #include "common/base/log.h"
+#include "common/env/vfs_tree.h"
 #include "common/store/ballast.h"
 #include "common/store/kv_impl.h"
 
@@ -34,6 +35,7 @@ enum { BUFFERS = 4, CACHE_SHARD_BITS = 4, OPEN_FILES_MAX = 256, ERROR_TEXT_MAX =
 #define STOP_FILES "120"
 #define SLOWDOWN_SOON 20
 #define COMPACT_FILES 4 /* in level 0, at which RocksDB would begin a compaction */
+#define RECLAIM_ROUNDS 8 /* Each moves the deletions down one level. A snapshot can keep them for ever, hence the limit. */
 #define FORMAT_TEXT "tercet kv "
 #define FORMAT_LINE FORMAT_TEXT "1\n"
 
@@ -48,6 +50,8 @@ struct kv_rocks {
     char *path;
     struct vfs *vfs;
     bool read_only;
+    bool postponed; /* compact_by_room() has to look again after the compaction that is running */
+    unsigned rounds; /* of compaction that may still be started for the rows that were deleted */
     enum compaction compacts;
     _Atomic uint64_t removed; /* rows, since it was told to last */
     rocksdb_t *db;
@@ -321,15 +325,64 @@ static int level0_files(struct kv_rocks *k)
     return n;
 }
 
+static uint64_t compaction_needs(uint64_t tables)
+{
+    return MIN(tables, COMPACT_NEEDS) + MIN(tables, COMPACT_NEEDS) / 8 + FLUSH_MORE;
+}
+
+/*
+ * Opening and flushing start compactions. Once one has run out of space, RocksDB refuses all whose input exceeds the free space, even if
+ * every row in it is deleted. They must therefore be held beforehand if there would be no room after @growth more bytes.
+ */
+static bool must_hold(const struct kv_rocks *k, uint64_t tables, uint64_t growth)
+{
+    struct vfs_disk d;
+
+    return vfs_disk(vfs_posix(), k->path, &d) == 0 && d.free < growth + compaction_needs(tables + growth);
+}
+
+static uint64_t number_after(const char *text, const char *label)
+{
+    const char *at = text ? strstr(text, label) : NULL;
+
+    return at ? strtoull(at + strlen(label), NULL, 10) : 0;
+}
+
+/* RocksDB's own estimate ignores the tables from before a restart. */
+static void count_rows(struct kv_rocks *k, uint64_t *ret_live, uint64_t *ret_deleted)
+{
+    char *text = rocksdb_property_value(k->db, "rocksdb.aggregated-table-properties");
+    uint64_t entries = number_after(text, "# entries="), deletions = number_after(text, "# deletions=");
+
+    rocksdb_free(text);
+    *ret_live = entries - MIN(entries, 2 * deletions);
+    *ret_deleted = deletions;
+}
+
+/* One small table of deletions can overlap all the others, so the work is cut into steps that fit into COMPACT_NEEDS. */
+static void compact_in_background(struct kv_rocks *k)
+{
+    static const char *const key = "max_compaction_bytes", *const value = "128M";
+    char *err = NULL;
+
+    rocksdb_set_options(k->db, 1, &key, &value, &err);
+    if (!err)
+        rocksdb_suggest_compact_range(k->db, NULL, 0, NULL, 0, &err);
+    (void)error_take("compact", err);
+}
+
 /*
  * A compaction writes what it read before that goes; one that finds no room has taken all there was for a moment, and after it none
  * begins for a while. So near the end there is one from here alone, when there is room for what it will leave: it gives the room of
  * removed rows back, and the inode that each flush has taken.
+ *
+ * Users are refused well before that point, and without new rows nothing would ever be compacted. Deletions on a nearly full disk
+ * therefore start a compaction too, which runs in the background unless the store is small.
  */
 static void compact_by_room(struct kv_rocks *k)
 {
-    uint64_t tables = property(k, TABLES), live = property(k, "rocksdb.estimate-num-keys");
-    uint64_t need = MIN(tables, COMPACT_NEEDS) + MIN(tables, COMPACT_NEEDS) / 8 + FLUSH_MORE;
+    uint64_t tables = property(k, TABLES), live, deleted;
+    uint64_t need = compaction_needs(tables);
     struct vfs_disk d;
     bool few_inodes;
     int made;
@@ -337,33 +390,63 @@ static void compact_by_room(struct kv_rocks *k)
     if (vfs_disk(vfs_posix(), k->path, &d) < 0)
         return;
     few_inodes = d.files_free < ballast_inodes_for(need);
-    if (d.free >= need && !few_inodes) {
-        if (k->compacts != BY_ITSELF)
-            compacts_set(k, level0_files(k) < SLOWDOWN_SOON ? BY_ITSELF : RELEASED);
+    if (d.free < need || few_inodes)
+        compacts_set(k, HELD);
+    else if (k->compacts != BY_ITSELF)
+        compacts_set(k, level0_files(k) < SLOWDOWN_SOON ? BY_ITSELF : RELEASED);
+    if (k->compacts != HELD && d.free >= store_reclaim_below(d.total))
+        return;
+    k->postponed = property(k, "rocksdb.num-running-compactions") > 0;
+    if (k->postponed)
+        return;
+    count_rows(k, &live, &deleted);
+    if (k->removed >= live / 16 + 64) {
+        k->removed = 0;
+        k->rounds = RECLAIM_ROUNDS;
+    }
+    if (deleted < live / 16 + 64)
+        k->rounds = 0;
+    if (!k->rounds && !(few_inodes && level0_files(k) >= COMPACT_FILES))
+        return;
+    if (k->rounds > 1 && k->compacts != HELD && tables > COMPACT_NEEDS) {
+        k->rounds--;
+        k->postponed = true;
+        compact_in_background(k);
         return;
     }
-    compacts_set(k, HELD);
-    need = (uint64_t)((double)tables * ((double)live + 1) / ((double)live + (double)k->removed + 1));
-    if ((k->removed < live / 16 + 64 && !(few_inodes && level0_files(k) >= COMPACT_FILES)) || tables > COMPACT_ALL_MAX)
+    if (tables > COMPACT_ALL_MAX)
         return;
+    need = (uint64_t)((double)tables * ((double)live + 1) / ((double)live + (double)deleted + 1));
     made = vfs_make_room(k->vfs, k->path, need + need / 8 + FLUSH_MORE);
     if (made < 0)
         return;
-    k->removed = 0;
+    k->rounds = 0;
     rocksdb_compact_range(k->db, NULL, 0, NULL, 0);
     vfs_room_used(k->vfs, made, 0); /* it has given back more than it took, or nothing came of it */
+}
+
+static void rocks_reclaim(struct kv *kv)
+{
+    struct kv_rocks *k = rocks_of(kv);
+
+    if (k->postponed && !k->read_only) {
+        k->postponed = false;
+        compact_by_room(k);
+    }
 }
 
 /* A flush that fails stops the store for seconds: it is not begun without room. */
 static int rocks_flush(struct kv *kv)
 {
     struct kv_rocks *k = rocks_of(kv);
-    uint64_t tables = property(k, TABLES);
-    int r, made = vfs_make_room(k->vfs, k->path, property(k, "rocksdb.cur-size-all-mem-tables") + FLUSH_MORE);
+    uint64_t tables = property(k, TABLES), growth = property(k, "rocksdb.cur-size-all-mem-tables");
+    int r, made = vfs_make_room(k->vfs, k->path, growth + FLUSH_MORE);
     char *err = NULL;
 
     if (made == -TC_E_NOSPC)
         return made;
+    if (must_hold(k, tables, growth))
+        compacts_set(k, HELD);
     rocksdb_flush(k->db, k->flush, &err);
     vfs_room_used(k->vfs, made, MAX(property(k, TABLES), tables) - tables);
     r = error_take("flush", err);
@@ -453,6 +536,7 @@ static const struct kv_ops rocks_ops = {
     .snapshot_new = rocks_snapshot_new,
     .snapshot_free = rocks_snapshot_free,
     .flush = rocks_flush,
+    .reclaim = rocks_reclaim,
     .check = rocks_check,
     .stats = rocks_stats,
 };
@@ -593,6 +677,10 @@ static int open_db(struct kv_rocks *k, const char *path, const struct kv_options
 
     k->options = rocksdb_options_create();
     set_options(k->options, buffer_bytes);
+    if (must_hold(k, vfs_tree_bytes(vfs_posix(), path), 0)) {
+        k->compacts = HELD;
+        rocksdb_options_set_disable_auto_compactions(k->options, 1);
+    }
     table = table_options(k->cache);
     rocksdb_options_set_block_based_table_factory(k->options, table);
     rocksdb_block_based_options_destroy(table);
@@ -650,6 +738,8 @@ int kv_open_rocks(const char *path, const struct kv_options *opt, struct kv **re
         return r;
     k = tc_calloc(1, sizeof *k);
     k->kv.ops = &rocks_ops;
+    k->rounds = RECLAIM_ROUNDS; /* for deletions from before a restart */
+    k->postponed = true;
     k->path = tc_strdup(path);
     k->vfs = opt && opt->vfs ? opt->vfs : vfs;
     made = vfs_make_room(k->vfs, path, FLUSH_MORE); /* it begins new files */

@@ -5,7 +5,7 @@
 #include "common/store/ballast.h"
 
 /* The reserve is for the growth of the journal, and for flushes and compactions of the index. */
-#define RESERVE_MIN (UINT64_C(64) << 20)
+#define RESERVE_MIN (UINT64_C(320) << 20)
 #define RESERVE_MAX (UINT64_C(1) << 30)
 
 void fast_space_measure(struct chunk_store *cs)

@@ -440,11 +440,16 @@ static void flush_done(struct env_job *j)
     merge_end(m);
 }
 
+static bool index_space_is_awaited(const struct chunk_store *cs)
+{
+    return cs->opt.fast_dir ? cs->fast.free < store_reclaim_below(cs->fast.total) : cs->space_free < store_reclaim_below(cs->space_total);
+}
+
 static bool flush_due(const struct chunk_store *cs)
 {
     uint64_t segment = cs->opt.journal.segment_bytes ? cs->opt.journal.segment_bytes : 16u << 20;
 
-    if (cs->replay_bytes > cs->opt.memory.replay)
+    if (cs->replay_bytes > cs->opt.memory.replay || (cs->packed_deleted && index_space_is_awaited(cs)))
         return true;
     if (cs_short(cs)) { /* what is removed goes now, and the journal grows no further */
         struct kv_stats kv;
@@ -464,7 +469,7 @@ static void rows_end(struct merge *m)
         merge_end(m);
         return;
     }
-    cs->checkpoint_wanted = false;
+    cs->checkpoint_wanted = cs->packed_deleted = false;
     m->state = MERGE_FLUSH;
     m->job.run = flush_run;
     m->job.done = flush_done;

@@ -239,6 +239,7 @@ void chunk_row_put(struct chunk_store *cs, struct chunk *c, bool data)
         if ((c->kv_have & 1u << b) && chunk_block_get(c, b).place != PLACE_KV) {
             key[CHUNK_KEY_BYTES] = (uint8_t)b;
             kv_batch_del(cs->batch, slice_of(key, sizeof key));
+            cs->packed_deleted = true;
             c->kv_have = (uint16_t)(c->kv_have & ~(1u << b));
         }
     }

@@ -127,6 +127,7 @@ static void space_run(struct env_job *j)
 {
     struct chunk_store *cs = container_of(j, struct chunk_store, space_job);
 
+    kv_reclaim(cs->kv);
     if (vfs_disk(cs->vfs, cs->dir, &cs->space_new) < 0)
         cs->space_new.total = 0;
     fast_space_measure(cs);
