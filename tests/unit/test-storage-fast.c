@@ -350,6 +350,27 @@ START_TEST(either_device_is_full)
 }
 END_TEST
 
+/* Once small files have nearly filled the fast device, a little free space on it does not make the whole data disk available again. */
+START_TEST(small_files_limit_the_room)
+{
+    sim_disk_set_limit(disks[HDD], 4096 * MIB);
+    sim_disk_set_limit(disks[SSD], 128 * MIB);
+    start("a");
+    for (uint32_t i = 0; i < 200; i++)
+        ck_assert_int_eq(world_write(w, 1, 100 + i, 0, 0, 16, 1, 1, 0), 0);
+    stop_node();
+    start("a");
+    world_run(w, 65000);
+    ck_assert_uint_eq(stats().fast_room, 0);
+    sim_disk_others(disks[SSD], true);
+    world_run(w, 1000);
+    sim_disk_others(disks[SSD], false);
+    world_run(w, 1000);
+    ck_assert_uint_gt(stats().fast_room, stats().fast_free);
+    ck_assert_uint_lt(stats().fast_room, stats().free / 10);
+}
+END_TEST
+
 START_TEST(either_device_dies_while_idle)
 {
     start("a");
@@ -400,6 +421,7 @@ int main(void)
     tcase_add_checked_fixture(tc, setup, teardown);
     for (unsigned i = 0; i < ARRAY_SIZE(tests); i++)
         tcase_add_loop_test(tc, tests[i].test, 0, tests[i].variants);
+    tcase_add_test(tc, small_files_limit_the_room);
     suite_add_tcase(s, tc);
     r = srunner_create(s);
     srunner_run_all(r, CK_ENV);

@@ -1314,6 +1314,7 @@ WIRE_DECLARE(clock_state, CLOCK_STATE)
     F(str, version, 40, false) /* of the program, for status; absent before 0.2.0 */           \
     F(str, commit, 41, false)                                                                  \
     F(u64, behind_groups, 50, false) /* the placement groups in `behind` */                    \
+    F(u64, fast_room, 51, false) /* the data that its fast device is expected to allow; 0: no limit */ \
     S(backup_info, backup, 60, false) /* the newest metadata backup that it holds */
 WIRE_DECLARE(store_beat_req, STORE_BEAT_REQ)
 

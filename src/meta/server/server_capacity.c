@@ -28,7 +28,7 @@ static struct space space_now(struct meta_server *s)
 
         placement_describe(s, &st[i], &space.stores[i]);
         if (h && h->capacity)
-            space.nodes[i] = (struct space_node){.disk = h->disk, .total = h->capacity, .free = h->free, .used = h->used,
+            space.nodes[i] = (struct space_node){.disk = h->disk, .total = h->capacity, .free = h->room, .used = h->used,
                                                  .chunks = h->chunks, .few_inodes = h->flags & STORE_FEW_FILES, .incomplete = h->was_full};
     }
     space_measure(&space);

@@ -242,6 +242,7 @@ struct meta_store {
     bool down, serving;
     bool filled; /* it is too short of space to take more groups */
     bool was_full; /* it is full, or has not caught up since */
+    uint64_t room; /* its free space, or less if its fast device will fill up first */
     uint64_t weight, weighed_at; /* the usable size that the planner works with */
     bool plain; /* its last beat came without a key */
     struct seen seen;

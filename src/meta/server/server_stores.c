@@ -297,6 +297,7 @@ void store_beat(struct meta_server *s, const struct request *q)
     h->start = req->start;
     h->capacity = req->capacity;
     h->free = req->free;
+    h->room = req->fast_room ? MIN(req->free, req->fast_room) : req->free;
     h->used = req->used;
     h->chunks = req->chunks;
     h->behind = req->behind;

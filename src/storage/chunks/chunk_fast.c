@@ -7,6 +7,7 @@
 /* The reserve is for the growth of the journal, and for flushes and compactions of the index. */
 #define RESERVE_MIN (UINT64_C(320) << 20)
 #define RESERVE_MAX (UINT64_C(1) << 30)
+#define DATA_PER_INDEX_BYTE 200 /* of large files, at least */
 
 void fast_space_measure(struct chunk_store *cs)
 {
@@ -25,6 +26,8 @@ void fast_space_update(struct chunk_store *cs)
     f->total = f->measured.total;
     f->free = vfs_disk_room(&f->measured);
     f->reserve = MIN(f->total / 4, MIN(MAX(f->total / 20, RESERVE_MIN), RESERVE_MAX));
+    f->index_bytes = kv.disk;
+    f->was_low = f->was_low || fast_space_below(cs, f->total / 20);
     f->unflushed = cs->pending_bytes + kv.unflushed;
     f->journal_end = cs->journal ? journal_end(cs->journal) : UINT64_MAX;
 }
@@ -43,6 +46,18 @@ bool fast_space_admits(const struct chunk_store *cs, uint64_t bytes, bool rewrit
     return !f->total || f->free >= (rewrite ? ballast_size(f->total) / 2 : f->reserve) + (f->others + 1) * taken;
 }
 
+/*
+ * A node gives up groups while its fast device is nearly full. Judged by its data disk afterwards, it would get them back and fill the
+ * device again. So it then expects its present ratio of data to index, which for an empty index is that of large files.
+ */
+static uint64_t expected_room(const struct fast_space *f, const struct chunk_store_stats *st)
+{
+    double prior = (double)f->total / 1000;
+    double ratio = ((double)st->blocks * BLOCK_SIZE + prior * DATA_PER_INDEX_BYTE) / ((double)f->index_bytes + prior);
+
+    return 1 + (uint64_t)MIN((double)st->fast_free * ratio / (f->others + 1), (double)st->total);
+}
+
 /* The fast device receives a tiny fraction of most data, so its free space says little about the node's until it is nearly full. */
 void fast_space_report(const struct chunk_store *cs, struct chunk_store_stats *st)
 {
@@ -50,6 +65,7 @@ void fast_space_report(const struct chunk_store *cs, struct chunk_store_stats *s
 
     st->fast_total = f->total;
     st->fast_free = f->free - MIN(f->reserve, f->free);
+    st->fast_room = f->was_low ? expected_room(f, st) : 0;
     st->fast_limits = st->fast_free < MIN(f->total / 20, st->free);
     if (st->fast_limits)
         st->free = st->fast_free;

@@ -13,6 +13,8 @@ struct fast_space {
     uint64_t unflushed;   /* data that could still reach the index at the time of the measurement ... */
     uint64_t journal_end; /* ... and where the journal ended */
     uint32_t others;      /* stores that use the same device */
+    uint64_t index_bytes;
+    bool was_low; /* It has been nearly full since the node started. */
 };
 
 void fast_space_measure(struct chunk_store *cs); /* blocking */

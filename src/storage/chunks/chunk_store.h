@@ -265,6 +265,7 @@ struct chunk_store_stats {
     uint64_t unreadable;       /* blocks that the disk did not give: of those found damaged */
     bool disk_error;
     uint64_t fast_total, fast_free; /* like total and free, for the fast device; 0 without one */
+    uint64_t fast_room;             /* how much more data it is expected to allow; 0 if it has never been nearly full */
     bool fast_limits;               /* The fast device is nearly full, so `free` is its free space. */
 };
 const struct stats_hist *chunk_store_syncs(const struct chunk_store *cs); /* how long syncs of its journal took */

@@ -577,6 +577,7 @@ static void send_beat(struct storage_server *s)
     chunk_store_stats(s->cs, &st);
     req.capacity = st.total;
     req.free = st.free;
+    req.fast_room = st.fast_room;
     req.used = st.blocks * BLOCK_SIZE;
     req.chunks = st.chunks;
     if (st.free < FULL_BYTES) /* free is above the reserve: writes are refused at once, or soon */
