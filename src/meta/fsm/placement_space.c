@@ -69,7 +69,7 @@ static void add_up_disks(struct space *s, struct disk *disks)
  */
 static double cost_of_a_byte(const struct space *s, const struct disk *disks)
 {
-    double in_bytes = 1, in_inodes = 0;
+    double cost = 0;
 
     for (uint32_t i = 0; i < s->n_stores; i++) {
         const struct disk *d = &disks[i];
@@ -77,11 +77,9 @@ static double cost_of_a_byte(const struct space *s, const struct disk *disks)
 
         if (!d->nodes || d->used == 0 || taken <= 0)
             continue;
-        in_bytes = fmin(in_bytes, taken / d->used);
-        if (s->nodes[i].few_inodes)
-            in_inodes = fmax(in_inodes, fmin(taken, d->chunks * VFS_FILE_BYTES) / d->used);
+        cost = fmax(cost, fmin(taken, s->nodes[i].few_inodes ? d->chunks * VFS_FILE_BYTES : d->used) / d->used);
     }
-    return fmax(in_bytes, in_inodes);
+    return cost > 0 ? cost : 1;
 }
 
 /* A node that has not reported is assumed to have as much of its disk to itself as the others have. */
