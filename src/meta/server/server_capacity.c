@@ -5,6 +5,7 @@
 #include <jansson.h>
 #include <math.h>
 
+#include "meta/fsm/fsm_replication.h"
 #include "meta/fsm/placement_space.h"
 #include "meta/server/server_internal.h"
 
@@ -32,6 +33,11 @@ static struct space space_now(struct meta_server *s)
                                                  .chunks = h->chunks, .few_inodes = h->flags & STORE_FEW_FILES, .incomplete = h->was_full};
     }
     space_measure(&space);
+    if (fsm_unconverted(s->fsm)) { /* The table does not show the replicas that are still to come. */
+        struct space_outlook o = space_outlook(&space, true);
+
+        space.available = MIN(space.available, o.usable - MIN(o.usable, o.stored));
+    }
     return space;
 }
 
