@@ -153,7 +153,7 @@ static void check_stores(struct report *r)
     const json_t *stores = json_object_get(r->leader, "stores"), *pgs = json_object_get(r->leader, "pgs"), *s;
     uint64_t n = json_u64(r->leader, "n", 0), unclean = json_u64(r->leader, "unclean", 0), newest = 0;
     uint64_t undersized = json_u64(pgs, "undersized", 0), degraded = json_u64(pgs, "degraded", 0) - json_u64(pgs, "incomplete", 0);
-    size_t i, present = 0;
+    size_t i, present = 0, absent = 0;
 
     if (json_is_true(json_object_get(r->leader, "refuses_new")))
         report_problem(r, SEVERITY_ERROR, "free up space on those disks; deleting files in Tercet helps if storage nodes share the disks",
@@ -163,6 +163,7 @@ static void check_stores(struct report *r)
         if (strcmp(json_text(s, "state", ""), "replaced") == 0)
             continue;
         present++;
+        absent += strcmp(json_text(s, "state", ""), "up") != 0;
         check_store(r, s);
         check_admin(r, s);
         newest = MAX(newest, json_u64(s, "map_epoch", 0));
@@ -197,7 +198,8 @@ static void check_stores(struct report *r)
                 json_u64(pgs, "total", 0));
     if (degraded > 0 && !json_is_true(json_object_get(r->leader, "stores_unheard")))
         report_problem(r, SEVERITY_WARNING, present < n ? "add servers with `tercet join` before another one fails"
-                                                        : "start or replace the storage nodes that are down before another one fails",
+                                            : absent    ? "start or replace the storage nodes that are down before another one fails"
+                                                        : "they are rebuilt automatically if enough servers have free space",
                 "%" PRIu64 " of %" PRIu64 " placement groups are degraded (missing a replica)", degraded,
                 json_u64(pgs, "total", 0));
     if (json_u64(pgs, "moving", 0) > 0)
