@@ -409,6 +409,7 @@ int main(void)
         {impossible_moves_leave_the_node_running, 1},
         {appends_spare_the_data_disk, 1},
         {either_device_is_full, DISKS},
+        {small_files_limit_the_room, 1},
         {either_device_dies_while_idle, DISKS},
         {a_busy_journal_does_not_hide_a_hung_data_disk, 1},
     };
@@ -421,7 +422,6 @@ int main(void)
     tcase_add_checked_fixture(tc, setup, teardown);
     for (unsigned i = 0; i < ARRAY_SIZE(tests); i++)
         tcase_add_loop_test(tc, tests[i].test, 0, tests[i].variants);
-    tcase_add_test(tc, small_files_limit_the_room);
     suite_add_tcase(s, tc);
     r = srunner_create(s);
     srunner_run_all(r, CK_ENV);
