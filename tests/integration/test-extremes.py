@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """A cluster works with every numeric setting at the minimum, and at the maximum, that tercet.conf(5) documents."""
-import re, subprocess
+import os, re, subprocess, tempfile
 
 from cluster import Cluster, need_fuse, program, read, wait_until, write
 from gateway import Gateway
@@ -10,7 +10,7 @@ from gateway import Gateway
 FIXED = {'n': 1, 'w': 1, 'r': 1, 'heartbeat_ms': 50, 'election_ms': 300}
 
 
-def settings(largest):
+def settings(largest, top):
     """Lines for each section, taken from the manual page, so that a new setting is covered too."""
     page = subprocess.check_output([program('gen-man')], text=True)
     sections = {}
@@ -18,13 +18,16 @@ def settings(largest):
         ranges = re.findall(r'^\.B (\w+)\n.* Range: ([^.]+) to ([^.]+)\.', text, re.M)
         values = {key: high if largest else low for key, low, high in ranges}
         values |= {key: 'x' * (int(n) if largest else 1) for key, n in re.findall(r'^\.B (\w+)\n.* At most (\d+) bytes\.$', text, re.M)}
+        if 'fast' in values:  # It must be an existing directory.
+            values['fast'] = (top + '/x').ljust(len(values['fast']), 'x')
+            os.mkdir(values['fast'])
         values.pop('reserve', None)  # the maximum is more than the disk has, which rightly leaves no space
         sections[section] = ''.join('%s=%s\n' % (key, FIXED.get(key, value)) for key, value in values.items())
     return sections
 
 
-def works(largest):
-    sections = settings(largest)
+def works(largest, top):
+    sections = settings(largest, top)
     assert 'pg_count' in sections['cluster'] and 'zone' in sections['storage'], sections
     cluster, extra = sections.pop('cluster'), sections.pop('storage')
     extra += ''.join('[%s]\n%s' % item for item in sections.items() if item[1])
@@ -42,5 +45,6 @@ def works(largest):
 
 
 need_fuse()
-works(False)
-works(True)
+with tempfile.TemporaryDirectory(prefix='tercet-test-') as work:
+    works(False, work)
+    works(True, work)
