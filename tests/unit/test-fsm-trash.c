@@ -639,6 +639,25 @@ START_TEST(churn_displaces_itself)
 }
 END_TEST
 
+/* After its writer has died, a file has its size but no block count. It must not pass for the small remainder that is protected. */
+START_TEST(a_file_without_a_block_count_gives_way)
+{
+    struct commit_item recovered = {.has_size = true, .size = 20 << 20, .vseq = 1, .action = COMMIT_RELEASE};
+    struct trash_item it;
+
+    begin(1, 86400);
+    raise_to(LEVEL_RETENTION);
+    recovered.ino = make(INO_ROOT, "film", S_IFREG | 0640);
+    ck_assert_int_eq(w_get_x(&w, recovered.ino), 0);
+    ck_assert_int_eq(w_commit(&w, recovered), 0);
+    ck_assert_int_eq(w_unlink(&w, INO_ROOT, "film", false), 0);
+    ck_assert(find(INO_ROOT, "film", &it));
+    evict((struct fsm_shortage){.wanted = UINT64_MAX, .spare = 1 << 20});
+    ck_assert(!find(INO_ROOT, "film", &it));
+    world_close(&w);
+}
+END_TEST
+
 /* ---- trees ---- */
 
 struct text {
@@ -954,6 +973,7 @@ int main(void)
     tcase_add_test(tc, a_tree_with_a_link_to_the_outside_is_not_taken);
     tcase_add_test(tc, part_of_a_whole_tree_comes_back);
     tcase_add_loop_test(tc, churn_displaces_itself, 0, 2);
+    tcase_add_test(tc, a_file_without_a_block_count_gives_way);
     tcase_add_test(tc, a_large_tree_comes_back);
     tcase_add_test(tc, a_restore_that_ends_halfway);
     tcase_add_test(tc, nobody_changes_what_comes_back);

@@ -18,6 +18,8 @@
 #define SAMPLE 4u         /* entries that are read to weigh a directory */
 #define PASSED_MAX 4096u  /* small entries that are passed over */
 #define SMALL_DIVISOR 8u  /* an entry is small below this fraction of the directory's average */
+/* A file weighs at least its size up to here, because its block count omits what a dead client wrote and the inodes of sparse chunks. */
+#define BY_SIZE_MAX (UINT64_C(128) << 20)
 
 struct holder {
     uint64_t dir;
@@ -57,7 +59,7 @@ static uint64_t entry_weight(struct eviction *e, const struct fsm_trash *t)
         files = MAX(files, in->below.files); /* entries written below LEVEL_RETENTION have no totals */
         bytes = MAX(bytes, in->below.bytes);
     } else if (in && !S_ISDIR(in->mode)) { /* a clone may be the last to hold its base */
-        bytes = in->nlink ? 0 : MAX((in->blocks + in->base.blocks) * BLOCK_SIZE, in->has_lease ? bytes : 0);
+        bytes = in->nlink ? 0 : MAX((in->blocks + in->base.blocks) * BLOCK_SIZE, in->has_lease ? bytes : MIN(in->size, BY_SIZE_MAX));
     }
     files = MAX(files, 1);
     return e->s->names ? files : MAX(bytes, files * BLOCK_SIZE);
