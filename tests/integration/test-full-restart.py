@@ -59,6 +59,8 @@ def story(c, resource):
     put(first.path + '/sparse', BLOCK)
     unclosed = open(first.path + '/unclosed', 'wb', buffering=0)
     write_chunks(unclosed, BLOCK)
+    # Without reserved space, the files of a dead client can be read only where all three replicas answer and agree (PROTOCOL 3.6).
+    wait_until('all replicas', lambda: all(node['chunks'] == 9 * CHUNKS for node in c.status_of('meta-1')['stores']), 90)
     for name in NODES:
         c.daemons[name].kill()
     first.abort()
@@ -69,6 +71,7 @@ def story(c, resource):
     for name in NODES:
         take_everything(c.data(name), resource)
         c.daemons[name].start()
+    wait_until('all nodes', lambda: all(node['state'] == 'up' and 'full' in node['flags'] for node in c.status_of('meta-1')['stores']))
 
     second = c.mount('second', 'wait=30s')
     check(second.path + '/large-0')
