@@ -832,6 +832,8 @@ static void write_partially(actor_fn *writer)
     struct scene s = {.ttl_ms = 10000};
 
     ck_assert(scene_start(&s, 2, NULL));
+    for (unsigned i = 1; i < 3; i++) /* Otherwise they would copy the lost write as soon as they have space. */
+        sim_net_cut(s.c->s, s.c->stores[i].node, s.c->stores[0].node, true);
     write_without_room(&s, writer_without_room);
     sim_net_cut(s.c->s, s.c->clients[0].node, s.c->stores[0].node, true); /* the one that has the lost write */
     s.ended = false;
@@ -841,6 +843,8 @@ static void write_partially(actor_fn *writer)
     ck_assert_int_eq(s.status, 0);
     ck_assert_uint_eq(counted_by(&s, 0), LEN);
     sim_net_cut(s.c->s, s.c->clients[0].node, s.c->stores[0].node, false);
+    for (unsigned i = 1; i < 3; i++)
+        sim_net_cut(s.c->s, s.c->stores[i].node, s.c->stores[0].node, false);
     scene_run(&s, 30000); /* its X ends, and the stores make the inode clean */
     ck_assert_uint_eq(counted_by(&s, 1), LEN);
 }
