@@ -362,7 +362,8 @@ static void expect_stall_below(struct scene *s, uint64_t ms)
 /* TC_PGS sets the number of placement groups. */
 START_TEST(writes_continue)
 {
-    struct scene s = {.stores = 5, .pgs = getenv("TC_PGS") ? (unsigned)strtoul(getenv("TC_PGS"), NULL, 10) : 64};
+    const char *pgs = getenv("TC_PGS");
+    struct scene s = {.stores = 5, .pgs = pgs ? (unsigned)strtoul(pgs, NULL, 10) : 64};
 
     start_with_file(&s, ONE);
     launch(&s, WRITER, steady_writer);
