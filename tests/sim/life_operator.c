@@ -107,10 +107,10 @@ static bool act(struct life_story *l, const char *what, const char *advice)
 {
     const char *disks = after(advice, " of at least "), *files = after(advice, "delete at least ");
     uint32_t node = number_after(what, "storage node ");
-    struct store *s = &l->c->stores[node ? node - 1 : 0];
+    struct store *s = node ? &l->c->stores[node - 1] : NULL;
     bool first = sim_below(&l->rng, 2);
 
-    if (strstr(advice, "remove any other data") && l->other_data[node - 1] && first) {
+    if (s && strstr(advice, "remove any other data") && l->other_data[node - 1] && first) {
         l->other_data[node - 1] = false;
         sim_disk_others(sim_node_disk(s->node), false);
     } else if (files && first) {
@@ -124,7 +124,7 @@ static bool act(struct life_story *l, const char *what, const char *advice)
         life_add_disk(l, 0, life_random_disk(l));
     } else if (strstr(advice, "`tercet node remove ") && first) {
         cluster_say(l->c, node, STORE_REMOVE);
-    } else if (strstr(advice, "If its disk has failed, mount a new one") && s->down) {
+    } else if (s && strstr(advice, "If its disk has failed, mount a new one") && s->down) {
         s->down = false;
         s->disk_bytes = life_random_disk(l);
         store_boot(s);
