@@ -193,7 +193,7 @@ bool recovery_spares_space(const struct recovery *r, uint64_t pg, enum work_kind
             return false;
     }
     chunk_store_stats(r->s->cs, &st);
-    return st.free < st.total / 20; /* as for STORE_NEARLY_FULL */
+    return st.free < st.total / NEARLY_FULL_DIVISOR;
 }
 
 void recovery_run(struct recovery *r)
@@ -259,7 +259,7 @@ static void watch_space(struct recovery *r)
     bool tight, space_back;
 
     chunk_store_stats(r->s->cs, &st);
-    if (st.total && st.free < 2 * (uint64_t)CHUNK_SIZE)
+    if (st.total && st.free < FULL_BYTES)
         r->no_space_at = now;
     tight = st.free < store_tight_below(st.total);
     space_back = r->no_space_at && now >= r->no_space_at + SPACE_BACK_NS;

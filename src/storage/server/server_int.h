@@ -39,6 +39,8 @@
 #include "storage/server/server.h"
 
 #define REQUESTS_MAX 4096              /* taken in and not answered */
+#define FULL_BYTES (2u << 20)          /* With less free space, a node is full. */
+#define NEARLY_FULL_DIVISOR 20u        /* With less than this part of its disk free, it is nearly full. */
 #define WAIT_MAP_NS (2 * NS_PER_S)     /* a request waits so long for the map it names */
 #define ITEMS_MAX 1024                 /* of one request */
 #define READ_BLOCKS_MAX 4096           /* data of one answer: 16 MiB */

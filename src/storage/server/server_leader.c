@@ -19,7 +19,6 @@
 #define BEAT_MS_MAX 1000u /* well below CUT_OFF_NS */
 #define RETRY_NS (50 * NS_PER_MS)
 #define READY_MAX 1024
-#define FULL_BYTES (2u << 20)
 
 /* ---- identity ------------------------------------------------------------------------------------------- */
 
@@ -582,7 +581,7 @@ static void send_beat(struct storage_server *s)
     req.chunks = st.chunks;
     if (st.free < FULL_BYTES) /* free is above the reserve: writes are refused at once, or soon */
         req.flags |= STORE_FULL;
-    if (st.free < st.total / 20)
+    if (st.free < st.total / NEARLY_FULL_DIVISOR)
         req.flags |= STORE_NEARLY_FULL;
     if (st.few_files)
         req.flags |= STORE_FEW_FILES;
