@@ -320,6 +320,11 @@ static bool set_has(const uint64_t *set, unsigned n, uint64_t store)
     return false;
 }
 
+bool map_is_c1(const struct map_pg *pg, uint64_t store)
+{
+    return set_has(pg->voters, pg->n, store);
+}
+
 bool map_is_voter(const struct map_pg *pg, uint64_t store)
 {
     return set_has(pg->voters, pg->n, store) || set_has(pg->next, pg->n_next, store);

@@ -68,6 +68,7 @@ const struct map_store *map_store(const struct map *m, uint64_t store); /* NULL:
  * would refuse it (PROTOCOL 6.1). */
 const struct map_store *map_store_there(const struct map *m, uint64_t store);
 bool map_session_dead(const struct map *m, uint64_t session, uint32_t incarnation);
+bool map_is_c1(const struct map_pg *pg, uint64_t store);
 bool map_is_voter(const struct map_pg *pg, uint64_t store); /* of C1 or C2 */
 /* How many replicas of C1 a read needs: R, or all of them in a group that is smaller than that (PROTOCOL 6.8). */
 static inline uint32_t map_read_quorum(const struct map_pg *pg)

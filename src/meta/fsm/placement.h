@@ -40,15 +40,6 @@ static inline uint32_t placement_find(const struct placement_store *stores, uint
     return lo < n_stores && stores[lo].store == store ? lo : UINT32_MAX;
 }
 
-static inline bool placement_in_c1(const struct map_pg *g, uint64_t store)
-{
-    for (uint32_t i = 0; i < g->n; i++) {
-        if (g->voters[i] == store)
-            return true;
-    }
-    return false;
-}
-
 /* The cost of two replicas in one zone, and on one machine of a zone. The latter outweighs any number of the former. */
 enum { PLACEMENT_SAME_ZONE = 1, PLACEMENT_SAME_MACHINE = PG_VOTERS_MAX + 1 };
 

@@ -278,7 +278,7 @@ static void resize_keep(struct planner *p, uint32_t pg)
         if (to[i] != NOBODY)
             p->seats[to[i]].groups++;
         if (i < g->n_next && role_of(p, to[i]) != PLACEMENT_LIVE)
-            call_off = call_off || role_of(p, to[i]) == PLACEMENT_OUT || !placement_in_c1(g, g->next[i]);
+            call_off = call_off || role_of(p, to[i]) == PLACEMENT_OUT || !map_is_c1(g, g->next[i]);
     }
     p->busy[pg] = 1;
     p->plan->moving += g->n_next > 0;

@@ -30,7 +30,7 @@ static void count_groups(struct space *s)
 
             if (i < s->n_stores && v < g->n)
                 s->nodes[i].held += 1.0 / s->pg_count;
-            else if (i < s->n_stores && !placement_in_c1(g, store))
+            else if (i < s->n_stores && !map_is_c1(g, store))
                 s->nodes[i].coming += 1.0 / s->pg_count;
         }
     }

@@ -294,15 +294,6 @@ static void on_msg(void *arg, uint64_t peer, struct buf *head, struct buf *paylo
 
 /* ---- peers -------------------------------------------------------------------------------------------------- */
 
-bool map_is_c1(const struct map_pg *pg, uint64_t store)
-{
-    for (unsigned i = 0; i < pg->n; i++) {
-        if (pg->voters[i] == store)
-            return true;
-    }
-    return false;
-}
-
 struct rpc_link *server_peer(struct storage_server *s, uint64_t store)
 {
     const struct map_store *ms = s->map ? map_store_there(s->map, store) : NULL;

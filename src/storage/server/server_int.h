@@ -242,7 +242,6 @@ bool requests_waiting(const struct storage_server *s);
 void requests_map_changed(struct storage_server *s);
 /* The link to a peer store; NULL: the map does not know it. */
 struct rpc_link *server_peer(struct storage_server *s, uint64_t store);
-bool map_is_c1(const struct map_pg *pg, uint64_t store);
 
 /* server_counts.c */
 void counts_served(struct storage_server *s, enum pace_kind kind, uint64_t ns, uint64_t bytes);
