@@ -107,7 +107,7 @@ void digest_round_start(struct digest_round *round)
 
         g->epoch = pg->epoch;
         g->own = own[g->pg];
-        g->votes_missing = heal_sources(s, pg);
+        g->votes_missing = heal_sources(pg);
         g->verdict = g->own && map_is_c1(pg, s->id.store) ? DIGESTS_NO_QUORUM : DIGESTS_DIFFER;
         take_vote(g, g->own);
     }

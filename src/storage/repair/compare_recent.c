@@ -120,7 +120,7 @@ void recent_check_start(struct recent_check *check)
     check->unexplained = !own; /* The listing finds this node's corrupt blocks, even if no peer answers. */
     check->max = MIN(check->max, RECENT_CHUNKS_MAX);
     check->votes = map_is_c1(pg, s->id.store);
-    check->quorum = heal_sources(s, pg);
+    check->quorum = heal_sources(pg);
     check->task.fn = finish;
     for (unsigned i = 0; i < pg->n && own; i++) {
         check->peers[i] = (struct recent_peer){.check = check, .store = pg->voters[i], .max = FIRST_MAX};

@@ -460,7 +460,7 @@ void heal_start(struct heal *h)
     w->s = s;
     w->pg_epoch = pg->epoch;
     w->barrier = s->map->epoch;
-    w->need = heal_sources(s, pg); /* so many must know each block */
+    w->need = heal_sources(pg); /* so many must know each block */
     w->task.fn = step;
     h->work = w;
     if (h->mode == HEAL_ALL && joined_has_leftovers(s, h->key.pg))

@@ -262,7 +262,7 @@ static void work_task(struct env_task *t)
     work_step(w);
 }
 
-uint32_t heal_sources(const struct storage_server *s TC_UNUSED, const struct map_pg *pg)
+uint32_t heal_sources(const struct map_pg *pg)
 {
     return TC_RULE(BACKFILL_QUORUM) ? map_read_quorum(pg) : 1;
 }
@@ -294,7 +294,7 @@ static int listing_end(struct pg_work *w)
     ok += answered;
     if (w->status < 0)
         return w->status;
-    if (w->kind != WORK_DROP && ok < heal_sources(w->r->s, pg))
+    if (w->kind != WORK_DROP && ok < heal_sources(pg))
         return -TC_E_NO_QUORUM;
     HASH_ITER(hh, w->chunks, d, tmp) {
         bool same = d->local && !d->differ && d->seen == answered;

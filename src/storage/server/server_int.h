@@ -282,7 +282,7 @@ void joined_plan(struct storage_server *s, const struct map *m);
 TC_MUST_CHECK int joined_map_save(struct storage_server *s);
 void joined_map_saved(struct storage_server *s);
 /* So many voters of C1 have to be known to a copy: a quorum of reads. */
-uint32_t heal_sources(const struct storage_server *s, const struct map_pg *pg);
+uint32_t heal_sources(const struct map_pg *pg);
 /* Is this store joining @pg, with chunks from an earlier membership? Until they are dropped it takes no writes and is no source. */
 bool joined_has_leftovers(const struct storage_server *s, uint64_t pg);
 void joined_kick(struct storage_server *s); /* shed[] changed */
