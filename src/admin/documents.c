@@ -53,6 +53,17 @@ bool node_has_reported(const json_t *s)
     return json_u64(s, "silent_ms", UINT64_MAX) < SILENT_MS_MAX;
 }
 
+unsigned leader_voters(const json_t *leader)
+{
+    const json_t *member;
+    unsigned n = 0;
+    size_t i;
+
+    json_array_foreach(json_object_get(leader, "members"), i, member)
+        n += !json_is_true(json_object_get(member, "learner"));
+    return n;
+}
+
 bool leader_newcomer(const json_t *leader, uint64_t node)
 {
     const json_t *n;

@@ -15,6 +15,8 @@ const json_t *leader_node(const json_t *leader, uint64_t node);
 const char *node_state(const json_t *store);
 /* Does an empty directory wait to take the place of what @node held? */
 bool leader_newcomer(const json_t *leader, uint64_t node);
+/* The number of metadata servers that vote. */
+unsigned leader_voters(const json_t *leader);
 
 json_t *doc_nodes(const json_t *leader);      /* tercet node list --json */
 json_t *doc_members(const struct report *r);  /* tercet meta list --json; r->problems are those of report_members() */

@@ -6,6 +6,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "admin/documents.h"
 #include "admin/leader.h"
 #include "cli/json_output.h"
 #include "cli/progress.h"
@@ -74,17 +75,6 @@ static uint32_t failures_tolerated(struct replication q)
     return q.n - MAX(q.w, q.r);
 }
 
-static uint32_t voters(const struct replicas_cmd *c)
-{
-    const json_t *member;
-    uint32_t n = 0;
-    size_t i;
-
-    json_array_foreach(json_object_get(c->leader, "members"), i, member)
-        n += !json_is_true(json_object_get(member, "learner"));
-    return n;
-}
-
 static uint32_t voters_wanted(struct replication q)
 {
     return MIN(2 * failures_tolerated(q) + 1, SERVERS_MOST);
@@ -94,7 +84,7 @@ static uint32_t voters_wanted(struct replication q)
 
 static void print_server_advice(const struct replicas_cmd *c, struct replication q)
 {
-    uint32_t have = voters(c), want = voters_wanted(q);
+    uint32_t have = leader_voters(c->leader), want = voters_wanted(q);
 
     if (have < want)
         printf("The metadata needs %" PRIu32 " servers to tolerate as many failures as the file data, but has %" PRIu32 ". On %" PRIu32
@@ -152,7 +142,7 @@ static void print_json(const struct replicas_cmd *c, int status)
 {
     json_t *doc = quorums_json(current(c));
 
-    json_object_update_new(doc, json_pack("{s:i,s:b,s:I,s:I,s:s?,s:O*}", "metadata_servers", (int)voters(c), "changing",
+    json_object_update_new(doc, json_pack("{s:i,s:b,s:I,s:I,s:s?,s:O*}", "metadata_servers", (int)leader_voters(c->leader), "changing",
                                           json_is_true(json_object_get(progress(c), "changing")), "pgs", (json_int_t)groups(c), "pgs_left",
                                           (json_int_t)groups_left(c), "obstacle", json_text(progress(c), "obstacle", NULL), "plan",
                                           c->plan));

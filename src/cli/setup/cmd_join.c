@@ -15,6 +15,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "admin/documents.h"
 #include "cli/setup/join.h"
 #include "common/auth/own_key.h"
 
@@ -22,17 +23,6 @@
 #define AWAIT_MS 200
 #define UNMOUNTED_NS (8 * NS_PER_S) /* the leader says so for 5 s more when the disk is there */
 #define ATTEMPTS 8 /* of machines that join at once, all but one begin anew */
-
-static unsigned voters(const struct join *j)
-{
-    const json_t *m;
-    unsigned n = 0;
-    size_t k;
-
-    json_array_foreach(json_object_get(j->doc, "members"), k, m)
-        n += !json_is_true(json_object_get(m, "learner"));
-    return n;
-}
 
 /* ---- doing it ---- */
 
@@ -148,7 +138,7 @@ static int promote(struct join *j)
         json_array_foreach(json_object_get(j->doc, "members"), k, m)
             if (json_is_true(json_object_get(m, "standby")) && (!next || json_u64(m, "id", 0) == j->meta))
                 next = (uint32_t)json_u64(m, "id", 0);
-        if (!next || voters(j) >= voters_wanted(j)) {
+        if (!next || leader_voters(j->doc) >= voters_wanted(j)) {
             free(why);
             return 0;
         }
@@ -232,7 +222,7 @@ static void tell_json(const struct join *j, uint64_t missing, const struct toler
 {
     bool ready = !missing && verdict->level >= TOLERANCE_NOT_REDUNDANT;
     json_t *o = json_pack("{s:o,s:b,s:I,s:I,s:I}", "name", json_name(json_text(j->doc, "name", "")), "ready", ready, "missing",
-                          (json_int_t)missing, "copies", (json_int_t)json_u64(j->doc, "n", 3), "voters", (json_int_t)voters(j));
+                          (json_int_t)missing, "copies", (json_int_t)json_u64(j->doc, "n", 3), "voters", (json_int_t)leader_voters(j->doc));
     json_t *disks = json_array();
 
     json_object_set_new(o, "verdict", json_string(tolerance_name(verdict->level)));
@@ -335,7 +325,7 @@ static void tell_text(const struct join *j, uint64_t missing, const struct toler
                down ? "Redundancy is still reduced, but" : "Redundancy is restored:");
     else if (verdict->level == TOLERANCE_ONE_MACHINE)
         printf("The cluster is ready, with a replication factor of %" PRIu64 " and %u metadata server%s.%s", json_u64(j->doc, "n", 3),
-               voters(j), plural(voters(j)), own_key()->n > 0 ? "\n" : " On each client, run:\n");
+               leader_voters(j->doc), plural(leader_voters(j->doc)), own_key()->n > 0 ? "\n" : " On each client, run:\n");
     else
         setup_tell_risk(verdict);
     if (json_u64(json_object_get(j->doc, "replication"), "suggested", 0))
