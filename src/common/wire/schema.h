@@ -487,7 +487,7 @@ WIRE_DECLARE(statfs_req, STATFS_REQ)
     F(u64, inodes, 3, true)                                                                    \
     F(u64, bytes_used, 4, false)                                                               \
     F(u64, inodes_max, 5, false) /* by a quota */                                              \
-    F(u64, bytes_trash, 6, false) /* held by the trash, which gives way when space is needed */ \
+    F(u64, bytes_trash, 6, false) /* also writable: the trash, and free space that lacks a replica */ \
     F(u64, bytes_unsettled, 7, false) /* the most that recent changes may still free (PROTOCOL 14.5) */
 WIRE_DECLARE(statfs_res, STATFS_RES)
 
