@@ -161,6 +161,30 @@ START_TEST(dies_while_shaking)
 }
 END_TEST
 
+static unsigned resets;
+
+static void resend(void *arg TC_UNUSED)
+{
+    resets++;
+    send_text("again");
+}
+
+/* A restarted server answers every message with RESET. The owner is told once, and what it sends then goes over the new connection. */
+START_TEST(reset_is_reported)
+{
+    port->on_reset = resend;
+    send_text("one");
+    shake();
+    ck_assert(said_something());
+    ck_assert_uint_eq(resets, 0);
+    say(link_frame(FRAME_RESET, conn, NULL, 0));
+    say(link_frame(FRAME_RESET, conn, NULL, 0));
+    shake();
+    ck_assert(said_something());
+    ck_assert_uint_eq(resets, 1);
+}
+END_TEST
+
 /* A server that was connected to has handshakes of its own, before it has asked for one. */
 START_TEST(address_of_a_server)
 {
@@ -357,6 +381,7 @@ int main(void)
     tcase_add_checked_fixture(c, setup, teardown);
     tcase_set_timeout(c, 120);
     tcase_add_test(c, dies_while_shaking);
+    tcase_add_test(c, reset_is_reported);
     tcase_add_test(c, address_of_a_server);
     tcase_add_loop_test(c, secret_replaced, 0, (int)ARRAY_SIZE(replaced));
     tcase_add_test(c, replaced_while_shaking);

@@ -115,6 +115,11 @@ struct env {
 
 struct net_port {
     struct env *env;
+    /*
+     * The owner of a connected port may set this. It is called, with the argument of env_connect(), when the server turns out not to know
+     * the connection, so that no request sent until now will be answered. It is only a hint: messages can also be lost without it.
+     */
+    void (*on_reset)(void *arg);
 };
 
 /* Monotonic time in ns, suspend included (CLOCK_BOOTTIME). Constant within one callback is allowed. */

@@ -266,6 +266,8 @@ static void begin_anew(struct secure_port *p)
     link_free(&p->now);
     p->hold_until = now_of(p) + OS_ENV_HOLD_MS * NS_PER_MS;
     hello(p);
+    if (p->base.on_reset && !p->closed)
+        p->base.on_reset(p->arg);
 }
 
 /* The kind of a frame is not sealed: somebody on the way can call an answer a refusal. Each answer has zeros in its header. */
