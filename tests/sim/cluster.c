@@ -574,6 +574,8 @@ struct cluster *cluster_new(const struct cluster_options *opt)
 
     c->opt = *opt;
     c->s = sim_new(opt->seed);
+    if (opt->keys)
+        sim_net_encrypt(c->s);
     log_cluster = c;
     log_n = 0;
     log_set_sink(log_line, NULL);

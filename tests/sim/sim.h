@@ -110,6 +110,8 @@ void sim_net_heal(struct sim *s); /* all ways */
 void sim_net_lag(struct sim *s, struct sim_node *a, struct sim_node *b, uint64_t ns);
 /* Break every connection of @n: peers die, connected ports get new ones with their next message. */
 void sim_net_reset(struct sim_node *n);
+/* Makes connections behave like encrypted ones: after one has ended, the server discards messages until its RESET has arrived. */
+void sim_net_encrypt(struct sim *s);
 struct sim_net_stats {
     uint64_t sent, delivered, lost, cut, doubled, unreachable, refused;
 } sim_net_stats(const struct sim *s);

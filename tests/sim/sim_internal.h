@@ -77,6 +77,8 @@ struct sim_port {
     net_on_msg_fn *fn;
     void *arg;
     uint64_t conn; /* of a connected port: id, or 0 */
+    bool stale;    /* Its encrypted connection has ended, and it has not noticed yet. */
+    struct env_timer reset;
     struct sim_port *next;
 };
 
@@ -93,6 +95,7 @@ struct sim {
     void *after_event_arg;
     /* network */
     struct sim_net_options net;
+    bool encrypted;
     void (*tap)(void *arg, struct sim_node *from, struct buf *head, struct buf *payload);
     void *tap_arg;
     void (*arrived)(void *arg, struct sim_node *from, struct sim_node *to, struct buf *head);

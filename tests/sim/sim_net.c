@@ -34,6 +34,20 @@ static struct sim_conn *conn_find(struct sim *s, uint64_t id)
     return id && id <= s->n_conns && s->conns[id - 1].open ? &s->conns[id - 1] : NULL;
 }
 
+static void reset_arrives(struct env_timer *t)
+{
+    struct sim_port *p = container_of(t, struct sim_port, reset);
+
+    p->stale = false;
+    if (!p->closed && p->base.on_reset)
+        p->base.on_reset(p->arg);
+}
+
+void sim_net_encrypt(struct sim *s)
+{
+    s->encrypted = true;
+}
+
 static int port_new(struct env *e, const char *endpoint, net_on_msg_fn *fn, void *arg, bool listening,
                     struct net_port **ret_port)
 {
@@ -46,6 +60,7 @@ static int port_new(struct env *e, const char *endpoint, net_on_msg_fn *fn, void
     p->endpoint = tc_strdup(endpoint);
     p->fn = fn;
     p->arg = arg;
+    p->reset.fn = reset_arrives;
     p->listening = listening;
     p->closed = se->dead;
     p->id = ++s->next_port;
@@ -91,8 +106,10 @@ static void conn_close(struct sim *s, struct sim_conn *c)
     struct sim_port *p = port_find(s, c->client);
 
     c->open = false;
-    if (p && p->conn == c->id)
+    if (p && p->conn == c->id) {
         p->conn = 0;
+        p->stale = s->encrypted;
+    }
 }
 
 static void port_end(struct sim *s, struct sim_port *p)
@@ -146,6 +163,7 @@ static struct sim_conn *conn_get(struct sim *s, struct sim_port *client, struct 
     c = &s->conns[s->n_conns++];
     *c = (struct sim_conn){.id = s->n_conns, .client = client->id, .server = server->id, .open = true};
     client->conn = c->id;
+    client->stale = false;
     return c;
 }
 
@@ -212,6 +230,7 @@ static int msg_send(struct sim *s, struct sim_port *p, uint64_t peer, struct buf
         to = to_port->env->node;
     } else {
         to = node_of_endpoint(s, p->endpoint);
+        p->stale = p->stale && listener_find(s, p->endpoint); /* A send to a server that is down reveals the end of the connection. */
     }
     s->stats.sent++;
     if (!to || s->cut[p->env->node->index][to->index]) {
@@ -286,6 +305,12 @@ void sim_net_deliver(struct sim *s, struct sim_event *ev)
             return; /* sent to an earlier life */
         if (s->cut[ev->u.msg.from_node][to->env->node->index]) {
             s->stats.cut++;
+            return;
+        }
+        if (from->stale) {
+            s->stats.lost++;
+            if (!from->closed && !env_timer_armed(&from->reset))
+                env_timer_set(from->base.env, &from->reset, env_now(from->base.env) + s->net.latency_ns);
             return;
         }
         peer = conn_get(s, from, to)->id;
