@@ -94,6 +94,22 @@ START_TEST(newcomer_waits)
 }
 END_TEST
 
+/* The sources have restarted since this node last used them. It does not wait for the deadline of the requests that they discard. */
+START_TEST(newcomer_after_a_reset)
+{
+    struct world *w = world_new(9, 4);
+
+    sim_net_encrypt(w->sim);
+    world_place(w, (int[]){1, 2, 3, 0}, (int[]){1, 2, 4, 0});
+    world_wait(w, ready4);
+    sim_net_reset(w->s[4]);
+    world_place(w, (int[]){1, 2, 3, 0}, (int[]){1, 3, 4, 0});
+    world_run(w, 2000);
+    ck_assert(ready4(w));
+    world_free(w);
+}
+END_TEST
+
 /* Two voters go on without the third; when it is back it fetches what differs, through a restart or a pause. */
 START_TEST(voter_returns)
 {
@@ -532,6 +548,7 @@ int main(void)
     tcase_add_test(t, compares_when_told);
     tcase_add_test(t, periodic_comparison_is_no_backlog);
     tcase_add_test(t, newcomer_waits);
+    tcase_add_test(t, newcomer_after_a_reset);
     tcase_add_test(t, voter_returns);
     tcase_add_test(t, lists_of_many_pages);
     tcase_add_test(t, rejoins);

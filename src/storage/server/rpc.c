@@ -68,6 +68,16 @@ static void on_msg(void *arg, uint64_t peer TC_UNUSED, struct buf *head, struct 
     end_call(c, &reply);
 }
 
+static void on_reset(void *arg)
+{
+    struct rpc_link *l = arg;
+
+    for (struct rpc_call *c = l->calls; c; c = c->hh.next) {
+        c->early = -TC_E_UNREACHABLE;
+        env_defer(l->env, &c->task);
+    }
+}
+
 int rpc_link_open(struct env *env, const char *endpoint, const uint64_t *cluster, struct rpc_link **ret_link)
 {
     struct rpc_link *l = tc_calloc(1, sizeof(*l));
@@ -84,6 +94,7 @@ int rpc_link_open(struct env *env, const char *endpoint, const uint64_t *cluster
         free(l);
         return r;
     }
+    l->port->on_reset = on_reset;
     *ret_link = l;
     return 0;
 }
