@@ -555,6 +555,23 @@ START_TEST(resumes_after_reconnecting)
 }
 END_TEST
 
+/* All nodes have restarted while the client was idle. Its next write (_i = 0) or read (_i = 1) does not wait for the resend timer. */
+START_TEST(resends_after_a_reset)
+{
+    struct world *w = world_new(3);
+    struct op *o;
+
+    sim_net_encrypt(w->sim);
+    write_ok(w, 0, 1, 5, 1, 'x');
+    sim_net_reset(w->client);
+    o = _i ? op_read(w, 0, 1, false) : op_write(w, 0, 1, 5, 2, 'y');
+    finish(o, 150);
+    ck_assert_int_eq(o->status, 0);
+    op_free(o);
+    world_free(w);
+}
+END_TEST
+
 /* Of a clean file each of the three is enough when the other two are silent. */
 START_TEST(clean_of_one)
 {
@@ -1182,6 +1199,7 @@ int main(void)
     tcase_add_loop_test(t, all_replicas_are_awaited, 0, 3);
     tcase_add_test(t, no_quorum_waits);
     tcase_add_loop_test(t, resumes_after_reconnecting, 0, 2);
+    tcase_add_loop_test(t, resends_after_a_reset, 0, 2);
     tcase_add_test(t, laggard_is_mended);
     tcase_add_test(t, as_a_snapshot_saw_it);
     tcase_add_test(t, versions_of_a_laggard);

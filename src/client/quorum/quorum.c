@@ -433,6 +433,21 @@ void qitem_leave(struct qitem *it)
     it->role = QROLE_DIRECT;
 }
 
+/* The node's requests were sent on a connection that has ended, so they need not wait for their timeouts. */
+static void store_reset(void *arg)
+{
+    struct qstore *s = arg;
+
+    s->silent_since = 0;
+    while (s->requests) {
+        struct qrequest *req = s->requests;
+
+        fail_request(req, -TC_E_UNREACHABLE);
+        request_free(s->q, req);
+    }
+    env_defer(s->q->env, &s->q->send_task);
+}
+
 /* A port to where @s is now, in the place of the one it has, if any. */
 static bool store_open(struct qstore *s, const char *endpoint)
 {
@@ -447,6 +462,7 @@ static bool store_open(struct qstore *s, const char *endpoint)
     env_port_close(s->port);
     free(s->endpoint);
     s->port = port;
+    port->on_reset = store_reset;
     s->endpoint = tc_strdup(endpoint);
     s->hedge_estimate = 10 * NS_PER_MS;
     s->silent_since = s->mute_since = 0;
@@ -485,15 +501,8 @@ static void stores_move(struct quorum *q)
     {
         const struct map_store *ms = m ? map_store_there(m, s->id) : NULL;
 
-        if (!ms || strcmp(s->endpoint, ms->endpoint) == 0 || !store_open(s, ms->endpoint))
-            continue;
-        while (s->requests) {
-            struct qrequest *req = s->requests;
-
-            fail_request(req, -TC_E_UNREACHABLE);
-            request_free(q, req);
-        }
-        env_defer(q->env, &q->send_task);
+        if (ms && strcmp(s->endpoint, ms->endpoint) != 0 && store_open(s, ms->endpoint))
+            store_reset(s);
     }
 }
 
