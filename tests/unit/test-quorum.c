@@ -572,6 +572,29 @@ START_TEST(resends_after_a_reset)
 }
 END_TEST
 
+/* Nodes refuse a write until the client has the new map. If the next attempt is lost, it is resent after the usual second. */
+START_TEST(refusals_cause_no_backoff)
+{
+    struct world *w = world_new(3);
+    struct op *o;
+
+    for (unsigned i = 0; i < STORES; i++)
+        w->stores[i].pg_epoch = 2;
+    o = op_write(w, 0, 1, 5, 1, 'x');
+    settle(w, 200);
+    w->stores[0].silent = w->stores[1].silent = true;
+    set_voters(w, 2, 0, 0);
+    quorum_map_changed(w->q);
+    settle(w, 100);
+    ck_assert(!o->done);
+    w->stores[0].silent = w->stores[1].silent = false;
+    finish(o, 1100);
+    ck_assert_int_eq(o->status, 0);
+    op_free(o);
+    world_free(w);
+}
+END_TEST
+
 /* Of a clean file each of the three is enough when the other two are silent. */
 START_TEST(clean_of_one)
 {
@@ -1200,6 +1223,7 @@ int main(void)
     tcase_add_test(t, no_quorum_waits);
     tcase_add_loop_test(t, resumes_after_reconnecting, 0, 2);
     tcase_add_loop_test(t, resends_after_a_reset, 0, 2);
+    tcase_add_test(t, refusals_cause_no_backoff);
     tcase_add_test(t, laggard_is_mended);
     tcase_add_test(t, as_a_snapshot_saw_it);
     tcase_add_test(t, versions_of_a_laggard);

@@ -275,7 +275,7 @@ static void write_tick(struct env_timer *t)
 {
     struct qwrite_op *o = op_of(container_of(t, struct qop, timer));
     uint64_t now = env_now(o->op.q->env);
-    bool waiting = o->relay.stage == RELAY_WAITING;
+    bool waiting = o->relay.stage == RELAY_WAITING, timed_out = false;
 
     if (o->reported) {
         if (!o->done_task.queued)
@@ -289,12 +289,14 @@ static void write_tick(struct env_timer *t)
     for (unsigned i = 0; i < o->op.n_items; i++) {
         struct qitem *it = &o->op.items[i];
 
-        if (it->state == QITEM_SENT && now >= it->sent_at + o->op.resend_delay)
+        if (it->state == QITEM_SENT && now >= it->sent_at + o->op.resend_delay) {
             qitem_leave(it);
-        else if (it->state == QITEM_SENT || it->state == QITEM_QUEUED)
+            timed_out = true;
+        } else if (it->state == QITEM_SENT || it->state == QITEM_QUEUED) {
             waiting = true;
+        }
     }
-    if (!waiting)
+    if (timed_out && !waiting) /* A prompt refusal is no sign that the timeout is too short. */
         o->op.resend_delay = MIN(o->op.resend_delay * 2, QUORUM_RESEND_MAX);
     if (!o->op.blocked)
         write_send(o);
