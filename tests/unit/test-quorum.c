@@ -572,6 +572,25 @@ START_TEST(resends_after_a_reset)
 }
 END_TEST
 
+/* The nodes restart with the request in flight, so the first resend is lost too. That costs one timeout, not two. */
+START_TEST(resend_meets_a_reset)
+{
+    struct world *w = world_new(3);
+    struct op *o;
+
+    sim_net_encrypt(w->sim);
+    w->stores[0].silent = w->stores[1].silent = true;
+    o = _i ? op_read(w, 0, 1, false) : op_write(w, 0, 1, 5, 1, 'x');
+    settle(w, 100);
+    sim_net_reset(w->client);
+    w->stores[0].silent = w->stores[1].silent = false;
+    finish(o, 1200);
+    ck_assert_int_eq(o->status, 0);
+    op_free(o);
+    world_free(w);
+}
+END_TEST
+
 /* Nodes refuse a write until the client has the new map. If the next attempt is lost, it is resent after the usual second. */
 START_TEST(refusals_cause_no_backoff)
 {
@@ -1223,6 +1242,7 @@ int main(void)
     tcase_add_test(t, no_quorum_waits);
     tcase_add_loop_test(t, resumes_after_reconnecting, 0, 2);
     tcase_add_loop_test(t, resends_after_a_reset, 0, 2);
+    tcase_add_loop_test(t, resend_meets_a_reset, 0, 2);
     tcase_add_test(t, refusals_cause_no_backoff);
     tcase_add_test(t, laggard_is_mended);
     tcase_add_test(t, as_a_snapshot_saw_it);

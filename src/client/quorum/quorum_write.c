@@ -295,6 +295,9 @@ static void write_tick(struct env_timer *t)
         } else if (it->state == QITEM_SENT || it->state == QITEM_QUEUED) {
             waiting = true;
         }
+        /* The timer was set before the item went out. Only a node that answers other requests gets a whole further period. */
+        if (it->state == QITEM_SENT && quorum_store(o->op.q, it->store)->silent_since <= it->sent_at)
+            write_retry_at(o, it->sent_at + o->op.resend_delay);
     }
     if (timed_out && !waiting) /* A prompt refusal is no sign that the timeout is too short. */
         o->op.resend_delay = MIN(o->op.resend_delay * 2, QUORUM_RESEND_MAX);
