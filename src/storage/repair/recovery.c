@@ -58,6 +58,8 @@ static void want(struct recovery *r, uint64_t pg, enum work_kind kind)
     else if (p->want == WORK_DROP && kind != WORK_DROP)
         p->retry_at = 0;
     p->want = (uint8_t)kind;
+    if (kind != WORK_NONE)
+        r->scan_from = 0;
     if (kind != WORK_COMPARE) { /* That continues the comparison which the digests began. */
         p->routine = 0;
         p->quick = false;
@@ -109,7 +111,8 @@ void recovery_group_done(struct recovery *r, uint64_t pg, uint64_t epoch, enum w
                   (unsigned long long)pg, tc_error_name(status));
     } /* else the new map has said what is wanted */
     p->again = false;
-    joined_kick(s);
+    if (kind == WORK_SHED)
+        joined_kick(s);
     if (status != -TC_E_NO_QUORUM) /* that can fail without any I/O, and a chain of thousands would hold up the event loop */
         recovery_run(r);
 }
@@ -152,9 +155,11 @@ static void round_start(struct recovery *r)
 
 /* ---- all of them --------------------------------------------------------------------------------------------------------------- */
 
-static int urgency_of(const struct pg_state *p)
+static enum priority priority_of(const struct pg_state *p)
 {
-    return fills(p->want) ? 1 + p->endangered : 0;
+    if (p->want == WORK_BACKFILL)
+        return p->endangered ? PRIORITY_ENDANGERED : PRIORITY_FILL;
+    return p->want == WORK_SHED ? PRIORITY_SHED : PRIORITY_OTHER;
 }
 
 /* Of the groups to be filled from others: those with a voter that has not answered, and not been heard since. */
@@ -196,31 +201,39 @@ bool recovery_spares_space(const struct recovery *r, uint64_t pg, enum work_kind
     return st.free < st.total / NEARLY_FULL_DIVISOR;
 }
 
+/* Starts the groups of this priority that are ready. Returns false if some may have to wait for a place. */
+static bool start_groups(struct recovery *r, enum priority priority)
+{
+    uint64_t now = env_now(r->s->env);
+    uint64_t wanted = priority == PRIORITY_SHED ? r->n_shed : priority == PRIORITY_OTHER ? r->n_want - r->n_digest : r->n_fill;
+    uint32_t places = PGS_AT_ONCE + (priority == PRIORITY_SHED ? SHED_PLACES : 0);
+
+    for (uint32_t looked = 0; wanted && looked < r->n_pgs; looked++) {
+        uint32_t pg = r->cursor;
+        const struct pg_state *p = &r->pgs[pg];
+
+        if (r->n_running >= places)
+            return false;
+        r->cursor = pg + 1 < r->n_pgs ? pg + 1 : 0;
+        if (p->want != WORK_NONE && p->want != WORK_DIGEST && !p->running && now >= p->retry_at && priority_of(p) <= priority &&
+            !recovery_spares_space(r, pg, p->want))
+            group_start(r, pg, p->want);
+    }
+    return true;
+}
+
+/* This runs after every group and every chunk, so it repeats a fruitless scan only after a tick or when there is new work. */
 void recovery_run(struct recovery *r)
 {
     struct storage_server *s = r->s;
-    uint64_t now = env_now(s->env);
 
     if (!s->map || !s->map->pgs || !s->registered)
         return;
     groups_resume(r);
     if (r->n_digest && !r->round.groups)
         round_start(r);
-    /* This node refuses a group's writes until it has shed, and a growing set may have no write quorum without it (PROTOCOL 6.9). */
-    for (uint32_t pg = 0; r->n_shed && pg < r->n_pgs && r->n_running < PGS_AT_ONCE + SHED_PLACES; pg++) {
-        if (r->pgs[pg].want == WORK_SHED && !r->pgs[pg].running && now >= r->pgs[pg].retry_at)
-            group_start(r, pg, WORK_SHED);
-    }
-    for (int urgency = r->n_fill ? 2 : 0; urgency >= 0; urgency--) {
-        for (uint32_t looked = 0; looked < r->n_pgs && r->n_running < PGS_AT_ONCE && r->n_want > r->n_digest; looked++) {
-            uint64_t pg = r->cursor++ % r->n_pgs;
-            struct pg_state *p = &r->pgs[pg];
-
-            if (p->want != WORK_NONE && p->want != WORK_DIGEST && !p->running && now >= p->retry_at && urgency_of(p) >= urgency &&
-                !recovery_spares_space(r, pg, p->want))
-                group_start(r, pg, p->want);
-        }
-    }
+    for (unsigned priority = r->scan_from; priority < PRIORITIES && start_groups(r, priority); priority++)
+        r->scan_from = priority + 1;
 }
 
 static void compare_all(struct recovery *r, enum comparison how)
@@ -303,6 +316,7 @@ static void tick(struct env_timer *t)
         compare_all(r, env_now(s->env) >= r->full_at ? FULL : QUICK);
     }
     look_for_endangered(r);
+    r->scan_from = 0;
     recovery_run(r);
     env_timer_set(s->env, t, env_now(s->env) + 50 * NS_PER_MS);
 }

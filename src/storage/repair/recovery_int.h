@@ -8,6 +8,9 @@
 
 enum work_kind { WORK_NONE, WORK_DIGEST, WORK_COMPARE, WORK_BACKFILL, WORK_DROP, WORK_SHED };
 
+/* The order in which groups start. A node refuses a group's writes until it has shed, and may be needed for a quorum (PROTOCOL 6.9). */
+enum priority { PRIORITY_SHED, PRIORITY_ENDANGERED, PRIORITY_FILL, PRIORITY_OTHER, PRIORITIES };
+
 struct pg_work;
 
 struct pg_state {
@@ -39,6 +42,7 @@ struct recovery {
     uint64_t no_space_at;   /* when the disk was last seen full; 0 once the groups have been compared since */
     bool tight;             /* Free space is below store_tight_below(). */
     uint64_t looked;        /* when endangered groups were last looked for */
+    unsigned scan_from;     /* enum priority: no more urgent group was ready to start at the last scan */
     struct pg_work *works;
     struct digest_round round; /* It is under way while it has groups. */
     struct env_timer timer;
