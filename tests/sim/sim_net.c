@@ -43,6 +43,12 @@ static void reset_arrives(struct env_timer *t)
         p->base.on_reset(p->arg);
 }
 
+static void reset_send(struct sim *s, struct sim_port *p)
+{
+    if (!p->closed && !env_timer_armed(&p->reset))
+        env_timer_set(p->base.env, &p->reset, env_now(p->base.env) + s->net.latency_ns);
+}
+
 void sim_net_encrypt(struct sim *s)
 {
     s->encrypted = true;
@@ -230,7 +236,8 @@ static int msg_send(struct sim *s, struct sim_port *p, uint64_t peer, struct buf
         to = to_port->env->node;
     } else {
         to = node_of_endpoint(s, p->endpoint);
-        p->stale = p->stale && listener_find(s, p->endpoint); /* A send to a server that is down reveals the end of the connection. */
+        if (p->stale && !listener_find(s, p->endpoint)) /* A send to a server that is down also reveals the end of the connection. */
+            reset_send(s, p);
     }
     s->stats.sent++;
     if (!to || s->cut[p->env->node->index][to->index]) {
@@ -309,8 +316,7 @@ void sim_net_deliver(struct sim *s, struct sim_event *ev)
         }
         if (from->stale) {
             s->stats.lost++;
-            if (!from->closed && !env_timer_armed(&from->reset))
-                env_timer_set(from->base.env, &from->reset, env_now(from->base.env) + s->net.latency_ns);
+            reset_send(s, from);
             return;
         }
         peer = conn_get(s, from, to)->id;

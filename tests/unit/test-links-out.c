@@ -185,6 +185,23 @@ START_TEST(reset_is_reported)
 }
 END_TEST
 
+/* A send fails because the server is gone. It will never send a RESET for this connection, so the owner is told now. */
+START_TEST(failed_send_is_reported)
+{
+    port->on_reset = resend;
+    resets = 0;
+    send_text("one");
+    shake();
+    (void)zmq_close(other_end);
+    other_end = NULL;
+    while (env_send(port, 0, buf_copy("two", 3), NULL) == 0)
+        pass();
+    ck_assert_uint_eq(resets, 0);
+    pass();
+    ck_assert_uint_eq(resets, 1);
+}
+END_TEST
+
 /* A server that was connected to has handshakes of its own, before it has asked for one. */
 START_TEST(address_of_a_server)
 {
@@ -382,6 +399,7 @@ int main(void)
     tcase_set_timeout(c, 120);
     tcase_add_test(c, dies_while_shaking);
     tcase_add_test(c, reset_is_reported);
+    tcase_add_test(c, failed_send_is_reported);
     tcase_add_test(c, address_of_a_server);
     tcase_add_loop_test(c, secret_replaced, 0, (int)ARRAY_SIZE(replaced));
     tcase_add_test(c, replaced_while_shaking);

@@ -116,8 +116,8 @@ struct env {
 struct net_port {
     struct env *env;
     /*
-     * The owner of a connected port may set this. It is called, with the argument of env_connect(), when the server turns out not to know
-     * the connection, so that no request sent until now will be answered. It is only a hint: messages can also be lost without it.
+     * The owner of a connected port may set this. The loop calls it with the argument of env_connect() when a connection has ended, so
+     * that its requests can be sent again at once. It is only a hint: messages can be lost without it, and answered in spite of it.
      */
     void (*on_reset)(void *arg);
 };

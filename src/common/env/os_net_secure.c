@@ -57,7 +57,7 @@ struct secure_port {
     net_on_msg_fn *fn;
     void *arg;
     struct env_timer timer; /* connected: the next try; listening: the next sweep */
-    struct env_task end;
+    struct env_task end, report_reset;
     struct secure_port *prev, *next_port;
     /* listening */
     struct peer *peers;
@@ -266,7 +266,14 @@ static void begin_anew(struct secure_port *p)
     link_free(&p->now);
     p->hold_until = now_of(p) + OS_ENV_HOLD_MS * NS_PER_MS;
     hello(p);
-    if (p->base.on_reset && !p->closed)
+    env_defer(p->base.env, &p->report_reset);
+}
+
+static void report_reset(struct env_task *t)
+{
+    struct secure_port *p = container_of(t, struct secure_port, report_reset);
+
+    if (p->base.on_reset)
         p->base.on_reset(p->arg);
 }
 
@@ -350,8 +357,10 @@ static int send_now(struct secure_port *p, struct buf *head, struct buf *payload
     if (!link_give(&p->now, p->keys, true, &head, &payload))
         return -TC_E_UNREACHABLE;
     r = os_net_send(p->raw, 0, head, payload);
-    if (r < 0) /* the next connection knows nothing of this link */
+    if (r < 0) { /* the next connection knows nothing of this link */
         link_free(&p->now);
+        env_defer(p->base.env, &p->report_reset);
+    }
     return r;
 }
 
@@ -666,6 +675,7 @@ static struct secure_port *port_new(struct env *env, bool listens, const char *e
     p->arg = arg;
     p->timer.fn = listens ? on_sweep : on_try;
     p->end.fn = on_end;
+    p->report_reset.fn = report_reset;
     p->plain = own_key()->n == 0;
     snprintf(p->endpoint, sizeof p->endpoint, "%s", endpoint);
     DL_APPEND2(p->keys->ports, p, prev, next_port);
@@ -709,6 +719,7 @@ void os_secure_close(struct net_port *np)
 
     ASSERT(!p->closed);
     p->closed = true;
+    env_defer_cancel(np->env, &p->report_reset);
     env_timer_cancel(np->env, &p->timer);
     p->strangers = os_strangers_free(p->strangers);
     os_net_close(p->raw);
