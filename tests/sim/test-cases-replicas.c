@@ -362,25 +362,25 @@ static void expect_stall_below(struct scene *s, uint64_t ms)
 /* TC_PGS sets the number of placement groups. */
 START_TEST(writes_continue)
 {
+    const struct replication steps[] = {THREE, FIVE, THREE};
     const char *pgs = getenv("TC_PGS");
     struct scene s = {.stores = 5, .pgs = pgs ? (unsigned)strtoul(pgs, NULL, 10) : 64};
 
     start_with_file(&s, ONE);
+    sim_net_encrypt(s.c->s);
     launch(&s, WRITER, steady_writer);
-    change(&s, THREE);
-    expect_stall_below(&s, 2000);
-    for (unsigned i = 0; i < 2; i++) {
+    for (unsigned i = 0; i < ARRAY_SIZE(steps); i++) {
         struct member *leader = cluster_leader(s.c);
 
         s.holds[HOLD_COPIES] = (struct hold){.type = MSG_MANIFEST, .kind = WIRE_REQUEST, .ns = NS_PER_S, .times = UINT_MAX};
-        ck_assert(accepted(&s, i ? THREE : FIVE));
+        ck_assert(accepted(&s, steps[i]));
         member_kill(leader);
         store_kill(&s.c->stores[i]);
         s.holds[HOLD_COPIES].times = 0;
-        scene_run(&s, 4000);
+        scene_run(&s, i ? 4000 : 200); /* At first the node has the only replica of some chunks, so it has to return. */
         member_boot(leader);
         store_boot(&s.c->stores[i]);
-        await_change(&s, i ? THREE : FIVE);
+        await_change(&s, steps[i]);
         expect_stall_below(&s, 2000);
     }
     finish(&s);
