@@ -70,10 +70,8 @@ static uint64_t groups_lacking(struct meta_server *s, uint64_t store, bool whole
 
     for (uint32_t i = 0; (pg = fsm_pg(s->fsm, i)); i++) {
         uint32_t others = 0;
-        bool of_it = false;
+        bool of_it = map_is_c1(pg, store);
 
-        for (unsigned v = 0; v < pg->n; v++)
-            of_it = of_it || pg->voters[v] == store;
         for (unsigned v = 0; of_it && v < pg->n; v++)
             others += pg->voters[v] != store && copy_good(s, pg->voters[v], whole, since);
         groups += of_it;

@@ -314,15 +314,6 @@ static void reconcile_finish(struct recovery *r)
         recovery_free(r);
 }
 
-static bool pg_voter(const struct map_pg *p, uint64_t store)
-{
-    for (unsigned v = 0; v < p->n; v++) {
-        if (p->voters[v] == store)
-            return true;
-    }
-    return false;
-}
-
 /*
  * A voter that is up; 0: none. It is another one with each sweep: a voter that has lost the version of a block takes it from no
  * other that reconciles (PROTOCOL 4.9).
@@ -362,7 +353,7 @@ static bool reconcile_send(struct recovery *r)
             r->store = pg_any_up(s, p);
         if (!r->store)
             return false;
-        if (pg_voter(p, r->store)) {
+        if (map_is_c1(p, r->store)) {
             indexes[req.indexes.n++] = r->base + i;
             r->sent[i] = true;
         }
