@@ -67,8 +67,9 @@ enum cluster_level {
     LEVEL_REBUILD = 19, /* metadata backups on the storage nodes, recovery from one replica, the event history */
     LEVEL_SCALE = 20,   /* directories below a quota are delegated (PROTOCOL 15.5) */
     LEVEL_REPLICATION = 21, /* the replication factor can change, and each replica set has its own quorums (PROTOCOL 6.9) */
-    LEVEL_NOW = LEVEL_REPLICATION,
-    LEVEL_FORMATTED = LEVEL_REPLICATION, /* where a new cluster starts; higher levels wait for their first use */
+    LEVEL_SAFEGUARDS = 22, /* restores keep all data until the operator agrees, and backups survive failures and users */
+    LEVEL_NOW = LEVEL_SAFEGUARDS,
+    LEVEL_FORMATTED = LEVEL_SAFEGUARDS, /* where a new cluster starts; higher levels wait for their first use */
 };
 
 static inline uint64_t ino_share(uint64_t ino)
