@@ -77,6 +77,7 @@ class Handle:
     last_read: bytes                    # the content when it was last read through this descriptor
     mapping: mmap.mmap | None = None
     locks: dict = dataclasses.field(default_factory=dict)
+    changed_elsewhere: bool = False     # another client has changed the content since the file was opened
 
     def close(self):
         if self.mapping:
@@ -228,6 +229,8 @@ class Run:
         self.steps.append(one)
         self.footprints.append((set(), set()))
         self.trace(one)
+        client = self.handles[one['slot']].mount if one.get('slot') in self.handles else one.get('mount')
+        watched = [(handle, handle.node.data) for handle in self.handles.values() if handle.mount != client]
         self.started = time.monotonic()
         try:
             kind.function(self, **args)
@@ -239,6 +242,8 @@ class Run:
         except Refused as refusal:
             self.counts['(%s)' % refusal] += 1
         self.trace(one)
+        for handle, data in watched:
+            handle.changed_elsewhere |= handle.node.data is not data
         expect(not self.rig.crashed(), 'a daemon exited', self.rig.crashed())
         self.check_quotas()
         self.take_notes()

@@ -4,6 +4,7 @@ import errno
 import os
 import time
 
+import allowances
 import system
 from compare import read_file, same_content
 from generate import LARGEST
@@ -49,16 +50,16 @@ def write_all(run, fd, node, offset, data):
         data, offset = data[written:], None if offset is None else at + written
 
 
-def until_size_is_known(attempt):
-    """Repeat attempt() while it returns nothing. copy_file_range, sendfile and page faults use the kernel's size of an open file,
-    which the manual allows to lag briefly behind another client's append. It has to catch up without any help."""
-    deadline = time.monotonic() + PATIENCE / 4
-    while not (result := attempt()) and time.monotonic() < deadline:
-        time.sleep(0.05)
+def until_size_is_known(handle, attempt):
+    """Call attempt(), which uses the kernel's size of the file that @handle has open, and returns nothing if that is too small."""
+    deadline, result = time.monotonic() + PATIENCE / 4, attempt()
+    if allowances.CACHED_SIZE.covers(not result and handle.changed_elsewhere):
+        while not (result := attempt()) and time.monotonic() < deadline:
+            time.sleep(0.05)
     return result
 
 
-def copy_range(run, source_fd, source, fd, node, start, to, size, call='copy_file_range', held=False):
+def copy_range(run, source_fd, source, fd, node, start, to, size, call='copy_file_range', handle=None):
     def attempt():
         if call == 'sendfile':
             os.lseek(fd, to, os.SEEK_SET)
@@ -70,7 +71,7 @@ def copy_range(run, source_fd, source, fd, node, start, to, size, call='copy_fil
     while size:
         wanted = source.data[start:start + size]
         with run.call(may_fail=run.growth_errors(node, to + len(wanted))):
-            copied = until_size_is_known(attempt) if held and wanted else attempt()
+            copied = until_size_is_known(handle, attempt) if handle and wanted else attempt()
         expect(min(1, len(wanted)) <= copied <= len(wanted), call + ' returned a wrong count', '%d of %d bytes' % (copied, len(wanted)))
         if not copied:
             break

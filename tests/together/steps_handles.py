@@ -89,7 +89,7 @@ def copy_held(run, slot, user, path, call):
     require(run.entry(path, FILE) is not handle.node)
     fd, node = open_or_create(run, handle.mount, user, path, os.O_WRONLY | os.O_TRUNC)
     with closing(fd):
-        copy_range(run, handle.fd, handle.node, fd, node, 0, 0, 1 << 30, call, held=True)
+        copy_range(run, handle.fd, handle.node, fd, node, 0, 0, 1 << 30, call, handle)
 
 
 def copy_out(view, fd):
@@ -116,7 +116,7 @@ def use_mapping(run, slot, offset, size, seed, store):
     start = offset % end
     size = min(size, end - start, 32 * BLOCK)
     with memoryview(handle.mapping) as whole, whole[start:start + size] as view, closing(os.memfd_create('buffer')) as buffer:
-        expect(until_size_is_known(lambda: copy_out(view, buffer)), 'a mapping faults within the file', 'from byte %d' % start)
+        expect(until_size_is_known(handle, lambda: copy_out(view, buffer)), 'a mapping faults within the file', 'from byte %d' % start)
         same_bytes(os.pread(buffer, size, 0), node.data[start:start + size], 'wrong content in a mapping', 'from byte %d' % start)
         if store:
             os.pwrite(buffer, payload(seed, size), 0)

@@ -1,8 +1,11 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Unit tests of the parts that reach a verdict: the model, the linearizability check and the shrinker. They need no cluster."""
+import pathlib
+import re
 import unittest
 
+import allowances
 from linearizability import Call, linearizable
 from model import DIRECTORY, FILE, READ, ROOT, USERS, WRITE, Deleted, Model, Node, Quota, Usage
 from shrink import related, shrink
@@ -167,6 +170,12 @@ class ShrinkTest(unittest.TestCase):
         short = shrink(self.STEPS, self.needs(3, 99), lambda: self.attempts >= 5)
         self.assertEqual(self.attempts, 5)
         self.assertTrue(self.needs(3, 99)(short))
+
+
+class AllowancesTest(unittest.TestCase):
+    def test_the_list_has_exactly_those_that_are_granted(self):
+        sources = [path.read_text() for path in pathlib.Path(__file__).parent.glob('*.py') if path.name != 'allowances.py']
+        self.assertEqual(set(re.findall(r'allowances\.([A-Z_]+)\.covers', ''.join(sources))), set(allowances.listed()))
 
 
 if __name__ == '__main__':

@@ -15,6 +15,7 @@ import time
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(1, os.path.join(HERE, '..', 'integration'))
 
+import allowances  # noqa: E402
 import system  # noqa: E402
 from cluster import SKIP, need_fuse  # noqa: E402
 from generate import generate, optional_features  # noqa: E402
@@ -149,6 +150,7 @@ def main():
     finally:
         session.discard()
     print('done:', ', '.join('%s %d' % count for count in sorted(session.counts.items())))
+    print('allowances used:', ', '.join('%s %d' % (name, allowance.uses) for name, allowance in allowances.listed().items()))
     if options.seeds:
         print('never done:', ', '.join(sorted(set(KINDS) - set(session.counts))) or '-')
     print('%d passed, %d failed' % (results.count(True), results.count(False)))
