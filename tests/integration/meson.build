@@ -113,6 +113,7 @@ full_tests = [
   'drill-rebuild moved',
   'drill-rebuild missing',
   'drill-rebuild single',
+  'drill-rebuild running',
   'drill-restore recover',
   'drill-restore load',
   'fault-tolerance',

@@ -5,6 +5,7 @@
     test-drill-rebuild.py moved     two disks per host, all in other hosts at other addresses
     test-drill-rebuild.py missing   the old addresses, a missing disk that turns up later, a corrupt backup and an interruption
     test-drill-rebuild.py single    only one data disk of three is left
+    test-drill-rebuild.py running   the cluster is still running, at addresses that the command line does not name
 """
 import glob
 import json
@@ -217,9 +218,37 @@ def single(d):
     d.verify()
 
 
+def running(d):
+    m1 = d['m1']
+    d.make_files(count=5)
+    m1.sh('tercet meta backup; tercet meta dump %s/dump' % d.dir)
+    d.make_files('later', count=5)
+    copy = d.new_disk()
+    d['m3'].sh('systemctl stop tercet-storage@3; cp -a /srv/disk1/. %s; systemctl start tercet-storage@3' % copy)
+    m4, rebuild = d.add('m4', disk=copy, key=True), 'tercet rebuild m4 /srv/disk1 --without-quorum'
+    for command in rebuild + ' --yes', 'tercet join m1 /srv/disk1':
+        assert 'is a copy of storage node 3, which is running' in m4.sh(command, 1)
+    m4.sh('test ! -e /etc/tercet/tercet.conf')
+
+    # The real disk moves, and its new host is prepared for a rebuild while the cluster is out of reach.
+    m4.mount_disk(d.destroy('m3'))
+    m4.sh('for i in 1 2; do ip route add blackhole 10.202.0.$i; done')
+    assert 'Nothing has been restored yet' in m4.sh(rebuild)
+    m4.sh('for i in 1 2; do ip route del blackhole 10.202.0.$i; done')
+    assert 'the cluster is running' in m4.sh('tercet meta load %s/dump' % d.dir, 1)
+    assert 'the cluster is running' in m4.sh('tercet meta recover --id=1 --yes-i-lose-data', 1)
+    assert 'Nothing to recover' in m4.sh('tercet recover')
+    said = m4.sh(rebuild + ' --yes')
+    assert 'no backup is restored' in said, said
+    m4.sh(re.search('tercet join .* --replace=.*', said).group())
+    d.wait_healthy('m1')
+    d.destroy('m1')
+    d.verify()
+
+
 def main():
     with Drill() as d:
-        {'moved': moved, 'missing': missing, 'single': single}[sys.argv[1]](d)
+        {'moved': moved, 'missing': missing, 'single': single, 'running': running}[sys.argv[1]](d)
 
 
 main()

@@ -72,6 +72,8 @@ def surviving_disk():
         store = d.status('m2')['stores'][0]['store']
         m4 = d.add('m4', disk=d.destroy('m1'))
         assert 'tercet rebuild' in m4.sh('tercet init /srv/disk1', 1)
+        m4.take_key(d.key)
+        assert '`tercet join m2 /srv/disk1 --replace=%s`' % address_of('m1') in m4.sh('tercet join m2 /srv/disk1', 1)
         assert RESTORED in d.guide(*SECTION)
         node = d.status('m4')['stores'][0]
         assert node['store'] == store and m4.address in node['endpoint'], node

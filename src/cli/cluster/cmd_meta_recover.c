@@ -8,30 +8,29 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "cli/cluster/running.h"
 #include "cli/tercet.h"
 #include "common/env/os_env.h"
 #include "meta/fsm/fsm.h"
 #include "meta/fsm/fsm_replication.h"
 #include "meta/replica/replica.h"
 
-/* May it be done? Others are asked, as far as they answer. */
-static int group_is_lost(const struct cli *cli, struct env *env, struct tool_members *m)
+/* Refuses if the cluster has a quorum. @s and @fsm, which may both be NULL, are the survivor's own knowledge of it. */
+static int quorum_is_lost(const struct cli *cli, struct env *env, const struct config *config, const struct replica_status *s,
+                          const struct fsm *fsm)
 {
-    struct tool_status s;
-    unsigned up = 0;
-    int status = 0;
+    struct running running = {.cluster = s ? s->cluster : 0};
+    uint32_t n_members = 0, n_stores = 0;
+    const struct member_info *members = fsm ? fsm_members(fsm, &n_members) : NULL;
+    const struct fsm_store *stores = fsm ? fsm_stores(fsm, &n_stores) : NULL;
+    int status;
 
-    tool_status_ask(env, m, 2000, &s);
-    for (unsigned i = 0; i < s.n; i++)
-        up += s.docs[i] && json_is_true(json_object_get(s.docs[i], "formatted"));
-    if (s.leader >= 0)
-        status = cli_failed(cli, "metadata server %" PRIu32 " is the leader, so there is nothing to recover; nothing was changed",
-                            m->ids[s.leader]);
-    else if (2 * up > s.n)
-        status = cli_failed(cli, "%u of %u metadata servers respond, which is enough to elect a leader; nothing was changed. See `tercet "
-                            "status`",
-                            up, s.n);
-    tool_status_fini(&s);
+    running_add_config(&running, config);
+    running_add_state(&running, members, n_members, stores, n_stores);
+    for (unsigned i = 0; s && i < s->n_peers; i++)
+        running_add_server(&running, s->peers[i].endpoint);
+    status = running_refuse_quorum(&running, cli, env, config->n_metas);
+    running_fini(&running);
     return status;
 }
 
@@ -47,7 +46,7 @@ struct ahead {
 
 /* The store behind the log: is it whole, of which cluster, how far? */
 static int store_look(const struct cli *cli, struct env *env, const struct config *config, const char *dir, const char *path,
-                      uint64_t *ret_applied, struct ahead *ahead)
+                      const struct replica_status *s, uint64_t *ret_applied, struct ahead *ahead)
 {
     const struct genesis *g;
     struct kv *kv = NULL;
@@ -65,6 +64,8 @@ static int store_look(const struct cli *cli, struct env *env, const struct confi
     if (g && !config_name_is(config, g->name.p, g->name.n))
         status = cli_failed(cli, "%s belongs to cluster %s; nothing was changed", cli_quote(dir), cli_quote_n(g->name.p, g->name.n));
     *ret_applied = fsm_applied(fsm);
+    if (status == 0)
+        status = quorum_is_lost(cli, env, config, s, fsm);
     if (status == 0) { /* The database is still empty if the server has never written a checkpoint. */
         struct older_state o = {.cluster = ahead->cluster, .map_epoch = fsm_map_epoch(fsm), .placement = ahead->placement};
 
@@ -147,7 +148,7 @@ static int recover_open(const struct cli *cli, struct env *env, const struct con
     if (!s.formatted)
         status = cli_failed(cli, "%s: this metadata server was never formatted; nothing was changed", cli_quote(node->data));
     else
-        status = store_look(cli, env, config, node->data, replica_kv_path(r), &applied, &ahead);
+        status = store_look(cli, env, config, node->data, replica_kv_path(r), &s, &applied, &ahead);
     if (status == 0 && (applied > s.last || applied + 1 < s.first))
         status = cli_failed(cli, "%s: the log and the database are inconsistent with each other; nothing was changed",
                             cli_quote(node->data));
@@ -183,6 +184,8 @@ static int recover_locked(const struct cli *cli, struct env *env, const struct c
     int status, r = vfs_lock(env_vfs(env), path, &lock);
 
     free(path);
+    if (r < 0 && quorum_is_lost(cli, env, config, NULL, NULL) != 0)
+        return CLI_FAILED;
     if (r == -TC_E_LOCKED_DIR)
         return cli_failed(cli, "%s is in use; stop tercet-meta first. Nothing was changed", cli_quote(node->data));
     if (r < 0)
@@ -200,10 +203,8 @@ int meta_recover_stopped(const struct cli *cli, struct env *env, const struct co
 int meta_recover(const struct cli *cli, struct env *env, struct tool_members *m, uint32_t id, bool sure, enum placement placement)
 {
     const struct config_node *node = config_meta(m->config, id);
-    int status;
 
     if (!node)
         return cli_usage_error(cli, "recover requires --id=N, where [meta.N] is a section of %s", cli_quote(cli->config_path));
-    status = group_is_lost(cli, env, m);
-    return status != 0 ? status : recover_locked(cli, env, m->config, node, sure ? SHOW_AND_WRITE : SHOW, placement);
+    return recover_locked(cli, env, m->config, node, sure ? SHOW_AND_WRITE : SHOW, placement);
 }

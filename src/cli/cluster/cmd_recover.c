@@ -13,6 +13,7 @@
 #include <string.h>
 
 #include "cli/cluster/recover.h"
+#include "cli/cluster/running.h"
 #include "cli/setup/setup.h"
 #include "common/wire/map.h"
 #include "meta/fsm/fsm_recovery.h"
@@ -160,6 +161,23 @@ static bool await_leader(struct recover *r, struct leader_limits limits)
     return r->has_leader;
 }
 
+/* Asks the metadata servers, including those that only the storage nodes know of, because the configuration may be out of date. */
+static void servers_ask(struct recover *r, struct tool_status *ret)
+{
+    struct running running = {0};
+
+    tool_status_ask(r->s.env, &r->m, PROBE_MS, ret);
+    if (ret->leader >= 0)
+        return;
+    running_add_members(&running, &r->m);
+    running_search(&running, r->s.cli, r->s.env);
+    if (running_learn(&running, &r->m)) {
+        tool_status_fini(ret);
+        tool_status_ask(r->s.env, &r->m, PROBE_MS, ret);
+    }
+    running_fini(&running);
+}
+
 /* Finds the leader and its map, or else checks this host's server and takes the storage nodes' map. */
 static int assess_metadata(struct recover *r)
 {
@@ -167,7 +185,7 @@ static int assess_metadata(struct recover *r)
     unsigned up = 0;
     int status = 0;
 
-    tool_status_ask(r->s.env, &r->m, PROBE_MS, &s);
+    servers_ask(r, &s);
     for (unsigned i = 0; i < s.n; i++)
         up += json_is_true(json_object_get(s.docs[i], "formatted"));
     /* After an interrupted run, the configuration may still list the abandoned servers. */

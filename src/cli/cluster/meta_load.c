@@ -10,6 +10,7 @@
 #include <sodium.h>
 #include <string.h>
 
+#include "cli/cluster/running.h"
 #include "meta/fsm/fsm.h"
 #include "meta/fsm/fsm_replication.h"
 
@@ -156,6 +157,19 @@ static bool genesis_of_this(const struct cli *cli, const struct tool_members *m,
     return same;
 }
 
+static int others_check(const struct cli *cli, struct env *env, const struct tool_members *m, const struct dump_input *in)
+{
+    const struct genesis *g = &in->head.genesis;
+    struct running running = {.cluster = map_cluster_tag(g->cluster.p)};
+    int status;
+
+    running_add_members(&running, m);
+    running_add_state(&running, g->members.items, g->members.n, in->stores, in->n_stores);
+    status = running_refuse_others(&running, cli, env, m);
+    running_fini(&running);
+    return status;
+}
+
 int load_check(const struct cli *cli, struct env *env, struct tool_members *m, const struct dump_input *in, bool *ret_begun)
 {
     struct tool_status s;
@@ -178,7 +192,7 @@ int load_check(const struct cli *cli, struct env *env, struct tool_members *m, c
                                 m->ids[i], m->endpoints[i], json_text(s.docs[i], "cluster", "?"));
     }
     tool_status_fini(&s);
-    return status;
+    return status ? status : others_check(cli, env, m, in);
 }
 
 static int group_format(const struct cli *cli, struct env *env, struct tool_members *m, const struct dump_input *in)

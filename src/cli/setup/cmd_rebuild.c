@@ -10,39 +10,31 @@
  * Every step starts from what it finds, so the command can be run again at any point and on any of the hosts.
  */
 #include <inttypes.h>
-#include <sodium.h>
 #include <string.h>
 
+#include "cli/cluster/running.h"
 #include "cli/setup/rebuild.h"
 
 #define AWAIT_NS (60 * NS_PER_S)
 
 /* ---- is there anything to rebuild? ---- */
 
-static bool holds_metadata(const json_t *doc, const char *cluster)
+/* Adds to @ret the metadata servers that hold this cluster's metadata, at any address that the disks found so far know of. */
+static bool survivors_find(const struct rebuild *r, struct running *running, struct tool_members *ret)
 {
-    return strcmp(json_text(doc, "cluster", ""), cluster) == 0 && json_is_true(json_object_get(doc, "formatted")) &&
-           !json_is_true(json_object_get(doc, "loading")) && !json_object_get(doc, "genesis");
-}
+    struct config *c = NULL;
+    char err[600];
 
-/* Adds to @ret the metadata servers that hold this cluster's metadata, whether at the new addresses or at the old ones. */
-static void survivors_find(const struct rebuild *r, struct tool_members *ret)
-{
-    struct tool_members m;
-    struct tool_status s;
-    char cluster[33];
-
-    sodium_bin2hex(cluster, sizeof cluster, r->own_map->cluster, sizeof r->own_map->cluster);
-    tool_members_copy(&r->metas, &m);
-    for (uint32_t i = 0; i < r->own_map->n_members; i++)
-        tool_members_learn(&m, 0, r->own_map->members[i].endpoint);
-    tool_status_ask(r->s.env, &m, REBUILD_ASK_MS, &s);
-    for (unsigned i = 0; i < s.n; i++) {
-        if (holds_metadata(s.docs[i], cluster))
-            tool_members_add(ret, 0, m.endpoints[i]);
-    }
-    tool_status_fini(&s);
-    tool_members_fini(&m);
+    running_add_members(running, &r->metas);
+    if (config_load(r->s.conf, &c, err, sizeof err) == 0)
+        running_add_config(running, c);
+    config_free(c);
+    for (uint32_t i = 0; i < r->n_disks; i++)
+        running_add_map(running, r->disks[i].info.map);
+    if (r->newest)
+        running_add_map(running, r->newest);
+    running_search(running, r->s.cli, r->s.env);
+    return running_learn(running, ret);
 }
 
 static int rejoin(struct rebuild *r, struct tool_members *survivors)
@@ -58,7 +50,7 @@ static int rejoin(struct rebuild *r, struct tool_members *survivors)
             json_print(json_pack("{s:s}", "state", "rejoined"));
     } else {
         status = cli_failed(r->s.cli, "the metadata server at %s still has this cluster's metadata, which is newer than any backup; "
-                            "nothing was changed. Start the other metadata servers or, if they are lost, run `tercet meta recover` there",
+                            "nothing was changed. Start the other metadata servers or, if they are lost, run `tercet recover` there",
                             survivors->endpoints[0]);
     }
     tool_status_fini(&s);
@@ -270,22 +262,22 @@ static int restore(struct rebuild *r)
 
 static int run(struct rebuild *r)
 {
+    struct running running = {.cluster = map_cluster_tag(r->own_map->cluster)};
     struct tool_members survivors = {0};
     int status = rebuild_wrote_config(r) ? setup_start_known(&r->s) : 0;
 
-    if (status != 0)
-        return status;
-    survivors_find(r, &survivors);
-    if (survivors.n > 0) {
-        status = rejoin(r, &survivors);
-        tool_members_fini(&survivors);
-        return status;
+    if (status == 0 && !survivors_find(r, &running, &survivors))
+        status = rebuild_prepare(r);
+    if (status == 0 && survivors.n == 0 && !r->s.dry) {
+        rebuild_survey(r);
+        if (!survivors_find(r, &running, &survivors)) /* The other hosts' disks may know of newer addresses. */
+            status = all_ready(r) ? restore(r) : tell_waiting(r);
     }
-    status = rebuild_prepare(r);
-    if (status != 0 || r->s.dry)
-        return status;
-    rebuild_survey(r);
-    return all_ready(r) ? restore(r) : tell_waiting(r);
+    if (survivors.n > 0)
+        status = rejoin(r, &survivors);
+    tool_members_fini(&survivors);
+    running_fini(&running);
+    return status;
 }
 
 static void rebuild_free(struct rebuild *r)

@@ -267,6 +267,8 @@ static int plan_disk(struct join *j, struct disk *d)
     if (strcmp(config_storage(j->conf, d->node)->data, d->dir) != 0)
         return cli_failed(j->s.cli, "the path %s contains characters that a configuration file cannot hold; nothing was changed",
                           cli_quote(d->dir));
+    if (d->fresh && setup_disk_not_ours(&j->s, j->doc, d->dir, j->host) != 0)
+        return CLI_FAILED;
     if ((d->fresh ? setup_disk_check(&j->s, d->dir) : d->inherited ? setup_sandbox_check(&j->s, d->dir) : 0) != 0)
         return CLI_FAILED;
     return plan_fast(j, d);

@@ -289,19 +289,53 @@ int rebuild_prepare(struct rebuild *r)
 
 /* ---- rejoining a cluster that runs ---- */
 
-static int check_still_listed(const struct rebuild *r, const json_t *leader, const struct rebuild_disk *d)
+static bool is_blank(const struct rebuild *r, const char *endpoint)
 {
-    const json_t *st;
-    char id[17];
+    struct tool_members m = {0};
+    struct tool_status t;
+    bool blank;
+
+    tool_members_add(&m, 0, endpoint);
+    tool_status_ask(r->s.env, &m, REBUILD_ASK_MS, &t);
+    blank = json_is_false(json_object_get(t.docs[0], "formatted"));
+    tool_status_fini(&t);
+    tool_members_fini(&m);
+    return blank;
+}
+
+/* An earlier run may have prepared this host for a rebuild while the cluster was out of reach. The metadata servers that it planned then
+ * are not the cluster's. Returns the one among them that runs here, or NULL. */
+static const struct config_node *text_drop_planned(const struct rebuild *r, char **text, const struct config *old, const json_t *leader)
+{
+    const struct config_node *own = NULL;
+
+    for (const struct config_node *c = old->metas; c < old->metas + old->n_metas; c++) {
+        const json_t *m = json_by_id(json_object_get(leader, "members"), c->id);
+        bool here = setup_endpoint_here(c->endpoint);
+
+        if (strcmp(json_text(m, "endpoint", ""), c->endpoint) == 0)
+            continue;
+        if (here && (setup_marked(&r->s, "meta", c->id) || !is_blank(r, c->endpoint)))
+            continue;
+        *text = config_text_without(*text, "meta", c->id);
+        own = here ? c : own;
+    }
+    return own;
+}
+
+static char *text_with_members(const struct rebuild *r, char *text, const json_t *leader)
+{
+    const json_t *m;
     size_t k;
 
-    snprintf(id, sizeof id, "%016" PRIx64, d->info.store);
-    json_array_foreach(json_object_get(leader, "stores"), k, st) {
-        if (strcmp(json_text(st, "store", ""), id) == 0)
-            return 0;
+    json_array_foreach(json_object_get(leader, "members"), k, m) {
+        char head[32];
+
+        snprintf(head, sizeof head, "\n[meta.%" PRIu64 "]", json_u64(m, "id", 0));
+        if (!strstr(text, head))
+            text = text_with_meta(r, text, (uint32_t)json_u64(m, "id", 0), json_text(m, "endpoint", ""));
     }
-    return cli_failed(r->s.cli, "the cluster is running, and has removed or replaced the storage node in %s" UNCHANGED ". Keep that disk "
-                      "until `tercet status` is healthy, and join this host with an empty one", cli_quote(d->dir));
+    return text;
 }
 
 static int run_join(const struct rebuild *r, const char *endpoint)
@@ -333,18 +367,21 @@ int rebuild_rejoin(struct rebuild *r, const json_t *leader, const char *endpoint
     char *text = was ? tc_strdup(was) : text_begin(r, wire_str_of(json_text(leader, "name", "tercet")));
     struct config *old = NULL, *c = NULL;
     int status = was ? text_parse(r, was, &old) : 0;
-    const json_t *m;
-    size_t k;
+    const struct config_node *planned = NULL;
 
-    json_array_foreach(was ? NULL : json_object_get(leader, "members"), k, m)
-        text = text_with_meta(r, text, (uint32_t)json_u64(m, "id", 0), json_text(m, "endpoint", ""));
+    if (old && rebuild_wrote_config(r))
+        planned = text_drop_planned(r, &text, old, leader);
+    if (!was || rebuild_wrote_config(r))
+        text = text_with_members(r, text, leader);
     for (uint32_t i = 0; i < r->n_disks && status == 0; i++) {
-        status = check_still_listed(r, leader, &r->disks[i]);
+        status = setup_disk_may_rejoin(&r->s, leader, r->disks[i].dir, r->disks[i].info.store);
         if (!old || !config_storage(old, r->disks[i].info.node))
             text = text_with_disk(r, text, &r->disks[i]);
     }
     status = status ? status : text_parse(r, text, &c);
     status = status ? status : text_check_disks(r, c);
+    if (status == 0 && planned && !r->s.dry)
+        status = setup_stop(&r->s, "meta", planned->id);
     if (status == 0 && r->s.dry)
         status = setup_tell_dry(&r->s, r->s.conf, text, "this host would rejoin the cluster, which is already running");
     else if (status == 0 && (!was || strcmp(was, text) != 0))

@@ -90,6 +90,13 @@ void setup_pause(const struct setup *s, uint64_t ms);
 /* Is the store of which a status document says @store up, and was heard since @since? What was stopped counts as up for a moment. */
 bool setup_store_up(const struct setup *s, const json_t *store, uint64_t since);
 
+/* ---- setup_disk.c: used disks and the running cluster whose status is @leader; nothing here changes anything ---- */
+
+/* Refuses the disk of @store in @dir if the cluster no longer has that node, or if it runs on another host. */
+int setup_disk_may_rejoin(const struct setup *s, const json_t *leader, const char *dir, uint64_t store);
+/* Refuses @dir as the place for a new node if it belongs to this cluster, and says how it can rejoin through @host. */
+int setup_disk_not_ours(const struct setup *s, const json_t *leader, const char *dir, const char *host);
+
 /* ---- setup_fast.c: nothing here changes a file; each returns 0, or an exit status after printing the reason ---- */
 
 int setup_fast_resolve(struct setup *s);

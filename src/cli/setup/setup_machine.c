@@ -484,8 +484,8 @@ int setup_disk_check(const struct setup *s, const char *dir)
         return cli_failed(s->cli, "%s: %s; nothing was changed", cli_quote(dir), strerror(errno));
     if (has_files(dir, name) && setup_holds_node(dir))
         return cli_failed(s->cli, "%s already contains the data of a storage node" UNCHANGED "It may be the last replica of some files. "
-                          "To recover that cluster from its data disks, copy its key to this host and run `tercet rebuild HOST,HOST,... "
-                          "%s`; otherwise use an empty disk", cli_quote(dir), cli_quote(dir));
+                          "To return it to its cluster, or to rebuild that cluster if it is lost, copy its key to this host and run "
+                          "`tercet rebuild HOST,HOST,... %s`; otherwise use an empty disk", cli_quote(dir), cli_quote(dir));
     if (has_files(dir, name))
         return cli_failed(s->cli, "%s is not empty (it contains %s); nothing was changed. A storage node needs an empty directory of its "
                           "own", cli_quote(dir), cli_quote(name));

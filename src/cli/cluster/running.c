@@ -1,0 +1,271 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The search for metadata servers that still run. Each round asks the new addresses at once, so it takes at most one timeout. */
+#include "cli/cluster/running.h"
+
+#include <inttypes.h>
+#include <sodium.h>
+#include <string.h>
+
+#include "common/auth/own_key.h"
+
+#define ASK_MS 3000
+
+/* ---- the addresses ---- */
+
+static void add(struct running *r, const char *endpoint, bool meta)
+{
+    if (!endpoint || !config_endpoint_ok(endpoint))
+        return;
+    for (unsigned i = 0; i < r->n; i++) {
+        if (r->all[i].meta == meta && strcmp(r->all[i].endpoint, endpoint) == 0)
+            return;
+    }
+    r->all = tc_realloc(r->all, (r->n + 1) * sizeof(*r->all));
+    r->all[r->n++] = (struct running_address){.endpoint = tc_strdup(endpoint), .meta = meta};
+}
+
+void running_add_server(struct running *r, const char *endpoint)
+{
+    add(r, endpoint, true);
+}
+
+void running_add_node(struct running *r, const char *endpoint)
+{
+    add(r, endpoint, false);
+}
+
+void running_add_config(struct running *r, const struct config *c)
+{
+    for (uint32_t i = 0; i < c->n_metas; i++)
+        running_add_server(r, c->metas[i].endpoint);
+    for (uint32_t i = 0; i < c->n_storages; i++)
+        running_add_node(r, c->storages[i].endpoint);
+}
+
+void running_add_members(struct running *r, const struct tool_members *m)
+{
+    for (unsigned i = 0; i < m->n; i++)
+        running_add_server(r, m->endpoints[i]);
+    if (m->config)
+        running_add_config(r, m->config);
+}
+
+void running_add_map(struct running *r, const struct map *map)
+{
+    for (uint32_t i = 0; i < map->n_members; i++)
+        running_add_server(r, map->members[i].endpoint);
+    for (uint32_t i = 0; i < map->n_stores; i++) {
+        if (map->stores[i].state != STORE_REPLACED)
+            running_add_node(r, map->stores[i].endpoint);
+    }
+}
+
+void running_add_state(struct running *r, const struct member_info *members, uint32_t n_members, const struct fsm_store *stores,
+                       uint32_t n_stores)
+{
+    for (uint32_t i = 0; i < n_members; i++) {
+        char *endpoint = tc_asprintf("%.*s", (int)members[i].endpoint.n, members[i].endpoint.p);
+
+        running_add_server(r, endpoint);
+        free(endpoint);
+    }
+    for (uint32_t i = 0; i < n_stores; i++) {
+        if (stores[i].state != STORE_REPLACED)
+            running_add_node(r, stores[i].endpoint);
+    }
+}
+
+void running_fini(struct running *r)
+{
+    for (unsigned i = 0; i < r->n; i++) {
+        free(r->all[i].endpoint);
+        json_decref(r->all[i].status);
+    }
+    free(r->all);
+    *r = (struct running){0};
+}
+
+/* ---- the search ---- */
+
+static bool is_this_cluster(struct running *r, const uint8_t cluster[16])
+{
+    if (!r->cluster)
+        r->cluster = map_cluster_tag(cluster);
+    return r->cluster == map_cluster_tag(cluster);
+}
+
+/* A server that has only been formatted for a load, or is in the middle of one, has no metadata yet. */
+static bool holds_metadata(struct running *r, const json_t *status)
+{
+    const char *hex = json_text(status, "cluster", "");
+    uint8_t cluster[16];
+    size_t len = 0;
+
+    return json_is_true(json_object_get(status, "formatted")) && !json_is_true(json_object_get(status, "loading")) &&
+           !json_object_get(status, "genesis") && sodium_hex2bin(cluster, sizeof cluster, hex, strlen(hex), NULL, &len, NULL) == 0 &&
+           len == sizeof cluster && is_this_cluster(r, cluster);
+}
+
+static void take_status(struct running *r, unsigned at, const struct rpc_answer *a)
+{
+    struct wire_arena arena = {0};
+    struct status_res res;
+    json_t *status = NULL;
+    const json_t *e;
+    size_t k;
+
+    if (a->status == 0 && wire_decode(a->body, &status_res_schema, &arena, &res) == 0)
+        status = json_loadb(res.json.p, res.json.n, 0, NULL);
+    wire_arena_fini(&arena);
+    if (!holds_metadata(r, status)) {
+        json_decref(status);
+        return;
+    }
+    r->all[at].status = status;
+    running_add_server(r, json_text(status, "leader_endpoint", NULL));
+    json_array_foreach(json_object_get(status, "group"), k, e)
+        running_add_server(r, json_text(e, "endpoint", NULL));
+}
+
+static void take_map(struct running *r, const struct rpc_answer *a)
+{
+    struct wire_arena arena = {0};
+    struct map *map = map_new();
+    struct cluster_map msg;
+
+    if (a->status == 0 && wire_decode(a->body, &cluster_map_schema, &arena, &msg) == 0 && map_apply(map, &msg) == 0 && map->epoch &&
+        is_this_cluster(r, map->cluster))
+        running_add_map(r, map);
+    map_free(map);
+    wire_arena_fini(&arena);
+}
+
+struct round {
+    struct rpc_wait wait;
+    unsigned pending;
+};
+
+static void on_answer(void *arg)
+{
+    struct round *round = arg;
+
+    if (--round->pending == 0)
+        rpc_wait_done(&round->wait);
+}
+
+static void ask_new(struct running *r, struct env *env)
+{
+    const struct rpc_request status = {.type = MSG_STATUS, .body = &(struct status_req){0}, .timeout_ms = ASK_MS, .once = true};
+    const struct rpc_request map = {.type = MSG_MAP_GET, .body = &(struct map_get_req){0}, .timeout_ms = ASK_MS, .once = true};
+    const unsigned from = r->n_asked, n = r->n - from;
+    struct rpc_answer *answers = tc_calloc(n, sizeof(*answers));
+    struct round round = {.pending = n};
+
+    rpc_wait_begin(&round.wait, env);
+    for (unsigned i = 0; i < n; i++)
+        rpc_start(env, (const char *const *)&r->all[from + i].endpoint, 1, r->all[from + i].meta ? &status : &map, &answers[i], on_answer,
+                  &round);
+    rpc_wait(&round.wait);
+    r->n_asked = r->n;
+    for (unsigned i = 0; i < n; i++) {
+        if (r->all[from + i].meta)
+            take_status(r, from + i, &answers[i]);
+        else
+            take_map(r, &answers[i]);
+    }
+    rpc_answers_fini(answers, n);
+    free(answers);
+}
+
+void running_search(struct running *r, const struct cli *cli, struct env *env)
+{
+    bool refused = own_key_why() != NULL;
+
+    while (r->n_asked < r->n)
+        ask_new(r, env);
+    if (refused || !own_key_why())
+        return;
+    cli_note(cli, "a daemon at one of the cluster's addresses does not accept this host's key, so it may belong to another cluster. If it "
+             "belongs to this one, stop here and copy its key: %s", own_key_why());
+    own_key_refused("");
+}
+
+/* ---- what was found ---- */
+
+static bool is_among(const struct tool_members *m, const char *endpoint)
+{
+    for (unsigned i = 0; i < m->n; i++) {
+        if (strcmp(m->endpoints[i], endpoint) == 0)
+            return true;
+    }
+    return false;
+}
+
+/* One server may respond at several endpoints, such as a name and an address. Returns the first of them. */
+static const struct running_address *server_find(const struct running *r, uint64_t id)
+{
+    for (unsigned i = 0; i < r->n; i++) {
+        if (r->all[i].status && json_u64(r->all[i].status, "id", 0) == id)
+            return &r->all[i];
+    }
+    return NULL;
+}
+
+static bool is_distinct(const struct running *r, const struct running_address *a)
+{
+    return a->status && server_find(r, json_u64(a->status, "id", 0)) == a;
+}
+
+static bool leads(const struct running_address *a)
+{
+    return strcmp(json_text(a->status, "role", ""), "leader") == 0;
+}
+
+bool running_learn(const struct running *r, struct tool_members *m)
+{
+    unsigned before = m->n;
+
+    for (const struct running_address *a = r->all; a < r->all + r->n && m->n < TOOL_MEMBERS_MAX; a++) {
+        if (is_distinct(r, a) && !is_among(m, a->endpoint))
+            tool_members_add(m, (uint32_t)json_u64(a->status, "id", 0), a->endpoint);
+    }
+    return m->n > before;
+}
+
+int running_refuse_quorum(struct running *r, const struct cli *cli, struct env *env, unsigned n_servers)
+{
+    unsigned up = 0;
+
+    running_search(r, cli, env);
+    for (const struct running_address *a = r->all; a < r->all + r->n; a++) {
+        if (leads(a))
+            return cli_failed(cli, "the cluster is running: metadata server %" PRIu64 " at %s is the leader, so there is nothing to "
+                              "recover; nothing was changed", json_u64(a->status, "id", 0), a->endpoint);
+        up += is_distinct(r, a);
+        n_servers = MAX(n_servers, (unsigned)json_array_size(json_object_get(a->status, "group")));
+    }
+    if (2 * up > n_servers)
+        return cli_failed(cli, "%u of %u metadata servers respond, which is enough to elect a leader; nothing was changed. See `tercet "
+                          "status`", up, MAX(up, n_servers));
+    return 0;
+}
+
+int running_refuse_others(struct running *r, const struct cli *cli, struct env *env, const struct tool_members *into)
+{
+    const struct running_address *other = NULL;
+
+    running_search(r, cli, env);
+    for (const struct running_address *a = r->all; a < r->all + r->n; a++) {
+        if (a->status && !is_among(into, a->endpoint) && (!other || leads(a)))
+            other = a;
+    }
+    if (other && leads(other))
+        return cli_failed(cli, "the cluster is running: metadata server %" PRIu64 " at %s is the leader; nothing was changed. Restoring "
+                          "the metadata beside it would start a second cluster. To go back to an older state, first stop all of its "
+                          "metadata servers", json_u64(other->status, "id", 0), other->endpoint);
+    if (other)
+        return cli_failed(cli, "metadata server %" PRIu64 " at %s still has this cluster's metadata; nothing was changed. Start the other "
+                          "metadata servers or, if they are lost, run `tercet recover` there. To go back to an older state instead, "
+                          "first stop it", json_u64(other->status, "id", 0), other->endpoint);
+    return 0;
+}
