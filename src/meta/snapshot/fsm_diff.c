@@ -364,7 +364,24 @@ static uint64_t next_with_settings(struct fsm *f, uint64_t after)
     return next;
 }
 
-/* The top reports the retention that it inherits, because its ancestors are not copied. */
+/* Widens @s to keep as many snapshots of each kind as the schedule of any directory above @in. Returns true if one has a schedule. */
+static bool inherit_schedules(struct fsm *f, const struct inode *in, struct schedule *s)
+{
+    bool found = false;
+
+    while (in && in->ino != INO_ROOT) {
+        const struct schedule *above = schedule_of(f, in->parent);
+
+        if (above)
+            *s = (struct schedule){.hourly = MAX(s->hourly, above->hourly), .daily = MAX(s->daily, above->daily),
+                                   .weekly = MAX(s->weekly, above->weekly), .monthly = MAX(s->monthly, above->monthly)};
+        found = found || above;
+        in = fsm_inode_get(f, in->parent);
+    }
+    return found;
+}
+
+/* The top reports the retention and the snapshot schedules that it inherits, because its ancestors are not copied. */
 static void emit_settings(struct query *q, uint64_t dir)
 {
     const struct quota_limits *quota = quota_limits_of(q->f, dir);
@@ -380,6 +397,8 @@ static void emit_settings(struct query *q, uint64_t dir)
     s.has_retention = from == dir || dir == q->top;
     if (schedule)
         s.schedule = *schedule;
+    if (dir == q->top && inherit_schedules(q->f, in, &s.schedule))
+        s.has_schedule = true;
     if (quota) {
         s.bytes = quota->bytes;
         s.soft_bytes = quota->soft_bytes;
