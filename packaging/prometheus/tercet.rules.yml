@@ -116,6 +116,20 @@ groups:
         annotations:
           summary: "The mirror {{ $labels.mirror }} of {{ $labels.directory }} is at least three intervals behind."
           cure: Run tercet mirror status on the host that sends it, and check that this host and the destination are up.
+      - alert: TercetMirrorRunFailed
+        expr: max by (mirror, directory) (tercet_mirror_run_failed) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The last run of the mirror {{ $labels.mirror }} of {{ $labels.directory }} failed or did not copy everything."
+          cure: Run tercet mirror status on the host that sends it, fix the cause, and run the mirror again.
+      - alert: TercetMirrorVerifyFailed
+        expr: max by (mirror, directory) (tercet_mirror_verify_failed) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The mirror {{ $labels.mirror }} of {{ $labels.directory }} failed its verification."
+          cure: Run tercet mirror verify on the host that sends it, and add --repair if the copy differs and the source is right.
       - alert: TercetClientErrors
         # increase() ignores the first value of a series, so the second part covers errors before a new mount's first scrape.
         expr: >-

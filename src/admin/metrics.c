@@ -133,6 +133,13 @@ static void snapshots(struct metrics *m, const json_t *leader)
 
 static void mirrors(struct metrics *m, const json_t *leader)
 {
+    static const struct {
+        const char *key, *name, *help;
+    } flags[] = {
+        {"late", "mirror_late", "1 if a mirror is three of its intervals behind."},
+        {"run_failed", "mirror_run_failed", "1 if the last run of a mirror failed or did not copy everything."},
+        {"verify_failed", "mirror_verify_failed", "1 if a verification of a mirror failed and none has passed since."},
+    };
     const json_t *list = json_object_get(json_object_get(leader, "snapshots"), "mirrors"), *o;
     size_t i;
 
@@ -140,10 +147,12 @@ static void mirrors(struct metrics *m, const json_t *leader)
     json_array_foreach(list, i, o)
         metrics_value(m, LABELS("mirror", json_text(o, "name", ""), "directory", json_text(o, "directory", "")),
                       (double)json_u64(o, "lag_s", 0));
-    metrics_family(m, "mirror_late", METRIC_GAUGE, "1 if a mirror is three of its intervals behind.");
-    json_array_foreach(list, i, o)
-        metrics_value(m, LABELS("mirror", json_text(o, "name", ""), "directory", json_text(o, "directory", "")),
-                      json_is_true(json_object_get(o, "late")));
+    for (size_t k = 0; k < ARRAY_SIZE(flags); k++) {
+        metrics_family(m, flags[k].name, METRIC_GAUGE, flags[k].help);
+        json_array_foreach(list, i, o)
+            metrics_value(m, LABELS("mirror", json_text(o, "name", ""), "directory", json_text(o, "directory", "")),
+                          json_is_true(json_object_get(o, flags[k].key)));
+    }
 }
 
 static void backup(struct metrics *m, const json_t *leader)

@@ -198,7 +198,11 @@ struct tc_call *tc_rename_as(struct tc_client *c, uint64_t parent, const char *n
  * BUSY: somebody did not give up what he was writing below the directory. */
 bool tc_is_snapshots(uint64_t ino);
 struct tc_call *tc_snapshot(struct tc_client *c, uint64_t list, const char *name, uint32_t uid, tc_entry_fn *fn, void *arg);
-struct tc_call *tc_snapshot_remove(struct tc_client *c, uint64_t list, const char *name, tc_status_fn *fn, void *arg);
+/* PERM: the snapshot is a mirror's, and @uid is not root. */
+struct tc_call *tc_snapshot_remove(struct tc_client *c, uint64_t list, const char *name, uint32_t uid, tc_status_fn *fn, void *arg);
+/* Records the faults of a mirror of @dir. NOENT: it has no snapshot. OPNOTSUPP: the feature level is too low. */
+struct mirror_report;
+struct tc_call *tc_mirror_report(struct tc_client *c, uint64_t dir, const struct mirror_report *report, tc_bytes_fn *fn, void *arg);
 /* From now on some are made from time to time, or none if @schedule is empty. @uid asks. */
 struct schedule;
 struct tc_call *tc_schedule(struct tc_client *c, uint64_t dir, uint32_t uid, const struct schedule *schedule, tc_bytes_fn *fn, void *arg);

@@ -168,7 +168,7 @@ static void trash(fuse_req_t req, fuse_ino_t node, const struct tercet_message *
     struct fop *op = NULL;
 
     if (wire_decode(slice_of(m->body, m->len), schema_of(m->type, WIRE_REQUEST), &a, &q) == 0 &&
-        (m->type != MSG_SNAPSHOT || q.schedule.has_schedule))
+        (m->type != MSG_SNAPSHOT || q.schedule.has_schedule || q.schedule.has_report))
         op = fop_new(req, node);
     if (!op) {
         fuse_reply_err(req, EINVAL);
@@ -182,6 +182,11 @@ static void trash(fuse_req_t req, fuse_ino_t node, const struct tercet_message *
         else
             q.change.dir = ino;
         op->call = tc_trash(op->m->client, &q.change, trash_answered, op);
+    } else if (m->type == MSG_SNAPSHOT && q.schedule.has_report) { /* It names the directory, which may have lost its path. */
+        if (who->privileged && confine_reaches_root(req, node))
+            op->call = tc_mirror_report(op->m->client, q.schedule.ino, &q.schedule.report, trash_answered, op);
+        else
+            trash_answered(op, -TC_E_PERM, NULL, 0);
     } else if (m->type == MSG_SNAPSHOT) { /* snapshots themselves are made by mkdir(2) */
         op->call = tc_schedule(op->m->client, ino, uid, &q.schedule.schedule, trash_answered, op);
     } else if (m->type == MSG_CLONE_TREE) {

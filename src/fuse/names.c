@@ -223,7 +223,7 @@ static void op_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
     struct fop *op = fop_new(req, parent);
 
     if (tc_is_snapshots(parent))
-        op->call = tc_snapshot_remove(op->m->client, op->ino, name, reply_status, op);
+        op->call = tc_snapshot_remove(op->m->client, op->ino, name, fuse_req_ctx(req)->uid, reply_status, op);
     else
         guarded_unlink(op, name, true);
 }

@@ -204,7 +204,7 @@ static void start_unlink(struct tc_client *client, struct request *q)
     struct call *c = call_of(q);
 
     if (S_ISDIR(c->mode) && tc_is_snapshots(c->ino))
-        (void)tc_snapshot_remove(client, c->ino, c->name, on_status, c);
+        (void)tc_snapshot_remove(client, c->ino, c->name, cred_of(q->fs).uid, on_status, c);
     else
         (void)tc_unlink_as(client, c->ino, c->name, S_ISDIR(c->mode), c->guard->uid, guard_of(c), on_status, c);
 }

@@ -8,14 +8,14 @@ bool mirror_name_valid(const char *name)
     return n > 0 && n <= MIRROR_NAME_MAX && !name[n] && name[0] != '-';
 }
 
-bool mirror_snapshot_parse(struct wire_str name, struct mirror_snapshot *ret)
+bool mirror_snapshot_parse(struct wire_str name, bool by_user, struct mirror_snapshot *ret)
 {
     const size_t prefix = strlen(MIRROR_SNAPSHOT_PREFIX);
     char copy[MIRROR_NAME_MAX + 64], *rest = copy;
     const char *mirror, *interval;
     struct parsed seconds;
 
-    if (name.n <= prefix || name.n - prefix >= sizeof(copy) || memcmp(name.p, MIRROR_SNAPSHOT_PREFIX, prefix) != 0)
+    if (by_user || name.n <= prefix || name.n - prefix >= sizeof(copy) || memcmp(name.p, MIRROR_SNAPSHOT_PREFIX, prefix) != 0)
         return false;
     memcpy(copy, name.p + prefix, name.n - prefix);
     copy[name.n - prefix] = '\0';
@@ -26,6 +26,7 @@ bool mirror_snapshot_parse(struct wire_str name, struct mirror_snapshot *ret)
     seconds = parse_number(interval);
     if (seconds.error || seconds.value > UINT32_MAX)
         return false;
+    rest[strcspn(rest, "-")] = '\0'; /* The sender appends a number if someone else has taken the name. */
     *ret = (struct mirror_snapshot){.interval_s = (uint32_t)seconds.value, .added = strcmp(rest, MIRROR_STAMP_ADDED) == 0};
     memcpy(ret->mirror, mirror, strlen(mirror));
     return true;

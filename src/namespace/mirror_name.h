@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The names of the snapshots that mirrors take: mirror.NAME.INTERVAL.STAMP. They are all that a cluster knows about its mirrors
- * (PROTOCOL 18.4).
+ * The snapshots that mirrors take, named mirror.NAME.INTERVAL.STAMP. Their names, ages and faults are all that a cluster knows about its
+ * mirrors (PROTOCOL 18.4).
  */
 #pragma once
 
@@ -12,6 +12,15 @@
 #define MIRROR_NAME_MAX 48
 #define MIRROR_STAMP_ADDED "added" /* The mirror has no complete copy while this snapshot exists. */
 
+/* What has failed and has not succeeded since. The values are stored, and sent in messages. */
+enum mirror_fault {
+    MIRROR_RUN_FAILED = 1,
+    MIRROR_VERIFY_FAILED = 2,
+    MIRROR_QUICK_FAILED = 4, /* a verification without the content */
+    MIRROR_UNVERIFIED = MIRROR_VERIFY_FAILED | MIRROR_QUICK_FAILED,
+    MIRROR_FAULTS_ALL = MIRROR_RUN_FAILED | MIRROR_UNVERIFIED,
+};
+
 struct mirror_snapshot {
     char mirror[MIRROR_NAME_MAX + 1];
     uint32_t interval_s; /* 0: it is run manually */
@@ -19,7 +28,8 @@ struct mirror_snapshot {
 };
 
 bool mirror_name_valid(const char *name);
-bool mirror_snapshot_parse(struct wire_str name, struct mirror_snapshot *ret);
+/* Is this a mirror's snapshot? One that was taken @by_user other than root is not, whatever its name. */
+bool mirror_snapshot_parse(struct wire_str name, bool by_user, struct mirror_snapshot *ret);
 /* The caller frees the result. */
 char *mirror_snapshot_name(const char *mirror, uint32_t interval_s, const char *stamp);
 

@@ -72,7 +72,7 @@ def main():
             os.mkdir(mount.path + '/home')
             os.mkdir(mount.path + '/home/.snapshots/mirror.home.3600.added')
         else:
-            expected.remove('tercet_mirror_late')
+            expected = [name for name in expected if not name.startswith('tercet_mirror_')]
         writer = Writer(mount.path, 0.02)
         writer.start()
 

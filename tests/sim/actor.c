@@ -324,7 +324,7 @@ int a_snapshot(struct actor *a, uint64_t dir, const char *name)
 
 int a_snapshot_remove(struct actor *a, uint64_t dir, const char *name)
 {
-    CALL(a, "snapshot remove", tc_snapshot_remove(a->cl->tc, INO_VIEW | dir, name, on_status, a));
+    CALL(a, "snapshot remove", tc_snapshot_remove(a->cl->tc, INO_VIEW | dir, name, 0, on_status, a));
     return call_wait(a);
 }
 

@@ -510,7 +510,7 @@ struct tc_call *tc_snapshot(struct tc_client *c TC_UNUSED, uint64_t list TC_UNUS
 }
 
 struct tc_call *tc_snapshot_remove(struct tc_client *c TC_UNUSED, uint64_t list TC_UNUSED, const char *name TC_UNUSED,
-                                   tc_status_fn *fn TC_UNUSED, void *arg TC_UNUSED)
+                                   uint32_t uid TC_UNUSED, tc_status_fn *fn TC_UNUSED, void *arg TC_UNUSED)
 {
     return NULL;
 }

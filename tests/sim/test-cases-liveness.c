@@ -134,7 +134,8 @@ static void modify(struct play *p)
     FINISHES(tc_unlink, p->ino, "s", true, on_status);
     FINISHES(tc_trash, &(struct trash_req){.op = TRASH_KEEP, .dir = p->ino, .inherit = true}, on_bytes);
     FINISHES(tc_snapshot, INO_VIEW | p->ino, "t", 0, on_entry);
-    FINISHES(tc_snapshot_remove, INO_VIEW | p->ino, "t", on_status);
+    FINISHES(tc_snapshot_remove, INO_VIEW | p->ino, "t", 0, on_status);
+    FINISHES(tc_mirror_report, p->ino, &(struct mirror_report){.mirror = wire_str_of("m")}, on_bytes);
     FINISHES(tc_clone_tree, &(struct clone_tree_req){.from = p->ino, .to = p->dir, .name = wire_str_of("clone")}, on_bytes);
     FINISHES(tc_fsync_dir, p->ino, on_status);
     FINISHES(tc_sync, on_status);

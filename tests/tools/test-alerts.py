@@ -7,6 +7,7 @@ RULES = os.path.abspath(os.path.join(os.path.dirname(__file__), '../../packaging
 FREE = 'store_free_bytes{node="1"}'
 SCRUBBED = 'store_scrub_end_timestamp_seconds{node="1"}'
 LATE = 'mirror_late{mirror="home",directory="/home"}'
+RUN_FAILED, VERIFY_FAILED = (LATE.replace('late', kind) for kind in ('run_failed', 'verify_failed'))
 OFFSET = 'clock_offset_seconds{server="meta-1"}'
 # Each series as (first value, change per sample), or in the notation of promtool. Time starts at 0.
 HEALTHY = {
@@ -18,7 +19,7 @@ HEALTHY = {
     'store_unrepaired_chunks{node="1"}': (0, 0), 'store_damaged_blocks_total{node="1",result="found"}': (3, 0), SCRUBBED: (1, 300),
     'quotas_over{limit="hard"}': (0, 0), 'quotas_over{limit="soft"}': (1, 0), 'mount_errors_total{mount="a",op="read"}': (7, 0),
     OFFSET: (0.01, 0), 'clock_error_seconds{server="meta-1"}': (0.001, 0), 'backup_stale': (0, 0),
-    LATE: (0, 0), 'fill_ratio': (0.7, 0),
+    LATE: (0, 0), RUN_FAILED: (0, 0), VERIFY_FAILED: (0, 0), 'fill_ratio': (0.7, 0),
 }
 HOUR, DAY = 3600, 86400
 STEP = 120  # seconds between samples
@@ -45,6 +46,8 @@ CASES = [
     ('TercetQuotaFull', HOUR, {'quotas_over{limit="hard"}': (1, 0)}),
     ('TercetBackupStale', HOUR, {'backup_stale': (1, 0)}),
     ('TercetMirrorLate', HOUR, {LATE: (1, 0)}),
+    ('TercetMirrorRunFailed', HOUR, {RUN_FAILED: (1, 0)}),
+    ('TercetMirrorVerifyFailed', HOUR, {VERIFY_FAILED: (1, 0)}),
     ('TercetClientErrors', HOUR, {'mount_errors_total{mount="a",op="read"}': (0, 1)}),
     ('TercetClientErrors', 11 * STEP, {'mount_errors_total{mount="new",op="read"}': '_x10 1x5'}),  # before its first scrape
     (None, 15 * STEP, {'mount_errors_total{mount="new",op="read"}': '_x10 1x5'}),

@@ -6,6 +6,7 @@
 #include "unit/meta-world.h"
 
 #include "common/base/log.h"
+#include "meta/snapshot/diff.h"
 #include "unit/pen.h"
 
 static uint64_t dir;
@@ -361,12 +362,17 @@ END_TEST
 
 #define USER 2001u
 
+static void raise_level(uint32_t level)
+{
+    while (meta_server_level(members[leader()].server, level) < 0)
+        sim_run_until(s, in_ms(100));
+}
+
 static void policy_set(struct snapshot_policy policy)
 {
     struct cluster_settings req = {.has_snapshots = true, .snapshots = policy};
 
-    while (meta_server_level(members[leader()].server, LEVEL_RETENTION) < 0)
-        sim_run_until(s, in_ms(100));
+    raise_level(LEVEL_RETENTION);
     ck_assert_int_eq(ask_for(A, MSG_SETTINGS, &cluster_settings_schema, &req, &empty_msg_schema, NULL, 9000), 0);
 }
 
@@ -410,6 +416,67 @@ START_TEST(policy_binds_schedules)
 }
 END_TEST
 
+/* ---- mirrors ---- */
+
+static int as_user(uint32_t uid, const char *name, bool remove)
+{
+    sent = (struct snapshot_req){.ino = dir, .name = wire_str_of(name), .remove = remove, .uid = uid, .with_uid = true};
+    return await_snapshot(A, NULL, 9000);
+}
+
+static int report(const char *mirror, uint32_t cleared, uint32_t failed)
+{
+    sent = (struct snapshot_req){.ino = dir, .name = wire_str_of(""), .has_report = true, .report = {wire_str_of(mirror), cleared, failed}};
+    return await_snapshot(A, NULL, 9000);
+}
+
+static uint32_t faults_of_only_mirror(void)
+{
+    struct fsm_mirror *list;
+    uint32_t faults;
+
+    ck_assert_uint_eq(fsm_mirrors(meta_server_fsm(members[leader()].server), &list), 1);
+    faults = list->faults;
+    free(list);
+    return faults;
+}
+
+START_TEST(mirror_holds_its_snapshots)
+{
+    raise_level(LEVEL_RETENTION);
+    ck_assert_int_eq(as_user(0, "mirror.m.60.one", false), 0);
+    ck_assert_int_eq(as_user(0, "mirror.m.60.two", false), 0);
+    ck_assert_int_eq(as_user(0, "ordinary", false), 0);
+    ck_assert_int_eq(as_user(USER, "mirror.m.60.imitated", false), 0);
+    ck_assert_int_eq(as_user(USER, "mirror.m.60.one", true), -TC_E_PERM);
+    ck_assert_int_eq(as_user(USER, "ordinary", true), 0);
+    ck_assert_int_eq(as_user(USER, "mirror.m.60.imitated", true), 0);
+    ck_assert_int_eq(as_user(0, "mirror.m.60.one", true), 0);
+    ck_assert_int_eq(snapshot(A, "mirror.m.60.two", true, NULL), 0); /* as a mount of an earlier release sends it */
+}
+END_TEST
+
+START_TEST(mirror_faults_persist)
+{
+    raise_level(LEVEL_RETENTION);
+    ck_assert_int_eq(as_user(0, "mirror.m.60.one", false), 0);
+    ck_assert_int_eq(report("m", 0, MIRROR_RUN_FAILED), -TC_E_OPNOTSUPP);
+    ck_assert_uint_lt(fsm_level(meta_server_fsm(members[leader()].server)), LEVEL_SAFEGUARDS);
+
+    raise_level(LEVEL_SAFEGUARDS);
+    ck_assert_int_eq(report("other", 0, MIRROR_RUN_FAILED), -TC_E_NOENT);
+    ck_assert_int_eq(report("m", 0, 256), -TC_E_INVAL);
+    ck_assert_int_eq(report("m", 0, MIRROR_RUN_FAILED | MIRROR_VERIFY_FAILED), 0);
+    ck_assert_int_eq(as_user(0, "mirror.m.3600.two", false), 0);
+    ck_assert_int_eq(as_user(0, "mirror.m.60.one", true), 0);
+    ck_assert_int_eq(report("m", MIRROR_RUN_FAILED, 0), 0);
+    member_kill((unsigned)leader());
+    sim_run_until(s, in_ms(3000));
+    ck_assert_uint_eq(faults_of_only_mirror(), MIRROR_VERIFY_FAILED);
+    ck_assert(status_says("its last verification failed") && !status_says("its last run failed"));
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("snapshot");
@@ -432,6 +499,8 @@ int main(void)
     tcase_add_test(c, with_the_hour);
     tcase_add_test(c, members_die);
     tcase_add_test(c, policy_binds_schedules);
+    tcase_add_test(c, mirror_holds_its_snapshots);
+    tcase_add_test(c, mirror_faults_persist);
     suite_add_tcase(suite, c);
     r = srunner_create(suite);
     srunner_run_all(r, CK_ENV);

@@ -74,9 +74,11 @@ static void print_mirrors(const json_t *mirrors)
     json_array_foreach(mirrors, i, m) {
         char lag[DURATION_TEXT];
 
-        printf("  %-19s%s of %s: %s%s%s\n", i ? "" : "Mirrors:", cli_quote(json_text(m, "name", "")),
+        printf("  %-19s%s of %s: %s%s%s%s%s\n", i ? "" : "Mirrors:", cli_quote(json_text(m, "name", "")),
                cli_quote(json_text(m, "directory", "")), json_is_true(json_object_get(m, "copied")) ? "" : "no complete copy yet, ",
-               mirror_lag_text(json_u64(m, "lag_s", 0), lag), json_is_true(json_object_get(m, "late")) ? " behind (late)" : " behind");
+               mirror_lag_text(json_u64(m, "lag_s", 0), lag), json_is_true(json_object_get(m, "late")) ? " behind (late)" : " behind",
+               json_is_true(json_object_get(m, "run_failed")) ? ", last run failed" : "",
+               json_is_true(json_object_get(m, "verify_failed")) ? ", verification failed" : "");
     }
 }
 

@@ -15,6 +15,7 @@
 #include "cli/files/cmd_snapshot.h"
 #include "cli/mount/mount_ask.h"
 #include "common/wire/schedule.h"
+#include "namespace/mirror_name.h"
 
 int snapshot_failed(struct cli *cli, const char *dir, const char *name, int err)
 {
@@ -63,8 +64,18 @@ static int create(struct cli *cli, const char *dir, const char *name, bool json)
 static int remove_one(struct cli *cli, const char *dir, const char *name, bool json)
 {
     char *path = mount_snapshot_path(cli, dir, name);
-    int r = !path ? CLI_FAILED : rmdir(path) < 0 ? snapshot_failed(cli, dir, name, errno) : 0;
+    int r = !path ? CLI_FAILED : 0;
 
+    if (path && rmdir(path) < 0) {
+        int err = errno;
+        struct mirror_snapshot of;
+
+        if (err == EPERM && mirror_snapshot_parse(wire_str_of(name), false, &of))
+            r = cli_failed(cli, "%s: the snapshot %s is held by mirror %s, so only root can delete it", cli_quote(dir), cli_quote(name),
+                           of.mirror);
+        else
+            r = snapshot_failed(cli, dir, name, err);
+    }
     if (r == 0 && json)
         json_print(json_pack("{s:b, s:o, s:o}", "ok", true, "name", json_name(name), "path", json_name(path)));
     else if (r == 0)
@@ -125,10 +136,13 @@ static void print_schedule(const struct snapshot_list_res *res, const char *dir)
 static void print_item(const struct snapshot_item *it)
 {
     char made[TIME_TEXT], until[TIME_TEXT];
+    struct mirror_snapshot of;
 
     printf("%-24s  %-25s  %s", cli_quote_n(it->name.p, it->name.n), format_time(it->made, made), format_time(it->until, until));
     if (it->until)
         printf(" (%s)", every[it->every & 3]);
+    else if (mirror_snapshot_parse(it->name, it->by_user, &of))
+        printf(" (held by mirror %s)", of.mirror);
     putchar('\n');
 }
 
@@ -136,7 +150,10 @@ static json_t *item_json(const struct snapshot_item *it, uint64_t dir)
 {
     json_t *o = json_pack("{s:o, s:f, s:b, s:b}", "name", json_any(it->name.p, it->name.n), "made", (double)it->made / 1e9, "scheduled",
                           it->scheduled, "own", it->dir == dir);
+    struct mirror_snapshot of;
 
+    if (mirror_snapshot_parse(it->name, it->by_user, &of))
+        json_object_set_new(o, "mirror", json_string(of.mirror));
     if (it->until)
         json_object_set_new(o, "until", json_real((double)it->until / 1e9));
     return o;

@@ -11,6 +11,7 @@
 #include "cli/user_name.h"
 #include "common/wire/schedule.h"
 #include "meta/fsm/fsm.h"
+#include "namespace/mirror_name.h"
 
 #define ESTIMATE_WAIT_MS 10000u /* After that, the list shows the previous estimate. */
 #define ESTIMATE_POLL_MS 100u
@@ -45,11 +46,14 @@ static int refused(const struct admin *c, int r)
 
 static json_t *facts_json(const struct snapshot_facts *f)
 {
-    return json_pack("{s:o, s:o, s:I, s:I, s:o, s:f, s:b, s:b, s:o, s:o}", "name", json_any(f->name.p, f->name.n), "directory",
+    struct mirror_snapshot of;
+
+    return json_pack("{s:o, s:o, s:I, s:I, s:o, s:f, s:b, s:b, s:o, s:o, s:s*}", "name", json_any(f->name.p, f->name.n), "directory",
                      f->path.n ? json_any(f->path.p, f->path.n) : json_null(), "inode", (json_int_t)f->dir, "uid", (json_int_t)f->owner,
                      "owner", json_name(user_name(f->owner)), "made", (double)f->made / 1e9, "scheduled", f->scheduled, "temporary",
                      f->name.n == 0, "estimated_bytes", f->estimated ? json_integer((json_int_t)f->bytes) : json_null(),
-                     "estimated_shared_bytes", f->estimated ? json_integer((json_int_t)f->shared) : json_null());
+                     "estimated_shared_bytes", f->estimated ? json_integer((json_int_t)f->shared) : json_null(), "mirror",
+                     mirror_snapshot_parse(f->name, f->by_user, &of) ? of.mirror : NULL);
 }
 
 static void facts_print(const struct snapshot_facts *f)
@@ -57,10 +61,12 @@ static void facts_print(const struct snapshot_facts *f)
     char *path = f->path.n ? text_quote(f->path.p, f->path.n) : tc_asprintf("(inode %" PRIu64 ")", f->dir);
     const char *name = f->name.n ? cli_quote_n(f->name.p, f->name.n) : "-";
     char own[16], shared[16], made[32];
+    struct mirror_snapshot of;
 
     printf("%10s %10s  %-12s %-25s  %-9s  %s  %s\n", f->estimated ? format_bytes(f->bytes, own) : "-",
            f->estimated ? format_bytes(f->shared, shared) : "-", user_name(f->owner), format_time(f->made, made),
-           f->scheduled ? "scheduled" : f->name.n ? "manual" : "clone", path, name);
+           f->scheduled ? "scheduled" : mirror_snapshot_parse(f->name, f->by_user, &of) ? "mirror" : f->name.n ? "manual" : "clone", path,
+           name);
     free(path);
 }
 

@@ -17,7 +17,7 @@ static void note_snapshot(struct source *s, const struct snapshot_item *it)
 {
     struct mirror_snapshot name;
 
-    if (!mirror_snapshot_parse(it->name, &name) || strcmp(name.mirror, s->mirror->name) != 0)
+    if (!mirror_snapshot_parse(it->name, it->by_user, &name) || strcmp(name.mirror, s->mirror->name) != 0)
         return;
     s->snapshots = array_grow(s->snapshots, s->n, sizeof(*s->snapshots));
     s->snapshots[s->n] = (struct source_snapshot){.id = {it->k, it->made}, .added = name.added};

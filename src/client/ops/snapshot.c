@@ -61,7 +61,7 @@ static void snapshot_tick(struct tc_call *call)
 {
     struct snapshot_call *s = container_of(call, struct snapshot_call, e.call);
     struct snapshot_req req = {.ino = call->ino->ino & ~INO_VIEW, .name = wire_str_of(s->e.name), .remove = s->remove,
-                               .uid = s->uid, .with_uid = !s->remove};
+                               .uid = s->uid, .with_uid = true};
 
     call->busy = true;
     RPC(call->c, MSG_SNAPSHOT, RPC_MUTATION, snapshot_req, &req, entry_res, snapshot_done, s);
@@ -87,7 +87,7 @@ struct tc_call *tc_snapshot(struct tc_client *c, uint64_t list, const char *name
     return call_start(call);
 }
 
-struct tc_call *tc_snapshot_remove(struct tc_client *c, uint64_t list, const char *name, tc_status_fn *fn, void *arg)
+struct tc_call *tc_snapshot_remove(struct tc_client *c, uint64_t list, const char *name, uint32_t uid, tc_status_fn *fn, void *arg)
 {
     struct tc_call *call = call_op(&c->calls, &remove_kind, arg);
     struct snapshot_call *s = container_of(call, struct snapshot_call, e.call);
@@ -95,5 +95,6 @@ struct tc_call *tc_snapshot_remove(struct tc_client *c, uint64_t list, const cha
     entry_init(&s->e, NULL, inode_get(c, list), name);
     call->fn.status = fn;
     s->remove = true;
+    s->uid = uid;
     return call_start(call);
 }

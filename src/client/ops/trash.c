@@ -118,6 +118,14 @@ struct tc_call *tc_schedule(struct tc_client *c, uint64_t dir, uint32_t uid, con
     return start(c, &change_kind, MSG_SNAPSHOT, wire_encode(&snapshot_req_schema, &req), fn, arg);
 }
 
+struct tc_call *tc_mirror_report(struct tc_client *c, uint64_t dir, const struct mirror_report *report, tc_bytes_fn *fn, void *arg)
+{
+    struct snapshot_req req = {.ino = dir, .has_report = true, .report = *report};
+
+    req_has_ctx(&req);
+    return start(c, &change_kind, MSG_SNAPSHOT, wire_encode(&snapshot_req_schema, &req), fn, arg);
+}
+
 struct tc_call *tc_snapshot_list(struct tc_client *c, uint64_t dir, uint32_t after, tc_bytes_fn *fn, void *arg)
 {
     struct snapshot_list_req req = {.dir = dir, .after = after};

@@ -22,7 +22,9 @@ WIRE_DECLARE(snapshot_list_req, SNAPSHOT_LIST_REQ)
     F(u32, every, 5, false) /* the kind that it is kept as until then: enum every */           \
     F(boolean, scheduled, 6, false)                                                            \
     F(u64, dir, 7, false) /* that it is of: this one, or one above */                          \
-    F(u64, owner, 8, false) /* 1 + the uid that owns it; 0 from an earlier release */
+    F(u64, owner, 8, false) /* 1 + the uid that owns it; 0 from an earlier release */            \
+    F(boolean, by_user, 9, false) /* it records that a user other than root took it */         \
+    F(u32, faults, 10, false)     /* of its mirror: enum mirror_fault */
 WIRE_DECLARE(snapshot_item, SNAPSHOT_ITEM)
 #define SNAPSHOT_LIST_MAX 48u
 #define SNAPSHOT_LIST_RES(F, S, L)                                                             \
@@ -49,7 +51,8 @@ WIRE_DECLARE(snapshot_survey_req, SNAPSHOT_SURVEY_REQ)
     F(boolean, estimated, 7, false)                                                            \
     F(u64, bytes, 8, false)  /* that deleting only this snapshot would free */                 \
     F(u64, shared, 9, false) /* that no newer snapshot holds, but older ones or the trash do */ \
-    F(u64, dir, 10, false)
+    F(u64, dir, 10, false)                                                                     \
+    F(boolean, by_user, 11, false) /* as in snapshot_item */
 WIRE_DECLARE(snapshot_facts, SNAPSHOT_FACTS)
 #define SNAPSHOT_SURVEY_RES(F, S, L)                                                           \
     L(snapshot_facts, items, 1, false)                                                         \

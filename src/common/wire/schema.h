@@ -727,6 +727,13 @@ WIRE_DECLARE(stream_res, STREAM_RES)
     F(u64, owner, 6, false) /* in a row: 1 + the user who set it; 0: unknown; LEVEL_RETENTION */
 WIRE_DECLARE(schedule, SCHEDULE)
 
+/* The outcome of a mirror's last run and verification (PROTOCOL 18.4). The masks consist of enum mirror_fault. */
+#define MIRROR_REPORT(F, S, L)                                                                 \
+    F(str, mirror, 1, true)                                                                    \
+    F(u32, cleared, 2, false)                                                                  \
+    F(u32, failed, 3, false)
+WIRE_DECLARE(mirror_report, MIRROR_REPORT)
+
 /* Answered by an entry_res: the directory as the snapshot shows it. */
 #define SNAPSHOT_REQ(F, S, L)                                                                  \
     S(req_ctx, ctx, 1, true)                                                                   \
@@ -735,7 +742,8 @@ WIRE_DECLARE(schedule, SCHEDULE)
     F(boolean, remove, 4, false)                                                               \
     S(schedule, schedule, 5, false) /* none is made now, but from time to time; LEVEL_SCHEDULE */ \
     F(u32, uid, 6, false)           /* who says so */ \
-    F(boolean, with_uid, 7, false)  /* Older clients give uid only with a schedule. */
+    F(boolean, with_uid, 7, false)  /* Older clients give uid only with a schedule. */ \
+    S(mirror_report, report, 8, false) /* LEVEL_SAFEGUARDS. The name is empty, so older servers refuse the request. */
 WIRE_DECLARE(snapshot_req, SNAPSHOT_REQ)
 
 /*

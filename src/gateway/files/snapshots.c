@@ -7,6 +7,7 @@
 #include "common/wire/schedule.h"
 #include "gateway/files/dir_request.h"
 #include "gateway/http/json_body.h"
+#include "namespace/mirror_name.h"
 
 #define HINT "send the number of snapshots to keep, for example {\"hourly\": 24, \"daily\": 14, \"monthly\": \"all\"}"
 #define KEPT_MAX 4095
@@ -84,6 +85,7 @@ static json_t *snapshot_json(const struct dir_request *r, const char *name)
 static json_t *item_json(const struct dir_request *r, const struct snapshot_item *it)
 {
     char name[PATH_NAME_MAX + 1];
+    struct mirror_snapshot of;
     json_t *doc;
 
     snprintf(name, sizeof name, "%.*s", (int)it->name.n, it->name.p);
@@ -91,6 +93,8 @@ static json_t *item_json(const struct dir_request *r, const struct snapshot_item
     json_object_update_new(doc, json_pack("{s:o, s:o, s:b, s:b}", "created", json_time(it->made), "expires",
                                           it->until ? json_time(it->until) : json_null(), "scheduled", it->scheduled, "own",
                                           it->dir == r->op.walk.facts.ino));
+    if (mirror_snapshot_parse(it->name, it->by_user, &of))
+        json_object_set_new(doc, "mirror", json_string(of.mirror));
     return doc;
 }
 
@@ -203,7 +207,7 @@ static void on_deleted(void *arg, int status)
 static void delete_now(struct dir_request *r)
 {
     r->op.busy = true;
-    (void)tc_snapshot_remove(r->g->files.client, INO_VIEW | r->op.walk.facts.ino, request_of(r)->name, on_deleted, r);
+    (void)tc_snapshot_remove(r->g->files.client, INO_VIEW | r->op.walk.facts.ino, request_of(r)->name, acting_uid(r), on_deleted, r);
 }
 
 /* A deleted snapshot cannot be restored, so the write role may delete only the user's own. */

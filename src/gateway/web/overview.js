@@ -54,8 +54,10 @@ function backup({backup: b}) {
 }
 
 function mirrors({snapshots}) {
+  const text = m => [m.copied ? `${duration(Math.max(m.lag_s, 1))} behind` : 'no complete copy yet', m.run_failed && 'last run failed',
+    m.verify_failed && 'verification failed'].filter(part => part).join(', ');
   return (snapshots?.mirrors || []).map(m => h('p', {class: 'soft'}, `Mirror ${m.name} of ${m.directory}: `,
-    state(m.late ? 'warning' : m.copied ? 'ok' : 'wait', m.copied ? `${duration(Math.max(m.lag_s, 1))} behind` : 'no complete copy yet')));
+    state(m.late || m.run_failed || m.verify_failed ? 'warning' : m.copied ? 'ok' : 'wait', text(m))));
 }
 
 function copies(leader) {

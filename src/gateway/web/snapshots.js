@@ -32,7 +32,8 @@ const create = here => form({title: `Create a snapshot of ${quoted(pathOf(here))
 
 async function remove(s, here) {
   if (!await question({title: `Delete the snapshot ${quoted(s.name)}?`, buttons: [['yes', 'Delete', 'main danger']],
-    text: 'File versions that exist only in this snapshot will be lost. This cannot be undone. ' +
+    text: (s.mirror ? `Mirror ${s.mirror} needs this snapshot, and will fail until its copy is repaired. ` : '') +
+      'File versions that exist only in this snapshot will be lost. This cannot be undone. ' +
       'The current files are not affected.'})) return;
   await ask(`${api('snapshots', here)}?name=${leaf(s.href)}`, {method: 'DELETE'})
     .then(() => say(`Deleted the snapshot ${quoted(s.name)}.`), e => failed(e, {name: s.name, texts: TEXTS}));
@@ -71,11 +72,12 @@ function describe(schedule) {
 
 const row = (s, here) => h('tr', {'data-key': s.href},
   h('th', {scope: 'row'}, h('a', {class: 'name', href: view(s.href)}, s.name),
-    h('small', null, s.scheduled ? 'Scheduled' : 'Manual', !s.own && ', of a parent directory')),
+    h('small', null, s.mirror ? `Held by mirror ${s.mirror}` : s.scheduled ? 'Scheduled' : 'Manual', !s.own && ', of a parent directory')),
   cell('Created', moment(s.created, {seconds: true})),
-  cell('Expires', s.expires ? moment(s.expires) : s.own || !s.scheduled ? 'Never' : DASH),
+  cell('Expires', s.expires ? moment(s.expires) : s.mirror ? 'When the mirror releases it' : s.own || !s.scheduled ? 'Never' : DASH),
   buttonsCell(h('a', {class: 'button', href: view(s.href), 'aria-label': `Browse ${s.name}`}, 'Browse'),
-    s.own && may('write') && h('button', {class: 'danger', 'aria-label': `Delete ${s.name}`, onclick: () => remove(s, here)}, 'Delete')));
+    s.own && may(s.mirror ? 'admin' : 'write') &&
+      h('button', {class: 'danger', 'aria-label': `Delete ${s.name}`, onclick: () => remove(s, here)}, 'Delete')));
 
 export function snapshots(here) {
   if (at.here !== here) at = {here, shown: ROWS};

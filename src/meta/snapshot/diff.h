@@ -16,6 +16,7 @@ int fsm_snapshot_diff(struct fsm *f, const struct snapshot_diff_req *req, struct
 struct fsm_mirror {
     struct mirror_snapshot name; /* of its oldest snapshot */
     uint64_t dir, made;
+    uint32_t faults; /* enum mirror_fault */
 };
 /* All mirrors, sorted by name. The caller frees *@ret. */
 uint32_t fsm_mirrors(const struct fsm *f, struct fsm_mirror **ret);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The snapshots of mirrors (PROTOCOL 18.3 and 18.4). They tell how far behind each mirror is, and unlike other snapshots they show shares.
+ * The snapshots of mirrors (PROTOCOL 18.3 and 18.4). They tell how far behind each mirror is and what has failed. Unlike other
+ * snapshots, they show shares and only root can delete them.
  *
  * A view's number has no room for the number of its share. The lower bits are unique, however, so the share is found by trying each
  * one, unless a recent lookup has already told it. Entries that are being applied never see into a share.
@@ -11,7 +12,52 @@
 /* Other users' snapshots do not count, because they could raise false alerts. Below LEVEL_RETENTION the user is unknown. */
 static bool is_mirror(const struct snapshot *s, struct mirror_snapshot *ret)
 {
-    return s->state == SNAPSHOT_LIVE && s->owner <= 1 && mirror_snapshot_parse((struct wire_str){s->name, s->name_len}, ret);
+    return s->state == SNAPSHOT_LIVE && mirror_snapshot_parse((struct wire_str){s->name, s->name_len}, snapshot_by_user(s), ret);
+}
+
+static bool belongs_to(const struct snapshot *s, uint64_t dir, struct wire_str mirror)
+{
+    struct mirror_snapshot name;
+
+    return s->dir == dir && is_mirror(s, &name) && strlen(name.mirror) == mirror.n && memcmp(name.mirror, mirror.p, mirror.n) == 0;
+}
+
+/* A client of an earlier release does not name the user, and may be the mirror's own mount. */
+bool mirror_holds(const struct fsm *f, const struct snapshot_req *removal)
+{
+    const struct snapshot *s = f->past ? snapshot_find(f->past, removal->ino, removal->name) : NULL;
+    struct mirror_snapshot name;
+
+    return removal->with_uid && removal->uid != 0 && s && is_mirror(s, &name);
+}
+
+uint8_t mirror_faults(const struct fsm *f, const struct snapshot *s)
+{
+    struct mirror_snapshot name;
+
+    for (uint32_t i = is_mirror(s, &name) ? f->past->n : 0; i > 0; i--) {
+        if (belongs_to(f->past->list[i - 1], s->dir, wire_str_of(name.mirror)))
+            return f->past->list[i - 1]->faults;
+    }
+    return 0;
+}
+
+int mirror_report_apply(struct fsm *f, uint64_t dir, const struct mirror_report *report)
+{
+    int r = -TC_E_NOENT;
+
+    if ((report->cleared | report->failed) & ~(uint32_t)MIRROR_FAULTS_ALL)
+        return -TC_E_INVAL;
+    for (uint32_t i = 0; f->past && i < f->past->n; i++) {
+        struct snapshot *s = f->past->list[i];
+
+        if (!belongs_to(s, dir, report->mirror))
+            continue;
+        s->faults = (uint8_t)((s->faults & ~report->cleared) | report->failed);
+        snapshot_save(f, s);
+        r = 0;
+    }
+    return r;
 }
 
 bool snapshot_shows_shares(const struct fsm *f, const struct snapshot *s)
@@ -93,6 +139,7 @@ uint32_t fsm_mirrors(const struct fsm *f, struct fsm_mirror **ret)
     for (uint32_t i = 0; i < snapshots; i++) {
         list[found].dir = f->past->list[i]->dir;
         list[found].made = f->past->list[i]->made;
+        list[found].faults = f->past->list[i]->faults;
         found += is_mirror(f->past->list[i], &list[found].name);
     }
     qsort(list, found, sizeof(*list), by_mirror_and_age);

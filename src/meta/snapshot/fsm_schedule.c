@@ -452,7 +452,8 @@ int fsm_snapshot_list(struct fsm *f, const struct snapshot_list_req *req, struct
             judge_all(f, s->dir, NULL, fates);
         ret->items.items[ret->items.n++] =
             (struct snapshot_item){.k = s->k, .name = {s->name, s->name_len}, .made = s->made, .scheduled = s->scheduled, .dir = s->dir,
-                                   .until = fates[i].until, .every = fates[i].every, .owner = UINT64_C(1) + snapshot_owner(f, s)};
+                                   .until = fates[i].until, .every = fates[i].every, .owner = UINT64_C(1) + snapshot_owner(f, s),
+                                   .by_user = snapshot_by_user(s), .faults = s->faults};
     }
     ret->eof = !p || i == p->n;
     free(fates);

@@ -9,6 +9,7 @@
 
 #define FORM 1
 #define FORM_OWNED 2 /* of a snapshot's row that names its owner; LEVEL_RETENTION */
+#define FORM_FAULTS 3 /* of one that also has the faults of its mirror; LEVEL_SAFEGUARDS */
 #define LEAP 4096u /* after a dump was loaded: more than are made meanwhile */
 /* Generations that clones and truncates begin (PROTOCOL 16.5): they last for 8 years or more, and snapshots have the other half. */
 #define PACE_NS (60 * NS_PER_S)
@@ -127,19 +128,21 @@ static bool made_decode(struct fsm *f, struct slice row)
     return !g.bad;
 }
 
-static void snapshot_save(struct fsm *f, const struct snapshot *s)
+void snapshot_save(struct fsm *f, const struct snapshot *s)
 {
-    uint8_t row[2 + 4 + 4 * 8 + NAME_LEN_MAX];
+    uint8_t row[3 + 4 + 4 * 8 + NAME_LEN_MAX];
     struct rowbuf b = {row, row + sizeof(row), false};
 
-    put_u8(&b, s->owner ? FORM_OWNED : FORM);
+    put_u8(&b, s->faults ? FORM_FAULTS : s->owner ? FORM_OWNED : FORM);
     put_u8(&b, s->state);
     put_u32(&b, s->slot);
     put_u64(&b, s->dir);
     put_u64(&b, s->made);
     put_u64(&b, s->scheduled);
-    if (s->owner)
+    if (s->owner || s->faults)
         put_u64(&b, s->owner);
+    if (s->faults)
+        put_u8(&b, s->faults);
     put_bytes(&b, s->name, s->name_len);
     row_put(f, key_u64(TAB_SNAPSHOT, s->k), row, (size_t)(b.p - row));
 }
@@ -154,8 +157,9 @@ static bool snapshot_decode(struct slice row, struct snapshot *s)
     s->dir = get_u64(&g);
     s->made = get_u64(&g);
     s->scheduled = get_u64(&g);
-    s->owner = form == FORM_OWNED ? get_u64(&g) : 0;
-    if (g.bad || (form != FORM && form != FORM_OWNED) || s->slot == 0 || s->slot > SNAPSHOTS_MAX || g.end - g.p > (ptrdiff_t)NAME_LEN_MAX)
+    s->owner = form >= FORM_OWNED ? get_u64(&g) : 0;
+    s->faults = form == FORM_FAULTS ? get_u8(&g) : 0;
+    if (g.bad || form < FORM || form > FORM_FAULTS || s->slot == 0 || s->slot > SNAPSHOTS_MAX || g.end - g.p > (ptrdiff_t)NAME_LEN_MAX)
         return false;
     s->name_len = (uint8_t)(g.end - g.p);
     memcpy(s->name, g.p, s->name_len);
@@ -360,6 +364,7 @@ int snapshot_make(struct fsm *f, const struct inode *dir, struct wire_str name, 
     memcpy(s.name, name.p, name.n);
     s.slot = slot_free(p);
     s.owner = fsm_level(f) >= LEVEL_RETENTION ? owner : 0;
+    s.faults = mirror_faults(f, &s);
     p->made++;
     p->used = true;
     made_save(f);
@@ -397,6 +402,8 @@ static int end(struct fsm *f, const struct snapshot_req *req)
 
     if (!s)
         return -TC_E_NOENT;
+    if (fsm_level(f) >= LEVEL_SAFEGUARDS && mirror_holds(f, req)) /* The snapshot may be newer than the leader's check. */
+        return -TC_E_PERM;
     snapshot_end(f, s);
     return 0;
 }
@@ -406,6 +413,8 @@ int op_snapshot(struct fsm *f, const struct snapshot_req *req)
     struct inode *dir = fsm_inode_get(f, req->ino);
     int r = req->has_schedule ? 0 : name_check(req->name);
 
+    if (req->has_report && fsm_level(f) >= LEVEL_SAFEGUARDS)
+        return mirror_report_apply(f, req->ino, &req->report);
     if (ino_is_view(req->ino))
         return -TC_E_ROFS;
     if (ino_share(req->ino))

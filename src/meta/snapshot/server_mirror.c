@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The leader's part in mirrors (PROTOCOL 18): it answers requests for differences, and reports how far behind each mirror is. */
+/* The leader's part in mirrors (PROTOCOL 18): it answers requests for differences, and reports the state of each mirror. */
 #include "meta/snapshot/server_snapshot_int.h"
 
 #include <limits.h>
@@ -18,11 +18,38 @@ void snapshot_diff_request(struct meta_server *s, const struct request *q)
     server_reply(s, q->peer, q->id, q->type, r, r < 0 ? NULL : &snapshot_diff_res_schema, r < 0 ? NULL : &res);
 }
 
+/* Frees @what and @cure. */
+static json_t *warning(char *what, char *cure)
+{
+    json_t *problem = json_pack("{s:s,s:s,s:s}", "severity", "warning", "what", what, "cure", cure);
+
+    free(what);
+    free(cure);
+    return problem;
+}
+
+static void add_faults(struct meta_server *s, const struct fsm_mirror *m, json_t *problems)
+{
+    char *dir = survey_path_quoted(s, m->dir);
+    const char *name = m->name.mirror;
+
+    if (m->faults & MIRROR_RUN_FAILED)
+        json_array_append_new(problems,
+                              warning(tc_asprintf("mirror %s of %s may be incomplete or out of date: its last run failed", name, dir),
+                                      tc_asprintf("on the host that sends it, `tercet mirror status %s` shows the cause; fix it, and run "
+                                                  "`tercet mirror run %s`", name, name)));
+    if (m->faults & MIRROR_UNVERIFIED)
+        json_array_append_new(problems,
+                              warning(tc_asprintf("mirror %s of %s may differ from its source: its last verification failed", name, dir),
+                                      tc_asprintf("on the host that sends it, run `tercet mirror verify %s`, and add --repair if the copy "
+                                                  "differs and the source is right", name)));
+    free(dir);
+}
+
 static json_t *late_problem(struct meta_server *s, const struct fsm_mirror *m, uint64_t lag_s)
 {
     char lag[DURATION_TEXT], *dir = survey_path_quoted(s, m->dir), *what, *cure;
     const char *name = m->name.mirror;
-    json_t *problem;
 
     (void)mirror_lag_text(lag_s, lag);
     if (m->name.added)
@@ -31,11 +58,8 @@ static json_t *late_problem(struct meta_server *s, const struct fsm_mirror *m, u
         what = tc_asprintf("mirror %s of %s is %s behind, and its snapshot holds the space of everything deleted since", name, dir, lag);
     cure = tc_asprintf("run `tercet mirror status` on the host that sends it. If that host is gone, add the mirror on another one, or "
                        "delete the snapshots named " MIRROR_SNAPSHOT_PREFIX "%s.*", name);
-    problem = json_pack("{s:s,s:s,s:s}", "severity", "warning", "what", what, "cure", cure);
     free(dir);
-    free(what);
-    free(cure);
-    return problem;
+    return warning(what, cure);
 }
 
 json_t *mirrors_json(struct meta_server *s, json_t *problems)
@@ -51,9 +75,12 @@ json_t *mirrors_json(struct meta_server *s, json_t *problems)
         char path[PATH_MAX];
         char *dir = fsm_path_of(s->fsm, m->dir, path, sizeof(path)) == 0 ? tc_strdup(path) : survey_path_quoted(s, m->dir);
 
-        json_array_append_new(list, json_pack("{s:s,s:o,s:I,s:I,s:b,s:b}", "name", m->name.mirror, "directory", json_name(dir),
+        json_array_append_new(list, json_pack("{s:s,s:o,s:I,s:I,s:b,s:b,s:b,s:b}", "name", m->name.mirror, "directory", json_name(dir),
                                               "interval_s", (json_int_t)m->name.interval_s, "lag_s", (json_int_t)lag_s, "copied",
-                                              !m->name.added, "late", late));
+                                              !m->name.added, "late", late, "run_failed", (m->faults & MIRROR_RUN_FAILED) != 0,
+                                              "verify_failed", (m->faults & MIRROR_UNVERIFIED) != 0));
+        if (m->faults)
+            add_faults(s, m, problems);
         if (late)
             json_array_append_new(problems, late_problem(s, m, lag_s));
         free(dir);

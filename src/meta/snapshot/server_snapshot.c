@@ -158,7 +158,7 @@ uint64_t snapshot_wanted(uint16_t type, const void *msg)
 
     if (type == MSG_CLONE_TREE)
         return clone->id || ino_is_view(clone->from) ? 0 : clone->from;
-    return type == MSG_SNAPSHOT && !req->remove && !req->has_schedule ? req->ino : 0;
+    return type == MSG_SNAPSHOT && !req->remove && !req->has_schedule && !req->has_report ? req->ino : 0;
 }
 
 bool snapshot_takes(struct meta_op *op)
@@ -358,6 +358,11 @@ bool snapshot_refuses(struct meta_server *s, const struct request *q)
 
     if (q->type != MSG_SNAPSHOT && q->type != MSG_CLONE_TREE)
         return false;
+    if (q->type == MSG_SNAPSHOT && req->has_report) { /* Timers send these, so they must not raise the level. */
+        if (fsm_level(s->fsm) < LEVEL_SAFEGUARDS)
+            server_reply(s, q->peer, q->id, q->type, -TC_E_OPNOTSUPP, NULL, NULL);
+        return fsm_level(s->fsm) < LEVEL_SAFEGUARDS;
+    }
     if (ino_share(dir) && !ino_is_view(dir)) /* as the entry would: but a share is not to close the gate on everybody else */
         r = q->type == MSG_SNAPSHOT ? -TC_E_OPNOTSUPP : -TC_E_XDEV;
     else if (q->type == MSG_SNAPSHOT && req->remove && fsm_level(s->fsm) < LEVEL_SNAPSHOTS && !s->cfg.snapshots)

@@ -139,10 +139,12 @@ char *survey_path_quoted(struct meta_server *s, uint64_t dir)
 
 void survey_log(struct meta_server *s, const struct snapshot_req *req)
 {
-    char *dir = survey_path_quoted(s, req->ino), *name = text_quote(req->name.p, req->name.n), uid[16] = "-";
-    const char *what = req->has_schedule ? "a snapshot schedule was changed"
-                       : req->remove     ? "a snapshot was deleted"
-                                         : "a snapshot was taken";
+    struct wire_str subject = req->has_report ? req->report.mirror : req->name;
+    char *dir = survey_path_quoted(s, req->ino), *name = text_quote(subject.p, subject.n), uid[16] = "-";
+    const char *what = req->has_report     ? "the state of a mirror has changed"
+                       : req->has_schedule ? "a snapshot schedule was changed"
+                       : req->remove       ? "a snapshot was deleted"
+                                           : "a snapshot was taken";
     struct fsm_session session;
 
     if (req->with_uid || req->has_schedule)

@@ -19,6 +19,7 @@ struct snapshot {
     uint64_t made;  /* leader time, ns */
     bool scheduled; /* else made by hand, and removed so */
     uint64_t owner; /* 1 + the user who took it or set its schedule; 0: unknown, and the owner of the directory stands in */
+    uint8_t faults; /* enum mirror_fault; all live snapshots of a mirror have the same */
     uint8_t name_len;
     char name[NAME_LEN_MAX];
 };
@@ -87,7 +88,7 @@ bool view_hides(struct fsm *f, uint64_t dir, uint64_t ino); /* Is @dir a view th
 
 /* ---- server_mirror.c ---- */
 void snapshot_diff_request(struct meta_server *s, const struct request *q);
-struct json_t *mirrors_json(struct meta_server *s, struct json_t *problems); /* adds the late ones to @problems */
+struct json_t *mirrors_json(struct meta_server *s, struct json_t *problems); /* adds the late and the failed ones to @problems */
 
 /* ---- server_snapshot.c ---- */
 void snapshots_lead_begin(struct lead *l);

@@ -30,7 +30,7 @@ struct snapshot_policy fsm_policy(struct fsm *f, struct wire_arena *a);
 uint32_t fsm_policy_reserved(struct fsm *f, const struct snapshot_policy *policy);
 /*
  * May the request @msg take a snapshot, or set a schedule? Returns 0, PERM if its user is not allowed to, DQUOT at the limit per user,
- * or MLINK if the remaining numbers are reserved.
+ * or MLINK if the remaining numbers are reserved. A request to delete one gets PERM if a mirror holds that snapshot.
  */
 int fsm_policy_check(struct fsm *f, uint16_t type, const void *msg);
 /* The same for the snapshot that the schedule of @dir is due to take. */

@@ -66,6 +66,11 @@ const struct snapshot *seers_newest(const struct past *p, const struct seers *s,
 
 /* ---- fsm_snapshot.c ---- */
 struct snapshot *snapshot_find(const struct past *p, uint64_t dir, struct wire_str name); /* of @dir itself; NULL: none that lives */
+void snapshot_save(struct fsm *f, const struct snapshot *s);
+static inline bool snapshot_by_user(const struct snapshot *s)
+{
+    return s->owner > 1;
+}
 uint32_t snapshot_owner(struct fsm *f, const struct snapshot *s);
 uint32_t snapshot_from(const struct past *p, uint32_t k); /* the position in the list of the first one whose number is at least @k */
 
@@ -75,6 +80,9 @@ void lineage_record(struct fsm *f, const struct snapshot *s, const struct inode 
 /* ---- fsm_mirror.c ---- */
 bool snapshot_shows_shares(const struct fsm *f, const struct snapshot *s); /* @s may be NULL */
 uint64_t view_true_ino(struct fsm *f, uint64_t view); /* the number of the inode that @view shows, including its share */
+bool mirror_holds(const struct fsm *f, const struct snapshot_req *removal); /* Is it a user's request to delete a mirror's snapshot? */
+uint8_t mirror_faults(const struct fsm *f, const struct snapshot *s);       /* those that the new snapshot @s inherits */
+int mirror_report_apply(struct fsm *f, uint64_t dir, const struct mirror_report *report);
 
 /* ---- fsm_busy.c ---- */
 uint32_t busy_below(struct fsm *f, uint64_t dir, uint64_t *ret_inos, uint32_t max); /* as fsm_busy_below() */
