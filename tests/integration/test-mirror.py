@@ -264,26 +264,172 @@ def own_keys(c):
     c.refuses('mirror a directory above it', 'mirror', 'add', 'one', source + '/one', c.far + '/one')
 
 
+def reported(c, name):
+    mirror, = (m for m in c.status_of('meta-1')['snapshots']['mirrors'] if m['name'] == name)
+    return mirror
+
+
 def reports_lag(c):
     """The cluster reports a mirror that nobody runs, as when its sender is dead."""
-    def reported():
-        return next(m for m in c.status_of('meta-1')['snapshots']['mirrors'] if m['name'] == 'slow')
-
     source, _ = c.add('slow', '--every=1s')
     wait_until('a warning', lambda: any('mirror slow of /slow has no complete copy yet' in p['what'] for p in c.problems()), 60)
     c.run('slow')
     wait_until('a warning', lambda: any('mirror slow of /slow is ' in p['what'] and p['severity'] == 'warning' for p in c.problems()), 60)
-    assert reported()['late'] and reported()['copied'] and reported()['lag_s'] >= 3
+    assert reported(c, 'slow')['late'] and reported(c, 'slow')['copied'] and reported(c, 'slow')['lag_s'] >= 3
     assert 'tercet_mirror_late{mirror="slow",directory="/slow"} 1' in c.tercet('metrics').stdout
     assert 'behind (late)' in c.tercet('status', check=False).stdout
     wait_until('mirror status', lambda: c.ask('mirror', 'status', 'slow', status=None)[0]['state'] == 'late')
     c.add('slow', '--every=1h')
     c.run('slow')
-    assert not reported()['late'] and not any('mirror' in p['what'] for p in c.problems())
+    assert not reported(c, 'slow')['late'] and not any('mirror slow' in p['what'] for p in c.problems())
     assert c.tercet('mirror', 'status', 'slow').stdout.startswith('slow: ok\n')
     c.ask('mirror', 'remove', 'slow')
     assert not any(name.startswith('mirror.') for name in os.listdir(source + '/.snapshots'))
     c.refuses('no such mirror', 'mirror', 'run', 'slow')
+
+
+def shows_faults(c, name, *expected):
+    """The status document, its warnings, its text, the metrics and the sender agree on what has failed."""
+    mirror, local = reported(c, name), c.ask('mirror', 'status', name, status=int(bool(expected)))[0]
+    warnings = ' '.join(p['what'] for p in c.problems() if p['what'].startswith('mirror %s of' % name) and p['severity'] == 'warning')
+    line = next(line for line in c.tercet('status', check=False).stdout.splitlines() if name + ' of' in line and 'behind' in line)
+    metrics = c.tercet('metrics').stdout
+    for kind, words in ('run', 'last run failed'), ('verify', 'verification failed'):
+        failed = kind in expected
+        assert mirror[kind + '_failed'] == local[kind + '_failed'] == (words in warnings) == (words in line) == failed, (mirror, local)
+        assert 'tercet_mirror_%s_failed{mirror="%s",directory="%s"} %d' % (kind, name, mirror['directory'], failed) in metrics
+
+
+def reports_faults(c):
+    source, far = c.add('watched')
+    write(source + '/file', 'content')
+    c.run('watched')
+    shows_faults(c, 'watched')
+
+    # The destination's disk is not mounted. Adding the mirror again starts no copy underneath, whether or not this host knows it.
+    os.rename(far, far + '-unmounted')
+    c.refuses('check that its disk is mounted', 'mirror', 'run', 'watched')
+    shows_faults(c, 'watched', 'run')
+    c.refuses('check that its disk is mounted', 'mirror', 'add', 'watched', source, far)
+    sh('rm %s/mirrors/watched.*' % c.dir)
+    c.refuses('check that its disk is mounted', 'mirror', 'add', 'watched', source, far)
+    assert not os.path.exists(far)
+    os.rename(far + '-unmounted', far)
+    c.add('watched')
+    shows_faults(c, 'watched', 'run')
+    c.run('watched')
+
+    # No run, quick verification, other sender or restart hides a failed verification.
+    sh('printf C | dd of={0}/tree/file conv=notrunc status=none; touch -r {1}/file {0}/tree/file'.format(far, source))
+    c.ask('mirror', 'verify', 'watched', status=1)
+    for _ in 'this host', 'a host without its records':
+        c.run('watched')
+        c.ask('mirror', 'verify', '--quick', 'watched')
+        shows_faults(c, 'watched', 'verify')
+        os.unlink(c.dir + '/mirrors/watched.last')
+    c.daemons['meta-1'].stop()
+    c.daemons['meta-1'].start()
+    c.run('watched')
+    shows_faults(c, 'watched', 'verify')
+    c.ask('mirror', 'verify', '--repair', 'watched')
+    shows_faults(c, 'watched')
+
+
+def resists_the_owner(c):
+    def as_owner(script):
+        return subprocess.run(['sh', '-c', script], cwd=parent, user=1, group=1, extra_groups=[], capture_output=True, text=True,
+                              timeout=60, check=False)
+
+    def labels():
+        return {s['name']: s.get('mirror') for s in c.ask('snapshot', 'list', source)}
+
+    parent, imitation = c.top + '/owned', 'mirror.held.0.added'
+    source = parent + '/data'
+    os.makedirs(source)
+    sh('chown -R 1:1 ' + parent)
+    os.chmod(c.dir, 0o755)
+    as_owner('mkdir data/.snapshots/' + imitation).check_returncode()
+    c.ask('mirror', 'add', 'held', source, c.far + '/held', '--every=manual')
+    assert not reported(c, 'held')['copied'] and c.ask('mirror', 'status', 'held')[0]['state'] == 'new'
+    c.run('held')
+    held, = set(labels()) - {imitation}
+    assert labels() == {held: 'held', imitation: None} and '(held by mirror held)' in c.tercet('snapshot', 'list', source).stdout
+    assert 'Operation not permitted' in as_owner('LC_ALL=C rmdir data/.snapshots/*').stderr
+    assert 'only root can delete it' in as_owner('%s snapshot remove data %s' % (shutil.copy(c.command()[0], c.dir), held)).stderr
+    assert as_owner('rm -rf data').returncode != 0 and labels() == {held: 'held'}
+    c.run('held')
+
+    for script, words in ('mv data moved', 'No such file'), ('mkdir data', 'is no longer the directory that was mirrored'):
+        as_owner(script).check_returncode()
+        c.refuses(words, 'mirror', 'run', 'held')
+        assert reported(c, 'held')['run_failed'] and reported(c, 'held')['directory'] == '/owned/moved'
+    as_owner('rmdir data && mv moved data').check_returncode()
+    c.run('held')
+    shows_faults(c, 'held')
+
+
+def edited_files(c):
+    """A value of the wrong type is understood or named, with its file."""
+    def edit(path, original, old, new):
+        assert old in original, original
+        write(path, original.replace(old, new))
+
+    source, far = c.add('edited', '--keep=30d')
+    path = c.dir + '/mirrors/edited.json'
+    text = read(path)
+    for value in '"3600"', '3600.0':
+        edit(path, text, '"interval_s": 0', '"interval_s": ' + value)
+        assert c.ask('mirror', 'status', 'edited')[0]['interval_s'] == 3600
+    for new, words in (('"keep_s": "30d"', ': invalid keep_s "30d"'), ('"keep_s": -1', ': invalid keep_s -1'),
+                       ('"keep_s": null', ': invalid keep_s null'), ('"keep_s": 1.5', ': invalid keep_s 1.5'),
+                       ('"keep": 2592000', ': keep_s is missing'), ('"keep_s": 2592000, "after": ["true"]', ': invalid after'),
+                       ('"keep_s": 2592000, "keep_s": 0', ', line 6: duplicate'), ('"keep_s": 2592000,', ', line 7: ')):
+        edit(path, text, '"keep_s": 2592000', new)
+        c.refuses(path + words, 'mirror', 'run', 'edited')
+    shows_faults(c, 'edited', 'run')
+    edit(path, text, '"rate"', '"afterwards": "true", "rate"')
+    assert 'ignoring the unknown key afterwards' in c.tercet('mirror', 'run', 'edited').stdout
+    write(path, text)
+
+    path = far + '/state/status.json'
+    text = read(path)
+    edit(path, text, '"without": ""', '"without": false')
+    c.refuses('state/status.json: invalid without false', 'mirror', 'run', 'edited')
+    write(path, text)
+    c.run('edited')
+
+    path = far + '/settings.json'
+    text = '{"format": 1, "directories": [{"path": ".", "snapshot_schedule": {"daily": "7"}}, {"path": ".", "own_keys": false}]}'
+    for new, words in (('"own_keys": "true"', 'own_keys'), ('"quota": {"hard_bytes": "1G"}', 'quota.hard_bytes'), ('"quota": 5', 'quota'),
+                       ('"trash_keep_seconds": "7d"', 'trash_keep_seconds')):
+        edit(path, text, '"own_keys": false', new)
+        c.refuses('settings.json: invalid directories[1].' + words, 'mirror', 'settings', path, source)
+    assert 'daily' not in c.ask('snapshot', 'schedule', source)
+    write(path, text)
+    c.tercet('mirror', 'settings', path, source)
+    assert c.ask('snapshot', 'schedule', source)['daily'] == 7
+
+
+def inherited_schedule(c):
+    source = c.top + '/scheduled/between/home'
+    os.makedirs(source)
+    c.ask('snapshot', 'schedule', c.top + '/scheduled', 'daily=7', 'weekly=2')
+    c.ask('snapshot', 'schedule', source, 'weekly=4')
+    c.ask('mirror', 'add', 'inherited', source, c.far + '/inherited', '--every=manual')
+    c.run('inherited')
+    top, = json.loads(read(c.far + '/inherited/settings.json'))['directories']
+    assert top['snapshot_schedule'] == {'daily': 7, 'weekly': 4}, top
+
+
+def overlap_through_another_mount(c):
+    source, other = c.top + '/nested/tree', c.mount('other').path
+    os.makedirs(source + '/sub')
+    bound = c.disk('bound', '--bind %s/nested/tree/sub' % other)
+    for destination in other + '/nested/tree/copy', other + '/nested/tree', other + '/nested', bound + '/copy':
+        c.refuses('must not contain each other', 'mirror', 'add', 'nested', source, destination)
+    assert os.listdir(source) == ['sub'] and not os.listdir(bound) and not os.listdir(source + '/.snapshots')
+    sh('umount ' + bound)
+    c.ask('mirror', 'add', 'nested', source, other + '/nested/beside', '--every=manual')
 
 
 def bad_input(c):
@@ -295,13 +441,14 @@ def bad_input(c):
             ('expected: tercet mirror add', 2, ['add', 'x', source]), ('not on a Tercet mount', 1, ['add', 'x', c.dir + '/log', far]),
             ('must not contain each other', 1, ['add', 'x', source, source + '/copy']), ('is not empty', 1, ['add', 'x', source, c.far]),
             ('belongs to another source', 1, ['add', 'x', source, far]), ('name is in use', 1, ['add', 'input', source, far + '2']),
-            ('no complete copy', 1, ['finish', far]), ('is not the settings.json', 1, ['settings', c.far + '/unrelated', source])):
+            ('no complete copy', 1, ['finish', far]), ('is not the settings.json', 1, ['settings', far + '/state/status.json', source]),
+            ('unrelated, line 1: ', 1, ['settings', c.far + '/unrelated', source])):
         c.refuses(words, 'mirror', *args, status=status)
     assert not any(name.startswith('mirror.x') for name in os.listdir(source + '/.snapshots'))
 
 
 PARTS = [lists_changes, hard_links, cost_follows_changes, sends_little, odd_names_and_sizes, verifies_and_repairs, own_keys, reports_lag,
-         bad_input, random_rounds]
+         reports_faults, resists_the_owner, edited_files, inherited_schedule, overlap_through_another_mount, bad_input, random_rounds]
 
 with MirrorCluster() as cluster:
     for part in [p for p in PARTS if p.__name__ in sys.argv[1:] or len(sys.argv) == 1]:

@@ -45,7 +45,8 @@ enum hello_action { HELLO_USE, HELLO_ADD, HELLO_TAKE_OVER };
 #define FRAME_HELLO_FIELDS(F, S, L)                                                            \
     F(u32, protocol, 1, true)                                                                  \
     F(str, cluster, 2, false) F(u64, directory, 3, false) F(str, mirror, 4, false)             \
-    F(u32, action, 5, false) F(u32, without, 6, false)
+    F(u32, action, 5, false) F(u32, without, 6, false)                                         \
+    F(boolean, existing, 12, false) /* HELLO_ADD is repeated, so it must find a destination and not create one */
 WIRE_DECLARE(frame_hello, FRAME_HELLO_FIELDS)
 
 #define FRAME_WELCOME_FIELDS(F, S, L)                                                          \

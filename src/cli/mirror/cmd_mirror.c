@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include "cli/mirror/destination.h"
+#include "cli/mirror/outcome.h"
 #include "cli/mirror/sender.h"
 #include "cli/mirror/settings.h"
 #include "cli/progress.h"
@@ -49,6 +50,16 @@ static int lock_and_load(struct mirror_cmd *c)
     if (mirrors_has(&c->store, name) && mirrors_lock(&c->store, name, note_waiting) < 0)
         return -1;
     return mirrors_load(&c->store, name, &c->mirror);
+}
+
+/* Prepares a run or a verification. A failure counts as its outcome, because a timer would otherwise fail unnoticed. */
+static int begin(struct mirror_cmd *c, enum mirror_fault kind)
+{
+    if (lock_and_load(c) == 0 && outcome_check_source(&c->store, &c->mirror) == 0)
+        return 0;
+    if (c->store.lock >= 0 && mirrors_has(&c->store, c->mirror.name))
+        outcome_record(&c->store, &c->mirror, kind, mirror_error(), note);
+    return -1;
 }
 
 /* Reads a duration in seconds, or the word @zero. Returns 0 or an exit status. */
@@ -111,19 +122,20 @@ static char *canonical(const char *path)
 
 static int check_definition(struct mirror_cmd *c)
 {
-    const struct mirror *m = &c->mirror;
+    struct mirror *m = &c->mirror;
     struct mirror old = {0};
     int r = 0;
 
-    if (destination_local(m->destination) && (path_is_within(m->destination, m->source) || path_is_within(m->source, m->destination)))
-        return mirror_fail("the source and the destination must not contain each other");
     if (!destination_local(m->destination) && (m->destination[0] == ':' || m->destination[strlen(m->destination) - 1] == ':'))
         return mirror_fail("invalid destination %s: expected a path, or HOST:PATH", cli_quote(m->destination));
-    if (mirrors_has(&c->store, m->name) && (r = mirrors_load(&c->store, m->name, &old)) == 0 &&
+    m->redefined = mirrors_has(&c->store, m->name);
+    if (m->redefined && (r = mirrors_load(&c->store, m->name, &old)) == 0 &&
         (strcmp(old.source, m->source) != 0 || strcmp(old.destination, m->destination) != 0))
         r = mirror_fail("this name is in use for %s; choose another, or remove that mirror first", cli_quote(old.source));
     json_decref(old.doc);
-    return r;
+    if (r == 0 && m->redefined && !c->take_over)
+        r = outcome_check_source(&c->store, m);
+    return r == 0 && destination_local(m->destination) ? overlap_check(m) : r;
 }
 
 /* Reading the settings proves that the mount, the cluster and the user can run a mirror. */
@@ -177,6 +189,8 @@ static int add_mirror(struct mirror_cmd *c, uint32_t without)
     }
     needs_repair = !s.far.empty && !source_has(&s.source, s.far.copied);
     sender_close(&s);
+    if (r == 0)
+        outcome_remember_source(&c->store, &c->mirror);
     if (r == 0 && has_timers(c))
         r = timers_set(c->mirror.name, c->mirror.interval_s);
     if (r == 0)
@@ -228,11 +242,11 @@ static int do_run(struct mirror_cmd *c)
     struct sender s;
     int r;
 
-    if (lock_and_load(c) < 0)
+    if (begin(c, MIRROR_RUN_FAILED) < 0)
         return failed(c);
     r = sender_open(&s, &c->mirror, HELLO_USE, 0) < 0 ? -1 : mirror_run(&s, c->restart, note);
     sender_close(&s);
-    mirrors_record(&c->store, c->mirror.name, "run", r < 0 ? mirror_error() : NULL);
+    outcome_record(&c->store, &c->mirror, MIRROR_RUN_FAILED, r < 0 ? mirror_error() : NULL, note);
     if (r < 0 && s.resumed && s.far.pending.number)
         note("the interrupted run could not be completed; if you have since fixed the cause in the source, use --restart");
     if (r < 0)
@@ -255,12 +269,13 @@ static void report_difference(void *arg, const char *path, const char *differenc
 static int do_verify(struct mirror_cmd *c)
 {
     struct verification v = {.quick = c->quick, .repair = c->repair, .report = report_difference};
+    enum mirror_fault kind = c->quick ? MIRROR_QUICK_FAILED : MIRROR_VERIFY_FAILED;
     char time[TIME_TEXT], entries[32];
     struct sender s;
     bool differs;
     int r;
 
-    if (lock_and_load(c) < 0)
+    if (begin(c, kind) < 0)
         return failed(c);
     v.arg = c->json ? json_array() : NULL;
     r = sender_open(&s, &c->mirror, HELLO_USE, 0) < 0 ? -1 : mirror_verify(&s, &v);
@@ -269,7 +284,7 @@ static int do_verify(struct mirror_cmd *c)
     if (differs)
         (void)mirror_fail("the copy differs from the source in %llu place%s; repair it with tercet mirror verify --repair %s",
                           (unsigned long long)v.differences, plural(v.differences), c->mirror.name);
-    mirrors_record(&c->store, c->mirror.name, "verify", r < 0 || differs ? mirror_error() : NULL);
+    outcome_record(&c->store, &c->mirror, kind, r < 0 || differs ? mirror_error() : NULL, note);
     if (r == 0 && c->json)
         json_print(json_pack("{s:b,s:s,s:f,s:I,s:b,s:b,s:O}", "ok", !differs, "name", c->mirror.name, "as_of",
                              (double)s.far.copied.made / 1e9, "entries", (json_int_t)v.entries, "quick", c->quick, "repaired", s.repaired,
@@ -289,12 +304,13 @@ static json_t *status_of(const struct mirror_cmd *c, const char *name)
     json_t *o = json_pack("{s:s}", "name", name), *results = mirrors_results(&c->store, name);
     struct source source = {.dir = -1};
     const char *state = "unknown";
+    uint32_t faults;
     struct mirror m;
 
     if (mirrors_load(&c->store, name, &m) == 0) {
         json_object_update_new(o, json_pack("{s:s,s:s,s:I}", "source", m.source, "destination", m.destination, "interval_s",
                                             (json_int_t)m.interval_s));
-        if (source_open(&source, &m) == 0 && source.n == 0)
+        if (outcome_check_source(&c->store, &m) == 0 && source_open(&source, &m) == 0 && source.n == 0)
             (void)mirror_fail("its snapshot was deleted");
     }
     if (*mirror_error() || source.n == 0) {
@@ -310,9 +326,12 @@ static json_t *status_of(const struct mirror_cmd *c, const char *name)
         json_t *last = json_object_get(results, *kind);
 
         json_object_set_new(o, strcmp(*kind, "run") == 0 ? "last_run" : "last_verify", last ? json_incref(last) : json_null());
-        if (json_object_get(last, "error") && (strcmp(state, "ok") == 0 || strcmp(state, "new") == 0))
-            state = "failed";
     }
+    faults = outcome_faults(results) | source.faults;
+    if (faults && (strcmp(state, "ok") == 0 || strcmp(state, "new") == 0))
+        state = "failed";
+    json_object_set_new(o, "run_failed", json_boolean(faults & MIRROR_RUN_FAILED));
+    json_object_set_new(o, "verify_failed", json_boolean(faults & MIRROR_UNVERIFIED));
     json_object_set_new(o, "state", json_string(state));
     mirror_error_clear();
     source_close(&source);
@@ -321,13 +340,15 @@ static json_t *status_of(const struct mirror_cmd *c, const char *name)
     return o;
 }
 
-static void print_last(const char *label, const json_t *last)
+static void print_last(const char *label, const json_t *last, const json_t *has_failed)
 {
     char time[TIME_TEXT];
 
     printf("  %-14s%s", label, format_time(json_u64(last, "time", 0) * NS_PER_S, time));
     if (json_object_get(last, "error"))
         printf(", failed: %s", cli_printable(json_text(last, "error", "")));
+    else if (json_is_true(has_failed))
+        printf(" (the cluster has recorded a failure, possibly on another host)");
     putchar('\n');
 }
 
@@ -348,8 +369,8 @@ static void print_status(const json_t *o)
         printf("  Copy as of:   no complete copy yet\n");
     else
         printf("  Copy as of:   - (%s)\n", cli_printable(json_text(o, "error", "")));
-    print_last("Last run:", json_object_get(o, "last_run"));
-    print_last("Last verify:", json_object_get(o, "last_verify"));
+    print_last("Last run:", json_object_get(o, "last_run"), json_object_get(o, "run_failed"));
+    print_last("Last verify:", json_object_get(o, "last_verify"), json_object_get(o, "verify_failed"));
 }
 
 static int do_status(struct mirror_cmd *c)
@@ -389,12 +410,14 @@ static int do_status(struct mirror_cmd *c)
 static int do_remove(struct mirror_cmd *c)
 {
     const struct frame_snapshot none = {0};
-    struct source source;
+    struct source source = {.dir = -1};
     int r;
 
     if (lock_and_load(c) < 0)
         return failed(c);
-    r = source_open(&source, &c->mirror) < 0 ? -1 : source_keep_only(&source, none, none);
+    r = outcome_check_source(&c->store, &c->mirror) < 0 || source_open(&source, &c->mirror) < 0
+            ? -1
+            : source_keep_only(&source, none, none);
     source_close(&source);
     if (r < 0 && !c->force)
         return cli_failed(&c->cli, "%s: %s; use --force to remove the mirror without deleting its snapshots", c->mirror.name,

@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "admin/members.h"
+#include "cli/mirror/document.h"
 #include "cli/mount/mount_path.h"
 #include "fuse/control.h"
 
@@ -46,21 +47,62 @@ int destination_save(struct destination *d, enum phase phase)
 
 static int not_a_destination(const struct destination *d)
 {
-    return mirror_fail("%s is not the destination of a mirror; check that its disk is mounted, or run tercet mirror add",
-                       cli_quote(d->options.path));
+    return mirror_fail("%s is not the destination of a mirror; check that its disk is mounted, or start a new copy there with tercet "
+                       "mirror add --take-over", cli_quote(d->options.path));
+}
+
+static const struct field snapshot_fields[] = {
+    {.key = "number", .type = FIELD_NUMBER, .required = true, .max = UINT32_MAX},
+    {.key = "time_ns", .type = FIELD_NUMBER, .required = true},
+    {0},
+};
+static const struct field status_fields[] = {
+    {.key = "format", .type = FIELD_NUMBER, .required = true},
+    {.key = "cluster", .type = FIELD_TEXT, .required = true},
+    {.key = "directory", .type = FIELD_NUMBER, .required = true},
+    {.key = "mirror", .type = FIELD_TEXT, .required = true},
+    {.key = "without", .type = FIELD_TEXT, .required = true},
+    {.key = "copied", .type = FIELD_OBJECT, .members = snapshot_fields},
+    {.key = "pending", .type = FIELD_OBJECT, .members = snapshot_fields},
+    {.key = "phase", .type = FIELD_TEXT, .required = true},
+    {.key = "item", .type = FIELD_NUMBER, .required = true, .max = UINT32_MAX},
+    {.key = "offset", .type = FIELD_NUMBER, .required = true},
+    {.key = "patch_bytes", .type = FIELD_NUMBER, .required = true},
+    {0},
+};
+
+/* Returns like status_load(). The fields of a newer format are not checked. */
+static int status_read(const struct destination *d, bool replaceable, json_t **ret)
+{
+    char *shown = tc_asprintf("%s/state/" STATUS_FILE, d->options.path), *fault;
+    json_t *doc = document_read(d->state, STATUS_FILE, shown);
+    int error = errno;
+
+    if (doc && json_u64(doc, "format", 0) <= STATUS_FORMAT && document_check(doc, status_fields, shown, false) < 0) {
+        json_decref(TAKE(doc));
+        error = EBADMSG;
+    }
+    free(shown);
+    *ret = doc;
+    if (doc || error != EBADMSG)
+        return doc ? 0 : error == ENOENT ? 1 : -1;
+    fault = tc_strdup(mirror_error());
+    mirror_error_clear();
+    if (!replaceable)
+        (void)mirror_fail("%s. Correct the file, or replace it with tercet mirror add --take-over", fault);
+    free(fault);
+    return replaceable ? 1 : -1;
 }
 
 /* Returns 1 if there is no status file, or if it is corrupt and may be replaced. */
 static int status_load(struct destination *d, bool replaceable)
 {
-    json_t *doc = json_read(d->state, STATUS_FILE);
+    json_t *doc;
     size_t phase = 0;
-    int r;
+    int r = status_read(d, replaceable, &doc);
 
-    if (!doc && (errno == ENOENT || (errno == EBADMSG && replaceable)))
-        return 1;
-    if (!doc)
-        return mirror_fail_errno("cannot read state/" STATUS_FILE " (tercet mirror add --take-over replaces a corrupt one)");
+    if (r != 0)
+        return r;
     while (phase < ARRAY_SIZE(phase_names) && strcmp(phase_names[phase], json_text(doc, "phase", "")) != 0)
         phase++;
     (void)snprintf(d->cluster, sizeof(d->cluster), "%s", json_text(doc, "cluster", ""));
@@ -127,6 +169,15 @@ static int open_directories(struct destination *d, bool create)
     return lock(d);
 }
 
+static bool has_state(const char *path)
+{
+    char *state = tc_asprintf("%s/state", path);
+    bool found = access(state, F_OK) == 0 || errno != ENOENT;
+
+    free(state);
+    return found;
+}
+
 static bool text_is(const char *text, struct wire_str other)
 {
     return strlen(text) == other.n && memcmp(text, other.p, other.n) == 0;
@@ -155,6 +206,8 @@ int destination_open(struct destination *d, const struct receiver_options *optio
     *d = (struct destination){.options = *options, .root = -1, .state = -1, .lock = -1, .tree = -1, .held = -1, .fresh = -1};
     if (hello && (hello->cluster.n == 0 || hello->mirror.n == 0 || action > HELLO_TAKE_OVER))
         return mirror_fail("the sender did not identify itself");
+    if (action == HELLO_ADD && hello->existing && !has_state(options->path))
+        return not_a_destination(d);
     r = open_directories(d, action != HELLO_USE) < 0 ? -1 : status_load(d, action == HELLO_TAKE_OVER);
     if (r < 0)
         return -1;

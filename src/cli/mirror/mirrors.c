@@ -4,9 +4,9 @@
 #include <fcntl.h>
 #include <sys/file.h>
 #include <sys/stat.h>
-#include <time.h>
 #include <unistd.h>
 
+#include "cli/mirror/document.h"
 #include "cli/setup/setup.h"
 #include "namespace/mirror_name.h"
 
@@ -52,15 +52,6 @@ static int save_in(const char *path, const char *name, const char *suffix, json_
     close_fd(&dir);
     free(file);
     return r;
-}
-
-static json_t *read_in(const char *dir, const char *name, const char *suffix)
-{
-    char *path = tc_asprintf("%s/%s%s", dir, name, suffix);
-    json_t *doc = json_read(AT_FDCWD, path);
-
-    free(path);
-    return doc;
 }
 
 static int delete_in(const char *dir, const char *name, const char *suffix)
@@ -110,22 +101,33 @@ int mirrors_list(const struct mirror_store *s, struct listing *ret)
 
 bool mirrors_has(const struct mirror_store *s, const char *name)
 {
-    json_t *doc = read_in(s->definitions, name, SUFFIX);
-    bool found = doc || errno != ENOENT;
+    char *path = tc_asprintf("%s/%s" SUFFIX, s->definitions, name);
+    bool found = access(path, F_OK) == 0 || errno != ENOENT;
 
-    json_decref(doc);
+    free(path);
     return found;
 }
 
 int mirrors_load(const struct mirror_store *s, const char *name, struct mirror *ret)
 {
-    json_t *doc = read_in(s->definitions, name, SUFFIX);
+    static const struct field fields[] = {
+        {.key = "source", .type = FIELD_TEXT, .required = true},
+        {.key = "destination", .type = FIELD_TEXT, .required = true},
+        {.key = "interval_s", .type = FIELD_NUMBER, .required = true, .max = UINT32_MAX},
+        {.key = "keep_s", .type = FIELD_NUMBER, .required = true},
+        {.key = "rate", .type = FIELD_NUMBER},
+        {.key = "ssh", .type = FIELD_TEXT},
+        {.key = "after", .type = FIELD_TEXT},
+        {0},
+    };
+    char *path = tc_asprintf("%s/%s" SUFFIX, s->definitions, name);
+    json_t *doc = document_read(AT_FDCWD, path, path);
+    int r = doc               ? document_check(doc, fields, path, true)
+            : errno == ENOENT ? mirror_fail("this host has no such mirror; see tercet mirror status")
+                              : -1;
 
+    free(path);
     *ret = (struct mirror){.name = name, .doc = doc};
-    if (!doc && errno == ENOENT)
-        return mirror_fail("this host has no such mirror; see tercet mirror status");
-    if (!doc)
-        return mirror_fail_errno("cannot read %s/%s" SUFFIX, cli_quote(s->definitions), name);
     ret->source = json_text(doc, "source", NULL);
     ret->destination = json_text(doc, "destination", NULL);
     ret->ssh = json_text(doc, "ssh", NULL);
@@ -133,9 +135,7 @@ int mirrors_load(const struct mirror_store *s, const char *name, struct mirror *
     ret->interval_s = json_u64(doc, "interval_s", 0);
     ret->rate = json_u64(doc, "rate", 0);
     ret->keep_s = json_u64(doc, "keep_s", 0);
-    if (!ret->source || !ret->destination || ret->interval_s > UINT32_MAX)
-        return mirror_fail("%s/%s" SUFFIX " is incomplete; delete it and add the mirror again", cli_quote(s->definitions), name);
-    return 0;
+    return r;
 }
 
 int mirrors_save(const struct mirror_store *s, const struct mirror *m)
@@ -152,20 +152,25 @@ int mirrors_delete(const struct mirror_store *s, const char *name)
                                                                                                    : delete_in(s->results, name, ".lock");
 }
 
+/* Only the command writes this file. If it is lost, the cluster still has the faults. */
 json_t *mirrors_results(const struct mirror_store *s, const char *name)
 {
-    json_t *doc = read_in(s->results, name, ".last");
+    char *path = tc_asprintf("%s/%s.last", s->results, name);
+    json_t *doc = json_load_file(path, 0, NULL);
 
-    return doc ? doc : json_object();
+    free(path);
+    if (json_is_object(doc))
+        return doc;
+    json_decref(doc);
+    return json_object();
 }
 
-void mirrors_record(const struct mirror_store *s, const char *name, const char *kind, const char *error)
+void mirrors_save_results(const struct mirror_store *s, const char *name, json_t *results)
 {
-    json_t *doc = mirrors_results(s, name);
+    bool had_error = *mirror_error();
 
-    json_object_set_new(doc, kind, json_pack("{s:I,s:b,s:o*}", "time", (json_int_t)time(NULL), "ok", !error, "error",
-                                             error ? json_name(error) : NULL));
-    (void)save_in(s->results, name, ".last", doc); /* The cluster reports the lag regardless. */
+    if (save_in(s->results, name, ".last", results) < 0 && !had_error) /* The cluster is told regardless. */
+        mirror_error_clear();
 }
 
 /* ---- timers ---- */

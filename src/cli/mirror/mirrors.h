@@ -9,7 +9,8 @@ struct mirror {
     const char *ssh, *after; /* may be NULL */
     uint64_t interval_s;     /* 0: it is run manually */
     uint64_t rate, keep_s;
-    json_t *doc; /* owns the strings of a mirror that was loaded */
+    bool redefined; /* It is being added, and this host has it already. */
+    json_t *doc;    /* owns the strings of a mirror that was loaded */
 };
 
 struct mirror_store {
@@ -30,10 +31,10 @@ TC_MUST_CHECK int mirrors_load(const struct mirror_store *s, const char *name, s
 TC_MUST_CHECK int mirrors_save(const struct mirror_store *s, const struct mirror *m);
 TC_MUST_CHECK int mirrors_delete(const struct mirror_store *s, const char *name);
 
-/* Records the outcome of a "run" or a "verify". @error is NULL on success. */
-void mirrors_record(const struct mirror_store *s, const char *name, const char *kind, const char *error);
-/* Returns an object with the keys "run" and "verify", either of which may be missing. */
+/* Returns the object in which outcome.c keeps its records, such as "run" and "verify". It is empty if there is none. */
 json_t *mirrors_results(const struct mirror_store *s, const char *name);
+/* Takes @results. It preserves mirror_error(). */
+void mirrors_save_results(const struct mirror_store *s, const char *name, json_t *results);
 
 /* Enables the timers of the mirror, or disables them if @interval_s is 0. */
 TC_MUST_CHECK int timers_set(const char *name, uint64_t interval_s);

@@ -19,6 +19,7 @@ static void note_snapshot(struct source *s, const struct snapshot_item *it)
 
     if (!mirror_snapshot_parse(it->name, it->by_user, &name) || strcmp(name.mirror, s->mirror->name) != 0)
         return;
+    s->faults = it->faults;
     s->snapshots = array_grow(s->snapshots, s->n, sizeof(*s->snapshots));
     s->snapshots[s->n] = (struct source_snapshot){.id = {it->k, it->made}, .added = name.added};
     (void)snprintf(s->snapshots[s->n++].name, NAME_MAX + 1, "%.*s", (int)it->name.n, it->name.p);
@@ -261,6 +262,7 @@ static int greet(struct sender *s, enum hello_action action, uint32_t without)
         return mirror_fail("the mount runs an older version without mirrors; see tercet mount --upgrade");
     hello.cluster = wire_str_of(cluster.id);
     hello.directory = st.st_ino;
+    hello.existing = s->source.mirror->redefined || (s->source.n > 0 && !s->source.snapshots[0].added);
     if (start_receiver(s, s->source.mirror) < 0 || channel_send(&s->channel, FRAME_HELLO, &hello) < 0)
         return -1;
     (void)fflush(s->channel.out);

@@ -20,6 +20,7 @@ struct source {
     char snapdir[NAME_MAX + 1];
     struct source_snapshot *snapshots; /* of this mirror, oldest first */
     size_t n;
+    uint32_t faults; /* that the cluster has recorded: enum mirror_fault */
 };
 
 /* Call source_close() in any case. */
@@ -56,6 +57,17 @@ TC_MUST_CHECK int sender_tidy(struct sender *s);
 
 /* The path of a local destination, or NULL if it is HOST:PATH. */
 const char *destination_local(const char *destination);
+
+/* ---- overlap.c ---- */
+
+struct directory_id {
+    char cluster[40];
+    uint64_t ino;
+};
+/* Returns false unless @path is a directory on a Tercet mount. */
+bool directory_identify(const char *path, struct directory_id *ret);
+/* Fails if the source and the local destination, which are canonical paths, contain each other. */
+TC_MUST_CHECK int overlap_check(const struct mirror *m);
 
 /* ---- send.c ---- */
 

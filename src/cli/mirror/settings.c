@@ -8,6 +8,7 @@
 #include "admin/shares.h"
 #include "cli/files/cluster_query.h"
 #include "cli/mirror/diff.h"
+#include "cli/mirror/document.h"
 #include "cli/mount/mount_cluster.h"
 
 #define SETTINGS_FORMAT 1
@@ -87,6 +88,34 @@ char *settings_collect(int top)
 }
 
 /* ---- restoring ---- */
+
+static const struct field quota_fields[] = {
+    {.key = "hard_bytes", .type = FIELD_NUMBER},
+    {.key = "soft_bytes", .type = FIELD_NUMBER},
+    {.key = "hard_files", .type = FIELD_NUMBER},
+    {.key = "soft_files", .type = FIELD_NUMBER},
+    {0},
+};
+static const struct field schedule_fields[] = {
+    {.key = "hourly", .type = FIELD_NUMBER_OR_ALL, .max = SCHEDULE_ALL - 1},
+    {.key = "daily", .type = FIELD_NUMBER_OR_ALL, .max = SCHEDULE_ALL - 1},
+    {.key = "weekly", .type = FIELD_NUMBER_OR_ALL, .max = SCHEDULE_ALL - 1},
+    {.key = "monthly", .type = FIELD_NUMBER_OR_ALL, .max = SCHEDULE_ALL - 1},
+    {0},
+};
+static const struct field directory_fields[] = {
+    {.key = "path", .type = FIELD_TEXT, .required = true},
+    {.key = "quota", .type = FIELD_OBJECT, .members = quota_fields},
+    {.key = "snapshot_schedule", .type = FIELD_OBJECT, .members = schedule_fields},
+    {.key = "trash_keep_seconds", .type = FIELD_NUMBER},
+    {.key = "own_keys", .type = FIELD_FLAG},
+    {0},
+};
+static const struct field settings_fields[] = {
+    {.key = "format", .type = FIELD_NUMBER, .required = true, .max = SETTINGS_FORMAT},
+    {.key = "directories", .type = FIELD_LIST, .required = true, .members = directory_fields},
+    {0},
+};
 
 struct restorer {
     const struct settings_restore *r;
@@ -232,15 +261,17 @@ static int restore_all(struct cli *cli, struct restorer *t, const json_t *list)
 
 int settings_restore(struct cli *cli, const struct settings_restore *r)
 {
-    json_t *doc = json_read(AT_FDCWD, r->file);
+    json_t *doc = document_read(AT_FDCWD, r->file, r->file);
     struct restorer t = {.r = r, .top = -1};
     int status;
 
-    if (!doc && errno != EBADMSG)
-        return cli_failed(cli, "%s: %s", cli_quote(r->file), strerror(errno));
-    if (json_u64(doc, "format", 0) != SETTINGS_FORMAT || !json_is_array(json_object_get(doc, "directories"))) {
+    if (!doc && errno == ENOENT)
+        return cli_failed(cli, "%s: %s", cli_quote(r->file), strerror(ENOENT));
+    if (doc && (!json_object_get(doc, "directories") || json_u64(doc, "format", 0) > SETTINGS_FORMAT))
+        (void)mirror_fail("%s is not the settings.json of a mirror, or was written by a newer version", cli_quote(r->file));
+    if (*mirror_error() || document_check(doc, settings_fields, r->file, true) < 0) {
         json_decref(doc);
-        return cli_failed(cli, "%s is not the settings.json of a mirror, or was written by a newer version", cli_quote(r->file));
+        return cli_failed(cli, "%s", mirror_error());
     }
     status = cluster_query_open(&t.query, cli, r->servers, r->dir, true);
     t.top = status == 0 ? mount_dir_open(cli, r->dir, NULL) : -1;

@@ -172,25 +172,6 @@ int json_save(int dir, const char *name, json_t *doc)
     return r;
 }
 
-json_t *json_read(int dir, const char *name)
-{
-    int fd = openat(dir, name, O_RDONLY | O_CLOEXEC);
-    FILE *file = fd < 0 ? NULL : fdopen(fd, "r");
-    json_t *doc;
-
-    if (!file) {
-        close_fd(&fd);
-        return NULL;
-    }
-    doc = json_loadf(file, 0, NULL);
-    (void)fclose(file);
-    if (json_is_object(doc))
-        return doc;
-    json_decref(doc);
-    errno = EBADMSG;
-    return NULL;
-}
-
 const char *utc_stamp(const char *format, char out[64])
 {
     time_t now = time(NULL);

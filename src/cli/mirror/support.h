@@ -45,8 +45,6 @@ TC_MUST_CHECK int sync_at(int dir, const char *name);
 TC_MUST_CHECK int file_replace(int dir, const char *name, const void *data, size_t n);
 /* The same for a document, which it releases. */
 TC_MUST_CHECK int json_save(int dir, const char *name, json_t *doc);
-/* Returns NULL with errno set and no message on failure. EBADMSG means that the file is not a JSON object. */
-json_t *json_read(int dir, const char *name);
 
 /* The current time in UTC, in the strftime(3) @format. */
 const char *utc_stamp(const char *format, char out[64]) __attribute__((format(strftime, 1, 0)));

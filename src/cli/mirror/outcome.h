@@ -1,0 +1,22 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The outcomes of a mirror's runs and verifications. The sender keeps their messages, and the cluster learns which of them failed
+ * (PROTOCOL 18.4). The sender also remembers which directory it mirrors, so that it can report a failure after a user has renamed it.
+ */
+#pragma once
+
+#include "cli/mirror/mirrors.h"
+#include "namespace/mirror_name.h"
+
+/* Records that the current directory at the source's path is the mirrored one. */
+void outcome_remember_source(const struct mirror_store *s, const struct mirror *m);
+/* Fails if another directory has taken the place of the mirrored one. */
+TC_MUST_CHECK int outcome_check_source(const struct mirror_store *s, const struct mirror *m);
+/*
+ * Records an outcome. @kind is the fault that a failure raises and that a success clears. @error is NULL on success. @m may have failed
+ * to load. mirror_error() is preserved, and @note is told if the cluster's status does not reflect the outcome.
+ */
+void outcome_record(const struct mirror_store *s, const struct mirror *m, enum mirror_fault kind, const char *error,
+                    void (*note)(const char *text));
+/* The faults in the result of mirrors_results(). */
+uint32_t outcome_faults(const json_t *results);
