@@ -46,6 +46,11 @@ static bool has_prefix(const char *text, const char *prefix)
     return strncmp(text, prefix, strlen(prefix)) == 0;
 }
 
+bool xattr_is_alias(const char *name)
+{
+    return strcmp(name, "trusted.SGI_ACL_FILE") == 0 || strcmp(name, "trusted.SGI_ACL_DEFAULT") == 0;
+}
+
 /* SELinux labels belong to the policy of each host. An access ACL would take back the access that WITHOUT_OWNERS grants. */
 bool xattr_is_copied(const char *name, uint32_t without)
 {
@@ -126,7 +131,7 @@ static int xattrs_read(const char *path, uint32_t without, struct wire_arena *po
     for (const char *name = list; name < list + length; name += strlen(name) + 1) {
         names = array_grow(names, n, sizeof(*names));
         names[n] = name;
-        n += xattr_is_copied(name, without);
+        n += xattr_is_copied(name, without) && !xattr_is_alias(name);
     }
     qsort(names, n, sizeof(*names), by_text);
     for (size_t i = 0; i < n && (length = lgetxattr(path, names[i], value, sizeof(value))) >= 0; i++) {
@@ -161,7 +166,7 @@ static int xattrs_apply(const char *path, uint32_t without, struct wire_bin want
         while (r == 0 && xattr_take(&present, &x))
             r = xattrs_have(wanted, x.name) ? 0 : lremovexattr(path, x.name);
         while (r == 0 && xattr_take(&wanted, &x))
-            r = lsetxattr(path, x.name, x.value.p, x.value.n, 0);
+            r = xattr_is_alias(x.name) ? 0 : lsetxattr(path, x.name, x.value.p, x.value.n, 0);
     }
     wire_arena_fini(&pool);
     return r;

@@ -18,6 +18,8 @@ enum without {
 TC_MUST_CHECK int without_parse(const char *text, uint32_t *ret);
 const char *without_format(uint32_t without, char out[48]);
 bool xattr_is_copied(const char *name, uint32_t without);
+/* XFS lists each ACL a second time, in its own format. Such a name is never read or written, but senders of release 0.2.0 may send it. */
+bool xattr_is_alias(const char *name);
 /* Changes the attributes of a file at the source into those that its copy gets. */
 void stat_reduce(struct stat *st, uint32_t without);
 

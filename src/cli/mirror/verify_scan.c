@@ -153,6 +153,8 @@ static int ascend(struct scan *s)
 
 static bool xattr_counts(const struct scan *s, const char *name)
 {
+    if (xattr_is_alias(name))
+        return false;
     if (s->without)
         return xattr_is_copied(name, s->without);
     if (strncmp(name, "system.", 7) == 0)
