@@ -76,6 +76,34 @@ static int read_seconds(struct mirror_cmd *c, const char *option, const char *te
     return *value ? 0 : cli_usage_error(&c->cli, "invalid %s %s: expected at least one second, or %s", option, cli_quote(text), zero);
 }
 
+/*
+ * Elsewhere, "3" is three seconds and "6M" six minutes. Nobody means such a retention, and it would delete every earlier copy, so they
+ * count as days and months here. A number remains seconds if it amounts to whole hours or to at least a day.
+ */
+static int read_keep(struct mirror_cmd *c, uint64_t *value)
+{
+    const char *text = c->keep ? c->keep : "";
+    struct parsed number = parse_number(text);
+    size_t n = strlen(text);
+    char *meant = NULL, duration[DURATION_TEXT];
+    int status;
+
+    if (!number.error && number.value < 86400 && number.value % 3600 != 0)
+        meant = tc_asprintf("%llud", (unsigned long long)number.value);
+    else if (n > 1 && text[n - 1] == 'M' && strspn(text, "0123456789. ") == n - 1)
+        meant = tc_asprintf("%.*smonths", (int)n - 1, text);
+    number = parse_duration(meant ? meant : "", NS_PER_S);
+    if (number.error || number.value == 0) {
+        status = read_seconds(c, "--keep", c->keep, "off", value);
+    } else {
+        cli_note(&c->cli, "interpreting --keep=%s as %s", cli_quote(text), format_duration(number.value, NS_PER_S, duration));
+        *value = number.value;
+        status = 0;
+    }
+    free(meant);
+    return status;
+}
+
 /* ---- add ---- */
 
 static int read_add_options(struct mirror_cmd *c, uint32_t *ret_without)
@@ -86,7 +114,7 @@ static int read_add_options(struct mirror_cmd *c, uint32_t *ret_without)
     m->keep_s = KEEP_DEFAULT_S;
     m->ssh = c->ssh && *c->ssh ? c->ssh : NULL;
     m->after = c->after && *c->after ? c->after : NULL;
-    if (read_seconds(c, "--every", c->every, "manual", &m->interval_s) || read_seconds(c, "--keep", c->keep, "off", &m->keep_s) ||
+    if (read_seconds(c, "--every", c->every, "manual", &m->interval_s) || read_keep(c, &m->keep_s) ||
         (c->rate && cli_size(&c->cli, "--rate", c->rate, &m->rate)))
         return CLI_USAGE;
     if (m->interval_s > INTERVAL_MAX_S)
@@ -436,7 +464,7 @@ static int do_remove(struct mirror_cmd *c)
 static int read_receiver_options(struct mirror_cmd *c, uint64_t keep_s, struct receiver_options *ret)
 {
     *ret = (struct receiver_options){.path = c->cli.args[1], .keep_s = keep_s, .after = c->after && *c->after ? c->after : NULL};
-    return read_seconds(c, "--keep", c->keep, "off", &ret->keep_s);
+    return read_keep(c, &ret->keep_s);
 }
 
 static int do_serve(struct mirror_cmd *c)

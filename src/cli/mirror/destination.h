@@ -66,9 +66,11 @@ TC_MUST_CHECK int destination_create(const struct destination *d);
 TC_MUST_CHECK int destination_probe(const struct destination *d, uint32_t without);
 /* Tries the sizes and extended attributes of the plan on a scratch file, so that the filesystem does not refuse them halfway through. */
 TC_MUST_CHECK int destination_rehearse(const struct destination *d);
+/* Deletes the snapshots that have expired. */
+TC_MUST_CHECK int destination_expire(const struct destination *d);
 /* Fails if another run would exceed the number of snapshots that a destination may have. */
 TC_MUST_CHECK int destination_may_snapshot(const struct destination *d);
-/* Takes a snapshot, deletes the expired ones and runs the --after command. */
+/* Takes a snapshot if one is due, deletes the expired ones and runs the --after command. */
 TC_MUST_CHECK int destination_snapshot(const struct destination *d);
 
 /* ---- stage.c: the phase RECEIVING ---- */

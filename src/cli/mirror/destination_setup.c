@@ -14,6 +14,8 @@
 #define SMALL_XATTRS 256u        /* Any filesystem that has extended attributes stores this many bytes of them. */
 #define RECEIVED "received.%Y-%m-%dT%H%M%SZ"
 #define RECEIVED_MAX 1000u       /* A sender cannot use up the 4095 snapshots of the cluster. */
+#define RECEIVED_FREELY 96u      /* With this many, further snapshots are spaced so that ... */
+#define RECEIVED_SPACED 900u     /* at most so many fall within --keep, and the limit is never reached. */
 
 /* ---- creating ---- */
 
@@ -168,8 +170,9 @@ static bool takes_snapshots(const struct destination *d)
 /*
  * Counts the receiver's snapshots that have not expired, and with @prune deletes the others. A snapshot expires when its successor has
  * reached the age of --keep by the receiver's clock. Neither many runs nor one after a long pause can therefore displace it early.
+ * Unless @ret_newest is NULL, it gets the time of the newest snapshot, if there is one.
  */
-static int count_retained(const struct destination *d, bool prune)
+static int count_retained(const struct destination *d, bool prune, time_t *ret_newest)
 {
     int dir = openat(d->root, d->snapdir, O_PATH | O_DIRECTORY | O_CLOEXEC), count = 0;
     struct listing l = {0};
@@ -184,6 +187,8 @@ static int count_retained(const struct destination *d, bool prune)
 
         if (!strptime(name, RECEIVED, &tm))
             continue;
+        if (count == 0 && ret_newest)
+            *ret_newest = timegm(&tm);
         if (!expired)
             count++;
         else if (prune && unlinkat(dir, name, AT_REMOVEDIR) < 0 && errno != ENOENT) /* ENOENT: it belongs to an ancestor. */
@@ -195,9 +200,14 @@ static int count_retained(const struct destination *d, bool prune)
     return count;
 }
 
+int destination_expire(const struct destination *d)
+{
+    return takes_snapshots(d) && count_retained(d, true, NULL) < 0 ? -1 : 0;
+}
+
 int destination_may_snapshot(const struct destination *d)
 {
-    int count = takes_snapshots(d) ? count_retained(d, false) : 0;
+    int count = takes_snapshots(d) ? count_retained(d, false, NULL) : 0;
 
     if (count >= (int)RECEIVED_MAX)
         return mirror_fail("%s already has %u snapshots that have not expired; use a shorter --keep or a longer --every, or delete some",
@@ -205,10 +215,19 @@ int destination_may_snapshot(const struct destination *d)
     return count < 0 ? -1 : 0;
 }
 
+/* Frequent runs get fewer snapshots. Deleting older ones instead would let a sender displace them. */
+static bool snapshot_is_due(const struct destination *d)
+{
+    time_t newest = 0, now = time(NULL);
+
+    return d->options.keep_s == KEEP_UNKNOWN || count_retained(d, false, &newest) < (int)RECEIVED_FREELY || newest > now ||
+           (uint64_t)(now - newest) > d->options.keep_s / RECEIVED_SPACED;
+}
+
 static int take_snapshot(const struct destination *d)
 {
     char stamp[64], *name = stamped_mkdir(d->root, d->snapdir, utc_stamp(RECEIVED, stamp));
-    int r = name ? count_retained(d, true) : mirror_fail_errno("cannot take a snapshot of %s", cli_quote(d->options.path));
+    int r = name ? destination_expire(d) : mirror_fail_errno("cannot take a snapshot of %s", cli_quote(d->options.path));
 
     free(name);
     return r < 0 ? -1 : 0;
@@ -219,7 +238,7 @@ int destination_snapshot(const struct destination *d)
     const char *const argv[] = {"/bin/sh", "-c", "cd -- \"$1\" && exec /bin/sh -c \"$2\" </dev/null >&2", "sh", d->options.path,
                                 d->options.after, NULL};
 
-    if (takes_snapshots(d) && (destination_may_snapshot(d) < 0 || take_snapshot(d) < 0))
+    if (takes_snapshots(d) && (destination_may_snapshot(d) < 0 || (snapshot_is_due(d) && take_snapshot(d) < 0)))
         return -1;
     if (d->options.after && setup_run(argv, false) != 0)
         return mirror_fail("the copy is complete, but the --after command failed; it is repeated before the next run");

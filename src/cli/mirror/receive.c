@@ -182,7 +182,10 @@ int mirror_serve(const struct receiver_options *options, bool *ret_reported)
         result = mirror_fail("this host speaks version %u of the mirror protocol, and the sender version %u; upgrade the older one",
                              MIRROR_PROTOCOL, frame.hello.protocol);
     if (result == 0) {
-        result = destination_open(&r.d, options, &frame.hello) < 0 ? -1 : converse(&r);
+        result = destination_open(&r.d, options, &frame.hello);
+        if (result == 0 && frame.hello.action == HELLO_USE) /* This comes first, because expired snapshots may hold all the space. */
+            result = destination_expire(&r.d);
+        result = result < 0 ? -1 : converse(&r);
         stage_end(&r.stage);
         destination_close(&r.d);
         *ret_reported = result < 0 && channel_send(&r.channel, FRAME_ERROR, &(struct frame_text){wire_str_of(mirror_error())}) == 0 &&
