@@ -1,22 +1,26 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Mirrors under faults: killed processes, power failures, full and missing disks, a source that is lost, and invalid plans.
+"""Mirrors under faults: killed processes, power failures, full, emptied and missing disks, files that cannot be copied, slips of the
+operator, a source that is lost, and invalid plans.
 
     test-mirror-faults.py [PART...]
 """
 import ctypes
 import fcntl
+import glob
 import json
 import os
 import random
+import re
 import shutil
 import stat
 import struct
 import subprocess
 import sys
+import time
 
-from cluster import BUILD, program, read, sh, skip_part, write, write_tree
-from mirrors import MIB, MirrorCluster, differences, judge, put
+from cluster import BUILD, program, read, sh, skip_part, wait_until, write, write_tree
+from mirrors import MIB, Changes, MirrorCluster, differences, judge, put
 
 EXT4_IOC_SHUTDOWN, NO_LOG_FLUSH = 0x8004587d, 2
 # The receiver is killed when it is about to make the Nth of these calls, if the file "fault" says so.
@@ -158,26 +162,298 @@ def cannot_apply_for_a_while(c):
     assert len(os.listdir(m.source + '/.snapshots')) == 1
 
 
-def full_disk(c):
-    disk = c.disk('small', '-t tmpfs -o size=4M tmpfs')
-    m = Faulty(c, 'full', disk + '/copy')
-    sh('cp -a %s/tree %s' % (m.far, m.before))
-    for size, name in (5 * MIB, 'new'), (5 * MIB, 'a'):  # The patch fits once, but not twice.
-        os.rename(m.source + '/outer', m.source + '/outer-' + name)
-        os.mkdir(m.source + '/outer')
-        put(m.source + '/' + name, b'x' * size)
-        c.refuses('No space left on device', 'mirror', 'run', 'full')
-        judge(m.before, m.far + '/tree')
-        sh('mount -o remount,size=%dM %s' % (13 if name == 'new' else 32, disk))
-        assert c.run('full')['resumed']
-        judge(m.source, m.far + '/tree')
-        sh('rm -rf {1}; cp -a {0}/tree {1}'.format(m.far, m.before))
-    sh('mount -o remount,size=12M ' + disk)
-    put(m.source + '/too-large', b'x' * 3 * MIB)
-    c.refuses('No space left on device', 'mirror', 'run', 'full')
-    os.unlink(m.source + '/too-large')
-    assert not c.ask('mirror', 'run', 'full', '--restart')['resumed']
+def abandons_resume(c):
+    """The resumed run fails at the receiver, whose plan is corrupt. The same command then makes a new run."""
+    m = Faulty(c, 'abandoned')
+    assert m.interrupt('syncfs', 2) and phase(m.far) == 'receiving'
+    write(m.far + '/state/plan', 'x' * 100)
+    assert not c.run('abandoned')['resumed']
     judge(m.source, m.far + '/tree')
+    assert len(os.listdir(m.source + '/.snapshots')) == 1
+
+
+# ---- files that cannot be copied ----
+
+def skipped(c, name, *prefix):
+    """Makes a run that must fail, and returns what it says about each file. The whole copy must not have been compared."""
+    p = subprocess.run([*prefix, *c.command('mirror', 'run', name)], capture_output=True, text=True, timeout=300, check=False)
+    assert p.returncode == 1 and 'verything else was copied' in p.stderr and 'comparing' not in p.stderr, p
+    return dict(re.findall(r'(\S+) was ((?:not|copied without) .*)', p.stderr))
+
+
+def converges(c, name, source, far):
+    result = c.run(name)
+    assert not result['repaired'], result
+    judge(source, far + '/tree')
+    c.ask('mirror', 'finish', far)
+    return result
+
+
+def loop_disk(c, name, size, mkfs):
+    if not shutil.which(mkfs.split()[0]):
+        return skip_part('%s is not installed: tools/install-deps --tests' % mkfs.split()[0])
+    sh('truncate -s {1} {0}; {2} {0} >/dev/null'.format('%s/%s.img' % (c.far, name), size, mkfs))
+    try:
+        return c.disk(name, '-o loop %s/%s.img' % (c.far, name))
+    except AssertionError:
+        return skip_part('the kernel cannot mount %s from a loop device' % name, machine=True)
+
+
+def refused_files(c):
+    """ext4 stores no file of 17 TiB, no attribute of 5000 bytes and no time after 2446, and Linux lists no 64 KiB of attribute names."""
+    disk = loop_disk(c, 'refusing', '32M', 'mkfs.ext4 -q -b 4096 -I 256')
+    if not disk:
+        return
+    far = disk + '/copy'
+    source, _ = c.add('refused', destination=far)
+    write_tree(source, {'work': 'monday', **{'dir/' + name: 'old' for name in ('grown', 'replaced', 'tagged', 'listed', 'sub/file')}})
+    os.link(source + '/dir/grown', source + '/grown-too')
+    c.run('refused')
+    write_tree(source, {'work': 'tuesday', **{'dir/' + name: 'new' for name in ('huge', 'spare', 'future', 'tagged', 'new-tagged')}})
+    put(source + '/dir/grown', b'new')
+    for name in 'huge', 'spare', 'grown':
+        os.truncate(source + '/dir/' + name, 17 << 40)
+    os.rename(source + '/dir/spare', source + '/dir/replaced')
+    for name in 'tagged', 'new-tagged', 'sub':
+        os.setxattr(source + '/dir/' + name, 'user.large', b'x' * 5000)
+    many = ['user.%0250d' % i for i in range(260)]
+    for name in many:
+        os.setxattr(source + '/dir/listed', name, b'')
+    os.utime(source + '/dir/future', (0, 16725225600))
+    expected = {'huge': 'not copied: the destination refused it (File too large)', 'grown': 'not updated', 'replaced': 'not updated',
+                'tagged': 'extended attributes', 'new-tagged': 'extended attributes', 'sub': 'extended attributes',
+                'future': 'modification time', 'listed': 'reading the source failed'}
+    for directory in 'dir', 'renamed':
+        os.rename(source + '/dir', source + '/' + directory)
+        write(source + '/work', directory)
+        found = skipped(c, 'refused')
+        if 'grown-too' in found:  # A file with several links is named once.
+            found[directory + '/grown'] = found.pop('grown-too')
+        assert len(found) == len(expected) and all(words in found[directory + '/' + name] for name, words in expected.items()), found
+        copy = '%s/tree/%s/' % (far, directory)
+        assert read(far + '/tree/work') == directory and not os.path.exists(copy + 'huge')
+        assert [read(copy + name) for name in ('grown', 'replaced', 'tagged', 'future')] == ['old', 'old', 'new', 'new']
+    c.refuses('8 files were skipped', 'mirror', 'finish', far)
+    assert {'renamed/' + name for name in expected} <= {d['path'] for d in c.ask('mirror', 'verify', 'refused', status=1)['differences']}
+    for repaired in False, True:
+        if repaired:
+            os.utime(source + '/renamed/future', (0, 16725225600))
+            assert list(skipped(c, 'refused')) == ['renamed/future']
+            c.refuses('cannot store its modification time', 'mirror', 'verify', 'refused', '--repair')
+        else:
+            os.unlink(source + '/renamed/replaced')
+            for name in 'huge', 'grown':
+                os.truncate(source + '/renamed/' + name, 3)
+            for name in 'tagged', 'new-tagged', 'sub':
+                os.removexattr(source + '/renamed/' + name, 'user.large')
+            for name in many[1:]:
+                os.removexattr(source + '/renamed/listed', name)
+        os.utime(source + '/renamed/future')
+        assert converges(c, 'refused', source, far)['method'] == 'index'
+    c.ask('mirror', 'verify', 'refused')
+
+
+def failing_reads(c, step=1):
+    """A command prefix that makes every @step-th read of the source's data fail. The dynamic loader makes the first such calls."""
+    loader = sh('strace -qq -e trace=pread64 %s --version 2>&1 | grep -c ^pread64 || :' % program('tercet'))
+    return 'strace', '-qq', '-o', '/dev/null', '-e', 'trace=pread64', '-e', 'inject=pread64:error=EIO:when=%d+%d' % (int(loader) + 1, step)
+
+
+def unreadable_files(c):
+    """The copy of a file that cannot be read may be the only good one, so neither a run nor a repair touches it."""
+    source, far = c.add('unreadable')
+    write_tree(source, {'patched': 'old' * 5000, 'same': 'old', 'deleted': 'old'})
+    c.run('unreadable')
+    before = os.stat(source + '/patched')
+    put(source + '/patched', b'new')
+    sh('fallocate -p -o 4096 -l 4096 %s/patched' % source)
+    os.utime(source + '/patched', ns=(before.st_atime_ns, before.st_mtime_ns))
+    os.rename(source + '/deleted', source + '/moved')
+    write(source + '/new', 'new')
+    for _ in range(2):
+        found = skipped(c, 'unreadable', *failing_reads(c))
+        assert sorted(found) == ['new', 'patched'] and 'reading the source failed (Input/output error)' in found['new'], found
+        assert sorted(os.listdir(far + '/tree')) == ['moved', 'patched', 'same'] and read(far + '/tree/patched') == 'old' * 5000
+    assert [d['path'] for d in c.ask('mirror', 'verify', 'unreadable', '--quick', status=1)['differences']] == ['new', 'patched']
+    converges(c, 'unreadable', source, far)
+    p = subprocess.run([*failing_reads(c), *c.command('mirror', 'verify', 'unreadable', '--repair')], capture_output=True, text=True,
+                       timeout=300, check=False)
+    assert p.returncode == 1 and 'same: cannot be read at the source' in p.stdout and '4 files cannot be read' in p.stderr, p
+    judge(source, far + '/tree')
+
+
+def refused_names(c):
+    """Random changes, while the destination refuses the name "c" and some reads of the source fail. Once that
+    ends, one incremental run must make up for everything. TERCET_SEED and TERCET_ROUNDS vary it."""
+    ssh = c.wrapper('refusing-names', '''[ -e %s/refuse ] || exec sh -c "$receiver"
+eval exec strace -qq -o /dev/null -P c -e trace=%%file -e inject=%%file:error=ENAMETOOLONG "$receiver"''' % c.dir)
+    first = int(os.environ.get('TERCET_SEED', 1))
+    for seed in range(first, first + int(os.environ.get('TERCET_ROUNDS', 1))):
+        name = 'names%d' % seed
+        source, far = c.add(name, ssh, destination='here:%s/%s' % (c.far, name))
+        os.mkdir(source + '-outside')
+        write(c.dir + '/refuse', '')
+        write_tree(source, {'c/linked': '1', 'a/c': '2', 'b/file': '3'})
+        os.link(source + '/c/linked', source + '/b/linked')
+        os.link(source + '/a/c', source + '/b/d')
+        assert sorted(skipped(c, name)) == ['a/c', 'c'] and read(far + '/tree/b/linked') + read(far + '/tree/b/d') == '12'
+        changes = Changes(c, [c.top], name, name + '-outside', random.Random(seed))
+        for step in 3, 1000, 2:
+            changes.make(40)
+            p = subprocess.run([*failing_reads(c, step), *c.command('mirror', 'run', name)], capture_output=True, text=True, timeout=300,
+                               check=False)
+            assert 'comparing' not in p.stderr and (p.returncode == 0 or 'verything else was copied' in p.stderr), p
+        os.unlink(c.dir + '/refuse')
+        changes.make(10)
+        converges(c, name, source, far)
+
+
+def too_many_links(c):
+    ssh = c.wrapper('refusing-links', '''[ -e %s/no-links ] || exec sh -c "$receiver"
+eval exec strace -qq -o /dev/null -e trace=linkat -e inject=linkat:error=EMLINK "$receiver"''' % c.dir)
+    source, far = c.add('linked', ssh, destination='here:%s/linked' % c.far)
+    write(source + '/file', 'old')
+    c.run('linked')
+    write(c.dir + '/no-links', '')
+    os.link(source + '/file', source + '/another')
+    for text in 'one', 'two':
+        put(source + '/file', text.encode())
+        found = skipped(c, 'linked')
+        assert list(found) == ['another'] and 'Too many links' in found['another'] and read(far + '/tree/file') == text, found
+    os.unlink(c.dir + '/no-links')
+    converges(c, 'linked', source, far)
+
+
+def xfs_and_btrfs(c):
+    """XFS lists each ACL twice and limits symbolic links to 1023 bytes. Btrfs limits an attribute to less than 16 KiB."""
+    for name, size, refused in ('xfs', '320M', 'symlink'), ('btrfs', '128M', 'tagged'):
+        disk = loop_disk(c, name, size, 'mkfs.%s -q' % name)
+        if not disk:
+            continue
+        far = disk + '/copy'
+        source, _ = c.add(name, destination=far)
+        write_tree(source, {'dir/one': '1', 'dir/two': '2', 'tagged': '3'})
+        sh('setfacl -m u:7:r {0}/dir/* {0}/dir; setfacl -d -m u:8:r {0}/dir'.format(source))
+        c.run(name)
+        c.ask('mirror', 'verify', name)
+        assert 'system.posix_acl_access' in os.listxattr(far + '/tree/dir/one')
+        sh('setfacl -R -b ' + source)
+        put(source + '/dir/two', b'patch', 5000)
+        os.symlink('x' * 2000, source + '/symlink')
+        os.setxattr(source + '/tagged', 'user.large', b'x' * 20000)
+        assert list(skipped(c, name)) == [refused]
+        os.unlink(source + '/' + refused)
+        converges(c, name, source, far)
+        c.ask('mirror', 'verify', name)
+        sh('umount %s; rm %s/%s.img' % (disk, c.far, name))
+
+
+def full_disk(c):
+    """What does not fit is skipped, and the rest of the run, which may free space, is applied."""
+    disk = c.disk('small', '-t tmpfs -o size=12M tmpfs')
+    far = disk + '/copy'
+    source, _ = c.add('full', destination=far)
+    put(source + '/image', b'x' * 7 * MIB)
+    c.run('full')
+    put(source + '/a-large', b'x' * 30 * MIB)
+    put(source + '/image', b'y' * 2 * MIB)  # The patch fits once, but not twice.
+    write(source + '/small', 'small')
+    found = skipped(c, 'full')
+    assert sorted(found) == ['a-large', 'image'] and all('No space left on device' in text for text in found.values()), found
+    assert read(far + '/tree/small') == 'small' and read(far + '/tree/image') == 'x' * 7 * MIB
+    os.truncate(source + '/a-large', 8 * MIB)
+    sh('mount -o remount,size=14M ' + disk)  # This is enough for the patch, but not for a second copy of the file.
+    assert list(skipped(c, 'full')) == ['a-large']
+    os.unlink(source + '/image')
+    assert list(skipped(c, 'full')) == ['a-large']
+    converges(c, 'full', source, far)
+
+
+def killed_while_skipping(c):
+    """Wherever the receiver is killed, it neither forgets a skipped file nor deletes the one that it should have replaced."""
+    m = Faulty(c, 'skipping', c.disk('tight', '-t tmpfs -o size=3M tmpfs') + '/copy')
+    write(m.source + '/replaced', 'old')
+    c.run('skipping')
+    put(m.source + '/spare', b'x' * 2 * MIB)
+    os.rename(m.source + '/spare', m.source + '/replaced')
+    phases = set()
+    for n in range(1, 20, 2):
+        assert m.interrupt('/^renameat', n)
+        phases.add(phase(m.far))
+        assert list(skipped(c, 'skipping')) == ['replaced'] and read(m.far + '/tree/replaced') == 'old'
+    assert phases >= {'receiving', 'detaching', 'attaching'}, phases
+    os.truncate(m.source + '/replaced', 10)
+    converges(c, 'skipping', m.source, m.far)
+
+
+# ---- slips ----
+
+def emptied_copy(c):
+    source, far = c.add('emptied')
+    write_tree(source, {'home/%s/%d' % (user, i): user for user in ('anna', 'bert') for i in range(3)})
+    c.run('emptied')
+    for damage in 'rm -r tree/*', 'rm tree/home/bert/*', 'find tree -type f -delete', 'rm -r tree':
+        sh('cd %s; %s' % (far, damage))
+        c.refuses('holds no', 'mirror', 'finish', far)
+        if damage == 'rm -r tree':
+            c.refuses('its tree was deleted', 'mirror', 'run', 'emptied')
+            c.add('emptied')
+        assert c.ask('mirror', 'verify', 'emptied', status=1)['differences']
+        assert c.run('emptied')['repaired']
+        assert converges(c, 'emptied', source, far)['method'] == 'index'
+    sh('rm -r %s/home' % source)
+    c.run('emptied')
+    converges(c, 'emptied', source, far)
+
+
+def incomplete_restore(c):
+    """A source that lacks most of the copy takes it over."""
+    source, far = c.add('restored')
+    write_tree(source, {'kept': 'kept', 'dir/partial': 'all of it', 'dir/lost': 'lost', 'tree/below/lost': 'lost'})
+    c.run('restored')
+    sh('cp -a {1}/tree {1}.before; rm -r {0}/tree {0}/dir/lost; truncate -s 3 {0}/dir/partial'.format(source, far))
+    c.add('restored', '--take-over')
+    found = {d['path']: d['difference'] for d in c.ask('mirror', 'verify', 'restored', status=1)['differences']}
+    assert found['tree'] == found['dir/lost'] == 'not in the source' and found['dir/partial'] == 'size differs', found
+    judge(far + '.before', far + '/tree')
+    assert len(os.listdir(source + '/.snapshots')) == 1
+    said = c.tercet('mirror', 'verify', 'restored', '--repair')
+    converges(c, 'restored', source, far)
+    displaced, = glob.glob(far + '/displaced/*')
+    assert displaced in said.stdout + (said.stderr or ''), said
+    assert sh('diff -r %s.before %s || :' % (far, displaced)) == 'Only in %s.before: kept\n' % far
+
+
+def retention(c):
+    """The destination is on the same cluster. Each snapshot's name says when it was taken."""
+    def take(age_s):
+        os.mkdir(time.strftime(far + '/.snapshots/received.%Y-%m-%dT%H%M%SZ', time.gmtime(now - age_s)))
+
+    def count():
+        return len(glob.glob(far + '/.snapshots/received.*'))
+
+    far, now = c.top + '/retained-copy', time.time()
+    source, _ = c.add('retained', destination=far)
+    for days in 100, 99, 2, 1:
+        take(days * 86400)
+    for keep, remaining in ('6M', 5), ('3', 5), ('172000', 5):
+        c.add('retained', '--keep=' + keep, destination=far)
+        c.run('retained')
+        assert count() == remaining, (keep, count())
+
+    # A run that fails still deletes what has expired, which may be what fills the destination.
+    c.add('retained', '--keep=1s', '--take-over', destination=far)
+    write(far + '/tree/foreign', '')
+    wait_until('expiry', lambda: not c.ask('mirror', 'run', 'retained', status=1)['ok'] and count() == 1, 60, 0.5)
+
+    # Frequent runs get spaced snapshots, so that they never reach the limit.
+    c.add('retained', destination=far)
+    for minutes in range(1, 95):
+        take(60 * minutes)
+    c.ask('mirror', 'verify', 'retained', '--repair')
+    write(source + '/file', 'new')
+    converges(c, 'retained', source, far)
+    assert count() == 96
 
 
 def unprivileged_receiver(c):
@@ -313,8 +589,9 @@ def source_is_lost(c):
         judge(expected, m.far + '/tree')
 
 
-PARTS = [refuses_invalid_plans, bounds_memory, kills_receiver, kills_sender, loses_power, resumes, cannot_apply_for_a_while, full_disk,
-         unprivileged_receiver, source_is_lost]
+PARTS = [refuses_invalid_plans, bounds_memory, kills_receiver, kills_sender, loses_power, resumes, cannot_apply_for_a_while,
+         abandons_resume, refused_files, unreadable_files, refused_names, too_many_links, xfs_and_btrfs, full_disk, killed_while_skipping,
+         emptied_copy, incomplete_restore, retention, unprivileged_receiver, source_is_lost]
 
 with MirrorCluster() as cluster:
     for part in [p for p in PARTS if p.__name__ in sys.argv[1:] or len(sys.argv) == 1]:

@@ -100,8 +100,8 @@ def second_cluster(c, sshd, top):
     c.run('db')
     other = c.mount('other', 'snapdir=.other').path
     os.makedirs(other + '/db/sub/.snapshots/' + earlier[0])
-    c.refuses('which is the snapshot directory here', 'mirror', 'run', 'db')
-    assert os.listdir(far + '/tree') == [] and set(earlier) < set(received(far))
+    c.refuses("sub/.snapshots was not copied: it has the name of the destination's snapshot directory", 'mirror', 'run', 'db')
+    assert os.listdir(far + '/tree') == ['sub'] and os.listdir(far + '/tree/sub') == [] and set(earlier) < set(received(far))
     assert read('%s/.snapshots/%s/tree/dir/file' % (far, earlier[0])) == 'text'
     assert json.loads(read('%s/.snapshots/%s/settings.json' % (far, earlier[0])))['directories'][0]['path'] == '.'
 

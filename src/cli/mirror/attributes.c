@@ -155,21 +155,33 @@ static bool bin_equal(struct wire_bin a, struct wire_bin b)
     return a.n == b.n && (a.n == 0 || memcmp(a.p, b.p, a.n) == 0);
 }
 
+static void note_failure(int result, int *first_error)
+{
+    if (result < 0 && *first_error == 0)
+        *first_error = errno;
+}
+
 static int xattrs_apply(const char *path, uint32_t without, struct wire_bin wanted)
 {
     struct wire_arena pool = {.limit = SIZE_MAX};
     struct wire_bin present;
     struct xattr x;
-    int r = xattrs_read(path, without & ~(uint32_t)WITHOUT_ACLS, &pool, &present); /* An inherited ACL is always removed. */
+    int error = 0;
 
-    if (r == 0 && !bin_equal(present, wanted)) {
-        while (r == 0 && xattr_take(&present, &x))
-            r = xattrs_have(wanted, x.name) ? 0 : lremovexattr(path, x.name);
-        while (r == 0 && xattr_take(&wanted, &x))
-            r = xattr_is_alias(x.name) ? 0 : lsetxattr(path, x.name, x.value.p, x.value.n, 0);
+    note_failure(xattrs_read(path, without & ~(uint32_t)WITHOUT_ACLS, &pool, &present), &error); /* An inherited ACL is always removed. */
+    if (error == 0 && !bin_equal(present, wanted)) {
+        while (xattr_take(&present, &x)) {
+            if (!xattrs_have(wanted, x.name))
+                note_failure(lremovexattr(path, x.name), &error);
+        }
+        while (xattr_take(&wanted, &x)) {
+            if (!xattr_is_alias(x.name))
+                note_failure(lsetxattr(path, x.name, x.value.p, x.value.n, 0), &error);
+        }
     }
     wire_arena_fini(&pool);
-    return r;
+    errno = error;
+    return error ? -1 : 0;
 }
 
 /* ---- all attributes ---- */
@@ -200,6 +212,7 @@ int attributes_apply(int dir, const char *name, uint32_t without, const struct a
     const struct timespec times[2] = {{.tv_nsec = UTIME_OMIT}, a->mtime};
     char path[PROC_PATH_MAX];
     struct stat st;
+    int error = 0;
 
     if (fstatat(dir, name, &st, AT_SYMLINK_NOFOLLOW) < 0)
         return -1;
@@ -209,12 +222,18 @@ int attributes_apply(int dir, const char *name, uint32_t without, const struct a
     }
     if (!(without & WITHOUT_OWNERS) && (st.st_uid != a->uid || st.st_gid != a->gid) &&
         fchownat(dir, name, a->uid, a->gid, AT_SYMLINK_NOFOLLOW) < 0)
+        return -1; /* The setuid bit must not be set for another owner. */
+    note_failure(xattrs_apply(proc_path(dir, name, path), without, a->xattrs), &error);
+    if (fstatat(dir, name, &st, AT_SYMLINK_NOFOLLOW) < 0)
         return -1;
-    if (xattrs_apply(proc_path(dir, name, path), without, a->xattrs) < 0 || fstatat(dir, name, &st, AT_SYMLINK_NOFOLLOW) < 0)
-        return -1;
-    if (!S_ISLNK(st.st_mode) && st.st_mode != a->mode && fchmodat(dir, name, a->mode & 07777, 0) < 0)
-        return -1;
-    return same_time(st.st_mtim, a->mtime) ? 0 : utimensat(dir, name, times, AT_SYMLINK_NOFOLLOW);
+    if (!S_ISLNK(st.st_mode) && st.st_mode != a->mode)
+        note_failure(fchmodat(dir, name, a->mode & 07777, 0), &error);
+    if (!same_time(st.st_mtim, a->mtime)) {
+        note_failure(utimensat(dir, name, times, AT_SYMLINK_NOFOLLOW), &error);
+        note_failure(fstatat(dir, name, &st, AT_SYMLINK_NOFOLLOW), &error);
+    }
+    errno = error ? error : EOVERFLOW;
+    return error || !same_time(st.st_mtim, a->mtime) ? -1 : 0;
 }
 
 bool attributes_equal(const struct attributes *a, const struct attributes *b)

@@ -32,9 +32,12 @@ struct attributes {
     struct wire_bin xattrs; /* sorted by name: the name, a NUL, the length as a 32-bit little-endian number, and the value */
 };
 
-/* These return 0, or -1 with errno set and no message. */
+/* These return 0, or -1 with errno set and no message. After E2BIG, *@ret has everything but the extended attributes. */
 TC_MUST_CHECK int attributes_read(int dir, const char *name, uint32_t without, struct wire_arena *pool, struct attributes *ret);
-/* Changes only what differs. The file must have the type that @a says. */
+/*
+ * Changes only what differs, and still sets the others if one attribute fails. The file must have the type that @a says. EOVERFLOW means
+ * that the filesystem has stored another time.
+ */
 TC_MUST_CHECK int attributes_apply(int dir, const char *name, uint32_t without, const struct attributes *a);
 
 bool attributes_equal(const struct attributes *a, const struct attributes *b);

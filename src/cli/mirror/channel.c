@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "cli/mirror/channel.h"
 
+#include <poll.h>
 #include <time.h>
 #include <sys/resource.h>
 #include <unistd.h>
@@ -15,6 +16,7 @@ WIRE_DEFINE(frame_begin, FRAME_BEGIN_FIELDS)
 WIRE_DEFINE(frame_item, FRAME_ITEM)
 WIRE_DEFINE(frame_items, FRAME_ITEMS_FIELDS)
 WIRE_DEFINE(frame_data, FRAME_DATA_FIELDS)
+WIRE_DEFINE(frame_skip, FRAME_SKIP_FIELDS)
 WIRE_DEFINE(frame_text, FRAME_TEXT_FIELDS)
 WIRE_DEFINE(frame_scan, FRAME_SCAN_FIELDS)
 WIRE_DEFINE(frame_record, FRAME_RECORD)
@@ -25,7 +27,7 @@ static const struct wire_schema *schema_for(unsigned type)
     static const struct wire_schema *const schemas[FRAME_END] = {
         [FRAME_HELLO] = &frame_hello_schema, [FRAME_WELCOME] = &frame_welcome_schema, [FRAME_BEGIN] = &frame_begin_schema,
         [FRAME_ITEMS] = &frame_items_schema, [FRAME_DATA] = &frame_data_schema,       [FRAME_SCAN] = &frame_scan_schema,
-        [FRAME_RECORDS] = &frame_records_schema};
+        [FRAME_RECORDS] = &frame_records_schema, [FRAME_SKIP] = &frame_skip_schema};
 
     return schemas[type] ? schemas[type] : &frame_text_schema;
 }
@@ -40,8 +42,9 @@ static struct buf *encode(enum mirror_frame type, const void *body)
 
 /* ---- receiving ---- */
 
-static int broken(const struct channel *c)
+static int broken(struct channel *c)
 {
+    c->lost = c->lost || !*mirror_error();
     if (c->is_file)
         return ferror(c->in) ? mirror_fail_errno("cannot read %s", c->name) : mirror_fail("%s is truncated", c->name);
     return mirror_fail("the connection to %s was closed; the next run resumes where this one stopped", c->name);
@@ -88,7 +91,12 @@ int channel_receive(struct channel *c, union frame *ret)
     return type;
 }
 
-int channel_unexpected(const struct channel *c, int type)
+bool channel_has_input(const struct channel *c)
+{
+    return poll(&(struct pollfd){.fd = fileno(c->in), .events = POLLIN}, 1, 0) > 0;
+}
+
+int channel_unexpected(struct channel *c, int type)
 {
     return type == FRAME_END ? broken(c) : mirror_fail("unexpected message of type %d from %s", type, c->name);
 }
@@ -109,8 +117,8 @@ static int write_failed(struct channel *c)
 
     if (c->is_file)
         return mirror_fail_errno("cannot write %s", c->name);
-    if (!c->times_out)
-        (void)read_frame(c, &last);
+    while (!c->times_out && read_frame(c, &last) == FRAME_SKIP)
+        continue;
     return broken(c);
 }
 
@@ -182,7 +190,7 @@ int channel_send_plan(struct channel *c, const struct plan *p)
             .new_name = optional(it->at[NEW].name), .flags = it->flags, .link = it->link, .mode = a->mode, .uid = a->uid, .gid = a->gid,
             .size = a->size, .rdev = a->rdev, .seconds = a->mtime.tv_sec, .nanoseconds = (uint32_t)a->mtime.tv_nsec,
             .target = optional(a->target), .xattrs = a->xattrs, .old_size = it->old_size, .old_seconds = it->old_mtime.tv_sec,
-            .old_nanoseconds = (uint32_t)it->old_mtime.tv_nsec};
+            .old_nanoseconds = (uint32_t)it->old_mtime.tv_nsec, .skip = it->skip, .error = it->error};
         bytes += a->xattrs.n;
         frame.last = i + 1 == p->n;
         if (frame.last || frame.items.n == BATCH_ITEMS || bytes >= BATCH_BYTES) {
@@ -215,6 +223,7 @@ static void take_item(struct plan *p, const struct frame_item *f)
                   .xattrs = {f->xattrs.n ? (const uint8_t *)pool_copy(&p->pool, f->xattrs.p, f->xattrs.n) : NULL, f->xattrs.n}},
         .old_size = f->old_size,
         .old_mtime = {f->old_seconds, f->old_nanoseconds}};
+    item_skip(&p->items[index], f->skip, (int)f->error);
 }
 
 static uint64_t item_bytes(const struct frame_item *f)
@@ -230,7 +239,7 @@ static uint64_t memory_limit(void)
     return getrlimit(RLIMIT_DATA, &data) == 0 ? MIN(physical, (uint64_t)data.rlim_cur) : physical;
 }
 
-int channel_receive_plan(struct channel *c, uint32_t without, const char *reserved, struct plan *ret)
+int channel_receive_plan(struct channel *c, uint32_t without, struct plan *ret)
 {
     /* The sender is not trusted, and must not be able to exhaust this machine's memory. */
     const uint64_t bytes_max = memory_limit() / 2;
@@ -252,5 +261,5 @@ int channel_receive_plan(struct channel *c, uint32_t without, const char *reserv
         if (*mirror_error())
             return -1;
     } while (!frame.items.last);
-    return plan_validate(ret, without, reserved);
+    return plan_validate(ret, without);
 }

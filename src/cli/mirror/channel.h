@@ -3,13 +3,14 @@
  * The messages between the sender and the receiver of a mirror (PROTOCOL 18.6), as checksummed frames on a stream. The receiver stores
  * the plan and the patches as the same frames.
  *
- *   HELLO                        -> WELCOME
+ *   HELLO                        -> WELCOME, ITEMS...
  *   BEGIN, ITEMS...              -> READY or MISMATCH
  *   RESUME                       -> ITEMS...
- *   DATA..., COMMIT              -> DONE
+ *   DATA or SKIP..., COMMIT      -> SKIP..., DONE, ITEMS...
  *   SCAN                         -> RECORDS...
  *
- * The receiver may answer anything with ERROR, after which it exits.
+ * The receiver may answer anything with ERROR, after which it exits. The ITEMS after WELCOME and DONE list the skipped files. They and SKIP
+ * are sent only if both sides have said "can_skip", which release 0.2.0 does not.
  */
 #pragma once
 
@@ -34,6 +35,7 @@ enum mirror_frame {
     FRAME_RECORDS = 12,
     FRAME_ERROR = 13,
     FRAME_PING = 14,
+    FRAME_SKIP = 15,
     FRAME_END, /* This is not sent: the stream ended between two frames. */
 };
 
@@ -45,7 +47,7 @@ enum hello_action { HELLO_USE, HELLO_ADD, HELLO_TAKE_OVER };
 #define FRAME_HELLO_FIELDS(F, S, L)                                                            \
     F(u32, protocol, 1, true)                                                                  \
     F(str, cluster, 2, false) F(u64, directory, 3, false) F(str, mirror, 4, false)             \
-    F(u32, action, 5, false) F(u32, without, 6, false)                                         \
+    F(u32, action, 5, false) F(u32, without, 6, false) F(boolean, can_skip, 7, false)          \
     F(boolean, existing, 12, false) /* HELLO_ADD is repeated, so it must find a destination and not create one */
 WIRE_DECLARE(frame_hello, FRAME_HELLO_FIELDS)
 
@@ -55,10 +57,13 @@ WIRE_DECLARE(frame_hello, FRAME_HELLO_FIELDS)
     F(u32, item, 3, false) F(u64, offset, 4, false)                                            \
     F(u32, without, 5, false)                                                                  \
     F(boolean, empty, 6, false)                                                                \
-    F(str, stuck, 7, false) /* why the last run cannot be completed */
+    F(str, stuck, 7, false) /* why the last run cannot be completed */                         \
+    F(boolean, can_skip, 8, false) /* It then also honors "preserve". */                       \
+    F(str, loss, 9, false) /* how the copy was found to be incomplete */
 WIRE_DECLARE(frame_welcome, FRAME_WELCOME_FIELDS)
 
-#define FRAME_BEGIN_FIELDS(F, S, L) S(frame_snapshot, target, 1, true)
+/* With "preserve", what the plan removes is moved to DEST/displaced instead of being deleted. */
+#define FRAME_BEGIN_FIELDS(F, S, L) S(frame_snapshot, target, 1, true) F(boolean, preserve, 2, false)
 WIRE_DECLARE(frame_begin, FRAME_BEGIN_FIELDS)
 
 #define FRAME_ITEM(F, S, L)                                                                    \
@@ -69,7 +74,8 @@ WIRE_DECLARE(frame_begin, FRAME_BEGIN_FIELDS)
     F(u64, size, 10, false) F(u64, rdev, 11, false)                                            \
     F(i64, seconds, 12, false) F(u32, nanoseconds, 13, false)                                  \
     F(str, target, 14, false) F(bin, xattrs, 15, false)                                        \
-    F(u64, old_size, 16, false) F(i64, old_seconds, 17, false) F(u32, old_nanoseconds, 18, false)
+    F(u64, old_size, 16, false) F(i64, old_seconds, 17, false) F(u32, old_nanoseconds, 18, false) \
+    F(u32, skip, 19, false) F(u32, error, 20, false)
 WIRE_DECLARE(frame_item, FRAME_ITEM)
 #define FRAME_ITEMS_FIELDS(F, S, L) L(frame_item, items, 1, false) F(boolean, last, 2, false)
 WIRE_DECLARE(frame_items, FRAME_ITEMS_FIELDS)
@@ -80,7 +86,14 @@ WIRE_DECLARE(frame_items, FRAME_ITEMS_FIELDS)
     F(bin, bytes, 3, false) F(u64, zeros, 4, false) /* one or the other */
 WIRE_DECLARE(frame_data, FRAME_DATA_FIELDS)
 
-/* The path of MISMATCH, the settings of COMMIT or the message of ERROR. It is also the body of frames that say nothing. */
+/* The sender cannot read the item, or the receiver wants no more of its data. In state/patch, it records a mark of the plan. */
+#define FRAME_SKIP_FIELDS(F, S, L) F(u32, item, 1, false) F(u32, skip, 2, false) F(u32, error, 3, false)
+WIRE_DECLARE(frame_skip, FRAME_SKIP_FIELDS)
+
+/*
+ * The path of MISMATCH, the settings of COMMIT, the directory of displaced files in DONE, or the message of ERROR. It is also the body of
+ * frames that say nothing.
+ */
 #define FRAME_TEXT_FIELDS(F, S, L) F(str, text, 1, false)
 WIRE_DECLARE(frame_text, FRAME_TEXT_FIELDS)
 
@@ -106,6 +119,7 @@ union frame {
     struct frame_begin begin;
     struct frame_items items;
     struct frame_data data;
+    struct frame_skip skip;
     struct frame_text text;
     struct frame_scan scan;
     struct frame_records records;
@@ -115,6 +129,7 @@ struct channel {
     FILE *in, *out; /* either may be NULL */
     const char *name; /* of the other end, for messages */
     bool is_file;
+    bool lost;        /* The connection ended without an ERROR. */
     bool times_out;   /* The process is killed by SIGALRM when nothing arrives for MIRROR_SILENCE_S. */
     uint64_t rate;    /* bytes per second; 0 is unlimited */
     uint64_t sent, due_ns;
@@ -129,15 +144,17 @@ TC_MUST_CHECK int channel_flush(struct channel *c);
 void channel_ping(const struct channel *c);
 /* Returns the type or -1. ERROR counts as a failure. *@ret is valid until the next call. */
 TC_MUST_CHECK int channel_receive(struct channel *c, union frame *ret);
+/* Has a frame begun to arrive? The input must be unbuffered. */
+bool channel_has_input(const struct channel *c);
 /* Fails unless the next frame has this type. */
 TC_MUST_CHECK int channel_expect(struct channel *c, enum mirror_frame type, union frame *ret);
 /* Records that the result @type of channel_receive() does not fit, and returns -1. */
-int channel_unexpected(const struct channel *c, int type);
+int channel_unexpected(struct channel *c, int type);
 void channel_close(struct channel *c);
 
 TC_MUST_CHECK int channel_send_plan(struct channel *c, const struct plan *p);
 /* Receives a plan and validates it. The caller ends with plan_fini() in any case. */
-TC_MUST_CHECK int channel_receive_plan(struct channel *c, uint32_t without, const char *reserved, struct plan *ret);
+TC_MUST_CHECK int channel_receive_plan(struct channel *c, uint32_t without, struct plan *ret);
 
 static inline bool same_snapshot(struct frame_snapshot a, struct frame_snapshot b)
 {

@@ -265,6 +265,13 @@ static void print_run(const struct mirror_cmd *c, const struct sender *s)
                format_count(s->changes, changes), plural(s->changes), format_bytes(s->channel.sent, sent));
 }
 
+static void note_displaced(const struct mirror_cmd *c, const struct sender *s)
+{
+    if (*s->displaced)
+        cli_note(&c->cli, "%s: the files that the repair took out of the copy are in %s/%s; delete them when you no longer need them",
+                 c->mirror.name, cli_quote(c->mirror.destination), cli_quote(s->displaced));
+}
+
 static int do_run(struct mirror_cmd *c)
 {
     struct sender s;
@@ -275,8 +282,7 @@ static int do_run(struct mirror_cmd *c)
     r = sender_open(&s, &c->mirror, HELLO_USE, 0) < 0 ? -1 : mirror_run(&s, c->restart, note);
     sender_close(&s);
     outcome_record(&c->store, &c->mirror, MIRROR_RUN_FAILED, r < 0 ? mirror_error() : NULL, note);
-    if (r < 0 && s.resumed && s.far.pending.number)
-        note("the interrupted run could not be completed; if you have since fixed the cause in the source, use --restart");
+    note_displaced(c, &s);
     if (r < 0)
         return failed(c);
     print_run(c, &s);
@@ -308,6 +314,7 @@ static int do_verify(struct mirror_cmd *c)
     v.arg = c->json ? json_array() : NULL;
     r = sender_open(&s, &c->mirror, HELLO_USE, 0) < 0 ? -1 : mirror_verify(&s, &v);
     sender_close(&s);
+    note_displaced(c, &s);
     differs = r == 0 && v.differences && !c->repair;
     if (differs)
         (void)mirror_fail("the copy differs from the source in %llu place%s; repair it with tercet mirror verify --repair %s",
@@ -315,11 +322,11 @@ static int do_verify(struct mirror_cmd *c)
     outcome_record(&c->store, &c->mirror, kind, r < 0 || differs ? mirror_error() : NULL, note);
     if (r == 0 && c->json)
         json_print(json_pack("{s:b,s:s,s:f,s:I,s:b,s:b,s:O}", "ok", !differs, "name", c->mirror.name, "as_of",
-                             (double)s.far.copied.made / 1e9, "entries", (json_int_t)v.entries, "quick", c->quick, "repaired", s.repaired,
+                             (double)v.as_of / 1e9, "entries", (json_int_t)v.entries, "quick", c->quick, "repaired", s.repaired,
                              "differences", v.arg));
     else if (r == 0 && !differs)
         printf("Mirror %s %s the source as of %s: %s files and directories compared%s\n", c->mirror.name,
-               s.repaired ? "was repaired, and matches" : "matches", format_time(s.far.copied.made, time), format_count(v.entries, entries),
+               s.repaired ? "was repaired, and matches" : "matches", format_time(v.as_of, time), format_count(v.entries, entries),
                c->quick ? ", without their content" : "");
     json_decref(v.arg);
     return r < 0 || differs ? failed(c) : CLI_OK;
@@ -479,6 +486,11 @@ static int do_serve(struct mirror_cmd *c)
     return mirror_serve(&options, &reported) == 0 ? CLI_OK : reported ? CLI_FAILED : failed(c);
 }
 
+static void note_skipped(const char *text)
+{
+    cli_note(&command.cli, "%s", text);
+}
+
 static int do_finish(struct mirror_cmd *c)
 {
     struct receiver_options options;
@@ -488,10 +500,8 @@ static int do_finish(struct mirror_cmd *c)
 
     if (read_receiver_options(c, KEEP_UNKNOWN, &options))
         return CLI_USAGE;
-    r = destination_open(&d, &options, NULL) < 0 ? -1 : destination_complete(&d);
+    r = destination_open(&d, &options, NULL) < 0 || destination_complete(&d) < 0 ? -1 : destination_require_copy(&d, note_skipped);
     destination_close(&d);
-    if (r == 0 && !d.copied.number)
-        r = mirror_fail("%s holds no complete copy", cli_quote(options.path));
     if (r < 0)
         return failed(c);
     if (c->json)

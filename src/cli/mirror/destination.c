@@ -10,6 +10,7 @@
 
 #include "admin/members.h"
 #include "cli/mirror/document.h"
+#include "cli/mirror/skipped.h"
 #include "cli/mount/mount_path.h"
 #include "fuse/control.h"
 
@@ -36,10 +37,12 @@ int destination_save(struct destination *d, enum phase phase)
     char without[48];
 
     if (json_save(d->state, STATUS_FILE,
-                  json_pack("{s:i,s:s,s:I,s:s,s:s,s:o,s:o,s:s,s:I,s:I,s:I}", "format", STATUS_FORMAT, "cluster", d->cluster, "directory",
-                            (json_int_t)d->directory, "mirror", d->mirror, "without", without_format(d->without, without), "copied",
-                            snapshot_json(d->copied), "pending", snapshot_json(d->pending), "phase", phase_names[phase], "item",
-                            (json_int_t)d->item, "offset", (json_int_t)d->offset, "patch_bytes", (json_int_t)d->patch_bytes)) < 0)
+                  json_pack("{s:i,s:s,s:I,s:s,s:s,s:o,s:o,s:s,s:I,s:I,s:I,s:b,s:b,s:b,s:O*}", "format", STATUS_FORMAT, "cluster",
+                            d->cluster, "directory", (json_int_t)d->directory, "mirror", d->mirror, "without",
+                            without_format(d->without, without), "copied", snapshot_json(d->copied), "pending", snapshot_json(d->pending),
+                            "phase", phase_names[phase], "item", (json_int_t)d->item, "offset", (json_int_t)d->offset, "patch_bytes",
+                            (json_int_t)d->patch_bytes, "may_skip", d->may_skip, "preserve", d->preserve, "has_skipped", d->has_skipped,
+                            "witnesses", d->witnesses)) < 0)
         return -1;
     d->phase = phase;
     return 0;
@@ -68,6 +71,9 @@ static const struct field status_fields[] = {
     {.key = "item", .type = FIELD_NUMBER, .required = true, .max = UINT32_MAX},
     {.key = "offset", .type = FIELD_NUMBER, .required = true},
     {.key = "patch_bytes", .type = FIELD_NUMBER, .required = true},
+    {.key = "may_skip", .type = FIELD_FLAG},
+    {.key = "preserve", .type = FIELD_FLAG},
+    {.key = "has_skipped", .type = FIELD_FLAG},
     {0},
 };
 
@@ -113,6 +119,10 @@ static int status_load(struct destination *d, bool replaceable)
     d->item = (uint32_t)json_u64(doc, "item", 0);
     d->offset = json_u64(doc, "offset", 0);
     d->patch_bytes = json_u64(doc, "patch_bytes", 0);
+    d->may_skip = json_is_true(json_object_get(doc, "may_skip"));
+    d->preserve = json_is_true(json_object_get(doc, "preserve"));
+    d->has_skipped = json_is_true(json_object_get(doc, "has_skipped"));
+    d->witnesses = json_incref(json_object_get(doc, "witnesses"));
     if (json_u64(doc, "format", 0) != STATUS_FORMAT || phase == ARRAY_SIZE(phase_names)) {
         r = mirror_fail("state/" STATUS_FILE " was written by a newer version of tercet; upgrade this host");
     } else {
@@ -163,6 +173,9 @@ static int open_directories(struct destination *d, bool create)
         return -1;
     if (faccessat(d->root, "state/new", F_OK, 0) < 0 && errno == ENOENT)
         return not_a_destination(d);
+    if (faccessat(d->root, "tree", F_OK, 0) < 0 && errno == ENOENT)
+        return mirror_fail("%s holds no copy, because its tree was deleted; to copy everything again, repeat tercet mirror add",
+                           cli_quote(d->options.path));
     if (open_subdirectory(d, "state", &d->state) < 0 || open_subdirectory(d, "tree", &d->tree) < 0 ||
         open_subdirectory(d, "state/held", &d->held) < 0 || open_subdirectory(d, "state/new", &d->fresh) < 0)
         return -1;
@@ -190,7 +203,8 @@ static int adopt(struct destination *d, const struct frame_hello *hello)
     (void)snprintf(d->mirror, sizeof(d->mirror), "%.*s", (int)hello->mirror.n, hello->mirror.p);
     d->directory = hello->directory;
     d->without = hello->without & WITHOUT_ALL;
-    d->copied = d->pending = (struct frame_snapshot){0};
+    d->pending = (struct frame_snapshot){0};
+    destination_forget_copy(d);
     if (destination_probe(d, d->without) < 0)
         return -1;
     if (sync_at(d->root, ".") < 0)
@@ -231,6 +245,7 @@ void destination_close(struct destination *d)
 
     for (size_t i = 0; i < ARRAY_SIZE(fds); i++)
         close_fd(fds[i]);
+    json_decref(TAKE(d->witnesses));
     plan_fini(&d->plan);
 }
 
@@ -244,7 +259,7 @@ static int sync_each(struct destination *d, struct plan_tree *t, uint32_t from, 
         const char *name;
         int dir;
 
-        if (!item_in(it, t->side) || (staged ? !item_is_created(it) : !is_file && !S_ISDIR(it->attrs.mode)))
+        if (!item_in(it, t->side) || item_is_absent(it) || (staged ? !item_is_created(it) : !is_file && !S_ISDIR(it->attrs.mode)))
             continue;
         dir = plan_tree_find(t, i, &name);
         if (dir < 0 || ((is_file || S_ISDIR(it->attrs.mode)) && sync_at(dir, name) < 0) || (staged && sync_at(dir, ".") < 0))
@@ -277,18 +292,92 @@ int destination_channel(const struct destination *d, const char *name, int flags
     return mirror_fail_errno("cannot open %s", name);
 }
 
-int destination_load_plan(struct destination *d)
+int destination_write_plan(const struct destination *d, const char *name, const struct plan *p)
+{
+    struct channel file;
+    int r = destination_channel(d, name, O_WRONLY | O_CREAT | O_TRUNC, &file);
+
+    if (r == 0 && (channel_send_plan(&file, p) < 0 || channel_flush(&file) < 0))
+        r = -1;
+    if (r == 0 && fsync(fileno(file.out)) < 0)
+        r = mirror_fail_errno("cannot sync %s", name);
+    channel_close(&file);
+    return r;
+}
+
+int destination_read_plan(const struct destination *d, const char *name, struct plan *ret)
 {
     struct channel file;
     int r;
 
-    if (d->plan.n)
-        return 0;
-    r = destination_channel(d, "state/plan", O_RDONLY, &file) < 0 ? -1 : channel_receive_plan(&file, d->without, d->snapdir, &d->plan);
+    *ret = (struct plan){0};
+    r = destination_channel(d, name, O_RDONLY, &file) < 0 ? -1 : channel_receive_plan(&file, d->without, ret);
     channel_close(&file);
     if (r < 0)
-        plan_fini(&d->plan);
+        plan_fini(ret);
     return r;
+}
+
+int destination_accept_plan(struct destination *d)
+{
+    for (struct item *it = d->plan.items; it < d->plan.items + d->plan.n; it++) {
+        bool reserved = item_in(it, NEW) && strcmp(it->at[NEW].name, d->snapdir) == 0;
+
+        if ((reserved && (!d->may_skip || it == d->plan.items)) || (item_in(it, OLD) && strcmp(it->at[OLD].name, d->snapdir) == 0))
+            return mirror_fail("the source has an entry named %s, which is the snapshot directory here; rename it, or mount the "
+                               "destination with another -o snapdir=NAME", d->snapdir);
+        it->skip = d->may_skip && (it->skip & SKIP_ATTRIBUTES) ? SKIP_ATTRIBUTES | SKIP_SOURCE : 0; /* The sender may set no other. */
+        if (reserved)
+            item_skip(it, SKIP_MISSING, EEXIST);
+        if (d->may_skip && (it->flags & ITEM_LINK))
+            d->plan.items[it->link].is_linked = true;
+    }
+    for (uint32_t i = 0; i < d->plan.n; i++)
+        skipped_inherit(&d->plan, i);
+    return 0;
+}
+
+static int replay_marks(struct destination *d)
+{
+    struct channel log;
+    int r = destination_channel(d, "state/patch", O_RDONLY, &log);
+
+    while (r == 0 && (uint64_t)ftello(log.in) < d->patch_bytes) {
+        union frame frame;
+        int type = channel_receive(&log, &frame);
+
+        if (type == FRAME_SKIP && frame.skip.item < d->plan.n)
+            item_skip(&d->plan.items[frame.skip.item], frame.skip.skip, (int)frame.skip.error);
+        else if (type != FRAME_DATA)
+            r = channel_unexpected(&log, type);
+    }
+    channel_close(&log);
+    for (uint32_t i = 0; i < d->plan.n; i++)
+        skipped_inherit(&d->plan, i);
+    return r;
+}
+
+int destination_load_plan(struct destination *d)
+{
+    if (d->plan.n)
+        return 0;
+    if (destination_read_plan(d, "state/plan", &d->plan) == 0 && destination_accept_plan(d) == 0 && (!d->may_skip || replay_marks(d) == 0))
+        return 0;
+    plan_fini(&d->plan);
+    return -1;
+}
+
+bool destination_refuses(const struct destination *d)
+{
+    return d->may_skip && error_is_refusal(errno);
+}
+
+/* A sender that cannot skip files has always accepted a time that the filesystem has changed. */
+int destination_set_attributes(const struct destination *d, int dir, const char *name, const struct item *it)
+{
+    if (attributes_apply(dir, name, d->without, &it->attrs) == 0 || (!d->may_skip && errno == EOVERFLOW))
+        return 0;
+    return destination_refuses(d) ? 1 : -1;
 }
 
 /* Deletes the files in the subdirectory @name of @top, and moves its own subdirectories up into @top. */

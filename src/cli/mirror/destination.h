@@ -31,12 +31,16 @@ struct destination {
     enum { SYNC_FILESYSTEM, SYNC_TERCET, SYNC_EACH_FILE } sync;
     char snapdir[NAME_MAX + 1]; /* empty unless it is on Tercet */
     struct plan plan;           /* without items until it is needed */
+    uint64_t freeing_until_ns;  /* Until then, the space of snapshots that were just deleted may still come back. */
 
     /* state/status.json */
     char cluster[40], mirror[MIRROR_NAME_MAX + 1];
     uint64_t directory;
     uint32_t without;
     struct frame_snapshot copied, pending;
+    bool has_skipped;        /* The copy lacks what state/skipped lists. */
+    json_t *witnesses;       /* paths that the copy had; NULL if none were recorded */
+    bool may_skip, preserve; /* of the last run that began: its sender retries skipped files, and see frame_begin */
     enum phase phase;
     uint32_t item; /* In RECEIVING, all data before this item and offset is durable, */
     uint64_t offset, patch_bytes; /* and so much of state/patch. */
@@ -52,11 +56,36 @@ TC_MUST_CHECK int destination_save(struct destination *d, enum phase phase);
 TC_MUST_CHECK int destination_sync(struct destination *d, struct plan_tree *t, uint32_t from, uint32_t to, bool staged);
 /* Opens the file @name in the state directory as a channel. @flags are those of open(2). */
 TC_MUST_CHECK int destination_channel(const struct destination *d, const char *name, int flags, struct channel *ret);
+TC_MUST_CHECK int destination_write_plan(const struct destination *d, const char *name, const struct plan *p);
+/* *@ret has no items after a failure. */
+TC_MUST_CHECK int destination_read_plan(const struct destination *d, const char *name, struct plan *ret);
+/* Marks the items of a new plan that have the name of the snapshot directory, or fails if they cannot be skipped. */
+TC_MUST_CHECK int destination_accept_plan(struct destination *d);
+/* Loads the plan of an interrupted run, with the marks that state/patch has recorded. */
 TC_MUST_CHECK int destination_load_plan(struct destination *d);
+/* Is errno a refusal of one file, which this run may skip? */
+bool destination_refuses(const struct destination *d);
+/* Returns 0, 1 with errno set if some of the item's attributes must be skipped, or -1 with errno set and no message. */
+TC_MUST_CHECK int destination_set_attributes(const struct destination *d, int dir, const char *name, const struct item *it);
 /* Deletes what a run has left in the state directory. */
 TC_MUST_CHECK int destination_clear(struct destination *d);
 /* Deletes everything in @dir. Returns 0, or -1 with errno set and no message. */
 TC_MUST_CHECK int empty_directory(int dir);
+
+/* ---- destination_copy.c ---- */
+
+/* The tree is about to change, or belongs to another source. This does not save the status. */
+void destination_forget_copy(struct destination *d);
+/* The plan has been applied. Records the copy and what it lacks, and enters FINISHING. */
+TC_MUST_CHECK int destination_record_copy(struct destination *d);
+/* Returns 1 if the tree has no entries, 0 if it has, or -1. */
+TC_MUST_CHECK int destination_is_empty(const struct destination *d);
+/* Reads the list of skipped files. The caller ends with plan_fini() in any case. */
+TC_MUST_CHECK int destination_skipped(const struct destination *d, struct plan *ret);
+/* The same, and *@ret_loss is NULL or says what the copy has lost since it was made. The caller frees it. */
+TC_MUST_CHECK int destination_inspect(const struct destination *d, struct plan *ret_skipped, char **ret_loss);
+/* Fails unless the tree is a complete copy. All skipped files but the first, which the message names, are passed to @note. */
+TC_MUST_CHECK int destination_require_copy(const struct destination *d, void (*note)(const char *text));
 
 /* ---- destination_setup.c ---- */
 
@@ -64,44 +93,54 @@ TC_MUST_CHECK int empty_directory(int dir);
 TC_MUST_CHECK int destination_create(const struct destination *d);
 /* Fails if the filesystem cannot store something that @without does not list. */
 TC_MUST_CHECK int destination_probe(const struct destination *d, uint32_t without);
-/* Tries the sizes and extended attributes of the plan on a scratch file, so that the filesystem does not refuse them halfway through. */
+/* For a run that cannot skip files: tries the sizes and extended attributes on a scratch file, so that none is refused halfway through. */
 TC_MUST_CHECK int destination_rehearse(const struct destination *d);
 /* Deletes the snapshots that have expired. */
-TC_MUST_CHECK int destination_expire(const struct destination *d);
+TC_MUST_CHECK int destination_expire(struct destination *d);
 /* Fails if another run would exceed the number of snapshots that a destination may have. */
 TC_MUST_CHECK int destination_may_snapshot(const struct destination *d);
 /* Takes a snapshot if one is due, deletes the expired ones and runs the --after command. */
-TC_MUST_CHECK int destination_snapshot(const struct destination *d);
+TC_MUST_CHECK int destination_snapshot(struct destination *d);
 
 /* ---- stage.c: the phase RECEIVING ---- */
 
 struct stage {
     struct destination *d; /* NULL unless a run is being received */
-    struct plan_tree tree;
+    struct plan_tree tree, old_tree;
     struct channel patches;
     uint32_t item;   /* The items before it are complete, */
     uint64_t offset; /* and so much of it. */
-    int fd;          /* of that item if it is a new file, or -1 */
+    int fd;          /* of that item if it is a new file, of its old copy if it is ITEM_WHOLE, or -1 */
+    uint64_t item_start;  /* the size of state/patch before that item */
+    uint64_t item_bytes;  /* of its data that were stored, or discarded since it was skipped */
+    uint64_t room, inodes; /* what may be used before the free space is checked again */
     uint64_t unsynced, synced_ns;
 };
 /* Continues from the position that @d has recorded. */
 TC_MUST_CHECK int stage_begin(struct stage *s, struct destination *d);
+/* Returns 1, once for an item, if the sender should be told that its data is being discarded. */
 TC_MUST_CHECK int stage_data(struct stage *s, const struct frame_data *data);
+/* The sender cannot read the item. */
+TC_MUST_CHECK int stage_unreadable(struct stage *s, const struct frame_skip *skip);
 TC_MUST_CHECK int stage_checkpoint(struct stage *s);
 /* Completes the remaining items and enters DETACHING. */
 TC_MUST_CHECK int stage_commit(struct stage *s, struct wire_str settings);
 void stage_end(struct stage *s);
 
-/* Is it created in state/new under its number, as opposed to inside a new directory? */
+/* Is it created in state/new under its number, as opposed to inside a new directory? A file with links must not depend on one name. */
 static inline bool item_is_staged_top(const struct plan *p, uint32_t index)
 {
-    return item_is_created(&p->items[index]) && !item_is_created(&p->items[p->items[index].at[NEW].dir]);
+    const struct item *it = &p->items[index];
+
+    return item_is_created(it) && (it->is_linked || !item_is_created(&p->items[it->at[NEW].dir]));
 }
 
 /* ---- apply.c: the later phases ---- */
 
 /* Completes a run whose data has all arrived. It does nothing in the phases IDLE and RECEIVING. */
 TC_MUST_CHECK int destination_complete(struct destination *d);
+/* The directory in DEST that gets what the run to @target displaces. It exists only if there is something. */
+const char *displaced_path(struct frame_snapshot target, char out[64]);
 
 /* ---- receive.c ---- */
 

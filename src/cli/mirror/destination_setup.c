@@ -16,6 +16,7 @@
 #define RECEIVED_MAX 1000u       /* A sender cannot use up the 4095 snapshots of the cluster. */
 #define RECEIVED_FREELY 96u      /* With this many, further snapshots are spaced so that ... */
 #define RECEIVED_SPACED 900u     /* at most so many fall within --keep, and the limit is never reached. */
+#define FREEING_NS (20 * NS_PER_S)
 
 /* ---- creating ---- */
 
@@ -137,7 +138,7 @@ static int rehearse(const struct destination *d, const struct item *it)
     close_fd(&fd);
     attrs.mode = (is_dir ? S_IFDIR : S_IFREG) | 0700;
     if (r == 0)
-        r = attributes_apply(d->fresh, SCRATCH, d->without, &attrs);
+        r = destination_set_attributes(d, d->fresh, SCRATCH, &(struct item){.attrs = attrs});
     error = errno;
     (void)unlinkat(d->fresh, SCRATCH, is_dir ? AT_REMOVEDIR : 0);
     errno = error;
@@ -167,18 +168,23 @@ static bool takes_snapshots(const struct destination *d)
     return d->sync == SYNC_TERCET && d->options.keep_s;
 }
 
+struct history {
+    time_t newest; /* 0 if there is no snapshot */
+    bool pruned;
+};
+
 /*
  * Counts the receiver's snapshots that have not expired, and with @prune deletes the others. A snapshot expires when its successor has
  * reached the age of --keep by the receiver's clock. Neither many runs nor one after a long pause can therefore displace it early.
- * Unless @ret_newest is NULL, it gets the time of the newest snapshot, if there is one.
  */
-static int count_retained(const struct destination *d, bool prune, time_t *ret_newest)
+static int count_retained(const struct destination *d, bool prune, struct history *ret)
 {
     int dir = openat(d->root, d->snapdir, O_PATH | O_DIRECTORY | O_CLOEXEC), count = 0;
     struct listing l = {0};
     time_t now = time(NULL);
     bool expired = false;
 
+    *ret = (struct history){0};
     if (dir < 0 || listing_read(dir, &l) < 0)
         count = mirror_fail_errno("cannot list the snapshots of %s", cli_quote(d->options.path));
     for (size_t i = l.n; count >= 0 && i > 0; i--) { /* newest first */
@@ -187,8 +193,8 @@ static int count_retained(const struct destination *d, bool prune, time_t *ret_n
 
         if (!strptime(name, RECEIVED, &tm))
             continue;
-        if (count == 0 && ret_newest)
-            *ret_newest = timegm(&tm);
+        ret->newest = MAX(ret->newest, timegm(&tm));
+        ret->pruned = prune && expired;
         if (!expired)
             count++;
         else if (prune && unlinkat(dir, name, AT_REMOVEDIR) < 0 && errno != ENOENT) /* ENOENT: it belongs to an ancestor. */
@@ -200,14 +206,20 @@ static int count_retained(const struct destination *d, bool prune, time_t *ret_n
     return count;
 }
 
-int destination_expire(const struct destination *d)
+int destination_expire(struct destination *d)
 {
-    return takes_snapshots(d) && count_retained(d, true, NULL) < 0 ? -1 : 0;
+    struct history history = {0};
+
+    if (takes_snapshots(d) && count_retained(d, true, &history) < 0)
+        return -1;
+    if (history.pruned)
+        d->freeing_until_ns = monotonic_ns() + FREEING_NS;
+    return 0;
 }
 
 int destination_may_snapshot(const struct destination *d)
 {
-    int count = takes_snapshots(d) ? count_retained(d, false, NULL) : 0;
+    int count = takes_snapshots(d) ? count_retained(d, false, &(struct history){0}) : 0;
 
     if (count >= (int)RECEIVED_MAX)
         return mirror_fail("%s already has %u snapshots that have not expired; use a shorter --keep or a longer --every, or delete some",
@@ -218,13 +230,14 @@ int destination_may_snapshot(const struct destination *d)
 /* Frequent runs get fewer snapshots. Deleting older ones instead would let a sender displace them. */
 static bool snapshot_is_due(const struct destination *d)
 {
-    time_t newest = 0, now = time(NULL);
+    time_t now = time(NULL);
+    struct history history;
 
-    return d->options.keep_s == KEEP_UNKNOWN || count_retained(d, false, &newest) < (int)RECEIVED_FREELY || newest > now ||
-           (uint64_t)(now - newest) > d->options.keep_s / RECEIVED_SPACED;
+    return d->options.keep_s == KEEP_UNKNOWN || count_retained(d, false, &history) < (int)RECEIVED_FREELY || history.newest > now ||
+           (uint64_t)(now - history.newest) > d->options.keep_s / RECEIVED_SPACED;
 }
 
-static int take_snapshot(const struct destination *d)
+static int take_snapshot(struct destination *d)
 {
     char stamp[64], *name = stamped_mkdir(d->root, d->snapdir, utc_stamp(RECEIVED, stamp));
     int r = name ? destination_expire(d) : mirror_fail_errno("cannot take a snapshot of %s", cli_quote(d->options.path));
@@ -233,7 +246,7 @@ static int take_snapshot(const struct destination *d)
     return r < 0 ? -1 : 0;
 }
 
-int destination_snapshot(const struct destination *d)
+int destination_snapshot(struct destination *d)
 {
     const char *const argv[] = {"/bin/sh", "-c", "cd -- \"$1\" && exec /bin/sh -c \"$2\" </dev/null >&2", "sh", d->options.path,
                                 d->options.after, NULL};

@@ -89,6 +89,21 @@ void diff_sort_files(struct diff *d)
     d->n_files = n;
 }
 
+void diff_add_retries(struct diff *d)
+{
+    size_t known;
+
+    diff_sort_files(d);
+    known = d->n_files;
+    for (size_t i = 0; d->retries && i < d->retries->n; i++) {
+        const struct retry *r = &d->retries->entries[i];
+        const struct diff_file key = {.ino = r->ino, .name = r->name, .dir = r->is_dir ? PLAN_TOP : diff_dir(d, r->dir)};
+
+        if (!r->is_dir && !(known && bsearch(&key, d->files, known, sizeof(key), by_inode_and_place)))
+            diff_add_file(d, key.ino, key.dir, key.name, DIFF_IN_BOTH);
+    }
+}
+
 /* The link count of a directory includes the subdirectories that the snapshot hides. */
 int diff_list(struct diff *d, uint32_t dir, int side, struct listing *ret)
 {
@@ -147,9 +162,22 @@ static int walk_entry(struct diff *d, struct walk *w, uint32_t dir, const struct
         if (fstatat(plan_tree_dir(&d->trees[side], dir), e->name, &st[side], AT_SYMLINK_NOFOLLOW) < 0)
             return plan_fail(d->plan, dir, "examine a file in");
     }
-    if (in != DIFF_IN_BOTH || !stat_equal(&st[OLD], &st[NEW]) || st[NEW].st_nlink > 1) /* A new link may need this entry. */
+    /* A new link may need an unchanged entry. */
+    if (in != DIFF_IN_BOTH || !stat_equal(&st[OLD], &st[NEW]) || st[NEW].st_nlink > 1 || retries_of_inode(d->retries, e->ino))
         diff_add_file(d, e->ino, dir, e->name, in);
     return 0;
+}
+
+/* A directory that never reached the destination counts as new, with all its content. */
+static void omit_missing_dirs(const struct diff *d, struct listing *old)
+{
+    size_t n = 0;
+
+    for (size_t i = 0; i < old->n; i++) {
+        if (!old->entries[i].is_dir || !(retries_of_inode(d->retries, old->entries[i].ino) & SKIP_MISSING))
+            old->entries[n++] = old->entries[i];
+    }
+    old->n = n;
 }
 
 /* A directory that has moved is listed once for each side, and diff_sort_files() merges the entries of its files. */
@@ -160,6 +188,7 @@ static int walk_dir(struct diff *d, struct walk *w, struct visit v)
 
     if (((v.in & DIFF_IN_OLDER) && diff_list(d, v.dir, OLD, &old) < 0) || ((v.in & DIFF_IN_NEWER) && diff_list(d, v.dir, NEW, &new) < 0))
         r = -1;
+    omit_missing_dirs(d, &old);
     for (size_t i = 0, k = 0; r == 0 && (i < old.n || k < new.n);) {
         int order = i == old.n ? 1 : k == new.n ? -1 : strcmp(old.entries[i].name, new.entries[k].name);
 
@@ -234,6 +263,55 @@ static void add_inode(struct plan *p, const struct diff_file *first, const struc
     p->items[carrier].flags |= ITEM_CHANGED; /* until it has been examined */
 }
 
+/* ---- what earlier runs have skipped ---- */
+
+/* The index finds only one unchanged name of a file, which may be the missing one, and nothing inside an unchanged directory. */
+static bool retries_need_walk(const struct retries *r)
+{
+    for (size_t i = 0; r && i < r->n; i++) {
+        if ((r->entries[i].skip & SKIP_MISSING) && (r->entries[i].is_dir || r->entries[i].has_links))
+            return true;
+    }
+    return false;
+}
+
+/* Takes the missing names out of the old tree, and removes the older files that are in their places. */
+static void retry_names(struct diff *d)
+{
+    uint64_t *ino_of = tc_calloc(d->plan->n, sizeof(*ino_of));
+    size_t n = 0;
+
+    for (const struct diff_dir *dir = d->dirs; dir; dir = dir->hh.next) {
+        ino_of[dir->index] = dir->ino;
+        if (retries_of_inode(d->retries, dir->ino) & SKIP_ATTRIBUTES)
+            d->plan->items[dir->index].flags |= ITEM_RETRY;
+    }
+    for (size_t i = 0; i < d->n_files; i++) {
+        struct diff_file f = d->files[i];
+        uint32_t skip = f.in & DIFF_IN_OLDER ? retries_of_name(d->retries, f.ino, ino_of[f.dir], f.name) : 0;
+
+        if (skip & SKIP_SUPERSEDED)
+            (void)add_item(d->plan, &f, NULL);
+        if (skip & SKIP_MISSING)
+            f.in &= ~(uint32_t)DIFF_IN_OLDER;
+        if (f.in)
+            d->files[n++] = f;
+    }
+    d->n_files = n;
+    free(ino_of);
+}
+
+/* Flags the items of the inode, which begin at @first. The one that carries its data is still flagged as changed. */
+static void retry_inode(struct diff *d, uint64_t ino, uint32_t first)
+{
+    uint32_t skip = retries_of_inode(d->retries, ino);
+
+    for (struct item *it = d->plan->items + first; (skip & SKIP_OF_INODE) && it < d->plan->items + d->plan->n; it++) {
+        if (item_in(it, OLD) && item_in(it, NEW))
+            it->flags |= ITEM_RETRY | ((skip & SKIP_DATA) && (it->flags & ITEM_CHANGED) ? ITEM_PATCH | ITEM_WHOLE : 0);
+    }
+}
+
 /* ---- examining ---- */
 
 static int stop_at_first(void *arg TC_UNUSED, uint64_t offset TC_UNUSED, uint64_t length TC_UNUSED, bool zeros TC_UNUSED)
@@ -261,7 +339,7 @@ static int examine(struct diff *d, uint32_t index, bool exact, struct wire_arena
     struct attributes attrs[PLAN_SIDES];
     const char *name[PLAN_SIDES];
     struct stat st[PLAN_SIDES];
-    int dir[PLAN_SIDES], flags, patch;
+    int dir[PLAN_SIDES], flags = 0, patch;
 
     for (int side = 0; side < PLAN_SIDES; side++) {
         dir[side] = plan_tree_find(&d->trees[side], index, &name[side]);
@@ -271,13 +349,18 @@ static int examine(struct diff *d, uint32_t index, bool exact, struct wire_arena
     if (!d->facts.indexed && stat_equal(&st[OLD], &st[NEW]))
         return 0;
     for (int side = 0; side < PLAN_SIDES; side++) {
-        if (attributes_read(dir[side], name[side], 0, scratch, &attrs[side]) < 0)
-            return exact && errno == EACCES ? ITEM_CHANGED : -1;
+        if (attributes_read(dir[side], name[side], 0, scratch, &attrs[side]) == 0)
+            continue;
+        if (errno != E2BIG && !(exact && errno == EACCES))
+            return -1;
+        flags = ITEM_CHANGED;
     }
-    flags = attributes_equal(&attrs[OLD], &attrs[NEW]) ? 0 : ITEM_CHANGED;
+    flags = flags || !attributes_equal(&attrs[OLD], &attrs[NEW]) ? ITEM_CHANGED : 0;
     if (!S_ISREG(st[NEW].st_mode) || (flags && exact))
         return flags;
     patch = st[OLD].st_size != st[NEW].st_size ? 1 : data_differs(d, index, exact);
+    if (patch < 0 && !exact && error_is_unreadable(errno)) /* Sending it will tell. */
+        patch = 1;
     return patch < 0 ? -1 : flags | (patch ? ITEM_PATCH : 0);
 }
 
@@ -290,14 +373,14 @@ static int examine_all(struct diff *d, bool exact)
         struct item *it = &d->plan->items[i];
         int flags = 0;
 
-        if (!(it->flags & ITEM_CHANGED))
+        if (!(it->flags & ITEM_CHANGED) || (it->flags & ITEM_WHOLE))
             continue;
         if (item_in(it, OLD) && item_in(it, NEW) && d->trees[OLD].top >= 0)
             flags = examine(d, i, exact, &scratch);
         if (flags < 0)
             r = plan_fail(d->plan, i, "compare");
         else
-            it->flags = (uint32_t)flags;
+            it->flags = (uint32_t)flags | (it->flags & ITEM_RETRY ? ITEM_RETRY | ITEM_CHANGED : 0);
         wire_arena_reset(&scratch);
         progress_show("Comparing: %u of %u candidates", i, d->plan->n);
     }
@@ -308,10 +391,15 @@ static int examine_all(struct diff *d, bool exact)
 static int conclude(struct diff *d, bool exact)
 {
     diff_sort_files(d);
+    if (d->retries && d->retries->n)
+        retry_names(d);
     for (size_t first = 0, end = 0; first < d->n_files; first = end) {
+        uint32_t first_item = d->plan->n;
+
         while (end < d->n_files && d->files[end].ino == d->files[first].ino)
             end++;
         add_inode(d->plan, d->files + first, d->files + end);
+        retry_inode(d, d->files[first].ino, first_item);
     }
     diff_end(d);
     return plan_compact(d->plan, true) < 0 || examine_all(d, exact) < 0 ? -1 : plan_compact(d->plan, true);
@@ -322,13 +410,16 @@ int diff_compute(const struct diff_request *req, struct plan *ret, struct diff_f
     struct diff d;
     int r = diff_begin(&d, req->top, ret);
 
+    d.retries = req->retries;
     if (r == 0)
-        r = req->walk || req->top[OLD] < 0 ? 1 : diff_by_index(&d);
+        r = req->walk || req->top[OLD] < 0 || retries_need_walk(req->retries) ? 1 : diff_by_index(&d);
     d.facts.indexed = r == 0;
     if (r > 0) {
         diff_end(&d);
         plan_fini(ret);
-        r = diff_begin(&d, req->top, ret) < 0 ? -1 : diff_by_walk(&d);
+        r = diff_begin(&d, req->top, ret);
+        d.retries = req->retries;
+        r = r < 0 ? -1 : diff_by_walk(&d);
     }
     if (r == 0)
         r = conclude(&d, req->exact);

@@ -2,13 +2,14 @@
 /* The differences between two snapshots of a directory, as a plan (PROTOCOL 18.1). */
 #pragma once
 
-#include "cli/mirror/plan.h"
+#include "cli/mirror/skipped.h"
 #include "common/wire/diff.h"
 
 struct diff_request {
     int top[PLAN_SIDES]; /* the directory in each snapshot, opened for reading; the old one may be -1, which stands for an empty tree */
     bool walk;           /* do not use the index */
     bool exact;          /* set ITEM_PATCH only if the attributes or the blocks really differ */
+    const struct retries *retries; /* what the destination lacks of the old snapshot, which the plan makes up for; may be NULL */
 };
 
 struct diff_facts {

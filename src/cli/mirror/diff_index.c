@@ -212,6 +212,11 @@ int diff_by_index(struct diff *d)
     const struct diff_dir *explored;
     int r = ask(x, DIFF_CHANGES, NULL, 0);
 
+    for (size_t i = 0; d->retries && i < d->retries->n; i++) {
+        const struct retry *skipped = &d->retries->entries[i];
+
+        (void)diff_dir(d, skipped->is_dir ? skipped->ino : skipped->dir);
+    }
     r = r ? r : explore_after(x, d->dirs);
     explored = last_dir(d);
     r = r ? r : ask_for_old_links(x);
@@ -219,6 +224,8 @@ int diff_by_index(struct diff *d)
         r = ask(x, DIFF_LINKS, NULL, 0);
     r = r ? r : explore_after(x, explored);
     r = r ? r : search_large_dirs(x);
+    if (r == 0)
+        diff_add_retries(d);
     index_free(x);
     return r;
 }

@@ -26,6 +26,7 @@ struct diff {
     struct plan *plan;
     struct plan_tree trees[PLAN_SIDES];
     struct diff_facts facts;
+    const struct retries *retries; /* may be NULL */
     struct diff_dir *dirs; /* iterated in the order of their discovery */
     struct diff_file *files;
     size_t n_files;
@@ -38,6 +39,8 @@ uint32_t diff_dir(struct diff *d, uint64_t ino);
 void diff_add_file(struct diff *d, uint64_t ino, uint32_t dir, const char *name, uint32_t in);
 /* Sorts the entries by inode, and merges those with the same place. */
 void diff_sort_files(struct diff *d);
+/* Adds the skipped files that the index has not reported, and which are therefore in both snapshots. */
+void diff_add_retries(struct diff *d);
 TC_MUST_CHECK int diff_list(struct diff *d, uint32_t dir, int side, struct listing *ret);
 
 /* Returns 1 if the index is not available, and the trees have to be walked. */

@@ -264,9 +264,14 @@ static int describe(struct plan *p, uint32_t index, struct plan_tree trees[PLAN_
     if (!item_in(it, NEW) || (it->flags & ITEM_LINK))
         return 0;
     dir = plan_tree_find(&trees[NEW], index, &name);
-    if (dir < 0 || attributes_read(dir, name, without, &p->pool, &it->attrs) < 0)
+    if (dir < 0)
         return -1;
-    if (!item_in(it, OLD) || !S_ISREG(it->attrs.mode) || trees[OLD].top < 0)
+    if (attributes_read(dir, name, without, &p->pool, &it->attrs) < 0) {
+        if (errno != E2BIG)
+            return -1;
+        item_skip(it, SKIP_ATTRIBUTES | SKIP_SOURCE, E2BIG);
+    }
+    if (!item_in(it, OLD) || !S_ISREG(it->attrs.mode) || trees[OLD].top < 0 || (it->flags & ITEM_RETRY))
         return 0;
     dir = plan_tree_find(&trees[OLD], index, &name);
     if (dir < 0 || fstatat(dir, name, &st, AT_SYMLINK_NOFOLLOW) < 0)

@@ -17,7 +17,21 @@ enum item_flags {
     ITEM_PATCH = 2,    /* its data may differ */
     ITEM_LINK = 4,     /* it is a new hard link to the item @link */
     ITEM_EXPECTED = 8, /* @old_size and @old_mtime say what the destination should have */
-    ITEM_FLAGS = 15,
+    ITEM_RETRY = 16,   /* an earlier run skipped some of it, so its size and time at the destination are unknown */
+    ITEM_WHOLE = 32,   /* so is its data, and the patch covers all of it */
+    ITEM_FLAGS = 63,
+};
+
+/* What a run could not copy (skipped.h). */
+enum item_skip {
+    SKIP_MISSING = 1,    /* it is not in its new place, */
+    SKIP_SUPERSEDED = 2, /* which still has the file that it should have replaced */
+    SKIP_DATA = 4,       /* its content was not stored */
+    SKIP_ATTRIBUTES = 8,
+    SKIP_SOURCE = 16, /* the error came from the source */
+    SKIP_OF_NAME = SKIP_MISSING | SKIP_SUPERSEDED,
+    SKIP_OF_INODE = SKIP_DATA | SKIP_ATTRIBUTES,
+    SKIP_FLAGS = 31,
 };
 
 struct item {
@@ -27,6 +41,9 @@ struct item {
         uint32_t depth; /* set by plan_measure() */
     } at[PLAN_SIDES];
     uint32_t flags, link;
+    uint16_t skip, error; /* enum item_skip, and the errno that explains it */
+    bool is_linked;       /* at the receiver: it is a new file that other items are links to */
+    bool stays;           /* at the receiver: it is not removed, because its replacement is absent */
     struct attributes attrs; /* in the new tree; only the type is always known */
     uint64_t old_size;
     struct timespec old_mtime;
@@ -71,6 +88,18 @@ static inline bool item_is_created(const struct item *it)
     return !item_in(it, OLD) && !(it->flags & ITEM_LINK);
 }
 
+/* Is it a new file, directory or link that exists nowhere at the destination, because it was skipped? */
+static inline bool item_is_absent(const struct item *it)
+{
+    return !item_in(it, OLD) && (it->skip & SKIP_DATA);
+}
+
+static inline void item_skip(struct item *it, uint32_t skip, int error)
+{
+    it->skip = (uint16_t)((it->skip & ~(uint32_t)SKIP_SOURCE) | (skip & SKIP_FLAGS));
+    it->error = (uint16_t)error;
+}
+
 /* Opens the directories of a plan in one of its trees, without following links or entering mounts, and caches the descriptors. */
 struct plan_tree {
     const struct plan *plan;
@@ -92,12 +121,12 @@ int plan_tree_find(struct plan_tree *t, uint32_t index, const char **ret_name); 
 /* Opens the item, which must be a regular file. The caller closes the descriptor. */
 int plan_tree_open(struct plan_tree *t, uint32_t index, int flags);
 
-/* Reads the attributes of all items from the trees, of which @trees[OLD].top may be -1. */
+/* Reads the attributes of all items from the trees, of which @trees[OLD].top may be -1. It marks those that have too many to list. */
 TC_MUST_CHECK int plan_describe(struct plan *p, struct plan_tree trees[PLAN_SIDES], uint32_t without);
 
 /* ---- plan_check.c ---- */
 
-/* Verifies that a plan from the other side is well-formed. No item may have the name @reserved, which may be empty. */
-TC_MUST_CHECK int plan_validate(struct plan *p, uint32_t without, const char *reserved);
+/* Verifies that a plan from the other side is well-formed. */
+TC_MUST_CHECK int plan_validate(struct plan *p, uint32_t without);
 /* Returns 0 if the valid plan fits the old tree below @top, 1 with the path of a mismatch in *@ret_path, or -1. */
-TC_MUST_CHECK int plan_fits(const struct plan *p, int top, char **ret_path);
+TC_MUST_CHECK int plan_fits(const struct plan *p, int top, bool may_skip, char **ret_path);

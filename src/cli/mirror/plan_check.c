@@ -3,7 +3,7 @@
 #include <fcntl.h>
 #include <limits.h>
 
-#include "cli/mirror/plan.h"
+#include "cli/mirror/skipped.h"
 
 /* The places of one tree, sorted. */
 struct places {
@@ -75,7 +75,7 @@ static const char *item_fault(const struct plan *p, uint32_t index, uint32_t wit
     return item_is_created(it) && it->at[NEW].dir >= index ? "a directory that follows it" : NULL;
 }
 
-int plan_validate(struct plan *p, uint32_t without, const char *reserved)
+int plan_validate(struct plan *p, uint32_t without)
 {
     if (p->n == 0)
         return mirror_fail("invalid plan: it is empty");
@@ -84,11 +84,6 @@ int plan_validate(struct plan *p, uint32_t without, const char *reserved)
 
         if (fault)
             return mirror_fail("invalid plan: item %u has %s", i, fault);
-        for (int side = 0; side < PLAN_SIDES; side++) {
-            if (item_in(&p->items[i], side) && strcmp(p->items[i].at[side].name, reserved) == 0)
-                return mirror_fail("the source has an entry named %s, which is the snapshot directory here; rename it, or mount the "
-                                   "destination with another -o snapdir=NAME", reserved);
-        }
     }
     if (!places_are_unique(p, OLD) || !places_are_unique(p, NEW))
         return mirror_fail("invalid plan: two items have the same place");
@@ -119,21 +114,24 @@ static int old_place_fits(struct plan_tree *t, uint32_t index)
 }
 
 /* The place must be free, or belong to an item, which then is this one or leaves. */
-static int new_place_fits(struct plan_tree *t, uint32_t index, const struct places *old)
+static int new_place_fits(struct plan_tree *t, uint32_t index, const struct places *old, bool may_skip)
 {
     const struct item_place *place = &t->plan->items[index].at[NEW];
     struct stat st;
     int dir;
 
-    if (!item_in(&t->plan->items[place->dir], OLD) || bsearch(place, old->list, old->n, sizeof(*place), by_place))
+    if ((t->plan->items[index].skip & SKIP_MISSING) || !item_in(&t->plan->items[place->dir], OLD) ||
+        bsearch(place, old->list, old->n, sizeof(*place), by_place))
         return 0;
     dir = plan_tree_dir(t, place->dir);
     if (dir < 0)
         return absent_or_failed();
-    return fstatat(dir, place->name, &st, AT_SYMLINK_NOFOLLOW) == 0 ? 1 : errno == ENOENT ? 0 : -1;
+    if (fstatat(dir, place->name, &st, AT_SYMLINK_NOFOLLOW) == 0)
+        return 1;
+    return errno == ENOENT || (may_skip && error_is_refusal(errno)) ? 0 : -1; /* The name is refused again when it is attached. */
 }
 
-int plan_fits(const struct plan *p, int top, char **ret_path)
+int plan_fits(const struct plan *p, int top, bool may_skip, char **ret_path)
 {
     struct plan_tree tree = {.plan = p, .side = OLD, .top = top};
     struct places old = places_of(p, OLD);
@@ -142,7 +140,7 @@ int plan_fits(const struct plan *p, int top, char **ret_path)
     for (uint32_t i = 1; i < p->n && r == 0; i++) {
         for (int side = 0; side < PLAN_SIDES && r == 0; side++) {
             if (item_in(&p->items[i], side))
-                r = side == OLD ? old_place_fits(&tree, i) : new_place_fits(&tree, i, &old);
+                r = side == OLD ? old_place_fits(&tree, i) : new_place_fits(&tree, i, &old, may_skip);
             if (r > 0)
                 *ret_path = plan_path(p, i, side);
             else if (r < 0)

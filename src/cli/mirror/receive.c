@@ -13,47 +13,53 @@ struct receiver {
     struct channel channel;
     struct destination d;
     struct stage stage;
+    bool can_skip; /* the sender */
 };
+
+/* A sender of release 0.2.0 would overlook a loss and never retry skipped files, so it is made to compare the whole copy. */
+static void warn_older_sender(const struct destination *d, struct frame_welcome *w)
+{
+    if (w->loss.n)
+        w->copied = (struct frame_snapshot){0};
+    else if (d->has_skipped && !w->stuck.n)
+        w->stuck = wire_str_of("it skipped some files, which only a newer sender can retry");
+    if (d->may_skip)
+        w->pending = (struct frame_snapshot){0};
+}
 
 static int welcome(struct receiver *r)
 {
-    struct frame_welcome w = {.has_copied = true, .has_pending = true, .without = r->d.without};
-    char *stuck = destination_complete(&r->d) < 0 ? tc_strdup(mirror_error()) : NULL;
-    struct listing l = {0};
-    int result = 0;
+    struct destination *d = &r->d;
+    struct frame_welcome w = {.has_copied = true, .has_pending = true, .without = d->without, .can_skip = r->can_skip};
+    char *stuck = destination_complete(d) < 0 ? tc_strdup(mirror_error()) : NULL, *loss;
+    struct plan skipped;
+    int result;
 
     mirror_error_clear();
-    w.copied = r->d.copied;
+    result = destination_inspect(d, &skipped, &loss);
+    w.copied = d->copied;
     w.stuck = wire_str_of(stuck ? stuck : "");
-    if (r->d.phase == PHASE_RECEIVING && faccessat(r->d.state, "plan", F_OK, 0) == 0) {
-        w.pending = r->d.pending;
-        w.item = r->d.item;
-        w.offset = r->d.offset;
+    w.loss = wire_str_of(loss ? loss : "");
+    if (!loss && d->phase == PHASE_RECEIVING && faccessat(d->state, "plan", F_OK, 0) == 0) {
+        w.pending = d->pending;
+        w.item = d->item;
+        w.offset = d->offset;
     }
-    if (!w.copied.number && listing_read(r->d.tree, &l) < 0)
-        result = mirror_fail_errno("cannot list the tree");
-    w.empty = !w.copied.number && l.n == 0;
-    result = result < 0 ? -1 : channel_send(&r->channel, FRAME_WELCOME, &w);
-    listing_free(&l);
+    if (result == 0 && (loss || !w.copied.number))
+        result = destination_is_empty(d);
+    w.empty = result > 0;
+    if (!r->can_skip)
+        warn_older_sender(d, &w);
+    if (result >= 0)
+        result = channel_send(&r->channel, FRAME_WELCOME, &w) < 0 ? -1 : r->can_skip ? channel_send_plan(&r->channel, &skipped) : 0;
+    plan_fini(&skipped);
+    free(loss);
     free(stuck);
     return result;
 }
 
-static int store_plan(struct destination *d)
-{
-    struct channel file;
-    int r = destination_channel(d, "state/plan", O_WRONLY | O_CREAT | O_TRUNC, &file);
-
-    if (r == 0 && (channel_send_plan(&file, &d->plan) < 0 || channel_flush(&file) < 0))
-        r = -1;
-    if (r == 0 && fsync(fileno(file.out)) < 0)
-        r = mirror_fail_errno("cannot sync state/plan");
-    channel_close(&file);
-    return r;
-}
-
 /* A new plan replaces any unfinished one. What that left must be durably gone, because the new items use the same numbers. */
-static int begin(struct receiver *r, struct frame_snapshot target)
+static int begin(struct receiver *r, struct frame_begin run)
 {
     struct destination *d = &r->d;
     char *path = NULL;
@@ -61,21 +67,24 @@ static int begin(struct receiver *r, struct frame_snapshot target)
 
     stage_end(&r->stage);
     plan_fini(&d->plan);
-    if (channel_receive_plan(&r->channel, d->without, d->snapdir, &d->plan) < 0 || destination_may_snapshot(d) < 0)
+    d->may_skip = r->can_skip;
+    d->preserve = run.preserve || !d->copied.number;
+    if (channel_receive_plan(&r->channel, d->without, &d->plan) < 0 || destination_accept_plan(d) < 0 || destination_may_snapshot(d) < 0)
         return -1;
     d->pending = (struct frame_snapshot){0};
     d->item = 0;
     d->offset = d->patch_bytes = 0;
     if (destination_clear(d) < 0 || (d->phase != PHASE_IDLE && destination_save(d, PHASE_IDLE) < 0))
         return -1;
-    fits = plan_fits(&d->plan, d->tree, &path);
+    fits = plan_fits(&d->plan, d->tree, d->may_skip, &path);
     if (fits != 0) {
         fits = fits < 0 ? -1 : channel_send(&r->channel, FRAME_MISMATCH, &(struct frame_text){wire_str_of(path)});
         free(path);
         return fits;
     }
-    d->pending = target;
-    if (destination_rehearse(d) < 0 || store_plan(d) < 0 || stage_begin(&r->stage, d) < 0 || stage_checkpoint(&r->stage) < 0)
+    d->pending = run.target;
+    if ((!d->may_skip && destination_rehearse(d) < 0) || destination_write_plan(d, "state/plan", &d->plan) < 0 ||
+        stage_begin(&r->stage, d) < 0 || stage_checkpoint(&r->stage) < 0)
         return -1;
     return channel_send(&r->channel, FRAME_READY, NULL);
 }
@@ -87,12 +96,30 @@ static int resume(struct receiver *r)
     return channel_send_plan(&r->channel, &r->d.plan);
 }
 
+static int take_data(struct receiver *r, const struct frame_data *data)
+{
+    int result = stage_data(&r->stage, data);
+
+    return result > 0 ? channel_send(&r->channel, FRAME_SKIP, &(struct frame_skip){.item = data->item}) : result;
+}
+
 static int commit(struct receiver *r, struct wire_str settings)
 {
     int result = stage_commit(&r->stage, settings);
+    struct plan skipped;
+    char displaced[64];
 
     stage_end(&r->stage);
-    return result < 0 || destination_complete(&r->d) < 0 ? -1 : channel_send(&r->channel, FRAME_DONE, NULL);
+    if (result < 0 || destination_complete(&r->d) < 0)
+        return -1;
+    if (!r->d.preserve || faccessat(r->d.root, displaced_path(r->d.copied, displaced), F_OK, 0) < 0)
+        *displaced = '\0';
+    if (destination_skipped(&r->d, &skipped) < 0 || channel_send(&r->channel, FRAME_DONE, &(struct frame_text){wire_str_of(displaced)}) < 0)
+        result = -1;
+    else if (r->can_skip)
+        result = channel_send_plan(&r->channel, &skipped);
+    plan_fini(&skipped);
+    return result;
 }
 
 static int send_records(struct receiver *r, bool quick)
@@ -147,11 +174,13 @@ static int converse(struct receiver *r)
             return type < 0 ? -1 : 0;
         }
         if (type == FRAME_BEGIN && frame.begin.target.number)
-            result = begin(r, frame.begin.target);
+            result = begin(r, frame.begin);
         else if (type == FRAME_RESUME && r->d.phase == PHASE_RECEIVING && !r->stage.d)
             result = resume(r);
         else if (type == FRAME_DATA && r->stage.d)
-            result = stage_data(&r->stage, &frame.data);
+            result = take_data(r, &frame.data);
+        else if (type == FRAME_SKIP && r->stage.d)
+            result = stage_unreadable(&r->stage, &frame.skip);
         else if (type == FRAME_COMMIT && r->stage.d)
             result = commit(r, frame.text.text);
         else if (type == FRAME_SCAN)
@@ -182,6 +211,7 @@ int mirror_serve(const struct receiver_options *options, bool *ret_reported)
         result = mirror_fail("this host speaks version %u of the mirror protocol, and the sender version %u; upgrade the older one",
                              MIRROR_PROTOCOL, frame.hello.protocol);
     if (result == 0) {
+        r.can_skip = frame.hello.can_skip;
         result = destination_open(&r.d, options, &frame.hello);
         if (result == 0 && frame.hello.action == HELLO_USE) /* This comes first, because expired snapshots may hold all the space. */
             result = destination_expire(&r.d);

@@ -10,13 +10,17 @@
 #include "cli/progress.h"
 #include "common/config/cli.h"
 
+#define NOTES_MAX 100u /* A run names this many skipped files besides the first. A verification lists all. */
+
 struct transfer {
     struct sender *s;
     struct plan *plan;
     struct frame_snapshot target;
     struct plan_tree trees[PLAN_SIDES];
     char *settings;
+    bool preserve; /* see frame_begin */
     uint32_t item; /* that is being sent */
+    uint64_t end;  /* of what has been sent of it */
     int fd;
     uint8_t *buffer;
 };
@@ -31,6 +35,7 @@ static int send_piece(struct transfer *t, uint64_t offset, const uint8_t *data, 
 
     if (!data && !(t->plan->items[t->item].flags & ITEM_PATCH))
         return 0;
+    t->end = offset + length;
     t->s->data_bytes += frame.bytes.n;
     progress_show("Sending: %u of %u items, %s", t->item, t->plan->n, format_bytes(t->s->data_bytes, sent));
     return channel_send(&t->s->channel, FRAME_DATA, &frame);
@@ -50,6 +55,20 @@ static int send_buffer(struct transfer *t, uint64_t offset, size_t n)
     return 0;
 }
 
+/* Returns 1 if the receiver has said that it discards the current item. */
+static int is_unwanted(struct transfer *t)
+{
+    union frame frame;
+
+    while (channel_has_input(&t->s->channel)) {
+        if (channel_expect(&t->s->channel, FRAME_SKIP, &frame) < 0)
+            return -1;
+        if (frame.skip.item == t->item)
+            return 1;
+    }
+    return 0;
+}
+
 static int send_range(void *arg, uint64_t offset, uint64_t length, bool zeros)
 {
     struct transfer *t = arg;
@@ -60,8 +79,12 @@ static int send_range(void *arg, uint64_t offset, uint64_t length, bool zeros)
         return send_piece(t, offset, NULL, length);
     for (uint64_t done = 0; done < length; done += most) {
         size_t n = MIN(length - done, most);
-        ssize_t got = pread(t->fd, t->buffer, n, (off_t)(offset + done));
+        int unwanted = is_unwanted(t);
+        ssize_t got;
 
+        if (unwanted)
+            return unwanted;
+        got = pread(t->fd, t->buffer, n, (off_t)(offset + done));
         if (got != (ssize_t)n) {
             errno = got < 0 ? errno : EIO;
             return -1;
@@ -72,13 +95,40 @@ static int send_range(void *arg, uint64_t offset, uint64_t length, bool zeros)
     return 0;
 }
 
+/* The destination's content is unknown, so the holes are sent too. */
+static int send_hole_and_range(void *arg, uint64_t offset, uint64_t length, bool zeros)
+{
+    struct transfer *t = arg;
+
+    if (t->end < offset && send_piece(t, t->end, NULL, offset - t->end) < 0)
+        return -1;
+    return length ? send_range(t, offset, length, zeros) : 0;
+}
+
+static int send_whole(struct transfer *t, uint64_t size, uint64_t from)
+{
+    int r;
+
+    t->end = from;
+    r = blocks_with_data(t->fd, size, from, send_hole_and_range, t);
+    return r ? r : send_hole_and_range(t, size, 0, true);
+}
+
+/* A failure of the channel has left its own message. */
+static int read_failed(struct transfer *t)
+{
+    if (*mirror_error() || !t->s->far.can_skip || !error_is_unreadable(errno))
+        return plan_fail(t->plan, t->item, "read");
+    return channel_send(&t->s->channel, FRAME_SKIP, &(struct frame_skip){.item = t->item, .error = (uint32_t)errno});
+}
+
 static int send_item(struct transfer *t, uint64_t from)
 {
     const struct item *it = &t->plan->items[t->item];
-    bool patch = it->flags & ITEM_PATCH;
+    bool whole = it->flags & ITEM_WHOLE, patch = (it->flags & ITEM_PATCH) && !whole;
     int old = -1, r;
 
-    if (!S_ISREG(it->attrs.mode) || it->attrs.size <= from || !(patch || item_is_created(it)))
+    if (!S_ISREG(it->attrs.mode) || it->attrs.size <= from || !(patch || whole || item_is_created(it)) || (it->skip & SKIP_DATA))
         return 0;
     t->fd = plan_tree_open(&t->trees[NEW], t->item, O_RDONLY);
     if (t->fd >= 0 && patch) {
@@ -87,11 +137,13 @@ static int send_item(struct transfer *t, uint64_t from)
     }
     if (t->fd < 0 || (patch && old < 0))
         r = -1;
+    else if (whole)
+        r = send_whole(t, it->attrs.size, from);
     else
         r = patch ? blocks_changed(old, t->fd, from, send_range, t) : blocks_with_data(t->fd, it->attrs.size, from, send_range, t);
     close_fd(&old);
     close_fd(&t->fd);
-    return r < 0 ? plan_fail(t->plan, t->item, "read") : 0; /* A failure of the channel has left its own message. */
+    return r < 0 ? read_failed(t) : 0;
 }
 
 /* ---- a transfer ---- */
@@ -128,19 +180,29 @@ static int transfer_data(struct transfer *t, uint32_t item, uint64_t offset)
 {
     struct sender *s = t->s;
     union frame done;
+    int type;
 
     for (t->item = item; t->item < t->plan->n; t->item++) {
         if (send_item(t, t->item == item ? offset : 0) < 0)
             return -1;
     }
     progress_show("Applying the changes");
-    if (channel_send(&s->channel, FRAME_COMMIT, &(struct frame_text){wire_str_of(t->settings)}) < 0 ||
-        channel_expect(&s->channel, FRAME_DONE, &done) < 0)
+    if (channel_send(&s->channel, FRAME_COMMIT, &(struct frame_text){wire_str_of(t->settings)}) < 0)
+        return -1;
+    do
+        type = channel_receive(&s->channel, &done);
+    while (type == FRAME_SKIP);
+    if (type != FRAME_DONE)
+        return channel_unexpected(&s->channel, type);
+    if (done.text.text.n)
+        (void)snprintf(s->displaced, sizeof(s->displaced), "%.*s", (int)done.text.text.n, done.text.text.p);
+    if (sender_receive_skipped(s) < 0)
         return -1;
     count_changes(t);
     s->far.copied = t->target;
     s->far.pending = (struct frame_snapshot){0};
     free(TAKE(s->stuck));
+    free(TAKE(s->loss));
     return sender_tidy(s);
 }
 
@@ -153,9 +215,14 @@ static int transfer_plan(struct transfer *t)
 
     if (plan_compact(t->plan, false) < 0 || plan_describe(t->plan, t->trees, t->s->far.without) < 0)
         return -1;
-    for (uint32_t i = 0; i < t->plan->n && t->s->repaired; i++) /* A time that the destination cannot store must not stop the mirror. */
-        t->plan->items[i].flags &= ~(uint32_t)ITEM_EXPECTED;
-    if (channel_send(c, FRAME_BEGIN, &(struct frame_begin){.target = t->target, .has_target = true}) < 0 ||
+    for (uint32_t i = 0; i < t->plan->n && !t->s->far.can_skip; i++) {
+        if (t->s->repaired) /* This receiver does not report a time that it cannot store, which must not stop the mirror. */
+            t->plan->items[i].flags &= ~(uint32_t)ITEM_EXPECTED;
+        errno = t->plan->items[i].error;
+        if (t->plan->items[i].skip)
+            return plan_fail(t->plan, i, "read the attributes of");
+    }
+    if (channel_send(c, FRAME_BEGIN, &(struct frame_begin){.target = t->target, .has_target = true, .preserve = t->preserve}) < 0 ||
         channel_send_plan(c, t->plan) < 0)
         return -1;
     type = channel_receive(c, &answer);
@@ -168,11 +235,13 @@ static int transfer_plan(struct transfer *t)
     return 1;
 }
 
-int send_repair(struct sender *s, struct plan *plan, struct frame_snapshot target, int top)
+int send_repair(struct sender *s, struct plan *plan, struct frame_snapshot target, int top, bool preserve)
 {
     struct transfer t;
-    int r = transfer_init(&t, s, plan, target, (const int[]){-1, top}) < 0 ? -1 : transfer_plan(&t);
+    int r = transfer_init(&t, s, plan, target, (const int[]){-1, top});
 
+    t.preserve = preserve;
+    r = r < 0 ? -1 : transfer_plan(&t);
     transfer_fini(&t);
     return r == 0 ? 0 : -1;
 }
@@ -181,10 +250,13 @@ int send_repair(struct sender *s, struct plan *plan, struct frame_snapshot targe
 
 static int transfer_diff(struct transfer *t)
 {
-    struct diff_request req = {.top = {t->trees[OLD].top, t->trees[NEW].top}};
+    struct retries retries = {0};
+    struct diff_request req = {.top = {t->trees[OLD].top, t->trees[NEW].top}, .retries = &retries};
     struct diff_facts facts;
+    int r = req.top[OLD] >= 0 && retries_load(&t->s->skipped, req.top[OLD], &retries) < 0 ? -1 : diff_compute(&req, t->plan, &facts);
 
-    if (diff_compute(&req, t->plan, &facts) < 0)
+    free(retries.entries);
+    if (r < 0)
         return -1;
     if (facts.hidden)
         return mirror_fail("the snapshot omits directories with their own keys; upgrade all metadata servers, and run the mirror as root");
@@ -197,7 +269,7 @@ static int transfer_resumed(struct transfer *t)
 {
     struct sender *s = t->s;
 
-    if (channel_send(&s->channel, FRAME_RESUME, NULL) < 0 || channel_receive_plan(&s->channel, s->far.without, "", t->plan) < 0)
+    if (channel_send(&s->channel, FRAME_RESUME, NULL) < 0 || channel_receive_plan(&s->channel, s->far.without, t->plan) < 0)
         return -1;
     for (uint32_t i = 0; i < t->plan->n && t->trees[OLD].top < 0; i++) {
         if (t->plan->items[i].flags & ITEM_PATCH)
@@ -234,13 +306,13 @@ int require_base(const struct sender *s)
     if (source_has(&s->source, s->far.copied))
         return 0;
     if (s->far.copied.number)
-        return mirror_fail("the destination is a copy as of %s, but the source no longer has that snapshot. If the source is the state "
-                           "to keep, overwrite the copy with tercet mirror verify --repair %s",
-                           format_time(s->far.copied.made, time), name);
+        return mirror_fail("the destination is a copy as of %s, but the source no longer has that snapshot. Compare them with tercet "
+                           "mirror verify %s, and if the source is the state to keep, use tercet mirror verify --repair %s",
+                           format_time(s->far.copied.made, time), name, name);
     if (s->far.empty)
         return mirror_fail("there is no copy yet; make one with tercet mirror run %s", name);
-    return mirror_fail("the destination holds files that are not a known copy of this source. If the source is the state to keep, "
-                       "overwrite them with tercet mirror verify --repair %s", name);
+    return mirror_fail("the destination holds files that are not a known copy of this source. Compare them with tercet mirror verify %s, "
+                       "and if the source is the state to keep, use tercet mirror verify --repair %s", name, name);
 }
 
 static int send_new_snapshot(struct sender *s)
@@ -250,23 +322,56 @@ static int send_new_snapshot(struct sender *s)
     return source_take(&s->source, NULL, &target) < 0 ? -1 : transfer_to(s, target, transfer_diff);
 }
 
+/* Turns the recorded message into a note, because the run has a way to continue. */
+static void recover_by(const char *remedy, void (*note)(const char *text))
+{
+    char *text = tc_asprintf("%s; %s", mirror_error(), remedy);
+
+    note(text);
+    free(text);
+    mirror_error_clear();
+}
+
+/* A run that fails a second time is abandoned, because the cause may be in its snapshot. A lost connection is no such cause. */
+static int resume_or_abandon(struct sender *s, void (*note)(const char *text))
+{
+    if (transfer_to(s, s->far.pending, transfer_resumed) == 0)
+        return 0;
+    if (s->channel.lost)
+        return -1;
+    recover_by("abandoning the interrupted run", note);
+    s->resumed = false;
+    return sender_reconnect(s);
+}
+
+/* The tree becomes the old snapshot again, so that patches fit. */
+static int repair_base(struct sender *s, void (*note)(const char *text))
+{
+    recover_by("comparing the whole copy to repair it", note);
+    return mirror_compare(s, &(struct verification){.quick = true, .repair = true});
+}
+
+static int make_up_loss(struct sender *s, void (*note)(const char *text))
+{
+    (void)mirror_fail("the destination's %s", cli_printable(s->loss));
+    if (!s->far.empty)
+        return repair_base(s, note);
+    recover_by("copying everything again", note);
+    s->far.copied = (struct frame_snapshot){0};
+    s->repaired = true;
+    return 0;
+}
+
 int mirror_run(struct sender *s, bool restart, void (*note)(const char *text))
 {
-    struct verification repair = {.quick = true, .repair = true};
     int r;
 
-    if (!restart && source_has(&s->source, s->far.pending) && transfer_to(s, s->far.pending, transfer_resumed) < 0)
+    if (!restart && source_has(&s->source, s->far.pending) && resume_or_abandon(s, note) < 0)
         return -1;
-    if ((s->stuck || !s->far.empty) && require_base(s) < 0)
+    if (((s->stuck || !s->far.empty) && require_base(s) < 0) || (s->loss && make_up_loss(s, note) < 0))
         return -1;
     r = send_new_snapshot(s);
-    if (r > 0 && source_has(&s->source, s->far.copied)) { /* The tree becomes the old snapshot again, so that patches fit. */
-        char *text = tc_asprintf("%s; comparing the whole copy to repair it", mirror_error());
-
-        note(text);
-        free(text);
-        mirror_error_clear();
-        r = mirror_verify(s, &repair) < 0 ? -1 : send_new_snapshot(s);
-    }
-    return r == 0 ? 0 : -1;
+    if (r > 0 && source_has(&s->source, s->far.copied))
+        r = repair_base(s, note) < 0 ? -1 : send_new_snapshot(s);
+    return r == 0 ? skipped_report(&s->skipped, note, NOTES_MAX) : -1;
 }

@@ -192,6 +192,7 @@ static int spawn(struct sender *s, const char *program, const char *const *argv)
     s->channel.out = fdopen(down[1], "w");
     s->channel.in = fdopen(up[0], "r");
     ASSERT(s->channel.out && s->channel.in);
+    (void)setvbuf(s->channel.in, NULL, _IONBF, 0);
     return 0;
 }
 
@@ -249,10 +250,19 @@ static void *ping(void *arg)
     return NULL;
 }
 
+int sender_receive_skipped(struct sender *s)
+{
+    plan_fini(&s->skipped);
+    if (!s->far.can_skip || channel_receive_plan(&s->channel, s->far.without, &s->skipped) == 0)
+        return 0;
+    plan_fini(&s->skipped);
+    return -1;
+}
+
 static int greet(struct sender *s, enum hello_action action, uint32_t without)
 {
     struct frame_hello hello = {.protocol = MIRROR_PROTOCOL, .mirror = wire_str_of(s->source.mirror->name), .action = action,
-                                .without = without};
+                                .without = without, .can_skip = true};
     struct tercet_cluster cluster;
     union frame frame;
     struct stat st;
@@ -275,7 +285,10 @@ static int greet(struct sender *s, enum hello_action action, uint32_t without)
         return channel_unexpected(&s->channel, type);
     s->far = frame.welcome;
     s->stuck = s->far.stuck.n ? tc_asprintf("%.*s", (int)s->far.stuck.n, s->far.stuck.p) : NULL;
-    s->far.stuck = (struct wire_str){0};
+    s->loss = s->far.loss.n ? tc_asprintf("%.*s", (int)s->far.loss.n, s->far.loss.p) : NULL;
+    s->far.stuck = s->far.loss = (struct wire_str){0};
+    if (sender_receive_skipped(s) < 0)
+        return -1;
     s->pinging = true;
     if (pthread_create(&s->pinger, NULL, ping, s) == 0)
         return 0;
@@ -312,7 +325,7 @@ int sender_open(struct sender *s, const struct mirror *m, enum hello_action acti
     return greet(s, action, without) < 0 || list_snapshots(&s->source) < 0 ? -1 : sender_tidy(s);
 }
 
-void sender_close(struct sender *s)
+static void disconnect(struct sender *s)
 {
     if (s->channel.in) /* A receiver that is still sending fails, and releases a ping that it has blocked. */
         (void)fclose(TAKE(s->channel.in));
@@ -326,6 +339,21 @@ void sender_close(struct sender *s)
     channel_close(&s->channel);
     if (s->child > 0)
         (void)waitpid(s->child, NULL, 0);
-    source_close(&s->source);
+    s->child = 0;
     free(TAKE(s->stuck));
+    free(TAKE(s->loss));
+    plan_fini(&s->skipped);
+}
+
+int sender_reconnect(struct sender *s)
+{
+    disconnect(s);
+    s->channel = (struct channel){.name = s->channel.name, .rate = s->channel.rate, .sent = s->channel.sent};
+    return greet(s, HELLO_USE, 0);
+}
+
+void sender_close(struct sender *s)
+{
+    disconnect(s);
+    source_close(&s->source);
 }

@@ -40,6 +40,8 @@ struct sender {
     pid_t child;
     struct frame_welcome far; /* kept up to date */
     char *stuck;              /* see frame_welcome; NULL if it is not */
+    char *loss;               /* see frame_welcome; NULL if there is none */
+    struct plan skipped;      /* the files that the copy lacks (skipped.h) */
     pthread_t pinger;
     pthread_mutex_t mutex;
     pthread_cond_t closing;
@@ -47,11 +49,16 @@ struct sender {
 
     uint64_t changes, data_bytes; /* that were sent */
     bool walked, resumed, repaired;
+    char displaced[64]; /* the directory in DEST with the files that a repair has taken out of the tree, or empty */
 };
 
 /* @without counts only if @action is not HELLO_USE. Call sender_close() in any case. */
 TC_MUST_CHECK int sender_open(struct sender *s, const struct mirror *m, enum hello_action action, uint32_t without);
 void sender_close(struct sender *s);
+/* Starts another receiver, because the first one exits after an error. */
+TC_MUST_CHECK int sender_reconnect(struct sender *s);
+/* Receives the list that follows WELCOME and DONE. */
+TC_MUST_CHECK int sender_receive_skipped(struct sender *s);
 /* Deletes the snapshots that are no longer needed, so that the oldest one tells the lag (PROTOCOL 18.4). */
 TC_MUST_CHECK int sender_tidy(struct sender *s);
 
@@ -71,10 +78,13 @@ TC_MUST_CHECK int overlap_check(const struct mirror *m);
 
 /* ---- send.c ---- */
 
-/* Brings the destination up to date. With @restart, an interrupted run is abandoned instead of resumed. */
+/*
+ * Brings the destination up to date, and fails if the copy then lacks any file. With @restart, an interrupted run is abandoned instead of
+ * resumed.
+ */
 TC_MUST_CHECK int mirror_run(struct sender *s, bool restart, void (*note)(const char *text));
-/* Sends a plan that has no patches, and its data from the snapshot @target, which is open as @top. */
-TC_MUST_CHECK int send_repair(struct sender *s, struct plan *plan, struct frame_snapshot target, int top);
+/* Sends a plan that has no patches, and its data from the snapshot @target, which is open as @top. See frame_begin for @preserve. */
+TC_MUST_CHECK int send_repair(struct sender *s, struct plan *plan, struct frame_snapshot target, int top, bool preserve);
 /* Explains why the destination's tree cannot be the base of a run, and returns -1. Returns 0 if it can. */
 TC_MUST_CHECK int require_base(const struct sender *s);
 
@@ -85,6 +95,10 @@ struct verification {
     void (*report)(void *arg, const char *path, const char *difference); /* may be NULL */
     void *arg;
     uint64_t entries, differences;
+    uint64_t unreadable; /* the differences that are files which cannot be read at the source */
+    uint64_t as_of;      /* the time of the snapshot that was compared */
 };
-/* Returns 0 if the comparison, and any repair, was carried out. */
+/* Returns 0 if the comparison, and any repair, was carried out. The copy may still lack files after that. */
+TC_MUST_CHECK int mirror_compare(struct sender *s, struct verification *v);
+/* The same, but it fails if a repair has left any difference. */
 TC_MUST_CHECK int mirror_verify(struct sender *s, struct verification *v);

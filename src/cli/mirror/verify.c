@@ -6,9 +6,11 @@
 #include <uthash.h>
 
 #include "cli/mirror/sender.h"
+#include "cli/mirror/skipped.h"
 #include "cli/mirror/verify_scan.h"
 #include "cli/progress.h"
 #include "common/config/cli.h"
+#include "common/wire/schema.h"
 
 /* The first entry of a file with several links. */
 struct linked {
@@ -29,6 +31,8 @@ struct comparison {
     struct plan plan;
     uint32_t *dirs, depth; /* the items of the directories that lead to the current entry */
     struct linked *links;
+    struct retries retries;
+    uint64_t entries_there, dropped; /* of the destination: all its entries, and those that a repair deletes or replaces */
 };
 
 /* ---- the two streams ---- */
@@ -53,6 +57,7 @@ static int next_theirs(struct comparison *c)
         c->next = 0;
     }
     c->theirs = c->next < batch->records.n ? &batch->records.items[c->next++] : NULL;
+    c->entries_there += c->theirs && c->theirs->depth > 0;
     return c->theirs && (c->theirs->name.n == 0 || c->theirs->name.n > NAME_MAX) ? channel_unexpected(&c->s->channel, FRAME_RECORDS) : 0;
 }
 
@@ -141,8 +146,14 @@ static bool same_digest(struct wire_bin a, struct wire_bin b)
     return a.n == b.n && (a.n == 0 || memcmp(a.p, b.p, a.n) == 0);
 }
 
-/* These two return NULL if there is no such difference. This one needs a new file. */
-static const char *data_difference(const struct comparison *c)
+/* Neither the size nor the time need show that the content is outdated. */
+static bool was_skipped(const struct comparison *c)
+{
+    return retries_of_inode(&c->retries, ino_count(c->ours.ino)) & (SKIP_DATA | SKIP_SUPERSEDED);
+}
+
+/* These two return NULL if there is no such difference. This one needs a new file. @unreadable refers to the source's content. */
+static const char *data_difference(const struct comparison *c, bool unreadable)
 {
     const struct frame_record *a = &c->ours.record, *b = c->theirs;
 
@@ -152,9 +163,11 @@ static const char *data_difference(const struct comparison *c)
         return "size differs";
     if (b->unreadable)
         return "cannot be read";
-    if (a->rdev != b->rdev || !same_digest(a->content, b->content))
+    if (was_skipped(c))
+        return "was not updated by the last run";
+    if (a->rdev != b->rdev || (!unreadable && !same_digest(a->content, b->content)))
         return "content differs";
-    if (c->v->quick && S_ISREG(a->mode) && (a->seconds != b->seconds || a->nanoseconds != b->nanoseconds))
+    if ((c->v->quick || unreadable) && S_ISREG(a->mode) && (a->seconds != b->seconds || a->nanoseconds != b->nanoseconds))
         return "modification time differs";
     return NULL;
 }
@@ -165,6 +178,8 @@ static const char *attribute_difference(const struct frame_record *a, const stru
         return "owner differs";
     if (a->mode != b->mode)
         return "mode differs";
+    if (a->unreadable)
+        return "has too many extended attributes to list";
     if (!same_digest(a->xattrs, b->xattrs))
         return "ACL or extended attributes differ";
     return a->seconds != b->seconds || a->nanoseconds != b->nanoseconds ? "modification time differs" : NULL;
@@ -175,8 +190,9 @@ static int compare_pair(struct comparison *c)
     const struct frame_record *a = &c->ours.record;
     const struct linked *first = first_link(c);
     const char *data, *attribute = attribute_difference(a, c->theirs);
+    bool unreadable = !c->v->quick && a->size == c->theirs->size && !was_skipped(c) && scan_content(c->scan, &c->ours) < 0;
 
-    if (!c->v->quick && a->size == c->theirs->size && scan_content(c->scan, &c->ours) < 0) {
+    if (unreadable && !error_is_unreadable(errno)) {
         const char *cause = strerror(errno);
         char *path = path_of(c, a);
 
@@ -184,9 +200,11 @@ static int compare_pair(struct comparison *c)
         free(path);
         return -1;
     }
-    data = S_ISDIR(a->mode) ? NULL : data_difference(c);
-    if (data || attribute)
-        report(c, a, data ? data : attribute);
+    data = S_ISDIR(a->mode) ? NULL : data_difference(c, unreadable);
+    if (data || attribute || unreadable) /* A repair leaves the copy of an unreadable file alone, because it may be the only good one. */
+        report(c, a, data ? data : unreadable ? "cannot be read at the source" : attribute);
+    c->v->unreadable += unreadable && !data;
+    c->dropped += data != NULL;
     if (c->v->repair && (data || (first && item_is_created(&c->plan.items[first->index])))) {
         (void)add(c, c->theirs, true, false);
         (void)add_ours(c, false);
@@ -205,6 +223,7 @@ static int skip_theirs(struct comparison *c)
     if (c->v->repair)
         (void)add(c, c->theirs, true, false);
     do {
+        c->dropped++;
         if (next_theirs(c) < 0)
             return -1;
     } while (c->theirs && c->theirs->depth > depth);
@@ -260,25 +279,53 @@ static int compare(struct comparison *c, int top)
     return r;
 }
 
-int mirror_verify(struct sender *s, struct verification *v)
+/* Without a base, the copy may be newer or more complete than the source, so nothing in it is deleted. Release 0.2.0 cannot do that. */
+static int repair(struct comparison *c, struct frame_snapshot target, int top, bool has_base)
+{
+    struct sender *s = c->s;
+
+    if (!has_base && !s->far.can_skip && c->dropped > c->entries_there / 2)
+        return mirror_fail("the repair would delete or replace %llu of the %llu files and directories at the destination; upgrade tercet "
+                           "there so that it preserves them, or empty its tree yourself", (unsigned long long)c->dropped,
+                           (unsigned long long)c->entries_there);
+    if (send_repair(s, &c->plan, target, top, !has_base) < 0)
+        return -1;
+    s->repaired = c->v->differences > 0;
+    return 0;
+}
+
+int mirror_compare(struct sender *s, struct verification *v)
 {
     struct comparison c = {.s = s, .v = v};
     struct frame_snapshot target = s->far.copied;
     bool has_base = !s->stuck && source_has(&s->source, target);
     int top, r;
 
-    if (!has_base && (v->repair ? source_take(&s->source, NULL, &target) : require_base(s)) < 0)
+    if (!has_base && (!v->repair && (s->stuck || s->far.empty) ? require_base(s) : source_take(&s->source, NULL, &target)) < 0)
         return -1;
+    v->as_of = target.made;
     top = source_enter(&s->source, target);
-    if (top < 0)
-        return -1;
-    plan_init(&c.plan);
-    r = compare(&c, top);
-    if (r == 0 && v->repair && (v->differences || !has_base || s->far.pending.number)) {
-        r = send_repair(s, &c.plan, target, top);
-        s->repaired = r == 0 && v->differences;
+    r = top < 0 ? -1 : has_base ? retries_load(&s->skipped, top, &c.retries) : 0;
+    if (r < 0 && top >= 0 && !v->quick) { /* Comparing the content does not depend on the list. */
+        mirror_error_clear();
+        r = 0;
     }
+    plan_init(&c.plan);
+    r = r < 0 ? -1 : compare(&c, top);
+    if (r == 0 && v->repair && (v->differences || !has_base || s->far.pending.number || s->loss || skipped_count(&s->skipped)))
+        r = repair(&c, target, top, has_base);
+    free(c.retries.entries);
     plan_fini(&c.plan);
     close_fd(&top);
-    return r;
+    return !has_base && !v->repair && sender_tidy(s) < 0 ? -1 : r;
+}
+
+int mirror_verify(struct sender *s, struct verification *v)
+{
+    if (mirror_compare(s, v) < 0 || (v->repair && skipped_report(&s->skipped, NULL, 0) < 0))
+        return -1;
+    if (v->repair && v->unreadable)
+        return mirror_fail("%llu file%s cannot be read at the source and could not be compared; see tercet status",
+                           (unsigned long long)v->unreadable, plural(v->unreadable));
+    return 0;
 }

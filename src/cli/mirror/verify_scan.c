@@ -170,8 +170,9 @@ static int digest_xattrs(struct scan *s, struct frame_record *r)
 
     (void)snprintf(path, sizeof(path), "/proc/self/fd/%d/%s", s->dir, s->name);
     n = llistxattr(path, s->names, sizeof(s->names));
+    r->unreadable = n < 0 && errno == E2BIG && s->is_source;
     if (n < 0)
-        return errno == EOPNOTSUPP ? 0 : -1;
+        return errno == EOPNOTSUPP || r->unreadable ? 0 : -1;
     memset(s->xattrs, 0, sizeof(s->xattrs));
     for (const char *name = s->names; name < s->names + n; name += strlen(name) + 1) {
         size_t size = strlen(name) + 1;
@@ -235,6 +236,7 @@ static int describe(struct scan *s, struct scan_entry *ret)
                    .size = S_ISREG(st.st_mode) ? (uint64_t)st.st_size : 0, .rdev = st.st_rdev, .seconds = st.st_mtim.tv_sec,
                    .nanoseconds = (uint32_t)st.st_mtim.tv_nsec},
         .path_hash = s->path_hash,
+        .ino = st.st_ino,
         .has_links = !S_ISDIR(st.st_mode) && st.st_nlink > 1};
     ret->record.link = ret->has_links ? first_link_of(s) : 0;
     if (digest_xattrs(s, &ret->record) < 0 || (S_ISLNK(st.st_mode) && digest_target(s, &ret->record) < 0))

@@ -9,12 +9,12 @@
 
 struct scan_entry {
     struct frame_record record; /* valid until the next call of scan_next() */
-    uint64_t path_hash;
+    uint64_t path_hash, ino;
     bool has_links;
 };
 
 struct scan;
-/* With @is_source, the scan fails where a snapshot omits a directory. */
+/* With @is_source, the scan fails where a snapshot omits a directory, and an entry is unreadable if it has too many attributes to list. */
 struct scan *scan_new(int top, uint32_t without, bool is_source);
 void scan_free(struct scan *s);
 /* Returns 1, 0 at the end, or -1. The first entry is the top, and each directory is followed by its content, sorted by name. */
