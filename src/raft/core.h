@@ -40,6 +40,9 @@ struct raft_progress {
     uint64_t id;
     enum raft_peer_state state;
     uint64_t next, match;
+    uint64_t match_at;    /* when match last rose */
+    uint64_t lost_match;  /* what it had acknowledged before it was rolled back, or 0 */
+    uint64_t lost_at;     /* answers to messages sent before this time are from before the rollback */
     uint64_t incarnation; /* from its newest message; valid if heard_at */
     uint64_t heard_at;
     uint64_t echo;        /* newest sent_at it answered */
@@ -190,6 +193,7 @@ struct raft_progress *progress_find(struct raft *r, uint64_t id);
 /* Does what this peer says count as a voter's? */
 bool progress_counts(const struct raft *r, const struct raft_progress *p);
 void progress_probe(struct raft *r, struct raft_progress *p, uint64_t next);
+void progress_match(struct raft *r, struct raft_progress *p, uint64_t match);
 bool progress_heard(struct raft *r, struct raft_progress *p, const struct raft_msg *m,
                     uint64_t sent_at);
 void leader_commit(struct raft *r);
@@ -205,6 +209,8 @@ uint64_t kth_largest(uint64_t *v, uint32_t n, uint32_t k);
 /* membership.c */
 int leader_change(struct raft *r, const struct raft_event *ev);
 void leader_mend_members(struct raft *r);
+/* Whether the voters that answer and have not been rolled back are a majority. */
+bool leader_has_intact_quorum(struct raft *r);
 /* The configuration without this leader is committed: it goes. */
 void leader_leave(struct raft *r);
 

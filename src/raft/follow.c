@@ -96,6 +96,19 @@ static bool append_parts(const struct raft *r, const struct raft_msg *m)
     return false;
 }
 
+/*
+ * This member has forgotten acknowledgements, and perhaps votes, so its vote could elect a leader that lacks committed entries. It keeps
+ * its log, but continues as a new incarnation. The leader's time is mixed in because a restored memory image repeats its random numbers.
+ */
+static void follower_rolled_back(struct raft *r, const struct raft_msg *m)
+{
+    if (!m->append.rolled_back || m->append.incarnation != r->incarnation || !raft_rule(r, RAFT_RULE_ROLLED_BACK))
+        return;
+    r->rng ^= m->append.sent_at;
+    r->incarnation = 1 + raft_random(r, UINT64_MAX);
+    raft_state_changed(r);
+}
+
 void on_append(struct raft *r, const struct raft_msg *m)
 {
     uint64_t prev = m->append.prev_index;
@@ -107,6 +120,7 @@ void on_append(struct raft *r, const struct raft_msg *m)
     if (r->role == RAFT_LEADER || !append_makes_sense(m))
         return;
     follower_heard(r, m, m->append.sent_at);
+    follower_rolled_back(r, m);
     if (r->snap.installing) {
         follower_ack(r, true); /* the log is about to be replaced */
         return;

@@ -113,6 +113,16 @@ static int quorum_check(struct raft *r, const struct raft_config *c)
     return live < config_voters(c) / 2 + 1 ? -TC_E_NO_QUORUM : 0;
 }
 
+bool leader_has_intact_quorum(struct raft *r)
+{
+    const struct raft_config *c = raft_config_now(r);
+    uint32_t intact = 0;
+
+    for (const struct raft_member *m = c->members; m < c->members + c->n; m++)
+        intact += m->role == RAFT_VOTER && member_answers(r, m) && progress_find(r, m->id)->lost_match == 0;
+    return intact >= config_quorum(r);
+}
+
 int leader_change(struct raft *r, const struct raft_event *ev)
 {
     struct raft_config c = *raft_config_now(r);

@@ -365,6 +365,7 @@ static void update_fill(struct raft *r, struct raft_update *up)
     up->state_seq = r->state_seq;
     up->term = r->term;
     up->vote = r->vote;
+    up->incarnation = r->incarnation;
     if (r->saved < log_last(r)) {
         up->save_first = r->saved + 1;
         up->save_last = log_last(r);

@@ -21,7 +21,8 @@
  * cluster and a fresh random number for one that lost its disk, its log or its term and vote. It
  * votes, and its acknowledgements count, only where the configuration names its incarnation: so a
  * member that forgot what it promised is no voter until the leader has committed it as a learner,
- * filled it, and promoted it. The leader does these three by itself.
+ * filled it, and promoted it. The leader does these three by itself. A member that was started from
+ * an old copy of its disk takes a new incarnation when the leader tells it so.
  *
  * The log behind the base (what compaction dropped) is in memory; raft_log_bytes() says how much,
  * and the driver bounds it by checkpoints and compaction. When it does not come to that, a leader
@@ -112,6 +113,8 @@ struct raft_msg {
             uint64_t sent_at; /* leader's clock; the answer echoes it: leases run from it */
             const struct raft_entry *entries;
             uint32_t n;
+            bool rolled_back;     /* the receiver has lost entries that it acknowledged ... */
+            uint64_t incarnation; /* ... in this incarnation */
         } append;
         struct {
             uint64_t match;   /* durable here and known to be as in the leader's log */
@@ -189,7 +192,7 @@ struct raft_event {
 /* -- updates -------------------------------------------------------------------------------- */
 
 enum { /* what changed; the driver obeys in this order */
-    RAFT_SAVE_STATE = 1u << 0,   /* term, vote: durable; answered by RAFT_EV_STATE_SAVED */
+    RAFT_SAVE_STATE = 1u << 0,   /* term, vote, incarnation: durable; answered by RAFT_EV_STATE_SAVED */
     RAFT_SAVE_ENTRIES = 1u << 1, /* save_first..save_last; answered by RAFT_EV_PERSISTED */
     RAFT_SEND = 1u << 2,         /* msgs */
     RAFT_APPLY = 1u << 3,        /* apply up to apply_to; answered by RAFT_EV_APPLIED */
@@ -218,6 +221,7 @@ struct raft_read {
 struct raft_update {
     uint32_t flags;
     uint64_t state_seq, term, vote;             /* SAVE_STATE */
+    uint64_t incarnation;                       /* SAVE_STATE */
     uint64_t save_seq, save_first, save_last;   /* SAVE_ENTRIES: read with raft_entry_at() */
     const struct raft_msg *msgs;                /* SEND */
     uint32_t n_msgs;
@@ -256,6 +260,7 @@ enum raft_rule {
     RAFT_RULE_STOOD_STILL = 1u << 19,  /* whose loop stood still waits again before it judges others */
     RAFT_RULE_TRANSFER_ENDS = 1u << 20, /* a transfer that fails ends with the leader stepping down */
     RAFT_RULE_SNAPSHOT_SUM = 1u << 21,  /* the driver's: a snapshot's checksum is looked at */
+    RAFT_RULE_ROLLED_BACK = 1u << 22,   /* a member that was rolled back does not vote until it has caught up */
 };
 
 struct raft_cfg {

@@ -67,6 +67,16 @@ void progress_probe(struct raft *r, struct raft_progress *p, uint64_t next)
     p->snap_wanted = false;
 }
 
+void progress_match(struct raft *r, struct raft_progress *p, uint64_t match)
+{
+    if (match <= p->match)
+        return;
+    p->match = match;
+    p->match_at = r->now;
+    if (match >= p->lost_match)
+        p->lost_match = 0;
+}
+
 static void progress_init(struct raft *r, struct raft_progress *p, uint64_t id)
 {
     memset(p, 0, sizeof *p);
@@ -214,12 +224,24 @@ bool raft_lease_valid(const struct raft *r, uint64_t now)
 
 /* -- sending -------------------------------------------------------------------------------- */
 
+/* A follower that was rolled back is asked to give up its vote, unless the others could then not commit its promotion. */
+static struct raft_msg *append_new(struct raft *r, const struct raft_progress *p)
+{
+    struct raft_msg *m = raft_send(r, p->id, RAFT_MSG_APPEND);
+
+    m->append.sent_at = r->now;
+    if (p->lost_match != 0 && leader_has_intact_quorum(r)) {
+        m->append.rolled_back = true;
+        m->append.incarnation = p->incarnation;
+    }
+    return m;
+}
+
 static void append_fill(struct raft *r, struct raft_progress *p, struct raft_msg *m)
 {
     m->append.prev_index = p->next - 1;
     m->append.prev_term = raft_term_at(r, p->next - 1);
     m->append.commit = r->commit;
-    m->append.sent_at = r->now;
 }
 
 /* One append with what fits; false if there is nothing to send or no leave to. */
@@ -249,7 +271,7 @@ static bool append_send(struct raft *r, struct raft_progress *p)
             break;
         bytes += len;
     }
-    m = raft_send(r, p->id, RAFT_MSG_APPEND);
+    m = append_new(r, p);
     append_fill(r, p, m);
     m->append.entries = raft_entry_at(r, p->next);
     m->append.n = n;
@@ -274,8 +296,7 @@ static void heartbeat_send(struct raft *r, struct raft_progress *p)
         if (append_send(r, p))
             return;
     }
-    m = raft_send(r, p->id, RAFT_MSG_APPEND);
-    m->append.sent_at = r->now;
+    m = append_new(r, p);
     if (p->state != RAFT_PEER_SNAPSHOT)
         append_fill(r, p, m);
 }
@@ -328,11 +349,13 @@ static void window_free(struct raft_progress *p)
 bool progress_heard(struct raft *r, struct raft_progress *p, const struct raft_msg *m,
                     uint64_t sent_at)
 {
+    if (sent_at < p->lost_at)
+        return false;
     if (p->heard_at != 0 && p->incarnation != m->incarnation) {
         /* Another disk answers in its name: nothing that the old one said holds. */
         if (sent_at < p->echo)
             return false;
-        p->match = 0;
+        p->match = p->lost_match = 0;
         p->echo = p->echo_at = 0;
         progress_probe(r, p, p->next);
     }
@@ -345,10 +368,25 @@ bool progress_heard(struct raft *r, struct raft_progress *p, const struct raft_m
     return true;
 }
 
+/*
+ * A rejection that points below the acknowledged position is normally a delayed one. But if it echoes a message that was sent after the
+ * acknowledgement had arrived, the follower no longer has those entries: it was started from an old copy of its disk (PROTOCOL 1.5).
+ */
+static bool shows_rollback(const struct raft_progress *p, const struct raft_msg *m)
+{
+    return m->append_res.hint_index < p->match && m->append_res.sent_at > p->match_at;
+}
+
 static void append_rejected(struct raft *r, struct raft_progress *p, const struct raft_msg *m)
 {
     uint64_t next;
 
+    if (shows_rollback(p, m)) {
+        p->lost_match = MAX(p->lost_match, p->match);
+        p->lost_at = MIN(m->append_res.sent_at, r->now);
+        p->match = 0;
+        progress_probe(r, p, m->append_res.prev_index + 1);
+    }
     if (m->append_res.prev_index <= p->match || p->state == RAFT_PEER_SNAPSHOT)
         return; /* an old one */
     if (p->state == RAFT_PEER_PROBE && m->append_res.prev_index != p->next - 1)
@@ -372,7 +410,7 @@ void on_append_res(struct raft *r, const struct raft_msg *m)
         return;
     }
     if (m->append_res.match > p->match) {
-        p->match = m->append_res.match;
+        progress_match(r, p, m->append_res.match);
         p->next = MAX(p->next, p->match + 1);
         window_free(p);
     }

@@ -101,7 +101,7 @@ void on_snapshot_res(struct raft *r, const struct raft_msg *m)
         return;
     if (m->snapshot_res.done) {
         if (m->snapshot_res.match <= log_last(r))
-            p->match = MAX(p->match, m->snapshot_res.match);
+            progress_match(r, p, m->snapshot_res.match);
         p->snap_refusals = 0;
         progress_probe(r, p, p->snap_index + 1);
         leader_commit(r);

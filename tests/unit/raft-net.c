@@ -16,7 +16,7 @@ struct net_event {
     struct raft_msg msg; /* DELIVER: owns its entries */
     struct raft_config config;
     uint8_t data[16];
-    uint64_t save_seq, a, b;
+    uint64_t save_seq, a, b, incarnation;
     size_t n;
     struct raft_event step; /* SNAP: given to the core as it is */
 };
@@ -268,6 +268,8 @@ static void send_msg(struct net *net, const struct raft_msg *m)
     uint32_t copies = 1;
 
     ASSERT(m->to >= 1 && m->to <= net->n);
+    if (m->type == RAFT_MSG_APPEND && m->append.rolled_back && !net->nodes[m->to - 1].rolled_back && net->rules_off == 0)
+        violate(net, "node %" PRIu64 " is told that it was rolled back", m->to);
     if (net->hold_type_from == ((uint64_t)m->type << 8 | m->from)) {
         net->held = *m;
         net->has_held = true;
@@ -393,6 +395,7 @@ static void obey(struct net *net, struct net_node *n, const struct raft_update *
         e->save_seq = up->state_seq;
         e->a = up->term;
         e->b = up->vote;
+        e->incarnation = up->incarnation;
         if (chance(net, net->crash_at_save))
             heap_push(net, event_new(net, EV_CRASH, n,
                                      net->now + net_random(net, e->at - net->now)));
@@ -547,6 +550,7 @@ static void run_event(struct net *net, struct net_event *e)
     case EV_STATE:
         n->term = e->a;
         n->vote = e->b;
+        n->incarnation = e->incarnation;
         step.type = RAFT_EV_STATE_SAVED;
         step.seq = e->save_seq;
         node_step(net, n, &step);
@@ -685,6 +689,21 @@ void net_wipe(struct net *net, uint32_t i)
     n->term = n->vote = n->base_index = n->base_term = n->fsm_index = n->fsm_hash = 0;
     n->base_config.n = 0;
     n->incarnation = net_random(net, UINT64_MAX - 1) + 1;
+}
+
+void net_roll_back(struct net *net, uint32_t i, uint64_t index)
+{
+    struct net_node *n = &net->nodes[i];
+    size_t keep = 0;
+
+    ASSERT(n->fsm_index <= index);
+    net_crash(net, i);
+    while (keep < n->n_recs && n->recs[keep].e.index <= index)
+        keep++;
+    recs_drop_back(n, keep);
+    n->term = keep ? n->recs[keep - 1].e.term : n->base_term;
+    n->vote = 0;
+    n->rolled_back = true;
 }
 
 struct net *net_free(struct net *net)

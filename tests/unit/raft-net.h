@@ -24,6 +24,7 @@ struct net_node {
     uint32_t life;     /* events of a former life are dropped */
     uint64_t paused_until;
     bool no_tick; /* scripts: it hears and answers, but never starts anything by itself */
+    bool rolled_back; /* by net_roll_back(), at any time */
     int64_t clock_offset;
     uint32_t clock_permille; /* rate, 1000 is true */
     uint64_t tick_at;
@@ -93,6 +94,8 @@ void net_run(struct net *net, uint64_t ms);
 void net_start(struct net *net, uint32_t i); /* after net_new, a crash or a wipe */
 void net_crash(struct net *net, uint32_t i);
 void net_wipe(struct net *net, uint32_t i); /* a crash that takes the disk; starts blank next time */
+/* A crash after which the disk is as it was when the log ended at @index. It must not have a checkpoint beyond that. */
+void net_roll_back(struct net *net, uint32_t i, uint64_t index);
 void net_pause(struct net *net, uint32_t i, uint64_t ms);
 void net_isolate(struct net *net, uint32_t i, bool cut); /* both ways, from all */
 void net_heal(struct net *net);

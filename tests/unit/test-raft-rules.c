@@ -9,11 +9,11 @@
 #include "common/base/error.h"
 #include "raft-net.h"
 
-static struct net *led(uint32_t n, uint64_t seed, uint64_t log_bytes_max)
+/* Starts the nodes, and lets the first one be elected. */
+static struct net *elect_first(struct net *net)
 {
-    struct net *net = net_new(n, seed, 0);
+    uint32_t n = net->n;
 
-    net->log_bytes_max = log_bytes_max;
     for (uint32_t i = 0; i < n; i++) {
         net_start(net, i);
         net->nodes[i].no_tick = i != 0;
@@ -27,6 +27,14 @@ static struct net *led(uint32_t n, uint64_t seed, uint64_t log_bytes_max)
     }
     net_run(net, 200);
     return net;
+}
+
+static struct net *led(uint32_t n, uint64_t seed, uint64_t log_bytes_max)
+{
+    struct net *net = net_new(n, seed, 0);
+
+    net->log_bytes_max = log_bytes_max;
+    return elect_first(net);
 }
 
 static void propose(struct net *net, unsigned n)
@@ -84,6 +92,106 @@ START_TEST(filled_before_it_votes)
     ck_assert_uint_eq(s.peers[2].member_role, RAFT_VOTER);
     ck_assert_uint_ge(s.peers[2].match, 1500);
     net_free(net);
+}
+END_TEST
+
+static void lose_and_delay(struct net *net)
+{
+    net->loss = 30;
+    net->twice = net->late = 100;
+    net->late_max = 400 * NS_PER_MS;
+    net->delay_spread = 5 * NS_PER_MS;
+}
+
+static void await_convergence(struct net *net)
+{
+    for (int k = 0; k < 400 && !net->violation[0] && !net_converged(net); k++)
+        net_run(net, 50);
+    ck_assert_msg(!net->violation[0], "%s", net->violation);
+    ck_assert(net_converged(net));
+}
+
+/* 1.5: a follower that was rolled back catches up under the same leader, from its log or from a snapshot, and then votes again. */
+START_TEST(rolled_back_catches_up)
+{
+    static const uint32_t sizes[] = {3, 5, 2};
+    struct net *net = led(sizes[_i % 3], 100 + (uint64_t)_i, 0);
+
+    lose_and_delay(net);
+    propose(net, 200);
+    await_convergence(net);
+    ck_assert_uint_eq(net->nodes[1].incarnation, 0); /* Late and duplicated rejections are not mistaken for a rollback. */
+    net_run(net, 500);
+    if (_i % 2)
+        net_compact(net, 0, 4);
+    net_roll_back(net, 1, 1 + net_random(net, 150));
+    net_start(net, 1);
+    await_convergence(net);
+    ck_assert_uint_eq(net->elections, 1);
+    ck_assert_int_eq(net->nodes[1].incarnation != 0, net->n > 2); /* With two servers, the leader cannot do without its vote. */
+    net_free(net);
+}
+END_TEST
+
+/*
+ * Of five servers, only the first three hold some committed entries. The second is rolled back, and at a random moment after the leader
+ * has told it so, the first and the third fail. Returns whether the others elect a leader that lacks those entries.
+ */
+static bool rollback_loses_entries(uint64_t seed, uint32_t rules_off)
+{
+    struct net *net = elect_first(net_new(5, seed, rules_off));
+    struct raft_status s;
+    bool lost;
+
+    net_crash(net, 3);
+    net_crash(net, 4);
+    for (int k = 0; k < 700; k++) {
+        ck_assert_int_eq(net_propose(net, 0, "an entry so long that each message carries only one"), 0);
+        net_run(net, 1);
+    }
+    net_run(net, 300);
+    net->delay_min = 40 * NS_PER_MS; /* Catching up takes a while. */
+    net_start(net, 3);
+    net_run(net, 100);
+    net_roll_back(net, 1, 2);
+    net_start(net, 1);
+    do {
+        net_run(net, 1);
+        net_status(net, 1, &s);
+    } while (s.persisted <= 2 && net_leader(net) == 0);
+    ck_assert_int_eq(net_leader(net), 0);
+    lose_and_delay(net);
+    net_run(net, net_random(net, 200));
+    if (seed % 2) {
+        net_crash(net, 1);
+        net_start(net, 1);
+    }
+    net_crash(net, 0);
+    net_crash(net, 2);
+    net_start(net, 4);
+    net_run(net, 2000);
+    lost = net->violation[0];
+    if (!lost) {
+        net->loss = net->twice = net->late = 0;
+        net->delay_spread = 0;
+        net_start(net, 0);
+        net_start(net, 2);
+        await_convergence(net);
+    }
+    net_free(net);
+    return lost;
+}
+
+/* 1.5: until it has caught up, its vote elects nobody. */
+START_TEST(rolled_back_does_not_vote)
+{
+    unsigned lost_without_rule = 0;
+
+    for (uint64_t seed = 1; seed <= 6; seed++) {
+        ck_assert_msg(!rollback_loses_entries(seed, 0), "seed %u", (unsigned)seed);
+        lost_without_rule += rollback_loses_entries(seed, RAFT_RULE_ROLLED_BACK);
+    }
+    ck_assert_uint_gt(lost_without_rule, 0);
 }
 END_TEST
 
@@ -236,6 +344,8 @@ int main(void)
     tcase_set_timeout(tc, 60);
     tcase_add_test(tc, timeout_now_elsewhere);
     tcase_add_test(tc, filled_before_it_votes);
+    tcase_add_loop_test(tc, rolled_back_catches_up, 0, 24);
+    tcase_add_test(tc, rolled_back_does_not_vote);
     tcase_add_test(tc, counts_from_append);
     tcase_add_test(tc, promoted_when_nearly_caught_up);
     tcase_add_test(tc, left_out_may_lead);

@@ -84,6 +84,8 @@ static struct buf *pack_append(const struct raft_msg *m, struct raft_wire *w)
     w->commit = m->append.commit;
     w->sent_at = m->append.sent_at;
     w->n = m->append.n;
+    w->rolled_back = m->append.rolled_back;
+    w->rolled_back_incarnation = m->append.incarnation;
     return m->append.n > 0 ? entries_pack(m->append.entries, m->append.n) : NULL;
 }
 
@@ -193,6 +195,8 @@ static int unpack_append(const struct raft_wire *w, const struct buf *payload,
     m->append.sent_at = w->sent_at;
     m->append.entries = scratch->entries;
     m->append.n = w->n;
+    m->append.rolled_back = w->rolled_back;
+    m->append.incarnation = w->rolled_back_incarnation;
     return err;
 }
 

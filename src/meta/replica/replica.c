@@ -75,8 +75,10 @@ static void replica_role(struct replica *r)
 
 static void obey(struct replica *r, const struct raft_update *up)
 {
-    if (up->flags & RAFT_SAVE_STATE)
+    if (up->flags & RAFT_SAVE_STATE) {
+        r->state.incarnation = up->incarnation;
         replica_save_state(r, up->state_seq, up->term, up->vote);
+    }
     if (up->flags & RAFT_SAVE_ENTRIES)
         replica_save_entries(r, up->save_seq, up->save_first, up->save_last);
     for (uint32_t i = 0; i < up->n_msgs; i++)
@@ -213,6 +215,7 @@ bool replica_recv(struct replica *r, const struct wire_header *h, struct slice b
     struct raft_msg m;
     struct raft_event ev = {.type = RAFT_EV_RECV, .recv = &m};
     struct replica_peer_link *l;
+    uint64_t incarnation;
 
     if (!r->started || r->closing || r->failed || r->format.busy)
         return false;
@@ -235,7 +238,11 @@ bool replica_recv(struct replica *r, const struct wire_header *h, struct slice b
     l->heard_at = env_now(r->env);
     replica_clock_heard(r, l, &m);
     l->full = r->scratch.full;
+    incarnation = r->state.incarnation;
     replica_step(r, &ev);
+    if (m.type == RAFT_MSG_APPEND && m.append.rolled_back && r->state.incarnation != incarnation)
+        LOG_WARN("raft", "this server was started from an old copy of its data directory; it does not vote until it has caught up",
+                 "dir=%s", r->dir);
     if (raft_parted(r->core) && !r->parted)
         LOG_ERR("raft",
                 "ignoring a leader that lacks entries committed here; it belongs to metadata servers that were abandoned in a recovery",
