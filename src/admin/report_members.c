@@ -237,6 +237,46 @@ static void check_lag(struct report *r)
     }
 }
 
+static void check_link(struct report *r, const json_t *a, const json_t *b)
+{
+    bool forth = tolerance_link_is_down(a, b), back = tolerance_link_is_down(b, a);
+    const json_t *from = forth ? a : b, *to = forth ? b : a;
+    char *cure;
+
+    if (!forth && !back)
+        return;
+    cure = tc_asprintf("check the network and firewall %s %s %s %s; the servers need this link to elect a leader", forth && back ? "between"
+                       : "from", json_text(from, "endpoint", "?"), forth && back ? "and" : "to", json_text(to, "endpoint", "?"));
+    if (forth && back)
+        report_problem(r, SEVERITY_WARNING, cure, "metadata servers %" PRIu64 " and %" PRIu64 " cannot reach each other",
+                       json_u64(from, "id", 0), json_u64(to, "id", 0));
+    else
+        report_problem(r, SEVERITY_WARNING, cure, "metadata server %" PRIu64 " cannot reach metadata server %" PRIu64,
+                       json_u64(from, "id", 0), json_u64(to, "id", 0));
+    free(cure);
+}
+
+/* The links between servers that are running, according to the leader or, without one, to the servers themselves. */
+static void check_links(struct report *r)
+{
+    const json_t *members = json_object_get(r->leader, "members"), *running[TOOL_MEMBERS_MAX], *m;
+    size_t n = 0, i;
+
+    json_array_foreach(members, i, m)
+    {
+        if (tolerance_server_heard(r->leader, m) && n < ARRAY_SIZE(running))
+            running[n++] = m;
+    }
+    for (i = 0; i < r->s.n && !r->leader && n < ARRAY_SIZE(running); i++) {
+        if (json_is_true(json_object_get(r->s.docs[i], "formatted")) && json_by_id(group_of(r), report_member_id(r, (unsigned)i)))
+            running[n++] = r->s.docs[i];
+    }
+    for (i = 0; i < n; i++) {
+        for (size_t k = i + 1; k < n; k++)
+            check_link(r, running[i], running[k]);
+    }
+}
+
 /* Nobody leads, and some have nothing where others have the cluster: "1, 3"; false: there are none. */
 static bool blank_members(const struct report *r, char *text, size_t size)
 {
@@ -315,6 +355,7 @@ void report_members(struct report *r)
                        "no leader: %u of %u metadata servers respond, but they have not elected one", up, n);
     if (r->leader)
         check_lag(r);
+    check_links(r);
     check_alone(r, n);
     report_clocks(r);
 }

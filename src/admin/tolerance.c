@@ -32,6 +32,7 @@ struct daemon {
     uint64_t id;
     const char *fault; /* why it does not count towards a quorum, or NULL */
     const char *zone;
+    const json_t *item; /* of the leader's list */
     char machine[MACHINE_NAME_SIZE];
 };
 
@@ -50,11 +51,14 @@ struct topology {
         struct replicas current, next;
     } *sets;            /* NULL if the leader is of a release that does not list them */
     size_t n_sets;
+    uint64_t heard_within_ms;
+    bool ignore_links;
     uint32_t replaced; /* replaced nodes that placement groups still name; with sets, only whether a replica is missing */
 };
 
 struct outage {
     unsigned voters, voters_left;
+    bool divided;   /* a majority is left, but it has no leader and lacks the links to elect one */
     uint64_t pgs;   /* that would lack a quorum */
     bool estimated; /* their number is unknown, and may be zero */
 };
@@ -80,6 +84,17 @@ void tolerance_machine(const char *endpoint, char ret[MACHINE_NAME_SIZE])
 bool tolerance_server_heard(const json_t *leader, const json_t *member)
 {
     return json_u64(member, "silent_ms", 0) <= MAX(2 * json_u64(leader, "election_ms", 0), (uint64_t)SERVER_SILENT_MS);
+}
+
+/* Returns NULL if one of the two is of a release that does not test its links. */
+static const json_t *link_of(const json_t *from, const json_t *to)
+{
+    return json_object_get(from, "links") ? json_by_id(json_object_get(to, "links"), json_u64(from, "id", 0)) : NULL;
+}
+
+bool tolerance_link_is_down(const json_t *from, const json_t *to)
+{
+    return strcmp(json_text(link_of(from, to), "state", ""), "down") == 0;
 }
 
 static const char *server_fault(const json_t *leader, const json_t *member)
@@ -136,10 +151,11 @@ static const char *node_fault(const json_t *leader, const json_t *node)
     return json_u64(node, "behind", 0) ? catching_up : NULL;
 }
 
-static void add_daemon(struct topology *t, const json_t *item, struct daemon d, uint64_t heard_within_ms)
+static void add_daemon(struct topology *t, const json_t *item, struct daemon d)
 {
-    if (!d.fault && json_u64(item, "silent_ms", 0) > heard_within_ms)
+    if (!d.fault && json_u64(item, "silent_ms", 0) > t->heard_within_ms)
         d.fault = not_heard;
+    d.item = item;
     tolerance_machine(json_text(item, "endpoint", ""), d.machine);
     t->daemons[t->n_daemons++] = d;
 }
@@ -194,7 +210,7 @@ static void topology_init(struct topology *t, const json_t *leader, const struct
     size_t i;
 
     *t = (struct topology){.leader = leader, .n = (uint32_t)MIN(json_u64(leader, "n", 1), (uint64_t)PG_VOTERS_MAX),
-                           .quorum = (uint32_t)MAX(json_u64(leader, "w", 1), json_u64(leader, "r", 1))};
+                           .quorum = (uint32_t)MAX(json_u64(leader, "w", 1), json_u64(leader, "r", 1)), .heard_within_ms = heard_within_ms};
     t->daemons = tc_calloc(json_array_size(servers) + json_array_size(nodes) + 1, sizeof *t->daemons);
     json_array_foreach(servers, i, item)
     {
@@ -205,7 +221,7 @@ static void topology_init(struct topology *t, const json_t *leader, const struct
             d.fault = own_fault(leader, answers, d.id);
         if (!d.fault && !d.votes && !json_is_true(json_object_get(item, "standby")))
             d.fault = catching_up; /* it is being rebuilt, and will vote again by itself */
-        add_daemon(t, item, d, heard_within_ms);
+        add_daemon(t, item, d);
     }
     t->n_servers = t->n_daemons;
     json_array_foreach(nodes, i, item)
@@ -217,7 +233,7 @@ static void topology_init(struct topology *t, const json_t *leader, const struct
         if (strcmp(json_text(item, "state", ""), "replaced") == 0)
             t->replaced += d.votes;
         else
-            add_daemon(t, item, d, heard_within_ms);
+            add_daemon(t, item, d);
     }
     qsort(t->daemons + t->n_servers, t->n_daemons - t->n_servers, sizeof *t->daemons, by_id);
     if (json_object_get(leader, "replica_sets"))
@@ -235,6 +251,50 @@ static void topology_fini(struct topology *t)
 static bool counts(const struct daemon *d)
 {
     return !d->fault && !d->stopped;
+}
+
+static bool can_vote(const struct daemon *d)
+{
+    return d->votes && counts(d);
+}
+
+static bool receives(const struct topology *t, const struct daemon *to, const struct daemon *from)
+{
+    const json_t *link = t->ignore_links ? NULL : link_of(from->item, to->item);
+
+    return strcmp(json_text(link, "state", "up"), "up") == 0 && json_u64(link, "silent_ms", 0) <= t->heard_within_ms;
+}
+
+/*
+ * Whether the voters that are left have a leader, or are sure to elect one. Only a server whose log is as new as its voters' can win, and
+ * any of them may have the newest. So there must be a set in which every server forms a majority with those that it can exchange
+ * messages with. It is found by dropping the servers that fall short until none does.
+ */
+static bool will_have_leader(const struct topology *t, unsigned voters)
+{
+    bool *in = tc_calloc(t->n_servers + 1, sizeof *in), leader_is_left = false, dropped = true, any = false;
+
+    for (uint32_t i = 0; i < t->n_servers; i++) {
+        in[i] = can_vote(&t->daemons[i]);
+        leader_is_left = leader_is_left || (in[i] && t->daemons[i].id == json_u64(t->leader, "id", 0));
+    }
+    while (dropped && !leader_is_left) {
+        dropped = any = false;
+        for (uint32_t i = 0; i < t->n_servers; i++) {
+            const struct daemon *d = &t->daemons[i];
+            unsigned votes = 1;
+
+            for (uint32_t k = 0; k < t->n_servers; k++)
+                votes += k != i && in[k] && receives(t, d, &t->daemons[k]) && receives(t, &t->daemons[k], d);
+            if (in[i] && 2 * votes <= voters) {
+                in[i] = false;
+                dropped = true;
+            }
+            any = any || in[i];
+        }
+    }
+    free(in);
+    return leader_is_left || any;
 }
 
 static bool has_quorum(const struct topology *t, const struct replicas *set)
@@ -288,8 +348,9 @@ static struct outage outage_of(const struct topology *t)
 
     for (uint32_t i = 0; i < t->n_servers; i++) {
         o.voters += t->daemons[i].votes;
-        o.voters_left += t->daemons[i].votes && counts(&t->daemons[i]);
+        o.voters_left += can_vote(&t->daemons[i]);
     }
+    o.divided = 2 * o.voters_left > o.voters && !will_have_leader(t, o.voters);
     if (!t->sets && worst_loss(t) + t->quorum > t->n)
         o.pgs = json_u64(json_object_get(t->leader, "pgs"), "total", 0);
     for (size_t i = 0; t->sets && i < t->n_sets; i++) {
@@ -301,7 +362,7 @@ static struct outage outage_of(const struct topology *t)
 
 static bool stops_metadata(const struct outage *o)
 {
-    return 2 * o->voters_left <= o->voters;
+    return 2 * o->voters_left <= o->voters || o->divided;
 }
 
 /* ---- the verdict ---- */
@@ -319,6 +380,35 @@ TC_PRINTF(3, 4) static void append(char *text, size_t size, const char *fmt, ...
 static const char *kind_of(const struct daemon *d)
 {
     return d->storage ? "storage node" : "metadata server";
+}
+
+/* A link between two followers that is not known to work. */
+struct weak_link {
+    const struct daemon *from, *to;
+    bool down;
+};
+
+/* Prefers a link that is known to be down. With @left, it considers only the servers that are not marked as stopped. */
+static struct weak_link weakest_link(const struct topology *t, bool left)
+{
+    const struct daemon *end = t->daemons + t->n_servers;
+    struct weak_link weakest = {0};
+
+    for (const struct daemon *from = t->daemons; from < end; from++) {
+        for (const struct daemon *to = t->daemons; to < end && !weakest.down; to++) {
+            if (from->votes && to->votes && !from->fault && !to->fault && !(left && (from->stopped || to->stopped)) &&
+                !receives(t, to, from))
+                weakest = (struct weak_link){from, to, tolerance_link_is_down(from->item, to->item)};
+        }
+    }
+    return weakest;
+}
+
+static void describe_link(const struct weak_link *link, char *text, size_t size)
+{
+    if (link->from)
+        append(text, size, "metadata server %" PRIu64 " %s metadata server %" PRIu64, link->from->id,
+               link->down ? "cannot reach" : "has not yet confirmed that it can reach", link->to->id);
 }
 
 static const char *why_unavailable(const json_t *leader)
@@ -366,6 +456,7 @@ struct critical {
     const char *names[MACHINES_NAMED];
     uint32_t n, machines;
     bool metadata, data;
+    bool divided; /* the links between the followers are a reason */
 };
 
 static struct critical find_critical(struct topology *t, bool metadata, bool data)
@@ -387,6 +478,7 @@ static struct critical find_critical(struct topology *t, bool metadata, bool dat
         if (!(metadata && stops_metadata(&o)) && !(data && o.pgs))
             continue;
         c.metadata = c.metadata || (metadata && stops_metadata(&o));
+        c.divided = c.divided || (metadata && o.divided);
         c.data = c.data || (data && o.pgs);
         if (c.n < MACHINES_NAMED)
             c.names[c.n] = t->daemons[i].machine;
@@ -440,6 +532,13 @@ static void describe_cause(const struct topology *t, const struct critical *c, s
         append(v->text, sizeof v->text, "%s %" PRIu64 " %s", kind_of(worst), worst->id, worst->fault);
         v->settling = worst->fault == catching_up || json_is_true(json_object_get(t->leader, "stores_unheard"));
         action = v->settling ? "do not stop any machine until it has caught up" : "repair that first, and do not stop any other machine";
+    } else if (c->divided) {
+        struct weak_link link = weakest_link(t, false);
+
+        describe_link(&link, v->text, sizeof v->text);
+        v->settling = !link.down;
+        action = link.down ? "repair the network between them, and do not stop any machine until then"
+                           : "this normally takes about a second; do not stop any machine until then";
     } else if (c->metadata && voters < 3) {
         append(v->text, sizeof v->text, "only %s", voters == 1 ? "one metadata server votes" : "two metadata servers vote");
         action = "run `tercet join HOST` on servers that have no metadata server until there are three, or use `tercet meta add` and "
@@ -589,9 +688,16 @@ static void explain_outage(const struct topology *t, const struct outage *o, jso
 {
     uint64_t total = json_u64(json_object_get(t->leader, "pgs"), "total", 0);
 
-    if (stops_metadata(o))
+    if (o->divided) {
+        struct weak_link link = weakest_link(t, true);
+        char text[256] = "the remaining metadata servers might be unable to elect a leader, because ";
+
+        describe_link(&link, text, sizeof text);
+        json_array_append_new(reasons, json_string(text));
+    } else if (stops_metadata(o)) {
         json_array_append_new(reasons, json_sprintf("%u of %u voting metadata servers would be left, and a quorum needs %u",
                                                     o->voters_left, o->voters, o->voters / 2 + 1));
+    }
     if (o->pgs && o->estimated)
         json_array_append_new(reasons, json_string("some placement groups might be left without a quorum of up-to-date replicas"));
     else if (o->pgs)
@@ -611,6 +717,7 @@ static bool refused_by_design(struct topology *t, json_t *reasons)
 
     for (struct daemon *d = t->daemons; d < t->daemons + t->n_daemons; d++)
         d->fault = NULL;
+    t->ignore_links = true;
     o = outage_of(t);
     if (v.level != TOLERANCE_NOT_REDUNDANT || (!stops_metadata(&o) && !o.pgs))
         return false;

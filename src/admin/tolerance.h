@@ -37,6 +37,8 @@ const char *tolerance_name(enum tolerance_level level);
 void tolerance_machine(const char *endpoint, char ret[MACHINE_NAME_SIZE]);
 /* Whether @member, an item of the leader's `members`, has responded to the leader recently. */
 bool tolerance_server_heard(const json_t *leader, const json_t *member);
+/* Whether the messages of one metadata server fail to reach another. Both are items of `members`, or both are the servers' own replies. */
+bool tolerance_link_is_down(const json_t *from, const json_t *to);
 
 /*
  * Whether @targets can be stopped together. A target is a machine's name, "meta.ID" or "storage.ID". Returns a new document with the

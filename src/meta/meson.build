@@ -76,6 +76,7 @@ replica_sources = files(
   'replica/replica_log.c',
   'replica/replica_open.c',
   'replica/replica_peers.c',
+  'replica/replica_probes.c',
   'replica/replica_recover.c',
   'replica/replica_reads.c',
   'replica/replica_snap.c',

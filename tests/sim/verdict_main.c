@@ -4,7 +4,8 @@
  *
  * At regular intervals the world is forked. In the copy, the faults of that moment become permanent, and once failure detection has had
  * its time, an observer runs the real status code against the servers. For every machine that the verdict allows to fail, the world is
- * forked again and that machine is killed. A new client must then read an old file and write a new one in every placement group.
+ * forked again and that machine is killed. A new client must then read an old file and write a new one in every placement group. In some
+ * copies, single links between followers are cut as well.
  *
  * Simulated daemons each have a host of their own. Here they share machines: the observer renames the hosts in the leader's reply.
  */
@@ -157,8 +158,26 @@ static bool ok_to_stop(const struct report *r, unsigned machine, uint64_t since)
     return json_is_true(json_object_get(tolerance_ok_to_stop(&r->s, targets, since, &early), "ok"));
 }
 
+/* The partitions of the nemesis separate whole groups, so they always affect the leader's links too. */
+static void cut_between_followers(struct cluster *c)
+{
+    struct sim_rng rng = sim_stream(c->opt.seed, sim_now(c->s), 0);
+    struct member *leader = cluster_leader(c);
+
+    for (uint64_t left = 1 + sim_below(&rng, c->opt.n_meta > 3 ? 5 : 1); left;) {
+        struct member *a = &c->members[sim_below(&rng, c->opt.n_meta)], *b = &c->members[sim_below(&rng, c->opt.n_meta)];
+
+        if (a == b || a == leader || b == leader)
+            continue;
+        sim_net_cut(c->s, a->node, b->node, true);
+        if (sim_below(&rng, 2))
+            sim_net_cut(c->s, b->node, a->node, true);
+        left--;
+    }
+}
+
 /* Runs in a copy of the world, which ends with it. */
-static enum outcome sample(struct cluster *c)
+static enum outcome sample(struct cluster *c, bool cut_links)
 {
     struct env *env = sim_node_boot(sim_node_new(c->s, "observer"));
     struct tool_members m = {0};
@@ -168,6 +187,8 @@ static enum outcome sample(struct cluster *c)
     bool healthy;
 
     nemesis_freeze(world.nemesis);
+    if (cut_links)
+        cut_between_followers(c);
     c->stopping = true;
     cluster_run_until(c, sim_now(c->s) + DETECTION_NS);
     c->stopping = false;
@@ -237,12 +258,13 @@ static bool run(uint64_t seed, uint64_t seconds, bool verbose)
             cluster_fail(c, "the file for the probe cannot be written");
     }
     end = sim_now(c->s) + seconds * NS_PER_S;
-    for (bool first = true; !c->failed && !counts[WRONG] && sim_now(c->s) < end; first = false) {
+    for (unsigned n = 0; !c->failed && !counts[WRONG] && sim_now(c->s) < end; n++) {
+        bool first = n == 0;
         pid_t pid = fork();
         int outcome;
 
         if (pid == 0)
-            _exit((int)sample(c));
+            _exit((int)sample(c, n % 3 == 1));
         outcome = exit_status(pid);
         counts[outcome >= HEALTHY && outcome <= NOT_STOPPABLE ? outcome : WRONG]++;
         if (first && opt.zones && outcome != HEALTHY)

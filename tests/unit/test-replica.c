@@ -11,9 +11,11 @@
 
 #include "common/base/log.h"
 #include "common/store/aside.h"
+#include "common/wire/probes.h"
 #include "common/wire/recovery.h"
 #include "meta/replica/replica.h"
 #include "meta/replica/replica_disk.h"
+#include "meta/replica/replica_probes.h"
 #include "sim/sim.h"
 
 enum { MEMBERS = 3, INDEX_MAX = 20000 };
@@ -162,6 +164,10 @@ static void on_msg(void *arg, uint64_t peer, struct buf *head, struct buf *paylo
     ck_assert_int_eq(wire_check_frame(slice_of(head->data, head->len), &h, &body), 0);
     if (h.type == MSG_ABANDONED) { /* a voter that restarts asks, and none was abandoned here */
         ck_assert(!replica_abandoned_recv(m->r, &h, body));
+        return;
+    }
+    if (h.type == MSG_PEER_PROBE) {
+        replica_probe_recv(m->r, &h, body);
         return;
     }
     ck_assert_uint_eq(h.type, MSG_RAFT);

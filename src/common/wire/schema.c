@@ -8,6 +8,7 @@
 #include "common/wire/diff.h"
 #include "common/wire/digests.h"
 #include "common/wire/events.h"
+#include "common/wire/probes.h"
 #include "common/wire/recovery.h"
 #include "common/wire/replication.h"
 #include "common/wire/schedule.h"
@@ -177,6 +178,8 @@ WIRE_DEFINE(diff_entry, DIFF_ENTRY)
 WIRE_DEFINE(dir_settings, DIR_SETTINGS)
 WIRE_DEFINE(snapshot_diff_res, SNAPSHOT_DIFF_RES)
 WIRE_DEFINE(cmd_schedule, CMD_SCHEDULE_BODY)
+WIRE_DEFINE(peer_heard, PEER_HEARD)
+WIRE_DEFINE(peer_probe, PEER_PROBE)
 WIRE_DEFINE(risk_scan_req, RISK_SCAN_REQ)
 WIRE_DEFINE(risk_item, RISK_ITEM)
 WIRE_DEFINE(risk_scan_res, RISK_SCAN_RES)
@@ -263,6 +266,7 @@ static const struct msg_desc messages[] = { /* ascending */
     {MSG_RECEIPT, "RECEIPT", NULL, NULL, ANY(receipt_msg), RIGHT_SERVERS},
     {MSG_DIGESTS, "DIGESTS", ANY(digests_req), ANY(digests_res), NULL, RIGHT_SERVERS},
     {MSG_RECENT_CHUNKS, "RECENT_CHUNKS", ANY(recent_chunks_req), ANY(recent_chunks_res), NULL, RIGHT_SERVERS},
+    {MSG_PEER_PROBE, "PEER_PROBE", NULL, NULL, ANY(peer_probe), RIGHT_SERVERS},
     {CMD_GENESIS, "CMD_GENESIS", ANY(genesis), NULL, NULL, RIGHT_SERVERS},
     {CMD_SESSION_EXPIRE, "CMD_SESSION_EXPIRE", ANY(cmd_sessions), NULL, NULL, RIGHT_SERVERS},
     {CMD_REAP, "CMD_REAP", ANY(cmd_reap), NULL, NULL, RIGHT_SERVERS},
@@ -448,6 +452,8 @@ static const struct wire_schema *const schemas[] = {
     ANY(cmd_events),
     ANY(cmd_usage),
     ANY(cmd_schedule),
+    ANY(peer_heard),
+    ANY(peer_probe),
     ANY(risk_scan_req),
     ANY(risk_item),
     ANY(risk_scan_res),

@@ -445,6 +445,7 @@ struct replica *replica_close(struct replica *r)
     env_timer_cancel(r->env, &r->timer);
     env_timer_cancel(r->env, &r->retry_timer);
     env_timer_cancel(r->env, &r->abandoned_timer);
+    env_timer_cancel(r->env, &r->probe_timer);
     env_defer_cancel(r->env, &r->flush_task);
     env_defer_cancel(r->env, &r->work_task);
     for (unsigned i = 0; i < r->n_peers; i++)
@@ -675,5 +676,6 @@ int replica_start(struct replica *r, uint64_t applied)
     replica_work(r);
     replica_step(r, &ev);
     replica_abandoned_ask(r);
+    replica_probes_start(r);
     return 0;
 }

@@ -5,6 +5,7 @@
  *  replica.c       life, steps and updates, callbacks
  *  replica_reads.c reads without the lease
  *  replica_peers.c where the members are, and changes of them
+ *  replica_probes.c which servers receive each other's messages
  *  replica_status.c what others may know
  *  replica_open.c  the start: what the directory is, the log replayed
  *  replica_log.c   journal records, term and vote, base, format
@@ -27,6 +28,18 @@
 #include "meta/replica/replica.h"
 #include "meta/replica/replica_disk.h"
 
+/* The probes that a server has sent since their last interruption. */
+struct replica_probe_series {
+    bool begun;
+    uint64_t first_at, last_at;
+};
+
+/* At the time @at, a peer reported how long it had received no probe from server @id. */
+struct replica_probe_report {
+    uint32_t id;
+    uint64_t at, silent_ms;
+};
+
 struct replica_peer_link {
     uint32_t id;
     char *endpoint;        /* where messages are sent; normally the listed one */
@@ -47,6 +60,9 @@ struct replica_peer_link {
     uint32_t level; /* of its program; 0: not heard */
     uint64_t unfit_at; /* told in the log that it does not fit the level in force */
     bool full; /* its disk is, as it said last */
+    struct replica_probe_series probes; /* as they arrived here */
+    struct replica_probe_report reports[REPLICA_PEERS_MAX];
+    unsigned n_reports;
 };
 
 struct replica_proposal {
@@ -106,6 +122,9 @@ struct replica {
     uint64_t abandoned_up_to; /* replica_set_abandoned() */
     struct env_timer abandoned_timer;
     unsigned abandoned_asked;
+    struct env_timer probe_timer;
+    struct replica_probe_series probes; /* this server's own */
+    uint64_t follows_since;             /* roughly since when it has been following a leader */
     bool own_heard; /* a message of the own cluster came */
     struct {
         uint64_t tag, from, since, n;
@@ -199,9 +218,13 @@ void replica_link_close(struct replica_peer_link *l);
 /* These follow a peer to a new address. Call them before @m is sent, and when it has been received but heard_at is not yet updated. */
 void replica_link_sending(struct replica *r, struct replica_peer_link *l, const struct raft_msg *m);
 void replica_link_received(struct replica *r, struct replica_peer_link *l, const struct raft_msg *m, struct wire_str announced);
+void replica_link_use_listed(struct replica *r, struct replica_peer_link *l);
 /* Where this server tells its peers that it is. */
 const char *replica_announced(struct replica *r);
 void replica_members_work(struct replica *r);
+
+/* replica_probes.c */
+void replica_probes_start(struct replica *r);
 
 /* replica_abandoned.c */
 TC_MUST_CHECK int replica_abandoned_check(struct replica *r, char *why, size_t why_size); /* CONFIG: this server was abandoned */

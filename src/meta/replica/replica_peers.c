@@ -79,6 +79,11 @@ static void link_redirect(struct replica *r, struct replica_peer_link *l, struct
         LOG_WARN("raft", "cannot connect to a metadata server", "member=%u endpoint=%s", l->id, l->endpoint);
 }
 
+void replica_link_use_listed(struct replica *r, struct replica_peer_link *l)
+{
+    link_redirect(r, l, wire_str_of(l->listed));
+}
+
 /* Room for one more: at the end, or that of a member which the configuration does not name. */
 static struct replica_peer_link *link_room(struct replica *r)
 {
@@ -150,7 +155,7 @@ void replica_set_peers(struct replica *r, const struct replica_peer *peers, unsi
         } else if (strcmp(l->listed, peers[i].endpoint) != 0) {
             free(l->listed);
             l->listed = tc_strdup(peers[i].endpoint);
-            link_redirect(r, l, wire_str_of(l->listed));
+            replica_link_use_listed(r, l);
         }
     }
 }
@@ -193,7 +198,7 @@ void replica_link_sending(struct replica *r, struct replica_peer_link *l, const 
         return;
     at_listed = strcmp(l->endpoint, l->listed) == 0;
     if (from_leader(m) && !l->announced && !at_listed)
-        link_redirect(r, l, wire_str_of(l->listed));
+        replica_link_use_listed(r, l);
     else if (m->type == RAFT_MSG_PREVOTE && !l->asked_since)
         l->asked_since = env_now(r->env);
     else if (m->type == RAFT_MSG_PREVOTE && env_now(r->env) - l->asked_since > 3 * patience(r))

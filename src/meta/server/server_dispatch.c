@@ -8,7 +8,9 @@
 #include "meta/server/server_internal.h"
 
 #include "common/wire/diff.h"
+#include "common/wire/probes.h"
 #include "common/wire/schedule.h"
+#include "meta/replica/replica_probes.h"
 #include "meta/server/server_abandon.h"
 #include "meta/server/server_backup.h"
 #include "meta/server/server_replication.h"
@@ -335,6 +337,8 @@ void server_dispatch(struct meta_server *s, uint64_t peer, struct buf *head, str
     }
     if (h.type == MSG_ABANDONED && who.kind != SENDER_CLIENT && replica_abandoned_recv(s->replica, &h, body))
         (void)env_send(s->port, peer, replica_abandoned_verdict(s->replica), NULL); /* as above */
+    if (h.type == MSG_PEER_PROBE && who.kind != SENDER_CLIENT)
+        replica_probe_recv(s->replica, &h, body);
     if (h.kind != WIRE_REQUEST)
         return; /* an answer that nobody here waits for */
     peer_seen(s, peer);

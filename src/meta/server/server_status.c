@@ -7,6 +7,7 @@
 #include <stdio.h>
 
 #include "common/base/json_any.h"
+#include "meta/replica/replica_probes.h"
 #include "meta/server/server_backup.h"
 #include "meta/server/server_capacity.h"
 #include "meta/server/server_replication.h"
@@ -134,6 +135,26 @@ static void status_group(struct meta_server *s, json_t *j)
     json_object_set_new(j, "group", list);
 }
 
+/* Sets the key `links` of @j to what server @id receives from each of the others, unless its release does not report that. */
+static void status_links(struct meta_server *s, json_t *j, const struct replica_status *r, uint32_t id)
+{
+    static const char *const states[] = {[REPLICA_CONTACT_UP] = "up", [REPLICA_CONTACT_PENDING] = "pending",
+                                         [REPLICA_CONTACT_DOWN] = "down"};
+    json_t *list;
+
+    if (!replica_sends_probes(s->replica, id))
+        return;
+    list = json_array();
+    for (unsigned i = 0; i < r->n_peers; i++) {
+        struct replica_contact c = replica_contact(s->replica, r->peers[i].id, id);
+
+        if (r->peers[i].id != id)
+            json_array_append_new(list, json_pack("{s:o,s:s,s:o}", "id", num(r->peers[i].id), "state", states[c.state], "silent_ms",
+                                                  num(c.silent_ms)));
+    }
+    json_object_set_new(j, "links", list);
+}
+
 static void status_member(struct meta_server *s, json_t *j, const struct replica_status *r, json_t *problems)
 {
     const struct genesis *g = s->fsm ? fsm_genesis(s->fsm) : NULL;
@@ -165,6 +186,7 @@ static void status_member(struct meta_server *s, json_t *j, const struct replica
     json_object_set_new(j, "leader", num(r->leader));
     if (replica_endpoint(s->replica, r->leader))
         json_object_set_new(j, "leader_endpoint", json_string(replica_endpoint(s->replica, r->leader)));
+    status_links(s, j, r, s->cfg.id);
     json_object_set_new(j, "installing", json_boolean(r->installing));
     if (r->refused) {
         json_object_set_new(j, "snapshot_refused", json_string(tc_error_name(r->refused)));
@@ -238,6 +260,8 @@ static void status_members(struct meta_server *s, json_t *j, const struct replic
         json_object_set_new(json_array_get(list, i), "behind_ms", num(seen_member_behind_ms(s, p->id)));
         set_if(json_array_get(list, i), "full", p->full ? json_true() : NULL);
         set_if(json_array_get(list, i), "seen", seen_member_json(s, p->id));
+        if (!p->self)
+            status_links(s, json_array_get(list, i), r, p->id);
         voters += p->voter;
         away += p->voter && silent;
         if (p->id == too_old)

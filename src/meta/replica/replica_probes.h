@@ -1,0 +1,23 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Which metadata servers receive each other's messages (PROTOCOL 1.12). Only status uses this; Raft does not depend on it. */
+#pragma once
+
+#include "meta/replica/replica.h"
+
+enum replica_contact_state {
+    REPLICA_CONTACT_UP,
+    REPLICA_CONTACT_PENDING, /* nothing has arrived lately, but one of the two is down or has only just come back */
+    REPLICA_CONTACT_DOWN,
+};
+
+struct replica_contact {
+    enum replica_contact_state state;
+    uint64_t silent_ms; /* since a probe is known to have arrived; UINT64_MAX: never */
+};
+
+/* Takes a MSG_PEER_PROBE that the owner's port received. */
+void replica_probe_recv(struct replica *r, const struct wire_header *h, struct slice body);
+/* Whether server @id, which may be this one, is known to run a release that sends probes. */
+bool replica_sends_probes(struct replica *r, uint32_t id);
+/* What this server knows of the messages from server @from to server @to. */
+struct replica_contact replica_contact(struct replica *r, uint32_t from, uint32_t to);
