@@ -146,8 +146,14 @@ void tool_members_learn(struct tool_members *m, uint32_t id, const char *endpoin
     if (!id || strncmp(endpoint, "tcp://", 6) != 0 || m->n >= TOOL_MEMBERS_MAX)
         return;
     for (unsigned i = 0; i < m->n; i++) {
-        if (m->ids[i] == id || strcmp(m->endpoints[i], endpoint) == 0)
+        if (m->ids[i] == id)
             return;
+    }
+    for (unsigned i = 0; i < m->n; i++) {
+        if (strcmp(m->endpoints[i], endpoint) == 0) {
+            m->ids[i] = m->ids[i] ? m->ids[i] : id;
+            return;
+        }
     }
     tool_members_add(m, id, endpoint);
 }
@@ -159,10 +165,10 @@ const json_t *tool_last_group(const struct tool_status *s)
 
     for (unsigned i = 0; i < s->n; i++) {
         const json_t *g = json_object_get(s->docs[i], "group");
-        uint64_t applied = json_u64(s->docs[i], "applied", 0);
+        uint64_t index = MAX(json_u64(s->docs[i], "applied", 0), json_u64(s->docs[i], "group_index", 0));
 
-        if (json_array_size(g) && applied >= newest) {
-            newest = applied;
+        if (json_array_size(g) && index >= newest) {
+            newest = index;
             group = g;
         }
     }

@@ -35,7 +35,7 @@ void tool_members_copy(const struct tool_members *m, struct tool_members *ret);
 void tool_members_add(struct tool_members *m, uint32_t id, const char *endpoint);
 /* Makes @endpoints the whole list. Those that were in it keep their IDs. */
 void tool_members_replace(struct tool_members *m, const char *const *endpoints, unsigned n);
-/* Like tool_members_add(), for one that a server has named, unless it is known already. */
+/* Like tool_members_add(), for one that a server has named, unless it is known already. A known address gets its ID. */
 void tool_members_learn(struct tool_members *m, uint32_t id, const char *endpoint);
 
 /* STATUS of every member, parsed; also of members that the leader names and @m does not, which are added to @m.
@@ -52,7 +52,7 @@ void tool_status_ask(struct env *env, struct tool_members *m, uint64_t timeout_m
  * Unless @all is set, the others are waited for only until the leader has answered. */
 void tool_status_start(struct env *env, struct tool_members *m, uint64_t timeout_ms, bool all, struct tool_status *ret,
                        void (*done)(void *arg), void *arg);
-/* Who is of the group, by the member that has applied most of its log: where nobody leads. NULL: nobody says. */
+/* Who is of the group, by the member whose knowledge is newest: where nobody leads. NULL: nobody says. */
 const json_t *tool_last_group(const struct tool_status *s);
 /* Has a member answered that this key, or want of one, may not ask? own_key_why() says more. */
 bool tool_status_refused(const struct tool_status *s);

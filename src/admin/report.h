@@ -32,6 +32,10 @@ const char *report_config(const struct report *r);
 uint32_t report_member_id(const struct report *r, unsigned i);
 /* What the leader says of member @i; NULL: no leader, or it is not of the group. */
 const json_t *report_leader_says(const struct report *r, unsigned i);
+/* The ID of the leader, if the other servers follow it but it does not respond to this host; otherwise 0. */
+uint32_t report_unreachable_leader(const struct report *r);
+/* Whether member @i does not respond to this host, although other servers are in contact with it. */
+bool report_only_unreachable(const struct report *r, unsigned i);
 /* What to do about a daemon that does not answer. The caller frees. */
 char *report_look_at(const struct report *r, const char *daemon, uint64_t id, const char *endpoint);
 /* Everything that is wrong, once r->s is there: fills leader, problems, unhealthy and tolerance. */

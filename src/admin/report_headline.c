@@ -18,6 +18,8 @@ static char *without_leader(const struct report *r)
         return tc_strdup("Data availability is unknown: this host is not authorized to query the cluster");
     if (!answers)
         return tc_strdup("Data is unavailable from this host: no metadata server responds");
+    if (report_unreachable_leader(r))
+        return tc_strdup("Data is unavailable from this host: it cannot reach the metadata leader");
     return tc_asprintf("Data is unavailable: %s", formatted ? "the metadata servers have no leader" : "the cluster is not formatted");
 }
 
@@ -29,7 +31,7 @@ static char *daemons_down(const struct report *r)
     size_t i;
 
     for (unsigned k = 0; k < r->s.n; k++)
-        servers += !r->s.docs[k] && report_leader_says(r, k);
+        servers += !r->s.docs[k] && report_leader_says(r, k) && !report_only_unreachable(r, k);
     json_array_foreach(json_object_get(r->leader, "stores"), i, s)
     {
         nodes += strcmp(json_text(s, "state", ""), "down") == 0;

@@ -64,6 +64,35 @@ static const json_t *group_of(const struct report *r)
     return now ? now : tool_last_group(&r->s);
 }
 
+/* A voter that loses its leader stops naming it within an election timeout. A learner never does. */
+uint32_t report_unreachable_leader(const struct report *r)
+{
+    const json_t *newest = NULL;
+    uint64_t term = 0;
+
+    for (unsigned i = 0; i < r->s.n; i++)
+        term = MAX(term, json_u64(r->s.docs[i], "term", 0));
+    for (unsigned i = 0; i < r->s.n; i++) {
+        const json_t *d = r->s.docs[i];
+
+        if (strcmp(json_text(d, "role", ""), "follower") == 0 && json_u64(d, "term", 0) == term && json_u64(d, "leader", 0))
+            newest = d;
+    }
+    for (unsigned i = 0; i < r->s.n && newest && !r->leader; i++) {
+        if (!r->s.docs[i] && report_member_id(r, i) == json_u64(newest, "leader", 0))
+            return report_member_id(r, i);
+    }
+    return 0;
+}
+
+bool report_only_unreachable(const struct report *r, unsigned i)
+{
+    const json_t *said = report_leader_says(r, i);
+    uint32_t id = report_member_id(r, i);
+
+    return !r->s.docs[i] && id && (said ? tolerance_server_heard(r->leader, said) : id == report_unreachable_leader(r));
+}
+
 /* ---- one member ---- */
 
 static void check_answer(struct report *r, unsigned i)
@@ -133,6 +162,22 @@ char *report_look_at(const struct report *r, const char *daemon, uint64_t id, co
                        "it with `%s --config=%s --id=%" PRIu64 "`%s", n, host, daemon, id, daemon, id, daemon, report_config(r), id, lost);
 }
 
+/* The others may have answered in the moment after it failed, so the suggested action allows for that. */
+static void check_unreachable(struct report *r, unsigned i)
+{
+    const char *endpoint = r->m->endpoints[i], *why = tc_strerror(r->s.answers[i].status);
+    char *cure = tc_asprintf("check the network and firewall between this host and %s. If that server has only just stopped, run this "
+                             "command again", endpoint);
+
+    if (r->leader)
+        report_problem(r, SEVERITY_WARNING, cure, "metadata server %" PRIu32 " (%s) responds to the leader, but does not respond to this "
+                       "host: %s", report_member_id(r, i), endpoint, why);
+    else
+        report_problem(r, SEVERITY_ERROR, cure, "this host cannot reach the leader, metadata server %" PRIu32 " (%s), so filesystem "
+                       "operations on this host are blocked: %s", report_member_id(r, i), endpoint, why);
+    free(cure);
+}
+
 static void check_silent(struct report *r, unsigned i)
 {
     uint32_t id = report_member_id(r, i);
@@ -142,8 +187,12 @@ static void check_silent(struct report *r, unsigned i)
     if (id)
         snprintf(who, sizeof who, "metadata server %" PRIu32, id);
     if (no_host) {
-        report_problem(r, SEVERITY_WARNING, "correct the host name, or add it to DNS or /etc/hosts", "%s (%s): %s: %s", who,
-                       endpoint, no_host, why);
+        report_problem(r, id && id == report_unreachable_leader(r) ? SEVERITY_ERROR : SEVERITY_WARNING,
+                       "correct the host name, or add it to DNS or /etc/hosts", "%s (%s): %s: %s", who, endpoint, no_host, why);
+        return;
+    }
+    if (report_only_unreachable(r, i)) {
+        check_unreachable(r, i);
         return;
     }
     cure = id ? report_look_at(r, "tercet-meta", id, endpoint)
@@ -188,25 +237,44 @@ static void check_alone(struct report *r, unsigned voters)
                        "promote`", "there are only two metadata servers: if either fails, the filesystem is unavailable");
 }
 
-/* Configured, and not of the group: being brought in, or removed and left in the file. */
+/* Listed on this host, and not of the group: being brought in, removed and left in the list, or a silent server's other name. */
 static void check_stranger(struct report *r, unsigned i)
 {
-    char *cure = tc_asprintf("add it with `tercet meta add %" PRIu32 "`, or delete its section from %s", report_member_id(r, i),
-                             report_config(r));
+    uint32_t id = report_member_id(r, i);
+    const char *endpoint = r->m->endpoints[i];
+    char *cure;
 
-    report_problem(r, SEVERITY_INFO, cure, "meta.%" PRIu32 " (%s) is in the configuration but not in the metadata cluster",
-                   report_member_id(r, i),
-                   r->m->endpoints[i]);
+    if (!id) {
+        report_problem(r, SEVERITY_INFO, "unless it is another name for a server that does not respond, remove it from this host's list "
+                       "of servers", "no metadata server responds at %s, and the cluster has none with that address", endpoint);
+        return;
+    }
+    cure = r->m->config ? tc_asprintf("add it with `tercet meta add %" PRIu32 "`, or delete its section from %s", id, report_config(r))
+                        : tc_asprintf("add it by running `tercet meta add %" PRIu32 "` on that server, or remove it from this host's list "
+                                      "of servers", id);
+    report_problem(r, SEVERITY_INFO, cure, "meta.%" PRIu32 " (%s) is in the configuration but not in the metadata cluster", id, endpoint);
     free(cure);
 }
 
-static bool answers_us(const struct report *r, uint64_t id)
+/* The reply of server @id, or NULL. */
+static const json_t *reply_of(const struct report *r, uint64_t id)
 {
     for (unsigned i = 0; i < r->s.n; i++) {
         if (r->s.docs[i] && report_member_id(r, i) == id)
-            return true;
+            return r->s.docs[i];
     }
-    return false;
+    return NULL;
+}
+
+static void check_cut_off(struct report *r, const json_t *member)
+{
+    const char *endpoint = json_text(member, "endpoint", "?");
+    char *cure = tc_asprintf("check the network and firewall between %s and %s. If its address has changed, run `tercet set-address` on it",
+                             json_text(report_leader_says(r, (unsigned)r->s.leader), "endpoint", "the leader"), endpoint);
+
+    report_problem(r, SEVERITY_WARNING, cure, "metadata server %" PRIu64 " is running, but the leader cannot reach it at %s",
+                   json_u64(member, "id", 0), endpoint);
+    free(cure);
 }
 
 static void check_lag(struct report *r)
@@ -221,10 +289,8 @@ static void check_lag(struct report *r)
         bool standby = json_is_true(json_object_get(m, "standby"));
         char *cure = tc_asprintf("run `tercet meta promote %" PRIu64 "` once it has caught up", id);
 
-        if (!tolerance_server_heard(r->leader, m) && answers_us(r, id))
-            report_problem(r, SEVERITY_WARNING, "check the network and firewall between the metadata servers. If its address has changed, "
-                           "run `tercet set-address` on it", "metadata server %" PRIu64 " is running, but the leader cannot reach it at %s",
-                           id, json_text(m, "endpoint", "?"));
+        if (!tolerance_server_heard(r->leader, m) && reply_of(r, id))
+            check_cut_off(r, m);
         else if (last > match && last - match > MEMBER_BEHIND)
             report_problem(r, SEVERITY_WARNING, "it should catch up automatically; if it does not, check its log, disk and network",
                            "metadata server %" PRIu64 " is %" PRIu64 " log entries behind the leader", id, last - match);
@@ -299,12 +365,75 @@ static bool not_let_in(const struct report *r)
     return own_key_why() != NULL;
 }
 
+struct census {
+    unsigned voters;
+    unsigned up;      /* voters that respond to this host or to the leader */
+    unsigned rebuilt; /* of those, the ones that have given up their vote until a leader has rebuilt them */
+    unsigned answers, formatted;
+};
+
+/* The voters are those of the cluster's own membership, because this host may list fewer servers, or others. */
+static struct census take_census(const struct report *r)
+{
+    const json_t *group = group_of(r), *m;
+    struct census c = {0};
+    size_t i;
+
+    for (i = 0; i < r->s.n; i++) {
+        c.answers += r->s.docs[i] != NULL;
+        c.formatted += json_is_true(json_object_get(r->s.docs[i], "formatted"));
+    }
+    if (!group) {
+        c.voters = r->s.n;
+        c.up = c.answers;
+    }
+    json_array_foreach(group, i, m)
+    {
+        const json_t *d = reply_of(r, json_u64(m, "id", 0));
+
+        if (json_is_true(json_object_get(m, "learner")))
+            continue;
+        c.voters++;
+        c.up += d || (json_object_get(m, "silent_ms") && tolerance_server_heard(r->leader, m));
+        c.rebuilt += strcmp(json_text(d, "role", ""), "learner") == 0;
+    }
+    return c;
+}
+
+static void check_quorum(struct report *r, const struct census *c)
+{
+    char blank[64];
+
+    if (c->answers > 0 && c->formatted == 0)
+        report_problem(r, SEVERITY_ERROR, "run `tercet format` to create a new filesystem, or `tercet meta load FILE` to restore a "
+                       "metadata dump", "the cluster is not formatted");
+    else if (report_unreachable_leader(r) || check_blank(r, c->formatted))
+        ;
+    else if (2 * c->up <= c->voters)
+        report_problem(r, SEVERITY_ERROR,
+                       c->up ? "start metadata servers until a majority is running, and check the network to them; no data is lost in the "
+                               "meantime. Only if the other servers' disks are permanently lost, run `tercet recover` on a surviving server"
+                             : "start metadata servers until a majority is running, and check the network to them; no data is lost in the "
+                               "meantime",
+                       "no quorum: %u of %u metadata servers respond, so filesystem operations are blocked", c->up, c->voters);
+    else if (r->s.leader < 0 && c->answers > c->formatted && blank_members(r, blank, sizeof blank))
+        report_problem(r, SEVERITY_ERROR, "check that the disks are mounted; if `tercet format` was interrupted, run it again",
+                       "no leader: metadata server %s has an empty data directory", blank);
+    else if (r->s.leader < 0 && 2 * (c->up - c->rebuilt) <= c->voters && c->up < c->voters)
+        report_problem(r, SEVERITY_ERROR, "start the metadata servers that are down, and check the network to them",
+                       "no leader: %u of %u metadata servers respond, but %u of them cannot vote before being rebuilt", c->up, c->voters,
+                       c->rebuilt);
+    else if (r->s.leader < 0)
+        report_problem(r, SEVERITY_ERROR, "an election normally takes about a second; if this persists, check the servers' logs and the "
+                       "network between them",
+                       "no leader: %u of %u metadata servers respond, but they have not elected one", c->up, c->voters);
+}
+
 void report_members(struct report *r)
 {
-    unsigned n = 0, up = 0, formatted = 0, answers = 0;
     const json_t *group = group_of(r);
+    struct census census = take_census(r);
     bool loading = false;
-    char blank[64];
 
     if (not_let_in(r)) {
         report_problem(r, SEVERITY_ERROR, "run `tercet key add NAME` on a server and save its output on this host, in the key file named "
@@ -312,15 +441,10 @@ void report_members(struct report *r)
         return;
     }
     for (unsigned i = 0; i < r->s.n; i++) {
-        const json_t *d = r->s.docs[i], *said = json_by_id(group, report_member_id(r, i));
-        bool voter = !group || (said && !json_is_true(json_object_get(said, "learner")));
+        const json_t *d = r->s.docs[i];
 
-        answers += d != NULL;
         loading = loading || json_is_true(json_object_get(d, "loading"));
-        n += voter;
-        up += d && voter;
-        formatted += d && json_is_true(json_object_get(d, "formatted"));
-        if (group && !said)
+        if (group && !json_by_id(group, report_member_id(r, i)) && !report_only_unreachable(r, i))
             check_stranger(r, i);
         else if (!d)
             check_silent(r, i);
@@ -334,29 +458,11 @@ void report_members(struct report *r)
     if (loading)
         report_problem(r, SEVERITY_ERROR, "wait for `tercet meta load FILE` to finish, or run it again if it was interrupted",
                        "a metadata dump is being loaded; clients are blocked until it is complete");
-    if (answers > 0 && formatted == 0)
-        report_problem(r, SEVERITY_ERROR, "run `tercet format` to create a new filesystem, or `tercet meta load FILE` to restore a "
-                       "metadata dump", "the cluster is not formatted");
-    else if (check_blank(r, formatted))
-        ;
-    else if (2 * up <= n)
-        report_problem(r, SEVERITY_ERROR,
-                       up ? "start metadata servers until a majority is running; no data is lost in the meantime. Only if the other "
-                           "servers' disks are permanently lost, run `tercet recover` on a surviving server"
-                          : "start metadata servers until a majority is running, and check the network to them; no data is lost in the "
-                            "meantime",
-                       "no quorum: %u of %u metadata servers respond, so filesystem operations are blocked", up, n);
-    else if (r->s.leader < 0 && answers > formatted && blank_members(r, blank, sizeof blank))
-        report_problem(r, SEVERITY_ERROR, "check that the disks are mounted; if `tercet format` was interrupted, run it again",
-                       "no leader: metadata server %s has an empty data directory", blank);
-    else if (r->s.leader < 0)
-        report_problem(r, SEVERITY_ERROR, "an election normally takes about a second; if this persists, check the servers' logs and the "
-                       "network between them",
-                       "no leader: %u of %u metadata servers respond, but they have not elected one", up, n);
+    check_quorum(r, &census);
     if (r->leader)
         check_lag(r);
     check_links(r);
-    check_alone(r, n);
+    check_alone(r, census.voters);
     report_clocks(r);
 }
 
@@ -443,7 +549,7 @@ void report_print_members(const struct report *r)
             printf("%snot in the metadata cluster\n", d ? "" : "DOWN, ");
             continue;
         }
-        printf("%-11s", d ? json_text(d, "role", "?") : refused ? "auth failed" : "DOWN");
+        printf("%-11s", d ? json_text(d, "role", "?") : refused ? "auth failed" : report_only_unreachable(r, i) ? "UNREACHABLE" : "DOWN");
         print_figure(d, "term", 5);
         print_figure(d, "commit", 10);
         print_figure(d, "applied", 10);

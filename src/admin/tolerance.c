@@ -125,7 +125,7 @@ static const char *own_fault(const json_t *leader, const struct tool_status *ans
             return "has a full disk";
         return json_u64(d, "term", 0) > json_u64(leader, "term", 0) ? "is electing another leader" : NULL;
     }
-    return "does not respond";
+    return "does not respond to this host";
 }
 
 static const char *node_fault(const json_t *leader, const json_t *node)

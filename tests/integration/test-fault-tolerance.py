@@ -87,6 +87,39 @@ def server_is_cut_off(d, writer):
     print('ok: a metadata server is cut off', flush=True)
 
 
+def followers_are_cut_off(d, writer):
+    await_verdict(d, True, 'any one machine can fail')
+    first = status(d)['leader']
+    a, b = (i for i in (1, 2, 3) if i != first)
+    d['m%d' % a].sh('ip route add blackhole 10.202.0.%d' % b)
+
+    def refused():
+        """If a busy host has caused an election, the link that is cut may be the leader's own."""
+        if status(d)['leader'] != first:
+            d['m1'].attempt('tercet meta transfer %d' % first)
+        code, text = d['c1'].attempt('tercet ok-to-stop m%d' % first)
+        return code == 1 and 'unable to elect a leader' in text and 'cannot reach' in text
+    wait_until('the reason', refused, 120, 0.5)
+    await_verdict(d, False, 'cannot reach')
+    d['m%d' % a].sh('ip route del blackhole 10.202.0.%d' % b)
+    await_verdict(d, True, 'any one machine can fail')
+    writer.continues()
+    print('ok: the followers are cut off from each other', flush=True)
+
+
+def client_loses_leader(d, writer):
+    def diagnosed():
+        address = '10.202.0.%d' % (status(d)['leader'] or 1)
+        d['c1'].sh('ip route add blackhole ' + address)
+        text = d['c1'].attempt('tercet status')[1]
+        d['c1'].sh('ip route del blackhole ' + address)
+        assert 'meta add' not in text, text
+        return 'this host cannot reach the leader' in text and 'between this host and tcp://' + address in text
+    wait_until('the diagnosis', diagnosed, 120, 0.5)
+    writer.continues()
+    print('ok: a client cannot reach the leader', flush=True)
+
+
 def client_reboots(d):
     d['c1'].end()
     wait_until('the notice', lambda: leader(d)['silent_sessions'], 60, 1)
@@ -115,6 +148,8 @@ def main():
         rolling_restart(d, writer)
         node_stops(d, writer)
         server_is_cut_off(d, writer)
+        followers_are_cut_off(d, writer)
+        client_loses_leader(d, writer)
         client_reboots(d)
         two_servers(d)
         d.verify()

@@ -28,3 +28,8 @@ void life_delete(struct life_story *l, uint64_t bytes);
 json_t *life_status(struct life_story *l);
 /* Follows the suggestions until the verdict is HEALTHY, and fails the run if that takes too long or too many actions. */
 void life_follow_advice(struct life_story *l);
+
+/* Takes a cluster of its own through outages of the metadata servers (life_outages.c). Returns whether status's advice was right. */
+bool life_outages(uint64_t seed, bool verbose);
+/* Returns whether @advice asked for a repair of the network, or for starting a metadata server. */
+bool life_act_on_outage(struct life_story *l, const char *advice);

@@ -285,7 +285,7 @@ static void episode(struct life_story *l)
     (void)perform(l, verify_files, 0, "reading the synced files");
 }
 
-static bool run(uint64_t seed, uint64_t seconds TC_UNUSED, bool verbose)
+static bool story(uint64_t seed, bool verbose)
 {
     struct cluster_options opt = {.seed = seed, .n_meta = 3, .n_client = 1, .n = 3, .w = 2, .r = 2, .pg_count = 128, .ttl_ms = 60000,
                                   .faults = FAULT_FULL, .trash = 86400, .behind = true, .verbose = verbose};
@@ -316,6 +316,12 @@ static bool run(uint64_t seed, uint64_t seconds TC_UNUSED, bool verbose)
            l.c->opt.n_store, l.actions, (uint64_t)(sim_now(l.c->s) / NS_PER_S), l.c->why);
     fflush(stdout);
     return !l.c->failed;
+}
+
+/* With --time=0, only the outages run, which are much shorter. */
+static bool run(uint64_t seed, uint64_t seconds, bool verbose)
+{
+    return life_outages(seed, verbose) && (!seconds || story(seed, verbose));
 }
 
 int main(int argc, char **argv)

@@ -130,7 +130,7 @@ static bool act(struct life_story *l, const char *what, const char *advice)
         store_boot(s);
     } else if (strstr(advice, "If the disk is lost, run `tercet node replace ")) {
         cluster_say(l->c, node, STORE_REPLACE);
-    } else {
+    } else if (!life_act_on_outage(l, advice)) {
         return false;
     }
     cluster_log(l->c, "operator: %s: %s (alternative %d)", what, advice, first);

@@ -121,7 +121,7 @@ static int genesis_read(struct meta_server *s, struct slice genesis, struct wire
     return r;
 }
 
-/* Who was of the group as of what is applied here: all that is known of it where nobody leads. */
+/* The servers as of the last entry that is applied here. */
 static void status_group(struct meta_server *s, json_t *j)
 {
     json_t *list = json_array();
@@ -133,6 +133,18 @@ static void status_group(struct meta_server *s, json_t *j)
         json_array_append_new(list, json_pack("{s:o,s:s%,s:b}", "id", num(m[i].id), "endpoint", m[i].endpoint.p,
                                               (size_t)m[i].endpoint.n, "learner", m[i].learner));
     json_object_set_new(j, "group", list);
+}
+
+/* Without a leader, a restarted server applies nothing beyond its last checkpoint. Elections follow the newest membership in its log. */
+static void status_logged_group(json_t *j, const struct replica_status *r)
+{
+    json_t *list = json_array();
+
+    for (const struct replica_peer_status *p = r->peers; p < r->peers + r->n_peers; p++)
+        json_array_append_new(list, json_pack("{s:o,s:s,s:b}", "id", num(p->id), "endpoint", p->endpoint ? p->endpoint : "", "learner",
+                                              !p->voter));
+    json_object_set_new(j, "group", list);
+    json_object_set_new(j, "group_index", num(r->config_index));
 }
 
 /* Sets the key `links` of @j to what server @id receives from each of the others, unless its release does not report that. */
@@ -173,7 +185,9 @@ static void status_member(struct meta_server *s, json_t *j, const struct replica
     json_object_set_new(j, "formatted", json_boolean(r->formatted));
     if (g)
         json_object_set_new(j, "cluster", hex(g->cluster.p, g->cluster.n));
-    if (g && r->formatted)
+    if (r->formatted && !r->leader && (!g || r->config_index > r->applied))
+        status_logged_group(j, r);
+    else if (g && r->formatted)
         status_group(s, j);
     wire_arena_reset(&s->arena);
     if (begun.len && genesis_read(s, begun, &body, &first) == 0) {
