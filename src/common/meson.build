@@ -55,6 +55,7 @@ common_sources = files(
   'store/aside.c',
   'store/ballast.c',
   'store/dump_file.c',
+  'store/shipped_log.c',
   'store/journal.c',
   'store/journal_format.c',
   'store/journal_mark.c',

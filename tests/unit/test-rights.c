@@ -72,6 +72,7 @@ static const struct {
     {MSG_RAFT, 's'},           {MSG_RAFT_RAISED, 's'},
     {MSG_RELAY, 's'},
     {MSG_DIGESTS, 's'},        {MSG_RECENT_CHUNKS, 's'},
+    {MSG_LOG_PUT, 's'},        {MSG_LOG_LIST, 's'},       {MSG_LOG_GET, 's'},
 };
 
 static void judge(uint32_t type, const void *msg, char least)
@@ -201,6 +202,9 @@ static const struct {
     {MSG_RELAY, "-"},
     {MSG_DIGESTS, "-"},
     {MSG_RECENT_CHUNKS, "-"},
+    {MSG_LOG_PUT, "-"},
+    {MSG_LOG_LIST, "-"},
+    {MSG_LOG_GET, "-"},
 };
 
 static int ask_as_sharer(uint32_t type, const void *msg)

@@ -113,6 +113,9 @@ WIRE_DEFINE(backup_res, BACKUP_RES)
 WIRE_DEFINE(backup_put_req, BACKUP_PUT_REQ)
 WIRE_DEFINE(backup_list_res, BACKUP_LIST_RES)
 WIRE_DEFINE(backup_get_req, BACKUP_GET_REQ)
+WIRE_DEFINE(shipped_log, SHIPPED_LOG)
+WIRE_DEFINE(log_put_req, LOG_PUT_REQ)
+WIRE_DEFINE(log_list_res, LOG_LIST_RES)
 WIRE_DEFINE(cmd_recover, CMD_RECOVER_BODY)
 WIRE_DEFINE(status_req, STATUS_REQ)
 WIRE_DEFINE(status_res, STATUS_RES)
@@ -266,6 +269,9 @@ static const struct msg_desc messages[] = { /* ascending */
     {MSG_RECEIPT, "RECEIPT", NULL, NULL, ANY(receipt_msg), RIGHT_SERVERS},
     {MSG_DIGESTS, "DIGESTS", ANY(digests_req), ANY(digests_res), NULL, RIGHT_SERVERS},
     {MSG_RECENT_CHUNKS, "RECENT_CHUNKS", ANY(recent_chunks_req), ANY(recent_chunks_res), NULL, RIGHT_SERVERS},
+    {MSG_LOG_PUT, "LOG_PUT", ANY(log_put_req), ANY(shipped_log), NULL, RIGHT_SERVERS},
+    {MSG_LOG_LIST, "LOG_LIST", ANY(empty_msg), ANY(log_list_res), NULL, RIGHT_SERVERS},
+    {MSG_LOG_GET, "LOG_GET", ANY(backup_get_req), ANY(bytes_res), NULL, RIGHT_SERVERS},
     {MSG_PEER_PROBE, "PEER_PROBE", NULL, NULL, ANY(peer_probe), RIGHT_SERVERS},
     {CMD_GENESIS, "CMD_GENESIS", ANY(genesis), NULL, NULL, RIGHT_SERVERS},
     {CMD_SESSION_EXPIRE, "CMD_SESSION_EXPIRE", ANY(cmd_sessions), NULL, NULL, RIGHT_SERVERS},
@@ -397,6 +403,9 @@ static const struct wire_schema *const schemas[] = {
     ANY(backup_put_req),
     ANY(backup_list_res),
     ANY(backup_get_req),
+    ANY(shipped_log),
+    ANY(log_put_req),
+    ANY(log_list_res),
     ANY(cmd_recover),
     ANY(status_req),
     ANY(status_res),
@@ -538,7 +547,10 @@ uint64_t *request_store(uint32_t type, void *body)
         return &((struct scrub_req *)body)->store;
     case MSG_BACKUP_PUT:
         return &((struct backup_put_req *)body)->store;
+    case MSG_LOG_PUT:
+        return &((struct log_put_req *)body)->store;
     case MSG_BACKUP_GET:
+    case MSG_LOG_GET:
         return &((struct backup_get_req *)body)->store;
     default:
         return NULL;

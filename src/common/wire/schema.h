@@ -167,6 +167,10 @@ enum msg_type {
     /* relayed writes */
     MSG_RELAY = 102,
     MSG_RECEIPT = 103,
+    /* the shipped metadata log (PROTOCOL 17.6) */
+    MSG_LOG_PUT = 110,  /* meta leader -> store */
+    MSG_LOG_LIST = 111, /* restore commands -> store */
+    MSG_LOG_GET = 112,  /* like BACKUP_GET, for a segment */
     /* commands that only the leader proposes (log entries beside the mutations): 200 to 249 */
     CMD_GENESIS = 200,
     CMD_SESSION_EXPIRE = 201,
@@ -1206,6 +1210,26 @@ WIRE_DECLARE(backup_list_res, BACKUP_LIST_RES)
     F(u64, store, 20, false)
 WIRE_DECLARE(backup_get_req, BACKUP_GET_REQ)
 
+/* The newest run of consecutive log entries that is durable on a storage node. Positions are given as for backups. */
+#define SHIPPED_LOG(F, S, L)                                                                   \
+    S(backup_info, from, 1, true) /* the entry before the first */                             \
+    S(backup_info, last, 2, true) /* with the time of its command; index 0: the node has no log */ \
+    F(u64, sum, 3, false)         /* shipped_entry_sum() of the last entry */                  \
+    F(u64, bytes, 4, false)       /* received since its newest backup or its start */
+WIRE_DECLARE(shipped_log, SHIPPED_LOG)
+
+/* Answered by the node's shipped_log, also if the batch was ignored because that log is already past `prev`. */
+#define LOG_PUT_REQ(F, S, L)                                                                   \
+    S(backup_info, prev, 1, true)                                                              \
+    F(bin, batch, 2, true) /* see shipped_log.h */                                             \
+    F(u64, store, 20, false)
+WIRE_DECLARE(log_put_req, LOG_PUT_REQ)
+
+#define LOG_LIST_RES(F, S, L)                                                                  \
+    S(shipped_log, log, 1, true)                                                               \
+    L(backup_info, segments, 2, false) /* the oldest first: the position before each, and its size */
+WIRE_DECLARE(log_list_res, LOG_LIST_RES)
+
 #define CMD_RECOVER_BODY(F, S, L)                                                              \
     F(bin, stores_map, 1, false) /* as above */                                                \
     F(u64, age, 2, false)        /* of the member's state, at most; ns */
@@ -1239,7 +1263,10 @@ WIRE_DECLARE(status_res, STATUS_RES)
     F(u64, run, 9, false)       /* random per process: a retry of the same start bears the same */ \
     F(str, dir, 10, false)      /* its path, for messages */                                   \
     F(boolean, mounted, 11, false) /* it is itself where a disk is mounted */                  \
-    S(snapshot_set, snapshots, 20, false) /* as in its durable map */
+    S(snapshot_set, snapshots, 20, false) /* as in its durable map */                          \
+    F(u64, map_epoch, 59, false) /* This and the next two are as in a heartbeat (PROTOCOL 17.7). */ \
+    S(backup_info, backup, 60, false)                                                          \
+    S(shipped_log, log, 61, false)
 WIRE_DECLARE(store_register_req, STORE_REGISTER_REQ)
 
 /* Why a store is not let in now (PROTOCOL 6.1), with BUSY. It asks again. */
@@ -1324,7 +1351,8 @@ WIRE_DECLARE(clock_state, CLOCK_STATE)
     F(str, commit, 41, false)                                                                  \
     F(u64, behind_groups, 50, false) /* the placement groups in `behind` */                    \
     F(u64, fast_room, 51, false) /* the data that its fast device is expected to allow; 0: no limit */ \
-    S(backup_info, backup, 60, false) /* the newest metadata backup that it holds */
+    S(backup_info, backup, 60, false) /* the newest metadata backup that it holds */           \
+    S(shipped_log, log, 61, false)
 WIRE_DECLARE(store_beat_req, STORE_BEAT_REQ)
 
 enum store_flags {
@@ -1697,6 +1725,7 @@ union store_request {
     struct scrub_req scrub;
     struct backup_put_req backup_put;
     struct backup_get_req backup_get;
+    struct log_put_req log_put;
     struct map_get_req map;
     struct status_req status;
 };

@@ -11,7 +11,7 @@ char *backup_path(const char *dir, const struct backup_info *b)
     return tc_asprintf("%s/meta-%020" PRIu64 "-%020" PRIu64, dir, b->term, b->index);
 }
 
-static int read_piece(struct vfs *vfs, const char *path, uint64_t offset, uint32_t max, struct buf **ret, uint64_t *ret_size)
+int backup_read_piece(struct vfs *vfs, const char *path, uint64_t offset, uint32_t max, struct buf **ret, uint64_t *ret_size)
 {
     struct vfs_file *f = NULL;
     struct buf *b = buf_new(max);
@@ -34,7 +34,7 @@ int backup_file_read(struct vfs *vfs, const char *dir, const struct backup_info 
 {
     char *path = backup_path(dir, b);
     uint64_t size = 0;
-    int r = read_piece(vfs, path, offset, max, ret, &size);
+    int r = backup_read_piece(vfs, path, offset, max, ret, &size);
 
     free(path);
     return r;
@@ -48,7 +48,8 @@ static bool describe(struct vfs *vfs, const char *dir, const char *name, struct 
     struct dump_head head;
     struct buf *b = NULL;
     uint64_t size = 0;
-    bool valid = read_piece(vfs, path, 0, DUMP_HEAD_MAX, &b, &size) == 0 && dump_head_decode(slice_of(b->data, b->len), &arena, &head) == 0;
+    bool valid = backup_read_piece(vfs, path, 0, DUMP_HEAD_MAX, &b, &size) == 0 &&
+                 dump_head_decode(slice_of(b->data, b->len), &arena, &head) == 0;
 
     if (valid) {
         *ret = (struct backup_info){.term = head.term, .index = head.index, .time = head.time, .bytes = size};

@@ -24,6 +24,8 @@ struct backup_list backup_files_list(struct vfs *vfs, const char *dir);
 /* Up to @max bytes from @offset on. The caller drops *@ret. */
 TC_MUST_CHECK int backup_file_read(struct vfs *vfs, const char *dir, const struct backup_info *b, uint64_t offset, uint32_t max,
                                    struct buf **ret);
+/* The same for any file, whose size is returned too. */
+TC_MUST_CHECK int backup_read_piece(struct vfs *vfs, const char *path, uint64_t offset, uint32_t max, struct buf **ret, uint64_t *ret_size);
 /* Makes @partial the backup @b, durably, and then deletes the generations that are no longer needed. */
 TC_MUST_CHECK int backup_file_commit(struct vfs *vfs, const char *dir, struct vfs_file *partial, const struct backup_info *b);
 /* Deletes everything in @dir that is not in @keep. */

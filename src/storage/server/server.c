@@ -207,6 +207,9 @@ static const struct wire_schema *request_schema(uint16_t type)
     case MSG_BACKUP_PUT:
     case MSG_BACKUP_LIST:
     case MSG_BACKUP_GET:
+    case MSG_LOG_PUT:
+    case MSG_LOG_LIST:
+    case MSG_LOG_GET:
         return schema_of(type, WIRE_REQUEST);
     default:
         return NULL;
@@ -458,6 +461,7 @@ static int open_all(struct storage_server *s)
     s->aside = aside_keeper_new(s->env, s->dir, "damaged");
     scrub_open(s);
     backups_open(s);
+    log_receiver_open(s);
     r = recovery_open(s);
     return r < 0 ? r : leader_open(s);
 }
@@ -506,6 +510,7 @@ void storage_server_close(struct storage_server *s)
     s->closing = true;
     scrub_close(s);
     backups_close(s);
+    log_receiver_close(s);
     relay_close(s);
     recovery_close(s);
     leader_close(s);

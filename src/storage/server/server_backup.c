@@ -308,6 +308,11 @@ static void check_fire(struct env_timer *timer)
 
 /* ---- the node ---- */
 
+const struct backup_list *backups_held(const struct storage_server *s)
+{
+    return &s->backups->held;
+}
+
 void backups_beat(struct storage_server *s, struct store_beat_req *req)
 {
     struct backups *b = s->backups;

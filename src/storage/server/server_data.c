@@ -488,6 +488,11 @@ void handle_data(struct request *q)
     case MSG_BACKUP_GET:
         handle_backup(q);
         return;
+    case MSG_LOG_PUT:
+    case MSG_LOG_LIST:
+    case MSG_LOG_GET:
+        handle_log(q);
+        return;
     default:
         handle_status(q);
         return;

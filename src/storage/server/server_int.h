@@ -14,6 +14,7 @@
  *   server_clock.c  how right the clock is
  *   server_aside.c  a damaged directory put out of the way
  *   server_backup.c metadata backups
+ *   server_log.c    the metadata log that is shipped between backups
  *   server_counts.c  what is counted
  *   server_failing.c a disk that failed is remembered
  *   server_fast.c   the journal and the index on a fast device
@@ -215,6 +216,7 @@ struct storage_server {
     struct recovery *recovery;
     struct scrub *scrub;
     struct backups *backups;
+    struct log_receiver *log_receiver;
     uint64_t time_off; /* leader's time less this machine's, as of the last beat; 0: not known */
     struct aside_keeper *aside; /* of damaged directories that were put aside */
     struct pace pace;    /* of what is copied, behind clients */
@@ -258,7 +260,14 @@ TC_MUST_CHECK int aside_put(struct storage_server *s, bool damaged);
 void backups_open(struct storage_server *s); /* blocking */
 void backups_close(struct storage_server *s);
 void backups_beat(struct storage_server *s, struct store_beat_req *req); /* after scrub_beat() */
+const struct backup_list *backups_held(const struct storage_server *s);
 void handle_backup(struct request *q);
+
+/* server_log.c */
+void log_receiver_open(struct storage_server *s); /* blocking */
+void log_receiver_close(struct storage_server *s);
+struct shipped_log log_receiver_report(struct storage_server *s);
+void handle_log(struct request *q);
 
 /* server_failing.c */
 #define DISK_ERROR_MARK "disk-error" /* name of a file in the directory */

@@ -11,6 +11,7 @@
 #include "common/base/build.h"
 #include "common/base/log.h"
 #include "common/base/test_rules.h"
+#include "storage/server/backup_files.h"
 
 #define CALL_NS (600 * NS_PER_MS)
 #define MAP_CALL_NS (250 * NS_PER_MS)
@@ -491,6 +492,11 @@ static void send_register(struct storage_server *s)
     req.has_snapshots = s->map && s->map->has_snapshots;
     if (req.has_snapshots)
         req.snapshots = s->map->snapshots;
+    req.map_epoch = s->map ? s->map->epoch : 0;
+    req.has_backup = backups_held(s)->n > 0;
+    req.backup = backups_held(s)->items[0];
+    req.log = log_receiver_report(s);
+    req.has_log = req.log.last.index > 0;
     s->leader_call.done = register_on_reply;
     rpc_call(leader_current(s), &s->leader_call, MSG_STORE_REGISTER, &store_register_req_schema, &req, NULL, CALL_NS);
 }
@@ -594,6 +600,8 @@ static void send_beat(struct storage_server *s)
         req.flags |= STORE_SYSTEM_DISK;
     scrub_beat(s, &req);
     backups_beat(s, &req);
+    req.log = log_receiver_report(s);
+    req.has_log = req.log.last.index > 0;
     req.aside = server_quarantined(s).n;
     req.aside_bytes = server_quarantined(s).bytes;
     clock_beat(s, &req);
