@@ -4,12 +4,19 @@
 
 #include "sim/cluster.h"
 #include "storage/server/backup_files.h"
+#include "storage/server/log_files.h"
 
 #define BACKUPS "store/" BACKUP_DIR
+#define SHIPPED "store/" LOG_DIR
 
 /* Verifies the checksums of the file @name in the directory of backups. Returns 0 or an error. */
 int backup_verify(struct vfs *vfs, const char *name);
 /* Runs the cluster until the true time @until, and fails it if a running node has a corrupt backup at any whole second. */
 void backups_watch(struct cluster *c, uint64_t until);
+/*
+ * Replays the log on @store's disk onto its newest backup, or its @older one, and returns the index that this reaches. If that is the
+ * leader's, the cluster fails unless both states are the same.
+ */
+uint64_t backups_replay(struct store *store, bool older);
 /* After the faults have ended, a backup must catch up with the leader. Returns false if the cluster has failed. */
 bool backups_catch_up(struct cluster *c);

@@ -208,10 +208,8 @@ START_TEST(keys_do_not_wait)
 
     ck_assert(scene_start(&s, 0, NULL));
     scene_run(&s, 40000);
-    ck_assert_uint_eq(intact(&s.c->stores[0]).n, 0);
-    ck_assert(status_has(&s, "\"stale\":false"));
-    scene_run(&s, 25000);
     ck_assert_uint_eq(intact(&s.c->stores[0]).n, 1);
+    ck_assert(status_has(&s, "\"stale\":false"));
     cluster_say_key(s.c, &(struct key_admin_req){.op = KEY_ADD, .name = wire_str_of("laptop")});
     scene_run(&s, 15000);
     ck_assert_uint_eq(intact(&s.c->stores[0]).n, 2);
@@ -222,16 +220,18 @@ END_TEST
 START_TEST(keys_survive_a_failover)
 {
     struct scene s = {.backup_ms = 60000, .keys = true};
+    uint64_t before;
 
     ck_assert(scene_start(&s, 0, NULL));
-    for (unsigned i = 0; i < 120 && !intact(&s.c->stores[0]).n; i++)
+    for (unsigned i = 0; i < 120 && intact(&s.c->stores[0]).n < BACKUP_GENERATIONS; i++)
         scene_run(&s, 1000);
+    before = intact(&s.c->stores[0]).items[0].index;
     cluster_say_key(s.c, &(struct key_admin_req){.op = KEY_ADD, .name = wire_str_of("laptop")});
     scene_run(&s, 3000);
-    ck_assert_uint_eq(intact(&s.c->stores[0]).n, 1); /* The leader still pauses after the first backup. */
+    ck_assert_uint_eq(intact(&s.c->stores[0]).items[0].index, before); /* The leader still pauses after that backup. */
     member_kill(cluster_leader(s.c));
     scene_run(&s, 20000);
-    ck_assert_uint_eq(intact(&s.c->stores[0]).n, 2);
+    ck_assert_uint_gt(intact(&s.c->stores[0]).items[0].index, before);
 }
 END_TEST
 
@@ -247,7 +247,7 @@ START_TEST(frequent_restarts)
         }
         scene_run(&s, 45000);
     }
-    ck_assert_uint_gt(intact(&s.c->stores[0]).n, 0);
+    ck_assert_uint_eq(intact(&s.c->stores[0]).n, BACKUP_GENERATIONS); /* The first was taken when the cluster was formatted. */
 }
 END_TEST
 

@@ -64,6 +64,10 @@ static void print_backup(const json_t *backup)
     else
         printf("none yet on the storage nodes that are up");
     printf("%s\n", json_u64(backup, "interval_s", 0) ? "" : "; scheduled backups are disabled");
+    if (json_u64(backup, "interval_s", 0) && json_object_get(backup, "log_copies")) {
+        copies = json_u64(backup, "log_copies", 0);
+        printf("  Metadata log:      up to date on %" PRIu64 " storage node%s\n", copies, plural(copies));
+    }
 }
 
 static void print_mirrors(const json_t *mirrors)

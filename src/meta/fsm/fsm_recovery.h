@@ -27,3 +27,8 @@ void stores_prune(struct fsm *f);
 enum pg_risk pg_risk_of(const struct map *m, const struct map_pg *pg, struct wire_u64s lost);
 /* The reply's memory comes from @a. INVAL: the request is not for this cluster's number of placement groups. */
 TC_MUST_CHECK int fsm_risk_scan(struct fsm *f, const struct risk_scan_req *req, struct wire_arena *a, struct risk_scan_res *ret);
+
+/* The last entry that was applied, with the state's clock. */
+struct backup_info fsm_position(const struct fsm *f);
+/* Applies those entries of a segment (shipped_log.h) that continue the state without a gap. The errors are those of fsm_apply(). */
+TC_MUST_CHECK int fsm_replay(struct fsm *f, struct slice segment);

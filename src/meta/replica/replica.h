@@ -123,6 +123,11 @@ struct slice replica_genesis(const struct replica *r);
 struct cmd_recover;
 void replica_recover(struct replica *r, uint32_t level, const struct cmd_recover *cmd, void (*done)(void *arg, int err), void *arg);
 
+/* Offline, after replica_open(): replaces this server's log and store with the store at @kv_path, which is in its directory and has the
+ * state as of @at. The old ones are moved to the subdirectory `superseded`. Close the replica afterwards, also after an error. */
+struct backup_info;
+TC_MUST_CHECK int replica_adopt(struct replica *r, const char *kv_path, const struct backup_info *at);
+
 /* The level in force (enum cluster_level), as the state machine has it: members whose programs do not know it take no part. */
 void replica_set_level(struct replica *r, uint32_t level);
 /* Voters whose term is not above @up_to were abandoned in a recovery (PROTOCOL 1.11); 0: there are none. */
@@ -163,6 +168,11 @@ uint32_t replica_leader(const struct replica *r); /* 0: unknown */
 uint64_t replica_last(const struct replica *r);
 /* What was proposed at @index, committed or not; empty: nothing. Borrowed until the next event. */
 struct slice replica_entry(const struct replica *r, uint64_t index, uint64_t *ret_term);
+/* What apply() gets for the entry at @index, which must be in the log. Borrowed until the next event. */
+struct slice replica_applied_data(const struct replica *r, uint64_t index);
+/* Whether the committed entry @at is missing from this server's history (PROTOCOL 17.7). @sum is its shipped_entry_sum(), or 0 if that
+ * is unknown. Entries up to @term_floor were superseded by a restore, and are never missing. */
+bool replica_lacks(const struct replica *r, uint64_t term_floor, const struct backup_info *at, uint64_t sum);
 /* Bytes of log that a restart would replay, and that memory holds: bound them with checkpoints. */
 const struct stats_hist *replica_syncs(const struct replica *r); /* how long syncs of its log took */
 uint64_t replica_log_bytes(const struct replica *r);

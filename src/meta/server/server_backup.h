@@ -28,8 +28,22 @@ void backup_send_tick(struct backup_send *b);
 void backup_send_on_reply(struct backup_send *b, const struct wire_header *h);
 void backup_send_free(struct backup_send *b); /* accepts NULL */
 
+/* ---- server_shipping.c: the log between backups ---- */
+
+struct shipping_state {
+    uint32_t targets;  /* that are up and take the log */
+    uint32_t complete; /* of those: their log continues their backup without a gap */
+    uint32_t current;  /* of those: they lack at most the last few seconds */
+    bool too_long;     /* A backup would be smaller than the log. */
+};
+
+void shipping_tick(struct meta_server *s, const struct backup_targets *targets);
+void shipping_on_reply(struct meta_server *s, struct meta_store *h, const struct wire_header *head, struct slice body);
+struct shipping_state shipping_state(struct meta_server *s, const struct backup_targets *targets);
+
 /* ---- server_backup_plan.c: when, and to which nodes ---- */
 
+uint32_t backups_wanted(struct meta_server *s); /* the number of targets */
 void backups_watch_keys(struct meta_server *s); /* on followers too, because the next leader must know what its predecessor owed */
 void backups_tick(struct meta_server *s);
 void backups_on_reply(struct meta_server *s, const struct wire_header *h);

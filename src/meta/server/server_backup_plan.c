@@ -19,6 +19,7 @@
 #define PAUSE_NS (10 * NS_PER_S)        /* after a backup that succeeded */
 #define RETRY_NS (300 * NS_PER_S)       /* after one that did not */
 #define OVERDUE_NS (600 * NS_PER_S)     /* A backup that is due may take this long before the status warns. */
+#define SMALL_BYTES (UINT64_C(32) << 20) /* A backup of this size takes a second. */
 #define ANSWERS 64U                     /* Each request polls for its answer, and is carried out again if that is gone. */
 
 struct answer { /* to the request of an operator */
@@ -31,6 +32,9 @@ struct answer { /* to the request of an operator */
 
 struct backups {
     struct backup_send *send; /* NULL: none is running */
+    struct backup_targets targets; /* of the log, as chosen at `chosen_at` */
+    uint64_t chosen_at;
+    uint64_t bridge_at; /* A gap in the log causes no backup before this, because the last attempt fell short. */
     uint64_t look_at;
     uint64_t due_since; /* 0: no backup is due */
     uint64_t refill_at; /* An unchanged state is sent at most once per interval, even if a node keeps refusing it. */
@@ -85,6 +89,11 @@ static struct holdings holdings_of(struct meta_server *s)
     all.wanted = MIN(MAX(g->n, COPIES_MIN), lasting);
     all.current = all.newest.index == fsm_applied(s->fsm) && all.newest.term == fsm_applied_term(s->fsm);
     return all;
+}
+
+uint32_t backups_wanted(struct meta_server *s)
+{
+    return holdings_of(s).wanted;
 }
 
 /* ---- choosing the nodes ---- */
@@ -173,9 +182,12 @@ static void attempt_done(struct meta_server *s, const struct backup_info *backup
         } else if (h) {
             h->backup = *backup;
             h->backup_acked_at = env_now(s->env);
+            h->log.bytes = 0;
             nodes[n++] = t->node;
         }
     }
+    if (b->error[0])
+        b->bridge_at = env_now(s->env) + MIN(interval, RETRY_NS);
     all = holdings_of(s);
     if (!b->error[0] && (!n || all.copies < all.wanted))
         snprintf(b->error, sizeof b->error, "too few storage nodes can take it; the others are down, failing or run an older version");
@@ -225,20 +237,54 @@ void backups_watch_keys(struct meta_server *s)
     s->keys_changed.at = (struct backup_info){.term = fsm_applied_term(s->fsm), .index = fsm_applied(s->fsm)};
 }
 
+static void log_tick(struct meta_server *s, struct backups *b)
+{
+    if (!b->targets.n || env_now(s->env) - b->chosen_at >= LOOK_NS) {
+        b->targets = targets_choose(s, backups_wanted(s));
+        b->chosen_at = env_now(s->env);
+    }
+    shipping_tick(s, &b->targets);
+}
+
+/*
+ * A log is of no use without a backup that it continues. While two targets have both, a third waits for a while, so that a node that
+ * keeps restarting does not cause one backup after another.
+ */
+static bool log_needs_backup(struct meta_server *s, const struct backups *b)
+{
+    struct shipping_state log = shipping_state(s, &b->targets);
+
+    if (log.complete == log.targets && !log.too_long)
+        return false;
+    return env_now(s->env) >= b->bridge_at && (log.too_long || log.complete < 2 || holdings_of(s).age >= START_DELAY_NS ||
+                                               holdings_of(s).newest.bytes < SMALL_BYTES);
+}
+
 void backups_tick(struct meta_server *s)
 {
     struct backups *b = backups_of(s);
     uint64_t now = env_now(s->env), interval = s->cfg.backup_interval_ns, delay = MIN(interval, START_DELAY_NS), due_age;
     struct backup_targets targets;
     struct holdings all;
-    bool keys_unsaved;
+    bool keys_unsaved, scheduled = interval && fsm_has_table(s->fsm) && !stores_unheard(s);
 
+    if (scheduled)
+        log_tick(s, b);
     if (b->send) {
         backup_send_tick(b->send);
         return;
     }
-    if (!interval || now < b->look_at || now - s->started < MIN(interval, URGENT_DELAY_NS) || !fsm_has_table(s->fsm) ||
-        fsm_loading(s->fsm) || stores_unheard(s))
+    if (scheduled && log_needs_backup(s, b)) {
+        b->due_since = b->due_since ? b->due_since : now;
+        b->bridge_at = now + LOOK_NS;
+        all = holdings_of(s);
+        targets = targets_choose(s, all.wanted);
+        if (all.current)
+            targets_drop_holders(s, &targets, &all.newest);
+        attempt_begin(s, b, &targets);
+        return;
+    }
+    if (!scheduled || now < b->look_at || now - s->started < MIN(interval, URGENT_DELAY_NS))
         return;
     b->look_at = now + LOOK_NS;
     all = holdings_of(s);
@@ -274,7 +320,7 @@ void backups_request(struct meta_server *s, const struct request *q)
 {
     const struct backup_req *req = q->msg;
     struct backups *b = backups_of(s);
-    uint32_t wanted = holdings_of(s).wanted;
+    uint32_t wanted = backups_wanted(s);
     struct answer *a;
     struct backup_res res;
 
@@ -342,6 +388,7 @@ void backups_status(struct meta_server *s, json_t *doc, json_t *problems)
                           "stale", stale);
     json_t *own = json_array();
 
+    json_object_set_new(o, "log_copies", json_integer(shipping_state(s, &b->targets).current));
     if (all.copies) {
         json_object_set_new(o, "time", json_integer((json_int_t)all.newest.time));
         json_object_set_new(o, "age_s", json_integer((json_int_t)(all.age / NS_PER_S)));

@@ -12,6 +12,8 @@
  *   server_reads.c      requests answered from the store
  *   server_backup.c     CHECKPOINT, DUMP, LOAD
  *   server_backup_*.c   backups onto the storage nodes (server_backup.h)
+ *   server_shipping.c   the log that is shipped to them between backups
+ *   server_history.c    metadata that is behind the storage nodes
  *   server_stores.c     stores: registration, beats, the PG table, transitions, gc
  *   server_recovery.c   unclean inodes (PROTOCOL 3.6)
  *   server_reap.c       orphans, and sessions to be forgotten
@@ -232,6 +234,15 @@ struct meta_store {
     uint64_t aside_bytes;
     struct backup_info backup; /* the newest metadata backup that it holds; index 0: none */
     uint64_t backup_acked_at;
+    struct shipped_log log; /* the part of the metadata log that it holds */
+    struct {
+        struct backup_info after_gap;
+        uint64_t request; /* ID of the batch in flight; 0: none */
+        uint64_t sent_at, send_at, acked_at;
+        uint64_t owed_since; /* It has lacked an entry since then; 0: it lacks none. */
+        bool backlog;        /* The last batch was full. */
+    } shipping;              /* server_shipping.c */
+    bool compared, ahead;    /* server_history.c */
     uint64_t quota; /* groups that are its share, as planned last */
     uint32_t flags;
     uint64_t disk; /* 0: not known */
@@ -365,6 +376,11 @@ struct meta_server {
         uint64_t version;
         struct backup_info at;
     } keys_changed;
+
+    struct {
+        bool confirmed; /* This process need not wait for the storage nodes when it becomes the leader. */
+        bool outdated;  /* Some storage node is ahead. */
+    } history; /* server_history.c */
 
     /* backup: one dump, one load at a time */
     struct dump *dump;
@@ -600,6 +616,7 @@ void store_came(struct meta_server *s, uint64_t id);
 bool store_registering(struct meta_server *s, uint64_t id); /* its entry is under way */
 void stores_tick(struct meta_server *s);
 void stores_free(struct meta_server *s);
+struct meta_store *health_get(struct meta_server *s, uint64_t id); /* created if there is none */
 struct meta_store *store_find_health(struct meta_server *s, uint64_t id); /* NULL: never heard here */
 bool store_up(struct meta_server *s, uint64_t id);
 /* The port to a store, opened when first needed; NULL: unknown or not possible. */

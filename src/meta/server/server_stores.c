@@ -24,7 +24,7 @@ struct meta_store *store_find_health(struct meta_server *s, uint64_t id)
     return h;
 }
 
-static struct meta_store *health_get(struct meta_server *s, uint64_t id)
+struct meta_store *health_get(struct meta_server *s, uint64_t id)
 {
     struct meta_store *h = store_find_health(s, id);
 
@@ -96,6 +96,7 @@ static void store_on_msg(void *arg, uint64_t peer, struct buf *head, struct buf 
     if (!h->s->lead)
         return;
     backups_on_reply(h->s, &hdr);
+    shipping_on_reply(h->s, h, &hdr, body);
     recovery_on_reply(h->s, h->id, &hdr, body);
 }
 
@@ -324,6 +325,8 @@ void store_beat(struct meta_server *s, const struct request *q)
     h->aside_bytes = req->aside_bytes;
     if (!h->backup_acked_at || h->heard_at - h->backup_acked_at >= BEAT_LATE_NS)
         h->backup = req->has_backup ? req->backup : (struct backup_info){0};
+    if (!h->shipping.acked_at || h->heard_at - h->shipping.acked_at >= BEAT_LATE_NS || !backup_is_newer(&h->log.last, &req->log.last))
+        h->log = req->log;
     h->level = MAX(req->level, (uint32_t)LEVEL_RELEASED);
     build_take(h->version, h->commit, h->level, req->version, req->commit);
     h->gc_done = req->gc_done;
