@@ -93,6 +93,11 @@ bool leader_knows_stores(const json_t *leader, void *arg TC_UNUSED)
     return !json_is_true(json_object_get(leader, "stores_unheard"));
 }
 
+bool leader_is_outdated(const json_t *leader)
+{
+    return strcmp(json_text(leader, "history", ""), "outdated") == 0;
+}
+
 /* A server that calls itself the leader may be cut off, about to step down, or still without the cluster's state. */
 static bool usable(const struct finding *f)
 {

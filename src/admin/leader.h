@@ -49,6 +49,9 @@ void leader_find_start(struct env *env, struct tool_members *m, const struct lea
 bool leader_find(struct env *env, struct tool_members *m, const struct leader_search *search, struct tool_status *ret);
 /* A condition for leader_search: the leader has had the time to hear from every storage node that is up. */
 bool leader_knows_stores(const json_t *leader, void *arg);
+/* Its metadata is behind the storage nodes, so it serves nothing (PROTOCOL 17.7). */
+bool leader_is_outdated(const json_t *leader);
+#define OUTDATED_CURE "stop all metadata servers but one, leave the storage nodes running, and run `tercet recover` on the remaining one"
 
 /* ---- sending it a request ---- */
 

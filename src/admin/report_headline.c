@@ -3,6 +3,7 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "admin/leader.h"
 #include "admin/report.h"
 #include "common/auth/own_key.h"
 
@@ -67,6 +68,9 @@ char *report_headline(const struct report *r)
         return without_leader(r);
     if (json_is_true(json_object_get(r->leader, "loading")))
         return tc_strdup("Data is unavailable: a metadata dump is being loaded");
+    if (json_object_get(r->leader, "history"))
+        return tc_asprintf("Data is unavailable: %s", leader_is_outdated(r->leader) ? "the metadata is out of date"
+                                                                                     : "the leader is waiting for the storage nodes");
     if (!total)
         return tc_strdup("Data cannot be stored yet: the cluster is waiting for storage nodes");
     down = daemons_down(r);

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "admin/documents.h"
+#include "admin/leader.h"
 #include "common/base/text.h"
 
 /* They take room that the store needs to be filled again. */
@@ -168,7 +169,7 @@ static void check_stores(struct report *r)
         check_admin(r, s);
         newest = MAX(newest, json_u64(s, "map_epoch", 0));
     }
-    if (newest > json_u64(r->leader, "map_epoch", UINT64_MAX))
+    if (newest > json_u64(r->leader, "map_epoch", UINT64_MAX)) /* Only a leader of an earlier release lets it come to this. */
         report_problem(r, SEVERITY_ERROR, "unmount all clients, run `tercet meta dump FILE`, and load the dump into empty metadata servers "
                        "while the storage nodes are running",
                        "the metadata is out of date: storage nodes have a newer cluster map than the metadata servers");
@@ -258,12 +259,24 @@ static void check_sessions(struct report *r)
     }
 }
 
+/* Such a leader takes no heartbeats, so what it says about the storage nodes means nothing. */
+static bool check_history(struct report *r)
+{
+    if (leader_is_outdated(r->leader))
+        report_problem(r, SEVERITY_ERROR, OUTDATED_CURE, "the metadata is out of date: the storage nodes have seen later changes, as after "
+                       "a system disk was restored from an image. Nothing is served until it has been recovered");
+    else if (json_object_get(r->leader, "history"))
+        report_problem(r, SEVERITY_ERROR, "start the storage nodes; without them, the leader resumes 30 seconds after its election",
+                       "the metadata servers have restarted, and are waiting to compare their metadata with the storage nodes");
+    return !json_object_get(r->leader, "history");
+}
+
 void report_conclude(struct report *r)
 {
     r->leader = r->s.leader < 0 ? NULL : r->s.docs[r->s.leader];
     r->tolerance = tolerance_of(r->leader, &r->s);
     report_members(r);
-    if (r->leader) {
+    if (r->leader && check_history(r)) {
         report_space(r);
         check_stores(r);
         if (r->tolerance.level == TOLERANCE_AT_RISK)

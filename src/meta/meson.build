@@ -109,6 +109,7 @@ meta_server_sources = files(
   'server/server_backup.c',
   'server/server_backup_plan.c',
   'server/server_backup_send.c',
+  'server/server_history.c',
   'server/server_shipping.c',
   'server/server_capacity.c',
   'server/server_check.c',

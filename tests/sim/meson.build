@@ -26,7 +26,7 @@ sim_exe = executable('sim', 'sim_main.c', 'sim_options.c', 'checks.c', 'check_di
 scene_lib = static_library('scene', 'scene.c', include_directories: tests_inc, dependencies: [check_dep, sim_dep])
 
 # Scripted cases, by theme.
-foreach cases : ['test-cases-backup', 'test-cases-near', 'test-cases-relay', 'test-cases-replicas',
+foreach cases : ['test-cases-backup', 'test-cases-shipping', 'test-cases-near', 'test-cases-relay', 'test-cases-replicas',
   'test-cases-events', 'test-cases-mounts', 'test-cases-counts', 'test-cases-expect', 'test-cases-names',
   'test-cases-creates', 'test-cases-failover', 'test-cases-mirror', 'test-cases-liveness', 'test-cases-guard',
   'test-cases-addresses', 'test-cases-cut', 'test-cases-behind', 'test-cases-snapshots', 'test-cases-clones',

@@ -9,6 +9,7 @@
 #include "common/base/test_rules.h"
 #include "common/config/config.h"
 #include "common/env/vfs_tree.h"
+#include "meta/server/server_history.h"
 
 /* ---- time, proposals ---- */
 
@@ -76,7 +77,7 @@ bool server_has_lease(struct meta_server *s)
 /* After a restore the leader is about to step down for a higher term (lead_tick()), so it starts nothing. */
 bool server_ready(struct meta_server *s)
 {
-    return server_has_lease(s) && s->lead->term > fsm_term_floor(s->fsm);
+    return server_has_lease(s) && s->lead->term > fsm_term_floor(s->fsm) && history_is_trusted(s);
 }
 
 void server_turn(struct meta_server *s)
@@ -139,6 +140,7 @@ static void on_tick(struct env_timer *t)
     if (s->failed)
         return;
     backups_watch_keys(s);
+    history_tick(s);
     if (s->lead)
         lead_tick(s);
     server_checkpoint_tick(s);

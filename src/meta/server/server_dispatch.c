@@ -13,6 +13,7 @@
 #include "meta/replica/replica_probes.h"
 #include "meta/server/server_abandon.h"
 #include "meta/server/server_backup.h"
+#include "meta/server/server_history.h"
 #include "meta/server/server_replication.h"
 
 /* ---- replies ---- */
@@ -277,6 +278,11 @@ static void dispatch_request(struct meta_server *s, const struct wire_header *h,
         return;
     if (!replica_leads(s->replica) || s->failed || (q->ctx && q->ctx->anywhere)) {
         server_reply_not_leader(s, q->peer, q->id, q->type);
+        return;
+    }
+    history_compare(s, q);
+    if (q->type == MSG_DUMP && history_objection(s)) { /* An operator may want to keep the outdated state. */
+        dump_request(s, q);
         return;
     }
     if (!server_ready(s)) {

@@ -9,6 +9,7 @@
 
 #include "common/base/test_rules.h"
 #include "meta/server/server_backup.h"
+#include "meta/server/server_history.h"
 
 /* A session that does not know an X gives it back when it learns of it; after so long we take it. */
 #define DISOWNED_NS (2 * NS_PER_S)
@@ -552,7 +553,7 @@ void lead_tick(struct meta_server *s)
         return;
     }
     /* A decision based on a partly loaded dump could be applied after the entry that completes the load (PROTOCOL 1.10). */
-    if (fsm_loading(s->fsm))
+    if (fsm_loading(s->fsm) || !history_is_trusted(s))
         return;
     HASH_ITER(hh, s->lead->sessions, x, tmp)
     {

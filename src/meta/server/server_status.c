@@ -9,6 +9,7 @@
 #include "common/base/json_any.h"
 #include "meta/replica/replica_probes.h"
 #include "meta/server/server_backup.h"
+#include "meta/server/server_history.h"
 #include "meta/server/server_capacity.h"
 #include "meta/server/server_replication.h"
 
@@ -195,7 +196,9 @@ static void status_member(struct meta_server *s, json_t *j, const struct replica
         json_object_set_new(j, "genesis", genesis_hex(slice_of(body.p, body.n)));
     }
     json_object_set_new(j, "role", json_string(role_of(r)));
-    json_object_set_new(j, "lease", json_boolean(r->lease && server_ready(s)));
+    json_object_set_new(j, "lease", json_boolean(r->lease && (server_ready(s) || history_objection(s))));
+    if (history_objection(s))
+        json_object_set_new(j, "history", json_string(history_objection(s)));
     json_object_set_new(j, "term", num(r->term));
     json_object_set_new(j, "leader", num(r->leader));
     if (replica_endpoint(s->replica, r->leader))

@@ -41,6 +41,7 @@ static void on_apply(void *arg, uint64_t index, uint64_t term, struct slice data
     level_applied(s, &res);
     if (res.type == CMD_RECOVER) {
         abandon_refresh(s);
+        s->history.confirmed = true; /* The command has compared it with the nodes that are left. */
         s->checkpoint_soon = true; /* so that a restart knows the abandoned servers before it answers any of them */
     }
     keys_ahead_applied(s, index, term);
