@@ -31,6 +31,8 @@ cli_sources = files(
   'cluster/recover_files.c',
   'cluster/recover_report.c',
   'cluster/running.c',
+  'cluster/saved_nodes.c',
+  'cluster/saved_replay.c',
   'cluster/stores_map.c',
   'files/cluster_query.c',
   'files/cmd_clone.c',

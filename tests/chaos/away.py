@@ -106,7 +106,7 @@ class Machines(Nemesis):
             for n in self.metas():
                 self.c.daemons[n].start()
             begin = time.monotonic()
-            wait_until('load', lambda: self.c.tercet('meta', 'load', dump, check=False).returncode == 0, 120, 0.5)
+            wait_until('load', lambda: self.c.tercet('meta', 'load', dump, '--as-dumped', check=False).returncode == 0, 120, 0.5)
             self.c.wait_whole()
             self.took('the metadata restored', time.monotonic() - begin)
             os.unlink(dump)

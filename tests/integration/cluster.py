@@ -417,8 +417,9 @@ class Cluster:
         wait_until('empty members', lambda: all(m['answers'] for m in self.status()['members']))
 
     def restore(self, dump):
+        """Goes back to the state in @dump, although the storage nodes hold a newer one."""
         self.empty_members()
-        self.tercet('meta', 'load', dump, timeout=120)
+        self.tercet('meta', 'load', dump, '--as-dumped', timeout=120)
 
     def kill_all(self):
         for m in self.mounts:

@@ -184,6 +184,11 @@ def address_of(name):
     return '10.202.0.%d' % (int(name[1:]) + (100 if name[0] == 'c' else 0))
 
 
+def drop_log(disk, backups=False):
+    """Deletes the metadata log from the data disk of a stopped node, so that a restore goes back to a backup or an older state."""
+    sh('rm -rf {0}/backup-log'.format(disk) + ' {0}/backup'.format(disk) * backups)
+
+
 def guide_blocks(page, heading):
     """The ```sh blocks between @heading of docs/guide/@page and the next heading. Blocks in list items are unindented."""
     found, current = [], None

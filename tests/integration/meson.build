@@ -114,6 +114,8 @@ full_tests = [
   'drill-rebuild missing',
   'drill-rebuild single',
   'drill-rebuild running',
+  'drill-newest lost',
+  'drill-newest rolled-back',
   'drill-restore recover',
   'drill-restore load',
   'fault-tolerance',

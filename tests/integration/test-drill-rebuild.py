@@ -16,7 +16,7 @@ import signal
 import sys
 
 from cluster import read, wait_until, write
-from drill import MOUNT, Drill
+from drill import MOUNT, Drill, drop_log
 
 PAGE = 'backup-and-recovery.md'
 REBUILD = 'Rebuild from the data disks'
@@ -94,6 +94,8 @@ def moved(d):
     wait_until('the deleted data is gone', lambda: not has_chunk_files(d, purged), 120, 0.3)
     writer.continues()
     disks = lose_everything(d)
+    for disk in disks:
+        drop_log(disk)  # The changes since the backup stand for those of the last seconds.
 
     for name, i in ('m4', 1), ('m5', 2), ('m6', 0):  # Their first disk is the old second one, which has no backups.
         d.add(name, disk=second[i], key=name != 'm4').mount_disk(disks[i], '/srv/disk2')
@@ -156,6 +158,7 @@ def missing(d):
     record = back_up(d, writer)
     in_mount(c1, 'echo x >in-the-newest; sync in-the-newest .')
     d['m1'].sh('tercet meta backup')
+    wait_until('it is in the log too', lambda: d['m2'].attempt('grep -rqs in-the-newest /srv/disk1/backup-log')[0] == 0, 60)
     writer.continues()
 
     # Only storage node 3 learns that a snapshot is deleted, and its disk will be the missing one.
@@ -187,7 +190,7 @@ def missing(d):
     m1.boot()
     d.guide(PAGE, REBUILD, blocks=[1], replace={'m1,m2,m3': 'm1,m2'})
     verify(d, record, 'm1')
-    assert in_mount(c1, 'test ! -e in-the-newest; cat work/.snapshots/kept/file work/.snapshots/doomed/file') == 'one\none\n'
+    assert in_mount(c1, 'cat in-the-newest work/.snapshots/kept/file work/.snapshots/doomed/file') == 'x\none\none\n'
 
     d.start_writer()
     d.add('m3', disk=disks[2], key=True)

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Drills for restoring older metadata with the guide's commands, under a mount and a writer that stay up.
+"""Drills for restoring older metadata with the guide's commands, under a mount and a writer that stay up. The storage nodes
+have lost their backups and their log, which test-drill-newest.py restores.
 
     test-drill-restore.py recover   "Recover only the metadata", from a server that was behind
     test-drill-restore.py load      "Restore a metadata dump", on reinstalled servers
@@ -10,7 +11,7 @@ import shlex
 import sys
 
 from cluster import read, wait_until, write
-from drill import MOUNT, Drill, guide_blocks
+from drill import MOUNT, Drill, drop_log, guide_blocks
 
 PAGE = 'backup-and-recovery.md'
 
@@ -96,6 +97,7 @@ def recover(d):
     assert 'ONLY metadata server' in said and 'To proceed' in said and 'wrong content' not in said, said
     for n in 1, 2, 3:
         d['m%d' % n].sh('systemctl stop tercet-storage@%d' % n)
+        drop_log(d['m%d' % n].disks['/srv/disk1'], backups=True)
     assert 'no storage node responds' in d['m2'].sh('tercet meta recover --id=2 --yes-i-lose-data', 1)
     for n in 1, 2, 3:
         d['m%d' % n].sh('systemctl start tercet-storage@%d' % n)
@@ -116,6 +118,7 @@ def load(d):
     disks = {name: d.destroy(name) for name in ('m1', 'm2', 'm3')}
 
     for name, disk in disks.items():
+        drop_log(disk, backups=True)
         d.add(name, disk=disk).sh('cp -a %s/%s /etc/tercet; systemctl start tercet-meta@%s' % (saved, name, name[1]))
     assert 'no storage node responds' in d['m1'].sh('tercet meta load %s/dump' % saved, 1)
     for n in 1, 2, 3:

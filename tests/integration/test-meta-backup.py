@@ -80,7 +80,7 @@ def dump_and_load(c, m, tree):
         with open(c.dir + '/bad', 'wb') as f:
             f.write(bad)
         refused(c, 'nothing was changed', 'meta', 'load', c.dir + '/bad')
-    assert 'keys revoked since then are valid again' in c.tercet('meta', 'load', dump).stdout
+    assert 'keys revoked since then are valid again' in c.tercet('meta', 'load', dump, '--as-dumped').stdout
     for n in ('storage-1', 'storage-2', 'storage-3'):
         c.daemons[n].kill()
         c.daemons[n].start()

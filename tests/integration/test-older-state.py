@@ -9,6 +9,9 @@ from concurrent.futures import ProcessPoolExecutor
 from cluster import Cluster, Mount, need_fuse, read, wait_until, write
 from keys import add, key_file, listed, refused
 
+# Without backups the storage nodes hold no newer metadata, which a restore would use.
+NO_BACKUPS = '[backup]\ninterval = 0\n'
+
 
 def put(path: str, text: str, mode: str = 'w') -> int:
     with open(path, mode) as f:
@@ -67,7 +70,7 @@ def snapshots_go_on(c: Cluster, top: str) -> None:
 
 
 def recovered() -> None:
-    with Cluster(trash=False) as c:  # deleted files must reach the garbage collection
+    with Cluster(trash=False, extra_conf=NO_BACKUPS) as c:  # deleted files must reach the garbage collection
         m = c.start().mount()
         put(m.path + '/old', 'before')
         put(m.path + '/garbage', 'x' * (12 << 20))
@@ -146,10 +149,10 @@ def wrong_and_back(c: Cluster, m: Mount) -> None:
 
 def data_has_moved() -> None:
     """To storage nodes that the dump does not know."""
-    with Cluster(metas=1, storages=6, cluster_conf='pg_count=256') as c:
+    with Cluster(metas=1, storages=6, cluster_conf='pg_count=256', extra_conf=NO_BACKUPS) as c:
         late = {n: c.daemons.pop(n) for n in ('storage-4', 'storage-5', 'storage-6')}
         whole = read(c.conf)
-        write(c.conf, whole[:whole.index('[storage.4]')])
+        write(c.conf, whole[:whole.index('[storage.4]')] + NO_BACKUPS)
         m = c.start().mount()
         for i in range(40):
             put('%s/f%d' % (m.path, i), str(i) * 5000)
@@ -179,7 +182,7 @@ def data_has_moved() -> None:
 
 
 def put_back() -> None:
-    """A member's directory from a copy: status says so, and its cure is one."""
+    """A member's directory from a copy: status says so, and the cure of earlier releases still works."""
     with Cluster(metas=1, keys=True) as c:
         m = c.start().mount()
         put(m.path + '/old', 'before')

@@ -14,7 +14,7 @@ import subprocess
 import sys
 
 from cluster import BUILD, Cluster, Mount, need_fuse, read_tree, wait_until, write_tree
-from drill import MOUNT, Drill
+from drill import MOUNT, Drill, drop_log
 from released import PREVIOUS, format_with, need_release, with_programs_of
 
 SINGLE = 'n=1\nw=1\nr=1\npg_count=%d'
@@ -220,6 +220,7 @@ def hosts():
         d['c1'].end()
         disks = {name: d.destroy(name) for name in ('m1', 'm2', 'm3')}
         for name, disk in disks.items():
+            drop_log(disk)
             d.add(name, disk=disk, key=True)
         d.guide('backup-and-recovery.md', 'Rebuild from the data disks')
         assert 'set the replication factor' not in d['m1'].sh('tercet events'), 'the backup is not from before the change'

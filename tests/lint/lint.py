@@ -29,7 +29,7 @@ LAYERS = {
 # The command also speaks to mounts, writes the gateway's users file, and works on the servers' directories.
 CLI_TOO = {'fuse/control.h', 'gateway/auth/session.h', 'meta/fsm/fsm.h', 'meta/fsm/fsm_recovery.h', 'meta/fsm/restore_plan.h',
            'meta/fsm/fsm_replication.h',
-           'meta/replica/replica.h',
+           'meta/replica/kv_dump.h', 'meta/replica/replica.h',
            'storage/server/disk_info.h'}
 # What the files of one folder share among themselves. Others include its other headers.
 PRIVATE = re.compile(r'_(int|internal|impl)\.h$')

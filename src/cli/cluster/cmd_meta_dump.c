@@ -223,7 +223,7 @@ bool cmd_meta_keeps(int argc, char **argv)
 
 int cmd_meta_keep(int argc, char **argv)
 {
-    bool json = false, sure = false;
+    bool json = false, sure = false, as_dumped = false;
     enum placement placement = PLACEMENT_AUTO;
     const char *whose = NULL;
     uint64_t id = 0;
@@ -234,6 +234,7 @@ int cmd_meta_keep(int argc, char **argv)
         {.name = "placement", .value = "own|nodes", .text = "load, recover: trust the data placement in the restored metadata (own) or on "
          "the storage nodes (nodes)",
          .string = &whose},
+        {.name = "as-dumped", .text = "load: restore the dump even if the storage nodes hold newer metadata", .flag = &as_dumped},
         {0},
     };
     struct cli cli = {
@@ -242,7 +243,8 @@ int cmd_meta_keep(int argc, char **argv)
         .summary = "Back up and recover the metadata.\n"
                    "  backup      back up the metadata onto the data disks now; see `tercet rebuild` for how to use it\n"
                    "  dump        write a consistent dump to FILE or standard output while the cluster is running\n"
-                   "  load        restore a dump into unformatted metadata servers; start the storage nodes first\n"
+                   "  load        restore a dump, or the newer metadata on the storage nodes, into unformatted metadata\n"
+                   "              servers; start the storage nodes first\n"
                    "  checkpoint  flush the committed log to each server's database, which shortens its next restart\n"
                    "  recover     after a majority of the metadata servers is permanently lost, restart the metadata\n"
                    "              cluster from one survivor; run it on that host while its daemon is stopped",
@@ -281,7 +283,7 @@ int cmd_meta_keep(int argc, char **argv)
     else if (strcmp(verb, "dump") == 0)
         status = dump_run(&cli, env, &m, cli.n_args == 2 ? cli.args[1] : NULL);
     else if (strcmp(verb, "load") == 0)
-        status = meta_load_file(&cli, env, &m, cli.args[1], placement);
+        status = meta_load_file(&cli, env, &m, cli.args[1], placement, as_dumped);
     else if (strcmp(verb, "checkpoint") == 0)
         status = meta_checkpoint(&cli, env, &m, json);
     else

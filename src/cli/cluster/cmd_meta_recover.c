@@ -9,8 +9,10 @@
 #include <string.h>
 
 #include "cli/cluster/running.h"
-#include "cli/tercet.h"
+#include "cli/cluster/saved_metadata.h"
+#include "common/base/timestamp.h"
 #include "common/env/os_env.h"
+#include "common/env/vfs_tree.h"
 #include "meta/fsm/fsm.h"
 #include "meta/fsm/fsm_replication.h"
 #include "meta/replica/replica.h"
@@ -42,6 +44,7 @@ struct ahead {
     uint64_t cluster;
     bool knows_deletions; /* of snapshots (PROTOCOL 17.5) */
     uint32_t map_level;   /* that it takes to adopt the map */
+    uint64_t term_floor;
 };
 
 /* The store behind the log: is it whole, of which cluster, how far? */
@@ -71,6 +74,8 @@ static int store_look(const struct cli *cli, struct env *env, const struct confi
 
         o.stores = fsm_stores(fsm, &o.n_stores);
         o.replicas = fsm_fewest_replicas(fsm);
+        ahead->term_floor = fsm_term_floor(fsm);
+        buf_unref(ahead->map);
         status = stores_map(cli, env, config, &o, &ahead->map);
         ahead->map_level = fsm_adoption_level(g, (struct wire_bin){ahead->map->data, ahead->map->len});
         ahead->age = g ? env_realtime(env) - MIN(env_realtime(env), fsm_clock(fsm)) : 0;
@@ -79,6 +84,51 @@ static int store_look(const struct cli *cli, struct env *env, const struct confi
     fsm_close(fsm);
     kv_close(kv);
     return status;
+}
+
+/*
+ * If the storage nodes can make a state with entries that this server lacks, it is put into a database at @path, and *@ret_at is its
+ * position (PROTOCOL 17.8). The server's database may not show its last restore yet, but the leap in its term does.
+ */
+static int newer_state_make(const struct cli *cli, struct env *env, const struct config *config, const char *dir, const char *path,
+                            const struct replica *r, const struct ahead *ahead, struct backup_info *ret_at)
+{
+    uint64_t term = replica_term_at(r, replica_last(r)), floor = MAX(ahead->term_floor, term - MIN(term, (uint64_t)MAP_LEAP / 2));
+    struct saved_metadata saved = {.cli = cli, .env = env, .cluster = ahead->cluster};
+    const struct saved_backup *backup = NULL;
+    struct backup_info at = {0};
+    struct dump_input in = {0};
+    int status = saved_survey(&saved, config, NULL);
+    struct shipped_log newest = saved_newest(&saved);
+
+    if (status == 0 && replica_lacks(r, floor, &newest.last, newest.sum)) {
+        status = saved_fetch_backup(&saved, dir, &in, &backup);
+        if (status == 0 && backup)
+            status = saved_replay(&saved, &in, path, &at);
+        if (status == 0 && replica_lacks(r, floor, &at, backup_is_same(&at, &newest.last) ? newest.sum : 0)) {
+            *ret_at = at;
+            saved_note_gap(&saved, &at);
+        } else if (status == 0) {
+            cli_note(cli, "the storage nodes know of changes that this server lacks, but they cannot be restored, because a backup or a "
+                     "part of the log is corrupt or on a missing disk");
+        }
+    }
+    dump_input_fini(&in);
+    saved_metadata_fini(&saved);
+    return status;
+}
+
+/* Reopens *@r with the database at @path in the place of its own. */
+static int newer_state_adopt(const struct cli *cli, struct env *env, const struct replica_config *rc, const char *path,
+                             const struct backup_info *at, struct replica **r)
+{
+    char why[512] = "";
+    int err = replica_adopt(*r, path, at);
+
+    *r = replica_close(*r);
+    if (err == 0)
+        err = replica_open(env, rc, why, sizeof why, r);
+    return err < 0 ? cli_failed(cli, "cannot write to %s: %s", cli_quote(rc->dir), why[0] ? why : tc_strerror(err)) : 0;
 }
 
 struct written {
@@ -119,7 +169,7 @@ static void say_what(const struct replica_status *s, uint32_t id, const char *di
     printf("\n"
            "\n"
            "This server will become the ONLY metadata server.\n"
-           "  - Any change that the other servers acknowledged but this one did not receive IS LOST.\n"
+           "  - Any change that reached neither this server nor the log on the storage nodes IS LOST.\n"
            "    If several servers survive, recover the one with the highest term, and among those the longest log.\n"
            "    Keys revoked in the lost changes become valid again.\n"
            "  - Clients reconnect automatically, but may lose data that they had not synced.\n"
@@ -137,8 +187,9 @@ static int recover_open(const struct cli *cli, struct env *env, const struct con
     struct ahead ahead = {.placement = placement};
     struct replica_status s;
     struct replica *r = NULL;
-    uint64_t applied = 0;
-    char why[512] = "";
+    struct backup_info newer = {0};
+    uint64_t applied = 0, ignored = 0;
+    char why[512] = "", when[TIME_TEXT], *path;
     int status, err = replica_open(env, &rc, why, sizeof why, &r);
 
     if (err < 0)
@@ -152,6 +203,14 @@ static int recover_open(const struct cli *cli, struct env *env, const struct con
     if (status == 0 && (applied > s.last || applied + 1 < s.first))
         status = cli_failed(cli, "%s: the log and the database are inconsistent with each other; nothing was changed",
                             cli_quote(node->data));
+    path = tc_asprintf("%s/replay", node->data);
+    if (status == 0)
+        status = newer_state_make(cli, env, config, node->data, path, r, &ahead, &newer);
+    if (status == 0 && newer.index)
+        status = store_look(cli, env, config, node->data, path, &s, &ignored, &ahead);
+    if (status == 0 && newer.index)
+        cli_note(cli, "the backup and the log on the storage nodes are newer than this server, so the recovery continues from their state "
+                 "of %s (log entry %" PRIu64 ")", format_time(newer.time, when), newer.index);
     if (status == 0 && !ahead.knows_deletions)
         cli_note(cli, "the cluster is below feature level 19, so snapshots that were deleted after this server's last update reappear "
                  "with the wrong content; delete them again after the recovery");
@@ -160,6 +219,10 @@ static int recover_open(const struct cli *cli, struct env *env, const struct con
         if (mode == SHOW)
             status = cli_failed(cli, "nothing was changed. To proceed, add --yes-i-lose-data");
     }
+    if (status == 0 && newer.index)
+        status = newer_state_adopt(cli, env, &rc, path, &newer, &r);
+    (void)!vfs_tree_remove(env_vfs(env), path); /* If this fails, the next run tries again. */
+    free(path);
     if (status == 0) {
         err = recover_write(env, r, &ahead, mode == WRITE || ahead.knows_deletions ? LEVEL_REBUILD : LEVEL_RECOVER);
         if (err < 0)

@@ -14,6 +14,7 @@
 
 #include "cli/cluster/recover.h"
 #include "cli/cluster/running.h"
+#include "cli/cluster/saved_metadata.h"
 #include "cli/setup/setup.h"
 #include "common/wire/map.h"
 #include "meta/fsm/fsm_recovery.h"
@@ -39,6 +40,7 @@ struct recover {
     struct wire_u64s lost; /* the storage nodes that do not respond */
     uint8_t *risks;        /* an enum pg_risk for each placement group */
     uint32_t without_quorum, without_replica;
+    uint64_t saved_until; /* the time of the newest metadata on the storage nodes */
     json_t *metadata; /* the report's account of the metadata recovery, or NULL if there is none */
 };
 
@@ -73,7 +75,12 @@ static bool more_recent(const json_t *a, const json_t *b)
     return x != y ? x > y : json_u64(a, "last", 0) > json_u64(b, "last", 0);
 }
 
-/* Without a leader, this host's metadata server must be the only one that responds. */
+static bool is_outdated(const struct tool_status *s)
+{
+    return s->leader >= 0 && leader_is_outdated(s->docs[s->leader]);
+}
+
+/* Without a leader that serves requests, this host's metadata server must be the only one that responds. */
 static int survivor_check(const struct recover *r, const struct tool_status *s, const json_t *own)
 {
     const struct cli *cli = r->s.cli;
@@ -90,7 +97,7 @@ static int survivor_check(const struct recover *r, const struct tool_status *s, 
             best = r->m.ids[i];
         }
     }
-    if (s->leader >= 0 || json_u64(own, "leader", 0) || (other && 2 * up > s->n))
+    if (!is_outdated(s) && (s->leader >= 0 || json_u64(own, "leader", 0) || (other && 2 * up > s->n)))
         return cli_failed(cli, "%u of %u metadata servers respond, but no leader serves requests yet; see `tercet status`, then run this "
                           "command again", up, s->n);
     if (best)
@@ -113,6 +120,17 @@ static json_t *server_json(uint32_t id, const char *endpoint)
     return json_pack("{s:I,s:o}", "id", (json_int_t)id, "endpoint", json_name(endpoint));
 }
 
+/* For the plan only. The recovery itself compares the stopped server's log with the nodes. */
+static int assess_saved(struct recover *r, uint64_t cluster)
+{
+    struct saved_metadata saved = {.cli = r->s.cli, .env = r->s.env, .cluster = cluster};
+    int status = saved_survey(&saved, r->m.config, NULL);
+
+    r->saved_until = saved_newest(&saved).last.time;
+    saved_metadata_fini(&saved);
+    return status;
+}
+
 static int assess_survivor(struct recover *r, const struct tool_status *s)
 {
     const json_t *own = own_status(r, s);
@@ -132,6 +150,7 @@ static int assess_survivor(struct recover *r, const struct tool_status *s)
         snprintf(r->endpoint, sizeof r->endpoint, "%s", r->own->endpoint);
         (void)!sodium_hex2bin(cluster, sizeof cluster, hex, strlen(hex), NULL, NULL, NULL);
         r->map = stores_newest_map(r->s.env, r->m.config, map_cluster_tag(cluster));
+        status = assess_saved(r, map_cluster_tag(cluster));
     }
     return status;
 }
@@ -189,7 +208,7 @@ static int assess_metadata(struct recover *r)
     for (unsigned i = 0; i < s.n; i++)
         up += json_is_true(json_object_get(s.docs[i], "formatted"));
     /* After an interrupted run, the configuration may still list the abandoned servers. */
-    if (s.leader >= 0 || 2 * up > s.n || (r->resumed && up > 0))
+    if (!is_outdated(&s) && (s.leader >= 0 || 2 * up > s.n || (r->resumed && up > 0)))
         (void)await_leader(r, (struct leader_limits){0});
     if (r->has_leader)
         leader_map(r);
@@ -375,7 +394,11 @@ static int report_make(struct recover *r, json_t **report)
                         (json_int_t)r->map->w);
     status = recover_list_files(r->s.cli, r->s.env, r->endpoint, (struct wire_bin){r->risks, r->map->pg_count}, *report);
     if (!r->has_leader) {
-        json_object_set(r->metadata, "known_until", json_object_get(*report, "known_until"));
+        json_t *own = json_object_get(*report, "known_until"), *saved = json_time(r->saved_until);
+        bool newer = r->saved_until && strcmp(json_string_value(saved), json_text(*report, "known_until", "")) > 0; /* Both are in UTC. */
+
+        json_object_set(r->metadata, "known_until", newer ? saved : own);
+        json_decref(saved);
         json_object_set_new(r->metadata, "map_epoch", json_integer((json_int_t)r->map->epoch));
     }
     json_object_del(*report, "known_until");

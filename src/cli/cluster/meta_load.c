@@ -11,8 +11,13 @@
 #include <string.h>
 
 #include "cli/cluster/running.h"
+#include "cli/cluster/saved_metadata.h"
+#include "common/base/le.h"
+#include "common/base/timestamp.h"
+#include "common/env/vfs_tree.h"
 #include "meta/fsm/fsm.h"
 #include "meta/fsm/fsm_replication.h"
+#include "meta/replica/kv_dump.h"
 
 enum { ROW_MAX = 16 << 20, PIECE_BYTES = 256 << 10 };
 #define PIECE_MS 10000
@@ -128,6 +133,62 @@ struct older_state dump_input_state(const struct dump_input *in, enum placement 
 uint32_t dump_input_level(const struct dump_input *in)
 {
     return fsm_load_level(&(struct load_req){.step = LOAD_END, .rows = {in->meta->data, in->meta->len}});
+}
+
+int dump_input_to_kv(struct dump_input *in, struct kv *kv)
+{
+    struct kv_batch *batch = kv_batch_new(kv);
+    uint8_t *row = tc_malloc(4096);
+    size_t cap = 4096, len = 0, pending = 0;
+    int more = 1, r = 0;
+
+    while (r == 0 && more > 0) {
+        more = in_row(in, &row, &cap, &len);
+        if (more > 0)
+            kv_batch_put(batch, slice_of(row + 8, get32(row)), slice_of(row + 8 + get32(row), get32(row + 4)));
+        pending += len;
+        if (more == 0 || pending >= PIECE_BYTES) {
+            r = kv_write(kv, batch);
+            pending = 0;
+        }
+    }
+    free(row);
+    kv_batch_free(batch);
+    return r == 0 && (more < 0 || !in_rewind(in)) ? -TC_E_IO : r;
+}
+
+/* Takes @b. */
+static void out_put(FILE *f, struct buf *b)
+{
+    (void)!fwrite(b->data, 1, b->len, f); /* The caller checks ferror(). */
+    buf_unref(b);
+}
+
+int dump_write_kv(FILE *f, struct fsm *fsm, struct kv *kv)
+{
+    struct buf *genesis = wire_encode(&genesis_schema, fsm_genesis(fsm)), *from = NULL;
+    struct dump_res view = {.index = fsm_applied(fsm), .term = fsm_applied_term(fsm), .time = fsm_clock(fsm),
+                            .genesis = {genesis->data, genesis->len}};
+    struct dump_writer writer = {0};
+    int r;
+
+    out_put(f, dump_writer_head(&writer, &view, fsm_genesis(fsm)->cluster));
+    do {
+        struct buf *rows = NULL, *next = NULL;
+        uint64_t count = 0;
+
+        r = kv_dump_piece(kv, NULL, from, PIECE_BYTES, &rows, &next, &count);
+        if (r == 0) {
+            dump_writer_rows(&writer, (struct wire_bin){rows->data, rows->len}, count);
+            out_put(f, rows);
+        }
+        buf_unref(from);
+        from = next;
+    } while (from);
+    out_put(f, dump_writer_tail(&writer));
+    dump_writer_fini(&writer);
+    buf_unref(genesis);
+    return r == 0 && (fflush(f) != 0 || ferror(f) || fseek(f, 0, SEEK_SET) != 0) ? (errno == ENOSPC ? -TC_E_NOSPC : -TC_E_IO) : r;
 }
 
 void dump_input_fini(struct dump_input *in)
@@ -308,7 +369,55 @@ int load_run(const struct cli *cli, struct env *env, struct tool_members *m, str
     return load_await(cli, env, m);
 }
 
-int meta_load_file(const struct cli *cli, struct env *env, struct tool_members *m, const char *file, enum placement placement)
+/* Times decide here, because a dump of a cluster that was rolled back can have a higher term than the changes that it lacks. */
+static int newer_take(const struct saved_metadata *saved, const char *dir, struct dump_input *in)
+{
+    const struct saved_backup *backup = NULL;
+    struct dump_input newer = {0};
+    int status = saved_fetch_backup(saved, dir, &newer, &backup);
+
+    if (status == 0 && backup)
+        status = saved_continue(saved, dir, &newer);
+    if (status == 0 && backup && newer.head.time > in->head.time) {
+        dump_input_fini(in);
+        *in = newer;
+        return 0;
+    }
+    dump_input_fini(&newer);
+    return status ? status : saved_continue(saved, dir, in);
+}
+
+/* Replaces the dump with the newest state that it and the storage nodes can make together. */
+static int newest_take(const struct cli *cli, struct env *env, const struct config *config, struct dump_input *in)
+{
+    struct older_state o = dump_input_state(in, PLACEMENT_AUTO);
+    struct saved_metadata saved = {.cli = cli, .env = env, .cluster = o.cluster};
+    struct backup_info dumped = {.term = in->head.term, .index = in->head.index, .time = in->head.time}, at;
+    char *dir = tc_asprintf("%s/tercet-load-XXXXXX", getenv("TMPDIR") ? getenv("TMPDIR") : "/var/tmp"), from[TIME_TEXT], to[TIME_TEXT];
+    int status = saved_survey(&saved, config, &o);
+
+    at = saved_newest(&saved).last;
+    if (status == 0 && at.time > dumped.time && !backup_is_same(&at, &dumped)) {
+        if (!mkdtemp(dir)) {
+            status = cli_failed(cli, "cannot create %s: %s; set TMPDIR to another directory", cli_quote(dir), strerror(errno));
+        } else {
+            status = newer_take(&saved, dir, in);
+            (void)!vfs_tree_remove(env_vfs(env), dir);
+        }
+    }
+    at = (struct backup_info){.term = in->head.term, .index = in->head.index, .time = in->head.time};
+    if (status == 0 && !backup_is_same(&at, &dumped))
+        cli_note(cli, "the dump is from %s, but the storage nodes hold the metadata up to %s, which is loaded instead; --as-dumped "
+                 "would load the dump as it is", format_time(dumped.time, from), format_time(at.time, to));
+    if (status == 0)
+        saved_note_gap(&saved, &at);
+    saved_metadata_fini(&saved);
+    free(dir);
+    return status;
+}
+
+int meta_load_file(const struct cli *cli, struct env *env, struct tool_members *m, const char *file, enum placement placement,
+                   bool as_dumped)
 {
     FILE *f = fopen(file, "re");
     struct dump_input in;
@@ -327,6 +436,8 @@ int meta_load_file(const struct cli *cli, struct env *env, struct tool_members *
                             cli_quote(file), cli_quote_n(g->name.p, g->name.n), cli_quote(m->config->cluster.name));
     if (status == 0)
         status = load_check(cli, env, m, &in, &begun);
+    if (status == 0 && !as_dumped)
+        status = newest_take(cli, env, m->config, &in);
     if (status == 0) {
         struct older_state o = dump_input_state(&in, placement);
 

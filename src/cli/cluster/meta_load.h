@@ -28,11 +28,18 @@ void dump_input_fini(struct dump_input *in);
 struct older_state dump_input_state(const struct dump_input *in, enum placement placement);
 uint32_t dump_input_level(const struct dump_input *in);
 
+/* These convert between a dump and a database, and return 0 or a negative error. They leave the file ready to be read. */
+struct fsm;
+struct kv;
+TC_MUST_CHECK int dump_input_to_kv(struct dump_input *in, struct kv *kv);
+TC_MUST_CHECK int dump_write_kv(FILE *f, struct fsm *fsm, struct kv *kv);
+
 /* These return 0, or an exit status after printing the reason. */
 
 /* Are the servers ready for the dump? *@ret_begun: they were formatted by a load that was interrupted. It changes nothing. */
 int load_check(const struct cli *cli, struct env *env, struct tool_members *m, const struct dump_input *in, bool *ret_begun);
 /* Returns once a leader serves the loaded metadata. */
 int load_run(const struct cli *cli, struct env *env, struct tool_members *m, struct dump_input *in, bool begun);
-/* tercet meta load */
-int meta_load_file(const struct cli *cli, struct env *env, struct tool_members *m, const char *file, enum placement placement);
+/* tercet meta load. Unless @as_dumped, a newer state on the storage nodes takes the place of the dump. */
+int meta_load_file(const struct cli *cli, struct env *env, struct tool_members *m, const char *file, enum placement placement,
+                   bool as_dumped);

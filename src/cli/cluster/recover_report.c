@@ -105,7 +105,8 @@ static void print_files(const json_t *report)
 static void print_unknown(const json_t *metadata)
 {
     if (json_is_object(metadata))
-        printf("Changes that the lost servers made after %s cannot be listed, because this server may never have received them.\n",
+        printf("Changes that the lost servers made after %s cannot be listed, because they may have reached neither this server nor "
+               "the storage nodes.\n",
                json_text(metadata, "known_until", "?"));
 }
 

@@ -6,7 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "cli/tercet.h"
+#include "cli/cluster/saved_metadata.h"
 #include "common/wire/map.h"
 #include "meta/fsm/fsm.h"
 #include "meta/replica/replica.h"
@@ -79,8 +79,12 @@ static void ask_new(struct search *s)
     free(endpoints);
 }
 
-static void ask_all(struct search *s, const struct config *config)
+static void ask_all(struct search *s, const struct config *config, const struct older_state *o)
 {
+    for (uint32_t i = 0; o && i < o->n_stores; i++) {
+        if (o->stores[i].state != STORE_REPLACED)
+            add(s, o->stores[i].endpoint);
+    }
     for (uint32_t i = 0; i < config->n_storages; i++)
         add(s, config->storages[i].endpoint);
     while (s->n_asked < s->n)
@@ -98,9 +102,24 @@ struct map *stores_newest_map(struct env *env, const struct config *config, uint
 {
     struct search s = {.env = env, .cluster = cluster, .newest = map_new()};
 
-    ask_all(&s, config);
+    ask_all(&s, config, NULL);
     forget_asked(&s);
     return s.newest;
+}
+
+int saved_survey(struct saved_metadata *saved, const struct config *config, const struct older_state *o)
+{
+    struct search s = {.env = saved->env, .cluster = saved->cluster, .newest = map_new()};
+    int status = 0;
+
+    ask_all(&s, config, o);
+    for (unsigned i = 0; i < s.n && status == 0; i++) {
+        if (s.all[i].has_map)
+            status = saved_ask_node(saved, s.all[i].endpoint);
+    }
+    forget_asked(&s);
+    map_free(s.newest);
+    return status;
 }
 
 /* ---- judging ---- */
@@ -143,11 +162,7 @@ int stores_map(const struct cli *cli, struct env *env, const struct config *conf
     struct restore_plan plan;
     int status;
 
-    for (uint32_t i = 0; i < o->n_stores; i++) {
-        if (o->stores[i].state != STORE_REPLACED)
-            add(&s, o->stores[i].endpoint);
-    }
-    ask_all(&s, config);
+    ask_all(&s, config, o);
     plan = restore_plan(o, &(struct nodes_answer){s.newest, s.n > 0, has_map, &s});
     status = explain(cli, &plan);
     *ret = restore_map_encode(s.newest, plan.placement);

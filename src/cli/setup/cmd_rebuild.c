@@ -5,7 +5,7 @@
  *
  *   does the cluster run? ──yes──► this host rejoins it
  *        │ no
- *   prepare this host ──► are all hosts prepared? ──► fetch the newest intact backup ──► show the plan ──(--yes)──► load it
+ *   prepare this host ──► are all hosts prepared? ──► replay the log onto a backup ──► show the plan ──(--yes)──► load it
  *
  * Every step starts from what it finds, so the command can be run again at any point and on any of the hosts.
  */
@@ -42,7 +42,10 @@ static int rejoin(struct rebuild *r, struct tool_members *survivors)
     struct tool_status s;
     int status;
 
-    if (leader_find(r->s.env, survivors, NULL, &s)) {
+    if (leader_find(r->s.env, survivors, NULL, &s) && leader_is_outdated(s.docs[s.leader])) {
+        status = cli_failed(r->s.cli, "the metadata servers are running, but their metadata is out of date; nothing was changed. To bring "
+                            "it up to date, " OUTDATED_CURE);
+    } else if (s.leader >= 0) {
         if (!r->s.json && !r->s.dry)
             printf("The cluster is running, so no backup is restored. This host's disks rejoin it.\n");
         status = rebuild_rejoin(r, s.docs[s.leader], survivors->endpoints[s.leader]);
@@ -121,17 +124,18 @@ static json_t *missing_nodes(const struct rebuild *r)
     return missing;
 }
 
-static uint64_t age_of(const struct rebuild *r, const struct rebuild_copy *copy)
+static uint64_t age_of(const struct rebuild *r, uint64_t time)
 {
     uint64_t now = env_realtime(r->s.env);
 
-    return (now - MIN(now, copy->backup.time)) / NS_PER_S;
+    return (now - MIN(now, time)) / NS_PER_S;
 }
 
-static void tell_plan(const struct rebuild *r, const struct dump_input *in, const struct rebuild_copy *copy, const json_t *missing)
+static void tell_plan(const struct rebuild *r, const struct dump_input *in, const struct saved_backup *copy, const json_t *missing)
 {
-    uint64_t age = age_of(r, copy), unit = age >= UINT64_C(2) * 86400 ? 86400 : age >= 7200 ? 3600 : age >= 120 ? 60 : 1;
-    char when[TIME_TEXT], size[16], ago[DURATION_TEXT];
+    uint64_t time = MAX(in->head.time, copy->info.time), age = age_of(r, time);
+    uint64_t unit = age >= UINT64_C(2) * 86400 ? 86400 : age >= 7200 ? 3600 : age >= 120 ? 60 : 1;
+    char when[TIME_TEXT], taken[TIME_TEXT], size[16], ago[DURATION_TEXT];
     const json_t *node;
     size_t k;
 
@@ -140,28 +144,33 @@ static void tell_plan(const struct rebuild *r, const struct dump_input *in, cons
     json_array_foreach(missing, k, node)
         printf("The disk of storage node %" PRIu64 " is missing. It can rejoin later, but a newer backup on it is then not used.\n",
                (uint64_t)json_integer_value(node));
-    printf("The newest intact backup was taken at %s, %s ago (%s, on %s).\n\n"
-           "Everything that changed in the metadata after that time is lost:\n"
+    printf("The metadata can be restored as of %s, %s ago (%s backup of %s on %s, and %" PRIu64 " later log entries).\n\n"
+           "The log is saved within seconds of each change. Whatever changed in the metadata after that time is lost:\n"
            "  - Files created since then disappear, and the next scrub deletes their data.\n"
            "  - Renames and changes of attributes are undone.\n"
            "  - Files modified since then have their newer content, normally up to their old size.\n"
            "  - Files deleted since then reappear. Their content is intact if the trash still held it, and zeros otherwise.\n"
            "  - Quotas, schedules and client keys revert, so a key that was revoked since then works again.\n"
            "  - %s\n\n",
-           format_time(copy->backup.time, when), format_duration(MAX(age / unit, UINT64_C(1)), unit * NS_PER_S, ago),
-           format_bytes(copy->backup.bytes, size), cli_quote(r->nodes[copy->node].host),
+           format_time(time, when), format_duration(MAX(age / unit, UINT64_C(1)), unit * NS_PER_S, ago),
+           format_bytes(copy->info.bytes, size), format_time(copy->info.time, taken), cli_quote(r->saved.nodes[copy->node].name),
+           in->head.index - copy->info.index,
            in->snapshots ? "Snapshots taken since then are lost, and those deleted since then stay deleted."
                          : "ALL snapshots are lost, because the cluster had not been fully upgraded.");
     (void)fflush(stdout);
 }
 
-static void tell_end(const struct rebuild *r, const struct dump_input *in, const struct rebuild_copy *copy, json_t *missing)
+static void tell_end(const struct rebuild *r, const struct dump_input *in, const struct saved_backup *copy, json_t *missing)
 {
     if (r->s.json) {
-        json_print(json_pack("{s:s,s:{s:I,s:I,s:I,s:I},s:I,s:O,s:b}", "state", r->yes ? "rebuilt" : "planned", "backup", "time",
-                             (json_int_t)copy->backup.time, "age_s", (json_int_t)age_of(r, copy), "index", (json_int_t)copy->backup.index,
-                             "bytes", (json_int_t)copy->backup.bytes, "disks", (json_int_t)r->n_nodes, "missing_nodes", missing,
-                             "snapshots", in->snapshots));
+        json_t *backup = json_pack("{s:I,s:I,s:I,s:I}", "time", (json_int_t)copy->info.time, "age_s",
+                                   (json_int_t)age_of(r, copy->info.time), "index", (json_int_t)copy->info.index, "bytes",
+                                   (json_int_t)copy->info.bytes);
+        json_t *restored = json_pack("{s:I,s:I}", "time", (json_int_t)MAX(in->head.time, copy->info.time), "index",
+                                     (json_int_t)in->head.index);
+
+        json_print(json_pack("{s:s,s:o,s:o,s:I,s:O,s:b}", "state", r->yes ? "rebuilt" : "planned", "backup", backup, "restored", restored,
+                             "disks", (json_int_t)r->n_nodes, "missing_nodes", missing, "snapshots", in->snapshots));
     } else if (!r->yes) {
         printf("Nothing has been restored yet. To rebuild the cluster, run this command again with --yes.\n");
     } else {
@@ -232,7 +241,7 @@ static int load(struct rebuild *r, struct dump_input *in)
 static int restore(struct rebuild *r)
 {
     uint32_t in_doubt = rebuild_groups_in_doubt(r);
-    const struct rebuild_copy *copy = NULL;
+    const struct saved_backup *copy = NULL;
     struct dump_input in = {0};
     json_t *missing;
     int status;
@@ -241,11 +250,15 @@ static int restore(struct rebuild *r)
         return cli_failed(r->s.cli, "the rebuild has not started, because %" PRIu32 " of %" PRIu32 " placement groups have too few of "
                           "their disks here to tell where their data is. Add the hosts with the missing disks to the list. If those disks "
                           "are permanently lost, add --without-quorum", in_doubt, r->newest->pg_count);
-    status = rebuild_fetch(r, &in, &copy);
-    if (status != 0) {
+    status = saved_fetch_backup(&r->saved, r->s.state, &in, &copy);
+    if (status == 0 && copy)
+        status = saved_continue(&r->saved, r->s.state, &in);
+    if (status != 0 || !copy) {
         dump_input_fini(&in);
-        return status;
+        return status ? status : cli_failed(r->s.cli, "none of the disks has an intact metadata backup. Keep the disks; if you have a "
+                                            "dump, restore it with `tercet meta load FILE` on this host");
     }
+    saved_note_gap(&r->saved, &(struct backup_info){.term = in.head.term, .index = in.head.index, .time = in.head.time});
     in.snapshots = snapshots_are_safe(r, &in);
     missing = missing_nodes(r);
     if (!r->s.json)
@@ -330,7 +343,7 @@ int cmd_rebuild(int argc, char **argv)
                    "addresses. Each needs the cluster key in /etc/tercet/key and its data disks mounted at DIR.\n"
                    "\n"
                    "Run the command on every host, with the same list of hosts. The first three run the metadata servers.\n"
-                   "Once all are prepared, it shows the age of the newest metadata backup and what will be lost. Then run it\n"
+                   "Once all are prepared, it shows how recent the saved metadata is and what will be lost. Then run it\n"
                    "with --yes on any one host. If it is interrupted, run it again to resume. If the cluster is already\n"
                    "running, this host's disks rejoin it.",
         .options = options,

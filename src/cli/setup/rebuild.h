@@ -7,7 +7,7 @@
 
 #include <limits.h>
 
-#include "cli/cluster/meta_load.h"
+#include "cli/cluster/saved_metadata.h"
 #include "cli/setup/setup.h"
 #include "storage/server/disk_info.h"
 
@@ -27,15 +27,9 @@ struct rebuild_disk { /* of this host */
 
 struct rebuild_node { /* a storage node that runs on one of the hosts */
     char *endpoint;
-    const char *host;
     uint64_t store;
     uint64_t map_epoch;
     bool knows_snapshots; /* Its map shows which snapshots were deleted. */
-};
-
-struct rebuild_copy { /* a backup on one node */
-    struct backup_info backup;
-    uint32_t node; /* index into `nodes` */
 };
 
 struct rebuild {
@@ -53,8 +47,7 @@ struct rebuild {
 
     struct rebuild_node *nodes;
     uint32_t n_nodes;
-    struct rebuild_copy *copies; /* the newest first */
-    uint32_t n_copies;
+    struct saved_metadata saved; /* the backups and the log on those nodes */
     struct map *newest; /* of the nodes' maps */
 };
 
@@ -78,5 +71,3 @@ bool rebuild_found(const struct rebuild *r, uint64_t store);
 uint32_t rebuild_groups_in_doubt(const struct rebuild *r);
 /* The first bytes of any backup on the hosts, or NULL. The caller drops them. */
 struct buf *rebuild_fetch_head(struct rebuild *r);
-/* Downloads and checks the backups, the newest first, until one is intact. */
-int rebuild_fetch(struct rebuild *r, struct dump_input *ret, const struct rebuild_copy **ret_copy);

@@ -3,24 +3,16 @@
  * What the disks on the hosts of a rebuild hold. Their addresses may have changed, so each storage node is recognized by its ID. The
  * nodes of one host listen on consecutive ports, which are tried in turn.
  */
-#include <errno.h>
-#include <inttypes.h>
-#include <string.h>
-#include <unistd.h>
-
 #include "cli/setup/rebuild.h"
-#include "common/config/daemon.h"
 
-#define PIECE_MS 30000
+#define MAP_MS 30000
 
 static void ask(const struct rebuild *r, const char *endpoint, uint16_t type, const void *body, struct rpc_answer *ret)
 {
-    struct rpc_request req = {.type = type, .cluster = map_cluster_tag(r->own_map->cluster), .body = body, .timeout_ms = PIECE_MS};
+    struct rpc_request req = {.type = type, .cluster = map_cluster_tag(r->own_map->cluster), .body = body, .timeout_ms = MAP_MS};
 
     rpc_ask(r->s.env, &endpoint, 1, &req, ret);
 }
-
-/* ---- finding the nodes ---- */
 
 bool rebuild_found(const struct rebuild *r, uint64_t store)
 {
@@ -40,16 +32,6 @@ static bool all_found(const struct rebuild *r)
     return r->newest->epoch > 0;
 }
 
-static void copy_add(struct rebuild *r, const struct backup_info *backup)
-{
-    uint32_t at = r->n_copies++;
-
-    r->copies = tc_realloc(r->copies, r->n_copies * sizeof(*r->copies));
-    for (; at > 0 && backup_is_newer(backup, &r->copies[at - 1].backup); at--)
-        r->copies[at] = r->copies[at - 1];
-    r->copies[at] = (struct rebuild_copy){*backup, r->n_nodes};
-}
-
 /* @listed is the answer of @endpoint to BACKUP_LIST. Returns whether it is a node of this cluster. */
 static bool node_add(struct rebuild *r, const struct rebuild_host *host, const char *endpoint, const struct rpc_answer *listed)
 {
@@ -63,11 +45,10 @@ static bool node_add(struct rebuild *r, const struct rebuild_host *host, const c
         ask(r, endpoint, MSG_MAP_GET, &(struct map_get_req){0}, &answer);
     good = good && answer.status == 0 && wire_decode(answer.body, &cluster_map_schema, &arena, &map) == 0 &&
            map_apply(r->newest, &map) == 0;
-    for (uint32_t i = 0; good && i < list.backups.n; i++)
-        copy_add(r, &list.backups.items[i]);
     if (good) {
+        saved_add_node(&r->saved, endpoint, host->name, &list);
         r->nodes = tc_realloc(r->nodes, (r->n_nodes + 1) * sizeof(*r->nodes));
-        r->nodes[r->n_nodes++] = (struct rebuild_node){tc_strdup(endpoint), host->name, list.store, map.epoch, map.has_snapshots};
+        r->nodes[r->n_nodes++] = (struct rebuild_node){tc_strdup(endpoint), list.store, map.epoch, map.has_snapshots};
     }
     rpc_answers_fini(&answer, 1);
     wire_arena_fini(&arena);
@@ -120,13 +101,14 @@ void rebuild_survey(struct rebuild *r)
 
     rebuild_survey_fini(r);
     r->newest = map_new();
+    r->saved = (struct saved_metadata){.cli = r->s.cli, .env = r->s.env, .cluster = map_cluster_tag(r->own_map->cluster)};
     for (uint32_t i = 0; i < n; i++) {
         hosts[i] = i;
         r->hosts[i].ready = false;
     }
     for (int i = 0; i < REBUILD_DISKS_MAX && n > 0 && ready && !all_found(r); i++) {
         n = port_try(r, SETUP_PORT_STORAGE + i, hosts, n);
-        ready = i > 0 || n == r->n_hosts || !r->n_copies; /* While a host is missing, only the cluster's name is of use. */
+        ready = i > 0 || n == r->n_hosts || !r->saved.n_backups; /* While a host is missing, only the cluster's name is of use. */
     }
     free(hosts);
     if (ready)
@@ -138,8 +120,8 @@ void rebuild_survey_fini(struct rebuild *r)
     for (uint32_t i = 0; i < r->n_nodes; i++)
         free(r->nodes[i].endpoint);
     free(TAKE(r->nodes));
-    free(TAKE(r->copies));
-    r->n_nodes = r->n_copies = 0;
+    saved_metadata_fini(&r->saved);
+    r->n_nodes = 0;
     r->newest = map_free(r->newest);
 }
 
@@ -164,94 +146,12 @@ uint32_t rebuild_groups_in_doubt(const struct rebuild *r)
     return n;
 }
 
-/* ---- fetching a backup ---- */
-
-/* The caller drops *@ret. */
-static int piece_fetch(const struct rebuild *r, const struct rebuild_copy *copy, uint64_t offset, struct buf **ret)
-{
-    const struct rebuild_node *node = &r->nodes[copy->node];
-    struct backup_get_req req = {.has_backup = true, .backup = copy->backup, .offset = offset, .store = node->store};
-    struct wire_arena arena = {0};
-    struct rpc_answer answer;
-    struct bytes_res res;
-    int err;
-
-    ask(r, node->endpoint, MSG_BACKUP_GET, &req, &answer);
-    err = answer.status ? answer.status : wire_decode(answer.body, &bytes_res_schema, &arena, &res);
-    if (err == 0)
-        *ret = buf_copy(res.value.p, res.value.n);
-    rpc_answers_fini(&answer, 1);
-    wire_arena_fini(&arena);
-    return err;
-}
-
 struct buf *rebuild_fetch_head(struct rebuild *r)
 {
     struct buf *head = NULL;
 
     rebuild_survey(r);
-    for (uint32_t i = 0; i < r->n_copies && !head; i++)
-        (void)piece_fetch(r, &r->copies[i], 0, &head);
+    for (uint32_t i = 0; i < r->saved.n_backups && !head; i++)
+        (void)saved_read(&r->saved, r->saved.backups[i].node, MSG_BACKUP_GET, &r->saved.backups[i].info, 0, &head);
     return head;
-}
-
-/* A file without a name in the state directory, so that an interrupted run leaves nothing behind. */
-static int temporary_open(const struct rebuild *r, FILE **ret)
-{
-    char *path = tc_asprintf("%s/rebuild-XXXXXX", r->s.state), why[600];
-    int fd = daemon_make_parents(path, why, sizeof why) < 0 ? -1 : mkstemp(path);
-
-    *ret = fd < 0 || unlink(path) < 0 ? NULL : fdopen(fd, "w+");
-    free(path);
-    return *ret ? 0 : cli_failed(r->s.cli, "cannot create a temporary file in %s: %s", cli_quote(r->s.state), strerror(errno));
-}
-
-/* Only a defect of the copy itself, which is returned in *@ret_why, justifies falling back to an older backup. */
-static int download(const struct rebuild *r, const struct rebuild_copy *copy, FILE *f, const char **ret_why)
-{
-    for (uint64_t offset = 0; offset < copy->backup.bytes; offset += BACKUP_PIECE_BYTES) {
-        struct buf *piece = NULL;
-        int err = piece_fetch(r, copy, offset, &piece);
-        bool written = err == 0 && fwrite(piece->data, 1, piece->len, f) == piece->len && fflush(f) == 0;
-
-        buf_unref(piece);
-        if (err == -TC_E_IO || err == -TC_E_NOENT) {
-            *ret_why = tc_strerror(err);
-            return 0;
-        }
-        if (err < 0)
-            return cli_failed(r->s.cli, "cannot read the backup from %s: %s; run this command again", r->nodes[copy->node].endpoint,
-                              tc_strerror(err));
-        if (!written)
-            return cli_failed(r->s.cli, "cannot save a copy of the backup in %s: %s", cli_quote(r->s.state), strerror(errno));
-    }
-    return fseek(f, 0, SEEK_SET) == 0 ? 0 : cli_failed(r->s.cli, "cannot read the copy of the backup: %s", strerror(errno));
-}
-
-int rebuild_fetch(struct rebuild *r, struct dump_input *ret, const struct rebuild_copy **ret_copy)
-{
-    for (uint32_t i = 0; i < r->n_copies; i++) {
-        const struct rebuild_copy *copy = &r->copies[i];
-        const char *why = NULL;
-        char when[TIME_TEXT];
-        FILE *f;
-        int status = temporary_open(r, &f);
-
-        if (!f)
-            return status;
-        *ret = (struct dump_input){.f = f};
-        status = download(r, copy, f, &why);
-        if (status == 0 && !why)
-            why = dump_input_open(f, ret);
-        if (status == 0 && !why && memcmp(ret->head.genesis.cluster.p, r->own_map->cluster, sizeof r->own_map->cluster) != 0)
-            why = "it belongs to another cluster";
-        *ret_copy = copy;
-        if (status != 0 || !why)
-            return status;
-        cli_note(r->s.cli, "skipping the backup of %s on %s: %s", format_time(copy->backup.time, when),
-                 cli_quote(r->nodes[copy->node].host), why);
-        dump_input_fini(ret);
-    }
-    return cli_failed(r->s.cli, "none of the disks has an intact metadata backup. Keep the disks; if you have a dump, restore it with "
-                      "`tercet meta load FILE` on this host");
 }
