@@ -253,10 +253,15 @@ def refused_files(c):
     c.ask('mirror', 'verify', 'refused')
 
 
-def failing_reads(c, step=1):
-    """A command prefix that makes every @step-th read of the source's data fail. The dynamic loader makes the first such calls."""
-    loader = sh('strace -qq -e trace=pread64 %s --version 2>&1 | grep -c ^pread64 || :' % program('tercet'))
-    return 'strace', '-qq', '-o', '/dev/null', '-e', 'trace=pread64', '-e', 'inject=pread64:error=EIO:when=%d+%d' % (int(loader) + 1, step)
+def loader_reads():
+    """The dynamic loader calls pread64 this often. The sender's later calls read the source's data."""
+    return int(sh('strace -qq -e trace=pread64 %s --version 2>&1 | grep -c ^pread64 || :' % program('tercet')))
+
+
+def failing_reads(step=1):
+    """A command prefix that makes every @step-th read of the source's data fail."""
+    inject = 'inject=pread64:error=EIO:when=%d+%d' % (loader_reads() + 1, step)
+    return 'strace', '-qq', '-o', '/dev/null', '-e', 'trace=pread64', '-e', inject
 
 
 def unreadable_files(c):
@@ -271,12 +276,12 @@ def unreadable_files(c):
     os.rename(source + '/deleted', source + '/moved')
     write(source + '/new', 'new')
     for _ in range(2):
-        found = skipped(c, 'unreadable', *failing_reads(c))
+        found = skipped(c, 'unreadable', *failing_reads())
         assert sorted(found) == ['new', 'patched'] and 'reading the source failed (Input/output error)' in found['new'], found
         assert sorted(os.listdir(far + '/tree')) == ['moved', 'patched', 'same'] and read(far + '/tree/patched') == 'old' * 5000
     assert [d['path'] for d in c.ask('mirror', 'verify', 'unreadable', '--quick', status=1)['differences']] == ['new', 'patched']
     converges(c, 'unreadable', source, far)
-    p = subprocess.run([*failing_reads(c), *c.command('mirror', 'verify', 'unreadable', '--repair')], capture_output=True, text=True,
+    p = subprocess.run([*failing_reads(), *c.command('mirror', 'verify', 'unreadable', '--repair')], capture_output=True, text=True,
                        timeout=300, check=False)
     assert p.returncode == 1 and 'same: cannot be read at the source' in p.stdout and '4 files cannot be read' in p.stderr, p
     judge(source, far + '/tree')
@@ -300,7 +305,7 @@ eval exec strace -qq -o /dev/null -P c -e trace=%%file -e inject=%%file:error=EN
         changes = Changes(c, [c.top], name, name + '-outside', random.Random(seed))
         for step in 3, 1000, 2:
             changes.make(40)
-            p = subprocess.run([*failing_reads(c, step), *c.command('mirror', 'run', name)], capture_output=True, text=True, timeout=300,
+            p = subprocess.run([*failing_reads(step), *c.command('mirror', 'run', name)], capture_output=True, text=True, timeout=300,
                                check=False)
             assert 'comparing' not in p.stderr and (p.returncode == 0 or 'verything else was copied' in p.stderr), p
         os.unlink(c.dir + '/refuse')
@@ -377,10 +382,13 @@ def killed_while_skipping(c):
     put(m.source + '/spare', b'x' * 2 * MIB)
     os.rename(m.source + '/spare', m.source + '/replaced')
     phases = set()
-    for n in range(1, 20, 2):
+    for n in range(1, 100, 2):
         assert m.interrupt('/^renameat', n)
-        phases.add(phase(m.far))
+        found = phase(m.far)
+        phases.add(found)
         assert list(skipped(c, 'skipping')) == ['replaced'] and read(m.far + '/tree/replaced') == 'old'
+        if found in ('finishing', 'idle') and 'attaching' in phases:
+            break
     assert phases >= {'receiving', 'detaching', 'attaching'}, phases
     os.truncate(m.source + '/replaced', 10)
     converges(c, 'skipping', m.source, m.far)
@@ -404,6 +412,22 @@ def emptied_copy(c):
     sh('rm -r %s/home' % source)
     c.run('emptied')
     converges(c, 'emptied', source, far)
+
+
+def interrupted_refill(c):
+    """The cluster reports the loss although the sender dies before it has a result, and the refill resumes like any run."""
+    def failed():
+        return next(x for x in c.status_of('meta-1')['snapshots']['mirrors'] if x['name'] == 'refilled')['run_failed']
+
+    m = Faulty(c, 'refilled')
+    for damage in 'rm -r %s/tree/*', 'rm -r %s/tree/outer':
+        sh(damage % m.far)
+        p = subprocess.run(['strace', '-qq', '-o', '/dev/null', '-e', 'trace=pread64', '-e',
+                            'inject=pread64:signal=KILL:when=%d' % (loader_reads() + 1), *c.command('mirror', 'run', 'refilled')],
+                           timeout=300, check=False, capture_output=True)
+        assert p.returncode == -9 and failed(), p
+        c.refuses('holds no complete copy', 'mirror', 'finish', m.far)
+        assert converges(c, 'refilled', m.source, m.far)['resumed'] and not failed()
 
 
 def incomplete_restore(c):
@@ -475,6 +499,8 @@ def unprivileged_receiver(c):
         c.run('user')
         sh('diff -r %s %s/tree' % (source, far))
     c.ask('mirror', 'verify', 'user')
+    os.mknod(source + '/device', 0o020600, os.makedev(1, 3))
+    assert list(skipped(c, 'user')) == ['device']
 
 
 # ---- a sender that sends invalid plans (src/cli/mirror/channel.h) ----
@@ -591,7 +617,7 @@ def source_is_lost(c):
 
 PARTS = [refuses_invalid_plans, bounds_memory, kills_receiver, kills_sender, loses_power, resumes, cannot_apply_for_a_while,
          abandons_resume, refused_files, unreadable_files, refused_names, too_many_links, xfs_and_btrfs, full_disk, killed_while_skipping,
-         emptied_copy, incomplete_restore, retention, unprivileged_receiver, source_is_lost]
+         emptied_copy, interrupted_refill, incomplete_restore, retention, unprivileged_receiver, source_is_lost]
 
 with MirrorCluster() as cluster:
     for part in [p for p in PARTS if p.__name__ in sys.argv[1:] or len(sys.argv) == 1]:

@@ -62,6 +62,16 @@ static int begin(struct mirror_cmd *c, enum mirror_fault kind)
     return -1;
 }
 
+/* Refilling a copy may take days, during which the mirror must not count as healthy. */
+static void record_loss(struct mirror_cmd *c, const struct sender *s)
+{
+    char *text = s->loss ? tc_asprintf("the destination's %s", s->loss) : NULL;
+
+    if (text)
+        outcome_record(&c->store, &c->mirror, MIRROR_RUN_FAILED, text, note);
+    free(text);
+}
+
 /* Reads a duration in seconds, or the word @zero. Returns 0 or an exit status. */
 static int read_seconds(struct mirror_cmd *c, const char *option, const char *text, const char *zero, uint64_t *value)
 {
@@ -215,6 +225,8 @@ static int add_mirror(struct mirror_cmd *c, uint32_t without)
         if (s.source.snapshots[0].added && !mirrors_has(&c->store, c->mirror.name))
             (void)!source_keep_only(&s.source, none, none); /* A mirror that does not exist must not raise an alert. */
     }
+    if (r == 0)
+        record_loss(c, &s);
     needs_repair = !s.far.empty && !source_has(&s.source, s.far.copied);
     sender_close(&s);
     if (r == 0)
@@ -279,7 +291,9 @@ static int do_run(struct mirror_cmd *c)
 
     if (begin(c, MIRROR_RUN_FAILED) < 0)
         return failed(c);
-    r = sender_open(&s, &c->mirror, HELLO_USE, 0) < 0 ? -1 : mirror_run(&s, c->restart, note);
+    r = sender_open(&s, &c->mirror, HELLO_USE, 0);
+    record_loss(c, &s);
+    r = r < 0 ? -1 : mirror_run(&s, c->restart, note);
     sender_close(&s);
     outcome_record(&c->store, &c->mirror, MIRROR_RUN_FAILED, r < 0 ? mirror_error() : NULL, note);
     note_displaced(c, &s);

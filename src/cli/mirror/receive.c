@@ -27,6 +27,13 @@ static void warn_older_sender(const struct destination *d, struct frame_welcome 
         w->pending = (struct frame_snapshot){0};
 }
 
+/* A run that began before the copy lost files would not bring them back. A repair is what does. */
+static bool can_resume(const struct destination *d, bool has_loss)
+{
+    return d->phase == PHASE_RECEIVING && (!has_loss || d->preserve || same_snapshot(d->pending, d->copied)) &&
+           faccessat(d->state, "plan", F_OK, 0) == 0;
+}
+
 static int welcome(struct receiver *r)
 {
     struct destination *d = &r->d;
@@ -40,7 +47,7 @@ static int welcome(struct receiver *r)
     w.copied = d->copied;
     w.stuck = wire_str_of(stuck ? stuck : "");
     w.loss = wire_str_of(loss ? loss : "");
-    if (!loss && d->phase == PHASE_RECEIVING && faccessat(d->state, "plan", F_OK, 0) == 0) {
+    if (can_resume(d, loss)) {
         w.pending = d->pending;
         w.item = d->item;
         w.offset = d->offset;
@@ -50,6 +57,8 @@ static int welcome(struct receiver *r)
     w.empty = result > 0;
     if (!r->can_skip)
         warn_older_sender(d, &w);
+    if (loss && (w.empty || !r->can_skip)) /* The next plan starts from no snapshot, which is recorded when it begins. */
+        destination_forget_copy(d);
     if (result >= 0)
         result = channel_send(&r->channel, FRAME_WELCOME, &w) < 0 ? -1 : r->can_skip ? channel_send_plan(&r->channel, &skipped) : 0;
     plan_fini(&skipped);
