@@ -3,7 +3,7 @@
 # -Wconversion would ask for a cast in every assignment: it is off here and only here.
 explore_lib = static_library('explore', 'explore.c', include_directories: tests_inc, dependencies: [common_dep],
   c_args: ['-Wno-conversion'])
-foreach name : ['backup', 'shipping', 'rebuild', 'survivor', 'digests', 'relay', 'guard', 'halves', 'resize',
+foreach name : ['backup', 'shipping', 'rebuild', 'survivor', 'digests', 'relay', 'guard', 'halves', 'resize', 'narrow',
                 'quorum', 'leader-lease', 'horizon', 'caching', 'outside', 'sleep', 'clocks',
                 'replace', 'writebehind', 'quota', 'credit', 'snapshots', 'moment', 'mirror', 'clones', 'expect', 'addresses']
   test('model-' + name,
