@@ -211,8 +211,8 @@ static void check_stores(struct report *r)
                 json_u64(pgs, "moving", 0));
     if (unclean > 0)
         report_problem(r, SEVERITY_INFO,
-                       "no action is needed; the replicas are reconciled once all their storage nodes are up, and read-write mounts can "
-                       "use the files in the meantime",
+                       "no action is needed; the replicas are reconciled in the background, and read-write mounts can use the files "
+                       "in the meantime",
                 "%" PRIu64 " files are unclean: a client disconnected while writing to them", unclean);
 }
 

@@ -27,6 +27,7 @@
     X("caching rights run out", "msg=\"read leases expired;")                                          \
     X("size recoveries refused", "msg=\"file size recovery was rejected\"")                            \
     X("stores down", "msg=\"storage node is down\"")                                                   \
+    X("groups narrowed", "msg=\"narrowing placement groups")                                           \
     X("journals damaged", "msg=\"corrupt record in the synced part of the journal\"")                  \
     X("blocks rotten on disk", "msg=\"checksum mismatch in a stored block;")                           \
     X("power losses", "power loss everywhere")                                                         \

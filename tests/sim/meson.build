@@ -7,7 +7,7 @@ sim_dep = declare_dependency(link_with: sim_lib, include_directories: tests_inc,
 
 # The whole cluster: needs every library.
 cluster_sources = files('actor.c', 'check_backups.c', 'check_client.c', 'cluster.c', 'damage.c', 'guests.c', 'keyring.c', 'lockers.c', 'look.c', 'names.c', 'nemesis.c', 'nemesis_cut.c', 'nemesis_full.c', 'nemesis_hurt.c', 'nemesis_members.c', 'nemesis_mounts.c', 'nemesis_sync.c',
-  'kernel.c', 'nemesis_move.c', 'nemesis_replicas.c', 'operator.c', 'registers.c', 'restore.c', 'rules.c', 'shots.c', 'trees.c', 'turns.c',
+  'kernel.c', 'nemesis_host.c', 'nemesis_move.c', 'nemesis_replicas.c', 'operator.c', 'registers.c', 'restore.c', 'rules.c', 'shots.c', 'trees.c', 'turns.c',
   'workload.c')
 cluster_lib = static_library('tc_cluster', cluster_sources, include_directories: tests_inc,
   dependencies: [sim_dep])
@@ -26,7 +26,7 @@ sim_exe = executable('sim', 'sim_main.c', 'sim_options.c', 'checks.c', 'check_di
 scene_lib = static_library('scene', 'scene.c', include_directories: tests_inc, dependencies: [check_dep, sim_dep])
 
 # Scripted cases, by theme.
-foreach cases : ['test-cases-backup', 'test-cases-shipping', 'test-cases-near', 'test-cases-relay', 'test-cases-replicas',
+foreach cases : ['test-cases-backup', 'test-cases-shipping', 'test-cases-near', 'test-cases-relay', 'test-cases-replicas', 'test-cases-narrow',
   'test-cases-events', 'test-cases-mounts', 'test-cases-counts', 'test-cases-expect', 'test-cases-names',
   'test-cases-creates', 'test-cases-failover', 'test-cases-mirror', 'test-cases-liveness', 'test-cases-guard',
   'test-cases-addresses', 'test-cases-cut', 'test-cases-behind', 'test-cases-snapshots', 'test-cases-clones',
@@ -78,6 +78,8 @@ test('sim evict', sim_exe, args: ['--evict', '--kernel', '--behind', '--outlive'
 test('sim behind', sim_exe, args: ['--swarm', '--behind', '--runs=8', '--time=4'] + fewer_varied, suite: 'sim', timeout: 300)
 test('sim quota', sim_exe, args: ['--swarm', '--behind', '--quota', '--runs=4', '--time=4'] + fewer, suite: 'sim', timeout: 300)
 test('sim clones', sim_exe, args: ['--swarm', '--clones', '--snapshots', '--runs=4', '--time=4'] + fewer, suite: 'sim', timeout: 300)
+test('sim snapshots without a host', sim_exe, suite: 'sim', timeout: 300,
+  args: ['--snapshots', '--clones', '--runs=3', '--time=12', '--stores=3', '--faults=host,kill-meta'] + fewer)
 test('sim backups', sim_exe, args: ['--swarm', '--backups', '--runs=8', '--time=6'] + fewer_varied, suite: 'sim', timeout: 300)
 test('sim relay', sim_exe, suite: 'sim', timeout: 300,
   args: ['--relay', '--runs=3', '--time=6', '--stores=5', '--faults=move,net,partition,pause,kill-store,kill-client'] + fewer)

@@ -61,6 +61,13 @@ struct mounts { /* nemesis_mounts.c */
     struct store *say;            /* whose disk an operator believes lost, or NULL */
 };
 
+struct host { /* nemesis_host.c */
+    struct sim_rng rng;
+    unsigned client, store;
+    uint64_t dies_at; /* 0: it is not about to */
+    uint64_t next_at; /* no other is chosen before */
+};
+
 struct nemesis {
     struct cluster *c;
     struct sim_rng rng, move_rng, rot_rng, replicas_rng;
@@ -71,6 +78,7 @@ struct nemesis {
     struct full full;
     struct syncs sync;
     struct mounts mounts;
+    struct host host;
     struct replication replicas; /* what the operator asks for */
     uint64_t take_back_until; /* all stores are told to take part */
     uint64_t until;
@@ -93,6 +101,7 @@ void nemesis_disturbed_no_more(struct nemesis *n, struct client *cl);
 void full_tick(struct nemesis *n);
 void cut_tick(struct nemesis *n);
 bool cut_has(const struct nemesis *n, const struct client *cl);
+void host_tick(struct nemesis *n);
 void hurt_tick(struct nemesis *n);
 void hurt_on_log(void *n, const char *line);
 bool hurt_idle(const struct nemesis *n); /* no member is damaged */

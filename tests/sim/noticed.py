@@ -218,6 +218,8 @@ CASES = {
     'SNAPSHOT_READ_AGAIN': ('sim/test-cases-faults', 'snapshot_with_a_flipped_bit'),
     'LAGGARD': ('unit/test-quorum', 'laggard_is_mended'),
     'BOTH_QUORUMS': ('sim/test-cases-replicas', 'both_quorums_until_reversed'),
+    'NARROW': ('sim/test-cases-narrow', 'lost_write_stays_lost'),
+    'NARROW_COPIES': ('sim/test-cases-narrow', 'remaining_nodes_copy'),
     'EVERYONE_COPIES': ('sim/test-cases-replicas', 'lagging_replica_copies'),
     'FRESH_REPLIES': ('sim/test-cases-replicas', 'read_across_the_change'),
     'FRESH_SIZES': ('sim/test-cases-replicas', 'size_recovery_across_the_change'),

@@ -444,6 +444,45 @@ START_TEST(test_undersized)
 }
 END_TEST
 
+/* Every group is on the first two nodes, which have to do without the node @without. */
+static void narrow_all(uint64_t without)
+{
+    for (uint32_t i = 0; i < PGS; i++) {
+        pgs[i] = (struct map_pg){.epoch = 1, .n = 2, .voters = {10, 20}, .quorums = {3, 2, 1}, .next_quorums = {3, 2, 2}};
+        former[i] = without;
+    }
+}
+
+START_TEST(test_narrowed_groups_return_to_their_node)
+{
+    stores(5, NULL);
+    narrow_all(40);
+    s[3].role = PLACEMENT_FULL;
+    ck_assert_uint_eq(plan(), PGS);
+    ck_assert_uint_eq(plan(), 0);
+    arrive(PGS);
+    ck_assert_uint_eq(held(40), PGS);
+    stores(3, NULL); /* A new leader does not know which node that was. */
+    narrow_all(0);
+    s[2].role = PLACEMENT_FULL;
+    ck_assert_uint_eq(plan(), PGS);
+}
+END_TEST
+
+START_TEST(test_full_node_does_not_stand_in)
+{
+    stores(4, NULL);
+    narrow_all(30);
+    s[2].role = PLACEMENT_OUT;
+    s[2].alive = false;
+    ck_assert_uint_eq(plan(), PGS);
+    s[3].role = PLACEMENT_FULL;
+    ck_assert_uint_eq(plan(), PGS);
+    ck_assert_uint_eq(moving(), 0);
+    ck_assert_uint_eq(plan(), 0);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("placement");
@@ -461,6 +500,8 @@ int main(void)
     tcase_add_test(tc, test_zones);
     tcase_add_test(tc, test_machines_within_zones);
     tcase_add_test(tc, test_undersized);
+    tcase_add_test(tc, test_narrowed_groups_return_to_their_node);
+    tcase_add_test(tc, test_full_node_does_not_stand_in);
     tcase_add_test(tc, test_nothing_to_do);
     tcase_add_test(tc, test_full_nodes_are_relieved);
     tcase_add_test(tc, test_rebuild_runs_out_of_space);

@@ -55,7 +55,7 @@ static int tree_failed(struct clone *c, int r)
     case -TC_E_XDEV:
         return cli_failed(cli, "cannot clone a directory into, out of or within a directory that has its own keys; use cp -a");
     case -TC_E_BUSY:
-        return cli_failed(cli, "%s: a client that writes there did not flush its data in time; try again, or see tercet status",
+        return cli_failed(cli, "%s: a file there is still being written or recovered; try again, or see tercet status for its name",
                           cli_quote(c->from));
     case -TC_E_MLINK:
         return cli_failed(cli, "cloning needs a temporary snapshot, but the cluster is at its limit of 4095; delete some first");

@@ -24,7 +24,7 @@ int snapshot_failed(struct cli *cli, const char *dir, const char *name, int err)
     if (err == EOPNOTSUPP)
         (void)tool_too_old(cli, "snapshots", dir);
     else if (err == EBUSY)
-        (void)cli_failed(cli, "%s: a client that writes there did not flush its data in time; try again, or see tercet status", d);
+        (void)cli_failed(cli, "%s: a file there is still being written or recovered; try again, or see tercet status for its name", d);
     else if (err == EEXIST)
         (void)cli_failed(cli, "%s already has a snapshot named %s", d, n);
     else if (err == EPERM)

@@ -156,6 +156,8 @@
     X(FRESH_REPLIES, "6.9: replies to a read do not count under other quorums (off: they do)") \
     X(FRESH_SIZES, "6.9: size recovery asks again for a group that has changed (off: earlier replies count)") \
     X(ADOPT_QUORUMS, "6.9: a restore takes N, W and R from the nodes' map (off: keeps its own)") \
+    X(NARROW, "6.11: a group leaves out a node that is down, so that a file can be reconciled (off: the file waits)") \
+    X(NARROW_COPIES, "6.11: the nodes that remain in a narrowed group copy first (off: they do not)") \
     X(MISSED_EPOCH, "6.5: who missed an epoch forgets a newcomer's acknowledgements (off: counts them)") \
     X(CLEAN_BEFORE, "7: clean is claimed of an X granted on a clean inode (off: of any)") \
     X(STREAM_ONCE, "11.2: a batch is applied once, and in order (off: as it comes)") \

@@ -7,6 +7,7 @@
 
 #include "common/base/le.h"
 #include "common/base/test_rules.h"
+#include "common/wire/narrow.h"
 
 struct map *map_new(void)
 {
@@ -46,7 +47,8 @@ struct map *map_free(struct map *m)
 static bool set_valid(const struct pg_set *s)
 {
     return s->voters.n >= 1 && s->voters.n <= PG_VOTERS_MAX && s->next.n <= PG_VOTERS_MAX &&
-           (!s->has_quorums || replication_valid(s->quorums)) && (!s->has_next_quorums || replication_valid(s->next_quorums));
+           (!s->has_quorums || replication_valid_for(s->quorums, s->voters.n)) &&
+           (!s->has_next_quorums || replication_valid_for(s->next_quorums, s->next.n));
 }
 
 static struct replication target_of(const struct cluster_map *msg)
@@ -340,10 +342,17 @@ bool replication_valid(struct replication q)
     return q.n <= PG_VOTERS_MAX && q.w <= q.n && q.r <= q.n && q.w + q.r > q.n && 2 * q.w > q.n;
 }
 
+/* A narrowed set that grows again keeps its W, so its members have nothing to copy, and one of them may be down (PROTOCOL 6.11). */
+static bool widens(const struct map_pg *pg)
+{
+    return replication_narrowed(pg->quorums) && replication_fits(pg->quorums, pg->next_quorums) && pg->n_next >= pg->n;
+}
+
 bool map_must_copy(const struct map_pg *pg, uint64_t store)
 {
-    return set_has(pg->next, pg->n_next, store) &&
-           (!set_has(pg->voters, pg->n, store) || (map_pg_converts(pg) && TC_RULE(EVERYONE_COPIES)));
+    bool everyone = map_pg_narrows(pg) ? TC_RULE(NARROW_COPIES) : map_pg_converts(pg) && !widens(pg) && TC_RULE(EVERYONE_COPIES);
+
+    return set_has(pg->next, pg->n_next, store) && (everyone || !set_has(pg->voters, pg->n, store));
 }
 
 uint32_t map_unconverted(const struct map_pg *pgs, uint32_t count, struct replication target)
@@ -351,7 +360,7 @@ uint32_t map_unconverted(const struct map_pg *pgs, uint32_t count, struct replic
     uint32_t n = 0;
 
     for (uint32_t i = 0; pgs && i < count; i++)
-        n += !replication_equal(pgs[i].quorums, target) || map_pg_converts(&pgs[i]);
+        n += !replication_fits(pgs[i].quorums, target) || (pgs[i].n_next && !replication_fits(pgs[i].next_quorums, target));
     return n;
 }
 

@@ -60,8 +60,8 @@ static void failed(struct dir_request *r, int status)
         exchange_error(r->op.x, 403, "snapshot_policy", "ask an administrator; tercet snapshot policy shows who may take snapshots",
                        "you are not allowed to make this change to the directory's snapshots");
     else if (status == -TC_E_BUSY)
-        exchange_error(r->op.x, 503, "busy", "try again; tercet status shows unresponsive clients",
-                       "a client that is writing in this directory did not flush its data in time");
+        exchange_error(r->op.x, 503, "busy", "try again; tercet status names the file and unresponsive clients",
+                       "a file in this directory is still being written or recovered");
     else
         exchange_failed(r->op.x, status);
 }

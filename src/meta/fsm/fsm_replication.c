@@ -40,6 +40,13 @@ bool fsm_may_move_to(const struct fsm *f, const struct map_pg *pg, uint32_t n_ne
     return n_next <= f->genesis.n && n_next >= MIN((uint32_t)pg->n, f->genesis.n) && !blocks_writes;
 }
 
+/* Earlier releases apply the target's R to a narrowed set, so it must have that many members too. */
+bool fsm_may_narrow_to(const struct fsm *f, const struct map_pg *pg, uint32_t n_next)
+{
+    return fsm_level(f) >= LEVEL_SAFEGUARDS && replication_fits(pg->quorums, fsm_replication(f)) &&
+           n_next < MIN((uint32_t)pg->n, f->genesis.n) && n_next >= MAX(f->genesis.w, f->genesis.r);
+}
+
 uint64_t fsm_pg_changed(const struct fsm *f, uint32_t pg)
 {
     return f->pg_changed[pg];

@@ -2,7 +2,7 @@
 /* The state machine's part in changing the replication factor and the quorums (PROTOCOL 6.9). */
 #pragma once
 
-#include "common/wire/map.h"
+#include "common/wire/narrow.h"
 #include "common/wire/replication.h"
 #include "meta/fsm/fsm.h"
 
@@ -14,6 +14,8 @@ uint32_t fsm_unconverted(const struct fsm *f);
 uint32_t fsm_fewest_replicas(const struct fsm *f);
 /* Whether @pg may start a transition to a set of @n_next nodes. */
 bool fsm_may_move_to(const struct fsm *f, const struct map_pg *pg, uint32_t n_next);
+/* Whether @pg may start a transition to only @n_next of its own members (PROTOCOL 6.11). */
+bool fsm_may_narrow_to(const struct fsm *f, const struct map_pg *pg, uint32_t n_next);
 /* The map epoch at which a group of the table last changed. */
 uint64_t fsm_pg_changed(const struct fsm *f, uint32_t pg);
 /* Decodes a row of a dump whose header has @g. Returns false unless the row describes a placement group. */

@@ -143,7 +143,7 @@ static void put_quorums(struct rowbuf *b, struct replication q)
     put_u8(b, (uint8_t)q.r);
 }
 
-static struct replication get_quorums(struct rowget *g, struct replication by_default)
+static struct replication get_quorums(struct rowget *g, uint32_t members, struct replication by_default)
 {
     struct replication q;
 
@@ -152,7 +152,7 @@ static struct replication get_quorums(struct rowget *g, struct replication by_de
     q.n = get_u8(g);
     q.w = get_u8(g);
     q.r = get_u8(g);
-    g->bad = g->bad || !replication_valid(q);
+    g->bad = g->bad || !replication_valid_for(q, members);
     return q;
 }
 
@@ -197,18 +197,18 @@ bool pg_decode(struct map_pg *pg, uint64_t *changed, struct slice row, struct re
         pg->voters[v] = get_u64(&g);
     for (uint8_t v = 0; v < pg->n_next; v++)
         pg->next[v] = get_u64(&g);
-    pg->quorums = get_quorums(&g, by_default);
-    pg->next_quorums = get_quorums(&g, by_default);
+    pg->quorums = get_quorums(&g, pg->n, by_default);
+    pg->next_quorums = get_quorums(&g, pg->n_next, by_default);
     return !g.bad;
 }
 
-static bool same_members(const uint64_t *a, const uint64_t *b, uint32_t n)
+static bool all_in(const uint64_t *a, uint32_t n_a, const uint64_t *b, uint32_t n_b)
 {
     uint32_t same = 0;
 
-    for (uint32_t i = 0; i < n; i++)
-        same += set_has(b, n, a[i]);
-    return same == n;
+    for (uint32_t i = 0; i < n_a; i++)
+        same += set_has(b, n_b, a[i]);
+    return same == n_a;
 }
 
 /* One transition for all groups of @old: @fresh takes its place. One that votes there still is called off: nothing is to be copied. */
@@ -228,7 +228,7 @@ static void store_replace(struct fsm *f, struct fsm_store *old, uint64_t fresh)
         if (!pg->n_next)
             pg->next_quorums = pg->quorums;
         pg->n_next = n;
-        if (n == pg->n && !map_pg_converts(pg) && same_members(pg->next, pg->voters, n)) {
+        if (n == pg->n && !map_pg_converts(pg) && all_in(pg->next, n, pg->voters, n)) {
             memset(pg->next, 0, sizeof(pg->next));
             pg->n_next = 0;
         }
@@ -471,11 +471,16 @@ static bool set_equal(const struct wire_u64s *a, const uint64_t *b, uint32_t n)
     return a->n == n && (n == 0 || !memcmp(a->items, b, n * sizeof(*b)));
 }
 
+static bool move_narrows(const struct fsm *f, const struct map_pg *pg, const struct pg_move *m)
+{
+    return fsm_may_narrow_to(f, pg, m->next.n) && all_in(m->next.items, m->next.n, pg->voters, pg->n);
+}
+
 /* The moves of PROTOCOL 6.3: begin or change a transition, call it off, or end it. */
 static bool move_allowed(const struct fsm *f, const struct map_pg *pg, const struct pg_move *m)
 {
     if (set_equal(&m->voters, pg->voters, pg->n))
-        return m->next.n == 0 || fsm_may_move_to(f, pg, m->next.n);
+        return m->next.n == 0 || fsm_may_move_to(f, pg, m->next.n) || move_narrows(f, pg, m);
     return m->next.n == 0 && pg->n_next > 0 && set_equal(&m->voters, pg->next, pg->n_next);
 }
 
@@ -486,6 +491,8 @@ static void pg_set_to(const struct fsm *f, struct map_pg *pg, const struct pg_mo
     else if (set_equal(&m->voters, pg->next, pg->n_next) && (completes || !set_equal(&m->voters, pg->voters, pg->n)))
         pg->quorums = pg->next_quorums;
     pg->next_quorums = fsm_replication(f);
+    if (move_narrows(f, pg, m))
+        pg->next_quorums.r = m->next.n - pg->next_quorums.w + 1;
     pg->n = (uint8_t)m->voters.n;
     pg->n_next = (uint8_t)m->next.n;
     memset(pg->voters, 0, sizeof(pg->voters));

@@ -114,7 +114,8 @@ struct placement_plan {
  * The order: what nothing is to be gained from any more is called off; groups with the fewest live copies get spares,
  * the next class only when they have them; drained stores are emptied; zones are mended; then loads are balanced. Stores
  * that hold a group and are not OUT keep it but for balance. An undersized group takes as many spares as there are, even if that does not
- * complete it. A group with an outdated C1 moves to a set of n at the pace of a drain. The same input gives the same output.
+ * complete it. A group with an outdated C1 moves to a set of n at the pace of a drain. A group that is being narrowed is left to it for as
+ * long as that is useful, and then grows as an undersized one does. The same input gives the same output.
  */
 void placement_plan(const struct placement_task *t, struct placement_plan *ret_plan);
 void placement_plan_fini(struct placement_plan *p);

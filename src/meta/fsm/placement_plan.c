@@ -11,14 +11,16 @@
 #include <math.h>
 #include <string.h>
 
-uint32_t planner_pick(const struct planner *p, const uint32_t *set, uint32_t place)
+#include "common/wire/narrow.h"
+
+static uint32_t pick_among(const struct planner *p, enum placement_role role, const uint32_t *set, uint32_t place)
 {
     uint32_t best = NOBODY, best_shared = 0;
 
     for (uint32_t i = 0; i < p->t->n_stores; i++) {
         uint32_t sh;
 
-        if (p->t->stores[i].role != PLACEMENT_LIVE || has(set, p->t->n, i))
+        if (p->t->stores[i].role != role || has(set, p->t->n, i))
             continue;
         sh = shared(p, set, place, i);
         if (best == NOBODY || sh < best_shared || (sh == best_shared && better(p, i, best))) {
@@ -27,6 +29,56 @@ uint32_t planner_pick(const struct planner *p, const uint32_t *set, uint32_t pla
         }
     }
     return best;
+}
+
+uint32_t planner_pick(const struct planner *p, const uint32_t *set, uint32_t place)
+{
+    return pick_among(p, PLACEMENT_LIVE, set, place);
+}
+
+/* ---- narrowed groups (PROTOCOL 6.11) ------------------------------------------------------------ */
+
+static bool is_alive(const struct planner *p, uint64_t store)
+{
+    uint32_t seat = seat_of(p, store);
+
+    return seat != NOBODY && p->t->stores[seat].alive;
+}
+
+/* Narrowing is pointless once a node that it leaves out is back, and blocks writes if one that remains is down. */
+static bool narrowing_is_useful(const struct planner *p, const struct map_pg *g)
+{
+    for (uint32_t i = 0; i < g->n; i++) {
+        bool remains = false;
+
+        for (uint32_t k = 0; k < g->n_next; k++)
+            remains = remains || g->next[k] == g->voters[i];
+        if (remains != is_alive(p, g->voters[i]))
+            return false;
+    }
+    return true;
+}
+
+/* A nearly full node may take back a narrowed group, but must not stand in for a node that is still down. */
+static bool may_use_full(const struct planner *p, const struct map_pg *g)
+{
+    for (uint32_t i = 0; i < p->t->n_stores; i++) {
+        if (!p->t->stores[i].alive && !map_is_c1(g, p->t->stores[i].store))
+            return false;
+    }
+    return true;
+}
+
+/* The node that was left out comes first, because it still has most of the data. */
+static uint32_t pick_to_widen(const struct planner *p, uint32_t pg, const uint32_t *set, uint32_t place)
+{
+    uint32_t former = p->t->former ? seat_of(p, p->t->former[pg]) : NOBODY, live = planner_pick(p, set, place), full;
+    bool use_full = may_use_full(p, &p->t->pgs[pg]);
+
+    if (!has(set, p->t->n, former) && (role_of(p, former) == PLACEMENT_LIVE || (use_full && role_of(p, former) == PLACEMENT_FULL)))
+        return former;
+    full = use_full ? pick_among(p, PLACEMENT_FULL, set, place) : NOBODY;
+    return live == NOBODY || (full != NOBODY && shared(p, set, place, full) < shared(p, set, place, live)) ? full : live;
 }
 
 /* ---- moves ------------------------------------------------------------------------------------- */
@@ -143,20 +195,26 @@ static void look_for_space(const struct planner *p, struct view *v)
 static void look(const struct planner *p, uint32_t pg, struct view *v)
 {
     const struct map_pg *g = &p->t->pgs[pg];
-    uint32_t newcomers_bad = 0;
+    uint32_t newcomers_bad = 0, newcomers_full = 0;
 
     *v = (struct view){.moving = g->n_next > 0};
     seats_of(p, g->voters, v->c1);
     if (!v->moving)
         return;
     seats_of(p, g->next, v->c2);
-    look_for_space(p, v);
+    if (!replication_narrowed(g->quorums))
+        look_for_space(p, v);
     v->why = p->t->why ? p->t->why[pg] : PLACEMENT_UNKNOWN;
-    for (uint32_t i = 0; i < p->t->n; i++)
-        newcomers_bad += !has(v->c1, p->t->n, v->c2[i]) && role_of(p, v->c2[i]) != PLACEMENT_LIVE;
+    for (uint32_t i = 0; i < p->t->n; i++) {
+        bool is_new = !has(v->c1, p->t->n, v->c2[i]);
+
+        newcomers_bad += is_new && role_of(p, v->c2[i]) != PLACEMENT_LIVE;
+        newcomers_full += is_new && role_of(p, v->c2[i]) == PLACEMENT_FULL;
+    }
     if (count_role(p, v->c1, PLACEMENT_OUT) == 0)
         v->call_off = v->why == PLACEMENT_REPAIR || newcomers_bad > 0 || count_role(p, v->c2, PLACEMENT_OUT) > 0;
     v->call_off = v->call_off || is_outdated(p, pg, PLACEMENT_C2_OUTDATED);
+    v->call_off = v->call_off || (replication_narrowed(g->quorums) && newcomers_full && !may_use_full(p, g));
     v->as_is = !v->call_off && count_role(p, v->c2, PLACEMENT_OUT) == 0;
 }
 
@@ -193,7 +251,7 @@ static bool deal(struct planner *p, uint32_t pg, const struct view *v)
     for (uint32_t i = 0; i < p->t->n; i++) {
         if (to[i] != NOBODY)
             continue;
-        to[i] = planner_pick(p, to, i);
+        to[i] = replication_narrowed(p->t->pgs[pg].quorums) ? pick_to_widen(p, pg, to, i) : planner_pick(p, to, i);
         if (p->t->spread && p->t->pgs[pg].n < p->t->n && shared(p, to, i, to[i]))
             to[i] = NOBODY; /* writes would be acknowledged by two nodes of one server */
         if (to[i] != NOBODY)
@@ -264,7 +322,12 @@ static void repair_look(struct planner *p, uint32_t pg, struct urgency *u)
     u->lowest = MIN(u->lowest, alive);
 }
 
-/* ---- groups whose C1 is outdated, and so may have any size ------------------------------------- */
+/* ---- groups whose C1 is outdated, and so may have any size, or that are being narrowed ---------- */
+
+static bool resizes(const struct planner *p, uint32_t pg)
+{
+    return is_outdated(p, pg, PLACEMENT_C1_OUTDATED) || map_pg_narrows(&p->t->pgs[pg]);
+}
 
 /* Keeps the group's transition if it can complete. Otherwise it is cancelled, and the next call plans another. */
 static void resize_keep(struct planner *p, uint32_t pg)
@@ -277,12 +340,12 @@ static void resize_keep(struct planner *p, uint32_t pg)
         to[i] = i < g->n_next ? seat_of(p, g->next[i]) : NOBODY;
         if (to[i] != NOBODY)
             p->seats[to[i]].groups++;
-        if (i < g->n_next && role_of(p, to[i]) != PLACEMENT_LIVE)
+        if (i < g->n_next && role_of(p, to[i]) != PLACEMENT_LIVE && !map_pg_narrows(g))
             call_off = call_off || role_of(p, to[i]) == PLACEMENT_OUT || !map_is_c1(g, g->next[i]);
     }
     p->busy[pg] = 1;
     p->plan->moving += g->n_next > 0;
-    if (call_off)
+    if (call_off || (map_pg_narrows(g) && !narrowing_is_useful(p, g)))
         planner_move(p, pg, PLACEMENT_REPAIR, NULL);
 }
 
@@ -345,14 +408,14 @@ static bool repair(struct planner *p)
     bool none = true;
 
     for (uint32_t pg = 0; pg < t->pg_count; pg++) {
-        if (is_outdated(p, pg, PLACEMENT_C1_OUTDATED))
+        if (resizes(p, pg))
             resize_keep(p, pg);
         else
             keep(p, pg);
     }
     p->budget = t->moving_max - MIN(t->moving_max, p->plan->moving - p->plan->stalled);
     for (uint32_t pg = 0; pg < t->pg_count; pg++) {
-        if (!is_outdated(p, pg, PLACEMENT_C1_OUTDATED))
+        if (!resizes(p, pg))
             repair_look(p, pg, &u);
         else if (!t->pgs[pg].n_next)
             resize_look(p, pg, &u);

@@ -14,6 +14,7 @@
 #include "meta/fsm/placement.h"
 #include "meta/server/server_abandon.h"
 #include "meta/server/server_capacity.h"
+#include "meta/server/server_narrow.h"
 
 #define TABLE_WAIT_NS (3 * NS_PER_S) /* for the rest of the configured stores, and for members, once n stores are up */
 #define MOVING_MAX 512               /* groups that move for balance or a drain at once */
@@ -216,11 +217,18 @@ static bool transitions_end(struct meta_server *s)
 
 /* ---- the planner ---- */
 
+static uint64_t silent_ms(struct meta_server *s, uint64_t store)
+{
+    const struct meta_store *h = store_find_health(s, store);
+    uint64_t now = env_now(s->env), heard = h ? MAX(MAX(h->heard_at, h->came_at), s->lead->began) : s->lead->began;
+
+    return (now - MIN(heard, now)) / NS_PER_MS;
+}
+
 static enum placement_role role_of(struct meta_server *s, const struct fsm_store *st, bool *ret_alive)
 {
     const struct meta_store *h = store_find_health(s, st->store);
-    uint64_t now = env_now(s->env), heard = h ? MAX(MAX(h->heard_at, h->came_at), s->lead->began) : s->lead->began;
-    uint64_t silent = (now - MIN(heard, now)) / NS_PER_MS;
+    uint64_t silent = silent_ms(s, st->store);
 
     *ret_alive = silent < s->cfg.store_down_ms;
     if (st->state == STORE_REPLACED || st->admin == STORE_DRAIN)
@@ -299,9 +307,9 @@ static uint8_t *describe_quorums(struct meta_server *s, struct placement_task *t
         const struct map_pg *pg = &t->pgs[i];
 
         quorums[i] = (uint8_t)map_read_quorum(pg);
-        if (!replication_equal(pg->quorums, target))
+        if (!replication_fits(pg->quorums, target))
             outdated[i] |= PLACEMENT_C1_OUTDATED;
-        if (pg->n_next && !replication_equal(pg->next_quorums, target))
+        if (pg->n_next && !replication_fits(pg->next_quorums, target))
             outdated[i] |= PLACEMENT_C2_OUTDATED;
     }
     t->quorums = quorums;
@@ -375,6 +383,62 @@ void placement_end(struct lead *l)
     free(l->plan_why);
     free(l->plan_former);
     free(l->newcomers);
+}
+
+/* ---- narrowing (PROTOCOL 6.11) ---- */
+
+/* Adds the move that lets the group do without the nodes that have been silent for @down_ms, if it has any and there is such a move. */
+static void narrow_group(struct meta_server *s, struct moves *m, uint32_t i, uint64_t down_ms)
+{
+    const struct map_pg *pg = fsm_pg(s->fsm, i);
+    uint64_t remaining[PG_VOTERS_MAX];
+    bool able = true, newcomer_down = false;
+    uint32_t n = 0;
+
+    for (unsigned v = 0; v < pg->n; v++) {
+        if (silent_ms(s, pg->voters[v]) >= down_ms)
+            continue;
+        remaining[n++] = pg->voters[v];
+        able = able && store_up(s, pg->voters[v]) && store_find_health(s, pg->voters[v])->level >= LEVEL_SAFEGUARDS;
+    }
+    for (unsigned v = 0; v < pg->n_next; v++)
+        newcomer_down = newcomer_down || silent_ms(s, pg->next[v]) >= down_ms;
+    if (n == pg->n && newcomer_down)
+        move_add(m, pg->voters, pg->n, NULL, 0, i, pg->epoch);
+    else if (able && fsm_may_narrow_to(s->fsm, pg, n))
+        move_add(m, pg->voters, pg->n, remaining, n, i, pg->epoch);
+}
+
+bool placement_narrow(struct meta_server *s, uint64_t ino, uint32_t chunks, uint64_t patience_ns)
+{
+    struct map table = {.pg_count = fsm_genesis(s->fsm)->pg_count};
+    bool narrowing = false, all = chunks > table.pg_count; /* Every node is asked where such a file has data. */
+    struct moves m = {0};
+    uint8_t *seen;
+
+    if (!s->lead->plan_why || !TC_RULE(NARROW))
+        return false;
+    seen = tc_calloc(table.pg_count, 1);
+    for (uint32_t k = 0; k < MIN(chunks, table.pg_count); k++) {
+        uint32_t i = all ? k : map_pg_of(&table, ino, k);
+
+        if (map_pg_narrows(fsm_pg(s->fsm, i)))
+            narrowing = true;
+        else if (!seen[i])
+            narrow_group(s, &m, i, s->cfg.store_down_ms + patience_ns / NS_PER_MS);
+        seen[i] = 1;
+    }
+    free(seen);
+    narrowing = narrowing || m.n;
+    if (s->lead->pg_update.in_flight) {
+        moves_fini(&m);
+        return narrowing;
+    }
+    if (m.n)
+        LOG_INFO("meta", "narrowing placement groups to reconcile a file without a storage node that is down", "ino=%llu",
+                 (unsigned long long)ino);
+    moves_propose(s, &m);
+    return narrowing;
 }
 
 /* ---- what operators want ---- */

@@ -11,6 +11,7 @@
 #include "common/base/test_rules.h"
 #include "meta/server/server_capacity.h"
 #include "meta/server/server_contention.h"
+#include "meta/server/server_narrow.h"
 
 #define ATTR_BLOCK 4096u
 
@@ -183,6 +184,8 @@ static void getattr(struct meta_server *s, struct request *q, struct meta_sessio
     }
     if (attr_waits(s, q, &res.attr))
         return;
+    if (q->type == MSG_LEASE_GET_READ && res.attr.data_state == DATA_UNCLEAN && keys_limits(s, q->peer) & KEY_NO_WRITE)
+        recovery_hurry(s, req->ino); /* This client cannot rewrite blocks, so it waits for the mark to go. */
     res.replica_time = server_time(s);
     want = q->type == MSG_LEASE_GET_READ ? req->want : lease_worthwhile(s, req->ino, req->want);
     res.has_grant = !closed && grant_fill(s, x, req->ino, want, q->id, NULL, &res.grant);

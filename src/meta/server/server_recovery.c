@@ -3,7 +3,7 @@
  * Unclean inodes (PROTOCOL 3.6). A recovery is one inode's:
  *
  *   SIZE ──► SIZED (entry) ──► gone        begun by whoever meets the inode, or by the sweeper
- *   (SEEK ──►) RECONCILE ──► RECONCILED (entry) ──► gone   begun by the sweeper alone; fails and is begun anew later
+ *   (SEEK ──►) RECONCILE ──► RECONCILED (entry) ──► gone   begun by the sweeper or for who waits; fails and is begun anew later
  *
  * SIZE asks the stores until R voters of every group that may hold a block have answered. RECONCILE has
  * voters compare and repair the chunks, window by window. Of a file that could have more chunks than there are groups,
@@ -13,10 +13,12 @@
 
 #include "common/base/test_rules.h"
 #include "meta/fsm/fsm_replication.h"
+#include "meta/server/server_narrow.h"
 
 #define RESEND_NS (300 * NS_PER_MS)
 #define RESEND_DOUBLES 5 /* a large file takes a store a while */
 #define RECONCILE_TIMEOUT_NS (10 * NS_PER_S)
+#define NARROW_AFTER_NS (60 * NS_PER_S) /* If nobody waits for the file, a node has this long to restart (PROTOCOL 6.11). */
 #define WINDOW 1024u
 
 enum phase { SIZE, SIZED, SEEK, RECONCILE, RECONCILED };
@@ -468,19 +470,31 @@ void recovery_on_reply(struct meta_server *s, uint64_t store, const struct wire_
 
 /* ---- the sweeper ---- */
 
-static void sweep_one(struct meta_server *s, uint64_t ino)
+static void sweep_one(struct meta_server *s, uint64_t ino, uint64_t patience_ns)
 {
+    struct recovery *r = recovery_find(s, ino);
     struct attr attr;
     struct fsm_lease f;
     bool x;
 
-    if (recovery_find(s, ino) || fsm_getattr(s->fsm, 0, ino, &s->arena, &attr) < 0)
+    if (fsm_getattr(s->fsm, 0, ino, &s->arena, &attr) < 0 || attr.data_state < DATA_UNCLEAN)
         return;
     x = fsm_lease(s->fsm, ino, &f);
-    if (x && f.dead)
-        recovery_size(s, ino);
-    else if (!x && attr.data_state == DATA_UNCLEAN)
+    if (x && f.dead) {
+        if (!r)
+            recovery_size(s, ino);
+    } else if (placement_narrow(s, ino, chunks_of(MAX(attr.reach, attr.size)), patience_ns)) {
+        if (r && (r->phase == SEEK || r->phase == RECONCILE)) /* It would only wait for its timeout. */
+            recovery_free(r);
+    } else if (!x && !r) {
         reconcile_begin(s, ino, &attr);
+    }
+}
+
+void recovery_hurry(struct meta_server *s, uint64_t ino)
+{
+    if (s->lead->n_recoveries < RECOVERIES_MAX || recovery_find(s, ino))
+        sweep_one(s, ino, 0);
 }
 
 static void sweep(struct meta_server *s, uint64_t now)
@@ -494,7 +508,7 @@ static void sweep(struct meta_server *s, uint64_t now)
     n = fsm_unclean(s->fsm, &l->sweep, inos, ARRAY_SIZE(inos));
     l->unclean_seen += n;
     for (uint32_t i = 0; i < n; i++)
-        sweep_one(s, inos[i]);
+        sweep_one(s, inos[i], NARROW_AFTER_NS);
     if (n == 0) { /* the end: from the start again, in a while */
         l->sweep = (struct fsm_unclean_cursor){0};
         l->unclean_count = l->unclean_seen;

@@ -621,7 +621,7 @@ static void status_leader(struct meta_server *s, json_t *j, const struct replica
         json_object_set_new(j, "client_versions", client_versions_json(s));
         json_object_set_new(j, "leases", num(leases_refs(l->leases)));
         if (unclean)
-            problem(problems, "warning", "no action is needed; the replicas are reconciled once all their storage nodes are up, and "
+            problem(problems, "warning", "no action is needed; the replicas are reconciled in the background, and "
                     "read-write mounts can use the files in the meantime",
                     "%llu files are unclean: a client disconnected while writing to them", (unsigned long long)unclean);
     }

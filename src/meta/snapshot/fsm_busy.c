@@ -9,6 +9,8 @@
 
 #include <utlist.h>
 
+#include "meta/snapshot/snapshot_admin_int.h"
+
 #define ANYWHERE 0          /* it has several names, or is older than LEVEL_STREAM */
 #define NOWHERE UINT64_MAX  /* it has none */
 
@@ -175,4 +177,14 @@ uint32_t fsm_busy_below(struct fsm *f, uint64_t dir, uint64_t *ret_inos, uint32_
 
     f->io_error = 0;
     return n;
+}
+
+struct wire_str fsm_file_name(struct fsm *f, uint64_t ino, char room[NAME_LEN_MAX], uint64_t *ret_dir)
+{
+    const struct inode *in = fsm_inode_get(f, ino), *dir = in && in->nlink ? fsm_inode_get(f, in->home ? in->home : in->parent) : NULL;
+    struct wire_str name = dir ? dslot_name(f, dir, in, room) : (struct wire_str){0};
+
+    *ret_dir = dir ? dir->ino : 0;
+    f->io_error = 0;
+    return name;
 }

@@ -10,14 +10,19 @@
  */
 #include "meta/snapshot/server_snapshot_int.h"
 
+#include <jansson.h>
+#include <limits.h>
 #include <sys/stat.h>
 
+#include "common/base/text.h"
 #include "common/wire/schedule.h"
+#include "meta/server/server_narrow.h"
 
 #define GATE_NS (2 * NS_PER_S) /* nobody waits longer for a snapshot of others */
 #define GATE_TRIES 3u
 #define ASKING_NS (20 * NS_PER_S) /* in all: after that the command fails */
 #define ASK_BATCH 4096u
+#define HURRY_NS (250 * NS_PER_MS) /* between two looks at the unclean files that a snapshot waits for */
 #define STORES_HEARD_NS (5 * NS_PER_S) /* by then a new leader knows what they can do */
 
 enum gate_phase { GATE_ASKING, GATE_CLOSED };
@@ -28,6 +33,7 @@ struct gate {
     enum gate_phase phase;
     unsigned tries;
     uint64_t closed_at;
+    uint64_t hurry_at;
     bool files_asked; /* while it was open */
     bool fenced;     /* all that was proposed before the gate closed is applied */
     uint32_t serial; /* of the closing: an older fence says nothing */
@@ -82,6 +88,85 @@ static bool is_unclean(const struct gate *g)
         unclean = !fsm_lease(f, inos[i], &l) || l.dead;
     free(inos);
     return unclean;
+}
+
+static void hurry_unclean(struct meta_server *s, struct gate *g, uint64_t now)
+{
+    uint64_t *inos = tc_malloc(ASK_BATCH * sizeof(*inos));
+    uint32_t n = fsm_busy_below(s->fsm, g->dir, inos, ASK_BATCH);
+
+    g->hurry_at = now + HURRY_NS;
+    for (uint32_t i = 0; i < n; i++)
+        recovery_hurry(s, inos[i]);
+    free(inos);
+}
+
+/* ---- a refusal ---- */
+
+static char *file_path_quoted(struct meta_server *s, uint64_t ino)
+{
+    char room[NAME_LEN_MAX], dir_path[PATH_MAX], *path, *quoted;
+    uint64_t dir;
+    struct wire_str name = fsm_file_name(s->fsm, ino, room, &dir);
+
+    if (!name.n || fsm_path_of(s->fsm, dir, dir_path, sizeof(dir_path)) < 0)
+        return tc_asprintf("the file with inode %llu", (unsigned long long)ino);
+    path = tc_asprintf("%s/%.*s", dir == INO_ROOT ? "" : dir_path, (int)name.n, name.p);
+    quoted = text_quote(path, strlen(path));
+    free(path);
+    return quoted;
+}
+
+/* EBUSY cannot name the file, so the log and the status do. An unclean file is preferred, because a write lease may be a new one. */
+static void refuse(struct meta_server *s, struct gate *g)
+{
+    struct snapshots_lead *l = s->lead->snapshots;
+    uint64_t *inos = tc_malloc(ASK_BATCH * sizeof(*inos));
+    uint32_t n = fsm_busy_below(s->fsm, g->dir, inos, ASK_BATCH);
+    struct attr attr = {0};
+
+    for (uint32_t i = 0; i < n && attr.data_state < DATA_UNCLEAN; i++) {
+        if (fsm_getattr(s->fsm, 0, inos[i], &s->arena, &attr) < 0)
+            attr = (struct attr){0};
+    }
+    free(inos);
+    if (attr.ino) {
+        char *path = file_path_quoted(s, attr.ino);
+
+        LOG_WARN("meta", "a snapshot failed because a file is still being written or recovered", "file=%s", path);
+        free(path);
+        l->refused.dir = g->dir;
+        l->refused.file = attr.ino;
+        l->refused.epoch = attr.epoch;
+    }
+    op_reply(g->op, -TC_E_BUSY, slice_of(NULL, 0));
+}
+
+void refusal_problem(struct meta_server *s, json_t *problems)
+{
+    struct snapshots_lead *l = s->lead->snapshots;
+    const char *why = "is being written and was not flushed in time", *cure = "try again, and check the clients that use this file";
+    struct attr attr;
+    char *dir, *file;
+
+    if (!l->refused.file || fsm_getattr(s->fsm, 0, l->refused.file, &s->arena, &attr) < 0 || !attr.nlink ||
+        (attr.data_state < DATA_UNCLEAN && !(attr.flags & ATTR_HELD && attr.epoch == l->refused.epoch))) {
+        l->refused.file = 0;
+        return;
+    }
+    if (attr.data_state >= DATA_UNCLEAN) {
+        why = "has failed writes that are not reconciled yet";
+        cure = fsm_level(s->fsm) < LEVEL_SAFEGUARDS
+                   ? "start the storage nodes that are down. After `tercet meta upgrade`, snapshots no longer need all of them"
+                   : "try again. If it still fails, start the storage nodes that are down, free up space on full ones, upgrade older ones, "
+                     "and stop using the file for a moment";
+    }
+    dir = survey_path_quoted(s, l->refused.dir);
+    file = file_path_quoted(s, l->refused.file);
+    json_array_append_new(problems, json_pack("{s:s,s:o,s:s}", "severity", "warning", "what",
+                                              json_sprintf("a snapshot of %s failed: %s %s", dir, file, why), "cure", cure));
+    free(dir);
+    free(file);
 }
 
 /* ---- the gate ---- */
@@ -227,6 +312,8 @@ static void gate_tick(struct meta_server *s, struct gate *g, uint64_t now)
 {
     if (g->op->proposed || g->op->answered)
         return;
+    if (now >= g->hurry_at)
+        hurry_unclean(s, g, now);
     if (g->phase == GATE_CLOSED && now - g->closed_at >= GATE_NS) {
         LOG_WARN("meta",
                  is_unclean(g) ? "a snapshot is delayed because a file has failed writes that are not reconciled yet"
@@ -234,10 +321,10 @@ static void gate_tick(struct meta_server *s, struct gate *g, uint64_t now)
                  "dir=%llu", (unsigned long long)g->dir);
         gate_open(s, g);
         if (++g->tries >= GATE_TRIES)
-            op_reply(g->op, -TC_E_BUSY, slice_of(NULL, 0));
+            refuse(s, g);
     }
     if (g->phase == GATE_ASKING && now - g->op->started >= ASKING_NS)
-        op_reply(g->op, -TC_E_BUSY, slice_of(NULL, 0));
+        refuse(s, g);
     if (!g->op->lease.waits) /* for a mark that is still to go, a lost fence, the end of grace */
         snapshot_ready(g->op);
 }

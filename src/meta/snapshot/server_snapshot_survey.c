@@ -258,6 +258,7 @@ json_t *survey_json(struct meta_server *s)
         name_most(s, problems, named, n);
     }
     schedule_problems(s, problems);
+    refusal_problem(s, problems);
     wire_arena_fini(&a);
     free(named);
     return json_pack("{s:I,s:I,s:o*,s:o,s:o}", "count", (json_int_t)count, "limit", (json_int_t)FSM_SNAPSHOTS_MAX, "bytes",

@@ -389,6 +389,18 @@ static void pass_end(struct heal_work *w)
 
 /* ---- the steps ---------------------------------------------------------------------------------------------------------- */
 
+/* What only such a node had may since have been left out of a reconciliation, and must not come back (PROTOCOL 6.11). */
+static bool source_has_left(const struct heal_work *w)
+{
+    const struct map_pg *pg = &w->s->map->pgs[w->h->key.pg];
+
+    for (uint32_t i = 0; i < w->n && pg->epoch != w->pg_epoch; i++) {
+        if (w->parties[i].source && w->parties[i].status == 0 && !map_is_c1(pg, w->parties[i].store))
+            return true;
+    }
+    return false;
+}
+
 /* Everything that was asked has answered. */
 static void step(struct env_task *t)
 {
@@ -420,6 +432,8 @@ static void step(struct env_task *t)
             look(w); /* it changed meanwhile, or a source went away */
         else if (r < 0)
             finish(w, r);
+        else if (source_has_left(w))
+            finish(w, -TC_E_STALE_EPOCH);
         else
             heal_spread(w);
         return;

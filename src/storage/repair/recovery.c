@@ -18,6 +18,7 @@
 #include "common/base/log.h"
 #include "common/base/test_rules.h"
 #include "common/store/ballast.h"
+#include "common/wire/narrow.h"
 #include "storage/chunks/chunk_digests.h"
 #include "storage/repair/recovery_int.h"
 
@@ -184,14 +185,15 @@ static void look_for_endangered(struct recovery *r)
 
 /*
  * A nearly full node stops copying new groups, or the failure of one server could fill the others and so stop all writes. It continues
- * for a disk that was replaced, whose data has nowhere else to go, and for a group that accepts no writes until it has grown.
+ * for a disk that was replaced, whose data has nowhere else to go, and for a group that accepts no writes until it has grown. For a
+ * narrowed group the leader decides (PROTOCOL 6.11).
  */
 bool recovery_spares_space(const struct recovery *r, uint64_t pg, enum work_kind kind)
 {
     const struct map_pg *g = &r->s->map->pgs[pg];
     struct chunk_store_stats st;
 
-    if (kind != WORK_BACKFILL || map_is_c1(g, r->s->id.store) || g->n < g->quorums.w)
+    if (kind != WORK_BACKFILL || map_is_c1(g, r->s->id.store) || g->n < g->quorums.w || replication_narrowed(g->quorums))
         return false;
     for (unsigned v = 0; v < g->n; v++) {
         if (!map_store_there(r->s->map, g->voters[v]))
@@ -342,7 +344,7 @@ static void survey(struct recovery *r)
             } else if (p->ready != pg->epoch)
                 want(r, i, WORK_BACKFILL);
         } else {
-            want(r, i, pg->n_next ? WORK_NONE : WORK_DROP);
+            want(r, i, pg->n_next || replication_narrowed(pg->quorums) ? WORK_NONE : WORK_DROP);
         }
     }
 }

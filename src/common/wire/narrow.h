@@ -1,0 +1,35 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Replica sets that do without nodes that are down (PROTOCOL 6.11).
+ *
+ * A narrowed set keeps the N and W of the cluster. It has fewer than N members, all of which have copied from a read quorum, so its R is
+ * smaller by as many. That R would be invalid for N members, which is how such a set is recognized.
+ */
+#pragma once
+
+#include "common/wire/map.h"
+
+static inline bool replication_narrowed(struct replication q)
+{
+    return q.r > 0 && q.w + q.r <= q.n;
+}
+
+/* Whether @q is @target, or a narrowed form of it. */
+static inline bool replication_fits(struct replication q, struct replication target)
+{
+    return replication_narrowed(q) ? q.n == target.n && q.w == target.w : replication_equal(q, target);
+}
+
+/* As replication_valid(), for a set of so many @members, which may be narrowed. */
+static inline bool replication_valid_for(struct replication q, uint32_t members)
+{
+    if (!replication_narrowed(q))
+        return replication_valid(q);
+    return members < q.w + q.r && q.r < q.n && replication_valid((struct replication){q.n, q.w, q.n});
+}
+
+/* Whether the group is in a transition that leaves out some of its members. */
+static inline bool map_pg_narrows(const struct map_pg *pg)
+{
+    return pg->n_next && pg->n_next < pg->n && replication_narrowed(pg->next_quorums);
+}

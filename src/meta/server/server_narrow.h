@@ -1,0 +1,17 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Reconciling an unclean file while a storage node is down (PROTOCOL 6.11). */
+#pragma once
+
+#include <stdbool.h>
+#include <stdint.h>
+
+struct meta_server;
+
+/*
+ * Narrows the groups of the first @chunks of the file, so that they do without the nodes that have been down for @patience_ns. Returns
+ * true if a group is changing for that purpose. The caller then asks again later. (server_placement.c)
+ */
+bool placement_narrow(struct meta_server *s, uint64_t ino, uint32_t chunks, uint64_t patience_ns);
+
+/* Somebody waits for the file. If it is unclean, its recovery starts now and waits for no node that is down. (server_recovery.c) */
+void recovery_hurry(struct meta_server *s, uint64_t ino);
