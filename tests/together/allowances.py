@@ -30,3 +30,9 @@ CACHED_SIZE = Allowance(
     reason='The kernel compares the offset with its cached size and returns without a request: see i_size_read() in '
            'generic_copy_file_checks(), filemap_splice_read() and filemap_fault(). The holder of a write lease does not announce '
            'each write, so the reading mount has to poll for the size (docs/internals/FUSE.md 3.6).')
+
+TWO_REPLICAS_WITH_SPACE = Allowance(
+    what='While the disk is full and a storage node is down, a write may block, and so may a call on a file with a failed write. The '
+         'node is then started, and the call has to complete.',
+    reason='A write needs two replicas with free space, and so does the rewrite that settles a failed one (PROTOCOL 3.6, 4.3). It fails '
+           'only if full nodes rule that out. While the node that is down could still accept it, ENOSPC would discard data needlessly.')

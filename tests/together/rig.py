@@ -38,6 +38,7 @@ class Rig(Cluster):
         self.down = set()       # the servers that were killed on purpose
         self.pending = None     # the timer of a fault that has been scheduled
         self.upgrade = None
+        self.reviving = threading.Lock()    # The watchdog of a run starts servers too.
         self.redundant = True   # All data is known to have three replicas.
         self.clients = {}
         self.connections = {}   # of libtercet, by user
@@ -181,10 +182,11 @@ class Rig(Cluster):
             assert upgrade.proc.wait(PATIENCE) == 0, 'tercet mount --upgrade failed; see the log "upgrade"'
 
     def revive(self, kind=''):
-        self.settle()
-        for name in sorted(name for name in self.down if name.startswith(kind)):
-            launch(self.daemons[name].start)
-            self.down.remove(name)
+        with self.reviving:
+            self.settle()
+            for name in sorted(name for name in self.down if name.startswith(kind)):
+                launch(self.daemons[name].start)
+                self.down.remove(name)
 
     def set_replicas(self, *args):
         """The leader refuses until it has heard from the servers that were just started."""

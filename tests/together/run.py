@@ -14,11 +14,13 @@ import threading
 import time
 import traceback
 
+import allowances
 from model import DIRECTORY, FILE, ROOT, USERS, Deleted, Model, Node, join
 from rig import AMPLE, PATIENCE, timed_out
 from system import acting_as
 
 HANG = 2 * PATIENCE     # seconds after which a step counts as hung
+BLOCKED = 3     # seconds after which a step is taken to be waiting for a storage node
 SURELY_KEPT = 2         # seconds; the trash may drop empty files, and rewritten content, that existed for less than one second
 NEWS_OF_FREE_SPACE = 15     # seconds for which a client may still believe that the disks are full, and keep no previous versions
 
@@ -97,6 +99,7 @@ class Run:
         self.last_full = -math.inf  # when the disk was last seen nearly full
         self.quotas_before = {}     # of each directory with a quota: its usage before the current step
         self.started = self.hung = None
+        self.wrote_on_full_disk = False     # such a write is in progress, or has failed
         self.mirrored = set()       # the mounts whose mirror has run
         self.top = 'run%d' % next(rig.numbers)
 
@@ -219,6 +222,13 @@ class Run:
             if time.monotonic() - self.started > HANG:
                 self.hung = True
                 return self.rig.abort()
+            if allowances.TWO_REPLICAS_WITH_SPACE.covers(time.monotonic() - self.started > BLOCKED and self.may_wait_for_a_node()):
+                self.rig.revive('storage')
+
+    def may_wait_for_a_node(self):
+        """The watchdog asks this while a step runs, so it must not walk the model."""
+        down = any(name.startswith('storage') for name in self.rig.down.copy())
+        return down and self.disk == 'full' and self.wrote_on_full_disk and KINDS[self.steps[-1]['do']].feature != 'faults'
 
     def execute(self, one):
         kind = KINDS[one['do']]

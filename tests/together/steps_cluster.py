@@ -26,8 +26,6 @@ def check_all(run, mount):
 
 @step('faults', 3.5, ALWAYS, delay_ms=[0, 0, 1, 3, 10, 30, 100])
 def inject(run, fault, mount, delay_ms):
-    # Reading a file with lost writes rewrites them, which waits for a missing storage node if another one is full.
-    require(not (fault.startswith('kill-storage') and any(node.unsynced for node in run.model.root.links())))
     run.rig.inject(fault, mount, delay_ms)
     run.counts['(%s)' % fault.rstrip('-123')] += 1
 
@@ -106,7 +104,6 @@ def replace_key(run):
 def read_only_client(run):
     """A third client with a read-only key and empty caches sees everything and can change nothing."""
     rig = run.rig
-    rig.revive()    # It cannot repair replicas, so it may have to wait for a storage node that is down.
     client = rig.mount_with('read-only', rig.new_key('--read-only'), wait=True)
     top = os.path.join(client.path, run.top)
     try:

@@ -11,7 +11,7 @@ import os
 from cluster import wait_until
 from compare import same_filesystem
 from generate import BLOCK
-from model import DIRECTORY, FILE, SNAPSHOTS, Quota, Usage, join, overlay
+from model import DIRECTORY, FILE, Quota, Usage, join, overlay
 from rig import MIB, PATIENCE
 from run import Failure, Refused, expect, payload, require, step
 from system import closing
@@ -85,14 +85,15 @@ def write_on_full_disk(run, mount, path, offset, size, seed):
     or fsync fails, and each byte that was written reads as old or new. All other bytes stay readable in any case."""
     node, data = run.existing(path, FILE), payload(seed, size)
     require(node.unsynced is None)
-    run.rig.revive('storage')   # If one node accepts the write and one is full, the write waits for the third.
     run.rig.fill_disk()
     node.mtime = None
+    failed_before, run.wrote_on_full_disk = run.wrote_on_full_disk, True
     with run.call(may_fail=[errno.ENOSPC] + run.growth_errors(node, offset + size)):
         with closing(os.open(run.at(mount, path), os.O_WRONLY)) as fd:
             node.unsynced = overlay(node.data, offset, data[:os.pwrite(fd, data, offset)])
             os.fsync(fd)
     node.data, node.unsynced = node.unsynced, None
+    run.wrote_on_full_disk = failed_before
 
 
 @step('full-disk', 5, ('full',))
@@ -115,6 +116,3 @@ def free_disk(run):
             os.fsync(file.fileno())
         node.unsynced = None
         run.truncate(node, len(node.data), any_content=True)
-    # A snapshot waits until lost writes are reconciled. That takes every storage node, so let it happen before the next one is killed.
-    os.mkdir(run.at('A', join(SNAPSHOTS, 'reconciled')))
-    os.rmdir(run.at('A', join(SNAPSHOTS, 'reconciled')))
