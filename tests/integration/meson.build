@@ -126,6 +126,7 @@ full_tests = [
   'relay first',
   'relay second',
   'replicas hosts',
+  'replicas narrowed',
   'replicas previous',
   'rollback first',
   'rollback second',

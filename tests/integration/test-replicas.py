@@ -4,10 +4,12 @@
 
     test-replicas.py [online [PGS MIB]]   1 -> 3 -> 5 -> 3 under a verifying writer while servers die, and a restore of a dump from N=1
     test-replicas.py previous             with daemons, a client and a dump of the previous release
+    test-replicas.py narrowed             a snapshot without a node that was writing, with a node and a client of the previous release
     test-replicas.py hosts                from `init --copies=1` through `join` to `rebuild` and `recover`
 
 The first form prints the longest stall of each step, but does not judge it.
 """
+import contextlib
 import json
 import os
 import subprocess
@@ -199,6 +201,53 @@ def previous():
         assert read_tree(client.path) == FILES | {'new': 'text'}
 
 
+def narrowed():
+    old = need_release(PREVIOUS)
+    with Cluster(metas=1, cluster_conf='pg_count=32') as c:
+        nodes = [c.daemons['storage-%d' % i] for i in (1, 2, 3)]
+
+        def old_client(name):
+            c.mounts.append(Mount(c, os.path.join(c.dir, name)))
+            with_programs_of(c.mounts[-1], old)
+            return c.mounts[-1].mount()
+
+        def chunks_on_node_3():
+            return next(node['chunks'] for node in c.status_of('meta-1')['stores'] if node['node'] == 3)
+
+        def snapshot():
+            return c.tercet('snapshot', 'create', reader.path, 's', check=False, timeout=120).returncode == 0
+
+        with_programs_of(nodes[2], old)
+        c.start()
+        writer, reader = c.mount(), old_client('old')
+        files = {'synced': 'text', 'hole': '\0' * 100}
+        write_tree(writer.path, {'synced': 'text'})
+        wait_until('node 3 has the synced file', lambda: chunks_on_node_3() == 1, 120)
+        fd = os.open(writer.path + '/hole', os.O_WRONLY | os.O_CREAT)
+        os.ftruncate(fd, 100)
+        os.fsync(fd)
+        for node in nodes[:2]:
+            node.kill()
+        os.write(fd, b'lost')
+        wait_until('node 3 alone has the write', lambda: chunks_on_node_3() == 2, 120)
+        nodes[2].kill()
+        writer.abort()
+        with contextlib.suppress(OSError):
+            os.close(fd)
+        for node in nodes[:2]:
+            node.start()
+        wait_until('a snapshot', snapshot, 120)
+        assert read_tree(reader.path + '/.snapshots/s') == files
+        write_tree(reader.path, {'synced': 'other text'})
+
+        nodes[2].start()
+        wait_until('node 3 has rejoined', lambda: c.status_of('meta-1')['pgs']['healthy'] == 32, 120)
+        nodes[0].kill()
+        reader = old_client('again')
+        assert read_tree(reader.path + '/.snapshots/s') == files
+        assert read_tree(reader.path) == files | {'synced': 'other text'}
+
+
 def hosts():
     with Drill(servers=1, init='--copies=1') as d:
         d.make_files()
@@ -239,4 +288,5 @@ def hosts():
 
 if __name__ == '__main__':
     need_fuse()
-    {'online': online, 'previous': previous, 'hosts': hosts}[sys.argv[1] if sys.argv[1:] else 'online'](*sys.argv[2:])
+    {'online': online, 'previous': previous, 'narrowed': narrowed,
+     'hosts': hosts}[sys.argv[1] if sys.argv[1:] else 'online'](*sys.argv[2:])
