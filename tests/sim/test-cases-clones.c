@@ -322,7 +322,7 @@ static void cut_and_restored(struct actor *a, struct play *p)
     STEP(p, reads(a, p->root, "back", 'a', SIZE, 0));
 }
 
-/* The writer dies, and the file stays unclean for as long as a storage node is down. */
+/* The writer dies, and the file is still unclean when it is truncated, because a storage node is down. */
 START_TEST(an_unclean_file_is_kept)
 {
     struct play p = {.s = {.trash = 1000}};

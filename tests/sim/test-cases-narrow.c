@@ -296,7 +296,36 @@ START_TEST(below_the_level)
 }
 END_TEST
 
-/* Clones and previous versions of the file do not wait for the mark, but they depend on its end too. */
+static void truncate_and_restore(struct actor *a)
+{
+    struct play *p = a->arg;
+    uint64_t root;
+    int r;
+
+    ck_assert(actor_ready(a));
+    root = tc_client_root(a->cl->tc);
+    r = a_lookup(a, root, "f");
+    r = r ? r : a_truncate(a, a->ino, 0);
+    p->s.status = r ? r : a_restore(a, root, "f", root, "back");
+    p->s.ended = true;
+}
+
+START_TEST(previous_version_is_settled)
+{
+    struct play p = {.s.trash = 1000};
+
+    start(&p);
+    lose_machine(&p);
+    ck_assert_int_eq(run(&p, OTHER, truncate_and_restore), 0);
+    scene_run(&p.s, 5000);
+    bring_back(&p, DEAD);
+    for (unsigned i = 0; i < p.s.c->opt.n_store; i++)
+        ck_assert_uint_eq(read_anew(&p, 0, "back", 1u << i), 'a');
+    finish(&p);
+}
+END_TEST
+
+/* The file is copied instead of cloned for as long as it is unclean. */
 START_TEST(reconciled_although_nobody_waits)
 {
     struct play p = {0};
@@ -317,7 +346,8 @@ END_TEST
 int main(void)
 {
     const TTest *const tests[] = {lost_write_stays_lost, another_node_fails_for_good, remaining_nodes_copy, refusal_names_the_file,
-                                  writes_continue_if_a_remaining_node_fails, below_the_level, reconciled_although_nobody_waits};
+                                  writes_continue_if_a_remaining_node_fails, below_the_level, previous_version_is_settled,
+                                  reconciled_although_nobody_waits};
 
     return cases_run("cases-narrow", tests, ARRAY_SIZE(tests));
 }

@@ -7,6 +7,7 @@
 
 #include "common/base/text.h"
 #include "common/base/units.h"
+#include "common/wire/narrow.h"
 #include "meta/events/events_int.h"
 
 #define OBSERVE_NS (200 * NS_PER_MS)
@@ -144,6 +145,8 @@ static void observe_movement(struct meta_server *s)
     const struct map_pg *pg;
 
     for (uint32_t i = 0; (pg = fsm_pg(s->fsm, i)); i++) {
+        if (map_pg_narrows(pg)) /* That recreates no replica. */
+            continue;
         moving += pg->n_next > 0;
         grows = grows || (pg->n_next > pg->n && pg->n < pg->quorums.n);
         if (pg->n_next && !failed)

@@ -479,6 +479,8 @@ static void sweep_one(struct meta_server *s, uint64_t ino, uint64_t patience_ns)
 
     if (fsm_getattr(s->fsm, 0, ino, &s->arena, &attr) < 0 || attr.data_state < DATA_UNCLEAN)
         return;
+    if (epoch_gen(attr.epoch) > epoch_gen(attr.unclean_from)) /* A previous version may show the blocks that are in doubt. */
+        patience_ns = 0;
     x = fsm_lease(s->fsm, ino, &f);
     if (x && f.dead) {
         if (!r)
