@@ -11,6 +11,7 @@
 
 #include "common/wire/digests.h"
 #include "meta/fsm/fsm_replication.h"
+#include "sim/restore.h"
 #include "sim/scene.h"
 
 enum { WRITER, OTHER };
@@ -343,11 +344,64 @@ START_TEST(reconciled_although_nobody_waits)
 }
 END_TEST
 
+/* The dump has narrowed groups. They grow again, and one of their two members then misses a write. */
+START_TEST(restore_of_a_narrowed_table)
+{
+    struct restore_point point;
+    struct restorer *restorer;
+    struct play p = {0};
+
+    start(&p);
+    lose_machine(&p);
+    ck_assert_int_eq(run(&p, OTHER, take_snapshot), 0);
+    restorer = restorer_new(p.s.c);
+    ck_assert(restore_point_dump(restorer, &point));
+    bring_back(&p, DEAD);
+    drop(&p, 0, MSG_DIGESTS);
+    drop(&p, 1, MSG_MANIFEST);
+    cut_off(&p, OTHER, 1u << FIRST);
+    write_file(&p, OTHER, "f", 'c');
+    restore_disaster(restorer, &point);
+    ck_assert_int_eq(restore_run(restorer, &point, PLACEMENT_OWN), RESTORE_ALLOWED);
+    ck_assert_uint_eq(read_anew(&p, 0, "f", 0), 'c');
+    ck_assert_uint_eq(count_groups(&p, is_narrowed), 0);
+    restore_point_fini(&point);
+    restorer_free(restorer);
+    finish(&p);
+}
+END_TEST
+
+/* The only node that answers a restore has a map from before it failed, and the other two have accepted writes since. */
+START_TEST(restore_doubts_a_narrowed_map)
+{
+    struct restore_point point;
+    struct restorer *restorer;
+    struct play p = {0};
+
+    start(&p);
+    restorer = restorer_new(p.s.c);
+    ck_assert(restore_point_dump(restorer, &point));
+    lose_machine(&p);
+    ck_assert_int_eq(run(&p, OTHER, take_snapshot), 0);
+    store_kill(&p.s.c->stores[FIRST]);
+    store_boot(&p.s.c->stores[DEAD]);
+    write_file(&p, OTHER, "f", 'c');
+    restore_disaster(restorer, &point);
+    store_kill(&p.s.c->stores[SECOND]);
+    store_kill(&p.s.c->stores[DEAD]);
+    store_boot(&p.s.c->stores[FIRST]);
+    ck_assert_int_eq(restore_run(restorer, &point, PLACEMENT_AUTO), RESTORE_TOO_FEW_NODES);
+    restore_point_fini(&point);
+    restorer_free(restorer);
+    finish(&p);
+}
+END_TEST
+
 int main(void)
 {
     const TTest *const tests[] = {lost_write_stays_lost, another_node_fails_for_good, remaining_nodes_copy, refusal_names_the_file,
                                   writes_continue_if_a_remaining_node_fails, below_the_level, previous_version_is_settled,
-                                  reconciled_although_nobody_waits};
+                                  reconciled_although_nobody_waits, restore_of_a_narrowed_table, restore_doubts_a_narrowed_map};
 
     return cases_run("cases-narrow", tests, ARRAY_SIZE(tests));
 }

@@ -4,6 +4,7 @@
  * nodes of one host listen on consecutive ports, which are tried in turn.
  */
 #include "cli/setup/rebuild.h"
+#include "common/wire/narrow.h"
 
 #define MAP_MS 30000
 
@@ -136,12 +137,15 @@ static bool set_in_doubt(const struct rebuild *r, const uint64_t *replicas, uint
 
 uint32_t rebuild_groups_in_doubt(const struct rebuild *r)
 {
-    uint32_t n = 0;
+    uint32_t n = 0, missing = 0;
 
+    for (uint32_t i = 0; i < r->newest->n_stores; i++)
+        missing += r->newest->stores[i].state != STORE_REPLACED && !rebuild_found(r, r->newest->stores[i].store);
     for (uint32_t i = 0; r->newest->pgs && i < r->newest->pg_count; i++) {
         const struct map_pg *pg = &r->newest->pgs[i];
 
-        n += set_in_doubt(r, pg->voters, pg->n, pg->quorums.w) || set_in_doubt(r, pg->next, pg->n_next, pg->next_quorums.w);
+        n += set_in_doubt(r, pg->voters, pg->n, map_pg_doubt_from(pg, missing)) ||
+             set_in_doubt(r, pg->next, pg->n_next, pg->next_quorums.w);
     }
     return n;
 }

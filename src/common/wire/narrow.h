@@ -33,3 +33,12 @@ static inline bool map_pg_narrows(const struct map_pg *pg)
 {
     return pg->n_next && pg->n_next < pg->n && replication_narrowed(pg->next_quorums);
 }
+
+/*
+ * How many members of C1 have to be missing for a restore to doubt that it has the newest map (PROTOCOL 1.10), if @missing nodes are
+ * missing in all. One member of a narrowed set may have been enough to supply a new write quorum.
+ */
+static inline uint32_t map_pg_doubt_from(const struct map_pg *pg, uint32_t missing)
+{
+    return replication_narrowed(pg->quorums) && missing >= pg->quorums.w ? pg->quorums.r : pg->quorums.w;
+}

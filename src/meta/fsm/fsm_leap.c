@@ -12,6 +12,7 @@
  */
 #include "meta/events/events.h"
 #include "meta/fsm/fsm_int.h"
+#include "meta/fsm/fsm_replication.h"
 #include "meta/fsm/fsm_recovery.h"
 
 #define LEAP (UINT64_C(1) << 32)
@@ -64,6 +65,8 @@ void leap_cluster(struct fsm *f, const struct map *newer, uint32_t times)
     map_touch(f);
     if (newer && newer->pgs)
         stores_take(f, newer);
+    else
+        narrowing_forget(f);
     if (newer && newer->has_snapshots)
         snapshots_reconcile(f, &newer->snapshots);
     sessions_expire_all(f);

@@ -88,6 +88,21 @@ void replication_set(struct fsm *f, struct replication to)
         pg_save(f, i);
 }
 
+/* The groups may have grown again since, so a write may have missed a member. They become undersized ones, with a full read quorum. */
+void narrowing_forget(struct fsm *f)
+{
+    for (uint32_t i = 0; f->pgs && i < f->genesis.pg_count; i++) {
+        struct map_pg *pg = &f->pgs[i];
+
+        if (replication_narrowed(pg->quorums))
+            pg->quorums.r = pg->quorums.n - pg->quorums.w + 1;
+        if (pg->n_next && replication_narrowed(pg->next_quorums)) {
+            memset(pg->next, 0, sizeof(pg->next));
+            pg->n_next = 0;
+        }
+    }
+}
+
 int op_replication(struct fsm *f, const struct replication_req *cmd)
 {
     if (fsm_level(f) < LEVEL_REPLICATION || !replication_valid(cmd->to) || cmd->dry_run)

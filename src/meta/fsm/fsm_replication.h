@@ -25,4 +25,5 @@ uint32_t fsm_adoption_level(const struct genesis *g, struct wire_bin stores_map)
 
 /* The rest is for the state machine itself. */
 int op_replication(struct fsm *f, const struct replication_req *cmd);
+void narrowing_forget(struct fsm *f); /* in a restored table; the caller saves the groups */
 void replication_set(struct fsm *f, struct replication to);

@@ -5,6 +5,8 @@
  */
 #include "meta/fsm/restore_plan.h"
 
+#include "common/wire/narrow.h"
+
 /* A silent node of @voters, if so many are silent that a write quorum of them could know a newer map; otherwise 0. */
 static uint32_t silent_of(const struct nodes_answer *a, const uint64_t *voters, unsigned n, uint32_t w)
 {
@@ -25,10 +27,12 @@ static uint32_t silent_of(const struct nodes_answer *a, const uint64_t *voters, 
 static uint32_t silent_node(const struct older_state *o, const struct nodes_answer *a)
 {
     const struct map *m = a->newest;
-    uint32_t node = 0;
+    uint32_t node = 0, silent = 0;
 
+    for (uint32_t i = 0; i < m->n_stores; i++)
+        silent += m->stores[i].state != STORE_REPLACED && !a->has_map(a->arg, m->stores[i].endpoint);
     for (uint32_t i = 0; m->pgs && i < m->pg_count && !node; i++) {
-        node = silent_of(a, m->pgs[i].voters, m->pgs[i].n, m->pgs[i].quorums.w);
+        node = silent_of(a, m->pgs[i].voters, m->pgs[i].n, map_pg_doubt_from(&m->pgs[i], silent));
         node = node ? node : silent_of(a, m->pgs[i].next, m->pgs[i].n_next, m->pgs[i].next_quorums.w);
     }
     for (uint32_t i = 0; !m->pgs && i < o->n_stores && !node; i++) { /* A map without a table has no quorums, so every node counts. */
@@ -57,6 +61,10 @@ static bool all_hold_everything(const struct older_state *o, const struct map *m
         in_state += o->stores[i].state != STORE_REPLACED;
     for (uint32_t i = 0; i < m->n_stores; i++)
         in_map += m->stores[i].state != STORE_REPLACED;
+    for (uint32_t i = 0; m->pgs && i < m->pg_count; i++) {
+        if (replication_narrowed(m->pgs[i].quorums))
+            return false;
+    }
     if (map_unconverted(m->pgs, m->pg_count, (struct replication){m->n, m->w, m->r}) || (o->replicas < m->n && m->epoch <= o->map_epoch))
         return false;
     return m->pgs && in_map <= m->n && (!o->n_stores || (in_state == in_map && !missing_node(o, m)));
