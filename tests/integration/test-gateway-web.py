@@ -374,6 +374,13 @@ def snapshots(page):
     page.submit(daily='', monthly='')
     page.see('No snapshots are scheduled')
 
+    ask(page.url + '/api/v1/snapshots/project/?name=mirror.offsite.0.added', 'POST')
+    page.see('Held by mirror offsite')
+    page.press('Delete mirror.offsite.0.added')
+    page.see('Mirror offsite needs this snapshot')
+    page.submit()
+    page.see('Deleted the snapshot “mirror.offsite.0.added”')
+
 
 def quotas(page):
     def limits():
