@@ -9,6 +9,8 @@
 #include "common/wire/wire.h"
 
 #define MIRROR_SNAPSHOT_PREFIX "mirror."
+/* On a mount, a name with this prefix that is not stored leads to the snapshots, even if a stored file hides their directory. */
+#define MIRROR_SNAPDIR_PREFIX ".tercet-snapshots-of-mirror."
 #define MIRROR_NAME_MAX 48
 #define MIRROR_STAMP_ADDED "added" /* The mirror has no complete copy while this snapshot exists. */
 

@@ -359,6 +359,13 @@ def resists_the_owner(c):
     assert as_owner('rm -rf data').returncode != 0 and labels() == {held: 'held'}
     c.run('held')
 
+    as_owner('mkdir data/decoy && echo text >data/decoy/file && mv -T data/decoy data/.snapshots').check_returncode()
+    for _ in range(2):
+        c.run('held')
+        assert read(c.far + '/held/tree/.snapshots/file') == 'text\n' and len(labels()) == 1
+    c.ask('mirror', 'verify', 'held')
+    as_owner('rm -r data/.snapshots').check_returncode()
+
     for script, words in ('mv data moved', 'No such file'), ('mkdir data', 'is no longer the directory that was mirrored'):
         as_owner(script).check_returncode()
         c.refuses(words, 'mirror', 'run', 'held')

@@ -4,6 +4,7 @@
 #include <fcntl.h>
 #include <signal.h>
 #include <spawn.h>
+#include <sys/random.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -47,6 +48,21 @@ static int list_snapshots(struct source *s)
     return r;
 }
 
+/* The owner of the source can store a file under the name of the snapshot directory, but cannot guess the name that is used instead. */
+static bool find_snapdir(struct source *s)
+{
+    struct stat st;
+    uint64_t random;
+
+    mount_snapdir(s->dir, s->snapdir);
+    if (!*s->snapdir || fstatat(s->dir, s->snapdir, &st, AT_SYMLINK_NOFOLLOW) < 0 || ino_is_view(st.st_ino))
+        return *s->snapdir;
+    if (getrandom(&random, sizeof(random), 0) != (ssize_t)sizeof(random))
+        return false;
+    (void)snprintf(s->snapdir, sizeof(s->snapdir), MIRROR_SNAPDIR_PREFIX "%016llx", (unsigned long long)random);
+    return fstatat(s->dir, s->snapdir, &st, AT_SYMLINK_NOFOLLOW) == 0 && ino_is_view(st.st_ino);
+}
+
 int source_open(struct source *s, const struct mirror *m)
 {
     struct stat st;
@@ -61,8 +77,7 @@ int source_open(struct source *s, const struct mirror *m)
     if (ino_share(st.st_ino))
         return mirror_fail("%s is in a directory that has its own keys; mirror a directory above it, on a mount of the whole filesystem",
                            cli_quote(m->source));
-    mount_snapdir(s->dir, s->snapdir);
-    if (!*s->snapdir || (fstatat(s->dir, s->snapdir, &st, AT_SYMLINK_NOFOLLOW) == 0 && !ino_is_view(st.st_ino)))
+    if (!find_snapdir(s))
         return mirror_fail("the snapshots of %s are hidden by snapdir=none or by a stored file; use a mount with another -o snapdir=NAME",
                            cli_quote(m->source));
     return list_snapshots(s);

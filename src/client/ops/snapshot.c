@@ -7,11 +7,16 @@
  */
 #include "client/ops/ops.h"
 
+#include "namespace/mirror_name.h"
+
 bool snapshots_named(const struct entry_call *l)
 {
-    const char *snapdir = l->call.c->cfg.snapdir ? l->call.c->cfg.snapdir : SNAPSHOTS_NAME;
+    const char *chosen = l->call.c->cfg.snapdir; /* NULL in the gateway, which has no use for the second name */
 
-    return l->name && strcmp(l->name, snapdir) == 0 && !ino_share(l->call.ino->ino); /* nor in a view, which has a share's bits */
+    if (!l->name || ino_share(l->call.ino->ino)) /* nor in a view, which has a share's bits */
+        return false;
+    return strcmp(l->name, chosen ? chosen : SNAPSHOTS_NAME) == 0 ||
+           (chosen && *chosen && strncmp(l->name, MIRROR_SNAPDIR_PREFIX, strlen(MIRROR_SNAPDIR_PREFIX)) == 0);
 }
 
 static void look_done(struct rpc *r, int status, const void *res)
