@@ -55,6 +55,7 @@ meta_fsm_sources = files(
   'snapshot/fsm_view.c',
   'trash/fsm_trash.c',
   'trash/fsm_trash_access.c',
+  'trash/fsm_trash_dismantle.c',
   'trash/fsm_trash_evict.c',
   'trash/fsm_trash_list.c',
   'trash/fsm_trash_restore.c',

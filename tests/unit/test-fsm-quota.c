@@ -426,7 +426,7 @@ START_TEST(restore_of_unknown_size)
     ck_assert_uint_eq(fsm_trash_due(w.f, &until, &id, w.now + DAY_NS, pair, 1), 1);
     back.id = pair[1];
     ck_assert_int_eq(trash(back), -TC_E_DQUOT);
-    ck_assert_uint_eq(fsm_quota_short_restore(w.f, a, dir), dir);
+    ck_assert_uint_eq(fsm_quota_short_restore(w.f, &(struct trash_req){.dir = dir, .to = dir}, a), dir);
     ck_assert(grow(a, KIB));
     ck_assert_int_eq(trash(back), 0);
     ck_assert_uint_eq(of(dir).used.bytes + of(dir).reserved + of(dir).deleted, MIB);

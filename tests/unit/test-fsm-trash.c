@@ -10,6 +10,7 @@
 #include <sys/stat.h>
 
 #include "meta/quota/quota.h"
+#include "meta/trash/trash.h"
 #include "unit/fsm-world.h"
 #include "unit/wire-gen.h"
 
@@ -134,7 +135,7 @@ static void check_empty(uint64_t inodes)
     ck_assert_uint_eq(names, 0);
     ck_assert_uint_eq(blocks, 0);
     ck_assert_uint_eq(n, inodes);
-    for (const char *rows = "fnfpfqft"; *rows; rows += 2) { /* no row of these is left */
+    for (const char *rows = "fmfnfpfqft"; *rows; rows += 2) { /* no row of these is left */
         uint8_t from[2] = {(uint8_t)rows[0], (uint8_t)rows[1]}, to[2] = {from[0], (uint8_t)(from[1] + 1)};
         struct kv_iter *it = kv_iter_new(w.kv, NULL, slice_of(from, 2), slice_of(to, 2));
 
@@ -592,6 +593,209 @@ START_TEST(part_of_a_whole_tree_comes_back)
 }
 END_TEST
 
+/* ---- names in a deleted tree are no hard links of what is restored (PROTOCOL 14.7) ---- */
+
+static struct fsm_below below(uint64_t dir)
+{
+    struct fsm_below n;
+
+    ck_assert_int_eq(fsm_below(w.f, dir, &n), 0);
+    return n;
+}
+
+/* Restores the entry @name of @dir, which is part of a tree that was deleted whole. */
+static int restore_entry(uint64_t dir, const char *name, uint64_t to)
+{
+    int r;
+
+    do {
+        r = trash((struct trash_req){.op = TRASH_RESTORE, .dir = dir, .entry = wire_str_of(name), .to = to, .name = wire_str_of(name)});
+        world_reopen(&w);
+    } while (r == 0 && res.more);
+    return r;
+}
+
+static void make_many(uint64_t dir, unsigned n)
+{
+    char name[16];
+
+    for (unsigned i = 0; i < n; i++) {
+        snprintf(name, sizeof(name), "n%u", i);
+        make(dir, name, S_IFREG | 0644);
+    }
+}
+
+/* The tree is deleted at each level that can do so. Then a directory or a file of it is restored, and afterwards the rest. */
+START_TEST(a_restored_part_has_only_its_own_links)
+{
+    static const uint32_t levels[] = {LEVEL_RECOVER, LEVEL_SCALE, LEVEL_SAFEGUARDS};
+    uint64_t home, top, monday, tuesday, file, mtime;
+    struct trash_item it;
+    struct fsm_quota q;
+
+    begin(1, 86400);
+    raise_to(levels[_i / 2]);
+    home = make(INO_ROOT, "home", S_IFDIR | 0755);
+    top = make(home, "backup", S_IFDIR | 0755);
+    monday = make(top, "monday", S_IFDIR | 0755);
+    tuesday = make(top, "tuesday", S_IFDIR | 0755);
+    file = make_file(monday, "f", 8192);
+    ck_assert_int_eq(w_link(&w, file, tuesday, "f"), 0);
+    make(monday, "f-journal", S_IFREG | 0644);
+    make_many(monday, TRASH_PAIRS_MAX + 10);
+    quota(top, 1 << 20);
+    mtime = w_attr(&w, monday).mtime;
+    ck_assert_int_eq(take(home, "backup", 0), 0);
+    raise_to(LEVEL_SAFEGUARDS);
+    quota(home, 8192);
+    w.now += 100 * NS_PER_S;
+    ck_assert_int_eq(_i % 2 ? restore_entry(tuesday, "f", home) : restore_entry(top, "tuesday", home), 0);
+    ck_assert_uint_eq(w_find(&w, _i % 2 ? "home/f" : "home/tuesday/f"), file);
+    ck_assert_uint_eq(w_attr(&w, file).nlink, 1);
+    ck_assert_uint_eq(below(home).bytes, 8192);
+    ck_assert_uint_eq(fsm_below_wrong(w.f), 0);
+    ck_assert(find(top, "monday", &it) && it.removed + 100 * NS_PER_S <= w.now);
+    ck_assert_int_eq(fsm_trash_list(w.f, &(struct trash_list_req){.dir = top, .here = true, .inside = true}, &w.a,
+                                    &(struct trash_list_res){0}), -TC_E_CHANGED);
+
+    ck_assert_int_eq(restore_as(home, "backup", home, "backup"), 0); /* The quota has no room, and the file needs none. */
+    ck_assert_uint_eq(w_attr(&w, file).nlink, 2);
+    ck_assert_uint_eq(w_attr(&w, w_find(&w, "home/backup/monday")).size, TRASH_PAIRS_MAX + 12);
+    ck_assert_uint_eq(w_attr(&w, w_find(&w, "home/backup/monday")).mtime, mtime);
+    ck_assert(fsm_quota_of(w.f, w_find(&w, "home/backup"), &q) && q.limits.bytes == 1 << 20 && q.used.bytes == 8192);
+    ck_assert_uint_eq(fsm_below_wrong(w.f), 0);
+    reap_all(w.now + 2 * DAY);
+    check_empty(6 + TRASH_PAIRS_MAX + 11);
+    world_close(&w);
+}
+END_TEST
+
+/* One name is deleted alone or with its directory, and the other with a whole tree, which may have expired since. */
+START_TEST(a_link_that_was_deleted_earlier_comes_back_alone)
+{
+    uint64_t tree, dir, file;
+    struct trash_item it;
+
+    begin(1, 86400);
+    raise_to(LEVEL_SAFEGUARDS);
+    tree = make(INO_ROOT, "tree", S_IFDIR | 0755);
+    dir = make(INO_ROOT, "d", S_IFDIR | 0755);
+    file = make_file(make(tree, "sub", S_IFDIR | 0755), "f", 8192);
+    ck_assert_int_eq(w_link(&w, file, dir, "g"), 0);
+    ck_assert_int_eq(w_unlink(&w, dir, "g", false), 0);
+    if (_i % 2)
+        ck_assert_int_eq(w_unlink(&w, INO_ROOT, "d", true), 0);
+    ck_assert_int_eq(take(INO_ROOT, "tree", 0), 0);
+    ck_assert(find(INO_ROOT, "tree", &it));
+    if (_i / 2)
+        ck_assert_int_eq(trash((struct trash_req){.op = TRASH_DROP, .dir = INO_ROOT, .drop = {(uint64_t[]){INO_ROOT, it.id}, 2}}), 0);
+    ck_assert_int_eq(_i % 2 ? restore_as(INO_ROOT, "d", INO_ROOT, "d") : restore_as(dir, "g", dir, "g"), 0);
+    ck_assert_uint_eq(w_attr(&w, file).nlink, 1);
+    ck_assert_uint_eq(below(w_find(&w, "d")).bytes, 8192);
+    ck_assert_int_eq(restore_as(INO_ROOT, "tree", INO_ROOT, "tree"), _i / 2 ? -TC_E_NOENT : 0);
+    ck_assert_uint_eq(w_attr(&w, file).nlink, _i / 2 ? 1 : 2);
+    reap_all(w.now + 2 * DAY);
+    check_empty(_i / 2 ? 3 : 5);
+    world_close(&w);
+}
+END_TEST
+
+START_TEST(dismantling_waits_for_delegations)
+{
+    uint64_t top, sub, file;
+
+    begin(1, 86400);
+    raise_to(LEVEL_SAFEGUARDS);
+    top = make(INO_ROOT, "d", S_IFDIR | 0755);
+    file = make_file(top, "f", 8192);
+    ck_assert_int_eq(w_make(&w, top, "sub", S_IFDIR | 0755, LEASE_X), 0);
+    sub = w.entry.attr.ino;
+    ck_assert_int_eq(w_link(&w, file, sub, "f"), 0);
+    ck_assert_int_eq(take(INO_ROOT, "d", 0), 0);
+    ck_assert_int_eq(restore_entry(top, "f", INO_ROOT), -TC_E_LEASE_CONFLICT);
+    ck_assert_uint_eq(w_attr(&w, sub).size, 1);
+    ck_assert_int_eq(w_commit(&w, (struct commit_item){.ino = sub, .action = COMMIT_RELEASE}), 0);
+    ck_assert_int_eq(restore_entry(top, "f", INO_ROOT), 0);
+    ck_assert_uint_eq(w_attr(&w, file).nlink, 1);
+    world_close(&w);
+}
+END_TEST
+
+/* A quota refuses the restore, or its client stops halfway. The tree shares a file with the live one. */
+START_TEST(an_unfinished_restore_is_undone)
+{
+    struct trash_req req = {.op = TRASH_RESTORE, .dir = INO_ROOT, .to = INO_ROOT, .name = wire_str_of("d")};
+    uint64_t dir, file, pair[2] = {TRASH_ABANDONED};
+    struct trash_item it;
+
+    begin(1, 86400);
+    raise_to(LEVEL_SAFEGUARDS);
+    dir = make(INO_ROOT, "d", S_IFDIR | 0755);
+    file = make_file(INO_ROOT, "live", 4096);
+    make_many(dir, 2 * TRASH_PAIRS_MAX);
+    make_file(dir, "large", 1 << 20);
+    w.now += 5 * NS_PER_S;
+    ck_assert_int_eq(w_unlink(&w, dir, "large", false), 0);
+    for (unsigned i = 0; i < 2 * TRASH_PAIRS_MAX; i++) {
+        char name[16];
+
+        snprintf(name, sizeof(name), "n%u", i);
+        ck_assert_int_eq(w_unlink(&w, dir, name, false), 0);
+    }
+    ck_assert_int_eq(w_link(&w, file, dir, "link"), 0);
+    ck_assert_int_eq(w_unlink(&w, dir, "link", false), 0);
+    ck_assert_int_eq(w_unlink(&w, INO_ROOT, "d", true), 0);
+    ck_assert(find(INO_ROOT, "d", &it));
+    req.id = it.id;
+    if (_i) {
+        quota(INO_ROOT, 8192);
+        ck_assert_int_eq(restore_as(INO_ROOT, "d", INO_ROOT, "d"), -TC_E_DQUOT);
+        quota(INO_ROOT, 2 << 20);
+    } else {
+        ck_assert(trash(req) == 0 && trash(req) == 0 && res.more);
+        ck_assert_uint_eq(w_attr(&w, file).nlink, 2);
+        ck_assert_uint_eq(fsm_trash_abandoned(w.f, w.now), 0);
+        w.now += 100 * NS_PER_S;
+        while ((pair[1] = fsm_trash_abandoned(w.f, w.now)) != 0)
+            ck_assert_int_eq(world_apply(&w, CMD_TRASH, &cmd_trash_schema, &(struct cmd_trash){.rows = {pair, 2}}), 0);
+    }
+    ck_assert_uint_eq(w_attr(&w, file).nlink, 1);
+    ck_assert_uint_eq(fsm_below_wrong(w.f), 0);
+    ck_assert_int_eq(restore_as(INO_ROOT, "d", INO_ROOT, "d"), 0);
+    ck_assert_uint_eq(w_attr(&w, w_find(&w, "d")).size, 2 * TRASH_PAIRS_MAX + 2);
+    ck_assert_uint_eq(w_attr(&w, file).nlink, 2);
+    reap_all(w.now + 2 * DAY);
+    check_empty(2 * TRASH_PAIRS_MAX + 4);
+    world_close(&w);
+}
+END_TEST
+
+/* The name below the quota is deleted, alone or with its directory, and the file counts at its other name until it is restored. */
+START_TEST(a_restored_link_returns_to_its_quota)
+{
+    uint64_t home, dir, file;
+
+    begin(1, 86400);
+    raise_to(LEVEL_SAFEGUARDS);
+    home = make(INO_ROOT, "home", S_IFDIR | 0755);
+    dir = make(home, "d", S_IFDIR | 0755);
+    file = make_file(dir, "f", 8192);
+    ck_assert_int_eq(w_link(&w, file, INO_ROOT, "outside"), 0);
+    ck_assert_int_eq(w_unlink(&w, dir, "f", false), 0);
+    if (_i)
+        ck_assert_int_eq(w_unlink(&w, home, "d", true), 0);
+    for (unsigned fits = 0; fits < 2; fits++) {
+        quota(home, fits ? 8192 : 4096);
+        ck_assert_int_eq(_i ? restore_as(home, "d", home, "d") : restore_as(dir, "f", dir, "f"), fits ? 0 : -TC_E_DQUOT);
+        ck_assert_uint_eq(w_attr(&w, file).nlink, 1 + fits);
+        ck_assert_uint_eq(below(home).bytes, fits ? 8192 : 0);
+        ck_assert_uint_eq(below(INO_ROOT).bytes, 8192);
+        ck_assert_uint_eq(fsm_below_wrong(w.f), 0);
+    }
+    world_close(&w);
+}
+END_TEST
+
 /* Frees what @need wants, over as many calls as the leader would make. */
 static void evict(struct fsm_shortage need)
 {
@@ -950,6 +1154,118 @@ START_TEST(random_trees)
 }
 END_TEST
 
+/* The directories of the live tree, and the file behind each of their other entries. */
+struct live {
+    uint64_t dirs[400], files[400];
+    unsigned n_dirs, n_files;
+};
+
+static void live_walk(struct live *l, uint64_t dir)
+{
+    struct wire_arena arena = {0};
+    struct readdir_res page;
+
+    l->dirs[l->n_dirs++] = dir;
+    ck_assert_int_eq(fsm_readdir(w.f, 0, dir, 0, 100, 0, false, &arena, &page), 0);
+    for (uint32_t i = 0; i < page.entries.n; i++) {
+        if (S_ISDIR(page.entries.items[i].mode))
+            live_walk(l, page.entries.items[i].ino);
+        else
+            l->files[l->n_files++] = page.entries.items[i].ino;
+    }
+    wire_arena_fini(&arena);
+}
+
+static void live_check(const struct live *l)
+{
+    uint64_t distinct = 0;
+
+    for (unsigned i = 0; i < l->n_files; i++) {
+        unsigned names = 0, earlier = 0;
+
+        for (unsigned k = 0; k < l->n_files; k++) {
+            names += l->files[k] == l->files[i];
+            earlier += l->files[k] == l->files[i] && k < i;
+        }
+        ck_assert_uint_eq(w_attr(&w, l->files[i]).nlink, names);
+        distinct += earlier == 0;
+    }
+    ck_assert_uint_eq(below(INO_ROOT).files, distinct);
+    ck_assert_uint_eq(below(INO_ROOT).bytes, distinct * 4096);
+}
+
+/* Restores an item of @dir, or something further down in a deleted directory, as @name in @to. */
+static void restore_any(uint64_t dir, bool inside, uint64_t to, const char *name)
+{
+    struct trash_req req = {.op = TRASH_RESTORE, .dir = dir, .to = to, .name = wire_str_of(name)};
+    struct trash_list_res list;
+    struct trash_item it;
+    char entry[16];
+    int r;
+
+    ck_assert_int_eq(fsm_trash_list(w.f, &(struct trash_list_req){.dir = dir, .here = true, .inside = inside}, &w.a, &list), 0);
+    if (list.items.n == 0)
+        return;
+    it = list.items.items[roll(list.items.n)];
+    if (S_ISDIR(it.mode) && roll(2)) {
+        restore_any(it.ino, it.whole && roll(4), to, name);
+        return;
+    }
+    snprintf(entry, sizeof(entry), "%.*s", it.id ? 0 : (int)it.name.n, it.name.p);
+    req.id = it.id;
+    req.entry = wire_str_of(entry);
+    do
+        r = trash(req);
+    while (r == 0 && res.more);
+    ck_assert_msg(r == 0 || r == -TC_E_EXIST || r == -TC_E_DQUOT || r == -TC_E_XDEV, "the restore failed with %d", r);
+}
+
+/* Whatever is deleted and restored, and in whichever way, a live file has as many links as live names and is counted once. */
+START_TEST(random_links)
+{
+    static struct live l;
+
+    seed = 500 + (uint64_t)_i;
+    w.cookie_mask = _i % 2 ? 3 : 0;
+    begin(1, 86400);
+    raise_to(LEVEL_SAFEGUARDS);
+    for (unsigned round = 0; round < 400; round++) {
+        const char name[] = {(char)('a' + roll(3)), 0};
+        uint32_t what = roll(20), mode = 0;
+        uint64_t dir, there = 0;
+
+        l.n_dirs = l.n_files = 0;
+        live_walk(&l, INO_ROOT);
+        live_check(&l);
+        dir = l.dirs[roll(l.n_dirs)];
+        if (fsm_dentry(w.f, dir, wire_str_of(name), &there, &mode) < 0)
+            there = 0;
+        w.now += NS_PER_S;
+        if (what < 7)
+            restore_any(l.dirs[roll(l.n_dirs)], false, dir, name);
+        else if (what == 7 && _i % 4 > 1)
+            quota(dir, below(dir).bytes + UINT64_C(4096) * (1 + roll(2)));
+        else if (what == 8)
+            world_reopen(&w);
+        else if (what == 9)
+            reap_all(w.now);
+        else if (there && take(dir, name, 0) == -TC_E_NODATA) {
+            remove_below(there);
+            ck_assert_int_eq(w_unlink(&w, dir, name, true), 0);
+        } else if (!there && what < 14)
+            make(dir, name, S_IFDIR | 0755);
+        else if (!there && what < 19 && l.n_files)
+            (void)w_link(&w, l.files[roll(l.n_files)], dir, name);
+        else if (!there && !fsm_quota_of(w.f, dir, &(struct fsm_quota){0}))
+            make_file(dir, name, 4096);
+    }
+    remove_below(INO_ROOT);
+    reap_all(w.now + 2 * DAY);
+    check_empty(1);
+    world_close(&w);
+}
+END_TEST
+
 int main(void)
 {
     Suite *s = suite_create("fsm-trash");
@@ -972,12 +1288,18 @@ int main(void)
     tcase_add_test(tc, quotas_come_back);
     tcase_add_test(tc, a_tree_with_a_link_to_the_outside_is_not_taken);
     tcase_add_test(tc, part_of_a_whole_tree_comes_back);
+    tcase_add_loop_test(tc, a_restored_part_has_only_its_own_links, 0, 6);
+    tcase_add_loop_test(tc, a_link_that_was_deleted_earlier_comes_back_alone, 0, 4);
+    tcase_add_test(tc, dismantling_waits_for_delegations);
+    tcase_add_loop_test(tc, an_unfinished_restore_is_undone, 0, 2);
+    tcase_add_loop_test(tc, a_restored_link_returns_to_its_quota, 0, 2);
     tcase_add_loop_test(tc, churn_displaces_itself, 0, 2);
     tcase_add_test(tc, a_file_without_a_block_count_gives_way);
     tcase_add_test(tc, a_large_tree_comes_back);
     tcase_add_test(tc, a_restore_that_ends_halfway);
     tcase_add_test(tc, nobody_changes_what_comes_back);
     tcase_add_loop_test(tc, random_trees, 0, 8);
+    tcase_add_loop_test(tc, random_links, 0, 16);
     suite_add_tcase(s, tc);
     sr = srunner_create(s);
     srunner_set_fork_status(sr, CK_NOFORK);

@@ -367,8 +367,11 @@ static int bring_back(struct versions *v, const char *path, const struct file_ve
     if (it->path) {
         r = version_copy(cli, it->path, v->fd, temp);
     } else {
-        int asked = trash_ask_change(&v->trash, v->fd, &req, &res);
+        int asked;
 
+        do
+            asked = trash_ask_change(&v->trash, v->fd, &req, &res);
+        while (asked == 0 && res.more);
         if (asked)
             r = asked == -TC_E_NOENT ? cli_failed(cli, "%s: that version is no longer in the trash", cli_quote(path))
                                      : mount_refused(&v->trash.mount, path, asked);

@@ -17,6 +17,7 @@ struct trash {
 /* An entry of the trash, as struct trash_item describes it. */
 struct trash_entry {
     uint64_t dir, id, ino, removed, until, files, bytes;
+    uint64_t item; /* the id that an entry without one got when its tree was dismantled; 0: not known */
     uint32_t mode;
     struct file_version version;
     bool whole, replaced;
@@ -79,6 +80,8 @@ struct trash_report {
     uint64_t left;         /* entries and problems that remain in deleted directories */
     bool uncounted;        /* part of what was restored is unreadable, and is missing from files and bytes */
     bool newest;           /* the servers restore the newest entry of each name */
+    bool whole;            /* the last entry came back as it was deleted, in one piece, and its totals have been added */
+    bool dismantled;       /* it was listed in a tree that has been dismantled since (PROTOCOL 14.7) */
     json_t *problems;      /* borrowed array that receives the problems with --json */
 };
 /* Reports that @path was not restored, or not completely. */

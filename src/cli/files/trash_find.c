@@ -122,14 +122,18 @@ int trash_read_deleted(struct trash *t, const struct trash_entry *dir, const cha
 {
     struct trash_list_req req = {.dir = dir->ino, .here = true, .name = wire_str_of(name ? name : "")};
     size_t first = ret->n;
-    int r = trash_read(t, dir->fd, req, ret);
+    bool dismantled;
+    int r;
 
-    req.inside = true;
-    if (r == 0 && dir->whole)
+    req.inside = dir->whole;
+    r = req.inside ? trash_read(t, dir->fd, req, ret) : 0;
+    dismantled = r == -TC_E_CHANGED; /* Its entries have become items with the time of the tree's deletion. */
+    req.inside = false;
+    if (r == 0 || dismantled)
         r = trash_read(t, dir->fd, req, ret);
     for (size_t i = first; i < ret->n; i++) {
         ret->items[i].in_deleted = true;
-        ret->items[i].before_tree = dir->whole && ret->items[i].id;
+        ret->items[i].before_tree = dir->whole && ret->items[i].id && (!dismantled || ret->items[i].removed < dir->removed);
     }
     return r;
 }

@@ -66,8 +66,8 @@ static void failed(struct merge *m, const char *name, const char *what, int r)
 
 static int restore(struct trash *t, const struct trash_entry *e, int fd, const char *name, const char *path, struct trash_report *report)
 {
-    struct trash_req req = {.op = TRASH_RESTORE, .dir = e->dir, .id = e->id, .name = wire_str_of(name), .since = t->since,
-                            .entry = wire_str_of(e->id ? "" : e->path)};
+    struct trash_req req = {.op = TRASH_RESTORE, .dir = e->dir, .id = e->id ? e->id : e->item, .name = wire_str_of(name),
+                            .since = t->since, .entry = wire_str_of(e->id || e->item ? "" : e->path)};
     struct trash_res res;
     int r;
 
@@ -83,7 +83,9 @@ static int restore(struct trash *t, const struct trash_entry *e, int fd, const c
         return r;
     report->entries++;
     report->newest = res.newest;
-    if (e->whole) {
+    report->dismantled = res.id != 0;
+    report->whole = e->whole && res.ino == e->ino;
+    if (report->whole) {
         report->files += e->files;
         report->bytes += e->bytes;
     }
@@ -140,7 +142,7 @@ int trash_restore_entry(struct trash *t, const struct trash_entry *e, int fd, co
 
     if (r == 0 && !S_ISDIR(e->mode))
         count_file(report, fd, name);
-    else if (r == 0 && !e->whole)
+    else if (r == 0 && !report->whole)
         enter(&above, name, path, true, NULL, 0);
     return r;
 }
@@ -176,6 +178,23 @@ static void groups_make(struct merge *m)
     }
 }
 
+/* The servers have dismantled the deleted directory of @e, and would have to search its items for every further name. */
+static void items_learn(struct merge *m, const struct trash_entry *e)
+{
+    struct trash_entries items = {0};
+
+    (void)trash_read(m->t, e->fd, (struct trash_list_req){.dir = e->dir, .here = true}, &items);
+    for (size_t i = 0; i < items.n; i++) {
+        const struct group *g = bsearch(items.items[i].path, m->groups, m->n_groups, sizeof(*m->groups), group_by_name);
+
+        for (size_t k = 0; g && k < g->n; k++) {
+            if (g->first[k].dir == e->dir && g->first[k].ino == items.items[i].ino)
+                g->first[k].item = items.items[i].id;
+        }
+    }
+    trash_entries_free(&items);
+}
+
 /* Names are restored in sorted order, so a database is back before its journal is considered. */
 static bool is_journal(const struct merge *m, const struct trash_entry *e)
 {
@@ -203,8 +222,10 @@ static bool name_restore(struct merge *m, struct group *g, const struct trash_en
     if (!look || fstatat(m->fd, e->path, &st, AT_SYMLINK_NOFOLLOW) < 0)
         r = restore(m->t, e, m->fd, e->path, m->path, m->report);
     if (r == 0) {
+        if (m->report->dismantled)
+            items_learn(m, e);
         g->restored = true;
-        g->counted = e->whole;
+        g->counted = m->report->whole;
         return S_ISDIR(e->mode);
     }
     if (r != -TC_E_EXIST || fstatat(m->fd, e->path, &st, AT_SYMLINK_NOFOLLOW) < 0) {

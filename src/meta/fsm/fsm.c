@@ -245,7 +245,8 @@ static void apply_mutation(struct fsm *f, const struct command *cmd,
     if (r == 0)
         r = fsm_stream_after(f, s->id, m.ctx.ctx.after);
     f->res->status = r < 0 ? r : mutate(f, cmd->type, &m);
-    ASSERT(f->res->status == 0 || (!f->res->body && !f->dirty));
+    /* A refusal changes nothing, except that a restore undoes its earlier steps when a quota refuses it (PROTOCOL 14.7). */
+    ASSERT(f->res->status == 0 || (!f->res->body && (!f->dirty || (cmd->type == MSG_TRASH && f->res->status == -TC_E_DQUOT))));
     if (m.ctx.ctx.seq)
         reply_save(f, s, m.ctx.ctx.seq, m.ctx.ctx.watermark);
 }

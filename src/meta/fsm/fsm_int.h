@@ -482,6 +482,7 @@ struct deletion {
     bool purge;        /* the directory is deleted for good: nothing enters the trash, and the caller deletes the slot */
     bool tree;         /* the inode is a directory that enters the trash with all its entries ... */
     uint64_t until;    /* ... and expires at this time */
+    uint64_t earlier;  /* the time at which it was deleted with its tree, which is being dismantled now; otherwise 0 */
     const struct deleter *by; /* NULL: not known */
 };
 /* The value for deletion.by, from a request with the field `deleter`. */

@@ -345,6 +345,37 @@ int quota_replace(struct fsm *f, const struct inode *in, const struct inode *old
     return v.status;
 }
 
+/* Would a name in @dir be below all the quotas of the file's home, and more? @dir and @to are as for quota_restored(). */
+static bool becomes_home(struct fsm *f, const struct inode *in, const struct inode *dir, const struct inode *to)
+{
+    const struct inode *home;
+    uint64_t old, new;
+
+    if (!f->quota->n || !in->home || in->home == dir->ino || fsm_level(f) < LEVEL_SAFEGUARDS || fsm_counting(f))
+        return false;
+    home = fsm_inode_get(f, in->home);
+    old = quota_nearest(f, home);
+    if (!old && dir != to && quota_trash_top(f, in->home) == quota_trash_top(f, dir->ino))
+        old = quota_nearest(f, to);
+    new = quota_nearest(f, dir);
+    new = new ? new : quota_nearest(f, to);
+    return new != old && (!old || quota_is_below(f, old, dir) || quota_is_below(f, old, to));
+}
+
+void quota_restored(struct fsm *f, struct inode *in, const struct inode *dir, const struct inode *to)
+{
+    if (becomes_home(f, in, dir, to))
+        usage_home_move(f, in, dir->ino);
+}
+
+/* The file @in, which has a name, gets another one back in @to. */
+static struct verdict admit_link_back(struct fsm *f, const struct inode *in, const struct inode *to)
+{
+    if (becomes_home(f, in, to, to))
+        return admit(f, weight(f, in), (struct fsm_below){0}, to, fsm_inode_get(f, in->home));
+    return (struct verdict){.status = quota_link(f, in, to)};
+}
+
 int quota_back(struct fsm *f, const struct inode *in, const struct inode *to)
 {
     uint64_t bytes = S_ISREG(in->mode) ? in->size : 0;
@@ -352,7 +383,7 @@ int quota_back(struct fsm *f, const struct inode *in, const struct inode *to)
     if (!f->quota->n)
         return 0;
     if (in->home)
-        return quota_link(f, in, to);
+        return admit_link_back(f, in, to).status;
     if (fsm_level(f) >= LEVEL_RETENTION)
         bytes = weight(f, in).bytes;
     else if (S_ISDIR(in->mode))
@@ -619,16 +650,21 @@ uint64_t fsm_quota_short_rename(struct fsm *f, const struct rename_req *req, uin
     return dir;
 }
 
-uint64_t fsm_quota_short_restore(struct fsm *f, uint64_t ino, uint64_t to)
+uint64_t fsm_quota_short_restore(struct fsm *f, const struct trash_req *req, uint64_t ino)
 {
-    const struct inode *in, *target;
+    const struct inode *in, *from, *to;
     uint64_t dir = 0;
 
     inode_cache_trim(f);
     in = fsm_inode_get(f, ino);
-    target = fsm_inode_get(f, to);
-    if (in && !in->home && quota_above(f, target))
-        dir = admit_back(f, in, weight(f, in).bytes, target).short_dir;
+    from = fsm_inode_get(f, req->dir);
+    to = fsm_inode_get(f, req->to);
+    if (in && from && quota_above(f, to)) {
+        if (req->entry.n && from->nlink)
+            dir = admit_move(f, in, from, NULL, to, false).short_dir;
+        else
+            dir = (in->home ? admit_link_back(f, in, to) : admit_back(f, in, weight(f, in).bytes, to)).short_dir;
+    }
     f->io_error = 0;
     return dir;
 }

@@ -227,15 +227,19 @@ void charge_reopened(struct fsm *f, const struct inode *in)
 
 void quota_unlinked(struct fsm *f, struct inode *in, const struct inode *dir)
 {
+    const struct inode *outside;
     const struct quota *q;
 
     if (fsm_level(f) < LEVEL_RETENTION || !S_ISREG(in->mode) || fsm_quota_is_deleted(f, in->ino))
         return;
     if (in->home && !(f->quota->n && quota_trash_top(f, in->home)))
         return; /* it has another name, and that one is not in the trash */
+    /* A file in a deleted tree stays with the quota that the tree has left, and is charged there when somebody writes to it. */
+    outside = f->quota->n && fsm_level(f) >= LEVEL_SAFEGUARDS ? trashed_from(f, dir->ino) : NULL;
+    dir = outside ? outside : dir;
     q = f->quota->n ? quota_next(f, &dir) : NULL;
     in->deleted_below = q ? q->dir : 0;
-    if (q && charge_outlives_name(f, in))
+    if (q && !outside && charge_outlives_name(f, in))
         deleted_begin(f, in, q);
 }
 

@@ -206,12 +206,28 @@ static void place_join(struct fsm *f, const struct inode *in, uint64_t before, u
     }
 }
 
+/* Moves the place @dir to the front of the list that begins with @first. */
+static void place_lead(struct fsm *f, const struct inode *in, uint64_t dir, uint64_t first)
+{
+    struct place p = place_get(f, in, dir);
+
+    place_join(f, in, p.before, p.next, p.next, p.before);
+    place_put(f, in, dir, &(struct place){.names = p.names, .next = first});
+    place_join(f, in, 0, first, 0, dir);
+}
+
+void usage_home_move(struct fsm *f, struct inode *in, uint64_t dir)
+{
+    place_lead(f, in, dir, in->home);
+    home_leave(f, in);
+    home_enter(f, in, dir);
+}
+
 /* Where a file counts whose home has gone: in no quota that it was not in (quota_link()). That place comes first. */
 static uint64_t place_next(struct fsm *f, const struct inode *in, uint64_t first)
 {
     uint64_t best = first;
     unsigned depth = 0;
-    struct place p;
 
     for (uint64_t dir = f->quota->n ? first : 0; dir; dir = place_get(f, in, dir).next) {
         unsigned d = quota_depth(f, dir);
@@ -219,12 +235,8 @@ static uint64_t place_next(struct fsm *f, const struct inode *in, uint64_t first
         best = d > depth ? dir : best;
         depth = MAX(depth, d);
     }
-    if (best == first)
-        return first;
-    p = place_get(f, in, best);
-    place_join(f, in, p.before, p.next, p.next, p.before);
-    place_put(f, in, best, &(struct place){.names = p.names, .next = first});
-    place_join(f, in, 0, first, 0, best);
+    if (best != first)
+        place_lead(f, in, best, first);
     return best;
 }
 

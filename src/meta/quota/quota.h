@@ -36,7 +36,7 @@ uint64_t fsm_quota_fits(struct fsm *f, uint64_t ino);
 /* The outermost directory whose quota lacks bytes for the operation, as far as the state machine knows; 0: none. @moved and @replaced
  * are what the names lead to. *@ret_dir_enters: the nearest quota above a directory changes. */
 uint64_t fsm_quota_short_rename(struct fsm *f, const struct rename_req *req, uint64_t moved, uint64_t replaced, bool *ret_dir_enters);
-uint64_t fsm_quota_short_restore(struct fsm *f, uint64_t ino, uint64_t to);
+uint64_t fsm_quota_short_restore(struct fsm *f, const struct trash_req *req, uint64_t ino);
 uint64_t fsm_quota_short_clone(struct fsm *f, const struct clone_req *req);
 /* The files below @dir (0: anywhere) that are under a write lease or are charged as deleted; only the latter. Free the items. */
 struct wire_u64s fsm_quota_charged(struct fsm *f, uint64_t dir);
@@ -93,6 +93,8 @@ int quota_move(struct fsm *f, const struct inode *in, const struct inode *from, 
 /* A file as large as @in takes the place of @old in @to. @ret_short_dir, unless NULL, receives the quota that lacks bytes. */
 int quota_replace(struct fsm *f, const struct inode *in, const struct inode *old, const struct inode *to, uint64_t *ret_short_dir);
 int quota_back(struct fsm *f, const struct inode *in, const struct inode *to); /* @in had no name, and gets one in @to */
+/* @in has been restored into @dir, which is @to or part of a tree that is being restored there. That may become its home (15.4). */
+void quota_restored(struct fsm *f, struct inode *in, const struct inode *dir, const struct inode *to);
 int quota_link(struct fsm *f, const struct inode *in, const struct inode *dir); /* it gets one more name there */
 int op_quota_release(struct fsm *f, const struct cmd_reap *cmd);
 void quota_enters(struct fsm *f, const struct inode *in, const struct inode *to); /* it was moved there */

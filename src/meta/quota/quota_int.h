@@ -43,6 +43,10 @@ const struct inode *quota_trash_top(struct fsm *f, uint64_t ino); /* of the tree
 unsigned quota_depth(struct fsm *f, uint64_t dir); /* so many quotas are above it */
 bool quota_has_charges(const struct fsm *f, uint64_t dir); /* may deleted files or credits be charged to this very directory? */
 
+/* ---- fsm_usage.c ---- */
+
+void usage_home_move(struct fsm *f, struct inode *in, uint64_t dir); /* to another directory in which the file has a name */
+
 /* ---- fsm_quota_charge.c ---- */
 
 void quota_charge(struct fsm *f, const struct inode *in);

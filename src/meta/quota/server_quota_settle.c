@@ -182,7 +182,7 @@ static uint64_t op_short_dir(struct meta_op *op)
     if (op->type == MSG_TRASH && fsm_replaces(s->fsm, trash))
         return fsm_quota_short_version(s->fsm, trash);
     if (op->type == MSG_TRASH)
-        return trash->op == TRASH_RESTORE ? fsm_quota_short_restore(s->fsm, op->named[0], trash->to) : 0;
+        return trash->op == TRASH_RESTORE ? fsm_quota_short_restore(s->fsm, trash, op->named[0]) : 0;
     dir = fsm_quota_short_rename(s->fsm, op->msg, op->named[0], op->named[1], &dir_enters);
     if (dir_enters)
         (void)dirs_ask_back(s, op, op->named[0]);

@@ -92,8 +92,8 @@ static enum lease_mode trash_concerns(struct meta_op *op)
         return LEASE_MODE_CHANGE;
     if (m->entry.n)
         resolve_name(op, 0, m->dir, m->entry);
-    else
-        op->named[0] = fsm_trash_ino(op->s->fsm, m->dir, m->id);
+    if (!m->entry.n || !op->named[0])
+        op->named[0] = fsm_trash_ino(op->s->fsm, m->dir, m->entry.n ? fsm_trash_id_of(op->s->fsm, m->dir, m->entry) : m->id);
     resolve_add(op, m->to);
     if (op->named[0])
         resolve_add(op, op->named[0]);

@@ -249,6 +249,9 @@ static void effect(struct meta_server *s, const struct fsm_effect *e, const stru
     case FSM_QUOTA_ENTERED:
         quota_dirs_unsure(s);
         break;
+    case FSM_LINKS_CHANGED:
+        trash_links_changed(s, e->ino);
+        break;
     case FSM_VERSION_LOST:
         version_lost_log(e->ino, (enum fsm_refusal)e->epoch);
         break;

@@ -87,6 +87,10 @@ void trash_take(struct fsm *f, struct inode *dir, struct wire_str name, struct i
         if (one_rule)
             trash_quota_save(f, in->ino);
     }
+    if (how->earlier) {
+        t.removed = how->earlier;
+        t.session = 0;
+    }
     t.id = ++f->trash_id;
     t.until = MAX(f->now + keep, holds ? in->trash.until : 0); /* not before what is in it */
     set_deleter(f, &t, how->by);
@@ -276,6 +280,10 @@ bool fsm_trash_holds(struct fsm *f, uint64_t dir, bool *ret_hidden)
 
 int op_trash_due(struct fsm *f, const struct cmd_trash *cmd)
 {
+    if (cmd->rows.n == 2 && cmd->rows.items[0] == TRASH_ABANDONED) {
+        trash_dismantle_abandoned(f, cmd->rows.items[1]);
+        return f->io_error;
+    }
     for (uint32_t i = 0; i + 1 < MIN(cmd->rows.n, 2 * TRASH_PAIRS_MAX); i += 2) {
         uint64_t until = cmd->rows.items[i], id = cmd->rows.items[i + 1], where = 0;
         struct key k = key_trash(TRASH_TIMES, until, id);
@@ -377,10 +385,10 @@ static int keep(struct fsm *f, const struct trash_req *req)
 }
 
 /*
- * Could a file in the tree @top have a hard link outside it? The names in a tree that is deleted whole keep counting as links, so that
- * file would have a wrong link count, and its size could stay with the tree instead of the quota of its remaining name.
+ * The names in a tree that is deleted whole keep counting as links, so a file with a name outside it would have a wrong link count, and
+ * its size could stay with the tree instead of the quota of that name.
  */
-static bool may_link_outside(struct fsm *f, const struct inode *top)
+bool trash_may_link_outside(struct fsm *f, const struct inode *top)
 {
     struct row_bounds bounds;
     struct kv_iter *it = row_iter(f, &bounds, key_u64(TAB_NAMES, 0), key_u64(TAB_NAMES, UINT64_MAX));
@@ -423,7 +431,7 @@ static int take_tree(struct fsm *f, struct inode *dir, uint64_t cookie, const st
     } else {
         if (snapshots_within(f, in))
             return -TC_E_NOTEMPTY;
-        if (may_link_outside(f, in))
+        if (trash_may_link_outside(f, in))
             return -TC_E_NODATA;
         until = tree_until(f, dir, in, MIN(req->keep, TRASH_UNDO_MAX));
     }

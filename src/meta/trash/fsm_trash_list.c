@@ -364,7 +364,7 @@ int fsm_trash_list(struct fsm *f, const struct trash_list_req *req, struct wire_
     uint32_t max = MIN(req->max ? req->max : ITEMS_MAX, ITEMS_MAX);
     const struct trash_user user = {.uid = req->uid, .groups = req->groups, .session = req->ctx.session};
     enum trash_access access;
-    const struct inode *dir;
+    const struct inode *dir, *top;
     struct looking *l;
 
     inode_cache_trim(f);
@@ -376,8 +376,11 @@ int fsm_trash_list(struct fsm *f, const struct trash_list_req *req, struct wire_
     access = trash_access(f, dir, &user);
     if (access == ACCESS_NONE)
         return -TC_E_PERM;
-    if (req->here && dir->nlink && trash_builds(f, dir))
+    top = req->here ? trash_top_of(f, dir->ino) : NULL;
+    if (req->here && dir->nlink && (trash_builds(f, dir) || (top && trash_state_of(f, top->ino) == TREE_DISMANTLING)))
         return -TC_E_BUSY; /* a restore has begun, so its entries are in two places */
+    if (req->inside && !dir->nlink && dir->trash.held && fsm_level(f) >= LEVEL_SAFEGUARDS)
+        return -TC_E_CHANGED; /* The tree was dismantled after the caller had listed it. */
     *ret = (struct trash_list_res){0};
     ret->items.items = wire_arena_alloc(a, max * sizeof(struct trash_item));
     if (!ret->items.items)

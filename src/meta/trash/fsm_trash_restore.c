@@ -17,6 +17,7 @@ struct restore {
     const struct trash_req *req;
     struct trash_res *res;
     struct inode *from, *to, *in;
+    struct inode *obstacle; /* a tree that has to be dismantled first */
     struct dslot slot;
     struct fsm_trash t;
 };
@@ -82,6 +83,21 @@ static void parts_join(struct fsm *f, const struct inode *part, const struct ino
         kv_batch_del(f->batch, kv_iter_key(it));
     }
     row_iter_end(f, it);
+    trash_mark_drop(f, part->ino);
+}
+
+/*
+ * The tree that has to be dismantled before @in gets a name, in the tree @root unless that is NULL. A tree that is being assembled is
+ * left alone, because it is about to be restored or dismantled anyway, and two restores must not undo each other's work.
+ */
+static struct inode *obstacle_of(struct fsm *f, struct inode *in, const struct inode *root)
+{
+    struct inode *top;
+
+    if (S_ISDIR(in->mode))
+        return in->nlink && trash_state_of(f, in->ino) == TREE_DISMANTLING ? in : NULL;
+    top = in->home ? trash_top_of(f, in->home) : NULL;
+    return top && top != root && (!top->nlink || trash_state_of(f, top->ino) != TREE_ASSEMBLING) ? top : NULL;
 }
 
 /* Is the entry @t of the deleted directory @old, which leads to @in, restored with that directory unless its name is taken? */
@@ -123,7 +139,7 @@ static void part_stays(struct fsm *f, struct inode *dir, const struct fsm_trash 
 }
 
 /* @t was removed from the directory @old, which is @dir now. */
-static void part_back(struct fsm *f, const struct restore *r, struct inode *old, struct inode *dir, const struct fsm_trash *t)
+static void part_back(struct fsm *f, struct restore *r, struct inode *old, struct inode *dir, const struct fsm_trash *t)
 {
     struct inode *root = r->in, *in = fsm_inode_get(f, t->ino);
     struct dslot slot;
@@ -134,6 +150,9 @@ static void part_back(struct fsm *f, const struct restore *r, struct inode *old,
         return;
     }
     back = !slot.found && belongs(f, r, old, t, in) && !is_spent_journal(f, dir, t);
+    r->obstacle = back ? obstacle_of(f, in, root) : NULL;
+    if (r->obstacle)
+        return;
     trash_let_go(f, old, t);
     if (!back) {
         part_stays(f, dir, t, in);
@@ -153,6 +172,8 @@ static void part_back(struct fsm *f, const struct restore *r, struct inode *old,
         if (S_ISDIR(in->mode))
             parts_join(f, in, root);
         name_put(f, dir, slot.cookie, t->name, in);
+        quota_restored(f, in, dir, r->to);
+        effect_add(f, FSM_LINKS_CHANGED, in->ino, 0);
     }
     trash_name_ends(f, in);
     if (in->nlink == 0 && !in->trash.names)
@@ -160,7 +181,7 @@ static void part_back(struct fsm *f, const struct restore *r, struct inode *old,
 }
 
 /* As many names as fit into this entry go from one removed directory to what it is now. */
-static uint32_t part_fill(struct fsm *f, const struct restore *r, struct inode *old, struct inode *dir, uint32_t max)
+static uint32_t part_fill(struct fsm *f, struct restore *r, struct inode *old, struct inode *dir, uint32_t max)
 {
     struct row_bounds bounds;
     bool newest = fsm_level(f) >= LEVEL_RETENTION; /* the first entry of a name to be visited gets that name */
@@ -176,13 +197,15 @@ static uint32_t part_fill(struct fsm *f, const struct restore *r, struct inode *
             break;
         }
         part_back(f, r, old, dir, &t);
+        if (r->obstacle)
+            break;
     }
     row_iter_end(f, it);
     return n;
 }
 
 /* Some more of the tree is put together. False: it was whole before. */
-static bool tree_fill(struct fsm *f, const struct restore *r)
+static bool tree_fill(struct fsm *f, struct restore *r)
 {
     const struct inode *root = r->in;
     struct row_bounds bounds;
@@ -213,6 +236,11 @@ static bool tree_fill(struct fsm *f, const struct restore *r)
     row_iter_end(f, it);
     r->res->names = n;
     return any;
+}
+
+bool trash_parts_stay(struct fsm *f, struct inode *root)
+{
+    return tree_fill(f, &(struct restore){.req = &(struct trash_req){.since = UINT64_MAX}, .res = &(struct trash_res){0}, .in = root});
 }
 
 /* The removed directory @old, of entry @t, gets the inode with which it will come back. */
@@ -305,7 +333,41 @@ static int restore_check(struct fsm *f, const struct trash_req *req, struct rest
         return -TC_E_EXIST;
     if ((S_ISDIR(r->in->mode) ? r->to : r->in)->nlink >= NLINK_MAX)
         return -TC_E_MLINK;
-    return quota_back(f, r->in, r->to);
+    r->obstacle = obstacle_of(f, r->in, NULL);
+    return r->obstacle ? 0 : quota_back(f, r->in, r->to);
+}
+
+/* Performs a step of dismantling @top instead of restoring anything. @refused: a quota has just refused that tree. */
+static int dismantle(struct fsm *f, const struct restore *r, struct inode *top, bool refused)
+{
+    uint64_t session = f->res->session;
+    struct tree_mark mark;
+    int status;
+
+    if (top == r->in && trash_mark_get(f, top->ino, &mark) == TREE_DISMANTLING)
+        refused = mark.refused == session;
+    status = trash_dismantle(f, top, refused ? session : 0);
+    r->res->more = true;
+    return status == 0 && refused && top->nlink == 0 ? -TC_E_DQUOT : status;
+}
+
+uint64_t fsm_trash_id_of(struct fsm *f, uint64_t dir, struct wire_str name)
+{
+    const struct inode *in = fsm_level(f) >= LEVEL_SAFEGUARDS ? fsm_inode_get(f, dir) : NULL;
+    struct row_bounds bounds;
+    struct kv_iter *it;
+    uint64_t id = 0;
+
+    if (!in || in->nlink)
+        return 0;
+    for (it = trash_newest(f, &bounds, dir); !id && kv_iter_valid(it); kv_iter_prev(it)) {
+        struct fsm_trash t;
+
+        if (trash_decode(kv_iter_value(it), &t) && t.name.n == name.n && memcmp(t.name.p, name.p, name.n) == 0)
+            id = key_get_u64(kv_iter_key(it), 10);
+    }
+    row_iter_end(f, it);
+    return id;
 }
 
 /* A tree that was deleted whole still has its directory entries, so restoring one of them is a rename. */
@@ -314,8 +376,11 @@ static int restore_inside(struct fsm *f, struct restore *r)
     const struct trash_req *req = r->req;
     const struct rename_req rename = {.parent = req->dir, .name = req->entry, .new_parent = req->to, .new_name = req->name,
                                       .flags = RENAME_FLAG_NOREPLACE};
+    struct inode *top = trash_top_of(f, req->dir);
     int status = name_check(req->entry);
 
+    if (top && trash_state_of(f, top->ino) == TREE_DISMANTLING)
+        return dismantle(f, r, top, false);
     if (status == 0)
         status = dir_get(f, req->dir, 0, &r->from);
     if (status == 0)
@@ -329,6 +394,8 @@ static int restore_inside(struct fsm *f, struct restore *r)
         return -TC_E_PERM;
     if (!r->in || !trash_has(f, r->from) || trash_has(f, r->to))
         return -TC_E_NOENT;
+    if (top && (S_ISDIR(r->in->mode) ? trash_may_link_outside(f, r->in) : r->in->nlink > 1))
+        return dismantle(f, r, top, false);
     status = op_rename(f, &rename, NULL);
     buf_unref(f->res->body); /* the caller expects a trash_res */
     f->res->body = NULL;
@@ -337,40 +404,57 @@ static int restore_inside(struct fsm *f, struct restore *r)
     return status;
 }
 
+static int restore_step(struct fsm *f, struct restore *r)
+{
+    struct trash_res *res = r->res;
+
+    if (S_ISDIR(r->in->mode) && r->in->nlink == 0) {
+        bool holds = r->in->trash.held;
+
+        r->in = tree_begin(f, &r->t, r->in, res);
+        res->more = holds;
+    } else if (S_ISDIR(r->in->mode)) {
+        res->more = tree_fill(f, r);
+    }
+    res->ino = r->in->ino;
+    if (res->more) {
+        int status = r->obstacle && res->names == 0 ? dismantle(f, r, r->obstacle, false) : 0;
+
+        if (status == 0)
+            trash_mark_put(f, r->in->ino, &(struct tree_mark){.state = TREE_ASSEMBLING, .removed = r->t.removed, .stepped = f->now});
+        return status;
+    }
+    if (S_ISDIR(r->in->mode))
+        trash_mark_drop(f, r->in->ino);
+    trash_let_go(f, r->from, &r->t);
+    name_put(f, r->to, r->slot.cookie, r->req->name, r->in);
+    quota_restored(f, r->in, r->to, r->to);
+    trash_name_ends(f, r->in);
+    r->to->mtime = r->to->ctime = f->now;
+    res->names = 1;
+    return 0;
+}
+
 int trash_restore(struct fsm *f, const struct trash_req *req, struct trash_res *res)
 {
     struct kv_value row = {0};
     struct restore r = {.req = req, .res = res};
     int status;
 
+    trash_cache_trim(f);
     res->newest = fsm_level(f) >= LEVEL_RETENTION;
-    if (req->entry.n && fsm_level(f) >= LEVEL_RETENTION)
-        return restore_inside(f, &r);
-    status = trash_get(f, req->dir, req->id, &row, &r.t);
+    if (req->entry.n && fsm_level(f) >= LEVEL_RETENTION) {
+        res->id = fsm_trash_id_of(f, req->dir, req->entry); /* The tree may have been dismantled since the caller listed it. */
+        if (!res->id)
+            return restore_inside(f, &r);
+    }
+    status = trash_get(f, req->dir, res->id ? res->id : req->id, &row, &r.t);
     if (status == 0)
         status = restore_check(f, req, &r);
-    if (status < 0) {
-        kv_value_free(&row);
-        return status;
-    }
-    for (unsigned i = 0; i < 16; i++)
-        inode_cache_trim(f); /* room for what this brings in */
-    if (S_ISDIR(r.in->mode) && r.in->nlink == 0) {
-        bool holds = r.in->trash.held;
-
-        r.in = tree_begin(f, &r.t, r.in, res);
-        res->more = holds;
-    } else if (S_ISDIR(r.in->mode)) {
-        res->more = tree_fill(f, &r);
-    }
-    res->ino = r.in->ino;
-    if (!res->more) {
-        trash_let_go(f, r.from, &r.t);
-        name_put(f, r.to, r.slot.cookie, req->name, r.in);
-        trash_name_ends(f, r.in);
-        r.to->mtime = r.to->ctime = f->now;
-        res->names = 1;
-    }
+    if (status == -TC_E_DQUOT && trash_state_of(f, r.t.ino) == TREE_ASSEMBLING)
+        status = dismantle(f, &r, r.in, true);
+    else if (status == 0)
+        status = r.obstacle ? dismantle(f, &r, r.obstacle, false) : restore_step(f, &r);
     kv_value_free(&row);
-    return 0;
+    return status;
 }

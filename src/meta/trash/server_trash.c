@@ -12,6 +12,7 @@
 
 #define DUE_MS 1000u
 #define TIGHT_MS 200u
+#define DISMANTLE_MS 50u
 #define GONE_NS (5 * NS_PER_S)          /* for which the stores' room is waited for: one that is down never tells */
 #define TOLD_NS NS_PER_S                /* in which stores that have removed it tell their room */
 #define NAMES_MAX (UINT64_C(10) << 20) /* that are kept: about 4 GiB of each member's disk */
@@ -71,6 +72,18 @@ bool trash_refuses(struct meta_server *s, const struct request *q)
 void trash_space_freed(struct meta_server *s, int status TC_UNUSED)
 {
     s->lead->trash->gc_at = env_now(s->env);
+}
+
+void trash_links_changed(struct meta_server *s, uint64_t ino)
+{
+    struct leases *leases = s->lead->leases;
+    struct fsm_lease f;
+
+    if (lease_any_ref(leases, ino))
+        lease_recall_s(leases, NULL, ino, 0, fsm_is_dir(s->fsm, ino) ? RECALL_ALL : RECALL_ATTR, wire_str_of(""), env_now(s->env));
+    if (fsm_lease(s->fsm, ino, &f))
+        x_recall(s, NULL, ino, &f, f.dir ? RECALL_ALL : RECALL_ATTR);
+    server_turn(s);
 }
 
 bool trash_can_free_space(struct meta_server *s)
@@ -177,6 +190,11 @@ void trash_tick(struct meta_server *s, uint64_t now)
     early = evicted(s, now, &bytes, pairs + 2 * (size_t)n, TRASH_PAIRS_MAX - n);
     n += early ? early : evicted(s, now, &names, pairs + 2 * (size_t)n, TRASH_PAIRS_MAX - n);
     l->trash->spent = bytes.spent;
+    if (n == 0 && (pairs[1] = fsm_trash_abandoned(s->fsm, server_time(s))) != 0) {
+        pairs[0] = TRASH_ABANDONED;
+        l->trash->next = now + DISMANTLE_MS * NS_PER_MS;
+        n = 1;
+    }
     cmd.rows.n = 2 * n;
     if (n)
         (void)proposal_submit(s, &l->trash->drop, CMD_TRASH, &cmd_trash_schema, &cmd, trash_space_freed);

@@ -21,10 +21,18 @@ bool trash_has(struct fsm *f, const struct inode *dir); /* with a directory abov
 /* It is of a tree that is being restored or cloned. That work relies on its names, and its number is easily guessed. */
 bool trash_builds(struct fsm *f, const struct inode *dir);
 
+/* ---- fsm_trash_restore.c ---- */
+uint64_t fsm_trash_id_of(struct fsm *f, uint64_t dir, struct wire_str name); /* the newest such item of a deleted directory, or 0 */
+
+/* ---- fsm_trash_dismantle.c ---- */
+#define TRASH_ABANDONED 0 /* in cmd_trash, in place of a time: the other number is a tree that is to be dismantled */
+uint64_t fsm_trash_abandoned(struct fsm *f, uint64_t now); /* a tree that its client left assembled or partly dismantled, or 0 */
+
 /* ---- fsm_trash_rows.c ---- */
 enum trash_rows {
     TRASH_CLONES = 'c', /* directory that is being cloned, what is still to do: fsm_clone_tree.c */
     TRASH_KEEPS = 'k', /* directory, 0: seconds */
+    TRASH_MARKS = 'm', /* top of a tree, 0: struct tree_mark */
     TRASH_NAMES = 'n', /* directory, id: struct fsm_trash */
     TRASH_PARTS = 'p', /* directory that comes back, removed directory in it: its new inode */
     TRASH_QUOTAS = 'q', /* deleted directory, 0: the limits of its quota */
@@ -59,6 +67,7 @@ bool trash_may_use(struct fsm *f, const struct inode *dir, const struct inode *i
 void trash_lead_begin(struct lead *l); /* The state is one allocation, which lead_end() frees. */
 void trash_space_freed(struct meta_server *s, int status); /* Entries have expired, or the storage nodes have deleted data. */
 bool trash_can_free_space(struct meta_server *s);          /* It holds more than the small remainder that a shortage leaves. */
+void trash_links_changed(struct meta_server *s, uint64_t ino); /* FSM_LINKS_CHANGED */
 void trash_tick(struct meta_server *s, uint64_t now);
 void trash_list(struct meta_server *s, const struct request *q);
 struct json_t *trash_json(struct meta_server *s); /* the caller's */

@@ -16,14 +16,42 @@ struct trash_state {
     uint64_t recent[64]; /* some directories with recent deletions: a hint for the leader, and not replicated */
 };
 
+/* Makes room for the inodes that one step on a tree brings in. It invalidates pointers to inodes. */
+static inline void trash_cache_trim(struct fsm *f)
+{
+    for (unsigned i = 0; i <= TRASH_PAIRS_MAX / FSM_CACHE_VISITS; i++)
+        inode_cache_trim(f);
+}
+
 /* ---- fsm_trash.c ---- */
 void trash_let_go(struct fsm *f, struct inode *dir, const struct fsm_trash *t); /* removes the entry and leaves its inode unchanged */
 void trash_name_ends(struct fsm *f, struct inode *in);                          /* one entry fewer leads to @in */
 /* Iterates over the deleted directories whose content is being restored into the tree @root. */
 struct kv_iter *trash_parts_of(struct fsm *f, struct row_bounds *bounds, const struct inode *root);
+bool trash_may_link_outside(struct fsm *f, const struct inode *top); /* Could a file in that tree have a hard link outside it? */
 
 /* ---- fsm_trash_restore.c ---- */
 int trash_restore(struct fsm *f, const struct trash_req *req, struct trash_res *res);
+/* Moves some of the items that have not been restored into the tree @root to the trash of its directories. False: there were none. */
+bool trash_parts_stay(struct fsm *f, struct inode *root);
+
+/* ---- fsm_trash_dismantle.c; below LEVEL_SAFEGUARDS there are no marks and no tops ---- */
+enum tree_state { TREE_AT_REST, TREE_ASSEMBLING, TREE_DISMANTLING };
+struct tree_mark {
+    enum tree_state state;
+    uint64_t removed; /* when the tree was deleted */
+    uint64_t stepped; /* when a client last worked on it */
+    uint64_t refused; /* the session that gets DQUOT once the tree has been dismantled, or 0 */
+};
+enum tree_state trash_mark_get(struct fsm *f, uint64_t top, struct tree_mark *ret);
+void trash_mark_put(struct fsm *f, uint64_t top, const struct tree_mark *mark);
+void trash_mark_drop(struct fsm *f, uint64_t top);
+enum tree_state trash_state_of(struct fsm *f, uint64_t top);
+/* The top of the deleted tree in which the directory @ino still has its entries, or NULL. The tree may have expired. */
+struct inode *trash_top_of(struct fsm *f, uint64_t ino);
+/* One step, which must be the only change of its entry. top->nlink is 0 after the last. LEASE_CONFLICT: nothing was changed. */
+TC_MUST_CHECK int trash_dismantle(struct fsm *f, struct inode *top, uint64_t refused);
+void trash_dismantle_abandoned(struct fsm *f, uint64_t ino);
 
 /* ---- fsm_trash_rows.c ---- */
 bool trash_decode(struct slice row, struct fsm_trash *ret); /* all but dir and id */
