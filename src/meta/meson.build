@@ -96,6 +96,7 @@ meta_server_sources = files(
   'keys/server_keys_ahead.c',
   'quota/server_quota.c',
   'quota/server_quota_settle.c',
+  'quota/server_quota_trees.c',
   'quota/server_usage.c',
   'server/db_view.c',
   'server/lease_queue.c',

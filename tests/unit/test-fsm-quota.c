@@ -467,6 +467,30 @@ START_TEST(open_in_trashed_tree)
 }
 END_TEST
 
+/* The leader finds that a client holds a file of such a tree, which nobody writes. */
+START_TEST(held_in_trashed_tree)
+{
+    uint64_t file, live;
+    struct cmd_reap cmd = {.held = {&file, 1}};
+
+    start();
+    ck_assert_int_eq(w_make(&w, dir, "t", S_IFDIR | 0755, 0), 0);
+    file = make(w_find(&w, "q/t"), "a");
+    ck_assert(grow(file, MIB) && !fsm_quota_is_uncharged(w.f, file));
+    ck_assert_int_eq(world_apply(&w, CMD_QUOTA_RELEASE, &cmd_reap_schema, &cmd), 0); /* late: its tree has been restored */
+    ck_assert(!fsm_quota_has_deleted(w.f));
+    ck_assert_int_eq(trash((struct trash_req){.op = TRASH_DROP, .dir = dir, .name = wire_str_of("t")}), 0);
+    ck_assert(fsm_quota_is_uncharged(w.f, file));
+    ck_assert_int_eq(world_apply(&w, CMD_QUOTA_RELEASE, &cmd_reap_schema, &cmd), 0);
+    world_reopen(&w);
+    live = make(dir, "b");
+    ck_assert(!fsm_quota_is_uncharged(w.f, file) && !grow(live, KIB));
+    ck_assert_int_eq(release(file), 0);
+    ck_assert(grow(live, KIB));
+    world_close(&w);
+}
+END_TEST
+
 /* A writer that takes the last bytes one by one needs few commits. */
 START_TEST(small_writes)
 {
@@ -528,6 +552,7 @@ int main(void)
     tcase_add_test(tc, deleted_files);
     tcase_add_test(tc, restore_of_unknown_size);
     tcase_add_test(tc, open_in_trashed_tree);
+    tcase_add_test(tc, held_in_trashed_tree);
     tcase_add_test(tc, small_writes);
     tcase_add_test(tc, reach_of_before);
     suite_add_tcase(s, tc);

@@ -274,8 +274,15 @@ void charges_pass_up(struct fsm *f, uint64_t dir)
     f->quota->moves = true; /* a directory that has lost its name no longer leads to the quotas that had these bytes */
 }
 
+/* Files in cmd->held are charged instead: they are in a tree that was deleted whole, and a client may have them open. */
 int op_quota_release(struct fsm *f, const struct cmd_reap *cmd)
 {
+    for (uint32_t i = 0; i < cmd->held.n && fsm_level(f) >= LEVEL_SAFEGUARDS; i++) {
+        const struct inode *in = fsm_inode_get(f, cmd->held.items[i]);
+
+        if (in && S_ISREG(in->mode))
+            charge_reopened(f, in);
+    }
     for (uint32_t i = 0; i < cmd->inos.n; i++) {
         struct quota_charge *c = charge_find(f, cmd->inos.items[i]);
         const struct inode *in = c && c->deleted ? fsm_inode_get(f, c->ino) : NULL;
@@ -293,6 +300,16 @@ int op_quota_release(struct fsm *f, const struct cmd_reap *cmd)
 bool fsm_quota_has_deleted(const struct fsm *f)
 {
     return f->quota->n_deleted > 0;
+}
+
+bool fsm_quota_is_uncharged(struct fsm *f, uint64_t ino)
+{
+    const struct inode *in;
+    struct inode room;
+
+    inode_cache_trim(f);
+    in = ino_is_view(ino) || fsm_quota_is_deleted(f, ino) ? NULL : inode_peek(f, ino, &room);
+    return io_error_take(f, in && S_ISREG(in->mode) && in->home && quota_above(f, trashed_from(f, in->home))) > 0;
 }
 
 static struct wire_u64s charged(struct fsm *f, uint64_t dir, bool only_deleted)

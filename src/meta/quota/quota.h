@@ -43,6 +43,7 @@ struct wire_u64s fsm_quota_charged(struct fsm *f, uint64_t dir);
 struct wire_u64s fsm_quota_deleted(struct fsm *f, uint64_t dir);
 bool fsm_quota_has_deleted(const struct fsm *f);
 bool fsm_quota_is_deleted(const struct fsm *f, uint64_t ino);
+bool fsm_quota_is_uncharged(struct fsm *f, uint64_t ino); /* a file that left a quota with a deleted tree, and is not charged there */
 /* Does the delegation of the directory @ino have a credit (PROTOCOL 15.5)? */
 bool fsm_has_credit(const struct fsm *f, uint64_t ino);
 void fsm_credit_describe(const struct fsm *f, struct grant *g); /* adds it to the grant of a delegation */
@@ -127,6 +128,9 @@ void quota_answer(struct meta_server *s, uint64_t want, struct commit_result *re
 void quota_round_ready(struct meta_op *op);
 /* The file that an unlink or a rename deletes, if nobody has it open; otherwise 0. */
 uint64_t quota_closed(struct meta_server *s, const struct meta_op *op);
+
+/* ---- server_quota_trees.c ---- */
+void quota_tree_deleted(struct meta_server *s, uint64_t dir); /* An entry has moved a tree from @dir to the trash whole. */
 
 /* ---- server_usage.c ---- */
 void usage_tick(struct meta_server *s);

@@ -18,8 +18,11 @@ struct quota_lead {
     struct quota_writer *writers;
     unsigned releasing; /* entries under way */
     uint64_t release_at, ask_at;
+    bool search_due, knows_leases; /* server_quota_trees.c */
+    struct wire_u64s held;         /* the inodes that its search has yet to examine */
 };
 
 bool quota_item(struct meta_server *s, uint64_t after, struct usage_item *ret); /* the next one; its path lives in s->arena */
 struct usage_item quota_usage(const struct fsm_quota *q); /* without its path */
 void quota_settle_tick(struct meta_server *s, uint64_t now);
+void quota_trees_tick(struct meta_server *s);

@@ -394,6 +394,7 @@ static void forget(struct lead *l, uint64_t before)
 void quota_settle_tick(struct meta_server *s, uint64_t now)
 {
     forget(s->lead, now > WRITER_NS ? now - WRITER_NS : 0);
+    quota_trees_tick(s);
     deleted_tick(s, now);
     ops_tick(s);
 }
@@ -406,5 +407,6 @@ void quota_lead_begin(struct lead *l)
 void quota_lead_end(struct lead *l)
 {
     forget(l, UINT64_MAX); /* the operations of the rounds end with all others */
+    free(l->quota->held.items);
     free(l->quota);
 }

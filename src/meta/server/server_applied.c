@@ -163,6 +163,8 @@ void mutation_applied(struct meta_server *s, struct meta_op *op, const struct fs
     } else if (!op->answered) {
         if (op->type == MSG_SNAPSHOT && res->status == 0)
             survey_log(s, op->msg);
+        if (op->type == MSG_TRASH && res->status == 0 && trash_req_takes(op->msg) && fsm_is_dir(s->fsm, op->named[0]))
+            quota_tree_deleted(s, ((const struct trash_req *)op->msg)->dir);
         mutation_answer(s, op, res);
     }
     op_free(op);

@@ -1,0 +1,66 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Charges the open files of trees that were moved to the trash whole (PROTOCOL 15.9).
+ *
+ * The entry that deletes such a tree does not visit its files, and only the leader knows which of them may be open. It therefore goes
+ * through the inodes that clients hold, a batch at a time, and proposes to charge those that are in the trash. The first batch precedes
+ * the reply to the deletion. A new leader repeats the search, because its predecessor may not have finished.
+ */
+#include "meta/quota/server_quota_int.h"
+
+#define SEARCH_BATCH 4096u /* inodes that are looked up at once */
+
+static void search_begin(struct meta_server *s)
+{
+    struct wire_u64s *held = &s->lead->quota->held;
+    size_t n = 0;
+
+    for (const struct meta_session *x = s->lead->sessions; x; x = x->hh.next)
+        n += x->lease.n_refs;
+    held->items = tc_realloc(held->items, (n + 1) * sizeof(*held->items));
+    for (const struct meta_session *x = s->lead->sessions; x; x = x->hh.next) {
+        for (const struct lease_ref *r = x->lease.refs; r && held->n < n; r = r->snext)
+            held->items[held->n++] = lease_ref_ino(r);
+    }
+}
+
+static void search_step(struct meta_server *s)
+{
+    struct wire_u64s *held = &s->lead->quota->held;
+    uint32_t first = held->n - MIN(held->n, SEARCH_BATCH), end = first;
+    struct cmd_reap cmd = {.held.items = held->items + first};
+
+    for (uint32_t i = first; i < held->n; i++) {
+        if (fsm_quota_is_uncharged(s->fsm, held->items[i]))
+            held->items[end++] = held->items[i];
+    }
+    cmd.held.n = end - first;
+    held->n = cmd.held.n && internal_propose(s, CMD_QUOTA_RELEASE, &cmd_reap_schema, &cmd, NULL, NULL) < 0 ? end : first;
+}
+
+void quota_trees_tick(struct meta_server *s)
+{
+    struct quota_lead *q = s->lead->quota;
+    uint64_t names, blocks;
+
+    if (s->lead->settled && !q->knows_leases)
+        q->knows_leases = q->search_due = true;
+    if (q->search_due && q->held.n == 0) {
+        q->search_due = false;
+        fsm_trash_room(s->fsm, &names, &blocks);
+        if (names && fsm_has_quotas(s->fsm) && fsm_level(s->fsm) >= LEVEL_SAFEGUARDS)
+            search_begin(s);
+    }
+    if (q->held.n)
+        search_step(s);
+}
+
+void quota_tree_deleted(struct meta_server *s, uint64_t dir)
+{
+    struct fsm_quota quota;
+
+    if (!fsm_quota_of(s->fsm, dir, &quota))
+        return;
+    s->lead->quota->search_due = true;
+    quota_trees_tick(s);
+}
