@@ -36,3 +36,26 @@ TWO_REPLICAS_WITH_SPACE = Allowance(
          'node is then started, and the call has to complete.',
     reason='A write needs two replicas with free space, and so does the rewrite that settles a failed one (PROTOCOL 3.6, 4.3). It fails '
            'only if full nodes rule that out. While the node that is down could still accept it, ENOSPC would discard data needlessly.')
+
+ONE_VERSION = Allowance(
+    what='A truncated file with several names has to leave its version under one of them, but the test does not say which.',
+    reason='The kernel names the inode in a truncate, and not the link that was used. One version serves all names (PROTOCOL 16.6).')
+
+LATE_VERSION = Allowance(
+    what='A deleted file that is truncated through a descriptor and then restored from another mount may gain a previous version.',
+    reason='The writer defers a truncate to zero, so that a crash cannot leave an empty file (PROTOCOL 5.6). If the file has a name '
+           'again when the truncate is committed, its old content is kept like that of any other file.')
+
+NEWS_OF_FREE_SPACE = Allowance(
+    what='After a full disk has been freed, the test waits until every client keeps previous versions again.',
+    reason='On a nearly full cluster a truncate has to free its space (PROTOCOL 16.6). Clients learn from their keepalives that the '
+           'shortage is over, so that a truncate needs no round trip.')
+
+SIZE_AFTER_FAILED_FSYNC = Allowance(
+    what='A file whose fsync has failed may count against a quota with the size that the failed write would have given it.',
+    reason='The write was acknowledged, and any of its blocks may have been stored, so the file may have that size (PROTOCOL 3.6).')
+
+RESTORE_ACROSS_QUOTAS = Allowance(
+    what='Restoring a hard link may fail with EXDEV if the file has a live name below a quota that is not above the restored name, and '
+         'the restored name is below a quota that is not above the live one.',
+    reason='A file is counted in one directory, and every quota above one of its names has to include it (PROTOCOL 15.4).')

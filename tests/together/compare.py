@@ -49,7 +49,7 @@ def same_node(path, node, links=None):
     if node.kind == DIRECTORY:
         same('listing', sorted(os.listdir(path)), sorted(node.children))
         same('link count', status.st_nlink, 2 + sum(child.kind == DIRECTORY for child in node.children.values()))
-    elif links and not 0 < status.st_nlink - links[node] <= len(node.trashed_links):
+    elif links:
         same('link count', status.st_nlink, links[node])
     if node.kind == SYMLINK:
         same('symlink target', os.readlink(path).encode(), node.data)

@@ -113,6 +113,10 @@ class Draw:
         self.deleted_path = self.pick([join(path, entry.name) for path, node in self.model.root.walk() for entry in node.trash[-4:]])
         return self.deleted_path
 
+    def in_deleted_directory(self):
+        return self.pick([join(path, entry.name, inside.name) for path, node in self.model.root.walk() for entry in node.trash
+                          for inside in entry.node.trash])
+
     def place_to_restore(self):
         if self.model.find(self.deleted_path):
             return join(posixpath.dirname(self.deleted_path), self.random.choice('fgh'))

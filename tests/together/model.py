@@ -2,6 +2,7 @@
 """What the filesystem must contain: a tree with owners, modes, snapshots, trash and quotas. This module does no I/O."""
 import collections
 import dataclasses
+import math
 import posixpath
 import stat
 
@@ -45,7 +46,6 @@ class Node:
     origin: 'Node | None' = None    # the node that this one is a copy of
     origin_inode: int | None = None     # and its inode number at that time
     sharing: int = 0                # an upper bound on the copies that its data has been shared through
-    trashed_links: set = dataclasses.field(default_factory=set)     # its Deleted entries that may count as links (see the manual)
 
     def write(self, offset, new):
         self.data, self.mtime = overlay(self.data, offset, new), None
@@ -104,6 +104,7 @@ class Deleted:
     any_content: bool = False
     whole: bool = False         # it is part of a tree that was deleted in one operation, and comes back exactly as it was
     data: bytes = b''           # the content at the time of the deletion
+    one_of: tuple = ()          # pairs of a directory and an entry, including this one, of which the trash has to keep one
 
     def __post_init__(self):
         self.data = self.node.data
@@ -195,10 +196,10 @@ class Model:
         """The directories with a quota above any of @paths."""
         return {directory for path in paths for directory in self.trail(path)[:-1] if directory.quota}
 
-    def charge(self, path, surely=True):
+    def charge(self, path):
         """@path, the last name of an open file, is about to be deleted. The file continues to count against the nearest quota."""
         above = [directory for directory in self.trail(path)[:-1] if directory.quota]
-        self.deleted_open[self.find(path)] = Charge(above[-1] if surely else None) if above or not surely else None
+        self.deleted_open[self.find(path)] = Charge(above[-1]) if above else None
 
     def uncharge(self, directory):
         """@directory loses its quota, and passes its deleted files on to whichever quota is above it."""
@@ -233,12 +234,19 @@ class Model:
                 directories.append(entry.node)
                 yield entry
 
-    def assemble_in_trash(self, entries):
-        """The trees among @entries may now be assembled in the trash, where their names count as hard links."""
+    def may_exceed_by_restoring(self, path, entries):
+        """Whether one of @entries, with everything that was deleted below it, may be too much for a quota above @path."""
+        entries = list(entries)
         for entry in entries:
-            for inside in entry.node.trash:
-                inside.node.trashed_links.add(inside)
-            self.assemble_in_trash(entry.node.trash)
+            entries += entry.node.trash
+        used = usage_of({entry.node for entry in entries})
+        unknown = any(entry.any_content or entry.node.unsynced for entry in entries)
+        return self.may_exceed(self.quotas(path), math.inf if unknown else used.bytes, used.files + used.directories)
+
+    def straddles_quotas(self, node, path):
+        """Whether @path and a name of @node are each below a quota that the other one is not below."""
+        here = self.quotas(path)
+        return any(there - here and here - there for there in map(self.quotas, self.names_of(node)))
 
     def missing_from_trash(self, directory, listed):
         """The first entry that @directory's trash had to keep and that is not in @listed, a list of (name, kind, size), oldest first.

@@ -1,8 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 """The system under test: a cluster configured as `tercet init` does it, two mounts, a gateway, and the means to disturb them."""
 import errno
+import functools
 import http.client
 import itertools
+import json
 import os
 import re
 import shutil
@@ -223,6 +225,29 @@ class Rig(Cluster):
         self.wait_for_storage('the storage nodes have free space', lambda free: free > self.free_space() // 4)
         for client in self.clients.values():
             wait_until('df shows free space', lambda: shutil.disk_usage(client.path).free > 32 * MIB, PATIENCE)
+
+    def wait_for_versions(self):
+        """Wait until a truncate on each client leaves a previous version."""
+        directory = 'probes%d' % next(self.numbers)
+        top = os.path.join(self.clients['A'].path, directory)
+        os.mkdir(top)
+        os.chmod(top, 0o777)
+
+        def kept(client):
+            name = str(next(self.numbers))
+            if isinstance(client, Mount):
+                with open(os.path.join(client.path, directory, name), 'wb', buffering=0) as file:
+                    file.write(b'old')
+                    os.fsync(file.fileno())
+                    file.truncate(0)
+                    os.fsync(file.fileno())
+            else:
+                client.write_file(directory + '/' + name, b'old')
+                client.truncate(directory + '/' + name, 0)
+            listing = self.tercet_as(ROOT, 'trash', 'list', '--json', top, stderr=subprocess.DEVNULL)
+            return any(item['path'] == name for item in json.loads(listing.stdout)['removed'])
+        for client in [*self.clients.values(), *self.connections.values()]:
+            wait_until('a truncate leaves a version', functools.partial(kept, client), PATIENCE, 0.2)
 
     def wait_for_storage(self, what, condition):
         """Wait until the leader has heard from every running storage node that its free space meets @condition."""

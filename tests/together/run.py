@@ -22,7 +22,6 @@ from system import acting_as
 HANG = 2 * PATIENCE     # seconds after which a step counts as hung
 BLOCKED = 3     # seconds after which a step is taken to be waiting for a storage node
 SURELY_KEPT = 2         # seconds; the trash may drop empty files, and rewritten content, that existed for less than one second
-NEWS_OF_FREE_SPACE = 15     # seconds for which a client may still believe that the disks are full, and keep no previous versions
 
 Kind = collections.namedtuple('Kind', 'function feature weight draws disk')
 KINDS = {}
@@ -96,7 +95,8 @@ class Run:
         self.steps, self.footprints, self.counts = [], [], collections.Counter()
         self.first_seen = {}        # of each node: a time by which it certainly existed
         self.truncated = {}         # of each file: when it was last truncated to zero
-        self.last_full = -math.inf  # when the disk was last seen nearly full
+        self.nearly_full = False    # as of the end of the previous step
+        self.late_versions = {}     # of each deleted file: pairs of a mount that truncated it, and its content before that
         self.quotas_before = {}     # of each directory with a quota: its usage before the current step
         self.started = self.hung = None
         self.wrote_on_full_disk = False     # such a write is in progress, or has failed
@@ -172,19 +172,21 @@ class Run:
             required = whole or old_enough or node.kind != FILE or bool(node.data)
             self.model.parent(below).trash.append(Deleted(posixpath.basename(below), node, required, len(self.steps), whole=whole))
             if last_name and self.is_open(node):
-                self.model.charge(below, surely=not whole)
+                self.model.charge(below)
             self.model.uncharge(self.model.detach(below))
-        if whole:
-            self.model.assemble_in_trash(self.model.parent(path).trash[-1:])
 
     def truncate(self, node, size, any_content=False):
         """Truncate a file in the model. Truncating it to zero leaves its previous version in the trash."""
         rewritten = self.started - self.truncated.get(node, -math.inf) < SURELY_KEPT
         if size == 0 and (node.data or any_content):
             names = self.model.names_of(node)
-            required = bool(node.data) and not rewritten and len(names) == 1 and self.started - self.last_full > NEWS_OF_FREE_SPACE
-            for path in names:
-                self.model.parent(path).trash.append(Deleted(posixpath.basename(path), node.copy(), required, len(self.steps), any_content))
+            required = bool(node.data) and not rewritten and not self.nearly_full
+            pairs = tuple((self.model.parent(path), Deleted(posixpath.basename(path), node.copy(), required, len(self.steps), any_content))
+                          for path in names)
+            for directory, entry in pairs:
+                directory.trash.append(entry)
+            for _, entry in pairs if allowances.ONE_VERSION.covers(required and len(pairs) > 1) else ():
+                entry.required, entry.one_of = False, pairs
         if size == 0:
             self.truncated[node] = time.monotonic()
         node.truncate(size)
@@ -281,8 +283,10 @@ class Run:
         now, nearly_full = time.monotonic(), self.rig.free_space() < AMPLE
         live = self.model.root.links()
         self.first_seen = {node: self.first_seen.get(node, now) for node in live}
-        self.last_full = now if nearly_full else self.last_full
+        if allowances.NEWS_OF_FREE_SPACE.covers(self.nearly_full and not nearly_full):
+            self.rig.wait_for_versions()
+        self.nearly_full = nearly_full
         self.model.deleted_open = {node: charge for node, charge in self.model.deleted_open.items()
                                    if self.is_open(node) and node not in live}
         for entry in self.model.all_deleted() if nearly_full else ():     # The trash gives way when space is short.
-            entry.required = False
+            entry.required, entry.one_of = False, ()

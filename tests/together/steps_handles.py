@@ -11,7 +11,7 @@ import struct
 
 from compare import same_bytes, same_content
 from generate import BLOCK
-from model import FILE
+from model import FILE, Deleted
 from run import ALWAYS, Handle, expect, payload, require, step
 from steps_data import copy_range, open_existing, open_or_create, until_size_is_known, write_all
 from system import closing
@@ -65,8 +65,11 @@ def truncate_held(run, slot, size):
     handle = run.handle(slot)
     with run.call(may_fail=run.growth_errors(handle.node, size)):
         os.ftruncate(handle.fd, size)
-    if not run.model.names_of(handle.node):     # If it were restored before the truncate is sent, that would leave a previous version.
-        os.fsync(handle.fd)
+    if size == 0 and handle.node.data and not run.model.names_of(handle.node):
+        run.late_versions.setdefault(handle.node, []).append((handle.mount, handle.node.copy()))
+        for tree in [entry.node for entry in run.model.all_deleted()]:     # In a tree that was deleted whole, it still has its name.
+            tree.trash += [Deleted(entry.name, handle.node.copy(), False, len(run.steps))
+                           for entry in tree.trash if entry.node is handle.node and entry.whole]
     run.truncate(handle.node, size)
 
 

@@ -5,6 +5,7 @@ import os
 import shutil
 import stat
 
+import allowances
 import system
 from model import DIRECTORY, FILE, READ, ROOT, SYMLINK, USERS, WRITE, usage_of
 from run import ALWAYS, expect, payload, require, step
@@ -18,8 +19,9 @@ def move_errors(run, source, target):
     left, entered, links = model.quotas(source), model.quotas(target), model.root.links()
     errors = [errno.EXDEV] if left != entered and any(links[below] > 1 for below in node.links()) else []
     if entered - left:
-        perhaps = sum(len(below.unsynced) - len(below.data) for below in node.links() if below.unsynced)    # after a failed fsync
-        errors += run.quota_errors([target], usage_of(node.links()).bytes + perhaps, len(node.links()))
+        perhaps = sum(len(below.unsynced) - len(below.data) for below in node.links() if below.unsynced)
+        size = usage_of(node.links()).bytes + (perhaps if allowances.SIZE_AFTER_FAILED_FSYNC.covers(perhaps) else 0)
+        errors += run.quota_errors([target], size, len(node.links()))
     return errors
 
 

@@ -5,6 +5,7 @@ While the disk is full, only steps that are marked for it run: those that the ma
 """
 import contextlib
 import errno
+import fcntl
 import json
 import os
 
@@ -15,6 +16,8 @@ from model import DIRECTORY, FILE, Quota, Usage, join, overlay
 from rig import MIB, PATIENCE
 from run import Failure, Refused, expect, payload, require, step
 from system import closing
+
+TERCET_IOC_SYNC = ord('t') << 8 | 0xc0
 
 
 @step('checks', 0.3)
@@ -72,8 +75,9 @@ def fill_disk(run):
                 os.fsync(fd)
     for handle in run.handles.values():
         os.fsync(handle.fd)
-    for entry in run.model.all_deleted():    # It is too late to fsync these.
-        entry.any_content = True
+    for mount in run.rig.clients:   # This includes the files in the trash.
+        with closing(os.open(run.at(mount, ''), os.O_RDONLY)) as fd:
+            fcntl.ioctl(fd, TERCET_IOC_SYNC)
     run.disk = 'full'
     run.rig.fill_disk()
     run.rig.wait_for_storage('the storage nodes are full', lambda free: run.rig.fill_disk() or free < MIB)

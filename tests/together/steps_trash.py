@@ -7,8 +7,9 @@ import stat
 import subprocess
 import time
 
+import allowances
 from compare import KIND_OF, read_file, read_xattrs, same_tree
-from model import DIRECTORY, FILE, MOST_NODES, READ, ROOT, SEARCH, WRITE, join
+from model import DIRECTORY, FILE, MOST_NODES, READ, ROOT, SEARCH, WRITE, Deleted, join
 from rig import PATIENCE
 from run import ALWAYS, SURELY_KEPT, Failure, Refused, expect, require, step
 
@@ -21,6 +22,15 @@ def entries_of(directories, name):
 
 def deleted_directories(pairs):
     return [entry.node for _, entry in pairs if entry.node.kind == DIRECTORY]
+
+
+def entries_at(model, path):
+    """As entries_of(), for the entries that had the path @path, also in deleted directories."""
+    directories, pairs = [model.root], []
+    for name in path.split('/'):
+        pairs = entries_of(directories, name)
+        directories = [directory.children[name] for directory in directories if name in directory.children] + deleted_directories(pairs)
+    return pairs
 
 
 def identify(path, candidates, siblings=()):
@@ -71,12 +81,21 @@ def take_restored(run, mount, path, candidates, siblings=()):
         path, ['%s of %d bytes from step %d' % (entry.node.kind, len(entry.node.data), entry.step) for _, entry in candidates]))
     for where, parent, entry in restored:
         parent.trash.remove(entry)
-        entry.node.trashed_links.discard(entry)
         for other in parent.trash:      # The command may have emptied and dropped it.
             other.required &= not (where != run.at(mount, path) and other.name == entry.name and other.node.kind == DIRECTORY)
-        if entry.any_content and entry.node.kind == FILE and not run.model.names_of(entry.node):
-            entry.node.data = read_file(where)
-        adopt(where, run.model.attach(os.path.relpath(where, run.at(mount, '')), entry.node))
+        name = os.path.relpath(where, run.at(mount, ''))
+        adopt(where, run.model.attach(name, entry.node))
+        for writer, version in run.late_versions.get(entry.node, ()):
+            if allowances.LATE_VERSION.covers(writer != mount):
+                run.model.parent(name).trash.append(Deleted(posixpath.basename(name), version.copy(), False, len(run.steps)))
+    for _, _, entry in restored:
+        run.late_versions.pop(entry.node, None)
+
+
+def quota_refusals(model, path, entries):
+    """The messages with which quotas may refuse to restore one of @entries as @path."""
+    crosses = any(model.straddles_quotas(entry.node, path) for entry in entries)
+    return ['quota'] * model.may_exceed_by_restoring(path, entries) + ['cross-device'] * allowances.RESTORE_ACROSS_QUOTAS.covers(crosses)
 
 
 def compare(run, mount, path):
@@ -94,27 +113,39 @@ def restore(run, mount, user, source, path):
               for entry in candidates)
     if source != path or not own or not model.may_access(user, posixpath.dirname(path), READ | WRITE | SEARCH):
         user = ROOT
-    excuses = ['quota', 'cross-device'] if model.quotas(path) else []
+    excuses = quota_refusals(model, path, candidates)
     excuses += [] if candidates[-1].required else ['not in the trash']
     elsewhere = ['--to=' + run.at(mount, path)] if source != path else []
     try:
         run.tercet('trash', 'restore', run.at(mount, source), *elsewhere, user=user, may_say=excuses)
     except Refused:
         expect(not os.path.lexists(run.at(mount, path)), 'a refused restore left something', path)
-        model.assemble_in_trash(candidates)
         raise
     take_restored(run, mount, path, [(directory, entry) for entry in candidates])
     compare(run, mount, path)
 
 
+@step('trash', 1, source='in_deleted_directory', path='name')
+def restore_part(run, mount, source, path):
+    """Restore one entry of a deleted directory somewhere else, and leave the rest in the trash."""
+    run.entry(path)
+    pairs = entries_at(run.model, source)
+    require(pairs and not run.model.parent(source))
+    excuses = quota_refusals(run.model, path, [entry for _, entry in pairs])
+    excuses += [] if any(entry.required for _, entry in pairs) else ['not in the trash']
+    run.tercet('trash', 'restore', run.at(mount, source), '--to=' + run.at(mount, path), may_say=excuses)
+    take_restored(run, mount, path, pairs)
+    compare(run, mount, path)
+
+
 @step('trash', 0.5, path='directory')
 def restore_contents(run, mount, path):
-    """Restoring an existing directory brings back the newest entry of every free name below it, or reports what is missing."""
+    """Restoring an existing directory brings back the newest entry of every free name below it, unless a quota refuses it."""
     model, top = run.model, run.existing(path, DIRECTORY)
     require(len(model.root.links()) <= MOST_NODES and not any(node.unsynced for node in top.links()))
     result = run.rig.tercet_as(ROOT, 'trash', 'restore', '--json', run.at(mount, path), stderr=subprocess.DEVNULL)
     report = json.loads(result.stdout)
-    missing = [item['path'].rstrip('/') for item in report.get('missing', ())]
+    missing = {os.path.relpath(item['path'], run.at(mount, '')): item['reason'].lower() for item in report.get('missing', ())}
     expect(result.returncode == (0 if report.get('complete') else 1) and not (missing and result.returncode == 0),
            'the exit status of a restore contradicts its report', result.stdout)
 
@@ -129,14 +160,20 @@ def restore_contents(run, mount, path):
             for _, entry in pairs:      # The command may have emptied and dropped it.
                 entry.required &= entry.node.kind != DIRECTORY
         for entry in directory.trash:
-            reported = any(run.at(mount, join(where, entry.name)).endswith(item) for item in missing)
+            reported = join(where, entry.name) in missing
             expect(not entry.required or entry.name in directory.children or reported, 'a restore silently left something out',
                    '%s from step %d; %s' % (join(where, entry.name), entry.step, result.stdout))
 
-    earlier = entries_of([model.parent(path)], posixpath.basename(path)) if path else []
+    earlier = entries_at(model, path)
+    deleted = {where: [entry for _, entry in entries_at(model, where)] for where in missing}
     merge(path, top, deleted_directories(earlier))
-    if missing:
-        model.assemble_in_trash(model.all_deleted())
+    for where, reason in missing.items():
+        if where == (path or '.'):
+            excuses = ['nothing to restore']
+        else:
+            excuses = ['the name is in use'] if model.find(where) else quota_refusals(model, where, deleted[where])
+            excuses *= bool(deleted[where])
+        expect(any(words in reason for words in excuses), 'a restore left something out for no reason', '%s: %s' % (where, reason))
     for _, entry in earlier:
         entry.required &= entry.node.kind != DIRECTORY
     compare(run, mount, path)
@@ -170,7 +207,13 @@ def check_trash(run, mount):
 
 def compare_trash(run, mount):
     """Every version that the trash had to keep is listed under its own path, and nothing is listed that was never deleted there."""
-    for path, items in list_trash(run, mount).items():
+    listed = list_trash(run, mount)
+    files = {run.model.find(path): [(item['name'], item['bytes']) for item in items] for path, items in listed.items()}
+    for pairs in {entry.one_of for directory in files for entry in directory.trash if entry.one_of}:
+        if all(directory in files and entry in directory.trash for directory, entry in pairs):
+            expect(any((entry.name, len(entry.data)) in files[directory] for directory, entry in pairs),
+                   'a version is missing from the trash', [(entry.name, 'step %d' % entry.step) for _, entry in pairs])
+    for path, items in listed.items():
         directory = run.model.find(path)
         missing = run.model.missing_from_trash(directory, [(item['name'], item['type'], item['bytes']) for item in items])
         expect(not missing, 'a version is missing from the trash', missing and '%s, a %s of %d bytes from step %d; the trash has %s' % (
