@@ -286,6 +286,7 @@ void report_conclude(struct report *r)
         check_feature(r, "snapshots");
         check_feature(r, "backup");
         check_feature(r, "replication");
+        check_feature(r, "salvage");
         if (json_is_true(json_object_get(r->leader, "open_to_all")))
             report_problem(r, SEVERITY_INFO, "enable authentication, which needs no downtime: see `tercet key --help`",
                            "authentication is disabled: anyone who can reach the cluster's ports can read and modify all data");

@@ -17,6 +17,7 @@ cli_sources = files(
   'cluster/cmd_node.c',
   'cluster/cmd_recover.c',
   'cluster/cmd_replicas.c',
+  'cluster/cmd_salvage.c',
   'cluster/cmd_scrub.c',
   'cluster/cmd_stats.c',
   'cluster/cmd_ok_to_stop.c',

@@ -29,6 +29,7 @@ int cmd_quota(int argc, char **argv);
 int cmd_explain(int argc, char **argv);
 int cmd_node(int argc, char **argv);
 int cmd_recover(int argc, char **argv);
+int cmd_salvage(int argc, char **argv);
 int cmd_metrics(int argc, char **argv);
 int cmd_stats(int argc, char **argv);
 int cmd_events(int argc, char **argv);

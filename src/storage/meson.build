@@ -52,6 +52,7 @@ storage_lib = static_library('tc_storage', files(
   'server/server_lost.c',
   'server/server_refused.c',
   'server/server_relay.c',
+  'server/server_survey.c',
   'server/server_counts.c',
 ), dependencies: [common_dep])
 storage_dep = declare_dependency(link_with: storage_lib, include_directories: src_inc, dependencies: [common_dep])

@@ -107,6 +107,7 @@ class Machines(Nemesis):
                 self.c.daemons[n].start()
             begin = time.monotonic()
             wait_until('load', lambda: self.c.tercet('meta', 'load', dump, '--as-dumped', check=False).returncode == 0, 120, 0.5)
+            self.c.accept_restore()
             self.c.wait_whole()
             self.took('the metadata restored', time.monotonic() - begin)
             os.unlink(dump)

@@ -420,6 +420,11 @@ class Cluster:
         """Goes back to the state in @dump, although the storage nodes hold a newer one."""
         self.empty_members()
         self.tercet('meta', 'load', dump, '--as-dumped', timeout=120)
+        self.accept_restore()
+
+    def accept_restore(self):
+        wait_until('the comparison after a restore', lambda: self.tercet('salvage', '--accept', check=False, timeout=120).returncode == 0,
+                   180, 0.5)
 
     def kill_all(self):
         for m in self.mounts:

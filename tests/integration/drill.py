@@ -383,6 +383,11 @@ class Drill(WithSsh, Lan):
             print(self[name].attempt('tercet status')[1], file=sys.stderr)
             raise
 
+    def accept_restore(self, name):
+        """Follows the guide on that host. Returns the list of files that may differ."""
+        wait_until('the comparison after a restore', lambda: self[name].attempt('tercet salvage')[0] == 0, 180, 0.5)
+        return self.guide('backup-and-recovery.md', 'After a restore', on=name)
+
     # ---- data ----
 
     def make_files(self, top='files', count=20, on='c1'):

@@ -37,6 +37,7 @@ default_tests = [
   'scrub',
   'gone',
   'older-state',
+  'salvage',
   'meta-backup',
   'upgrade',
   'released',

@@ -108,6 +108,7 @@ def moved(d):
     assert 'on: m5, m6' in said and 'found 6 data disks' in said and ' ago (' in said and 'Nothing has been restored yet' in said, said
     assert json.loads(m4.attempt('tercet status --json 2>/dev/null')[1])['leader'] is None
     assert 'has been rebuilt' in d.guide(PAGE, REBUILD, blocks=[1], replace=hosts)
+    assert '/scratch/purged' in d.accept_restore('m4')
     d.wait_healthy('m4')
     verify(d, record, 'm4')
 
@@ -123,7 +124,7 @@ def moved(d):
     # What the plan and the guide say about changes after the backup.
     assert in_mount(c1, 'test ! -e created; test ! -e elsewhere; cat renamed deleted changed') == 'renamed\ndeleted\nabcdefghijk'
     in_mount(c1, 'head -c 1048576 /dev/zero | cmp - scratch/purged')
-    m4.sh('tercet scrub')
+    in_mount(m4, 'cd lost+found; test $(wc -c <inode-{0}) = 1048576; tercet trash keep . off; rm inode-{0}'.format(created))
     wait_until('the data of the lost file is gone', lambda: not has_chunk_files(d, created), 120, 0.3)
 
     assert 'no backup is restored' in d.guide(PAGE, REBUILD, blocks=[1], replace=hosts)
@@ -195,6 +196,7 @@ def missing(d):
     d.start_writer()
     d.add('m3', disk=disks[2], key=True)
     assert 'rejoin' in d.guide(PAGE, 'If a disk is missing', blocks=[0])
+    d.accept_restore('m1')
     d.wait_healthy('m1')
     assert not glob.glob(disks[2] + '/damaged*')
     assert in_mount(c1, 'ls work/.snapshots') == 'kept\n'
@@ -214,6 +216,7 @@ def single(d):
     d.add('m4', key=True)
     d.add('m5', key=True)
     d.guide(PAGE, 'Recover from the loss of a majority')
+    d.accept_restore('m1')
     d.wait_healthy('m1')
     verify(d, record, 'm1')
     d.start_writer()

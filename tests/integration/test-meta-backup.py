@@ -84,6 +84,7 @@ def dump_and_load(c, m, tree):
     for n in ('storage-1', 'storage-2', 'storage-3'):
         c.daemons[n].kill()
         c.daemons[n].start()
+    c.accept_restore()
     c.wait_healthy(60)
     m.mount()
     same_tree(tree, m.path + '/tree')
@@ -142,6 +143,7 @@ def interrupted_load(c, m, tree):
     for n in ('storage-1', 'storage-2', 'storage-3'):
         c.daemons[n].kill()
         c.daemons[n].start()
+    c.accept_restore()
     c.wait_healthy(60)
     m.mount()
     same_tree(tree, m.path + '/tree')

@@ -99,6 +99,7 @@ def recovered() -> None:
         assert read(stays.path + '/.snapshots/then/old') == 'before'
         put(stays.path + '/removed', 'from a backup')  # the stores had been told that it is gone
         snapshots_go_on(c, stays.path)
+        c.accept_restore()
         chunks = leader(c)['stores'][0]['chunks']
         os.unlink(stays.path + '/garbage')
         wait_until('garbage is collected', lambda: leader(c)['stores'][0]['chunks'] <= chunks - 8, 60)
@@ -122,6 +123,7 @@ def all_there(c: Cluster, m: Mount) -> None:
     m.mount()
     assert all(read('%s/f%d' % (m.path, i)) == str(i) * 5000 for i in range(40))
     m.umount()
+    c.accept_restore()
     c.wait_healthy(60)
     assert [s['state'] for s in leader(c)['stores']] == ['up'] * 6
 

@@ -274,6 +274,7 @@ def hosts():
         d.guide('backup-and-recovery.md', 'Rebuild from the data disks')
         assert 'set the replication factor' not in d['m1'].sh('tercet events'), 'the backup is not from before the change'
         assert [d.status('m1')[key] for key in 'nwr'] == [3, 2, 2]
+        d.accept_restore('m1')
         d.wait_healthy('m1')
 
         d.destroy('m1')

@@ -117,6 +117,7 @@ def servers():
         d.guide(PAGE, RECOVER, [2], replace={'m4 and m5': 'm4'})
         d['c2'].sh('cd %s; echo rewritten >missed; echo more >>writer0/open; sync missed writer0/open' % MOUNT)
         d.guide(PAGE, RECOVER, [2], replace={'m4 and m5': 'm5'})
+        d.accept_restore('m1')
         d.wait_healthy('m1')
         record_all(d, 'c2')
         lost_servers_return(d)

@@ -5,6 +5,7 @@
 
 #include "common/base/le.h"
 #include "meta/fsm/fsm_replication.h"
+#include "meta/fsm/fsm_salvage.h"
 #include "meta/replica/replica.h"
 #include "sim/keyring.h"
 
@@ -307,7 +308,7 @@ static void recover(struct restorer *r, const struct restore_point *p, const str
     r->done = false;
     r->status = replica_open(sim_node_boot(m->node), &config, why, sizeof why, &replica);
     if (r->status == 0) {
-        replica_recover(replica, restore_map_lists_snapshots(map) ? LEVEL_REBUILD : LEVEL_RECOVER, &cmd, on_recovered, r);
+        replica_recover(replica, LEVEL_SAFEGUARDS, &cmd, on_recovered, r);
         await_done(r, PATIENCE_NS);
     }
     sim_node_kill(m->node);
@@ -360,4 +361,14 @@ void restore_redundancy(struct restorer *r)
     }
     if (!cluster_run(c, sim_now(c->s) + PATIENCE_NS, cluster_group_whole))
         cluster_fail(c, "the metadata cluster is not complete after the restore");
+}
+
+void restore_accept(struct restorer *r)
+{
+    struct salvage_accept_req req = {0};
+
+    ASSERT(cluster_leader(r->c));
+    req.generation = fsm_salvage(meta_server_fsm(cluster_leader(r->c)->server)).generation;
+    if (!ask_leader(r, MSG_SALVAGE_ACCEPT, &req, NULL) && !r->c->failed)
+        cluster_fail(r->c, "the restore cannot be accepted");
 }

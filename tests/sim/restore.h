@@ -37,3 +37,5 @@ void restore_disaster(struct restorer *r, const struct restore_point *p);
 enum restore_refusal restore_run(struct restorer *r, const struct restore_point *p, enum placement placement);
 /* Adds the lost servers back after a recovery, and waits until all of them vote. */
 void restore_redundancy(struct restorer *r);
+/* Takes the step of `tercet salvage --accept`, which includes waiting for the comparison. */
+void restore_accept(struct restorer *r);

@@ -7,6 +7,7 @@
  *  - After an fsync that succeeded, the file has everything that was written through that descriptor.
  *  - A file that was synced before the restore point, and not changed since, is intact.
  *  - A snapshot is unchanged or gone, and is not gone if it was taken before the restore point and never deleted.
+ *  - A file with a synced write from after the restore point is listed, or its data is in lost+found.
  */
 #include "sim/restore_work.h"
 
@@ -17,6 +18,8 @@
 
 #include <xxhash.h>
 
+#include "meta/fsm/fsm_recovery.h"
+#include "meta/fsm/fsm_salvage.h"
 #include "sim/restore.h"
 #include "sim/workload.h"
 
@@ -27,6 +30,8 @@ struct file {
     uint64_t id;
     uint32_t stamps[CELLS_MAX], n_cells;
     uint64_t synced_at; /* If this is not 0, the file must have exactly these cells. */
+    uint64_t ino, written_at; /* when its last write began */
+    bool differs;             /* from what the last restore has brought back */
 };
 
 struct shot {
@@ -146,7 +151,8 @@ static void file_open(struct actor *a, struct owner *o)
         f = &o->files[o->n_files++];
         f->id = a->index * FILES_MAX + o->n_files;
         (void)snprintf(f->name, sizeof f->name, "f%" PRIu64, f->id);
-        if (a_make(a, o->dir, f->name, S_IFREG | 0644, true) == 0 && handle_open(a, &o->handle, a->ino, TC_OPEN_WRITE) == 0)
+        f->ino = a_make(a, o->dir, f->name, S_IFREG | 0644, true) == 0 ? a->ino : 0;
+        if (f->ino && handle_open(a, &o->handle, f->ino, TC_OPEN_WRITE) == 0)
             o->open = f;
         return;
     } else {
@@ -168,6 +174,7 @@ static void file_write(struct actor *a, struct owner *o)
     uint8_t data[CELL_BYTES];
 
     f->synced_at = 0;
+    f->written_at = sim_now(a->c->s);
     f->stamps[cell] = ++o->stamp;
     cell_fill(f, cell, data);
     if (a_write(a, o->handle.f, data, CELL_BYTES, (uint64_t)cell * CELL_BYTES, append) != 0)
@@ -188,6 +195,7 @@ static void file_sync(struct actor *a, struct owner *o)
 static void file_delete(struct actor *a, struct owner *o, struct file *f)
 {
     f->synced_at = 0;
+    f->differs = false;
     (void)a_unlink(a, o->dir, f->name, false); /* It may be gone already. */
 }
 
@@ -297,6 +305,7 @@ struct run {
     struct owner *owners;
     unsigned n_owners;
     struct restore_point dump; /* It may be loaded again in a later round. */
+    uint64_t dumped_at;        /* It has nothing from after this time. */
 };
 
 static void actors_start(struct run *r, actor_fn *fn, unsigned client_shift)
@@ -320,6 +329,54 @@ static void work_under_faults(struct run *r)
     nemesis_heal(r->nemesis);
 }
 
+static void expect_findings(struct run *r, uint64_t since)
+{
+    for (struct owner *o = r->owners; o < r->owners + r->n_owners; o++) {
+        for (struct file *f = o->files; f < o->files + o->n_files; f++)
+            f->differs = f->synced_at && f->written_at > since;
+    }
+}
+
+static bool compared(struct cluster *c)
+{
+    return cluster_leader(c) && fsm_salvage(meta_server_fsm(cluster_leader(c)->server)).phase != SALVAGE_COMPARING;
+}
+
+static bool is_listed(struct fsm *fsm, uint64_t ino)
+{
+    struct risk_scan_req req = {.salvage = true};
+    struct risk_scan_res res = {0};
+    struct wire_arena arena = {0};
+    bool listed = false;
+
+    for (; !res.eof; req.parent = res.parent, req.cookie = res.cookie) {
+        wire_arena_reset(&arena);
+        ASSERT(fsm_risk_scan(fsm, &req, &arena, &res) == 0);
+        for (const struct risk_item *item = res.items.items; item < res.items.items + res.items.n; item++)
+            listed = listed || (item->risk != RISK_NONE && (item->ino == ino || item->origin == ino));
+    }
+    wire_arena_fini(&arena);
+    return listed;
+}
+
+/* The operator sometimes accepts, and otherwise the next restore finds this one still pending. */
+static void check_findings(struct run *r)
+{
+    struct cluster *c = r->c;
+
+    if (!cluster_run(c, sim_now(c->s) + c->opt.settle_ns, compared) && !c->failed)
+        cluster_fail(c, "the comparison after a restore does not end");
+    for (struct owner *o = r->owners; o < r->owners + r->n_owners && !c->failed; o++) {
+        for (struct file *f = o->files; f < o->files + o->n_files; f++) {
+            if (f->differs && !is_listed(meta_server_fsm(cluster_leader(c)->server), f->ino))
+                cluster_fail(c, "file %s was written after the restore point, but is neither listed nor in lost+found", f->name);
+            f->differs = false;
+        }
+    }
+    if (!c->failed && sim_below(&r->rng, 2))
+        restore_accept(r->restorer);
+}
+
 static void forget_since(struct run *r, uint64_t at)
 {
     for (struct owner *o = r->owners; o < r->owners + r->n_owners; o++) {
@@ -341,7 +398,7 @@ static bool clients_ready(struct cluster *c)
 }
 
 /* Some storage nodes, or all, are suspended during the first attempt. If it is refused, the operator brings them back. */
-static void restore(struct run *r, const struct restore_point *p)
+static void restore(struct run *r, const struct restore_point *p, uint64_t saved_at)
 {
     struct cluster *c = r->c;
     uint64_t silent = sim_below(&r->rng, 2) ? sim_below(&r->rng, 1u << c->opt.n_store) : 0;
@@ -350,6 +407,7 @@ static void restore(struct run *r, const struct restore_point *p)
     if (!cluster_run(c, sim_now(c->s) + c->opt.settle_ns, clients_ready)) /* A mount that is starting gives up on empty servers. */
         cluster_fail(c, "clients do not get sessions");
     restore_disaster(r->restorer, p);
+    expect_findings(r, saved_at);
     forget_since(r, p->at);
     for (unsigned attempt = 0; attempt < 5 && refusal != RESTORE_ALLOWED && !c->failed; attempt++, silent = 0) {
         for (unsigned i = 0; i < c->opt.n_store; i++) {
@@ -372,20 +430,24 @@ static void round_run(struct run *r)
 {
     struct restore_point stopped = {0};
     bool recover = r->c->opt.n_meta >= 3 && sim_below(&r->rng, 2), found = true;
+    uint64_t saved_at;
 
     work_under_faults(r);
+    check_findings(r);
     if (recover) {
         found = restore_point_stop(r->restorer, &stopped);
     } else if (!r->dump.meta || sim_below(&r->rng, 2)) {
         restore_point_fini(&r->dump);
         found = restore_point_dump(r->restorer, &r->dump);
+        r->dumped_at = sim_now(r->c->s);
     }
     if (!found) {
         cluster_fail(r->c, "there is no leader after the faults");
         return;
     }
+    saved_at = recover ? sim_now(r->c->s) : r->dumped_at;
     work_under_faults(r);
-    restore(r, recover ? &stopped : &r->dump);
+    restore(r, recover ? &stopped : &r->dump, saved_at);
 }
 
 void restore_work_run(struct cluster *c, struct nemesis *n)
@@ -402,6 +464,7 @@ void restore_work_run(struct cluster *c, struct nemesis *n)
     for (unsigned i = 0; i < ROUNDS && !c->failed; i++)
         round_run(&r);
     cluster_run_until(c, sim_now(c->s) + 5 * NS_PER_S);
+    check_findings(&r);
     c->stopping = true;
     actors_await(&r, "after the restores");
     cluster_run_until(c, sim_now(c->s) + 10 * NS_PER_S); /* The nodes delete whatever they consider garbage. */

@@ -13,6 +13,7 @@
 #include "common/wire/events.h"
 #include "common/wire/recovery.h"
 #include "common/wire/replication.h"
+#include "common/wire/salvage.h"
 #include "common/wire/schedule.h"
 
 enum { READER = 1, WRITER, OPERATOR, REVOKED, OFFICE, RENEWED, SHARER };
@@ -73,6 +74,7 @@ static const struct {
     {MSG_RELAY, 's'},
     {MSG_DIGESTS, 's'},        {MSG_RECENT_CHUNKS, 's'},
     {MSG_LOG_PUT, 's'},        {MSG_LOG_LIST, 's'},       {MSG_LOG_GET, 's'},
+    {MSG_SALVAGE_ACCEPT, 's'}, {MSG_CHUNK_SURVEY, 's'},
 };
 
 static void judge(uint32_t type, const void *msg, char least)
@@ -205,6 +207,8 @@ static const struct {
     {MSG_LOG_PUT, "-"},
     {MSG_LOG_LIST, "-"},
     {MSG_LOG_GET, "-"},
+    {MSG_SALVAGE_ACCEPT, "-"},
+    {MSG_CHUNK_SURVEY, "-"},
 };
 
 static int ask_as_sharer(uint32_t type, const void *msg)

@@ -176,7 +176,7 @@ static void say_what(const struct replica_status *s, uint32_t id, const char *di
            "  - The other servers must NEVER be started again with their current data directories. Move those aside.\n");
 }
 
-enum mode { SHOW, SHOW_AND_WRITE, WRITE /* for `tercet recover`, which needs LEVEL_REBUILD */ };
+enum mode { SHOW, SHOW_AND_WRITE, WRITE /* for `tercet recover` */ };
 
 static int recover_open(const struct cli *cli, struct env *env, const struct config *config,
                         const struct config_node *node, enum mode mode, enum placement placement)
@@ -224,14 +224,15 @@ static int recover_open(const struct cli *cli, struct env *env, const struct con
     (void)!vfs_tree_remove(env_vfs(env), path); /* If this fails, the next run tries again. */
     free(path);
     if (status == 0) {
-        err = recover_write(env, r, &ahead, mode == WRITE || ahead.knows_deletions ? LEVEL_REBUILD : LEVEL_RECOVER);
+        err = recover_write(env, r, &ahead, LEVEL_SAFEGUARDS);
         if (err < 0)
             status = cli_failed(cli, "cannot write to %s: %s", cli_quote(node->data), tc_strerror(err));
         else if (mode != WRITE)
             printf("\n"
                    "Recovery is complete. Start `tercet-meta --id=%" PRIu32 "`, which becomes the leader. Then restore redundancy: start "
                    "two\n"
-                   "more metadata servers with empty data directories, and run `tercet meta add` and `tercet meta promote` for each.\n",
+                   "more metadata servers with empty data directories, and run `tercet meta add` and `tercet meta promote` for each.\n"
+                   "Once it runs, `tercet salvage` lists the files that may differ.\n",
                    node->id);
     }
     buf_unref(ahead.map);

@@ -487,6 +487,8 @@ static int carry_out(struct recover *r, json_t **report)
     }
     if (status == 0 && r->without_quorum)
         status = abandon_nodes(r);
+    if (status == 0)
+        json_object_set_new(*report, "salvage", salvage_report(r->s.cli, r->s.env, &r->m));
     return status != 0 ? status : report_complete(r, *report);
 }
 

@@ -10,6 +10,7 @@
 #include <sodium.h>
 #include <string.h>
 
+#include "cli/cluster/recover.h"
 #include "cli/cluster/running.h"
 #include "cli/cluster/saved_metadata.h"
 #include "common/base/le.h"
@@ -452,6 +453,8 @@ int meta_load_file(const struct cli *cli, struct env *env, struct tool_members *
                "allowed again, and keys added or renewed since then must be added or renewed again. Check `tercet key list`.\n",
                in.head.index, in.snapshots ? "The snapshots in the dump were restored, except those that have been deleted since."
                                            : "No snapshots were restored, because it is not known which of them are still intact.");
+    if (status == 0)
+        salvage_finish(cli, env, m);
     dump_input_fini(&in);
     return status;
 }

@@ -5,10 +5,19 @@
 #include "cli/tercet.h"
 #include "common/wire/recovery.h"
 
+/* ---- cmd_salvage.c: the comparison that follows every restore (PROTOCOL 1.13) ---- */
+
+/* Waits for the comparison while it makes progress. Returns what `tercet salvage --json` prints; the caller drops it. */
+json_t *salvage_report(const struct cli *cli, struct env *env, struct tool_members *m);
+/* The same for a command without JSON of its own: prints the report. */
+void salvage_finish(const struct cli *cli, struct env *env, struct tool_members *m);
+
 /* ---- recover_files.c ---- */
 
 /* Asks the metadata server at @endpoint for the files at risk, and sets "files", "deleted_files" and "known_until" in @report. */
 int recover_list_files(const struct cli *cli, struct env *env, const char *endpoint, struct wire_bin pg_risks, json_t *report);
+/* The same for the findings of the comparison, without "known_until". */
+int salvage_list_files(const struct cli *cli, struct env *env, const char *endpoint, json_t *report);
 
 /* ---- recover_report.c: the report is the document that --json prints (docs/reference/commands.md) ---- */
 
@@ -19,3 +28,4 @@ json_t *recover_report_load(const char *dir); /* NULL: there is none */
 int recover_report_save(const struct cli *cli, const char *dir, const json_t *report);
 void recover_print_plan(const json_t *report);
 void recover_print_result(const json_t *report, const char *dir);
+void salvage_print(const json_t *report); /* from salvage_report() */

@@ -10,12 +10,14 @@
 struct entry {
     struct risk_item item; /* its name is the one below */
     char *path;
+    bool copy_shown; /* in lost+found: it is listed with the file whose data it has */
     UT_hash_handle hh;
     char name[];
 };
 
 struct listing {
     struct entry *dirs; /* by inode number */
+    struct entry *copies; /* the files in lost+found, by origin */
     struct entry **files;
     size_t n_files, cap_files;
 };
@@ -47,6 +49,8 @@ static void listing_add(struct listing *l, const struct risk_item *item)
         l->files = tc_realloc(l->files, l->cap_files * sizeof(struct entry *));
     }
     l->files[l->n_files++] = e;
+    if (item->risk == RISK_SAVED)
+        HASH_ADD(hh, l->copies, item.origin, sizeof(e->item.origin), e);
 }
 
 static void listing_fini(struct listing *l)
@@ -54,6 +58,7 @@ static void listing_fini(struct listing *l)
     struct entry *dir = l->dirs;
 
     HASH_CLEAR(hh, l->dirs);
+    HASH_CLEAR(hh, l->copies);
     while (dir) {
         struct entry *next = dir->hh.next;
 
@@ -98,24 +103,51 @@ static int by_path(const void *a, const void *b)
     return strcmp(x ? x : "", y ? y : "");
 }
 
+/* The file in lost+found that has the newer data of @e, or NULL. */
+static struct entry *copy_of(const struct listing *l, const struct entry *e)
+{
+    struct entry *copy = NULL;
+
+    if (e->path && e->item.risk != RISK_SAVED)
+        HASH_FIND(hh, l->copies, &e->item.ino, sizeof(e->item.ino), copy);
+    return copy && copy->path ? copy : NULL;
+}
+
+static json_t *file_json(const struct listing *l, const struct entry *e)
+{
+    static const char *const reasons[] = {[RISK_UNCONFIRMED] = "unconfirmed", [RISK_OPEN] = "open", [RISK_NO_REPLICA] = "no_replica",
+                                          [RISK_MODIFIED] = "modified", [RISK_MISSING] = "missing", [RISK_SOURCE] = "source",
+                                          [RISK_SAVED] = "nameless"};
+    const struct entry *copy = copy_of(l, e);
+
+    return json_pack("{s:o,s:s,s:I,s:I,s:o,s:o*}", "path", json_name(e->path), "reason", reasons[MIN(e->item.risk, (uint32_t)RISK_SAVED)],
+                     "inode", (json_int_t)e->item.ino, "size", (json_int_t)e->item.size, "mtime", json_time(e->item.mtime), "copy",
+                     copy ? json_name(copy->path) : NULL);
+}
+
 static void listing_report(struct listing *l, json_t *report)
 {
-    static const char *const reasons[] = {[RISK_UNCONFIRMED] = "unconfirmed", [RISK_OPEN] = "open", [RISK_NO_REPLICA] = "no_replica"};
     json_t *files = json_array();
+    json_int_t deleted = 0;
 
     for (size_t i = 0; i < l->n_files; i++)
         l->files[i]->path = path_of(l, l->files[i]);
     if (l->n_files)
         qsort(l->files, l->n_files, sizeof(struct entry *), by_path);
     for (size_t i = 0; i < l->n_files; i++) {
+        struct entry *copy = copy_of(l, l->files[i]);
+
+        if (copy)
+            copy->copy_shown = true;
+    }
+    for (size_t i = 0; i < l->n_files; i++) {
         const struct entry *e = l->files[i];
 
-        if (e->path)
-            json_array_append_new(files, json_pack("{s:o,s:s,s:I,s:I,s:o}", "path", json_name(e->path), "reason",
-                                                   reasons[MIN(e->item.risk, (uint32_t)RISK_NO_REPLICA)], "inode", (json_int_t)e->item.ino,
-                                                   "size", (json_int_t)e->item.size, "mtime", json_time(e->item.mtime)));
+        deleted += !e->path;
+        if (e->path && !e->copy_shown)
+            json_array_append_new(files, file_json(l, e));
     }
-    json_object_set_new(report, "deleted_files", json_integer((json_int_t)(l->n_files - json_array_size(files))));
+    json_object_set_new(report, "deleted_files", json_integer(deleted));
     json_object_set_new(report, "files", files);
 }
 
@@ -144,21 +176,30 @@ static int page_read(struct env *env, const char *endpoint, struct risk_scan_req
     return r;
 }
 
-int recover_list_files(const struct cli *cli, struct env *env, const char *endpoint, struct wire_bin pg_risks, json_t *report)
+static int list_files(const struct cli *cli, struct env *env, const char *endpoint, struct risk_scan_req req, json_t *report)
 {
-    struct risk_scan_req req = {.pgs = pg_risks};
     struct risk_scan_res res = {0};
     struct listing l = {0};
     int r = 0;
 
     for (unsigned failures = 0; !res.eof && failures < ATTEMPTS; failures = r < 0 ? failures + 1 : 0)
         r = page_read(env, endpoint, &req, &l, &res);
-    if (r == 0) {
+    if (r == 0)
         listing_report(&l, report);
+    if (r == 0 && !req.salvage)
         json_object_set_new(report, "known_until", json_time(res.clock));
-    }
     listing_fini(&l);
     if (r == -TC_E_BAD_MESSAGE)
         return cli_failed(cli, "the metadata server at %s runs an older version; restart it, then run this command again", endpoint);
     return r < 0 ? cli_failed(cli, "cannot list the files at risk on the metadata server at %s: %s", endpoint, tc_strerror(r)) : 0;
+}
+
+int recover_list_files(const struct cli *cli, struct env *env, const char *endpoint, struct wire_bin pg_risks, json_t *report)
+{
+    return list_files(cli, env, endpoint, (struct risk_scan_req){.pgs = pg_risks}, report);
+}
+
+int salvage_list_files(const struct cli *cli, struct env *env, const char *endpoint, json_t *report)
+{
+    return list_files(cli, env, endpoint, (struct risk_scan_req){.salvage = true}, report);
 }

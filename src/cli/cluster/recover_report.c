@@ -71,35 +71,72 @@ int recover_report_save(const struct cli *cli, const char *dir, const json_t *re
 
 /* ---- as text ---- */
 
+/* Returns how many files of @report have @reason. */
+static size_t print_group(const json_t *report, const char *reason, const char *heading)
+{
+    const json_t *file;
+    size_t shown = 0, i;
+
+    json_array_foreach(json_object_get(report, "files"), i, file)
+    {
+        if (strcmp(json_text(file, "reason", ""), reason) != 0)
+            continue;
+        if (shown++ == 0)
+            printf("%s:\n", heading);
+        printf("  %s  %s", json_text(file, "mtime", "-"), cli_quote(json_text(file, "path", "")));
+        if (json_object_get(file, "copy"))
+            printf("  (newer version: %s)", cli_quote(json_text(file, "copy", "")));
+        putchar('\n');
+    }
+    if (shown)
+        putchar('\n');
+    return shown;
+}
+
 static void print_files(const json_t *report)
 {
-    static const char *const headings[][2] = {
-        {"no_replica", "Files with data that has no surviving replica, and that reads as zeros after the recovery"},
-        {"open", "Files that were open for writing, and may have lost recent writes"},
-        {"unconfirmed", "Files with writes that not every replica confirmed, which the surviving replicas may lack"},
-    };
-    const json_t *files = json_object_get(report, "files"), *file;
     uint64_t deleted = json_u64(report, "deleted_files", 0);
-    size_t i;
+    size_t n = print_group(report, "no_replica",
+                           "Files with data that has no surviving replica, and that reads as zeros after the recovery");
 
-    for (size_t k = 0; k < ARRAY_SIZE(headings); k++) {
-        size_t shown = 0;
-
-        json_array_foreach(files, i, file)
-        {
-            if (strcmp(json_text(file, "reason", ""), headings[k][0]) != 0)
-                continue;
-            if (shown++ == 0)
-                printf("%s:\n", headings[k][1]);
-            printf("  %s  %s\n", json_text(file, "mtime", "-"), cli_quote(json_text(file, "path", "")));
-        }
-        if (shown)
-            putchar('\n');
-    }
-    printf("Files that may have lost data: %zu", json_array_size(files));
+    n += print_group(report, "open", "Files that were open for writing, and may have lost recent writes");
+    n += print_group(report, "unconfirmed", "Files with writes that not every replica confirmed, which the surviving replicas may lack");
+    printf("Files that may have lost data: %zu", n);
     if (deleted)
         printf(", and %" PRIu64 " more in deleted directories", deleted);
     printf(". Snapshots and the trash are not examined.\n");
+}
+
+static void print_findings(const json_t *report)
+{
+    uint64_t deleted = json_u64(report, "deleted_files", 0);
+    size_t n = print_group(report, "modified", "Files that were modified after the metadata was saved, and have their old size"), nameless;
+
+    n += print_group(report, "open", "Files that were open for writing when the metadata was saved, and may have changed since");
+    n += print_group(report, "missing", "Files that have lost data, which reads as zeros, because they were deleted or truncated since");
+    n += print_group(report, "source", "Clones whose source has changed, and whose content may be wrong if they were deleted since");
+    nameless = print_group(report, "nameless", "Data that has no name in the restored metadata, and was saved in lost+found");
+    printf("Files that may differ after the restore: %zu", n);
+    if (deleted)
+        printf(", and %" PRIu64 " deleted file%s", deleted, plural(deleted));
+    printf(". Files without a name: %zu.\n", nameless);
+}
+
+void salvage_print(const json_t *report)
+{
+    const char *state = json_text(report, "state", "none");
+
+    if (strcmp(state, "none") == 0)
+        return;
+    if (strcmp(state, "unknown") != 0)
+        print_findings(report);
+    if (strcmp(state, "accepted") == 0)
+        printf("The restore has been accepted. The files in lost+found stay there until you delete them.\n");
+    else if (strcmp(state, "waiting") == 0)
+        printf("Nothing from before the restore is deleted until you have checked these files and run `tercet salvage --accept`.\n");
+    else
+        printf("THE LIST OF FILES THAT MAY DIFFER IS NOT COMPLETE: %s.\nThe cluster continues to compare its metadata with the data, and "
+               "deletes none of it. Run `tercet salvage` later.\n", json_text(report, "blocked", "the comparison is still running"));
 }
 
 static void print_unknown(const json_t *metadata)
@@ -155,6 +192,7 @@ void recover_print_result(const json_t *report, const char *dir)
 
     print_files(report);
     print_unknown(json_object_get(report, "metadata"));
+    salvage_print(json_object_get(report, "salvage"));
     printf("This report is saved in %s.\n\nThe cluster has been recovered, but has not regained its redundancy yet.\n", cli_quote(path));
     if (json_array_size(json_object_get(report, "lost_nodes")))
         printf("All files can be read. Writes wait until the data has %" PRIu64 " replicas on different servers again.\n",

@@ -12,6 +12,7 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "cli/cluster/recover.h"
 #include "cli/cluster/running.h"
 #include "cli/setup/rebuild.h"
 
@@ -146,7 +147,7 @@ static void tell_plan(const struct rebuild *r, const struct dump_input *in, cons
                (uint64_t)json_integer_value(node));
     printf("The metadata can be restored as of %s, %s ago (%s backup of %s on %s, and %" PRIu64 " later log entries).\n\n"
            "The log is saved within seconds of each change. Whatever changed in the metadata after that time is lost:\n"
-           "  - Files created since then disappear, and the next scrub deletes their data.\n"
+           "  - Files created since then lose their names, and their data is saved in /lost+found.\n"
            "  - Renames and changes of attributes are undone.\n"
            "  - Files modified since then have their newer content, normally up to their old size.\n"
            "  - Files deleted since then reappear. Their content is intact if the trash still held it, and zeros otherwise.\n"
@@ -160,8 +161,12 @@ static void tell_plan(const struct rebuild *r, const struct dump_input *in, cons
     (void)fflush(stdout);
 }
 
-static void tell_end(const struct rebuild *r, const struct dump_input *in, const struct saved_backup *copy, json_t *missing)
+static void tell_end(struct rebuild *r, const struct dump_input *in, const struct saved_backup *copy, json_t *missing)
 {
+    json_t *salvage = r->yes ? salvage_report(r->s.cli, r->s.env, &r->metas) : NULL;
+
+    if (!r->s.json)
+        salvage_print(salvage);
     if (r->s.json) {
         json_t *backup = json_pack("{s:I,s:I,s:I,s:I}", "time", (json_int_t)copy->info.time, "age_s",
                                    (json_int_t)age_of(r, copy->info.time), "index", (json_int_t)copy->info.index, "bytes",
@@ -169,8 +174,9 @@ static void tell_end(const struct rebuild *r, const struct dump_input *in, const
         json_t *restored = json_pack("{s:I,s:I}", "time", (json_int_t)MAX(in->head.time, copy->info.time), "index",
                                      (json_int_t)in->head.index);
 
-        json_print(json_pack("{s:s,s:o,s:o,s:I,s:O,s:b}", "state", r->yes ? "rebuilt" : "planned", "backup", backup, "restored", restored,
-                             "disks", (json_int_t)r->n_nodes, "missing_nodes", missing, "snapshots", in->snapshots));
+        json_print(json_pack("{s:s,s:o,s:o,s:I,s:O,s:b,s:O*}", "state", r->yes ? "rebuilt" : "planned", "backup", backup,
+                             "restored", restored, "disks", (json_int_t)r->n_nodes, "missing_nodes", missing, "snapshots", in->snapshots,
+                             "salvage", salvage));
     } else if (!r->yes) {
         printf("Nothing has been restored yet. To rebuild the cluster, run this command again with --yes.\n");
     } else {
@@ -181,6 +187,7 @@ static void tell_end(const struct rebuild *r, const struct dump_input *in, const
         else if (json_array_size(missing) > 0)
             printf("Until the missing disks are back or replaced, the cluster is degraded.\n");
     }
+    json_decref(salvage);
 }
 
 /* ---- carrying it out ---- */

@@ -15,13 +15,19 @@ enum file_risk {
     RISK_UNCONFIRMED, /* some write was not confirmed by every replica */
     RISK_OPEN,        /* it had a writer, or its last writer's blocks were not reconciled yet */
     RISK_NO_REPLICA,  /* part of it lies in a placement group without a surviving replica */
+    /* The findings of the comparison after a restore (PROTOCOL 1.13), which also uses RISK_OPEN. */
+    RISK_MODIFIED, /* the nodes have newer blocks than the metadata can know */
+    RISK_MISSING,  /* the nodes have fewer blocks than the metadata counts */
+    RISK_SOURCE,   /* it is a clone of a file with another finding */
+    RISK_SAVED,    /* it was created in lost+found */
 };
 
 /* One page of a scan of all directory entries. Any metadata server answers it from the state that it has applied. */
 #define RISK_SCAN_REQ(F, S, L)                                                                 \
-    F(bin, pgs, 1, true)     /* an enum pg_risk for each placement group */                    \
+    F(bin, pgs, 1, true)     /* an enum pg_risk for each placement group; ignored with salvage */ \
     F(u64, parent, 2, false) /* where to continue, from the previous reply */                  \
-    F(u64, cookie, 3, false)
+    F(u64, cookie, 3, false)                                                                   \
+    F(boolean, salvage, 4, false) /* list the findings of the comparison after a restore instead */
 WIRE_DECLARE(risk_scan_req, RISK_SCAN_REQ)
 /* A file at risk, or any directory, from which the caller builds the paths. */
 #define RISK_ITEM(F, S, L)                                                                     \
@@ -30,7 +36,8 @@ WIRE_DECLARE(risk_scan_req, RISK_SCAN_REQ)
     F(u64, ino, 3, true)                                                                       \
     F(u32, risk, 4, false) /* enum file_risk; RISK_NONE for a directory */                     \
     F(u64, size, 5, false)                                                                     \
-    F(u64, mtime, 6, false)
+    F(u64, mtime, 6, false)                                                                    \
+    F(u64, origin, 7, false) /* RISK_SAVED: the inode whose data it has */
 WIRE_DECLARE(risk_item, RISK_ITEM)
 #define RISK_SCAN_RES(F, S, L)                                                                 \
     L(risk_item, items, 1, false)                                                              \

@@ -11,6 +11,7 @@
 #include "common/wire/probes.h"
 #include "common/wire/recovery.h"
 #include "common/wire/replication.h"
+#include "common/wire/salvage.h"
 #include "common/wire/schedule.h"
 
 WIRE_DEFINE(req_ctx, REQ_CTX)
@@ -183,6 +184,15 @@ WIRE_DEFINE(snapshot_diff_res, SNAPSHOT_DIFF_RES)
 WIRE_DEFINE(cmd_schedule, CMD_SCHEDULE_BODY)
 WIRE_DEFINE(peer_heard, PEER_HEARD)
 WIRE_DEFINE(peer_probe, PEER_PROBE)
+WIRE_DEFINE(salvage_accept_req, SALVAGE_ACCEPT_REQ)
+WIRE_DEFINE(survey_cursor, SURVEY_CURSOR)
+WIRE_DEFINE(chunk_survey_req, CHUNK_SURVEY_REQ)
+WIRE_DEFINE(surveyed_chunk, SURVEYED_CHUNK)
+WIRE_DEFINE(chunk_survey_res, CHUNK_SURVEY_RES)
+WIRE_DEFINE(salvage_finding, SALVAGE_FINDING)
+WIRE_DEFINE(cmd_salvage, CMD_SALVAGE_BODY)
+WIRE_DEFINE(salvage_row, SALVAGE_ROW)
+WIRE_DEFINE(salvage_file_row, SALVAGE_FILE_ROW)
 WIRE_DEFINE(risk_scan_req, RISK_SCAN_REQ)
 WIRE_DEFINE(risk_item, RISK_ITEM)
 WIRE_DEFINE(risk_scan_res, RISK_SCAN_RES)
@@ -272,6 +282,8 @@ static const struct msg_desc messages[] = { /* ascending */
     {MSG_LOG_PUT, "LOG_PUT", ANY(log_put_req), ANY(shipped_log), NULL, RIGHT_SERVERS},
     {MSG_LOG_LIST, "LOG_LIST", ANY(empty_msg), ANY(log_list_res), NULL, RIGHT_SERVERS},
     {MSG_LOG_GET, "LOG_GET", ANY(backup_get_req), ANY(bytes_res), NULL, RIGHT_SERVERS},
+    {MSG_SALVAGE_ACCEPT, "SALVAGE_ACCEPT", ANY(salvage_accept_req), ANY(empty_msg), NULL, RIGHT_SERVERS},
+    {MSG_CHUNK_SURVEY, "CHUNK_SURVEY", ANY(chunk_survey_req), ANY(chunk_survey_res), NULL, RIGHT_SERVERS},
     {MSG_PEER_PROBE, "PEER_PROBE", NULL, NULL, ANY(peer_probe), RIGHT_SERVERS},
     {CMD_GENESIS, "CMD_GENESIS", ANY(genesis), NULL, NULL, RIGHT_SERVERS},
     {CMD_SESSION_EXPIRE, "CMD_SESSION_EXPIRE", ANY(cmd_sessions), NULL, NULL, RIGHT_SERVERS},
@@ -286,6 +298,7 @@ static const struct msg_desc messages[] = { /* ascending */
     {CMD_TICK, "CMD_TICK", ANY(empty_msg), NULL, NULL, RIGHT_SERVERS},
     {CMD_STORE_ADMIN, "CMD_STORE_ADMIN", ANY(node_admin_req), NULL, NULL, RIGHT_SERVERS},
     {CMD_SNAPSHOT_SWEEP, "CMD_SNAPSHOT_SWEEP", ANY(cmd_snapshot_sweep), NULL, NULL, RIGHT_SERVERS},
+    {CMD_SALVAGE, "CMD_SALVAGE", ANY(cmd_salvage), NULL, NULL, RIGHT_SERVERS},
     {CMD_MEMBERS, "CMD_MEMBERS", ANY(cmd_members), NULL, NULL, RIGHT_SERVERS},
     {CMD_LOAD, "CMD_LOAD", ANY(load_req), NULL, NULL, RIGHT_SERVERS},
     {CMD_LEVEL, "CMD_LEVEL", ANY(cmd_level), NULL, NULL, RIGHT_SERVERS},
@@ -471,6 +484,15 @@ static const struct wire_schema *const schemas[] = {
     ANY(recovery_row),
     ANY(replication),
     ANY(replication_req),
+    ANY(salvage_accept_req),
+    ANY(survey_cursor),
+    ANY(chunk_survey_req),
+    ANY(surveyed_chunk),
+    ANY(chunk_survey_res),
+    ANY(salvage_finding),
+    ANY(cmd_salvage),
+    ANY(salvage_row),
+    ANY(salvage_file_row),
     ANY(snapshot_policy),
     ANY(snapshot_survey_req),
     ANY(snapshot_facts),
@@ -537,6 +559,8 @@ uint64_t *request_store(uint32_t type, void *body)
         return &((struct digests_req *)body)->store;
     case MSG_RECENT_CHUNKS:
         return &((struct recent_chunks_req *)body)->store;
+    case MSG_CHUNK_SURVEY:
+        return &((struct chunk_survey_req *)body)->store;
     case MSG_SIZE_QUERY:
         return &((struct size_query_req *)body)->store;
     case MSG_CHUNK_SEEK:

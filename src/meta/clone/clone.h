@@ -12,6 +12,9 @@ void bases_fill(struct fsm *f, const struct inode *in, struct wire_arena *a, str
 uint32_t states_add(struct fsm *f, uint64_t file, uint64_t *ks, uint32_t n); /* to the @n ascending @ks; how many they are now */
 bool state_restore(struct fsm *f, const struct key *row, struct slice value); /* a row of a dump. True: it was put */
 void state_reap(struct fsm *f, struct inode *state);
+/* A new state with the blocks that the nodes had of @file at a restore (PROTOCOL 1.13). base_set() has to follow. */
+struct inode *state_at_restore(struct fsm *f, uint64_t file, uint32_t generation, uint64_t size, uint64_t bound);
+void base_set(struct fsm *f, struct inode *in, struct inode *state, uint64_t size); /* under its epoch of now */
 
 /* ---- fsm_clone.c, fsm_clone_tree.c ---- */
 int op_clone(struct fsm *f, const struct clone_req *req);

@@ -17,7 +17,6 @@ struct state_version {
 void state_version_set(struct fsm *f, const struct inode *state, uint64_t dir, uint64_t id); /* @id 0: none any more */
 uint32_t state_versions(struct fsm *f, uint64_t file, struct state_version *ret, uint32_t max); /* oldest first */
 bool state_is(struct fsm *f, uint64_t state, uint64_t file, const struct inode *in); /* would state_keep() give that one? */
-void base_set(struct fsm *f, struct inode *in, struct inode *state, uint64_t size); /* under its epoch of now */
 
 /* ---- fsm_clone_tree.c ---- */
 /* A new inode like @from, a view, that shares its data and has no name. NULL: past a limit, and nothing was changed. */

@@ -159,6 +159,26 @@ static struct inode *state_new(struct fsm *f, uint64_t file, const struct inode 
     return state;
 }
 
+/* Of the file's own row, only what predates the restore applies. Later truncation records would mask the very data that is wanted. */
+struct inode *state_at_restore(struct fsm *f, uint64_t file, uint32_t generation, uint64_t size, uint64_t bound)
+{
+    const struct inode *live = fsm_inode_get(f, file);
+    struct inode *state = inode_new(f, f->next_ino++);
+
+    state->state = (struct inode_state){.file = file, .below = generation};
+    state->size = size;
+    state->bound = bound;
+    state->btime = f->now;
+    for (uint32_t i = 0; live && i < live->n_horizon && epoch_gen(live->horizon[i].epoch) < generation; i++)
+        state->horizon[state->n_horizon++] = live->horizon[i];
+    if (live && live->base.state && epoch_gen(live->base.epoch) < generation && bases_count(f, live) < BASES_MAX) {
+        state->base = live->base;
+        state_hold(f, state_get(f, state->base.state));
+    }
+    state_version_set(f, state, 0, 0);
+    return state;
+}
+
 static enum fsm_refusal refusal(struct fsm *f, uint64_t file, const struct inode *in, enum state_use use, bool state_exists)
 {
     bool retention = fsm_level(f) >= LEVEL_RETENTION, truncate = use == STATE_VERSION;

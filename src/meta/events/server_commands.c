@@ -9,6 +9,7 @@
 #include "common/base/units.h"
 #include "common/wire/recovery.h"
 #include "common/wire/replication.h"
+#include "common/wire/salvage.h"
 #include "meta/events/events_int.h"
 
 #define NAME_SHOWN_MAX 100u /* bytes, so that a long argument leaves room for the rest of the text */
@@ -110,6 +111,8 @@ static char *describe(struct meta_server *s, const struct request *q)
         return describe_abandon(q->msg);
     case MSG_REPLICATION:
         return describe_replication(q->msg);
+    case MSG_SALVAGE_ACCEPT:
+        return tc_strdup("accept the restored metadata");
     case MSG_DUMP:
         return tc_strdup("dump the metadata");
     case MSG_LOAD:

@@ -8,6 +8,7 @@
 #include "meta/events/events.h"
 #include "meta/fsm/fsm_recovery.h"
 #include "meta/fsm/fsm_replication.h"
+#include "meta/fsm/fsm_salvage.h"
 #include "namespace/ops.h"
 
 #include <sodium.h>
@@ -281,6 +282,7 @@ static int op_level(struct fsm *f, const struct cmd_level *cmd)
     X(CMD_STORE_REGISTER, store_register_req, op_store_register) \
     X(MSG_STORE_REGISTER, store_register_req, op_store_register) \
     X(CMD_ABANDON_NODES,  abandon_nodes,      op_abandon_nodes) \
+    X(CMD_SALVAGE,        cmd_salvage,        op_salvage) \
     X(CMD_REPLICATION,    replication_req,    op_replication) \
     X(CMD_STORE_ADMIN,    node_admin_req,     op_store_admin) \
     X(CMD_LOAD,           load_req,           op_load) \

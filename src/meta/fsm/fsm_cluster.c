@@ -6,6 +6,7 @@
  * changed last, so a delta from any earlier epoch can be made without keeping deltas.
  */
 #include "meta/fsm/fsm_int.h"
+#include "meta/fsm/fsm_salvage.h"
 
 #include "common/config/config.h"
 #include "meta/fsm/fsm_replication.h"
@@ -184,6 +185,8 @@ void gc_add(struct fsm *f, uint64_t ino, uint64_t size, uint64_t epoch, uint64_t
     uint8_t row[33];
     struct rowbuf b = {row, row + sizeof(row), false};
 
+    if (salvage_defers(f, ino, size, epoch, reach))
+        return;
     put_u8(&b, FSM_FORMAT_VERSION);
     put_u64(&b, ino);
     put_u64(&b, size);
@@ -191,6 +194,19 @@ void gc_add(struct fsm *f, uint64_t ino, uint64_t size, uint64_t epoch, uint64_t
     put_u64(&b, reach);
     row_put(f, key_u64(TAB_GC, f->gc_next), row, sizeof(row));
     effect_add(f, FSM_GC_ADDED, ino, 0)->epoch = f->gc_next++;
+}
+
+bool gc_decode(struct slice row, struct gc_item *ret)
+{
+    struct rowget g = rowget_of(row);
+
+    *ret = (struct gc_item){0}; /* it may have fields of later rows */
+    (void)get_u8(&g);
+    ret->ino = get_u64(&g);
+    ret->size = get_u64(&g);
+    ret->epoch = get_u64(&g);
+    ret->reach = get_u64(&g);
+    return !g.bad;
 }
 
 uint32_t fsm_gc(struct fsm *f, uint64_t after, struct gc_item *ret_items, uint32_t max)
@@ -204,18 +220,11 @@ uint32_t fsm_gc(struct fsm *f, uint64_t after, struct gc_item *ret_items, uint32
     it = row_iter(f, &bounds, key_u64(TAB_GC, MAX(after + 1, f->gc_first)),
                   key_u64(TAB_GC, f->gc_next));
     for (; n < max && kv_iter_valid(it); kv_iter_next(it)) {
-        struct rowget g = rowget_of(kv_iter_value(it));
         struct gc_item *item = &ret_items[n++];
 
-        *item = (struct gc_item){0}; /* it may have fields of later rows */
-        (void)get_u8(&g);
-        item->id = key_get_u64(kv_iter_key(it), 1);
-        item->ino = get_u64(&g);
-        item->size = get_u64(&g);
-        item->epoch = get_u64(&g);
-        item->reach = get_u64(&g);
-        if (g.bad)
+        if (!gc_decode(kv_iter_value(it), item))
             io_fail(f, -TC_E_DAMAGED);
+        item->id = key_get_u64(kv_iter_key(it), 1);
     }
     row_iter_end(f, it);
     return n;

@@ -5,7 +5,7 @@
  * The storage nodes know more: there are blocks of epochs, inodes, sessions, placement group epochs and maps that this state never
  * heard of. Every counter therefore jumps by a LEAP that no cluster makes in its life, so that nothing is given twice. All sessions are
  * expired, as if their mounts had vanished: what they had in X is unclean and recovers its size from the stores (PROTOCOL 3.6). Files
- * that the state does not know are gone; their blocks are collected, for the stores ask about inodes they find.
+ * that the state does not know lose their names, and fsm_salvage.c saves their data.
  *
  * Another state may have leapt from here already, and was lost in its turn. The stores' map tells how far. It also tells where
  * the data is now.
@@ -14,6 +14,7 @@
 #include "meta/fsm/fsm_int.h"
 #include "meta/fsm/fsm_replication.h"
 #include "meta/fsm/fsm_recovery.h"
+#include "meta/fsm/fsm_salvage.h"
 
 #define LEAP (UINT64_C(1) << 32)
 #define LEAP_SMALL MAP_LEAP /* map and group epochs, session ids */
@@ -62,6 +63,7 @@ void leap_counters(struct fsm *f, const struct fsm *old, uint64_t age, uint32_t 
 
 void leap_cluster(struct fsm *f, const struct map *newer, uint32_t times)
 {
+    salvage_begin(f);
     map_touch(f);
     if (newer && newer->pgs)
         stores_take(f, newer);
@@ -91,6 +93,7 @@ static void garbage_move(struct fsm *f, uint64_t first, uint64_t next)
 
         row_del(f, key_u64(TAB_GC, key_get_u64(kv_iter_key(it), 1)));
         row_put(f, key_u64(TAB_GC, f->gc_next++), row.data, row.len);
+        salvage_take_garbage(f, row);
     }
     row_iter_end(f, it);
 }

@@ -12,6 +12,7 @@
  */
 #include "meta/fsm/fsm_int.h"
 #include "common/base/test_rules.h"
+#include "meta/fsm/fsm_salvage.h"
 
 bool lease_held(const struct fsm *f, const struct inode *in)
 {
@@ -68,7 +69,7 @@ uint64_t epoch_held_next(const struct fsm *f, struct inode *in)
  * The next epoch. The first one after a dump was loaded is above all that were given since the dump was made; what
  * was written past the size meanwhile is masked. A snapshot that was made since may lift the epoch above the floor, too.
  */
-void epoch_next(struct fsm *f, struct inode *in)
+static void epoch_advance(struct fsm *f, struct inode *in)
 {
     bool first = in->epoch + 1 < f->epoch_floor;
 
@@ -76,6 +77,12 @@ void epoch_next(struct fsm *f, struct inode *in)
     in->epoch = MAX(MAX(epoch_after(f, in), f->epoch_floor), past_epoch(f, in));
     if (first)
         horizon_add(f, in, in->size, in->epoch);
+}
+
+void epoch_next(struct fsm *f, struct inode *in)
+{
+    salvage_note(f, in);
+    epoch_advance(f, in);
 }
 
 void epoch_lift(struct fsm *f, struct inode *in)
@@ -428,6 +435,7 @@ int op_size_recovered(struct fsm *f, const struct cmd_size_recovered *cmd)
         return -TC_E_STALE_EPOCH;
     if (horizon_after(in, MAX(in->size, cmd->size)) >= FSM_HORIZON_ROOM)
         return -TC_E_LIMIT;
+    salvage_note(f, in);
     ended = in->lease;
     in->bound = inode_reach(in);
     if (lost_wrote(in, cmd) || !TC_RULE(RECOVERY_WRITES_NOT))
@@ -441,7 +449,7 @@ int op_size_recovered(struct fsm *f, const struct cmd_size_recovered *cmd)
             in->mtime = in->utimes_epoch == cmd->epoch ? mtime : MAX(in->mtime, mtime);
         in->ctime = MAX(in->ctime, MIN(mtime, f->now));
     }
-    epoch_next(f, in);
+    epoch_advance(f, in);
     mark_unclean(f, in, ended.epoch);
     if (TC_RULE(RECOVER_HORIZON))
         horizon_add(f, in, in->size, in->epoch);

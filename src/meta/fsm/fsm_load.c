@@ -4,10 +4,11 @@
  *
  * The storage nodes have gone on since the dump was made, so at the end its counters leap (fsm_leap.c).
  *
- * Rows of the log itself (`a`), of genesis and members, and garbage (whose ids the stores have passed) are not loaded.
+ * Rows of the log itself (`a`), of genesis and members, and garbage (whose ids the stores have passed) are not loaded as such.
  * Snapshots (`h`, `j`, `z`) are loaded only on request, and then leap as they do in op_recover() (PROTOCOL 17.5).
  */
 #include "meta/fsm/fsm_int.h"
+#include "meta/fsm/fsm_salvage.h"
 
 static bool table_is_loaded(uint8_t table)
 {
@@ -37,6 +38,8 @@ static int load_rows(struct fsm *f, struct wire_bin rows, bool snapshots)
             return -TC_E_BAD_MESSAGE;
         memcpy(key.b, g.p, k);
         key.n = k;
+        if (key.b[0] == TAB_GC)
+            salvage_take_garbage(f, slice_of(g.p + k, v));
         if (snapshots) {
             if (table_is_loaded(key.b[0]) || table_is_of_snapshots(key.b[0]))
                 row_put(f, key, g.p + k, v);

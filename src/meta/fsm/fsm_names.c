@@ -8,6 +8,7 @@
  */
 #include "common/base/test_rules.h"
 #include "meta/fsm/fsm_int.h"
+#include "meta/fsm/fsm_salvage.h"
 #include "namespace/expect.h"
 
 void orphan_add(struct fsm *f, struct inode *in)
@@ -412,6 +413,7 @@ int op_reap(struct fsm *f, const struct cmd_reap *cmd)
         }
         if (!in || in->nlink > 0 || in->trash.names || (lease_held(f, in) && !lease_dead(f, in)) || !trash_emptied(f, in, &names))
             continue;
+        salvage_note(f, in);
         reach = inode_reach(in);
         if (in->has_lease && !S_ISDIR(in->mode))
             lease_end(f, in);

@@ -7,6 +7,7 @@
  */
 #include "meta/fsm/fsm_int.h"
 #include "meta/fsm/fsm_recovery.h"
+#include "meta/fsm/fsm_salvage.h"
 
 #define PAGE_ENTRIES 1024u
 #define PAGE_CHUNKS (1u << 18) /* that are hashed for one page */
@@ -31,6 +32,7 @@ struct scan {
     const uint8_t *pgs;
     uint32_t worst; /* of all groups */
     uint64_t chunks;
+    const struct salvage_row *salvage; /* not NULL: its findings are listed instead */
 };
 
 /* The risk to the first @size bytes that the nodes store for @file. @doubt is what a missing quorum means for them. */
@@ -74,7 +76,10 @@ static bool file_examine(struct fsm *f, struct scan *s, struct risk_item *item)
     if (!in)
         return false;
     attr_fill(f, 0, in, &scratch, &attr);
-    item->risk = file_risk(s, &attr);
+    if (s->salvage)
+        salvage_describe(f, s->salvage, &attr, item);
+    else
+        item->risk = file_risk(s, &attr);
     item->size = attr.size;
     item->mtime = attr.mtime;
     wire_arena_fini(&scratch);
@@ -85,11 +90,12 @@ int fsm_risk_scan(struct fsm *f, const struct risk_scan_req *req, struct wire_ar
 {
     struct risk_scan_res res = {.items.items = wire_arena_alloc(a, PAGE_ENTRIES * sizeof(struct risk_item)), .clock = f->clock};
     char *names = wire_arena_alloc(a, (size_t)PAGE_ENTRIES * NAME_LEN_MAX);
-    struct scan s = {.map.pg_count = f->genesis.pg_count, .pgs = req->pgs.p};
+    const struct salvage_row salvage = fsm_salvage(f);
+    struct scan s = {.map.pg_count = f->genesis.pg_count, .pgs = req->pgs.p, .salvage = req->salvage ? &salvage : NULL};
     struct row_bounds bounds;
     struct kv_iter *it;
 
-    if (req->pgs.n != f->genesis.pg_count || ino_is_view(req->parent) || !res.items.items || !names)
+    if ((!req->salvage && req->pgs.n != f->genesis.pg_count) || ino_is_view(req->parent) || !res.items.items || !names)
         return -TC_E_INVAL;
     for (uint32_t i = 0; i < req->pgs.n; i++)
         s.worst = MAX(s.worst, (uint32_t)s.pgs[i]);

@@ -154,6 +154,8 @@ static int load_level(struct meta_server *s, const struct load_req *req)
     static const uint32_t wanted[] = {LEVEL_RECOVER, LEVEL_CLONES, LEVEL_LEAP};
     int r = level_ask(s, MAX(fsm_load_level(req), fsm_adoption_level(fsm_genesis(s->fsm), req->stores_map)));
 
+    if (r == 0 && level_ask(s, LEVEL_SAFEGUARDS) == -TC_E_AGAIN) /* It applies to the rows too (PROTOCOL 1.13). */
+        r = -TC_E_AGAIN;
     for (size_t i = 0; r == 0 && req->step == LOAD_END && i < ARRAY_SIZE(wanted); i++) {
         if (level_ask(s, wanted[i]) == -TC_E_AGAIN)
             r = -TC_E_AGAIN;

@@ -15,6 +15,7 @@
 #include "meta/server/server_backup.h"
 #include "meta/server/server_history.h"
 #include "meta/server/server_replication.h"
+#include "meta/server/server_salvage.h"
 
 /* ---- replies ---- */
 
@@ -175,6 +176,9 @@ static void dispatch_leader(struct meta_server *s, struct request *q)
     case MSG_ABANDON_NODES:
         abandon_request(s, q);
         break;
+    case MSG_SALVAGE_ACCEPT:
+        salvage_accept_request(s, q);
+        break;
     case MSG_STORE_BEAT:
         store_beat(s, q);
         break;
@@ -306,7 +310,7 @@ static void bad_message(struct meta_server *s, uint64_t peer, const struct wire_
 static bool for_storage_nodes(uint16_t type)
 {
     return type >= MSG_WRITE && type != MSG_SCRUB && type != MSG_BACKUP && type != MSG_RISK_SCAN && type != MSG_ABANDON_NODES &&
-           type != MSG_EVENTS;
+           type != MSG_EVENTS && type != MSG_SALVAGE_ACCEPT;
 }
 
 void server_dispatch(struct meta_server *s, uint64_t peer, struct buf *head, struct buf *payload)
@@ -349,7 +353,7 @@ void server_dispatch(struct meta_server *s, uint64_t peer, struct buf *head, str
         return; /* an answer that nobody here waits for */
     peer_seen(s, peer);
     schema = schema_of(h.type, WIRE_REQUEST);
-    if (!schema || h.type >= MSG_RAFT || schema->size > sizeof(msg) || for_storage_nodes(h.type)) {
+    if (!schema || schema->size > sizeof(msg) || for_storage_nodes(h.type)) {
         bad_message(s, peer, &h, -TC_E_BAD_MESSAGE);
         return;
     }

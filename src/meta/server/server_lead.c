@@ -6,6 +6,7 @@
  * of liveness are this member's own and begin anew with each term (PROTOCOL 2.4).
  */
 #include "meta/server/server_internal.h"
+#include "meta/server/server_salvage.h"
 
 #include "common/base/test_rules.h"
 #include "meta/server/server_backup.h"
@@ -192,6 +193,7 @@ void lead_end(struct meta_server *s)
     placement_end(l);
     backups_end(l);
     stream_end(l);
+    salvage_end(l);
     dirs_end(l);
     free(l->contention);
     lock_waits_end(l);
@@ -569,6 +571,7 @@ void lead_tick(struct meta_server *s)
     stores_tick(s);
     snapshots_tick(s, now);
     clones_tick(s);
+    salvage_tick(s);
     backups_tick(s);
     seen_tick(s);
     recovery_tick(s);

@@ -11,6 +11,7 @@
  * and one that was applied gets the kept reply without an entry.
  */
 #include "meta/server/server_internal.h"
+#include "meta/server/server_salvage.h"
 #include "meta/server/server_expect.h"
 #include "meta/server/server_guard.h"
 
@@ -211,6 +212,8 @@ void op_ready(struct meta_op *op)
         snapshot_ready(op);
     else if (op->type == CMD_QUOTA_RELEASE)
         quota_round_ready(op);
+    else if (op->type == CMD_SALVAGE)
+        salvage_ready(op);
 }
 
 /* A mount that would answer changes of names itself (PROTOCOL 11). */

@@ -7,6 +7,7 @@
  * from its frame when the wait is over.
  */
 #include "meta/server/server_internal.h"
+#include "meta/server/server_salvage.h"
 
 #include "common/base/test_rules.h"
 #include "meta/server/server_capacity.h"
@@ -381,6 +382,7 @@ static void ino_check(struct meta_server *s, struct request *q)
     res.held = (struct wire_bin){held, req->inos.n};
     res.trims.items = trims;
     snapshots_of_inos(s, req, states, held, &res);
+    salvage_of_inos(s, req, states, held, &res);
     read_done(s, q, 0, &ino_check_res_schema, &res);
 }
 

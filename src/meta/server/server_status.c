@@ -12,6 +12,7 @@
 #include "meta/server/server_history.h"
 #include "meta/server/server_capacity.h"
 #include "meta/server/server_replication.h"
+#include "meta/server/server_salvage.h"
 
 static json_t *num(uint64_t v)
 {
@@ -615,6 +616,7 @@ static void status_leader(struct meta_server *s, json_t *j, const struct replica
         json_object_set_new(j, "snapshots", survey_json(s));
         backups_status(s, j, problems);
         json_array_extend(problems, json_object_get(json_object_get(j, "snapshots"), "problems"));
+        salvage_status(s, j, problems);
         json_object_set_new(j, "unclean", num(unclean));
         json_object_set_new(j, "orphans", num(fsm_orphans(s->fsm, 0, inos, ORPHANS_COUNTED)));
         json_object_set_new(j, "sessions", num(HASH_COUNT(l->sessions)));

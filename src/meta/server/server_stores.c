@@ -4,6 +4,7 @@
  * entry. Where their groups go: server_placement.c.
  */
 #include "meta/server/server_internal.h"
+#include "meta/server/server_salvage.h"
 
 #include "common/base/test_rules.h"
 #include "common/store/ballast.h"
@@ -98,6 +99,7 @@ static void store_on_msg(void *arg, uint64_t peer, struct buf *head, struct buf 
     backups_on_reply(h->s, &hdr);
     shipping_on_reply(h->s, h, &hdr, body);
     recovery_on_reply(h->s, h->id, &hdr, body);
+    salvage_on_reply(h->s, h->id, &hdr, body);
 }
 
 struct net_port *store_port(struct meta_server *s, uint64_t id)

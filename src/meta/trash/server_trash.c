@@ -6,6 +6,7 @@
  * store is nearly full, or the disks of the members are, that happens before its time: no more than is needed, and as
  * fsm_trash_evict.c chooses.
  */
+#include "meta/fsm/fsm_salvage.h"
 #include "meta/server/server_internal.h"
 
 #include <jansson.h>
@@ -176,12 +177,18 @@ void trash_tick(struct meta_server *s, uint64_t now)
     uint64_t pairs[2 * TRASH_PAIRS_MAX];
     struct cmd_trash cmd = {.rows = {pairs, 0}};
     struct fsm_shortage bytes, names;
+    struct salvage_row salvage;
     uint32_t n, early;
 
     if (fsm_has_table(s->fsm) && fsm_genesis(s->fsm)->trash) /* a member was missing when the group began at its level */
         (void)level_ask(s, LEVEL_TRASH);
     if (l->trash->drop.in_flight || now < l->trash->next || !fsm_trash_on(s->fsm))
         return;
+    salvage = fsm_salvage(s->fsm);
+    if (salvage_holds_data(&salvage)) { /* The files may have been restored from the trash since the metadata was saved. */
+        l->trash->spent = true;
+        return;
+    }
     bytes = shortage_of_bytes(s, now);
     names = shortage_of_names(s);
     n = expired(s, pairs);

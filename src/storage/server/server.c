@@ -83,8 +83,10 @@ void request_free(struct request *q)
     env_defer_cancel(s->env, &q->task);
     if (q->type == MSG_WRITE)
         env_defer_cancel(s->env, &q->op.write.task);
-    else if (q->type == MSG_READ || q->type == MSG_SCRUB)
+    else if (q->type == MSG_READ || q->type == MSG_SCRUB || q->type == MSG_CHUNK_SURVEY)
         env_defer_cancel(s->env, &q->op.read.task);
+    if (q->type == MSG_CHUNK_SURVEY)
+        chunk_read_op_fini(&q->op.read);
     DL_DELETE(s->requests, q);
     s->n_requests--;
     s->read_blocks -= q->read_blocks;
@@ -201,6 +203,7 @@ static const struct wire_schema *request_schema(uint16_t type)
         return &status_req_schema;
     case MSG_SCRUB:
         return &scrub_req_schema;
+    case MSG_CHUNK_SURVEY:
     case MSG_DIGESTS:
     case MSG_RECENT_CHUNKS:
     case MSG_RELAY:

@@ -462,6 +462,9 @@ void handle_data(struct request *q)
     case MSG_MANIFEST:
         handle_manifest(q);
         return;
+    case MSG_CHUNK_SURVEY:
+        handle_chunk_survey(q);
+        return;
     case MSG_DIGESTS:
         handle_digests(q);
         return;

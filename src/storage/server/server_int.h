@@ -5,6 +5,7 @@
  *   server.c        opening, closing, the port, dispatch
  *   server_data.c   WRITE, READ, MANIFEST, MAP_GET, STORE_STATUS
  *   server_digests.c  DIGESTS, RECENT_CHUNKS
+ *   server_survey.c  CHUNK_SURVEY
  *   server_relay.c  RELAY, and the writes whose data it carries
  *   server_unclean.c  SIZE_QUERY, CHUNK_SEEK, RECONCILE
  *   server_leader.c registration, heartbeats, the durable map
@@ -31,6 +32,7 @@
 
 #include "common/store/aside.h"
 #include "common/wire/digests.h"
+#include "common/wire/salvage.h"
 #include "common/wire/map.h"
 #include "common/base/stats.h"
 #include "storage/chunks/chunk_store.h"
@@ -82,6 +84,7 @@ struct request {
     union {
         union store_request u;
         struct digests_req digests;
+        struct chunk_survey_req survey;
         struct recent_chunks_req recent_chunks;
     };
     union {
@@ -317,6 +320,7 @@ void relay_close(struct storage_server *s);
 /* server_unclean.c */
 void handle_size_query(struct request *q);
 void handle_chunk_seek(struct request *q);
+void handle_chunk_survey(struct request *q);
 void handle_reconcile(struct request *q);
 
 /* server_keys.c */

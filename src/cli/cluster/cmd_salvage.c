@@ -1,0 +1,165 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * tercet salvage: shows what the leader has found by comparing restored metadata with the storage nodes, and accepts the restore
+ * (PROTOCOL 1.13). The commands that restore metadata end with the same report.
+ */
+#include <stdio.h>
+#include <string.h>
+
+#include "cli/cluster/recover.h"
+#include "common/env/os_env.h"
+#include "common/wire/salvage.h"
+
+#define POLL_MS 100
+#define BLOCKED_NS (10 * NS_PER_S) /* Storage nodes need a few seconds to register with restored metadata servers. */
+#define STALLED_NS (90 * NS_PER_S) /* It may have to wait for a client that does not answer a recall. */
+
+static bool state_is(const json_t *report, const char *state)
+{
+    return strcmp(json_text(report, "state", ""), state) == 0;
+}
+
+/* The leader's account of the comparison, and in @endpoint its address. */
+static json_t *state_ask(struct env *env, struct tool_members *m, char *endpoint, size_t size)
+{
+    struct tool_status s;
+    json_t *report;
+
+    if (leader_find(env, m, NULL, &s)) {
+        report = json_deep_copy(json_object_get(s.docs[s.leader], "salvage"));
+        report = report ? report : json_pack("{s:s}", "state", "none");
+        json_object_del(report, "problems");
+        snprintf(endpoint, size, "%s", m->endpoints[s.leader]);
+    } else {
+        report = json_pack("{s:s,s:s}", "state", "unknown", "blocked", tool_no_leader(&s));
+    }
+    tool_status_fini(&s);
+    return report;
+}
+
+/* Waits for as long as the comparison makes progress. */
+static json_t *state_await(struct env *env, struct tool_members *m, char *endpoint, size_t size)
+{
+    uint64_t steps = UINT64_MAX, progress_at = env_now(env);
+
+    for (;;) {
+        json_t *report = state_ask(env, m, endpoint, size);
+
+        if (json_u64(report, "steps", 0) != steps)
+            progress_at = env_now(env);
+        steps = json_u64(report, "steps", 0);
+        json_object_del(report, "steps");
+        if (!state_is(report, "comparing") || env_now(env) - progress_at > (json_object_get(report, "blocked") ? BLOCKED_NS : STALLED_NS))
+            return report;
+        json_decref(report);
+        rpc_pause(env, POLL_MS);
+    }
+}
+
+json_t *salvage_report(const struct cli *cli, struct env *env, struct tool_members *m)
+{
+    char endpoint[256] = "";
+    json_t *report = state_await(env, m, endpoint, sizeof endpoint);
+    uint64_t deleted = json_u64(report, "deleted_files", 0);
+    bool findings = deleted || json_u64(report, "files", 0) || json_u64(report, "saved", 0);
+
+    json_object_set_new(report, "files", json_array());
+    json_object_set_new(report, "deleted_files", json_integer(0));
+    json_object_del(report, "saved");
+    if (findings && salvage_list_files(cli, env, endpoint, report) != 0)
+        json_object_update_new(report, json_pack("{s:s,s:s}", "state", "unknown", "blocked", "the files could not be listed"));
+    json_object_set_new(report, "deleted_files", json_integer((json_int_t)(deleted + json_u64(report, "deleted_files", 0))));
+    return report;
+}
+
+void salvage_finish(const struct cli *cli, struct env *env, struct tool_members *m)
+{
+    json_t *report;
+
+    (void)fflush(stdout);
+    report = salvage_report(cli, env, m);
+    salvage_print(report);
+    json_decref(report);
+}
+
+static int accept_restore(const struct cli *cli, struct env *env, struct tool_members *m, json_t *report, bool force)
+{
+    const struct salvage_accept_req body = {.generation = (uint32_t)json_u64(report, "generation", 0), .force = force};
+    struct leader_reply reply;
+    int r = leader_ask(env, m, &(struct leader_request){.type = MSG_SALVAGE_ACCEPT, .body = &body}, &reply);
+
+    leader_reply_fini(&reply);
+    if (r == 0)
+        json_object_set_new(report, "state", json_string("accepted"));
+    if (r == -TC_E_BUSY)
+        return cli_failed(cli, "the restore was not accepted, because the comparison is not complete: %s. To accept it anyway, and lose "
+                          "the data that has not been saved yet, add --force", json_text(report, "blocked", "it is still running"));
+    if (r == -TC_E_CHANGED)
+        return cli_failed(cli, "the metadata has been restored again in the meantime; run `tercet salvage` to see the new list");
+    if (r == -TC_E_PERM)
+        return cli_failed(cli, "accepting a restore requires the cluster key; run this command on a server");
+    return r < 0 ? cli_failed(cli, "cannot accept the restore: %s; see `tercet status`", tc_strerror(r)) : 0;
+}
+
+static int run(const struct cli *cli, struct env *env, struct tool_members *m, bool accepts, bool force, bool json)
+{
+    json_t *report = salvage_report(cli, env, m);
+    int status = 0;
+
+    if (state_is(report, "unknown"))
+        status = cli_failed(cli, "%s", json_text(report, "blocked", ""));
+    else if (accepts && !state_is(report, "none"))
+        status = accept_restore(cli, env, m, report, force);
+    if (status == 0 && json)
+        json_print(json_incref(report));
+    else if (status == 0 && state_is(report, "none"))
+        printf("No restore is waiting to be accepted.\n");
+    else if (status == 0)
+        salvage_print(report);
+    if (state_is(report, "comparing"))
+        status = CLI_FAILED;
+    json_decref(report);
+    return status;
+}
+
+int cmd_salvage(int argc, char **argv)
+{
+    bool accepts = false, force = false, json = false;
+    const char *servers = NULL;
+    const struct cli_option options[] = {
+        {.name = "accept", .text = "accept the restored metadata, and let the cluster delete data again", .flag = &accepts},
+        {.name = "force", .text = "with --accept: do so even if the comparison cannot be completed", .flag = &force},
+        OPTION_SERVERS(&servers),
+        OPTION_JSON(&json),
+        {0},
+    };
+    struct cli cli = {
+        .program = "tercet salvage",
+        .synopsis = "[--accept [--force]] [OPTION...]",
+        .summary = "After the metadata has been restored, list the files that may differ from what was written, and the data\n"
+                   "that was saved in lost+found. The storage nodes delete nothing from before the restore until you accept it.",
+        .options = options,
+        .config = true,
+        .examples = "tercet salvage           # list the files\n"
+                    "tercet salvage --accept  # list them for the last time, and accept the restore",
+    };
+    struct tool_members m = {0};
+    struct env *env = NULL;
+    int status = 0;
+
+    if (!cli_parse(&cli, argc, argv, &status))
+        return status;
+    if (cli.n_args > 0)
+        return cli_usage_error(&cli, "unexpected argument %s", cli_quote(cli.args[0]));
+    if (force && !accepts)
+        return cli_usage_error(&cli, "--force requires --accept");
+    if (!tool_cluster_open(&cli, servers, &m, &status))
+        return status;
+    if (os_env_new(&(struct os_env_options){.threads = 1}, &env) < 0)
+        status = cli_failed(&cli, "cannot create an event loop");
+    else
+        status = run(&cli, env, &m, accepts, force, json);
+    os_env_free(env);
+    tool_members_fini(&m);
+    return status;
+}

@@ -1,0 +1,47 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The state machine's part in protecting the data that restored metadata does not know (PROTOCOL 1.13). */
+#pragma once
+
+#include "common/wire/recovery.h"
+#include "common/wire/salvage.h"
+#include "meta/fsm/fsm.h"
+
+struct inode;
+
+/* What the storage nodes have of one inode from before the restore. */
+struct salvage_seen {
+    uint64_t ino;
+    uint64_t vepoch, vseq, size, mtime; /* as in surveyed_chunk, for the newest of its chunks */
+    uint64_t blocks, end;
+};
+
+/* ---- for the leader ---- */
+
+struct salvage_row fsm_salvage(struct fsm *f); /* zeroed if no restore is pending */
+static inline bool salvage_holds_data(const struct salvage_row *row)
+{
+    return row->phase == SALVAGE_COMPARING || row->phase == SALVAGE_WAITING;
+}
+/* Whether the nodes must keep everything that they have of @ino. */
+static inline bool salvage_holds_inode(const struct salvage_row *row, uint64_t ino)
+{
+    return salvage_holds_data(row) && ino_count(ino) < row->ino_floor;
+}
+/* Calls @add for the files from @from on that should have data, up to about @max of them. Returns the end of that range. */
+uint64_t fsm_salvage_range(struct fsm *f, uint64_t from, uint32_t max, void (*add)(void *arg, uint64_t ino), void *arg);
+/* Returns false if there is nothing to record. */
+bool fsm_salvage_judge(struct fsm *f, const struct salvage_seen *seen, struct salvage_finding *ret);
+/* The directory that changes when a copy is made: lost+found, or the root if that must be created first. */
+uint64_t fsm_salvage_dir(struct fsm *f);
+
+/* ---- for the state machine ---- */
+
+void salvage_begin(struct fsm *f); /* part of the entry that completes a restore, after its counter bump */
+void salvage_note(struct fsm *f, const struct inode *in); /* before the file first changes after a restore, or is reclaimed */
+bool salvage_defers(struct fsm *f, uint64_t ino, uint64_t size, uint64_t epoch, uint64_t reach); /* true: the trim is not sent yet */
+/* Defers @row, a trim that was pending in the restored state. The data of a file that was deleted by then is not saved. */
+void salvage_take_garbage(struct fsm *f, struct slice row);
+bool gc_decode(struct slice row, struct gc_item *ret); /* in fsm_cluster.c; all but the ID */
+/* Sets the risk and the origin in @item, which is the file @a. */
+void salvage_describe(struct fsm *f, const struct salvage_row *row, const struct attr *a, struct risk_item *item);
+int op_salvage(struct fsm *f, const struct cmd_salvage *cmd);
