@@ -334,6 +334,16 @@ def reports_faults(c):
     c.ask('mirror', 'verify', '--repair', 'watched')
     shows_faults(c, 'watched')
 
+    # A file that was skipped counts as a failure in every run, although the copy is up to date otherwise.
+    source, _ = c.add('partial', '--without=xattrs', destination=c.disk('small', '-t tmpfs -o size=3M tmpfs') + '/copy')
+    put(source + '/large', b'x' * 4 * MIB)
+    for _ in range(2):
+        c.refuses('large was not copied', 'mirror', 'run', 'partial')
+        shows_faults(c, 'partial', 'run')
+    os.unlink(source + '/large')
+    c.run('partial')
+    shows_faults(c, 'partial')
+
 
 def resists_the_owner(c):
     def as_owner(script):
