@@ -166,7 +166,9 @@ static void collect(const struct fop *op, struct check *c)
         add_dir(c, q.clone.id ? op->ino : q.clone.from, false); /* Later steps ignore the source. */
     } else if (q.change.op == TRASH_RESTORE) {
         add_dir(c, deleted_from(op, q.change.dir), true);
-        if (ino_is_view(q.change.version)) /* the directory of the ioctl, as that snapshot has it */
+        if (q.change.version_dir)
+            add_dir(c, q.change.version_dir, false);
+        if (ino_is_view(q.change.version) && !q.change.version_dir) /* the directory of the ioctl, as that snapshot has it */
             add_dir(c, (q.change.version - ino_count(q.change.version)) | ino_count(op->ino), false);
     } else {
         c->skip_missing = true;

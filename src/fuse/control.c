@@ -188,6 +188,7 @@ static void trash(fuse_req_t req, fuse_ino_t node, const struct tercet_message *
         else
             trash_answered(op, -TC_E_PERM, NULL, 0);
     } else if (m->type == MSG_SNAPSHOT) { /* snapshots themselves are made by mkdir(2) */
+        uid = uid == 0 && q.schedule.with_uid ? q.schedule.uid : uid; /* Root restores a user's schedule as that user's. */
         op->call = tc_schedule(op->m->client, ino, uid, &q.schedule.schedule, trash_answered, op);
     } else if (m->type == MSG_CLONE_TREE) {
         q.clone.uid = uid;

@@ -45,6 +45,7 @@ meta_fsm_sources = files(
   'quota/fsm_usage_check.c',
   'snapshot/fsm_busy.c',
   'snapshot/fsm_diff.c',
+  'snapshot/fsm_dir_settings.c',
   'snapshot/fsm_lineage.c',
   'snapshot/fsm_mirror.c',
   'snapshot/fsm_past.c',

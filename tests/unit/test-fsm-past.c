@@ -10,6 +10,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/wire/schedule.h"
 #include "meta/snapshot/diff.h"
 #include "namespace/lineage.h"
 #include "unit/fsm-world.h"
@@ -622,6 +623,60 @@ START_TEST(test_ancestors)
 }
 END_TEST
 
+static void quota_set(uint64_t dir, uint64_t bytes)
+{
+    struct quota_req req = {.dir = dir, .mask = QUOTA_BYTES, .bytes = bytes, .remove = !bytes};
+
+    ck_assert_int_eq(world_apply(&w, CMD_QUOTA, &quota_req_schema, &req), 0);
+}
+
+static void quota_is(uint64_t dir, uint64_t bytes, bool approximate)
+{
+    struct snapshot_list_res res;
+
+    ck_assert_int_eq(fsm_snapshot_list(w.f, &(struct snapshot_list_req){.dir = dir, .after = SNAPSHOT_LIST_SETTINGS}, &w.a, &res), 0);
+    ck_assert(res.has_settings && res.approximate == approximate);
+    ck_assert_uint_eq(res.settings.bytes, bytes);
+}
+
+START_TEST(test_settings)
+{
+    static const char *const names[] = {"unrecorded", "first", "second", "without"};
+    uint64_t home, u;
+
+    world_setup(true);
+    ck_assert_int_eq(world_apply(&w, CMD_LEVEL, &cmd_level_schema, &(struct cmd_level){.level = LEVEL_SAFEGUARDS - 1}), 0);
+    home = made(INO_ROOT, "home", S_IFDIR | 0755);
+    u = made(home, "u", S_IFDIR | 0755);
+    quota_set(u, 100);
+    ck_assert_int_eq(snap(home, names[0], false), 0);
+    quota_set(u, 200);
+    ck_assert_uint_eq(rows_of('h'), 1); /* only the ancestors, as on an older server */
+    quota_is(view(1, u), 200, true);
+
+    ck_assert_int_eq(world_apply(&w, CMD_LEVEL, &cmd_level_schema, &(struct cmd_level){.level = LEVEL_SAFEGUARDS}), 0);
+    ck_assert_int_eq(snap(home, names[1], false), 0);
+    ck_assert_int_eq(snap(home, names[2], false), 0);
+    quota_set(u, 300);
+    quota_set(u, 0);
+    ck_assert_int_eq(snap(home, names[3], false), 0);
+    quota_set(u, 400);
+    quota_is(u, 400, false);
+    quota_is(view(4, u), 0, false);
+    quota_is(view(3, u), 200, false);
+    ck_assert_int_eq(snap(home, names[2], true), 0);
+    sweep(3);
+    quota_is(view(2, u), 200, false);
+    quota_is(view(1, u), 200, true);
+    for (uint32_t k = 4; k > 0; k--) {
+        ck_assert_int_eq(snap(home, names[k - 1], true), k == 3 ? -TC_E_NOENT : 0);
+        sweep(k);
+    }
+    ck_assert_uint_eq(rows_of('h') + rows_of('j'), 0);
+    world_end();
+}
+END_TEST
+
 /*
  * The pre-images of a diff belong to a snapshot in between, which is swept after page @_i. Each page comes from a new process, as after a
  * change of leader.
@@ -691,6 +746,7 @@ int main(void)
     tcase_add_test(c, test_refused);
     tcase_add_test(c, test_list);
     tcase_add_test(c, test_ancestors);
+    tcase_add_test(c, test_settings);
     tcase_add_loop_test(c, test_diff_while_swept, 0, 2);
     tcase_add_loop_test(c, test_random, 0, 12);
     suite_add_tcase(s, c);

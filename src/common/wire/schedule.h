@@ -2,7 +2,7 @@
 /* Messages that list snapshots and drive their schedules (PROTOCOL 13.17 and 13.18). */
 #pragma once
 
-#include "common/wire/schema.h"
+#include "common/wire/diff.h"
 
 enum { MSG_SNAPSHOT_LIST = 25, MSG_SNAPSHOT_SURVEY = 56, CMD_SCHEDULE = 238 }; /* of enum msg_type */
 
@@ -27,12 +27,15 @@ WIRE_DECLARE(snapshot_list_req, SNAPSHOT_LIST_REQ)
     F(u32, faults, 10, false)     /* of its mirror: enum mirror_fault */
 WIRE_DECLARE(snapshot_item, SNAPSHOT_ITEM)
 #define SNAPSHOT_LIST_MAX 48u
+#define SNAPSHOT_LIST_SETTINGS UINT32_MAX /* as `after`: return only the settings of @dir, which may then be a view (13.20) */
 #define SNAPSHOT_LIST_RES(F, S, L)                                                             \
     L(snapshot_item, items, 1, false)                                                          \
     F(boolean, eof, 2, false)                                                                  \
     S(schedule, schedule, 3, false) /* of the directory itself */                              \
     F(u64, next, 4, false)          /* when one is due */                                      \
-    F(u64, dir, 5, false)
+    F(u64, dir, 5, false)                                                                      \
+    S(dir_settings, settings, 10, false)                                                       \
+    F(boolean, approximate, 11, false) /* the snapshot is older than LEVEL_SAFEGUARDS, and these are the last known settings */
 WIRE_DECLARE(snapshot_list_res, SNAPSHOT_LIST_RES)
 
 /* The snapshots of @dir and of all directories below it, oldest first, and the policy. It needs no session. */

@@ -999,7 +999,8 @@ enum trash_op {
     F(u64, since, 14, false)   /* RESTORE of a directory: entries deleted before this time stay in the trash */ \
     S(deleter, deleter, 20, false) \
     F(boolean, replace, 25, false) /* RESTORE: in place of the file that has the name (16.9); LEVEL_RETENTION */ \
-    F(u64, version, 26, false)     /* with replace: this file of a snapshot, instead of an entry of the trash */
+    F(u64, version, 26, false)     /* with replace: this file of a snapshot, instead of an entry of the trash */ \
+    F(u64, version_dir, 35, false) /* the view of its directory, if that is not a view of @to; LEVEL_SAFEGUARDS */
 WIRE_DECLARE(trash_req, TRASH_REQ)
 #define TRASH_RES(F, S, L)                                                                     \
     F(u64, ino, 1, false)    /* what came back */                                              \

@@ -43,9 +43,13 @@ static const struct inode *snapshot_version(struct fsm *f, const struct trash_re
     const struct snapshot *s = ino_is_view(req->version) ? view_snapshot(f, req->version) : NULL;
     const struct inode *in;
     struct dslot slot;
+    uint64_t dir;
 
-    if (!s || !fsm_clones_on(f) || ino_share(req->to) || dslot_find(f, view_ino(s->slot, req->to), req->name, &slot) < 0 ||
-        !slot.found || ino_count(slot.ino) != ino_count(req->version))
+    if (!s || !fsm_clones_on(f) || ino_share(req->to))
+        return NULL;
+    dir = req->version_dir && fsm_level(f) >= LEVEL_SAFEGUARDS ? req->version_dir : view_ino(s->slot, req->to);
+    if (dir != view_ino(s->slot, dir) || dslot_find(f, dir, req->name, &slot) < 0 || !slot.found || ino_share(slot.ino) ||
+        ino_count(slot.ino) != ino_count(req->version))
         return NULL;
     in = inode_peek(f, req->version, &r->view);
     if (!in || in->has_lease || in->unclean_from || !trash_is_owner(in, req->uid))

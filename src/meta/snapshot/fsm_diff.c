@@ -384,10 +384,8 @@ static bool inherit_schedules(struct fsm *f, const struct inode *in, struct sche
 /* The top reports the retention and the snapshot schedules that it inherits, because its ancestors are not copied. */
 static void emit_settings(struct query *q, uint64_t dir)
 {
-    const struct quota_limits *quota = quota_limits_of(q->f, dir);
-    const struct schedule *schedule = schedule_of(q->f, dir);
     const struct inode *in = peek(q, dir);
-    struct dir_settings s = {.dir = ino_count(dir), .has_schedule = schedule};
+    struct dir_settings s = dir_settings_now(q->f, dir);
     uint64_t from;
 
     if (!in)
@@ -395,16 +393,8 @@ static void emit_settings(struct query *q, uint64_t dir)
     s.own_keys = ino_share(dir) && !ino_share(in->parent);
     s.retention = trash_keep_of(q->f, in, &from);
     s.has_retention = from == dir || dir == q->top;
-    if (schedule)
-        s.schedule = *schedule;
     if (dir == q->top && inherit_schedules(q->f, in, &s.schedule))
         s.has_schedule = true;
-    if (quota) {
-        s.bytes = quota->bytes;
-        s.soft_bytes = quota->soft_bytes;
-        s.files = quota->files;
-        s.soft_files = quota->soft_files;
-    }
     q->res->settings.items[q->res->settings.n++] = s;
     q->bytes += SETTINGS_BYTES;
 }

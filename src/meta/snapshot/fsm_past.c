@@ -335,6 +335,14 @@ void past_row(struct fsm *f, const struct key *row)
     kv_value_free(&old);
 }
 
+void past_value(struct fsm *f, const struct inode *in, const struct key *row, const struct kv_value *old)
+{
+    const struct seers *s = seers_of(f, in);
+
+    if (s->top && !is_kept(f, row, s->top))
+        keep(f, row, s, old);
+}
+
 void past_applied(struct fsm *f)
 {
     struct kept_row *r, *tmp;

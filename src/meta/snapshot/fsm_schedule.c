@@ -127,6 +127,7 @@ void schedule_drop(struct fsm *f, uint64_t dir)
 
     if (!d)
         return;
+    past_settings(f, dir);
     memmove(d, d + 1, (size_t)(f->schedules->list + --f->schedules->n - d) * sizeof(*d));
     row_del(f, key_u64(TAB_SCHEDULE, dir));
 }
@@ -269,6 +270,7 @@ int schedule_set(struct fsm *f, const struct snapshot_req *req, const struct ino
     }
     if (!old && f->schedules->n >= SCHEDULES_MAX)
         return -TC_E_LIMIT;
+    past_settings(f, dir->ino);
     put(f, dir->ino, &s);
     return 0;
 }
@@ -430,6 +432,8 @@ int fsm_snapshot_list(struct fsm *f, const struct snapshot_list_req *req, struct
     struct fate *fates;
     uint32_t i;
 
+    if (req->after == SNAPSHOT_LIST_SETTINGS)
+        return dir_settings_list(f, req->dir, a, ret);
     if (ino_is_view(req->dir))
         return -TC_E_ROFS;
     if (!dir)

@@ -370,6 +370,7 @@ int snapshot_make(struct fsm *f, const struct inode *dir, struct wire_str name, 
     made_save(f);
     snapshot_save(f, &s);
     lineage_record(f, &s, dir);
+    dir_settings_mark(f, &s);
     snapshot_add(p, &s);
     past_dirs(f);
     return 0;

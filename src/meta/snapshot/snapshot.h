@@ -28,6 +28,7 @@ struct snapshot {
 void past_row(struct fsm *f, const struct key *row); /* it will be put or removed */
 bool past_inode(struct fsm *f, struct inode *in);    /* its row will; true: some snapshot may see it */
 void past_leaves(struct fsm *f, struct inode *in);   /* it loses a name, or moves to another directory */
+void past_settings(struct fsm *f, uint64_t dir);     /* its quota, schedule or trash retention will change */
 void past_applied(struct fsm *f);
 void past_trim(struct fsm *f, const struct inode *live, uint64_t bound); /* of old blocks below @bound that nothing holds any more */
 uint64_t past_epoch(struct fsm *f, const struct inode *in); /* no X granted on it from now on has a lower one (PROTOCOL 13) */

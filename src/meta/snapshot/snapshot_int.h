@@ -59,6 +59,8 @@ bool kept_since(struct fsm *f, const struct key *row, uint32_t k); /* Does snaps
 struct key kept_index_start(uint32_t k);                           /* the start of the rows of snapshot @k in table `j` */
 /* Keeps @old, or NULL for a row that is absent, as the value of @row in snapshot @k. */
 void record_put(struct fsm *f, const struct key *row, uint32_t k, const struct seers *s, const struct kv_value *old);
+/* Keeps @old as the value of @row, which belongs to @in, if a snapshot still needs it. */
+void past_value(struct fsm *f, const struct inode *in, const struct key *row, const struct kv_value *old);
 /* A row of `h`. False: damaged. */
 bool kept_decode(struct slice value, struct seers *ret_seers, bool *ret_present, struct slice *ret_old);
 /* The newest snapshot above @above and below @below that is one of @s; NULL: none. */
@@ -76,6 +78,11 @@ uint32_t snapshot_from(const struct past *p, uint32_t k); /* the position in the
 
 /* ---- fsm_lineage.c ---- */
 void lineage_record(struct fsm *f, const struct snapshot *s, const struct inode *dir); /* @s is being taken of @dir */
+
+/* ---- fsm_dir_settings.c ---- */
+struct dir_settings dir_settings_now(struct fsm *f, uint64_t dir); /* only those that @dir has of its own */
+void dir_settings_mark(struct fsm *f, const struct snapshot *s);   /* @s is being taken */
+int dir_settings_list(struct fsm *f, uint64_t dir, struct wire_arena *a, struct snapshot_list_res *ret); /* @dir may be a view */
 
 /* ---- fsm_mirror.c ---- */
 bool snapshot_shows_shares(const struct fsm *f, const struct snapshot *s); /* @s may be NULL */

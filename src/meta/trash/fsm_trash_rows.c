@@ -162,10 +162,20 @@ static void keep_insert(struct fsm *f, uint64_t dir, uint64_t seconds)
     f->trash->keeps[at] = (struct trash_keep){dir, seconds};
 }
 
+bool trash_keep_own(struct fsm *f, uint64_t dir, uint64_t *ret_seconds)
+{
+    const struct trash_keep *keep = trash_keep_find(f, dir);
+
+    if (keep)
+        *ret_seconds = keep->seconds;
+    return keep;
+}
+
 void trash_keep_set(struct fsm *f, uint64_t dir, uint64_t seconds)
 {
     uint64_t le = htole64(seconds);
 
+    past_settings(f, dir);
     keep_insert(f, dir, seconds);
     row_put(f, key_trash(TRASH_KEEPS, dir, 0), &le, sizeof(le));
 }
@@ -176,6 +186,7 @@ void trash_keep_drop(struct fsm *f, uint64_t dir)
 
     if (!trash_keep_find(f, dir))
         return;
+    past_settings(f, dir);
     f->trash->n_keeps--;
     memmove(&f->trash->keeps[at], &f->trash->keeps[at + 1], (f->trash->n_keeps - at) * sizeof(*f->trash->keeps));
     row_del(f, key_trash(TRASH_KEEPS, dir, 0));

@@ -47,6 +47,8 @@ void trash_put(struct fsm *f, const struct fsm_trash *t);
 bool trash_has_keeps(const struct fsm *f); /* Does any directory have its own retention? */
 /* For how long what is removed from @dir is kept, in seconds; whose word that is (0: nobody's). */
 uint64_t trash_keep_of(struct fsm *f, const struct inode *dir, uint64_t *ret_from);
+bool trash_keep_own(struct fsm *f, uint64_t dir, uint64_t *ret_seconds); /* False: @dir inherits its retention. */
+bool trash_quota_get(struct fsm *f, uint64_t dir, struct quota_req *ret); /* the quota that the deleted directory @dir had */
 uint64_t trash_keep_next(const struct fsm *f, uint64_t after); /* the next directory with its own retention, or UINT64_MAX */
 
 /* ---- fsm_trash_access.c ---- */

@@ -63,7 +63,6 @@ struct kv_iter *trash_oldest(struct fsm *f, struct row_bounds *bounds, uint64_t 
 /* Iterates over the entries of @dir, starting at the newest; continue with kv_iter_prev(). */
 struct kv_iter *trash_newest(struct fsm *f, struct row_bounds *bounds, uint64_t dir);
 void trash_quota_save(struct fsm *f, uint64_t dir); /* if the directory, which is being deleted, has a quota */
-bool trash_quota_get(struct fsm *f, uint64_t dir, struct quota_req *ret);
 
 /* ---- fsm_trash_access.c ---- */
 enum trash_access {
