@@ -46,6 +46,8 @@ cli_sources = files(
   'files/cmd_usage.c',
   'files/cmd_versions.c',
   'files/rollback.c',
+  'files/rollback_files.c',
+  'files/rollback_settings.c',
   'files/trash_find.c',
   'files/trash_merge.c',
   'files/trash_restore.c',

@@ -33,6 +33,17 @@ def restore(d, name, *options, **kw):
     return json.loads(tercet('snapshot', 'restore', '--json', d, name, *options, **kw).stdout)
 
 
+def as_predicted(d, name, **kw):
+    """Rolls back, and checks that a dry run has foreseen the result."""
+    plan, done = restore(d, name, '--dry-run', **kw), restore(d, name, **kw)
+    assert {x['path'] for x in plan['missing']} == {x['path'] for x in done['missing']}, (plan, done)
+    return done
+
+
+def refused(d, name, **kw):
+    return {x['path'] for x in as_predicted(d, name, status=1, **kw)['missing']}
+
+
 def snapshot(d, name='s'):
     os.mkdir('%s/.snapshots/%s' % (d, name))
     return describe(d)
@@ -134,7 +145,7 @@ def shuffled(c, d):
         change(40)
         then = snapshot(d, str(n))
         change(60)
-        restore(d, str(n))
+        as_predicted(d, str(n))
         assert_equal(d, then)
 
 
@@ -151,8 +162,74 @@ def full_quota(c, d):
     undo = restore(d, 's')['undo_snapshot']
     assert_equal(d, then)
     c.tercet('quota', 'set', d, '--bytes=2M')
-    assert {x['path'] for x in restore(d, undo, status=1)['missing'] if 'quota' in x['reason']} == {d + '/b', d + '/c'}
+    assert refused(d, undo) == {d} and 'was not rolled back' in tercet('snapshot', 'restore', d, undo, status=1).stdout
+    assert_equal(d, then)
     assert '.tercet-restore' not in c.tercet('trash', 'list', d).stdout
+
+
+def no_headroom(c, d):
+    """Files that were renamed, swapped or rewritten come back under a full quota, also into a directory that was created again."""
+    os.mkdir(d + '/sub')
+    for name in ('renamed', 'one', 'two', 'sub/f'):
+        write(d + '/' + name, os.urandom(MIB // 4))
+    then, inodes = snapshot(d), [os.stat(d + name).st_ino for name in ('/renamed', '/one', '/two')]
+    sh('mkdir new; mv renamed new/z; mv one x; mv two one; mv x two; rm -r sub; mkdir sub', cwd=d)
+    write(d + '/sub/f', os.urandom(MIB // 4))
+    c.tercet('quota', 'set', d, '--bytes=1M')
+    now = describe(d)
+    done = as_predicted(d, 's')
+    assert inodes == [os.stat(d + name).st_ino for name in ('/renamed', '/one', '/two')]
+    assert_equal(d, then)
+    as_predicted(d, done['undo_snapshot'])
+    assert_equal(d, now)
+
+    # An open file continues to count after it has been replaced, which no plan can foresee.
+    with open(d + '/sub/f', 'rb'):
+        assert [x['path'] for x in restore(d, 's', status=1)['missing']] == [d + '/sub/f']
+    assert describe(d)['/sub/f'] == now['/sub/f']
+
+
+def link_into_quota(c, d):
+    sh('mkdir a z; echo old >z/f; echo old >z/g', cwd=d)
+    c.tercet('quota', 'set', d + '/z', '--bytes=1M')
+    sh('ln z/f z/g a/', cwd=d)
+    then = snapshot(d)
+    sh('echo new >z/f; rm z/g', cwd=d)
+    as_predicted(d, 's')
+    assert_equal(d, then)
+    assert not restore(d, 's', '--dry-run')['changes']
+
+
+def settings_of(c, d):
+    found = {q['directory'].split('/', 2)[2]: (q['hard_bytes'], q['soft_bytes'], q['hard_files'])
+             for q in json.loads(c.tercet('quota', 'list', '--json').stdout) if q['directory'].startswith('/%s/' % os.path.basename(d))}
+    return {name: (found.get(name), c.tercet('trash', 'keep', d + '/' + name).stdout,
+                   c.tercet('snapshot', 'schedule', d + '/' + name).stdout.splitlines()[0]) for name in os.listdir(d)}
+
+
+def settings(c, d):
+    sh('mkdir deleted recreated changed plain; head -c 2M /dev/urandom >deleted/over-its-quota', cwd=d)
+    for name in ('deleted', 'recreated', 'changed'):
+        c.tercet('quota', 'set', d + '/' + name, '--bytes=1M', '--soft=512K', '--files=9')
+        c.tercet('trash', 'keep', d + '/' + name, '30d')
+        c.tercet('snapshot', 'schedule', d + '/' + name, 'monthly=3')
+    then, wanted = snapshot(d), settings_of(c, d)
+    assert wanted['deleted'][0] == (MIB, MIB // 2, 9) and '30 days' in wanted['deleted'][1] and '3' in wanted['deleted'][2], wanted
+    sh('rm -r deleted recreated; mkdir recreated added; head -c 2M /dev/urandom >recreated/large', cwd=d)
+    c.tercet('trash', 'empty', d)
+    for name in ('changed', 'plain', 'added', '.'):
+        c.tercet('quota', 'set', d + '/' + name, '--bytes=1G')
+        c.tercet('trash', 'keep', d + '/' + name, '2d')
+        c.tercet('snapshot', 'schedule', d + '/' + name, 'monthly=5')
+    c.tercet('trash', 'keep', d, 'inherit')
+    now, present = describe(d), settings_of(c, d)
+    done = as_predicted(d, 's')
+    assert_equal(d, then)
+    assert settings_of(c, d) == wanted and '/settings' in quotas(c)
+    assert 'itself keeps its present quota' in tercet('snapshot', 'restore', d, 's', '--dry-run').stderr
+    tercet(*done['undo_command'].split()[1:])
+    assert_equal(d, now)
+    assert settings_of(c, d) == present
 
 
 def incomplete(c, d):
@@ -195,6 +272,31 @@ def ordinary_user(c, d):
     write(d + '/roots', 'new')
     assert [x['path'] for x in restore(d, 't', user=USER, status=1)['missing']] == [d + '/roots']
     assert sorted(os.listdir(d)) == ['locked', 'roots'] and read(d + '/roots') == 'new'
+
+
+def colleagues(c, d):
+    """A user deletes nothing that only root could create again, and so can always undo a rollback."""
+    if not have_root('other users'):
+        return
+    sh('mkdir limited; echo mine >mine; chown -R %d:%d .; head -c 2M /dev/urandom >theirs; chown %d theirs' % (USER, USER, USER + 1), cwd=d)
+    c.tercet('trash', 'keep', d + '/limited', '30d')
+    then = snapshot(d)
+    sh('mv theirs renamed; echo changed >mine; rmdir limited', cwd=d)
+    now = describe(d)
+    assert 'nothing would be changed' in tercet('snapshot', 'restore', '--dry-run', d, 's', user=USER + 1, status=1).stderr
+    done = as_predicted(d, 's', user=USER)
+    assert_equal(d, then)
+    assert '30 days' in c.tercet('trash', 'keep', d + '/limited').stdout
+    tercet(*done['undo_command'].split()[1:], user=USER)
+    assert_equal(d, now)
+
+    sh('mkdir limited; chown %d:%d limited' % (USER, USER), cwd=d)
+    c.tercet('quota', 'set', d + '/limited', '--bytes=1M')
+    snapshot(d, 't')
+    sh('rmdir limited; mkdir added; echo new >new; chown %d:%d added; chown %d new' % (USER, USER, USER + 1), cwd=d)
+    c.tercet('quota', 'set', d + '/added', '--bytes=1M')
+    assert refused(d, 't', user=USER) == {d + '/limited', d + '/added', d + '/new'}
+    assert read(d + '/new') == 'new\n' and '/colleagues/added' in quotas(c)
 
 
 def deep(c, d):
@@ -242,7 +344,8 @@ def main():
     with Cluster(metas=1) as c:
         os.chmod(c.dir, 0o755)
         m = c.start().mount('m', options='allow_other')
-        for case in (every_kind, shuffled, full_quota, incomplete, ordinary_user, deep, interrupted):
+        for case in (every_kind, shuffled, full_quota, no_headroom, link_into_quota, settings, incomplete, ordinary_user, colleagues, deep,
+                     interrupted):
             if sys.argv[1:] and case.__name__ not in sys.argv[1:]:
                 continue
             d = m.path + '/' + case.__name__.replace('_', '-')

@@ -59,3 +59,9 @@ RESTORE_ACROSS_QUOTAS = Allowance(
     what='Restoring a hard link may fail with EXDEV if the file has a live name below a quota that is not above the restored name, and '
          'the restored name is below a quota that is not above the live one.',
     reason='A file is counted in one directory, and every quota above one of its names has to include it (PROTOCOL 15.4).')
+
+QUOTA_IN_ROLLBACK = Allowance(
+    what='A rollback that its dry run has accepted may stop short at a quota, if old and new content do not fit together and the old '
+         'is open, has several names, is shared by many clones, or has to be moved into the quota.',
+    reason='A rollback never deletes a file before its replacement is in place, and a quota counts a file until its last name and its '
+           'last descriptor are gone (PROTOCOL 15.9). The dry run cannot know what other clients will have open.')

@@ -38,7 +38,8 @@ def generate(run, seed, count, only=(), without=()):
         if run.model.paths(FILE) and not run.counts['(ENOSPC)']:
             kinds.pop('free_disk', None)
         name = draw.random.choices(list(kinds), list(kinds.values()))[0]
-        yield {'do': name} | {argument: draw.argument(how) for argument, how in KINDS[name].draws.items()}
+        draws = sorted(KINDS[name].draws.items(), key=lambda item: item[1] == 'owner')      # It depends on the path.
+        yield {'do': name} | {argument: draw.argument(how) for argument, how in draws}
     yield from ({'do': 'free_disk'}, {'do': 'revive'}, {'do': 'check_all', 'mount': 'A'}, {'do': 'remount', 'mount': 'B'},
                 {'do': 'check_all', 'mount': 'B'}, {'do': 'check_usage', 'mount': 'B'}, {'do': 'check_quota_list'},
                 {'do': 'check_trash', 'mount': 'B'}, {'do': 'restore_everything', 'mount': 'A'})
@@ -67,6 +68,11 @@ class Draw:
 
     def user(self):
         return self.random.choice(list(USERS)) if self.random.random() < 0.25 * self.emphasis['users'] else 'root'
+
+    def owner(self):
+        """Often the owner of the directory that was chosen last, because other users can do little with its snapshots."""
+        owners = [name for name, user in USERS.items() if self.subject and user.uid == self.subject.uid]
+        return owners[0] if owners and self.random.random() < 0.6 else self.user()
 
     def seed(self):
         return self.random.randrange(10 ** 6)

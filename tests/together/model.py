@@ -45,6 +45,7 @@ class Node:
     unsynced: bytes | None = None   # the content that a write would have produced, had its fsync not failed
     origin: 'Node | None' = None    # the node that this one is a copy of
     origin_inode: int | None = None     # and its inode number at that time
+    origin_quota: Quota | None = None   # and its quota
     sharing: int = 0                # an upper bound on the copies that its data has been shared through
 
     def write(self, offset, new):
@@ -59,7 +60,7 @@ class Node:
         if self not in copies:
             copies[self] = Node(self.kind, self.mode, self.uid, self.gid, self.data, dict(self.xattrs),
                                 {name: child.copy(copies) for name, child in self.children.items()},
-                                mtime=self.mtime, origin=self, origin_inode=self.inode, sharing=self.sharing + 1)
+                                mtime=self.mtime, origin=self, origin_inode=self.inode, origin_quota=self.quota, sharing=self.sharing + 1)
         return copies[self]
 
     def walk(self, path=''):

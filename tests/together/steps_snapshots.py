@@ -1,10 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 """Steps for snapshots, clones and previous versions."""
-import json
 import os
 
 from compare import same_tree
-from model import DIRECTORY, FILE, MOST_NODES, SNAPSHOTS, Deleted, Node, join, usage_of
+from model import DIRECTORY, FILE, MOST_NODES, SNAPSHOTS, join, usage_of
 from run import Refused, expect, require, step
 
 MOST_SNAPSHOTS = 4
@@ -23,7 +22,7 @@ def may_manage(run, user, directory):
     return run.model.may_reach(user, join(directory, 'any')) and run.model.find(directory).owned_by(user)
 
 
-@step('snapshots', 3, path='new_snapshot')
+@step('snapshots', 4, path='new_snapshot', user='owner')
 def snapshot(run, mount, user, path):
     directory, name, _ = split(path)
     node = run.existing(directory, DIRECTORY)
@@ -60,7 +59,7 @@ def clone(run, mount, source, path):
         node.sharing += 1
 
 
-@step('snapshots', 1.5, source='file_in_snapshot')
+@step('snapshots', 4, source='file_in_snapshot')
 def restore_version(run, mount, source):
     directory, name, inside = split(source)
     version, path = run.existing(source, FILE), join(directory, inside)
@@ -77,46 +76,3 @@ def restore_version(run, mount, source):
     if current:
         run.delete(path)
     same_tree(run.at(mount, path), run.model.attach(path, version.copy()), run.model.root.links())
-
-
-def adopt_rollback(run, top, directory, snapshot):
-    """Give @directory the content of @snapshot. The inode numbers below @top show which files and directories were reused."""
-    before = [(node, dict(node.children)) for node in directory.links() if node.kind == DIRECTORY]
-    reused = {node.inode: node for node in directory.links()}
-
-    def adopt(path, wanted):
-        inode = os.lstat(path).st_ino
-        node = reused.setdefault(inode, Node(wanted.kind, 0, data=wanted.data, inode=inode, sharing=wanted.sharing + 1))
-        expect((node.kind, node.data) == (wanted.kind, wanted.data), 'a snapshot restore left or overwrote a changed file', path)
-        node.mode, node.uid, node.gid, node.xattrs, node.mtime = wanted.mode, wanted.uid, wanted.gid, dict(wanted.xattrs), wanted.mtime
-        node.children = {name: adopt(join(path, name), child) for name, child in wanted.children.items()}
-        return node
-
-    expect(adopt(top, snapshot) is directory, 'a snapshot restore replaced its directory', top)
-    live = run.model.root.links()
-    for parent, children in reversed(before):
-        if parent not in live:
-            parent.children = {}
-        for name, node in children.items():
-            if parent.children.get(name) is not node and not (node.kind == DIRECTORY and node in live):
-                required = node.kind == FILE and bool(node.data) and node not in live
-                parent.trash.append(Deleted(name, node, required, len(run.steps)))
-                if node not in live and run.is_open(node):
-                    run.model.deleted_open[node] = None
-
-
-@step('snapshots', 1, path='snapshot')
-def restore_snapshot(run, mount, path):
-    """Roll a directory back. The snapshot that undoes this joins the others, so a later step may roll back to it."""
-    model, (directory, name, _) = run.model, split(path)
-    snapshot, node = run.existing(path), run.existing(directory)
-    inside, kept = [below for below in node.links() if below is not node], {below.origin for below in snapshot.links()}
-    require(len(model.snapshots()) <= MOST_SNAPSHOTS and not model.quotas(join(directory, 'any')))
-    require(not any(below.quota or below.snapshots and below not in kept for below in inside))
-    same_tree(run.at(mount, directory), node, model.root.links())
-    present = node.copy()
-    report = json.loads(run.tercet('snapshot', 'restore', '--json', run.at(mount, directory), name))
-    node.snapshots[report['undo_snapshot']] = present
-    adopt_rollback(run, run.at(mount, directory), node, snapshot)
-    same_tree(run.at(mount, directory), node, model.root.links())
-    same_tree(run.at(mount, join(directory, SNAPSHOTS, report['undo_snapshot'])), present)

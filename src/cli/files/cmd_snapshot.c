@@ -300,7 +300,7 @@ static int run(struct cli *cli, const char *verb, const char *dir, const struct 
         if (strchr(cli->args[2], '/') || !cli->args[2][0])
             return cli_usage_error(cli, "a snapshot name must not be empty or contain '/'");
         if (strcmp(verb, "restore") == 0)
-            return snapshot_restore(cli, dir, cli->args[2], o->dry_run, json);
+            return snapshot_restore(cli, dir, cli->args[2], o);
         return strcmp(verb, "create") == 0 ? create(cli, dir, cli->args[2], json) : remove_one(cli, dir, cli->args[2], json);
     }
     if (strcmp(verb, "diff") == 0)

@@ -11,7 +11,7 @@ struct snapshot_options {
 
 /* Explains why the snapshot @name of @dir could not be created or deleted. @err is an errno. */
 int snapshot_failed(struct cli *cli, const char *dir, const char *name, int err);
-int snapshot_restore(struct cli *cli, const char *dir, const char *name, bool dry_run, bool json);
+int snapshot_restore(struct cli *cli, const char *dir, const char *name, const struct snapshot_options *o);
 int snapshot_diff(struct cli *cli, const char *dir, const struct snapshot_options *o);
 /* @dir is NULL for the whole cluster. */
 int snapshot_list_all(struct cli *cli, const struct snapshot_options *o, const char *dir);

@@ -99,6 +99,17 @@ static int save_present(struct restore *c)
     return fflush(stdout) == 0 ? 0 : cli_failed(c->cli, "cannot write the output, so nothing was changed: %s", strerror(errno));
 }
 
+/* For a dry run. The snapshot policy may refuse too, but reading it takes a key. */
+static int may_save_present(const struct restore *c)
+{
+    struct stat st;
+
+    if (geteuid() == 0 || (fstat(c->r.live, &st) == 0 && st.st_uid == geteuid()))
+        return 0;
+    return cli_failed(c->cli, "%s: nothing would be changed, because only its owner and root can save the present state in a snapshot",
+                      c->dir_quoted);
+}
+
 static void planned(struct rollback *r, const char *action, const char *path)
 {
     if (r->changes)
@@ -146,6 +157,10 @@ static void print_text(const struct restore *c)
     (void)fflush(stdout);
     for (size_t i = 0; i < r->n_problems; i++)
         (void)cli_failed(c->cli, "%s: %s", cli_quote(r->problems[i].path), r->problems[i].reason);
+    if (r->refused) {
+        printf("%s %s rolled back to snapshot %s\n", c->dir_quoted, r->dry_run ? "would not be" : "was not", c->name_quoted);
+        return;
+    }
     printf("%s %s %s to snapshot %s: %" PRIu64 " restored, %" PRIu64 " deleted, %" PRIu64 " moved back, %" PRIu64 " unchanged",
            c->dir_quoted, r->dry_run ? "would be" : "was", r->n_problems ? "only partly rolled back" : "rolled back", c->name_quoted,
            r->restored, r->deleted, r->moved, r->unchanged);
@@ -154,21 +169,36 @@ static void print_text(const struct restore *c)
     putchar('\n');
 }
 
-int snapshot_restore(struct cli *cli, const char *dir, const char *name, bool dry_run, bool json)
+static void print_notes(const struct restore *c)
 {
+    (void)fflush(stdout);
+    if (c->r.top_settings_differ && !c->json)
+        cli_note(c->cli, "%s itself keeps its present quota, snapshot schedule and trash retention, which differ from the snapshot's",
+                 c->dir_quoted);
+    if (c->r.settings_unrecorded)
+        cli_note(c->cli, "this snapshot was taken before the cluster recorded directory settings; check the quotas, snapshot schedules "
+                         "and trash retentions of the directories that had been deleted");
+}
+
+int snapshot_restore(struct cli *cli, const char *dir, const char *name, const struct snapshot_options *o)
+{
+    bool dry_run = o->dry_run, json = o->json;
     struct restore c = {.cli = cli, .name = name, .dir_quoted = quote(dir), .name_quoted = quote(name), .json = json, .snapshots = -1,
-                        .r = {.path = dir, .saved = -1, .live = -1, .dry_run = dry_run, .planned = planned,
-                              .changes = json && dry_run ? json_array() : NULL}};
+                        .r = {.cli = cli, .servers = o->servers, .path = dir, .saved = -1, .live = -1, .dry_run = dry_run,
+                              .planned = planned, .changes = json && dry_run ? json_array() : NULL}};
     int status = open_all(&c);
 
     if (status == 0 && !dry_run)
         status = save_present(&c);
+    else if (status == 0)
+        status = may_save_present(&c);
     if (status == 0) {
         if (!dry_run)
             (void)ioctl(c.r.live, TERCET_IOC_CLONES); /* A cluster that cannot clone copies the data. */
         rollback_run(&c.r);
         finish(&c);
         (json ? print_json : print_text)(&c);
+        print_notes(&c);
         status = c.r.n_problems ? CLI_FAILED : 0;
     }
     for (const int *fd = (const int[]){c.r.live, c.snapshots, c.r.saved, -1}; *fd >= 0; fd++)

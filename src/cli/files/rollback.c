@@ -1,13 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A pass visits every name of both trees. It deletes what the snapshot lacks, and replaces each file that differs by renaming a clone
- * over it. No file is ever modified, so other hard links to it keep their content. Directories stay, because they carry quotas,
- * schedules and snapshots: one that was renamed since the snapshot is moved back. A directory gets its attributes when the walk leaves it.
+ * A pass visits every name of both trees. It deletes what the snapshot lacks, and restores each file that differs (rollback_files.c).
+ * Directories stay, because they carry snapshots: one that was renamed since the snapshot is moved back. A directory gets its attributes
+ * and its settings (rollback_settings.c) when the walk leaves it.
  *
- * Some work has to wait for later parts of the same pass: a directory cannot be deleted while it contains one that will be moved back,
- * and a file may fit the quota only after others are gone. Another pass follows in that case. Only the last one's problems count.
+ * The first passes only plan. They find the files that were renamed, and whether the result fits the quotas; if not, nothing is changed.
+ * A dry run is one more such pass, and takes the same decisions as a real one.
+ *
+ * Some work has to wait for later parts of the same pass: a directory cannot be deleted while it contains something that will be moved
+ * back, and a file may fit the quota only after others are gone. Another pass follows in that case. Only the last one's problems count.
  */
-#include "cli/files/rollback.h"
+#include "cli/files/rollback_int.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -16,36 +19,10 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "cli/files/tree_walk.h"
-#include "cli/files/version_copy.h"
-#include "cli/mount/mount_ask.h"
 #include "cli/progress.h"
 #include "common/wire/schedule.h"
 
-#define PASSES_MAX 5
-#define COMPARED_MAX (1 << 20) /* Larger files are cloned, which costs less than reading them. */
-
-enum {
-    HOLDS_WANTED = 1, /* Something below is waiting to be moved back. */
-    HOLDS_PROBLEM = 2,
-};
-
-/* A live file that is known to equal a file of the snapshot. */
-struct match {
-    uint64_t saved, live;
-    const struct place *dir; /* One of its names, if the snapshot has several. */
-    char *name;
-    bool is_new;
-    UT_hash_handle by_saved, by_live;
-};
-
-struct run {
-    struct rollback *r;
-    struct tree_walk walk;
-    struct match *by_saved, *by_live;
-    bool unfinished; /* Another pass may achieve more. */
-    uint64_t steps;  /* The number of changes in this pass. */
-};
+#define PASSES_MAX 8
 
 /* ---- reports ---- */
 
@@ -67,8 +44,7 @@ void rollback_problems_clear(struct rollback *r)
     r->n_problems = 0;
 }
 
-/* @err is -errno, or 0 if @what says it all. */
-static void problem(struct run *x, const char *name, const char *what, int err)
+void run_problem(struct run *x, const char *name, const char *what, int err)
 {
     if (x->walk.depth)
         walk_here(&x->walk)->marks |= HOLDS_PROBLEM;
@@ -79,185 +55,63 @@ static void problem(struct run *x, const char *name, const char *what, int err)
 static void open_failed(struct run *x, const char *name, int err)
 {
     if (err == -EXDEV)
-        problem(x, name, "is a mount point and was left as it is", 0);
+        run_problem(x, name, "is a mount point and was left as it is", 0);
     else
-        problem(x, name, "cannot open the directory", err);
+        run_problem(x, name, "cannot open the directory", err);
 }
 
-static void changed(struct run *x, const char *name, uint64_t *counter)
+void run_changed(struct run *x, const char *name, uint64_t *counter)
 {
     struct rollback *r = x->r;
     char *path;
 
     ++*counter;
     x->steps++;
-    if (!r->dry_run)
+    walk_here(&x->walk)->marks |= name ? ENTRIES_CHANGED : 0;
+    if (x->kind != PASS_DRY_RUN)
         return;
     path = walk_path(&x->walk, name);
     r->planned(r, counter == &r->deleted ? "delete" : counter == &r->moved ? "move" : "restore", path);
     free(path);
 }
 
-static int here(const struct run *x, enum side s)
+/* ---- what the caller may do ---- */
+
+bool caller_owns(const struct stat *st)
 {
-    return walk_here(&x->walk)->fd[s];
+    return geteuid() == 0 || geteuid() == st->st_uid;
 }
 
-/* ---- files ---- */
-
-static struct match *match_find(const struct run *x, uint64_t saved)
+bool caller_in_group(gid_t gid)
 {
-    struct match *m;
-
-    HASH_FIND(by_saved, x->by_saved, &saved, sizeof(saved), m);
-    return m;
+    return geteuid() == 0 || getegid() == gid || group_member(gid);
 }
 
-static void match_add(struct run *x, const char *name, const struct stat *was, uint64_t live, bool is_new)
+/* The owner counts as having access, because the walk unlocks the directories that it enters. */
+static bool may_write(int dir)
 {
-    struct match *m = match_find(x, was->st_ino);
-
-    if (m)
-        return;
-    m = tc_calloc(1, sizeof(*m));
-    *m = (struct match){.saved = was->st_ino, .live = live, .is_new = is_new, .dir = walk_here(&x->walk)->place};
-    m->name = was->st_nlink > 1 ? tc_strdup(name) : NULL;
-    HASH_ADD(by_saved, x->by_saved, saved, sizeof(m->saved), m);
-    HASH_ADD(by_live, x->by_live, live, sizeof(m->live), m);
-}
-
-/* Reads a small file or a symbolic link. Returns true if it has exactly the size in @st. */
-static bool read_whole(int fd, const struct stat *st, char *out)
-{
-    char path[FD_PATH_MAX];
-    int in = S_ISREG(st->st_mode) ? open(fd_path(fd, path), O_RDONLY | O_NONBLOCK | O_CLOEXEC) : -1;
-    ssize_t n = in >= 0 ? read(in, out, (size_t)st->st_size + 1) : readlinkat(fd, "", out, (size_t)st->st_size + 1);
-
-    if (in >= 0)
-        (void)close(in);
-    return n == st->st_size;
-}
-
-static bool same_content(int from, const struct stat *was, int to, const struct stat *is)
-{
-    size_t n = (size_t)was->st_size;
-    char *both;
-    bool same;
-
-    if (n == 0 || was->st_size > COMPARED_MAX || was->st_blocks != is->st_blocks)
-        return n == 0;
-    both = tc_malloc(2 * n + 1);
-    same = read_whole(from, was, both) && read_whole(to, is, both + n) && memcmp(both, both + n, n) == 0;
-    free(both);
-    return same;
-}
-
-/*
- * Every change of a file raises its ctime, which no program can set, so the same inode with the same ctime is unchanged. Any other file
- * has to be compared. Its number of links counts too: it must not stand for two files of the snapshot.
- */
-static bool is_unchanged(const struct run *x, const char *name, const struct stat *was, const struct stat *is)
-{
-    const struct match *taken;
-    uint64_t live = is->st_ino;
-    struct stat opened;
-    int from, to;
-    bool same;
-
-    HASH_FIND(by_live, x->by_live, &live, sizeof(live), taken);
-    if (taken || was->st_dev != is->st_dev || was->st_mode != is->st_mode || was->st_size != is->st_size || was->st_rdev != is->st_rdev ||
-        !same_time(&was->st_mtim, &is->st_mtim) || is->st_nlink > was->st_nlink)
-        return false;
-    if (ino_count(was->st_ino) == live && same_time(&was->st_ctim, &is->st_ctim))
-        return true;
-    from = openat(here(x, SAVED), name, O_PATH | O_NOFOLLOW | O_CLOEXEC);
-    to = openat(here(x, LIVE), name, O_PATH | O_NOFOLLOW | O_CLOEXEC);
-    same = from >= 0 && to >= 0 && fstat(to, &opened) == 0 && opened.st_ino == live && opened.st_dev == is->st_dev &&
-           version_attrs_equal(from, was, to, is) && same_content(from, was, to, is);
-    if (from >= 0)
-        (void)close(from);
-    if (to >= 0)
-        (void)close(to);
-    return same;
-}
-
-static int link_match(const struct run *x, const struct match *m, const char *temp)
-{
-    char path[FD_PATH_MAX];
     struct stat st;
-    int dir = walk_open_place(&x->walk, m->dir, &st), fd, r;
 
-    if (dir < 0)
-        return dir;
-    fd = openat(dir, m->name, O_PATH | O_NOFOLLOW | O_CLOEXEC);
-    if (fd < 0 || fstat(fd, &st) < 0 || st.st_ino != m->live)
-        r = -ESTALE;
-    else
-        r = linkat(AT_FDCWD, fd_path(fd, path), here(x, LIVE), temp, AT_SYMLINK_FOLLOW) < 0 ? -errno : 0;
-    if (fd >= 0)
-        (void)close(fd);
-    (void)close(dir);
-    return r;
+    return geteuid() == 0 || (fstat(dir, &st) == 0 && caller_owns(&st)) || faccessat(dir, ".", W_OK | X_OK, AT_EACCESS) == 0;
 }
 
-static int file_replace(struct run *x, const char *name, const struct stat *was, char step[VERSION_STEP_MAX])
+bool caller_may_change(const struct run *x)
 {
-    const struct match *m = match_find(x, was->st_ino);
-    int dir = here(x, LIVE), from = openat(here(x, SAVED), name, O_PATH | O_NOFOLLOW | O_CLOEXEC), r;
-    struct stat made;
-    char *temp;
-
-    if (from < 0)
-        return -errno;
-    temp = version_temp(dir);
-    (void)snprintf(step, VERSION_STEP_MAX, "hard link");
-    r = m && m->name ? link_match(x, m, temp) : version_copy_fd(from, was, dir, temp, step);
-    if (r == 0 && fstatat(dir, temp, &made, AT_SYMLINK_NOFOLLOW) == 0 && renameat(dir, temp, dir, name) == 0) {
-        match_add(x, name, was, made.st_ino, true);
-    } else if (r == 0) {
-        r = -errno;
-        (void)unlinkat(dir, temp, 0);
-    }
-    free(temp);
-    (void)close(from);
-    return r;
+    return here(x, LIVE) < 0 || may_write(here(x, LIVE));
 }
 
-/* @is describes the live file of that name, or is NULL. */
-static void file_restore(struct run *x, const char *name, const struct stat *was, const struct stat *is)
+bool caller_may_move(const struct run *x, int from, const char *name, const struct stat *st)
 {
-    const struct match *m = match_find(x, was->st_ino);
-    char step[VERSION_STEP_MAX] = "", what[VERSION_STEP_MAX + 32];
-    int r;
+    const struct place *to = walk_here(&x->walk)->place;
+    struct stat dir;
 
-    if (is && (m ? m->live == is->st_ino : is_unchanged(x, name, was, is))) {
-        x->r->unchanged += !m || !m->is_new;
-        if (was->st_nlink > 1)
-            match_add(x, name, was, is->st_ino, false);
-        return;
-    }
-    if (x->r->dry_run && was->st_nlink > 1)
-        match_add(x, name, was, 0, true);
-    r = x->r->dry_run ? 0 : file_replace(x, name, was, step);
-    if (r == -EDQUOT && is && unlinkat(here(x, LIVE), name, 0) == 0) { /* The quota has no room for both versions. */
-        x->steps++;
-        r = file_replace(x, name, was, step);
-    }
-    (void)snprintf(what, sizeof(what), "cannot restore%s%s", *step ? ": " : "", step);
-    if (r < 0)
-        problem(x, name, what, r);
-    else
-        changed(x, name, &x->r->restored);
-}
-
-static bool file_delete(struct run *x, const char *name)
-{
-    if (!x->r->dry_run && unlinkat(here(x, LIVE), name, 0) < 0 && errno != ENOENT) {
-        problem(x, name, "cannot delete", -errno);
+    if (geteuid() == 0)
+        return true;
+    if (fstat(from, &dir) < 0 || !may_write(from) || !caller_may_change(x))
         return false;
-    }
-    changed(x, name, &x->r->deleted);
-    return true;
+    if ((dir.st_mode & S_ISVTX) && !caller_owns(&dir) && !caller_owns(st))
+        return false;
+    return !S_ISDIR(st->st_mode) || (to && to->ino == dir.st_ino) || faccessat(from, name, W_OK, AT_EACCESS) == 0;
 }
 
 /* ---- entering directories ---- */
@@ -267,7 +121,7 @@ static void dir_unlock(const struct run *x, int fd, const struct stat *st)
 {
     char path[FD_PATH_MAX];
 
-    if (!x->r->dry_run && geteuid() != 0 && geteuid() == st->st_uid && (st->st_mode & S_IRWXU) != S_IRWXU)
+    if (is_real(x) && geteuid() != 0 && geteuid() == st->st_uid && (st->st_mode & S_IRWXU) != S_IRWXU)
         (void)chmod(fd_path(fd, path), (st->st_mode & 07777) | S_IRWXU);
 }
 
@@ -281,13 +135,23 @@ static int live_open(struct run *x, const char *name, struct stat *st)
         return -1;
     }
     if (ino_is_view(st->st_ino))
-        problem(x, name, "is the name of this mount's snapshot directory; restore it on a mount with -o snapdir=NAME", 0);
+        run_problem(x, name, "is the name of this mount's snapshot directory; restore it on a mount with -o snapdir=NAME", 0);
     else if (ino_share(st->st_ino))
-        problem(x, name, "has its own keys, so snapshots skip it; it was left as it is", 0);
+        run_problem(x, name, "has its own keys, so snapshots skip it; it was left as it is", 0);
     else
         return fd;
     (void)close(fd);
     return -1;
+}
+
+static void enter(struct run *x, const char *name, int saved, int live, struct place *p, bool is_new)
+{
+    int r = walk_enter(&x->walk, name, saved, live, p);
+
+    if (r < 0)
+        run_problem(x, name, "cannot list the directory", r);
+    else
+        settings_enter(x, is_new);
 }
 
 /* Moves the directory @p back to @name. If that fails, it is no longer wanted: its content is then restored file by file. */
@@ -297,15 +161,17 @@ static bool dir_move_back(struct run *x, struct place *p, const char *name)
     int from = p->parent ? walk_open_place(&x->walk, p->parent, &st) : -1;
 
     p->wanted = from >= 0 && fstatat(from, p->name, &st, AT_SYMLINK_NOFOLLOW) == 0 && st.st_ino == p->ino &&
-                (x->r->dry_run || renameat2(from, p->name, here(x, LIVE), name, RENAME_NOREPLACE) == 0);
+                caller_may_move(x, from, p->name, &st) &&
+                (!is_real(x) || renameat2(from, p->name, here(x, LIVE), name, RENAME_NOREPLACE) == 0);
     if (from >= 0)
         (void)close(from);
     x->unfinished = true;
-    if (p->wanted)
-        changed(x, name, &x->r->moved);
-    else
-        x->steps++;
-    return p->wanted;
+    x->steps++;
+    if (!p->wanted)
+        return false;
+    scope_grows(x, p->parent->quota, true, true);
+    run_changed(x, name, &x->r->moved);
+    return true;
 }
 
 /* @exists: the live directory has a subdirectory @name, which is to be used. */
@@ -314,36 +180,55 @@ static void dir_restore(struct run *x, const char *name, struct place *original,
     struct stat was, is = {0};
     int saved = walk_open(here(x, SAVED), name, &was), live = -1, r = 0;
     bool moves = saved >= 0 && !exists && original && dir_move_back(x, original, name), is_new = !exists && !moves;
+    bool was_known = false; /* A directory that could not be deleted may still have the name. */
     struct place *p = NULL;
 
     if (saved < 0) {
         open_failed(x, name, saved);
         return;
     }
-    if (x->r->dry_run && moves) {
+    if (!is_real(x) && moves) {
         r = live = walk_open_place(&x->walk, original, &is);
         p = original;
-    } else if (!x->r->dry_run && is_new && mkdirat(here(x, LIVE), name, 0700) < 0 && errno != EEXIST) {
+    } else if (is_new && !caller_may_change(x) && x->kind != PASS_PLAN) { /* A plan has to find the files that belong there. */
+        r = -EACCES;
+    } else if (is_real(x) && is_new && mkdirat(here(x, LIVE), name, 0700) < 0 && errno != EEXIST) {
         r = -errno;
-    } else if (!x->r->dry_run || exists) {
+    } else if (is_real(x) || exists) {
         live = live_open(x, name, &is);
+        was_known = live >= 0 && walk_find(&x->walk, is.st_ino);
         p = live < 0 ? NULL : walk_note(&x->walk, is.st_ino, name);
     }
     if (r < 0)
-        problem(x, name, "cannot create the directory", r);
-    if (r < 0 || (live < 0 && (exists || !x->r->dry_run))) {
+        run_problem(x, name, "cannot create the directory", r);
+    if (r < 0 || (live < 0 && (exists || is_real(x)))) {
         (void)close(saved);
         return;
     }
-    if (is_new)
-        changed(x, name, &x->r->restored);
+    if (is_new) {
+        scope_grows(x, NULL, false, true);
+        run_changed(x, name, &x->r->restored);
+    }
     if (p) {
         p->counted = p->counted || is_new;
         dir_unlock(x, live, &is);
     }
-    r = walk_enter(&x->walk, name, saved, live, p);
-    if (r < 0)
-        problem(x, name, "cannot list the directory", r);
+    enter(x, name, saved, live, p, is_new && !was_known);
+}
+
+char *run_spare_name(struct run *x, const char *name)
+{
+    struct stat st;
+
+    for (unsigned n = 1;; n++) {
+        char *other = n == 1 ? tc_asprintf("%.200s.before-restore", name) : tc_asprintf("%.200s.before-restore-%u", name, n);
+        bool taken = fstatat(here(x, SAVED), other, &st, AT_SYMLINK_NOFOLLOW) == 0 ||
+                     fstatat(here(x, LIVE), other, &st, AT_SYMLINK_NOFOLLOW) == 0;
+
+        if (!taken)
+            return other;
+        free(other);
+    }
 }
 
 /* A directory that has to stay until a later pass frees its name, if the snapshot needs that for something else. */
@@ -353,10 +238,10 @@ static void dir_postpone(struct run *x, const char *name, uint64_t ino)
     char *temp;
 
     x->unfinished = true;
-    walk_here(&x->walk)->marks |= HOLDS_WANTED;
-    if (x->r->dry_run || here(x, SAVED) < 0 || fstatat(here(x, SAVED), name, &st, AT_SYMLINK_NOFOLLOW) < 0)
+    walk_here(&x->walk)->marks |= HOLDS_WANTED | ENTRIES_CHANGED;
+    if (!is_real(x) || here(x, SAVED) < 0 || fstatat(here(x, SAVED), name, &st, AT_SYMLINK_NOFOLLOW) < 0)
         return;
-    temp = version_temp(here(x, LIVE));
+    temp = run_spare_name(x, name);
     if (renameat2(here(x, LIVE), name, here(x, LIVE), temp, RENAME_NOREPLACE) == 0) {
         (void)walk_note(&x->walk, ino, temp);
         x->steps++;
@@ -374,7 +259,7 @@ static bool is_wanted(const struct run *x, uint64_t ino)
 static void dir_delete(struct run *x, const char *name)
 {
     struct stat st;
-    int fd = live_open(x, name, &st), r;
+    int fd = live_open(x, name, &st);
 
     if (fd < 0)
         return;
@@ -384,9 +269,7 @@ static void dir_delete(struct run *x, const char *name)
         return;
     }
     dir_unlock(x, fd, &st);
-    r = walk_enter(&x->walk, name, -1, fd, walk_note(&x->walk, st.st_ino, name));
-    if (r < 0)
-        problem(x, name, "cannot list the directory", r);
+    enter(x, name, -1, fd, walk_note(&x->walk, st.st_ino, name), false);
 }
 
 static void visit(struct run *x, const struct walk_entry *e)
@@ -397,9 +280,10 @@ static void visit(struct run *x, const struct walk_entry *e)
 
     if ((e->has[LIVE] && !exists && errno != ENOENT) ||
         (e->has[SAVED] && fstatat(here(x, SAVED), e->name, &was, AT_SYMLINK_NOFOLLOW) < 0)) {
-        problem(x, e->name, "cannot read its attributes", -errno);
+        run_problem(x, e->name, "cannot read its attributes", -errno);
         return;
     }
+    exists = exists && !file_moved_away(x, e->name, &is);
     if (S_ISDIR(was.st_mode) && is_wanted(x, ino_count(was.st_ino)))
         original = walk_find(&x->walk, ino_count(was.st_ino));
     if (exists && S_ISDIR(is.st_mode)) {
@@ -413,25 +297,24 @@ static void visit(struct run *x, const struct walk_entry *e)
         dir_delete(x, e->name);
     } else if (!e->has[SAVED]) {
         if (exists)
-            (void)file_delete(x, e->name);
+            (void)file_delete(x, e->name, &is, false);
     } else if (!S_ISDIR(was.st_mode)) {
         file_restore(x, e->name, &was, exists ? &is : NULL);
-    } else if (!exists || file_delete(x, e->name)) {
+    } else if (!exists || file_delete(x, e->name, &is, true)) {
         dir_restore(x, e->name, original, false);
     }
 }
 
 /* ---- leaving directories ---- */
 
-static bool has_own_snapshots(int dir, const char *name)
+static bool has_own_snapshots(struct run *x, const char *name)
 {
-    struct mount_ask *q = tc_calloc(1, sizeof(*q));
     struct snapshot_list_req req = {.has_ctx = true};
     struct snapshot_list_res res = {0};
-    int fd = openat(dir, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+    int fd = openat(here(x, LIVE), name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
     bool found = false;
 
-    while (fd >= 0 && !found && !res.eof && mount_ask(q, fd, MSG_SNAPSHOT_LIST, &req, &res) == 0) {
+    while (fd >= 0 && !found && !res.eof && mount_ask(&x->ask, fd, MSG_SNAPSHOT_LIST, &req, &res) == 0) {
         for (uint32_t i = 0; i < res.items.n; i++) {
             found = found || res.items.items[i].dir == res.dir;
             req.after = res.items.items[i].k;
@@ -439,51 +322,86 @@ static bool has_own_snapshots(int dir, const char *name)
     }
     if (fd >= 0)
         (void)close(fd);
-    wire_arena_fini(&q->a);
-    free(q);
     return found;
+}
+
+/* Why the emptied directory @name must stay, or NULL. The caller must be able to undo its deletion. */
+static const char *why_dir_stays(struct run *x, const char *name)
+{
+    struct stat st;
+
+    if (fstatat(here(x, LIVE), name, &st, AT_SYMLINK_NOFOLLOW) == 0 && !caller_owns(&st))
+        return "was not deleted, because it belongs to another user and only root can create it again";
+    if (!caller_may_change(x))
+        return "cannot be deleted without write permission for its parent";
+    if (!settings_replaceable(x, name))
+        return "was not deleted, because it has a quota, which only an admin key can set again";
+    return NULL;
 }
 
 /* The walk has just left the directory @name, and deleted what it could there. */
 static void dir_emptied(struct run *x, const char *name, uint64_t ino, unsigned marks)
 {
+    const char *why;
     int r;
 
     if (marks & HOLDS_PROBLEM) {
         walk_here(&x->walk)->marks |= HOLDS_PROBLEM;
+        scope_count(x, 0);
         return;
     }
-    if ((marks & HOLDS_WANTED) && !x->r->dry_run) {
+    if ((marks & HOLDS_WANTED) && is_real(x)) {
         dir_postpone(x, name, ino);
         return;
     }
-    r = x->r->dry_run || unlinkat(here(x, LIVE), name, AT_REMOVEDIR) == 0 || errno == ENOENT ? 0 : -errno;
-    if ((x->r->dry_run || r == -ENOTEMPTY) && has_own_snapshots(here(x, LIVE), name))
-        problem(x, name, "has snapshots of its own, so it can be emptied but not deleted", 0);
-    else if (r < 0)
-        problem(x, name, "cannot delete", r);
-    else
-        changed(x, name, &x->r->deleted);
+    why = why_dir_stays(x, name);
+    r = why || !is_real(x) || unlinkat(here(x, LIVE), name, AT_REMOVEDIR) == 0 || errno == ENOENT ? 0 : -errno;
+    if (!why && (!is_real(x) || r == -ENOTEMPTY) && has_own_snapshots(x, name))
+        why = "has snapshots of its own, so it can be emptied but not deleted";
+    if (why || r < 0) {
+        run_problem(x, name, why ? why : "cannot delete", why ? 0 : r);
+        scope_count(x, 0);
+    } else {
+        run_changed(x, name, &x->r->deleted);
+    }
+}
+
+/* Foresees the result of version_attrs_copy() for a directory. @is is NULL if it has yet to be created, in the directory @parent. */
+static int attributes_refusal(const struct stat *was, const struct stat *is, int parent)
+{
+    struct stat made;
+
+    if (!is && (fstat(parent, &made) < 0 || !(made.st_mode & S_ISGID)))
+        made.st_gid = getegid();
+    if (!caller_owns(was) || (is && !caller_owns(is)))
+        return -EPERM;
+    if (caller_in_group(was->st_gid))
+        return 0;
+    return was->st_gid == (is ? is : &made)->st_gid && (!(was->st_mode & S_ISGID) || (is && is->st_mode == was->st_mode)) ? 0 : -EPERM;
 }
 
 static void dir_attributes(struct run *x)
 {
-    struct place *p = walk_here(&x->walk)->place;
-    int from = here(x, SAVED), to = here(x, LIVE);
+    const struct walk_level *l = walk_here(&x->walk);
+    int from = l->fd[SAVED], to = l->fd[LIVE];
     char step[VERSION_STEP_MAX] = "", what[VERSION_STEP_MAX + 40];
-    struct stat was, is;
-    int r = fstat(from, &was) < 0 || fstat(to, &is) < 0 ? -errno : 0;
+    struct stat was = {0}, is = {0};
+    int r = fstat(from, &was) < 0 || (to >= 0 && fstat(to, &is) < 0) ? -errno : 0;
+    bool mtime_would_change = !is_real(x) && (l->marks & ENTRIES_CHANGED);
 
-    if (r == 0 && version_attrs_equal(from, &was, to, &is))
+    if (r == 0 && to >= 0 && (!mtime_would_change || caller_owns(&is)) && version_attrs_equal(from, &was, to, &is))
         return;
-    if (r == 0 && !x->r->dry_run)
+    if (r == 0 && is_real(x) && caller_owns(&is))
         r = version_attrs_copy(from, &was, to, step);
+    else if (r == 0)
+        r = attributes_refusal(&was, to >= 0 ? &is : NULL, to >= 0 ? -1 : l[-1].fd[LIVE]);
     (void)snprintf(what, sizeof(what), "cannot restore its attributes%s%s", *step ? ": " : "", step);
     if (r < 0)
-        problem(x, NULL, what, r);
-    else if (!p->counted)
-        changed(x, NULL, &x->r->restored);
-    p->counted = true;
+        run_problem(x, NULL, what, r);
+    else if (l->place && !l->place->counted)
+        run_changed(x, NULL, &x->r->restored);
+    if (l->place)
+        l->place->counted = true;
 }
 
 static void leave(struct run *x)
@@ -491,11 +409,13 @@ static void leave(struct run *x)
     struct walk_level left = *walk_here(&x->walk);
     int r;
 
-    if (left.has[SAVED] && left.has[LIVE])
+    if (left.has[SAVED]) {
         dir_attributes(x);
+        settings_leave(x);
+    }
     r = walk_leave(&x->walk);
     if (r < 0)
-        problem(x, x->r->path, "the restore stopped because a directory was moved or locked meanwhile", r);
+        run_problem(x, x->r->path, "the restore stopped because a directory was moved or locked meanwhile", r);
     else if (!left.has[SAVED])
         dir_emptied(x, left.name, left.place->ino, left.marks);
 }
@@ -542,49 +462,77 @@ static void survey(struct run *x, enum side s)
     }
 }
 
-static void pass(struct run *x)
+static void pass(struct run *x, enum pass_kind kind)
 {
+    struct rollback *r = x->r;
     struct walk_entry e;
-    int r;
+    int err;
 
-    rollback_problems_clear(x->r);
-    x->r->unchanged = x->steps = 0;
+    if (!is_real(x)) { /* What a plan has counted has not happened. */
+        r->restored = r->deleted = r->moved = 0;
+        files_forget_plan(x);
+        for (struct place *p = x->walk.places; p; p = p->hh.next)
+            p->counted = false;
+    }
+    rollback_problems_clear(r);
+    x->kind = kind;
+    r->unchanged = x->steps = 0;
     x->unfinished = false;
-    r = top_enter(x, true, true);
-    if (r < 0)
-        problem(x, x->r->path, "cannot list the directory", r);
+    err = top_enter(x, true, true);
+    if (err < 0)
+        run_problem(x, r->path, "cannot list the directory", err);
+    else
+        settings_enter(x, false);
     while (x->walk.depth) {
-        if (!x->r->dry_run)
-            progress_show("%" PRIu64 " restored, %" PRIu64 " deleted, %" PRIu64 " unchanged", x->r->restored, x->r->deleted,
-                          x->r->unchanged);
+        if (kind == PASS_REAL)
+            progress_show("%" PRIu64 " restored, %" PRIu64 " deleted, %" PRIu64 " unchanged", r->restored, r->deleted, r->unchanged);
+        else if (!r->dry_run)
+            progress_show("comparing: %" PRIu64 " unchanged", r->unchanged);
         if (walk_next(&x->walk, &e))
             visit(x, &e);
         else
             leave(x);
     }
+    files_report_kept(x);
+}
+
+static void change_all(struct run *x)
+{
+    int passes = 0;
+
+    do
+        pass(x, PASS_REAL);
+    while (x->unfinished && x->steps && ++passes < PASSES_MAX);
+    if (x->unfinished && !x->r->n_problems)
+        run_problem(x, x->r->path, "entries were renamed during the restore; run it again", 0);
+    settings_finish(x);
 }
 
 void rollback_run(struct rollback *r)
 {
-    struct run x = {.r = r, .walk = {.top = {r->saved, r->live}}};
-    struct match *m, *next;
-    int passes = 0;
+    struct run *x = tc_calloc(1, sizeof(*x));
 
-    survey(&x, LIVE);
-    survey(&x, SAVED);
-    do
-        pass(&x);
-    while (!r->dry_run && x.unfinished && x.steps && ++passes < PASSES_MAX);
-    if (!r->dry_run && x.unfinished && !r->n_problems)
-        problem(&x, r->path, "directories were renamed during the restore; run it again", 0);
-    progress_end();
-    m = x.by_saved;
-    HASH_CLEAR(by_live, x.by_live);
-    HASH_CLEAR(by_saved, x.by_saved);
-    for (; m; m = next) {
-        next = m->by_saved.next;
-        free(m->name);
-        free(m);
+    x->r = r;
+    x->walk.top[SAVED] = r->saved;
+    x->walk.top[LIVE] = r->live;
+    x->leader.fd = -1;
+    survey(x, LIVE);
+    survey(x, SAVED);
+    pass(x, PASS_PLAN);
+    if (r->dry_run || x->quotas) { /* Only the second plan knows all renamed files and hard links from its start. */
+        pass(x, r->dry_run ? PASS_DRY_RUN : PASS_PLAN);
+        if (!r->dry_run)
+            rollback_problems_clear(r);
+        r->refused = scopes_report_exceeded(x);
     }
-    walk_fini(&x.walk);
+    if (!r->dry_run && r->refused)
+        r->restored = r->deleted = r->moved = 0;
+    else if (!r->dry_run)
+        change_all(x);
+    progress_end();
+    files_free(x);
+    settings_free(x);
+    walk_fini(&x->walk);
+    wire_arena_fini(&x->ask.a);
+    free(x);
 }

@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Makes a live directory equal to its counterpart in a snapshot, using only the calls that its owner could make. */
+/* Makes a live directory equal to its counterpart in a snapshot, with no more than the caller's own permissions and key. */
 #pragma once
 
 #include "cli/tercet.h"
 
 struct rollback {
+    struct cli *cli;
+    const char *servers; /* of the cluster, or NULL; quotas are set there */
     const char *path;  /* of the live directory, for messages */
     int saved, live;   /* the two directories */
     bool dry_run;
@@ -12,6 +14,9 @@ struct rollback {
     void (*planned)(struct rollback *r, const char *action, const char *path);
 
     uint64_t restored, deleted, moved, unchanged;
+    bool refused;             /* The result would exceed a quota, so nothing was changed. */
+    bool top_settings_differ; /* The directory itself keeps a quota, schedule or retention other than it had. */
+    bool settings_unrecorded; /* Directories were created again, but the snapshot is too old to know their settings for certain. */
     json_t *changes; /* for the use of planned() */
     struct rollback_problem {
         char *path, *reason;

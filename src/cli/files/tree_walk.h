@@ -21,6 +21,7 @@ struct place {
     char *name;
     bool wanted;  /* The snapshot contains this very directory, possibly under another path. */
     bool counted; /* It was reported as changed. */
+    struct quota_scope *quota; /* for the caller */
     UT_hash_handle hh;
 };
 
@@ -34,7 +35,8 @@ struct walk_level {
         char **items; /* Each is the entry's d_type, followed by its name. */
         size_t n, next;
     } names[SIDES];
-    unsigned marks; /* for the caller */
+    unsigned marks;            /* for the caller */
+    struct quota_scope *quota; /* likewise */
 };
 
 struct tree_walk {

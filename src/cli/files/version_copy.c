@@ -164,8 +164,9 @@ int version_attrs_copy(int from, const struct stat *st, int to, char step[VERSIO
     char a[FD_PATH_MAX], b[FD_PATH_MAX];
     int owner = copy_owner(to, st, step), r = xattrs_match(fd_path(from, a), fd_path(to, b), true, step);
     struct stat now;
+    bool has_mode = fstat(to, &now) == 0 && now.st_mode == st->st_mode; /* A needless chmod could drop the setgid bit. */
 
-    if (((!S_ISLNK(st->st_mode) && chmod(b, st->st_mode & 07777) < 0) || utimensat(AT_FDCWD, b, times, 0) < 0) && r >= 0)
+    if (((!S_ISLNK(st->st_mode) && !has_mode && chmod(b, st->st_mode & 07777) < 0) || utimensat(AT_FDCWD, b, times, 0) < 0) && r >= 0)
         r = -errno;
     if (r >= 0 && (st->st_mode & S_ISGID) && fstat(to, &now) == 0 && !(now.st_mode & S_ISGID)) { /* chmod drops it silently */
         (void)snprintf(step, VERSION_STEP_MAX, "only users in group %u can restore its setgid bit", (unsigned)st->st_gid);

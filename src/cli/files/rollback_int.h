@@ -1,0 +1,95 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What the parts of a rollback share. rollback.c walks the trees and handles the directories. */
+#pragma once
+
+#include "cli/files/cluster_query.h"
+#include "cli/files/rollback.h"
+#include "cli/files/tree_walk.h"
+#include "cli/files/version_copy.h"
+
+enum {
+    HOLDS_WANTED = 1, /* Something below is waiting to be moved back. */
+    HOLDS_PROBLEM = 2,
+    ENTRIES_CHANGED = 4,
+};
+
+enum pass_kind {
+    PASS_PLAN,    /* changes nothing and shows nothing */
+    PASS_DRY_RUN, /* changes nothing and lists the changes */
+    PASS_REAL,
+};
+
+struct run {
+    struct rollback *r;
+    enum pass_kind kind;
+    struct tree_walk walk;
+    struct mount_ask ask;
+    bool unfinished; /* Another pass may achieve more. */
+    uint64_t steps;  /* The number of changes in this pass. */
+
+    /* rollback_files.c */
+    struct match *by_saved, *by_live;
+    struct tracked *tracked;
+
+    /* rollback_settings.c */
+    struct known_settings *settings;
+    struct quota_scope *quotas;
+    struct cluster_query leader;
+    enum { ADMIN_UNKNOWN, ADMIN_YES, ADMIN_NO } admin; /* whether the caller may change quotas */
+};
+
+static inline int here(const struct run *x, enum side s)
+{
+    return walk_here(&x->walk)->fd[s];
+}
+
+static inline bool is_real(const struct run *x)
+{
+    return x->kind == PASS_REAL;
+}
+
+/* ---- rollback.c ---- */
+
+/* Reports that @name in the current directory, or that directory if @name is NULL, is not restored. @err is -errno, or 0. */
+void run_problem(struct run *x, const char *name, const char *what, int err);
+/* Counts a change of @name, or of the current directory's attributes if @name is NULL. */
+void run_changed(struct run *x, const char *name, uint64_t *counter);
+/* A free name for the live entry @name, which has to make way but may survive the rollback. The caller frees it. */
+char *run_spare_name(struct run *x, const char *name);
+bool caller_owns(const struct stat *st);
+bool caller_in_group(gid_t gid);
+/* Whether the caller may create and delete entries in the current live directory. */
+bool caller_may_change(const struct run *x);
+/* Whether the caller may rename the entry @name, whose status is @st, out of the directory @from. */
+bool caller_may_move(const struct run *x, int from, const char *name, const struct stat *st);
+
+/* ---- rollback_files.c: everything but directories. @was is the status in the snapshot, and @is that of the live entry. ---- */
+
+void file_restore(struct run *x, const char *name, const struct stat *was, const struct stat *is); /* @is may be NULL. */
+/* Returns whether the name is free now. With @name_needed, a file that has to stay gets a spare name. */
+bool file_delete(struct run *x, const char *name, const struct stat *is, bool name_needed);
+bool file_moved_away(const struct run *x, const char *name, const struct stat *is); /* earlier in a pass that changes nothing */
+void files_report_kept(struct run *x); /* at the end of a pass */
+void files_forget_plan(struct run *x); /* after a pass that changed nothing */
+void files_free(struct run *x);
+
+/* ---- rollback_settings.c ---- */
+
+/* The walk has entered a directory. @is_new: its live side has just been created, or would be. */
+void settings_enter(struct run *x, bool is_new);
+void settings_leave(struct run *x); /* after the directory has its owner again */
+/* Whether the caller could give the live directory @name its settings again if it were deleted. */
+bool settings_replaceable(struct run *x, const char *name);
+void settings_finish(struct run *x); /* sets the quotas, after the last real pass */
+void settings_free(struct run *x);
+
+/* A quota that is in force during the rollback. NULL stands for none. */
+struct quota_scope;
+unsigned scope_depth(const struct quota_scope *q);                                 /* the number of quotas at and above it */
+bool scope_within(const struct quota_scope *q, const struct quota_scope *outer);
+/* A plan notes that the current directory will hold an entry of @bytes. */
+void scope_count(struct run *x, uint64_t bytes);
+/* A plan notes that bytes or entries have to be admitted to the current directory, by all quotas but those at and above @from. */
+void scope_grows(struct run *x, const struct quota_scope *from, bool bytes, bool entries);
+/* At the end of a plan, reports each quota that would refuse the result. Returns whether there is one. */
+bool scopes_report_exceeded(struct run *x);
