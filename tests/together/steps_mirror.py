@@ -14,7 +14,7 @@ def same_copy(top, tree):
     expect(len(pairs) == len(tree.links()) == len({inode for _, inode in pairs}), 'wrong hard links in a mirror', top)
 
 
-@step('mirrors', 3)
+@step('mirrors', 5)
 def run_mirror(run, mount):
     name = run.top + mount
     destination = join(run.rig.dir, 'mirror-' + name)

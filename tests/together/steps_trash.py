@@ -102,7 +102,7 @@ def compare(run, mount, path):
     same_tree(run.at(mount, path), run.model.find(path), run.model.root.links())
 
 
-@step('trash', 4, source='deleted', path='place_to_restore')
+@step('trash', 8, source='deleted', path='place_to_restore')
 def restore(run, mount, user, source, path):
     """A user other than root restores only in place: any file in a directory that they own, their own in a shared one."""
     model = run.model
@@ -138,7 +138,7 @@ def restore_part(run, mount, source, path):
     compare(run, mount, path)
 
 
-@step('trash', 0.5, path='directory')
+@step('trash', 1, path='directory')
 def restore_contents(run, mount, path):
     """Restoring an existing directory brings back the newest entry of every free name below it, unless a quota refuses it."""
     model, top = run.model, run.existing(path, DIRECTORY)
