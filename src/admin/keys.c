@@ -27,7 +27,7 @@ static uint64_t ask(const struct keys_call *c, const struct key_admin_req *body,
     uint64_t term = reply.term;
 
     ret->status = r;
-    ret->end = reply.in_doubt && body->op != KEY_LIST ? KEYS_NO_ANSWER : KEYS_NO_LEADER;
+    ret->end = reply.in_doubt && body->op != KEY_LIST && body->op != KEY_ROTATE ? KEYS_NO_ANSWER : KEYS_NO_LEADER;
     if (reply.answered && !(reply.in_doubt && r == -TC_E_EXIST && !c->existed)) {
         ret->end = r < 0 ? KEYS_REFUSED : KEYS_DONE;
         ret->answer = reply.answer;

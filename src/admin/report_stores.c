@@ -250,6 +250,8 @@ static void check_sessions(struct report *r)
 
         if (json_u64(s, "writing", 0) == 0 && json_u64(s, "silent_ms", 0) > MOUNT_ASLEEP_MS)
             continue;
+        if (json_is_true(json_object_get(s, "locked_out"))) /* It is reported with the cluster key. */
+            continue;
         client = text_quote(name, strlen(name));
         report_problem(r, SEVERITY_INFO, "no action is needed: other clients can take over its files, and its session expires after 7 "
                        "days. A client that is only suspended keeps its unwritten data",
@@ -287,6 +289,7 @@ void report_conclude(struct report *r)
         check_feature(r, "backup");
         check_feature(r, "replication");
         check_feature(r, "salvage");
+        check_feature(r, "cluster_key");
         if (json_is_true(json_object_get(r->leader, "open_to_all")))
             report_problem(r, SEVERITY_INFO, "enable authentication, which needs no downtime: see `tercet key --help`",
                            "authentication is disabled: anyone who can reach the cluster's ports can read and modify all data");

@@ -7,6 +7,7 @@ common_sources = files(
   'auth/process.c',
   'auth/records.c',
   'auth/rights.c',
+  'auth/secrets.c',
   'auth/secure.c',
   'auth/shakes.c',
   'base/base.c',

@@ -96,6 +96,7 @@ meta_server_sources = files(
   'clone/server_clone.c',
   'keys/server_keys.c',
   'keys/server_keys_ahead.c',
+  'keys/server_rotation.c',
   'quota/server_quota.c',
   'quota/server_quota_settle.c',
   'quota/server_quota_trees.c',

@@ -111,6 +111,7 @@ full_tests = [
   'auto-backup second',
   'drill-clients replaced',
   'drill-clients repair',
+  'drill-keys',
   'drill-rebuild moved',
   'drill-rebuild missing',
   'drill-rebuild single',

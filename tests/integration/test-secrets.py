@@ -64,13 +64,27 @@ def without_haste():
         taken_up(c.daemons.values(), lambda: c.tercet('key', 'new', '--beside'))
         w.goes_on()
         first, second = (line for line in read(c.key).splitlines(True) if line.startswith('tercet-server'))
-        put_secret(c, [second, first])
-        w.goes_on()
+        os.rename(key_file(c, 'next', second + first), c.key)
+        taken_up([m], lambda: add(c, 'web1', verb='renew'))  # at once, before the leader would have looked at its file
+        assert read(c.dir + '/web1.key').split()[-2] == second.split()[1]
         c.tercet('--key=' + stolen, 'key', 'list')  # no thief is shut out so far
-        taken_up([m], lambda: add(c, 'web1', verb='renew'))
         w.goes_on()
+        wait_until('the mount uses the new secret', lambda: 'older one' not in c.tercet('key', 'list').stdout)
         put_secret(c, [second])
         shut_out(c, m, w, stolen, old)
+
+
+def retired_too_early():
+    """The old secret is deleted by hand while a mount still uses it."""
+    with Cluster(metas=1) as c:
+        m = c.start().mount('web1', 'key=' + add(c, 'web1')[0])
+        write(m.path + '/f', 'before')
+        taken_up(c.daemons.values(), lambda: c.tercet('key', 'new', '--replace'))
+        wait_until('a warning', lambda: any(p['severity'] == 'warning' and 'locked out' in p['what'] for p in c.problems()))
+        taken_up([m], lambda: add(c, 'web1', verb='renew'))
+        write(m.path + '/f', 'afterwards')
+        assert not any('retired' in p['what'] for p in c.problems()), c.problems()
+        m.umount()
 
 
 def open_to_everybody():
@@ -122,7 +136,7 @@ def restored():
 
 def main():
     need_fuse()
-    parts = after_a_theft, all_copies_lost, without_haste, open_to_everybody, restored
+    parts = after_a_theft, all_copies_lost, without_haste, retired_too_early, open_to_everybody, restored
     # With threads, a command that one part starts would briefly inherit the open files of another, and keep its mount busy.
     with ProcessPoolExecutor(len(parts)) as pool:
         for part, future in [(part, pool.submit(part)) for part in parts]:

@@ -14,6 +14,7 @@
 #include "common/wire/recovery.h"
 #include "common/wire/replication.h"
 #include "common/wire/salvage.h"
+#include "common/wire/secrets.h"
 #include "common/wire/schedule.h"
 
 enum { READER = 1, WRITER, OPERATOR, REVOKED, OFFICE, RENEWED, SHARER };
@@ -75,6 +76,7 @@ static const struct {
     {MSG_DIGESTS, 's'},        {MSG_RECENT_CHUNKS, 's'},
     {MSG_LOG_PUT, 's'},        {MSG_LOG_LIST, 's'},       {MSG_LOG_GET, 's'},
     {MSG_SALVAGE_ACCEPT, 's'}, {MSG_CHUNK_SURVEY, 's'},
+    {MSG_SECRETS, 's'},
 };
 
 static void judge(uint32_t type, const void *msg, char least)
@@ -120,6 +122,8 @@ START_TEST(every_message)
     judge(MSG_SCRUB, &scrub, 'o');
     judge(MSG_STATUS, &back, 'o');
     judge(MSG_MAKE, &share, 'o');
+    ck_assert_int_eq(rights_ask(&(struct rights){.known = true}, &(struct env_sender){.kind = SENDER_PLAIN}, MSG_SECRETS, zero),
+                     -TC_E_PERM);
 }
 END_TEST
 
@@ -209,6 +213,7 @@ static const struct {
     {MSG_LOG_GET, "-"},
     {MSG_SALVAGE_ACCEPT, "-"},
     {MSG_CHUNK_SURVEY, "-"},
+    {MSG_SECRETS, "-"},
 };
 
 static int ask_as_sharer(uint32_t type, const void *msg)

@@ -165,6 +165,35 @@ START_TEST(key_file_of_all)
 }
 END_TEST
 
+#define FIRST "tercet-server 1 " ONE "\n"
+#define SECOND "tercet-server 2 " TWO "\n"
+#define RIVAL "tercet-server 2 " ONE "\n" /* the second secret of a concurrent rotation */
+
+static const struct {
+    const char *now, *next;
+    bool allowed;
+} rotation_steps[] = {
+    {FIRST, FIRST SECOND, true},
+    {FIRST SECOND, SECOND FIRST, true},
+    {SECOND FIRST, SECOND, true},
+    {SECOND, SECOND, true},
+    {FIRST RIVAL, FIRST SECOND, true},
+    {FIRST, SECOND FIRST, false},
+    {FIRST SECOND, SECOND, false},
+    {FIRST RIVAL, SECOND FIRST, false},
+    {SECOND FIRST, FIRST RIVAL, false},
+    {FIRST, "tercet-client 7.1 1 " ONE "\n", false},
+    {"tercet-client 7.1 1 " ONE "\n", FIRST, false},
+};
+
+START_TEST(rotation)
+{
+    struct keyfile now = file_of(rotation_steps[_i].now), next = file_of(rotation_steps[_i].next);
+
+    ck_assert_int_eq(keyfile_step_check(&now, &next) == NULL, rotation_steps[_i].allowed);
+}
+END_TEST
+
 /* ---- handshakes ---- */
 
 START_TEST(who_gets_in)
@@ -612,6 +641,7 @@ int main(void)
     tcase_set_timeout(t, 60);
     tcase_add_loop_test(t, key_files, 0, (int)ARRAY_SIZE(files));
     tcase_add_test(t, key_file_of_all);
+    tcase_add_loop_test(t, rotation, 0, (int)ARRAY_SIZE(rotation_steps));
     tcase_add_test(t, who_gets_in);
     tcase_add_loop_test(t, who_does_not, 0, (int)ARRAY_SIZE(strangers));
     tcase_add_loop_test(t, by_another_number, 0, (int)ARRAY_SIZE(other_numbers));

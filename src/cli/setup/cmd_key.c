@@ -4,7 +4,7 @@
  *
  * What goes to a client is on standard output alone, so that it can be piped; what people should know is on standard error.
  */
-#include "cli/tercet.h"
+#include "cli/setup/key.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -19,18 +19,9 @@
 
 #include <sodium.h>
 
-#include "admin/keys.h"
 #include "admin/shares.h"
 #include "common/auth/own_key.h"
 #include "common/env/os_env.h"
-
-struct key_cmd {
-    struct cli *cli;
-    const char *servers, *from, *dir;
-    bool read_only, admin, replace, beside, finish, force, json;
-    struct tool_members m;
-    struct env *env;
-};
 
 static const char *const plaintexts[] = {"everywhere", "loopback", "never"};
 
@@ -68,15 +59,6 @@ int key_write(const struct cli *cli, const char *path, const char *text, bool an
     return r;
 }
 
-static void add_secret(char *text, size_t size, uint32_t number, const uint8_t value[ENV_KEY_BYTES])
-{
-    char secret[KEY_TEXT_SIZE];
-    size_t n = strlen(text);
-
-    snprintf(text + n, size - n, "tercet-server %" PRIu32 " %s\n", number, keyfile_text(value, secret));
-    sodium_memzero(secret, sizeof secret);
-}
-
 /* Where the secret is looked for. Returns: caller frees; NULL: what is wrong was said. */
 static char *secret_path(const struct key_cmd *c)
 {
@@ -102,7 +84,6 @@ static int make_secret(struct key_cmd *c, const char *path)
 {
     char text[KEYFILE_TEXT_MAX], err[1024];
     struct keyfile k = {0};
-    uint8_t value[ENV_KEY_BYTES];
     uint32_t number = 1;
     int r = keyfile_load(path, &k, err, sizeof err), status;
 
@@ -121,16 +102,14 @@ static int make_secret(struct key_cmd *c, const char *path)
                           cli_quote(path), KEYFILE_LINES);
     for (uint32_t i = 0; i < k.n; i++)
         number = MAX(number, k.lines[i].secret + 1);
-    randombytes_buf(value, sizeof value);
-    snprintf(text, sizeof text, "# Tercet cluster key, for servers only. Anyone who has this file has full control of the cluster.\n");
-    for (uint32_t i = 0; i < k.n && c->beside; i++)
-        add_secret(text, sizeof text, k.lines[i].secret, k.lines[i].value);
-    add_secret(text, sizeof text, number, value);
+    k.n = c->beside ? k.n + 1 : 1;
+    k.lines[k.n - 1] = (struct keyfile_line){.server = true, .secret = number};
+    randombytes_buf(k.lines[k.n - 1].value, ENV_KEY_BYTES);
+    keyfile_format_secrets(&k, text);
     if (strcmp(path, KEYFILE_PATH) == 0)
         (void)mkdir("/etc/tercet", 0755); /* else writing there says why not */
-    status = key_write(c->cli, path, text, k.n > 0);
+    status = key_write(c->cli, path, text, r == 0);
     sodium_memzero(text, sizeof text);
-    sodium_memzero(value, sizeof value);
     keyfile_wipe(&k);
     if (status)
         return status;
@@ -163,7 +142,7 @@ static bool cluster_is_keyless(struct key_cmd *c)
     return keyless;
 }
 
-static int ask(struct key_cmd *c, const struct key_admin_req *req, struct keys_answer *a)
+int key_ask(struct key_cmd *c, const struct key_admin_req *req, struct keys_answer *a)
 {
     int status = CLI_FAILED;
 
@@ -186,17 +165,17 @@ static int ask(struct key_cmd *c, const struct key_admin_req *req, struct keys_a
     return status; /* else main() says what is wrong with the key */
 }
 
-static void print_key(const struct key_cmd *c, const struct keys_answer *a)
+void key_print(FILE *f, const struct keys_answer *a)
 {
     const struct key_info *k = &a->res.key;
     char text[KEY_TEXT_SIZE];
 
     /* keyfile.c reads the key's name from this comment. */
-    printf("# Tercet, cluster %.*s: key %.*s. Keep this file secret.\n", (int)a->res.cluster.n,
+    fprintf(f, "# Tercet, cluster %.*s: key %.*s. Keep this file secret.\n", (int)a->res.cluster.n,
            a->res.cluster.p, (int)k->name.n, k->name.p);
-    printf("tercet-client %" PRIu64 ".%" PRIu32 " %" PRIu32 " %s\n", k->id, k->newest, a->res.secret, keyfile_text(a->res.value.p, text));
+    fprintf(f, "tercet-client %" PRIu64 ".%" PRIu32 " %" PRIu32 " %s\n", k->id, k->newest, a->res.secret,
+            keyfile_text(a->res.value.p, text));
     sodium_memzero(text, sizeof text);
-    (void)c;
 }
 
 static void may_text(const struct key_info *k, char *out, size_t size)
@@ -233,7 +212,7 @@ static int get_dir(struct key_cmd *c, struct key_admin_req *req)
 static int made(struct key_cmd *c, const struct key_admin_req *req)
 {
     struct keys_answer a;
-    int status = ask(c, req, &a), n;
+    int status = key_ask(c, req, &a), n;
     const struct key_info *k = &a.res.key;
 
     if (status == CLI_OK && a.res.value.n != ENV_KEY_BYTES)
@@ -241,7 +220,10 @@ static int made(struct key_cmd *c, const struct key_admin_req *req)
                             "again");
     if (status == CLI_OK) {
         n = (int)k->name.n;
-        print_key(c, &a);
+        key_print(stdout, &a);
+        if (own_key()->lines[0].server && own_key()->lines[0].secret != a.res.secret)
+            cli_note(c->cli, "the leader derived this key from secret %" PRIu32 ", but %s begins with secret %" PRIu32 ". Copy that file "
+                     "to every server, then renew the key", a.res.secret, cli_quote(own_key_path()), own_key()->lines[0].secret);
         if (fflush(stdout) != 0)
             status = cli_failed(c->cli, "cannot write the key: %s; run `tercet key renew %.*s` to issue it again", strerror(errno), n,
                                 k->name.p);
@@ -260,7 +242,7 @@ static int made(struct key_cmd *c, const struct key_admin_req *req)
 static int changed(struct key_cmd *c, const struct key_admin_req *req)
 {
     struct keys_answer a;
-    int status = ask(c, req, &a);
+    int status = key_ask(c, req, &a);
 
     if (status == CLI_OK && req->op == KEY_REVOKE)
         printf("Revoked key %s and disconnected %" PRIu32 " client%s.\n",
@@ -364,6 +346,10 @@ static void print_list(const struct keys_answer *a, uint64_t now)
         printf("%-15s %-25s %-18s %-25s %s\n", "(cluster key)", "full control", "anywhere", names, when(silent, last));
     for (uint32_t i = 0; i < l->keys.n; i++)
         print_shared(a, &l->keys.items[i]);
+    if (a->res.behind.n)
+        printf("The current secret is number %" PRIu32 ". These clients still depend on an older one; see `tercet status`:\n",
+               a->res.secret);
+    key_print_behind(a);
     used_by(a, 0, without, sizeof without, &silent);
     printf("Plaintext: %s.", plaintexts[MIN(l->plaintext, (uint32_t)PLAINTEXT_NEVER)]);
     if (silent != UINT64_MAX || a->res.plain.n)
@@ -375,6 +361,11 @@ static void print_list(const struct keys_answer *a, uint64_t now)
 static json_t *json_text_of(struct wire_str s)
 {
     return json_stringn(s.p ? s.p : "", s.n);
+}
+
+static json_t *secret_json(uint32_t number)
+{
+    return number ? json_integer(number) : json_null();
 }
 
 static void print_json(const struct keys_answer *a)
@@ -390,6 +381,7 @@ static void print_json(const struct keys_answer *a)
                                               (k->flags & KEY_ADMIN) != 0, "from", json_text_of(k->from), "dir",
                                               json_text_of(k->dir), "made", (json_int_t)k->made, "session_ended", (json_int_t)k->used,
                                               "revoked", (json_int_t)k->revoked, "newest", (int)k->newest, "oldest", (int)k->oldest));
+        json_object_set_new(json_array_get(keys, i), "secret", secret_json(k->secret));
     }
     for (uint32_t i = 0; i < a->res.uses.n; i++) {
         const struct key_use *u = &a->res.uses.items[i];
@@ -398,16 +390,18 @@ static void print_json(const struct keys_answer *a)
 
         json_array_append_new(uses, json_pack("{s:o, s:o, s:o, s:I}", "key", key, "client", json_text_of(u->client), "address",
                                               json_text_of(u->address), "silent_ms", (json_int_t)u->silent_ms));
+        json_object_set_new(json_array_get(uses, i), "secret", secret_json(u->secret));
     }
     doc = json_pack("{s:s, s:o, s:o, s:o}", "plaintext", plaintexts[MIN(l->plaintext, (uint32_t)PLAINTEXT_NEVER)], "keys", keys, "mounts",
                     uses, "plain_servers", json_text_of(a->res.plain));
+    json_object_set_new(doc, "secret", secret_json(a->res.secret));
     json_print(doc);
 }
 
 static int list(struct key_cmd *c)
 {
     struct keys_answer a;
-    int status = ask(c, &(struct key_admin_req){.op = KEY_LIST}, &a);
+    int status = key_ask(c, &(struct key_admin_req){.op = KEY_LIST}, &a);
 
     if (status == CLI_OK && c->json)
         print_json(&a);
@@ -438,6 +432,8 @@ static int run(struct key_cmd *c)
 
     if (strcmp(verb, "list") == 0)
         return list(c);
+    if (strcmp(verb, "rotate") == 0)
+        return key_rotate(c);
     if (strcmp(verb, "plaintext") == 0)
         return set_plaintext(c);
     if (strcmp(verb, "revoke") == 0) {
@@ -468,7 +464,8 @@ static int words_check(const struct key_cmd *c)
         int n;
         const char *behind;
     } verbs[] = {{"new", 0, "no arguments"},    {"add", 1, "one key name"},   {"list", 0, "no arguments"},
-                 {"revoke", 1, "one key name"}, {"renew", 1, "one key name"}, {"plaintext", 1, "never, loopback or everywhere"}};
+                 {"revoke", 1, "one key name"}, {"renew", 1, "one key name"}, {"plaintext", 1, "never, loopback or everywhere"},
+                 {"rotate", 0, "no arguments"}};
     const struct cli *cli = c->cli;
     const char *verb = cli->n_args ? cli->args[0] : "";
 
@@ -490,11 +487,13 @@ static int words_check(const struct key_cmd *c)
                                    "keeps it");
         if (c->from && !c->from[0])
             return cli_usage_error(cli, "--from is empty; give addresses such as 10.0.3.0/24,10.0.4.7, or omit it to allow any address");
-        if ((c->finish && strcmp(verb, "renew") != 0) || (c->force && strcmp(verb, "plaintext") != 0))
-            return cli_usage_error(cli, "--finish applies only to renew, and --force only to plaintext");
+        if ((c->finish && strcmp(verb, "renew") != 0) || (c->force && strcmp(verb, "plaintext") != 0 && strcmp(verb, "rotate") != 0))
+            return cli_usage_error(cli, "--finish applies only to renew, and --force only to plaintext and rotate");
+        if (c->ssh && (strcmp(verb, "rotate") != 0 || !c->ssh[0]))
+            return cli_usage_error(cli, "--ssh applies only to rotate, and takes a command, as in --ssh=ssh");
         return CLI_OK;
     }
-    return cli_usage_error(cli, "expected a subcommand: new, add, list, revoke, renew or plaintext");
+    return cli_usage_error(cli, "expected a subcommand: new, add, list, revoke, renew, rotate or plaintext");
 }
 
 int cmd_key(int argc, char **argv)
@@ -507,15 +506,18 @@ int cmd_key(int argc, char **argv)
          .string = &c.from},
         {.name = "dir", .value = "DIR", .text = "add: confine the key to this new directory, such as /home/web1", .string = &c.dir},
         {.name = "finish", .text = "renew: invalidate the previous key files", .flag = &c.finish},
-        {.name = "force", .text = "plaintext: proceed even if servers or clients would be disconnected", .flag = &c.force},
+        {.name = "force", .text = "plaintext, rotate: proceed even if servers or clients would be locked out", .flag = &c.force},
+        {.name = "ssh", .value = "COMMAND", .text = "rotate: install each renewed key on the host of its name with this ssh command",
+         .string = &c.ssh},
         {.name = "replace", .text = "new: replace the cluster key, which invalidates all existing keys", .flag = &c.replace},
-        {.name = "beside", .text = "new: add another secret to the cluster key, to rotate it without downtime", .flag = &c.beside},
+        {.name = "beside", .text = "new: add another secret to the cluster key, to rotate it by hand", .flag = &c.beside},
         OPTION_JSON(&c.json),
         OPTION_SERVERS(&c.servers),
         {0},
     };
     struct cli cli = {.program = "tercet key",
-                      .synopsis = "(new | add NAME | list | revoke NAME | renew NAME | plaintext never|loopback|everywhere) [PATH]",
+                      .synopsis = "(new | add NAME | list | revoke NAME | renew NAME | rotate | "
+                                  "plaintext never|loopback|everywhere) [PATH]",
                       .summary = "Manage the keys that authenticate and encrypt connections. Servers share the cluster key, and each\n"
                                  "client has a key of its own. PATH is any path on a Tercet mount.\n"
                                  "  new        create the cluster key file on this server\n"
@@ -523,6 +525,7 @@ int cmd_key(int argc, char **argv)
                                  "  list       show the keys, their permissions and the clients that use them\n"
                                  "  revoke     invalidate a client key and disconnect its clients\n"
                                  "  renew      print a new key file for a client; the previous ones work until --finish\n"
+                                 "  rotate     replace the cluster key without downtime; run it again until no client needs the old one\n"
                                  "  plaintext  set where connections without a key are accepted\n"
                                  "To enable authentication on a running cluster, run `new`, copy the key to every server, `add` a key for\n"
                                  "each client, and then run `plaintext never`.",
@@ -533,6 +536,7 @@ int cmd_key(int argc, char **argv)
                                   "tercet key list\n"
                                   "tercet key renew web1 > web1.key\n"
                                   "tercet key revoke web1\n"
+                                  "tercet key rotate --ssh=ssh             # a new cluster key, and a renewed key on each client\n"
                                   "tercet key plaintext never              # require a key for every connection",
                       .takes_path = CLI_PATH_LAST};
     int status;

@@ -37,6 +37,45 @@ void keyfile_derive(const struct keyfile_line *line, uint64_t key, uint32_t gene
     derive(line->value, key * (KEY_GENERATION_MAX + 1) + generation, "tc-clien", ret);
 }
 
+uint64_t keyfile_fingerprint(const struct keyfile_line *line)
+{
+    uint8_t derived[ENV_KEY_BYTES];
+    uint64_t fingerprint = 0;
+
+    derive(line->value, 0, "tc-print", derived);
+    for (size_t i = 0; i < sizeof fingerprint; i++)
+        fingerprint = fingerprint << 8 | derived[i];
+    return fingerprint;
+}
+
+static bool holds(const struct keyfile *k, const struct keyfile_line *line)
+{
+    const struct keyfile_line *same = keyfile_secret(k, line->secret);
+
+    return line->server && same && sodium_memcmp(same->value, line->value, sizeof line->value) == 0;
+}
+
+const char *keyfile_step_check(const struct keyfile *now, const struct keyfile *next)
+{
+    if (!holds(now, &next->lines[0]))
+        return "it would switch to a secret that it does not have yet";
+    if (!holds(next, &now->lines[0]))
+        return "it would lose the secret that it is using";
+    return NULL;
+}
+
+void keyfile_format_secrets(const struct keyfile *k, char ret[KEYFILE_TEXT_MAX])
+{
+    char secret[KEY_TEXT_SIZE];
+    int n = snprintf(ret, KEYFILE_TEXT_MAX,
+                     "# Tercet cluster key, for servers only. Anyone who has this file has full control of the cluster.\n");
+
+    for (uint32_t i = 0; i < k->n; i++)
+        n += snprintf(ret + n, KEYFILE_TEXT_MAX - (size_t)n, "tercet-server %u %s\n", (unsigned)k->lines[i].secret,
+                      keyfile_text(k->lines[i].value, secret));
+    sodium_memzero(secret, sizeof secret);
+}
+
 char *keyfile_text(const uint8_t value[ENV_KEY_BYTES], char out[KEY_TEXT_SIZE])
 {
     return sodium_bin2base64(out, KEY_TEXT_SIZE, value, ENV_KEY_BYTES, VARIANT);

@@ -15,7 +15,7 @@
 
 #define KEYFILE_PATH "/etc/tercet/key"
 #define KEYFILE_NONE "none" /* in place of a path: speak without a key */
-#define KEYFILE_LINES 8
+#define KEYFILE_LINES ENV_SECRETS_MAX
 #define KEYFILE_TEXT_MAX 4096
 #define KEY_NUMBER_MAX (UINT64_MAX / 65536 - 1)
 #define KEY_GENERATION_MAX 65535u /* a key's value is derived from both numbers as one: none may reach into the other */
@@ -49,5 +49,11 @@ void keyfile_of_servers(const struct keyfile_line *line, uint8_t ret[ENV_KEY_BYT
 /* A client's key. */
 void keyfile_derive(const struct keyfile_line *line, uint64_t key, uint32_t generation, uint8_t ret[ENV_KEY_BYTES]);
 
+uint64_t keyfile_fingerprint(const struct keyfile_line *line);
+
+/* Why a server's key file must not go from @now to @next in one step of a rotation (PROTOCOL 12.6), or NULL if it may. */
+const char *keyfile_step_check(const struct keyfile *now, const struct keyfile *next);
+/* The key file of a server. The caller wipes it. */
+void keyfile_format_secrets(const struct keyfile *k, char ret[KEYFILE_TEXT_MAX]);
 /* As it stands in a file. Returns @out. */
 char *keyfile_text(const uint8_t value[ENV_KEY_BYTES], char out[KEY_TEXT_SIZE]);

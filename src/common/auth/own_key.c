@@ -9,6 +9,7 @@
 #include "common/auth/process.h"
 #include "common/base/error.h"
 #include "common/base/log.h"
+#include "common/config/config_text.h"
 
 struct own_key_state {
     char path[PATH_MAX]; /* "": no key, and none is looked for */
@@ -197,6 +198,33 @@ void own_key_look(void)
         LOG_INFO("key", "reloaded the key file", "file=%s", own->path);
     }
     keyfile_wipe(&k);
+}
+
+/* The rule is applied to the file and not to the loaded key, because the daemons of one host share it. */
+int own_key_rotate(const char *text, char *why, size_t why_size)
+{
+    char *was = config_text_read(own->path);
+    struct keyfile now = {0}, next = {0};
+    const char *refusal;
+    int r = was ? keyfile_parse(was, own->path, &now, why, why_size) : -TC_E_NOENT;
+
+    if (!was)
+        snprintf(why, why_size, "cannot read %s", own_key_path());
+    if (r == 0)
+        r = keyfile_parse(text, "the new key file", &next, why, why_size);
+    refusal = r == 0 ? keyfile_step_check(&now, &next) : NULL;
+    if (refusal) {
+        snprintf(why, why_size, "%s was not changed, because %s; another rotation may be running", own->path, refusal);
+        r = -TC_E_INVAL;
+    }
+    if (r == 0 && !same_keys(&now, &next))
+        r = config_text_replace(own->path, was, text, why, why_size);
+    if (was)
+        explicit_bzero(was, strlen(was));
+    free(was);
+    keyfile_wipe(&now);
+    keyfile_wipe(&next);
+    return r;
 }
 
 void own_key_refused(const char *text)

@@ -31,6 +31,8 @@ char *own_key_beside(const char *config_path);
 const struct keyfile *own_key(void);
 /* Look whether the file has changed, if there is to be one. Each other key has another version. */
 void own_key_look(void);
+/* Replaces the file with @text if keyfile_step_check() allows it; own_key_look() then loads it. Blocking. @why explains an error. */
+TC_MUST_CHECK int own_key_rotate(const char *text, char *why, size_t why_size);
 uint64_t own_key_version(void);
 bool own_key_watched(void);
 bool own_key_is_servers(void); /* this process is a server: a mount may have the servers' secret, too */

@@ -8,6 +8,7 @@
 #include <time.h>
 
 #include "common/base/test_rules.h"
+#include "common/wire/secrets.h"
 
 #define MAPPED_BITS 96 /* in front of an IPv4 address */
 
@@ -307,6 +308,8 @@ int rights_ask(const struct rights *r, const struct env_sender *who, uint32_t ty
 
     if (who->kind == SENDER_PLAIN && (type == MSG_KEY_ADMIN || (type == MSG_MAKE && ((const struct make_req *)msg)->share)))
         return -TC_E_PERM; /* whoever got himself a key now would stay when plaintext is no longer let in */
+    if (type == MSG_SECRETS && who->kind != SENDER_SERVER) /* also where plaintext is allowed */
+        return -TC_E_PERM;
     if (who->kind != SENDER_CLIENT || !TC_RULE(RIGHTS))
         return 0;
     k = rights_key(r, who->key);

@@ -329,7 +329,7 @@ enum secure_state secure_state(const struct secure *s)
 void secure_other(const struct secure *s, struct env_sender *ret, uint32_t *ret_secret)
 {
     *ret_secret = s->line.secret;
-    *ret = (struct env_sender){.kind = s->connects || s->line.server ? SENDER_SERVER : SENDER_CLIENT};
+    *ret = (struct env_sender){.kind = s->connects || s->line.server ? SENDER_SERVER : SENDER_CLIENT, .secret = s->line.secret};
     if (ret->kind == SENDER_CLIENT) {
         ret->key = s->line.key;
         ret->generation = s->line.generation;

@@ -54,10 +54,11 @@ static int write_over(const char *dir, const char *path, const char *text)
 {
     struct stat st = {.st_mode = 0644, .st_uid = geteuid(), .st_gid = getegid()};
     char *tmp = tc_asprintf("%s.new", path);
-    int r;
+    int r, fd;
 
     (void)unlink(tmp);
-    if (stat(path, &st) < 0 && errno != ENOENT)
+    fd = open(tmp, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600); /* It may hold a key, so it is private until it gets the old mode. */
+    if (fd < 0 || close(fd) < 0 || (stat(path, &st) < 0 && errno != ENOENT))
         r = tc_error_from_errno(errno);
     else
         r = vfs_write_text(vfs_posix(), dir, strrchr(tmp, '/') ? strrchr(tmp, '/') + 1 : tmp, text);

@@ -78,10 +78,18 @@ struct env_sender {
     enum env_sender_kind kind;
     uint64_t key; /* CLIENT: its number ... */
     uint32_t generation;
+    uint32_t secret;     /* the number of the secret that its key is derived from; 0: none */
     uint8_t address[16]; /* IPv6, or IPv4 within it; all zero: not known */
 };
 
 #define ENV_KEY_BYTES 32
+#define ENV_SECRETS_MAX 8
+
+/* The secrets in a server's key file, the current one first. A fingerprint tells secrets apart without revealing them. */
+struct env_secrets {
+    uint32_t n, numbers[ENV_SECRETS_MAX];
+    uint64_t fingerprints[ENV_SECRETS_MAX];
+};
 
 struct env_ops {
     uint64_t (*now)(struct env *e);
@@ -106,6 +114,8 @@ struct env_ops {
     bool (*backlogged)(struct net_port *p, uint64_t peer, uint64_t bytes); /* NULL: never */
     bool (*has_room)(struct net_port *p); /* may be NULL: always */
     bool (*is_local)(struct env *e, const char *endpoint); /* may be NULL: never */
+    void (*secrets)(struct env *e, bool reload, struct env_secrets *ret); /* These two may be NULL: there is no key file. */
+    int (*secrets_replace)(struct env *e, const char *text, char *why, size_t why_size);
 };
 
 struct env {
@@ -249,6 +259,20 @@ TC_MUST_CHECK static inline int env_derive(struct env *e, uint64_t key, uint32_t
                                            uint8_t ret[ENV_KEY_BYTES])
 {
     return e->ops->derive(e, key, generation, ret_secret, ret);
+}
+
+/* With @reload, a key file that has changed is read first. A client has no secrets. */
+static inline void env_secrets(struct env *e, bool reload, struct env_secrets *ret)
+{
+    *ret = (struct env_secrets){0};
+    if (e->ops->secrets)
+        e->ops->secrets(e, reload, ret);
+}
+
+/* Makes @text this server's key file, durably, if that is a step of a rotation (PROTOCOL 12.6). Blocking. @why explains an error. */
+TC_MUST_CHECK static inline int env_secrets_replace(struct env *e, const char *text, char *why, size_t why_size)
+{
+    return e->ops->secrets_replace ? e->ops->secrets_replace(e, text, why, why_size) : -TC_E_NOENT;
 }
 
 /* Has this process the servers' key? */

@@ -202,6 +202,8 @@ struct net_port *os_secure_raw(struct net_port *p); /* os_net.c's own */
 bool os_secure_hold_nothing(struct net_port *p); /* true: nor is os_net.c to do it */
 void os_net_sender(struct net_port *p, uint64_t peer, struct env_sender *ret);
 void os_net_refuse(struct net_port *p, uint64_t peer, const char *text);
+void os_keys_secrets(struct env *e, bool reload, struct env_secrets *ret);
+int os_keys_secrets_replace(struct env *e, const char *text, char *why, size_t why_size);
 int os_net_derive(struct env *e, uint64_t key, uint32_t generation, uint32_t *ret_secret, uint8_t ret[ENV_KEY_BYTES]);
 void os_net_open_to(struct env *e, bool plain);
 void os_net_keys_only(struct env *e);

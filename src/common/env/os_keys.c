@@ -111,6 +111,26 @@ int os_net_derive(struct env *env TC_UNUSED, uint64_t key, uint32_t generation, 
     return 0;
 }
 
+void os_keys_secrets(struct env *env, bool reload, struct env_secrets *ret)
+{
+    const struct keyfile *k = own_key();
+
+    if (reload)
+        os_env_look_key(env);
+    for (; ret->n < k->n && k->lines[0].server; ret->n++) {
+        ret->numbers[ret->n] = k->lines[ret->n].secret;
+        ret->fingerprints[ret->n] = keyfile_fingerprint(&k->lines[ret->n]);
+    }
+}
+
+int os_keys_secrets_replace(struct env *env, const char *text, char *why, size_t why_size)
+{
+    int r = own_key_rotate(text, why, why_size);
+
+    os_env_look_key(env);
+    return r;
+}
+
 void os_net_open_to(struct env *env, bool plain)
 {
     struct os_keys *k = os_env_of(env)->keys;

@@ -13,6 +13,7 @@
 #include "common/wire/replication.h"
 #include "common/wire/salvage.h"
 #include "common/wire/schedule.h"
+#include "common/wire/secrets.h"
 
 WIRE_DEFINE(req_ctx, REQ_CTX)
 WIRE_DEFINE(horizon, HORIZON)
@@ -86,6 +87,9 @@ WIRE_DEFINE(member_info, MEMBER_INFO)
 WIRE_DEFINE(store_info, STORE_INFO)
 WIRE_DEFINE(replication, REPLICATION)
 WIRE_DEFINE(replication_req, REPLICATION_REQ)
+WIRE_DEFINE(secrets_req, SECRETS_REQ)
+WIRE_DEFINE(secret_info, SECRET_INFO)
+WIRE_DEFINE(secrets_res, SECRETS_RES)
 WIRE_DEFINE(pg_set, PG_SET)
 WIRE_DEFINE(dead_session, DEAD_SESSION)
 WIRE_DEFINE(key_info, KEY_INFO)
@@ -284,6 +288,7 @@ static const struct msg_desc messages[] = { /* ascending */
     {MSG_LOG_GET, "LOG_GET", ANY(backup_get_req), ANY(bytes_res), NULL, RIGHT_SERVERS},
     {MSG_SALVAGE_ACCEPT, "SALVAGE_ACCEPT", ANY(salvage_accept_req), ANY(empty_msg), NULL, RIGHT_SERVERS},
     {MSG_CHUNK_SURVEY, "CHUNK_SURVEY", ANY(chunk_survey_req), ANY(chunk_survey_res), NULL, RIGHT_SERVERS},
+    {MSG_SECRETS, "SECRETS", ANY(secrets_req), ANY(secrets_res), NULL, RIGHT_SERVERS},
     {MSG_PEER_PROBE, "PEER_PROBE", NULL, NULL, ANY(peer_probe), RIGHT_SERVERS},
     {CMD_GENESIS, "CMD_GENESIS", ANY(genesis), NULL, NULL, RIGHT_SERVERS},
     {CMD_SESSION_EXPIRE, "CMD_SESSION_EXPIRE", ANY(cmd_sessions), NULL, NULL, RIGHT_SERVERS},
@@ -493,6 +498,9 @@ static const struct wire_schema *const schemas[] = {
     ANY(cmd_salvage),
     ANY(salvage_row),
     ANY(salvage_file_row),
+    ANY(secrets_req),
+    ANY(secret_info),
+    ANY(secrets_res),
     ANY(snapshot_policy),
     ANY(snapshot_survey_req),
     ANY(snapshot_facts),

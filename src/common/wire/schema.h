@@ -904,7 +904,8 @@ enum key_limits { KEY_NO_WRITE = 1 << 0, KEY_NO_ADMIN = 1 << 1, KEY_ONE_DIR = 1 
     F(str, dir, 10, false)  /* where that was when the key was made */                         \
     F(u64, leap, 11, false) /* fsm_leap_ino() when `newest` was given */                       \
     F(u64, used, 12, false) /* in the answer to KEY_LIST alone: when its last session ended; 0: none has */ \
-    F(u64, floor, 13, false) /* inodes that count less are not of its share: a state that was lost gave that number, too */
+    F(u64, floor, 13, false) /* inodes that count less are not of its share: a state that was lost gave that number, too */ \
+    F(u32, secret, 14, false) /* the number of the secret that its client is known to use; 0: unknown. LEVEL_SAFEGUARDS */
 WIRE_DECLARE(key_info, KEY_INFO)
 
 #define KEYS_MAX 4096 /* revoked ones, too: then those are forgotten that were revoked first */
@@ -1095,6 +1096,7 @@ enum key_op {
     KEY_RENEW = 4,  /* another generation; those before are good, too ... */
     KEY_FINISH = 5, /* ... until this */
     KEY_PLAINTEXT = 6,
+    KEY_ROTATE = 7, /* like KEY_LIST, but first asks for LEVEL_SAFEGUARDS */
 };
 
 #define KEY_ADMIN_REQ(F, S, L)                                                                 \
@@ -1113,7 +1115,8 @@ WIRE_DECLARE(key_admin_req, KEY_ADMIN_REQ)
     F(u64, key, 1, false) /* 0: none; UINT64_MAX: the servers' */                              \
     F(str, client, 2, false)                                                                   \
     F(u64, silent_ms, 3, false)                                                                \
-    F(str, address, 4, false)
+    F(str, address, 4, false)                                                                  \
+    F(u32, secret, 5, false) /* the number of the secret that it used last; 0: unknown */
 WIRE_DECLARE(key_use, KEY_USE)
 
 /* With a status other than 0 and NOT_LEADER, text says why it was refused. */
@@ -1126,7 +1129,8 @@ WIRE_DECLARE(key_use, KEY_USE)
     S(cluster_keys, keys, 6, false) /* LIST */                                                 \
     L(key_use, uses, 7, false)   /* LIST */                                                    \
     F(str, plain, 8, false)      /* LIST: servers that speak without a key, in words; empty: none */ \
-    F(str, cluster, 9, false)    /* its name */
+    F(str, cluster, 9, false)    /* its name */                                                \
+    L(key_use, behind, 10, false) /* LIST: mounts, and keys without one, that do not use the current secret, which is `secret` */
 WIRE_DECLARE(key_admin_res, KEY_ADMIN_RES)
 
 /* Answered when all that the member had applied at the request is durable in its store. */

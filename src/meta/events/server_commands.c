@@ -53,6 +53,8 @@ static char *describe_key(const struct key_admin_req *req)
         return with_name("renew key", req->name);
     case KEY_FINISH:
         return with_name("finish the renewal of key", req->name);
+    case KEY_ROTATE:
+        return tc_strdup("rotate the cluster key");
     case KEY_PLAINTEXT:
         return tc_asprintf("accept connections without a key %s", req->plaintext == PLAINTEXT_NEVER      ? "from nowhere"
                                                                   : req->plaintext == PLAINTEXT_LOOPBACK ? "from loopback only"

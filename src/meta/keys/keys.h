@@ -3,6 +3,7 @@
 #pragma once
 
 #include "common/auth/rights.h"
+#include "common/wire/secrets.h"
 #include "meta/feature.h"
 
 /* ---- fsm_keys.c ---- */
@@ -39,3 +40,11 @@ void key_admin(struct meta_server *s, const struct request *q);
 void keys_tick(struct meta_server *s);
 void keys_ahead_read(struct meta_server *s); /* once, when log and store are open */
 void keys_ahead_applied(struct meta_server *s, uint64_t index, uint64_t term);
+
+/* ---- server_rotation.c ---- */
+struct json_t;
+struct meta_session;
+void keys_secrets_request(struct meta_server *s, const struct request *q);
+bool keys_locked_out(const struct meta_server *s, const struct meta_session *x); /* The secret of its key has been retired. */
+/* Adds `cluster_key` to the leader's status document, and to @all problems the clients that depend on an old secret. */
+void keys_status(struct meta_server *s, struct json_t *doc, struct json_t *all);

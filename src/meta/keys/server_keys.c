@@ -36,6 +36,7 @@ void keys_server_open(struct meta_server *s)
 
 void keys_server_close(struct meta_server *s)
 {
+    rotation_close(s);
     keylist_fini(&s->keys->ahead);
     free(s->keys);
 }
@@ -96,8 +97,10 @@ bool keys_admit(struct meta_server *s, uint64_t peer, const struct wire_header *
 
     env_sender(s->port, peer, ret_who);
     err = rights_admit(&r, ret_who, text);
-    if (err == 0)
+    if (err == 0) {
+        rotation_saw(s, ret_who);
         return true;
+    }
     if (err == -TC_E_PERM) {
         refuse_plain(s, peer, h, ret_who);
     } else if (err == -TC_E_ACCES) {
@@ -156,6 +159,8 @@ static bool owns(struct meta_server *s, const struct env_sender *who, uint64_t s
         return false;
     if (!owner && x)
         x->key = key; /* until an entry says so */
+    if (x && (!owner || owner == key))
+        x->secret = who->secret;
     return !owner || owner == key;
 }
 
@@ -335,6 +340,7 @@ static struct cluster_keys keys_shown(struct meta_server *s)
 
         *k = l.keys.items[i];
         k->used = fsm_key_used(s->fsm, k->id);
+        k->secret = rotation_secret_of(s, k);
         if (k->root)
             k->dir = fsm_path(s->fsm, k->root, k->dir, &s->arena);
     }
@@ -353,6 +359,8 @@ static void list(struct meta_server *s, const struct request *q)
 
     plain_servers(s, plain, sizeof plain);
     res.plain = wire_str_of(plain);
+    res.secret = s->keys->secrets.numbers[0];
+    res.behind.n = rotation_behind(s, &s->arena, &res.behind.items);
     res.uses.items = wire_arena_alloc(&s->arena, (HASH_COUNT(s->lead->sessions) + 1) * sizeof(struct key_use));
     ASSERT(res.uses.items);
     HASH_ITER(hh, s->lead->sessions, x, tmp)
@@ -364,7 +372,7 @@ static void list(struct meta_server *s, const struct request *q)
             continue;
         env_sender(s->port, x->peer, &who);
         *u = (struct key_use){.key = who.kind > SENDER_PLAIN ? key_of(&who) : f.key, .client = wire_str_of(f.client ? f.client : ""),
-                              .silent_ms = (env_now(s->env) - x->heard_at) / NS_PER_MS};
+                              .silent_ms = (env_now(s->env) - x->heard_at) / NS_PER_MS, .secret = x->secret};
         if (who.kind != SENDER_GONE)
             u->address = wire_str_of(strcpy(text, address_text(who.address, address)));
         res.uses.n++;
@@ -647,7 +655,12 @@ void key_admin(struct meta_server *s, const struct request *q)
     struct cluster_keys l = *fsm_keys(s->fsm);
     struct key_info *items, *k = NULL;
 
-    if (req->op == KEY_LIST) {
+    rotation_reload(s); /* A new key must come from the secret that the operator has just put first. */
+    if (req->op == KEY_ROTATE && level_ask(s, LEVEL_SAFEGUARDS) == -TC_E_AGAIN) { /* Without the level, only this leader keeps track. */
+        refuse(s, q, -TC_E_AGAIN, "the cluster is still raising its feature level; try again");
+        return;
+    }
+    if (req->op == KEY_LIST || req->op == KEY_ROTATE) {
         list(s, q);
         return;
     }
@@ -680,6 +693,8 @@ void key_admin(struct meta_server *s, const struct request *q)
         return;
     }
     k = req->op == KEY_ADD ? change_add(s, q, &l) : change_one(s, q, &l);
+    if (k && (req->op == KEY_ADD || req->op == KEY_RENEW))
+        rotation_issued(s, k, req->op == KEY_ADD);
     if (k)
         propose(s, q, &l, k);
 }
@@ -693,6 +708,7 @@ void keys_tick(struct meta_server *s)
 
     if (!state_known(s)) /* a new member may not, and one whose state is made anew goes on as before */
         return;
+    rotation_tick(s);
     r = rights_now(s);
     env_open_to(s->env, r.plaintext == PLAINTEXT_EVERYWHERE);
     if (r.plaintext == PLAINTEXT_NEVER)

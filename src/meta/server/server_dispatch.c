@@ -245,6 +245,9 @@ static void dispatch_request(struct meta_server *s, const struct wire_header *h,
     case MSG_STATUS:
         status_request(s, q);
         return;
+    case MSG_SECRETS:
+        keys_secrets_request(s, q);
+        return;
     case MSG_WHO_LEADS:
         who_leads(s, q);
         return;
@@ -310,7 +313,7 @@ static void bad_message(struct meta_server *s, uint64_t peer, const struct wire_
 static bool for_storage_nodes(uint16_t type)
 {
     return type >= MSG_WRITE && type != MSG_SCRUB && type != MSG_BACKUP && type != MSG_RISK_SCAN && type != MSG_ABANDON_NODES &&
-           type != MSG_EVENTS && type != MSG_SALVAGE_ACCEPT;
+           type != MSG_EVENTS && type != MSG_SALVAGE_ACCEPT && type != MSG_SECRETS;
 }
 
 void server_dispatch(struct meta_server *s, uint64_t peer, struct buf *head, struct buf *payload)

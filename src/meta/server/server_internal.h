@@ -130,6 +130,7 @@ struct meta_session {
     uint64_t heard_at;
     uint64_t progress; /* as its last keepalive said */
     uint64_t key;      /* that spoke first for it, where the state machine does not know of one yet */
+    uint32_t secret;   /* of the key that spoke last for it (PROTOCOL 12.6); 0: none in this term */
     uint32_t level;    /* of its program, as its last keepalive said; 0: not heard in this term */
     char version[BUILD_TEXT_SIZE], commit[BUILD_TEXT_SIZE]; /* of its program; empty until a keepalive has told */
     uint64_t mute[MUTE_MAX]; /* stores that do not answer it, as that said, too */

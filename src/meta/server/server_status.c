@@ -550,7 +550,8 @@ static uint64_t status_silent(struct meta_server *s, json_t *j, json_t *problems
             continue;
         json_array_append_new(list, json_pack("{s:o,s:o,s:o}", "client", json_name(f.client ? f.client : ""), "silent_ms", num(silent),
                                               "writing", num(f.n_x)));
-        if (f.n_x == 0 && silent > 3600 * 1000)
+        set_if(json_array_get(list, json_array_size(list) - 1), "locked_out", keys_locked_out(s, x) ? json_true() : NULL);
+        if ((f.n_x == 0 && silent > 3600 * 1000) || keys_locked_out(s, x))
             continue;
         problem(problems, "info",
                 "no action is needed: other clients can take over its files, and its session expires after 7 days. A client that is only "
@@ -605,6 +606,7 @@ static void status_leader(struct meta_server *s, json_t *j, const struct replica
         json_t *quotas = quotas_json(s);
 
         capacity_status(s, j);
+        keys_status(s, j, problems);
         json_array_extend(problems, quotas);
         json_object_set_new(j, "quotas_over", quotas);
     }

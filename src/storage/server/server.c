@@ -199,6 +199,8 @@ static const struct wire_schema *request_schema(uint16_t type)
         return &reconcile_req_schema;
     case MSG_MAP_GET:
         return &map_get_req_schema;
+    case MSG_SECRETS:
+        return &secrets_req_schema;
     case MSG_STORE_STATUS:
         return &status_req_schema;
     case MSG_SCRUB:

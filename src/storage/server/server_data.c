@@ -483,6 +483,9 @@ void handle_data(struct request *q)
     case MSG_MAP_GET:
         handle_map_get(q);
         return;
+    case MSG_SECRETS:
+        handle_secrets(q);
+        return;
     case MSG_SCRUB:
         handle_scrub(q);
         return;

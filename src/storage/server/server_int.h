@@ -35,6 +35,7 @@
 #include "common/wire/salvage.h"
 #include "common/wire/map.h"
 #include "common/base/stats.h"
+#include "common/auth/secrets.h"
 #include "storage/chunks/chunk_store.h"
 #include "storage/server/halves.h"
 #include "storage/repair/pace.h"
@@ -83,6 +84,7 @@ struct request {
     bool waiting;
     union {
         union store_request u;
+        struct secrets_req secrets;
         struct digests_req digests;
         struct chunk_survey_req survey;
         struct recent_chunks_req recent_chunks;
@@ -329,6 +331,7 @@ bool keys_let_in(struct storage_server *s, uint64_t peer, const struct wire_head
 /* Each time that a request is taken up. False: it was answered, or waits for the map. */
 bool request_allowed(struct request *q);
 void map_hide_keys(const struct request *q, struct cluster_map *map); /* from clients */
+void handle_secrets(struct request *q);
 void keys_map_changed(struct storage_server *s);
 
 /* server_gc.c */

@@ -64,6 +64,14 @@ bool request_allowed(struct request *q)
     return false;
 }
 
+void handle_secrets(struct request *q)
+{
+    struct secrets_answer a;
+    int r = secrets_serve(q->s->env, &q->secrets, &a);
+
+    request_reply(q, r, &secrets_res_schema, &a.res, NULL);
+}
+
 void map_hide_keys(const struct request *q, struct cluster_map *map)
 {
     struct env_sender who;

@@ -1,0 +1,29 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What the parts of `tercet key` share. Functions that return an int return 0, or an exit status after printing the reason. */
+#pragma once
+
+#include <stdio.h>
+
+#include "admin/keys.h"
+#include "cli/tercet.h"
+
+struct key_cmd {
+    struct cli *cli;
+    const char *servers, *from, *dir, *ssh;
+    bool read_only, admin, replace, beside, finish, force, json;
+    struct tool_members m;
+    struct env *env;
+};
+
+/* ---- cmd_key.c ---- */
+
+/* The caller ends with keys_answer_fini() in any case. */
+int key_ask(struct key_cmd *c, const struct key_admin_req *req, struct keys_answer *a);
+/* Writes the key file in the answer to KEY_ADD or KEY_RENEW. */
+void key_print(FILE *f, const struct keys_answer *a);
+
+/* ---- key_rotate.c ---- */
+
+int key_rotate(struct key_cmd *c);
+/* One line for each client in the answer to KEY_LIST that does not use the current secret. */
+void key_print_behind(const struct keys_answer *a);
