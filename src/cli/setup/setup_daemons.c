@@ -90,7 +90,7 @@ static char *file_of(const struct setup *s, const char *kind, uint32_t id, const
 int setup_write(const struct setup *s, const char *path, const char *was, const char *text)
 {
     char why[600];
-    int r = config_text_replace(path, was, text, why, sizeof why);
+    int r = (strcmp(path, s->conf) == 0 ? config_text_commit : config_text_replace)(path, was, text, why, sizeof why);
 
     return r == -TC_E_AGAIN ? SETUP_AGAIN : r < 0 ? cli_failed(s->cli, "%s", why) : 0;
 }

@@ -43,7 +43,7 @@ static void run(struct env_job *j)
         text = config_text_members(tc_strdup(was), c, k->seen, k->n_seen, k->own, NULL);
         k->changed = strcmp(was, text) != 0;
         if (k->changed)
-            k->status = config_text_replace(k->path, was, text, k->why, sizeof k->why);
+            k->status = config_text_commit(k->path, was, text, k->why, sizeof k->why);
         free(text);
     }
     config_free(c);

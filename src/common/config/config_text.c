@@ -95,6 +95,19 @@ int config_text_replace(const char *path, const char *was, const char *text, cha
     return r;
 }
 
+int config_text_commit(const char *path, const char *was, const char *text, char *why, size_t why_size)
+{
+    struct config *c = NULL;
+    char err[400];
+
+    if (config_parse(text, path, &c, err, sizeof err) < 0) {
+        snprintf(why, why_size, "the configuration was not changed, because it would become invalid: %s", err);
+        return -TC_E_CONFIG;
+    }
+    config_free(c);
+    return config_text_replace(path, was, text, why, why_size);
+}
+
 char *config_text_without(char *text, const char *kind, uint32_t id)
 {
     char *head = tc_asprintf("[%s.%" PRIu32 "]", kind, id), *out = tc_calloc(1, strlen(text) + 1);

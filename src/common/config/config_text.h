@@ -21,6 +21,9 @@ char *config_text_read(const char *path);
 /* @text in the place of @was (NULL: no file), whole or not at all. AGAIN: the file has something else by now. @why names any error. */
 TC_MUST_CHECK int config_text_replace(const char *path, const char *was, const char *text, char *why, size_t why_size);
 
+/* The same for a configuration. CONFIG: @text is not a valid one, and nothing was written. */
+TC_MUST_CHECK int config_text_commit(const char *path, const char *was, const char *text, char *why, size_t why_size);
+
 /* Each takes @text. Returns: caller frees. */
 char *config_text_without(char *text, const char *kind, uint32_t id); /* section [@kind.@id] */
 char *config_text_with(char *text, const char *kind, uint32_t id, const char *endpoint, const char *data, const char *zone);
