@@ -140,6 +140,7 @@ full_tests = [
   'drill-servers retire',
   'drill-addresses one',
   'drill-addresses all',
+  'drill-addresses swapped',
   'life',
   'fast flushes',
   'fast halves',

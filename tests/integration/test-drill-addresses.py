@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Changing the addresses of servers, with the commands of docs/guide/operating.md.
 
-    test-drill-addresses.py one | all
+    test-drill-addresses.py one | all | swapped
 """
 import sys
 
@@ -80,4 +80,29 @@ def everything():
         d.verify()
 
 
-{'one': one, 'all': everything}[sys.argv[1]]()
+def swapped():
+    """Two servers boot with each other's addresses, and then all three move on by one."""
+    with Drill() as d:
+        d.make_files(count=5)
+        check_addresses(d)
+        for names in ('m2', 'm3'), SERVERS:
+            hosts = [d[name] for name in names]
+            for host in hosts:
+                host.end()
+            for host, address in zip(hosts, [host.address for host in hosts[1:] + hosts[:1]]):
+                host.address = address
+                d.publish(host)
+            for host in hosts:
+                host.boot()
+            for host in hosts:
+                status, said = host.attempt('tercet set-address')
+                assert status == 0 or 'run this command again' in said, said
+                print(said, end='', flush=True)
+                host.sh('tercet-meta --check-config')
+            for host in hosts:
+                wait_until('a repeated run succeeds', lambda: host.attempt('tercet set-address')[0] == 0, 180)
+            check_addresses(d)
+        d.verify()
+
+
+{'one': one, 'all': everything, 'swapped': swapped}[sys.argv[1]]()

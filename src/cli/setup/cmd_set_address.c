@@ -161,16 +161,17 @@ static bool is_own(const struct move *v, bool meta, uint64_t id)
     return false;
 }
 
-static int check_unused(const struct move *v, bool meta)
+/* Another server may be listed at the new address because the two have swapped theirs. It is then silent there. */
+static int check_unused(const struct move *v)
 {
     const json_t *e;
     size_t k;
 
-    json_array_foreach(json_object_get(v->leader, meta ? "members" : "stores"), k, e)
-        if (setup_endpoint_at(json_text(e, "endpoint", ""), v->address) && !is_own(v, meta, json_u64(e, meta ? "id" : "node", 0)) &&
-            strcmp(json_text(e, "state", ""), "replaced") != 0)
-            return cli_failed(v->s.cli, "the cluster has another server at %s; nothing was changed. Change that server's address, or "
-                              "replace it, first", v->address);
+    json_array_foreach(json_object_get(v->leader, "members"), k, e)
+        if (setup_endpoint_at(json_text(e, "endpoint", ""), v->address) && !is_own(v, true, json_u64(e, "id", 0)) &&
+            setup_server_at(&v->s, json_text(e, "endpoint", "")) == json_u64(e, "id", 0))
+            return cli_failed(v->s.cli, "the cluster has another server at %s; nothing was changed. Change that server's address first",
+                              v->address);
     return 0;
 }
 
@@ -199,10 +200,8 @@ static int check_restart(const struct move *v)
 
 static int check(const struct move *v)
 {
-    int status = check_unused(v, true);
+    int status = check_unused(v);
 
-    if (status == 0)
-        status = check_unused(v, false);
     if (status == 0)
         status = check_restart(v);
     for (unsigned i = 0; i < v->n_daemons && status == 0; i++) {
@@ -218,9 +217,52 @@ static int check(const struct move *v)
                                  : status;
 }
 
+/* The daemons that the file has at the new address must have left it. Until the cluster tells where they are, they get the old one. */
+static void rewrite_displaced(struct move *v, const struct config *conf)
+{
+    for (uint32_t i = 0; i < conf->n_metas + conf->n_storages; i++) {
+        bool meta = i < conf->n_metas;
+        const struct config_node *node = meta ? &conf->metas[i] : &conf->storages[i - conf->n_metas];
+        char *endpoint = with_host(node->endpoint, v->old);
+
+        if (setup_endpoint_at(node->endpoint, v->address) && !is_own(v, meta, node->id))
+            v->text = config_text_set(v->text, meta ? "meta" : "storage", node->id, "endpoint", endpoint);
+        free(endpoint);
+    }
+}
+
+static bool is_valid(const struct move *v, const char *text, char *err, size_t err_size)
+{
+    struct config *c = NULL;
+    bool valid = config_parse(text, v->s.conf, &c, err, err_size) == 0;
+
+    config_free(c);
+    return valid;
+}
+
+/* Metadata server @known responds at @endpoint. If the file has a third one there, that one gets the address that becomes free. */
+static void rewrite_other(struct move *v, const struct config_node *known, const char *endpoint)
+{
+    const struct config_node *was;
+    struct config *now = NULL;
+    char err[600];
+
+    if (config_parse(v->text, v->s.conf, &now, err, sizeof err) < 0)
+        return;
+    was = config_meta(now, known->id);
+    for (const struct config_node *c = now->metas; c < now->metas + now->n_metas; c++) {
+        if (c != was && strcmp(c->endpoint, endpoint) == 0 && !is_own(v, true, c->id))
+            v->text = config_text_set(v->text, "meta", c->id, "endpoint", was->endpoint);
+    }
+    v->text = config_text_set(v->text, "meta", known->id, "endpoint", endpoint);
+    config_free(now);
+}
+
 /* @conf is the parsed form of v->was. */
 static void rewrite(struct move *v, const struct config *conf)
 {
+    char err[600];
+
     free(v->text);
     v->text = tc_strdup(v->was);
     for (unsigned i = 0; i < v->n_daemons && changes(v); i++) {
@@ -236,13 +278,15 @@ static void rewrite(struct move *v, const struct config *conf)
             free(listen);
         }
     }
+    if (changes(v) && !is_valid(v, v->text, err, sizeof err))
+        rewrite_displaced(v, conf);
     for (unsigned i = 0; i < v->found.n && (changes(v) || !v->leader); i++) { /* the other servers may have moved too */
-        const struct config_node *known = config_meta(conf, v->m.ids[i]);
+        const struct config_node *known = config_meta(conf, (uint32_t)json_u64(v->found.docs[i], "id", 0));
         const char *endpoint = json_text(v->found.docs[i], "endpoint", NULL);
 
         if (known && endpoint && config_endpoint_ok(endpoint) && !is_own(v, true, known->id) &&
             strcmp(known->endpoint, v->m.endpoints[i]) != 0 && strcmp(known->endpoint, endpoint) != 0)
-            v->text = config_text_set(v->text, "meta", known->id, "endpoint", endpoint);
+            rewrite_other(v, known, endpoint);
     }
 }
 
@@ -298,9 +342,11 @@ static bool record(struct move *v, const json_t *leader, uint32_t id, const char
     return false;
 }
 
-/* Servers that moved while there was no quorum could not record their own address, and the leader does not always notice. */
+/* Servers that moved while there was no quorum could not record their own address, and the leader does not always notice.
+ * Every move is requested, because one may have to wait for another that frees its address. */
 static bool record_others(struct move *v, const json_t *leader, char **why)
 {
+    bool recorded = true;
     const json_t *m;
     size_t k;
 
@@ -311,26 +357,34 @@ static bool record_others(struct move *v, const json_t *leader, char **why)
 
         if (!is_own(v, true, id) && *listed && strcmp(listed, actual) != 0 && setup_server_at(&v->s, listed) != id &&
             setup_server_at(&v->s, actual) == id)
-            return record(v, leader, id, actual, why);
+            recorded = record(v, leader, id, actual, why) && recorded;
     }
-    return true;
+    return recorded;
 }
 
 static bool is_back(struct move *v, const json_t *leader, uint64_t since, char **why)
 {
     bool back = record_others(v, leader, why);
 
-    for (unsigned i = 0; i < v->n_daemons && back; i++) {
+    for (unsigned i = 0; i < v->n_daemons; i++) {
         const struct own_daemon *d = &v->daemons[i];
         const json_t *st = leader_node(leader, d->node->id), *m = json_by_id(json_object_get(leader, "members"), d->node->id);
 
         if (d->meta)
-            back = record(v, leader, d->node->id, d->endpoint, why) &&
+            back = record(v, leader, d->node->id, d->endpoint, why) && back &&
                    json_u64(m, "silent_ms", 0) <= (env_now(v->s.env) - since) / NS_PER_MS;
         else
-            back = strcmp(json_text(st, "endpoint", ""), d->endpoint) == 0 && setup_store_up(&v->s, st, since);
+            back = back && strcmp(json_text(st, "endpoint", ""), d->endpoint) == 0 && setup_store_up(&v->s, st, since);
     }
     return back;
+}
+
+static bool is_listed(const struct tool_members *m, const char *endpoint)
+{
+    for (unsigned i = 0; i < m->n; i++)
+        if (strcmp(m->endpoints[i], endpoint) == 0)
+            return true;
+    return false;
 }
 
 static int await(struct move *v)
@@ -345,7 +399,8 @@ static int await(struct move *v)
         if (v->daemons[i].meta)
             tool_members_add(&v->m, v->daemons[i].node->id, v->daemons[i].endpoint);
     for (unsigned i = 0; i < others.n; i++)
-        tool_members_learn(&v->m, others.ids[i], others.endpoints[i]);
+        if (!is_listed(&v->m, others.endpoints[i])) /* Another server may be there now, so each says its own ID. */
+            tool_members_add(&v->m, 0, others.endpoints[i]);
     tool_members_fini(&others);
     while (status == SETUP_AGAIN) {
         struct leader_search search = {.limits = {env_now(v->s.env) + ELECTION_MS * NS_PER_MS, ASK_MS}};
@@ -371,6 +426,7 @@ static int await(struct move *v)
 static int run(struct move *v, const char *given)
 {
     struct tolerance verdict;
+    char err[600];
     int status = find_daemons(v);
 
     if (status == 0)
@@ -382,6 +438,8 @@ static int run(struct move *v, const char *given)
     if (status != 0)
         return status;
     rewrite(v, v->conf);
+    if (!is_valid(v, v->text, err, sizeof err))
+        return cli_failed(v->s.cli, "the new address would make the configuration invalid: %s; nothing was changed", err);
     if (v->s.dry)
         return setup_tell_dry(&v->s, v->s.conf, v->text, changes(v) ? "this host's daemons would be restarted at the new address"
                                                                     : "this host's daemons would be started if they are not running");

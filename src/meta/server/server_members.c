@@ -178,6 +178,19 @@ static void change_refuse(struct meta_server *s, const struct request *q, int er
     change_reply(s, q->peer, q->id, err, 0, text);
 }
 
+/* Whether metadata server @id has evidently left the address at which it is listed. */
+static bool has_left(struct meta_server *s, uint32_t id)
+{
+    struct replica_status st;
+
+    replica_get_status(s->replica, &st);
+    for (unsigned i = 0; i < st.n_peers; i++) {
+        if (st.peers[i].id == id && !st.peers[i].self)
+            return replica_found_elsewhere(s->replica, id) || st.peers[i].heard_ms > MEMBER_DOWN_MS;
+    }
+    return false;
+}
+
 /* The list as it will be, as the body of a command. Returns: caller drops. NULL: @req makes no sense. */
 static struct buf *change_entry(struct meta_server *s, const struct meta_change_req *req)
 {
@@ -199,6 +212,8 @@ static struct buf *change_entry(struct meta_server *s, const struct meta_change_
             list[k].learner = false;
         if (now[i].id == req->member && req->op == META_MOVE)
             list[k].endpoint = req->endpoint;
+        else if (req->op == META_MOVE && same(now[i].endpoint, req->endpoint)) /* The two swap, so that no address is listed twice. */
+            list[k].endpoint = info_find(now, n, req->member)->endpoint;
         k++;
     }
     if (req->op == META_ADD && (k == 0 || list[k - 1].id < req->member))
@@ -229,7 +244,7 @@ static int endpoint_check(struct meta_server *s, const struct meta_change_req *r
     for (uint32_t i = 0; i < n_members && !used; i++) {
         char *there = endpoint_of(s, &members[i]);
 
-        used = members[i].id != req->member && strcmp(there, endpoint) == 0;
+        used = members[i].id != req->member && strcmp(there, endpoint) == 0 && !(req->op == META_MOVE && has_left(s, members[i].id));
         free(there);
     }
     for (uint32_t i = 0; i < n_stores && !used; i++)
