@@ -31,7 +31,11 @@ def another_address():
         m4 = d.add('m4', key=True)
         assert 'is still running' in m4.sh('tercet join m2 /srv/disk1 --replace=m1', 1)
         assert 'has no server at' in m4.sh('tercet join m2 /srv/disk1 --replace=10.202.0.77', 1)
+        m4.sh('scp -p m3:/etc/tercet/tercet.conf /etc/tercet')
+        assert 'If this host is a clone' in m4.sh('tercet join m2 /srv/disk1', 1)
+        m4.sh('rm /etc/tercet/tercet.conf')
         d['m1'].end()
+        assert 'already runs metadata server 2' in d['m2'].sh('tercet join m3 /srv/disk1 --replace=m1', 1)
         plan = m4.sh('tercet join m2 /srv/disk1 --replace=m1 --dry-run')
         for step in 'add metadata server 4', 'remove metadata server 1', 'rebuild storage node 1', 'the data of storage node 4':
             assert step in plan, plan

@@ -252,7 +252,8 @@ def hosts():
     with Drill(servers=1, init='--copies=1') as d:
         d.make_files()
         assert 'tercet join' in d['m1'].sh('tercet replicas 3', status=1)
-        assert 'only replica' in d.add('m2', key=True).sh('tercet join m1 /srv/disk1')
+        assert '`tercet replicas 3`' in d.add('m2', key=True).sh('tercet join m1 /srv/disk1 --dry-run')
+        assert 'only replica' in d['m2'].sh('tercet join m1 /srv/disk1')
         assert '    tercet replicas 3\n' in d.add('m3', key=True).sh('tercet join m1 /srv/disk1')
         plan = json.loads(d['m1'].sh('tercet replicas 3 --dry-run --json'))['plan']
         assert plan['data_bytes'] < 3.5 * 2 ** 20, plan  # The former replicas on m1 do not count.

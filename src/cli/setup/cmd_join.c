@@ -218,6 +218,22 @@ static int tell_plan(const struct join *j)
     return j->s.dry ? setup_tell_dry(&j->s, j->s.conf, j->text, "this host's daemons would be started") : 0;
 }
 
+/* With one replica, a further server adds capacity but no safety. This is said before its disks receive any data. */
+static void tell_unreplicated(const struct join *j)
+{
+    const json_t *st;
+    size_t k;
+
+    if (j->s.json || j->replace || json_u64(j->doc, "n", 3) != 1 || !join_adds_empty_disk(j))
+        return;
+    json_array_foreach(json_object_get(j->doc, "stores"), k, st)
+        if (setup_endpoint_at(json_text(st, "endpoint", ""), j->own))
+            return;
+    printf("Warning: this cluster keeps one replica, and joining does not change that. Part of the data moves to this host, so the\n"
+           "failure of any server then makes files unavailable. With three servers, `tercet replicas 3` makes the cluster redundant.\n");
+    fflush(stdout);
+}
+
 static void tell_json(const struct join *j, uint64_t missing, const struct tolerance *verdict)
 {
     bool ready = !missing && verdict->level >= TOLERANCE_NOT_REDUNDANT;
@@ -421,6 +437,8 @@ static int run(struct join *j)
             status = replace_check(j);
         if (status == 0 && j->replace)
             status = tell_plan(j);
+        if (status == 0)
+            tell_unreplicated(j);
         if (status == 0 && j->s.dry)
             return j->replace ? 0 : setup_tell_dry(&j->s, j->s.conf, j->text, "this host's daemons would be started");
         if (status == 0)

@@ -245,6 +245,20 @@ static int load(struct rebuild *r, struct dump_input *in)
     return status;
 }
 
+/* The cluster would admit only one of two disks that hold the same node, and not necessarily the newer one. */
+static int copies_check(const struct rebuild *r)
+{
+    for (const struct rebuild_node *a = r->nodes; a < r->nodes + r->n_nodes; a++) {
+        for (const struct rebuild_node *b = r->nodes; b < a; b++) {
+            if (a->store == b->store)
+                return cli_failed(r->s.cli, "the rebuild has not started, because the disks at %s and %s are copies of one storage node. "
+                                  "Keep the one that was in use last, stop the other's daemon, and run this command without it",
+                                  b->endpoint, a->endpoint);
+        }
+    }
+    return 0;
+}
+
 static int restore(struct rebuild *r)
 {
     uint32_t in_doubt = rebuild_groups_in_doubt(r);
@@ -253,6 +267,8 @@ static int restore(struct rebuild *r)
     json_t *missing;
     int status;
 
+    if (copies_check(r) != 0)
+        return CLI_FAILED;
     if (in_doubt && !r->without_quorum)
         return cli_failed(r->s.cli, "the rebuild has not started, because %" PRIu32 " of %" PRIu32 " placement groups have too few of "
                           "their disks here to tell where their data is. Add the hosts with the missing disks to the list. If those disks "

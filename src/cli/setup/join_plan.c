@@ -98,6 +98,31 @@ static void conf_add(struct join *j, const char *kind, uint32_t id, const char *
     j->text = config_text_with(j->text, kind, id, endpoint, data, zone);
 }
 
+static bool is_elsewhere(const char *endpoint)
+{
+    char host[NAME_MAX_BYTES];
+    struct name_found found;
+    const char *port;
+
+    return name_of_endpoint(endpoint, host, &port) == 0 && name_is_address(host, &found) && !name_is_loopback(&found) &&
+           !setup_endpoint_here(endpoint);
+}
+
+/* The commands list only a host's own storage nodes, so one at another address means that the host was cloned or has moved. */
+static int check_own_config(const struct join *j)
+{
+    for (uint32_t i = 0; i < j->conf->n_storages && strstr(j->was, CONFIG_KEPT); i++) {
+        const struct config_node *c = &j->conf->storages[i];
+
+        if (is_elsewhere(c->endpoint))
+            return cli_failed(j->s.cli, "%s is the configuration of the server at %s, which is not this host's address; nothing was "
+                              "changed. If this host is a clone of that server, disable its daemons, delete that file and %s, and join "
+                              "with an empty disk. If its address has changed, run `tercet set-address`", cli_quote(j->s.conf),
+                              c->endpoint, cli_quote(j->s.state));
+    }
+    return 0;
+}
+
 /* The members as they are now, in what stands there or in a new file. */
 static int plan_members(struct join *j)
 {
@@ -113,7 +138,7 @@ static int plan_members(struct join *j)
     known = !j->was;
     if (j->was) {
         j->text = tc_strdup(j->was);
-        if (conf_read(j) != 0)
+        if (conf_read(j) != 0 || check_own_config(j) != 0)
             return CLI_FAILED;
     } else {
         j->text = tc_asprintf(CONFIG_KEPT " join. Tercet updates the [meta.N] sections as long as this line is present.\n"
@@ -235,7 +260,7 @@ static int plan_disk(struct join *j, struct disk *d)
         const struct config_node *c = &j->conf->storages[i];
 
         top = MAX(top, c->id);
-        if (strcmp(c->data, d->dir) != 0)
+        if (strcmp(c->data, d->dir) != 0 || is_elsewhere(c->endpoint))
             continue;
         d->node = c->id;
         snprintf(d->endpoint, sizeof d->endpoint, "%s", c->endpoint);

@@ -12,6 +12,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "admin/documents.h"
 #include "cli/setup/join.h"
 #include "storage/server/disk_info.h"
 
@@ -146,11 +147,55 @@ int replace_find(struct join *j)
                       "shows for the lost host", cli_quote(j->replace));
 }
 
+/* The hosts with storage nodes once the lost one is gone. This host counts if it has or gets a disk. */
+static unsigned hosts_left(const struct join *j, bool *ret_fewer)
+{
+    json_t *hosts = json_object();
+    char host[NAME_MAX_BYTES];
+    bool lost = false, listed;
+    const char *port;
+    const json_t *st;
+    unsigned n;
+    size_t k;
+
+    json_array_foreach(json_object_get(j->doc, "stores"), k, st) {
+        if (is_at(st, j->old))
+            lost = true;
+        else if (name_of_endpoint(json_text(st, "endpoint", ""), host, &port) == 0 && is_at(st, host))
+            json_object_set_new(hosts, host, json_true());
+    }
+    listed = json_object_get(hosts, j->own) != NULL;
+    n = (unsigned)json_object_size(hosts) + (!listed && j->n_disks);
+    *ret_fewer = lost && (listed || !j->n_disks);
+    json_decref(hosts);
+    return n;
+}
+
+/* A server cannot stand in for another in addition to itself. The successor of an interrupted run does not vote yet. */
+static int check_successor(const struct join *j)
+{
+    const json_t *own = json_by_id(json_object_get(j->doc, "members"), j->meta);
+    uint64_t n = json_u64(j->doc, "n", 3);
+    bool fewer;
+
+    if (strcmp(j->old, j->own) == 0)
+        return 0;
+    if (replace_member(j) && own && !json_is_true(json_object_get(own, "learner")) && leader_voters(j->doc) % 2 == 1)
+        return cli_failed(j->s.cli, "this host already runs metadata server %" PRIu32 ", so it cannot take the place of %s too; nothing "
+                          "was changed. Run this command on the new server", j->meta, cli_quote(j->replace));
+    if (hosts_left(j, &fewer) < n && fewer)
+        return cli_failed(j->s.cli, "without %s, the cluster would have too few servers for %" PRIu64 " replicas, so its data cannot be "
+                          "rebuilt here; nothing was changed. Run this command on a new server, with a disk", cli_quote(j->replace), n);
+    return 0;
+}
+
 int replace_check(struct join *j)
 {
     uint64_t since = env_now(j->s.env), unavailable;
     const char *running;
 
+    if (check_successor(j) != 0)
+        return CLI_FAILED;
     while ((running = still_running(j)) || !leader_knows_stores(j->doc, NULL)) {
         if (running && env_now(j->s.env) - since > DYING_NS)
             return cli_failed(j->s.cli, "%s is still running at %s; nothing was changed. To retire a working server, join this host "
