@@ -56,6 +56,7 @@ def corruption(c, top):
 
 
 def failures(c):
+    assert 'the cluster was down' not in c.tercet('events').stdout
     since = '--since=@%d' % time.time()
     leader = c.leader()
     c.daemons['storage-2'].kill()
@@ -84,10 +85,12 @@ def failures(c):
 
 def restart(c):
     before = [e for e in history(c)['events'] if e['stored']]
+    since = '--since=@%d' % time.time()
     c.kill_all()
     assert c.tercet('events', check=False).returncode == 1
     c.start(format=False)
     c.wait_healthy()
+    recorded(c, 'the cluster was down', since, '--severity=error')
     after = history(c)
     assert after['persistent'] and all(e in after['events'] for e in before), (before, after)
     print('ok: %d events survive a restart of the whole cluster' % len(before))

@@ -26,6 +26,7 @@ struct events_server {
     /* server_observe.c */
     uint64_t observe_at;
     uint64_t elected_term;
+    bool followed; /* This process has followed a leader, or started without the cluster's state. */
     uint64_t leaderless_since; /* 0: a leader is known */
 
     /* server_commands.c */

@@ -290,6 +290,8 @@ void events_tick(struct meta_server *s)
     struct events_server *ev = s->events;
     uint64_t now = env_now(s->env);
 
+    if (!replica_formatted(s->replica) || (s->fsm && fsm_loading(s->fsm)) || (replica_leader(s->replica) && !replica_leads(s->replica)))
+        ev->followed = true;
     if (!s->fsm || !fsm_has_table(s->fsm) || members_outside(s))
         return;
     events_observe(s);

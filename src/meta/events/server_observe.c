@@ -165,6 +165,24 @@ static void observe_movement(struct meta_server *s)
                      s->lead->plan_stuck ? ", but some placement groups have no storage node to move to" : "");
 }
 
+static void note_election(void *found, const struct cluster_event *e)
+{
+    *(bool *)found = *(bool *)found || e->topic == EVENT_ELECTION;
+}
+
+/* When all servers stop at once, none is left to report the others. The first leader afterwards has never known another. */
+static void observe_cold_start(struct meta_server *s)
+{
+    bool ran_before = false;
+
+    if (s->events->followed || s->events->elected_term)
+        return;
+    fsm_events(s->fsm, note_election, &ran_before);
+    if (ran_before)
+        event_add(s, (struct event_source){EVENT_QUORUM, s->cfg.id}, EVENT_ERROR, "the cluster was down, as after a power cut: metadata "
+                  "server %" PRIu32 " restarted and found no leader", s->cfg.id);
+}
+
 void events_observe(struct meta_server *s)
 {
     struct events_server *ev = s->events;
@@ -172,6 +190,7 @@ void events_observe(struct meta_server *s)
     struct replica_status r = {0};
 
     if (server_ready(s) && ev->elected_term != s->lead->term) {
+        observe_cold_start(s);
         ev->elected_term = s->lead->term;
         event_add(s, (struct event_source){EVENT_ELECTION, 0}, EVENT_INFO, "metadata server %" PRIu32 " became the leader in term %" PRIu64,
                   s->cfg.id, s->lead->term);
