@@ -41,10 +41,15 @@ ONE_VERSION = Allowance(
     what='A truncated file with several names has to leave its version under one of them, but the test does not say which.',
     reason='The kernel names the inode in a truncate, and not the link that was used. One version serves all names (PROTOCOL 16.6).')
 
+DEFERRED_TRUNCATE = Allowance(
+    what='Before it lists or empties the trash, the test calls stat on the truncated files that are still open on another mount.',
+    reason='The writer defers a truncate to zero, so that a crash cannot leave an empty file (PROTOCOL 5.6). The previous version enters '
+           'the trash when the writer closes the file or another client asks about it.')
+
 LATE_VERSION = Allowance(
     what='A deleted file that is truncated through a descriptor and then restored from another mount may gain a previous version.',
-    reason='The writer defers a truncate to zero, so that a crash cannot leave an empty file (PROTOCOL 5.6). If the file has a name '
-           'again when the truncate is committed, its old content is kept like that of any other file.')
+    reason='The truncate is deferred too. If the file has a name again when it is committed, the old content is kept like that of any '
+           'other file.')
 
 NEWS_OF_FREE_SPACE = Allowance(
     what='After a full disk has been freed, the test waits until every client keeps previous versions again.',

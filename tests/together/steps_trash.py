@@ -179,11 +179,16 @@ def restore_contents(run, mount, path):
     compare(run, mount, path)
 
 
+def commit_truncates(run, mount):
+    for handle in run.handles.values():
+        if allowances.DEFERRED_TRUNCATE.covers(handle.mount != mount and handle.node in run.truncated):
+            for path in run.model.names_of(handle.node):
+                os.lstat(run.at(mount, path))
+
+
 def list_trash(run, mount):
     """The entries of each directory of the model, oldest first."""
-    for handle in run.handles.values():     # Another client may hold back the truncate of an open file until somebody asks about it.
-        for path in run.model.names_of(handle.node) if handle.mount != mount else ():
-            os.lstat(run.at(mount, path))
+    commit_truncates(run, mount)
     listed = {path: [] for path in run.model.paths(DIRECTORY)}
     for item in sorted(json.loads(run.tercet('trash', 'list', '--json', run.at(mount, '')))['removed'], key=lambda item: item['id']):
         directory, item['name'] = posixpath.split(item['path'])
@@ -245,6 +250,7 @@ def restore_everything(run, mount):
 @step('trash', 0.3, path='directory')
 def empty_trash(run, mount, path):
     top = run.existing(path, DIRECTORY)
+    commit_truncates(run, mount)
     run.tercet('trash', 'empty', run.at(mount, path))
     for node in top.links():
         node.trash.clear()
