@@ -182,7 +182,7 @@ static void link_tick(struct tc_call *call)
     struct link_call *l = container_of(call, struct link_call, e.call);
     struct link_req req = {.ino = l->of->ino, .parent = call->ino->ino, .name = wire_str_of(l->e.name)};
 
-    if (crosses_border(call, l->of->ino, call->ino->ino) || change_waits(call, call->ino, NULL))
+    if (crosses_border(call, l->of->ino, call->ino->ino) || change_waits(call, call->ino, NULL) || cut_before_link(call, l->of))
         return;
     l->stamp = name_stamp(call->ino);
     call->busy = true;

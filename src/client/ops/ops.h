@@ -158,6 +158,7 @@ bool cut_saves(struct setattr_call *s);
 bool cut_unkept(const struct setattr_call *s);
 /* Commits a held truncate of the file @name in @dir before that name changes. True: @call waits. */
 bool cut_before_name(struct tc_call *call, struct inode *dir, const char *name);
+bool cut_before_link(struct tc_call *call, struct inode *file); /* the same for a file that gets another name */
 /* Commits the truncates that were held at the time @began, so that the trash has their versions. True: @call waits. */
 bool cuts_before_trash(struct tc_call *call, uint64_t began);
 /* @f is closed for the last time: what is new leaves (replace.c). */

@@ -233,6 +233,12 @@ bool cut_before_name(struct tc_call *call, struct inode *dir, const char *name)
     return c->link.trash && dir_find(c, dir, name, &ino) && ino && cut_awaited(call, inode_find(c, ino));
 }
 
+/* Otherwise the version could be kept under the new name, which never had that content. */
+bool cut_before_link(struct tc_call *call, struct inode *file)
+{
+    return call->c->link.trash && cut_awaited(call, file);
+}
+
 void cut_closed(struct tc_client *c, const struct tc_file *f)
 {
     if ((f->flags & TC_OPEN_WRITE) && f->ino->x && f->ino->x->rec->cut)
