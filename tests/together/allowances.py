@@ -47,9 +47,8 @@ DEFERRED_TRUNCATE = Allowance(
            'the trash when the writer closes the file or another client asks about it.')
 
 LATE_VERSION = Allowance(
-    what='A deleted file that is truncated through a descriptor and then restored from another mount may gain a previous version.',
-    reason='The truncate is deferred too. If the file has a name again when it is committed, the old content is kept like that of any '
-           'other file.')
+    what='If an open file is truncated, and another mount then restores a name of it, the previous version may be kept under that name.',
+    reason='The truncate is deferred too, and the version is kept under a name that the file has when it is committed (PROTOCOL 16.6).')
 
 NEWS_OF_FREE_SPACE = Allowance(
     what='After a full disk has been freed, the test waits until every client keeps previous versions again.',

@@ -96,7 +96,7 @@ class Run:
         self.first_seen = {}        # of each node: a time by which it certainly existed
         self.truncated = {}         # of each file: when it was last truncated to zero
         self.nearly_full = False    # as of the end of the previous step
-        self.late_versions = {}     # of each deleted file: pairs of a mount that truncated it, and its content before that
+        self.late_versions = {}     # of each file, for each truncate while it was open: the mounts, its version, the places of that
         self.quotas_before = {}     # of each directory with a quota: its usage before the current step
         self.started = self.hung = None
         self.wrote_on_full_disk = False     # such a write is in progress, or has failed
@@ -187,6 +187,8 @@ class Run:
                 directory.trash.append(entry)
             for _, entry in pairs if allowances.ONE_VERSION.covers(required and len(pairs) > 1) else ():
                 entry.required, entry.one_of = False, pairs
+            if writers := {handle.mount for handle in self.handles.values() if handle.node is node}:
+                self.late_versions.setdefault(node, []).append((writers, node.copy(), list(pairs)))
         if size == 0:
             self.truncated[node] = time.monotonic()
         node.truncate(size)

@@ -66,7 +66,6 @@ def truncate_held(run, slot, size):
     with run.call(may_fail=run.growth_errors(handle.node, size)):
         os.ftruncate(handle.fd, size)
     if size == 0 and handle.node.data and not run.model.names_of(handle.node):
-        run.late_versions.setdefault(handle.node, []).append((handle.mount, handle.node.copy()))
         for tree in [entry.node for entry in run.model.all_deleted()]:     # In a tree that was deleted whole, it still has its name.
             tree.trash += [Deleted(entry.name, handle.node.copy(), False, len(run.steps))
                            for entry in tree.trash if entry.node is handle.node and entry.whole]

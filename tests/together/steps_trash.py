@@ -74,6 +74,15 @@ def adopt(path, node):
     node.inode = status.st_ino
 
 
+def add_place(run, path, version, places):
+    """A @version that was expected in one of @places, pairs of a directory and an entry, may be kept under @path instead."""
+    required = any(entry.required or entry.one_of for _, entry in places)
+    places.append((run.model.parent(path), Deleted(posixpath.basename(path), version.copy(), False, len(run.steps))))
+    run.model.parent(path).trash.append(places[-1][1])
+    for _, entry in places:
+        entry.required, entry.one_of = False, tuple(places) if required else ()
+
+
 def take_restored(run, mount, path, candidates, siblings=()):
     """One of @candidates has been restored as @path. Find out which, and update the model."""
     restored = identify(run.at(mount, path), candidates, siblings)
@@ -85,9 +94,9 @@ def take_restored(run, mount, path, candidates, siblings=()):
             other.required &= not (where != run.at(mount, path) and other.name == entry.name and other.node.kind == DIRECTORY)
         name = os.path.relpath(where, run.at(mount, ''))
         adopt(where, run.model.attach(name, entry.node))
-        for writer, version in run.late_versions.get(entry.node, ()):
-            if allowances.LATE_VERSION.covers(writer != mount):
-                run.model.parent(name).trash.append(Deleted(posixpath.basename(name), version.copy(), False, len(run.steps)))
+        for writers, version, places in run.late_versions.get(entry.node, ()):
+            if allowances.LATE_VERSION.covers(writers - {mount}):
+                add_place(run, name, version, places)
     for _, _, entry in restored:
         run.late_versions.pop(entry.node, None)
 
@@ -109,11 +118,14 @@ def restore(run, mount, user, source, path):
     run.entry(path)
     directory, candidates = run.existing(posixpath.dirname(source), DIRECTORY), model.restorable(source)
     require(candidates)
-    own = all(entry.node.kind == FILE and (directory.owned_by(user) or entry.node.inode and entry.node.owned_by(user))
-              for entry in candidates)
+    pairs = [(directory, entry) for entry in candidates]
+    if not candidates[-1].required:     # The command then looks into deleted directories that had the same path.
+        pairs += [pair for pair in entries_at(model, source) if pair[0] is not directory]
+    own = len(pairs) == len(candidates) and all(
+        entry.node.kind == FILE and (directory.owned_by(user) or entry.node.inode and entry.node.owned_by(user)) for entry in candidates)
     if source != path or not own or not model.may_access(user, posixpath.dirname(path), READ | WRITE | SEARCH):
         user = ROOT
-    excuses = quota_refusals(model, path, candidates)
+    excuses = quota_refusals(model, path, [entry for _, entry in pairs])
     excuses += [] if candidates[-1].required else ['not in the trash']
     elsewhere = ['--to=' + run.at(mount, path)] if source != path else []
     try:
@@ -121,7 +133,7 @@ def restore(run, mount, user, source, path):
     except Refused:
         expect(not os.path.lexists(run.at(mount, path)), 'a refused restore left something', path)
         raise
-    take_restored(run, mount, path, [(directory, entry) for entry in candidates])
+    take_restored(run, mount, path, pairs)
     compare(run, mount, path)
 
 
