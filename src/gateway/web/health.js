@@ -46,6 +46,9 @@ function withLeader(status, leader) {
     'metadata server');
   const full = nodesOf(leader).filter(s => s.flags.includes('full')).length;
   const down = joined([nodesDown, serversDown].filter(d => d)), available = 'All files are available.';
+  if (leader.history)
+    return unavailable(leader.history === 'outdated' ? 'the metadata is out of date' : 'the leader is waiting for the storage nodes',
+      'Files cannot be listed, read or written.', {noMetadata: true});
   if (leader.stores_unheard) return {kind: 'wait', title: 'A new leader is checking the storage nodes',
     detail: 'This takes a few seconds.'};
   if (!pgs?.total) return unavailable('waiting for storage nodes', 'Files can be stored once enough storage nodes have registered.');
