@@ -198,5 +198,9 @@ void recover_print_result(const json_t *report, const char *dir)
         printf("All files can be read. Writes wait until the data has %" PRIu64 " replicas on different servers again.\n",
                json_u64(report, "write_quorum", 0));
     printf("Add a new server for each lost one with `tercet join`, and follow the rebuild with `tercet status`.\n");
+    if (json_array_size(json_object_get(json_object_get(report, "metadata"), "abandoned")) &&
+        !json_array_size(json_object_get(report, "lost_nodes")))
+        printf("If an abandoned metadata server's host is intact, start that server with an empty data directory instead, and run\n"
+               "`tercet meta add` and `tercet meta promote` for it.\n");
     free(path);
 }
