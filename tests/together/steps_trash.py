@@ -3,6 +3,7 @@
 import json
 import os
 import posixpath
+import re
 import stat
 import subprocess
 import time
@@ -128,12 +129,23 @@ def restore(run, mount, user, source, path):
     excuses = quota_refusals(model, path, [entry for _, entry in pairs])
     excuses += [] if candidates[-1].required else ['not in the trash']
     elsewhere = ['--to=' + run.at(mount, path)] if source != path else []
-    try:
-        run.tercet('trash', 'restore', run.at(mount, source), *elsewhere, user=user, may_say=excuses)
-    except Refused:
-        expect(not os.path.lexists(run.at(mount, path)), 'a refused restore left something', path)
-        raise
+    restore_as(run, mount, path, pairs, run.at(mount, source), *elsewhere, user=user, excuses=excuses)
+
+
+def restore_as(run, mount, path, pairs, *arguments, user=ROOT, excuses=()):
+    """Restore one of @pairs as @path. Files of earlier directories of the same paths follow one by one, as far as quotas admit them."""
+    result = run.rig.tercet_as(user, 'trash', 'restore', *arguments)
+    refused = re.findall(r'^tercet trash: (\S+): not restored: (.*)', result.stdout, re.M) if 'Only partly' in result.stdout else []
+    for words in excuses if result.returncode and not refused else ():
+        if words in result.stdout.lower():
+            expect(not os.path.lexists(run.at(mount, path)), 'a refused restore left something', path)
+            raise Refused(words)
+    expect(result.returncode == bool(refused), 'tercet trash failed', result.stdout)
     take_restored(run, mount, path, pairs)
+    for where, reason in refused:
+        where = os.path.relpath(where, run.at(mount, ''))
+        possible = quota_refusals(run.model, where, [entry for _, entry in entries_at(run.model, where)])
+        expect(any(words in reason.lower() for words in possible), 'a restore left something out for no reason', result.stdout)
     compare(run, mount, path)
 
 
@@ -145,9 +157,7 @@ def restore_part(run, mount, source, path):
     require(pairs and not run.model.parent(source))
     excuses = quota_refusals(run.model, path, [entry for _, entry in pairs])
     excuses += [] if any(entry.required for _, entry in pairs) else ['not in the trash']
-    run.tercet('trash', 'restore', run.at(mount, source), '--to=' + run.at(mount, path), may_say=excuses)
-    take_restored(run, mount, path, pairs)
-    compare(run, mount, path)
+    restore_as(run, mount, path, pairs, run.at(mount, source), '--to=' + run.at(mount, path), excuses=excuses)
 
 
 @step('trash', 1, path='directory')
@@ -252,9 +262,8 @@ def restore_everything(run, mount):
         directory = run.model.find(path)
         for item in reversed(items):
             target = join(path, 'restored%d' % item['id'])
-            run.tercet('trash', 'restore', run.at(mount, item['path']), '--id=%d' % item['id'], '--to=' + run.at(mount, target))
-            take_restored(run, mount, target, entries_of([directory], item['name']))
-            compare(run, mount, target)
+            restore_as(run, mount, target, entries_of([directory], item['name']),
+                       run.at(mount, item['path']), '--id=%d' % item['id'], '--to=' + run.at(mount, target))
         left = [entry for entry in directory.trash if entry.required]
         expect(not left, 'a version is missing from the trash', [(join(path, entry.name), 'step %d' % entry.step) for entry in left])
 
