@@ -24,7 +24,10 @@ def command(run, user, *args):
     report = json.loads(result.stdout)
     expect(result.returncode == (0 if report['complete'] else 1) and report['complete'] == (not report['missing']),
            'the exit status of a rollback contradicts its report', result.stdout)
-    report['reasons'] = {item['path'].removeprefix(report['directory']).strip('/'): item['reason'] for item in report['missing']}
+    report['reasons'] = {}
+    for item in report['missing']:      # A directory that has to stay also blocks the file of the same name.
+        path = item['path'].removeprefix(report['directory']).strip('/')
+        report['reasons'][path] = (report['reasons'].get(path, '') + ' ' + item['reason']).strip()
     return report
 
 
