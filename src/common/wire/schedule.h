@@ -27,7 +27,8 @@ WIRE_DECLARE(snapshot_list_req, SNAPSHOT_LIST_REQ)
     F(u32, faults, 10, false)     /* of its mirror: enum mirror_fault */
 WIRE_DECLARE(snapshot_item, SNAPSHOT_ITEM)
 #define SNAPSHOT_LIST_MAX 48u
-#define SNAPSHOT_LIST_SETTINGS UINT32_MAX /* as `after`: return only the settings of @dir, which may then be a view (13.20) */
+/* As `after`: return only the settings of @dir, which may then be a view (13.20). UINT32_MAX itself asks for the schedule alone. */
+#define SNAPSHOT_LIST_SETTINGS (UINT32_MAX - 1)
 #define SNAPSHOT_LIST_RES(F, S, L)                                                             \
     L(snapshot_item, items, 1, false)                                                          \
     F(boolean, eof, 2, false)                                                                  \
