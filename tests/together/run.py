@@ -100,7 +100,7 @@ class Run:
         self.quotas_before = {}     # of each directory with a quota: its usage before the current step
         self.started = self.hung = None
         self.wrote_on_full_disk = False     # such a write is in progress, or has failed
-        self.mirrored = set()       # the mounts whose mirror has run
+        self.mirrored = {}          # for each mount whose mirror has run, whether the copy is complete
         self.top = 'run%d' % next(rig.numbers)
 
     def at(self, mount, path):
