@@ -106,6 +106,7 @@ class Deleted:
     whole: bool = False         # it is part of a tree that was deleted in one operation, and comes back exactly as it was
     data: bytes = b''           # the content at the time of the deletion
     one_of: tuple = ()          # pairs of a directory and an entry, including this one, of which the trash has to keep one
+    name_unsure: bool = False   # a rollback may have deleted it under another name
 
     def __post_init__(self):
         self.data = self.node.data

@@ -137,14 +137,14 @@ class Rollback:
                     places |= {(above, other + SPARE_SUFFIX) for above, other in places if above and other in above.children}
                 required = node.kind == FILE and bool(node.data) and node not in live and node not in renamed
                 for directory, other in places:
-                    self.add_to_trash(directory or parent, other, node, required)
+                    self.add_to_trash(directory or parent, other, node, required, len(places) > 1)
                 if node not in live and self.run.is_open(node):
                     self.model.deleted_open[node] = Charge(None)
 
-    def add_to_trash(self, directory, name, node, required):
+    def add_to_trash(self, directory, name, node, required, name_unsure):
         for entry in directory.trash:   # An entry that may not exist cannot be told from an older one for the same file.
             entry.required &= required or entry.node is not node or entry.name != name
-        directory.trash.append(Deleted(name, node, required, len(self.run.steps)))
+        directory.trash.append(Deleted(name, node, required, len(self.run.steps), name_unsure=name_unsure))
 
     def adopt_quotas(self, report):
         """Only root has an admin key. The top keeps its quota, and so does everything if the rollback was refused as a whole."""

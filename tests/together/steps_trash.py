@@ -25,11 +25,11 @@ def deleted_directories(pairs):
     return [entry.node for _, entry in pairs if entry.node.kind == DIRECTORY]
 
 
-def entries_at(model, path):
-    """As entries_of(), for the entries that had the path @path, also in deleted directories."""
+def entries_at(model, path, surely=False):
+    """As entries_of(), for the entries that had the path @path, also in deleted directories. @surely: not those that may have had it."""
     directories, pairs = [model.root], []
     for name in path.split('/'):
-        pairs = entries_of(directories, name)
+        pairs = [pair for pair in entries_of(directories, name) if not (surely and pair[1].name_unsure)]
         directories = [directory.children[name] for directory in directories if name in directory.children] + deleted_directories(pairs)
     return pairs
 
@@ -156,7 +156,7 @@ def restore_part(run, mount, source, path):
     pairs = entries_at(run.model, source)
     require(pairs and not run.model.parent(source))
     excuses = quota_refusals(run.model, path, [entry for _, entry in pairs])
-    excuses += [] if any(entry.required for _, entry in pairs) else ['not in the trash']
+    excuses += [] if any(entry.required for _, entry in entries_at(run.model, source, surely=True)) else ['not in the trash']
     restore_as(run, mount, path, pairs, run.at(mount, source), '--to=' + run.at(mount, path), excuses=excuses)
 
 
