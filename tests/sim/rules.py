@@ -25,7 +25,7 @@ RULES = {
     'RECALL': ([A, '--ttl-ms=2400'], [1], 20),
     'ASK_HOLDER': ([A, '--ttl-ms=2400'], [1], 20),
     'EPOCH': ([A], [1], 10),
-    'WATERMARK': ([A], [1], 10),
+    'WATERMARK': (['--faults=net,kill-meta', '--work=names,fight', '--strike=4'], [4], 30),
     'SEQ_ANEW': ([A], [1], 10),
     'HORIZON_ENTRY': ([A], [1], 10),
     'HORIZON_COVER': ([A], [2], 10),
