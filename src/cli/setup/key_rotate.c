@@ -279,7 +279,9 @@ static const struct key_info *key_by_id(const struct keys_answer *a, uint64_t id
 
 void key_print_behind(const struct keys_answer *a)
 {
-    for (const struct key_use *u = a->res.behind.items; u < a->res.behind.items + a->res.behind.n; u++) {
+    for (uint32_t i = 0; i < a->res.behind.n; i++) {
+        const struct key_use *u = &a->res.behind.items[i];
+
         const struct key_info *k = key_by_id(a, u->key);
 
         printf("  %-15s %s%s\n", k ? cli_quote_n(k->name.p, k->name.n) : "(cluster key)",
@@ -331,7 +333,9 @@ static void client_install(const struct rotation *r, const struct key_info *k)
 
 static void clients_install(const struct rotation *r, const struct keys_answer *a)
 {
-    for (const struct key_info *k = a->res.keys.keys.items; k < a->res.keys.keys.items + a->res.keys.keys.n; k++) {
+    for (uint32_t i = 0; i < a->res.keys.keys.n; i++) {
+        const struct key_info *k = &a->res.keys.keys.items[i];
+
         if (!k->revoked && k->secret != a->res.secret)
             client_install(r, k);
     }
@@ -340,7 +344,9 @@ static void clients_install(const struct rotation *r, const struct keys_answer *
 /* Whether a client is connected that may already have its new key file, and so may switch by itself. */
 static bool clients_may_move(const struct rotation *r, const struct keys_answer *a)
 {
-    for (const struct key_use *u = a->res.behind.items; u < a->res.behind.items + a->res.behind.n; u++) {
+    for (uint32_t i = 0; i < a->res.behind.n; i++) {
+        const struct key_use *u = &a->res.behind.items[i];
+
         const struct key_info *k = key_by_id(a, u->key);
 
         if (u->client.n && u->silent_ms <= CONNECTED_MS && (!k || !u->secret || k->secret == a->res.secret || (!r->switched && !r->c->ssh)))
@@ -384,7 +390,9 @@ static void tell_json(const struct rotation *r, const struct keys_answer *a, boo
 {
     json_t *clients = json_array(), *servers = json_array();
 
-    for (const struct key_use *u = a->res.behind.items; u < a->res.behind.items + a->res.behind.n; u++) {
+    for (uint32_t i = 0; i < a->res.behind.n; i++) {
+        const struct key_use *u = &a->res.behind.items[i];
+
         const struct key_info *k = key_by_id(a, u->key);
 
         json_array_append_new(clients, json_pack("{s:o?,s:o?}", "key", k ? json_any(k->name.p, k->name.n) : NULL, "client",

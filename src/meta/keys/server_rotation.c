@@ -181,7 +181,9 @@ uint32_t rotation_behind(struct meta_server *s, struct wire_arena *arena, struct
                                          .secret = x->secret, .silent_ms = (env_now(s->env) - x->heard_at) / NS_PER_MS};
     }
     n_sessions = n;
-    for (const struct key_info *k = l->keys.items; current(s) && k < l->keys.items + l->keys.n; k++) {
+    for (uint32_t i = 0; current(s) && i < l->keys.n; i++) {
+        const struct key_info *k = &l->keys.items[i];
+
         if (!k->revoked && is_behind(s, rotation_secret_of(s, k)) && !is_listed(uses, n_sessions, k->id))
             uses[n++] = (struct key_use){.key = k->id, .secret = rotation_secret_of(s, k)};
     }
