@@ -132,7 +132,9 @@ class Rollback:
             for name, node in children.items():
                 if parent.children.get(name) is node or (node.kind == DIRECTORY and node in live):
                     continue
-                places = homes[node] | vacated if node in renamed and node not in live else {(parent, name)}
+                places = homes[node] | vacated if node in renamed else set()
+                if node not in renamed or node in live:
+                    places.add((parent, name))
                 if node in renamed or node.kind == DIRECTORY:
                     places |= {(above, other + SPARE_SUFFIX) for above, other in places if above and other in above.children}
                 required = node.kind == FILE and bool(node.data) and node not in live and node not in renamed

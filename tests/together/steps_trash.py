@@ -87,8 +87,9 @@ def add_place(run, path, version, places):
 def take_restored(run, mount, path, candidates, siblings=()):
     """One of @candidates has been restored as @path. Find out which, and update the model."""
     restored = identify(run.at(mount, path), candidates, siblings)
-    expect(restored, 'the trash restored something else', '%s is none of %s' % (
-        path, ['%s of %d bytes from step %d' % (entry.node.kind, len(entry.node.data), entry.step) for _, entry in candidates]))
+    expect(restored, 'the trash restored something else', '%s, of %d bytes, is none of %s' % (
+        path, os.lstat(run.at(mount, path)).st_size,
+        ['%s of %d bytes from step %d' % (entry.node.kind, len(entry.node.data), entry.step) for _, entry in candidates]))
     for where, parent, entry in restored:
         parent.trash.remove(entry)
         for other in parent.trash:      # The command may have emptied and dropped it.
