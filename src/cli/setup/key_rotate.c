@@ -281,7 +281,6 @@ void key_print_behind(const struct keys_answer *a)
 {
     for (uint32_t i = 0; i < a->res.behind.n; i++) {
         const struct key_use *u = &a->res.behind.items[i];
-
         const struct key_info *k = key_by_id(a, u->key);
 
         printf("  %-15s %s%s\n", k ? cli_quote_n(k->name.p, k->name.n) : "(cluster key)",
@@ -346,7 +345,6 @@ static bool clients_may_move(const struct rotation *r, const struct keys_answer 
 {
     for (uint32_t i = 0; i < a->res.behind.n; i++) {
         const struct key_use *u = &a->res.behind.items[i];
-
         const struct key_info *k = key_by_id(a, u->key);
 
         if (u->client.n && u->silent_ms <= CONNECTED_MS && (!k || !u->secret || k->secret == a->res.secret || (!r->switched && !r->c->ssh)))
@@ -392,7 +390,6 @@ static void tell_json(const struct rotation *r, const struct keys_answer *a, boo
 
     for (uint32_t i = 0; i < a->res.behind.n; i++) {
         const struct key_use *u = &a->res.behind.items[i];
-
         const struct key_info *k = key_by_id(a, u->key);
 
         json_array_append_new(clients, json_pack("{s:o?,s:o?}", "key", k ? json_any(k->name.p, k->name.n) : NULL, "client",
