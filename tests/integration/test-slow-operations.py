@@ -2,6 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """A mount logs each operation that has waited for long with the reason, and logs its end."""
 import fcntl
+import glob
 import os
 import re
 import signal
@@ -13,6 +14,11 @@ from cluster import Cluster, need_fuse, read, wait_until, write
 def reported(mount, operation, reason):
     pattern = r'msg="slow operation" op=%s ino=\d+ pid=\d+ uid=%d seconds=\d+ waiting_for="%s' % (operation, os.geteuid(), reason)
     wait_until('a report of the ' + operation, lambda: re.search(pattern, read(mount.log)), 120)
+
+
+def has_stopped(daemon):
+    """On a busy machine, its other threads keep serving until the one that takes the signal gets to run."""
+    return all('State:\tT' in read(path) for path in glob.glob('/proc/%d/task/*/status' % daemon.proc.pid))
 
 
 need_fuse()
@@ -28,6 +34,7 @@ with ThreadPoolExecutor(4) as pool, Cluster(metas=1) as c, Cluster(metas=1) as l
     stopped = [c.daemons['storage-%d' % i] for i in (1, 2, 3)] + [leaderless.daemons['meta-1']]
     for daemon in stopped:
         daemon.signal(signal.SIGSTOP)
+    wait_until('the daemons have stopped', lambda: all(map(has_stopped, stopped)), 120)
     calls = [pool.submit(fcntl.flock, waiter, fcntl.LOCK_EX), pool.submit(read, mount.path + '/old'),
              pool.submit(write, mount.path + '/new', 'text'), pool.submit(write, cut_off.path + '/new', 'text')]
     reported(mount, 'lock', 'a file lock that another process holds')
