@@ -1,5 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Sets up each of the compared filesystems on a testbed, with three replicas and a FUSE mount. The testbed stops them again."""
+"""Sets up each of the compared filesystems on a testbed, with three replicas and a FUSE mount on each client.
+
+The testbed stops them again.
+"""
 import contextlib
 import glob
 import json
@@ -20,12 +23,17 @@ def output(*command: str) -> str:
 
 
 class Filesystem:
-    """A subclass starts its servers, sets .client to the command that serves .path in the foreground, and calls mount()."""
+    """A subclass starts its servers, sets .client to the command that serves a mount point in the foreground, and calls mount().
+
+    .paths are the mount points of the testbed's clients, and .path is the first of them.
+    """
+    title = ''  # the heading of its column, if that is not the name of the class
     programs: tuple[str, ...] = ()
     packages = ''  # the Debian packages that contain the programs
 
     def __init__(self, bed: Testbed) -> None:
-        self.bed, self.path = bed, bed.directory('mnt')
+        self.bed, self.paths = bed, [bed.directory(f'mnt{i}') for i in range(1, len(bed.clients) + 1)]
+        self.path = self.paths[0]
         self.client: list[str] = []
         self.environment = {'MOUNT': self.path}
 
@@ -35,15 +43,19 @@ class Filesystem:
             raise Failed(f'{cls.__name__} is not installed; run: apt-get install {cls.packages}')
 
     def mount(self) -> None:
-        self.daemon = self.bed.start(self.bed.client, *self.client)
-        self.bed.callback(stop, self.daemon, 5)
-        self.bed.callback(unmount, self.path)
-        self.bed.wait_mounted(self.path, self.daemon)
-        os.statvfs(self.path)
+        self.daemons = {path: self.bed.start(host, *self.client, path) for host, path in zip(self.bed.clients, self.paths)}
+        for daemon in self.daemons.values():
+            self.bed.callback(stop, daemon, 5)
+        for path in self.paths:
+            self.bed.callback(unmount, path)
+        for path, daemon in self.daemons.items():
+            self.bed.wait_mounted(path, daemon)
+            os.statvfs(path)
 
     def remount(self) -> None:
-        unmount(self.path)
-        stop(self.daemon, 60)
+        for path, daemon in self.daemons.items():
+            unmount(path)
+            stop(daemon, 60)
         self.mount()
 
 
@@ -53,17 +65,18 @@ class Local(Filesystem):
     def __init__(self, bed: Testbed) -> None:
         super().__init__(bed)
         self.path = self.environment['MOUNT'] = bed.disks[0]
+        self.paths = [self.path] * len(bed.clients)
 
     def remount(self) -> None:
         pass
 
 
 class TercetCluster(cl.Cluster):
-    """Each server runs a metadata server and a storage node. Beyond loopback, Tercet requires keys and encrypts its connections."""
+    """Each server runs a metadata server and a storage node. With keys, Tercet encrypts its connections."""
 
     def __init__(self, bed: Testbed, settings: str) -> None:
         self.bed = bed
-        super().__init__(keys=bool(bed.link), cluster_conf=settings)
+        super().__init__(keys=bed.keys, cluster_conf=settings)
 
     def endpoint(self, name: str, port: int) -> str:
         return 'tcp://%s:%d' % (self.bed.servers[int(name[-1]) - 1].address if self.bed.link else '127.0.0.1', port)
@@ -85,7 +98,7 @@ class Tercet(Filesystem):
             cl.write(self.cluster.conf, re.sub(r'\[storage\.\d]\n', lambda head: f'{head[0]}fast={bed.fast}\n', cl.read(self.cluster.conf)))
         self.cluster.start().wait_healthy()
         options = os.environ.get('TERCET_MOUNT_OPTIONS')
-        self.client = [cl.program('tercet-fuse'), *(['-o', options] if options else []), '--config=' + self.cluster.conf, self.path]
+        self.client = [cl.program('tercet-fuse'), *(['-o', options] if options else []), '--config=' + self.cluster.conf]
         self.environment['TERCET_CONFIG'] = self.cluster.conf
         self.mount()
 
@@ -94,10 +107,11 @@ class MooseFS(Filesystem):
     """On spinning disks it syncs chunks when it closes them, and its change log; by default it syncs neither."""
     programs = ('mfsmaster', 'mfschunkserver', 'mfsmount', 'mfscli')
     packages = 'moosefs-master moosefs-chunkserver moosefs-client moosefs-cli'
+    always_syncs = False
 
     def __init__(self, bed: Testbed) -> None:
         super().__init__(bed)
-        master, sync = bed.servers[0].address, int(bed.spinning)
+        master, sync = bed.servers[0].address, int(self.always_syncs or bed.spinning)
         shutil.copy('/var/lib/mfs/metadata.mfs.empty', bed.directory('master') + '/metadata.mfs')
         conf = self.configure('master', EXPORTS_FILENAME=bed.file('exports', '* / rw,alldirs,admin,maproot=0:0\n'),
                               TOPOLOGY_FILENAME=bed.file('topology'), CHANGELOG_SAVE_MODE=2 * sync)
@@ -108,10 +122,10 @@ class MooseFS(Filesystem):
                                   CSSERV_LISTEN_HOST=host.address, CSSERV_LISTEN_PORT=9422 + i, HDD_FSYNC_BEFORE_CLOSE=sync)
             bed.start(host, 'mfschunkserver', '-f', '-c', conf, 'start')
         cl.wait_until('three MooseFS chunkservers', lambda: self.servers_with_space(master) == 3, 120, 0.5)
-        self.client = ['mfsmount', '-f', '-H', master, self.path]
+        self.client = ['mfsmount', '-f', '-H', master]
         self.mount()
-        run([*bed.client.enter, 'mfssetgoal', '-r', '3', self.path])
-        run([*bed.client.enter, 'mfssettrashtime', '-r', '0', self.path])
+        run([*bed.clients[0].enter, 'mfssetgoal', '-r', '3', self.path])
+        run([*bed.clients[0].enter, 'mfssettrashtime', '-r', '0', self.path])
 
     def configure(self, name: str, **settings: object) -> str:
         settings.update(WORKING_USER='root', WORKING_GROUP='root', DATA_PATH=self.bed.directory(name))
@@ -121,6 +135,12 @@ class MooseFS(Filesystem):
     def servers_with_space(master: str) -> int:
         rows = [line.split('\t') for line in output('mfscli', '-H', master, '-SCS', '-p').splitlines()]
         return sum(any(cell.isdigit() and int(cell) > 1 << 30 for cell in row) for row in rows)
+
+
+class SyncedMooseFS(MooseFS):
+    """MooseFS in its safest configuration. It still answers an application's fsync before it has synced the chunk."""
+    title = 'MooseFS, synced'
+    always_syncs = True
 
 
 class CephFS(Filesystem):
@@ -148,7 +168,7 @@ class CephFS(Filesystem):
         self.ceph('fs', 'new', 'bench', 'metadata', 'data')
         bed.start(first, 'ceph-mds', '-f', '-c', self.conf, '-i', 'a')
         cl.wait_until('a healthy CephFS', self.ready, 180, 1)
-        self.client = ['ceph-fuse', '-f', '-c', self.conf, '--id', 'admin', self.path]
+        self.client = ['ceph-fuse', '-f', '-c', self.conf, '--id', 'admin']
         self.mount()
 
     def configure(self, fsid: str, monitor: str) -> str:
@@ -200,7 +220,7 @@ class GlusterFS(Filesystem):
         self.gluster('volume', 'create', 'bench', 'replica', '3', *(f'{h.address}:{d}' for h, d in zip(bed.servers, bed.disks)), 'force')
         self.gluster('volume', 'start', 'bench')
         self.client = ['glusterfs', '--no-daemon', '--volfile-server=' + hosts[0].address, '--volfile-id=bench',
-                       f'--log-file={bed.dir}/client.log', self.path]
+                       f'--log-file={bed.dir}/client.log']
         self.mount()
 
     def gluster(self, *words: str, on: int = 0) -> str:
@@ -215,4 +235,5 @@ class GlusterFS(Filesystem):
                     cl.wait_until('the end of a brick', lambda: not glob.glob(f'/proc/{pid}/task/*/fd/*'))
 
 
-FILESYSTEMS: dict[str, type[Filesystem]] = {kind.__name__.lower(): kind for kind in (Tercet, MooseFS, CephFS, GlusterFS, Local)}
+FILESYSTEMS: dict[str, type[Filesystem]] = {'tercet': Tercet, 'moosefs': MooseFS, 'moosefs-synced': SyncedMooseFS, 'cephfs': CephFS,
+                                            'glusterfs': GlusterFS, 'local': Local}

@@ -9,9 +9,9 @@
   peers.py --spinning --fast --phases=append,sqlite tercet   the same with a fast device in front of each disk
   peers.py --runs=3 before=tercet:OLD-BUILD after=tercet     two builds of Tercet
 
-A FILESYSTEM is tercet, moosefs, cephfs, glusterfs or local (one disk, as a limit). Tercet's programs come from BUILD, $TERCET_BUILD
-or ./build. Metadata stays on the machine's own disk wherever a filesystem keeps it apart. Options that are not listed here go to
-workload.py and must be written as --option=VALUE. Cold reads drop the page cache of the whole machine, unless you give --drop-cmd=''.
+A FILESYSTEM is tercet, moosefs, moosefs-synced, cephfs, glusterfs or local (one disk, as a limit). Tercet's programs come from BUILD,
+$TERCET_BUILD or ./build. Metadata stays on the machine's own disk wherever a filesystem keeps it apart. Options that are not listed here go
+to workload.py and must be written as --option=VALUE. Cold reads drop the page cache of the whole machine, unless you give --drop-cmd=''.
 """
 import argparse
 import contextlib
@@ -25,6 +25,7 @@ import statistics
 import subprocess
 import sys
 import tempfile
+from collections.abc import Callable, Iterable
 
 from filesystems import FILESYSTEMS, Filesystem
 from fsops import Failed
@@ -65,6 +66,15 @@ def figures_of(result: str) -> Run:
     return figures
 
 
+def save_run(results: str, label: str, figures: Run) -> None:
+    paths = (os.path.join(results, f'{label}.{n}.json') for n in itertools.count(1))
+    cl.write(next(path for path in paths if not os.path.exists(path)), json.dumps(figures, indent=1))
+
+
+def load_runs(results: str, label: str) -> list[Run]:
+    return [json.loads(cl.read(path)) for path in sorted(glob.glob(glob.escape(f'{results}/{label}.') + '[0-9]*.json'))]
+
+
 def measure(a: argparse.Namespace, options: list[str], label: str, kind: str) -> None:
     with Testbed(a.link, a.server_links, a.spinning, a.prefill, a.fast) as bed:
         fs = FILESYSTEMS[kind](bed)
@@ -76,8 +86,7 @@ def measure(a: argparse.Namespace, options: list[str], label: str, kind: str) ->
                 run_workload(fs, options, bed.dir + '/result.json')
                 figures = figures_of(bed.dir + '/result.json')
             figures.update({name: count - before[name] for name, count in bed.counters().items()})
-            paths = (os.path.join(a.results, f'{label}.{n}.json') for n in itertools.count(1))
-            cl.write(next(path for path in paths if not os.path.exists(path)), json.dumps(figures, indent=1))
+            save_run(a.results, label, figures)
 
 
 def number(value: float) -> str:
@@ -93,16 +102,19 @@ def cell(runs: list[Run], row: str) -> str:
     return number(statistics.median(values)) + spread
 
 
-def print_table(results: str, labels: list[str]) -> bool:
-    """Returns whether every run has all of its figures."""
-    columns = {label: [json.loads(cl.read(path)) for path in sorted(glob.glob(glob.escape(f'{results}/{label}.') + '[0-9]*.json'))]
-               for label in labels}
-    every_run = [run for runs in columns.values() for run in runs]
-    print('| | ' + ' | '.join(columns) + ' |\n|---|' + '---:|' * len(columns))
-    for row in dict.fromkeys(row for run in every_run for row in run):
-        print(f'| {row} | ' + ' | '.join(cell(runs, row) for runs in columns.values()) + ' |')
-    print('| runs | ' + ' | '.join(str(len(runs)) for runs in columns.values()) + ' |')
-    return not any(isinstance(value, str) for run in every_run for value in run.values())
+def print_heading(title: str, labels: list[str]) -> None:
+    print(f'| {title} '.rstrip() + ' | ' + ' | '.join(labels) + ' |\n|---|' + '---:|' * len(labels))
+
+
+def print_row(title: str, cells: Iterable[str]) -> None:
+    print(f'| {title} | ' + ' | '.join(cells) + ' |')
+
+
+def print_table(columns: dict[str, list[Run]]) -> None:
+    print_heading('', list(columns))
+    for row in dict.fromkeys(row for runs in columns.values() for run in runs for row in run):
+        print_row(row, (cell(runs, row) for runs in columns.values()))
+    print_row('runs', (str(len(runs)) for runs in columns.values()))
 
 
 def column(text: str) -> tuple[str, str, str]:
@@ -111,7 +123,7 @@ def column(text: str) -> tuple[str, str, str]:
     kind, _, build = rest.partition(':')
     if kind not in FILESYSTEMS:
         raise argparse.ArgumentTypeError(f'unknown filesystem {kind!r}; expected one of ' + ', '.join(FILESYSTEMS))
-    return label or FILESYSTEMS[kind].__name__, kind, os.path.abspath(build or cl.BUILD)
+    return label or FILESYSTEMS[kind].title or FILESYSTEMS[kind].__name__, kind, os.path.abspath(build or cl.BUILD)
 
 
 def arguments() -> tuple[argparse.Namespace, list[str]]:
@@ -124,9 +136,9 @@ def arguments() -> tuple[argparse.Namespace, list[str]]:
     p.add_argument('--runs', type=int, default=1, help='runs on each filesystem; the table shows medians (default: 1)')
     p.add_argument('--results', metavar='DIR', help='keep the figures here; the table includes those of earlier runs with the same label')
     p.add_argument('--command', help='run this shell command instead of the workload, with $MOUNT and $TERCET_CONFIG set')
-    p.add_argument('columns', nargs='*', type=column, metavar='[LABEL=]FILESYSTEM[:BUILD]', help='default: all except local')
+    p.add_argument('columns', nargs='*', type=column, metavar='[LABEL=]FILESYSTEM[:BUILD]', help='default: tercet moosefs cephfs glusterfs')
     a, options = p.parse_known_args()
-    a.columns = a.columns or [column(kind) for kind in FILESYSTEMS if kind != 'local']
+    a.columns = a.columns or [column(kind) for kind in ('tercet', 'moosefs', 'cephfs', 'glusterfs')]
     if a.server_links and not a.link:
         p.error('--server-links requires --link=RATE')
     if os.geteuid() != 0:
@@ -134,8 +146,11 @@ def arguments() -> tuple[argparse.Namespace, list[str]]:
     return a, options
 
 
-def main() -> int:
-    a, options = arguments()
+def compare(a: argparse.Namespace, measure_one: Callable[[str, str], None], show: Callable[[dict[str, list[Run]]], None]) -> int:
+    """Calls @measure_one with the label and the filesystem of each column, and @show with all saved runs.
+
+    Returns the exit status, which is 0 only if every run has all of its figures.
+    """
     keep_data_in(a.data)
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     complete = True
@@ -146,11 +161,18 @@ def main() -> int:
             print(f'---- {label} ----', file=sys.stderr, flush=True)
             try:
                 FILESYSTEMS[kind].check_installed()
-                measure(a, options, label, kind)
+                measure_one(label, kind)
             except (Failed, OSError, subprocess.SubprocessError) as e:
-                print(f'peers.py: {label} was not measured: {e}', getattr(e, 'stderr', None) or '', file=sys.stderr)
+                print(f'{os.path.basename(sys.argv[0])}: {label} was not measured: {e}', getattr(e, 'stderr', None) or '', file=sys.stderr)
                 complete = False
-        return 0 if print_table(a.results, [label for label, _, _ in a.columns]) and complete else 1
+        columns = {label: load_runs(a.results, label) for label, _, _ in a.columns}
+    show(columns)
+    return int(not complete or any(isinstance(value, str) for runs in columns.values() for run in runs for value in run.values()))
+
+
+def main() -> int:
+    a, options = arguments()
+    return compare(a, lambda label, kind: measure(a, options, label, kind), print_table)
 
 
 if __name__ == '__main__':

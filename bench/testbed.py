@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The hardware that a benchmark runs on, modelled on one machine: a client, three servers, their network links and their disks.
+"""The hardware that a benchmark runs on, modelled on one machine: clients, three servers, their network links and their disks.
 
 Hosts are network namespaces. The calling process moves into a new one, which contains the switch and every host that has no link
 of its own, so no traffic leaves the testbed. This requires root.
@@ -49,23 +49,24 @@ def stop(process: subprocess.Popen, patience_s: float = 0) -> None:
 
 
 class Testbed(contextlib.ExitStack):
-    """@link limits the client's link in each direction, with a rate as tc spells it. With @server_links, every server has such a link too.
+    """@link limits the link of each of the @clients in each direction, with a rate as tc spells it.
 
+    With @server_links, every server has such a link too. Tercet uses keys behind a link, where it requires them, and with @keys.
     .disks are the servers' data directories. With @spinning, each is an ext4 filesystem on a modelled disk (slow-disk.c).
     With @fast, .fast is a directory on the machine's own disk that Tercet uses as its fast device.
     Leaving the `with` block stops every process that start() has started, and deletes .dir.
     """
 
     def __init__(self, link: str | None = None, server_links: bool = False, spinning: bool = False, prefill: bool = False,
-                 fast: bool = False) -> None:
+                 fast: bool = False, clients: int = 1, keys: bool = False) -> None:
         super().__init__()
-        self.link, self.spinning = link, spinning
+        self.link, self.spinning, self.keys = link, spinning, keys or bool(link)
         self.devices: list[str] = []
         with contextlib.ExitStack() as on_failure:
             on_failure.push(self)
             self.dir = os.path.realpath(self.enter_context(tempfile.TemporaryDirectory(prefix='tercet-bench-')))
             self.switch = self.make_switch()
-            self.client = self.make_host(100) if link else self.switch
+            self.clients = [self.make_host(100 + i) if link else self.switch for i in range(clients)]
             self.servers = [self.make_host(i) if server_links else self.switch for i in (1, 2, 3)]
             self.disks = [self.directory(f'disk{i}') for i in (1, 2, 3)]
             self.fast = self.directory('fast') if fast else None
@@ -139,7 +140,8 @@ class Testbed(contextlib.ExitStack):
     def counters(self) -> dict[str, float]:
         """What the limited links and the modelled disks have carried. Unlike times, these figures do not depend on the machine's load."""
         found: dict[str, float] = {}
-        for name, host in [('client', self.client)] + [(f'server {i}', host) for i, host in enumerate(self.servers, 1)]:
+        clients = [(f'client {i}' if len(self.clients) > 1 else 'client', host) for i, host in enumerate(self.clients, 1)]
+        for name, host in clients + [(f'server {i}', host) for i, host in enumerate(self.servers, 1)]:
             if host.pid:
                 found[name + ', MB sent'], found[name + ', MB received'] = (count / 1e6 for count in reversed(cl.traffic(host.pid)))
         for i, device in enumerate(self.devices, 1):
