@@ -1,6 +1,9 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""bench/peers.py runs on limited links and modelled disks, the data really passes through them, and nothing is left behind."""
+"""bench/peers.py runs on limited links and modelled disks, the data really passes through them, and nothing is left behind.
+
+bench/sharing.py runs every case with each client behind its own link, and its checks notice a lost operation.
+"""
 import contextlib
 import glob
 import json
@@ -12,7 +15,10 @@ import tempfile
 
 from cluster import need_fuse, need_root, read, skip, wait_until
 
-PEERS = os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'bench', 'peers.py')
+BENCH = os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'bench')
+sys.path.append(BENCH)
+from sharing_cases import CASES, CLIENTS, Case, WrongResult  # noqa: E402
+
 MIB = 8
 
 
@@ -21,6 +27,38 @@ def mentions(command_line, path):
         return os.fsencode(path) in f.read()
     return False
 
+
+def run_script(name, top, *options):
+    table = subprocess.run([sys.executable, os.path.join(BENCH, name), '--data=' + top, '--results=%s/results' % top, *options, 'tercet'],
+                           stdout=subprocess.PIPE, text=True, check=True).stdout
+    print(table)
+    assert top not in read('/proc/self/mountinfo')
+    wait_until('the end of every daemon', lambda: not any(mentions(path, top) for path in glob.glob('/proc/[0-9]*/cmdline')), 60)
+    assert set(os.listdir(top)) <= {'results', 'tercet-test-ports'}, os.listdir(top)
+    return table, json.loads(read(top + '/results/Tercet.1.json'))
+
+
+def notices_a_lost_operation(kind, top):
+    cases = [kind(top, client) for client in range(CLIENTS)]
+    cases[0].prepare([])
+    for case in cases:
+        case.begin()
+        for i in range(3):
+            case.step(i)
+        os.close(case.fd)
+    for case in cases:
+        case.check([3] * CLIENTS)
+    try:
+        for case in cases:
+            case.check([4] + [3] * (CLIENTS - 1))
+    except WrongResult:
+        return True
+    return False
+
+
+for name, kind in CASES.items():
+    with tempfile.TemporaryDirectory() as top:
+        assert kind.check is Case.check or notices_a_lost_operation(kind, top), name
 
 need_fuse()
 need_root('creating namespaces and loop devices')
@@ -33,15 +71,18 @@ if subprocess.run(['unshare', '--net', 'sh', '-ec', 'ip link add br0 type bridge
     skip('rate-limited links cannot be created', machine=True)
 
 with tempfile.TemporaryDirectory() as top:
-    table = subprocess.run([sys.executable, PEERS, '--data=' + top, '--results=%s/results' % top, '--link=1gbit', '--server-links',
-                            '--spinning', '--phases=seq', '--scale=%f' % (MIB / 1024), '--limit-factor=5', '--drop-cmd=', 'tercet'],
-                           stdout=subprocess.PIPE, text=True, check=True).stdout
-    print(table)
+    table, figures = run_script('peers.py', top, '--link=1gbit', '--server-links', '--spinning', '--phases=seq',
+                                '--scale=%f' % (MIB / 1024), '--limit-factor=5', '--drop-cmd=')
     assert '| seq_write, MB/s | ' in table and '| runs | 1 |' in table
-    figures = json.loads(read(top + '/results/Tercet.1.json'))
     assert figures['client, MB sent'] > MIB and figures['client, MB received'] > MIB, figures
     for row in ('server %d, MB received', 'disk %d, MB written'):
         assert sum(figures[row % i] for i in (1, 2, 3)) > 2 * MIB, figures  # at least a write quorum
-    assert top not in read('/proc/self/mountinfo')
-    wait_until('the end of every daemon', lambda: not any(mentions(path, top) for path in glob.glob('/proc/[0-9]*/cmdline')), 60)
-    assert set(os.listdir(top)) <= {'results', 'tercet-test-ports'}, os.listdir(top)
+
+with tempfile.TemporaryDirectory(dir='/dev/shm') as top:  # The script syncs this filesystem, so it must not be that of other tests.
+    table, figures = run_script('sharing.py', top, '--link=1gbit', '--pause=10', '--seconds=0.1', '--runs=1', '--size=2')
+    for name, kind in CASES.items():
+        assert '| %s | ' % kind.title in table and figures[name + ': rate'] > 0, name
+        assert 0 < figures[name + ': smallest share, %'] <= 100 / len(kind.measured), name
+    assert figures['shared_log: rate'] <= CLIENTS * 100, 'the writers did not pause'
+    for client in range(1, CLIENTS + 1):
+        assert figures['own_files: client %d, MB sent' % client] > 1, figures
