@@ -22,6 +22,8 @@ struct keep;
 struct link;
 struct rpc;
 
+struct lock_notice;
+
 /* Whom the link speaks to, upwards. All are called from the loop, with the client. */
 struct link_owner {
     void (*restored)(struct tc_client *c); /* The metadata was restored since the previous session; session_open follows. */
@@ -35,6 +37,7 @@ struct link_owner {
     void (*list_wanted)(struct tc_client *c);
     void (*caching_begins)(struct tc_client *c); /* the generation being entered has what was asserted */
     void (*recalled)(struct tc_client *c, const struct recall_msg *m);
+    void (*lock_noticed)(struct tc_client *c, const struct lock_notice *m);
     char *(*counts)(struct tc_client *c); /* for a keepalive: freed here; NULL: nothing to tell */
     /* The operation of the stream (PROTOCOL 11.4) that this request must follow; 0: none. */
     uint64_t (*after)(struct tc_client *c, uint16_t type, const void *req);

@@ -8,6 +8,7 @@
 #include "common/wire/diff.h"
 #include "common/wire/digests.h"
 #include "common/wire/events.h"
+#include "common/wire/lock_notice.h"
 #include "common/wire/probes.h"
 #include "common/wire/recovery.h"
 #include "common/wire/replication.h"
@@ -80,6 +81,7 @@ WIRE_DEFINE(lock_item, LOCK_ITEM)
 WIRE_DEFINE(lock_req, LOCK_REQ)
 WIRE_DEFINE(lock_res, LOCK_RES)
 WIRE_DEFINE(lock_end_req, LOCK_END_REQ)
+WIRE_DEFINE(lock_notice, LOCK_NOTICE)
 WIRE_DEFINE(recall_item, RECALL_ITEM)
 WIRE_DEFINE(recall_msg, RECALL_MSG)
 WIRE_DEFINE(leader_msg, LEADER_MSG)
@@ -290,6 +292,7 @@ static const struct msg_desc messages[] = { /* ascending */
     {MSG_CHUNK_SURVEY, "CHUNK_SURVEY", ANY(chunk_survey_req), ANY(chunk_survey_res), NULL, RIGHT_SERVERS},
     {MSG_SECRETS, "SECRETS", ANY(secrets_req), ANY(secrets_res), NULL, RIGHT_SERVERS},
     {MSG_PEER_PROBE, "PEER_PROBE", NULL, NULL, ANY(peer_probe), RIGHT_SERVERS},
+    {MSG_LOCK_NOTICE, "LOCK_NOTICE", NULL, NULL, ANY(lock_notice), RIGHT_SERVERS},
     {CMD_GENESIS, "CMD_GENESIS", ANY(genesis), NULL, NULL, RIGHT_SERVERS},
     {CMD_SESSION_EXPIRE, "CMD_SESSION_EXPIRE", ANY(cmd_sessions), NULL, NULL, RIGHT_SERVERS},
     {CMD_REAP, "CMD_REAP", ANY(cmd_reap), NULL, NULL, RIGHT_SERVERS},
@@ -387,6 +390,7 @@ static const struct wire_schema *const schemas[] = {
     ANY(lock_req),
     ANY(lock_res),
     ANY(lock_end_req),
+    ANY(lock_notice),
     ANY(recall_item),
     ANY(recall_msg),
     ANY(leader_msg),

@@ -796,14 +796,16 @@ WIRE_DECLARE(lock_item, LOCK_ITEM)
     S(req_ctx, ctx, 1, true)                                                                   \
     F(ino, ino, 2, true)                                                                       \
     S(lock_item, lock, 3, true)                                                                \
-    F(boolean, test, 4, false) /* only whether it could be had */
+    F(boolean, test, 4, false) /* only whether it could be had */                              \
+    F(u64, waited_us, 5, false) /* LOCK_LOOK: for how long the caller has waited; not 0 if it understands lock_res.queued */
 WIRE_DECLARE(lock_req, LOCK_REQ)
 
 #define LOCK_RES(F, S, L)                                                                      \
     S(lock_item, other, 1, false)  /* what stands in the way; absent: done */                  \
     F(boolean, local, 2, false)    /* the session holds L from here on: it keeps its locks itself */ \
     F(boolean, held, 3, false)     /* LOCK_LOOK: another session holds L, which knows */       \
-    F(boolean, deadlock, 4, false) /* LOCK_LOOK: whoever has it waits for a lock of the one who asks */
+    F(boolean, deadlock, 4, false) /* LOCK_LOOK: whoever has it waits for a lock of the one who asks */ \
+    F(boolean, queued, 5, false)   /* LOCK_LOOK: the caller must wait, and a notice will tell it of its turn (lock_notice.h) */
 WIRE_DECLARE(lock_res, LOCK_RES)
 
 #define LOCK_END_REQ(F, S, L)                                                                  \

@@ -164,6 +164,7 @@ struct lead {
     bool reap_more; /* there were more orphans than go at once */
     struct lock_wait *lock_waits; /* server_deadlock.c */
     unsigned n_lock_waits;
+    struct lock_queues *lock_queues; /* server_lock_queue.c */
     struct proposal reap;
     struct recovery *recoveries; /* server_recovery.c */
     unsigned n_recoveries;
