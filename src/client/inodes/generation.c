@@ -106,7 +106,7 @@ static void asserted_drop(struct tc_client *c)
 
     HASH_ITER(hh, c->inodes, i, tmp)
     {
-        if (i->asserted)
+        if (i->asserted && (i->held & LEASE_S)) /* A delegation may have replaced it. */
             lease_ended(c, i, i->opens > 0 ? LEASE_O : 0);
     }
 }
