@@ -16,6 +16,7 @@ client_sources = files(
   'inodes/kernel_size.c',
   'inodes/known.c',
   'inodes/lease.c',
+  'inodes/lease_state.c',
   'inodes/outside.c',
   'inodes/readahead.c',
   'inodes/recall.c',

@@ -46,10 +46,12 @@ CLIENT_FEATURES = {'takeover/resume': 'link', 'takeover/resume_internal': 'link'
 # What a feature of the client keeps in shared structures: members that only its own folder may use, and those that others may only read.
 CLIENT_MEMBERS = {
     'src/client/writeback': re.compile(r'->(own_(prev|next|used|doubt|incarnation)|lasting_own|claims|claim_at|changes_since)\b|->sole\['
-                                       r'|->(making|claiming) *(=[^=]|\+\+)|->own = OWN_'),
+                                       r'|->making *(=[^=]|\+\+)'),
     'src/client/takeover': re.compile(r'->lasting(_chunks|_locks)?\b|\b(c->kept|f->kept|file->kept)\b'
                                       r'|(\bl->|link\.|link->)(kept|resume|replies|n_behalf)\b'),
 }
+# The states of an inode's lease, which only lease_state.c assigns. The member 'own' of an extent is a boolean.
+LEASE_STATE = re.compile(r'->((held|getting|phase|ask|claiming) *([-+|&^]?=[^=]|\+\+|--)|own *= *OWN_)')
 RAFT_COMMON = {'common/base/base.h', 'common/base/error.h', 'common/base/test_rules.h'}
 
 # All that the Raft core may call outside itself: memory, and the report of a failed assertion.
@@ -118,6 +120,8 @@ def check_client_parts(path, text):
         m = re.match(r'\s*#\s*include\s+"(client/[^"]+)"', line)
         if m and client_part('src/' + m.group(1)) > part:
             complain('layers', f'{path}:{n}', f'{m.group(1)} belongs to a higher part of src/client')
+        if LEASE_STATE.search(line) and not path.startswith(('src/client/quorum/', 'src/client/inodes/lease_state.c')):
+            complain('layers', f'{path}:{n}', 'only lease_state.c assigns the state of a lease')
         for folder, members in CLIENT_MEMBERS.items():
             m = members.search(line)
             if m and os.path.dirname(path) != folder:

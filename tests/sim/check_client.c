@@ -27,31 +27,6 @@ static_assert(offsetof(struct lease_record, gterm) == 24 && offsetof(struct leas
  */
 enum { RECENT = 16, SWEEP_EVERY = 16, TABLE_MAX = 1024 };
 
-static struct cluster *watched;
-
-/* ---- transitions ---------------------------------------------------------------------------------- */
-
-#define TO(phase) (1u << RECALL_##phase)
-
-/* A lost lease ends any phase. A directory's machine pauses while it is delegated, and the end of the delegation restarts it at BLOCK. */
-static const struct {
-    const char *name;
-    unsigned next;
-} phases[] = {
-    [RECALL_IDLE] = {"IDLE", TO(IDLE) | TO(DRAIN) | TO(BLOCK)},
-    [RECALL_DRAIN] = {"DRAIN", TO(IDLE) | TO(PURGE) | TO(COMMIT) | TO(BLOCK)},
-    [RECALL_PURGE] = {"PURGE", TO(IDLE) | TO(DRAIN) | TO(BLOCK)},
-    [RECALL_BLOCK] = {"BLOCK", TO(IDLE) | TO(PURGE2) | TO(BLOCK)},
-    [RECALL_PURGE2] = {"PURGE2", TO(IDLE) | TO(COMMIT) | TO(BLOCK)},
-    [RECALL_COMMIT] = {"COMMIT", TO(IDLE)},
-};
-
-static void check_phase(const struct inode *i, enum recall_phase to)
-{
-    if (!(phases[i->phase].next & 1u << to) || (to == RECALL_BLOCK && i->x && i->phase != RECALL_PURGE))
-        cluster_fail(watched, "inode %llu: recall phase %s follows %s", (unsigned long long)i->ino, phases[to].name, phases[i->phase].name);
-}
-
 /* ---- invariants ----------------------------------------------------------------------------------- */
 
 static const char *data_invariant(const struct inode *i)
@@ -270,7 +245,6 @@ static void after_event(void *arg, struct sim_node *node)
 
         if (!cl->tc || (node && node != cl->node))
             continue;
-        cl->tc->check_phase = check_phase;
         why = client_violation(cl->tc, sim_events(c->s) % SWEEP_EVERY == 0, &ino);
         if (why)
             cluster_fail(c, "client %u, inode %llu: this does not hold: %s", cl->index, (unsigned long long)ino, why);
@@ -279,6 +253,5 @@ static void after_event(void *arg, struct sim_node *node)
 
 void check_clients(struct cluster *c)
 {
-    watched = c;
     sim_set_after_event(c->s, after_event, c);
 }

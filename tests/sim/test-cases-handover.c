@@ -891,13 +891,7 @@ static void break_machine(struct inode *i)
     i->phase = RECALL_COMMIT;
 }
 
-static void break_transition(struct inode *i)
-{
-    i->readers++;
-    recall_purge_now(i->c, i);
-}
-
-/* The simulator's checks notice a change that bypasses the takeover state, a broken invariant and a forbidden transition. */
+/* The simulator's checks notice a change that bypasses the takeover state, and a broken invariant. */
 START_TEST(checks_notice)
 {
     static const struct {
@@ -905,7 +899,7 @@ START_TEST(checks_notice)
         const char *why;
     } faults[] = {{forget_grant, "rec->barrier"},       {forget_lost_range, "rec->lost"},       {forget_error, "kept->error"},
                   {forget_new_block, "block_is_kept"},  {forget_changed_block, "memcmp"},       {break_lease, "LEASE_X"},
-                  {break_machine, "RECALL_COMMIT"},     {break_transition, "BLOCK follows IDLE"}};
+                  {break_machine, "RECALL_COMMIT"}};
 
     for (size_t n = 0; n < ARRAY_SIZE(faults); n++) {
         struct scene s = {0};
@@ -918,6 +912,42 @@ START_TEST(checks_notice)
         scene_run(&s, 500);
         ck_assert_msg(s.c->failed && strstr(s.c->why, faults[n].why), "expected %s, got \"%s\"", faults[n].why, s.c->why);
     }
+}
+END_TEST
+
+static unsigned transition;
+
+static bool take_transition(struct scene *s, const uint64_t off[RULE_LAYERS] TC_UNUSED)
+{
+    struct inode *i;
+
+    begin(s, 1);
+    it.len = 10000;
+    actor_new(&s->c->clients[0], writer, s);
+    ck_assert(scene_wait(s, &s->written, 3000) && !s->c->failed);
+    i = inode_find(s->c->clients[0].tc, s->ino);
+    if (transition == 0)
+        lease_set_ask(i, ASK_WANTED);
+    else if (transition == 1)
+        lease_set_ask(i, ASK_COMMIT);
+    else if (transition == 2)
+        lease_set_phase(i, RECALL_BLOCK);
+    else if (transition == 3)
+        lease_set_held(i, LEASE_GRANTED, LEASE_X);
+    else if (transition == 4)
+        lease_set_held(i, LEASE_ENDED, 0);
+    else if (transition == 5)
+        lease_set_own(i, OWN_HELD);
+    else
+        lease_set_getting(i, 0);
+    return false;
+}
+
+/* Under a write lease with dirty data, only the first of these transitions is valid. The others abort the client. */
+START_TEST(transitions_are_checked)
+{
+    for (transition = 0; transition < 7; transition++)
+        ck_assert_msg(case_outcome(take_transition, NULL) == (transition > 0), "transition %u", transition);
 }
 END_TEST
 
@@ -940,7 +970,8 @@ int main(void)
                                   resumed_in_child,
                                   asked_and_own_since,
                                   waits_for_itself,
-                                  checks_notice};
+                                  checks_notice,
+                                  transitions_are_checked};
 
     return cases_run("handover", tests, ARRAY_SIZE(tests));
 }

@@ -99,7 +99,7 @@ static void cut_told(struct tc_client *c, struct inode *i, const struct attr *a)
     x->rec->new_blocks = 0;
     x_enter_epoch(x, a->epoch);
     if (i->ask > ASK_WANTED)
-        i->ask = ASK_WANTED;
+        lease_set_ask(i, ASK_WANTED);
     i->flush_wanted = true; /* until it has landed the file is empty for everybody else */
     lease_x_used(c, i);
 }
@@ -111,8 +111,8 @@ static bool lease_left(struct tc_client *c, struct inode *i, uint32_t action, co
 
     lease_ended(c, i, goes_on ? LEASE_S : action == COMMIT_RELEASE_KEEP_O ? LEASE_O : 0);
     if (goes_on)
-        i->held = 0;
-    i->phase = RECALL_IDLE;
+        lease_set_held(i, LEASE_ENDED, 0);
+    lease_set_phase(i, RECALL_IDLE);
     if (g)
         cacheable = lease_take_grant(c, i, g, r, NULL);
     if (goes_on && !(i->held & LEASE_S))
@@ -164,7 +164,7 @@ static void commit_result(struct tc_client *c, struct inode *i, const struct com
             else if (it->action == COMMIT_KEEP)
                 lease_commit(c, i); /* it was made before */
             if (x->sent_ask && i->ask == ASK_COMMIT)
-                i->ask = ASK_NONE;
+                lease_set_ask(i, ASK_NONE);
             if (it->cut)
                 cut_told(c, i, &res->attr);
             x->rec->meta_dirty = x_differs(x->rec);
@@ -262,7 +262,7 @@ void lease_ask(struct tc_client *c, struct inode *i, uint64_t recall)
 {
     if (!i->x)
         return;
-    i->ask = ASK_WANTED;
+    lease_set_ask(i, ASK_WANTED);
     i->ask_recall = recall;
     recall_progress(c, i);
 }

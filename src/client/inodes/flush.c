@@ -97,7 +97,7 @@ void x_end(struct tc_client *c, struct inode *i)
 {
     c->n_x--;
     DL_DELETE2(c->x_list, i, x_prev, x_next);
-    i->ask = ASK_NONE;
+    lease_set_ask(i, ASK_NONE);
     doubt_over(c, i);
     undone_lease_ends(i);
     /* What callers see next is what was committed. */

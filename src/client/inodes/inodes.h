@@ -23,6 +23,7 @@
 #include "client/call.h"
 #include "client/client.h"
 #include "client/inodes/budget.h"
+#include "client/inodes/lease_state.h"
 #include "client/link/link.h"
 #include "client/quorum/quorum.h"
 #include "common/wire/map.h"
@@ -172,15 +173,6 @@ enum undone { UNDONE_NO, UNDONE_UNREPORTED, UNDONE_PERHAPS, UNDONE_PERHAPS_WHILE
 
 /* ---- inodes (inodes.c), leases (lease.c) ------------------------------------------------------------------------ */
 
-enum recall_phase {
-    RECALL_IDLE,
-    RECALL_DRAIN,  /* new writers wait; running ones end, dirty data is flushed */
-    RECALL_PURGE,  /* outside caches are dropped; reads go on under the old lease */
-    RECALL_BLOCK,  /* new reads wait; running ones end */
-    RECALL_PURGE2, /* last pass, around what waits */
-    RECALL_COMMIT, /* X ends by an entry */
-};
-
 /* One recall item that has not been acknowledged. */
 struct recall {
     struct recall *prev, *next; /* ino->recalls */
@@ -244,8 +236,15 @@ struct inode {
     uint64_t min_change; /* of the last own finished mutation (2.5) */
     uint64_t made_change; /* of a directory that we made: while it has it, it is empty */
 
+    /* Only lease_state.c assigns these. */
+    uint32_t held;    /* bits of enum lease_kind */
+    uint32_t getting; /* LEASE_S or LEASE_X: request under way */
+    enum recall_phase phase;
+    enum own_state own;
+    enum claim_state claiming;
+    enum ask_state ask;
+
     /* lease */
-    uint32_t held;       /* bits of enum lease_kind */
     uint64_t gterm, gcount, barrier;
     uint64_t gen_term, gen_n;             /* generation S belongs to */
     bool asserted; /* S goes on, with nothing kept under it here, into the generation being entered: names are outside */
@@ -253,7 +252,6 @@ struct inode {
     struct grant_id refused[2]; /* grants up to this id are dead: [0] made by entries, [1] in a leader's memory */
     uint64_t breaks;      /* times the lease ended: what began under it is begun again */
     uint64_t kept;        /* of them, those that were no end: S was asserted to the next leader */
-    uint32_t getting;     /* LEASE_S or LEASE_X: request under way */
     uint64_t write_end, write_append; /* of the write that is about to ask for X: as in lease_get_req */
     struct waitq wq;      /* calls that wait for the lease */
     struct waitq io_wq;   /* calls that wait until a flight has landed, or a commit, a truncate or a fetch has ended; or X is lost */
@@ -276,13 +274,11 @@ struct inode {
     bool lost;        /* operations on this directory were lost, and nobody has heard of it */
     uint32_t times_lost; /* how often that was set: each fsync that waits meanwhile is told */
     unsigned asked;   /* changes of it, or of its names, that the leader was asked for: none is made here meanwhile */
-    enum { OWN_NONE, OWN_HELD, OWN_ENDING, OWN_ENDED } own; /* D of this directory (own.c); ENDED: END is in the stream */
-    uint64_t own_count; /* times that it was had */
+    uint64_t own_count; /* times that D of this directory was had */
     uint64_t credit;       /* of that D: the directory of the nearest quota (PROTOCOL 15.5); 0: there is none */
     uint32_t credit_reach; /* below a quota: of the files that are made under that D, or of this file while it is being made; else 0 */
     bool own_doubt;     /* it may have been taken: its end leaves nothing that is sure. So if this was not the incarnation: */
     uint32_t own_incarnation;
-    enum { CLAIM_NONE, CLAIM_AWAITED, CLAIM_SLOW } claiming; /* it is asked for (claim.c); AWAITED: changes wait for it */
     unsigned changes;   /* that the leader made for us since ... */
     uint64_t changes_since, claim_at; /* ... and not asked for before */
     uint64_t own_used;
@@ -294,7 +290,6 @@ struct inode {
     } sole[2];
 
     /* recalls */
-    enum recall_phase phase;
     bool downgrade;      /* what runs leaves S */
     unsigned purge_pass, purge_pending;
     uint64_t purge_read_gen;
@@ -334,7 +329,6 @@ struct inode {
     uint32_t end_action; /* enum commit_action under way */
 
     /* asks: commit size and times, keep X */
-    enum { ASK_NONE, ASK_WANTED, ASK_FLUSHING, ASK_COMMIT } ask;
     uint64_t ask_seq, ask_size, ask_mtime, ask_recall;
     bool commit_inflight, commit_queued;
 
@@ -415,7 +409,6 @@ struct tc_client {
     struct calls calls;
     struct link link;
     const struct lock_hooks *lock_hooks;
-    void (*check_phase)(const struct inode *i, enum recall_phase to); /* set only by the simulator (tests/sim/check_client.c) */
     struct stream *stream; /* NULL: each change of a name is asked for */
 
     struct { /* client.c */

@@ -199,7 +199,7 @@ static void lease_get_done(struct rpc *r, int status, const void *res)
     const struct entry_res *e = res;
     bool cacheable = false;
 
-    i->getting = 0;
+    lease_set_getting(i, 0);
     if (status == 0) {
         if (e->has_grant)
             cacheable = lease_take_grant(c, i, &e->grant, r, e->has_attr ? &e->attr : NULL);
@@ -247,7 +247,7 @@ void lease_get(struct tc_client *c, struct inode *i, uint32_t kind)
         req.end = i->write_end;
         req.append = i->write_append;
     }
-    i->getting = kind;
+    lease_set_getting(i, kind);
     i->get_stamp = i->recall_count;
     inode_pin(i);
     if (kind == LEASE_X)
@@ -299,7 +299,7 @@ static void s_decline(struct tc_client *c, struct inode *i, const struct grant *
     lease_queue_release(c, i->ino, g->gterm, g->gcount, g->kind, keep);
     if (i->held & LEASE_S)
         lease_ended(c, i, keep);
-    i->held = keep;
+    lease_set_held(i, LEASE_DECLINED, keep);
     i->gterm = g->gterm;
     i->gcount = g->gcount;
 }
@@ -328,7 +328,7 @@ static bool dir_take_grant(struct tc_client *c, struct inode *d, const struct gr
         dir_drop(c, d);
     if (d->held)
         lease_queue_release(c, d->ino, d->gterm, d->gcount, d->held, 0);
-    d->held = LEASE_X;
+    lease_set_held(d, LEASE_GRANTED, LEASE_X);
     d->gterm = g->gterm;
     d->gcount = g->gcount;
     d->barrier = g->barrier;
@@ -375,7 +375,7 @@ bool lease_take_grant(struct tc_client *c, struct inode *i, const struct grant *
         if (i->x)
             lease_lost(c, i, -TC_E_IO); /* a newer epoch: what we held is over */
         undone_judge(c, i, a);
-        i->held = LEASE_X;
+        lease_set_held(i, LEASE_GRANTED, LEASE_X);
         x_new(c, i, g, a);
         if (i->saved && r && (r->type == MSG_LEASE_GET_X || i->saved->judged))
             saved_taken(c, i);
@@ -403,7 +403,7 @@ bool lease_take_grant(struct tc_client *c, struct inode *i, const struct grant *
         lease_queue_release(c, i->ino, i->gterm, i->gcount, i->held, 0);
     if (!(i->held & LEASE_S))
         i->breaks++;
-    i->held = g->kind | (i->asserted ? i->held & LEASE_S : 0);
+    lease_set_held(i, LEASE_GRANTED, g->kind | (i->asserted ? i->held & LEASE_S : 0));
     i->gterm = g->gterm;
     i->gcount = g->gcount;
     i->barrier = g->barrier;
@@ -456,7 +456,7 @@ void lease_queue_release(struct tc_client *c, uint64_t ino, uint64_t gterm, uint
 void lease_ended(struct tc_client *c, struct inode *i, uint32_t keep)
 {
     i->breaks++;
-    i->held = keep;
+    lease_set_held(i, LEASE_ENDED, keep);
     inode_drop_attr(i);
     if (keep & LEASE_S)
         return;

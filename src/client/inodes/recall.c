@@ -49,16 +49,9 @@ static bool ends_lease(const struct recall *rc)
     return rc->kind == RECALL_ALL || rc->kind == RECALL_DOWNGRADE;
 }
 
-static void phase_enter(struct inode *i, enum recall_phase to)
-{
-    if (i->c->check_phase)
-        i->c->check_phase(i, to);
-    i->phase = to;
-}
-
 static void machine_idle(struct tc_client *c, struct inode *i)
 {
-    phase_enter(i, RECALL_IDLE);
+    lease_set_phase(i, RECALL_IDLE);
     i->unasked = false;
     evict_lease_ended(c, i);
 }
@@ -222,7 +215,7 @@ static bool machine_wanted(const struct inode *i, bool *ret_downgrade)
 
 static void machine_commit(struct tc_client *c, struct inode *i)
 {
-    phase_enter(i, RECALL_COMMIT);
+    lease_set_phase(i, RECALL_COMMIT);
     if (i->downgrade)
         i->end_action = COMMIT_DOWNGRADE;
     else
@@ -233,7 +226,7 @@ static void machine_commit(struct tc_client *c, struct inode *i)
 /* The lease is over already, without its caches having been dropped: nobody gets in until they are. */
 void recall_purge_now(struct tc_client *c, struct inode *i)
 {
-    phase_enter(i, RECALL_BLOCK);
+    lease_set_phase(i, RECALL_BLOCK);
     i->downgrade = false;
     i->purge_read_gen = i->read_gen - 1;
     recall_progress(c, i);
@@ -283,7 +276,7 @@ static bool machine_step(struct tc_client *c, struct inode *i)
     case RECALL_IDLE:
         if (!machine_wanted(i, &i->downgrade))
             return false;
-        phase_enter(i, RECALL_DRAIN);
+        lease_set_phase(i, RECALL_DRAIN);
         i->purge_pass = 0;
         return true;
     case RECALL_DRAIN:
@@ -307,26 +300,26 @@ static bool machine_step(struct tc_client *c, struct inode *i)
             drain_again(c, i, until);
             return false;
         }
-        phase_enter(i, RECALL_PURGE);
+        lease_set_phase(i, RECALL_PURGE);
         i->purge_pass++;
         return !purge_start(c, i);
     case RECALL_PURGE:
         if (i->purge_pending > 0)
             return false;
         if (i->x && (has_dirty(i) || i->writers > 0)) {
-            phase_enter(i, RECALL_DRAIN);
+            lease_set_phase(i, RECALL_DRAIN);
             return true;
         }
         if (i->purge_read_gen != i->read_gen && i->purge_pass < RECALL_PASSES && i->kernel_pages) {
             i->purge_pass++;
             return !purge_start(c, i);
         }
-        phase_enter(i, RECALL_BLOCK);
+        lease_set_phase(i, RECALL_BLOCK);
         return true;
     case RECALL_BLOCK:
         if (i->readers > 0 || i->writers > 0)
             return false;
-        phase_enter(i, RECALL_PURGE2);
+        lease_set_phase(i, RECALL_PURGE2);
         if (i->purge_read_gen != i->read_gen)
             return !purge_start(c, i);
         return true;
@@ -364,13 +357,13 @@ static void ask_progress(struct tc_client *c, struct inode *i)
     struct xlease *x = i->x;
 
     if (i->ask == ASK_WANTED && !x->truncating && flush_all(c, i)) {
-        i->ask = ASK_FLUSHING;
+        lease_set_ask(i, ASK_FLUSHING);
         i->ask_seq = x->rec->seq;
         i->ask_size = x->rec->size;
         i->ask_mtime = x->rec->mtime;
     }
     if (i->ask == ASK_FLUSHING && (!i->flights || i->flights->w.vseq > i->ask_seq))
-        i->ask = ASK_COMMIT;
+        lease_set_ask(i, ASK_COMMIT);
     if (i->ask == ASK_COMMIT && i->phase != RECALL_COMMIT)
         lease_commit(c, i);
 }

@@ -54,7 +54,7 @@ static void truncate_take(struct setattr_call *s, struct rpc *r, const struct en
     if (epoch > x->rec->epoch && TC_RULE(EPOCH_AFTER))
         x_enter_epoch(x, epoch);
     if (i->ask > ASK_WANTED)
-        i->ask = ASK_WANTED;
+        lease_set_ask(i, ASK_WANTED);
     lease_x_used(c, i);
 }
 
@@ -69,7 +69,7 @@ static void setattr_done(struct rpc *r, int status, const void *res)
 
     call->busy = false;
     if (truncate && i->getting == LEASE_X && !s->epoch)
-        i->getting = 0;
+        lease_set_getting(i, 0);
     if (truncate && (status != 0 || !e->has_attr)) { /* it had no effect, so blocks may be sent again */
         if (i->x && i->x->rec->epoch == s->epoch)
             i->x->truncating = false;
@@ -146,7 +146,7 @@ static bool truncate_ready(struct setattr_call *s)
     if (i->x && (s->crowded || i->x->rw.entry) && horizon_make_room(call, i))
         return true;
     if (!i->x) {
-        i->getting = LEASE_X; /* nobody else asks meanwhile */
+        lease_set_getting(i, LEASE_X); /* nobody else asks meanwhile */
         i->get_stamp = i->recall_count;
         s->epoch = 0;
         return false;

@@ -116,7 +116,7 @@ static void files_restore(struct tc_client *c)
             k->file->error = tc_error_from_wire(k->error);
         }
         i = inode_find(c, k->ino);
-        i->held |= LEASE_O; /* the group has it so: in a list for the next leader, too */
+        lease_set_held(i, LEASE_INHERITED, i->held | LEASE_O); /* the group has it so: in a list for the next leader, too */
         kernel_size_unknown(c, i);
     }
     free(list);

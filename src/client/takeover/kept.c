@@ -340,7 +340,7 @@ static void lease_restore(struct tc_client *c, struct lease_record *l)
     struct inode *i = inode_get(c, l->ino);
 
     i->lasting = l;
-    i->held = LEASE_X;
+    lease_set_held(i, LEASE_INHERITED, LEASE_X);
     x_begin(c, i, l);
     i->x->cut_at = env_now(c->env);
     i->x->doubt = 1;
@@ -379,7 +379,7 @@ void kept_learn_grant(struct tc_client *c, const struct grant *g, const struct a
 
     if (i->x || g->kind != LEASE_X)
         return;
-    i->held = LEASE_X;
+    lease_set_held(i, LEASE_INHERITED, LEASE_X);
     x_new(c, i, g, a);
     inode_take_attr(c, i, a, false, false);
     inode_drop_attr(i); /* it may have been taken since */

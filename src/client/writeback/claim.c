@@ -38,7 +38,7 @@ static void claim_end(struct tc_client *c, struct claim *cl)
 {
     env_timer_cancel(c->env, &cl->timer);
     DL_DELETE(c->claims, cl);
-    cl->dir->claiming = CLAIM_NONE;
+    lease_set_claiming(cl->dir, CLAIM_NONE);
     waitq_wake(&cl->dir->wq);
     inode_unpin(c, cl->dir);
     free(cl);
@@ -100,7 +100,7 @@ static void claim_slow(struct env_timer *t)
 {
     struct inode *d = container_of(t, struct claim, timer)->dir;
 
-    d->claiming = CLAIM_SLOW;
+    lease_set_claiming(d, CLAIM_SLOW);
     waitq_wake(&d->wq);
 }
 
@@ -114,7 +114,7 @@ static void claim_begin(struct tc_client *c, struct inode *d, bool ahead)
     struct lease_get_req req = {.ino = d->ino, .want = LEASE_X, .takes_credit = true};
     struct claim *cl = tc_calloc(1, sizeof(*cl));
 
-    d->claiming = CLAIM_AWAITED;
+    lease_set_claiming(d, CLAIM_AWAITED);
     cl->dir = d;
     cl->ahead = ahead;
     cl->timer.fn = claim_slow;

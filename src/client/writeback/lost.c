@@ -40,9 +40,10 @@ static void unmake(struct tc_client *c, struct inode *i)
     DL_FOREACH(i->files, f)
     file_fails(f, -TC_E_IO, true);
     own_forget(c, i);
-    i->held = 0;
     if (i->x)
         lease_lost(c, i, -TC_E_IO);
+    else
+        lease_set_held(i, LEASE_ENDED, 0);
     waitq_wake(&i->wq);
     waitq_wake(&i->io_wq);
 }
@@ -76,7 +77,7 @@ void stream_lose(struct tc_client *c, uint64_t from, int status)
             if (i->making && r->type == MSG_MAKE && r->ino == i->ino)
                 unmake(c, i);
             if (!changes && i->own == OWN_ENDED) { /* said again */
-                i->own = OWN_HELD;
+                lease_set_own(i, OWN_HELD);
                 s->n_own++;
                 DL_APPEND2(s->own, i, own_prev, own_next);
             }

@@ -56,7 +56,7 @@ void own_begin(struct tc_client *c, struct inode *d)
     struct stream *s = c->stream;
 
     ASSERT(d->own == OWN_NONE && !d->x);
-    d->own = OWN_HELD;
+    lease_set_own(d, OWN_HELD);
     d->own_count++;
     d->own_doubt = false;
     d->own_used = env_now(c->env);
@@ -72,7 +72,7 @@ void own_end(struct tc_client *c, struct inode *d)
 {
     if (d->own != OWN_HELD)
         return;
-    d->own = OWN_ENDING;
+    lease_set_own(d, OWN_ENDING);
     c->stream->n_own--;
     DL_DELETE2(c->stream->own, d, own_prev, own_next);
     DL_APPEND2(c->stream->ending, d, own_prev, own_next);
@@ -118,7 +118,7 @@ void own_said(struct tc_client *c, struct inode *d)
     if (d->own != OWN_ENDING)
         return;
     DL_DELETE2(c->stream->ending, d, own_prev, own_next);
-    d->own = OWN_ENDED;
+    lease_set_own(d, OWN_ENDED);
     d->own_incarnation = c->link.incarnation;
 }
 
@@ -147,9 +147,9 @@ void own_ended(struct tc_client *c, struct inode *d, const struct stream_res *re
     if (d->own != OWN_ENDED)
         return;
     inode_pin(d);
-    d->own = OWN_NONE;
+    lease_set_own(d, OWN_NONE);
     own_unkeep(c, d);
-    d->held = 0;
+    lease_set_held(d, LEASE_ENDED, 0);
     if (d->own_doubt || d->own_incarnation != c->link.incarnation || !session_valid(&c->link)) /* there is an S only if it was not taken */
         lease_queue_release(c, d->ino, res->gterm, res->gcount, LEASE_S, d->opens > 0 ? LEASE_O : 0);
     else if (res->recall)
@@ -159,7 +159,7 @@ void own_ended(struct tc_client *c, struct inode *d, const struct stream_res *re
         dir_drop(c, d);
     }
     if (!(d->held & LEASE_S)) { /* what was given outside is covered by nothing */
-        d->held = d->opens > 0 ? LEASE_O : 0;
+        lease_set_held(d, LEASE_DECLINED, d->opens > 0 ? LEASE_O : 0);
         d->gterm = res->gterm;
         d->gcount = res->gcount;
         recall_purge_now(c, d);
@@ -178,7 +178,7 @@ void own_forget(struct tc_client *c, struct inode *d)
         DL_DELETE2(c->stream->ending, d, own_prev, own_next);
     }
     own_unkeep(c, d);
-    d->own = OWN_NONE;
+    lease_set_own(d, OWN_NONE);
 }
 
 /* ---- inodes in them ----------------------------------------------------------------------------------------- */

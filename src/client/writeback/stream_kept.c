@@ -171,7 +171,7 @@ static void own_again(struct tc_client *c, struct inode *d)
 {
     if (d->own)
         return;
-    d->held |= LEASE_X;
+    lease_set_held(d, LEASE_INHERITED, d->held | LEASE_X);
     own_begin(c, d);
 }
 
@@ -214,7 +214,7 @@ static void make_restore(struct tc_client *c, const struct stream_record *r)
         if (i->credit)
             own_end(c, i);
     } else if (S_ISREG(m.mode) && !i->x) { /* it ended right behind the change */
-        i->held |= LEASE_X;
+        lease_set_held(i, LEASE_INHERITED, i->held | LEASE_X);
         x_new(c, i, &(struct grant){.gterm = UINT64_MAX, .gcount = r->number, .was_clean = true}, &(struct attr){.mtime = r->time});
         i->attr_cached = false;
         i->x->doubt = 1;
