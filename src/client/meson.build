@@ -10,6 +10,7 @@ client_sources = files(
   'inodes/fetch.c',
   'inodes/flush.c',
   'inodes/generation.c',
+  'inodes/hold.c',
   'inodes/horizon.c',
   'inodes/inodes.c',
   'inodes/kernel_names.c',

@@ -25,6 +25,7 @@ void leases_session_ended(struct tc_client *c)
         own_forget(c, i);
         if (i->held)
             lease_ended(c, i, 0);
+        lease_hold_drop(c, i);
         recalls_drop(c, i);
         c->acks.n = 0; /* nobody waits for them any more */
         i->recall_term = i->recall_seen = 0;

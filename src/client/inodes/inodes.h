@@ -23,6 +23,7 @@
 #include "client/call.h"
 #include "client/client.h"
 #include "client/inodes/budget.h"
+#include "client/inodes/hold.h"
 #include "client/inodes/lease_state.h"
 #include "client/link/link.h"
 #include "client/quorum/quorum.h"
@@ -151,6 +152,7 @@ struct xlease {
     bool held_back;      /* counted in n_doubts */
     uint64_t last_use;
     uint64_t flushed_at; /* no dirty block and no flight since */
+    uint64_t drain_began, drain_bytes; /* hold.c: when its turn ended, and with how much unflushed data; 0: that is not measured */
 };
 
 /* Of an X that was lost while something was still to be written (saved.c). */
@@ -290,6 +292,8 @@ struct inode {
     } sole[2];
 
     /* recalls */
+    struct lease_hold hold;
+    struct deferred_recall *deferred; /* hold.c */
     bool downgrade;      /* what runs leaves S */
     unsigned purge_pass, purge_pending;
     uint64_t purge_read_gen;
@@ -435,6 +439,7 @@ struct tc_client {
     /* lease.c, generation.c */
     struct inode *x_list; /* X held, least recently used first */
     struct env_timer sweep_timer;
+    uint64_t flush_ns_per_kib; /* hold.c: a moving average; 0: not measured yet */
     struct lease_batch releases, acks;
     struct env_timer release_timer;
     struct env_task ack_task;
@@ -596,6 +601,7 @@ void lease_wait_clean(struct tc_call *call, struct inode *i);
 /* A grant in an answer; @r: the request it answers. True: what the answer says may be cached under the lease held now. */
 bool lease_take_grant(struct tc_client *c, struct inode *i, const struct grant *g, const struct rpc *r, const struct attr *a);
 void lease_on_recall(struct tc_client *c, const struct recall_msg *m); /* recall.c */
+void recall_deliver(struct tc_client *c, uint64_t term, const struct recall_item *it);
 /* @keep_names: but for S under which names are outside, to be asserted. */
 void lease_drop_all_s(struct tc_client *c, bool keep_names);
 void leases_session_ended(struct tc_client *c);

@@ -156,6 +156,7 @@ void reader_leave(struct tc_call *call)
     ASSERT(i->readers > 0);
     i->readers--;
     i->read_gen++;
+    lease_hold_used(call->c, i, call->began);
     if (i->phase != RECALL_IDLE)
         recall_progress(call->c, i);
 }
@@ -166,6 +167,7 @@ void writer_leave(struct tc_call *call)
 
     ASSERT(i->writers > 0);
     i->writers--;
+    lease_hold_used(call->c, i, call->began);
     if (i->phase != RECALL_IDLE)
         recall_progress(call->c, i);
 }
@@ -254,6 +256,7 @@ void lease_get(struct tc_client *c, struct inode *i, uint32_t kind)
         RPC(c, MSG_LEASE_GET_X, RPC_MUTATION, lease_get_req, &req, entry_res, lease_get_done, i);
     else
         RPC(c, MSG_LEASE_GET_READ, RPC_READ, lease_get_req, &req, entry_res, lease_get_done, i);
+    lease_hold_end(c, i); /* The request waits at the leader behind that recall. */
 }
 
 void lease_refuse(struct inode *i, uint64_t gterm, uint64_t gcount)

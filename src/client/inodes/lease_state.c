@@ -105,6 +105,8 @@ void lease_set_held(struct inode *i, enum lease_event event, uint32_t kinds)
 {
     /* The data of a write lease is gone before the lease is, so that nothing can be written without it. */
     check(i, "held", held_states[event], strength_of(i->held), strength_of(kinds), (kinds & LEASE_X) || (!i->x && !i->own));
+    if (strength_of(kinds) > strength_of(i->held))
+        i->hold.since = env_now(i->c->env);
     i->held = kinds;
 }
 

@@ -34,6 +34,7 @@ static void recall_free(struct tc_client *c, struct recall *rc)
 void recalls_fini(struct tc_client *c, struct inode *i)
 {
     inode_pin(i); /* The caller frees it. */
+    lease_hold_drop(c, i);
     while (i->recalls)
         recall_free(c, i->recalls);
 }
@@ -216,6 +217,7 @@ static bool machine_wanted(const struct inode *i, bool *ret_downgrade)
 static void machine_commit(struct tc_client *c, struct inode *i)
 {
     lease_set_phase(i, RECALL_COMMIT);
+    lease_hold_drained(c, i);
     if (i->downgrade)
         i->end_action = COMMIT_DOWNGRADE;
     else
@@ -401,7 +403,7 @@ void recalls_of_own(struct tc_client *c, struct inode *d)
 
 /* ---- arrivals ---------------------------------------------------------------------------------------------------------- */
 
-static void recall_item(struct tc_client *c, uint64_t term, const struct recall_item *it)
+void recall_deliver(struct tc_client *c, uint64_t term, const struct recall_item *it)
 {
     struct inode *i;
     struct recall *rc;
@@ -468,6 +470,11 @@ void lease_on_recall(struct tc_client *c, const struct recall_msg *m)
     if (m->session != c->link.session || m->term < c->link.term_seen)
         return;
     session_see_term(&c->link, m->term);
-    for (uint32_t k = 0; k < m->items.n; k++)
-        recall_item(c, m->term, &m->items.items[k]);
+    for (uint32_t k = 0; k < m->items.n; k++) {
+        const struct recall_item *it = &m->items.items[k];
+        struct inode *i = inode_find(c, it->ino);
+
+        if (!i || !lease_hold_defers(c, i, m->term, it))
+            recall_deliver(c, m->term, it);
+    }
 }

@@ -49,6 +49,7 @@ void own_used(struct tc_client *c, struct inode *d)
     DL_DELETE2(c->stream->own, d, own_prev, own_next);
     DL_APPEND2(c->stream->own, d, own_prev, own_next);
     d->own_used = env_now(c->env);
+    lease_hold_used(c, d, d->own_used);
 }
 
 void own_begin(struct tc_client *c, struct inode *d)

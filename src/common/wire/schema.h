@@ -832,7 +832,8 @@ enum recall_kind {
     F(u32, kind, 4, true)                                                                      \
     F(u64, recall, 5, true) /* counter, grows per (session, inode) */                          \
     F(str, name, 6, false)  /* ENTRY */                                                        \
-    F(boolean, orphan, 7, false) /* ATTR: the inode has lost its last name; is it still needed? */
+    F(boolean, orphan, 7, false) /* ATTR: the inode has lost its last name; is it still needed? */ \
+    F(u32, turn_us, 8, false) /* A busy holder may keep the lease until this long after its grant (PROTOCOL 3.11). */
 WIRE_DECLARE(recall_item, RECALL_ITEM)
 
 #define RECALL_MSG(F, S, L)                                                                    \

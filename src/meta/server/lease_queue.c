@@ -298,6 +298,22 @@ void lease_recall_x(struct leases *l, struct lease_op *op, uint64_t ino, struct 
     recall_wait(c, op);
 }
 
+#define ROUND_US 60000u  /* the turns of all who wait together, as long as they are at most TURNS_MAX */
+#define TURNS_MIN 3u     /* Those who have just had their turn are about to ask again. */
+#define TURNS_MAX 12u    /* A shorter turn would be shorter than its transfer. */
+
+uint32_t lease_turn_us(struct leases *l, const struct lease_recall *c)
+{
+    const struct lease_inode *i = lease_inode_find(l, c->ino);
+    unsigned turns = 0;
+
+    if (!c->waiters || c->reclaim || (c->kind != RECALL_ALL && c->kind != RECALL_DOWNGRADE && c->kind != RECALL_LOCKS))
+        return 0;
+    for (const struct lease_slot *q = i ? i->queue : NULL; q && turns < TURNS_MAX; q = q->next)
+        turns++;
+    return ROUND_US / MAX(turns, TURNS_MIN);
+}
+
 #define RECLAIM_LOOKS 8 /* for each lease that is to be recalled: open files and write leases are skipped */
 
 void lease_reclaim(struct leases *l, struct lease_session *s, uint32_t n, uint64_t now)

@@ -242,5 +242,7 @@ void lease_committed(struct leases *l, struct lease_session *s, uint64_t ino, ui
 void lease_progress(struct lease_session *s, uint64_t now);
 /* Recalls of S of sessions whose caching right has run out by @now are given up, as in lease_recall_s(). */
 void lease_expire_caching(struct leases *l, struct lease_session *s, uint64_t now);
+/* For how long after its grant a busy holder may keep what @c recalls (PROTOCOL 3.11); 0: not at all. */
+uint32_t lease_turn_us(struct leases *l, const struct lease_recall *c);
 /* An operation waits for @op's inode? For tests. */
 unsigned lease_queue_length(struct leases *l, uint64_t ino);

@@ -1,0 +1,154 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Keeps a recall back while its lease is doing useful work (hold.h).
+ *
+ * Nothing else in the client learns of such a recall until it is delivered. For the protocol it is a message that arrives late, or is lost
+ * if the daemon dies, so no decision here can affect consistency.
+ *
+ * The turn includes the flush at its end. A writer of much data therefore stops early, by the time that its unflushed data would need at
+ * the rate of this client's recent flushes.
+ */
+#include "client/inodes/inodes.h"
+
+#include <sys/stat.h>
+
+#define STREAK_MAX 4u                  /* A busy process that is preempted a few times still counts as busy. */
+#define TURN_MAX_US (100 * 1000u)      /* whatever the leader allows */
+#define SMALL_FLUSH_BYTES (512u << 10) /* The time for less than this is latency, which a shorter turn would not reduce. */
+#define FIRST_NS_PER_KIB 10000u        /* about 1 Gbit/s, until a flush has been measured */
+
+struct deferred_recall {
+    struct env_timer timer;
+    struct inode *ino; /* pinned */
+    uint64_t term;
+    struct recall_item item; /* without a name */
+};
+
+void hold_used(struct lease_hold *h, uint64_t began, uint64_t now)
+{
+    if (h->used && began < h->used + HOLD_IDLE_NS)
+        h->streak = MIN(h->streak + 1, STREAK_MAX);
+    else if (h->streak > 0)
+        h->streak--;
+    h->used = now;
+}
+
+static uint64_t turn_end(const struct lease_hold *h, uint32_t turn_us)
+{
+    return h->since + MIN(turn_us, TURN_MAX_US) * NS_PER_US;
+}
+
+uint64_t hold_until(const struct lease_hold *h, uint32_t turn_us)
+{
+    return h->streak > 0 ? MIN(turn_end(h, turn_us), h->used + HOLD_IDLE_NS) : 0;
+}
+
+/* The bytes that are not yet durable, or 0 if they are few. */
+static uint64_t large_flush_bytes(const struct inode *i)
+{
+    uint64_t blocks = i->dirty_data;
+    const struct flight *f;
+
+    DL_FOREACH(i->flights, f)
+    blocks += f->w.zero ? 0 : f->w.count;
+    return blocks * BLOCK_SIZE >= SMALL_FLUSH_BYTES ? blocks * BLOCK_SIZE : 0;
+}
+
+/* Returns 0 if the recall is due. */
+static uint64_t lease_kept_until(struct tc_client *c, const struct inode *i, uint32_t turn_us)
+{
+    uint64_t flush_ns = large_flush_bytes(i) / 1024 * (c->flush_ns_per_kib ? c->flush_ns_per_kib : FIRST_NS_PER_KIB);
+    uint64_t now = env_now(c->env), until;
+    struct lease_hold h = i->hold;
+
+    if (i->readers > 0 || i->writers > 0)
+        h.used = now;
+    until = hold_until(&h, turn_us);
+    return now < until && now + flush_ns < turn_end(&h, turn_us) ? until : 0;
+}
+
+static void deferred_due(struct env_timer *t)
+{
+    struct deferred_recall *d = container_of(t, struct deferred_recall, timer);
+    struct tc_client *c = d->ino->c;
+    uint64_t until = lease_kept_until(c, d->ino, d->item.turn_us);
+
+    if (until)
+        env_timer_set(c->env, t, until);
+    else
+        lease_hold_end(c, d->ino);
+}
+
+static bool is_in_use(const struct inode *i, const struct recall_item *it)
+{
+    if (i->gterm != it->gterm || i->gcount != it->gcount || i->phase != RECALL_IDLE || i->getting)
+        return false;
+    return i->x || i->own == OWN_HELD || ((i->held & LEASE_S) && S_ISREG(i->attr.mode));
+}
+
+bool lease_hold_defers(struct tc_client *c, struct inode *i, uint64_t term, const struct recall_item *it)
+{
+    uint64_t until;
+
+    if (it->kind != RECALL_ALL && it->kind != RECALL_DOWNGRADE)
+        return false;
+    if (i->deferred && i->deferred->term == term && i->deferred->item.recall == it->recall)
+        return true; /* It was resent. */
+    if (i->deferred) {
+        lease_hold_end(c, i);
+        return false;
+    }
+    until = is_in_use(i, it) ? lease_kept_until(c, i, it->turn_us) : 0;
+    if (!until)
+        return false;
+    i->deferred = tc_malloc(sizeof(*i->deferred));
+    *i->deferred = (struct deferred_recall){.timer.fn = deferred_due, .ino = i, .term = term, .item = *it};
+    i->deferred->item.name = wire_str_of("");
+    inode_pin(i);
+    env_timer_set(c->env, &i->deferred->timer, until);
+    return true;
+}
+
+void lease_hold_used(struct tc_client *c, struct inode *i, uint64_t began)
+{
+    hold_used(&i->hold, began, env_now(c->env));
+    /* The caller is in the middle of an operation, so the timer delivers the recall, before the application can issue another. */
+    if (i->deferred && !lease_kept_until(c, i, i->deferred->item.turn_us))
+        env_timer_set(c->env, &i->deferred->timer, i->hold.used);
+}
+
+void lease_hold_end(struct tc_client *c, struct inode *i)
+{
+    struct deferred_recall *d = TAKE(i->deferred);
+
+    if (!d)
+        return;
+    env_timer_cancel(c->env, &d->timer);
+    if (i->x) {
+        i->x->drain_began = env_now(c->env);
+        i->x->drain_bytes = large_flush_bytes(i);
+    }
+    if (d->term >= c->link.term_seen)
+        recall_deliver(c, d->term, &d->item);
+    free(d);
+    inode_unpin(c, i);
+}
+
+void lease_hold_drop(struct tc_client *c, struct inode *i)
+{
+    if (!i->deferred)
+        return;
+    env_timer_cancel(c->env, &i->deferred->timer);
+    free(TAKE(i->deferred));
+    inode_unpin(c, i);
+}
+
+void lease_hold_drained(struct tc_client *c, struct inode *i)
+{
+    uint64_t sample;
+
+    if (!i->x->drain_bytes)
+        return;
+    sample = (env_now(c->env) - i->x->drain_began) / (i->x->drain_bytes / 1024);
+    c->flush_ns_per_kib = (3 * (c->flush_ns_per_kib ? c->flush_ns_per_kib : FIRST_NS_PER_KIB) + sample) / 4;
+}
