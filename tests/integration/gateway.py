@@ -1,10 +1,16 @@
 # SPDX-License-Identifier: Apache-2.0
 """tercet-gateway in tests: started for a cluster, asked with curl or, where many ask at once, from here."""
-import http.client, json, os, subprocess
+import http.client, json, os, socket, subprocess
 
 from cluster import Daemon, free_ports, program, wait_until
 
 MIB = 1 << 20
+
+
+def send_last(s, data):
+    """Sends @data and the end of the stream in one TCP segment, so that the gateway gets a single event for both."""
+    s.sendall(data, socket.MSG_MORE)
+    s.shutdown(socket.SHUT_WR)
 
 
 class Gateway(Daemon):

@@ -5,7 +5,7 @@ import base64, contextlib, email.utils, gzip, hashlib, http.client, io, os, rand
 import tarfile, warnings, zipfile, zlib
 
 from cluster import Cluster, need_fuse, sh, wait_until, write
-from gateway import Gateway
+from gateway import Gateway, send_last
 
 CONNECTIONS_MAX = 256
 
@@ -174,6 +174,16 @@ def idle_connections(c, g, mount):
         assert busy.getresponse().status == 201, 'a request in progress is never closed'
 
 
+def half_closed_connections(c, g, mount):
+    """The gateway answers a complete request, and closes the connection without waiting for the idle timeout."""
+    for last, answer in ((b'GET /api', b''), (b'GET /api/v1/me HTTP/1.1\r\nHost: localhost\r\n\r\n', b'HTTP/1.1 200')):
+        with contextlib.closing(connect(g)) as connection:
+            assert send(connection, 'GET', '/api/v1/me').status == 200
+            send_last(connection.sock, last)
+            with connection.sock.makefile('rb') as rest:
+                assert rest.read()[:12] == answer
+
+
 def tls_versions(c, _, mount):
     def accepts(version, ciphers='ALL'):
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
@@ -198,7 +208,7 @@ def tls_versions(c, _, mount):
 
 
 CHECKS = (date_formats, repeated_headers, not_modified, ranges, future_mtime, encoded_bodies, tus_details, zip_streams, links_in_archives,
-          tar_names, idle_connections, tls_versions)
+          tar_names, idle_connections, half_closed_connections, tls_versions)
 
 
 def main():

@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 from urllib.parse import quote
 
 from cluster import Cluster, need_fuse, program, sh, skip_part, wait_until
-from gateway import MIB, Gateway
+from gateway import MIB, Gateway, send_last
 
 
 def names(g):
@@ -163,12 +163,14 @@ def hidden(mount):
 
 
 def vanishing(g, mount):
-    with socket.create_connection(('127.0.0.1', g.port)) as s:
-        s.sendall(b'PUT /files/new/half HTTP/1.1\r\nHost: localhost\r\nContent-Length: 9000000\r\n\r\n' + b'x' * 3000000)
-        wait_until('an upload under way', lambda: hidden(mount))
-        assert g.curl('/files/new/half')[0] == 404
-    wait_until('the hidden file is removed', lambda: hidden(mount) == [])
-    assert not os.path.exists(mount.path + '/new')
+    for first, last in ((3000000, 0), (1000, 1000)):
+        with socket.create_connection(('127.0.0.1', g.port)) as s:
+            s.sendall(b'PUT /files/new/half HTTP/1.1\r\nHost: localhost\r\nContent-Length: 9000000\r\n\r\n' + b'x' * first)
+            wait_until('an upload under way', lambda: hidden(mount))
+            assert g.curl('/files/new/half')[0] == 404
+            send_last(s, b'x' * last)
+        wait_until('the hidden file is removed', lambda: hidden(mount) == [])
+        assert not os.path.exists(mount.path + '/new')
 
 
 def refusals(g, cluster):

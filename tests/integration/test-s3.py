@@ -5,6 +5,7 @@ import base64, hashlib, os, random, signal, sys, time
 from concurrent.futures import ThreadPoolExecutor
 
 from cluster import Cluster, need_fuse, wait_until
+from gateway import send_last
 from s3 import SIGNED_CHUNKS, SIGNED_TRAILER, UNSIGNED_TRAILER, Client, Key, Response, S3Gateway, crc32, make_key, sha256, users_file
 
 MIB = 1 << 20
@@ -406,6 +407,22 @@ def filesystem_features(r):
     assert os.listdir(top) == []
 
 
+def abandoned_upload(r):
+    r.bucket('abandoned')
+    r.a.put('/abandoned/f', b'old')
+    uploads = os.path.join(r.mount, '.tercet/upload')
+    wait_until('the end of earlier uploads', lambda: not os.listdir(uploads))
+    url, body, headers = r.a.prepare('PUT', '/abandoned/f', NOISE[:MIB])
+    connection = r.a.connect()
+    connection.request('PUT', url, body[:1000], {**headers, 'content-length': str(len(body))})
+    wait_until('the temporary file', lambda: os.listdir(uploads))
+    assert r.a.get('/abandoned/f') == b'old'
+    send_last(connection.sock, body[1000:2000])
+    connection.close()
+    wait_until('the deletion of the temporary file', lambda: not os.listdir(uploads))
+    assert r.b.get('/abandoned/f') == b'old'
+
+
 def slow_copy(r):
     """The status arrives while the storage nodes are stopped, and the result follows."""
     r.bucket('slow')
@@ -452,7 +469,7 @@ def main():
     with Cluster(1, 3, cluster_conf='pg_count=64') as c:
         rig = Rig(c.start())
         for case in (objects, changes_on_a_mount, copies, directories, listings, conditions, multipart, bad_requests, access,
-                     filesystem_features, slow_copy, crashes):
+                     filesystem_features, abandoned_upload, slow_copy, crashes):
             if case.__name__ in (sys.argv[1:] or [case.__name__]):
                 print(case.__name__, flush=True)
                 case(rig)

@@ -1,5 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The HTTP connections that are open. At the limit, the one that has been idle longest is closed so that a new client can get in. */
+/*
+ * The HTTP connections that are open. At the limit, the one that has been idle longest is closed so that a new client can get in.
+ *
+ * This module also makes sure that the HTTP library notices the end of a client's stream. The library uses edge-triggered epoll, and
+ * waits for a new event after any short read. If the end of the stream arrived together with the last data, no such event follows, and
+ * the connection and its upload would remain until the idle timeout.
+ */
 #pragma once
 
 #include "common/env/env.h"
@@ -11,13 +17,18 @@ struct connection;
 struct connections {
     struct env *env;
     struct env_timer timer;
-    struct connection *idle; /* those without a request in progress, the oldest first */
-    unsigned n;              /* open, not counting those that were told to close */
+    struct connection *idle;  /* those without a request in progress, the oldest first */
+    unsigned n;               /* open, not counting those that were told to close */
+    int hangups;              /* an epoll set that reports, once, each connection whose stream has ended */
+    struct connection *ended; /* those whose stream has ended, until the library has read all of their data */
 };
 
-void connections_init(struct connections *all, struct env *env);
+TC_MUST_CHECK int connections_init(struct connections *all, struct env *env);
 /* All connections must have been closed. */
 void connections_fini(struct connections *all);
+
+/* Call this whenever the library may have read from its sockets. */
+void connections_after_reading(struct connections *all);
 
 static inline bool connections_full(const struct connections *all)
 {

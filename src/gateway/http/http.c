@@ -96,6 +96,7 @@ static void turn(struct http *h)
     MHD_UNSIGNED_LONG_LONG ms;
 
     (void)MHD_run(h->daemon);
+    connections_after_reading(&h->connections);
     if (MHD_get_timeout(h->daemon, &ms) != MHD_YES)
         env_timer_cancel(h->env, &h->timer);
     else if (ms == 0)
@@ -610,9 +611,14 @@ int http_new(struct env *env, const struct http_config *config, http_handler_fn 
 {
     struct http *h = tc_calloc(1, sizeof *h);
     const union MHD_DaemonInfo *info;
+    int r;
 
     *h = (struct http){.env = env, .config = *config, .fn = fn, .arg = arg, .run.fn = on_run, .timer.fn = on_timer};
-    connections_init(&h->connections, env);
+    r = connections_init(&h->connections, env);
+    if (r < 0) {
+        free(h);
+        return r;
+    }
     h->daemon = MHD_start_daemon(
         (config->tls ? MHD_USE_TLS : 0) | MHD_USE_EPOLL | MHD_ALLOW_SUSPEND_RESUME | MHD_USE_ERROR_LOG, 0, NULL, NULL, on_request, h,
         MHD_OPTION_EXTERNAL_LOGGER, on_library_log, NULL, MHD_OPTION_LISTEN_SOCKET, config->fd,
@@ -623,6 +629,7 @@ int http_new(struct env *env, const struct http_config *config, http_handler_fn 
         MHD_OPTION_END);
     info = h->daemon ? MHD_get_daemon_info(h->daemon, MHD_DAEMON_INFO_EPOLL_FD) : NULL;
     if (!info) {
+        connections_fini(&h->connections);
         free(h);
         return -TC_E_NOMEM;
     }
