@@ -20,6 +20,7 @@ import os
 import signal
 import sys
 import time
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from multiprocessing.connection import Connection, wait
 from multiprocessing.synchronize import Barrier
@@ -92,12 +93,8 @@ def run_clients(cases: list[Case], a: argparse.Namespace) -> list[Work]:
 
 
 def check(cases: list[Case], steps: list[int]) -> None:
-    for case in cases:
-        try:
-            case.check(steps)
-        except (OSError, WrongResult):
-            time.sleep(ATTRIBUTE_CACHE_S)
-            case.check(steps)
+    with ThreadPoolExecutor(len(cases)) as pool:
+        list(pool.map(lambda case: case.check(steps), cases))
 
 
 def run_case(fs: Filesystem, a: argparse.Namespace, name: str, directory: str) -> Run:
@@ -108,7 +105,12 @@ def run_case(fs: Filesystem, a: argparse.Namespace, name: str, directory: str) -
     before = fs.bed.counters()
     everyone = run_clients(cases, a)
     traffic = {counter: count - before[counter] for counter, count in fs.bed.counters().items()}
-    check(cases, [len(w.latencies) for w in everyone])
+    steps = [len(w.latencies) for w in everyone]
+    try:
+        check(cases, steps)
+    except (OSError, WrongResult):
+        time.sleep(ATTRIBUTE_CACHE_S)
+        check(cases, steps)
     measured = [everyone[client] for client in cases[0].measured]
     latencies = sorted(latency for w in measured for latency in w.latencies)
     return {'rate': cases[0].scale * len(latencies) / (max(w.ended for w in measured) - min(w.began for w in measured)),

@@ -6,6 +6,7 @@ import mmap
 import os
 import random
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 from fsops import BLOCKS, MIB, create, drop_cache, run, write_file
 
@@ -96,8 +97,10 @@ class OneDirectory(Case):
         directory = self.directory(self.other)
         names = [f'{k}-{i}' for k in range(CLIENTS) if self.directory(k) == directory for i in range(steps[k])]
         expect(sorted(os.listdir(directory)) == sorted(names), 'the directory does not list exactly the files that were created')
-        for i in sample(steps[self.other]):
-            expect(get(f'{directory}/{self.other}-{i}') == small_file(self.other, i), 'a file has the wrong contents')
+        chosen = sample(steps[self.other])
+        with ThreadPoolExecutor(SAMPLES) as pool:  # CephFS can take seconds to open each file that another client has just renamed.
+            contents = list(pool.map(get, (f'{directory}/{self.other}-{i}' for i in chosen)))
+        expect(contents == [small_file(self.other, i) for i in chosen], 'a file has the wrong contents')
 
 
 class OwnDirectories(OneDirectory):
