@@ -58,6 +58,10 @@ struct tc_client_config {
     /* The entry @name of @parent, if the kernel was ever given it. */
     void (*invalidate_entry)(void *arg, uint64_t parent, const char *name, void (*done)(void *done_arg),
                              void *done_arg);
+    /* Make the kernel revalidate these entries of @parent, and leave mounts on them in place. Unless @moved_from is 0, a rename in progress
+     * moves the entry from that directory. If this returns false or is NULL, the client waits for their timeouts. */
+    bool (*expire_entries)(void *arg, uint64_t parent, uint64_t moved_from, const char *const *names, unsigned n,
+                           void (*done)(void *done_arg, bool succeeded), void *done_arg);
     /* Make the kernel take the size that tc_attr_known() gives. From the loop, @updated follows if that succeeds, and @done in any
      * case: when the kernel has finished, or with @timed_out if another attempt may succeed. NULL: no size is cached outside. */
     void (*update_size)(void *arg, uint64_t ino, tc_size_fn *updated, void (*done)(void *done_arg, bool timed_out), void *done_arg);
@@ -169,6 +173,8 @@ bool tc_referenced(struct tc_client *c, uint64_t ino);
 struct tc_call *tc_getattr(struct tc_client *c, uint64_t ino, tc_entry_fn *fn, void *arg);
 /* The same; the caller refers to the inode from then on, as after a lookup. Any number may be asked for. */
 struct tc_call *tc_refer(struct tc_client *c, uint64_t ino, tc_entry_fn *fn, void *arg);
+/* tc_getattr() for the kernel's GETATTR. It waits while the kernel has a revoked entry in that directory (docs/internals/FUSE.md 4). */
+struct tc_call *tc_getattr_for_kernel(struct tc_client *c, uint64_t ino, tc_entry_fn *fn, void *arg);
 /* @set: ino, mask and values; ctx ignored. @cred for ownership checks is the kernel's matter. */
 struct tc_call *tc_setattr(struct tc_client *c, const struct setattr_req *set, tc_entry_fn *fn, void *arg);
 /* mode with S_IFMT; target for symlinks; rdev for devices. */

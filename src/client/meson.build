@@ -19,6 +19,7 @@ client_sources = files(
   'inodes/lease.c',
   'inodes/lease_state.c',
   'inodes/outside.c',
+  'inodes/outside_names.c',
   'inodes/readahead.c',
   'inodes/recall.c',
   'inodes/saved.c',

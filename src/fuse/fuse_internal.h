@@ -120,6 +120,7 @@ struct tc_mount {
     struct inval_piece *pieces; /* invalidate.c: every notification that has not ended */
     struct inval_piece *pieces_waiting; /* invalidate.c: page invalidations that wait for a thread */
     unsigned pieces_running;
+    struct expiries *expiries; /* expire.c; NULL if the kernel cannot expire a dentry */
     struct env_queue notify_queue;
     struct env_queue pages_queue; /* each job on a thread of its own: all may hang */
     struct env_queue entry_queue; /* one at a time: each may hang on a directory's lock in the kernel */

@@ -10,6 +10,7 @@
  * The process that is started becomes the supervisor (supervise.c), and its child this daemon. One that follows another finds the
  * mount, and requests that wait.
  */
+#include "fuse/expire.h"
 #include "fuse/fuse_internal.h"
 
 #include <fcntl.h>
@@ -519,6 +520,7 @@ static int run(struct daemon *d)
         .names = d->opt.names,
         .invalidate_inode = invalidate_inode,
         .invalidate_entry = invalidate_entry,
+        .expire_entries = expire_entries,
         .update_size = size_update,
         .arg = &d->mount,
     };

@@ -7,6 +7,7 @@ fuse_sources = files(
   'confine.c',
   'control.c',
   'early.c',
+  'expire.c',
   'files.c',
   'guarded.c',
   'handles.c',

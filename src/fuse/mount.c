@@ -5,6 +5,7 @@
  * We read the descriptor ourselves: so a WRITE's buffer can be kept instead of copied, fields that libfuse
  * 3.14 hides can be read, and the INIT reply can be completed with flags that it never sends.
  */
+#include "fuse/expire.h"
 #include "fuse/fuse_internal.h"
 
 #include <fcntl.h>
@@ -188,6 +189,7 @@ static void look_at_init(struct tc_mount *m, const struct buf *b)
         kept_mount_init(m, b);
     m->init_unique = h.unique;
     m->init_offered = in.flags;
+    expire_init(m, &in);
     m->direct_reads = (in.flags & FUSE_INIT_EXT) && (in.flags2 & FUSE2_DIRECT_IO_ALLOW_MMAP);
 }
 
@@ -227,6 +229,8 @@ static void process(struct tc_mount *m, struct buf *b, uint64_t id)
     m->handling = id;
     if (m->client)
         tc_on_behalf(m->client, id);
+    if (fb.size >= sizeof(struct fuse_in_header))
+        expire_request_arrived(m, fb.mem);
     fuse_session_process_buf(m->se, &fb);
     if (m->client)
         tc_on_behalf(m->client, 0);
@@ -537,6 +541,7 @@ void mount_free(struct tc_mount *m)
     if (m->se)
         fuse_session_destroy(TAKE(m->se));
     invalidate_free(m);
+    expire_free(m);
     size_free(m);
     truncations_free(m);
 }

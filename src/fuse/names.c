@@ -9,6 +9,7 @@
 #include <sys/stat.h>
 
 #include "fuse/control.h"
+#include "fuse/expire.h"
 #include "fuse/guarded.h"
 #include "fuse/views.h"
 
@@ -28,6 +29,8 @@ void answer_entry(struct fop *op, int status, const struct tc_entry *e, bool cac
         view_node(op->node, e, &ep);
         if (!cacheable)
             ep.attr_timeout = 0.0;
+        if (ep.entry_timeout > 0.0 && op->found) /* Only a LOOKUP may come without the directory's lock. */
+            expire_renewed(m, op->tid, op->ino);
         if (fuse_reply_entry(op->req, &ep) != 0)
             tc_forget(m->client, e->ino, 1);
     }
@@ -110,7 +113,7 @@ static void op_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi
     walk_getattr(op);
     op->kind = FOP_GETATTR;
     attr_begin(op);
-    op->call = tc_getattr(op->m->client, op->ino, reply_attr, op);
+    op->call = tc_getattr_for_kernel(op->m->client, op->ino, reply_attr, op);
 }
 
 /* Kept are nanoseconds from 1970 to 2554: what lies outside becomes the nearest, as on other filesystems. */

@@ -184,6 +184,45 @@ def nested_mounts_after_takeover(a, _):
         assert os.listdir(a + '/project/scratch') == []
 
 
+def cached_names_in_a_busy_directory(a, b):
+    """A's creates hold the kernel's lock on the directory while B recalls names that A has cached, or the whole lease."""
+    def create(top, stop):
+        for k in itertools.takewhile(lambda _: not stop, itertools.count()):
+            os.mkdir('%s/busy%d' % (top, k))
+
+    for n, (make, remove) in enumerate(((lambda path: write(path, ''), os.unlink), (os.mkdir, os.rmdir)) * 6):
+        near, far, stop = '%s/%d' % (a, n), '%s/%d' % (b, n), []     # A directory caches no names for a while after a recall.
+        os.mkdir(far)
+        make(far + '/name')
+        os.stat(near + '/name')
+        with ThreadPoolExecutor() as pool:
+            creating = pool.submit(create, near, stop)
+            try:
+                while not os.path.exists(near + '/busy0') and not creating.done():
+                    os.stat(near + '/name')
+                remove(far + '/name')
+                assert not os.path.lexists(near + '/name')
+            finally:
+                stop.append(True)
+            creating.result()
+
+
+def deliveries(a, b):
+    """A's kernel moves a cached dentry into a directory from which B takes the file at once."""
+    def take(top):
+        wait_until('the delivery', lambda: not fails_with(errno.ENOENT, os.rename, top + '/new/mail', top + '/taken'))
+
+    for n in range(10):
+        near, far = '%s/%d' % (a, n), '%s/%d' % (b, n)
+        write_tree(near, {'tmp/mail': 'text', 'new/other': ''})
+        with ThreadPoolExecutor() as pool:
+            renaming = pool.submit(os.rename, near + '/tmp/mail', near + '/new/mail')
+            take(far)
+            assert not os.path.lexists(near + '/new/mail')
+            renaming.result()
+        assert not os.path.lexists(near + '/new/mail') and read(near + '/taken') == 'text'
+
+
 def inodes_used(top):
     usage = os.statvfs(top)
     return usage.f_files - usage.f_ffree
@@ -209,7 +248,7 @@ def referenced_files(a, b):
 
 
 TESTS = (referenced_files, lock_files, replaced_files, moved_directories, both_operands_moved, renamed_file, append_offsets, nested_mounts,
-         moved_onto_known_names, mounts_on_files, nested_mounts_after_takeover)
+         moved_onto_known_names, mounts_on_files, nested_mounts_after_takeover, cached_names_in_a_busy_directory, deliveries)
 
 need_fuse()
 with Cluster(metas=1, trash=False) as c:    # The trash would keep deleted files alive, and so hide the races with their deletion.

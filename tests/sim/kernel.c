@@ -19,6 +19,7 @@ struct notification {
     void (*done)(void *arg);
     tc_size_fn *size_updated;
     void (*size_done)(void *arg, bool timed_out);
+    void (*expired)(void *arg, bool succeeded);
     void *arg;
     struct notification *prev, *next;
 };
@@ -62,6 +63,8 @@ static void notification_ends(struct env_timer *t)
         drop_pages(n->k, n->ino);
     if (n->size_done)
         size_update_ends(n);
+    else if (n->expired)
+        n->expired(n->arg, sim_below(&n->k->rng, 8) > 0);
     else
         n->done(n->arg);
     free(n);
@@ -87,6 +90,18 @@ static void invalidate_entry(void *arg, uint64_t parent TC_UNUSED, const char *n
     (void)notify(arg, done, done_arg);
 }
 
+/* Some attempts behave like a kernel without this feature. */
+static bool expire_entries(void *arg, uint64_t parent TC_UNUSED, uint64_t moved_from TC_UNUSED, const char *const *names TC_UNUSED,
+                           unsigned n TC_UNUSED, void (*done)(void *arg, bool succeeded), void *done_arg)
+{
+    struct kernel *k = arg;
+
+    if (sim_below(&k->rng, 4) == 0)
+        return false;
+    notify(k, NULL, done_arg)->expired = done;
+    return true;
+}
+
 static void update_size(void *arg, uint64_t ino TC_UNUSED, tc_size_fn *updated, void (*done)(void *arg, bool timed_out), void *done_arg)
 {
     struct notification *n = notify(arg, NULL, done_arg);
@@ -102,6 +117,7 @@ static void kernel_boot(struct client *cl, struct env *env, struct tc_client_con
     cl->kernel->rng = sim_stream(cl->c->opt.seed, 0x6b65726e + cl->index, cl->kills);
     cfg->invalidate_inode = invalidate_inode;
     cfg->invalidate_entry = invalidate_entry;
+    cfg->expire_entries = expire_entries;
     cfg->update_size = update_size;
     cfg->arg = cl->kernel;
 }

@@ -2,6 +2,7 @@
 /*
  * The table of inodes: attributes by the rule of the newer change, and references. Eviction is in evict.c.
  */
+#include "client/inodes/outside_names.h"
 #include "client/writeback/stream.h"
 
 #include <sys/stat.h>
@@ -30,7 +31,7 @@ static void refused_keep(struct tc_client *c, const struct inode *i)
 
 void inode_free(struct tc_client *c, struct inode *i)
 {
-    env_timer_cancel(c->env, &i->names_timer);
+    outside_names_forget(i);
     if (i->locks)
         c->lock_hooks->free(c, i);
     dir_drop(c, i);

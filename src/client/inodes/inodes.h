@@ -185,7 +185,7 @@ struct recall {
     int pending; /* invalidations under way */
     bool orphan; /* the inode has no name any more */
     char *name;
-    struct outside_wait *outside; /* a name's end outside, awaited; the other end of outside_wait.rc */
+    struct revocation *outside; /* outside_names.c: of its name in the kernel, while the recall waits for that */
 };
 
 struct grant_id {
@@ -329,7 +329,10 @@ struct inode {
     uint64_t attr_given, names_given;
     uint64_t attr_gives; /* how often */
     uint64_t names_quiet; /* a recall met names given out: none are until then */
-    struct env_timer names_timer;
+    uint64_t names_unrecorded; /* as names_given, for the names that are not in @given */
+    struct given_name *given;  /* outside_names.c */
+    struct revocation *revocations;
+    unsigned kernel_locks; /* changes of its names in progress, for which the kernel has locked it */
     uint32_t end_action; /* enum commit_action under way */
 
     /* asks: commit size and times, keep X */
@@ -467,10 +470,13 @@ struct tc_client {
 
     struct { /* outside.c: what may be cached there */
         uint64_t until;
-        struct env_timer timer, moved_timer;
-        struct waitq moved_wq; /* renames: until a name moved with its time has run out */
+        struct env_timer timer;
         struct attr_drop *attr_drops; /* invalidations in flight, which may not end before the client does */
-        struct outside_wait *name_drops;
+        struct revocation *revocations; /* outside_names.c */
+        struct given_name *given;
+        unsigned n_given;
+        uint64_t serial;
+        struct waitq gate_wq;
     } outside;
 
     struct { /* kernel_size.c: open files that have lost their lease */
@@ -531,12 +537,6 @@ void known_drop(struct tc_client *c, struct inode *i);
 
 /* @e, of @i, is leaving: with what attributes, cached until when. */
 void outside_give_entry(struct tc_client *c, struct inode *i, struct tc_entry *e);
-/* @name NULL: out of a page of the listing that is current. */
-uint64_t outside_give_name(struct tc_client *c, struct inode *d, const char *name, uint64_t ino);
-/* The kernel moves the entry it has, with its time, to the other directory (an exchange: both). */
-void outside_renamed(struct inode *from, struct inode *to);
-/* True: the call waits until the names given of @from have run out. */
-bool outside_wait_moved(struct tc_call *call, const struct inode *from);
 /* Data of @call leaves, and may be cached outside unless its file passes that by. */
 void outside_data(const struct tc_call *call);
 bool outside_caches(const struct tc_file *f);
@@ -551,13 +551,8 @@ bool outside_attr_or_acl(struct tc_client *c, const struct inode *i);
 bool outside_names(struct tc_client *c, const struct inode *d);
 /* They, and pages if @pages, are dropped. Returns how often @done will be called. */
 unsigned outside_drop(struct tc_client *c, struct inode *i, bool pages, void (*done)(void *arg), void *arg);
-/* The recalled name: rc->pending counts one more until it is gone outside. */
-void outside_recall_name(struct tc_client *c, struct recall *rc, void (*done)(void *arg));
-/* All names given of a directory: true and @fn is called when they have run out. */
-bool outside_wait_names(struct tc_client *c, struct inode *d, void (*fn)(struct env_timer *t));
 /* Something that no S to be asserted covers may still be cached: true, and the list is sent when it has run out. */
 bool outside_wait_all(struct tc_client *c);
-void outside_recall_forget(struct tc_client *c, struct recall *rc); /* @rc is freed */
 void outside_fini(struct tc_client *c);
 
 /* ---- inodes.c ------------------------------------------------------------------------------------------------------- */

@@ -10,10 +10,7 @@
  *    while S alone is held and nobody here has it open: nothing of ours can change them then, and no read() or
  *    append, which go by the size that the kernel has, depends on an answer that a notification made void
  *    (docs/internals/FUSE.md 4; model outside). Of a file that is being made (stream.h) nobody else knows: its attributes are given.
- *  - A name is taken back by invalidate_entry, which may have to wait for the directory's lock in the kernel, held by
- *    a request of our own that may itself wait for this very recall. So its time running out counts as well,
- *    whichever is first; and for a while the directory gives out no more, so that a contended one pays once.
- *  - All of a directory's names run out.
+ *  - outside_names.c revokes directory entries.
  *  - When a generation ends, attributes are taken back, and names are covered by the S that a new leader is told of
  *    (session.c; model caching: outside-list), or run out.
  *
@@ -21,16 +18,14 @@
  * and holds the directory's lock over a lookup, or has the entry unhashed (docs/internals/FUSE.md).
  */
 #include "client/inodes/kernel_size.h"
+#include "client/inodes/outside_names.h"
 
 #include <sys/stat.h>
 
 #define OUTSIDE_NS (150 * NS_PER_MS)
-/* The kernel counts from when the process that asked runs again, which on a busy machine takes a while. */
-#define OUTSIDE_MARGIN_NS (150 * NS_PER_MS)
 #define TOLD_NS (2 * NS_PER_MS)
-#define OUTSIDE_QUIET_NS (5 * NS_PER_S)
 
-static uint64_t give(struct tc_client *c, uint64_t *given)
+uint64_t outside_give(struct tc_client *c, uint64_t *given)
 {
     uint64_t now = env_now(c->env), until = MIN(c->link.caching_sent + CACHING_NS, now + OUTSIDE_NS);
 
@@ -41,7 +36,7 @@ static uint64_t give(struct tc_client *c, uint64_t *given)
     return until;
 }
 
-static bool running(struct tc_client *c, uint64_t given)
+bool outside_running(struct tc_client *c, uint64_t given)
 {
     return given && env_now(c->env) < given + OUTSIDE_MARGIN_NS;
 }
@@ -49,7 +44,7 @@ static bool running(struct tc_client *c, uint64_t given)
 void outside_give_entry(struct tc_client *c, struct inode *i, struct tc_entry *e)
 {
     kernel_size_given(i, e->attr.size);
-    if (!i->attr_cached || !lease_s_ok(c, i) || i->recalls || i->phase != RECALL_IDLE || i->hidden)
+    if (!i->attr_cached || !lease_s_ok(c, i) || i->recalls || i->phase != RECALL_IDLE || i->hidden || outside_revoking(i))
         return;
     e->fresh = i->making;
     if (!S_ISDIR(i->attr.mode) && !i->making && (i->x || i->opens > 0 || i->getting == LEASE_X))
@@ -58,42 +53,8 @@ void outside_give_entry(struct tc_client *c, struct inode *i, struct tc_entry *e
         return;
     inode_attr(i, &e->attr); /* as they are now, not as they were when the answer was found */
     kernel_size_given(i, e->attr.size);
-    e->attr_until = give(c, &i->attr_given);
+    e->attr_until = outside_give(c, &i->attr_given);
     i->attr_gives += e->attr_until != 0;
-}
-
-uint64_t outside_give_name(struct tc_client *c, struct inode *d, const char *name, uint64_t ino)
-{
-    uint64_t known;
-
-    if (d->recalls || d->phase != RECALL_IDLE || env_now(c->env) < d->names_quiet)
-        return 0;
-    if (name ? !dir_find(c, d, name, &known) || known != ino : !lease_s_ok(c, d))
-        return 0;
-    return give(c, &d->names_given);
-}
-
-void outside_renamed(struct inode *from, struct inode *to)
-{
-    from->names_given = to->names_given = MAX(from->names_given, to->names_given);
-}
-
-static void moved_ran_out(struct env_timer *t)
-{
-    waitq_wake(&container_of(t, struct tc_client, outside.moved_timer)->outside.moved_wq);
-}
-
-bool outside_wait_moved(struct tc_call *call, const struct inode *from)
-{
-    struct tc_client *c = call->c;
-
-    if (!running(c, from->names_given))
-        return false;
-    c->outside.moved_timer.fn = moved_ran_out;
-    if (!env_timer_armed(&c->outside.moved_timer)) /* whoever waits longer waits again */
-        env_timer_set(c->env, &c->outside.moved_timer, from->names_given + OUTSIDE_MARGIN_NS);
-    call_wait(call, &c->outside.moved_wq);
-    return true;
 }
 
 /*
@@ -156,18 +117,13 @@ void outside_discard(struct tc_client *c, struct inode *i, uint64_t off, uint64_
 /* The lookup count is not consulted: after a takeover it lacks the references that the previous daemon handed out. */
 bool outside_attr(struct tc_client *c, const struct inode *i)
 {
-    return running(c, i->attr_given);
+    return outside_running(c, i->attr_given);
 }
 
 /* The kernel keeps an ACL until the attributes are invalidated or refreshed, and fgetxattr() refreshes nothing. */
 bool outside_attr_or_acl(struct tc_client *c, const struct inode *i)
 {
     return i->opens > 0 || outside_attr(c, i);
-}
-
-bool outside_names(struct tc_client *c, const struct inode *d)
-{
-    return running(c, d->names_given);
 }
 
 /* Attributes being taken back. */
@@ -209,80 +165,6 @@ unsigned outside_drop(struct tc_client *c, struct inode *i, bool pages, void (*d
     return (unsigned)attr + (unsigned)pages;
 }
 
-/* One name being taken back. Lives until the notification has returned, which may be long after the rest. */
-struct outside_wait {
-    struct env_timer timer;
-    struct recall *rc; /* NULL: no longer of interest */
-    void (*done)(void *arg);
-    struct tc_client *c;
-    struct outside_wait *prev, *next;
-};
-
-static void name_gone(struct outside_wait *w)
-{
-    struct recall *rc = w->rc;
-
-    w->rc = NULL;
-    rc->outside = NULL;
-    w->done(rc);
-}
-
-static void name_ran_out(struct env_timer *t)
-{
-    name_gone(container_of(t, struct outside_wait, timer));
-}
-
-static void name_dropped(void *arg)
-{
-    struct outside_wait *w = arg;
-
-    DL_DELETE(w->c->outside.name_drops, w);
-    if (w->rc) {
-        env_timer_cancel(w->c->env, &w->timer);
-        name_gone(w);
-    }
-    free(w);
-}
-
-void outside_recall_name(struct tc_client *c, struct recall *rc, void (*done)(void *arg))
-{
-    struct inode *d = rc->ino;
-    struct outside_wait *w;
-
-    if (!running(c, d->names_given))
-        return;
-    d->names_quiet = env_now(c->env) + OUTSIDE_QUIET_NS;
-    w = tc_calloc(1, sizeof(*w));
-    DL_APPEND(c->outside.name_drops, w);
-    w->c = c;
-    w->rc = rc;
-    w->done = done;
-    w->timer.fn = name_ran_out;
-    rc->outside = w;
-    rc->pending++;
-    env_timer_set(c->env, &w->timer, d->names_given + OUTSIDE_MARGIN_NS);
-    c->cfg.invalidate_entry(c->cfg.arg, d->ino, rc->name, name_dropped, w);
-}
-
-void outside_recall_forget(struct tc_client *c, struct recall *rc)
-{
-    if (!rc->outside)
-        return;
-    env_timer_cancel(c->env, &rc->outside->timer);
-    rc->outside->rc = NULL;
-    rc->outside = NULL;
-}
-
-bool outside_wait_names(struct tc_client *c, struct inode *d, void (*fn)(struct env_timer *t))
-{
-    if (!running(c, d->names_given))
-        return false;
-    d->names_quiet = env_now(c->env) + OUTSIDE_QUIET_NS;
-    d->names_timer.fn = fn;
-    env_timer_set(c->env, &d->names_timer, d->names_given + OUTSIDE_MARGIN_NS);
-    return true;
-}
-
 static void all_ran_out(struct env_timer *t)
 {
     struct tc_client *c = container_of(t, struct tc_client, outside.timer);
@@ -296,7 +178,7 @@ bool outside_wait_all(struct tc_client *c)
     struct inode *i, *tmp;
     uint64_t until = 0;
 
-    if (!running(c, c->outside.until))
+    if (!outside_running(c, c->outside.until))
         return false;
     HASH_ITER(hh, c->inodes, i, tmp)
     {
@@ -315,17 +197,12 @@ bool outside_wait_all(struct tc_client *c)
 void outside_fini(struct tc_client *c)
 {
     struct attr_drop *d, *next_attr;
-    struct outside_wait *w, *next_name;
 
     DL_FOREACH_SAFE(c->outside.attr_drops, d, next_attr)
     {
         free(d);
     }
-    DL_FOREACH_SAFE(c->outside.name_drops, w, next_name)
-    {
-        free(w);
-    }
+    outside_names_fini(c);
     env_timer_cancel(c->env, &c->outside.timer);
-    env_timer_cancel(c->env, &c->outside.moved_timer);
     env_timer_cancel(c->env, &c->follow.timer);
 }

@@ -14,6 +14,7 @@
  * recall_progress() is called whenever something that a phase may wait for has happened: a reader or writer
  * left, a flight landed, an invalidation is done, a commit was answered.
  */
+#include "client/inodes/outside_names.h"
 #include "client/writeback/stream.h"
 
 #include "common/base/test_rules.h"
@@ -25,7 +26,7 @@ static void recall_free(struct tc_client *c, struct recall *rc)
     struct inode *i = rc->ino;
 
     DL_DELETE(i->recalls, rc);
-    outside_recall_forget(c, rc);
+    outside_recall_forget(rc);
     free(rc->name);
     free(rc);
     inode_unpin(c, i);
@@ -107,7 +108,7 @@ static void recall_simple(struct tc_client *c, struct recall *rc)
     }
     rc->pending = 1;
     if (rc->kind == RECALL_ENTRY)
-        outside_recall_name(c, rc, simple_done);
+        rc->pending += outside_recall_name(rc, simple_done);
     /* The kernel keeps ACLs with the attributes until told. */
     if (c->cfg.invalidate_inode && (rc->kind != RECALL_ENTRY || outside_attr(c, i)))
         rc->pending += (int)outside_drop(c, i, pages, simple_done, rc);
@@ -132,11 +133,6 @@ static void purge_done(void *arg)
     inode_unpin(c, i);
 }
 
-static void names_ran_out(struct env_timer *t)
-{
-    purge_done(container_of(t, struct inode, names_timer));
-}
-
 /* True if it has to be waited for. Whoever caches outside leaves out what is locked under requests that we hold back;
  * only it knows which those are (an append's place is not, where the page cache is passed by). */
 static bool purge_start(struct tc_client *c, struct inode *i)
@@ -148,7 +144,7 @@ static bool purge_start(struct tc_client *c, struct inode *i)
     i->purge_read_gen = i->read_gen;
     i->told = false;
     i->acls_told = i->acls_told && !i->evicting;
-    if (!env_timer_armed(&i->names_timer) && outside_wait_names(c, i, names_ran_out)) {
+    if (outside_expire_names(i, purge_done, i)) {
         i->purge_pending++;
         inode_pin(i);
     }

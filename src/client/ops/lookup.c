@@ -4,6 +4,7 @@
  * leader, whose answer then fills the cache.
  */
 #include "client/inodes/kernel_size.h"
+#include "client/inodes/outside_names.h"
 #include "client/ops/ops.h"
 #include "client/writeback/stream.h"
 
@@ -21,7 +22,7 @@ static void entry_give(struct entry_call *e)
         i->lookups++;
     outside_give_entry(c, i, &e->entry);
     if (e->name)
-        e->entry.entry_until = outside_give_name(c, e->call.ino, e->name, i->ino);
+        e->entry.entry_until = outside_give_name(c, e->call.ino, wire_str_of(e->name), i->ino, false);
 }
 
 void entry_answer(struct tc_call *call, int status)
@@ -173,6 +174,7 @@ struct getattr_call {
     struct entry_call e;
     uint64_t breaks; /* of the lease, when a size that may be told only under it was asked for */
     unsigned size_waits;
+    bool gated; /* It may be the permission check of a path walk. */
 };
 
 static void getattr_tick(struct tc_call *call);
@@ -212,6 +214,8 @@ static void getattr_tick(struct tc_call *call)
     struct inode *i = call->ino;
     struct getattr_req req = {.ino = i->ino, .want = LEASE_S};
 
+    if (g->gated && outside_gate_wait(call))
+        return;
     c->stats.getattrs++;
     if (i->attr_cached && kernel_size_admits(c, i)) { /* a recall waits for the update, which this call may have waited for */
         getattr_finish(g, i);
@@ -253,12 +257,24 @@ static const struct call_kind getattr_kind = {
     .size = sizeof(struct getattr_call), .op = MOUNT_OP_GETATTR, .tick = getattr_tick, .answer = entry_answer,
     .suspended = getattr_suspended, .fini = entry_fini};
 
-struct tc_call *tc_getattr(struct tc_client *c, uint64_t ino, tc_entry_fn *fn, void *arg)
+static struct tc_call *getattr_start(struct tc_client *c, uint64_t ino, bool gated, tc_entry_fn *fn, void *arg)
 {
     struct tc_call *call = call_op(&c->calls, &getattr_kind, arg);
+    struct getattr_call *g = container_of(call, struct getattr_call, e.call);
 
-    entry_init(container_of(call, struct entry_call, call), fn, inode_get(c, ino), NULL);
+    entry_init(&g->e, fn, inode_get(c, ino), NULL);
+    g->gated = gated;
     return call_start(call);
+}
+
+struct tc_call *tc_getattr(struct tc_client *c, uint64_t ino, tc_entry_fn *fn, void *arg)
+{
+    return getattr_start(c, ino, false, fn, arg);
+}
+
+struct tc_call *tc_getattr_for_kernel(struct tc_client *c, uint64_t ino, tc_entry_fn *fn, void *arg)
+{
+    return getattr_start(c, ino, true, fn, arg);
 }
 
 struct tc_call *tc_refer(struct tc_client *c, uint64_t ino, tc_entry_fn *fn, void *arg)

@@ -5,6 +5,7 @@
  * Each is one request. Its answer, which bears the directory's change, updates what is cached of names here.
  */
 #include "client/inodes/kernel_names.h"
+#include "client/inodes/outside_names.h"
 #include "client/ops/ops.h"
 #include "client/writeback/stream.h"
 
@@ -126,6 +127,7 @@ static void make_fini(struct tc_call *call)
 {
     struct make_call *m = container_of(call, struct make_call, e.call);
 
+    outside_dir_unlocked(call->ino);
     free(m->target);
     entry_fini(call);
     if (m->made)
@@ -147,6 +149,7 @@ struct tc_call *tc_make(struct tc_client *c, uint64_t parent, const char *name, 
     m->target = target ? tc_strdup(target) : NULL;
     m->cred = *cred;
     m->excl = excl;
+    outside_dir_locked(call->ino);
     return call_start(call);
 }
 
@@ -191,6 +194,7 @@ static void link_tick(struct tc_call *call)
 
 static void link_fini(struct tc_call *call)
 {
+    outside_dir_unlocked(call->ino);
     entry_fini(call);
     inode_unpin(call->c, container_of(call, struct link_call, e.call)->of);
 }
@@ -206,6 +210,7 @@ struct tc_call *tc_link(struct tc_client *c, uint64_t ino, uint64_t parent, cons
     entry_init(&l->e, fn, inode_get(c, parent), name);
     l->of = inode_get(c, ino);
     inode_pin(l->of);
+    outside_dir_locked(call->ino);
     return call_start(call);
 }
 
@@ -339,6 +344,7 @@ static void unlink_fini(struct tc_call *call)
 {
     struct unlink_call *u = container_of(call, struct unlink_call, call);
 
+    outside_dir_unlocked(call->ino);
     free(u->name);
     free(u->by.user);
     call_unpin(call);
@@ -364,6 +370,7 @@ static struct tc_call *unlink_start(struct tc_client *c, uint64_t parent, const 
     u->only = condition_of(expect);
     u->by = by;
     call_pin(call, inode_get(c, parent));
+    outside_dir_locked(call->ino);
     return call_start(call);
 }
 
@@ -382,16 +389,14 @@ struct tc_call *tc_unlink_as(struct tc_client *c, uint64_t parent, const char *n
 /* ---- rename -------------------------------------------------------------------------------------------------------- */
 
 /*
- *   SAVING ──► SENT ──► MOVED ──► done
- *     ▲         │
- *     └─────────┘ given back, as a recall crossed it
+ *   write out the file (replace.c) ──► guard the dentry ──► send ──► wait for the dentry's timeout, if all else fails ──► done
+ *        ▲                                                   │
+ *        └───────────────────────────────────────────────────┘ given back, as a recall crossed it
+ *
+ * The kernel moves its dentry, with the timeout, when it gets the reply, and others may have changed the new name by then. The dentry is
+ * *guarded* if it was recorded under a lease on the target directory before the rename was sent, or if that directory's gate was closed
+ * (outside_names.c).
  */
-enum rename_stage {
-    RENAME_SAVING, /* what may take a file's place is written out first (replace.c) */
-    RENAME_SENT,
-    RENAME_MOVED, /* done; the kernel may still know the new name as it was */
-};
-
 struct rename_call {
     struct tc_call call; /* call.ino: the directory it leaves */
     char *name;
@@ -400,7 +405,8 @@ struct rename_call {
     uint32_t flags; /* of renameat2(2) */
     struct condition only, only_new;
     struct author by;
-    enum rename_stage stage;
+    struct outside_dentry guarded;
+    unsigned timeouts; /* that the reply waits for */
     uint64_t saved; /* inode that was written out for it; 0: none */
     uint64_t from_stamp, to_stamp; /* name_stamp() of both, when it was sent */
     uint64_t from_cover, to_cover; /* cover_stamp() */
@@ -425,17 +431,45 @@ static bool rename_covered(const struct rename_call *mv)
 
     if (!covers(to) || to->phase != RECALL_IDLE || cover_stamp(to) != mv->to_cover)
         return false;
+    if (outside_revoking(from) || ((mv->flags & RENAME_EXCHANGE) && outside_revoking(to))) /* The dentry may be outdated already. */
+        return false;
     return !(mv->flags & RENAME_EXCHANGE) ||
            (covers(from) && from->phase == RECALL_IDLE && cover_stamp(from) == mv->from_cover);
 }
 
-/* What the kernel moved may be known outside for a while. */
-static void rename_moved(struct rename_call *mv)
+/* Returns the dentry of the source. */
+static struct outside_dentry rename_note_dentries(const struct rename_call *mv)
 {
-    mv->stage = RENAME_MOVED;
-    if (!rename_covered(mv) && outside_wait_moved(&mv->call, mv->call.ino))
+    struct outside_dentry e = outside_renamed(mv->call.ino, mv->name, mv->to, mv->new_name);
+
+    if (mv->flags & RENAME_EXCHANGE)
+        (void)outside_renamed(mv->to, mv->new_name, mv->call.ino, mv->name);
+    return e;
+}
+
+static void rename_timed_out(void *arg)
+{
+    struct rename_call *mv = arg;
+
+    if (--mv->timeouts > 0)
         return;
+    mv->call.busy = false;
     call_finish(&mv->call, 0);
+}
+
+static void rename_moved(struct rename_call *mv, uint64_t ino)
+{
+    struct outside_dentry e = rename_note_dentries(mv);
+    bool guarded = e.serial && e.serial == mv->guarded.serial && (e.ino ? e.ino == ino : !outside_revoking(mv->call.ino));
+    bool exchange = mv->flags & RENAME_EXCHANGE;
+
+    mv->timeouts = 1;
+    if ((exchange || (e.until && !guarded)) && !rename_covered(mv)) {
+        mv->call.busy = true;
+        mv->timeouts += outside_wait_moved(mv->to, mv->new_name, mv->call.ino, rename_timed_out, mv);
+        mv->timeouts += exchange && outside_wait_moved(mv->call.ino, mv->name, mv->to, rename_timed_out, mv);
+    }
+    rename_timed_out(mv);
 }
 
 static void rename_done(struct rpc *r, int status, const void *res)
@@ -448,7 +482,6 @@ static void rename_done(struct rpc *r, int status, const void *res)
     bool unmoved;
 
     mv->call.busy = false;
-    mv->stage = RENAME_SAVING; /* if it has to be sent again */
     if (crossed(&mv->call, status))
         return;
     if (status != 0) {
@@ -477,8 +510,7 @@ static void rename_done(struct rpc *r, int status, const void *res)
     if ((mv->flags & RENAME_EXCHANGE) || unmoved)
         dir_drop_pages(from);
     dir_drop_pages(to);
-    outside_renamed(from, to);
-    rename_moved(mv);
+    rename_moved(mv, e->has_attr ? e->attr.ino : 0);
 }
 
 static void rename_send(struct rename_call *mv)
@@ -493,14 +525,37 @@ static void rename_send(struct rename_call *mv)
                              .has_guard = mv->by.guarded, .guard = mv->by.guard,
                              .unsaved = g.unsaved, .closed = g.closed, .written = g.written, .size = g.size};
 
-    mv->stage = RENAME_SENT;
     mv->from_stamp = name_stamp(from);
     mv->to_stamp = name_stamp(mv->to);
     mv->from_cover = cover_stamp(from);
     mv->to_cover = cover_stamp(mv->to);
-    outside_renamed(from, mv->to); /* from now on, and should the leader change */
     mv->call.busy = true;
     CHANGE(mv->call.c, MSG_RENAME, rename_req, &req, rename_done, mv);
+}
+
+static void rename_gate_closed(void *arg)
+{
+    struct rename_call *mv = arg;
+
+    mv->call.busy = false;
+    if (mv->call.answered)
+        call_finish(&mv->call, 0);
+    else if (mv->call.ino->lost || mv->to->lost)
+        call_wake(&mv->call);
+    else
+        rename_send(mv);
+}
+
+static void rename_guard(struct rename_call *mv)
+{
+    mv->guarded = rename_note_dentries(mv); /* from now on, and should the leader change */
+    if (mv->guarded.serial && !(covers(mv->to) && mv->to->phase == RECALL_IDLE)) {
+        mv->call.busy = outside_expire_moved(mv->to, mv->new_name, mv->call.ino, rename_gate_closed, mv);
+        if (mv->call.busy)
+            return;
+        mv->guarded = (struct outside_dentry){0};
+    }
+    rename_send(mv);
 }
 
 static void rename_saved(void *arg, int status)
@@ -515,7 +570,7 @@ static void rename_saved(void *arg, int status)
     else if (mv->call.ino->lost || mv->to->lost) /* meanwhile: it says so */
         call_wake(&mv->call);
     else
-        rename_send(mv);
+        rename_guard(mv);
 }
 
 static void rename_tick(struct tc_call *call)
@@ -523,10 +578,6 @@ static void rename_tick(struct tc_call *call)
     struct rename_call *mv = container_of(call, struct rename_call, call);
     struct inode *i;
 
-    if (mv->stage == RENAME_MOVED) {
-        rename_moved(mv);
-        return;
-    }
     if (crosses_border(call, call->ino->ino, mv->to->ino) || change_waits(call, call->ino, mv->to) ||
         together_wait_sole(call, call->ino, mv->name) || cut_before_name(call, call->ino, mv->name) ||
         cut_before_name(call, mv->to, mv->new_name))
@@ -534,7 +585,7 @@ static void rename_tick(struct tc_call *call)
     i = mv->flags ? NULL : replace_found(call->c, call->ino, mv->name, mv->to, mv->new_name);
     mv->saved = i ? i->ino : 0;
     if (!i) {
-        rename_send(mv);
+        rename_guard(mv);
         return;
     }
     call->busy = true;
@@ -545,6 +596,8 @@ static void rename_fini(struct tc_call *call)
 {
     struct rename_call *mv = container_of(call, struct rename_call, call);
 
+    outside_dir_unlocked(call->ino);
+    outside_dir_unlocked(mv->to);
     free(mv->name);
     free(mv->new_name);
     free(mv->by.user);
@@ -578,6 +631,8 @@ static struct tc_call *rename_start(struct tc_client *c, uint64_t parent, const 
     call_pin(call, inode_get(c, parent));
     mv->to = inode_get(c, new_parent);
     inode_pin(mv->to);
+    outside_dir_locked(call->ino);
+    outside_dir_locked(mv->to);
     return call_start(call);
 }
 

@@ -2,6 +2,7 @@
 /* Reading directories, page by page: out of those that are kept (dir.c), or from the leader. */
 #include "client/inodes/dir.h"
 #include "client/inodes/kernel_size.h"
+#include "client/inodes/outside_names.h"
 #include "client/ops/ops.h"
 #include "client/writeback/stream.h"
 
@@ -184,7 +185,7 @@ static void page_deliver(struct readdir_call *l)
             inode_entry(i, &entries[out_n]);
             outside_give_entry(c, i, &entries[out_n]);
             if (p->current)
-                entries[out_n].entry_until = outside_give_name(c, call->ino, NULL, 0);
+                entries[out_n].entry_until = outside_give_name(c, call->ino, e->name, e->ino, true);
             out[out_n].entry = &entries[out_n];
             i->lookups++;
         }
