@@ -314,6 +314,15 @@ uint32_t lease_turn_us(struct leases *l, const struct lease_recall *c)
     return ROUND_US / MAX(turns, TURNS_MIN);
 }
 
+static void reclaim(struct leases *l, const struct lease_ref *r, uint64_t now)
+{
+    struct lease_recall *c = recall_new(l, r->session, r->inode->ino, RECALL_ALL, now);
+
+    c->gterm = r->gterm;
+    c->gcount = r->gcount;
+    c->reclaim = true;
+}
+
 #define RECLAIM_LOOKS 8 /* for each lease that is to be recalled: open files and write leases are skipped */
 
 void lease_reclaim(struct leases *l, struct lease_session *s, uint32_t n, uint64_t now)
@@ -322,17 +331,25 @@ void lease_reclaim(struct leases *l, struct lease_session *s, uint32_t n, uint64
         return;
     for (uint32_t looks = MIN(s->n_refs, n * RECLAIM_LOOKS); looks > 0 && n > 0; looks--) {
         struct lease_ref *r = s->refs;
-        struct lease_recall *c;
 
         DL_DELETE2(s->refs, r, sprev, snext);
         DL_APPEND2(s->refs, r, sprev, snext);
         if (!(r->kinds & LEASE_S) || r->xprev || r->inode->queue)
             continue;
-        c = recall_new(l, s, r->inode->ino, RECALL_ALL, now);
-        c->gterm = r->gterm;
-        c->gcount = r->gcount;
-        c->reclaim = true;
+        reclaim(l, r, now);
         n--;
+    }
+}
+
+void lease_reclaim_inode(struct leases *l, uint64_t ino, uint64_t except, uint64_t now)
+{
+    for (struct lease_ref *r = lease_refs_of(l, ino); r; r = r->next) {
+        const struct lease_recall *c = r->session->recalls;
+
+        while (c && !(c->ino == ino && c->kind == RECALL_ALL))
+            c = c->next;
+        if (!c && (r->kinds & LEASE_S) && r->session->id != except)
+            reclaim(l, r, now);
     }
 }
 

@@ -236,6 +236,8 @@ struct lease_recall *leases_ack(struct leases *l, struct lease_session *s, const
  * It does nothing while the session has other recalls to answer, or when its caching right has run out.
  */
 void lease_reclaim(struct leases *l, struct lease_session *s, uint32_t n, uint64_t now);
+/* Recalls the read leases on @ino in the same way, from everyone but @except. */
+void lease_reclaim_inode(struct leases *l, uint64_t ino, uint64_t except, uint64_t now);
 /* The session committed under its X of @ino: an ASK with number <= @number completes; others see progress. */
 void lease_committed(struct leases *l, struct lease_session *s, uint64_t ino, uint64_t number, uint64_t now);
 /* The session has written out data of inodes that are recalled from it. */

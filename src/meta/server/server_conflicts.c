@@ -158,9 +158,11 @@ static void tell_names(struct meta_op *op)
     if (o.n_names == 0)
         return;
     for (unsigned i = 0; i < o.n_names; i++) {
-        uint32_t kind = contention_change(op->s, o.names[i].dir, op->session) || must_expire(op, &o.names[i]) ? RECALL_ALL : RECALL_ENTRY;
+        uint32_t kind = must_expire(op, &o.names[i]) ? RECALL_ALL : RECALL_ENTRY;
 
         lease_recall_s(op->s->lead->leases, &op->lease, o.names[i].dir, op->session, kind, o.names[i].name, env_now(op->s->env));
+        if (contention_change(op->s, o.names[i].dir, op->session) && kind == RECALL_ENTRY)
+            lease_reclaim_inode(op->s->lead->leases, o.names[i].dir, op->session, env_now(op->s->env));
     }
     tell_attr(op, o.ino);
     tell_attr(op, op->named[0]);
