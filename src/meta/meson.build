@@ -122,6 +122,7 @@ meta_server_sources = files(
   'server/server_conflicts.c',
   'server/server_contention.c',
   'server/server_deadlock.c',
+  'server/server_lock_queue.c',
   'server/server_dirs.c',
   'server/server_dispatch.c',
   'server/server_expect.c',

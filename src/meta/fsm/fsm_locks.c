@@ -11,7 +11,7 @@
  */
 #include "common/base/test_rules.h"
 #include "meta/fsm/fsm_int.h"
-#include "namespace/locks.h"
+#include "meta/fsm/fsm_locks.h"
 
 #define LOCK_BYTES 38u /* of one in a row */
 
@@ -265,6 +265,17 @@ int op_lock_end(struct fsm *f, const struct lock_end_req *req)
     return r;
 }
 
+int fsm_locks_get(struct fsm *f, uint64_t ino, struct lock_table *ret_table, uint64_t *ret_holder)
+{
+    struct lock_row row;
+    int r = row_load(f, ino, &row);
+
+    if (r < 0)
+        return r;
+    *ret_table = row.table;
+    *ret_holder = row.holder;
+    return 0;
+}
 
 int fsm_lock_look(struct fsm *f, const struct lock_req *req, struct lock_res *ret, uint64_t *ret_session)
 {

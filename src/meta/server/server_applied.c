@@ -9,6 +9,8 @@
 
 #include <sys/stat.h>
 
+#include "meta/server/server_lock_queue.h"
+
 /* ---- applied ---- */
 
 /* What only the leader's memory knows goes into the grant of a fresh answer: generation and counter. */
@@ -166,6 +168,8 @@ void mutation_applied(struct meta_server *s, struct meta_op *op, const struct fs
         if (op->type == MSG_TRASH && res->status == 0 && trash_req_takes(op->msg) && fsm_is_dir(s->fsm, op->named[0]))
             quota_tree_deleted(s, ((const struct trash_req *)op->msg)->dir);
         mutation_answer(s, op, res);
+        if (op->type == MSG_LOCK || op->type == MSG_LOCK_END)
+            lock_queue_applied(s, op, res);
     }
     op_free(op);
 }

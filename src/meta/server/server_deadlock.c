@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Locks that wait for each other (PROTOCOL 9.2). Whoever waits for a lock of another mount looks again every few milliseconds; from
+ * Locks that wait for each other (PROTOCOL 9.2). Whoever waits for a lock of another mount polls at least every 64 ms; from
  * that a leader knows who waits for whom. A wait is known from its first look to its last. Owners that wait for each other in a ring,
  * all at the same time and for so long that each has looked again, can never go on: the one that is noticed is told.
  *

@@ -6,6 +6,7 @@
  * of liveness are this member's own and begin anew with each term (PROTOCOL 2.4).
  */
 #include "meta/server/server_internal.h"
+#include "meta/server/server_lock_queue.h"
 #include "meta/server/server_salvage.h"
 
 #include "common/base/test_rules.h"
@@ -197,6 +198,7 @@ void lead_end(struct meta_server *s)
     dirs_end(l);
     free(l->contention);
     lock_waits_end(l);
+    lock_queues_end(l);
     quota_lead_end(l);
     snapshots_lead_end(l);
     free(l->trash);

@@ -12,6 +12,7 @@
 #include "common/base/test_rules.h"
 #include "meta/server/server_capacity.h"
 #include "meta/server/server_contention.h"
+#include "meta/server/server_lock_queue.h"
 #include "meta/server/server_narrow.h"
 
 #define ATTR_BLOCK 4096u
@@ -396,6 +397,8 @@ static void lock_look(struct meta_server *s, struct request *q)
         lock_refused(s, session);
     if (r == 0 && !res.held)
         res.deadlock = lock_waits_look(s, q->msg, res.has_other ? &res.other : NULL, session);
+    if (r == 0)
+        res.queued = lock_queue_look(s, q->msg, &res, session);
     read_done(s, q, r, r == 0 ? &lock_res_schema : NULL, &res);
 }
 

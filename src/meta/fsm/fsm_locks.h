@@ -1,0 +1,9 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Read access to the file locks in the state machine (PROTOCOL 9.2). */
+#pragma once
+
+#include "meta/fsm/fsm.h"
+#include "namespace/locks.h"
+
+/* The locks of @ino, which the caller frees with locks_fini(), and the session that holds its lock delegation, or 0. */
+TC_MUST_CHECK int fsm_locks_get(struct fsm *f, uint64_t ino, struct lock_table *ret_table, uint64_t *ret_holder);
