@@ -34,6 +34,7 @@ client_sources = files(
   'ops/counts.c',
   'ops/file.c',
   'ops/lineage.c',
+  'ops/lock_handoff.c',
   'ops/lock_state.c',
   'ops/locks.c',
   'ops/lookup.c',

@@ -306,6 +306,7 @@ struct inode {
     uint64_t get_stamp;    /* of them when X was asked for: none may be crossed */
     bool unasked; /* the machine runs for a release of our own */
     bool evicting; /* that release is for evict.c, and ends all of the lease */
+    bool yields;   /* that release is for a client that is about to write, and ends all of the lease */
     bool acls_told; /* the kernel may have cached its ACLs, or that it has none */
     bool stepping; /* inside recall_progress() */
     unsigned hidden;     /* appends whose place is being dropped outside: attributes show shown_size */
@@ -611,6 +612,7 @@ void lease_release(struct tc_client *c, struct inode *i); /* eviction, last clos
 void lease_queue_release(struct tc_client *c, uint64_t ino, uint64_t gterm, uint64_t gcount, uint32_t kind, uint32_t keep);
 void lease_refuse(struct inode *i, uint64_t gterm, uint64_t gcount); /* grants up to this one are not taken any more */
 void lease_end_unasked(struct tc_client *c, struct inode *i); /* give X back: downgrade or release */
+void lease_yield(struct tc_client *c, struct inode *i, bool to_writer); /* the same, for a client that is about to need it */
 void lease_x_used(struct tc_client *c, struct inode *i);
 void lease_commit(struct tc_client *c, struct inode *i); /* queue a COMMIT of what is to be said */
 void lease_ask(struct tc_client *c, struct inode *i, uint64_t recall); /* have size and times committed, keep X */

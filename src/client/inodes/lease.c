@@ -526,6 +526,14 @@ void lease_end_unasked(struct tc_client *c, struct inode *i)
     recall_progress(c, i);
 }
 
+void lease_yield(struct tc_client *c, struct inode *i, bool to_writer)
+{
+    lease_hold_end(c, i);
+    i->yields = i->yields || (to_writer && i->x && i->phase == RECALL_IDLE);
+    lease_end_unasked(c, i);
+    i->yields = i->yields && i->unasked;
+}
+
 #define CUT_HELD_NS (30 * NS_PER_S) /* by whoever writes nothing */
 
 /* May a cut (replace.c) go on being held back, though nothing is written? Below a quota, its effect should show in df. */

@@ -54,7 +54,7 @@ static bool ends_lease(const struct recall *rc)
 static void machine_idle(struct tc_client *c, struct inode *i)
 {
     lease_set_phase(i, RECALL_IDLE);
-    i->unasked = false;
+    i->unasked = i->yields = false;
     evict_lease_ended(c, i);
 }
 
@@ -205,7 +205,7 @@ static bool machine_wanted(const struct inode *i, bool *ret_downgrade)
         all = all || rc->kind == RECALL_ALL;
     }
     if (!any && i->unasked)
-        all = i->evicting || !(i->attr.nlink > 0 && (i->lookups > 0 || i->opens > 0));
+        all = i->evicting || i->yields || !(i->attr.nlink > 0 && (i->lookups > 0 || i->opens > 0));
     *ret_downgrade = (any || i->unasked) && !all && i->x && i->attr.data_state < DATA_UNCLEAN && !i->x->rec->gave_up;
     return any || i->unasked;
 }

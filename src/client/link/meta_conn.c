@@ -21,6 +21,7 @@
 #include "common/base/build.h"
 #include "common/base/log.h"
 #include "common/base/test_rules.h"
+#include "common/wire/lock_notice.h"
 #include "common/wire/rpc.h"
 
 #define GREET_NS (4 * NS_PER_S) /* A server that has restarted knows its clients again within this time. */
@@ -510,12 +511,15 @@ static void on_notice(struct link *l, const struct wire_header *h, struct slice 
     union {
         struct leader_msg leader;
         struct recall_msg recall;
+        struct lock_notice lock;
     } m;
 
     if (h->type == MSG_LEADER && wire_decode(body, &leader_msg_schema, &l->arena, &m.leader) == 0)
         on_leader_msg(l, &m.leader);
     else if (h->type == MSG_RECALL && wire_decode(body, &recall_msg_schema, &l->arena, &m.recall) == 0)
         l->owner->recalled(l->client, &m.recall);
+    else if (h->type == MSG_LOCK_NOTICE && wire_decode(body, &lock_notice_schema, &l->arena, &m.lock) == 0)
+        l->owner->lock_noticed(l->client, &m.lock);
 }
 
 void rpc_on_msg(void *arg, uint64_t peer TC_UNUSED, struct buf *head, struct buf *payload TC_UNUSED)

@@ -39,6 +39,7 @@ static const struct link_owner link_owner = {
     .list_wanted = lease_list,
     .caching_begins = lease_asserted,
     .recalled = lease_on_recall,
+    .lock_noticed = locks_noticed,
     .counts = counts_tell,
 };
 

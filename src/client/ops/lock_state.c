@@ -5,7 +5,7 @@
  *
  *   SHARED ──LOCK, and nobody else had any──► LOCAL        LOCAL: the session holds L, and its locks are set only here
  *      ▲                                        │          SHARED: every lock and unlock goes to the leader
- *      └── LOCK_END: recalled, or idle ─────────┘
+ *      └── LOCK_END: recalled, wanted or idle ──┘
  *
  * One request per inode is in flight at a time, and lock calls wait meanwhile, so the leader's table agrees with ours.
  *
@@ -41,6 +41,8 @@ static void state_free(struct tc_client *c, struct lock_state *st)
 {
     st->ino->locks = NULL;
     env_timer_cancel(c->env, &st->timer);
+    env_timer_cancel(c->env, &st->poll);
+    env_timer_cancel(c->env, &st->handoff.timer);
     locks_fini(&st->own);
     locks_fini(&st->maybe);
     free(st->sent);
@@ -79,7 +81,7 @@ void lock_state_changed(struct lock_state *st)
     lock_state_note(st);
     if (st->busy)
         return;
-    if (st->recalled) {
+    if (st->recalled || handoff_is_due(st)) {
         end_send(st);
         return;
     }
@@ -90,6 +92,10 @@ void lock_state_changed(struct lock_state *st)
     } else if (st->local && st->own.n == 0) {
         env_timer_set(c->env, &st->timer, env_now(c->env) + IDLE_NS);
     } else if (!st->local && st->own.n == 0 && st->maybe.n == 0 && !st->blocked.head) {
+        if (handoff_is_contended(st)) { /* The next caller needs to know that. */
+            env_timer_set(c->env, &st->timer, st->handoff.contended_until);
+            return;
+        }
         state_free(c, st);
         inode_unpin(c, i);
     }
@@ -103,7 +109,6 @@ static void on_timer(struct env_timer *t)
         end_send(st);
         return;
     }
-    waitq_wake(&st->blocked);
     lock_state_changed(st);
 }
 
@@ -161,6 +166,8 @@ static void end_send(struct lock_state *st)
     bool save = st->owes && lock_unsaved(st->ino);
 
     st->owes = false;
+    if (st->own.n == 0)
+        handoff_lease(st);
     if (save) {
         lock_save_first(st, end_saved, st);
         return;
@@ -180,6 +187,7 @@ static void locks_recalled(struct tc_client *c, uint64_t ino)
     struct lock_state *st = lock_state_get(inode_get(c, ino));
 
     c->stats.recalls++;
+    handoff_contended(st);
     st->recalled = true;
     if (!st->busy)
         end_send(st);
@@ -281,8 +289,10 @@ void locks_resume(struct tc_client *c, struct inode *i, const struct lock_table 
     st->recalled = local; /* the other process may have ended L: said again, it does nothing */
     st->undecided = st->busy = st->maybe.n > 0;
     lock_state_changed(st); /* the record that had them is gone with this */
-    unlock_left(c, i, &st->own);
-    unlock_left(c, i, &st->maybe);
+    if (i->locks)
+        unlock_left(c, i, &i->locks->own);
+    if (i->locks)
+        unlock_left(c, i, &i->locks->maybe);
 }
 
 /*

@@ -2,15 +2,25 @@
 /*
  * The calls that set, remove and test file locks (PROTOCOL 9.2). They work on the state in lock_state.c.
  *
- * A caller that has to wait tries again when a lock of this client is removed, and otherwise polls with LOCK_LOOK, which needs no log
- * entry. A test needs none either, unless another client holds L.
+ * A caller that has to wait for another client polls with LOCK_LOOK, which needs no log entry and puts it into the leader's queue. The
+ * leader notifies it of its turn, so the later polls matter only if that notice is lost or the leader is of an older release. While the
+ * locks are contended, a caller that is willing to wait starts with a poll, so that it does not overtake those in the queue.
+ *
+ *   LOCK_LOOK ──free──► LOCK ──granted──► done
+ *     │  ▲  ▲           ▲  │
+ *     │  │  └──refused──┼──┘
+ *     ▼  │ timer        │
+ *    blocked ───turn────┘
+ *
+ * A test needs no entry either, unless another client holds L.
  */
 #include "client/ops/locks_int.h"
 
 #include "common/base/test_rules.h"
+#include "common/wire/lock_notice.h"
 
-#define LOOK_NS (2 * NS_PER_MS)
-#define LOOK_MAX_NS (64 * NS_PER_MS)
+#define POLL_NS (4 * NS_PER_MS)         /* if the leader will send no notice */
+#define POLL_QUEUED_NS (64 * NS_PER_MS) /* if it will */
 
 static const struct call_kind lock_kind;
 
@@ -25,6 +35,7 @@ static void lock_have(struct lock_call *ask, struct lock_state *st)
         locker_add(ask->call.file, l);
     else if (!lock_may_own(st, l))
         locker_gone(st->ino, l);
+    handoff_locks_changed(st, ask);
     if (l->type != LOCK_EXCLUSIVE)
         waitq_wake(&st->blocked);
 }
@@ -85,21 +96,63 @@ static bool waits_for(struct tc_client *c, uint64_t owner, uint64_t to, unsigned
     return false;
 }
 
-/* @other is in the way. */
-static void lock_blocked(struct lock_call *ask, struct lock_state *st, const struct file_lock *other)
+static void lock_wait(struct lock_call *ask, struct lock_state *st)
 {
     struct tc_call *call = &ask->call;
 
-    if (ask->test || !ask->wait) {
-        lock_other(ask, other);
-        return;
-    }
     call->deadline = UINT64_MAX; /* that is for servers that are away */
     ask->look = true;
+    ask->turn = false;
     call_wait(call, &st->blocked);
     /* flock(2): what is converted is given up first. Two that both would have more wait for each other else. */
     if (ask->lock.family == LOCK_FLOCK && locks_owned(&st->own, 0, ask->lock.owner, LOCK_FLOCK))
         unlock_unasked(call->c, call->file, &ask->lock);
+}
+
+/* @other is in the way. */
+static void lock_blocked(struct lock_call *ask, struct lock_state *st, const struct file_lock *other)
+{
+    if (ask->wait)
+        lock_wait(ask, st);
+    else
+        lock_other(ask, other);
+}
+
+static void poll_due(struct env_timer *t)
+{
+    struct lock_state *st = container_of(t, struct lock_state, poll);
+
+    waitq_wake(&st->blocked);
+    lock_state_changed(st);
+}
+
+/* A poll that is already scheduled is never postponed, or new callers could keep the older ones from polling. */
+static void poll_later(struct lock_state *st, bool queued)
+{
+    struct env *env = st->ino->c->env;
+    uint64_t at = env_now(env) + (queued ? POLL_QUEUED_NS : POLL_NS);
+
+    st->poll.fn = poll_due;
+    if (!env_timer_armed(&st->poll) || at < st->poll.at)
+        env_timer_set(env, &st->poll, at);
+}
+
+/* The leader has refused a caller that waits. */
+static void lock_refused(struct lock_call *ask, struct lock_state *st, const struct lock_res *res)
+{
+    if (res->deadlock) {
+        call_finish(&ask->call, -TC_E_DEADLK);
+        return;
+    }
+    handoff_contended(st);
+    if (ask->look) {
+        poll_later(st, res->queued);
+        lock_wait(ask, st);
+        return;
+    }
+    ask->look = true; /* to join the leader's queue */
+    ask->turn = false;
+    lock_tick(&ask->call);
 }
 
 /* The leader has set @l: what is in that range is known. Under L it has nothing of ours. */
@@ -116,20 +169,15 @@ static void lock_answer(struct lock_call *ask, struct lock_state *st, const stru
 {
     struct tc_call *call = &ask->call;
 
-    if (res->has_other) {
+    if (res->has_other || res->queued) {
         struct file_lock other = lock_of_item(&res->other, 0);
 
-        if (call->answered) {
+        if (call->answered)
             call_finish(call, 0);
-            return;
-        }
-        if (res->deadlock && ask->wait) {
-            call_finish(call, -TC_E_DEADLK);
-            return;
-        }
-        st->again = st->again ? MIN(2 * st->again, LOOK_MAX_NS) : LOOK_NS;
-        env_timer_set(call->c->env, &st->timer, env_now(call->c->env) + st->again);
-        lock_blocked(ask, st, &other);
+        else if (ask->wait)
+            lock_refused(ask, st, res);
+        else
+            lock_other(ask, &other);
         return;
     }
     if (!ask->test) {
@@ -138,7 +186,6 @@ static void lock_answer(struct lock_call *ask, struct lock_state *st, const stru
         ASSERT(r == 0); /* the leader had room for them, and for those of others */
         st->local = res->local;
         maybe_known(st, &ask->lock);
-        st->again = 0;
         lock_have(ask, st);
         /* The caller has gone meanwhile, or the file has failed while this waited to be sent: nobody would unlock it (9.3). */
         if ((call->answered || call->file->failed) && ask->lock.type != LOCK_UNLOCK) {
@@ -146,8 +193,17 @@ static void lock_answer(struct lock_call *ask, struct lock_state *st, const stru
             call_finish(call, -TC_E_IO);
             return;
         }
+        handoff_granted(st, ask);
     }
     call_finish(call, call->file->failed && ask->test ? -TC_E_IO : 0);
+}
+
+/* After this reply to a look, the lock may be available, or only the holder of L knows. */
+static bool entry_follows(const struct lock_call *ask, const struct lock_res *res)
+{
+    if (ask->test)
+        return res->held;
+    return ask->turn || !(res->has_other || res->queued);
 }
 
 static void lock_done(struct rpc *r, int status, const void *res)
@@ -156,28 +212,25 @@ static void lock_done(struct rpc *r, int status, const void *res)
     struct tc_call *call = &ask->call;
     struct inode *i = call->ino;
     struct lock_state *st = i->locks;
-    const struct lock_res *e = res;
 
     ASSERT(st && st->busy);
     st->busy = false;
     st->asking = NULL;
     call->busy = false;
-    if (status == 0 && ask->look && !e->has_other && (e->held || !ask->test) && !call->answered) {
-        ask->look = false; /* it may be had, or somebody knows: an entry will tell */
-        lock_tick(call);
-        if (i->locks)
-            lock_state_changed(i->locks);
-        return;
-    }
-    if (status == 0 && ask->look && call->answered)
+    if (status == 0 && ask->look && call->answered) {
         call_finish(call, 0);
-    else if (status == 0)
+    } else if (status == 0 && ask->look && entry_follows(ask, res)) {
+        ask->look = false;
+        lock_tick(call);
+    } else if (status == 0) {
         lock_answer(ask, st, res);
-    else if (status == -TC_E_FENCED && !call->answered)
+    } else if (status == -TC_E_FENCED && !call->answered) {
         call_wake(call); /* once more in the next session, unless the file has failed */
-    else
+    } else {
         call_finish(call, status == -TC_E_LIMIT ? -TC_E_NOLCK : status);
-    lock_state_changed(st);
+    }
+    if (i->locks)
+        lock_state_changed(i->locks);
 }
 
 static void lock_send(struct lock_call *ask, struct lock_state *st)
@@ -187,6 +240,11 @@ static void lock_send(struct lock_call *ask, struct lock_state *st)
 
     st->busy = true;
     call->busy = true;
+    ask->look = ask->look && !ask->turn;
+    if (ask->look && ask->wait) {
+        req.waited_us = (env_now(call->c->env) - call->began) / NS_PER_US + 1;
+        ask->queued = true;
+    }
     if (!ask->look && !ask->test && ask->lock.type != LOCK_UNLOCK) {
         st->asking = ask;
         lock_state_note(st);
@@ -217,7 +275,7 @@ static void lock_tick(struct tc_call *call)
     struct lock_call *ask = container_of(call, struct lock_call, call);
     const struct file_lock *other, *l = &ask->lock;
     struct lock_state *st;
-    bool owes;
+    bool gives_up, owes;
     int r;
 
     st = call->ino->locks;
@@ -250,7 +308,12 @@ static void lock_tick(struct tc_call *call)
         lock_blocked(ask, st, other);
         return;
     }
-    owes = !ask->test && lock_unsaved(st->ino) && lock_gives_up(st, l) && TC_RULE(LOCKS_SAVE);
+    gives_up = !ask->test && lock_gives_up(st, l);
+    if (gives_up)
+        handoff_exclusive_ends(st);
+    if (gives_up && !st->local && l->type == LOCK_UNLOCK && st->own.n == 1)
+        handoff_lease(st);
+    owes = gives_up && lock_unsaved(st->ino) && TC_RULE(LOCKS_SAVE);
     if (owes && !st->local) {
         call->busy = true;
         lock_save_first(st, unlock_saved, ask);
@@ -275,8 +338,24 @@ static void test_answer(struct tc_call *call, int status)
     call->fn.lock(call->arg, status, status == 0 && ask->found ? &ask->lock : NULL);
 }
 
+static void withdrawn(struct rpc *r TC_UNUSED, int status TC_UNUSED, const void *res TC_UNUSED)
+{
+}
+
+/* A caller that gives up leaves the leader's queue, so that nobody waits for it to take its turn. */
+static void lock_ended(struct tc_call *call, int status)
+{
+    const struct lock_call *ask = container_of(call, struct lock_call, call);
+    struct lock_req req = {.ino = call->ino->ino, .lock = lock_to_item(&ask->lock)};
+
+    req.lock.type = LOCK_UNLOCK;
+    if (status < 0 && ask->queued)
+        RPC(call->c, MSG_LOCK_LOOK, RPC_READ, lock_req, &req, lock_res, withdrawn, NULL);
+    status_answer(call, status);
+}
+
 static const struct call_kind lock_kind = {
-    .size = sizeof(struct lock_call), .op = MOUNT_OP_LOCK, .tick = lock_tick, .answer = status_answer, .fini = call_unpin};
+    .size = sizeof(struct lock_call), .op = MOUNT_OP_LOCK, .tick = lock_tick, .answer = lock_ended, .fini = call_unpin};
 
 static const struct call_kind test_kind = {
     .size = sizeof(struct lock_call), .op = MOUNT_OP_GETLOCK, .tick = lock_tick, .answer = test_answer, .fini = call_unpin};
@@ -298,9 +377,11 @@ struct tc_call *tc_lock(struct tc_client *c, struct tc_file *f, const struct fil
                         void *arg)
 {
     struct lock_call *ask = lock_new(c, &lock_kind, f, l, arg);
+    const struct lock_state *st = f->ino->locks;
 
     ask->call.fn.status = fn;
-    ask->wait = wait;
+    ask->wait = wait && l->type != LOCK_UNLOCK;
+    ask->look = ask->wait && st && handoff_is_contended(st) && !lock_may_own(st, l); /* A conversion does not queue. */
     return call_start(&ask->call);
 }
 
@@ -311,6 +392,36 @@ struct tc_call *tc_lock_test(struct tc_client *c, struct tc_file *f, const struc
     ask->call.fn.lock = fn;
     ask->test = ask->look = true;
     return call_start(&ask->call);
+}
+
+static void turn_given(struct lock_state *st, const struct file_lock *l)
+{
+    struct tc_call *call;
+
+    DL_FOREACH(st->ino->c->calls.all, call)
+    {
+        struct lock_call *ask = container_of(call, struct lock_call, call);
+
+        if (call->kind != &lock_kind || call->ino != st->ino || !ask->queued || ask->lock.owner != l->owner ||
+            ask->lock.family != l->family || ask->lock.start != l->start || ask->lock.end != l->end)
+            continue;
+        ask->turn = true;
+        if (call->waiting == &st->blocked)
+            call_wake(call);
+    }
+}
+
+void locks_noticed(struct tc_client *c, const struct lock_notice *m)
+{
+    const struct file_lock l = lock_of_item(&m->lock, 0);
+    const struct inode *i = inode_find(c, m->ino);
+
+    if (m->session != c->link.session || !i || !i->locks)
+        return;
+    if (m->kind == LOCK_NOTICE_TURN)
+        turn_given(i->locks, &l);
+    else if (m->kind == LOCK_NOTICE_WANTED)
+        handoff_wanted(i->locks, &l);
 }
 
 bool tc_lock_held(const struct tc_file *f, uint64_t owner, enum lock_family family)

@@ -202,7 +202,17 @@ struct tc_call *inode_sync(struct tc_client *c, struct inode *i, tc_status_fn *f
 
 void soughts_drop(struct tc_client *c); /* the engine is closed */
 
-/* ---- locks.c ---- */
+/* ---- locks.c, lock_state.c, lock_handoff.c ---- */
+
+struct lock_handoff {
+    uint64_t contended_until; /* another client has recently wanted these locks, or made us wait */
+    struct lease_hold hold;   /* of L, whose operations are the critical sections */
+    uint64_t section_began;   /* when the first of the present locks was asked for; 0: there is none */
+    uint64_t wanted_at;       /* when the leader asked for L; 0: it has not */
+    uint8_t wanted_type;      /* of the lock that another client waits for; LOCK_UNLOCK: none is known */
+    bool writes;              /* the file was written under the last exclusive lock */
+    struct env_timer timer;
+};
 
 struct lock_state { /* of an inode, which it pins; exists while it is not empty */
     struct inode *ino;
@@ -218,11 +228,13 @@ struct lock_state { /* of an inode, which it pins; exists while it is not empty 
     struct waitq turn;    /* until what is under way is done */
     struct waitq blocked; /* until another lock may have gone */
     struct lock_item *sent; /* what a LOCK_END under way says */
-    struct env_timer timer; /* SHARED: to look again; LOCAL: to give L back */
-    uint64_t again;         /* between looks */
+    struct env_timer timer; /* to give back what is not used */
+    struct env_timer poll;  /* for the blocked calls to look again */
+    struct lock_handoff handoff;
 };
 
 extern const struct lock_hooks lock_hooks;
+void locks_noticed(struct tc_client *c, const struct lock_notice *m);
 void locks_release(struct tc_client *c, struct tc_file *f); /* the caller closes it for the last time */
 void locks_decided(struct tc_client *c); /* the requests of the previous process can no longer take effect */
 /* Another process had set @own, under L if @local, and had asked for @maybe. */
