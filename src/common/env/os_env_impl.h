@@ -127,6 +127,7 @@ struct os_env {
     void *awaits_arg;
     uint8_t short_waits[2]; /* in a row, without and with an answer awaited */
     uint64_t shy_until; /* others want the processor: not before then */
+    long preemptions; /* involuntary context switches of the loop, when it last asked */
 };
 
 static inline uint64_t os_clock(clockid_t id)

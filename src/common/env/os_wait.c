@@ -14,10 +14,14 @@
  * this very one (measured without: half the speed of sixteen readers). Who yields may get it back late, a slice of
  * milliseconds, be the other of the lowest priority. So if it was gone for CROWDED_NS, longer than what answers takes, the
  * loop sleeps as others do, for SHY_TIMES as long as that was: no more than that part of its time can be lost.
+ *
+ * With no answer outstanding, the loop has woken no thread of its own that could need the CPU. Any switch to another task then shows that
+ * the CPU is in demand, however short it is. Otherwise several busy mounts would spend their time yielding to each other.
  */
 #include <poll.h>
 #include <sched.h>
 #include <sys/eventfd.h>
+#include <sys/resource.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -26,6 +30,7 @@
 #define SLEEP_NS_MAX (500 * NS_PER_MS) /* the kernel does not count suspend: look again this often */
 #define SHORT_WAITS_MIN 3
 #define CROWDED_NS (200 * NS_PER_US)
+#define SWITCH_NS (2 * NS_PER_US) /* a look that is quicker than this has not let another task run */
 #define SHY_TIMES 20
 #define PAUSES 32 /* between two looks, about as long as a look */
 
@@ -136,8 +141,19 @@ static void rest(void)
     }
 }
 
+/* Whether this thread has lost the CPU to another task since the last call, as opposed to an interrupt or the hypervisor. */
+static bool was_preempted(struct os_env *e)
+{
+    long before = e->preemptions;
+    struct rusage usage;
+
+    if (getrusage(RUSAGE_THREAD, &usage) == 0)
+        e->preemptions = usage.ru_nivcsw;
+    return e->preemptions != before;
+}
+
 /* Look from @now until @until, awake. */
-static int look_until(struct os_env *e, uint64_t now, uint64_t until)
+static int look_until(struct os_env *e, uint64_t now, uint64_t until, bool awaits)
 {
     int n = 0;
 
@@ -150,7 +166,7 @@ static int look_until(struct os_env *e, uint64_t now, uint64_t until)
         (void)sched_yield();
         rest();
         now = os_clock(CLOCK_MONOTONIC);
-        if (now - before >= CROWDED_NS) {
+        if (now - before >= CROWDED_NS || (!awaits && now - before >= SWITCH_NS && was_preempted(e))) {
             e->shy_until = now + SHY_TIMES * (now - before);
             break;
         }
@@ -161,12 +177,13 @@ static int look_until(struct os_env *e, uint64_t now, uint64_t until)
 /* Wait for @ns at most, asleep or awake. */
 static int wait_busy(struct os_env *e, uint64_t ns)
 {
-    uint8_t *short_waits = &e->short_waits[e->awaits(e->awaits_arg)];
+    bool awaits = e->awaits(e->awaits_arg);
+    uint8_t *short_waits = &e->short_waits[awaits];
     uint64_t begun = os_clock(CLOCK_MONOTONIC), passed = 0;
     int n;
 
     if (*short_waits >= SHORT_WAITS_MIN && begun >= e->shy_until) {
-        n = look_until(e, begun, begun + MIN(ns, e->busy_ns));
+        n = look_until(e, begun, begun + MIN(ns, e->busy_ns), awaits);
         passed = os_clock(CLOCK_MONOTONIC) - begun;
         if (n != 0 || passed >= ns)
             return n;
