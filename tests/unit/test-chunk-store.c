@@ -1072,6 +1072,51 @@ START_TEST(bad_sectors)
 }
 END_TEST
 
+static unsigned prefetches;
+
+static void count_prefetch(struct vfs_file *f TC_UNUSED)
+{
+    prefetches++;
+}
+
+static int64_t never_cached(struct vfs_file *f TC_UNUSED, void *data TC_UNUSED, size_t len TC_UNUSED, uint64_t off TC_UNUSED)
+{
+    return -TC_E_AGAIN;
+}
+
+static void read_block(struct life *l, uint32_t c, uint32_t b)
+{
+    struct lone_read r = {.item = {.key = key_of(c), .first = b, .count = 1, .data = true}};
+
+    lone_store_read_item(&l->at, &r);
+    ck_assert_uint_eq(r.item.n_data, 1);
+    chunk_read_op_fini(&r.op);
+}
+
+/* The first small read of a chunk that bypassed the page cache has it loaded once, and does not wait for that. */
+START_TEST(prefetch_follows_the_read)
+{
+    struct life *l = life_new(1);
+    struct vfs_ops ops;
+
+    ck_assert_int_eq(start_store(l, 1 << 20), 0);
+    ops = *env_vfs(l->at.env)->ops;
+    ops.expect = count_prefetch;
+    ops.pread_nowait = never_cached;
+    env_vfs(l->at.env)->ops = &ops;
+    prefetches = 0;
+    for (uint32_t c = 0; c < 2; c++)
+        ck_assert_int_eq(write_one(l, c, 0, BLOCKS_PER_CHUNK, 1, 1 + c, 0), 0);
+    read_block(l, 0, 7);
+    ck_assert_uint_eq(prefetches, 0);
+    read_block(l, 0, 9);
+    sim_run_until(l->at.sim, sim_now(l->at.sim) + NS_PER_S);
+    ck_assert_uint_eq(prefetches, 1);
+    read_block(l, 1, 7);
+    life_free(l); /* A prefetch that is still waiting must not leak. */
+}
+END_TEST
+
 int main(void)
 {
     Suite *s = suite_create("chunk-store");
@@ -1100,6 +1145,7 @@ int main(void)
     tcase_add_test(t, sync_error_is_for_all);
     tcase_add_test(t, larger_than_what_may_wait);
     tcase_add_test(t, bad_sectors);
+    tcase_add_test(t, prefetch_follows_the_read);
     tcase_add_loop_test(t, crash_anywhere, 0, 8); /* the later half with removals */
     tcase_add_test(names, recount);
     tcase_set_timeout(names, 60);

@@ -203,10 +203,12 @@ struct watch {
 
 /* chunk_past.c */
 struct past_memory;
+struct prefetch;
 struct past {
     pthread_mutex_t lock;
     struct past_memory *spare;
     uint64_t written[BULK_SLOTS]; /* on the loop: hashes of chunks that were written so and not read since; 0: none */
+    struct prefetch *prefetches;  /* whose timers have not fired yet */
 };
 
 struct merge;
@@ -432,10 +434,11 @@ bool lent_make_way(struct chunk_store *cs, struct chunk *c, void (*done)(void *a
 
 /* chunk_past.c */
 void past_open(struct past *p);
-void past_close(struct past *p);
+void past_close(struct chunk_store *cs);
 /* On the loop: it was written so. And is that so, of what is read in small pieces now? Then it is expected in memory, once. */
 void past_written(struct past *p, const struct chunk_key *key);
 bool past_expected(struct past *p, const struct chunk_key *key);
+void past_prefetch(struct chunk_store *cs, struct chunk_file *fh); /* loads the file into the page cache in a moment */
 /* In a job, into a file that was opened with VFS_DIRECT and is the caller's alone. It is as others from then on. */
 TC_MUST_CHECK int past_write(struct past *p, struct vfs_file *f, const uint8_t *data, size_t len, uint64_t off);
 

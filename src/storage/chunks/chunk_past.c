@@ -3,7 +3,7 @@
  * Writes past the page cache. Who wrote a large piece has it in his own cache; here it would cost a copy, which is most of the
  * processor time of such a write, and push out what is read again.
  *
- * If it is read in small pieces soon, as databases and builds do it, all of it comes into memory with the first of them.
+ * If it is read in small pieces soon, as databases and builds do it, all of it comes into memory after the first of them.
  *
  * Only a file that nobody else has yet is written so. What others write through the page cache beside a direct write may
  * share a folio with it, and the kernel then reports the file as damaged to its next sync.
@@ -12,6 +12,18 @@
 
 #include <string.h>
 #include <xxhash.h>
+
+#define WAYS 8u /* slots of past.written that a chunk may take; with one, a tenth of the chunks of a 1 GiB file would be forgotten */
+/* Starting a prefetch takes more CPU time than a small read, so it is kept away from the reply to the read that caused it. */
+#define PREFETCH_DELAY_NS NS_PER_MS
+
+struct prefetch {
+    struct env_timer timer;
+    struct env_job job;
+    struct chunk_store *cs;
+    struct chunk_file *fh; /* referenced */
+    struct prefetch *prev, *next;
+};
 
 /* Memory that a disk can read from, for data that lies anywhere. As many pieces as there were writes at once. */
 struct past_memory {
@@ -45,10 +57,22 @@ void past_open(struct past *p)
     pthread_mutex_init(&p->lock, NULL);
 }
 
-void past_close(struct past *p)
+static void prefetch_free(struct prefetch *p)
 {
+    chunk_file_unref(p->cs, p->fh);
+    free(p);
+}
+
+void past_close(struct chunk_store *cs)
+{
+    struct past *p = &cs->past;
+    struct prefetch *waiting, *next;
     struct past_memory *m;
 
+    DL_FOREACH_SAFE(p->prefetches, waiting, next) {
+        env_timer_cancel(cs->env, &waiting->timer);
+        prefetch_free(waiting);
+    }
     while ((m = p->spare)) {
         p->spare = m->next;
         free(m);
@@ -72,25 +96,66 @@ int past_write(struct past *p, struct vfs_file *f, const uint8_t *data, size_t l
     return r == -TC_E_INVAL ? vfs_pwrite(f, data, len, off) : r; /* it wants more of memory than that */
 }
 
-static uint64_t *slot_of(struct past *p, const struct chunk_key *key, uint64_t *ret_hash)
+static uint64_t *find_slot(struct past *p, uint64_t hash, uint64_t value)
 {
-    *ret_hash = XXH3_64bits(key, sizeof(*key));
-    return &p->written[*ret_hash % BULK_SLOTS];
+    for (unsigned way = 0; way < WAYS; way++) {
+        uint64_t *slot = &p->written[(hash + way) % BULK_SLOTS];
+
+        if (*slot == value)
+            return slot;
+    }
+    return NULL;
 }
 
 void past_written(struct past *p, const struct chunk_key *key)
 {
-    uint64_t hash, *slot = slot_of(p, key, &hash);
+    uint64_t hash = XXH3_64bits(key, sizeof(*key)), *slot;
 
-    *slot = hash;
+    if (find_slot(p, hash, hash))
+        return;
+    slot = find_slot(p, hash, 0);
+    *(slot ? slot : &p->written[hash % BULK_SLOTS]) = hash;
 }
 
 bool past_expected(struct past *p, const struct chunk_key *key)
 {
-    uint64_t hash, *slot = slot_of(p, key, &hash);
+    uint64_t hash = XXH3_64bits(key, sizeof(*key)), *slot = find_slot(p, hash, hash);
 
-    if (*slot != hash)
-        return false;
-    *slot = 0;
-    return true;
+    if (slot)
+        *slot = 0;
+    return slot != NULL;
+}
+
+static void prefetch_run(struct env_job *j)
+{
+    vfs_expect(container_of(j, struct prefetch, job)->fh->f);
+}
+
+static void prefetch_done(struct env_job *j)
+{
+    struct prefetch *p = container_of(j, struct prefetch, job);
+
+    cs_job_done(p->cs, j);
+    prefetch_free(p);
+}
+
+static void prefetch_due(struct env_timer *t)
+{
+    struct prefetch *p = container_of(t, struct prefetch, timer);
+
+    DL_DELETE(p->cs->past.prefetches, p);
+    cs_job(p->cs, &p->cs->disk, &p->job);
+}
+
+void past_prefetch(struct chunk_store *cs, struct chunk_file *fh)
+{
+    struct prefetch *p;
+
+    if (!fh->f->vfs->ops->expect)
+        return;
+    p = tc_malloc(sizeof(*p));
+    *p = (struct prefetch){.timer.fn = prefetch_due, .job = {.run = prefetch_run, .done = prefetch_done}, .cs = cs, .fh = fh};
+    fh->refs++;
+    DL_APPEND(cs->past.prefetches, p);
+    env_timer_set(cs->env, &p->timer, env_now(cs->env) + PREFETCH_DELAY_NS);
 }

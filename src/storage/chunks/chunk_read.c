@@ -139,8 +139,6 @@ static void file_run(struct env_job *j)
     }
     if (fr->status == 0 && fr->op->from_disk)
         vfs_uncache(f);
-    if (fr->status == 0 && fr->expect)
-        vfs_expect(f);
     for (uint32_t i = 0; i < fr->n && fr->status == 0; i++) {
         struct extent *x = &fr->extents[i];
         size_t len = (size_t)x->count * BLOCK_SIZE;
@@ -223,6 +221,8 @@ static void file_done(struct env_job *j)
     for (uint32_t i = 0; fr->bad && fr->status == 0 && i < fr->n; i++)
         check_extent(fr, &fr->extents[i], true);
     again = again || (fr->bad && fr->status == 0);
+    if (fr->expect && fr->fh && fr->status == 0)
+        past_prefetch(cs, fr->fh);
     chunk_file_unref(cs, fr->fh);
     if (fr->of != fr->chunk)
         chunk_put(cs, fr->of);

@@ -292,7 +292,7 @@ void chunk_store_close(struct chunk_store *cs)
     if (cs->opt.fast_dir)
         watch_close(&cs->fast_watch);
     sweep_close(cs);
-    past_close(&cs->past);
+    past_close(cs);
     merge_free(cs);
     journal_close(cs->journal);
     chunk_free_all(cs);
