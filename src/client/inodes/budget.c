@@ -19,7 +19,7 @@ struct budget budget_of(uint64_t memory_max)
         .sieve = MIN(2 * percent, 4 * MIB),
         .readahead = 5 * percent,
         .clean = 2 * percent,
-        .known = percent,
+        .known = 2 * percent,
         .dirty = 15 * percent,
         .kept = 16 * percent,
         .sending = 5 * percent,

@@ -165,19 +165,15 @@ static void versions_fetch(struct tc_client *c, struct inode *i, uint64_t block)
 
 struct fetch *fetch_data(struct tc_client *c, struct inode *i, uint64_t first, uint32_t count)
 {
-    const struct qblock *known;
     struct fetch *f;
     bool ask;
 
     if (i->attr.bases.n) /* its versions are those of several files */
         return fetch_start(c, i, first, count, false);
     f = fetch_new(c, i, first, count, false);
-    known = known_find(c, i, first, count, &ask);
-    if (known && !f->q.write_back && !f->q.ask_all) {
-        f->expect = tc_malloc(count * sizeof(*known));
-        memcpy(f->expect, known, count * sizeof(*known));
+    f->expect = known_find(c, i, first, count, &ask);
+    if (!f->q.write_back && !f->q.ask_all)
         f->q.expect = f->expect;
-    }
     quorum_read(c->link.quorum, &f->q);
     if (ask)
         versions_fetch(c, i, first);

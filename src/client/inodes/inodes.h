@@ -498,7 +498,7 @@ struct tc_client {
 
     struct { /* known.c */
         struct known *lru;
-        unsigned n;
+        uint64_t bytes;
     } known;
 
     unsigned n_dentries;    /* dir.c */
@@ -527,8 +527,8 @@ struct tc_client {
 
 #define KNOWN_READ_MAX 32u /* blocks: a larger read asks for versions beside its data */
 
-/* The newest versions of these blocks, as known, or NULL; *ret_ask: the chunk's are worth asking for now. */
-const struct qblock *known_find(struct tc_client *c, struct inode *i, uint64_t first, uint32_t count, bool *ret_ask);
+/* The newest versions of these blocks, as known, or NULL; the caller frees them. *ret_ask: the chunk's are worth asking for now. */
+struct qblock *known_find(struct tc_client *c, struct inode *i, uint64_t first, uint32_t count, bool *ret_ask);
 /* R votes said so of the first @count blocks, when the inode's counters stood like this. @blocks NULL: it failed. */
 void known_learn(struct tc_client *c, struct inode *i, uint32_t index, uint32_t count, const struct qblock *blocks,
                  uint64_t breaks, uint64_t data_gen);
