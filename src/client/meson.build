@@ -6,6 +6,7 @@ client_sources = files(
   'inodes/commit.c',
   'inodes/dir.c',
   'inodes/dirty.c',
+  'inodes/early_release.c',
   'inodes/evict.c',
   'inodes/fetch.c',
   'inodes/flush.c',

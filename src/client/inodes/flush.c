@@ -7,6 +7,7 @@
  * A flight gets its version, and with it size and mtime of the file, at launch (PROTOCOL 4.7): what is launched
  * later has a higher seq. Launching waits for a committed reach at or above the size, and for truncates.
  */
+#include "client/inodes/early_release.h"
 #include "client/inodes/inodes.h"
 
 #include "common/base/log.h"
@@ -257,6 +258,7 @@ static void flight_all_done(struct qwrite *w, bool all)
     c->tail_bytes -= w->zero ? 0 : (uint64_t)w->count * BLOCK_SIZE;
     waitq_wake(&c->room_wq);
     flight_free(f);
+    early_release_progress(c, i);
     inode_unpin(c, i);
 }
 

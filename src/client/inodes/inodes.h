@@ -131,6 +131,7 @@ struct xlease {
     bool full;                  /* ... and there is no use in asking again ... */
     uint64_t fits;              /* ... for more than this size */
     bool below_quota;
+    bool release_early;  /* early_release.c: as soon as every replica has the data */
     uint64_t sent_end;   /* as rec->data_end, counting blocks that are still in flight; 0: none were sent */
     uint64_t sent_size, sent_mtime, sent_reach; /* of the commit in flight */
     int64_t sent_blocks;
@@ -307,6 +308,7 @@ struct inode {
     bool unasked; /* the machine runs for a release of our own */
     bool evicting; /* that release is for evict.c, and ends all of the lease */
     bool yields;   /* that release is for a client that is about to write, and ends all of the lease */
+    bool released_early; /* early_release.c has had its one turn with this file */
     bool acls_told; /* the kernel may have cached its ACLs, or that it has none */
     bool stepping; /* inside recall_progress() */
     unsigned hidden;     /* appends whose place is being dropped outside: attributes show shown_size */
@@ -444,6 +446,7 @@ struct tc_client {
     struct inode *x_list; /* X held, least recently used first */
     struct env_timer sweep_timer;
     uint64_t flush_ns_per_kib; /* hold.c: a moving average; 0: not measured yet */
+    uint64_t demand_burst_until; /* early_release.c */
     struct lease_batch releases, acks;
     struct env_timer release_timer;
     struct env_task ack_task;

@@ -14,6 +14,7 @@
  * recall_progress() is called whenever something that a phase may wait for has happened: a reader or writer
  * left, a flight landed, an invalidation is done, a commit was answered.
  */
+#include "client/inodes/early_release.h"
 #include "client/inodes/outside_names.h"
 #include "client/writeback/stream.h"
 
@@ -472,5 +473,9 @@ void lease_on_recall(struct tc_client *c, const struct recall_msg *m)
 
         if (!i || !lease_hold_defers(c, i, m->term, it))
             recall_deliver(c, m->term, it);
+    }
+    for (uint32_t k = 0; k < m->items.n; k++) {
+        if (m->items.items[k].kind == RECALL_ASK || m->items.items[k].kind == RECALL_DOWNGRADE)
+            early_release_demanded(c, m->items.items[k].ino);
     }
 }

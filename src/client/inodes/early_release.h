@@ -1,0 +1,10 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Returns the write leases of closed files early when another client starts to read them (PROTOCOL 3.5). */
+#pragma once
+
+#include "client/inodes/inodes.h"
+
+/* Another client wants the attributes or the data of @ino. Call it after the recall has been handled. */
+void early_release_demanded(struct tc_client *c, uint64_t ino);
+/* The last replica has answered a write of @i. */
+void early_release_progress(struct tc_client *c, struct inode *i);
