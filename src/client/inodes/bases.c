@@ -71,8 +71,9 @@ static void take_base(struct layers *l, uint32_t b, const struct base *base, con
     }
     if (got->kind != RUN_DATA || end <= start)
         return;
+    /* All blocks of the bases have one version here, so fetch_check() tells their contents apart by the sum. */
     l->blocks[b] = (struct qblock){.kind = RUN_DATA, .everywhere = l->blocks[b].everywhere, .vepoch = l->bases[0].epoch,
-                                   .data = got->data};
+                                   .sum = got->sum + MIN(end - start, BLOCK_SIZE), .data = got->data};
     if (end - start >= BLOCK_SIZE || !got->data)
         return;
     m = tc_calloc(1, sizeof(*m));

@@ -20,12 +20,19 @@ size_t block_visible(const struct inode *i, uint64_t epoch, uint64_t start)
     return MIN(end - start, BLOCK_SIZE);
 }
 
+static uint64_t data_bytes(const struct fetch *f)
+{
+    return f->q.versions_only ? 0 : (uint64_t)f->q.count * BLOCK_SIZE;
+}
+
 void fetch_unref(struct tc_client *c, struct fetch *f)
 {
     if (--f->refs > 0)
         return;
     ASSERT(!f->running);
-    c->ra_bytes -= (uint64_t)f->q.count * BLOCK_SIZE;
+    c->ra_bytes -= data_bytes(f);
+    if (f->checked)
+        fetch_unref(c, f->checked);
     quorum_read_free(&f->q);
     layers_free(f->layers);
     free(f->expect);
@@ -83,6 +90,41 @@ void fetches_drop(struct tc_client *c)
     }
 }
 
+static void fetch_send(struct tc_client *c, struct fetch *f)
+{
+    if (f->ino->attr.bases.n)
+        f->layers = layers_read(f->ino, &f->q);
+    else
+        quorum_read(c->link.quorum, &f->q);
+}
+
+/* A version names one content forever (PROTOCOL 4.1), so the result is the one that a read of the data would have had. */
+static void check_done(struct fetch *f)
+{
+    for (uint64_t block = f->first; block < f->end; block++) {
+        const struct qblock *was = f->checked->status == 0 ? fetched(f->checked, block) : NULL;
+        struct qblock *now = &f->q.blocks[block - f->first];
+
+        if (!was || was->kind != now->kind || was->vepoch != now->vepoch || was->vseq != now->vseq || was->sum != now->sum) {
+            f->end = block;
+            readahead_write_off(f->checked, block);
+            return;
+        }
+        now->data = was->data;
+    }
+}
+
+static void checks_send(struct tc_client *c, const struct fetch *checked)
+{
+    struct fetch *f;
+
+    DL_FOREACH(c->fetches, f)
+    {
+        if (f->checked == checked)
+            fetch_send(c, f);
+    }
+}
+
 static void fetch_done(struct qread *q, int status)
 {
     struct fetch *f = container_of(q, struct fetch, q);
@@ -92,6 +134,10 @@ static void fetch_done(struct qread *q, int status)
     f->running = false;
     DL_DELETE(c->fetches, f);
     f->status = status;
+    if (f->awaited)
+        checks_send(c, f);
+    if (f->checked && status == 0)
+        check_done(f);
     if (f->single)
         block_fetched(c, f);
     if (f->horizon) {
@@ -117,6 +163,7 @@ static struct fetch *fetch_new(struct tc_client *c, struct inode *i, uint64_t fi
 
     f->ino = i;
     f->first = first;
+    f->end = first + count;
     f->refs = 2;
     f->running = true;
     f->breaks = i->breaks;
@@ -135,7 +182,7 @@ static struct fetch *fetch_new(struct tc_client *c, struct inode *i, uint64_t fi
                                    lease_s_ok(c, i),
                           .deadline = UINT64_MAX,
                           .done = fetch_done};
-    c->ra_bytes += (uint64_t)count * BLOCK_SIZE;
+    c->ra_bytes += data_bytes(f);
     c->stats.fetches++;
     inode_pin(i);
     DL_APPEND(c->fetches, f);
@@ -146,10 +193,20 @@ struct fetch *fetch_start(struct tc_client *c, struct inode *i, uint64_t first, 
 {
     struct fetch *f = fetch_new(c, i, first, count, versions_only);
 
-    if (i->attr.bases.n)
-        f->layers = layers_read(i, &f->q);
+    fetch_send(c, f);
+    return f;
+}
+
+struct fetch *fetch_check(struct tc_client *c, struct fetch *stale, uint64_t first, uint32_t count)
+{
+    struct fetch *f = fetch_new(c, stale->ino, first, count, true);
+
+    f->checked = stale;
+    stale->refs++;
+    if (stale->running)
+        stale->awaited = true;
     else
-        quorum_read(c->link.quorum, &f->q);
+        fetch_send(c, f);
     return f;
 }
 

@@ -3,9 +3,9 @@
  * Fetches (fetch.c) and those kept ahead of a stream (readahead.c), for read.c.
  *
  * A fetch is one quorum read of consecutive blocks of one chunk. It is shared by reference count: by the
- * read that waits for it, and by the inode's read-ahead, which keeps it until it is passed or anything
- * is written. A fetch is good as long as the lease under which it began has not ended (inode.breaks); one kept for
- * later is good only while no local data has changed since it began (inode.data_gen).
+ * read that waits for it, and by the inode's read-ahead, which keeps it until it is passed. A fetch is good as long as the
+ * lease under which it began has not ended (inode.breaks); one kept for later is good only while no local data has changed
+ * since it began (inode.data_gen). After that it is stale, and its data reaches a read only through fetch_check().
  */
 #pragma once
 
@@ -18,7 +18,7 @@ struct fetch {
     unsigned refs;
     bool running;
     int status;
-    uint64_t first; /* block of the file */
+    uint64_t first, end; /* blocks of the file; a check ends at the first block that has changed */
     uint64_t breaks, data_gen, epoch;
     struct waitq wq;
     bool single; /* for a partial write */
@@ -26,6 +26,15 @@ struct fetch {
     bool known; /* versions of a chunk (known.c) */
     struct qblock *expect; /* q.expect */
     struct layers *layers; /* of a clone: they are read in the place of @q, and fill it in */
+    struct fetch *checked; /* of a check: the stale fetch that has the data; referenced */
+    bool awaited;          /* A check of this fetch is sent when it ends. */
+
+    /* while readahead.c keeps it */
+    struct read_stream *stream;
+    uint64_t reusable_end; /* Once it is stale, the blocks before this one are worth a check. */
+    uint64_t used_at;
+    struct fetch *ra_prev, *ra_next;   /* ino->ra */
+    struct fetch *all_prev, *all_next; /* c->ra.all */
 };
 
 /* As quorum_read() of a clone's own blocks, with those of its bases where it has none (bases.c). */
@@ -38,19 +47,23 @@ void layers_free(struct layers *l);   /* accepts NULL */
 struct fetch *fetch_start(struct tc_client *c, struct inode *i, uint64_t first, uint32_t count, bool versions_only);
 /* The same for a read: of one voter alone, where the versions are known (known.c). */
 struct fetch *fetch_data(struct tc_client *c, struct inode *i, uint64_t first, uint32_t count);
+/* The same with the data of @stale: only the versions are read, and the result ends before the first block that has another one. */
+struct fetch *fetch_check(struct tc_client *c, struct fetch *stale, uint64_t first, uint32_t count);
 void fetch_unref(struct tc_client *c, struct fetch *f);
 
 /* Block @block of the file as fetched; NULL: not of this fetch. */
 static inline const struct qblock *fetched(const struct fetch *f, uint64_t block)
 {
-    if (block < f->first || block >= f->first + f->q.count)
+    if (block < f->first || block >= f->end)
         return NULL;
     return &f->q.blocks[block - f->first];
 }
 
 /* A read of [off, off+len) is about to be gathered: what shall be fetched ahead of the stream that it may be part of? */
-void readahead_plan(struct tc_client *c, struct tc_file *f, struct inode *i, uint64_t off, size_t len);
-/* A kept fetch that covers blocks [first, last], or NULL. Returns: no reference. */
-struct fetch *readahead_find(struct tc_client *c, struct inode *i, uint64_t first, uint64_t last);
-/* The stream has passed all before @block. */
-void readahead_passed(struct tc_client *c, struct inode *i, uint64_t block);
+void readahead_plan(struct tc_client *c, struct tc_file *file, uint64_t off, size_t len);
+/* A kept fetch that is not stale and has block @first, or NULL. It may end before @last. Returns: no reference. */
+struct fetch *readahead_find(struct tc_client *c, struct tc_file *file, uint64_t first, uint64_t last);
+/* The stream has passed all before @off. */
+void readahead_passed(struct tc_client *c, struct tc_file *file, uint64_t off);
+/* The blocks of @f from @block on were fetched in vain. */
+void readahead_write_off(struct fetch *f, uint64_t block);

@@ -365,7 +365,7 @@ struct inode {
 
     struct inode *commit_next_q; /* c->commits.queue */
     struct dir *dir;
-    struct readahead *ra;
+    struct fetch *ra; /* kept by readahead.c */
     struct known *known; /* by chunk */
     struct lock_state *locks; /* locks.c */
     struct kept_locks *lasting_locks; /* handover.c */
@@ -374,6 +374,16 @@ struct inode {
 struct file_locker {
     uint64_t owner;
     uint8_t family;
+};
+
+/* The sequential reads through one open file (readahead.c). */
+struct read_stream {
+    uint64_t start, next; /* the bytes that they have covered */
+    unsigned reads;
+    bool repeats;         /* The kernel has lost pages to a recall, and may ask for the same bytes again. */
+    uint64_t breaks;      /* of the lease under which it last read */
+    uint64_t under_lease; /* bytes that it has read under that lease */
+    uint64_t debt;        /* bytes that were fetched for it in vain, less half of what it has read since */
 };
 
 struct tc_file {
@@ -385,8 +395,7 @@ struct tc_file {
     bool dirtied;  /* had data under the present X that is not known durable */
     bool failed;   /* its data or lock was lost to expiry: every later read and write fails (2.3) */
     bool mapped;   /* what is read through it is cached outside, whatever its flags say */
-    uint64_t next_read;
-    unsigned seq_reads;
+    struct read_stream stream;
     struct kept_file *kept; /* handover.c */
     struct tc_file *follow_prev, *follow_next; /* c->follow.files; follow_prev is NULL if it is not listed */
     struct file_locker *lockers; /* who may have a lock that was set through it */
@@ -498,6 +507,11 @@ struct tc_client {
     struct waitq room_wq;
     unsigned mapped; /* of all inodes */
     struct fetch *fetches; /* running */
+
+    struct { /* readahead.c */
+        struct fetch *all;
+        uint64_t sweep_at;
+    } ra;
 
     struct { /* known.c */
         struct known *lru;
@@ -763,6 +777,7 @@ static inline uint64_t inode_in_stores(const struct inode *i)
 /* One allocation, for free(); NULL: @a has none (bases.c). */
 struct base *bases_copy(const struct attr *a);
 void readahead_drop(struct tc_client *c, struct inode *i);
+void readahead_close(struct tc_client *c, struct tc_file *file);
 
 /* ---- horizon.c ------------------------------------------------------------------------------------------------------ */
 

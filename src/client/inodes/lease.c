@@ -467,7 +467,7 @@ void lease_ended(struct tc_client *c, struct inode *i, uint32_t keep)
     kernel_size_expired(c, i);
     dir_drop(c, i);
     clean_drop(c, i);
-    readahead_drop(c, i);
+    known_drop(c, i);
 }
 
 void lease_release(struct tc_client *c, struct inode *i)

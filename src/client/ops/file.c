@@ -62,6 +62,7 @@ void file_unref(struct tc_client *c, struct tc_file *f)
         return;
     handover_file_closed(c, f);
     kernel_size_unfollow(c, f);
+    readahead_close(c, f);
     DL_DELETE(i->files, f);
     free(f->lockers);
     free(f);

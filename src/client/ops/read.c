@@ -6,7 +6,8 @@
 #include "client/inodes/kernel_size.h"
 #include "client/ops/ops.h"
 
-#define READ_PARTS_MAX 8
+#define READ_CHUNKS_MAX 8
+#define CHUNK_PARTS_MAX 4 /* If the kept fetches of a chunk are more fragmented, the last part is fetched again. */
 #define ZEROS 65536u
 
 static const uint8_t zeros[ZEROS];
@@ -23,7 +24,7 @@ struct read_call {
     uint64_t off;
     size_t len; /* asked for */
     enum read_stage stage;
-    struct fetch *part[READ_PARTS_MAX];
+    struct fetch *part[READ_CHUNKS_MAX * CHUNK_PARTS_MAX];
     unsigned n;
     uint64_t breaks; /* of the lease that it reads under */
     uint64_t end; /* what was to be read when it was gathered: the file may have grown since */
@@ -37,7 +38,7 @@ struct read_call {
     uint64_t base;    /* block of the file that bit 0 below stands for */
     /* Blocks that were local when the fetches began. One that is not any more was flushed meanwhile: what was fetched
      * of it, or around it, may be older. */
-    uint8_t local[READ_PARTS_MAX * BLOCKS_PER_CHUNK / 8];
+    uint8_t local[READ_CHUNKS_MAX * BLOCKS_PER_CHUNK / 8];
 };
 
 /* ---- reads -------------------------------------------------------------------------------------------------------- */
@@ -161,9 +162,8 @@ static bool gather(struct read_call *r, size_t n)
 
     r->base = block & ~(uint64_t)(BLOCKS_PER_CHUNK - 1);
     memset(r->local, 0, sizeof(r->local));
-    while (block <= last && r->n < READ_PARTS_MAX) {
+    while (block <= last) {
         uint64_t chunk_last = block | (BLOCKS_PER_CHUNK - 1), from = UINT64_MAX, to = 0;
-        struct fetch *f;
 
         for (uint64_t b = block; b <= MIN(chunk_last, last); b++) {
             if (local_block(i, b, &p)) {
@@ -176,14 +176,16 @@ static bool gather(struct read_call *r, size_t n)
             to = b;
         }
         block = chunk_last + 1;
-        if (from == UINT64_MAX)
-            continue;
-        f = readahead_find(c, i, from, to);
-        if (f)
-            f->refs++;
-        else
-            f = fetch_data(c, i, from, (uint32_t)(to - from + 1));
-        r->part[r->n++] = f;
+        for (unsigned k = 1; from <= to; k++) {
+            struct fetch *f = k < CHUNK_PARTS_MAX ? readahead_find(c, r->call.file, from, to) : NULL;
+
+            if (f)
+                f->refs++;
+            else
+                f = fetch_data(c, i, from, (uint32_t)(to - from + 1));
+            r->part[r->n++] = f;
+            from = f->end;
+        }
     }
     for (unsigned k = 0; k < r->n; k++) {
         if (r->part[k]->running)
@@ -296,7 +298,7 @@ static void read_done(struct read_call *r, size_t n)
 {
     struct tc_client *c = r->call.c;
 
-    readahead_passed(c, r->call.ino, (r->off + n) / BLOCK_SIZE);
+    readahead_passed(c, r->call.file, r->off + n);
     outside_data(&r->call);
     c->stats.reads++;
     c->stats.read_bytes += n;
@@ -343,7 +345,8 @@ static void read_tick(struct tc_call *call)
         if (r->stage == READ_START) {
             if (map_wait(&call->c->link, call, i->barrier))
                 return;
-            readahead_plan(c, call->file, i, r->off, n);
+            if (r->end == 0) /* A second attempt is not another read of the stream. */
+                readahead_plan(c, call->file, r->off, n);
             r->stage = READ_FETCHING;
             r->end = r->off + n;
             if (!gather(r, n))
@@ -398,6 +401,6 @@ struct tc_call *tc_read(struct tc_client *c, struct tc_file *f, uint64_t off, si
     call->fn.read = fn;
     call_file(call, f);
     r->off = off;
-    r->len = MIN(len, (size_t)(READ_PARTS_MAX - 1) * CHUNK_SIZE);
+    r->len = MIN(len, (size_t)(READ_CHUNKS_MAX - 1) * CHUNK_SIZE);
     return call_start(call);
 }
