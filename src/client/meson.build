@@ -24,6 +24,7 @@ client_sources = files(
   'inodes/readahead.c',
   'inodes/recall.c',
   'inodes/saved.c',
+  'inodes/size_poll.c',
   'inodes/undone.c',
   'link/lost.c',
   'link/meta_conn.c',

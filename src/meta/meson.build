@@ -143,6 +143,7 @@ meta_server_sources = files(
   'server/server_salvage.c',
   'server/server_seen.c',
   'server/server_settings.c',
+  'server/server_sizes.c',
   'server/server_sleep.c',
   'server/server_stats.c',
   'server/server_status.c',

@@ -8,7 +8,7 @@ the rest of the last page while the reader may be copying it, as it does on ext4
 
     test-size-races.py [CHANGES]
 """
-import mmap, multiprocessing, os, random, signal, sys
+import mmap, multiprocessing, os, random, signal, sys, tempfile, threading
 from cluster import Cluster, need_fuse, wait_until
 
 CHANGES = int(sys.argv[1]) if sys.argv[1:] else 150
@@ -66,6 +66,25 @@ def race(near, far, change, kills=0):
     assert [reader.exitcode for reader in readers] == [0, 0], name
 
 
+def sendfile_follows(near, far):
+    """sendfile never asks for the size, so it depends on the mount's polls. The writer does not pause, and so keeps its lease."""
+    stop = threading.Event()
+    with open(far.path + '/log', 'ab', buffering=0) as log, open(near.path + '/log', 'rb') as reader, tempfile.TemporaryFile() as copy:
+        def write_on():
+            while not stop.wait(0.002):
+                log.write(b'x' * 100)
+
+        writer, offset = threading.Thread(target=write_on), 0
+        writer.start()
+        try:
+            for _ in range(max(CHANGES // 25, 1)):
+                offset += wait_until('more of the log', lambda: os.sendfile(copy.fileno(), reader.fileno(), offset, 1 << 20))
+        finally:
+            stop.set()
+            writer.join()
+        assert os.pread(copy.fileno(), offset + 1, 0) == b'x' * offset
+
+
 def main():
     need_fuse()
     with Cluster() as c:
@@ -75,6 +94,7 @@ def main():
             race(near, far, change)
             race(near, near, change)
             race(near, far, change, kills=3)
+        sendfile_follows(near, far)
 
 
 if __name__ == '__main__':

@@ -6,7 +6,7 @@ explore_lib = static_library('explore', 'explore.c', include_directories: tests_
 foreach name : ['backup', 'shipping', 'rebuild', 'survivor', 'digests', 'relay', 'guard', 'halves', 'resize', 'narrow',
                 'quorum', 'leader-lease', 'horizon', 'caching', 'outside', 'dentries', 'sleep', 'clocks',
                 'lock-turns', 'replace', 'writebehind', 'quota', 'credit',
-                'snapshots', 'moment', 'mirror', 'clones', 'expect', 'addresses', 'salvage']
+                'snapshots', 'moment', 'mirror', 'clones', 'size', 'expect', 'addresses', 'salvage']
   test('model-' + name,
     executable('model-' + name, name + '.c', link_with: explore_lib,
       include_directories: include_directories('..'),

@@ -1,8 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What a client costs that reads a file, or merely keeps it open, while another client writes it (PROTOCOL 4.4, 8). */
+/* What a client costs that reads a file, or merely keeps it open, while another client writes it (PROTOCOL 4.4, 8.1). */
+#include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include "client/inodes/inodes.h"
+#include "common/wire/sizes.h"
 #include "sim/kernel.h"
 #include "sim/scene.h"
 
@@ -278,6 +281,161 @@ START_TEST(two_readers_keep_their_own_read_ahead)
 }
 END_TEST
 
+/* ---- files that are merely open ---------------------------------------------------------------------------------------------- */
+
+enum { FILES = 40, ROUNDS = 60, ROUND_MS = 50, WATCHERS = 3, LAG_MS = 350 };
+
+static uint64_t inos[FILES];
+static struct tc_file *logs[FILES];
+static unsigned requests[1 + WATCHERS][CMD_GENESIS];
+static uint64_t written_at[ROUNDS];
+
+static void count_requests(void *arg TC_UNUSED, struct sim_node *from, struct buf *head, struct buf *payload TC_UNUSED)
+{
+    struct wire_header h;
+    struct slice body;
+
+    if (wire_check_frame(slice_of(head->data, head->len), &h, &body) < 0 || h.kind != WIRE_REQUEST)
+        return;
+    for (unsigned k = 0; k < s.c->opt.n_client; k++)
+        requests[k][h.type] += s.c->clients[k].node == from;
+}
+
+static void make_logs(struct actor *a)
+{
+    for (unsigned k = 0; k < FILES; k++) {
+        char name[16];
+
+        (void)snprintf(name, sizeof name, "log%u", k);
+        ck_assert_int_eq(a_make(a, tc_client_root(a->cl->tc), name, S_IFREG | 0644, true), 0);
+        inos[k] = a->ino;
+        ck_assert_int_eq(a_open(a, inos[k], TC_OPEN_WRITE | TC_OPEN_APPEND, &logs[k]), 0);
+    }
+}
+
+static void hold_logs(struct actor *a)
+{
+    struct tc_file *f = NULL;
+
+    for (unsigned k = 0; k < FILES; k++)
+        ck_assert_int_eq(a_open(a, inos[k], TC_OPEN_READ, &f), 0);
+}
+
+static struct inode *watched(unsigned client, unsigned file)
+{
+    return inode_find(s.c->clients[client].tc, inos[file]);
+}
+
+/* The kernel has been given each append that is older than LAG_MS. The upper bound is used because the stand-in fails some updates. */
+static void check_lag(unsigned rounds)
+{
+    while (rounds > 0 && written_at[rounds - 1] + LAG_MS * NS_PER_MS > sim_now(s.c->s))
+        rounds--;
+    for (unsigned client = READER; client < s.c->opt.n_client; client++) {
+        for (unsigned k = 0; k < FILES; k++)
+            ck_assert_uint_ge(watched(client, k)->kernel_size_max, (uint64_t)rounds * LINE);
+    }
+}
+
+static void append_to_logs(struct actor *a)
+{
+    for (unsigned round = 0; round < ROUNDS; round++) {
+        for (unsigned k = 0; k < FILES; k++) {
+            s.f = logs[k];
+            append_line(a);
+        }
+        written_at[round] = sim_now(s.c->s);
+        actor_sleep(a, ROUND_MS * NS_PER_MS);
+        if (s.level == 0)
+            check_lag(round + 1);
+    }
+}
+
+static void watch_logs(unsigned watchers, uint32_t level)
+{
+    s = (struct scene){.metas = 1, .kernel = &sim_kernel, .level = level};
+    ck_assert_ptr_nonnull(scene_start(&s, 1 + watchers, NULL));
+    run(WRITER, make_logs);
+    for (unsigned k = 0; k < watchers; k++)
+        run(READER + k, hold_logs);
+    scene_run(&s, 2000);
+    sim_net_set_tap(s.c->s, count_requests, NULL);
+    run(WRITER, append_to_logs);
+}
+
+/* The watchers hold read leases again, their kernels have the final size, and they have stopped polling. */
+static void check_settled(uint64_t size)
+{
+    scene_run(&s, 8000);
+    memset(requests, 0, sizeof requests);
+    scene_run(&s, 1000);
+    for (unsigned client = READER; client < s.c->opt.n_client; client++) {
+        ck_assert_uint_eq(requests[client][MSG_POLL_SIZES], 0);
+        for (unsigned k = 0; k < FILES; k++) {
+            const struct inode *i = watched(client, k);
+
+            ck_assert(i->held & LEASE_S);
+            ck_assert_uint_eq(i->kernel_size_min, size);
+            ck_assert_uint_eq(i->kernel_size_max, size);
+        }
+    }
+    ck_assert_msg(!s.c->failed, "%s", s.c->why);
+}
+
+START_TEST(open_files_leave_the_writer_its_leases)
+{
+    uint64_t polls;
+
+    watch_logs(WATCHERS, 0);
+    polls = (sim_now(s.c->s) - written_at[0]) / (100 * NS_PER_MS) + 10;
+    ck_assert_uint_eq(requests[WRITER][MSG_LEASE_GET_X], FILES);
+    ck_assert_uint_le(requests[WRITER][MSG_COMMIT], 3 * polls);
+    ck_assert_uint_le(requests[READER][MSG_POLL_SIZES], polls);
+    check_settled((uint64_t)ROUNDS * LINE);
+    ck_assert_uint_eq(s.c->clients[READER].tc->stats.recalls, FILES);
+}
+END_TEST
+
+START_TEST(older_servers_are_not_polled)
+{
+    watch_logs(1, LEVEL_SAFEGUARDS - 1);
+    ck_assert_uint_eq(requests[READER][MSG_POLL_SIZES], 0);
+    ck_assert_uint_gt(requests[READER][MSG_LEASE_GET_READ], FILES);
+    check_settled((uint64_t)ROUNDS * LINE);
+}
+END_TEST
+
+static void append_and_sync(struct actor *a)
+{
+    for (unsigned k = 0; k < FILES; k++) {
+        s.f = logs[k];
+        append_line(a);
+        ck_assert_int_eq(a_fsync(a, s.f), 0);
+    }
+}
+
+START_TEST(the_size_of_a_silent_writer_is_recovered)
+{
+    watch_logs(1, 0);
+    run(WRITER, append_and_sync);
+    scene_cut(&s, WRITER, true, true, true);
+    check_settled((uint64_t)(ROUNDS + 1) * LINE);
+}
+END_TEST
+
+START_TEST(polls_continue_after_a_lost_reply_and_a_restart_of_the_leader)
+{
+    watch_logs(1, 0);
+    s.holds[0] = (struct hold){.type = MSG_POLL_SIZES, .kind = WIRE_REPLY, .ns = UINT64_MAX, .times = 2};
+    run(WRITER, append_and_sync);
+    scene_run(&s, 200);
+    member_kill(&s.c->members[0]);
+    member_boot(&s.c->members[0]);
+    run(WRITER, append_and_sync);
+    check_settled((uint64_t)(ROUNDS + 2) * LINE);
+}
+END_TEST
+
 int main(void)
 {
     const TTest *const tests[] = {a_growing_log_is_fetched_once,
@@ -286,7 +444,11 @@ int main(void)
                                   a_fetch_in_flight_is_checked_too,
                                   kept_blocks_are_masked_by_a_truncate,
                                   reads_see_the_writes_of_both_clients,
-                                  two_readers_keep_their_own_read_ahead};
+                                  two_readers_keep_their_own_read_ahead,
+                                  open_files_leave_the_writer_its_leases,
+                                  older_servers_are_not_polled,
+                                  the_size_of_a_silent_writer_is_recovered,
+                                  polls_continue_after_a_lost_reply_and_a_restart_of_the_leader};
 
     return cases_run("follow", tests, ARRAY_SIZE(tests));
 }

@@ -16,6 +16,7 @@
 #include "common/wire/salvage.h"
 #include "common/wire/secrets.h"
 #include "common/wire/schedule.h"
+#include "common/wire/sizes.h"
 
 enum { READER = 1, WRITER, OPERATOR, REVOKED, OFFICE, RENEWED, SHARER };
 
@@ -77,6 +78,7 @@ static const struct {
     {MSG_LOG_PUT, 's'},        {MSG_LOG_LIST, 's'},       {MSG_LOG_GET, 's'},
     {MSG_SALVAGE_ACCEPT, 's'}, {MSG_CHUNK_SURVEY, 's'},
     {MSG_SECRETS, 's'},
+    {MSG_POLL_SIZES, 'r'},
 };
 
 static void judge(uint32_t type, const void *msg, char least)
@@ -214,6 +216,7 @@ static const struct {
     {MSG_SALVAGE_ACCEPT, "-"},
     {MSG_CHUNK_SURVEY, "-"},
     {MSG_SECRETS, "-"},
+    {MSG_POLL_SIZES, "files.ino"},
 };
 
 static int ask_as_sharer(uint32_t type, const void *msg)

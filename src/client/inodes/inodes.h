@@ -319,12 +319,14 @@ struct inode {
     enum undone undone;
     int unheard;       /* an error that no caller was told yet: whoever opens the file hears of it, too */
     bool kernel_pages; /* data was given out that may be cached outside */
-    bool followed;       /* kernel_size.c: a background call is updating the kernel's size */
+    bool followed;       /* size_poll.c: a poll or a background call is updating the kernel's size */
     bool truncated_here; /* under this lease: the kernel has that size, or is about to */
     bool size_lags;      /* the kernel's size is too small, and cannot be raised until the READs in flight are answered */
     unsigned discarding; /* invalidations of pages whose write failed: fsync waits for them */
     uint64_t kernel_size_min, kernel_size_max; /* bounds of the size that the kernel has cached */
     struct size_update *size_update;
+    uint64_t polled_breaks;                /* size_poll.c: `breaks` when the last poll was sent */
+    struct inode *grown_prev, *grown_next; /* c->follow.grown */
     bool view_reused;       /* it is open, but its snapshot was deleted and a newer one has taken over the inode number */
     bool kernel_holds;      /* it has been deleted, and counts as open until the kernel forgets it */
     uint64_t kernel_dentry; /* kernel_names.c: the location of the kernel's only dentry; 0 if that is not known */
@@ -492,9 +494,11 @@ struct tc_client {
         struct waitq gate_wq;
     } outside;
 
-    struct { /* kernel_size.c: open files that have lost their lease */
+    struct { /* size_poll.c: open files that have lost their lease */
         struct tc_file *files;
         struct env_timer timer;
+        struct inode *grown; /* pinned; they wait for their turn to have the kernel's size raised */
+        unsigned raising;
     } follow;
 
     /* dirty.c, flush.c, fetch.c, readahead.c */

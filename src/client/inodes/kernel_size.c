@@ -4,7 +4,7 @@
  * and several system calls use it without asking for a new one.
  *
  * Too small: copy_file_range, sendfile and splice stop at the kernel's size and send no request. So a file that is open for reading
- * is followed: it gets its lease back soon after losing it, and the kernel's size is updated if the file has grown. The kernel
+ * is followed once it has lost its lease (size_poll.c), and the kernel's size is updated if the file has grown. The kernel
  * also cuts the writeback of a mapped page at its size, so a READ that brings data beyond that size waits for an update.
  *
  * Too large: the kernel fills the rest of a short READ with zeros, and it ignores the implied end of file if anything else touched
@@ -19,20 +19,20 @@
  * but its size is updated when a lock is granted, and after an append that went beyond the kernel's end of the file.
  *
  * The client keeps a lower and an upper bound of the kernel's size, so that a file whose size only this mount changes needs no
- * update. An update runs under the lease, because it cancels any GETATTR in flight and must leave the current size.
+ * update. An update cancels any GETATTR in flight, so one for which a call waits runs under the lease and leaves the current size.
+ * An update after a poll runs without a lease. It sets the bounds like any other, so a call that finds a different size under a later
+ * lease waits until it has ended, and then starts its own (tests/model/size.c).
  */
 #include "client/inodes/kernel_size.h"
 
-#define FOLLOW_NS (250 * NS_PER_MS) /* each attempt makes a writer on another client flush, so it is not made more often */
-#define FOLLOW_BATCH 1024u          /* files per period */
-#define UPDATE_TRIES_MAX 100u       /* then a call continues with the size that the kernel has */
-#define FAILED_TRY_WEIGHT 10u       /* a size that only lags is worth a longer wait */
+#define UPDATE_TRIES_MAX 100u /* then a call continues with the size that the kernel has */
+#define FAILED_TRY_WEIGHT 10u /* a size that only lags is worth a longer wait */
 
 /* Counts as a reader, so a recall waits for it. */
 struct size_update {
     struct inode *ino; /* pinned */
     uint64_t breaks;   /* of the lease under which it began */
-    bool succeeded, lags;
+    bool leased, succeeded, lags;
     struct waitq calls;
 };
 
@@ -125,6 +125,7 @@ static void update_ended(void *arg, bool timed_out)
 {
     struct size_update *u = arg;
     struct inode *i = u->ino;
+    bool leased = u->leased;
 
     i->size_lags = i->size_lags && u->lags;
     if (timed_out && i->size_lags) {
@@ -133,11 +134,14 @@ static void update_ended(void *arg, bool timed_out)
     } else if (timed_out && !u->succeeded) {
         kernel_size_unknown(i->c, i);
     }
+    i->size_lags = i->size_lags && leased; /* The end of a lease resets it, so it must not be carried into the next one. */
     i->size_update = NULL;
     waitq_wake(&u->calls);
     free(u);
     i->readers--;
     recall_progress(i->c, i);
+    if (!leased)
+        kernel_size_raised(i->c);
     inode_unpin(i->c, i);
 }
 
@@ -146,28 +150,39 @@ static bool update_pending(const struct inode *i)
     return i->size_update && !i->size_update->succeeded;
 }
 
-/* The lease is held. The bounds are set at the start, so that they cover whatever the kernel is given meanwhile. */
+/* The bounds are set at the start, so that they cover whatever the kernel is given meanwhile. */
+static void update_start(struct tc_client *c, struct inode *i, bool leased)
+{
+    i->size_update = tc_calloc(1, sizeof(*i->size_update));
+    *i->size_update = (struct size_update){.ino = i, .breaks = i->breaks, .leased = leased};
+    i->size_lags = i->size_lags && i->kernel_size_max <= size_now(i);
+    i->kernel_size_min = i->kernel_size_max = size_now(i);
+    i->readers++;
+    inode_pin(i);
+    waitq_wake(&i->wq); /* reads that a recall holds back are admitted now */
+    c->cfg.update_size(c->cfg.arg, i->ino, update_progressed, update_ended, i->size_update);
+}
+
+/* The lease is held. */
 static bool update_await(struct tc_call *call, unsigned *tries)
 {
-    struct tc_client *c = call->c;
     struct inode *i = call->ino;
 
     if (*tries >= UPDATE_TRIES_MAX)
         return false;
     *tries += i->size_lags ? 1 : FAILED_TRY_WEIGHT;
-    if (!i->size_update) {
-        i->size_update = tc_calloc(1, sizeof(*i->size_update));
-        i->size_update->ino = i;
-        i->size_update->breaks = i->breaks;
-        i->size_lags = i->size_lags && i->kernel_size_max <= size_now(i);
-        i->kernel_size_min = i->kernel_size_max = size_now(i);
-        i->readers++;
-        inode_pin(i);
-        waitq_wake(&i->wq); /* reads that a recall holds back are admitted now */
-        c->cfg.update_size(c->cfg.arg, i->ino, update_progressed, update_ended, i->size_update);
-    }
+    if (!i->size_update)
+        update_start(call->c, i, true);
     call_leave(call);
     call_wait(call, &i->size_update->calls);
+    return true;
+}
+
+bool kernel_size_raise(struct tc_client *c, struct inode *i)
+{
+    if (i->size_update || i->kernel_size_min >= size_now(i))
+        return false;
+    update_start(c, i, false);
     return true;
 }
 
@@ -185,7 +200,7 @@ bool kernel_size_wait(struct tc_call *call, uint64_t size, uint64_t off, uint64_
            update_await(call, tries);
 }
 
-/* ---- following files that are read ------------------------------------------------------------------------------------------- */
+/* ---- updates under the lease ------------------------------------------------------------------------------------------------- */
 
 struct follow_call {
     struct tc_call call;
@@ -265,55 +280,11 @@ struct tc_call *tc_size_update(struct tc_client *c, uint64_t ino, uint32_t users
     return i && is_doubtful(c, i, users) ? call_start(follow_new(c, i, users, fn, arg)) : NULL;
 }
 
-void kernel_size_unfollow(struct tc_client *c, struct tc_file *f)
+void kernel_size_refresh(struct tc_client *c, struct inode *i)
 {
-    if (f->follow_prev)
-        DL_DELETE2(c->follow.files, f, follow_prev, follow_next);
-    f->follow_prev = NULL;
-}
+    struct tc_call *call = follow_new(c, i, TC_OPEN_READ, NULL, NULL);
 
-static void follow_later(struct tc_client *c);
-
-static void follow_listed(struct env_timer *t)
-{
-    struct tc_client *c = container_of(t, struct tc_client, follow.timer);
-    struct tc_file *f, *tmp;
-    unsigned started = 0;
-
-    DL_FOREACH_SAFE2(c->follow.files, f, tmp, follow_next)
-    {
-        struct tc_call *call;
-
-        if (f->ino->followed) /* the call under way may end with a size from before the lease was lost */
-            continue;
-        if (started++ == FOLLOW_BATCH)
-            break;
-        kernel_size_unfollow(c, f);
-        f->ino->followed = true;
-        call = follow_new(c, f->ino, TC_OPEN_READ, NULL, NULL);
-        call->deadline = UINT64_MAX;
-        call_wake(call);
-    }
-    follow_later(c);
-}
-
-static void follow_later(struct tc_client *c)
-{
-    c->follow.timer.fn = follow_listed;
-    if (c->follow.files && !env_timer_armed(&c->follow.timer))
-        env_timer_set(c->env, &c->follow.timer, env_now(c->env) + FOLLOW_NS);
-}
-
-void kernel_size_follow(struct tc_client *c, struct inode *i)
-{
-    struct tc_file *f;
-
-    if (!kernel_size_doubtful(c, i))
-        return;
-    DL_FOREACH(i->files, f)
-    {
-        if (!f->follow_prev)
-            DL_APPEND2(c->follow.files, f, follow_prev, follow_next);
-    }
-    follow_later(c);
+    i->followed = true;
+    call->deadline = UINT64_MAX;
+    call_wake(call);
 }

@@ -12,7 +12,12 @@ void kernel_size_unknown(struct tc_client *c, struct inode *i);
 void kernel_size_expired(struct tc_client *c, struct inode *i); /* the lease has ended */
 /* True if the file is open for reading, and the kernel's size may differ from the true one. */
 bool kernel_size_doubtful(struct tc_client *c, struct inode *i);
-/* If the size is doubtful, it is updated soon. */
+/* Takes the lease in the background, and updates the size if it is doubtful. i->followed is set until then. */
+void kernel_size_refresh(struct tc_client *c, struct inode *i);
+/* Raises the kernel's size to that in i->attr, which a poll has just returned. No lease is held. False: there is nothing to do now. */
+bool kernel_size_raise(struct tc_client *c, struct inode *i);
+void kernel_size_raised(struct tc_client *c); /* such an update has ended (size_poll.c) */
+/* If the size is doubtful, it is updated soon (size_poll.c). */
 void kernel_size_follow(struct tc_client *c, struct inode *i);
 void kernel_size_unfollow(struct tc_client *c, struct tc_file *f);
 /*

@@ -15,6 +15,7 @@
 #include "common/wire/salvage.h"
 #include "common/wire/schedule.h"
 #include "common/wire/secrets.h"
+#include "common/wire/sizes.h"
 
 WIRE_DEFINE(req_ctx, REQ_CTX)
 WIRE_DEFINE(horizon, HORIZON)
@@ -43,6 +44,10 @@ WIRE_DEFINE(lease_get_req, INO_REQ)
 WIRE_DEFINE(readdir_req, READDIR_REQ)
 WIRE_DEFINE(dirent_item, DIRENT)
 WIRE_DEFINE(readdir_res, READDIR_RES)
+WIRE_DEFINE(polled_file, POLLED_FILE)
+WIRE_DEFINE(poll_sizes_req, POLL_SIZES_REQ)
+WIRE_DEFINE(polled_size, POLLED_SIZE)
+WIRE_DEFINE(poll_sizes_res, POLL_SIZES_RES)
 WIRE_DEFINE(getxattr_req, XATTR_REQ)
 WIRE_DEFINE(setxattr_req, XATTR_REQ)
 WIRE_DEFINE(removexattr_req, XATTR_REQ)
@@ -293,6 +298,7 @@ static const struct msg_desc messages[] = { /* ascending */
     {MSG_SECRETS, "SECRETS", ANY(secrets_req), ANY(secrets_res), NULL, RIGHT_SERVERS},
     {MSG_PEER_PROBE, "PEER_PROBE", NULL, NULL, ANY(peer_probe), RIGHT_SERVERS},
     {MSG_LOCK_NOTICE, "LOCK_NOTICE", NULL, NULL, ANY(lock_notice), RIGHT_SERVERS},
+    {MSG_POLL_SIZES, "POLL_SIZES", ANY(poll_sizes_req), ANY(poll_sizes_res), NULL, RIGHT_READ},
     {CMD_GENESIS, "CMD_GENESIS", ANY(genesis), NULL, NULL, RIGHT_SERVERS},
     {CMD_SESSION_EXPIRE, "CMD_SESSION_EXPIRE", ANY(cmd_sessions), NULL, NULL, RIGHT_SERVERS},
     {CMD_REAP, "CMD_REAP", ANY(cmd_reap), NULL, NULL, RIGHT_SERVERS},
@@ -352,6 +358,10 @@ static const struct wire_schema *const schemas[] = {
     ANY(readdir_req),
     ANY(dirent_item),
     ANY(readdir_res),
+    ANY(polled_file),
+    ANY(poll_sizes_req),
+    ANY(polled_size),
+    ANY(poll_sizes_res),
     ANY(getxattr_req),
     ANY(setxattr_req),
     ANY(removexattr_req),

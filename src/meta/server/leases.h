@@ -111,6 +111,7 @@ struct lease_ref {
     uint64_t gen_n;      /* generation it was granted or listed in */
     uint64_t request_id; /* that it answered last: a retry gets the same grant */
     uint64_t given_at;   /* S was, last */
+    uint64_t ask_at;     /* of X: a poll does not ask the holder to commit before this time */
     bool listed;
     bool late;   /* known from a list alone: another may have been told that nobody has the inode (PROTOCOL 11.7) */
     uint64_t orphan_at;   /* next to be asked whether it is needed (lease_ask_orphan); 0: not yet thought of */

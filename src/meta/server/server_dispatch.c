@@ -10,12 +10,14 @@
 #include "common/wire/diff.h"
 #include "common/wire/probes.h"
 #include "common/wire/schedule.h"
+#include "common/wire/sizes.h"
 #include "meta/replica/replica_probes.h"
 #include "meta/server/server_abandon.h"
 #include "meta/server/server_backup.h"
 #include "meta/server/server_history.h"
 #include "meta/server/server_replication.h"
 #include "meta/server/server_salvage.h"
+#include "meta/server/server_sizes.h"
 
 /* ---- replies ---- */
 
@@ -212,6 +214,9 @@ static void dispatch_leader(struct meta_server *s, struct request *q)
     case MSG_STREAM:
         stream_request(s, q);
         break;
+    case MSG_POLL_SIZES:
+        sizes_request(s, q);
+        break;
     case MSG_TRASH_LIST:
         trash_list(s, q);
         break;
@@ -313,7 +318,7 @@ static void bad_message(struct meta_server *s, uint64_t peer, const struct wire_
 static bool for_storage_nodes(uint16_t type)
 {
     return type >= MSG_WRITE && type != MSG_SCRUB && type != MSG_BACKUP && type != MSG_RISK_SCAN && type != MSG_ABANDON_NODES &&
-           type != MSG_EVENTS && type != MSG_SALVAGE_ACCEPT && type != MSG_SECRETS;
+           type != MSG_EVENTS && type != MSG_SALVAGE_ACCEPT && type != MSG_SECRETS && type != MSG_POLL_SIZES;
 }
 
 void server_dispatch(struct meta_server *s, uint64_t peer, struct buf *head, struct buf *payload)
