@@ -273,6 +273,8 @@ void tc_file_mapped(struct tc_file *f);
 /* Updates the kernel's size of the file if it may be wrong and the file is open with any of the flags @users.
  * Otherwise returns NULL and calls nothing. */
 struct tc_call *tc_size_update(struct tc_client *c, uint64_t ino, uint32_t users, tc_status_fn *fn, void *arg);
+/* True if a recall waits for the update of the size, and a call that keeps the kernel from accepting a size waits for that recall. */
+bool tc_size_frozen(struct tc_client *c, uint64_t ino);
 /* The kernel is about to take @size from the answer to a truncate. */
 void tc_size_truncated(struct tc_client *c, uint64_t ino, uint64_t size);
 /* The newest attributes that this client has seen, for the kernel. They are current only under a lease. False: there are none. */

@@ -28,7 +28,7 @@
 #define RETRY_LAGGING_NS (20 * NS_PER_MS)
 /* Dropping a probe's entry queues for the root's lock, which a LOOKUP that waits for the update may hold. Later probes would be stuck. */
 #define KEEP_LAGGING_ENTRY_NS (12 * NS_PER_S)
-/* A truncate or an extending write on this mount freezes the kernel's size, and may be waiting for the recall that waits for us. */
+/* A truncate or an extending write freezes the kernel's size. If it waits for the recall that waits for us, the update ends sooner. */
 #define UPDATE_TIMEOUT_NS (100 * NS_PER_MS)
 
 struct update {
@@ -153,8 +153,8 @@ static void probe_done(struct env_job *j)
         truncation_end(TAKE(p->truncation));
     if (u && u->updated)
         probe_result(u, p);
-    if (u && --u->probes == 0 && !u->updated)
-        update_end(u, false);
+    if (u && --u->probes == 0 && (!u->updated || tc_size_frozen(u->m->client, u->ino)))
+        update_end(u, u->updated != NULL);
     p->release.fn = probe_release;
     if (p->keep_below)
         env_timer_set(p->m->env, &p->release, env_now(p->m->env) + KEEP_LAGGING_ENTRY_NS);

@@ -145,6 +145,21 @@ static void update_ended(void *arg, bool timed_out)
     inode_unpin(i->c, i);
 }
 
+bool tc_size_frozen(struct tc_client *c, uint64_t ino)
+{
+    const struct inode *i = inode_find(c, ino);
+
+    if (!i || i->phase != RECALL_BLOCK)
+        return false;
+    for (const struct tc_call *call = i->wq.head; call; call = call->wnext) {
+        enum mount_op op = call->kind->op;
+
+        if (call->counted && (op == MOUNT_OP_WRITE || op == MOUNT_OP_FALLOCATE || op == MOUNT_OP_SETATTR || op == MOUNT_OP_OPEN))
+            return true;
+    }
+    return false;
+}
+
 static bool update_pending(const struct inode *i)
 {
     return i->size_update && !i->size_update->succeeded;
