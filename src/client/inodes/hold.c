@@ -14,8 +14,8 @@
 
 #define STREAK_MAX 4u                  /* A busy process that is preempted a few times still counts as busy. */
 #define TURN_MAX_US (100 * 1000u)      /* whatever the leader allows */
-#define SMALL_FLUSH_BYTES (512u << 10) /* The time for less than this is latency, which a shorter turn would not reduce. */
-#define FIRST_NS_PER_KIB 10000u        /* about 1 Gbit/s, until a flush has been measured */
+#define SMALL_FLUSH_BLOCKS 128u        /* The time for fewer is latency, which a shorter turn would not reduce. */
+#define FIRST_NS_PER_BLOCK 40000u      /* about 1 Gbit/s, until a flush has been measured */
 
 struct deferred_recall {
     struct env_timer timer;
@@ -43,28 +43,35 @@ uint64_t hold_until(const struct lease_hold *h, uint32_t turn_us)
     return h->streak > 0 ? MIN(turn_end(h, turn_us), h->used + HOLD_IDLE_NS) : 0;
 }
 
-/* The bytes that are not yet durable, or 0 if they are few. */
-static uint64_t large_flush_bytes(const struct inode *i)
+static uint64_t blocks_in_flight(const struct inode *i)
 {
-    uint64_t blocks = i->dirty_data;
-    const struct flight *f;
+    uint64_t blocks = 0;
 
-    DL_FOREACH(i->flights, f)
-    blocks += f->w.zero ? 0 : f->w.count;
-    return blocks * BLOCK_SIZE >= SMALL_FLUSH_BYTES ? blocks * BLOCK_SIZE : 0;
+    for (const struct flight *f = i->flights; f; f = f->next)
+        blocks += f->w.zero ? 0 : f->w.count;
+    return blocks;
+}
+
+static uint64_t ns_per_block(const struct tc_client *c)
+{
+    return c->flush_ns_per_block ? c->flush_ns_per_block : FIRST_NS_PER_BLOCK;
+}
+
+static uint64_t flush_ns(const struct tc_client *c, uint64_t blocks)
+{
+    return blocks >= SMALL_FLUSH_BLOCKS ? blocks * ns_per_block(c) : 0;
 }
 
 /* Returns 0 if the recall is due. */
 static uint64_t lease_kept_until(struct tc_client *c, const struct inode *i, uint32_t turn_us)
 {
-    uint64_t flush_ns = large_flush_bytes(i) / 1024 * (c->flush_ns_per_kib ? c->flush_ns_per_kib : FIRST_NS_PER_KIB);
     uint64_t now = env_now(c->env), until;
     struct lease_hold h = i->hold;
 
     if (i->readers > 0 || i->writers > 0)
-        h.used = now;
+        h.used = MAX(h.used, now);
     until = hold_until(&h, turn_us);
-    return now < until && now + flush_ns < turn_end(&h, turn_us) ? until : 0;
+    return now < until && now + flush_ns(c, i->dirty_data + blocks_in_flight(i)) < turn_end(&h, turn_us) ? until : 0;
 }
 
 static void deferred_due(struct env_timer *t)
@@ -111,10 +118,14 @@ bool lease_hold_defers(struct tc_client *c, struct inode *i, uint64_t term, cons
 
 void lease_hold_used(struct tc_client *c, struct inode *i, uint64_t began)
 {
-    hold_used(&i->hold, began, env_now(c->env));
+    uint64_t now = env_now(c->env);
+
+    hold_used(&i->hold, began, now);
+    if (i->x && i->flights) /* The lease cannot move before these blocks have landed, so a pause until then costs nothing. */
+        i->hold.used += flush_ns(c, MIN(blocks_in_flight(i), BLOCKS_PER_CHUNK));
     /* The caller is in the middle of an operation, so the timer delivers the recall, before the application can issue another. */
     if (i->deferred && !lease_kept_until(c, i, i->deferred->item.turn_us))
-        env_timer_set(c->env, &i->deferred->timer, i->hold.used);
+        env_timer_set(c->env, &i->deferred->timer, now);
 }
 
 void lease_hold_end(struct tc_client *c, struct inode *i)
@@ -126,7 +137,7 @@ void lease_hold_end(struct tc_client *c, struct inode *i)
     env_timer_cancel(c->env, &d->timer);
     if (i->x) {
         i->x->drain_began = env_now(c->env);
-        i->x->drain_bytes = large_flush_bytes(i);
+        i->x->drain_blocks = i->dirty_data + blocks_in_flight(i);
     }
     if (d->term >= c->link.term_seen)
         recall_deliver(c, d->term, &d->item);
@@ -145,10 +156,6 @@ void lease_hold_drop(struct tc_client *c, struct inode *i)
 
 void lease_hold_drained(struct tc_client *c, struct inode *i)
 {
-    uint64_t sample;
-
-    if (!i->x->drain_bytes)
-        return;
-    sample = (env_now(c->env) - i->x->drain_began) / (i->x->drain_bytes / 1024);
-    c->flush_ns_per_kib = (3 * (c->flush_ns_per_kib ? c->flush_ns_per_kib : FIRST_NS_PER_KIB) + sample) / 4;
+    if (i->x->drain_blocks >= SMALL_FLUSH_BLOCKS)
+        c->flush_ns_per_block = (3 * ns_per_block(c) + (env_now(c->env) - i->x->drain_began) / i->x->drain_blocks) / 4;
 }

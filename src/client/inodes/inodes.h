@@ -153,7 +153,7 @@ struct xlease {
     bool held_back;      /* counted in n_doubts */
     uint64_t last_use;
     uint64_t flushed_at; /* no dirty block and no flight since */
-    uint64_t drain_began, drain_bytes; /* hold.c: when its turn ended, and with how much unflushed data; 0: that is not measured */
+    uint64_t drain_began, drain_blocks; /* hold.c: when its turn ended, and how much was unflushed then */
 };
 
 /* Of an X that was lost while something was still to be written (saved.c). */
@@ -456,8 +456,8 @@ struct tc_client {
     /* lease.c, generation.c */
     struct inode *x_list; /* X held, least recently used first */
     struct env_timer sweep_timer;
-    uint64_t flush_ns_per_kib; /* hold.c: a moving average; 0: not measured yet */
     uint64_t demand_burst_until; /* early_release.c */
+    uint64_t flush_ns_per_block; /* hold.c: a moving average; 0: not measured yet */
     struct lease_batch releases, acks;
     struct env_timer release_timer;
     struct env_task ack_task;
