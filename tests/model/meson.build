@@ -4,7 +4,7 @@
 explore_lib = static_library('explore', 'explore.c', include_directories: tests_inc, dependencies: [common_dep],
   c_args: ['-Wno-conversion'])
 foreach name : ['backup', 'shipping', 'rebuild', 'survivor', 'digests', 'relay', 'guard', 'halves', 'resize', 'narrow',
-                'quorum', 'leader-lease', 'horizon', 'caching', 'outside', 'dentries', 'sleep', 'clocks',
+                'quorum', 'leader-lease', 'handoff', 'horizon', 'caching', 'outside', 'dentries', 'sleep', 'clocks',
                 'lock-turns', 'replace', 'writebehind', 'quota', 'credit',
                 'snapshots', 'moment', 'mirror', 'clones', 'size', 'expect', 'addresses', 'salvage']
   test('model-' + name,
