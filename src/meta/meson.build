@@ -127,6 +127,7 @@ meta_server_sources = files(
   'server/server_dispatch.c',
   'server/server_expect.c',
   'server/server_guard.c',
+  'server/server_handoff.c',
   'server/server_lead.c',
   'server/server_levels.c',
   'server/server_members.c',

@@ -37,6 +37,7 @@ CASES = {
     'D_ASKED': ('unit/test-stream', 'asked'),
     'MADE_FIRST': ('sim/test-cases-behind', 'made_first'),
     'FSYNC_NAMES': ('sim/test-cases-behind', 'synced'),
+    'HANDOFF_RELEASE': ('unit/test-meta-rules', 'grant_waits_for_downgrade'),
     'D_PAUSE': ('unit/test-meta-stream', 'pauses'),
     'SOLE': ('unit/test-meta-stream', 'sole'),
     'SOLE_LISTED': ('unit/test-meta-stream', 'sole'),

@@ -236,6 +236,67 @@ START_TEST(commits_are_progress)
 }
 END_TEST
 
+/* A has the write lease of a new file, B has asked for it, and replication takes 50 ms. Returns A's grant. */
+static struct grant contend(void)
+{
+    struct entry_res made = make(A, "f", LEASE_X);
+    struct lease_get_req get = {.ino = made.attr.ino, .want = LEASE_X};
+    struct lease_item held = {.ino = made.attr.ino, .gterm = made.grant.gterm, .gcount = made.grant.gcount, .kind = LEASE_X};
+
+    ck_assert_int_eq(list(A, &held, 1), 0);
+    sim_run_until(s, in_ms(1000)); /* A's caching window opens. */
+    expect(B, post(B, MSG_LEASE_GET_X, &lease_get_req_schema, &get));
+    ck_assert_uint_eq(next_recall(A).turn_us, 20000);
+    lag(leader(), 50);
+    return made.grant;
+}
+
+/* 3.12: the grant is replicated together with the release. */
+START_TEST(grant_follows_release)
+{
+    struct grant g = contend();
+    struct commit_result done;
+    struct entry_res res;
+
+    ck_assert_int_eq(commit(A, &g, 100, COMMIT_RELEASE, 0, &done), 0);
+    ck_assert_int_eq(await_answer(B, &entry_res_schema, &res, 25), 0);
+    ck_assert_uint_eq(res.attr.size, 100);
+    ck_assert_uint_gt(res.grant.epoch, g.epoch);
+}
+END_TEST
+
+/* 3.12: the read lease that a downgrade leaves is recalled first. */
+START_TEST(grant_waits_for_downgrade)
+{
+    struct grant g = contend();
+    struct commit_result done;
+    struct recall_item recall;
+    struct entry_res res;
+
+    ck_assert_int_eq(commit(A, &g, 100, COMMIT_DOWNGRADE, 0, &done), 0);
+    sim_run_until(s, in_ms(300));
+    ck_assert(!B->answered);
+    recall = A->recalls[A->n_recalls - 1];
+    ck_assert_uint_eq(recall.gcount, done.grant.gcount);
+    ck_assert_int_eq(ack(A, &recall, 0), 0);
+    ck_assert_int_eq(await_answer(B, &entry_res_schema, &res, 1000), 0);
+}
+END_TEST
+
+/* 3.12: a grant that follows a release which fails is refused. */
+START_TEST(grant_follows_failed_release)
+{
+    struct grant g = contend();
+    struct commit_result done;
+    struct fsm_lease lease;
+
+    g.epoch++;
+    (void)commit(A, &g, 100, COMMIT_RELEASE, 0, &done);
+    ck_assert_int_eq(await_answer(B, &entry_res_schema, NULL, 1000), -TC_E_LEASE_CONFLICT);
+    ck_assert(fsm_lease(meta_server_fsm(members[leader()].server), g.ino, &lease) && lease.session == A->session);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("meta-rules");
@@ -255,6 +316,9 @@ int main(void)
     tcase_add_test(c, reaps_after_the_lists);
     tcase_add_test(c, nothing_to_cache_between);
     tcase_add_test(c, commits_are_progress);
+    tcase_add_test(c, grant_follows_release);
+    tcase_add_test(c, grant_waits_for_downgrade);
+    tcase_add_test(c, grant_follows_failed_release);
     suite_add_tcase(suite, c);
     r = srunner_create(suite);
     srunner_run_all(r, CK_ENV);

@@ -58,6 +58,7 @@
     X(HORIZON_COVER, "5.1: an entry goes when a later one covers it (off: an earlier does)") \
     X(QUEUES_AT_ONCE, "3.4: a request takes the queues of all its inodes at once (off: goes when first in one)") \
     X(HOLDER_PASSES, "3.4: what the holder of X says of its inode passes the queue (off: waits in it)") \
+    X(HANDOFF_RELEASE, "3.12: a grant follows only a commit that leaves no read lease (off: a downgrade too)") \
     X(LOOK_PASSES, "3.4: attributes are answered past what waits for a recall (off: behind it)") \
     X(EPOCH_AGAIN, "3.7: X granted once more to its session has a new epoch (off: the same)") \
     X(SLEEP, "2.7: a silent session goes on, and X that others need are taken from it (off: it ends)") \

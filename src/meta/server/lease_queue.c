@@ -298,6 +298,39 @@ void lease_recall_x(struct leases *l, struct lease_op *op, uint64_t ino, struct 
     recall_wait(c, op);
 }
 
+struct lease_recall *lease_sole_recall(const struct lease_session *s, uint64_t ino)
+{
+    struct lease_recall *c, *found = NULL;
+
+    DL_FOREACH(s->recalls, c)
+    {
+        if (c->ino != ino || !c->waiters)
+            continue;
+        if (found || c->waiters->next || !c->of_x || c->kind != RECALL_ALL)
+            return NULL;
+        found = c;
+    }
+    return found;
+}
+
+void lease_recall_unwait(struct lease_recall *c)
+{
+    ASSERT(c->waiters && !c->waiters->next && c->waiters->op->waits > 0);
+    c->waiters->op->waits--;
+    free(TAKE(c->waiters));
+}
+
+bool lease_passed_on(struct leases *l, uint64_t ino, uint64_t session)
+{
+    const struct lease_inode *i = lease_inode_find(l, ino);
+
+    for (const struct lease_slot *q = i ? i->queue : NULL; q && q->op->state == LEASE_OP_PROPOSED; q = q->next) {
+        if (q->mode == LEASE_MODE_EXCLUSIVE && q->op->session != session)
+            return true;
+    }
+    return false;
+}
+
 #define ROUND_US 60000u  /* the turns of all who wait together, as long as they are at most TURNS_MAX */
 #define TURNS_MIN 3u     /* Those who have just had their turn are about to ask again. */
 #define TURNS_MAX 12u    /* A shorter turn would be shorter than its transfer. */

@@ -245,6 +245,12 @@ void lease_committed(struct leases *l, struct lease_session *s, uint64_t ino, ui
 void lease_progress(struct lease_session *s, uint64_t now);
 /* Recalls of S of sessions whose caching right has run out by @now are given up, as in lease_recall_s(). */
 void lease_expire_caching(struct leases *l, struct lease_session *s, uint64_t now);
+/* The recall of @s's write lease on @ino, if exactly one operation waits for anything of that lease; otherwise NULL. */
+struct lease_recall *lease_sole_recall(const struct lease_session *s, uint64_t ino);
+/* That operation stops waiting, and the caller makes it continue. The recall stays until the lease has ended. */
+void lease_recall_unwait(struct lease_recall *c);
+/* True if the log has an entry that would give the write lease on @ino to a session other than @session. */
+bool lease_passed_on(struct leases *l, uint64_t ino, uint64_t session);
 /* For how long after its grant a busy holder may keep what @c recalls (PROTOCOL 3.11); 0: not at all. */
 uint32_t lease_turn_us(struct leases *l, const struct lease_recall *c);
 /* An operation waits for @op's inode? For tests. */

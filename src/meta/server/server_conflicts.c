@@ -186,7 +186,7 @@ bool op_wait_x(struct meta_op *op, uint64_t ino, uint32_t kind)
         recovery_size(s, ino);
         return true;
     }
-    if (f.session == op->session)
+    if (f.session == op->session || (op->follows_x && f.gcount == op->follows_x))
         return false;
     x = lead_session(s, f.session);
     if (!x)
@@ -361,6 +361,8 @@ bool op_bypasses(const struct meta_op *op)
 
     if (!ns_op_has(op->type, NS_HOLDER_PASSES))
         return op->n_inos == 0;
+    if (lease_passed_on(op->s->lead->leases, op->inos[0], op->session))
+        return false;
     return fsm_lease(op->s->fsm, op->inos[0], &f) && !f.dead && f.session == op->session && TC_RULE(HOLDER_PASSES);
 }
 

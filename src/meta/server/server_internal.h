@@ -106,6 +106,7 @@ struct meta_op {
     bool told;        /* S of others was recalled, holders of X told */
     uint64_t asked;   /* inode whose holder was asked for this request */
     uint64_t asked_x; /* that X's gcount */
+    uint64_t follows_x; /* LEASE_GET_X: the X (gcount) whose release is in the log already */
     uint64_t saving[2]; /* RENAME: the X (gcount) of named[i] that was asked to write out */
     bool credits_asked; /* the credits in a quota that is too small have been recalled */
     bool enters;        /* it was checked against the quotas that it enters (server_quota_settle.c) ... */

@@ -14,6 +14,7 @@
 #include "meta/server/server_salvage.h"
 #include "meta/server/server_expect.h"
 #include "meta/server/server_guard.h"
+#include "meta/server/server_handoff.h"
 
 #include <sys/stat.h>
 
@@ -118,6 +119,7 @@ void op_propose(struct meta_op *op)
     r = op->refused ? room_propose_refusal(s, op) : server_propose(s, type, op->body, op);
     if (r == 0) {
         op->proposed = true;
+        handoff_follow(op);
         return;
     }
     if (r == -TC_E_NOT_LEADER) {
