@@ -28,7 +28,7 @@ scene_lib = static_library('scene', 'scene.c', include_directories: tests_inc, d
 # Scripted cases, by theme.
 foreach cases : ['test-cases-backup', 'test-cases-shipping', 'test-cases-near', 'test-cases-relay', 'test-cases-replicas', 'test-cases-narrow',
   'test-cases-lock-turns',
-  'test-cases-events', 'test-cases-mounts', 'test-cases-counts', 'test-cases-reads', 'test-cases-expect', 'test-cases-names',
+  'test-cases-hold', 'test-cases-events', 'test-cases-mounts', 'test-cases-counts', 'test-cases-reads', 'test-cases-expect', 'test-cases-names',
   'test-cases-creates', 'test-cases-failover', 'test-cases-mirror', 'test-cases-liveness', 'test-cases-guard',
   'test-cases-addresses', 'test-cases-follow', 'test-cases-cut', 'test-cases-behind', 'test-cases-dentries', 'test-cases-snapshots', 'test-cases-clones',
   'test-cases', 'test-cases-caching', 'test-cases-clocks', 'test-cases-data', 'test-cases-detection', 'test-cases-disks', 'test-cases-ended', 'test-cases-faults', 'test-cases-full', 'test-cases-handover', 'test-cases-keys', 'test-cases-locks', 'test-cases-quota', 'test-cases-replace',
