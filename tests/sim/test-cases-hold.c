@@ -167,7 +167,7 @@ static void take_turns(unsigned clients, uint64_t longest_ms)
         ops += p.users[k].ops;
     ck_assert_uint_gt(ops, 10 * (entries(&p) - before));
     for (unsigned k = 0; k < clients; k++) {
-        ck_assert_uint_gt(2 * clients * p.users[k].ops, ops);
+        ck_assert_uint_gt(p.users[k].ops * clients * 2, ops);
         ck_assert_uint_lt(p.users[k].longest_ns, longest_ms * NS_PER_MS);
     }
 }
