@@ -7,7 +7,6 @@
 #include <fcntl.h>
 #include <linux/btrfs.h>
 #include <linux/magic.h>
-#include <sched.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/file.h>
@@ -155,18 +154,9 @@ static void posix_uncache(struct vfs_file *f)
     (void)posix_fadvise(fd_of(f), 0, 0, POSIX_FADV_DONTNEED);
 }
 
-/* Allocating the pages takes about 0.3 ms per MiB, for which a thread with a request to answer should not have to wait. */
 static void posix_expect(struct vfs_file *f)
 {
-    const off_t piece = 128 << 10;
-    struct stat st;
-
-    if (fstat(fd_of(f), &st) < 0)
-        return;
-    for (off_t off = 0; off < st.st_size; off += piece) {
-        (void)sched_yield();
-        (void)posix_fadvise(fd_of(f), off, piece, POSIX_FADV_WILLNEED);
-    }
+    (void)posix_fadvise(fd_of(f), 0, 0, POSIX_FADV_WILLNEED);
 }
 
 static int posix_through_cache(struct vfs_file *f)
