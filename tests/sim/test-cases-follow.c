@@ -436,6 +436,43 @@ START_TEST(polls_continue_after_a_lost_reply_and_a_restart_of_the_leader)
 }
 END_TEST
 
+/* ---- readers that follow the end of a file ----------------------------------------------------------------------------------- */
+
+enum { LOOKS = 20 };
+
+static void append_busily(struct actor *a)
+{
+    while (!s.ended) {
+        append_line(a);
+        actor_sleep(a, 200 * NS_PER_US);
+    }
+}
+
+/* fstat() and then read(), before which the kernel asks for the size again. */
+static void look_at_the_end(struct actor *a)
+{
+    actor_new(&s.c->clients[WRITER], append_busily, &s);
+    position = SIZE;
+    for (unsigned n = 0; n < LOOKS; n++) {
+        actor_sleep(a, 100 * NS_PER_MS);
+        ck_assert_int_eq(a_getattr(a, s.ino), 0);
+        actor_sleep(a, 500 * NS_PER_US);
+        ck_assert_int_eq(a_getattr(a, s.ino), 0);
+        ck_assert_int_eq(a_read(a, reading, position, ACTOR_READ_MAX), 0);
+        ck_assert_uint_gt(a->len, 0);
+        position += a->len;
+    }
+}
+
+START_TEST(a_look_at_new_data_moves_the_lease_once)
+{
+    start_log();
+    sim_net_set_tap(s.c->s, count_requests, NULL);
+    run(READER, look_at_the_end);
+    ck_assert_uint_le(requests[WRITER][MSG_LEASE_GET_X], LOOKS + 2);
+}
+END_TEST
+
 int main(void)
 {
     const TTest *const tests[] = {a_growing_log_is_fetched_once,
@@ -448,7 +485,8 @@ int main(void)
                                   open_files_leave_the_writer_its_leases,
                                   older_servers_are_not_polled,
                                   the_size_of_a_silent_writer_is_recovered,
-                                  polls_continue_after_a_lost_reply_and_a_restart_of_the_leader};
+                                  polls_continue_after_a_lost_reply_and_a_restart_of_the_leader,
+                                  a_look_at_new_data_moves_the_lease_once};
 
     return cases_run("follow", tests, ARRAY_SIZE(tests));
 }

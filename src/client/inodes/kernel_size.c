@@ -248,7 +248,15 @@ bool kernel_size_doubtful(struct tc_client *c, struct inode *i)
 
 bool kernel_size_wait_attr(struct tc_call *call, unsigned *tries)
 {
-    return kernel_size_doubtful(call->c, call->ino) && update_await(call, tries);
+    struct inode *i = call->ino;
+    bool waits = kernel_size_doubtful(call->c, i) && update_await(call, tries);
+
+    /* A program that learns of a new size usually reads next, so the lease counts as busy. Otherwise that read would move it again. */
+    if (*tries > 0) {
+        i->hold.streak = MAX(i->hold.streak, 1u);
+        i->hold.used = MAX(i->hold.used, env_now(call->c->env));
+    }
+    return waits;
 }
 
 static void follow_tick(struct tc_call *call)
