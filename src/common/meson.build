@@ -67,6 +67,7 @@ common_sources = files(
   'store/kv_rocks.c',
   'store/kv_tree.c',
   'wire/map.c',
+  'wire/map_sets.c',
   'wire/schema.c',
   'wire/wire.c',
   'wire/wire_decode.c',

@@ -15,6 +15,7 @@ unit_tests = {
   'test-quick': [common_dep],
   'test-names': [common_dep],
   'test-leases': [meta_dep],
+  'test-map': [common_dep],
   'test-placement': [meta_dep],
   'test-layouts': [meta_dep],
   'test-pace': [storage_dep],

@@ -7,6 +7,7 @@
 
 #include "common/base/le.h"
 #include "common/base/test_rules.h"
+#include "common/wire/map_sets.h"
 #include "common/wire/narrow.h"
 
 struct map *map_new(void)
@@ -183,21 +184,6 @@ int map_apply(struct map *m, const struct cluster_map *msg)
     return 0;
 }
 
-bool map_same_sets(const struct map_pg *a, const struct map_pg *b)
-{
-    return a->n == b->n && a->n_next == b->n_next && !memcmp(a->voters, b->voters, a->n * sizeof(uint64_t)) &&
-           !memcmp(a->next, b->next, a->n_next * sizeof(uint64_t)) && replication_equal(a->quorums, b->quorums) &&
-           (!a->n_next || replication_equal(a->next_quorums, b->next_quorums));
-}
-
-struct pg_set map_pg_to_set(struct map_pg *pg, struct replication target)
-{
-    return (struct pg_set){.voters = {pg->voters, pg->n}, .next = {pg->next, pg->n_next},
-                           .quorums = pg->quorums, .has_quorums = !replication_equal(pg->quorums, target),
-                           .next_quorums = pg->next_quorums,
-                           .has_next_quorums = pg->n_next && !replication_equal(pg->next_quorums, target)};
-}
-
 /* An older program applies n, w and r to every group. While that would be wrong they are 0, which makes it reject the map. */
 void map_msg_set_target(struct cluster_map *msg, const struct map_pg *pgs, struct replication target)
 {
@@ -231,8 +217,7 @@ static void stores_to_msg(const struct map *m, struct wire_arena *a, struct clus
 void map_to_msg(const struct map *m, struct wire_arena *a, struct cluster_map *msg)
 {
     const struct replication target = {m->n, m->w, m->r};
-    uint32_t cap = 0;
-    uint32_t *first = NULL; /* PG that shows each set */
+    struct map_sets sets = {0};
     uint8_t *set_of, *epochs;
 
     *msg = (struct cluster_map){.epoch = m->epoch, .pg_count = m->pg_count};
@@ -253,26 +238,11 @@ void map_to_msg(const struct map *m, struct wire_arena *a, struct cluster_map *m
     epochs = wire_arena_alloc(a, m->pg_count * 8);
     ASSERT(set_of && epochs);
     for (uint32_t i = 0; i < m->pg_count; i++) {
-        uint32_t s = 0;
-
-        while (s < msg->sets.n && !map_same_sets(&m->pgs[first[s]], &m->pgs[i]))
-            s++;
-        if (s == msg->sets.n) {
-            if (s == cap) {
-                cap = cap ? cap * 2 : 16;
-                first = tc_realloc(first, cap * sizeof(*first));
-            }
-            first[s] = i;
-            msg->sets.n++;
-        }
-        put_le(set_of + 2 * i, s, 2);
+        put_le(set_of + 2 * i, map_sets_number(&sets, &m->pgs[i]), 2);
         put_le(epochs + 8 * i, m->pgs[i].epoch, 8);
     }
-    msg->sets.items = wire_arena_alloc(a, msg->sets.n * sizeof(struct pg_set));
-    ASSERT(msg->sets.items);
-    for (uint32_t s = 0; s < msg->sets.n; s++)
-        msg->sets.items[s] = map_pg_to_set(&m->pgs[first[s]], target);
-    free(first);
+    map_sets_to_msg(&sets, target, a, msg);
+    map_sets_fini(&sets);
     msg->pg_set_of = (struct wire_bin){set_of, m->pg_count * 2};
     msg->pg_epochs = (struct wire_bin){epochs, m->pg_count * 8};
 }

@@ -101,7 +101,4 @@ uint32_t map_unconverted(const struct map_pg *pgs, uint32_t count, struct replic
 /* Every acknowledged write is on at least this many nodes. */
 uint32_t map_least_write_quorum(const struct map *m);
 
-/* These help to build a message. The set borrows from @pg. */
-bool map_same_sets(const struct map_pg *a, const struct map_pg *b);
-struct pg_set map_pg_to_set(struct map_pg *pg, struct replication target);
 void map_msg_set_target(struct cluster_map *msg, const struct map_pg *pgs, struct replication target);

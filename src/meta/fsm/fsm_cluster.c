@@ -9,6 +9,7 @@
 #include "meta/fsm/fsm_salvage.h"
 
 #include "common/config/config.h"
+#include "common/wire/map_sets.h"
 #include "meta/fsm/fsm_replication.h"
 
 void map_touch(struct fsm *f)
@@ -113,31 +114,21 @@ static void map_groups(const struct fsm *f, uint64_t have, struct wire_arena *a,
     uint32_t count = f->genesis.pg_count, n = 0;
     uint64_t *ids = map_alloc(a, count * 8);
     uint8_t *set_of = map_alloc(a, count * 2), *epochs = map_alloc(a, count * 8);
-    uint32_t *first = map_alloc(a, count * sizeof(*first)); /* group that shows each set */
+    struct map_sets sets = {0};
 
     for (uint32_t i = 0; i < count; i++) {
         uint64_t epoch = htole64(f->pgs[i].epoch);
         uint16_t le;
-        uint32_t s = 0;
 
         if (have && f->pg_changed[i] <= have)
             continue;
-        while (s < ret->sets.n && !map_same_sets(&f->pgs[first[s]], &f->pgs[i]))
-            s++;
-        if (s == ret->sets.n)
-            first[ret->sets.n++] = i;
-        le = htole16((uint16_t)s);
+        le = htole16((uint16_t)map_sets_number(&sets, &f->pgs[i]));
         memcpy(set_of + 2 * n, &le, 2);
         memcpy(epochs + 8 * n, &epoch, 8);
         ids[n++] = i;
     }
-    ret->sets.items = map_alloc(a, ret->sets.n * sizeof(struct pg_set));
-    for (uint32_t s = 0; s < ret->sets.n; s++) {
-        struct map_pg *pg = map_alloc(a, sizeof(*pg));
-
-        *pg = f->pgs[first[s]];
-        ret->sets.items[s] = map_pg_to_set(pg, fsm_replication(f));
-    }
+    map_sets_to_msg(&sets, fsm_replication(f), a, ret);
+    map_sets_fini(&sets);
     if (have)
         ret->pg_ids = (struct wire_u64s){ids, n};
     ret->pg_set_of = (struct wire_bin){set_of, n * 2};

@@ -10,6 +10,7 @@
 #include "meta/server/server_internal.h"
 
 #include "common/base/test_rules.h"
+#include "common/wire/map_sets.h"
 #include "meta/fsm/fsm_replication.h"
 #include "meta/fsm/placement.h"
 #include "meta/server/server_abandon.h"
@@ -37,15 +38,11 @@ static bool pg_complete(struct meta_server *s, uint32_t i, const struct map_pg *
 /* A list of moves under construction: one pg_move per pair of sets. */
 struct moves {
     struct pg_move *items;
+    struct map_sets sets; /* numbers the items */
     uint32_t n, cap;
     uint32_t *caps; /* of each move's lists */
     bool completes; /* They end transitions. */
 };
-
-static bool set_is(const struct wire_u64s *set, const uint64_t *items, uint32_t n)
-{
-    return set->n == n && (n == 0 || !memcmp(set->items, items, n * sizeof(*items)));
-}
 
 static struct wire_u64s set_copy(const uint64_t *items, uint32_t n)
 {
@@ -60,14 +57,15 @@ static struct wire_u64s set_copy(const uint64_t *items, uint32_t n)
 static void move_add(struct moves *m, const uint64_t *voters, uint32_t n, const uint64_t *next, uint32_t n_next,
                      uint64_t pg, uint64_t epoch)
 {
-    uint32_t i;
+    struct map_pg sets = {.n = (uint8_t)n, .n_next = (uint8_t)n_next};
     struct pg_move *mv;
+    uint32_t i;
 
-    for (i = m->n; i-- > 0;) {
-        if (set_is(&m->items[i].voters, voters, n) && set_is(&m->items[i].next, next, n_next))
-            break;
-    }
-    i = i == UINT32_MAX ? m->n : i;
+    ASSERT(n <= PG_VOTERS_MAX && n_next <= PG_VOTERS_MAX);
+    memcpy(sets.voters, voters, n * sizeof(*voters));
+    if (n_next)
+        memcpy(sets.next, next, n_next * sizeof(*next));
+    i = map_sets_number(&m->sets, &sets);
     if (i == m->n) {
         if (m->n == m->cap) {
             m->cap = m->cap ? 2 * m->cap : 16;
@@ -98,6 +96,7 @@ static void moves_fini(struct moves *m)
     }
     free(m->items);
     free(m->caps);
+    map_sets_fini(&m->sets);
 }
 
 static void pg_update_applied(struct meta_server *s, int status)
