@@ -5,7 +5,7 @@
  */
 #include "meta/server/leases.h"
 
-#include <check.h>
+#include "cpu-time.h"
 
 enum { TERM = 7 };
 
@@ -426,6 +426,41 @@ START_TEST(reclaim)
 }
 END_TEST
 
+enum { HOLDERS = 8192 };
+
+static struct lease_session holders[HOLDERS];
+
+/* Each session gets a lease on one of *@arg files. The leases end in a scattered order, and are found exactly until then. */
+static void hold_and_release(void *arg)
+{
+    uint64_t files = *(uint64_t *)arg;
+    unsigned right = 0;
+
+    for (unsigned i = 0; i < HOLDERS; i++) {
+        holders[i] = (struct lease_session){.id = 100 + i};
+        lease_session_init(l, &holders[i], true);
+        right += lease_give(l, &holders[i], 10 + i % files, LEASE_S, 1) != NULL;
+    }
+    for (unsigned n = 0; n < HOLDERS; n++) {
+        unsigned i = n * 4099 % HOLDERS;
+        const struct lease_ref *r = lease_find(l, &holders[i], 10 + i % files);
+
+        right += r && r->session == &holders[i];
+        lease_session_end(l, &holders[i]);
+        right += !lease_find(l, &holders[i], 10 + i % files);
+    }
+    ck_assert_uint_eq(right, 3 * HOLDERS);
+    ck_assert_uint_eq(leases_refs(l), 0);
+}
+
+START_TEST(many_holders_are_cheap)
+{
+    uint64_t one = 1, many = HOLDERS / 2;
+
+    ck_assert_uint_lt(least_cpu_ns(hold_and_release, &one), 10 * least_cpu_ns(hold_and_release, &many));
+}
+END_TEST
+
 int main(void)
 {
     Suite *s = suite_create("leases");
@@ -449,6 +484,8 @@ int main(void)
     tcase_add_test(c, reclaim);
     tcase_add_test(c, session_ends);
     tcase_add_test(c, recovery_waits);
+    tcase_add_test(c, many_holders_are_cheap);
+    tcase_set_timeout(c, 60);
     suite_add_tcase(s, c);
     r = srunner_create(s);
     srunner_run_all(r, CK_ENV);

@@ -16,11 +16,22 @@ struct lease_inode {
     UT_hash_handle hh;
 };
 
+/* An index of every reference but the first of its inode, so that a file that many clients cache costs no search through them. */
+struct lease_sharer {
+    struct sharer_key {
+        const struct lease_inode *inode;
+        const struct lease_session *session;
+    } key;
+    struct lease_ref *ref;
+    UT_hash_handle hh;
+};
+
 struct leases {
     uint64_t term;
     uint64_t recall_counter, grant_counter;
     uint32_t n_refs;
     struct lease_inode *inodes;
+    struct lease_sharer *sharers;
     struct lease_op *ready;
 };
 

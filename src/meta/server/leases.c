@@ -22,9 +22,16 @@ struct leases *leases_new(uint64_t term)
 struct leases *leases_free(struct leases *l)
 {
     struct lease_inode *i, *tmp;
+    struct lease_sharer *x, *next;
 
     if (!l)
         return NULL;
+    x = l->sharers;
+    HASH_CLEAR(hh, l->sharers);
+    for (; x; x = next) {
+        next = x->hh.next;
+        free(x);
+    }
     HASH_ITER(hh, l->inodes, i, tmp)
     {
         struct lease_ref *r, *rtmp;
@@ -74,16 +81,42 @@ void lease_inode_put(struct leases *l, struct lease_inode *i)
 
 /* ---- references ---- */
 
-static struct lease_ref *ref_of(struct lease_inode *i, const struct lease_session *s)
+static struct lease_sharer *sharer_find(struct leases *l, const struct lease_inode *i, const struct lease_session *s)
 {
-    struct lease_ref *r;
+    struct sharer_key key = {i, s};
+    struct lease_sharer *x;
 
-    DL_FOREACH(i->refs, r)
-    {
-        if (r->session == s)
-            return r;
-    }
-    return NULL;
+    // NOLINTNEXTLINE(clang-analyzer-core.UndefinedBinaryOperatorResult): it does not follow uthash
+    HASH_FIND(hh, l->sharers, &key, sizeof(key), x);
+    return x;
+}
+
+static void sharer_add(struct leases *l, struct lease_ref *r)
+{
+    struct lease_sharer *x = tc_calloc(1, sizeof(*x));
+
+    x->key = (struct sharer_key){r->inode, r->session};
+    x->ref = r;
+    HASH_ADD(hh, l->sharers, key, sizeof(x->key), x);
+}
+
+static void sharer_remove(struct leases *l, const struct lease_ref *r)
+{
+    struct lease_sharer *x = sharer_find(l, r->inode, r->session);
+
+    ASSERT(x);
+    HASH_DEL(l->sharers, x);
+    free(x);
+}
+
+static struct lease_ref *ref_of(struct leases *l, struct lease_inode *i, const struct lease_session *s)
+{
+    struct lease_sharer *x;
+
+    if (!i->refs || i->refs->session == s)
+        return i->refs;
+    x = sharer_find(l, i, s);
+    return x ? x->ref : NULL;
 }
 
 static struct lease_ref *ref_new(struct leases *l, struct lease_inode *i, struct lease_session *s)
@@ -92,6 +125,8 @@ static struct lease_ref *ref_new(struct leases *l, struct lease_inode *i, struct
 
     r->inode = i;
     r->session = s;
+    if (i->refs)
+        sharer_add(l, r);
     DL_APPEND(i->refs, r);
     DL_APPEND2(s->refs, r, sprev, snext);
     s->n_refs++;
@@ -114,6 +149,8 @@ static void ref_drop(struct leases *l, struct lease_ref *r)
     struct lease_inode *i = r->inode;
 
     ref_may_hold_x(r, false);
+    if (i->refs->next)
+        sharer_remove(l, r == i->refs ? r->next : r);
     DL_DELETE(i->refs, r);
     DL_DELETE2(r->session->refs, r, sprev, snext);
     r->session->n_refs--;
@@ -139,7 +176,7 @@ struct lease_ref *lease_find(struct leases *l, const struct lease_session *s, ui
 {
     struct lease_inode *i = lease_inode_find(l, ino);
 
-    return i ? ref_of(i, s) : NULL;
+    return i ? ref_of(l, i, s) : NULL;
 }
 
 struct lease_ref *lease_refs_of(struct leases *l, uint64_t ino)
@@ -165,7 +202,7 @@ struct lease_ref *lease_give(struct leases *l, struct lease_session *s, uint64_t
                               uint64_t request_id)
 {
     struct lease_inode *i = lease_inode_get(l, ino);
-    struct lease_ref *r = ref_of(i, s);
+    struct lease_ref *r = ref_of(l, i, s);
 
     ASSERT(kinds && !(kinds & ~(uint32_t)(LEASE_O | LEASE_S)));
     ASSERT(!i->reaping || !TC_RULE(REAP_GRANT));
@@ -190,7 +227,7 @@ struct lease_ref *lease_give(struct leases *l, struct lease_session *s, uint64_t
 void lease_x_granted(struct leases *l, struct lease_session *s, uint64_t ino, uint64_t gterm, uint64_t gcount)
 {
     struct lease_inode *i = lease_inode_get(l, ino);
-    struct lease_ref *r = ref_of(i, s);
+    struct lease_ref *r = ref_of(l, i, s);
     struct lease_recall *c;
 
     DL_FOREACH(s->recalls, c)
@@ -224,7 +261,7 @@ void lease_x_ended(struct leases *l, struct lease_session *s, uint64_t ino, uint
             lease_recall_complete(l, c);
     }
     i = lease_inode_find(l, ino);
-    r = i ? ref_of(i, s) : NULL;
+    r = i ? ref_of(l, i, s) : NULL;
     if (r)
         ref_may_hold_x(r, false);
     if (!keep || (!(keep & LEASE_S) && !TC_RULE(O_STAYS))) {
@@ -421,7 +458,7 @@ static bool list_item(struct leases *l, struct lease_session *s, const struct le
     if ((kinds & LEASE_S) && lease_changing(l, it->ino, NULL) && TC_RULE(LIST_REFUSED))
         return false;
     i = lease_inode_get(l, it->ino);
-    r = ref_of(i, s);
+    r = ref_of(l, i, s);
     if (!r) {
         if (l->n_refs >= LEASE_REFS_MAX || (i->reaping && TC_RULE(REAP_GRANT))) {
             lease_inode_put(l, i);
