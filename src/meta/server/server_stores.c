@@ -421,7 +421,7 @@ void stores_tick(struct meta_server *s)
 
 static bool is_tight(struct meta_server *s, const struct meta_store *h)
 {
-    return store_up(s, h->id) && h->capacity && h->free < store_tight_below(h->capacity);
+    return h->capacity && h->free < store_tight_below(h->capacity) && store_up(s, h->id);
 }
 
 bool stores_tight(struct meta_server *s)
