@@ -477,12 +477,15 @@ static void run_signals(struct os_env *e)
 
 /* ---- the loop --------------------------------------------------------------------------------- */
 
-static void dispatch_ports(struct os_env *e, size_t n_ports, bool polled)
+static void dispatch_ports(struct os_env *e)
 {
-    for (size_t i = 0; i < n_ports; i++) {
-        if (os_port_dirty(e->ports[i]) || (polled && e->polls[2 + i].revents))
-            os_port_read(e->ports[i]);
+    for (int i = 0; i < e->n_events; i++) {
+        uint64_t at = e->events[i].data.u64;
+
+        if (at >= 2 && at < 2 + e->n_ports)
+            os_port_mark_dirty(e->ports[at - 2]);
     }
+    os_ports_look(e);
 }
 
 static void dispatch_fds(struct os_env *e, size_t n_ports, size_t n_fds)
@@ -497,17 +500,12 @@ static void dispatch_fds(struct os_env *e, size_t n_ports, size_t n_fds)
     }
 }
 
-void os_ports_look(struct os_env *e)
-{
-    dispatch_ports(e, e->n_ports, false);
-}
-
 void os_turn(struct os_env *e)
 {
     int n = os_wait(e);
     size_t n_ports = e->n_ports, n_fds = e->n_fds; /* as polled: callbacks append only */
 
-    dispatch_ports(e, n_ports, n > 0);
+    dispatch_ports(e);
     if (n > 0) {
         dispatch_fds(e, n_ports, n_fds);
         if (e->polls[1].revents)

@@ -105,6 +105,8 @@ struct os_env {
     void *zmq;
     struct os_port **ports;
     size_t n_ports, cap_ports;
+    struct os_port *dirty; /* the ports that must be read; a turn does not look at the others */
+    size_t n_dirty;
 
     struct os_keys *keys; /* os_keys.h */
 
@@ -146,7 +148,6 @@ static inline struct os_env *os_env_of(struct env *e)
 /* ---- os_env.c ---- */
 
 void os_turn(struct os_env *e);
-void os_ports_look(struct os_env *e);                  /* read those that were sent on, or not read to their end */
 void os_job_give(struct os_env *e, struct env_job *j); /* to the disk threads */
 void os_job_over(struct os_env *e, struct env_job *j); /* done() is due */
 void os_jobs_done(struct os_env *e);                   /* calls them */
@@ -213,9 +214,8 @@ void os_net_sweep(struct os_env *e);
 int os_port_fd(const struct os_port *p);
 /* ZeroMQ's descriptor is an edge: a port that was sent on, or not read to its end, must be read again
  * before the loop may sleep. */
-bool os_port_dirty(const struct os_port *p);
-/* Deliver up to OS_ENV_MSGS_PER_TURN messages. */
-void os_port_read(struct os_port *p);
+void os_port_mark_dirty(struct os_port *p);
+void os_ports_look(struct os_env *e); /* reads the dirty ports */
 /* There is an answer for @n: its ports connect, or go on to another address. */
 void os_net_found(struct os_env *e, struct os_name *n);
 

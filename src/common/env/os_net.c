@@ -18,6 +18,7 @@
  */
 #include <stdio.h>
 #include <string.h>
+#include <utlist.h>
 #include <zmq.h>
 
 #include "common/auth/rights.h"
@@ -69,7 +70,7 @@ struct os_port {
     void *socket;
     int fd;
     bool router;
-    bool dirty;
+    struct os_port *dirty_prev, *dirty_next; /* in os_env.dirty; dirty_prev is NULL if it is not */
     bool closed;
     net_on_msg_fn *fn;
     void *arg;
@@ -89,6 +90,27 @@ struct os_port {
 static struct os_port *port_of(struct net_port *p)
 {
     return container_of(p, struct os_port, base);
+}
+
+void os_port_mark_dirty(struct os_port *p)
+{
+    struct os_env *e = os_env_of(p->base.env);
+
+    if (p->dirty_prev || p->closed)
+        return;
+    DL_APPEND2(e->dirty, p, dirty_prev, dirty_next);
+    e->n_dirty++;
+}
+
+static void mark_clean(struct os_port *p)
+{
+    struct os_env *e = os_env_of(p->base.env);
+
+    if (!p->dirty_prev)
+        return;
+    DL_DELETE2(e->dirty, p, dirty_prev, dirty_next);
+    p->dirty_prev = NULL;
+    e->n_dirty--;
 }
 
 /* ---- windows ---------------------------------------------------------------------------------- */
@@ -199,7 +221,7 @@ static bool can_send(struct os_port *p)
     int events = 0;
     size_t len = sizeof events;
 
-    p->dirty = true; /* this may swallow an edge */
+    os_port_mark_dirty(p); /* this may swallow an edge */
     return zmq_getsockopt(p->socket, ZMQ_EVENTS, &events, &len) == 0 && (events & ZMQ_POLLOUT);
 }
 
@@ -293,7 +315,7 @@ int os_net_send(struct net_port *np, uint64_t peer, struct buf *head, struct buf
     if (p->closed) {
         r = -TC_E_UNREACHABLE;
     } else {
-        p->dirty = true;
+        os_port_mark_dirty(p);
         w = window_of(p, peer);
         if (atomic_load(&w->bytes) >= os_env_of(np->env)->opt.window_bytes)
             r = -TC_E_BACKPRESSURE;
@@ -469,27 +491,28 @@ static bool read_one(struct os_port *p)
     return true;
 }
 
-void os_port_read(struct os_port *p)
+/* Delivers up to OS_ENV_MSGS_PER_TURN messages. If there may be more, the port goes to the end of the list. */
+static void port_read(struct os_port *p)
 {
-    if (p->closed)
-        return;
-    for (int i = 0; i < OS_ENV_MSGS_PER_TURN && !p->closed; i++) {
-        if (!read_one(p)) {
-            p->dirty = p->n_held > 0 && held_look(p);
-            return;
-        }
-    }
-    p->dirty = true;
+    bool more = true;
+
+    for (int i = 0; i < OS_ENV_MSGS_PER_TURN && more && !p->closed; i++)
+        more = read_one(p);
+    more = more || (p->n_held > 0 && held_look(p));
+    mark_clean(p);
+    if (more)
+        os_port_mark_dirty(p);
+}
+
+void os_ports_look(struct os_env *e)
+{
+    for (size_t n = e->n_dirty; n > 0 && e->dirty; n--)
+        port_read(e->dirty);
 }
 
 int os_port_fd(const struct os_port *p)
 {
     return p->fd;
-}
-
-bool os_port_dirty(const struct os_port *p)
-{
-    return p->dirty && !p->closed;
 }
 
 /* ---- opening and closing ---------------------------------------------------------------------- */
@@ -541,6 +564,7 @@ static void port_free(struct os_port *p)
 {
     struct window *w, *next;
 
+    mark_clean(p);
     if (p->socket)
         (void)zmq_close(p->socket);
     held_drop(p);
@@ -570,7 +594,6 @@ static int port_new(struct os_env *e, bool router, const char *endpoint, net_on_
     p->router = router;
     p->fn = fn;
     p->arg = arg;
-    p->dirty = true;
     strcpy(p->endpoint, endpoint);
     /*
      * A peer may choose its own id. If it is the one that the ROUTER comes to next, ZeroMQ ends the process. It counts from a
@@ -599,6 +622,7 @@ static void port_add(struct os_env *e, struct os_port *p)
         e->ports = tc_realloc(e->ports, e->cap_ports * sizeof(struct os_port *));
     }
     e->ports[e->n_ports++] = p;
+    os_port_mark_dirty(p);
     e->polls_stale = true;
 }
 
@@ -676,7 +700,7 @@ static int connect_to(struct os_port *p, const char *host)
         return zmq_error();
     strcpy(p->address, address);
     p->hold_until = p->holds_nothing ? 0 : env_now(p->base.env) + os_env_of(p->base.env)->hold_ns;
-    p->dirty = true;
+    os_port_mark_dirty(p);
     return 0;
 }
 
@@ -743,6 +767,7 @@ void os_net_close(struct net_port *np)
 
     ASSERT(!p->closed);
     p->closed = true;
+    mark_clean(p);
     os_env_of(np->env)->polls_stale = true;
 }
 

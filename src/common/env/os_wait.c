@@ -94,12 +94,8 @@ static uint64_t sleep_ns(struct os_env *e)
 {
     uint64_t now;
 
-    if (e->task_head || e->own || atomic_load(&e->done_any) || atomic_load(&e->stopping))
+    if (e->task_head || e->own || e->dirty || atomic_load(&e->done_any) || atomic_load(&e->stopping))
         return 0;
-    for (size_t i = 0; i < e->n_ports; i++) {
-        if (os_port_dirty(e->ports[i]))
-            return 0;
-    }
     if (e->heap_n == 0)
         return SLEEP_NS_MAX;
     e->now_valid = false;
