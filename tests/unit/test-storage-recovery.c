@@ -7,6 +7,7 @@
 
 #include "common/base/log.h"
 #include "storage-world.h"
+#include "storage/repair/recovery_int.h"
 
 static bool one_ready(struct world *w, int node)
 {
@@ -71,6 +72,35 @@ START_TEST(newcomer)
     world_run(w, 60000);
     storage_server_status(w->server[3], &st);
     ck_assert_uint_eq(st.chunks, 0);
+    world_free(w);
+}
+END_TEST
+
+/* In a large cluster a node is no replica of most groups. It searches them for data to delete only if it can have any. */
+START_TEST(drops_only_what_it_had)
+{
+    struct world *w = world_new(1, 4);
+    const struct recovery *r = w->server[4]->recovery;
+    struct storage_status st;
+    uint64_t done;
+
+    write_at(w, (int[]){1, 2, 3, 0}, 10, 0, 0, 3, 1, 1);
+    world_run(w, 40000);
+    ck_assert_uint_eq(r->done, 0);
+    for (int round = 0; round < 2; round++) {
+        world_place(w, (int[]){1, 2, 3, 0}, (int[]){1, 2, 4, 0});
+        world_wait(w, ready4);
+        storage_server_status(w->server[4], &st);
+        ck_assert_uint_eq(st.chunks, 1);
+        world_place(w, (int[]){1, 2, 3, 0}, NULL);
+        world_run(w, 40000);
+        storage_server_status(w->server[4], &st);
+        ck_assert_uint_eq(st.chunks, 0);
+        done = r->done;
+        world_place(w, (int[]){3, 2, 1, 0}, NULL);
+        world_run(w, 40000);
+        ck_assert_uint_eq(r->done, done);
+    }
     world_free(w);
 }
 END_TEST
@@ -545,6 +575,7 @@ int main(void)
     log_set_sink(world_quiet, NULL);
     tcase_set_timeout(t, 60);
     tcase_add_test(t, newcomer);
+    tcase_add_test(t, drops_only_what_it_had);
     tcase_add_test(t, compares_when_told);
     tcase_add_test(t, periodic_comparison_is_no_backlog);
     tcase_add_test(t, newcomer_waits);

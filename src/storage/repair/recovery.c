@@ -96,6 +96,8 @@ void recovery_group_done(struct recovery *r, uint64_t pg, uint64_t epoch, enum w
     } else if (status == 0 && current) {
         if (kind == WORK_BACKFILL)
             p->ready = epoch;
+        if (kind == WORK_DROP)
+            p->vacant = !r->tight; /* A drop that did not wait may have overtaken the last writes. */
         if (kind == WORK_SHED)
             s->shed[pg] = epoch; /* durable, then BACKFILL (survey) */
         want(r, pg, p->again ? WORK_DIGEST : WORK_NONE);
@@ -328,10 +330,13 @@ static void survey(struct recovery *r)
 {
     struct storage_server *s = r->s;
 
+    r->n_copying = 0;
     for (uint32_t i = 0; i < r->n_pgs; i++) {
         const struct map_pg *pg = &s->map->pgs[i];
         struct pg_state *p = &r->pgs[i];
 
+        r->n_copying += map_must_copy(pg, s->id.store);
+        p->vacant = p->vacant && !map_is_voter(pg, s->id.store);
         if (map_is_c1(pg, s->id.store)) {
             if (map_must_copy(pg, s->id.store) && p->ready != pg->epoch)
                 want(r, i, WORK_BACKFILL);
@@ -344,7 +349,7 @@ static void survey(struct recovery *r)
             } else if (p->ready != pg->epoch)
                 want(r, i, WORK_BACKFILL);
         } else {
-            want(r, i, pg->n_next || replication_narrowed(pg->quorums) ? WORK_NONE : WORK_DROP);
+            want(r, i, p->vacant || pg->n_next || replication_narrowed(pg->quorums) ? WORK_NONE : WORK_DROP);
         }
     }
 }
@@ -358,6 +363,8 @@ void recovery_map_changed(struct storage_server *s)
     if (!r->n_pgs) {
         r->n_pgs = s->map->pg_count;
         r->pgs = tc_calloc(r->n_pgs, sizeof(*r->pgs));
+        for (uint32_t i = 0; i < r->n_pgs; i++)
+            r->pgs[i].vacant = r->began_empty;
         r->full_at = env_now(s->env) + FULL_EVERY_NS;
         r->quick_at = env_now(s->env) + s->cfg.quick_compare_ns;
     }
@@ -402,7 +409,7 @@ uint32_t recovery_ready(struct storage_server *s, struct pg_ready *to, uint32_t 
     struct recovery *r = s->recovery;
     uint32_t n = 0;
 
-    for (uint32_t looked = 0; looked < r->n_pgs && n < max; looked++) {
+    for (uint32_t looked = 0; looked < r->n_pgs && n < MIN(max, r->n_copying); looked++) {
         uint64_t pg = r->ready_cursor++ % r->n_pgs;
         const struct map_pg *p = &s->map->pgs[pg];
 
@@ -417,6 +424,7 @@ int recovery_open(struct storage_server *s)
     struct recovery *r = tc_calloc(1, sizeof(*r));
 
     r->s = s;
+    r->began_empty = s->empty;
     if (!s->cfg.quick_compare_ns)
         s->cfg.quick_compare_ns = QUICK_EVERY_NS;
     r->page = group_page_size(s->cfg.memory.listings);

@@ -24,6 +24,7 @@ struct pg_state {
     bool running;
     bool endangered; /* A replica does not answer. */
     bool no_quorum;  /* at the last attempt */
+    bool vacant;     /* This node is known to have nothing of the group, so there is nothing to drop. */
 };
 
 struct recovery {
@@ -35,6 +36,8 @@ struct recovery {
     uint64_t n_shed;        /* of n_want */
     uint64_t n_drop;        /* of n_want */
     uint64_t n_fill;        /* of n_want: groups that this node is joining */
+    uint32_t n_copying;     /* groups whose transition waits for a report from this node */
+    bool began_empty;       /* The data directory was new when this process started. */
     uint32_t healing;       /* chunks and batches under way */
     uint32_t page;          /* chunks in a page of a manifest */
     uint64_t paused;        /* No chunk is started before this time. */
