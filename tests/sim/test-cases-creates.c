@@ -181,6 +181,36 @@ static void put_some(struct actor *a)
     w->done = true;
 }
 
+static void put_steadily(struct actor *a)
+{
+    struct worker *w = a->arg;
+
+    for (unsigned i = 0; i < w->goal; i++) {
+        ck_assert_int_eq(put(a, w, 100), 0);
+        actor_sleep(a, 10 * NS_PER_MS);
+    }
+    w->done = true;
+}
+
+/* Each write request costs a storage node a sync. Four times as many nodes must not need four times as many for the same files. */
+START_TEST(small_files_share_requests)
+{
+    static struct play p = {.s.stores = 12, .s.pgs = 64};
+    const unsigned files = 400, plenty = 100000;
+
+    play_start(&p, 0, 0);
+    perform(&p, 0, make_own);
+    p.s.holds[0] = (struct hold){.type = MSG_WRITE, .kind = WIRE_REQUEST, .ns = 1, .times = plenty};
+    p.workers[0].goal = files;
+    perform(&p, 0, put_steadily);
+    run(&p, 1100);
+    ck_assert_uint_eq(p.s.c->clients[0].tc->stats.flushes, files);
+    ck_assert_uint_eq(p.s.c->clients[0].tc->dirty_bytes, 0);
+    ck_assert_uint_ge(plenty - p.s.holds[0].times, 12);
+    ck_assert_uint_le(plenty - p.s.holds[0].times, files / 3);
+}
+END_TEST
+
 /* ---- below a quota ---- */
 
 static uint64_t entries_for(struct play *p, unsigned files)
@@ -469,7 +499,7 @@ int main(void)
 {
     const TTest *const tests[] = {creates_are_batched,          not_below_the_level, to_the_last_file, credit_of_a_dead_client,
                                   to_the_last_byte,             lowering_the_limit,  through_faults,   shared_directory,
-                                  moves_and_links_into_a_quota};
+                                  moves_and_links_into_a_quota, small_files_share_requests};
 
     return cases_run("creates", tests, ARRAY_SIZE(tests));
 }

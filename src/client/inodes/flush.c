@@ -449,6 +449,17 @@ void flush_pressure(struct tc_client *c)
     }
 }
 
+/*
+ * Files are flushed this much early, so that those written together leave together. Their blocks are spread over all storage nodes, each of
+ * which syncs once for a request, so a larger cluster needs more files in a round to fill its requests.
+ */
+static uint64_t age_margin(const struct tc_client *c)
+{
+    const struct map *m = c->link.map;
+
+    return c->dirty_age / 8 * MIN(MAX(m->n_stores / MAX(m->n, 1U), 1U), 4U);
+}
+
 static void age_tick(struct env_timer *t)
 {
     struct tc_client *c = container_of(t, struct tc_client, age_timer);
@@ -457,8 +468,7 @@ static void age_tick(struct env_timer *t)
 
     DL_FOREACH_SAFE2(c->dirty_list, i, tmp, dirty_next)
     {
-        /* A little early, so that files written together leave together. */
-        if (now + c->dirty_age / 8 < i->dirty_since + c->dirty_age) {
+        if (now + age_margin(c) < i->dirty_since + c->dirty_age) {
             next = i->dirty_since + c->dirty_age;
             break;
         }
