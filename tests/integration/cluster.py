@@ -100,7 +100,8 @@ def free_ports(n):
     """Ports that stay ours while this process lives. Not of the kernel's own range: a connection of anybody (our
     daemons' among them) could be given the port of a daemon that is just being restarted. The lock on a block of
     ports keeps other runs of the tests on this machine away."""
-    assert n <= PORTS_BLOCK
+    if n > PORTS_BLOCK:
+        return free_ports(PORTS_BLOCK) + free_ports(n - PORTS_BLOCK)
     locks = os.path.join(tempfile.gettempdir(), 'tercet-test-ports')
     os.makedirs(locks, mode=0o1777, exist_ok=True)
     start = random.SystemRandom().randrange(PORTS_BLOCKS)
