@@ -20,6 +20,7 @@ default_tests = [
   'relay routes',
   'shares',
   'shared-names',
+  'shared-writes',
   'permission-races',
   'trash',
   'trash-restore',
@@ -155,6 +156,7 @@ full_tests = [
   'confinement second',
   'previous-trash',
   'fast previous',
+  'shared-writes previous',
   'umount-paths previous',
   'mirror-faults',
   'mirror-remote',
@@ -211,7 +213,7 @@ ram_tests = [
   'locks', 'memory', 'meta-clocks', 'mirror', 'mirror-faults', 'mirror-remote', 'mount', 'mount-memory', 'outlive',
   'previous-trash', 'quota', 'quota-exact', 'replace', 'restore', 's3', 's3-clients', 'secrets', 'settings', 'shared-names',
   'shares', 'size-races', 'sleep', 'snapdir', 'snapshot-access', 'snapshot-restore', 'snapshots', 'stale', 'trash-restore',
-  'two-mounts', 'upgrade', 'usage', 'versions', 'replicas',
+  'two-mounts', 'upgrade', 'usage', 'versions', 'replicas', 'shared-writes',
 ]
 
 executable('client-driver', 'client-driver.c', dependencies: [client_dep])
