@@ -118,6 +118,8 @@ static void update_progressed(void *arg, bool lags)
         return;
     u->ino->size_lags = lags;
     u->succeeded = !lags;
+    if (u->calls.head) /* The application has been waiting for this, not pausing. */
+        u->ino->hold.used = MAX(u->ino->hold.used, env_now(u->ino->c->env));
     waitq_tick(&u->calls);
 }
 
