@@ -152,6 +152,7 @@ static void read_like_the_kernel(struct actor *a)
     for (uint64_t off = 0; off < SIZE; off += 4 * PIECE) {
         for (uint64_t at = off; at < MIN(off + 40 * PIECE, SIZE); at += 8 * PIECE)
             read_checked(a, reading, at, 8 * PIECE);
+        ck_assert_uint_le(a->cl->tc->ra_bytes, UINT64_C(4) * CHUNK_SIZE); /* the application's chunk, the next, and two ahead */
         let_writer(a, append_line);
     }
     close_log(a);

@@ -380,7 +380,8 @@ struct file_locker {
 
 /* The sequential reads through one open file (readahead.c). */
 struct read_stream {
-    uint64_t start, next; /* the bytes that they have covered */
+    uint64_t start, next; /* the bytes that they have covered, less those that the application is known to have passed */
+    uint64_t last_end;    /* of the latest read */
     unsigned reads;
     bool repeats;         /* The kernel has lost pages to a recall, and may ask for the same bytes again. */
     uint64_t breaks;      /* of the lease under which it last read */

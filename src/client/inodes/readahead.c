@@ -8,7 +8,7 @@
  *
  *  - A kept fetch outlives the lease, and is then stale. A read does not fetch its blocks again, but only checks their versions.
  *  - A recall also drops the pages that the kernel has read ahead, and the kernel then asks for them again. Once that has happened
- *    to a stream, its fetches are kept until they are KERNEL_AHEAD behind it.
+ *    to a stream, its fetches are kept until the application has certainly passed them.
  *  - Blocks that have to be discarded become the stream's debt. It gets no read-ahead until it has read twice as much.
  */
 #include "client/inodes/fetch.h"
@@ -162,12 +162,15 @@ static void stream_advance(struct tc_client *c, struct tc_file *file, uint64_t o
         s->reads++;
     } else if (s->repeats && off >= repeats_from(s) && off < s->next) {
         s->reads += off > s->start;
+        if (off < s->last_end) /* The kernel goes back only to where the application is, so it will need nothing before that. */
+            s->start = off;
     } else {
         s->reads = 0;
         s->under_lease = 0;
         s->start = s->next = off;
     }
-    s->next = MAX(s->next, off + len);
+    s->last_end = off + len;
+    s->next = MAX(s->next, s->last_end);
     s->under_lease += len;
     s->debt -= MIN(s->debt, (len + 1) / 2);
 }
