@@ -11,7 +11,7 @@ its own, which requires root. The phases are:
   idle      the CPU time of each kind of daemon, and the TCP payload that it sends
   paced     each client creates ten files of 4 KiB per second in a directory of its own
   creates   the same, as fast as possible
-  few       the same, on only five of the clients
+  few       the same, on only five of the clients, if there are more
   changes   one client overwrites a file, or adds a file to a directory, that all clients have cached
   failover  the leader is killed while one client creates and syncs files, and another makes changes that need every client's leases
 
@@ -31,6 +31,7 @@ import json
 import multiprocessing
 import os
 import re
+import signal
 import statistics
 import sys
 import time
@@ -44,6 +45,7 @@ from testbed import CLONE_NEWNET
 PACED_PER_SECOND = 10
 SETTLE_S = 2.5  # Clients write their data after a second, and return an unused write lease a little later.
 FEW = 5
+FIRST_COMPARISON_S = 32
 CHANGES = 9
 NICE = {'meta': -15, 'storage': -5}
 KINDS = ('leader', 'followers', 'storage nodes', 'clients')
@@ -78,6 +80,7 @@ class Bench:
     def __init__(self, c: cl.Cluster, mounts: int, duration: float, kills: int) -> None:
         self.c, self.duration, self.kills = c, duration, kills
         self.tops = [os.path.join(c.dir, f'mnt{k}') for k in range(mounts)]
+        self.started = time.monotonic()
         self.idle_cpu = dict.fromkeys(KINDS, 0.0)
 
     def daemons(self) -> dict[str, list[cl.Daemon]]:
@@ -120,6 +123,8 @@ class Bench:
 
     def idle(self) -> Figures:
         daemons = self.daemons()
+        if len(daemons['storage nodes']) > 3:  # Their first comparison connects the nodes to their peers, which must not fall into a phase.
+            time.sleep(max(0, self.started + FIRST_COMPARISON_S - time.monotonic()))
         before, start = bytes_sent(), time.monotonic()
         with self.cpu_used() as used:
             time.sleep(self.duration)
@@ -159,8 +164,8 @@ class Bench:
             expect_names(directory, set(map(str, range(count))))
             for n in {0, count // 2, count - 1}:
                 expect(f'{directory}/{n}', content(k, n))
-        return {'files per second': total / took, 'share of the slowest client, % of the mean': 100 * min(counts) * clients / total,
-                'log entries per file': entries / total, **{f'CPU of the {kind}, us per file': 1e6 * used[kind] / total for kind in KINDS}}
+        return {'files per second': total / took, 'log entries per file': entries / total,
+                **{f'CPU of the {kind}, us per file': 1e6 * used[kind] / total for kind in KINDS}}
 
     def paced(self) -> Figures:
         return self.create_files('paced', len(self.tops), 1 / PACED_PER_SECOND)
@@ -169,7 +174,7 @@ class Bench:
         return self.create_files('creates', len(self.tops))
 
     def few(self) -> Figures:
-        return self.create_files('few', min(FEW, len(self.tops)))
+        return self.create_files('few', FEW) if len(self.tops) > FEW else {}
 
     def time_changes(self, what: str, check: Callable[[str, bool], None], change: Callable[[str], None]) -> Figures:
         """Each change has a directory of its own, because the leader stops granting read leases on what changes often."""
@@ -261,8 +266,8 @@ def main() -> int:
     p = parser(__doc__)
     p.add_argument('--sizes', default='5x3,50x30', metavar='MOUNTSxNODES,...', help='default: %(default)s')
     p.add_argument('--phases', default=','.join(PHASES), metavar='NAME,...', help='default: %(default)s; the first two always run')
-    p.add_argument('--seconds', type=float, default=5, metavar='S', help='length of each phase from idle to few (default: %(default)s)')
-    p.add_argument('--kills', type=int, default=5, metavar='N', help='default: %(default)s')
+    p.add_argument('--seconds', type=float, default=3, metavar='S', help='length of each phase from idle to few (default: %(default)s)')
+    p.add_argument('--kills', type=int, default=3, metavar='N', help='default: %(default)s')
     p.add_argument('--json', action='store_true')
     args = p.parse_args()
     if not re.fullmatch(r'\d+x\d+(,\d+x\d+)*', args.sizes):
@@ -275,6 +280,7 @@ def main() -> int:
         p.error(f'expected a positive length, at least one kill, and phases out of {", ".join(PHASES)}')
     keep_data_in(args.data)
     enter_namespaces()
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
     results = {}
     for size, (mounts, nodes) in sizes.items():
         with cluster(nodes) as c:
@@ -286,8 +292,8 @@ def main() -> int:
         print(json.dumps(results))
         return 0
     print('%-56s' % 'mounts x storage nodes', *('%9s' % size for size in results))
-    for row in next(iter(results.values())):
-        print('%-56s' % row, *('%9.*f' % (0 if r[row] >= 100 else 2, r[row]) for r in results.values()))
+    for row in max(results.values(), key=len):
+        print('%-56s' % row, *('%9.*f' % (0 if r[row] >= 100 else 2, r[row]) if row in r else '%9s' % '-' for r in results.values()))
     return 0
 
 
