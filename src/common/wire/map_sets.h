@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Numbers the distinct replica sets of placement groups, because messages list each set once and refer to it by number. With many storage
- * nodes nearly every group has a set of its own, so finding a set must not take a search through the others.
+ * Numbers the distinct replica sets of placement groups, because messages list each set once and refer to it by number. A new table has
+ * about one set for each storage node, and every rebuild or rebalancing adds more, so finding a set must not search the others.
  */
 #pragma once
 
