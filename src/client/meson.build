@@ -73,6 +73,7 @@ client_sources = files(
   'writeback/stream.c',
   'writeback/stream_kept.c',
   'writeback/together.c',
+  'writeback/turns.c',
 )
 
 client_lib = static_library('tc_client', client_sources, dependencies: [namespace_dep])

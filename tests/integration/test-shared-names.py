@@ -223,6 +223,21 @@ def deliveries(a, b):
         assert not os.path.lexists(near + '/new/mail') and read(near + '/taken') == 'text'
 
 
+def creates_in_turns(a, b):
+    """Both clients create files as fast as they can, and compete for every tenth name."""
+    def create(top):
+        made = []
+        for n in range(600):
+            name = '%s-%d' % ('both' if n % 10 == 0 else 'a' if top == a else 'b', n)
+            if not fails_with(errno.EEXIST, lambda: os.close(os.open(top + '/' + name, os.O_CREAT | os.O_EXCL))):
+                made.append(name)
+        return made
+
+    with ThreadPoolExecutor() as pool:
+        made = sorted(itertools.chain(*pool.map(create, (a, b))))
+    assert len(made) == 2 * 540 + 60 and sorted(os.listdir(a)) == sorted(os.listdir(b)) == made
+
+
 def inodes_used(top):
     usage = os.statvfs(top)
     return usage.f_files - usage.f_ffree
@@ -248,7 +263,8 @@ def referenced_files(a, b):
 
 
 TESTS = (referenced_files, lock_files, replaced_files, moved_directories, both_operands_moved, renamed_file, append_offsets, nested_mounts,
-         moved_onto_known_names, mounts_on_files, nested_mounts_after_takeover, cached_names_in_a_busy_directory, deliveries)
+         moved_onto_known_names, mounts_on_files, nested_mounts_after_takeover, cached_names_in_a_busy_directory, deliveries,
+         creates_in_turns)
 
 need_fuse()
 with Cluster(metas=1, trash=False) as c:    # The trash would keep deleted files alive, and so hide the races with their deletion.

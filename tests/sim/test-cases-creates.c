@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Creates below a quota (PROTOCOL 15.5) and in a directory that several clients share (3.10): what they cost in log entries and
- * recalls, and that the quota stays exact and the directory coherent. TC_SEEDS sets the number of seeds for the cases with faults.
+ * Creates below a quota (PROTOCOL 15.5) and in a directory that several clients share (3.10, 11.15): what they cost in log entries
+ * and recalls, and that the quota stays exact and the directory coherent. TC_SEEDS sets the number of seeds for the cases with faults.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -13,6 +13,7 @@
 #include "sim/scene.h"
 
 enum { CLIENTS = 4 };
+#define CREATE_NS (200 * NS_PER_US) /* that the kernel and the application need */
 #define MIB (UINT64_C(1) << 20)
 
 struct worker {
@@ -29,6 +30,8 @@ struct play {
     uint64_t top; /* the directory of the quota */
     struct quota_req quota;
     bool faults;
+    bool syncs;       /* after each create in a shared directory */
+    uint64_t longest; /* of those creates */
 };
 
 static struct fsm *fsm_of(struct play *p)
@@ -446,6 +449,7 @@ static void put_shared(struct actor *a)
     w->dir = w->p->top;
     for (unsigned i = 0; i < w->goal; i++) {
         unsigned before = made_by_all(w->p), other = (a->cl->index + 1) % CLIENTS, next = w->p->workers[other].made;
+        uint64_t began = env_now(a->cl->tc->env);
         char name[24];
 
         ck_assert_int_eq(a_getattr(a, w->dir), 0);
@@ -455,6 +459,9 @@ static void put_shared(struct actor *a)
         (void)snprintf(name, sizeof name, "%u.%u", other, next - 1);
         ck_assert(next == 0 || a_lookup(a, w->dir, name) == 0);
         ck_assert_int_eq(put(a, w, 0), 0);
+        ck_assert(!w->p->syncs || a_fsync_dir(a, w->dir) == 0);
+        w->p->longest = MAX(w->p->longest, env_now(a->cl->tc->env) - began);
+        actor_sleep(a, CREATE_NS);
     }
     w->done = true;
 }
@@ -480,7 +487,7 @@ static uint64_t requests_for_stats(struct play *p, unsigned n)
 
 START_TEST(shared_directory)
 {
-    static struct play p;
+    static struct play p = {.syncs = true};
 
     play_start(&p, 0, 0);
     for (unsigned i = 0; i < CLIENTS; i++)
@@ -495,11 +502,175 @@ START_TEST(shared_directory)
 }
 END_TEST
 
+/* ---- in turns ---- */
+
+static uint64_t lookups_sent(const struct play *p)
+{
+    uint64_t n = 0;
+
+    for (unsigned i = 0; i < CLIENTS; i++)
+        n += p->s.c->clients[i].tc->stats.lookups - p->s.c->clients[i].tc->stats.lookup_hits;
+    return n;
+}
+
+/* Makes the calls of open(O_CREAT | O_EXCL). All clients compete for every eighth name. */
+static void put_same_names(struct actor *a)
+{
+    struct worker *w = a->arg;
+
+    for (unsigned i = 0; i < w->goal; i++) {
+        bool contested = i % 8 == 0;
+        uint64_t began = env_now(a->cl->tc->env);
+        char name[24];
+        int r;
+
+        (void)snprintf(name, sizeof name, "%u.%u", contested ? CLIENTS : a->cl->index, i);
+        ck_assert_int_eq(a_getattr(a, w->p->top), 0);
+        r = a_lookup(a, w->p->top, name);
+        if (r == -TC_E_NOENT) {
+            r = a_make(a, w->p->top, name, S_IFREG | 0644, true);
+            w->made += r == 0;
+        }
+        ck_assert_msg(r == 0 || (contested && r == -TC_E_EXIST), "%s: %d", name, r);
+        w->p->longest = MAX(w->p->longest, env_now(a->cl->tc->env) - began);
+        actor_sleep(a, CREATE_NS);
+    }
+    ck_assert_int_eq(a_fsync_dir(a, w->p->top), 0); /* A create of an existing name would have been lost. */
+    w->done = true;
+}
+
+static void count_names(struct actor *a)
+{
+    struct worker *w = a->arg;
+
+    ck_assert_int_eq(a_getattr(a, w->p->top), 0);
+    ck_assert_uint_eq(a->size, made_by_all(w->p));
+    w->done = true;
+}
+
+static uint64_t entries_in_turns(struct play *p, actor_fn *fn)
+{
+    uint64_t before;
+
+    play_start(p, 0, 0);
+    before = entries(p);
+    for (unsigned i = 0; i < CLIENTS; i++)
+        p->workers[i].goal = 400;
+    perform_on_all(p, fn);
+    perform(p, 0, count_names);
+    return entries(p) - before;
+}
+
+START_TEST(turns_are_cheap_and_fair)
+{
+    static struct play p;
+
+    ck_assert_uint_le(entries_in_turns(&p, put_same_names), 400);
+    ck_assert_uint_eq(made_by_all(&p), CLIENTS * 350 + 50);
+    ck_assert_uint_le(lookups_sent(&p), 400); /* of 1600, and 150 of them find another client's file */
+    ck_assert_uint_lt(p.longest, 150 * NS_PER_MS); /* a round of four turns on the simulated disks */
+}
+END_TEST
+
+START_TEST(turns_are_coherent)
+{
+    static struct play p;
+
+    (void)entries_in_turns(&p, put_shared);
+    for (unsigned i = 0; i < CLIENTS; i++)
+        ck_assert_uint_gt(p.s.c->clients[i].tc->stats.behind_ops, 0);
+}
+END_TEST
+
+START_TEST(no_turns_below_the_level)
+{
+    static struct play p = {.s.level = LEVEL_SAFEGUARDS - 1};
+
+    ck_assert_uint_ge(entries_in_turns(&p, put_same_names), 1200);
+}
+END_TEST
+
+static void look_up_missing_names(struct actor *a)
+{
+    struct worker *w = a->arg;
+    uint64_t began = env_now(a->cl->tc->env);
+
+    for (unsigned i = 0; i < 100; i++) {
+        char name[24];
+
+        (void)snprintf(name, sizeof name, "missing%u", i);
+        ck_assert_int_eq(a_lookup(a, w->p->top, name), -TC_E_NOENT);
+    }
+    ck_assert_uint_le(env_now(a->cl->tc->env) - began, 500 * NS_PER_MS); /* One turn for each lookup would be more than 1.3 s. */
+    w->done = true;
+}
+
+START_TEST(turns_yield_to_a_reader)
+{
+    static struct play p;
+    struct fsm_lease lease;
+
+    play_start(&p, 0, 0);
+    for (unsigned i = 1; i < CLIENTS; i++) {
+        p.workers[i].goal = 1000;
+        start(&p, i, put_same_names);
+    }
+    run(&p, 200);
+    for (unsigned i = 0; i < 20 && !fsm_lease(fsm_of(&p), p.top, &lease); i++)
+        scene_run(&p.s, 1);
+    ck_assert(fsm_lease(fsm_of(&p), p.top, &lease));
+    perform(&p, 0, look_up_missing_names);
+    ck_assert(!p.workers[1].done);
+}
+END_TEST
+
+/* Each new leader starts another name log. */
+static bool turns_through_faults(struct scene *s, const uint64_t off[RULE_LAYERS])
+{
+    static struct play p;
+
+    (void)off;
+    p.s.seed = seed;
+    play_start(&p, 0, 0);
+    s->c = p.s.c;
+    for (unsigned i = 0; i < CLIENTS; i++) {
+        p.workers[i].goal = 400;
+        start(&p, i, put_same_names);
+    }
+    for (unsigned i = 0; i < 3; i++) {
+        struct member *m;
+
+        run(&p, 50 + sim_below(sim_rng(s->c->s), 100));
+        m = cluster_leader(s->c);
+        if (m) {
+            member_kill(m);
+            member_boot(m);
+        }
+        run(&p, 500);
+    }
+    for (unsigned i = 0; i < CLIENTS; i++)
+        finish(&p, i);
+    perform(&p, 0, count_names);
+    return made_by_all(&p) != CLIENTS * 350 + 50;
+}
+
+START_TEST(turns_and_leader_changes)
+{
+    const char *more = getenv("TC_SEEDS");
+    uint64_t seeds = more ? strtoull(more, NULL, 10) : 2;
+
+    for (seed = 1; seed <= seeds; seed++)
+        ck_assert_msg(case_outcome(turns_through_faults, NULL) == 0, "seed %lu", seed);
+}
+END_TEST
+
 int main(void)
 {
     const TTest *const tests[] = {creates_are_batched,          not_below_the_level, to_the_last_file, credit_of_a_dead_client,
                                   to_the_last_byte,             lowering_the_limit,  through_faults,   shared_directory,
-                                  moves_and_links_into_a_quota, small_files_share_requests};
+                                  moves_and_links_into_a_quota, small_files_share_requests,
+                                  turns_are_cheap_and_fair,     turns_are_coherent,  no_turns_below_the_level,
+                                  turns_yield_to_a_reader,      turns_and_leader_changes};
 
     return cases_run("creates", tests, ARRAY_SIZE(tests));
 }

@@ -15,6 +15,7 @@
 #include "client/inodes/dir.h"
 #include "client/writeback/sieve.h"
 #include "client/writeback/stream.h"
+#include "client/writeback/turns.h"
 
 #define ENTRY_COST 24 /* beside the struct and the name: the allocator and the hash table */
 
@@ -46,7 +47,7 @@ static void dentry_free(struct tc_client *c, struct dir *d, struct dentry *e)
 /* There may be names in @d of which nothing is known here. */
 static void incomplete(struct tc_client *c, struct dir *d)
 {
-    d->complete = false;
+    d->complete = d->logged = false;
     if (c->sieved.of != d)
         return;
     c->sieved.of = NULL;
@@ -80,7 +81,14 @@ static void dentries_sieve(struct tc_client *c, struct dir *d)
             sieve_add(c->sieved.names, e->name, strlen(e->name));
         dentry_free(c, d, e);
     }
-    d->complete = false;
+    d->complete = d->logged = false;
+}
+
+/* For a name that is not among the dentries. */
+static bool is_absent(struct tc_client *c, const struct inode *d, const char *name)
+{
+    return d->dir->complete || (c->sieved.of == d->dir && sieve_lacks(c->sieved.names, name, strlen(name))) ||
+           (d->dir->logged && turn_lacks(c, d, name));
 }
 
 bool dir_find(struct tc_client *c, struct inode *d, const char *name, uint64_t *ret_ino)
@@ -90,7 +98,7 @@ bool dir_find(struct tc_client *c, struct inode *d, const char *name, uint64_t *
     if (!d->dir || !lease_s_ok(c, d))
         return false;
     HASH_FIND(hh, d->dir->dentries, name, strlen(name), e);
-    if (!e && !d->dir->complete && !(c->sieved.of == d->dir && sieve_lacks(c->sieved.names, name, strlen(name))))
+    if (!e && !is_absent(c, d, name))
         return false;
     *ret_ino = e ? e->ino : 0;
     return true;

@@ -70,6 +70,10 @@ static uint64_t lease_kept_until(struct tc_client *c, const struct inode *i, uin
 
     if (i->readers > 0 || i->writers > 0)
         h.used = MAX(h.used, now);
+    if (i->own) { /* Passing on a delegation takes two rounds of the log. They are part of the turn, and worth a longer wait. */
+        turn_us -= turn_us / 3;
+        h.used += HOLD_IDLE_NS;
+    }
     until = hold_until(&h, turn_us);
     return now < until && now + flush_ns(c, i->dirty_data + blocks_in_flight(i)) < turn_end(&h, turn_us) ? until : 0;
 }

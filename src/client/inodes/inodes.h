@@ -219,6 +219,7 @@ struct dir {
     struct dirpage *pages;
     struct page_entry *listed; /* of all pages, by name */
     bool complete;      /* every name there is is among the dentries */
+    bool logged;        /* every name is among the dentries or in the filter of turns.c */
     uint64_t mutations; /* own ones ended: an answer that spans one says nothing of the whole */
     struct asked_names asked; /* where no page has them */
 };

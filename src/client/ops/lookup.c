@@ -7,6 +7,7 @@
 #include "client/inodes/outside_names.h"
 #include "client/ops/ops.h"
 #include "client/writeback/stream.h"
+#include "client/writeback/turns.h"
 
 /* ---- answers that tell of an inode ------------------------------------------------------------------------------ */
 
@@ -151,8 +152,10 @@ static void lookup_tick(struct tc_call *call)
             entry_finish(l, i);
             return;
         }
+        if (turn_wait(call, i))
+            return;
     }
-    if (evict_wait(call) || together_wait(call, d, l->name))
+    if (evict_wait(call) || turn_wait(call, d) || together_wait(call, d, l->name))
         return;
     l->own_count = d->own_count;
     call->busy = true;
@@ -241,6 +244,8 @@ static void getattr_tick(struct tc_call *call)
         entry_finish(&g->e, i); /* an unmount asks for it */
         return;
     }
+    if (turn_wait(call, i))
+        return;
     call->busy = true;
     RPC(c, MSG_GETATTR, RPC_READ, getattr_req, &req, entry_res, getattr_done, g);
 }

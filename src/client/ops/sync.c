@@ -5,6 +5,7 @@
  */
 #include "client/ops/ops.h"
 #include "client/writeback/stream.h"
+#include "client/writeback/turns.h"
 
 #include "common/base/test_rules.h"
 
@@ -175,6 +176,7 @@ struct tc_call *tc_fsync_dir(struct tc_client *c, uint64_t ino, tc_status_fn *fn
 
     call->fn.status = fn;
     call_pin(call, inode_get(c, ino));
+    turns_synced(c);
     n->op = call->ino->op;
     n->losses = call->ino->times_lost;
     return call_start(call);

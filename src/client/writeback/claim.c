@@ -15,12 +15,14 @@
 #include "client/inodes/dir.h"
 #include "client/ops/ops.h"
 #include "client/writeback/stream_internal.h"
+#include "client/writeback/turns.h"
 
 #include <sys/stat.h>
 
 #define CHANGES_MANY 3u
 #define REFUSED_NS (10 * NS_PER_S)
 #define AWAITED_NS (10 * NS_PER_MS)
+#define TURN_AWAITED_NS (250 * NS_PER_MS) /* longer than the turns of all others, unless one of them has failed */
 #define REMOVING_NS (200 * NS_PER_MS) /* behind the end of one directory the next is entered */
 #define LISTED_AT_ONCE 1000u /* of a larger directory each name is asked for as it is needed */
 #define AHEAD_MAX 8u         /* directories in one that are asked for ahead, when half of them are used up */
@@ -31,6 +33,7 @@ struct claim {
     uint64_t own_count;
     uint64_t mutations;
     bool ahead; /* the program has still to list it */
+    bool turn;  /* turns.c */
     struct env_timer timer;
 };
 
@@ -84,6 +87,11 @@ static void claim_done(struct rpc *r, int status, const void *res)
 
     if (status == 0 && e->has_attr)
         (void)take_entry(c, r, e, false);
+    if (cl->turn) {
+        turn_answered(c, d, status == 0 && d->own == OWN_HELD && d->own_count == cl->own_count + 1 ? e : NULL);
+        claim_end(c, cl);
+        return;
+    }
     if (status != 0 || d->own != OWN_HELD) {
         d->claim_at = env_now(c->env) + REFUSED_NS;
         claim_end(c, cl);
@@ -106,22 +114,49 @@ static void claim_slow(struct env_timer *t)
 
 static bool may_claim(struct tc_client *c, const struct inode *d)
 {
-    return stream_ready(c) && !d->own && !d->claiming && env_now(c->env) >= d->claim_at && d->attr.nlink > 0;
+    return stream_ready(c) && !d->own && !d->claiming && env_now(c->env) >= d->claim_at && d->attr.nlink > 0 && !turns_taken(c, d);
 }
 
-static void claim_begin(struct tc_client *c, struct inode *d, bool ahead)
+static void claim_send(struct tc_client *c, struct inode *d, struct lease_get_req *req, bool ahead)
 {
-    struct lease_get_req req = {.ino = d->ino, .want = LEASE_X, .takes_credit = true};
     struct claim *cl = tc_calloc(1, sizeof(*cl));
 
     lease_set_claiming(d, CLAIM_AWAITED);
     cl->dir = d;
+    cl->own_count = d->own_count;
     cl->ahead = ahead;
+    cl->turn = req->has_turn;
     cl->timer.fn = claim_slow;
     inode_pin(d);
     DL_APPEND(c->claims, cl);
-    env_timer_set(c->env, &cl->timer, env_now(c->env) + AWAITED_NS);
-    RPC(c, MSG_LEASE_GET_X, RPC_MUTATION, lease_get_req, &req, entry_res, claim_done, cl);
+    env_timer_set(c->env, &cl->timer, env_now(c->env) + (cl->turn ? TURN_AWAITED_NS : AWAITED_NS));
+    RPC(c, MSG_LEASE_GET_X, RPC_MUTATION, lease_get_req, req, entry_res, claim_done, cl);
+}
+
+static void claim_begin(struct tc_client *c, struct inode *d, bool ahead)
+{
+    claim_send(c, d, &(struct lease_get_req){.ino = d->ino, .want = LEASE_X, .takes_credit = true}, ahead);
+}
+
+bool turn_wait(struct tc_call *call, struct inode *d)
+{
+    struct tc_client *c = call->c;
+    bool due;
+
+    if (d->own == OWN_HELD || !turns_taken(c, d))
+        return false;
+    due = turn_is_due(c, d);
+    if (due && !d->own) { /* Otherwise the previous turn is still ending. */
+        struct lease_get_req req = {.ino = d->ino, .want = LEASE_X, .takes_credit = true, .has_turn = true};
+
+        if (!turn_asks(c, d, &req.turn))
+            return false;
+        claim_send(c, d, &req, false);
+    }
+    if (!due && d->claiming != CLAIM_AWAITED)
+        return false;
+    call_wait(call, &d->wq);
+    return true;
 }
 
 void claim_look(struct tc_client *c, struct inode *d)
@@ -144,6 +179,8 @@ bool claim_wait(struct tc_call *call, struct inode *d)
 
     if (!c->stream || !d)
         return false;
+    if (turn_wait(call, d))
+        return true;
     if (c->stream->claimed_at && env_now(c->env) < c->stream->claimed_at + NS_PER_S && may_claim(c, d))
         claim_begin(c, d, false);
     if (d->claiming != CLAIM_AWAITED)

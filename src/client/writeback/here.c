@@ -12,6 +12,7 @@
 #include "client/ops/ops.h"
 #include "client/takeover/resume.h"
 #include "client/writeback/stream.h"
+#include "client/writeback/turns.h"
 #include "common/base/test_rules.h"
 #include "namespace/guard.h"
 #include "namespace/ops.h"
@@ -324,8 +325,10 @@ static void asked_done(struct rpc *r, int status, const void *res)
     }
     a->done(r, status, res);
     for (unsigned n = 0; n < ARRAY_SIZE(a->inos) && a->inos[n]; n++) {
-        if (status == 0 && a->names && S_ISDIR(a->inos[n]->attr.mode))
+        if (status == 0 && a->names && S_ISDIR(a->inos[n]->attr.mode)) {
+            turn_changed(r->c, a->inos[n], r->type, false);
             claim_look(r->c, a->inos[n]);
+        }
         inode_unpin(r->c, a->inos[n]);
     }
     free(a);
@@ -396,6 +399,8 @@ void change_submit(struct tc_client *c, uint16_t type, const struct wire_schema 
         req_has_ctx(req);
         stream_note_change(c, type, adds ? &h.res.attr : NULL);
         stream_append(c, type, h.plan.now, h.ino, h.touched, schema, req);
+        if (type != MSG_SETATTR)
+            turn_changed(c, h.inodes[NS_DIR], type, true);
         if (h.ino) {
             struct inode *made = inode_get(c, h.ino);
 

@@ -10,6 +10,7 @@
  * PACE_NS behind the one before at the earliest, and GATHER_NS behind its own first operation.
  */
 #include "client/writeback/stream_internal.h"
+#include "client/writeback/turns.h"
 
 #include "common/base/test_rules.h"
 #include "common/env/keep.h"
@@ -20,6 +21,7 @@
 #define RECORD_MAX 8192u /* a symlink with the longest target, and room */
 #define PACE_NS (4 * NS_PER_MS)
 #define GATHER_NS (2 * NS_PER_MS) /* a program removes a journal, makes the next and sets its owner within that time */
+#define TURN_GATHER_NS (15 * NS_PER_MS) /* The batch that ends a turn should not have to wait for an earlier one. */
 #define REFUSED_NS (10 * NS_PER_S) /* then it is asked again */
 #define LOG_RESERVE (64u << 10) /* for ENDs */
 
@@ -49,6 +51,7 @@ void stream_fini(struct tc_client *c)
     env_timer_cancel(c->env, &c->stream->timer);
     if (!c->stream->kept)
         free(c->stream->log);
+    turns_fini(c);
     free(c->stream->changes);
     free(c->stream);
     c->stream = NULL;
@@ -136,6 +139,7 @@ void stream_file_written(struct tc_client *c, const struct inode *i)
 
 void stream_file_synced(struct tc_client *c, const struct inode *i)
 {
+    turns_synced(c);
     if (c->stream && c->stream->written == i->ino)
         c->stream->synced = true;
 }
@@ -149,7 +153,7 @@ static void stream_due(struct env_timer *t)
 static bool stream_gathers(struct tc_client *c)
 {
     struct stream *s = c->stream;
-    uint64_t due = MAX(s->sent_at + PACE_NS, s->first_at + GATHER_NS);
+    uint64_t due = MAX(s->sent_at + PACE_NS, s->first_at + (turn_ends_soon(c) ? TURN_GATHER_NS : GATHER_NS));
 
     if (s->awaited > c->link.settled || s->ending || s->want_inos || s->tell || s->n_behind >= STREAM_OPS_MAX / 2 ||
         env_now(c->env) >= due)

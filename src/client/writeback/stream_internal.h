@@ -63,6 +63,7 @@ struct stream {
     unsigned n_own;
     struct inode *ending; /* whose END has still to be put into the stream */
     struct env_timer own_timer;
+    struct turn *turns; /* turns.c */
     uint64_t spent_index; /* the entry of this session's last batch that used a closed credit */
     uint64_t claimed_at; /* env_now() when one of a directory that was there was granted last */
     uint64_t removed_at; /* the same, when a program that goes through a directory removed one in it */

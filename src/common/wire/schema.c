@@ -23,6 +23,7 @@ WIRE_DEFINE(base, BASE)
 WIRE_DEFINE(attr, ATTR)
 WIRE_DEFINE(grant, GRANT)
 WIRE_DEFINE(empty_msg, EMPTY)
+WIRE_DEFINE(name_log, NAME_LOG)
 WIRE_DEFINE(entry_res, ENTRY_RES)
 WIRE_DEFINE(session_open_req, SESSION_OPEN_REQ)
 WIRE_DEFINE(session_open_res, SESSION_OPEN_RES)
@@ -337,6 +338,7 @@ static const struct wire_schema *const schemas[] = {
     ANY(attr),
     ANY(grant),
     ANY(empty_msg),
+    ANY(name_log),
     ANY(entry_res),
     ANY(session_open_req),
     ANY(session_open_res),

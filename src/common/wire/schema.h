@@ -290,6 +290,13 @@ WIRE_DECLARE(grant, GRANT)
 #define EMPTY(F, S, L) F(u32, reserved, 1, false)
 WIRE_DECLARE(empty_msg, EMPTY)
 
+/* A place in the leader's log of the names in a directory whose delegation rotates (PROTOCOL 11.15). */
+#define NAME_LOG(F, S, L)                                                                      \
+    F(u64, id, 1, false)                                                                       \
+    F(u64, position, 2, false)                                                                 \
+    F(u64s, hashes, 3, false) /* in a reply: XXH3 of the names just before that position */
+WIRE_DECLARE(name_log, NAME_LOG)
+
 /* What most answers are: an inode's attributes, perhaps with a grant on it, and the directory's. */
 #define ENTRY_RES(F, S, L)                                                                     \
     S(attr, attr, 1, false)                                                                    \
@@ -305,7 +312,8 @@ WIRE_DECLARE(empty_msg, EMPTY)
     F(str, target, 11, false)   /* symlink */                                                  \
     F(u64, written, 12, false)  /* a truncate that took X: the last epoch under which somebody had written (3.8) */ \
     F(boolean, alone, 13, false) /* RENAME, UNLINK: nobody else has what lost its last name, nor will */ \
-    F(boolean, sole, 14, false)  /* nobody else refers to the inode, and the asker holds D of its directory (PROTOCOL 11.7) */
+    F(boolean, sole, 14, false)  /* nobody else refers to the inode, and the asker holds D of its directory (PROTOCOL 11.7) */ \
+    S(name_log, names, 17, false) /* GET_X for a turn: what the client has missed */
 WIRE_DECLARE(entry_res, ENTRY_RES)
 
 /* ---- sessions -------------------------------------------------------------------------------------- */
@@ -422,7 +430,8 @@ WIRE_DECLARE(lookup_req, LOOKUP_REQ)
     F(u64, after, 4, false) /* GET_X: only if nobody has written under a higher epoch (PROTOCOL 3.8); LEVEL_SLEEP */ \
     F(u64, end, 10, false)    /* GET_X: a write that waits ends here ... */                    \
     F(u64, append, 11, false) /* ... or appends so many bytes (PROTOCOL 15.2); LEVEL_RETENTION */ \
-    F(boolean, takes_credit, 12, false) /* GET_X of a directory: the sender can use a delegation below a quota; LEVEL_SCALE */
+    F(boolean, takes_credit, 12, false) /* GET_X of a directory: the sender can use a delegation below a quota; LEVEL_SCALE */ \
+    S(name_log, turn, 17, false) /* GET_X of a directory: the sender asks for a turn, and has the log up to here */
 WIRE_DECLARE(getattr_req, INO_REQ)
 WIRE_DECLARE(readlink_req, INO_REQ)
 WIRE_DECLARE(listxattr_req, INO_REQ)

@@ -30,6 +30,8 @@ void dentry_add(struct fsm *f, const struct dentry *to, struct inode *in, const 
     if (from)
         past_leaves(f, in);
     dslot_put(f, to->dir->ino, to->cookie, to->name, in->ino, in->mode);
+    if (f->name_watcher)
+        f->name_watcher(f->name_watcher_arg, to->dir->ino, to->name);
     if (from && !from->reused)
         dslot_del(f, from->dir->ino, from->cookie, from->dir == to->dir ? to->cookie : 0);
     f->trash_blocks -= trash_blocks(in);
@@ -74,4 +76,13 @@ void dentry_remove(struct fsm *f, const struct dentry *e, struct inode *in, cons
         orphan_add(f, in);
     if (e->reused)
         trash_added(e->dir);
+}
+
+bool fsm_watch_names(struct fsm *f, void (*fn)(void *arg, uint64_t dir, struct wire_str name), void *arg)
+{
+    bool watched = f->name_watcher == fn && f->name_watcher_arg == arg;
+
+    f->name_watcher = fn;
+    f->name_watcher_arg = arg;
+    return watched;
 }

@@ -314,6 +314,8 @@ bool fsm_lease(struct fsm *f, uint64_t ino, struct fsm_lease *ret_lease);
  * is @known to have a reference to the inode, the one where that has its name (PROTOCOL 11.6). 0: none.
  */
 uint64_t fsm_dir_held(struct fsm *f, uint64_t session, uint64_t ino, bool known);
+/* From now on @fn is called for each directory entry that is added. Returns true if that was so already. */
+bool fsm_watch_names(struct fsm *f, void (*fn)(void *arg, uint64_t dir, struct wire_str name), void *arg);
 bool fsm_is_dir(struct fsm *f, uint64_t ino);
 /* @session has X of @dir, and may change @ino there if nobody else refers to it: it has a name there, it is known where its other
  * names are, and nobody else's X is on it, dead or alive. */

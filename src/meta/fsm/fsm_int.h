@@ -279,6 +279,8 @@ struct fsm {
     struct inode *cache;
     uint64_t cache_max; /* inodes */
     struct inode *dirty;
+    void (*name_watcher)(void *arg, uint64_t dir, struct wire_str name); /* It has no effect on the state. */
+    void *name_watcher_arg;
     uint64_t cookie_mask; /* tests make cookies collide; else 0 */
 
     /* the entry being applied */

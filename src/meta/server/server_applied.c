@@ -6,6 +6,7 @@
  * generation and counter. An answer given is kept by the state machine; nobody is answered twice.
  */
 #include "meta/server/server_internal.h"
+#include "meta/server/server_rotation.h"
 
 #include <sys/stat.h>
 
@@ -97,6 +98,8 @@ static struct buf *reply_patched(struct meta_server *s, const struct meta_op *op
         m.has_grant = grant_fill(s, x, m.attr.ino, 0, 0, &op->lease, &m.grant);
     if (m.has_dir && !m.has_dir_grant)
         m.has_dir_grant = grant_fill(s, x, m.dir.ino, 0, 0, &op->lease, &m.dir_grant);
+    if (op->type == MSG_LEASE_GET_X && ((const struct lease_get_req *)op->msg)->has_turn)
+        rotation_granted(s, op->msg, &m);
     m.alone = m.has_replaced && is_alone(s, op, x, &m.replaced);
     if (!m.has_grant && !m.has_dir_grant && !m.alone)
         return NULL;

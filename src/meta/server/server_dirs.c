@@ -3,12 +3,13 @@
  * Directories that a session has to itself, by an X on them that is called D (PROTOCOL 11.1, 11.6, 11.7): who waits for its end, who
  * is given D of a directory that was there before, and which inodes nobody else refers to.
  *
- * D is a promise that others have to wait for. So it is given where one session works, and not where several take turns: a
- * directory whose D was recalled has a pause, which grows.
+ * D is a promise that others have to wait for. So it is given where one session works, and a
+ * directory whose D was recalled has a pause, which grows. server_rotation.c makes an exception for clients that ask for turns.
  */
 #include "common/base/test_rules.h"
 #include "meta/server/server_contention.h"
 #include "meta/server/server_internal.h"
+#include "meta/server/server_rotation.h"
 
 #define SHARED_MAX 4u /* sessions that have S of a directory and are asked to give it up */
 #define PAUSE_NS (10 * NS_PER_S)
@@ -70,6 +71,7 @@ void dirs_end(struct lead *l)
         HASH_DEL(l->pauses, p); // NOLINT(clang-analyzer-unix.Malloc): it does not follow uthash
         free(p);
     }
+    rotations_end(l);
 }
 
 /* ---- what others wait for ---- */
@@ -91,6 +93,7 @@ bool op_wait_dir(struct meta_op *op, uint64_t ino)
     if (!dir || !TC_RULE(D_RECALL) || !op_wait_x(op, dir, RECALL_DOWNGRADE))
         return false;
     pause_begin(s, dir);
+    rotation_waited(s, dir, op->session);
     return true;
 }
 
@@ -126,12 +129,21 @@ static bool is_claim(struct meta_server *s, uint16_t type, const void *msg)
     return type == MSG_LEASE_GET_X && fsm_is_dir(s->fsm, ((const struct lease_get_req *)msg)->ino);
 }
 
+static bool is_turn(struct meta_server *s, const struct lease_get_req *req)
+{
+    return req->has_turn && rotation_admits(s, req->ino, req->ctx.session);
+}
+
 bool dir_refuses(struct meta_server *s, const struct request *q)
 {
     const struct lease_get_req *req = q->msg;
     const struct dir_pause *p;
 
     if (!is_claim(s, q->type, q->msg))
+        return false;
+    if (req->has_turn && !ino_is_view(req->ino))
+        rotation_asked(s, req->ino, q->ctx->session);
+    if (is_turn(s, req))
         return false;
     p = pause_of(s, req->ino);
     if (level_ask(s, LEVEL_STREAM) == 0 && /* Only a mount with asynchronous metadata asks, which somebody has to choose. */
@@ -147,7 +159,7 @@ bool dir_claims(struct meta_op *op)
     struct meta_server *s = op->s;
     uint64_t ino = ((const struct lease_get_req *)op->msg)->ino;
 
-    if (!is_claim(s, op->type, op->msg) || s->lead->grace)
+    if (!is_claim(s, op->type, op->msg) || s->lead->grace || is_turn(s, op->msg))
         return false;
     lease_recall_s(s->lead->leases, &op->lease, ino, op->session, RECALL_ALL, wire_str_of(""), env_now(s->env));
     op->claims = op->lease.waits > 0;
