@@ -25,6 +25,7 @@
 #define CHANGES_MIN 4u                 /* in a turn that was worth it */
 #define POOR_MAX 3u                    /* turns in a row that were not */
 #define POOR_PAUSE_NS (5 * NS_PER_S)
+#define WAKE_UP_NS (8 * NS_PER_MS) /* for the application that has waited, on a busy machine */
 #define NAMES_QUIET_NS NS_PER_S
 #define FILTER_BYTES (256u << 10) /* With 100,000 names, one lookup in 1000 still goes to the leader. */
 
@@ -192,7 +193,7 @@ void turn_answered(struct tc_client *c, struct inode *d, const struct entry_res 
     t->used_at = now;
     /* The reply to a later change of our own may have overtaken this one, and its name has then been forgotten. */
     dir_of(d)->logged = res->has_names && log_take(t, &res->names) && d->min_change == res->attr.change;
-    d->hold.used = now; /* The recall for the next turn follows at once, before the waiting call has done anything. */
+    d->hold.used = now + WAKE_UP_NS; /* The recall for the next turn follows at once, before anything has been done in this one. */
     d->hold.streak = MAX(d->hold.streak, 2u);
 }
 
