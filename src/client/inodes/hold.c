@@ -15,6 +15,7 @@
 #define STREAK_MAX 4u                  /* A busy process that is preempted a few times still counts as busy. */
 #define TURN_MAX_US (100 * 1000u)      /* whatever the leader allows */
 #define SMALL_FLUSH_BLOCKS 128u        /* The time for fewer is latency, which a shorter turn would not reduce. */
+#define EARLY_FLUSH_BLOCKS 64u         /* The storage nodes work during the turn, and little is left to flush at its end. */
 #define FIRST_NS_PER_BLOCK 40000u      /* about 1 Gbit/s, until a flush has been measured */
 
 struct deferred_recall {
@@ -125,6 +126,8 @@ void lease_hold_used(struct tc_client *c, struct inode *i, uint64_t began)
     uint64_t now = env_now(c->env);
 
     hold_used(&i->hold, began, now);
+    if (i->deferred && i->dirty_data >= EARLY_FLUSH_BLOCKS)
+        (void)flush_all(c, i);
     if (i->x && i->flights) /* The lease cannot move before these blocks have landed, so a pause until then costs nothing. */
         i->hold.used += flush_ns(c, MIN(blocks_in_flight(i), BLOCKS_PER_CHUNK));
     /* The caller is in the middle of an operation, so the timer delivers the recall, before the application can issue another. */
