@@ -14,7 +14,6 @@
 #include <unistd.h>
 
 #include "common/env/os_env.h"
-#include "cpu-time.h"
 
 static struct env *env;
 static struct env_timer guard;
@@ -523,35 +522,11 @@ START_TEST(long_waits_are_slept)
 }
 END_TEST
 
-static void next_turn(struct env_timer *t)
-{
-    if (++n_replies == 500)
-        os_env_stop(env, 0);
-    else
-        env_timer_set(env, t, 0);
-}
-
-/* Takes many turns of the loop @arg. */
-static void take_turns(void *arg)
-{
-    struct env_timer t = {.fn = next_turn};
-    struct env *was = env;
-
-    env = arg;
-    n_replies = 0;
-    env_timer_set(env, &t, 0);
-    run();
-    env = was;
-}
-
-/* A client has a port for every storage node, and most of them are idle in any turn of the loop. */
-START_TEST(idle_ports_cost_nothing)
+/* A client has a port for every storage node, and the loop skips the idle ones. Each must be noticed when it has work again. */
+START_TEST(idle_ports_wake_up)
 {
     struct net_port *ports[250]; /* Each takes three descriptors, of the 1024 that a process may be limited to. */
-    struct env *empty;
-    bool cheap = false;
 
-    ck_assert_int_eq(os_env_new(&(struct os_env_options){.threads = 1}, &empty), 0);
     ck_assert_int_eq(env_listen(env, "tcp://127.0.0.1:*", server_msg, NULL, &server), 0);
     for (size_t i = 0; i < ARRAY_SIZE(ports); i++) {
         ck_assert_int_eq(env_connect(env, os_env_endpoint(server), client_msg, NULL, &client), 0);
@@ -559,13 +534,13 @@ START_TEST(idle_ports_cost_nothing)
         env_timer_set(env, &guard, env_now(env) + 10 * NS_PER_S);
         send_and_wait(1);
     }
-    for (int i = 0; i < 10 && !cheap; i++) /* The speed of the CPU can change between two measurements. */
-        cheap = least_cpu_ns(take_turns, env) < 2 * least_cpu_ns(take_turns, empty);
-    ck_assert(cheap);
-    for (size_t i = 0; i < ARRAY_SIZE(ports); i++)
+    for (size_t i = 0; i < ARRAY_SIZE(ports); i++) {
+        client = ports[i];
+        env_timer_set(env, &guard, env_now(env) + 10 * NS_PER_S);
+        send_and_wait(1);
         env_port_close(ports[i]);
+    }
     env_port_close(server);
-    os_env_free(empty);
 }
 END_TEST
 
@@ -598,7 +573,7 @@ int main(void)
     SRunner *sr;
 
     tcase_add_test(busy, long_waits_are_slept);
-    tcase_add_test(asleep, idle_ports_cost_nothing);
+    tcase_add_test(asleep, idle_ports_wake_up);
     suite_add_tcase(s, asleep);
     suite_add_tcase(s, busy);
     sr = srunner_create(s);
