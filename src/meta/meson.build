@@ -141,7 +141,7 @@ meta_server_sources = files(
   'server/server_replication.c',
   'server/server_recovery.c',
   'server/server_room.c',
-  'server/server_rotation.c',
+  'server/server_dir_turns.c',
   'server/server_salvage.c',
   'server/server_seen.c',
   'server/server_settings.c',

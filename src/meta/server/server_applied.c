@@ -6,7 +6,7 @@
  * generation and counter. An answer given is kept by the state machine; nobody is answered twice.
  */
 #include "meta/server/server_internal.h"
-#include "meta/server/server_rotation.h"
+#include "meta/server/server_dir_turns.h"
 
 #include <sys/stat.h>
 

@@ -4,12 +4,12 @@
  * is given D of a directory that was there before, and which inodes nobody else refers to.
  *
  * D is a promise that others have to wait for. So it is given where one session works, and a
- * directory whose D was recalled has a pause, which grows. server_rotation.c makes an exception for clients that ask for turns.
+ * directory whose D was recalled has a pause, which grows. server_dir_turns.c makes an exception for clients that ask for turns.
  */
 #include "common/base/test_rules.h"
 #include "meta/server/server_contention.h"
 #include "meta/server/server_internal.h"
-#include "meta/server/server_rotation.h"
+#include "meta/server/server_dir_turns.h"
 
 #define SHARED_MAX 4u /* sessions that have S of a directory and are asked to give it up */
 #define PAUSE_NS (10 * NS_PER_S)

@@ -158,7 +158,7 @@ struct lead {
     bool settled;        /* every old session asserted or expired: reaping may begin */
     struct dir_pause *pauses; /* server_dirs.c */
     struct contention *contention; /* server_contention.c */
-    struct rotations *rotations;   /* server_rotation.c */
+    struct rotations *rotations;   /* server_dir_turns.c */
     struct behind *behind; /* server_stream.c: requests that came before the batch that they follow */
     unsigned n_behind;
     bool behind_again;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Delegations that rotate among a few clients (server_rotation.c). */
+/* Delegations that rotate among a few clients (server_dir_turns.c). */
 #pragma once
 
 #include "meta/server/server_internal.h"
