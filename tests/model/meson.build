@@ -5,7 +5,7 @@ explore_lib = static_library('explore', 'explore.c', include_directories: tests_
   c_args: ['-Wno-conversion'])
 foreach name : ['backup', 'shipping', 'rebuild', 'survivor', 'digests', 'relay', 'guard', 'halves', 'resize', 'narrow',
                 'quorum', 'leader-lease', 'handoff', 'horizon', 'caching', 'outside', 'dentries', 'sleep', 'clocks',
-                'lock-turns', 'replace', 'writebehind', 'quota', 'credit',
+                'lock-turns', 'name-log', 'replace', 'writebehind', 'quota', 'credit',
                 'snapshots', 'moment', 'mirror', 'clones', 'size', 'expect', 'addresses', 'salvage']
   test('model-' + name,
     executable('model-' + name, name + '.c', link_with: explore_lib,
