@@ -33,6 +33,7 @@ from sharing_cases import CASES, CLIENTS, PAGE, Case, RandomReads, WrongResult
 from testbed import Testbed
 
 PATIENCE_S = 120  # for the clients to finish after the measured time
+QUIET_S, QUIET_SHARE = 0.5, 0.85  # The machine is quiet if its CPUs are idle for that share of this time.
 ATTRIBUTE_CACHE_S = 1.1  # Some filesystems show another client's changes only after a second.
 
 
@@ -97,10 +98,29 @@ def check(cases: list[Case], steps: list[int]) -> None:
         list(pool.map(lambda case: case.check(steps), cases))
 
 
+def cpu_ticks() -> tuple[int, int]:
+    """Returns the idle and the total CPU time of the machine."""
+    with open('/proc/stat', encoding='ascii') as f:
+        ticks = [int(word) for word in f.readline().split()[1:8]]
+    return ticks[3], sum(ticks)
+
+
+def await_quiet(seconds: float) -> None:
+    """Gives the filesystem up to this long to finish the background work of the previous case."""
+    deadline = time.monotonic() + seconds
+    while time.monotonic() < deadline:
+        idle, total = cpu_ticks()
+        time.sleep(QUIET_S)
+        idle_after, total_after = cpu_ticks()
+        if idle_after - idle >= QUIET_SHARE * (total_after - total):
+            return
+
+
 def run_case(fs: Filesystem, a: argparse.Namespace, name: str, directory: str) -> Run:
     cases = [CASES[name](f'{path}/{directory}', client) for client, path in enumerate(fs.paths)]
     os.mkdir(cases[0].top)
     cases[0].prepare(fs.bed.disks)
+    await_quiet(3 * a.seconds)
     run(['sync', '-f', fs.bed.dir])  # Otherwise, this case would pay for what the servers did not sync in the previous one.
     before = fs.bed.counters()
     everyone = run_clients(cases, a)
