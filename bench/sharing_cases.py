@@ -160,6 +160,11 @@ class OwnFiles(Case):
                        'a block has the wrong contents')
 
 
+class OwnFilesSmallWrites(OwnFiles):
+    title, size = 'Separate files, 4 KiB writes, MB/s', len(PAGE)
+    scale = size / 1e6
+
+
 class OneFile(OwnFiles):
     """Each client writes its own range of one file, as a parallel checkpoint does."""
     title = 'Own ranges of one file, 1 MiB writes, MB/s'
@@ -292,4 +297,5 @@ class RandomReads(Case):
 CASES: dict[str, type[Case]] = {
     'random_reads': RandomReads, 'reads_alone': ReadsAlone, 'reads_beside_uploads': ReadsBesideUploads, 'locked_counter': LockedCounter,
     'shared_log': SharedLog, 'followed_log': FollowedLog, 'maildir': Maildir, 'one_directory': OneDirectory,
-    'own_directories': OwnDirectories, 'one_file_4k': OneFileSmallWrites, 'one_file_1m': OneFile, 'own_files': OwnFiles}
+    'own_directories': OwnDirectories, 'one_file_4k': OneFileSmallWrites, 'own_files_4k': OwnFilesSmallWrites, 'one_file_1m': OneFile,
+    'own_files': OwnFiles}
