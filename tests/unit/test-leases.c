@@ -157,6 +157,31 @@ START_TEST(recall_x)
 }
 END_TEST
 
+/* The holder's turn shrinks as the queue grows, and is longer while only large writes are waiting. */
+START_TEST(turns)
+{
+    static const uint32_t turn_us[] = {60000, 60000, 60000, 15000, 12000, 10000};
+    struct lease_op ops[20];
+
+    lease_x_granted(l, &a, 10, TERM, 55);
+    lease_recall_x(l, NULL, 10, &a, RECALL_ALL, TERM, 55, 0);
+    ck_assert_uint_eq(lease_turn_us(l, a.recalls), 0);
+    for (unsigned k = 0; k < ARRAY_SIZE(ops); k++) {
+        op_on(&ops[k], b.id + k, 10, LEASE_MODE_EXCLUSIVE);
+        ops[k].bulk = k != 3;
+        lease_op_enqueue(l, &ops[k]);
+        if (k == 0)
+            lease_recall_x(l, &ops[0], 10, &a, RECALL_ALL, TERM, 55, 0);
+        if (k < ARRAY_SIZE(turn_us))
+            ck_assert_uint_eq(lease_turn_us(l, a.recalls), turn_us[k]);
+    }
+    ck_assert_uint_eq(lease_turn_us(l, a.recalls), 5000);
+    lease_x_ended(l, &a, 10, TERM, 55, 0, 0);
+    for (unsigned k = 0; k < ARRAY_SIZE(ops); k++)
+        lease_op_finish(l, &ops[k]);
+}
+END_TEST
+
 /* Readers that come before the question is on its way share it; later ones need a new one. */
 START_TEST(asks_are_shared)
 {
@@ -471,6 +496,7 @@ int main(void)
     tcase_add_test(c, caching_ran_out);
     tcase_add_test(c, caching_runs_out);
     tcase_add_test(c, recall_x);
+    tcase_add_test(c, turns);
     tcase_add_test(c, asks_are_shared);
     tcase_add_test(c, queue_order);
     tcase_add_test(c, bypass_blocks);

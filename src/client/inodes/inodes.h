@@ -257,6 +257,7 @@ struct inode {
     uint64_t breaks;      /* times the lease ended: what began under it is begun again */
     uint64_t kept;        /* of them, those that were no end: S was asserted to the next leader */
     uint64_t write_end, write_append; /* of the write that is about to ask for X: as in lease_get_req */
+    bool write_bulk;
     struct waitq wq;      /* calls that wait for the lease */
     struct waitq io_wq;   /* calls that wait until a flight has landed, or a commit, a truncate or a fetch has ended; or X is lost */
     struct env_timer get_timer; /* to ask again */

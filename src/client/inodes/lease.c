@@ -248,6 +248,7 @@ void lease_get(struct tc_client *c, struct inode *i, uint32_t kind)
     if (kind == LEASE_X) {
         req.end = i->write_end;
         req.append = i->write_append;
+        req.bulk = i->write_bulk;
     }
     lease_set_getting(i, kind);
     i->get_stamp = i->recall_count;

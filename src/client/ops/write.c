@@ -131,8 +131,10 @@ static bool write_enter_for(struct write_call *w)
 
     i->write_end = w->append || w->w.mapped ? 0 : w->off + w->len;
     i->write_append = w->append ? w->len : 0;
+    i->write_bulk = w->len >= COPY_BELOW;
     waits = write_enter(&w->w);
     i->write_end = i->write_append = 0;
+    i->write_bulk = false;
     return waits;
 }
 

@@ -431,7 +431,8 @@ WIRE_DECLARE(lookup_req, LOOKUP_REQ)
     F(u64, end, 10, false)    /* GET_X: a write that waits ends here ... */                    \
     F(u64, append, 11, false) /* ... or appends so many bytes (PROTOCOL 15.2); LEVEL_RETENTION */ \
     F(boolean, takes_credit, 12, false) /* GET_X of a directory: the sender can use a delegation below a quota; LEVEL_SCALE */ \
-    S(name_log, turn, 17, false) /* GET_X of a directory: the sender asks for a turn, and has the log up to here */
+    S(name_log, turn, 17, false) /* GET_X of a directory: the sender asks for a turn, and has the log up to here */ \
+    F(boolean, bulk, 18, false) /* GET_X: the write that waits is a large one, which can wait for longer turns (PROTOCOL 3.11) */
 WIRE_DECLARE(getattr_req, INO_REQ)
 WIRE_DECLARE(readlink_req, INO_REQ)
 WIRE_DECLARE(listxattr_req, INO_REQ)

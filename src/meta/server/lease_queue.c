@@ -334,17 +334,22 @@ bool lease_passed_on(struct leases *l, uint64_t ino, uint64_t session)
 #define ROUND_US 60000u  /* the turns of all who wait together, as long as they are at most TURNS_MAX */
 #define TURNS_MIN 3u     /* Those who have just had their turn are about to ask again. */
 #define TURNS_MAX 12u    /* A shorter turn would be shorter than its transfer. */
+#define BULK_FACTOR 3u   /* Large writes need some time to fill the pipeline to the storage nodes. */
 
 uint32_t lease_turn_us(struct leases *l, const struct lease_recall *c)
 {
     const struct lease_inode *i = lease_inode_find(l, c->ino);
     unsigned turns = 0;
+    bool bulk;
 
     if (!c->waiters || c->reclaim || (c->kind != RECALL_ALL && c->kind != RECALL_DOWNGRADE && c->kind != RECALL_LOCKS))
         return 0;
-    for (const struct lease_slot *q = i ? i->queue : NULL; q && turns < TURNS_MAX; q = q->next)
+    bulk = c->waiters->op->bulk;
+    for (const struct lease_slot *q = i ? i->queue : NULL; q && turns < TURNS_MAX; q = q->next) {
+        bulk = bulk && q->op->bulk;
         turns++;
-    return ROUND_US / MAX(turns, TURNS_MIN);
+    }
+    return ROUND_US * (bulk ? BULK_FACTOR : 1) / MAX(turns, TURNS_MIN);
 }
 
 static void reclaim(struct leases *l, const struct lease_ref *r, uint64_t now)

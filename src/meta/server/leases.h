@@ -71,6 +71,7 @@ struct lease_op {
     struct lease_slot slots[LEASE_OP_INOS]; /* ascending inodes once queued */
     unsigned waits;                         /* recalls not completed yet */
     bool on_ready;
+    bool bulk; /* It is for a large write, whose throughput matters more than its wait. */
     struct lease_op *prev, *next; /* ready list */
 };
 

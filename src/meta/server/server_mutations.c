@@ -341,6 +341,7 @@ void mutation_receive(struct meta_server *s, const struct request *q)
     if (!op)
         return;
     op->refused = room_refuses(s, q);
+    op->lease.bulk = q->type == MSG_LEASE_GET_X && ((const struct lease_get_req *)q->msg)->bulk;
     if (q->type == MSG_TRASH) /* what the mount itself has cached is recalled like everybody's */
         op->session = op->lease.session = 0;
     mutation_start(op);
