@@ -434,7 +434,8 @@ bool lent_make_way(struct chunk_store *cs, struct chunk *c, void (*done)(void *a
 
 /* chunk_past.c */
 void past_open(struct past *p);
-void past_close(struct chunk_store *cs);
+void past_close(struct past *p);
+void past_cancel_prefetches(struct chunk_store *cs);
 /* On the loop: it was written so. And is that so, of what is read in small pieces now? Then it is expected in memory, once. */
 void past_written(struct past *p, const struct chunk_key *key);
 bool past_expected(struct past *p, const struct chunk_key *key);

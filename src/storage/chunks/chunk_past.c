@@ -63,16 +63,20 @@ static void prefetch_free(struct prefetch *p)
     free(p);
 }
 
-void past_close(struct chunk_store *cs)
+void past_cancel_prefetches(struct chunk_store *cs)
 {
-    struct past *p = &cs->past;
     struct prefetch *waiting, *next;
-    struct past_memory *m;
 
-    DL_FOREACH_SAFE(p->prefetches, waiting, next) {
+    DL_FOREACH_SAFE(cs->past.prefetches, waiting, next) {
         env_timer_cancel(cs->env, &waiting->timer);
         prefetch_free(waiting);
     }
+}
+
+void past_close(struct past *p)
+{
+    struct past_memory *m;
+
     while ((m = p->spare)) {
         p->spare = m->next;
         free(m);

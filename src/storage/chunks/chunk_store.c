@@ -292,7 +292,8 @@ void chunk_store_close(struct chunk_store *cs)
     if (cs->opt.fast_dir)
         watch_close(&cs->fast_watch);
     sweep_close(cs);
-    past_close(cs);
+    past_cancel_prefetches(cs);
+    past_close(&cs->past);
     merge_free(cs);
     journal_close(cs->journal);
     chunk_free_all(cs);
