@@ -615,6 +615,22 @@ static int restore_entry(uint64_t dir, const char *name, uint64_t to)
     return r;
 }
 
+/* A file records the sum of its directories' numbers, which here is its own. Following that as a parent would never end. */
+START_TEST(a_file_has_no_entries_to_restore)
+{
+    uint64_t dir, file;
+
+    begin(1, 86400);
+    raise_to(LEVEL_SAFEGUARDS);
+    dir = make(INO_ROOT, "d", S_IFDIR | 0755);
+    file = make(dir, "f", S_IFREG | 0644);
+    ck_assert_uint_eq(file, dir + INO_ROOT);
+    ck_assert_int_eq(w_link(&w, file, INO_ROOT, "f"), 0);
+    ck_assert_int_eq(restore_entry(file, "x", INO_ROOT), -TC_E_NOTDIR);
+    world_close(&w);
+}
+END_TEST
+
 static void make_many(uint64_t dir, unsigned n)
 {
     char name[16];
@@ -1288,6 +1304,7 @@ int main(void)
     tcase_add_test(tc, quotas_come_back);
     tcase_add_test(tc, a_tree_with_a_link_to_the_outside_is_not_taken);
     tcase_add_test(tc, part_of_a_whole_tree_comes_back);
+    tcase_add_test(tc, a_file_has_no_entries_to_restore);
     tcase_add_loop_test(tc, a_restored_part_has_only_its_own_links, 0, 6);
     tcase_add_loop_test(tc, a_link_that_was_deleted_earlier_comes_back_alone, 0, 4);
     tcase_add_test(tc, dismantling_waits_for_delegations);
