@@ -342,7 +342,7 @@ uint32_t lease_turn_us(struct leases *l, const struct lease_recall *c)
     unsigned turns = 0;
     bool bulk;
 
-    if (!c->waiters || c->reclaim || (c->kind != RECALL_ALL && c->kind != RECALL_DOWNGRADE && c->kind != RECALL_LOCKS))
+    if (!c->waiters || c->reclaim || (c->kind != RECALL_ALL && c->kind != RECALL_DOWNGRADE))
         return 0;
     bulk = c->waiters->op->bulk;
     for (const struct lease_slot *q = i ? i->queue : NULL; q && turns < TURNS_MAX; q = q->next) {
