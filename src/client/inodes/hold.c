@@ -44,13 +44,19 @@ uint64_t hold_until(const struct lease_hold *h, uint32_t turn_us)
     return h->streak > 0 ? MIN(turn_end(h, turn_us), h->used + HOLD_IDLE_NS) : 0;
 }
 
-static uint64_t blocks_in_flight(const struct inode *i)
+/* Counts no further than @most. */
+static uint64_t blocks_in_flight(const struct inode *i, uint64_t most)
 {
     uint64_t blocks = 0;
 
-    for (const struct flight *f = i->flights; f; f = f->next)
+    for (const struct flight *f = i->flights; f && blocks < most; f = f->next)
         blocks += f->w.zero ? 0 : f->w.count;
-    return blocks;
+    return MIN(blocks, most);
+}
+
+static uint64_t blocks_unflushed(const struct inode *i)
+{
+    return i->dirty_data + blocks_in_flight(i, UINT64_MAX);
 }
 
 static uint64_t ns_per_block(const struct tc_client *c)
@@ -76,7 +82,7 @@ static uint64_t lease_kept_until(struct tc_client *c, const struct inode *i, uin
         h.used += HOLD_IDLE_NS;
     }
     until = hold_until(&h, turn_us);
-    return now < until && now + flush_ns(c, i->dirty_data + blocks_in_flight(i)) < turn_end(&h, turn_us) ? until : 0;
+    return now < until && now + flush_ns(c, blocks_unflushed(i)) < turn_end(&h, turn_us) ? until : 0;
 }
 
 static void deferred_due(struct env_timer *t)
@@ -129,7 +135,7 @@ void lease_hold_used(struct tc_client *c, struct inode *i, uint64_t began)
     if (i->deferred && i->dirty_data >= EARLY_FLUSH_BLOCKS)
         (void)flush_all(c, i);
     if (i->x && i->flights) /* The lease cannot move before these blocks have landed, so a pause until then costs nothing. */
-        i->hold.used += flush_ns(c, MIN(blocks_in_flight(i), BLOCKS_PER_CHUNK));
+        i->hold.used += flush_ns(c, blocks_in_flight(i, BLOCKS_PER_CHUNK));
     /* The caller is in the middle of an operation, so the timer delivers the recall, before the application can issue another. */
     if (i->deferred && !lease_kept_until(c, i, i->deferred->item.turn_us))
         env_timer_set(c->env, &i->deferred->timer, now);
@@ -144,7 +150,7 @@ void lease_hold_end(struct tc_client *c, struct inode *i)
     env_timer_cancel(c->env, &d->timer);
     if (i->x) {
         i->x->drain_began = env_now(c->env);
-        i->x->drain_blocks = i->dirty_data + blocks_in_flight(i);
+        i->x->drain_blocks = blocks_unflushed(i);
     }
     if (d->term >= c->link.term_seen)
         recall_deliver(c, d->term, &d->item);
