@@ -114,7 +114,7 @@ static bool locked_out(const struct finding *f)
         if (f->ret->answers[i].frame)
             return false;
     }
-    return f->round > 0 && own_key_why();
+    return f->round > 0 && own_key_refusal();
 }
 
 static void on_round(void *arg)

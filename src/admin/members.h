@@ -54,7 +54,7 @@ void tool_status_start(struct env *env, struct tool_members *m, uint64_t timeout
                        void (*done)(void *arg), void *arg);
 /* Who is of the group, by the member whose knowledge is newest: where nobody leads. NULL: nobody says. */
 const json_t *tool_last_group(const struct tool_status *s);
-/* Has a member answered that this key, or want of one, may not ask? own_key_why() says more. */
+/* Has a member answered that this key, or want of one, may not ask? own_key_refusal() says more. */
 bool tool_status_refused(const struct tool_status *s);
 /* Why no leader is known, for people. */
 const char *tool_no_leader(const struct tool_status *s);

@@ -15,7 +15,7 @@ static char *without_leader(const struct report *r)
         answers += r->s.docs[i] != NULL;
         formatted += json_is_true(json_object_get(r->s.docs[i], "formatted"));
     }
-    if (!answers && (own_key_why() || tool_status_refused(&r->s)))
+    if (!answers && (own_key_refusal() || tool_status_refused(&r->s)))
         return tc_strdup("Data availability is unknown: this host is not authorized to query the cluster");
     if (!answers)
         return tc_strdup("Data is unavailable from this host: no metadata server responds");

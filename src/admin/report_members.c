@@ -362,7 +362,7 @@ static bool not_let_in(const struct report *r)
         if (r->s.docs[i])
             return false;
     }
-    return own_key_why() != NULL;
+    return own_key_refusal() != NULL;
 }
 
 struct census {
@@ -437,7 +437,7 @@ void report_members(struct report *r)
 
     if (not_let_in(r)) {
         report_problem(r, SEVERITY_ERROR, "run `tercet key add NAME` on a server and save its output on this host, in the key file named "
-                       "above, with mode 0600", "authentication failed: %s", own_key_why());
+                       "above, with mode 0600", "authentication failed: %s", own_key_refusal());
         return;
     }
     for (unsigned i = 0; i < r->s.n; i++) {

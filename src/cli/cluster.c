@@ -33,7 +33,7 @@ static char *examine_config(const char *path, const struct mount_cluster *mount,
     *ret_describes = false;
     for (uint32_t i = 0; config && i < config->n_metas; i++)
         *ret_describes = *ret_describes || mount_servers_overlap(mount->servers, config->metas[i].endpoint + strlen("tcp://"));
-    key = config && config->cluster.key ? tc_strdup(config->cluster.key) : own_key_beside(path);
+    key = config && config->cluster.key ? tc_strdup(config->cluster.key) : own_key_default_path(path);
     config_free(config);
     return key;
 }

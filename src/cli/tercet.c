@@ -116,8 +116,8 @@ static int verb_first(int argc, char **argv)
 /* A verb that failed for want of a key, or of another one, ends with that. */
 static int with_why(const struct cli *self, int status)
 {
-    if (status && own_key_why())
-        (void)cli_failed(self, "%s", own_key_why());
+    if (status && own_key_refusal())
+        (void)cli_failed(self, "%s", own_key_refusal());
     return status;
 }
 

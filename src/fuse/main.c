@@ -169,8 +169,8 @@ static void fail_open(struct daemon *d, int status)
 
     if (status == -TC_E_PERM)
         own_key_refused(NULL);
-    if (own_key_why()) {
-        fail_text(d, own_key_why());
+    if (own_key_refusal()) {
+        fail_text(d, own_key_refusal());
         return;
     }
     answers = d->answers ? answers_text(d->answers) : tc_strdup(d->source);
@@ -215,8 +215,8 @@ static void on_look(struct env_timer *t)
     struct daemon *d = container_of(t, struct daemon, look);
 
     /* Waiting cannot help if the key is refused, unless the refusal came from another cluster that has taken over an old address. */
-    if (own_key_why() && !server_tracker_is_searching(d->tracker)) {
-        fail_text(d, own_key_why());
+    if (own_key_refusal() && !server_tracker_is_searching(d->tracker)) {
+        fail_text(d, own_key_refusal());
         return;
     }
     d->answers = answers_ask(d->mount.env, (const char *const *)d->endpoints, d->n_endpoints);
@@ -233,7 +233,7 @@ static void on_patience(struct env_timer *t)
     }
     text = tc_asprintf("%s is mounted, but the metadata leader is not reachable yet (%s). Access blocks until it is; use 'tercet umount' "
                        "to give up, or -o wait=30s to set a timeout%s%s", d->mount.mountpoint, answers,
-                       own_key_why() ? ". Authentication failed: " : "", own_key_why() ? own_key_why() : "");
+                       own_key_refusal() ? ". Authentication failed: " : "", own_key_refusal() ? own_key_refusal() : "");
     LOG_WARN("fuse", "the metadata leader is not reachable yet; requests block until it is", "members=\"%s\"", answers);
     tell_parent(d, CLI_OK, text);
     free(text);
@@ -544,7 +544,7 @@ static int run(struct daemon *d)
     d->mount.env = os_env_free(d->mount.env);
     mount_free(&d->mount);
     server_tracker_free(d->tracker);
-    own_key_keep(NULL);
+    own_key_share(NULL);
     d->mount.keep = keep_close(d->mount.keep);
     answers_free(d->answers);
     free(stores);

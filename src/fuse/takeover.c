@@ -7,15 +7,15 @@
 
 int kept_key_open(struct tc_mount *m)
 {
-    struct own_key_kept *k = keep_first(m->keep, KEEP_KEY);
+    struct own_key_shared *k = keep_first(m->keep, KEEP_KEY);
 
     if (k)
-        own_key_follow(k);
+        own_key_inherit(k);
     else
         k = keep_new(m->keep, sizeof(*k));
     if (!k)
         return -TC_E_NOMEM;
-    own_key_keep(k);
+    own_key_share(k);
     keep_add_kind(k, KEEP_KEY);
     return 0;
 }

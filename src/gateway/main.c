@@ -186,7 +186,7 @@ static void on_ready(void *arg, int status)
     if (d->leave_until)
         return;
     if (status < 0) {
-        d->gateway.files.key_refused = status == -TC_E_PERM || (status != -TC_E_NOENT && own_key_why());
+        d->gateway.files.key_refused = status == -TC_E_PERM || (status != -TC_E_NOENT && own_key_refusal());
         if (status == -TC_E_NOENT)
             LOG_WARN("gateway", "the directory to serve does not exist; create it, or change root in [gateway]",
                      "root=\"%s\"", d->config.root);

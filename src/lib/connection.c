@@ -130,9 +130,9 @@ static void connect_failed(struct tercet *fs, int status)
     fs->connecting->result = -tc_error_to_errno(status);
     if (status == -TC_E_PERM)
         own_key_refused(NULL);
-    if (own_key_why() && !directory) {
+    if (own_key_refusal() && !directory) {
         fs->connecting->result = -EACCES;
-        (void)snprintf(fs->message, sizeof fs->message, "%s", own_key_why());
+        (void)snprintf(fs->message, sizeof fs->message, "%s", own_key_refusal());
     } else if (directory) {
         (void)snprintf(fs->message, sizeof fs->message, "directory '%s' in the cluster: %s", s->root, tc_strerror(status));
     } else if (status == -TC_E_DEADLINE) {
@@ -166,7 +166,7 @@ static void on_connect_check(struct env_timer *t)
 {
     struct tercet *fs = container_of(t, struct tercet, connect_check);
 
-    if (own_key_why() || env_now(fs->env) >= fs->connect_until)
+    if (own_key_refusal() || env_now(fs->env) >= fs->connect_until)
         on_ready(fs, -TC_E_DEADLINE);
     else
         env_timer_set(fs->env, t, MIN(env_now(fs->env) + CONNECT_CHECK_NS, fs->connect_until));

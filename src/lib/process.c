@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Replaces src/common/auth/process.c. The process belongs to the program, so its resource limits, its OpenSSL configuration and
+ * Replaces src/common/auth/process_hardening.c. The process belongs to the program, so its resource limits, its OpenSSL configuration and
  * OpenSSL's allocator stay as they are.
  */
-#include "common/auth/process.h"
+#include "common/auth/process_hardening.h"
 
 /* tercet_connect() has initialized OpenSSL with its defaults, and the connection's thread uses a private library context. */
 void process_init_openssl(void)

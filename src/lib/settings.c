@@ -215,7 +215,7 @@ int settings_init(struct settings *s, const char *source, const char *options, c
     r = needs_config ? read_config(s, message) : 0;
     s->key_required = s->key_path != NULL;
     if (!s->key_path)
-        s->key_path = own_key_beside(s->config_path);
+        s->key_path = own_key_default_path(s->config_path);
     return r;
 }
 

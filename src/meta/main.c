@@ -121,7 +121,7 @@ static int serve(struct cli *cli, const struct config *config, const struct conf
     LOG_INFO("main", "tercet-meta started", "id=%u version=%s commit=%s endpoint=%s data=%s", own->id, tc_version, tc_commit,
              own->endpoint, own->data);
     (void)config_keep(d.env, config->path, own->endpoint, group, d.server, CONFIG_KEEP_NS);
-    os_env_do_quick_jobs(d.env);
+    os_env_allow_inline_jobs(d.env);
     daemon_ready();
     r = os_env_run(d.env);
     if (d.err == -TC_E_DAMAGED)

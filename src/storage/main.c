@@ -177,7 +177,7 @@ static int run(const struct cli *c, const struct config *config, uint32_t id)
     (void)clock_ask_new(d.env, config, storage_server_clock(server)); /* lives as long as the process */
     LOG_INFO("storage", "tercet-storage started", "version=%s commit=%s", tc_version, tc_commit);
     (void)config_keep(d.env, config->path, node->endpoint, group, server, CONFIG_KEEP_NS);
-    os_env_do_quick_jobs(d.env);
+    os_env_allow_inline_jobs(d.env);
     daemon_ready();
     r = os_env_run(d.env);
     fflush(NULL);

@@ -7,20 +7,20 @@
 
 #define SECRET "tercet-server 1 AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAE\n"
 
-static struct secure_home *home_of(uint64_t run)
+static struct secure_context *home_of(uint64_t run)
 {
-    struct secure_home *h = secure_home_new(run);
+    struct secure_context *h = secure_context_new(run);
     struct keyfile k;
     char err[256];
 
     ASSERT(keyfile_parse(SECRET, "key", &k, err, sizeof err) == 0);
-    secure_home_set(h, &k);
+    secure_context_set_keys(h, &k);
     return h;
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    static struct secure_home *home;
+    static struct secure_context *home;
     struct buf *b = buf_copy(data, (uint32_t)size), *out;
     char *text = tc_calloc(1, size + 1), err[256] = "";
     struct link_head h;
@@ -31,7 +31,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (link_read(b, &h)) {
         ASSERT(h.in.len == size - LINK_PREFIX);
         s = secure_new(home, false);
-        ASSERT(secure_shake(s, h.in, 0, &out) != SECURE_READY); /* that takes an answer to what we said */
+        ASSERT(secure_handshake(s, h.in, 0, &out) != SECURE_READY); /* that takes an answer to what we said */
         buf_unref(out);
         secure_free(s);
     }
@@ -48,7 +48,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
 size_t fuzz_seed(uint64_t n, uint8_t *buf, size_t cap)
 {
-    struct secure_home *home;
+    struct secure_context *home;
     struct secure *s;
     struct buf *out;
     size_t len;
@@ -61,13 +61,13 @@ size_t fuzz_seed(uint64_t n, uint8_t *buf, size_t cap)
         return 0;
     home = home_of(2);
     s = secure_new(home, true);
-    (void)secure_shake(s, slice_of(NULL, 0), LINK_PREFIX, &out);
+    (void)secure_handshake(s, slice_of(NULL, 0), LINK_PREFIX, &out);
     memcpy(out->data, "TCS1\1\0\0\0\7\0\0\0\0\0\0\0", LINK_PREFIX);
     len = out->len;
     ASSERT(len <= cap);
     memcpy(buf, out->data, len);
     buf_unref(out);
     secure_free(s);
-    secure_home_free(home);
+    secure_context_free(home);
     return len;
 }

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* TLS records as somebody on the way may change them: none opens but what was sealed. */
-#include "common/auth/records.h"
+#include "common/auth/tls_records.h"
 #include "fuzz/fuzz.h"
 
-static const uint8_t secret[RECORDS_SECRET_BYTES] = {1}, text[16400];
+static const uint8_t secret[TLS_SECRET_BYTES] = {1}, text[16400];
 static const uint32_t sizes[] = {1, 300, sizeof text};
 
 static struct gcm *gcm(void)
@@ -15,17 +15,17 @@ static struct gcm *gcm(void)
 
 static struct buf *sealed(uint32_t len)
 {
-    struct records *r = records_new(gcm(), secret);
-    struct buf *b = records_seal(r, 0, slice_of(text, len), slice_of(NULL, 0), 1);
+    struct tls_records *r = tls_records_new(gcm(), secret);
+    struct buf *b = tls_records_seal(r, 0, slice_of(text, len), slice_of(NULL, 0), 1);
 
-    records_free(r);
+    tls_records_free(r);
     return b;
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    struct records *r = records_new(gcm(), secret);
-    struct buf *said = records_open(r, slice_of(data, size));
+    struct tls_records *r = tls_records_new(gcm(), secret);
+    struct buf *said = tls_records_open(r, slice_of(data, size));
 
     if (said) {
         struct buf *again = sealed(said->len);
@@ -35,7 +35,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         buf_unref(again);
     }
     buf_unref(said);
-    records_free(r);
+    tls_records_free(r);
     return 0;
 }
 

@@ -7,7 +7,7 @@
 
 struct env *env;
 void *context, *other_end;
-struct secure_home *home;
+struct secure_context *home;
 int pass_ms;
 
 void use_key(const char *text)
@@ -25,7 +25,7 @@ void use_key(const char *text)
 void link_begin(const char *key)
 {
     use_key(key);
-    home = secure_home_new(2);
+    home = secure_context_new(2);
     ck_assert_int_eq(os_env_new(&(struct os_env_options){.threads = 1}, &env), 0);
     context = zmq_ctx_new();
     pass_ms = 50;
@@ -34,7 +34,7 @@ void link_begin(const char *key)
 void link_end(void)
 {
     env = os_env_free(env);
-    home = secure_home_free(home);
+    home = secure_context_free(home);
     if (other_end)
         (void)zmq_close(other_end);
     (void)zmq_ctx_term(context);

@@ -12,7 +12,7 @@
 
 extern struct env *env;
 extern void *context, *other_end; /* of ZeroMQ */
-extern struct secure_home *home; /* its keys */
+extern struct secure_context *home; /* its keys */
 extern int pass_ms;              /* so long pass() takes */
 
 void use_key(const char *text); /* the process's own, from now on */

@@ -66,7 +66,7 @@ static enum secure_state answer(void)
         tls = secure_new(home, false);
         conn = h.conn;
     }
-    r = secure_shake(tls, h.in, 0, &out);
+    r = secure_handshake(tls, h.in, 0, &out);
     if (out)
         say(link_frame(FRAME_TLS, h.conn, out->data, out->len));
     buf_unref(out);
@@ -76,7 +76,7 @@ static enum secure_state answer(void)
 
 static void shake(void)
 {
-    enum secure_state r = SECURE_SHAKES;
+    enum secure_state r = SECURE_HANDSHAKING;
 
     for (int i = 0; i < 10 && r != SECURE_READY; i++)
         r = answer();
@@ -134,7 +134,7 @@ static void connect_one(void)
 static void setup(void)
 {
     link_begin(ONE);
-    secure_home_set(home, own_key());
+    secure_context_set_keys(home, own_key());
     connect_one();
 }
 
@@ -151,7 +151,7 @@ START_TEST(dies_while_shaking)
     send_text("one");
     send_text("two");
     send_text("three");
-    ck_assert_int_eq(answer(), SECURE_SHAKES);
+    ck_assert_int_eq(answer(), SECURE_HANDSHAKING);
     (void)zmq_close(other_end);
     other_end = NULL;
     (void)usleep(200000); /* the answer is there, and the connection is gone, before the port looks */
@@ -205,7 +205,7 @@ END_TEST
 /* A server that was connected to has handshakes of its own, before it has asked for one. */
 START_TEST(address_of_a_server)
 {
-    const struct shakes *s = &os_env_of(env)->keys->shakes;
+    const struct handshake_limit *s = &os_env_of(env)->keys->handshakes;
 
     send_text("one");
     shake();
@@ -233,7 +233,7 @@ END_TEST
 START_TEST(replaced_while_shaking)
 {
     send_text("a name");
-    ck_assert_int_eq(answer(), SECURE_SHAKES);
+    ck_assert_int_eq(answer(), SECURE_HANDSHAKING);
     (void)usleep(200000);
     use_key(TWO);
     os_env_look_key(env);
@@ -251,9 +251,9 @@ START_TEST(answer_as_refusal)
     b = secure_seal(tls, 0, slice_of(said[_i], strlen(said[_i])), NULL, 1);
     say(link_frame(FRAME_REFUSED, conn, b->data, b->len));
     buf_unref(b);
-    for (int i = 0; i < (_i ? 10 : 200) && !own_key_why(); i++)
+    for (int i = 0; i < (_i ? 10 : 200) && !own_key_refusal(); i++)
         pass();
-    ck_assert_pstr_eq(own_key_why(), _i ? NULL : said[0]);
+    ck_assert_pstr_eq(own_key_refusal(), _i ? NULL : said[0]);
 }
 END_TEST
 
@@ -278,7 +278,7 @@ static void use_client_key(const char *servers)
     struct keyfile k;
 
     ck_assert_int_eq(keyfile_parse(servers, "servers", &k, err, sizeof err), 0);
-    secure_home_set(home, &k);
+    secure_context_set_keys(home, &k);
     keyfile_derive(&k.lines[0], 7, 1, key);
     snprintf(line, sizeof line, "tercet-client 7.1 %u %s\n", k.lines[0].secret, keyfile_text(key, text));
     use_key(line);

@@ -69,13 +69,13 @@ static void shake(uint64_t conn)
 
     secure_free(l.tls);
     l = (struct os_link){.tls = secure_new(home, true), .conn = conn};
-    (void)secure_shake(l.tls, slice_of(NULL, 0), 0, &out);
+    (void)secure_handshake(l.tls, slice_of(NULL, 0), 0, &out);
     say_frame(FRAME_HELLO, conn, out->data, out->len);
     buf_unref(out);
     b = hear();
     ck_assert_ptr_nonnull(b);
     ck_assert(link_read(b, &h) && h.kind == FRAME_TLS && h.conn == conn);
-    ck_assert_int_eq(secure_shake(l.tls, h.in, 0, &out), SECURE_READY);
+    ck_assert_int_eq(secure_handshake(l.tls, h.in, 0, &out), SECURE_READY);
     say_frame(FRAME_TLS, conn, out->data, out->len);
     buf_unref(out);
     buf_unref(b);
@@ -108,7 +108,7 @@ static void setup(void)
     keyfile_derive(&own_key()->lines[0], 7, 1, key);
     snprintf(line, sizeof line, "tercet-client 7.1 1 %s\n", keyfile_text(key, text));
     ck_assert_int_eq(keyfile_parse(line, "client", &k, err, sizeof err), 0);
-    secure_home_set(home, &k);
+    secure_context_set_keys(home, &k);
     ck_assert_int_eq(env_listen(env, "tcp://127.0.0.1:*", on_message, NULL, &server), 0);
     connect_anew();
     n_messages = 0;
@@ -201,7 +201,7 @@ START_TEST(half_a_handshake)
     struct buf *out;
 
     shake(11);
-    (void)secure_shake(other, slice_of(NULL, 0), 0, &out);
+    (void)secure_handshake(other, slice_of(NULL, 0), 0, &out);
     say_frame(FRAME_HELLO, 12, out->data, out->len);
     buf_unref(hear());
     say_frame(FRAME_TLS, 12, "nonsense", 8);
@@ -219,12 +219,12 @@ START_TEST(replaced_while_shaking)
     struct link_head h;
 
     l = (struct os_link){.tls = secure_new(home, true), .conn = 11};
-    (void)secure_shake(l.tls, slice_of(NULL, 0), 0, &out);
+    (void)secure_handshake(l.tls, slice_of(NULL, 0), 0, &out);
     say_frame(FRAME_HELLO, 11, out->data, out->len);
     buf_unref(out);
     b = hear();
     ck_assert(b && link_read(b, &h) && h.kind == FRAME_TLS);
-    ck_assert_int_eq(secure_shake(l.tls, h.in, 0, &out), SECURE_READY);
+    ck_assert_int_eq(secure_handshake(l.tls, h.in, 0, &out), SECURE_READY);
     use_key("tercet-server 2 AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAI\n");
     os_env_look_key(env);
     say_frame(FRAME_TLS, 11, out->data, out->len);
@@ -242,7 +242,7 @@ START_TEST(half_a_hello)
     struct buf *out, *b;
     struct link_head h;
 
-    (void)secure_shake(other, slice_of(NULL, 0), 0, &out);
+    (void)secure_handshake(other, slice_of(NULL, 0), 0, &out);
     say_frame(FRAME_HELLO, 11, out->data, out->len / 2);
     b = hear();
     ck_assert(b && link_read(b, &h) && h.kind == FRAME_NOT && h.conn == 11);
@@ -310,11 +310,11 @@ START_TEST(half_open)
     struct link_head h;
     int off = 0;
 
-    (void)secure_shake(first, slice_of(NULL, 0), 0, &out);
+    (void)secure_handshake(first, slice_of(NULL, 0), 0, &out);
     say_frame(FRAME_HELLO, 11, out->data, out->len);
     b = hear();
     ck_assert(b && link_read(b, &h) && h.kind == FRAME_TLS);
-    ck_assert_int_eq(secure_shake(first, h.in, 0, &end), SECURE_READY);
+    ck_assert_int_eq(secure_handshake(first, h.in, 0, &end), SECURE_READY);
     buf_unref(b);
     b = link_frame(FRAME_HELLO, 12, out->data, out->len);
     for (int i = 0; i < OTHERS; i++) {
@@ -426,14 +426,14 @@ END_TEST
 /* Only the servers' key makes an address one of a server. */
 START_TEST(address_of_a_server)
 {
-    const struct shakes *s = &os_env_of(env)->keys->shakes;
+    const struct handshake_limit *s = &os_env_of(env)->keys->handshakes;
 
     shake(11);
     say_message("a client");
     ck_assert_int_eq(n_messages, 1);
     buf_unref(hear());
     ck_assert_uint_eq(s->n_servers, 0);
-    secure_home_set(home, own_key());
+    secure_context_set_keys(home, own_key());
     shake(12);
     say_message("a server");
     ck_assert_int_eq(n_messages, 2);

@@ -33,7 +33,7 @@ static void on_guard(struct env_timer *t TC_UNUSED)
 static void setup(void)
 {
     ck_assert_int_eq(os_env_new(&(struct os_env_options){.threads = 2}, &env), 0);
-    os_env_do_quick_jobs(env);
+    os_env_allow_inline_jobs(env);
     guard = (struct env_timer){.fn = on_guard};
     env_timer_set(env, &guard, env_now(env) + 30 * NS_PER_S);
     env_queue_init(env, &queue, true);

@@ -5,17 +5,17 @@
 
 #include <sodium.h>
 
-#include "common/auth/records.h"
+#include "common/auth/tls_records.h"
 #include "unit/tls-peer.h"
 
 #define HOUR (3600 * NS_PER_S)
 #define RECORD 16384u
 
 static const enum gcm_library libraries[] = {GCM_FASTEST, GCM_OPENSSL};
-static uint8_t secret[RECORDS_SECRET_BYTES], text[5 * RECORD];
+static uint8_t secret[TLS_SECRET_BYTES], text[5 * RECORD];
 static SSL *theirs; /* the server of that connection */
 static struct gcm *gcm;
-static struct records *seals, *opens;
+static struct tls_records *seals, *opens;
 
 static void on_secret(const SSL *ssl TC_UNUSED, const char *line)
 {
@@ -44,8 +44,8 @@ static void begin_padded(enum gcm_library library, size_t block_padding)
     SSL_free(client);
     SSL_CTX_free(c);
     gcm = gcm_new(library);
-    seals = records_new(gcm, secret);
-    opens = records_new(gcm, secret);
+    seals = tls_records_new(gcm, secret);
+    opens = tls_records_new(gcm, secret);
     randombytes_buf_deterministic(text, sizeof text, (const uint8_t[randombytes_SEEDBYTES]){0});
 }
 
@@ -56,8 +56,8 @@ static void begin(enum gcm_library library)
 
 static void end(void)
 {
-    records_free(seals);
-    records_free(opens);
+    tls_records_free(seals);
+    tls_records_free(opens);
     gcm_free(gcm);
     SSL_free(theirs);
 }
@@ -70,11 +70,11 @@ static bool is(const struct buf *b, uint32_t from, const uint8_t *data, uint32_t
 /* Both say @len bytes, here in two parts. Are those the same records, and do they open? */
 static bool agree(uint32_t len, uint32_t first, uint64_t now)
 {
-    struct buf *ours = records_seal(seals, 3, slice_of(text, first), slice_of(text + first, len - first), now), *want, *said;
+    struct buf *ours = tls_records_seal(seals, 3, slice_of(text, first), slice_of(text + first, len - first), now), *want, *said;
     bool good = SSL_write(theirs, text, (int)len) == (int)len;
 
     want = tls_peer_sent(theirs);
-    said = records_open(opens, slice_of(want->data, want->len));
+    said = tls_records_open(opens, slice_of(want->data, want->len));
     good = good && ours->len <= ours->cap && is(ours, 3, want->data, want->len) && is(said, 0, text, len);
     buf_unref(ours);
     buf_unref(want);
@@ -171,7 +171,7 @@ START_TEST(other_records)
         ck_assert_msg(step(*s), "step %c", *s);
     b = tls_peer_sent(theirs);
     ck_assert_msg(b->len > sayings[_i].block_padding, "OpenSSL did not pad the record");
-    said = records_open(opens, slice_of(b->data, b->len));
+    said = tls_records_open(opens, slice_of(b->data, b->len));
     ck_assert_msg((said != NULL) == sayings[_i].taken, "%s", sayings[_i].what);
     buf_unref(said);
     buf_unref(b);
@@ -181,14 +181,14 @@ END_TEST
 
 static bool opens_anew(const uint8_t *data, uint32_t len)
 {
-    struct records *r = records_new(gcm, secret);
+    struct tls_records *r = tls_records_new(gcm, secret);
     uint8_t *exact = memcpy(tc_malloc(len), data, len);
-    struct buf *said = records_open(r, slice_of(exact, len));
+    struct buf *said = tls_records_open(r, slice_of(exact, len));
     bool opened = said != NULL;
 
     buf_unref(said);
     free(exact);
-    records_free(r);
+    tls_records_free(r);
     return opened;
 }
 

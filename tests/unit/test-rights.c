@@ -93,10 +93,10 @@ static void judge(uint32_t type, const void *msg, char least)
     for (size_t i = 0; i < ARRAY_SIZE(kinds); i++) {
         struct env_sender who = client(kinds[i].key);
 
-        ck_assert_msg(rights_ask(&r, &who, type, msg) == (strchr(kinds[i].may, least) ? 0 : -TC_E_PERM), "%s with key %d",
+        ck_assert_msg(rights_check(&r, &who, type, msg) == (strchr(kinds[i].may, least) ? 0 : -TC_E_PERM), "%s with key %d",
                       msg_name(type), (int)kinds[i].key);
     }
-    ck_assert_int_eq(rights_ask(&r, &server, type, msg), 0);
+    ck_assert_int_eq(rights_check(&r, &server, type, msg), 0);
 }
 
 START_TEST(every_message)
@@ -124,7 +124,7 @@ START_TEST(every_message)
     judge(MSG_SCRUB, &scrub, 'o');
     judge(MSG_STATUS, &back, 'o');
     judge(MSG_MAKE, &share, 'o');
-    ck_assert_int_eq(rights_ask(&(struct rights){.known = true}, &(struct env_sender){.kind = SENDER_PLAIN}, MSG_SECRETS, zero),
+    ck_assert_int_eq(rights_check(&(struct rights){.known = true}, &(struct env_sender){.kind = SENDER_PLAIN}, MSG_SECRETS, zero),
                      -TC_E_PERM);
 }
 END_TEST
@@ -224,7 +224,7 @@ static int ask_as_sharer(uint32_t type, const void *msg)
     struct rights r = rights_of(PLAINTEXT_NEVER);
     struct env_sender who = client(SHARER);
 
-    return rights_ask(&r, &who, type, msg);
+    return rights_check(&r, &who, type, msg);
 }
 
 /* The inode that @msg names first, second ... in its own fields and in lists of one item: with its name. NULL: there are no more. */

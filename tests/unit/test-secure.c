@@ -14,7 +14,7 @@
 #include <openssl/x509.h>
 #include <sodium.h>
 
-#include "common/auth/secure.h"
+#include "common/auth/secure_channel.h"
 #include "common/base/error.h"
 #include "unit/tls-peer.h"
 
@@ -30,17 +30,17 @@ static struct keyfile file_of(const char *text)
     return k;
 }
 
-static struct secure_home *home_of(const char *text, uint64_t run)
+static struct secure_context *home_of(const char *text, uint64_t run)
 {
     struct keyfile k = file_of(text);
-    struct secure_home *h = secure_home_new(run);
+    struct secure_context *h = secure_context_new(run);
 
-    secure_home_set(h, &k);
+    secure_context_set_keys(h, &k);
     return h;
 }
 
 /* The file that `tercet key add` makes of secret 1 of @server. */
-static struct secure_home *client_of(const char *server, uint64_t key, uint32_t generation)
+static struct secure_context *client_of(const char *server, uint64_t key, uint32_t generation)
 {
     struct keyfile k = file_of(server);
     uint8_t value[ENV_KEY_BYTES];
@@ -57,7 +57,7 @@ static struct slice bytes(const struct buf *b)
 }
 
 struct pair {
-    struct secure_home *homes[2];
+    struct secure_context *homes[2];
     struct secure *a, *b; /* a connects */
 };
 
@@ -65,20 +65,20 @@ struct pair {
 static bool shake(struct pair *p, size_t flip, size_t *ret_bytes)
 {
     struct buf *out = NULL, *back = NULL;
-    enum secure_state a, b = SECURE_SHAKES;
+    enum secure_state a, b = SECURE_HANDSHAKING;
     size_t total = 0;
 
     p->a = secure_new(p->homes[0], true);
     p->b = secure_new(p->homes[1], false);
-    a = secure_shake(p->a, slice_of(NULL, 0), 0, &out);
+    a = secure_handshake(p->a, slice_of(NULL, 0), 0, &out);
     for (int turn = 0; turn < 4 && out; turn++) {
         if (flip >= total && flip < total + out->len)
             out->data[flip - total] ^= 1;
         total += out->len;
         if (turn % 2 == 0)
-            b = secure_shake(p->b, bytes(out), 0, &back);
+            b = secure_handshake(p->b, bytes(out), 0, &back);
         else
-            a = secure_shake(p->a, bytes(out), 0, &back);
+            a = secure_handshake(p->a, bytes(out), 0, &back);
         buf_unref(out);
         out = back;
     }
@@ -98,8 +98,8 @@ static void part(struct pair *p)
 static void pair_fini(struct pair *p)
 {
     part(p);
-    secure_home_free(p->homes[0]);
-    secure_home_free(p->homes[1]);
+    secure_context_free(p->homes[0]);
+    secure_context_free(p->homes[1]);
 }
 
 /* ---- key files ---- */
@@ -204,19 +204,19 @@ START_TEST(who_gets_in)
     uint32_t secret;
 
     ck_assert(shake(&p, SIZE_MAX, NULL));
-    secure_other(p.b, &who, &secret);
+    secure_peer(p.b, &who, &secret);
     ck_assert_int_eq(who.kind, SENDER_CLIENT);
     ck_assert_uint_eq(who.key, 7);
     ck_assert_uint_eq(who.generation, 3);
     ck_assert_uint_eq(secret, 1);
-    secure_other(p.a, &who, &secret);
+    secure_peer(p.a, &who, &secret);
     ck_assert_int_eq(who.kind, SENDER_SERVER);
     pair_fini(&p);
 
     p.homes[0] = home_of("tercet-server 1 " ONE, 2); /* another server, which has not both secrets yet */
     p.homes[1] = home_of(server, 1);
     ck_assert(shake(&p, SIZE_MAX, NULL));
-    secure_other(p.b, &who, &secret);
+    secure_peer(p.b, &who, &secret);
     ck_assert_int_eq(who.kind, SENDER_SERVER);
     pair_fini(&p);
 }
@@ -251,13 +251,13 @@ static const struct {
 START_TEST(by_another_number)
 {
     struct pair p = {{client_of("tercet-server 1 " ONE, 7, 1), home_of("tercet-server 1 " ONE, 2)}, NULL, NULL};
-    struct keyfile k = *secure_home_keys(p.homes[0]);
+    struct keyfile k = *secure_context_keys(p.homes[0]);
 
     ck_assert(shake(&p, SIZE_MAX, NULL));
     part(&p);
     k.lines[0].key = other_numbers[_i].key;
     k.lines[0].generation = other_numbers[_i].generation;
-    secure_home_set(p.homes[0], &k);
+    secure_context_set_keys(p.homes[0], &k);
     ck_assert(!shake(&p, SIZE_MAX, NULL));
     pair_fini(&p);
 }
@@ -269,7 +269,7 @@ START_TEST(impostor)
     SSL_CTX *ctx = SSL_CTX_new(TLS_server_method());
     EVP_PKEY *key = EVP_EC_gen("P-256");
     X509 *cert = X509_new();
-    struct secure_home *home = client_of("tercet-server 1 " ONE, 7, 1);
+    struct secure_context *home = client_of("tercet-server 1 " ONE, 7, 1);
     struct secure *s = secure_new(home, true);
     struct buf *out, *none = NULL;
     uint8_t back[8192];
@@ -285,16 +285,16 @@ START_TEST(impostor)
     ssl = SSL_new(ctx);
     SSL_set_bio(ssl, BIO_new(BIO_s_mem()), BIO_new(BIO_s_mem()));
     SSL_set_accept_state(ssl);
-    ck_assert_int_eq(secure_shake(s, slice_of(NULL, 0), 0, &out), SECURE_SHAKES);
+    ck_assert_int_eq(secure_handshake(s, slice_of(NULL, 0), 0, &out), SECURE_HANDSHAKING);
     ck_assert_int_eq(BIO_write_ex(SSL_get_rbio(ssl), out->data, out->len, &n), 1);
     (void)SSL_do_handshake(ssl);
     ck_assert_int_eq(BIO_read_ex(SSL_get_wbio(ssl), back, sizeof back, &n), 1);
     ck_assert_uint_gt(n, 500); /* it goes on, with its certificate */
-    ck_assert_int_eq(secure_shake(s, slice_of(back, n), 0, &none), SECURE_FAILED);
+    ck_assert_int_eq(secure_handshake(s, slice_of(back, n), 0, &none), SECURE_FAILED);
     ck_assert_ptr_null(none);
     buf_unref(out);
     secure_free(s);
-    secure_home_free(home);
+    secure_context_free(home);
     SSL_free(ssl);
     SSL_CTX_free(ctx);
     X509_free(cert);
@@ -313,7 +313,7 @@ START_TEST(handshake_changed)
     size_t n, ignored[2] = {0}, n_ignored = 0;
     struct buf *first;
 
-    ck_assert_int_eq(secure_shake(s, slice_of(NULL, 0), 0, &first), SECURE_SHAKES);
+    ck_assert_int_eq(secure_handshake(s, slice_of(NULL, 0), 0, &first), SECURE_HANDSHAKING);
     ck_assert(shake(&p, SIZE_MAX, &n));
     part(&p);
     for (size_t i = 0; i < n; i++) {
@@ -334,7 +334,7 @@ END_TEST
 START_TEST(recorded)
 {
     static const uint8_t key_share[] = {0, 51, 0, 36, 0, 29, 0, 32}; /* extension, length, X25519, length */
-    struct secure_home *h = home_of("tercet-server 1 " ONE, 1), *to = home_of("tercet-server 1 " ONE, 2);
+    struct secure_context *h = home_of("tercet-server 1 " ONE, 1), *to = home_of("tercet-server 1 " ONE, 2);
     uint8_t given[2][32];
 
     for (int i = 0; i < 2; i++) {
@@ -342,8 +342,8 @@ START_TEST(recorded)
         struct buf *hello, *answer;
         const uint8_t *at;
 
-        ck_assert_int_eq(secure_shake(a, slice_of(NULL, 0), 0, &hello), SECURE_SHAKES);
-        ck_assert_int_eq(secure_shake(b, bytes(hello), 0, &answer), SECURE_SHAKES);
+        ck_assert_int_eq(secure_handshake(a, slice_of(NULL, 0), 0, &hello), SECURE_HANDSHAKING);
+        ck_assert_int_eq(secure_handshake(b, bytes(hello), 0, &answer), SECURE_HANDSHAKING);
         at = memmem(answer->data, answer->len, key_share, sizeof key_share);
         ck_assert_ptr_nonnull(at);
         memcpy(given[i], at + sizeof key_share, sizeof given[i]);
@@ -353,8 +353,8 @@ START_TEST(recorded)
         secure_free(b);
     }
     ck_assert_int_ne(memcmp(given[0], given[1], sizeof given[0]), 0);
-    secure_home_free(h);
-    secure_home_free(to);
+    secure_context_free(h);
+    secure_context_free(to);
 }
 END_TEST
 
@@ -481,7 +481,7 @@ END_TEST
 /* Let @s shake hands with OpenSSL alone. With @more a byte follows the last that it gets. */
 static enum secure_state shake_with(SSL *ssl, struct secure *s, bool connects, bool more)
 {
-    enum secure_state state = SECURE_SHAKES;
+    enum secure_state state = SECURE_HANDSHAKING;
 
     SSL_set_bio(ssl, BIO_new(BIO_s_mem()), BIO_new(BIO_s_mem()));
     (connects ? SSL_set_accept_state : SSL_set_connect_state)(ssl);
@@ -492,7 +492,7 @@ static enum secure_state shake_with(SSL *ssl, struct secure *s, bool connects, b
         if (more && turn == 1)
             ck_assert_int_eq(BIO_write(SSL_get_wbio(ssl), "\27", 1), 1);
         in = tls_peer_sent(ssl);
-        state = secure_shake(s, bytes(in), 0, &out);
+        state = secure_handshake(s, bytes(in), 0, &out);
         if (out)
             ck_assert_int_gt(BIO_write(SSL_get_rbio(ssl), out->data, (int)out->len), 0);
         buf_unref(in);
@@ -506,8 +506,8 @@ START_TEST(with_openssl_alone)
 {
     static const char said[] = "\2\0\0\0\0hi"; /* length, no payload's key, head */
     bool connects = _i % 2, more = _i / 2;
-    struct secure_home *client = client_of("tercet-server 1 " ONE, 7, 1), *server = home_of("tercet-server 1 " ONE, 1);
-    SSL_CTX *c = tls_peer_context(secure_home_keys(client)->lines[0].value, "1 c 7 1 1");
+    struct secure_context *client = client_of("tercet-server 1 " ONE, 7, 1), *server = home_of("tercet-server 1 " ONE, 1);
+    SSL_CTX *c = tls_peer_context(secure_context_keys(client)->lines[0].value, "1 c 7 1 1");
     SSL *ssl = SSL_new(c);
     struct secure *s = secure_new(connects ? client : server, connects);
     char got[64];
@@ -529,8 +529,8 @@ START_TEST(with_openssl_alone)
     secure_free(s);
     SSL_free(ssl);
     SSL_CTX_free(c);
-    secure_home_free(client);
-    secure_home_free(server);
+    secure_context_free(client);
+    secure_context_free(server);
 }
 END_TEST
 
@@ -573,7 +573,7 @@ END_TEST
 
 START_TEST(payloads)
 {
-    struct secure_home *h = home_of("tercet-server 1 " ONE, 1);
+    struct secure_context *h = home_of("tercet-server 1 " ONE, 1);
     struct buf *plain = buf_copy("what a file has", 15), *sealed, *again;
     uint8_t key[ENV_KEY_BYTES], other[ENV_KEY_BYTES];
 
@@ -595,13 +595,13 @@ START_TEST(payloads)
     buf_unref(plain);
     buf_unref(sealed);
     buf_unref(again);
-    secure_home_free(h);
+    secure_context_free(h);
 }
 END_TEST
 
 START_TEST(payloads_where_they_lie)
 {
-    struct secure_home *h = home_of("tercet-server 1 " ONE, 1);
+    struct secure_context *h = home_of("tercet-server 1 " ONE, 1);
     uint32_t sizes[] = {1, 4096, BUF_ALIGNED_MIN, (1u << 20) + 7};
     uint8_t key[ENV_KEY_BYTES], other[ENV_KEY_BYTES];
 
@@ -626,7 +626,7 @@ START_TEST(payloads_where_they_lie)
         buf_unref(copy);
         buf_unref(again);
     }
-    secure_home_free(h);
+    secure_context_free(h);
 }
 END_TEST
 

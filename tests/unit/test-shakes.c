@@ -1,18 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Whose handshakes are answered when there are too many. */
-#include "common/auth/shakes.h"
+#include "common/auth/handshake_limit.h"
 
 #include <check.h>
 #include <stdio.h>
 
 #include "common/auth/rights.h"
 
-static struct shakes s;
+static struct handshake_limit s;
 static uint64_t now;
 
 static void setup(void)
 {
-    s = (struct shakes){.seed = 1};
+    s = (struct handshake_limit){.seed = 1};
     now = 5 * NS_PER_S;
 }
 
@@ -23,7 +23,7 @@ static unsigned allowed(const char *text, unsigned tries)
 
     ck_assert(address_parse(text, address));
     while (tries--)
-        n += shakes_allow(&s, address, now);
+        n += handshake_limit_allow(&s, address, now);
     return n;
 }
 
@@ -32,7 +32,7 @@ static void server_at(const char *text)
     uint8_t address[16];
 
     ck_assert(address_parse(text, address));
-    shakes_server_at(&s, address);
+    handshake_limit_add_server(&s, address);
 }
 
 static const char *numbered(unsigned i)
@@ -54,18 +54,18 @@ static unsigned flood(unsigned addresses)
 
 START_TEST(of_one_address)
 {
-    ck_assert_uint_eq(allowed("192.0.2.1", 300), SHAKES_OF_ADDRESS);
-    ck_assert_uint_eq(allowed("192.0.2.2", 300), SHAKES_OF_ADDRESS);
-    ck_assert_uint_eq(allowed("127.0.0.1", 2000), SHAKES_A_SECOND / 2 - 2 * SHAKES_OF_ADDRESS);
+    ck_assert_uint_eq(allowed("192.0.2.1", 300), HANDSHAKES_PER_ADDRESS);
+    ck_assert_uint_eq(allowed("192.0.2.2", 300), HANDSHAKES_PER_ADDRESS);
+    ck_assert_uint_eq(allowed("127.0.0.1", 2000), HANDSHAKES_PER_SECOND / 2 - 2 * HANDSHAKES_PER_ADDRESS);
     now += NS_PER_S;
-    ck_assert_uint_eq(allowed("192.0.2.1", 300), SHAKES_OF_ADDRESS);
+    ck_assert_uint_eq(allowed("192.0.2.1", 300), HANDSHAKES_PER_ADDRESS);
 }
 END_TEST
 
 START_TEST(a_hundred_addresses_keep_nobody_out)
 {
-    ck_assert_uint_lt(flood(100), SHAKES_A_SECOND);
-    ck_assert_uint_eq(allowed("192.0.2.1", 300), SHAKES_FEW);
+    ck_assert_uint_lt(flood(100), HANDSHAKES_PER_SECOND);
+    ck_assert_uint_eq(allowed("192.0.2.1", 300), HANDSHAKES_FEW);
 }
 END_TEST
 
@@ -73,11 +73,11 @@ START_TEST(no_flood_keeps_a_server_out)
 {
     server_at("192.0.2.1");
     for (int second = 0; second < 2; second++) {
-        ck_assert_uint_eq(flood(5000), SHAKES_A_SECOND);
+        ck_assert_uint_eq(flood(5000), HANDSHAKES_PER_SECOND);
         ck_assert_uint_eq(allowed("192.0.2.2", 1), 0);
         ck_assert_uint_eq(allowed("192.0.2.1", 50), 50);
         server_at("192.0.2.1"); /* once more: that gives it no more */
-        ck_assert_uint_eq(allowed("192.0.2.1", 300), SHAKES_OF_ADDRESS - 50);
+        ck_assert_uint_eq(allowed("192.0.2.1", 300), HANDSHAKES_PER_ADDRESS - 50);
         now += NS_PER_S;
     }
 }
@@ -85,12 +85,12 @@ END_TEST
 
 START_TEST(the_oldest_server_gives_way)
 {
-    ck_assert_uint_eq(flood(5000), SHAKES_A_SECOND);
-    for (unsigned i = 0; i <= SHAKES_SERVERS; i++)
+    ck_assert_uint_eq(flood(5000), HANDSHAKES_PER_SECOND);
+    for (unsigned i = 0; i <= HANDSHAKE_SERVERS_MAX; i++)
         server_at(numbered(i));
     ck_assert_uint_eq(allowed(numbered(0), 1), 0);
     ck_assert_uint_eq(allowed(numbered(1), 1), 1);
-    ck_assert_uint_eq(allowed(numbered(SHAKES_SERVERS), 1), 1);
+    ck_assert_uint_eq(allowed(numbered(HANDSHAKE_SERVERS_MAX), 1), 1);
 }
 END_TEST
 

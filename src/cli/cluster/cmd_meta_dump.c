@@ -141,7 +141,7 @@ static int dump_to(const struct cli *cli, struct env *env, struct tool_members *
         lost = r == -TC_E_UNREACHABLE || r == -TC_E_DEADLINE || r == -TC_E_STALE;
     } while (begun && lost && !o->err && ++tries < DUMP_TRIES && out_rewind(o));
     if (!begun && lost)
-        return cli_failed(cli, "%s", own_key_why() ? DUMP_REFUSED : "the metadata cluster has no leader; see `tercet status`");
+        return cli_failed(cli, "%s", own_key_refusal() ? DUMP_REFUSED : "the metadata cluster has no leader; see `tercet status`");
     if (o->err)
         return cli_failed(cli, "%s: %s", name, strerror(o->err));
     if (r == -TC_E_PERM)

@@ -179,14 +179,14 @@ static void ask_new(struct running *r, struct env *env)
 
 void running_search(struct running *r, const struct cli *cli, struct env *env)
 {
-    bool refused = own_key_why() != NULL;
+    bool refused = own_key_refusal() != NULL;
 
     while (r->n_asked < r->n)
         ask_new(r, env);
-    if (refused || !own_key_why())
+    if (refused || !own_key_refusal())
         return;
     cli_note(cli, "a daemon at one of the cluster's addresses does not accept this host's key, so it may belong to another cluster. If it "
-             "belongs to this one, stop here and copy its key: %s", own_key_why());
+             "belongs to this one, stop here and copy its key: %s", own_key_refusal());
     own_key_refused("");
 }
 

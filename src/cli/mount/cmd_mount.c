@@ -86,10 +86,10 @@ static int find_members(struct mount *m)
         tool_status_fini(&t);
         if (by_map) {
             source = source_of_map(m, &list);
-        } else if (!answers && own_key_why() && setup_ask_key(&m->s, m->host, false)) {
+        } else if (!answers && own_key_refusal() && setup_ask_key(&m->s, m->host, false)) {
             own_key_refused("");
             again = true;
-        } else if (!answers && own_key_why()) {
+        } else if (!answers && own_key_refusal()) {
             status = cli_failed(m->s.cli, "%s refused this host's connection: authentication failed; nothing was changed", m->host);
         } else if (!answers) {
             status = setup_no_answer(&m->s, m->host, &list);

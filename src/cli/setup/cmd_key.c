@@ -74,7 +74,7 @@ static char *secret_path(const struct key_cmd *c)
     if (config && config->cluster.key && strcmp(config->cluster.key, KEYFILE_NONE) != 0)
         path = tc_strdup(config->cluster.key);
     else
-        path = own_key_beside(c->cli->config_path);
+        path = own_key_default_path(c->cli->config_path);
     config_free(config);
     return path;
 }
@@ -160,7 +160,7 @@ int key_ask(struct key_cmd *c, const struct key_admin_req *req, struct keys_answ
     else if (a->end == KEYS_NO_ANSWER)
         status = cli_failed(c->cli, "the metadata leader did not respond in time; check `tercet key list` to see whether the change was "
                             "applied");
-    else if (a->end == KEYS_NO_LEADER && !own_key_why())
+    else if (a->end == KEYS_NO_LEADER && !own_key_refusal())
         status = cli_failed(c->cli, "the metadata leader does not respond (%s); see `tercet status`", tc_strerror(a->status));
     return status; /* else main() says what is wrong with the key */
 }

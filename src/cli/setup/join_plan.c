@@ -28,7 +28,7 @@ int join_look(struct join *j)
             blank = blank || json_is_false(json_object_get(t.docs[k], "formatted"));
         }
         tool_status_fini(&t);
-        if (!answers && own_key_why()) {
+        if (!answers && own_key_refusal()) {
             own_key_refused("");
             if (setup_ask_key(&j->s, j->host, true)) {
                 began = env_now(j->s.env);

@@ -23,7 +23,7 @@
 #define ASK_MS 4000
 #define ATTEMPTS 3
 #define POLL_MS 250
-#define RELOAD_NS (3 * OWN_KEY_LOOK_NS) /* for a client to load its new key and reconnect */
+#define RELOAD_NS (3 * OWN_KEY_RELOAD_NS) /* for a client to load its new key and reconnect */
 #define CONNECTED_MS 10000              /* A client that has been silent for longer is not waited for. */
 
 struct server {

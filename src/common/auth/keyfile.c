@@ -27,7 +27,7 @@ static void derive(const uint8_t secret[ENV_KEY_BYTES], uint64_t id, const char 
     ASSERT(r == 0);
 }
 
-void keyfile_of_servers(const struct keyfile_line *line, uint8_t ret[ENV_KEY_BYTES])
+void keyfile_derive_server(const struct keyfile_line *line, uint8_t ret[ENV_KEY_BYTES])
 {
     derive(line->value, 0, "tc-serve", ret);
 }

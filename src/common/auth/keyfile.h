@@ -45,7 +45,7 @@ void keyfile_wipe(struct keyfile *k);
 const struct keyfile_line *keyfile_secret(const struct keyfile *k, uint32_t secret);
 
 /* What two servers that have the secret @line show each other. */
-void keyfile_of_servers(const struct keyfile_line *line, uint8_t ret[ENV_KEY_BYTES]);
+void keyfile_derive_server(const struct keyfile_line *line, uint8_t ret[ENV_KEY_BYTES]);
 /* A client's key. */
 void keyfile_derive(const struct keyfile_line *line, uint64_t key, uint32_t generation, uint8_t ret[ENV_KEY_BYTES]);
 

@@ -6,7 +6,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/auth/process.h"
+#include "common/auth/process_hardening.h"
 #include "common/base/error.h"
 #include "common/base/log.h"
 #include "common/config/config_text.h"
@@ -17,7 +17,7 @@ struct own_key_state {
     bool server;
     uint64_t version;
     struct keyfile keys;
-    struct own_key_kept *kept;
+    struct own_key_shared *kept;
     struct stat seen; /* the file as it was looked at last */
     char refused[2 * PATH_MAX];
     char unread[PATH_MAX + 256]; /* why the file here could not be read */
@@ -81,7 +81,7 @@ static int load(struct keyfile *ret, char *err, size_t err_size)
     return 0;
 }
 
-char *own_key_beside(const char *config_path)
+char *own_key_default_path(const char *config_path)
 {
     const char *slash = strrchr(config_path, '/');
 
@@ -149,12 +149,12 @@ bool own_key_watched(void)
     return own->path[0];
 }
 
-bool own_key_is_servers(void)
+bool own_key_in_server(void)
 {
     return own->server;
 }
 
-void own_key_keep(struct own_key_kept *k)
+void own_key_share(struct own_key_shared *k)
 {
     own->kept = k;
     if (!k)
@@ -163,7 +163,7 @@ void own_key_keep(struct own_key_kept *k)
     k->keys = own->keys;
 }
 
-void own_key_follow(const struct own_key_kept *k)
+void own_key_inherit(const struct own_key_shared *k)
 {
     memcpy(own->path, k->path, sizeof own->path);
     own->keys = k->keys;
@@ -171,10 +171,10 @@ void own_key_follow(const struct own_key_kept *k)
     own->version++;
     if (own->keys.n > 0)
         process_disable_core_files();
-    own_key_look();
+    own_key_reload();
 }
 
-void own_key_look(void)
+void own_key_reload(void)
 {
     char err[PATH_MAX + 256];
     struct keyfile k;
@@ -194,7 +194,7 @@ void own_key_look(void)
         own->keys = k;
         own->version++;
         own->refused[0] = '\0';
-        own_key_keep(own->kept);
+        own_key_share(own->kept);
         LOG_INFO("key", "reloaded the key file", "file=%s", own->path);
     }
     keyfile_wipe(&k);
@@ -241,7 +241,7 @@ void own_key_refused(const char *text)
                  "'tercet key add NAME'", own->path, own->path[0] ? " does not exist" : "none was given");
 }
 
-const char *own_key_why(void)
+const char *own_key_refusal(void)
 {
     return own->refused[0] ? own->refused : NULL;
 }

@@ -301,7 +301,7 @@ static int may(const struct key_info *k, enum right least)
     }
 }
 
-int rights_ask(const struct rights *r, const struct env_sender *who, uint32_t type, const void *msg)
+int rights_check(const struct rights *r, const struct env_sender *who, uint32_t type, const void *msg)
 {
     const struct key_info *k;
     int err;

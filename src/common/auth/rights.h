@@ -29,7 +29,7 @@ struct rights {
 TC_MUST_CHECK int rights_admit(const struct rights *r, const struct env_sender *who, char text[RIGHTS_TEXT_MAX]);
 
 /* May one that was admitted ask this? @msg: the decoded request. 0, PERM, or ACCES: it names what is not in the key's directory. */
-TC_MUST_CHECK int rights_ask(const struct rights *r, const struct env_sender *who, uint32_t type, const void *msg);
+TC_MUST_CHECK int rights_check(const struct rights *r, const struct env_sender *who, uint32_t type, const void *msg);
 
 /* NULL: not in the list. */
 const struct key_info *rights_key(const struct rights *r, uint64_t id);

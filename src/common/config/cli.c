@@ -297,7 +297,7 @@ int cli_status_of(int err)
 bool cli_key(struct cli *c, const struct config *config, int *ret_status)
 {
     const char *given = c->key ? c->key : config ? config->cluster.key : NULL;
-    char *beside = own_key_beside(c->config_path), err[1024];
+    char *beside = own_key_default_path(c->config_path), err[1024];
     char *own = tc_asprintf("%.*s%s", (int)(strlen(beside) - 3), beside, c->key_name ? c->key_name : "key");
     bool named = given || (c->key_name && access(own, F_OK) == 0);
     const char *path = c->key ? c->key : c->mount_key ? c->mount_key : given ? given : named ? own : beside;

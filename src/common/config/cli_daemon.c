@@ -27,7 +27,7 @@ int cli_daemon_env(const struct cli *c, const struct config *config, struct env 
     (void)mallopt(M_MMAP_THRESHOLD, MMAP_THRESHOLD);
     (void)mallopt(M_TRIM_THRESHOLD, 2 * MMAP_THRESHOLD);
     /*
-     * A server's loop moves between threads (os_env_do_quick_jobs), and memory freed in one arena is never reused by another.
+     * A server's loop moves between threads (os_env_allow_inline_jobs), and memory freed in one arena is never reused by another.
      * With several arenas, each of them would grow to the size of the whole working set.
      */
     (void)mallopt(M_ARENA_MAX, c->server ? 1 : 4);

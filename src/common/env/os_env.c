@@ -260,7 +260,7 @@ static void os_job_submit(struct env *env, struct env_queue *q, struct env_job *
         q->tail = &j->next;
     } else {
         q->running = q->serial;
-        own = q->quick && os_quick_take(e, j);
+        own = q->quick && os_inline_take(e, j);
         if (!own)
             todo_push(e, j);
         idle = !own && e->n_idle > 0;
@@ -526,8 +526,8 @@ int os_env_run(struct env *env)
 
     e->running = true;
     e->now_valid = false;
-    if (os_quick_start(e))
-        os_quick_run(e);
+    if (os_inline_start(e))
+        os_inline_run(e);
     while (!atomic_load(&e->stopping))
         os_turn(e);
     e->running = false;
@@ -644,7 +644,7 @@ struct env *os_env_free(struct env *env)
     pthread_mutex_unlock(&e->lock);
     for (uint32_t i = 0; i < e->n_threads; i++)
         pthread_join(e->threads[i], NULL);
-    os_quick_free(e);
+    os_inline_free(e);
     os_keys_close(e);
     os_net_fini(e);
     if (e->event_fd >= 0)

@@ -57,7 +57,7 @@ void os_env_busy_poll(struct env *e, uint32_t us, bool (*awaits)(void *arg), voi
  * Jobs of quick queues (env_queue.quick) are done on the loop when nothing else waits, which must not hang for it: os_env_run() runs the
  * loop on threads of its own from now on. Callbacks are called one at a time as ever, but not always on the same thread.
  */
-void os_env_do_quick_jobs(struct env *e);
+void os_env_allow_inline_jobs(struct env *e);
 
 /* The key file of this process (own_key.h) was made or changed just now: do not wait until it is looked at. */
 void os_env_look_key(struct env *e);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * What the parts of the real env share: os_env.c (timers, tasks, jobs, turns of the loop), os_wait.c (what it waits for,
- * and how), os_quick.c (jobs that the loop does itself), os_net.c (ZeroMQ) and os_names.c (whom its ports connect to).
+ * and how), os_inline_jobs.c (jobs that the loop does itself), os_net.c (ZeroMQ) and os_names.c (whom its ports connect to).
  * Nobody else includes this.
  */
 #pragma once
@@ -74,7 +74,7 @@ struct os_env {
     struct env_job *done_head, **done_tail;
     bool quit;
 
-    /* Jobs that the loop does itself (os_quick.c). The three bools below under @lock. */
+    /* Jobs that the loop does itself (os_inline_jobs.c). The three bools below under @lock. */
     bool has_quick;
     pthread_t loopers[2];
     uint32_t n_loopers;
@@ -152,14 +152,14 @@ void os_job_give(struct os_env *e, struct env_job *j); /* to the disk threads */
 void os_job_over(struct os_env *e, struct env_job *j); /* done() is due */
 void os_jobs_done(struct os_env *e);                   /* calls them */
 
-/* ---- os_quick.c ---- */
+/* ---- os_inline_jobs.c ---- */
 
-void os_quick_free(struct os_env *e); /* env.quit is set */
-/* May there be such jobs? Then os_quick_run() runs the loop until os_env_stop(). */
-bool os_quick_start(struct os_env *e);
-void os_quick_run(struct os_env *e);
+void os_inline_free(struct os_env *e); /* env.quit is set */
+/* May there be such jobs? Then os_inline_run() runs the loop until os_env_stop(). */
+bool os_inline_start(struct os_env *e);
+void os_inline_run(struct os_env *e);
 /* On the loop, with the lock: it does @j itself, or gives it to the disk threads, before its next turn. False: it does not. */
-bool os_quick_take(struct os_env *e, struct env_job *j);
+bool os_inline_take(struct os_env *e, struct env_job *j);
 
 /* ---- os_wait.c ---- */
 

@@ -49,12 +49,12 @@ bool os_keys_may_plain(const struct os_keys *k)
 
 static void look(struct os_keys *k)
 {
-    own_key_look();
+    own_key_reload();
     if (own_key_version() == k->version)
         return;
     k->version = own_key_version();
     secure_ports_rekey(k);
-    secure_home_set(k->home, own_key());
+    secure_context_set_keys(k->home, own_key());
 }
 
 void os_env_look_key(struct env *e)
@@ -67,7 +67,7 @@ static void on_look(struct env_timer *t)
     struct os_keys *k = container_of(t, struct os_keys, look);
 
     look(k);
-    env_timer_set(&k->env->base, t, env_now(&k->env->base) + OWN_KEY_LOOK_NS);
+    env_timer_set(&k->env->base, t, env_now(&k->env->base) + OWN_KEY_RELOAD_NS);
 }
 
 void os_keys_open(struct os_env *e)
@@ -76,15 +76,15 @@ void os_keys_open(struct os_env *e)
 
     e->keys = k;
     k->env = e;
-    k->home = secure_home_new(env_random(&e->base));
-    k->shakes.seed = env_random(&e->base);
+    k->home = secure_context_new(env_random(&e->base));
+    k->handshakes.seed = env_random(&e->base);
     k->began_plain = own_key()->n == 0;
     k->version = own_key_version();
-    secure_home_set(k->home, own_key());
+    secure_context_set_keys(k->home, own_key());
     k->look.fn = on_look;
     k->last.forget.fn = on_forget;
     if (own_key_watched())
-        env_timer_set(&e->base, &k->look, env_now(&e->base) + OWN_KEY_LOOK_NS);
+        env_timer_set(&e->base, &k->look, env_now(&e->base) + OWN_KEY_RELOAD_NS);
 }
 
 void os_keys_close(struct os_env *e)
@@ -95,7 +95,7 @@ void os_keys_close(struct os_env *e)
         return;
     secure_ports_free(k);
     forget_last(k);
-    secure_home_free(k->home);
+    secure_context_free(k->home);
     free(k);
     e->keys = NULL;
 }
@@ -139,7 +139,7 @@ void os_net_open_to(struct env *env, bool plain)
         return;
     k->open = plain;
     if (!os_keys_may_plain(k))
-        secure_ports_plain_ends(k);
+        secure_ports_end_plaintext(k);
 }
 
 void os_net_keys_only(struct env *env)
@@ -150,5 +150,5 @@ void os_net_keys_only(struct env *env)
         return;
     k->keys_only = true;
     if (!os_keys_may_plain(k))
-        secure_ports_plain_ends(k);
+        secure_ports_end_plaintext(k);
 }

@@ -64,7 +64,7 @@ struct secure_port {
     struct peer *shaking; /* who began first is first */
     uint32_t n_shaking;
     uint64_t numbers;
-    struct os_strangers *strangers; /* while only who has a key is let in */
+    struct os_unauth *unauth; /* while only who has a key is let in */
     /* connected */
     struct os_link now, next;
     bool plain;
@@ -159,7 +159,7 @@ static void tell_why(struct secure_port *p, const char *text)
     if (p->keys->told_at && now - p->keys->told_at < TOLD_NS)
         return;
     p->keys->told_at = now;
-    LOG_WARN("net", "authentication failed; retrying", "endpoint=%s why=\"%s\"", p->endpoint, own_key_why());
+    LOG_WARN("net", "authentication failed; retrying", "endpoint=%s why=\"%s\"", p->endpoint, own_key_refusal());
 }
 
 /* The other end does not take the key. */
@@ -250,7 +250,7 @@ static void link_ready(struct secure_port *p)
 static void on_shake(struct secure_port *p, const struct link_head *h)
 {
     struct buf *answer;
-    enum secure_state s = link_shake(&p->next, p->keys, h, &answer);
+    enum secure_state s = link_handshake(&p->next, p->keys, h, &answer);
 
     if (answer)
         (void)os_net_send(p->raw, 0, answer, NULL); /* lost: the other end says RESET */
@@ -292,7 +292,7 @@ static void on_refused(struct secure_port *p, const struct link_head *h)
     char text[RIGHTS_TEXT_MAX];
     struct buf *b = NULL;
 
-    if (link_take(&p->now, p->keys, h, NULL, &b) < 0 || !is_text(b)) {
+    if (link_decrypt(&p->now, p->keys, h, NULL, &b) < 0 || !is_text(b)) {
         buf_unref(b);
         begin_anew(p);
         return;
@@ -331,7 +331,7 @@ static void on_answer(void *arg, uint64_t peer TC_UNUSED, struct buf *head, stru
     } else if (h.kind == FRAME_REFUSED && own && !payload) {
         on_refused(p, &h);
     } else if (h.kind == FRAME_MESSAGE && own) {
-        if (link_take(&p->now, p->keys, &h, payload, &inner) < 0) {
+        if (link_decrypt(&p->now, p->keys, &h, payload, &inner) < 0) {
             begin_anew(p);
             return;
         }
@@ -354,7 +354,7 @@ static int send_now(struct secure_port *p, struct buf *head, struct buf *payload
         buf_unref(payload);
         return p->now.tls ? -TC_E_BACKPRESSURE : -TC_E_UNREACHABLE;
     }
-    if (!link_give(&p->now, p->keys, true, &head, &payload))
+    if (!link_encrypt(&p->now, p->keys, true, &head, &payload))
         return -TC_E_UNREACHABLE;
     r = os_net_send(p->raw, 0, head, payload);
     if (r < 0) { /* the next connection knows nothing of this link */
@@ -485,14 +485,14 @@ static void limit_key(struct secure_port *p, const struct peer *last)
 static void on_begin(struct secure_port *p, struct peer *x, const struct link_head *h, int fd)
 {
     struct buf *answer;
-    enum secure_state s = SECURE_SHAKES;
+    enum secure_state s = SECURE_HANDSHAKING;
 
     if (h->kind == FRAME_HELLO) {
         shaking_end(p, x);
         if (link_accept(&x->next, p->keys, h, x->address, &answer))
             shaking_begin(p, x);
     } else {
-        s = link_shake(&x->next, p->keys, h, &answer);
+        s = link_handshake(&x->next, p->keys, h, &answer);
     }
     if (answer)
         (void)os_net_send(p->raw, x->raw, answer, NULL); /* lost: it asks again */
@@ -505,7 +505,7 @@ static void on_begin(struct secure_port *p, struct peer *x, const struct link_he
     x->next = (struct os_link){0};
     shaking_end(p, x);
     x->number = ++p->numbers;
-    os_strangers_known(p->strangers, fd);
+    os_unauth_forget(p->unauth, fd);
     limit_key(p, x);
 }
 
@@ -525,7 +525,7 @@ static void on_request(void *arg, uint64_t raw, struct buf *head, struct buf *pa
     if ((h.kind == FRAME_HELLO || (h.kind == FRAME_TLS && x->next.tls && h.conn == x->next.conn)) && !payload) {
         on_begin(p, x, &h, os_msg_fd(head));
     } else if (h.kind == FRAME_MESSAGE) {
-        if (!x->now.tls || h.conn != x->now.conn || link_take(&x->now, p->keys, &h, payload, &inner) < 0) {
+        if (!x->now.tls || h.conn != x->now.conn || link_decrypt(&x->now, p->keys, &h, payload, &inner) < 0) {
             (void)os_net_send(p->raw, raw, link_frame(FRAME_RESET, h.conn, NULL, 0), NULL); /* lost: the next message is told so, too */
             return;
         }
@@ -534,12 +534,12 @@ static void on_request(void *arg, uint64_t raw, struct buf *head, struct buf *pa
     }
 }
 
-static void watch_strangers(struct secure_port *p)
+static void watch_unauthenticated(struct secure_port *p)
 {
     if (own_key()->n == 0 || p->keys->open)
-        p->strangers = os_strangers_free(p->strangers);
-    else if (!p->strangers)
-        p->strangers = os_strangers_new(p->keys->env, os_net_socket(p->raw));
+        p->unauth = os_unauth_free(p->unauth);
+    else if (!p->unauth)
+        p->unauth = os_unauth_new(p->keys->env, os_net_socket(p->raw));
 }
 
 /* Who is gone is told by sending: a link is for as long as its connection. */
@@ -549,7 +549,7 @@ static void on_sweep(struct env_timer *t)
     uint64_t now = now_of(p);
     struct peer *x, *next;
 
-    watch_strangers(p);
+    watch_unauthenticated(p);
     HASH_ITER(hh, p->peers, x, next)
     {
         if (x->next.tls && now - x->next.since > SHAKE_NS)
@@ -583,7 +583,7 @@ static int listening_send(struct secure_port *p, uint64_t peer, struct buf *head
         buf_unref(payload);
         return r;
     }
-    if (!link_give(&x->now, p->keys, x->now.who.kind == SENDER_SERVER, &head, &payload))
+    if (!link_encrypt(&x->now, p->keys, x->now.who.kind == SENDER_SERVER, &head, &payload))
         return -TC_E_UNREACHABLE;
     r = os_net_send(p->raw, x->raw, head, payload);
     if (r < 0)
@@ -659,7 +659,7 @@ static void on_end(struct env_task *t)
     DL_DELETE2(p->keys->ports, p, prev, next_port);
     link_free(&p->now);
     link_free(&p->next);
-    os_strangers_free(p->strangers);
+    os_unauth_free(p->unauth);
     held_drop(p);
     free(p);
 }
@@ -691,7 +691,7 @@ int os_secure_listen(struct env *env, const char *endpoint, net_on_msg_fn *fn, v
         on_end(&p->end);
         return r;
     }
-    watch_strangers(p);
+    watch_unauthenticated(p);
     try_at(p, now_of(p) + SWEEP_NS);
     *ret_port = &p->base;
     return 0;
@@ -721,7 +721,7 @@ void os_secure_close(struct net_port *np)
     p->closed = true;
     env_defer_cancel(np->env, &p->report_reset);
     env_timer_cancel(np->env, &p->timer);
-    p->strangers = os_strangers_free(p->strangers);
+    p->unauth = os_unauth_free(p->unauth);
     os_net_close(p->raw);
     env_defer(np->env, &p->end); /* a callback of it may be what closes it */
 }
@@ -742,7 +742,7 @@ bool os_secure_hold_nothing(struct net_port *np)
 /* Is the secret of that number no longer this process's, or another one than before? */
 static bool secret_gone(const struct os_keys *k, uint32_t number)
 {
-    const struct keyfile_line *was = keyfile_secret(secure_home_keys(k->home), number), *is = keyfile_secret(own_key(), number);
+    const struct keyfile_line *was = keyfile_secret(secure_context_keys(k->home), number), *is = keyfile_secret(own_key(), number);
 
     return !is || (was && memcmp(was->value, is->value, sizeof is->value) != 0);
 }
@@ -755,7 +755,7 @@ static bool stays_plain(struct secure_port *p)
 {
     if (p->keys->keys_only)
         return false;
-    return !own_key_is_servers() || p->keys->open || os_net_is_loopback(p->raw);
+    return !own_key_in_server() || p->keys->open || os_net_is_loopback(p->raw);
 }
 
 void secure_ports_rekey(struct os_keys *k)
@@ -785,7 +785,7 @@ void secure_ports_rekey(struct os_keys *k)
     }
 }
 
-void secure_ports_plain_ends(struct os_keys *k)
+void secure_ports_end_plaintext(struct os_keys *k)
 {
     struct secure_port *p;
 

@@ -191,7 +191,7 @@ bool keys_allow(struct meta_server *s, const struct env_sender *who, const struc
 {
     struct rights r = rights_now(s);
     struct meta_store *h;
-    int err = rights_ask(&r, who, q->type, q->msg);
+    int err = rights_check(&r, who, q->type, q->msg);
 
     if (err == 0 && state_known(s) && q->ctx && !owns(s, who, q->ctx->session))
         err = -TC_E_SESSION_UNKNOWN;

@@ -49,7 +49,7 @@ bool request_allowed(struct request *q)
     env_sender(s->port, q->peer, &who);
     err = rights_admit(&r, &who, text);
     if (err == 0) {
-        err = rights_ask(&r, &who, q->type, &q->u);
+        err = rights_check(&r, &who, q->type, &q->u);
         if (err < 0)
             request_reply(q, err, NULL, NULL, NULL);
         return err == 0;

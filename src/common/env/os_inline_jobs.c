@@ -32,7 +32,7 @@ static void wake_watcher(struct os_env *e, uint64_t ns)
 
 /* ---- the loop ---------------------------------------------------------------------------------- */
 
-bool os_quick_take(struct os_env *e, struct env_job *j)
+bool os_inline_take(struct os_env *e, struct env_job *j)
 {
     if (!e->shared || e->own)
         return false;
@@ -127,12 +127,12 @@ static void *looper(void *arg)
 
 /* ---- the program's own thread --------------------------------------------------------------------- */
 
-void os_env_do_quick_jobs(struct env *env)
+void os_env_allow_inline_jobs(struct env *env)
 {
     os_env_of(env)->has_quick = true;
 }
 
-bool os_quick_start(struct os_env *e)
+bool os_inline_start(struct os_env *e)
 {
     sigset_t all, old;
 
@@ -150,7 +150,7 @@ bool os_quick_start(struct os_env *e)
     return e->shared;
 }
 
-void os_quick_run(struct os_env *e)
+void os_inline_run(struct os_env *e)
 {
     pthread_mutex_lock(&e->lock);
     e->loop_over = false;
@@ -161,7 +161,7 @@ void os_quick_run(struct os_env *e)
     pthread_mutex_unlock(&e->lock);
 }
 
-void os_quick_free(struct os_env *e)
+void os_inline_free(struct os_env *e)
 {
     if (e->n_loopers > 0)
         wake_watcher(e, 1);

@@ -8,10 +8,10 @@
  *
  * OpenSSL asks the callbacks for a session up to twice and frees what it gets: they make a new one at each call.
  *
- * When the handshake is over, OpenSSL's connection is freed and records.c goes on with its two traffic secrets. That begins with
+ * When the handshake is over, OpenSSL's connection is freed and tls_records.c goes on with its two traffic secrets. That begins with
  * the first nonce, so OpenSSL must have sent nothing under them.
  */
-#include "common/auth/secure.h"
+#include "common/auth/secure_channel.h"
 
 #include <assert.h>
 #include <inttypes.h>
@@ -24,8 +24,8 @@
 #include <sodium.h>
 
 #include "common/auth/gcm.h"
-#include "common/auth/process.h"
-#include "common/auth/records.h"
+#include "common/auth/process_hardening.h"
+#include "common/auth/tls_records.h"
 #include "common/base/error.h"
 #include "common/base/le.h"
 #include "common/base/log.h"
@@ -36,7 +36,7 @@
 
 static const uint8_t cipher_id[2] = {0x13, 0x02}; /* TLS_AES_256_GCM_SHA384 */
 
-struct secure_home {
+struct secure_context {
     SSL_CTX *connects, *accepts;
     BIO_METHOD *carrier;
     struct gcm *gcm; /* from the first handshake on: nobody without a key needs it */
@@ -47,7 +47,7 @@ struct secure_home {
 };
 
 struct secure {
-    struct secure_home *home;
+    struct secure_context *home;
     SSL *ssl; /* while it shakes hands */
     struct slice in; /* during a call: what OpenSSL has not taken yet of what came ... */
     struct buf *out; /* ... and what it wants to be sent */
@@ -55,7 +55,7 @@ struct secure {
     bool connects;
     struct keyfile_line line; /* connects: its own; accepts: value is the other's key, once it has named one */
     char identity[IDENTITY_MAX];
-    struct records *sends, *gets;
+    struct tls_records *sends, *gets;
 };
 
 /* ---- pre-shared keys ---- */
@@ -75,7 +75,7 @@ static SSL_SESSION *session_of(SSL *ssl, const uint8_t key[ENV_KEY_BYTES])
 static void own_key(const struct secure *s, uint8_t ret[ENV_KEY_BYTES])
 {
     if (s->line.server)
-        keyfile_of_servers(&s->line, ret);
+        keyfile_derive_server(&s->line, ret);
     else
         memcpy(ret, s->line.value, ENV_KEY_BYTES);
 }
@@ -139,7 +139,7 @@ static int on_find(SSL *ssl, const unsigned char *id, size_t id_len, SSL_SESSION
     if (!secret || (s->line.server && run == s->home->run)) /* nobody connects a server to itself (RFC 9257) */
         return 1;
     if (s->line.server)
-        keyfile_of_servers(secret, key);
+        keyfile_derive_server(secret, key);
     else
         keyfile_derive(secret, s->line.key, s->line.generation, key);
     *ret = session_of(ssl, key);
@@ -149,7 +149,7 @@ static int on_find(SSL *ssl, const unsigned char *id, size_t id_len, SSL_SESSION
 
 /* ---- traffic secrets ---- */
 
-static struct gcm *gcm_of(struct secure_home *h)
+static struct gcm *gcm_of(struct secure_context *h)
 {
     if (!h->gcm)
         h->gcm = gcm_new(GCM_FASTEST);
@@ -162,8 +162,8 @@ static void on_secret(const SSL *ssl, const char *line)
     static const char of_client[] = "CLIENT_TRAFFIC_SECRET_0 ", of_server[] = "SERVER_TRAFFIC_SECRET_0 ";
     struct secure *s = SSL_get_app_data(ssl);
     bool client = strncmp(line, of_client, strlen(of_client)) == 0;
-    struct records **way = client == s->connects ? &s->sends : &s->gets;
-    uint8_t secret[RECORDS_SECRET_BYTES];
+    struct tls_records **way = client == s->connects ? &s->sends : &s->gets;
+    uint8_t secret[TLS_SECRET_BYTES];
     const char *hex;
     size_t len = 0;
 
@@ -171,7 +171,7 @@ static void on_secret(const SSL *ssl, const char *line)
         return;
     hex = strrchr(line, ' ') + 1;
     if (!*way && sodium_hex2bin(secret, sizeof secret, hex, strlen(hex), NULL, &len, NULL) == 0 && len == sizeof secret)
-        *way = records_new(gcm_of(s->home), secret);
+        *way = tls_records_new(gcm_of(s->home), secret);
     sodium_memzero(secret, sizeof secret);
 }
 
@@ -244,9 +244,9 @@ static SSL_CTX *ctx_new(const SSL_METHOD *method)
     return c;
 }
 
-struct secure_home *secure_home_new(uint64_t run)
+struct secure_context *secure_context_new(uint64_t run)
 {
-    struct secure_home *h = tc_calloc(1, sizeof *h);
+    struct secure_context *h = tc_calloc(1, sizeof *h);
 
     process_init_openssl();
     h->run = run;
@@ -259,7 +259,7 @@ struct secure_home *secure_home_new(uint64_t run)
     return h;
 }
 
-struct secure_home *secure_home_free(struct secure_home *h)
+struct secure_context *secure_context_free(struct secure_context *h)
 {
     if (!h)
         return NULL;
@@ -272,20 +272,20 @@ struct secure_home *secure_home_free(struct secure_home *h)
     return NULL;
 }
 
-void secure_home_set(struct secure_home *h, const struct keyfile *keys)
+void secure_context_set_keys(struct secure_context *h, const struct keyfile *keys)
 {
     keyfile_wipe(&h->keys);
     h->keys = *keys;
 }
 
-const struct keyfile *secure_home_keys(const struct secure_home *h)
+const struct keyfile *secure_context_keys(const struct secure_context *h)
 {
     return &h->keys;
 }
 
 /* ---- a connection ---- */
 
-struct secure *secure_new(struct secure_home *h, bool connects)
+struct secure *secure_new(struct secure_context *h, bool connects)
 {
     struct secure *s = tc_calloc(1, sizeof *s);
     BIO *bio = BIO_new(h->carrier);
@@ -314,8 +314,8 @@ struct secure *secure_free(struct secure *s)
     if (!s)
         return NULL;
     SSL_free(s->ssl);
-    records_free(s->sends);
-    records_free(s->gets);
+    tls_records_free(s->sends);
+    tls_records_free(s->gets);
     sodium_memzero(s, sizeof *s);
     free(s);
     return NULL;
@@ -326,7 +326,7 @@ enum secure_state secure_state(const struct secure *s)
     return s->state;
 }
 
-void secure_other(const struct secure *s, struct env_sender *ret, uint32_t *ret_secret)
+void secure_peer(const struct secure *s, struct env_sender *ret, uint32_t *ret_secret)
 {
     *ret_secret = s->line.secret;
     *ret = (struct env_sender){.kind = s->connects || s->line.server ? SENDER_SERVER : SENDER_CLIENT, .secret = s->line.secret};
@@ -351,12 +351,12 @@ static bool is_whole(const struct secure *s, bool says_more)
     return SSL_session_reused(s->ssl) && s->sends && s->gets && says_more == s->connects;
 }
 
-enum secure_state secure_shake(struct secure *s, struct slice in, uint32_t room, struct buf **ret_out)
+enum secure_state secure_handshake(struct secure *s, struct slice in, uint32_t room, struct buf **ret_out)
 {
     int r;
 
     *ret_out = NULL;
-    if (s->state != SECURE_SHAKES)
+    if (s->state != SECURE_HANDSHAKING)
         return failed(s);
     s->in = in;
     s->out = buf_new(room + 256);
@@ -392,7 +392,7 @@ struct buf *secure_seal(struct secure *s, uint32_t room, struct slice head, cons
     before[4] = payload_key != NULL;
     if (payload_key)
         memcpy(before + PREFIX, payload_key, ENV_KEY_BYTES);
-    b = records_seal(s->sends, room, slice_of(before, payload_key ? sizeof before : PREFIX), head, now);
+    b = tls_records_seal(s->sends, room, slice_of(before, payload_key ? sizeof before : PREFIX), head, now);
     sodium_memzero(before, sizeof before);
     return b;
 }
@@ -418,7 +418,7 @@ static bool take_head(struct buf *b, bool *ret_keyed, uint8_t payload_key[ENV_KE
 
 int secure_open(struct secure *s, struct slice in, struct buf **ret_head, bool *ret_keyed, uint8_t payload_key[ENV_KEY_BYTES])
 {
-    struct buf *b = s->state == SECURE_READY && in.len <= 2 * (size_t)HEAD_MAX ? records_open(s->gets, in) : NULL;
+    struct buf *b = s->state == SECURE_READY && in.len <= 2 * (size_t)HEAD_MAX ? tls_records_open(s->gets, in) : NULL;
 
     if (b && take_head(b, ret_keyed, payload_key)) {
         *ret_head = b;
@@ -435,7 +435,7 @@ int secure_open(struct secure *s, struct slice in, struct buf **ret_head, bool *
 
 static_assert(ENV_KEY_BYTES == GCM_KEY_BYTES, "a payload's key is one of AES-256");
 
-static void fresh_key(struct secure_home *h, uint8_t ret[ENV_KEY_BYTES])
+static void fresh_key(struct secure_context *h, uint8_t ret[ENV_KEY_BYTES])
 {
     if (h->n_random == 0) {
         if (RAND_priv_bytes(h->random, sizeof h->random) != 1)
@@ -479,7 +479,7 @@ static struct buf *room_get(uint32_t len)
 
 static_assert(BUF_TAIL >= GCM_TAG_BYTES, "a buffer can be sealed where it lies");
 
-struct buf *secure_payload_seal(struct secure_home *h, struct buf *plain, uint8_t ret_key[ENV_KEY_BYTES])
+struct buf *secure_payload_seal(struct secure_context *h, struct buf *plain, uint8_t ret_key[ENV_KEY_BYTES])
 {
     struct buf *b = buf_is_alone(plain) ? buf_ref(plain) : room_get(plain->len + GCM_TAG_BYTES);
     uint32_t len = plain->len;
@@ -491,7 +491,7 @@ struct buf *secure_payload_seal(struct secure_home *h, struct buf *plain, uint8_
     return b;
 }
 
-int secure_payload_open(struct secure_home *h, struct buf *b, const uint8_t key[ENV_KEY_BYTES])
+int secure_payload_open(struct secure_context *h, struct buf *b, const uint8_t key[ENV_KEY_BYTES])
 {
     if (b->len < GCM_TAG_BYTES || !gcm_open(gcm_of(h), key, b->data, b->len - GCM_TAG_BYTES))
         return -TC_E_BAD_MESSAGE;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "common/auth/process.h"
+#include "common/auth/process_hardening.h"
 
 #include <malloc.h>
 #include <string.h>

@@ -18,21 +18,21 @@
 #define IN_ALL 1024
 #define FEW 8 /* when all places are taken, an address that has more gives up one of its own */
 
-struct stranger {
+struct connection {
     int fd;
     struct sockaddr_storage at;
 };
 
-struct os_strangers {
+struct os_unauth {
     struct os_env *env;
     void *socket; /* the port's */
     void *told;   /* ZeroMQ's events about it */
     int fd;
     uint32_t n;
-    struct stranger all[IN_ALL + 1]; /* who came first is first */
+    struct connection all[IN_ALL + 1]; /* who came first is first */
 };
 
-static void forget(struct os_strangers *s, uint32_t i)
+static void forget(struct os_unauth *s, uint32_t i)
 {
     memmove(&s->all[i], &s->all[i + 1], (s->n - i - 1) * sizeof s->all[0]);
     s->n--;
@@ -46,7 +46,7 @@ static bool peer_of(int fd, struct sockaddr_storage *ret)
     return getpeername(fd, (struct sockaddr *)ret, &len) == 0;
 }
 
-static void end(struct os_strangers *s, uint32_t i)
+static void end(struct os_unauth *s, uint32_t i)
 {
     struct sockaddr_storage now;
 
@@ -66,12 +66,12 @@ static bool same_host(const struct sockaddr_storage *a, const struct sockaddr_st
                                    : memcmp(&a6->sin6_addr, &b6->sin6_addr, sizeof a6->sin6_addr) == 0;
 }
 
-static void add(struct os_strangers *s, int fd)
+static void add(struct os_unauth *s, int fd)
 {
-    struct stranger x = {.fd = fd};
+    struct connection x = {.fd = fd};
     uint32_t same = 0, first = 0;
 
-    os_strangers_known(s, fd); /* the one that had this descriptor is gone */
+    os_unauth_forget(s, fd); /* the one that had this descriptor is gone */
     if (!peer_of(fd, &x.at))
         return;
     s->all[s->n++] = x;
@@ -89,7 +89,7 @@ static void add(struct os_strangers *s, int fd)
 
 static void on_event(void *arg, short revents TC_UNUSED)
 {
-    struct os_strangers *s = arg;
+    struct os_unauth *s = arg;
     uint8_t event[6];
     char where[256];
     int32_t fd;
@@ -101,7 +101,7 @@ static void on_event(void *arg, short revents TC_UNUSED)
     }
 }
 
-void os_strangers_known(struct os_strangers *s, int fd)
+void os_unauth_forget(struct os_unauth *s, int fd)
 {
     for (uint32_t i = 0; s && i < s->n; i++) {
         if (s->all[i].fd == fd) {
@@ -111,9 +111,9 @@ void os_strangers_known(struct os_strangers *s, int fd)
     }
 }
 
-struct os_strangers *os_strangers_new(struct os_env *e, void *socket)
+struct os_unauth *os_unauth_new(struct os_env *e, void *socket)
 {
-    struct os_strangers *s = tc_calloc(1, sizeof *s);
+    struct os_unauth *s = tc_calloc(1, sizeof *s);
     char *name = tc_asprintf("inproc://strangers-%p", (void *)s);
     size_t len = sizeof s->fd;
     int none = 0;
@@ -136,7 +136,7 @@ struct os_strangers *os_strangers_new(struct os_env *e, void *socket)
     return s;
 }
 
-struct os_strangers *os_strangers_free(struct os_strangers *s)
+struct os_unauth *os_unauth_free(struct os_unauth *s)
 {
     if (!s)
         return NULL;

@@ -56,7 +56,7 @@ struct buf *link_connect(struct os_link *l, struct os_keys *k)
     link_free(l);
     *l = (struct os_link){.tls = secure_new(k->home, true), .conn = env_random(&k->env->base), .version = k->version,
                           .since = env_now(&k->env->base)};
-    (void)secure_shake(l->tls, slice_of(NULL, 0), LINK_PREFIX, &out);
+    (void)secure_handshake(l->tls, slice_of(NULL, 0), LINK_PREFIX, &out);
     return prefixed(out, FRAME_HELLO, l->conn);
 }
 
@@ -70,7 +70,7 @@ static struct buf *say_not(uint64_t conn, enum link_why why)
 bool link_accept(struct os_link *l, struct os_keys *k, const struct link_head *h, const uint8_t address[16], struct buf **ret_answer)
 {
     *ret_answer = NULL;
-    if (h->in.len > HELLO_MAX || !shakes_allow(&k->shakes, address, env_now(&k->env->base)))
+    if (h->in.len > HELLO_MAX || !handshake_limit_allow(&k->handshakes, address, env_now(&k->env->base)))
         return false;
     if (own_key()->n == 0 || !own_key()->lines[0].server) {
         *ret_answer = say_not(h->conn, WHY_NO_KEY);
@@ -79,7 +79,7 @@ bool link_accept(struct os_link *l, struct os_keys *k, const struct link_head *h
     link_free(l);
     *l = (struct os_link){.tls = secure_new(k->home, false), .conn = h->conn, .since = env_now(&k->env->base)};
     memcpy(l->who.address, address, sizeof l->who.address);
-    if (secure_shake(l->tls, h->in, LINK_PREFIX, ret_answer) == SECURE_FAILED || !*ret_answer) { /* or it waits for more of a HELLO */
+    if (secure_handshake(l->tls, h->in, LINK_PREFIX, ret_answer) == SECURE_FAILED || !*ret_answer) { /* or it waits for more of a HELLO */
         link_free(l);
         *ret_answer = say_not(h->conn, WHY_WRONG_KEY);
         return false;
@@ -88,9 +88,9 @@ bool link_accept(struct os_link *l, struct os_keys *k, const struct link_head *h
     return true;
 }
 
-enum secure_state link_shake(struct os_link *l, struct os_keys *k, const struct link_head *h, struct buf **ret_answer)
+enum secure_state link_handshake(struct os_link *l, struct os_keys *k, const struct link_head *h, struct buf **ret_answer)
 {
-    enum secure_state s = secure_shake(l->tls, h->in, LINK_PREFIX, ret_answer);
+    enum secure_state s = secure_handshake(l->tls, h->in, LINK_PREFIX, ret_answer);
     struct env_sender who;
 
     if (s == SECURE_FAILED) {
@@ -99,12 +99,12 @@ enum secure_state link_shake(struct os_link *l, struct os_keys *k, const struct 
     }
     (void)prefixed(*ret_answer, FRAME_TLS, l->conn);
     if (s == SECURE_READY) {
-        secure_other(l->tls, &who, &l->secret);
+        secure_peer(l->tls, &who, &l->secret);
         memcpy(who.address, l->who.address, sizeof who.address);
         l->who = who;
         k->ever_keyed = true;
         if (who.kind == SENDER_SERVER)
-            shakes_server_at(&k->shakes, who.address);
+            handshake_limit_add_server(&k->handshakes, who.address);
     }
     return s;
 }
@@ -117,7 +117,7 @@ void link_free(struct os_link *l)
 
 /* ---- messages ---- */
 
-bool link_give(struct os_link *l, struct os_keys *k, bool server, struct buf **head, struct buf **payload)
+bool link_encrypt(struct os_link *l, struct os_keys *k, bool server, struct buf **head, struct buf **payload)
 {
     uint8_t key[ENV_KEY_BYTES];
     struct buf *sealed = NULL, *out;
@@ -138,7 +138,7 @@ bool link_give(struct os_link *l, struct os_keys *k, bool server, struct buf **h
     return true;
 }
 
-int link_take(struct os_link *l, struct os_keys *k, const struct link_head *h, struct buf *payload, struct buf **ret_head)
+int link_decrypt(struct os_link *l, struct os_keys *k, const struct link_head *h, struct buf *payload, struct buf **ret_head)
 {
     uint8_t key[ENV_KEY_BYTES];
     struct buf *inner = NULL;

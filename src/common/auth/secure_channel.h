@@ -12,29 +12,29 @@
 #include "common/base/buf.h"
 
 /* What a process has: its keys, and a number by which it knows itself. */
-struct secure_home;
-struct secure_home *secure_home_new(uint64_t run);
-struct secure_home *secure_home_free(struct secure_home *h);
+struct secure_context;
+struct secure_context *secure_context_new(uint64_t run);
+struct secure_context *secure_context_free(struct secure_context *h);
 /* Copies @keys; connections that stand are not touched. */
-void secure_home_set(struct secure_home *h, const struct keyfile *keys);
-const struct keyfile *secure_home_keys(const struct secure_home *h);
+void secure_context_set_keys(struct secure_context *h, const struct keyfile *keys);
+const struct keyfile *secure_context_keys(const struct secure_context *h);
 
 /* One connection. */
 struct secure;
 /* @connects: it begins, with the first of the keys; else it waits for one that does. */
-struct secure *secure_new(struct secure_home *h, bool connects);
+struct secure *secure_new(struct secure_context *h, bool connects);
 struct secure *secure_free(struct secure *s); /* accepts NULL, returns NULL */
 
 enum secure_state {
-    SECURE_SHAKES, /* something has to come */
+    SECURE_HANDSHAKING, /* something has to come */
     SECURE_READY,  /* each has shown its key */
     SECURE_FAILED, /* wrong key, or no such thing as a handshake */
 };
 /* Take in what came (nothing, to begin). What is to be sent stands in *ret_out behind @room bytes for the caller; NULL: nothing. */
-enum secure_state secure_shake(struct secure *s, struct slice in, uint32_t room, struct buf **ret_out);
+enum secure_state secure_handshake(struct secure *s, struct slice in, uint32_t room, struct buf **ret_out);
 enum secure_state secure_state(const struct secure *s);
 /* Whom the other side has shown to be: kind, key and generation. @ret_secret: the number of the secret that this is made from. */
-void secure_other(const struct secure *s, struct env_sender *ret, uint32_t *ret_secret);
+void secure_peer(const struct secure *s, struct env_sender *ret, uint32_t *ret_secret);
 
 /* A message's head as TLS, behind @room bytes. @payload_key: of the payload that goes with it, or NULL. NULL: the connection is over. */
 struct buf *secure_seal(struct secure *s, uint32_t room, struct slice head, const uint8_t *payload_key, uint64_t now);
@@ -43,6 +43,6 @@ TC_MUST_CHECK int secure_open(struct secure *s, struct slice in, struct buf **re
                               uint8_t payload_key[ENV_KEY_BYTES]);
 
 /* @plain under a fresh key, which seals nothing else ever. Takes it: it is sealed where it lies if nobody else has it, else copied. */
-struct buf *secure_payload_seal(struct secure_home *h, struct buf *plain, uint8_t ret_key[ENV_KEY_BYTES]);
+struct buf *secure_payload_seal(struct secure_context *h, struct buf *plain, uint8_t ret_key[ENV_KEY_BYTES]);
 /* In place: @b is nobody else's yet. BAD_MESSAGE: it was changed on its way. */
-TC_MUST_CHECK int secure_payload_open(struct secure_home *h, struct buf *b, const uint8_t key[ENV_KEY_BYTES]);
+TC_MUST_CHECK int secure_payload_open(struct secure_context *h, struct buf *b, const uint8_t key[ENV_KEY_BYTES]);

@@ -10,17 +10,17 @@
 #include "common/auth/gcm.h"
 #include "common/base/buf.h"
 
-#define RECORDS_SECRET_BYTES 48
+#define TLS_SECRET_BYTES 48
 
-struct records;
+struct tls_records;
 /*
- * @secret: the first application traffic secret of that direction. Nobody else may ever seal with it, and a struct records either
+ * @secret: the first application traffic secret of that direction. Nobody else may ever seal with it, and a struct tls_records either
  * seals or opens. Borrows @g until it is freed.
  */
-struct records *records_new(struct gcm *g, const uint8_t secret[RECORDS_SECRET_BYTES]);
-struct records *records_free(struct records *r); /* wipes it; accepts NULL, returns NULL */
+struct tls_records *tls_records_new(struct gcm *g, const uint8_t secret[TLS_SECRET_BYTES]);
+struct tls_records *tls_records_free(struct tls_records *r); /* wipes it; accepts NULL, returns NULL */
 
 /* @first and @second, not both empty, as one message behind @room bytes for the caller. The key changes by age and use. */
-struct buf *records_seal(struct records *r, uint32_t room, struct slice first, struct slice second, uint64_t now);
+struct buf *tls_records_seal(struct tls_records *r, uint32_t room, struct slice first, struct slice second, uint64_t now);
 /* What the next message says. NULL: @in is something else, and nothing more may be opened. */
-struct buf *records_open(struct records *r, struct slice in);
+struct buf *tls_records_open(struct tls_records *r, struct slice in);

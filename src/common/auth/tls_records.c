@@ -6,7 +6,7 @@
  * Only what Tercet sends is taken: data without padding, in full records but for the last. Before them one KeyUpdate may
  * come, which asks for none in return. Numbers of sections are those of RFC 8446.
  */
-#include "common/auth/records.h"
+#include "common/auth/tls_records.h"
 
 #include <string.h>
 
@@ -26,13 +26,13 @@
 static const uint8_t header_start[3] = {TYPE_DATA, 3, 3};
 static const uint8_t key_update[5] = {24, 0, 0, 1, 0}; /* 4.6.3, update_not_requested */
 
-struct records {
+struct tls_records {
     struct gcm *gcm;
     struct gcm_key *key;
     uint64_t number; /* of the next record under this key */
     uint64_t since;  /* it sealed first; 0: not yet */
     uint8_t iv[GCM_NONCE_BYTES];
-    uint8_t next[RECORDS_SECRET_BYTES]; /* the secret after a KeyUpdate */
+    uint8_t next[TLS_SECRET_BYTES]; /* the secret after a KeyUpdate */
 };
 
 /* ---- keys ---- */
@@ -45,7 +45,7 @@ static void expand(const uint8_t *secret, const char *label, uint8_t *ret, size_
     const OSSL_PARAM params[] = {
         OSSL_PARAM_construct_int(OSSL_KDF_PARAM_MODE, &mode),
         OSSL_PARAM_construct_utf8_string(OSSL_KDF_PARAM_DIGEST, digest, 0),
-        OSSL_PARAM_construct_octet_string(OSSL_KDF_PARAM_KEY, (void *)secret, RECORDS_SECRET_BYTES),
+        OSSL_PARAM_construct_octet_string(OSSL_KDF_PARAM_KEY, (void *)secret, TLS_SECRET_BYTES),
         OSSL_PARAM_construct_octet_string(OSSL_KDF_PARAM_PREFIX, prefix, strlen(prefix)),
         OSSL_PARAM_construct_octet_string(OSSL_KDF_PARAM_LABEL, (void *)label, strlen(label)),
         OSSL_PARAM_construct_end(),
@@ -60,9 +60,9 @@ static void expand(const uint8_t *secret, const char *label, uint8_t *ret, size_
 }
 
 /* Go on under the next secret, which is forgotten (7.2, 7.3). */
-static void take_next(struct records *r)
+static void take_next(struct tls_records *r)
 {
-    uint8_t secret[RECORDS_SECRET_BYTES], key[GCM_KEY_BYTES];
+    uint8_t secret[TLS_SECRET_BYTES], key[GCM_KEY_BYTES];
 
     memcpy(secret, r->next, sizeof secret);
     expand(secret, "key", key, sizeof key);
@@ -77,7 +77,7 @@ static void take_next(struct records *r)
 }
 
 /* Each is given once (5.3). */
-static const uint8_t *next_nonce(struct records *r, uint8_t ret[GCM_NONCE_BYTES])
+static const uint8_t *next_nonce(struct tls_records *r, uint8_t ret[GCM_NONCE_BYTES])
 {
     memcpy(ret, r->iv, GCM_NONCE_BYTES);
     for (unsigned i = 0; i < sizeof r->number; i++)
@@ -86,9 +86,9 @@ static const uint8_t *next_nonce(struct records *r, uint8_t ret[GCM_NONCE_BYTES]
     return ret;
 }
 
-struct records *records_new(struct gcm *g, const uint8_t secret[RECORDS_SECRET_BYTES])
+struct tls_records *tls_records_new(struct gcm *g, const uint8_t secret[TLS_SECRET_BYTES])
 {
-    struct records *r = tc_calloc(1, sizeof *r);
+    struct tls_records *r = tc_calloc(1, sizeof *r);
 
     r->gcm = g;
     memcpy(r->next, secret, sizeof r->next);
@@ -96,7 +96,7 @@ struct records *records_new(struct gcm *g, const uint8_t secret[RECORDS_SECRET_B
     return r;
 }
 
-struct records *records_free(struct records *r)
+struct tls_records *tls_records_free(struct tls_records *r)
 {
     if (!r)
         return NULL;
@@ -121,7 +121,7 @@ static uint32_t fill(uint8_t *content, uint32_t len, struct slice *from)
 }
 
 /* Add records to @out until both are said (5.2). */
-static void seal_all(struct records *r, struct buf *out, uint8_t type, struct slice first, struct slice second)
+static void seal_all(struct tls_records *r, struct buf *out, uint8_t type, struct slice first, struct slice second)
 {
     while (first.len + second.len > 0) {
         uint8_t *header = out->data + out->len, *content = header + HEADER, nonce[GCM_NONCE_BYTES];
@@ -136,7 +136,7 @@ static void seal_all(struct records *r, struct buf *out, uint8_t type, struct sl
     }
 }
 
-struct buf *records_seal(struct records *r, uint32_t room, struct slice first, struct slice second, uint64_t now)
+struct buf *tls_records_seal(struct tls_records *r, uint32_t room, struct slice first, struct slice second, uint64_t now)
 {
     size_t len = first.len + second.len;
     size_t most = room + sizeof key_update + len + (len / CONTENT_MAX + 2) * EXTRA;
@@ -158,7 +158,7 @@ struct buf *records_seal(struct records *r, uint32_t room, struct slice first, s
 /* ---- opening ---- */
 
 /* The first record of @in, to @content, which has room for as much as @in has. Returns its type; 0: it is none of this connection. */
-static uint8_t open_one(struct records *r, struct slice *in, uint8_t *content, uint32_t *ret_len)
+static uint8_t open_one(struct tls_records *r, struct slice *in, uint8_t *content, uint32_t *ret_len)
 {
     const uint8_t *header = in->data;
     uint8_t nonce[GCM_NONCE_BYTES];
@@ -177,7 +177,7 @@ static uint8_t open_one(struct records *r, struct slice *in, uint8_t *content, u
     return content[len];
 }
 
-static bool open_all(struct records *r, struct slice in, struct buf *out)
+static bool open_all(struct tls_records *r, struct slice in, struct buf *out)
 {
     for (bool first = true; in.len > 0; first = false) {
         uint8_t *content = out->data + out->len;
@@ -194,7 +194,7 @@ static bool open_all(struct records *r, struct slice in, struct buf *out)
     return out->len > 0;
 }
 
-struct buf *records_open(struct records *r, struct slice in)
+struct buf *tls_records_open(struct tls_records *r, struct slice in)
 {
     struct buf *out;
 

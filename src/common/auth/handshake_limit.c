@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "common/auth/shakes.h"
+#include "common/auth/handshake_limit.h"
 
 #include <string.h>
 
@@ -7,7 +7,7 @@
 
 #include "common/auth/rights.h"
 
-static struct shakes_server *server_at(struct shakes *s, const uint8_t address[16])
+static struct handshake_server *server_at(struct handshake_limit *s, const uint8_t address[16])
 {
     for (size_t i = 0; i < MIN(s->n_servers, ARRAY_SIZE(s->servers)); i++) {
         if (memcmp(s->servers[i].address, address, sizeof s->servers[i].address) == 0)
@@ -16,7 +16,7 @@ static struct shakes_server *server_at(struct shakes *s, const uint8_t address[1
     return NULL;
 }
 
-static void second_begin(struct shakes *s, uint64_t second)
+static void second_begin(struct handshake_limit *s, uint64_t second)
 {
     s->second = second;
     s->n = 0;
@@ -25,29 +25,29 @@ static void second_begin(struct shakes *s, uint64_t second)
         s->servers[i].n = 0;
 }
 
-bool shakes_allow(struct shakes *s, const uint8_t address[16], uint64_t now)
+bool handshake_limit_allow(struct handshake_limit *s, const uint8_t address[16], uint64_t now)
 {
     uint8_t *had = &s->of_address[XXH3_64bits_withSeed(address, 16, s->seed) % sizeof s->of_address];
-    struct shakes_server *server = server_at(s, address);
+    struct handshake_server *server = server_at(s, address);
 
     if (now / NS_PER_S != s->second)
         second_begin(s, now / NS_PER_S);
-    if (server && server->n < SHAKES_OF_ADDRESS) {
+    if (server && server->n < HANDSHAKES_PER_ADDRESS) {
         server->n++;
         return true;
     }
-    if (s->n >= (*had < SHAKES_FEW ? SHAKES_A_SECOND : SHAKES_A_SECOND / 2))
+    if (s->n >= (*had < HANDSHAKES_FEW ? HANDSHAKES_PER_SECOND : HANDSHAKES_PER_SECOND / 2))
         return false;
-    if (*had >= SHAKES_OF_ADDRESS && !address_is_loopback(address))
+    if (*had >= HANDSHAKES_PER_ADDRESS && !address_is_loopback(address))
         return false;
     s->n++;
     *had = (uint8_t)MIN(*had + 1, UINT8_MAX);
     return true;
 }
 
-void shakes_server_at(struct shakes *s, const uint8_t address[16])
+void handshake_limit_add_server(struct handshake_limit *s, const uint8_t address[16])
 {
-    struct shakes_server *server;
+    struct handshake_server *server;
 
     if (server_at(s, address))
         return;
