@@ -2,7 +2,7 @@
 /* The event history for `tercet events` and the gateway, merged from all metadata servers that answer, with or without a quorum. */
 #pragma once
 
-#include "admin/members.h"
+#include "admin/meta_servers.h"
 
 #define EVENTS_TIMEOUT_MS 2000
 

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "admin/copies.h"
+#include "admin/replica_walk.h"
 
 #include <string.h>
 
-#include "admin/documents.h"
+#include "admin/status_documents.h"
 
 static struct explain_node *node_of(struct explain *e, uint64_t id)
 {
@@ -18,9 +18,9 @@ static struct explain_node *node_of(struct explain *e, uint64_t id)
 }
 
 /* What one store has of the chunk. */
-static json_t *copy_of(struct explain *e, const struct copy_version *v, const json_t *scrub, const struct map_store *store)
+static json_t *copy_of(struct explain *e, const struct replica_version *v, const json_t *scrub, const struct map_store *store)
 {
-    const json_t *s = data_store_status(&e->c.d, store->store);
+    const json_t *s = storage_query_node(&e->c.d, store->store);
     json_int_t verified = json_integer_value(json_array_get(json_object_get(scrub, "verified"), 0));
     char when[32];
     json_t *o;
@@ -36,13 +36,13 @@ static json_t *copy_of(struct explain *e, const struct copy_version *v, const js
 }
 
 /* The free space of the nodes that could take another replica of the chunk. */
-static uint64_t spare_space(const struct explain *e, const struct chunk_copies *k)
+static uint64_t spare_space(const struct explain *e, const struct chunk_replicas *k)
 {
     const json_t *s;
     uint64_t sum = 0;
     size_t i;
 
-    json_array_foreach(json_object_get(data_leader(&e->c.d), "stores"), i, s) {
+    json_array_foreach(json_object_get(storage_query_leader(&e->c.d), "stores"), i, s) {
         bool spare = strcmp(json_text(s, "state", ""), "up") == 0 && strcmp(json_text(s, "admin", "in"), "in") == 0 &&
                      !node_has_flag(s, "full") && !node_has_flag(s, "nearly_full") && !node_has_flag(s, "disk_error");
 
@@ -54,7 +54,7 @@ static uint64_t spare_space(const struct explain *e, const struct chunk_copies *
 }
 
 /* Per voter: without it, is there a quorum, is there a newest copy? */
-static void conclude(struct explain *e, const struct chunk_copies *k, const struct copy_version *v)
+static void conclude(struct explain *e, const struct chunk_replicas *k, const struct replica_version *v)
 {
     unsigned need = MAX(k->p->quorums.w, k->p->quorums.r), up = 0;
     uint64_t be = 0, bs = 0, spare = spare_space(e, k);
@@ -76,27 +76,27 @@ static void conclude(struct explain *e, const struct chunk_copies *k, const stru
         for (unsigned o = 0; o < k->n; o++)
             others += o != i && ok[o] && v[o].epoch == be && v[o].seq == bs;
         x->chunks++;
-        x->stuck += spare <= json_u64(data_store_status(&e->c.d, k->stores[i]->store), "used", 0);
+        x->stuck += spare <= json_u64(storage_query_node(&e->c.d, k->stores[i]->store), "used", 0);
         x->waits += up - ok[i] < need;
         x->lost += others == 0;
         x->only = x->only || k->p->n == 1;
     }
 }
 
-static void on_chunk(struct copies *c, const struct chunk_copies *k)
+static void on_chunk(struct replica_walk *c, const struct chunk_replicas *k)
 {
     struct explain *e = container_of(c, struct explain, c);
-    struct copy_version v[PG_VOTERS_MAX];
+    struct replica_version v[PG_VOTERS_MAX];
     json_t *copies = json_array();
 
     for (unsigned i = 0; i < k->n; i++) {
-        v[i] = copy_version_of(&k->answers[i]);
+        v[i] = replica_version_of(&k->answers[i]);
         json_array_append_new(copies, copy_of(e, &v[i], k->scrubs[i], k->stores[i]));
     }
     conclude(e, k, v);
     copies = json_pack("{s:I, s:I, s:I, s:b, s:o}", "index", (json_int_t)k->index, "pg", (json_int_t)k->pg, "pg_epoch",
                        (json_int_t)k->p->epoch, "moving", k->p->n_next > 0, "copies", copies);
-    json_array_append_new(e->chunks, chunk_json(k, copies));
+    json_array_append_new(e->chunks, chunk_add_owner(k, copies));
 }
 
 const char *explain_fate(const struct explain_node *x)
@@ -128,14 +128,14 @@ struct explain *explain_new(const struct data_file *f)
 {
     struct explain *e = tc_calloc(1, sizeof *e);
 
-    e->c = (struct copies){.file = *f, .scrubbed = true, .chunk = on_chunk};
+    e->c = (struct replica_walk){.file = *f, .scrubbed = true, .chunk = on_chunk};
     e->chunks = json_array();
     return e;
 }
 
 void explain_free(struct explain *e)
 {
-    copies_fini(&e->c);
+    replica_walk_fini(&e->c);
     json_decref(e->chunks);
     free(e);
 }

@@ -2,7 +2,7 @@
 /* KEY_ADMIN: keys of clients, and who may speak without one. A key is never added or renewed twice, even if an answer is lost. */
 #pragma once
 
-#include "admin/members.h"
+#include "admin/meta_servers.h"
 
 enum keys_end {
     KEYS_DONE,

@@ -10,7 +10,7 @@
  */
 #pragma once
 
-#include "admin/members.h"
+#include "admin/meta_servers.h"
 
 #define LEADER_PATIENCE_MS 20000
 #define LEADER_OUTAGE_MS 10000
@@ -51,7 +51,7 @@ bool leader_find(struct env *env, struct tool_members *m, const struct leader_se
 bool leader_knows_stores(const json_t *leader, void *arg);
 /* Its metadata is behind the storage nodes, so it serves nothing (PROTOCOL 17.7). */
 bool leader_is_outdated(const json_t *leader);
-#define OUTDATED_CURE "stop all metadata servers but one, leave the storage nodes running, and run `tercet recover` on the remaining one"
+#define OUTDATED_ACTION "stop all metadata servers but one, leave the storage nodes running, and run `tercet recover` on the remaining one"
 
 /* ---- sending it a request ---- */
 

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include <string.h>
 
-#include "admin/copies.h"
+#include "admin/replica_walk.h"
 
 static json_t *replica_of(const struct rpc_answer *a, const struct map_store *store)
 {
-    struct copy_version v = copy_version_of(a);
+    struct replica_version v = replica_version_of(a);
     json_t *o = json_pack("{s:I, s:s, s:s}", "node", (json_int_t)store->node, "endpoint", store->endpoint, "state",
                           v.status == 0 ? "ok" : tc_error_name(v.status));
 
@@ -15,7 +15,7 @@ static json_t *replica_of(const struct rpc_answer *a, const struct map_store *st
     return o;
 }
 
-static void on_chunk(struct copies *c, const struct chunk_copies *k)
+static void on_chunk(struct replica_walk *c, const struct chunk_replicas *k)
 {
     struct locate *l = container_of(c, struct locate, c);
     json_t *replicas = json_array(), *first = NULL;
@@ -33,7 +33,7 @@ static void on_chunk(struct copies *c, const struct chunk_copies *k)
     l->bad += !alike;
     replicas = json_pack("{s:I, s:I, s:I, s:b, s:o}", "index", (json_int_t)k->index, "pg", (json_int_t)k->pg, "pg_epoch",
                          (json_int_t)k->p->epoch, "alike", alike, "replicas", replicas);
-    json_array_append_new(l->chunks, chunk_json(k, replicas));
+    json_array_append_new(l->chunks, chunk_add_owner(k, replicas));
 }
 
 json_t *locate_json(const struct locate *l, const char *name)
@@ -46,14 +46,14 @@ struct locate *locate_new(const struct data_file *f)
 {
     struct locate *l = tc_calloc(1, sizeof *l);
 
-    l->c = (struct copies){.file = *f, .max = 65536, .chunk = on_chunk};
+    l->c = (struct replica_walk){.file = *f, .max = 65536, .chunk = on_chunk};
     l->chunks = json_array();
     return l;
 }
 
 void locate_free(struct locate *l)
 {
-    copies_fini(&l->c);
+    replica_walk_fini(&l->c);
     json_decref(l->chunks);
     free(l);
 }

@@ -11,7 +11,7 @@
 #include "admin/report.h"
 #include "common/base/stats.h"
 
-/* ---- metrics_ask.c ---- */
+/* ---- metrics_collect.c ---- */
 
 #define FACTS_TIMEOUT_MS 2000
 
@@ -39,7 +39,7 @@ bool facts_all_mounts(const json_t *facts, struct mount_stats *ret);
 /* A histogram as stats_hist_json() wrote it; all zero if @j is none. */
 struct stats_hist facts_hist(const json_t *j);
 
-/* ---- metrics_out.c: families, as Prometheus reads them or as JSON ---- */
+/* ---- metrics_format.c: families, as Prometheus reads them or as JSON ---- */
 
 struct metrics; /* being written */
 enum metric_type { METRIC_GAUGE, METRIC_COUNTER, METRIC_HISTOGRAM };

@@ -8,9 +8,9 @@ static void stores_add(struct scrub_servers *s, uint64_t only)
     const json_t *o;
     size_t i;
 
-    json_array_foreach(json_object_get(data_leader(s->d), "stores"), i, o)
+    json_array_foreach(json_object_get(storage_query_leader(s->d), "stores"), i, o)
     {
-        const struct map_store *store = map_store(s->d->map, data_store_id(o)); /* the status is replaced when it is asked for again */
+        const struct map_store *store = map_store(s->d->map, node_store_id(o)); /* the status is replaced when it is asked for again */
         uint64_t node = json_u64(o, "node", 0);
 
         if ((only && node != only) || !strcmp(json_text(o, "state", ""), "replaced") || !store || s->n == SCRUB_SERVERS_MAX)
@@ -25,14 +25,14 @@ static void stores_add(struct scrub_servers *s, uint64_t only)
 static void members_add(struct scrub_servers *s)
 {
     for (unsigned i = 0; i < s->d->members.n && s->n < SCRUB_SERVERS_MAX; i++) {
-        if (data_member_silent(s->d, s->d->members.ids[i]))
+        if (storage_query_meta_silent(s->d, s->d->members.ids[i]))
             continue; /* status names it */
         s->nodes[s->n] = s->d->members.ids[i];
         s->endpoints[s->n++] = s->d->members.endpoints[i];
     }
 }
 
-void scrub_servers_init(struct scrub_servers *s, struct data *d, uint64_t node, bool members)
+void scrub_servers_init(struct scrub_servers *s, struct storage_query *d, uint64_t node, bool members)
 {
     *s = (struct scrub_servers){.d = d};
     stores_add(s, node);
@@ -49,7 +49,7 @@ void scrub_servers_fini(struct scrub_servers *s)
 void scrub_servers_ask(struct scrub_servers *s, const struct scrub_req *req, void (*done)(void *arg), void *arg)
 {
     scrub_servers_fini(s);
-    data_scrub(s->d, s->endpoints, s->stores, s->n, req, DATA_TIMEOUT_MS, s->docs, s->statuses, done, arg);
+    storage_query_scrub(s->d, s->endpoints, s->stores, s->n, req, DATA_TIMEOUT_MS, s->docs, s->statuses, done, arg);
 }
 
 bool scrub_servers_busy(const struct scrub_servers *s)

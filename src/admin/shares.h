@@ -2,7 +2,7 @@
 /* A directory that keys can be for (PROTOCOL 12.5): made where there is none. */
 #pragma once
 
-#include "admin/members.h"
+#include "admin/meta_servers.h"
 
 /*
  * @path is absolute. Waits. 0: *ret_root is its inode; else @text says what is wrong, or (PERM) it is for want of a key. Asked

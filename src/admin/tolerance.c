@@ -11,7 +11,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "admin/documents.h"
+#include "admin/status_documents.h"
 #include "common/base/text.h"
 #include "common/wire/map.h"
 

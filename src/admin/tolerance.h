@@ -10,7 +10,7 @@
  */
 #pragma once
 
-#include "admin/members.h"
+#include "admin/meta_servers.h"
 
 enum tolerance_level {
     TOLERANCE_UNAVAILABLE,   /* some data or all metadata is unavailable already */

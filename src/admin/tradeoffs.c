@@ -5,7 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "admin/metrics_flow.h"
+#include "admin/mount_rates.h"
 
 #define MEASURE "to collect samples, run `tercet tradeoffs --measure`, which writes and reads a hidden 64 MiB file for up to 5 s"
 
@@ -68,7 +68,7 @@ static void choice_w(struct sums *s)
 
     for (unsigned w = 1; w <= MIN(s->n, (unsigned)MOUNT_ANSWERS); w++) {
         const struct stats_hist *h = &s->mounts.acks[w - 1];
-        double mean = flow_mean(h);
+        double mean = mean_seconds_of(h);
         char *meaning = meaning_of_w(s, w), *time = mean < 0 ? tc_strdup("not observed") : ms(mean), *is = tc_asprintf("W = %u", w);
         char *some = missing(s, w);
         char *more = tc_asprintf("%s%s%u replica%s: %s%s, %s", said, *said ? "; " : "", w, plural(w), time, some, meaning);
@@ -93,7 +93,7 @@ static void choice_w(struct sums *s)
 
 static void choice_r(struct sums *s)
 {
-    double mean = flow_mean(&s->mounts.confirm);
+    double mean = mean_seconds_of(&s->mounts.confirm);
     char now[24], *time = ms(MAX(mean, 0.0));
     char *said = tc_asprintf("a read waits %s for other replicas to confirm that its data is current; R = 1 would avoid that, but requires "
                              "W = %u", time, s->n);
@@ -141,7 +141,7 @@ static void choice_fsync(struct sums *s)
 {
     json_t *stores = json_object_get(s->facts, "stores"), *e;
     const struct stats_hist *acks = s->w >= 1 && s->w <= MOUNT_ANSWERS ? &s->mounts.acks[s->w - 1] : &s->mounts.acks[0];
-    double ack = flow_mean(acks), sync, period = s->period;
+    double ack = mean_seconds_of(acks), sync, period = s->period;
     struct stats_hist syncs = {0};
     char *whole, *disk;
     const char *node;
@@ -152,7 +152,7 @@ static void choice_fsync(struct sums *s)
 
         stats_merge(&syncs, &h, sizeof h);
     }
-    sync = MAX(flow_mean(&syncs), 0.0);
+    sync = MAX(mean_seconds_of(&syncs), 0.0);
     whole = ms(MAX(ack, 0.0));
     disk = ms(sync);
     add(s, "fsync on storage nodes", "every write is synced", "cannot be turned off, because it protects acknowledged data from a power "
@@ -169,13 +169,13 @@ static void choice_fsync(struct sums *s)
 static void choice_locks(struct sums *s)
 {
     const struct stats_hist *h = &s->mounts.seconds[MOUNT_KIND_LOCK];
-    char *mean = ms(MAX(flow_mean(h), 0.0));
+    char *mean = ms(MAX(mean_seconds_of(h), 0.0));
 
     add(s, "locks=mount", "locks are cluster-wide", "mount option", "mount_op_seconds{op=\"lock\"}", stats_count(h),
         s->period,
         tc_asprintf("acquiring a lock takes %s, including any wait for its holder. With locks=mount, no server is contacted, but a lock "
                     "applies only to that mount", mean),
-        json_pack("[{s:s,s:f}]", "is", "lock latency", "seconds", MAX(flow_mean(h), 0.0)));
+        json_pack("[{s:s,s:f}]", "is", "lock latency", "seconds", MAX(mean_seconds_of(h), 0.0)));
     free(mean);
 }
 

@@ -9,7 +9,7 @@
 #include <endian.h>
 #include <string.h>
 
-#include "admin/copies.h"
+#include "admin/replica_walk.h"
 #include "common/base/sum.h"
 
 #define PROBLEMS_MAX 1000
@@ -95,7 +95,7 @@ static void mask_block(struct copy *c, uint32_t b, uint64_t start, const struct 
     }
 }
 
-static void compare_block(struct verify *v, uint32_t index, uint32_t b, const struct copy *c, const struct chunk_copies *k)
+static void compare_block(struct verify *v, uint32_t index, uint32_t b, const struct copy *c, const struct chunk_replicas *k)
 {
     const struct copy *best = newest(c, k->n, b);
 
@@ -122,7 +122,7 @@ static void compare_block(struct verify *v, uint32_t index, uint32_t b, const st
     v->lost += !best;
 }
 
-static void on_chunk(struct copies *copies, const struct chunk_copies *k)
+static void on_chunk(struct replica_walk *copies, const struct chunk_replicas *k)
 {
     struct verify *v = container_of(copies, struct verify, c);
     struct copy *c = tc_calloc(k->n + 1, sizeof *c);
@@ -171,14 +171,14 @@ struct verify *verify_new(const struct data_file *f)
 {
     struct verify *v = tc_calloc(1, sizeof *v);
 
-    v->c = (struct copies){.file = *f, .data = true, .chunk = on_chunk};
+    v->c = (struct replica_walk){.file = *f, .data = true, .chunk = on_chunk};
     v->problems = json_array();
     return v;
 }
 
 void verify_free(struct verify *v)
 {
-    copies_fini(&v->c);
+    replica_walk_fini(&v->c);
     json_decref(v->problems);
     free(v);
 }

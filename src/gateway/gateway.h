@@ -2,7 +2,7 @@
 /* One gateway: what its main() has set up, and who answers which path. */
 #pragma once
 
-#include "admin/watch.h"
+#include "admin/status_cache.h"
 #include "common/config/config.h"
 #include "gateway/auth/login.h"
 #include "gateway/files/files.h"
@@ -13,7 +13,7 @@ struct gateway {
     struct s3 *s3; /* NULL: S3 is not served */
     struct http *s3_http;
     struct files files; /* files.client is NULL until there is a session */
-    struct watch *watch;
+    struct status_cache *watch;
     unsigned events_requests; /* in progress (cluster_events.c) */
     struct jobs *jobs;
     unsigned verifying; /* files whose copies are being read */

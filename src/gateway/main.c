@@ -228,7 +228,7 @@ static void on_leave(struct env_timer *t)
 {
     struct daemon *d = container_of(t, struct daemon, leave);
     struct env *env = d->gateway.env;
-    bool asking = counted_leave(d->gateway.counted) || watch_is_asking(d->gateway.watch);
+    bool asking = counted_leave(d->gateway.counted) || status_cache_busy(d->gateway.watch);
 
     if ((jobs_leave(d->gateway.jobs) > 0 || d->gateway.files.n_ops > 0 || asking) && env_now(env) < d->leave_until)
         env_timer_set(env, t, env_now(env) + LEAVE_LOOK_NS);
@@ -312,7 +312,7 @@ static int serve(const struct cli *cli, struct daemon *d, const struct config_ga
     struct env *env = d->gateway.env;
     const struct http_config http = {.fd = fd, .names = d->names, .tls = d->tls != NULL, .access_log = d->access_log};
 
-    d->gateway.watch = watch_new(env, &d->members);
+    d->gateway.watch = status_cache_new(env, &d->members);
     d->gateway.jobs = jobs_new(env);
     d->gateway.counted = counted_new(env, &d->members);
     if (http_new(env, &http, gateway_route, &d->gateway, &d->gateway.http) < 0)
@@ -358,7 +358,7 @@ static int run(const struct cli *cli, struct daemon *d, const struct config_gate
     access_log_close(d->access_log);
     free(d->access_path);
     s3_free(d->gateway.s3);
-    watch_free(d->gateway.watch);
+    status_cache_free(d->gateway.watch);
     jobs_free(d->gateway.jobs);
     counted_free(d->gateway.counted);
     login_free(d->gateway.login);

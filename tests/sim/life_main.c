@@ -8,7 +8,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "admin/documents.h"
+#include "admin/status_documents.h"
 #include "sim/actor.h"
 #include "sim/life.h"
 #include "sim/nemesis.h"

@@ -6,7 +6,7 @@
 #include <inttypes.h>
 #include <string.h>
 
-#include "admin/documents.h"
+#include "admin/status_documents.h"
 #include "sim/life.h"
 
 #define LOOK_MS 5000

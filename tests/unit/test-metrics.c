@@ -9,7 +9,7 @@
 #include <string.h>
 #include <time.h>
 
-#include "admin/metrics_flow.h"
+#include "admin/mount_rates.h"
 #include "admin/tradeoffs.h"
 
 #define HIST "[0,0,0,0,0,0,0,0,0,0,0,0,0,0,0,0]"
@@ -107,35 +107,35 @@ START_TEST(many)
 }
 END_TEST
 
-static struct flow_sum flow_now(struct flow *f, uint64_t second, json_t *mounts)
+static struct rate_sum flow_now(struct mount_rates *f, uint64_t second, json_t *mounts)
 {
     struct mount_stats none = {0};
-    struct flow_sum sum = {0};
+    struct rate_sum sum = {0};
     json_t *all = facts(mounts, &none, 1);
 
-    flow_take(f, all, second * NS_PER_S);
+    mount_rates_update(f, all, second * NS_PER_S);
     json_decref(all);
     for (unsigned i = 0; i < f->n; i++)
-        flow_add(&sum, &f->mounts[i]);
+        rate_sum_add(&sum, &f->mounts[i]);
     return sum;
 }
 
 START_TEST(rates)
 {
-    struct flow f = {0};
-    struct flow_sum s;
+    struct mount_rates f = {0};
+    struct rate_sum s;
 
     s = flow_now(&f, 1, json_pack("[o]", mount(5, "a", 100, 1000, 10)));
     ck_assert(s.written == 0 && s.mounts == 1); /* one report is no rate */
     s = flow_now(&f, 2, json_pack("[o,o]", mount(5, "a", 105, 1500, 20), mount(2, "b", 7, 50, 0)));
     ck_assert(s.written == 100 && s.ops == 2 && s.mounts == 2); /* by the mount's clock, not by ours */
-    ck_assert(flow_mean(&s.fresh.seconds[MOUNT_KIND_SYNC]) == 0.002);
-    ck_assert(flow_mean(&s.fresh.seconds[MOUNT_KIND_READ]) < 0);
+    ck_assert(mean_seconds_of(&s.fresh.seconds[MOUNT_KIND_SYNC]) == 0.002);
+    ck_assert(mean_seconds_of(&s.fresh.seconds[MOUNT_KIND_READ]) < 0);
     s = flow_now(&f, 3, json_pack("[o,o]", mount(5, "a", 105, 1500, 20), mount(2, "b", 8, 60, 0)));
     ck_assert(s.written == 110); /* the first holds until it tells again ... */
     s = flow_now(&f, 30, json_pack("[o]", mount(5, "a", 105, 1500, 20)));
     ck_assert(s.written == 0 && s.mounts == 1); /* ... but not for ever */
-    flow_fini(&f);
+    mount_rates_fini(&f);
 }
 END_TEST
 

@@ -39,12 +39,12 @@ static void add_all(struct clean *c)
     size_t i;
 
     for (unsigned m = 0; m < c->d.d.members.n; m++) {
-        if (!data_member_silent(&c->d.d, c->d.d.members.ids[m]))
+        if (!storage_query_meta_silent(&c->d.d, c->d.d.members.ids[m]))
             add(c, "member", c->d.d.members.ids[m], 0, c->d.d.members.endpoints[m]);
     }
-    json_array_foreach(json_object_get(data_leader(&c->d.d), "stores"), i, s)
+    json_array_foreach(json_object_get(storage_query_leader(&c->d.d), "stores"), i, s)
     {
-        const struct map_store *store = map_store(c->d.d.map, data_store_id(s)); /* the status is replaced when it is asked for again */
+        const struct map_store *store = map_store(c->d.d.map, node_store_id(s)); /* the status is replaced when it is asked for again */
 
         if (store && strcmp(json_text(s, "state", ""), "up") == 0)
             add(c, "node", json_u64(s, "node", 0), store->store, store->endpoint);

@@ -39,7 +39,7 @@ static void print_human(const struct explain *e, const char *path)
     tool_print_mute(&e->c.d);
     if (e->waiting)
         printf("Unavailable: no quorum for %" PRIu64 " chunk%s%s, so reads and writes there block\n", e->waiting, plural(e->waiting),
-               data_any_mute(&e->c.d) ? " as seen from this host" : "");
+               storage_query_any_unreachable(&e->c.d) ? " as seen from this host" : "");
     for (unsigned k = 0; k < e->n_nodes; k++)
         printf("If storage node %" PRIu64 " (%" PRIu64 " chunk%s) failed now: %s\n", e->nodes[k].node, e->nodes[k].chunks,
                plural(e->nodes[k].chunks), explain_fate(&e->nodes[k]));
@@ -78,7 +78,7 @@ int cmd_explain(int argc, char **argv)
     if (tool_data_open(&cli, servers, &d, &status) && tool_file_open(&d, cli.args[0], &f, &status)) {
         struct explain *e = explain_new(&f);
 
-        tool_copies_run(&d, &e->c);
+        tool_replica_walk(&d, &e->c);
         if (json)
             json_print(explain_json(e, cli.args[0]));
         else

@@ -69,7 +69,7 @@ int cmd_locate(int argc, char **argv)
     if (tool_data_open(&cli, servers, &d, &status) && tool_file_open(&d, cli.args[0], &f, &status)) {
         struct locate *l = locate_new(&f);
 
-        tool_copies_run(&d, &l->c);
+        tool_replica_walk(&d, &l->c);
         if (json)
             json_print(locate_json(l, cli.args[0]));
         else

@@ -7,8 +7,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "admin/documents.h"
-#include "admin/group.h"
+#include "admin/status_documents.h"
+#include "admin/meta_admin.h"
 #include "cli/tercet.h"
 #include "common/env/os_env.h"
 
@@ -52,20 +52,20 @@ static int say(const struct cli *cli, bool json, const struct verb *v, uint32_t 
 static int change(const struct cli *cli, struct env *env, const struct tool_members *m, const struct verb *v,
                   const struct meta_change_req *body, bool json)
 {
-    struct group_changed c;
+    struct meta_change_result c;
     struct rpc_wait w;
     int status;
 
     rpc_wait_begin(&w, env);
-    group_change_start(env, m, body, &c, rpc_wait_done, &w);
+    meta_change_start(env, m, body, &c, rpc_wait_done, &w);
     rpc_wait(&w);
-    if (c.end == GROUP_NO_LEADER)
+    if (c.end == META_CHANGE_NO_LEADER)
         status = cli_failed(cli, "the metadata cluster has no leader; nothing was changed. See `tercet status`");
-    else if (c.end == GROUP_NO_ANSWER)
+    else if (c.end == META_CHANGE_NO_ANSWER)
         status = cli_failed(cli, "the leader did not respond: %s; check `tercet meta list` to see whether the change was applied",
                             tc_strerror(c.status));
-    else if (c.end == GROUP_NOBODY_NEW)
-        status = cli_failed(cli, "no other server took over as leader within %d s; see `tercet status`", GROUP_LEADER_MS / 1000);
+    else if (c.end == META_CHANGE_NO_SUCCESSOR)
+        status = cli_failed(cli, "no other server took over as leader within %d s; see `tercet status`", META_SUCCESSOR_MS / 1000);
     else if (v->op == META_UPGRADE && c.status == -TC_E_INVAL)
         status = say(cli, json, v, 0, "the leader runs an older version; upgrade all metadata servers first");
     else

@@ -3,19 +3,19 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "admin/group.h"
+#include "admin/meta_admin.h"
 #include "cli/tercet.h"
 #include "common/env/os_env.h"
 
 int meta_checkpoint(const struct cli *cli, struct env *env, struct tool_members *m, bool json)
 {
-    struct group_checkpoint c;
+    struct meta_checkpoint_result c;
     struct rpc_wait w;
     json_t *o;
     size_t i;
 
     rpc_wait_begin(&w, env);
-    group_checkpoint_start(env, m, &c, rpc_wait_done, &w);
+    meta_checkpoint_start(env, m, &c, rpc_wait_done, &w);
     rpc_wait(&w);
     json_array_foreach(c.list, i, o)
     {

@@ -6,7 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "admin/members.h"
+#include "admin/meta_servers.h"
 #include "cli/tercet.h"
 #include "common/env/os_env.h"
 

@@ -9,8 +9,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "admin/documents.h"
-#include "admin/nodes.h"
+#include "admin/status_documents.h"
+#include "admin/node_admin.h"
 #include "cli/setup/setup.h"
 #include "common/env/os_env.h"
 
@@ -81,17 +81,17 @@ static int node_list(struct node_cmd *c)
 /* ---- a word to the leader -------------------------------------------------------------------------- */
 
 /* Returns an exit status; what there is to say is said. @p: what goes on already, or NULL. */
-static int say(struct node_cmd *c, enum node_verb verb, const struct node_progress *p)
+static int say(struct node_cmd *c, enum node_action verb, const struct node_progress *p)
 {
-    struct node_said said;
+    struct node_admin_result said;
     struct rpc_wait w;
     int status = 0;
 
     rpc_wait_begin(&w, c->env);
-    node_say_start(c->env, &c->m, c->node, verb, &said, rpc_wait_done, &w);
+    node_admin_start(c->env, &c->m, c->node, verb, &said, rpc_wait_done, &w);
     rpc_wait(&w);
     c->error = said.error;
-    if (p && node_followed(p, &said)) {
+    if (p && node_already_applied(p, &said)) {
         free(said.text);
         return 0;
     }
@@ -132,7 +132,7 @@ static void show(struct node_cmd *c, const struct node_progress *p)
 /* One look. True: that was the last, *ret_status is the exit status. */
 static bool look(struct node_cmd *c, struct node_progress *p, const json_t *leader, int *ret_status)
 {
-    node_progress_look(p, leader);
+    node_progress_update(p, leader);
     if (p->gone) {
         *ret_status = cli_failed(c->cli, "storage node %u was removed or replaced during the operation", c->node);
         return true;
@@ -156,7 +156,7 @@ static bool look(struct node_cmd *c, struct node_progress *p, const json_t *lead
     return p->end;
 }
 
-static int watch(struct node_cmd *c, enum node_verb verb)
+static int watch(struct node_cmd *c, enum node_action verb)
 {
     struct node_progress p = {.node = c->node, .verb = verb};
     bool ended = false;
@@ -178,7 +178,7 @@ static int watch(struct node_cmd *c, enum node_verb verb)
 }
 
 /* A word whose work is watched. */
-static int begin(struct node_cmd *c, enum node_verb verb)
+static int begin(struct node_cmd *c, enum node_action verb)
 {
     int status = say(c, verb, NULL);
 

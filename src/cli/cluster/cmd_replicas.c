@@ -6,7 +6,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "admin/documents.h"
+#include "admin/status_documents.h"
 #include "admin/leader.h"
 #include "cli/json_output.h"
 #include "cli/progress.h"

@@ -47,7 +47,7 @@ static bool any_silent(const struct scrub *c)
     bool any = false;
 
     for (unsigned i = 0; i < c->s.n_stores; i++)
-        any = any || (c->s.statuses[i] < 0 && !data_store_mute(&c->d.d, c->s.stores[i]));
+        any = any || (c->s.statuses[i] < 0 && !storage_query_is_unreachable(&c->d.d, c->s.stores[i]));
     return any;
 }
 
@@ -71,7 +71,7 @@ static void print_store(const struct scrub *c, unsigned i, const json_t *doc, in
 
     if (!doc) {
         printf("storage node %" PRIu64 " is not responding%s: %s\n", c->s.nodes[i],
-               data_store_mute(&c->d.d, c->s.stores[i]) ? " to this host" : "", tc_strerror(status));
+               storage_query_is_unreachable(&c->d.d, c->s.stores[i]) ? " to this host" : "", tc_strerror(status));
         return;
     }
     printf("storage node %" PRIu64 ": %s; read %s in %" PRIu64 " chunk%s; last complete scrub: %s\n", c->s.nodes[i],

@@ -5,8 +5,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "admin/documents.h"
-#include "admin/metrics_flow.h"
+#include "admin/status_documents.h"
+#include "admin/mount_rates.h"
 #include "cli/tercet.h"
 #include "cli/terminal.h"
 #include "common/env/os_env.h"
@@ -23,7 +23,7 @@ struct stats {
     unsigned failures;              /* one after the other: nobody leads */
     unsigned early;                 /* answers that came before there was a rate */
     struct env_timer timer;
-    struct flow flow;
+    struct mount_rates flow;
 };
 
 static const enum mount_kind shown[] = {MOUNT_KIND_LOOKUP, MOUNT_KIND_READ, MOUNT_KIND_WRITE, MOUNT_KIND_SYNC};
@@ -39,13 +39,13 @@ static uint64_t behind(const json_t *leader)
     return n;
 }
 
-static void print_json(const struct stats *s, const struct flow_sum *sum, const json_t *leader)
+static void print_json(const struct stats *s, const struct rate_sum *sum, const json_t *leader)
 {
     json_t *o = json_pack("{s:f,s:b}", "time", (double)env_realtime(s->env) / (double)NS_PER_S, "leader", leader != NULL);
     json_t *latency = json_object();
 
     for (unsigned k = 0; k < MOUNT_KIND_N; k++) {
-        double mean = flow_mean(&sum->fresh.seconds[k]);
+        double mean = mean_seconds_of(&sum->fresh.seconds[k]);
 
         json_object_set_new(latency, mount_kind_names[k], mean < 0 ? json_null() : json_real(mean));
     }
@@ -63,7 +63,7 @@ static void print_json(const struct stats *s, const struct flow_sum *sum, const 
     json_decref(o);
 }
 
-static void print_line(const struct stats *s, const struct flow_sum *sum, const json_t *leader)
+static void print_line(const struct stats *s, const struct rate_sum *sum, const json_t *leader)
 {
     char at[TIME_TEXT], a[CELL], b[CELL];
 
@@ -77,7 +77,7 @@ static void print_line(const struct stats *s, const struct flow_sum *sum, const 
     }
     printf("%-14s %8s %8s %8.0f", at, cell_bytes(sum->read, a), cell_bytes(sum->written, b), sum->ops);
     for (size_t k = 0; k < ARRAY_SIZE(shown); k++)
-        printf(" %9s", cell_time(flow_mean(&sum->fresh.seconds[shown[k]]), a));
+        printf(" %9s", cell_time(mean_seconds_of(&sum->fresh.seconds[shown[k]]), a));
     printf(" %8.0f %8" PRIu64 "\n", sum->errors, behind(leader));
 }
 
@@ -99,14 +99,14 @@ static void on_facts(void *arg, json_t *facts)
 {
     struct stats *s = arg;
     const json_t *leader = facts_leader(facts);
-    struct flow_sum sum = {0};
+    struct rate_sum sum = {0};
 
     s->asking = false;
     if (leader)
-        flow_take(&s->flow, facts, env_now(s->env));
+        mount_rates_update(&s->flow, facts, env_now(s->env));
     for (unsigned i = 0; i < s->flow.n; i++) {
         if (!s->mount || strcmp(s->flow.mounts[i].name, s->mount) == 0)
-            flow_add(&sum, &s->flow.mounts[i]);
+            rate_sum_add(&sum, &s->flow.mounts[i]);
     }
     s->failures = leader ? 0 : s->failures + 1;
     if (leader && s->mount && sum.mounts == 0 && s->n == 0) {
@@ -179,7 +179,7 @@ int cmd_stats(int argc, char **argv)
     s.interval_ns = interval * NS_PER_S;
     on_timer(&s.timer);
     status = os_env_run(s.env);
-    flow_fini(&s.flow);
+    mount_rates_fini(&s.flow);
     os_env_free(s.env);
     tool_members_fini(&m);
     return status;

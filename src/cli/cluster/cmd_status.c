@@ -10,7 +10,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "admin/documents.h"
+#include "admin/status_documents.h"
 #include "cli/tercet.h"
 #include "namespace/mirror_name.h"
 #include "common/env/os_env.h"

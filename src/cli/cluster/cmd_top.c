@@ -9,8 +9,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "admin/documents.h"
-#include "admin/metrics_flow.h"
+#include "admin/status_documents.h"
+#include "admin/mount_rates.h"
 #include "cli/tercet.h"
 #include "cli/terminal.h"
 #include "common/base/json_any.h"
@@ -35,7 +35,7 @@ struct top {
     char filter[64]; /* part of a mount's name */
     json_t *facts;   /* last */
     struct env_timer timer;
-    struct flow flow;
+    struct mount_rates flow;
     unsigned rows, columns, row; /* rows 0: as many as there are */
 };
 
@@ -44,8 +44,8 @@ static struct top *sorted; /* for by_work() */
 /* ---- order ---- */
 
 struct line {
-    const struct flow_mount *m;
-    struct flow_sum sum;
+    const struct mount_rate *m;
+    struct rate_sum sum;
     double worst; /* mean of the slowest kind */
 };
 
@@ -89,7 +89,7 @@ static void row_end(struct top *t)
     t->row++;
 }
 
-static void put_head(struct top *t, const json_t *leader, const struct flow_sum *all)
+static void put_head(struct top *t, const json_t *leader, const struct rate_sum *all)
 {
     const json_t *problems = json_object_get(leader, "problems"), *p; /* the others were not waited for */
     char at[TIME_TEXT], a[CELL], b[CELL];
@@ -125,7 +125,7 @@ static void put_mounts(struct top *t, const struct line *lines, unsigned n)
            narrow ? "SYNC" : "WRITE", "SYNC", "DIRTY");
     row_end(t);
     for (unsigned i = 0; i < n && i < room && row(t); i++) {
-        const struct flow_sum *s = &lines[i].sum;
+        const struct rate_sum *s = &lines[i].sum;
 
         put_name(lines[i].m->name, width);
         if (lines[i].m->silent) {
@@ -135,7 +135,7 @@ static void put_mounts(struct top *t, const struct line *lines, unsigned n)
         }
         printf(" %8.0f %7s %7s", s->ops, cell_bytes(s->read, a), cell_bytes(s->written, b));
         for (size_t k = narrow; k < ARRAY_SIZE(kinds); k++)
-            printf(" %9s", cell_time(flow_mean(&s->fresh.seconds[kinds[k]]), c));
+            printf(" %9s", cell_time(mean_seconds_of(&s->fresh.seconds[kinds[k]]), c));
         if (!narrow)
             printf(" %7s", cell_bytes((double)s->dirty_bytes, a));
         row_end(t);
@@ -147,7 +147,7 @@ static void put_mounts(struct top *t, const struct line *lines, unsigned n)
 }
 
 /* One mount was picked: what it does, by operation. */
-static void put_operations(struct top *t, const struct flow_mount *m)
+static void put_operations(struct top *t, const struct mount_rate *m)
 {
     char a[CELL];
 
@@ -166,7 +166,7 @@ static void put_operations(struct top *t, const struct flow_mount *m)
 
         if (!stats_count(h))
             continue;
-        printf("%-12s %10s mean, 99th percentile", mount_kind_names[k], cell_time(flow_mean(h), a));
+        printf("%-12s %10s mean, 99th percentile", mount_kind_names[k], cell_time(mean_seconds_of(h), a));
         printf(" %s", cell_time((double)stats_quantile(h, 990) / (double)NS_PER_S, a));
         row_end(t);
     }
@@ -219,7 +219,7 @@ static void draw(struct top *t)
 {
     const json_t *leader = facts_leader(t->facts);
     struct line *lines = tc_calloc(t->flow.n + 1, sizeof *lines);
-    struct flow_sum all = {0};
+    struct rate_sum all = {0};
     unsigned n = 0;
 
     terminal_size(&t->rows, &t->columns);
@@ -229,13 +229,13 @@ static void draw(struct top *t)
     for (unsigned i = 0; i < t->flow.n; i++) {
         struct line *l = &lines[n];
 
-        flow_add(&all, &t->flow.mounts[i]);
+        rate_sum_add(&all, &t->flow.mounts[i]);
         if (t->filter[0] && !strstr(t->flow.mounts[i].name, t->filter))
             continue;
         *l = (struct line){.m = &t->flow.mounts[i], .worst = -1};
-        flow_add(&l->sum, l->m);
+        rate_sum_add(&l->sum, l->m);
         for (unsigned k = 0; k < MOUNT_KIND_N; k++)
-            l->worst = MAX(l->worst, flow_mean(&l->sum.fresh.seconds[k]));
+            l->worst = MAX(l->worst, mean_seconds_of(&l->sum.fresh.seconds[k]));
         n++;
     }
     sorted = t;
@@ -262,19 +262,19 @@ static void draw(struct top *t)
 
 /* ---- JSON ---- */
 
-static json_t *rate_json(const struct flow_mount *m, double rate)
+static json_t *rate_json(const struct mount_rate *m, double rate)
 {
     return m->seconds > 0 && !m->silent ? json_real(rate) : json_null();
 }
 
-static json_t *mount_json(const struct flow_mount *m)
+static json_t *mount_json(const struct mount_rate *m)
 {
     json_t *latency = json_object();
-    struct flow_sum sum = {0};
+    struct rate_sum sum = {0};
 
-    flow_add(&sum, m);
+    rate_sum_add(&sum, m);
     for (unsigned k = 0; k < MOUNT_KIND_N; k++) {
-        double mean = flow_mean(&sum.fresh.seconds[k]);
+        double mean = mean_seconds_of(&sum.fresh.seconds[k]);
 
         json_object_set_new(latency, mount_kind_names[k], mean < 0 ? json_null() : json_real(mean));
     }
@@ -310,7 +310,7 @@ static void on_facts(void *arg, json_t *facts)
     json_decref(t->facts);
     t->facts = facts;
     if (facts_leader(facts))
-        flow_take(&t->flow, facts, env_now(t->env));
+        mount_rates_update(&t->flow, facts, env_now(t->env));
     if (t->json)
         print_sample(t);
     else
@@ -422,7 +422,7 @@ int cmd_top(int argc, char **argv)
     status = os_env_run(t.env);
     terminal_end();
     json_decref(t.facts);
-    flow_fini(&t.flow);
+    mount_rates_fini(&t.flow);
     os_env_free(t.env);
     tool_members_fini(&m);
     return status;

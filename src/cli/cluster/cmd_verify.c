@@ -80,7 +80,7 @@ int cmd_verify(int argc, char **argv)
     if (tool_data_open(&cli, servers, &d, &status) && tool_file_open(&d, cli.args[0], &f, &status)) {
         struct verify *v = verify_new(&f);
 
-        tool_copies_run(&d, &v->c);
+        tool_replica_walk(&d, &v->c);
         status = finish(v, cli.args[0], json);
         verify_free(v);
     }

@@ -19,7 +19,7 @@ bool tool_data_open(struct cli *cli, const char *servers, struct tool_data *d, i
         return false;
     }
     rpc_wait_begin(&w, d->env);
-    data_open(d->env, &d->members, &d->d, rpc_wait_done, &w);
+    storage_query_open(d->env, &d->members, &d->d, rpc_wait_done, &w);
     rpc_wait(&w);
     *ret_status = d->d.why ? cli_failed(cli, "%s", d->d.why) : 0;
     return *ret_status == 0;
@@ -28,19 +28,19 @@ bool tool_data_open(struct cli *cli, const char *servers, struct tool_data *d, i
 void tool_data_close(struct tool_data *d)
 {
     if (d->d.map)
-        data_fini(&d->d);
+        storage_query_fini(&d->d);
     os_env_free(d->env);
     tool_members_fini(&d->members);
 }
 
-void tool_copies_run(struct tool_data *d, struct copies *c)
+void tool_replica_walk(struct tool_data *d, struct replica_walk *c)
 {
     struct rpc_wait w;
 
     c->d = d->d;
-    d->d = (struct data){0};
+    d->d = (struct storage_query){0};
     rpc_wait_begin(&w, d->env);
-    copies_start(d->env, &d->members, c, rpc_wait_done, &w);
+    replica_walk_start(d->env, &d->members, c, rpc_wait_done, &w);
     rpc_wait(&w);
 }
 
@@ -49,7 +49,7 @@ void tool_stores_probe(struct tool_data *d, bool later)
     struct rpc_wait w;
 
     rpc_wait_begin(&w, d->env);
-    data_probe(&d->d, later, rpc_wait_done, &w);
+    storage_query_probe(&d->d, later, rpc_wait_done, &w);
     rpc_wait(&w);
 }
 
@@ -59,7 +59,7 @@ uint32_t tool_chunk_from(struct tool_data *d, const struct data_file *f, uint32_
     uint32_t at;
 
     rpc_wait_begin(&w, d->env);
-    data_seek(&d->d, f, from, &at, rpc_wait_done, &w);
+    storage_query_seek(&d->d, f, from, &at, rpc_wait_done, &w);
     rpc_wait(&w);
     return at;
 }
@@ -70,7 +70,7 @@ void tool_scrub_ask(struct tool_data *d, const char *const *endpoints, const uin
     struct rpc_wait w;
 
     rpc_wait_begin(&w, d->env);
-    data_scrub(&d->d, endpoints, stores, n, req, timeout_ms, docs, statuses, rpc_wait_done, &w);
+    storage_query_scrub(&d->d, endpoints, stores, n, req, timeout_ms, docs, statuses, rpc_wait_done, &w);
     rpc_wait(&w);
 }
 
@@ -81,12 +81,12 @@ const char *tool_no_answer(const char *error, const char *state)
     return strcmp(error, tc_error_name(-TC_E_DEADLINE)) == 0 ? "UNREACHABLE from this host" : error;
 }
 
-void tool_print_mute(const struct data *d)
+void tool_print_mute(const struct storage_query *d)
 {
     for (unsigned i = 0; d->mute && i < d->map->n_stores; i++) {
         const struct map_store *s = &d->map->stores[i];
 
-        if (d->mute[i] && !data_store_down(d, s->store))
+        if (d->mute[i] && !storage_query_is_down(d, s->store))
             printf("storage node %" PRIu32 " (%s) is up but UNREACHABLE from this host; check the network and firewalls\n",
                    s->node, s->endpoint);
     }
@@ -101,7 +101,7 @@ int tool_too_old(struct cli *cli, const char *what, const char *dir)
 
     cli->cluster_path = dir;
     if (tool_data_open(cli, NULL, &d, &status)) {
-        json_array_foreach(json_object_get(data_leader(&d.d), "problems"), i, p)
+        json_array_foreach(json_object_get(storage_query_leader(&d.d), "problems"), i, p)
         {
             if (strstr(json_text(p, "what", ""), "older version"))
                 r = cli_failed(cli, "%s are not available yet: %s", what, json_text(p, "what", ""));

@@ -1,18 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What the verbs that look at files and their chunks share: admin/data.h for a program that waits, and a file of a mount as an
+ * What the verbs that look at files and their chunks share: admin/storage_query.h for a program that waits, and a file of a mount as an
  * inode number and a size.
  */
 #pragma once
 
-#include "admin/copies.h"
+#include "admin/replica_walk.h"
 #include "cli/tercet.h"
 
 struct tool_data {
     const struct cli *cli;
     struct env *env;
     struct tool_members members;
-    struct data d;
+    struct storage_query d;
 };
 
 /* Members, env, status and the whole map. False: exit with *ret_status. The caller ends with tool_data_close() anyhow. */
@@ -23,16 +23,16 @@ TC_MUST_CHECK int tool_dir_inode(const struct cli *cli, const char *dir, uint64_
 /* The same, and the metadata servers to ask about it; end with tool_members_fini(). Returns false after printing the reason. */
 TC_MUST_CHECK bool tool_dir_open(struct cli *cli, const char *servers, const char *dir, struct tool_members *m, uint64_t *ret_ino,
                                  int *ret_status);
-/* Walk through @c, one of the kinds of admin/copies.h; d->d is its from then on. */
-void tool_copies_run(struct tool_data *d, struct copies *c);
+/* Walk through @c, one of the kinds of admin/replica_walk.h; d->d is its from then on. */
+void tool_replica_walk(struct tool_data *d, struct replica_walk *c);
 bool tool_on_mount(const char *path); /* true also if that cannot be said: errors are told by whoever opens it */
-void tool_print_mute(const struct data *d); /* a line for each store that does not answer this machine, with what to do */
+void tool_print_mute(const struct storage_query *d); /* a line for each store that does not answer this machine, with what to do */
 /* For humans: why a store said nothing. @error: the name of its error; @state: as the leader says. */
 const char *tool_no_answer(const char *error, const char *state);
 /* A regular file on a mount of @d's cluster, what was written to it flushed. False: *ret_status, said why. */
 TC_MUST_CHECK bool tool_file_open(const struct tool_data *d, const char *path, struct data_file *f, int *ret_status);
 
-/* data_probe(), data_seek(), data_scrub(), waited for. */
+/* storage_query_probe(), storage_query_seek(), storage_query_scrub(), waited for. */
 void tool_stores_probe(struct tool_data *d, bool later);
 uint32_t tool_chunk_from(struct tool_data *d, const struct data_file *f, uint32_t from);
 void tool_scrub_ask(struct tool_data *d, const char *const *endpoints, const uint64_t *stores, unsigned n,

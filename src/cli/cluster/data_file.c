@@ -134,7 +134,7 @@ bool tool_file_open(const struct tool_data *d, const char *path, struct data_fil
         *ret_status = mount_not_tercet(cli, path);
     else if (!S_ISREG(l->st.st_mode))
         *ret_status = cli_failed(cli, "%s is not a regular file", cli_quote(path));
-    else if (mount_of_other_cluster(cli, path, l->cluster.id, json_text(data_leader(&d->d), "cluster", "")))
+    else if (mount_of_other_cluster(cli, path, l->cluster.id, json_text(storage_query_leader(&d->d), "cluster", "")))
         *ret_status = CLI_FAILED;
     else
         ok = true;

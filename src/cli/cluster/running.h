@@ -7,7 +7,7 @@
  */
 #pragma once
 
-#include "admin/members.h"
+#include "admin/meta_servers.h"
 #include "common/wire/map.h"
 #include "meta/fsm/fsm.h"
 

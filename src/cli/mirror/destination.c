@@ -8,7 +8,7 @@
 #include <sys/vfs.h>
 #include <unistd.h>
 
-#include "admin/members.h"
+#include "admin/meta_servers.h"
 #include "cli/mirror/document.h"
 #include "cli/mirror/skipped.h"
 #include "cli/mount/mount_path.h"

@@ -15,7 +15,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "admin/documents.h"
+#include "admin/status_documents.h"
 #include "cli/setup/join.h"
 #include "common/auth/own_key.h"
 
@@ -49,7 +49,7 @@ static int add_member(struct join *j, bool *ret_again)
 {
     uint64_t since = env_now(j->s.env);
     const json_t *m;
-    struct group_changed c;
+    struct meta_change_result c;
 
     if (!j->meta)
         return 0;
@@ -73,7 +73,7 @@ static int add_member(struct join *j, bool *ret_again)
         }
         c = setup_change(&j->s, &j->m, META_ADD, j->meta, j->meta_endpoint);
         free(c.text);
-        if (c.end != GROUP_DONE)
+        if (c.end != META_CHANGE_DONE)
             setup_pause(&j->s, AWAIT_MS);
     }
     return cli_failed(j->s.cli, "this host could not be added to the metadata cluster; check `tercet meta list`, then run this command "
@@ -142,7 +142,7 @@ static int promote(struct join *j)
             free(why);
             return 0;
         }
-        struct group_changed c = setup_change(&j->s, &j->m, META_PROMOTE, next, "");
+        struct meta_change_result c = setup_change(&j->s, &j->m, META_PROMOTE, next, "");
 
         if (c.text && *c.text) {
             free(why);
@@ -150,7 +150,7 @@ static int promote(struct join *j)
         } else {
             free(c.text);
         }
-        if (c.end != GROUP_DONE)
+        if (c.end != META_CHANGE_DONE)
             setup_pause(&j->s, AWAIT_MS);
     }
     (void)cli_failed(j->s.cli, "cannot promote all metadata servers to voters: %s. Run this command again once they are up",

@@ -45,7 +45,7 @@ static int rejoin(struct rebuild *r, struct tool_members *survivors)
 
     if (leader_find(r->s.env, survivors, NULL, &s) && leader_is_outdated(s.docs[s.leader])) {
         status = cli_failed(r->s.cli, "the metadata servers are running, but their metadata is out of date; nothing was changed. To bring "
-                            "it up to date, " OUTDATED_CURE);
+                            "it up to date, " OUTDATED_ACTION);
     } else if (s.leader >= 0) {
         if (!r->s.json && !r->s.dry)
             printf("The cluster is running, so no backup is restored. This host's disks rejoin it.\n");

@@ -11,7 +11,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "admin/documents.h"
+#include "admin/status_documents.h"
 #include "cli/setup/setup.h"
 
 #define AWAIT_NS (60 * NS_PER_S)
@@ -329,7 +329,7 @@ static int restart(struct move *v)
 static bool record(struct move *v, const json_t *leader, uint32_t id, const char *endpoint, char **why)
 {
     const json_t *listed = json_by_id(json_object_get(leader, "group"), id);
-    struct group_changed c;
+    struct meta_change_result c;
 
     if (!listed || strcmp(json_text(listed, "endpoint", ""), endpoint) == 0)
         return true;

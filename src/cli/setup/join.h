@@ -4,7 +4,7 @@
 
 #include <limits.h>
 
-#include "admin/nodes.h"
+#include "admin/node_admin.h"
 #include "cli/setup/setup.h"
 
 #define JOIN_DISKS_MAX 64
@@ -65,6 +65,6 @@ uint32_t replace_node_in(const struct join *j, const char *dir);
 /* What the plan does, as a list of phrases. The caller drops it. */
 json_t *replace_steps(const struct join *j);
 int replace_remove_member(struct join *j);
-void replace_say(struct join *j, uint32_t node, enum node_verb verb);
+void replace_say(struct join *j, uint32_t node, enum node_action verb);
 /* Until this host's daemons have been rebuilt and the lost host's are gone. */
 int replace_await(struct join *j);

@@ -12,7 +12,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "admin/documents.h"
+#include "admin/status_documents.h"
 #include "cli/setup/join.h"
 #include "storage/server/disk_info.h"
 
@@ -247,12 +247,12 @@ int replace_remove_member(struct join *j)
 
     while (status == 0 && (m = replace_member(j))) {
         uint32_t id = (uint32_t)json_u64(m, "id", 0);
-        struct group_changed c = setup_change(&j->s, &j->m, META_REMOVE, id, "");
+        struct meta_change_result c = setup_change(&j->s, &j->m, META_REMOVE, id, "");
 
-        if (c.end != GROUP_DONE && env_now(j->s.env) - since > STALLED_NS)
+        if (c.end != META_CHANGE_DONE && env_now(j->s.env) - since > STALLED_NS)
             status = cli_failed(j->s.cli, "cannot remove metadata server %" PRIu32 ": %s. Check `tercet meta list`, then run this command "
                                 "again", id, c.text ? c.text : "the leader does not respond");
-        else if (c.end != GROUP_DONE)
+        else if (c.end != META_CHANGE_DONE)
             setup_pause(&j->s, POLL_MS);
         free(c.text);
         if (status == 0)
@@ -261,13 +261,13 @@ int replace_remove_member(struct join *j)
     return status;
 }
 
-void replace_say(struct join *j, uint32_t node, enum node_verb verb)
+void replace_say(struct join *j, uint32_t node, enum node_action verb)
 {
-    struct node_said said;
+    struct node_admin_result said;
     struct rpc_wait w;
 
     rpc_wait_begin(&w, j->s.env);
-    node_say_start(j->s.env, &j->m, node, verb, &said, rpc_wait_done, &w);
+    node_admin_start(j->s.env, &j->m, node, verb, &said, rpc_wait_done, &w);
     rpc_wait(&w);
     if (!said.refused) {
         free(said.text);

@@ -10,8 +10,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "admin/documents.h"
-#include "admin/nodes.h"
+#include "admin/status_documents.h"
+#include "admin/node_admin.h"
 #include "cli/setup/join.h"
 #include "common/store/ballast.h"
 #include "storage/server/disk_info.h"
@@ -194,7 +194,7 @@ static int await_up(struct move *m)
     uint64_t since = env_now(m->s->env);
 
     while (!is_up(m, since, false)) {
-        struct node_said said;
+        struct node_admin_result said;
         struct rpc_wait w;
 
         if (env_now(m->s->env) - since > AWAIT_NS)
@@ -202,7 +202,7 @@ static int await_up(struct move *m)
                               m->node->id, destination(m));
         if (m->asked->rebuild) { /* The leader refuses until the empty node has asked to be admitted. */
             rpc_wait_begin(&w, m->s->env);
-            node_say_start(m->s->env, &m->members, m->node->id, NODE_REPLACE, &said, rpc_wait_done, &w);
+            node_admin_start(m->s->env, &m->members, m->node->id, NODE_REPLACE, &said, rpc_wait_done, &w);
             rpc_wait(&w);
             free(said.text);
         }

@@ -9,7 +9,7 @@
 
 #include <limits.h>
 
-#include "admin/group.h"
+#include "admin/meta_admin.h"
 #include "admin/tolerance.h"
 #include "cli/tercet.h"
 #include "common/config/config_text.h"
@@ -121,7 +121,8 @@ int node_fast(struct setup *s, const struct node_fast *asked); /* to s->fast_opt
 /* ---- setup_cluster.c ---- */
 
 /* One change of the metadata cluster. The caller frees the result's text. */
-struct group_changed setup_change(const struct setup *s, const struct tool_members *m, uint32_t op, uint32_t member, const char *endpoint);
+struct meta_change_result setup_change(const struct setup *s, const struct tool_members *m, uint32_t op, uint32_t member,
+                                       const char *endpoint);
 /* The ID of the metadata server that responds at @endpoint, or 0. */
 uint32_t setup_server_at(const struct setup *s, const char *endpoint);
 /* The cluster's fault tolerance, after daemons that have just started have had a moment to catch up. */

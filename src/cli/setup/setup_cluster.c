@@ -9,14 +9,15 @@
 #define UNSETTLED_NS (8 * NS_PER_S) /* a daemon that has just started still counts as down */
 #define SETTLING_NS (30 * NS_PER_S)
 
-struct group_changed setup_change(const struct setup *s, const struct tool_members *m, uint32_t op, uint32_t member, const char *endpoint)
+struct meta_change_result setup_change(const struct setup *s, const struct tool_members *m, uint32_t op, uint32_t member,
+                                       const char *endpoint)
 {
     struct meta_change_req body = {.op = op, .member = member, .endpoint = wire_str_of(endpoint)};
-    struct group_changed c = {0};
+    struct meta_change_result c = {0};
     struct rpc_wait w;
 
     rpc_wait_begin(&w, s->env);
-    group_change_start(s->env, m, &body, &c, rpc_wait_done, &w);
+    meta_change_start(s->env, m, &body, &c, rpc_wait_done, &w);
     rpc_wait(&w);
     return c;
 }

@@ -2,9 +2,9 @@
 /* The cluster over HTTP: what operators' commands say, as documents. What acts is in cluster_act.c. */
 #include <string.h>
 
-#include "admin/documents.h"
+#include "admin/status_documents.h"
 #include "admin/leader.h"
-#include "admin/metrics_flow.h"
+#include "admin/mount_rates.h"
 #include "gateway/administration/cluster.h"
 #include "gateway/administration/metrics.h"
 #include "gateway/http/flags.h"
@@ -15,8 +15,8 @@
 struct question {
     struct gateway *g;
     struct exchange *x; /* NULL: over */
-    struct watch_waiter waiter;
-    void (*watch)(struct watch *w, struct watch_waiter *waiter); /* what is asked: the leader (watch_serves), or all */
+    struct status_waiter waiter;
+    void (*watch)(struct status_cache *w, struct status_waiter *waiter); /* what is asked: the leader (status_cache_get_leader), or all */
     json_t *(*doc)(struct gateway *g, const struct report *r); /* NULL: none can be made, for nobody leads */
     struct leader_wait wait; /* when it ends, that is the answer */
     struct env_timer again;
@@ -49,7 +49,7 @@ static void no_leader(struct exchange *x)
     exchange_error(x, 503, "no_leader", "try again; /api/v1/status lists the cluster's problems", "the metadata cluster has no leader");
 }
 
-static void on_text(struct watch_waiter *w, const char *json)
+static void on_text(struct status_waiter *w, const char *json)
 {
     struct question *q = container_of(w, struct question, waiter);
 
@@ -59,7 +59,7 @@ static void on_text(struct watch_waiter *w, const char *json)
     exchange_text(q->x, 200, "application/json", json, strlen(json));
 }
 
-static const struct flow_mount *flow_of(const struct flow *f, uint64_t session)
+static const struct mount_rate *flow_of(const struct mount_rates *f, uint64_t session)
 {
     for (unsigned i = 0; i < f->n; i++) {
         if (f->mounts[i].session == session)
@@ -69,14 +69,14 @@ static const struct flow_mount *flow_of(const struct flow *f, uint64_t session)
 }
 
 /* What a mount does now, as far as it has told. */
-static void add_flow(json_t *o, const struct flow_mount *m)
+static void add_flow(json_t *o, const struct mount_rate *m)
 {
     struct stats_hist all = {0};
-    struct flow_sum sum = {0};
+    struct rate_sum sum = {0};
 
     if (!m || m->seconds == 0 || m->silent)
         return;
-    flow_add(&sum, m);
+    rate_sum_add(&sum, m);
     for (unsigned k = 0; k < MOUNT_KIND_N; k++)
         stats_merge(&all, &sum.fresh.seconds[k], sizeof all);
     json_object_update_new(o, json_pack("{s:f, s:f, s:f, s:f, s:f, s:I}", "read", sum.read, "written", sum.written, "operations", sum.ops,
@@ -84,10 +84,10 @@ static void add_flow(json_t *o, const struct flow_mount *m)
                                         "dirty_bytes", (json_int_t)sum.dirty_bytes));
 }
 
-static void on_mounts(struct watch_waiter *w, const char *json TC_UNUSED)
+static void on_mounts(struct status_waiter *w, const char *json TC_UNUSED)
 {
     struct question *q = container_of(w, struct question, waiter);
-    const json_t *leader = watch_mounts_leader(q->g->watch);
+    const json_t *leader = status_cache_mounts(q->g->watch);
     json_t *doc, *m;
     size_t i;
 
@@ -107,15 +107,15 @@ static void on_again(struct env_timer *t)
 {
     struct question *q = container_of(t, struct question, again);
 
-    watch_changed(q->g->watch);
+    status_cache_invalidate(q->g->watch);
     q->watch(q->g->watch, &q->waiter);
 }
 
-static void on_doc(struct watch_waiter *w, const char *json TC_UNUSED)
+static void on_doc(struct status_waiter *w, const char *json TC_UNUSED)
 {
     struct question *q = container_of(w, struct question, waiter);
     uint64_t now = env_now(q->g->env);
-    const struct report *r = q->watch == watch_serves ? watch_leader(q->g->watch) : watch_report(q->g->watch);
+    const struct report *r = q->watch == status_cache_get_leader ? status_cache_leader(q->g->watch) : status_cache_report(q->g->watch);
     json_t *doc = q->x ? q->doc(q->g, r) : NULL;
 
     if (q->x && !doc && leader_wait_continues(&q->wait, q->g->env, &r->s)) { /* another is being elected */
@@ -141,12 +141,12 @@ static void say_serves(struct exchange *x, bool serves, bool tolerant)
     free(text);
 }
 
-static void on_serves(struct watch_waiter *w, const char *json)
+static void on_serves(struct status_waiter *w, const char *json)
 {
     struct question *q = container_of(w, struct question, waiter);
 
     if (still_wanted(q))
-        say_serves(q->x, json && q->g->files.client, watch_leader(q->g->watch)->tolerance.level == TOLERANCE_ONE_MACHINE);
+        say_serves(q->x, json && q->g->files.client, status_cache_leader(q->g->watch)->tolerance.level == TOLERANCE_ONE_MACHINE);
 }
 
 /* The names in ?hosts=, which is a comma-separated list. */
@@ -164,12 +164,12 @@ static json_t *hosts_of(const struct exchange *x)
     return hosts;
 }
 
-static void on_ok_to_stop(struct watch_waiter *w, const char *json TC_UNUSED)
+static void on_ok_to_stop(struct status_waiter *w, const char *json TC_UNUSED)
 {
     struct question *q = container_of(w, struct question, waiter);
     json_t *hosts = q->x ? hosts_of(q->x) : NULL;
     bool early = false;
-    json_t *answer = q->x ? tolerance_ok_to_stop(&watch_report(q->g->watch)->s, hosts, q->began, &early) : NULL;
+    json_t *answer = q->x ? tolerance_ok_to_stop(&status_cache_report(q->g->watch)->s, hosts, q->began, &early) : NULL;
     const char *unknown = json_string_value(json_array_get(json_object_get(answer, "unknown"), 0));
 
     if (early) {
@@ -185,15 +185,16 @@ static void on_ok_to_stop(struct watch_waiter *w, const char *json TC_UNUSED)
     json_decref(hosts);
 }
 
-static void ask(struct gateway *g, struct exchange *x, void (*fn)(struct watch_waiter *w, const char *json),
-                void (*watch)(struct watch *w, struct watch_waiter *waiter), json_t *(*doc)(struct gateway *g, const struct report *r))
+static void ask(struct gateway *g, struct exchange *x, void (*fn)(struct status_waiter *w, const char *json),
+                void (*watch)(struct status_cache *w, struct status_waiter *waiter),
+                json_t *(*doc)(struct gateway *g, const struct report *r))
 {
     static const struct exchange_ops ops = {.over = on_over};
     struct question *q = tc_calloc(1, sizeof *q);
 
     *q = (struct question){.g = g, .x = x, .waiter.fn = fn, .watch = watch, .doc = doc, .again.fn = on_again,
                            .began = env_now(g->env),
-                           .wait = leader_wait_begin(g->env, watch_members(g->watch), (struct leader_limits){0})};
+                           .wait = leader_wait_begin(g->env, status_cache_servers(g->watch), (struct leader_limits){0})};
     exchange_own(x, &ops, q);
     watch(g->watch, &q->waiter);
 }
@@ -266,12 +267,12 @@ static void get_health(struct gateway *g, struct exchange *x, const struct excha
     if (files_limits(&g->files) & KEY_ONE_DIR) /* such a key is told nothing of the cluster */
         say_serves(x, tc_client_is_heard(g->files.client), false);
     else
-        ask(g, x, on_serves, watch_serves, NULL);
+        ask(g, x, on_serves, status_cache_get_leader, NULL);
 }
 
 static void get_status(struct gateway *g, struct exchange *x, const struct exchange_request *req TC_UNUSED)
 {
-    ask(g, x, on_text, watch_status, NULL);
+    ask(g, x, on_text, status_cache_get, NULL);
 }
 
 static void get_ok_to_stop(struct gateway *g, struct exchange *x, const struct exchange_request *req TC_UNUSED)
@@ -281,47 +282,47 @@ static void get_ok_to_stop(struct gateway *g, struct exchange *x, const struct e
     if (!hosts || !*hosts)
         exchange_error(x, 400, "bad_parameter", "add ?hosts=HOST,...", "the parameter ?hosts is missing");
     else
-        ask(g, x, on_ok_to_stop, watch_status, NULL);
+        ask(g, x, on_ok_to_stop, status_cache_get, NULL);
 }
 
 static void get_mounts(struct gateway *g, struct exchange *x, const struct exchange_request *req TC_UNUSED)
 {
-    ask(g, x, on_mounts, watch_mounts, NULL);
+    ask(g, x, on_mounts, status_cache_get_mounts, NULL);
 }
 
 static void get_nodes(struct gateway *g, struct exchange *x, const struct exchange_request *req TC_UNUSED)
 {
-    ask(g, x, on_doc, watch_serves, nodes);
+    ask(g, x, on_doc, status_cache_get_leader, nodes);
 }
 
 static void get_members(struct gateway *g, struct exchange *x, const struct exchange_request *req TC_UNUSED)
 {
-    ask(g, x, on_doc, watch_status, members);
+    ask(g, x, on_doc, status_cache_get, members);
 }
 
 static void get_health_status(struct gateway *g, struct exchange *x, const struct exchange_request *req TC_UNUSED)
 {
-    ask(g, x, on_doc, watch_status, health);
+    ask(g, x, on_doc, status_cache_get, health);
 }
 
 static void get_repair(struct gateway *g, struct exchange *x, const struct exchange_request *req TC_UNUSED)
 {
-    ask(g, x, on_doc, watch_serves, repair);
+    ask(g, x, on_doc, status_cache_get_leader, repair);
 }
 
 static void get_checkpoint(struct gateway *g, struct exchange *x, const struct exchange_request *req TC_UNUSED)
 {
-    ask(g, x, on_doc, watch_status, checkpoint);
+    ask(g, x, on_doc, status_cache_get, checkpoint);
 }
 
 static void get_time(struct gateway *g, struct exchange *x, const struct exchange_request *req TC_UNUSED)
 {
-    ask(g, x, on_doc, watch_status, clocks);
+    ask(g, x, on_doc, status_cache_get, clocks);
 }
 
 static void get_old_status(struct gateway *g, struct exchange *x, const struct exchange_request *req TC_UNUSED)
 {
-    ask(g, x, on_doc, watch_status, old_status);
+    ask(g, x, on_doc, status_cache_get, old_status);
 }
 
 const struct route cluster_routes[] = {

@@ -6,9 +6,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "admin/documents.h"
-#include "admin/group.h"
-#include "admin/nodes.h"
+#include "admin/status_documents.h"
+#include "admin/meta_admin.h"
+#include "admin/node_admin.h"
 #include "gateway/administration/cluster.h"
 
 #define LOOK_NS NS_PER_S
@@ -40,17 +40,17 @@ void cluster_unknown(struct exchange *x, const char *what)
 struct node_act {
     struct gateway *g;
     struct job *job;
-    struct node_said said;
+    struct node_admin_result said;
     struct node_progress progress;
     bool watched, stopped;
     uint64_t began;
     struct env_timer timer;
-    struct watch_waiter waiter;
+    struct status_waiter waiter;
 };
 
 static const struct {
     const char *name;
-    enum node_verb verb;
+    enum node_action verb;
     bool watched; /* its work takes time */
 } node_verbs[] = {
     {"add", NODE_ADD, true},         {"drain", NODE_DRAIN, true},
@@ -66,7 +66,7 @@ static void node_stop(void *arg)
     a->stopped = true;
 }
 
-static void node_refused(struct job *job, enum node_verb verb, const struct node_said *said)
+static void node_refused(struct job *job, enum node_action verb, const struct node_admin_result *said)
 {
     static const struct {
         int err;
@@ -101,18 +101,18 @@ static void node_end(struct node_act *a, const char *message)
 }
 
 static void on_said(void *arg);
-static void on_look(struct watch_waiter *w, const char *json);
+static void on_look(struct status_waiter *w, const char *json);
 
 static void node_say(struct node_act *a)
 {
-    node_say_start(a->g->env, watch_members(a->g->watch), a->progress.node, a->progress.verb, &a->said, on_said, a);
+    node_admin_start(a->g->env, status_cache_servers(a->g->watch), a->progress.node, a->progress.verb, &a->said, on_said, a);
 }
 
 /* What it holds before it is drained: all of that is to move. */
-static void on_before(struct watch_waiter *w, const char *json TC_UNUSED)
+static void on_before(struct status_waiter *w, const char *json TC_UNUSED)
 {
     struct node_act *a = container_of(w, struct node_act, waiter);
-    const json_t *s = leader_node(watch_leader(a->g->watch)->leader, a->progress.node);
+    const json_t *s = leader_node(status_cache_leader(a->g->watch)->leader, a->progress.node);
 
     a->progress.first = json_u64(s, "pgs", 0) + json_u64(s, "coming", 0);
     a->progress.begun = s != NULL;
@@ -132,14 +132,14 @@ static json_t *node_progress(const struct node_act *a)
     return o;
 }
 
-static void on_look(struct watch_waiter *w, const char *json TC_UNUSED)
+static void on_look(struct status_waiter *w, const char *json TC_UNUSED)
 {
     struct node_act *a = container_of(w, struct node_act, waiter);
-    const struct report *r = watch_leader(a->g->watch);
+    const struct report *r = status_cache_leader(a->g->watch);
     struct node_progress *p = &a->progress;
 
     if (r->leader)
-        node_progress_look(p, r->leader);
+        node_progress_update(p, r->leader);
     if (a->stopped) {
         node_end(a, "stopped monitoring; the operation continues in the background");
     } else if (p->gone || p->off) {
@@ -162,7 +162,7 @@ static void on_timer(struct env_timer *t)
 {
     struct node_act *a = container_of(t, struct node_act, timer);
 
-    watch_serves(a->g->watch, &a->waiter);
+    status_cache_get_leader(a->g->watch, &a->waiter);
 }
 
 static void on_said(void *arg)
@@ -170,8 +170,8 @@ static void on_said(void *arg)
     struct node_act *a = arg;
     char *text = TAKE(a->said.text);
 
-    watch_changed(a->g->watch);
-    if (a->said.refused && !node_followed(&a->progress, &a->said)) {
+    status_cache_invalidate(a->g->watch);
+    if (a->said.refused && !node_already_applied(&a->progress, &a->said)) {
         a->said.text = text;
         node_refused(a->job, a->progress.verb, &a->said);
         free(a);
@@ -214,7 +214,7 @@ void cluster_post_node(struct gateway *g, struct exchange *x, const struct excha
         free(a);
     } else if (a->progress.verb == NODE_DRAIN) {
         a->waiter.fn = on_before;
-        watch_serves(g->watch, &a->waiter);
+        status_cache_get_leader(g->watch, &a->waiter);
     } else {
         node_say(a);
     }
@@ -226,7 +226,7 @@ struct member_act {
     struct gateway *g;
     struct job *job;
     struct meta_change_req req;
-    struct group_changed changed;
+    struct meta_change_result changed;
 };
 
 static const struct {
@@ -247,29 +247,29 @@ static void ignore_stop(void *arg TC_UNUSED)
 static void on_changed(void *arg)
 {
     struct member_act *a = arg;
-    struct group_changed *c = &a->changed;
+    struct meta_change_result *c = &a->changed;
     size_t i = 0;
 
-    watch_changed(a->g->watch);
+    status_cache_invalidate(a->g->watch);
     while (member_verbs[i].op != a->req.op)
         i++;
-    if (c->end == GROUP_DONE) {
+    if (c->end == META_CHANGE_DONE) {
         char *text = tc_asprintf("metadata server %u %s", c->member, member_verbs[i].done);
 
         job_end(a->job, 200, json_pack("{s:I, s:s}", "member", (json_int_t)c->member, "message", text));
         free(text);
-    } else if (c->end == GROUP_REFUSED) {
+    } else if (c->end == META_CHANGE_REFUSED) {
         job_failed(a->job, 409, "refused", "GET /api/v1/members shows the state of the metadata servers", "refused: %s", c->text);
-    } else if (c->end == GROUP_NO_LEADER) {
+    } else if (c->end == META_CHANGE_NO_LEADER) {
         job_failed(a->job, 503, "no_leader", "/api/v1/status lists the cluster's problems",
                    "the metadata cluster has no leader; nothing was changed");
-    } else if (c->end == GROUP_NO_ANSWER) {
+    } else if (c->end == META_CHANGE_NO_ANSWER) {
         job_failed(a->job, 503, "no_answer", "check GET /api/v1/members to see whether the change took effect",
                    "the leader did not respond: %s",
                    tc_strerror(c->status));
     } else {
         job_failed(a->job, 503, "no_leader", "/api/v1/status lists the cluster's problems", "no new leader was elected within %d s",
-                   GROUP_LEADER_MS / 1000);
+                   META_SUCCESSOR_MS / 1000);
     }
     free(c->text);
     free(a);
@@ -282,7 +282,7 @@ static void member_change(struct gateway *g, struct exchange *x, uint32_t op, ui
     *a = (struct member_act){.g = g, .req = {.op = op, .member = (uint32_t)member}};
     a->job = job_begin(g->jobs, x, ignore_stop, a, "%s metadata server %llu", verb, (unsigned long long)member);
     if (a->job)
-        group_change_start(g->env, watch_members(g->watch), &a->req, &a->changed, on_changed, a);
+        meta_change_start(g->env, status_cache_servers(g->watch), &a->req, &a->changed, on_changed, a);
     else
         free(a);
 }
@@ -309,7 +309,7 @@ void cluster_post_member(struct gateway *g, struct exchange *x, const struct exc
 
 struct checkpoint_act {
     struct job *job;
-    struct group_checkpoint c;
+    struct meta_checkpoint_result c;
 };
 
 static void on_checkpoint(void *arg)
@@ -326,7 +326,7 @@ void cluster_post_checkpoint(struct gateway *g, struct exchange *x, const struct
 
     a->job = job_begin(g->jobs, x, ignore_stop, a, "checkpoint");
     if (a->job)
-        group_checkpoint_start(g->env, watch_members(g->watch), &a->c, on_checkpoint, a);
+        meta_checkpoint_start(g->env, status_cache_servers(g->watch), &a->c, on_checkpoint, a);
     else
         free(a);
 }

@@ -86,7 +86,7 @@ void cluster_get_events(struct gateway *g, struct exchange *x, const struct exch
         return;
     }
     g->events_requests++;
-    tool_members_copy(watch_members(g->watch), &r->members);
+    tool_members_copy(status_cache_servers(g->watch), &r->members);
     r->members.what = STATUS_EVENTS;
     exchange_own(x, &ops, r);
     tool_status_start(g->env, &r->members, EVENTS_TIMEOUT_MS, true, &r->status, on_status, r);

@@ -8,7 +8,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "admin/copies.h"
+#include "admin/replica_walk.h"
 #include "common/base/json_any.h"
 #include "gateway/administration/cluster.h"
 #include "gateway/http/json_body.h"
@@ -51,7 +51,7 @@ static void walked(struct look *l)
     l->g->files.n_ops--;
 }
 
-static struct copies *copies_of(struct look *l)
+static struct replica_walk *copies_of(struct look *l)
 {
     return l->verifies ? &l->verify->c : &l->explain->c;
 }
@@ -61,7 +61,7 @@ static struct copies *copies_of(struct look *l)
 /* Where the next part begins: a large file has more chunks than one answer. */
 static json_t *explain_doc(const struct look *l)
 {
-    const struct copies *c = &l->explain->c;
+    const struct replica_walk *c = &l->explain->c;
     json_t *o = explain_json(l->explain, l->name);
 
     json_object_set_new(o, "next", c->at < c->file.chunks ? json_integer((json_int_t)c->at) : json_null());
@@ -86,7 +86,7 @@ static void on_done(void *arg)
 static void on_progress(struct env_timer *t)
 {
     struct look *l = container_of(t, struct look, progress);
-    const struct copies *c = copies_of(l);
+    const struct replica_walk *c = copies_of(l);
 
     job_progress(l->job, json_pack("{s:I, s:I}", "done", (json_int_t)c->at, "of", (json_int_t)c->file.chunks));
     env_timer_set(l->g->env, t, env_now(l->g->env) + NS_PER_S);
@@ -123,7 +123,7 @@ static void on_turn(struct env_timer *t)
         l->explain->c.max = EXPLAIN_CHUNKS_MAX;
         l->explain->c.at = l->from;
     }
-    copies_start(g->env, watch_members(g->watch), copies_of(l), on_done, l);
+    replica_walk_start(g->env, status_cache_servers(g->watch), copies_of(l), on_done, l);
     env_timer_set(g->env, &l->progress, env_now(g->env) + NS_PER_S);
 }
 

@@ -7,8 +7,8 @@
  */
 #include <string.h>
 
-#include "admin/documents.h"
-#include "admin/nodes.h"
+#include "admin/status_documents.h"
+#include "admin/node_admin.h"
 #include "admin/scrub.h"
 #include "gateway/administration/cluster.h"
 
@@ -29,10 +29,10 @@ struct store_act {
     struct job *job;
     enum act_kind kind;
     uint64_t node; /* 0: all */
-    struct data d;
+    struct storage_query d;
     struct scrub_servers *s;
     struct scrub_req req;
-    struct node_said said;
+    struct node_admin_result said;
     bool stopped;
     unsigned looks;
     struct env_timer timer;
@@ -44,7 +44,7 @@ static void act_free(struct store_act *a)
         scrub_servers_fini(a->s);
         free(a->s);
     }
-    data_fini(&a->d);
+    storage_query_fini(&a->d);
     free(a->said.text);
     free(a);
 }
@@ -102,7 +102,7 @@ static json_t *behind_json(const struct behind *b)
 
 static json_t *recovery_json(const struct store_act *a)
 {
-    const json_t *leader = data_leader(&a->d), *pgs = json_object_get(leader, "pgs");
+    const json_t *leader = storage_query_leader(&a->d), *pgs = json_object_get(leader, "pgs");
     struct behind b = behind_of(a->s);
     json_t *o = behind_json(&b);
     json_int_t moving = (json_int_t)json_u64(pgs, "moving", 0), lacking = (json_int_t)json_u64(pgs, "degraded", 0),
@@ -193,7 +193,7 @@ static void on_said(void *arg)
 {
     struct store_act *a = arg;
 
-    watch_changed(a->g->watch);
+    status_cache_invalidate(a->g->watch);
     if (a->said.refused) {
         job_failed(a->job, 503, "unavailable", "try again; /api/v1/status lists the cluster's problems", "%s", a->said.text);
         act_free(a);
@@ -207,7 +207,7 @@ static bool may_recover(struct store_act *a, const json_t *node)
 {
     unsigned n = (unsigned)a->node;
 
-    if (leader_newcomer(data_leader(&a->d), n))
+    if (leader_awaits_replace(storage_query_leader(&a->d), n))
         job_failed(a->job, 409, "is_empty", "if its disk is lost, replace it with POST /api/v1/nodes/N/replace",
                    "node %u was started with an empty data directory", n);
     else if (strcmp(json_text(node, "state", ""), "up") != 0)
@@ -220,7 +220,7 @@ static bool may_recover(struct store_act *a, const json_t *node)
 
 static void recover(struct store_act *a)
 {
-    const json_t *node = leader_node(data_leader(&a->d), a->node);
+    const json_t *node = leader_node(storage_query_leader(&a->d), a->node);
     const char *admin = json_text(node, "admin", "in");
 
     if (!may_recover(a, node)) {
@@ -230,8 +230,8 @@ static void recover(struct store_act *a)
     if (strcmp(admin, "in") == 0)
         ask(a, SCRUB_COMPARE);
     else
-        node_say_start(a->g->env, watch_members(a->g->watch), (uint32_t)a->node,
-                       strcmp(admin, "drain") == 0 ? NODE_DRAIN_STOP : NODE_MAINTENANCE_STOP, &a->said, on_said, a);
+        node_admin_start(a->g->env, status_cache_servers(a->g->watch), (uint32_t)a->node,
+                         strcmp(admin, "drain") == 0 ? NODE_DRAIN_STOP : NODE_MAINTENANCE_STOP, &a->said, on_said, a);
 }
 
 /* ---- the beginning ---- */
@@ -263,7 +263,7 @@ static void on_open(void *arg)
         act_free(a);
         return;
     }
-    data_probe(&a->d, false, on_probed, a);
+    storage_query_probe(&a->d, false, on_probed, a);
 }
 
 static void on_stop(void *arg)
@@ -281,7 +281,7 @@ static void begin(struct gateway *g, struct exchange *x, enum act_kind kind, uin
     a->job = node ? job_begin(g->jobs, x, on_stop, a, "%s node %llu", what, (unsigned long long)node)
                   : job_begin(g->jobs, x, on_stop, a, "%s", what);
     if (a->job)
-        data_open(g->env, watch_members(g->watch), &a->d, on_open, a);
+        storage_query_open(g->env, status_cache_servers(g->watch), &a->d, on_open, a);
     else
         free(a);
 }

@@ -10,7 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "admin/metrics_flow.h"
+#include "admin/mount_rates.h"
 
 #define POINTS 720u
 #define STEP_S 5u
@@ -37,7 +37,7 @@ struct history {
     struct counted_waiter waiter;
     bool asking;
     struct env_timer timer;
-    struct flow flow;
+    struct mount_rates flow;
     struct journal_seen *journals;
     unsigned n_journals;
     struct ring hour, day;
@@ -124,26 +124,26 @@ static void on_facts(struct counted_waiter *w, const json_t *facts)
     const json_t *leader = facts_leader(facts);
     struct stats_hist sync = syncs(h, facts);
     uint64_t quorum = json_u64(leader, "w", 0);
-    struct flow_sum sum = {0};
+    struct rate_sum sum = {0};
     float point[SERIES];
 
     h->asking = false;
     for (unsigned s = 0; s < SERIES; s++)
         point[s] = -1;
     if (leader) {
-        flow_take(&h->flow, facts, env_now(h->env));
+        mount_rates_update(&h->flow, facts, env_now(h->env));
         for (unsigned i = 0; i < h->flow.n; i++)
-            flow_add(&sum, &h->flow.mounts[i]);
+            rate_sum_add(&sum, &h->flow.mounts[i]);
         point[READ] = (float)sum.read;
         point[WRITTEN] = (float)sum.written;
         point[OPERATIONS] = (float)sum.ops;
         point[ERRORS] = (float)sum.errors;
         if (quorum >= 1 && quorum <= MOUNT_ANSWERS)
-            point[QUORUM] = (float)flow_mean(&sum.fresh.acks[quorum - 1]);
+            point[QUORUM] = (float)mean_seconds_of(&sum.fresh.acks[quorum - 1]);
         for (unsigned k = 0; k < MOUNT_KIND_N; k++)
-            point[LATENCY + k] = (float)flow_mean(&sum.fresh.seconds[k]);
+            point[LATENCY + k] = (float)mean_seconds_of(&sum.fresh.seconds[k]);
     }
-    point[SYNC] = (float)flow_mean(&sync);
+    point[SYNC] = (float)mean_seconds_of(&sync);
     add_point(h, point);
 }
 
@@ -186,12 +186,12 @@ void history_free(struct history *h)
 {
     if (!h)
         return;
-    flow_fini(&h->flow);
+    mount_rates_fini(&h->flow);
     free(h->journals);
     free(h);
 }
 
-const struct flow *history_flow(const struct history *h)
+const struct mount_rates *history_flow(const struct history *h)
 {
     return &h->flow;
 }

@@ -75,7 +75,7 @@ void counted_free(struct counted *c)
     free(c);
 }
 
-const struct flow *counted_flow(const struct counted *c)
+const struct mount_rates *counted_flow(const struct counted *c)
 {
     return history_flow(c->history);
 }

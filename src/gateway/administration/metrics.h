@@ -9,7 +9,7 @@
 
 struct gateway;
 struct counted;
-struct flow;
+struct mount_rates;
 
 /* Whoever waits. Set fn; the struct belongs to the callee until fn is called. */
 struct counted_waiter {
@@ -24,6 +24,6 @@ bool counted_leave(struct counted *c);
 /* Once the env is gone: whoever waits is not called. Accepts NULL. */
 void counted_free(struct counted *c);
 /* What each mount does now. Borrowed until the next turn of the loop. */
-const struct flow *counted_flow(const struct counted *c);
+const struct mount_rates *counted_flow(const struct counted *c);
 /* Never calls back from inside. */
 void counted_ask(struct counted *c, struct counted_waiter *w);

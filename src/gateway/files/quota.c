@@ -212,7 +212,7 @@ static void on_changed(void *arg)
 
     if (!operation_resume(&q->r.op, 0))
         return;
-    watch_changed(q->r.g->watch);
+    status_cache_invalidate(q->r.g->watch);
     if (q->change.remove && (status == 0 || (status == -TC_E_NODATA && q->reply.in_doubt)))
         exchange_empty(q->r.op.x, 204);
     else if (status < 0)
@@ -249,7 +249,7 @@ static void start(struct gateway *g, struct exchange *x, const struct quota_req 
 
     if (to)
         q->change = *to;
-    tool_members_copy(watch_members(g->watch), &q->members);
+    tool_members_copy(status_cache_servers(g->watch), &q->members);
     dir_request_start(&q->r, g, to ? change : read_usage);
 }
 

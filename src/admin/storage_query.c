@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "admin/data.h"
+#include "admin/storage_query.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -29,19 +29,19 @@ struct data_layer data_layer_of(const struct base *b)
 
 /* ---- what is known ---- */
 
-const json_t *data_leader(const struct data *d)
+const json_t *storage_query_leader(const struct storage_query *d)
 {
     return d->status.docs[d->status.leader];
 }
 
-bool data_member_silent(const struct data *d, uint32_t id)
+bool storage_query_meta_silent(const struct storage_query *d, uint32_t id)
 {
-    const json_t *m = json_by_id(json_object_get(data_leader(d), "members"), id);
+    const json_t *m = json_by_id(json_object_get(storage_query_leader(d), "members"), id);
 
     return !m || json_u64(m, "silent_ms", 0) > MEMBER_SILENT_MS;
 }
 
-unsigned data_voters(const struct data *d, const struct map_pg *pg, const struct map_store *ret[PG_VOTERS_MAX])
+unsigned storage_query_replicas(const struct storage_query *d, const struct map_pg *pg, const struct map_store *ret[PG_VOTERS_MAX])
 {
     unsigned n = 0;
 
@@ -58,14 +58,14 @@ unsigned data_voters(const struct data *d, const struct map_pg *pg, const struct
     return n;
 }
 
-const json_t *data_store_status(const struct data *d, uint64_t store)
+const json_t *storage_query_node(const struct storage_query *d, uint64_t store)
 {
     const json_t *s;
     char id[17];
     size_t i;
 
     snprintf(id, sizeof id, "%016llx", (unsigned long long)store);
-    json_array_foreach(json_object_get(data_leader(d), "stores"), i, s)
+    json_array_foreach(json_object_get(storage_query_leader(d), "stores"), i, s)
     {
         if (!strcmp(json_text(s, "store", ""), id))
             return s;
@@ -73,17 +73,17 @@ const json_t *data_store_status(const struct data *d, uint64_t store)
     return NULL;
 }
 
-uint64_t data_store_id(const json_t *store)
+uint64_t node_store_id(const json_t *store)
 {
     return strtoull(json_text(store, "store", "0"), NULL, 16);
 }
 
-bool data_store_down(const struct data *d, uint64_t store)
+bool storage_query_is_down(const struct storage_query *d, uint64_t store)
 {
-    return store && !strcmp(json_text(data_store_status(d, store), "state", ""), "down");
+    return store && !strcmp(json_text(storage_query_node(d, store), "state", ""), "down");
 }
 
-static bool *mute_of(const struct data *d, uint64_t store)
+static bool *mute_of(const struct storage_query *d, uint64_t store)
 {
     for (unsigned i = 0; d->mute && i < d->map->n_stores; i++) {
         if (d->map->stores[i].store == store)
@@ -92,14 +92,14 @@ static bool *mute_of(const struct data *d, uint64_t store)
     return NULL;
 }
 
-bool data_store_mute(const struct data *d, uint64_t store)
+bool storage_query_is_unreachable(const struct storage_query *d, uint64_t store)
 {
     const bool *mute = mute_of(d, store);
 
     return mute && *mute;
 }
 
-bool data_any_mute(const struct data *d)
+bool storage_query_any_unreachable(const struct storage_query *d)
 {
     for (unsigned i = 0; d->mute && i < d->map->n_stores; i++) {
         if (d->mute[i])
@@ -111,15 +111,15 @@ bool data_any_mute(const struct data *d)
 /* ---- opening ---- */
 
 struct opening {
-    struct data *d;
+    struct storage_query *d;
     struct leader_reply reply;
     void (*done)(void *arg);
     void *arg;
 };
 
-static int take_map(struct data *d, const struct rpc_answer *a)
+static int take_map(struct storage_query *d, const struct rpc_answer *a)
 {
-    const char *hex = json_text(data_leader(d), "cluster", "");
+    const char *hex = json_text(storage_query_leader(d), "cluster", "");
     struct wire_arena arena = {0};
     struct cluster_map msg;
     uint8_t cluster[16] = {0};
@@ -139,7 +139,7 @@ static int take_map(struct data *d, const struct rpc_answer *a)
 static void on_map(void *arg)
 {
     struct opening *o = arg;
-    struct data *d = o->d;
+    struct storage_query *d = o->d;
     void (*done)(void *arg) = o->done;
     void *done_arg = o->arg;
     int r;
@@ -156,19 +156,19 @@ static void on_map(void *arg)
     done(done_arg);
 }
 
-void data_open(struct env *env, const struct tool_members *m, struct data *d, void (*done)(void *arg), void *arg)
+void storage_query_open(struct env *env, const struct tool_members *m, struct storage_query *d, void (*done)(void *arg), void *arg)
 {
     static const struct map_get_req whole = {.have = 0};
     const struct leader_request req = {.type = MSG_MAP_GET, .body = &whole, .search.accept = leader_knows_stores};
     struct opening *o = tc_calloc(1, sizeof *o);
 
-    *d = (struct data){.env = env, .map = map_new()};
+    *d = (struct storage_query){.env = env, .map = map_new()};
     *o = (struct opening){.d = d, .done = done, .arg = arg};
     tool_members_copy(m, &d->members);
     leader_ask_start(env, &d->members, &req, &o->reply, on_map, o);
 }
 
-void data_fini(struct data *d)
+void storage_query_fini(struct storage_query *d)
 {
     tool_status_fini(&d->status);
     tool_members_fini(&d->members);
@@ -183,7 +183,7 @@ void data_fini(struct data *d)
  *   (what is known is old, and somebody is down) LOOK ──► ASK ──► (somebody was silent) LOOK ──► done
  */
 struct ask {
-    struct data *d;
+    struct storage_query *d;
     const char *const *endpoints;
     unsigned n, n_up;
     struct rpc_request req;
@@ -214,7 +214,7 @@ static void ask_up(struct ask *k);
 static void on_looked(void *arg)
 {
     struct ask *k = arg;
-    struct data *d = k->d;
+    struct storage_query *d = k->d;
 
     d->looked = env_now(d->env);
     if (k->now.leader >= 0 && leader_knows_stores(k->now.docs[k->now.leader], NULL)) {
@@ -235,7 +235,7 @@ static void look_again(struct ask *k)
 }
 
 /* A store that answers nothing, as this machine sees it: not waited for again. */
-static void mute_learn(struct data *d, uint64_t store, const struct rpc_answer *a)
+static void mute_learn(struct storage_query *d, uint64_t store, const struct rpc_answer *a)
 {
     bool *mute = mute_of(d, store);
 
@@ -269,8 +269,8 @@ static void ask_up(struct ask *k)
     for (unsigned i = 0; i < k->n; i++) {
         uint64_t store = k->req.stores[i];
 
-        k->answers[i] = (struct rpc_answer){.status = data_store_down(k->d, store)   ? -TC_E_UNREACHABLE
-                                                      : data_store_mute(k->d, store) ? -TC_E_DEADLINE
+        k->answers[i] = (struct rpc_answer){.status = storage_query_is_down(k->d, store)   ? -TC_E_UNREACHABLE
+                                                      : storage_query_is_unreachable(k->d, store) ? -TC_E_DEADLINE
                                                                                      : 0};
         if (k->answers[i].status == 0) {
             k->ids[k->n_up] = store;
@@ -281,8 +281,8 @@ static void ask_up(struct ask *k)
     rpc_start(k->d->env, k->up, k->n_up, &req, k->a, on_answers, k);
 }
 
-void data_ask(struct data *d, const char *const *endpoints, unsigned n, const struct rpc_request *req, struct rpc_answer *answers,
-              void (*done)(void *arg), void *arg)
+void storage_query_send(struct storage_query *d, const char *const *endpoints, unsigned n, const struct rpc_request *req,
+                        struct rpc_answer *answers, void (*done)(void *arg), void *arg)
 {
     struct ask *k = tc_calloc(1, sizeof *k);
     bool old = env_now(d->env) - d->looked > LOOK_NS, down = false;
@@ -292,7 +292,7 @@ void data_ask(struct data *d, const char *const *endpoints, unsigned n, const st
     k->ids = tc_calloc(n + 1, sizeof *k->ids);
     k->a = tc_calloc(n + 1, sizeof *k->a);
     for (unsigned i = 0; i < n && old; i++)
-        down = down || data_store_down(d, req->stores[i]);
+        down = down || storage_query_is_down(d, req->stores[i]);
     if (down)
         look_again(k);
     else
@@ -302,7 +302,7 @@ void data_ask(struct data *d, const char *const *endpoints, unsigned n, const st
 /* ---- all stores of the map ---- */
 
 struct all {
-    struct data *d;
+    struct storage_query *d;
     const char **endpoints;
     uint64_t *ids;
     struct rpc_answer *a;
@@ -316,7 +316,7 @@ struct all {
     void *arg;
 };
 
-static struct all *all_new(struct data *d, void (*done)(void *arg), void *arg)
+static struct all *all_new(struct storage_query *d, void (*done)(void *arg), void *arg)
 {
     struct all *w = tc_calloc(1, sizeof *w);
     unsigned n = d->map->n_stores;
@@ -353,7 +353,7 @@ static void on_probed(void *arg)
     all_end(w);
 }
 
-void data_probe(struct data *d, bool later, void (*done)(void *arg), void *arg)
+void storage_query_probe(struct storage_query *d, bool later, void (*done)(void *arg), void *arg)
 {
     struct all *w = all_new(d, done, arg);
     struct rpc_request req = {.type = MSG_MAP_GET, .cluster = d->tag, .body = &w->body, .timeout_ms = PROBE_MS, .stores = w->ids};
@@ -362,7 +362,7 @@ void data_probe(struct data *d, bool later, void (*done)(void *arg), void *arg)
     w->body.get.have = d->map->epoch; /* any store answers it from memory */
     d->mute = tc_calloc(d->map->n_stores + 1, sizeof *d->mute);
     d->mute_later = true;
-    data_ask(d, w->endpoints, d->map->n_stores, &req, w->a, on_probed, w);
+    storage_query_send(d, w->endpoints, d->map->n_stores, &req, w->a, on_probed, w);
 }
 
 static void on_sought(void *arg)
@@ -386,7 +386,8 @@ static void on_sought(void *arg)
     all_end(w);
 }
 
-void data_seek(struct data *d, const struct data_file *f, uint32_t from, uint32_t *ret, void (*done)(void *arg), void *arg)
+void storage_query_seek(struct storage_query *d, const struct data_file *f, uint32_t from, uint32_t *ret, void (*done)(void *arg),
+                        void *arg)
 {
     struct all *w;
     struct rpc_request req = {.type = MSG_CHUNK_SEEK, .cluster = d->tag, .timeout_ms = DATA_TIMEOUT_MS};
@@ -402,7 +403,7 @@ void data_seek(struct data *d, const struct data_file *f, uint32_t from, uint32_
     w->body.seek = (struct chunk_seek_req){.barrier = d->map->epoch, .ino = f->ino, .from = from, .to = f->chunks};
     req.body = &w->body;
     req.stores = w->ids;
-    data_ask(d, w->endpoints, d->map->n_stores, &req, w->a, on_sought, w);
+    storage_query_send(d, w->endpoints, d->map->n_stores, &req, w->a, on_sought, w);
 }
 
 /* ---- scrub ---- */
@@ -442,12 +443,13 @@ static void on_scrub(void *arg)
     done(done_arg);
 }
 
-void data_scrub(struct data *d, const char *const *endpoints, const uint64_t *stores, unsigned n, const struct scrub_req *req,
-                uint64_t timeout_ms, json_t **docs, int *statuses, void (*done)(void *arg), void *arg)
+void storage_query_scrub(struct storage_query *d, const char *const *endpoints, const uint64_t *stores, unsigned n,
+                         const struct scrub_req *req, uint64_t timeout_ms, json_t **docs, int *statuses,
+                         void (*done)(void *arg), void *arg)
 {
     struct scrub_ask *k = tc_calloc(1, sizeof *k);
     struct rpc_request r = {.type = MSG_SCRUB, .cluster = d->tag, .body = req, .timeout_ms = timeout_ms, .stores = stores};
 
     *k = (struct scrub_ask){.a = tc_calloc(n + 1, sizeof *k->a), .n = n, .docs = docs, .statuses = statuses, .done = done, .arg = arg};
-    data_ask(d, endpoints, n, &r, k->a, on_scrub, k);
+    storage_query_send(d, endpoints, n, &r, k->a, on_scrub, k);
 }

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "admin/nodes.h"
+#include "admin/node_admin.h"
 
 #include <string.h>
 
-#include "admin/documents.h"
+#include "admin/status_documents.h"
 #include "admin/leader.h"
 
 #define NEWCOMER_MS 2500 /* for an empty directory to make itself known to a new leader */
@@ -47,7 +47,7 @@ static char *replace_refusal(uint32_t node, int err)
     }
 }
 
-static void refuse(struct node_said *ret, uint32_t node, enum node_verb verb, int err)
+static void refuse(struct node_admin_result *ret, uint32_t node, enum node_action verb, int err)
 {
     ret->refused = true;
     ret->err = err;
@@ -58,7 +58,7 @@ static void refuse(struct node_said *ret, uint32_t node, enum node_verb verb, in
     ret->text = refusal(node, err);
 }
 
-static char *said(uint32_t node, enum node_verb verb)
+static char *said(uint32_t node, enum node_action verb)
 {
     switch (verb) {
     case NODE_REMOVE:
@@ -81,16 +81,16 @@ struct say {
     struct env *env;
     struct tool_members m;
     struct tool_status s; /* of LOOKING */
-    enum node_verb verb;
+    enum node_action verb;
     struct node_admin_req body;
     struct leader_search search;
     struct leader_reply reply;
-    struct node_said *ret;
+    struct node_admin_result *ret;
     void (*done)(void *arg);
     void *arg;
 };
 
-static uint32_t admin_of(enum node_verb verb)
+static uint32_t admin_of(enum node_action verb)
 {
     switch (verb) {
     case NODE_DRAIN:
@@ -168,12 +168,12 @@ static void on_looked(void *arg)
         say(y);
 }
 
-void node_say_start(struct env *env, const struct tool_members *m, uint32_t node, enum node_verb verb, struct node_said *ret,
-                    void (*done)(void *arg), void *arg)
+void node_admin_start(struct env *env, const struct tool_members *m, uint32_t node, enum node_action verb, struct node_admin_result *ret,
+                      void (*done)(void *arg), void *arg)
 {
     struct say *y = tc_calloc(1, sizeof *y);
 
-    *ret = (struct node_said){0};
+    *ret = (struct node_admin_result){0};
     *y = (struct say){.env = env, .verb = verb, .body = {.node = node, .admin = admin_of(verb)}, .ret = ret, .done = done, .arg = arg};
     tool_members_copy(m, &y->m);
     y->search.limits.until = leader_deadline(env, m);
@@ -231,7 +231,7 @@ static void look_replace(struct node_progress *p, const json_t *leader, const js
 {
     uint64_t have = json_u64(s, "pgs", 0), coming = json_u64(s, "coming", 0);
 
-    p->unheard = leader_newcomer(leader, p->node);
+    p->unheard = leader_awaits_replace(leader, p->node);
     p->again = p->again || p->unheard;
     if (p->unheard || (!p->begun && !coming && strcmp(json_text(s, "state", ""), "up") != 0))
         return;
@@ -242,12 +242,12 @@ static void look_replace(struct node_progress *p, const json_t *leader, const js
     p->end = coming == 0;
 }
 
-bool node_followed(const struct node_progress *p, const struct node_said *said)
+bool node_already_applied(const struct node_progress *p, const struct node_admin_result *said)
 {
     return p->again && said->refused && (said->err == -TC_E_AGAIN || said->err == -TC_E_BUSY);
 }
 
-void node_progress_look(struct node_progress *p, const json_t *leader)
+void node_progress_update(struct node_progress *p, const json_t *leader)
 {
     const json_t *s = leader_node(leader, p->node);
 

@@ -7,7 +7,7 @@
 
 #include "admin/metrics.h"
 
-struct flow_mount {
+struct mount_rate {
     uint64_t session;
     char *name;
     bool silent;
@@ -20,12 +20,12 @@ struct flow_mount {
 };
 
 /* Zero-initialise. */
-struct flow {
-    struct flow_mount *mounts; /* by session */
+struct mount_rates {
+    struct mount_rate *mounts; /* by session */
     unsigned n;
 };
 
-struct flow_sum {
+struct rate_sum {
     double read, written, ops, errors; /* a second */
     uint64_t dirty_bytes;
     struct mount_stats fresh; /* for latencies: added up over the mounts */
@@ -33,8 +33,8 @@ struct flow_sum {
 };
 
 /* @facts of any extent, in which a member leads; @now: env_now(). */
-void flow_take(struct flow *f, const json_t *facts, uint64_t now);
-void flow_fini(struct flow *f);
-void flow_add(struct flow_sum *to, const struct flow_mount *m);
+void mount_rates_update(struct mount_rates *f, const json_t *facts, uint64_t now);
+void mount_rates_fini(struct mount_rates *f);
+void rate_sum_add(struct rate_sum *to, const struct mount_rate *m);
 /* Mean seconds of @h; negative: there was none. */
-double flow_mean(const struct stats_hist *h);
+double mean_seconds_of(const struct stats_hist *h);

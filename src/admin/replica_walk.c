@@ -6,13 +6,13 @@
  *
  * Of a clone each step is done for each layer. If a READ finds that its group has moved, it is repeated with a new map.
  */
-#include "admin/copies.h"
+#include "admin/replica_walk.h"
 
 #define READ_TIMEOUT_MS 20000 /* of a chunk with its bytes */
 
-struct copies_walk {
-    struct copies *c;
-    struct chunk_copies k;
+struct replica_walk_state {
+    struct replica_walk *c;
+    struct chunk_replicas k;
     struct read_item item;
     struct read_req read;
     struct scrub_req report;
@@ -23,12 +23,12 @@ struct copies_walk {
     uint64_t ids[PG_VOTERS_MAX];
     const char *endpoints[PG_VOTERS_MAX];
     int statuses[PG_VOTERS_MAX];
-    struct data fresh; /* while a new map is fetched */
+    struct storage_query fresh; /* while a new map is fetched */
     void (*done)(void *arg);
     void *arg;
 };
 
-static void end(struct copies_walk *w)
+static void end(struct replica_walk_state *w)
 {
     void (*done)(void *arg) = w->done;
     void *arg = w->arg;
@@ -38,14 +38,14 @@ static void end(struct copies_walk *w)
     done(arg);
 }
 
-static void next(struct copies_walk *w);
-static void layer_read(struct copies_walk *w);
+static void next(struct replica_walk_state *w);
+static void layer_read(struct replica_walk_state *w);
 
 /* All who have a say tell that this layer has nothing here. */
-static bool is_nothing(const struct chunk_copies *k)
+static bool is_nothing(const struct chunk_replicas *k)
 {
     for (unsigned i = 0; i < k->n; i++) {
-        struct copy_version v = copy_version_of(&k->answers[i]);
+        struct replica_version v = replica_version_of(&k->answers[i]);
 
         if (v.status || v.epoch || v.unknown)
             return false;
@@ -55,8 +55,8 @@ static bool is_nothing(const struct chunk_copies *k)
 
 static void on_chunk(void *arg)
 {
-    struct copies_walk *w = arg;
-    struct copies *c = w->c;
+    struct replica_walk_state *w = arg;
+    struct replica_walk *c = w->c;
 
     if (c->file.n_layers == 1 || !is_nothing(&w->k))
         c->chunk(c, &w->k);
@@ -69,8 +69,8 @@ static void on_chunk(void *arg)
 
 static void on_read(void *arg)
 {
-    struct copies_walk *w = arg;
-    struct copies *c = w->c;
+    struct replica_walk_state *w = arg;
+    struct replica_walk *c = w->c;
 
     if (!c->scrubbed) {
         on_chunk(w);
@@ -78,7 +78,7 @@ static void on_read(void *arg)
     }
     w->which = w->k.index;
     w->report = (struct scrub_req){.action = SCRUB_REPORT, .ino = w->item.ino, .indexes = {&w->which, 1}};
-    data_scrub(&c->d, w->endpoints, w->ids, w->k.n, &w->report, DATA_TIMEOUT_MS, w->k.scrubs, w->statuses, on_chunk, w);
+    storage_query_scrub(&c->d, w->endpoints, w->ids, w->k.n, &w->report, DATA_TIMEOUT_MS, w->k.scrubs, w->statuses, on_chunk, w);
 }
 
 static void on_probed_again(void *arg)
@@ -88,40 +88,40 @@ static void on_probed_again(void *arg)
 
 static void on_new_map(void *arg)
 {
-    struct copies_walk *w = arg;
-    struct data *d = &w->c->d;
+    struct replica_walk_state *w = arg;
+    struct storage_query *d = &w->c->d;
 
     if (w->fresh.why || w->fresh.map->pg_count != d->map->pg_count || w->fresh.map->pgs[w->k.pg].epoch <= w->item.pg_epoch) {
-        data_fini(&w->fresh);
+        storage_query_fini(&w->fresh);
         on_read(w);
         return;
     }
     rpc_answers_fini(w->k.answers, w->k.n);
-    data_fini(d);
+    storage_query_fini(d);
     *d = w->fresh;
-    data_probe(d, true, on_probed_again, w);
+    storage_query_probe(d, true, on_probed_again, w);
 }
 
 static void on_answers(void *arg)
 {
-    struct copies_walk *w = arg;
+    struct replica_walk_state *w = arg;
 
     for (unsigned i = 0; i < w->k.n; i++) {
-        if (copy_version_of(&w->k.answers[i]).status == -TC_E_STALE_EPOCH) {
-            data_open(w->c->d.env, &w->c->d.members, &w->fresh, on_new_map, w);
+        if (replica_version_of(&w->k.answers[i]).status == -TC_E_STALE_EPOCH) {
+            storage_query_open(w->c->d.env, &w->c->d.members, &w->fresh, on_new_map, w);
             return;
         }
     }
     on_read(w);
 }
 
-static void layer_read(struct copies_walk *w)
+static void layer_read(struct replica_walk_state *w)
 {
-    struct copies *c = w->c;
-    struct data *d = &c->d;
+    struct replica_walk *c = w->c;
+    struct storage_query *d = &c->d;
     struct rpc_request req = {.type = MSG_READ, .cluster = d->tag, .body = &w->read, .stores = w->ids,
                               .timeout_ms = c->data ? READ_TIMEOUT_MS : DATA_TIMEOUT_MS};
-    struct chunk_copies *k = &w->k;
+    struct chunk_replicas *k = &w->k;
     const struct data_layer *y = &c->file.layers[w->layer];
 
     if (w->layer == c->file.n_layers || y->size <= (uint64_t)c->at * DATA_CHUNK_BYTES) { /* none is longer than the one above */
@@ -130,10 +130,10 @@ static void layer_read(struct copies_walk *w)
         next(w);
         return;
     }
-    *k = (struct chunk_copies){.index = c->at, .of = y->ino == c->file.ino ? 0 : y->ino, .pg = map_pg_of(d->map, y->ino, c->at)};
+    *k = (struct chunk_replicas){.index = c->at, .of = y->ino == c->file.ino ? 0 : y->ino, .pg = map_pg_of(d->map, y->ino, c->at)};
     k->layer = y;
     k->p = &d->map->pgs[k->pg];
-    k->n = data_voters(d, k->p, k->stores);
+    k->n = storage_query_replicas(d, k->p, k->stores);
     w->item = (struct read_item){.pg = k->pg, .pg_epoch = k->p->epoch, .ino = y->ino, .index = k->index, .count = DATA_CHUNK_BLOCKS,
                                  .data = c->data, .below = y->below};
     w->read = (struct read_req){.barrier = d->map->epoch, .items = {&w->item, 1}};
@@ -141,20 +141,20 @@ static void layer_read(struct copies_walk *w)
         w->ids[i] = k->stores[i]->store;
         w->endpoints[i] = k->stores[i]->endpoint;
     }
-    data_ask(d, w->endpoints, k->n, &req, k->answers, on_answers, w);
+    storage_query_send(d, w->endpoints, k->n, &req, k->answers, on_answers, w);
 }
 
 static void on_sought(void *arg)
 {
-    struct copies_walk *w = arg;
-    struct copies *c = w->c;
+    struct replica_walk_state *w = arg;
+    struct replica_walk *c = w->c;
 
     if (w->found < w->part.chunks)
         w->first = MIN(w->first, w->found);
     if (w->layer < c->file.n_layers && w->first > c->at) {
         w->part = data_file_of(c->file.layers[w->layer].ino, c->file.layers[w->layer].size);
         w->layer++;
-        data_seek(&c->d, &w->part, c->at, &w->found, on_sought, w);
+        storage_query_seek(&c->d, &w->part, c->at, &w->found, on_sought, w);
         return;
     }
     c->at = w->first;
@@ -165,9 +165,9 @@ static void on_sought(void *arg)
         layer_read(w);
 }
 
-static void next(struct copies_walk *w)
+static void next(struct replica_walk_state *w)
 {
-    struct copies *c = w->c;
+    struct replica_walk *c = w->c;
 
     if (c->stop || c->at >= c->file.chunks || (c->max && c->n >= c->max)) {
         end(w);
@@ -185,43 +185,43 @@ static void on_probed(void *arg)
 
 static void on_open(void *arg)
 {
-    struct copies_walk *w = arg;
+    struct replica_walk_state *w = arg;
 
     if (w->c->d.why)
         end(w);
     else
-        data_probe(&w->c->d, true, on_probed, w);
+        storage_query_probe(&w->c->d, true, on_probed, w);
 }
 
-void copies_start(struct env *env, const struct tool_members *m, struct copies *c, void (*done)(void *arg), void *arg)
+void replica_walk_start(struct env *env, const struct tool_members *m, struct replica_walk *c, void (*done)(void *arg), void *arg)
 {
-    struct copies_walk *w = tc_calloc(1, sizeof *w);
+    struct replica_walk_state *w = tc_calloc(1, sizeof *w);
 
-    *w = (struct copies_walk){.c = c, .done = done, .arg = arg};
+    *w = (struct replica_walk_state){.c = c, .done = done, .arg = arg};
     c->walk = w;
     if (c->d.map)
         on_open(w);
     else
-        data_open(env, m, &c->d, on_open, w);
+        storage_query_open(env, m, &c->d, on_open, w);
 }
 
-void copies_fini(struct copies *c)
+void replica_walk_fini(struct replica_walk *c)
 {
     ASSERT(!c->walk);
     if (c->d.map)
-        data_fini(&c->d);
+        storage_query_fini(&c->d);
 }
 
-json_t *chunk_json(const struct chunk_copies *k, json_t *o)
+json_t *chunk_add_owner(const struct chunk_replicas *k, json_t *o)
 {
     if (k->of)
         json_object_set_new(o, "of_inode", json_integer((json_int_t)k->of));
     return o;
 }
 
-struct copy_version copy_version_of(const struct rpc_answer *a)
+struct replica_version replica_version_of(const struct rpc_answer *a)
 {
-    struct copy_version v = {.status = a->status};
+    struct replica_version v = {.status = a->status};
     struct wire_arena arena = {0};
     struct read_res res = {0};
 

@@ -6,7 +6,7 @@
  *    ▲ └── TRANSFER, or the leader removed itself ──► SUCCESSOR ──► done
  *    └────────── TRANSFER: somebody else leads ──────────────┘
  */
-#include "admin/group.h"
+#include "admin/meta_admin.h"
 
 #include "admin/leader.h"
 
@@ -19,7 +19,7 @@ struct change {
     struct env *env;
     struct tool_members m;
     const struct meta_change_req *body;
-    struct group_changed *ret;
+    struct meta_change_result *ret;
     uint64_t until, given_up_at;
     bool repeated; /* an earlier transfer was accepted */
     struct leader_reply reply;
@@ -28,7 +28,7 @@ struct change {
     void *arg;
 };
 
-static void finish(struct change *c, enum group_end end)
+static void finish(struct change *c, enum meta_change_end end)
 {
     void (*done)(void *arg) = c->done;
     void *arg = c->arg;
@@ -79,16 +79,16 @@ static void on_successor(void *arg)
 
     tool_status_fini(&c->successor);
     if (id && c->body->op != META_TRANSFER) {
-        finish(c, GROUP_DONE);
+        finish(c, META_CHANGE_DONE);
     } else if (id && (c->body->member ? id == c->body->member : id != c->reply.member)) {
         c->ret->member = id;
-        finish(c, GROUP_DONE);
+        finish(c, META_CHANGE_DONE);
     } else if (id && env_now(c->env) < c->until) {
         c->repeated = true;
         leader_reply_fini(&c->reply);
         ask(c);
     } else {
-        finish(c, GROUP_NOBODY_NEW);
+        finish(c, META_CHANGE_NO_SUCCESSOR);
     }
 }
 
@@ -100,19 +100,19 @@ static void on_answer(void *arg)
 
     if (r->answered && (r->in_doubt || c->repeated) && done_before(c, r->status)) {
         r->status = 0;
-        finish(c, GROUP_DONE);
+        finish(c, META_CHANGE_DONE);
     } else if (r->answered && r->status < 0) {
         c->ret->text = answer_text(&r->answer);
-        finish(c, GROUP_REFUSED);
+        finish(c, META_CHANGE_REFUSED);
     } else if (!r->answered && !(r->in_doubt && transfer && !c->body->member)) {
-        finish(c, r->in_doubt ? GROUP_NO_ANSWER : GROUP_NO_LEADER);
+        finish(c, r->in_doubt ? META_CHANGE_NO_ANSWER : META_CHANGE_NO_LEADER);
     } else if (transfer || (c->body->op == META_REMOVE && c->body->member == r->member)) {
-        struct leader_search next = {.limits.until = env_now(c->env) + GROUP_LEADER_MS * NS_PER_MS, .accept = is_successor, .arg = c};
+        struct leader_search next = {.limits.until = env_now(c->env) + META_SUCCESSOR_MS * NS_PER_MS, .accept = is_successor, .arg = c};
 
         c->given_up_at = env_now(c->env) + TRANSFER_MS * NS_PER_MS;
         leader_find_start(c->env, &c->m, &next, &c->successor, on_successor, c);
     } else {
-        finish(c, GROUP_DONE);
+        finish(c, META_CHANGE_DONE);
     }
 }
 
@@ -133,12 +133,12 @@ static void ask(struct change *c)
     leader_ask_start(c->env, &c->m, &req, &c->reply, on_answer, c);
 }
 
-void group_change_start(struct env *env, const struct tool_members *m, const struct meta_change_req *body, struct group_changed *ret,
-                        void (*done)(void *arg), void *arg)
+void meta_change_start(struct env *env, const struct tool_members *m, const struct meta_change_req *body, struct meta_change_result *ret,
+                       void (*done)(void *arg), void *arg)
 {
     struct change *c = tc_calloc(1, sizeof *c);
 
-    *ret = (struct group_changed){.member = body->member};
+    *ret = (struct meta_change_result){.member = body->member};
     *c = (struct change){.env = env, .body = body, .ret = ret, .until = leader_deadline(env, m), .done = done, .arg = arg};
     tool_members_copy(m, &c->m);
     ask(c);
@@ -150,7 +150,7 @@ struct checkpoint {
     struct env *env;
     struct tool_members m;
     struct tool_status s;
-    struct group_checkpoint *ret;
+    struct meta_checkpoint_result *ret;
     struct rpc_answer *answers; /* of those who were asked */
     unsigned asked;
     void (*done)(void *arg);
@@ -207,11 +207,12 @@ static void on_alive(void *arg)
     free(endpoints);
 }
 
-void group_checkpoint_start(struct env *env, const struct tool_members *m, struct group_checkpoint *ret, void (*done)(void *arg), void *arg)
+void meta_checkpoint_start(struct env *env, const struct tool_members *m, struct meta_checkpoint_result *ret, void (*done)(void *arg),
+                           void *arg)
 {
     struct checkpoint *c = tc_calloc(1, sizeof *c);
 
-    *ret = (struct group_checkpoint){.list = json_array()};
+    *ret = (struct meta_checkpoint_result){.list = json_array()};
     *c = (struct checkpoint){.env = env, .ret = ret, .done = done, .arg = arg};
     tool_members_copy(m, &c->m);
     tool_status_start(env, &c->m, ALIVE_MS, true, &c->s, on_alive, c);

@@ -5,10 +5,10 @@
  */
 #pragma once
 
-#include "admin/data.h"
+#include "admin/storage_query.h"
 
 /* One chunk, with the answers (READ) of the voters of its placement group that are in the map. */
-struct chunk_copies {
+struct chunk_replicas {
     uint32_t index;
     uint64_t of; /* the file whose chunk it is, if that is another: of a clone, or in a snapshot; else 0 */
     const struct data_layer *layer;
@@ -20,39 +20,39 @@ struct chunk_copies {
     json_t *scrubs[PG_VOTERS_MAX]; /* with scrubbed: their reports */
 };
 
-struct copies {
+struct replica_walk {
     /* set by whoever starts it */
     struct data_file file;
     bool data;     /* bytes are wanted, too */
     bool scrubbed; /* and when each was read from the disk last */
     uint32_t max;  /* chunks; 0: all */
-    void (*chunk)(struct copies *c, const struct chunk_copies *k);
+    void (*chunk)(struct replica_walk *c, const struct chunk_replicas *k);
     /* while it runs */
     uint32_t at, n; /* next chunk; how many there were */
     bool stop;      /* set it: no more chunks */
-    struct data d;  /* opened unless it is already; d.why: nothing could be asked */
-    struct copies_walk *walk;
+    struct storage_query d;  /* opened unless it is already; d.why: nothing could be asked */
+    struct replica_walk_state *walk;
 };
 
-/* @done(arg) follows, never from inside this call. End with copies_fini(). */
-void copies_start(struct env *env, const struct tool_members *m, struct copies *c, void (*done)(void *arg), void *arg);
-void copies_fini(struct copies *c);
+/* @done(arg) follows, never from inside this call. End with replica_walk_fini(). */
+void replica_walk_start(struct env *env, const struct tool_members *m, struct replica_walk *c, void (*done)(void *arg), void *arg);
+void replica_walk_fini(struct replica_walk *c);
 
 /* Takes @o, which says something of @k, and adds whose chunk it is. */
-json_t *chunk_json(const struct chunk_copies *k, json_t *o);
+json_t *chunk_add_owner(const struct chunk_replicas *k, json_t *o);
 
 /* Newest version, and how many blocks there are, of a chunk whose versions were asked for. */
-struct copy_version {
+struct replica_version {
     int status; /* 0, or why it is not known */
     uint64_t blocks, unknown, epoch, seq;
 };
-struct copy_version copy_version_of(const struct rpc_answer *a);
+struct replica_version replica_version_of(const struct rpc_answer *a);
 
 /* ---- tercet explain: where the copies are, and what if a node died now ---- */
 
 #define EXPLAIN_NODES_MAX 1024
 struct explain {
-    struct copies c; /* first */
+    struct replica_walk c; /* first */
     json_t *chunks;
     struct explain_node {
         uint64_t node;
@@ -74,7 +74,7 @@ json_t *explain_json(const struct explain *e, const char *name);
 /* ---- tercet verify: every copy of every block read and compared ---- */
 
 struct verify {
-    struct copies c; /* first */
+    struct replica_walk c; /* first */
     uint64_t blocks; /* with data or a zero mark, newest copies */
     uint64_t read;   /* copies of blocks with data that were read and checked */
     uint64_t damaged, behind, clash, unanswered, lost;
@@ -91,7 +91,7 @@ json_t *verify_json(const struct verify *v, const char *name);
 /* ---- tercet locate: who has which version ---- */
 
 struct locate {
-    struct copies c; /* first */
+    struct replica_walk c; /* first */
     json_t *chunks;
     unsigned bad; /* chunks whose replicas differ or do not answer */
 };

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "admin/documents.h"
+#include "admin/status_documents.h"
 
 #include <inttypes.h>
 #include <string.h>
@@ -64,7 +64,7 @@ unsigned leader_voters(const json_t *leader)
     return n;
 }
 
-bool leader_newcomer(const json_t *leader, uint64_t node)
+bool leader_awaits_replace(const json_t *leader, uint64_t node)
 {
     const json_t *n;
     size_t i;

@@ -5,9 +5,9 @@
  */
 #pragma once
 
-#include "admin/members.h"
+#include "admin/meta_servers.h"
 
-enum node_verb {
+enum node_action {
     NODE_ADD,
     NODE_DRAIN,
     NODE_DRAIN_STOP,
@@ -17,7 +17,7 @@ enum node_verb {
     NODE_MAINTENANCE_STOP,
 };
 
-struct node_said {
+struct node_admin_result {
     bool refused, idle; /* idle: it was so already, nothing was said */
     int err;            /* the leader's reason; 0: it was not asked */
     const char *error;  /* its name for programs; NULL: the text alone says it */
@@ -25,13 +25,13 @@ struct node_said {
 };
 
 /* Say it. @done(arg) follows, never from inside this call; @m is borrowed, and @ret belongs to it until then. */
-void node_say_start(struct env *env, const struct tool_members *m, uint32_t node, enum node_verb verb, struct node_said *ret,
-                    void (*done)(void *arg), void *arg);
+void node_admin_start(struct env *env, const struct tool_members *m, uint32_t node, enum node_action verb, struct node_admin_result *ret,
+                      void (*done)(void *arg), void *arg);
 
 /* How far is what was begun? Zeroed but for node and verb. */
 struct node_progress {
     uint32_t node;
-    enum node_verb verb; /* ADD, DRAIN, REPLACE */
+    enum node_action verb; /* ADD, DRAIN, REPLACE */
     uint64_t done, of, moving; /* placement groups */
     uint64_t stuck;            /* of the cluster: they can go nowhere */
     unsigned stuck_for;        /* looks */
@@ -44,8 +44,8 @@ struct node_progress {
     uint64_t first;
 };
 /* The word was said again and refused, as it had been followed meanwhile: @p goes on. */
-bool node_followed(const struct node_progress *p, const struct node_said *said);
+bool node_already_applied(const struct node_progress *p, const struct node_admin_result *said);
 /* Look at the leader's document. */
-void node_progress_look(struct node_progress *p, const json_t *leader);
+void node_progress_update(struct node_progress *p, const json_t *leader);
 /* {node, done, of, moving, stuck, end}. Returns: caller drops with json_decref(). */
 json_t *node_progress_json(const struct node_progress *p);

@@ -1,18 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "admin/watch.h"
+#include "admin/status_cache.h"
 
-#include "admin/documents.h"
+#include "admin/status_documents.h"
 #include "admin/leader.h"
 
 /* One question, asked again and again. */
 struct question {
-    struct watch *watch;
+    struct status_cache *watch;
     bool all;      /* every member is waited for; else the leader */
     bool patient;  /* an election is waited for */
     uint32_t what; /* enum status_what */
     char *(*text)(struct report *r); /* the answer; NULL: no */
     bool asking, changed; /* changed: since that was begun */
-    struct watch_waiter *waiters;
+    struct status_waiter *waiters;
     struct tool_members m, m_next; /* of the last answers, and of those that are awaited: answers add to it */
     struct report report, next;
     char *answer;
@@ -20,7 +20,7 @@ struct question {
     struct env_task give;
 };
 
-struct watch {
+struct status_cache {
     struct env *env;
     const struct tool_members *m;
     struct question status, serves, mounts;
@@ -28,7 +28,7 @@ struct watch {
 
 static void give(struct question *q)
 {
-    struct watch_waiter *w = TAKE(q->waiters), *next;
+    struct status_waiter *w = TAKE(q->waiters), *next;
 
     for (; w; w = next) {
         next = w->next;
@@ -94,12 +94,12 @@ static void on_status(void *arg)
     free(q->answer);
     q->answer = q->text(&q->report);
     q->asking = false;
-    q->fresh_until = q->changed ? 0 : env_now(q->watch->env) + WATCH_FRESH_MS * NS_PER_MS;
+    q->fresh_until = q->changed ? 0 : env_now(q->watch->env) + STATUS_CACHE_FRESH_MS * NS_PER_MS;
     q->changed = false;
     give(q);
 }
 
-static void ask(struct question *q, struct watch_waiter *waiter)
+static void ask(struct question *q, struct status_waiter *waiter)
 {
     struct env *env = q->watch->env;
 
@@ -120,21 +120,21 @@ static void ask(struct question *q, struct watch_waiter *waiter)
     if (q->patient)
         leader_find_start(env, &q->m_next, NULL, &q->next.s, on_status, q);
     else
-        tool_status_start(env, &q->m_next, WATCH_TIMEOUT_MS, q->all, &q->next.s, on_status, q);
+        tool_status_start(env, &q->m_next, STATUS_CACHE_TIMEOUT_MS, q->all, &q->next.s, on_status, q);
 }
 
-struct watch *watch_new(struct env *env, const struct tool_members *m)
+struct status_cache *status_cache_new(struct env *env, const struct tool_members *m)
 {
-    struct watch *w = tc_calloc(1, sizeof *w);
+    struct status_cache *w = tc_calloc(1, sizeof *w);
 
-    *w = (struct watch){.env = env, .m = m};
+    *w = (struct status_cache){.env = env, .m = m};
     w->status = (struct question){.watch = w, .all = true, .text = status_text, .give.fn = on_give};
     w->serves = (struct question){.watch = w, .text = serves_text, .give.fn = on_give};
     w->mounts = (struct question){.watch = w, .patient = true, .what = STATUS_MOUNTS, .text = mounts_text, .give.fn = on_give};
     return w;
 }
 
-bool watch_is_asking(const struct watch *w)
+bool status_cache_busy(const struct status_cache *w)
 {
     return w->status.asking || w->serves.asking || w->mounts.asking;
 }
@@ -145,7 +145,7 @@ static void question_fini(struct question *q)
     free(q->answer);
 }
 
-void watch_free(struct watch *w)
+void status_cache_free(struct status_cache *w)
 {
     if (w) {
         question_fini(&w->status);
@@ -155,12 +155,12 @@ void watch_free(struct watch *w)
     free(w);
 }
 
-const struct tool_members *watch_members(const struct watch *w)
+const struct tool_members *status_cache_servers(const struct status_cache *w)
 {
     return w->m;
 }
 
-void watch_status(struct watch *w, struct watch_waiter *waiter)
+void status_cache_get(struct status_cache *w, struct status_waiter *waiter)
 {
     ask(&w->status, waiter);
 }
@@ -171,33 +171,33 @@ static void forget(struct question *q)
     q->changed = q->asking;
 }
 
-void watch_changed(struct watch *w)
+void status_cache_invalidate(struct status_cache *w)
 {
     forget(&w->status);
     forget(&w->serves);
 }
 
-const struct report *watch_leader(const struct watch *w)
+const struct report *status_cache_leader(const struct status_cache *w)
 {
     return &w->serves.report;
 }
 
-const struct report *watch_report(const struct watch *w)
+const struct report *status_cache_report(const struct status_cache *w)
 {
     return &w->status.report;
 }
 
-void watch_serves(struct watch *w, struct watch_waiter *waiter)
+void status_cache_get_leader(struct status_cache *w, struct status_waiter *waiter)
 {
     ask(&w->serves, waiter);
 }
 
-void watch_mounts(struct watch *w, struct watch_waiter *waiter)
+void status_cache_get_mounts(struct status_cache *w, struct status_waiter *waiter)
 {
     ask(&w->mounts, waiter);
 }
 
-const json_t *watch_mounts_leader(const struct watch *w)
+const json_t *status_cache_mounts(const struct status_cache *w)
 {
     const struct tool_status *s = &w->mounts.report.s;
 

@@ -6,7 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "admin/documents.h"
+#include "admin/status_documents.h"
 #include "admin/leader.h"
 #include "common/base/text.h"
 
@@ -64,7 +64,7 @@ static void check_store(struct report *r, const json_t *s)
     char *cure, since[64];
 
     /* With an empty directory its daemon runs: status says so where it matters. */
-    if ((strcmp(state, "down") == 0 || strcmp(state, "suspect") == 0) && !leader_newcomer(r->leader, node)) {
+    if ((strcmp(state, "down") == 0 || strcmp(state, "suspect") == 0) && !leader_awaits_replace(r->leader, node)) {
         cure = down_action(r, s, node, endpoint);
         if (silent < SILENT_MS_MAX)
             snprintf(since, sizeof since, "no heartbeat for %.1f s", (double)silent / 1000);
@@ -265,7 +265,8 @@ static void check_sessions(struct report *r)
 static bool check_history(struct report *r)
 {
     if (leader_is_outdated(r->leader))
-        report_problem(r, SEVERITY_ERROR, OUTDATED_CURE, "the metadata is out of date: the storage nodes have seen later changes, as after "
+        report_problem(r, SEVERITY_ERROR, OUTDATED_ACTION,
+                       "the metadata is out of date: the storage nodes have seen later changes, as after "
                        "a system disk was restored from an image. Nothing is served until it has been recovered");
     else if (json_object_get(r->leader, "history"))
         report_problem(r, SEVERITY_ERROR, "start the storage nodes; without them, the leader resumes 30 seconds after its election",

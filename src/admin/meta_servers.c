@@ -2,7 +2,7 @@
 /*
  * Whom to ask, and the status of all of them: rounds, as answers may name members that the configuration does not.
  */
-#include "admin/members.h"
+#include "admin/meta_servers.h"
 
 #include <inttypes.h>
 #include <stdio.h>

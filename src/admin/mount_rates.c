@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "admin/metrics_flow.h"
+#include "admin/mount_rates.h"
 
 #include <string.h>
 
 #define FORGET_NS (12 * NS_PER_S) /* a mount tells every 5 s */
 
-static struct flow_mount *find(const struct flow *f, uint64_t session)
+static struct mount_rate *find(const struct mount_rates *f, uint64_t session)
 {
     unsigned from = 0, to = f->n;
 
@@ -22,7 +22,7 @@ static struct flow_mount *find(const struct flow *f, uint64_t session)
     return NULL;
 }
 
-static void take(struct flow_mount *m, const struct mount_facts *told, uint64_t now)
+static void take(struct mount_rate *m, const struct mount_facts *told, uint64_t now)
 {
     bool first = !m->heard_at;
 
@@ -40,39 +40,39 @@ static void take(struct flow_mount *m, const struct mount_facts *told, uint64_t 
     }
 }
 
-void flow_take(struct flow *f, const json_t *facts, uint64_t now)
+void mount_rates_update(struct mount_rates *f, const json_t *facts, uint64_t now)
 {
     unsigned n;
     struct mount_facts *told = facts_mounts(facts, &n);
-    struct flow_mount *mounts = tc_calloc(n + 1, sizeof *mounts);
+    struct mount_rate *mounts = tc_calloc(n + 1, sizeof *mounts);
 
     for (unsigned i = 0; i < n; i++) {
-        struct flow_mount *old = find(f, told[i].session);
+        struct mount_rate *old = find(f, told[i].session);
 
         if (old) {
             mounts[i] = *old;
             old->name = NULL; /* moved */
         } else {
-            mounts[i] = (struct flow_mount){.session = told[i].session, .name = tc_strdup(told[i].name)};
+            mounts[i] = (struct mount_rate){.session = told[i].session, .name = tc_strdup(told[i].name)};
         }
         mounts[i].silent = told[i].silent;
         mounts[i].silent_ms = told[i].silent_ms;
         take(&mounts[i], &told[i], now);
     }
     free(told);
-    flow_fini(f);
-    *f = (struct flow){mounts, n};
+    mount_rates_fini(f);
+    *f = (struct mount_rates){mounts, n};
 }
 
-void flow_fini(struct flow *f)
+void mount_rates_fini(struct mount_rates *f)
 {
     for (unsigned i = 0; i < f->n; i++)
         free(f->mounts[i].name);
     free(f->mounts);
-    *f = (struct flow){0};
+    *f = (struct mount_rates){0};
 }
 
-void flow_add(struct flow_sum *to, const struct flow_mount *m)
+void rate_sum_add(struct rate_sum *to, const struct mount_rate *m)
 {
     const struct mount_stats *s = &m->fresh;
 
@@ -89,7 +89,7 @@ void flow_add(struct flow_sum *to, const struct flow_mount *m)
     stats_merge(&to->fresh, s, sizeof *s);
 }
 
-double flow_mean(const struct stats_hist *h)
+double mean_seconds_of(const struct stats_hist *h)
 {
     uint64_t n = stats_count(h);
 

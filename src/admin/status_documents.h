@@ -14,7 +14,7 @@ const json_t *leader_node(const json_t *leader, uint64_t node);
 /* One word for people: what the operator wants where it says more than what the network shows. */
 const char *node_state(const json_t *store);
 /* Does an empty directory wait to take the place of what @node held? */
-bool leader_newcomer(const json_t *leader, uint64_t node);
+bool leader_awaits_replace(const json_t *leader, uint64_t node);
 /* The number of metadata servers that vote. */
 unsigned leader_voters(const json_t *leader);
 
