@@ -37,7 +37,7 @@ int cmd_top(int argc, char **argv);
 int cmd_snapshot(int argc, char **argv);
 int cmd_mirror(int argc, char **argv);
 int cmd_tradeoffs(int argc, char **argv);
-bool tradeoffs_meant(int *argc, char **argv); /* by tercet explain --tradeoffs: then that option is taken out */
+bool tradeoffs_take_option(int *argc, char **argv); /* by tercet explain --tradeoffs: then that option is taken out */
 int cmd_umount(int argc, char **argv);
 int cmd_versions(int argc, char **argv);
 int cmd_clone(int argc, char **argv);
@@ -55,13 +55,13 @@ int cmd_gateway(int argc, char **argv);
      .string = (string_)}
 
 /*
- * cluster.c: finds the cluster and the key from the options, cli->cluster_path, the configuration or this machine's mounts. Returns false
- * after printing the reason; exit with *@ret_status then. The caller ends with tool_members_fini().
+ * cluster_select.c: finds the cluster and the key from the options, cli->cluster_path, the configuration or this machine's mounts.
+ * Returns false after printing the reason; exit with *@ret_status then. The caller ends with tool_members_fini().
  */
 TC_MUST_CHECK bool tool_cluster_open(struct cli *cli, const char *servers, struct tool_members *m, int *ret_status);
 /* If none of @m answers, replaces them with the last known servers of their cluster. Also arranges for those to be kept up to date. */
 void tool_cluster_follow(struct tool_members *m);
-/* cluster.c: carries out --check-config. Returns the exit status. */
+/* cluster_select.c: carries out --check-config. Returns the exit status. */
 int tool_check_config(struct cli *cli);
 
 /* tercet meta dump, load, checkpoint, recover (cmd_meta_dump.c): is the command line one of these? */
@@ -71,9 +71,10 @@ int cmd_meta_keep(int argc, char **argv);
 int meta_backup(const struct cli *cli, struct env *env, struct tool_members *m, bool json);
 /* cmd_meta_checkpoint.c. Returns an exit status. */
 int meta_checkpoint(const struct cli *cli, struct env *env, struct tool_members *m, bool json);
-/* stores_map.c */
+/* newest_map.c */
 /* What the entry that restores @o says of the stores' map. Returns an exit status; the caller drops *@ret in any case. */
-int stores_map(const struct cli *cli, struct env *env, const struct config *config, const struct older_state *o, struct buf **ret);
+int stores_map_for_restore(const struct cli *cli, struct env *env, const struct config *config, const struct older_state *o,
+                           struct buf **ret);
 /* The newest map that the storage nodes have, which is empty if none responds. The caller ends with map_free(). */
 struct map *stores_newest_map(struct env *env, const struct config *config, uint64_t cluster);
 /* cmd_meta_recover.c. Returns an exit status. */

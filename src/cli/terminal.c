@@ -46,7 +46,7 @@ static unsigned char_len(const char *s)
     return n;
 }
 
-void put_cell(const char *text, unsigned width)
+void cell_print(const char *text, unsigned width)
 {
     unsigned columns = 0;
 
@@ -59,7 +59,7 @@ void put_cell(const char *text, unsigned width)
     printf("%*s", (int)(width - columns), "");
 }
 
-void put_name(const char *name, unsigned width)
+void cell_print_name(const char *name, unsigned width)
 {
     unsigned columns = 0, head = width / 3;
     const char *tail = name;
@@ -67,14 +67,14 @@ void put_name(const char *name, unsigned width)
     for (const char *p = name; *p; p += char_len(p))
         columns++;
     if (columns <= width || width < 4) {
-        put_cell(name, width);
+        cell_print(name, width);
         return;
     }
     for (unsigned i = 0; i < columns - (width - head - 1); i++)
         tail += char_len(tail);
-    put_cell(name, head);
+    cell_print(name, head);
     putchar('~');
-    put_cell(tail, width - head - 1);
+    cell_print(tail, width - head - 1);
 }
 
 /* ---- the terminal ---- */

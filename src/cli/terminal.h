@@ -8,9 +8,9 @@
 const char *cell_bytes(double bytes, char out[CELL]);  /* "212 M", "1.5 G" */
 const char *cell_time(double seconds, char out[CELL]); /* "0.4 ms"; "-" if negative */
 /* @text in exactly @width columns, cut at the end or filled with blanks. What would steer a terminal becomes '?'. */
-void put_cell(const char *text, unsigned width);
+void cell_print(const char *text, unsigned width);
 /* The same of a name whose end tells as much as its beginning: what is too long loses its middle. */
-void put_name(const char *name, unsigned width);
+void cell_print_name(const char *name, unsigned width);
 
 /* The keys come one by one and unseen, until terminal_end(), also when a signal ends the program. False: stdin is no terminal. */
 bool terminal_begin(void);

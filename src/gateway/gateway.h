@@ -17,7 +17,7 @@ struct gateway {
     unsigned events_requests; /* in progress (cluster_events.c) */
     struct jobs *jobs;
     unsigned verifying; /* files whose copies are being read */
-    struct counted *counted; /* metrics.h */
+    struct metrics_cache *counted; /* metrics.h */
     const struct config_gateway *settings;
     struct login *login;    /* NULL: there is no users file */
     struct user *everybody; /* then, on this machine */

@@ -228,7 +228,7 @@ static void on_leave(struct env_timer *t)
 {
     struct daemon *d = container_of(t, struct daemon, leave);
     struct env *env = d->gateway.env;
-    bool asking = counted_leave(d->gateway.counted) || status_cache_busy(d->gateway.watch);
+    bool asking = metrics_cache_stop(d->gateway.counted) || status_cache_busy(d->gateway.watch);
 
     if ((jobs_leave(d->gateway.jobs) > 0 || d->gateway.files.n_ops > 0 || asking) && env_now(env) < d->leave_until)
         env_timer_set(env, t, env_now(env) + LEAVE_LOOK_NS);
@@ -314,7 +314,7 @@ static int serve(const struct cli *cli, struct daemon *d, const struct config_ga
 
     d->gateway.watch = status_cache_new(env, &d->members);
     d->gateway.jobs = jobs_new(env);
-    d->gateway.counted = counted_new(env, &d->members);
+    d->gateway.counted = metrics_cache_new(env, &d->members);
     if (http_new(env, &http, gateway_route, &d->gateway, &d->gateway.http) < 0)
         return cli_failed(cli, "cannot start the HTTP server");
     if (g->s3_listen && serve_s3(cli, d, g) != 0)
@@ -360,7 +360,7 @@ static int run(const struct cli *cli, struct daemon *d, const struct config_gate
     s3_free(d->gateway.s3);
     status_cache_free(d->gateway.watch);
     jobs_free(d->gateway.jobs);
-    counted_free(d->gateway.counted);
+    metrics_cache_free(d->gateway.counted);
     login_free(d->gateway.login);
     tls_close(d->tls);
     user_unref(d->gateway.everybody);

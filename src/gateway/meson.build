@@ -14,11 +14,11 @@ users_dep = declare_dependency(link_with: static_library('tc_users',
 
 gateway_lib = static_library('tc_gateway', web_files, files(
   'administration/cluster.c',
-  'administration/cluster_act.c',
+  'administration/cluster_actions.c',
   'administration/cluster_events.c',
   'administration/cluster_files.c',
   'administration/cluster_scrub.c',
-  'administration/history.c',
+  'administration/metrics_history.c',
   'administration/jobs.c',
   'administration/metrics.c',
   'archive/archive.c',

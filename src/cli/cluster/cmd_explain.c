@@ -68,7 +68,7 @@ int cmd_explain(int argc, char **argv)
     };
     int status = 0;
 
-    if (tradeoffs_meant(&argc, argv))
+    if (tradeoffs_take_option(&argc, argv))
         return cmd_tradeoffs(argc, argv);
     if (!cli_parse(&cli, argc, argv, &status))
         return status;

@@ -8,7 +8,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "cli/cluster/running.h"
+#include "cli/cluster/running_servers.h"
 #include "cli/cluster/saved_metadata.h"
 #include "common/base/timestamp.h"
 #include "common/env/os_env.h"
@@ -76,7 +76,7 @@ static int store_look(const struct cli *cli, struct env *env, const struct confi
         o.replicas = fsm_fewest_replicas(fsm);
         ahead->term_floor = fsm_term_floor(fsm);
         buf_unref(ahead->map);
-        status = stores_map(cli, env, config, &o, &ahead->map);
+        status = stores_map_for_restore(cli, env, config, &o, &ahead->map);
         ahead->map_level = fsm_adoption_level(g, (struct wire_bin){ahead->map->data, ahead->map->len});
         ahead->age = g ? env_realtime(env) - MIN(env_realtime(env), fsm_clock(fsm)) : 0;
         ahead->knows_deletions = fsm_level(fsm) >= LEVEL_REBUILD || restore_map_lists_snapshots(ahead->map);

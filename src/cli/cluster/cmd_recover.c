@@ -13,7 +13,7 @@
 #include <string.h>
 
 #include "cli/cluster/recover.h"
-#include "cli/cluster/running.h"
+#include "cli/cluster/running_servers.h"
 #include "cli/cluster/saved_metadata.h"
 #include "cli/setup/setup.h"
 #include "common/wire/map.h"
@@ -586,7 +586,7 @@ static int find_own(struct recover *r)
     if (!c)
         return cli_failed(r->s.cli, "this host is not a server of the cluster; run this command on one");
     for (uint32_t i = 0; i < c->n_metas && !r->own; i++) {
-        if (r->id ? c->metas[i].id == r->id : setup_endpoint_here(c->metas[i].endpoint))
+        if (r->id ? c->metas[i].id == r->id : setup_endpoint_local(c->metas[i].endpoint))
             r->own = &c->metas[i];
     }
     if (r->id && !r->own)

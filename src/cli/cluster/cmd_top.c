@@ -96,7 +96,7 @@ static void put_head(struct top *t, const json_t *leader, const struct rate_sum 
     size_t i;
 
     printf("%s  ", format_time_of_day(env_realtime(t->env), at));
-    put_cell(json_text(leader, "name", leader ? "" : "no metadata leader responds; see `tercet status`"), leader ? 16 : 50);
+    cell_print(json_text(leader, "name", leader ? "" : "no metadata leader responds; see `tercet status`"), leader ? 16 : 50);
     if (leader)
         printf("  read %s/s  written %s/s  %.0f ops/s  %.0f errors/s  %u mount%s", cell_bytes(all->read, a), cell_bytes(all->written, b),
                all->ops, all->errors, all->mounts, plural(all->mounts));
@@ -105,7 +105,7 @@ static void put_head(struct top *t, const json_t *leader, const struct rate_sum 
     {
         if (strcmp(json_text(p, "severity", ""), "info") == 0 || !row(t) || i > 4)
             continue;
-        put_cell(json_text(p, "what", ""), t->columns ? t->columns - 1 : 120);
+        cell_print(json_text(p, "what", ""), t->columns ? t->columns - 1 : 120);
         row_end(t);
     }
 }
@@ -119,7 +119,7 @@ static void put_mounts(struct top *t, const struct line *lines, unsigned n)
     char a[CELL], b[CELL], c[CELL];
 
     row_end(t);
-    put_cell("MOUNT", width);
+    cell_print("MOUNT", width);
     printf(" %8s %7s %7s", "OPS/S", "READ", "WRITTEN");
     printf(narrow ? " %9s %9s %9s" : " %9s %9s %9s %9s %7s", narrow ? "READ" : "LOOKUP", narrow ? "WRITE" : "READ",
            narrow ? "SYNC" : "WRITE", "SYNC", "DIRTY");
@@ -127,7 +127,7 @@ static void put_mounts(struct top *t, const struct line *lines, unsigned n)
     for (unsigned i = 0; i < n && i < room && row(t); i++) {
         const struct rate_sum *s = &lines[i].sum;
 
-        put_name(lines[i].m->name, width);
+        cell_print_name(lines[i].m->name, width);
         if (lines[i].m->silent) {
             printf(" not responding for %" PRIu64 " s", lines[i].m->silent_ms / 1000);
             row_end(t);
@@ -190,7 +190,7 @@ static void put_stores(struct top *t, const json_t *leader)
         if (strcmp(json_text(s, "state", ""), "replaced") == 0 || !row(t))
             continue;
         printf("%-5" PRIu64 " %-8s ", json_u64(s, "node", 0), json_text(s, "state", "?"));
-        put_cell(json_text(s, "zone", ""), 12);
+        cell_print(json_text(s, "zone", ""), 12);
         if (!node_has_reported(s)) {
             printf(" %8s %8s %10s %10s", "-", "-", "-", "-");
             row_end(t);
@@ -207,7 +207,7 @@ static void put_keys(const struct top *t)
 {
     if (t->typing) {
         printf("filter mounts by name: ");
-        put_cell(t->filter, (unsigned)strlen(t->filter));
+        cell_print(t->filter, (unsigned)strlen(t->filter));
         return;
     }
     for (size_t i = 0; i < ARRAY_SIZE(sorts); i++)

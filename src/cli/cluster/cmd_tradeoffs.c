@@ -67,7 +67,7 @@ static int measure(const struct tool_members *members, struct measuring *m)
     return m->status;
 }
 
-bool tradeoffs_meant(int *argc, char **argv)
+bool tradeoffs_take_option(int *argc, char **argv)
 {
     for (int i = 1; i < *argc; i++) {
         if (strcmp(argv[i], "--tradeoffs") == 0) {

@@ -11,7 +11,7 @@
 #include <string.h>
 
 #include "cli/cluster/recover.h"
-#include "cli/cluster/running.h"
+#include "cli/cluster/running_servers.h"
 #include "cli/cluster/saved_metadata.h"
 #include "common/base/le.h"
 #include "common/base/timestamp.h"
@@ -442,7 +442,7 @@ int meta_load_file(const struct cli *cli, struct env *env, struct tool_members *
     if (status == 0) {
         struct older_state o = dump_input_state(&in, placement);
 
-        status = stores_map(cli, env, m->config, &o, &in.map);
+        status = stores_map_for_restore(cli, env, m->config, &o, &in.map);
         in.snapshots = dump_input_level(&in) >= LEVEL_REBUILD && restore_map_lists_snapshots(in.map);
     }
     if (status == 0)

@@ -18,7 +18,7 @@ struct dump_input {
     uint32_t n_stores;
     uint32_t replicas; /* as in struct older_state */
     /* The caller sets these before load_run(). */
-    struct buf *map; /* from stores_map() */
+    struct buf *map; /* from stores_map_for_restore() */
     bool snapshots;  /* They are loaded too (PROTOCOL 17.5). */
 };
 

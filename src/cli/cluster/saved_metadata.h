@@ -63,7 +63,7 @@ int saved_continue(const struct saved_metadata *s, const char *dir, struct dump_
 /* Tells the operator if the nodes know of later changes than the restore can reach. */
 void saved_note_gap(const struct saved_metadata *s, const struct backup_info *reached);
 
-/* ---- stores_map.c ---- */
+/* ---- newest_map.c ---- */
 
 /* Asks every node that @config, @o or a node's map names. @o may be NULL. End with saved_metadata_fini() in any case. */
 int saved_survey(struct saved_metadata *saved, const struct config *config, const struct older_state *o);

@@ -44,7 +44,7 @@ int cluster_query_usage(struct cluster_query *s, const struct usage_req *req, st
     int r;
 
     if (s->fd >= 0) {
-        r = mount_ask(&s->mount, s->fd, MSG_USAGE, req, res);
+        r = mount_request(&s->mount, s->fd, MSG_USAGE, req, res);
         if (r != 1)
             return r;
         (void)close(s->fd); /* Mounts of earlier releases do not pass this request on. */

@@ -2,7 +2,7 @@
 /* Requests about a directory or the whole cluster. They go to the metadata leader; users without a key get usage through the mount. */
 #pragma once
 
-#include "cli/mount/mount_ask.h"
+#include "cli/mount/mount_request.h"
 
 struct cluster_query {
     struct cli *cli;
@@ -10,7 +10,7 @@ struct cluster_query {
     const char *dir; /* NULL: the whole cluster */
     uint64_t ino;    /* of @dir */
     int fd;          /* of @dir while its mount is asked, otherwise -1 */
-    struct mount_ask mount;
+    struct mount_request mount;
     struct tool_members members;
     struct env *env; /* NULL unless the leader is asked */
     struct leader_reply reply;

@@ -21,11 +21,11 @@
 
 #include "cli/cluster/data.h"
 #include "cli/files/version_copy.h"
-#include "cli/mount/mount_ask.h"
+#include "cli/mount/mount_request.h"
 #include "cli/progress.h"
 
 struct clone {
-    struct mount_ask mount;
+    struct mount_request mount;
     const char *from, *to;
     char real[PATH_MAX]; /* @from without symlinks */
     struct stat st; /* of that */
@@ -67,7 +67,7 @@ static int tree_failed(struct clone *c, int r)
         return cli_failed(cli,
                           "the clone was aborted because its snapshot or destination was deleted, or space ran out; nothing was created");
     default:
-        return mount_refused(&c->mount, c->dir_path, r);
+        return mount_report_error(&c->mount, c->dir_path, r);
     }
 }
 
@@ -112,7 +112,7 @@ static int tree_fill(struct clone *c)
 
         if (interrupted)
             return cli_failed(c->mount.cli, "interrupted; nothing was created");
-        r = mount_ask(&c->mount, c->dir, MSG_CLONE_TREE, &req, &res);
+        r = mount_request(&c->mount, c->dir, MSG_CLONE_TREE, &req, &res);
         if (r)
             return tree_failed(c, r);
         if (res.status)
@@ -145,11 +145,11 @@ static int tree_clone(struct clone *c)
     status = tree_fill(c);
     back.dir = pair[0] = dir.st_ino;
     back.id = pair[1] = c->id;
-    r = status ? 0 : mount_ask(&c->mount, c->dir, MSG_TRASH, &back, &res);
+    r = status ? 0 : mount_request(&c->mount, c->dir, MSG_TRASH, &back, &res);
     if (r)
         status = tree_failed(c, r == -TC_E_NOENT ? -TC_E_STALE : r);
     if (status && c->id)
-        (void)mount_ask(&c->mount, c->dir, MSG_TRASH, &drop, &res); /* else it goes by itself */
+        (void)mount_request(&c->mount, c->dir, MSG_TRASH, &drop, &res); /* else it goes by itself */
     return status;
 }
 
@@ -195,13 +195,13 @@ static int run(struct cli *cli, struct clone *c)
         return tree_failed(c, -TC_E_EXIST);
     if (errno != ENOENT)
         return cli_failed(cli, "%s: %s", cli_quote(c->to), strerror(errno));
-    c->dir = mount_open(&c->mount, c->dir_path);
+    c->dir = mount_request_open(&c->mount, c->dir_path);
     if (c->dir < 0)
         return 1;
     if (fstat(c->dir, &st) == 0 && st.st_dev != c->st.st_dev)
         return cli_failed(cli, "%s and %s are not on the same mount", cli_quote(c->from), cli_quote(c->dir_path));
     if (ioctl(c->dir, TERCET_IOC_CLONES) < 0)
-        return errno == EOPNOTSUPP ? tool_too_old(cli, "clones", c->dir_path) : mount_refused(&c->mount, c->dir_path, 1);
+        return errno == EOPNOTSUPP ? tool_too_old(cli, "clones", c->dir_path) : mount_report_error(&c->mount, c->dir_path, 1);
     return S_ISDIR(c->st.st_mode) ? tree_clone(c) : file_clone(c);
 }
 

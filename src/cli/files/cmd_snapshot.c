@@ -13,7 +13,7 @@
 
 #include "cli/cluster/data.h"
 #include "cli/files/cmd_snapshot.h"
-#include "cli/mount/mount_ask.h"
+#include "cli/mount/mount_request.h"
 #include "common/wire/schedule.h"
 #include "namespace/mirror_name.h"
 
@@ -159,7 +159,7 @@ static json_t *item_json(const struct snapshot_item *it, uint64_t dir)
     return o;
 }
 
-static int asked(const struct mount_ask *q, const char *path, int r)
+static int asked(const struct mount_request *q, const char *path, int r)
 {
     const char *dir = cli_quote(path);
 
@@ -175,20 +175,20 @@ static int asked(const struct mount_ask *q, const char *path, int r)
     case -TC_E_LIMIT:
         return cli_failed(q->cli, "the cluster already has the maximum of 1024 schedules; end one with tercet snapshot schedule DIR off");
     default:
-        return mount_refused(q, path, r);
+        return mount_report_error(q, path, r);
     }
 }
 
-static int list(struct mount_ask *q, const char *dir, bool json)
+static int list(struct mount_request *q, const char *dir, bool json)
 {
-    int fd = mount_open(q, dir), r;
+    int fd = mount_request_open(q, dir), r;
     struct snapshot_list_req req = {.has_ctx = true};
     struct snapshot_list_res res = {0};
     json_t *names = json_array();
     bool any = false;
 
     do {
-        r = fd < 0 ? CLI_FAILED : asked(q, dir, mount_ask(q, fd, MSG_SNAPSHOT_LIST, &req, &res));
+        r = fd < 0 ? CLI_FAILED : asked(q, dir, mount_request(q, fd, MSG_SNAPSHOT_LIST, &req, &res));
         if (r)
             break;
         for (uint32_t i = 0; i < res.items.n; i++) {
@@ -257,7 +257,7 @@ static int read_schedule(struct cli *cli, struct schedule *s)
     return status;
 }
 
-static int schedule(struct cli *cli, struct mount_ask *q, const char *dir, bool json)
+static int schedule(struct cli *cli, struct mount_request *q, const char *dir, bool json)
 {
     struct snapshot_req set = {.has_ctx = true, .name = wire_str_of(""), .has_schedule = true};
     struct snapshot_list_req look = {.has_ctx = true};
@@ -267,13 +267,13 @@ static int schedule(struct cli *cli, struct mount_ask *q, const char *dir, bool 
 
     if (r)
         return r;
-    fd = mount_open(q, dir);
+    fd = mount_request_open(q, dir);
     if (fd < 0)
         return CLI_FAILED;
     if (cli->n_args > 2)
-        r = mount_ask(q, fd, MSG_SNAPSHOT, &set, &none);
+        r = mount_request(q, fd, MSG_SNAPSHOT, &set, &none);
     if (r == 0)
-        r = mount_ask(q, fd, MSG_SNAPSHOT_LIST, &look, &res);
+        r = mount_request(q, fd, MSG_SNAPSHOT_LIST, &look, &res);
     r = r == -TC_E_OPNOTSUPP ? tool_too_old(cli, "snapshots", dir) : asked(q, dir, r);
     (void)close(fd);
     if (r)
@@ -288,7 +288,7 @@ static int schedule(struct cli *cli, struct mount_ask *q, const char *dir, bool 
 static int run(struct cli *cli, const char *verb, const char *dir, const struct snapshot_options *o)
 {
     const bool json = o->json;
-    struct mount_ask *q;
+    struct mount_request *q;
     struct stat st;
     int r;
 

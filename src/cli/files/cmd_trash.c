@@ -109,7 +109,7 @@ static int do_list(struct trash *t, int n, char **dirs)
     if (n > 1)
         return cli_usage_error(t->cli, "expected at most one path");
     if (stat(dir, &st) == 0 && S_ISDIR(st.st_mode)) {
-        fd = mount_open(&t->mount, dir);
+        fd = mount_request_open(&t->mount, dir);
         status = fd < 0 ? CLI_FAILED : read_below(t, fd, dir, &l);
     } else {
         status = read_deleted(t, dir, &l);
@@ -162,7 +162,7 @@ static int do_empty(struct trash *t, int n, char **dirs)
 
     if (n > 1)
         return cli_usage_error(t->cli, "expected at most one path");
-    fd = mount_open(&t->mount, dir);
+    fd = mount_request_open(&t->mount, dir);
     if (fd < 0)
         return CLI_FAILED;
     status = read_below(t, fd, dir, &l);
@@ -227,7 +227,7 @@ static int do_keep(struct trash *t, int n, char **args)
         req.inherit = true;
     else if (n == 2 && trash_keep_read(t->cli, args[1], &req.keep) != 0)
         return CLI_USAGE;
-    fd = mount_open(&t->mount, args[0]);
+    fd = mount_request_open(&t->mount, args[0]);
     if (fd < 0)
         return CLI_FAILED;
     if (n == 2)

@@ -151,7 +151,7 @@ static int look_from(struct versions *v, int fd, const char *dir, const char *re
     int r;
 
     do {
-        r = mount_ask(&v->trash.mount, fd, MSG_SNAPSHOT_LIST, &req, &res);
+        r = mount_request(&v->trash.mount, fd, MSG_SNAPSHOT_LIST, &req, &res);
         if (r)
             return r;
         for (uint32_t i = 0; i < res.items.n; i++) {
@@ -351,7 +351,7 @@ static bool replace_in_place(struct versions *v, const char *path, const struct 
     r = trash_ask_change(&v->trash, v->fd, &req, &res);
     if (r == -TC_E_OPNOTSUPP || r == -TC_E_VERSION || r == -TC_E_EXIST || r == -TC_E_NOENT || r == -TC_E_PERM)
         return false;
-    *ret_status = r ? mount_refused(&v->trash.mount, path, r) : 0;
+    *ret_status = r ? mount_report_error(&v->trash.mount, path, r) : 0;
     return true;
 }
 
@@ -374,7 +374,7 @@ static int bring_back(struct versions *v, const char *path, const struct file_ve
         while (asked == 0 && res.more);
         if (asked)
             r = asked == -TC_E_NOENT ? cli_failed(cli, "%s: that version is no longer in the trash", cli_quote(path))
-                                     : mount_refused(&v->trash.mount, path, asked);
+                                     : mount_report_error(&v->trash.mount, path, asked);
     }
     if (r == 0 && renameat(v->fd, temp, v->fd, v->rest) < 0)
         r = cli_failed(cli, "%s: %s. The restored version is in %s/%s", cli_quote(path), strerror(errno), cli_quote(v->dir), temp);
@@ -441,7 +441,7 @@ static int run(struct versions *v, const char *path, bool json)
     if (r == 0)
         r = look_trash(v);
     if (r)
-        return mount_refused(&v->trash.mount, v->dir, r);
+        return mount_report_error(&v->trash.mount, v->dir, r);
     look_above(v);
     if (v->n == 0)
         return cli_failed(v->trash.cli, "%s: no such file, and no previous version in a snapshot or the trash", cli_quote(path));

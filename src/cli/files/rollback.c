@@ -314,7 +314,7 @@ static bool has_own_snapshots(struct run *x, const char *name)
     int fd = openat(here(x, LIVE), name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
     bool found = false;
 
-    while (fd >= 0 && !found && !res.eof && mount_ask(&x->ask, fd, MSG_SNAPSHOT_LIST, &req, &res) == 0) {
+    while (fd >= 0 && !found && !res.eof && mount_request(&x->ask, fd, MSG_SNAPSHOT_LIST, &req, &res) == 0) {
         for (uint32_t i = 0; i < res.items.n; i++) {
             found = found || res.items.items[i].dir == res.dir;
             req.after = res.items.items[i].k;

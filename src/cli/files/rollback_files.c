@@ -411,7 +411,7 @@ static bool replace_in_place(struct run *x, const struct slot *s, uint64_t *ret_
     bool done;
 
     x->ask.source = openat(l->fd[SAVED], ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    done = dir >= 0 && x->ask.source >= 0 && mount_ask(&x->ask, dir, MSG_TRASH, &req, &res) == 0;
+    done = dir >= 0 && x->ask.source >= 0 && mount_request(&x->ask, dir, MSG_TRASH, &req, &res) == 0;
     if (done)
         *ret_ino = res.ino;
     if (dir >= 0)

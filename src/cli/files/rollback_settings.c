@@ -47,7 +47,7 @@ struct quota_scope {
 /* Sends a request through the directory @dir, which may be open with O_PATH. Returns 0, -TC_E_x, or 1 with errno set. */
 static int ask(struct run *x, int dir, uint16_t type, const void *req, void *res)
 {
-    int fd = openat(dir, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC), r = fd < 0 ? 1 : mount_ask(&x->ask, fd, type, req, res), err = errno;
+    int fd = openat(dir, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC), r = fd < 0 ? 1 : mount_request(&x->ask, fd, type, req, res), err = errno;
 
     if (fd >= 0)
         (void)close(fd);

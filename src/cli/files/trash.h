@@ -2,12 +2,12 @@
 /* What the parts of tercet trash share. Every request goes through the mount, with the permissions of the caller. */
 #pragma once
 
-#include "cli/mount/mount_ask.h"
+#include "cli/mount/mount_request.h"
 #include "namespace/versions.h"
 
 struct trash {
     const struct cli *cli;
-    struct mount_ask mount;
+    struct mount_request mount;
     bool json;
     const char *to, *since_text;
     uint64_t since; /* ns; 0: no limit */
@@ -39,7 +39,7 @@ struct trash_entries {
     uint64_t withheld; /* entries of other users that are not shown */
 };
 
-/* ---- trash_find.c. These functions return what mount_ask() does, unless they say otherwise. ---- */
+/* ---- trash_find.c. These functions return what mount_request() does, unless they say otherwise. ---- */
 int trash_ask_list(struct trash *t, int fd, struct trash_list_req *req, struct trash_list_res *res);
 int trash_ask_change(struct trash *t, int fd, struct trash_req *req, struct trash_res *res);
 /* Prints why a request about @path failed with @r, and returns the exit status. */
@@ -86,7 +86,7 @@ struct trash_report {
 };
 /* Reports that @path was not restored, or not completely. */
 void trash_missing(const struct trash *t, struct trash_report *report, const char *path, const char *reason);
-/* Restores @e as @name in the directory @fd, with everything below it. Problems below it go to @report. Returns as mount_ask() does. */
+/* Restores @e as @name in the directory @fd, with everything below it. Problems below it go to @report. Returns as mount_request() does. */
 int trash_restore_entry(struct trash *t, const struct trash_entry *e, int fd, const char *name, const char *path,
                         struct trash_report *report);
 /* Restores what was deleted from the directory @fd and below it, and the content of @n deleted directories that had its path. */

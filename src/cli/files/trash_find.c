@@ -11,7 +11,7 @@
 #include "cli/user_name.h"
 
 #define PAGE 96u /* entries that are asked for at once; fewer if their names are long */
-#define NOT_OPENED 2 /* beside the results of mount_ask(): the directory cannot be opened, or is not on a Tercet mount */
+#define NOT_OPENED 2 /* beside the results of mount_request(): the directory cannot be opened, or is not on a Tercet mount */
 
 /* ---- requests ---- */
 
@@ -21,7 +21,7 @@ int trash_ask_list(struct trash *t, int fd, struct trash_list_req *req, struct t
 
     req->has_ctx = true;
     req->max = req->max ? req->max : PAGE;
-    while ((r = mount_ask(&t->mount, fd, MSG_TRASH_LIST, req, res)) == -E2BIG && req->max > 1)
+    while ((r = mount_request(&t->mount, fd, MSG_TRASH_LIST, req, res)) == -E2BIG && req->max > 1)
         req->max /= 2;
     return r;
 }
@@ -29,7 +29,7 @@ int trash_ask_list(struct trash *t, int fd, struct trash_list_req *req, struct t
 int trash_ask_change(struct trash *t, int fd, struct trash_req *req, struct trash_res *res)
 {
     req->has_ctx = true;
-    return mount_ask(&t->mount, fd, MSG_TRASH, req, res);
+    return mount_request(&t->mount, fd, MSG_TRASH, req, res);
 }
 
 int trash_refused(const struct trash *t, const char *path, int r)
@@ -38,7 +38,7 @@ int trash_refused(const struct trash *t, const char *path, int r)
         return cli_failed(t->cli, "a metadata server runs a version that has no trash, or is down; see tercet status. Nothing was "
                           "changed");
     if (r != -TC_E_PERM)
-        return mount_refused(&t->mount, path, r);
+        return mount_report_error(&t->mount, path, r);
     return cli_failed(t->cli, "%s: only its owner and root manage the trash of a directory; other users need write permission there, and "
                       "can use only their own files", cli_quote(path));
 }
@@ -237,7 +237,7 @@ int trash_find(struct trash *t, const char *path, struct trash_found *ret)
     r = path_resolve(path, ret);
     if (r) {
         errno = r;
-        return mount_refused(&t->mount, path, r == EINVAL ? -TC_E_NOENT : 1);
+        return mount_report_error(&t->mount, path, r == EINVAL ? -TC_E_NOENT : 1);
     }
     for (const char *p = ret->path; *p; p++)
         depth += *p == '/' && p[1] != '/';
@@ -255,7 +255,7 @@ int trash_find(struct trash *t, const char *path, struct trash_found *ret)
         *strrchr(above, '/') = '\0';
     if (r != NOT_OPENED)
         (void)trash_refused(t, *above ? above : "/", r);
-    else if ((r = mount_open(&t->mount, *above ? above : "/")) >= 0) /* it prints the reason */
+    else if ((r = mount_request_open(&t->mount, *above ? above : "/")) >= 0) /* it prints the reason */
         (void)close(r);
     free(above);
     return CLI_FAILED;

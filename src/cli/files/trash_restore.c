@@ -122,7 +122,7 @@ static bool restore_entry(struct restoring *r)
 static bool restore_into(struct restoring *r)
 {
     bool source = r->entry && S_ISDIR(r->entry->mode);
-    int fd = mount_open(&r->t->mount, r->path), status;
+    int fd = mount_request_open(&r->t->mount, r->path), status;
     struct trash_list_res res;
 
     if (fd < 0) {

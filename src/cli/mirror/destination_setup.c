@@ -6,7 +6,7 @@
 #include <unistd.h>
 
 #include "cli/mirror/destination.h"
-#include "cli/mount/mount_ask.h"
+#include "cli/mount/mount_request.h"
 #include "cli/setup/setup.h"
 #include "namespace/acl.h"
 
@@ -39,10 +39,10 @@ static int check_unused(const struct destination *d)
 /* Otherwise every patch would occupy the trash. A failure only costs space. */
 static void disable_trash(const struct destination *d)
 {
-    struct mount_ask *q = tc_calloc(1, sizeof(*q));
+    struct mount_request *q = tc_calloc(1, sizeof(*q));
     struct trash_res res;
 
-    (void)mount_ask(q, d->state, MSG_TRASH, &(struct trash_req){.has_ctx = true, .op = TRASH_KEEP}, &res);
+    (void)mount_request(q, d->state, MSG_TRASH, &(struct trash_req){.has_ctx = true, .op = TRASH_KEEP}, &res);
     wire_arena_fini(&q->a);
     free(q);
 }

@@ -4,14 +4,14 @@
  * The functions here return 1 if the leader or the mount cannot give a complete answer.
  */
 #include "cli/mirror/diff_int.h"
-#include "cli/mount/mount_ask.h"
+#include "cli/mount/mount_request.h"
 
 struct index {
     struct diff *d;
-    struct mount_ask mount;
+    struct mount_request mount;
     uint64_t older;
     bool ask_links;
-    int refusal; /* the result of mount_ask() that made a function return 1 */
+    int refusal; /* the result of mount_request() that made a function return 1 */
     struct diff_file *large; /* directories that the leader did not search for a file */
     size_t n_large;
     struct dir_settings *settings;
@@ -61,7 +61,7 @@ static int ask(struct index *x, uint32_t query, uint64_t *inos, size_t n)
 
     do {
         req.inos = (struct wire_u64s){inos, (uint32_t)MIN(n, (size_t)DIFF_INOS_MAX)};
-        x->refusal = mount_ask(&x->mount, x->d->trees[NEW].top, MSG_SNAPSHOT_DIFF, &req, &res);
+        x->refusal = mount_request(&x->mount, x->d->trees[NEW].top, MSG_SNAPSHOT_DIFF, &req, &res);
         if (x->refusal || res.cursor.n > sizeof(cursor) || res.answered > n)
             return 1;
         for (uint32_t i = 0; i < res.entries.n; i++)

@@ -5,7 +5,7 @@
 #include <unistd.h>
 
 #include "cli/mirror/sender.h"
-#include "cli/mount/mount_ask.h"
+#include "cli/mount/mount_request.h"
 #include "common/wire/schedule.h"
 #include "namespace/mirror_name.h"
 
@@ -41,11 +41,11 @@ static bool shows_snapshot_of(const char *path, uint64_t dir)
 {
     struct snapshot_list_req req = {.has_ctx = true};
     struct snapshot_list_res res = {0};
-    struct mount_ask *q = tc_calloc(1, sizeof(*q));
+    struct mount_request *q = tc_calloc(1, sizeof(*q));
     int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     bool found = false;
 
-    while (fd >= 0 && !found && !res.eof && mount_ask(q, fd, MSG_SNAPSHOT_LIST, &req, &res) == 0) {
+    while (fd >= 0 && !found && !res.eof && mount_request(q, fd, MSG_SNAPSHOT_LIST, &req, &res) == 0) {
         for (uint32_t i = 0; i < res.items.n; i++) {
             req.after = res.items.items[i].k;
             found = found || res.items.items[i].dir == dir;

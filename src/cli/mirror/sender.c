@@ -8,7 +8,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "cli/mount/mount_ask.h"
+#include "cli/mount/mount_request.h"
 #include "common/wire/schedule.h"
 #include "namespace/mirror_name.h"
 
@@ -30,11 +30,11 @@ static int list_snapshots(struct source *s)
 {
     struct snapshot_list_req req = {.has_ctx = true};
     struct snapshot_list_res res = {0};
-    struct mount_ask *q = tc_calloc(1, sizeof(*q));
+    struct mount_request *q = tc_calloc(1, sizeof(*q));
     int r = 0;
 
     s->n = 0;
-    while (!res.eof && (r = mount_ask(q, s->dir, MSG_SNAPSHOT_LIST, &req, &res)) == 0) {
+    while (!res.eof && (r = mount_request(q, s->dir, MSG_SNAPSHOT_LIST, &req, &res)) == 0) {
         for (uint32_t i = 0; i < res.items.n; i++) {
             req.after = res.items.items[i].k;
             if (res.items.items[i].dir == res.dir)

@@ -188,7 +188,7 @@ static int restore_schedule(struct restorer *t, int fd, const json_t *schedule)
 
     for (size_t i = 0; i < ARRAY_SIZE(periods); i++)
         *kept[i] = json_is_string(json_object_get(schedule, periods[i])) ? SCHEDULE_ALL : (uint32_t)json_u64(schedule, periods[i], 0);
-    return refused("snapshot schedule", mount_ask(&t->query.mount, fd, MSG_SNAPSHOT, &req, &res));
+    return refused("snapshot schedule", mount_request(&t->query.mount, fd, MSG_SNAPSHOT, &req, &res));
 }
 
 static int restore_directory(struct restorer *t, const char *path, const json_t *o)
@@ -209,7 +209,7 @@ static int restore_directory(struct restorer *t, const char *path, const json_t 
     if (schedule)
         r |= restore_schedule(t, fd, schedule);
     if (json_object_get(o, "trash_keep_seconds"))
-        r |= refused("trash retention", mount_ask(&t->query.mount, fd, MSG_TRASH, &keep, &res));
+        r |= refused("trash retention", mount_request(&t->query.mount, fd, MSG_TRASH, &keep, &res));
     if (json_is_true(json_object_get(o, "own_keys")) && !ino_share(st.st_ino))
         r = mirror_fail("it had its own keys, but is an ordinary directory now; delete it, run this command with --own-keys, and copy its "
                         "files again");

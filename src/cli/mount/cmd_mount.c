@@ -14,7 +14,7 @@
 #include <unistd.h>
 
 #include "cli/mount/mount_cluster.h"
-#include "cli/mount/mounts.h"
+#include "cli/mount/mount_table.h"
 #include "cli/setup/setup.h"
 #include "common/auth/own_key.h"
 #include "common/config/daemon.h"
@@ -285,7 +285,7 @@ static int run(struct mount *m)
     was = config_text_read(FSTAB);
     text = fstab_with(m, tc_strdup(was ? was : ""));
     then = tc_asprintf("%s would be mounted", cli_quote(m->dir));
-    status = m->s.dry ? setup_tell_dry(&m->s, FSTAB, text, then) : install(m, &now, was, text);
+    status = m->s.dry ? setup_print_dry(&m->s, FSTAB, text, then) : install(m, &now, was, text);
     free(was);
     free(text);
     free(then);

@@ -23,7 +23,7 @@
 #include <unistd.h>
 
 #include "cli/mount/mount_daemon.h"
-#include "cli/mount/mounts.h"
+#include "cli/mount/mount_table.h"
 #include "cli/tercet.h"
 #include "common/env/mountinfo.h"
 #include "fuse/control.h"

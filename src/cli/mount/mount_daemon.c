@@ -9,7 +9,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-#include "cli/mount/mounts.h"
+#include "cli/mount/mount_table.h"
 #include "fuse/control.h"
 
 #define INFO_EXIT (1u << 3) /* PIDFD_INFO_EXIT, since Linux 6.15 */

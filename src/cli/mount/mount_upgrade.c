@@ -15,7 +15,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "cli/mount/mounts.h"
+#include "cli/mount/mount_table.h"
 #include "common/base/build.h"
 #include "common/env/mountinfo.h"
 #include "fuse/control.h"

@@ -87,7 +87,7 @@ static int prepare(struct init *i)
         config_free(c);
         if (status == 0 && i->s.dry) {
             text = config_text_read(i->s.conf);
-            status = setup_tell_dry(&i->s, i->s.conf, text ? text : "", "this host's daemons would be started if they are not running");
+            status = setup_print_dry(&i->s, i->s.conf, text ? text : "", "this host's daemons would be started if they are not running");
             free(text);
         }
         return status;
@@ -112,7 +112,7 @@ static int prepare(struct init *i)
     if (status == 0)
         status = setup_port_check(&i->s, i->storage, NULL);
     if (status == 0 && i->s.dry)
-        status = setup_tell_dry(&i->s, i->s.conf, text, "this host's daemons would be started and the cluster would be formatted");
+        status = setup_print_dry(&i->s, i->s.conf, text, "this host's daemons would be started and the cluster would be formatted");
     else if (status == 0 && (status = make_key(i)) == 0)
         status = setup_write(&i->s, i->s.conf, NULL, text);
     if (status == SETUP_AGAIN)
@@ -199,7 +199,7 @@ static void tell_next(const struct init *i)
         return;
     }
     printf("The cluster is ready, with 1 replica (no redundancy).%s", keys ? "\n" : " On each client, run:\n");
-    setup_tell_clients(i->own);
+    setup_print_clients(i->own);
 }
 
 static void tell(const struct init *i, bool alone)
@@ -298,7 +298,7 @@ int cmd_init(int argc, char **argv)
     if (status == 0 && i.address)
         setup_address_text(i.address, i.own);
     else if (status == 0)
-        status = setup_address_here(&i.s, i.own);
+        status = setup_default_address(&i.s, i.own);
     if (status == 0)
         status = setup_address_check(&i.s, i.own);
     if (status == 0) {

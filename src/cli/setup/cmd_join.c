@@ -54,7 +54,7 @@ static int add_member(struct join *j, bool *ret_again)
     if (!j->meta)
         return 0;
     while (env_now(j->s.env) - since < AWAIT_NS) {
-        int status = join_look(j);
+        int status = join_fetch_status(j);
 
         if (status != 0)
             return status;
@@ -67,7 +67,7 @@ static int add_member(struct join *j, bool *ret_again)
             j->meta = 0;
             return 0;
         }
-        if (m || json_array_size(json_object_get(j->doc, "members")) >= join_members_most(j)) {
+        if (m || json_array_size(json_object_get(j->doc, "members")) >= join_meta_servers_max(j)) {
             *ret_again = true;
             return give_back(j);
         }
@@ -86,14 +86,14 @@ static int await_disk(struct join *j, const struct disk *d, bool *ret_again)
 
     while (env_now(j->s.env) - since < AWAIT_NS) {
         const json_t *st, *wait;
-        int status = join_look(j);
+        int status = join_fetch_status(j);
 
         if (status != 0)
             return status;
         st = join_by_node(json_object_get(j->doc, "stores"), d->node);
         wait = join_by_node(json_object_get(j->doc, "newcomers"), d->node);
         if (wait && j->replace && (j->s.system_disk || !setup_on_system_disk(d->dir)))
-            replace_say(j, d->node, NODE_REPLACE);
+            replace_request(j, d->node, NODE_REPLACE);
         else if (wait && env_now(j->s.env) - since > UNMOUNTED_NS)
             return cli_failed(j->s.cli, "%s: %s", json_text(wait, "what", "?"), json_text(wait, "cure", "see `tercet status`"));
         if (join_taken(j, d->node, d->endpoint)) {
@@ -115,9 +115,9 @@ static unsigned voters_wanted(const struct join *j)
 {
     size_t n = json_array_size(json_object_get(j->doc, "members"));
 
-    if (j->replace && n >= SETUP_MEMBERS)
+    if (j->replace && n >= SETUP_META_SERVERS)
         return (unsigned)(n - 1) | 1;
-    return n >= join_members_most(j) ? join_members_most(j) : n >= SETUP_MEMBERS ? SETUP_MEMBERS : 0;
+    return n >= join_meta_servers_max(j) ? join_meta_servers_max(j) : n >= SETUP_META_SERVERS ? SETUP_META_SERVERS : 0;
 }
 
 static int promote(struct join *j)
@@ -129,7 +129,7 @@ static int promote(struct join *j)
     while (env_now(j->s.env) - since < AWAIT_NS) {
         uint32_t next = 0;
         size_t k;
-        int status = join_look(j);
+        int status = join_fetch_status(j);
 
         if (status != 0) {
             free(why);
@@ -215,7 +215,7 @@ static int tell_plan(const struct join *j)
         printf("  - %s\n", json_string_value(step));
     fflush(stdout);
     json_decref(steps);
-    return j->s.dry ? setup_tell_dry(&j->s, j->s.conf, j->text, "this host's daemons would be started") : 0;
+    return j->s.dry ? setup_print_dry(&j->s, j->s.conf, j->text, "this host's daemons would be started") : 0;
 }
 
 /* With one replica, a further server adds capacity but no safety. This is said before its disks receive any data. */
@@ -328,9 +328,9 @@ static void tell_text(const struct join *j, uint64_t missing, const struct toler
     down = tell_down(j);
     if (!setup_systemd(&j->s))
         printf("The daemons are not managed by systemd, so run this command again after each reboot.\n");
-    if (j->metadata && members < SETUP_MEMBERS_MOST)
+    if (j->metadata && members < SETUP_META_SERVERS_MAX)
         printf("Join %zu more server%s with --metadata to tolerate the failure of any two metadata servers.\n",
-               SETUP_MEMBERS_MOST - members, plural(SETUP_MEMBERS_MOST - members));
+               SETUP_META_SERVERS_MAX - members, plural(SETUP_META_SERVERS_MAX - members));
     if (missing)
         printf("%" PRIu64 " more server%s needed before files can be written. On %s%s, run:\n"
                "    tercet join %s DIR%s\n", missing,
@@ -343,7 +343,7 @@ static void tell_text(const struct join *j, uint64_t missing, const struct toler
         printf("The cluster is ready, with a replication factor of %" PRIu64 " and %u metadata server%s.%s", json_u64(j->doc, "n", 3),
                leader_voters(j->doc), plural(leader_voters(j->doc)), own_key()->n > 0 ? "\n" : " On each client, run:\n");
     else
-        setup_tell_risk(verdict);
+        setup_print_risk(verdict);
     if (json_u64(json_object_get(j->doc, "replication"), "suggested", 0))
         printf("There are now enough servers to keep the data available when one fails. To replicate it, run:\n"
                "    tercet replicas %" PRIu64 "\n", json_u64(json_object_get(j->doc, "replication"), "suggested", 0));
@@ -353,7 +353,7 @@ static void tell_text(const struct join *j, uint64_t missing, const struct toler
         return;
     if (verdict->level != TOLERANCE_ONE_MACHINE)
         printf("Files can be read and written.%s", own_key()->n > 0 ? "\n" : " On each client, run:\n");
-    setup_tell_clients(j->host);
+    setup_print_clients(j->host);
 }
 
 static int tell(struct join *j)
@@ -366,16 +366,16 @@ static int tell(struct join *j)
 
     json_array_foreach(json_object_get(j->doc, "stores"), k, st)
         up += strcmp(json_text(st, "state", ""), "up") == 0;
-    while (env_now(j->s.env) - since < AWAIT_NS && up >= n && !join_table(j)) {
+    while (env_now(j->s.env) - since < AWAIT_NS && up >= n && !join_pg_count(j)) {
         setup_pause(&j->s, AWAIT_MS);
-        if (join_look(j) != 0)
+        if (join_fetch_status(j) != 0)
             return CLI_FAILED;
     }
-    if (!join_table(j) && up >= n)
+    if (!join_pg_count(j) && up >= n)
         return cli_failed(j->s.cli, "the cluster has not created its placement groups; check `tercet status`, then run this command again");
-    missing = join_table(j) ? 0 : n - up;
+    missing = join_pg_count(j) ? 0 : n - up;
     verdict = missing ? tolerance_of(j->doc, NULL) : setup_verdict(&j->s, &j->m);
-    if (!missing && join_look(j) != 0)
+    if (!missing && join_fetch_status(j) != 0)
         return CLI_FAILED;
     if (j->s.json)
         tell_json(j, missing, &verdict);
@@ -395,7 +395,7 @@ static int find_own(struct join *j)
     for (uint32_t i = 0; c && i < c->n_storages && !j->own[0]; i++) {
         const char *host = c->storages[i].endpoint + strlen("tcp://");
 
-        if (setup_endpoint_here(c->storages[i].endpoint))
+        if (setup_endpoint_local(c->storages[i].endpoint))
             snprintf(j->own, sizeof j->own, "%.*s", (int)(strrchr(host, ':') - host), host);
     }
     config_free(c);
@@ -422,7 +422,7 @@ static int run(struct join *j)
     for (int i = 0; i < ATTEMPTS && status >= SETUP_AGAIN && status <= 0; i++) {
         bool again = false;
 
-        status = join_look(j);
+        status = join_fetch_status(j);
         if (status == 0 && !j->own[0])
             status = find_own(j);
         if (status == 0)
@@ -440,7 +440,7 @@ static int run(struct join *j)
         if (status == 0)
             tell_unreplicated(j);
         if (status == 0 && j->s.dry)
-            return j->replace ? 0 : setup_tell_dry(&j->s, j->s.conf, j->text, "this host's daemons would be started");
+            return j->replace ? 0 : setup_print_dry(&j->s, j->s.conf, j->text, "this host's daemons would be started");
         if (status == 0)
             status = apply(j, &again);
         if (status != 0 || !again)

@@ -79,9 +79,9 @@ static bool is_last(const struct leave *l)
     size_t k;
 
     json_array_foreach(json_object_get(l->doc, "stores"), k, e)
-        others = others || !setup_endpoint_here(json_text(e, "endpoint", ""));
+        others = others || !setup_endpoint_local(json_text(e, "endpoint", ""));
     json_array_foreach(json_object_get(l->doc, "members"), k, e)
-        others = others || !setup_endpoint_here(json_text(e, "endpoint", ""));
+        others = others || !setup_endpoint_local(json_text(e, "endpoint", ""));
     return !others;
 }
 
@@ -99,7 +99,7 @@ static int check_others(const struct leave *l)
     size_t k;
 
     json_array_foreach(stores, k, st) {
-        bool here = setup_endpoint_here(json_text(st, "endpoint", ""));
+        bool here = setup_endpoint_local(json_text(st, "endpoint", ""));
 
         own += here;
         up += !here && takes_data(st) && !host_counted(stores, k);
@@ -135,7 +135,7 @@ static int leave_nodes(struct leave *l, bool last)
     for (uint32_t i = 0; i < l->conf->n_storages && status == 0; i++) {
         const struct config_node *n = &l->conf->storages[i];
 
-        if (!setup_endpoint_here(n->endpoint))
+        if (!setup_endpoint_local(n->endpoint))
             continue;
         if (has_node(l, n) && !last)
             status = verb(l, "node", "drain", n->id);
@@ -175,7 +175,7 @@ static int leave_group(struct leave *l, bool last)
         const struct config_node *n = &l->conf->metas[i];
         const json_t *m = json_by_id(json_object_get(l->doc, "members"), n->id);
 
-        if (!setup_endpoint_here(n->endpoint))
+        if (!setup_endpoint_local(n->endpoint))
             continue;
         if (m && !last && strcmp(json_text(m, "endpoint", ""), n->endpoint) == 0) {
             if (json_u64(l->doc, "leader", 0) == n->id)
@@ -199,10 +199,10 @@ static int tell_dry(const struct leave *l)
     json_t *nodes = json_array(), *members = json_array();
 
     for (uint32_t i = 0; i < l->conf->n_storages; i++)
-        if (setup_endpoint_here(l->conf->storages[i].endpoint))
+        if (setup_endpoint_local(l->conf->storages[i].endpoint))
             json_array_append_new(nodes, json_integer(l->conf->storages[i].id));
     for (uint32_t i = 0; i < l->conf->n_metas; i++)
-        if (setup_endpoint_here(l->conf->metas[i].endpoint))
+        if (setup_endpoint_local(l->conf->metas[i].endpoint))
             json_array_append_new(members, json_integer(l->conf->metas[i].id));
     if (l->s.json) {
         json_print(json_pack("{s:b,s:o,s:o}", "dry_run", 1, "nodes", nodes, "members", members));
@@ -234,7 +234,7 @@ static void tell(const struct leave *l, const char *aside, bool last)
     if (own_key()->n > 0 && own_key()->lines[0].server)
         printf("Deleted the cluster key %s. If this host mounts the cluster, give it a client key (`tercet key add`),\n"
                "or unmount the filesystem and delete its entry from /etc/fstab.\n", cli_quote(own_key_path()));
-    if (members < SETUP_MEMBERS && !last)
+    if (members < SETUP_META_SERVERS && !last)
         printf("Only %u metadata server%s, so the cluster cannot tolerate the failure of one. To add another, run this on a server that "
                "has none:\n"
                "    tercet join %.*s\n", members, members == 1 ? " remains" : "s remain",
@@ -253,7 +253,7 @@ static int run(struct leave *l)
     if (config_load(l->s.conf, &l->conf, err, sizeof err) < 0)
         return cli_failed(l->s.cli, "%s; nothing was changed", err);
     for (uint32_t i = 0; i < l->conf->n_storages; i++)
-        own += setup_endpoint_here(l->conf->storages[i].endpoint);
+        own += setup_endpoint_local(l->conf->storages[i].endpoint);
     if (!own)
         return cli_failed(l->s.cli, "%s lists no storage node with an address of this host; nothing was changed. Use `tercet node drain` "
                           "and `tercet node remove` instead", cli_quote(l->s.conf));

@@ -13,7 +13,7 @@
 #include <string.h>
 
 #include "cli/cluster/recover.h"
-#include "cli/cluster/running.h"
+#include "cli/cluster/running_servers.h"
 #include "cli/setup/rebuild.h"
 
 #define AWAIT_NS (60 * NS_PER_S)
@@ -201,7 +201,7 @@ static int placement_take(const struct rebuild *r, struct dump_input *in)
     for (uint32_t i = 0; i < r->n_nodes; i++)
         found.storages[i].endpoint = r->nodes[i].endpoint;
     state.n_stores = 0; /* Their old addresses mean nothing any more. */
-    status = stores_map(r->s.cli, r->s.env, &found, &state, &in->map);
+    status = stores_map_for_restore(r->s.cli, r->s.env, &found, &state, &in->map);
     free(found.storages);
     return status;
 }

@@ -92,7 +92,7 @@ static int find_daemons(struct move *v)
     for (uint32_t i = 0; v->n_daemons == 0 && i < v->conf->n_metas + v->conf->n_storages; i++) { /* a second run with the same --from */
         const char *endpoint = i < v->conf->n_metas ? v->conf->metas[i].endpoint : v->conf->storages[i - v->conf->n_metas].endpoint;
 
-        if (setup_endpoint_here(endpoint) && name_of_endpoint(endpoint, v->old, &port) == 0)
+        if (setup_endpoint_local(endpoint) && name_of_endpoint(endpoint, v->old, &port) == 0)
             collect(v, v->old);
     }
     if (v->n_daemons == 0)
@@ -137,13 +137,13 @@ static int choose_address(struct move *v, const char *given)
         if (v->found.docs[i])
             (void)setup_address_towards(v->m.endpoints[i], v->address);
     if (!v->address[0])
-        status = setup_address_here(&v->s, v->address);
+        status = setup_default_address(&v->s, v->address);
     if (status == 0)
         status = setup_address_check(&v->s, v->address);
     if (status != 0)
         return status;
     endpoint = with_host(":0", v->address);
-    here = setup_endpoint_here(endpoint);
+    here = setup_endpoint_local(endpoint);
     free(endpoint);
     if (!here)
         return cli_failed(v->s.cli, "%s is not an address of this host; nothing was changed. Configure the network interface first",
@@ -181,7 +181,7 @@ static int check_restart(const struct move *v)
     struct tolerance verdict;
     struct tool_members m;
 
-    if (!v->leader || !setup_endpoint_here(v->daemons[0].node->endpoint))
+    if (!v->leader || !setup_endpoint_local(v->daemons[0].node->endpoint))
         return 0;
     for (unsigned i = 0; i < v->n_daemons; i++) {
         char own[64];
@@ -207,7 +207,7 @@ static int check(const struct move *v)
     for (unsigned i = 0; i < v->n_daemons && status == 0; i++) {
         const struct own_daemon *d = &v->daemons[i];
 
-        if (d->meta && !setup_endpoint_here(d->node->endpoint) && setup_server_at(&v->s, d->node->endpoint) == d->node->id)
+        if (d->meta && !setup_endpoint_local(d->node->endpoint) && setup_server_at(&v->s, d->node->endpoint) == d->node->id)
             return cli_failed(v->s.cli, "metadata server %" PRIu32 " still responds at %s, so this host is a copy of a running server; "
                               "nothing was changed. Do not start its daemons", d->node->id, d->node->endpoint);
         if (!d->node->listen)
@@ -441,8 +441,8 @@ static int run(struct move *v, const char *given)
     if (!is_valid(v, v->text, err, sizeof err))
         return cli_failed(v->s.cli, "the new address would make the configuration invalid: %s; nothing was changed", err);
     if (v->s.dry)
-        return setup_tell_dry(&v->s, v->s.conf, v->text, changes(v) ? "this host's daemons would be restarted at the new address"
-                                                                    : "this host's daemons would be started if they are not running");
+        return setup_print_dry(&v->s, v->s.conf, v->text, changes(v) ? "this host's daemons would be restarted at the new address"
+                                                                     : "this host's daemons would be started if they are not running");
     if (changes(v) && !v->s.json)
         printf("Moving this host's daemons from %s to %s.\n", cli_quote(v->old), v->address);
     fflush(stdout);
@@ -457,7 +457,7 @@ static int run(struct move *v, const char *given)
         return 0;
     }
     printf("The cluster reaches this host at %s.\n", v->address);
-    setup_tell_risk(&verdict);
+    setup_print_risk(&verdict);
     return 0;
 }
 

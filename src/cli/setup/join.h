@@ -8,7 +8,7 @@
 #include "cli/setup/setup.h"
 
 #define JOIN_DISKS_MAX 64
-#define SETUP_MEMBERS_MOST 5 /* with --metadata: any two of them may fail */
+#define SETUP_META_SERVERS_MAX 5 /* with --metadata: any two of them may fail */
 
 struct disk {
     char dir[PATH_MAX], endpoint[128];
@@ -40,14 +40,14 @@ struct join {
 };
 
 /* Ask the leader for the status document. Each returns 0 or an exit status, and has said what is wrong. */
-int join_look(struct join *j);
+int join_fetch_status(struct join *j);
 int join_plan(struct join *j); /* or SETUP_AGAIN */
 
 /* So many machines may keep metadata. */
-unsigned join_members_most(const struct join *j);
+unsigned join_meta_servers_max(const struct join *j);
 /* What a list says of @node; of stores that were replaced nothing. */
 const json_t *join_by_node(const json_t *list, uint32_t node);
-uint64_t join_table(const struct join *j); /* placement groups */
+uint64_t join_pg_count(const struct join *j); /* placement groups */
 /* Another machine has the number that this one took for @node. */
 bool join_taken(const struct join *j, uint32_t node, const char *endpoint);
 bool join_adds_empty_disk(const struct join *j);
@@ -65,6 +65,6 @@ uint32_t replace_node_in(const struct join *j, const char *dir);
 /* What the plan does, as a list of phrases. The caller drops it. */
 json_t *replace_steps(const struct join *j);
 int replace_remove_member(struct join *j);
-void replace_say(struct join *j, uint32_t node, enum node_action verb);
+void replace_request(struct join *j, uint32_t node, enum node_action verb);
 /* Until this host's daemons have been rebuilt and the lost host's are gone. */
 int replace_await(struct join *j);

@@ -11,7 +11,7 @@
 
 /* ---- what the cluster says ---- */
 
-int join_look(struct join *j)
+int join_fetch_status(struct join *j)
 {
     uint64_t began = env_now(j->s.env);
     bool blank = false, answers = false;
@@ -62,7 +62,7 @@ const json_t *join_by_node(const json_t *list, uint32_t node)
     return NULL;
 }
 
-uint64_t join_table(const struct join *j)
+uint64_t join_pg_count(const struct join *j)
 {
     return json_u64(json_object_get(j->doc, "pgs"), "total", 0);
 }
@@ -77,12 +77,12 @@ bool join_adds_empty_disk(const struct join *j)
     return false;
 }
 
-unsigned join_members_most(const struct join *j)
+unsigned join_meta_servers_max(const struct join *j)
 {
     if (replace_member(j)) /* its successor is added before it is removed */
         return CONFIG_METAS_MAX;
     /* Five replicas tolerate two failures only if the metadata cluster does too. */
-    return j->metadata || json_u64(j->doc, "n", 3) >= SETUP_MEMBERS_MOST ? SETUP_MEMBERS_MOST : SETUP_MEMBERS;
+    return j->metadata || json_u64(j->doc, "n", 3) >= SETUP_META_SERVERS_MAX ? SETUP_META_SERVERS_MAX : SETUP_META_SERVERS;
 }
 
 static int conf_read(struct join *j)
@@ -105,7 +105,7 @@ static bool is_elsewhere(const char *endpoint)
     const char *port;
 
     return name_of_endpoint(endpoint, host, &port) == 0 && name_is_address(host, &found) && !name_is_loopback(&found) &&
-           !setup_endpoint_here(endpoint);
+           !setup_endpoint_local(endpoint);
 }
 
 /* The commands list only a host's own storage nodes, so one at another address means that the host was cloned or has moved. */
@@ -183,7 +183,7 @@ static int plan_meta(struct join *j)
             snprintf(j->meta_endpoint, sizeof j->meta_endpoint, "%s", c->endpoint);
         }
     }
-    if (j->meta || json_array_size(members) >= join_members_most(j))
+    if (j->meta || json_array_size(members) >= join_meta_servers_max(j))
         return 0;
     if (setup_sandbox_check(&j->s, j->s.state) != 0)
         return CLI_FAILED;
@@ -308,7 +308,7 @@ static int check_spread(const struct join *j)
 
     for (unsigned i = 0; i < j->n_disks; i++)
         here += j->disks[i].fresh && !j->disks[i].inherited;
-    if (here == 0 || join_table(j) || json_u64(j->doc, "n", 1) == 1)
+    if (here == 0 || join_pg_count(j) || json_u64(j->doc, "n", 1) == 1)
         return 0;
     json_array_foreach(json_object_get(j->doc, "stores"), k, st)
         here += setup_endpoint_at(json_text(st, "endpoint", ""), j->own);

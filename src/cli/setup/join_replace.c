@@ -201,7 +201,7 @@ int replace_check(struct join *j)
             return cli_failed(j->s.cli, "%s is still running at %s; nothing was changed. To retire a working server, join this host "
                               "without --replace, then run `tercet leave` on the old one", cli_quote(j->replace), running);
         setup_pause(&j->s, POLL_MS);
-        if (join_look(j) != 0)
+        if (join_fetch_status(j) != 0)
             return CLI_FAILED;
     }
     unavailable = json_u64(json_object_get(j->doc, "pgs"), "unavailable", 0);
@@ -256,12 +256,12 @@ int replace_remove_member(struct join *j)
             setup_pause(&j->s, POLL_MS);
         free(c.text);
         if (status == 0)
-            status = join_look(j);
+            status = join_fetch_status(j);
     }
     return status;
 }
 
-void replace_say(struct join *j, uint32_t node, enum node_action verb)
+void replace_request(struct join *j, uint32_t node, enum node_action verb)
 {
     struct node_admin_result said;
     struct rpc_wait w;
@@ -291,7 +291,7 @@ static void advance_node(struct join *j, const json_t *st, struct rebuild *r)
 
     if (is_left(j, st)) {
         if (held == 0 || strcmp(admin, "drain") != 0)
-            replace_say(j, node, held ? NODE_DRAIN : NODE_REMOVE);
+            replace_request(j, node, held ? NODE_DRAIN : NODE_REMOVE);
         r->groups += held;
         r->moving = r->moving || json_u64(st, "leaving", 0) > 0;
         r->done = false;
@@ -303,7 +303,7 @@ static void advance_node(struct join *j, const json_t *st, struct rebuild *r)
         if (j->disks[i].node != node || !is_at(st, j->own))
             continue;
         if (!in) /* it has inherited the old node's maintenance or drain */
-            replace_say(j, node, NODE_ADD);
+            replace_request(j, node, NODE_ADD);
         r->groups += coming;
         r->moving = r->moving || (up && coming > 0);
         r->done = r->done && up && in && coming == 0;
@@ -332,7 +332,7 @@ int replace_await(struct join *j)
         struct rebuild r;
         uint64_t now;
 
-        if (join_look(j) != 0)
+        if (join_fetch_status(j) != 0)
             return CLI_FAILED;
         r = advance(j);
         now = env_now(j->s.env);

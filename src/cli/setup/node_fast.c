@@ -61,7 +61,7 @@ static bool is_local(const char *endpoint)
     for (uint32_t i = 0; i < found.n && !local; i++) {
         char *numeric = tc_asprintf("tcp://%s:%s", found.list[i].text, port);
 
-        local = found.list[i].loopback || setup_endpoint_here(numeric);
+        local = found.list[i].loopback || setup_endpoint_local(numeric);
         free(numeric);
     }
     return local;
@@ -144,8 +144,8 @@ static int configure(const struct move *m, const char *dir, bool write)
         if (status == 0 && write)
             status = setup_write(m->s, m->s->conf, was, text);
         else if (status == 0 && m->s->dry)
-            status = setup_tell_dry(m->s, m->s->conf, text, m->asked->rebuild ? "the node would quarantine its files and be rebuilt"
-                                                                              : "the node would restart and move its journal and index");
+            status = setup_print_dry(m->s, m->s->conf, text, m->asked->rebuild ? "the node would quarantine its files and be rebuilt"
+                                                                               : "the node would restart and move its journal and index");
         free(was);
         free(text);
     }

@@ -69,15 +69,15 @@ static int host_resolve(struct rebuild *r, struct rebuild_host *h)
     else if (r->address)
         setup_address_text(r->address, h->address);
     else
-        status = setup_address_here(&r->s, h->address);
+        status = setup_default_address(&r->s, h->address);
     for (const struct rebuild_host *other = r->hosts; status == 0 && other < h; other++) {
         if (strcmp(other->address, h->address) == 0)
             return cli_usage_error(r->s.cli, "%s and %s are the same host", cli_quote(other->name), cli_quote(h->name));
     }
     endpoint = endpoint_at(h->address, CONFIG_PORT_META);
-    if (status == 0 && setup_endpoint_here(endpoint))
+    if (status == 0 && setup_endpoint_local(endpoint))
         r->self = (uint32_t)(h - r->hosts);
-    if (status == 0 && r->metas.n < (r->own_map->n >= MEMBERS_FOR_FIVE_REPLICAS ? MEMBERS_FOR_FIVE_REPLICAS : SETUP_MEMBERS))
+    if (status == 0 && r->metas.n < (r->own_map->n >= MEMBERS_FOR_FIVE_REPLICAS ? MEMBERS_FOR_FIVE_REPLICAS : SETUP_META_SERVERS))
         tool_members_add(&r->metas, r->metas.n + 1, endpoint);
     free(endpoint);
     return status;
@@ -211,7 +211,7 @@ static int stop_all(const struct rebuild *r, const struct config *c)
     int status = 0;
 
     for (uint32_t i = 0; i < c->n_metas && status == 0; i++)
-        status = setup_endpoint_here(c->metas[i].endpoint) ? setup_stop(&r->s, "meta", c->metas[i].id) : 0;
+        status = setup_endpoint_local(c->metas[i].endpoint) ? setup_stop(&r->s, "meta", c->metas[i].id) : 0;
     for (uint32_t i = 0; i < c->n_storages && status == 0; i++)
         status = setup_stop(&r->s, "storage", c->storages[i].id);
     return status;
@@ -254,7 +254,7 @@ static int configure(struct rebuild *r, const char *was, const struct config *ol
     if (status == 0)
         status = text_check_disks(r, c);
     if (status == 0 && r->s.dry) {
-        status = setup_tell_dry(&r->s, r->s.conf, text, "this host's daemons would be started");
+        status = setup_print_dry(&r->s, r->s.conf, text, "this host's daemons would be started");
     } else if (status == 0 && !(old && same_nodes(old->metas, old->n_metas, c->metas, c->n_metas) &&
                                 same_nodes(old->storages, old->n_storages, c->storages, c->n_storages))) {
         status = old ? stop_all(r, old) : 0;
@@ -311,7 +311,7 @@ static const struct config_node *text_drop_planned(const struct rebuild *r, char
 
     for (const struct config_node *c = old->metas; c < old->metas + old->n_metas; c++) {
         const json_t *m = json_by_id(json_object_get(leader, "members"), c->id);
-        bool here = setup_endpoint_here(c->endpoint);
+        bool here = setup_endpoint_local(c->endpoint);
 
         if (strcmp(json_text(m, "endpoint", ""), c->endpoint) == 0)
             continue;
@@ -383,7 +383,7 @@ int rebuild_rejoin(struct rebuild *r, const json_t *leader, const char *endpoint
     if (status == 0 && planned && !r->s.dry)
         status = setup_stop(&r->s, "meta", planned->id);
     if (status == 0 && r->s.dry)
-        status = setup_tell_dry(&r->s, r->s.conf, text, "this host would rejoin the cluster, which is already running");
+        status = setup_print_dry(&r->s, r->s.conf, text, "this host would rejoin the cluster, which is already running");
     else if (status == 0 && (!was || strcmp(was, text) != 0))
         status = text_write(r, was, text);
     config_free(old);

@@ -22,7 +22,7 @@
 #define SETUP_SILENT_MS 2000    /* after this long, the leader reports a metadata server as down */
 #define SETUP_NAME_MS 5000      /* for resolving a host name */
 #define SETUP_STATE "/var/lib/tercet"
-#define SETUP_MEMBERS 3 /* machines that keep metadata: any one of them may fail */
+#define SETUP_META_SERVERS 3 /* machines that keep metadata: any one of them may fail */
 
 struct setup {
     struct cli *cli;
@@ -58,13 +58,13 @@ int setup_servers(const struct setup *s, const char *host, struct tool_members *
 /* No metadata member of @m answers, which @host was said to have: says why, as far as this machine can see. Returns CLI_FAILED. */
 int setup_no_answer(const struct setup *s, const char *host, const struct tool_members *m);
 /* The address of the interface with the default route, else the only one that is not loopback. @ret as in an endpoint. */
-int setup_address_here(const struct setup *s, char ret[64]);
+int setup_default_address(const struct setup *s, char ret[64]);
 /* @address as in an endpoint: an IPv6 one in brackets. */
 void setup_address_text(const char *address, char ret[64]);
 /* The one from which @endpoint is reached; false, and nothing said: it cannot be reached. */
 bool setup_address_towards(const char *endpoint, char ret[64]);
 /* Is the host of @endpoint an address of this machine, and not loopback? */
-bool setup_endpoint_here(const char *endpoint);
+bool setup_endpoint_local(const char *endpoint);
 /* May others be told @address? */
 int setup_address_check(const struct setup *s, const char *address);
 /* Checks the value of --zone, which may be NULL. */
@@ -83,7 +83,7 @@ int setup_port_check(const struct setup *s, const char *own, const char *member)
 /* Is the host of @endpoint @address? */
 bool setup_endpoint_at(const char *endpoint, const char *address);
 /* How a machine comes to use the cluster that @host is in. */
-void setup_tell_clients(const char *host);
+void setup_print_clients(const char *host);
 /* The cluster of @host wants a key, and this machine has none: ask at the terminal, and write it down. False: nobody gave one. */
 bool setup_ask_key(const struct setup *s, const char *host, bool server);
 void setup_pause(const struct setup *s, uint64_t ms);
@@ -128,7 +128,7 @@ uint32_t setup_server_at(const struct setup *s, const char *endpoint);
 /* The cluster's fault tolerance, after daemons that have just started have had a moment to catch up. */
 struct tolerance setup_verdict(const struct setup *s, struct tool_members *m);
 /* Prints a warning unless any one server can fail. */
-void setup_tell_risk(const struct tolerance *verdict);
+void setup_print_risk(const struct tolerance *verdict);
 
 /* ---- setup_daemons.c ---- */
 
@@ -155,4 +155,4 @@ bool setup_marked(const struct setup *s, const char *kind, uint32_t id);
 int setup_write(const struct setup *s, const char *path, const char *was, const char *text);
 
 /* What --dry-run says: @path would have @text, and then @then is what would follow. */
-int setup_tell_dry(const struct setup *s, const char *path, const char *text, const char *then);
+int setup_print_dry(const struct setup *s, const char *path, const char *text, const char *then);

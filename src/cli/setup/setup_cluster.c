@@ -51,7 +51,7 @@ struct tolerance setup_verdict(const struct setup *s, struct tool_members *m)
     }
 }
 
-void setup_tell_risk(const struct tolerance *verdict)
+void setup_print_risk(const struct tolerance *verdict)
 {
     if (verdict->level == TOLERANCE_ONE_MACHINE)
         return;

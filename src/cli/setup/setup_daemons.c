@@ -121,7 +121,7 @@ bool setup_marked(const struct setup *s, const char *kind, uint32_t id)
     return yes;
 }
 
-int setup_tell_dry(const struct setup *s, const char *path, const char *text, const char *then)
+int setup_print_dry(const struct setup *s, const char *path, const char *text, const char *then)
 {
     if (s->json)
         json_print(json_pack("{s:b,s:s,s:s,s:s}", "dry_run", 1, "file", path, "text", text, "then", then));
@@ -315,7 +315,7 @@ static int start_list(const struct setup *s, const char *kind, const struct conf
     int status = 0;
 
     for (uint32_t i = 0; i < n && status == 0; i++)
-        if (setup_endpoint_here(list[i].endpoint) && !setup_marked(s, kind, list[i].id))
+        if (setup_endpoint_local(list[i].endpoint) && !setup_marked(s, kind, list[i].id))
             status = setup_start(s, kind, list[i].id);
     return status;
 }

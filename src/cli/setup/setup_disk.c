@@ -57,7 +57,7 @@ int setup_disk_may_rejoin(const struct setup *s, const json_t *leader, const cha
     if (!node)
         return cli_failed(s->cli, "the cluster is running, and has removed or replaced the storage node in %s" UNCHANGED "Keep that disk "
                           "until `tercet status` is healthy, and join this host with an empty one", cli_quote(dir));
-    return !setup_endpoint_here(endpoint) && runs_at(s, endpoint, store) ? refuse_copy(s, dir, node) : 0;
+    return !setup_endpoint_local(endpoint) && runs_at(s, endpoint, store) ? refuse_copy(s, dir, node) : 0;
 }
 
 int setup_disk_not_ours(const struct setup *s, const json_t *leader, const char *dir, const char *host)

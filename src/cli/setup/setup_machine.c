@@ -25,7 +25,7 @@
 #define BACK_TRIES 12 /* each takes at least BACK_PAUSE_MS */
 #define BACK_PAUSE_MS 250
 
-void setup_tell_clients(const char *host)
+void setup_print_clients(const char *host)
 {
     if (own_key()->n > 0)
         printf("For each client, run the first command here and the second on the client:\n"
@@ -192,7 +192,7 @@ static unsigned addresses_of(int family, const char *device, char ret[64])
     return n;
 }
 
-int setup_address_here(const struct setup *s, char ret[64])
+int setup_default_address(const struct setup *s, char ret[64])
 {
     static const int families[] = {AF_INET, AF_INET6};
     char device[IF_NAMESIZE] = "";
@@ -234,7 +234,7 @@ int setup_zone_agrees(const struct setup *s, const char *zone, const struct conf
                       (unsigned)node->id, cli_quote(zone), cli_quote(s->conf));
 }
 
-bool setup_endpoint_here(const char *endpoint)
+bool setup_endpoint_local(const char *endpoint)
 {
     struct ifaddrs *all = NULL;
     bool here = false;
@@ -318,7 +318,7 @@ int setup_no_answer(const struct setup *s, const char *host, const struct tool_m
         names_find((const char *const[]){name}, 1, CONNECT_MS, &f);
     if (f.err)
         return cli_failed(s->cli, "%s: %s" UNCHANGED "Check the host name, or use an IP address", name, name_error(&f));
-    if (name_is_loopback(&f) || setup_endpoint_here(m->endpoints[0]))
+    if (name_is_loopback(&f) || setup_endpoint_local(m->endpoints[0]))
         return cli_failed(s->cli, "%s is this host, and no metadata server is running "
                           "here" UNCHANGED "Give another server of the cluster, or "
                           "start the metadata server on this one", name);

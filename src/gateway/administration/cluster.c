@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The cluster over HTTP: what operators' commands say, as documents. What acts is in cluster_act.c. */
+/* The cluster over HTTP: what operators' commands say, as documents. What acts is in cluster_actions.c. */
 #include <string.h>
 
 #include "admin/status_documents.h"
@@ -99,7 +99,7 @@ static void on_mounts(struct status_waiter *w, const char *json TC_UNUSED)
     }
     doc = doc_mounts(leader);
     json_array_foreach(json_object_get(doc, "mounts"), i, m)
-        add_flow(m, flow_of(counted_flow(q->g->counted), json_u64(m, "session", 0)));
+        add_flow(m, flow_of(metrics_cache_rates(q->g->counted), json_u64(m, "session", 0)));
     exchange_json(q->x, 200, doc);
 }
 

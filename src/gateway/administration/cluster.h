@@ -9,7 +9,7 @@
 TC_MUST_CHECK bool cluster_target(const char *rest, uint64_t *ret_id, const char **ret_verb);
 void cluster_unknown(struct exchange *x, const char *what);
 
-/* cluster_act.c */
+/* cluster_actions.c */
 route_fn cluster_post_node, cluster_post_member, cluster_post_checkpoint;
 route_fn cluster_get_jobs, cluster_get_job, cluster_delete_job;
 

@@ -6,17 +6,17 @@
 
 #include "admin/tradeoffs.h"
 #include "client/ops/measure.h"
-#include "gateway/administration/history.h"
+#include "gateway/administration/metrics_history.h"
 #include "gateway/gateway.h"
 #include "gateway/s3/s3.h"
 
 #define FRESH_NS (1 * NS_PER_S)
 #define TEXT_TYPE "text/plain; version=0.0.4; charset=utf-8"
 
-struct counted {
+struct metrics_cache {
     struct env *env;
     const struct tool_members *m;
-    struct counted_waiter *waiters;
+    struct metrics_waiter *waiters;
     bool asking;
     json_t *facts;
     uint64_t fresh_until;
@@ -25,9 +25,9 @@ struct counted {
     bool measuring;
 };
 
-static void give(struct counted *c)
+static void give(struct metrics_cache *c)
 {
-    struct counted_waiter *w = TAKE(c->waiters), *next;
+    struct metrics_waiter *w = TAKE(c->waiters), *next;
 
     for (; w; w = next) {
         next = w->next;
@@ -37,12 +37,12 @@ static void give(struct counted *c)
 
 static void on_give(struct env_task *t)
 {
-    give(container_of(t, struct counted, give));
+    give(container_of(t, struct metrics_cache, give));
 }
 
 static void on_facts(void *arg, json_t *facts)
 {
-    struct counted *c = arg;
+    struct metrics_cache *c = arg;
 
     json_decref(c->facts);
     c->facts = facts;
@@ -51,22 +51,22 @@ static void on_facts(void *arg, json_t *facts)
     give(c);
 }
 
-struct counted *counted_new(struct env *env, const struct tool_members *m)
+struct metrics_cache *metrics_cache_new(struct env *env, const struct tool_members *m)
 {
-    struct counted *c = tc_calloc(1, sizeof *c);
+    struct metrics_cache *c = tc_calloc(1, sizeof *c);
 
-    *c = (struct counted){.env = env, .m = m, .give.fn = on_give};
+    *c = (struct metrics_cache){.env = env, .m = m, .give.fn = on_give};
     c->history = history_new(env, c);
     return c;
 }
 
-bool counted_leave(struct counted *c)
+bool metrics_cache_stop(struct metrics_cache *c)
 {
     history_stop(c->history);
     return c->asking;
 }
 
-void counted_free(struct counted *c)
+void metrics_cache_free(struct metrics_cache *c)
 {
     if (c) {
         json_decref(c->facts);
@@ -75,12 +75,12 @@ void counted_free(struct counted *c)
     free(c);
 }
 
-const struct mount_rates *counted_flow(const struct counted *c)
+const struct mount_rates *metrics_cache_rates(const struct metrics_cache *c)
 {
-    return history_flow(c->history);
+    return history_rates(c->history);
 }
 
-void counted_ask(struct counted *c, struct counted_waiter *w)
+void metrics_cache_get(struct metrics_cache *c, struct metrics_waiter *w)
 {
     w->next = c->waiters;
     c->waiters = w;
@@ -100,7 +100,7 @@ void counted_ask(struct counted *c, struct counted_waiter *w)
 struct question {
     struct gateway *g;
     struct exchange *x; /* NULL: over */
-    struct counted_waiter waiter;
+    struct metrics_waiter waiter;
     char *(*answer)(const struct question *q, const json_t *facts); /* the caller frees */
     const char *type;
     bool json, answered, measured;
@@ -117,7 +117,7 @@ static void on_over(void *op)
         free(q);
 }
 
-static void on_counted(struct counted_waiter *w, const json_t *facts)
+static void on_counted(struct metrics_waiter *w, const json_t *facts)
 {
     struct question *q = container_of(w, struct question, waiter);
     char *text;
@@ -181,7 +181,7 @@ static void get_metrics(struct gateway *g, struct exchange *x, const struct exch
     struct question *q = question_new(g, x, say_metrics, json ? "application/json" : TEXT_TYPE);
 
     q->json = json;
-    counted_ask(g->counted, &q->waiter);
+    metrics_cache_get(g->counted, &q->waiter);
 }
 
 static char *say_tradeoffs(const struct question *q, const json_t *facts)
@@ -195,7 +195,7 @@ static char *say_tradeoffs(const struct question *q, const json_t *facts)
 
 static void get_tradeoffs(struct gateway *g, struct exchange *x, const struct exchange_request *req TC_UNUSED)
 {
-    counted_ask(g->counted, &question_new(g, x, say_tradeoffs, "application/json")->waiter);
+    metrics_cache_get(g->counted, &question_new(g, x, say_tradeoffs, "application/json")->waiter);
 }
 
 static void on_measured(void *arg, int status, const struct mount_stats *load, double seconds)
@@ -216,7 +216,7 @@ static void on_measured(void *arg, int status, const struct mount_stats *load, d
     q->measured = true;
     q->load = *load;
     q->seconds = seconds;
-    counted_ask(q->g->counted, &q->waiter);
+    metrics_cache_get(q->g->counted, &q->waiter);
 }
 
 /* A load of 64 MiB first. One at a time: two would measure each other. */

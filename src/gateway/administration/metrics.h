@@ -8,22 +8,22 @@
 #include "admin/metrics.h"
 
 struct gateway;
-struct counted;
+struct metrics_cache;
 struct mount_rates;
 
 /* Whoever waits. Set fn; the struct belongs to the callee until fn is called. */
-struct counted_waiter {
-    void (*fn)(struct counted_waiter *w, const json_t *facts);
-    struct counted_waiter *next;
+struct metrics_waiter {
+    void (*fn)(struct metrics_waiter *w, const json_t *facts);
+    struct metrics_waiter *next;
 };
 
 /* @m: borrowed for its life. */
-struct counted *counted_new(struct env *env, const struct tool_members *m);
+struct metrics_cache *metrics_cache_new(struct env *env, const struct tool_members *m);
 /* Ends the periodic queries. Returns: whether a query is still in progress. */
-bool counted_leave(struct counted *c);
+bool metrics_cache_stop(struct metrics_cache *c);
 /* Once the env is gone: whoever waits is not called. Accepts NULL. */
-void counted_free(struct counted *c);
+void metrics_cache_free(struct metrics_cache *c);
 /* What each mount does now. Borrowed until the next turn of the loop. */
-const struct mount_rates *counted_flow(const struct counted *c);
+const struct mount_rates *metrics_cache_rates(const struct metrics_cache *c);
 /* Never calls back from inside. */
-void counted_ask(struct counted *c, struct counted_waiter *w);
+void metrics_cache_get(struct metrics_cache *c, struct metrics_waiter *w);

@@ -80,7 +80,7 @@ static void put_common(struct archive *a, struct bytes *b, const struct archive_
 }
 
 /* Windows takes a backslash as a separator and "C:" as a drive, with which a name could escape from the target directory. */
-static void put_name(struct bytes *b, const char *path, size_t len)
+static void cell_print_name(struct bytes *b, const char *path, size_t len)
 {
     size_t at = b->len;
 
@@ -109,7 +109,7 @@ static void begin(struct archive *a, const struct archive_entry *e)
     put(&a->out, 0x04034b50, 4);
     put_common(a, &a->out, e, size, behind);
     put(&a->out, 9 + (large ? 20 : 0), 2);
-    put_name(&a->out, e->path, len);
+    cell_print_name(&a->out, e->path, len);
     if (large) {
         put(&a->out, 1, 2);
         put(&a->out, 16, 2);
@@ -130,7 +130,7 @@ static void begin(struct archive *a, const struct archive_entry *e)
     put(&a->central, 0, 2 + 2 + 2); /* comment, disk, kind */
     put(&a->central, (uint64_t)e->mode << 16 | (S_ISDIR(e->mode) ? 0x10 : 0), 4);
     put(&a->central, MIN(a->at, MAX32), 4);
-    put_name(&a->central, e->path, len);
+    cell_print_name(&a->central, e->path, len);
     if (large || far) {
         put(&a->central, 1, 2);
         put(&a->central, (large ? 16u : 0) + (far ? 8u : 0), 2);

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "cli/mount/mount_ask.h"
+#include "cli/mount/mount_request.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <string.h>
 #include <unistd.h>
 
-int mount_ask(struct mount_ask *q, int fd, uint16_t type, const void *req, void *res)
+int mount_request(struct mount_request *q, int fd, uint16_t type, const void *req, void *res)
 {
     struct buf *b = wire_encode(schema_of(type, WIRE_REQUEST), req);
     struct tercet_proof proof;
@@ -31,7 +31,7 @@ int mount_ask(struct mount_ask *q, int fd, uint16_t type, const void *req, void 
     return wire_decode(slice_of(q->m.body, q->m.len), schema_of(type, WIRE_REPLY), &q->a, res);
 }
 
-int mount_refused(const struct mount_ask *q, const char *path, int r)
+int mount_report_error(const struct mount_request *q, const char *path, int r)
 {
     struct tercet_about about;
     int fd, err = errno;
@@ -50,7 +50,7 @@ int mount_refused(const struct mount_ask *q, const char *path, int r)
     return cli_failed(q->cli, "%s: %s", cli_quote(path), r == 1 ? strerror(err) : tc_strerror(r));
 }
 
-int mount_open(const struct mount_ask *q, const char *dir)
+int mount_request_open(const struct mount_request *q, const char *dir)
 {
     return mount_dir_open(q->cli, dir, NULL);
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "cli/mount/mounts.h"
+#include "cli/mount/mount_table.h"
 
 #include <ctype.h>
 #include <dirent.h>

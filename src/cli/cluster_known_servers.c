@@ -56,9 +56,9 @@ static bool is_server(const struct config *c)
     bool here = false;
 
     for (uint32_t i = 0; c && i < c->n_metas && !here; i++)
-        here = setup_endpoint_here(c->metas[i].endpoint);
+        here = setup_endpoint_local(c->metas[i].endpoint);
     for (uint32_t i = 0; c && i < c->n_storages && !here; i++)
-        here = setup_endpoint_here(c->storages[i].endpoint);
+        here = setup_endpoint_local(c->storages[i].endpoint);
     return here;
 }
 

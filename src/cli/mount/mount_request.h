@@ -7,7 +7,7 @@
 #include "common/wire/wire.h"
 #include "fuse/control.h"
 
-struct mount_ask {
+struct mount_request {
     const struct cli *cli;
     const char *what; /* that an older version may not have */
     int source; /* an open directory that requests may name besides the one that is asked; 0: none */
@@ -16,8 +16,8 @@ struct mount_ask {
 };
 
 /* 0: *res, valid until the next question; 1: not answered, errno says why; or -TC_E_x. E2BIG: ask for less. */
-int mount_ask(struct mount_ask *q, int fd, uint16_t type, const void *req, void *res);
-/* Says why it was not answered, or refused: mount_ask() returned @r for the directory @path. Returns an exit status. */
-int mount_refused(const struct mount_ask *q, const char *path, int r);
+int mount_request(struct mount_request *q, int fd, uint16_t type, const void *req, void *res);
+/* Says why it was not answered, or refused: mount_request() returned @r for the directory @path. Returns an exit status. */
+int mount_report_error(const struct mount_request *q, const char *path, int r);
 /* The directory, to be asked; -1: that was said. */
-int mount_open(const struct mount_ask *q, const char *dir);
+int mount_request_open(const struct mount_request *q, const char *dir);

@@ -3,7 +3,7 @@
  * A point every 5 s, 720 of them; each 24 make one of the day. Points are what was done a second, or a mean time; a value that
  * nobody could tell is negative here and null in the document.
  */
-#include "gateway/administration/history.h"
+#include "gateway/administration/metrics_history.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -33,8 +33,8 @@ struct journal_seen {
 
 struct history {
     struct env *env;
-    struct counted *counted;
-    struct counted_waiter waiter;
+    struct metrics_cache *counted;
+    struct metrics_waiter waiter;
     bool asking;
     struct env_timer timer;
     struct mount_rates flow;
@@ -118,7 +118,7 @@ static void add_point(struct history *h, const float *point)
         day_add(h);
 }
 
-static void on_facts(struct counted_waiter *w, const json_t *facts)
+static void on_facts(struct metrics_waiter *w, const json_t *facts)
 {
     struct history *h = container_of(w, struct history, waiter);
     const json_t *leader = facts_leader(facts);
@@ -155,7 +155,7 @@ static void on_timer(struct env_timer *t)
     env_timer_set(h->env, t, env_now(h->env) + STEP_S * NS_PER_S);
     if (!h->asking) {
         h->asking = true;
-        counted_ask(h->counted, &h->waiter);
+        metrics_cache_get(h->counted, &h->waiter);
         return;
     }
     for (unsigned s = 0; s < SERIES; s++)
@@ -163,7 +163,7 @@ static void on_timer(struct env_timer *t)
     add_point(h, unknown); /* servers take long to answer: this is the point of the last time */
 }
 
-struct history *history_new(struct env *env, struct counted *c)
+struct history *history_new(struct env *env, struct metrics_cache *c)
 {
     struct history *h = tc_calloc(1, sizeof *h);
 
@@ -191,7 +191,7 @@ void history_free(struct history *h)
     free(h);
 }
 
-const struct mount_rates *history_flow(const struct history *h)
+const struct mount_rates *history_rates(const struct history *h)
 {
     return &h->flow;
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The search for metadata servers that still run. Each round asks the new addresses at once, so it takes at most one timeout. */
-#include "cli/cluster/running.h"
+#include "cli/cluster/running_servers.h"
 
 #include <inttypes.h>
 #include <sodium.h>

@@ -156,7 +156,8 @@ static int explain(const struct cli *cli, const struct restore_plan *plan)
     return 0;
 }
 
-int stores_map(const struct cli *cli, struct env *env, const struct config *config, const struct older_state *o, struct buf **ret)
+int stores_map_for_restore(const struct cli *cli, struct env *env, const struct config *config, const struct older_state *o,
+                           struct buf **ret)
 {
     struct search s = {.env = env, .cluster = o->cluster, .newest = map_new()};
     struct restore_plan plan;

@@ -7,13 +7,13 @@
 struct history;
 
 /* @c: borrowed for its life. */
-struct history *history_new(struct env *env, struct counted *c);
+struct history *history_new(struct env *env, struct metrics_cache *c);
 /* Starts no further measurement. */
 void history_stop(struct history *h);
 /* Once the env is gone. Accepts NULL. */
 void history_free(struct history *h);
 /* What each mount does now. Borrowed until the next turn of the loop. */
 struct mount_rates;
-const struct mount_rates *history_flow(const struct history *h);
+const struct mount_rates *history_rates(const struct history *h);
 /* The points after @after (seconds since 1970), of the hour or the day. Returns: caller frees. */
 char *history_json(const struct history *h, bool day, double after);
