@@ -14,7 +14,7 @@
 #include <rocksdb/c.h>
 
 #include "common/base/le.h"
-#include "common/base/sum.h"
+#include "common/base/block_checksum.h"
 #include "common/env/os_env.h"
 #include "common/store/kv_impl.h"
 #include "common/wire/map.h"

@@ -4,7 +4,7 @@
  *
  * The facts are one document:
  *   {"status": what tercet status --json says, where each member's status has "stats" (meta/server/server_stats.c),
- *    "stores": {"NODE": the store's own status with "stats" (storage/server/server_counts.c)}}
+ *    "stores": {"NODE": the store's own status with "stats" (storage/server/server_metrics.c)}}
  */
 #pragma once
 

@@ -10,7 +10,7 @@
 #include <string.h>
 
 #include "admin/replica_walk.h"
-#include "common/base/sum.h"
+#include "common/base/block_checksum.h"
 
 #define PROBLEMS_MAX 1000
 

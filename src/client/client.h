@@ -48,7 +48,7 @@ struct tc_client_config {
     uint64_t clone_min;    /* a smaller file is copied, not cloned; 0: 1 MiB */
     enum tc_names names; /* when a change of a name is durable */
 
-    struct keep *keep;   /* memory in which this client's state outlives the process; borrowed. NULL: it does not (FUSE.md 7) */
+    struct takeover_mem *keep;   /* memory in which this client's state outlives the process; borrowed. NULL: it does not (FUSE.md 7) */
     uint64_t resume_at;  /* env_now() time: names that the process before gave out may be cached outside until then */
 
     /* Called when the kernel may no longer use what it has cached; @done must follow, from the loop. NULL: nothing
@@ -134,7 +134,7 @@ struct mount_stats *tc_client_counts(struct tc_client *c);
  * With tc_client_config.keep a client goes on in the session of the one before, with its open files, locks and unsaved data. Each
  * request of the caller's that changes something is done once, also if another process begins it again.
  */
-/* Calls made from now on carry out the request that has this number (keep_id()); 0: none. */
+/* Calls made from now on carry out the request that has this number (takeover_mem_id()); 0: none. */
 void tc_on_behalf(struct tc_client *c, uint64_t request);
 /* The request has its answer, which will not be asked for again. */
 void tc_answered(struct tc_client *c, uint64_t request);
@@ -214,7 +214,7 @@ struct schedule;
 struct tc_call *tc_schedule(struct tc_client *c, uint64_t dir, uint32_t uid, const struct schedule *schedule, tc_bytes_fn *fn, void *arg);
 /* The answer is an encoded struct usage_res: what is below @dir, and with @above the quotas that apply to it. */
 struct tc_call *tc_usage(struct tc_client *c, uint64_t dir, bool above, tc_bytes_fn *fn, void *arg);
-/* The answer is an encoded struct snapshot_diff_res (common/wire/diff.h). */
+/* The answer is an encoded struct snapshot_diff_res (common/wire/snapshot_diff.h). */
 struct snapshot_diff_req;
 struct tc_call *tc_snapshot_diff(struct tc_client *c, const struct snapshot_diff_req *req, tc_bytes_fn *fn, void *arg);
 /* The answer is an encoded struct snapshot_list_res (common/wire/schedule.h). */

@@ -8,7 +8,7 @@
 #include <unistd.h>
 
 #include "common/config/config.h"
-#include "common/env/names.h"
+#include "common/env/resolver.h"
 
 #define NAME_MS 800
 #define CONNECT_MS 800
@@ -49,16 +49,16 @@ static void look_run(struct env_job *j)
 {
     struct look *l = container_of(j, struct look, job);
     struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_NUMERICHOST}, *a;
-    char host[NAME_MAX_BYTES], *end;
-    struct name_found f = {0};
+    char host[HOST_MAX_BYTES], *end;
+    struct host_addresses f = {0};
     const char *port;
 
     l->finding = "no answer";
-    if (name_of_endpoint(l->endpoint, host, &port) < 0)
+    if (endpoint_split(l->endpoint, host, &port) < 0)
         return;
-    names_find((const char *const[]){host}, 1, NAME_MS, &f);
+    resolver_resolve_all((const char *const[]){host}, 1, NAME_MS, &f);
     if (f.err)
-        l->finding = name_error(&f);
+        l->finding = resolver_error(&f);
     for (uint32_t i = 0; i < f.n && strcmp(l->finding, "runs") != 0; i++) {
         char *text = f.list[i].text;
 
@@ -102,11 +102,11 @@ char *answers_text(const struct answers *a)
 
     for (unsigned i = 0; i < a->n; i++) {
         const struct look *l = &a->looks[i];
-        char host[NAME_MAX_BYTES] = "?";
+        char host[HOST_MAX_BYTES] = "?";
         const char *port = "";
         bool usual;
 
-        (void)!name_of_endpoint(l->endpoint, host, &port);
+        (void)!endpoint_split(l->endpoint, host, &port);
         usual = atoi(port) == CONFIG_PORT_META;
         more = tc_asprintf("%s%s%s%s%s: %s", text, i ? ", " : "", host, usual ? "" : ":", usual ? "" : port,
                            l->found ? l->found : "no answer");

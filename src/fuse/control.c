@@ -9,7 +9,7 @@
 
 #include "common/base/build.h"
 #include "common/env/mountinfo.h"
-#include "common/wire/diff.h"
+#include "common/wire/snapshot_diff.h"
 #include "common/wire/schedule.h"
 #include "fuse/confine.h"
 #include "fuse/control.h"

@@ -10,7 +10,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/env/keep.h"
+#include "common/env/takeover_memory.h"
 #include "fuse/caller.h"
 
 /* NULL: it is closed, as another process has done before it could say so; @req is answered. */
@@ -85,7 +85,7 @@ static void read_go(struct fop *op)
 /* Its pages may be in the kernel's cache from now on. */
 static void note_pages(struct tc_mount *m, uint64_t ino)
 {
-    uint64_t other = keep_note(m->keep, ino);
+    uint64_t other = takeover_mem_note(m->keep, ino);
 
     if (other) /* there is no room for both notes: nothing of that one is to be known any more */
         invalidate_inode(m, other, 0, UINT64_MAX, nothing, NULL);

@@ -87,7 +87,7 @@ struct tc_mount {
     /* what outlives the process (docs/internals/FUSE.md 7) */
     struct keeper *keeper; /* whoever started us, and keeps it */
     const char *const *argv; /* starts a daemon that follows: the installed program first, the mount point last */
-    struct keep *keep;
+    struct takeover_mem *keep;
     struct kept_mount *kept;
     struct request *incoming;
     struct env_timer trim_timer; /* gives memory back */

@@ -11,7 +11,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "common/env/keep.h"
+#include "common/env/takeover_memory.h"
 #include "common/env/mountinfo.h"
 
 #ifndef PR_SET_IO_FLUSHER
@@ -39,16 +39,16 @@ static unsigned read_setting(const char *name)
 
 int machine_check_limits(const struct cli *c, uint64_t memory_max)
 {
-    uint64_t needed = keep_bytes_min() + MAPPED_BESIDE + memory_max;
+    uint64_t needed = takeover_mem_size_min() + MAPPED_BESIDE + memory_max;
     struct rlimit space;
 
     if (getrlimit(RLIMIT_AS, &space) == 0 && space.rlim_cur != RLIM_INFINITY && space.rlim_cur < needed)
         return cli_failed(c, "the address space limit (ulimit -v, LimitAS=) is %lu KiB, but a mount with client_memory_max=%luM needs "
                           "%lu KiB; raise the limit", (unsigned long)(space.rlim_cur >> 10), (unsigned long)(memory_max >> 20),
                           (unsigned long)(needed >> 10));
-    if (!keep_fits_file())
+    if (!takeover_mem_fits_file())
         (void)cli_failed(c, "warning: the file size limit (ulimit -f, LimitFSIZE=) is below %lu KiB, so this mount will not survive a "
-                         "crash of its daemon and cannot be upgraded in place", (unsigned long)(keep_bytes_min() >> 10));
+                         "crash of its daemon and cannot be upgraded in place", (unsigned long)(takeover_mem_size_min() >> 10));
     return 0;
 }
 

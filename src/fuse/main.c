@@ -25,7 +25,7 @@
 #include "common/base/build.h"
 #include "common/base/log.h"
 #include "common/config/cli.h"
-#include "common/env/keep.h"
+#include "common/env/takeover_memory.h"
 #include "fuse/answers.h"
 #include "fuse/machine.h"
 #include "fuse/options.h"
@@ -545,7 +545,7 @@ static int run(struct daemon *d)
     mount_free(&d->mount);
     server_tracker_free(d->tracker);
     own_key_share(NULL);
-    d->mount.keep = keep_close(d->mount.keep);
+    d->mount.keep = takeover_mem_close(d->mount.keep);
     answers_free(d->answers);
     free(stores);
     free(name);
@@ -568,7 +568,7 @@ static void daemon_free(struct daemon *d)
 /* The memory that outlives us: another daemon's, or new. */
 static int open_memory(struct daemon *d)
 {
-    int status = keep_open(d->keeper.memory, &d->mount.keep);
+    int status = takeover_mem_open(d->keeper.memory, &d->mount.keep);
 
     status = status ? status : kept_mount_open(&d->mount);
     d->mount.keeper = &d->keeper;
@@ -641,7 +641,7 @@ int main(int argc, char **argv)
     if (d.follows && open_memory(&d) != 0)
         return DAEMON_REFUSES;
     cli.key = cli.key ? cli.key : d.opt.key;
-    if (d.follows && keep_first(d.mount.keep, KEEP_KEY))
+    if (d.follows && takeover_mem_first(d.mount.keep, RECORD_KEY))
         cli.key = KEYFILE_NONE; /* until kept_key_open() */
     if ((!spec || cli.config_given ? !cli_config(&cli, &d.config, &status) : !cli_key(&cli, NULL, &status)) && !d.follows)
         return status;

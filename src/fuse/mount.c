@@ -16,7 +16,7 @@
 #include <unistd.h>
 
 #include "common/base/log.h"
-#include "common/env/keep.h"
+#include "common/env/takeover_memory.h"
 #include "common/env/mountinfo.h"
 #include "fuse/guarded.h"
 #include "fuse/machine.h"
@@ -423,7 +423,7 @@ static void trim(struct env_timer *t)
 {
     struct tc_mount *m = container_of(t, struct tc_mount, trim_timer);
 
-    if (keep_trim(m->keep))
+    if (takeover_mem_trim(m->keep))
         env_timer_set(m->env, t, env_now(m->env) + TRIM_NS);
 }
 

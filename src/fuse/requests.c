@@ -4,7 +4,7 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
-#include "common/env/keep.h"
+#include "common/env/takeover_memory.h"
 #include "fuse/takeover.h"
 
 #define ANSWER_MAX 256u /* that of a CREATE is the longest */
@@ -39,14 +39,14 @@ static struct request *incoming(struct tc_mount *m)
     struct request *q = m->incoming;
 
     if (!q) {
-        q = m->incoming = keep_new(m->keep, sizeof(*q) + FUSE_BUF_SIZE);
+        q = m->incoming = takeover_mem_alloc(m->keep, sizeof(*q) + FUSE_BUF_SIZE);
         if (!q)
             return NULL;
         *q = (struct request){0};
         memset(q->raw, 0, sizeof(struct fuse_in_header));
         /* A page fault inside read() fails once the daemon is being killed, and the kernel then ends the request with EIO. */
-        keep_populate(m->keep, q->raw, FUSE_BUF_SIZE);
-        keep_add_kind(q, KEEP_REQUEST);
+        takeover_mem_populate(m->keep, q->raw, FUSE_BUF_SIZE);
+        takeover_mem_add_kind(q, RECORD_REQUEST);
     }
     return q;
 }
@@ -77,7 +77,7 @@ static struct request *settle(struct tc_mount *m, struct request *q, uint32_t n)
     struct request *own;
 
     memcpy(&h, q->raw, sizeof(h));
-    own = n < FUSE_KEEP_MIN ? keep_new(m->keep, sizeof(*q) + n + (opens(h.opcode) ? ANSWER_MAX : 0)) : NULL;
+    own = n < FUSE_KEEP_MIN ? takeover_mem_alloc(m->keep, sizeof(*q) + n + (opens(h.opcode) ? ANSWER_MAX : 0)) : NULL;
     if (!own) {
         m->incoming = NULL;
         own = q;
@@ -90,7 +90,7 @@ static struct request *settle(struct tc_mount *m, struct request *q, uint32_t n)
     own->len = n;
     if (own == q)
         return q;
-    keep_add_kind(own, KEEP_REQUEST);
+    takeover_mem_add_kind(own, RECORD_REQUEST);
     memset(q->raw, 0, sizeof(h));
     return own;
 }
@@ -121,8 +121,8 @@ struct taken *request_read(struct tc_mount *m, int fd, int *ret_errno)
         return t;
     }
     t->q = settle(m, q, (uint32_t)n);
-    t->id = keep_id(m->keep, t->q);
-    t->b = keep_buf(m->keep, t->q->raw, (uint32_t)n);
+    t->id = takeover_mem_id(m->keep, t->q);
+    t->b = takeover_mem_buf(m->keep, t->q->raw, (uint32_t)n);
     enter(m, t);
     return t;
 }
@@ -144,8 +144,8 @@ static void leave(struct tc_mount *m, struct taken *t)
     while (*at != t)
         at = &(*at)->chain;
     *at = t->chain;
-    keep_end_kind(t->q, KEEP_ANSWER);
-    keep_end_kind(t->q, KEEP_REQUEST);
+    takeover_mem_clear_kind(t->q, RECORD_ANSWER);
+    takeover_mem_clear_kind(t->q, RECORD_REQUEST);
     if (m->client)
         tc_answered(m->client, t->id);
     buf_unref(t->b);
@@ -165,7 +165,7 @@ static void note_answer(struct taken *t, const struct iovec *iov, int count)
         at += iov[i].iov_len;
     }
     t->q->answer_len = (uint32_t)(at - t->q->len);
-    keep_turn_kind(t->q, KEEP_REQUEST, KEEP_ANSWER);
+    takeover_mem_swap_kind(t->q, RECORD_REQUEST, RECORD_ANSWER);
 }
 
 ssize_t request_answer(struct tc_mount *m, int fd, const struct iovec *iov, int count)
@@ -200,7 +200,7 @@ void request_reply(struct tc_mount *m, uint64_t unique, int err, const void *bod
 static void answer_again(struct tc_mount *m, int fd, struct request *q)
 {
     (void)!write(fd, q->raw + q->len, q->answer_len); /* ENOENT: it has been read */
-    keep_drop(m->keep, q);
+    takeover_mem_drop(m->keep, q);
 }
 
 static void restore(struct tc_mount *m, struct request *q, void (*again)(struct tc_mount *m, struct taken *t))
@@ -211,27 +211,27 @@ static void restore(struct tc_mount *m, struct request *q, void (*again)(struct 
     q->len = q->len ? q->len : raw_len(q); /* it had just been read */
     memcpy(&h, q->raw, sizeof(h));
     if (!q->len || !wants_answer(h.opcode) || h.opcode == FUSE_INIT || request_find(m, h.unique)) {
-        keep_end_kind(q, KEEP_REQUEST);
+        takeover_mem_clear_kind(q, RECORD_REQUEST);
         return;
     }
     q->unique = h.unique;
     q->opcode = h.opcode;
     t = tc_calloc(1, sizeof(*t));
-    *t = (struct taken){.q = q, .id = keep_id(m->keep, q), .unique = h.unique, .tid = (int)h.pid, .interrupted = q->interrupted};
+    *t = (struct taken){.q = q, .id = takeover_mem_id(m->keep, q), .unique = h.unique, .tid = (int)h.pid, .interrupted = q->interrupted};
     t->restored = true;
-    t->b = keep_buf(m->keep, q->raw, q->len);
+    t->b = takeover_mem_buf(m->keep, q->raw, q->len);
     enter(m, t);
     again(m, t);
 }
 
 void requests_restore(struct tc_mount *m, int fd, void (*again)(struct tc_mount *m, struct taken *t))
 {
-    void **list = keep_list(m->keep, KEEP_ANSWER);
+    void **list = takeover_mem_list(m->keep, RECORD_ANSWER);
 
     for (void **r = list; *r; r++)
         answer_again(m, fd, *r);
     free(list);
-    list = keep_list(m->keep, KEEP_REQUEST | KEEP_AGAIN);
+    list = takeover_mem_list(m->keep, RECORD_REQUEST | RECORD_REDO);
     for (void **r = list; *r; r++)
         restore(m, *r, again);
     free(list);

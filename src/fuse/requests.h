@@ -2,8 +2,8 @@
 /*
  * Requests that were read from the kernel and are not answered, in memory that outlives the process (docs/internals/FUSE.md 7.2).
  *
- *   read ──► KEEP_REQUEST ──answer──► gone          Killed in between, it is carried out again by the next process.
- *                 └──► KEEP_ANSWER ──sent──► gone   An answer that names an open file is noted first, and sent again.
+ *   read ──► RECORD_REQUEST ──answer──► gone          Killed in between, it is carried out again by the next process.
+ *                 └──► RECORD_ANSWER ──sent──► gone   An answer that names an open file is noted first, and sent again.
  *
  * What wants no answer (FORGET) is not kept.
  */
@@ -16,7 +16,7 @@ struct request {
     uint32_t opcode;
     uint32_t len; /* of raw; 0: it is being read, and raw begins with a length when it has been */
     uint32_t interrupted;
-    uint32_t answer_len; /* KEEP_ANSWER: it follows raw */
+    uint32_t answer_len; /* RECORD_ANSWER: it follows raw */
     uint8_t raw[];
 };
 
@@ -26,7 +26,7 @@ struct taken {
     struct taken *chain;
     struct request *q;
     struct buf *b; /* its raw bytes */
-    uint64_t id;   /* keep_id(); 0: it is not kept, as it wants no answer */
+    uint64_t id;   /* takeover_mem_id(); 0: it is not kept, as it wants no answer */
     uint64_t unique;
     int tid;
     bool interrupted;

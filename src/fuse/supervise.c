@@ -24,7 +24,7 @@
 #include <unistd.h>
 
 #include "common/base/log.h"
-#include "common/env/keep.h"
+#include "common/env/takeover_memory.h"
 #include "common/env/mountinfo.h"
 #include "fuse/control.h"
 
@@ -347,7 +347,7 @@ TC_NORETURN static void run(struct supervisor *s)
 
 void supervise(const struct supervised *what, struct keeper *ret)
 {
-    struct supervisor s = {.s = what, .fuse = -1, .memory = keep_fits_file() ? memfd_create("tercet-mount", MFD_CLOEXEC) : -1};
+    struct supervisor s = {.s = what, .fuse = -1, .memory = takeover_mem_fits_file() ? memfd_create("tercet-mount", MFD_CLOEXEC) : -1};
     sigset_t set, was;
     int pair[2];
 

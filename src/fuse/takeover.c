@@ -3,33 +3,33 @@
 
 #include "common/auth/own_key.h"
 #include "common/base/log.h"
-#include "common/env/keep.h"
+#include "common/env/takeover_memory.h"
 
 int kept_key_open(struct tc_mount *m)
 {
-    struct own_key_shared *k = keep_first(m->keep, KEEP_KEY);
+    struct own_key_shared *k = takeover_mem_first(m->keep, RECORD_KEY);
 
     if (k)
         own_key_inherit(k);
     else
-        k = keep_new(m->keep, sizeof(*k));
+        k = takeover_mem_alloc(m->keep, sizeof(*k));
     if (!k)
         return -TC_E_NOMEM;
     own_key_share(k);
-    keep_add_kind(k, KEEP_KEY);
+    takeover_mem_add_kind(k, RECORD_KEY);
     return 0;
 }
 
 int kept_mount_open(struct tc_mount *m)
 {
-    m->kept = keep_first(m->keep, KEEP_MOUNT);
+    m->kept = takeover_mem_first(m->keep, RECORD_MOUNT);
     if (m->kept)
         return 0;
-    m->kept = keep_new(m->keep, sizeof(*m->kept));
+    m->kept = takeover_mem_alloc(m->keep, sizeof(*m->kept));
     if (!m->kept)
         return -TC_E_NOMEM;
     *m->kept = (struct kept_mount){0};
-    keep_add_kind(m->kept, KEEP_MOUNT);
+    takeover_mem_add_kind(m->kept, RECORD_MOUNT);
     return 0;
 }
 

@@ -19,7 +19,7 @@
 #include <unistd.h>
 
 #include "common/base/log.h"
-#include "common/env/keep.h"
+#include "common/env/takeover_memory.h"
 #include "fuse/supervise.h"
 
 #define TRIAL_MS 30000
@@ -97,13 +97,13 @@ static void trial_done(struct env_job *j)
     free(t);
 }
 
-static int stand_ins_open(struct trial *t, struct keep *keep)
+static int stand_ins_open(struct trial *t, struct takeover_mem *keep)
 {
     t->memory = memfd_create("tercet-trial", MFD_CLOEXEC);
     if (t->memory < 0 || socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, t->fuse) != 0 ||
         socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, t->talk) != 0 || pipe2(t->output, O_CLOEXEC | O_NONBLOCK) != 0)
         return tc_error_from_errno(errno);
-    return keep_copy(keep, KEEP_MOUNT | KEEP_KEY, t->memory);
+    return takeover_mem_copy(keep, RECORD_MOUNT | RECORD_KEY, t->memory);
 }
 
 static void command_make(struct trial *t, const char *const *argv)

@@ -4,7 +4,7 @@
 #include <signal.h>
 #include <unistd.h>
 
-#include "common/env/keep.h"
+#include "common/env/takeover_memory.h"
 
 #define POLL_NS (5 * NS_PER_MS)
 
@@ -34,11 +34,11 @@ static struct truncation *truncation_new(struct tc_mount *m, const struct trunca
 struct truncation *truncation_begin(struct tc_mount *m, uint64_t ino, uint64_t size, int tid)
 {
     struct truncation_record record = {.ino = ino, .size = size, .pid = getpid(), .tid = tid};
-    struct truncation_record *kept = keep_new(m->keep, sizeof(*kept));
+    struct truncation_record *kept = takeover_mem_alloc(m->keep, sizeof(*kept));
 
     if (kept) {
         *kept = record;
-        keep_add_kind(kept, KEEP_TRUNCATION);
+        takeover_mem_add_kind(kept, RECORD_TRUNCATION);
     }
     return truncation_new(m, &record, kept);
 }
@@ -53,7 +53,7 @@ static void truncation_forget(void *arg)
     struct truncation *t = arg;
 
     if (t->kept)
-        keep_drop(t->m->keep, t->kept);
+        takeover_mem_drop(t->m->keep, t->kept);
     DL_DELETE(t->m->truncations, t);
     free(t);
 }
@@ -91,7 +91,7 @@ static void poll_thread(struct env_timer *timer)
 
 void truncations_adopt(struct tc_mount *m)
 {
-    void **list = keep_list(m->keep, KEEP_TRUNCATION);
+    void **list = takeover_mem_list(m->keep, RECORD_TRUNCATION);
 
     for (void **r = list; *r; r++) {
         struct truncation *t = truncation_new(m, *r, *r);

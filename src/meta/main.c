@@ -9,13 +9,13 @@
 
 #include "common/base/build.h"
 #include "common/base/test_rules.h"
-#include "common/clock/clock_ask.h"
+#include "common/clock/sntp_client.h"
 #include "common/config/cli.h"
-#include "common/config/config_keep.h"
+#include "common/config/config_updater.h"
 #include "common/config/daemon.h"
-#include "common/config/reach.h"
+#include "common/config/reachability.h"
 #include "common/env/os_env.h"
-#include "common/store/ballast.h"
+#include "common/store/space_reserve.h"
 #include "meta/fsm/fsm.h"
 #include "meta/server/server.h"
 
@@ -102,10 +102,10 @@ static int serve(struct cli *cli, const struct config *config, const struct conf
     r = cli_daemon_env(cli, config, &d.env);
     if (r < 0)
         return cli_failed(cli, "cannot start: %s", tc_strerror(r));
-    mc.listen = reach_listen(config, own);
+    mc.listen = reachability_listen_endpoint(config, own);
     if (!cli_files(cli, &files, &r))
         return r;
-    d.env->vfs = ballast_new(d.env->vfs, mc.dir);
+    d.env->vfs = space_reserve_new(d.env->vfs, mc.dir);
     os_env_on_signal(d.env, SIGTERM, on_signal, &d); /* before the store's threads exist: they inherit the mask */
     os_env_on_signal(d.env, SIGINT, on_signal, &d);
     mc.failed = on_failed;
@@ -117,10 +117,10 @@ static int serve(struct cli *cli, const struct config *config, const struct conf
         (void)cli_failed(cli, "[meta.%u] cannot start: %s", own->id, why[0] ? why : tc_strerror(r));
         return cli_status_of(r);
     }
-    (void)clock_ask_new(d.env, config, meta_server_clock(d.server)); /* lives as long as the process */
+    (void)sntp_client_new(d.env, config, meta_server_clock(d.server)); /* lives as long as the process */
     LOG_INFO("main", "tercet-meta started", "id=%u version=%s commit=%s endpoint=%s data=%s", own->id, tc_version, tc_commit,
              own->endpoint, own->data);
-    (void)config_keep(d.env, config->path, own->endpoint, group, d.server, CONFIG_KEEP_NS);
+    (void)config_updater_new(d.env, config->path, own->endpoint, group, d.server, CONFIG_UPDATE_NS);
     os_env_allow_inline_jobs(d.env);
     daemon_ready();
     r = os_env_run(d.env);

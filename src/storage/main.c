@@ -9,13 +9,13 @@
 
 #include "common/base/build.h"
 #include "common/base/test_rules.h"
-#include "common/clock/clock_ask.h"
+#include "common/clock/sntp_client.h"
 #include "common/config/cli.h"
-#include "common/config/config_keep.h"
+#include "common/config/config_updater.h"
 #include "common/config/daemon.h"
-#include "common/config/reach.h"
+#include "common/config/reachability.h"
 #include "common/env/os_env.h"
-#include "common/store/ballast.h"
+#include "common/store/space_reserve.h"
 #include "common/wire/map.h"
 #include "storage/server/disk_info.h"
 #include "storage/server/server.h"
@@ -137,13 +137,13 @@ static int run(const struct cli *c, const struct config *config, uint32_t id)
     cfg.fast = node->fast;
     cfg.fast_vfs = d.env->vfs;
     cfg.fast_unmounted = node->fast && daemon_check_mounted(node->fast, why, sizeof why) < 0;
-    d.env->vfs = ballast_new(d.env->vfs, node->data);
+    d.env->vfs = space_reserve_new(d.env->vfs, node->data);
     for (uint32_t i = 0; i < config->n_metas; i++)
         metas[i] = config->metas[i].endpoint;
     cfg.zone = node->zone;
     cfg.dir = node->data;
     look_where(&cfg);
-    cfg.listen = reach_listen(config, node);
+    cfg.listen = reachability_listen_endpoint(config, node);
     cfg.advertise = node->endpoint;
     cfg.metas = metas;
     cfg.n_metas = config->n_metas;
@@ -174,9 +174,9 @@ static int run(const struct cli *c, const struct config *config, uint32_t id)
         return cli_status_of(r);
     }
     d.server = server;
-    (void)clock_ask_new(d.env, config, storage_server_clock(server)); /* lives as long as the process */
+    (void)sntp_client_new(d.env, config, storage_server_clock(server)); /* lives as long as the process */
     LOG_INFO("storage", "tercet-storage started", "version=%s commit=%s", tc_version, tc_commit);
-    (void)config_keep(d.env, config->path, node->endpoint, group, server, CONFIG_KEEP_NS);
+    (void)config_updater_new(d.env, config->path, node->endpoint, group, server, CONFIG_UPDATE_NS);
     os_env_allow_inline_jobs(d.env);
     daemon_ready();
     r = os_env_run(d.env);

@@ -13,7 +13,7 @@
 #include "admin/rpc.h"
 #include "common/auth/own_key.h"
 #include "common/base/le.h"
-#include "common/base/sum.h"
+#include "common/base/block_checksum.h"
 #include "common/env/os_env.h"
 #include "common/wire/map.h"
 #include "storage/server/rpc.h"

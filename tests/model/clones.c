@@ -264,7 +264,7 @@ static void trim_made(const struct state *s, unsigned i, unsigned off, struct ex
     model_emit(x, &n, "a trim of file %u leaves", i);
 }
 
-/* As chunk_older.c. */
+/* As chunk_history.c. */
 static void trim_arrives(const struct state *s, struct explorer *x)
 {
     unsigned next = NEVER, i = s->trim.file - 1u;

@@ -4,7 +4,7 @@
 
 #include "sim/cluster.h"
 #include "storage/server/backup_files.h"
-#include "storage/server/log_files.h"
+#include "storage/server/shipped_log_files.h"
 
 #define BACKUPS "store/" BACKUP_DIR
 #define SHIPPED "store/" LOG_DIR

@@ -5,7 +5,7 @@
 #include "client/takeover/kept_internal.h"
 #include "client/takeover/resume_internal.h"
 #include "client/writeback/stream.h"
-#include "common/env/keep.h"
+#include "common/env/takeover_memory.h"
 
 /* Each check returns the text of the first condition that does not hold, or NULL. */
 #define REQUIRE(condition)     \
@@ -100,7 +100,7 @@ static const char *lease_mismatch(const struct inode *i)
     const struct xlease *x = i->x ? i->x : &i->saved->x;
     const struct lease_record *rec = i->lasting;
 
-    REQUIRE(rec == x->rec && keep_is(rec, KEEP_LEASE));
+    REQUIRE(rec == x->rec && takeover_mem_has_kind(rec, RECORD_LEASE));
     REQUIRE(IMPLIES(i->x, rec->gterm == i->gterm && rec->gcount == i->gcount && rec->barrier == i->barrier));
     for (unsigned n = 0; n < x->n_lost; n++)
         REQUIRE(rec->lost[n].first == x->lost[n].first && rec->lost[n].end == x->lost[n].end);
@@ -137,11 +137,11 @@ static bool block_is_kept(const struct inode *i, uint64_t block)
 static const char *block_mismatch(const struct inode *i, uint64_t block, void *record)
 {
     static const uint8_t zeros[BLOCK_SIZE];
-    const struct keep_bytes *b = keep_bytes(record);
+    const struct takeover_mem_blocks *b = takeover_mem_blocks(record);
     uint64_t n = block - b->first;
-    const uint8_t *local, *kept = b->at == KEEP_ZEROS ? zeros : (const uint8_t *)record + b->at + n * BLOCK_SIZE;
+    const uint8_t *local, *kept = b->at == TAKEOVER_MEM_ZEROS ? zeros : (const uint8_t *)record + b->at + n * BLOCK_SIZE;
 
-    REQUIRE(keep_is(record, KEEP_BYTES) && b->ino == i->ino && n < b->count && (b->live[n / 64] >> n % 64 & 1));
+    REQUIRE(takeover_mem_has_kind(record, RECORD_DIRTY_DATA) && b->ino == i->ino && n < b->count && (b->live[n / 64] >> n % 64 & 1));
     REQUIRE(local_block(i, block, &local));
     REQUIRE(memcmp(kept, local ? local : zeros, BLOCK_SIZE) == 0);
     return NULL;

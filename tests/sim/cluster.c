@@ -11,8 +11,8 @@
 #include <string.h>
 
 #include "client/inodes/inodes.h"
-#include "common/env/keep.h"
-#include "common/store/ballast.h"
+#include "common/env/takeover_memory.h"
+#include "common/store/space_reserve.h"
 #include "common/base/log.h"
 #include "sim/actor.h"
 #include "sim/keyring.h"
@@ -163,7 +163,7 @@ static struct env *server_env(struct cluster *c, struct sim_node *node, const ch
 
     if (c->opt.faults & FAULT_FULL) {
         sim_disk_set_limit(sim_node_disk(node), disk_bytes);
-        env->vfs = ballast_new(env->vfs, dir); /* goes with the node's memory */
+        env->vfs = space_reserve_new(env->vfs, dir); /* goes with the node's memory */
     }
     return env;
 }
@@ -343,7 +343,7 @@ void client_boot(struct client *cl)
     struct env *env;
     int r;
 
-    if (!cl->keep && c->opt.outlive && (c->opt.seed + cl->index) % 2 && keep_open(-1, &cl->keep) < 0)
+    if (!cl->keep && c->opt.outlive && (c->opt.seed + cl->index) % 2 && takeover_mem_open(-1, &cl->keep) < 0)
         cluster_fail(c, "client %u has no memory that outlives it", cl->index);
     cfg.keep = cl->keep;
     cfg.clone_min = 1;
@@ -680,7 +680,7 @@ void cluster_free(struct cluster *c)
     operator_free(c);
     sim_free(c->s);
     for (unsigned i = 0; i < c->opt.n_client; i++)
-        keep_close(c->clients[i].keep);
+        takeover_mem_close(c->clients[i].keep);
     log_cluster = NULL;
     log_set_sink(NULL, NULL);
     free(c->lives);

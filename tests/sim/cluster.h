@@ -98,7 +98,7 @@ struct client {
     uint64_t disturbed_since; /* true time at which it was cut off or stopped; 0: it is not */
     uint64_t kills;
     uint64_t deaths; /* kills that ended what it had not synced */
-    struct keep *keep; /* its state outlives it; NULL: it does not */
+    struct takeover_mem *keep; /* its state outlives it; NULL: it does not */
     struct kernel *kernel; /* kernel.h; NULL: nothing is cached above it */
     int changes;           /* calls in flight that change file data, if there is a kernel */
 };

@@ -9,7 +9,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "common/env/names.h"
+#include "common/env/resolver.h"
 #include "sim/sim_internal.h"
 
 enum { TURN_NS = 1000, JOB_START_NS = 20000 };
@@ -281,10 +281,10 @@ bool sim_node_keys_only(const struct sim_node *n)
 static bool sim_is_local(struct env *e, const char *endpoint)
 {
     const struct sim_node *other = sim_node_of(e)->beside;
-    char host[NAME_MAX_BYTES];
+    char host[HOST_MAX_BYTES];
     const char *port;
 
-    return other && name_of_endpoint(endpoint, host, &port) == 0 && strcmp(host, other->host) == 0;
+    return other && endpoint_split(endpoint, host, &port) == 0 && strcmp(host, other->host) == 0;
 }
 
 static const struct env_ops sim_env_ops = {

@@ -8,7 +8,7 @@
 #include <sys/stat.h>
 
 #include "client/inodes/inodes.h"
-#include "common/env/keep.h"
+#include "common/env/takeover_memory.h"
 #include "meta/quota/quota.h"
 #include "sim/scene.h"
 
@@ -404,7 +404,7 @@ static bool fill_through_faults(struct scene *s, const uint64_t off[RULE_LAYERS]
     s->c = p.s.c;
     cl = &p.s.c->clients[0];
     client_kill(cl);
-    ck_assert_int_eq(keep_open(-1, &cl->keep), 0);
+    ck_assert_int_eq(takeover_mem_open(-1, &cl->keep), 0);
     client_boot(cl);
     for (unsigned i = 0; i < 2; i++) {
         perform(&p, i, make_own);

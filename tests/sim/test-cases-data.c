@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "client/inodes/inodes.h"
-#include "common/env/keep.h"
+#include "common/env/takeover_memory.h"
 #include "common/wire/schema.h"
 #include "meta/fsm/fsm.h"
 #include "sim/nemesis.h"
@@ -711,7 +711,7 @@ START_TEST(no_room_and_another_process)
     ck_assert(scene_start(&s, 1, NULL));
     cl = &s.c->clients[0];
     client_kill(cl);
-    ck_assert_int_eq(keep_open(-1, &cl->keep), 0);
+    ck_assert_int_eq(takeover_mem_open(-1, &cl->keep), 0);
     client_boot(cl);
     write_without_room(&s, both_ends_without_room);
     two_full(&s, true);

@@ -7,7 +7,7 @@
 #include <sys/stat.h>
 
 #include "client/writeback/stream_internal.h"
-#include "common/env/keep.h"
+#include "common/env/takeover_memory.h"
 #include "sim/scene.h"
 
 static struct {
@@ -75,7 +75,7 @@ static void session_ends(struct scene *s, actor_fn *then)
     it.then = then;
     ck_assert(scene_start(s, 2, NULL));
     client_kill(&s->c->clients[0]);
-    ck_assert_int_eq(keep_open(-1, &s->c->clients[0].keep), 0);
+    ck_assert_int_eq(takeover_mem_open(-1, &s->c->clients[0].keep), 0);
     client_boot(&s->c->clients[0]);
     actor_new(&s->c->clients[0], holder, s);
     ck_assert(scene_wait(s, &s->stale, 3000));

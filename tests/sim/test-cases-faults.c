@@ -4,7 +4,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "common/env/keep.h"
+#include "common/env/takeover_memory.h"
 #include "meta/fsm/fsm.h"
 #include "meta/replica/replica.h"
 #include "sim/damage.h"
@@ -530,7 +530,7 @@ static bool takeover_beside_foreign(struct scene *s, const uint64_t off[RULE_LAY
         return true;
     cl = &s->c->clients[0];
     client_kill(cl);
-    ck_assert_int_eq(keep_open(-1, &cl->keep), 0);
+    ck_assert_int_eq(takeover_mem_open(-1, &cl->keep), 0);
     client_boot(cl);
     actor_new(cl, lock_holder, s);
     if (!scene_wait(s, &s->written, 5000))

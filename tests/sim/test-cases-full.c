@@ -7,7 +7,7 @@
 #include <sys/stat.h>
 
 #include "client/inodes/inodes.h"
-#include "common/store/ballast.h"
+#include "common/store/space_reserve.h"
 #include "meta/fsm/fsm.h"
 #include "sim/nemesis.h"
 #include "sim/scene.h"
@@ -429,7 +429,7 @@ START_TEST(others_take_the_inodes_before_a_merge)
         sim_disk_others_inodes(node_disk(&t, i), true);
     settle(&t);
     for (unsigned i = 0; i < 3; i++)
-        ck_assert_uint_ge(ballast_held(sim_disk_vfs(node_disk(&t, i)), "store"), 14u << 20);
+        ck_assert_uint_ge(space_reserve_held(sim_disk_vfs(node_disk(&t, i)), "store"), 14u << 20);
     restart_read_delete_write(&t, 17);
 }
 END_TEST

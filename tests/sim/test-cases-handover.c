@@ -8,7 +8,7 @@
 #include <sys/stat.h>
 
 #include "client/writeback/stream.h"
-#include "common/env/keep.h"
+#include "common/env/takeover_memory.h"
 #include "common/wire/schema.h"
 #include "sim/scene.h"
 
@@ -23,7 +23,7 @@ static void begin(struct scene *s, unsigned clients)
     memset(&it, 0, sizeof(it));
     ck_assert(scene_start(s, clients, NULL));
     client_kill(&s->c->clients[0]);
-    ck_assert_int_eq(keep_open(-1, &s->c->clients[0].keep), 0);
+    ck_assert_int_eq(takeover_mem_open(-1, &s->c->clients[0].keep), 0);
     client_boot(&s->c->clients[0]);
     scene_run(s, 500);
 }
@@ -37,11 +37,11 @@ static void another_process(struct scene *s)
 /* A request of the caller's, as the kernel would have sent it. */
 static void request_comes(struct scene *s)
 {
-    struct keep *k = s->c->clients[0].keep;
-    void *r = keep_new(k, 100);
+    struct takeover_mem *k = s->c->clients[0].keep;
+    void *r = takeover_mem_alloc(k, 100);
 
-    keep_add_kind(r, KEEP_REQUEST);
-    it.request = keep_id(k, r);
+    takeover_mem_add_kind(r, RECORD_REQUEST);
+    it.request = takeover_mem_id(k, r);
 }
 
 /* Old content that is synced; new content of @it.len bytes that is not, in odd pieces. */
@@ -622,7 +622,7 @@ static struct {
 static void behind_doer(struct actor *a)
 {
     struct scene *s = a->arg;
-    struct keep *k = a->cl->keep;
+    struct takeover_mem *k = a->cl->keep;
 
     if (!actor_ready(a))
         return;
@@ -634,10 +634,10 @@ static void behind_doer(struct actor *a)
         if (a_make(a, s->ino, "old", S_IFREG | 0644, true) || a_make(a, s->ino, "gone", S_IFREG | 0644, true))
             return;
         for (unsigned i = 0; i < ARRAY_SIZE(did.requests); i++) {
-            void *r = keep_new(k, 100);
+            void *r = takeover_mem_alloc(k, 100);
 
-            keep_add_kind(r, KEEP_REQUEST);
-            did.requests[i] = keep_id(k, r);
+            takeover_mem_add_kind(r, RECORD_REQUEST);
+            did.requests[i] = takeover_mem_id(k, r);
         }
     }
     tc_on_behalf(a->cl->tc, did.requests[0]);

@@ -4,7 +4,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "common/env/keep.h"
+#include "common/env/takeover_memory.h"
 #include "common/wire/map.h"
 #include "common/wire/schema.h"
 #include "sim/keyring.h"
@@ -329,7 +329,7 @@ START_TEST(nor_may_the_next_process)
     cl = &s.c->clients[1];
     for (int process = 0; process < 2; process++) {
         client_kill(cl);
-        ck_assert(cl->keep || keep_open(-1, &cl->keep) == 0);
+        ck_assert(cl->keep || takeover_mem_open(-1, &cl->keep) == 0);
         client_boot(cl);
         scene_run(&s, 500);
     }

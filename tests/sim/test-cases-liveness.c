@@ -6,7 +6,7 @@
 #include <stdio.h>
 #include <sys/stat.h>
 
-#include "common/wire/diff.h"
+#include "common/wire/snapshot_diff.h"
 #include "namespace/acl.h"
 #include "sim/kernel.h"
 #include "sim/scene.h"

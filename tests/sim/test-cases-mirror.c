@@ -8,7 +8,7 @@
 #include <sys/stat.h>
 
 #include "client/block_versions.h"
-#include "common/wire/diff.h"
+#include "common/wire/snapshot_diff.h"
 #include "sim/scene.h"
 
 enum { NAMES_MAX = 900, BLOCKS = 4, FILE_MAX = BLOCKS * BLOCK_SIZE, ROUNDS = 12 };

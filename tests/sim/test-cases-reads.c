@@ -5,7 +5,7 @@
 #include <sys/stat.h>
 
 #include "client/inodes/inodes.h"
-#include "common/base/sum.h"
+#include "common/base/block_checksum.h"
 #include "sim/scene.h"
 
 enum { FILES = 100, WRITER = 0, READER = 1 };

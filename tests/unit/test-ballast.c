@@ -7,7 +7,7 @@
 #include <stdio.h>
 
 #include "common/base/log.h"
-#include "common/store/ballast.h"
+#include "common/store/space_reserve.h"
 #include "sim/sim_disk.h"
 
 #define MIB (UINT64_C(1) << 20)
@@ -21,12 +21,12 @@ static void set_up(void)
     disk = sim_disk_new(1);
     sim_disk_set_limit(disk, DISK);
     ck_assert_int_eq(vfs_mkdir(sim_disk_vfs(disk), "own"), 0);
-    v = ballast_new(sim_disk_vfs(disk), "own");
+    v = space_reserve_new(sim_disk_vfs(disk), "own");
 }
 
 static void tear_down(void)
 {
-    ballast_free(v);
+    space_reserve_free(v);
     sim_disk_free(disk);
 }
 
@@ -65,13 +65,13 @@ static void others_fill(void)
 
 START_TEST(sizes)
 {
-    ck_assert_uint_eq(ballast_size(UINT64_C(1) << 40), 32 * MIB);
-    ck_assert_uint_eq(ballast_size(512 * MIB), 32 * MIB);
-    ck_assert_uint_eq(ballast_size(160 * MIB), 10 * MIB);
-    ck_assert_uint_eq(ballast_size(1 * MIB), 64 << 10);
-    ck_assert_uint_eq(ballast_size(1000), 0);
+    ck_assert_uint_eq(space_reserve_size(UINT64_C(1) << 40), 32 * MIB);
+    ck_assert_uint_eq(space_reserve_size(512 * MIB), 32 * MIB);
+    ck_assert_uint_eq(space_reserve_size(160 * MIB), 10 * MIB);
+    ck_assert_uint_eq(space_reserve_size(1 * MIB), 64 << 10);
+    ck_assert_uint_eq(space_reserve_size(1000), 0);
     /* Two flushes of what may gather, and as much again for the journal. */
-    ck_assert_uint_le(2 * ballast_flush(512 * MIB), ballast_size(512 * MIB) / 2);
+    ck_assert_uint_le(2 * space_reserve_flush_at(512 * MIB), space_reserve_size(512 * MIB) / 2);
 }
 END_TEST
 
@@ -79,7 +79,7 @@ START_TEST(kept_back)
 {
     ck_assert_uint_eq(room(), DISK); /* it is room to its owner ... */
     ck_assert_uint_eq(really_free(), DISK - MIB); /* ... and to nobody else */
-    ck_assert_uint_eq(ballast_held(v, "own"), MIB);
+    ck_assert_uint_eq(space_reserve_held(v, "own"), MIB);
     others_fill();
     ck_assert_uint_eq(room(), MIB);
     ck_assert_int_eq(put(v, "own/chunk", VFS_GROWS, 4096), -TC_E_NOSPC);
@@ -91,7 +91,7 @@ START_TEST(kept_back)
     ck_assert_int_eq(vfs_unlink(v, "other"), 0);
     ck_assert_int_eq(vfs_sync_dir(v, "."), 0);
     (void)room();
-    ck_assert_uint_eq(ballast_held(v, "own"), MIB);
+    ck_assert_uint_eq(space_reserve_held(v, "own"), MIB);
 }
 END_TEST
 
@@ -102,13 +102,13 @@ START_TEST(room_for_a_flush)
     (void)room();
     others_fill();
     ck_assert_int_eq(vfs_make_room(v, "own", 2 * MIB), -TC_E_NOSPC);
-    ck_assert_uint_eq(ballast_held(v, "own"), MIB); /* not given up for nothing */
+    ck_assert_uint_eq(space_reserve_held(v, "own"), MIB); /* not given up for nothing */
     made = vfs_make_room(v, "own", MIB / 4);
     ck_assert_int_ge(made, 0);
     ck_assert_uint_ge(really_free(), MIB / 4);
     ck_assert_int_eq(put(sim_disk_vfs(disk), "own/table", 0, MIB / 16), 0); /* past the ballast, as the index writes */
     vfs_room_used(v, made, MIB / 16);
-    ck_assert_uint_eq(ballast_held(v, "own"), MIB - MIB / 16);
+    ck_assert_uint_eq(space_reserve_held(v, "own"), MIB - MIB / 16);
     ck_assert_uint_eq(really_free(), 0);
 }
 END_TEST
@@ -116,7 +116,7 @@ END_TEST
 /* Two directories on one disk: neither takes what the other gave up for itself. */
 START_TEST(side_by_side)
 {
-    struct vfs *second = ballast_new(sim_disk_vfs(disk), "second");
+    struct vfs *second = space_reserve_new(sim_disk_vfs(disk), "second");
     uint64_t total, avail;
 
     ck_assert_int_eq(vfs_mkdir(sim_disk_vfs(disk), "second"), 0);
@@ -129,7 +129,7 @@ START_TEST(side_by_side)
     ck_assert_int_eq(vfs_space(second, "second", &total, &avail), 0);
     (void)room();
     ck_assert_uint_eq(really_free(), MIB);
-    ballast_free(second);
+    space_reserve_free(second);
 }
 END_TEST
 
@@ -138,10 +138,10 @@ START_TEST(found_again)
 {
     (void)room();
     others_fill();
-    ballast_free(v);
-    v = ballast_new(sim_disk_vfs(disk), "own");
+    space_reserve_free(v);
+    v = space_reserve_new(sim_disk_vfs(disk), "own");
     ck_assert_int_eq(put(v, "own/log", 0, MIB), 0);
-    ck_assert_uint_eq(ballast_held(v, "own"), 0);
+    ck_assert_uint_eq(space_reserve_held(v, "own"), 0);
 }
 END_TEST
 
@@ -189,11 +189,11 @@ START_TEST(inodes_for_a_flush)
     others_take_inodes();
     made = vfs_make_room(v, "own", 10 * MIB); /* more than the ballast, but bytes are not what the disk lacks */
     ck_assert_int_ge(made, 0);
-    ck_assert_uint_eq(sim_disk_inodes_free(disk), ballast_inodes_for(10 * MIB));
+    ck_assert_uint_eq(sim_disk_inodes_free(disk), space_reserve_inodes_for(10 * MIB));
     ck_assert_int_eq(put(v, "own/new", VFS_GROWS, 4096), -TC_E_NOSPC);
     ck_assert_int_eq(put(v, "own/old", VFS_GROWS, 8192), 0);
     vfs_room_used(v, made, 0);
-    ck_assert_uint_eq(ballast_held(v, "own"), MIB);
+    ck_assert_uint_eq(space_reserve_held(v, "own"), MIB);
 }
 END_TEST
 

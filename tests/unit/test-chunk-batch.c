@@ -9,7 +9,7 @@
 
 #include "common/base/le.h"
 #include "common/base/log.h"
-#include "common/base/sum.h"
+#include "common/base/block_checksum.h"
 #include "unit/lone-store.h"
 
 enum { CHUNKS_MAX = 96, WINDOW = 32, SMALL = 32 };

@@ -186,7 +186,7 @@ START_TEST(most)
 
     for (unsigned i = 0; i < 5; i++)
         at[i] = mosts[_i].ms[i] * MS;
-    ck_assert_int_eq(clock_of_most(at, mosts[_i].n, mosts[_i].total, &is), mosts[_i].most >= 0);
+    ck_assert_int_eq(clock_of_majority(at, mosts[_i].n, mosts[_i].total, &is), mosts[_i].most >= 0);
     ck_assert_int_eq(is, MAX(mosts[_i].most, 0) * MS);
 }
 END_TEST

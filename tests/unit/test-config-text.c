@@ -7,10 +7,11 @@
 #include <unistd.h>
 
 #include "common/base/log.h"
-#include "common/config/config_keep.h"
+#include "common/config/config_updater.h"
 #include "common/env/os_env.h"
 
-static const char conf[] = CONFIG_KEPT " init.\n[cluster]\nname = office\n\n[meta.1]\nendpoint = tcp://10.0.0.1:7101\ndata = /d/meta-1\n"
+static const char conf[] = CONFIG_MANAGED_MARK
+                           " init.\n[cluster]\nname = office\n\n[meta.1]\nendpoint = tcp://10.0.0.1:7101\ndata = /d/meta-1\n"
                            "\n[Meta.2] ; the old one\nendpoint = tcp://10.0.0.2:7101\ndata = /d/meta-2\n"
                            "[storage.1]\nendpoint = tcp://10.0.0.1:7201\ndata = /srv/1\n# mine\nzone = cellar\n";
 static const struct config_member today[] = {{1, "tcp://10.0.0.1:7101"}, {3, "tcp://[fd00::3]:7101"}};
@@ -115,14 +116,14 @@ static uint32_t group(void *arg, struct config_member *ret)
 static char *kept(const char *text)
 {
     struct daemon d = {0};
-    struct config_keeper *k;
+    struct config_updater *k;
     char why[600];
 
     ck_assert_int_eq(config_text_replace(path, NULL, text, why, sizeof why), 0);
     ck_assert_int_eq(os_env_new(&(struct os_env_options){.threads = 1}, &d.env), 0);
-    k = config_keep(d.env, path, "tcp://10.0.0.1:7101", group, &d, NS_PER_MS);
+    k = config_updater_new(d.env, path, "tcp://10.0.0.1:7101", group, &d, NS_PER_MS);
     ck_assert_int_eq(os_env_run(d.env), 0);
-    config_keep_free(k);
+    config_updater_free(k);
     os_env_free(d.env);
     text = config_text_read(path);
     ck_assert_int_eq(unlink(path), 0);
@@ -136,8 +137,8 @@ START_TEST(kept_as_the_group_is)
     ck_assert_str_eq(text, want);
     free(text);
     free(want);
-    text = kept(conf + strlen(CONFIG_KEPT)); /* a person's */
-    ck_assert_str_eq(text, conf + strlen(CONFIG_KEPT));
+    text = kept(conf + strlen(CONFIG_MANAGED_MARK)); /* a person's */
+    ck_assert_str_eq(text, conf + strlen(CONFIG_MANAGED_MARK));
     free(text);
 }
 END_TEST

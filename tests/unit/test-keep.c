@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Memory that outlives its process: what one mapping leaves, the next one finds. */
-#include "common/env/keep.h"
+#include "common/env/takeover_memory.h"
 
 #include <check.h>
 #include <errno.h>
@@ -12,7 +12,7 @@
 
 #include "common/base/error.h"
 
-/* The linker routes keep.c's calls here, where a kernel with larger pages can be imitated. */
+/* The linker routes takeover_memory.c's calls here, where a kernel with larger pages can be imitated. */
 static size_t imitated_page;
 static char *mapping;
 
@@ -39,28 +39,28 @@ int wrap_madvise(void *at, size_t len, int advice)
     return real_madvise(at, (len + imitated_page - 1) / imitated_page * imitated_page, advice);
 }
 
-static struct keep *opened(int fd)
+static struct takeover_mem *opened(int fd)
 {
-    struct keep *k = NULL;
+    struct takeover_mem *k = NULL;
 
-    ck_assert_int_eq(keep_open(fd, &k), 0);
+    ck_assert_int_eq(takeover_mem_open(fd, &k), 0);
     return k;
 }
 
-static char *put(struct keep *k, enum keep_kind kind, const char *text, size_t size)
+static char *put(struct takeover_mem *k, enum takeover_mem_kind kind, const char *text, size_t size)
 {
-    char *r = keep_new(k, size);
+    char *r = takeover_mem_alloc(k, size);
 
     ck_assert_ptr_nonnull(r);
     memcpy(r, text, strlen(text) + 1);
     if (kind)
-        keep_add_kind(r, kind);
+        takeover_mem_add_kind(r, kind);
     return r;
 }
 
-static unsigned count(struct keep *k, enum keep_kind kind)
+static unsigned count(struct takeover_mem *k, enum takeover_mem_kind kind)
 {
-    void **list = keep_list(k, kind);
+    void **list = takeover_mem_list(k, kind);
     unsigned n = 0;
 
     while (list[n])
@@ -72,35 +72,35 @@ static unsigned count(struct keep *k, enum keep_kind kind)
 START_TEST(successor_finds_records_in_order)
 {
     int fd = memfd_create("test", MFD_CLOEXEC);
-    struct keep *k = opened(fd);
+    struct takeover_mem *k = opened(fd);
     uint64_t id;
     void **list;
     char *gone;
 
-    (void)put(k, KEEP_FILE, "first", 1 << 20);
-    (void)put(k, KEEP_LEASE, "other", 100);
-    gone = put(k, KEEP_FILE, "gone", 10);
-    id = keep_id(k, gone);
-    ck_assert_ptr_eq(keep_find(k, id, KEEP_FILE), gone);
-    ck_assert_ptr_null(keep_find(k, id, KEEP_LEASE));
-    keep_drop(k, gone);
+    (void)put(k, RECORD_FILE, "first", 1 << 20);
+    (void)put(k, RECORD_LEASE, "other", 100);
+    gone = put(k, RECORD_FILE, "gone", 10);
+    id = takeover_mem_id(k, gone);
+    ck_assert_ptr_eq(takeover_mem_find(k, id, RECORD_FILE), gone);
+    ck_assert_ptr_null(takeover_mem_find(k, id, RECORD_LEASE));
+    takeover_mem_drop(k, gone);
     (void)put(k, 0, "half made", 10);
-    (void)put(k, KEEP_FILE, "second", 5000);
-    keep_close(k);
+    (void)put(k, RECORD_FILE, "second", 5000);
+    takeover_mem_close(k);
 
     k = opened(fd);
-    list = keep_list(k, KEEP_FILE);
+    list = takeover_mem_list(k, RECORD_FILE);
     ck_assert_str_eq(list[0], "first");
-    ck_assert_uint_eq(keep_size(list[0]), 1 << 20);
+    ck_assert_uint_eq(takeover_mem_size(list[0]), 1 << 20);
     ck_assert_str_eq(list[1], "second");
     ck_assert_ptr_null(list[2]);
     free(list);
     /* The room of what is gone, and of what was half made, is used again; the number of what is gone is not. */
-    ck_assert_ptr_nonnull(put(k, KEEP_FILE, "new", 10));
-    ck_assert_ptr_nonnull(put(k, KEEP_FILE, "new", 10));
-    ck_assert_ptr_null(keep_find(k, id, KEEP_FILE));
-    ck_assert_uint_eq(count(k, KEEP_FILE), 4);
-    keep_close(k);
+    ck_assert_ptr_nonnull(put(k, RECORD_FILE, "new", 10));
+    ck_assert_ptr_nonnull(put(k, RECORD_FILE, "new", 10));
+    ck_assert_ptr_null(takeover_mem_find(k, id, RECORD_FILE));
+    ck_assert_uint_eq(count(k, RECORD_FILE), 4);
+    takeover_mem_close(k);
     close(fd);
 }
 END_TEST
@@ -108,57 +108,57 @@ END_TEST
 START_TEST(another_format_is_refused)
 {
     int fd = memfd_create("test", MFD_CLOEXEC);
-    uint32_t version = KEEP_VERSION + 1;
-    struct keep *k = opened(fd);
+    uint32_t version = TAKEOVER_MEM_VERSION + 1;
+    struct takeover_mem *k = opened(fd);
 
-    keep_close(k);
+    takeover_mem_close(k);
     ck_assert_int_eq(pwrite(fd, &version, sizeof(version), 8), sizeof(version));
-    ck_assert_int_eq(keep_open(fd, &k), -TC_E_VERSION);
+    ck_assert_int_eq(takeover_mem_open(fd, &k), -TC_E_VERSION);
     close(fd);
 }
 END_TEST
 
 START_TEST(memory_lives_as_long_as_kind_and_buffer)
 {
-    struct keep *k = opened(-1);
-    char *r = put(k, KEEP_BYTES, "data", 1000), *next;
-    struct buf *b = keep_buf(k, r + 1, 3);
+    struct takeover_mem *k = opened(-1);
+    char *r = put(k, RECORD_DIRTY_DATA, "data", 1000), *next;
+    struct buf *b = takeover_mem_buf(k, r + 1, 3);
 
-    ck_assert_ptr_eq(keep_of_buf(k, b), r);
-    keep_end_kind(r, KEEP_BYTES);
-    next = put(k, KEEP_BYTES, "more", 1000);
+    ck_assert_ptr_eq(takeover_mem_of_buf(k, b), r);
+    takeover_mem_clear_kind(r, RECORD_DIRTY_DATA);
+    next = put(k, RECORD_DIRTY_DATA, "more", 1000);
     ck_assert_ptr_ne(next, r);
     buf_unref(b);
-    ck_assert_ptr_eq(put(k, KEEP_BYTES, "again", 1000), r);
-    b = keep_buf(k, next, 4);
+    ck_assert_ptr_eq(put(k, RECORD_DIRTY_DATA, "again", 1000), r);
+    b = takeover_mem_buf(k, next, 4);
     buf_unref(b); /* what has a kind stays */
-    ck_assert_ptr_ne(put(k, KEEP_BYTES, "third", 1000), next);
-    ck_assert_uint_eq(count(k, KEEP_BYTES), 3);
-    keep_close(k);
+    ck_assert_ptr_ne(put(k, RECORD_DIRTY_DATA, "third", 1000), next);
+    ck_assert_uint_eq(count(k, RECORD_DIRTY_DATA), 3);
+    takeover_mem_close(k);
 }
 END_TEST
 
 /* More is freed than is kept warm: it comes back empty, and works. */
 START_TEST(much_freed)
 {
-    struct keep *k = opened(-1);
+    struct takeover_mem *k = opened(-1);
     char *r[100];
 
     for (int round = 0; round < 2; round++) {
         for (int i = 0; i < 100; i++) {
-            r[i] = put(k, KEEP_BYTES, "x", 1 << 20);
+            r[i] = put(k, RECORD_DIRTY_DATA, "x", 1 << 20);
             memset(r[i], i, 1 << 20);
         }
         for (int i = 0; i < 100; i++) {
             ck_assert_int_eq(r[i][(1 << 20) - 1], i);
-            keep_drop(k, r[i]);
+            takeover_mem_drop(k, r[i]);
         }
     }
-    ck_assert(keep_trim(k)); /* they were in use until now */
-    ck_assert(!keep_trim(k));
-    r[0] = put(k, KEEP_BYTES, "again", 1 << 20);
-    ck_assert_uint_eq(count(k, KEEP_BYTES), 1);
-    keep_close(k);
+    ck_assert(takeover_mem_trim(k)); /* they were in use until now */
+    ck_assert(!takeover_mem_trim(k));
+    r[0] = put(k, RECORD_DIRTY_DATA, "again", 1 << 20);
+    ck_assert_uint_eq(count(k, RECORD_DIRTY_DATA), 1);
+    takeover_mem_close(k);
 }
 END_TEST
 
@@ -177,33 +177,33 @@ START_TEST(freed_pages_of_any_size)
     enum { LIMIT = 16 << 20, RECORDS_MAX = 20000, KEPT = 3 };
     static char *r[RECORDS_MAX], *stay[ARRAY_SIZE(sizes)][KEPT];
     int fd = memfd_create("test", MFD_CLOEXEC);
-    struct keep *k;
+    struct takeover_mem *k;
 
     imitated_page = MAX((size_t)4096 << (2 * _i), (size_t)real_sysconf(_SC_PAGESIZE));
     k = opened(fd);
-    keep_limit(k, LIMIT);
+    takeover_mem_limit(k, LIMIT);
     for (size_t s = 0; s < ARRAY_SIZE(sizes); s++) {
         size_t n = MIN(LIMIT / 2 / sizes[s], RECORDS_MAX), kept = 0;
 
         for (size_t i = 0; i < n; i++)
-            r[i] = memset(put(k, KEEP_BYTES, "", sizes[s]), 'x', sizes[s]);
+            r[i] = memset(put(k, RECORD_DIRTY_DATA, "", sizes[s]), 'x', sizes[s]);
         for (size_t i = 0; i < n; i++) {
             if (i % 2 && kept < KEPT)
                 stay[s][kept++] = r[i];
             else
-                keep_drop(k, r[i]);
+                takeover_mem_drop(k, r[i]);
         }
         ck_assert_uint_le(resident(fd), LIMIT + LIMIT / 4);
     }
-    keep_limit(k, 0);
-    ck_assert(keep_is_full(k, 0));
+    takeover_mem_limit(k, 0);
+    ck_assert(takeover_mem_is_full(k, 0));
     ck_assert_uint_le(resident(fd), LIMIT * 3 / 4);
-    ck_assert_uint_eq(count(k, KEEP_BYTES), ARRAY_SIZE(sizes) * KEPT);
+    ck_assert_uint_eq(count(k, RECORD_DIRTY_DATA), ARRAY_SIZE(sizes) * KEPT);
     for (size_t s = 0; s < ARRAY_SIZE(sizes); s++) {
         for (size_t i = 0; i < KEPT; i++)
             ck_assert_ptr_null(memchr(stay[s][i], 0, sizes[s]));
     }
-    keep_close(k);
+    takeover_mem_close(k);
     close(fd);
     imitated_page = 0;
 }
@@ -214,24 +214,24 @@ START_TEST(layout_follows_the_file_size_limit)
 {
     int fd = memfd_create("test", MFD_CLOEXEC);
     struct rlimit before, limit;
-    struct keep *k = NULL;
+    struct takeover_mem *k = NULL;
     uint32_t version;
 
     ck_assert_int_eq(getrlimit(RLIMIT_FSIZE, &before), 0);
-    limit = (struct rlimit){keep_bytes_min() - 1, before.rlim_max};
+    limit = (struct rlimit){takeover_mem_size_min() - 1, before.rlim_max};
     ck_assert_int_eq(setrlimit(RLIMIT_FSIZE, &limit), 0);
-    ck_assert_int_eq(keep_open(fd, &k), -TC_E_FBIG);
+    ck_assert_int_eq(takeover_mem_open(fd, &k), -TC_E_FBIG);
     limit.rlim_cur++;
     ck_assert_int_eq(setrlimit(RLIMIT_FSIZE, &limit), 0);
     k = opened(fd);
-    (void)put(k, KEEP_FILE, "large", 1 << 20);
-    keep_close(k);
+    (void)put(k, RECORD_FILE, "large", 1 << 20);
+    takeover_mem_close(k);
     ck_assert_int_eq(setrlimit(RLIMIT_FSIZE, &before), 0);
     ck_assert_int_eq(pread(fd, &version, sizeof(version), 8), sizeof(version));
-    ck_assert_uint_eq(version, KEEP_VERSION_LAYOUT);
+    ck_assert_uint_eq(version, TAKEOVER_MEM_VERSION_LAYOUT);
     k = opened(fd);
-    ck_assert_str_eq(keep_first(k, KEEP_FILE), "large");
-    keep_close(k);
+    ck_assert_str_eq(takeover_mem_first(k, RECORD_FILE), "large");
+    takeover_mem_close(k);
     close(fd);
 }
 END_TEST
@@ -243,21 +243,21 @@ static void add(void *arg, uint64_t n)
 
 START_TEST(notes_forget)
 {
-    struct keep *k = opened(-1);
+    struct takeover_mem *k = opened(-1);
     uint64_t sum = 0, far = (UINT64_C(1) << 40) + 7;
 
-    ck_assert_uint_eq(keep_note(k, 7), 0);
-    ck_assert_uint_eq(keep_note(k, 7), 0);
-    ck_assert_uint_eq(keep_note(k, 8), 0);
-    ck_assert_uint_eq(keep_note(k, far), 7);
-    keep_notes(k, add, &sum);
+    ck_assert_uint_eq(takeover_mem_note(k, 7), 0);
+    ck_assert_uint_eq(takeover_mem_note(k, 7), 0);
+    ck_assert_uint_eq(takeover_mem_note(k, 8), 0);
+    ck_assert_uint_eq(takeover_mem_note(k, far), 7);
+    takeover_mem_notes(k, add, &sum);
     ck_assert_uint_eq(sum, far + 8);
-    keep_unnote(k, 7); /* another has its place */
-    keep_unnote(k, 8);
+    takeover_mem_unnote(k, 7); /* another has its place */
+    takeover_mem_unnote(k, 8);
     sum = 0;
-    keep_notes(k, add, &sum);
+    takeover_mem_notes(k, add, &sum);
     ck_assert_uint_eq(sum, far);
-    keep_close(k);
+    takeover_mem_close(k);
 }
 END_TEST
 

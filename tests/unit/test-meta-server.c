@@ -123,7 +123,7 @@ static int64_t off(const char *name)
 }
 
 /* A leader whose clock is wrong dates files by that of the others; where no majority agrees, by its own. */
-START_TEST(clock_of_most)
+START_TEST(clock_of_majority)
 {
     struct sim_node *leads = members[leader()].node, *other = members[(leader() + 1) % MEMBERS].node;
 
@@ -639,7 +639,7 @@ int main(void)
     tcase_add_test(c, reads_anywhere);
     tcase_add_test(c, listing_rows);
     tcase_add_test(c, exactly_once);
-    tcase_add_test(c, clock_of_most);
+    tcase_add_test(c, clock_of_majority);
     tcase_add_test(c, recalls);
     tcase_add_test(c, holder_passes);
     tcase_add_test(c, name_under_way);

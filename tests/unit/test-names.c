@@ -18,8 +18,8 @@
 #include <zmq.h>
 
 #include "common/config/config.h"
-#include "common/config/reach.h"
-#include "common/env/names.h"
+#include "common/config/reachability.h"
+#include "common/env/resolver.h"
 #include "common/env/os_env.h"
 
 /* ---- the name server -------------------------------------------------------------------------- */
@@ -390,7 +390,7 @@ START_TEST(where_to_listen)
     name_set("unsure", AGAIN);
     for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
         struct config *c = config_of("127.0.0.1", cases[i].more, cases[i].s1, cases[i].s2);
-        char *at = reach_listen(c, config_storage(c, 1));
+        char *at = reachability_listen_endpoint(c, config_storage(c, 1));
 
         ck_assert_str_eq(at, cases[i].want);
         free(at);
@@ -405,7 +405,7 @@ static char *warnings(struct config *c, uint32_t want)
     size_t len;
     FILE *f = open_memstream(&text, &len);
 
-    ck_assert_uint_eq(reach_warn(c, f), want);
+    ck_assert_uint_eq(reachability_warn(c, f), want);
     (void)fclose(f);
     config_free(c);
     return text;

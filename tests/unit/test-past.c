@@ -17,15 +17,15 @@ static void write_and_read(const char *dir, size_t shift)
     char *path = tc_asprintf("%s/tercet-test-past-%d", dir, getpid());
     uint8_t *memory = tc_aligned(DISK_ALIGN, CHUNK_SIZE + DISK_ALIGN), *data = memory + shift, *seen = tc_malloc(CHUNK_SIZE);
     struct vfs *v = vfs_posix();
-    struct past p = {0};
+    struct direct_io p = {0};
     struct vfs_file *f;
 
     for (size_t i = 0; i < CHUNK_SIZE; i++)
         data[i] = (uint8_t)(i * 7 + i / 4096);
-    past_open(&p);
+    direct_io_open(&p);
     ck_assert_int_eq(vfs_open(v, path, VFS_RDWR | VFS_CREATE | VFS_DIRECT, &f), 0);
     for (int round = 0; round < 2; round++) /* the second takes the memory of the first */
-        ck_assert_int_eq(past_write(&p, f, data, CHUNK_SIZE - 2 * BLOCK_SIZE, 2 * BLOCK_SIZE), 0);
+        ck_assert_int_eq(direct_io_write(&p, f, data, CHUNK_SIZE - 2 * BLOCK_SIZE, 2 * BLOCK_SIZE), 0);
     ck_assert_int_eq(vfs_sync(f), 0);
     ck_assert_int_eq(vfs_pread(f, seen, 1001, 2 * BLOCK_SIZE + 33), 1001);
     ck_assert_mem_eq(seen, data + 33, 1001);
@@ -35,7 +35,7 @@ static void write_and_read(const char *dir, size_t shift)
     ck_assert_mem_eq(seen + 2 * BLOCK_SIZE, data, CHUNK_SIZE - 2 * BLOCK_SIZE);
     vfs_close(f);
     ck_assert_int_eq(vfs_unlink(v, path), 0);
-    past_close(&p);
+    direct_io_close(&p);
     free(memory);
     free(seen);
     free(path);

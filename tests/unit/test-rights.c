@@ -8,7 +8,7 @@
 #include <stdlib.h>
 
 #include "common/auth/rights.h"
-#include "common/wire/diff.h"
+#include "common/wire/snapshot_diff.h"
 #include "common/wire/digests.h"
 #include "common/wire/events.h"
 #include "common/wire/recovery.h"
@@ -16,7 +16,7 @@
 #include "common/wire/salvage.h"
 #include "common/wire/secrets.h"
 #include "common/wire/schedule.h"
-#include "common/wire/sizes.h"
+#include "common/wire/poll_sizes.h"
 
 enum { READER = 1, WRITER, OPERATOR, REVOKED, OFFICE, RENEWED, SHARER };
 

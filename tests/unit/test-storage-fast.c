@@ -5,7 +5,7 @@
 
 #include "common/base/log.h"
 #include "common/env/vfs_tree.h"
-#include "common/store/ballast.h"
+#include "common/store/space_reserve.h"
 #include "storage-world.h"
 #include "storage/chunks/chunk_store.h"
 #include "storage/server/identity.h"
@@ -139,7 +139,7 @@ static void expect_data(void)
 static void teardown(void)
 {
     world_free(w);
-    ballast_free(ballast);
+    space_reserve_free(ballast);
     sim_disk_free(disks[SSD]);
 }
 
@@ -329,7 +329,7 @@ START_TEST(either_device_is_full)
 {
     sim_disk_set_limit(disks[HDD], 256 * MIB);
     sim_disk_set_limit(disks[SSD], 64 * MIB);
-    ballast = ballast_new(sim_disk_vfs(disks[HDD]), "d");
+    ballast = space_reserve_new(sim_disk_vfs(disks[HDD]), "d");
     start("a");
     ck_assert(stats().total == 256 * MIB && stats().free > 180 * MIB);
     sim_disk_others(disks[_i], true);

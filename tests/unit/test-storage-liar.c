@@ -6,7 +6,7 @@
  */
 #include <string.h>
 
-#include "common/base/sum.h"
+#include "common/base/block_checksum.h"
 #include "storage-world.h"
 #include "unit/lies.h"
 

@@ -2,7 +2,7 @@
 /* A storage node as the recipient of relayed writes (PROTOCOL 4.11), and malformed requests for both roles. */
 #include "common/base/le.h"
 #include "common/base/log.h"
-#include "common/base/sum.h"
+#include "common/base/block_checksum.h"
 #include "storage-world.h"
 
 enum { INO = 10, BLOCKS = 2, SESSION = 7, PENDING = 1 };

@@ -11,7 +11,7 @@
 
 #include <xxhash.h>
 
-#include "common/base/sum.h"
+#include "common/base/block_checksum.h"
 #include "common/wire/schema.h"
 #include "unit/wire-gen.h"
 

@@ -11,7 +11,7 @@
 
 #include "cli/files/trash.h"
 #include "common/base/text.h"
-#include "common/env/names.h"
+#include "common/env/resolver.h"
 
 /* ---- list ---- */
 

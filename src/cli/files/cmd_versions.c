@@ -16,7 +16,7 @@
 
 #include "cli/files/trash.h"
 #include "cli/files/version_copy.h"
-#include "common/env/names.h"
+#include "common/env/resolver.h"
 #include "common/wire/schedule.h"
 #include "namespace/versions.h"
 

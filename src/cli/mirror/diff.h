@@ -3,7 +3,7 @@
 #pragma once
 
 #include "cli/mirror/skipped.h"
-#include "common/wire/diff.h"
+#include "common/wire/snapshot_diff.h"
 
 struct diff_request {
     int top[PLAN_SIDES]; /* the directory in each snapshot, opened for reading; the old one may be -1, which stands for an empty tree */

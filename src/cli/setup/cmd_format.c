@@ -13,7 +13,7 @@
 
 #include "cli/tercet.h"
 #include "common/auth/own_key.h"
-#include "common/env/names.h"
+#include "common/env/resolver.h"
 #include "common/env/os_env.h"
 
 #define ASK_MS 1000       /* one try of format_await() */
@@ -209,9 +209,9 @@ int format_plaintext(const struct cli *cli, const struct config *c, bool plainte
         return cli_usage_error(cli, "--plaintext is for clusters without a key, but %s holds one; add --key=none to ignore it",
                                cli_quote(own_key_path()));
     for (uint32_t i = 0; i < c->n_metas; i++)
-        here = here && name_endpoint_is_loopback(c->metas[i].endpoint);
+        here = here && endpoint_is_loopback(c->metas[i].endpoint);
     for (uint32_t i = 0; i < c->n_storages; i++)
-        here = here && name_endpoint_is_loopback(c->storages[i].endpoint);
+        here = here && endpoint_is_loopback(c->storages[i].endpoint);
     *ret = plaintext ? PLAINTEXT_EVERYWHERE : PLAINTEXT_LOOPBACK;
     if (here || plaintext)
         return 0;

@@ -33,7 +33,7 @@ static int give_back(struct join *j)
 
     for (int i = 0; status == 0 && (i == 0 || written == SETUP_AGAIN) && i < ATTEMPTS; i++) {
         char *was = config_text_read(j->s.conf);
-        char *text = config_text_without(tc_strdup(was ? was : ""), "meta", j->meta);
+        char *text = config_text_remove_node(tc_strdup(was ? was : ""), "meta", j->meta);
 
         written = setup_write(&j->s, j->s.conf, was, text);
         free(was);
@@ -271,7 +271,7 @@ static void tell_ports(const struct join *j)
 static bool tell_down(const struct join *j)
 {
     json_t *hosts = json_object(), *value;
-    char host[NAME_MAX_BYTES];
+    char host[HOST_MAX_BYTES];
     const char *port, *name;
     const json_t *e;
     size_t k;
@@ -279,10 +279,10 @@ static bool tell_down(const struct join *j)
 
     json_array_foreach(json_object_get(j->doc, "members"), k, e)
         if (json_u64(e, "silent_ms", 0) > SETUP_SILENT_MS && json_u64(e, "id", 0) != j->meta &&
-            name_of_endpoint(json_text(e, "endpoint", ""), host, &port) == 0)
+            endpoint_split(json_text(e, "endpoint", ""), host, &port) == 0)
             json_object_set_new(hosts, host, json_true());
     json_array_foreach(json_object_get(j->doc, "stores"), k, e)
-        if (strcmp(json_text(e, "state", ""), "down") == 0 && name_of_endpoint(json_text(e, "endpoint", ""), host, &port) == 0)
+        if (strcmp(json_text(e, "state", ""), "down") == 0 && endpoint_split(json_text(e, "endpoint", ""), host, &port) == 0)
             json_object_set_new(hosts, host, json_true());
     json_object_foreach(hosts, name, value)
         printf("Warning: the cluster has daemons at %s that are down. If that server is permanently lost, run this on its successor:\n"
@@ -295,7 +295,7 @@ static bool tell_down(const struct join *j)
 /* A server that joins without --zone is a zone of its own, so a chunk could get a second replica in its rack. */
 static void tell_zones(const struct join *j, const struct tolerance *verdict)
 {
-    struct name_found address;
+    struct host_addresses address;
     const json_t *st;
     size_t k;
 
@@ -304,7 +304,7 @@ static void tell_zones(const struct join *j, const struct tolerance *verdict)
     json_array_foreach(strcmp(j->zone, j->own) == 0 && j->n_disks ? json_object_get(j->doc, "stores") : NULL, k, st) {
         const char *zone = json_text(st, "zone", "");
 
-        if (!*zone || name_is_address(zone, &address) || strcmp(json_text(st, "state", ""), "replaced") == 0)
+        if (!*zone || host_is_numeric(zone, &address) || strcmp(json_text(st, "state", ""), "replaced") == 0)
             continue;
         printf("Warning: other servers are in named zones such as %s, but this one is a zone of its own. If it shares a rack with\n"
                "any of them, set `zone` for its storage nodes in %s and restart them.\n", cli_quote(zone), cli_quote(j->s.conf));

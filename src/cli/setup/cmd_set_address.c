@@ -30,7 +30,7 @@ struct own_daemon {
 struct move {
     struct setup s;
     const char *from, *servers;
-    char old[NAME_MAX_BYTES], address[64];
+    char old[HOST_MAX_BYTES], address[64];
     char *was, *text; /* the configuration, before and after */
     struct config *conf;
     struct own_daemon daemons[DAEMONS_MAX];
@@ -82,7 +82,7 @@ static int find_daemons(struct move *v)
     else if (v->from)
         snprintf(v->old, sizeof v->old, "%s", v->from);
     for (uint32_t i = 0; !v->from && i < v->conf->n_storages; i++)
-        if (i == 0 ? name_of_endpoint(v->conf->storages[0].endpoint, v->old, &port) < 0
+        if (i == 0 ? endpoint_split(v->conf->storages[0].endpoint, v->old, &port) < 0
                    : !setup_endpoint_at(v->conf->storages[i].endpoint, v->old))
             v->old[0] = 0;
     if (!v->old[0])
@@ -92,7 +92,7 @@ static int find_daemons(struct move *v)
     for (uint32_t i = 0; v->n_daemons == 0 && i < v->conf->n_metas + v->conf->n_storages; i++) { /* a second run with the same --from */
         const char *endpoint = i < v->conf->n_metas ? v->conf->metas[i].endpoint : v->conf->storages[i - v->conf->n_metas].endpoint;
 
-        if (setup_endpoint_local(endpoint) && name_of_endpoint(endpoint, v->old, &port) == 0)
+        if (setup_endpoint_local(endpoint) && endpoint_split(endpoint, v->old, &port) == 0)
             collect(v, v->old);
     }
     if (v->n_daemons == 0)

@@ -23,7 +23,7 @@ struct join {
     const char *zone_option;  /* as given, or NULL */
     char zone[64];            /* of this host's disks */
     const char *replace;      /* the lost host, as given; NULL: none */
-    char old[NAME_MAX_BYTES]; /* the same as it appears in endpoints */
+    char old[HOST_MAX_BYTES]; /* the same as it appears in endpoints */
     char *refusal;            /* of the leader, to the last request about a storage node */
     bool metadata;
     char own[64];

@@ -95,23 +95,23 @@ static int conf_read(struct join *j)
 
 static void conf_add(struct join *j, const char *kind, uint32_t id, const char *endpoint, const char *data, const char *zone)
 {
-    j->text = config_text_with(j->text, kind, id, endpoint, data, zone);
+    j->text = config_text_add_node(j->text, kind, id, endpoint, data, zone);
 }
 
 static bool is_elsewhere(const char *endpoint)
 {
-    char host[NAME_MAX_BYTES];
-    struct name_found found;
+    char host[HOST_MAX_BYTES];
+    struct host_addresses found;
     const char *port;
 
-    return name_of_endpoint(endpoint, host, &port) == 0 && name_is_address(host, &found) && !name_is_loopback(&found) &&
+    return endpoint_split(endpoint, host, &port) == 0 && host_is_numeric(host, &found) && !host_is_loopback(&found) &&
            !setup_endpoint_local(endpoint);
 }
 
 /* The commands list only a host's own storage nodes, so one at another address means that the host was cloned or has moved. */
 static int check_own_config(const struct join *j)
 {
-    for (uint32_t i = 0; i < j->conf->n_storages && strstr(j->was, CONFIG_KEPT); i++) {
+    for (uint32_t i = 0; i < j->conf->n_storages && strstr(j->was, CONFIG_MANAGED_MARK); i++) {
         const struct config_node *c = &j->conf->storages[i];
 
         if (is_elsewhere(c->endpoint))
@@ -141,7 +141,7 @@ static int plan_members(struct join *j)
         if (conf_read(j) != 0 || check_own_config(j) != 0)
             return CLI_FAILED;
     } else {
-        j->text = tc_asprintf(CONFIG_KEPT " join. Tercet updates the [meta.N] sections as long as this line is present.\n"
+        j->text = tc_asprintf(CONFIG_MANAGED_MARK " join. Tercet updates the [meta.N] sections as long as this line is present.\n"
                               "# See tercet.conf(5) for all settings.\n"
                               "[cluster]\nname = \"%s\"\nn = %" PRIu64 "\nw = %" PRIu64 "\nr = %" PRIu64 "\n",
                               json_text(j->doc, "name", "tercet"), json_u64(j->doc, "n", 3),
@@ -200,7 +200,7 @@ static int plan_meta(struct join *j)
 static int plan_zone(struct join *j)
 {
     const char *zone = j->zone_option;
-    struct name_found address;
+    struct host_addresses address;
     const json_t *st;
     size_t k;
 
@@ -216,7 +216,7 @@ static int plan_zone(struct join *j)
     json_array_foreach(j->replace ? json_object_get(j->doc, "stores") : NULL, k, st) {
         const char *old = json_text(st, "zone", "");
 
-        if (!zone && *old && !name_is_address(old, &address) && setup_endpoint_at(json_text(st, "endpoint", ""), j->old))
+        if (!zone && *old && !host_is_numeric(old, &address) && setup_endpoint_at(json_text(st, "endpoint", ""), j->old))
             zone = old;
     }
     snprintf(j->zone, sizeof j->zone, "%s", zone && *zone ? zone : j->own);
@@ -278,9 +278,9 @@ static int plan_disk(struct join *j, struct disk *d)
     if (!d->inherited)
         d->node = top + 1;
     if (d->inherited) /* a hand-written configuration may still list the old node */
-        j->text = config_text_without(j->text, "storage", d->node);
+        j->text = config_text_remove_node(j->text, "storage", d->node);
     if (d->before)
-        j->text = config_text_without(j->text, "storage", d->before);
+        j->text = config_text_remove_node(j->text, "storage", d->before);
     for (int port = SETUP_PORT_STORAGE; !d->before; port++) {
         snprintf(d->endpoint, sizeof d->endpoint, "tcp://%s:%d", j->own, port);
         if (!port_used(j, d->endpoint))

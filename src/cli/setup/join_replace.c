@@ -42,14 +42,14 @@ static bool has_daemons_at(const struct join *j, const char *host)
 /* Sets j->old to the host as the cluster's endpoints spell it, if it is in any of them. */
 static void resolve(struct join *j)
 {
-    struct name_found f = {0};
+    struct host_addresses f = {0};
     char given[64];
 
     setup_address_text(j->replace, given);
-    snprintf(j->old, sizeof j->old, "%s", name_is_address(given, &f) ? given : j->replace);
+    snprintf(j->old, sizeof j->old, "%s", host_is_numeric(given, &f) ? given : j->replace);
     if (has_daemons_at(j, j->old))
         return;
-    names_find(&j->replace, 1, SETUP_NAME_MS, &f);
+    resolver_resolve_all(&j->replace, 1, SETUP_NAME_MS, &f);
     for (uint32_t i = 0; i < f.n; i++) {
         const char *address = f.list[i].loopback ? j->own : f.list[i].text; /* the new host has the old one's name */
 
@@ -151,7 +151,7 @@ int replace_find(struct join *j)
 static unsigned hosts_left(const struct join *j, bool *ret_fewer)
 {
     json_t *hosts = json_object();
-    char host[NAME_MAX_BYTES];
+    char host[HOST_MAX_BYTES];
     bool lost = false, listed;
     const char *port;
     const json_t *st;
@@ -161,7 +161,7 @@ static unsigned hosts_left(const struct join *j, bool *ret_fewer)
     json_array_foreach(json_object_get(j->doc, "stores"), k, st) {
         if (is_at(st, j->old))
             lost = true;
-        else if (name_of_endpoint(json_text(st, "endpoint", ""), host, &port) == 0 && is_at(st, host))
+        else if (endpoint_split(json_text(st, "endpoint", ""), host, &port) == 0 && is_at(st, host))
             json_object_set_new(hosts, host, json_true());
     }
     listed = json_object_get(hosts, j->own) != NULL;

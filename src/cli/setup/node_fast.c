@@ -4,7 +4,7 @@
  *
  *   checks ──► stop the node ──► change the configuration ──► start the node ──► wait until it is up
  *
- * The node itself moves the files when it starts (storage/server/halves.h), so an interruption of this command cannot harm them.
+ * The node itself moves the files when it starts (storage/server/device_pair.h), so an interruption of this command cannot harm them.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -13,7 +13,7 @@
 #include "admin/status_documents.h"
 #include "admin/node_admin.h"
 #include "cli/setup/join.h"
-#include "common/store/ballast.h"
+#include "common/store/space_reserve.h"
 #include "storage/server/disk_info.h"
 
 #define UNCHANGED "; nothing was changed"
@@ -51,13 +51,13 @@ static bool is_running(const struct move *m)
 
 static bool is_local(const char *endpoint)
 {
-    char host[NAME_MAX_BYTES];
-    struct name_found found = {0};
+    char host[HOST_MAX_BYTES];
+    struct host_addresses found = {0};
     const char *port;
     bool local = false;
 
-    if (name_of_endpoint(endpoint, host, &port) == 0 && !name_is_address(host, &found))
-        names_find((const char *const[]){host}, 1, SETUP_NAME_MS, &found);
+    if (endpoint_split(endpoint, host, &port) == 0 && !host_is_numeric(host, &found))
+        resolver_resolve_all((const char *const[]){host}, 1, SETUP_NAME_MS, &found);
     for (uint32_t i = 0; i < found.n && !local; i++) {
         char *numeric = tc_asprintf("tcp://%s:%s", found.list[i].text, port);
 
@@ -115,7 +115,7 @@ static int check_target(const struct move *m)
         return setup_sandbox_check(m->s, m->s->fast);
     if (m->s->fast[0])
         return setup_fast_check(m->s, m->node->data, bytes);
-    return m->asked->rebuild ? 0 : setup_fast_space(m->s, m->node->data, bytes + 2 * BALLAST_MAX);
+    return m->asked->rebuild ? 0 : setup_fast_space(m->s, m->node->data, bytes + 2 * SPACE_RESERVE_MAX);
 }
 
 static int check(struct move *m)

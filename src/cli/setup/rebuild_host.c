@@ -7,9 +7,9 @@
 
 #include "cli/setup/rebuild.h"
 #include "common/auth/own_key.h"
-#include "common/env/names.h"
+#include "common/env/resolver.h"
 
-#define HEADING CONFIG_KEPT " rebuild."
+#define HEADING CONFIG_MANAGED_MARK " rebuild."
 #define UNCHANGED "; nothing was changed"
 #define RESOLVE_MS 10000
 #define MEMBERS_FOR_FIVE_REPLICAS 5U
@@ -54,17 +54,17 @@ static char *endpoint_at(const char *address, int port)
 /* A host's own name often resolves to a loopback address, which the others cannot use. */
 static int host_resolve(struct rebuild *r, struct rebuild_host *h)
 {
-    struct name_found found = {0};
+    struct host_addresses found = {0};
     char *endpoint;
     int status = 0;
 
     setup_address_text(h->name, h->address);
-    if (!name_is_address(h->address, &found))
-        names_find(&h->name, 1, RESOLVE_MS, &found);
+    if (!host_is_numeric(h->address, &found))
+        resolver_resolve_all(&h->name, 1, RESOLVE_MS, &found);
     if (found.err || !found.n)
         return cli_failed(r->s.cli, "%s: %s" UNCHANGED ". Give host names or IP addresses, without ports", cli_quote(h->name),
-                          name_error(&found));
-    if (!name_is_loopback(&found))
+                          resolver_error(&found));
+    if (!host_is_loopback(&found))
         snprintf(h->address, sizeof h->address, "%s", found.list[0].text);
     else if (r->address)
         setup_address_text(r->address, h->address);
@@ -139,7 +139,7 @@ static char *text_with_meta(const struct rebuild *r, char *text, uint32_t id, co
 {
     char *data = tc_asprintf("%s/meta-%" PRIu32, r->s.state, id);
 
-    text = config_text_with(text, "meta", id, endpoint, data, NULL);
+    text = config_text_add_node(text, "meta", id, endpoint, data, NULL);
     free(data);
     return text;
 }
@@ -148,14 +148,14 @@ static char *text_with_meta(const struct rebuild *r, char *text, uint32_t id, co
 static char *text_with_disk(const struct rebuild *r, char *text, const struct rebuild_disk *d)
 {
     const char *own = r->hosts[r->self].address, *zone = map_store(d->info.map, d->info.store)->zone;
-    struct name_found found;
+    struct host_addresses found;
     char *endpoint = NULL;
 
     for (int port = SETUP_PORT_STORAGE; !endpoint || strstr(text, endpoint); port++) {
         free(endpoint);
         endpoint = endpoint_at(own, port);
     }
-    text = config_text_with(text, "storage", d->info.node, endpoint, d->dir, !*zone || name_is_address(zone, &found) ? own : zone);
+    text = config_text_add_node(text, "storage", d->info.node, endpoint, d->dir, !*zone || host_is_numeric(zone, &found) ? own : zone);
     free(endpoint);
     return config_text_fast(text, d->info.node, d->fast);
 }
@@ -317,7 +317,7 @@ static const struct config_node *text_drop_planned(const struct rebuild *r, char
             continue;
         if (here && (setup_marked(&r->s, "meta", c->id) || !is_blank(r, c->endpoint)))
             continue;
-        *text = config_text_without(*text, "meta", c->id);
+        *text = config_text_remove_node(*text, "meta", c->id);
         own = here ? c : own;
     }
     return own;

@@ -4,7 +4,7 @@
  * nodes of one host listen on consecutive ports, which are tried in turn.
  */
 #include "cli/setup/rebuild.h"
-#include "common/wire/narrow.h"
+#include "common/wire/narrowed_sets.h"
 
 #define MAP_MS 30000
 

@@ -13,7 +13,7 @@
 #include "admin/tolerance.h"
 #include "cli/tercet.h"
 #include "common/config/config_text.h"
-#include "common/env/names.h"
+#include "common/env/resolver.h"
 
 /* At a host that somebody has just typed, silence is more likely a mistake than an outage. */
 #define SETUP_FIRST_CONTACT (&(const struct leader_search){.limits.outage_ms = 4000})

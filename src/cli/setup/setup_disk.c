@@ -62,7 +62,7 @@ int setup_disk_may_rejoin(const struct setup *s, const json_t *leader, const cha
 
 int setup_disk_not_ours(const struct setup *s, const json_t *leader, const char *dir, const char *host)
 {
-    char cluster[33], old[NAME_MAX_BYTES] = "";
+    char cluster[33], old[HOST_MAX_BYTES] = "";
     struct disk_info disk;
     const json_t *node;
     const char *port;
@@ -80,7 +80,7 @@ int setup_disk_not_ours(const struct setup *s, const json_t *leader, const char 
         return setup_disk_may_rejoin(s, leader, dir, store);
     if (runs_at(s, json_text(node, "endpoint", ""), store))
         return refuse_copy(s, dir, node);
-    (void)!name_of_endpoint(json_text(node, "endpoint", ""), old, &port);
+    (void)!endpoint_split(json_text(node, "endpoint", ""), old, &port);
     return cli_failed(s->cli, "%s holds storage node %" PRIu64 " of this cluster, which last ran at %s" UNCHANGED "If that server is lost "
                       "or was reinstalled, run `tercet join %s %s --replace=%s`. If only the disk has moved, run `tercet rebuild "
                       "$(hostname) %s`. Either way, it rejoins with its data", cli_quote(dir), json_u64(node, "node", 0), old, host,

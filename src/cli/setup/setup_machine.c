@@ -17,7 +17,7 @@
 #include "cli/setup/setup.h"
 #include "common/auth/own_key.h"
 #include "common/base/text.h"
-#include "common/env/names.h"
+#include "common/env/resolver.h"
 #include "common/env/os_env.h"
 
 #define CONNECT_MS 5000
@@ -92,15 +92,15 @@ void setup_end(struct setup *s)
 
 static bool is_own_name(const char *endpoint)
 {
-    char host[NAME_MAX_BYTES];
-    struct name_found f = {0};
+    char host[HOST_MAX_BYTES];
+    struct host_addresses f = {0};
     const char *port;
 
-    if (name_of_endpoint(endpoint, host, &port) < 0)
+    if (endpoint_split(endpoint, host, &port) < 0)
         return false;
-    if (!name_is_address(host, &f))
-        names_find((const char *const[]){host}, 1, CONNECT_MS, &f);
-    return f.n > 0 && name_is_loopback(&f);
+    if (!host_is_numeric(host, &f))
+        resolver_resolve_all((const char *const[]){host}, 1, CONNECT_MS, &f);
+    return f.n > 0 && host_is_loopback(&f);
 }
 
 int setup_servers(const struct setup *s, const char *host, struct tool_members *ret)
@@ -283,11 +283,11 @@ static bool connects(const struct addrinfo *a, char ret[64])
 bool setup_address_towards(const char *endpoint, char ret[64])
 {
     struct addrinfo hints = {.ai_socktype = SOCK_STREAM}, *list = NULL;
-    char host[NAME_MAX_BYTES], *bare = host;
+    char host[HOST_MAX_BYTES], *bare = host;
     const char *port;
     bool ok = false;
 
-    if (name_of_endpoint(endpoint, host, &port) < 0)
+    if (endpoint_split(endpoint, host, &port) < 0)
         return false;
     if (*bare == '[') {
         bare[strlen(bare) - 1] = 0;
@@ -305,20 +305,20 @@ bool setup_address_towards(const char *endpoint, char ret[64])
 #define UNCHANGED "; nothing was changed. "
 int setup_no_answer(const struct setup *s, const char *host, const struct tool_members *m)
 {
-    char own[64], name[NAME_MAX_BYTES] = "";
-    struct name_found f = {0};
+    char own[64], name[HOST_MAX_BYTES] = "";
+    struct host_addresses f = {0};
     const char *port;
 
-    if (m->n != 1 || name_of_endpoint(m->endpoints[0], name, &port) < 0)
+    if (m->n != 1 || endpoint_split(m->endpoints[0], name, &port) < 0)
         return cli_failed(s->cli, "no metadata server responds at %s" UNCHANGED
                           "Check that the servers are up and that TCP port %d is open",
                           host,
                           CONFIG_PORT_META);
-    if (!name_is_address(name, &f))
-        names_find((const char *const[]){name}, 1, CONNECT_MS, &f);
+    if (!host_is_numeric(name, &f))
+        resolver_resolve_all((const char *const[]){name}, 1, CONNECT_MS, &f);
     if (f.err)
-        return cli_failed(s->cli, "%s: %s" UNCHANGED "Check the host name, or use an IP address", name, name_error(&f));
-    if (name_is_loopback(&f) || setup_endpoint_local(m->endpoints[0]))
+        return cli_failed(s->cli, "%s: %s" UNCHANGED "Check the host name, or use an IP address", name, resolver_error(&f));
+    if (host_is_loopback(&f) || setup_endpoint_local(m->endpoints[0]))
         return cli_failed(s->cli, "%s is this host, and no metadata server is running "
                           "here" UNCHANGED "Give another server of the cluster, or "
                           "start the metadata server on this one", name);
@@ -356,10 +356,10 @@ static bool is_private(const char *address, bool *ret_loopback)
 
 int setup_address_check(const struct setup *s, const char *address)
 {
-    struct name_found f;
+    struct host_addresses f;
     bool loopback;
 
-    if (!name_is_address(address, &f) || strcmp(address, "*") == 0 || strcmp(address, "0.0.0.0") == 0)
+    if (!host_is_numeric(address, &f) || strcmp(address, "*") == 0 || strcmp(address, "0.0.0.0") == 0)
         return cli_usage_error(s->cli, "%s is not the IP address of a single host; expected an address such as 192.168.7.11 or [fd00::11]",
                                cli_quote(address));
     if (!is_private(address, &loopback) && !loopback && !s->public_address)
@@ -373,10 +373,10 @@ int setup_address_check(const struct setup *s, const char *address)
 
 bool setup_endpoint_at(const char *endpoint, const char *address)
 {
-    char host[NAME_MAX_BYTES];
+    char host[HOST_MAX_BYTES];
     const char *port;
 
-    return name_of_endpoint(endpoint, host, &port) == 0 && strcmp(host, address) == 0;
+    return endpoint_split(endpoint, host, &port) == 0 && strcmp(host, address) == 0;
 }
 
 /* ---- disks ---- */

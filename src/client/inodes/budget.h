@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * How a client divides its memory limit (docs/internals/FUSE.md 9). The shares are fixed, because memory that one cache frees rarely serves
- * another: the heap is fragmented, and the takeover state (common/env/keep.h) is a mapping of its own.
+ * another: the heap is fragmented, and the takeover state (common/env/takeover_memory.h) is a mapping of its own.
  */
 #pragma once
 

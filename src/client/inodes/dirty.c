@@ -13,7 +13,7 @@
 #include "client/inodes/inodes.h"
 
 #include "common/base/test_rules.h"
-#include "common/env/keep.h"
+#include "common/env/takeover_memory.h"
 
 /* What is allocated beside the data of a flight, roughly. */
 #define FLIGHT_COST 1536
@@ -353,7 +353,7 @@ bool dirty_has_room(struct tc_client *c, uint64_t len)
         return true;
     if (data + beside + len > c->dirty_max)
         return false;
-    return !c->link.keep || data < c->dirty_max / 4 || !keep_is_full(c->link.keep, len);
+    return !c->link.keep || data < c->dirty_max / 4 || !takeover_mem_is_full(c->link.keep, len);
 }
 
 void dirty_write(struct tc_client *c, struct inode *i, struct buf *data, size_t data_off, size_t len, uint64_t off)

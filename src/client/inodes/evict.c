@@ -12,7 +12,7 @@
  */
 #include "client/writeback/stream.h"
 
-#include "common/env/keep.h"
+#include "common/env/takeover_memory.h"
 
 /* What is allocated beside struct inode, roughly. */
 #define INODE_COST (sizeof(struct inode) + 32)
@@ -67,7 +67,7 @@ static void evict_now(struct tc_client *c, struct inode *i)
 {
     c->evict.lookups_lost = c->evict.lookups_lost || i->lookups > 0;
     if (c->link.keep && c->purges == 0) /* else its pages may still be in the kernel */
-        keep_unnote(c->link.keep, i->ino);
+        takeover_mem_unnote(c->link.keep, i->ino);
     lease_release(c, i);
     inode_free(c, i);
 }

@@ -11,9 +11,9 @@
 #include "client/inodes/inodes.h"
 
 #include "common/base/log.h"
-#include "common/base/sum.h"
+#include "common/base/block_checksum.h"
 #include "common/base/test_rules.h"
-#include "common/env/keep.h"
+#include "common/env/takeover_memory.h"
 
 static void age_tick(struct env_timer *t);
 
@@ -90,7 +90,7 @@ void x_truncated(struct xlease *x, const struct attr *a)
 
 void x_enter_epoch(struct xlease *x, uint64_t epoch)
 {
-    keep_store(&x->rec->epoch, epoch);
+    takeover_mem_store(&x->rec->epoch, epoch);
     x->rec->seq = 0;
 }
 

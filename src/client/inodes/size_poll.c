@@ -13,7 +13,7 @@
  * inode.followed is set while any of this is under way. The file may be listed again meanwhile, and then stays listed.
  */
 #include "client/inodes/kernel_size.h"
-#include "common/wire/sizes.h"
+#include "common/wire/poll_sizes.h"
 
 #define POLL_NS (100 * NS_PER_MS)
 #define REFRESH_NS (250 * NS_PER_MS) /* for older servers, where each attempt takes the lease from the writer */

@@ -11,7 +11,7 @@
 #include "client/quorum/quorum.h"
 #include "common/wire/map.h"
 
-struct keep;
+struct takeover_mem;
 
 #define CLIENT_MEMBERS_MAX 16
 #define RPC_MAX 4096          /* requests in flight; more wait for their turn */
@@ -205,7 +205,7 @@ struct link {
     struct waitq map_wq;
 
     /* resume.c */
-    struct keep *keep; /* borrowed; NULL: nothing outlives the process */
+    struct takeover_mem *keep; /* borrowed; NULL: nothing outlives the process */
     struct kept_session *kept;
     struct resume *resume;
     uint64_t resume_at; /* nobody is asked before that env_now() time */

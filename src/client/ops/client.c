@@ -9,7 +9,7 @@
 #include "client/writeback/stream.h"
 
 #include "common/base/log.h"
-#include "common/env/keep.h"
+#include "common/env/takeover_memory.h"
 
 #define SHUTDOWN_POLL_NS (5 * NS_PER_MS)
 
@@ -56,7 +56,7 @@ int tc_client_open(struct env *env, const struct tc_client_config *cfg, tc_statu
     c->budget = budget_of(cfg->memory_max);
     c->dirty_max = c->budget.dirty;
     if (cfg->keep)
-        keep_limit(cfg->keep, c->budget.kept);
+        takeover_mem_limit(cfg->keep, c->budget.kept);
     c->dirty_age = (cfg->dirty_age_ms ? cfg->dirty_age_ms : 1000) * NS_PER_MS;
     c->link = (struct link){.env = env, .client = c, .owner = &link_owner, .calls = &c->calls, .stats = &c->stats,
                             .name = c->name, .root_path = c->root_path, .stores = cfg->stores, .n_stores = cfg->n_stores,

@@ -5,7 +5,7 @@
  */
 #include "client/ops/ops.h"
 
-#include "common/wire/diff.h"
+#include "common/wire/snapshot_diff.h"
 #include "common/wire/schedule.h"
 #include "namespace/ops.h"
 

@@ -12,7 +12,7 @@
 #include "client/quorum/quorum_internal.h"
 
 #include "common/base/log.h"
-#include "common/base/sum.h"
+#include "common/base/block_checksum.h"
 #include "common/base/test_rules.h"
 
 #define ALONE_NS (300 * NS_PER_MS) /* a clean file's read waits so long for a second voter */

@@ -15,7 +15,7 @@
 #include "client/takeover/resume_internal.h"
 #include "client/writeback/stream.h"
 #include "common/base/log.h"
-#include "common/env/keep.h"
+#include "common/env/takeover_memory.h"
 
 void tc_on_behalf(struct tc_client *c, uint64_t request)
 {
@@ -32,12 +32,12 @@ void tc_answered(struct tc_client *c, uint64_t request)
 
 static struct kept_file *number_new(struct tc_client *c, uint64_t ino, uint64_t request)
 {
-    struct kept_file *k = c->link.keep ? keep_new(c->link.keep, sizeof(*k)) : NULL;
+    struct kept_file *k = c->link.keep ? takeover_mem_alloc(c->link.keep, sizeof(*k)) : NULL;
 
     if (k)
         *k = (struct kept_file){.ino = ino, .request = request};
     else if (c->link.keep) /* no other process could tell what the kernel has open: all must refuse this memory */
-        keep_need_version(c->link.keep, UINT32_MAX);
+        takeover_mem_need_version(c->link.keep, UINT32_MAX);
     return k;
 }
 
@@ -50,8 +50,8 @@ uint64_t tc_file_number(struct tc_client *c, struct tc_file *f, uint64_t request
     f->kept->file = f;
     f->kept->flags = f->flags;
     kept_errors(f);
-    keep_add_kind(f->kept, KEEP_FILE);
-    return keep_id(c->link.keep, f->kept);
+    takeover_mem_add_kind(f->kept, RECORD_FILE);
+    return takeover_mem_id(c->link.keep, f->kept);
 }
 
 static bool is_address(uint64_t number)
@@ -65,14 +65,14 @@ struct tc_file *tc_file_of(struct tc_client *c, uint64_t number)
 
     if (is_address(number))
         return (struct tc_file *)(uintptr_t)number;
-    k = keep_find(c->link.keep, number, KEEP_FILE);
+    k = takeover_mem_find(c->link.keep, number, RECORD_FILE);
     return k ? k->file : NULL;
 }
 
 void handover_file_closed(struct tc_client *c, struct tc_file *f)
 {
     if (f->kept && c->link.keep)
-        keep_drop(c->link.keep, f->kept);
+        takeover_mem_drop(c->link.keep, f->kept);
 }
 
 uint64_t tc_dir_number(struct tc_client *c, uint64_t ino, uint64_t request)
@@ -82,29 +82,29 @@ uint64_t tc_dir_number(struct tc_client *c, uint64_t ino, uint64_t request)
     if (!k)
         return 0;
     k->dir = true;
-    keep_add_kind(k, KEEP_FILE);
-    return keep_id(c->link.keep, k);
+    takeover_mem_add_kind(k, RECORD_FILE);
+    return takeover_mem_id(c->link.keep, k);
 }
 
 bool tc_dir_end(struct tc_client *c, uint64_t number)
 {
-    struct kept_file *k = is_address(number) ? NULL : keep_find(c->link.keep, number, KEEP_FILE);
+    struct kept_file *k = is_address(number) ? NULL : takeover_mem_find(c->link.keep, number, RECORD_FILE);
 
     if (k)
-        keep_drop(c->link.keep, k);
+        takeover_mem_drop(c->link.keep, k);
     return k || is_address(number);
 }
 
 static void files_restore(struct tc_client *c)
 {
-    void **list = keep_list(c->link.keep, KEEP_FILE);
+    void **list = takeover_mem_list(c->link.keep, RECORD_FILE);
 
     for (void **r = list; *r; r++) {
         struct kept_file *k = *r;
         struct inode *i;
 
-        if (keep_find(c->link.keep, k->request, KEEP_REQUEST)) {
-            keep_drop(c->link.keep, k); /* it will be opened again */
+        if (takeover_mem_find(c->link.keep, k->request, RECORD_REQUEST)) {
+            takeover_mem_drop(c->link.keep, k); /* it will be opened again */
             continue;
         }
         if (k->dir) {
@@ -151,7 +151,7 @@ void handover_locks(struct tc_client *c, struct inode *i, const struct lock_tabl
     DL_FOREACH(i->files, f)
     n += f->kept ? f->n_lockers : 0;
     if (own->n || maybe->n || local)
-        k = keep_new(c->link.keep, sizeof(*k) + (own->n + maybe->n) * sizeof(k->locks[0]) + n * sizeof(struct kept_locker));
+        k = takeover_mem_alloc(c->link.keep, sizeof(*k) + (own->n + maybe->n) * sizeof(k->locks[0]) + n * sizeof(struct kept_locker));
     if (k) {
         *k = (struct kept_locks){.ino = i->ino, .local = local, .n = own->n, .n_maybe = maybe->n};
         if (own->n)
@@ -160,20 +160,20 @@ void handover_locks(struct tc_client *c, struct inode *i, const struct lock_tabl
         {
             for (unsigned l = 0; f->kept && l < f->n_lockers; l++)
                 lockers_of(k)[k->n_lockers++] =
-                    (struct kept_locker){keep_id(c->link.keep, f->kept), f->lockers[l].owner, f->lockers[l].family};
+                    (struct kept_locker){takeover_mem_id(c->link.keep, f->kept), f->lockers[l].owner, f->lockers[l].family};
         }
         if (maybe->n)
             memcpy(maybe_of(k), maybe->locks, maybe->n * sizeof(k->locks[0]));
-        keep_add_kind(k, KEEP_LOCKS); /* a later one counts, if there are two */
+        takeover_mem_add_kind(k, RECORD_LOCKS); /* a later one counts, if there are two */
     }
     i->lasting_locks = k;
     if (was)
-        keep_drop(c->link.keep, was);
+        takeover_mem_drop(c->link.keep, was);
 }
 
 static void locks_restore(struct tc_client *c)
 {
-    void **list = keep_list(c->link.keep, KEEP_LOCKS);
+    void **list = takeover_mem_list(c->link.keep, RECORD_LOCKS);
 
     for (void **r = list; *r; r++) {
         struct kept_locks *k = *r;
@@ -192,7 +192,7 @@ static void locks_restore(struct tc_client *c)
             f->lockers[f->n_lockers++] = (struct file_locker){by->owner, (uint8_t)by->family};
         }
         if (older) {
-            keep_drop(c->link.keep, k);
+            takeover_mem_drop(c->link.keep, k);
             continue;
         }
         i->lasting_locks = k;
@@ -209,7 +209,7 @@ static void note_expire(void *arg, uint64_t ino)
     struct tc_client *c = arg;
 
     if (!inode_find(c, ino))
-        keep_unnote(c->link.keep, ino);
+        takeover_mem_unnote(c->link.keep, ino);
 }
 
 /* Nothing here knows under which lease these pages are there. */
@@ -220,7 +220,7 @@ static void before_purged(void *arg)
     if (--c->purges_before == 0) {
         env_defer(c->env, &c->ack_task);
         if (c->link.keep)
-            keep_notes(c->link.keep, note_expire, c);
+            takeover_mem_notes(c->link.keep, note_expire, c);
     }
     lease_purged(c);
 }
@@ -241,7 +241,7 @@ static void before_purge_all(struct tc_client *c)
 {
     struct inode *i, *tmp;
 
-    keep_notes(c->link.keep, before_purge, c);
+    takeover_mem_notes(c->link.keep, before_purge, c);
     HASH_ITER(hh, c->inodes, i, tmp)
     {
         if (outside_attr_or_acl(c, i))

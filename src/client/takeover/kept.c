@@ -2,7 +2,7 @@
 #include "client/takeover/kept_internal.h"
 
 #include "common/base/log.h"
-#include "common/env/keep.h"
+#include "common/env/takeover_memory.h"
 
 void kept_errors(const struct tc_file *f)
 {
@@ -26,12 +26,12 @@ struct lease_record *kept_lease_new(struct tc_client *c, struct inode *i, const 
     if (i->lasting) /* the new lease inherits the record of the lost one, together with its blocks */
         i->saved->x.rec = record_on_heap(i->lasting);
     else if (c->link.keep)
-        i->lasting = keep_new(c->link.keep, sizeof(*init));
+        i->lasting = takeover_mem_alloc(c->link.keep, sizeof(*init));
     if (!i->lasting)
         return record_on_heap(init);
     *i->lasting = *init;
     i->lasting->incomplete = incomplete;
-    keep_add_kind(i->lasting, KEEP_LEASE);
+    takeover_mem_add_kind(i->lasting, RECORD_LEASE);
     return i->lasting;
 }
 
@@ -42,7 +42,7 @@ void kept_lease_end(struct tc_client *c, struct inode *i, struct lease_record *r
         return;
     }
     kept_cut(c, i, 0);
-    keep_drop(c->link.keep, TAKE(i->lasting));
+    takeover_mem_drop(c->link.keep, TAKE(i->lasting));
 }
 
 void kept_x(const struct inode *i)
@@ -85,10 +85,10 @@ static struct kept_chunk *chunk_of(struct tc_client *c, struct inode *i, uint64_
 static void run_end(struct tc_client *c, struct kept_run *r)
 {
     if (r->buf) {
-        keep_end_kind(r->record, KEEP_BYTES);
+        takeover_mem_clear_kind(r->record, RECORD_DIRTY_DATA);
         buf_unref(r->buf);
     } else {
-        keep_drop(c->link.keep, r->record);
+        takeover_mem_drop(c->link.keep, r->record);
     }
     free(r);
 }
@@ -97,11 +97,11 @@ static void run_end(struct tc_client *c, struct kept_run *r)
 static void block_end(struct tc_client *c, struct kept_chunk *k, uint64_t block)
 {
     struct kept_run *r = TAKE(k->runs[block % BLOCKS_PER_CHUNK]);
-    struct keep_bytes *b;
+    struct takeover_mem_blocks *b;
     uint64_t at;
 
     ASSERT(r);
-    b = keep_bytes(r->record);
+    b = takeover_mem_blocks(r->record);
     at = block - b->first;
     b->live[at / 64] &= ~(UINT64_C(1) << at % 64);
     k->live--;
@@ -120,7 +120,7 @@ static void chunk_put(struct tc_client *c, struct inode *i, struct kept_chunk *k
 
 static void run_forget(struct tc_client *c, struct inode *i, void *record)
 {
-    const struct keep_bytes b = *keep_bytes(record);
+    const struct takeover_mem_blocks b = *takeover_mem_blocks(record);
 
     for (uint32_t n = 0; n < b.count; n++) {
         struct kept_chunk *k = b.live[n / 64] >> n % 64 & 1 ? chunk_of(c, i, b.first + n, false) : NULL;
@@ -135,7 +135,7 @@ static void run_forget(struct tc_client *c, struct inode *i, void *record)
 /* The blocks that @record says are live are so there alone from now on. Takes @buf. */
 static void run_track(struct tc_client *c, struct inode *i, void *record, struct buf *buf)
 {
-    const struct keep_bytes *b = keep_bytes(record);
+    const struct takeover_mem_blocks *b = takeover_mem_blocks(record);
     struct kept_run *r = tc_calloc(1, sizeof(*r));
 
     *r = (struct kept_run){.record = record, .buf = buf, .stamp = ++c->kept.stamp};
@@ -155,14 +155,14 @@ static void run_track(struct tc_client *c, struct inode *i, void *record, struct
 
 static void blocks_keep(struct tc_client *c, struct inode *i, void *record, struct buf *buf, uint64_t first, uint32_t count, uint32_t at)
 {
-    struct keep_bytes *b = keep_bytes(record);
+    struct takeover_mem_blocks *b = takeover_mem_blocks(record);
 
-    if (keep_is(record, KEEP_BYTES)) /* a request that another process had begun */
+    if (takeover_mem_has_kind(record, RECORD_DIRTY_DATA)) /* a request that another process had begun */
         run_forget(c, i, record);
-    *b = (struct keep_bytes){.ino = i->ino, .first = first, .count = count, .at = at};
+    *b = (struct takeover_mem_blocks){.ino = i->ino, .first = first, .count = count, .at = at};
     for (uint32_t n = 0; n < count; n++)
         b->live[n / 64] |= UINT64_C(1) << n % 64;
-    keep_add_kind(record, KEEP_BYTES);
+    takeover_mem_add_kind(record, RECORD_DIRTY_DATA);
     run_track(c, i, record, buf);
 }
 
@@ -175,7 +175,7 @@ static void blocks_copy(struct tc_client *c, struct inode *i, uint64_t first, ui
 
     for (uint32_t n = 0; n < count; n++)
         zeros = zeros && local_block(i, first + n, &p) && !p;
-    record = keep_new(c->link.keep, zeros ? 0 : (size_t)count * BLOCK_SIZE);
+    record = takeover_mem_alloc(c->link.keep, zeros ? 0 : (size_t)count * BLOCK_SIZE);
     if (!record) {
         i->lasting->incomplete = true;
         return;
@@ -186,7 +186,7 @@ static void blocks_copy(struct tc_client *c, struct inode *i, uint64_t first, ui
         else
             memset(record + (size_t)n * BLOCK_SIZE, 0, BLOCK_SIZE);
     }
-    blocks_keep(c, i, record, NULL, first, count, zeros ? KEEP_ZEROS : 0);
+    blocks_keep(c, i, record, NULL, first, count, zeros ? TAKEOVER_MEM_ZEROS : 0);
 }
 
 void kept_write(struct tc_client *c, struct inode *i, struct buf *data, size_t data_off, uint64_t len, uint64_t off)
@@ -200,7 +200,7 @@ void kept_write(struct tc_client *c, struct inode *i, struct buf *data, size_t d
         blocks_copy(c, i, off / BLOCK_SIZE, 1);
     if (end % BLOCK_SIZE && last >= first)
         blocks_copy(c, i, last, 1);
-    record = data ? keep_of_buf(c->link.keep, data) : NULL;
+    record = data ? takeover_mem_of_buf(c->link.keep, data) : NULL;
     while (first < last) {
         uint32_t n = (uint32_t)MIN(last - first, (uint64_t)BLOCKS_PER_CHUNK);
 
@@ -215,27 +215,27 @@ void kept_write(struct tc_client *c, struct inode *i, struct buf *data, size_t d
 
 uint64_t kept_append(const struct tc_client *c, const struct buf *data, uint64_t size)
 {
-    void *record = keep_of_buf(c->link.keep, data);
+    void *record = takeover_mem_of_buf(c->link.keep, data);
 
-    return record && *keep_placed(record) ? *keep_placed(record) - 1 : size;
+    return record && *takeover_mem_append_offset(record) ? *takeover_mem_append_offset(record) - 1 : size;
 }
 
 void kept_appended(const struct tc_client *c, const struct buf *data, uint64_t off)
 {
-    void *record = keep_of_buf(c->link.keep, data);
+    void *record = takeover_mem_of_buf(c->link.keep, data);
 
     if (record)
-        *keep_placed(record) = off + 1;
+        *takeover_mem_append_offset(record) = off + 1;
 }
 
 void kept_waits(const struct tc_client *c, const struct buf *data, bool waits)
 {
-    void *record = keep_of_buf(c->link.keep, data);
+    void *record = takeover_mem_of_buf(c->link.keep, data);
 
     if (record && waits)
-        keep_add_kind(record, KEEP_AGAIN);
+        takeover_mem_add_kind(record, RECORD_REDO);
     else if (record)
-        keep_end_kind(record, KEEP_AGAIN);
+        takeover_mem_clear_kind(record, RECORD_REDO);
 }
 
 void kept_cut(struct tc_client *c, struct inode *i, uint64_t size)
@@ -316,11 +316,11 @@ void kept_fini(struct tc_client *c)
 /* The blocks of @record that are live. */
 static void blocks_restore(struct tc_client *c, struct inode *i, void *record)
 {
-    const struct keep_bytes *b = keep_bytes(record);
+    const struct takeover_mem_blocks *b = takeover_mem_blocks(record);
     struct buf *data = NULL;
 
-    if (b->at != KEEP_ZEROS)
-        data = keep_buf(c->link.keep, (uint8_t *)record + b->at, b->count * BLOCK_SIZE);
+    if (b->at != TAKEOVER_MEM_ZEROS)
+        data = takeover_mem_buf(c->link.keep, (uint8_t *)record + b->at, b->count * BLOCK_SIZE);
     for (uint32_t n = 0; n < b->count;) {
         uint32_t from = n;
 
@@ -355,20 +355,20 @@ static void lease_restore(struct tc_client *c, struct lease_record *l)
 
 void kept_restore(struct tc_client *c)
 {
-    void **list = keep_list(c->link.keep, KEEP_LEASE);
+    void **list = takeover_mem_list(c->link.keep, RECORD_LEASE);
 
     c->loss.learning = *list;
     for (void **r = list; *r; r++)
         lease_restore(c, *r);
     free(list);
-    list = keep_list(c->link.keep, KEEP_BYTES);
+    list = takeover_mem_list(c->link.keep, RECORD_DIRTY_DATA);
     for (void **r = list; *r; r++) {
-        struct inode *i = inode_find(c, keep_bytes(*r)->ino);
+        struct inode *i = inode_find(c, takeover_mem_blocks(*r)->ino);
 
         if (i && i->x)
             blocks_restore(c, i, *r);
         else
-            keep_end_kind(*r, KEEP_BYTES); /* the last of them was dropped first, and then it ended */
+            takeover_mem_clear_kind(*r, RECORD_DIRTY_DATA); /* the last of them was dropped first, and then it ended */
     }
     free(list);
 }

@@ -3,7 +3,7 @@
 
 #include "client/link/link_internal.h"
 #include "common/base/log.h"
-#include "common/env/keep.h"
+#include "common/env/takeover_memory.h"
 #include "namespace/ops.h"
 
 /* No inode has this number: a commit of it changes nothing, and its answer looks like no other. */
@@ -85,7 +85,7 @@ void kept_numbered(struct link *l, const struct rpc *r)
         return;
     s = seq_at(l, r->seq);
     *s = (struct kept_seq){.type = r->type};
-    if (r->behalf && ns_op_has(r->type, NS_KEEPS_REPLY) && keep_find(l->keep, r->behalf, KEEP_REQUEST)) {
+    if (r->behalf && ns_op_has(r->type, NS_KEEPS_REPLY) && takeover_mem_find(l->keep, r->behalf, RECORD_REQUEST)) {
         s->behalf = r->behalf;
         l->n_behalf++;
     }
@@ -98,15 +98,15 @@ static void reply_keep(struct link *l, uint64_t session, uint64_t seq, uint64_t 
 {
     struct kept_reply *k;
 
-    if (!ns_op_has(type, NS_KEEPS_REPLY) || !keep_find(l->keep, behalf, KEEP_REQUEST))
+    if (!ns_op_has(type, NS_KEEPS_REPLY) || !takeover_mem_find(l->keep, behalf, RECORD_REQUEST))
         return;
-    k = keep_new(l->keep, sizeof(*k) + body.len);
+    k = takeover_mem_alloc(l->keep, sizeof(*k) + body.len);
     if (!k)
         return; /* no room: it may be carried out once more, as without this */
     *k = (struct kept_reply){.session = session, .seq = seq, .behalf = behalf, .type = type, .status = status};
     k->len = (uint32_t)body.len;
     memcpy(k->body, body.data, body.len);
-    keep_add_kind(k, KEEP_REPLY);
+    takeover_mem_add_kind(k, RECORD_REPLY);
     DL_APPEND(l->replies, k);
 }
 
@@ -152,7 +152,7 @@ void kept_answered(struct link *l, uint64_t behalf)
         if (k->behalf != behalf)
             continue;
         DL_DELETE(l->replies, k);
-        keep_drop(l->keep, k);
+        takeover_mem_drop(l->keep, k);
     }
     for (uint64_t seq = l->watermark + 1; l->n_behalf > 0 && seq < l->next_seq; seq++) {
         struct kept_seq *s = seq_at(l, seq);
@@ -174,8 +174,8 @@ static void replies_resume(struct link *l, struct resume *r, void **list)
         struct decided *d = &r->seqs[r->n_all];
         uint64_t n = k->seq - r->first;
 
-        if (!keep_find(l->keep, k->behalf, KEEP_REQUEST)) {
-            keep_drop(l->keep, k);
+        if (!takeover_mem_find(l->keep, k->behalf, RECORD_REQUEST)) {
+            takeover_mem_drop(l->keep, k);
             continue;
         }
         DL_APPEND(l->replies, k);
@@ -195,18 +195,18 @@ bool session_resume(struct link *l)
 
     if (!l->keep)
         return false;
-    l->kept = keep_first(l->keep, KEEP_SESSION);
+    l->kept = takeover_mem_first(l->keep, RECORD_SESSION);
     if (!l->kept) {
-        l->kept = keep_new(l->keep, sizeof(*l->kept));
+        l->kept = takeover_mem_alloc(l->keep, sizeof(*l->kept));
         if (l->kept) {
             memset(l->kept, 0, sizeof(*l->kept));
-            keep_add_kind(l->kept, KEEP_SESSION);
+            takeover_mem_add_kind(l->kept, RECORD_SESSION);
         }
         return false;
     }
     if (!l->kept->session)
         return false;
-    list = keep_list(l->keep, KEEP_REPLY);
+    list = takeover_mem_list(l->keep, RECORD_REPLY);
     for (n = 0; list[n]; n++)
         ;
     r = l->resume = tc_calloc(1, sizeof(*r) + (MUTATION_WINDOW + n) * sizeof(r->seqs[0]));
@@ -218,7 +218,7 @@ bool session_resume(struct link *l)
         struct kept_seq *s = seq_at(l, r->first + i);
 
         r->seqs[i] = (struct decided){.behalf = s->behalf, .type = s->type};
-        if (!keep_find(l->keep, s->behalf, KEEP_REQUEST))
+        if (!takeover_mem_find(l->keep, s->behalf, RECORD_REQUEST))
             s->behalf = 0; /* answered */
         l->n_behalf += s->behalf != 0;
     }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A session that outlives its process (FUSE.md 7.3): its numbers are in a record of keep.h, and the next process goes on in it as
+ * A session that outlives its process (FUSE.md 7.3): its numbers are in takeover_memory.h, and the next process goes on in it as
  * a client does that slept (PROTOCOL 2.9).
  *
  * Requests of callers are done once. Each mutation is noted with its seq, and with the caller's request on behalf of which it was

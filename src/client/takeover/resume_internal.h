@@ -5,7 +5,7 @@
 #include "client/takeover/resume.h"
 
 struct kept_seq {
-    uint64_t behalf; /* keep_id() of the caller's request; 0: nobody needs its reply again */
+    uint64_t behalf; /* takeover_mem_id() of the caller's request; 0: nobody needs its reply again */
     uint32_t type;
     uint32_t unused;
 };

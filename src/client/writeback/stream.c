@@ -13,7 +13,7 @@
 #include "client/writeback/turns.h"
 
 #include "common/base/test_rules.h"
-#include "common/env/keep.h"
+#include "common/env/takeover_memory.h"
 #include "namespace/ops.h"
 
 #include <sys/stat.h>
@@ -224,7 +224,7 @@ static struct stream_record *record_new(struct stream *s, uint32_t size)
 
         pad->size = (uint32_t)left;
         pad->type = 0;
-        keep_store(&s->log->to, s->log->to + left);
+        takeover_mem_store(&s->log->to, s->log->to + left);
     }
     ASSERT(s->log->to + size - s->log->from <= STREAM_LOG_BYTES);
     return record_at(s, s->log->to);
@@ -291,7 +291,7 @@ static void append(struct stream *s, struct stream_record head, const struct wir
         memcpy(r->body, body->data, head.len);
     buf_unref(body);
     s->set_at = s->log->to;
-    keep_store(&s->log->to, s->log->to + head.size);
+    takeover_mem_store(&s->log->to, s->log->to + head.size);
 }
 
 void stream_append(struct tc_client *c, uint32_t type, uint64_t time, uint64_t ino, const uint64_t *touched,
@@ -406,8 +406,8 @@ static void batch_settle(struct tc_client *c, const struct stream_res *res)
         s->n_behind = 0;
     }
     s->log->sent = to;
-    keep_store(&s->log->from, to);
-    keep_store(&s->log->n, res->n);
+    takeover_mem_store(&s->log->from, to);
+    takeover_mem_store(&s->log->n, res->n);
 }
 
 static void stream_done(struct rpc *r, int status, const void *res)
@@ -464,10 +464,10 @@ static void stream_send(struct env_task *t)
     if (req.ops.n == 0 && !s->want_inos && !s->tell && !s->again)
         return;
     if (s->kept)
-        keep_need_version(c->link.keep, KEEP_VERSION_NAMES);
+        takeover_mem_need_version(c->link.keep, TAKEOVER_MEM_VERSION_NAMES);
     s->tell = false;
     s->log->sent = at;
-    keep_store(&s->log->under_way, req.n);
+    takeover_mem_store(&s->log->under_way, req.n);
     s->n_behind -= s->again ? 0 : req.ops.n;
     s->inflight = true;
     s->sent_at = env_now(c->env);

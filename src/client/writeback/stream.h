@@ -55,7 +55,7 @@ void stream_session_ended(struct tc_client *c); /* what was not applied is lost 
 
 /* ---- stream_kept.c: all but the log do nothing where nothing outlives the process ---- */
 
-bool stream_is_left(struct keep *k); /* has another process written names behind? */
+bool stream_is_left(struct takeover_mem *k); /* has another process written names behind? */
 /* The next operation is answered on behalf of a caller's request; @a: of what it made or linked, or NULL. */
 void stream_note_change(struct tc_client *c, uint16_t type, const struct attr *a);
 /* True: another process has done this on behalf of the same request. */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Names written behind outlive their process (docs/internals/FUSE.md 7.6). The stream's log is a record of keep.h. Beside it there are:
+ * Names written behind outlive their process (docs/internals/FUSE.md 7.6). The stream's log is in takeover_memory.h. Beside it there are:
  *
  *  - a record for each directory that is the client's own, from its D on until END is applied,
  *  - what became of each change that was answered here, until the caller's request is answered, too. The next process, asked for the
@@ -16,7 +16,7 @@
 #include <sys/stat.h>
 
 #include "common/base/log.h"
-#include "common/env/keep.h"
+#include "common/env/takeover_memory.h"
 
 #define CREDIT_UNKNOWN UINT64_MAX /* The delegation has a credit, and is about to end. */
 
@@ -33,37 +33,37 @@ struct kept_change {
     uint32_t told;    /* by this process: once */
 };
 
-static void *kept_new(struct tc_client *c, size_t size, enum keep_kind kind, const void *content)
+static void *kept_new(struct tc_client *c, size_t size, enum takeover_mem_kind kind, const void *content)
 {
-    void *r = c->link.keep ? keep_new(c->link.keep, size) : NULL;
+    void *r = c->link.keep ? takeover_mem_alloc(c->link.keep, size) : NULL;
 
     if (!r)
         return NULL;
     memcpy(r, content, size);
-    keep_add_kind(r, kind);
+    takeover_mem_add_kind(r, kind);
     return r;
 }
 
 /* ---- the log ------------------------------------------------------------------------------------------------------------ */
 
-bool stream_is_left(struct keep *k)
+bool stream_is_left(struct takeover_mem *k)
 {
-    const struct stream_log *l = keep_first(k, KEEP_NAMES);
+    const struct stream_log *l = takeover_mem_first(k, RECORD_METADATA_OP);
 
-    return (l && (l->n > 0 || l->to > 0)) || keep_first(k, KEEP_OWN);
+    return (l && (l->n > 0 || l->to > 0)) || takeover_mem_first(k, RECORD_DELEGATION);
 }
 
 struct stream_log *stream_log_open(struct tc_client *c, bool *ret_kept)
 {
-    struct stream_log *l = keep_first(c->link.keep, KEEP_NAMES);
+    struct stream_log *l = takeover_mem_first(c->link.keep, RECORD_METADATA_OP);
 
     *ret_kept = true;
     if (l)
         return l;
-    l = c->link.keep ? keep_new(c->link.keep, sizeof(*l)) : NULL;
+    l = c->link.keep ? takeover_mem_alloc(c->link.keep, sizeof(*l)) : NULL;
     if (l) {
         memset(l, 0, offsetof(struct stream_log, bytes));
-        keep_add_kind(l, KEEP_NAMES);
+        takeover_mem_add_kind(l, RECORD_METADATA_OP);
     } else {
         *ret_kept = false;
         l = tc_calloc(1, sizeof(*l));
@@ -78,7 +78,7 @@ static void change_forget(struct tc_client *c, unsigned n)
 {
     struct stream *s = c->stream;
 
-    keep_drop(c->link.keep, s->changes[n]);
+    takeover_mem_drop(c->link.keep, s->changes[n]);
     s->changes[n] = s->changes[--s->n_changes];
 }
 
@@ -98,7 +98,7 @@ void stream_note_change(struct tc_client *c, uint16_t type, const struct attr *a
     struct kept_change *r;
 
     /* Attributes may be set twice: the same comes of it. */
-    if (!c->link.keep || !k.behalf || type == MSG_SETATTR || !keep_find(c->link.keep, k.behalf, KEEP_REQUEST))
+    if (!c->link.keep || !k.behalf || type == MSG_SETATTR || !takeover_mem_find(c->link.keep, k.behalf, RECORD_REQUEST))
         return;
     if (a)
         k.attr = *a;
@@ -106,7 +106,7 @@ void stream_note_change(struct tc_client *c, uint16_t type, const struct attr *a
     k.attr.horizons.n = 0;
     k.attr.bases.items = NULL;
     k.attr.bases.n = 0;
-    r = kept_new(c, sizeof(k), KEEP_CHANGED, &k);
+    r = kept_new(c, sizeof(k), RECORD_OP_RESULT, &k);
     if (r)
         change_track(c->stream, r);
 }
@@ -156,7 +156,7 @@ void own_keep(struct tc_client *c, struct inode *d)
     const struct kept_own k = {d->ino, d->credit};
 
     if (!d->lasting_own)
-        d->lasting_own = kept_new(c, sizeof(k), KEEP_OWN, &k);
+        d->lasting_own = kept_new(c, sizeof(k), RECORD_DELEGATION, &k);
 }
 
 void own_unkeep(struct tc_client *c, struct inode *d)
@@ -164,7 +164,7 @@ void own_unkeep(struct tc_client *c, struct inode *d)
     struct kept_own *k = TAKE(d->lasting_own);
 
     if (k && c->link.keep)
-        keep_drop(c->link.keep, k);
+        takeover_mem_drop(c->link.keep, k);
 }
 
 static void own_again(struct tc_client *c, struct inode *d)
@@ -263,19 +263,19 @@ static void records_restore(struct tc_client *c)
 
 static void owns_restore(struct tc_client *c)
 {
-    void **list = keep_list(c->link.keep, KEEP_OWN);
+    void **list = takeover_mem_list(c->link.keep, RECORD_DELEGATION);
 
     for (void **r = list; *r; r++) {
         struct kept_own *k = *r;
         struct inode *d = inode_get(c, k->ino);
 
         if (d->lasting_own) {
-            keep_drop(c->link.keep, k);
+            takeover_mem_drop(c->link.keep, k);
             continue;
         }
         d->lasting_own = k;
         own_again(c, d);
-        if (keep_size(k) >= sizeof(*k) && k->credit)
+        if (takeover_mem_size(k) >= sizeof(*k) && k->credit)
             own_end(c, d);
     }
     free(list);
@@ -283,16 +283,16 @@ static void owns_restore(struct tc_client *c)
 
 static void changes_restore(struct tc_client *c)
 {
-    void **list = keep_list(c->link.keep, KEEP_CHANGED);
+    void **list = takeover_mem_list(c->link.keep, RECORD_OP_RESULT);
 
     for (void **r = list; *r; r++) {
         struct kept_change *k = *r;
 
         k->told = false;
-        if (k->number < c->stream->log->next && keep_find(c->link.keep, k->behalf, KEEP_REQUEST))
+        if (k->number < c->stream->log->next && takeover_mem_find(c->link.keep, k->behalf, RECORD_REQUEST))
             change_track(c->stream, k);
         else
-            keep_drop(c->link.keep, k);
+            takeover_mem_drop(c->link.keep, k);
     }
     free(list);
 }

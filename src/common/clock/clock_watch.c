@@ -66,7 +66,7 @@ void clock_reading_add(struct clock_readings *c, const struct clock_reading *r)
     c->n = c->n + 1 < 2 * CLOCK_READINGS ? c->n + 1 : CLOCK_READINGS;
 }
 
-bool clock_of_most(int64_t *at, unsigned n, unsigned total, int64_t *ret)
+bool clock_of_majority(int64_t *at, unsigned n, unsigned total, int64_t *ret)
 {
     unsigned first = 0, last;
 
@@ -100,7 +100,7 @@ int clock_successor(const struct clock_member *m, unsigned n, unsigned self)
     for (unsigned i = 0; i < n; i++)
         if (m[i].known)
             at[known++] = m[i].at;
-    if (!clock_of_most(at, known, n, &most) || apart(m[self].at, most) <= CLOCK_FAR)
+    if (!clock_of_majority(at, known, n, &most) || apart(m[self].at, most) <= CLOCK_FAR)
         return -1;
     for (unsigned i = 0; i < n; i++)
         if (m[i].known && m[i].able && apart(m[i].at, most) <= CLOCK_APART && (best < 0 || m[i].rank > m[best].rank))

@@ -39,7 +39,7 @@ bool clock_reading_best(const struct clock_readings *c, uint64_t now, uint64_t a
 struct clock_reading clock_reading_of(uint64_t sent, uint64_t now, int64_t from, int64_t to);
 
 /* The middle of those of @at[@n] that agree; sorts @at. False: they are no majority of @total. */
-bool clock_of_most(int64_t *at, unsigned n, unsigned total, int64_t *ret);
+bool clock_of_majority(int64_t *at, unsigned n, unsigned total, int64_t *ret);
 
 /* A metadata member, as the leader knows it. */
 struct clock_member {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Packets of SNTP (RFC 4330): one question, one answer. Nothing but bytes and numbers in here; who sends them is clock_ask.c.
+ * Packets of SNTP (RFC 4330): one question, one answer. Nothing but bytes and numbers in here; who sends them is sntp_client.c.
  *
  * The question bears a random number where others put their time. The server repeats it, so an answer that nobody here
  * asked for is recognised, and nobody learns our clock.

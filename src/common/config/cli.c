@@ -10,7 +10,7 @@
 #include "common/auth/own_key.h"
 #include "common/base/build.h"
 #include "common/config/daemon.h"
-#include "common/config/reach.h"
+#include "common/config/reachability.h"
 
 #define OPTIONS_MAX 24
 
@@ -339,7 +339,7 @@ bool cli_config(struct cli *c, struct config **ret_config, int *ret_status)
         (void)fflush(stdout);
         for (const char *line = g->notes; line && *line; line += strcspn(line, "\n") + 1)
             cli_note(c, "%.*s", (int)strcspn(line, "\n"), line);
-        (void)reach_warn(g, stderr);
+        (void)reachability_warn(g, stderr);
         *ret_status = check_directory(c, g);
         *ret_config = config_free(*ret_config);
         return false;

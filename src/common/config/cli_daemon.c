@@ -12,7 +12,7 @@
 #include "common/config/budget.h"
 #include "common/config/cli.h"
 #include "common/env/os_env.h"
-#include "common/store/ballast.h"
+#include "common/store/space_reserve.h"
 
 #define FILES_WANTED 65536
 #define MMAP_THRESHOLD (32 << 20)
@@ -69,7 +69,7 @@ static bool room(const char *dir)
 
     if (vfs_space(vfs_posix(), dir, &total, &avail) < 0)
         return true; /* opening it will say why */
-    return avail + ballast_held(vfs_posix(), dir) >= ballast_size(total) / 4;
+    return avail + space_reserve_held(vfs_posix(), dir) >= space_reserve_size(total) / 4;
 }
 
 int cli_again(const struct cli *c, const char *why)

@@ -10,7 +10,7 @@
 #include <unistd.h>
 
 #include "common/config/daemon.h"
-#include "common/env/names.h"
+#include "common/env/resolver.h"
 #include "common/env/vfs_tree.h"
 
 #define FILE_MAX (1 << 20)
@@ -108,7 +108,7 @@ int config_text_commit(const char *path, const char *was, const char *text, char
     return config_text_replace(path, was, text, why, why_size);
 }
 
-char *config_text_without(char *text, const char *kind, uint32_t id)
+char *config_text_remove_node(char *text, const char *kind, uint32_t id)
 {
     char *head = tc_asprintf("[%s.%" PRIu32 "]", kind, id), *out = tc_calloc(1, strlen(text) + 1);
     bool skip = false;
@@ -131,7 +131,7 @@ char *config_text_without(char *text, const char *kind, uint32_t id)
     return out;
 }
 
-char *config_text_with(char *text, const char *kind, uint32_t id, const char *endpoint, const char *data, const char *zone)
+char *config_text_add_node(char *text, const char *kind, uint32_t id, const char *endpoint, const char *data, const char *zone)
 {
     size_t n = strlen(text);
     char *out = tc_asprintf("%s%s\n[%s.%" PRIu32 "]\nendpoint = %s\ndata = %s\n%s%s%s", text, n && text[n - 1] != '\n' ? "\n" : "", kind,
@@ -188,10 +188,10 @@ char *config_text_fast(char *text, uint32_t id, const char *dir)
 
 static bool is_at(const char *endpoint, const char *host)
 {
-    char at[NAME_MAX_BYTES];
+    char at[HOST_MAX_BYTES];
     const char *port;
 
-    return name_of_endpoint(endpoint, at, &port) == 0 && strcmp(at, host) == 0;
+    return endpoint_split(endpoint, at, &port) == 0 && strcmp(at, host) == 0;
 }
 
 char *config_text_members(char *text, const struct config *c, const struct config_member *members, uint32_t n, const char *own,
@@ -205,14 +205,14 @@ char *config_text_members(char *text, const struct config *c, const struct confi
         for (uint32_t k = 0; k < n; k++)
             stays = stays || members[k].id == c->metas[i].id;
         if (!stays)
-            text = config_text_without(text, "meta", c->metas[i].id);
+            text = config_text_remove_node(text, "meta", c->metas[i].id);
     }
     for (uint32_t k = 0; k < n; k++) {
         char *data = tc_asprintf("%s/meta-%" PRIu32, dir, members[k].id);
         const struct config_node *known = config_meta(c, members[k].id);
 
         if (!known)
-            text = config_text_with(text, "meta", members[k].id, members[k].endpoint, data, NULL);
+            text = config_text_add_node(text, "meta", members[k].id, members[k].endpoint, data, NULL);
         else if (strcmp(known->endpoint, members[k].endpoint) != 0 && !is_at(known->endpoint, own))
             text = config_text_set(text, "meta", members[k].id, "endpoint", members[k].endpoint);
         free(data);

@@ -9,7 +9,7 @@
 #include "common/config/config.h"
 
 /* What the commands write begins so. While this stands in the file, daemons keep its metadata members as the group is. */
-#define CONFIG_KEPT "# Written by tercet"
+#define CONFIG_MANAGED_MARK "# Written by tercet"
 
 struct config_member { /* of the metadata group, as it is */
     uint32_t id;
@@ -25,8 +25,8 @@ TC_MUST_CHECK int config_text_replace(const char *path, const char *was, const c
 TC_MUST_CHECK int config_text_commit(const char *path, const char *was, const char *text, char *why, size_t why_size);
 
 /* Each takes @text. Returns: caller frees. */
-char *config_text_without(char *text, const char *kind, uint32_t id); /* section [@kind.@id] */
-char *config_text_with(char *text, const char *kind, uint32_t id, const char *endpoint, const char *data, const char *zone);
+char *config_text_remove_node(char *text, const char *kind, uint32_t id); /* section [@kind.@id] */
+char *config_text_add_node(char *text, const char *kind, uint32_t id, const char *endpoint, const char *data, const char *zone);
 /* Gives the line of @key in [@kind.@id], if there is one, another value. */
 char *config_text_set(char *text, const char *kind, uint32_t id, const char *key, const char *value);
 /* Sets or adds the key `fast` of [storage.@id]. An empty @dir removes it. */

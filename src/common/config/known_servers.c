@@ -11,7 +11,7 @@
 #include <xxhash.h>
 
 #include "common/config/config_text.h"
-#include "common/env/names.h"
+#include "common/env/resolver.h"
 
 #define SYSTEM_STATE "/var/lib/tercet"
 #define SCHEME "tcp://"
@@ -72,7 +72,7 @@ static char *server_set_text(const struct server_set *set)
 bool known_servers_apply_to(const struct server_set *named)
 {
     for (unsigned i = 0; i < named->n; i++) {
-        if (!name_endpoint_is_loopback(named->endpoints[i]))
+        if (!endpoint_is_loopback(named->endpoints[i]))
             return true;
     }
     return false;

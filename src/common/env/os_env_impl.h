@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * What the parts of the real env share: os_env.c (timers, tasks, jobs, turns of the loop), os_wait.c (what it waits for,
- * and how), os_inline_jobs.c (jobs that the loop does itself), os_net.c (ZeroMQ) and os_names.c (whom its ports connect to).
+ * and how), os_inline_jobs.c (jobs that the loop does itself), os_net.c (ZeroMQ) and os_resolver.c (whom its ports connect to).
  * Nobody else includes this.
  */
 #pragma once
@@ -14,7 +14,7 @@
 
 #include <uthash.h>
 
-#include "common/env/names.h"
+#include "common/env/resolver.h"
 #include "common/env/os_env.h"
 
 struct os_port;
@@ -34,14 +34,14 @@ struct os_signal {
 };
 
 /* A machine that ports connect to by its name. Lives as long as the env. */
-struct os_name {
-    struct name_ask *ask;
-    struct name_found found; /* the last good answer */
+struct os_host {
+    struct resolver_query *ask;
+    struct host_addresses found; /* the last good answer */
     int err;                 /* of the last answer */
     uint64_t asked_at;
     bool wanted; /* to be asked for as soon as others are done */
     UT_hash_handle hh;
-    char host[NAME_MAX_BYTES];
+    char host[HOST_MAX_BYTES];
 };
 
 #define OS_SIGNAL_MAX 65
@@ -111,7 +111,7 @@ struct os_env {
     struct os_keys *keys; /* os_keys.h */
 
     uint64_t hold_ns; /* for a connection being made */
-    struct os_name *names;
+    struct os_host *names;
     int names_fd; /* while there are names */
     uint32_t n_asks;
 
@@ -217,13 +217,13 @@ int os_port_fd(const struct os_port *p);
 void os_port_mark_dirty(struct os_port *p);
 void os_ports_look(struct os_env *e); /* reads the dirty ports */
 /* There is an answer for @n: its ports connect, or go on to another address. */
-void os_net_found(struct os_env *e, struct os_name *n);
+void os_net_found(struct os_env *e, struct os_host *n);
 
-/* ---- os_names.c ---- */
+/* ---- os_resolver.c ---- */
 
-bool os_name_is_local(struct env *env, const char *endpoint);
+bool os_host_is_local(struct env *env, const char *endpoint);
 /* New ones are asked for at once. */
-struct os_name *os_name_get(struct os_env *e, const char *host);
+struct os_host *os_host_get(struct os_env *e, const char *host);
 /* Who connects to it had no success for a while: has it another address? Calls as often as one likes ask once a second. */
-void os_name_again(struct os_env *e, struct os_name *n);
-void os_names_free(struct os_env *e);
+void os_host_refresh(struct os_env *e, struct os_host *n);
+void os_hosts_free(struct os_env *e);

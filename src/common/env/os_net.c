@@ -13,7 +13,7 @@
  * ZeroMQ's descriptor is edge-triggered, and a send may swallow the edge of a message that came in. So
  * a port that was sent on is dirty until a read has seen EAGAIN.
  *
- * ZeroMQ gets addresses, never names (os_names.c). A name may have several: a listening port has them all, a connected one
+ * ZeroMQ gets addresses, never names (os_resolver.c). A name may have several: a listening port has them all, a connected one
  * tries them in turn, a second each, while messages are sent in vain.
  */
 #include <stdio.h>
@@ -81,7 +81,7 @@ struct os_port {
     uint32_t n_held;
     uint64_t hold_until;
     bool holds_nothing;
-    struct os_name *name;  /* DEALER: whom it connects to; NULL: the endpoint is an address */
+    struct os_host *name;  /* DEALER: whom it connects to; NULL: the endpoint is an address */
     char address[256];     /* where it does so now; "": nowhere yet */
     uint64_t down_since;   /* messages are sent in vain; 0: not so */
     bool turn;             /* for so long that the next address is to be tried */
@@ -266,7 +266,7 @@ static void no_connection(struct os_port *p)
     } else if (now >= p->down_since + DOWN_NS) {
         p->down_since = now;
         p->turn = true;
-        os_name_again(os_env_of(p->base.env), p->name);
+        os_host_refresh(os_env_of(p->base.env), p->name);
     }
 }
 
@@ -359,7 +359,7 @@ bool os_net_stands(struct net_port *np)
 
 bool os_net_is_loopback(struct net_port *np)
 {
-    return name_endpoint_is_loopback(port_of(np)->address);
+    return endpoint_is_loopback(port_of(np)->address);
 }
 
 /* ---- receiving -------------------------------------------------------------------------------- */
@@ -634,7 +634,7 @@ static void address_of(struct os_port *p, const char *host, const char *port, ch
 }
 
 /* On all that the name stands for, but for addresses that this machine does not have. */
-static int bind_all(struct os_port *p, const struct name_found *f, const char *port)
+static int bind_all(struct os_port *p, const struct host_addresses *f, const char *port)
 {
     int r = -TC_E_NXIO, bound = 0;
     char address[256];
@@ -661,20 +661,20 @@ int os_net_listen(struct env *env, const char *endpoint, net_on_msg_fn *fn, void
 {
     struct os_env *e = os_env_of(env);
     struct os_port *p = NULL;
-    char host[NAME_MAX_BYTES];
+    char host[HOST_MAX_BYTES];
     const char *hosts[] = {host}, *port;
-    struct name_found f;
-    int r = name_of_endpoint(endpoint, host, &port);
+    struct host_addresses f;
+    int r = endpoint_split(endpoint, host, &port);
 
     if (r == 0)
         r = port_new(e, true, endpoint, fn, arg, &p);
     if (r < 0)
         return r;
-    names_find(hosts, 1, NAME_WAIT_MS, &f);
+    resolver_resolve_all(hosts, 1, NAME_WAIT_MS, &f);
     r = f.n ? bind_all(p, &f, port) : -TC_E_NXIO;
     if (r == -TC_E_NXIO)
         LOG_ERR("net", "cannot listen on this address; use an address of this host, or set listen = tcp://*:PORT", "endpoint=%s why=\"%s\"",
-                endpoint, f.n ? "not an address of this host" : name_error(&f));
+                endpoint, f.n ? "not an address of this host" : resolver_error(&f));
     if (r < 0) {
         port_free(p);
         return r;
@@ -705,19 +705,19 @@ static int connect_to(struct os_port *p, const char *host)
 }
 
 /* The address behind the one in use, or the first. */
-static const char *next_address(const struct os_port *p, const struct name_found *f)
+static const char *next_address(const struct os_port *p, const struct host_addresses *f)
 {
-    char host[NAME_MAX_BYTES];
+    char host[HOST_MAX_BYTES];
     const char *port;
 
-    if (p->address[0] && name_of_endpoint(p->address, host, &port) == 0)
+    if (p->address[0] && endpoint_split(p->address, host, &port) == 0)
         for (uint32_t i = 0; i + 1 < f->n; i++)
             if (strcmp(host, f->list[i].text) == 0)
                 return f->list[i + 1].text;
     return f->list[0].text;
 }
 
-void os_net_found(struct os_env *e, struct os_name *n)
+void os_net_found(struct os_env *e, struct os_host *n)
 {
     for (size_t i = 0; i < e->n_ports; i++) {
         struct os_port *p = e->ports[i];
@@ -735,10 +735,10 @@ int os_net_connect(struct env *env, const char *endpoint, net_on_msg_fn *fn, voi
 {
     struct os_env *e = os_env_of(env);
     struct os_port *p = NULL;
-    char host[NAME_MAX_BYTES];
+    char host[HOST_MAX_BYTES];
     const char *port;
-    struct name_found f;
-    int r = name_of_endpoint(endpoint, host, &port);
+    struct host_addresses f;
+    int r = endpoint_split(endpoint, host, &port);
 
     if (r == 0)
         r = port_new(e, false, endpoint, fn, arg, &p);
@@ -747,8 +747,8 @@ int os_net_connect(struct env *env, const char *endpoint, net_on_msg_fn *fn, voi
     p->windows = window_new(0);
     e->now_valid = false;
     p->hold_until = env_now(env) + e->hold_ns;
-    if (!name_is_address(host, &f)) {
-        p->name = os_name_get(e, host);
+    if (!host_is_numeric(host, &f)) {
+        p->name = os_host_get(e, host);
         f = p->name->found;
     }
     r = f.n ? connect_to(p, f.list[0].text) : 0;
@@ -822,7 +822,7 @@ void os_net_fini(struct os_env *e)
     free(e->ports);
     e->ports = NULL;
     e->n_ports = 0;
-    os_names_free(e);
+    os_hosts_free(e);
     if (e->zmq)
         (void)zmq_ctx_term(e->zmq);
 }

@@ -27,7 +27,7 @@ enum {
     /* Past the page cache, where the filesystem can: memory, offset and length of reads and writes are multiples of DISK_ALIGN. What is
      * written needs its sync like all else. */
     VFS_DIRECT = 1 << 4,
-    VFS_GROWS = 1 << 5, /* what users store: it is told of a full disk, and gets nothing of what is kept back (ballast.h) */
+    VFS_GROWS = 1 << 5, /* what users store: it is told of a full disk, and gets nothing of what is kept back (space_reserve.h) */
 };
 
 /* The filesystem that a path is on. */
@@ -87,7 +87,7 @@ struct vfs_ops {
     int (*space)(struct vfs *v, const char *path, uint64_t *ret_total, uint64_t *ret_free);
     /* More than space() says. May be NULL. */
     int (*disk)(struct vfs *v, const char *path, struct vfs_disk *ret);
-    /* Have @bytes free on the disk: gives up what is kept back for that (ballast.h). Returns what to tell room_used(), or NOSPC: it
+    /* Have @bytes free on the disk: gives up what is kept back for that (space_reserve.h). Returns what to tell room_used(), or NOSPC: it
      * cannot be. May be NULL. */
     int (*make_room)(struct vfs *v, const char *path, uint64_t bytes);
     /* Of the room that was made (@made: as returned) @bytes were used; the rest is kept back again. May be NULL. */

@@ -21,7 +21,7 @@
 
 #include "common/base/log.h"
 #include "common/env/vfs_tree.h"
-#include "common/store/ballast.h"
+#include "common/store/space_reserve.h"
 #include "common/store/kv_impl.h"
 
 enum { BUFFERS = 4, CACHE_SHARD_BITS = 4, OPEN_FILES_MAX = 256, ERROR_TEXT_MAX = 200 };
@@ -389,7 +389,7 @@ static void compact_by_room(struct kv_rocks *k)
 
     if (vfs_disk(vfs_posix(), k->path, &d) < 0)
         return;
-    few_inodes = d.files_free < ballast_inodes_for(need);
+    few_inodes = d.files_free < space_reserve_inodes_for(need);
     if (d.free < need || few_inodes)
         compacts_set(k, HELD);
     else if (k->compacts != BY_ITSELF)

@@ -8,7 +8,7 @@
 #include "common/base/le.h"
 #include "common/base/test_rules.h"
 #include "common/wire/map_sets.h"
-#include "common/wire/narrow.h"
+#include "common/wire/narrowed_sets.h"
 
 struct map *map_new(void)
 {

@@ -2,7 +2,7 @@
 /* Messages that list snapshots and drive their schedules (PROTOCOL 13.17 and 13.18). */
 #pragma once
 
-#include "common/wire/diff.h"
+#include "common/wire/snapshot_diff.h"
 
 enum { MSG_SNAPSHOT_LIST = 25, MSG_SNAPSHOT_SURVEY = 56, CMD_SCHEDULE = 238 }; /* of enum msg_type */
 

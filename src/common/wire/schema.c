@@ -5,7 +5,7 @@
  */
 #include "common/wire/schema.h"
 
-#include "common/wire/diff.h"
+#include "common/wire/snapshot_diff.h"
 #include "common/wire/digests.h"
 #include "common/wire/events.h"
 #include "common/wire/lock_notice.h"
@@ -15,7 +15,7 @@
 #include "common/wire/salvage.h"
 #include "common/wire/schedule.h"
 #include "common/wire/secrets.h"
-#include "common/wire/sizes.h"
+#include "common/wire/poll_sizes.h"
 
 WIRE_DEFINE(req_ctx, REQ_CTX)
 WIRE_DEFINE(horizon, HORIZON)

@@ -7,7 +7,7 @@
 
 #include "common/base/text.h"
 #include "common/base/units.h"
-#include "common/wire/narrow.h"
+#include "common/wire/narrowed_sets.h"
 #include "meta/events/events_int.h"
 
 #define OBSERVE_NS (200 * NS_PER_MS)

@@ -2,7 +2,7 @@
 /* The state machine's part in changing the replication factor and the quorums (PROTOCOL 6.9). */
 #pragma once
 
-#include "common/wire/narrow.h"
+#include "common/wire/narrowed_sets.h"
 #include "common/wire/replication.h"
 #include "meta/fsm/fsm.h"
 

@@ -7,7 +7,7 @@
 
 #include <string.h>
 
-#include "common/env/names.h"
+#include "common/env/resolver.h"
 
 struct seat {
     uint32_t at;     /* in the caller's array */
@@ -20,7 +20,7 @@ uint32_t placement_overlap(const struct placement_store *a, const struct placeme
 {
     if (!a->zone || !b->zone || !a->zone[0] || strcmp(a->zone, b->zone) != 0)
         return 0;
-    return a->endpoint && b->endpoint && name_same_host(a->endpoint, b->endpoint) ? PLACEMENT_SAME_MACHINE : PLACEMENT_SAME_ZONE;
+    return a->endpoint && b->endpoint && endpoint_same_host(a->endpoint, b->endpoint) ? PLACEMENT_SAME_MACHINE : PLACEMENT_SAME_ZONE;
 }
 
 /* a before b: less for its weight; then the lower id. */

@@ -11,7 +11,7 @@
 #include <math.h>
 #include <string.h>
 
-#include "common/wire/narrow.h"
+#include "common/wire/narrowed_sets.h"
 
 static uint32_t pick_among(const struct planner *p, enum placement_role role, const uint32_t *set, uint32_t place)
 {

@@ -5,7 +5,7 @@
  */
 #include "meta/fsm/restore_plan.h"
 
-#include "common/wire/narrow.h"
+#include "common/wire/narrowed_sets.h"
 
 /* A silent node of @voters, if so many are silent that a write quorum of them could know a newer map; otherwise 0. */
 static uint32_t silent_of(const struct nodes_answer *a, const uint64_t *voters, unsigned n, uint32_t w)

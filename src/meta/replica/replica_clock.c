@@ -62,7 +62,7 @@ uint64_t replica_time(const struct replica *r)
         if (r->peers[i].id != r->id && r->peers[i].clock_at)
             at[n++] = r->peers[i].clock;
     at[n++] = own;
-    if (!clock_of_most(at, n, r->n_peers, &most) || (own - most <= CLOCK_APART && most - own <= CLOCK_APART))
+    if (!clock_of_majority(at, n, r->n_peers, &most) || (own - most <= CLOCK_APART && most - own <= CLOCK_APART))
         return realtime;
     return now + (uint64_t)most;
 }
@@ -114,7 +114,7 @@ uint32_t replica_clock_look(struct replica *r)
             at[known++] = voters[n].at;
         n++;
     }
-    agree = clock_of_most(at, known, n, &most);
+    agree = clock_of_majority(at, known, n, &most);
     for (unsigned i = 0; i < n && agree; i++) /* the middle is one of them, or between two */
         if (voters[i].known && voters[i].at - most <= CLOCK_APART && most - voters[i].at <= CLOCK_APART)
             most_error = MAX(most_error, error[i]);

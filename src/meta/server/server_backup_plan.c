@@ -9,8 +9,8 @@
 #include <stdio.h>
 
 #include "common/base/timestamp.h"
-#include "common/env/names.h"
-#include "common/store/ballast.h"
+#include "common/env/resolver.h"
+#include "common/store/space_reserve.h"
 
 #define COPIES_MIN 3U
 #define LOOK_NS NS_PER_S
@@ -112,7 +112,7 @@ static uint64_t target_cost(struct meta_server *s, const struct fsm_store *st, c
 
         if (other == st)
             return UINT64_MAX;
-        host |= name_same_host(st->endpoint, other->endpoint);
+        host |= endpoint_same_host(st->endpoint, other->endpoint);
         zone |= st->zone[0] && strcmp(st->zone, other->zone) == 0;
     }
     tight = h->free < store_tight_below(h->capacity);

@@ -7,10 +7,10 @@
  */
 #include "meta/server/server_internal.h"
 
-#include "common/wire/diff.h"
+#include "common/wire/snapshot_diff.h"
 #include "common/wire/probes.h"
 #include "common/wire/schedule.h"
-#include "common/wire/sizes.h"
+#include "common/wire/poll_sizes.h"
 #include "meta/replica/replica_probes.h"
 #include "meta/server/server_abandon.h"
 #include "meta/server/server_backup.h"

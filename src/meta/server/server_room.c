@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The room on the disks of the members. Whoever removes something must write, too: so near the end growing is refused, and
- * everything else goes on with what is kept back (common/store/ballast.h).
+ * everything else goes on with what is kept back (common/store/space_reserve.h).
  *
  * A member is full when half its ballast or less is free beside it: that bears the entries that are under way and those
  * that pass. Stores on the same disk refuse data before (chunk_store.c). It says so in every message of Raft. The leader
@@ -10,7 +10,7 @@
  */
 #include "meta/server/server_internal.h"
 
-#include "common/store/ballast.h"
+#include "common/store/space_reserve.h"
 
 #define LARGE (UINT64_C(16) << 30) /* nobody fills so much between two looks */
 #define LOOK_NS (5 * NS_PER_S)
@@ -30,7 +30,7 @@ static void space_run(struct env_job *j)
 /* Once full, it takes a little more to have room again. */
 bool room_is_full(uint64_t total, uint64_t free, bool was)
 {
-    uint64_t ballast = ballast_size(total);
+    uint64_t ballast = space_reserve_size(total);
 
     return free < ballast + ballast / 2 + (was ? ballast / 4 : 0);
 }
@@ -89,7 +89,7 @@ bool room_wants_checkpoint(struct meta_server *s)
     if (!s->full || !s->kv)
         return false;
     kv_stats(s->kv, &kv);
-    return kv.unflushed > ballast_flush(s->data_total);
+    return kv.unflushed > space_reserve_flush_at(s->data_total);
 }
 
 /* ---- refusing ---- */

@@ -6,7 +6,7 @@
  */
 #include "meta/server/server_backup.h"
 
-#include "common/store/ballast.h"
+#include "common/store/space_reserve.h"
 #include "common/store/shipped_log.h"
 
 #define EVERY_NS NS_PER_S              /* An entry waits this long for others, so that a node syncs at most once a second. */

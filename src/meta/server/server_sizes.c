@@ -10,7 +10,7 @@
 #include <sys/stat.h>
 #include <utlist.h>
 
-#include "common/wire/sizes.h"
+#include "common/wire/poll_sizes.h"
 
 #define ASK_EVERY_NS (190 * NS_PER_MS) /* at every second poll of one client */
 

@@ -7,7 +7,7 @@
 #include "meta/server/server_salvage.h"
 
 #include "common/base/test_rules.h"
-#include "common/store/ballast.h"
+#include "common/store/space_reserve.h"
 #include "meta/server/server_backup.h"
 
 /* A nearly full node takes groups again once this part of its disk is free. The margin keeps a cancelled move from restarting. */

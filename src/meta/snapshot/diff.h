@@ -2,7 +2,7 @@
 /* Differences between snapshots, and the mirrors that use them (PROTOCOL 18). Nothing here changes the state. */
 #pragma once
 
-#include "common/wire/diff.h"
+#include "common/wire/snapshot_diff.h"
 #include "namespace/mirror_name.h"
 
 struct fsm;

@@ -32,7 +32,7 @@ uint32_t chunk_store_unknown(struct chunk_store *cs, const struct chunk_key *key
             bare += c->blocks[b].kind == RUN_UNKNOWN && !c->blocks[b].vepoch;
         }
         if (c->older)
-            n += older_unknown(cs, c, false);
+            n += history_unknown(cs, c, false);
         chunk_put(cs, c);
     }
     if (ret_bare)
@@ -51,7 +51,7 @@ void chunk_store_forget_unknown(struct chunk_store *cs, const struct chunk_key *
             c->blocks[b] = (struct block){.kind = RUN_UNKNOWN};
     }
     if (c->older)
-        (void)older_unknown(cs, c, true);
+        (void)history_unknown(cs, c, true);
     chunk_mark_dirty(cs, c);
     chunk_put(cs, c);
 }

@@ -23,7 +23,7 @@
 #include <uthash.h>
 #include <utlist.h>
 
-#include "storage/chunks/chunk_fast.h"
+#include "storage/chunks/chunk_fast_space.h"
 #include "storage/chunks/chunk_store.h"
 
 #define PACKED_BLOCKS 16          /* chunks up to this many blocks stay in the kv */
@@ -40,7 +40,7 @@
 #define MERGE_WAYS_MAX 4          /* of them, those that first copy blocks of older generations, which takes memory */
 #define RECORD_BYTES_MAX (2u << 20) /* data of one journal record, about */
 
-/* LENT: of an older generation, and still in the file of the newest (chunk_older.c). */
+/* LENT: of an older generation, and still in the file of the newest (chunk_history.c). */
 enum place { PLACE_NONE = 0, PLACE_JOURNAL = 1, PLACE_KV = 2, PLACE_FILE = 3, PLACE_LENT = 4 };
 enum route { ROUTE_NONE = 0, ROUTE_JOURNAL, ROUTE_DIRECT };
 
@@ -64,7 +64,7 @@ struct chunk_file { /* an open handle; the chunk holds one reference, each job o
     struct chunk_file *prev, *next; /* LRU while the chunk's */
 };
 
-struct older { /* what older generations left (chunk_older.c) */
+struct chunk_history { /* what older generations left (chunk_history.c) */
     uint32_t *keys; /* key generations of the chunks that have it, ascending */
     uint32_t n, cap;
     uint64_t lent[4]; /* blocks of this chunk's file that they may have LENT */
@@ -109,7 +109,7 @@ struct chunk {
     uint32_t direct_n;  /* direct writes under way ... */
     uint64_t direct_bits[4]; /* ... on these blocks */
     struct chunk_file *fh;
-    struct older *older; /* NULL: nothing */
+    struct chunk_history *older; /* NULL: nothing */
 };
 
 struct sync_req { /* a file (and its directory's entry) to be made durable */
@@ -201,12 +201,12 @@ struct watch {
     bool dead;       /* its result: the block could be neither read nor rewritten */
 };
 
-/* chunk_past.c */
-struct past_memory;
+/* chunk_direct_io.c */
+struct direct_io_buffer;
 struct prefetch;
-struct past {
+struct direct_io {
     pthread_mutex_t lock;
-    struct past_memory *spare;
+    struct direct_io_buffer *spare;
     uint64_t written[BULK_SLOTS]; /* on the loop: hashes of chunks that were written so and not read since; 0: none */
     struct prefetch *prefetches;  /* whose timers have not fired yet */
 };
@@ -242,7 +242,7 @@ struct chunk_store {
     uint64_t n_chunks_kv, n_blocks_kv; /* as the kv's rows say */
     uint64_t n_older, n_older_kv;      /* of the blocks: those of older generations */
     bool older_used; /* there are, or were, such */
-    bool hold;       /* the round does not pass its position: chunk_older.c */
+    bool hold;       /* the round does not pass its position: chunk_history.c */
 
     uint64_t applied; /* every record below is applied */
     uint64_t gc_cursor;
@@ -299,7 +299,7 @@ struct chunk_store {
     struct watch watch;
     struct fast_space fast;
     struct watch fast_watch; /* used only with opt.fast_dir */
-    struct past past;
+    struct direct_io direct;
 };
 
 /* chunk_store.c */
@@ -397,51 +397,51 @@ TC_MUST_CHECK int file_write_open(struct file_write *w, int flags, struct vfs_fi
 
 struct rec_item;
 
-/* chunk_older.c: @c is the chunk with key generation 0 */
-void older_free(struct chunk *c);
+/* chunk_history.c: @c is the chunk with key generation 0 */
+void history_release(struct chunk *c);
 /* Block @b is about to be replaced by a higher generation: it is kept. */
-void older_keep(struct chunk_store *cs, struct chunk *c, uint32_t b);
+void history_retain(struct chunk_store *cs, struct chunk *c, uint32_t b);
 /* Block @i of an item that is of a lower generation than what is here. @data: of this block. */
-void older_put(struct chunk_store *cs, struct chunk *c, const struct rec_item *it, uint32_t i, struct buf *buf,
+void history_put(struct chunk_store *cs, struct chunk *c, const struct rec_item *it, uint32_t i, struct buf *buf,
                const uint8_t *data);
 /* Nothing is here, but older ones have something of this generation or a higher one: a trim took what was newer. */
-bool older_covers(struct chunk_store *cs, const struct chunk *c, uint32_t b, uint32_t gen);
+bool history_covers(struct chunk_store *cs, const struct chunk *c, uint32_t b, uint32_t gen);
 /* Would such a version be news? */
-bool older_wants(struct chunk_store *cs, struct chunk *c, uint32_t b, uint64_t vepoch, uint64_t vseq);
+bool history_wants(struct chunk_store *cs, struct chunk *c, uint32_t b, uint64_t vepoch, uint64_t vseq);
 /* The bytes of a LENT block are gone: it is unknown. */
-void older_lost(struct chunk_store *cs, struct chunk *c, uint32_t key, uint32_t b);
-bool older_lent(const struct chunk *c, uint32_t b);
-bool older_lent_any(const struct chunk *c);
-void older_lend(struct chunk *c, uint32_t b, bool on);
+void history_lost(struct chunk_store *cs, struct chunk *c, uint32_t key, uint32_t b);
+bool history_is_lent(const struct chunk *c, uint32_t b);
+bool history_has_lent(const struct chunk *c);
+void history_set_lent(struct chunk *c, uint32_t b, bool on);
 /* Fills @rd as of rd->below. */
-void older_look(struct chunk_store *cs, struct chunk_read *rd, const struct chunk *c);
-uint32_t older_below(const struct chunk *c, uint32_t below); /* the highest key below, or 0 */
+void history_read_as_of(struct chunk_store *cs, struct chunk_read *rd, const struct chunk *c);
+uint32_t history_below(const struct chunk *c, uint32_t below); /* the highest key below, or 0 */
 /* A trim that says what snapshots see, or of a chunk that has something older. */
-void older_trim(struct chunk_store *cs, struct chunk *c, const struct chunk_trim_op *op);
-void older_drop(struct chunk_store *cs, struct chunk *c);
-void older_doubt(struct chunk_store *cs, struct chunk *c);
-void older_lose(struct chunk_store *cs, const struct chunk_key *key); /* a row of an older generation is damaged */
-uint32_t older_unknown(struct chunk_store *cs, struct chunk *c, bool forget);
-void older_find(struct chunk_store *cs, struct chunk *c);
-void older_rows_put(struct chunk_store *cs, struct chunk *c);
-size_t older_row_bytes(const struct chunk *c);
-void older_row_encode(const struct chunk *c, uint8_t *p);
-void older_row_decode(struct chunk *c, const uint8_t *p, uint32_t n, bool doubt);
+void history_trim(struct chunk_store *cs, struct chunk *c, const struct chunk_trim_op *op);
+void history_drop(struct chunk_store *cs, struct chunk *c);
+void history_doubt(struct chunk_store *cs, struct chunk *c);
+void history_lose(struct chunk_store *cs, const struct chunk_key *key); /* a row of an older generation is damaged */
+uint32_t history_unknown(struct chunk_store *cs, struct chunk *c, bool forget);
+void history_find(struct chunk_store *cs, struct chunk *c);
+void history_rows_put(struct chunk_store *cs, struct chunk *c);
+size_t history_row_bytes(const struct chunk *c);
+void history_row_encode(const struct chunk *c, uint8_t *p);
+void history_row_decode(struct chunk *c, const uint8_t *p, uint32_t n, bool doubt);
 
-/* chunk_lent.c */
+/* chunk_copy_on_write.c */
 /* false: nothing is in the way of the chunk's pending data. Else @done follows: 0, and it is to be asked again. */
-bool lent_make_way(struct chunk_store *cs, struct chunk *c, void (*done)(void *arg, int status), void *arg);
+bool history_copy_lent(struct chunk_store *cs, struct chunk *c, void (*done)(void *arg, int status), void *arg);
 
-/* chunk_past.c */
-void past_open(struct past *p);
-void past_close(struct past *p);
-void past_cancel_prefetches(struct chunk_store *cs);
+/* chunk_direct_io.c */
+void direct_io_open(struct direct_io *p);
+void direct_io_close(struct direct_io *p);
+void direct_io_cancel_prefetches(struct chunk_store *cs);
 /* On the loop: it was written so. And is that so, of what is read in small pieces now? Then it is expected in memory, once. */
-void past_written(struct past *p, const struct chunk_key *key);
-bool past_expected(struct past *p, const struct chunk_key *key);
-void past_prefetch(struct chunk_store *cs, struct chunk_file *fh); /* loads the file into the page cache in a moment */
+void direct_io_note_written(struct direct_io *p, const struct chunk_key *key);
+bool direct_io_take_written(struct direct_io *p, const struct chunk_key *key);
+void direct_io_prefetch(struct chunk_store *cs, struct chunk_file *fh); /* loads the file into the page cache in a moment */
 /* In a job, into a file that was opened with VFS_DIRECT and is the caller's alone. It is as others from then on. */
-TC_MUST_CHECK int past_write(struct past *p, struct vfs_file *f, const uint8_t *data, size_t len, uint64_t off);
+TC_MUST_CHECK int direct_io_write(struct direct_io *p, struct vfs_file *f, const uint8_t *data, size_t len, uint64_t off);
 
 /* chunk_write.c */
 void write_resume(struct chunk_store *cs); /* stalled ops, when memory is free again */

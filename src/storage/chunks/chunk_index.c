@@ -115,7 +115,7 @@ static void chunk_free(struct chunk_store *cs, struct chunk *c)
     chunk_file_forget(cs, c);
     cs_charge_inode(cs, c, false);
     account(cs, c, -1);
-    older_free(c);
+    history_release(c);
     HASH_DEL(cs->chunks, c);
     DL_DELETE(cs->lru, c);
     free(c->blocks);
@@ -188,7 +188,7 @@ static int load(struct chunk_store *cs, struct chunk *c)
         LOG_ERR("storage", "corrupt index entry for snapshot or clone blocks; they are unreadable on this node until repaired",
                 "ino=%llu index=%u",
                 (unsigned long long)c->key.ino, c->key.index);
-        older_lose(cs, &c->key);
+        history_lose(cs, &c->key);
     } else if (!whole) {
         make_unknown(cs, c);
         cs->corrupt += BLOCKS_PER_CHUNK;
@@ -196,7 +196,7 @@ static int load(struct chunk_store *cs, struct chunk *c)
         LOG_ERR("storage", "corrupt index entry for a chunk; its blocks are unreadable on this node until repaired", "ino=%llu index=%u",
                 (unsigned long long)c->key.ino, c->key.index);
         cs_damaged(cs, &c->key);
-        older_find(cs, c);
+        history_find(cs, c);
     }
     c->exists_kv = true;
     c->counted_kv = !chunk_is_empty(c);
@@ -416,7 +416,7 @@ static void listed_end(struct chunk_store *cs, struct listed *l, bool recounts, 
         digests_page_add(cs, &l->c.key, l->share);
     digest_of(l, item);
     account(cs, &l->c, -1);
-    older_free(&l->c);
+    history_release(&l->c);
     free(l->c.blocks);
     *l = (struct listed){0};
 }
@@ -440,7 +440,7 @@ static bool list_row(struct chunk_store *cs, struct listed *l, const struct chun
     list_older(cs, l, &p);
     l->damaged = l->damaged || !whole;
     account(cs, &p, -1);
-    older_free(&p);
+    history_release(&p);
     free(p.blocks);
     return whole;
 }

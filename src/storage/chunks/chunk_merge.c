@@ -15,7 +15,7 @@
 
 #include "common/base/log.h"
 #include "common/base/test_rules.h"
-#include "common/store/ballast.h"
+#include "common/store/space_reserve.h"
 
 #define ROWS_PER_TURN 64
 #define BYTES_PER_TURN (256u << 10)
@@ -146,7 +146,7 @@ static int file_run(struct file_write *fw)
     struct vfs_disk d;
     int r = file_try(mf);
 
-    if (r != -TC_E_NOSPC || vfs_disk(cs->vfs, cs->dir, &d) < 0 || d.few_files || d.free < bytes + ballast_size(d.total) / 4)
+    if (r != -TC_E_NOSPC || vfs_disk(cs->vfs, cs->dir, &d) < 0 || d.few_files || d.free < bytes + space_reserve_size(d.total) / 4)
         return r;
     return vfs_make_room(cs->vfs, cs->dir, bytes) < 0 ? r : file_try(mf);
 }
@@ -181,11 +181,11 @@ static bool make_way(struct merge *m, struct chunk *c)
 {
     struct merge_way *way;
 
-    if (!older_lent_any(c) || !TC_RULE(LENT_FIRST))
+    if (!history_has_lent(c) || !TC_RULE(LENT_FIRST))
         return false;
     way = tc_calloc(1, sizeof(*way));
     *way = (struct merge_way){m, c};
-    if (!lent_make_way(m->cs, c, way_made, way)) {
+    if (!history_copy_lent(m->cs, c, way_made, way)) {
         free(way);
         return false;
     }
@@ -456,7 +456,7 @@ static bool flush_due(const struct chunk_store *cs)
 
         kv_stats(cs->kv, &kv);
         return cs->checkpoint_wanted || journal_bytes(cs->journal) > segment ||
-               kv.unflushed > ballast_flush(cs->opt.fast_dir ? cs->fast.total : cs->space_total);
+               kv.unflushed > space_reserve_flush_at(cs->opt.fast_dir ? cs->fast.total : cs->space_total);
     }
     return cs->checkpoint_wanted || journal_bytes(cs->journal) > 4 * segment;
 }

@@ -11,7 +11,7 @@
 #include <xxhash.h>
 
 #include "common/base/log.h"
-#include "common/base/sum.h"
+#include "common/base/block_checksum.h"
 
 #define READ_TRIES_MAX 8
 
@@ -222,7 +222,7 @@ static void file_done(struct env_job *j)
         check_extent(fr, &fr->extents[i], true);
     again = again || (fr->bad && fr->status == 0);
     if (fr->expect && fr->fh && fr->status == 0)
-        past_prefetch(cs, fr->fh);
+        direct_io_prefetch(cs, fr->fh);
     chunk_file_unref(cs, fr->fh);
     if (fr->of != fr->chunk)
         chunk_put(cs, fr->of);
@@ -257,14 +257,14 @@ static uint32_t look_up(struct chunk_store *cs, struct chunk_read *rd)
         return 0;
     }
     if (rd->below) {
-        older_look(cs, rd, c);
+        history_read_as_of(cs, rd, c);
         for (uint32_t i = 0; i < rd->count; i++)
             rd->n_data += rd->blocks[i].kind == RUN_DATA;
         chunk_put(cs, c);
         return rd->data ? rd->n_data : 0;
     }
     rd->pair = c->pair;
-    rd->older = c->older ? older_below(c, UINT32_MAX) : 0;
+    rd->older = c->older ? history_below(c, UINT32_MAX) : 0;
     for (uint32_t i = 0; i < rd->count; i++) {
         struct block blk = chunk_block_get(c, rd->first + i);
 
@@ -398,7 +398,7 @@ static bool start_part(struct chunk_read_op *op, struct chunk_read *rd, const st
     fr->item = rd;
     fr->fh = chunk_file_ref(c);
     fr->direct = !op->from_disk && reads_past_cache(cs, &rd->key, fr);
-    fr->expect = !op->from_disk && blocks_in_file(fr) < BULK_BLOCKS && past_expected(&cs->past, &rd->key);
+    fr->expect = !op->from_disk && blocks_in_file(fr) < BULK_BLOCKS && direct_io_take_written(&cs->direct, &rd->key);
     fr->job.run = file_run;
     fr->job.done = file_done;
     op->left++;

@@ -4,7 +4,7 @@
  * start go through the same functions, so a restart from disk alone gives the state that was answered for.
  *
  * Applying is idempotent: the newest version of a block wins, an equal one only lends its data to a block whose
- * place is the journal. A version of a higher generation replaces nothing: the older one is kept (chunk_older.c).
+ * place is the journal. A version of a higher generation replaces nothing: the older one is kept (chunk_history.c).
  * WRITE: head, items each followed by their sums, then the data of inline items. All numbers little-endian.
  * The journal checks the records' bytes; the shape is checked here.
  */
@@ -98,7 +98,7 @@ static int version_cmp(uint64_t ae, uint64_t as, uint64_t be, uint64_t bs)
 /* A file without a block of data in it only takes space. */
 static void drop_unused_file(struct chunk_store *cs, struct chunk *c)
 {
-    if (!c->file || c->direct_n || older_lent_any(c))
+    if (!c->file || c->direct_n || history_has_lent(c))
         return;
     for (uint32_t b = 0; b < c->n; b++) {
         if (c->blocks[b].kind == RUN_DATA)
@@ -128,13 +128,13 @@ uint32_t rec_apply(struct chunk_store *cs, struct chunk *c, const struct rec_ite
         uint64_t sum = it->zero ? 0 : get_le(it->sums + 8 * i, 8);
         int cmp = version_cmp(it->vepoch, it->vseq, blk->vepoch, blk->vseq);
 
-        if (c->older && blk->kind == RUN_NONE && older_covers(cs, c, b, epoch_gen(it->vepoch))) {
-            older_put(cs, c, it, i, buf, data ? data + (size_t)i * BLOCK_SIZE : NULL);
+        if (c->older && blk->kind == RUN_NONE && history_covers(cs, c, b, epoch_gen(it->vepoch))) {
+            history_put(cs, c, it, i, buf, data ? data + (size_t)i * BLOCK_SIZE : NULL);
             continue;
         }
         if (cmp < 0 && TC_RULE(NEWER_WINS)) {
             if (epoch_gen(it->vepoch) < epoch_gen(blk->vepoch))
-                older_put(cs, c, it, i, buf, data ? data + (size_t)i * BLOCK_SIZE : NULL);
+                history_put(cs, c, it, i, buf, data ? data + (size_t)i * BLOCK_SIZE : NULL);
             continue;
         }
         if (cmp == 0) { /* the same content: it can only lend its data */
@@ -146,7 +146,7 @@ uint32_t rec_apply(struct chunk_store *cs, struct chunk *c, const struct rec_ite
                 continue;
         }
         if (epoch_gen(blk->vepoch) < epoch_gen(it->vepoch) && blk->kind != RUN_NONE && TC_RULE(OLDER_KEPT))
-            older_keep(cs, c, b);
+            history_retain(cs, c, b);
         cs->n_blocks -= blk->kind == RUN_DATA;
         cs->n_blocks += !it->zero;
         cs->repaired += blk->kind == RUN_UNKNOWN;
@@ -198,7 +198,7 @@ void chunk_trim_one(struct chunk_store *cs, struct chunk *c, const struct chunk_
 
     digests_log(cs, &c->key, true);
     if (c->older || op->n_kept) {
-        older_trim(cs, c, op);
+        history_trim(cs, c, op);
         return;
     }
     for (uint32_t b = 0; b < c->n; b++) {
@@ -224,7 +224,7 @@ void chunk_drop_one(struct chunk_store *cs, struct chunk *c)
         block_clear(cs, c, b);
     c->pair = (struct chunk_pair){0};
     if (c->older)
-        older_drop(cs, c);
+        history_drop(cs, c);
     chunk_changed(cs, c, was_empty);
 }
 

@@ -79,7 +79,7 @@ bool chunk_any_in_file(const struct chunk *c)
         if (has_sum(c->blocks[b].kind) && c->blocks[b].place == PLACE_FILE)
             return true;
     }
-    return older_lent_any(c);
+    return history_has_lent(c);
 }
 
 /* A row names a file only when its name is durable: the next life makes nothing durable but what it writes itself. */
@@ -122,8 +122,8 @@ static size_t row_encode(const struct chunk *c, uint8_t *p)
         }
     }
     if (c->older)
-        older_row_encode(c, p + at);
-    at += older_row_bytes(c);
+        history_row_encode(c, p + at);
+    at += history_row_bytes(c);
     put64(p + at, XXH3_64bits(p, at));
     return at + 8;
 }
@@ -157,7 +157,7 @@ bool chunk_row_decode(struct chunk_store *cs, struct chunk *c, const uint8_t *p,
     if (blocks > BLOCKS_PER_CHUNK || n != ROW_HEAD + runs * ROW_RUN + sums * 8 + older + 8)
         return false;
     if (older)
-        older_row_decode(c, p + n - 8 - older, get32(p + 4), p[1]);
+        history_row_decode(c, p + n - 8 - older, get32(p + 4), p[1]);
     c->file = get64(p + 8);
     c->pair = (struct chunk_pair){get64(p + 16), get64(p + 24), get64(p + 32), get64(p + 40)};
     if (blocks)
@@ -224,7 +224,7 @@ void chunk_row_put(struct chunk_store *cs, struct chunk *c, bool data)
     bool empty;
 
     if (c->older)
-        older_rows_put(cs, c);
+        history_rows_put(cs, c);
     while (c->n && c->blocks[c->n - 1].kind == RUN_NONE && !(c->pend && c->pend[c->n - 1].buf))
         c->n--;
     for (uint32_t b = 0; data && c->pend && b < MIN(c->n, PACKED_BLOCKS); b++) {
@@ -246,7 +246,7 @@ void chunk_row_put(struct chunk_store *cs, struct chunk *c, bool data)
     chunk_key_put(key, 'c', &c->key);
     empty = chunk_is_empty(c) && !file_of_row(c) && !c->older;
     if (c->older)
-        row = tc_malloc(sizeof fixed + older_row_bytes(c));
+        row = tc_malloc(sizeof fixed + history_row_bytes(c));
     cs->n_chunks_kv -= c->counted_kv;
     cs->n_blocks_kv -= c->blocks_kv;
     if (!empty)

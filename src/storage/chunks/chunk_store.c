@@ -7,7 +7,7 @@
 #include <stdio.h>
 
 #include "common/base/log.h"
-#include "common/store/ballast.h"
+#include "common/store/space_reserve.h"
 
 #define RESERVE_MAX (256u << 20)
 #define RESERVE_MIN (64u << 20) /* the journal grows, the kv flushes and compacts, and starting anew has room */
@@ -82,7 +82,7 @@ static uint64_t space_left(const struct chunk_store *cs, uint64_t bytes, uint64_
  */
 int cs_no_space(struct chunk_store *cs, uint64_t bytes, struct chunk *needs_file, bool rewrite)
 {
-    uint64_t kept = rewrite ? MIN(cs->reserve, ballast_size(cs->space_total)) / 2 : cs->reserve, now = env_now(cs->env);
+    uint64_t kept = rewrite ? MIN(cs->reserve, space_reserve_size(cs->space_total)) / 2 : cs->reserve, now = env_now(cs->env);
 
     if (space_left(cs, bytes, needs_file && !needs_file->inode_charged) >= MAX(kept, 1u) && fast_space_admits(cs, bytes, rewrite)) {
         cs->space_taken += bytes;
@@ -113,7 +113,7 @@ static void space_set(struct chunk_store *cs, const struct vfs_disk *d)
     if (!cs->reserve)
         cs->reserve = MIN(total / 4, MIN(MAX(total / 20, (uint64_t)RESERVE_MIN), (uint64_t)RESERVE_MAX));
     if (cs->vfs->ops->make_room) /* what the ballast holds counts as free: it is not for what users write */
-        cs->reserve = MAX(cs->reserve, ballast_size(total) + ballast_size(total) / 4);
+        cs->reserve = MAX(cs->reserve, space_reserve_size(total) + space_reserve_size(total) / 4);
     kv_stats(cs->kv, &kv);
     cs->space_taken = cs->pending_bytes + kv.unflushed; /* will take its place yet */
     fast_space_update(cs);
@@ -193,7 +193,7 @@ static void init(struct chunk_store *cs, struct env *env, const struct chunk_sto
     cs->vfs = env_vfs(env);
     cs->opt = *opt;
     cs->sharing = 1;
-    past_open(&cs->past);
+    direct_io_open(&cs->direct);
     cs->opt.files_max = opt->files_max ? opt->files_max : FILES_OPEN_MAX;
     storage_budget_complete(&cs->opt.memory);
     cs->dir = tc_strdup(opt->dir);
@@ -292,8 +292,8 @@ void chunk_store_close(struct chunk_store *cs)
     if (cs->opt.fast_dir)
         watch_close(&cs->fast_watch);
     sweep_close(cs);
-    past_cancel_prefetches(cs);
-    past_close(&cs->past);
+    direct_io_cancel_prefetches(cs);
+    direct_io_close(&cs->direct);
     merge_free(cs);
     journal_close(cs->journal);
     chunk_free_all(cs);

@@ -15,7 +15,7 @@
 #include <endian.h>
 
 #include "common/base/log.h"
-#include "common/base/sum.h"
+#include "common/base/block_checksum.h"
 #include "common/base/test_rules.h"
 
 struct part { /* blocks of one item in one record */
@@ -106,7 +106,7 @@ static int check_blocks(struct chunk_store *cs, struct chunk_write *w)
 
         if (blk.vepoch > w->vepoch && TC_RULE(NEWER_WINS)) {
             if (w->flags & WRITE_REPAIR) {
-                if (epoch_gen(blk.vepoch) > epoch_gen(w->vepoch) && older_wants(cs, c, w->first + i, w->vepoch, w->vseq))
+                if (epoch_gen(blk.vepoch) > epoch_gen(w->vepoch) && history_wants(cs, c, w->first + i, w->vepoch, w->vseq))
                     news = 1;
                 continue;
             }
@@ -150,7 +150,7 @@ static bool all_fresh(const struct chunk_write *w)
     for (uint32_t b = w->first; b < w->first + w->count; b++) {
         if (chunk_block_get(c, b).kind != RUN_NONE || chunk_block_get(c, b).place != PLACE_NONE)
             return false;
-        if ((c->direct_bits[b / 64] & UINT64_C(1) << (b % 64)) || older_lent(c, b))
+        if ((c->direct_bits[b / 64] & UINT64_C(1) << (b % 64)) || history_is_lent(c, b))
             return false;
     }
     return true;
@@ -181,7 +181,8 @@ static bool needs_file(const struct chunk_write *w)
     for (uint32_t b = MAX(w->first, (uint32_t)PACKED_BLOCKS); b < w->first + w->count; b++) {
         struct block blk = chunk_block_get(w->chunk, b);
 
-        if (!w->chunk->file_durable || older_lent(w->chunk, b) || (blk.kind != RUN_NONE && epoch_gen(blk.vepoch) != epoch_gen(w->vepoch)))
+        if (!w->chunk->file_durable || history_is_lent(w->chunk, b) ||
+            (blk.kind != RUN_NONE && epoch_gen(blk.vepoch) != epoch_gen(w->vepoch)))
             return true;
     }
     return false;
@@ -239,7 +240,7 @@ static void apply(struct chunk_store *cs, struct chunk_write *w, const struct pa
     struct rec_item it = {w->key, p->first, p->count, w->vepoch, w->vseq, w->pair, file,
                           w->flags & WRITE_ZERO, buf != NULL, NULL, false};
 
-    if (w->makes_way && !older_lent(w->chunk, p->first)) /* A trim has taken this single block while it was being moved. */
+    if (w->makes_way && !history_is_lent(w->chunk, p->first)) /* A trim has taken this single block while it was being moved. */
         return;
     if (w->sums)
         it.sums = w->sums + 8u * (p->first - w->first);
@@ -440,7 +441,7 @@ static void direct_on_journal(struct journal_req *req, int status)
     if (status == 0) {
         apply(cs, d->item, &p, NULL, NULL, d->item->file);
         if (d->alone)
-            past_written(&cs->past, &d->item->key);
+            direct_io_note_written(&cs->direct, &d->item->key);
         cs_apply_pos(cs, req->end);
     } else if (status != -TC_E_NOSPC) {
         cs_fail(cs, status, "journal write failed");
@@ -499,7 +500,7 @@ static int direct_write(struct file_write *fw)
 
     if (r < 0)
         return r;
-    return d->alone ? past_write(&d->op->cs->past, f, w->data, len, off) : vfs_pwrite(f, w->data, len, off);
+    return d->alone ? direct_io_write(&d->op->cs->direct, f, w->data, len, off) : vfs_pwrite(f, w->data, len, off);
 }
 
 static void start_direct(struct chunk_store *cs, struct chunk_write_op *op, struct chunk_write *w)

@@ -17,8 +17,8 @@
  */
 #include "common/base/log.h"
 #include "common/base/test_rules.h"
-#include "common/store/ballast.h"
-#include "common/wire/narrow.h"
+#include "common/store/space_reserve.h"
+#include "common/wire/narrowed_sets.h"
 #include "storage/chunks/chunk_digests.h"
 #include "storage/repair/recovery_int.h"
 

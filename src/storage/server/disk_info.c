@@ -65,17 +65,18 @@ void disk_info_fini(struct disk_info *d)
 
 int disk_fast_read(struct vfs *vfs, const char *dir, const char *wanted, struct disk_fast *ret)
 {
-    struct halves h = {.data_vfs = vfs, .fast_vfs = vfs, .dir = dir};
+    struct device_pair h = {.data_vfs = vfs, .fast_vfs = vfs, .dir = dir};
     char *problem = NULL;
     int r;
 
     /* A running node may renew its token between the reads of the two halves, so a problem counts only if the identity is unchanged. */
     for (uint64_t counter = UINT64_MAX; (r = identity_peek(vfs, dir, &h.id)) == 0 && h.id.counter != counter; counter = h.id.counter) {
         free(problem);
-        problem = halves_problem(&h, wanted ? wanted : h.id.home.dir);
+        problem = device_pair_problem(&h, wanted ? wanted : h.id.home.dir);
     }
     if (r == 0) {
-        *ret = (struct disk_fast){.home = h.id.home, .moving = h.id.has_leftover, .admitted = h.id.start > 0, .bytes = halves_bytes(&h)};
+        *ret = (struct disk_fast){.home = h.id.home, .moving = h.id.has_leftover, .admitted = h.id.start > 0,
+                                  .bytes = device_pair_bytes(&h)};
         snprintf(ret->problem, sizeof ret->problem, "%s", problem ? problem : "");
     }
     free(problem);

@@ -15,7 +15,7 @@ struct identity {
     uint8_t cluster[16]; /* zero: not registered yet */
     uint64_t store;
     uint64_t start;
-    /* The rest belongs to halves.h. */
+    /* The rest belongs to device_pair.h. */
     uint64_t counter, token;
     uint32_t node;              /* as the leader confirmed it; 0: unknown */
     struct place_name home;     /* of the journal and the index */

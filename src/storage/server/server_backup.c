@@ -14,7 +14,7 @@
 
 #include "common/base/log.h"
 #include "common/env/vfs_tree.h"
-#include "common/store/ballast.h"
+#include "common/store/space_reserve.h"
 #include "common/store/dump_file.h"
 #include "storage/server/backup_files.h"
 

@@ -15,10 +15,10 @@
  *   server_clock.c  how right the clock is
  *   server_aside.c  a damaged directory put out of the way
  *   server_backup.c metadata backups
- *   server_log.c    the metadata log that is shipped between backups
- *   server_counts.c  what is counted
+ *   server_shipped_log.c    the metadata log that is shipped between backups
+ *   server_metrics.c  what is counted
  *   server_failing.c a disk that failed is remembered
- *   server_fast.c   the journal and the index on a fast device
+ *   server_fast_device.c   the journal and the index on a fast device
  *   heal.c          one chunk brought up to date from its other voters, or all of them
  *   pace.c          how fast what is copied goes behind what clients ask
  *   joined.c        since when this store is a voter of each placement group
@@ -37,7 +37,7 @@
 #include "common/base/stats.h"
 #include "common/auth/secrets.h"
 #include "storage/chunks/chunk_store.h"
-#include "storage/server/halves.h"
+#include "storage/server/device_pair.h"
 #include "storage/repair/pace.h"
 #include "storage/server/rpc.h"
 #include "storage/server/server.h"
@@ -57,7 +57,7 @@ struct gc_run;
 struct scrub;
 
 enum { FAST_SURVEY = 1, FAST_RENEW = 2, FAST_CLEAN = 4 };
-struct fast_device { /* server_fast.c */
+struct fast_device { /* server_fast_device.c */
     struct vfs *vfs; /* serves both halves; NULL: the node has no fast device */
     struct env_timer timer;
     struct env_job job;
@@ -67,8 +67,8 @@ struct fast_device { /* server_fast.c */
     void (*stopped)(void *arg); /* not NULL: the node is stopping, and acknowledges nothing */
     void *stopped_arg;
     /* These belong to the jobs. */
-    struct halves halves;
-    struct halves_survey surveyed;
+    struct device_pair halves;
+    struct device_pair_survey surveyed;
     int status, save_status;
 };
 
@@ -250,7 +250,7 @@ void requests_map_changed(struct storage_server *s);
 /* The link to a peer store; NULL: the map does not know it. */
 struct rpc_link *server_peer(struct storage_server *s, uint64_t store);
 
-/* server_counts.c */
+/* server_metrics.c */
 void counts_served(struct storage_server *s, enum pace_kind kind, uint64_t ns, uint64_t bytes);
 void counts_copy(struct storage_server *s, bool begins, bool copied); /* of a chunk, from other stores */
 char *counts_json(struct storage_server *s); /* the caller frees */
@@ -268,7 +268,7 @@ void backups_beat(struct storage_server *s, struct store_beat_req *req); /* afte
 const struct backup_list *backups_held(const struct storage_server *s);
 void handle_backup(struct request *q);
 
-/* server_log.c */
+/* server_shipped_log.c */
 void log_receiver_open(struct storage_server *s); /* blocking */
 void log_receiver_close(struct storage_server *s);
 struct shipped_log log_receiver_report(struct storage_server *s);
@@ -279,7 +279,7 @@ void handle_log(struct request *q);
 TC_MUST_CHECK int failing_load(struct storage_server *s);
 void failing_mark(struct storage_server *s, const char *why); /* blocking: the process ends */
 
-/* server_fast.c */
+/* server_fast_device.c */
 TC_MUST_CHECK int fast_open(struct storage_server *s); /* after identity_load(); blocking */
 void fast_close(struct storage_server *s);
 bool fast_mismatched(struct storage_server *s); /* Would the node have to wait if it started now? Blocking. */

@@ -25,7 +25,7 @@ bool server_dir_other(struct storage_server *s)
     int r = identity_peek(s->vfs, s->dir, &id);
 
     return r == -TC_E_NOENT || (r == 0 && (id.store != s->id.store || id.token != s->fast.halves.id.token)) ||
-           halves_displaced(&s->fast.halves);
+           device_pair_displaced(&s->fast.halves);
 }
 
 static void look_run(struct env_job *j)

@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "common/config/config_keep.h"
+#include "common/config/config_updater.h"
 
 #include <string.h>
 
-#include "common/env/names.h"
+#include "common/env/resolver.h"
 
-struct config_keeper {
+struct config_updater {
     struct env *env;
     const char *path;
-    char own[NAME_MAX_BYTES];
+    char own[HOST_MAX_BYTES];
     config_group_fn *fn;
     void *arg;
     uint64_t every;
@@ -33,13 +33,13 @@ static bool same(const struct config_member *a, uint32_t n, const struct config_
 
 static void run(struct env_job *j)
 {
-    struct config_keeper *k = container_of(j, struct config_keeper, job);
+    struct config_updater *k = container_of(j, struct config_updater, job);
     char *was = config_text_read(k->path), *text;
     struct config *c = NULL;
 
     k->changed = false;
     k->status = 0;
-    if (was && strstr(was, CONFIG_KEPT) && config_parse(was, k->path, &c, k->why, sizeof k->why) == 0) {
+    if (was && strstr(was, CONFIG_MANAGED_MARK) && config_parse(was, k->path, &c, k->why, sizeof k->why) == 0) {
         text = config_text_members(tc_strdup(was), c, k->seen, k->n_seen, k->own, NULL);
         k->changed = strcmp(was, text) != 0;
         if (k->changed)
@@ -52,7 +52,7 @@ static void run(struct env_job *j)
 
 static void done(struct env_job *j)
 {
-    struct config_keeper *k = container_of(j, struct config_keeper, job);
+    struct config_updater *k = container_of(j, struct config_updater, job);
 
     if (k->changed && k->status == 0)
         LOG_INFO("main", "updated the list of metadata servers in the configuration", "file=%s members=%u", k->path, k->n_seen);
@@ -67,7 +67,7 @@ static void done(struct env_job *j)
 
 static void look(struct env_timer *t)
 {
-    struct config_keeper *k = container_of(t, struct config_keeper, timer);
+    struct config_updater *k = container_of(t, struct config_updater, timer);
     struct config_member now[CONFIG_METAS_MAX] = {0};
     uint32_t n = k->fn(k->arg, now);
     bool settled = n && same(now, n, k->seen, k->n_seen);
@@ -80,21 +80,22 @@ static void look(struct env_timer *t)
         env_timer_set(k->env, t, env_now(k->env) + k->every);
 }
 
-struct config_keeper *config_keep(struct env *env, const char *path, const char *own, config_group_fn *fn, void *arg, uint64_t every_ns)
+struct config_updater *config_updater_new(struct env *env, const char *path, const char *own, config_group_fn *fn, void *arg,
+                                          uint64_t every_ns)
 {
-    struct config_keeper *k = tc_calloc(1, sizeof *k);
+    struct config_updater *k = tc_calloc(1, sizeof *k);
     const char *port;
 
-    *k = (struct config_keeper){.env = env, .path = path, .fn = fn, .arg = arg, .every = every_ns, .timer.fn = look,
+    *k = (struct config_updater){.env = env, .path = path, .fn = fn, .arg = arg, .every = every_ns, .timer.fn = look,
                                 .job = {.run = run, .done = done}};
-    if (name_of_endpoint(own, k->own, &port) < 0)
+    if (endpoint_split(own, k->own, &port) < 0)
         k->own[0] = 0;
     env_queue_init(env, &k->jobs, true);
     env_timer_set(env, &k->timer, env_now(env) + k->every);
     return k;
 }
 
-void config_keep_free(struct config_keeper *k)
+void config_updater_free(struct config_updater *k)
 {
     env_timer_cancel(k->env, &k->timer);
     free(k);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "common/env/names.h"
+#include "common/env/resolver.h"
 
 #include <arpa/inet.h>
 #include <netdb.h>
@@ -13,23 +13,23 @@
 #include <time.h>
 #include <unistd.h>
 
-#define ASKS_MAX 32 /* questions of names_find() under way at once */
+#define ASKS_MAX 32 /* questions of resolver_resolve_all() under way at once */
 
 /* Belongs to its owner and its thread: the last of the two frees it. */
-struct name_ask {
+struct resolver_query {
     pthread_mutex_t lock;
     unsigned refs;
     int event_fd; /* -1: nobody waits any more */
     bool answered;
-    struct name_found found;
-    char host[NAME_MAX_BYTES];
+    struct host_addresses found;
+    char host[HOST_MAX_BYTES];
 };
 
-int name_of_endpoint(const char *endpoint, char host[NAME_MAX_BYTES], const char **ret_port)
+int endpoint_split(const char *endpoint, char host[HOST_MAX_BYTES], const char **ret_port)
 {
     const char *start = endpoint + strlen("tcp://"), *colon = strrchr(endpoint, ':');
 
-    if (strncmp(endpoint, "tcp://", 6) != 0 || !colon || colon <= start || colon - start >= NAME_MAX_BYTES)
+    if (strncmp(endpoint, "tcp://", 6) != 0 || !colon || colon <= start || colon - start >= HOST_MAX_BYTES)
         return -TC_E_INVAL;
     memcpy(host, start, (size_t)(colon - start));
     host[colon - start] = '\0';
@@ -37,12 +37,12 @@ int name_of_endpoint(const char *endpoint, char host[NAME_MAX_BYTES], const char
     return 0;
 }
 
-bool name_same_host(const char *a, const char *b)
+bool endpoint_same_host(const char *a, const char *b)
 {
-    char host_a[NAME_MAX_BYTES], host_b[NAME_MAX_BYTES];
+    char host_a[HOST_MAX_BYTES], host_b[HOST_MAX_BYTES];
     const char *port;
 
-    return name_of_endpoint(a, host_a, &port) == 0 && name_of_endpoint(b, host_b, &port) == 0 && strcmp(host_a, host_b) == 0;
+    return endpoint_split(a, host_a, &port) == 0 && endpoint_split(b, host_b, &port) == 0 && strcmp(host_a, host_b) == 0;
 }
 
 static bool is_loopback(const struct sockaddr *sa)
@@ -52,12 +52,12 @@ static bool is_loopback(const struct sockaddr *sa)
     return IN6_IS_ADDR_LOOPBACK(&((const struct sockaddr_in6 *)(const void *)sa)->sin6_addr);
 }
 
-static void add_address(struct name_found *f, const struct addrinfo *a)
+static void add_address(struct host_addresses *f, const struct addrinfo *a)
 {
-    struct name_address *to = &f->list[f->n];
+    struct host_address *to = &f->list[f->n];
     char text[sizeof to->text - 2];
 
-    if (f->n == NAME_ADDRESSES_MAX || getnameinfo(a->ai_addr, a->ai_addrlen, text, sizeof text, NULL, 0, NI_NUMERICHOST))
+    if (f->n == HOST_ADDRESSES_MAX || getnameinfo(a->ai_addr, a->ai_addrlen, text, sizeof text, NULL, 0, NI_NUMERICHOST))
         return;
     snprintf(to->text, sizeof to->text, a->ai_family == AF_INET6 ? "[%s]" : "%s", text);
     for (uint32_t i = 0; i < f->n; i++)
@@ -67,12 +67,12 @@ static void add_address(struct name_found *f, const struct addrinfo *a)
     f->n++;
 }
 
-static void look_up(const char *host, int flags, struct name_found *ret)
+static void look_up(const char *host, int flags, struct host_addresses *ret)
 {
     static const int families[] = {AF_INET, AF_INET6};
     struct addrinfo hints = {.ai_family = AF_UNSPEC, .ai_socktype = SOCK_STREAM, .ai_flags = flags}, *list = NULL;
 
-    *ret = (struct name_found){.err = getaddrinfo(host, NULL, &hints, &list)};
+    *ret = (struct host_addresses){.err = getaddrinfo(host, NULL, &hints, &list)};
     for (size_t i = 0; i < ARRAY_SIZE(families) && ret->err == 0; i++)
         for (const struct addrinfo *a = list; a; a = a->ai_next)
             if (a->ai_family == families[i])
@@ -83,13 +83,13 @@ static void look_up(const char *host, int flags, struct name_found *ret)
         freeaddrinfo(list);
 }
 
-bool name_is_address(const char *host, struct name_found *ret)
+bool host_is_numeric(const char *host, struct host_addresses *ret)
 {
-    char bare[NAME_MAX_BYTES];
+    char bare[HOST_MAX_BYTES];
     size_t len = strlen(host);
 
     if (strcmp(host, "*") == 0) {
-        *ret = (struct name_found){.n = 1, .list = {{.text = "*"}}};
+        *ret = (struct host_addresses){.n = 1, .list = {{.text = "*"}}};
         return true;
     }
     if (len >= sizeof bare)
@@ -101,7 +101,7 @@ bool name_is_address(const char *host, struct name_found *ret)
     return ret->err == 0;
 }
 
-bool name_is_loopback(const struct name_found *f)
+bool host_is_loopback(const struct host_addresses *f)
 {
     for (uint32_t i = 0; i < f->n; i++)
         if (!f->list[i].loopback)
@@ -109,15 +109,15 @@ bool name_is_loopback(const struct name_found *f)
     return f->n > 0;
 }
 
-bool name_endpoint_is_loopback(const char *endpoint)
+bool endpoint_is_loopback(const char *endpoint)
 {
-    char host[NAME_MAX_BYTES];
+    char host[HOST_MAX_BYTES];
     const char *port;
-    struct name_found f;
+    struct host_addresses f;
 
-    if (name_of_endpoint(endpoint, host, &port) < 0)
+    if (endpoint_split(endpoint, host, &port) < 0)
         return false;
-    return name_is_address(host, &f) ? name_is_loopback(&f) : strcmp(host, "localhost") == 0;
+    return host_is_numeric(host, &f) ? host_is_loopback(&f) : strcmp(host, "localhost") == 0;
 }
 
 /*
@@ -129,7 +129,7 @@ static bool is_own_address(const char *text)
     struct addrinfo hints = {.ai_socktype = SOCK_DGRAM, .ai_flags = AI_NUMERICHOST | AI_NUMERICSERV}, *a = NULL;
     struct sockaddr_in6 source = {0};
     socklen_t len = sizeof source;
-    char bare[NAME_MAX_BYTES];
+    char bare[HOST_MAX_BYTES];
     bool own;
     int fd;
 
@@ -147,7 +147,7 @@ static bool is_own_address(const char *text)
     return own;
 }
 
-bool name_is_local(const struct name_found *f)
+bool host_is_this_machine(const struct host_addresses *f)
 {
     for (uint32_t i = 0; i < f->n; i++)
         if (f->list[i].loopback || is_own_address(f->list[i].text))
@@ -155,18 +155,18 @@ bool name_is_local(const struct name_found *f)
     return false;
 }
 
-const char *name_error(const struct name_found *f)
+const char *resolver_error(const struct host_addresses *f)
 {
     if (f->err == EAI_NONAME || f->err == EAI_NODATA)
         return "no such host";
-    if (f->err == NAME_SILENT || f->err == EAI_AGAIN)
+    if (f->err == RESOLVER_TIMEOUT || f->err == EAI_AGAIN)
         return "the DNS server does not answer";
     return f->err ? gai_strerror(f->err) : "found";
 }
 
 /* ---- one question ----------------------------------------------------------------------------- */
 
-static void ask_unref(struct name_ask *a)
+static void ask_unref(struct resolver_query *a)
 {
     bool last;
 
@@ -181,8 +181,8 @@ static void ask_unref(struct name_ask *a)
 
 static void *ask_thread(void *arg)
 {
-    struct name_ask *a = arg;
-    struct name_found f;
+    struct resolver_query *a = arg;
+    struct host_addresses f;
 
     look_up(a->host, 0, &f);
     pthread_mutex_lock(&a->lock);
@@ -195,9 +195,9 @@ static void *ask_thread(void *arg)
     return NULL;
 }
 
-struct name_ask *name_ask_new(const char *host, int event_fd)
+struct resolver_query *resolver_query_new(const char *host, int event_fd)
 {
-    struct name_ask *a = tc_calloc(1, sizeof *a);
+    struct resolver_query *a = tc_calloc(1, sizeof *a);
     sigset_t all, old;
     pthread_t thread;
     int r;
@@ -219,7 +219,7 @@ struct name_ask *name_ask_new(const char *host, int event_fd)
     return NULL;
 }
 
-bool name_ask_answer(struct name_ask *a, struct name_found *ret)
+bool resolver_query_result(struct resolver_query *a, struct host_addresses *ret)
 {
     bool answered;
 
@@ -231,7 +231,7 @@ bool name_ask_answer(struct name_ask *a, struct name_found *ret)
     return answered;
 }
 
-struct name_ask *name_ask_free(struct name_ask *a)
+struct resolver_query *resolver_query_free(struct resolver_query *a)
 {
     if (!a)
         return NULL;
@@ -253,22 +253,22 @@ static int64_t now_ms(void)
 }
 
 /* Take in what was answered. Returns how many are still under way. */
-static uint32_t collect(struct name_ask **asks, uint32_t n, struct name_found *ret)
+static uint32_t collect(struct resolver_query **asks, uint32_t n, struct host_addresses *ret)
 {
     uint32_t left = 0;
 
     for (uint32_t i = 0; i < n; i++) {
-        if (asks[i] && name_ask_answer(asks[i], &ret[i]))
-            asks[i] = name_ask_free(asks[i]);
+        if (asks[i] && resolver_query_result(asks[i], &ret[i]))
+            asks[i] = resolver_query_free(asks[i]);
         left += asks[i] != NULL;
     }
     return left;
 }
 
-void names_find(const char *const *hosts, uint32_t n, uint32_t timeout_ms, struct name_found *ret)
+void resolver_resolve_all(const char *const *hosts, uint32_t n, uint32_t timeout_ms, struct host_addresses *ret)
 {
     struct pollfd event = {.fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK), .events = POLLIN};
-    struct name_ask **asks = tc_calloc(n + 1, sizeof(struct name_ask *));
+    struct resolver_query **asks = tc_calloc(n + 1, sizeof(struct resolver_query *));
     int64_t end = now_ms() + timeout_ms, left;
     uint32_t next = 0, under_way;
     eventfd_t count;
@@ -276,10 +276,10 @@ void names_find(const char *const *hosts, uint32_t n, uint32_t timeout_ms, struc
     for (;;) {
         under_way = collect(asks, next, ret);
         for (; next < n && under_way < ASKS_MAX; next++) {
-            if (name_is_address(hosts[next], &ret[next]))
+            if (host_is_numeric(hosts[next], &ret[next]))
                 continue;
-            ret[next] = (struct name_found){.err = NAME_SILENT};
-            asks[next] = name_ask_new(hosts[next], event.fd);
+            ret[next] = (struct host_addresses){.err = RESOLVER_TIMEOUT};
+            asks[next] = resolver_query_new(hosts[next], event.fd);
             under_way += asks[next] != NULL;
         }
         left = end - now_ms();
@@ -289,9 +289,9 @@ void names_find(const char *const *hosts, uint32_t n, uint32_t timeout_ms, struc
             (void)eventfd_read(event.fd, &count);
     }
     for (; next < n; next++)
-        ret[next] = (struct name_found){.err = NAME_SILENT};
+        ret[next] = (struct host_addresses){.err = RESOLVER_TIMEOUT};
     for (uint32_t i = 0; i < n; i++)
-        asks[i] = name_ask_free(asks[i]);
+        asks[i] = resolver_query_free(asks[i]);
     free(asks);
     if (event.fd >= 0)
         (void)close(event.fd);

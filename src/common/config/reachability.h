@@ -12,7 +12,7 @@
  * machine (Debian's /etc/hosts has "127.0.1.1 NAME") or that no name server tells just now, and others are elsewhere,
  * all addresses of the port. Returns: caller frees.
  */
-char *reach_listen(const struct config *c, const struct config_node *own);
+char *reachability_listen_endpoint(const struct config *c, const struct config_node *own);
 
 /* One line on @f for each address or name that will not do, and for other things that are allowed and unwise. Returns their number. */
-uint32_t reach_warn(const struct config *c, FILE *f);
+uint32_t reachability_warn(const struct config *c, FILE *f);

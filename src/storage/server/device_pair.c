@@ -1,19 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * See halves.h. Each arrow follows a durable step, and a crash may come anywhere:
+ * See device_pair.h. Each arrow follows a durable step, and a crash may come anywhere:
  *
  *   renewal:  the fast half accepts both tokens ─► the identity has the new one ─► the fast half accepts only that
  *   move:     the identity names the target as a leftover ─► copy ─► the identity names it as the home, and the source as a leftover
  *             ─► renewal ─► the leftover is deleted ─► the identity forgets it
  */
-#include "storage/server/halves.h"
+#include "storage/server/device_pair.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 
 #include "common/base/le.h"
 #include "common/base/log.h"
-#include "common/store/ballast.h"
+#include "common/store/space_reserve.h"
 
 #define HALF_PREFIX "store-"
 #define COPY_BYTES (1u << 20)
@@ -22,18 +22,18 @@ static const char *const parts[] = {"journal", "kv"};
 
 /* ---- places ---- */
 
-static struct vfs *place_vfs(const struct halves *h, const char *place)
+static struct vfs *place_vfs(const struct device_pair *h, const char *place)
 {
     return *place ? h->fast_vfs : h->data_vfs;
 }
 
 /* The directory that contains the parts. The caller frees it. */
-static char *place_dir(const struct halves *h, const char *place)
+static char *place_dir(const struct device_pair *h, const char *place)
 {
     return *place ? tc_asprintf("%s/" HALF_PREFIX "%016" PRIx64, place, h->id.store) : tc_strdup(h->dir);
 }
 
-static char *part_dir(const struct halves *h, const char *place, const char *part)
+static char *part_dir(const struct device_pair *h, const char *place, const char *part)
 {
     char *dir = place_dir(h, place), *path = tc_asprintf("%s/%s", dir, part);
 
@@ -50,7 +50,7 @@ static struct place_name place_named(const char *place)
     return name;
 }
 
-uint64_t halves_bytes(const struct halves *h)
+uint64_t device_pair_bytes(const struct device_pair *h)
 {
     uint64_t bytes = 0;
 
@@ -113,7 +113,7 @@ static int pair_save(struct durable *file, const struct identity *id, uint64_t o
     return durable_save(file, slice_of(bytes, sizeof bytes));
 }
 
-int halves_save(struct halves *h)
+int device_pair_save(struct device_pair *h)
 {
     uint64_t old_token = h->id.token;
     struct durable file;
@@ -141,7 +141,7 @@ int halves_save(struct halves *h)
 
 enum verdict { MATCHES, MISSING, UNREADABLE, FOREIGN, OLDER, NEWER };
 
-static enum verdict judge(const struct halves *h, const char *place)
+static enum verdict judge(const struct device_pair *h, const char *place)
 {
     struct pair p;
     char *half;
@@ -161,7 +161,7 @@ static enum verdict judge(const struct halves *h, const char *place)
     return p.counter > h->id.counter ? NEWER : OLDER;
 }
 
-bool halves_displaced(const struct halves *h)
+bool device_pair_displaced(const struct device_pair *h)
 {
     enum verdict v = h->half ? judge(h, h->id.home.dir) : MATCHES;
 
@@ -169,7 +169,7 @@ bool halves_displaced(const struct halves *h)
 }
 
 /* The device may have been mounted elsewhere. A node that was never admitted has nothing to lose, and starts over without its half. */
-static const char *find_home(const struct halves *h, const char *wanted)
+static const char *find_home(const struct device_pair *h, const char *wanted)
 {
     const char *home = h->id.home.dir;
     enum verdict v = judge(h, home);
@@ -181,7 +181,7 @@ static const char *find_home(const struct halves *h, const char *wanted)
     return v == MISSING && h->id.start == 0 ? "" : home;
 }
 
-static bool lacks_index(const struct halves *h, const char *place)
+static bool lacks_index(const struct device_pair *h, const char *place)
 {
     char *half = place_dir(h, place);
     bool lacks = h->id.start > 0 && vfs_has_name(h->fast_vfs, half, "kv") == 0;
@@ -190,7 +190,7 @@ static bool lacks_index(const struct halves *h, const char *place)
     return lacks;
 }
 
-static char *explain(const struct halves *h, const char *place, enum verdict v)
+static char *explain(const struct device_pair *h, const char *place, enum verdict v)
 {
     static const char *const texts[] = {
         [MISSING] = "are missing. Mount the fast device",
@@ -205,7 +205,7 @@ static char *explain(const struct halves *h, const char *place, enum verdict v)
     return text;
 }
 
-char *halves_problem(const struct halves *h, const char *wanted)
+char *device_pair_problem(const struct device_pair *h, const char *wanted)
 {
     const char *home = find_home(h, wanted), *overwritten[] = {wanted, h->id.has_leftover ? h->id.leftover.dir : ""};
     enum verdict v;
@@ -225,7 +225,7 @@ char *halves_problem(const struct halves *h, const char *wanted)
 
 /* ---- opening ---- */
 
-static int place_clear(const struct halves *h, const char *place)
+static int place_clear(const struct device_pair *h, const char *place)
 {
     struct vfs *vfs = place_vfs(h, place);
     const char *parent = *place ? place : h->dir;
@@ -241,7 +241,7 @@ static int place_clear(const struct halves *h, const char *place)
 }
 
 /* A device that is no longer needed must not keep the node from starting, so a failure to delete waits for the next start. */
-static int drop_leftover(struct halves *h)
+static int drop_leftover(struct device_pair *h)
 {
     const char *place = h->id.leftover.dir;
     int r;
@@ -268,31 +268,31 @@ static int half_lock(struct vfs *vfs, const char *half, struct vfs_file **ret_lo
     return r;
 }
 
-void halves_close(struct halves *h)
+void device_pair_close(struct device_pair *h)
 {
     vfs_close(TAKE(h->lock));
     if (h->half_vfs != h->fast_vfs)
-        ballast_free(h->half_vfs);
+        space_reserve_free(h->half_vfs);
     h->half_vfs = NULL;
     free(TAKE(h->half));
 }
 
-static int use_home(struct halves *h)
+static int use_home(struct device_pair *h)
 {
     int r = 0;
 
-    halves_close(h);
+    device_pair_close(h);
     if (h->id.home.dir[0]) {
         h->half = place_dir(h, h->id.home.dir);
-        h->half_vfs = h->data_vfs->ops->make_room ? ballast_new(h->fast_vfs, h->half) : h->fast_vfs;
+        h->half_vfs = h->data_vfs->ops->make_room ? space_reserve_new(h->fast_vfs, h->half) : h->fast_vfs;
         r = half_lock(h->fast_vfs, h->half, &h->lock);
         if (r == 0)
-            r = halves_save(h);
+            r = device_pair_save(h);
     }
     return r == 0 ? drop_leftover(h) : r;
 }
 
-int halves_open(struct halves *h, const char *wanted)
+int device_pair_open(struct device_pair *h, const char *wanted)
 {
     h->id.home = place_named(find_home(h, wanted));
     return use_home(h);
@@ -329,7 +329,7 @@ static int copy_file(const struct copy *c, const char *name)
     return r;
 }
 
-static int copy_part(const struct halves *h, const char *target, const char *part)
+static int copy_part(const struct device_pair *h, const char *target, const char *part)
 {
     const char *home = h->id.home.dir;
     struct copy c = {place_vfs(h, home), place_vfs(h, target), part_dir(h, home, part), part_dir(h, target, part)};
@@ -351,7 +351,7 @@ static int copy_part(const struct halves *h, const char *target, const char *par
 }
 
 /* Fills the home of @next. Its token is new, so the copy matches nothing until @next is saved. */
-static int copy_all(const struct halves *h, const struct identity *next)
+static int copy_all(const struct device_pair *h, const struct identity *next)
 {
     const char *target = next->home.dir;
     char *half = place_dir(h, target);
@@ -372,17 +372,17 @@ static int copy_all(const struct halves *h, const struct identity *next)
 }
 
 /* Other nodes may be using the device, so a copy that cannot fit must not fill it first. */
-static int check_target(const struct halves *h, const char *target)
+static int check_target(const struct device_pair *h, const char *target)
 {
     uint64_t total, avail;
     int r = vfs_space(place_vfs(h, target), *target ? target : h->dir, &total, &avail);
 
     if (r == 0 && judge(h, target) == UNREADABLE) /* It may be newer. */
         return -TC_E_IO;
-    return r == 0 && avail < halves_bytes(h) + 2 * ballast_size(total) ? -TC_E_NOSPC : r;
+    return r == 0 && avail < device_pair_bytes(h) + 2 * space_reserve_size(total) ? -TC_E_NOSPC : r;
 }
 
-int halves_move(struct halves *h, const char *wanted, int *ret_refusal)
+int device_pair_move(struct device_pair *h, const char *wanted, int *ret_refusal)
 {
     struct identity next;
     int r;
@@ -433,9 +433,9 @@ static int half_delete(struct vfs *vfs, const char *half)
     return r;
 }
 
-struct halves_survey halves_survey(const struct halves *h, bool delete_replaced)
+struct device_pair_survey device_pair_survey(const struct device_pair *h, bool delete_replaced)
 {
-    struct halves_survey found = {0};
+    struct device_pair_survey found = {0};
     struct vfs_names names;
     int r = vfs_names(h->fast_vfs, h->id.home.dir, &names);
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "common/clock/clock_ask.h"
+#include "common/clock/sntp_client.h"
 
 #include <netdb.h>
 #include <stdio.h>
@@ -8,7 +8,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "common/env/names.h"
+#include "common/env/resolver.h"
 #include "common/env/os_env.h"
 
 #define ANSWER_NS (3 * NS_PER_S) /* for the name and the answer */
@@ -18,11 +18,11 @@
 enum { SOON_TIMES = 4, SLOWER_MAX = 5, POOL_RETRIES = 4 };
 
 struct asked {
-    struct clock_ask *a;
+    struct sntp_client *a;
     unsigned i; /* in the watch, too */
     struct sntp_server server;
-    struct name_ask *name;
-    struct name_found found;
+    struct resolver_query *name;
+    struct host_addresses found;
     unsigned address; /* of found */
     int fd;           /* -1: no question under way. One socket each: its port is random, and only that server is heard */
     uint64_t nonce, sent;
@@ -31,7 +31,7 @@ struct asked {
     bool away;
 };
 
-struct clock_ask {
+struct sntp_client {
     struct env *env;
     struct clock_watch *watch;
     struct env_timer timer;
@@ -46,7 +46,7 @@ static uint64_t usual(const struct asked *s)
     return (s->server.pool ? POOL_NS : USUAL_NS) << s->slower;
 }
 
-static void plan(struct clock_ask *a)
+static void plan(struct sntp_client *a)
 {
     uint64_t at = a->deadline ? a->deadline : UINT64_MAX;
 
@@ -57,7 +57,7 @@ static void plan(struct clock_ask *a)
         env_timer_set(a->env, &a->timer, at);
 }
 
-static void round_end(struct clock_ask *a)
+static void round_end(struct sntp_client *a)
 {
     uint64_t soon = env_now(a->env) + SOON_NS;
     bool again = clock_watch_round(a->watch, a->env);
@@ -72,7 +72,7 @@ static void round_end(struct clock_ask *a)
 /* @r: what it said; NULL: nothing good. */
 static void ended(struct asked *s, const struct clock_reading *r, enum clock_server_says says)
 {
-    struct clock_ask *a = s->a;
+    struct sntp_client *a = s->a;
     uint64_t wait = usual(s);
 
     if (s->fd >= 0) {
@@ -80,7 +80,7 @@ static void ended(struct asked *s, const struct clock_reading *r, enum clock_ser
         (void)close(s->fd);
         s->fd = -1;
     }
-    s->name = name_ask_free(s->name);
+    s->name = resolver_query_free(s->name);
     if (r) {
         s->misses = 0;
         s->answers++;
@@ -142,7 +142,7 @@ static void on_answer(void *arg, short revents TC_UNUSED)
 }
 
 /* A socket that speaks with @address alone. */
-static int open_socket(const struct name_address *address, uint16_t port)
+static int open_socket(const struct host_address *address, uint16_t port)
 {
     struct addrinfo hints = {.ai_socktype = SOCK_DGRAM, .ai_flags = AI_NUMERICHOST | AI_NUMERICSERV}, *to;
     char host[sizeof address->text], service[8];
@@ -181,17 +181,17 @@ static void ask(struct asked *s)
 
 static void on_names(void *arg, short revents TC_UNUSED)
 {
-    struct clock_ask *a = arg;
+    struct sntp_client *a = arg;
     eventfd_t count;
 
     (void)eventfd_read(a->names_fd, &count);
     for (unsigned i = 0; i < a->n; i++) {
         struct asked *s = &a->all[i];
-        struct name_found found;
+        struct host_addresses found;
 
-        if (!s->name || !name_ask_answer(s->name, &found))
+        if (!s->name || !resolver_query_result(s->name, &found))
             continue;
-        s->name = name_ask_free(s->name);
+        s->name = resolver_query_free(s->name);
         if (found.err == 0)
             s->found = found;
         if (s->found.n)
@@ -208,14 +208,14 @@ static void begin(struct asked *s)
         ask(s);
         return;
     }
-    s->name = name_ask_new(s->server.host, s->a->names_fd);
+    s->name = resolver_query_new(s->server.host, s->a->names_fd);
     if (!s->name)
         ended(s, NULL, CLOCK_SERVER_SILENT);
 }
 
 static void on_timer(struct env_timer *t)
 {
-    struct clock_ask *a = container_of(t, struct clock_ask, timer);
+    struct sntp_client *a = container_of(t, struct sntp_client, timer);
     uint64_t now = env_now(a->env);
     bool due[SNTP_SERVERS_MAX] = {false};
 
@@ -240,17 +240,17 @@ static void on_timer(struct env_timer *t)
         plan(a);
 }
 
-struct clock_ask *clock_ask_new(struct env *env, const struct config *config, struct clock_watch *w)
+struct sntp_client *sntp_client_new(struct env *env, const struct config *config, struct clock_watch *w)
 {
     struct sntp_server list[SNTP_SERVERS_MAX];
-    struct clock_ask *a;
+    struct sntp_client *a;
     const char *bad;
     int n = config->time.servers ? sntp_servers(config->time.servers, list, &bad) : 0;
 
     if (n <= 0) /* the configuration was checked */
         return NULL;
     a = tc_calloc(1, sizeof *a);
-    *a = (struct clock_ask){.env = env, .watch = w, .timer.fn = on_timer, .n = (unsigned)n};
+    *a = (struct sntp_client){.env = env, .watch = w, .timer.fn = on_timer, .n = (unsigned)n};
     a->names_fd = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
     ASSERT(a->names_fd >= 0);
     os_env_add_fd(env, a->names_fd, POLLIN, on_names, a);

@@ -18,7 +18,7 @@
 #define AGAIN_NS NS_PER_S
 #define ASKS_MAX 16 /* under way at once: each is a thread */
 
-static void ask(struct os_env *e, struct os_name *n)
+static void ask(struct os_env *e, struct os_host *n)
 {
     if (n->ask)
         return;
@@ -26,18 +26,18 @@ static void ask(struct os_env *e, struct os_name *n)
     if (n->wanted)
         return;
     n->asked_at = env_now(&e->base);
-    n->ask = name_ask_new(n->host, e->names_fd);
+    n->ask = resolver_query_new(n->host, e->names_fd);
     e->n_asks += n->ask != NULL;
 }
 
-static void answered(struct os_env *e, struct os_name *n, const struct name_found *f)
+static void answered(struct os_env *e, struct os_host *n, const struct host_addresses *f)
 {
     bool same = f->n == n->found.n && memcmp(f->list, n->found.list, sizeof f->list) == 0;
 
     if (f->err == 0 && !same)
         LOG_INFO("net", "resolved a host name", "name=%s address=%s more=%u", n->host, f->list[0].text, f->n - 1);
     if (f->err != 0 && f->err != n->err)
-        LOG_WARN("net", "cannot resolve a host name; retrying", "name=%s why=\"%s\" address=%s", n->host, name_error(f),
+        LOG_WARN("net", "cannot resolve a host name; retrying", "name=%s why=\"%s\" address=%s", n->host, resolver_error(f),
                  n->found.n ? n->found.list[0].text : "none");
     n->err = f->err;
     if (f->err == 0)
@@ -49,16 +49,16 @@ static void answered(struct os_env *e, struct os_name *n, const struct name_foun
 static void on_answers(void *arg, short revents TC_UNUSED)
 {
     struct os_env *e = arg;
-    struct os_name *n, *next;
-    struct name_found f;
+    struct os_host *n, *next;
+    struct host_addresses f;
     eventfd_t count;
 
     (void)eventfd_read(e->names_fd, &count);
     HASH_ITER(hh, e->names, n, next)
     {
-        if (!n->ask || !name_ask_answer(n->ask, &f))
+        if (!n->ask || !resolver_query_result(n->ask, &f))
             continue;
-        n->ask = name_ask_free(n->ask);
+        n->ask = resolver_query_free(n->ask);
         e->n_asks--;
         answered(e, n, &f);
     }
@@ -69,9 +69,9 @@ static void on_answers(void *arg, short revents TC_UNUSED)
     }
 }
 
-struct os_name *os_name_get(struct os_env *e, const char *host)
+struct os_host *os_host_get(struct os_env *e, const char *host)
 {
-    struct os_name *n;
+    struct os_host *n;
 
     HASH_FIND_STR(e->names, host, n);
     if (n)
@@ -88,35 +88,35 @@ struct os_name *os_name_get(struct os_env *e, const char *host)
     return n;
 }
 
-void os_name_again(struct os_env *e, struct os_name *n)
+void os_host_refresh(struct os_env *e, struct os_host *n)
 {
     if (env_now(&e->base) >= n->asked_at + AGAIN_NS)
         ask(e, n);
 }
 
-bool os_name_is_local(struct env *env, const char *endpoint)
+bool os_host_is_local(struct env *env, const char *endpoint)
 {
-    char host[NAME_MAX_BYTES];
+    char host[HOST_MAX_BYTES];
     const char *port;
-    struct name_found f;
+    struct host_addresses f;
 
-    if (name_of_endpoint(endpoint, host, &port) < 0)
+    if (endpoint_split(endpoint, host, &port) < 0)
         return false;
-    if (!name_is_address(host, &f))
-        f = os_name_get(os_env_of(env), host)->found;
-    return name_is_local(&f);
+    if (!host_is_numeric(host, &f))
+        f = os_host_get(os_env_of(env), host)->found;
+    return host_is_this_machine(&f);
 }
 
-void os_names_free(struct os_env *e)
+void os_hosts_free(struct os_env *e)
 {
-    struct os_name *n, *next;
+    struct os_host *n, *next;
 
     if (!e->names)
         return;
     HASH_ITER(hh, e->names, n, next)
     {
         HASH_DEL(e->names, n); // NOLINT(clang-analyzer-unix.Malloc): it does not follow uthash
-        n->ask = name_ask_free(n->ask);
+        n->ask = resolver_query_free(n->ask);
         free(n);
     }
     (void)close(e->names_fd);

@@ -12,11 +12,12 @@
 /* The group as the daemon knows it, at most CONFIG_METAS_MAX. 0: it knows none. */
 typedef uint32_t config_group_fn(void *arg, struct config_member *ret);
 
-struct config_keeper;
-#define CONFIG_KEEP_NS (2 * NS_PER_S)
+struct config_updater;
+#define CONFIG_UPDATE_NS (2 * NS_PER_S)
 
 /* @own: the daemon's endpoint. @path is borrowed. What was so at two looks counts: a member that just started applies old entries
  * first. */
-struct config_keeper *config_keep(struct env *env, const char *path, const char *own, config_group_fn *fn, void *arg, uint64_t every_ns);
+struct config_updater *config_updater_new(struct env *env, const char *path, const char *own, config_group_fn *fn, void *arg,
+                                          uint64_t every_ns);
 /* When none of its jobs runs; a daemon just exits. */
-void config_keep_free(struct config_keeper *k);
+void config_updater_free(struct config_updater *k);

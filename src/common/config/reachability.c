@@ -1,27 +1,27 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "common/config/reach.h"
+#include "common/config/reachability.h"
 
 #include <inttypes.h>
 #include <netdb.h>
 #include <string.h>
 
 #include "common/base/log.h"
-#include "common/env/names.h"
+#include "common/env/resolver.h"
 
 #define WAIT_MS 5000
 
 /* The hosts of all endpoints, each once. */
 struct hosts {
-    char (*names)[NAME_MAX_BYTES];
-    struct name_found *found;
+    char (*names)[HOST_MAX_BYTES];
+    struct host_addresses *found;
     uint32_t n;
 };
 
 static uint32_t hosts_add(struct hosts *h, const char *endpoint)
 {
-    char host[NAME_MAX_BYTES];
+    char host[HOST_MAX_BYTES];
     const char *port;
-    int r = name_of_endpoint(endpoint, host, &port);
+    int r = endpoint_split(endpoint, host, &port);
 
     ASSERT(r == 0); /* config.c took it */
     for (uint32_t i = 0; i < h->n; i++)
@@ -44,7 +44,7 @@ static void hosts_find(struct hosts *h, const struct config *c)
     list = tc_calloc(h->n + 1, sizeof *list);
     for (uint32_t i = 0; i < h->n; i++)
         list[i] = h->names[i];
-    names_find(list, h->n, WAIT_MS, h->found);
+    resolver_resolve_all(list, h->n, WAIT_MS, h->found);
     free(list);
 }
 
@@ -58,24 +58,24 @@ static void hosts_free(struct hosts *h)
 static bool others_elsewhere(const struct hosts *h, uint32_t self)
 {
     for (uint32_t i = 0; i < h->n; i++)
-        if (i != self && !name_is_loopback(&h->found[i]))
+        if (i != self && !host_is_loopback(&h->found[i]))
             return true;
     return false;
 }
 
-char *reach_listen(const struct config *c, const struct config_node *own)
+char *reachability_listen_endpoint(const struct config *c, const struct config_node *own)
 {
     const char *endpoint = own->listen ? own->listen : own->endpoint, *port;
-    char host[NAME_MAX_BYTES], *all = NULL;
-    struct name_found f;
+    char host[HOST_MAX_BYTES], *all = NULL;
+    struct host_addresses f;
     struct hosts h = {0};
     uint32_t self;
 
-    if (own->listen || name_of_endpoint(endpoint, host, &port) < 0 || name_is_address(host, &f))
+    if (own->listen || endpoint_split(endpoint, host, &port) < 0 || host_is_numeric(host, &f))
         return tc_strdup(endpoint);
     self = hosts_add(&h, endpoint);
-    names_find((const char *const[]){host}, 1, WAIT_MS, &f);
-    if (f.err == NAME_SILENT || f.err == EAI_AGAIN || name_is_loopback(&f)) {
+    resolver_resolve_all((const char *const[]){host}, 1, WAIT_MS, &f);
+    if (f.err == RESOLVER_TIMEOUT || f.err == EAI_AGAIN || host_is_loopback(&f)) {
         hosts_find(&h, c);
         if (others_elsewhere(&h, self))
             all = tc_asprintf("tcp://*:%s", port);
@@ -83,7 +83,7 @@ char *reach_listen(const struct config *c, const struct config_node *own)
     if (all)
         LOG_WARN("net", "this host's name does not resolve to an address that other hosts can reach; listening on all addresses",
                  "name=%s is=\"%s\" port=%s", host,
-                 f.n ? f.list[0].text : name_error(&f), port);
+                 f.n ? f.list[0].text : resolver_error(&f), port);
     hosts_free(&h);
     return all ? all : tc_strdup(endpoint);
 }
@@ -93,7 +93,7 @@ char *reach_listen(const struct config *c, const struct config_node *own)
 static uint32_t warn_node(const struct config *c, const char *kind, const struct config_node *n, struct hosts *h, FILE *f)
 {
     uint32_t i = hosts_add(h, n->endpoint); /* all are in it */
-    const struct name_found *a = &h->found[i];
+    const struct host_addresses *a = &h->found[i];
     const char *name = h->names[i];
     bool number = name[0] == '[' || (a->n && strcmp(name, a->list[0].text) == 0);
 
@@ -104,8 +104,8 @@ static uint32_t warn_node(const struct config *c, const char *kind, const struct
     else if (a->err != 0)
         fprintf(f, "%s:%" PRIu32 ": warning: [%s.%" PRIu32
                 "] endpoint=%s: %s: %s. Every host must be able to resolve it, through DNS or /etc/hosts\n",
-                c->path, n->line, kind, n->id, n->endpoint, name, name_error(a));
-    else if (name_is_loopback(a) && others_elsewhere(h, i))
+                c->path, n->line, kind, n->id, n->endpoint, name, resolver_error(a));
+    else if (host_is_loopback(a) && others_elsewhere(h, i))
         fprintf(f, "%s:%" PRIu32 ": warning: [%s.%" PRIu32 "] endpoint=%s: %s%s%s on this host, so other hosts cannot reach it%s\n",
                 c->path, n->line, kind, n->id, n->endpoint, name, number ? " is loopback" : " is ", number ? "" : a->list[0].text,
                 number ? "" :
@@ -115,7 +115,7 @@ static uint32_t warn_node(const struct config *c, const char *kind, const struct
     return 1;
 }
 
-uint32_t reach_warn(const struct config *c, FILE *f)
+uint32_t reachability_warn(const struct config *c, FILE *f)
 {
     struct hosts h = {0};
     uint32_t n = 0;

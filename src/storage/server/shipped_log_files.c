@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "storage/server/log_files.h"
+#include "storage/server/shipped_log_files.h"
 
 #include <inttypes.h>
 

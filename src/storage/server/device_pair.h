@@ -11,7 +11,7 @@
 #include "common/store/aside.h"
 #include "storage/server/identity.h"
 
-struct halves {
+struct device_pair {
     /* The caller sets these, and the pointers are borrowed. */
     struct vfs *data_vfs, *fast_vfs;
     const char *dir;
@@ -19,30 +19,30 @@ struct halves {
     struct identity id;   /* as it is in that file */
     uint64_t next_token;  /* random */
 
-    /* halves_open() sets these if there is a fast half. */
+    /* device_pair_open() sets these if there is a fast half. */
     char *half;
     struct vfs *half_vfs; /* fast_vfs, with ballast if data_vfs has it */
     struct vfs_file *lock;
 };
 
 /* Why the node must not start with the place @wanted in its configuration, and what to do; NULL if it may. The caller frees it. */
-char *halves_problem(const struct halves *h, const char *wanted);
+char *device_pair_problem(const struct device_pair *h, const char *wanted);
 /* Takes both halves into use, and finishes an interrupted move. It requires that there is no problem. */
-TC_MUST_CHECK int halves_open(struct halves *h, const char *wanted);
+TC_MUST_CHECK int device_pair_open(struct device_pair *h, const char *wanted);
 /* Moves the journal and the index, which must be closed. If @wanted cannot take them, they stay usable, and *@ret_refusal says why. */
-TC_MUST_CHECK int halves_move(struct halves *h, const char *wanted, int *ret_refusal);
-void halves_close(struct halves *h);
+TC_MUST_CHECK int device_pair_move(struct device_pair *h, const char *wanted, int *ret_refusal);
+void device_pair_close(struct device_pair *h);
 
 /* Saves h->id, under a new token if there is a fast half. After an error the node must stop. */
-TC_MUST_CHECK int halves_save(struct halves *h);
+TC_MUST_CHECK int device_pair_save(struct device_pair *h);
 /* Whether the fast half has disappeared, or another one has been mounted in its place. */
-bool halves_displaced(const struct halves *h);
+bool device_pair_displaced(const struct device_pair *h);
 /* The size of the journal and the index. */
-uint64_t halves_bytes(const struct halves *h);
+uint64_t device_pair_bytes(const struct device_pair *h);
 
 /* What else is on the fast device. */
-struct halves_survey {
+struct device_pair_survey {
     uint32_t others;       /* halves of other nodes */
     struct aside replaced; /* halves of stores that this one has replaced; they count as quarantined files */
 };
-struct halves_survey halves_survey(const struct halves *h, bool delete_replaced);
+struct device_pair_survey device_pair_survey(const struct device_pair *h, bool delete_replaced);

@@ -9,7 +9,7 @@
  * when they have not been needed for a while. Slots are not aligned to pages, whose size depends on the kernel, so only pages that lie
  * wholly inside a run of free slots are given back. New pages of small slots are requested many at a time, which saves page faults.
  */
-#include "common/env/keep.h"
+#include "common/env/takeover_memory.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -43,7 +43,7 @@ struct slot {
     _Atomic uint32_t kinds;
     uint32_t size;
     uint64_t order;
-    struct keep_bytes bytes;
+    struct takeover_mem_blocks bytes;
     uint64_t placed;
     uint64_t next; /* among those given back by other threads */
     _Atomic uint64_t bufs; /* this process's */
@@ -59,7 +59,7 @@ struct head {
     uint32_t class_shift; /* 0: CLASS_SHIFT_MAX */
 };
 
-struct keep {
+struct takeover_mem {
     uint8_t *base;
     unsigned class_shift;
     uint64_t page;
@@ -70,7 +70,7 @@ struct keep {
     struct {
         uint32_t *free;
         uint32_t n, cap, cold; /* the first @cold of them have no memory */
-        uint32_t least;        /* warm ones since keep_trim() */
+        uint32_t least;        /* warm ones since takeover_mem_trim() */
         uint64_t ahead;        /* bytes that have memory, of those never used */
     } classes[CLASSES];
 };
@@ -80,12 +80,12 @@ static uint64_t mapping_bytes(unsigned class_shift)
     return SLOTS_AT + ((uint64_t)CLASSES << class_shift);
 }
 
-static uint64_t class_bytes(const struct keep *k)
+static uint64_t class_bytes(const struct takeover_mem *k)
 {
     return UINT64_C(1) << k->class_shift;
 }
 
-static struct slot *slot_at(const struct keep *k, unsigned c, uint32_t index)
+static struct slot *slot_at(const struct takeover_mem *k, unsigned c, uint32_t index)
 {
     return (struct slot *)(void *)(k->base + SLOTS_AT + ((uint64_t)c << k->class_shift) + (uint64_t)index * sizes[c]);
 }
@@ -95,7 +95,7 @@ static struct slot *slot_of(const void *record)
     return container_of((const uint8_t *)record, struct slot, data);
 }
 
-static void place_of(const struct keep *k, const void *p, unsigned *ret_class, uint32_t *ret_index)
+static void place_of(const struct takeover_mem *k, const void *p, unsigned *ret_class, uint32_t *ret_index)
 {
     uint64_t at = (uint64_t)((const uint8_t *)p - k->base) - SLOTS_AT;
 
@@ -103,7 +103,7 @@ static void place_of(const struct keep *k, const void *p, unsigned *ret_class, u
     *ret_index = (uint32_t)((at & (class_bytes(k) - 1)) / sizes[*ret_class]);
 }
 
-static void push(struct keep *k, unsigned c, uint32_t index)
+static void push(struct takeover_mem *k, unsigned c, uint32_t index)
 {
     if (k->classes[c].n == k->classes[c].cap) {
         k->classes[c].cap = k->classes[c].cap ? 2 * k->classes[c].cap : 64;
@@ -115,7 +115,7 @@ static void push(struct keep *k, unsigned c, uint32_t index)
 }
 
 /* Applies @advice to the pages that lie wholly inside [from, from + len). The mapping begins at a page boundary. */
-static void advise(const struct keep *k, const void *from, uint64_t len, int advice)
+static void advise(const struct takeover_mem *k, const void *from, uint64_t len, int advice)
 {
     uint64_t at = (uint64_t)((const uint8_t *)from - k->base);
     uint64_t start = (at + k->page - 1) / k->page * k->page, end = (at + len) / k->page * k->page;
@@ -124,13 +124,13 @@ static void advise(const struct keep *k, const void *from, uint64_t len, int adv
         (void)madvise(k->base + start, end - start, advice);
 }
 
-void keep_populate(const struct keep *k, void *from, uint64_t len)
+void takeover_mem_populate(const struct takeover_mem *k, void *from, uint64_t len)
 {
     ((volatile uint8_t *)from)[len - 1] = 0; /* the last page may be shared with the next record */
     advise(k, from, len, MADV_POPULATE_WRITE);
 }
 
-static uint32_t warm_slots(const struct keep *k, unsigned c)
+static uint32_t warm_slots(const struct takeover_mem *k, unsigned c)
 {
     return k->classes[c].n - k->classes[c].cold;
 }
@@ -143,7 +143,7 @@ static int descending(const void *a, const void *b)
 }
 
 /* The @n warm slots that were freed first become cold. Slots that are cold already take part, as they may share a page with these. */
-static void cool(struct keep *k, unsigned c, uint32_t n)
+static void cool(struct takeover_mem *k, unsigned c, uint32_t n)
 {
     uint32_t *slots = k->classes[c].free, cold = k->classes[c].cold + n;
 
@@ -161,7 +161,7 @@ static void cool(struct keep *k, unsigned c, uint32_t n)
 }
 
 /* Above the limit, sizes that hold much warm memory give it up. Small remainders are not worth the sorting. */
-static void enforce_limit(struct keep *k)
+static void enforce_limit(struct takeover_mem *k)
 {
     for (unsigned c = 0; c < CLASSES && k->used + k->warm > k->resident_max; c++) {
         if ((uint64_t)warm_slots(k, c) * sizes[c] > k->resident_max / 64)
@@ -169,9 +169,9 @@ static void enforce_limit(struct keep *k)
     }
 }
 
-static void take_returned(struct keep *k);
+static void take_returned(struct takeover_mem *k);
 
-bool keep_trim(struct keep *k)
+bool takeover_mem_trim(struct takeover_mem *k)
 {
     bool more = false;
 
@@ -186,20 +186,20 @@ bool keep_trim(struct keep *k)
     return more;
 }
 
-void keep_limit(struct keep *k, uint64_t bytes)
+void takeover_mem_limit(struct takeover_mem *k, uint64_t bytes)
 {
     k->resident_max = MIN(bytes, class_bytes(k) / 2);
     enforce_limit(k);
 }
 
-bool keep_is_full(struct keep *k, uint64_t more)
+bool takeover_mem_is_full(struct takeover_mem *k, uint64_t more)
 {
     take_returned(k);
     return k->used + more > k->resident_max;
 }
 
 /* Another slot of the class is used for the first time. */
-static void reach(struct keep *k, unsigned c)
+static void reach(struct takeover_mem *k, unsigned c)
 {
     uint64_t used = (uint64_t)k->head->high[c] * sizes[c], from = used / k->page * k->page, more;
 
@@ -213,7 +213,7 @@ static void reach(struct keep *k, unsigned c)
 /* ---- opening ---- */
 
 /* What a process left behind: its records, and room between them. */
-static void take_over(struct keep *k)
+static void take_over(struct takeover_mem *k)
 {
     for (unsigned c = 0; c < CLASSES; c++) {
         k->used += (uint64_t)k->head->high[c] * sizes[c];
@@ -233,14 +233,14 @@ static uint64_t limit_of(unsigned resource)
     return getrlimit(resource, &l) == 0 && l.rlim_cur != RLIM_INFINITY ? l.rlim_cur : UINT64_MAX;
 }
 
-uint64_t keep_bytes_min(void)
+uint64_t takeover_mem_size_min(void)
 {
     return mapping_bytes(CLASS_SHIFT_MIN);
 }
 
-bool keep_fits_file(void)
+bool takeover_mem_fits_file(void)
 {
-    return keep_bytes_min() <= limit_of(RLIMIT_FSIZE);
+    return takeover_mem_size_min() <= limit_of(RLIMIT_FSIZE);
 }
 
 /* The largest layout that the resource limits allow. Three quarters of the address space are left to the heap and to thread stacks. */
@@ -263,24 +263,24 @@ static int head_find(int fd, struct head *ret)
         return tc_error_from_errno(errno);
     if (!h.magic[0]) {
         h = (struct head){.magic = "tckeep\n", .class_shift = class_shift_allowed(fd >= 0)};
-        h.version = h.class_shift == CLASS_SHIFT_MAX ? 1 : KEEP_VERSION_LAYOUT;
-        if (fd >= 0 && !keep_fits_file()) /* ftruncate() would raise SIGXFSZ */
+        h.version = h.class_shift == CLASS_SHIFT_MAX ? 1 : TAKEOVER_MEM_VERSION_LAYOUT;
+        if (fd >= 0 && !takeover_mem_fits_file()) /* ftruncate() would raise SIGXFSZ */
             return -TC_E_FBIG;
         if (fd >= 0 && ftruncate(fd, (off_t)mapping_bytes(h.class_shift)) != 0)
             return tc_error_from_errno(errno);
     }
     h.class_shift = h.class_shift ? h.class_shift : CLASS_SHIFT_MAX;
-    if (memcmp(h.magic, "tckeep\n", 8) != 0 || h.version > KEEP_VERSION || h.class_shift < CLASS_SHIFT_MIN ||
+    if (memcmp(h.magic, "tckeep\n", 8) != 0 || h.version > TAKEOVER_MEM_VERSION || h.class_shift < CLASS_SHIFT_MIN ||
         h.class_shift > CLASS_SHIFT_MAX)
         return -TC_E_VERSION;
     *ret = h;
     return 0;
 }
 
-int keep_open(int fd, struct keep **ret)
+int takeover_mem_open(int fd, struct takeover_mem **ret)
 {
     struct head h = {0};
-    struct keep *k;
+    struct takeover_mem *k;
     void *base;
     int r = head_find(fd, &h);
 
@@ -305,12 +305,12 @@ int keep_open(int fd, struct keep **ret)
     return 0;
 }
 
-void keep_need_version(struct keep *k, uint32_t version)
+void takeover_mem_need_version(struct takeover_mem *k, uint32_t version)
 {
     k->head->version = MAX(k->head->version, version);
 }
 
-struct keep *keep_close(struct keep *k)
+struct takeover_mem *takeover_mem_close(struct takeover_mem *k)
 {
     if (!k)
         return NULL;
@@ -324,7 +324,7 @@ struct keep *keep_close(struct keep *k)
 /* ---- records ---- */
 
 /* Those of buffers that other threads have dropped. */
-static void take_returned(struct keep *k)
+static void take_returned(struct takeover_mem *k)
 {
     uint64_t at = atomic_load_explicit(&k->returned, memory_order_relaxed);
 
@@ -339,14 +339,14 @@ static void take_returned(struct keep *k)
     }
 }
 
-void *keep_new(struct keep *k, size_t size)
+void *takeover_mem_alloc(struct takeover_mem *k, size_t size)
 {
     unsigned c = 0;
     struct slot *s;
     uint32_t index;
     bool warm;
 
-    ASSERT(size <= KEEP_RECORD_MAX);
+    ASSERT(size <= TAKEOVER_MEM_RECORD_MAX);
     while (size + sizeof(struct slot) > sizes[c])
         c++;
     take_returned(k);
@@ -373,7 +373,7 @@ void *keep_new(struct keep *k, size_t size)
     return s->data;
 }
 
-void keep_drop(struct keep *k, void *record)
+void takeover_mem_drop(struct takeover_mem *k, void *record)
 {
     struct slot *s = slot_of(record);
     uint32_t index;
@@ -384,54 +384,54 @@ void keep_drop(struct keep *k, void *record)
     push(k, c, index);
 }
 
-void keep_add_kind(void *record, enum keep_kind kind)
+void takeover_mem_add_kind(void *record, enum takeover_mem_kind kind)
 {
     struct slot *s = slot_of(record);
 
     atomic_store(&s->kinds, atomic_load_explicit(&s->kinds, memory_order_relaxed) | kind);
 }
 
-void keep_end_kind(void *record, enum keep_kind kind)
+void takeover_mem_clear_kind(void *record, enum takeover_mem_kind kind)
 {
     struct slot *s = slot_of(record);
 
     atomic_store(&s->kinds, atomic_load_explicit(&s->kinds, memory_order_relaxed) & ~(uint32_t)kind);
 }
 
-void keep_turn_kind(void *record, enum keep_kind from, enum keep_kind to)
+void takeover_mem_swap_kind(void *record, enum takeover_mem_kind from, enum takeover_mem_kind to)
 {
     struct slot *s = slot_of(record);
 
     atomic_store(&s->kinds, (atomic_load_explicit(&s->kinds, memory_order_relaxed) & ~(uint32_t)from) | to);
 }
 
-bool keep_is(const void *record, enum keep_kind kind)
+bool takeover_mem_has_kind(const void *record, enum takeover_mem_kind kind)
 {
     return atomic_load_explicit(&slot_of(record)->kinds, memory_order_relaxed) & kind;
 }
 
-size_t keep_size(const void *record)
+size_t takeover_mem_size(const void *record)
 {
     return slot_of(record)->size;
 }
 
-uint64_t keep_order(const void *record)
+uint64_t takeover_mem_order(const void *record)
 {
     return slot_of(record)->order;
 }
 
-struct keep_bytes *keep_bytes(void *record)
+struct takeover_mem_blocks *takeover_mem_blocks(void *record)
 {
     return &slot_of(record)->bytes;
 }
 
-uint64_t *keep_placed(void *record)
+uint64_t *takeover_mem_append_offset(void *record)
 {
     return &slot_of(record)->placed;
 }
 
 /* Class, index and the end of the order: a slot used again has another one. */
-uint64_t keep_id(const struct keep *k, const void *record)
+uint64_t takeover_mem_id(const struct takeover_mem *k, const void *record)
 {
     uint32_t index;
     unsigned c;
@@ -440,7 +440,7 @@ uint64_t keep_id(const struct keep *k, const void *record)
     return (uint64_t)(c + 1) << 60 | (uint64_t)index << 32 | (uint32_t)slot_of(record)->order;
 }
 
-void *keep_find(struct keep *k, uint64_t id, enum keep_kind kind)
+void *takeover_mem_find(struct takeover_mem *k, uint64_t id, enum takeover_mem_kind kind)
 {
     uint32_t index = (uint32_t)(id >> 32) & 0x0fffffffu;
     unsigned c = (unsigned)(id >> 60);
@@ -449,17 +449,17 @@ void *keep_find(struct keep *k, uint64_t id, enum keep_kind kind)
     if (c == 0 || c > CLASSES || index >= k->head->high[c - 1])
         return NULL;
     s = slot_at(k, c - 1, index);
-    return (uint32_t)s->order == (uint32_t)id && keep_is(s->data, kind) ? s->data : NULL;
+    return (uint32_t)s->order == (uint32_t)id && takeover_mem_has_kind(s->data, kind) ? s->data : NULL;
 }
 
 static int older(const void *a, const void *b)
 {
-    uint64_t x = keep_order(*(void *const *)a), y = keep_order(*(void *const *)b);
+    uint64_t x = takeover_mem_order(*(void *const *)a), y = takeover_mem_order(*(void *const *)b);
 
     return (x > y) - (x < y);
 }
 
-void **keep_list(struct keep *k, enum keep_kind kind)
+void **takeover_mem_list(struct takeover_mem *k, enum takeover_mem_kind kind)
 {
     void **list = NULL;
     size_t n = 0, cap = 0;
@@ -468,7 +468,7 @@ void **keep_list(struct keep *k, enum keep_kind kind)
         for (uint32_t i = 0; i < k->head->high[c]; i++) {
             struct slot *s = slot_at(k, c, i);
 
-            if (!keep_is(s->data, kind))
+            if (!takeover_mem_has_kind(s->data, kind))
                 continue;
             if (n + 1 >= cap) {
                 cap = cap ? 2 * cap : 64;
@@ -484,40 +484,40 @@ void **keep_list(struct keep *k, enum keep_kind kind)
     return list;
 }
 
-void *keep_first(struct keep *k, enum keep_kind kind)
+void *takeover_mem_first(struct takeover_mem *k, enum takeover_mem_kind kind)
 {
     void **list, *record;
 
     if (!k)
         return NULL;
-    list = keep_list(k, kind);
+    list = takeover_mem_list(k, kind);
     record = list[0];
     free(list);
     return record;
 }
 
-int keep_copy(struct keep *k, enum keep_kind kinds, int fd)
+int takeover_mem_copy(struct takeover_mem *k, enum takeover_mem_kind kinds, int fd)
 {
-    struct keep *to = NULL;
+    struct takeover_mem *to = NULL;
     void **list;
-    int r = keep_open(fd, &to);
+    int r = takeover_mem_open(fd, &to);
 
     if (!to)
         return r;
-    keep_need_version(to, k->head->version);
-    list = keep_list(k, kinds);
+    takeover_mem_need_version(to, k->head->version);
+    list = takeover_mem_list(k, kinds);
     for (void **from = list; *from; from++) {
-        void *record = keep_new(to, keep_size(*from));
+        void *record = takeover_mem_alloc(to, takeover_mem_size(*from));
 
         if (!record) {
             r = -TC_E_NOMEM;
             break;
         }
-        memcpy(record, *from, keep_size(*from));
-        keep_add_kind(record, atomic_load(&slot_of(*from)->kinds));
+        memcpy(record, *from, takeover_mem_size(*from));
+        takeover_mem_add_kind(record, atomic_load(&slot_of(*from)->kinds));
     }
     free(list);
-    keep_close(to);
+    takeover_mem_close(to);
     return r;
 }
 
@@ -525,7 +525,7 @@ int keep_copy(struct keep *k, enum keep_kind kinds, int fd)
 
 static void buf_ended(struct buf *b)
 {
-    struct keep *k = b->arg;
+    struct takeover_mem *k = b->arg;
     struct slot *s;
     uint32_t index;
     unsigned c;
@@ -540,7 +540,7 @@ static void buf_ended(struct buf *b)
         ;
 }
 
-struct buf *keep_buf(struct keep *k, void *data, uint32_t len)
+struct buf *takeover_mem_buf(struct takeover_mem *k, void *data, uint32_t len)
 {
     uint32_t index;
     unsigned c;
@@ -550,7 +550,7 @@ struct buf *keep_buf(struct keep *k, void *data, uint32_t len)
     return buf_wrap(data, len, buf_ended, k);
 }
 
-void *keep_of_buf(const struct keep *k, const struct buf *b)
+void *takeover_mem_of_buf(const struct takeover_mem *k, const struct buf *b)
 {
     uint32_t index;
     unsigned c;
@@ -564,7 +564,7 @@ void *keep_of_buf(const struct keep *k, const struct buf *b)
 /* ---- notes ---- */
 
 /* A number has one place, so that those of one time are neighbours. */
-uint64_t keep_note(struct keep *k, uint64_t n)
+uint64_t takeover_mem_note(struct takeover_mem *k, uint64_t n)
 {
     uint64_t *at = &k->notes[n % NOTES], was = *at;
 
@@ -574,13 +574,13 @@ uint64_t keep_note(struct keep *k, uint64_t n)
     return was;
 }
 
-void keep_unnote(struct keep *k, uint64_t n)
+void takeover_mem_unnote(struct takeover_mem *k, uint64_t n)
 {
     if (k->notes[n % NOTES] == n)
         k->notes[n % NOTES] = 0;
 }
 
-void keep_notes(struct keep *k, void (*fn)(void *arg, uint64_t n), void *arg)
+void takeover_mem_notes(struct takeover_mem *k, void (*fn)(void *arg, uint64_t n), void *arg)
 {
     for (uint32_t i = 0; i < NOTES; i++) {
         if (k->notes[i])

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * See ballast.h. Files of the vfs below are handed on as they are, but that their operations come from here: only writing
+ * See space_reserve.h. Files of the vfs below are handed on as they are, but that their operations come from here: only writing
  * differs. Several disk threads may find the disk full at once; each gives up what it needs and tries again.
  */
-#include "common/store/ballast.h"
+#include "common/store/space_reserve.h"
 
 #include <pthread.h>
 #include <stdio.h>
@@ -11,7 +11,7 @@
 
 #include "common/base/log.h"
 
-struct ballast {
+struct reserve {
     struct vfs vfs;
     struct vfs_ops ops;
     struct vfs *under;
@@ -23,21 +23,21 @@ struct ballast {
     uint64_t given;      /* pieces, ever */
 };
 
-static struct ballast *of(struct vfs *v)
+static struct reserve *of(struct vfs *v)
 {
-    return container_of(v, struct ballast, vfs);
+    return container_of(v, struct reserve, vfs);
 }
 
-static char *piece_path(const struct ballast *b, unsigned i)
+static char *piece_path(const struct reserve *b, unsigned i)
 {
     return tc_asprintf("%s/ballast/%02u", b->dir, i);
 }
 
 /* ---- pieces, with the lock ----------------------------------------------------------------------------- */
 
-static void look(struct ballast *b)
+static void look(struct reserve *b)
 {
-    for (unsigned i = 0; i < BALLAST_PIECES && !b->looked; i++) {
+    for (unsigned i = 0; i < SPACE_RESERVE_FILES && !b->looked; i++) {
         char *path = piece_path(b, i);
         struct vfs_file *f;
         uint64_t size = 0;
@@ -54,16 +54,16 @@ static void look(struct ballast *b)
     b->looked = true;
 }
 
-static unsigned pieces(const struct ballast *b)
+static unsigned pieces(const struct reserve *b)
 {
     return (unsigned)__builtin_popcount(b->have);
 }
 
 /* Returns whether there was one. */
-static bool give(struct ballast *b)
+static bool give(struct reserve *b)
 {
     look(b);
-    for (unsigned i = BALLAST_PIECES; i-- > 0;) {
+    for (unsigned i = SPACE_RESERVE_FILES; i-- > 0;) {
         char *path;
         int r;
 
@@ -84,7 +84,7 @@ static bool give(struct ballast *b)
     return false;
 }
 
-static int make(struct ballast *b, unsigned i)
+static int make(struct reserve *b, unsigned i)
 {
     char *path = piece_path(b, i);
     struct vfs_file *f;
@@ -103,12 +103,12 @@ static int make(struct ballast *b, unsigned i)
 }
 
 /* Make @n of the pieces that are missing, or as many as there is room for. Returns what was taken. */
-static uint64_t make_some(struct ballast *b, unsigned n)
+static uint64_t make_some(struct reserve *b, unsigned n)
 {
     char *dir = tc_asprintf("%s/ballast", b->dir);
     uint64_t taken = 0;
 
-    for (unsigned i = 0; i < BALLAST_PIECES && n > 0; i++) {
+    for (unsigned i = 0; i < SPACE_RESERVE_FILES && n > 0; i++) {
         if (b->have & 1u << i)
             continue;
         if ((!taken && vfs_mkdir(b->under, dir) < 0) || make(b, i) < 0)
@@ -122,19 +122,19 @@ static uint64_t make_some(struct ballast *b, unsigned n)
 }
 
 /* Others on this disk may have made room for something just now: as much as one of them can give is left to them. */
-static void make_again(struct ballast *b, uint64_t total, uint64_t *avail)
+static void make_again(struct reserve *b, uint64_t total, uint64_t *avail)
 {
-    uint64_t left = ballast_size(total);
+    uint64_t left = space_reserve_size(total);
 
-    b->piece = left / BALLAST_PIECES;
+    b->piece = left / SPACE_RESERVE_FILES;
     if (b->piece && *avail > left + b->piece)
-        *avail -= make_some(b, (unsigned)MIN((*avail - left) / b->piece, (uint64_t)BALLAST_PIECES));
+        *avail -= make_some(b, (unsigned)MIN((*avail - left) / b->piece, (uint64_t)SPACE_RESERVE_FILES));
 }
 
 /* ---- operations that may need it ---------------------------------------------------------------------------- */
 
 /* @r was the result of an operation that began when @given were given up. True: try again. */
-static bool again(struct ballast *b, int r, uint64_t *given)
+static bool again(struct reserve *b, int r, uint64_t *given)
 {
     bool more;
 
@@ -143,7 +143,7 @@ static bool again(struct ballast *b, int r, uint64_t *given)
     pthread_mutex_lock(&b->lock);
     more = b->given != *given; /* another thread's may do for both */
     if (!more) {
-        if (b->have == (1u << BALLAST_PIECES) - 1)
+        if (b->have == (1u << SPACE_RESERVE_FILES) - 1)
             LOG_WARN("disk", "the disk is full; using the space reserved for the log and the index", "dir=%s", b->dir);
         more = give(b);
     }
@@ -152,7 +152,7 @@ static bool again(struct ballast *b, int r, uint64_t *given)
     return more;
 }
 
-static uint64_t given_so_far(struct ballast *b)
+static uint64_t given_so_far(struct reserve *b)
 {
     uint64_t n;
 
@@ -163,7 +163,7 @@ static uint64_t given_so_far(struct ballast *b)
 }
 
 /* While pieces are missing, such files are created one at a time, and leave a free inode for each of those pieces. */
-static int open_growing(struct ballast *b, const char *path, int flags, struct vfs_file **ret_file)
+static int open_growing(struct reserve *b, const char *path, int flags, struct vfs_file **ret_file)
 {
     struct vfs_disk d;
     bool refused;
@@ -171,11 +171,11 @@ static int open_growing(struct ballast *b, const char *path, int flags, struct v
 
     pthread_mutex_lock(&b->lock);
     look(b);
-    if (pieces(b) == BALLAST_PIECES || !(flags & VFS_CREATE)) {
+    if (pieces(b) == SPACE_RESERVE_FILES || !(flags & VFS_CREATE)) {
         pthread_mutex_unlock(&b->lock);
         return vfs_open(b->under, path, flags, ret_file);
     }
-    refused = vfs_disk(b->under, b->dir, &d) == 0 && d.files_free <= BALLAST_PIECES - pieces(b);
+    refused = vfs_disk(b->under, b->dir, &d) == 0 && d.files_free <= SPACE_RESERVE_FILES - pieces(b);
     r = vfs_open(b->under, path, refused ? flags & ~VFS_CREATE : flags, ret_file);
     pthread_mutex_unlock(&b->lock);
     return refused && r == -TC_E_NOENT ? -TC_E_NOSPC : r;
@@ -183,7 +183,7 @@ static int open_growing(struct ballast *b, const char *path, int flags, struct v
 
 static int b_open(struct vfs *v, const char *path, int flags, struct vfs_file **ret_file)
 {
-    struct ballast *b = of(v);
+    struct reserve *b = of(v);
     uint64_t given = given_so_far(b);
     int r;
 
@@ -199,7 +199,7 @@ static int b_open(struct vfs *v, const char *path, int flags, struct vfs_file **
 
 static int b_pwritev(struct vfs_file *f, const struct iovec *iov, int n, uint64_t off)
 {
-    struct ballast *b = of(f->vfs);
+    struct reserve *b = of(f->vfs);
     uint64_t given = given_so_far(b);
     int r;
 
@@ -211,7 +211,7 @@ static int b_pwritev(struct vfs_file *f, const struct iovec *iov, int n, uint64_
 
 static int b_rename(struct vfs *v, const char *from, const char *to)
 {
-    struct ballast *b = of(v);
+    struct reserve *b = of(v);
     uint64_t given = given_so_far(b);
     int r;
 
@@ -223,7 +223,7 @@ static int b_rename(struct vfs *v, const char *from, const char *to)
 
 static int b_mkdir(struct vfs *v, const char *path)
 {
-    struct ballast *b = of(v);
+    struct reserve *b = of(v);
     uint64_t given = given_so_far(b);
     int r;
 
@@ -237,7 +237,7 @@ static int b_mkdir(struct vfs *v, const char *path)
 
 static int b_disk(struct vfs *v, const char *path, struct vfs_disk *ret)
 {
-    struct ballast *b = of(v);
+    struct reserve *b = of(v);
     int r = vfs_disk(b->under, path, ret);
     uint64_t avail, held;
     unsigned before;
@@ -276,8 +276,8 @@ static int b_space(struct vfs *v, const char *path, uint64_t *ret_total, uint64_
  */
 static int b_make_room(struct vfs *v, const char *path, uint64_t bytes)
 {
-    struct ballast *b = of(v);
-    uint64_t inodes = ballast_inodes_for(bytes);
+    struct reserve *b = of(v);
+    uint64_t inodes = space_reserve_inodes_for(bytes);
     unsigned given = 0;
     struct vfs_disk d;
     int r;
@@ -289,7 +289,7 @@ static int b_make_room(struct vfs *v, const char *path, uint64_t bytes)
         r = -TC_E_NOSPC;
     while (r == 0) {
         bool lacks = d.free < bytes || d.files_free < inodes;
-        bool borrows = d.free < bytes + ballast_size(d.total) && given * b->piece < bytes;
+        bool borrows = d.free < bytes + space_reserve_size(d.total) && given * b->piece < bytes;
 
         if (!(lacks || borrows) || !give(b)) {
             r = lacks ? -TC_E_NOSPC : (int)given;
@@ -304,7 +304,7 @@ static int b_make_room(struct vfs *v, const char *path, uint64_t bytes)
 
 static void b_room_used(struct vfs *v, int made, uint64_t bytes)
 {
-    struct ballast *b = of(v);
+    struct reserve *b = of(v);
     uint64_t used;
 
     pthread_mutex_lock(&b->lock);
@@ -346,9 +346,9 @@ static int b_device_open(struct vfs *v, const char *path, struct vfs_file **ret_
     return vfs_device_open(of(v)->under, path, ret_file);
 }
 
-struct vfs *ballast_new(struct vfs *under, const char *dir)
+struct vfs *space_reserve_new(struct vfs *under, const char *dir)
 {
-    struct ballast *b = tc_calloc(1, sizeof *b);
+    struct reserve *b = tc_calloc(1, sizeof *b);
 
     b->under = under;
     b->dir = tc_strdup(dir);
@@ -372,7 +372,7 @@ struct vfs *ballast_new(struct vfs *under, const char *dir)
     return &b->vfs;
 }
 
-void ballast_free(struct vfs *v)
+void space_reserve_free(struct vfs *v)
 {
     if (!v)
         return;
@@ -381,11 +381,11 @@ void ballast_free(struct vfs *v)
     free(of(v));
 }
 
-uint64_t ballast_held(struct vfs *v, const char *dir)
+uint64_t space_reserve_held(struct vfs *v, const char *dir)
 {
     uint64_t held = 0;
 
-    for (unsigned i = 0; i < BALLAST_PIECES; i++) {
+    for (unsigned i = 0; i < SPACE_RESERVE_FILES; i++) {
         char *path = tc_asprintf("%s/ballast/%02u", dir, i);
         struct vfs_file *f;
         uint64_t size = 0;

@@ -13,7 +13,7 @@
 #include <string.h>
 #include <xxhash.h>
 
-#define WAYS 8u /* slots of past.written that a chunk may take; with one, a tenth of the chunks of a 1 GiB file would be forgotten */
+#define WAYS 8u /* slots of direct.written that a chunk may take; with one, a tenth of the chunks of a 1 GiB file would be forgotten */
 /* Starting a prefetch takes more CPU time than a small read, so it is kept away from the reply to the read that caused it. */
 #define PREFETCH_DELAY_NS NS_PER_MS
 
@@ -26,13 +26,13 @@ struct prefetch {
 };
 
 /* Memory that a disk can read from, for data that lies anywhere. As many pieces as there were writes at once. */
-struct past_memory {
-    struct past_memory *next;
+struct direct_io_buffer {
+    struct direct_io_buffer *next;
 };
 
-static void *memory_take(struct past *p)
+static void *memory_take(struct direct_io *p)
 {
-    struct past_memory *m;
+    struct direct_io_buffer *m;
 
     pthread_mutex_lock(&p->lock);
     m = p->spare;
@@ -42,9 +42,9 @@ static void *memory_take(struct past *p)
     return m ? (void *)m : tc_aligned(DISK_ALIGN, CHUNK_SIZE);
 }
 
-static void memory_put(struct past *p, void *memory)
+static void memory_put(struct direct_io *p, void *memory)
 {
-    struct past_memory *m = memory;
+    struct direct_io_buffer *m = memory;
 
     pthread_mutex_lock(&p->lock);
     m->next = p->spare;
@@ -52,7 +52,7 @@ static void memory_put(struct past *p, void *memory)
     pthread_mutex_unlock(&p->lock);
 }
 
-void past_open(struct past *p)
+void direct_io_open(struct direct_io *p)
 {
     pthread_mutex_init(&p->lock, NULL);
 }
@@ -63,19 +63,19 @@ static void prefetch_free(struct prefetch *p)
     free(p);
 }
 
-void past_cancel_prefetches(struct chunk_store *cs)
+void direct_io_cancel_prefetches(struct chunk_store *cs)
 {
     struct prefetch *waiting, *next;
 
-    DL_FOREACH_SAFE(cs->past.prefetches, waiting, next) {
+    DL_FOREACH_SAFE(cs->direct.prefetches, waiting, next) {
         env_timer_cancel(cs->env, &waiting->timer);
         prefetch_free(waiting);
     }
 }
 
-void past_close(struct past *p)
+void direct_io_close(struct direct_io *p)
 {
-    struct past_memory *m;
+    struct direct_io_buffer *m;
 
     while ((m = p->spare)) {
         p->spare = m->next;
@@ -84,7 +84,7 @@ void past_close(struct past *p)
     pthread_mutex_destroy(&p->lock);
 }
 
-int past_write(struct past *p, struct vfs_file *f, const uint8_t *data, size_t len, uint64_t off)
+int direct_io_write(struct direct_io *p, struct vfs_file *f, const uint8_t *data, size_t len, uint64_t off)
 {
     void *copy = (uintptr_t)data % DISK_ALIGN ? memory_take(p) : NULL;
     int r, back;
@@ -100,7 +100,7 @@ int past_write(struct past *p, struct vfs_file *f, const uint8_t *data, size_t l
     return r == -TC_E_INVAL ? vfs_pwrite(f, data, len, off) : r; /* it wants more of memory than that */
 }
 
-static uint64_t *find_slot(struct past *p, uint64_t hash, uint64_t value)
+static uint64_t *find_slot(struct direct_io *p, uint64_t hash, uint64_t value)
 {
     for (unsigned way = 0; way < WAYS; way++) {
         uint64_t *slot = &p->written[(hash + way) % BULK_SLOTS];
@@ -111,7 +111,7 @@ static uint64_t *find_slot(struct past *p, uint64_t hash, uint64_t value)
     return NULL;
 }
 
-void past_written(struct past *p, const struct chunk_key *key)
+void direct_io_note_written(struct direct_io *p, const struct chunk_key *key)
 {
     uint64_t hash = XXH3_64bits(key, sizeof(*key)), *slot;
 
@@ -121,7 +121,7 @@ void past_written(struct past *p, const struct chunk_key *key)
     *(slot ? slot : &p->written[hash % BULK_SLOTS]) = hash;
 }
 
-bool past_expected(struct past *p, const struct chunk_key *key)
+bool direct_io_take_written(struct direct_io *p, const struct chunk_key *key)
 {
     uint64_t hash = XXH3_64bits(key, sizeof(*key)), *slot = find_slot(p, hash, hash);
 
@@ -147,11 +147,11 @@ static void prefetch_due(struct env_timer *t)
 {
     struct prefetch *p = container_of(t, struct prefetch, timer);
 
-    DL_DELETE(p->cs->past.prefetches, p);
+    DL_DELETE(p->cs->direct.prefetches, p);
     cs_job(p->cs, &p->cs->disk, &p->job);
 }
 
-void past_prefetch(struct chunk_store *cs, struct chunk_file *fh)
+void direct_io_prefetch(struct chunk_store *cs, struct chunk_file *fh)
 {
     struct prefetch *p;
 
@@ -160,6 +160,6 @@ void past_prefetch(struct chunk_store *cs, struct chunk_file *fh)
     p = tc_malloc(sizeof(*p));
     *p = (struct prefetch){.timer.fn = prefetch_due, .job = {.run = prefetch_run, .done = prefetch_done}, .cs = cs, .fh = fh};
     fh->refs++;
-    DL_APPEND(cs->past.prefetches, p);
+    DL_APPEND(cs->direct.prefetches, p);
     env_timer_set(cs->env, &p->timer, env_now(cs->env) + PREFETCH_DELAY_NS);
 }

@@ -10,9 +10,9 @@
 
 #include "common/base/log.h"
 #include "common/env/vfs_tree.h"
-#include "common/store/ballast.h"
+#include "common/store/space_reserve.h"
 #include "storage/server/backup_files.h"
-#include "storage/server/log_files.h"
+#include "storage/server/shipped_log_files.h"
 
 struct log_receiver {
     struct storage_server *s;

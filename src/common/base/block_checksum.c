@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "common/base/sum.h"
+#include "common/base/block_checksum.h"
 
 #include <xxhash.h>
 

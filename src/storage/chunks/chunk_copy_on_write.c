@@ -46,7 +46,7 @@ static void written(struct chunk_write_op *op)
 
     for (uint32_t i = 0; i < op->n; i++) {
         if (op->items[i].status == -TC_E_FENCED) /* the file is gone, and nobody sees it: its trim follows */
-            older_lost(m->cs, m->chunk, m->keys[i], op->items[i].first);
+            history_lost(m->cs, m->chunk, m->keys[i], op->items[i].first);
         else if (op->items[i].status < 0)
             status = op->items[i].status;
     }
@@ -70,7 +70,7 @@ static void have_read(struct chunk_read_op *op)
             const struct chunk_block *v = &rd->blocks[b];
 
             if (v->kind != RUN_DATA) {
-                older_lost(m->cs, m->chunk, rd->key.gen, rd->first + b);
+                history_lost(m->cs, m->chunk, rd->key.gen, rd->first + b);
                 continue;
             }
             m->sums[n] = htole64(v->sum);
@@ -115,23 +115,23 @@ static uint32_t owner(struct chunk_store *cs, struct chunk *c, uint32_t b)
     return 0;
 }
 
-bool lent_make_way(struct chunk_store *cs, struct chunk *c, void (*done)(void *arg, int status), void *arg)
+bool history_copy_lent(struct chunk_store *cs, struct chunk *c, void (*done)(void *arg, int status), void *arg)
 {
     struct lent_move *m;
     uint32_t blocks = 0;
 
-    if (!older_lent_any(c) || !c->pend)
+    if (!history_has_lent(c) || !c->pend)
         return false;
     m = tc_calloc(1, sizeof(*m));
     m->reads = tc_calloc(c->n_pend, sizeof(*m->reads));
     ASSERT(m->reads && c->n_pend > 0);
     for (uint32_t b = 0; b < c->n; b++) {
         struct chunk_read *last = m->n ? &m->reads[m->n - 1] : NULL;
-        uint32_t key = c->pend[b].buf && older_lent(c, b) ? owner(cs, c, b) : 0;
+        uint32_t key = c->pend[b].buf && history_is_lent(c, b) ? owner(cs, c, b) : 0;
 
         if (!key) {
             if (c->pend[b].buf)
-                older_lend(c, b, false);
+                history_set_lent(c, b, false);
             continue;
         }
         blocks++;

@@ -4,10 +4,10 @@
  *
  * The newest version of each block lies where it always did, under key generation 0. When a version of a higher generation
  * takes its place, the older one goes to the chunk with key generation g + 1, which has what generation g left. A chunk
- * without such has no struct older, and costs nothing.
+ * without such has no struct chunk_history, and costs nothing.
  *
  * An older block whose bytes are still in the file of the newest is LENT. Before something newer is written over them, the
- * merge copies them by an ordinary write of the same version, and goes on when that is durable (chunk_lent.c).
+ * merge copies them by an ordinary write of the same version, and goes on when that is durable (chunk_copy_on_write.c).
  *
  * Invariants:
  *  - of each block, what is under key generation 0 is newer than what is under others, or nothing;
@@ -34,14 +34,14 @@ static int version_cmp(const struct block *a, const struct block *b)
 
 /* ---- which there are ---------------------------------------------------------------------------------------- */
 
-static struct older *older_of(struct chunk *c)
+static struct chunk_history *older_of(struct chunk *c)
 {
     if (!c->older)
         c->older = tc_calloc(1, sizeof(*c->older));
     return c->older;
 }
 
-void older_free(struct chunk *c)
+void history_release(struct chunk *c)
 {
     if (c->older)
         free(c->older->keys);
@@ -51,7 +51,7 @@ void older_free(struct chunk *c)
 
 static void link_key(struct chunk_store *cs, struct chunk *c, uint32_t key)
 {
-    struct older *o = older_of(c);
+    struct chunk_history *o = older_of(c);
     uint32_t at = o->n;
 
     while (at && o->keys[at - 1] > key)
@@ -83,17 +83,17 @@ static struct chunk *older_get(struct chunk_store *cs, const struct chunk *c, ui
     return r < 0 ? NULL : p;
 }
 
-bool older_lent(const struct chunk *c, uint32_t b)
+bool history_is_lent(const struct chunk *c, uint32_t b)
 {
     return c->older && (c->older->lent[b / 64] & UINT64_C(1) << (b % 64));
 }
 
-bool older_lent_any(const struct chunk *c)
+bool history_has_lent(const struct chunk *c)
 {
     return c->older && (c->older->lent[0] | c->older->lent[1] | c->older->lent[2] | c->older->lent[3]);
 }
 
-void older_lend(struct chunk *c, uint32_t b, bool on)
+void history_set_lent(struct chunk *c, uint32_t b, bool on)
 {
     uint64_t bit = UINT64_C(1) << (b % 64), *word = &older_of(c)->lent[b / 64];
 
@@ -115,7 +115,7 @@ static bool has_data(const struct chunk *p, uint32_t b)
 static void clear(struct chunk_store *cs, struct chunk *c, struct chunk *p, uint32_t b)
 {
     if (p->blocks[b].place == PLACE_LENT)
-        older_lend(c, b, false);
+        history_set_lent(c, b, false);
     cs->n_blocks -= p->blocks[b].kind == RUN_DATA;
     cs->n_older -= p->blocks[b].kind == RUN_DATA;
     chunk_pend_drop(cs, p, b);
@@ -136,7 +136,7 @@ static void set(struct chunk_store *cs, struct chunk *c, uint32_t b, struct bloc
     cmp = version_cmp(&v, &p->blocks[b]);
     if (cmp < 0 || (cmp == 0 && (has_data(p, b) || (v.kind == RUN_DATA && !buf && v.place != PLACE_FILE)))) {
         if (p->blocks[b].place == PLACE_LENT)
-            older_lend(c, b, true);
+            history_set_lent(c, b, true);
         link_key(cs, c, key); /* in a replay its row may be newer than that of @c */
         chunk_put(cs, p);
         return;
@@ -152,21 +152,21 @@ static void set(struct chunk_store *cs, struct chunk *c, uint32_t b, struct bloc
     if (buf)
         chunk_pend_set(cs, p, b, buf, data);
     else if (p->blocks[b].place == PLACE_LENT)
-        older_lend(c, b, true);
+        history_set_lent(c, b, true);
     cs->n_chunks += was_empty;
     chunk_mark_dirty(cs, p);
     link_key(cs, c, key);
     chunk_put(cs, p);
 }
 
-void older_keep(struct chunk_store *cs, struct chunk *c, uint32_t b)
+void history_retain(struct chunk_store *cs, struct chunk *c, uint32_t b)
 {
     struct block v = c->blocks[b];
     struct buf *buf = NULL;
     const uint8_t *data = NULL;
 
     if (v.kind == RUN_UNKNOWN && !v.vepoch) {
-        older_doubt(cs, c);
+        history_doubt(cs, c);
         return;
     }
     if (c->pend && c->pend[b].buf) {
@@ -186,7 +186,7 @@ void older_keep(struct chunk_store *cs, struct chunk *c, uint32_t b)
     buf_unref(buf);
 }
 
-void older_put(struct chunk_store *cs, struct chunk *c, const struct rec_item *it, uint32_t i, struct buf *buf,
+void history_put(struct chunk_store *cs, struct chunk *c, const struct rec_item *it, uint32_t i, struct buf *buf,
                const uint8_t *data)
 {
     struct block v = {it->vepoch, it->vseq, it->zero ? 0 : get64(it->sums + 8 * (size_t)i), it->zero ? RUN_ZERO : RUN_DATA, PLACE_NONE};
@@ -196,7 +196,7 @@ void older_put(struct chunk_store *cs, struct chunk *c, const struct rec_item *i
     set(cs, c, it->first + i, v, it->inl ? buf : NULL, data);
 }
 
-bool older_covers(struct chunk_store *cs, const struct chunk *c, uint32_t b, uint32_t gen)
+bool history_covers(struct chunk_store *cs, const struct chunk *c, uint32_t b, uint32_t gen)
 {
     bool covers = false;
 
@@ -211,7 +211,7 @@ bool older_covers(struct chunk_store *cs, const struct chunk *c, uint32_t b, uin
     return covers;
 }
 
-bool older_wants(struct chunk_store *cs, struct chunk *c, uint32_t b, uint64_t vepoch, uint64_t vseq)
+bool history_wants(struct chunk_store *cs, struct chunk *c, uint32_t b, uint64_t vepoch, uint64_t vseq)
 {
     struct block v = {.vepoch = vepoch, .vseq = vseq};
     struct chunk *p = older_get(cs, c, epoch_gen(vepoch) + 1, false);
@@ -228,11 +228,11 @@ bool older_wants(struct chunk_store *cs, struct chunk *c, uint32_t b, uint64_t v
     return wants;
 }
 
-void older_lost(struct chunk_store *cs, struct chunk *c, uint32_t key, uint32_t b)
+void history_lost(struct chunk_store *cs, struct chunk *c, uint32_t key, uint32_t b)
 {
     struct chunk *p = older_get(cs, c, key, false);
 
-    older_lend(c, b, false);
+    history_set_lent(c, b, false);
     if (!p)
         return;
     if (b < p->n && p->blocks[b].place == PLACE_LENT) {
@@ -272,7 +272,7 @@ static void look_at(struct chunk_read *rd, const struct chunk *c)
     }
 }
 
-uint32_t older_below(const struct chunk *c, uint32_t below)
+uint32_t history_below(const struct chunk *c, uint32_t below)
 {
     uint32_t n = c->older ? c->older->n : 0;
 
@@ -281,9 +281,9 @@ uint32_t older_below(const struct chunk *c, uint32_t below)
     return n ? c->older->keys[n - 1] : 0;
 }
 
-void older_look(struct chunk_store *cs, struct chunk_read *rd, const struct chunk *c)
+void history_read_as_of(struct chunk_store *cs, struct chunk_read *rd, const struct chunk *c)
 {
-    const struct older *o = c->older;
+    const struct chunk_history *o = c->older;
 
     if (o && o->doubt) {
         for (uint32_t i = 0; i < rd->count; i++)
@@ -291,7 +291,7 @@ void older_look(struct chunk_store *cs, struct chunk_read *rd, const struct chun
         return;
     }
     look_at(rd, c);
-    rd->older = older_below(c, rd->below);
+    rd->older = history_below(c, rd->below);
     for (uint32_t k = o ? o->n : 0; k-- > 0;) {
         struct chunk *p;
 
@@ -332,7 +332,7 @@ static bool goes(const struct chunk_trim_op *op, const struct block *blk, uint64
     return next != NEVER && (next <= op->made || !TC_RULE(LATE_TRIM)) && !seen(op, gen, next);
 }
 
-void older_trim(struct chunk_store *cs, struct chunk *c, const struct chunk_trim_op *op)
+void history_trim(struct chunk_store *cs, struct chunk *c, const struct chunk_trim_op *op)
 {
     uint64_t start = (uint64_t)c->key.index * CHUNK_SIZE;
     uint32_t n = c->older ? c->older->n : 0, next[BLOCKS_PER_CHUNK];
@@ -378,9 +378,9 @@ void older_trim(struct chunk_store *cs, struct chunk *c, const struct chunk_trim
     chunk_changed(cs, c, was_empty);
 }
 
-void older_drop(struct chunk_store *cs, struct chunk *c)
+void history_drop(struct chunk_store *cs, struct chunk *c)
 {
-    struct older *o = c->older;
+    struct chunk_history *o = c->older;
 
     for (uint32_t i = 0; i < o->n; i++) {
         struct chunk *p = older_get(cs, c, o->keys[i], false);
@@ -400,7 +400,7 @@ void older_drop(struct chunk_store *cs, struct chunk *c)
 
 /* ---- doubt ------------------------------------------------------------------------------------------------------------ */
 
-void older_doubt(struct chunk_store *cs, struct chunk *c)
+void history_doubt(struct chunk_store *cs, struct chunk *c)
 {
     if (older_of(c)->doubt)
         return;
@@ -410,7 +410,7 @@ void older_doubt(struct chunk_store *cs, struct chunk *c)
     cs_damaged(cs, &c->key);
 }
 
-void older_lose(struct chunk_store *cs, const struct chunk_key *key)
+void history_lose(struct chunk_store *cs, const struct chunk_key *key)
 {
     struct chunk_key k = *key;
     struct chunk *c;
@@ -419,11 +419,11 @@ void older_lose(struct chunk_store *cs, const struct chunk_key *key)
     if (chunk_get(cs, &k, true, &c) < 0)
         return;
     link_key(cs, c, key->gen);
-    older_doubt(cs, c);
+    history_doubt(cs, c);
     chunk_put(cs, c);
 }
 
-uint32_t older_unknown(struct chunk_store *cs, struct chunk *c, bool forget)
+uint32_t history_unknown(struct chunk_store *cs, struct chunk *c, bool forget)
 {
     uint32_t unknown = 0;
 
@@ -444,7 +444,7 @@ uint32_t older_unknown(struct chunk_store *cs, struct chunk *c, bool forget)
             chunk_put(cs, p);
     }
     if (forget && unknown)
-        older_doubt(cs, c);
+        history_doubt(cs, c);
     return unknown + c->older->doubt;
 }
 
@@ -464,7 +464,7 @@ void chunk_store_compared(struct chunk_store *cs, const struct chunk_key *key)
 /* ---- rows ---------------------------------------------------------------------------------------------------------------- */
 
 /* The row of @c is lost: what older ones have rows, or are in memory, is found again. */
-void older_find(struct chunk_store *cs, struct chunk *c)
+void history_find(struct chunk_store *cs, struct chunk *c)
 {
     struct chunk_key from = c->key, to = c->key;
     uint8_t first[CHUNK_KEY_BYTES], end[CHUNK_KEY_BYTES];
@@ -491,12 +491,12 @@ void older_find(struct chunk_store *cs, struct chunk *c)
             link_key(cs, c, p->key.gen);
     }
     memset(older_of(c)->lent, 0xff, sizeof c->older->lent);
-    older_doubt(cs, c);
+    history_doubt(cs, c);
 }
 
-void older_rows_put(struct chunk_store *cs, struct chunk *c)
+void history_rows_put(struct chunk_store *cs, struct chunk *c)
 {
-    struct older *o = c->older;
+    struct chunk_history *o = c->older;
     uint32_t n = 0;
 
     for (uint32_t i = 0; i < o->n; i++) {
@@ -522,15 +522,15 @@ void older_rows_put(struct chunk_store *cs, struct chunk *c)
     o->n = n;
     o->swept = false;
     if (!n && !o->doubt)
-        older_free(c);
+        history_release(c);
 }
 
-size_t older_row_bytes(const struct chunk *c)
+size_t history_row_bytes(const struct chunk *c)
 {
     return c->older ? 32 + 4 * (size_t)c->older->n : 0;
 }
 
-void older_row_encode(const struct chunk *c, uint8_t *p)
+void history_row_encode(const struct chunk *c, uint8_t *p)
 {
     for (uint32_t i = 0; i < 4; i++)
         put64(p + 8 * (size_t)i, c->older->lent[i]);
@@ -538,9 +538,9 @@ void older_row_encode(const struct chunk *c, uint8_t *p)
         put32(p + 32 + 4 * (size_t)i, c->older->keys[i]);
 }
 
-void older_row_decode(struct chunk *c, const uint8_t *p, uint32_t n, bool doubt)
+void history_row_decode(struct chunk *c, const uint8_t *p, uint32_t n, bool doubt)
 {
-    struct older *o = older_of(c);
+    struct chunk_history *o = older_of(c);
 
     o->doubt = doubt;
     for (uint32_t i = 0; i < 4; i++)

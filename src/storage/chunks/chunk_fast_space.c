@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* See chunk_fast.h. */
+/* See chunk_fast_space.h. */
 #include "storage/chunks/chunk_impl.h"
 
-#include "common/store/ballast.h"
+#include "common/store/space_reserve.h"
 
 /* The reserve is for the growth of the journal, and for flushes and compactions of the index. */
 #define RESERVE_MIN (UINT64_C(320) << 20)
@@ -43,7 +43,7 @@ bool fast_space_admits(const struct chunk_store *cs, uint64_t bytes, bool rewrit
     const struct fast_space *f = &cs->fast;
     uint64_t end = journal_end(cs->journal), taken = f->unflushed + (end - MIN(f->journal_end, end)) + bytes;
 
-    return !f->total || f->free >= (rewrite ? ballast_size(f->total) / 2 : f->reserve) + (f->others + 1) * taken;
+    return !f->total || f->free >= (rewrite ? space_reserve_size(f->total) / 2 : f->reserve) + (f->others + 1) * taken;
 }
 
 /*

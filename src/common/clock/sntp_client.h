@@ -12,7 +12,7 @@
 #include "common/clock/clock_watch.h"
 #include "common/config/config.h"
 
-struct clock_ask;
+struct sntp_client;
 
 /* @env is an os_env, the result lasts as long as the process. NULL: no servers are configured. */
-struct clock_ask *clock_ask_new(struct env *env, const struct config *config, struct clock_watch *w);
+struct sntp_client *sntp_client_new(struct env *env, const struct config *config, struct clock_watch *w);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A storage node's fast device (halves.h). At startup the journal and the index move to the place that the configuration names. After
+ * A storage node's fast device (device_pair.h). At startup the journal and the index move to the place that the configuration names. After
  * that, `halves` belongs to the jobs of the serial queue that also saves the identity.
  *
  * The token is renewed at every start and stop, and every RENEW_NS while the journal is being written. A renewal costs one flush of the
@@ -18,7 +18,7 @@ static void job_run(struct env_job *j)
     struct fast_device *f = &s->fast;
 
     f->status = f->running & FAST_RENEW ? server_save_identity(s) : 0;
-    f->surveyed = halves_survey(&f->halves, f->running & FAST_CLEAN);
+    f->surveyed = device_pair_survey(&f->halves, f->running & FAST_CLEAN);
 }
 
 static void submit(struct storage_server *s, unsigned work)
@@ -65,7 +65,7 @@ int server_save_identity(struct storage_server *s)
 {
     /* A disk may have been mounted since the directories were opened. After a failure it is unknown which token is durable. */
     if (s->fast.save_status == 0)
-        s->fast.save_status = server_dir_other(s) ? -TC_E_AGAIN : halves_save(&s->fast.halves);
+        s->fast.save_status = server_dir_other(s) ? -TC_E_AGAIN : device_pair_save(&s->fast.halves);
     return s->fast.save_status;
 }
 
@@ -78,7 +78,7 @@ static int move(struct storage_server *s, const char *wanted)
     if (!s->empty)
         LOG_INFO("storage", "moving the journal and index", "node=%u to=%s", s->cfg.node, to);
     if (!s->cfg.fast_unmounted)
-        r = halves_move(&s->fast.halves, wanted, &refusal);
+        r = device_pair_move(&s->fast.halves, wanted, &refusal);
     if (r < 0 || refusal == 0)
         return r;
     LOG_ERR("storage", "cannot move the journal and index; check that the device is mounted and has free space, then restart the node",
@@ -90,16 +90,16 @@ int fast_open(struct storage_server *s)
 {
     const char *wanted = s->cfg.fast ? s->cfg.fast : "";
     struct fast_device *f = &s->fast;
-    struct halves *h = &f->halves;
+    struct device_pair *h = &f->halves;
     char *problem;
     int r;
 
-    *h = (struct halves){.data_vfs = s->vfs, .fast_vfs = s->cfg.fast_vfs ? s->cfg.fast_vfs : s->vfs, .dir = s->dir, .file = &s->id_file,
-                         .id = s->id};
+    *h = (struct device_pair){.data_vfs = s->vfs, .fast_vfs = s->cfg.fast_vfs ? s->cfg.fast_vfs : s->vfs, .dir = s->dir,
+                              .file = &s->id_file, .id = s->id};
     if (!*wanted && !h->id.counter)
         return 0;
     h->next_token = env_random(s->env);
-    problem = halves_problem(h, wanted);
+    problem = device_pair_problem(h, wanted);
     if (problem) {
         LOG_ERR("storage", "the data directory and the fast device do not match; waiting without changing either",
                 "node=%u why=\"%s, and the node resumes. If it is lost, run `tercet node fast %u DIR --rebuild`\"",
@@ -107,7 +107,7 @@ int fast_open(struct storage_server *s)
         free(problem);
         return -TC_E_STALE;
     }
-    r = halves_open(h, wanted);
+    r = device_pair_open(h, wanted);
     if (r == 0 && strcmp(wanted, h->id.home.dir) != 0)
         r = move(s, wanted);
     if (r < 0)
@@ -127,13 +127,13 @@ void fast_close(struct storage_server *s)
     env_timer_cancel(s->env, &s->fast.timer);
     s->env->vfs = s->vfs;
     vfs_split_free(TAKE(s->fast.vfs));
-    halves_close(&s->fast.halves);
+    device_pair_close(&s->fast.halves);
 }
 
 bool fast_mismatched(struct storage_server *s)
 {
-    struct halves h = {.data_vfs = s->vfs, .fast_vfs = s->fast.halves.fast_vfs, .dir = s->dir};
-    char *problem = s->fast.vfs && identity_peek(s->vfs, s->dir, &h.id) == 0 ? halves_problem(&h, h.id.home.dir) : NULL;
+    struct device_pair h = {.data_vfs = s->vfs, .fast_vfs = s->fast.halves.fast_vfs, .dir = s->dir};
+    char *problem = s->fast.vfs && identity_peek(s->vfs, s->dir, &h.id) == 0 ? device_pair_problem(&h, h.id.home.dir) : NULL;
     bool mismatched = problem != NULL;
 
     free(problem);

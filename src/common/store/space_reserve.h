@@ -5,7 +5,7 @@
  * index is made durable, and what was removed really goes, on a disk that others have filled to the last byte. The files
  * are made again when there is room: space() looks after it, which owners call all the time.
  *
- * What is kept back is BALLAST_MAX, or a sixteenth of a small disk, in BALLAST_PIECES files (each is also an inode: those run
+ * What is kept back is SPACE_RESERVE_MAX, or a sixteenth of a small disk, in SPACE_RESERVE_FILES files (each is also an inode: those run
  * out, too). It is enough for one more segment of a journal (16 MiB) and one flush of the index behind it, when that is
  * done as soon as BALLAST_FLUSH of it is not on disk yet; the flush lets the journal be cut, whose segments are used again.
  *
@@ -16,36 +16,36 @@
 
 #include "common/env/vfs.h"
 
-#define BALLAST_MAX (UINT64_C(32) << 20)
-#define BALLAST_PIECES 16
-#define BALLAST_PART 16 /* of a small disk, one part */
+#define SPACE_RESERVE_MAX (UINT64_C(32) << 20)
+#define SPACE_RESERVE_FILES 16
+#define SPACE_RESERVE_DIVISOR 16 /* of a small disk, one part */
 
 /* The inodes that make_room() provides with @bytes: what RocksDB needs to open a database, and one for each table. */
-static inline uint64_t ballast_inodes_for(uint64_t bytes)
+static inline uint64_t space_reserve_inodes_for(uint64_t bytes)
 {
     return 5 + (bytes >> 25);
 }
 
 /* So much a directory keeps back on a disk of @total bytes. */
-static inline uint64_t ballast_size(uint64_t total)
+static inline uint64_t space_reserve_size(uint64_t total)
 {
-    uint64_t piece = MIN(total / BALLAST_PART, BALLAST_MAX) / BALLAST_PIECES;
+    uint64_t piece = MIN(total / SPACE_RESERVE_DIVISOR, SPACE_RESERVE_MAX) / SPACE_RESERVE_FILES;
 
-    return (piece & ~UINT64_C(4095)) * BALLAST_PIECES;
+    return (piece & ~UINT64_C(4095)) * SPACE_RESERVE_FILES;
 }
 
 /* Unflushed bytes of an index from which on it is flushed on a disk that is nearly full. */
-static inline uint64_t ballast_flush(uint64_t total)
+static inline uint64_t space_reserve_flush_at(uint64_t total)
 {
-    return ballast_size(total) / 4;
+    return space_reserve_size(total) / 4;
 }
 
-/* Borrows @under, which has to outlive it. Returns: caller frees with ballast_free(). Nothing is made before space(). */
-struct vfs *ballast_new(struct vfs *under, const char *dir);
-void ballast_free(struct vfs *v); /* accepts NULL; the files stay */
+/* Borrows @under, which has to outlive it. Returns: caller frees with space_reserve_free(). Nothing is made before space(). */
+struct vfs *space_reserve_new(struct vfs *under, const char *dir);
+void space_reserve_free(struct vfs *v); /* accepts NULL; the files stay */
 
 /* Bytes that are kept back in @dir now, by whoever. For a program that does not run yet. */
-uint64_t ballast_held(struct vfs *v, const char *dir);
+uint64_t space_reserve_held(struct vfs *v, const char *dir);
 
 /* With less free room a store is nearly full. 512 MiB are about as much as mounts may hold that is not written yet. */
 static inline uint64_t store_tight_below(uint64_t capacity)
