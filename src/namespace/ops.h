@@ -4,8 +4,8 @@
  * and a row whose functions are missing does not compile. docs/internals/HACKING.md shows how to add one.
  *
  *   message, request  MSG_message and its struct in common/wire/schema.h
- *   name              op_name() applies it in the state machine. A write-back operation also has here_name() in the client
- *                     (here.c) and admit_name() in the state machine (fsm_stream.c).
+ *   name              op_name() applies it in the state machine. A write-back operation also has local_name() in the client
+ *                     (local_ops.c) and admit_name() in the state machine (fsm_stream.c).
  *   operands          the inode and the names that the request refers to, which become struct ns_operands (ops.c)
  *   follows           which operations in the client's write-back log must be applied first (enum ns_follows, PROTOCOL 11.4)
  *   barrier           whether it waits while a snapshot is being taken (enum ns_barrier)
@@ -26,7 +26,7 @@ enum ns_trait {
     NS_KEEPS_REPLY = 32,  /* repeating it would be visible, so the reply is kept for a FUSE daemon that takes over */
 };
 
-/* follow() in client/writeback/stream.c evaluates these. Those named after a message depend on the request. */
+/* follow() in client/writeback/writeback_log.c evaluates these. Those named after a message depend on the request. */
 enum ns_follows {
     NS_AFTER_NOTHING,
     NS_AFTER_ALL,

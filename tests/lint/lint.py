@@ -42,7 +42,7 @@ for feature in 'clone', 'events', 'keys', 'quota', 'snapshot', 'trash':
 CLIENT = ('src/client/quorum', 'src/client', 'src/client/link', 'src/client/inodes', 'src/client/ops')
 # The files of a feature belong to the part 'inodes', except for these.
 CLIENT_FEATURES = {'takeover/resume': 'link', 'takeover/resume_internal': 'link', 'takeover/handover': 'ops',
-                   'writeback/claim': 'ops', 'writeback/here': 'ops', 'writeback/together': 'ops'}
+                   'writeback/delegation_request': 'ops', 'writeback/local_ops': 'ops', 'writeback/batch_lookup': 'ops'}
 # What a feature of the client keeps in shared structures: members that only its own folder may use, and those that others may only read.
 CLIENT_MEMBERS = {
     'src/client/writeback': re.compile(r'->(own_(prev|next|used|doubt|incarnation)|lasting_own|claims|claim_at|changes_since)\b|->sole\['

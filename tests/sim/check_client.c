@@ -4,7 +4,7 @@
 #include "client/ops/ops.h"
 #include "client/takeover/kept_internal.h"
 #include "client/takeover/resume_internal.h"
-#include "client/writeback/stream.h"
+#include "client/writeback/writeback.h"
 #include "common/env/takeover_memory.h"
 
 /* Each check returns the text of the first condition that does not hold, or NULL. */
@@ -84,7 +84,7 @@ static const char *inode_invariant(const struct inode *i)
     /* The metadata servers hear nothing about an inode before its creation. */
     REQUIRE(IMPLIES(i->commit_late, i->making));
     REQUIRE(IMPLIES(i->making || i->own == OWN_ENDED, i->op > i->c->link.settled));
-    REQUIRE(IMPLIES(i->making || i->own || i->claiming, i->c->stream));
+    REQUIRE(IMPLIES(i->making || i->own || i->claiming, i->c->writeback));
 
     /* Everything that points to the inode protects it from eviction. */
     REQUIRE(IMPLIES(i->files, i->opens));

@@ -7,7 +7,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "client/writeback/stream.h"
+#include "client/writeback/writeback.h"
 #include "sim/scene.h"
 #include "sim/sim_internal.h"
 
@@ -267,7 +267,7 @@ static void journalist(struct actor *a)
     }
     actor_sleep(a, 50 * NS_PER_MS);
     s->done = a->cl->tc->stats.behind_batches - s->done;
-    s->ended = stream_idle(a->cl->tc);
+    s->ended = writeback_idle(a->cl->tc);
 }
 
 /* Changes that follow each other closely are one entry. They leave although nobody waits for them. */

@@ -6,7 +6,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "client/writeback/stream_internal.h"
+#include "client/writeback/writeback_internal.h"
 #include "common/env/takeover_memory.h"
 #include "sim/scene.h"
 
@@ -46,7 +46,7 @@ static void holder(struct actor *a)
 
     ck_assert(actor_ready(a));
     if (it.no_batch) /* as while the group's level is too low */
-        a->cl->tc->stream->refused_at = env_now(a->cl->tc->env);
+        a->cl->tc->writeback->refused_at = env_now(a->cl->tc->env);
     ck_assert_int_eq(make_file(a, 1), 0);
     it.number = tc_file_number(a->cl->tc, s->f, 0);
     ck_assert_int_eq(a_lock(a, s->f, &l, 0), 0);
@@ -205,7 +205,7 @@ static void leaves(struct actor *a)
 
     actor_sleep(a, 100 * NS_PER_MS);
     ck_assert_int_eq(a_sync(a), 0);
-    own_end_all(a->cl->tc);
+    delegation_end_all(a->cl->tc);
     actor_sleep(a, 2000 * NS_PER_MS); /* it holds nothing but its lock */
     cut(a);
     actor_sleep(a, 2500 * NS_PER_MS);
@@ -309,11 +309,11 @@ static void begins_anew(struct actor *a)
     struct scene *s = a->arg;
 
     cut(a);
-    ck_assert_uint_eq(a->cl->tc->stream->log->n, 0);
+    ck_assert_uint_eq(a->cl->tc->writeback->log->n, 0);
     while (!s->replaced)
         actor_sleep(a, 100 * NS_PER_MS);
     actor_sleep(a, 5 * NS_PER_S);
-    a->cl->tc->stream->refused_at = 0;
+    a->cl->tc->writeback->refused_at = 0;
     ck_assert_int_eq(a_make(a, tc_client_root(a->cl->tc), "e", S_IFDIR | 0755, true), 0);
     it.dir = a->ino;
     ck_assert_int_eq(a_make(a, it.dir, "first", S_IFDIR | 0755, true), 0);

@@ -7,7 +7,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "client/writeback/stream.h"
+#include "client/writeback/writeback.h"
 #include "common/env/takeover_memory.h"
 #include "common/wire/schema.h"
 #include "sim/scene.h"
@@ -794,7 +794,7 @@ START_TEST(resumed_in_child)
         s.holds[0].ns = 300 * NS_PER_MS;
         another_process(&s);
         run_actor(&s, child_user);
-        ck_assert_uint_eq(stream_losses(s.c->clients[0].tc), 0);
+        ck_assert_uint_eq(writeback_losses(s.c->clients[0].tc), 0);
         ck_assert(!s.c->failed);
         cluster_free(s.c);
     }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Who goes through a directory name after name asks the leader for many of them together (client/writeback/together.c): the requests for
- * single names are counted.
+ * Who goes through a directory name after name asks the leader for many of them together (client/writeback/batch_lookup.c): the requests
+ * for single names are counted.
  */
 #include <stdio.h>
 #include <string.h>
@@ -265,7 +265,7 @@ START_TEST(tree_removed)
 }
 END_TEST
 
-/* ---- directories that are asked for ahead (client/writeback/claim.c) ---- */
+/* ---- directories that are asked for ahead (client/writeback/delegation_request.c) ---- */
 
 static struct walk {
     bool open;      /* the directory above stays open, as rm -r has it */

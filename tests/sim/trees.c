@@ -209,7 +209,7 @@ static bool is_old(struct actor *a, struct trees *t, struct tree *x)
     return r == 0 && a->mtime > changed + 1100 * NS_PER_MS;
 }
 
-/* As `rm -r` of what is above does it: the client may ask for the other trees ahead (client/writeback/claim.c). */
+/* As `rm -r` of what is above does it: the client may ask for the other trees ahead (client/writeback/delegation_request.c). */
 static int tree_remove_listed(struct actor *a, struct trees *t, struct tree *x)
 {
     struct tc_client *tc = a->cl->tc;

@@ -8,7 +8,7 @@
 #include <sys/stat.h>
 
 #include "client/ops/ops.h"
-#include "client/writeback/stream.h"
+#include "client/writeback/writeback.h"
 #include "sim/sim.h"
 
 #define OPS_MAX 4096u
@@ -237,11 +237,11 @@ START_TEST(behind)
     w.l.silent = true;
     make_many(&w, 1000, S_IFREG | 0644);
     run(&w, 1);
-    ck_assert_uint_ge(w.answered, STREAM_BEHIND_MAX);
-    ck_assert_uint_le(w.answered, 2 * STREAM_BEHIND_MAX);
+    ck_assert_uint_ge(w.answered, WRITEBACK_QUEUED_MAX);
+    ck_assert_uint_le(w.answered, 2 * WRITEBACK_QUEUED_MAX);
     ck_assert_uint_eq(w.l.makes, 1);
     run(&w, 500);
-    ck_assert_uint_le(w.answered, 2 * STREAM_BEHIND_MAX);
+    ck_assert_uint_le(w.answered, 2 * WRITEBACK_QUEUED_MAX);
     ck_assert_uint_ge(w.l.resent, 1);
     w.l.silent = false;
     run(&w, 1000);
@@ -254,7 +254,7 @@ START_TEST(behind)
         ck_assert_uint_gt(w.l.inos[k], w.l.inos[k - 1]);
         ck_assert_uint_gt(w.l.times[k], w.l.times[k - 1]);
     }
-    ck_assert(stream_idle(w.c));
+    ck_assert(writeback_idle(w.c));
     teardown(&w);
 }
 END_TEST
@@ -327,9 +327,9 @@ START_TEST(joined)
     set(&w, i->ino, SET_MTIME | SET_ATIME_NOW, 0);
     set(&w, i->ino, SET_UID | SET_GID, 0);
     set(&w, i->ino, SET_MODE, 04755);
-    ck_assert_uint_eq(stream_next(w.c), 3);
+    ck_assert_uint_eq(writeback_next_op(w.c), 3);
     set(&w, i->ino, SET_UID, 0);
-    ck_assert_uint_eq(stream_next(w.c), 4);
+    ck_assert_uint_eq(writeback_next_op(w.c), 4);
     ck_assert_uint_eq(i->attr.mode, S_IFREG | 0755);
     run(&w, 100);
     ck_assert_uint_eq(w.l.ops, 3);
@@ -338,7 +338,7 @@ START_TEST(joined)
     ck_assert_uint_eq(w.l.set.atime, i->attr.atime);
     ck_assert_uint_eq(w.l.set.gid, 8);
     ck_assert_uint_eq(w.l.set.mode, 04755);
-    ck_assert_uint_lt(i->attr.change, CHANGE_HERE);
+    ck_assert_uint_lt(i->attr.change, CHANGE_LOCAL);
     teardown(&w);
 }
 END_TEST
@@ -472,7 +472,7 @@ START_TEST(lost)
     w.l.silent = false;
     run(&w, 500);
     ck_assert_uint_eq(w.l.ops, 2); /* "a", and the directory given back, as nothing is known of it any more */
-    ck_assert_uint_eq(w.l.settled, stream_next(w.c) - 1);
+    ck_assert_uint_eq(w.l.settled, writeback_next_op(w.c) - 1);
     (void)tc_fsync(w.c, w.f, on_status, &w);
     run(&w, 10);
     ck_assert_int_eq(w.status, -TC_E_IO);

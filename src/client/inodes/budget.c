@@ -16,7 +16,7 @@ struct budget budget_of(uint64_t memory_max)
         .inodes = 33 * percent,
         .dentries = 5 * percent,
         .listings = 4 * percent,
-        .sieve = MIN(2 * percent, 4 * MIB),
+        .bloom_filter = MIN(2 * percent, 4 * MIB),
         .readahead = 5 * percent,
         .clean = 2 * percent,
         .known = 2 * percent,

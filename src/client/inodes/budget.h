@@ -10,7 +10,7 @@
 /* All in bytes. */
 struct budget {
     uint64_t inodes;
-    uint64_t dentries, listings, sieve;
+    uint64_t dentries, listings, bloom_filter;
     uint64_t readahead, clean, known;
     uint64_t dirty;   /* written data on the heap, until the last replica has it or is given up */
     uint64_t kept;    /* requests of the kernel and written data in the takeover state */

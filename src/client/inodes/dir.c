@@ -13,9 +13,9 @@
  * room go into a sieve. It ends whenever the directory would cease to be complete. One directory at a time has one.
  */
 #include "client/inodes/dir.h"
-#include "client/writeback/sieve.h"
-#include "client/writeback/stream.h"
-#include "client/writeback/turns.h"
+#include "client/writeback/bloom_filter.h"
+#include "client/writeback/writeback.h"
+#include "client/writeback/delegation_turns.h"
 
 #define ENTRY_COST 24 /* beside the struct and the name: the allocator and the hash table */
 
@@ -48,10 +48,10 @@ static void dentry_free(struct tc_client *c, struct dir *d, struct dentry *e)
 static void incomplete(struct tc_client *c, struct dir *d)
 {
     d->complete = d->logged = false;
-    if (c->sieved.of != d)
+    if (c->name_filter.of != d)
         return;
-    c->sieved.of = NULL;
-    free(TAKE(c->sieved.names));
+    c->name_filter.of = NULL;
+    free(TAKE(c->name_filter.names));
 }
 
 static void dentries_drop(struct tc_client *c, struct dir *d)
@@ -66,19 +66,19 @@ static void dentries_drop(struct tc_client *c, struct dir *d)
 }
 
 /* The dentries go. What is not there stays known, if it was. */
-static void dentries_sieve(struct tc_client *c, struct dir *d)
+static void dentries_to_filter(struct tc_client *c, struct dir *d)
 {
     struct dentry *e, *tmp;
 
-    if (d->complete && c->sieved.of != d) {
-        free(c->sieved.names);
-        c->sieved.names = sieve_new(c->budget.sieve);
-        c->sieved.of = d;
+    if (d->complete && c->name_filter.of != d) {
+        free(c->name_filter.names);
+        c->name_filter.names = bloom_filter_new(c->budget.bloom_filter);
+        c->name_filter.of = d;
     }
     HASH_ITER(hh, d->dentries, e, tmp)
     {
-        if (e->ino && c->sieved.of == d)
-            sieve_add(c->sieved.names, e->name, strlen(e->name));
+        if (e->ino && c->name_filter.of == d)
+            bloom_filter_add(c->name_filter.names, e->name, strlen(e->name));
         dentry_free(c, d, e);
     }
     d->complete = d->logged = false;
@@ -87,8 +87,8 @@ static void dentries_sieve(struct tc_client *c, struct dir *d)
 /* For a name that is not among the dentries. */
 static bool is_absent(struct tc_client *c, const struct inode *d, const char *name)
 {
-    return d->dir->complete || (c->sieved.of == d->dir && sieve_lacks(c->sieved.names, name, strlen(name))) ||
-           (d->dir->logged && turn_lacks(c, d, name));
+    return d->dir->complete || (c->name_filter.of == d->dir && bloom_filter_excludes(c->name_filter.names, name, strlen(name))) ||
+           (d->dir->logged && turn_excludes_name(c, d, name));
 }
 
 bool dir_find(struct tc_client *c, struct inode *d, const char *name, uint64_t *ret_ino)
@@ -111,7 +111,7 @@ static void dentries_trim(struct tc_client *c, struct inode *d)
     struct inode *i;
 
     if (HASH_COUNT(d->dir->dentries) > c->n_dentries / 2)
-        dentries_sieve(c, d->dir);
+        dentries_to_filter(c, d->dir);
     for (i = c->lru; i && c->dentry_bytes > c->budget.dentries - c->budget.dentries / 8; i = i->lru_next) {
         if (i->dir && i != d)
             dentries_drop(c, i->dir);
@@ -141,7 +141,7 @@ void dir_put(struct tc_client *c, struct inode *d, const char *name, size_t len,
     dir = dir_of(d);
     HASH_FIND(hh, dir->dentries, name, len, e);
     if (e) {
-        if (stream_change(c, e->change) <= change) {
+        if (writeback_comparable_change(c, e->change) <= change) {
             dir->n_names -= e->ino != 0;
             dir->n_names += ino != 0;
             e->ino = ino;

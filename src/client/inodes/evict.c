@@ -10,7 +10,7 @@
  *
  * Inodes that are open or have work under way stay. Calls that would add inodes wait while eviction lags behind.
  */
-#include "client/writeback/stream.h"
+#include "client/writeback/writeback.h"
 
 #include "common/env/takeover_memory.h"
 
@@ -38,7 +38,7 @@ static bool is_busy(const struct tc_client *c, const struct inode *i)
 {
     return i->pins > 0 || i->opens > 0 || i->saved || i->wq.head || i->io_wq.head || i->fetch_wq.head || i->getting || i->recalls ||
            i->phase != RECALL_IDLE || i->commit_inflight || i->commit_queued || i->dirty_blocks > 0 || i->n_tails > 0 || i->asked ||
-           stream_pending(c, i) || (i->x && (i->x->doubt || i->ask));
+           writeback_pending(c, i) || (i->x && (i->x->doubt || i->ask));
 }
 
 /* An error that nobody was told, or the lease that keeps a removed working directory alive, exists only here. */
@@ -90,7 +90,7 @@ static void evict_run(struct env_task *t)
         DL_DELETE2(c->lru, i, lru_prev, lru_next);
         DL_APPEND2(c->lru, i, lru_prev, lru_next);
         if (!stays && i->own)
-            own_end(c, i);
+            delegation_end(c, i);
         else if (!stays)
             evict_begin(c, i);
     }

@@ -3,14 +3,14 @@
  * What becomes of all leases at once: the session ends, or a caching generation, and the next leader is sent the complete
  * list (PROTOCOL 3.1).
  */
-#include "client/writeback/stream.h"
+#include "client/writeback/writeback.h"
 
 /* The session is over, and all that was held under it. */
 void leases_session_ended(struct tc_client *c)
 {
     struct inode *i, *tmp;
 
-    stream_session_ended(c);
+    writeback_session_ended(c);
     c->releases.n = 0;
     c->acks.n = 0;
     if (c->link.quorum)
@@ -22,7 +22,7 @@ void leases_session_ended(struct tc_client *c)
         i->op = 0; /* the next session's stream has numbers of its own */
         if (i->x)
             lease_lost(c, i, 0);
-        own_forget(c, i);
+        delegation_forget(c, i);
         if (i->held)
             lease_ended(c, i, 0);
         lease_hold_drop(c, i);
@@ -165,7 +165,7 @@ void lease_list(struct tc_client *c)
     HASH_ITER(hh, c->inodes, i, tmp)
     {
         if (i->making)
-            own_end(c, i); /* A delegation without a grant ID cannot be listed, and a new leader might never learn of it. */
+            delegation_end(c, i); /* A delegation without a grant ID cannot be listed, and a new leader might never learn of it. */
         else if (i->held && (i->x || i->own || i->opens > 0 || i->asserted))
             p->items[p->n++] = (struct lease_item){.ino = i->ino, .gterm = i->gterm, .gcount = i->gcount, .kind = i->held};
     }

@@ -3,7 +3,7 @@
  * The table of inodes: attributes by the rule of the newer change, and references. Eviction is in evict.c.
  */
 #include "client/inodes/outside_names.h"
-#include "client/writeback/stream.h"
+#include "client/writeback/writeback.h"
 
 #include <sys/stat.h>
 
@@ -255,7 +255,7 @@ static void inode_check_dead(struct tc_client *c, struct inode *i)
     if (!i->attr_known || i->attr.nlink > 0 || i->lookups > 0 || i->opens > 0 || i->pins > 0 || i->phase != RECALL_IDLE || !i->held)
         return;
     if (i->own) {
-        own_end(c, i);
+        delegation_end(c, i);
     } else if (i->x) {
         if (i->n_flights || i->commit_inflight)
             return; /* the idle release finds it */

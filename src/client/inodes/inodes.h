@@ -205,7 +205,7 @@ struct dentry {
     char name[];
 };
 
-/* Names of which the leader is asked, one by one or together (together.c). */
+/* Names of which the leader is asked, one by one or together (batch_lookup.c). */
 struct asked_names {
     unsigned singles;   /* since they were asked for together */
     unsigned told;      /* times that they were, under this D: */
@@ -219,7 +219,7 @@ struct dir {
     struct dirpage *pages;
     struct page_entry *listed; /* of all pages, by name */
     bool complete;      /* every name there is is among the dentries */
-    bool logged;        /* every name is among the dentries or in the filter of turns.c */
+    bool logged;        /* every name is among the dentries or in the filter of delegation_turns.c */
     uint64_t mutations; /* own ones ended: an answer that spans one says nothing of the whole */
     struct asked_names asked; /* where no page has them */
 };
@@ -272,7 +272,7 @@ struct inode {
     unsigned mapped;                      /* pages of mappings taken over that wait for X: fsync and reads wait for them */
     uint64_t read_gen;                    /* reads finished: a purge that overlaps one is repeated */
 
-    /* names written behind (stream.h) */
+    /* names written behind (writeback.h) */
     uint64_t op;      /* the last operation of the stream that concerns it */
     bool making;      /* it is made by one that is not settled: its leases have no ids yet, and nothing of it leaves */
     bool commit_late; /* a commit waits for that */
@@ -288,7 +288,7 @@ struct inode {
     uint64_t changes_since, claim_at; /* ... and not asked for before */
     uint64_t own_used;
     struct inode *own_prev, *own_next;
-    struct kept_own *lasting_own; /* stream_kept.c */
+    struct kept_own *lasting_own; /* writeback_takeover.c */
     struct { /* nobody else refers to it while these D go on */
         uint64_t dir, count;
         unsigned names; /* that it has there; 0: several, perhaps */
@@ -433,7 +433,7 @@ struct tc_client {
     struct calls calls;
     struct link link;
     const struct lock_hooks *lock_hooks;
-    struct stream *stream; /* NULL: each change of a name is asked for */
+    struct writeback *writeback; /* NULL: each change of a name is asked for */
 
     struct { /* client.c */
         bool asked, closing;
@@ -529,12 +529,12 @@ struct tc_client {
     uint64_t dentry_bytes;
     struct dirpage *pages;  /* of all directories */
     uint64_t listed_bytes;  /* that they take */
-    struct {                /* dir.c: every name in this directory is among its dentries, or in the sieve */
+    struct {                /* dir.c: every name in this directory is among its dentries, or in the Bloom filter */
         struct dir *of;     /* NULL: none */
-        struct sieve *names;
-    } sieved;
+        struct bloom_filter *names;
+    } name_filter;
     struct sought *soughts; /* seek.c: running */
-    struct claim *claims;   /* claim.c: under way */
+    struct claim *claims;   /* delegation_request.c: under way */
 
     struct { /* of the stores, as told last */
         struct statfs_res res;

@@ -8,7 +8,7 @@
  */
 #include "client/inodes/kernel_size.h"
 #include "client/takeover/resume.h"
-#include "client/writeback/stream.h"
+#include "client/writeback/writeback.h"
 
 #include "common/base/log.h"
 #include "common/base/test_rules.h"
@@ -60,8 +60,8 @@ bool lease_s_ok(struct tc_client *c, struct inode *i)
     if (i->x) /* whose end is sent: it may be S already */
         return i->phase == RECALL_COMMIT && TC_RULE(END_OF_X) ? session_caching(&c->link) : session_valid(&c->link);
     if (i->own)
-        return own_held(c, i);
-    return holds_s_now(c, i) ? session_caching(&c->link) : !S_ISREG(i->attr.mode) && own_is_sole(c, i);
+        return delegation_held(c, i);
+    return holds_s_now(c, i) ? session_caching(&c->link) : !S_ISREG(i->attr.mode) && inode_is_exclusive(c, i);
 }
 
 bool lease_x_held(struct tc_client *c, const struct inode *i)
@@ -319,14 +319,14 @@ static bool lease_counter_ok(const struct inode *i, const struct grant *g)
     return g->gen_term > i->recall_term || g->recall >= i->recall_seen;
 }
 
-/* X of a directory, or what a grant says of one that is our own: D (own.c) is all that there is. */
+/* X of a directory, or what a grant says of one that is our own: D (delegation.c) is all that there is. */
 static bool dir_take_grant(struct tc_client *c, struct inode *d, const struct grant *g, const struct rpc *r, const struct attr *a)
 {
     bool refused = is_refused(d, g->gterm, g->gcount) || !r || r->incarnation != c->link.incarnation;
 
     if (d->own)
         return d->own == OWN_HELD;
-    if (!c->stream || !a || !r || (r->type != MSG_MAKE && r->type != MSG_LEASE_GET_X))
+    if (!c->writeback || !a || !r || (r->type != MSG_MAKE && r->type != MSG_LEASE_GET_X))
         return false;
     if (!holds_s_now(c, d) || !session_caching(&c->link) || d->phase != RECALL_IDLE) /* else what is known of names goes on */
         dir_drop(c, d);
@@ -339,11 +339,11 @@ static bool dir_take_grant(struct tc_client *c, struct inode *d, const struct gr
     d->min_change = MAX(d->min_change, a->change); /* what was asked for before says nothing */
     d->credit = g->credit;
     d->credit_reach = g->credit ? (uint32_t)MIN(g->reach, UINT32_MAX) : 0;
-    own_begin(c, d);
-    refused = refused || own_credit_spent(c, g);
+    delegation_begin(c, d);
+    refused = refused || delegation_credit_spent(c, g);
     refused = refused || g->gterm < c->link.term_seen; /* A new leader repeated the reply, and our lease list may lack this grant. */
     if (refused) /* recalled before we knew of it */
-        own_end(c, d);
+        delegation_end(c, d);
     return !refused;
 }
 

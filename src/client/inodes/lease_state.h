@@ -27,10 +27,10 @@ enum recall_phase {
     RECALL_COMMIT, /* X ends by an entry */
 };
 
-/* A directory's delegation (own.c). In OWN_ENDED, its END operation is in the write-back log. */
+/* A directory's delegation (delegation.c). In OWN_ENDED, its END operation is in the write-back log. */
 enum own_state { OWN_NONE, OWN_HELD, OWN_ENDING, OWN_ENDED };
 
-/* The request for a delegation (claim.c). Changes wait for it only in CLAIM_AWAITED. */
+/* The request for a delegation (delegation_request.c). Changes wait for it only in CLAIM_AWAITED. */
 enum claim_state { CLAIM_NONE, CLAIM_AWAITED, CLAIM_SLOW };
 
 /* The leader's request to commit the size and times, after which the write lease continues (PROTOCOL 3.5). */

@@ -9,7 +9,7 @@
  *  - Attributes are taken back by invalidate_inode, which waits for nothing. Those of a regular file are given only
  *    while S alone is held and nobody here has it open: nothing of ours can change them then, and no read() or
  *    append, which go by the size that the kernel has, depends on an answer that a notification made void
- *    (docs/internals/FUSE.md 4; model outside). Of a file that is being made (stream.h) nobody else knows: its attributes are given.
+ *    (docs/internals/FUSE.md 4; model outside). Of a file that is being made (writeback.h) nobody else knows: its attributes are given.
  *  - outside_names.c revokes directory entries.
  *  - When a generation ends, attributes are taken back, and names are covered by the S that a new leader is told of
  *    (session.c; model caching: outside-list), or run out.
@@ -49,7 +49,7 @@ void outside_give_entry(struct tc_client *c, struct inode *i, struct tc_entry *e
     e->fresh = i->making;
     if (!S_ISDIR(i->attr.mode) && !i->making && (i->x || i->opens > 0 || i->getting == LEASE_X))
         return;
-    if (!i->own && !i->making && !(i->held & LEASE_S)) /* it is sole (own.c): nobody would take them back */
+    if (!i->own && !i->making && !(i->held & LEASE_S)) /* it is sole (delegation.c): nobody would take them back */
         return;
     inode_attr(i, &e->attr); /* as they are now, not as they were when the answer was found */
     kernel_size_given(i, e->attr.size);

@@ -16,7 +16,7 @@
  */
 #include "client/inodes/early_release.h"
 #include "client/inodes/outside_names.h"
-#include "client/writeback/stream.h"
+#include "client/writeback/writeback.h"
 
 #include "common/base/test_rules.h"
 
@@ -377,7 +377,7 @@ void recall_progress(struct tc_client *c, struct inode *i)
         ask_progress(c, i);
     if (i->own) { /* the rest follows when END is applied */
         if (machine_wanted(i, &(bool){false}))
-            own_end(c, i);
+            delegation_end(c, i);
     } else {
         while (machine_step(c, i))
             ;
@@ -418,7 +418,7 @@ void recall_deliver(struct tc_client *c, uint64_t term, const struct recall_item
         return;
     }
     if (kind == RECALL_ASK && i->own)
-        own_end(c, i);
+        delegation_end(c, i);
     if (kind == RECALL_ASK && (i->held || i->getting || i->phase != RECALL_IDLE))
         return; /* X has ended, or is coming: said again if neither */
     DL_FOREACH(i->recalls, rc)

@@ -69,7 +69,7 @@ struct rpc {
     bool redirected; /* the server that it was last sent to has answered that it is not the leader */
     uint64_t behalf;         /* as calls.behalf */
     const void *answer;      /* resume.c */
-    bool here;               /* no request at all: answered by the client itself (ops/here.c) */
+    bool local;              /* no request at all: answered by the client itself (local_ops.c) */
     uint64_t after;          /* operation of the session's stream that is applied before */
     uint64_t seq;
     uint64_t session;        /* seq belongs to it */

@@ -6,7 +6,7 @@
  * looked at again every few milliseconds until the time allowed is up.
  */
 #include "client/ops/ops.h"
-#include "client/writeback/stream.h"
+#include "client/writeback/writeback.h"
 
 #include "common/base/log.h"
 #include "common/env/takeover_memory.h"
@@ -24,12 +24,12 @@ static bool leaving(struct tc_client *c)
 /* Something was taken from the session while it was silent. */
 static void taken(struct tc_client *c)
 {
-    own_end_all(c);
+    delegation_end_all(c);
     doubt_all(c);
 }
 
 static const struct link_owner link_owner = {
-    .after = stream_after,
+    .after = writeback_after,
     .restored = undone_restored,
     .session_open = saved_soon,
     .session_ended = leases_session_ended,
@@ -69,8 +69,8 @@ int tc_client_open(struct env *env, const struct tc_client_config *cfg, tc_statu
     calls_init(&c->calls, c, env, &c->counts, cfg->wait_ms == UINT64_MAX ? UINT64_MAX : cfg->wait_ms * NS_PER_MS);
     lease_init(c);
     dirty_init(c);
-    if (cfg->names != TC_NAMES_SYNCED || stream_is_left(cfg->keep))
-        stream_init(c);
+    if (cfg->names != TC_NAMES_SYNCED || writeback_is_inherited(cfg->keep))
+        writeback_init(c);
     r = meta_conn_open(&c->link, cfg->members, cfg->n_members);
     if (r < 0) {
         tc_client_free(c);
@@ -94,12 +94,12 @@ void tc_client_free(struct tc_client *c)
     fetches_drop(c);
     soughts_drop(c);
     meta_conn_close(&c->link);
-    claims_drop(c);
+    delegation_requests_drop(c);
     inodes_fini(c);
     outside_fini(c);
     lease_fini(c);
     dirty_fini(c);
-    stream_fini(c);
+    writeback_fini(c);
     env_timer_cancel(c->env, &c->leave.timer);
     map_free(c->link.map);
     wire_arena_fini(&c->link.arena);
@@ -193,8 +193,8 @@ static void shutdown_tick(struct env_timer *t)
         else if (!i->n_flights && !i->writers && (!i->n_tails || now >= c->leave.started + NS_PER_S))
             lease_end_unasked(c, i);
     }
-    own_end_all(c);
-    if (c->x_list || c->loss.saved || c->commits.inflight || c->commits.queue || c->mapped > 0 || !stream_idle(c))
+    delegation_end_all(c);
+    if (c->x_list || c->loss.saved || c->commits.inflight || c->commits.queue || c->mapped > 0 || !writeback_idle(c))
         return;
     c->leave.closing = true;
     RPC(c, MSG_SESSION_CLOSE, RPC_MUTATION | RPC_URGENT, session_close_req, &req, empty_msg, close_done, c);

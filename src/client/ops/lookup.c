@@ -6,8 +6,8 @@
 #include "client/inodes/kernel_size.h"
 #include "client/inodes/outside_names.h"
 #include "client/ops/ops.h"
-#include "client/writeback/stream.h"
-#include "client/writeback/turns.h"
+#include "client/writeback/writeback.h"
+#include "client/writeback/delegation_turns.h"
 
 /* ---- answers that tell of an inode ------------------------------------------------------------------------------ */
 
@@ -65,7 +65,7 @@ void entry_init(struct entry_call *e, tc_entry_fn *fn, struct inode *i, const ch
 struct inode *take_entry(struct tc_client *c, struct rpc *r, const struct entry_res *e, bool own)
 {
     struct inode *i;
-    bool cacheable = r->here;
+    bool cacheable = r->local;
 
     if (!e->has_attr || e->attr.ino == 0)
         return NULL;
@@ -80,7 +80,7 @@ struct inode *take_entry(struct tc_client *c, struct rpc *r, const struct entry_
 
 bool take_dir(struct tc_client *c, struct rpc *r, struct inode *d, const struct entry_res *e, bool own)
 {
-    bool cacheable = r->here || d->own == OWN_HELD;
+    bool cacheable = r->local || d->own == OWN_HELD;
 
     if (e->has_dir_grant && e->dir_grant.ino == d->ino)
         cacheable = lease_take_grant(c, d, &e->dir_grant, r, e->has_dir ? &e->dir : NULL);
@@ -118,7 +118,7 @@ static void lookup_done(struct rpc *r, int status, const void *res)
     cacheable = cacheable && change >= d->min_change;
     i = take_entry(c, r, e, false);
     if (i && e->sole && d->own == OWN_HELD && d->own_count == l->own_count) {
-        own_sole(i, d, e->attr.nlink);
+        exclusive_set(i, d, e->attr.nlink);
         i->attr_cached = i->attr_cached || i->attr.change == e->attr.change;
     }
     if (cacheable && e->negative && change == d->made_change)
@@ -155,7 +155,7 @@ static void lookup_tick(struct tc_call *call)
         if (turn_wait(call, i))
             return;
     }
-    if (evict_wait(call) || turn_wait(call, d) || together_wait(call, d, l->name))
+    if (evict_wait(call) || turn_wait(call, d) || batch_lookup_wait(call, d, l->name))
         return;
     l->own_count = d->own_count;
     call->busy = true;

@@ -7,7 +7,7 @@
 #include "client/inodes/kernel_names.h"
 #include "client/inodes/outside_names.h"
 #include "client/ops/ops.h"
-#include "client/writeback/stream.h"
+#include "client/writeback/writeback.h"
 
 #include <stdio.h> /* RENAME_EXCHANGE */
 #include <sys/stat.h>
@@ -83,7 +83,7 @@ static void make_done(struct rpc *r, int status, const void *res)
     if (status == 0 && (!e->has_attr || !e->attr.ino))
         status = -TC_E_BAD_MESSAGE;
     if (status != 0) {
-        if (status == -TC_E_EXIST && !r->here)
+        if (status == -TC_E_EXIST && !r->local)
             dir_drop_name(c, d, m->e.name);
         call_finish(call, status);
         return;
@@ -104,7 +104,7 @@ static void make_done(struct rpc *r, int status, const void *res)
 /* X of a directory is D: its names are this client's own (PROTOCOL 11.1). */
 static uint32_t make_wants(struct tc_client *c, uint32_t mode)
 {
-    return S_ISREG(mode) || (S_ISDIR(mode) && stream_wanted(c)) ? LEASE_X : LEASE_S;
+    return S_ISREG(mode) || (S_ISDIR(mode) && writeback_wanted(c)) ? LEASE_X : LEASE_S;
 }
 
 static void make_tick(struct tc_call *call)
@@ -290,8 +290,8 @@ static void unlink_done(struct rpc *r, int status, const void *res)
         name_changed(c, call->ino, u->name, 0, e->has_dir ? e->dir.change : 0, u->stamp);
         take_replaced(c, e, call->ino, u->name);
         if (u->dir)
-            claim_removed(c, call->ino);
-    } else if (status == -TC_E_NOENT && !r->here) {
+            delegation_hint_rmdir(c, call->ino);
+    } else if (status == -TC_E_NOENT && !r->local) {
         dir_drop_name(c, call->ino, u->name);
     }
     call_finish(call, status);
@@ -328,7 +328,8 @@ static void unlink_tick(struct tc_call *call)
                              .has_deleter = u->by.given, .deleter = author_wire(&u->by), .has_guard = u->by.guarded, .guard = u->by.guard};
     struct going g;
 
-    if (change_waits(call, call->ino, NULL) || together_wait_sole(call, call->ino, u->name) || cut_before_name(call, call->ino, u->name))
+    if (change_waits(call, call->ino, NULL) || batch_lookup_wait_exclusive(call, call->ino, u->name) ||
+        cut_before_name(call, call->ino, u->name))
         return;
     g = going_of(call->c, call->ino, u->name);
     req.unsaved = g.unsaved;
@@ -497,7 +498,7 @@ static void rename_done(struct rpc *r, int status, const void *res)
     take_replaced(c, e, to, mv->new_name);
     change = e->has_dir ? e->dir.change : 0;
     /* Were both names of one inode, nothing happened: the old name may still be there. */
-    unmoved = !r->here && (!e->has_attr || (!S_ISDIR(e->attr.mode) && e->attr.nlink > 1));
+    unmoved = !r->local && (!e->has_attr || (!S_ISDIR(e->attr.mode) && e->attr.nlink > 1));
     /* What the new name is now, if the answer tells; the other name of an exchange is asked for again. */
     if ((mv->flags & RENAME_EXCHANGE) || unmoved)
         dir_drop_name(c, from, mv->name);
@@ -579,7 +580,7 @@ static void rename_tick(struct tc_call *call)
     struct inode *i;
 
     if (crosses_border(call, call->ino->ino, mv->to->ino) || change_waits(call, call->ino, mv->to) ||
-        together_wait_sole(call, call->ino, mv->name) || cut_before_name(call, call->ino, mv->name) ||
+        batch_lookup_wait_exclusive(call, call->ino, mv->name) || cut_before_name(call, call->ino, mv->name) ||
         cut_before_name(call, mv->to, mv->new_name))
         return;
     i = mv->flags ? NULL : replace_found(call->c, call->ino, mv->name, mv->to, mv->new_name);

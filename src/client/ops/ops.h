@@ -75,7 +75,7 @@ void handover_locks(struct tc_client *c, struct inode *i, const struct lock_tabl
 void handover_file_closed(struct tc_client *c, struct tc_file *f);
 void handover_fini(struct tc_client *c); /* records stay */
 
-/* ---- here.c ---- */
+/* ---- local_ops.c ---- */
 
 /* A change of names or attributes. @done has its answer, in this turn if all that it concerns is ours; else the leader's. @req may be
  * changed. */
@@ -89,16 +89,16 @@ void change_ask(struct tc_client *c, uint16_t type, const struct wire_schema *sc
 /* Before a change of names in @d, and @d2 (or NULL). True: the call waits, or has failed. */
 bool change_waits(struct tc_call *call, struct inode *d, struct inode *d2);
 
-/* ---- claim.c ---- */
+/* ---- delegation_request.c ---- */
 
 /* The leader has changed names in @d for us: is it worth to ask for D? */
-void claim_look(struct tc_client *c, struct inode *d);
+void delegation_consider(struct tc_client *c, struct inode *d);
 /* Before a change of names in @d. True: the call waits for D, which is under way. */
-bool claim_wait(struct tc_call *call, struct inode *d);
+bool delegation_wait(struct tc_call *call, struct inode *d);
 /* A directory in @d was removed; a program reads @d from its beginning. Is a tree being removed? */
-void claim_removed(struct tc_client *c, struct inode *d);
-void claim_entered(struct tc_client *c, struct inode *d);
-void claims_drop(struct tc_client *c); /* the link is closed: nothing will answer */
+void delegation_hint_rmdir(struct tc_client *c, struct inode *d);
+void delegation_hint_readdir(struct tc_client *c, struct inode *d);
+void delegation_requests_drop(struct tc_client *c); /* the link is closed: nothing will answer */
 
 /* ---- readdir.c ---- */
 
@@ -108,12 +108,12 @@ bool listing_take(struct rpc *r, struct inode *d, const struct readdir_res *rd, 
 /* Keep such a listing as the first page of @d, unless there are pages. */
 void listing_keep(struct inode *d, const struct readdir_res *rd);
 
-/* ---- together.c ---- */
+/* ---- batch_lookup.c ---- */
 
 /* The leader has to be asked what @name of @d is. True: it is asked for many, and the call waits. */
-bool together_wait(struct tc_call *call, struct inode *d, const char *name);
+bool batch_lookup_wait(struct tc_call *call, struct inode *d, const char *name);
 /* The same before a change of @name, which is made here only if its inode is sole. */
-bool together_wait_sole(struct tc_call *call, struct inode *d, const char *name);
+bool batch_lookup_wait_exclusive(struct tc_call *call, struct inode *d, const char *name);
 
 /* ---- replace.c ---- */
 

@@ -11,7 +11,7 @@
  * While it waits for an answer, the call counts as a writer. A recall therefore cannot take the lease before the write is made.
  */
 #include "client/ops/ops.h"
-#include "client/writeback/stream.h"
+#include "client/writeback/writeback.h"
 
 #include "common/base/test_rules.h"
 
@@ -81,7 +81,7 @@ bool reach_waits(struct tc_call *call, struct reach_wait *w, uint64_t end)
     writer_enter(call);
     lease_commit(c, i);
     if (i->making)
-        stream_hurry(c);
+        writeback_hurry(c);
     call_wait(call, &i->io_wq);
     return true;
 }

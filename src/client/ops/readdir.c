@@ -4,7 +4,7 @@
 #include "client/inodes/kernel_size.h"
 #include "client/inodes/outside_names.h"
 #include "client/ops/ops.h"
-#include "client/writeback/stream.h"
+#include "client/writeback/writeback.h"
 
 #include <sys/stat.h>
 
@@ -81,8 +81,8 @@ bool listing_take(struct rpc *r, struct inode *d, const struct readdir_res *rd, 
         i = inode_get(c, it->ino);
         if (it->has_grant)
             ok = lease_take_grant(c, i, &it->grant, r, &it->attr);
-        if (it->sole && own && !stream_pending(c, i)) { /* else it may have been moved meanwhile */
-            own_sole(i, d, it->attr.nlink);
+        if (it->sole && own && !writeback_pending(c, i)) { /* else it may have been moved meanwhile */
+            exclusive_set(i, d, it->attr.nlink);
             ok = true;
         }
         inode_take_attr(c, i, &it->attr, ok, false);
@@ -205,7 +205,7 @@ static void readdir_answer(struct tc_call *call, int status)
         return;
     }
     if (l->cookie == 0)
-        claim_entered(call->c, call->ino);
+        delegation_hint_readdir(call->c, call->ino);
     page_deliver(l);
 }
 

@@ -7,7 +7,7 @@
  * what is not; the answer's epoch is that of all later blocks. Without X it takes X in the same entry.
  */
 #include "client/ops/ops.h"
-#include "client/writeback/stream.h"
+#include "client/writeback/writeback.h"
 
 #include "common/base/test_rules.h"
 #include "namespace/acl.h"
@@ -134,7 +134,7 @@ static bool truncate_ready(struct setattr_call *s)
         return true;
     }
     if (i->making)
-        stream_hurry(c);
+        writeback_hurry(c);
     if (i->getting || i->phase != RECALL_IDLE || i->making || (i->x && (i->commit_inflight || i->commit_queued))) {
         call_wait(call, i->x && i->phase == RECALL_IDLE ? &i->io_wq : &i->wq);
         return true;
@@ -428,7 +428,7 @@ static bool is_chmod(struct tc_client *c, const struct inode *i, const struct se
     struct wire_str acl = wire_str_of(ACL_ACCESS);
     bool equal = false;
 
-    if (!stream_ready(c) || req->flags || req->name.n != acl.n || memcmp(req->name.p, acl.p, acl.n) != 0 || acl_check(req->value) < 0 ||
+    if (!writeback_ready(c) || req->flags || req->name.n != acl.n || memcmp(req->name.p, acl.p, acl.n) != 0 || acl_check(req->value) < 0 ||
         !i->attr_cached || i->attr.xattrs || S_ISLNK(i->attr.mode))
         return false;
     *ret = (struct setattr_req){.ino = i->ino, .mask = SET_MODE, .mode = ns_mode_with_acl(req, i->attr.mode, &equal) & 07777,

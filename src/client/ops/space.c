@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Reports the free space of the cluster or of a quota, and checks whether a given amount of data fits. */
 #include "client/ops/ops.h"
-#include "client/writeback/stream.h"
+#include "client/writeback/writeback.h"
 
 #define FRESH_NS (NS_PER_S / 2)
 #define ASK_AGAIN_NS (100 * NS_PER_MS)
@@ -125,7 +125,7 @@ static void check_tick(struct tc_call *call)
         return;
     }
     if (s->until && s->pending) { /* The first answer may have lacked the space of files that this client had just deleted. */
-        if (stream_wait(call, s->pending))
+        if (writeback_wait(call, s->pending))
             return;
         s->pending = 0;
     }
@@ -159,7 +159,7 @@ struct tc_call *tc_check_space(struct tc_client *c, uint64_t ino, uint64_t bytes
     call->fn.status = fn;
     s->ino = ino;
     s->bytes = bytes;
-    s->pending = stream_idle(c) ? 0 : stream_next(c) - 1;
+    s->pending = writeback_idle(c) ? 0 : writeback_next_op(c) - 1;
     s->timer.fn = check_again;
     return call_start(call);
 }

@@ -4,8 +4,8 @@
  * held of, or was until it was lost.
  */
 #include "client/ops/ops.h"
-#include "client/writeback/stream.h"
-#include "client/writeback/turns.h"
+#include "client/writeback/writeback.h"
+#include "client/writeback/delegation_turns.h"
 
 #include "common/base/test_rules.h"
 
@@ -21,12 +21,12 @@ bool sync_step(struct tc_call *call, struct syncing *s, int *ret_status)
         return false;
     if (s->stage == SYNC_NONE) {
         s->op = i->op;
-        stream_file_synced(c, i);
+        writeback_file_synced(c, i);
     }
     if (s->stage == SYNC_NONE || s->losses != i->losses) /* what was on its way when X was lost goes out again */
         s->stage = SYNC_START;
     s->losses = i->losses;
-    if (saved_wait(call, i) || (i->making && stream_wait(call, i->op)))
+    if (saved_wait(call, i) || (i->making && writeback_wait(call, i->op)))
         return true;
     if (s->stage == SYNC_START && i->mapped > 0) {
         call_wait(call, &i->io_wq);
@@ -65,7 +65,7 @@ bool sync_step(struct tc_call *call, struct syncing *s, int *ret_status)
         call_wait(call, &i->io_wq);
         return true;
     }
-    if (stream_wait(call, s->op)) /* its names are as safe as its data (PROTOCOL 11.14) */
+    if (writeback_wait(call, s->op)) /* its names are as safe as its data (PROTOCOL 11.14) */
         return true;
     if (TC_RULE(SYNC_VALID) && session_revalidate(&call->c->link, call)) /* PROTOCOL 4.5 */
         return true;
@@ -158,9 +158,9 @@ static void names_tick(struct tc_call *call)
     struct inode *d = call->ino;
     bool lost;
 
-    if (stream_wait(call, n->op))
+    if (writeback_wait(call, n->op))
         return;
-    lost = d ? d->lost || d->times_lost != n->losses : stream_losses(call->c) != n->losses;
+    lost = d ? d->lost || d->times_lost != n->losses : writeback_losses(call->c) != n->losses;
     if (d)
         d->lost = false;
     call_finish(call, lost ? -TC_E_IO : 0);
@@ -225,12 +225,12 @@ static void sync_tick(struct tc_call *call)
 
     s->pending = 1;
     call_wait(call, &s->asks);
-    if (!stream_idle(c)) {
+    if (!writeback_idle(c)) {
         struct tc_call *names = call_new(&c->calls, &names_kind, s);
 
         names->fn.status = file_synced;
-        container_of(names, struct names_call, call)->op = stream_next(c) - 1;
-        container_of(names, struct names_call, call)->losses = stream_losses(c);
+        container_of(names, struct names_call, call)->op = writeback_next_op(c) - 1;
+        container_of(names, struct names_call, call)->losses = writeback_losses(c);
         s->pending++;
         (void)call_start(names);
     }
@@ -254,5 +254,5 @@ struct tc_call *tc_sync(struct tc_client *c, tc_status_fn *fn, void *arg)
 
 uint64_t tc_unsaved(const struct tc_client *c)
 {
-    return c->dirty_bytes + c->flight_bytes + (c->mapped || c->loss.saved || !stream_idle(c) ? 1 : 0);
+    return c->dirty_bytes + c->flight_bytes + (c->mapped || c->loss.saved || !writeback_idle(c) ? 1 : 0);
 }

@@ -4,7 +4,7 @@
  */
 #include "client/inodes/kernel_size.h"
 #include "client/ops/ops.h"
-#include "client/writeback/stream.h"
+#include "client/writeback/writeback.h"
 
 #include <sys/stat.h>
 
@@ -234,7 +234,7 @@ static void write_tick(struct tc_call *call)
     if (w->w.mapped)
         kept_waits(c, w->data, false);
     write_changed(c, i, end);
-    stream_file_written(c, i);
+    writeback_file_written(c, i);
     if (call->file)
         call->file->dirtied = true;
     /* What appends is not cached outside: the kernel does not know where it goes. */

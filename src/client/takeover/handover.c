@@ -13,7 +13,7 @@
 #include "client/ops/ops.h"
 #include "client/takeover/kept_internal.h"
 #include "client/takeover/resume_internal.h"
-#include "client/writeback/stream.h"
+#include "client/writeback/writeback.h"
 #include "common/base/log.h"
 #include "common/env/takeover_memory.h"
 
@@ -25,7 +25,7 @@ void tc_on_behalf(struct tc_client *c, uint64_t request)
 void tc_answered(struct tc_client *c, uint64_t request)
 {
     kept_answered(&c->link, request);
-    stream_answered(c, request);
+    writeback_answered(c, request);
 }
 
 /* ---- open files ------------------------------------------------------------------------------------------------------ */
@@ -255,7 +255,7 @@ void handover_begin(struct tc_client *c)
         return;
     files_restore(c);
     kept_restore(c);
-    stream_restore(c);
+    writeback_restore(c);
     locks_restore(c); /* last: what they guard is saved before any is given up */
     if (c->cfg.invalidate_inode)
         before_purge_all(c);
@@ -270,7 +270,7 @@ void handover_begin(struct tc_client *c)
  */
 static void drain_tick(struct tc_call *call)
 {
-    if (!stream_wait(call, stream_next(call->c) - 1))
+    if (!writeback_wait(call, writeback_next_op(call->c) - 1))
         call_finish(call, 0);
 }
 
@@ -282,7 +282,7 @@ static void handover_end(struct tc_client *c, int status)
 
     if (status == 0)
         locks_decided(c);
-    if (status == 0 && !stream_idle(c)) {
+    if (status == 0 && !writeback_idle(c)) {
         struct tc_call *call = call_new(&c->calls, &drain_kind, c->ready_arg);
 
         call->fn.status = ready;
@@ -312,7 +312,7 @@ static void learn(struct tc_client *c, const struct decided *d)
     if (d->type == MSG_SETATTR)
         kept_learn_cut(c, &e.attr, true);
     if (e.has_grant && S_ISDIR(e.attr.mode) && e.grant.kind == LEASE_X)
-        own_learn(c, &e.grant);
+        delegation_learn(c, &e.grant);
     else if (e.has_grant)
         kept_learn_grant(c, &e.grant, &e.attr);
 }

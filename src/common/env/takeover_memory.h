@@ -27,10 +27,10 @@ enum takeover_mem_kind {
     RECORD_LEASE = 1u << 4,   /* client/inodes/inodes.h */
     RECORD_FILE = 1u << 5,    /* client/takeover/handover.c */
     RECORD_LOCKS = 1u << 6,   /* client/takeover/handover.c */
-    RECORD_METADATA_OP = 1u << 7,   /* client/writeback/stream_internal.h: names changed here, answered, and not applied */
+    RECORD_METADATA_OP = 1u << 7,   /* client/writeback/writeback_internal.h: names changed here, answered, and not applied */
     RECORD_ANSWER = 1u << 8,  /* fuse/requests.h: answered, or about to be */
     RECORD_REDO = 1u << 9,   /* answered, and to be done again: pages of a mapping, for which there is no X yet */
-    RECORD_DELEGATION = 1u << 10,    /* client/writeback/stream_kept.c: a directory that is the client's own */
+    RECORD_DELEGATION = 1u << 10,    /* client/writeback/writeback_takeover.c: a directory that is the client's own */
     RECORD_OP_RESULT = 1u << 11, /* the same: what became of a change of names, for a request that is not answered */
     RECORD_REPLY = 1u << 12,  /* client/takeover/resume.c */
     RECORD_KEY = 1u << 13,    /* fuse/takeover.h: the mount's key */

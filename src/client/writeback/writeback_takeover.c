@@ -11,7 +11,7 @@
  * The next process sends the batch under way again as it was, and goes on behind it. It has all D, and knows nothing of the names there.
  * It cannot know whether a credit was spent (PROTOCOL 15.5), so it ends the delegations below quotas.
  */
-#include "client/writeback/stream_internal.h"
+#include "client/writeback/writeback_internal.h"
 
 #include <sys/stat.h>
 
@@ -46,23 +46,23 @@ static void *kept_new(struct tc_client *c, size_t size, enum takeover_mem_kind k
 
 /* ---- the log ------------------------------------------------------------------------------------------------------------ */
 
-bool stream_is_left(struct takeover_mem *k)
+bool writeback_is_inherited(struct takeover_mem *k)
 {
-    const struct stream_log *l = takeover_mem_first(k, RECORD_METADATA_OP);
+    const struct writeback_log *l = takeover_mem_first(k, RECORD_METADATA_OP);
 
     return (l && (l->n > 0 || l->to > 0)) || takeover_mem_first(k, RECORD_DELEGATION);
 }
 
-struct stream_log *stream_log_open(struct tc_client *c, bool *ret_kept)
+struct writeback_log *writeback_log_open(struct tc_client *c, bool *ret_kept)
 {
-    struct stream_log *l = takeover_mem_first(c->link.keep, RECORD_METADATA_OP);
+    struct writeback_log *l = takeover_mem_first(c->link.keep, RECORD_METADATA_OP);
 
     *ret_kept = true;
     if (l)
         return l;
     l = c->link.keep ? takeover_mem_alloc(c->link.keep, sizeof(*l)) : NULL;
     if (l) {
-        memset(l, 0, offsetof(struct stream_log, bytes));
+        memset(l, 0, offsetof(struct writeback_log, bytes));
         takeover_mem_add_kind(l, RECORD_METADATA_OP);
     } else {
         *ret_kept = false;
@@ -76,13 +76,13 @@ struct stream_log *stream_log_open(struct tc_client *c, bool *ret_kept)
 
 static void change_forget(struct tc_client *c, unsigned n)
 {
-    struct stream *s = c->stream;
+    struct writeback *s = c->writeback;
 
     takeover_mem_drop(c->link.keep, s->changes[n]);
     s->changes[n] = s->changes[--s->n_changes];
 }
 
-static void change_track(struct stream *s, struct kept_change *k)
+static void change_track(struct writeback *s, struct kept_change *k)
 {
     if (s->n_changes == s->cap_changes) {
         s->cap_changes = s->cap_changes ? 2 * s->cap_changes : 64;
@@ -91,9 +91,9 @@ static void change_track(struct stream *s, struct kept_change *k)
     s->changes[s->n_changes++] = k;
 }
 
-void stream_note_change(struct tc_client *c, uint16_t type, const struct attr *a)
+void writeback_record_result(struct tc_client *c, uint16_t type, const struct attr *a)
 {
-    struct kept_change k = {.behalf = c->calls.behalf, .number = c->stream->log->next, .type = type, .has_attr = a != NULL,
+    struct kept_change k = {.behalf = c->calls.behalf, .number = c->writeback->log->next, .type = type, .has_attr = a != NULL,
                             .told = true};
     struct kept_change *r;
 
@@ -108,12 +108,12 @@ void stream_note_change(struct tc_client *c, uint16_t type, const struct attr *a
     k.attr.bases.n = 0;
     r = kept_new(c, sizeof(k), RECORD_OP_RESULT, &k);
     if (r)
-        change_track(c->stream, r);
+        change_track(c->writeback, r);
 }
 
-bool stream_was_changed(struct tc_client *c, uint16_t type, struct entry_res *ret)
+bool writeback_replay_result(struct tc_client *c, uint16_t type, struct entry_res *ret)
 {
-    struct stream *s = c->stream;
+    struct writeback *s = c->writeback;
 
     for (unsigned n = 0; s && c->calls.behalf && n < s->n_changes; n++) {
         struct kept_change *k = s->changes[n];
@@ -129,17 +129,17 @@ bool stream_was_changed(struct tc_client *c, uint16_t type, struct entry_res *re
     return false;
 }
 
-void stream_answered(struct tc_client *c, uint64_t behalf)
+void writeback_answered(struct tc_client *c, uint64_t behalf)
 {
-    for (unsigned n = c->stream ? c->stream->n_changes : 0; n-- > 0;) {
-        if (c->stream->changes[n]->behalf == behalf)
+    for (unsigned n = c->writeback ? c->writeback->n_changes : 0; n-- > 0;) {
+        if (c->writeback->changes[n]->behalf == behalf)
             change_forget(c, n);
     }
 }
 
-void stream_changes_over(struct tc_client *c)
+void writeback_expire_results(struct tc_client *c)
 {
-    struct stream *s = c->stream;
+    struct writeback *s = c->writeback;
 
     for (unsigned n = s->n_changes; n-- > 0;) {
         if (s->changes[n]->number > c->link.settled)
@@ -151,7 +151,7 @@ void stream_changes_over(struct tc_client *c)
 
 /* ---- directories -------------------------------------------------------------------------------------------------------- */
 
-void own_keep(struct tc_client *c, struct inode *d)
+void delegation_record_add(struct tc_client *c, struct inode *d)
 {
     const struct kept_own k = {d->ino, d->credit};
 
@@ -159,7 +159,7 @@ void own_keep(struct tc_client *c, struct inode *d)
         d->lasting_own = kept_new(c, sizeof(k), RECORD_DELEGATION, &k);
 }
 
-void own_unkeep(struct tc_client *c, struct inode *d)
+void delegation_record_drop(struct tc_client *c, struct inode *d)
 {
     struct kept_own *k = TAKE(d->lasting_own);
 
@@ -172,26 +172,26 @@ static void own_again(struct tc_client *c, struct inode *d)
     if (d->own)
         return;
     lease_set_held(d, LEASE_INHERITED, d->held | LEASE_X);
-    own_begin(c, d);
+    delegation_begin(c, d);
 }
 
-void own_learn(struct tc_client *c, const struct grant *g)
+void delegation_learn(struct tc_client *c, const struct grant *g)
 {
     struct inode *d = inode_get(c, g->ino);
 
-    if (!c->stream || d->own)
+    if (!c->writeback || d->own)
         return;
     d->gterm = g->gterm;
     d->gcount = g->gcount;
     d->credit = g->credit;
     own_again(c, d);
-    own_end(c, d); /* it may have ended already: then END does nothing */
+    delegation_end(c, d); /* it may have ended already: then END does nothing */
 }
 
 /* ---- the next process --------------------------------------------------------------------------------------------------- */
 
 /* They were taken by steps, and the last one may be missing. */
-static void inos_sound(struct stream_log *l)
+static void inos_sound(struct writeback_log *l)
 {
     if (l->inos[0].next > l->inos[0].end)
         l->inos[0].next = l->inos[0].end;
@@ -199,7 +199,7 @@ static void inos_sound(struct stream_log *l)
         l->inos[1].next = l->inos[1].end = 0;
 }
 
-static void make_restore(struct tc_client *c, const struct stream_record *r)
+static void make_restore(struct tc_client *c, const struct writeback_record *r)
 {
     struct inode *i = inode_get(c, r->ino);
     struct make_req m;
@@ -212,7 +212,7 @@ static void make_restore(struct tc_client *c, const struct stream_record *r)
         i->credit = m.reach ? CREDIT_UNKNOWN : 0;
         own_again(c, i);
         if (i->credit)
-            own_end(c, i);
+            delegation_end(c, i);
     } else if (S_ISREG(m.mode) && !i->x) { /* it ended right behind the change */
         lease_set_held(i, LEASE_INHERITED, i->held | LEASE_X);
         x_new(c, i, &(struct grant){.gterm = UINT64_MAX, .gcount = r->number, .was_clean = true}, &(struct attr){.mtime = r->time});
@@ -221,9 +221,9 @@ static void make_restore(struct tc_client *c, const struct stream_record *r)
     }
 }
 
-static void record_restore(struct tc_client *c, const struct stream_record *r)
+static void record_restore(struct tc_client *c, const struct writeback_record *r)
 {
-    for (unsigned k = 0; k < STREAM_TOUCHED && r->touched[k]; k++)
+    for (unsigned k = 0; k < WRITEBACK_TOUCHED && r->touched[k]; k++)
         inode_get(c, r->touched[k])->op = r->number;
     c->link.last_time = MAX(c->link.last_time, r->time);
     if (r->type == MSG_MAKE) {
@@ -231,8 +231,8 @@ static void record_restore(struct tc_client *c, const struct stream_record *r)
     } else if (r->type == STREAM_OP_END) {
         struct inode *d = inode_get(c, r->ino);
 
-        own_end(c, d);
-        own_said(c, d);
+        delegation_end(c, d);
+        delegation_end_logged(c, d);
         d->own_doubt = true;
     }
 }
@@ -240,11 +240,11 @@ static void record_restore(struct tc_client *c, const struct stream_record *r)
 /* Of two with the same number the later one is both (set_join()). */
 static void records_restore(struct tc_client *c)
 {
-    struct stream *s = c->stream;
-    struct stream_record *r, *before = NULL;
+    struct writeback *s = c->writeback;
+    struct writeback_record *r, *before = NULL;
     uint64_t at = s->log->from;
 
-    for (; (r = stream_record_next(s, &at, s->log->to)); at += r->size) {
+    for (; (r = writeback_record_next(s, &at, s->log->to)); at += r->size) {
         if (before && before->number == r->number)
             before->type = 0;
         before = r;
@@ -253,9 +253,9 @@ static void records_restore(struct tc_client *c)
         s->log->next = MAX(s->log->next, before->number + 1);
     c->link.settled = s->log->next - 1;
     at = s->log->from;
-    if ((r = stream_record_next(s, &at, s->log->to)))
+    if ((r = writeback_record_next(s, &at, s->log->to)))
         c->link.settled = r->number - 1;
-    for (; (r = stream_record_next(s, &at, s->log->to)); at += r->size) {
+    for (; (r = writeback_record_next(s, &at, s->log->to)); at += r->size) {
         record_restore(c, r);
         s->n_behind += at >= s->log->sent;
     }
@@ -276,7 +276,7 @@ static void owns_restore(struct tc_client *c)
         d->lasting_own = k;
         own_again(c, d);
         if (takeover_mem_size(k) >= sizeof(*k) && k->credit)
-            own_end(c, d);
+            delegation_end(c, d);
     }
     free(list);
 }
@@ -289,17 +289,17 @@ static void changes_restore(struct tc_client *c)
         struct kept_change *k = *r;
 
         k->told = false;
-        if (k->number < c->stream->log->next && takeover_mem_find(c->link.keep, k->behalf, RECORD_REQUEST))
-            change_track(c->stream, k);
+        if (k->number < c->writeback->log->next && takeover_mem_find(c->link.keep, k->behalf, RECORD_REQUEST))
+            change_track(c->writeback, k);
         else
             takeover_mem_drop(c->link.keep, k);
     }
     free(list);
 }
 
-void stream_restore(struct tc_client *c)
+void writeback_restore(struct tc_client *c)
 {
-    struct stream *s = c->stream;
+    struct writeback *s = c->writeback;
 
     if (!s || !s->kept)
         return;
@@ -313,5 +313,5 @@ void stream_restore(struct tc_client *c)
     if (s->log->next > c->link.settled + 1)
         LOG_INFO("client", "resuming the pending metadata operations of the previous daemon", "operations=%lu",
                  (unsigned long)(s->log->next - c->link.settled - 1));
-    stream_kick(c);
+    writeback_kick(c);
 }

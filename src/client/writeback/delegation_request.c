@@ -14,8 +14,8 @@
  */
 #include "client/inodes/dir.h"
 #include "client/ops/ops.h"
-#include "client/writeback/stream_internal.h"
-#include "client/writeback/turns.h"
+#include "client/writeback/writeback_internal.h"
+#include "client/writeback/delegation_turns.h"
 
 #include <sys/stat.h>
 
@@ -33,7 +33,7 @@ struct claim {
     uint64_t own_count;
     uint64_t mutations;
     bool ahead; /* the program has still to list it */
-    bool turn;  /* turns.c */
+    bool turn;  /* delegation_turns.c */
     struct env_timer timer;
 };
 
@@ -47,7 +47,7 @@ static void claim_end(struct tc_client *c, struct claim *cl)
     free(cl);
 }
 
-void claims_drop(struct tc_client *c)
+void delegation_requests_drop(struct tc_client *c)
 {
     struct claim *cl, *tmp;
 
@@ -97,7 +97,7 @@ static void claim_done(struct rpc *r, int status, const void *res)
         claim_end(c, cl);
         return;
     }
-    c->stream->claimed_at = env_now(c->env);
+    c->writeback->claimed_at = env_now(c->env);
     if (d->attr.size <= LISTED_AT_ONCE)
         claim_list(c, cl);
     else
@@ -114,7 +114,7 @@ static void claim_slow(struct env_timer *t)
 
 static bool may_claim(struct tc_client *c, const struct inode *d)
 {
-    return stream_ready(c) && !d->own && !d->claiming && env_now(c->env) >= d->claim_at && d->attr.nlink > 0 && !turns_taken(c, d);
+    return writeback_ready(c) && !d->own && !d->claiming && env_now(c->env) >= d->claim_at && d->attr.nlink > 0 && !turns_taken(c, d);
 }
 
 static void claim_send(struct tc_client *c, struct inode *d, struct lease_get_req *req, bool ahead)
@@ -159,7 +159,7 @@ bool turn_wait(struct tc_call *call, struct inode *d)
     return true;
 }
 
-void claim_look(struct tc_client *c, struct inode *d)
+void delegation_consider(struct tc_client *c, struct inode *d)
 {
     uint64_t now = env_now(c->env);
 
@@ -173,15 +173,15 @@ void claim_look(struct tc_client *c, struct inode *d)
         claim_begin(c, d, false);
 }
 
-bool claim_wait(struct tc_call *call, struct inode *d)
+bool delegation_wait(struct tc_call *call, struct inode *d)
 {
     struct tc_client *c = call->c;
 
-    if (!c->stream || !d)
+    if (!c->writeback || !d)
         return false;
     if (turn_wait(call, d))
         return true;
-    if (c->stream->claimed_at && env_now(c->env) < c->stream->claimed_at + NS_PER_S && may_claim(c, d))
+    if (c->writeback->claimed_at && env_now(c->env) < c->writeback->claimed_at + NS_PER_S && may_claim(c, d))
         claim_begin(c, d, false);
     if (d->claiming != CLAIM_AWAITED)
         return false;
@@ -196,7 +196,7 @@ static const struct dirpage *page_in_use(struct tc_client *c, struct inode *d)
 {
     unsigned at;
 
-    if (!c->stream || !d->opens || !own_held(c, d) || d->attr.size > LISTED_AT_ONCE)
+    if (!c->writeback || !d->opens || !delegation_held(c, d) || d->attr.size > LISTED_AT_ONCE)
         return NULL;
     return dirpage_find(c, d, 0, &at);
 }
@@ -222,20 +222,20 @@ static void claim_ahead(struct tc_client *c, const struct dirpage *p)
     }
 }
 
-void claim_removed(struct tc_client *c, struct inode *d)
+void delegation_hint_rmdir(struct tc_client *c, struct inode *d)
 {
     const struct dirpage *p = page_in_use(c, d);
 
     if (!p)
         return;
-    c->stream->removed_at = env_now(c->env);
+    c->writeback->removed_at = env_now(c->env);
     claim_ahead(c, p);
 }
 
-void claim_entered(struct tc_client *c, struct inode *d)
+void delegation_hint_readdir(struct tc_client *c, struct inode *d)
 {
     const struct dirpage *p = page_in_use(c, d);
 
-    if (p && c->stream->removed_at && env_now(c->env) < c->stream->removed_at + REMOVING_NS)
+    if (p && c->writeback->removed_at && env_now(c->env) < c->writeback->removed_at + REMOVING_NS)
         claim_ahead(c, p);
 }

@@ -2,15 +2,15 @@
 /*
  * The stream of operations that were answered here (PROTOCOL 11.2).
  *
- *   answered ──► [ behind the batch under way ] ──► [ batch under way ] ──► settled: applied, or lost (lost.c)
- *                   at most STREAM_BEHIND_MAX          one at a time, frozen
+ *   answered ──► [ behind the batch under way ] ──► [ batch under way ] ──► settled: applied, or lost (lost_ops.c)
+ *                   at most WRITEBACK_QUEUED_MAX          one at a time, frozen
  *
  * A batch that somebody waits for leaves at the end of the turn, or as soon as the one before is answered. What gathers meanwhile is
  * the next. An entry costs all members the same, whether it has one operation or a hundred. So while nobody waits, a batch leaves
  * PACE_NS behind the one before at the earliest, and GATHER_NS behind its own first operation.
  */
-#include "client/writeback/stream_internal.h"
-#include "client/writeback/turns.h"
+#include "client/writeback/writeback_internal.h"
+#include "client/writeback/delegation_turns.h"
 
 #include "common/base/test_rules.h"
 #include "common/env/takeover_memory.h"
@@ -25,134 +25,134 @@
 #define REFUSED_NS (10 * NS_PER_S) /* then it is asked again */
 #define LOG_RESERVE (64u << 10) /* for ENDs */
 
-static_assert(STREAM_BEHIND_MAX <= STREAM_OPS_MAX, "a credit covers two batches (PROTOCOL 15.5)");
+static_assert(WRITEBACK_QUEUED_MAX <= STREAM_OPS_MAX, "a credit covers two batches (PROTOCOL 15.5)");
 
-static void stream_send(struct env_task *t);
-static void stream_due(struct env_timer *t);
+static void writeback_send(struct env_task *t);
+static void writeback_due(struct env_timer *t);
 
-void stream_init(struct tc_client *c)
+void writeback_init(struct tc_client *c)
 {
-    struct stream *s = tc_calloc(1, sizeof(*s));
+    struct writeback *s = tc_calloc(1, sizeof(*s));
 
     s->c = c;
-    s->log = stream_log_open(c, &s->kept);
-    s->task.fn = stream_send;
-    s->timer.fn = stream_due;
-    s->own_timer.fn = own_sweep;
-    c->stream = s;
+    s->log = writeback_log_open(c, &s->kept);
+    s->task.fn = writeback_send;
+    s->timer.fn = writeback_due;
+    s->own_timer.fn = delegation_sweep;
+    c->writeback = s;
 }
 
-void stream_fini(struct tc_client *c)
+void writeback_fini(struct tc_client *c)
 {
-    if (!c->stream)
+    if (!c->writeback)
         return;
-    env_timer_cancel(c->env, &c->stream->own_timer);
-    env_defer_cancel(c->env, &c->stream->task);
-    env_timer_cancel(c->env, &c->stream->timer);
-    if (!c->stream->kept)
-        free(c->stream->log);
+    env_timer_cancel(c->env, &c->writeback->own_timer);
+    env_defer_cancel(c->env, &c->writeback->task);
+    env_timer_cancel(c->env, &c->writeback->timer);
+    if (!c->writeback->kept)
+        free(c->writeback->log);
     turns_fini(c);
-    free(c->stream->changes);
-    free(c->stream);
-    c->stream = NULL;
+    free(c->writeback->changes);
+    free(c->writeback);
+    c->writeback = NULL;
 }
 
-bool stream_wanted(const struct tc_client *c)
+bool writeback_wanted(const struct tc_client *c)
 {
-    return c->stream && (c->cfg.names == TC_NAMES_BEHIND || (c->cfg.names == TC_NAMES_CLUSTER && c->link.map->names == NAMES_BEHIND));
+    return c->writeback && (c->cfg.names == TC_NAMES_BEHIND || (c->cfg.names == TC_NAMES_CLUSTER && c->link.map->names == NAMES_BEHIND));
 }
 
-bool stream_ready(struct tc_client *c)
+bool writeback_ready(struct tc_client *c)
 {
-    struct stream *s = c->stream;
+    struct writeback *s = c->writeback;
 
-    if (!stream_wanted(c) || c->link.level < LEVEL_STREAM || c->leave.asked || !session_valid(&c->link))
+    if (!writeback_wanted(c) || c->link.level < LEVEL_STREAM || c->leave.asked || !session_valid(&c->link))
         return false;
     if (s->log->n == 0) { /* a first batch, with nothing in it, shows that the group takes them */
         s->want_inos = !s->refused_at || env_now(c->env) > s->refused_at + REFUSED_NS;
         if (s->want_inos)
-            stream_kick(c);
+            writeback_kick(c);
     }
     return s->log->n > 0;
 }
 
-bool stream_idle(const struct tc_client *c)
+bool writeback_idle(const struct tc_client *c)
 {
-    return !c->stream || (c->stream->log->from == c->stream->log->to && !c->stream->inflight && !c->stream->ending);
+    return !c->writeback || (c->writeback->log->from == c->writeback->log->to && !c->writeback->inflight && !c->writeback->ending);
 }
 
-uint64_t stream_losses(const struct tc_client *c)
+uint64_t writeback_losses(const struct tc_client *c)
 {
-    return c->stream->losses;
+    return c->writeback->losses;
 }
 
-uint64_t stream_next(const struct tc_client *c)
+uint64_t writeback_next_op(const struct tc_client *c)
 {
-    return c->stream->log->next;
+    return c->writeback->log->next;
 }
 
-bool stream_full(struct tc_call *call)
+bool writeback_full(struct tc_call *call)
 {
-    struct stream *s = call->c->stream;
+    struct writeback *s = call->c->writeback;
 
-    if (!s || (s->n_behind < STREAM_BEHIND_MAX && s->log->to - s->log->from + LOG_RESERVE < STREAM_LOG_BYTES))
+    if (!s || (s->n_behind < WRITEBACK_QUEUED_MAX && s->log->to - s->log->from + LOG_RESERVE < WRITEBACK_LOG_BYTES))
         return false;
-    stream_hurry(call->c);
+    writeback_hurry(call->c);
     call_wait(call, &s->room_wq);
     return true;
 }
 
-bool stream_wait(struct tc_call *call, uint64_t op)
+bool writeback_wait(struct tc_call *call, uint64_t op)
 {
     if (op <= call->c->link.settled || !TC_RULE(FSYNC_NAMES))
         return false;
-    if (op >= stream_next(call->c)) /* of a session that has ended: this one counts anew */
+    if (op >= writeback_next_op(call->c)) /* of a session that has ended: this one counts anew */
         return false;
-    stream_hurry(call->c);
-    call_wait(call, &call->c->stream->settled_wq);
+    writeback_hurry(call->c);
+    call_wait(call, &call->c->writeback->settled_wq);
     return true;
 }
 
-void stream_kick(struct tc_client *c)
+void writeback_kick(struct tc_client *c)
 {
-    if (!c->stream->inflight)
-        env_defer(c->env, &c->stream->task);
+    if (!c->writeback->inflight)
+        env_defer(c->env, &c->writeback->task);
 }
 
-void stream_hurry(struct tc_client *c)
+void writeback_hurry(struct tc_client *c)
 {
-    c->stream->awaited = c->stream->log->next - 1;
-    stream_kick(c);
+    c->writeback->awaited = c->writeback->log->next - 1;
+    writeback_kick(c);
 }
 
-void stream_file_written(struct tc_client *c, const struct inode *i)
+void writeback_file_written(struct tc_client *c, const struct inode *i)
 {
-    struct stream *s = c->stream;
+    struct writeback *s = c->writeback;
 
     if (!i->making || s->written == i->ino)
         return;
     if (s->synced)
-        stream_hurry(c);
+        writeback_hurry(c);
     s->written = i->ino;
     s->synced = false;
 }
 
-void stream_file_synced(struct tc_client *c, const struct inode *i)
+void writeback_file_synced(struct tc_client *c, const struct inode *i)
 {
     turns_synced(c);
-    if (c->stream && c->stream->written == i->ino)
-        c->stream->synced = true;
+    if (c->writeback && c->writeback->written == i->ino)
+        c->writeback->synced = true;
 }
 
-static void stream_due(struct env_timer *t)
+static void writeback_due(struct env_timer *t)
 {
-    stream_kick(container_of(t, struct stream, timer)->c);
+    writeback_kick(container_of(t, struct writeback, timer)->c);
 }
 
 /* True: it may wait for company, and does. */
-static bool stream_gathers(struct tc_client *c)
+static bool batch_is_delayed(struct tc_client *c)
 {
-    struct stream *s = c->stream;
+    struct writeback *s = c->writeback;
     uint64_t due = MAX(s->sent_at + PACE_NS, s->first_at + (turn_ends_soon(c) ? TURN_GATHER_NS : GATHER_NS));
 
     if (s->awaited > c->link.settled || s->ending || s->want_inos || s->tell || s->n_behind >= STREAM_OPS_MAX / 2 ||
@@ -164,24 +164,24 @@ static bool stream_gathers(struct tc_client *c)
 
 /* ---- numbers ------------------------------------------------------------------------------------------------ */
 
-uint64_t stream_ino(struct tc_client *c)
+uint64_t writeback_alloc_ino(struct tc_client *c)
 {
-    struct stream_log *l = c->stream->log;
+    struct writeback_log *l = c->writeback->log;
 
     if (l->inos[0].next == l->inos[0].end) {
         l->inos[0] = l->inos[1];
         l->inos[1].next = l->inos[1].end = 0;
     }
     if (!l->inos[1].end && l->inos[0].end - l->inos[0].next < STREAM_INOS / 2) {
-        c->stream->want_inos = true;
-        stream_kick(c);
+        c->writeback->want_inos = true;
+        writeback_kick(c);
     }
     return l->inos[0].next == l->inos[0].end ? 0 : l->inos[0].next++;
 }
 
-static void inos_take(struct stream *s, const struct stream_res *res)
+static void inos_take(struct writeback *s, const struct stream_res *res)
 {
-    struct stream_log *l = s->log;
+    struct writeback_log *l = s->log;
 
     if (!res->ino_to || res->ino_from < l->inos[0].end || res->ino_from < l->inos[1].end)
         return;
@@ -197,15 +197,15 @@ static void inos_take(struct stream *s, const struct stream_res *res)
 
 /* ---- the log ------------------------------------------------------------------------------------------------ */
 
-static struct stream_record *record_at(const struct stream *s, uint64_t at)
+static struct writeback_record *record_at(const struct writeback *s, uint64_t at)
 {
-    return (struct stream_record *)(void *)&s->log->bytes[at % STREAM_LOG_BYTES];
+    return (struct writeback_record *)(void *)&s->log->bytes[at % WRITEBACK_LOG_BYTES];
 }
 
-struct stream_record *stream_record_next(const struct stream *s, uint64_t *at, uint64_t to)
+struct writeback_record *writeback_record_next(const struct writeback *s, uint64_t *at, uint64_t to)
 {
     while (*at < to) {
-        struct stream_record *r = record_at(s, *at);
+        struct writeback_record *r = record_at(s, *at);
 
         if (r->type)
             return r;
@@ -215,28 +215,28 @@ struct stream_record *stream_record_next(const struct stream *s, uint64_t *at, u
 }
 
 /* Room for @size bytes in one piece. */
-static struct stream_record *record_new(struct stream *s, uint32_t size)
+static struct writeback_record *record_new(struct writeback *s, uint32_t size)
 {
-    uint64_t left = STREAM_LOG_BYTES - s->log->to % STREAM_LOG_BYTES;
+    uint64_t left = WRITEBACK_LOG_BYTES - s->log->to % WRITEBACK_LOG_BYTES;
 
     if (left < size) { /* its first 8 bytes fit everywhere, as all sizes are multiples of that */
-        struct stream_record *pad = record_at(s, s->log->to);
+        struct writeback_record *pad = record_at(s, s->log->to);
 
         pad->size = (uint32_t)left;
         pad->type = 0;
         takeover_mem_store(&s->log->to, s->log->to + left);
     }
-    ASSERT(s->log->to + size - s->log->from <= STREAM_LOG_BYTES);
+    ASSERT(s->log->to + size - s->log->from <= WRITEBACK_LOG_BYTES);
     return record_at(s, s->log->to);
 }
 
 /* ---- attributes set one after the other ---- */
 
 /* The last operation, if @req may go with it: nothing else is to be done in between, nor is its order lost. */
-static struct stream_record *set_before(const struct stream *s, const struct setattr_req *req)
+static struct writeback_record *set_before(const struct writeback *s, const struct setattr_req *req)
 {
     const struct setattr_req *old = &s->set;
-    struct stream_record *r;
+    struct writeback_record *r;
 
     if (s->set_at < s->log->sent || s->log->to == s->log->from)
         return NULL;
@@ -247,11 +247,11 @@ static struct stream_record *set_before(const struct stream *s, const struct set
     return (old->mask & SET_MODE) && (req->mask & (SET_UID | SET_GID | SET_KILL_PRIV)) ? NULL : r;
 }
 
-uint64_t stream_next_set(const struct tc_client *c, const struct setattr_req *req)
+uint64_t writeback_setattr_op(const struct tc_client *c, const struct setattr_req *req)
 {
-    const struct stream_record *r = set_before(c->stream, req);
+    const struct writeback_record *r = set_before(c->writeback, req);
 
-    return r ? r->number : c->stream->log->next;
+    return r ? r->number : c->writeback->log->next;
 }
 
 /* @old, which was done at @time, and then @req. */
@@ -277,10 +277,10 @@ static void set_join(struct setattr_req *old, uint64_t time, const struct setatt
     old->mask |= req->mask;
 }
 
-static void append(struct stream *s, struct stream_record head, const struct wire_schema *schema, const void *req)
+static void append(struct writeback *s, struct writeback_record head, const struct wire_schema *schema, const void *req)
 {
     struct buf *body = schema ? wire_encode(schema, req) : NULL;
-    struct stream_record *r;
+    struct writeback_record *r;
 
     head.len = body ? body->len : 0;
     head.size = (uint32_t)(sizeof(head) + head.len + 7) & ~7u;
@@ -294,12 +294,12 @@ static void append(struct stream *s, struct stream_record head, const struct wir
     takeover_mem_store(&s->log->to, s->log->to + head.size);
 }
 
-void stream_append(struct tc_client *c, uint32_t type, uint64_t time, uint64_t ino, const uint64_t *touched,
+void writeback_append(struct tc_client *c, uint32_t type, uint64_t time, uint64_t ino, const uint64_t *touched,
                    const struct wire_schema *schema, const void *req)
 {
-    struct stream *s = c->stream;
-    struct stream_record head = {.type = type, .number = s->log->next, .time = time, .ino = ino};
-    struct stream_record *before = type == MSG_SETATTR ? set_before(s, req) : NULL;
+    struct writeback *s = c->writeback;
+    struct writeback_record head = {.type = type, .number = s->log->next, .time = time, .ino = ino};
+    struct writeback_record *before = type == MSG_SETATTR ? set_before(s, req) : NULL;
 
     memcpy(head.touched, touched, sizeof(head.touched));
     if (before) { /* for a moment both are there, which does no harm */
@@ -315,23 +315,23 @@ void stream_append(struct tc_client *c, uint32_t type, uint64_t time, uint64_t i
         if (s->n_behind++ == 0)
             s->first_at = env_now(c->env);
     }
-    for (unsigned k = 0; k < STREAM_TOUCHED && touched[k]; k++)
+    for (unsigned k = 0; k < WRITEBACK_TOUCHED && touched[k]; k++)
         inode_get(c, touched[k])->op = head.number;
     c->stats.behind_ops++;
-    stream_kick(c);
+    writeback_kick(c);
 }
 
 /* ---- settled ------------------------------------------------------------------------------------------------ */
 
-uint64_t stream_change(const struct tc_client *c, uint64_t change)
+uint64_t writeback_comparable_change(const struct tc_client *c, uint64_t change)
 {
     /* Whoever compares with a settled one has looked at the directory's min_change. */
-    return (change & CHANGE_HERE) && (change & ~CHANGE_HERE) <= c->link.settled ? 0 : change;
+    return (change & CHANGE_LOCAL) && (change & ~CHANGE_LOCAL) <= c->link.settled ? 0 : change;
 }
 
 static void change_settle(uint64_t *change, uint64_t to)
 {
-    if (*change & CHANGE_HERE)
+    if (*change & CHANGE_LOCAL)
         *change = to;
 }
 
@@ -348,7 +348,7 @@ static void made(struct tc_client *c, struct inode *i, const struct stream_res *
     i->attr.reach = i->x->rec->reach = i->credit_reach ? i->credit_reach : res->reach;
     kept_x(i); /* before the operation leaves the log */
     map_need(&c->link, res->barrier);
-    if (c->stream->incarnation != c->link.incarnation) /* it may have been taken before the answer came */
+    if (c->writeback->incarnation != c->link.incarnation) /* it may have been taken before the answer came */
         doubt_one(c, i);
     if (i->commit_late)
         lease_commit(c, i);
@@ -360,9 +360,9 @@ static void made(struct tc_client *c, struct inode *i, const struct stream_res *
     recall_progress(c, i);
 }
 
-static void record_settle(struct tc_client *c, const struct stream_record *r, const struct stream_res *res)
+static void record_settle(struct tc_client *c, const struct writeback_record *r, const struct stream_res *res)
 {
-    for (unsigned k = 0; k < STREAM_TOUCHED && r->touched[k]; k++) {
+    for (unsigned k = 0; k < WRITEBACK_TOUCHED && r->touched[k]; k++) {
         struct inode *i = inode_find(c, r->touched[k]);
 
         ASSERT(i); /* what is not settled is never evicted */
@@ -383,25 +383,25 @@ static void record_settle(struct tc_client *c, const struct stream_record *r, co
         struct inode *d = inode_find(c, r->ino);
 
         if (d)
-            own_ended(c, d, res);
+            delegation_ended(c, d, res);
     }
 }
 
 /* Operation by operation: what comes of one sees those before as settled, and none behind it. */
 static void batch_settle(struct tc_client *c, const struct stream_res *res)
 {
-    struct stream *s = c->stream;
-    struct stream_record *r;
+    struct writeback *s = c->writeback;
+    struct writeback_record *r;
     uint64_t at = s->log->from, to = s->log->sent;
     unsigned k = 0;
 
-    for (; k < res->done && (r = stream_record_next(s, &at, to)); k++) {
+    for (; k < res->done && (r = writeback_record_next(s, &at, to)); k++) {
         c->link.settled = r->number;
         at += r->size;
         record_settle(c, r, res);
     }
-    if (stream_record_next(s, &at, to)) { /* it was not applied, nor is anything behind it */
-        stream_lose(c, at, tc_error_from_wire(res->status));
+    if (writeback_record_next(s, &at, to)) { /* it was not applied, nor is anything behind it */
+        writeback_lose(c, at, tc_error_from_wire(res->status));
         to = s->log->to;
         s->n_behind = 0;
     }
@@ -410,53 +410,53 @@ static void batch_settle(struct tc_client *c, const struct stream_res *res)
     takeover_mem_store(&s->log->n, res->n);
 }
 
-static void stream_done(struct rpc *r, int status, const void *res)
+static void writeback_done(struct rpc *r, int status, const void *res)
 {
     struct tc_client *c = r->c;
-    struct stream *s = c->stream;
+    struct writeback *s = c->writeback;
 
     s->inflight = s->again = false;
-    if (s->session != c->link.session) { /* lost with it: stream_session_ended() */
-        stream_kick(c);
+    if (s->session != c->link.session) { /* lost with it: writeback_session_ended() */
+        writeback_kick(c);
         return;
     }
     if (status != 0) {
         s->refused_at = env_now(c->env);
         s->want_inos = false;
-        stream_lose(c, s->log->from, status);
+        writeback_lose(c, s->log->from, status);
         s->log->from = s->log->sent = s->log->to;
         s->n_behind = 0;
     } else {
         const struct stream_res *reply = res;
 
         if (reply->spent)
-            own_end_credited(c, reply->gcount);
+            delegation_end_credited(c, reply->gcount);
         inos_take(s, res);
         batch_settle(c, res);
     }
     waitq_wake(&s->settled_wq);
     waitq_wake(&s->room_wq);
-    if (!stream_idle(c))
-        stream_send(&s->task);
+    if (!writeback_idle(c))
+        writeback_send(&s->task);
 }
 
 /* ---- sending ------------------------------------------------------------------------------------------------ */
 
-static void stream_send(struct env_task *t)
+static void writeback_send(struct env_task *t)
 {
-    struct stream *s = container_of(t, struct stream, task);
+    struct writeback *s = container_of(t, struct writeback, task);
     struct tc_client *c = s->c;
     struct stream_req req = {.n = s->log->n + 1, .first = s->log->next, .want_inos = s->want_inos, .ops = {s->ops, 0}};
-    struct stream_record *r;
+    struct writeback_record *r;
     uint64_t at = s->log->from, to;
 
     /* The level may not be known here yet: a D that was granted says that there are streams. */
-    if (s->inflight || !c->link.session || (!s->again && stream_gathers(c)))
+    if (s->inflight || !c->link.session || (!s->again && batch_is_delayed(c)))
         return;
     if (!s->again)
-        own_put_ends(c);
+        delegation_log_ends(c);
     to = s->again ? s->log->sent : s->log->to;
-    for (; req.ops.n < STREAM_OPS_MAX && (r = stream_record_next(s, &at, to)); at += r->size) {
+    for (; req.ops.n < STREAM_OPS_MAX && (r = writeback_record_next(s, &at, to)); at += r->size) {
         if (req.ops.n == 0)
             req.first = r->number;
         s->ops[req.ops.n++] = (struct stream_op){.type = r->type, .time = r->time, .ino = r->ino, .body = {r->body, (uint32_t)r->len}};
@@ -474,18 +474,18 @@ static void stream_send(struct env_task *t)
     s->session = c->link.session;
     s->incarnation = c->link.incarnation;
     c->stats.behind_batches++;
-    RPC(c, MSG_STREAM, RPC_READ | RPC_URGENT, stream_req, &req, stream_res, stream_done, s);
+    RPC(c, MSG_STREAM, RPC_READ | RPC_URGENT, stream_req, &req, stream_res, writeback_done, s);
     waitq_wake(&s->room_wq);
 }
 
-void stream_session_ended(struct tc_client *c)
+void writeback_session_ended(struct tc_client *c)
 {
-    struct stream *s = c->stream;
+    struct writeback *s = c->writeback;
 
     if (!s)
         return;
-    stream_changes_over(c);
-    stream_lose(c, s->log->from, -TC_E_SESSION_EXPIRED);
+    writeback_expire_results(c);
+    writeback_lose(c, s->log->from, -TC_E_SESSION_EXPIRED);
     s->log->n = s->log->under_way = 0;
     s->log->from = s->log->sent = s->log->to;
     memset(s->log->inos, 0, sizeof(s->log->inos));
@@ -518,7 +518,7 @@ static uint64_t op_of_items(struct tc_client *c, const struct commit_req *req)
 /* The last operation in the log that a request about the inode @ino has to follow, or 0. */
 static uint64_t follow(struct tc_client *c, enum ns_follows follows, uint64_t ino, const void *req)
 {
-    uint64_t last = c->stream->log->next - 1;
+    uint64_t last = c->writeback->log->next - 1;
     const struct inode *i;
 
     switch (follows) {
@@ -564,11 +564,11 @@ static bool is_unasked(const struct commit_req *req)
     return true;
 }
 
-uint64_t stream_after(struct tc_client *c, uint16_t type, const void *req)
+uint64_t writeback_after(struct tc_client *c, uint16_t type, const void *req)
 {
-    uint64_t op = c->stream ? after(c, type, req) : 0;
+    uint64_t op = c->writeback ? after(c, type, req) : 0;
 
     if (op > c->link.settled && !(type == MSG_COMMIT && is_unasked(req)))
-        stream_hurry(c);
+        writeback_hurry(c);
     return op;
 }

@@ -10,7 +10,7 @@
  * An inode in such a directory is *sole* if nobody else refers to it. Its links may be changed then, and its attributes. That
  * is over with the D under which it was so: own_count tells one D of a directory from the next.
  */
-#include "client/writeback/stream_internal.h"
+#include "client/writeback/writeback_internal.h"
 
 #include "common/base/test_rules.h"
 
@@ -22,9 +22,9 @@
 #define OWN_MAX 4096u
 #define OWN_LOOK_NS (250 * NS_PER_MS)
 
-void own_sweep(struct env_timer *t)
+void delegation_sweep(struct env_timer *t)
 {
-    struct stream *s = container_of(t, struct stream, own_timer);
+    struct writeback *s = container_of(t, struct writeback, own_timer);
     struct tc_client *c = s->c;
     uint64_t now = env_now(c->env);
     struct inode *d, *tmp;
@@ -33,113 +33,113 @@ void own_sweep(struct env_timer *t)
     {
         if (now < d->own_used + OWN_IDLE_NS)
             break;
-        own_end(c, d);
+        delegation_end(c, d);
     }
     if (s->own)
         env_timer_set(c->env, t, now + OWN_LOOK_NS);
 }
 
-bool own_held(struct tc_client *c, const struct inode *d)
+bool delegation_held(struct tc_client *c, const struct inode *d)
 {
     return (d->own == OWN_HELD || (d->own == OWN_ENDING && !TC_RULE(D_STOP))) && session_valid(&c->link) && d->phase == RECALL_IDLE;
 }
 
-void own_used(struct tc_client *c, struct inode *d)
+void delegation_used(struct tc_client *c, struct inode *d)
 {
-    DL_DELETE2(c->stream->own, d, own_prev, own_next);
-    DL_APPEND2(c->stream->own, d, own_prev, own_next);
+    DL_DELETE2(c->writeback->own, d, own_prev, own_next);
+    DL_APPEND2(c->writeback->own, d, own_prev, own_next);
     d->own_used = env_now(c->env);
     lease_hold_used(c, d, d->own_used);
 }
 
-void own_begin(struct tc_client *c, struct inode *d)
+void delegation_begin(struct tc_client *c, struct inode *d)
 {
-    struct stream *s = c->stream;
+    struct writeback *s = c->writeback;
 
     ASSERT(d->own == OWN_NONE && !d->x);
     lease_set_own(d, OWN_HELD);
     d->own_count++;
     d->own_doubt = false;
     d->own_used = env_now(c->env);
-    own_keep(c, d);
+    delegation_record_add(c, d);
     DL_APPEND2(s->own, d, own_prev, own_next);
     if (++s->n_own > OWN_MAX)
-        own_end(c, s->own);
+        delegation_end(c, s->own);
     if (!env_timer_armed(&s->own_timer))
         env_timer_set(c->env, &s->own_timer, env_now(c->env) + OWN_LOOK_NS);
 }
 
-void own_end(struct tc_client *c, struct inode *d)
+void delegation_end(struct tc_client *c, struct inode *d)
 {
     if (d->own != OWN_HELD)
         return;
     lease_set_own(d, OWN_ENDING);
-    c->stream->n_own--;
-    DL_DELETE2(c->stream->own, d, own_prev, own_next);
-    DL_APPEND2(c->stream->ending, d, own_prev, own_next);
-    stream_kick(c);
+    c->writeback->n_own--;
+    DL_DELETE2(c->writeback->own, d, own_prev, own_next);
+    DL_APPEND2(c->writeback->ending, d, own_prev, own_next);
+    writeback_kick(c);
 }
 
-void own_end_all(struct tc_client *c)
+void delegation_end_all(struct tc_client *c)
 {
     struct inode *d, *tmp;
 
-    if (!c->stream)
+    if (!c->writeback)
         return;
-    DL_FOREACH2(c->stream->ending, d, own_next)
+    DL_FOREACH2(c->writeback->ending, d, own_next)
     d->own_doubt = true;
-    DL_FOREACH_SAFE2(c->stream->own, d, tmp, own_next)
+    DL_FOREACH_SAFE2(c->writeback->own, d, tmp, own_next)
     {
         dir_drop(c, d);
         inode_drop_attr(d);
         d->own_doubt = true;
-        own_end(c, d);
+        delegation_end(c, d);
     }
 }
 
-void own_end_credited(struct tc_client *c, uint64_t index)
+void delegation_end_credited(struct tc_client *c, uint64_t index)
 {
     struct inode *d, *tmp;
 
-    c->stream->spent_index = index;
-    DL_FOREACH_SAFE2(c->stream->own, d, tmp, own_next)
+    c->writeback->spent_index = index;
+    DL_FOREACH_SAFE2(c->writeback->own, d, tmp, own_next)
     {
         if (d->credit)
-            own_end(c, d);
+            delegation_end(c, d);
     }
 }
 
-bool own_credit_spent(const struct tc_client *c, const struct grant *g)
+bool delegation_credit_spent(const struct tc_client *c, const struct grant *g)
 {
-    return g->credit && g->gcount < c->stream->spent_index && g->gterm != UINT64_MAX; /* One made here inherits a credit in use. */
+    return g->credit && g->gcount < c->writeback->spent_index && g->gterm != UINT64_MAX; /* One made here inherits a credit in use. */
 }
 
-void own_said(struct tc_client *c, struct inode *d)
+void delegation_end_logged(struct tc_client *c, struct inode *d)
 {
     if (d->own != OWN_ENDING)
         return;
-    DL_DELETE2(c->stream->ending, d, own_prev, own_next);
+    DL_DELETE2(c->writeback->ending, d, own_prev, own_next);
     lease_set_own(d, OWN_ENDED);
     d->own_incarnation = c->link.incarnation;
 }
 
-void own_put_ends(struct tc_client *c)
+void delegation_log_ends(struct tc_client *c)
 {
-    struct stream *s = c->stream;
+    struct writeback *s = c->writeback;
     struct inode *d, *tmp;
 
     DL_FOREACH_SAFE2(s->ending, d, tmp, own_next)
     {
-        uint64_t touched[STREAM_TOUCHED] = {d->ino};
+        uint64_t touched[WRITEBACK_TOUCHED] = {d->ino};
 
-        if (s->n_behind >= 2 * STREAM_BEHIND_MAX)
+        if (s->n_behind >= 2 * WRITEBACK_QUEUED_MAX)
             break;
-        own_said(c, d);
-        stream_append(c, STREAM_OP_END, session_time(&c->link), d->ino, touched, NULL, NULL);
+        delegation_end_logged(c, d);
+        writeback_append(c, STREAM_OP_END, session_time(&c->link), d->ino, touched, NULL, NULL);
     }
 }
 
-void own_ended(struct tc_client *c, struct inode *d, const struct stream_res *res)
+void delegation_ended(struct tc_client *c, struct inode *d, const struct stream_res *res)
 {
     struct grant g = {.ino = d->ino, .kind = LEASE_S, .gterm = res->gterm, .gcount = res->gcount, .barrier = res->barrier,
                       .gen_term = res->gen_term, .gen_n = res->gen_n, .recall = res->recall};
@@ -149,7 +149,7 @@ void own_ended(struct tc_client *c, struct inode *d, const struct stream_res *re
         return;
     inode_pin(d);
     lease_set_own(d, OWN_NONE);
-    own_unkeep(c, d);
+    delegation_record_drop(c, d);
     lease_set_held(d, LEASE_ENDED, 0);
     if (d->own_doubt || d->own_incarnation != c->link.incarnation || !session_valid(&c->link)) /* there is an S only if it was not taken */
         lease_queue_release(c, d->ino, res->gterm, res->gcount, LEASE_S, d->opens > 0 ? LEASE_O : 0);
@@ -170,29 +170,29 @@ void own_ended(struct tc_client *c, struct inode *d, const struct stream_res *re
     inode_unpin(c, d);
 }
 
-void own_forget(struct tc_client *c, struct inode *d)
+void delegation_forget(struct tc_client *c, struct inode *d)
 {
     if (d->own == OWN_HELD) {
-        c->stream->n_own--;
-        DL_DELETE2(c->stream->own, d, own_prev, own_next);
+        c->writeback->n_own--;
+        DL_DELETE2(c->writeback->own, d, own_prev, own_next);
     } else if (d->own == OWN_ENDING) {
-        DL_DELETE2(c->stream->ending, d, own_prev, own_next);
+        DL_DELETE2(c->writeback->ending, d, own_prev, own_next);
     }
-    own_unkeep(c, d);
+    delegation_record_drop(c, d);
     lease_set_own(d, OWN_NONE);
 }
 
 /* ---- inodes in them ----------------------------------------------------------------------------------------- */
 
-void own_not_sole(struct inode *i)
+void exclusive_clear(struct inode *i)
 {
     memset(i->sole, 0, sizeof(i->sole));
 }
 
-void own_sole(struct inode *i, const struct inode *d, uint32_t nlink)
+void exclusive_set(struct inode *i, const struct inode *d, uint32_t nlink)
 {
     if (nlink == 1) /* it is nowhere else */
-        own_not_sole(i);
+        exclusive_clear(i);
     for (unsigned k = 0; k < ARRAY_SIZE(i->sole); k++) {
         if (i->sole[k].dir && i->sole[k].dir != d->ino)
             continue;
@@ -201,10 +201,10 @@ void own_sole(struct inode *i, const struct inode *d, uint32_t nlink)
         i->sole[k].names = nlink == 1;
         return;
     }
-    own_not_sole(i); /* names in too many places */
+    exclusive_clear(i); /* names in too many places */
 }
 
-void own_linked(struct inode *i, const struct inode *d)
+void exclusive_linked(struct inode *i, const struct inode *d)
 {
     for (unsigned k = 0; k < ARRAY_SIZE(i->sole); k++) {
         if (i->sole[k].dir == d->ino && i->sole[k].count == d->own_count) {
@@ -218,10 +218,10 @@ void own_linked(struct inode *i, const struct inode *d)
         i->sole[k].names = 1;
         return;
     }
-    own_not_sole(i);
+    exclusive_clear(i);
 }
 
-void own_unlinked(struct inode *i, const struct inode *d)
+void exclusive_unlinked(struct inode *i, const struct inode *d)
 {
     for (unsigned k = 0; k < ARRAY_SIZE(i->sole); k++) {
         if (i->sole[k].dir != d->ino)
@@ -236,12 +236,12 @@ void own_unlinked(struct inode *i, const struct inode *d)
     }
 }
 
-bool own_is_sole(struct tc_client *c, const struct inode *i)
+bool inode_is_exclusive(struct tc_client *c, const struct inode *i)
 {
     for (unsigned k = 0; k < ARRAY_SIZE(i->sole) && i->sole[k].dir; k++) {
         const struct inode *d = inode_find(c, i->sole[k].dir);
 
-        if (!d || !own_held(c, d) || d->own_count != i->sole[k].count)
+        if (!d || !delegation_held(c, d) || d->own_count != i->sole[k].count)
             return false;
     }
     return i->sole[0].dir != 0;

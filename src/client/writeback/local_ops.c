@@ -4,15 +4,15 @@
  *
  * An operation builds the same request either way. If this client holds everything involved, it gets an error or a plan from the
  * rules that the state machine uses (namespace/rules.h), and applies the plan to copies of the cached attributes. Those form the reply
- * that the leader would have sent, which reaches the cache like any other, and the request goes into the write-back log (stream.h).
+ * that the leader would have sent, which reaches the cache like any other, and the request goes into the write-back log (writeback.h).
  * Whatever cannot be decided here goes to the leader.
  *
  * While the leader is asked to change an inode, or names in a directory, nothing of it is changed here (inode.asked).
  */
 #include "client/ops/ops.h"
 #include "client/takeover/resume.h"
-#include "client/writeback/stream.h"
-#include "client/writeback/turns.h"
+#include "client/writeback/writeback.h"
+#include "client/writeback/delegation_turns.h"
 #include "common/base/test_rules.h"
 #include "namespace/guard.h"
 #include "namespace/ops.h"
@@ -20,10 +20,10 @@
 
 #include <sys/stat.h>
 
-/* The result of here_name() if the leader has to decide. The rules pass it on when it is given as ns_entry.pinned. */
+/* The result of local_name() if the leader has to decide. The rules pass it on when it is given as ns_entry.pinned. */
 #define ASK_LEADER (-TC_E_LEASE_CONFLICT)
 
-struct here {
+struct local_op {
     struct tc_client *c;
     struct ns_plan plan;
     struct inode *inodes[NS_ROLES];                     /* NULL for the inode that is created */
@@ -32,18 +32,18 @@ struct here {
     struct entry_res res;
     uint64_t ino;    /* that is created */
     uint64_t change; /* that everything has which is changed by it */
-    uint64_t touched[STREAM_TOUCHED];
+    uint64_t touched[WRITEBACK_TOUCHED];
     unsigned n_touched;
 };
 
 /* ---- what is ours ------------------------------------------------------------------------------------------------- */
 
 /* Names in @d may be changed here. */
-static bool dir_ours(struct here *h, struct inode *d)
+static bool dir_ours(struct local_op *h, struct inode *d)
 {
-    if (!d || !own_held(h->c, d) || !d->attr_cached || (d->asked && TC_RULE(D_ASKED)) || d->attr.nlink == 0)
+    if (!d || !delegation_held(h->c, d) || !d->attr_cached || (d->asked && TC_RULE(D_ASKED)) || d->attr.nlink == 0)
         return false;
-    own_used(h->c, d);
+    delegation_used(h->c, d);
     return true;
 }
 
@@ -53,19 +53,19 @@ static bool has_x(struct tc_client *c, const struct inode *i)
 }
 
 /* Mode, owner and times of @i may be changed here. */
-static bool attr_ours(struct here *h, struct inode *i)
+static bool attr_ours(struct local_op *h, struct inode *i)
 {
     struct tc_client *c = h->c;
 
     if (!i || !i->attr_cached || i->asked || i->attr.nlink == 0 || i->saved || i->recalls)
         return false;
-    return i->x ? has_x(c, i) : own_held(c, i) || (own_is_sole(c, i) && i->attr.nlink == 1);
+    return i->x ? has_x(c, i) : delegation_held(c, i) || (inode_is_exclusive(c, i) && i->attr.nlink == 1);
 }
 
 /* Its number of names may. Others may link a file with several names elsewhere, unless we have X of it. */
-static bool links_ours(struct here *h, struct inode *i)
+static bool links_ours(struct local_op *h, struct inode *i)
 {
-    return attr_ours(h, i) && !S_ISDIR(i->attr.mode) && own_is_sole(h->c, i) && (i->attr.nlink == 1 || i->x);
+    return attr_ours(h, i) && !S_ISDIR(i->attr.mode) && inode_is_exclusive(h->c, i) && (i->attr.nlink == 1 || i->x);
 }
 
 /* ---- applying a plan ---------------------------------------------------------------------------------------------- */
@@ -77,7 +77,7 @@ static bool links_ours(struct here *h, struct inode *i)
      (to)->ctime = (from)->ctime, (to)->btime = (from)->btime)
 
 /* Gives @i a role in the operation, and returns the copy of its attributes. */
-static struct ns_inode *operand(struct here *h, enum ns_role role, struct inode *i)
+static struct ns_inode *operand(struct local_op *h, enum ns_role role, struct inode *i)
 {
     h->inodes[role] = i;
     if (role == NS_DIR2 && i == h->inodes[NS_DIR])
@@ -88,7 +88,7 @@ static struct ns_inode *operand(struct here *h, enum ns_role role, struct inode 
 }
 
 /* Fills in the reply's attributes for @role. Returns false if no inode has that role alone. */
-static bool reply_attr(const struct here *h, enum ns_role role, struct attr *ret)
+static bool reply_attr(const struct local_op *h, enum ns_role role, struct attr *ret)
 {
     const struct ns_inode *a = &h->copies[role];
 
@@ -102,13 +102,13 @@ static bool reply_attr(const struct here *h, enum ns_role role, struct attr *ret
 }
 
 /* It has lost its last name. Will it stay in the trash (PROTOCOL 14.3)? Then what was not written out yet is written out. */
-static bool is_kept(const struct here *h, const struct inode *i)
+static bool is_kept(const struct local_op *h, const struct inode *i)
 {
     return h->c->link.trash && (h->plan.now >= i->attr.btime + TRASH_SCRATCH_NS || (i->x ? i->x->rec->committed_size : i->attr.size));
 }
 
 /* Returns true if the plan gives an inode a new name. */
-static bool plan_apply(struct here *h)
+static bool plan_apply(struct local_op *h)
 {
     struct entry_res *res = &h->res;
     bool adds = false;
@@ -120,9 +120,9 @@ static bool plan_apply(struct here *h)
         ns_apply(&h->plan, k, h->attrs);
         adds = adds || k->kind == NS_ENTRY_ADD;
         if (moves || k->kind == NS_ENTRY_REMOVE)
-            own_unlinked(i, moves ? other : d);
+            exclusive_unlinked(i, moves ? other : d);
         if (moves || (k->kind == NS_ENTRY_ADD && i))
-            own_linked(i, d);
+            exclusive_linked(i, d);
     }
     res->has_dir = reply_attr(h, NS_DIR, &res->dir);
     res->has_dir2 = reply_attr(h, NS_DIR2, &res->dir2);
@@ -133,9 +133,9 @@ static bool plan_apply(struct here *h)
     return adds;
 }
 
-/* ---- operations: here_name() finds the operands in the cache, and returns 0 with a plan, an error, or ASK_LEADER ---- */
+/* ---- operations: local_name() finds the operands in the cache, and returns 0 with a plan, an error, or ASK_LEADER ---- */
 
-static int here_make(struct here *h, struct make_req *req)
+static int local_make(struct local_op *h, struct make_req *req)
 {
     struct tc_client *c = h->c;
     struct inode *d = inode_find(c, req->parent);
@@ -151,7 +151,7 @@ static int here_make(struct here *h, struct make_req *req)
     r = ns_create(req, operand(h, NS_DIR, d), there, false, &h->plan);
     if (r < 0)
         return r;
-    h->ino = there ? 0 : stream_ino(c);
+    h->ino = there ? 0 : writeback_alloc_ino(c);
     if (!h->ino)
         return ASK_LEADER;
     h->ino = h->copies[NS_INODE].ino = h->touched[h->n_touched++] = ino_made_in(h->ino, d->ino);
@@ -161,7 +161,7 @@ static int here_make(struct here *h, struct make_req *req)
         req->want = LEASE_X;
         req->reach = d->credit_reach;
         h->res.has_grant = true;
-        h->res.grant = (struct grant){.ino = h->ino, .kind = LEASE_X, .gterm = UINT64_MAX, .gcount = h->change & ~CHANGE_HERE,
+        h->res.grant = (struct grant){.ino = h->ino, .kind = LEASE_X, .gterm = UINT64_MAX, .gcount = h->change & ~CHANGE_LOCAL,
                                       .barrier = c->link.map->epoch, .recall = 1, .was_clean = true,
                                       .reach = TC_RULE(MADE_FIRST) ? 0 : CHUNK_SIZE, .quota = d->credit != 0};
         if (S_ISDIR(req->mode)) {
@@ -172,7 +172,7 @@ static int here_make(struct here *h, struct make_req *req)
     return 0;
 }
 
-static int here_link(struct here *h, const struct link_req *req)
+static int local_link(struct local_op *h, const struct link_req *req)
 {
     struct inode *d = inode_find(h->c, req->parent), *i = inode_find(h->c, req->ino);
     uint64_t there;
@@ -188,7 +188,7 @@ static int here_link(struct here *h, const struct link_req *req)
 }
 
 /* The inode @ino is to lose the name @entry, and the caller expects a directory if @dir. Returns false if its attributes are unknown. */
-static bool victim_find(struct here *h, uint64_t ino, bool dir, struct ns_entry *entry)
+static bool victim_find(struct local_op *h, uint64_t ino, bool dir, struct ns_entry *entry)
 {
     struct inode *i = inode_find(h->c, ino);
 
@@ -199,7 +199,7 @@ static bool victim_find(struct here *h, uint64_t ino, bool dir, struct ns_entry 
     return true;
 }
 
-static int here_unlink(struct here *h, const struct unlink_req *req)
+static int local_unlink(struct local_op *h, const struct unlink_req *req)
 {
     struct inode *d = inode_find(h->c, req->parent);
     struct ns_entry entry = {0};
@@ -217,7 +217,7 @@ static int here_unlink(struct here *h, const struct unlink_req *req)
     return r == 0 && req->has_guard && !guard_covers_name(&req->guard, 0, &entry, false) ? -TC_E_CHANGED : r;
 }
 
-static int here_rename(struct here *h, const struct rename_req *req)
+static int local_rename(struct local_op *h, const struct rename_req *req)
 {
     struct tc_client *c = h->c;
     struct inode *d = inode_find(c, req->parent), *d2 = inode_find(c, req->new_parent), *i;
@@ -258,7 +258,7 @@ static int here_rename(struct here *h, const struct rename_req *req)
     return r;
 }
 
-static int here_setattr(struct here *h, const struct setattr_req *req)
+static int local_setattr(struct local_op *h, const struct setattr_req *req)
 {
     struct inode *i = inode_find(h->c, req->ino);
 
@@ -269,7 +269,7 @@ static int here_setattr(struct here *h, const struct setattr_req *req)
     if (req->has_guard && !guard_covers_inode(&req->guard, h->attrs[NS_INODE], req))
         return -TC_E_CHANGED;
     if (i->own)
-        own_used(h->c, i);
+        delegation_used(h->c, i);
     return 0;
 }
 
@@ -300,7 +300,7 @@ static void names_asked(struct tc_client *c, uint64_t ino)
     struct inode *i = ino ? inode_find(c, ino) : NULL;
 
     if (i)
-        own_not_sole(i);
+        exclusive_clear(i);
 }
 
 static void name_asked(struct tc_client *c, uint64_t dir, const char *name)
@@ -327,7 +327,7 @@ static void asked_done(struct rpc *r, int status, const void *res)
     for (unsigned n = 0; n < ARRAY_SIZE(a->inos) && a->inos[n]; n++) {
         if (status == 0 && a->names && S_ISDIR(a->inos[n]->attr.mode)) {
             turn_changed(r->c, a->inos[n], r->type, false);
-            claim_look(r->c, a->inos[n]);
+            delegation_consider(r->c, a->inos[n]);
         }
         inode_unpin(r->c, a->inos[n]);
     }
@@ -337,7 +337,7 @@ static void asked_done(struct rpc *r, int status, const void *res)
 void change_ask(struct tc_client *c, uint16_t type, const struct wire_schema *schema, const void *req, size_t size, rpc_done_fn *done,
                 void *arg)
 {
-    if (c->stream) {
+    if (c->writeback) {
         const struct ns_operands o = ns_op_find(type)->operands(req);
         bool takes = ns_op_has(type, NS_TAKES_NAME);
         struct asked *a = tc_malloc(sizeof(*a));
@@ -359,11 +359,11 @@ void change_ask(struct tc_client *c, uint16_t type, const struct wire_schema *sc
 
 /* ---- the decision ------------------------------------------------------------------------------------------------- */
 
-static int decide(struct here *h, uint16_t type, void *req)
+static int decide(struct local_op *h, uint16_t type, void *req)
 {
 #define DECIDE(message, request, name, ...) \
     if (type == MSG_##message) \
-        return here_##name(h, req);
+        return local_##name(h, req);
     NS_WRITEBACK_OPS(DECIDE)
     ASSERT(ns_op_find(type)); /* it is one of NS_LEADER_OPS */
     return ASK_LEADER;
@@ -372,22 +372,22 @@ static int decide(struct here *h, uint16_t type, void *req)
 void change_submit(struct tc_client *c, uint16_t type, const struct wire_schema *schema, void *req, size_t size, rpc_done_fn *done,
                    void *arg)
 {
-    struct rpc r = {.c = c, .link = &c->link, .type = type, .mutation = true, .here = true, .arg = arg, .session = c->link.session,
+    struct rpc r = {.c = c, .link = &c->link, .type = type, .mutation = true, .local = true, .arg = arg, .session = c->link.session,
                     .incarnation = c->link.incarnation};
-    struct here h = {.c = c};
+    struct local_op h = {.c = c};
     int status;
 
-    if (stream_was_changed(c, type, &h.res)) {
-        r.here = false;
+    if (writeback_replay_result(c, type, &h.res)) {
+        r.local = false;
         done(&r, 0, &h.res);
         return;
     }
-    if (!stream_ready(c) || decided_before(&c->link, type)) { /* what is known here now may come of that very request */
+    if (!writeback_ready(c) || decided_before(&c->link, type)) { /* what is known here now may come of that very request */
         change_ask(c, type, schema, req, size, done, arg);
         return;
     }
     h.plan.now = session_time(&c->link);
-    h.change = CHANGE_HERE | (type == MSG_SETATTR ? stream_next_set(c, req) : stream_next(c));
+    h.change = CHANGE_LOCAL | (type == MSG_SETATTR ? writeback_setattr_op(c, req) : writeback_next_op(c));
     status = decide(&h, type, req);
     if (status == ASK_LEADER) {
         change_ask(c, type, schema, req, size, done, arg);
@@ -397,8 +397,8 @@ void change_submit(struct tc_client *c, uint16_t type, const struct wire_schema 
         bool adds = plan_apply(&h);
 
         req_has_ctx(req);
-        stream_note_change(c, type, adds ? &h.res.attr : NULL);
-        stream_append(c, type, h.plan.now, h.ino, h.touched, schema, req);
+        writeback_record_result(c, type, adds ? &h.res.attr : NULL);
+        writeback_append(c, type, h.plan.now, h.ino, h.touched, schema, req);
         if (type != MSG_SETATTR)
             turn_changed(c, h.inodes[NS_DIR], type, true);
         if (h.ino) {
@@ -410,7 +410,7 @@ void change_submit(struct tc_client *c, uint16_t type, const struct wire_schema 
     }
     done(&r, status, &h.res);
     if (h.ino)
-        own_sole(inode_get(c, h.ino), inode_get(c, h.res.dir.ino), 1);
+        exclusive_set(inode_get(c, h.ino), inode_get(c, h.res.dir.ino), 1);
 }
 
 /* Changes in @d that were answered are lost: the next one says so. */
@@ -435,5 +435,5 @@ bool change_waits(struct tc_call *call, struct inode *d, struct inode *d2)
         call_finish(call, -TC_E_ROFS);
         return true;
     }
-    return was_lost(call, d) || was_lost(call, d2) || stream_full(call) || claim_wait(call, d) || claim_wait(call, d2);
+    return was_lost(call, d) || was_lost(call, d2) || writeback_full(call) || delegation_wait(call, d) || delegation_wait(call, d2);
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Turns at the delegation of a directory in which other clients create files too (turns.c). */
+/* Turns at the delegation of a directory in which other clients create files too (delegation_turns.c). */
 #pragma once
 
 #include "client/inodes/inodes.h"
@@ -15,10 +15,10 @@ bool turn_asks(struct tc_client *c, struct inode *d, struct name_log *ret_known)
 /* The request for a turn has ended. @res is NULL unless the delegation is now held. */
 void turn_answered(struct tc_client *c, struct inode *d, const struct entry_res *res);
 /* For a directory with dir.logged set. True: @name did not exist when the turn began. */
-bool turn_lacks(struct tc_client *c, const struct inode *d, const char *name);
+bool turn_excludes_name(struct tc_client *c, const struct inode *d, const char *name);
 void turns_fini(struct tc_client *c);
 
-/* ---- claim.c ---- */
+/* ---- delegation_request.c ---- */
 
 /* Before a request about @d or its names. True: the call waits for this client's turn. */
 bool turn_wait(struct tc_call *call, struct inode *d);

@@ -9,12 +9,12 @@
  * Each grant brings the hashes of the names that were added since the last one. They are collected in a Bloom filter, which answers the
  * lookup that precedes each create.
  */
-#include "client/writeback/turns.h"
+#include "client/writeback/delegation_turns.h"
 
 #include <xxhash.h>
 
-#include "client/writeback/sieve.h"
-#include "client/writeback/stream_internal.h"
+#include "client/writeback/bloom_filter.h"
+#include "client/writeback/writeback_internal.h"
 
 #define DIRECTORIES 4u
 #define STREAK_MIN 4u
@@ -38,14 +38,14 @@ struct turn {
     unsigned changes, poor;
     uint64_t ask_at, retry;
     uint64_t log_id, log_position;
-    struct sieve *names; /* the hashes in that log, up to that position */
+    struct bloom_filter *names; /* the hashes in that log, up to that position */
 };
 
 static struct turn *turn_find(struct tc_client *c, uint64_t dir)
 {
-    for (unsigned k = 0; c->stream && c->stream->turns && k < DIRECTORIES; k++) {
-        if (c->stream->turns[k].dir == dir)
-            return &c->stream->turns[k];
+    for (unsigned k = 0; c->writeback && c->writeback->turns && k < DIRECTORIES; k++) {
+        if (c->writeback->turns[k].dir == dir)
+            return &c->writeback->turns[k];
     }
     return NULL;
 }
@@ -53,7 +53,7 @@ static struct turn *turn_find(struct tc_client *c, uint64_t dir)
 /* Takes the place of the directory that has been unused for longest. */
 static struct turn *turn_new(struct tc_client *c, uint64_t dir)
 {
-    struct stream *s = c->stream;
+    struct writeback *s = c->writeback;
     struct inode *old;
     struct turn *t;
 
@@ -72,9 +72,9 @@ static struct turn *turn_new(struct tc_client *c, uint64_t dir)
 
 void turns_fini(struct tc_client *c)
 {
-    for (unsigned k = 0; c->stream->turns && k < DIRECTORIES; k++)
-        free(c->stream->turns[k].names);
-    free(c->stream->turns);
+    for (unsigned k = 0; c->writeback->turns && k < DIRECTORIES; k++)
+        free(c->writeback->turns[k].names);
+    free(c->writeback->turns);
 }
 
 /* ---- whether to take turns ---- */
@@ -111,16 +111,16 @@ void turn_changed(struct tc_client *c, struct inode *d, uint16_t type, bool here
 /* A client that waits for the disks would keep the others waiting too. */
 void turns_synced(struct tc_client *c)
 {
-    for (unsigned k = 0; c->stream && c->stream->turns && k < DIRECTORIES; k++)
-        c->stream->turns[k].streak = 0;
+    for (unsigned k = 0; c->writeback && c->writeback->turns && k < DIRECTORIES; k++)
+        c->writeback->turns[k].streak = 0;
 }
 
 /* ---- a turn ---- */
 
 bool turn_ends_soon(struct tc_client *c)
 {
-    for (unsigned k = 0; c->stream->turns && k < DIRECTORIES; k++) {
-        const struct inode *d = c->stream->turns[k].granted ? inode_find(c, c->stream->turns[k].dir) : NULL;
+    for (unsigned k = 0; c->writeback->turns && k < DIRECTORIES; k++) {
+        const struct inode *d = c->writeback->turns[k].granted ? inode_find(c, c->writeback->turns[k].dir) : NULL;
 
         if (d && d->deferred)
             return true;
@@ -143,7 +143,7 @@ static bool turn_was_worthwhile(struct tc_client *c, struct turn *t)
 
 bool turn_is_due(struct tc_client *c, const struct inode *d)
 {
-    return env_now(c->env) >= turn_find(c, d->ino)->ask_at && !d->claiming && d->attr.nlink > 0 && stream_ready(c);
+    return env_now(c->env) >= turn_find(c, d->ino)->ask_at && !d->claiming && d->attr.nlink > 0 && writeback_ready(c);
 }
 
 bool turn_asks(struct tc_client *c, struct inode *d, struct name_log *ret_known)
@@ -166,10 +166,10 @@ static bool log_take(struct turn *t, const struct name_log *log)
         return false;
     if (log->id != t->log_id) {
         free(t->names);
-        t->names = sieve_new(FILTER_BYTES);
+        t->names = bloom_filter_new(FILTER_BYTES);
     }
     for (uint32_t k = 0; k < log->hashes.n; k++)
-        sieve_add(t->names, (const char *)&log->hashes.items[k], sizeof(uint64_t));
+        bloom_filter_add(t->names, (const char *)&log->hashes.items[k], sizeof(uint64_t));
     t->log_id = log->id;
     t->log_position = log->position;
     return true;
@@ -197,10 +197,10 @@ void turn_answered(struct tc_client *c, struct inode *d, const struct entry_res 
     d->hold.streak = MAX(d->hold.streak, 2u);
 }
 
-bool turn_lacks(struct tc_client *c, const struct inode *d, const char *name)
+bool turn_excludes_name(struct tc_client *c, const struct inode *d, const char *name)
 {
     const struct turn *t = turn_find(c, d->ino);
     uint64_t hash = XXH3_64bits(name, strlen(name));
 
-    return sieve_lacks(t->names, (const char *)&hash, sizeof(hash));
+    return bloom_filter_excludes(t->names, (const char *)&hash, sizeof(hash));
 }

@@ -1,18 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A Bloom filter of names: four bits for each. */
-#include "client/writeback/sieve.h"
+#include "client/writeback/bloom_filter.h"
 
 #include <xxhash.h>
 
 /* With 4 MiB and a million names it takes one other in 6000 for one of them; with ten million one in four. */
 #define BITS_OF_NAME 4u
 
-struct sieve {
+struct bloom_filter {
     uint32_t n_bits;
     uint8_t bits[];
 };
 
-static void bits_of(const struct sieve *s, const char *name, size_t len, uint32_t ret[BITS_OF_NAME])
+static void bits_of(const struct bloom_filter *s, const char *name, size_t len, uint32_t ret[BITS_OF_NAME])
 {
     XXH128_hash_t h = XXH3_128bits(name, len);
 
@@ -22,15 +22,15 @@ static void bits_of(const struct sieve *s, const char *name, size_t len, uint32_
     ret[3] = (uint32_t)(h.high64 >> 32) % s->n_bits;
 }
 
-struct sieve *sieve_new(size_t bytes)
+struct bloom_filter *bloom_filter_new(size_t bytes)
 {
-    struct sieve *s = tc_calloc(1, sizeof(*s) + bytes);
+    struct bloom_filter *s = tc_calloc(1, sizeof(*s) + bytes);
 
     s->n_bits = (uint32_t)(bytes * 8);
     return s;
 }
 
-void sieve_add(struct sieve *s, const char *name, size_t len)
+void bloom_filter_add(struct bloom_filter *s, const char *name, size_t len)
 {
     uint32_t bit[BITS_OF_NAME];
 
@@ -39,7 +39,7 @@ void sieve_add(struct sieve *s, const char *name, size_t len)
         s->bits[bit[k] / 8] |= (uint8_t)(1u << bit[k] % 8);
 }
 
-bool sieve_lacks(const struct sieve *s, const char *name, size_t len)
+bool bloom_filter_excludes(const struct bloom_filter *s, const char *name, size_t len)
 {
     uint32_t bit[BITS_OF_NAME];
 

@@ -4,7 +4,7 @@
  * session has ended. That is loud. Files that were to be made fail for ever. Whatever was open and is concerned says so at its
  * next fsync, and each directory at its next change.
  */
-#include "client/writeback/stream_internal.h"
+#include "client/writeback/writeback_internal.h"
 
 #include "common/base/log.h"
 
@@ -39,7 +39,7 @@ static void unmake(struct tc_client *c, struct inode *i)
     i->making = i->commit_late = false;
     DL_FOREACH(i->files, f)
     file_fails(f, -TC_E_IO, true);
-    own_forget(c, i);
+    delegation_forget(c, i);
     if (i->x)
         lease_lost(c, i, -TC_E_IO);
     else
@@ -48,14 +48,14 @@ static void unmake(struct tc_client *c, struct inode *i)
     waitq_wake(&i->io_wq);
 }
 
-void stream_lose(struct tc_client *c, uint64_t from, int status)
+void writeback_lose(struct tc_client *c, uint64_t from, int status)
 {
-    struct stream *s = c->stream;
-    const struct stream_record *first = NULL, *r;
+    struct writeback *s = c->writeback;
+    const struct writeback_record *first = NULL, *r;
     unsigned n = 0;
     bool any = false;
 
-    while ((r = stream_record_next(s, &from, s->log->to))) {
+    while ((r = writeback_record_next(s, &from, s->log->to))) {
         bool changes = r->type != STREAM_OP_END; /* the end of D is nobody's change */
 
         any = true;
@@ -66,7 +66,7 @@ void stream_lose(struct tc_client *c, uint64_t from, int status)
             s->losses++;
         }
         from += r->size;
-        for (unsigned k = 0; k < STREAM_TOUCHED && r->touched[k]; k++) {
+        for (unsigned k = 0; k < WRITEBACK_TOUCHED && r->touched[k]; k++) {
             struct inode *i = inode_find(c, r->touched[k]);
 
             ASSERT(i);
@@ -93,5 +93,5 @@ void stream_lose(struct tc_client *c, uint64_t from, int status)
                 tc_error_name(status), n, msg_name(first->type), (unsigned long)first->ino, (unsigned long)first->touched[0]);
     c->stats.errors += n;
     s->tell = true;
-    own_end_all(c);
+    delegation_end_all(c);
 }

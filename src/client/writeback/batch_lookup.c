@@ -10,14 +10,14 @@
  */
 #include "client/inodes/dir.h"
 #include "client/ops/ops.h"
-#include "client/writeback/stream.h"
+#include "client/writeback/writeback.h"
 
 #define SINGLE_MAX 2u   /* names that are asked for one by one ... */
 #define AGAIN_SHIFT 3u  /* ... and eight times as many after each time: what was said is forgotten, or does not help */
 #define WHOLE_MAX 1000u /* names of a directory that is asked for as a whole ... */
 #define WHOLE_PART 32u  /* ... behind one of so many */
 
-struct together {
+struct batch_lookup {
     struct inode *dir;    /* pinned */
     struct dirpage *page; /* referenced; NULL: all names of it */
     uint64_t mutations;
@@ -29,9 +29,9 @@ static struct asked_names *asked_of(struct inode *d, struct dirpage *p)
     return p ? &p->asked : &dir_of(d)->asked;
 }
 
-static void together_done(struct rpc *r, int status, const void *res)
+static void batch_lookup_done(struct rpc *r, int status, const void *res)
 {
-    struct together *t = r->arg;
+    struct batch_lookup *t = r->arg;
     struct inode *d = t->dir;
 
     asked_of(d, t->page)->now = false;
@@ -55,13 +55,13 @@ static bool is_many(const struct inode *d, struct asked_names *a, const struct d
     return p || (uint64_t)a->singles * WHOLE_PART >= d->attr.size;
 }
 
-bool together_wait(struct tc_call *call, struct inode *d, const char *name)
+bool batch_lookup_wait(struct tc_call *call, struct inode *d, const char *name)
 {
     struct tc_client *c = call->c;
     struct dirpage *p = dirpage_of_name(d, name);
     struct readdir_req req = {.ino = d->ino, .max = WHOLE_MAX, .plus = true, .want = LEASE_S, .want_dir = LEASE_S};
     struct asked_names *a = asked_of(d, p);
-    struct together *t;
+    struct batch_lookup *t;
 
     if (!p && (!d->attr_known || d->attr.size > WHOLE_MAX || d->claiming || ino_is_view(d->ino)))
         return false;
@@ -73,28 +73,28 @@ bool together_wait(struct tc_call *call, struct inode *d, const char *name)
         a->told = MIN(a->told + 1, 8u);
         inode_pin(d);
         t = tc_malloc(sizeof(*t));
-        *t = (struct together){d, p, dir_of(d)->mutations, d->own_count};
+        *t = (struct batch_lookup){d, p, dir_of(d)->mutations, d->own_count};
         if (p) {
             p->refs++;
             req.cookie = p->start;
             req.max = p->n;
         }
-        RPC(c, MSG_READDIR, RPC_READ | RPC_TO_LEADER | RPC_HEAP_ARG, readdir_req, &req, readdir_res, together_done, t);
+        RPC(c, MSG_READDIR, RPC_READ | RPC_TO_LEADER | RPC_HEAP_ARG, readdir_req, &req, readdir_res, batch_lookup_done, t);
     }
     call_wait(call, &d->wq);
     return true;
 }
 
-bool together_wait_sole(struct tc_call *call, struct inode *d, const char *name)
+bool batch_lookup_wait_exclusive(struct tc_call *call, struct inode *d, const char *name)
 {
     struct tc_client *c = call->c;
     const struct inode *i;
     uint64_t ino;
 
-    if (!stream_ready(c) || !own_held(c, d) || d->claiming || !dir_find(c, d, name, &ino) || !ino)
+    if (!writeback_ready(c) || !delegation_held(c, d) || d->claiming || !dir_find(c, d, name, &ino) || !ino)
         return false;
     i = inode_find(c, ino);
-    if (i && (own_is_sole(c, i) || i->asked || stream_pending(c, i)))
+    if (i && (inode_is_exclusive(c, i) || i->asked || writeback_pending(c, i)))
         return false;
-    return together_wait(call, d, name);
+    return batch_lookup_wait(call, d, name);
 }
