@@ -386,7 +386,7 @@ class Drill(WithSsh, Lan):
     def accept_restore(self, name):
         """Follows the guide on that host. Returns the list of files that may differ."""
         wait_until('the comparison after a restore', lambda: self[name].attempt('tercet salvage')[0] == 0, 180, 0.5)
-        return self.guide('backup-and-recovery.md', 'After a restore', on=name)
+        return self.guide('after-a-restore.md', 'After a restore', on=name)
 
     # ---- data ----
 

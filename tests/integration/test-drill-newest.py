@@ -13,7 +13,7 @@ import sys
 from cluster import sh, wait_until
 from drill import MOUNT, Drill, python
 
-PAGE = 'backup-and-recovery.md'
+PAGE = 'recover-metadata.md'
 SERVERS = ('m1', 'm2', 'm3')
 CHANGES = '''
 import os, sqlite3, sys

@@ -18,7 +18,7 @@ import sys
 from cluster import read, wait_until, write
 from drill import MOUNT, Drill, drop_log
 
-PAGE = 'backup-and-recovery.md'
+PAGE = 'recover-metadata.md'
 REBUILD = 'Rebuild from the data disks'
 
 
@@ -31,7 +31,7 @@ def fsynced(d, writer):
 
 def back_up(d, writer):
     record = fsynced(d, writer)
-    assert 'storage nodes 1, 2, 3' in d.guide(PAGE, 'Back up the metadata', blocks=[0], on='m1')
+    assert 'storage nodes 1, 2, 3' in d.guide('backup-and-recovery.md', 'Back up the metadata', blocks=[0], on='m1')
     return record
 
 
@@ -220,7 +220,7 @@ def single(d):
     assert '`tercet recover`' in d.guide(PAGE, 'If a disk is missing', blocks=[1])
     d.add('m4', key=True)
     d.add('m5', key=True)
-    d.guide(PAGE, 'Recover from the loss of a majority')
+    d.guide('recover-majority.md', 'Recover from the loss of a majority')
     d.accept_restore('m1')
     d.wait_healthy('m1')
     verify(d, record, 'm1')

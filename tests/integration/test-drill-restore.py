@@ -13,7 +13,7 @@ import sys
 from cluster import read, wait_until, write
 from drill import MOUNT, Drill, drop_log, guide_blocks
 
-PAGE = 'backup-and-recovery.md'
+PAGE = 'recover-metadata.md'
 
 
 def in_mount(host, script, status=0):
@@ -113,7 +113,7 @@ def load(d):
     heading, saved = 'Restore a metadata dump', d.dir + '/saved'
     writer, record = prepare(d)
     d['m1'].sh('mkdir ' + saved)
-    d.guide(PAGE, 'Back up the metadata', blocks=[1], on='m1', replace={'/backup/meta-$(date +%F)': saved + '/dump'})
+    d.guide('backup-and-recovery.md', 'Back up the metadata', blocks=[1], on='m1', replace={'/backup/meta-$(date +%F)': saved + '/dump'})
     change(d, writer)
     for name in 'm1', 'm2', 'm3':
         d[name].sh('cp -a /etc/tercet %s/%s' % (saved, name))

@@ -272,7 +272,7 @@ def hosts():
         for name, disk in disks.items():
             drop_log(disk)
             d.add(name, disk=disk, key=True)
-        d.guide('backup-and-recovery.md', 'Rebuild from the data disks')
+        d.guide('recover-metadata.md', 'Rebuild from the data disks')
         assert 'set the replication factor' not in d['m1'].sh('tercet events'), 'the backup is not from before the change'
         assert [d.status('m1')[key] for key in 'nwr'] == [3, 2, 2]
         d.accept_restore('m1')

@@ -8,7 +8,7 @@ import sys
 from cluster import read, wait_until, write
 from drill import MOUNT, Drill
 
-PAGE = 'backup-and-recovery.md'
+PAGE = 'recover-majority.md'
 RECOVER = 'Recover from the loss of a majority'
 CONFIRM = 'tercet recover --lost=2,3 --yes-i-lose-data'
 REPORT = '/var/lib/tercet/recovery.json'
@@ -189,11 +189,11 @@ class FiveServers(Drill):
     def set_up(self, *_):
         m1 = self.add('m1')
         m1.sh('echo pg_count = 32 >/run/cluster-settings')
-        self.guide(PAGE, 'Tolerate two failures', [0])
+        self.guide('capacity.md', 'Tolerate two failures', [0])
         self.key = m1.sh('cat /etc/tercet/key')
         for name in ('m2', 'm3', 'm4', 'm5'):
             self.add(name, key=True)
-        self.guide(PAGE, 'Tolerate two failures', [1])
+        self.guide('capacity.md', 'Tolerate two failures', [1])
         self.add('c1').take_key(m1.sh('tercet key add c1 2>/dev/null'))
         self['c1'].sh('tercet mount m1 ' + MOUNT)
 
