@@ -129,7 +129,7 @@ char *tc_client_stats(struct tc_client *c);
 struct mount_stats *tc_client_counts(struct tc_client *c);
 
 /*
- * ---- going on where another process has ended (handover.c) ----
+ * ---- going on where another process has ended (takeover.c) ----
  *
  * With tc_client_config.keep a client goes on in the session of the one before, with its open files, locks and unsaved data. Each
  * request of the caller's that changes something is done once, also if another process begins it again.

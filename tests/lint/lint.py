@@ -41,7 +41,7 @@ for feature in 'clone', 'events', 'keys', 'quota', 'snapshot', 'trash':
 # Parts of src/client, lowest first; operations are at the top. None includes a header of a higher one or uses its symbols.
 CLIENT = ('src/client/quorum', 'src/client', 'src/client/link', 'src/client/inodes', 'src/client/ops')
 # The files of a feature belong to the part 'inodes', except for these.
-CLIENT_FEATURES = {'takeover/resume': 'link', 'takeover/resume_internal': 'link', 'takeover/handover': 'ops',
+CLIENT_FEATURES = {'takeover/session_resume': 'link', 'takeover/session_resume_internal': 'link', 'takeover/takeover': 'ops',
                    'writeback/delegation_request': 'ops', 'writeback/local_ops': 'ops', 'writeback/batch_lookup': 'ops'}
 # What a feature of the client keeps in shared structures: members that only its own folder may use, and those that others may only read.
 CLIENT_MEMBERS = {

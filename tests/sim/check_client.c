@@ -2,8 +2,8 @@
 #include "sim/check_client.h"
 
 #include "client/ops/ops.h"
-#include "client/takeover/kept_internal.h"
-#include "client/takeover/resume_internal.h"
+#include "client/takeover/takeover_internal.h"
+#include "client/takeover/session_resume_internal.h"
 #include "client/writeback/writeback.h"
 #include "common/env/takeover_memory.h"
 

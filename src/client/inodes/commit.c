@@ -160,7 +160,7 @@ static void commit_result(struct tc_client *c, struct inode *i, const struct com
             if (x->sent_want)
                 want_told(x, res);
             if (x->sent_doubt == x->doubt)
-                doubt_over(c, i);
+                lease_verify_done(c, i);
             else if (it->action == COMMIT_KEEP)
                 lease_commit(c, i); /* it was made before */
             if (x->sent_ask && i->ask == ASK_COMMIT)
@@ -180,7 +180,7 @@ static void commit_result(struct tc_client *c, struct inode *i, const struct com
                 recall_commit_done(c, i);
         }
     } else if (!x && it->cut) {
-        saved_cut(c, i, it, status == 0 && res->has_attr ? &res->attr : NULL);
+        lost_lease_commit_done(c, i, it, status == 0 && res->has_attr ? &res->attr : NULL);
     } else if (x && i->phase == RECALL_COMMIT) {
         lease_commit(c, i); /* it named the epoch before a truncate of ours: the end is still to come */
     }

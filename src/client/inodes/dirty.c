@@ -347,7 +347,7 @@ void dirty_list_update(struct tc_client *c, struct inode *i)
 bool dirty_has_room(struct tc_client *c, uint64_t len)
 {
     uint64_t data = c->dirty_bytes + c->tail_bytes;
-    uint64_t beside = (uint64_t)c->n_flights * FLIGHT_COST + kept_heap_bytes(c);
+    uint64_t beside = (uint64_t)c->n_flights * FLIGHT_COST + takeover_heap_bytes(c);
 
     if (data == 0)
         return true;
@@ -464,7 +464,7 @@ void dirty_drop(struct tc_client *c, struct inode *i)
         ext_remove(c, i, i->n_ext - 1);
         ext_free(e);
     }
-    kept_cut(c, i, 0);
+    takeover_truncate(c, i, 0);
     i->data_gen++;
     dirty_list_update(c, i);
     i->flush_wanted = false;
@@ -495,7 +495,7 @@ void dirty_truncate(struct tc_client *c, struct inode *i, uint64_t size)
     } else {
         ext_cut(c, i, block, UINT64_MAX / 2);
     }
-    kept_cut(c, i, size);
+    takeover_truncate(c, i, size);
     i->data_gen++;
     if (i->x) {
         i->x->rec->data_end = MIN(i->x->rec->data_end, size);

@@ -34,7 +34,7 @@ void fetch_unref(struct tc_client *c, struct fetch *f)
     if (f->checked)
         fetch_unref(c, f->checked);
     quorum_read_free(&f->q);
-    layers_free(f->layers);
+    clone_read_free(f->layers);
     free(f->expect);
     free(f);
 }
@@ -85,7 +85,7 @@ void fetches_drop(struct tc_client *c)
         f->running = false;
         f->q.impl = NULL;
         if (f->layers)
-            layers_closed(f->layers);
+            clone_read_closed(f->layers);
         fetch_unref(c, f);
     }
 }
@@ -93,7 +93,7 @@ void fetches_drop(struct tc_client *c)
 static void fetch_send(struct tc_client *c, struct fetch *f)
 {
     if (f->ino->attr.bases.n)
-        f->layers = layers_read(f->ino, &f->q);
+        f->layers = clone_read_start(f->ino, &f->q);
     else
         quorum_read(c->link.quorum, &f->q);
 }

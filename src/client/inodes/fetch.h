@@ -25,7 +25,7 @@ struct fetch {
     bool horizon;
     bool known; /* versions of a chunk (known.c) */
     struct qblock *expect; /* q.expect */
-    struct layers *layers; /* of a clone: they are read in the place of @q, and fill it in */
+    struct clone_read *layers; /* of a clone: they are read in the place of @q, and fill it in */
     struct fetch *checked; /* of a check: the stale fetch that has the data; referenced */
     bool awaited;          /* A check of this fetch is sent when it ends. */
 
@@ -37,10 +37,10 @@ struct fetch {
     struct fetch *all_prev, *all_next; /* c->ra.all */
 };
 
-/* As quorum_read() of a clone's own blocks, with those of its bases where it has none (bases.c). */
-struct layers *layers_read(struct inode *i, struct qread *q);
-void layers_closed(struct layers *l); /* the engine is: what runs will not answer */
-void layers_free(struct layers *l);   /* accepts NULL */
+/* As quorum_read() of a clone's own blocks, with those of its bases where it has none (clone_read.c). */
+struct clone_read *clone_read_start(struct inode *i, struct qread *q);
+void clone_read_closed(struct clone_read *l); /* the engine is: what runs will not answer */
+void clone_read_free(struct clone_read *l);   /* accepts NULL */
 
 /* Blocks [first, first+count) of one chunk. Returns: one reference, dropped with fetch_unref(); another is held while it
  * runs. f->wq is woken at its end. */

@@ -73,7 +73,7 @@ void x_new(struct tc_client *c, struct inode *i, const struct grant *g, const st
                                       .mtime = a->mtime, .committed_mtime = a->mtime, .reach = g->reach};
 
     ASSERT(!i->x);
-    x_begin(c, i, kept_lease_new(c, i, &init));
+    x_begin(c, i, lease_record_new(c, i, &init));
     i->x->was_clean = g->was_clean;
     i->x->below_quota = g->quota;
     i->x->all_acked = true;
@@ -99,15 +99,15 @@ void x_end(struct tc_client *c, struct inode *i)
     c->n_x--;
     DL_DELETE2(c->x_list, i, x_prev, x_next);
     lease_set_ask(i, ASK_NONE);
-    doubt_over(c, i);
-    undone_lease_ends(i);
+    lease_verify_done(c, i);
+    rollback_note_write(i);
     /* What callers see next is what was committed. */
     if (i->attr.change && !x_is_over(i)) {
         i->attr.size = i->x->rec->committed_size;
         i->attr.mtime = i->x->rec->committed_mtime;
     }
     if (!i->saved || i->saved->x.rec != i->x->rec)
-        kept_lease_end(c, i, i->x->rec);
+        lease_record_end(c, i, i->x->rec);
     free(TAKE(i->x));
 }
 
@@ -115,7 +115,7 @@ void file_fails(struct tc_file *f, int error, bool for_good)
 {
     f->error = f->error ? f->error : error;
     f->failed = f->failed || for_good;
-    kept_errors(f);
+    takeover_save_errors(f);
 }
 
 void files_error(struct inode *i, int error, bool fail)
@@ -167,7 +167,7 @@ static void flight_lost(struct xlease *x, const struct flight *f)
 
     lost_add(x, (struct lost_range){f->first, end, f->w.vepoch, f->w.vseq});
     x->rec->gave_up = true;
-    kept_x(f->ino);
+    lease_record_update(f->ino);
     x->rec->data_end = MAX(x->rec->data_end, end * BLOCK_SIZE);
 }
 
@@ -206,10 +206,10 @@ static void flight_done(struct qwrite *w, int status)
     w->impatient = c->tail_bytes > c->dirty_max / 4;
     if (status == -TC_E_FENCED || status == -TC_E_SESSION_EXPIRED) {
         if (x || (i->saved && i->saved->x.rec->epoch == w->vepoch))
-            saved_flight(c, i, f);
+            lost_lease_redirty(c, i, f);
         if (x)
             lease_lost(c, i, 0);
-        saved_ask(c, i);
+        lost_lease_reacquire(c, i);
     } else if (status != 0) {
         if (f->anew) { /* whoever reads it hears so; nobody wrote it */
             LOG_WARN("client", "cannot rewrite blocks after a failed write; reads of them may fail", "ino=%lu block=%lu count=%u error=%s",
@@ -232,7 +232,7 @@ static void flight_done(struct qwrite *w, int status)
         quiet_check(c, i);
     }
     if (status != -TC_E_FENCED && status != -TC_E_SESSION_EXPIRED)
-        kept_landed(c, i, f);
+        takeover_write_done(c, i, f);
     waitq_wake(&i->io_wq);
     if (c->dirty_bytes < c->dirty_max)
         waitq_wake(&c->room_wq);
@@ -323,7 +323,7 @@ static void flight_launch(struct tc_client *c, struct inode *i, struct extent *e
             f->sums[b] = block_sum(f->w.data->data + e->off + (size_t)b * BLOCK_SIZE);
     }
     free(e);
-    f->stamp = kept_stamp(c);
+    f->stamp = takeover_write_stamp(c);
     inode_pin(i);
     DL_APPEND(i->flights, f);
     i->n_flights++;

@@ -2,7 +2,7 @@
 /*
  * The table of inodes: attributes by the rule of the newer change, and references. Eviction is in evict.c.
  */
-#include "client/inodes/outside_names.h"
+#include "client/inodes/dentry_revocation.h"
 #include "client/writeback/writeback.h"
 
 #include <sys/stat.h>
@@ -116,7 +116,7 @@ void inodes_fini(struct tc_client *c)
     HASH_ITER(hh, c->inodes, i, tmp)
     {
         flights_drop(i);
-        saved_drop(c, i, 0);
+        lost_lease_discard(c, i, 0);
         dirty_drop(c, i);
         if (i->x)
             x_end(c, i);
@@ -160,7 +160,7 @@ void inode_take_attr(struct tc_client *c, struct inode *i, const struct attr *a,
         return;
     if (a->change < i->min_change)
         cacheable = false;
-    undone_see_attr(i, a);
+    rollback_note_attr(i, a);
     attr_copy(&i->attr, a);
     i->alone = i->alone && a->nlink == 0;
     i->attr_known = true;

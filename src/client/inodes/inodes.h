@@ -22,8 +22,8 @@
 
 #include "client/call.h"
 #include "client/client.h"
-#include "client/inodes/budget.h"
-#include "client/inodes/hold.h"
+#include "client/inodes/memory_budget.h"
+#include "client/inodes/hold_time.h"
 #include "client/inodes/lease_state.h"
 #include "client/link/link.h"
 #include "client/quorum/quorum.h"
@@ -69,7 +69,7 @@ struct flight {
     uint32_t fresh; /* its blocks past all earlier data of the file */
     int status;
     struct flight *prev, *next; /* ino->flights, ascending seq; after done: ino->tails */
-    uint64_t stamp; /* of kept.c, at launch */
+    uint64_t stamp; /* of buffered_writes.c, at launch */
     uint8_t stale[BLOCKS_PER_CHUNK / 8]; /* blocks of which a later version landed first: not to be read from here */
     uint64_t sums[];
 };
@@ -93,12 +93,12 @@ struct lost_range {
 
 /*
  * What the next process needs to continue under a write lease. This is its only copy, and it lies in the takeover state if there is one
- * (kept.c), so the layout is released: add fields only at the end. The process can die between any two stores.
+ * (buffered_writes.c), so the layout is released: add fields only at the end. The process can die between any two stores.
  */
 struct lease_record {
     uint64_t ino, epoch;
     uint64_t seq;                    /* last version given */
-    uint64_t gterm, gcount, barrier; /* copied from the inode by kept_x() */
+    uint64_t gterm, gcount, barrier; /* copied from the inode by lease_record_update() */
     uint64_t size, size_max;         /* the latter is the largest since the last horizon entry (5.1) */
     uint64_t mtime, committed_size, committed_mtime;
     uint64_t size_acked;     /* largest size on a block of this epoch with W acknowledgements */
@@ -113,7 +113,7 @@ struct lease_record {
     uint32_t incomplete;     /* the takeover state had no space for all that was written */
     struct {
         uint64_t first, end;
-    } lost[LOST_MAX]; /* copied from xlease.lost by kept_x(); end 0: none */
+    } lost[LOST_MAX]; /* copied from xlease.lost by lease_record_update(); end 0: none */
 };
 
 static inline bool x_differs(const struct lease_record *rec)
@@ -153,26 +153,26 @@ struct xlease {
     bool held_back;      /* counted in n_doubts */
     uint64_t last_use;
     uint64_t flushed_at; /* no dirty block and no flight since */
-    uint64_t drain_began, drain_blocks; /* hold.c: when its turn ended, and how much was unflushed then */
+    uint64_t drain_began, drain_blocks; /* hold_time.c: when its turn ended, and how much was unflushed then */
 };
 
-/* Of an X that was lost while something was still to be written (saved.c). */
-struct saved {
-    struct saved *prev, *next; /* c->loss.saved */
+/* Of an X that was lost while something was still to be written (lost_lease.c). */
+struct lost_lease {
+    struct lost_lease *prev, *next; /* c->loss.saved */
     struct inode *ino;
     struct xlease x; /* as it was */
     bool judged;     /* nobody has written since, said the answer that brings X */
     uint64_t gterm, gcount;
 };
 
-/* How this client's last write lease left a file (undone.c). */
+/* How this client's last write lease left a file (write_rollback.c). */
 struct last_write {
     uint64_t epoch; /* 0: nothing is known */
     uint64_t size, mtime;
 };
 
 /* Has a restore of the metadata undone that? */
-enum undone { UNDONE_NO, UNDONE_UNREPORTED, UNDONE_PERHAPS, UNDONE_PERHAPS_WHILE_OPEN };
+enum rollback { ROLLBACK_NONE, ROLLBACK_UNREPORTED, ROLLBACK_SUSPECTED, ROLLBACK_SUSPECTED_OPEN };
 
 /* ---- inodes (inodes.c), leases (lease.c) ------------------------------------------------------------------------ */
 
@@ -186,7 +186,7 @@ struct recall {
     int pending; /* invalidations under way */
     bool orphan; /* the inode has no name any more */
     char *name;
-    struct revocation *outside; /* outside_names.c: of its name in the kernel, while the recall waits for that */
+    struct revocation *outside; /* dentry_revocation.c: of its name in the kernel, while the recall waits for that */
 };
 
 struct grant_id {
@@ -296,7 +296,7 @@ struct inode {
 
     /* recalls */
     struct lease_hold hold;
-    struct deferred_recall *deferred; /* hold.c */
+    struct deferred_recall *deferred; /* hold_time.c */
     bool downgrade;      /* what runs leaves S */
     unsigned purge_pass, purge_pending;
     uint64_t purge_read_gen;
@@ -318,7 +318,7 @@ struct inode {
     unsigned ungranted; /* answers in a row that brought no lease */
     unsigned unlocks;   /* of its locks, that no caller waits for (locks.c) */
     struct last_write last_write;
-    enum undone undone;
+    enum rollback rollback;
     int unheard;       /* an error that no caller was told yet: whoever opens the file hears of it, too */
     bool kernel_pages; /* data was given out that may be cached outside */
     bool followed;       /* size_poll.c: a poll or a background call is updating the kernel's size */
@@ -331,13 +331,13 @@ struct inode {
     struct inode *grown_prev, *grown_next; /* c->follow.grown */
     bool view_reused;       /* it is open, but its snapshot was deleted and a newer one has taken over the inode number */
     bool kernel_holds;      /* it has been deleted, and counts as open until the kernel forgets it */
-    uint64_t kernel_dentry; /* kernel_names.c: the location of the kernel's only dentry; 0 if that is not known */
+    uint64_t kernel_dentry; /* kernel_dentry.c: the location of the kernel's only dentry; 0 if that is not known */
     /* Until when attributes of this inode, names of this directory, may be cached outside (outside.c). */
     uint64_t attr_given, names_given;
     uint64_t attr_gives; /* how often */
     uint64_t names_quiet; /* a recall met names given out: none are until then */
     uint64_t names_unrecorded; /* as names_given, for the names that are not in @given */
-    struct given_name *given;  /* outside_names.c */
+    struct given_name *given;  /* dentry_revocation.c */
     struct revocation *revocations;
     unsigned kernel_locks; /* changes of its names in progress, for which the kernel has locked it */
     uint32_t end_action; /* enum commit_action under way */
@@ -348,7 +348,7 @@ struct inode {
 
     /* data */
     struct xlease *x;
-    struct saved *saved; /* X was lost, and the extents are still to be written */
+    struct lost_lease *saved; /* X was lost, and the extents are still to be written */
     uint64_t losses;     /* of X: what was on its way is sent again */
     struct extent **ext; /* sorted by first, never overlapping */
     unsigned n_ext, cap_ext;
@@ -364,7 +364,7 @@ struct inode {
     bool fetching;
     struct waitq fetch_wq;
 
-    struct lease_record *lasting;  /* kept.c: that of i->x, or of what is saved, if it is in the takeover state */
+    struct lease_record *lasting;  /* buffered_writes.c: that of i->x, or of what is saved, if it is in the takeover state */
     struct kept_chunk *lasting_chunks; /* with blocks that are dirty or in flight */
 
     struct inode *commit_next_q; /* c->commits.queue */
@@ -372,7 +372,7 @@ struct inode {
     struct fetch *ra; /* kept by readahead.c */
     struct known *known; /* by chunk */
     struct lock_state *locks; /* locks.c */
-    struct kept_locks *lasting_locks; /* handover.c */
+    struct kept_locks *lasting_locks; /* takeover.c */
 };
 
 struct file_locker {
@@ -401,7 +401,7 @@ struct tc_file {
     bool failed;   /* its data or lock was lost to expiry: every later read and write fails (2.3) */
     bool mapped;   /* what is read through it is cached outside, whatever its flags say */
     struct read_stream stream;
-    struct kept_file *kept; /* handover.c */
+    struct kept_file *kept; /* takeover.c */
     struct tc_file *follow_prev, *follow_next; /* c->follow.files; follow_prev is NULL if it is not listed */
     struct file_locker *lockers; /* who may have a lock that was set through it */
     unsigned n_lockers;
@@ -456,11 +456,11 @@ struct tc_client {
         bool lookups_lost; /* an inode was evicted that the caller referred to */
     } evict;
 
-    /* lease.c, generation.c */
+    /* lease.c, lease_list.c */
     struct inode *x_list; /* X held, least recently used first */
     struct env_timer sweep_timer;
     uint64_t demand_burst_until; /* early_release.c */
-    uint64_t flush_ns_per_block; /* hold.c: a moving average; 0: not measured yet */
+    uint64_t flush_ns_per_block; /* hold_time.c: a moving average; 0: not measured yet */
     struct lease_batch releases, acks;
     struct env_timer release_timer;
     struct env_task ack_task;
@@ -474,14 +474,14 @@ struct tc_client {
         struct env_task task;
     } commits;
 
-    struct { /* saved.c: X that was lost, or may be */
-        struct saved *saved;
+    struct { /* lost_lease.c: X that was lost, or may be */
+        struct lost_lease *saved;
         struct env_timer timer;
         bool doubted; /* there may be X in doubt */
-        bool learning; /* kept.c: their epochs are not known yet, so nothing can be asked of them */
+        bool learning; /* buffered_writes.c: their epochs are not known yet, so nothing can be asked of them */
     } loss;
 
-    struct { /* kept.c: what outlives the process */
+    struct { /* buffered_writes.c: what outlives the process */
         struct kept_chunk *chunks;
         uint64_t stamp; /* of the last block written */
     } kept;
@@ -490,7 +490,7 @@ struct tc_client {
         uint64_t until;
         struct env_timer timer;
         struct attr_drop *attr_drops; /* invalidations in flight, which may not end before the client does */
-        struct revocation *revocations; /* outside_names.c */
+        struct revocation *revocations; /* dentry_revocation.c */
         struct given_name *given;
         unsigned n_given;
         uint64_t serial;
@@ -629,7 +629,7 @@ void lease_asserted(struct tc_client *c); /* the generation being entered has wh
 /* What is cached outside of an inode whose lease is over goes; a new generation waits for it. */
 void lease_purge_outside(struct tc_client *c, struct inode *i);
 void lease_purged(void *arg); /* one invalidation of c->purges is done */
-/* X is gone. @error 0: what is still to be written is saved (saved.c); else it goes, too. */
+/* X is gone. @error 0: what is still to be written is saved (lost_lease.c); else it goes, too. */
 void lease_lost(struct tc_client *c, struct inode *i, int error);
 void lease_get(struct tc_client *c, struct inode *i, uint32_t kind); /* ask for S or X; wakes i->wq */
 void lease_release(struct tc_client *c, struct inode *i); /* eviction, last close: give back what is held */
@@ -715,57 +715,57 @@ void file_fails(struct tc_file *f, int error, bool for_good);
 /* Give @error to every open file that has unsaved data. */
 void files_error(struct inode *i, int error, bool fail);
 
-/* ---- undone.c ------------------------------------------------------------------------------------------------------- */
+/* ---- write_rollback.c ------------------------------------------------------------------------------------------------------- */
 
-void undone_lease_ends(struct inode *i);
-void undone_see_attr(struct inode *i, const struct attr *a);
-void undone_restored(struct tc_client *c); /* The session that has just opened belongs to a restored cluster. */
-void undone_judge(struct tc_client *c, struct inode *i, const struct attr *a); /* @a came with a lease. */
-bool undone_wait(struct tc_call *call, struct inode *i); /* True: the call waits for the verdict. It fails if the file is gone. */
-int undone_error(struct inode *i);                       /* for an fsync, once */
+void rollback_note_write(struct inode *i);
+void rollback_note_attr(struct inode *i, const struct attr *a);
+void rollback_suspect_all(struct tc_client *c); /* The session that has just opened belongs to a restored cluster. */
+void rollback_check(struct tc_client *c, struct inode *i, const struct attr *a); /* @a came with a lease. */
+bool rollback_wait(struct tc_call *call, struct inode *i); /* True: the call waits for the verdict. It fails if the file is gone. */
+int rollback_take_error(struct inode *i);                       /* for an fsync, once */
 
-/* ---- saved.c -------------------------------------------------------------------------------------------------------- */
+/* ---- lost_lease.c -------------------------------------------------------------------------------------------------------- */
 
-void saved_init(struct tc_client *c);
-void saved_fini(struct tc_client *c);
+void lost_leases_init(struct tc_client *c);
+void lost_leases_fini(struct tc_client *c);
 bool inode_unsaved(const struct inode *i); /* would a death of this mount lose something of its content? */
-void saved_keep(struct tc_client *c, struct inode *i); /* X is being lost: is there anything to save? */
-void saved_soon(struct tc_client *c);                  /* there is a session: X is asked for again */
-void saved_ask(struct tc_client *c, struct inode *i);
+void lost_lease_retain(struct tc_client *c, struct inode *i); /* X is being lost: is there anything to save? */
+void lost_leases_retry(struct tc_client *c);                  /* there is a session: X is asked for again */
+void lost_lease_reacquire(struct tc_client *c, struct inode *i);
 /* Something was taken from this session while it was silent: X is in doubt until a commit of it is answered. */
-void doubt_all(struct tc_client *c);
-void doubt_one(struct tc_client *c, struct inode *i);
-void doubts_look(struct tc_client *c);
-void doubt_over(struct tc_client *c, struct inode *i); /* or X is */
+void lease_verify_all(struct tc_client *c);
+void lease_verify(struct tc_client *c, struct inode *i);
+void lease_verify_retry(struct tc_client *c);
+void lease_verify_done(struct tc_client *c, struct inode *i); /* or X is */
 /* True: the call waits until it is known whether X is held, or what becomes of the data. */
-bool saved_wait(struct tc_call *call, struct inode *i);
+bool lost_lease_wait(struct tc_call *call, struct inode *i);
 /* A commit that told of a cut has ended after X was lost; @a NULL: it was not done. */
-void saved_cut(struct tc_client *c, struct inode *i, const struct commit_item *it, const struct attr *a);
-void saved_taken(struct tc_client *c, struct inode *i); /* i->x is new */
-void saved_drop(struct tc_client *c, struct inode *i, int error);
-void saved_flight(struct tc_client *c, struct inode *i, const struct flight *f); /* it did not land */
+void lost_lease_commit_done(struct tc_client *c, struct inode *i, const struct commit_item *it, const struct attr *a);
+void lost_lease_regained(struct tc_client *c, struct inode *i); /* i->x is new */
+void lost_lease_discard(struct tc_client *c, struct inode *i, int error);
+void lost_lease_redirty(struct tc_client *c, struct inode *i, const struct flight *f); /* it did not land */
 /* A truncate of ours that was under way under epoch @was has ended; @e: it was done. False: it is not about what is saved. */
-bool saved_truncated(struct tc_client *c, struct inode *i, uint64_t was, const struct rpc *r, const struct entry_res *e);
+bool lost_lease_truncate_done(struct tc_client *c, struct inode *i, uint64_t was, const struct rpc *r, const struct entry_res *e);
 
-/* ---- kept.c: kept_internal.h has what handover.c needs ----------------------------------------------------------------- */
+/* ---- buffered_writes.c: takeover_internal.h has what takeover.c needs ----------------------------------------- */
 
-void kept_errors(const struct tc_file *f); /* f->error or f->failed has changed */
+void takeover_save_errors(const struct tc_file *f); /* f->error or f->failed has changed */
 /* The record of a new write lease, with the content of @init. Its user ends it once it is neither i->x nor i->saved any more. */
-struct lease_record *kept_lease_new(struct tc_client *c, struct inode *i, const struct lease_record *init);
-void kept_lease_end(struct tc_client *c, struct inode *i, struct lease_record *rec);
-void kept_x(const struct inode *i); /* the grant of i->x or its lost ranges have changed */
+struct lease_record *lease_record_new(struct tc_client *c, struct inode *i, const struct lease_record *init);
+void lease_record_end(struct tc_client *c, struct inode *i, struct lease_record *rec);
+void lease_record_update(const struct inode *i); /* the grant of i->x or its lost ranges have changed */
 /* What was just written by dirty_write(). */
-void kept_write(struct tc_client *c, struct inode *i, struct buf *data, size_t data_off, uint64_t len, uint64_t off);
+void takeover_save_write(struct tc_client *c, struct inode *i, struct buf *data, size_t data_off, uint64_t len, uint64_t off);
 /* Where an append goes: to the end, or where another process had put it. It is about to be put there. */
-uint64_t kept_append(const struct tc_client *c, const struct buf *data, uint64_t size);
-void kept_appended(const struct tc_client *c, const struct buf *data, uint64_t off);
+uint64_t takeover_append_offset(const struct tc_client *c, const struct buf *data, uint64_t size);
+void takeover_save_append(const struct tc_client *c, const struct buf *data, uint64_t off);
 /* Its bytes are taken, and wait; or do not any more. */
-void kept_waits(const struct tc_client *c, const struct buf *data, bool waits);
-void kept_cut(struct tc_client *c, struct inode *i, uint64_t size);
-uint64_t kept_stamp(const struct tc_client *c); /* for a flight that is launched now */
-void kept_landed(struct tc_client *c, struct inode *i, const struct flight *f); /* or was given up */
-uint64_t kept_heap_bytes(const struct tc_client *c); /* that track the blocks which are kept */
-void kept_fini(struct tc_client *c); /* records stay */
+void takeover_set_replay(const struct tc_client *c, const struct buf *data, bool waits);
+void takeover_truncate(struct tc_client *c, struct inode *i, uint64_t size);
+uint64_t takeover_write_stamp(const struct tc_client *c); /* for a flight that is launched now */
+void takeover_write_done(struct tc_client *c, struct inode *i, const struct flight *f); /* or was given up */
+uint64_t takeover_heap_bytes(const struct tc_client *c); /* that track the blocks which are kept */
+void takeover_writes_fini(struct tc_client *c); /* records stay */
 
 /* ---- fetch.c, readahead.c: fetch.h has what only they and read.c share ------------------------------------------------ */
 
@@ -781,7 +781,7 @@ static inline uint64_t inode_in_stores(const struct inode *i)
 {
     return i->attr.below ? i->attr.file : i->ino;
 }
-/* One allocation, for free(); NULL: @a has none (bases.c). */
+/* One allocation, for free(); NULL: @a has none (clone_read.c). */
 struct base *bases_copy(const struct attr *a);
 void readahead_drop(struct tc_client *c, struct inode *i);
 void readahead_close(struct tc_client *c, struct tc_file *file);

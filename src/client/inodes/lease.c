@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Leases: asking for S and X, taking grants, giving back (PROTOCOL section 3).
- * Recalls are in recall.c, commits in commit.c, the list after a failover in generation.c.
+ * Recalls are in recall.c, commits in commit.c, the list after a failover in lease_list.c.
  *
  * One reference per inode is kept: the id of the newest grant, and the kinds held under it. When a new grant
  * has another id, the older id is released. X has a struct xlease as long as it is held.
  */
 #include "client/inodes/kernel_size.h"
-#include "client/takeover/resume.h"
+#include "client/takeover/session_resume.h"
 #include "client/writeback/writeback.h"
 
 #include "common/base/log.h"
@@ -27,7 +27,7 @@ static void items_done(struct rpc *r, int status, const void *res);
 void lease_init(struct tc_client *c)
 {
     commits_init(c);
-    saved_init(c);
+    lost_leases_init(c);
     c->release_timer.fn = release_send;
     c->sweep_timer.fn = sweep_idle;
     c->ack_task.fn = ack_send;
@@ -36,7 +36,7 @@ void lease_init(struct tc_client *c)
 void lease_fini(struct tc_client *c)
 {
     commits_fini(c);
-    saved_fini(c);
+    lost_leases_fini(c);
     env_defer_cancel(c->env, &c->ack_task);
     env_timer_cancel(c->env, &c->release_timer);
     env_timer_cancel(c->env, &c->sweep_timer);
@@ -94,7 +94,7 @@ bool lease_need_s(struct tc_call *call, struct inode *i)
     }
     if (lease_s_ok(c, i) || tc_is_snapshots(i->ino)) /* A list of snapshots is never leased or cached (PROTOCOL 13.14). */
         return false;
-    if (saved_wait(call, i))
+    if (lost_lease_wait(call, i))
         return true;
     if (i->getting || i->phase != RECALL_IDLE || env_timer_armed(&i->get_timer) || i->own > OWN_HELD) {
         call_wait(call, &i->wq);
@@ -113,7 +113,7 @@ bool lease_need_x(struct tc_call *call, struct inode *i)
 
     if (lease_x_ok(c, i))
         return false;
-    if (saved_wait(call, i))
+    if (lost_lease_wait(call, i))
         return true;
     if (i->getting || i->phase != RECALL_IDLE || i->commit_inflight || env_timer_armed(&i->get_timer)) {
         call_wait(call, &i->wq);
@@ -218,7 +218,7 @@ static void lease_get_done(struct rpc *r, int status, const void *res)
     } else if (status == -TC_E_FENCED) {
         waitq_wake(&i->wq); /* asked in a session that is over */
     } else if (i->saved) { /* others have written, or removed it */
-        saved_drop(c, i, status == -TC_E_STALE && !i->files ? 0 : status);
+        lost_lease_discard(c, i, status == -TC_E_STALE && !i->files ? 0 : status);
     } else {
         waitq_fail(&i->wq, status);
     }
@@ -378,15 +378,15 @@ bool lease_take_grant(struct tc_client *c, struct inode *i, const struct grant *
             lease_queue_release(c, i->ino, i->gterm, i->gcount, i->held, 0);
         if (i->x)
             lease_lost(c, i, -TC_E_IO); /* a newer epoch: what we held is over */
-        undone_judge(c, i, a);
+        rollback_check(c, i, a);
         lease_set_held(i, LEASE_GRANTED, LEASE_X);
         x_new(c, i, g, a);
         if (i->saved && r && (r->type == MSG_LEASE_GET_X || i->saved->judged))
-            saved_taken(c, i);
+            lost_lease_regained(c, i);
         else
-            saved_drop(c, i, -TC_E_LEASE_LOST);
+            lost_lease_discard(c, i, -TC_E_LEASE_LOST);
         if (r && r->incarnation != c->link.incarnation) /* it may have been taken before its answer came */
-            doubt_one(c, i);
+            lease_verify(c, i);
         map_need(&c->link, g->barrier);
         return counter_ok;
     }
@@ -497,7 +497,7 @@ void lease_lost(struct tc_client *c, struct inode *i, int error)
     if (!i->x)
         return;
     if (error == 0) {
-        saved_keep(c, i);
+        lost_lease_retain(c, i);
     } else if (i->dirty_blocks > 0 || i->n_flights > 0 || i->x->rec->cut) {
         LOG_ERR("client", "write lease lost; buffered writes were discarded", "ino=%lu blocks=%lu error=%s", (unsigned long)i->ino,
                 (unsigned long)i->dirty_blocks, tc_error_name(error));
@@ -550,7 +550,7 @@ static void sweep_idle(struct env_timer *t)
     struct inode *i, *tmp;
     unsigned n = 0;
 
-    doubts_look(c);
+    lease_verify_retry(c);
     DL_FOREACH_SAFE2(c->x_list, i, tmp, x_next)
     {
         if (now < i->x->last_use + X_IDLE_NS || ++n > 4096 || !TC_RULE(X_IDLE))

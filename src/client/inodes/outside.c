@@ -10,7 +10,7 @@
  *    while S alone is held and nobody here has it open: nothing of ours can change them then, and no read() or
  *    append, which go by the size that the kernel has, depends on an answer that a notification made void
  *    (docs/internals/FUSE.md 4; model outside). Of a file that is being made (writeback.h) nobody else knows: its attributes are given.
- *  - outside_names.c revokes directory entries.
+ *  - dentry_revocation.c revokes directory entries.
  *  - When a generation ends, attributes are taken back, and names are covered by the S that a new leader is told of
  *    (session.c; model caching: outside-list), or run out.
  *
@@ -18,7 +18,7 @@
  * and holds the directory's lock over a lookup, or has the entry unhashed (docs/internals/FUSE.md).
  */
 #include "client/inodes/kernel_size.h"
-#include "client/inodes/outside_names.h"
+#include "client/inodes/dentry_revocation.h"
 
 #include <sys/stat.h>
 

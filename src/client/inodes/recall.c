@@ -15,7 +15,7 @@
  * left, a flight landed, an invalidation is done, a commit was answered.
  */
 #include "client/inodes/early_release.h"
-#include "client/inodes/outside_names.h"
+#include "client/inodes/dentry_revocation.h"
 #include "client/writeback/writeback.h"
 
 #include "common/base/test_rules.h"

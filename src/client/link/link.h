@@ -68,7 +68,7 @@ struct rpc {
     bool refused;            /* the last answer was "not now": resend at next_at, to nobody else before */
     bool redirected; /* the server that it was last sent to has answered that it is not the leader */
     uint64_t behalf;         /* as calls.behalf */
-    const void *answer;      /* resume.c */
+    const void *answer;      /* session_resume.c */
     bool local;              /* no request at all: answered by the client itself (local_ops.c) */
     uint64_t after;          /* operation of the session's stream that is applied before */
     uint64_t seq;
@@ -204,7 +204,7 @@ struct link {
     struct env_timer map_timer;
     struct waitq map_wq;
 
-    /* resume.c */
+    /* session_resume.c */
     struct takeover_mem *keep; /* borrowed; NULL: nothing outlives the process */
     struct kept_session *kept;
     struct resume *resume;

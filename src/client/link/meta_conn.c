@@ -16,7 +16,7 @@
  * finished; at most MUTATION_WINDOW seqs are above it, the last MUTATION_RESERVED only for urgent ones.
  */
 #include "client/link/link_internal.h"
-#include "client/takeover/resume.h"
+#include "client/takeover/session_resume.h"
 
 #include "common/base/build.h"
 #include "common/base/log.h"
@@ -106,7 +106,7 @@ static bool rpc_number(struct rpc *r)
     r->seq = l->next_seq++;
     r->session = l->session;
     l->seq_done[r->seq % MUTATION_WINDOW] = false;
-    kept_numbered(l, r);
+    resume_save_request(l, r);
     return true;
 }
 
@@ -285,7 +285,7 @@ void rpc_send(struct link *l, uint16_t type, unsigned flags, const struct wire_s
 {
     struct rpc *r = rpc_new(l, type, flags, req_schema, req, size, res_schema, done, arg);
 
-    if (!decided_take(r))
+    if (!resume_replay_reply(r))
         rpc_go(r);
 }
 
@@ -304,7 +304,7 @@ void seq_finished(struct link *l, uint64_t seq)
     l->seq_done[seq % MUTATION_WINDOW] = true;
     while (l->watermark + 1 < l->next_seq && l->seq_done[(l->watermark + 1) % MUTATION_WINDOW])
         l->watermark++;
-    kept_finished(l, seq);
+    resume_request_finished(l, seq);
 }
 
 static void rpc_leave(struct rpc *r)
@@ -501,7 +501,7 @@ static void on_reply(struct meta_member_port *m, const struct wire_header *h, st
         l->leader = (unsigned)(m - l->members);
         l->leader_known = true;
     }
-    kept_replied(l, r, status, body);
+    resume_save_reply(l, r, status, body);
     rpc_finish(r, status, status == 0 && !r->res_schema ? &body : res);
     free(res);
 }
@@ -648,7 +648,7 @@ static void fate_done(struct rpc *f, int status, const void *res)
             if (wire_decode(slice_of(it->body.p, it->body.n), r->res_schema, &l->arena, out) < 0)
                 memset(out, 0, r->res_schema->size);
         }
-        kept_replied(l, r, kept, slice_of(it->body.p, it->body.n));
+        resume_save_reply(l, r, kept, slice_of(it->body.p, it->body.n));
         r->gen_term = r->gen_n = 0; /* its grants were another session's */
         r->done(r, kept, out);
         free(out);

@@ -15,7 +15,7 @@
  * be dropped, they run out. A new leader need not wait for that: while our right runs, the list asserts the S that covers them.
  */
 #include "client/link/link_internal.h"
-#include "client/takeover/resume.h"
+#include "client/takeover/session_resume.h"
 
 #include "common/base/log.h"
 #include "common/base/test_rules.h"
@@ -68,7 +68,7 @@ void session_see_term(struct link *l, uint64_t term)
 void session_followed(struct link *l)
 {
     l->told_at = 0; /* this one has not heard what we counted */
-    kept_incarnation(l);
+    resume_save_servers(l);
     /* A new leader waits for our list before anything that may conflict goes on. */
     if (l->state == SESSION_VALID || l->state == SESSION_SUSPENDED)
         keepalive_send(l, false);
@@ -166,7 +166,7 @@ static void session_open_done(struct rpc *r, int status, const void *res)
     l->gen_term = l->gen_n = l->want_gen_term = l->want_gen_n = l->held_term = 0;
     l->listing = false;
     l->caching_sent = 0;
-    kept_open(l);
+    resume_save_session(l);
     LOG_INFO("client", "session open", "session=%lu", (unsigned long)l->session);
     if (l->previous && s->map_epoch >= l->session_map_epoch + MAP_LEAP / 2)
         l->owner->restored(l->client);
@@ -349,7 +349,7 @@ void session_on_keepalive(struct link *l, uint64_t id, int status, const struct 
     if (res->incarnation > l->incarnation) {
         l->incarnation = res->incarnation;
         l->owner->taken(l->client); /* before the session is valid again */
-        kept_incarnation(l);
+        resume_save_servers(l);
     }
     if (res->time)
         l->time_offset = (int64_t)res->time - (int64_t)now; /* never ahead: the group would lower what a commit says */
@@ -426,7 +426,7 @@ void map_take(struct link *l, const struct cluster_map *m)
         else
             l->map_whole = false;
         meta_conn_learn(l, m);
-        kept_incarnation(l);
+        resume_save_servers(l);
     }
     if (!l->quorum && l->map->epoch) {
         struct quorum_owner owner = {owner_session, owner_map, owner_look_map, l};

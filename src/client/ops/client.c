@@ -25,13 +25,13 @@ static bool leaving(struct tc_client *c)
 static void taken(struct tc_client *c)
 {
     delegation_end_all(c);
-    doubt_all(c);
+    lease_verify_all(c);
 }
 
 static const struct link_owner link_owner = {
     .after = writeback_after,
-    .restored = undone_restored,
-    .session_open = saved_soon,
+    .restored = rollback_suspect_all,
+    .session_open = lost_leases_retry,
     .session_ended = leases_session_ended,
     .leaving = leaving,
     .taken = taken,
@@ -60,7 +60,7 @@ int tc_client_open(struct env *env, const struct tc_client_config *cfg, tc_statu
     c->dirty_age = (cfg->dirty_age_ms ? cfg->dirty_age_ms : 1000) * NS_PER_MS;
     c->link = (struct link){.env = env, .client = c, .owner = &link_owner, .calls = &c->calls, .stats = &c->stats,
                             .name = c->name, .root_path = c->root_path, .stores = cfg->stores, .n_stores = cfg->n_stores,
-                            .read_anywhere = cfg->read_anywhere, .ready = handover_ready, .ready_arg = c, .map = map_new(),
+                            .read_anywhere = cfg->read_anywhere, .ready = takeover_session_ready, .ready_arg = c, .map = map_new(),
                             .keep = cfg->keep, .resume_at = cfg->resume_at, .message_max = c->budget.message, .zone = cfg->zone};
     c->ready = ready;
     c->ready_arg = arg;
@@ -77,7 +77,7 @@ int tc_client_open(struct env *env, const struct tc_client_config *cfg, tc_statu
         return r;
     }
     *ret_client = c;
-    handover_begin(c);
+    takeover_begin(c);
     session_start(&c->link);
     return 0;
 }
@@ -86,7 +86,7 @@ void tc_client_free(struct tc_client *c)
 {
     if (!c)
         return;
-    handover_fini(c);
+    takeover_fini(c);
     session_stop(&c->link);
     quorum_close(c->link.quorum);
     c->link.quorum = NULL;

@@ -62,7 +62,7 @@ static void gap_sought(void *arg, int status, uint64_t off)
 static bool unsaved_waits(struct tc_call *call, struct inode *i)
 {
     if (i->mapped == 0)
-        return saved_wait(call, i);
+        return lost_lease_wait(call, i);
     call_wait(call, &i->io_wq);
     return true;
 }

@@ -42,7 +42,7 @@ int file_error(struct tc_file *f)
 
     if (error) {
         f->ino->unheard = f->error = 0;
-        kept_errors(f);
+        takeover_save_errors(f);
     }
     return error;
 }
@@ -60,7 +60,7 @@ void file_unref(struct tc_client *c, struct tc_file *f)
     ASSERT(f->refs > 0);
     if (--f->refs > 0)
         return;
-    handover_file_closed(c, f);
+    takeover_file_closed(c, f);
     kernel_size_unfollow(c, f);
     readahead_close(c, f);
     DL_DELETE(i->files, f);

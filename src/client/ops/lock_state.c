@@ -59,7 +59,7 @@ void lock_state_note(struct lock_state *st)
         locks_add(&st->maybe, &st->asking->lock);
         locker_add(f, &st->asking->lock);
     }
-    handover_locks(st->ino->c, st->ino, &st->own, &st->maybe, st->local);
+    takeover_save_locks(st->ino->c, st->ino, &st->own, &st->maybe, st->local);
     if (f) {
         st->maybe.n--;
         f->n_lockers = n_lockers;

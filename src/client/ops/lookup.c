@@ -4,7 +4,7 @@
  * leader, whose answer then fills the cache.
  */
 #include "client/inodes/kernel_size.h"
-#include "client/inodes/outside_names.h"
+#include "client/inodes/dentry_revocation.h"
 #include "client/ops/ops.h"
 #include "client/writeback/writeback.h"
 #include "client/writeback/delegation_turns.h"
@@ -233,7 +233,7 @@ static void getattr_tick(struct tc_call *call)
             return;
         g->breaks = i->breaks;
     }
-    if (saved_wait(call, i)) /* what was written here may not count any more */
+    if (lost_lease_wait(call, i)) /* what was written here may not count any more */
         return;
     if (i->attr_cached && lease_s_ok(c, i)) {
         c->stats.getattr_hits++;

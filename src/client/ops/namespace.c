@@ -4,8 +4,8 @@
  *
  * Each is one request. Its answer, which bears the directory's change, updates what is cached of names here.
  */
-#include "client/inodes/kernel_names.h"
-#include "client/inodes/outside_names.h"
+#include "client/inodes/kernel_dentry.h"
+#include "client/inodes/dentry_revocation.h"
 #include "client/ops/ops.h"
 #include "client/writeback/writeback.h"
 
@@ -226,7 +226,7 @@ static void take_replaced(struct tc_client *c, const struct entry_res *e, const 
         return;
     i->alone = e->alone;
     inode_take_attr(c, i, &e->replaced, false, true);
-    kernel_name_deleted(i, d->ino, name);
+    kernel_dentry_deleted(i, d->ino, name);
 }
 
 /* The condition on a name, kept for the life of a call (PROTOCOL 9.6). */
@@ -396,7 +396,7 @@ struct tc_call *tc_unlink_as(struct tc_client *c, uint64_t parent, const char *n
  *
  * The kernel moves its dentry, with the timeout, when it gets the reply, and others may have changed the new name by then. The dentry is
  * *guarded* if it was recorded under a lease on the target directory before the rename was sent, or if that directory's gate was closed
- * (outside_names.c).
+ * (dentry_revocation.c).
  */
 struct rename_call {
     struct tc_call call; /* call.ino: the directory it leaves */
@@ -492,9 +492,9 @@ static void rename_done(struct rpc *r, int status, const void *res)
     (void)take_dir(c, r, from, e, true);
     if (e->has_dir2 && e->dir2.ino == to->ino)
         inode_take_attr(c, to, &e->dir2, false, true);
-    kernel_name_moved(take_entry(c, r, e, true), from->ino, mv->name, to->ino, mv->new_name);
+    kernel_dentry_moved(take_entry(c, r, e, true), from->ino, mv->name, to->ino, mv->new_name);
     if (e->has_replaced && (mv->flags & RENAME_EXCHANGE))
-        kernel_name_moved(inode_find(c, e->replaced.ino), to->ino, mv->new_name, from->ino, mv->name);
+        kernel_dentry_moved(inode_find(c, e->replaced.ino), to->ino, mv->new_name, from->ino, mv->name);
     take_replaced(c, e, to, mv->new_name);
     change = e->has_dir ? e->dir.change : 0;
     /* Were both names of one inode, nothing happened: the old name may still be there. */

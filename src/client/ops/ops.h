@@ -64,16 +64,16 @@ size_t reach_part(const struct inode *i, struct reach_wait *w, uint64_t off, siz
 bool reach_answer_waits(struct tc_call *call, struct reach_wait *w, uint64_t end);
 void reach_wait_end(struct tc_client *c, struct reach_wait *w); /* part of its fini */
 
-/* ---- handover.c ---- */
+/* ---- takeover.c ---- */
 
 /* Before the session begins: what another process had open, and had given out. */
-void handover_begin(struct tc_client *c);
+void takeover_begin(struct tc_client *c);
 /* The session is valid, or there is none: what is left of the other process, then the caller is told. */
-void handover_ready(void *arg, int status);
+void takeover_session_ready(void *arg, int status);
 /* The locks as they are now. @maybe: asked for, and the answer is not known. */
-void handover_locks(struct tc_client *c, struct inode *i, const struct lock_table *own, const struct lock_table *maybe, bool local);
-void handover_file_closed(struct tc_client *c, struct tc_file *f);
-void handover_fini(struct tc_client *c); /* records stay */
+void takeover_save_locks(struct tc_client *c, struct inode *i, const struct lock_table *own, const struct lock_table *maybe, bool local);
+void takeover_file_closed(struct tc_client *c, struct tc_file *f);
+void takeover_fini(struct tc_client *c); /* records stay */
 
 /* ---- local_ops.c ---- */
 

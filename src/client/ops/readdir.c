@@ -2,7 +2,7 @@
 /* Reading directories, page by page: out of those that are kept (dir.c), or from the leader. */
 #include "client/inodes/dir.h"
 #include "client/inodes/kernel_size.h"
-#include "client/inodes/outside_names.h"
+#include "client/inodes/dentry_revocation.h"
 #include "client/ops/ops.h"
 #include "client/writeback/writeback.h"
 

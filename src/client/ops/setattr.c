@@ -29,7 +29,7 @@ static void truncate_take(struct setattr_call *s, struct rpc *r, const struct en
     }
 
     if (!ours) {
-        if (saved_truncated(c, i, s->epoch, r, e))
+        if (lost_lease_truncate_done(c, i, s->epoch, r, e))
             return;
         if (!e->has_grant || e->grant.kind != LEASE_X)
             return;
@@ -73,7 +73,7 @@ static void setattr_done(struct rpc *r, int status, const void *res)
     if (truncate && (status != 0 || !e->has_attr)) { /* it had no effect, so blocks may be sent again */
         if (i->x && i->x->rec->epoch == s->epoch)
             i->x->truncating = false;
-        (void)saved_truncated(c, i, s->epoch, r, NULL);
+        (void)lost_lease_truncate_done(c, i, s->epoch, r, NULL);
     }
     if (status == -TC_E_DQUOT && truncate && c->link.level >= LEVEL_QUOTA) {
         s->grows = true;

@@ -26,7 +26,7 @@ bool sync_step(struct tc_call *call, struct syncing *s, int *ret_status)
     if (s->stage == SYNC_NONE || s->losses != i->losses) /* what was on its way when X was lost goes out again */
         s->stage = SYNC_START;
     s->losses = i->losses;
-    if (saved_wait(call, i) || (i->making && writeback_wait(call, i->op)))
+    if (lost_lease_wait(call, i) || (i->making && writeback_wait(call, i->op)))
         return true;
     if (s->stage == SYNC_START && i->mapped > 0) {
         call_wait(call, &i->io_wq);
@@ -69,9 +69,9 @@ bool sync_step(struct tc_call *call, struct syncing *s, int *ret_status)
         return true;
     if (TC_RULE(SYNC_VALID) && session_revalidate(&call->c->link, call)) /* PROTOCOL 4.5 */
         return true;
-    if (undone_wait(call, i))
+    if (rollback_wait(call, i))
         return true;
-    *ret_status = undone_error(i);
+    *ret_status = rollback_take_error(i);
     if (call->file && call->file->error)
         *ret_status = file_error(call->file);
     return false;
@@ -220,7 +220,7 @@ static void sync_tick(struct tc_call *call)
 {
     struct tc_client *c = call->c;
     struct sync_all *s = tc_calloc(1, sizeof(*s));
-    struct saved *kept, *next;
+    struct lost_lease *kept, *next;
     struct inode *i, *tmp;
 
     s->pending = 1;

@@ -204,7 +204,7 @@ static void write_tick(struct tc_call *call)
     }
     if (write_enter_for(w))
         return;
-    off = w->append ? kept_append(c, w->data, i->x->rec->size) : w->off;
+    off = w->append ? takeover_append_offset(c, w->data, i->x->rec->size) : w->off;
     if (w->w.mapped) { /* a mapping never extends the file */
         w->len = off >= i->x->rec->size ? 0 : (size_t)MIN(w->len, i->x->rec->size - off);
         if (w->len == 0) {
@@ -228,11 +228,11 @@ static void write_tick(struct tc_call *call)
     end = off + w->len;
     old_size = w->append ? off : i->x->rec->size;
     if (w->append)
-        kept_appended(c, w->data, off);
+        takeover_save_append(c, w->data, off);
     dirty_write(c, i, w->data, w->data_off, w->len, off);
-    kept_write(c, i, w->data, w->data_off, w->len, off);
+    takeover_save_write(c, i, w->data, w->data_off, w->len, off);
     if (w->w.mapped)
-        kept_waits(c, w->data, false);
+        takeover_set_replay(c, w->data, false);
     write_changed(c, i, end);
     writeback_file_written(c, i);
     if (call->file)
@@ -268,7 +268,7 @@ static void write_fini(struct tc_call *call)
 
     reach_wait_end(call->c, &w->reach);
     if (w->data && w->w.mapped)
-        kept_waits(call->c, w->data, false);
+        takeover_set_replay(call->c, w->data, false);
     buf_unref(w->data);
     call_unpin(call);
 }
@@ -348,7 +348,7 @@ static void mapped_take(struct tc_client *c, struct inode *i, struct buf *data, 
     w->data = buf_ref(data);
     w->data_off = data_off;
     w->len = len;
-    kept_waits(c, data, true);
+    takeover_set_replay(c, data, true);
     w->off = off;
     (void)call_start(call);
 }
@@ -432,7 +432,7 @@ static void fallocate_tick(struct tc_call *call)
             return;
         }
         dirty_write(c, i, NULL, 0, (size_t)(n - f->off), f->off);
-        kept_write(c, i, NULL, 0, n - f->off, f->off);
+        takeover_save_write(c, i, NULL, 0, n - f->off, f->off);
         call->file->dirtied = true;
     }
     i->x->rec->seq++; /* No block may follow, and only a later version replaces a time that utimes has set (PROTOCOL 9.1). */

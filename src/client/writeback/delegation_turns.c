@@ -4,7 +4,7 @@
  *
  * A client that creates file after file through the leader, without an fsync, starts to ask for turns. From then on, any call that would
  * ask the leader about the directory waits for a turn instead. The holder keeps the delegation while it is busy, for as long as the recall
- * allows (hold.h). It stops asking when it stops creating, or when its turns complete too little to pay for their two log entries.
+ * allows (hold_time.h). It stops asking when it stops creating, or when its turns complete too little to pay for their two log entries.
  *
  * Each grant brings the hashes of the names that were added since the last one. They are collected in a Bloom filter, which answers the
  * lookup that precedes each create.

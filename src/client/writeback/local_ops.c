@@ -10,7 +10,7 @@
  * While the leader is asked to change an inode, or names in a directory, nothing of it is changed here (inode.asked).
  */
 #include "client/ops/ops.h"
-#include "client/takeover/resume.h"
+#include "client/takeover/session_resume.h"
 #include "client/writeback/writeback.h"
 #include "client/writeback/delegation_turns.h"
 #include "common/base/test_rules.h"
@@ -382,7 +382,7 @@ void change_submit(struct tc_client *c, uint16_t type, const struct wire_schema 
         done(&r, 0, &h.res);
         return;
     }
-    if (!writeback_ready(c) || decided_before(&c->link, type)) { /* what is known here now may come of that very request */
+    if (!writeback_ready(c) || resume_has_reply(&c->link, type)) { /* what is known here now may come of that very request */
         change_ask(c, type, schema, req, size, done, arg);
         return;
     }

@@ -346,10 +346,10 @@ static void made(struct tc_client *c, struct inode *i, const struct stream_res *
         return;
     i->attr.epoch = i->x->rec->epoch = res->epoch;
     i->attr.reach = i->x->rec->reach = i->credit_reach ? i->credit_reach : res->reach;
-    kept_x(i); /* before the operation leaves the log */
+    lease_record_update(i); /* before the operation leaves the log */
     map_need(&c->link, res->barrier);
     if (c->writeback->incarnation != c->link.incarnation) /* it may have been taken before the answer came */
-        doubt_one(c, i);
+        lease_verify(c, i);
     if (i->commit_late)
         lease_commit(c, i);
     i->commit_late = false;

@@ -22,17 +22,17 @@
 enum takeover_mem_kind {
     RECORD_MOUNT = 1u << 0,   /* fuse/takeover.h */
     RECORD_REQUEST = 1u << 1, /* fuse/requests.h: read from the kernel, and not answered */
-    RECORD_DIRTY_DATA = 1u << 2,   /* client/takeover/kept.c: written by a caller, and not on the stores */
-    RECORD_SESSION = 1u << 3, /* client/takeover/resume.c */
+    RECORD_DIRTY_DATA = 1u << 2,   /* client/takeover/buffered_writes.c: written by a caller, and not on the stores */
+    RECORD_SESSION = 1u << 3, /* client/takeover/session_resume.c */
     RECORD_LEASE = 1u << 4,   /* client/inodes/inodes.h */
-    RECORD_FILE = 1u << 5,    /* client/takeover/handover.c */
-    RECORD_LOCKS = 1u << 6,   /* client/takeover/handover.c */
+    RECORD_FILE = 1u << 5,    /* client/takeover/takeover.c */
+    RECORD_LOCKS = 1u << 6,   /* client/takeover/takeover.c */
     RECORD_METADATA_OP = 1u << 7,   /* client/writeback/writeback_internal.h: names changed here, answered, and not applied */
     RECORD_ANSWER = 1u << 8,  /* fuse/requests.h: answered, or about to be */
     RECORD_REDO = 1u << 9,   /* answered, and to be done again: pages of a mapping, for which there is no X yet */
     RECORD_DELEGATION = 1u << 10,    /* client/writeback/writeback_takeover.c: a directory that is the client's own */
     RECORD_OP_RESULT = 1u << 11, /* the same: what became of a change of names, for a request that is not answered */
-    RECORD_REPLY = 1u << 12,  /* client/takeover/resume.c */
+    RECORD_REPLY = 1u << 12,  /* client/takeover/session_resume.c */
     RECORD_KEY = 1u << 13,    /* fuse/takeover.h: the mount's key */
     RECORD_TRUNCATION = 1u << 14, /* fuse/truncation.c */
 };

@@ -14,12 +14,12 @@
 
 /* ---- notes: all do nothing where nothing outlives the process ---- */
 
-void kept_open(struct link *l);                          /* another session */
-void kept_incarnation(struct link *l);                   /* it is another one, or who is in the group */
-void kept_numbered(struct link *l, const struct rpc *r); /* r->seq is new, and not sent yet */
-void kept_replied(struct link *l, const struct rpc *r, int status, struct slice body); /* before its seq is finished */
-void kept_finished(struct link *l, uint64_t seq);
-void kept_answered(struct link *l, uint64_t behalf);     /* the caller has its answer */
+void resume_save_session(struct link *l);                          /* another session */
+void resume_save_servers(struct link *l);                   /* it is another one, or who is in the group */
+void resume_save_request(struct link *l, const struct rpc *r); /* r->seq is new, and not sent yet */
+void resume_save_reply(struct link *l, const struct rpc *r, int status, struct slice body); /* before its seq is finished */
+void resume_request_finished(struct link *l, uint64_t seq);
+void resume_caller_answered(struct link *l, uint64_t behalf);     /* the caller has its answer */
 
 /* ---- the next process ---- */
 
@@ -27,6 +27,6 @@ void kept_answered(struct link *l, uint64_t behalf);     /* the caller has its a
 bool session_resume(struct link *l);
 bool session_took_over(const struct link *l); /* this process began with the session of another */
 /* Was a request of this type sent on behalf of the caller who is served now, and is its reply known? */
-bool decided_before(const struct link *l, uint16_t type);
+bool resume_has_reply(const struct link *l, uint16_t type);
 /* True: the same was done on behalf of the same caller, and r->done() follows in the next turn. */
-bool decided_take(struct rpc *r);
+bool resume_replay_reply(struct rpc *r);

@@ -16,7 +16,7 @@
  * In every state, the revocation ends when the notification returns or the timeout passes. Only the timeout is left if the kernel cannot
  * expire a dentry without detaching the mounts below it, or if not all names were recorded.
  */
-#include "client/inodes/outside_names.h"
+#include "client/inodes/dentry_revocation.h"
 
 #define GIVEN_MAX 16384u /* about 2 MiB; only a fast listing gives out more names within one timeout */
 #define QUIET_NS (5 * NS_PER_S)

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "client/takeover/resume_internal.h"
+#include "client/takeover/session_resume_internal.h"
 
 #include "client/link/link_internal.h"
 #include "common/base/log.h"
@@ -29,7 +29,7 @@ struct resume {
     void (*done)(struct tc_client *c);
     struct rpc *due; /* answered from here, in the next turn */
     struct env_task due_task;
-    struct decided seqs[];
+    struct request_outcome seqs[];
 };
 
 static void decided(struct rpc *q, int status, const void *res);
@@ -41,7 +41,7 @@ static struct kept_seq *seq_at(const struct link *l, uint64_t seq)
 
 /* ---- notes --------------------------------------------------------------------------------------------------------- */
 
-void kept_open(struct link *l)
+void resume_save_session(struct link *l)
 {
     struct kept_session *k = l->kept;
 
@@ -56,12 +56,12 @@ void kept_open(struct link *l)
     k->next_seq = l->next_seq;
     k->watermark = l->watermark;
     k->level = l->level;
-    kept_incarnation(l);
+    resume_save_servers(l);
     atomic_signal_fence(memory_order_release);
     k->session = l->session;
 }
 
-void kept_incarnation(struct link *l)
+void resume_save_servers(struct link *l)
 {
     if (!l->kept)
         return;
@@ -77,7 +77,7 @@ void kept_incarnation(struct link *l)
     }
 }
 
-void kept_numbered(struct link *l, const struct rpc *r)
+void resume_save_request(struct link *l, const struct rpc *r)
 {
     struct kept_seq *s;
 
@@ -119,9 +119,9 @@ static bool is_nothing(struct link *l, int status, struct slice body)
            mine.items.items[0].ino == NOTHING;
 }
 
-void kept_replied(struct link *l, const struct rpc *r, int status, struct slice body)
+void resume_save_reply(struct link *l, const struct rpc *r, int status, struct slice body)
 {
-    const struct decided *d = r->arg;
+    const struct request_outcome *d = r->arg;
 
     if (!l->kept || !r->mutation || status == -TC_E_FENCED)
         return;
@@ -131,7 +131,7 @@ void kept_replied(struct link *l, const struct rpc *r, int status, struct slice 
         reply_keep(l, r->session, r->seq, d->behalf, (uint16_t)d->type, status, body);
 }
 
-void kept_finished(struct link *l, uint64_t seq)
+void resume_request_finished(struct link *l, uint64_t seq)
 {
     if (!l->kept)
         return;
@@ -141,7 +141,7 @@ void kept_finished(struct link *l, uint64_t seq)
     l->kept->watermark = l->watermark;
 }
 
-void kept_answered(struct link *l, uint64_t behalf)
+void resume_caller_answered(struct link *l, uint64_t behalf)
 {
     struct kept_reply *k, *tmp;
 
@@ -171,7 +171,7 @@ static void replies_resume(struct link *l, struct resume *r, void **list)
 {
     for (; *list; list++) {
         struct kept_reply *k = *list;
-        struct decided *d = &r->seqs[r->n_all];
+        struct request_outcome *d = &r->seqs[r->n_all];
         uint64_t n = k->seq - r->first;
 
         if (!takeover_mem_find(l->keep, k->behalf, RECORD_REQUEST)) {
@@ -179,7 +179,8 @@ static void replies_resume(struct link *l, struct resume *r, void **list)
             continue;
         }
         DL_APPEND(l->replies, k);
-        *d = (struct decided){.behalf = k->behalf, .type = k->type, .known = true, .over = k->session != r->session, .status = k->status};
+        *d = (struct request_outcome){.behalf = k->behalf, .type = k->type, .known = true, .over = k->session != r->session,
+                                      .status = k->status};
         d->body = buf_copy(k->body, k->len);
         if (!d->over && n < r->n)
             r->seqs[n].behalf = 0; /* it had not come to noting that */
@@ -217,7 +218,7 @@ bool session_resume(struct link *l)
     for (unsigned i = 0; i < r->n; i++) {
         struct kept_seq *s = seq_at(l, r->first + i);
 
-        r->seqs[i] = (struct decided){.behalf = s->behalf, .type = s->type};
+        r->seqs[i] = (struct request_outcome){.behalf = s->behalf, .type = s->type};
         if (!takeover_mem_find(l->keep, s->behalf, RECORD_REQUEST))
             s->behalf = 0; /* answered */
         l->n_behalf += s->behalf != 0;
@@ -262,7 +263,7 @@ static void decide_done(struct resume *r)
 /* The session has ended: its replies are there for an hour (PROTOCOL 2.2). */
 static void fate_told(struct rpc *f, int status, const void *res)
 {
-    struct decided *d = f->arg;
+    struct request_outcome *d = f->arg;
     const struct fate_res *fate = res;
 
     if (status == 0 && fate->items.n == 1 && fate->items.items[0].known) {
@@ -276,7 +277,7 @@ static void fate_told(struct rpc *f, int status, const void *res)
     decide_done(f->link->resume);
 }
 
-static void fate_of(struct link *l, struct decided *d)
+static void fate_of(struct link *l, struct request_outcome *d)
 {
     struct fate_req req = {.old_session = l->resume->session, .seqs = {&d->seq, 1}};
 
@@ -287,7 +288,7 @@ static void fate_of(struct link *l, struct decided *d)
 static void decided(struct rpc *q, int status, const void *res)
 {
     struct link *l = q->link;
-    struct decided *d = q->arg;
+    struct request_outcome *d = q->arg;
     const struct slice *body = res;
 
     if (status == -TC_E_FENCED && !session_resumed(l)) { /* it ended meanwhile. Else that is the reply: names before it were lost */
@@ -301,7 +302,7 @@ static void decided(struct rpc *q, int status, const void *res)
     decide_done(l->resume);
 }
 
-void seqs_decide(struct link *l, void (*done)(struct tc_client *c))
+void resume_resolve_requests(struct link *l, void (*done)(struct tc_client *c))
 {
     static struct commit_item nothing = {.ino = NOTHING, .unwritten = true};
     struct commit_req req = {.items = {&nothing, 1}};
@@ -319,7 +320,7 @@ void seqs_decide(struct link *l, void (*done)(struct tc_client *c))
     decide_done(r);
 }
 
-const struct decided *seqs_decided(const struct link *l, unsigned n)
+const struct request_outcome *resume_outcome(const struct link *l, unsigned n)
 {
     return l->resume && n < l->resume->n_all ? &l->resume->seqs[n] : NULL;
 }
@@ -330,7 +331,7 @@ static void due_run(struct env_task *t)
     struct rpc *r, *next, *due = TAKE(v->due);
 
     for (r = due; r; r = next) {
-        struct decided *d = (struct decided *)r->answer;
+        struct request_outcome *d = (struct request_outcome *)r->answer;
         void *res = NULL;
 
         next = r->next;
@@ -345,13 +346,13 @@ static void due_run(struct env_task *t)
 }
 
 /* A request that lost a race may have been sent several times. The attempt that succeeded decides its result. */
-static struct decided *decided_of(const struct link *l, uint64_t behalf, uint16_t type)
+static struct request_outcome *decided_of(const struct link *l, uint64_t behalf, uint16_t type)
 {
     struct resume *v = l->resume;
-    struct decided *found = NULL;
+    struct request_outcome *found = NULL;
 
     for (unsigned i = 0; v && behalf && i < v->n_all; i++) {
-        struct decided *d = &v->seqs[i];
+        struct request_outcome *d = &v->seqs[i];
 
         if (d->known && d->behalf == behalf && d->type == type && (!found || (found->status != 0 && d->status == 0)))
             found = d;
@@ -359,14 +360,14 @@ static struct decided *decided_of(const struct link *l, uint64_t behalf, uint16_
     return found;
 }
 
-bool decided_before(const struct link *l, uint16_t type)
+bool resume_has_reply(const struct link *l, uint16_t type)
 {
     return decided_of(l, l->calls->behalf, type);
 }
 
-bool decided_take(struct rpc *r)
+bool resume_replay_reply(struct rpc *r)
 {
-    struct decided *d = decided_of(r->link, r->behalf, r->type);
+    struct request_outcome *d = decided_of(r->link, r->behalf, r->type);
     struct resume *v = r->link->resume;
     struct rpc **at;
 

@@ -6,12 +6,12 @@
  * A directory has one dentry, which a lookup moves if it can. Any other inode gets one dentry for each name, and is tracked only while it
  * has exactly one. The location is unknown if the kernel may have received the inode before an eviction or a takeover.
  */
-#include "client/inodes/kernel_names.h"
+#include "client/inodes/kernel_dentry.h"
 
 #include <sys/stat.h>
 #include <xxhash.h>
 
-#include "client/takeover/resume.h"
+#include "client/takeover/session_resume.h"
 
 /* Only a change of the parent matters for a directory. The result is never 0. */
 static uint64_t location(const struct inode *i, uint64_t dir, const char *name)
@@ -34,14 +34,14 @@ bool tc_dentry_given(struct tc_client *c, uint64_t ino, uint64_t dir, const char
     return i->kernel_dentry == here;
 }
 
-void kernel_name_moved(struct inode *i, uint64_t dir, const char *name, uint64_t new_dir, const char *new_name)
+void kernel_dentry_moved(struct inode *i, uint64_t dir, const char *name, uint64_t new_dir, const char *new_name)
 {
     if (i && i->kernel_dentry == location(i, dir, name))
         i->kernel_dentry = location(i, new_dir, new_name);
 }
 
 /* Without its only dentry, the kernel forgets the inode as soon as nothing uses it. Another, outdated dentry could keep it indefinitely. */
-void kernel_name_deleted(struct inode *i, uint64_t dir, const char *name)
+void kernel_dentry_deleted(struct inode *i, uint64_t dir, const char *name)
 {
     if (i->attr.nlink > 0 || S_ISDIR(i->attr.mode) || i->lookups == 0 || i->kernel_holds || i->kernel_dentry != location(i, dir, name))
         return;

@@ -25,9 +25,9 @@ bool inode_unsaved(const struct inode *i)
            x->rec->size > MAX(x->rec->committed_size, x->rec->size_acked);
 }
 
-void saved_keep(struct tc_client *c, struct inode *i)
+void lost_lease_retain(struct tc_client *c, struct inode *i)
 {
-    struct saved *s;
+    struct lost_lease *s;
 
     ASSERT(i->x && !i->saved);
     i->losses++;
@@ -46,16 +46,16 @@ void saved_keep(struct tc_client *c, struct inode *i)
         env_timer_set(c->env, &c->loss.timer, env_now(c->env) + SAVED_AGAIN_NS);
 }
 
-static void saved_free(struct tc_client *c, struct inode *i)
+static void lost_lease_free(struct tc_client *c, struct inode *i)
 {
-    struct saved *s = TAKE(i->saved);
+    struct lost_lease *s = TAKE(i->saved);
 
     DL_DELETE(c->loss.saved, s);
-    kept_lease_end(c, i, s->x.rec);
+    lease_record_end(c, i, s->x.rec);
     free(s);
 }
 
-void saved_drop(struct tc_client *c, struct inode *i, int error)
+void lost_lease_discard(struct tc_client *c, struct inode *i, int error)
 {
     if (!i->saved)
         return;
@@ -66,35 +66,35 @@ void saved_drop(struct tc_client *c, struct inode *i, int error)
         files_error(i, -TC_E_IO, true);
         i->last_write.epoch = 0; /* The loss is reported only once. */
     }
-    saved_free(c, i);
+    lost_lease_free(c, i);
     dirty_drop(c, i);
     waitq_wake(&i->wq);
     waitq_wake(&i->io_wq);
 }
 
-bool saved_wait(struct tc_call *call, struct inode *i)
+bool lost_lease_wait(struct tc_call *call, struct inode *i)
 {
     if (!i->saved && !(i->x && i->x->doubt))
         return false;
     call_wait(call, session_valid(&call->c->link) ? &i->wq : &call->c->link.session_wq);
-    saved_ask(call->c, i);
+    lost_lease_reacquire(call->c, i);
     return true;
 }
 
-void saved_ask(struct tc_client *c, struct inode *i)
+void lost_lease_reacquire(struct tc_client *c, struct inode *i)
 {
     if (!i->saved || i->saved->x.truncating || (i->saved->x.rec->cut && i->commit_inflight) || i->n_flights || i->getting ||
         i->phase != RECALL_IDLE || !session_valid(&c->link) || env_timer_armed(&i->get_timer))
         return;
     if (c->link.level < LEVEL_SLEEP) /* nobody could say whether others have written */
-        saved_drop(c, i, -TC_E_SESSION_EXPIRED);
+        lost_lease_discard(c, i, -TC_E_SESSION_EXPIRED);
     else
         lease_get(c, i, LEASE_X);
 }
 
 /* ---- was it taken? (PROTOCOL 2.9) ---- */
 
-void doubt_one(struct tc_client *c, struct inode *i)
+void lease_verify(struct tc_client *c, struct inode *i)
 {
     if (!TC_RULE(TOLD))
         return;
@@ -104,21 +104,21 @@ void doubt_one(struct tc_client *c, struct inode *i)
     }
     i->x->doubt = c->link.incarnation;
     c->loss.doubted = true;
-    if (!i->x->truncating && !c->loss.learning) /* that ends under way: doubts_look() */
+    if (!i->x->truncating && !c->loss.learning) /* that ends under way: lease_verify_retry() */
         lease_commit(c, i);
 }
 
-void doubt_all(struct tc_client *c)
+void lease_verify_all(struct tc_client *c)
 {
     struct inode *i, *tmp;
 
     DL_FOREACH_SAFE2(c->x_list, i, tmp, x_next)
     {
-        doubt_one(c, i);
+        lease_verify(c, i);
     }
 }
 
-void doubts_look(struct tc_client *c)
+void lease_verify_retry(struct tc_client *c)
 {
     struct inode *i, *tmp;
 
@@ -133,7 +133,7 @@ void doubts_look(struct tc_client *c)
     }
 }
 
-void doubt_over(struct tc_client *c, struct inode *i)
+void lease_verify_done(struct tc_client *c, struct inode *i)
 {
     i->x->doubt = 0;
     if (!i->x->held_back)
@@ -144,31 +144,31 @@ void doubt_over(struct tc_client *c, struct inode *i)
         quorum_session_changed(c->link.quorum, false);
 }
 
-static void saved_tick(struct env_timer *t)
+static void lost_leases_tick(struct env_timer *t)
 {
     struct tc_client *c = container_of(t, struct tc_client, loss.timer);
-    struct saved *s, *tmp;
+    struct lost_lease *s, *tmp;
 
     DL_FOREACH_SAFE(c->loss.saved, s, tmp)
     {
-        saved_ask(c, s->ino);
+        lost_lease_reacquire(c, s->ino);
     }
     if (c->loss.saved)
         env_timer_set(c->env, t, env_now(c->env) + SAVED_AGAIN_NS);
 }
 
-void saved_init(struct tc_client *c)
+void lost_leases_init(struct tc_client *c)
 {
-    c->loss.timer.fn = saved_tick;
+    c->loss.timer.fn = lost_leases_tick;
 }
 
-void saved_soon(struct tc_client *c)
+void lost_leases_retry(struct tc_client *c)
 {
     if (c->loss.saved)
         env_timer_set(c->env, &c->loss.timer, env_now(c->env));
 }
 
-void saved_fini(struct tc_client *c)
+void lost_leases_fini(struct tc_client *c)
 {
     env_timer_cancel(c->env, &c->loss.timer);
 }
@@ -190,7 +190,7 @@ static bool flight_outdated(const struct inode *i, const struct flight *f, uint6
 }
 
 /* Blocks that did not reach a quorum are dirty again where nothing newer is here. */
-void saved_flight(struct tc_client *c, struct inode *i, const struct flight *f)
+void lost_lease_redirty(struct tc_client *c, struct inode *i, const struct flight *f)
 {
     uint64_t at = f->first, end = f->first + f->w.count;
 
@@ -207,7 +207,7 @@ void saved_flight(struct tc_client *c, struct inode *i, const struct flight *f)
     }
 }
 
-void saved_taken(struct tc_client *c, struct inode *i)
+void lost_lease_regained(struct tc_client *c, struct inode *i)
 {
     const struct xlease *old = &i->saved->x;
     struct xlease *x = i->x;
@@ -227,12 +227,12 @@ void saved_taken(struct tc_client *c, struct inode *i)
         x->rec->mtime = old->rec->mtime;
     x->rec->meta_dirty = x_differs(x->rec);
     x->rec->wrote = true;
-    saved_free(c, i);
+    lost_lease_free(c, i);
     if (!i->dirty_blocks && x->rec->meta_dirty)
         lease_commit(c, i); /* a size alone */
 }
 
-void saved_cut(struct tc_client *c, struct inode *i, const struct commit_item *it, const struct attr *a)
+void lost_lease_commit_done(struct tc_client *c, struct inode *i, const struct commit_item *it, const struct attr *a)
 {
     struct xlease *x = i->saved ? &i->saved->x : NULL;
 
@@ -244,10 +244,10 @@ void saved_cut(struct tc_client *c, struct inode *i, const struct commit_item *i
         x->rec->size_acked = 0;
         x->rec->committed_size = it->size;
     }
-    saved_ask(c, i);
+    lost_lease_reacquire(c, i);
 }
 
-bool saved_truncated(struct tc_client *c, struct inode *i, uint64_t was, const struct rpc *r, const struct entry_res *e)
+bool lost_lease_truncate_done(struct tc_client *c, struct inode *i, uint64_t was, const struct rpc *r, const struct entry_res *e)
 {
     struct xlease *x;
 
@@ -263,11 +263,11 @@ bool saved_truncated(struct tc_client *c, struct inode *i, uint64_t was, const s
         /* It took X anew, perhaps from somebody who had written. */
         i->saved->judged = e->written && e->written <= was;
         if (!i->saved->judged)
-            saved_drop(c, i, -TC_E_LEASE_LOST);
+            lost_lease_discard(c, i, -TC_E_LEASE_LOST);
         return false;
     }
     if (e) /* done before X was lost */
         x->rec->epoch = e->attr.epoch;
-    saved_ask(c, i);
+    lost_lease_reacquire(c, i);
     return true;
 }

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Where the kernel has its dentry for an inode. kernel_names.c explains the rules. */
+/* Where the kernel has its dentry for an inode. kernel_dentry.c explains the rules. */
 #pragma once
 
 #include "client/inodes/inodes.h"
 
 /* This client has renamed @i, which may be NULL, so the kernel moves the dentry. */
-void kernel_name_moved(struct inode *i, uint64_t dir, const char *name, uint64_t new_dir, const char *new_name);
+void kernel_dentry_moved(struct inode *i, uint64_t dir, const char *name, uint64_t new_dir, const char *new_name);
 /* This client has deleted a name of @i. If it was the last, the inode is kept for any bind mount or O_PATH descriptor. */
-void kernel_name_deleted(struct inode *i, uint64_t dir, const char *name);
+void kernel_dentry_deleted(struct inode *i, uint64_t dir, const char *name);

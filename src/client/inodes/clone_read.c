@@ -12,10 +12,10 @@
 
 struct layer {
     struct qread q;
-    struct layers *all;
+    struct clone_read *all;
 };
 
-struct layers {
+struct clone_read {
     struct quorum *quorum;
     struct qread *result;
     struct base *bases; /* as they were when it began */
@@ -54,13 +54,13 @@ struct base *bases_copy(const struct attr *a)
     return copy;
 }
 
-static uint64_t start_of(const struct layers *l, uint32_t b)
+static uint64_t start_of(const struct clone_read *l, uint32_t b)
 {
     return (uint64_t)l->result->index * CHUNK_SIZE + (uint64_t)(l->result->first + b) * BLOCK_SIZE;
 }
 
 /* Block @b of the result is @got, of @base. */
-static void take_base(struct layers *l, uint32_t b, const struct base *base, const struct qblock *got)
+static void take_base(struct clone_read *l, uint32_t b, const struct base *base, const struct qblock *got)
 {
     uint64_t start = start_of(l, b), end = base->size;
     struct masked *m;
@@ -82,7 +82,7 @@ static void take_base(struct layers *l, uint32_t b, const struct base *base, con
     l->blocks[b].data = m->data;
 }
 
-static void take(struct layers *l, const struct qread *q)
+static void take(struct clone_read *l, const struct qread *q)
 {
     const struct base *under = l->at < l->n ? &l->bases[l->at] : NULL;
 
@@ -106,7 +106,7 @@ static void take(struct layers *l, const struct qread *q)
 static void layer_done(struct qread *q, int status);
 
 /* False: no block is open. */
-static bool layer_read(struct layers *l)
+static bool layer_read(struct clone_read *l)
 {
     const struct qread *r = l->result;
     struct layer *y = &l->layer[l->at];
@@ -135,7 +135,7 @@ static bool layer_read(struct layers *l)
 
 static void layer_done(struct qread *q, int status)
 {
-    struct layers *l = container_of(q, struct layer, q)->all;
+    struct clone_read *l = container_of(q, struct layer, q)->all;
 
     if (status == 0 && !q->ino)
         status = -TC_E_IO; /* the leader could not read that state */
@@ -148,9 +148,9 @@ static void layer_done(struct qread *q, int status)
     l->result->done(l->result, status);
 }
 
-struct layers *layers_read(struct inode *i, struct qread *q)
+struct clone_read *clone_read_start(struct inode *i, struct qread *q)
 {
-    struct layers *l = tc_calloc(1, sizeof(*l) + q->count * sizeof(l->blocks[0]));
+    struct clone_read *l = tc_calloc(1, sizeof(*l) + q->count * sizeof(l->blocks[0]));
 
     l->quorum = i->c->link.quorum;
     l->result = q;
@@ -163,12 +163,12 @@ struct layers *layers_read(struct inode *i, struct qread *q)
     return l;
 }
 
-void layers_closed(struct layers *l)
+void clone_read_closed(struct clone_read *l)
 {
     l->layer[l->at].q.impl = NULL;
 }
 
-void layers_free(struct layers *l)
+void clone_read_free(struct clone_read *l)
 {
     struct masked *m, *tmp;
 

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "client/takeover/kept_internal.h"
+#include "client/takeover/takeover_internal.h"
 
 #include "common/base/log.h"
 #include "common/env/takeover_memory.h"
 
-void kept_errors(const struct tc_file *f)
+void takeover_save_errors(const struct tc_file *f)
 {
     if (!f->kept || !f->ino->c->link.keep)
         return;
@@ -19,7 +19,7 @@ static struct lease_record *record_on_heap(const struct lease_record *from)
     return memcpy(tc_malloc(sizeof(*from)), from, sizeof(*from));
 }
 
-struct lease_record *kept_lease_new(struct tc_client *c, struct inode *i, const struct lease_record *init)
+struct lease_record *lease_record_new(struct tc_client *c, struct inode *i, const struct lease_record *init)
 {
     bool incomplete = i->lasting && i->lasting->incomplete;
 
@@ -35,17 +35,17 @@ struct lease_record *kept_lease_new(struct tc_client *c, struct inode *i, const 
     return i->lasting;
 }
 
-void kept_lease_end(struct tc_client *c, struct inode *i, struct lease_record *rec)
+void lease_record_end(struct tc_client *c, struct inode *i, struct lease_record *rec)
 {
     if (rec != i->lasting) {
         free(rec);
         return;
     }
-    kept_cut(c, i, 0);
+    takeover_truncate(c, i, 0);
     takeover_mem_drop(c->link.keep, TAKE(i->lasting));
 }
 
-void kept_x(const struct inode *i)
+void lease_record_update(const struct inode *i)
 {
     const struct xlease *x = i->x;
 
@@ -189,7 +189,7 @@ static void blocks_copy(struct tc_client *c, struct inode *i, uint64_t first, ui
     blocks_keep(c, i, record, NULL, first, count, zeros ? TAKEOVER_MEM_ZEROS : 0);
 }
 
-void kept_write(struct tc_client *c, struct inode *i, struct buf *data, size_t data_off, uint64_t len, uint64_t off)
+void takeover_save_write(struct tc_client *c, struct inode *i, struct buf *data, size_t data_off, uint64_t len, uint64_t off)
 {
     uint64_t end = off + len, first = (off + BLOCK_SIZE - 1) / BLOCK_SIZE, last = end / BLOCK_SIZE;
     uint8_t *record;
@@ -213,14 +213,14 @@ void kept_write(struct tc_client *c, struct inode *i, struct buf *data, size_t d
     }
 }
 
-uint64_t kept_append(const struct tc_client *c, const struct buf *data, uint64_t size)
+uint64_t takeover_append_offset(const struct tc_client *c, const struct buf *data, uint64_t size)
 {
     void *record = takeover_mem_of_buf(c->link.keep, data);
 
     return record && *takeover_mem_append_offset(record) ? *takeover_mem_append_offset(record) - 1 : size;
 }
 
-void kept_appended(const struct tc_client *c, const struct buf *data, uint64_t off)
+void takeover_save_append(const struct tc_client *c, const struct buf *data, uint64_t off)
 {
     void *record = takeover_mem_of_buf(c->link.keep, data);
 
@@ -228,7 +228,7 @@ void kept_appended(const struct tc_client *c, const struct buf *data, uint64_t o
         *takeover_mem_append_offset(record) = off + 1;
 }
 
-void kept_waits(const struct tc_client *c, const struct buf *data, bool waits)
+void takeover_set_replay(const struct tc_client *c, const struct buf *data, bool waits)
 {
     void *record = takeover_mem_of_buf(c->link.keep, data);
 
@@ -238,7 +238,7 @@ void kept_waits(const struct tc_client *c, const struct buf *data, bool waits)
         takeover_mem_clear_kind(record, RECORD_REDO);
 }
 
-void kept_cut(struct tc_client *c, struct inode *i, uint64_t size)
+void takeover_truncate(struct tc_client *c, struct inode *i, uint64_t size)
 {
     uint64_t first = (size + BLOCK_SIZE - 1) / BLOCK_SIZE;
     struct kept_chunk *k, *tmp;
@@ -262,12 +262,12 @@ void kept_cut(struct tc_client *c, struct inode *i, uint64_t size)
         blocks_copy(c, i, first - 1, 1);
 }
 
-uint64_t kept_stamp(const struct tc_client *c)
+uint64_t takeover_write_stamp(const struct tc_client *c)
 {
     return c->kept.stamp;
 }
 
-void kept_landed(struct tc_client *c, struct inode *i, const struct flight *f)
+void takeover_write_done(struct tc_client *c, struct inode *i, const struct flight *f)
 {
     struct kept_chunk *k = i->lasting_chunks ? chunk_of(c, i, f->first, false) : NULL;
 
@@ -281,12 +281,12 @@ void kept_landed(struct tc_client *c, struct inode *i, const struct flight *f)
         chunk_put(c, i, k);
 }
 
-uint64_t kept_heap_bytes(const struct tc_client *c)
+uint64_t takeover_heap_bytes(const struct tc_client *c)
 {
     return HASH_COUNT(c->kept.chunks) * (sizeof(struct kept_chunk) + sizeof(struct kept_run));
 }
 
-void kept_fini(struct tc_client *c)
+void takeover_writes_fini(struct tc_client *c)
 {
     struct kept_chunk *k, *tmp;
 
@@ -353,7 +353,7 @@ static void lease_restore(struct tc_client *c, struct lease_record *l)
     }
 }
 
-void kept_restore(struct tc_client *c)
+void takeover_restore_writes(struct tc_client *c)
 {
     void **list = takeover_mem_list(c->link.keep, RECORD_LEASE);
 
@@ -373,7 +373,7 @@ void kept_restore(struct tc_client *c)
     free(list);
 }
 
-void kept_learn_grant(struct tc_client *c, const struct grant *g, const struct attr *a)
+void takeover_apply_grant(struct tc_client *c, const struct grant *g, const struct attr *a)
 {
     struct inode *i = inode_get(c, g->ino);
 
@@ -386,7 +386,7 @@ void kept_learn_grant(struct tc_client *c, const struct grant *g, const struct a
     i->x->doubt = 1;
 }
 
-void kept_learn_cut(struct tc_client *c, const struct attr *a, bool truncate)
+void takeover_apply_truncate(struct tc_client *c, const struct attr *a, bool truncate)
 {
     struct inode *i = inode_find(c, a->ino);
     struct xlease *x = i ? i->x : NULL;
@@ -404,7 +404,7 @@ void kept_learn_cut(struct tc_client *c, const struct attr *a, bool truncate)
     x_enter_epoch(x, a->epoch); /* no block has left since */
 }
 
-void kept_confirm(struct tc_client *c)
+void takeover_confirm_leases(struct tc_client *c)
 {
     struct inode *i, *tmp;
 
@@ -412,6 +412,6 @@ void kept_confirm(struct tc_client *c)
     DL_FOREACH_SAFE2(c->x_list, i, tmp, x_next)
     {
         if (i->x->doubt)
-            doubt_one(c, i);
+            lease_verify(c, i);
     }
 }

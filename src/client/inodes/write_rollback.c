@@ -34,62 +34,62 @@ static bool is_undone(const struct inode *i, const struct attr *a)
     return w.epoch && (is_masked(&w, a) || (a->size > w.size && a->mtime < w.mtime));
 }
 
-void undone_lease_ends(struct inode *i)
+void rollback_note_write(struct inode *i)
 {
     i->last_write = last_write_of(i->x->rec);
-    if (i->x->rec->wrote && i->undone == UNDONE_UNREPORTED)
-        i->undone = UNDONE_NO;
+    if (i->x->rec->wrote && i->rollback == ROLLBACK_UNREPORTED)
+        i->rollback = ROLLBACK_NONE;
 }
 
-void undone_see_attr(struct inode *i, const struct attr *a)
+void rollback_note_attr(struct inode *i, const struct attr *a)
 {
-    if (i->last_write.epoch && i->undone == UNDONE_NO && !i->x && a->data_state != DATA_UNSIZED && is_masked(&i->last_write, a))
+    if (i->last_write.epoch && i->rollback == ROLLBACK_NONE && !i->x && a->data_state != DATA_UNSIZED && is_masked(&i->last_write, a))
         i->last_write.epoch = 0; /* Another client has truncated the file, which a later restore must not be blamed for. */
 }
 
-void undone_restored(struct tc_client *c)
+void rollback_suspect_all(struct tc_client *c)
 {
     for (struct inode *i = c->inodes; i; i = i->hh.next) {
         if (inode_has_writer(i))
-            i->undone = UNDONE_PERHAPS_WHILE_OPEN;
-        else if (i->last_write.epoch && i->undone == UNDONE_NO)
-            i->undone = UNDONE_PERHAPS;
+            i->rollback = ROLLBACK_SUSPECTED_OPEN;
+        else if (i->last_write.epoch && i->rollback == ROLLBACK_NONE)
+            i->rollback = ROLLBACK_SUSPECTED;
     }
 }
 
-void undone_judge(struct tc_client *c, struct inode *i, const struct attr *a)
+void rollback_check(struct tc_client *c, struct inode *i, const struct attr *a)
 {
-    bool open = i->undone == UNDONE_PERHAPS_WHILE_OPEN && inode_has_writer(i);
+    bool open = i->rollback == ROLLBACK_SUSPECTED_OPEN && inode_has_writer(i);
 
-    if (i->undone < UNDONE_PERHAPS)
+    if (i->rollback < ROLLBACK_SUSPECTED)
         return;
-    i->undone = UNDONE_NO;
+    i->rollback = ROLLBACK_NONE;
     if (!is_undone(i, a))
         return;
     LOG_ERR("client", "writes were lost in a restore of the metadata; fsync will report an error", "ino=%lu size=%lu",
             (unsigned long)i->ino, (unsigned long)a->size);
     i->last_write.epoch = 0;
-    saved_drop(c, i, -TC_E_IO); /* What is still buffered would land behind a hole. */
+    lost_lease_discard(c, i, -TC_E_IO); /* What is still buffered would land behind a hole. */
     if (open)
         files_error(i, -TC_E_IO, false);
     else if (!i->unheard)
-        i->undone = UNDONE_UNREPORTED;
+        i->rollback = ROLLBACK_UNREPORTED;
 }
 
-bool undone_wait(struct tc_call *call, struct inode *i)
+bool rollback_wait(struct tc_call *call, struct inode *i)
 {
-    if (i->undone < UNDONE_PERHAPS)
+    if (i->rollback < ROLLBACK_SUSPECTED)
         return false;
     if (lease_need_s(call, i))
         return true;
-    undone_judge(call->c, i, &i->attr);
+    rollback_check(call->c, i, &i->attr);
     return false;
 }
 
-int undone_error(struct inode *i)
+int rollback_take_error(struct inode *i)
 {
-    if (i->undone != UNDONE_UNREPORTED)
+    if (i->rollback != ROLLBACK_UNREPORTED)
         return 0;
-    i->undone = UNDONE_NO;
+    i->rollback = ROLLBACK_NONE;
     return i->x && i->x->rec->wrote ? 0 : -TC_E_IO; /* Whoever has written since has started from the restored content. */
 }

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The takeover state of the session. Code outside this folder uses the functions of resume.h. */
+/* The takeover state of the session. Code outside this folder uses the functions of session_resume.h. */
 #pragma once
 
-#include "client/takeover/resume.h"
+#include "client/takeover/session_resume.h"
 
 struct kept_seq {
     uint64_t behalf; /* takeover_mem_id() of the caller's request; 0: nobody needs its reply again */
@@ -20,7 +20,7 @@ struct kept_session {
 };
 
 /* What became of a mutation that the process before had sent. */
-struct decided {
+struct request_outcome {
     uint64_t behalf;
     uint64_t seq; /* while its fate is asked for: that request borrows it */
     uint32_t type;
@@ -33,7 +33,7 @@ struct decided {
 /* Is this the session that was resumed? Else that one is over. */
 bool session_resumed(const struct link *l);
 /* In a valid session: what became of all that was sent? @done is called from the loop. */
-void seqs_decide(struct link *l, void (*done)(struct tc_client *c));
+void resume_resolve_requests(struct link *l, void (*done)(struct tc_client *c));
 /* One that is known, or NULL; @n counts from 0. */
-const struct decided *seqs_decided(const struct link *l, unsigned n);
+const struct request_outcome *resume_outcome(const struct link *l, unsigned n);
 void resume_fini(struct link *l);

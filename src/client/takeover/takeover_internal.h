@@ -13,7 +13,7 @@
 
 #include "client/inodes/inodes.h"
 
-/* An open file (handover.c). */
+/* An open file (takeover.c). */
 struct kept_file {
     uint64_t ino;
     uint64_t request; /* that opens it: until it is answered there is no such file */
@@ -53,9 +53,9 @@ struct kept_locks {
     struct file_lock locks[]; /* then @n_lockers of struct kept_locker, then @n_maybe locks that were asked for */
 };
 
-/* All X of the process before. They are not used, nor given back in order, before kept_confirm(). */
-void kept_restore(struct tc_client *c);
+/* All X of the process before. They are not used, nor given back in order, before takeover_confirm_leases(). */
+void takeover_restore_writes(struct tc_client *c);
 /* What its own change of @ino did, of which it did not hear any more. */
-void kept_learn_grant(struct tc_client *c, const struct grant *g, const struct attr *a);
-void kept_learn_cut(struct tc_client *c, const struct attr *a, bool truncate);
-void kept_confirm(struct tc_client *c);
+void takeover_apply_grant(struct tc_client *c, const struct grant *g, const struct attr *a);
+void takeover_apply_truncate(struct tc_client *c, const struct attr *a, bool truncate);
+void takeover_confirm_leases(struct tc_client *c);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "client/inodes/budget.h"
+#include "client/inodes/memory_budget.h"
 
 #include "client/client.h"
 

@@ -5,14 +5,14 @@
  *   open files and X are here again ──► session valid ──► what was under way is decided ──► the caller is told,
  *                                                                                            and each X is asked for by a commit
  *
- * If the session is over, so are its X: what is unsaved then asks for others (saved.c).
+ * If the session is over, so are its X: what is unsaved then asks for others (lost_lease.c).
  */
 #include <sys/stat.h>
 
 #include "client/inodes/kernel_size.h"
 #include "client/ops/ops.h"
-#include "client/takeover/kept_internal.h"
-#include "client/takeover/resume_internal.h"
+#include "client/takeover/takeover_internal.h"
+#include "client/takeover/session_resume_internal.h"
 #include "client/writeback/writeback.h"
 #include "common/base/log.h"
 #include "common/env/takeover_memory.h"
@@ -24,7 +24,7 @@ void tc_on_behalf(struct tc_client *c, uint64_t request)
 
 void tc_answered(struct tc_client *c, uint64_t request)
 {
-    kept_answered(&c->link, request);
+    resume_caller_answered(&c->link, request);
     writeback_answered(c, request);
 }
 
@@ -49,7 +49,7 @@ uint64_t tc_file_number(struct tc_client *c, struct tc_file *f, uint64_t request
         return (uint64_t)(uintptr_t)f;
     f->kept->file = f;
     f->kept->flags = f->flags;
-    kept_errors(f);
+    takeover_save_errors(f);
     takeover_mem_add_kind(f->kept, RECORD_FILE);
     return takeover_mem_id(c->link.keep, f->kept);
 }
@@ -69,7 +69,7 @@ struct tc_file *tc_file_of(struct tc_client *c, uint64_t number)
     return k ? k->file : NULL;
 }
 
-void handover_file_closed(struct tc_client *c, struct tc_file *f)
+void takeover_file_closed(struct tc_client *c, struct tc_file *f)
 {
     if (f->kept && c->link.keep)
         takeover_mem_drop(c->link.keep, f->kept);
@@ -140,7 +140,7 @@ static struct file_lock *maybe_of(struct kept_locks *k)
     return (struct file_lock *)(void *)&lockers_of(k)[k->n_lockers];
 }
 
-void handover_locks(struct tc_client *c, struct inode *i, const struct lock_table *own, const struct lock_table *maybe, bool local)
+void takeover_save_locks(struct tc_client *c, struct inode *i, const struct lock_table *own, const struct lock_table *maybe, bool local)
 {
     struct kept_locks *k = NULL, *was = i->lasting_locks;
     const struct tc_file *f;
@@ -249,12 +249,12 @@ static void before_purge_all(struct tc_client *c)
     }
 }
 
-void handover_begin(struct tc_client *c)
+void takeover_begin(struct tc_client *c)
 {
     if (!c->link.keep)
         return;
     files_restore(c);
-    kept_restore(c);
+    takeover_restore_writes(c);
     writeback_restore(c);
     locks_restore(c); /* last: what they guard is saved before any is given up */
     if (c->cfg.invalidate_inode)
@@ -276,7 +276,7 @@ static void drain_tick(struct tc_call *call)
 
 static const struct call_kind drain_kind = {.size = sizeof(struct tc_call), .tick = drain_tick, .answer = status_answer};
 
-static void handover_end(struct tc_client *c, int status)
+static void takeover_end(struct tc_client *c, int status)
 {
     tc_status_fn *ready = TAKE(c->ready);
 
@@ -294,7 +294,7 @@ static void handover_end(struct tc_client *c, int status)
 }
 
 /* What the other process had done, and did not hear of any more. */
-static void learn(struct tc_client *c, const struct decided *d)
+static void learn(struct tc_client *c, const struct request_outcome *d)
 {
     struct slice body = slice_of(d->body->data, d->body->len);
     struct commit_res res;
@@ -303,49 +303,49 @@ static void learn(struct tc_client *c, const struct decided *d)
     if (d->type == MSG_COMMIT && wire_decode(body, &commit_res_schema, &c->link.arena, &res) == 0) {
         for (uint32_t n = 0; n < res.items.n; n++) {
             if (res.items.items[n].status == 0 && res.items.items[n].has_attr)
-                kept_learn_cut(c, &res.items.items[n].attr, false);
+                takeover_apply_truncate(c, &res.items.items[n].attr, false);
         }
     }
     if ((d->type != MSG_MAKE && d->type != MSG_SETATTR && d->type != MSG_LEASE_GET_X) ||
         wire_decode(body, &entry_res_schema, &c->link.arena, &e) < 0 || !e.has_attr)
         return;
     if (d->type == MSG_SETATTR)
-        kept_learn_cut(c, &e.attr, true);
+        takeover_apply_truncate(c, &e.attr, true);
     if (e.has_grant && S_ISDIR(e.attr.mode) && e.grant.kind == LEASE_X)
         delegation_learn(c, &e.grant);
     else if (e.has_grant)
-        kept_learn_grant(c, &e.grant, &e.attr);
+        takeover_apply_grant(c, &e.grant, &e.attr);
 }
 
 static void all_decided(struct tc_client *c)
 {
-    const struct decided *d;
+    const struct request_outcome *d;
 
-    for (unsigned n = 0; session_resumed(&c->link) && (d = seqs_decided(&c->link, n)); n++) {
+    for (unsigned n = 0; session_resumed(&c->link) && (d = resume_outcome(&c->link, n)); n++) {
         if (d->known && !d->over && d->status == 0)
             learn(c, d);
     }
-    kept_confirm(c);
-    handover_end(c, 0);
+    takeover_confirm_leases(c);
+    takeover_end(c, 0);
 }
 
-void handover_ready(void *arg, int status)
+void takeover_session_ready(void *arg, int status)
 {
     struct tc_client *c = arg;
 
     if (status < 0 || !c->link.resume) {
-        handover_end(c, status);
+        takeover_end(c, status);
         return;
     }
     LOG_INFO("client", "took over the state of the previous daemon", "session=%lu same=%d unsaved=%lu", (unsigned long)c->link.session,
              session_resumed(&c->link), (unsigned long)c->dirty_bytes);
-    seqs_decide(&c->link, all_decided);
+    resume_resolve_requests(&c->link, all_decided);
 }
 
-void handover_fini(struct tc_client *c)
+void takeover_fini(struct tc_client *c)
 {
     resume_fini(&c->link);
-    kept_fini(c);
+    takeover_writes_fini(c);
     c->link.keep = NULL;
     c->link.kept = NULL;
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The directory entries that the kernel may have cached, and their revocation (outside_names.c). */
+/* The directory entries that the kernel may have cached, and their revocation (dentry_revocation.c). */
 #pragma once
 
 #include "client/inodes/inodes.h"
