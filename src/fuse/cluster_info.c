@@ -6,9 +6,9 @@
 #include "common/config/config.h"
 #include "fuse/control.h"
 #include "fuse/requests.h"
-#include "fuse/takeover.h"
+#include "fuse/mount_record.h"
 
-bool cluster_info_is_asked(const struct taken *t)
+bool cluster_info_is_asked(const struct pending_request *t)
 {
     size_t at = sizeof(struct fuse_in_header) + sizeof(struct fuse_getxattr_in);
 

@@ -14,8 +14,8 @@
 #include "fuse/confine.h"
 #include "fuse/control.h"
 #include "fuse/supervise.h"
-#include "fuse/takeover.h"
-#include "fuse/trial.h"
+#include "fuse/mount_record.h"
+#include "fuse/upgrade_check.h"
 
 static void synced(void *arg, int status)
 {
@@ -97,7 +97,7 @@ static void replace(fuse_req_t req, fuse_ino_t ino)
         fuse_reply_err(req, EOPNOTSUPP);
         return;
     }
-    trial_start(m, replace_tried, fop_new(req, ino));
+    upgrade_check_start(m, replace_tried, fop_new(req, ino));
 }
 
 /* ---- the trash, and schedules of snapshots ---- */

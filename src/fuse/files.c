@@ -77,7 +77,7 @@ static void reply_read(void *arg, int status, const struct iovec *iov, int n_iov
 
 static void read_go(struct fop *op)
 {
-    if (op->paged && order_wait(op, read_go))
+    if (op->paged && read_order_wait(op, read_go))
         return;
     op->call = tc_read(op->m->client, op->file, op->off, op->len, reply_read, op);
 }

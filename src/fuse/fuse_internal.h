@@ -2,7 +2,7 @@
 /*
  * Inside of the mount: FUSE requests in, client calls out, on one loop.
  *
- * The FUSE node id is the inode number; only the mounted directory (FUSE_ROOT_ID) and directories in snapshots (views.h)
+ * The FUSE node id is the inode number; only the mounted directory (FUSE_ROOT_ID) and directories in snapshots (snapshot_nodes.h)
  * differ. A request that waits for the client is a fop: made by a handler, ended by exactly one reply in the client's
  * callback. Nothing here runs on another thread but the kernel notifications of invalidate.c, in env jobs.
  */
@@ -25,7 +25,7 @@
 #define FUSE_KEEP_MIN (513u << 10) /* a WRITE of 512 KiB, with its headers, is below it */
 #define FUSE_REQUESTS_PER_TURN 16
 
-/* The bits that tell apart the node IDs of one directory in a snapshot (views.h). No inode number has them. */
+/* The bits that tell apart the node IDs of one directory in a snapshot (snapshot_nodes.h). No inode number has them. */
 #define NODE_DEPTH_SHIFT 56
 #define NODE_DEPTH (UINT64_C(63) << NODE_DEPTH_SHIFT)
 #define NODE_ENTRY (UINT64_C(1) << 63) /* the directory through which an inherited snapshot was entered */
@@ -57,7 +57,7 @@ struct walk {
 };
 #define WALKS_MAX 4096
 
-/* An entry of the set-associative tables in guarded.c. */
+/* An entry of the set-associative tables in guarded_ops.c. */
 struct told {
     uint64_t key, value;
 };
@@ -74,7 +74,7 @@ struct tc_mount {
     bool no_symlinks;  /* nosymfollow */
     const char *snapdir; /* name of the snapshot directory; empty: there is none */
     char dev[32];        /* as in the mount table; empty until it is needed (caller.c) */
-    struct cached_lineage *lineages; /* views.c */
+    struct cached_lineage *lineages; /* snapshot_nodes.c */
     struct confinement *confinement; /* confine.c */
 
     /* the request being handled, as the kernel sent it: what libfuse hides of it is read here */
@@ -85,21 +85,21 @@ struct tc_mount {
     uint32_t init_offered;
 
     /* what outlives the process (docs/internals/FUSE.md 7) */
-    struct keeper *keeper; /* whoever started us, and keeps it */
+    struct supervisor_link *keeper; /* whoever started us, and keeps it */
     const char *const *argv; /* starts a daemon that follows: the installed program first, the mount point last */
     struct takeover_mem *keep;
-    struct kept_mount *kept;
+    struct mount_record *kept;
     struct request *incoming;
     struct env_timer trim_timer; /* gives memory back */
     struct env_timer pause_timer; /* no requests are read until then */
-    struct taken *taken[1024]; /* by number of the kernel's */
+    struct pending_request *taken[1024]; /* by number of the kernel's */
     bool kill_sgid;    /* the SETXATTR being handled says so */
     bool direct_reads; /* direct_io does not forbid shared mappings */
     bool init_done;
     bool agreed;    /* a mount that was taken over is as it was */
     bool unmounted; /* by somebody else */
 
-    struct taken *early; /* requests that came before the session, in order */
+    struct pending_request *early; /* requests that came before the session, in order */
     unsigned n_early;
     int refused; /* errno that they get: the cluster has no such directory. 0: they wait */
 
@@ -113,14 +113,14 @@ struct tc_mount {
     struct env_timer slow_timer;
     struct fuse_inode_io *io; /* reads, writes and invalidations by inode */
     struct env_timer io_timer; /* frees those that were kept to remember */
-    struct size_probe *probes; /* size.c: lookups of our own that are in flight */
+    struct size_probe *probes; /* size_update.c: lookups of our own that are in flight */
     uint64_t probes_started;
     struct truncation *truncations;
-    struct update *updates; /* size.c */
+    struct update *updates; /* size_update.c */
     struct inval_piece *pieces; /* invalidate.c: every notification that has not ended */
     struct inval_piece *pieces_waiting; /* invalidate.c: page invalidations that wait for a thread */
     unsigned pieces_running;
-    struct expiries *expiries; /* expire.c; NULL if the kernel cannot expire a dentry */
+    struct expiries *expiries; /* dentry_expiry.c; NULL if the kernel cannot expire a dentry */
     struct env_queue notify_queue;
     struct env_queue pages_queue; /* each job on a thread of its own: all may hang */
     struct env_queue entry_queue; /* one at a time: each may hang on a directory's lock in the kernel */
@@ -230,7 +230,7 @@ void mount_attr(struct tc_mount *m, const struct attr *a, struct stat *ret_st);
 double mount_timeout(const struct tc_mount *m, uint64_t until); /* seconds left of a right to cache */
 void mount_entry(struct tc_mount *m, const struct tc_entry *e, struct fuse_entry_param *ret_ep);
 
-/* slow.c */
+/* slow_requests.c */
 void slow_begin(struct fop *op);
 void slow_end(const struct fop *op);
 
@@ -242,17 +242,17 @@ ssize_t caller_read(int tid, const char *file, char *buf, size_t size);
 bool caller_is_dying(int tid); /* certainly */
 
 /* cluster_info.c: getxattr(2) of TERCET_XATTR_CLUSTER, which needs no session */
-bool cluster_info_is_asked(const struct taken *t);
+bool cluster_info_is_asked(const struct pending_request *t);
 void cluster_info_reply(fuse_req_t req, size_t size);
 
-/* early.c: requests before the session is open */
-bool early_take(struct tc_mount *m, struct taken *t); /* true: it waits, or was answered */
-void early_add(struct tc_mount *m, struct taken *t);  /* it waits */
-bool early_interrupts(struct tc_mount *m);            /* true: to be looked at again */
-void early_refuse(struct tc_mount *m, int err);       /* answer them so, until it is called with 0 */
-struct taken *early_next(struct tc_mount *m);         /* NULL: none */
+/* presession.c: requests before the session is open */
+bool presession_take(struct tc_mount *m, struct pending_request *t); /* true: it waits, or was answered */
+void presession_add(struct tc_mount *m, struct pending_request *t);  /* it waits */
+bool presession_interrupts(struct tc_mount *m);            /* true: to be looked at again */
+void presession_refuse(struct tc_mount *m, int err);       /* answer them so, until it is called with 0 */
+struct pending_request *presession_next(struct tc_mount *m);         /* NULL: none */
 
-/* handles.c. True: "." and ".." of a node, answered there */
+/* file_handles.c. True: "." and ".." of a node, answered there */
 bool handle_lookup(fuse_req_t req, fuse_ino_t node, const char *name);
 
 /* names.c, open.c, files.c, control.c: the handlers */
@@ -306,25 +306,25 @@ struct fuse_inode_io {
     UT_hash_handle hh;
 };
 
-/* size.c */
+/* size_update.c */
 void size_update(void *arg, uint64_t ino, tc_size_fn *updated, void (*done)(void *done_arg, bool timed_out), void *done_arg);
 void size_free(struct tc_mount *m);
 /* True: the request was our own, and has been answered. */
 bool size_lookup(fuse_req_t req, const char *name);
 bool size_getattr(fuse_req_t req, uint64_t ino);
 
-/* order.c */
+/* read_order.c */
 struct range pages_around(uint64_t off, uint64_t len); /* the whole pages of this kernel that the bytes lie in */
 struct range pages_of(const struct fop *op);
 void ranges_add(struct ranges *rs, struct range r);
 /* True: @op, a READ into pages, waits for the WRITEs over them; @go is called when they are answered. */
-bool order_wait(struct fop *op, void (*go)(struct fop *op));
-void order_began(struct fuse_inode_io *io, struct fop *op); /* it is the last of io->ops */
-void order_ended(struct fuse_inode_io *io, struct fop *op); /* it is among them no more */
+bool read_order_wait(struct fop *op, void (*go)(struct fop *op));
+void read_order_began(struct fuse_inode_io *io, struct fop *op); /* it is the last of io->ops */
+void read_order_ended(struct fuse_inode_io *io, struct fop *op); /* it is among them no more */
 /* A truncate is about to be answered: the kernel will then wait for what is read behind the new end, and cannot be killed. */
-void order_cut(struct tc_mount *m, uint64_t ino, uint64_t size);
-void order_dropping(struct fuse_inode_io *io, struct range r);
-bool order_remembers(const struct fuse_inode_io *io);
+void read_order_truncated(struct tc_mount *m, uint64_t ino, uint64_t size);
+void read_order_invalidating(struct fuse_inode_io *io, struct range r);
+bool read_order_tracks_refills(const struct fuse_inode_io *io);
 
 /* invalidate.c */
 void invalidate_inode(void *arg, uint64_t ino, uint64_t off, uint64_t len, void (*done)(void *done_arg),

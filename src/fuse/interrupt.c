@@ -78,7 +78,7 @@ void interrupt_tick(struct env_timer *t)
 {
     struct tc_mount *m = container_of(t, struct tc_mount, interrupt_timer);
     struct fop *op, *tmp;
-    bool again = early_interrupts(m);
+    bool again = presession_interrupts(m);
 
     DL_FOREACH_SAFE(m->ops, op, tmp)
     {

@@ -93,7 +93,7 @@ static void io_put(struct fuse_inode_io *io)
 {
     if (io->busy || io->ops || io->invals || io->attrs)
         return;
-    if (order_remembers(io)) {
+    if (read_order_tracks_refills(io)) {
         io->m->io_timer.fn = io_sweep;
         if (!env_timer_armed(&io->m->io_timer))
             env_timer_set(io->m->env, &io->m->io_timer, env_now(io->m->env) + NS_PER_S);
@@ -328,7 +328,7 @@ static void split(struct inval *v, struct range r, enum fop_kind kind)
 
 static void start_pass(struct inval *v, struct range r)
 {
-    order_dropping(v->io, r);
+    read_order_invalidating(v->io, r);
     split(v, r, FOP_READ);
 }
 
@@ -387,7 +387,7 @@ void io_begin(struct fop *op)
     struct inval *v;
 
     DL_APPEND2(io->ops, op, io_prev, io_next);
-    order_began(io, op);
+    read_order_began(io, op);
     if (!op->paged)
         return;
     DL_FOREACH(io->invals, v)
@@ -458,7 +458,7 @@ void io_end(struct fop *op)
             ranges_add(&v->again, pages_of(op));
     }
     io->busy = true;
-    order_ended(io, op);
+    read_order_ended(io, op);
     io->busy = false;
     io_put(io);
 }

@@ -12,8 +12,8 @@
 #include <limits.h>
 #include <sys/stat.h>
 
-#include "fuse/guarded.h"
-#include "fuse/views.h"
+#include "fuse/guarded_ops.h"
+#include "fuse/snapshot_nodes.h"
 
 #define HOLD_NS (5 * NS_PER_S) /* Only an OPEN shows that the caller is done, and it may not send one. */
 #define ASK_LATER_NS (NS_PER_MS / 50) /* for a caller that is about to sleep; it grows with each attempt */

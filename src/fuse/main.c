@@ -4,13 +4,13 @@
  * told to (SIGTERM, SIGINT): flush, unmount, leave.
  *
  *   OPENING ──session──► mounted           With wait=forever only, as at a boot where clients are up before servers:
- *      └──PATIENCE_NS──► mounted, requests wait (early.c) ──session──► they are handled
+ *      └──PATIENCE_NS──► mounted, requests wait (presession.c) ──session──► they are handled
  *                                                         └──refused──► asked again every AGAIN_NS
  *
  * The process that is started becomes the supervisor (supervise.c), and its child this daemon. One that follows another finds the
  * mount, and requests that wait.
  */
-#include "fuse/expire.h"
+#include "fuse/dentry_expiry.h"
 #include "fuse/fuse_internal.h"
 
 #include <fcntl.h>
@@ -26,11 +26,11 @@
 #include "common/base/log.h"
 #include "common/config/cli.h"
 #include "common/env/takeover_memory.h"
-#include "fuse/answers.h"
-#include "fuse/machine.h"
+#include "fuse/server_probe.h"
+#include "fuse/host_setup.h"
 #include "fuse/options.h"
 #include "fuse/supervise.h"
-#include "fuse/takeover.h"
+#include "fuse/mount_record.h"
 
 /* Flushing and giving back leases at the end; then the process goes. One that was unmounted stays while there is data to write. */
 #define SHUTDOWN_MS 30000
@@ -49,7 +49,7 @@ struct daemon {
     struct cli *cli;
     struct config *config;
     char *config_path; /* absolute */
-    struct keeper keeper;
+    struct supervisor_link keeper;
     bool follows; /* another daemon has served this mount */
     char *source; /* as shown by /proc/mounts */
     char **endpoints;
@@ -59,7 +59,7 @@ struct daemon {
     struct tc_client_config client;
     struct env_timer patience, again, well;
     struct env_timer look; /* who answers, a moment before it is to be told */
-    struct answers *answers;
+    struct server_probes *answers;
     struct server_tracker *tracker;
     uint64_t memory_max;
     bool mounted;
@@ -173,7 +173,7 @@ static void fail_open(struct daemon *d, int status)
         fail_text(d, own_key_refusal());
         return;
     }
-    answers = d->answers ? answers_text(d->answers) : tc_strdup(d->source);
+    answers = d->answers ? server_probes_text(d->answers) : tc_strdup(d->source);
 
     switch (status) {
     case -TC_E_NOENT:
@@ -203,7 +203,7 @@ static bool mount_now(struct daemon *d)
         return false;
     }
     d->mounted = true;
-    keeper_record(&d->keeper, d->mount.mountpoint);
+    supervisor_record(&d->keeper, d->mount.mountpoint);
     LOG_INFO("fuse", "mounted", "mount=%s source=%s version=%s commit=%s", d->mount.mountpoint, d->source, tc_version, tc_commit);
     if (own_key()->n == 0 && own_key_watched()) /* not asked for by key=none */
         LOG_WARN("fuse", "no key is configured; traffic is neither encrypted nor authenticated", "file=%s", own_key_path());
@@ -219,13 +219,13 @@ static void on_look(struct env_timer *t)
         fail_text(d, own_key_refusal());
         return;
     }
-    d->answers = answers_ask(d->mount.env, (const char *const *)d->endpoints, d->n_endpoints);
+    d->answers = server_probes_start(d->mount.env, (const char *const *)d->endpoints, d->n_endpoints);
 }
 
 static void on_patience(struct env_timer *t)
 {
     struct daemon *d = container_of(t, struct daemon, patience);
-    char *answers = answers_text(d->answers), *text;
+    char *answers = server_probes_text(d->answers), *text;
 
     if (d->leaving || !mount_now(d)) {
         free(answers);
@@ -242,7 +242,7 @@ static void on_patience(struct env_timer *t)
 
 static void on_well(struct env_timer *t)
 {
-    keeper_well(&container_of(t, struct daemon, well)->keeper);
+    supervisor_healthy(&container_of(t, struct daemon, well)->keeper);
 }
 
 static void open_client(struct daemon *d);
@@ -279,7 +279,7 @@ static void refused(struct daemon *d, int status)
     if (absent && !d->mount.refused)
         LOG_ERR("fuse", "the mounted directory does not exist in the cluster; access fails until it is created", "directory=%s", d->root);
     /* With -o wait=30s a mount that is taken over does not wait for longer either. */
-    early_refuse(&d->mount, absent || (status == -TC_E_DEADLINE && d->follows) ? tc_error_to_errno(status) : 0);
+    presession_refuse(&d->mount, absent || (status == -TC_E_DEADLINE && d->follows) ? tc_error_to_errno(status) : 0);
     env_timer_set(d->mount.env, &d->again, env_now(d->mount.env) + AGAIN_NS);
 }
 
@@ -400,7 +400,7 @@ static int check_mountpoint(struct daemon *d, const char *path)
     struct stat st;
 
     d->mount.mountpoint = realpath(path, NULL);
-    machine_detach_dead(d->mount.mountpoint ? d->mount.mountpoint : path);
+    host_detach_dead(d->mount.mountpoint ? d->mount.mountpoint : path);
     if (!d->mount.mountpoint)
         d->mount.mountpoint = realpath(path, NULL);
     if (!d->mount.mountpoint || stat(d->mount.mountpoint, &st) != 0)
@@ -546,7 +546,7 @@ static int run(struct daemon *d)
     server_tracker_free(d->tracker);
     own_key_share(NULL);
     d->mount.keep = takeover_mem_close(d->mount.keep);
-    answers_free(d->answers);
+    server_probes_free(d->answers);
     free(stores);
     free(name);
     return r;
@@ -570,7 +570,7 @@ static int open_memory(struct daemon *d)
 {
     int status = takeover_mem_open(d->keeper.memory, &d->mount.keep);
 
-    status = status ? status : kept_mount_open(&d->mount);
+    status = status ? status : mount_record_open(&d->mount);
     d->mount.keeper = &d->keeper;
     if (status < 0)
         return cli_failed(d->cli, "cannot set up the %s of the mount: %s", d->follows ? "takeover state" : "memory", tc_strerror(status));
@@ -628,7 +628,7 @@ int main(int argc, char **argv)
     const char *spec;
     int status, log_fd = -1;
 
-    d.follows = supervise_follows(&d.keeper); /* else it has none yet */
+    d.follows = supervise_inherited(&d.keeper); /* else it has none yet */
     d.mount.argv = (const char *const *)argv;
     if (!cli_parse(&cli, argc, argv, &status))
         return d.follows ? DAEMON_REFUSES : status;
@@ -642,7 +642,7 @@ int main(int argc, char **argv)
         return DAEMON_REFUSES;
     cli.key = cli.key ? cli.key : d.opt.key;
     if (d.follows && takeover_mem_first(d.mount.keep, RECORD_KEY))
-        cli.key = KEYFILE_NONE; /* until kept_key_open() */
+        cli.key = KEYFILE_NONE; /* until mount_key_open() */
     if ((!spec || cli.config_given ? !cli_config(&cli, &d.config, &status) : !cli_key(&cli, NULL, &status)) && !d.follows)
         return status;
     status = 0;
@@ -653,9 +653,9 @@ int main(int argc, char **argv)
         status = status ? status : check_mountpoint(&d, cli.args[cli.n_args - 1]);
     d.memory_max = memory_limit(&d);
     if (!status && !d.follows)
-        status = machine_check_limits(&cli, d.memory_max);
+        status = host_check_limits(&cli, d.memory_max);
     if (!status)
-        machine_prepare(&cli);
+        host_prepare(&cli);
     if (!status && (log_path || background))
         status = open_log(&d, log_path ? log_path : "/dev/null", &log_fd);
     if (!status && background) {
@@ -676,7 +676,7 @@ int main(int argc, char **argv)
     if (!status && !d.follows)
         begin_supervised(&d, options, spec);
     status = status || d.follows ? status : open_memory(&d);
-    if (!status && kept_key_open(&d.mount) < 0)
+    if (!status && mount_key_open(&d.mount) < 0)
         status = cli_failed(&cli, "cannot allocate memory for the mount: %s", tc_strerror(-TC_E_NOMEM));
     status = status ? status : cli_daemon_env(&cli, d.config, &d.mount.env);
     d.mount.snapdir = d.opt.snapdir;

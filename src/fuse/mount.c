@@ -5,7 +5,7 @@
  * We read the descriptor ourselves: so a WRITE's buffer can be kept instead of copied, fields that libfuse
  * 3.14 hides can be read, and the INIT reply can be completed with flags that it never sends.
  */
-#include "fuse/expire.h"
+#include "fuse/dentry_expiry.h"
 #include "fuse/fuse_internal.h"
 
 #include <fcntl.h>
@@ -18,13 +18,13 @@
 #include "common/base/log.h"
 #include "common/env/takeover_memory.h"
 #include "common/env/mountinfo.h"
-#include "fuse/guarded.h"
-#include "fuse/machine.h"
+#include "fuse/guarded_ops.h"
+#include "fuse/host_setup.h"
 #include "fuse/requests.h"
 #include "fuse/supervise.h"
-#include "fuse/takeover.h"
+#include "fuse/mount_record.h"
 #include "fuse/truncation.h"
-#include "fuse/views.h"
+#include "fuse/snapshot_nodes.h"
 
 /* ---- requests ---- */
 
@@ -150,10 +150,10 @@ static ssize_t init_reply(struct tc_mount *m, int fd, const struct iovec *iov, i
     const struct fuse_out_header *out = iov[0].iov_base;
 
     if (!m->kept->generation) {
-        kept_mount_reply(m, iov, count);
+        mount_record_reply(m, iov, count);
         return request_answer(m, fd, iov, count);
     }
-    m->agreed = kept_mount_agrees(m, iov, count);
+    m->agreed = mount_record_compatible(m, iov, count);
     return (ssize_t)out->len;
 }
 
@@ -186,7 +186,7 @@ static void look_at_init(struct tc_mount *m, const struct buf *b)
         return;
     memcpy(&in, b->data + sizeof(h), MIN(b->len - sizeof(h), sizeof(in)));
     if (!m->kept->generation)
-        kept_mount_init(m, b);
+        mount_record_init(m, b);
     m->init_unique = h.unique;
     m->init_offered = in.flags;
     expire_init(m, &in);
@@ -238,7 +238,7 @@ static void process(struct tc_mount *m, struct buf *b, uint64_t id)
     m->request = NULL;
 }
 
-static void handle(struct tc_mount *m, struct taken *t)
+static void handle(struct tc_mount *m, struct pending_request *t)
 {
     struct buf *b;
 
@@ -263,11 +263,11 @@ static void interrupt_again(struct tc_mount *m, uint64_t unique)
     buf_unref(b);
 }
 
-static void note_interrupt(struct tc_mount *m, const struct taken *i)
+static void note_interrupt(struct tc_mount *m, const struct pending_request *i)
 {
     struct fuse_interrupt_in in;
     struct fuse_in_header h;
-    struct taken *t;
+    struct pending_request *t;
 
     memcpy(&h, i->b->data, sizeof(h));
     if (h.opcode != FUSE_INTERRUPT || i->b->len < sizeof(h) + sizeof(in))
@@ -303,7 +303,7 @@ static void on_readable(void *arg, short revents TC_UNUSED)
     struct tc_mount *m = arg;
 
     for (int i = 0; i < FUSE_REQUESTS_PER_TURN; i++) {
-        struct taken *t;
+        struct pending_request *t;
         bool plain;
         int err;
 
@@ -321,7 +321,7 @@ static void on_readable(void *arg, short revents TC_UNUSED)
                 LOG_ERR("fuse", "cannot read a request from /dev/fuse", "errno=%d", err);
             return;
         }
-        if (early_take(m, t))
+        if (presession_take(m, t))
             continue;
         plain = !t->id;
         if (plain)
@@ -464,7 +464,7 @@ int mount_start(struct tc_mount *m, const char *source, const char *options)
     r = listen_to(m, fd);
     if (r < 0)
         return r;
-    keeper_mounted(m->keeper, fd);
+    supervisor_mounted(m->keeper, fd);
     os_env_add_fd(m->env, fd, POLLIN, on_readable, m);
     m->ready_job.run = ready_run;
     m->ready_job.done = ready_done;
@@ -487,19 +487,19 @@ int mount_take_over(struct tc_mount *m, const char *source, const char *options)
     if (r < 0)
         return r;
     m->kept->generation++;
-    keeper_mounted(m->keeper, -1);
+    supervisor_mounted(m->keeper, -1);
     truncations_adopt(m);
-    requests_restore(m, m->keeper->fuse, early_add);
+    requests_restore(m, m->keeper->fuse, presession_add);
     os_env_add_fd(m->env, m->keeper->fuse, POLLIN, on_readable, m);
     return 0;
 }
 
 void mount_opened(struct tc_mount *m)
 {
-    struct taken *t;
+    struct pending_request *t;
 
     m->refused = 0;
-    while ((t = early_next(m))) {
+    while ((t = presession_next(m))) {
         uint64_t unique = t->unique;
         bool interrupted = t->interrupted;
 
@@ -526,11 +526,11 @@ void mount_stop(struct tc_mount *m)
         fop_end(op);
     }
     lookup_release(m, NULL);
-    early_refuse(m, EIO);
-    keeper_leave(m->keeper);
+    presession_refuse(m, EIO);
+    supervisor_leave(m->keeper);
     fuse_session_unmount(m->se);
     if (m->kept->generation > 1 && !m->unmounted)
-        machine_unmount(m->mountpoint);
+        host_unmount(m->mountpoint);
     views_free(m);
     free(TAKE(m->confinement));
     requests_free(m);

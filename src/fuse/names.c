@@ -9,9 +9,9 @@
 #include <sys/stat.h>
 
 #include "fuse/control.h"
-#include "fuse/expire.h"
-#include "fuse/guarded.h"
-#include "fuse/views.h"
+#include "fuse/dentry_expiry.h"
+#include "fuse/guarded_ops.h"
+#include "fuse/snapshot_nodes.h"
 
 /* An entry with a reference counted by the kernel: given back if the reply does not arrive. @cacheable: its attributes. */
 void answer_entry(struct fop *op, int status, const struct tc_entry *e, bool cacheable)
@@ -82,7 +82,7 @@ static void reply_setattr(void *arg, int status, const struct tc_entry *e)
     struct fop *op = arg;
 
     if (status == 0 && op->truncates)
-        order_cut(op->m, op->ino, e->attr.size);
+        read_order_truncated(op->m, op->ino, e->attr.size);
     answer_attr(arg, status, e, false);
 }
 

@@ -79,7 +79,7 @@ static void reply_open(void *arg, int status, const struct tc_entry *e TC_UNUSED
     } else {
         fill_open(&fi, op);
         if (op->flags & O_TRUNC)
-            order_cut(op->m, op->ino, 0);
+            read_order_truncated(op->m, op->ino, 0);
         if (fuse_reply_open(op->req, &fi) != 0)
             tc_release(op->m->client, op->file);
     }
@@ -146,7 +146,7 @@ static void existing_opened(void *arg, int status, const struct tc_entry *e)
         return;
     }
     if (op->flags & O_TRUNC)
-        order_cut(op->m, op->ino, 0);
+        read_order_truncated(op->m, op->ino, 0);
     reply_create(op, e);
 }
 

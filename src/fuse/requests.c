@@ -5,18 +5,18 @@
 #include <unistd.h>
 
 #include "common/env/takeover_memory.h"
-#include "fuse/takeover.h"
+#include "fuse/mount_record.h"
 
 #define ANSWER_MAX 256u /* that of a CREATE is the longest */
 
-static struct taken **bucket_of(const struct tc_mount *m, uint64_t unique)
+static struct pending_request **bucket_of(const struct tc_mount *m, uint64_t unique)
 {
-    return (struct taken **)(uintptr_t)&m->taken[unique / 2 % ARRAY_SIZE(m->taken)]; /* the kernel counts in twos */
+    return (struct pending_request **)(uintptr_t)&m->taken[unique / 2 % ARRAY_SIZE(m->taken)]; /* the kernel counts in twos */
 }
 
-struct taken *request_find(const struct tc_mount *m, uint64_t unique)
+struct pending_request *request_find(const struct tc_mount *m, uint64_t unique)
 {
-    struct taken *t = *bucket_of(m, unique);
+    struct pending_request *t = *bucket_of(m, unique);
 
     while (t && t->unique != unique)
         t = t->chain;
@@ -62,9 +62,9 @@ static bool opens(uint32_t opcode)
     return opcode == FUSE_OPEN || opcode == FUSE_CREATE || opcode == FUSE_OPENDIR;
 }
 
-static void enter(struct tc_mount *m, struct taken *t)
+static void enter(struct tc_mount *m, struct pending_request *t)
 {
-    struct taken **at = bucket_of(m, t->unique);
+    struct pending_request **at = bucket_of(m, t->unique);
 
     t->chain = *at;
     *at = t;
@@ -95,11 +95,11 @@ static struct request *settle(struct tc_mount *m, struct request *q, uint32_t n)
     return own;
 }
 
-struct taken *request_read(struct tc_mount *m, int fd, int *ret_errno)
+struct pending_request *request_read(struct tc_mount *m, int fd, int *ret_errno)
 {
     struct request *q = incoming(m);
     struct fuse_in_header h;
-    struct taken *t;
+    struct pending_request *t;
     ssize_t n;
 
     if (!q) { /* what was written behind goes, and makes room */
@@ -127,7 +127,7 @@ struct taken *request_read(struct tc_mount *m, int fd, int *ret_errno)
     return t;
 }
 
-void request_put(struct tc_mount *m TC_UNUSED, struct taken *t)
+void request_put(struct tc_mount *m TC_UNUSED, struct pending_request *t)
 {
     if (t->id)
         return; /* until it is answered */
@@ -137,9 +137,9 @@ void request_put(struct tc_mount *m TC_UNUSED, struct taken *t)
 
 /* ---- answers ---------------------------------------------------------------------------------------------------------- */
 
-static void leave(struct tc_mount *m, struct taken *t)
+static void leave(struct tc_mount *m, struct pending_request *t)
 {
-    struct taken **at = bucket_of(m, t->unique);
+    struct pending_request **at = bucket_of(m, t->unique);
 
     while (*at != t)
         at = &(*at)->chain;
@@ -153,7 +153,7 @@ static void leave(struct tc_mount *m, struct taken *t)
 }
 
 /* Behind the request, which is needed as it was until its kind changes. */
-static void note_answer(struct taken *t, const struct iovec *iov, int count)
+static void note_answer(struct pending_request *t, const struct iovec *iov, int count)
 {
     size_t at = t->q->len;
 
@@ -171,7 +171,7 @@ static void note_answer(struct taken *t, const struct iovec *iov, int count)
 ssize_t request_answer(struct tc_mount *m, int fd, const struct iovec *iov, int count)
 {
     const struct fuse_out_header *out = iov[0].iov_base;
-    struct taken *t = out->unique ? request_find(m, out->unique) : NULL;
+    struct pending_request *t = out->unique ? request_find(m, out->unique) : NULL;
     ssize_t n;
     int err;
 
@@ -203,10 +203,10 @@ static void answer_again(struct tc_mount *m, int fd, struct request *q)
     takeover_mem_drop(m->keep, q);
 }
 
-static void restore(struct tc_mount *m, struct request *q, void (*again)(struct tc_mount *m, struct taken *t))
+static void restore(struct tc_mount *m, struct request *q, void (*again)(struct tc_mount *m, struct pending_request *t))
 {
     struct fuse_in_header h;
-    struct taken *t;
+    struct pending_request *t;
 
     q->len = q->len ? q->len : raw_len(q); /* it had just been read */
     memcpy(&h, q->raw, sizeof(h));
@@ -217,14 +217,15 @@ static void restore(struct tc_mount *m, struct request *q, void (*again)(struct 
     q->unique = h.unique;
     q->opcode = h.opcode;
     t = tc_calloc(1, sizeof(*t));
-    *t = (struct taken){.q = q, .id = takeover_mem_id(m->keep, q), .unique = h.unique, .tid = (int)h.pid, .interrupted = q->interrupted};
+    *t = (struct pending_request){.q = q, .id = takeover_mem_id(m->keep, q), .unique = h.unique, .tid = (int)h.pid,
+                                  .interrupted = q->interrupted};
     t->restored = true;
     t->b = takeover_mem_buf(m->keep, q->raw, q->len);
     enter(m, t);
     again(m, t);
 }
 
-void requests_restore(struct tc_mount *m, int fd, void (*again)(struct tc_mount *m, struct taken *t))
+void requests_restore(struct tc_mount *m, int fd, void (*again)(struct tc_mount *m, struct pending_request *t))
 {
     void **list = takeover_mem_list(m->keep, RECORD_ANSWER);
 
@@ -241,7 +242,7 @@ void requests_free(struct tc_mount *m)
 {
     for (unsigned i = 0; i < ARRAY_SIZE(m->taken); i++) {
         while (m->taken[i]) {
-            struct taken *t = m->taken[i];
+            struct pending_request *t = m->taken[i];
 
             m->taken[i] = t->chain;
             buf_unref(t->b);

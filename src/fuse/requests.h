@@ -21,9 +21,9 @@ struct request {
 };
 
 /* What this process knows of one. */
-struct taken {
-    struct taken *prev, *next; /* m->early */
-    struct taken *chain;
+struct pending_request {
+    struct pending_request *prev, *next; /* m->early */
+    struct pending_request *chain;
     struct request *q;
     struct buf *b; /* its raw bytes */
     uint64_t id;   /* takeover_mem_id(); 0: it is not kept, as it wants no answer */
@@ -34,14 +34,14 @@ struct taken {
 };
 
 /* Reads one. NULL: *ret_errno, or 0 at the end of the mount. */
-struct taken *request_read(struct tc_mount *m, int fd, int *ret_errno);
+struct pending_request *request_read(struct tc_mount *m, int fd, int *ret_errno);
 /* Whoever handled it is done with it; it may wait for its answer. */
-void request_put(struct tc_mount *m, struct taken *t);
-struct taken *request_find(const struct tc_mount *m, uint64_t unique); /* NULL: it is answered */
+void request_put(struct tc_mount *m, struct pending_request *t);
+struct pending_request *request_find(const struct tc_mount *m, uint64_t unique); /* NULL: it is answered */
 /* Sends an answer, or a notification. Returns as writev(2). */
 ssize_t request_answer(struct tc_mount *m, int fd, const struct iovec *iov, int count);
 /* The same, of an error or a body. */
 void request_reply(struct tc_mount *m, uint64_t unique, int err, const void *body, size_t len);
 /* Those that another process has left: calls @again for each, in order. */
-void requests_restore(struct tc_mount *m, int fd, void (*again)(struct tc_mount *m, struct taken *t));
+void requests_restore(struct tc_mount *m, int fd, void (*again)(struct tc_mount *m, struct pending_request *t));
 void requests_free(struct tc_mount *m); /* records stay */

@@ -76,13 +76,13 @@ static void tell(int talk, char word, int fd)
         LOG_WARN("fuse", "the supervisor has exited; this daemon will not be restarted if it crashes", "errno=%d", errno);
 }
 
-void keeper_mounted(const struct keeper *k, int fuse)
+void supervisor_mounted(const struct supervisor_link *k, int fuse)
 {
     if (k->talk >= 0)
-        tell(k->talk, KEEPER_MOUNTED, k->fuse >= 0 ? -1 : fuse);
+        tell(k->talk, SUPERVISOR_MOUNTED, k->fuse >= 0 ? -1 : fuse);
 }
 
-void keeper_record(struct keeper *k, const char *mountpoint)
+void supervisor_record(struct supervisor_link *k, const char *mountpoint)
 {
     struct tercet_record r = {.mounted_ms = now_ms()};
     struct mountinfo m;
@@ -97,13 +97,13 @@ void keeper_record(struct keeper *k, const char *mountpoint)
     k->record = -1;
 }
 
-void keeper_well(const struct keeper *k)
+void supervisor_healthy(const struct supervisor_link *k)
 {
     if (k->talk >= 0)
         tell(k->talk, 'w', -1);
 }
 
-void keeper_leave(const struct keeper *k)
+void supervisor_leave(const struct supervisor_link *k)
 {
     char word;
 
@@ -114,17 +114,17 @@ void keeper_leave(const struct keeper *k)
         ;
 }
 
-char *supervise_variable(const struct keeper *k, char why)
+char *supervise_variable(const struct supervisor_link *k, char why)
 {
     return tc_asprintf(FOLLOWS "=%d,%d,%d,%c", k->memory, k->fuse, k->talk, why);
 }
 
-bool supervise_follows(struct keeper *ret)
+bool supervise_inherited(struct supervisor_link *ret)
 {
     const char *text = getenv(FOLLOWS);
     char why = 0;
 
-    *ret = (struct keeper){.memory = -1, .fuse = -1, .talk = -1, .record = -1};
+    *ret = (struct supervisor_link){.memory = -1, .fuse = -1, .talk = -1, .record = -1};
     if (!text || sscanf(text, "%d,%d,%d,%c", &ret->memory, &ret->fuse, &ret->talk, &why) != 4)
         return false;
     (void)unsetenv(FOLLOWS);
@@ -148,7 +148,7 @@ static void start(struct supervisor *s, const char *program, char why)
     }
     s->pid = fork();
     if (s->pid == 0) {
-        (void)putenv(supervise_variable(&(struct keeper){.memory = s->memory, .fuse = s->fuse, .talk = pair[1]}, why));
+        (void)putenv(supervise_variable(&(struct supervisor_link){.memory = s->memory, .fuse = s->fuse, .talk = pair[1]}, why));
         (void)fcntl(s->memory, F_SETFD, 0);
         (void)fcntl(s->fuse, F_SETFD, 0);
         (void)fcntl(pair[1], F_SETFD, 0);
@@ -307,7 +307,7 @@ static void on_word(struct supervisor *s)
     if (recvmsg(s->talk, &m, MSG_CMSG_CLOEXEC) <= 0) {
         (void)close(s->talk); /* it is ending: SIGCHLD follows */
         s->talk = -1;
-    } else if (word == KEEPER_MOUNTED) {
+    } else if (word == SUPERVISOR_MOUNTED) {
         s->replacing = s->last_try = false;
         s->there = true;
         if (m.msg_controllen >= CMSG_LEN(sizeof(int)) && s->fuse < 0)
@@ -345,13 +345,13 @@ TC_NORETURN static void run(struct supervisor *s)
     }
 }
 
-void supervise(const struct supervised *what, struct keeper *ret)
+void supervise(const struct supervised *what, struct supervisor_link *ret)
 {
     struct supervisor s = {.s = what, .fuse = -1, .memory = takeover_mem_fits_file() ? memfd_create("tercet-mount", MFD_CLOEXEC) : -1};
     sigset_t set, was;
     int pair[2];
 
-    *ret = (struct keeper){.memory = -1, .fuse = -1, .talk = -1, .record = -1};
+    *ret = (struct supervisor_link){.memory = -1, .fuse = -1, .talk = -1, .record = -1};
     if (s.memory < 0 || socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, pair) != 0)
         return; /* it has to do without */
     (void)sigemptyset(&set);
@@ -374,7 +374,7 @@ void supervise(const struct supervised *what, struct keeper *ret)
         if (s.signals >= 0)
             (void)close(s.signals);
         if (s.pid == 0)
-            *ret = (struct keeper){.memory = s.memory, .fuse = -1, .talk = pair[1], .record = s.record};
+            *ret = (struct supervisor_link){.memory = s.memory, .fuse = -1, .talk = pair[1], .record = s.record};
         return;
     }
     (void)close(pair[1]);

@@ -6,7 +6,7 @@
 
 #include "admin/tradeoffs.h"
 #include "cli/tercet.h"
-#include "client/ops/measure.h"
+#include "client/ops/benchmark.h"
 #include "common/env/os_env.h"
 
 #define WAIT_MS 10000
@@ -46,7 +46,7 @@ static void on_ready(void *arg, int status)
     if (status < 0)
         os_env_stop(m->env, 0);
     else
-        measure_start(m->env, m->c, on_measured, m);
+        benchmark_start(m->env, m->c, on_measured, m);
 }
 
 static int measure(const struct tool_members *members, struct measuring *m)

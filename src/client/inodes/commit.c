@@ -54,7 +54,7 @@ static void commit_item(struct inode *i, struct commit_item *it)
     }
     if (x->rec->cut) { /* nothing that is new has left yet */
         it->cut = x->rec->cut;
-        it->unkept = x->rec->cut_unkept;
+        it->unkept = x->rec->truncate_skips_version;
         it->cut_size = x->rec->committed_size;
         it->cut_mtime = x->rec->committed_mtime;
         it->cut_blocks = x->cut_blocks;
@@ -89,7 +89,7 @@ static void commit_item(struct inode *i, struct commit_item *it)
     x->sent_doubt = x->doubt;
 }
 
-/* A cut (replace.c) was committed, and the file's attributes are @a. */
+/* A cut (safe_replace.c) was committed, and the file's attributes are @a. */
 static void cut_told(struct tc_client *c, struct inode *i, const struct attr *a)
 {
     struct xlease *x = i->x;

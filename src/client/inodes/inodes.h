@@ -104,11 +104,11 @@ struct lease_record {
     uint64_t size_acked;     /* largest size on a block of this epoch with W acknowledgements */
     uint64_t data_end;       /* blocks from here on have no data in the stores */
     uint64_t reach;          /* committed */
-    uint64_t cut;            /* cut to nothing, and only we know (replace.c): the largest size till then, and one; 0: no */
+    uint64_t cut;            /* cut to nothing, and only we know (safe_replace.c): the largest size till then, and one; 0: no */
     int64_t new_blocks;      /* acknowledged as newly in use since the last commit */
     uint32_t meta_dirty;     /* size or mtime differs from what is committed */
     uint32_t wrote : 1;      /* a caller has written */
-    uint32_t cut_unkept : 1; /* the committed size and the stored blocks are not the content that the held cut removed */
+    uint32_t truncate_skips_version : 1; /* the committed size and the stored blocks are not the content that the held cut removed */
     uint32_t gave_up;        /* writes were given up: xlease.lost has their blocks */
     uint32_t incomplete;     /* the takeover state had no space for all that was written */
     struct {
@@ -803,6 +803,6 @@ bool horizon_make_room(struct tc_call *call, struct inode *i);
 void horizon_fetched(struct tc_client *c, struct inode *i, uint64_t first, uint32_t count, int status,
                      const struct qblock *blocks);
 
-/* ---- counts.c ------------------------------------------------------------------------------------------------------- */
+/* ---- stats_report.c ------------------------------------------------------------------------------------------------------- */
 
-char *counts_tell(struct tc_client *c); /* as link_owner.counts */
+char *stats_report(struct tc_client *c); /* as link_owner.counts */

@@ -537,7 +537,7 @@ void lease_yield(struct tc_client *c, struct inode *i, bool to_writer)
 
 #define CUT_HELD_NS (30 * NS_PER_S) /* by whoever writes nothing */
 
-/* May a cut (replace.c) go on being held back, though nothing is written? Below a quota, its effect should show in df. */
+/* May a cut (safe_replace.c) go on being held back, though nothing is written? Below a quota, its effect should show in df. */
 static bool cut_waits(struct tc_client *c, const struct inode *i)
 {
     return i->x->rec->cut && !c->link.tight && !i->x->below_quota && env_now(c->env) < i->x->cut_at + CUT_HELD_NS && inode_has_writer(i);

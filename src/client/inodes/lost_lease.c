@@ -219,7 +219,7 @@ void lost_lease_regained(struct tc_client *c, struct inode *i)
     if (old->rec->cut) { /* nobody has been told (PROTOCOL 5.6): what is there is what was cut */
         x->rec->cut = MAX(old->rec->cut, x->rec->size + 1);
         x->cut_at = old->cut_at;
-        x->rec->cut_unkept = old->rec->cut_unkept;
+        x->rec->truncate_skips_version = old->rec->truncate_skips_version;
         x->rec->data_end = 0;
         x->rec->size = old->rec->size;
     }

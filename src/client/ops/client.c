@@ -40,7 +40,7 @@ static const struct link_owner link_owner = {
     .caching_begins = lease_asserted,
     .recalled = lease_on_recall,
     .lock_noticed = locks_noticed,
-    .counts = counts_tell,
+    .counts = stats_report,
 };
 
 int tc_client_open(struct env *env, const struct tc_client_config *cfg, tc_status_fn *ready, void *arg,

@@ -109,7 +109,7 @@ void tc_release(struct tc_client *c, struct tc_file *f)
 {
     c->counts.ops[MOUNT_OP_RELEASE]++;
     locks_release(c, f);
-    cut_closed(c, f);
+    truncate_on_close(c, f);
     file_unref(c, f);
 }
 

@@ -185,7 +185,7 @@ static void link_tick(struct tc_call *call)
     struct link_call *l = container_of(call, struct link_call, e.call);
     struct link_req req = {.ino = l->of->ino, .parent = call->ino->ino, .name = wire_str_of(l->e.name)};
 
-    if (crosses_border(call, l->of->ino, call->ino->ino) || change_waits(call, call->ino, NULL) || cut_before_link(call, l->of))
+    if (crosses_border(call, l->of->ino, call->ino->ino) || change_waits(call, call->ino, NULL) || truncate_commit_link(call, l->of))
         return;
     l->stamp = name_stamp(call->ino);
     call->busy = true;
@@ -329,7 +329,7 @@ static void unlink_tick(struct tc_call *call)
     struct going g;
 
     if (change_waits(call, call->ino, NULL) || batch_lookup_wait_exclusive(call, call->ino, u->name) ||
-        cut_before_name(call, call->ino, u->name))
+        truncate_commit_name(call, call->ino, u->name))
         return;
     g = going_of(call->c, call->ino, u->name);
     req.unsaved = g.unsaved;
@@ -390,7 +390,7 @@ struct tc_call *tc_unlink_as(struct tc_client *c, uint64_t parent, const char *n
 /* ---- rename -------------------------------------------------------------------------------------------------------- */
 
 /*
- *   write out the file (replace.c) ──► guard the dentry ──► send ──► wait for the dentry's timeout, if all else fails ──► done
+ *   write out the file (safe_replace.c) ──► guard the dentry ──► send ──► wait for the dentry's timeout, if all else fails ──► done
  *        ▲                                                   │
  *        └───────────────────────────────────────────────────┘ given back, as a recall crossed it
  *
@@ -565,7 +565,7 @@ static void rename_saved(void *arg, int status)
 
     mv->call.busy = false;
     if (!mv->call.answered) /* else nobody would hear what this tells once */
-        status = replace_saved(mv->call.c, mv->saved, status);
+        status = replace_flushed(mv->call.c, mv->saved, status);
     if (status != 0 || mv->call.answered)
         call_finish(&mv->call, status);
     else if (mv->call.ino->lost || mv->to->lost) /* meanwhile: it says so */
@@ -580,10 +580,10 @@ static void rename_tick(struct tc_call *call)
     struct inode *i;
 
     if (crosses_border(call, call->ino->ino, mv->to->ino) || change_waits(call, call->ino, mv->to) ||
-        batch_lookup_wait_exclusive(call, call->ino, mv->name) || cut_before_name(call, call->ino, mv->name) ||
-        cut_before_name(call, mv->to, mv->new_name))
+        batch_lookup_wait_exclusive(call, call->ino, mv->name) || truncate_commit_name(call, call->ino, mv->name) ||
+        truncate_commit_name(call, mv->to, mv->new_name))
         return;
-    i = mv->flags ? NULL : replace_found(call->c, call->ino, mv->name, mv->to, mv->new_name);
+    i = mv->flags ? NULL : replace_needs_flush(call->c, call->ino, mv->name, mv->to, mv->new_name);
     mv->saved = i ? i->ino : 0;
     if (!i) {
         rename_guard(mv);

@@ -45,24 +45,24 @@ void bytes_call_send(struct tc_call *call, uint16_t type, const struct wire_sche
 void bytes_call_answer(struct tc_call *call, int status);
 void bytes_call_fini(struct tc_call *call);
 
-/* ---- reach.c ---- */
+/* ---- size_reservation.c ---- */
 
-struct reach_wait { /* of a call that makes its file larger. Zero-initialised */
+struct reservation_wait { /* of a call that makes its file larger. Zero-initialised */
     struct env_timer timer;
     struct tc_call *call;
     bool asked;
-    bool raised;              /* reach_answer_waits() has seen that there is room */
+    bool raised;              /* reservation_reply_waits() has seen that there is room */
     uint64_t epoch, refusals; /* of X when it was */
     uint64_t pause, until;    /* then it is EDQUOT; 0: nobody has refused yet */
 };
 /* The file of @call is to be @end large, and X is held. True: the call waits for that, or has ended with DQUOT. */
-bool reach_waits(struct tc_call *call, struct reach_wait *w, uint64_t end);
-bool reach_covers(const struct tc_client *c, const struct inode *i, uint64_t end); /* may it be that large without asking? */
+bool reservation_waits(struct tc_call *call, struct reservation_wait *w, uint64_t end);
+bool reservation_covers(const struct tc_client *c, const struct inode *i, uint64_t end); /* may it be that large without asking? */
 /* The length of a write, which is less than @len if the quota has room for only a part of it. */
-size_t reach_part(const struct inode *i, struct reach_wait *w, uint64_t off, size_t len);
-/* A call that is a writer only while reach_waits() asks begins each tick with this. The result is that of reach_waits(). */
-bool reach_answer_waits(struct tc_call *call, struct reach_wait *w, uint64_t end);
-void reach_wait_end(struct tc_client *c, struct reach_wait *w); /* part of its fini */
+size_t reservation_partial_len(const struct inode *i, struct reservation_wait *w, uint64_t off, size_t len);
+/* A call that is a writer only while reservation_waits() asks begins each tick with this. The result is that of reservation_waits(). */
+bool reservation_reply_waits(struct tc_call *call, struct reservation_wait *w, uint64_t end);
+void reservation_wait_end(struct tc_client *c, struct reservation_wait *w); /* part of its fini */
 
 /* ---- takeover.c ---- */
 
@@ -115,12 +115,12 @@ bool batch_lookup_wait(struct tc_call *call, struct inode *d, const char *name);
 /* The same before a change of @name, which is made here only if its inode is sole. */
 bool batch_lookup_wait_exclusive(struct tc_call *call, struct inode *d, const char *name);
 
-/* ---- replace.c ---- */
+/* ---- safe_replace.c ---- */
 
 /* What @name of @from is, if it may take a file's place as @new_name of @to and has to be written out before. */
-struct inode *replace_found(struct tc_client *c, struct inode *from, const char *name, struct inode *to, const char *new_name);
+struct inode *replace_needs_flush(struct tc_client *c, struct inode *from, const char *name, struct inode *to, const char *new_name);
 /* That has ended with @status. Returns the error that forbids the rename, or 0. */
-int replace_saved(struct tc_client *c, uint64_t ino, int status);
+int replace_flushed(struct tc_client *c, uint64_t ino, int status);
 
 /* ---- setattr.c ---- */
 
@@ -146,23 +146,23 @@ struct setattr_call {
     uint64_t saved;     /* the epoch whose content was written out for the trash; 0: none */
     bool ended_x;       /* X was ended first, to fence writes that had failed */
     bool grows; /* a quota has no room for that at once: X, and reach, first */
-    struct reach_wait reach;
+    struct reservation_wait reach;
 };
 
 void truncate_to_open(struct tc_client *c, uint64_t ino, tc_entry_fn *fn, void *arg);
-/* A truncate that need not be told yet, or may not before one that was not (replace.c): true if that was all, or the call waits. */
-bool cut_hold(struct setattr_call *s);
-/* Before a cut to nothing: what the trash is to keep is written out and committed (replace.c). True: the call waits. */
-bool cut_saves(struct setattr_call *s);
-/* After cut_saves(): the servers do not have the content that is truncated, or no space for it, and must keep no version. */
-bool cut_unkept(const struct setattr_call *s);
+/* A truncate that need not be told yet, or may not before one that was not (safe_replace.c): true if that was all, or the call waits. */
+bool truncate_defer(struct setattr_call *s);
+/* Before a cut to nothing: what the trash is to keep is written out and committed (safe_replace.c). True: the call waits. */
+bool truncate_flush_version(struct setattr_call *s);
+/* After truncate_flush_version(): the servers do not have the content that is truncated, or no space for it, and must keep no version. */
+bool truncate_skips_version(const struct setattr_call *s);
 /* Commits a held truncate of the file @name in @dir before that name changes. True: @call waits. */
-bool cut_before_name(struct tc_call *call, struct inode *dir, const char *name);
-bool cut_before_link(struct tc_call *call, struct inode *file); /* the same for a file that gets another name */
+bool truncate_commit_name(struct tc_call *call, struct inode *dir, const char *name);
+bool truncate_commit_link(struct tc_call *call, struct inode *file); /* the same for a file that gets another name */
 /* Commits the truncates that were held at the time @began, so that the trash has their versions. True: @call waits. */
-bool cuts_before_trash(struct tc_call *call, uint64_t began);
-/* @f is closed for the last time: what is new leaves (replace.c). */
-void cut_closed(struct tc_client *c, const struct tc_file *f);
+bool truncate_commit_all(struct tc_call *call, uint64_t began);
+/* @f is closed for the last time: what is new leaves (safe_replace.c). */
+void truncate_on_close(struct tc_client *c, const struct tc_file *f);
 
 /* ---- file.c ---- */
 

@@ -141,7 +141,7 @@ static bool truncate_ready(struct setattr_call *s)
     }
     if (((s->crowded || (s->grows && !s->reach.raised)) && !i->x) || i->saved || (i->x && i->x->doubt))
         return lease_need_x(call, i);
-    if (i->x && reach_waits(call, &s->reach, s->set.size))
+    if (i->x && reservation_waits(call, &s->reach, s->set.size))
         return true;
     if (i->x && (s->crowded || i->x->rw.entry) && horizon_make_room(call, i))
         return true;
@@ -232,11 +232,11 @@ static void setattr_tick(struct tc_call *call)
     struct inode *i = call->ino;
     struct setattr_req req;
 
-    if (s->sent || reach_answer_waits(call, &s->reach, s->set.size) || change_waits(call, NULL, NULL))
+    if (s->sent || reservation_reply_waits(call, &s->reach, s->set.size) || change_waits(call, NULL, NULL))
         return;
     if ((s->set.mask & (SET_SIZE | SET_KILL_PRIV)) == SET_SIZE && caps_drop(call, &s->caps))
         return;
-    if ((s->set.mask & SET_SIZE) && (cut_saves(s) || cut_hold(s) || truncate_ready(s)))
+    if ((s->set.mask & SET_SIZE) && (truncate_flush_version(s) || truncate_defer(s) || truncate_ready(s)))
         return;
     /* The holder of the write lease knows the owner, and must not set the times below for a request that will be refused. */
     if (i->x && i->attr_cached && s->set.has_guard && s->set.guard.uid != i->attr.uid && !(s->set.mask & SET_SIZE)) {
@@ -258,14 +258,14 @@ static void setattr_tick(struct tc_call *call)
     s->sent = true;
     call->busy = true;
     req = s->set;
-    if ((req.mask & SET_SIZE) && req.size == 0 && cut_unkept(s))
+    if ((req.mask & SET_SIZE) && req.size == 0 && truncate_skips_version(s))
         req.mask |= SET_UNKEPT;
     CHANGE(call->c, MSG_SETATTR, setattr_req, &req, setattr_done, s);
 }
 
 static void setattr_fini(struct tc_call *call)
 {
-    reach_wait_end(call->c, &container_of(call, struct setattr_call, e.call)->reach);
+    reservation_wait_end(call->c, &container_of(call, struct setattr_call, e.call)->reach);
     entry_fini(call);
 }
 

@@ -26,7 +26,7 @@ struct write_call {
     bool append;
     bool partial; /* the caller accepts a short write */
     struct syncing sync; /* with TC_OPEN_SYNC */
-    struct reach_wait reach;
+    struct reservation_wait reach;
 };
 
 /* ---- what comes before a changed byte ------------------------------------------------------------------------------ */
@@ -217,8 +217,8 @@ static void write_tick(struct tc_call *call)
         return;
     }
     if (w->partial)
-        w->len = reach_part(i, &w->reach, off, w->len);
-    if (reach_waits(call, &w->reach, off + w->len) || write_kill_priv(&w->w) || write_room(w))
+        w->len = reservation_partial_len(i, &w->reach, off, w->len);
+    if (reservation_waits(call, &w->reach, off + w->len) || write_kill_priv(&w->w) || write_room(w))
         return;
     if (dirty_needs(i, off, w->len, &block)) {
         if (!map_wait(&call->c->link, call, i->barrier))
@@ -266,7 +266,7 @@ static void write_fini(struct tc_call *call)
 {
     struct write_call *w = container_of(call, struct write_call, w.call);
 
-    reach_wait_end(call->c, &w->reach);
+    reservation_wait_end(call->c, &w->reach);
     if (w->data && w->w.mapped)
         takeover_set_replay(call->c, w->data, false);
     buf_unref(w->data);
@@ -376,7 +376,7 @@ struct fallocate_call {
     uint64_t off, len;
     bool room_asked; /* how much is free */
     struct tc_call *check; /* tc_check_space(), until it has answered */
-    struct reach_wait reach;
+    struct reservation_wait reach;
 };
 
 static void fallocate_tick(struct tc_call *call);
@@ -421,7 +421,7 @@ static void fallocate_tick(struct tc_call *call)
         call_finish(call, -TC_E_IO);
         return;
     }
-    if (no_room(f) || write_enter(&f->w) || (!keep && reach_waits(call, &f->reach, end)) || write_kill_priv(&f->w))
+    if (no_room(f) || write_enter(&f->w) || (!keep && reservation_waits(call, &f->reach, end)) || write_kill_priv(&f->w))
         return;
     /* One that reaches the end has all of the last block: it becomes a hole, too. */
     n = end < i->x->rec->size ? end : (i->x->rec->size + BLOCK_SIZE - 1) & ~(uint64_t)(BLOCK_SIZE - 1);
@@ -449,7 +449,7 @@ static void fallocate_fini(struct tc_call *call)
         f->check->fn.status = NULL;
         tc_client_cancel(call->c, f->check);
     }
-    reach_wait_end(call->c, &f->reach);
+    reservation_wait_end(call->c, &f->reach);
     call_unpin(call);
 }
 

@@ -20,7 +20,7 @@
 
 /* Kinds are bits. Each belongs to the file that names it. */
 enum takeover_mem_kind {
-    RECORD_MOUNT = 1u << 0,   /* fuse/takeover.h */
+    RECORD_MOUNT = 1u << 0,   /* fuse/mount_record.h */
     RECORD_REQUEST = 1u << 1, /* fuse/requests.h: read from the kernel, and not answered */
     RECORD_DIRTY_DATA = 1u << 2,   /* client/takeover/buffered_writes.c: written by a caller, and not on the stores */
     RECORD_SESSION = 1u << 3, /* client/takeover/session_resume.c */
@@ -33,7 +33,7 @@ enum takeover_mem_kind {
     RECORD_DELEGATION = 1u << 10,    /* client/writeback/writeback_takeover.c: a directory that is the client's own */
     RECORD_OP_RESULT = 1u << 11, /* the same: what became of a change of names, for a request that is not answered */
     RECORD_REPLY = 1u << 12,  /* client/takeover/session_resume.c */
-    RECORD_KEY = 1u << 13,    /* fuse/takeover.h: the mount's key */
+    RECORD_KEY = 1u << 13,    /* fuse/mount_record.h: the mount's key */
     RECORD_TRUNCATION = 1u << 14, /* fuse/truncation.c */
 };
 

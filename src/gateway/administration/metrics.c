@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "admin/tradeoffs.h"
-#include "client/ops/measure.h"
+#include "client/ops/benchmark.h"
 #include "gateway/administration/metrics_history.h"
 #include "gateway/gateway.h"
 #include "gateway/s3/s3.h"
@@ -233,7 +233,7 @@ static void measure_tradeoffs(struct gateway *g, struct exchange *x, const struc
     }
     g->counted->measuring = true;
     g->files.n_ops++;
-    measure_start(g->env, g->files.client, on_measured, question_new(g, x, say_tradeoffs, "application/json"));
+    benchmark_start(g->env, g->files.client, on_measured, question_new(g, x, say_tradeoffs, "application/json"));
 }
 
 /* ---- /api/v1/history ---- */

@@ -22,13 +22,13 @@
 
 static void on_pause(struct env_timer *t)
 {
-    struct reach_wait *w = container_of(t, struct reach_wait, timer);
+    struct reservation_wait *w = container_of(t, struct reservation_wait, timer);
 
     w->asked = false;
     call_wake(w->call);
 }
 
-static void pause_or_fail(struct tc_call *call, struct reach_wait *w)
+static void pause_or_fail(struct tc_call *call, struct reservation_wait *w)
 {
     uint64_t now = env_now(call->c->env);
 
@@ -44,7 +44,7 @@ static void pause_or_fail(struct tc_call *call, struct reach_wait *w)
     call_leave(call); /* the leader may be recalling this very lease */
 }
 
-bool reach_covers(const struct tc_client *c, const struct inode *i, uint64_t end)
+bool reservation_covers(const struct tc_client *c, const struct inode *i, uint64_t end)
 {
     uint64_t reach = i->x->rec->reach;
 
@@ -53,18 +53,18 @@ bool reach_covers(const struct tc_client *c, const struct inode *i, uint64_t end
     return end <= i->x->rec->size || end <= reach || c->link.level < LEVEL_QUOTA || !TC_RULE(REACH_FIRST);
 }
 
-static bool was_refused(const struct xlease *x, const struct reach_wait *w, uint64_t end)
+static bool was_refused(const struct xlease *x, const struct reservation_wait *w, uint64_t end)
 {
     return w->asked && w->epoch == x->rec->epoch && w->refusals != x->refusals && x->refused <= end;
 }
 
-bool reach_waits(struct tc_call *call, struct reach_wait *w, uint64_t end)
+bool reservation_waits(struct tc_call *call, struct reservation_wait *w, uint64_t end)
 {
     struct tc_client *c = call->c;
     struct inode *i = call->ino;
     struct xlease *x = i->x;
 
-    if (reach_covers(c, i, end))
+    if (reservation_covers(c, i, end))
         return false;
     if (env_timer_armed(&w->timer)) {
         call_leave(call);
@@ -86,7 +86,7 @@ bool reach_waits(struct tc_call *call, struct reach_wait *w, uint64_t end)
     return true;
 }
 
-size_t reach_part(const struct inode *i, struct reach_wait *w, uint64_t off, size_t len)
+size_t reservation_partial_len(const struct inode *i, struct reservation_wait *w, uint64_t off, size_t len)
 {
     const struct xlease *x = i->x;
 
@@ -96,10 +96,10 @@ size_t reach_part(const struct inode *i, struct reach_wait *w, uint64_t off, siz
     return (size_t)(x->fits - off);
 }
 
-bool reach_answer_waits(struct tc_call *call, struct reach_wait *w, uint64_t end)
+bool reservation_reply_waits(struct tc_call *call, struct reservation_wait *w, uint64_t end)
 {
     if (call->entered && call->ino->x) {
-        if (reach_waits(call, w, end))
+        if (reservation_waits(call, w, end))
             return true;
         w->raised = true;
     }
@@ -107,7 +107,7 @@ bool reach_answer_waits(struct tc_call *call, struct reach_wait *w, uint64_t end
     return false;
 }
 
-void reach_wait_end(struct tc_client *c, struct reach_wait *w)
+void reservation_wait_end(struct tc_client *c, struct reservation_wait *w)
 {
     env_timer_cancel(c->env, &w->timer);
 }

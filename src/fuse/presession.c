@@ -12,7 +12,7 @@
  * answer lasts for no time, so everybody else's check asks again, and is kept.
  */
 #include "fuse/requests.h"
-#include "fuse/takeover.h"
+#include "fuse/mount_record.h"
 
 #include <sys/stat.h>
 
@@ -22,7 +22,7 @@
  * systemd examines mount points when it reloads and when it builds the sandbox of a service, and the cluster may need that service to
  * come up. Until it executes the service, its child is named "(name)". Only root qualifies, whom the made-up mode denies nothing.
  */
-static bool is_systemd(const struct taken *t, const char *name)
+static bool is_systemd(const struct pending_request *t, const char *name)
 {
     struct fuse_in_header h;
 
@@ -32,7 +32,7 @@ static bool is_systemd(const struct taken *t, const char *name)
 }
 
 /* True: it was answered. */
-static bool answered(struct tc_mount *m, const struct taken *t)
+static bool answered(struct tc_mount *m, const struct pending_request *t)
 {
     struct fuse_attr_out attr = {.attr = {.ino = FUSE_ROOT_ID, .mode = S_IFDIR, .nlink = 2, .blksize = BLOCK_SIZE}};
     struct fuse_statfs_out statfs = {.st = {.bsize = BLOCK_SIZE, .frsize = BLOCK_SIZE, .namelen = 255}};
@@ -56,10 +56,10 @@ static bool answered(struct tc_mount *m, const struct taken *t)
     return true;
 }
 
-static void interrupt(struct tc_mount *m, const struct taken *i)
+static void interrupt(struct tc_mount *m, const struct pending_request *i)
 {
     struct fuse_interrupt_in in;
-    struct taken *t;
+    struct pending_request *t;
 
     if (i->b->len < sizeof(struct fuse_in_header) + sizeof(in))
         return;
@@ -72,13 +72,13 @@ static void interrupt(struct tc_mount *m, const struct taken *i)
     env_timer_set(m->env, &m->interrupt_timer, env_now(m->env));
 }
 
-void early_add(struct tc_mount *m, struct taken *t)
+void presession_add(struct tc_mount *m, struct pending_request *t)
 {
     DL_APPEND(m->early, t);
     m->n_early++;
 }
 
-bool early_take(struct tc_mount *m, struct taken *t)
+bool presession_take(struct tc_mount *m, struct pending_request *t)
 {
     struct fuse_in_header h;
 
@@ -92,13 +92,13 @@ bool early_take(struct tc_mount *m, struct taken *t)
         return true;
     }
     if (!answered(m, t))
-        early_add(m, t);
+        presession_add(m, t);
     return true;
 }
 
-struct taken *early_next(struct tc_mount *m)
+struct pending_request *presession_next(struct tc_mount *m)
 {
-    struct taken *t = m->early;
+    struct pending_request *t = m->early;
 
     if (t) {
         DL_DELETE(m->early, t);
@@ -107,16 +107,16 @@ struct taken *early_next(struct tc_mount *m)
     return t;
 }
 
-static void end(struct tc_mount *m, struct taken *t, int err)
+static void end(struct tc_mount *m, struct pending_request *t, int err)
 {
     DL_DELETE(m->early, t);
     m->n_early--;
     request_reply(m, t->unique, err, NULL, 0);
 }
 
-bool early_interrupts(struct tc_mount *m)
+bool presession_interrupts(struct tc_mount *m)
 {
-    struct taken *t, *next;
+    struct pending_request *t, *next;
     bool again = false;
 
     for (t = m->early; t; t = next) {
@@ -129,7 +129,7 @@ bool early_interrupts(struct tc_mount *m)
     return again;
 }
 
-void early_refuse(struct tc_mount *m, int err)
+void presession_refuse(struct tc_mount *m, int err)
 {
     m->refused = err;
     while (m->early && err)

@@ -5,10 +5,10 @@
 #include "common/config/cli.h"
 
 /* Says on standard error what of the kernel's settings will hurt the mount, and tells the kernel that we serve I/O. */
-void machine_prepare(const struct cli *c);
+void host_prepare(const struct cli *c);
 /* Takes away what is mounted at @path, also if it is in use. */
-void machine_unmount(const char *path);
+void host_unmount(const char *path);
 /* If a mount of ours at @path (canonical) has lost its daemon: take it away, so that another can be made. */
-void machine_detach_dead(const char *path);
+void host_detach_dead(const char *path);
 /* Says what the resource limits of this process prevent. Returns an exit status if a mount cannot work under them, else 0. */
-int machine_check_limits(const struct cli *c, uint64_t memory_max);
+int host_check_limits(const struct cli *c, uint64_t memory_max);

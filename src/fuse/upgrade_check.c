@@ -7,7 +7,7 @@
  * The trial is passed when the program tells its supervisor that it has the mount. The kernel kills it at that very word (F_SETSIG), so
  * it never gets as far as opening a session.
  */
-#include "fuse/trial.h"
+#include "fuse/upgrade_check.h"
 
 #include <fcntl.h>
 #include <signal.h>
@@ -69,7 +69,7 @@ static void trial_run(struct env_job *j)
         return;
     (void)close(t->talk[THEIRS]);
     t->talk[THEIRS] = -1;
-    t->passed = poll(&p, 1, TRIAL_MS) > 0 && recv(p.fd, &word, 1, MSG_DONTWAIT) == 1 && word == KEEPER_MOUNTED;
+    t->passed = poll(&p, 1, TRIAL_MS) > 0 && recv(p.fd, &word, 1, MSG_DONTWAIT) == 1 && word == SUPERVISOR_MOUNTED;
     (void)kill(pid, SIGKILL);
     (void)waitpid(pid, NULL, 0);
     (void)!read(t->output[0], t->said, sizeof(t->said) - 1);
@@ -118,11 +118,11 @@ static void command_make(struct trial *t, const char *const *argv)
     for (n = 0; environ[n];)
         n++;
     t->envp = tc_calloc(n + 2, sizeof(*t->envp));
-    t->envp[0] = supervise_variable(&(struct keeper){.memory = t->memory, .fuse = t->fuse[THEIRS], .talk = t->talk[THEIRS]}, 'r');
+    t->envp[0] = supervise_variable(&(struct supervisor_link){.memory = t->memory, .fuse = t->fuse[THEIRS], .talk = t->talk[THEIRS]}, 'r');
     memcpy(t->envp + 1, environ, n * sizeof(*environ));
 }
 
-void trial_start(struct tc_mount *m, void (*done)(void *arg, bool passed), void *arg)
+void upgrade_check_start(struct tc_mount *m, void (*done)(void *arg, bool passed), void *arg)
 {
     struct trial *t = tc_malloc(sizeof(*t));
     int status;

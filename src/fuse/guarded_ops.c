@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "fuse/guarded.h"
+#include "fuse/guarded_ops.h"
 
 #include <linux/capability.h>
 #include <unistd.h>

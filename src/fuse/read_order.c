@@ -54,12 +54,12 @@ void ranges_add(struct ranges *rs, struct range r)
 
 /* ---- what was read since pages were taken back ---- */
 
-bool order_remembers(const struct fuse_inode_io *io)
+bool read_order_tracks_refills(const struct fuse_inode_io *io)
 {
     return io->dropped_at && env_now(io->m->env) < io->dropped_at + REMEMBER_NS;
 }
 
-void order_dropping(struct fuse_inode_io *io, struct range r)
+void read_order_invalidating(struct fuse_inode_io *io, struct range r)
 {
     io->dropped_at = env_now(io->m->env);
     for (unsigned i = io->refilled.n; i-- > 0;) {
@@ -70,7 +70,7 @@ void order_dropping(struct fuse_inode_io *io, struct range r)
 
 static bool was_refilled(const struct fuse_inode_io *io, struct range r)
 {
-    for (unsigned i = 0; order_remembers(io) && i < io->refilled.n; i++) {
+    for (unsigned i = 0; read_order_tracks_refills(io) && i < io->refilled.n; i++) {
         if (overlap(io->refilled.r[i], r))
             return true;
     }
@@ -91,7 +91,7 @@ static bool write_over(const struct fuse_inode_io *io, struct range r)
     return false;
 }
 
-bool order_wait(struct fop *op, void (*go)(struct fop *op))
+bool read_order_wait(struct fop *op, void (*go)(struct fop *op))
 {
     struct fuse_inode_io *io;
 
@@ -103,7 +103,7 @@ bool order_wait(struct fop *op, void (*go)(struct fop *op))
     return op->held;
 }
 
-void order_began(struct fuse_inode_io *io, struct fop *op)
+void read_order_began(struct fuse_inode_io *io, struct fop *op)
 {
     struct fop *r;
 
@@ -117,12 +117,12 @@ void order_began(struct fuse_inode_io *io, struct fop *op)
     }
 }
 
-void order_ended(struct fuse_inode_io *io, struct fop *op)
+void read_order_ended(struct fuse_inode_io *io, struct fop *op)
 {
     struct fop *r;
 
     if (op->kind == FOP_READ) {
-        if (order_remembers(io))
+        if (read_order_tracks_refills(io))
             ranges_add(&io->refilled, pages_of(op));
         return;
     }
@@ -135,7 +135,7 @@ void order_ended(struct fuse_inode_io *io, struct fop *op)
     }
 }
 
-void order_cut(struct tc_mount *m, uint64_t ino, uint64_t size)
+void read_order_truncated(struct tc_mount *m, uint64_t ino, uint64_t size)
 {
     struct fuse_inode_io *io;
     struct fop *op;

@@ -48,7 +48,7 @@ static void trash_tick(struct tc_call *call)
     unsigned flags = t->type == MSG_USAGE ? RPC_NO_CTX | RPC_TO_LEADER : ns_op_find(t->type) ? RPC_MUTATION : RPC_READ;
     int r;
 
-    if ((t->type == MSG_TRASH || t->type == MSG_TRASH_LIST) && cuts_before_trash(call, t->began))
+    if ((t->type == MSG_TRASH || t->type == MSG_TRASH_LIST) && truncate_commit_all(call, t->began))
         return;
     wire_arena_reset(&t->arena);
     r = wire_decode(slice_of(t->body->data, t->body->len), schema, &t->arena, &req);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Expires dentries without detaching the mounts below them (expire.c). */
+/* Expires dentries without detaching the mounts below them (dentry_expiry.c). */
 #pragma once
 
 #include "fuse/fuse_internal.h"

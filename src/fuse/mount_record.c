@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "fuse/takeover.h"
+#include "fuse/mount_record.h"
 
 #include "common/auth/own_key.h"
 #include "common/base/log.h"
 #include "common/env/takeover_memory.h"
 
-int kept_key_open(struct tc_mount *m)
+int mount_key_open(struct tc_mount *m)
 {
     struct own_key_shared *k = takeover_mem_first(m->keep, RECORD_KEY);
 
@@ -20,7 +20,7 @@ int kept_key_open(struct tc_mount *m)
     return 0;
 }
 
-int kept_mount_open(struct tc_mount *m)
+int mount_record_open(struct tc_mount *m)
 {
     m->kept = takeover_mem_first(m->keep, RECORD_MOUNT);
     if (m->kept)
@@ -28,12 +28,12 @@ int kept_mount_open(struct tc_mount *m)
     m->kept = takeover_mem_alloc(m->keep, sizeof(*m->kept));
     if (!m->kept)
         return -TC_E_NOMEM;
-    *m->kept = (struct kept_mount){0};
+    *m->kept = (struct mount_record){0};
     takeover_mem_add_kind(m->kept, RECORD_MOUNT);
     return 0;
 }
 
-void kept_mount_init(struct tc_mount *m, const struct buf *b)
+void mount_record_init(struct tc_mount *m, const struct buf *b)
 {
     m->kept->init_len = MIN(b->len, (uint32_t)sizeof(m->kept->init));
     memcpy(m->kept->init, b->data, m->kept->init_len);
@@ -51,7 +51,7 @@ static uint32_t gather(const struct iovec *iov, int count, uint8_t *to, size_t s
     return (uint32_t)at;
 }
 
-void kept_mount_reply(struct tc_mount *m, const struct iovec *iov, int count)
+void mount_record_reply(struct tc_mount *m, const struct iovec *iov, int count)
 {
     m->kept->reply_len = gather(iov, count, m->kept->reply, sizeof(m->kept->reply));
     m->kept->generation = 1;
@@ -72,7 +72,7 @@ static struct fuse_init_out init_of(const uint8_t *reply, uint32_t len)
 }
 
 /* The minor version is libfuse's own, and the remaining fields are tuning: neither changes what the kernel sends. */
-bool kept_mount_agrees(const struct tc_mount *m, const struct iovec *iov, int count)
+bool mount_record_compatible(const struct tc_mount *m, const struct iovec *iov, int count)
 {
     uint8_t reply[sizeof(m->kept->reply)];
     uint32_t len = gather(iov, count, reply, sizeof(reply));

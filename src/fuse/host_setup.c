@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "fuse/machine.h"
+#include "fuse/host_setup.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -37,7 +37,7 @@ static unsigned read_setting(const char *name)
 /* Address space that is mapped but mostly not resident: libraries, thread stacks and the arenas of malloc(). */
 #define MAPPED_BESIDE (UINT64_C(512) << 20)
 
-int machine_check_limits(const struct cli *c, uint64_t memory_max)
+int host_check_limits(const struct cli *c, uint64_t memory_max)
 {
     uint64_t needed = takeover_mem_size_min() + MAPPED_BESIDE + memory_max;
     struct rlimit space;
@@ -52,7 +52,7 @@ int machine_check_limits(const struct cli *c, uint64_t memory_max)
     return 0;
 }
 
-void machine_prepare(const struct cli *c)
+void host_prepare(const struct cli *c)
 {
     unsigned limit = read_setting("default_request_timeout"), most = read_setting("max_request_timeout");
 
@@ -65,7 +65,7 @@ void machine_prepare(const struct cli *c)
     (void)prctl(PR_SET_IO_FLUSHER, 1, 0, 0, 0);
 }
 
-void machine_unmount(const char *path)
+void host_unmount(const char *path)
 {
     int status;
     pid_t pid;
@@ -81,7 +81,7 @@ void machine_unmount(const char *path)
         (void)waitpid(pid, &status, 0);
 }
 
-void machine_detach_dead(const char *path)
+void host_detach_dead(const char *path)
 {
     struct mountinfo m;
     struct stat st;
@@ -91,7 +91,7 @@ void machine_detach_dead(const char *path)
         char before[sizeof(m.dev)];
 
         memcpy(before, m.dev, sizeof(before));
-        machine_unmount(path);
+        host_unmount(path);
         if (mountinfo_find(path, &m) && strcmp(m.dev, before) == 0)
             return; /* not ours to take away */
     }

@@ -8,7 +8,7 @@
  * the handle that was made on such a mount (FUSE_ROOT_ID), and not by its inode number. Directories outside it lead up past it, to
  * where there is no node: such a handle is stale. Of a file it is not known in which directory it is.
  */
-#include "fuse/views.h"
+#include "fuse/snapshot_nodes.h"
 
 #define TOP_INO UINT64_C(1) /* the filesystem's "/": node id 1 too, but only where it is what is mounted */
 

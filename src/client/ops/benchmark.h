@@ -7,9 +7,9 @@
 
 #include "client/client.h"
 
-#define MEASURE_BYTES (64u << 20)
+#define BENCHMARK_BYTES (64u << 20)
 
 /* What the client counted meanwhile, others' operations included; @seconds it took. @counted NULL: @status says why. */
-typedef void measure_fn(void *arg, int status, const struct mount_stats *counted, double seconds);
+typedef void benchmark_fn(void *arg, int status, const struct mount_stats *counted, double seconds);
 /* @done follows once, never from inside this call. The client must live until then. */
-void measure_start(struct env *env, struct tc_client *c, measure_fn *done, void *arg);
+void benchmark_start(struct env *env, struct tc_client *c, benchmark_fn *done, void *arg);

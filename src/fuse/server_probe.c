@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* One job for each member: resolve its name, connect to its port, go away again. */
-#include "fuse/answers.h"
+#include "fuse/server_probe.h"
 
 #include <netdb.h>
 #include <poll.h>
@@ -20,7 +20,7 @@ struct look {
     const char *found;   /* the same once it is done; NULL: under way */
 };
 
-struct answers {
+struct server_probes {
     struct env_queue queue;
     unsigned n;
     struct look looks[];
@@ -78,9 +78,9 @@ static void look_done(struct env_job *j)
     l->found = l->finding;
 }
 
-struct answers *answers_ask(struct env *env, const char *const *endpoints, unsigned n)
+struct server_probes *server_probes_start(struct env *env, const char *const *endpoints, unsigned n)
 {
-    struct answers *a = tc_calloc(1, sizeof(*a) + n * sizeof(a->looks[0]));
+    struct server_probes *a = tc_calloc(1, sizeof(*a) + n * sizeof(a->looks[0]));
 
     a->n = n;
     env_queue_init(env, &a->queue, false);
@@ -96,7 +96,7 @@ struct answers *answers_ask(struct env *env, const char *const *endpoints, unsig
     return a;
 }
 
-char *answers_text(const struct answers *a)
+char *server_probes_text(const struct server_probes *a)
 {
     char *text = tc_strdup(""), *more;
 
@@ -116,7 +116,7 @@ char *answers_text(const struct answers *a)
     return text;
 }
 
-void answers_free(struct answers *a)
+void server_probes_free(struct server_probes *a)
 {
     for (unsigned i = 0; a && i < a->n; i++)
         free(a->looks[i].endpoint);

@@ -4,7 +4,7 @@
 
 #include "fuse/fuse_internal.h"
 
-struct kept_mount {
+struct mount_record {
     uint64_t answered_at; /* env_now() of the last answer */
     uint32_t generation;  /* processes so far; 0: it is not mounted yet */
     uint32_t want;        /* what libfuse was told to ask for */
@@ -14,11 +14,11 @@ struct kept_mount {
 };
 
 /* Finds the record, or makes it. Errors: NOMEM. */
-int kept_mount_open(struct tc_mount *m);
+int mount_record_open(struct tc_mount *m);
 /* The key that the process before has left, if any, is this one's. Whichever it has is kept from now on. Errors: NOMEM. */
-int kept_key_open(struct tc_mount *m);
+int mount_key_open(struct tc_mount *m);
 /* @b is the INIT request, @out the answer as it leaves. */
-void kept_mount_init(struct tc_mount *m, const struct buf *b);
-void kept_mount_reply(struct tc_mount *m, const struct iovec *iov, int count);
+void mount_record_init(struct tc_mount *m, const struct buf *b);
+void mount_record_reply(struct tc_mount *m, const struct iovec *iov, int count);
 /* Can a program with this answer to INIT serve the requests that the original answer allows? */
-bool kept_mount_agrees(const struct tc_mount *m, const struct iovec *iov, int count);
+bool mount_record_compatible(const struct tc_mount *m, const struct iovec *iov, int count);

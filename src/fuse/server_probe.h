@@ -4,11 +4,11 @@
 
 #include "common/env/env.h"
 
-struct answers;
+struct server_probes;
 
 /* Looks at all endpoints at once, in the background; @endpoints are copied. */
-struct answers *answers_ask(struct env *env, const char *const *endpoints, unsigned n);
+struct server_probes *server_probes_start(struct env *env, const char *const *endpoints, unsigned n);
 /* "m1: refused, m2: no answer, m3: no such host", as known now. Returns: caller frees. */
-char *answers_text(const struct answers *a);
+char *server_probes_text(const struct server_probes *a);
 /* Accepts NULL. Only after the env: it waits for what is still looked at. */
-void answers_free(struct answers *a);
+void server_probes_free(struct server_probes *a);

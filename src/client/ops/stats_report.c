@@ -25,7 +25,7 @@ static void summary(struct tc_client *c)
         LOG_INFO("client", "summary", "%s", text);
 }
 
-char *counts_tell(struct tc_client *c)
+char *stats_report(struct tc_client *c)
 {
     uint64_t now = env_now(c->env);
     struct mount_now state = {.at = now, .dirty_bytes = c->dirty_bytes + c->flight_bytes};

@@ -4,14 +4,14 @@
  *
  * Whatever fails, what was made is removed. When the time is up the next step begins with what there is.
  */
-#include "client/ops/measure.h"
+#include "client/ops/benchmark.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 #include <sys/stat.h>
 
 #define PIECE (128u << 10) /* larger than what stays readable here once it is written out */
-#define PIECES (MEASURE_BYTES / PIECE)
+#define PIECES (BENCHMARK_BYTES / PIECE)
 #define AT_ONCE 8u  /* before a sync: each in a chunk of its own, so each is a write of its own to the stores */
 #define STRIDE 37u /* so that reads look like no stream: each asks the stores itself */
 #define WRITE_NS (3 * NS_PER_S)
@@ -22,7 +22,7 @@ static const char *const dirs[] = {".tercet", "upload"};
 struct measure {
     struct env *env;
     struct tc_client *c;
-    measure_fn *done;
+    benchmark_fn *done;
     void *arg;
     struct mount_stats before;
     uint64_t began, until;
@@ -187,7 +187,7 @@ static void on_root(void *arg, int status, const struct tc_entry *e TC_UNUSED)
         look_dir(m);
 }
 
-void measure_start(struct env *env, struct tc_client *c, measure_fn *done, void *arg)
+void benchmark_start(struct env *env, struct tc_client *c, benchmark_fn *done, void *arg)
 {
     struct measure *m = tc_calloc(1, sizeof *m);
 

@@ -5,4 +5,4 @@
 #include "fuse/fuse_internal.h"
 
 /* @done follows from the loop. If the trial has failed, the log says why. The mount is served meanwhile. */
-void trial_start(struct tc_mount *m, void (*done)(void *arg, bool passed), void *arg);
+void upgrade_check_start(struct tc_mount *m, void (*done)(void *arg, bool passed), void *arg);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "fuse/views.h"
+#include "fuse/snapshot_nodes.h"
 
 #include <sys/stat.h>
 

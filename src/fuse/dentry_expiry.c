@@ -6,7 +6,7 @@
  * timeout after the notification. Each such reply is therefore recorded as a *renewal*, and the notification waits until the thread has
  * sent its next request, sleeps outside the filesystem or is gone, or until the time that any reply is allowed for has passed.
  */
-#include "fuse/expire.h"
+#include "fuse/dentry_expiry.h"
 
 #include <stdio.h>
 #include <sys/uio.h>

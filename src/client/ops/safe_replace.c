@@ -22,7 +22,7 @@
 
 /* ---- renames ------------------------------------------------------------------------------------------------------ */
 
-struct inode *replace_found(struct tc_client *c, struct inode *from, const char *name, struct inode *to, const char *new_name)
+struct inode *replace_needs_flush(struct tc_client *c, struct inode *from, const char *name, struct inode *to, const char *new_name)
 {
     uint64_t moved, there;
     struct inode *i;
@@ -33,7 +33,7 @@ struct inode *replace_found(struct tc_client *c, struct inode *from, const char 
     return i && (i->x || i->saved || i->unheard) ? i : NULL;
 }
 
-int replace_saved(struct tc_client *c, uint64_t ino, int status)
+int replace_flushed(struct tc_client *c, uint64_t ino, int status)
 {
     struct inode *i = inode_find(c, ino);
 
@@ -114,7 +114,7 @@ static bool trash_is_off(const struct tc_client *c)
     return !c->link.trash && c->link.level >= LEVEL_TRASH;
 }
 
-bool cut_saves(struct setattr_call *s)
+bool truncate_flush_version(struct setattr_call *s)
 {
     struct tc_call *call = &s->e.call;
     struct tc_client *c = call->c;
@@ -138,7 +138,7 @@ bool cut_saves(struct setattr_call *s)
 }
 
 /* This also covers a client that has not heard yet that the trash was enabled. */
-bool cut_unkept(const struct setattr_call *s)
+bool truncate_skips_version(const struct setattr_call *s)
 {
     const struct inode *i = s->e.call.ino;
 
@@ -151,7 +151,7 @@ static void removed_note(const struct setattr_call *s)
     struct xlease *x = s->e.call.ino->x;
     bool told = !is_scratch(s->e.call.c, x) && is_told_with_cut(s);
 
-    x->rec->cut_unkept = !told && cut_unkept(s);
+    x->rec->truncate_skips_version = !told && truncate_skips_version(s);
     x->cut_blocks = told ? x->rec->new_blocks : 0;
     if (told) { /* these two survive a takeover of the mount */
         x->rec->committed_size = x->rec->size;
@@ -159,7 +159,7 @@ static void removed_note(const struct setattr_call *s)
     }
 }
 
-bool cut_hold(struct setattr_call *s)
+bool truncate_defer(struct setattr_call *s)
 {
     struct tc_call *call = &s->e.call;
     struct tc_client *c = call->c;
@@ -175,7 +175,7 @@ bool cut_hold(struct setattr_call *s)
         call_wait(call, &i->io_wq);
         return true;
     }
-    if (!only_size(s) || !reach_covers(c, i, s->set.size)) { /* an entry of its own, behind the cut's */
+    if (!only_size(s) || !reservation_covers(c, i, s->set.size)) { /* an entry of its own, behind the cut's */
         (void)flush_all(c, i);
         call_wait(call, &i->io_wq);
         return true;
@@ -210,7 +210,7 @@ static bool cut_awaited(struct tc_call *call, struct inode *i)
     return true;
 }
 
-bool cuts_before_trash(struct tc_call *call, uint64_t began)
+bool truncate_commit_all(struct tc_call *call, uint64_t began)
 {
     struct inode *i, *tmp, *last = NULL;
 
@@ -225,7 +225,7 @@ bool cuts_before_trash(struct tc_call *call, uint64_t began)
 }
 
 /* The version is kept under the name that the file has when the truncate is committed, and a deleted file has none. */
-bool cut_before_name(struct tc_call *call, struct inode *dir, const char *name)
+bool truncate_commit_name(struct tc_call *call, struct inode *dir, const char *name)
 {
     struct tc_client *c = call->c;
     uint64_t ino;
@@ -234,12 +234,12 @@ bool cut_before_name(struct tc_call *call, struct inode *dir, const char *name)
 }
 
 /* Otherwise the version could be kept under the new name, which never had that content. */
-bool cut_before_link(struct tc_call *call, struct inode *file)
+bool truncate_commit_link(struct tc_call *call, struct inode *file)
 {
     return call->c->link.trash && cut_awaited(call, file);
 }
 
-void cut_closed(struct tc_client *c, const struct tc_file *f)
+void truncate_on_close(struct tc_client *c, const struct tc_file *f)
 {
     if ((f->flags & TC_OPEN_WRITE) && f->ino->x && f->ino->x->rec->cut)
         (void)flush_all(c, f->ino);
