@@ -14,7 +14,7 @@
 #include <unistd.h>
 
 #include "meta/fsm/fsm.h"
-#include "unit/pen.h"
+#include "unit/op-batch.h"
 
 enum kind { CREATE, RENAME, UNLINK, KINDS };
 static const char *const names[KINDS] = {"create", "rename", "unlink"};
@@ -65,9 +65,9 @@ static struct req_ctx next_ctx(void)
     return (struct req_ctx){.session = 1, .incarnation = 1, .seq = seq, .watermark = seq - 1};
 }
 
-static void batch_send(struct pen *p)
+static void batch_send(struct op_batch *p)
 {
-    struct stream_req req = pen_batch(p, ++p->batch);
+    struct stream_req req = op_batch_request(p, ++p->batch);
 
     req.ctx = (struct req_ctx){.session = 1, .incarnation = 1};
     apply(MSG_STREAM, &stream_req_schema, &req, &stream_res_schema, &p->res);
@@ -75,10 +75,10 @@ static void batch_send(struct pen *p)
     p->first += p->n;
     if (p->res.ino_to) /* what is left of the one before is not used */
         p->ino = p->res.ino_from;
-    pen_clear(p);
+    op_batch_clear(p);
 }
 
-static void change(struct pen *p, enum kind kind, unsigned i)
+static void change(struct op_batch *p, enum kind kind, unsigned i)
 {
     char name[32], to[32];
     uint64_t dir = dirs[i / DIRECTORY];
@@ -99,7 +99,7 @@ static void change(struct pen *p, enum kind kind, unsigned i)
         apply(types[kind], schemas[kind], reqs[kind], NULL, NULL);
         return;
     }
-    pen_add(p, types[kind], schemas[kind], reqs[kind], kind == CREATE ? p->ino++ : 0);
+    op_batch_add(p, types[kind], schemas[kind], reqs[kind], kind == CREATE ? p->ino++ : 0);
     if (p->n == STREAM_OPS_MAX)
         batch_send(p);
 }
@@ -122,7 +122,7 @@ static void format(void)
 static void run(unsigned n, bool batches, double us[KINDS])
 {
     char dir[] = "/tmp/tercet-batch-XXXXXX", path[64];
-    struct pen p = {.first = 1};
+    struct op_batch p = {.first = 1};
 
     if (!mkdtemp(dir))
         check(-TC_E_IO);

@@ -7,7 +7,7 @@ executable('bench-storage', 'bench-storage.c', link_with: [storage_world_lib], i
 executable('bench-meta', 'bench-meta.c', dependencies: [client_dep])
 executable('bench-namespace', 'bench-namespace.c', 'namespace-mount.c', 'namespace-restart.c',
   dependencies: [meta_fsm_dep, replica_dep, threads_dep])
-executable('bench-batch', 'bench-batch.c', link_with: [pen_lib], include_directories: include_directories('../tests'),
+executable('bench-batch', 'bench-batch.c', link_with: [op_batch_lib], include_directories: include_directories('../tests'),
   dependencies: [meta_fsm_dep])
 executable('bench-fsm', 'bench-fsm.c', link_with: [fsm_world_lib], include_directories: include_directories('../tests'),
   dependencies: [check_dep, meta_fsm_dep])

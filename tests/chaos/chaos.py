@@ -6,7 +6,7 @@
                                             [--events=kill,flip,...] [--no-net] [--tmpfs=SIZE] [--snapshots=SECONDS] [--keep]
 
 Programs: workers with a checked history on all mounts at once (../integration/history.py), cp -a and diff, git, rsync,
-sqlite, fio with verify. With --snapshots the whole tree is kept every so often meanwhile, and read back (past.py).
+sqlite, fio with verify. With --snapshots the whole tree is kept every so often meanwhile, and read back (snapshot_checker.py).
 Events: nemesis.py, one after another from the seed (the programs' own timing is not repeatable). As root every daemon and
 mount has a network of its own, so that links can be cut; with --tmpfs each store has a small disk, which can be full.
 
@@ -18,9 +18,9 @@ import argparse, contextlib, os, random, shutil, signal, subprocess, sys, thread
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', 'integration'))
 from cluster import Cluster, make_tree, need_fuse, program, wait_until  # noqa: E402
 from history import Files, Wrong, crew  # noqa: E402
-from away import Machines  # noqa: E402
+from machine_faults import Machines  # noqa: E402
 from network import Network  # noqa: E402
-from past import Keeper  # noqa: E402
+from snapshot_checker import Keeper  # noqa: E402
 
 BEGIN = time.monotonic()
 
@@ -49,7 +49,7 @@ class ChaosCluster(Cluster):
             subprocess.run(['mount', '--bind', disk, path], check=True)
 
     def disk(self, name):
-        """Where the disk of a store always is; at its data directory it can be missing (away.py)."""
+        """Where the disk of a store always is; at its data directory it can be missing (machine_faults.py)."""
         return os.path.join(self.dir, 'disks', name)
 
     def endpoint(self, name, port):

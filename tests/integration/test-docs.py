@@ -5,13 +5,13 @@
     test-docs.py readme | installing
 
 Every ```sh block of a page is either executed or listed in NOT_RUN. A block that begins with "# On m2 and m3" runs on those
-machines, one after the other; any other block runs in a checkout. The machines are namespaces (machines.py, booted.py).
+machines, one after the other; any other block runs in a checkout. The machines are namespaces (machines.py, systemd_machines.py).
 """
 import re
 import shlex
 import sys
 
-from booted import BootedLan
+from systemd_machines import BootedLan
 from cluster import BUILD, need_fuse
 from machines import PATH, Lan, WithSsh
 from manual import SOURCE, sections

@@ -3,7 +3,7 @@
 """One server under systemd that is also a client: its disk, daemons, mounts, mirrors and applications start and stop in order."""
 import shlex
 
-from booted import BootedLan
+from systemd_machines import BootedLan
 from cluster import need_fuse, wait_until
 
 DISK = '/srv/data-1.a'  # its unit name needs escaping

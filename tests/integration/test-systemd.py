@@ -5,7 +5,7 @@ and started without a disk. What only a person can mend is not tried again."""
 import json
 import sys
 from cluster import need_fuse, wait_until
-from booted import BootedLan
+from systemd_machines import BootedLan
 
 
 def stores(m):

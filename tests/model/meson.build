@@ -3,10 +3,10 @@
 # -Wconversion would ask for a cast in every assignment: it is off here and only here.
 explore_lib = static_library('explore', 'explore.c', include_directories: tests_inc, dependencies: [common_dep],
   c_args: ['-Wno-conversion'])
-foreach name : ['backup', 'shipping', 'rebuild', 'survivor', 'digests', 'relay', 'guard', 'halves', 'resize', 'narrow',
-                'quorum', 'leader-lease', 'handoff', 'horizon', 'caching', 'outside', 'dentries', 'sleep', 'clocks',
-                'lock-turns', 'name-log', 'replace', 'writebehind', 'quota', 'credit',
-                'snapshots', 'moment', 'mirror', 'clones', 'size', 'expect', 'addresses', 'salvage']
+foreach name : ['backup', 'shipping', 'rebuild', 'survivor', 'digests', 'relay', 'guard', 'halves', 'replication', 'narrow',
+                'quorum', 'leader-lease', 'handoff', 'horizon', 'caching', 'outside', 'dentries', 'suspend', 'clocks',
+                'lock-turns', 'name-log', 'replace', 'writeback', 'quota', 'credit',
+                'snapshots', 'snapshot-barrier', 'mirror', 'clones', 'size', 'expect', 'addresses', 'salvage']
   test('model-' + name,
     executable('model-' + name, name + '.c', link_with: explore_lib,
       include_directories: include_directories('..'),

@@ -5,7 +5,7 @@
  * One client takes turns, and others add and delete names whenever it has no lease. It states how much of the log it has, and each grant
  * brings the rest. The leader may start a new log at any time, as a new leader does, and retains only the end of it.
  *
- * Abstracted: a turn is an ordinary delegation (model writebehind), and the Bloom filter is an exact set, since its false positives only
+ * Abstracted: a turn is an ordinary delegation (model writeback), and the Bloom filter is an exact set, since its false positives only
  * cost a lookup. The request that a grant answers may be any that the client has ever sent. A grant may be lost, and one that is repeated
  * has no part of the log. A client that dies forgets its filter.
  *

@@ -18,9 +18,9 @@
 #include <sys/stat.h>
 
 #include "sim/actor.h"
-#include "sim/exchange.h"
+#include "sim/fake_http.h"
 #include "sim/nemesis.h"
-#include "sim/runs.h"
+#include "sim/seed_runner.h"
 
 enum { GATEWAYS = 3, USERS = 6, NAMES = 4, WRITES_MAX = 20000, SMALL = 150000, LARGE = 2500000 };
 
@@ -510,5 +510,5 @@ static bool run(uint64_t seed, uint64_t seconds, bool verbose)
 
 int main(int argc, char **argv)
 {
-    return runs_main(argc, argv, run);
+    return seed_runner_main(argc, argv, run);
 }

@@ -18,9 +18,9 @@
 
 #include "gateway/files/trash.h"
 #include "sim/actor.h"
-#include "sim/exchange.h"
+#include "sim/fake_http.h"
 #include "sim/nemesis.h"
-#include "sim/runs.h"
+#include "sim/seed_runner.h"
 
 enum { GATEWAYS = 3, USERS = 6, TREASURES = 3, PLACES = 6, COPIES = 3, FILES = 3, PATH_SIZE = 48 };
 #define UNSURE_NS (40 * NS_PER_S) /* after a request without an answer: it may still be done */
@@ -380,5 +380,5 @@ static bool run(uint64_t seed, uint64_t seconds, bool verbose)
 
 int main(int argc, char **argv)
 {
-    return runs_main(argc, argv, run);
+    return seed_runner_main(argc, argv, run);
 }

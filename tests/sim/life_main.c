@@ -12,7 +12,7 @@
 #include "sim/actor.h"
 #include "sim/life.h"
 #include "sim/nemesis.h"
-#include "sim/runs.h"
+#include "sim/seed_runner.h"
 
 enum { EPISODES = 2, FILES_MAX = 4096, FILE_CHUNKS = 8, PROBE_FILES = 3 };
 #define DENSE_BYTES ((size_t)128 << 10) /* of each chunk, so that small disks hold enough chunks for an even spread */
@@ -326,5 +326,5 @@ static bool run(uint64_t seed, uint64_t seconds, bool verbose)
 
 int main(int argc, char **argv)
 {
-    return runs_main(argc, argv, run);
+    return seed_runner_main(argc, argv, run);
 }

@@ -6,9 +6,10 @@ sim_lib = static_library('tc_sim', files('sim_disk.c', 'sim_env.c', 'sim_net.c')
 sim_dep = declare_dependency(link_with: sim_lib, include_directories: tests_inc, dependencies: [common_dep])
 
 # The whole cluster: needs every library.
-cluster_sources = files('actor.c', 'check_backups.c', 'check_client.c', 'cluster.c', 'damage.c', 'guests.c', 'keyring.c', 'lockers.c', 'look.c', 'names.c', 'nemesis.c', 'nemesis_cut.c', 'nemesis_full.c', 'nemesis_hurt.c', 'nemesis_members.c', 'nemesis_mounts.c', 'nemesis_sync.c',
-  'kernel.c', 'nemesis_host.c', 'nemesis_move.c', 'nemesis_replicas.c', 'operator.c', 'registers.c', 'restore.c', 'rules.c', 'shots.c', 'trees.c', 'turns.c',
-  'workload.c')
+cluster_sources = files('actor.c', 'check_backups.c', 'check_client.c', 'cluster.c', 'damage.c', 'guests.c', 'keyring.c', 'lockers.c',
+  'look.c', 'names.c', 'nemesis.c', 'nemesis_cut.c', 'nemesis_full.c', 'nemesis_hurt.c', 'nemesis_members.c', 'nemesis_mounts.c',
+  'nemesis_sync.c', 'kernel.c', 'nemesis_host.c', 'nemesis_move.c', 'nemesis_replicas.c', 'operator.c', 'registers.c', 'restore.c',
+  'rules.c', 'workload_snapshots.c', 'workload_trash.c', 'turns.c', 'workload.c')
 cluster_lib = static_library('tc_cluster', cluster_sources, include_directories: tests_inc,
   dependencies: [sim_dep])
 
@@ -26,13 +27,15 @@ sim_exe = executable('sim', 'sim_main.c', 'sim_options.c', 'checks.c', 'check_di
 scene_lib = static_library('scene', 'scene.c', include_directories: tests_inc, dependencies: [check_dep, sim_dep])
 
 # Scripted cases, by theme.
-foreach cases : ['test-cases-backup', 'test-cases-shipping', 'test-cases-near', 'test-cases-relay', 'test-cases-replicas', 'test-cases-narrow',
-  'test-cases-lock-turns',
-  'test-cases-hold', 'test-cases-events', 'test-cases-mounts', 'test-cases-counts', 'test-cases-reads', 'test-cases-expect', 'test-cases-names',
-  'test-cases-creates', 'test-cases-failover', 'test-cases-mirror', 'test-cases-liveness', 'test-cases-guard',
-  'test-cases-addresses', 'test-cases-follow', 'test-cases-cut', 'test-cases-behind', 'test-cases-dentries', 'test-cases-snapshots', 'test-cases-clones',
-  'test-cases', 'test-cases-caching', 'test-cases-clocks', 'test-cases-data', 'test-cases-detection', 'test-cases-disks', 'test-cases-ended', 'test-cases-faults', 'test-cases-full', 'test-cases-handover', 'test-cases-keys', 'test-cases-locks', 'test-cases-quota', 'test-cases-replace',
-  'test-cases-restore', 'test-cases-rot', 'test-cases-rules', 'test-cases-sleep', 'test-cases-space', 'test-cases-survivor', 'test-cases-together', 'test-cases-trash']
+foreach cases : ['test-cases-backup', 'test-cases-shipping', 'test-cases-near', 'test-cases-relay', 'test-cases-replicas',
+  'test-cases-narrow', 'test-cases-lock-turns', 'test-cases-lease-turns', 'test-cases-events', 'test-cases-missing-disks',
+  'test-cases-statistics', 'test-cases-reads', 'test-cases-expect', 'test-cases-large-directories', 'test-cases-creates',
+  'test-cases-failover', 'test-cases-mirror', 'test-cases-liveness', 'test-cases-guard', 'test-cases-addresses', 'test-cases-follow',
+  'test-cases-truncate', 'test-cases-writeback', 'test-cases-dentries', 'test-cases-snapshots', 'test-cases-clones', 'test-cases',
+  'test-cases-caching', 'test-cases-clocks', 'test-cases-data', 'test-cases-detection', 'test-cases-disks', 'test-cases-session-end',
+  'test-cases-faults', 'test-cases-full', 'test-cases-takeover', 'test-cases-keys', 'test-cases-locks', 'test-cases-quota',
+  'test-cases-replace', 'test-cases-restore', 'test-cases-rot', 'test-cases-rules', 'test-cases-suspend', 'test-cases-space',
+  'test-cases-survivor', 'test-cases-batched-lookup', 'test-cases-trash']
   test(cases,
     executable(cases, cases + '.c', link_with: [scene_lib, cluster_lib], include_directories: tests_inc, override_options: cold_code,
       dependencies: [check_dep, sim_dep, meta_dep, storage_dep, client_dep]),
@@ -45,23 +48,23 @@ fewer = sanitized ? ['--runs=1'] : []
 fewer_varied = sanitized ? ['--runs=2'] : []
 
 # Uploads: the gateway's handlers, without HTTP.
-sim_gateway = executable('sim-gateway', 'gateway_main.c', 'exchange.c', 'runs.c', link_with: cluster_lib, include_directories: tests_inc,
-  dependencies: [sim_dep, meta_dep, storage_dep, client_dep, gateway_dep])
+sim_gateway = executable('sim-gateway', 'gateway_main.c', 'fake_http.c', 'seed_runner.c', link_with: cluster_lib,
+  include_directories: tests_inc, dependencies: [sim_dep, meta_dep, storage_dep, client_dep, gateway_dep])
 test('sim gateway', sim_gateway, args: ['--runs=5', '--time=4'] + fewer, suite: 'sim', timeout: 300,
   env: {'ASAN_OPTIONS': 'detect_leaks=0:abort_on_error=1'})
-sim_gateway_names = executable('sim-gateway-names', 'gateway_names.c', 'exchange.c', 'runs.c', link_with: cluster_lib, include_directories: tests_inc,
-  dependencies: [sim_dep, meta_dep, storage_dep, client_dep, gateway_dep])
+sim_gateway_names = executable('sim-gateway-names', 'gateway_names.c', 'fake_http.c', 'seed_runner.c', link_with: cluster_lib,
+  include_directories: tests_inc, dependencies: [sim_dep, meta_dep, storage_dep, client_dep, gateway_dep])
 test('sim gateway names', sim_gateway_names, args: ['--runs=6', '--time=4'] + fewer_varied, suite: 'sim', timeout: 300,
   env: {'ASAN_OPTIONS': 'detect_leaks=0:abort_on_error=1'})
 
 # What status and ok-to-stop promise. Twenty seeds combine each layout with each group of faults.
-sim_verdict = executable('sim-verdict', 'verdict_main.c', 'runs.c', link_with: cluster_lib, include_directories: tests_inc,
+sim_verdict = executable('sim-verdict', 'verdict_main.c', 'seed_runner.c', link_with: cluster_lib, include_directories: tests_inc,
   dependencies: [sim_dep, meta_dep, storage_dep, client_dep, admin_dep])
 test('sim verdict', sim_verdict, args: ['--runs=20', '--time=5'] + fewer_varied, suite: 'sim', timeout: 600,
   env: {'ASAN_OPTIONS': 'detect_leaks=0:abort_on_error=1'})
 
 # A cluster fills up and has mishaps, and the advice of status must make it healthy again.
-sim_life = executable('sim-life', 'life_main.c', 'life_operator.c', 'life_outages.c', 'runs.c', link_with: cluster_lib,
+sim_life = executable('sim-life', 'life_main.c', 'life_operator.c', 'life_outages.c', 'seed_runner.c', link_with: cluster_lib,
   include_directories: tests_inc, dependencies: [sim_dep, meta_dep, storage_dep, client_dep, admin_dep])
 test('sim life', sim_life, args: ['--runs=6'] + fewer, suite: 'sim', timeout: 600, env: {'ASAN_OPTIONS': 'detect_leaks=0:abort_on_error=1'})
 

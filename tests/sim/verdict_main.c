@@ -19,7 +19,7 @@
 #include "admin/report.h"
 #include "common/wire/map.h"
 #include "sim/nemesis.h"
-#include "sim/runs.h"
+#include "sim/seed_runner.h"
 #include "sim/workload.h"
 
 #define SAMPLE_NS (700 * NS_PER_MS)
@@ -284,5 +284,5 @@ static bool run(uint64_t seed, uint64_t seconds, bool verbose)
 
 int main(int argc, char **argv)
 {
-    return runs_main(argc, argv, run);
+    return seed_runner_main(argc, argv, run);
 }

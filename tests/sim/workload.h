@@ -11,8 +11,8 @@
  *   that all fight for at once.
  * locks (lockers.c): counters that whoever holds the lock increments; nobody believes to hold what another one does, and
  *   in the end nothing is locked (9.2, 9.3).
- * snapshots (shots.c): of all that, while others work; each must go on showing what the models had when it was made (13).
- * trees (trees.c): directories with files are removed and come back, whole.
+ * snapshots (workload_snapshots.c): of all that, while others work; each must go on showing what the models had when it was made (13).
+ * trees (workload_trash.c): directories with files are removed and come back, whole.
  */
 #pragma once
 
@@ -116,7 +116,7 @@ void lockers_turn(struct actor *a, struct lockers *l);
 void lockers_verify(struct actor *a, struct lockers *l);
 void lockers_judge(struct lockers *l); /* nothing is left of any lock, on no client and no member */
 
-/* trees.c */
+/* workload_trash.c */
 #define TRASH_KEPT_S 1000000u /* longer than any run */
 int tree_make(struct actor *a, uint64_t parent, const char *name, unsigned files); /* synced; ino: of the directory */
 int tree_remove(struct actor *a, uint64_t parent, const char *name, uint64_t dir, unsigned files);
@@ -144,7 +144,7 @@ void models_free(struct models *m);
 /* Read all of it, until a failure or the client's end. */
 void models_verify(struct actor *a, struct models *m);
 
-/* shots.c */
+/* workload_snapshots.c */
 struct shots;
 struct shots *shots_new(struct cluster *c, struct models *m);
 void shots_free(struct shots *s);

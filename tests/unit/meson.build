@@ -13,14 +13,14 @@ unit_tests = {
   'test-block-device': [common_dep],
   'test-os-env': [common_dep],
   'test-quick': [common_dep],
-  'test-names': [common_dep],
+  'test-resolver': [common_dep],
   'test-leases': [meta_dep],
   'test-map': [common_dep],
   'test-placement': [meta_dep],
   'test-layouts': [meta_dep],
   'test-pace': [storage_dep],
   'test-rights': [common_dep],
-  'test-past': [storage_dep],
+  'test-direct-io': [storage_dep],
   'test-gcm': [common_dep, gnutls_dep],
   'test-shakes': [common_dep],
   'test-lineage': [namespace_dep],
@@ -98,18 +98,18 @@ test('test-fsm',
   executable('test-fsm', 'test-fsm.c', link_with: [fsm_world_lib], include_directories: include_directories('..'),
     dependencies: [check_dep, meta_fsm_dep]),
   protocol: 'tap', suite: 'unit', timeout: 60, env: unit_env)
-test('test-load',
-  executable('test-load', 'test-load.c', link_with: [fsm_world_lib], include_directories: include_directories('..'),
+test('test-fsm-load',
+  executable('test-fsm-load', 'test-fsm-load.c', link_with: [fsm_world_lib], include_directories: include_directories('..'),
     dependencies: [check_dep, meta_fsm_dep]),
   protocol: 'tap', suite: 'unit', timeout: 60, env: unit_env)
 # batches of a stream
-pen_lib = static_library('pen', 'pen.c', include_directories: tests_inc, dependencies: [meta_fsm_dep])
+op_batch_lib = static_library('op_batch', 'op-batch.c', include_directories: tests_inc, dependencies: [meta_fsm_dep])
 test('test-fsm-stream',
-  executable('test-fsm-stream', 'test-fsm-stream.c', link_with: [fsm_world_lib, pen_lib, wire_gen_lib],
+  executable('test-fsm-stream', 'test-fsm-stream.c', link_with: [fsm_world_lib, op_batch_lib, wire_gen_lib],
     include_directories: include_directories('..'), dependencies: [check_dep, meta_fsm_dep]),
   protocol: 'tap', suite: 'unit', timeout: 60, env: unit_env)
 test('test-shares',
-  executable('test-shares', 'test-shares.c', link_with: [fsm_world_lib, pen_lib], include_directories: include_directories('..'),
+  executable('test-shares', 'test-shares.c', link_with: [fsm_world_lib, op_batch_lib], include_directories: include_directories('..'),
     dependencies: [check_dep, meta_fsm_dep]),
   protocol: 'tap', suite: 'unit', timeout: 60, env: unit_env)
 
@@ -137,8 +137,8 @@ test('test-fsm-clone',
   executable('test-fsm-clone', 'test-fsm-clone.c', link_with: [fsm_world_lib, wire_gen_lib],
     include_directories: include_directories('..'), dependencies: [check_dep, meta_fsm_dep]),
   protocol: 'tap', suite: 'unit', timeout: 120, env: unit_env)
-test('test-fsm-past',
-  executable('test-fsm-past', 'test-fsm-past.c', link_with: [fsm_world_lib, pen_lib, wire_gen_lib],
+test('test-fsm-snapshots',
+  executable('test-fsm-snapshots', 'test-fsm-snapshots.c', link_with: [fsm_world_lib, op_batch_lib, wire_gen_lib],
     include_directories: include_directories('..'), dependencies: [check_dep, meta_fsm_dep]),
   protocol: 'tap', suite: 'unit', timeout: 120, env: unit_env)
 
@@ -152,7 +152,7 @@ meta_world_lib = static_library('meta_world', 'meta-world.c', 'row-count.c', inc
   dependencies: [check_dep, meta_dep])
 foreach name : ['test-meta-server', 'test-meta-rules', 'test-meta-stream', 'test-meta-snapshot', 'test-meta-quota', 'test-levels', 'test-keys']
   test(name,
-    executable(name, name + '.c', link_with: [meta_world_lib, pen_lib], include_directories: include_directories('..'),
+    executable(name, name + '.c', link_with: [meta_world_lib, op_batch_lib], include_directories: include_directories('..'),
       dependencies: [check_dep, meta_dep, sim_dep]),
     protocol: 'tap', suite: 'unit', timeout: 60, env: sim_env)
 endforeach

@@ -11,16 +11,16 @@
 #include "meta/quota/quota.h"
 #include "common/base/test_rules.h"
 #include "unit/fsm-world.h"
-#include "unit/pen.h"
+#include "unit/op-batch.h"
 #include "unit/wire-gen.h"
 
 static struct world w;
-static struct pen p;
+static struct op_batch p;
 
-/* Send them as batch @n; the status of the entry. What was in the pen stays if @keep. */
-static int pen_send_as(struct world *x, struct pen *q, uint64_t n, bool keep)
+/* Sends the operations as batch @n and returns the status of the entry. With @keep, they stay in @q. */
+static int batch_send_as(struct world *x, struct op_batch *q, uint64_t n, bool keep)
 {
-    struct stream_req req = pen_batch(q, n);
+    struct stream_req req = op_batch_request(q, n);
     int r;
 
     req.ctx = (struct req_ctx){.session = x->session, .incarnation = 1};
@@ -31,14 +31,14 @@ static int pen_send_as(struct world *x, struct pen *q, uint64_t n, bool keep)
     if (r == 0 && x->res.body)
         ck_assert_int_eq(wire_decode(slice_of(x->res.body->data, x->res.body->len), &stream_res_schema, &x->a, &q->res), 0);
     if (!keep)
-        pen_clear(q);
+        op_batch_clear(q);
     return r;
 }
 
-static int pen_send(struct world *x, struct pen *q)
+static int batch_send(struct world *x, struct op_batch *q)
 {
     uint32_t n = q->n;
-    int r = pen_send_as(x, q, ++q->batch, false);
+    int r = batch_send_as(x, q, ++q->batch, false);
 
     q->first += n;
     return r < 0 ? r : tc_error_from_wire(q->res.status);
@@ -51,26 +51,26 @@ static void level_raise(struct world *x)
     ck_assert_int_eq(world_apply(x, CMD_LEVEL, &cmd_level_schema, &cmd), 0);
 }
 
-static void start(struct world *x, struct pen *q)
+static void start(struct world *x, struct op_batch *q)
 {
     world_open(x, false);
     world_format(x, 2);
     level_raise(x);
-    *q = (struct pen){.first = 1};
+    *q = (struct op_batch){.first = 1};
 }
 
 static void setup(void)
 {
     w.cookie_mask = 0;
     start(&w, &p);
-    ck_assert_int_eq(pen_send(&w, &p), 0); /* nothing but the wish for numbers */
+    ck_assert_int_eq(batch_send(&w, &p), 0); /* nothing but the wish for numbers */
     ck_assert_uint_eq(p.res.ino_to - p.res.ino_from, STREAM_INOS);
     p.ino = p.res.ino_from;
 }
 
 static void teardown(void)
 {
-    pen_clear(&p);
+    op_batch_clear(&p);
     world_close(&w);
 }
 
@@ -91,15 +91,15 @@ START_TEST(test_batch)
     struct fsm_lease l;
     struct attr a;
 
-    pen_make(&p, top, "d", S_IFDIR | 0777);
-    pen_make(&p, d, "f", S_IFREG | 0666);
-    pen_chmod(&p, file, 0600);
+    op_batch_make(&p, top, "d", S_IFDIR | 0777);
+    op_batch_make(&p, d, "f", S_IFREG | 0666);
+    op_batch_chmod(&p, file, 0600);
     p.time = time = w.now + 500;
-    pen_chmod(&p, d, 0700);
-    pen_make(&p, d, "l", S_IFLNK);
-    pen_unlink(&p, d, "l", false);
+    op_batch_chmod(&p, d, 0700);
+    op_batch_make(&p, d, "l", S_IFLNK);
+    op_batch_unlink(&p, d, "l", false);
     w.now += 1000;
-    ck_assert_int_eq(pen_send(&w, &p), 0);
+    ck_assert_int_eq(batch_send(&w, &p), 0);
     ck_assert_uint_eq(p.res.done, 6);
     ck_assert_uint_eq(w_find(&w, "top/d/f"), file);
     ck_assert_uint_eq(w_find(&w, "top/d/l"), 0);
@@ -125,10 +125,10 @@ START_TEST(test_fails_in_the_middle)
 {
     uint64_t top = held_dir("top");
 
-    pen_make(&p, top, "a", S_IFREG | 0644);
-    pen_make(&p, top, "a", S_IFREG | 0644);
-    pen_make(&p, top, "b", S_IFREG | 0644);
-    ck_assert_int_eq(pen_send(&w, &p), TC_RULE(STREAM_REST) ? -TC_E_EXIST : 0);
+    op_batch_make(&p, top, "a", S_IFREG | 0644);
+    op_batch_make(&p, top, "a", S_IFREG | 0644);
+    op_batch_make(&p, top, "b", S_IFREG | 0644);
+    ck_assert_int_eq(batch_send(&w, &p), TC_RULE(STREAM_REST) ? -TC_E_EXIST : 0);
     ck_assert_uint_eq(p.res.done, 1);
     ck_assert_uint_ne(w_find(&w, "top/a"), 0);
     ck_assert_uint_eq(w_find(&w, "top/b"), 0);
@@ -138,8 +138,8 @@ START_TEST(test_fails_in_the_middle)
     ck_assert_int_eq(fsm_stream_after(w.f, 1, 3), -TC_E_FENCED);
     ck_assert_int_eq(fsm_stream_after(w.f, 1, 4), -TC_E_AGAIN);
     p.first += 2; /* two more were answered, and never sent */
-    pen_make(&p, top, "c", S_IFREG | 0644);
-    ck_assert_int_eq(pen_send(&w, &p), 0);
+    op_batch_make(&p, top, "c", S_IFREG | 0644);
+    ck_assert_int_eq(batch_send(&w, &p), 0);
     ck_assert_int_eq(fsm_stream_after(w.f, 1, 5), -TC_E_FENCED);
     ck_assert_int_eq(fsm_stream_after(w.f, 1, 6), 0);
     world_reopen(&w);
@@ -153,31 +153,31 @@ START_TEST(test_once)
     uint64_t top = held_dir("top"), hash;
     struct stream_res res;
 
-    pen_make(&p, top, "a", S_IFREG | 0644);
-    ck_assert_int_eq(pen_send_as(&w, &p, 3, true), -TC_E_DUPLICATE); /* the one before is missing */
+    op_batch_make(&p, top, "a", S_IFREG | 0644);
+    ck_assert_int_eq(batch_send_as(&w, &p, 3, true), -TC_E_DUPLICATE); /* the one before is missing */
     ck_assert(w.res.ignored);
-    ck_assert_int_eq(pen_send_as(&w, &p, 2, true), 0);
+    ck_assert_int_eq(batch_send_as(&w, &p, 2, true), 0);
     res = p.res;
-    ck_assert_int_eq(pen_send_as(&w, &p, 2, true), 0);
+    ck_assert_int_eq(batch_send_as(&w, &p, 2, true), 0);
     ck_assert(w.res.duplicate && w.res.n_effects == 0);
     ck_assert_mem_eq(&res, &p.res, sizeof(res));
     world_reopen(&w);
-    ck_assert_int_eq(pen_send_as(&w, &p, 2, false), 0);
+    ck_assert_int_eq(batch_send_as(&w, &p, 2, false), 0);
     ck_assert(w.res.duplicate);
     ck_assert_mem_eq(&res, &p.res, sizeof(res));
     p.batch = 2;
     p.first = 2;
-    pen_unlink(&p, top, "a", false);
-    ck_assert_int_eq(pen_send(&w, &p), 0);
-    pen_make(&p, top, "a", S_IFREG | 0644); /* the second batch comes once more, late */
-    ck_assert_int_eq(pen_send_as(&w, &p, 2, false), -TC_E_DUPLICATE);
+    op_batch_unlink(&p, top, "a", false);
+    ck_assert_int_eq(batch_send(&w, &p), 0);
+    op_batch_make(&p, top, "a", S_IFREG | 0644); /* the second batch comes once more, late */
+    ck_assert_int_eq(batch_send_as(&w, &p, 2, false), -TC_E_DUPLICATE);
     ck_assert(w.res.ignored);
     ck_assert_uint_eq(w_find(&w, "top/a"), 0);
     ck_assert_int_eq(w_expire(&w, 1), 0);
-    ck_assert_int_eq(pen_send_as(&w, &p, 3, false), 0); /* what became of it is still known */
+    ck_assert_int_eq(batch_send_as(&w, &p, 3, false), 0); /* what became of it is still known */
     ck_assert(w.res.duplicate);
     hash = fsm_state_hash(w.f);
-    ck_assert_int_eq(pen_send_as(&w, &p, 4, false), -TC_E_SESSION_EXPIRED);
+    ck_assert_int_eq(batch_send_as(&w, &p, 4, false), -TC_E_SESSION_EXPIRED);
     ck_assert_uint_ne(hash, 0);
 }
 END_TEST
@@ -192,20 +192,21 @@ START_TEST(test_needs_d)
     plain = w.entry.attr.ino;
     ck_assert_int_eq(w_make(&w, plain, "f", S_IFREG | 0644, LEASE_X), 0);
     file = w.entry.attr.ino;
-    pen_make(&p, plain, "a", S_IFREG | 0644);
-    ck_assert_int_eq(pen_send(&w, &p), -TC_E_LEASE_LOST);
-    pen_unlink(&p, plain, "f", false);
-    ck_assert_int_eq(pen_send(&w, &p), -TC_E_LEASE_LOST);
-    pen_chmod(&p, plain, 0700);
-    ck_assert_int_eq(pen_send(&w, &p), -TC_E_LEASE_LOST);
-    pen_chmod(&p, file, 0600); /* X of a file is enough for its attributes */
-    ck_assert_int_eq(pen_send(&w, &p), 0);
-    pen_add(&p, MSG_LINK, &link_req_schema, &(struct link_req){.has_ctx = true, .ino = file, .parent = top, .name = wire_str_of("f")}, 0);
-    pen_unlink(&p, top, "f", false); /* and for one more name */
-    ck_assert_int_eq(pen_send(&w, &p), 0);
+    op_batch_make(&p, plain, "a", S_IFREG | 0644);
+    ck_assert_int_eq(batch_send(&w, &p), -TC_E_LEASE_LOST);
+    op_batch_unlink(&p, plain, "f", false);
+    ck_assert_int_eq(batch_send(&w, &p), -TC_E_LEASE_LOST);
+    op_batch_chmod(&p, plain, 0700);
+    ck_assert_int_eq(batch_send(&w, &p), -TC_E_LEASE_LOST);
+    op_batch_chmod(&p, file, 0600); /* X of a file is enough for its attributes */
+    ck_assert_int_eq(batch_send(&w, &p), 0);
+    op_batch_add(&p, MSG_LINK, &link_req_schema,
+                 &(struct link_req){.has_ctx = true, .ino = file, .parent = top, .name = wire_str_of("f")}, 0);
+    op_batch_unlink(&p, top, "f", false); /* and for one more name */
+    ck_assert_int_eq(batch_send(&w, &p), 0);
     ck_assert_int_eq(w_commit(&w, (struct commit_item){.ino = file, .action = COMMIT_RELEASE}), 0);
-    pen_chmod(&p, file, 0666);
-    ck_assert_int_eq(pen_send(&w, &p), -TC_E_LEASE_LOST);
+    op_batch_chmod(&p, file, 0666);
+    ck_assert_int_eq(batch_send(&w, &p), -TC_E_LEASE_LOST);
     ck_assert_uint_eq(w_attr(&w, file).mode, S_IFREG | 0600);
 
     w.session = 2;
@@ -224,14 +225,14 @@ START_TEST(test_end_of_d)
     const struct fsm_effect *e;
     struct fsm_lease l;
 
-    pen_end(&p, top);
-    ck_assert_int_eq(pen_send(&w, &p), 0);
+    op_batch_end(&p, top);
+    ck_assert_int_eq(batch_send(&w, &p), 0);
     e = world_effect(&w, FSM_X_ENDED);
     ck_assert(e && e->ino == top && e->keep == LEASE_S && e->gcount2 == p.res.gcount);
     ck_assert(!fsm_lease(w.f, top, &l));
-    pen_end(&p, top); /* it does not hold it any more: that is no error */
-    pen_make(&p, top, "a", S_IFREG | 0644);
-    ck_assert_int_eq(pen_send(&w, &p), -TC_E_LEASE_LOST);
+    op_batch_end(&p, top); /* it does not hold it any more: that is no error */
+    op_batch_make(&p, top, "a", S_IFREG | 0644);
+    ck_assert_int_eq(batch_send(&w, &p), -TC_E_LEASE_LOST);
     ck_assert_uint_eq(p.res.done, 1);
 
     ck_assert_int_eq(w_commit(&w, (struct commit_item){.ino = other, .action = COMMIT_RELEASE_KEEP_O, .data_state = DATA_UNCLEAN}), 0);
@@ -295,24 +296,24 @@ START_TEST(test_ranges)
 {
     uint64_t top = held_dir("top"), from = p.ino, next;
 
-    ck_assert_int_eq(pen_send(&w, &p), 0);
+    ck_assert_int_eq(batch_send(&w, &p), 0);
     ck_assert_uint_eq(p.res.ino_to, 0); /* it has enough */
     ck_assert_uint_eq(fsm_ino_state(w.f, from + 5), 0);
     p.ino = from + STREAM_INOS / 2 + 1;
-    pen_make(&p, top, "a", S_IFREG | 0644);
-    ck_assert_int_eq(pen_send(&w, &p), 0);
+    op_batch_make(&p, top, "a", S_IFREG | 0644);
+    ck_assert_int_eq(batch_send(&w, &p), 0);
     next = p.res.ino_from;
     ck_assert_uint_gt(next, from + STREAM_INOS - 1);
     ck_assert_uint_eq(fsm_ino_state(w.f, from + 5), 2); /* passed over */
     ck_assert_uint_eq(fsm_ino_state(w.f, from + STREAM_INOS - 1), 0);
     p.ino = from + 7;
-    pen_make(&p, top, "b", S_IFREG | 0644);
-    ck_assert_int_eq(pen_send(&w, &p), -TC_E_INVAL);
+    op_batch_make(&p, top, "b", S_IFREG | 0644);
+    ck_assert_int_eq(batch_send(&w, &p), -TC_E_INVAL);
     p.ino = from + STREAM_INOS - 1; /* the last one, then the next range */
-    pen_make(&p, top, "c", S_IFREG | 0644);
+    op_batch_make(&p, top, "c", S_IFREG | 0644);
     p.ino = next;
-    pen_make(&p, top, "d", S_IFREG | 0644);
-    ck_assert_int_eq(pen_send(&w, &p), 0);
+    op_batch_make(&p, top, "d", S_IFREG | 0644);
+    ck_assert_int_eq(batch_send(&w, &p), 0);
     ck_assert_uint_eq(w_find(&w, "top/d"), next);
     ck_assert_int_eq(w_make(&w, INO_ROOT, "e", S_IFREG | 0644, 0), 0);
     ck_assert_uint_ge(w.entry.attr.ino, next + STREAM_INOS);
@@ -328,12 +329,12 @@ START_TEST(test_after)
     struct make_req req = {.has_ctx = true, .parent = INO_ROOT, .name = wire_str_of("b"), .mode = S_IFREG | 0644, .excl = true};
     uint64_t top = held_dir("top");
 
-    pen_make(&p, top, "a", S_IFREG | 0644);
+    op_batch_make(&p, top, "a", S_IFREG | 0644);
     req.ctx = world_ctx(&w);
     req.ctx.after = 1;
     ck_assert_int_eq(world_apply(&w, MSG_MAKE, &make_req_schema, &req), -TC_E_BACKPRESSURE);
     ck_assert(w.res.ignored);
-    ck_assert_int_eq(pen_send(&w, &p), 0);
+    ck_assert_int_eq(batch_send(&w, &p), 0);
     ck_assert_int_eq(world_apply(&w, MSG_MAKE, &make_req_schema, &req), 0);
 }
 END_TEST
@@ -479,7 +480,7 @@ static void same_tree(struct world *x, struct world *y, uint64_t next)
 START_TEST(test_random)
 {
     static struct world one, many;
-    static struct pen single, full;
+    static struct op_batch single, full;
     uint64_t top, next;
 
     seed = (uint64_t)_i + 1;
@@ -492,8 +493,8 @@ START_TEST(test_random)
     ck_assert_int_eq(w_make(&one, INO_ROOT, "top", S_IFDIR | 0755, LEASE_X), 0);
     ck_assert_int_eq(w_make(&many, INO_ROOT, "top", S_IFDIR | 0755, LEASE_X), 0);
     ck_assert_int_eq(world_apply(&w, CMD_TICK, &empty_msg_schema, &(struct empty_msg){0}), 0);
-    ck_assert_int_eq(pen_send(&one, &single), 0);
-    ck_assert_int_eq(pen_send(&many, &full), 0);
+    ck_assert_int_eq(batch_send(&one, &single), 0);
+    ck_assert_int_eq(batch_send(&many, &full), 0);
     top = w.entry.attr.ino ? w.entry.attr.ino : w_find(&w, "top");
     next = single.res.ino_from;
     ck_assert_uint_eq(next, top + 1);
@@ -505,17 +506,17 @@ START_TEST(test_random)
 
         c.u.make.has_ctx = true;
         single.time = full.time = w.now;
-        pen_add(&single, c.type, schema, &c.u, ino);
-        pen_add(&full, c.type, schema, &c.u, ino);
+        op_batch_add(&single, c.type, schema, &c.u, ino);
+        op_batch_add(&full, c.type, schema, &c.u, ino);
         c.u.ctx = world_ctx(&w);
         r = world_apply(&w, c.type, schema, &c.u);
-        ck_assert_int_eq(pen_send(&one, &single), r);
+        ck_assert_int_eq(batch_send(&one, &single), r);
         next += r == 0 && c.type == MSG_MAKE;
         if (r < 0 || roll(20) == 0 || full.n == STREAM_OPS_MAX || i == 299) {
             uint32_t n = full.n;
 
             many.now = w.now;
-            ck_assert_int_eq(pen_send(&many, &full), r);
+            ck_assert_int_eq(batch_send(&many, &full), r);
             ck_assert_uint_eq(full.res.done, n - (r < 0));
             ck_assert_uint_eq(fsm_below_wrong(many.f), 0);
         }
@@ -547,12 +548,12 @@ START_TEST(test_garbage)
                 gen_struct(&seed, schema, &a, req);
             if (schema && type != MSG_COMMIT && roll(4)) /* a directory that is there: more of it gets further */
                 memcpy((char *)req + schema->fields[1].offset, &(uint64_t){roll(2) ? top : roll(20)}, sizeof(top));
-            pen_add(&p, type, type == MSG_COMMIT && roll(2) ? NULL : schema, req, roll(2) ? p.ino + roll(9) : roll(50));
+            op_batch_add(&p, type, type == MSG_COMMIT && roll(2) ? NULL : schema, req, roll(2) ? p.ino + roll(9) : roll(50));
             if (p.bodies[p.n - 1] && !roll(5))
                 p.ops[p.n - 1].body.n = roll(p.ops[p.n - 1].body.n + 1); /* torn */
             free(req);
         }
-        refused += pen_send(&w, &p) < 0;
+        refused += batch_send(&w, &p) < 0;
         wire_arena_reset(&a);
     }
     ck_assert_uint_gt(refused, 100);

@@ -6,19 +6,19 @@
 
 #include "common/base/log.h"
 #include "meta/quota/quota.h"
-#include "unit/pen.h"
+#include "unit/op-batch.h"
 
-static struct pen pens[CLIENTS];
+static struct op_batch batches[CLIENTS];
 static uint64_t limited, moved;
 
 static int send_batch(struct client *c)
 {
-    struct pen *p = &pens[c - clients];
-    struct stream_req req = pen_batch(p, ++p->batch);
+    struct op_batch *p = &batches[c - clients];
+    struct stream_req req = op_batch_request(p, ++p->batch);
     int r = ASK(c, MSG_STREAM, stream_req, req, stream_res, &p->res);
 
     p->first += p->n;
-    pen_clear(p);
+    op_batch_clear(p);
     return r < 0 ? r : tc_error_from_wire(p->res.status);
 }
 
@@ -46,9 +46,9 @@ static void begin(void)
     setup();
     for (unsigned i = 0; i < CLIENTS; i++) {
         clients[i].level = LEVEL_NOW;
-        pens[i] = (struct pen){.first = 1, .time = 1};
+        batches[i] = (struct op_batch){.first = 1, .time = 1};
         while (send_batch(&clients[i]) == -TC_E_BACKPRESSURE) /* the level is being raised */
-            pens[i].batch--;
+            batches[i].batch--;
     }
     sim_run_until(s, in_ms(1000)); /* their keepalives tell the level */
     limited = make_dir(B, INO_ROOT, "limited", 0);
@@ -69,7 +69,7 @@ static uint64_t move_in(void)
     expect(B, post(B, MSG_RENAME, &rename_req_schema, &req));
     ck_assert_uint_eq(next_recall(A).ino, early);
     late = make_dir(A, deep, "late", LEASE_X);
-    pen_end(&pens[0], early);
+    op_batch_end(&batches[0], early);
     ck_assert_int_eq(send_batch(A), 0);
     ck_assert_int_eq(await_answer(B, NULL, NULL, 3000), 0);
     return late;

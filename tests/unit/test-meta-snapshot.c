@@ -7,7 +7,7 @@
 
 #include "common/base/log.h"
 #include "meta/snapshot/diff.h"
-#include "unit/pen.h"
+#include "unit/op-batch.h"
 
 static uint64_t dir;
 
@@ -132,20 +132,20 @@ START_TEST(one_does_not_answer)
 END_TEST
 
 /* Send what A has answered itself. */
-static int send_batch(struct pen *p)
+static int send_batch(struct op_batch *p)
 {
-    struct stream_req req = pen_batch(p, ++p->batch);
+    struct stream_req req = op_batch_request(p, ++p->batch);
     int r = ASK(A, MSG_STREAM, stream_req, req, stream_res, &p->res);
 
     p->first += p->n;
-    pen_clear(p);
+    op_batch_clear(p);
     return r < 0 ? r : tc_error_from_wire(p->res.status);
 }
 
 /* What a client had answered of a directory that it has to itself is in the snapshot, too, and the file that it made there. */
 START_TEST(names_behind)
 {
-    struct pen p = {.first = 1, .time = 1};
+    struct op_batch p = {.first = 1, .time = 1};
     struct make_req mk = {.parent = dir, .name = wire_str_of("sub"), .mode = S_IFDIR | 0755, .excl = true, .want = LEASE_X};
     struct lookup_req look = {.name = wire_str_of("f")};
     struct entry_res res, sub;
@@ -160,8 +160,8 @@ START_TEST(names_behind)
     post_snapshot(B, "now", false);
     r = next_recall(A);
     ck_assert_uint_eq(r.ino, sub.attr.ino);
-    pen_make(&p, sub.attr.ino, "f", S_IFREG | 0644);
-    pen_end(&p, sub.attr.ino);
+    op_batch_make(&p, sub.attr.ino, "f", S_IFREG | 0644);
+    op_batch_end(&p, sub.attr.ino);
     ck_assert_int_eq(send_batch(&p), 0);
     g = (struct grant){.ino = p.ino - 1, .gterm = p.res.gterm, .gcount = p.res.gcount, .epoch = p.res.epoch};
     r = next_recall(A);
@@ -231,7 +231,7 @@ END_TEST
 /* Clients of earlier releases leave their delegations out of the lease list. The directory's own is recalled all the same. */
 START_TEST(unlisted_delegation)
 {
-    struct pen p = {.first = 1, .time = 1};
+    struct op_batch p = {.first = 1, .time = 1};
     struct make_req mk = {.parent = dir, .name = wire_str_of("sub"), .mode = S_IFDIR | 0755, .excl = true, .want = LEASE_X};
     struct entry_res res;
 
@@ -246,7 +246,7 @@ START_TEST(unlisted_delegation)
     ck_assert_int_eq(list(B, NULL, 0), 0);
     post_snapshot(B, "now", false);
     ck_assert_uint_eq(next_recall(A).ino, dir);
-    pen_end(&p, dir);
+    op_batch_end(&p, dir);
     ck_assert_int_eq(send_batch(&p), 0);
     ck_assert_int_eq(await_snapshot(B, &res, 9000), 0);
 }

@@ -8,30 +8,30 @@
 #include <stdio.h>
 
 #include "common/base/log.h"
-#include "unit/pen.h"
+#include "unit/op-batch.h"
 
-static struct pen pens[CLIENTS];
+static struct op_batch batches[CLIENTS];
 
-static struct pen *pen_of(const struct client *c)
+static struct op_batch *batch_of(const struct client *c)
 {
-    return &pens[c - clients];
+    return &batches[c - clients];
 }
 
 /* Send what @c has answered itself; the id of the request. */
 static uint64_t post_batch(struct client *c)
 {
-    struct pen *p = pen_of(c);
-    struct stream_req req = pen_batch(p, ++p->batch);
+    struct op_batch *p = batch_of(c);
+    struct stream_req req = op_batch_request(p, ++p->batch);
     uint64_t id = post(c, MSG_STREAM, &stream_req_schema, &req);
 
     p->first += p->n;
-    pen_clear(p);
+    op_batch_clear(p);
     return id;
 }
 
 static int await_batch(struct client *c)
 {
-    struct pen *p = pen_of(c);
+    struct op_batch *p = batch_of(c);
     int r = await_answer(c, &stream_res_schema, &p->res, 3000);
 
     return r < 0 ? r : tc_error_from_wire(p->res.status);
@@ -49,18 +49,18 @@ static void begin(void)
     for (unsigned i = 0; i < CLIENTS; i++) {
         struct client *c = &clients[i];
 
-        pens[i] = (struct pen){.first = 1, .time = 1};
+        batches[i] = (struct op_batch){.first = 1, .time = 1};
         while (send_batch(c) == -TC_E_BACKPRESSURE) /* the level is being raised */
-            pens[i].batch--;
-        ck_assert_uint_eq(pens[i].res.ino_to - pens[i].res.ino_from, STREAM_INOS);
-        pens[i].ino = pens[i].res.ino_from;
+            batches[i].batch--;
+        ck_assert_uint_eq(batches[i].res.ino_to - batches[i].res.ino_from, STREAM_INOS);
+        batches[i].ino = batches[i].res.ino_from;
     }
 }
 
 static void end(void)
 {
     for (unsigned i = 0; i < CLIENTS; i++)
-        pen_clear(&pens[i]);
+        op_batch_clear(&batches[i]);
     teardown();
 }
 
@@ -83,7 +83,7 @@ static void gives_back(struct client *c, uint64_t ino)
 
     ck_assert_uint_eq(r.ino, ino);
     ck_assert_uint_eq(r.kind, RECALL_DOWNGRADE);
-    pen_end(pen_of(c), ino);
+    op_batch_end(batch_of(c), ino);
     expect(c, post_batch(c));
     ck_assert_int_eq(await_batch(c), 0);
 }
@@ -103,10 +103,10 @@ static int mode_of(struct client *c, uint64_t ino)
 START_TEST(attributes_of_what_it_has)
 {
     uint64_t ino = make(A, "f", LEASE_X).attr.ino;
-    struct pen *p = pen_of(A);
+    struct op_batch *p = batch_of(A);
     struct stream_res first;
 
-    pen_chmod(p, ino, 0600);
+    op_batch_chmod(p, ino, 0600);
     ck_assert_int_eq(send_batch(A), 0);
     ck_assert_uint_eq(p->res.done, 1);
     ck_assert(p->res.gen_n && p->res.recall);
@@ -125,11 +125,11 @@ START_TEST(requests_follow)
     uint64_t ino = make(A, "f", LEASE_X).attr.ino;
     struct getattr_req look = {.ctx = {.after = 1}, .ino = ino};
     struct make_req req = {.ctx = {.after = 1}, .parent = INO_ROOT, .name = wire_str_of("g"), .mode = S_IFREG | 0644, .excl = true};
-    struct pen *p = pen_of(A);
+    struct op_batch *p = batch_of(A);
     struct entry_res res;
     uint64_t made, seen;
 
-    pen_chmod(p, ino, 0600);
+    op_batch_chmod(p, ino, 0600);
     seen = post(A, MSG_GETATTR, &getattr_req_schema, &look);
     made = post(A, MSG_MAKE, &make_req_schema, &req);
     expect(A, made);
@@ -153,7 +153,7 @@ START_TEST(requests_behind_what_is_lost)
     struct make_req req = {.ctx = {.after = 1}, .parent = INO_ROOT, .name = wire_str_of("g"), .mode = S_IFREG | 0644, .excl = true};
     struct entry_res res;
 
-    pen_chmod(pen_of(A), ino, 0600); /* it has no X */
+    op_batch_chmod(batch_of(A), ino, 0600); /* it has no X */
     ck_assert_int_eq(send_batch(A), -TC_E_LEASE_LOST);
     ck_assert_int_eq(ASK(A, MSG_GETATTR, getattr_req, look, entry_res, &res), -TC_E_FENCED);
     ck_assert_int_eq(ASK(A, MSG_MAKE, make_req, req, entry_res, &res), -TC_E_FENCED);
@@ -164,16 +164,16 @@ END_TEST
 START_TEST(next_leader_answers)
 {
     uint64_t ino = make(A, "f", LEASE_X).attr.ino;
-    struct pen *p = pen_of(A);
+    struct op_batch *p = batch_of(A);
 
-    pen_chmod(p, ino, 0600);
+    op_batch_chmod(p, ino, 0600);
     ck_assert_int_eq(send_batch(A), 0);
     member_kill((unsigned)leader());
     ck_assert(sim_run(s, in_ms(3000), has_leader, NULL));
     p->batch--;
     ck_assert_int_eq(send_batch(A), 0);
     ck_assert_uint_eq(p->res.done, 1);
-    pen_chmod(p, ino, 0640);
+    op_batch_chmod(p, ino, 0640);
     ck_assert_int_eq(send_batch(A), 0);
     ck_assert_int_eq(mode_of(A, ino), 0640);
 }
@@ -194,11 +194,11 @@ static int waits_for_a(uint64_t id, uint64_t dir, struct entry_res *res)
 /* 11.6: whoever looks for a name waits for the holder of the directory, and sees what that was answered. */
 START_TEST(names_are_seen)
 {
-    uint64_t top = held_dir(A, "top"), ino = pen_of(A)->ino;
+    uint64_t top = held_dir(A, "top"), ino = batch_of(A)->ino;
     struct lookup_req look = {.parent = top, .name = wire_str_of("f")};
     struct entry_res res;
 
-    pen_make(pen_of(A), top, "f", S_IFIFO | 0644);
+    op_batch_make(batch_of(A), top, "f", S_IFIFO | 0644);
     ck_assert_int_eq(waits_for_a(post(B, MSG_LOOKUP, &lookup_req_schema, &look), top, &res), 0);
     ck_assert_uint_eq(res.attr.ino, ino);
 }
@@ -222,21 +222,21 @@ END_TEST
 /* 11.7: the same for attributes, of the directory and of what is in it. */
 START_TEST(attributes_are_seen)
 {
-    uint64_t top = held_dir(A, "top"), ino = pen_of(A)->ino;
+    uint64_t top = held_dir(A, "top"), ino = batch_of(A)->ino;
     struct getattr_req look = {.ino = top};
     struct entry_res res;
 
-    pen_make(pen_of(A), top, "f", S_IFIFO | 0644);
+    op_batch_make(batch_of(A), top, "f", S_IFIFO | 0644);
     ck_assert_int_eq(send_batch(A), 0);
-    pen_chmod(pen_of(A), top, 0711);
+    op_batch_chmod(batch_of(A), top, 0711);
     ck_assert_int_eq(waits_for_a(post(B, MSG_GETATTR, &getattr_req_schema, &look), top, &res), 0);
     ck_assert_uint_eq(res.attr.mode & 07777, 0711);
 
     top = held_dir(A, "other");
-    ino = pen_of(A)->ino;
-    pen_make(pen_of(A), top, "g", S_IFIFO | 0644);
+    ino = batch_of(A)->ino;
+    op_batch_make(batch_of(A), top, "g", S_IFIFO | 0644);
     ck_assert_int_eq(send_batch(A), 0);
-    pen_chmod(pen_of(A), ino, 0600);
+    op_batch_chmod(batch_of(A), ino, 0600);
     look.ino = ino;
     ck_assert_int_eq(waits_for_a(post(B, MSG_GETATTR, &getattr_req_schema, &look), top, &res), 0);
     ck_assert_uint_eq(res.attr.mode & 07777, 0600);
@@ -246,14 +246,14 @@ END_TEST
 /* 11.7: whoever wants to cache a file by its number waits in the same way, and then in the file's own queue. */
 START_TEST(cached_behind_the_holder)
 {
-    uint64_t top = held_dir(A, "top"), ino = pen_of(A)->ino;
+    uint64_t top = held_dir(A, "top"), ino = batch_of(A)->ino;
     struct lease_get_req get = {.ino = ino, .want = LEASE_S};
     struct recall_item r;
     struct entry_res res;
     uint64_t id;
 
     ck_assert_int_eq(list(B, NULL, 0), 0);
-    pen_make(pen_of(A), top, "f", S_IFREG | 0644); /* with X */
+    op_batch_make(batch_of(A), top, "f", S_IFREG | 0644); /* with X */
     ck_assert_int_eq(send_batch(A), 0);
     id = post(B, MSG_LEASE_GET_READ, &lease_get_req_schema, &get);
     gives_back(A, top);
@@ -270,14 +270,14 @@ END_TEST
 /* 11.6: a change waits, too. What its name leads to is looked up when the holder is done. */
 START_TEST(changes_wait)
 {
-    uint64_t top = held_dir(A, "top"), ino = pen_of(A)->ino;
+    uint64_t top = held_dir(A, "top"), ino = batch_of(A)->ino;
     struct unlink_req unlink = {.parent = top, .name = wire_str_of("f")};
     struct entry_res res;
 
-    pen_make(pen_of(A), top, "f", S_IFIFO | 0644);
+    op_batch_make(batch_of(A), top, "f", S_IFIFO | 0644);
     ck_assert_int_eq(send_batch(A), 0);
-    pen_unlink(pen_of(A), top, "f", false);
-    pen_make(pen_of(A), top, "f", S_IFSOCK | 0644);
+    op_batch_unlink(batch_of(A), top, "f", false);
+    op_batch_make(batch_of(A), top, "f", S_IFSOCK | 0644);
     ck_assert_int_eq(waits_for_a(post(B, MSG_UNLINK, &unlink_req_schema, &unlink), top, &res), 0);
     ck_assert_uint_eq(res.replaced.ino, ino + 1);
     ck_assert_uint_eq(res.dir.size, 0);
@@ -287,15 +287,15 @@ END_TEST
 /* 11.6: what is removed may be a directory that was made and filled meanwhile: it is waited for as well. */
 START_TEST(made_meanwhile)
 {
-    uint64_t top = held_dir(A, "top"), sub = pen_of(A)->ino;
+    uint64_t top = held_dir(A, "top"), sub = batch_of(A)->ino;
     struct unlink_req unlink = {.parent = top, .name = wire_str_of("d"), .dir = true};
     struct entry_res res;
 
-    pen_make(pen_of(A), top, "d", S_IFDIR | 0755);
+    op_batch_make(batch_of(A), top, "d", S_IFDIR | 0755);
     expect(B, post(B, MSG_UNLINK, &unlink_req_schema, &unlink));
     gives_back(A, top);
     ck_assert(!B->answered);
-    pen_make(pen_of(A), sub, "f", S_IFIFO | 0644);
+    op_batch_make(batch_of(A), sub, "f", S_IFIFO | 0644);
     gives_back(A, sub);
     ck_assert_int_eq(await_answer(B, &entry_res_schema, &res, 1000), -TC_E_NOTEMPTY);
 }
@@ -310,8 +310,8 @@ START_TEST(crosswise)
     uint64_t id_a, id_b;
     struct entry_res res;
 
-    pen_make(pen_of(A), a, "x", S_IFIFO | 0644);
-    pen_make(pen_of(B), b, "y", S_IFIFO | 0644);
+    op_batch_make(batch_of(A), a, "x", S_IFIFO | 0644);
+    op_batch_make(batch_of(B), b, "y", S_IFIFO | 0644);
     to_b.ctx.after = to_a.ctx.after = 1;
     id_a = post(A, MSG_RENAME, &rename_req_schema, &to_b);
     id_b = post(B, MSG_RENAME, &rename_req_schema, &to_a);
@@ -338,7 +338,7 @@ START_TEST(next_leader_knows)
     ck_assert(sim_run(s, in_ms(3000), has_leader, NULL));
     ck_assert_int_eq(list(A, NULL, 0), 0);
     ck_assert_int_eq(list(B, NULL, 0), 0);
-    pen_make(pen_of(A), top, "f", S_IFIFO | 0644);
+    op_batch_make(batch_of(A), top, "f", S_IFIFO | 0644);
     ck_assert_int_eq(waits_for_a(post(B, MSG_LOOKUP, &lookup_req_schema, &look), top, &res), 0);
     ck_assert(!res.negative);
 }
@@ -347,18 +347,18 @@ END_TEST
 /* 11.7: what B lists when a leader has gone on without it may have been changed by A, who was told that nobody has it. */
 START_TEST(late_reference)
 {
-    uint64_t top = held_dir(A, "top"), ino = pen_of(A)->ino;
+    uint64_t top = held_dir(A, "top"), ino = batch_of(A)->ino;
     struct getattr_req look = {.ino = ino};
     struct lease_item item = {.ino = ino, .gterm = 1, .gcount = GCOUNT_MEMORY | 1, .kind = LEASE_O};
     struct entry_res res;
 
-    pen_make(pen_of(A), top, "f", S_IFIFO | 0644);
+    op_batch_make(batch_of(A), top, "f", S_IFIFO | 0644);
     ck_assert_int_eq(send_batch(A), 0);
     member_kill((unsigned)leader());
     ck_assert(sim_run(s, in_ms(3000), has_leader, NULL));
     ck_assert_int_eq(list(A, NULL, 0), 0);
     ck_assert_int_eq(list(B, &item, 1), 0);
-    pen_chmod(pen_of(A), ino, 0600);
+    op_batch_chmod(batch_of(A), ino, 0600);
     ck_assert_int_eq(waits_for_a(post(B, MSG_GETATTR, &getattr_req_schema, &look), top, &res), 0);
     ck_assert_uint_eq(res.attr.mode & 07777, 0600);
 }
@@ -369,7 +369,7 @@ START_TEST(taken_in_its_sleep)
 {
     uint64_t top = held_dir(A, "top"), other = held_dir(A, "other");
     struct lookup_req look = {.parent = top, .name = wire_str_of("f")};
-    struct pen *p = pen_of(A);
+    struct op_batch *p = batch_of(A);
     struct entry_res res;
     struct fsm_lease l;
 
@@ -380,16 +380,16 @@ START_TEST(taken_in_its_sleep)
     ck_assert(res.negative);
     ck_assert(fsm_lease(meta_server_fsm(members[leader()].server), other, &l) && l.session == A->session);
     A->silent = false;
-    pen_make(p, other, "a", S_IFIFO | 0644);
-    pen_make(p, top, "f", S_IFIFO | 0644);
-    pen_make(p, other, "b", S_IFIFO | 0644);
+    op_batch_make(p, other, "a", S_IFIFO | 0644);
+    op_batch_make(p, top, "f", S_IFIFO | 0644);
+    op_batch_make(p, other, "b", S_IFIFO | 0644);
     ck_assert_int_eq(send_batch(A), -TC_E_LEASE_LOST);
     ck_assert_uint_eq(p->res.done, 1);
-    pen_make(p, other, "c", S_IFIFO | 0644);
-    pen_end(p, other);
+    op_batch_make(p, other, "c", S_IFIFO | 0644);
+    op_batch_end(p, other);
     ck_assert_int_eq(send_batch(A), 0);
     ck_assert(p->res.recall); /* S is left of that one ... */
-    pen_end(p, top);
+    op_batch_end(p, top);
     ck_assert_int_eq(send_batch(A), 0);
     ck_assert(!p->res.recall); /* ... and nothing of what was taken */
 }
@@ -491,7 +491,7 @@ START_TEST(sole)
     ck_assert_int_eq(ASK(A, MSG_READDIR, readdir_req, read, readdir_res, &names), 0);
     ck_assert_uint_eq(names.entries.n, 2);
     ck_assert_int_eq(names.entries.items[0].sole + names.entries.items[1].sole, 1);
-    pen_unlink(pen_of(A), dir, "f", false);
+    op_batch_unlink(batch_of(A), dir, "f", false);
     ck_assert_int_eq(send_batch(A), 0);
     member_kill((unsigned)leader());
     ck_assert(sim_run(s, in_ms(3000), has_leader, NULL));
@@ -502,7 +502,7 @@ END_TEST
 /* 9.5: after a leader with a fast clock, the next one still honors the times that a mount has shown, unless they are absurd. */
 START_TEST(shown_times_after_a_fast_clock)
 {
-    struct pen *p = pen_of(A);
+    struct op_batch *p = batch_of(A);
     uint64_t dir, fast;
 
     for (unsigned i = 0; i < MEMBERS; i++)
@@ -519,12 +519,12 @@ START_TEST(shown_times_after_a_fast_clock)
     ck_assert_uint_gt(fast, env_realtime(A->env) + 500 * NS_PER_S);
 
     p->time = fast + 10 * NS_PER_S;
-    pen_make(p, dir, "shown", S_IFIFO | 0644);
+    op_batch_make(p, dir, "shown", S_IFIFO | 0644);
     ck_assert_int_eq(send_batch(A), 0);
     ck_assert_uint_gt(make(A, "later", 0).attr.mtime, fast + 10 * NS_PER_S);
 
     p->time = fast + 3600 * NS_PER_S;
-    pen_make(p, dir, "absurd", S_IFIFO | 0644);
+    op_batch_make(p, dir, "absurd", S_IFIFO | 0644);
     ck_assert_int_eq(send_batch(A), 0);
     ck_assert_uint_lt(make(A, "last", 0).attr.mtime, fast + 100 * NS_PER_S);
 }

@@ -11,7 +11,7 @@
 
 #include "common/base/test_rules.h"
 #include "unit/fsm-world.h"
-#include "unit/pen.h"
+#include "unit/op-batch.h"
 
 enum { EXCHANGE = 2, KEY = 7 };
 
@@ -204,7 +204,7 @@ END_TEST
 /* Names written behind: the number that a mount gives bears the share, or is refused. */
 START_TEST(numbers_of_ranges)
 {
-    struct pen p = {.first = 1};
+    struct op_batch p = {.first = 1};
     uint64_t top = 0, from = 0;
 
     for (unsigned i = 0; i < 4; i++) {
@@ -216,12 +216,12 @@ START_TEST(numbers_of_ranges)
             ck_assert_int_eq(w_make(&w, share[0], "top", S_IFDIR | 0755, LEASE_X), 0);
             top = w.entry.attr.ino;
             p.ino = ino_made_in(from, share[0]);
-            pen_make(&p, top, "right", S_IFREG | 0644);
+            op_batch_make(&p, top, "right", S_IFREG | 0644);
         } else if (i > 1) {
             p.ino = i == 2 ? from + 1 : ino_made_in(from + 1, share[1]);
-            pen_make(&p, top, "wrong", S_IFREG | 0644);
+            op_batch_make(&p, top, "wrong", S_IFREG | 0644);
         }
-        req = pen_batch(&p, i + 1);
+        req = op_batch_request(&p, i + 1);
         req.ctx = (struct req_ctx){.session = w.session, .incarnation = 1};
         w.expected = 1;
         r = world_apply(&w, MSG_STREAM, &stream_req_schema, &req);
@@ -230,7 +230,7 @@ START_TEST(numbers_of_ranges)
         ck_assert_int_eq(wire_decode(slice_of(w.res.body->data, w.res.body->len), &stream_res_schema, &w.a, &p.res), 0);
         ck_assert_int_eq(tc_error_from_wire(p.res.status), i > 1 ? -TC_E_INVAL : 0);
         p.first += p.n;
-        pen_clear(&p);
+        op_batch_clear(&p);
     }
     ck_assert_uint_eq(w_find(&w, "one/top/right"), ino_made_in(from, share[0]));
     ck_assert_int_eq(fsm_ino_state(w.f, ino_made_in(from, share[0])), 1);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "sim/exchange.h"
+#include "sim/fake_http.h"
 
 #include <stdio.h>
 #include <string.h>

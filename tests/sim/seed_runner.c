@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "sim/runs.h"
+#include "sim/seed_runner.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -7,7 +7,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-int runs_main(int argc, char **argv, run_fn *run)
+int seed_runner_main(int argc, char **argv, run_fn *run)
 {
     unsigned long long seed = 1, runs = 1, seconds = 5;
     bool verbose = false;

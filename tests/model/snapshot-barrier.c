@@ -140,7 +140,7 @@ static void init(void *state)
 
 int main(int argc, char **argv)
 {
-    static const struct model m = {.name = "moment",
+    static const struct model m = {.name = "snapshot-barrier",
                                    .state_size = sizeof(struct state),
                                    .rules = rules,
                                    .n_rules = ARRAY_SIZE(rules),

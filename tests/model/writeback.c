@@ -967,7 +967,7 @@ static void init(void *state)
 
 int main(int argc, char **argv)
 {
-    static const struct model m = {.name = "writebehind",
+    static const struct model m = {.name = "writeback",
                                    .state_size = sizeof(struct state),
                                    .rules = rules,
                                    .n_rules = ARRAY_SIZE(rules),

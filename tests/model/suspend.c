@@ -195,7 +195,7 @@ static void init(void *state)
 
 int main(int argc, char **argv)
 {
-    static const struct model m = {.name = "sleep",
+    static const struct model m = {.name = "suspend",
                                    .state_size = sizeof(struct state),
                                    .rules = rules,
                                    .n_rules = ARRAY_SIZE(rules),

@@ -6,7 +6,7 @@
 
 #include "common/wire/schema.h"
 
-struct pen {
+struct op_batch {
     struct stream_op ops[STREAM_OPS_MAX];
     struct buf *bodies[STREAM_OPS_MAX];
     uint32_t n;
@@ -18,10 +18,10 @@ struct pen {
 };
 
 /* @schema NULL: without a request. */
-void pen_add(struct pen *p, uint32_t type, const struct wire_schema *schema, const void *req, uint64_t ino);
-void pen_make(struct pen *p, uint64_t parent, const char *name, uint32_t mode); /* with X, or D */
-void pen_chmod(struct pen *p, uint64_t ino, uint32_t mode);
-void pen_unlink(struct pen *p, uint64_t parent, const char *name, bool dir);
-void pen_end(struct pen *p, uint64_t dir);
-struct stream_req pen_batch(struct pen *p, uint64_t n); /* borrows from it */
-void pen_clear(struct pen *p);
+void op_batch_add(struct op_batch *p, uint32_t type, const struct wire_schema *schema, const void *req, uint64_t ino);
+void op_batch_make(struct op_batch *p, uint64_t parent, const char *name, uint32_t mode); /* with X, or D */
+void op_batch_chmod(struct op_batch *p, uint64_t ino, uint32_t mode);
+void op_batch_unlink(struct op_batch *p, uint64_t parent, const char *name, bool dir);
+void op_batch_end(struct op_batch *p, uint64_t dir);
+struct stream_req op_batch_request(struct op_batch *p, uint64_t n); /* borrows from it */
+void op_batch_clear(struct op_batch *p);

@@ -14,7 +14,7 @@
 #include "meta/snapshot/diff.h"
 #include "namespace/lineage.h"
 #include "unit/fsm-world.h"
-#include "unit/pen.h"
+#include "unit/op-batch.h"
 #include "unit/wire-gen.h"
 
 enum { COPIES = 8, INODES = 2000 };
@@ -28,7 +28,7 @@ struct copy {
 };
 
 static struct world w;
-static struct pen p;
+static struct op_batch p;
 static struct copy copies[COPIES];
 static uint64_t inos[INODES]; /* made so far */
 static uint32_t n_inos;
@@ -323,13 +323,13 @@ static void any_batch(void)
     p.time = w.now - roll(3000);
     for (unsigned i = roll(10) + 1; i > 0; i--) {
         if (roll(2))
-            pen_make(&p, dir, any_name(), modes[roll(ARRAY_SIZE(modes))]);
+            op_batch_make(&p, dir, any_name(), modes[roll(ARRAY_SIZE(modes))]);
         else if (roll(2))
-            pen_chmod(&p, roll(2) ? any_ino() : p.ino - 1, roll(0777));
+            op_batch_chmod(&p, roll(2) ? any_ino() : p.ino - 1, roll(0777));
         else
-            pen_unlink(&p, dir, any_name(), roll(2));
+            op_batch_unlink(&p, dir, any_name(), roll(2));
     }
-    req = pen_batch(&p, ++p.batch);
+    req = op_batch_request(&p, ++p.batch);
     req.ctx = (struct req_ctx){.session = 1, .incarnation = 1};
     w.expected = 1;
     ck_assert_int_eq(world_apply(&w, MSG_STREAM, &stream_req_schema, &req), 0);
@@ -340,7 +340,7 @@ static void any_batch(void)
             note_made(p.ops[i].ino);
     }
     p.first += p.n;
-    pen_clear(&p);
+    op_batch_clear(&p);
     if (p.res.ino_to)
         p.ino = first = p.res.ino_from;
     ck_assert_uint_ge(p.ino, first);
@@ -417,7 +417,7 @@ static void world_setup(bool streams)
     world_format(&w, 2);
     if (streams)
         ck_assert_int_eq(world_apply(&w, CMD_LEVEL, &cmd_level_schema, &cmd), 0);
-    p = (struct pen){.first = 1};
+    p = (struct op_batch){.first = 1};
     inos[0] = INO_ROOT;
     n_inos = 1;
 }

@@ -215,8 +215,8 @@ static void init(void *state TC_UNUSED)
 int main(int argc, char **argv)
 {
     static const struct model m = {
-        .name = "resize", .state_size = sizeof(struct state), .rules = rules, .n_rules = ARRAY_SIZE(rules), .init = init, .expand = expand,
-        .canon = canon};
+        .name = "replication", .state_size = sizeof(struct state), .rules = rules, .n_rules = ARRAY_SIZE(rules), .init = init,
+        .expand = expand, .canon = canon};
 
     return model_main(argc, argv, &m);
 }

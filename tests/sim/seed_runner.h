@@ -8,4 +8,4 @@
 typedef bool run_fn(uint64_t seed, uint64_t seconds, bool verbose);
 
 /* Options: [--seed=N] [--runs=N] [--time=SECONDS] [--verbose]. Returns an exit status. */
-int runs_main(int argc, char **argv, run_fn *run);
+int seed_runner_main(int argc, char **argv, run_fn *run);

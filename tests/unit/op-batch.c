@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "unit/pen.h"
+#include "unit/op-batch.h"
 
 #include <sys/stat.h>
 
 
-void pen_add(struct pen *p, uint32_t type, const struct wire_schema *schema, const void *req, uint64_t ino)
+void op_batch_add(struct op_batch *p, uint32_t type, const struct wire_schema *schema, const void *req, uint64_t ino)
 {
     struct buf *b = schema ? wire_encode(schema, req) : NULL;
 
@@ -13,41 +13,41 @@ void pen_add(struct pen *p, uint32_t type, const struct wire_schema *schema, con
     p->ops[p->n++] = (struct stream_op){.type = type, .time = p->time, .ino = ino, .body = {b ? b->data : NULL, b ? b->len : 0}};
 }
 
-void pen_make(struct pen *p, uint64_t parent, const char *name, uint32_t mode)
+void op_batch_make(struct op_batch *p, uint64_t parent, const char *name, uint32_t mode)
 {
     struct make_req m = {.has_ctx = true, .parent = parent, .name = wire_str_of(name), .mode = mode, .umask = 022, .uid = 10, .gid = 20,
                          .want = LEASE_X};
 
     if (S_ISLNK(mode))
         m.target = wire_str_of("to/there");
-    pen_add(p, MSG_MAKE, &make_req_schema, &m, p->ino++);
+    op_batch_add(p, MSG_MAKE, &make_req_schema, &m, p->ino++);
 }
 
-void pen_chmod(struct pen *p, uint64_t ino, uint32_t mode)
+void op_batch_chmod(struct op_batch *p, uint64_t ino, uint32_t mode)
 {
     struct setattr_req m = {.has_ctx = true, .ino = ino, .mask = SET_MODE, .mode = mode};
 
-    pen_add(p, MSG_SETATTR, &setattr_req_schema, &m, 0);
+    op_batch_add(p, MSG_SETATTR, &setattr_req_schema, &m, 0);
 }
 
-void pen_unlink(struct pen *p, uint64_t parent, const char *name, bool dir)
+void op_batch_unlink(struct op_batch *p, uint64_t parent, const char *name, bool dir)
 {
     struct unlink_req m = {.has_ctx = true, .parent = parent, .name = wire_str_of(name), .dir = dir};
 
-    pen_add(p, MSG_UNLINK, &unlink_req_schema, &m, 0);
+    op_batch_add(p, MSG_UNLINK, &unlink_req_schema, &m, 0);
 }
 
-void pen_end(struct pen *p, uint64_t dir)
+void op_batch_end(struct op_batch *p, uint64_t dir)
 {
-    pen_add(p, STREAM_OP_END, NULL, NULL, dir);
+    op_batch_add(p, STREAM_OP_END, NULL, NULL, dir);
 }
 
-struct stream_req pen_batch(struct pen *p, uint64_t n)
+struct stream_req op_batch_request(struct op_batch *p, uint64_t n)
 {
     return (struct stream_req){.has_ctx = true, .n = n, .want_inos = true, .ops = {p->ops, p->n}, .first = p->first};
 }
 
-void pen_clear(struct pen *p)
+void op_batch_clear(struct op_batch *p)
 {
     for (; p->n > 0; p->n--)
         buf_unref(p->bodies[p->n - 1]);
