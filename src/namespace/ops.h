@@ -5,7 +5,7 @@
  *
  *   message, request  MSG_message and its struct in common/wire/schema.h
  *   name              op_name() applies it in the state machine. A write-back operation also has local_name() in the client
- *                     (local_ops.c) and admit_name() in the state machine (fsm_stream.c).
+ *                     (local_ops.c) and admit_name() in the state machine (fsm_writeback.c).
  *   operands          the inode and the names that the request refers to, which become struct ns_operands (ops.c)
  *   follows           which operations in the client's write-back log must be applied first (enum ns_follows, PROTOCOL 11.4)
  *   barrier           whether it waits while a snapshot is being taken (enum ns_barrier)

@@ -6,7 +6,7 @@
  * refused one leaves no trace but its kept reply. Inode rows are changed in the cache and written
  * by inode_flush(); other rows go into the batch at once. An operation does not read the batch: one that
  * needs a row it has itself changed keeps track of it (only rename does, for directory slots). Entries of
- * several operations keep what is in the batch for those that follow (fsm_pending.c).
+ * several operations keep what is in the batch for those that follow (fsm_pending_rows.c).
  *
  * A failed read of the kv sets io_error; apply then gives up on the whole entry, whatever the
  * operation returned.
@@ -190,7 +190,7 @@ static inline uint64_t trash_blocks(const struct inode *in)
     return in->nlink == 0 && in->trash.names ? in->blocks : 0;
 }
 
-/* Where the stream of a session is (PROTOCOL 11.2). Its row is fsm_stream.c's. */
+/* Where the stream of a session is (PROTOCOL 11.2). Its row is fsm_writeback.c's. */
 #define STREAM_ANSWER_MAX 160
 struct stream {
     uint64_t n;                 /* the last batch applied; 0: none, and no row */
@@ -379,7 +379,7 @@ void meta_save(struct fsm *f);
 int meta_load(struct fsm *f);
 int meta_decode(struct fsm *f, struct slice row);
 
-/* ---- fsm_pending.c --------------------------------------------------------------------------- */
+/* ---- fsm_pending_rows.c --------------------------------------------------------------------------- */
 void pending_begin(struct fsm *f); /* row_get() sees what is put and removed from now on */
 void pending_end(struct fsm *f);
 void pending_put(struct fsm *f, struct slice key, struct slice value, bool gone);
@@ -412,7 +412,7 @@ static inline void inode_touch(struct fsm *f, struct inode *in)
     inode_dirty(f, in);
 }
 
-/* ---- fsm_stream.c ---------------------------------------------------------------------------- */
+/* ---- fsm_writeback.c ---------------------------------------------------------------------------- */
 /* The check of PROTOCOL 11.2. True: go on; else the result is complete. */
 bool stream_once(struct fsm *f, const struct session *s, const struct stream_req *req);
 int op_stream(struct fsm *f, const struct stream_req *req);
@@ -452,7 +452,7 @@ int op_commit(struct fsm *f, const struct commit_req *req);
 int op_size_recovered(struct fsm *f, const struct cmd_size_recovered *cmd);
 int op_reconciled(struct fsm *f, const struct cmd_reconciled *cmd);
 
-/* ---- fsm_dirs.c ------------------------------------------------------------------------------ */
+/* ---- fsm_delegation.c ------------------------------------------------------------------------------ */
 void dir_lease_grant(struct fsm *f, struct inode *dir, uint64_t session);
 void dir_lease_end(struct fsm *f, struct inode *dir, uint32_t keep, uint64_t recall);
 /* fsm_sole() of @in, which has a name in @dir. */

@@ -25,7 +25,7 @@ int share_border(uint64_t a, uint64_t b);
 /* The directory to mount: for a key of a share @path leads into that, from the root of all or from its own. */
 int share_resolve(struct fsm *f, struct wire_str path, uint64_t *ret_ino);
 
-/* ---- server_keys.c, server_keys_ahead.c ---- */
+/* ---- server_keys.c, server_keys_unapplied.c ---- */
 void keys_server_open(struct meta_server *s);
 void keys_server_close(struct meta_server *s);
 /* Before anything else looks at a message: may its sender speak here at all? False: he was answered, if that is due. */
@@ -38,10 +38,10 @@ uint32_t keys_limits(struct meta_server *s, uint64_t peer); /* enum key_limits *
 void keys_hide(struct meta_server *s, uint64_t peer, struct cluster_map *map); /* from clients */
 void key_admin(struct meta_server *s, const struct request *q);
 void keys_tick(struct meta_server *s);
-void keys_ahead_read(struct meta_server *s); /* once, when log and store are open */
-void keys_ahead_applied(struct meta_server *s, uint64_t index, uint64_t term);
+void keys_unapplied_load(struct meta_server *s); /* once, when log and store are open */
+void keys_unapplied_expire(struct meta_server *s, uint64_t index, uint64_t term);
 
-/* ---- server_rotation.c ---- */
+/* ---- server_key_rotation.c ---- */
 struct json_t;
 struct meta_session;
 void keys_secrets_request(struct meta_server *s, const struct request *q);

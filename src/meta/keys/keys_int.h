@@ -14,10 +14,10 @@ struct keys_server {
     uint64_t stranger_at, raft_plain_at; /* when somebody without a key was logged, and a member was one */
     uint64_t claims;          /* whose the session is that an entry of the leader's own speaks for; 0: nobody's */
     enum plaintext plaintext; /* when sessions were looked at last */
-    struct keylist ahead;     /* server_keys_ahead.c: of an entry that was in the log at the start, and is not applied */
+    struct keylist ahead;     /* server_keys_unapplied.c: of an entry that was in the log at the start, and is not applied */
     uint64_t ahead_index, ahead_term;
 
-    /* server_rotation.c */
+    /* server_key_rotation.c */
     struct env_secrets secrets; /* of this server, as of the last tick */
     struct key_seen *seen;      /* by key */
     uint64_t recorded_at;
@@ -26,7 +26,7 @@ struct keys_server {
 /* Whom this member lets in. It borrows from the state. */
 struct cluster_keys keys_in_force(const struct meta_server *s);
 
-/* ---- server_rotation.c ---- */
+/* ---- server_key_rotation.c ---- */
 void rotation_close(struct meta_server *s);
 void rotation_tick(struct meta_server *s);
 void rotation_reload(struct meta_server *s); /* reads the key file now if it has changed */

@@ -29,7 +29,7 @@ static void ask_below(struct meta_server *s, struct meta_op *op, uint64_t dir, u
 
     for (uint32_t i = 0; i < files.n; i++) {
         if (fsm_lease(s->fsm, files.items[i], &f) && f.gcount <= index)
-            x_ask_back(s, op, files.items[i], &f);
+            x_downgrade(s, op, files.items[i], &f);
     }
     free(files.items);
 }
@@ -45,10 +45,10 @@ static void ask_dirs(struct meta_server *s)
 {
     struct lead *l = s->lead;
 
-    credits_ask_back_closed(s, NULL, ANY_QUOTA);
+    credits_recall_closed(s, NULL, ANY_QUOTA);
     if (l->quota->no_dirs_held || !fsm_has_quotas(s->fsm))
         return;
-    l->quota->no_dirs_held = !dirs_ask_back_uncredited(s, NULL, ANY_QUOTA) && !l->grace; /* Lease lists may still bring more. */
+    l->quota->no_dirs_held = !delegations_recall_uncredited(s, NULL, ANY_QUOTA) && !l->grace; /* Lease lists may still bring more. */
     server_turn(s);
 }
 
@@ -122,8 +122,8 @@ static void settle(struct meta_server *s)
 
     if (!op || op->lease.waits)
         return;
-    (void)dirs_ask_back_uncredited(s, op, l->quota->dir);
-    credits_ask_back_closed(s, op, l->quota->dir);
+    (void)delegations_recall_uncredited(s, op, l->quota->dir);
+    credits_recall_closed(s, op, l->quota->dir);
     if (op->lease.waits) {
         l->quota->index = 0; /* The files that are created until these delegations end have the old reach too. */
     } else {

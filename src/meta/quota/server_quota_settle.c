@@ -185,7 +185,7 @@ static uint64_t op_short_dir(struct meta_op *op)
         return trash->op == TRASH_RESTORE ? fsm_quota_short_restore(s->fsm, trash, op->named[0]) : 0;
     dir = fsm_quota_short_rename(s->fsm, op->msg, op->named[0], op->named[1], &dir_enters);
     if (dir_enters)
-        (void)dirs_ask_back(s, op, op->named[0]);
+        (void)delegations_recall(s, op, op->named[0]);
     return dir;
 }
 
@@ -255,7 +255,7 @@ bool quota_waits(struct meta_op *op)
         op->short_dir = op_short_dir(op);
         if (op->short_dir && !op->credits_asked) { /* The write leases of the files that they cover appear only when the credits end. */
             op->credits_asked = true;
-            credits_ask_back(op->s, op, op->short_dir);
+            credits_recall(op->s, op, op->short_dir);
             if (op->lease.waits)
                 return true;
         }
@@ -314,7 +314,7 @@ static void round_begin(struct meta_server *s, struct quota_round *r, uint64_t e
     r->op->type = CMD_QUOTA_RELEASE;
     r->op->arg = r;
     r->began = ++s->serial;
-    credits_ask_back(s, r->op, r->dir);
+    credits_recall(s, r->op, r->dir);
     recall_below(s, r->op, r->dir, except);
     if (r->op->lease.waits)
         server_turn(s);

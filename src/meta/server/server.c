@@ -393,7 +393,7 @@ static int open_log(struct meta_server *s, const struct config *config, char *wh
             if (r < 0)
                 snprintf(why, why_size, "the Raft log and the database in %s do not match: %s", s->dir, tc_strerror(r));
             else
-                keys_ahead_read(s);
+                keys_unapplied_load(s);
         }
     }
     if (r == -TC_E_DAMAGED && !why[0])
@@ -451,7 +451,7 @@ struct meta_server *meta_server_close(struct meta_server *s)
     server_held_release(s, true);
     env_timer_cancel(s->env, &s->tick);
     env_timer_cancel(s->env, &s->stop_timer);
-    reach_back_end(s);
+    connect_back_end(s);
     s->replica = replica_close(s->replica);
     s->kept = aside_keeper_free(s->kept);
     clock_watch_fini(&s->clock.watch);

@@ -99,7 +99,7 @@ static struct buf *reply_patched(struct meta_server *s, const struct meta_op *op
     if (m.has_dir && !m.has_dir_grant)
         m.has_dir_grant = grant_fill(s, x, m.dir.ino, 0, 0, &op->lease, &m.dir_grant);
     if (op->type == MSG_LEASE_GET_X && ((const struct lease_get_req *)op->msg)->has_turn)
-        rotation_granted(s, op->msg, &m);
+        dir_turn_granted(s, op->msg, &m);
     m.alone = m.has_replaced && is_alone(s, op, x, &m.replaced);
     if (!m.has_grant && !m.has_dir_grant && !m.alone)
         return NULL;
@@ -122,7 +122,7 @@ static void mutation_answer(struct meta_server *s, struct meta_op *op, const str
         patched = reply_patched(s, op, x, res);
     if (patched)
         body = slice_of(patched->data, patched->len);
-    op_reply(op, room_status(op->type, res->status), body);
+    op_reply(op, refusal_status(op->type, res->status), body);
     buf_unref(patched);
 }
 

@@ -28,7 +28,7 @@ void backup_send_tick(struct backup_send *b);
 void backup_send_on_reply(struct backup_send *b, const struct wire_header *h);
 void backup_send_free(struct backup_send *b); /* accepts NULL */
 
-/* ---- server_shipping.c: the log between backups ---- */
+/* ---- server_log_shipping.c: the log between backups ---- */
 
 struct shipping_state {
     uint32_t targets;  /* that are up and take the log */

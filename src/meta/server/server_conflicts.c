@@ -227,7 +227,7 @@ static void clone_waits(struct meta_op *op)
     if (fsm_lease(s->fsm, m->ino, &f) && !f.dir)
         x_recall(s, op, m->ino, &f, RECALL_ALL);
     if (fsm_lease(s->fsm, m->from, &f) && !f.dir)
-        x_ask_back(s, op, m->from, &f);
+        x_downgrade(s, op, m->from, &f);
 }
 
 /* The answer shows its attributes. */
@@ -392,7 +392,7 @@ void x_recall(struct meta_server *s, struct meta_op *op, uint64_t ino, const str
     }
 }
 
-void x_ask_back(struct meta_server *s, struct meta_op *op, uint64_t ino, const struct fsm_lease *f)
+void x_downgrade(struct meta_server *s, struct meta_op *op, uint64_t ino, const struct fsm_lease *f)
 {
     x_recall(s, op, ino, f, RECALL_DOWNGRADE);
 }

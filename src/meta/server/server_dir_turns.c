@@ -67,7 +67,7 @@ static struct rotation *rotation_new(struct meta_server *s, uint64_t dir)
     return NULL;
 }
 
-void rotations_end(struct lead *l)
+void dir_turns_end(struct lead *l)
 {
     for (unsigned k = 0; l->rotations && k < ROTATIONS_MAX; k++)
         free(l->rotations->all[k]);
@@ -113,7 +113,7 @@ static void log_start(struct meta_server *s, struct rotation *r, uint64_t sessio
         log_add(r, res.entries.items[k].name);
 }
 
-void rotation_granted(struct meta_server *s, const struct lease_get_req *req, struct entry_res *res)
+void dir_turn_granted(struct meta_server *s, const struct lease_get_req *req, struct entry_res *res)
 {
     struct rotation *r = rotation_find(s, req->ino);
     uint64_t from;
@@ -158,7 +158,7 @@ static void pause_turns(struct meta_server *s, struct rotation *r)
     r->paused_until = now + r->pause;
 }
 
-void rotation_waited(struct meta_server *s, uint64_t dir, uint64_t session)
+void dir_turn_waited(struct meta_server *s, uint64_t dir, uint64_t session)
 {
     struct rotation *r = rotation_find(s, dir);
 
@@ -166,7 +166,7 @@ void rotation_waited(struct meta_server *s, uint64_t dir, uint64_t session)
         pause_turns(s, r);
 }
 
-void rotation_asked(struct meta_server *s, uint64_t dir, uint64_t session)
+void dir_turn_asked(struct meta_server *s, uint64_t dir, uint64_t session)
 {
     struct rotation *r = rotation_find(s, dir);
     unsigned slot = 0;
@@ -186,11 +186,11 @@ void rotation_asked(struct meta_server *s, uint64_t dir, uint64_t session)
     }
     r->takers[slot].session = session;
     r->takers[slot].asked_at = r->asked_at;
-    if (!r->listed && rotation_admits(s, dir, session))
+    if (!r->listed && dir_turn_admits(s, dir, session))
         log_start(s, r, session);
 }
 
-bool rotation_admits(struct meta_server *s, uint64_t dir, uint64_t session)
+bool dir_turn_admits(struct meta_server *s, uint64_t dir, uint64_t session)
 {
     const struct rotation *r = rotation_find(s, dir);
     struct fsm_quota quota;

@@ -17,7 +17,7 @@
 #include "meta/server/server_history.h"
 #include "meta/server/server_replication.h"
 #include "meta/server/server_salvage.h"
-#include "meta/server/server_sizes.h"
+#include "meta/server/server_size_polling.h"
 
 /* ---- replies ---- */
 

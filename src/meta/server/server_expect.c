@@ -42,7 +42,7 @@ void expect_waits(struct meta_op *op)
         return;
     for (unsigned i = 0; i < ARRAY_SIZE(e); i++) {
         if (e[i] && op->named[i] && fsm_lease(op->s->fsm, op->named[i], &f) && !f.dir) /* op_wait_dirs() has recalled directories */
-            x_ask_back(op->s, op, op->named[i], &f);
+            x_downgrade(op->s, op, op->named[i], &f);
     }
 }
 

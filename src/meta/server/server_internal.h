@@ -12,18 +12,18 @@
  *   server_reads.c      requests answered from the store
  *   server_backup.c     CHECKPOINT, DUMP, LOAD
  *   server_backup_*.c   backups onto the storage nodes (server_backup.h)
- *   server_shipping.c   the log that is shipped to them between backups
+ *   server_log_shipping.c   the log that is shipped to them between backups
  *   server_history.c    metadata that is behind the storage nodes
  *   server_stores.c     stores: registration, beats, the PG table, transitions, gc
  *   server_recovery.c   unclean inodes (PROTOCOL 3.6)
  *   server_reap.c       orphans, and sessions to be forgotten
- *   server_sleep.c      what is taken from mounts that are silent
+ *   server_suspended_clients.c      what is taken from mounts that are silent
  *   server_members.c    the members' endpoints, META_CHANGE
  *   server_settings.c   settings of the whole cluster
- *   server_levels.c     what all members' programs know
+ *   server_feature_level.c     what all members' programs know
  *   server_stats.c      what is counted
- *   server_dirs.c       directories that a session has to itself
- *   server_stream.c     batches of names written behind, and what has to follow them (PROTOCOL 11)
+ *   server_delegation.c       directories that a session has to itself
+ *   server_writeback.c     batches of names written behind, and what has to follow them (PROTOCOL 11)
  *   server_status.c     STATUS, FORMAT
  *   server_clock.c      how right the clocks of this member and of the stores are
  *
@@ -102,7 +102,7 @@ struct meta_op {
     bool proposed;    /* an entry is in the log */
     bool refused;     /* for want of room, or by expect_refuses(): the entry will say so */
     bool answered;    /* by another copy's entry: ends as soon as its waits are over */
-    bool claims;      /* waits in no queue until others have given back S of a directory (server_dirs.c) */
+    bool claims;      /* waits in no queue until others have given back S of a directory (server_delegation.c) */
     bool told;        /* S of others was recalled, holders of X told */
     uint64_t asked;   /* inode whose holder was asked for this request */
     uint64_t asked_x; /* that X's gcount */
@@ -138,7 +138,7 @@ struct meta_session {
     unsigned n_mute;
     char *stats; /* as the mount told last (stats.h); NULL: nothing yet */
     bool expiring; /* proposed: no keepalive is answered any more */
-    bool taking;   /* the same, until the entry is applied that takes something from it (server_sleep.c) */
+    bool taking;   /* the same, until the entry is applied that takes something from it (server_suspended_clients.c) */
     bool unheard;  /* it was not told of its incarnation yet */
     bool old;      /* lived before this term: may hold what we do not know */
     UT_hash_handle hh;
@@ -156,10 +156,10 @@ struct lead {
     unsigned unasserted; /* old sessions whose list is still to come */
     bool grace;          /* until they have asserted, or their caching right has run out */
     bool settled;        /* every old session asserted or expired: reaping may begin */
-    struct dir_pause *pauses; /* server_dirs.c */
+    struct dir_pause *pauses; /* server_delegation.c */
     struct contention *contention; /* server_contention.c */
     struct rotations *rotations;   /* server_dir_turns.c */
-    struct behind *behind; /* server_stream.c: requests that came before the batch that they follow */
+    struct behind *behind; /* server_writeback.c: requests that came before the batch that they follow */
     unsigned n_behind;
     bool behind_again;
     uint64_t reap_after;
@@ -193,14 +193,14 @@ struct lead {
     } space; /* server_capacity.c */
     struct proposal node_admin;
     struct proposal settings;      /* server_settings.c */
-    struct newcomer *newcomers;    /* server_newcomers.c; NULL: none so far */
+    struct newcomer *newcomers;    /* server_node_replacement.c; NULL: none so far */
     struct proposal take_back;     /* reinstates a replaced storage node ... */
     uint64_t take_back_store;      /* ... which is this one */
     uint64_t replacing;            /* store that took another's place last: its entry may be under way */
     uint64_t reap_inos[REAP_BATCH];
     uint32_t n_reap_inos;
     uint64_t reaped_at, forgot_at;
-    struct proposal level; /* server_levels.c */
+    struct proposal level; /* server_feature_level.c */
     uint32_t level_wanted; /* asked for last */
     struct mount_stats mounts; /* server_stats.c: what all have done since this lead began */
     struct backups *backups;   /* server_backup_plan.c */
@@ -212,7 +212,7 @@ struct lead {
     struct proposal clones_on, key_change, events;
 };
 
-/* Since when a server is up, or down, and how often it went: server_seen.c. Times of env_now(). */
+/* Since when a server is up, or down, and how often it went: server_uptime.c. Times of env_now(). */
 #define SEEN_FAILURES 32
 struct seen {
     uint32_t member; /* whose it is; 0: a store's */
@@ -246,7 +246,7 @@ struct meta_store {
         uint64_t sent_at, send_at, acked_at;
         uint64_t owed_since; /* It has lacked an entry since then; 0: it lacks none. */
         bool backlog;        /* The last batch was full. */
-    } shipping;              /* server_shipping.c */
+    } shipping;              /* server_log_shipping.c */
     bool compared, ahead;    /* server_history.c */
     uint64_t quota; /* groups that are its share, as planned last */
     uint32_t flags;
@@ -254,7 +254,7 @@ struct meta_store {
     struct {
         uint64_t start, since;           /* of the store; of this start, as first heard */
         uint64_t asked, answered, id;    /* times; 0: never */
-    } reach; /* server_reach.c */
+    } reach; /* server_reachability.c */
     bool down, serving;
     bool filled; /* it is too short of space to take more groups */
     bool was_full; /* it is full, or has not caught up since */
@@ -400,7 +400,7 @@ struct meta_server {
         struct meta_server *s;
         struct net_port *port; /* to a machine that asks whether it can be reached; NULL: none does */
         struct env_timer timer;
-    } back[8]; /* server_reach.c; machines that join at the same time. A ninth asks again */
+    } back[8]; /* server_reachability.c; machines that join at the same time. A ninth asks again */
     uint64_t stop_deadline;
 
     struct { /* of the members, under way: id is 0 when nobody waits for it */
@@ -415,7 +415,7 @@ struct meta_server {
     uint64_t data_total, data_free; /* of the data directory's disk, as measured last */
     struct space_job *space; /* running */
     uint64_t space_at;
-    bool full;            /* server_room.c */
+    bool full;            /* server_disk_space.c */
     uint64_t room_handed; /* leadership was to go to a member that has room, at this time */
 
     struct meta_counters {
@@ -473,13 +473,13 @@ void server_formatted(struct meta_server *s); /* the genesis is there: this memb
 void server_store_close(struct meta_server *s);
 void server_checkpoint_tick(struct meta_server *s);
 
-/* ---- server_room.c ---- */
+/* ---- server_disk_space.c ---- */
 void server_space_tick(struct meta_server *s);
-bool room_is_full(uint64_t total, uint64_t free, bool was); /* a member's disk, what it keeps back counted as free */
-bool room_wants_checkpoint(struct meta_server *s);
-bool room_refuses(struct meta_server *s, const struct request *q); /* it would need room that there is not */
-TC_MUST_CHECK int room_propose_refusal(struct meta_server *s, struct meta_op *op);
-int room_status(uint16_t type, int status); /* the status kept for a request, as it is told */
+bool meta_disk_is_full(uint64_t total, uint64_t free, bool was); /* a member's disk, what it keeps back counted as free */
+bool full_disk_wants_checkpoint(struct meta_server *s);
+bool full_disk_refuses(struct meta_server *s, const struct request *q); /* it would need room that there is not */
+TC_MUST_CHECK int refusal_propose(struct meta_server *s, struct meta_op *op);
+int refusal_status(uint16_t type, int status); /* the status kept for a request, as it is told */
 
 /* ---- server_lead.c ---- */
 void lead_begin(struct meta_server *s);
@@ -538,7 +538,7 @@ void op_recall(struct meta_op *op);
  */
 bool op_wait_x(struct meta_op *op, uint64_t ino, uint32_t kind);
 /* Whoever has that X gives it back; a dead one's size is recovered. @op waits for it; NULL: nobody does. */
-void x_ask_back(struct meta_server *s, struct meta_op *op, uint64_t ino, const struct fsm_lease *f);
+void x_downgrade(struct meta_server *s, struct meta_op *op, uint64_t ino, const struct fsm_lease *f);
 void x_recall(struct meta_server *s, struct meta_op *op, uint64_t ino, const struct fsm_lease *f, uint32_t kind); /* the same, or all */
 /* A lock of that session is in the way of another one: if it is dead, that is to be known. */
 void lock_refused(struct meta_server *s, uint64_t session);
@@ -558,7 +558,7 @@ void proposal_forward(struct meta_server *s, struct proposal *p, uint32_t type, 
 /* End X of @ino, unclean: its holder says that it does not hold it. */
 void release_unknown_x(struct meta_server *s, struct meta_session *x, uint64_t ino);
 
-/* ---- server_stream.c ---- */
+/* ---- server_writeback.c ---- */
 #define STREAM_KEY (UINT64_C(1) << 62) /* in the session of a batch's key in lead->by_seq */
 void stream_request(struct meta_server *s, const struct request *q);
 /* The request has to follow a batch that is still to come: it is dispatched anew then, or was answered. */
@@ -569,26 +569,26 @@ void stream_end(struct lead *l);
 /* The answer to a batch with what only the leader's memory knows; NULL: as it is. */
 struct buf *stream_patched(struct meta_server *s, const struct meta_op *op, const struct meta_session *x, const struct fsm_result *res);
 
-/* ---- server_dirs.c ---- */
+/* ---- server_delegation.c ---- */
 /* Another session holds a directory, and may have changed there what is asked of @ino: @op waits until it has ended that. */
 bool op_wait_dir(struct meta_op *op, uint64_t ino);
 bool op_wait_dirs(struct meta_op *op); /* the same for all that a mutation concerns */
 /* It asks for D of a directory that it is not to have now, and was answered. */
-bool dir_refuses(struct meta_server *s, const struct request *q);
+bool delegation_refuses(struct meta_server *s, const struct request *q);
 /* It asks for D, and others have cached what is there: it waits until they have dropped that, in no queue. */
-bool dir_claims(struct meta_op *op);
-bool dir_claimed(struct meta_op *op); /* That is over. False: others came meanwhile, and go first */
-void dir_granted(struct meta_server *s, uint64_t ino); /* X of any inode */
-/* Recalls the delegations of all directories below @dir, as x_ask_back() does. False: there are none. */
-bool dirs_ask_back(struct meta_server *s, struct meta_op *op, uint64_t dir);
+bool delegation_waits(struct meta_op *op);
+bool delegation_ready(struct meta_op *op); /* That is over. False: others came meanwhile, and go first */
+void delegation_granted(struct meta_server *s, uint64_t ino); /* X of any inode */
+/* Recalls the delegations of all directories below @dir, as x_downgrade() does. False: there are none. */
+bool delegations_recall(struct meta_server *s, struct meta_op *op, uint64_t dir);
 #define ANY_QUOTA 0 /* as @dir: below any directory that has a quota */
 /* The same for the delegations that have no credit (PROTOCOL 15.5). */
-bool dirs_ask_back_uncredited(struct meta_server *s, struct meta_op *op, uint64_t dir);
+bool delegations_recall_uncredited(struct meta_server *s, struct meta_op *op, uint64_t dir);
 /* Recalls the delegations whose credits take up part of the quota of @dir, and does not grant them again for a while. */
-void credits_ask_back(struct meta_server *s, struct meta_op *op, uint64_t dir);
+void credits_recall(struct meta_server *s, struct meta_op *op, uint64_t dir);
 /* Recalls the delegations below @dir whose credits are closed. */
-void credits_ask_back_closed(struct meta_server *s, struct meta_op *op, uint64_t dir);
-void dirs_end(struct lead *l);
+void credits_recall_closed(struct meta_server *s, struct meta_op *op, uint64_t dir);
+void delegations_end(struct lead *l);
 /* @x holds @dir, where @ino has a name, and nobody else refers to it. Who does from now on waits for the end of that (op_wait_dir). */
 bool is_sole(struct meta_server *s, const struct meta_session *x, uint64_t dir, uint64_t ino);
 bool is_unreferred(struct meta_server *s, const struct meta_session *x, uint64_t ino); /* the latter */
@@ -641,31 +641,31 @@ struct group_counts {
 };
 /* The `replica_sets` of the status document. Adds to @counts, which has an element for each of fsm_stores(). */
 struct json_t *replica_sets_json(struct meta_server *s, struct group_counts *counts);
-uint64_t seen_member_behind_ms(struct meta_server *s, uint32_t id); /* how long a log entry has been waiting for that server */
+uint64_t member_lag_ms(struct meta_server *s, uint32_t id); /* how long a log entry has been waiting for that server */
 /* Maps each client name to the time at which its newest responsive session was opened. For session_superseded(); the caller drops it. */
 struct json_t *sessions_by_client(struct meta_server *s);
 /* Whether @f is the session of a mount that has since been mounted again, for example after a power failure. */
 bool session_superseded(const struct json_t *by_client, const struct fsm_session *f);
 void stores_awake(struct meta_server *s, uint64_t stalled_ns); /* the leader has stalled, and so could not hear any storage node */
 
-/* ---- server_seen.c ---- */
-void seen_tick(struct meta_server *s);
-void seen_look(struct meta_server *s); /* now: what is said below agrees with the rest of a status */
+/* ---- server_uptime.c ---- */
+void uptime_tick(struct meta_server *s);
+void uptime_sample(struct meta_server *s); /* now: what is said below agrees with the rest of a status */
 /* {since_ms, at_least, failures, watched_ms}; the caller owns it. NULL: not looked at yet. */
-struct json_t *seen_store_json(struct meta_server *s, const struct meta_store *h); /* @h NULL: never heard here */
-struct json_t *seen_member_json(struct meta_server *s, uint32_t id);
+struct json_t *uptime_store_json(struct meta_server *s, const struct meta_store *h); /* @h NULL: never heard here */
+struct json_t *uptime_member_json(struct meta_server *s, uint32_t id);
 /* Every mount; the caller owns it. */
 struct json_t *mounts_json(struct meta_server *s);
 /* The builds that clients run, each with the number of its clients and the names of some. The caller owns it. */
 struct json_t *client_versions_json(struct meta_server *s);
 
-/* ---- server_reach.c ---- */
-void reach_beat(struct meta_server *s, struct meta_store *h, const struct fsm_store *st); /* asks it, if it is time */
-void reach_on_reply(struct meta_server *s, struct meta_store *h, const struct wire_header *hdr);
+/* ---- server_reachability.c ---- */
+void reachability_probe(struct meta_server *s, struct meta_store *h, const struct fsm_store *st); /* asks it, if it is time */
+void reachability_on_reply(struct meta_server *s, struct meta_store *h, const struct wire_header *hdr);
 bool store_reached(const struct meta_store *h); /* since its last start: it may get groups */
-struct json_t *reach_json(struct meta_server *s); /* as newcomers_json() */
-void reach_back(struct meta_server *s, struct wire_str endpoint); /* connect to it and say something */
-void reach_back_end(struct meta_server *s); /* of all */
+struct json_t *reachability_json(struct meta_server *s); /* as replacements_json() */
+void connect_back(struct meta_server *s, struct wire_str endpoint); /* connect to it and say something */
+void connect_back_end(struct meta_server *s); /* of all */
 
 /* ---- server_placement.c ---- */
 void placement_tick(struct meta_server *s);
@@ -679,14 +679,14 @@ void settings_change(struct meta_server *s, const struct request *q);
 /* What @st holds may be copied elsewhere: it is silent for long enough, drained, or its disk fails. */
 bool placement_rebuilds(struct meta_server *s, const struct fsm_store *st);
 
-/* ---- server_newcomers.c ---- */
+/* ---- server_node_replacement.c ---- */
 /* STORE_REGISTER of an empty directory in the place of a store that may be needed: it was answered, and asks again. */
-bool newcomer_waits(struct meta_server *s, const struct request *q);
+bool replacement_waits(struct meta_server *s, const struct request *q);
 /* STORE_REGISTER of a store that was removed or replaced: it was told so, or is taken back, and asks again. */
-bool store_returns(struct meta_server *s, const struct request *q);
+bool replaced_node_returns(struct meta_server *s, const struct request *q);
 /* An operator lets the one that waits have the place of @node: 0, or the answer to STORE_REPLACE. */
-int newcomer_grant(struct meta_server *s, uint32_t node);
-struct json_t *newcomers_json(struct meta_server *s); /* problems, as status has them, with more keys; the caller's */
+int replacement_approve(struct meta_server *s, uint32_t node);
+struct json_t *replacements_json(struct meta_server *s); /* problems, as status has them, with more keys; the caller's */
 
 /* ---- server_recovery.c ---- */
 void recovery_size(struct meta_server *s, uint64_t ino); /* begin 3.6 (a), if it is not under way */
@@ -695,12 +695,12 @@ void recovery_tick(struct meta_server *s);
 void recovery_end(struct meta_server *s); /* with the lead */
 void recovery_on_reply(struct meta_server *s, uint64_t store, const struct wire_header *h, struct slice body);
 
-/* ---- server_sleep.c ---- */
+/* ---- server_suspended_clients.c ---- */
 /* @x is silent, and somebody waits for what it has: may that be taken? Else its session has to end. */
-bool session_sleeps(struct meta_server *s, const struct meta_session *x);
-void session_take_one(struct meta_server *s, struct meta_session *x, uint64_t ino); /* X of it, if it has it */
+bool session_may_suspend(struct meta_server *s, const struct meta_session *x);
+void session_revoke_lease(struct meta_server *s, struct meta_session *x, uint64_t ino); /* X of it, if it has it */
 /* It is silent, and may use nothing any more: what others wait for is taken. */
-void session_sleep_tick(struct meta_server *s, struct meta_session *x, uint64_t now);
+void session_revoke_tick(struct meta_server *s, struct meta_session *x, uint64_t now);
 void sessions_silent_tick(struct meta_server *s, uint64_t now); /* what silent sessions take up has a limit */
 
 /* ---- server_reap.c ---- */
@@ -732,7 +732,7 @@ void dump_drop(struct meta_server *s); /* the store is closed after it */
 void load_request(struct meta_server *s, const struct request *q);
 void backup_end(struct meta_server *s);
 
-/* ---- server_levels.c ---- */
+/* ---- server_feature_level.c ---- */
 /*
  * May entries, rows and fields of @level be made (enum cluster_level)? 0: yes. AGAIN: the level is being raised, by this
  * call or an earlier one. VERSION: a member's program does not know it, or is down; status names it.

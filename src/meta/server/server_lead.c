@@ -195,7 +195,7 @@ void lead_end(struct meta_server *s)
     backups_end(l);
     stream_end(l);
     salvage_end(l);
-    dirs_end(l);
+    delegations_end(l);
     free(l->contention);
     lock_waits_end(l);
     lock_queues_end(l);
@@ -221,7 +221,7 @@ static void effect(struct meta_server *s, const struct fsm_effect *e, const stru
     case FSM_X_GRANTED:
         if (x)
             lease_x_granted(ls, &x->lease, e->ino, e->gterm, e->gcount);
-        dir_granted(s, e->ino);
+        delegation_granted(s, e->ino);
         break;
     case FSM_X_ENDED:
         if (x)
@@ -248,7 +248,7 @@ static void effect(struct meta_server *s, const struct fsm_effect *e, const stru
         quota_full(s, e->ino, e->epoch, e->keep);
         break;
     case FSM_CREDITS_WANTED:
-        credits_ask_back(s, NULL, e->ino);
+        credits_recall(s, NULL, e->ino);
         break;
     case FSM_QUOTA_ENTERED:
         quota_dirs_unsure(s);
@@ -494,11 +494,11 @@ static void session_tick(struct meta_server *s, struct meta_session *x, uint64_t
         session_expire(s, x, "unresponsive for too long");
         return;
     }
-    if (now - x->heard_at > session_right_ns(s) && session_sleeps(s, x))
-        session_sleep_tick(s, x, now);
+    if (now - x->heard_at > session_right_ns(s) && session_may_suspend(s, x))
+        session_revoke_tick(s, x, now);
     DL_FOREACH(x->lease.recalls, c)
     {
-        if (session_silent(s, x) && (!c->of_x || c->kind == RECALL_LOCKS || !session_sleeps(s, x)) && TC_RULE(CONFLICT_EXPIRY)) {
+        if (session_silent(s, x) && (!c->of_x || c->kind == RECALL_LOCKS || !session_may_suspend(s, x)) && TC_RULE(CONFLICT_EXPIRY)) {
             session_expire(s, x, "unresponsive, and a request is waiting for it");
             return;
         }
@@ -576,6 +576,6 @@ void lead_tick(struct meta_server *s)
     clones_tick(s);
     salvage_tick(s);
     backups_tick(s);
-    seen_tick(s);
+    uptime_tick(s);
     recovery_tick(s);
 }

@@ -116,7 +116,7 @@ void op_propose(struct meta_op *op)
     uint32_t type = op->type == MSG_STORE_REGISTER ? CMD_STORE_REGISTER : op->type;
     int r;
 
-    r = op->refused ? room_propose_refusal(s, op) : server_propose(s, type, op->body, op);
+    r = op->refused ? refusal_propose(s, op) : server_propose(s, type, op->body, op);
     if (r == 0) {
         op->proposed = true;
         handoff_follow(op);
@@ -163,7 +163,7 @@ static void mutation_ready(struct meta_op *op)
         return;
     }
     if (op->claims) {
-        if (!dir_claimed(op)) {
+        if (!delegation_ready(op)) {
             op_reply(op, -TC_E_BUSY, slice_of(NULL, 0));
             op_free(op);
             return;
@@ -241,7 +241,7 @@ void mutation_start(struct meta_op *op)
         op_propose(op);
         return;
     }
-    if (dir_claims(op))
+    if (delegation_waits(op))
         return;
     op_enter(op);
     mutation_ready(op);
@@ -259,7 +259,7 @@ static bool mutation_known(struct meta_server *s, const struct request *q)
         break;
     case FSM_KEPT:
         s->n.kept++;
-        server_reply_body(s, q->peer, q->id, q->type, room_status(q->type, res.status),
+        server_reply_body(s, q->peer, q->id, q->type, refusal_status(q->type, res.status),
                           res.body ? slice_of(res.body->data, res.body->len) : slice_of(NULL, 0));
         break;
     case FSM_FINISHED:
@@ -301,7 +301,7 @@ struct meta_op *op_once(struct meta_server *s, const struct request *q, uint64_t
         op_join(op, q);
         return NULL;
     }
-    if (dir_refuses(s, q) || clone_refuses(s, q) || snapshot_refuses(s, q) || quota_refuses(s, q))
+    if (delegation_refuses(s, q) || clone_refuses(s, q) || snapshot_refuses(s, q) || quota_refuses(s, q))
         return NULL;
     op = op_new(s, OP_MUTATION, q);
     if (!op) {
@@ -340,7 +340,7 @@ void mutation_receive(struct meta_server *s, const struct request *q)
     op = op_once(s, q, session, seq);
     if (!op)
         return;
-    op->refused = room_refuses(s, q);
+    op->refused = full_disk_refuses(s, q);
     op->lease.bulk = q->type == MSG_LEASE_GET_X && ((const struct lease_get_req *)q->msg)->bulk;
     if (q->type == MSG_TRASH) /* what the mount itself has cached is recalled like everybody's */
         op->session = op->lease.session = 0;

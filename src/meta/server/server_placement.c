@@ -478,7 +478,7 @@ void node_admin(struct meta_server *s, const struct request *q)
         return;
     }
     if (req->admin == STORE_REPLACE) {
-        server_reply(s, q->peer, q->id, q->type, newcomer_grant(s, req->node), NULL, NULL);
+        server_reply(s, q->peer, q->id, q->type, replacement_approve(s, req->node), NULL, NULL);
         return;
     }
     LOG_INFO("meta", "storage node admin command", "node=%u admin=%u", req->node, req->admin);

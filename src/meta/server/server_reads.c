@@ -341,7 +341,7 @@ static void fate(struct meta_server *s, struct request *q)
 
         it->seq = req->seqs.items[i];
         it->known = fsm_fate(s->fsm, req->old_session, it->seq, &kept[i]) == FSM_KEPT;
-        it->status = tc_error_to_wire(room_status((uint16_t)kept[i].type, kept[i].status));
+        it->status = tc_error_to_wire(refusal_status((uint16_t)kept[i].type, kept[i].status));
         if (kept[i].body)
             it->body = (struct wire_bin){kept[i].body->data, kept[i].body->len};
     }

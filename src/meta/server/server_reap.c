@@ -38,8 +38,8 @@ static void ask_holders(struct meta_server *s, uint64_t ino, bool hurry)
 
     if (fsm_lease(s->fsm, ino, &f) && !f.dead) {
         holder = lead_session(s, f.session);
-        if (holder && session_silent(s, holder) && session_sleeps(s, holder))
-            session_take_one(s, holder, ino);
+        if (holder && session_silent(s, holder) && session_may_suspend(s, holder))
+            session_revoke_lease(s, holder, ino);
         else if (holder && session_silent(s, holder))
             session_expire(s, holder, "unresponsive, and holds a deleted file open");
     }
@@ -47,7 +47,7 @@ static void ask_holders(struct meta_server *s, uint64_t ino, bool hurry)
         struct meta_session *x = container_of(r->session, struct meta_session, lease);
 
         next = r->next;
-        if (session_silent(s, x) && session_sleeps(s, x)) {
+        if (session_silent(s, x) && session_may_suspend(s, x)) {
             if (x != holder) /* it finds out when it is back */
                 lease_ref_end(s->lead->leases, r);
         } else if (session_silent(s, x))
@@ -86,7 +86,7 @@ static void reap_unsettled(struct meta_server *s)
         return;
     HASH_ITER(hh, s->lead->sessions, x, tmp)
     {
-        if (x->old && session_silent(s, x) && session_sleeps(s, x)) {
+        if (x->old && session_silent(s, x) && session_may_suspend(s, x)) {
             lease_session_drop_s(s->lead->leases, &x->lease); /* a list that comes later begins another generation */
             session_asserted(s, x);
         } else if (x->old && session_silent(s, x))

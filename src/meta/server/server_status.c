@@ -275,9 +275,9 @@ static void status_members(struct meta_server *s, json_t *j, const struct replic
                             num(p->match), "lag", num(p->lag), "silent_ms", num(p->self ? 0 : p->heard_ms), "state",
                             p->state, "snapshot_bytes", num(p->snapshot_bytes),
                             "snapshot_refusals", num(p->snapshot_refusals)));
-        json_object_set_new(json_array_get(list, i), "behind_ms", num(seen_member_behind_ms(s, p->id)));
+        json_object_set_new(json_array_get(list, i), "behind_ms", num(member_lag_ms(s, p->id)));
         set_if(json_array_get(list, i), "full", p->full ? json_true() : NULL);
-        set_if(json_array_get(list, i), "seen", seen_member_json(s, p->id));
+        set_if(json_array_get(list, i), "seen", uptime_member_json(s, p->id));
         if (!p->self)
             status_links(s, json_array_get(list, i), r, p->id);
         voters += p->voter;
@@ -443,7 +443,7 @@ static void status_stores(struct meta_server *s, json_t *j, json_t *problems)
             json_object_set_new(o, "build_commit", json_string(h->commit));
         json_object_set_new(o, "scrub", scrub_json(h));
         json_object_set_new(o, "map_epoch", num(h ? h->map_epoch : 0));
-        set_if(o, "seen", seen_store_json(s, h));
+        set_if(o, "seen", uptime_store_json(s, h));
         if (h && h->has_clock)
             json_object_set_new(o, "time", clock_json(&h->clock));
         set_if(o, "behind_groups", h && h->behind_groups ? num(h->behind_groups) : NULL);
@@ -462,10 +462,10 @@ static void status_stores(struct meta_server *s, json_t *j, json_t *problems)
         json_object_set_new(j, "placement", json_pack("{s:b,s:o,s:o,s:o}", "idle", s->lead->plan_idle, "waiting",
                                                       num(s->lead->plan_waiting), "stuck", num(s->lead->plan_stuck),
                                                       "stalled", num(s->lead->plan_stalled)));
-    said = newcomers_json(s);
+    said = replacements_json(s);
     json_array_extend(problems, said);
     json_object_set_new(j, "newcomers", said);
-    said = reach_json(s);
+    said = reachability_json(s);
     json_array_extend(problems, said);
     json_object_set_new(j, "unreachable", said);
     json_object_set_new(j, "stores_configured", num(g->stores));
@@ -571,7 +571,7 @@ static void status_leader(struct meta_server *s, json_t *j, const struct replica
     uint32_t other;
 
     if (s->lead)
-        seen_look(s);
+        uptime_sample(s);
     json_object_set_new(j, "name", json_any(g->name.p, g->name.n));
     json_object_set_new(j, "n", num(g->n));
     json_object_set_new(j, "w", num(g->w));
@@ -674,7 +674,7 @@ void status_request(struct meta_server *s, const struct request *q)
     char *text = status_text(s, ((const struct status_req *)q->msg)->what);
     struct status_res res = {.json = wire_str_of(text)};
 
-    reach_back(s, ((const struct status_req *)q->msg)->back);
+    connect_back(s, ((const struct status_req *)q->msg)->back);
     server_reply(s, q->peer, q->id, q->type, 0, &status_res_schema, &res);
     free(text);
 }

@@ -44,7 +44,7 @@ static void on_apply(void *arg, uint64_t index, uint64_t term, struct slice data
         s->history.confirmed = true; /* The command has compared it with the nodes that are left. */
         s->checkpoint_soon = true; /* so that a restart knows the abandoned servers before it answers any of them */
     }
-    keys_ahead_applied(s, index, term);
+    keys_unapplied_expire(s, index, term);
     if (s->lead) {
         lead_effects(s, &res);
         stats_applied(s, cookie);
@@ -131,7 +131,7 @@ static void on_snapshot_installed(void *arg, const char *kv_path, uint64_t index
     struct meta_server *s = arg;
     int r;
 
-    keys_ahead_applied(s, index, term);
+    keys_unapplied_expire(s, index, term);
     lead_end(s);
     server_store_close(s);
     r = server_store_open(s, kv_path);
@@ -230,7 +230,7 @@ void server_checkpoint_tick(struct meta_server *s)
         meta_server_checkpoint(s);
     }
     if (now - s->flush_at >= s->cfg.checkpoint_ms * NS_PER_MS ||
-        ((replica_log_bytes(s->replica) >= s->cfg.checkpoint_bytes || room_wants_checkpoint(s)) &&
+        ((replica_log_bytes(s->replica) >= s->cfg.checkpoint_bytes || full_disk_wants_checkpoint(s)) &&
          now - s->flush_at >= 2 * NS_PER_S))
         meta_server_checkpoint(s);
 }

@@ -93,7 +93,7 @@ static void store_on_msg(void *arg, uint64_t peer, struct buf *head, struct buf 
     if (wire_check_frame(slice_of(head->data, head->len), &hdr, &body) < 0 || hdr.kind != WIRE_REPLY)
         return;
     wire_arena_reset(&h->s->arena);
-    reach_on_reply(h->s, h, &hdr);
+    reachability_on_reply(h->s, h, &hdr);
     if (!h->s->lead)
         return;
     backups_on_reply(h->s, &hdr);
@@ -184,7 +184,7 @@ void store_register(struct meta_server *s, const struct request *q)
         server_reply(s, q->peer, q->id, q->type, -TC_E_BUSY, NULL, NULL);
         return;
     }
-    if (store_returns(s, q) || newcomer_waits(s, q))
+    if (replaced_node_returns(s, q) || replacement_waits(s, q))
         return;
     op = op_new(s, OP_MUTATION, q);
     if (!op)
@@ -334,7 +334,7 @@ void store_beat(struct meta_server *s, const struct request *q)
     h->gc_done = req->gc_done;
     h->down = false;
     store_served(s, h, st);
-    reach_beat(s, h, st);
+    reachability_probe(s, h, st);
     if (req->ready.n) {
         ready_take(s, h, req);
         placement_ready(s);

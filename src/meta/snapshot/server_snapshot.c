@@ -62,7 +62,7 @@ static bool ask_files(struct gate *g)
 
     for (uint32_t i = 0; i < n; i++) {
         if (fsm_lease(op->s->fsm, inos[i], &f))
-            x_ask_back(op->s, op, inos[i], &f);
+            x_downgrade(op->s, op, inos[i], &f);
     }
     free(inos);
     return n == 0;
@@ -71,7 +71,7 @@ static bool ask_files(struct gate *g)
 /* True: nothing is held below the directory, and nothing there is unclean. */
 static bool ask_all(struct gate *g)
 {
-    (void)dirs_ask_back(g->op->s, g->op, g->dir);
+    (void)delegations_recall(g->op->s, g->op, g->dir);
     return !g->op->lease.waits && ask_files(g); /* what holders of D have made comes with its end */
 }
 
@@ -229,7 +229,7 @@ static void gate_begin(struct meta_op *op, uint64_t dir)
     g->op = op;
     g->dir = dir;
     op->s->lead->snapshots->gate = g;
-    (void)dirs_ask_back(op->s, op, dir);
+    (void)delegations_recall(op->s, op, dir);
     if (!op->lease.waits)
         snapshot_ready(op);
     else

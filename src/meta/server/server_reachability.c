@@ -18,7 +18,7 @@
 #define AGAIN_NS (5 * NS_PER_S)  /* one that answered */
 #define SILENT_NS (3 * NS_PER_S) /* unanswered for so long while it beats: worth a word */
 
-void reach_beat(struct meta_server *s, struct meta_store *h, const struct fsm_store *st)
+void reachability_probe(struct meta_server *s, struct meta_store *h, const struct fsm_store *st)
 {
     uint64_t now = env_now(s->env);
     struct map_get_req req = {.have = fsm_map_epoch(s->fsm)};
@@ -40,7 +40,7 @@ void reach_beat(struct meta_server *s, struct meta_store *h, const struct fsm_st
     (void)env_send(port, 0, wire_encode_frame(&hdr, &map_get_req_schema, &req), NULL);
 }
 
-void reach_on_reply(struct meta_server *s, struct meta_store *h, const struct wire_header *hdr)
+void reachability_on_reply(struct meta_server *s, struct meta_store *h, const struct wire_header *hdr)
 {
     if (hdr->type != MSG_MAP_GET)
         return;
@@ -62,7 +62,7 @@ static bool unreachable(struct meta_server *s, const struct meta_store *h)
     return store_up(s, h->id) && h->reach.asked && now - MIN(heard, now) >= SILENT_NS + (h->reach.answered ? 2 * AGAIN_NS : 0);
 }
 
-json_t *reach_json(struct meta_server *s)
+json_t *reachability_json(struct meta_server *s)
 {
     const struct fsm_store *st;
     json_t *list = json_array();
@@ -109,7 +109,7 @@ static void back_on_msg(void *arg, uint64_t peer, struct buf *head, struct buf *
     env_timer_set(b->s->env, &b->timer, env_now(b->s->env)); /* a port is not closed in its own call */
 }
 
-void reach_back_end(struct meta_server *s)
+void connect_back_end(struct meta_server *s)
 {
     for (size_t i = 0; i < ARRAY_SIZE(s->back); i++) {
         env_timer_cancel(s->env, &s->back[i].timer);
@@ -117,7 +117,7 @@ void reach_back_end(struct meta_server *s)
     }
 }
 
-void reach_back(struct meta_server *s, struct wire_str endpoint)
+void connect_back(struct meta_server *s, struct wire_str endpoint)
 {
     struct wire_header hdr = {.kind = WIRE_REQUEST, .type = MSG_WHO_LEADS};
     struct back *b = NULL;

@@ -14,7 +14,7 @@
 #define LONG_NS (300 * NS_PER_S)
 #define SILENT_MAX 1000u /* sessions that may be silent for that long: each has its replies, and room in memory */
 
-bool session_sleeps(struct meta_server *s, const struct meta_session *x)
+bool session_may_suspend(struct meta_server *s, const struct meta_session *x)
 {
     return x->level >= LEVEL_SLEEP && TC_RULE(SLEEP) && fsm_level(s->fsm) >= LEVEL_SLEEP;
 }
@@ -56,12 +56,12 @@ static void session_take(struct meta_server *s, struct meta_session *x, const ui
              (unsigned long long)x->lease.id, req.items.n, (unsigned long long)((env_now(s->env) - x->heard_at) / NS_PER_MS));
 }
 
-void session_take_one(struct meta_server *s, struct meta_session *x, uint64_t ino)
+void session_revoke_lease(struct meta_server *s, struct meta_session *x, uint64_t ino)
 {
     session_take(s, x, &ino, 1);
 }
 
-void session_sleep_tick(struct meta_server *s, struct meta_session *x, uint64_t now)
+void session_revoke_tick(struct meta_server *s, struct meta_session *x, uint64_t now)
 {
     uint64_t inos[TAKE_BATCH];
     struct lease_recall *c;

@@ -224,7 +224,7 @@ static void refuse(struct meta_server *s, const struct request *q, uint32_t wait
     server_reply(s, q->peer, q->id, q->type, -TC_E_BUSY, &store_register_res_schema, &res);
 }
 
-bool newcomer_waits(struct meta_server *s, const struct request *q)
+bool replacement_waits(struct meta_server *s, const struct request *q)
 {
     const struct store_register_req *req = q->msg;
     const struct fsm_store *old = store_at(s, req->node);
@@ -312,7 +312,7 @@ static void take_back(struct meta_server *s, const struct request *q, const stru
     server_reply(s, q->peer, q->id, q->type, -TC_E_AGAIN, NULL, NULL); /* then it is one as any other */
 }
 
-bool store_returns(struct meta_server *s, const struct request *q)
+bool replaced_node_returns(struct meta_server *s, const struct request *q)
 {
     const struct store_register_req *req = q->msg;
     const struct fsm_store *st = fsm_store(s->fsm, req->store), *other;
@@ -335,7 +335,7 @@ bool store_returns(struct meta_server *s, const struct request *q)
 
 /* ---- an operator's word -------------------------------------------------------------------------------------------------- */
 
-int newcomer_grant(struct meta_server *s, uint32_t node)
+int replacement_approve(struct meta_server *s, uint32_t node)
 {
     const struct fsm_store *old = store_at(s, node);
     struct newcomer *c = NULL;
@@ -358,7 +358,7 @@ int newcomer_grant(struct meta_server *s, uint32_t node)
 
 /* ---- status -------------------------------------------------------------------------------------------------------------- */
 
-json_t *newcomers_json(struct meta_server *s)
+json_t *replacements_json(struct meta_server *s)
 {
     json_t *list = json_array();
 

@@ -54,7 +54,7 @@ static void pause_begin(struct meta_server *s, uint64_t ino)
     p->until = now + p->length;
 }
 
-void dir_granted(struct meta_server *s, uint64_t ino)
+void delegation_granted(struct meta_server *s, uint64_t ino)
 {
     struct dir_pause *p = pause_of(s, ino);
 
@@ -62,7 +62,7 @@ void dir_granted(struct meta_server *s, uint64_t ino)
         p->granted_at = env_now(s->env);
 }
 
-void dirs_end(struct lead *l)
+void delegations_end(struct lead *l)
 {
     struct dir_pause *p, *tmp;
 
@@ -71,7 +71,7 @@ void dirs_end(struct lead *l)
         HASH_DEL(l->pauses, p); // NOLINT(clang-analyzer-unix.Malloc): it does not follow uthash
         free(p);
     }
-    rotations_end(l);
+    dir_turns_end(l);
 }
 
 /* ---- what others wait for ---- */
@@ -93,7 +93,7 @@ bool op_wait_dir(struct meta_op *op, uint64_t ino)
     if (!dir || !TC_RULE(D_RECALL) || !op_wait_x(op, dir, RECALL_DOWNGRADE))
         return false;
     pause_begin(s, dir);
-    rotation_waited(s, dir, op->session);
+    dir_turn_waited(s, dir, op->session);
     return true;
 }
 
@@ -131,10 +131,10 @@ static bool is_claim(struct meta_server *s, uint16_t type, const void *msg)
 
 static bool is_turn(struct meta_server *s, const struct lease_get_req *req)
 {
-    return req->has_turn && rotation_admits(s, req->ino, req->ctx.session);
+    return req->has_turn && dir_turn_admits(s, req->ino, req->ctx.session);
 }
 
-bool dir_refuses(struct meta_server *s, const struct request *q)
+bool delegation_refuses(struct meta_server *s, const struct request *q)
 {
     const struct lease_get_req *req = q->msg;
     const struct dir_pause *p;
@@ -142,7 +142,7 @@ bool dir_refuses(struct meta_server *s, const struct request *q)
     if (!is_claim(s, q->type, q->msg))
         return false;
     if (req->has_turn && !ino_is_view(req->ino))
-        rotation_asked(s, req->ino, q->ctx->session);
+        dir_turn_asked(s, req->ino, q->ctx->session);
     if (is_turn(s, req))
         return false;
     p = pause_of(s, req->ino);
@@ -154,7 +154,7 @@ bool dir_refuses(struct meta_server *s, const struct request *q)
     return true;
 }
 
-bool dir_claims(struct meta_op *op)
+bool delegation_waits(struct meta_op *op)
 {
     struct meta_server *s = op->s;
     uint64_t ino = ((const struct lease_get_req *)op->msg)->ino;
@@ -168,7 +168,7 @@ bool dir_claims(struct meta_op *op)
     return op->claims;
 }
 
-bool dir_claimed(struct meta_op *op)
+bool delegation_ready(struct meta_op *op)
 {
     uint64_t ino = ((const struct lease_get_req *)op->msg)->ino;
 
@@ -208,23 +208,23 @@ static bool ask_back(struct meta_server *s, struct meta_op *op, uint64_t dir, bo
                 (spare_credits && fsm_has_credit(s->fsm, ino)) ||
                 !(dir == ANY_QUOTA ? fsm_quota_of(s->fsm, ino, &q) : fsm_is_below(s->fsm, ino, dir)))
                 continue;
-            x_ask_back(s, op, ino, &f);
+            x_downgrade(s, op, ino, &f);
             any = true;
         }
     }
     if (any || dir == ANY_QUOTA || !fsm_is_dir(s->fsm, dir) || !fsm_lease(s->fsm, dir, &f) ||
         (spare_credits && fsm_has_credit(s->fsm, dir)))
         return any;
-    x_ask_back(s, op, dir, &f);
+    x_downgrade(s, op, dir, &f);
     return true;
 }
 
-bool dirs_ask_back(struct meta_server *s, struct meta_op *op, uint64_t dir)
+bool delegations_recall(struct meta_server *s, struct meta_op *op, uint64_t dir)
 {
     return ask_back(s, op, dir, false);
 }
 
-bool dirs_ask_back_uncredited(struct meta_server *s, struct meta_op *op, uint64_t dir)
+bool delegations_recall_uncredited(struct meta_server *s, struct meta_op *op, uint64_t dir)
 {
     return ask_back(s, op, dir, true);
 }
@@ -238,7 +238,7 @@ static void credited_ask_back(struct meta_server *s, struct meta_op *op, uint64_
     for (uint32_t i = 0; i < dirs.n; i++) {
         if (!fsm_lease(s->fsm, dirs.items[i], &f))
             continue;
-        x_ask_back(s, op, dirs.items[i], &f);
+        x_downgrade(s, op, dirs.items[i], &f);
         if (!only_closed)
             pause_begin(s, dirs.items[i]);
     }
@@ -247,12 +247,12 @@ static void credited_ask_back(struct meta_server *s, struct meta_op *op, uint64_
     free(dirs.items);
 }
 
-void credits_ask_back(struct meta_server *s, struct meta_op *op, uint64_t dir)
+void credits_recall(struct meta_server *s, struct meta_op *op, uint64_t dir)
 {
     credited_ask_back(s, op, dir, false);
 }
 
-void credits_ask_back_closed(struct meta_server *s, struct meta_op *op, uint64_t dir)
+void credits_recall_closed(struct meta_server *s, struct meta_op *op, uint64_t dir)
 {
     credited_ask_back(s, op, dir, true);
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Rows that the entry being applied has put or removed, for those of its operations that come later: the kv shows a batch
- * only when it is written. Kept for entries of several operations alone (fsm_stream.c). Iterators do not see them.
+ * only when it is written. Kept for entries of several operations alone (fsm_writeback.c). Iterators do not see them.
  */
 #include "meta/fsm/fsm_int.h"
 

@@ -25,13 +25,13 @@ static void take(struct meta_server *s, uint64_t index)
     s->keys->ahead_term = term;
 }
 
-void keys_ahead_read(struct meta_server *s)
+void keys_unapplied_load(struct meta_server *s)
 {
     for (uint64_t i = fsm_applied(s->fsm) + 1; i <= replica_last(s->replica); i++)
         take(s, i);
 }
 
-void keys_ahead_applied(struct meta_server *s, uint64_t index, uint64_t term)
+void keys_unapplied_expire(struct meta_server *s, uint64_t index, uint64_t term)
 {
     if (s->keys->ahead.body && (index >= s->keys->ahead_index || term > s->keys->ahead_term)) /* applied, or it never will be */
         keylist_fini(&s->keys->ahead);

@@ -28,7 +28,7 @@ static void space_run(struct env_job *j)
 }
 
 /* Once full, it takes a little more to have room again. */
-bool room_is_full(uint64_t total, uint64_t free, bool was)
+bool meta_disk_is_full(uint64_t total, uint64_t free, bool was)
 {
     uint64_t ballast = space_reserve_size(total);
 
@@ -41,7 +41,7 @@ static void space_done(struct env_job *j)
     struct meta_server *s = p->s;
 
     if (s) {
-        bool full = p->total && room_is_full(p->total, p->free, s->full);
+        bool full = p->total && meta_disk_is_full(p->total, p->free, s->full);
 
         s->data_total = p->total;
         s->data_free = p->free;
@@ -82,7 +82,7 @@ void server_space_tick(struct meta_server *s)
 }
 
 /* What is not in the store's files yet must fit into what is kept back. */
-bool room_wants_checkpoint(struct meta_server *s)
+bool full_disk_wants_checkpoint(struct meta_server *s)
 {
     struct kv_stats kv;
 
@@ -94,7 +94,7 @@ bool room_wants_checkpoint(struct meta_server *s)
 
 /* ---- refusing ---- */
 
-bool room_refuses(struct meta_server *s, const struct request *q)
+bool full_disk_refuses(struct meta_server *s, const struct request *q)
 {
     const struct make_req *m = q->msg;
     uint32_t other, mode;
@@ -110,7 +110,7 @@ bool room_refuses(struct meta_server *s, const struct request *q)
  * The refusal is an entry, so that it counts for every copy of the request (PROTOCOL 2.1): one that says whose it is and lacks
  * the rest. The state machine keeps BAD_MESSAGE as its answer, which no other request of this kind gets: it was decoded before.
  */
-int room_propose_refusal(struct meta_server *s, struct meta_op *op)
+int refusal_propose(struct meta_server *s, struct meta_op *op)
 {
     struct session_close_req req = {.ctx = *(const struct req_ctx *)op->msg, .has_ctx = true};
     struct buf *b = wire_encode(&session_close_req_schema, &req);
@@ -120,7 +120,7 @@ int room_propose_refusal(struct meta_server *s, struct meta_op *op)
     return r;
 }
 
-int room_status(uint16_t type, int status)
+int refusal_status(uint16_t type, int status)
 {
     if (status == -TC_E_BAD_MESSAGE && (ns_op_has(type, NS_DELETES) || type == MSG_SETATTR || type == MSG_REMOVEXATTR))
         return -TC_E_CHANGED; /* these need no space, so the refusal came from expect_refuses() or guard_refuses() */

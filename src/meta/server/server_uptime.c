@@ -92,7 +92,7 @@ static void look_drain(struct meta_server *s, struct meta_store *h)
     h->drain_at = env_now(s->env);
 }
 
-void seen_look(struct meta_server *s)
+void uptime_sample(struct meta_server *s)
 {
     uint64_t now = env_now(s->env);
     struct replica_status r = {0};
@@ -123,10 +123,10 @@ void seen_look(struct meta_server *s)
     }
 }
 
-void seen_tick(struct meta_server *s)
+void uptime_tick(struct meta_server *s)
 {
     if (env_now(s->env) - s->seen_at >= LOOK_NS)
-        seen_look(s);
+        uptime_sample(s);
 }
 
 static json_t *seen_json(struct meta_server *s, const struct seen *x)
@@ -142,21 +142,21 @@ static json_t *seen_json(struct meta_server *s, const struct seen *x)
                      num(failures), "watched_ms", num((now - s->lead->began) / NS_PER_MS));
 }
 
-json_t *seen_store_json(struct meta_server *s, const struct meta_store *h)
+json_t *uptime_store_json(struct meta_server *s, const struct meta_store *h)
 {
     struct seen never = {.term = s->leads_term, .at_least = true, .since = s->lead ? s->lead->began : 0};
 
     return seen_json(s, h ? &h->seen : &never);
 }
 
-json_t *seen_member_json(struct meta_server *s, uint32_t id)
+json_t *uptime_member_json(struct meta_server *s, uint32_t id)
 {
     const struct seen *x = member_seen(s, id, false);
 
     return x ? seen_json(s, x) : NULL;
 }
 
-uint64_t seen_member_behind_ms(struct meta_server *s, uint32_t id)
+uint64_t member_lag_ms(struct meta_server *s, uint32_t id)
 {
     const struct seen *x = member_seen(s, id, false);
 
