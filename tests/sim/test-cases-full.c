@@ -222,7 +222,7 @@ static uint64_t in_the_trash(struct scene *s)
 {
     uint64_t names, blocks;
 
-    fsm_trash_room(meta_server_fsm(cluster_leader(s->c)->server), &names, &blocks);
+    fsm_trash_usage(meta_server_fsm(cluster_leader(s->c)->server), &names, &blocks);
     return names;
 }
 

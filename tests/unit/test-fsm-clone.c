@@ -135,7 +135,7 @@ START_TEST(counts_for_a_quota)
     ck_assert_int_eq(world_apply(&w, CMD_QUOTA, &quota_req_schema, &quota), 0);
     ck_assert_int_eq(share(make(dir, "b", S_IFREG | 0644), a), 0);
     ck_assert_int_eq(share(make(dir, "c", S_IFREG | 0644), a), -TC_E_DQUOT);
-    ck_assert_uint_eq(fsm_below_wrong(w.f), 0);
+    ck_assert_uint_eq(fsm_usage_mismatch(w.f), 0);
 }
 END_TEST
 
@@ -562,7 +562,7 @@ START_TEST(restored_in_place)
     ck_assert_int_eq(restore_in_place("a", 0), 0);
     ck_assert_uint_eq(w_find(&w, "a"), a);
     ck_assert_uint_eq(trash().items.n, 1);
-    ck_assert_uint_eq(fsm_below_wrong(w.f), 0);
+    ck_assert_uint_eq(fsm_usage_mismatch(w.f), 0);
 }
 END_TEST
 
@@ -614,7 +614,7 @@ START_TEST(nothing_stays)
     }
     reap_all();
     ck_assert_uint_gt(rows('}'), 0);
-    ck_assert_uint_eq(fsm_below_wrong(w.f), 0);
+    ck_assert_uint_eq(fsm_usage_mismatch(w.f), 0);
     for (unsigned i = 0; i < NAMES; i++) {
         (void)w_unlink(&w, INO_ROOT, (char[]){(char)('a' + i), 0}, false);
         (void)snapshot(i, true);

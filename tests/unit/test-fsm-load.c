@@ -356,8 +356,8 @@ START_TEST(recovered)
     fsm_gc_range(old.f, &first, &last);
     ck_assert(first == items[0].id && last == first);
     assert_beyond(numbers_of(&old, "after"), was);
-    ck_assert_uint_le(fsm_leap_ino(old.f), w_find(&old, "after"));
-    ck_assert_uint_gt(fsm_leap_ino(old.f), was.ino);
+    ck_assert_uint_le(fsm_bump_ino(old.f), w_find(&old, "after"));
+    ck_assert_uint_gt(fsm_bump_ino(old.f), was.ino);
 }
 END_TEST
 

@@ -189,7 +189,7 @@ START_TEST(links)
     ck_assert_uint_eq(of(dir).used.bytes, MIB - 10);
     ck_assert_int_eq(w_rename(&w, other, "b3", dir, "b", 0), 0); /* its only name by now */
     ck_assert_uint_eq(of(dir).used.bytes, MIB);
-    ck_assert_uint_eq(fsm_below_wrong(w.f), 0);
+    ck_assert_uint_eq(fsm_usage_mismatch(w.f), 0);
     world_close(&w);
 }
 END_TEST

@@ -686,7 +686,8 @@ START_TEST(test_sums)
         if (fsm_counting(w.f))
             continue;
         counted++;
-        ck_assert_msg(fsm_below_wrong(w.f) == 0, "entry %d: sums of directory %llu are wrong", i, (unsigned long long)fsm_below_wrong(w.f));
+        ck_assert_msg(fsm_usage_mismatch(w.f) == 0, "entry %d: sums of directory %llu are wrong", i,
+                      (unsigned long long)fsm_usage_mismatch(w.f));
     }
     ck_assert_uint_gt(counted, 2000);
     world_close(&w);
@@ -761,7 +762,7 @@ START_TEST(test_quotas)
             ck_assert_msg(!now[k].files_now || files <= now[k].files_now || files <= before[j].used.files + before[j].used.dirs,
                           "entry %d: %llu files are in a quota of %llu", i, (unsigned long long)files, (unsigned long long)now[k].files_now);
         }
-        ck_assert_uint_eq(fsm_below_wrong(w.f), 0);
+        ck_assert_uint_eq(fsm_usage_mismatch(w.f), 0);
     }
     ck_assert_uint_gt(held, 0);
     ck_assert_uint_gt(deleted, 0);

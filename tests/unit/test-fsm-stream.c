@@ -518,12 +518,12 @@ START_TEST(test_random)
             many.now = w.now;
             ck_assert_int_eq(batch_send(&many, &full), r);
             ck_assert_uint_eq(full.res.done, n - (r < 0));
-            ck_assert_uint_eq(fsm_below_wrong(many.f), 0);
+            ck_assert_uint_eq(fsm_usage_mismatch(many.f), 0);
         }
     }
     same_rows(&w, &one);
     same_tree(&w, &many, next);
-    ck_assert_uint_eq(fsm_below_wrong(w.f), 0);
+    ck_assert_uint_eq(fsm_usage_mismatch(w.f), 0);
     world_close(&one);
     world_close(&many);
 }

@@ -130,7 +130,7 @@ static void check_empty(uint64_t inodes)
 {
     uint64_t names, blocks, n, all;
 
-    fsm_trash_room(w.f, &names, &blocks);
+    fsm_trash_usage(w.f, &names, &blocks);
     fsm_usage(w.f, &n, &all);
     ck_assert_uint_eq(names, 0);
     ck_assert_uint_eq(blocks, 0);
@@ -157,7 +157,7 @@ START_TEST(a_file_comes_back)
     ck_assert_int_eq(w_unlink(&w, dir, "f", false), 0);
     ck_assert(!world_effect(&w, FSM_ORPHANED));
     ck_assert(fsm_trashed(w.f, ino));
-    fsm_trash_room(w.f, &names, &blocks);
+    fsm_trash_usage(w.f, &names, &blocks);
     ck_assert_uint_eq(names, 1);
     ck_assert_uint_eq(blocks, 256);
     reap_all(w.now);
@@ -580,7 +580,7 @@ START_TEST(part_of_a_whole_tree_comes_back)
     quota(req.to, 8192);
     ck_assert_int_eq(trash(req), 0);
     ck_assert_uint_eq(w_find(&w, "home/f"), file);
-    ck_assert_uint_eq(fsm_below_wrong(w.f), 0);
+    ck_assert_uint_eq(fsm_usage_mismatch(w.f), 0);
     sub = make(req.dir, "sub", S_IFDIR | 0755);
     make(sub, "g", S_IFREG | 0644);
     ck_assert(find(req.to, "d", &it));
@@ -669,7 +669,7 @@ START_TEST(a_restored_part_has_only_its_own_links)
     ck_assert_uint_eq(w_find(&w, _i % 2 ? "home/f" : "home/tuesday/f"), file);
     ck_assert_uint_eq(w_attr(&w, file).nlink, 1);
     ck_assert_uint_eq(below(home).bytes, 8192);
-    ck_assert_uint_eq(fsm_below_wrong(w.f), 0);
+    ck_assert_uint_eq(fsm_usage_mismatch(w.f), 0);
     ck_assert(find(top, "monday", &it) && it.removed + 100 * NS_PER_S <= w.now);
     ck_assert_int_eq(fsm_trash_list(w.f, &(struct trash_list_req){.dir = top, .here = true, .inside = true}, &w.a,
                                     &(struct trash_list_res){0}), -TC_E_CHANGED);
@@ -679,7 +679,7 @@ START_TEST(a_restored_part_has_only_its_own_links)
     ck_assert_uint_eq(w_attr(&w, w_find(&w, "home/backup/monday")).size, TRASH_PAIRS_MAX + 12);
     ck_assert_uint_eq(w_attr(&w, w_find(&w, "home/backup/monday")).mtime, mtime);
     ck_assert(fsm_quota_of(w.f, w_find(&w, "home/backup"), &q) && q.limits.bytes == 1 << 20 && q.used.bytes == 8192);
-    ck_assert_uint_eq(fsm_below_wrong(w.f), 0);
+    ck_assert_uint_eq(fsm_usage_mismatch(w.f), 0);
     reap_all(w.now + 2 * DAY);
     check_empty(6 + TRASH_PAIRS_MAX + 11);
     world_close(&w);
@@ -776,7 +776,7 @@ START_TEST(an_unfinished_restore_is_undone)
             ck_assert_int_eq(world_apply(&w, CMD_TRASH, &cmd_trash_schema, &(struct cmd_trash){.rows = {pair, 2}}), 0);
     }
     ck_assert_uint_eq(w_attr(&w, file).nlink, 1);
-    ck_assert_uint_eq(fsm_below_wrong(w.f), 0);
+    ck_assert_uint_eq(fsm_usage_mismatch(w.f), 0);
     ck_assert_int_eq(restore_as(INO_ROOT, "d", INO_ROOT, "d"), 0);
     ck_assert_uint_eq(w_attr(&w, w_find(&w, "d")).size, 2 * TRASH_PAIRS_MAX + 2);
     ck_assert_uint_eq(w_attr(&w, file).nlink, 2);
@@ -806,7 +806,7 @@ START_TEST(a_restored_link_returns_to_its_quota)
         ck_assert_uint_eq(w_attr(&w, file).nlink, 1 + fits);
         ck_assert_uint_eq(below(home).bytes, fits ? 8192 : 0);
         ck_assert_uint_eq(below(INO_ROOT).bytes, 8192);
-        ck_assert_uint_eq(fsm_below_wrong(w.f), 0);
+        ck_assert_uint_eq(fsm_usage_mismatch(w.f), 0);
     }
     world_close(&w);
 }
@@ -841,7 +841,7 @@ START_TEST(churn_displaces_itself)
     for (unsigned i = 0; i < 6; i++)
         make_and_delete(churn, "big", large + i);
     evict((struct fsm_shortage){.wanted = 5 * large});
-    fsm_trash_room(w.f, &names, &blocks);
+    fsm_trash_usage(w.f, &names, &blocks);
     ck_assert_uint_eq(names, 3); /* the small first version of "big" went before the large ones */
     ck_assert(find(churn, "big", &it) && it.bytes == large + 5);
     evict((struct fsm_shortage){.wanted = UINT64_MAX, .spare = 65536});

@@ -915,7 +915,7 @@ enum key_limits { KEY_NO_WRITE = 1 << 0, KEY_NO_ADMIN = 1 << 1, KEY_ONE_DIR = 1 
     F(u64, made, 8, false)                                                                     \
     F(u64, root, 9, false)  /* the directory that it is for, which begins a share; 0: the whole tree. LEVEL_SHARES */ \
     F(str, dir, 10, false)  /* where that was when the key was made */                         \
-    F(u64, leap, 11, false) /* fsm_leap_ino() when `newest` was given */                       \
+    F(u64, leap, 11, false) /* fsm_bump_ino() when `newest` was given */                       \
     F(u64, used, 12, false) /* in the answer to KEY_LIST alone: when its last session ended; 0: none has */ \
     F(u64, floor, 13, false) /* inodes that count less are not of its share: a state that was lost gave that number, too */ \
     F(u32, secret, 14, false) /* the number of the secret that its client is known to use; 0: unknown. LEVEL_SAFEGUARDS */

@@ -4,9 +4,9 @@
 
 #include "meta/feature.h"
 
-/* ---- fsm_state.c: states of files that clones have (PROTOCOL 16) ---- */
+/* ---- fsm_frozen_state.c: states of files that clones have (PROTOCOL 16) ---- */
 void base_drop(struct fsm *f, struct inode *in);
-bool base_alone(const struct fsm *f, const struct inode *in); /* it is a clone, and has no block of its own */
+bool clone_unmodified(const struct fsm *f, const struct inode *in); /* it is a clone, and has no block of its own */
 void base_row_kept(struct fsm *f, struct slice row, bool kept); /* the row of an inode comes into table `h`, or leaves it */
 void bases_fill(struct fsm *f, const struct inode *in, struct wire_arena *a, struct attr *ret);
 uint32_t states_add(struct fsm *f, uint64_t file, uint64_t *ks, uint32_t n); /* to the @n ascending @ks; how many they are now */
@@ -23,7 +23,7 @@ bool clone_tree_begun(struct fsm *f, const struct inode *root); /* and not whole
 void clone_tree_end(struct fsm *f, const struct inode *root, uint32_t *left); /* at most *left of its rows go; if some is left, all have */
 
 /* ---- fsm_version.c, fsm_version_restore.c ---- */
-void cut_keep(struct fsm *f, struct inode *in, bool unkept); /* it is about to be truncated to zero; @unkept: SET_UNKEPT */
+void version_before_truncate(struct fsm *f, struct inode *in, bool unkept); /* it is about to be truncated to zero; @unkept: SET_UNKEPT */
 int version_restore(struct fsm *f, const struct trash_req *req, struct trash_res *res);
 
 /* ---- server_clone.c ---- */

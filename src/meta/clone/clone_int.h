@@ -4,7 +4,7 @@
 
 #include "meta/fsm/fsm_int.h"
 
-/* ---- fsm_state.c ---- */
+/* ---- fsm_frozen_state.c ---- */
 enum state_use { STATE_COPY, STATE_TREE, STATE_VERSION };
 /* Whether a limit forbids a clone of @in, which is the file @file or its row in a snapshot. */
 enum fsm_refusal state_refusal(struct fsm *f, uint64_t file, const struct inode *in, enum state_use use);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Clones are made (PROTOCOL 16): an empty file gets a state of another one as its base (fsm_state.c).
+ * Clones are made (PROTOCOL 16): an empty file gets a state of another one as its base (fsm_frozen_state.c).
  *
  * Whatever cannot be cloned is refused with OPNOTSUPP, and its caller copies the bytes.
  */
@@ -18,7 +18,7 @@ static bool may_take(struct fsm *f, const struct inode *in, const struct inode *
         return false;
     if (in->size > req->off || (in->size < req->off && (req->hole != from->epoch + 1 || req->hole_from > in->size)))
         return false;
-    return in->size == 0 ? !in->base.state : base_alone(f, in);
+    return in->size == 0 ? !in->base.state : clone_unmodified(f, in);
 }
 
 static int clone_from(struct fsm *f, struct inode *in, uint64_t file, const struct inode *from, const struct clone_req *req)

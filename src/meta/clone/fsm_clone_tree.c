@@ -75,7 +75,7 @@ void clone_tree_end(struct fsm *f, const struct inode *root, uint32_t *left)
 /* Like @from, a view, but without names and data. */
 static struct inode *inode_like(struct fsm *f, const struct inode *from)
 {
-    struct inode *in = inode_again(f, from, 0);
+    struct inode *in = inode_new_like(f, from, 0);
     struct kv_value target = {0};
 
     in->btime = f->now;
@@ -246,7 +246,7 @@ static int begin_check(struct fsm *f, const struct clone_tree_req *req, const st
         return -TC_E_NOTDIR;
     if (ino_share(to->ino) || (!ino_is_view(from->ino) && ino_share(from->ino)))
         return -TC_E_XDEV;
-    if (to->nlink == 0 || trash_has(f, to))
+    if (to->nlink == 0 || trash_contains(f, to))
         return -TC_E_NOENT;
     if (req->uid && (from->uid != req->uid || to->uid != req->uid))
         return -TC_E_PERM;

@@ -27,7 +27,7 @@ static struct inode *longest_retention(struct fsm *f, const struct inode *in, st
     for (unsigned n = 0; n < LINK_DIRS_MAX && kv_iter_valid(it); kv_iter_next(it), n++) {
         struct inode *dir = fsm_inode_get(f, key_get_u64(kv_iter_key(it), 9));
 
-        if (dir && trash_keep_of(f, dir, NULL) > trash_keep_of(f, best, NULL))
+        if (dir && trash_retention(f, dir, NULL) > trash_retention(f, best, NULL))
             best = dir;
     }
     row_iter_end(f, it);
@@ -40,13 +40,13 @@ static struct inode *version_dir(struct fsm *f, const struct inode *in)
     uint64_t home = in->home ? in->home : in->nlink == 1 ? in->parent : 0;
     struct inode *dir = in->nlink && home ? fsm_inode_get(f, home) : NULL;
 
-    return dir && in->listed && trash_has_keeps(f) && fsm_level(f) >= LEVEL_RETENTION ? longest_retention(f, in, dir) : dir;
+    return dir && in->listed && trash_has_retentions(f) && fsm_level(f) >= LEVEL_RETENTION ? longest_retention(f, in, dir) : dir;
 }
 
 /* The file as it is, without a name. It takes over the blocks that are counted for @in. */
 static struct inode *version_new(struct fsm *f, const struct inode *in, struct inode *state)
 {
-    struct inode *old = inode_again(f, in, in->ino);
+    struct inode *old = inode_new_like(f, in, in->ino);
 
     old->btime = f->now;
     old->epoch++;
@@ -102,7 +102,7 @@ static void versions_thin(struct fsm *f, uint64_t file)
 
 static enum fsm_refusal version_keep(struct fsm *f, struct inode *dir, struct inode *in)
 {
-    bool bounded = fsm_level(f) >= LEVEL_RETENTION && !base_alone(f, in); /* an unwritten clone adds no state */
+    bool bounded = fsm_level(f) >= LEVEL_RETENTION && !clone_unmodified(f, in); /* an unwritten clone adds no state */
     enum fsm_refusal why;
     struct inode *state = state_keep(f, in->ino, in, STATE_VERSION, &why);
     char room[NAME_LEN_MAX];
@@ -122,7 +122,7 @@ static enum fsm_refusal version_keep(struct fsm *f, struct inode *dir, struct in
     return REFUSAL_NONE;
 }
 
-void cut_keep(struct fsm *f, struct inode *in, bool unkept)
+void version_before_truncate(struct fsm *f, struct inode *in, bool unkept)
 {
     enum fsm_refusal why;
     struct inode *dir;
@@ -130,7 +130,7 @@ void cut_keep(struct fsm *f, struct inode *in, bool unkept)
     if (in->size == 0 || !fsm_trash_on(f) || (in->nlink == 0 && !in->trash.names))
         return;
     dir = version_dir(f, in);
-    if (dir && !trash_keep_of(f, dir, NULL))
+    if (dir && !trash_retention(f, dir, NULL))
         return;
     if (!dir)
         why = REFUSAL_NO_PATH;

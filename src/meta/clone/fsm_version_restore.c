@@ -29,7 +29,7 @@ static bool current_find(struct fsm *f, const struct trash_req *req, struct repl
 {
     struct dslot slot;
 
-    if (req->dir != req->to || name_check(req->name) < 0 || dir_get(f, req->to, 0, &r->dir) < 0 || trash_has(f, r->dir) ||
+    if (req->dir != req->to || name_check(req->name) < 0 || dir_get(f, req->to, 0, &r->dir) < 0 || trash_contains(f, r->dir) ||
         dslot_find(f, req->to, req->name, &slot) < 0 || !slot.found)
         return false;
     r->cookie = slot.cookie;

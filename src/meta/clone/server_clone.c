@@ -28,7 +28,8 @@ static bool mount_too_old(struct meta_server *s)
 
 void clones_tick(struct meta_server *s)
 {
-    if (fsm_level(s->fsm) < LEVEL_CLONES || fsm_clones_on(s->fsm) || !fsm_has_table(s->fsm) || !stores_keep_past(s) || mount_too_old(s))
+    if (fsm_level(s->fsm) < LEVEL_CLONES || fsm_clones_on(s->fsm) || !fsm_has_table(s->fsm) || !stores_keep_generations(s) ||
+        mount_too_old(s))
         return;
     (void)proposal_submit(s, &s->lead->clones_on, CMD_CLONES, &empty_msg_schema, &(struct empty_msg){0}, NULL);
 }
@@ -42,7 +43,7 @@ static int clones_ask(struct meta_server *s)
         return -TC_E_VERSION;
     if (fsm_clones_on(s->fsm))
         return 0;
-    r = past_ask(s, LEVEL_CLONES);
+    r = generations_require(s, LEVEL_CLONES);
     return r == -TC_E_OPNOTSUPP ? -TC_E_VERSION : -TC_E_AGAIN;
 }
 

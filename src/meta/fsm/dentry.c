@@ -28,7 +28,7 @@ static void parent_update(const struct fsm *f, struct inode *in, const struct in
 void dentry_add(struct fsm *f, const struct dentry *to, struct inode *in, const struct dentry *from)
 {
     if (from)
-        past_leaves(f, in);
+        preimage_before_move(f, in);
     dslot_put(f, to->dir->ino, to->cookie, to->name, in->ino, in->mode);
     if (f->name_watcher)
         f->name_watcher(f->name_watcher_arg, to->dir->ino, to->name);
@@ -52,7 +52,7 @@ void dentry_remove(struct fsm *f, const struct dentry *e, struct inode *in, cons
     uint32_t nlink = in->nlink;
 
     ASSERT(nlink > 0);
-    past_leaves(f, in);
+    preimage_before_move(f, in);
     if (!e->reused && !how->purge)
         dslot_del(f, e->dir->ino, e->cookie, 0);
     parent_update(f, in, e->dir, NULL);

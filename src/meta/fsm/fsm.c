@@ -41,7 +41,7 @@ int fsm_open(struct kv *kv, struct fsm **ret_fsm)
     if (r == 0)
         r = trash_load(f);
     if (r == 0)
-        r = past_load(f);
+        r = snapshots_load(f);
     if (r == 0)
         r = schedule_load(f);
     if (r == 0)
@@ -372,7 +372,7 @@ int fsm_apply(struct fsm *f, uint64_t index, uint64_t term, struct slice entry,
     usage_finish(f);
     inode_flush(f);
     if (f->past)
-        past_applied(f);
+        preimages_applied(f);
     f->applied = index;
     meta_save(f);
     f->res = NULL;

@@ -230,7 +230,7 @@ bool fsm_trashed(struct fsm *f, uint64_t ino); /* some removed name of it is kep
 uint64_t fsm_trash_ino(struct fsm *f, uint64_t dir, uint64_t id); /* 0: there is no such entry */
 /* Is anything kept at all, or may it be? */
 bool fsm_trash_on(const struct fsm *f);
-void fsm_trash_room(const struct fsm *f, uint64_t *ret_names, uint64_t *ret_blocks);
+void fsm_trash_usage(const struct fsm *f, uint64_t *ret_names, uint64_t *ret_blocks);
 /* NOENT, NOTDIR, PERM. At most TRASH_LIST_MAX items; fewer than there are, or none, is no end: eof says so. */
 TC_MUST_CHECK int fsm_trash_list(struct fsm *f, const struct trash_list_req *req, struct wire_arena *a, struct trash_list_res *ret);
 /*
@@ -281,7 +281,7 @@ struct snapshot_list_res;
 int fsm_snapshot_list(struct fsm *f, const struct snapshot_list_req *req, struct wire_arena *a, struct snapshot_list_res *ret);
 bool fsm_has_snapshots(const struct fsm *f, uint64_t dir); /* of its own: it cannot be removed, and nobody gets X of it */
 uint32_t fsm_snapshots_made(const struct fsm *f); /* ever; generations that clones have begun are among them */
-bool fsm_past_used(const struct fsm *f); /* every store has to keep older generations */
+bool fsm_generations_used(const struct fsm *f); /* every store has to keep older generations */
 bool fsm_clones_on(const struct fsm *f);
 bool fsm_replaces(const struct fsm *f, const struct trash_req *req); /* it restores a version in place of a file (PROTOCOL 16.9) */
 uint64_t fsm_quota_short_version(struct fsm *f, const struct trash_req *req); /* the quota that is too small for that; 0: none */
@@ -363,7 +363,7 @@ const struct cluster_keys *fsm_keys(const struct fsm *f);
 /* When the last session of that key ended; 0: none has. */
 uint64_t fsm_key_used(struct fsm *f, uint64_t key);
 /* The count of the first inode since this state was restored or recovered last; 0: it never was. */
-uint64_t fsm_leap_ino(struct fsm *f);
+uint64_t fsm_bump_ino(struct fsm *f);
 /* The map as a delta from @have (0: whole). have == fsm_map_epoch(): epoch alone. Memory from @a.
  */
 void fsm_map(struct fsm *f, uint64_t have, struct wire_arena *a, struct cluster_map *ret_map);

@@ -44,7 +44,7 @@ enum fsm_table {
     TAB_NAMES = 'b',   /* ino, directory: of files with several names */
     TAB_GENESIS = 'c',
     TAB_DENTRY = 'd',  /* parent, cookie */
-    TAB_KEYS = 'e',    /* one row: clients' keys, once there are any; key -> when its last session ended; 0 -> fsm_leap_ino() */
+    TAB_KEYS = 'e',    /* one row: clients' keys, once there are any; key -> when its last session ended; 0 -> fsm_bump_ino() */
     TAB_TRASH = 'f',   /* what was removed and is kept: fsm_trash.c */
     TAB_GC = 'g',      /* id */
     TAB_KEPT = 'h',    /* key of a row, snapshot: its value as of then (snapshot_int.h) */
@@ -68,7 +68,7 @@ enum fsm_table {
     TAB_SNAPSHOT = 'z', /* number */
     TAB_QUOTA = '{',   /* directory; 0, ino: a deleted file that is charged */
     TAB_SCHEDULE = '|', /* directory: snapshots from time to time */
-    TAB_STATES = '}',  /* file, generation: its states that clones have (fsm_state.c) */
+    TAB_STATES = '}',  /* file, generation: its states that clones have (fsm_frozen_state.c) */
     TAB_CREDIT = '~',  /* session, directory of a quota; 0, delegated directory (fsm_quota_credit.c) */
     TAB_END,           /* behind the last */
 };
@@ -125,7 +125,7 @@ struct inode_base {
     uint64_t blocks; /* that it shares, and that are not counted as in use again */
 };
 
-/* Of an inode without a type, which is a kept state of a file (fsm_state.c). */
+/* Of an inode without a type, which is a kept state of a file (fsm_frozen_state.c). */
 struct inode_state {
     uint64_t file;
     uint32_t below;
@@ -161,7 +161,7 @@ struct inode {
     bool tells; /* a directory: what has its only name here knows that */
     bool listed; /* a file: its names are in TAB_NAMES */
     bool has_lease;
-    bool moved; /* it had another place, where a snapshot may see it (fsm_past.c) */
+    bool moved; /* it had another place, where a snapshot may see it (fsm_preimage.c) */
     bool closed; /* a state of it is kept as it is now: its next epoch is of the next generation */
     uint32_t hint; /* a file: one above the upper 16 bits of the cookie of its newest name; 0: not known */
     struct inode_lease lease;
@@ -273,7 +273,7 @@ struct fsm {
     struct schedules *schedules;
     uint32_t snapshots; /* that there are: only then anything of the past is kept */
     struct past *past;  /* snapshot_int.h; NULL: none was ever made */
-    struct busy *busy;  /* fsm_busy.c; NULL: not asked for yet */
+    struct busy *busy;  /* fsm_snapshot_blockers.c; NULL: not asked for yet */
     bool test_snapshots;
 
     struct inode *cache;
@@ -568,12 +568,12 @@ int op_settings(struct fsm *f, const struct cluster_settings *cmd);
 /* ---- fsm_load.c ----------------------------------------------------------------------------- */
 int op_load(struct fsm *f, const struct load_req *req);
 
-/* fsm_leap.c. The stores' map, if it is newer than the state's own; else NULL. Returns: caller frees. */
-struct map *leap_map(struct fsm *f, struct wire_bin stores_map, uint64_t own_epoch);
+/* fsm_counter_bump.c. The stores' map, if it is newer than the state's own; else NULL. Returns: caller frees. */
+struct map *bump_newer_map(struct fsm *f, struct wire_bin stores_map, uint64_t own_epoch);
 /* How many leaps at once take a state of this @age beyond all that the stores may know. */
-uint32_t leap_times(const struct fsm *f, uint64_t own_epoch, const struct map *newer, uint64_t age);
-void leap_counters(struct fsm *f, const struct fsm *old, uint64_t age, uint32_t times); /* @old may be @f */
-void leap_cluster(struct fsm *f, const struct map *newer, uint32_t times); /* then, when its rows are in memory */
+uint32_t bump_factor(const struct fsm *f, uint64_t own_epoch, const struct map *newer, uint64_t age);
+void bump_counters(struct fsm *f, const struct fsm *old, uint64_t age, uint32_t times); /* @old may be @f */
+void bump_cluster(struct fsm *f, const struct map *newer, uint32_t times); /* then, when its rows are in memory */
 int op_recover(struct fsm *f, const struct cmd_recover *cmd);
 
 /* ---- fsm_read.c ------------------------------------------------------------------------------ */

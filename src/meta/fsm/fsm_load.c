@@ -2,7 +2,7 @@
 /*
  * A dump comes back, as entries of the log of a new, empty group: pieces with rows, then the end.
  *
- * The storage nodes have gone on since the dump was made, so at the end its counters leap (fsm_leap.c).
+ * The storage nodes have gone on since the dump was made, so at the end its counters leap (fsm_counter_bump.c).
  *
  * Rows of the log itself (`a`), of genesis and members, and garbage (whose ids the stores have passed) are not loaded as such.
  * Snapshots (`h`, `j`, `z`) are loaded only on request, and then leap as they do in op_recover() (PROTOCOL 17.5).
@@ -46,7 +46,7 @@ static int load_rows(struct fsm *f, struct wire_bin rows, bool snapshots)
         } else {
             if (table_is_loaded(key.b[0]) && !state_restore(f, &key, slice_of(g.p + k, v)))
                 row_put(f, key, g.p + k, v);
-            past_restore(f, &key, slice_of(g.p + k, v));
+            generations_restore(f, &key, slice_of(g.p + k, v));
         }
         g.p += (size_t)k + v;
     }
@@ -59,8 +59,8 @@ static uint32_t counters_take(struct fsm *f, const struct fsm *old, const struct
     uint32_t times;
 
     f->clock = f->now = MAX(f->clock, old->clock + 1);
-    times = leap_times(f, old->map_epoch, newer, f->clock - old->clock);
-    leap_counters(f, old, f->clock - old->clock, times);
+    times = bump_factor(f, old->map_epoch, newer, f->clock - old->clock);
+    bump_counters(f, old, f->clock - old->clock, times);
     f->shares = old->shares;
     f->n_inodes = old->n_inodes;
     f->n_blocks = old->n_blocks;
@@ -105,15 +105,15 @@ static int load_end(struct fsm *f, const struct load_req *req)
         return r;
     }
     usage_take(f, &old);
-    newer = leap_map(f, req->stores_map, old.map_epoch);
+    newer = bump_newer_map(f, req->stores_map, old.map_epoch);
     if (with_snapshots(f, req)) {
-        past_unload(f); /* A server that restarted during the load has some of them in memory. */
-        r = past_load(f);
-        past_recover(f);
+        snapshots_unload(f); /* A server that restarted during the load has some of them in memory. */
+        r = snapshots_load(f);
+        generations_recover(f);
     }
     times = counters_take(f, &old, newer);
     if (with_snapshots(f, req))
-        past_skip(f);
+        generation_skip(f);
     inode_cache_drop(f); /* the root that genesis made */
     busy_unload(f);
     if (r == 0)
@@ -127,7 +127,7 @@ static int load_end(struct fsm *f, const struct load_req *req)
     if (r == 0)
         r = quota_load(f);
     if (r == 0)
-        leap_cluster(f, newer, times);
+        bump_cluster(f, newer, times);
     map_free(newer);
     if (r < 0) {
         io_fail(f, r); /* the rows are in the store, and wrong: no member can go on */

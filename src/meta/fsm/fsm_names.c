@@ -324,11 +324,11 @@ static int rename_plan(struct fsm *f, const struct rename_req *req, struct names
 
     if (dir != dir2 && in && S_ISDIR(in->mode)) {
         from.loop = check_loop(f, in, dir2);
-        to.in_trash = guard_trash && trash_has(f, dir2);
+        to.in_trash = guard_trash && trash_contains(f, dir2);
     }
     if (dir != dir2 && old && S_ISDIR(old->mode) && (req->flags & RENAME_FLAG_EXCHANGE)) {
         to.loop = check_loop(f, old, dir);
-        from.in_trash = guard_trash && trash_has(f, dir);
+        from.in_trash = guard_trash && trash_contains(f, dir);
     }
     return ns_rename(req, &from, &to, &op->plan);
 }

@@ -58,7 +58,7 @@ uint64_t key_get_u64(struct slice key, size_t at)
 void row_put(struct fsm *f, struct key k, const void *value, size_t len)
 {
     if (f->snapshots)
-        past_row(f, &k);
+        preimage_save_row(f, &k);
     f->changes++;
     if (f->has_pending)
         pending_put(f, key_slice(&k), slice_of(value, len), false);
@@ -68,7 +68,7 @@ void row_put(struct fsm *f, struct key k, const void *value, size_t len)
 void row_del(struct fsm *f, struct key k)
 {
     if (f->snapshots)
-        past_row(f, &k);
+        preimage_save_row(f, &k);
     f->changes++;
     if (f->has_pending)
         pending_put(f, key_slice(&k), slice_of(NULL, 0), true);
@@ -458,7 +458,7 @@ void inode_flush(struct fsm *f)
         f->dirty = in->next_dirty;
         in->dirty = false;
         if (f->snapshots)
-            past_inode(f, in);
+            preimage_save_inode(f, in);
         busy_written(f, in);
         if (in->gone) {
             row_del(f, key_u64(TAB_INODE, in->ino));
@@ -730,7 +730,7 @@ int dir_get(struct fsm *f, uint64_t ino, uint64_t session, struct inode **ret)
         return -TC_E_STALE;
     if (!S_ISDIR(in->mode))
         return -TC_E_NOTDIR;
-    if (in->nlink == 0 || trash_builds(f, in))
+    if (in->nlink == 0 || tree_being_built(f, in))
         return -TC_E_NOENT;
     if (lease_check(f, in, session) < 0)
         return -TC_E_LEASE_CONFLICT;

@@ -56,12 +56,12 @@ uint64_t fsm_key_used(struct fsm *f, uint64_t key)
     return row_get_u64(f, key_u64(TAB_KEYS, key));
 }
 
-void keys_leap(struct fsm *f)
+void keys_note_bump(struct fsm *f)
 {
     number_put(f, 0, f->next_ino);
 }
 
-uint64_t fsm_leap_ino(struct fsm *f)
+uint64_t fsm_bump_ino(struct fsm *f)
 {
     return row_get_u64(f, key_u64(TAB_KEYS, 0));
 }

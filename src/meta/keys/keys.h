@@ -13,7 +13,7 @@ void keys_first(struct fsm *f); /* Until there is a row, genesis says who may co
 const struct key_info *keys_find(const struct fsm *f, uint64_t id); /* NULL: unknown, 0 or KEY_OF_SERVERS */
 int op_keys(struct fsm *f, const struct cluster_keys *cmd);
 void key_used(struct fsm *f, uint64_t key); /* a session of it ends now */
-void keys_leap(struct fsm *f);               /* notes fsm_leap_ino() */
+void keys_note_bump(struct fsm *f);               /* notes fsm_bump_ino() */
 int keys_load(struct fsm *f);
 
 /* ---- fsm_shares.c ---- */

@@ -477,7 +477,7 @@ static bool begins_share(struct meta_server *s, const struct request *q)
 /* A share that was begun since a restore may have the number of one that was lost by it, whose chunks the stores still have. */
 static uint64_t share_floor(struct meta_server *s, const struct cluster_keys *l, uint64_t root)
 {
-    uint64_t leap = fsm_leap_ino(s->fsm);
+    uint64_t leap = fsm_bump_ino(s->fsm);
 
     for (uint32_t i = 0; i < l->keys.n; i++) {
         if (l->keys.items[i].root == root)
@@ -521,14 +521,14 @@ static struct key_info *change_add(struct meta_server *s, const struct request *
     k = &l->keys.items[l->keys.n++];
     *k = (struct key_info){.id = l->last, .name = req->name, .newest = 1, .oldest = 1, .from = req->from,
                            .flags = req->flags & (KEY_WRITE | KEY_ADMIN), .made = server_time(s), .root = req->root,
-                           .dir = req->root ? req->dir : (struct wire_str){0}, .leap = fsm_leap_ino(s->fsm), .floor = floor};
+                           .dir = req->root ? req->dir : (struct wire_str){0}, .leap = fsm_bump_ino(s->fsm), .floor = floor};
     return k;
 }
 
 /* After a restore the next generations may have been given already, and their files ended: they are left out. */
 static uint32_t next_generation(struct meta_server *s, const struct key_info *k)
 {
-    if (k->leap == fsm_leap_ino(s->fsm))
+    if (k->leap == fsm_bump_ino(s->fsm))
         return k->newest + 1;
     return k->newest + GENERATION_LEAP + (uint32_t)(env_random(s->env) % (UINT64_C(3) * GENERATION_LEAP));
 }
@@ -554,7 +554,7 @@ static struct key_info *change_one(struct meta_server *s, const struct request *
             return NULL;
         }
         k->newest = next;
-        k->leap = fsm_leap_ino(s->fsm);
+        k->leap = fsm_bump_ino(s->fsm);
     } else {
         k->oldest = k->newest;
     }

@@ -453,7 +453,7 @@ void quota_drop(struct fsm *f, uint64_t dir)
 
     if (!q)
         return;
-    past_settings(f, dir);
+    preimage_save_settings(f, dir);
     charges_pass_up(f, dir);
     credits_close_below(f, dir);
     f->quota->moves = f->quota->moves || f->quota->credits;
@@ -552,7 +552,7 @@ int op_quota(struct fsm *f, const struct quota_req *req)
     if (!q && f->quota->n >= QUOTAS_MAX)
         return -TC_E_LIMIT;
     if (req->mask)
-        past_settings(f, req->dir);
+        preimage_save_settings(f, req->dir);
     q = q ? q : quota_insert(f, req->dir);
     quota_limits_set(&q->limits, req);
     quota_look(f, q);

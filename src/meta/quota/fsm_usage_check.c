@@ -73,7 +73,7 @@ static uint64_t tally_names(struct fsm *f, struct tally **all, bool dirs)
     return wrong;
 }
 
-uint64_t fsm_below_wrong(struct fsm *f)
+uint64_t fsm_usage_mismatch(struct fsm *f)
 {
     struct tally *all = NULL, *t, *tmp;
     uint64_t wrong;

@@ -11,7 +11,7 @@ struct fsm_below {
 TC_MUST_CHECK int fsm_below(struct fsm *f, uint64_t ino, struct fsm_below *ret); /* NOENT, NOTDIR */
 bool fsm_counting(const struct fsm *f); /* not everything is in there yet: CMD_USAGE is due */
 /* Tests and simulation: count everything again; the first directory whose sums are others, 0: none. */
-uint64_t fsm_below_wrong(struct fsm *f);
+uint64_t fsm_usage_mismatch(struct fsm *f);
 
 struct quota_limits {
     uint64_t bytes, soft_bytes, files, soft_files; /* 0: none */

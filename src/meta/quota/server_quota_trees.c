@@ -47,7 +47,7 @@ void quota_trees_tick(struct meta_server *s)
         q->knows_leases = q->search_due = true;
     if (q->search_due && q->held.n == 0) {
         q->search_due = false;
-        fsm_trash_room(s->fsm, &names, &blocks);
+        fsm_trash_usage(s->fsm, &names, &blocks);
         if (names && fsm_has_quotas(s->fsm) && fsm_level(s->fsm) >= LEVEL_SAFEGUARDS)
             search_begin(s);
     }

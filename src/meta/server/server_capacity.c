@@ -216,7 +216,7 @@ static void add_fill(struct meta_server *s, const struct space *space, const str
     uint64_t names, blocks;
     double trash, live, fill, fullest = 0;
 
-    fsm_trash_room(s->fsm, &names, &blocks);
+    fsm_trash_usage(s->fsm, &names, &blocks);
     trash = (double)blocks * BLOCK_SIZE * space->cost;
     live = fmax((double)o->stored - trash, 0);
     fill = live / (double)o->usable;

@@ -238,7 +238,7 @@ static enum placement_role role_of(struct meta_server *s, const struct fsm_store
         return PLACEMENT_OUT;
     if (silent >= s->cfg.store_suspect_ms || !h || h->heard_at < s->lead->began || !store_reached(h))
         return PLACEMENT_KEEP;
-    if (h->level < LEVEL_SNAPSHOTS && fsm_past_used(s->fsm)) /* it would replace what they see */
+    if (h->level < LEVEL_SNAPSHOTS && fsm_generations_used(s->fsm)) /* it would replace what they see */
         return PLACEMENT_KEEP;
     if (h->level < LEVEL_REPLICATION && fsm_unconverted(s->fsm)) /* It rejects the map (PROTOCOL 6.9). */
         return PLACEMENT_KEEP;

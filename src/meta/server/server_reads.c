@@ -306,7 +306,7 @@ static void statfs_run(struct meta_server *s, struct request *q)
     capacity_available(s, &redundant, &res.bytes_free);
     res.bytes_used = blocks * ATTR_BLOCK;
     res.bytes_total = res.bytes_used + redundant; /* the rest of the disks is others', or kept back */
-    fsm_trash_room(s->fsm, &names, &blocks);
+    fsm_trash_usage(s->fsm, &names, &blocks);
     res.bytes_trash = blocks * BLOCK_SIZE;
     res.bytes_unsettled = stores_space_is_settled(s) ? 0 : (total - MIN(total, avail)) / g->n;
     quota_statfs(s, ((const struct statfs_req *)q->msg)->ino, &res);

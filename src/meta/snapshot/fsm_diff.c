@@ -246,7 +246,7 @@ static void find_link(struct query *q, struct file_search *s)
     for (; !found && kv_iter_valid(it); kv_iter_next(it), q->rows++)
         found = find_in(q, s, ino_count(key_get_u64(kv_iter_key(it), 9)));
     row_iter_end(q->f, it);
-    if (!found && kept_since(q->f, &row, q->snapshot[NEWER]->k))
+    if (!found && preimage_since(q->f, &row, q->snapshot[NEWER]->k))
         q->res->ask_links = true;
 }
 
@@ -336,7 +336,7 @@ static void scan(struct query *q, uint32_t first, uint32_t end, struct wire_bin 
     for (uint32_t i = snapshot_from(p, end); i > 0 && p->list[i - 1]->k >= first && !q->res->cursor.n; i--) {
         uint32_t k = p->list[i - 1]->k;
         struct row_bounds bounds;
-        struct kv_iter *it = row_iter(q->f, &bounds, k == resume_k ? resume : kept_index_start(k), kept_index_start(k + 1));
+        struct kv_iter *it = row_iter(q->f, &bounds, k == resume_k ? resume : preimage_index_start(k), preimage_index_start(k + 1));
 
         for (; kv_iter_valid(it) && !page_full(q); kv_iter_next(it))
             visit(q, kv_iter_key(it), links);
@@ -352,7 +352,7 @@ static void scan(struct query *q, uint32_t first, uint32_t end, struct wire_bin 
 static uint64_t next_with_settings(struct fsm *f, uint64_t after)
 {
     const struct cluster_keys *keys = fsm_keys(f);
-    uint64_t next = MIN(schedule_next(f, after), trash_keep_next(f, after));
+    uint64_t next = MIN(schedule_next(f, after), trash_retention_next(f, after));
     struct fsm_quota quota;
 
     if (fsm_quota_next(f, after, &quota))
@@ -391,7 +391,7 @@ static void emit_settings(struct query *q, uint64_t dir)
     if (!in)
         return;
     s.own_keys = ino_share(dir) && !ino_share(in->parent);
-    s.retention = trash_keep_of(q->f, in, &from);
+    s.retention = trash_retention(q->f, in, &from);
     s.has_retention = from == dir || dir == q->top;
     if (dir == q->top && inherit_schedules(q->f, in, &s.schedule))
         s.has_schedule = true;

@@ -18,7 +18,7 @@ struct dir_settings dir_settings_now(struct fsm *f, uint64_t dir)
     const struct schedule *schedule = schedule_of(f, dir);
     struct dir_settings s = {.dir = ino_count(dir), .has_schedule = schedule};
 
-    s.has_retention = trash_keep_own(f, dir, &s.retention);
+    s.has_retention = trash_own_retention(f, dir, &s.retention);
     if (schedule)
         s.schedule = *schedule;
     if (quota) {
@@ -30,7 +30,7 @@ struct dir_settings dir_settings_now(struct fsm *f, uint64_t dir)
     return s;
 }
 
-void past_settings(struct fsm *f, uint64_t dir)
+void preimage_save_settings(struct fsm *f, uint64_t dir)
 {
     const struct inode *in = f->snapshots && fsm_level(f) >= LEVEL_SAFEGUARDS ? fsm_inode_get(f, dir) : NULL;
     struct key row = settings_key(dir);
@@ -41,7 +41,7 @@ void past_settings(struct fsm *f, uint64_t dir)
         return;
     now = dir_settings_now(f, dir);
     encoded = wire_encode(&dir_settings_schema, &now);
-    past_value(f, in, &row, &(struct kv_value){.data = encoded->data, .len = encoded->len});
+    preimage_save_value(f, in, &row, &(struct kv_value){.data = encoded->data, .len = encoded->len});
     buf_unref(encoded);
 }
 
@@ -50,14 +50,14 @@ void dir_settings_mark(struct fsm *f, const struct snapshot *s)
     struct key marker = settings_key(0);
 
     if (fsm_level(f) >= LEVEL_SAFEGUARDS && s->name_len)
-        record_put(f, &marker, s->k, &(struct seers){0}, NULL);
+        preimage_put(f, &marker, s->k, &(struct viewers){0}, NULL);
 }
 
 static bool is_marked(struct fsm *f, const struct snapshot *s)
 {
     struct key marker = settings_key(0);
     struct row_bounds bounds;
-    struct kv_iter *it = row_iter(f, &bounds, kept_key(&marker, s->k), kept_key(&marker, s->k + 1));
+    struct kv_iter *it = row_iter(f, &bounds, preimage_key(&marker, s->k), preimage_key(&marker, s->k + 1));
     bool found = kv_iter_valid(it);
 
     row_iter_end(f, it);
@@ -69,12 +69,12 @@ static bool read_kept(struct fsm *f, const struct snapshot *s, uint64_t dir, str
 {
     struct key row = settings_key(dir);
     struct row_bounds bounds;
-    struct kv_iter *it = row_iter(f, &bounds, kept_key(&row, s->k), kept_key(&row, KEPT_END));
+    struct kv_iter *it = row_iter(f, &bounds, preimage_key(&row, s->k), preimage_key(&row, KEPT_END));
     bool found = kv_iter_valid(it), present;
-    struct seers seers;
+    struct viewers viewers;
     struct slice old;
 
-    if (found && (!kept_decode(kv_iter_value(it), &seers, &present, &old) || wire_decode(old, &dir_settings_schema, a, ret) < 0))
+    if (found && (!preimage_decode(kv_iter_value(it), &viewers, &present, &old) || wire_decode(old, &dir_settings_schema, a, ret) < 0))
         io_fail(f, -TC_E_DAMAGED);
     row_iter_end(f, it);
     return found;

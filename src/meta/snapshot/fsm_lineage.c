@@ -34,7 +34,7 @@ void lineage_record(struct fsm *f, const struct snapshot *s, const struct inode 
     }
     encoded = lineage_encode(&above);
     if (encoded->len <= LINEAGE_RECORDED_MAX)
-        record_put(f, &row, s->k, &(struct seers){0}, &(struct kv_value){.data = encoded->data, .len = encoded->len});
+        preimage_put(f, &row, s->k, &(struct viewers){0}, &(struct kv_value){.data = encoded->data, .len = encoded->len});
     buf_unref(encoded);
     lineage_fini(&above);
 }
@@ -44,7 +44,7 @@ int lineage_recorded(struct fsm *f, uint64_t view, struct wire_arena *a, struct 
     const struct snapshot *s = view_snapshot(f, view);
     struct kv_value value = {0};
     struct slice encoded;
-    struct seers seers;
+    struct viewers viewers;
     struct key row;
     bool present;
     uint8_t *copy;
@@ -53,11 +53,11 @@ int lineage_recorded(struct fsm *f, uint64_t view, struct wire_arena *a, struct 
     if (!s)
         return -TC_E_NOENT;
     row = record_key(s);
-    row = kept_key(&row, s->k);
+    row = preimage_key(&row, s->k);
     r = kv_get(f->kv, key_slice(&row), &value);
     if (r < 0)
         return r == -TC_E_NOENT ? -TC_E_NODATA : r;
-    r = kept_decode(value_slice(&value), &seers, &present, &encoded) ? 0 : -TC_E_DAMAGED;
+    r = preimage_decode(value_slice(&value), &viewers, &present, &encoded) ? 0 : -TC_E_DAMAGED;
     copy = r == 0 ? wire_arena_alloc(a, encoded.len + 1) : NULL;
     if (copy) {
         memcpy(copy, encoded.data, encoded.len);

@@ -90,7 +90,7 @@ static bool has_row(struct fsm *f, const struct snapshot *s, uint64_t ino)
     bool found = row_get(f, row, &value) == 0;
 
     kv_value_free(&value);
-    return found || kept_since(f, &row, s->k);
+    return found || preimage_since(f, &row, s->k);
 }
 
 uint64_t view_true_ino(struct fsm *f, uint64_t view)

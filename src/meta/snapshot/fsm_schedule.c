@@ -127,7 +127,7 @@ void schedule_drop(struct fsm *f, uint64_t dir)
 
     if (!d)
         return;
-    past_settings(f, dir);
+    preimage_save_settings(f, dir);
     memmove(d, d + 1, (size_t)(f->schedules->list + --f->schedules->n - d) * sizeof(*d));
     row_del(f, key_u64(TAB_SCHEDULE, dir));
 }
@@ -270,7 +270,7 @@ int schedule_set(struct fsm *f, const struct snapshot_req *req, const struct ino
     }
     if (!old && f->schedules->n >= SCHEDULES_MAX)
         return -TC_E_LIMIT;
-    past_settings(f, dir->ino);
+    preimage_save_settings(f, dir->ino);
     put(f, dir->ino, &s);
     return 0;
 }
@@ -382,7 +382,7 @@ static bool has_turn(struct fsm *f, uint64_t ino)
 {
     const struct inode *dir = fsm_inode_get(f, ino);
 
-    return dir && dir->nlink && !trash_has(f, dir);
+    return dir && dir->nlink && !trash_contains(f, dir);
 }
 
 bool fsm_schedule_due(struct fsm *f, uint64_t now, uint64_t after, uint64_t *ret_dir, uint64_t *ret_since)

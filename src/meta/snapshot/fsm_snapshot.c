@@ -69,7 +69,7 @@ void snapshots_open(struct fsm *f)
     f->schedules = tc_calloc(1, sizeof(*f->schedules));
 }
 
-void past_unload(struct fsm *f)
+void snapshots_unload(struct fsm *f)
 {
     if (!f->past)
         return;
@@ -86,7 +86,7 @@ void snapshots_close(struct fsm *f)
     busy_unload(f);
     free(f->schedules->list);
     free(f->schedules);
-    past_unload(f);
+    snapshots_unload(f);
 }
 
 /* ---- rows ---- */
@@ -178,7 +178,7 @@ static int load_snapshot(struct fsm *f, uint64_t k, struct slice row)
     return 0;
 }
 
-int past_load(struct fsm *f)
+int snapshots_load(struct fsm *f)
 {
     int r = load_table(f, TAB_SNAPSHOT, load_snapshot);
 
@@ -189,7 +189,7 @@ int past_load(struct fsm *f)
     return r;
 }
 
-void past_restore(struct fsm *f, const struct key *row, struct slice value)
+void generations_restore(struct fsm *f, const struct key *row, struct slice value)
 {
     if (row->b[0] != TAB_SNAPSHOT || row->n != 9 || key_get_u64(key_slice(row), 1) || !made_decode(f, value))
         return;
@@ -197,20 +197,20 @@ void past_restore(struct fsm *f, const struct key *row, struct slice value)
     made_put(f, value.len > 1 + 4); /* the level comes after the rows, and a member may start again before */
 }
 
-void past_recover(struct fsm *f)
+void generations_recover(struct fsm *f)
 {
     if (f->past && f->past->made)
         f->past->made = MIN(f->past->made + LEAP, SNAPSHOTS_EVER);
 }
 
-void past_skip(struct fsm *f)
+void generation_skip(struct fsm *f)
 {
     past_of(f)->made = MIN(past_of(f)->made + 1, SNAPSHOTS_EVER);
     made_save(f);
 }
 
 /* Also if the dump knows no generations: the first may have been begun since. */
-void past_leap(struct fsm *f, uint64_t age, uint32_t more)
+void bump_generations(struct fsm *f, uint64_t age, uint32_t more)
 {
     uint64_t paced = PACE_BURST + 1 + age / PACE_NS + more * (uint64_t)(2 * LEAP);
     struct past *p;
@@ -225,7 +225,7 @@ void past_leap(struct fsm *f, uint64_t age, uint32_t more)
 }
 
 /* A snapshot lifts every file that is written to the highest generation. The reserve keeps those clear of another file's churn. */
-bool past_generation_allowed(const struct fsm *f, uint32_t gen, bool truncate)
+bool generation_allowed(const struct fsm *f, uint32_t gen, bool truncate)
 {
     const struct past *p = f->past;
 
@@ -238,7 +238,7 @@ bool past_generation_allowed(const struct fsm *f, uint32_t gen, bool truncate)
     return p->paced < f->now + PACE_BURST * PACE_NS;
 }
 
-void past_generation(struct fsm *f, uint32_t gen, bool truncate)
+void generation_begin(struct fsm *f, uint32_t gen, bool truncate)
 {
     struct past *p = f->past;
     uint64_t *paced = truncate && fsm_level(f) >= LEVEL_RETENTION ? &p->paced_cuts : &p->paced;
@@ -259,17 +259,17 @@ int op_clones(struct fsm *f, const struct empty_msg *cmd TC_UNUSED)
     return 0;
 }
 
-bool fsm_past_used(const struct fsm *f)
+bool fsm_generations_used(const struct fsm *f)
 {
     return f->past && f->past->used;
 }
 
 bool fsm_clones_on(const struct fsm *f)
 {
-    return fsm_past_used(f) && fsm_level(f) >= LEVEL_CLONES;
+    return fsm_generations_used(f) && fsm_level(f) >= LEVEL_CLONES;
 }
 
-uint64_t past_epoch_floor(const struct fsm *f)
+uint64_t generation_epoch_floor(const struct fsm *f)
 {
     return f->past ? (uint64_t)f->past->made << EPOCH_GEN_SHIFT : 0;
 }
@@ -353,7 +353,7 @@ int snapshot_make(struct fsm *f, const struct inode *dir, struct wire_str name, 
     struct snapshot s = {.k = p->made + 1, .dir = dir->ino, .made = f->clock, .scheduled = scheduled, .name_len = (uint8_t)name.n};
     uint64_t any;
 
-    if (dir->nlink == 0 || trash_has(f, dir))
+    if (dir->nlink == 0 || trash_contains(f, dir))
         return -TC_E_NOENT;
     if (name.n && snapshot_find(p, dir->ino, name)) /* that of a clone has none */
         return -TC_E_EXIST;
@@ -447,7 +447,7 @@ int op_snapshot_sweep(struct fsm *f, const struct cmd_snapshot_sweep *cmd)
         p->list[i]->state = SNAPSHOT_SWEPT;
         snapshot_save(f, p->list[i]);
     }
-    if (past_sweep(f, cmd->k, SNAPSHOT_SWEEP_ROWS) > 0)
+    if (preimages_sweep(f, cmd->k, SNAPSHOT_SWEEP_ROWS) > 0)
         return 0;
     row_del(f, key_u64(TAB_SNAPSHOT, cmd->k));
     p->slots[p->list[i]->slot] = NULL;

@@ -113,16 +113,16 @@ static uint64_t kept_ino(struct kv_iter *it)
 static bool version_read(const struct fsm *f, struct kv_iter *it, uint32_t *k, struct version *ret)
 {
     uint32_t above = *k;
-    struct seers seers;
+    struct viewers viewers;
     struct slice row;
     bool present;
 
     *k = (uint32_t)key_get_u64(kv_iter_key(it), 6); /* the last four bytes */
-    if (!kept_decode(kv_iter_value(it), &seers, &present, &row) || !present || !inode_decode(row, kept_ino(it), &ret->in) ||
+    if (!preimage_decode(kv_iter_value(it), &viewers, &present, &row) || !present || !inode_decode(row, kept_ino(it), &ret->in) ||
         !S_ISREG(ret->in.mode))
         return false;
-    ret->newest = seers_newest(f->past, &seers, above, *k + 1);
-    ret->alone = ret->newest && !seers_newest(f->past, &seers, above, ret->newest->k);
+    ret->newest = viewers_newest(f->past, &viewers, above, *k + 1);
+    ret->alone = ret->newest && !viewers_newest(f->past, &viewers, above, ret->newest->k);
     return ret->newest;
 }
 
@@ -159,7 +159,7 @@ int fsm_space_scan(struct fsm *f, uint64_t *cursor, uint32_t rows, struct snapsh
 
     if (!f->snapshots)
         return 0;
-    it = row_iter(f, &bounds, kept_key(&from, 0), kept_key(&to, 0));
+    it = row_iter(f, &bounds, preimage_key(&from, 0), preimage_key(&to, 0));
     while (rows && kv_iter_valid(it)) {
         uint32_t read = file_scan(f, it, sum);
 

@@ -65,7 +65,7 @@ int view_get(struct fsm *f, struct key k, struct kv_value *ret)
     const struct snapshot *snap = view_snapshot(f, key_get_u64(key_slice(&k), 1));
     struct row_bounds bounds;
     struct kv_iter *it;
-    struct seers s;
+    struct viewers s;
     struct slice old;
     bool present;
     int r = 1;
@@ -73,9 +73,9 @@ int view_get(struct fsm *f, struct key k, struct kv_value *ret)
     if (!snap)
         return -TC_E_NOENT;
     k = key_for(k, view_true_ino(f, key_get_u64(key_slice(&k), 1)));
-    it = row_iter(f, &bounds, kept_key(&k, snap->k), kept_key(&k, KEPT_END));
+    it = row_iter(f, &bounds, preimage_key(&k, snap->k), preimage_key(&k, KEPT_END));
     if (kv_iter_valid(it)) {
-        if (!kept_decode(kv_iter_value(it), &s, &present, &old))
+        if (!preimage_decode(kv_iter_value(it), &s, &present, &old))
             r = -TC_E_DAMAGED;
         else
             r = present ? copy_value(old, ret) : -TC_E_NOENT;
@@ -149,18 +149,18 @@ static void take(struct view_iter *v, struct slice value)
 /* All that was kept of the row v->key is stepped over. True: the first that counts for the snapshot decides. */
 static bool take_kept(struct view_iter *v)
 {
-    struct key end = kept_key(&v->key, v->k);
-    struct seers s;
+    struct key end = preimage_key(&v->key, v->k);
+    struct viewers s;
     struct slice old;
     bool present, decides;
 
     kv_iter_seek(v->kept, key_slice(&end));
     decides = kv_iter_valid(v->kept) && slice_cmp(kept_row_key(v->kept), key_slice(&v->key)) == 0;
-    if (decides && !kept_decode(kv_iter_value(v->kept), &s, &present, &old))
+    if (decides && !preimage_decode(kv_iter_value(v->kept), &s, &present, &old))
         v->damaged = true;
     else if (decides && present)
         take(v, old);
-    end = kept_key(&v->key, KEPT_END);
+    end = preimage_key(&v->key, KEPT_END);
     kv_iter_seek(v->kept, key_slice(&end));
     return decides;
 }
@@ -216,7 +216,7 @@ struct kv_iter *view_iter(struct fsm *f, struct key from, struct key to)
     to = snap ? key_for(to, ino + (key_get_u64(key_slice(&to), 1) - view)) : from;
     v->k = snap ? snap->k : 0;
     v->now = row_iter(f, &v->now_bounds, from, to);
-    v->kept = row_iter(f, &v->kept_bounds, kept_key(&from, 0), kept_key(&to, 0));
+    v->kept = row_iter(f, &v->kept_bounds, preimage_key(&from, 0), preimage_key(&to, 0));
     return kv_iter_made(&made, v);
 }
 

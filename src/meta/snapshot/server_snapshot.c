@@ -389,7 +389,7 @@ void snapshots_tick(struct meta_server *s, uint64_t now)
 /* A store of an older program would replace what a snapshot sees. Before the first one all must have said that they are newer. */
 static const struct fsm_store *store_too_old(struct meta_server *s)
 {
-    bool first = !fsm_past_used(s->fsm);
+    bool first = !fsm_generations_used(s->fsm);
     uint32_t n;
     const struct fsm_store *st = fsm_stores(s->fsm, &n);
 
@@ -404,17 +404,17 @@ static const struct fsm_store *store_too_old(struct meta_server *s)
 
 uint32_t snapshots_blocked_by(struct meta_server *s)
 {
-    const struct fsm_store *st = s->lead && (s->lead->snapshots->wanted || fsm_past_used(s->fsm)) ? store_too_old(s) : NULL;
+    const struct fsm_store *st = s->lead && (s->lead->snapshots->wanted || fsm_generations_used(s->fsm)) ? store_too_old(s) : NULL;
 
     return st ? st->node : 0;
 }
 
-bool stores_keep_past(struct meta_server *s)
+bool stores_keep_generations(struct meta_server *s)
 {
     return !store_too_old(s);
 }
 
-int past_ask(struct meta_server *s, uint32_t level)
+int generations_require(struct meta_server *s, uint32_t level)
 {
     int r;
 
@@ -427,7 +427,7 @@ int past_ask(struct meta_server *s, uint32_t level)
 
 static int may_make(struct meta_server *s)
 {
-    return s->cfg.snapshots ? 0 : past_ask(s, LEVEL_SNAPSHOTS);
+    return s->cfg.snapshots ? 0 : generations_require(s, LEVEL_SNAPSHOTS);
 }
 
 static int may_schedule(struct meta_server *s)

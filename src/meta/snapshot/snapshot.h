@@ -24,28 +24,28 @@ struct snapshot {
     char name[NAME_LEN_MAX];
 };
 
-/* ---- fsm_past.c: before anything that a snapshot sees is changed ---- */
-void past_row(struct fsm *f, const struct key *row); /* it will be put or removed */
-bool past_inode(struct fsm *f, struct inode *in);    /* its row will; true: some snapshot may see it */
-void past_leaves(struct fsm *f, struct inode *in);   /* it loses a name, or moves to another directory */
-void past_settings(struct fsm *f, uint64_t dir);     /* its quota, schedule or trash retention will change */
-void past_applied(struct fsm *f);
-void past_trim(struct fsm *f, const struct inode *live, uint64_t bound); /* of old blocks below @bound that nothing holds any more */
-uint64_t past_epoch(struct fsm *f, const struct inode *in); /* no X granted on it from now on has a lower one (PROTOCOL 13) */
+/* ---- fsm_preimage.c: before anything that a snapshot sees is changed ---- */
+void preimage_save_row(struct fsm *f, const struct key *row); /* it will be put or removed */
+bool preimage_save_inode(struct fsm *f, struct inode *in);    /* its row will; true: some snapshot may see it */
+void preimage_before_move(struct fsm *f, struct inode *in);   /* it loses a name, or moves to another directory */
+void preimage_save_settings(struct fsm *f, uint64_t dir);     /* its quota, schedule or trash retention will change */
+void preimages_applied(struct fsm *f);
+void trim_old_blocks(struct fsm *f, const struct inode *live, uint64_t bound); /* of old blocks below @bound that nothing holds any more */
+uint64_t snapshot_min_epoch(struct fsm *f, const struct inode *in); /* no X granted on it from now on has a lower one (PROTOCOL 13) */
 
 /* ---- fsm_snapshot*.c, fsm_lineage.c ---- */
 void snapshots_open(struct fsm *f);
 void snapshots_close(struct fsm *f);
-int past_load(struct fsm *f);
-void past_unload(struct fsm *f);
-void past_restore(struct fsm *f, const struct key *row, struct slice value); /* a row of a dump: all that is taken of its snapshots */
-void past_recover(struct fsm *f); /* the same leap, of a state that stays */
-void past_skip(struct fsm *f);    /* one more generation counts as begun */
-void past_leap(struct fsm *f, uint64_t age, uint32_t more); /* the state is so old, in ns; @more leaps than past_restore() made */
-uint64_t past_epoch_floor(const struct fsm *f);
+int snapshots_load(struct fsm *f);
+void snapshots_unload(struct fsm *f);
+void generations_restore(struct fsm *f, const struct key *row, struct slice value); /* a row of a dump: what is taken of its snapshots */
+void generations_recover(struct fsm *f); /* the same leap, of a state that stays */
+void generation_skip(struct fsm *f);    /* one more generation counts as begun */
+void bump_generations(struct fsm *f, uint64_t age, uint32_t more); /* the state is so old, in ns; @more leaps than the first */
+uint64_t generation_epoch_floor(const struct fsm *f);
 /* A file is to continue in generation @gen. Truncates have a budget of their own (PROTOCOL 16.5). */
-bool past_generation_allowed(const struct fsm *f, uint32_t gen, bool truncate);
-void past_generation(struct fsm *f, uint32_t gen, bool truncate);
+bool generation_allowed(const struct fsm *f, uint32_t gen, bool truncate);
+void generation_begin(struct fsm *f, uint32_t gen, bool truncate);
 int snapshot_make(struct fsm *f, const struct inode *dir, struct wire_str name, bool scheduled, uint64_t owner);
 struct snapshot *snapshot_live(const struct fsm *f, uint32_t k); /* NULL: there is none with that number, or it has ended */
 void snapshot_end(struct fsm *f, struct snapshot *s);
@@ -58,7 +58,7 @@ void space_committed(const struct fsm *f, struct inode *in, const struct commit_
 int lineage_recorded(struct fsm *f, uint64_t view, struct wire_arena *a, struct wire_bin *ret);
 int policy_change(struct fsm *f, const struct snapshot_policy *change);
 
-/* ---- fsm_busy.c ---- */
+/* ---- fsm_snapshot_blockers.c ---- */
 void busy_written(struct fsm *f, const struct inode *in); /* its row is: each time */
 void busy_unload(struct fsm *f);
 /* All that are held in X or unclean, by their rows; some twice. Dead X is among the unclean if it is not its session's any more. */
@@ -101,9 +101,9 @@ bool snapshot_holds(struct meta_op *op); /* until a snapshot is made: it is aske
 void snapshot_freed(struct meta_op *op); /* of any kind */
 void snapshots_tick(struct meta_server *s, uint64_t now);
 uint64_t snapshot_wanted(uint16_t type, const void *msg); /* the directory of which this request makes one; 0: none */
-bool stores_keep_past(struct meta_server *s);
+bool stores_keep_generations(struct meta_server *s);
 /* Somebody wants what needs that, and @level. 0; AGAIN: soon; OPNOTSUPP: status names the member or the store that is too old. */
-int past_ask(struct meta_server *s, uint32_t level);
+int generations_require(struct meta_server *s, uint32_t level);
 uint32_t snapshots_blocked_by(struct meta_server *s); /* the storage node that is too old for what somebody asked for; 0: none */
 /* What the items of an answer to a beat have to say of snapshots; how many of them may go. */
 uint32_t snapshots_of_gc(struct meta_server *s, struct gc_item *items, uint32_t n);

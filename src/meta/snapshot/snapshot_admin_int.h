@@ -5,7 +5,7 @@
 #include "common/wire/schedule.h"
 #include "meta/fsm/fsm.h"
 
-/* ---- fsm_busy.c ---- */
+/* ---- fsm_snapshot_blockers.c ---- */
 
 /* One of the names of the file @ino, and the directory that has it. The name is empty if none was found. */
 struct wire_str fsm_file_name(struct fsm *f, uint64_t ino, char room[NAME_LEN_MAX], uint64_t *ret_dir);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What fsm_past.c, fsm_snapshot.c and fsm_view.c share: snapshots in memory, and rows of the past.
+ * What fsm_preimage.c, fsm_snapshot.c and fsm_view.c share: snapshots in memory, and rows of the past.
  *
  * Table `h` keeps the value that a row had when it was first changed after snapshot k, under (key of the row, k). It counts for k,
  * and for all older snapshots that see the row, down to the kept value before it. So a row as of k is the first one kept at or above
@@ -13,15 +13,15 @@
 #define SNAPSHOTS_MAX FSM_SNAPSHOTS_MAX    /* at a time: slots of view numbers, without 0 */
 #define SNAPSHOTS_EVER ((1u << 24) - 1)    /* generations of epochs */
 #define KEPT_END 0x01000000u               /* behind every k */
-#define SEERS_DIRS 6u                      /* directories with snapshots, one in the other; more: any */
+#define VIEWER_DIRS 6u                      /* directories with snapshots, one in the other; more: any */
 
 /* Snapshots that may see an inode: those of the directories above it. Too many cost room, too few the past. */
-struct seers {
+struct viewers {
     uint32_t top;  /* the newest; 0: none */
     uint32_t from; /* older ones were made before the inode */
     bool any;      /* it is not known where the inode has its names */
     uint8_t n;
-    uint64_t dirs[SEERS_DIRS];
+    uint64_t dirs[VIEWER_DIRS];
 };
 
 struct snap_dir { /* a directory with live ones */
@@ -48,23 +48,23 @@ struct past {
     struct snap_dir *dirs;  /* that have live ones */
     struct kept_row *fresh; /* kept by the entry being applied: the kv does not show them yet */
     uint64_t memo_ino, memo_index;
-    struct seers memo; /* of memo_ino, in the entry memo_index */
+    struct viewers memo; /* of memo_ino, in the entry memo_index */
     uint64_t known_inos[4096], recent_share; /* hints for view_true_ino(), which are not replicated */
 };
 
-/* ---- fsm_past.c ---- */
-uint32_t past_sweep(struct fsm *f, uint32_t k, uint32_t max); /* how many rows that were kept for it */
-struct key kept_key(const struct key *row, uint32_t k);
-bool kept_since(struct fsm *f, const struct key *row, uint32_t k); /* Does snapshot @k, or a newer one, keep a pre-image of @row? */
-struct key kept_index_start(uint32_t k);                           /* the start of the rows of snapshot @k in table `j` */
+/* ---- fsm_preimage.c ---- */
+uint32_t preimages_sweep(struct fsm *f, uint32_t k, uint32_t max); /* how many rows that were kept for it */
+struct key preimage_key(const struct key *row, uint32_t k);
+bool preimage_since(struct fsm *f, const struct key *row, uint32_t k); /* Does snapshot @k, or a newer one, keep a pre-image of @row? */
+struct key preimage_index_start(uint32_t k);                           /* the start of the rows of snapshot @k in table `j` */
 /* Keeps @old, or NULL for a row that is absent, as the value of @row in snapshot @k. */
-void record_put(struct fsm *f, const struct key *row, uint32_t k, const struct seers *s, const struct kv_value *old);
+void preimage_put(struct fsm *f, const struct key *row, uint32_t k, const struct viewers *s, const struct kv_value *old);
 /* Keeps @old as the value of @row, which belongs to @in, if a snapshot still needs it. */
-void past_value(struct fsm *f, const struct inode *in, const struct key *row, const struct kv_value *old);
+void preimage_save_value(struct fsm *f, const struct inode *in, const struct key *row, const struct kv_value *old);
 /* A row of `h`. False: damaged. */
-bool kept_decode(struct slice value, struct seers *ret_seers, bool *ret_present, struct slice *ret_old);
+bool preimage_decode(struct slice value, struct viewers *ret_viewers, bool *ret_present, struct slice *ret_old);
 /* The newest snapshot above @above and below @below that is one of @s; NULL: none. */
-const struct snapshot *seers_newest(const struct past *p, const struct seers *s, uint32_t above, uint32_t below);
+const struct snapshot *viewers_newest(const struct past *p, const struct viewers *s, uint32_t above, uint32_t below);
 
 /* ---- fsm_snapshot.c ---- */
 struct snapshot *snapshot_find(const struct past *p, uint64_t dir, struct wire_str name); /* of @dir itself; NULL: none that lives */
@@ -91,7 +91,7 @@ bool mirror_holds(const struct fsm *f, const struct snapshot_req *removal); /* I
 uint8_t mirror_faults(const struct fsm *f, const struct snapshot *s);       /* those that the new snapshot @s inherits */
 int mirror_report_apply(struct fsm *f, uint64_t dir, const struct mirror_report *report);
 
-/* ---- fsm_busy.c ---- */
+/* ---- fsm_snapshot_blockers.c ---- */
 uint32_t busy_below(struct fsm *f, uint64_t dir, uint64_t *ret_inos, uint32_t max); /* as fsm_busy_below() */
 
 /* ---- fsm_schedule.c ---- */

@@ -67,9 +67,9 @@ void trash_take(struct fsm *f, struct inode *dir, struct wire_str name, struct i
 
     if (fsm_level(f) < LEVEL_TRASH)
         return;
-    keep = MAX(trash_keep_of(f, S_ISDIR(in->mode) ? in : dir, NULL), how->min_keep) * NS_PER_S;
+    keep = MAX(trash_retention(f, S_ISDIR(in->mode) ? in : dir, NULL), how->min_keep) * NS_PER_S;
     if (one_rule && S_ISDIR(in->mode))
-        keep = MAX(keep, trash_keep_of(f, dir, NULL) * NS_PER_S);
+        keep = MAX(keep, trash_retention(f, dir, NULL) * NS_PER_S);
     if (one_rule && !how->version && trash_is_unfinished_copy(name, in->mode))
         keep = 0;
     if ((!keep || is_scratch(f, in, how)) && !holds && !how->min_keep) {
@@ -127,7 +127,7 @@ uint64_t trash_tree(struct fsm *f, struct inode *dir, struct wire_str name, stru
 /* ---- out of it ------------------------------------------------------------------------------- */
 
 /* @dir does not hold it any more; the inode is as it was. */
-void trash_let_go(struct fsm *f, struct inode *dir, const struct fsm_trash *t)
+void trash_unlist(struct fsm *f, struct inode *dir, const struct fsm_trash *t)
 {
     struct inode_trash *h = &dir->trash;
 
@@ -162,7 +162,7 @@ static void forget(struct fsm *f, struct inode *dir, const struct fsm_trash *t)
 {
     struct inode *in = fsm_inode_get(f, t->ino);
 
-    trash_let_go(f, dir, t);
+    trash_unlist(f, dir, t);
     if (!in) {
         io_fail(f, -TC_E_DAMAGED);
         return;
@@ -259,7 +259,7 @@ bool trash_emptied(struct fsm *f, struct inode *dir, uint32_t *left)
     }
     if (!*left || dir->trash.held || dir->size)
         return false;
-    trash_keep_drop(f, dir->ino);
+    trash_retention_drop(f, dir->ino);
     if (trash_quota_get(f, dir->ino, &(struct quota_req){0}))
         row_del(f, key_trash(TRASH_QUOTAS, dir->ino, 0));
     return true;
@@ -376,11 +376,11 @@ static int keep(struct fsm *f, const struct trash_req *req)
     if (req->keep > TRASH_KEEP_MAX)
         return -TC_E_INVAL;
     if (req->inherit)
-        trash_keep_drop(f, dir->ino);
-    else if (f->trash->n_keeps >= KEEPS_MAX && !trash_keep_find(f, dir->ino))
+        trash_retention_drop(f, dir->ino);
+    else if (f->trash->n_keeps >= KEEPS_MAX && !trash_retention_find(f, dir->ino))
         return -TC_E_LIMIT;
     else
-        trash_keep_set(f, dir->ino, req->keep);
+        trash_retention_set(f, dir->ino, req->keep);
     return 0;
 }
 
@@ -410,7 +410,7 @@ bool trash_may_link_outside(struct fsm *f, const struct inode *top)
 /* When the tree @top expires if it is deleted from @dir now: no sooner than @dir, or any directory in the tree, asks for. */
 static uint64_t tree_until(struct fsm *f, const struct inode *dir, const struct inode *top, uint64_t min_keep)
 {
-    uint64_t seconds = MAX(trash_keep_of(f, dir, NULL), min_keep);
+    uint64_t seconds = MAX(trash_retention(f, dir, NULL), min_keep);
 
     for (uint32_t i = 0; i < f->trash->n_keeps; i++) {
         if (f->trash->keeps[i].seconds > seconds && dir_is_within(f, f->trash->keeps[i].dir, top))
@@ -425,7 +425,7 @@ static int take_tree(struct fsm *f, struct inode *dir, uint64_t cookie, const st
     uint64_t until;
 
     if (fsm_level(f) < LEVEL_RETENTION) {
-        until = f->now + trash_keep_of(f, in, NULL) * NS_PER_S;
+        until = f->now + trash_retention(f, in, NULL) * NS_PER_S;
         if (until == f->now || f->snapshots)
             return -TC_E_NODATA;
     } else {

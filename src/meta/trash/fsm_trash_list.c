@@ -65,7 +65,7 @@ bool fsm_trash_on(const struct fsm *f)
     return fsm_level(f) >= LEVEL_TRASH && (f->genesis.trash || f->trash->n_keeps || f->trash_names);
 }
 
-void fsm_trash_room(const struct fsm *f, uint64_t *ret_names, uint64_t *ret_blocks)
+void fsm_trash_usage(const struct fsm *f, uint64_t *ret_names, uint64_t *ret_blocks)
 {
     *ret_names = f->trash_names;
     *ret_blocks = f->trash_blocks;
@@ -276,7 +276,7 @@ static void add(struct looking *l, const struct fsm_trash *t, struct wire_str pa
 
         it->files = counted ? files : it->files;
         it->bytes = counted ? bytes : it->bytes;
-    } else if (S_ISDIR(in->mode) && in->nlink && !trash_builds(l->f, in)) {
+    } else if (S_ISDIR(in->mode) && in->nlink && !tree_being_built(l->f, in)) {
         struct fsm_below below = usage_below(l->f, t->ino);
 
         it->whole = true;
@@ -314,7 +314,7 @@ static void list_inside(struct looking *l, const struct inode *dir, uint32_t max
     struct kv_iter *it;
 
     l->res->eof = true;
-    if (!dir->nlink || ino_is_view(dir->ino) || trash_builds(l->f, dir))
+    if (!dir->nlink || ino_is_view(dir->ino) || tree_being_built(l->f, dir))
         return;
     while (top && !top->trash.names) /* an ancestor without links is of a tree that has expired */
         top = top->nlink && top->ino != INO_ROOT ? fsm_inode_get(l->f, top->parent) : NULL;
@@ -377,7 +377,7 @@ int fsm_trash_list(struct fsm *f, const struct trash_list_req *req, struct wire_
     if (access == ACCESS_NONE)
         return -TC_E_PERM;
     top = req->here ? trash_top_of(f, dir->ino) : NULL;
-    if (req->here && dir->nlink && (trash_builds(f, dir) || (top && trash_state_of(f, top->ino) == TREE_DISMANTLING)))
+    if (req->here && dir->nlink && (tree_being_built(f, dir) || (top && trash_state_of(f, top->ino) == TREE_DISMANTLING)))
         return -TC_E_BUSY; /* a restore has begun, so its entries are in two places */
     if (req->inside && !dir->nlink && dir->trash.held && fsm_level(f) >= LEVEL_SAFEGUARDS)
         return -TC_E_CHANGED; /* The tree was dismantled after the caller had listed it. */
@@ -385,7 +385,7 @@ int fsm_trash_list(struct fsm *f, const struct trash_list_req *req, struct wire_
     ret->items.items = wire_arena_alloc(a, max * sizeof(struct trash_item));
     if (!ret->items.items)
         return -TC_E_LIMIT;
-    ret->keep = trash_keep_of(f, dir, &ret->from);
+    ret->keep = trash_retention(f, dir, &ret->from);
     l = tc_calloc(1, sizeof(*l));
     *l = (struct looking){.f = f, .req = req, .a = a, .res = ret, .user = user, .access = access};
     if (req->inside)

@@ -22,7 +22,7 @@ struct restore {
     struct fsm_trash t;
 };
 
-struct inode *inode_again(struct fsm *f, const struct inode *old, uint64_t share)
+struct inode *inode_new_like(struct fsm *f, const struct inode *old, uint64_t share)
 {
     struct inode *in = inode_new(f, ino_made_in(f->next_ino++, share));
 
@@ -46,15 +46,15 @@ struct inode *inode_again(struct fsm *f, const struct inode *old, uint64_t share
 /* A directory like @old, without names, above which is @parent. */
 static struct inode *dir_again(struct fsm *f, const struct inode *old, uint64_t parent, struct trash_res *res)
 {
-    struct inode *in = inode_again(f, old, old->ino);
-    const struct trash_keep *keep = trash_keep_find(f, old->ino);
+    struct inode *in = inode_new_like(f, old, old->ino);
+    const struct trash_keep *keep = trash_retention_find(f, old->ino);
     struct quota_req quota;
 
     in->parent = parent;
     if (old->trash.first)
         in->mtime = old->trash.mtime;
     if (keep)
-        trash_keep_set(f, in->ino, keep->seconds);
+        trash_retention_set(f, in->ino, keep->seconds);
     schedule_copy(f, old->ino, in->ino);
     if (trash_quota_get(f, old->ino, &quota)) {
         quota.dir = in->ino;
@@ -153,7 +153,7 @@ static void part_back(struct fsm *f, struct restore *r, struct inode *old, struc
     r->obstacle = back ? obstacle_of(f, in, root) : NULL;
     if (r->obstacle)
         return;
-    trash_let_go(f, old, t);
+    trash_unlist(f, old, t);
     if (!back) {
         part_stays(f, dir, t, in);
         return;
@@ -273,13 +273,13 @@ static const struct inode *topmost(struct fsm *f, const struct inode *dir)
     return dir;
 }
 
-bool trash_has(struct fsm *f, const struct inode *dir)
+bool trash_contains(struct fsm *f, const struct inode *dir)
 {
     dir = topmost(f, dir);
     return !dir || dir->trash.names;
 }
 
-bool trash_builds(struct fsm *f, const struct inode *dir)
+bool tree_being_built(struct fsm *f, const struct inode *dir)
 {
     const struct inode *root = f->trash_names ? topmost(f, dir) : NULL;
     struct row_bounds bounds;
@@ -320,7 +320,7 @@ static int restore_check(struct fsm *f, const struct trash_req *req, struct rest
     r->in = fsm_inode_get(f, r->t.ino);
     if (!may_restore(f, r))
         return -TC_E_PERM;
-    if (trash_has(f, r->to)) /* it may be what comes back that has it, or it is being put together itself */
+    if (trash_contains(f, r->to)) /* it may be what comes back that has it, or it is being put together itself */
         return -TC_E_NOENT;
     if (!r->in)
         return -TC_E_DAMAGED;
@@ -392,7 +392,7 @@ static int restore_inside(struct fsm *f, struct restore *r)
     r->in = r->slot.found ? fsm_inode_get(f, r->slot.ino) : NULL;
     if (!may_restore(f, r))
         return -TC_E_PERM;
-    if (!r->in || !trash_has(f, r->from) || trash_has(f, r->to))
+    if (!r->in || !trash_contains(f, r->from) || trash_contains(f, r->to))
         return -TC_E_NOENT;
     if (top && (S_ISDIR(r->in->mode) ? trash_may_link_outside(f, r->in) : r->in->nlink > 1))
         return dismantle(f, r, top, false);
@@ -426,7 +426,7 @@ static int restore_step(struct fsm *f, struct restore *r)
     }
     if (S_ISDIR(r->in->mode))
         trash_mark_drop(f, r->in->ino);
-    trash_let_go(f, r->from, &r->t);
+    trash_unlist(f, r->from, &r->t);
     name_put(f, r->to, r->slot.cookie, r->req->name, r->in);
     quota_restored(f, r->in, r->to, r->to);
     trash_name_ends(f, r->in);

@@ -136,14 +136,14 @@ static uint32_t keep_at(const struct fsm *f, uint64_t dir)
     return LOWER_BOUND(i, f->trash->n_keeps, f->trash->keeps[i].dir < dir);
 }
 
-const struct trash_keep *trash_keep_find(const struct fsm *f, uint64_t dir)
+const struct trash_keep *trash_retention_find(const struct fsm *f, uint64_t dir)
 {
     uint32_t at = keep_at(f, dir);
 
     return at < f->trash->n_keeps && f->trash->keeps[at].dir == dir ? &f->trash->keeps[at] : NULL;
 }
 
-uint64_t trash_keep_next(const struct fsm *f, uint64_t after)
+uint64_t trash_retention_next(const struct fsm *f, uint64_t after)
 {
     uint32_t at = LOWER_BOUND(i, f->trash->n_keeps, f->trash->keeps[i].dir <= after);
 
@@ -162,31 +162,31 @@ static void keep_insert(struct fsm *f, uint64_t dir, uint64_t seconds)
     f->trash->keeps[at] = (struct trash_keep){dir, seconds};
 }
 
-bool trash_keep_own(struct fsm *f, uint64_t dir, uint64_t *ret_seconds)
+bool trash_own_retention(struct fsm *f, uint64_t dir, uint64_t *ret_seconds)
 {
-    const struct trash_keep *keep = trash_keep_find(f, dir);
+    const struct trash_keep *keep = trash_retention_find(f, dir);
 
     if (keep)
         *ret_seconds = keep->seconds;
     return keep;
 }
 
-void trash_keep_set(struct fsm *f, uint64_t dir, uint64_t seconds)
+void trash_retention_set(struct fsm *f, uint64_t dir, uint64_t seconds)
 {
     uint64_t le = htole64(seconds);
 
-    past_settings(f, dir);
+    preimage_save_settings(f, dir);
     keep_insert(f, dir, seconds);
     row_put(f, key_trash(TRASH_KEEPS, dir, 0), &le, sizeof(le));
 }
 
-void trash_keep_drop(struct fsm *f, uint64_t dir)
+void trash_retention_drop(struct fsm *f, uint64_t dir)
 {
     uint32_t at = keep_at(f, dir);
 
-    if (!trash_keep_find(f, dir))
+    if (!trash_retention_find(f, dir))
         return;
-    past_settings(f, dir);
+    preimage_save_settings(f, dir);
     f->trash->n_keeps--;
     memmove(&f->trash->keeps[at], &f->trash->keeps[at + 1], (f->trash->n_keeps - at) * sizeof(*f->trash->keeps));
     row_del(f, key_trash(TRASH_KEEPS, dir, 0));
@@ -223,17 +223,17 @@ int trash_load(struct fsm *f)
     return r < 0 ? r : f->io_error;
 }
 
-bool trash_has_keeps(const struct fsm *f)
+bool trash_has_retentions(const struct fsm *f)
 {
     return f->trash->n_keeps > 0;
 }
 
-uint64_t trash_keep_of(struct fsm *f, const struct inode *dir, uint64_t *ret_from)
+uint64_t trash_retention(struct fsm *f, const struct inode *dir, uint64_t *ret_from)
 {
     const struct trash_keep *k = NULL;
 
     for (; f->trash->n_keeps && dir; dir = fsm_inode_get(f, dir->parent)) {
-        k = trash_keep_find(f, dir->ino);
+        k = trash_retention_find(f, dir->ino);
         if (k || dir->ino == INO_ROOT)
             break;
     }

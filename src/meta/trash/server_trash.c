@@ -54,7 +54,7 @@ json_t *trash_json(struct meta_server *s)
 {
     uint64_t names, blocks;
 
-    fsm_trash_room(s->fsm, &names, &blocks);
+    fsm_trash_usage(s->fsm, &names, &blocks);
     return json_pack("{s:I, s:I}", "names", (json_int_t)names, "bytes", (json_int_t)(blocks * BLOCK_SIZE));
 }
 
@@ -91,7 +91,7 @@ bool trash_can_free_space(struct meta_server *s)
 {
     uint64_t names, blocks;
 
-    fsm_trash_room(s->fsm, &names, &blocks);
+    fsm_trash_usage(s->fsm, &names, &blocks);
     return names && !s->lead->trash->spent;
 }
 
@@ -100,7 +100,7 @@ static struct fsm_shortage shortage_of_names(struct meta_server *s)
     uint64_t names, blocks;
     uint32_t other;
 
-    fsm_trash_room(s->fsm, &names, &blocks);
+    fsm_trash_usage(s->fsm, &names, &blocks);
     if (names > NAMES_MAX || (names && !replica_has_room(s->replica, &other)))
         return (struct fsm_shortage){.names = true, .wanted = TRASH_PAIRS_MAX, .spare = SPARE_NAMES};
     return (struct fsm_shortage){0};
@@ -128,7 +128,7 @@ static struct fsm_shortage shortage_of_bytes(struct meta_server *s, uint64_t now
 
     if (l->trash->going && reap_waits(s)) /* it has not begun to go */
         l->trash->early_at = now;
-    fsm_trash_room(s->fsm, &names, &blocks);
+    fsm_trash_usage(s->fsm, &names, &blocks);
     if (!names)
         return (struct fsm_shortage){0};
     fsm_gc_range(s->fsm, &first, &last);

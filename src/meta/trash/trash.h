@@ -10,16 +10,16 @@ void trash_take(struct fsm *f, struct inode *dir, struct wire_str name, struct i
 /* What @dir, an orphan, still has of names goes, at most *left of them. True: there are none. */
 bool trash_emptied(struct fsm *f, struct inode *dir, uint32_t *left);
 /* A new inode in @share's share with the attributes of @old; without names, size and data. */
-struct inode *inode_again(struct fsm *f, const struct inode *old, uint64_t share);
+struct inode *inode_new_like(struct fsm *f, const struct inode *old, uint64_t share);
 void name_put(struct fsm *f, struct inode *dir, uint64_t cookie, struct wire_str name, struct inode *in); /* it leads to @in from now on */
 /* The directory @in, which has no place and keeps what is in it, is @name in the trash of @dir. Returns its id. */
 uint64_t trash_tree(struct fsm *f, struct inode *dir, struct wire_str name, struct inode *in, uint64_t until, const struct deleter *by);
 void trash_drop_entry(struct fsm *f, const struct fsm_trash *t); /* permanently, before its time */
 int op_trash(struct fsm *f, const struct trash_req *req);
 int op_trash_due(struct fsm *f, const struct cmd_trash *cmd);
-bool trash_has(struct fsm *f, const struct inode *dir); /* with a directory above it, perhaps: it is in no tree */
+bool trash_contains(struct fsm *f, const struct inode *dir); /* with a directory above it, perhaps: it is in no tree */
 /* It is of a tree that is being restored or cloned. That work relies on its names, and its number is easily guessed. */
-bool trash_builds(struct fsm *f, const struct inode *dir);
+bool tree_being_built(struct fsm *f, const struct inode *dir);
 
 /* ---- fsm_trash_restore.c ---- */
 uint64_t fsm_trash_id_of(struct fsm *f, uint64_t dir, struct wire_str name); /* the newest such item of a deleted directory, or 0 */
@@ -44,12 +44,12 @@ int trash_load(struct fsm *f);
 struct key key_trash(enum trash_rows rows, uint64_t a, uint64_t b);
 int trash_get(struct fsm *f, uint64_t dir, uint64_t id, struct kv_value *ret_row, struct fsm_trash *ret);
 void trash_put(struct fsm *f, const struct fsm_trash *t);
-bool trash_has_keeps(const struct fsm *f); /* Does any directory have its own retention? */
+bool trash_has_retentions(const struct fsm *f); /* Does any directory have its own retention? */
 /* For how long what is removed from @dir is kept, in seconds; whose word that is (0: nobody's). */
-uint64_t trash_keep_of(struct fsm *f, const struct inode *dir, uint64_t *ret_from);
-bool trash_keep_own(struct fsm *f, uint64_t dir, uint64_t *ret_seconds); /* False: @dir inherits its retention. */
+uint64_t trash_retention(struct fsm *f, const struct inode *dir, uint64_t *ret_from);
+bool trash_own_retention(struct fsm *f, uint64_t dir, uint64_t *ret_seconds); /* False: @dir inherits its retention. */
 bool trash_quota_get(struct fsm *f, uint64_t dir, struct quota_req *ret); /* the quota that the deleted directory @dir had */
-uint64_t trash_keep_next(const struct fsm *f, uint64_t after); /* the next directory with its own retention, or UINT64_MAX */
+uint64_t trash_retention_next(const struct fsm *f, uint64_t after); /* the next directory with its own retention, or UINT64_MAX */
 
 /* ---- fsm_trash_access.c ---- */
 struct trash_user {

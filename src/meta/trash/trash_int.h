@@ -24,7 +24,7 @@ static inline void trash_cache_trim(struct fsm *f)
 }
 
 /* ---- fsm_trash.c ---- */
-void trash_let_go(struct fsm *f, struct inode *dir, const struct fsm_trash *t); /* removes the entry and leaves its inode unchanged */
+void trash_unlist(struct fsm *f, struct inode *dir, const struct fsm_trash *t); /* removes the entry and leaves its inode unchanged */
 void trash_name_ends(struct fsm *f, struct inode *in);                          /* one entry fewer leads to @in */
 /* Iterates over the deleted directories whose content is being restored into the tree @root. */
 struct kv_iter *trash_parts_of(struct fsm *f, struct row_bounds *bounds, const struct inode *root);
@@ -55,9 +55,9 @@ void trash_dismantle_abandoned(struct fsm *f, uint64_t ino);
 
 /* ---- fsm_trash_rows.c ---- */
 bool trash_decode(struct slice row, struct fsm_trash *ret); /* all but dir and id */
-void trash_keep_set(struct fsm *f, uint64_t dir, uint64_t seconds);
-void trash_keep_drop(struct fsm *f, uint64_t dir);
-const struct trash_keep *trash_keep_find(const struct fsm *f, uint64_t dir);
+void trash_retention_set(struct fsm *f, uint64_t dir, uint64_t seconds);
+void trash_retention_drop(struct fsm *f, uint64_t dir);
+const struct trash_keep *trash_retention_find(const struct fsm *f, uint64_t dir);
 /* Iterates over the entries of @dir, oldest first, starting at the ID @first. */
 struct kv_iter *trash_oldest(struct fsm *f, struct row_bounds *bounds, uint64_t dir, uint64_t first);
 /* Iterates over the entries of @dir, starting at the newest; continue with kv_iter_prev(). */

@@ -16,7 +16,7 @@ enum { KEPT_PRESENT = 1, KEPT_ANY = 2 };
 
 struct kept_row {
     uint32_t k;
-    struct seers seers;
+    struct viewers viewers;
     size_t len;
     UT_hash_handle hh;
     uint8_t key[];
@@ -24,7 +24,7 @@ struct kept_row {
 
 /* ---- rows of `h` and `j` ---- */
 
-struct key kept_key(const struct key *row, uint32_t k)
+struct key preimage_key(const struct key *row, uint32_t k)
 {
     uint32_t be = htobe32(k);
     struct key h;
@@ -37,17 +37,17 @@ struct key kept_key(const struct key *row, uint32_t k)
     return h;
 }
 
-bool kept_since(struct fsm *f, const struct key *row, uint32_t k)
+bool preimage_since(struct fsm *f, const struct key *row, uint32_t k)
 {
     struct row_bounds bounds;
-    struct kv_iter *it = row_iter(f, &bounds, kept_key(row, k), kept_key(row, KEPT_END));
+    struct kv_iter *it = row_iter(f, &bounds, preimage_key(row, k), preimage_key(row, KEPT_END));
     bool found = kv_iter_valid(it);
 
     row_iter_end(f, it);
     return found;
 }
 
-struct key kept_index_start(uint32_t k)
+struct key preimage_index_start(uint32_t k)
 {
     struct key j = {.b = {TAB_KEPT_BY}, .n = 5};
     uint32_t be = htobe32(k);
@@ -59,7 +59,7 @@ struct key kept_index_start(uint32_t k)
 /* Of table `j`: the row of `h` by its snapshot. */
 static struct key by_key(const struct key *kept, uint32_t k)
 {
-    struct key j = kept_index_start(k);
+    struct key j = preimage_index_start(k);
 
     ASSERT(kept->n + 4 <= sizeof(j.b));
     memcpy(j.b + 5, kept->b + 1, kept->n - 1);
@@ -75,12 +75,12 @@ static uint32_t kept_k(struct slice kept)
     return be32toh(be);
 }
 
-void record_put(struct fsm *f, const struct key *row, uint32_t k, const struct seers *s, const struct kv_value *old)
+void preimage_put(struct fsm *f, const struct key *row, uint32_t k, const struct viewers *s, const struct kv_value *old)
 {
-    size_t len = 8 + SEERS_DIRS * 8 + (old ? old->len : 0);
+    size_t len = 8 + VIEWER_DIRS * 8 + (old ? old->len : 0);
     uint8_t *value = tc_malloc(len);
     struct rowbuf b = {value, value + len, false};
-    struct key h = kept_key(row, k), j = by_key(&h, k);
+    struct key h = preimage_key(row, k), j = by_key(&h, k);
 
     put_u8(&b, FORM);
     put_u8(&b, (uint8_t)((old ? KEPT_PRESENT : 0) | (s->any ? KEPT_ANY : 0)));
@@ -97,27 +97,27 @@ void record_put(struct fsm *f, const struct key *row, uint32_t k, const struct s
     free(value);
 }
 
-bool kept_decode(struct slice value, struct seers *ret_seers, bool *ret_present, struct slice *ret_old)
+bool preimage_decode(struct slice value, struct viewers *ret_viewers, bool *ret_present, struct slice *ret_old)
 {
     struct rowget g = rowget_of(value);
     uint8_t form = get_u8(&g), bits = get_u8(&g);
 
-    *ret_seers = (struct seers){.any = bits & KEPT_ANY};
+    *ret_viewers = (struct viewers){.any = bits & KEPT_ANY};
     *ret_present = bits & KEPT_PRESENT;
-    ret_seers->n = get_u8(&g);
+    ret_viewers->n = get_u8(&g);
     (void)get_u8(&g);
-    ret_seers->from = get_u32(&g);
-    if (ret_seers->n > SEERS_DIRS || form != FORM)
+    ret_viewers->from = get_u32(&g);
+    if (ret_viewers->n > VIEWER_DIRS || form != FORM)
         return false;
-    for (unsigned i = 0; i < ret_seers->n; i++)
-        ret_seers->dirs[i] = get_u64(&g);
+    for (unsigned i = 0; i < ret_viewers->n; i++)
+        ret_viewers->dirs[i] = get_u64(&g);
     *ret_old = slice_of(g.p, (size_t)(g.end - g.p));
     return !g.bad;
 }
 
 /* ---- who sees it ---- */
 
-static bool seers_match(const struct seers *s, const struct snapshot *snap)
+static bool viewers_match(const struct viewers *s, const struct snapshot *snap)
 {
     bool dir = s->any;
 
@@ -126,31 +126,31 @@ static bool seers_match(const struct seers *s, const struct snapshot *snap)
     return dir && snap->k >= s->from;
 }
 
-const struct snapshot *seers_newest(const struct past *p, const struct seers *s, uint32_t above, uint32_t below)
+const struct snapshot *viewers_newest(const struct past *p, const struct viewers *s, uint32_t above, uint32_t below)
 {
     for (uint32_t i = snapshot_from(p, below); i > 0 && p->list[i - 1]->k > above; i--) {
         const struct snapshot *snap = p->list[i - 1];
 
-        if (snap->state == SNAPSHOT_LIVE && seers_match(s, snap))
+        if (snap->state == SNAPSHOT_LIVE && viewers_match(s, snap))
             return snap;
     }
     return NULL;
 }
 
-static void seers_add(struct seers *s, uint64_t dir)
+static void viewers_add(struct viewers *s, uint64_t dir)
 {
     for (unsigned i = 0; i < s->n; i++) {
         if (s->dirs[i] == dir)
             return;
     }
-    if (s->n < SEERS_DIRS)
+    if (s->n < VIEWER_DIRS)
         s->dirs[s->n++] = dir;
     else
         s->any = true;
 }
 
 /* The newest value kept of an inode's row; false: none. */
-static bool newest_kept(struct fsm *f, uint64_t ino, uint32_t *ret_k, struct seers *ret)
+static bool newest_kept(struct fsm *f, uint64_t ino, uint32_t *ret_k, struct viewers *ret)
 {
     struct key row = key_u64(TAB_INODE, ino);
     const struct kept_row *fresh;
@@ -162,13 +162,13 @@ static bool newest_kept(struct fsm *f, uint64_t ino, uint32_t *ret_k, struct see
     HASH_FIND(hh, f->past->fresh, row.b, row.n, fresh);
     if (fresh) {
         *ret_k = fresh->k;
-        *ret = fresh->seers;
+        *ret = fresh->viewers;
         return true;
     }
-    it = row_iter(f, &bounds, kept_key(&row, 0), kept_key(&row, KEPT_END));
+    it = row_iter(f, &bounds, preimage_key(&row, 0), preimage_key(&row, KEPT_END));
     for (; kv_iter_valid(it); kv_iter_next(it)) {
         *ret_k = kept_k(kv_iter_key(it));
-        if (!kept_decode(kv_iter_value(it), ret, &present, &old))
+        if (!preimage_decode(kv_iter_value(it), ret, &present, &old))
             io_fail(f, -TC_E_DAMAGED);
         found = true;
     }
@@ -177,22 +177,22 @@ static bool newest_kept(struct fsm *f, uint64_t ino, uint32_t *ret_k, struct see
 }
 
 /* @in had another place: those that saw it there. */
-static void seers_former(struct fsm *f, const struct inode *in, struct seers *s)
+static void viewers_former(struct fsm *f, const struct inode *in, struct viewers *s)
 {
     const struct snapshot *snap;
-    struct seers was;
+    struct viewers was;
     uint32_t k;
 
     if (!newest_kept(f, in->ino, &k, &was))
         return;
-    snap = seers_newest(f->past, &was, 0, k + 1);
+    snap = viewers_newest(f->past, &was, 0, k + 1);
     s->top = MAX(s->top, snap ? snap->k : 0);
     s->any = s->any || was.any;
     for (unsigned i = 0; i < was.n; i++)
-        seers_add(s, was.dirs[i]);
+        viewers_add(s, was.dirs[i]);
 }
 
-static void seers_walk(struct fsm *f, const struct inode *in, struct seers *s)
+static void viewers_walk(struct fsm *f, const struct inode *in, struct viewers *s)
 {
     const struct past *p = f->past;
 
@@ -200,7 +200,7 @@ static void seers_walk(struct fsm *f, const struct inode *in, struct seers *s)
         const struct snap_dir *d;
 
         if (in->moved)
-            seers_former(f, in, s);
+            viewers_former(f, in, s);
         if (in->nlink == 0)
             return;
         if (!S_ISDIR(in->mode)) {
@@ -212,7 +212,7 @@ static void seers_walk(struct fsm *f, const struct inode *in, struct seers *s)
         }
         HASH_FIND(hh, p->dirs, &in->ino, sizeof(in->ino), d);
         if (d) {
-            seers_add(s, in->ino);
+            viewers_add(s, in->ino);
             s->top = MAX(s->top, d->newest);
         }
         if (in->ino == INO_ROOT)
@@ -228,16 +228,16 @@ static uint32_t first_since(const struct past *p, uint64_t born)
     return at < p->n ? p->list[at]->k : UINT32_MAX;
 }
 
-static const struct seers *seers_of(struct fsm *f, const struct inode *in)
+static const struct viewers *viewers_of(struct fsm *f, const struct inode *in)
 {
     struct past *p = f->past;
-    struct seers *s = &p->memo;
+    struct viewers *s = &p->memo;
 
     if (p->memo_ino == in->ino && p->memo_index == f->index)
         return s;
-    *s = (struct seers){0};
+    *s = (struct viewers){0};
     if (in->made_by != f->index) { /* else no snapshot has its name */
-        seers_walk(f, in, s);
+        viewers_walk(f, in, s);
         s->from = first_since(p, in->btime);
         if (s->top < s->from)
             s->top = 0;
@@ -247,20 +247,20 @@ static const struct seers *seers_of(struct fsm *f, const struct inode *in)
     return s;
 }
 
-uint64_t past_epoch(struct fsm *f, const struct inode *in)
+uint64_t snapshot_min_epoch(struct fsm *f, const struct inode *in)
 {
-    return f->snapshots ? (uint64_t)seers_of(f, in)->top << EPOCH_GEN_SHIFT : 0;
+    return f->snapshots ? (uint64_t)viewers_of(f, in)->top << EPOCH_GEN_SHIFT : 0;
 }
 
 /* ---- keeping ---- */
 
-static void keep(struct fsm *f, const struct key *row, const struct seers *s, const struct kv_value *old)
+static void keep(struct fsm *f, const struct key *row, const struct viewers *s, const struct kv_value *old)
 {
     struct kept_row *r = tc_malloc(sizeof(*r) + row->n), *before;
 
-    record_put(f, row, s->top, s, old);
+    preimage_put(f, row, s->top, s, old);
     r->k = s->top;
-    r->seers = *s;
+    r->viewers = *s;
     r->len = row->n;
     memcpy(r->key, row->b, row->n);
     HASH_REPLACE(hh, f->past->fresh, key[0], (unsigned)r->len, r, before);
@@ -278,15 +278,15 @@ static bool is_kept(struct fsm *f, const struct key *row, uint32_t k)
     HASH_FIND(hh, f->past->fresh, row->b, row->n, fresh);
     if (fresh)
         return fresh->k >= k;
-    it = row_iter(f, &bounds, kept_key(row, k), kept_key(row, KEPT_END));
+    it = row_iter(f, &bounds, preimage_key(row, k), preimage_key(row, KEPT_END));
     found = kv_iter_valid(it);
     row_iter_end(f, it);
     return found;
 }
 
-bool past_inode(struct fsm *f, struct inode *in)
+bool preimage_save_inode(struct fsm *f, struct inode *in)
 {
-    const struct seers *s = seers_of(f, in);
+    const struct viewers *s = viewers_of(f, in);
     struct key row = key_u64(TAB_INODE, in->ino);
     struct kv_value old = {0};
     int r;
@@ -307,18 +307,18 @@ bool past_inode(struct fsm *f, struct inode *in)
     return true;
 }
 
-void past_leaves(struct fsm *f, struct inode *in)
+void preimage_before_move(struct fsm *f, struct inode *in)
 {
     if (!f->snapshots)
         return;
-    if (past_inode(f, in))
+    if (preimage_save_inode(f, in))
         in->moved = true;
     f->past->memo_ino = 0; /* it will be elsewhere, and all below it */
 }
 
-void past_row(struct fsm *f, const struct key *row)
+void preimage_save_row(struct fsm *f, const struct key *row)
 {
-    const struct seers *s;
+    const struct viewers *s;
     struct kv_value old = {0};
     const struct inode *in;
     int r;
@@ -326,7 +326,7 @@ void past_row(struct fsm *f, const struct key *row)
     if (row->b[0] != TAB_DENTRY && row->b[0] != TAB_XATTR && row->b[0] != TAB_TARGET)
         return;
     in = fsm_inode_get(f, key_get_u64(key_slice(row), 1));
-    s = in ? seers_of(f, in) : NULL;
+    s = in ? viewers_of(f, in) : NULL;
     if (!s || !s->top || is_kept(f, row, s->top))
         return;
     r = row_get(f, *row, &old);
@@ -335,15 +335,15 @@ void past_row(struct fsm *f, const struct key *row)
     kv_value_free(&old);
 }
 
-void past_value(struct fsm *f, const struct inode *in, const struct key *row, const struct kv_value *old)
+void preimage_save_value(struct fsm *f, const struct inode *in, const struct key *row, const struct kv_value *old)
 {
-    const struct seers *s = seers_of(f, in);
+    const struct viewers *s = viewers_of(f, in);
 
     if (s->top && !is_kept(f, row, s->top))
         keep(f, row, s, old);
 }
 
-void past_applied(struct fsm *f)
+void preimages_applied(struct fsm *f)
 {
     struct kept_row *r, *tmp;
 
@@ -356,10 +356,10 @@ void past_applied(struct fsm *f)
 /* ---- for the stores: which states of a file are kept ---- */
 
 /* Snapshots above @above, up to @upto, that are of @s, and may be read. */
-static void kept_add(const struct past *p, const struct seers *s, uint32_t above, uint32_t upto, uint64_t *ret, uint32_t *n)
+static void kept_add(const struct past *p, const struct viewers *s, uint32_t above, uint32_t upto, uint64_t *ret, uint32_t *n)
 {
     for (uint32_t i = 0; i < p->n && p->list[i]->k <= upto; i++) {
-        if (p->list[i]->k > above && p->list[i]->state != SNAPSHOT_SWEPT && seers_match(s, p->list[i]))
+        if (p->list[i]->k > above && p->list[i]->state != SNAPSHOT_SWEPT && viewers_match(s, p->list[i]))
             ret[(*n)++] = p->list[i]->k;
     }
 }
@@ -374,14 +374,14 @@ static uint32_t kept_by_snapshots(struct fsm *f, uint64_t ino, const struct inod
 
     if (!f->past || !f->past->n)
         return 0;
-    it = row_iter(f, &bounds, kept_key(&row, 0), kept_key(&row, KEPT_END));
+    it = row_iter(f, &bounds, preimage_key(&row, 0), preimage_key(&row, KEPT_END));
     for (; kv_iter_valid(it); kv_iter_next(it)) {
         uint32_t k = kept_k(kv_iter_key(it));
-        struct seers s;
+        struct viewers s;
         struct slice old;
         bool present;
 
-        if (!kept_decode(kv_iter_value(it), &s, &present, &old)) {
+        if (!preimage_decode(kv_iter_value(it), &s, &present, &old)) {
             io_fail(f, -TC_E_DAMAGED);
             break;
         }
@@ -391,7 +391,7 @@ static uint32_t kept_by_snapshots(struct fsm *f, uint64_t ino, const struct inod
     row_iter_end(f, it);
     if (in) {
         f->past->memo_ino = 0;
-        kept_add(f->past, seers_of(f, in), last, UINT32_MAX, ret_ks, &n);
+        kept_add(f->past, viewers_of(f, in), last, UINT32_MAX, ret_ks, &n);
         f->past->memo_ino = 0;
     }
     return n;
@@ -411,7 +411,7 @@ int fsm_kept(struct fsm *f, uint64_t ino, uint64_t ret_ks[FSM_KEPT_MAX], uint32_
 /* ---- the end of a snapshot ---- */
 
 /* Overwritten blocks go with any trim. Truncated ones were spared by the trim of their horizon entry, which is therefore repeated. */
-void past_trim(struct fsm *f, const struct inode *live, uint64_t bound)
+void trim_old_blocks(struct fsm *f, const struct inode *live, uint64_t bound)
 {
     if (!live->n_horizon || live->horizon[0].size >= CHUNK_SIZE)
         gc_add(f, live->ino, 0, 0, bound);
@@ -430,7 +430,7 @@ static void data_swept(struct fsm *f, uint64_t ino, uint32_t k, struct slice old
         in = room;
     if (in && S_ISREG(in->mode) && inode_reach(in) && (!lives || epoch_gen(in->epoch) >= k)) {
         if (lives && fsm_level(f) >= LEVEL_RETENTION)
-            past_trim(f, in, inode_reach(in));
+            trim_old_blocks(f, in, inode_reach(in));
         else
             gc_add(f, ino, 0, lives ? 0 : UINT64_MAX, inode_reach(in));
     }
@@ -445,25 +445,25 @@ static void sweep_one(struct fsm *f, uint32_t k, const struct key *kept)
     const struct snapshot *older;
     struct row_bounds bounds;
     struct kv_iter *it;
-    struct seers s;
+    struct viewers s;
     struct slice old;
     uint32_t before = 0;
     bool present;
     int r = kv_get(f->kv, key_slice(kept), &v);
 
-    if (r < 0 || !kept_decode(value_slice(&v), &s, &present, &old)) {
+    if (r < 0 || !preimage_decode(value_slice(&v), &s, &present, &old)) {
         io_fail(f, r < 0 && r != -TC_E_NOENT ? r : -TC_E_DAMAGED);
         kv_value_free(&v);
         return;
     }
     memcpy(row.b, kept->b + 1, row.n);
-    it = row_iter(f, &bounds, kept_key(&row, 0), *kept);
+    it = row_iter(f, &bounds, preimage_key(&row, 0), *kept);
     for (; kv_iter_valid(it); kv_iter_next(it))
         before = kept_k(kv_iter_key(it));
     row_iter_end(f, it);
-    older = seers_newest(f->past, &s, before, k);
+    older = viewers_newest(f->past, &s, before, k);
     if (older) {
-        next = kept_key(&row, older->k);
+        next = preimage_key(&row, older->k);
         kv_batch_put(f->batch, key_slice(&next), value_slice(&v));
         next = by_key(&next, older->k);
         kv_batch_put(f->batch, key_slice(&next), slice_of("", 0));
@@ -485,11 +485,11 @@ static void sweep_one(struct fsm *f, uint32_t k, const struct key *kept)
     kv_value_free(&v);
 }
 
-uint32_t past_sweep(struct fsm *f, uint32_t k, uint32_t max)
+uint32_t preimages_sweep(struct fsm *f, uint32_t k, uint32_t max)
 {
     struct key *keys = tc_malloc(max * sizeof(*keys));
     struct row_bounds bounds;
-    struct kv_iter *it = row_iter(f, &bounds, kept_index_start(k), kept_index_start(k + 1));
+    struct kv_iter *it = row_iter(f, &bounds, preimage_index_start(k), preimage_index_start(k + 1));
     uint32_t n = 0;
 
     for (; n < max && kv_iter_valid(it); kv_iter_next(it)) {

@@ -41,7 +41,7 @@ static struct inode *state_get(struct fsm *f, uint64_t ino)
     return NULL;
 }
 
-bool base_alone(const struct fsm *f, const struct inode *in)
+bool clone_unmodified(const struct fsm *f, const struct inode *in)
 {
     return in->base.state && in->epoch == in->base.epoch && in->epoch >= f->epoch_floor; /* else a dump does not know */
 }
@@ -67,7 +67,7 @@ static uint32_t shown_gen(const struct fsm *f, const struct inode *in)
 /* The state that shows what @in has; 0: there is none yet. */
 static uint64_t state_find(struct fsm *f, uint64_t file, const struct inode *in)
 {
-    return base_alone(f, in) ? in->base.state : row_get_u64(f, state_key(file, shown_gen(f, in) + 1));
+    return clone_unmodified(f, in) ? in->base.state : row_get_u64(f, state_key(file, shown_gen(f, in) + 1));
 }
 
 bool state_is(struct fsm *f, uint64_t state, uint64_t file, const struct inode *in)
@@ -186,12 +186,12 @@ static enum fsm_refusal refusal(struct fsm *f, uint64_t file, const struct inode
     const struct inode *live = fsm_inode_get(f, file);
 
     if (state_exists)
-        return retention && bases_count(f, in) + !base_alone(f, in) > most->depth ? REFUSAL_DEPTH : REFUSAL_NONE;
+        return retention && bases_count(f, in) + !clone_unmodified(f, in) > most->depth ? REFUSAL_DEPTH : REFUSAL_NONE;
     if (live && live != in && live->has_lease && inode_gen(f, live) == shown_gen(f, in))
         return REFUSAL_WRITER; /* the number of a view, but of a file that is not in that snapshot */
     if (bases_count(f, in) >= most->depth)
         return REFUSAL_DEPTH;
-    if (!past_generation_allowed(f, shown_gen(f, in) + 1, truncate))
+    if (!generation_allowed(f, shown_gen(f, in) + 1, truncate))
         return REFUSAL_PACE;
     return file_has_room(f, file, most->states, truncate && !retention ? CUTS_PER_HOUR : UINT32_MAX) ? REFUSAL_NONE : REFUSAL_STATES;
 }
@@ -213,7 +213,7 @@ struct inode *state_keep(struct fsm *f, uint64_t file, const struct inode *in, e
         return NULL;
     if (found)
         return state_get(f, found);
-    past_generation(f, shown_gen(f, in) + 1, use == STATE_VERSION);
+    generation_begin(f, shown_gen(f, in) + 1, use == STATE_VERSION);
     if (live && inode_gen(f, live) == shown_gen(f, in)) /* also of a snapshot, which may end first */
         generation_close(f, live, true);
     return state_new(f, file, in);
@@ -243,7 +243,7 @@ static void state_trim(struct fsm *f, const struct inode *state)
     } else if (inode_gen(f, live) < state->state.below) { /* nothing was written since: the generation goes on */
         generation_close(f, live, false);
     } else {
-        past_trim(f, live, state->bound);
+        trim_old_blocks(f, live, state->bound);
     }
 }
 
@@ -270,7 +270,7 @@ void base_drop(struct fsm *f, struct inode *in)
     if (!state)
         return;
     if (f->snapshots)
-        past_inode(f, in); /* its old row holds the state before this one lets go */
+        preimage_save_inode(f, in); /* its old row holds the state before this one lets go */
     in->base = (struct inode_base){0};
     state->state.holders--;
     state_left(f, state);
@@ -353,7 +353,7 @@ void bases_fill(struct fsm *f, const struct inode *in, struct wire_arena *a, str
     uint64_t size = UINT64_MAX;
     struct inode room;
 
-    ret->unwritten = base_alone(f, in);
+    ret->unwritten = clone_unmodified(f, in);
     ret->blocks = MIN(in->blocks + in->base.blocks, (in->size + BLOCK_SIZE - 1) / BLOCK_SIZE);
     while (in->base.state && ret->bases.n < BASES_MAX) {
         struct base *b = &list[ret->bases.n++];

@@ -18,10 +18,10 @@
 
 #define LEAP (UINT64_C(1) << 32)
 #define LEAP_SMALL MAP_LEAP /* map and group epochs, session ids */
-#define AGE_OF_A_LEAP_NS (UINT64_C(2) * 86400 * NS_PER_S) /* fewer generations are used up in it than past_leap() adds for one */
+#define AGE_OF_A_LEAP_NS (UINT64_C(2) * 86400 * NS_PER_S) /* fewer generations are used up in it than bump_generations() adds for one */
 #define TIMES_MAX 256                                     /* whatever clocks and stores say: there are inodes for 4096 */
 
-struct map *leap_map(struct fsm *f, struct wire_bin stores_map, uint64_t own_epoch)
+struct map *bump_newer_map(struct fsm *f, struct wire_bin stores_map, uint64_t own_epoch)
 {
     struct map *m = map_new();
     struct cluster_map msg;
@@ -33,7 +33,7 @@ struct map *leap_map(struct fsm *f, struct wire_bin stores_map, uint64_t own_epo
     return m;
 }
 
-uint32_t leap_times(const struct fsm *f, uint64_t own_epoch, const struct map *newer, uint64_t age)
+uint32_t bump_factor(const struct fsm *f, uint64_t own_epoch, const struct map *newer, uint64_t age)
 {
     uint64_t ahead = newer ? newer->epoch - own_epoch : 0;
 
@@ -43,25 +43,25 @@ uint32_t leap_times(const struct fsm *f, uint64_t own_epoch, const struct map *n
     return (uint32_t)MIN(1 + (ahead / (LEAP_SMALL / 2) + 1) / 2 + age / AGE_OF_A_LEAP_NS, (uint64_t)TIMES_MAX);
 }
 
-void leap_counters(struct fsm *f, const struct fsm *old, uint64_t age, uint32_t times)
+void bump_counters(struct fsm *f, const struct fsm *old, uint64_t age, uint32_t times)
 {
     uint32_t more = times - 1;
 
-    past_leap(f, age - MIN(age / AGE_OF_A_LEAP_NS, (uint64_t)more) * AGE_OF_A_LEAP_NS, more); /* no age counts twice */
+    bump_generations(f, age - MIN(age / AGE_OF_A_LEAP_NS, (uint64_t)more) * AGE_OF_A_LEAP_NS, more); /* no age counts twice */
     f->next_ino = old->next_ino + times * LEAP;
     f->next_session = old->next_session + times * LEAP_SMALL;
     f->gc_first = f->gc_next = old->gc_next + times * LEAP;
     f->map_epoch = MAX(f->map_epoch, old->map_epoch) + times * LEAP_SMALL;
-    f->epoch_floor = MAX(old->epoch_floor + times * LEAP, past_epoch_floor(f));
+    f->epoch_floor = MAX(old->epoch_floor + times * LEAP, generation_epoch_floor(f));
     if (fsm_level(f) < LEVEL_LEAP)
         return; /* a member's program is older: it would not follow. New mounts need none of it (fsm_row_restore()) */
     f->change_base = old->change_base + old->applied + times * LEAP;
     f->term_floor = old->applied_term + times * LEAP_SMALL;
     if (fsm_level(f) >= LEVEL_RECOVER)
-        keys_leap(f);
+        keys_note_bump(f);
 }
 
-void leap_cluster(struct fsm *f, const struct map *newer, uint32_t times)
+void bump_cluster(struct fsm *f, const struct map *newer, uint32_t times)
 {
     salvage_begin(f);
     map_touch(f);
@@ -101,15 +101,15 @@ static void garbage_move(struct fsm *f, uint64_t first, uint64_t next)
 int op_recover(struct fsm *f, const struct cmd_recover *cmd)
 {
     uint64_t gc_first = f->gc_first, gc_next = f->gc_next;
-    struct map *newer = leap_map(f, cmd->stores_map, f->map_epoch);
-    uint32_t times = leap_times(f, f->map_epoch, newer, cmd->age);
+    struct map *newer = bump_newer_map(f, cmd->stores_map, f->map_epoch);
+    uint32_t times = bump_factor(f, f->map_epoch, newer, cmd->age);
 
     events_recovered(f, f->clock + cmd->age);
-    past_recover(f);
-    leap_counters(f, f, cmd->age, times);
-    past_skip(f); /* a file whose generation was closed goes on above the floor, and the next snapshot has to see that */
+    generations_recover(f);
+    bump_counters(f, f, cmd->age, times);
+    generation_skip(f); /* a file whose generation was closed goes on above the floor, and the next snapshot has to see that */
     garbage_move(f, gc_first, gc_next);
-    leap_cluster(f, newer, times);
+    bump_cluster(f, newer, times);
     abandon_members(f, cmd->age);
     map_free(newer);
     return 0;
