@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Validates a filter for the event history, and merges the matching events of all metadata servers into one sorted list without duplicates.
+ */
 #include "admin/events.h"
 
 #include "common/base/timestamp.h"

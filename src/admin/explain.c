@@ -1,4 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The analysis behind `tercet explain`. It consumes a replica walk (replica_walk.h), records where each chunk of a file is stored, and
+ * works out for each storage node what its failure would mean for the file.
+ */
 #include "admin/replica_walk.h"
 
 #include <string.h>
@@ -17,7 +21,7 @@ static struct explain_node *node_of(struct explain *e, uint64_t id)
     return &e->nodes[e->n_nodes++];
 }
 
-/* What one store has of the chunk. */
+/* Describes one node's replica of the chunk. */
 static json_t *copy_of(struct explain *e, const struct replica_version *v, const json_t *scrub, const struct map_store *store)
 {
     const json_t *s = storage_query_node(&e->c.d, store->store);
@@ -53,7 +57,7 @@ static uint64_t spare_space(const struct explain *e, const struct chunk_replicas
     return sum;
 }
 
-/* Per voter: without it, is there a quorum, is there a newest copy? */
+/* Records for each replica whether the chunk would still have a quorum and an up-to-date replica without it. */
 static void conclude(struct explain *e, const struct chunk_replicas *k, const struct replica_version *v)
 {
     unsigned need = MAX(k->p->quorums.w, k->p->quorums.r), up = 0;

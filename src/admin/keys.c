@@ -1,4 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Sends key management requests to the leader (see keys.h). Adding and renewing a key are not idempotent, so after a lost reply the list of
+ * keys is consulted to find out whether the request took effect.
+ */
 #include "admin/keys.h"
 
 #include <stdio.h>
@@ -13,7 +17,7 @@ struct keys_call {
     struct env *env;
     struct tool_members *m;
     uint64_t until;
-    bool existed; /* the key, before the request */
+    bool existed; /* the key existed before the request */
 };
 
 /* One request, into a zeroed @ret. Returns the term of the leader that was asked. An ADD may be sent again, because its name can be
@@ -118,7 +122,7 @@ void keys_ask(struct env *env, struct tool_members *m, const struct key_admin_re
 
 void keys_answer_fini(struct keys_answer *a)
 {
-    if (a->answer.frame) /* it is this answer's alone */
+    if (a->answer.frame) /* No one else refers to the frame. */
         sodium_memzero(a->answer.frame->data, a->answer.frame->len);
     rpc_answers_fini(&a->answer, 1);
     wire_arena_fini(&a->arena);

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
+ * Finds the metadata leader and sends it a request, retrying across elections. leader.h states how long it waits.
+ *
  *   search ──► ask ──► answered
  *     ▲ │       └── no answer, not the leader, or a transient refusal ──► pause ──┐
  *     │ └── no leader in time ──► failed                                          │
@@ -16,7 +18,7 @@ static const uint64_t round_ms[] = {500, 1500, 3000, 5000};
 #define PAUSE_MAX_NS (2 * NS_PER_S)
 #define ELECTIONS 6 /* election timeouts that a deadline allows for; one election takes up to two */
 
-/* ---- the rule ---- */
+/* ---- how long to wait ---- */
 
 uint64_t leader_deadline(struct env *env, const struct tool_members *m)
 {
@@ -235,7 +237,7 @@ static unsigned take_answers(struct asking *a)
             lost = lost || one->sent;
         } else if (one->status == -TC_E_NOT_LEADER) {
             learn_leader(a->m, one);
-        } else if (!ret->answered || one->status == 0 || ret->answer.status == -TC_E_NO_GENESIS) { /* that of an empty server */
+        } else if (!ret->answered || one->status == 0 || ret->answer.status == -TC_E_NO_GENESIS) { /* from an unformatted server */
             rpc_answers_fini(&ret->answer, 1);
             ret->answer = *one;
             ret->answered = true;

@@ -15,7 +15,7 @@
 #define LEADER_PATIENCE_MS 20000
 #define LEADER_OUTAGE_MS 10000
 
-/* ---- the rule ---- */
+/* ---- how long to wait ---- */
 
 /* Zeroed, it has the defaults. Steps that are given the same @until share one deadline. */
 struct leader_limits {
@@ -31,7 +31,7 @@ struct leader_wait {
     uint64_t quorum_at; /* when a majority last answered, or the wait began */
 };
 struct leader_wait leader_wait_begin(struct env *env, const struct tool_members *m, struct leader_limits limits);
-/* @s shows no usable leader. Is it worth asking again? */
+/* Call this when @s shows no usable leader. Returns true if the caller should ask again. */
 bool leader_wait_continues(struct leader_wait *w, struct env *env, const struct tool_status *s);
 
 /* ---- finding a leader that serves requests ---- */
@@ -45,11 +45,11 @@ struct leader_search {
 /* @ret has the last answers, and its `leader` is -1 if none was found. The caller ends with tool_status_fini(). @search may be NULL. */
 void leader_find_start(struct env *env, struct tool_members *m, const struct leader_search *search, struct tool_status *ret,
                        void (*done)(void *arg), void *arg);
-/* The same for a program that is not in the loop. */
+/* The blocking form, which runs the event loop itself. Returns whether a leader was found. */
 bool leader_find(struct env *env, struct tool_members *m, const struct leader_search *search, struct tool_status *ret);
 /* A condition for leader_search: the leader has had the time to hear from every storage node that is up. */
 bool leader_knows_stores(const json_t *leader, void *arg);
-/* Its metadata is behind the storage nodes, so it serves nothing (PROTOCOL 17.7). */
+/* Returns true if the leader's metadata is older than what the storage nodes have seen, so that it serves nothing (PROTOCOL 17.7). */
 bool leader_is_outdated(const json_t *leader);
 #define OUTDATED_ACTION "stop all metadata servers but one, leave the storage nodes running, and run `tercet recover` on the remaining one"
 
@@ -76,9 +76,9 @@ struct leader_reply {
     struct tool_status found; /* the last search */
 };
 
-/* The caller ends with leader_reply_fini(). */
+/* Finds the leader and sends it @req, retrying as @req allows. Call leader_reply_fini() afterwards. */
 void leader_ask_start(struct env *env, struct tool_members *m, const struct leader_request *req, struct leader_reply *ret,
                       void (*done)(void *arg), void *arg);
-/* The same for a program that is not in the loop. Returns ret->status. */
+/* The blocking form, which runs the event loop itself. Returns ret->status. */
 int leader_ask(struct env *env, struct tool_members *m, const struct leader_request *req, struct leader_reply *ret);
 void leader_reply_fini(struct leader_reply *r);

@@ -1,4 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The analysis behind `tercet locate`. It consumes a replica walk (replica_walk.h), lists the version of each chunk on each storage node,
+ * and counts the chunks whose replicas differ or cannot be queried. It reads no file data.
+ */
 #include <string.h>
 
 #include "admin/replica_walk.h"

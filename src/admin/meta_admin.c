@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A change is one request to the leader, which answers when it is committed or says why it is refused.
+ * Membership changes and checkpoints of the metadata cluster (see meta_admin.h). A change is one request to the leader, which replies when
+ * it has been committed or refused.
  *
  *   ASK ──► done, or refused
  *    ▲ └── TRANSFER, or the leader removed itself ──► SUCCESSOR ──► done
@@ -54,7 +55,7 @@ static char *answer_text(const struct rpc_answer *a)
     return text ? text : tc_strdup(tc_strerror(a->status));
 }
 
-/* Is @status what a leader says when the change has been made already? */
+/* Returns true if @status is the error that a leader returns for a change that has already been made. */
 static bool done_before(const struct change *c, int status)
 {
     uint32_t op = c->body->op;
@@ -123,7 +124,7 @@ static bool may_settle(int status)
            status == -TC_E_VERSION;
 }
 
-/* Only a transfer to whoever is best would have a second effect if it were sent again. */
+/* Only a transfer without a named target is unsafe to repeat, because it would move the leadership a second time. */
 static void ask(struct change *c)
 {
     struct leader_request req = {.type = MSG_META_CHANGE, .body = c->body, .search.limits.until = c->until,
@@ -151,7 +152,7 @@ struct checkpoint {
     struct tool_members m;
     struct tool_status s;
     struct meta_checkpoint_result *ret;
-    struct rpc_answer *answers; /* of those who were asked */
+    struct rpc_answer *answers; /* from the servers that responded to the status request */
     unsigned asked;
     void (*done)(void *arg);
     void *arg;

@@ -1,35 +1,45 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Changes of the metadata group, and a checkpoint of all its members. */
+/*
+ * Administrative operations on the metadata cluster, shared by the `tercet` command and the gateway: membership changes (add, promote and
+ * remove a server, or transfer the leadership) and a checkpoint of all servers.
+ *
+ * Both are asynchronous. They call @done(arg) once, never from inside the starting call, and borrow their arguments until then.
+ */
 #pragma once
 
 #include "admin/meta_servers.h"
 
-#define META_SUCCESSOR_MS 10000 /* for a successor of the leader to serve */
+#define META_SUCCESSOR_MS 10000 /* how long to wait for a new leader after the old one has stepped down */
 
 enum meta_change_end {
     META_CHANGE_DONE,
-    META_CHANGE_REFUSED,    /* text says why */
+    META_CHANGE_REFUSED,    /* `text` gives the leader's reason */
     META_CHANGE_NO_LEADER,  /* nothing was changed */
-    META_CHANGE_NO_ANSWER,  /* nobody knows whether it was done: status */
-    META_CHANGE_NO_SUCCESSOR, /* the leader gave way, and no successor served in time */
+    META_CHANGE_NO_ANSWER,  /* the outcome is unknown; `status` has the error */
+    META_CHANGE_NO_SUCCESSOR, /* the leader stepped down, but the expected successor did not take over in time */
 };
 
 struct meta_change_result {
     enum meta_change_end end;
     int status;
-    uint32_t member; /* that was meant; TRANSFER: that leads now */
-    char *text;      /* or NULL; the caller frees */
+    uint32_t member; /* the server that the request named, or the new leader after META_TRANSFER */
+    char *text;      /* the reason for a refusal, or NULL; the caller frees it */
 };
 
-/* Ask the leader for a change. @done(arg) follows, never from inside this call; until then @m and @body are borrowed, and @ret
- * belongs to it. */
+/*
+ * Sends a membership change to the leader, retrying across elections. If the leader hands over or removes itself, this also waits for its
+ * successor.
+ */
 void meta_change_start(struct env *env, const struct tool_members *m, const struct meta_change_req *body, struct meta_change_result *ret,
                        void (*done)(void *arg), void *arg);
 
-/* Every member that answers writes out what its log holds. @done(arg) follows with a list of {endpoint, done, index, micros, error}, and
- * @ret_good of them did. A checkpoint may take its time, so who does not answer at all is found out first. */
+/*
+ * In a checkpoint, each metadata server writes the changes in its Raft log to its database. That can take minutes, so a quick status
+ * request first finds the servers that respond, and only those are asked.
+ */
 struct meta_checkpoint_result {
-    json_t *list; /* the caller drops it */
+    json_t *list; /* {endpoint, done, index, micros, error} for each server; the caller releases it */
+    /* The number of servers that completed the checkpoint, and of all servers. */
     unsigned good, n;
 };
 void meta_checkpoint_start(struct env *env, const struct tool_members *m, struct meta_checkpoint_result *ret, void (*done)(void *arg),

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Whom to ask, and the status of all of them: rounds, as answers may name members that the configuration does not.
+ * Maintains the list of metadata servers and queries their status (see meta_servers.h). A query takes several rounds if the replies name
+ * servers that the configuration does not list.
  */
 #include "admin/meta_servers.h"
 
@@ -62,7 +63,7 @@ static int by_node(const void *a, const void *b)
     return gone - (strcmp(json_text(y, "state", ""), "replaced") == 0);
 }
 
-/* The leader has them by their random ids; people look for numbers. A store that was replaced stands behind who has its place. */
+/* Sorts the storage nodes by node number, because the leader lists them by their random IDs. A replaced node follows its successor. */
 static void stores_sort(json_t *stores)
 {
     size_t n = json_array_size(stores);
@@ -131,7 +132,7 @@ void tool_members_replace(struct tool_members *m, const char *const *endpoints, 
     tool_members_fini(&old);
 }
 
-/* It leads, and may answer for the group now. */
+/* Returns true if the reply comes from a leader that holds its leader lease. */
 static bool leads(struct rpc_answer *a)
 {
     json_t *doc = parse_status(a);
@@ -175,7 +176,7 @@ const json_t *tool_last_group(const struct tool_status *s)
     return group;
 }
 
-/* Where the leader, or a server that follows it, says that server @id is; NULL: nobody says. */
+/* The endpoint of server @id according to the leader, or to a follower if @id is the leader. Returns NULL if no reply gives it. */
 static const char *current_endpoint(const struct tool_status *s, uint32_t id)
 {
     if (s->leader >= 0)
@@ -207,7 +208,7 @@ static void status_forget_moved(struct tool_members *m, struct tool_status *s)
     }
 }
 
-/* Whom the answers name and the configuration does not: it may be older than the group. */
+/* Adds the servers that the replies name and @m lacks, because the configuration may be out of date. */
 static void status_learn(struct tool_members *m, const struct tool_status *s)
 {
     const json_t *e;
@@ -225,7 +226,7 @@ static void status_learn(struct tool_members *m, const struct tool_status *s)
         tool_members_learn(m, (uint32_t)json_u64(e, "id", 0), json_text(e, "endpoint", ""));
 }
 
-enum { ROUNDS = 3 }; /* of asking and learning of others; in a last one the others are only asked */
+enum { ROUNDS = 3 }; /* rounds that may discover more servers; one further round only queries those */
 
 struct status_ask {
     struct env *env;
@@ -233,7 +234,7 @@ struct status_ask {
     struct tool_status *ret;
     uint64_t timeout_ms;
     bool all;
-    unsigned from; /* first of those that are asked now */
+    unsigned from; /* the index of the first server in this round */
     int round;
     void (*done)(void *arg);
     void *arg;
@@ -266,7 +267,7 @@ static void on_answers(void *arg)
     status_next(a);
 }
 
-/* Ask the members from ret->n on, if any are to be asked. */
+/* Queries the servers that have not been asked yet, or finishes. */
 static void status_next(struct status_ask *a)
 {
     struct status_req body = {.what = a->m->what};

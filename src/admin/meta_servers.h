@@ -1,6 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The metadata members that an operator's program talks to, and what they say of themselves and of the cluster.
+ * The list of metadata servers that a command or the gateway talks to, and the query for their status documents.
+ *
+ * The list (struct tool_members; a "member" is a metadata server) starts from --servers or the configuration, and grows when a reply names
+ * a server that it lacks. A status query (struct tool_status) asks all servers once and identifies the leader. It does not wait for an
+ * election; leader.h does that.
  */
 #pragma once
 
@@ -13,55 +17,65 @@
 
 #define TOOL_MEMBERS_MAX 32
 
-/* The metadata members a tool talks to: of the configuration, or of a list of servers. */
+/* The metadata servers, as parallel arrays of @n endpoints and IDs. */
 struct tool_members {
     char **endpoints;
-    uint32_t *ids; /* 0: not known before the member says it */
+    uint32_t *ids; /* an ID is 0 until the server or the leader has reported it */
     unsigned n;
-    struct config *config; /* NULL: a list was given */
-    bool borrowed;         /* the configuration is another's */
+    struct config *config; /* NULL if the servers were given as a list */
+    bool borrowed;         /* `config` belongs to another list */
     uint32_t what;         /* enum status_what that tool_status_start() asks for */
     void (*on_leader)(const json_t *doc); /* if set, it gets the status of the first leader that is found */
 };
 
-/* From --servers=LIST (if not NULL), else from the configuration. False: exit with *ret_status. */
+/*
+ * Fills @m from @servers, the value of --servers, or from the configuration if that is NULL. If it returns false, the command should exit
+ * with *@ret_status.
+ */
 TC_MUST_CHECK bool tool_members_open(struct cli *cli, const char *servers, struct tool_members *m,
                                      int *ret_status);
 void tool_members_fini(struct tool_members *m);
 
-/* For one operation, which may add to it; the configuration stays @m's. Ends with tool_members_fini(). */
+/* Copies the list for an operation that may extend it. The copy borrows @m's configuration. Free it with tool_members_fini(). */
 void tool_members_copy(const struct tool_members *m, struct tool_members *ret);
-/* One more; its id is learnt when it says it. */
+/* Appends a server. @id may be 0 if it is not known yet. */
 void tool_members_add(struct tool_members *m, uint32_t id, const char *endpoint);
 /* Makes @endpoints the whole list. Those that were in it keep their IDs. */
 void tool_members_replace(struct tool_members *m, const char *const *endpoints, unsigned n);
 /* Like tool_members_add(), for one that a server has named, unless it is known already. A known address gets its ID. */
 void tool_members_learn(struct tool_members *m, uint32_t id, const char *endpoint);
 
-/* STATUS of every member, parsed; also of members that the leader names and @m does not, which are added to @m.
- * docs[i] is NULL where there was no good answer (answers[i].status says why). The caller ends with
- * tool_status_fini(). */
+/*
+ * The parsed replies to STATUS, indexed like the list of servers. docs[i] is NULL if server i gave no valid reply, and answers[i].status
+ * then has the error. Free it with tool_status_fini().
+ */
 struct tool_status {
     struct rpc_answer *answers;
     json_t **docs;
     unsigned n;
-    int leader; /* index of the member that says it leads (of several: of the highest term); -1: none */
+    int leader; /* the index of the server that claims to be the leader in the highest term, or -1 */
 };
+/*
+ * Asks every server for its status, and blocks until all have replied or timed out. Servers that the replies name and @m lacks are added to
+ * @m and asked too.
+ */
 void tool_status_ask(struct env *env, struct tool_members *m, uint64_t timeout_ms, struct tool_status *ret);
-/* The same for a program that is in the loop: @done(arg) follows, never from inside this call. @m and @ret belong to it until then.
- * Unless @all is set, the others are waited for only until the leader has answered. */
+/*
+ * The asynchronous form. It calls @done(arg) once, never from inside this call, and uses @m and @ret until then. Unless @all is set, it
+ * finishes as soon as the leader has replied.
+ */
 void tool_status_start(struct env *env, struct tool_members *m, uint64_t timeout_ms, bool all, struct tool_status *ret,
                        void (*done)(void *arg), void *arg);
-/* Who is of the group, by the member whose knowledge is newest: where nobody leads. NULL: nobody says. */
+/* The membership according to the most up-to-date server, for use when there is no leader. Returns NULL if no server reports it. */
 const json_t *tool_last_group(const struct tool_status *s);
-/* Has a member answered that this key, or want of one, may not ask? own_key_refusal() says more. */
+/* Returns true if a server refused the request because the key is missing or insufficient. own_key_why() gives the details. */
 bool tool_status_refused(const struct tool_status *s);
-/* Why no leader is known, for people. */
+/* A message for the user that explains why @s has no leader. */
 const char *tool_no_leader(const struct tool_status *s);
 void tool_status_fini(struct tool_status *s);
 
-/* Values of a JSON object, with a default where absent or of another type. */
+/* These return the value of @key in @o, or @otherwise if it is absent or has another type. @o may be NULL. */
 uint64_t json_u64(const json_t *o, const char *key, uint64_t otherwise);
 const char *json_text(const json_t *o, const char *key, const char *otherwise);
-/* The object of an array whose "id" is @id; NULL: none. */
+/* Returns the object in @array whose "id" is @id, or NULL. */
 const json_t *json_by_id(const json_t *array, uint64_t id);

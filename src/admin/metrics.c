@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The metrics of members, stores, groups and files (docs/reference/metrics.md lists all families). */
+/*
+ * Turns the collected facts (metrics.h) into the metric families for the cluster as a whole, the metadata servers and the storage nodes.
+ * docs/reference/metrics.md lists all families.
+ */
 #include "admin/metrics.h"
 
 #include <inttypes.h>
@@ -16,7 +19,7 @@ static const char *id_text(uint64_t id, char out[ID_SIZE])
     return out;
 }
 
-/* ---- the whole ---- */
+/* ---- the cluster as a whole ---- */
 
 static void build_info(struct metrics *m, const json_t *members)
 {
@@ -170,7 +173,7 @@ static void backup(struct metrics *m, const json_t *leader)
         metrics_value(m, NO_LABELS, json_is_true(json_object_get(facts, "stale")));
 }
 
-/* ---- members ---- */
+/* ---- metadata servers ---- */
 
 static const json_t *stats_of(const json_t *member)
 {
@@ -245,7 +248,7 @@ static void syncs(struct metrics *m, const json_t *status, const json_t *stores)
     }
 }
 
-/* ---- stores ---- */
+/* ---- storage nodes ---- */
 
 static double store_up(const json_t *s)
 {
@@ -289,7 +292,7 @@ static double store_scrub_end(const json_t *s)
     return (double)json_u64(json_object_get(s, "scrub"), "scrubbed", 0) / (double)NS_PER_S;
 }
 
-static bool counts(const json_t *s) /* another has the number of one that was replaced */
+static bool counts(const json_t *s) /* A replaced node shares its number with its successor. */
 {
     return strcmp(json_text(s, "state", ""), "replaced") != 0;
 }
@@ -364,7 +367,7 @@ static void stores_by_themselves(struct metrics *m, json_t *stores)
     }
 }
 
-/* For who reads JSON and wants a few figures only: since this leader began. */
+/* A few key figures for the JSON format. The totals start at the election of the current leader. */
 static json_t *summary(const json_t *leader, const json_t *facts)
 {
     uint64_t ops = 0, errors = 0, used = json_u64(json_object_get(leader, "capacity"), "used", 0), bytes = json_u64(leader, "bytes", 0);

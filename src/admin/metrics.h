@@ -1,66 +1,68 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What the cluster has counted: asked of members and stores, and said as metrics. The command and the gateway share it.
+ * Collects the cluster's statistics and formats them as metrics, for `tercet metrics`, `stats`, `top` and `tradeoffs` and for the gateway.
  *
- * The facts are one document:
- *   {"status": what tercet status --json says, where each member's status has "stats" (meta/server/server_stats.c),
- *    "stores": {"NODE": the store's own status with "stats" (storage/server/server_metrics.c)}}
+ * Collection produces one JSON document, called the facts, which the other functions read:
+ *
+ *   {"status": the output of tercet status --json, with "stats" in each server's status (meta/server/server_stats.c),
+ *    "stores": {"NODE": the storage node's own status, with "stats" (storage/server/server_counts.c)}}
  */
 #pragma once
 
 #include "admin/report.h"
 #include "common/base/stats.h"
 
-/* ---- metrics_collect.c ---- */
+/* ---- metrics_collect.c: collecting and reading the facts ---- */
 
 #define FACTS_TIMEOUT_MS 2000
 
-enum facts_what { FACTS_LEADER /* of members the leader alone */, FACTS_MEMBERS, FACTS_ALL /* and stores */ };
-/* @done(arg, facts) follows, never from inside this call; the facts are his to drop. @m: borrowed until then. */
+/* Whose replies are awaited: only the leader's, those of all metadata servers, or also those of the storage nodes. */
+enum facts_what { FACTS_LEADER, FACTS_MEMBERS, FACTS_ALL };
+/* Collects the facts, and calls @done once, never from inside this call. @done must release @facts. @m is borrowed until then. */
 void facts_start(struct env *env, const struct tool_members *m, enum facts_what what, void (*done)(void *arg, json_t *facts), void *arg);
-/* The same for a program that waits. */
+/* The blocking form. The caller releases the result. */
 json_t *facts_ask(struct env *env, const struct tool_members *m, enum facts_what what);
-/* The status of the member that leads; NULL: nobody does. */
+/* The leader's status document, or NULL if there is no leader. */
 const json_t *facts_leader(const json_t *facts);
 
-/* A mount as the leader told of it. */
+/* A mount's latest statistics, as the leader has received them. */
 struct mount_facts {
     uint64_t session;
     const char *name; /* borrowed from the facts */
     uint64_t silent_ms;
-    bool silent, told; /* told: @stats and @now are known */
+    bool silent, told; /* `told` means that the mount has reported, so `stats` and `now` are valid */
     struct mount_stats stats;
     struct mount_now now;
 };
-/* Of all mounts, in the order of their sessions. Returns: caller frees; *ret_n of them. */
+/* Returns an array of all *@ret_n mounts, sorted by session. The caller frees it. */
 struct mount_facts *facts_mounts(const json_t *facts, unsigned *ret_n);
-/* The sum over all mounts since this leader began. False: there is none. */
+/* Gets the totals of all mounts since the current leader was elected. Returns false if the facts have none. */
 bool facts_all_mounts(const json_t *facts, struct mount_stats *ret);
-/* A histogram as stats_hist_json() wrote it; all zero if @j is none. */
+/* Parses a histogram that stats_hist_json() wrote. The result is empty if @j is NULL. */
 struct stats_hist facts_hist(const json_t *j);
 
-/* ---- metrics_format.c: families, as Prometheus reads them or as JSON ---- */
+/* ---- metrics_format.c: output in the Prometheus text format or as JSON ---- */
 
-struct metrics; /* being written */
+struct metrics; /* an output buffer */
 enum metric_type { METRIC_GAUGE, METRIC_COUNTER, METRIC_HISTOGRAM };
 struct metrics *metrics_new(bool json);
-/* @name without "tercet_". Samples follow. A family without any is left out. */
+/* Starts a metric family, to which the following samples belong. @name omits the prefix "tercet_". An empty family is not written. */
 void metrics_family(struct metrics *m, const char *name, enum metric_type type, const char *help);
-/* @labels: name, value, ..., NULL; values are any UTF-8. */
+/* These add a sample. @labels alternates names and UTF-8 values and ends with NULL; build it with LABELS(). */
 void metrics_value(struct metrics *m, const char *const *labels, double value);
 void metrics_hist(struct metrics *m, const char *const *labels, const struct stats_hist *h);
 #define LABELS(...) ((const char *const[]){__VA_ARGS__, NULL})
 #define NO_LABELS ((const char *const[]){NULL})
-/* JSON alone: an object beside the families. Takes @doc. */
+/* Adds @doc under @key, next to the families. The text format ignores it. Takes ownership of @doc. */
 void metrics_document(struct metrics *m, const char *key, json_t *doc);
-/* What was written. Takes @m; the caller frees. */
+/* Frees @m and returns the output, which the caller frees. */
 char *metrics_end(struct metrics *m);
 
 /* ---- metrics.c, metrics_mounts.c, metrics_clocks.c ---- */
 
-#define METRICS_MOUNTS_MAX 64 /* with more they are summed: mount="all" */
+#define METRICS_MOUNTS_MAX 64 /* more mounts than this are reported as one sum, with mount="all" */
 
-/* All families that @facts tell of. */
+/* Writes all of the cluster's metric families. It calls the two functions below. */
 void metrics_cluster(struct metrics *m, const json_t *facts);
 void metrics_mounts(struct metrics *m, const json_t *facts);
-void metrics_clocks(struct metrics *m, const json_t *status); /* metrics_clocks.c */
+void metrics_clocks(struct metrics *m, const json_t *status);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The metrics of the servers' clocks, of the list `clocks` of the status document. */
+/* Writes the metrics for the servers' clocks (offset, error, drift and synchronization) from the list `clocks` of the status document. */
 #include "admin/metrics.h"
 
 #include <inttypes.h>

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The facts behind metrics: members are asked first, then the stores that the leader knows to be up. */
+/*
+ * Collects the statistics from which metrics are made (the "facts" of metrics.h), and provides accessors for them. It queries the metadata
+ * servers first, and then the storage nodes that the leader reports as up.
+ */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -10,10 +13,10 @@
 struct ask {
     struct env *env;
     enum facts_what what;
-    struct tool_members m; /* answers add to it */
+    struct tool_members m; /* a copy, because replies may extend it */
     struct report report;
     json_t *facts;
-    char **nodes; /* of the stores asked */
+    char **nodes; /* the numbers of the storage nodes that are queried */
     char **endpoints;
     uint64_t *ids;
     unsigned n;
@@ -74,7 +77,7 @@ static void ask_stores(struct ask *a)
     a->answers = tc_calloc(max + 1, sizeof *a->answers);
     json_array_foreach(list, i, s)
     {
-        if (strcmp(json_text(s, "state", ""), "up") != 0) /* nobody waits for the others */
+        if (strcmp(json_text(s, "state", ""), "up") != 0) /* The others would only cost a timeout. */
             continue;
         a->nodes[a->n] = tc_asprintf("%" PRIu64, json_u64(s, "node", 0));
         a->ids[a->n] = strtoull(json_text(s, "store", ""), NULL, 16);
@@ -91,7 +94,7 @@ static void on_members(void *arg)
     a->facts = json_pack("{s:o,s:{}}", "status", report_json(&a->report), "stores");
     json_decref(a->report.problems);
     tool_status_fini(&a->report.s);
-    a->m.config = NULL; /* not ours */
+    a->m.config = NULL; /* It is borrowed. */
     tool_members_fini(&a->m);
     if (a->what == FACTS_ALL)
         ask_stores(a);
@@ -134,7 +137,7 @@ json_t *facts_ask(struct env *env, const struct tool_members *m, enum facts_what
     return w.facts;
 }
 
-/* ---- reading them ---- */
+/* ---- reading the facts ---- */
 
 const json_t *facts_leader(const json_t *facts)
 {

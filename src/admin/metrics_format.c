@@ -1,18 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* How metrics are written: the text form of Prometheus, or the same families as JSON. */
+/*
+ * Formats metric families in the Prometheus text format or as JSON. A family's header is written with its first sample, so empty families
+ * do not appear.
+ */
 #include <stdio.h>
 #include <string.h>
 
 #include "admin/metrics.h"
 
 struct metrics {
-    FILE *text; /* NULL: JSON */
+    FILE *text; /* NULL if the format is JSON */
     char *buf;
     size_t len;
-    json_t *families, *samples; /* JSON: of the family being written */
+    json_t *families, *samples; /* for JSON: all families, and the samples of the current one */
     const char *name, *help;
     enum metric_type type;
-    bool began; /* its head is written */
+    bool began; /* the current family's header has been written */
 };
 
 static const char *const types[] = {"gauge", "counter", "histogram"};
@@ -54,7 +57,7 @@ static void begin(struct metrics *m)
     free(name);
 }
 
-/* What people typed (names of machines, mounts, zones) ends where it should. */
+/* Escapes a label value, because users choose the names of hosts, mounts and zones. */
 static void put_escaped(FILE *f, const char *s)
 {
     for (; *s; s++) {
@@ -67,7 +70,7 @@ static void put_escaped(FILE *f, const char *s)
     }
 }
 
-/* @le: one label more; NULL: none. */
+/* @le is the bound of a histogram bucket, which is added as a last label, or NULL. */
 static void put_labels(FILE *f, const char *const *labels, const char *le)
 {
     const char *before = "{";
@@ -105,7 +108,7 @@ void metrics_value(struct metrics *m, const char *const *labels, double value)
     fprintf(m->text, " %.17g\n", value);
 }
 
-/* "0.00025" of 250 us. */
+/* Formats the upper bound of bucket @i in seconds, such as "0.00025" for 250 us. */
 static void bound_text(unsigned i, char out[16])
 {
     char *end = out + snprintf(out, 16, "%.5f", (double)stats_bounds[i] / (double)NS_PER_S);

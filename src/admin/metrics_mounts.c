@@ -1,18 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The metrics of mounts, gateways among them: each by its name, or all together where there are many. */
+/*
+ * Writes the metrics for clients, which include gateways. Each client has its own `mount` label, unless there are more than
+ * METRICS_MOUNTS_MAX; then only their sum is written, to limit the number of time series.
+ */
 #include "admin/metrics.h"
 
 #include <inttypes.h>
 #include <string.h>
 
-/* What is written: a name, and what it stands for. */
+/* One value of the label `mount`, with its statistics. */
 struct row {
     char *name;
     const struct mount_stats *stats;
     uint64_t dirty_bytes;
 };
 
-/* Two mounts may be called alike, as on machines with one name: the later ones bear their session, too. */
+/* Two mounts can have the same name, for example on hosts with the same host name. The later one gets its session ID appended. */
 static char *row_name(const struct row *rows, unsigned n, const struct mount_facts *f)
 {
     for (unsigned i = 0; i < n; i++) {

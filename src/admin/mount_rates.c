@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Computes per-mount rates from successive reports of cumulative counters (see mount_rates.h). */
 #include "admin/mount_rates.h"
 
 #include <string.h>
 
-#define FORGET_NS (12 * NS_PER_S) /* a mount tells every 5 s */
+#define FORGET_NS (12 * NS_PER_S) /* a rate expires after this time; mounts report every 5 s */
 
 static struct mount_rate *find(const struct mount_rates *f, uint64_t session)
 {
@@ -51,7 +52,7 @@ void mount_rates_update(struct mount_rates *f, const json_t *facts, uint64_t now
 
         if (old) {
             mounts[i] = *old;
-            old->name = NULL; /* moved */
+            old->name = NULL; /* The new array owns the name now. */
         } else {
             mounts[i] = (struct mount_rate){.session = told[i].session, .name = tc_strdup(told[i].name)};
         }

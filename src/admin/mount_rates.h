@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What mounts do now: two reports of one mount, by its own clock, make a rate. It holds until the next report; so a reader may ask
- * more often than mounts tell, and a change of the leader is no gap.
+ * Derives each mount's current throughput and latency from its cumulative counters, for `tercet top`, `tercet stats` and the dashboard.
+ *
+ * A rate is the difference between two consecutive reports of a mount, divided by the interval on that mount's own clock. It stays valid
+ * until the next report, so the caller may poll more often than mounts report, and a change of leader causes no gap.
  */
 #pragma once
 
@@ -12,29 +14,30 @@ struct mount_rate {
     char *name;
     bool silent;
     uint64_t silent_ms;
-    struct mount_now now;     /* as told last */
+    struct mount_now now;     /* the gauges in the latest report */
     struct mount_stats last;
-    struct mount_stats fresh; /* what was new in the last report ... */
-    double seconds;           /* ... over this time; 0: there was one report only, or none for long */
-    uint64_t heard_at;        /* env_now() of the reader when it came */
+    struct mount_stats fresh; /* the increase of the counters between the last two reports */
+    double seconds;           /* the time between them; 0 if there is only one report, or no recent one */
+    uint64_t heard_at;        /* the local env_now() when the latest report was first seen */
 };
 
-/* Zero-initialise. */
+/* The rates of all mounts. Initialize it with zeros. */
 struct mount_rates {
-    struct mount_rate *mounts; /* by session */
+    struct mount_rate *mounts; /* sorted by session */
     unsigned n;
 };
 
+/* The total over several mounts. Initialize it with zeros, and call rate_sum_add() for each mount. */
 struct rate_sum {
-    double read, written, ops, errors; /* a second */
+    double read, written, ops, errors; /* per second */
     uint64_t dirty_bytes;
-    struct mount_stats fresh; /* for latencies: added up over the mounts */
-    unsigned mounts;          /* how many are in it */
+    struct mount_stats fresh; /* the merged increases, from which latencies are computed */
+    unsigned mounts;          /* the number of mounts that were added */
 };
 
-/* @facts of any extent, in which a member leads; @now: env_now(). */
+/* Updates the rates from newly collected @facts, which must include a leader. @now is env_now(). Mounts that are gone are dropped. */
 void mount_rates_update(struct mount_rates *f, const json_t *facts, uint64_t now);
 void mount_rates_fini(struct mount_rates *f);
 void rate_sum_add(struct rate_sum *to, const struct mount_rate *m);
-/* Mean seconds of @h; negative: there was none. */
+/* The mean of the histogram @h in seconds, or -1 if it is empty. */
 double mean_seconds_of(const struct stats_hist *h);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Sends administrative actions on storage nodes to the leader, words their outcome, and tracks their progress (see node_admin.h). */
 #include "admin/node_admin.h"
 
 #include <string.h>
@@ -6,9 +7,9 @@
 #include "admin/status_documents.h"
 #include "admin/leader.h"
 
-#define NEWCOMER_MS 2500 /* for an empty directory to make itself known to a new leader */
+#define NEWCOMER_MS 2500 /* how long an empty replacement node needs to contact a new leader */
 
-/* ---- refusals, in words ---- */
+/* ---- messages ---- */
 
 static char *refusal(uint32_t node, int err)
 {
@@ -28,7 +29,7 @@ static char *refusal(uint32_t node, int err)
     }
 }
 
-/* What a word to let a newcomer in is refused for; NULL: for what any may be. */
+/* The message for an error that is specific to NODE_REPLACE, or NULL if the general one applies. */
 static char *replace_refusal(uint32_t node, int err)
 {
     switch (-err) {
@@ -74,13 +75,13 @@ static char *said(uint32_t node, enum node_action verb)
     }
 }
 
-/* ---- a word to the leader ---- */
+/* ---- the request ---- */
 
-/* LOOKING (only where what was said before matters) ──► SAYING ──► said, or refused */
+/* One action in progress. If it depends on the node's administrative state, the leader's status is fetched before the request is sent. */
 struct say {
     struct env *env;
     struct tool_members m;
-    struct tool_status s; /* of LOOKING */
+    struct tool_status s; /* the status that was fetched first */
     enum node_action verb;
     struct node_admin_req body;
     struct leader_search search;
@@ -140,7 +141,7 @@ static void say(struct say *y)
     leader_ask_start(y->env, &y->m, &req, &y->reply, on_answer, y);
 }
 
-/* What was said last of the node decides whether this makes sense: "in", "drain", "maintenance"; "" if that cannot be known. */
+/* Checks the action against the node's administrative state: "in", "drain", "maintenance", or "" if that is unknown. */
 static void on_looked(void *arg)
 {
     struct say *y = arg;
@@ -183,9 +184,9 @@ void node_admin_start(struct env *env, const struct tool_members *m, uint32_t no
         say(y);
 }
 
-/* ---- how far it is ---- */
+/* ---- progress ---- */
 
-/* What should move and cannot counts once it has been so for a while. */
+/* Counts the consecutive updates in which placement groups are stuck and nothing else is moving or waiting to move. */
 static void look_stuck(struct node_progress *p, const json_t *leader, const json_t *s)
 {
     const json_t *plan = json_object_get(leader, "placement");
@@ -226,7 +227,7 @@ static void look_add(struct node_progress *p, const json_t *leader, const json_t
     p->moving = json_u64(s, "coming", 0);
 }
 
-/* Let in, then filled. */
+/* A replacement node is first accepted by the leader, and then rebuilt. */
 static void look_replace(struct node_progress *p, const json_t *leader, const json_t *s)
 {
     uint64_t have = json_u64(s, "pgs", 0), coming = json_u64(s, "coming", 0);

@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What operators say about a storage node. It is a word to the metadata leader (one log entry), which does the rest by itself:
- * how far it is can be seen in its status, by whoever wants to.
+ * Administrative actions on a storage node (add, drain, replace, remove, maintenance), shared by `tercet node` and the gateway.
+ *
+ * An action is one request to the metadata leader, which records it in the log and then moves the data on its own. The caller need not
+ * stay: it, or anyone else, can follow the work by passing the leader's status to node_progress_update().
  */
 #pragma once
 
@@ -18,34 +20,35 @@ enum node_action {
 };
 
 struct node_admin_result {
-    bool refused, idle; /* idle: it was so already, nothing was said */
-    int err;            /* the leader's reason; 0: it was not asked */
-    const char *error;  /* its name for programs; NULL: the text alone says it */
-    char *text;         /* what there is to say to people, or NULL; the caller frees */
+    bool refused, idle; /* `idle` means that the node was already in that state, so no request was sent */
+    int err;            /* the error of a refusal, or 0 if it was refused without asking the leader */
+    const char *error;  /* the error's name for JSON output, or NULL */
+    char *text;         /* a message for the user, or NULL; the caller frees it */
 };
 
-/* Say it. @done(arg) follows, never from inside this call; @m is borrowed, and @ret belongs to it until then. */
+/* Requests the action @verb for @node. It calls @done(arg) once, never from inside this call, and uses @m and @ret until then. */
 void node_admin_start(struct env *env, const struct tool_members *m, uint32_t node, enum node_action verb, struct node_admin_result *ret,
                       void (*done)(void *arg), void *arg);
 
-/* How far is what was begun? Zeroed but for node and verb. */
+/* The progress of an action that moves data. Initialize @node and @verb, and set the rest to zero. */
 struct node_progress {
     uint32_t node;
-    enum node_action verb; /* ADD, DRAIN, REPLACE */
-    uint64_t done, of, moving; /* placement groups */
-    uint64_t stuck;            /* of the cluster: they can go nowhere */
-    unsigned stuck_for;        /* looks */
+    enum node_action verb; /* NODE_ADD, NODE_DRAIN or NODE_REPLACE */
+    uint64_t done, of, moving; /* placement groups that are finished, in total, and being copied */
+    uint64_t stuck;            /* placement groups in the whole cluster that have no node to move to */
+    unsigned stuck_for;        /* the number of consecutive updates in which the drain was stuck */
     bool begun, end;
-    bool fresh;   /* the last look found these figures */
-    bool unheard; /* a leader that came meanwhile has not heard the word: say it again */
-    bool again;   /* it was so once: the word may have been followed before it was said again */
-    bool gone;    /* there is no such node any more */
-    bool off;     /* the drain was called off */
+    bool fresh;   /* the latest update refreshed the figures */
+    bool unheard; /* a new leader does not know of the replacement, so the caller must request it again */
+    bool again;   /* `unheard` has been set before; see node_already_applied() */
+    bool gone;    /* the node no longer exists */
+    bool off;     /* the drain was cancelled */
+    /* The number of placement groups that the node held when the drain began. */
     uint64_t first;
 };
-/* The word was said again and refused, as it had been followed meanwhile: @p goes on. */
+/* Returns true if a repeated request was refused only because the first one had taken effect, so the caller should keep waiting. */
 bool node_already_applied(const struct node_progress *p, const struct node_admin_result *said);
-/* Look at the leader's document. */
+/* Updates @p from the leader's status document. p->end is set once the work is complete. */
 void node_progress_update(struct node_progress *p, const json_t *leader);
-/* {node, done, of, moving, stuck, end}. Returns: caller drops with json_decref(). */
+/* Returns a new document with the keys node, done, of, moving, stuck and end. */
 json_t *node_progress_json(const struct node_progress *p);

@@ -1,14 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
+ * Walks over the chunks of a file and reads each one from all of its replicas. replica_walk.h describes the contract.
+ *
  *   OPEN ──► PROBE ──► SEEK ──► READ ──(scrubbed)──► REPORT ──► chunk() ──┐
  *                       ▲                                                 │
  *                       └─────────────────────────────────────────────────┘──► done
  *
- * Of a clone each step is done for each layer. If a READ finds that its group has moved, it is repeated with a new map.
+ * A clone consists of several layers (PROTOCOL 16.2), and SEEK and READ are done for each of them. If a node replies that the placement
+ * group has a newer epoch, the walk fetches the cluster map again and repeats the READ.
  */
 #include "admin/replica_walk.h"
 
-#define READ_TIMEOUT_MS 20000 /* of a chunk with its bytes */
+#define READ_TIMEOUT_MS 20000 /* for reading a chunk with its data */
 
 struct replica_walk_state {
     struct replica_walk *c;
@@ -17,9 +20,9 @@ struct replica_walk_state {
     struct read_req read;
     struct scrub_req report;
     uint64_t which;
-    unsigned layer;        /* that is sought, or read */
-    struct data_file part; /* it, as a file */
-    uint32_t first, found; /* chunks: the first that a layer has so far; that this one has */
+    unsigned layer;        /* the layer that is being searched or read */
+    struct data_file part; /* that layer, described as a file of its own */
+    uint32_t first, found; /* the next chunk with data in any layer searched so far, and in this layer */
     uint64_t ids[PG_VOTERS_MAX];
     const char *endpoints[PG_VOTERS_MAX];
     int statuses[PG_VOTERS_MAX];
@@ -41,7 +44,7 @@ static void end(struct replica_walk_state *w)
 static void next(struct replica_walk_state *w);
 static void layer_read(struct replica_walk_state *w);
 
-/* All who have a say tell that this layer has nothing here. */
+/* Returns true if every replica confirms that this layer has no blocks in the chunk. */
 static bool is_nothing(const struct chunk_replicas *k)
 {
     for (unsigned i = 0; i < k->n; i++) {
@@ -124,7 +127,7 @@ static void layer_read(struct replica_walk_state *w)
     struct chunk_replicas *k = &w->k;
     const struct data_layer *y = &c->file.layers[w->layer];
 
-    if (w->layer == c->file.n_layers || y->size <= (uint64_t)c->at * DATA_CHUNK_BYTES) { /* none is longer than the one above */
+    if (w->layer == c->file.n_layers || y->size <= (uint64_t)c->at * DATA_CHUNK_BYTES) { /* No layer is longer than the one above. */
         c->at++;
         c->n++;
         next(w);

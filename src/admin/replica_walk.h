@@ -1,97 +1,108 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A file by its inode number: chunk after chunk, each asked of all stores that have to have it. What the answers mean is said by
- * explain, verify and locate below.
+ * Inspects the replicas of one file, for `tercet explain`, `verify` and `locate` and for the corresponding gateway routes.
+ *
+ * The walk visits the file's chunks in order, skipping holes where it can. For each chunk it sends a READ to every storage node that should
+ * hold a replica, and passes all replies to a callback. The three consumers declared below embed a walk and interpret the replies: create
+ * one with its _new() function, run replica_walk_start() on its member `c`, and then take the result.
  */
 #pragma once
 
 #include "admin/storage_query.h"
 
-/* One chunk, with the answers (READ) of the voters of its placement group that are in the map. */
+/*
+ * One chunk, with the replies to READ from the @n nodes of its placement group that are in the cluster map. It is valid only during the
+ * callback.
+ */
 struct chunk_replicas {
     uint32_t index;
-    uint64_t of; /* the file whose chunk it is, if that is another: of a clone, or in a snapshot; else 0 */
+    uint64_t of; /* the inode that stores the chunk, if it is shared with a clone or snapshot; otherwise 0 */
     const struct data_layer *layer;
     uint64_t pg;
     const struct map_pg *p;
     unsigned n;
     const struct map_store *stores[PG_VOTERS_MAX];
     struct rpc_answer answers[PG_VOTERS_MAX];
-    json_t *scrubs[PG_VOTERS_MAX]; /* with scrubbed: their reports */
+    json_t *scrubs[PG_VOTERS_MAX]; /* each node's scrub report, if the walk has `scrubbed` set */
 };
 
 struct replica_walk {
-    /* set by whoever starts it */
+    /* The caller sets these before it starts the walk. */
     struct data_file file;
-    bool data;     /* bytes are wanted, too */
-    bool scrubbed; /* and when each was read from the disk last */
-    uint32_t max;  /* chunks; 0: all */
+    bool data;     /* read the data as well as the block versions */
+    bool scrubbed; /* also ask when each replica was last scrubbed */
+    uint32_t max;  /* the number of chunks to visit; 0 means all */
     void (*chunk)(struct replica_walk *c, const struct chunk_replicas *k);
-    /* while it runs */
-    uint32_t at, n; /* next chunk; how many there were */
-    bool stop;      /* set it: no more chunks */
-    struct storage_query d;  /* opened unless it is already; d.why: nothing could be asked */
+    /* The state of the walk. */
+    uint32_t at, n; /* the index of the next chunk, and the number of chunks visited */
+    bool stop;      /* the caller sets this to end the walk after the current chunk */
+    struct storage_query d;  /* opened by the walk if necessary; d.why is set if that failed */
     struct replica_walk_state *walk;
 };
 
-/* @done(arg) follows, never from inside this call. End with replica_walk_fini(). */
+/* Starts the walk. It calls @done(arg) once, never from inside this call. Call replica_walk_fini() afterwards. */
 void replica_walk_start(struct env *env, const struct tool_members *m, struct replica_walk *c, void (*done)(void *arg), void *arg);
 void replica_walk_fini(struct replica_walk *c);
 
-/* Takes @o, which says something of @k, and adds whose chunk it is. */
+/* Adds the key "of_inode" to @o, the JSON description of @k, if the chunk belongs to another inode. Returns @o. */
 json_t *chunk_add_owner(const struct chunk_replicas *k, json_t *o);
 
-/* Newest version, and how many blocks there are, of a chunk whose versions were asked for. */
+/* A summary of one node's reply to READ: its numbers of data blocks and corrupt blocks (@unknown), and its newest block version. */
 struct replica_version {
-    int status; /* 0, or why it is not known */
+    int status; /* 0, or the error that the request failed with */
     uint64_t blocks, unknown, epoch, seq;
 };
 struct replica_version replica_version_of(const struct rpc_answer *a);
 
-/* ---- tercet explain: where the copies are, and what if a node died now ---- */
+/* ---- tercet explain: where the replicas are, and what would happen if a node failed now ---- */
 
 #define EXPLAIN_NODES_MAX 1024
 struct explain {
-    struct replica_walk c; /* first */
+    struct replica_walk c; /* the walk that feeds it */
     json_t *chunks;
     struct explain_node {
         uint64_t node;
-        uint64_t chunks; /* it has a copy of ... */
-        uint64_t waits;  /* ... that would have no quorum without it ... */
-        uint64_t lost;   /* ... that would have no up-to-date copy at all */
+        uint64_t chunks; /* the number of chunks of which the node holds a replica */
+        uint64_t waits;  /* how many of those would have no quorum without it */
+        uint64_t lost;   /* how many would have no up-to-date replica without it */
         bool only;       /* It holds the only replica of some chunk. */
-        uint64_t stuck;  /* ... that no other node has the space to take over */
+        uint64_t stuck;  /* how many could not be rebuilt, because no other node has the space */
     } nodes[EXPLAIN_NODES_MAX];
     unsigned n_nodes;
-    uint64_t waiting; /* chunks without a quorum now */
+    uint64_t waiting; /* the number of chunks that have no quorum now */
 };
 struct explain *explain_new(const struct data_file *f);
 void explain_free(struct explain *e);
+/* Describes for the user what would happen to the file if node @x failed. */
 const char *explain_fate(const struct explain_node *x);
-/* @name: as people call the file. Returns: caller drops with json_decref(). */
+/* Returns a new document with the result. @name is the file's path as it should be shown. */
 json_t *explain_json(const struct explain *e, const char *name);
 
-/* ---- tercet verify: every copy of every block read and compared ---- */
+/* ---- tercet verify: reads and compares all replicas of every block ---- */
 
 struct verify {
-    struct replica_walk c; /* first */
-    uint64_t blocks; /* with data or a zero mark, newest copies */
-    uint64_t read;   /* copies of blocks with data that were read and checked */
+    struct replica_walk c; /* the walk that feeds it */
+    uint64_t blocks; /* the number of blocks whose newest version holds data or is marked as zeros */
+    uint64_t read;   /* the number of replicas of data blocks that were read and checked */
+    /*
+     * These count block replicas that are corrupt, that are outdated, and that differ under the same version; chunk replicas that could not
+     * be read; and cases in which a block's newest version has no intact replica.
+     */
     uint64_t damaged, behind, clash, unanswered, lost;
-    uint32_t chunk;                  /* the one whose layers are being compared ... */
-    bool covered[DATA_CHUNK_BLOCKS]; /* ... and its blocks that an upper layer has replaced */
+    uint32_t chunk;                  /* the chunk whose layers are being compared */
+    bool covered[DATA_CHUNK_BLOCKS]; /* its blocks that an upper layer has overwritten */
     json_t *problems;
 };
 struct verify *verify_new(const struct data_file *f);
 void verify_free(struct verify *v);
-bool verify_same(const struct verify *v); /* those that answer are alike */
-bool verify_ok(const struct verify *v);   /* and all answer */
+bool verify_same(const struct verify *v); /* the replicas that could be read are intact and identical */
+bool verify_ok(const struct verify *v);   /* in addition, all replicas could be read */
 json_t *verify_json(const struct verify *v, const char *name);
 
-/* ---- tercet locate: who has which version ---- */
+/* ---- tercet locate: lists the version that each replica has ---- */
 
 struct locate {
-    struct replica_walk c; /* first */
+    struct replica_walk c; /* the walk that feeds it */
     json_t *chunks;
     unsigned bad; /* chunks whose replicas differ or do not answer */
 };

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Clocks of the metadata members and of the storage nodes. Each watches its own (common/clock/clock_watch.h) and says with its status
- * what came out; the leader has that of the storage nodes.
+ * The part of `tercet status` that checks and prints the servers' clocks. Each daemon measures its own offset (common/clock/clock_watch.h)
+ * and includes it in its status; the leader relays the figures of the storage nodes.
  *
- * Members of older programs say only what time it is. When the answer came is known here by one clock, so these can be compared
- * as closely as their answers took.
+ * Metadata servers of older releases report only their current time. Those readings are related through the local time at which each reply
+ * arrived, so the comparison is accurate to within the round-trip times.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -17,7 +17,7 @@
 
 struct reading {
     uint32_t id;
-    int64_t at; /* its clock when ours was 0 */
+    int64_t at; /* the server's clock minus the local monotonic clock */
     int64_t took;
     const char *endpoint;
 };
@@ -29,7 +29,7 @@ static int by_time(const void *a, const void *b)
     return x->at < y->at ? -1 : x->at > y->at;
 }
 
-/* "m3" of tcp://m3:7101. */
+/* The length of the host in an endpoint, such as "m3" in tcp://m3:7101. */
 static int host_len(const char *endpoint)
 {
     const char *host = strstr(endpoint, "//") ? strstr(endpoint, "//") + 2 : endpoint, *end = strrchr(host, ':');
@@ -43,13 +43,13 @@ const char *report_host(const char *endpoint, int *ret_len)
     return strstr(endpoint, "//") ? strstr(endpoint, "//") + 2 : endpoint;
 }
 
-/* ---- what each says of its own ---- */
+/* ---- offsets that the daemons report ---- */
 
 static json_t *server_new(const char *kind, uint64_t id, const char *endpoint, const json_t *time)
 {
     json_t *o = json_pack("{s:s, s:I, s:s}", "kind", kind, "id", (json_int_t)id, "endpoint", endpoint);
 
-    json_object_update(o, (json_t *)(uintptr_t)time); /* reads it */
+    json_object_update(o, (json_t *)(uintptr_t)time); /* It is only read. */
     return o;
 }
 
@@ -114,7 +114,7 @@ static void check_off(struct report *r, const json_t *c)
     free(cure);
 }
 
-/* One line for all: where the host of virtual machines keeps their time, all of them say so, always. */
+/* Reports all unsynchronized hosts in one line, because virtual machines whose hypervisor sets the clock always appear so. */
 static void check_synchronized(struct report *r, const json_t *clocks)
 {
     json_t *hosts = json_object();
@@ -139,7 +139,7 @@ static void check_synchronized(struct report *r, const json_t *clocks)
     json_decref(hosts);
 }
 
-/* Time servers of the configuration that are of no use, by the member that says so first. */
+/* Reports the configured time servers that are unusable, according to the first daemon that lists any. */
 static void check_servers(struct report *r, const json_t *clocks)
 {
     const json_t *c = NULL, *s, *list = NULL;
@@ -170,7 +170,7 @@ static void check_servers(struct report *r, const json_t *clocks)
     }
 }
 
-/* ---- members that only say what time it is ---- */
+/* ---- older servers, which report only their time ---- */
 
 static void check_clock(struct report *r, const struct reading *c, int64_t others)
 {
@@ -191,7 +191,7 @@ static void check_clock(struct report *r, const struct reading *c, int64_t other
 static void compare(struct report *r)
 {
     struct reading *c = tc_calloc(r->s.n + 1, sizeof *c);
-    bool told = true; /* of each that answers: by itself */
+    bool told = true; /* every server that responded reports its own offset */
     unsigned n = 0;
 
     for (unsigned i = 0; i < r->s.n; i++) {
@@ -204,7 +204,7 @@ static void compare(struct report *r)
                                   r->m->endpoints[i]};
     }
     qsort(c, n, sizeof *c, by_time);
-    if (n == 2 && !told && c[1].at - c[0].at > APART_NS + c[0].took + c[1].took) /* nobody knows which is right */
+    if (n == 2 && !told && c[1].at - c[0].at > APART_NS + c[0].took + c[1].took) /* Either clock may be the wrong one. */
         report_problem(r, SEVERITY_WARNING, "run `timedatectl` on both hosts and enable NTP (systemd-timesyncd or chrony)",
                        "the clocks of metadata servers %" PRIu32 " and %" PRIu32 " differ by %" PRId64 " s, so file timestamps may be "
                        "wrong",
@@ -214,7 +214,7 @@ static void compare(struct report *r)
     free(c);
 }
 
-/* ---- the whole ---- */
+/* ---- the report ---- */
 
 void report_clocks(struct report *r)
 {

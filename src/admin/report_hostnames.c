@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Names of members that mean no machine: looked up while the members are asked, and not waited for.
+ * Detects metadata servers whose host names do not resolve, so that `tercet status` can give that as the cause. The lookups run in the
+ * background while the servers are queried, and one that has not finished is ignored rather than awaited.
  */
 #include <netdb.h>
 #include <string.h>
@@ -15,7 +16,7 @@ struct lookup {
 static struct lookup *lookups; /* belongs to the resolver's threads until all are done */
 static unsigned n_lookups;
 
-/* Those of the last time. False: some still run, and stand for this time, too. */
+/* Frees the previous lookups. Returns false if some are still running; they then serve for this report too. */
 static bool drop_lookups(void)
 {
     for (unsigned i = 0; i < n_lookups; i++) {

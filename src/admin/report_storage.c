@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The storage nodes, their data and the mounts as the leader sees them: conclusions. And the document of all conclusions.
+ * Turns the leader's status into the problems that `tercet status` lists for storage nodes, placement groups, quotas and clients, each with
+ * a severity and a suggested action. This file also has report_conclude(), which runs all checks, and report_json().
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -10,7 +11,7 @@
 #include "admin/leader.h"
 #include "common/base/text.h"
 
-/* They take room that the store needs to be filled again. */
+/* Reports quarantined files, which occupy space that the node needs for its rebuild. */
 static void check_aside(struct report *r, const json_t *s, uint64_t node, const char *endpoint)
 {
     uint64_t bytes = json_u64(json_object_get(s, "scrub"), "aside_bytes", 0);
@@ -25,7 +26,7 @@ static void check_aside(struct report *r, const json_t *s, uint64_t node, const 
     free(cure);
 }
 
-/* What a node that is behind waits for. The caller frees. */
+/* The suggested action for a node that is catching up. The caller frees it. */
 static char *catch_up(const struct report *r)
 {
     char who[128] = "";
@@ -63,7 +64,7 @@ static void check_store(struct report *r, const json_t *s)
     uint64_t silent = json_u64(s, "silent_ms", UINT64_MAX);
     char *cure, since[64];
 
-    /* With an empty directory its daemon runs: status says so where it matters. */
+    /* A node that waits with an empty directory is running, and is reported separately. */
     if ((strcmp(state, "down") == 0 || strcmp(state, "suspect") == 0) && !leader_awaits_replace(r->leader, node)) {
         cure = down_action(r, s, node, endpoint);
         if (silent < SILENT_MS_MAX)
@@ -73,7 +74,7 @@ static void check_store(struct report *r, const json_t *s)
         report_problem(r, SEVERITY_WARNING, cure, "storage node %" PRIu64 " (%s) is %s: %s", node, endpoint, state, since);
         free(cure);
     }
-    /* Of one that is down: what it last said, as it may well be why. */
+    /* This is also reported for a node that is down, because it may be the cause. */
     if (node_has_flag(s, "disk_error"))
         report_problem(r, SEVERITY_WARNING, "replace the disk: stop the node, mount a new disk at the same path and start the node again",
                 "storage node %" PRIu64 " (%s) reports disk errors", node, endpoint);
@@ -103,7 +104,7 @@ static void check_store(struct report *r, const json_t *s)
                        json_u64(s, "mute_to", 0), plural(json_u64(s, "mute_to", 0)), node, endpoint);
 }
 
-/* What an operator wants with a store, and how far it is. */
+/* Reports a node that is in maintenance, being drained or drained. */
 static void check_admin(struct report *r, const json_t *s)
 {
     uint64_t node = json_u64(s, "node", 0), left = json_u64(s, "pgs", 0) + json_u64(s, "coming", 0);
@@ -128,7 +129,7 @@ static void check_admin(struct report *r, const json_t *s)
     free(cure);
 }
 
-/* Where all are on the system's disk that is as it was meant; where one is, its own may have been forgotten. */
+/* Reports nodes on the system disk, but only if others have their own disks, which suggests a forgotten mount. */
 static void check_disks(struct report *r, const json_t *stores)
 {
     const json_t *s;
@@ -149,7 +150,7 @@ static void check_disks(struct report *r, const json_t *stores)
 
 static void check_stores(struct report *r)
 {
-    static const char *const said[] = {"newcomers", "unreachable"}; /* lists of what the leader puts into words */
+    static const char *const said[] = {"newcomers", "unreachable"}; /* problems that the leader words itself */
     json_t *same = same_address(json_object_get(r->leader, "stores"));
     const json_t *stores = json_object_get(r->leader, "stores"), *pgs = json_object_get(r->leader, "pgs"), *s;
     uint64_t n = json_u64(r->leader, "n", 0), unclean = json_u64(r->leader, "unclean", 0), newest = 0;
@@ -216,7 +217,7 @@ static void check_stores(struct report *r)
                 "%" PRIu64 " files are unclean: a client disconnected while writing to them", unclean);
 }
 
-#define MOUNT_ASLEEP_MS 3600000u /* and was writing nothing: no news */
+#define MOUNT_ASLEEP_MS 3600000u /* a client that is silent for longer is not reported, unless it was writing */
 
 static void check_quotas(struct report *r)
 {

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Sends scrub requests to a set of storage nodes and metadata servers, and summarizes their reports (see scrub.h). */
 #include "admin/scrub.h"
 
 #include <string.h>
@@ -10,7 +11,7 @@ static void stores_add(struct scrub_servers *s, uint64_t only)
 
     json_array_foreach(json_object_get(storage_query_leader(s->d), "stores"), i, o)
     {
-        const struct map_store *store = map_store(s->d->map, node_store_id(o)); /* the status is replaced when it is asked for again */
+        const struct map_store *store = map_store(s->d->map, node_store_id(o)); /* outlives the status, which a request may replace */
         uint64_t node = json_u64(o, "node", 0);
 
         if ((only && node != only) || !strcmp(json_text(o, "state", ""), "replaced") || !store || s->n == SCRUB_SERVERS_MAX)
@@ -26,7 +27,7 @@ static void members_add(struct scrub_servers *s)
 {
     for (unsigned i = 0; i < s->d->members.n && s->n < SCRUB_SERVERS_MAX; i++) {
         if (storage_query_meta_silent(s->d, s->d->members.ids[i]))
-            continue; /* status names it */
+            continue; /* `tercet status` reports it. */
         s->nodes[s->n] = s->d->members.ids[i];
         s->endpoints[s->n++] = s->d->members.endpoints[i];
     }

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The scrub of storage nodes, and of the metadata members' files: begun, ended, and how far it is. */
+/*
+ * Starts, stops and monitors a scrub on a set of servers, for `tercet scrub` and the gateway. A scrub reads all stored data and verifies
+ * its checksums. The servers do that on their own; this module sends them one request at a time and keeps their latest reports.
+ */
 #pragma once
 
 #include "admin/storage_query.h"
@@ -9,24 +12,24 @@
 struct scrub_servers {
     struct storage_query *d;
     const char *endpoints[SCRUB_SERVERS_MAX];
-    uint64_t nodes[SCRUB_SERVERS_MAX], stores[SCRUB_SERVERS_MAX]; /* numbers, and ids of stores */
-    unsigned n, n_stores; /* members of the metadata group are behind the stores */
-    json_t *docs[SCRUB_SERVERS_MAX]; /* as answered last; NULL: statuses[] says why not */
+    uint64_t nodes[SCRUB_SERVERS_MAX], stores[SCRUB_SERVERS_MAX]; /* node numbers or server IDs, and the 64-bit IDs of storage nodes */
+    unsigned n, n_stores; /* the first `n_stores` are storage nodes, and the rest are metadata servers */
+    json_t *docs[SCRUB_SERVERS_MAX]; /* the latest reports; where one is NULL, statuses[] has the error */
     int statuses[SCRUB_SERVERS_MAX];
 };
 
-/* All storage nodes of @d, or the one with number @node; with @members the members, too, that do not sleep. */
+/* Selects storage node @node, or all nodes if it is 0. With @members, it adds the metadata servers that the leader is hearing from. */
 void scrub_servers_init(struct scrub_servers *s, struct storage_query *d, uint64_t node, bool members);
 void scrub_servers_fini(struct scrub_servers *s);
-/* Ask all of them. @done(arg) follows, never from inside this call; @req is borrowed until then. */
+/* Sends @req to all selected servers. It calls @done(arg) once, never from inside this call, and borrows @req until then. */
 void scrub_servers_ask(struct scrub_servers *s, const struct scrub_req *req, void (*done)(void *arg), void *arg);
-/* Some read, or repair what was found. */
+/* Returns true if any server is still scrubbing, or repairing what it has found. */
 bool scrub_servers_busy(const struct scrub_servers *s);
-/* {stores, members}: what tercet scrub --json says. Returns: caller drops with json_decref(). */
+/* Returns a new document with the lists "stores" and "members", as `tercet scrub --json` prints it. */
 json_t *scrub_servers_json(const struct scrub_servers *s);
 
 struct scrub_sums {
-    uint64_t permille; /* of all stores together */
+    uint64_t permille; /* the mean progress of the storage nodes */
     uint64_t found, repaired, unrepaired;
 };
 struct scrub_sums scrub_servers_sums(const struct scrub_servers *s);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * As a mount does it: a session, which names the directory, MAKE if there is none, and the session's end. So mounts that know the
- * directory above are told.
+ * Finds or creates a share (see shares.h) in the way that a client would: it opens a session on the path, and if the path does not exist,
+ * opens one on the parent and sends MAKE. Because this is an ordinary operation, clients that cache the parent directory are notified.
  */
 #include "admin/shares.h"
 
@@ -43,7 +43,7 @@ static struct req_ctx ctx_of(struct share *s)
     return (struct req_ctx){.session = s->session, .incarnation = s->incarnation, .seq = ++s->seq, .watermark = s->seq - 1};
 }
 
-/* A session whose directory is @path; *ret_root is that one's inode. */
+/* Opens a session that is rooted at @path, and stores that directory's inode number in s->root. */
 static int session_open(struct share *s, struct wire_str path)
 {
     struct session_open_req req = {.has_ctx = true, .nonce = env_random(s->env) | 1, .client = wire_str_of("tercet key"), .root = path,
@@ -64,7 +64,7 @@ static void session_close(struct share *s)
 {
     struct session_close_req req = {.ctx = ctx_of(s), .has_ctx = true};
 
-    (void)ask(s, MSG_SESSION_CLOSE, &req, NULL, NULL); /* else it ends by its silence */
+    (void)ask(s, MSG_SESSION_CLOSE, &req, NULL, NULL); /* If this fails, the session expires. */
 }
 
 static int make(struct share *s, struct wire_str name)

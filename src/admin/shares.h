@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A directory that keys can be for (PROTOCOL 12.5): made where there is none. */
+/* Finds or creates a share for `tercet key add --dir`. A share is a directory tree to which a key can be confined (PROTOCOL 12.5). */
 #pragma once
 
 #include "admin/meta_servers.h"
 
 /*
- * @path is absolute. Waits. 0: *ret_root is its inode; else @text says what is wrong, or (PERM) it is for want of a key. Asked
- * again it does no harm.
+ * Looks up the share at the absolute @path, and creates it if the path does not exist. An ordinary directory is refused. The call blocks,
+ * and is safe to repeat. Returns 0 with the share's inode number in *@ret_root, or a negative error with a message in @text. -TC_E_PERM
+ * means that the caller's key is missing or insufficient.
  */
 TC_MUST_CHECK int share_get(struct env *env, struct tool_members *m, const char *path, uint64_t *ret_root, char *text, size_t size);

@@ -1,19 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Coalesces and caches the gateway's status queries to the metadata servers (see status_cache.h). */
 #include "admin/status_cache.h"
 
 #include "admin/status_documents.h"
 #include "admin/leader.h"
 
-/* One question, asked again and again. */
+/* One kind of query, with its cached result and its waiters. */
 struct question {
     struct status_cache *watch;
-    bool all;      /* every member is waited for; else the leader */
-    bool patient;  /* an election is waited for */
+    bool all;      /* wait for all metadata servers, and not only for the leader */
+    bool patient;  /* wait for an election if there is no leader */
     uint32_t what; /* enum status_what */
-    char *(*text)(struct report *r); /* the answer; NULL: no */
-    bool asking, changed; /* changed: since that was begun */
+    char *(*text)(struct report *r); /* builds the text for the waiters, which may be NULL */
+    bool asking, changed; /* `changed` means that the query in progress was invalidated */
     struct status_waiter *waiters;
-    struct tool_members m, m_next; /* of the last answers, and of those that are awaited: answers add to it */
+    struct tool_members m, m_next; /* the servers of the cached result and of the running query, which may extend its list */
     struct report report, next;
     char *answer;
     uint64_t fresh_until;
@@ -41,7 +42,7 @@ static void on_give(struct env_task *t)
     give(container_of(t, struct question, give));
 }
 
-/* ---- the answers ---- */
+/* ---- the results ---- */
 
 static char *text_of(json_t *doc)
 {
@@ -57,7 +58,7 @@ static char *status_text(struct report *r)
     return text_of(report_json(r));
 }
 
-/* Is there a leader, and has all data a quorum? */
+/* Returns an empty document if there is a leader, all data has a quorum and files can be created, and otherwise NULL. */
 static char *serves_text(struct report *r)
 {
     const json_t *leader = r->s.leader < 0 ? NULL : r->s.docs[r->s.leader], *pgs = json_object_get(leader, "pgs");
@@ -74,7 +75,7 @@ static char *mounts_text(struct report *r)
     return r->s.leader < 0 ? NULL : tc_strdup("{}");
 }
 
-/* ---- asking ---- */
+/* ---- queries ---- */
 
 static void report_fini(struct report *r, struct tool_members *m)
 {

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Builds the JSON documents that the `tercet` command and the gateway derive from the cluster's status (see status_documents.h). */
 #include "admin/status_documents.h"
 
 #include <inttypes.h>
@@ -119,7 +120,7 @@ json_t *doc_members(const struct report *r)
 
 /* ---- mounts ---- */
 
-/* Those that are silent first, then by name. */
+/* Sorts unresponsive mounts first, and then by name. */
 static int by_silence(const void *a, const void *b)
 {
     const json_t *x = *(json_t *const *)a, *y = *(json_t *const *)b;
@@ -153,13 +154,13 @@ json_t *doc_mounts(const json_t *leader)
 
 /* ---- health ---- */
 
-/* "2026-01-31T12:00:00Z"; null: never. */
+/* A time such as "2026-01-31T12:00:00Z", or null if @ns is 0. */
 static json_t *time_text(uint64_t ns)
 {
     return ns ? json_time(ns) : json_null();
 }
 
-/* @s: what the leader says of it, or NULL. */
+/* The health record of one daemon. @s is its entry in the leader's status, or NULL. */
 static json_t *health_of(const char *kind, uint64_t id, const char *endpoint, const char *state, const json_t *s, uint64_t realtime)
 {
     const json_t *seen = json_object_get(s, "seen");
@@ -168,7 +169,7 @@ static json_t *health_of(const char *kind, uint64_t id, const char *endpoint, co
     json_t *o;
 
     if (silent > SILENT_MS_MAX && seen && !at_least)
-        silent = since; /* heard by this leader before it led */
+        silent = since; /* The leader last heard from it before its own election. */
     o = json_pack("{s:s, s:I, s:s, s:s, s:o, s:o, s:b}", "kind", kind, "id", (json_int_t)id, "endpoint", endpoint, "state", state,
                   "last_heard", time_text(silent < SILENT_MS_MAX ? realtime - silent * NS_PER_MS : 0), "since",
                   time_text(seen ? realtime - since * NS_PER_MS : 0), "since_at_least", at_least);

@@ -1,29 +1,32 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What commands and the gateway say of the cluster, made of the answers of its members. Pure. Each returns a document that the
- * caller drops with json_decref().
+ * Reads the status replies of the metadata servers, and builds from them the JSON documents that the `tercet` command and the gateway
+ * share: the lists of nodes, metadata servers and mounts, and the health and repair reports.
+ *
+ * The functions do no I/O. @leader is the leader's status document (docs/reference/status.md), and @store or @s is an entry of its list
+ * "stores". Each doc_*() function returns a new document, which the caller releases with json_decref().
  */
 #pragma once
 
 #include "admin/report.h"
 
-#define SILENT_MS_MAX (UINT64_C(1) << 40) /* of silent_ms; beyond: never heard of */
+#define SILENT_MS_MAX (UINT64_C(1) << 40) /* a larger "silent_ms" means that the daemon was never heard from */
 
-/* The entry of node @node in the leader's document; a store that was replaced is none. NULL: there is no such node. */
+/* The entry of storage node @node, or NULL if there is none. Entries of nodes that were replaced are ignored. */
 const json_t *leader_node(const json_t *leader, uint64_t node);
-/* One word for people: what the operator wants where it says more than what the network shows. */
+/* The node's state in one word: "draining", "drained" or "maintenance" if it is up and that applies, and otherwise its "state". */
 const char *node_state(const json_t *store);
-/* Does an empty directory wait to take the place of what @node held? */
+/* Returns true if @node has started with an empty data directory and is waiting to be accepted as a replacement. */
 bool leader_awaits_replace(const json_t *leader, uint64_t node);
 /* The number of metadata servers that vote. */
 unsigned leader_voters(const json_t *leader);
 
 json_t *doc_nodes(const json_t *leader);      /* tercet node list --json */
 json_t *doc_members(const struct report *r);  /* tercet meta list --json; r->problems are those of report_members() */
-json_t *doc_mounts(const json_t *leader);     /* which was asked for STATUS_MOUNTS */
-/* Every member and store: its state, when it was heard last, since when it is so, how often it failed in the last hour. */
+json_t *doc_mounts(const json_t *leader);     /* @leader must be a reply to STATUS_MOUNTS */
+/* Lists each daemon with its state, when it entered that state, when it was last heard from, and its failures in the last hour. */
 json_t *doc_health(const struct report *r, uint64_t realtime);
-/* Damage found, repaired and left, and the scrub of each store. */
+/* Lists the corruption that was found, repaired and left unrepaired, and the progress of each node's scrub. */
 json_t *doc_repair(const json_t *leader);
 /* Whether the leader has had a heartbeat from this storage node. If not, its usage figures are unknown rather than zero. */
 bool node_has_reported(const json_t *s);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Sends requests to the storage nodes and keeps track of which ones are not worth waiting for (see storage_query.h). */
 #include "admin/storage_query.h"
 
 #include <inttypes.h>
@@ -8,9 +9,9 @@
 #include "admin/leader.h"
 
 #define MEMBER_SILENT_MS 2000
-#define PROBE_MS 2000            /* for a store to say that it is there */
-#define WALK_MAX 64              /* chunks of a file that are walked through without looking for holes */
-#define LOOK_NS (2 * NS_PER_S)   /* old so much, what the leader says of one that is down is asked for again */
+#define PROBE_MS 2000            /* how long a node has to respond to the probe */
+#define WALK_MAX 64              /* files of up to this many chunks are not searched for holes */
+#define LOOK_NS (2 * NS_PER_S)   /* the age at which the status is refreshed before a node is skipped as down */
 
 struct data_file data_file_of(uint64_t ino, uint64_t size)
 {
@@ -27,7 +28,7 @@ struct data_layer data_layer_of(const struct base *b)
     return layer;
 }
 
-/* ---- what is known ---- */
+/* ---- the cached status ---- */
 
 const json_t *storage_query_leader(const struct storage_query *d)
 {
@@ -177,17 +178,17 @@ void storage_query_fini(struct storage_query *d)
     free(d->why);
 }
 
-/* ---- asking stores ---- */
+/* ---- requests to storage nodes ---- */
 
 /*
- *   (what is known is old, and somebody is down) LOOK ──► ASK ──► (somebody was silent) LOOK ──► done
+ * The leader's status is refreshed before the request if it is old and lists a target as down, and after the request if a target timed out.
  */
 struct ask {
     struct storage_query *d;
     const char *const *endpoints;
     unsigned n, n_up;
     struct rpc_request req;
-    struct rpc_answer *answers, *a; /* of all; of those who are up */
+    struct rpc_answer *answers, *a; /* for all targets, and for those to which the request is sent */
     const char **up;
     uint64_t *ids;
     struct tool_status now;
@@ -210,7 +211,7 @@ static void ask_end(struct ask *k)
 
 static void ask_up(struct ask *k);
 
-/* Who is up may have changed. Without a leader what was known stays. */
+/* Takes the refreshed status. If there is no leader, the previous status stays in use. */
 static void on_looked(void *arg)
 {
     struct ask *k = arg;
@@ -234,7 +235,7 @@ static void look_again(struct ask *k)
     tool_status_start(k->d->env, &k->d->members, DATA_LEADER_MS, false, &k->now, on_looked, k);
 }
 
-/* A store that answers nothing, as this machine sees it: not waited for again. */
+/* Marks a node that did not respond as unreachable, so that later requests do not wait for it. */
 static void mute_learn(struct storage_query *d, uint64_t store, const struct rpc_answer *a)
 {
     bool *mute = mute_of(d, store);
@@ -299,7 +300,7 @@ void storage_query_send(struct storage_query *d, const char *const *endpoints, u
         ask_up(k);
 }
 
-/* ---- all stores of the map ---- */
+/* ---- requests to every node in the map ---- */
 
 struct all {
     struct storage_query *d;
@@ -310,8 +311,8 @@ struct all {
         struct map_get_req get;
         struct chunk_seek_req seek;
     } body;
-    bool later;          /* of a probe */
-    uint32_t from, *ret; /* of a search */
+    bool later;          /* for storage_query_probe() */
+    uint32_t from, *ret; /* for storage_query_seek() */
     void (*done)(void *arg);
     void *arg;
 };
@@ -359,7 +360,7 @@ void storage_query_probe(struct storage_query *d, bool later, void (*done)(void 
     struct rpc_request req = {.type = MSG_MAP_GET, .cluster = d->tag, .body = &w->body, .timeout_ms = PROBE_MS, .stores = w->ids};
 
     w->later = later;
-    w->body.get.have = d->map->epoch; /* any store answers it from memory */
+    w->body.get.have = d->map->epoch; /* Every node answers this from memory. */
     d->mute = tc_calloc(d->map->n_stores + 1, sizeof *d->mute);
     d->mute_later = true;
     storage_query_send(d, w->endpoints, d->map->n_stores, &req, w->a, on_probed, w);
@@ -381,7 +382,7 @@ static void on_sought(void *arg)
             index = MIN(index, res.index);
         wire_arena_fini(&arena);
     }
-    /* What was acknowledged is with somebody who answered. */
+    /* If fewer nodes than a write quorum are silent, every acknowledged write is on a node that replied. */
     *w->ret = silent < map_least_write_quorum(w->d->map) ? MAX(index, w->from) : w->from;
     all_end(w);
 }
@@ -394,7 +395,7 @@ void storage_query_seek(struct storage_query *d, const struct data_file *f, uint
 
     *ret = from;
     if (f->chunks <= WALK_MAX || from >= f->chunks) {
-        rpc_start(d->env, NULL, 0, &req, NULL, done, arg); /* in the next turn */
+        rpc_start(d->env, NULL, 0, &req, NULL, done, arg); /* only defers @done */
         return;
     }
     w = all_new(d, done, arg);

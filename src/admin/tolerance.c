@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
+ * Decides whether the cluster stays available if given machines stop (see tolerance.h).
+ *
  * The status document is first reduced to a list of daemons, each with its machine and with the reason, if any, why it cannot be counted
- * on. outage_of() then answers the one question for whichever daemons are marked as stopped.
+ * on. outage_of() then works out what would lose its quorum without the daemons that are marked as stopped.
  */
 #include "admin/tolerance.h"
 

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Builds the report of `tercet tradeoffs` (see tradeoffs.h). Each choice_*() function adds the row for one setting. */
 #include "admin/tradeoffs.h"
 
 #include <inttypes.h>
@@ -11,13 +12,13 @@
 
 struct sums {
     const json_t *facts, *leader;
-    unsigned n, w, r; /* of the cluster */
+    unsigned n, w, r; /* the replication factor, write quorum and read quorum */
     struct mount_stats mounts;
-    double period; /* of these */
+    double period; /* the seconds that `mounts` covers */
     json_t *choices;
 };
 
-/* A row. @said: taken; @values: taken, may be NULL. */
+/* Adds a row to the report. Takes ownership of the text @said and of @values, which may be NULL. */
 static void add(struct sums *s, const char *choice, const char *now, const char *changed_by, const char *measured_by, uint64_t samples,
                 double period, char *said, json_t *values)
 {
@@ -38,9 +39,9 @@ static char *ms(double seconds)
     return seconds < 0.00995 ? tc_asprintf("%.2f ms", seconds * 1000) : tc_asprintf("%.0f ms", seconds * 1000);
 }
 
-/* ---- W ---- */
+/* ---- write quorum ---- */
 
-/* What W = @w means beside its time. */
+/* Describes what a write quorum of @w means for safety and availability. */
 static char *meaning_of_w(const struct sums *s, unsigned w)
 {
     if (2 * w <= s->n)
@@ -51,7 +52,10 @@ static char *meaning_of_w(const struct sums *s, unsigned w)
     return tc_asprintf("and writes continue with %u node%s down", s->n - w, plural(s->n - w));
 }
 
-/* An answer that comes half a second after the quorum is not waited for: then the mean is of the quicker writes alone. */
+/*
+ * Clients stop waiting for a replica half a second after the quorum, so the mean may cover only the faster writes. Returns a remark if more
+ * than 5% are missing, and otherwise an empty string.
+ */
 static char *missing(const struct sums *s, unsigned w)
 {
     uint64_t n = stats_count(&s->mounts.acks[w - 1]), all = stats_count(&s->mounts.acks[0]);
@@ -89,7 +93,7 @@ static void choice_w(struct sums *s)
         s->w >= 1 && s->w <= MOUNT_ANSWERS ? stats_count(&s->mounts.acks[s->w - 1]) : 0, s->period, said, values);
 }
 
-/* ---- R ---- */
+/* ---- read quorum ---- */
 
 static void choice_r(struct sums *s)
 {
@@ -104,13 +108,13 @@ static void choice_r(struct sums *s)
     free(time);
 }
 
-/* ---- N ---- */
+/* ---- replication factor ---- */
 
 static void choice_n(struct sums *s)
 {
     json_t *stores = json_object_get(s->facts, "stores"), *e;
     uint64_t copied = 0, most = 0, used = 0, bytes = json_u64(s->leader, "bytes", 0);
-    double speed = 0, period = 0; /* chunks a second, of all together */
+    double speed = 0, period = 0; /* `speed` is in chunks per second, summed over all nodes */
     char now[24], a[16], b[16], *said;
     const char *node;
 
@@ -164,7 +168,7 @@ static void choice_fsync(struct sums *s)
     free(disk);
 }
 
-/* ---- options of mounts ---- */
+/* ---- mount options ---- */
 
 static void choice_locks(struct sums *s)
 {

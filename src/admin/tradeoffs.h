@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What other settings would cost or save here, by what was measured: nothing is guessed. Each figure has its period and its number of
- * samples; with fewer than TRADEOFFS_SAMPLES it is not used.
+ * The report of `tercet tradeoffs`: what other settings for quorums, replication, locking and metadata reads would cost or save on this
+ * cluster. Every figure comes from measurements and states its period and its number of samples. A figure with fewer than TRADEOFFS_SAMPLES
+ * samples is withheld.
  */
 #pragma once
 
@@ -9,9 +10,12 @@
 
 #define TRADEOFFS_SAMPLES 200
 
-/* @facts: FACTS_ALL. @measured: what a measurement of @seconds counted, instead of what mounts did; may be NULL.
- * {"choices": [{choice, now, changed_by, measured_by, samples, period, enough, said, values: [{is, seconds, ...}]}], "cure"}
- * Returns: caller drops. */
+/*
+ * Builds the report from @facts, which must have been collected with FACTS_ALL (metrics.h). If @measured is not NULL, it holds the
+ * statistics of a benchmark that ran for @seconds, and replaces those of the mounts. The caller releases the result:
+ *
+ *   {"leader", "choices": [{choice, now, changed_by, measured_by, samples, period, enough, said, values: [{is, ...}]}], "cure"}
+ */
 json_t *tradeoffs_json(const json_t *facts, const struct mount_stats *measured, double seconds);
-/* The same for people. Returns: caller frees. */
+/* Formats that document as text, which the caller frees. */
 char *tradeoffs_text(const json_t *doc);

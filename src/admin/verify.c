@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Every copy of every block of a file is read and compared: versions, checksums, and the bytes against the checksum. Stores
- * repair by themselves what they find damaged while they are read.
+ * The analysis behind `tercet verify`. It consumes a replica walk (replica_walk.h) that reads every replica of every block of a file,
+ * checks the data against its checksum, and compares the versions and checksums between replicas. It repairs nothing itself, but a storage
+ * node repairs any corruption that it notices during these reads.
  *
- * Blocks that are no part of the file are left out: those past its end, those that a truncate has masked, and those of a base that a
- * clone has overwritten. Storage nodes delete the first two kinds at different times, so their replicas may differ.
+ * Blocks that are not part of the file are ignored: those past its end, those that a truncate has masked, and those of a base that a clone
+ * has overwritten. Storage nodes delete the first two kinds at different times, so their replicas may differ.
  */
 #include <endian.h>
 #include <string.h>
@@ -14,7 +15,7 @@
 
 #define PROBLEMS_MAX 1000
 
-struct copy { /* of one chunk, on one store */
+struct copy { /* one node's replica of a chunk */
     int status;
     uint8_t kind[DATA_CHUNK_BLOCKS];
     uint64_t epoch[DATA_CHUNK_BLOCKS], seq[DATA_CHUNK_BLOCKS], sum[DATA_CHUNK_BLOCKS];
@@ -72,7 +73,7 @@ static bool newer(const struct copy *a, const struct copy *b, uint32_t i)
     return a->epoch[i] > b->epoch[i] || (a->epoch[i] == b->epoch[i] && a->seq[i] > b->seq[i]);
 }
 
-/* The newest intact copy of block @b, NULL if none is. */
+/* Returns the newest intact replica of block @b, or NULL if none is intact. */
 static const struct copy *newest(const struct copy *c, unsigned n, uint32_t b)
 {
     const struct copy *best = NULL;
@@ -106,7 +107,7 @@ static void compare_block(struct verify *v, uint32_t index, uint32_t b, const st
             continue;
         if (c[i].kind[b] == RUN_UNKNOWN) {
             v->damaged++;
-            v->lost += best && newer(&c[i], best, b); /* what is intact is older than what was here */
+            v->lost += best && newer(&c[i], best, b); /* The corrupt replica was newer than any intact one. */
             problem(v, index, b, k->stores[i]->node, "damaged");
             continue;
         }
