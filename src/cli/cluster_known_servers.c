@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Commands on a client use and update the last known metadata servers (common/config/known_servers.h), as mounts and gateways do. */
+/*
+ * Lets commands find a cluster whose metadata servers have moved. If none of the configured servers responds, a command falls back on the
+ * last known ones (common/config/known_servers.h), and it keeps that record up to date, as mounts and gateways do.
+ */
 #include <sodium.h>
 #include <string.h>
 

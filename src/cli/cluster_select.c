@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Which cluster a command talks to, and with which key. The first of these that applies names the cluster:
+ * Selects the cluster that a command talks to, and the key that it uses. The first of these that applies names the cluster:
  *
  *   1. --servers, or --config
  *   2. the mount that the command's path is on

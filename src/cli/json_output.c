@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Makes sure that a command that is run with --json prints JSON, also when it fails or has only plain text to show (see json_output.h). */
 #include "cli/json_output.h"
 
 #include <ctype.h>

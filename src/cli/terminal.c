@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Formats table cells, and switches the terminal's modes for full-screen output and hidden input (see terminal.h). */
 #include "cli/terminal.h"
 
 #include <signal.h>
@@ -36,7 +37,7 @@ const char *cell_time(double seconds, char out[CELL])
     return out;
 }
 
-/* Length of the character at @s (valid UTF-8, as all of our documents are). */
+/* The length in bytes of the character at @s. The text must be valid UTF-8, as all JSON strings are. */
 static unsigned char_len(const char *s)
 {
     unsigned n = 1;
@@ -108,7 +109,7 @@ bool terminal_begin(void)
 
 void terminal_end(void)
 {
-    static const char back[] = "\033[?7h\033[?25h\033[?1049l"; /* cursor, and the screen as it was */
+    static const char back[] = "\033[?7h\033[?25h\033[?1049l"; /* restores wrapping, the cursor and the main screen */
 
     if (!begun)
         return;
@@ -138,7 +139,7 @@ bool terminal_ask(const char *prompt, char *out, size_t size)
     if (terminal) {
         quiet = was;
         quiet.c_lflag &= ~(tcflag_t)ECHO;
-        (void)tcsetattr(STDIN_FILENO, TCSAFLUSH, &quiet); /* before anybody can answer */
+        (void)tcsetattr(STDIN_FILENO, TCSAFLUSH, &quiet); /* before the prompt, so that no input is echoed */
         fputs(prompt, stderr);
     }
     out[0] = '\0';

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Cells of tables on a terminal, and the terminal itself for a program that fills the screen. */
+/*
+ * Terminal helpers for commands: fixed-width table cells, single-key input for the full-screen view of `tercet top`, and prompts for
+ * secrets.
+ */
 #pragma once
 
 #include "common/base/base.h"
@@ -7,15 +10,16 @@
 #define CELL 24
 const char *cell_bytes(double bytes, char out[CELL]);  /* "212 M", "1.5 G" */
 const char *cell_time(double seconds, char out[CELL]); /* "0.4 ms"; "-" if negative */
-/* @text in exactly @width columns, cut at the end or filled with blanks. What would steer a terminal becomes '?'. */
+/* Prints @text in exactly @width columns, truncated or padded with spaces. Control characters are printed as '?'. */
 void cell_print(const char *text, unsigned width);
-/* The same of a name whose end tells as much as its beginning: what is too long loses its middle. */
+/* The same, but a name that is too long loses its middle, because its end matters as much as its beginning. */
 void cell_print_name(const char *name, unsigned width);
 
-/* The keys come one by one and unseen, until terminal_end(), also when a signal ends the program. False: stdin is no terminal. */
+/* Turns off line buffering and echo until terminal_end() or a fatal signal. Returns false if standard input is not a terminal. */
 bool terminal_begin(void);
+/* Restores the terminal's settings and cursor, and leaves the alternate screen. */
 void terminal_end(void);
-void terminal_size(unsigned *ret_rows, unsigned *ret_columns); /* 0 rows: stdout is none */
+void terminal_size(unsigned *ret_rows, unsigned *ret_columns); /* both are 0 if standard output is not a terminal */
 
-/* A line of standard input, which is asked for and not shown where that is a terminal. False: it is too long. */
+/* Reads a line from standard input. On a terminal, it shows @prompt and hides the input. Returns false if the line is too long. */
 bool terminal_ask(const char *prompt, char *out, size_t size);

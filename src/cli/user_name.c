@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Translates a user ID into the name of a local account (see user_name.h). */
 #include "cli/user_name.h"
 
 #include <pwd.h>

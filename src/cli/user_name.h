@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Translates a user ID into a name for the output of commands. */
 #pragma once
 
 #include <stdint.h>

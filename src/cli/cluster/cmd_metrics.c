@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tercet metrics: what the gateway says at /metrics, for those who have none. */
+/* tercet metrics: prints the cluster's metrics in the Prometheus text format or as JSON, for installations without a gateway to scrape. */
 #include <stdio.h>
 
 #include "admin/metrics.h"

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tercet names: when a change of a name is durable, for all mounts that do not say it themselves. One log entry; the mounts hear of it
- * with the next map.
+ * tercet names: shows or sets whether metadata operations (create, rename, delete) are asynchronous ("behind") or synchronous ("synced").
+ * The setting is the cluster's default, for clients without a mount option of their own. A change is one log entry, and clients learn of it
+ * with the next cluster map.
  */
 #include <stdio.h>
 #include <string.h>
@@ -10,7 +11,7 @@
 #include "cli/tercet.h"
 #include "common/env/os_env.h"
 
-#define LEVEL_MS 5000 /* for a new leader to hear which version the others run */
+#define LEVEL_MS 5000 /* how long a new leader needs to learn the other servers' versions */
 
 struct names_cmd {
     struct cli *cli;
@@ -49,7 +50,7 @@ static int show(struct names_cmd *c)
     if (!leader_find(c->env, &c->m, NULL, &s))
         status = cli_failed(c->cli, "%s", tool_no_leader(&s));
     else
-        print(c, json_text(s.docs[s.leader], "names", "synced")); /* older members know no other */
+        print(c, json_text(s.docs[s.leader], "names", "synced")); /* Older releases are always synchronous. */
     tool_status_fini(&s);
     return status;
 }

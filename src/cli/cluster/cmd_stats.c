@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tercet stats: a line a second of what mounts do, for a terminal, a pipe or a program. */
+/*
+ * tercet stats: prints the throughput, operation rate and latencies of all mounts, or of one, as one line of text or JSON per interval, in
+ * the manner of vmstat(8).
+ */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -11,17 +14,17 @@
 #include "cli/terminal.h"
 #include "common/env/os_env.h"
 
-#define HEAD_EVERY 20 /* lines, on a terminal */
-#define EARLY_MAX 3   /* seconds: mounts tell every second when somebody looks on; who tells nothing is not waited for */
+#define HEAD_EVERY 20 /* on a terminal, the heading is repeated after this many lines */
+#define EARLY_MAX 3   /* seconds to wait for a first rate; mounts report every second while they are being watched */
 
 struct stats {
     struct env *env;
     const struct tool_members *m;
     const char *mount; /* NULL: all */
     bool json, asking;
-    uint64_t interval_ns, count, n; /* count 0: for ever */
-    unsigned failures;              /* one after the other: nobody leads */
-    unsigned early;                 /* answers that came before there was a rate */
+    uint64_t interval_ns, count, n; /* a `count` of 0 means no limit */
+    unsigned failures;              /* consecutive queries that found no leader */
+    unsigned early;                 /* queries that completed before any rate was available */
     struct env_timer timer;
     struct mount_rates flow;
 };
@@ -81,7 +84,7 @@ static void print_line(const struct stats *s, const struct rate_sum *sum, const 
     printf(" %8.0f %8" PRIu64 "\n", sum->errors, behind(leader));
 }
 
-/* A rate needs two reports of a mount: of none yet a line would say that nothing is done. */
+/* Returns true if the first line should wait: a rate needs two reports from a mount, and an earlier line would show zeros. */
 static bool is_early(struct stats *s)
 {
     if (s->n > 0 || s->early >= EARLY_MAX || s->flow.n == 0)

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tercet top: a screen a second. Mounts by what they do, then the storage nodes. On a pipe the screens follow each other as text.
- *
- *   all mounts ──f, digits or letters of a name, Enter──► one mount, each kind of operation ──f──► all mounts
+ * tercet top: a full-screen view, refreshed every second, of the busiest mounts and the state of the storage nodes. Keys choose the sort
+ * order and filter the mounts by name; if one mount matches, its operations are listed instead of the nodes. If the output is not a
+ * terminal, the screens are printed one after another.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -17,8 +17,8 @@
 #include "common/env/os_env.h"
 
 #define NAME_MIN 20u
-#define FIXED_COLUMNS 73u  /* of a mount's row, behind its name ... */
-#define NARROW_COLUMNS 55u /* ... and where there is no room for lookups and dirty bytes */
+#define FIXED_COLUMNS 73u  /* the width of a mount's row without its name */
+#define NARROW_COLUMNS 55u /* the same on a narrow terminal, without the columns LOOKUP and DIRTY */
 
 static const struct {
     char key;
@@ -28,15 +28,15 @@ static const struct {
 struct top {
     struct env *env;
     const struct tool_members *m;
-    bool screen, asking; /* screen: it is a terminal with keys, which is redrawn */
+    bool screen, asking; /* `screen` means an interactive terminal, which is redrawn in place */
     uint64_t count, n;
     char sort;
     bool typing, json;
     char filter[64]; /* part of a mount's name */
-    json_t *facts;   /* last */
+    json_t *facts;   /* the latest ones */
     struct env_timer timer;
     struct mount_rates flow;
-    unsigned rows, columns, row; /* rows 0: as many as there are */
+    unsigned rows, columns, row; /* `rows` is 0 if there is no limit */
 };
 
 static struct top *sorted; /* for by_work() */
@@ -46,7 +46,7 @@ static struct top *sorted; /* for by_work() */
 struct line {
     const struct mount_rate *m;
     struct rate_sum sum;
-    double worst; /* mean of the slowest kind */
+    double worst; /* the highest mean latency of any kind of operation */
 };
 
 static double key_of(const struct line *l, char sort)
@@ -77,7 +77,7 @@ static int by_work(const void *a, const void *b)
 
 /* ---- the screen ---- */
 
-/* One more line fits? It then has to be written, with row_end(). */
+/* Returns true if another line fits on the screen. End each line with row_end(). */
 static bool row(struct top *t)
 {
     return !t->rows || t->row < t->rows - 1;
@@ -91,7 +91,7 @@ static void row_end(struct top *t)
 
 static void put_head(struct top *t, const json_t *leader, const struct rate_sum *all)
 {
-    const json_t *problems = json_object_get(leader, "problems"), *p; /* the others were not waited for */
+    const json_t *problems = json_object_get(leader, "problems"), *p; /* only those that the leader itself reports */
     char at[TIME_TEXT], a[CELL], b[CELL];
     size_t i;
 
@@ -115,7 +115,7 @@ static void put_mounts(struct top *t, const struct line *lines, unsigned n)
     static const enum mount_kind kinds[] = {MOUNT_KIND_LOOKUP, MOUNT_KIND_READ, MOUNT_KIND_WRITE, MOUNT_KIND_SYNC};
     bool narrow = t->columns && t->columns <= FIXED_COLUMNS + NAME_MIN;
     unsigned fixed = narrow ? NARROW_COLUMNS : FIXED_COLUMNS, width = t->columns ? MAX(t->columns, fixed + 9) - fixed - 1 : 40;
-    unsigned room = t->rows ? MAX(t->rows / 2, 4u) : UINT32_MAX; /* stores want some, too */
+    unsigned room = t->rows ? MAX(t->rows / 2, 4u) : UINT32_MAX; /* leaves space for the storage nodes */
     char a[CELL], b[CELL], c[CELL];
 
     row_end(t);
@@ -146,7 +146,7 @@ static void put_mounts(struct top *t, const struct line *lines, unsigned n)
     }
 }
 
-/* One mount was picked: what it does, by operation. */
+/* Lists the operations of the one mount that matches the filter. */
 static void put_operations(struct top *t, const struct mount_rate *m)
 {
     char a[CELL];
@@ -249,7 +249,7 @@ static void draw(struct top *t)
     else
         put_stores(t, leader);
     if (t->screen) {
-        fputs("\033[J", stdout); /* what the last screen had below */
+        fputs("\033[J", stdout); /* erases the rest of the previous screen */
         printf("\033[%u;1H\033[7m", t->rows);
         put_keys(t);
         fputs("\033[0m\033[K", stdout);
@@ -415,7 +415,7 @@ int cmd_top(int argc, char **argv)
     terminal_size(&t.rows, &t.columns);
     t.screen = !t.json && t.rows && terminal_begin();
     if (t.screen) {
-        fputs("\033[?1049h\033[?25l\033[?7l\033[2J", stdout); /* a screen of our own, no cursor, what is too long is cut */
+        fputs("\033[?1049h\033[?25l\033[?7l\033[2J", stdout); /* alternate screen, no cursor, no line wrapping */
         os_env_add_fd(t.env, STDIN_FILENO, POLLIN, on_key, &t);
     }
     on_timer(&t.timer);

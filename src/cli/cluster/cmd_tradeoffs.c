@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tercet tradeoffs: what other settings would cost or save here. With --measure under a load of its own, as a mount would make it. */
+/*
+ * tercet tradeoffs: prints what other settings would cost or save on this cluster (admin/tradeoffs.h). With --measure, it first connects as
+ * a client and runs a short benchmark, instead of relying on the workload of the mounts.
+ */
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
@@ -79,7 +82,7 @@ bool tradeoffs_take_option(int *argc, char **argv)
     return false;
 }
 
-/* Returns: caller drops. They lack the leader's only if none was found in time. */
+/* Collects the facts, and waits for a leader if there is none. They lack a leader only after a timeout. The caller releases them. */
 static json_t *facts_with_leader(struct env *env, struct tool_members *members)
 {
     const struct leader_search search = {.limits.until = leader_deadline(env, members)};

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A directory on a mount: its inode number, and the metadata servers to ask about it. */
+/*
+ * Resolves a directory on a Tercet mount to its inode number and its cluster's metadata servers, for commands that query the leader about
+ * it.
+ */
 #include <errno.h>
 #include <fcntl.h>
 #include <string.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A file on a mount: its inode number and size. The mount may wait for servers, and whoever asks it
- * waits too; so it is asked from a thread of its own, which ends with the program.
+ * Resolves a file on a Tercet mount to its inode number, size and layers, for the commands that inspect its replicas, and flushes its dirty
+ * data. A mount blocks while its servers are down, so these calls are made in a detached thread and abandoned after MOUNT_WAIT_S.
  */
 #include "cli/cluster/data.h"
 
@@ -38,8 +38,8 @@ struct look {
     struct stat st;
     bool on_mount;
     struct tercet_cluster cluster;
-    struct tercet_chain layers; /* none: the mount is of an older version, or has not said yet */
-    bool known, over; /* st and on_mount are set; all was said and written out */
+    struct tercet_chain layers; /* empty if the mount is too old to report them, or has not replied yet */
+    bool known, over; /* `known`: st and on_mount are set; `over`: the thread has finished */
 };
 
 /* A mount of an older release reports the layers without their horizons. */
@@ -98,7 +98,9 @@ static void *look_run(void *arg)
     return NULL;
 }
 
-/* Left to its thread if that is not over: the file may never be written out. */
+/*
+ * Waits for the thread or the timeout, and returns with the lock held. After a timeout, @l must not be freed, because the thread uses it.
+ */
 static void look_wait(struct look *l)
 {
     struct timespec end;
@@ -121,7 +123,7 @@ bool tool_file_open(const struct tool_data *d, const char *path, struct data_fil
     pthread_cond_init(&l->cond, NULL);
     l->path = tc_strdup(path);
     if (pthread_create(&thread, NULL, look_run, l) != 0)
-        (void)look_run(l); /* then without a limit */
+        (void)look_run(l); /* without a timeout */
     else
         (void)pthread_detach(thread);
     look_wait(l);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Loading a dump into new metadata servers, for `tercet meta load` and `tercet rebuild`. */
+/* Reads a metadata dump or backup and loads it into new metadata servers, for `tercet meta load` and `tercet rebuild`. */
 #pragma once
 
 #include <stdio.h>
@@ -7,13 +7,14 @@
 #include "cli/tercet.h"
 #include "common/store/dump_file.h"
 
+/* A dump file that has been opened and verified. */
 struct dump_input {
     FILE *f;
     struct buf *first; /* the start of the file, from which the header borrows */
     struct wire_arena arena;
     struct dump_head head;
     uint64_t id;
-    struct buf *meta; /* its row of table `a` */
+    struct buf *meta; /* the dump's row of table `a` */
     struct fsm_store *stores;
     uint32_t n_stores;
     uint32_t replicas; /* as in struct older_state */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Before a state of the metadata is restored: the newest map that the storage nodes have (PROTOCOL 1.10). What follows from their
- * answers is decided in meta/fsm/restore_plan.c.
+ * Finds the newest cluster map that the storage nodes have. The commands that restore metadata need it, because data may have moved since
+ * the metadata was saved (PROTOCOL 1.10). meta/fsm/restore_plan.c decides which placement to use, and this file explains a refusal.
  */
 #include <stdio.h>
 #include <string.h>
@@ -25,10 +25,10 @@ struct search {
     uint64_t cluster;
     struct asked *all;
     unsigned n, n_asked;
-    struct map *newest; /* epoch 0: none so far */
+    struct map *newest; /* its epoch is 0 until a node has replied */
 };
 
-/* ---- asking ---- */
+/* ---- querying the nodes ---- */
 
 static struct asked *find(const struct search *s, const char *endpoint)
 {
@@ -57,7 +57,7 @@ static bool take(struct search *s, const struct rpc_answer *a)
     return good;
 }
 
-/* A newer map may name more stores, and those may have a newer one again. */
+/* Queries the nodes that have not been asked yet. A newer map may name further nodes, which may have a newer map still. */
 static void ask_new(struct search *s)
 {
     struct rpc_request req = {.type = MSG_MAP_GET, .cluster = s->cluster, .body = &(struct map_get_req){0}, .timeout_ms = ASK_MS};
@@ -122,7 +122,7 @@ int saved_survey(struct saved_metadata *saved, const struct config *config, cons
     return status;
 }
 
-/* ---- judging ---- */
+/* ---- choosing the placement ---- */
 
 static bool has_map(const void *search, const char *endpoint)
 {

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What the files of `tercet recover` share. Functions that return an int return 0 or an exit status, and have printed the reason. */
+/*
+ * The interface between the parts of `tercet recover` and `tercet salvage`, which list the files that a disaster recovery may have damaged
+ * and keep a report of it. Functions that return an int return 0, or an exit status after printing the reason.
+ */
 #pragma once
 
 #include "cli/tercet.h"

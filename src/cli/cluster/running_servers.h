@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Is the cluster still running? Every command that restores metadata asks this first (PROTOCOL 1.10), because a state that is restored
- * beside a running cluster becomes a second cluster with the same storage nodes.
+ * Checks whether any metadata servers of a cluster are still running. Every command that restores metadata does this first (PROTOCOL 1.10),
+ * because metadata that is restored beside a running cluster would create a second cluster with the same storage nodes.
  *
- * The caller adds every address that it knows. The search asks them all, and then every address that an answer names.
+ * The caller adds every address that it knows. The search queries them all, and then every address that a reply names.
  */
 #pragma once
 
@@ -17,7 +17,7 @@ struct running_address {
     json_t *status; /* of a metadata server that holds this cluster's metadata, or NULL */
 };
 
-/* Zeroed, it knows no address. End with running_fini(). */
+/* The state of a search. Initialize it with zeros, and free it with running_fini(). */
 struct running {
     uint64_t cluster; /* map_cluster_tag(); if it is 0, the first daemon that responds decides */
     struct running_address *all;

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Routes requests about usage, quotas and snapshots to the metadata leader or through a mount, and explains failures (see cluster_query.h).
+ */
 #include "cli/files/cluster_query.h"
 
 #include <fcntl.h>

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Requests about a directory or the whole cluster. They go to the metadata leader; users without a key get usage through the mount. */
+/*
+ * Sends a command's requests about a directory or the whole cluster, such as for usage and quotas, to the metadata leader. A user who has
+ * no key can still get a directory's usage, because that request can go through the mount instead.
+ */
 #pragma once
 
 #include "cli/mount/mount_request.h"

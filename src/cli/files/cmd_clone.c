@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tercet clone FROM TO: a copy that shares its data with what it was made of, until one of them is written (PROTOCOL 16).
+ * tercet clone SOURCE DEST: makes a copy-on-write copy of a file or directory tree (PROTOCOL 16). DEST appears atomically.
  *
- * The metadata group puts a tree together where nobody sees it, step by step; the last step gives it its name. A file goes by
- * copy_file_range(2), as with cp(1), and is renamed.
+ * The metadata cluster builds the clone of a tree in steps, as a hidden entry in the trash, and a last request gives it its name. A single
+ * file is cloned with copy_file_range(2), as cp(1) does, under a temporary name that is then renamed.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -27,11 +27,11 @@
 struct clone {
     struct mount_request mount;
     const char *from, *to;
-    char real[PATH_MAX]; /* @from without symlinks */
-    struct stat st; /* of that */
-    int dir;        /* that @to is in */
+    char real[PATH_MAX]; /* @from with symbolic links resolved */
+    struct stat st; /* its status */
+    int dir;        /* the parent directory of @to */
     char *dir_path, *name;
-    uint64_t id;    /* of the tree in the trash of that directory */
+    uint64_t id;    /* the ID of the unfinished tree in that directory's trash */
     uint64_t files, dirs, shared, copied;
 };
 
@@ -149,7 +149,7 @@ static int tree_clone(struct clone *c)
     if (r)
         status = tree_failed(c, r == -TC_E_NOENT ? -TC_E_STALE : r);
     if (status && c->id)
-        (void)mount_request(&c->mount, c->dir, MSG_TRASH, &drop, &res); /* else it goes by itself */
+        (void)mount_request(&c->mount, c->dir, MSG_TRASH, &drop, &res); /* If this fails, the entry expires. */
     return status;
 }
 

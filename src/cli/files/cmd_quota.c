@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tercet quota: how much may be below a directory. The metadata leader keeps the limits and sees to them (PROTOCOL 15.2).
+ * tercet quota: sets, lists and removes limits on the size and the number of files of a directory tree. The metadata leader stores and
+ * enforces them (PROTOCOL 15.2).
  */
 #include <errno.h>
 #include <stdio.h>

@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tercet snapshot create|remove DIR NAME: by the directory `.snapshots` of a mounted DIR. So whoever may make and remove names there
- * may do it here. Lists and schedules are asked of the mount, too.
+ * tercet snapshot: parses the command line, and implements create, remove, list and schedule. The other subcommands are declared in
+ * cmd_snapshot.h.
+ *
+ * A snapshot is created and deleted with mkdir(2) and rmdir(2) in DIR/.snapshots, and lists and schedules are requests through the mount,
+ * so all four run with the caller's own permissions and need no key.
  */
 #include <errno.h>
 #include <stdio.h>

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The subcommands of tercet snapshot that have files of their own. Each function returns an exit status. */
+/*
+ * The subcommands of `tercet snapshot` that have files of their own: restore, diff, list --all and policy. cmd_snapshot.c parses the
+ * command line and calls them. Each function returns an exit status.
+ */
 #pragma once
 
 #include "cli/tercet.h"

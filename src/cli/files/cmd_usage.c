@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tercet usage DIR...: what is below directories of a mount. The metadata leader knows it (PROTOCOL 15.1), so the answer takes no
- * longer for a large tree than for a small one.
+ * tercet usage DIR...: prints the total size and the number of files below each directory. The metadata leader maintains these totals
+ * (PROTOCOL 15.1), so the time does not depend on the size of the tree.
  */
 #include <inttypes.h>
 #include <stdio.h>

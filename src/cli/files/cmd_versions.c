@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tercet versions FILE: the different states of a file that snapshots and the trash have, and one of them back in its place.
+ * tercet versions FILE: lists the previous versions of a file that are in snapshots and in the trash, or restores one of them.
  *
- * A snapshot is looked into by the directory that the file is in today, wherever that was then. If that is a new one, the snapshots of
- * the directories above it are looked into by the path. Versions are folded only if they are the same unchanged inode.
+ * Snapshots are searched through the directory that contains the file today, even if that directory had another path at the time. In case
+ * the directory is newer than a snapshot, the snapshots of its ancestors are also searched by path. Versions are shown as one entry only if
+ * they are the same unchanged inode.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -22,21 +23,21 @@
 
 /* Where a version is. The file itself has no id, and has a snapshot only once an identical one is folded into it. */
 struct place {
-    char *path, *snapshot; /* in a snapshot of that name */
+    char *path, *snapshot; /* its path in a snapshot, and that snapshot's name */
     uint64_t dir, id;      /* in the trash */
 };
 
 struct versions {
     struct trash trash;
-    char dir[PATH_MAX];  /* the last directory on the path that is there */
-    char rest[PATH_MAX]; /* the file, from there */
+    char dir[PATH_MAX];  /* the deepest directory on the path that exists */
+    char rest[PATH_MAX]; /* the rest of the path, relative to dir */
     int fd;              /* of dir */
     char snapdir[NAME_MAX + 1]; /* the name of the snapshot directory; empty if the mount hides it */
-    uint64_t keep;       /* for which removed files are kept there, in seconds */
-    bool knows_keep;     /* else somebody else's directory */
+    uint64_t keep;       /* the trash retention of dir, in seconds */
+    bool knows_keep;     /* false if the caller may not read the directory's trash */
     struct file_version *list;
     size_t n;
-    uint32_t seen[4096]; /* numbers of the snapshots that were looked into */
+    uint32_t seen[4096]; /* the numbers of the snapshots in which a version was found */
     uint32_t n_seen;
     const char *wanted; /* the value of --restore, or NULL */
     bool is_snapshot;   /* a snapshot has that name, whether or not it contains the file */
@@ -85,7 +86,7 @@ static struct file_version version_of(const struct stat *st, uint64_t at)
 
 /* ---- the path ---- */
 
-/* @path as a directory that is there, and what follows. */
+/* Splits @path into its deepest existing directory and the rest. */
 static int find_dir(struct versions *v, const char *path)
 {
     const struct cli *cli = v->trash.cli;
@@ -163,7 +164,7 @@ static int look_from(struct versions *v, int fd, const char *dir, const char *re
     return 0;
 }
 
-/* The directories above, up to the root of the mount. */
+/* Searches the snapshots of the ancestor directories, up to the root of the mount. */
 static void look_above(struct versions *v)
 {
     char dir[PATH_MAX], rest[2 * PATH_MAX];
@@ -183,7 +184,7 @@ static void look_above(struct versions *v)
         *slash = '\0';
         fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
         if (fd >= 0 && fstat(fd, &above) == 0 && above.st_dev == here.st_dev)
-            (void)look_from(v, fd, dir, rest); /* whoever may not look there does without */
+            (void)look_from(v, fd, dir, rest); /* Inaccessible directories are skipped. */
         else if (fd >= 0)
             *dir = '\0';
         if (fd >= 0)
@@ -191,7 +192,7 @@ static void look_above(struct versions *v)
     }
 }
 
-/* ---- the trash, and now ---- */
+/* ---- the trash and the current file ---- */
 
 static int look_trash(struct versions *v)
 {
@@ -199,7 +200,7 @@ static int look_trash(struct versions *v)
     int r;
 
     if (strchr(v->rest, '/'))
-        return 0; /* its directory is there, too */
+        return 0; /* Its directory has been deleted too. */
     r = trash_read(&v->trash, v->fd, (struct trash_list_req){.here = true, .name = wire_str_of(v->rest)}, &found);
     v->keep = found.keep;
     v->knows_keep = r == 0;
@@ -219,7 +220,7 @@ static void look_now(struct versions *v)
         add(v, version_of(&st, VERSION_NOW), (struct place){0});
 }
 
-/* ---- what is said ---- */
+/* ---- output ---- */
 
 static void print_list(const struct versions *v)
 {
@@ -270,7 +271,7 @@ static void print_json(const struct versions *v)
     json_print(list);
 }
 
-/* ---- which one ---- */
+/* ---- choosing a version ---- */
 
 /* The time that --restore names. One that the list shows stands for exactly that version. Returns 0 or an exit status. */
 static int read_when(const struct versions *v, uint64_t *ret)
@@ -329,7 +330,7 @@ static int choose(struct versions *v, const char *path, struct file_version *ret
     return 0;
 }
 
-/* ---- back ---- */
+/* ---- restoring ---- */
 
 /*
  * Lets the metadata cluster exchange the file for the version in one step, which needs no quota for both at once. Returns false if it
@@ -384,7 +385,7 @@ static int bring_back(struct versions *v, const char *path, const struct file_ve
     return r;
 }
 
-/* A snapshot has the file as it is now. */
+/* Returns true if a snapshot contains the current version of the file. */
 static bool is_in_a_snapshot(const struct versions *v)
 {
     for (size_t i = 1; i < v->n; i++) {

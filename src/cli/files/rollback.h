@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Makes a live directory equal to its counterpart in a snapshot, with no more than the caller's own permissions and key. */
+/*
+ * Rolls a live directory tree back to its state in a snapshot, for `tercet snapshot restore`. It works through the mount, with no more than
+ * the caller's own permissions and key, and reports whatever it could not restore as a list of problems.
+ */
 #pragma once
 
 #include "cli/tercet.h"
@@ -24,6 +27,7 @@ struct rollback {
     size_t n_problems;
 };
 
+/* Carries out the rollback. The caller sets the members up to @planned, and finds the outcome in the others. */
 void rollback_run(struct rollback *r);
 /* Adds a problem, and takes both strings. */
 void rollback_problem(struct rollback *r, char *path, char *reason);

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What the parts of a rollback share. rollback.c walks the trees and handles the directories. */
+/*
+ * The private interface between the parts of a snapshot rollback (rollback.h). rollback.c walks the two trees and handles directories,
+ * rollback_files.c handles all other files, and rollback_settings.c handles quotas, snapshot schedules and trash retention.
+ */
 #pragma once
 
 #include "cli/files/cluster_query.h"
@@ -19,6 +22,7 @@ enum pass_kind {
     PASS_REAL,
 };
 
+/* The state of a rollback, which makes several passes over the trees. */
 struct run {
     struct rollback *r;
     enum pass_kind kind;

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What the parts of tercet trash share. Every request goes through the mount, with the permissions of the caller. */
+/*
+ * The interface between the parts of `tercet trash`, which lists and restores deleted files; `tercet versions` also uses it to read the
+ * trash. Every request goes through the mount, with the permissions of the caller.
+ */
 #pragma once
 
 #include "cli/mount/mount_request.h"

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Copies one file with all of its attributes, preserving holes (see version_copy.h). A failure or a signal leaves no partial copy. */
 #include "cli/files/version_copy.h"
 
 #include <errno.h>
@@ -35,7 +36,7 @@ char *version_temp(int dir)
 
 /* ---- data ---- */
 
-/* From @at to @end, which has no holes. 0 or -errno. */
+/* Copies the range from @at to @end with read and write calls. Returns 0 or -errno. */
 static int copy_by_hand(int from, int to, off_t at, off_t end)
 {
     char *buf = tc_malloc(PIECE);
@@ -63,7 +64,7 @@ static int copy_piece(int from, int to, off_t at, off_t end)
         off_t in = at, out = at;
         ssize_t n = copy_file_range(from, &in, to, &out, (size_t)(end - at), 0);
 
-        if (n <= 0) /* of an older kernel, or it was cut meanwhile: read(2) says which */
+        if (n <= 0) /* The kernel is too old or the file was truncated; a plain copy handles both. */
             return copy_by_hand(from, to, at, end);
         at += n;
     }
@@ -86,7 +87,7 @@ static int copy_data(int from, int to, off_t size)
         r = copy_piece(from, to, data, hole);
         at = hole;
     }
-    return r == 0 && at != size && ftruncate(to, size) < 0 ? -errno : r; /* last: only an empty file becomes a clone */
+    return r == 0 && at != size && ftruncate(to, size) < 0 ? -errno : r; /* last, because only an empty file can become a clone */
 }
 
 /* ---- attributes ---- */
@@ -225,7 +226,7 @@ static int copy_special(int from, const struct stat *st, int dir, const char *na
     return r;
 }
 
-/* ---- an end in the middle leaves no half of a copy ---- */
+/* ---- deleting a partial copy when a signal ends the program ---- */
 
 static struct {
     int dir;

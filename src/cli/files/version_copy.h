@@ -1,15 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A file as a new one, which shares its data if it can: for tercet versions and tercet clone. */
+/*
+ * Copies one file with its owner, mode, times and extended attributes, for `tercet versions`, `tercet clone` and snapshot rollback. The
+ * data is copied with copy_file_range(2), so on Tercet the copy shares its blocks with the original where possible.
+ */
 #pragma once
 
 #include <sys/stat.h>
 
 #include "cli/tercet.h"
 
-/* A name for it in the directory @dir, that nobody has. The caller frees. */
+/* Returns an unused temporary name in the directory @dir. The caller frees it. */
 char *version_temp(int dir);
-/* @from, a file or a symlink, as @name in @dir: data, owner, mode, times, extended attributes; durable. Returns an exit status: what
- * went wrong is said, and nothing is left. */
+/*
+ * Copies @from, a regular file or a symbolic link, to the new entry @name in @dir, and syncs a regular file. Returns 0, or an exit status
+ * after printing the reason and deleting the partial copy.
+ */
 int version_copy(const struct cli *cli, const char *from, int dir, const char *name);
 
 /* The functions below take descriptors, which may be O_PATH ones, and print nothing. They return 0 or -errno, and may describe the step

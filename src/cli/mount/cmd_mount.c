@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tercet mount HOST DIR: asks HOST for all metadata members, writes them into /etc/fstab, and mounts by mount(8). From then on
- * the machine mounts it at each start.
+ * tercet mount HOST DIR: asks HOST for the list of metadata servers, writes an entry with them into /etc/fstab so that the filesystem is
+ * mounted at boot, and runs mount(8).
  *
  * The command also repairs a mount whose servers are gone, so it accesses an existing mount only through mount_cluster.h.
  */
@@ -26,12 +26,12 @@
 struct mount {
     struct setup s;
     const char *options;
-    char host[256], dir[PATH_MAX], *below; /* the directory of the cluster */
+    char host[256], dir[PATH_MAX], *below; /* `below` is the directory within the cluster that is mounted */
     char *servers, *source; /* "m1,m2" and "m1,m2:/dir" */
     bool mounted;           /* Tercet was already mounted on dir */
 };
 
-/* "10.0.0.1,10.0.0.2:7102": @source, which is taken, and one more. */
+/* Appends @endpoint to the list @source, such as "10.0.0.1,10.0.0.2:7102". Frees @source and returns the new list. */
 static char *source_with(char *source, struct wire_str endpoint)
 {
     size_t skip = MIN(strlen("tcp://"), (size_t)endpoint.n), len = endpoint.n - skip;
@@ -45,7 +45,10 @@ static char *source_with(char *source, struct wire_str endpoint)
     return more;
 }
 
-/* A key for one directory is shown no status, but the map. Returns: caller frees; NULL: there is none. */
+/*
+ * Builds the list of servers from the cluster map, because a key for one directory may not query the status. Returns NULL on failure. The
+ * caller frees the result.
+ */
 static char *source_of_map(struct mount *m, struct tool_members *list)
 {
     struct wire_arena arena = {0};
@@ -63,7 +66,7 @@ static char *source_of_map(struct mount *m, struct tool_members *list)
     return source;
 }
 
-/* All who are in the group. */
+/* Discovers all metadata servers, and sets m->servers and m->source. */
 static int find_members(struct mount *m)
 {
     struct tool_members list = {0};
@@ -106,7 +109,7 @@ static int find_members(struct mount *m)
     return 0;
 }
 
-/* As fstab(5) has blanks. Returns: caller frees. */
+/* Escapes @text for a field of fstab(5). The caller frees the result. */
 static char *escaped(const char *text)
 {
     char *out = tc_calloc(4, strlen(text) + 1), *to = out;
@@ -120,7 +123,7 @@ static char *escaped(const char *text)
     return out;
 }
 
-/* What fstab mounts at @dir. Returns its type; caller frees. NULL: nothing. */
+/* Returns the filesystem type of the entry for @dir in fstab, or NULL if there is none. The caller frees it. */
 static char *type_in_fstab(const char *dir)
 {
     FILE *f = setmntent(FSTAB, "re");
@@ -138,7 +141,7 @@ static char *type_in_fstab(const char *dir)
     return type;
 }
 
-/* @text with the line of @dir, which had another source, or with one more. Takes @text. */
+/* Returns @text with the source of the mount point's entry replaced, or with a new entry appended. Frees @text. */
 static char *fstab_with(const struct mount *m, char *text)
 {
     char *dir = escaped(m->dir), *source = escaped(m->source), *out = tc_strdup("");
@@ -173,7 +176,7 @@ static char *fstab_with(const struct mount *m, char *text)
     return out;
 }
 
-/* The mount point; while nothing is mounted nobody but root can put files there. */
+/* Creates the mount point with mode 0, so that only root can put files there while nothing is mounted. */
 static int make_dir(const struct mount *m)
 {
     char why[600];
@@ -299,7 +302,7 @@ static int run(struct mount *m)
     return 0;
 }
 
-/* The value of the last key= among @options. Returns: caller frees; NULL: there is none. */
+/* Returns the value of the last key= in @options, or NULL. The caller frees it. */
 static char *key_of(const char *options)
 {
     const char *key = NULL;

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Determines the servers, configuration and key of a Tercet mount or an entry of /etc/fstab (see mount_cluster.h). */
 #include "cli/mount/mount_cluster.h"
 
 #include <errno.h>

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The cluster behind a mount or an entry of /etc/fstab. Nothing here waits long for a mount whose servers are down. */
+/*
+ * Finds out which cluster a mount or an entry of /etc/fstab belongs to: its servers, configuration and key. Commands use this when they are
+ * given a path instead of --config. No function here waits long for a mount whose servers are down.
+ */
 #pragma once
 
 #include <limits.h>

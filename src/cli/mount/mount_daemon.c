@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Finds the FUSE daemon of a mount through /proc, and reads how it exited (see mount_daemon.h). */
 #include "cli/mount/mount_daemon.h"
 
 #include <dirent.h>

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Checks that paths and descriptors are on a Tercet mount, and builds the paths of snapshots (see mount_path.h). */
 #include "cli/mount/mount_path.h"
 
 #include <errno.h>

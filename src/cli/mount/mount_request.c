@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Passes metadata requests to a mount through an ioctl, and explains their failures (see mount_request.h). */
 #include "cli/mount/mount_request.h"
 
 #include <errno.h>
@@ -24,7 +25,7 @@ int mount_request(struct mount_request *q, int fd, uint16_t type, const void *re
         memcpy(q->m.body + q->m.len, &proof, sizeof proof); /* Mounts of earlier releases neither give nor need one. */
     if (ioctl(fd, TERCET_IOC_TRASH, &q->m) < 0)
         return 1;
-    memset(res, 0, schema_of(type, WIRE_REPLY)->size); /* an order may have no answer but that it was done */
+    memset(res, 0, schema_of(type, WIRE_REPLY)->size); /* A successful reply may have no body. */
     if (q->m.status || q->m.len == 0)
         return q->m.status;
     wire_arena_reset(&q->a);

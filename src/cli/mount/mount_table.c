@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Searches the mount tables in /proc for Tercet mounts (see mount_table.h). */
 #include "cli/mount/mount_table.h"
 
 #include <ctype.h>
@@ -15,7 +16,7 @@
 #include "common/base/base.h"
 #include "common/env/mountinfo.h"
 
-#define NAMED_MAX 5 /* of the places where it is mounted elsewhere */
+#define NAMED_MAX 5 /* the most mount points that mounts_elsewhere() lists */
 
 size_t proc_read(const char *pid, const char *file, char *buf, size_t size)
 {
@@ -33,7 +34,7 @@ size_t proc_read(const char *pid, const char *file, char *buf, size_t size)
     return n;
 }
 
-/* What process @pid sees of @dev, added to @found. */
+/* Appends to the text @found the mount points of @dev in the namespace of process @pid, and counts them in *@n. */
 static char *add_places(char *found, unsigned *n, const char *pid, const char *dev)
 {
     char path[64], name[64], *more;

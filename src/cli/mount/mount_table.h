@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Who has a part in a mount, as /proc has it. */
+/*
+ * Looks up Tercet mounts in the kernel's mount tables, including those of other mount namespaces, for `tercet mount` and `tercet umount`.
+ * The lookups use /proc and /sys, so they also work for a mount that does not respond.
+ */
 #pragma once
 
 #include "common/config/cli.h"
@@ -16,5 +19,5 @@ uint64_t mounts_instance(const char *dev);
 char *mounts_elsewhere(const char *dev, uint64_t instance);
 /* Finds the Tercet mount on @path, in any spelling, even if it is dead or blocked. Returns 0, -EINVAL if there is none, or -errno. */
 int mounts_find(const char *path, struct mountinfo *ret);
-/* The installed program goes on with the mount at @dir; NULL: with all. Returns an exit status, all is said. */
+/* mount_upgrade.c: upgrades the mount on @dir, or all mounts if it is NULL. Prints the outcome and returns an exit status. */
 int mounts_upgrade(const struct cli *cli, const char *dir);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tercet mount --upgrade: the program that is installed now takes the place of the one that serves a mount, while that is used
- * (docs/internals/FUSE.md 7). Each mount is asked by a process of its own, as it may not answer.
+ * tercet mount --upgrade: replaces the daemon of a mount with the installed version, while the mount stays in use (docs/internals/FUSE.md,
+ * section 7). The request is made from a child process, so that a mount that does not respond cannot block the command.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -131,7 +131,7 @@ int mounts_upgrade(const struct cli *cli, const char *dir)
         bool again = strcmp(m.type, "fuse.tercet") != 0;
 
         for (unsigned i = 0; i < n; i++)
-            again = again || strcmp(seen[i], m.dev) == 0; /* another place of it */
+            again = again || strcmp(seen[i], m.dev) == 0; /* another mount point of the same filesystem */
         if (again || n == ARRAY_SIZE(seen))
             continue;
         memcpy(seen[n++], m.dev, sizeof(m.dev));

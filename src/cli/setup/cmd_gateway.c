@@ -24,7 +24,7 @@
 #include "cli/terminal.h"
 #include "gateway/auth/session.h"
 
-#define GATEWAY_GROUP "tercet-gateway" /* of its unit */
+#define GATEWAY_GROUP "tercet-gateway" /* the group that the gateway's systemd unit runs as */
 #define LISTEN "127.0.0.1:7480"
 #define ACCESS_KEY_CHARACTERS "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._@-"
 #define OWNER_SIZE 24
@@ -37,15 +37,15 @@ struct gateway_cmd {
     const char *users, *role, *directory, *uid, *gid, *url;
     const char *name;
     struct user owner; /* mapped, uid and gid as the options give them */
-    char *own_url; /* if none is given */
-    char path[PATH_MAX]; /* of the users file; if it is a link: where that leads */
-    char *text;          /* of it */
+    char *own_url; /* the gateway's URL according to the configuration */
+    char path[PATH_MAX]; /* the users file, with symbolic links resolved */
+    char *text;          /* its content */
     size_t len;
     struct stat st;
     bool exists;
     int lock;
     struct users *all;
-    bool lists; /* tells of broken lines, too */
+    bool lists; /* invalid lines are reported */
     unsigned n_broken;
 };
 
@@ -85,7 +85,7 @@ static int load(struct gateway_cmd *c)
     return 0;
 }
 
-/* One change at a time. The directory is locked: that leaves no file behind. */
+/* Serializes changes. It locks the directory, so that no lock file is needed. */
 static int lock(struct gateway_cmd *c)
 {
     char *copy = tc_strdup(c->users);
@@ -97,7 +97,7 @@ static int lock(struct gateway_cmd *c)
     return 0;
 }
 
-/* Only who runs the gateway may read it. */
+/* Keeps the owner and mode of an existing file. A new one is readable only by its owner and the gateway's group. */
 static void set_owner(const struct gateway_cmd *c, int fd)
 {
     const struct group *g = c->exists ? NULL : getgrnam(GATEWAY_GROUP);
@@ -106,7 +106,7 @@ static void set_owner(const struct gateway_cmd *c, int fd)
     (void)fchmod(fd, c->exists ? c->st.st_mode & 0777 : given ? 0640 : 0600);
 }
 
-/* Write it anew, with @line (NULL: none) in the place of the name's, or at the end. Returns 0 or an exit status. */
+/* Rewrites the file atomically, replacing the user's line with @line or appending it. NULL deletes it. Returns 0 or an exit status. */
 static int store(struct gateway_cmd *c, const char *line)
 {
     char *path = tc_asprintf("%s.%d", c->path, (int)getpid());
@@ -264,7 +264,7 @@ static void say(struct gateway_cmd *c, const char *key, const char *value)
 
 /* ---- a password ---- */
 
-/* Empty: the old one stays. Returns 0 or an exit status. */
+/* Reads the new password. An empty one keeps the current password. Returns 0 or an exit status. */
 static int read_password(struct gateway_cmd *c, bool has_one, char out[PASSWORD_SIZE])
 {
     char again[PASSWORD_SIZE];
@@ -283,7 +283,7 @@ static int read_password(struct gateway_cmd *c, bool has_one, char out[PASSWORD_
     return status;
 }
 
-/* ---- verbs ---- */
+/* ---- subcommands ---- */
 
 static int do_user(struct gateway_cmd *c)
 {
@@ -432,7 +432,7 @@ static const struct verb {
     const char *name;
     int (*run)(struct gateway_cmd *c);
     bool changes;
-    bool makes; /* takes role and directory */
+    bool makes; /* it creates or updates an account, and accepts --role and --directory */
 } verbs[] = {{"list", do_list, false, false},
              {"user", do_user, true, true},
              {"token", do_token, true, true},
@@ -451,7 +451,7 @@ static const struct verb *find_verb(const struct cli *cli)
     return NULL;
 }
 
-/* Where a browser on this machine finds a gateway with settings @g (NULL: the usual ones). Returns: caller frees. */
+/* Returns the local URL of a gateway with the settings @g, or with the defaults if @g is NULL. The caller frees it. */
 static char *url_of(const struct config_gateway *g)
 {
     const char *listen = g ? g->listen : LISTEN, *port = strrchr(listen, ':');
@@ -460,7 +460,7 @@ static char *url_of(const struct config_gateway *g)
     return tc_asprintf("http%s://%s%s", g && g->tls_cert ? "s" : "", any ? "127.0.0.1" : listen, any ? port : "");
 }
 
-/* What is not said stands in the configuration. Returns 0 or an exit status. */
+/* Takes from the configuration whatever the options leave open. Returns 0 or an exit status. */
 static int complete(struct gateway_cmd *c, struct config **config)
 {
     const struct config_gateway *g;

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tercet init DIR: a new cluster, with this machine as the first. It writes the configuration, starts a metadata member
- * and a storage node, and formats. Placement groups are made when as many machines as copies have joined.
+ * tercet init DIR: creates a new cluster with this host as its first server. It writes the cluster key and the configuration, starts a
+ * metadata server, formats the filesystem, and starts a storage node on DIR. The placement groups are created later, once as many servers
+ * have joined as there are replicas. An interrupted run resumes when it is repeated.
  */
 #include <inttypes.h>
 #include <limits.h>
@@ -20,7 +21,7 @@ struct init {
     struct setup s;
     const char *name, *address, *zone;
     uint64_t copies;
-    bool plaintext; /* no keys */
+    bool plaintext; /* the cluster uses no keys */
     char dir[PATH_MAX], own[64];
     char *meta, *storage; /* endpoints */
 };
@@ -28,7 +29,7 @@ struct init {
 static const char ports_open[] =
     "Authentication is disabled: anyone who can reach these ports can read and modify all data. Keep them on a trusted network.\n";
 
-/* @c is what an earlier run of this command wrote, or would be: then it goes on. */
+/* Resumes from the existing configuration @c if an earlier run with the same directory could have written it, and fails otherwise. */
 static int goes_on(struct init *i, const struct config *c)
 {
     const struct config_node *m = config_meta(c, 1), *st = config_storage(c, 1);
@@ -44,7 +45,7 @@ static int goes_on(struct init *i, const struct config *c)
     return setup_fast_agrees(&i->s, st) != 0 ? CLI_FAILED : setup_zone_agrees(&i->s, i->zone, st);
 }
 
-/* The secret of the new cluster, before anything listens. */
+/* Creates the cluster key. This happens before any daemon listens. */
 static int make_key(const struct init *i)
 {
     char *self = setup_program("tercet"), *conf = tc_asprintf("--config=%s", i->s.conf);
@@ -73,7 +74,7 @@ static char *conf_text(const struct init *i)
     return text;
 }
 
-/* Everything that can be known before anything is changed, then the file. */
+/* Makes every check that is possible in advance, and then writes the key and the configuration. */
 static int prepare(struct init *i)
 {
     struct config *c = NULL;
@@ -121,7 +122,7 @@ static int prepare(struct init *i)
     return status;
 }
 
-/* The member's own status document. Returns: caller drops; NULL: it does not answer. */
+/* Returns the status document of this host's metadata server, or NULL if it does not respond. The caller releases it. */
 static json_t *ask(const struct init *i)
 {
     struct tool_members m = {0};
@@ -157,7 +158,10 @@ static int format(const struct init *i)
     return status;
 }
 
-/* Until the storage node is up; with one copy until files can be written. *@ret_alone: it has to wait for other members. */
+/*
+ * Waits until the storage node is up and, with one replica, until files can be written. Sets *@ret_alone and stops waiting if the metadata
+ * server has no quorum without other hosts.
+ */
 static int await(const struct init *i, bool *ret_alone)
 {
     uint64_t since = env_now(i->s.env);
@@ -184,7 +188,7 @@ static int await(const struct init *i, bool *ret_alone)
     return cli_failed(i->s.cli, "the storage node did not come up; check `tercet status`, then run this command again");
 }
 
-/* Others need the secret, too; whoever uses the cluster has a key of his own. */
+/* Prints the next steps. Further servers need a copy of the cluster key, and each client needs a key of its own. */
 static void tell_next(const struct init *i)
 {
     bool keys = own_key()->n > 0;

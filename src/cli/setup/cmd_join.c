@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tercet join HOST DIR...: this machine becomes one of the cluster's, with a storage node for each directory. The first three
- * machines keep metadata, too: the second as a learner; when the third is there all vote.
+ * tercet join HOST DIR...: adds this host to a cluster, with a storage node for each directory. The first three hosts also run a metadata
+ * server. The second joins as a learner, and all become voters once the third has joined.
  *
- *   ask the leader ──► plan ──► ports tried from there ──► configuration ──► daemons ──► member, voters
- *         ▲                          (nothing changed so far)                   │
- *         └────────────── another machine took the same number meanwhile ───────┘
+ *   fetch the status ──► plan ──► test the ports ──► write the configuration ──► start and register the daemons ──► promote
+ *          ▲                                                                                  │
+ *          └──────────────────────── another host took the same ID ───────────────────────────┘
  *
- * The plan is made from what the cluster and the configuration say, so a second run goes on where the first one ended.
+ * Nothing is changed before the configuration is written. The plan is derived from the cluster's status and the existing configuration, so
+ * an interrupted run resumes when it is repeated.
  */
 #include <inttypes.h>
 #include <limits.h>
@@ -21,12 +22,12 @@
 
 #define AWAIT_NS (60 * NS_PER_S)
 #define AWAIT_MS 200
-#define UNMOUNTED_NS (8 * NS_PER_S) /* the leader says so for 5 s more when the disk is there */
-#define ATTEMPTS 8 /* of machines that join at once, all but one begin anew */
+#define UNMOUNTED_NS (8 * NS_PER_S) /* the leader reports an empty directory for 5 s after the disk is back */
+#define ATTEMPTS 8 /* when several hosts join at once, all but one have to start over */
 
-/* ---- doing it ---- */
+/* ---- applying the plan ---- */
 
-/* Forget a member's number that another machine has: its daemon here never took part. */
+/* Gives up a provisional metadata server ID that this host cannot have. The local daemon never joined the cluster under it. */
 static int give_back(struct join *j)
 {
     int status = setup_stop(&j->s, "meta", j->meta), written = status;
@@ -41,10 +42,10 @@ static int give_back(struct join *j)
     }
     if (written == 0)
         setup_unmark(&j->s, "meta", j->meta);
-    return written == SETUP_AGAIN ? 0 : written; /* its mark is there: the next plan says what becomes of the section */
+    return written == SETUP_AGAIN ? 0 : written; /* The marker remains, so the next plan deals with the section. */
 }
 
-/* This machine's member is in the group. *@ret_again: another one has its number, or the group is complete. */
+/* Adds this host's metadata server to the cluster. Sets *@ret_again if another host has its ID or the cluster has enough servers. */
 static int add_member(struct join *j, bool *ret_again)
 {
     uint64_t since = env_now(j->s.env);
@@ -110,7 +111,7 @@ static int await_disk(struct join *j, const struct disk *d, bool *ret_again)
                       j->refusal ? ": " : "", j->refusal ? j->refusal : "");
 }
 
-/* How many members are to vote: all of three, and all of five if five were asked for. */
+/* The number of metadata servers that should vote: three once there are three, and five if five were requested and have joined. */
 static unsigned voters_wanted(const struct join *j)
 {
     size_t n = json_array_size(json_object_get(j->doc, "members"));
@@ -197,7 +198,7 @@ static int apply(struct join *j, bool *ret_again)
     return status == 0 && !*ret_again && j->replace ? replace_await(j) : status;
 }
 
-/* ---- what is told ---- */
+/* ---- output ---- */
 
 /* Shows what --replace is about to do. Returns 0 or an exit status. */
 static int tell_plan(const struct join *j)
@@ -384,7 +385,7 @@ static int tell(struct join *j)
     return 0;
 }
 
-/* The address that this machine has in the cluster already, if it is in one; else the one towards the cluster. */
+/* Chooses this host's address: the one in its configuration, or else --address, or else the one from which it reaches the cluster. */
 static int find_own(struct join *j)
 {
     struct config *c = NULL;
@@ -408,7 +409,7 @@ static int find_own(struct join *j)
         return 0;
     if (j->address)
         setup_address_text(j->address, j->own);
-    for (unsigned i = 0; i < j->m.n && !j->own[0]; i++) /* any of them may have died just now */
+    for (unsigned i = 0; i < j->m.n && !j->own[0]; i++) /* Any of them may have just failed. */
         if (setup_address_towards(j->m.endpoints[i], j->own))
             break;
     return j->own[0] ? 0 : cli_failed(j->s.cli, "cannot connect to any metadata server of %s; check the network, then run this command "

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tercet key: the cluster's secret, keys of clients, and who may speak without one (docs/guide/security.md).
+ * tercet key: creates the cluster key, manages the keys of clients, and sets where unauthenticated connections are accepted
+ * (docs/guide/security.md). The subcommand rotate is in key_rotate.c.
  *
- * What goes to a client is on standard output alone, so that it can be piped; what people should know is on standard error.
+ * When a client key is issued, standard output has only the key file, so that it can be piped. Messages go to standard error.
  */
 #include "cli/setup/key.h"
 
@@ -25,9 +26,9 @@
 
 static const char *const plaintexts[] = {"everywhere", "loopback", "never"};
 
-/* ---- new: the secret ------------------------------------------------------------------------------------ */
+/* ---- creating the cluster key ---- */
 
-/* Its name is there after a loss of power, too: `tercet format` may follow at once, and every server has to have this very secret. */
+/* Makes the directory entry of @path durable. `tercet format` may follow at once, and the cluster then depends on this very secret. */
 static int sync_dir(const char *path)
 {
     char *copy = tc_strdup(path);
@@ -44,13 +45,13 @@ int key_write(const struct cli *cli, const char *path, const char *text, bool an
     char *fresh = tc_asprintf("%s.new", path);
     int fd, r = 0;
 
-    (void)unlink(fresh); /* of one that was interrupted */
+    (void)unlink(fresh); /* left by an interrupted run */
     fd = open(fresh, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     if (fd < 0 || write(fd, text, strlen(text)) != (ssize_t)strlen(text) || fsync(fd) < 0)
         r = cli_failed(cli, "cannot write %s: %s", cli_quote(fresh), strerror(errno));
     if (fd >= 0)
         (void)close(fd);
-    if (r == 0 && (anew ? rename(fresh, path) : link(fresh, path)) < 0) /* a link never replaces what somebody else made meanwhile */
+    if (r == 0 && (anew ? rename(fresh, path) : link(fresh, path)) < 0) /* A link cannot replace a file that has just appeared. */
         r = cli_failed(cli, "cannot write %s: %s", cli_quote(path), strerror(errno));
     (void)unlink(fresh);
     if (r == 0 && sync_dir(path) < 0)
@@ -59,7 +60,7 @@ int key_write(const struct cli *cli, const char *path, const char *text, bool an
     return r;
 }
 
-/* Where the secret is looked for. Returns: caller frees; NULL: what is wrong was said. */
+/* Returns the path of the cluster key file, which the caller frees, or NULL after printing the reason. */
 static char *secret_path(const struct key_cmd *c)
 {
     struct config *config = NULL;
@@ -79,7 +80,7 @@ static char *secret_path(const struct key_cmd *c)
     return path;
 }
 
-/* The first secret; a further one, which others are to know before it is used; or one in place of all. */
+/* Creates the first secret, adds one that is distributed before it is used (--beside), or replaces all of them (--replace). */
 static int make_secret(struct key_cmd *c, const char *path)
 {
     char text[KEYFILE_TEXT_MAX], err[1024];
@@ -107,7 +108,7 @@ static int make_secret(struct key_cmd *c, const char *path)
     randombytes_buf(k.lines[k.n - 1].value, ENV_KEY_BYTES);
     keyfile_format_secrets(&k, text);
     if (strcmp(path, KEYFILE_PATH) == 0)
-        (void)mkdir("/etc/tercet", 0755); /* else writing there says why not */
+        (void)mkdir("/etc/tercet", 0755); /* A failure is reported when the file is written. */
     status = key_write(c->cli, path, text, r == 0);
     sodium_memzero(text, sizeof text);
     keyfile_wipe(&k);
@@ -127,7 +128,7 @@ static int make_secret(struct key_cmd *c, const char *path)
     return CLI_OK;
 }
 
-/* ---- asking the leader ------------------------------------------------------------------------------------ */
+/* ---- requests to the leader ---- */
 
 /* Servers refuse key management without a key even if they have none themselves, so the refusal alone would mislead. */
 static bool cluster_is_keyless(struct key_cmd *c)
@@ -162,7 +163,7 @@ int key_ask(struct key_cmd *c, const struct key_admin_req *req, struct keys_answ
                             "applied");
     else if (a->end == KEYS_NO_LEADER && !own_key_refusal())
         status = cli_failed(c->cli, "the metadata leader does not respond (%s); see `tercet status`", tc_strerror(a->status));
-    return status; /* else main() says what is wrong with the key */
+    return status; /* In the remaining cases, main() explains what is wrong with the key. */
 }
 
 void key_print(FILE *f, const struct keys_answer *a)
@@ -187,7 +188,7 @@ static void may_text(const struct key_info *k, char *out, size_t size)
              k->dir.n ? " " : "", (int)note, path ? k->dir.p : "", k->dir.n ? cli_quote_n(k->dir.p + note, k->dir.n - note) : "");
 }
 
-/* The directory that the key is for, made if need be. */
+/* Finds or creates the share for --dir, and puts it into @req. */
 static int get_dir(struct key_cmd *c, struct key_admin_req *req)
 {
     size_t n = strlen(c->dir);
@@ -202,7 +203,7 @@ static int get_dir(struct key_cmd *c, struct key_admin_req *req)
                                cli_quote(c->dir));
     }
     r = share_get(c->env, &c->m, path, &req->root, text, sizeof text);
-    c->dir = path; /* until the process ends */
+    c->dir = path; /* not freed before the process exits */
     req->dir = wire_str_of(path);
     if (r < 0 && r != -TC_E_PERM)
         return cli_failed(c->cli, "%s", text);
@@ -291,7 +292,7 @@ static const char *when(uint64_t silent_ms, char out[32])
     return out;
 }
 
-/* The machine of a mount's name, "web1:/mnt/t". */
+/* The length of the host part of a client's name, such as "web1:/mnt/t". */
 static size_t host_len(const struct key_use *u)
 {
     const char *colon = memchr(u->client.p ? u->client.p : "", ':', u->client.n);
@@ -299,7 +300,7 @@ static size_t host_len(const struct key_use *u)
     return colon ? (size_t)(colon - u->client.p) : u->client.n;
 }
 
-/* One key on two machines: each could pass for a server to the other. */
+/* Warns if two hosts use the same key, because each could then impersonate a server to the other. */
 static void print_shared(const struct keys_answer *a, const struct key_info *k)
 {
     const struct key_use *first = NULL;
@@ -411,7 +412,7 @@ static int list(struct key_cmd *c)
     return status;
 }
 
-/* ---- the command line ---------------------------------------------------------------------------------- */
+/* ---- the command line ---- */
 
 static int set_plaintext(struct key_cmd *c)
 {
@@ -456,7 +457,7 @@ static int run(struct key_cmd *c)
     return made(c, &req);
 }
 
-/* Verb, number of words behind it, and the options that it takes. */
+/* Checks the subcommand, its number of arguments, and that the options apply to it. */
 static int words_check(const struct key_cmd *c)
 {
     static const struct {

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tercet leave: what tercet join did, backwards. Each storage node of this machine is drained and removed, then its metadata
- * member; the daemons are stopped, and the configuration is put aside. Nothing that the others need goes before they have it.
+ * tercet leave: removes this host from its cluster, undoing `tercet join`. It drains and removes each local storage node, removes the
+ * metadata server, stops the daemons, renames the configuration and deletes the cluster key.
  *
- * The steps are the verbs `node drain`, `node remove` and `meta remove`, which refuse what would endanger data.
+ * It does so by running `tercet node drain`, `node remove` and `meta remove`, which refuse anything that would endanger data.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -16,7 +16,7 @@
 struct leave {
     struct setup s;
     struct config *conf;
-    json_t *doc; /* of the leader */
+    json_t *doc; /* the leader's status document */
 };
 
 static int look(struct leave *l)
@@ -40,7 +40,7 @@ static int look(struct leave *l)
     return l->doc ? 0 : cli_failed(l->s.cli, "the metadata leader does not respond; check `tercet status`, then run this command again");
 }
 
-/* Does the cluster know node @n as this machine's? */
+/* Returns true if the cluster has node @n registered at the same endpoint. */
 static bool has_node(const struct leave *l, const struct config_node *n)
 {
     const json_t *st;
@@ -58,7 +58,7 @@ static bool takes_data(const json_t *st)
     return strcmp(json_text(st, "state", ""), "up") == 0 && strcmp(json_text(st, "admin", "in"), "in") == 0;
 }
 
-/* Has a store before the @k-th, which takes data, the same host? */
+/* Returns true if an earlier entry of @stores accepts data and is on the same host as entry @k. */
 static bool host_counted(const json_t *stores, size_t k)
 {
     const char *endpoint = json_text(json_array_get(stores, k), "endpoint", "");
@@ -71,7 +71,7 @@ static bool host_counted(const json_t *stores, size_t k)
     return false;
 }
 
-/* Is this machine the whole cluster? */
+/* Returns true if all daemons of the cluster are on this host. */
 static bool is_last(const struct leave *l)
 {
     const json_t *e;
@@ -90,7 +90,7 @@ static bool has_data(const struct leave *l)
     return json_u64(json_object_get(l->doc, "pgs"), "total", 0) > 0 || json_u64(l->doc, "inodes", 2) > 1;
 }
 
-/* Are there enough other machines for all copies? */
+/* Fails unless enough other hosts remain for the replication factor. */
 static int check_others(const struct leave *l)
 {
     const json_t *stores = json_object_get(l->doc, "stores"), *st;
@@ -114,12 +114,12 @@ static int check_others(const struct leave *l)
                       "Join another server first", n, up);
 }
 
-/* This program with @verb @word @id. */
+/* Runs `tercet @group @word @id`, without the ID if it is 0. */
 static int verb(const struct leave *l, const char *group, const char *word, uint32_t id)
 {
     char *self = setup_program("tercet"), *conf = tc_asprintf("--config=%s", l->s.conf), *number = tc_asprintf("%" PRIu32, id);
     const char *const argv[] = {self, group, word, id ? number : conf, id ? conf : NULL, NULL};
-    int r = setup_run(argv, l->s.json || strcmp(word, "drain") != 0); /* what others say is left to do is done here */
+    int r = setup_run(argv, l->s.json || strcmp(word, "drain") != 0); /* Their advice on next steps is hidden; this command takes them. */
 
     free(self);
     free(conf);
@@ -151,7 +151,7 @@ static int leave_nodes(struct leave *l, bool last)
     return status;
 }
 
-/* What a removed member has is worth nothing, and would be in the way of a new one of that number. */
+/* Renames the directory of a removed metadata server, whose stale data would obstruct a new server with the same ID. */
 static int put_aside(const struct leave *l, const char *dir)
 {
     char *to = tc_asprintf("%s.left", dir);
@@ -193,7 +193,7 @@ static int leave_group(struct leave *l, bool last)
     return status;
 }
 
-/* Which daemons of this machine would go. */
+/* Prints which of this host's daemons would be removed. */
 static int tell_dry(const struct leave *l)
 {
     json_t *nodes = json_array(), *members = json_array();

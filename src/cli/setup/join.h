@@ -1,5 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tercet join: join_plan.c says what is to be done and changes nothing, cmd_join.c does it, and join_replace.c adds --replace. */
+/*
+ * The interface between the parts of `tercet join`, which adds this host or its new disks to a cluster. join_plan.c works out the new
+ * configuration and changes nothing, cmd_join.c applies it, and join_replace.c adds the steps of --replace. Functions that return an int
+ * return 0, or an exit status after printing the reason.
+ */
 #pragma once
 
 #include <limits.h>
@@ -8,12 +12,12 @@
 #include "cli/setup/setup.h"
 
 #define JOIN_DISKS_MAX 64
-#define SETUP_META_SERVERS_MAX 5 /* with --metadata: any two of them may fail */
+#define SETUP_META_SERVERS_MAX 5 /* the number with --metadata, which tolerates two failures */
 
 struct disk {
     char dir[PATH_MAX], endpoint[128];
-    uint32_t node, before; /* before: a number that another machine has; 0: none */
-    bool fresh;            /* nothing of it is there yet */
+    uint32_t node, before; /* `before` is a previous node number that another host has taken, or 0 */
+    bool fresh;            /* it becomes a new, empty storage node */
     bool inherited;        /* it is new to the configuration, and takes over the ID of a node of the replaced host */
 };
 
@@ -24,31 +28,32 @@ struct join {
     char zone[64];            /* of this host's disks */
     const char *replace;      /* the lost host, as given; NULL: none */
     char old[HOST_MAX_BYTES]; /* the same as it appears in endpoints */
-    char *refusal;            /* of the leader, to the last request about a storage node */
+    char *refusal;            /* why the leader refused the last request about a storage node */
     bool metadata;
     char own[64];
     struct tool_members m;
-    json_t *doc; /* of the leader */
+    json_t *doc; /* the leader's status document */
     char leader[256];
-    char *was, *text; /* of the configuration, as it is (NULL: none) and as it shall be */
-    struct config *conf; /* the latter, read */
+    char *was, *text; /* the current text of the configuration (NULL if none), and the planned one */
+    struct config *conf; /* the planned configuration, parsed */
     struct disk disks[JOIN_DISKS_MAX];
     unsigned n_disks;
-    uint32_t meta; /* this machine's member; 0: none */
+    uint32_t meta; /* the ID of this host's metadata server, or 0 if it has none */
     char meta_endpoint[128];
     bool meta_fresh;
 };
 
-/* Ask the leader for the status document. Each returns 0 or an exit status, and has said what is wrong. */
+/* Fetches the leader's status into j->doc. */
 int join_fetch_status(struct join *j);
-int join_plan(struct join *j); /* or SETUP_AGAIN */
+/* Plans the configuration from j->doc and checks the disks and ports. Returns SETUP_AGAIN if the leader stopped responding meanwhile. */
+int join_plan(struct join *j);
 
-/* So many machines may keep metadata. */
+/* The number of metadata servers up to which a joining host adds one. */
 unsigned join_meta_servers_max(const struct join *j);
-/* What a list says of @node; of stores that were replaced nothing. */
+/* The entry for storage node @node in a list of the status document, or NULL. Entries of replaced nodes are ignored. */
 const json_t *join_by_node(const json_t *list, uint32_t node);
-uint64_t join_pg_count(const struct join *j); /* placement groups */
-/* Another machine has the number that this one took for @node. */
+uint64_t join_pg_count(const struct join *j); /* the number of placement groups; 0 until enough servers have joined */
+/* Returns true if another host has registered the number that this host chose provisionally for @node. */
 bool join_taken(const struct join *j, uint32_t node, const char *endpoint);
 bool join_adds_empty_disk(const struct join *j);
 
@@ -66,5 +71,5 @@ uint32_t replace_node_in(const struct join *j, const char *dir);
 json_t *replace_steps(const struct join *j);
 int replace_remove_member(struct join *j);
 void replace_request(struct join *j, uint32_t node, enum node_action verb);
-/* Until this host's daemons have been rebuilt and the lost host's are gone. */
+/* Waits until this host's daemons have been rebuilt and the lost host's have been removed. */
 int replace_await(struct join *j);

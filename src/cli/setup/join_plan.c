@@ -1,4 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Plans `tercet join`. From the leader's status and the existing configuration, it chooses the IDs, ports and zone of this host's daemons,
+ * builds the text of the new configuration, and checks the disks and ports. It does not write the configuration or start anything.
+ */
 #include "cli/setup/join.h"
 #include "common/auth/own_key.h"
 
@@ -9,7 +13,7 @@
 
 #define LEADER_NS (15 * NS_PER_S)
 
-/* ---- what the cluster says ---- */
+/* ---- the cluster's status ---- */
 
 int join_fetch_status(struct join *j)
 {
@@ -123,7 +127,7 @@ static int check_own_config(const struct join *j)
     return 0;
 }
 
-/* The members as they are now, in what stands there or in a new file. */
+/* Starts from the existing configuration or a new one, and updates its list of metadata servers from the leader's status. */
 static int plan_members(struct join *j)
 {
     const json_t *members = json_object_get(j->doc, "members"), *m;
@@ -162,10 +166,10 @@ static int plan_members(struct join *j)
         snprintf(list[n++].endpoint, sizeof list[0].endpoint, "%s", json_text(m, "endpoint", ""));
     }
     j->text = config_text_members(j->text, j->conf, list, n, j->own, j->s.state);
-    return j->was ? conf_read(j) : 0; /* a new file is none before it has a storage node */
+    return j->was ? conf_read(j) : 0; /* A new file is not valid until it has a storage node. */
 }
 
-/* Does this machine keep metadata? It does if it did, and while fewer than three do, or five if that is asked for. */
+/* Decides whether this host runs a metadata server: it does if it has one already, or if the cluster has too few. */
 static int plan_meta(struct join *j)
 {
     const json_t *members = json_object_get(j->doc, "members");
@@ -299,7 +303,7 @@ static int plan_disk(struct join *j, struct disk *d)
     return plan_fast(j, d);
 }
 
-/* Until data is placed each machine has one node: else two copies of the same would be on one. */
+/* Allows only one node per host until the placement groups exist, because otherwise two replicas could land on the same host. */
 static int check_spread(const struct join *j)
 {
     const json_t *st;

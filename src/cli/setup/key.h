@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What the parts of `tercet key` share. Functions that return an int return 0, or an exit status after printing the reason. */
+/*
+ * The interface between cmd_key.c, which implements most of `tercet key`, and key_rotate.c, which rotates the cluster key. Functions that
+ * return an int return 0, or an exit status after printing the reason.
+ */
 #pragma once
 
 #include <stdio.h>
@@ -17,7 +20,7 @@ struct key_cmd {
 
 /* ---- cmd_key.c ---- */
 
-/* The caller ends with keys_answer_fini() in any case. */
+/* Sends @req to the leader and explains any failure. Call keys_answer_fini() in any case. */
 int key_ask(struct key_cmd *c, const struct key_admin_req *req, struct keys_answer *a);
 /* Writes the key file in the answer to KEY_ADD or KEY_RENEW. */
 void key_print(FILE *f, const struct keys_answer *a);

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tercet init, join, leave and mount: one command for each machine. What they share: this machine's addresses, disks and
- * daemons, and its part of the configuration.
+ * The steps that the setup commands (tercet init, join, leave, mount, rebuild, set-address and node fast) share: checking this host's
+ * addresses, ports and disks, writing its configuration, and starting and stopping its daemons.
  *
- * Each step can be repeated: a command that was interrupted is run again, and goes on from what it finds.
+ * Every step is idempotent, so an interrupted command resumes when it is run again. Unless a comment says otherwise, a function that
+ * returns an int returns 0, or an exit status after printing the reason. @kind is "meta" or "storage", and a "member" is a metadata server.
  */
 #pragma once
 
@@ -18,17 +19,17 @@
 /* At a host that somebody has just typed, silence is more likely a mistake than an outage. */
 #define SETUP_FIRST_CONTACT (&(const struct leader_search){.limits.outage_ms = 4000})
 
-#define SETUP_PORT_STORAGE 7201 /* of the first disk of a machine; the next ones follow */
+#define SETUP_PORT_STORAGE 7201 /* the port of a host's first disk; further disks use the following ports */
 #define SETUP_SILENT_MS 2000    /* after this long, the leader reports a metadata server as down */
 #define SETUP_NAME_MS 5000      /* for resolving a host name */
 #define SETUP_STATE "/var/lib/tercet"
-#define SETUP_META_SERVERS 3 /* machines that keep metadata: any one of them may fail */
+#define SETUP_META_SERVERS 3 /* the default number of metadata servers, which tolerates one failure */
 
 struct setup {
     struct cli *cli;
     struct env *env;
     const char *conf;  /* path of the configuration */
-    const char *state; /* directory of metadata, and of pids and logs where systemd does not run */
+    const char *state; /* the directory for metadata, and for PID files and logs if systemd is not used */
     bool dry, json, no_systemd, system_disk, public_address, hidden_dir;
     const char *fast_option; /* the fast device as given, or NULL */
     char fast[PATH_MAX];     /* its real path, set by setup_begin(); empty: none */
@@ -46,48 +47,59 @@ struct setup {
     {.name = "state", .value = "DIR", .text = "where to store metadata", .by_default = SETUP_STATE, .string = &(s_)->state},   \
     OPTION_JSON(&(s_)->json)
 
-/* ---- setup_machine.c: nothing here changes anything ---- */
+/* ---- setup_machine.c: checks of this host, which change nothing ---- */
 
-/* All that follow return 0 or an exit status, and have said what is wrong. */
-int setup_begin(struct setup *s); /* after cli_parse(); setup_end() in any case */
-int setup_server_key(const struct setup *s); /* then, if daemons are to start: would they have the key that this command has? */
+int setup_begin(struct setup *s); /* call it after cli_parse(), and call setup_end() in any case */
+int setup_server_key(const struct setup *s); /* fails unless the daemons would use the same key as this command */
 void setup_end(struct setup *s);
-/* The metadata members at @host, a list as of --servers. Where that is this machine's own name (127.0.1.1 in Debian's /etc/hosts), those
- * of its configuration: its daemons do not listen on loopback. tool_members_fini() in any case. */
+/*
+ * Fills @ret with the metadata servers in @host, which has the syntax of --servers. If @host resolves to loopback, as a host's own name
+ * does on Debian, the servers come from the configuration instead, because the daemons do not listen on loopback. Call tool_members_fini()
+ * in any case.
+ */
 int setup_servers(const struct setup *s, const char *host, struct tool_members *ret);
-/* No metadata member of @m answers, which @host was said to have: says why, as far as this machine can see. Returns CLI_FAILED. */
+/* Diagnoses and prints why none of the servers @m, which the user gave as @host, responds. Returns CLI_FAILED. */
 int setup_no_answer(const struct setup *s, const char *host, const struct tool_members *m);
-/* The address of the interface with the default route, else the only one that is not loopback. @ret as in an endpoint. */
+/* Finds the address of the interface with the default route, or else the only one that is not loopback, formatted for an endpoint. */
 int setup_default_address(const struct setup *s, char ret[64]);
-/* @address as in an endpoint: an IPv6 one in brackets. */
+/* Formats @address for an endpoint, which puts an IPv6 address in brackets. */
 void setup_address_text(const char *address, char ret[64]);
-/* The one from which @endpoint is reached; false, and nothing said: it cannot be reached. */
+/* Finds the local address from which @endpoint is reached. Returns false, without a message, if it cannot be reached. */
 bool setup_address_towards(const char *endpoint, char ret[64]);
-/* Is the host of @endpoint an address of this machine, and not loopback? */
+/* Returns true if the host of @endpoint is an address of this machine other than loopback. */
 bool setup_endpoint_local(const char *endpoint);
-/* May others be told @address? */
+/* Checks that @address can be advertised to other hosts: it is not loopback, and is private unless --allow-public was given. */
 int setup_address_check(const struct setup *s, const char *address);
 /* Checks the value of --zone, which may be NULL. */
 int setup_zone_check(const struct setup *s, const char *zone);
 /* Refuses a --zone that differs from that of @node, a storage node that this host has already. */
 int setup_zone_agrees(const struct setup *s, const char *zone, const struct config_node *node);
-/* Can a daemon keep new data in @dir, which need not exist yet, inside the sandbox of its systemd unit? */
+/* Checks that a daemon can store data in @dir, which need not exist yet, inside the sandbox of its systemd unit. */
 int setup_sandbox_check(const struct setup *s, const char *dir);
+/* Returns true if @dir contains the data of a storage node. */
 bool setup_holds_node(const char *dir);
 bool setup_on_system_disk(const char *dir);
-/* Is @dir a place for a new storage node? */
+/* Checks that @dir is an empty, writable directory that is suitable for a new storage node. */
 int setup_disk_check(const struct setup *s, const char *dir);
-/* Can a daemon listen at @own? With @member: can that one connect to it? SETUP_AGAIN: it died meanwhile, ask another. */
+/*
+ * Checks that a daemon can listen at the endpoint @own and, unless @member is NULL, that the metadata server at @member can connect to it.
+ * Returns SETUP_AGAIN if that server has stopped responding, in which case the caller should try another.
+ */
 enum { SETUP_AGAIN = -1 };
 int setup_port_check(const struct setup *s, const char *own, const char *member);
-/* Is the host of @endpoint @address? */
+/* Returns true if the host part of @endpoint is @address. */
 bool setup_endpoint_at(const char *endpoint, const char *address);
-/* How a machine comes to use the cluster that @host is in. */
+/* Prints the commands with which a client mounts the cluster of @host. */
 void setup_print_clients(const char *host);
-/* The cluster of @host wants a key, and this machine has none: ask at the terminal, and write it down. False: nobody gave one. */
+/*
+ * setup_key.c: prompts for the cluster key, or for a client key unless @server is set, and writes it to this host's key file. Returns false
+ * if there is no terminal, the file exists, or no valid key was entered.
+ */
 bool setup_ask_key(const struct setup *s, const char *host, bool server);
 void setup_pause(const struct setup *s, uint64_t ms);
-/* Is the store of which a status document says @store up, and was heard since @since? What was stopped counts as up for a moment. */
+/*
+ * Returns true if the status entry @store is up and has sent a heartbeat after @since. A node that was just stopped is still listed as up.
+ */
 bool setup_store_up(const struct setup *s, const json_t *store, uint64_t since);
 
 /* ---- setup_disk.c: used disks and the running cluster whose status is @leader; nothing here changes anything ---- */
@@ -100,9 +112,9 @@ int setup_disk_not_ours(const struct setup *s, const json_t *leader, const char 
 /* ---- setup_fast.c: nothing here changes a file; each returns 0, or an exit status after printing the reason ---- */
 
 int setup_fast_resolve(struct setup *s);
-/* Can s->fast, if it is set, take the journal and index of the node in @data, which now have @bytes? */
+/* Checks that s->fast, if it is set, can hold the journal and index of the node in @data, which currently take @bytes. */
 int setup_fast_check(const struct setup *s, const char *data, uint64_t bytes);
-int setup_fast_space(const struct setup *s, const char *dir, uint64_t bytes); /* Has @dir that much free space? */
+int setup_fast_space(const struct setup *s, const char *dir, uint64_t bytes); /* checks that @dir has @bytes of free space */
 /* Refuses a --fast that differs from that of @node, which this host has already. */
 int setup_fast_agrees(const struct setup *s, const struct config_node *node);
 /* Finds the fast device of the used disk @data, at its old path or at s->fast. The result is empty if it has none. */
@@ -116,11 +128,11 @@ struct node_fast {
     uint32_t node;
     bool force, rebuild;
 };
-int node_fast(struct setup *s, const struct node_fast *asked); /* to s->fast_option; returns an exit status */
+int node_fast(struct setup *s, const struct node_fast *asked); /* moves the journal and index to s->fast_option */
 
 /* ---- setup_cluster.c ---- */
 
-/* One change of the metadata cluster. The caller frees the result's text. */
+/* Makes one membership change in the metadata cluster and waits for it. The caller frees the result's text. */
 struct meta_change_result setup_change(const struct setup *s, const struct tool_members *m, uint32_t op, uint32_t member,
                                        const char *endpoint);
 /* The ID of the metadata server that responds at @endpoint, or 0. */
@@ -132,27 +144,33 @@ void setup_print_risk(const struct tolerance *verdict);
 
 /* ---- setup_daemons.c ---- */
 
-/* Start daemon @kind ("meta", "storage") @id, now and at each start of the machine; returns when it serves. */
+/* Starts a daemon and waits until it is ready. Under systemd, it is also enabled at boot. */
 int setup_start(const struct setup *s, const char *kind, uint32_t id);
-/* The daemons of this machine that the configuration names: after a power cut nobody leads before enough of them run. */
+/* Starts this host's daemons that the configuration lists. After a power failure, the cluster may need them to elect a leader. */
 int setup_start_known(const struct setup *s);
 int setup_stop(const struct setup *s, const char *kind, uint32_t id);
 int setup_halt(const struct setup *s, const char *kind, uint32_t id); /* Unlike setup_stop(), it lets the daemon start at boot. */
+/* Returns true if the daemons are managed by systemd. */
 bool setup_systemd(const struct setup *s);
-/* Run a program and wait. Returns its exit status, -1: it cannot be run. @quiet: only what it says on stderr is seen. */
+/* Runs a program and returns its exit status, or -1 if it could not be run or was killed. @quiet discards its standard output. */
 int setup_run(const char *const *argv, bool quiet);
-/* A program of this installation. Returns: caller frees. */
+/* Returns the path of the Tercet program @name that was installed with this one. The caller frees it. */
 char *setup_program(const char *name);
 
-/* A number that was chosen by what the cluster said is this machine's when the cluster has it so. Until then a file says that it
- * may be given back, also to a later run; without that file what the configuration says is an operator's. */
+/*
+ * A marker file records that the ID of a new daemon is provisional. Another host may choose the same ID at the same time, so until the
+ * cluster has registered it for this host, this run or a later one may give it up. An ID without a marker is never changed, because an
+ * operator may have configured it.
+ */
 int setup_mark(const struct setup *s, const char *kind, uint32_t id);
 void setup_unmark(const struct setup *s, const char *kind, uint32_t id);
 bool setup_marked(const struct setup *s, const char *kind, uint32_t id);
 
-/* @text in the place of @was, which config_text_read() had (NULL: no file). SETUP_AGAIN: somebody else changed the file meanwhile, and
- * nothing is said. */
+/*
+ * Replaces the file @path with @text, provided that it still contains @was (from config_text_read(); NULL if it did not exist). Returns
+ * SETUP_AGAIN, without a message, if another process has changed it.
+ */
 int setup_write(const struct setup *s, const char *path, const char *was, const char *text);
 
-/* What --dry-run says: @path would have @text, and then @then is what would follow. */
+/* Prints the result of --dry-run: @path would contain @text, and @then describes what would happen next. */
 int setup_print_dry(const struct setup *s, const char *path, const char *text, const char *then);

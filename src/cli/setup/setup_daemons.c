@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Daemons of this machine: units of systemd where it runs. Elsewhere (containers, network namespaces) they are started in
- * the background, and the same command starts them again; their pids and logs are in the state directory.
+ * Starts and stops this host's daemons, and writes files for the setup commands. Where systemd runs, the daemons are its units. Elsewhere,
+ * as in containers and network namespaces, they are background processes whose PID files and logs are in the state directory, and running
+ * the same command again restarts them.
  */
 #include <fcntl.h>
 #include <inttypes.h>
@@ -21,7 +22,7 @@
 #include "cli/setup/setup.h"
 #include "common/config/daemon.h"
 
-#define START_S 120 /* a long log is read first */
+#define START_S 120 /* generous, because a daemon may first have to replay a long log */
 #define STOP_S 15
 
 bool setup_systemd(const struct setup *s)
@@ -46,7 +47,7 @@ char *setup_program(const char *name)
     return tc_strdup(name);
 }
 
-/* In the child: nothing of this program but what the next one is given. */
+/* Runs in the child: resets the signals, redirects the output, closes all other descriptors, and executes @argv. */
 static void become(const char *const *argv, int out, int err)
 {
     sigset_t none;
@@ -132,7 +133,7 @@ int setup_print_dry(const struct setup *s, const char *path, const char *text, c
 
 /* ---- without systemd ---- */
 
-/* The pid in its file, if that is the daemon still; else 0. */
+/* Returns the PID in the daemon's PID file if that process is still the daemon, and otherwise 0. */
 static pid_t running(const struct setup *s, const char *kind, uint32_t id)
 {
     char *path = file_of(s, kind, id, "pid"), *text = config_text_read(path), *at, *line = NULL;
@@ -147,7 +148,7 @@ static pid_t running(const struct setup *s, const char *kind, uint32_t id)
         line = config_text_read(path);
         free(path);
     }
-    if (line && strstr(line, program)) { /* words end with a 0 */
+    if (line && strstr(line, program)) { /* The arguments are separated by NUL bytes. */
         for (at = line; *at; at += strlen(at) + 1)
             it = it || strcmp(at, own) == 0;
     }
@@ -171,7 +172,7 @@ static int notify_socket(char name[64])
     return fd;
 }
 
-/* What a daemon that ended said last. */
+/* Reports that a daemon exited during startup, with the last line that it logged. */
 static int failed_start(const struct setup *s, const char *kind, uint32_t id, const char *log, off_t from)
 {
     FILE *f = fopen(log, "re");
@@ -189,7 +190,7 @@ static int failed_start(const struct setup *s, const char *kind, uint32_t id, co
                       kind, id, last, cli_quote(log));
 }
 
-/* Until it says that it serves. */
+/* Waits for the daemon's readiness notification (sd_notify(3)) or its exit. */
 static int await_ready(const struct setup *s, const char *kind, uint32_t id, pid_t pid, int fd, const char *log, off_t from)
 {
     struct pollfd p = {.fd = fd, .events = POLLIN};
@@ -234,7 +235,7 @@ static int start_plain(const struct setup *s, const char *kind, uint32_t id)
         int null = open("/dev/null", O_RDONLY), to = open(pids, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0644);
         int n = snprintf(text, sizeof text, "%d\n", (int)getpid());
 
-        if (to < 0 || write(to, text, (size_t)n) != n) /* before it runs: this command may be killed at any time */
+        if (to < 0 || write(to, text, (size_t)n) != n) /* The child writes it, because this command may be killed at any time. */
             _exit(127);
         (void)setsid();
         (void)dup2(null, STDIN_FILENO);
@@ -269,7 +270,7 @@ static int stop_plain(const struct setup *s, const char *kind, uint32_t id)
 
     if (p.fd >= 0) {
         (void)kill(pid, SIGTERM);
-        if (poll(&p, 1, STOP_S * 1000) != 1) /* readable when it has closed its ports, too */
+        if (poll(&p, 1, STOP_S * 1000) != 1) /* The pidfd becomes readable after its ports are closed. */
             status = cli_failed(s->cli, "tercet-%s --id=%" PRIu32 " (pid %d) did not exit after SIGTERM", kind, id, (int)pid);
         (void)close(p.fd);
     }
@@ -279,7 +280,7 @@ static int stop_plain(const struct setup *s, const char *kind, uint32_t id)
     return status;
 }
 
-/* ---- either way ---- */
+/* ---- with or without systemd ---- */
 
 static int systemctl(const struct setup *s, const char *verb, const char *kind, uint32_t id)
 {

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The key that a cluster wants of this machine, typed or pasted at the terminal. */
+/*
+ * Prompts for a key when `tercet join` or `tercet mount` is refused for lack of one, checks its kind, and writes it to this host's key
+ * file.
+ */
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>

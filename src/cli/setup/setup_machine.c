@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What this machine is to others: its address, its ports, its disks. */
+/*
+ * Examines this host for the setup commands: which address it should advertise, whether its ports are free and reachable, and whether a
+ * directory can hold a storage node. It changes nothing. setup.h describes the functions.
+ */
 #include <arpa/inet.h>
 #include <dirent.h>
 #include <ifaddrs.h>
@@ -33,7 +36,7 @@ void setup_print_clients(const char *host)
     printf("    tercet mount %s /mnt/tercet\n", host);
 }
 
-/* The key that this machine's daemons have, or would have. */
+/* Loads the key that this host's daemons use, or would use. */
 static int key_open(struct setup *s)
 {
     struct config *config = NULL;
@@ -41,7 +44,7 @@ static int key_open(struct setup *s)
     int status = 0;
 
     if (s->cli->config && config_load(s->conf, &config, err, sizeof err) < 0)
-        config = NULL; /* there is none yet, or the command says what is wrong with it */
+        config = NULL; /* It does not exist yet, or the command reports the error later. */
     if (cli_key(s->cli, config, &status))
         status = 0;
     config_free(config);
@@ -113,7 +116,7 @@ int setup_servers(const struct setup *s, const char *host, struct tool_members *
     if (n < 1)
         return cli_usage_error(s->cli, "invalid host %s: expected HOST[:PORT],...", cli_quote(host));
     if (n == 1 && is_own_name(endpoints[0]) && access(s->conf, F_OK) == 0 && config_load(s->conf, &c, err, sizeof err) < 0)
-        c = NULL; /* others say what is wrong with it */
+        c = NULL; /* The error is reported later. */
     for (uint32_t i = 0; c && i < c->n_metas; i++)
         tool_members_add(ret, 0, c->metas[i].endpoint);
     for (int i = 0; i < n; i++) {
@@ -146,7 +149,7 @@ void setup_address_text(const char *address, char ret[64])
     snprintf(ret, 64, inet_pton(AF_INET6, address, &six) == 1 ? "[%s]" : "%s", address);
 }
 
-/* The interface of the default route, as the kernel's tables have it. */
+/* Reads the interface of the default route from the kernel's routing table. */
 static bool default_interface(int family, char ret[IF_NAMESIZE])
 {
     FILE *f = fopen(family == AF_INET ? "/proc/net/route" : "/proc/net/ipv6_route", "re");
@@ -168,7 +171,9 @@ static bool default_interface(int family, char ret[IF_NAMESIZE])
     return found;
 }
 
-/* The addresses of @device ("": of all but lo) by which others reach this machine for good; the first in @ret. */
+/*
+ * Counts the addresses of @device, or of all interfaces if it is empty, other than loopback and link-local ones. @ret receives the first.
+ */
 static unsigned addresses_of(int family, const char *device, char ret[64])
 {
     struct ifaddrs *all = NULL;
@@ -198,11 +203,11 @@ int setup_default_address(const struct setup *s, char ret[64])
     char device[IF_NAMESIZE] = "";
     unsigned n = 0;
 
-    for (size_t i = 0; i < ARRAY_SIZE(families); i++) { /* IPv4 where there is a way out by it */
+    for (size_t i = 0; i < ARRAY_SIZE(families); i++) { /* IPv4 is preferred. */
         if (!default_interface(families[i], device))
             continue;
         n = addresses_of(families[i], device, ret);
-        if (n == 1 || (n > 1 && families[i] == AF_INET)) /* the first is the interface's own; of IPv6 some are temporary */
+        if (n == 1 || (n > 1 && families[i] == AF_INET)) /* The first IPv4 address is the primary one; an IPv6 one may be temporary. */
             return 0;
     }
     for (size_t i = 0; i < ARRAY_SIZE(families) && n == 0; i++) {
@@ -252,7 +257,7 @@ bool setup_endpoint_local(const char *endpoint)
     return here;
 }
 
-/* Connected to @a within the time? Then @ret has the address of this end. Else errno says why not. */
+/* Tries to connect to @a. Returns true with the local address in @ret, or false with errno set. */
 static bool connects(const struct addrinfo *a, char ret[64])
 {
     int fd = socket(a->ai_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0), err = 0;
@@ -263,7 +268,7 @@ static bool connects(const struct addrinfo *a, char ret[64])
 
     if (fd < 0)
         return false;
-    if (a->ai_family == AF_INET6) /* no temporary one */
+    if (a->ai_family == AF_INET6) /* Avoid a temporary (privacy) address. */
         (void)setsockopt(fd, IPPROTO_IPV6, IPV6_ADDR_PREFERENCES, &(int){PREFER_PUBLIC}, sizeof(int));
     ok = connect(fd, a->ai_addr, a->ai_addrlen) == 0;
     if (!ok && errno == EINPROGRESS) {
@@ -381,7 +386,7 @@ bool setup_endpoint_at(const char *endpoint, const char *address)
 
 /* ---- disks ---- */
 
-/* A name in @dir that is not from making the filesystem. */
+/* Returns true, with a name in @name, if @dir contains anything other than lost+found. */
 static bool has_files(const char *dir, char name[256])
 {
     DIR *d = opendir(dir);
@@ -502,7 +507,7 @@ struct back {
     bool reached;
 };
 
-/* Somebody connected and spoke; the answer lets him go. */
+/* The metadata server has connected back. Echoing its message completes its test. */
 static void on_msg(void *arg, uint64_t peer, struct buf *head, struct buf *payload)
 {
     struct back *b = arg;
@@ -523,7 +528,7 @@ bool setup_store_up(const struct setup *s, const json_t *store, uint64_t since)
            json_u64(store, "silent_ms", UINT32_MAX) * NS_PER_MS < env_now(s->env) - since;
 }
 
-/* False: @member has died meanwhile, and nothing is known. */
+/* Asks the metadata server at @member to connect back to @own. Returns false if it stops responding, so that the test has no result. */
 static bool ask_back(struct env *env, const char *own, const char *member, const struct back *b)
 {
     struct status_req body = {.back = wire_str_of(own)};
@@ -544,7 +549,7 @@ static bool ask_back(struct env *env, const char *own, const char *member, const
 
 int setup_port_check(const struct setup *s, const char *own, const char *member)
 {
-    struct env *env; /* of its own: with it the port is free again, and a daemon can have it */
+    struct env *env; /* a separate one, because freeing it releases the port for the daemon */
     struct back b = {0};
     int r, status = 0;
 

@@ -1,5 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The cluster over HTTP: what operators' commands say, as documents. What acts is in cluster_actions.c. */
+/*
+ * The gateway's table of administration routes, and the handlers that only report status: /health, and the documents for the cluster, its
+ * nodes, metadata servers, mounts and clocks. They are answered from the status cache (admin/status_cache.h). A document that needs a
+ * leader waits for an election, and fails with 503 if none is elected. The routes that change the cluster are in cluster_actions.c.
+ */
 #include <string.h>
 
 #include "admin/status_documents.h"
@@ -11,14 +15,14 @@
 
 #define AGAIN_NS (200 * NS_PER_MS)
 
-/* Somebody waits for word of the cluster. It outlives the exchange. */
+/* A request that waits for the status cache. It is freed once the cache has called back and the exchange has ended, in either order. */
 struct question {
     struct gateway *g;
-    struct exchange *x; /* NULL: over */
+    struct exchange *x; /* NULL once the exchange has ended */
     struct status_waiter waiter;
-    void (*watch)(struct status_cache *w, struct status_waiter *waiter); /* what is asked: the leader (status_cache_get_leader), or all */
-    json_t *(*doc)(struct gateway *g, const struct report *r); /* NULL: none can be made, for nobody leads */
-    struct leader_wait wait; /* when it ends, that is the answer */
+    void (*watch)(struct status_cache *w, struct status_waiter *waiter); /* the query to the status cache */
+    json_t *(*doc)(struct gateway *g, const struct report *r); /* returns NULL if it needs a leader and there is none */
+    struct leader_wait wait; /* limits the wait for an election */
     struct env_timer again;
     uint64_t began;
     bool answered;
@@ -33,7 +37,7 @@ static void on_over(void *op)
         free(q);
 }
 
-/* False: nobody waits any more. */
+/* Marks the request as answered and returns true, or frees it and returns false if the HTTP client has gone. */
 static bool still_wanted(struct question *q)
 {
     if (!q->x) {
@@ -68,7 +72,7 @@ static const struct mount_rate *flow_of(const struct mount_rates *f, uint64_t se
     return NULL;
 }
 
-/* What a mount does now, as far as it has told. */
+/* Adds a mount's current throughput and latency to @o, if they are known. */
 static void add_flow(json_t *o, const struct mount_rate *m)
 {
     struct stats_hist all = {0};
@@ -118,7 +122,7 @@ static void on_doc(struct status_waiter *w, const char *json TC_UNUSED)
     const struct report *r = q->watch == status_cache_get_leader ? status_cache_leader(q->g->watch) : status_cache_report(q->g->watch);
     json_t *doc = q->x ? q->doc(q->g, r) : NULL;
 
-    if (q->x && !doc && leader_wait_continues(&q->wait, q->g->env, &r->s)) { /* another is being elected */
+    if (q->x && !doc && leader_wait_continues(&q->wait, q->g->env, &r->s)) { /* An election is in progress. */
         env_timer_set(q->g->env, &q->again, now + AGAIN_NS);
         return;
     }
@@ -232,7 +236,7 @@ static json_t *clocks(struct gateway *g TC_UNUSED, const struct report *r)
     return json_pack("{s:o}", "clocks", report_clocks_json(r));
 }
 
-/* Up to where the members' stores hold what their logs do. */
+/* For each metadata server, the log index up to which its database has been checkpointed. */
 static json_t *checkpoint(struct gateway *g TC_UNUSED, const struct report *r)
 {
     json_t *list = json_array();
@@ -249,7 +253,7 @@ static json_t *checkpoint(struct gateway *g TC_UNUSED, const struct report *r)
     return json_pack("{s:o}", "members", list);
 }
 
-/* As programs of old know it: who leads is said beside the member. */
+/* The document of the compatibility route /status, which adds "is_leader" to each metadata server. */
 static json_t *old_status(struct gateway *g TC_UNUSED, const struct report *r)
 {
     json_t *o = report_json(r), *m;
@@ -260,11 +264,11 @@ static json_t *old_status(struct gateway *g TC_UNUSED, const struct report *r)
     return o;
 }
 
-/* ---- addresses ---- */
+/* ---- routes ---- */
 
 static void get_health(struct gateway *g, struct exchange *x, const struct exchange_request *req TC_UNUSED)
 {
-    if (files_limits(&g->files) & KEY_ONE_DIR) /* such a key is told nothing of the cluster */
+    if (files_limits(&g->files) & KEY_ONE_DIR) /* A key for one directory may not query the cluster's status. */
         say_serves(x, tc_client_is_heard(g->files.client), false);
     else
         ask(g, x, on_serves, status_cache_get_leader, NULL);
@@ -339,7 +343,7 @@ const struct route cluster_routes[] = {
     {"GET", "/api/v1/verify/", ROLE_READ, cluster_verify},
     {"POST", "/api/v1/verify/", ROLE_READ, cluster_verify},
     {"GET", "/api/v1/jobs", ROLE_ADMIN, cluster_get_jobs},
-    {"GET", "/api/v1/jobs/", ROLE_READ, cluster_get_job}, /* who knows its random name was told */
+    {"GET", "/api/v1/jobs/", ROLE_READ, cluster_get_job}, /* The random ID is the authorization. */
     {"DELETE", "/api/v1/jobs/", ROLE_READ, cluster_delete_job},
     {"POST", "/api/v1/nodes/", ROLE_ADMIN, cluster_post_node},
     {"POST", "/api/v1/members/", ROLE_ADMIN, cluster_post_member},
@@ -347,7 +351,7 @@ const struct route cluster_routes[] = {
     {"POST", "/api/v1/checkpoint", ROLE_ADMIN, cluster_post_checkpoint},
     {"POST", "/api/v1/scrub", ROLE_ADMIN, cluster_post_scrub},
     {"POST", "/api/v1/scrub/stop", ROLE_ADMIN, cluster_post_scrub_stop},
-    /* As programs of old know them. */
+    /* Routes outside /api/v1, which are kept for compatibility with existing programs. */
     {"GET", "/status", ROLE_READ, get_old_status},
     {"GET", "/recovery/status", ROLE_READ, cluster_get_recovery},
     {"GET", "/repair/status", ROLE_READ, get_repair},

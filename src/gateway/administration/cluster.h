@@ -1,25 +1,30 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What the handlers of the cluster's addresses share. cluster.c has their table. */
+/*
+ * The handlers of the gateway's administration routes, which offer over HTTP what `tercet status`, `node`, `meta`, `scrub`, `events`,
+ * `explain` and `verify` do. cluster.c has the route table and the read-only status routes. Each handler takes over its exchange and
+ * answers it exactly once; long operations run as jobs (jobs.h).
+ */
 #pragma once
 
 #include "gateway/administration/jobs.h"
 #include "gateway/gateway.h"
 
-/* "N/VERB" behind a prefix: a node or member by its number. */
+/* Parses @rest, the end of a path, as "N/ACTION", where N is the number of a storage node or metadata server. */
 TC_MUST_CHECK bool cluster_target(const char *rest, uint64_t *ret_id, const char **ret_verb);
+/* Answers with 404 and the message @what. */
 void cluster_unknown(struct exchange *x, const char *what);
 
-/* cluster_actions.c */
+/* cluster_actions.c: changes to storage nodes and metadata servers, and the routes for jobs */
 route_fn cluster_post_node, cluster_post_member, cluster_post_checkpoint;
 route_fn cluster_get_jobs, cluster_get_job, cluster_delete_job;
 
-/* cluster_scrub.c: all, or one node (0: all) */
+/* cluster_scrub.c: scrubbing and resynchronization. cluster_scrub() starts or stops the scrub of @node, or of all nodes if it is 0. */
 void cluster_scrub(struct gateway *g, struct exchange *x, uint64_t node, bool stop);
 route_fn cluster_get_scrub, cluster_post_scrub, cluster_post_scrub_stop;
 route_fn cluster_get_recovery, cluster_post_sync, cluster_post_recover;
 
-/* cluster_events.c */
+/* cluster_events.c: the event history */
 route_fn cluster_get_events;
 
-/* cluster_files.c */
+/* cluster_files.c: the replicas of one file */
 route_fn cluster_explain, cluster_verify, cluster_post_verify;

@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What changes the cluster: words about storage nodes and metadata members, checkpoints. Servers do the work by themselves; a job
- * only watches it, and ends without harm.
+ * The gateway routes that change the cluster: actions on storage nodes, membership changes of the metadata cluster, and checkpoints. It
+ * also has the routes that list, show and cancel jobs.
+ *
+ * Each action runs as a job (jobs.h). The servers do the work on their own and the job only monitors it, so cancelling the job or stopping
+ * the gateway does not interrupt the work.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -33,9 +36,8 @@ void cluster_unknown(struct exchange *x, const char *what)
 /* ---- storage nodes ---- */
 
 /*
- *   say ──► refused, or done with that: the end
- *     ▲└──► LOOKING, once a second, until nothing is left to do
- *     └────────┘ (a leader that came meanwhile has not heard it)
+ * One action on a storage node. The request is sent to the leader. If the action moves data, the job then polls the leader's status once a
+ * second until that is finished, and repeats the request if a new leader does not know of it.
  */
 struct node_act {
     struct gateway *g;
@@ -51,7 +53,7 @@ struct node_act {
 static const struct {
     const char *name;
     enum node_action verb;
-    bool watched; /* its work takes time */
+    bool watched; /* it moves data, so the job monitors its progress */
 } node_verbs[] = {
     {"add", NODE_ADD, true},         {"drain", NODE_DRAIN, true},
     {"drain/stop", NODE_DRAIN_STOP, false}, {"replace", NODE_REPLACE, true},
@@ -108,7 +110,7 @@ static void node_say(struct node_act *a)
     node_admin_start(a->g->env, status_cache_servers(a->g->watch), a->progress.node, a->progress.verb, &a->said, on_said, a);
 }
 
-/* What it holds before it is drained: all of that is to move. */
+/* Records how many placement groups the node holds before the drain, which is the total for its progress. */
 static void on_before(struct status_waiter *w, const char *json TC_UNUSED)
 {
     struct node_act *a = container_of(w, struct node_act, waiter);
@@ -120,7 +122,7 @@ static void on_before(struct status_waiter *w, const char *json TC_UNUSED)
     node_say(a);
 }
 
-/* With the time that is left, if it goes on as so far. */
+/* The progress document, with an estimate of the remaining time at the average rate so far. */
 static json_t *node_progress(const struct node_act *a)
 {
     const struct node_progress *p = &a->progress;
@@ -220,7 +222,7 @@ void cluster_post_node(struct gateway *g, struct exchange *x, const struct excha
     }
 }
 
-/* ---- metadata members ---- */
+/* ---- metadata servers ---- */
 
 struct member_act {
     struct gateway *g;

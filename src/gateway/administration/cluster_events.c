@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* GET /api/v1/events: the history of cluster events, with the filters of `tercet events`. */
+/* The gateway route GET /api/v1/events, which returns the history of cluster events with the same filters as `tercet events`. */
 #include "admin/events.h"
 #include "gateway/administration/cluster.h"
 #include "gateway/http/path.h"
@@ -12,7 +12,7 @@ static const char *const parameters[PARAMETERS] = {"since", "until", "type", "se
 /* It lives until the servers have answered and the exchange is over, in either order. */
 struct events_request {
     struct gateway *g;
-    struct exchange *x; /* NULL: over */
+    struct exchange *x; /* NULL once the exchange has ended */
     char values[PARAMETERS][PATH_NAME_MAX + 1];
     struct events_query query;
     struct tool_members members;

@@ -1,4 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The gateway's cache of the cluster's statistics (see metrics.h), and the routes that are served from it: /metrics for Prometheus,
+ * /api/v1/tradeoffs and /api/v1/history. /metrics adds this gateway's own HTTP and S3 counters to those of the cluster.
+ */
 #include "gateway/administration/metrics.h"
 
 #include <stdio.h>
@@ -96,16 +100,16 @@ void metrics_cache_get(struct metrics_cache *c, struct metrics_waiter *w)
 
 /* ---- /metrics, /api/v1/tradeoffs ---- */
 
-/* Somebody waits for facts. It outlives the exchange. */
+/* A request that waits for the facts. It is freed once they have arrived and the exchange has ended, in either order. */
 struct question {
     struct gateway *g;
-    struct exchange *x; /* NULL: over */
+    struct exchange *x; /* NULL once the exchange has ended */
     struct metrics_waiter waiter;
-    char *(*answer)(const struct question *q, const json_t *facts); /* the caller frees */
+    char *(*answer)(const struct question *q, const json_t *facts); /* builds the response, which the caller frees */
     const char *type;
     bool json, answered, measured;
-    struct mount_stats load; /* what a measurement counted ... */
-    double seconds;          /* ... in this time */
+    struct mount_stats load; /* the statistics of the benchmark */
+    double seconds;          /* its duration */
 };
 
 static void on_over(void *op)
@@ -219,7 +223,7 @@ static void on_measured(void *arg, int status, const struct mount_stats *load, d
     metrics_cache_get(q->g->counted, &q->waiter);
 }
 
-/* A load of 64 MiB first. One at a time: two would measure each other. */
+/* Runs the 64 MiB benchmark before it builds the report. Only one runs at a time, because two would distort each other's results. */
 static void measure_tradeoffs(struct gateway *g, struct exchange *x, const struct exchange_request *req TC_UNUSED)
 {
     if (!g->files.client) {

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What the cluster has counted, for whoever asks this gateway: members and stores are asked once at a time, and their answers are good
- * for a second.
+ * The gateway's cache of the cluster's statistics (the "facts" of admin/metrics.h), from which it serves /metrics, the trade-off report and
+ * the dashboard's charts. Concurrent callers share one query to the servers, and its result is reused for a second. The cache also owns the
+ * history (metrics_history.h).
  */
 #pragma once
 
@@ -11,19 +12,19 @@ struct gateway;
 struct metrics_cache;
 struct mount_rates;
 
-/* Whoever waits. Set fn; the struct belongs to the callee until fn is called. */
+/* A caller that waits for the facts. Set @fn, and keep the struct alive until @fn has been called. @fn only borrows @facts. */
 struct metrics_waiter {
     void (*fn)(struct metrics_waiter *w, const json_t *facts);
     struct metrics_waiter *next;
 };
 
-/* @m: borrowed for its life. */
+/* @m must outlive the cache. */
 struct metrics_cache *metrics_cache_new(struct env *env, const struct tool_members *m);
-/* Ends the periodic queries. Returns: whether a query is still in progress. */
+/* Stops the periodic queries at shutdown. Returns true if a query is still in progress. */
 bool metrics_cache_stop(struct metrics_cache *c);
-/* Once the env is gone: whoever waits is not called. Accepts NULL. */
+/* Frees the cache without calling any waiters. Call it after the env has been freed. Accepts NULL. */
 void metrics_cache_free(struct metrics_cache *c);
-/* What each mount does now. Borrowed until the next turn of the loop. */
+/* The current rates of each mount. The result is valid until control returns to the event loop. */
 const struct mount_rates *metrics_cache_rates(const struct metrics_cache *c);
-/* Never calls back from inside. */
+/* Calls @w once with recent facts, never from inside this call. */
 void metrics_cache_get(struct metrics_cache *c, struct metrics_waiter *w);

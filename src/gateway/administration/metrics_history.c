@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A point every 5 s, 720 of them; each 24 make one of the day. Points are what was done a second, or a mean time; a value that
- * nobody could tell is negative here and null in the document.
+ * Samples the cluster's metrics into two ring buffers of 720 points (see metrics_history.h). The hour gets a point every 5 s, and the mean
+ * of every 24 of those becomes a point of the day. Each value is a rate per second or a mean latency. An unknown value is stored as a
+ * negative number and written as null.
  */
 #include "gateway/administration/metrics_history.h"
 
@@ -14,18 +15,18 @@
 
 #define POINTS 720u
 #define STEP_S 5u
-#define DAY_POINTS 24u /* of the hour, in one of the day */
+#define DAY_POINTS 24u /* points of the hour that make up one point of the day */
 
 enum series { READ, WRITTEN, OPERATIONS, ERRORS, QUORUM, SYNC, LATENCY, SERIES = LATENCY + MOUNT_KIND_N };
 
 struct ring {
     unsigned step_s;
-    uint64_t n; /* ever */
-    double end; /* of the last point, seconds since 1970 */
+    uint64_t n; /* the number of points ever added */
+    double end; /* the Unix time of the last point, in seconds */
     float points[POINTS][SERIES];
 };
 
-/* A server's journal, as told last. */
+/* The histogram of journal sync latencies that a server reported last. */
 struct journal_seen {
     char name[32];
     struct stats_hist last;
@@ -70,7 +71,7 @@ static void day_add(struct history *h)
     ring_add(&h->day, mean, h->hour.end);
 }
 
-/* What is new of one server's syncs goes into @sum. */
+/* Adds to @sum the syncs that the server @name has made since its previous report. */
 static void journal_take(struct history *h, const char *name, const json_t *told, struct stats_hist *sum)
 {
     struct stats_hist now = facts_hist(told), fresh = now;
@@ -81,7 +82,7 @@ static void journal_take(struct history *h, const char *name, const json_t *told
     for (unsigned i = 0; i < h->n_journals && !j; i++)
         j = strcmp(h->journals[i].name, name) == 0 ? &h->journals[i] : NULL;
     if (j) {
-        if (stats_count(&now) >= stats_count(&j->last)) /* else it was started anew */
+        if (stats_count(&now) >= stats_count(&j->last)) /* Otherwise the server has restarted. */
             stats_subtract(&fresh, &j->last, sizeof fresh);
         stats_merge(sum, &fresh, sizeof fresh);
     } else {
@@ -160,7 +161,7 @@ static void on_timer(struct env_timer *t)
     }
     for (unsigned s = 0; s < SERIES; s++)
         unknown[s] = -1;
-    add_point(h, unknown); /* servers take long to answer: this is the point of the last time */
+    add_point(h, unknown); /* The previous sample has not arrived yet. */
 }
 
 struct history *history_new(struct env *env, struct metrics_cache *c)
@@ -216,7 +217,7 @@ char *history_json(const struct history *h, bool day, double after)
 {
     static const char *const names[LATENCY] = {"read", "written", "operations", "errors", "quorum", "sync"};
     const struct ring *r = day ? &h->day : &h->hour;
-    double new = (r->end - after) / r->step_s + 0.5; /* steps are not exact */
+    double new = (r->end - after) / r->step_s + 0.5; /* rounded, because the intervals vary slightly */
     uint64_t n = MIN(r->n, (uint64_t)POINTS);
     char *text = NULL;
     size_t len;

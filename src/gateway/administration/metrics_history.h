@@ -1,19 +1,23 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What the cluster did in the last hour and day, in this gateway's memory: for charts (docs/reference/http-api.md has the document). */
+/*
+ * The time series behind the dashboard's charts: the cluster's throughput, operation and error rates and latencies over the last hour and
+ * the last day. The gateway samples the metrics cache every 5 s and keeps the samples in memory only, so each gateway has its own history
+ * and loses it on restart. docs/reference/http-api.md describes the document.
+ */
 #pragma once
 
 #include "gateway/administration/metrics.h"
 
 struct history;
 
-/* @c: borrowed for its life. */
+/* Starts sampling. @c must outlive the history. */
 struct history *history_new(struct env *env, struct metrics_cache *c);
-/* Starts no further measurement. */
+/* Stops sampling. A sample that has already been requested is still recorded. */
 void history_stop(struct history *h);
-/* Once the env is gone. Accepts NULL. */
+/* Call this after the env has been freed. Accepts NULL. */
 void history_free(struct history *h);
-/* What each mount does now. Borrowed until the next turn of the loop. */
+/* The current rates of each mount. The result is valid until control returns to the event loop. */
 struct mount_rates;
 const struct mount_rates *history_rates(const struct history *h);
-/* The points after @after (seconds since 1970), of the hour or the day. Returns: caller frees. */
+/* Returns the JSON text for the hour or the day, with the points later than @after (Unix time in seconds). The caller frees it. */
 char *history_json(const struct history *h, bool day, double after);
