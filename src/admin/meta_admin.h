@@ -13,9 +13,9 @@
 
 enum meta_change_end {
     META_CHANGE_DONE,
-    META_CHANGE_REFUSED,    /* `text` gives the leader's reason */
-    META_CHANGE_NO_LEADER,  /* nothing was changed */
-    META_CHANGE_NO_ANSWER,  /* the outcome is unknown; `status` has the error */
+    META_CHANGE_REFUSED,      /* `text` gives the leader's reason */
+    META_CHANGE_NO_LEADER,    /* nothing was changed */
+    META_CHANGE_NO_ANSWER,    /* the outcome is unknown; `status` has the error */
     META_CHANGE_NO_SUCCESSOR, /* the leader stepped down, but the expected successor did not take over in time */
 };
 

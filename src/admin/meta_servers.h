@@ -22,9 +22,9 @@ struct tool_members {
     char **endpoints;
     uint32_t *ids; /* an ID is 0 until the server or the leader has reported it */
     unsigned n;
-    struct config *config; /* NULL if the servers were given as a list */
-    bool borrowed;         /* `config` belongs to another list */
-    uint32_t what;         /* enum status_what that tool_status_start() asks for */
+    struct config *config;                /* NULL if the servers were given as a list */
+    bool borrowed;                        /* `config` belongs to another list */
+    uint32_t what;                        /* enum status_what that tool_status_start() asks for */
     void (*on_leader)(const json_t *doc); /* if set, it gets the status of the first leader that is found */
 };
 

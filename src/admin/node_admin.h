@@ -33,7 +33,7 @@ void node_admin_start(struct env *env, const struct tool_members *m, uint32_t no
 /* The progress of an action that moves data. Initialize @node and @verb, and set the rest to zero. */
 struct node_progress {
     uint32_t node;
-    enum node_action verb; /* NODE_ADD, NODE_DRAIN or NODE_REPLACE */
+    enum node_action verb;     /* NODE_ADD, NODE_DRAIN or NODE_REPLACE */
     uint64_t done, of, moving; /* placement groups that are finished, in total, and being copied */
     uint64_t stuck;            /* placement groups in the whole cluster that have no node to move to */
     unsigned stuck_for;        /* the number of consecutive updates in which the drain was stuck */

@@ -34,9 +34,9 @@ struct replica_walk {
     uint32_t max;  /* the number of chunks to visit; 0 means all */
     void (*chunk)(struct replica_walk *c, const struct chunk_replicas *k);
     /* The state of the walk. */
-    uint32_t at, n; /* the index of the next chunk, and the number of chunks visited */
-    bool stop;      /* the caller sets this to end the walk after the current chunk */
-    struct storage_query d;  /* opened by the walk if necessary; d.why is set if that failed */
+    uint32_t at, n;         /* the index of the next chunk, and the number of chunks visited */
+    bool stop;              /* the caller sets this to end the walk after the current chunk */
+    struct storage_query d; /* opened by the walk if necessary; d.why is set if that failed */
     struct replica_walk_state *walk;
 };
 
@@ -82,8 +82,8 @@ json_t *explain_json(const struct explain *e, const char *name);
 
 struct verify {
     struct replica_walk c; /* the walk that feeds it */
-    uint64_t blocks; /* the number of blocks whose newest version holds data or is marked as zeros */
-    uint64_t read;   /* the number of replicas of data blocks that were read and checked */
+    uint64_t blocks;       /* the number of blocks whose newest version holds data or is marked as zeros */
+    uint64_t read;         /* the number of replicas of data blocks that were read and checked */
     /*
      * These count block replicas that are corrupt, that are outdated, and that differ under the same version; chunk replicas that could not
      * be read; and cases in which a block's newest version has no intact replica.

@@ -8,11 +8,11 @@
 /* One kind of query, with its cached result and its waiters. */
 struct question {
     struct status_cache *watch;
-    bool all;      /* wait for all metadata servers, and not only for the leader */
-    bool patient;  /* wait for an election if there is no leader */
-    uint32_t what; /* enum status_what */
+    bool all;                        /* wait for all metadata servers, and not only for the leader */
+    bool patient;                    /* wait for an election if there is no leader */
+    uint32_t what;                   /* enum status_what */
     char *(*text)(struct report *r); /* builds the text for the waiters, which may be NULL */
-    bool asking, changed; /* `changed` means that the query in progress was invalidated */
+    bool asking, changed;            /* `changed` means that the query in progress was invalidated */
     struct status_waiter *waiters;
     struct tool_members m, m_next; /* the servers of the cached result and of the running query, which may extend its list */
     struct report report, next;

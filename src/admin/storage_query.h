@@ -24,10 +24,10 @@ struct storage_query {
     struct tool_status status; /* the replies of the metadata servers, which include the leader's */
     uint64_t looked;           /* when the status was last requested */
     struct map *map;
-    uint64_t tag; /* identifies the cluster in requests */
-    bool *mute;   /* for each node in the map, whether this host cannot reach it; NULL before storage_query_probe() */
+    uint64_t tag;    /* identifies the cluster in requests */
+    bool *mute;      /* for each node in the map, whether this host cannot reach it; NULL before storage_query_probe() */
     bool mute_later; /* a node that stops responding is still added to `mute` */
-    char *why;    /* why storage_query_open() failed, or NULL */
+    char *why;       /* why storage_query_open() failed, or NULL */
 };
 
 /* A file as the storage nodes know it. */

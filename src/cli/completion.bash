@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# bash completion of tercet. Verbs and options are those that the program's own --help names.
+# Completes the tercet command in bash. The subcommands and options are read from the output of --help.
 _tercet()
 {
     local cur=${COMP_WORDS[COMP_CWORD]} prev=${COMP_WORDS[COMP_CWORD-1]} verb= word words=

@@ -1,6 +1,6 @@
 #compdef tercet
 # SPDX-License-Identifier: Apache-2.0
-# zsh completion of tercet. Verbs and options are those that the program's own --help names.
+# Completes the tercet command in zsh. The subcommands and options are read from the output of --help.
 local verb word
 local -a found
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tercet meta backup: the leader backs up the metadata onto the storage nodes now (PROTOCOL 17). */
+/* tercet meta backup: asks the leader to back up the metadata to the storage nodes now, instead of at the scheduled time (PROTOCOL 17). */
 #include <inttypes.h>
 #include <stdio.h>
 

@@ -45,7 +45,7 @@ static bool in_rewind(struct dump_input *in)
     return fseek(in->f, (long)in->head.bytes + DUMP_STREAM_HEAD_BYTES, SEEK_SET) == 0;
 }
 
-/* The next row as it stands in the file; 0 at the end, -1 if the file ends early. */
+/* Reads the next row as it is stored in the file. Returns 0 at the end, and -1 if the file is truncated. */
 static int in_row(struct dump_input *in, uint8_t **buf, size_t *cap, size_t *ret_len)
 {
     uint32_t head[2];
@@ -70,7 +70,7 @@ static int in_row(struct dump_input *in, uint8_t **buf, size_t *cap, size_t *ret
     return head[0] != DUMP_STREAM_END;
 }
 
-/* From end to end, before anything is changed. */
+/* Verifies the whole file before anything is changed. */
 static const char *in_check(struct dump_input *in)
 {
     uint32_t key_len, value_len;
@@ -206,7 +206,7 @@ void dump_input_fini(struct dump_input *in)
 
 /* ---- the metadata servers ---- */
 
-/* A member has the genesis of loading this dump, and nothing else: the format before the load was interrupted. */
+/* Returns true if a metadata server was formatted for loading this dump and has nothing else, because the load was interrupted. */
 static bool genesis_of_this(const struct cli *cli, const struct tool_members *m, const json_t *doc, const struct dump_input *in)
 {
     const char *begun = json_text(doc, "genesis", NULL);
@@ -284,7 +284,7 @@ static bool piece_may_pass(int status)
     return status != 0 && status != -TC_E_INVAL && status != -TC_E_ALREADY_FORMATTED && status != -TC_E_BAD_MESSAGE && status != -TC_E_PERM;
 }
 
-/* One piece, until it is committed. Pieces are numbered, so one that is sent again is not applied twice. */
+/* Sends one piece and waits until it is committed. Pieces are numbered, so one that is sent again is not applied twice. */
 static int piece_send(struct env *env, struct tool_members *m, const struct load_req *body)
 {
     const struct leader_request req = {.type = MSG_LOAD, .body = body, .search.limits = load_limits(env, m), .transient = piece_may_pass,

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The list of files that a recovery may damage. The server sends directory entries in its own order, and the paths are built here. */
+/*
+ * Lists the files that a disaster recovery may damage, for `tercet recover` and `tercet salvage`. The metadata server sends directory
+ * entries in its own order, and this file assembles them into paths.
+ */
 #include <string.h>
 #include <uthash.h>
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The report of a recovery, on disk and as text. It is saved before each step that cannot be undone, because the cluster repairs the
- * files that were open and then no longer knows which ones they were.
+ * Saves, loads and prints the report of `tercet recover`. The report is saved before each step that cannot be undone, because the cluster
+ * repairs the files that were open and then no longer knows which ones they were.
  */
 #include <fcntl.h>
 #include <inttypes.h>

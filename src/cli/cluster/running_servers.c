@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The search for metadata servers that still run. Each round asks the new addresses at once, so it takes at most one timeout. */
+/*
+ * Searches for metadata servers of a cluster that are still running (see running_servers.h). Each round queries all new addresses at once,
+ * so it takes at most one timeout.
+ */
 #include "cli/cluster/running_servers.h"
 
 #include <inttypes.h>

@@ -28,8 +28,8 @@ struct clone {
     struct mount_request mount;
     const char *from, *to;
     char real[PATH_MAX]; /* @from with symbolic links resolved */
-    struct stat st; /* its status */
-    int dir;        /* the parent directory of @to */
+    struct stat st;      /* its status */
+    int dir;             /* the parent directory of @to */
     char *dir_path, *name;
     uint64_t id;    /* the ID of the unfinished tree in that directory's trash */
     uint64_t files, dirs, shared, copied;

@@ -29,12 +29,12 @@ struct place {
 
 struct versions {
     struct trash trash;
-    char dir[PATH_MAX];  /* the deepest directory on the path that exists */
-    char rest[PATH_MAX]; /* the rest of the path, relative to dir */
-    int fd;              /* of dir */
+    char dir[PATH_MAX];         /* the deepest directory on the path that exists */
+    char rest[PATH_MAX];        /* the rest of the path, relative to dir */
+    int fd;                     /* of dir */
     char snapdir[NAME_MAX + 1]; /* the name of the snapshot directory; empty if the mount hides it */
-    uint64_t keep;       /* the trash retention of dir, in seconds */
-    bool knows_keep;     /* false if the caller may not read the directory's trash */
+    uint64_t keep;              /* the trash retention of dir, in seconds */
+    bool knows_keep;            /* false if the caller may not read the directory's trash */
     struct file_version *list;
     size_t n;
     uint32_t seen[4096]; /* the numbers of the snapshots in which a version was found */

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Reads and applies the attributes of mirrored files, leaving out those that the destination does without (see attributes.h). */
 #include "cli/mirror/attributes.h"
 
 #include <fcntl.h>

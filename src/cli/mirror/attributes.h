@@ -1,12 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Everything that a mirror copies of a file besides its name and data. No function here follows a symbolic link. */
+/*
+ * Reads, compares and applies the attributes that `tercet mirror` copies besides a file's name and data: owner, mode, modification time,
+ * link target, ACLs and extended attributes. No function here follows a symbolic link.
+ */
 #pragma once
 
 #include <sys/stat.h>
 
 #include "cli/mirror/support.h"
 
-/* What a destination does without, because its filesystem or its user cannot store it. */
+/* The attributes that a destination omits (--without), because its filesystem or its user cannot store them. */
 enum without {
     WITHOUT_OWNERS = 1, /* also the setuid and setgid bits and privileged extended attributes; the copy's user gets read and write access */
     WITHOUT_ACLS = 2,

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The versions of both sides are compared. Asking only for versions newer than the old snapshot would be wrong, because a truncation
- * followed by growth leaves zeros that have no version.
+ * Finds the changed ranges of a file by stepping through its block versions in two snapshots side by side (see blocks.h). Asking only for
+ * versions newer than the old snapshot would be wrong, because a truncation followed by growth leaves zeros that have no version.
  */
 #include "cli/mirror/blocks.h"
 

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Which blocks of a file differ between two snapshots (PROTOCOL 18.2). The functions return -1 with errno set and no message. */
+/*
+ * Finds the ranges of a file that differ between two snapshots, so that a mirror sends only those (PROTOCOL 18.2). It compares block
+ * versions, which the mount reports, and not the data. On failure, the functions return -1 with errno set and record no message.
+ */
 #pragma once
 
 #include "common/base/base.h"

@@ -1,4 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Encodes, rate-limits and decodes the frames of the mirror protocol, and transfers plans in batches (see channel.h). The peer is not
+ * trusted, so frames are checked and the size of a received plan is limited.
+ */
 #include "cli/mirror/channel.h"
 
 #include <poll.h>

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tercet mirror: the command line and the output. The design is in PROTOCOL 18. */
+/*
+ * tercet mirror: keeps an asynchronous copy of a directory on another filesystem or host, by sending the differences between snapshots
+ * (PROTOCOL 18). This file parses the command line and prints the results; sender.h and destination.h describe the two sides.
+ */
 #include <time.h>
 #include <unistd.h>
 

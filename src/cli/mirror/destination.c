@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The state directory of a destination: its lock, its status file and what makes changes durable. */
+/*
+ * Manages the state directory of a mirror's destination: its lock, its status file, the stored plan, and the syncs that make each phase
+ * durable (see destination.h).
+ */
 #include "cli/mirror/destination.h"
 
 #include <fcntl.h>

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What a destination knows about its copy besides the snapshot: the files that were skipped, and witnesses. Those are a sample of paths
- * from all over the tree, which show at a fixed cost whether someone has emptied it since the last run.
+ * Records and checks whether the copy at a mirror's destination is complete. Besides the snapshot that it matches, the destination keeps
+ * the list of skipped files and a set of witnesses. These are a sample of paths from all over the tree, which show at a fixed cost whether
+ * someone has emptied it since the last run.
  */
 #include <dirent.h>
 #include <fcntl.h>

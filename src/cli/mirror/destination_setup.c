@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What a destination needs from its filesystem: the ability to store every attribute, and snapshots that preserve earlier copies. */
+/*
+ * Creates a mirror's destination, tests whether its filesystem can store every attribute, and takes and expires the snapshots that preserve
+ * earlier copies there.
+ */
 #include <fcntl.h>
 #include <sys/xattr.h>
 #include <time.h>

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The differences between two snapshots of a directory, as a plan (PROTOCOL 18.1). */
+/*
+ * Computes the differences between two snapshots of a directory as a plan (plan.h), for `tercet mirror` and `tercet snapshot diff`
+ * (PROTOCOL 18.1). It uses the metadata leader's index of changes if it can, and otherwise walks both trees.
+ */
 #pragma once
 
 #include "cli/mirror/skipped.h"

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What the walk (diff.c) and the index (diff_index.c) share. Both collect directories, which become items at once, and the entries of
- * files, which become items when all entries of each inode are known.
+ * The private interface between the two ways of comparing snapshots (diff.h): walking both trees (diff.c) and reading the leader's index of
+ * changes (diff_index.c). Both collect directories, which become items of the plan at once, and the entries of files, which become items
+ * when all entries of each inode are known.
  */
 #pragma once
 

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Reads the JSON files of mirrors and validates them against a table of fields, with errors that name the key (see document.h). */
 #include "cli/mirror/document.h"
 
 #include <errno.h>

@@ -1,4 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Keeps this host's mirrors in files (see mirrors.h). NAME.json, in the directory `mirrors` beside the configuration, is the definition;
+ * NAME.last has the latest results, and NAME.lock is the lock.
+ */
 #include "cli/mirror/mirrors.h"
 
 #include <fcntl.h>

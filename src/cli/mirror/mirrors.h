@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The mirrors that this host sends: their definitions, the outcome of their last runs, and their systemd timers. */
+/*
+ * Stores the mirrors that this host sends: one JSON definition for each, the results of its last run and verification, a lock that
+ * serializes commands on it, and its systemd timers. Errors are reported as support.h describes.
+ */
 #pragma once
 
 #include "cli/mirror/support.h"

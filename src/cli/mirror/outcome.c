@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Records the results of a mirror's runs and verifications on this host, and reports failures to the cluster (see outcome.h). */
 #include "cli/mirror/outcome.h"
 
 #include <fcntl.h>

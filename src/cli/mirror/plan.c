@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Builds and compacts the plan of a mirror's run, and opens its items in a tree without following symbolic links (see plan.h). */
 #include "cli/mirror/plan.h"
 
 #include <fcntl.h>

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Checks on a plan from the other side, which may be compromised. They are complete before anything in the copy is changed. */
+/*
+ * Validates a plan that was received from the other side of a mirror, which may be compromised: it must be well-formed, and must fit the
+ * existing tree. The checks are complete before anything in the copy is changed.
+ */
 #include <fcntl.h>
 #include <limits.h>
 

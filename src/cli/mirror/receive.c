@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The receiver's side of the conversation in channel.h. It needs no cluster, and does not trust the sender. */
+/*
+ * `tercet mirror serve`: the receiver's side of the mirror protocol (channel.h), on standard input and output. It needs no cluster, and
+ * does not trust the sender.
+ */
 #include <fcntl.h>
 #include <signal.h>
 #include <unistd.h>

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* One run of a mirror: a new snapshot, the plan that leads to it from the destination's snapshot, and the data of that plan. */
+/*
+ * Carries out one run of a mirror at the sender. It takes a new snapshot, computes the plan that leads to it from the snapshot that the
+ * destination has, and sends that plan and its data.
+ */
 #include <fcntl.h>
 #include <unistd.h>
 

@@ -1,4 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Manages a mirror's snapshots of its source, and the connection to its receiver: starting it, the handshake, and keepalives (see
+ * sender.h).
+ */
 #include "cli/mirror/sender.h"
 
 #include <fcntl.h>

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The sender's side of a mirror: the snapshots of its source, and the connection to its receiver. */
+/*
+ * The sending side of `tercet mirror`. A sender manages the mirror's snapshots of the source directory, starts the receiver locally or
+ * through ssh, and then brings the copy up to date (send.c) or verifies it (verify.c). Errors are reported as support.h describes.
+ */
 #pragma once
 
 #include <limits.h>

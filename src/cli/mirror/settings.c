@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Writes the settings.json of a mirror, and applies one to a restored tree (see settings.h). The file is not trusted when it is read. */
 #include "cli/mirror/settings.h"
 
 #include <ctype.h>

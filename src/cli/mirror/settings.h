@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The settings of directories that travel with a copy as DEST/settings.json: quotas, snapshot schedules, trash retention and own keys. */
+/*
+ * Saves and restores the settings of mirrored directories that are not file attributes: quotas, snapshot schedules, trash retention, and
+ * whether a directory has its own keys. They travel with the copy as DEST/settings.json.
+ */
 #pragma once
 
 #include "common/config/cli.h"

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Marks, lists, reports and retries the files that a run of a mirror could not copy (see skipped.h). */
 #include "cli/mirror/skipped.h"
 
 #include <fcntl.h>

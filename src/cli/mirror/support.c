@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Error reporting, directory listings and durable file writes for `tercet mirror` (see support.h). Only the first error is kept. */
 #include "cli/mirror/support.h"
 
 #include <dirent.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Errors and small file operations for the files of this folder. Unless a comment says otherwise, their functions return 0, or -1 after
- * recording a message. The message is printed at the end of the command, or sent to the other side.
+ * Error reporting and small file operations for the files of `tercet mirror`. Unless a comment says otherwise, the functions of this
+ * directory return 0, or -1 after recording a message. The message is printed at the end of the command, or sent to the other side.
  */
 #pragma once
 

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Walks a tree in sorted order and computes digests of each entry's extended attributes and content (see verify_scan.h). */
 #include "cli/mirror/verify_scan.h"
 
 #include <dirent.h>

@@ -27,8 +27,8 @@ struct mount {
     struct setup s;
     const char *options;
     char host[256], dir[PATH_MAX], *below; /* `below` is the directory within the cluster that is mounted */
-    char *servers, *source; /* "m1,m2" and "m1,m2:/dir" */
-    bool mounted;           /* Tercet was already mounted on dir */
+    char *servers, *source;                /* "m1,m2" and "m1,m2:/dir" */
+    bool mounted;                          /* Tercet was already mounted on dir */
 };
 
 /* Appends @endpoint to the list @source, such as "10.0.0.1,10.0.0.2:7102". Frees @source and returns the new list. */

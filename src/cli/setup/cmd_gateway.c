@@ -36,8 +36,8 @@ struct gateway_cmd {
     bool json;
     const char *users, *role, *directory, *uid, *gid, *url;
     const char *name;
-    struct user owner; /* mapped, uid and gid as the options give them */
-    char *own_url; /* the gateway's URL according to the configuration */
+    struct user owner;   /* mapped, uid and gid as the options give them */
+    char *own_url;       /* the gateway's URL according to the configuration */
     char path[PATH_MAX]; /* the users file, with symbolic links resolved */
     char *text;          /* its content */
     size_t len;

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The part of tercet rebuild that concerns this host: its disks, its address, its configuration and its daemons. */
+/*
+ * Prepares this host for `tercet rebuild`: it reads the disks, chooses the address, writes the configuration and starts the daemons. If the
+ * cluster turns out to be running, it lets the disks rejoin instead.
+ */
 #include <errno.h>
 #include <inttypes.h>
 #include <string.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What the disks on the hosts of a rebuild hold. Their addresses may have changed, so each storage node is recognized by its ID. The
- * nodes of one host listen on consecutive ports, which are tried in turn.
+ * Finds out which storage nodes and metadata backups the hosts of `tercet rebuild` have. Their addresses may have changed, so each storage
+ * node is recognized by its ID. The nodes of one host listen on consecutive ports, which are tried in turn.
  */
 #include "cli/setup/rebuild.h"
 #include "common/wire/narrowed_sets.h"

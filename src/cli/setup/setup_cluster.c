@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Requests that the setup commands send to a running cluster. */
+/*
+ * Sends the setup commands' requests to a running cluster: it changes the membership of the metadata cluster, identifies a server, and
+ * obtains the verdict on fault tolerance with which a command ends.
+ */
 #include <stdio.h>
 
 #include "cli/setup/setup.h"

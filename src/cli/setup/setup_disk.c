@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What a running cluster says about a disk that has been used: whether it is one of its own, and whether it is a copy. */
+/*
+ * Checks a previously used disk against a running cluster before a setup command accepts it: whether the disk belongs to that cluster, and
+ * whether it is a copy of a storage node that runs elsewhere.
+ */
 #include <inttypes.h>
 #include <sodium.h>
 #include <string.h>

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Checks of a fast device, which the commands make before they write it into the configuration. */
+/*
+ * Checks a fast device, the directory on an SSD that holds a storage node's journal and index (--fast), and adds it to the text of the
+ * configuration for the setup commands. It changes no file.
+ */
 #include <inttypes.h>
 #include <string.h>
 #include <sys/stat.h>
