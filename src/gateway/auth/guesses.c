@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Implements the login throttle of guesses.h with fixed-size tables, so an attacker cannot make it use more memory. */
 #include "gateway/auth/guesses.h"
 
 #include <arpa/inet.h>
@@ -36,7 +37,7 @@ struct peer peer_of(const struct sockaddr *a)
     return p;
 }
 
-/* The address's own, or the one it may take. */
+/* Returns the entry of @p, or else the oldest entry, which @p may replace. */
 static const struct failures *find(const struct guesses *g, const struct peer *p)
 {
     const struct failures *oldest = g->failures;

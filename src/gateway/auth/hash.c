@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Passwords and tokens, and what is kept of them. */
+/*
+ * Creates, validates and verifies the credentials in the users file: password hashes (through libcrypt), token hashes and S3 secrets. A
+ * hash whose cost would let one login stall the gateway is refused. The declarations are in users.h.
+ */
 #include <assert.h>
 #include <crypt.h>
 #include <sodium.h>
@@ -45,7 +48,7 @@ static const char *sha_problem(const char *hash)
     return NULL;
 }
 
-/* $y$jNr$: parameters as one letter each. */
+/* The format is $y$jNr$, in which N and r are one character each. */
 static const char *yescrypt_problem(const char *hash)
 {
     if (hash[3] != 'j' || !hash[4] || !hash[5] || hash[6] != '$')
@@ -84,7 +87,7 @@ static void hash_token(const char *token, char ret[BASE64_OF_32 + 1])
     (void)sodium_bin2base64(ret, BASE64_OF_32 + 1, sum, sizeof sum, sodium_base64_VARIANT_URLSAFE_NO_PADDING);
 }
 
-/* In constant time, but for the length. */
+/* Compares in constant time, except that it reveals whether the lengths differ. */
 static bool same(const char *a, const char *b)
 {
     size_t n = strlen(a);

@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
+ * Implements login.h. A "check" is the queued job that hashes one password, and a "wait" is a request that waits for a check.
+ *
  *   Authorization ──token──────────────────────────────────────────► user
  *        └──password──► known? ──► a check: queued ──► hashed ──► user, or 401
  *   cookie ──signature──► user                 └──too many failures──► 429
  *
- * Requests with the same password share a check. A wait belongs to its exchange, a check to the login.
+ * Requests with the same credentials from the same address share a check, and a check owns its waits.
  */
 #include "gateway/auth/login.h"
 
@@ -19,7 +21,7 @@
 
 #define KNOWN_MAX 1024
 #define KNOWN_NS (300 * NS_PER_S)
-#define CHECKS_MAX 64           /* that wait: some seconds of work */
+#define CHECKS_MAX 64           /* queued checks, which is a few seconds of work */
 #define CHECKS_OF_ADDRESS_MAX 16
 #define ENDED_MAX 1024
 
@@ -28,7 +30,7 @@
 struct wait {
     struct check *check;
     struct wait *next;
-    struct exchange *x; /* NULL: over */
+    struct exchange *x; /* NULL once the exchange has ended */
     login_fn *done;
     void *arg;
 };
@@ -41,7 +43,7 @@ struct check {
     uint8_t digest[32]; /* of name, password and peer */
     struct peer peer;
     char *name, *password, *hash;
-    unsigned reading; /* of the users file: whence the hash is */
+    unsigned reading; /* the version of the users file from which `hash` was taken */
     bool good;
 };
 
@@ -58,9 +60,9 @@ struct login {
         char *name;
         uint64_t until;
     } known[KNOWN_MAX];
-    unsigned n_known; /* ever; the next takes the place of the oldest */
+    unsigned n_known; /* the number ever cached; a new entry replaces the oldest */
     struct guesses guesses;
-    struct ended { /* sessions and links that are good no more */
+    struct ended { /* revoked sessions and used links */
         uint8_t id[16];
         uint64_t until;
     } ended[ENDED_MAX];
@@ -75,7 +77,7 @@ static const struct users *users(const struct login *l)
 
 void login_refuse(struct exchange *x, const char *message)
 {
-    const char *mode = exchange_header(x, "Sec-Fetch-Mode"); /* sent to addresses of HTTPS and loopback only */
+    const char *mode = exchange_header(x, "Sec-Fetch-Mode"); /* Browsers send it only over HTTPS or to loopback. */
     bool by_script = exchange_header(x, "X-Tercet") || (mode && strcmp(mode, "navigate") != 0);
 
     exchange_add(x, "WWW-Authenticate",
@@ -89,7 +91,7 @@ static void refuse_many(struct exchange *x)
     exchange_error(x, 429, "too_many", "try again in a minute", "too many failed logins from this address");
 }
 
-/* ---- what is known ---- */
+/* ---- the cache of verified passwords ---- */
 
 static void digest_of(const struct login *l, const struct peer *p, const char *name, const char *password, uint8_t ret[32])
 {
@@ -153,7 +155,7 @@ static void check_free(struct check *c)
     free(c);
 }
 
-/* Takes the first check away, and tells those who wait. @user NULL: refused. */
+/* Removes the first check and completes its waits. A NULL @user refuses them, with 429 if @many is set. */
 static void check_end(struct login *l, struct user *user, bool many)
 {
     struct check *c = l->checks;
@@ -185,13 +187,16 @@ static void run_check(struct env_job *j)
     c->good = hash_matches(c->hash, c->password);
 }
 
-/* What an unknown name is checked with, so that it takes as long as a known one: nobody can find out who there is. It never lets in. */
+/*
+ * Returns another user's hash, with which an unknown name is checked so that timing does not reveal which users exist. A match never grants
+ * access.
+ */
 static const char *others_hash(const struct login *l, const char *name)
 {
     const struct users *us = users(l);
     uint8_t digest[32];
 
-    digest_of(l, &(struct peer){0}, name, "", digest); /* always the same one's */
+    digest_of(l, &(struct peer){0}, name, "", digest); /* A name always selects the same user's hash. */
     for (unsigned i = 0; i < us->n; i++) {
         const char *hash = us->list[(digest[0] + i) % us->n]->hash;
 
@@ -239,7 +244,7 @@ static void check_done(struct env_job *j)
     check_next(l);
 }
 
-/* The one with this password, or a new one. NULL: too many wait. */
+/* Returns the queued check for these credentials, or a new one. Returns NULL if the queue is full. */
 static struct check *check_for(struct login *l, const struct peer *p, const char *name, const char *password, const uint8_t digest[32])
 {
     unsigned of_peer = 0;
@@ -272,7 +277,7 @@ void login_password(struct login *l, struct exchange *x, const char *name, const
     struct wait *w;
 
     digest_of(l, &peer, name, password, digest);
-    if (u && hash_is_token(u->hash)) /* programs that know no Bearer send it as a password */
+    if (u && hash_is_token(u->hash)) /* Programs without Bearer support send a token as the password. */
         u = hash_matches(u->hash, password) ? u : NULL;
     else
         u = known_user(l, digest);
@@ -318,7 +323,7 @@ static bool is_ended(const struct login *l, const char *text)
     return false;
 }
 
-/* Only what was signed comes here, so strangers cannot push others out. */
+/* Revokes a session or link. Only validly signed values get here, so an unauthenticated client cannot evict other entries. */
 static void end_word(struct login *l, const char *text, uint64_t until)
 {
     struct ended *e = l->ended;
@@ -331,7 +336,7 @@ static void end_word(struct login *l, const char *text, uint64_t until)
     e->until = until;
 }
 
-/* Browsers send a host's cookies to all its ports: two gateways on one machine must not take each other's. */
+/* The name includes the port, because browsers send a host's cookies to all of its ports, and one host may run two gateways. */
 static char *cookie_name(const struct exchange *x)
 {
     const char *host = exchange_header(x, "Host"), *colon = host ? strrchr(host, ':') : NULL;
@@ -339,7 +344,7 @@ static char *cookie_name(const struct exchange *x)
     return colon && strspn(colon + 1, "0123456789") == strlen(colon + 1) ? tc_asprintf("tercet_%s", colon + 1) : tc_strdup("tercet");
 }
 
-/* The cookie's user; @ret_value, @ret_until: if not NULL. */
+/* Returns the user of the request's session cookie, or NULL. @ret_value may be NULL; otherwise the caller frees the value. */
 static struct user *by_cookie(struct login *l, const struct exchange *x, char **ret_value, uint64_t *ret_until)
 {
     const char *header = exchange_header(x, "Cookie");
@@ -393,14 +398,14 @@ struct user *login_by_link(struct login *l, const char *key)
     uint64_t until;
     struct user *u = session_user(users(l), SESSION_LINK, key, env_realtime(l->env), &until);
 
-    /* Which links were used before this gateway started is not known. */
+    /* A link from before this gateway started is refused, because it may already have been used. */
     if (!u || until < l->started + SESSION_LINK_NS || is_ended(l, key))
         return NULL;
     end_word(l, key, until);
     return u;
 }
 
-/* ---- who asks ---- */
+/* ---- authenticating a request ---- */
 
 struct user *login_s3_user(const struct login *l, const char *access_key)
 {
@@ -409,7 +414,7 @@ struct user *login_s3_user(const struct login *l, const char *access_key)
     return u && hash_s3_secret(u->hash) && !users_file_is_public(l->file) ? u : NULL;
 }
 
-/* A browser adds the cookie to whatever a page asks: a change must come from a page of ours. */
+/* Protects against cross-site request forgery: a browser attaches the cookie for any page, so changes must come from the dashboard. */
 static bool page_is_ours(struct exchange *x, const char *method)
 {
     if (strcmp(method, "GET") == 0 || strcmp(method, "HEAD") == 0)
@@ -465,7 +470,7 @@ void login_ask(struct login *l, struct exchange *x, const char *method, login_fn
         done(arg, x, u);
 }
 
-/* ---- the beginning and the end ---- */
+/* ---- setup and teardown ---- */
 
 static void on_changed(void *arg)
 {

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Who asks: a password or a token in the header Authorization, or a cookie. The users file is read again when it changes.
+ * Authenticates HTTP requests against the users file, by a password or token in the Authorization header, a session cookie, or a one-time
+ * login link. The users file is reloaded when it changes, and failed logins are throttled (guesses.h).
  *
- * Passwords are hashed in jobs, one at a time: other requests never wait for it, and it takes the memory of one. A good one is
- * remembered for KNOWN_NS, so that programs which send it with each request pay once.
+ * Passwords are hashed in jobs, one at a time, so hashing never delays other requests and needs the memory of only one hash. A correct
+ * password is cached for five minutes, so a program that sends it with every request pays for hashing only once.
  */
 #pragma once
 
@@ -12,32 +13,32 @@
 
 struct login;
 
-/* @path: the users file. Errors: as of reading it; all is logged. The env must be freed before it. */
+/* Loads the users file @path, and returns any error from reading it. The env must be freed before the result. */
 TC_MUST_CHECK int login_new(struct env *env, const char *path, struct login **ret);
 /* Accepts NULL. */
 void login_free(struct login *l);
 
-/* @user is NULL if nobody says who he is. Borrowed. */
+/* @user is borrowed, and is NULL if the request has neither credentials nor a valid session. */
 typedef void login_fn(void *arg, struct exchange *x, struct user *user);
 /*
- * Whose request is it? @done is called once, perhaps from inside; not if the exchange has got its answer, as for a wrong password, or
- * was over before. Meanwhile the exchange is the login's own.
+ * Authenticates a request, and owns the exchange until that is done. @done is called once, possibly before this returns. It is not called
+ * if the request was refused, for example with 401 for a wrong password, or if the exchange ended first.
  */
 void login_ask(struct login *l, struct exchange *x, const char *method, login_fn *done, void *arg);
-/* The same for a name and a password that came otherwise. */
+/* The same for a user name and password from another source, such as the login form. */
 void login_password(struct login *l, struct exchange *x, const char *name, const char *password, login_fn *done, void *arg);
 
 /* Returns the user with this S3 access key, borrowed. No S3 key is valid while the users file is world-readable. */
 struct user *login_s3_user(const struct login *l, const char *access_key);
 
-/* Sets or, with @u NULL, takes away the browser's cookie. */
+/* Adds a session cookie for @u to the response, or deletes the cookie if @u is NULL. */
 void login_set_cookie(struct login *l, struct exchange *x, const struct user *u);
-/* Is it a browser that has logged in? */
+/* Whether the request has a valid session cookie. */
 bool login_has_session(struct login *l, const struct exchange *x);
-/* Ends the session of the request's cookie at this gateway, even if somebody kept a copy. */
+/* Revokes the request's session at this gateway, so that a copy of its cookie no longer works here. */
 void login_end_session(struct login *l, struct exchange *x);
-/* Who comes by a link that logs in once? NULL: it was used, or is over. */
+/* Redeems the key of a one-time login link. Returns its user, or NULL if the key is invalid, used or expired. */
 struct user *login_by_link(struct login *l, const char *key);
 
-/* A 401. Browsers ask for a name and a password by themselves only when a person opens an address. */
+/* Responds with 401. The challenge makes a browser show its password dialog only for a navigation, and not for a script's request. */
 void login_refuse(struct exchange *x, const char *message);

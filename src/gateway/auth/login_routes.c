@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What a page needs to let somebody in and out. */
+/*
+ * The HTTP routes with which a browser logs in and out: POST /login with a password, GET /login with a one-time link, POST /logout, and GET
+ * /api/v1/me, which describes the current user. login.c verifies the credentials.
+ */
 #include <string.h>
 
 #include "common/base/json_any.h"
@@ -16,7 +19,7 @@ struct form {
     char text[FORM_MAX + 1];
 };
 
-/* What the gateway's own key keeps from every user. NULL: nothing. */
+/* Lists the permissions that the gateway's own key lacks, and that no user therefore has. Returns NULL if there are none. */
 static json_t *key_forbids(const struct gateway *g)
 {
     static const struct {
@@ -54,7 +57,7 @@ static bool no_users(struct gateway *g, struct exchange *x)
     return !g->login;
 }
 
-/* ---- in ---- */
+/* ---- logging in ---- */
 
 static void on_user(void *arg, struct exchange *x, struct user *u)
 {
@@ -73,7 +76,7 @@ static int hex(char c)
     return at ? (int)(at - digits) : -1;
 }
 
-/* Of "name=a+b&password=%21". Returns: caller frees; NULL: not there. */
+/* Returns the decoded value of @key in a form such as "name=a+b&password=%21", or NULL if it is absent. The caller frees it. */
 static char *form_value(const char *form, const char *key)
 {
     size_t len = strlen(key), n = 0;
@@ -136,7 +139,7 @@ static size_t form_body(void *op, const void *data, size_t len)
     size_t n = f->len < FORM_MAX ? MIN(len, FORM_MAX - f->len) : 0;
 
     memcpy(f->text + f->len, data, n);
-    f->len = n < len ? FORM_MAX + 1 : f->len + n; /* too much: the rest is dropped, and it is refused at the end */
+    f->len = n < len ? FORM_MAX + 1 : f->len + n; /* Excess is dropped, and the request is refused at the end. */
     return len;
 }
 
@@ -154,10 +157,10 @@ static void post_login(struct gateway *g, struct exchange *x, const struct excha
     exchange_take_body(x);
 }
 
-/* A link that logs in once, as quickstart prints it; without a key it is the page. */
+/* Redeems a one-time login link, such as quickstart prints, and redirects to the dashboard. Without a key it only redirects. */
 static void get_login(struct gateway *g, struct exchange *x, const struct exchange_request *req)
 {
-    const char *key = strcmp(req->method, "GET") == 0 ? exchange_argument(x, "key") : NULL; /* HEAD: somebody looks what it is */
+    const char *key = strcmp(req->method, "GET") == 0 ? exchange_argument(x, "key") : NULL; /* HEAD must not use up the link. */
     struct user *u = key && g->login ? login_by_link(g->login, key) : NULL;
     bool expired = key && g->login && !u && !login_has_session(g->login, x);
 
@@ -177,7 +180,7 @@ static void get_login(struct gateway *g, struct exchange *x, const struct exchan
     exchange_empty(x, 303);
 }
 
-/* ---- out ---- */
+/* ---- logging out ---- */
 
 static void post_logout(struct gateway *g, struct exchange *x, const struct exchange_request *req TC_UNUSED)
 {

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* NAME.UNTIL.MAC: the name in base64url, the time in hexadecimal, a keyed hash of kind, name and time. */
+/*
+ * Implements session.h. A credential is NAME.UNTIL.MAC: the user name in base64url, the expiry time in hexadecimal, and a keyed hash of the
+ * kind, the time and the name.
+ */
 #include "gateway/auth/session.h"
 
 #include <inttypes.h>

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Signed words that say who somebody is, for a while: a browser's cookie, and a link that logs in once. Nothing is kept of them, so
- * they are good at each gateway with the same users file, and end when the user's line in it changes. Pure.
+ * Signed, expiring credentials that identify a user: session cookies and the keys of one-time login links. They are stateless, so they are
+ * valid at every gateway that has the same users file, and they become invalid when the user's line in it changes. This module also parses
+ * the Cookie and Authorization headers. It does no I/O.
  */
 #pragma once
 
@@ -12,11 +13,13 @@ enum session_kind { SESSION_COOKIE = 'c', SESSION_LINK = 'l' };
 #define SESSION_COOKIE_NS (UINT64_C(12) * 3600 * NS_PER_S)
 #define SESSION_LINK_NS (UINT64_C(600) * NS_PER_S)
 
-/* @until: ns since 1970, so no two are the same. Returns: caller frees. */
+/* Returns a credential that expires at @until, in nanoseconds since 1970, which also makes it unique. The caller frees it. */
 char *session_new(const struct user *u, enum session_kind kind, uint64_t until);
-/* Whose is it? NULL: nobody's, or over. Borrowed from @us. */
+/* Verifies a credential and returns its user, borrowed from @us. Returns NULL if it is invalid or has expired. */
 struct user *session_user(const struct users *us, enum session_kind kind, const char *text, uint64_t now, uint64_t *ret_until);
-/* The value of cookie @name in a Cookie header. Returns: caller frees; NULL: it is not there. */
+/* Returns the value of the cookie @name in a Cookie header, or NULL if it is absent. The caller frees it. */
 char *cookie_value(const char *header, const char *name);
-/* "Basic ..." or "Bearer ..." Returns false if it is neither, or broken. Bearer: the name is NULL. Caller frees both. */
+/*
+ * Parses a Basic or Bearer Authorization header, and returns false for anything else. For Bearer the name is NULL. The caller frees both.
+ */
 TC_MUST_CHECK bool authorization_parse(const char *header, char **ret_name, char **ret_secret);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Parses the users file (users.h) into reference-counted users. It does no I/O; users_file.c reads and watches the file. */
 #include "gateway/auth/users.h"
 
 #include <sodium.h>
@@ -51,7 +52,7 @@ void user_unref(struct user *u)
 
 /* ---- a line ---- */
 
-/* A directory as a person writes it: nothing is encoded. NULL: good. */
+/* Parses a directory path, which is not percent-encoded. Returns NULL, or the reason why it is invalid. */
 static const char *read_directory(const char *text, struct path *ret)
 {
     if (text[0] != '/')

@@ -17,29 +17,29 @@
 #define USER_NAME_MAX 128
 #define USER_KEY_SIZE 32
 
-/* What somebody may do; each includes those before it. */
+/* Each role includes the permissions of those before it. */
 enum role { ROLE_NONE, ROLE_READ, ROLE_WRITE, ROLE_ADMIN };
 const char *role_name(enum role role);
-/* ROLE_NONE: there is no such role. */
+/* Returns ROLE_NONE if @text names no role. */
 enum role role_parse(const char *text);
 
 /*
- * Never changes once it is there: a changed users file makes new ones. An exchange has a reference to its user until it is over,
- * a walk until it has ended.
+ * A user is immutable and reference-counted; reloading the users file creates new ones. An exchange holds a reference to its user until it
+ * ends, and so does any operation that may outlive the exchange.
  */
 struct user {
     unsigned refs;
-    char *name; /* "": nobody has logged in */
+    char *name; /* empty for the anonymous user */
     enum role role;
-    struct path root; /* what he sees as "/", from the gateway's root. walk_start() begins there */
+    struct path root; /* the directory that the user sees as "/", relative to the gateway's root */
     bool mapped;      /* the user's new files belong to uid and gid, instead of the owner of their directory */
     uint32_t uid, gid;
     char *hash;
-    char *comment; /* at the end of the user's line; NULL: none */
-    uint8_t key[USER_KEY_SIZE]; /* signs his sessions: it comes from his line, so they end when that changes */
+    char *comment;              /* at the end of the user's line; NULL: none */
+    uint8_t key[USER_KEY_SIZE]; /* signs the user's sessions; derived from the user's line, so editing that ends them */
 };
 
-/* Without a users file everybody on this machine is an admin of all: @role. Before a login: ROLE_NONE. Returns: caller unrefs. */
+/* Returns a reference to a new anonymous user. @role is what requests without credentials may do: ROLE_NONE if they must log in first. */
 struct user *user_nobody(enum role role);
 /* Returns @u. */
 struct user *user_ref(struct user *u);
@@ -49,7 +49,7 @@ void user_unref(struct user *u);
 /* ---- the file ---- */
 
 struct users {
-    struct user **list; /* by name */
+    struct user **list; /* in the order of the file; the names are unique */
     unsigned n;
 };
 
@@ -62,18 +62,21 @@ size_t users_bom(const char *text, size_t len);
 
 /* @ignored: the line is invalid. Otherwise this is a warning about a line that is in effect. */
 typedef void users_problem_fn(void *arg, uint32_t line, const char *what, bool ignored);
-/* @salt, USER_KEY_SIZE bytes, goes into the keys of sessions; NULL: they are the same wherever this text is. Returns: caller frees. */
+/*
+ * Parses a users file, and reports invalid and suspicious lines to @problem. @salt, of USER_KEY_SIZE bytes, is mixed into the session keys;
+ * with NULL, every gateway derives the same keys from the same text. The caller frees the result with users_free().
+ */
 struct users *users_parse(const char *text, size_t len, const uint8_t *salt, users_problem_fn *problem, void *arg);
 /* Accepts NULL, returns NULL. */
 struct users *users_free(struct users *us);
-/* NULL: there is none. Borrowed. */
+/* Returns the user with this @name, borrowed from @us, or NULL. */
 struct user *users_find(const struct users *us, const char *name);
-/* Whose token is it? The same. */
+/* Returns the user who has this @token, borrowed from @us, or NULL. */
 struct user *users_by_token(const struct users *us, const char *token);
 
-/* ---- what a hash is made from ---- */
+/* ---- passwords, tokens and S3 secrets (hash.c) ---- */
 
-/* NULL: such a hash can be used, else what is wrong with it. */
+/* Returns NULL if @hash is usable, and otherwise a static description of the problem. */
 const char *hash_problem(const char *hash);
 bool hash_is_token(const char *hash);
 /* Returns the secret of an S3 key, or NULL for any other hash. Signatures need the secret itself, and it is never a password. */
@@ -82,12 +85,12 @@ static inline bool hash_is_password(const char *hash)
 {
     return !hash_is_token(hash) && !hash_s3_secret(hash);
 }
-/* Takes a tenth of a second or so, and up to 64 MiB: only in a job. */
+/* Verifies a password or token. A password takes about 0.1 s and up to 64 MiB, so it must be verified in a job. */
 bool hash_matches(const char *hash, const char *password);
-/* For a new password; takes as long. @random: 16 bytes. Returns: caller frees; NULL: it cannot be a password. */
+/* Hashes a new password, which takes as long. Returns NULL if it is empty or too long. The caller frees the result. */
 char *hash_new(const char *password, const uint8_t random[16]);
 #define TOKEN_SIZE 48
-/* @random: 32 bytes. Returns its hash: caller frees. */
+/* Makes a token from @random in @ret_token, and returns its hash for the users file. The caller frees the hash. */
 char *token_new(const uint8_t random[32], char ret_token[TOKEN_SIZE]);
 /* Returns what the users file holds for a new S3 key; the caller frees it. */
 char *s3_secret_new(const uint8_t random[20]);

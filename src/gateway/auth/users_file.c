@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Implements users_file.h. A job reads the whole file at each check, and its content is compared with the previous one. */
 #include "gateway/auth/users_file.h"
 
 #include <inttypes.h>
@@ -8,12 +9,12 @@
 #include "common/base/log.h"
 
 #define LOOK_NS NS_PER_S
-#define SETTLE_NS (100 * NS_PER_MS) /* a file that is just being written is not whole: it counts when it is twice the same */
+#define SETTLE_NS (100 * NS_PER_MS) /* A change counts once two reads this far apart agree, as the file may be half written. */
 
 struct content {
     char *text; /* NULL: it could not be read */
     size_t len;
-    bool open; /* others on this machine may read it */
+    bool open; /* the file is world-readable */
     int status;
 };
 
@@ -26,7 +27,7 @@ struct users_file {
     struct env_job job;
     struct env_timer look;
     bool missing;
-    struct content now, next, new; /* next: while a job reads; new: seen once */
+    struct content now, next, new; /* `next` belongs to the job, and `new` has been seen only once. */
     uint8_t salt[USER_KEY_SIZE];
     struct users *users;
 };
@@ -72,7 +73,7 @@ static void on_problem(void *arg, uint32_t line, const char *what, bool ignored)
                  line, what);
 }
 
-/* Sessions are signed with what is in the file: who can read it could make himself one. */
+/* Makes @c the current content. Session keys are derived from it, so a world-readable file needs a secret salt against forgery. */
 static void take(struct users_file *f, struct content *c)
 {
     free(f->now.text);

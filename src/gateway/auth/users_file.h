@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The users file on disk, and what was read of it last. */
+/* Loads the gateway's users file, and reloads it when it changes. The format and the parser are in users.h. */
 #pragma once
 
 #include "common/env/env.h"
@@ -8,13 +8,13 @@
 struct users_file;
 
 /*
- * Reads it at once, so not in a running loop; then looks every second whether it has changed. A file that is gone, or cannot be
- * read, changes nothing. @changed: after each time it was read again. The env must be freed before it.
+ * Reads the file synchronously, so call it before the loop runs. The file is then checked every second, and @changed is called after each
+ * reload. If it disappears or becomes unreadable, the current users remain. The env must be freed before the result.
  */
 TC_MUST_CHECK int users_file_open(struct env *env, const char *path, void (*changed)(void *arg), void *arg, struct users_file **ret);
 /* Accepts NULL. */
 void users_file_close(struct users_file *f);
-/* Whether everyone on this machine can read it. */
+/* Whether the file is world-readable. */
 bool users_file_is_public(const struct users_file *f);
-/* Borrowed until it changes. */
+/* Returns the current users, which are valid until the next reload. */
 const struct users *users_file_now(const struct users_file *f);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Implements access_line.h. Query parameters are logged only if they are on a list of harmless ones, and URLs lose their credentials. */
 #include "gateway/http/access_line.h"
 
 #include <arpa/inet.h>

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What is logged about a request, and its line in the access log. Text from the client is escaped, and secrets are left out. */
+/*
+ * Collects the facts about one request, and formats its line for the access log. Text from the client is escaped, and secrets are left out.
+ */
 #pragma once
 
 #include <netinet/in.h>

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Implements access_log.h with two buffers: the loop appends to one while a job writes the other. */
 #include "gateway/http/access_log.h"
 
 #include <inttypes.h>

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Implements conditions.h. Section numbers refer to RFC 9110. */
 #include "gateway/http/conditions.h"
 
 #include <arpa/inet.h>
@@ -6,7 +7,7 @@
 #include <string.h>
 #include <time.h>
 
-/* Digits at *s. False: none, or too many. */
+/* Reads a decimal number and advances *@s past it. Returns false if there is none or it is too large. */
 static bool number(const char **s, uint64_t *ret)
 {
     const char *p = *s;
@@ -55,7 +56,7 @@ enum range range_parse(const char *header, uint64_t size, uint64_t *ret_from, ui
     has_to = number(&s, &to);
     if (*s || (!has_from && !has_to) || (has_from && to < from))
         return RANGE_ALL;
-    if (!has_from) { /* the last bytes */
+    if (!has_from) { /* a suffix range */
         if (to == 0)
             return RANGE_NONE;
         if (size == 0) /* satisfiable, but Content-Range cannot describe an empty part */
@@ -103,7 +104,7 @@ bool etag_any(const char *list)
     return etag_in(list, "*", false);
 }
 
-/* RFC 9110, 13.2.2: tags win against dates. */
+/* Entity tags take precedence over dates (RFC 9110, 13.2.2). */
 enum verdict conditions_check(const struct conditions *c, const char *etag, uint64_t mtime, bool read)
 {
     int64_t changed = (int64_t)(mtime / NS_PER_S), since;

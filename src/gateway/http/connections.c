@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Implements connections.h. The HTTP library owns the sockets, so this file never closes one, and only shuts down its reading side. */
 #include "gateway/http/connections.h"
 
 #include <errno.h>

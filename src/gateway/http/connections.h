@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The HTTP connections that are open. At the limit, the one that has been idle longest is closed so that a new client can get in.
+ * Tracks the open HTTP connections and enforces their limit. At the limit, the one that has been idle longest is closed so that a new
+ * client can get in.
  *
- * This module also makes sure that the HTTP library notices the end of a client's stream. The library uses edge-triggered epoll, and
- * waits for a new event after any short read. If the end of the stream arrived together with the last data, no such event follows, and
- * the connection and its upload would remain until the idle timeout.
+ * This module also makes sure that the HTTP library notices the end of a client's stream. The library uses edge-triggered epoll, and waits
+ * for a new event after any short read. If the end of the stream arrived together with the last data, no such event follows, and the
+ * connection and its upload would remain until the idle timeout.
  */
 #pragma once
 

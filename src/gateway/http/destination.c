@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Implements destination.h. Hosts are compared without regard to case, and a missing port equals the scheme's default. */
 #include "gateway/http/destination.h"
 
 #include <string.h>
 
 #define FILES "/files"
 
-/* Names of this machine for itself mean the same server, if the port is the same. */
+/* All names for loopback denote the same server if the port is the same. */
 static bool is_loopback(const char *host, size_t n)
 {
     static const char *const names[] = {"localhost", "127.0.0.1", "[::1]"};
@@ -17,7 +18,7 @@ static bool is_loopback(const char *host, size_t n)
     return false;
 }
 
-/* Where the host ends and ":port" begins. */
+/* Returns the length of the host, without any ":port". */
 static size_t host_len(const char *s, size_t n)
 {
     size_t at = n;

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The header Destination of MOVE and COPY. Pure. */
+/* Parses the Destination header of MOVE and COPY requests into a path, and checks that it refers to this server. */
 #pragma once
 
 #include "gateway/http/path.h"
 
 enum destination { DESTINATION_GOOD, DESTINATION_BAD /* 400 */, DESTINATION_ELSEWHERE /* 502 */ };
 /*
- * @text: "/files/..." or an address with a host, which must be that of the request (@host, may be NULL).
- * Only if it is good @ret is set; else @ret_why says what is wrong, as static text.
+ * @text is either "/files/..." or an absolute URL, whose host must be the request's @host, which may be NULL. @ret is set only for
+ * DESTINATION_GOOD. Otherwise *@ret_why is a static description of the problem.
  */
 enum destination destination_parse(const char *text, const char *host, struct path *ret, const char **ret_why);

@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Implements digest.h. If the header has both checksums, SHA-256 is used. */
 #include "gateway/http/digest.h"
 
 #include <string.h>
 #include <strings.h>
 
-/* The value of @key in a dictionary as "sha-256=:...:, sha-512=:...:". NULL: it is not there. */
+/* Finds the value of @key in a dictionary such as "sha-256=:...:, sha-512=:...:". Returns NULL if it is absent. */
 static const char *find(const char *list, const char *key)
 {
     size_t n = strlen(key);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Checksums that a client sends with a body, as RFC 9530 writes them, checked while the body comes. Pure. */
+/* Verifies an uploaded body against the SHA-256 or SHA-512 checksum in its Repr-Digest header (RFC 9530), incrementally as it arrives. */
 #pragma once
 
 #include <sodium.h>
@@ -15,8 +15,8 @@ struct digest {
     };
 };
 
-/* @header: the value of Repr-Digest, NULL if there is none. Returns NULL, or what is wrong with it, as static text. */
+/* @header is the value of Repr-Digest, or NULL if there is none. Returns NULL, or a static description of what is wrong with it. */
 TC_MUST_CHECK const char *digest_start(struct digest *d, const char *header);
 void digest_add(struct digest *d, const void *data, size_t len);
-/* Once, at the end. */
+/* Whether the body matches the checksum, or no checksum was given. Call it once, after the last digest_add(). */
 TC_MUST_CHECK bool digest_holds(struct digest *d);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Implements form.h as a state machine. It accepts the ways in which browsers and older programs encode file names. */
 #include "gateway/http/form.h"
 
 #include <string.h>
@@ -12,22 +13,22 @@ static int hex(char c)
     return c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
 }
 
-/* The byte that "%XX" at @s means; -1: it is something else. */
+/* Decodes the escape "%XX" at @s. Returns -1 if there is none. */
 static int escaped(const char *s)
 {
     return s[0] == '%' && hex(s[1]) >= 0 && hex(s[2]) >= 0 ? hex(s[1]) * 16 + hex(s[2]) : -1;
 }
 
 /*
- * The parameter @name of a header's value into @out, which has room for all of @s. Old programs write a quote as \"; new ones as
- * %22, and a backslash as it is: so a quote that ends the header ends the value, whatever is before it.
+ * Copies the parameter @name of the header value @s to @out, which must be as large as @s. Older programs write a quote as \", while newer
+ * ones write it as %22 and leave backslashes alone. A quote at the end of the header therefore always ends the value.
  */
 static bool parameter(const char *s, const char *name, char *out)
 {
     size_t n = strlen(name), len = 0;
 
     while (*(s += strcspn(s, ";\""))) {
-        if (*s == '"') { /* of another parameter */
+        if (*s == '"') { /* Skip the quoted value of another parameter. */
             for (s++; *s && *s != '"'; s++)
                 s += s[0] == '\\' && s[1];
             s += *s == '"';
@@ -83,7 +84,7 @@ static enum form_event bad(struct form *f, const char *why)
 
 /* ---- headers of a part ---- */
 
-/* Browsers write a quote and the ends of lines as %22, %0D and %0A, and every other % as it is. */
+/* Browsers encode only quotes and line breaks, as %22, %0D and %0A. Any other % is literal. */
 static void decode_browser(char *s)
 {
     char *out = s;
@@ -101,7 +102,7 @@ static void decode_browser(char *s)
     *out = '\0';
 }
 
-/* filename*=UTF-8''na%C3%AFve.txt, as some programs have it. False: a NUL, or no such value. */
+/* Decodes a value such as UTF-8''na%C3%AFve.txt (filename*) in place. Returns false if it is malformed or encodes a NUL. */
 static bool decode_extended(char *s)
 {
     const char *in = strchr(s, '\'');
@@ -146,7 +147,7 @@ static void read_header(struct form *f)
     }
 }
 
-/* Lines up to an empty one. */
+/* Reads header lines up to the empty line that ends them. */
 static enum form_event read_headers(struct form *f, const char **data, size_t *len)
 {
     while (*len > 0) {
@@ -176,9 +177,9 @@ static enum form_event read_headers(struct form *f, const char **data, size_t *l
     return FORM_MORE;
 }
 
-/* ---- the rest ---- */
+/* ---- delimiters and data ---- */
 
-/* Behind a delimiter: "--" if it was the last, else the end of the line. */
+/* Reads what follows a delimiter: "--" after the last one, and otherwise the end of the line. */
 static enum form_event read_delimiter(struct form *f, const char **data, size_t *len)
 {
     while (*len > 0) {
@@ -203,7 +204,9 @@ static enum form_event read_delimiter(struct form *f, const char **data, size_t 
     return FORM_MORE;
 }
 
-/* Up to a delimiter. Only its first byte is a CR: what looked like its beginning, and is not, cannot hide another. */
+/*
+ * Reads data up to the next delimiter. Only a delimiter's first byte is a CR, so a failed partial match cannot hide the start of another.
+ */
 static enum form_event read_data(struct form *f, const char **data, size_t *len, const char **ret_data, size_t *ret_len)
 {
     while (*len > 0) {

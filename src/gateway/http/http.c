@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * libmicrohttpd, turned by our loop: its epoll set is one descriptor there. A connection that is resumed wakes nobody, so
- * MHD_run() is deferred with it.
+ * The HTTP server behind http.h: libmicrohttpd, driven by our event loop, in which the library's epoll set is one descriptor. Resuming a
+ * connection produces no event, so it is followed by a deferred MHD_run().
  *
- * The library calls on_request() for the headers, for each piece of the body, and once at its end; while there is no answer at
- * the end it calls again after each resuming. What was suspended in the first call begins with the first call again: so an upload can
- * be refused before the client is told to continue.
+ * The library calls on_request() for the headers, for each piece of the body, and once at its end. As long as there is no response at the
+ * end, it calls again after each resume. A request that was suspended in the first call restarts with that call, so an upload can be
+ * refused before the client receives "100 Continue".
  */
 #include "gateway/http/http.h"
 
@@ -24,8 +24,8 @@
 #include "gateway/http/tls.h"
 
 #define CONNECTION_MEMORY (128u << 10)
-#define IDLE_S 60                          /* a client that sends and takes nothing */
-#define SWALLOW_MAX (UINT64_C(64) << 20) /* of a body that nobody wants any more, so that its sender gets to read why */
+#define IDLE_S 60                          /* the timeout for a client that neither sends nor receives */
+#define SWALLOW_MAX (UINT64_C(64) << 20) /* So much of an unwanted body is discarded, so that its sender can read the error. */
 #define READ_BLOCK (128u << 10)
 #define HEADERS_STEP 16
 
@@ -38,7 +38,7 @@
  * changes, so differing values are refused. Of any header that is not named here, the first line counts.
  */
 static const struct repeatable {
-    const char *name, *separator; /* separator NULL: it is no list */
+    const char *name, *separator; /* A NULL separator means that the header is not a list. */
 } repeatables[] = {
     {"Accept", ","}, {"Accept-Encoding", ","}, {"Content-Encoding", ","}, {"Cookie", "; "}, {"If-Match", ","}, {"If-None-Match", ","},
     {"Repr-Digest", ","}, {"Transfer-Encoding", ","}, {"Upload-Metadata", ","},
@@ -68,7 +68,7 @@ struct header {
 
 struct exchange {
     struct http *http;
-    struct exchange *next, **at; /* in the list of all */
+    struct exchange *next, **at; /* in http.exchanges */
     struct MHD_Connection *connection;
     const struct exchange_ops *ops;
     void *op;
@@ -86,7 +86,7 @@ struct exchange {
     struct header *headers;
     unsigned n_headers;
     char *joined[ARRAY_SIZE(repeatables)]; /* request headers that came in several lines */
-    const char *ambiguous;                 /* the name of one that must not */
+    const char *ambiguous;                 /* the name of a header that was repeated with different values but is not a list */
 };
 
 /* ---- the loop ---- */
@@ -120,7 +120,7 @@ static void on_timer(struct env_timer *t)
     turn(container_of(t, struct http, timer));
 }
 
-/* ---- holding back ---- */
+/* ---- suspending and resuming ---- */
 
 static void hold(struct exchange *x)
 {
@@ -306,7 +306,7 @@ static void answer(struct exchange *x, unsigned status, struct MHD_Response *res
     exchange_add(x, "X-Content-Type-Options", "nosniff");
     if (!x->http->config.signed_requests)
         exchange_add(x, "Cross-Origin-Resource-Policy", "same-origin");
-    if (connections_full(&x->http->connections)) /* clients that are never idle for long must make way, too */
+    if (connections_full(&x->http->connections)) /* Clients that are never idle for long must also make room. */
         exchange_add(x, "Connection", "close");
     for (unsigned i = 0; i < x->n_headers; i++)
         (void)MHD_add_response_header(response, x->headers[i].name, x->headers[i].value);
@@ -404,7 +404,7 @@ static enum MHD_Result send_answer(struct exchange *x)
     return MHD_queue_response(x->connection, x->status, x->response);
 }
 
-/* May this request be served at all? Else it has its answer. */
+/* Checks the framing, the Host header and the origin of a request. If it returns false, an error response has been set. */
 static bool guard(struct exchange *x, const char *method)
 {
     const char *host = exchange_header(x, "Host"), *coding = exchange_header(x, "Transfer-Encoding");
@@ -474,8 +474,8 @@ bool exchange_has_body(const struct exchange *x)
 }
 
 /*
- * An answer before the end of the body ends the connection, and who is still sending may never read it. So that is only for
- * who waits to be told to continue, or has too much to send.
+ * Whether to respond before the body has ended. That closes the connection, and a client that is still sending may never read the response.
+ * It is therefore done only if the client waits for "100 Continue", or if the body is too large or has no known end.
  */
 static bool is_answered_early(const struct exchange *x)
 {
@@ -486,13 +486,13 @@ static bool is_answered_early(const struct exchange *x)
     return exchange_header(x, "Expect") || (length && strtoull(length, NULL, 10) > SWALLOW_MAX);
 }
 
-/* A piece of the body. */
+/* Passes a piece of the body to the exchange's owner, or discards it. */
 static enum MHD_Result take(struct exchange *x, const char *data, size_t *size)
 {
     size_t n;
 
     x->phase = PHASE_BODY;
-    if (x->response || !x->wants_body) { /* it cannot be sent before the body has ended */
+    if (x->response || !x->wants_body) { /* The response cannot be sent before the body has ended. */
         x->swallowed += *size;
         *size = 0;
         return x->swallowed > SWALLOW_MAX ? MHD_NO : MHD_YES;
@@ -592,7 +592,7 @@ static void on_completed(void *cls TC_UNUSED, struct MHD_Connection *connection,
     free(x);
 }
 
-/* Paths are decoded by pieces, else "%2F" would be lost. */
+/* Keeps the library from decoding the URL. Each path component is decoded separately, as "%2F" would otherwise become a separator. */
 static size_t leave_escaped(void *cls TC_UNUSED, struct MHD_Connection *connection TC_UNUSED, char *s)
 {
     return strlen(s);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Implements http_counts.h. A status gets its entry in the table when it first occurs. */
 #include "gateway/http/http_counts.h"
 
 #include <string.h>

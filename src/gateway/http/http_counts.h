@@ -1,18 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Requests to this gateway, by method and status. Clients choose the method: what is not known counts as "other". */
+/*
+ * Counts the gateway's requests by method and status, and their latency by method, for its metrics. Clients can send any method, so unknown
+ * ones are counted as "other".
+ */
 #pragma once
 
 #include "common/base/stats.h"
 
 #define HTTP_METHODS 11
-#define HTTP_CODES_MAX 32 /* statuses that this gateway answers with; there are fewer */
+#define HTTP_CODES_MAX 32 /* more than the number of distinct statuses that the gateway sends */
 
 struct http_counts {
     struct {
-        unsigned code; /* 0: free */
+        unsigned code; /* 0 in an unused entry */
         uint64_t n[HTTP_METHODS];
     } codes[HTTP_CODES_MAX];
-    struct stats_hist seconds[HTTP_METHODS]; /* until all of the answer was sent */
+    struct stats_hist seconds[HTTP_METHODS]; /* until the whole response was sent */
 };
 extern const char *const http_methods[HTTP_METHODS];
 

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Implements json_body.h. A body that is too large is read to its end and then refused. */
 #include "gateway/http/json_body.h"
 
 #include <string.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Reads a small JSON object from the body of a request. */
+/* Reads a request's body of up to 64 KiB, parses it as a JSON object, and passes that to a route's handler. */
 #pragma once
 
 #include "gateway/gateway.h"

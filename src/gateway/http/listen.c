@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Implements listen.h. The address must be numeric or "localhost", so no name is ever resolved. */
 #include "gateway/http/listen.h"
 
 #include <arpa/inet.h>

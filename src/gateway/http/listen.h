@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The socket that a gateway listens on. */
+/* Validates the gateway's listening address and opens its TCP socket. */
 #pragma once
 
 #include "common/base/base.h"
 
-/* Is @text ADDRESS:PORT? @ret_local: only this machine can reach it. NULL: good, else what is wrong. */
+/* Returns NULL if @text is a valid ADDRESS:PORT, and otherwise a description of the problem. *@ret_local tells whether it is loopback. */
 const char *listen_check(const char *text, bool *ret_local);
-/* Returns a descriptor, or -errno. @text: good. */
+/* Returns a nonblocking socket that listens on @text, or a negative errno. */
 int listen_open(const char *text);

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Implements tls.h with GnuTLS. A job rereads the files, and a new pair replaces the current one only if the key matches the certificate.
+ */
 #include "gateway/http/tls.h"
 
 #include <stdio.h>
@@ -10,7 +13,7 @@
 #define FILE_MAX (256u << 10)
 #define LOOK_NS (5 * NS_PER_S)
 
-/* A certificate with those above it, and its key. */
+/* A certificate chain and its private key. */
 struct pair {
     gnutls_pcert_st certs[CERTS_MAX];
     unsigned n;
@@ -23,9 +26,9 @@ struct tls {
     struct env_timer look;
     struct env_queue queue;
     struct env_job job;
-    char *text, *next; /* of both files: as it is served, as a job has read it */
+    char *text, *next; /* the content of both files: as it is in use, and as the job has just read it */
     int status;
-    struct pair *now, *before; /* before: handshakes that began with it go on */
+    struct pair *now, *before; /* `before` is retained for handshakes that began with it. */
 };
 
 static struct tls *current; /* the library gives its callback no argument */
@@ -66,7 +69,7 @@ static int read_file(struct vfs *vfs, const char *path, char **text, size_t *len
     return r;
 }
 
-/* Certificate, NUL, key, NUL. On error @ret_path is the file that cannot be read. */
+/* Returns the certificate and the key in one buffer, each followed by a NUL. On an error, *@ret_path is the file that cannot be read. */
 static int read_both(const struct tls *t, char **ret_text, const char **ret_path)
 {
     char *text = NULL;
@@ -86,7 +89,7 @@ static int read_both(const struct tls *t, char **ret_text, const char **ret_path
     return r;
 }
 
-/* NULL: @ret_why says what is wrong. */
+/* Parses the result of read_both(). Returns NULL, with the reason in *@ret_why, if it is invalid. */
 static struct pair *parse(const char *text, const char **ret_why)
 {
     ASSERT(text);
@@ -124,7 +127,7 @@ int tls_choose(gnutls_session_t session TC_UNUSED, const gnutls_datum_t *issuers
     return 0;
 }
 
-/* ---- renewed ---- */
+/* ---- reloading ---- */
 
 static void run_look(struct env_job *j)
 {
@@ -139,7 +142,7 @@ static bool same_text(const char *a, const char *b)
     return strcmp(a, b) == 0 && strcmp(a + strlen(a) + 1, b + strlen(b) + 1) == 0;
 }
 
-/* While one of the two is renewed and the other is not yet, the old pair stays. */
+/* While only one of the two files has been renewed, the old pair stays in use. */
 static void look_done(struct env_job *j)
 {
     struct tls *t = container_of(j, struct tls, job);
@@ -175,7 +178,7 @@ static void on_look(struct env_timer *timer)
     env_job_submit(t->env, &t->queue, &t->job);
 }
 
-/* ---- the beginning and the end ---- */
+/* ---- setup and teardown ---- */
 
 int tls_open(struct env *env, const char *cert, const char *key, struct tls **ret, char *err, size_t err_size)
 {

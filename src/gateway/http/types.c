@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Implements types.h with a built-in table of extensions, so the result does not depend on the host's mime.types. */
 #include "gateway/http/types.h"
 
 #include <string.h>

@@ -1,17 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Content types by the ending of a name. Pure. */
+/*
+ * Chooses a file's media type (Content-Type) from its extension or from what the uploader declared, and decides which types a browser may
+ * safely display inline.
+ */
 #pragma once
 
 #include "common/base/base.h"
 
 #define TYPE_ANY "application/octet-stream"
 
+/* Returns the media type for the extension of @name, or TYPE_ANY if it is unknown. The string is static. */
 const char *type_of(const char *name);
 #define TYPE_SIZE 128
 /*
- * What a client says the content of @name is. False: nothing that helps, as programs say it of everything. Else @out: the type in
- * small letters without parameters, or "" if it is what the ending says anyway.
+ * Normalizes the Content-Type @header with which a client uploads @name. Returns false if it is absent, malformed, or a generic type that
+ * programs send for everything. Otherwise @out is the type in lower case without parameters, or "" if the extension implies it.
  */
 bool type_given(const char *header, const char *name, char out[TYPE_SIZE]);
-/* May a browser show it? Anything that could be a page with a program in it is saved instead. */
+/* Whether a browser may display this type inline. Anything that could contain a script must be downloaded instead. */
 bool type_is_shown(const char *type);
