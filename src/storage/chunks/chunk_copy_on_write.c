@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Blocks of older generations that lie in the file of the newest make way for what is to be written over them.
+ * Copy-on-write for snapshots (PROTOCOL 13.8). A superseded block that a snapshot needs initially stays where it is, in the live chunk's
+ * file, and is called "lent" (chunk_history.c). Before a merge overwrites that place, this file copies the block to its history chunk:
  *
- *   read the old bytes ──► write them as the same version ──► durable: the merge may overwrite them
+ *   read the old bytes ──► write them again with the same version ──► durable, so the merge may overwrite them
  *
- * The write goes through the journal, so after a crash at any point the old bytes are in the file or in the journal.
+ * The write goes through the journal, so after a crash at any point the old bytes are either in the file or in the journal.
  */
 #include "storage/chunks/chunk_impl.h"
 
@@ -20,7 +21,7 @@ struct lent_move {
     struct chunk_read *reads;
     uint32_t n;
     struct chunk_write *writes;
-    uint32_t *keys; /* of each write: whose block it is */
+    uint32_t *keys; /* for each write, the key generation of the history chunk that owns the block */
     uint64_t *sums;
 };
 
@@ -45,7 +46,7 @@ static void written(struct chunk_write_op *op)
     int status = 0;
 
     for (uint32_t i = 0; i < op->n; i++) {
-        if (op->items[i].status == -TC_E_FENCED) /* the file is gone, and nobody sees it: its trim follows */
+        if (op->items[i].status == -TC_E_FENCED) /* The file is deleted and in no snapshot, so a trim will follow. */
             history_lost(m->cs, m->chunk, m->keys[i], op->items[i].first);
         else if (op->items[i].status < 0)
             status = op->items[i].status;
@@ -53,7 +54,7 @@ static void written(struct chunk_write_op *op)
     finish(m, status);
 }
 
-/* What could not be read is known to be damaged by now, and is not lent any more. */
+/* Writes the blocks that were read. Those that turned out to be corrupt are recorded as lost, and are no longer lent. */
 static void have_read(struct chunk_read_op *op)
 {
     struct lent_move *m = container_of(op, struct lent_move, read);
@@ -90,7 +91,7 @@ static void have_read(struct chunk_read_op *op)
         chunk_write_now(m->cs, &m->write);
 }
 
-/* Whose block lies at @b of the file; 0: nobody's. */
+/* Returns the key generation of the history chunk whose block is stored at block @b of the file, or 0 if there is none. */
 static uint32_t owner(struct chunk_store *cs, struct chunk *c, uint32_t b)
 {
     for (uint32_t i = c->older->n; i-- > 0;) {
@@ -105,7 +106,7 @@ static uint32_t owner(struct chunk_store *cs, struct chunk *c, uint32_t b)
             continue;
         if (r < 0) {
             cs_fail(cs, r, "index write failed");
-            return k.gen; /* nothing is written over it */
+            return k.gen; /* Assume that it is lent, so that it is not overwritten. */
         }
         lent = b < p->n && p->blocks[b].place == PLACE_LENT;
         chunk_put(cs, p);

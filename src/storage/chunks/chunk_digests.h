@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What replicas compare instead of listing their chunks: a digest of each placement group, and the chunks that changed last.
+ * Digests that let replicas compare a placement group without listing its chunks, and a log of the chunks that changed most recently.
  *
- * A group's digest is the sum, modulo 2^64, of its chunks' shares. A share covers the version and checksum of every block, including
- * those that snapshots retain, and the size record. It does not depend on where the bytes are stored.
+ * A group's digest is the sum, modulo 2^64, of one hash for each chunk, called the chunk's share. A share covers the version and checksum
+ * of every block, including those that snapshots retain, and the size record. It does not depend on where the bytes are stored.
  */
 #pragma once
 

@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Writes past the page cache. Who wrote a large piece has it in his own cache; here it would cost a copy, which is most of the
- * processor time of such a write, and push out what is read again.
+ * Writes large pieces of chunk files with direct I/O, bypassing the page cache. The client that wrote the data has it in its own cache.
+ * Caching it here would cost a copy, which is most of the CPU time of such a write, and would evict data that is read again.
  *
- * If it is read in small pieces soon, as databases and builds do it, all of it comes into memory after the first of them.
+ * Databases and builds do read such data back soon, in small pieces. Chunks that were written this way are therefore remembered, and the
+ * first small read prefetches the whole file.
  *
- * Only a file that nobody else has yet is written so. What others write through the page cache beside a direct write may
- * share a folio with it, and the kernel then reports the file as damaged to its next sync.
+ * Direct I/O is used only on a file that nothing else has open yet. A concurrent buffered write could share a folio with a direct write,
+ * and the kernel would then fail the file's next sync.
  */
 #include "storage/chunks/chunk_impl.h"
 
@@ -25,7 +26,7 @@ struct prefetch {
     struct prefetch *prev, *next;
 };
 
-/* Memory that a disk can read from, for data that lies anywhere. As many pieces as there were writes at once. */
+/* An aligned bounce buffer for data that is not aligned. The pool grows to the largest number of concurrent writes. */
 struct direct_io_buffer {
     struct direct_io_buffer *next;
 };
@@ -97,7 +98,7 @@ int direct_io_write(struct direct_io *p, struct vfs_file *f, const uint8_t *data
     back = vfs_through_cache(f);
     if (back < 0)
         return back;
-    return r == -TC_E_INVAL ? vfs_pwrite(f, data, len, off) : r; /* it wants more of memory than that */
+    return r == -TC_E_INVAL ? vfs_pwrite(f, data, len, off) : r; /* The device needs a stricter alignment. */
 }
 
 static uint64_t *find_slot(struct direct_io *p, uint64_t hash, uint64_t value)

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* See chunk_fast_space.h. */
+/* Implements chunk_fast_space.h. The device is measured periodically, and what the journal has received since is deducted. */
 #include "storage/chunks/chunk_impl.h"
 
 #include "common/store/space_reserve.h"

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Free space on the fast device, which holds the journal and the index. It has a reserve of its own, and writes need space on both
- * devices. A store without a fast device may call all of these functions, and finds unlimited space.
+ * Accounts for the free space on a storage node's optional fast device, which holds the journal and the index. That device has a reserve of
+ * its own, and a write needs space on both devices. A node without a fast device may call all of these functions, and finds unlimited
+ * space.
  */
 #pragma once
 

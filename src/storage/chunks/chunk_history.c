@@ -1,29 +1,30 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What older generations left of a chunk, for snapshots (PROTOCOL 13).
+ * Retains the superseded blocks of a chunk for snapshots, reads a chunk as of a snapshot, and deletes the blocks that no snapshot needs any
+ * more (PROTOCOL 13). The declarations are in chunk_impl.h.
  *
- * The newest version of each block lies where it always did, under key generation 0. When a version of a higher generation
- * takes its place, the older one goes to the chunk with key generation g + 1, which has what generation g left. A chunk
- * without such has no struct chunk_history, and costs nothing.
+ * The newest version of each block is in the live chunk, whose key has generation 0. When a write from a later snapshot generation replaces
+ * a version from generation g, that version moves to a history chunk with key generation g + 1. A chunk without history has no struct
+ * chunk_history, and costs nothing extra.
  *
- * An older block whose bytes are still in the file of the newest is LENT. Before something newer is written over them, the
- * merge copies them by an ordinary write of the same version, and goes on when that is durable (chunk_copy_on_write.c).
+ * A retained block whose bytes are still in the live chunk's file is LENT. Before the merge overwrites those bytes, it copies them with an
+ * ordinary write of the same version, and waits until that is durable (chunk_copy_on_write.c).
  *
  * Invariants:
- *  - of each block, what is under key generation 0 is newer than what is under others, or nothing;
- *  - the row of a chunk is put together with the rows of its older ones that changed: what it let go is never lost between;
- *  - `lent` has every block that is LENT, and may have others;
- *  - data that moves while a merge round runs may be in the journal alone: the round does not pass its record (cs->hold).
+ *  - the live chunk's version of a block, if it has one, is newer than any version in its history;
+ *  - a chunk's index row is written in the same batch as the changed rows of its history, so a block that moves is never lost;
+ *  - `lent` includes every block that is LENT, and may include others;
+ *  - data that moves during a merge round may exist only in the journal, so that round does not advance past its record (cs->hold).
  *
- * If an index entry was lost, nobody knows what these states had: they are in doubt, and no vote, until a quorum of others
- * was compared with them.
+ * If an index row is lost, the chunk's history is unknown, or "in doubt". This replica then does not count towards a quorum for it until it
+ * has been compared with a quorum of the others.
  */
 #include "storage/chunks/chunk_impl.h"
 
 #include "common/base/le.h"
 #include "common/base/test_rules.h"
 
-#define NEVER UINT32_MAX /* nothing has replaced it */
+#define NEVER UINT32_MAX /* as the generation that replaced a version: it is still the newest */
 
 static int version_cmp(const struct block *a, const struct block *b)
 {
@@ -32,7 +33,7 @@ static int version_cmp(const struct block *a, const struct block *b)
     return a->vseq == b->vseq ? 0 : a->vseq < b->vseq ? -1 : 1;
 }
 
-/* ---- which there are ---------------------------------------------------------------------------------------- */
+/* ---- the list of history chunks ---- */
 
 static struct chunk_history *older_of(struct chunk *c)
 {
@@ -69,7 +70,7 @@ static void link_key(struct chunk_store *cs, struct chunk *c, uint32_t key)
     chunk_mark_dirty(cs, c);
 }
 
-/* NULL: there is none, or the index failed, and the store with it. */
+/* Returns the history chunk with generation @key. Returns NULL if there is none, or after an index error, which stops the node. */
 static struct chunk *older_get(struct chunk_store *cs, const struct chunk *c, uint32_t key, bool create)
 {
     struct chunk_key k = c->key;
@@ -100,9 +101,9 @@ void history_set_lent(struct chunk *c, uint32_t b, bool on)
     *word = on ? *word | bit : *word & ~bit;
 }
 
-/* ---- blocks come ---------------------------------------------------------------------------------------------- */
+/* ---- retaining blocks ---- */
 
-/* The block has its bytes, or has none. */
+/* Whether the block needs no data from elsewhere: it has a copy of its own, or is of a kind without data. */
 static bool has_data(const struct chunk *p, uint32_t b)
 {
     const struct block *blk = &p->blocks[b];
@@ -122,7 +123,10 @@ static void clear(struct chunk_store *cs, struct chunk *c, struct chunk *p, uint
     p->blocks[b] = (struct block){0};
 }
 
-/* Block @b as @v joins what its generation left, if that has nothing newer. @buf: its data; else in the file, if FILE. */
+/*
+ * Stores version @v of block @b in the history chunk of its generation, unless that has a newer one. The data is in @buf if that is given,
+ * and otherwise in the live chunk's file if v.place is PLACE_FILE.
+ */
 static void set(struct chunk_store *cs, struct chunk *c, uint32_t b, struct block v, struct buf *buf, const uint8_t *data)
 {
     uint32_t key = epoch_gen(v.vepoch) + 1;
@@ -137,7 +141,7 @@ static void set(struct chunk_store *cs, struct chunk *c, uint32_t b, struct bloc
     if (cmp < 0 || (cmp == 0 && (has_data(p, b) || (v.kind == RUN_DATA && !buf && v.place != PLACE_FILE)))) {
         if (p->blocks[b].place == PLACE_LENT)
             history_set_lent(c, b, true);
-        link_key(cs, c, key); /* in a replay its row may be newer than that of @c */
+        link_key(cs, c, key); /* During a replay, its row may be newer than that of @c. */
         chunk_put(cs, p);
         return;
     }
@@ -159,6 +163,7 @@ static void set(struct chunk_store *cs, struct chunk *c, uint32_t b, struct bloc
     chunk_put(cs, p);
 }
 
+/* Moves block @b of the live chunk @c to its history, before a write from a later generation replaces it. */
 void history_retain(struct chunk_store *cs, struct chunk *c, uint32_t b)
 {
     struct block v = c->blocks[b];
@@ -173,7 +178,7 @@ void history_retain(struct chunk_store *cs, struct chunk *c, uint32_t b)
         buf = buf_ref(c->pend[b].buf);
         data = c->pend[b].data;
         cs->hold = cs->hold || cs->merge;
-    } else if (v.kind == RUN_DATA && v.place == PLACE_KV) { /* its row goes with the next row of the chunk, and this one's comes */
+    } else if (v.kind == RUN_DATA && v.place == PLACE_KV) { /* The live chunk's next row deletes this data from the index, so copy it. */
         buf = buf_new(BLOCK_SIZE);
         buf->len = BLOCK_SIZE;
         data = buf->data;
@@ -181,11 +186,12 @@ void history_retain(struct chunk_store *cs, struct chunk *c, uint32_t b)
             buf = buf_unref(buf);
     }
     if (v.kind == RUN_DATA && v.place == PLACE_FILE && !c->file)
-        v.place = PLACE_JOURNAL; /* lost: found when it is read */
+        v.place = PLACE_JOURNAL; /* The data is lost, which the next read will detect. */
     set(cs, c, b, v, buf, data);
     buf_unref(buf);
 }
 
+/* Stores block @i of a write directly in the history, because the live chunk has a version from a later generation. */
 void history_put(struct chunk_store *cs, struct chunk *c, const struct rec_item *it, uint32_t i, struct buf *buf,
                const uint8_t *data)
 {
@@ -196,6 +202,7 @@ void history_put(struct chunk_store *cs, struct chunk *c, const struct rec_item 
     set(cs, c, it->first + i, v, it->inl ? buf : NULL, data);
 }
 
+/* Whether the history has a version of block @b from generation @gen or later. */
 bool history_covers(struct chunk_store *cs, const struct chunk *c, uint32_t b, uint32_t gen)
 {
     bool covers = false;
@@ -211,6 +218,7 @@ bool history_covers(struct chunk_store *cs, const struct chunk *c, uint32_t b, u
     return covers;
 }
 
+/* Whether the history lacks this version of block @b or its data, and has no newer one from the same generation. */
 bool history_wants(struct chunk_store *cs, struct chunk *c, uint32_t b, uint64_t vepoch, uint64_t vseq)
 {
     struct block v = {.vepoch = vepoch, .vseq = vseq};
@@ -228,6 +236,7 @@ bool history_wants(struct chunk_store *cs, struct chunk *c, uint32_t b, uint64_t
     return wants;
 }
 
+/* Marks a lent block of the history chunk @key as corrupt, because its bytes are gone. */
 void history_lost(struct chunk_store *cs, struct chunk *c, uint32_t key, uint32_t b)
 {
     struct chunk *p = older_get(cs, c, key, false);
@@ -245,7 +254,7 @@ void history_lost(struct chunk_store *cs, struct chunk *c, uint32_t key, uint32_
     chunk_put(cs, p);
 }
 
-/* ---- looked at -------------------------------------------------------------------------------------------------- */
+/* ---- reading as of a snapshot ---- */
 
 static bool all_newer(const struct chunk_read *rd, uint32_t key)
 {
@@ -265,7 +274,8 @@ static void look_at(struct chunk_read *rd, const struct chunk *c)
 
         if (blk.kind == RUN_NONE || epoch_gen(blk.vepoch) >= rd->below)
             continue;
-        if (to->kind != RUN_NONE && (!to->vepoch || version_cmp(&blk, &have) <= 0)) /* without a version: it could be any */
+        /* A corrupt block without a version could be any version. */
+        if (to->kind != RUN_NONE && (!to->vepoch || version_cmp(&blk, &have) <= 0))
             continue;
         *to = (struct chunk_block){blk.vepoch, blk.vseq, blk.kind == RUN_UNKNOWN ? 0 : blk.sum, blk.kind};
         rd->from[i] = c->key.gen;
@@ -281,6 +291,7 @@ uint32_t history_below(const struct chunk *c, uint32_t below)
     return n ? c->older->keys[n - 1] : 0;
 }
 
+/* Fills @rd with the newest version of each block from a generation below rd->below. */
 void history_read_as_of(struct chunk_store *cs, struct chunk_read *rd, const struct chunk *c)
 {
     const struct chunk_history *o = c->older;
@@ -308,9 +319,9 @@ void history_read_as_of(struct chunk_store *cs, struct chunk_read *rd, const str
 }
 
 
-/* ---- taken away --------------------------------------------------------------------------------------------------- */
+/* ---- trimming ---- */
 
-/* Does a snapshot see what generation @gen left, where @next replaced it? */
+/* Whether a snapshot needs the version that was written in generation @gen and replaced in generation @next. */
 static bool seen(const struct chunk_trim_op *op, uint32_t gen, uint32_t next)
 {
     for (uint32_t i = 0; i < op->n_kept && TC_RULE(KEPT_SEEN); i++) {
@@ -320,7 +331,9 @@ static bool seen(const struct chunk_trim_op *op, uint32_t gen, uint32_t next)
     return false;
 }
 
-/* Is the newest version here, or one that @next replaced, to go? A version that was lost may have been any. */
+/*
+ * Whether the trim deletes a version that was replaced in generation @next, or NEVER. A block whose version is lost could be any version.
+ */
 static bool goes(const struct chunk_trim_op *op, const struct block *blk, uint64_t start, uint32_t gen, uint32_t next)
 {
     bool cut = start >= op->size && blk->vepoch < op->epoch;
@@ -332,6 +345,7 @@ static bool goes(const struct chunk_trim_op *op, const struct block *blk, uint64
     return next != NEVER && (next <= op->made || !TC_RULE(LATE_TRIM)) && !seen(op, gen, next);
 }
 
+/* Applies a truncation or deletion to a chunk and its history, except for the versions that a snapshot still needs. */
 void history_trim(struct chunk_store *cs, struct chunk *c, const struct chunk_trim_op *op)
 {
     uint64_t start = (uint64_t)c->key.index * CHUNK_SIZE;
@@ -398,7 +412,7 @@ void history_drop(struct chunk_store *cs, struct chunk *c)
     o->doubt = false;
 }
 
-/* ---- doubt ------------------------------------------------------------------------------------------------------------ */
+/* ---- history that is in doubt ---- */
 
 void history_doubt(struct chunk_store *cs, struct chunk *c)
 {
@@ -410,6 +424,7 @@ void history_doubt(struct chunk_store *cs, struct chunk *c)
     cs_damaged(cs, &c->key);
 }
 
+/* Puts a chunk's history in doubt, because the row of its history chunk @key is corrupt. */
 void history_lose(struct chunk_store *cs, const struct chunk_key *key)
 {
     struct chunk_key k = *key;
@@ -423,6 +438,7 @@ void history_lose(struct chunk_store *cs, const struct chunk_key *key)
     chunk_put(cs, c);
 }
 
+/* Counts the corrupt blocks in the history, plus one if it is in doubt. With @forget, they are deleted and the history is put in doubt. */
 uint32_t history_unknown(struct chunk_store *cs, struct chunk *c, bool forget)
 {
     uint32_t unknown = 0;
@@ -463,7 +479,7 @@ void chunk_store_compared(struct chunk_store *cs, const struct chunk_key *key)
 
 /* ---- rows ---------------------------------------------------------------------------------------------------------------- */
 
-/* The row of @c is lost: what older ones have rows, or are in memory, is found again. */
+/* Rebuilds the list of history chunks from the index and from memory, after the row of @c was lost. */
 void history_find(struct chunk_store *cs, struct chunk *c)
 {
     struct chunk_key from = c->key, to = c->key;
@@ -494,6 +510,7 @@ void history_find(struct chunk_store *cs, struct chunk *c)
     history_doubt(cs, c);
 }
 
+/* Adds the changed rows of the history to the index batch, and removes empty history chunks from the list. */
 void history_rows_put(struct chunk_store *cs, struct chunk *c)
 {
     struct chunk_history *o = c->older;
@@ -512,7 +529,7 @@ void history_rows_put(struct chunk_store *cs, struct chunk *c)
                 continue;
             if (r == 0)
                 chunk_put(cs, p);
-        } else if (p && (p->dirty || p->refs)) { /* referenced: a round may have it on its list */
+        } else if (p && (p->dirty || p->refs)) { /* If it is referenced, a merge round may have it on its list. */
             chunk_row_put(cs, p, true);
             if (chunk_is_empty(p))
                 continue;

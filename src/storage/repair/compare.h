@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The two steps of a replica comparison that come before a listing, and usually replace it (PROTOCOL 6.6). recovery.c schedules them.
- * Each operation is the caller's memory. Its done() runs once, on the loop, and never from inside the call that starts it.
+ * Compares this node's replicas with those on other nodes, in two cheap steps that usually make a full listing of chunks unnecessary
+ * (PROTOCOL 6.6): first by the digests of the placement groups, and then by the chunks that changed most recently. recovery.c schedules
+ * them.
+ *
+ * The caller owns the memory of each operation. Its done() runs once, on the loop, and never from inside the call that starts it.
  */
 #pragma once
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The recovery of one placement group.
+ * Rebuilds, compares or purges this node's replica of one placement group (PG), on behalf of the scheduler in recovery.c.
  *
  *   RECENT ──► LISTING ──► CHECKING ──► HEALING ──► done
  *      │          ▲           ▲            │
@@ -8,12 +8,12 @@
  *                 └────── next range ──────┘
  *
  * RECENT, for comparisons only, tries to find the differences among the chunks that changed last (compare_recent.c). LISTING takes a page
- * of the manifest from a quorum of C1 and from this node, and the chunks whose digests are not equal everywhere are due. CHECKING asks
- * the leader which of their inodes are deleted. HEALING copies small chunks in batches and the others one by one, and does fewer at once
- * while clients are being served (pace.h).
+ * of the manifest from a quorum of the current replicas (C1) and from this node. The chunks whose digests are not equal everywhere are
+ * "due" for work. CHECKING asks the leader which of their inodes are deleted. HEALING copies small chunks in batches and the others one by
+ * one, and does fewer at once while clients are being served (pace.h).
  *
- * These steps are repeated for one range of keys after another, so the memory needed does not depend on the size of a PG. A range
- * ends with the page that ends first: up to there, every list is complete.
+ * These steps are repeated for one range of keys after another, so the memory needed does not depend on the size of a PG. A range ends with
+ * the page that ends first: up to there, every list is complete.
  */
 #include "common/base/test_rules.h"
 #include "storage/chunks/chunk_digests.h"
@@ -38,9 +38,9 @@ struct due {
     struct chunk_key key;
     UT_hash_handle hh;
     uint64_t digest;
-    uint32_t seen; /* sources that have it with this digest */
+    uint32_t seen;   /* sources that have it with this digest */
     uint16_t blocks; /* of data, if the chunk can be copied in a batch; otherwise 0 */
-    bool local;    /* this store has the chunk at all */
+    bool local;      /* this node has some version of the chunk */
     bool differ;
     bool dead;
     struct due_work *work;
@@ -64,10 +64,10 @@ struct pg_work {
     struct recent_check recent;
     struct source sources[PG_VOTERS_MAX];
     uint32_t n_sources, left;
-    struct chunk_key after, last; /* the range of keys at hand: behind @after, up to and including @last */
+    struct chunk_key after, last; /* the current range of keys: after @after, up to and including @last */
     bool resume, more;            /* whether there is an @after, and a @last */
     bool local_done;
-    struct due *chunks; /* hash, in order of arrival */
+    struct due *chunks; /* a hash table, in order of arrival */
     struct due *next_due, *check_from;
     uint32_t n_due, healing;
     int status;
@@ -80,7 +80,7 @@ struct pg_work {
 static void work_step(struct pg_work *w);
 static void range_start(struct pg_work *w);
 
-/* ---- the work of one PG: its end ------------------------------------------------------------------------------- */
+/* ---- ending the work on a PG ---- */
 
 static void chunks_free(struct pg_work *w)
 {
@@ -146,7 +146,7 @@ static bool beyond_range(const struct pg_work *w, const struct chunk_key *key)
     return w->more && chunk_key_cmp(key, &w->last) > 0;
 }
 
-/* A list continues behind @key, so the range at hand ends there at the latest. */
+/* A list continues after @key, so the current range ends there at the latest. */
 static void range_end(struct pg_work *w, const struct chunk_key *key)
 {
     if (!beyond_range(w, key))
@@ -163,13 +163,13 @@ static void see(struct pg_work *w, const struct chunk_key *key, uint64_t digest,
     d = due_at(w, key);
     if (!d->seen && !d->local)
         d->digest = digest;
-    d->differ = d->differ || d->digest != digest || !digest; /* 0: damaged there */
+    d->differ = d->differ || d->digest != digest || !digest; /* 0 means that the replica is corrupt. */
     d->blocks = blocks <= COPY_CHUNK_BLOCKS ? (uint16_t)blocks : 0;
     d->seen += !local;
     d->local = d->local || local;
 }
 
-/* A quorum has answered: one that is hung must not hold up the rest. */
+/* Once a quorum has answered, a hung replica must not hold up the work. */
 static void sources_hurry(struct pg_work *w)
 {
     const struct map *m = w->r->s->map;
@@ -229,7 +229,7 @@ static void source_ask(struct source *src, bool enough)
     rpc_call(l, &src->call, MSG_MANIFEST, &manifest_req_schema, &req, NULL, CALL_NS);
 }
 
-/* This store's own page. */
+/* Lists this node's own page. */
 static void list_local(struct pg_work *w)
 {
     struct storage_server *s = w->r->s;
@@ -311,7 +311,7 @@ static int listing_end(struct pg_work *w)
     return 0;
 }
 
-/* ---- inodes that are gone ------------------------------------------------------------------------------------------- */
+/* ---- deleted inodes ---- */
 
 static void check_on_reply(struct rpc_call *c, const struct rpc_reply *reply)
 {
@@ -325,16 +325,16 @@ static void check_on_reply(struct rpc_call *c, const struct rpc_reply *reply)
         res.states.n == w->n_checked) {
         for (uint32_t i = 0; i < w->n_checked; i++)
             w->checked[i]->dead = (res.states.p[i] == 2 && TC_RULE(GONE)) || (res.states.p[i] == 0 && !TC_RULE(GONE_UNKNOWN));
-        for (uint32_t i = 0; i < res.kept.n; i++) { /* snapshots see it */
+        for (uint32_t i = 0; i < res.kept.n; i++) { /* Snapshots still need these. */
             if (res.kept.items[i].at < w->n_checked && res.kept.items[i].kept.n)
                 w->checked[res.kept.items[i].at]->dead = false;
         }
-    } /* else unknown: kept, and copied */
+    } /* Without an answer, the chunks are treated as live and are copied. */
     wire_arena_fini(&a);
     env_defer(w->r->s->env, &w->task);
 }
 
-/* false: all are asked for. */
+/* Asks the leader about the next inodes. Returns false if none are left. */
 static bool check_more(struct pg_work *w)
 {
     struct storage_server *s = w->r->s;
@@ -390,7 +390,7 @@ static void turn_end(struct due *d)
     if (r->paused > now && r->paused < r->timer.at)
         env_timer_set(r->s->env, &r->timer, r->paused);
     work_step(w);
-    recovery_run(r); /* another PG may have waited for this place */
+    recovery_run(r); /* Another PG may be waiting for this slot. */
 }
 
 static void due_end(struct due *d, int status)
@@ -484,7 +484,7 @@ static void drop_done(struct chunk_drop_op *op, int status)
     due_end(op->owner, status);
 }
 
-/* May one more chunk be begun? */
+/* Whether the pacing and the memory budget allow another chunk to start. */
 static bool heal_turn(struct recovery *r)
 {
     uint64_t now = env_now(r->s->env);
@@ -510,7 +510,7 @@ static bool heal_more(struct pg_work *w)
     struct recovery *r = w->r;
     struct storage_server *s = r->s;
 
-    /* Writes may be waiting for a shed, so it always has one turn. */
+    /* Writes may be waiting for stale data to be purged, so that work always gets one slot. */
     while (w->next_due && (heal_turn(r) || (w->kind == WORK_SHED && !w->healing)) && w->status == 0) {
         struct due *d = w->next_due;
 
@@ -584,7 +584,7 @@ static void work_step(struct pg_work *w)
     }
 }
 
-/* Are there enough without those that let deadlines pass just now? */
+/* Whether there is a read quorum without the peers that have just missed a deadline. */
 static bool enough_heard(struct storage_server *s, const struct map_pg *p)
 {
     uint32_t ok = map_is_c1(p, s->id.store);
@@ -607,7 +607,7 @@ static void range_start(struct pg_work *w)
     w->state = LISTING;
     w->more = w->local_done = false;
     w->n_sources = 0;
-    w->left = 1; /* this store's own */
+    w->left = 1; /* this node's own page */
     for (unsigned i = 0; i < p->n && w->kind != WORK_DROP; i++) {
         if (p->voters[i] == s->id.store)
             continue;

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What recovery.c, which schedules the placement groups, shares with recovery_group.c, which works on one of them. */
+/*
+ * The state that recovery.c, which schedules the rebuilding and comparison of placement groups, shares with recovery_group.c, which works
+ * on one group. To "shed" is to purge stale data of a group that this node rejoins, and to "drop" is to delete a group that it has left.
+ */
 #pragma once
 
 #include "storage/repair/compare.h"
@@ -67,6 +70,6 @@ void recovery_group_done(struct recovery *r, uint64_t pg, uint64_t epoch, enum w
 /* recovery_group.c */
 uint32_t group_page_size(uint64_t memory_bytes);
 void group_start(struct recovery *r, uint64_t pg, enum work_kind kind);
-void groups_resume(struct recovery *r); /* those that wait for their turn to copy */
+void groups_resume(struct recovery *r);            /* those that wait for their turn to copy */
 uint64_t groups_backlog(const struct recovery *r); /* chunks that are due, except in periodic comparisons and drops */
 void groups_free(struct recovery *r);

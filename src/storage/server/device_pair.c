@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * See device_pair.h. Each arrow follows a durable step, and a crash may come anywhere:
+ * Implements device_pair.h. Each arrow follows a durable step, and a crash may come anywhere:
  *
  *   renewal:  the fast half accepts both tokens ─► the identity has the new one ─► the fast half accepts only that
  *   move:     the identity names the target as a leftover ─► copy ─► the identity names it as the home, and the source as a leftover

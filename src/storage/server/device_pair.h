@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The two halves of a storage node with a fast device (PROTOCOL 6.10, modelled in tests/model/halves.c). The data half is the data
- * directory. The fast half is a directory on the fast device, named after the store, that holds the journal and the index.
+ * Keeps a storage node's data disk and its fast device paired, and moves the journal and the index between devices (PROTOCOL 6.10, modelled
+ * in tests/model/halves.c). The node has two "halves": the data directory, and a directory on the fast device that is named after the
+ * node's store ID and holds the journal and the index.
  *
- * An old index would present newer chunks as holes, so the halves share a token that is renewed again and again, and are used only if
- * it matches. All functions block, and only one may run at a time.
+ * An outdated index would present newer chunks as holes. The halves therefore share a token that is renewed regularly, and they are used
+ * together only if it matches. All functions block, and only one may run at a time.
  */
 #pragma once
 
@@ -21,7 +22,7 @@ struct device_pair {
 
     /* device_pair_open() sets these if there is a fast half. */
     char *half;
-    struct vfs *half_vfs; /* fast_vfs, with ballast if data_vfs has it */
+    struct vfs *half_vfs; /* fast_vfs, with reserved space if data_vfs has it */
     struct vfs_file *lock;
 };
 

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Implements disk_info.h by reading the node's identity, map and backup files. */
 #include "storage/server/disk_info.h"
 
 #include <stdio.h>

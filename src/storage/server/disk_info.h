@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What a storage node's data directory says about itself. Reading it changes nothing, so the node may be running. */
+/*
+ * Lets commands inspect a storage node's data directory without going through the node: its identity, its last cluster map, its newest
+ * metadata backup and the state of its fast device. Reading changes nothing, so the node may be running. Only disk_quarantine() writes.
+ */
 #pragma once
 
 #include "common/env/vfs.h"

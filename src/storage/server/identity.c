@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Implements identity.h. A node that has never had a fast device still writes the short format of earlier releases. */
 #include "storage/server/identity.h"
 
 #include "common/base/le.h"

@@ -13,6 +13,7 @@ struct place_name {
 
 struct identity {
     uint8_t cluster[16]; /* zero: not registered yet */
+    /* The ID of this data directory, and the number of the last start that the leader has admitted (0 if there was none). */
     uint64_t store;
     uint64_t start;
     /* The rest belongs to device_pair.h. */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * How right this store's clock is. Answers to heartbeats tell the clock of most metadata members; the heartbeats tell the leader
- * what came out. Nothing here depends on it.
+ * Monitors a storage node's clock (clock_watch.h). Each reply to a heartbeat carries the time on which a majority of the metadata servers
+ * agree, and the next heartbeat reports this node's offset to the leader. The result is only informational.
  */
 #include "storage/server/server_int.h"
 
@@ -38,7 +38,7 @@ void clock_on_beat(struct storage_server *s, const struct store_beat_res *res)
     r = clock_reading_of(s->clock.beat_sent, now, (int64_t)res->clock, (int64_t)res->clock);
     clock_reading_add(&s->clock.group, &r);
     if (clock_reading_best(&s->clock.group, now, UINT64_MAX, &r)) {
-        r.taken = now; /* its age is in its error */
+        r.taken = now; /* The error already accounts for the reading's age. */
         clock_watch_group(&s->clock.watch, &r);
     }
 }

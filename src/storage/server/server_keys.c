@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Keys at a storage node (PROTOCOL 12): who is let in, and who may ask what. The list of keys comes with the map; a request
- * with a key that is not in it waits for a newer one.
+ * Access control on a storage node (PROTOCOL 12): it admits connections and checks the permission for each request with rights.h. The list
+ * of client keys arrives with the cluster map, so a request with an unknown key waits for a newer map.
  */
 #include "common/auth/rights.h"
 #include "common/base/log.h"
 #include "storage/server/server_int.h"
 
-#define PLAIN_TOLD_NS (60 * NS_PER_S) /* between two log lines about those without a key */
+#define PLAIN_TOLD_NS (60 * NS_PER_S) /* between log messages about unauthenticated senders */
 
 static struct rights rights_now(const struct storage_server *s)
 {
@@ -15,7 +15,7 @@ static struct rights rights_now(const struct storage_server *s)
 
     if (!s->map)
         return (struct rights){.keyed = env_keyed(s->env)};
-    k = &s->map->keys.list; /* of an older member's map: as if there were none */
+    k = &s->map->keys.list; /* empty in a map from an older release */
     return (struct rights){.known = true, .plaintext = k->plaintext, .keys = k->keys.items, .n_keys = k->keys.n};
 }
 
@@ -28,7 +28,7 @@ bool keys_let_in(struct storage_server *s, uint64_t peer, const struct wire_head
 
     env_sender(s->port, peer, &who);
     if (rights_admit(&r, &who, text) != -TC_E_PERM)
-        return true; /* request_allowed() sees to the rest */
+        return true; /* request_allowed() handles the other cases. */
     now = env_now(s->env);
     if (!s->plain_told || now - s->plain_told >= PLAIN_TOLD_NS) {
         s->plain_told = now;

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What this store has counted of clients' requests: for STORE_STATUS with `what` 2, and for a line in the log. */
+/*
+ * A storage node's statistics on client requests and on copied chunks. They are reported as JSON in the reply to STORE_STATUS with `what`
+ * 2, and in a periodic summary line in the log.
+ */
 #include "storage/server/server_int.h"
 
 #include "common/base/log.h"

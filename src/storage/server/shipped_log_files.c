@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Implements shipped_log_files.h. The format of a segment's records is in common/store/shipped_log.h. */
 #include "storage/server/shipped_log_files.h"
 
 #include <inttypes.h>
