@@ -4,7 +4,7 @@
  *
  * The daemons are stopped, the configuration is rewritten, and they are started again, so a daemon never runs with an address that the file
  * does not have, and an interrupted run can be repeated. Storage nodes register their new address themselves. The metadata server's is
- * recorded by the leader, and the daemons of the other hosts copy it into their configurations (config_keep.h).
+ * recorded by the leader, and the daemons of the other hosts copy it into their configurations (config_updater.h).
  */
 #include <inttypes.h>
 #include <stdio.h>

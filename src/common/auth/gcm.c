@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * OpenSSL 3.0 does not use VAES. Where the processor has it with AVX-512, Intel's ipsec-mb is three times as fast, so it is taken
- * there if the build has it. Everywhere else OpenSSL computes.
+ * Implements gcm.h with one of two libraries. OpenSSL 3.0 does not use the VAES instructions, so Intel's ipsec-mb is three times as fast on
+ * CPUs that have VAES and AVX-512. It is used on those CPUs if the build includes it, and OpenSSL is used everywhere else.
  */
 #include "common/auth/gcm.h"
 
@@ -19,12 +19,12 @@ struct gcm_key {
 #ifdef TC_HAVE_IPSEC_MB
     _Alignas(64) struct gcm_key_data expanded;
 #endif
-    struct IMB_MGR *vaes; /* NULL: OpenSSL computes, ... */
-    EVP_CIPHER_CTX *ctx;  /* ... and has the key here */
+    struct IMB_MGR *vaes; /* NULL if OpenSSL is used */
+    EVP_CIPHER_CTX *ctx;  /* holds the key if OpenSSL is used */
 };
 
 struct gcm {
-    struct gcm_key *once; /* for a key that serves one call */
+    struct gcm_key *once; /* reused for each single-use key */
     EVP_CIPHER *cipher;
     struct IMB_MGR *vaes;
 };
@@ -38,7 +38,7 @@ static struct IMB_MGR *vaes_new(void)
     const uint64_t needed = IMB_CPUFLAGS_AVX512_T2; /* with VAES */
     IMB_MGR *m;
 
-    /* The compiler's test also asks whether the kernel keeps the wide registers. */
+    /* The compiler's test also checks that the kernel saves the AVX-512 registers. */
     if (!__builtin_cpu_supports("avx512f") || (imb_get_feature_flags() & needed) != needed)
         return NULL;
     m = alloc_mb_mgr(0);
@@ -57,7 +57,7 @@ static void vaes_free(struct IMB_MGR *m)
         free_mb_mgr(m);
 }
 
-/* @key NULL: none. */
+/* A NULL @key wipes the key. */
 static void vaes_set(struct gcm_key *k, const uint8_t *key)
 {
     if (key)
@@ -66,7 +66,7 @@ static void vaes_set(struct gcm_key *k, const uint8_t *key)
         sodium_memzero(&k->expanded, sizeof k->expanded);
 }
 
-/* The library answers wrong arguments by doing nothing: all of these are right. */
+/* The library silently does nothing if an argument is invalid, so they are asserted here. */
 static void vaes_run(struct gcm_key *k, bool seals, const struct gcm_text *t, uint8_t *ret_tag)
 {
     struct gcm_context_data state;
@@ -106,7 +106,7 @@ static void vaes_run(struct gcm_key *k TC_UNUSED, bool seals TC_UNUSED, const st
 
 /* ---- OpenSSL ---- */
 
-/* @key NULL: none. OpenSSL has a key until it gets the next. */
+/* A NULL @key wipes the key. OpenSSL retains a key until it is given another, so it is given zeros. */
 static void openssl_set(struct gcm_key *k, const uint8_t *key)
 {
     static const uint8_t none[GCM_KEY_BYTES];
@@ -115,7 +115,7 @@ static void openssl_set(struct gcm_key *k, const uint8_t *key)
         ASSERT(!"AES-GCM does not fail");
 }
 
-/* All but the tag. */
+/* Encrypts or decrypts the text. The caller handles the tag. */
 static void openssl_run(struct gcm_key *k, bool seals, const struct gcm_text *t)
 {
     int n = 0;
@@ -126,7 +126,7 @@ static void openssl_run(struct gcm_key *k, bool seals, const struct gcm_text *t)
         ASSERT(!"AES-GCM does not fail");
 }
 
-/* ---- either ---- */
+/* ---- both libraries ---- */
 
 static void key_set(struct gcm_key *k, const uint8_t *key)
 {
@@ -182,7 +182,7 @@ bool gcm_key_open(struct gcm_key *k, const struct gcm_text *t)
     if (t->len > INT32_MAX)
         return false;
     if (k->vaes) {
-        for (size_t i = 0; i < sizeof tag; i++) /* one that was not computed does not fit */
+        for (size_t i = 0; i < sizeof tag; i++) /* If the library does nothing, the comparison must fail. */
             tag[i] = (uint8_t)~given[i];
         vaes_run(k, false, t, tag);
         return crypto_verify_16(tag, given) == 0;

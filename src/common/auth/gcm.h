@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * AES-256-GCM. The tag follows the bytes.
+ * AES-256-GCM authenticated encryption, for TLS records and for message payloads. To "seal" is to encrypt and append the authentication
+ * tag, and to "open" is to verify the tag and decrypt.
  *
- * One thread for each struct gcm and its keys.
+ * A struct gcm and the keys that were made from it must be used by one thread at a time.
  */
 #pragma once
 
@@ -12,32 +13,32 @@
 #define GCM_NONCE_BYTES 12
 #define GCM_TAG_BYTES 16
 
-/* Who computes. All give the same bytes. */
+/* The implementation to use. All of them produce the same bytes. */
 enum gcm_library {
-    GCM_FASTEST, /* of this build, on this processor */
+    GCM_FASTEST, /* the fastest one that this build and this CPU support */
     GCM_OPENSSL,
 };
 
 struct gcm;
 struct gcm *gcm_new(enum gcm_library library);
 struct gcm *gcm_free(struct gcm *g); /* accepts NULL, returns NULL */
-/* "OpenSSL" or "ipsec-mb". */
+/* Returns the name of the implementation in use: "OpenSSL" or "ipsec-mb". */
 const char *gcm_name(const struct gcm *g);
 
-/* ---- one content under a key that serves nothing else (PROTOCOL 12.2): the nonce is zero ---- */
+/* ---- single-use keys (PROTOCOL 12.2): each key seals one message, so the nonce is zero ---- */
 
-/* @len bytes and their tag to @to, which may be @from. */
+/* Writes @len encrypted bytes and then the tag to @to, which may be the same as @from. */
 void gcm_seal(struct gcm *g, const uint8_t key[GCM_KEY_BYTES], const uint8_t *from, uint8_t *to, uint32_t len);
-/* In place; the tag follows the @len bytes. False: it does not fit, and nobody may look at them. */
+/* Decrypts @len bytes in place; the tag follows them. Returns false if the tag is wrong, and the bytes must not be used then. */
 TC_MUST_CHECK bool gcm_open(struct gcm *g, const uint8_t key[GCM_KEY_BYTES], uint8_t *data, uint32_t len);
 
-/* ---- many contents under one key ---- */
+/* ---- keys that seal many messages ---- */
 
 struct gcm_text {
-    const uint8_t *nonce; /* GCM_NONCE_BYTES: the caller sees to it that a key never seals twice with the same */
-    struct slice bound;   /* not encrypted, but the tag fits it alone */
+    const uint8_t *nonce; /* GCM_NONCE_BYTES; the caller must never seal twice with the same key and nonce */
+    struct slice bound;   /* associated data, which is authenticated but not encrypted */
     const uint8_t *from;
-    uint8_t *to; /* @from, or apart from it */
+    uint8_t *to; /* either equal to @from or not overlapping it */
     uint32_t len;
 };
 
@@ -46,5 +47,5 @@ struct gcm_key;
 struct gcm_key *gcm_key_new(struct gcm *g, const uint8_t key[GCM_KEY_BYTES]);
 struct gcm_key *gcm_key_free(struct gcm_key *k); /* wipes it; accepts NULL, returns NULL */
 void gcm_key_seal(struct gcm_key *k, const struct gcm_text *t);
-/* False: the tag does not fit, and nobody may look at what was written. */
+/* Returns false if the tag is wrong. The output must not be used then. */
 TC_MUST_CHECK bool gcm_key_open(struct gcm_key *k, const struct gcm_text *t);

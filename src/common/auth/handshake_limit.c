@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Implements handshake_limit.h with counters that are reset every second. */
 #include "common/auth/handshake_limit.h"
 
 #include <string.h>

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Implements keyfile.h. Keys are derived with libsodium's KDF, with a separate context for each purpose. */
 #include "common/auth/keyfile.h"
 
 #include <assert.h>
@@ -97,7 +98,7 @@ void keyfile_wipe(struct keyfile *k)
 
 /* ---- the file ---- */
 
-/* Digits up to @end; moves behind it. */
+/* Reads a positive decimal number that is terminated by @end, and advances *@p past the terminator. */
 static bool number(const char **p, char end, uint64_t max, uint64_t *ret)
 {
     uint64_t v = 0;

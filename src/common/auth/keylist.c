@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Implements keylist.h. A list is copied by encoding it and decoding the result. */
 #include "common/auth/keylist.h"
 
 #include "common/auth/rights.h"

@@ -1,18 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The list of clients' keys (schema.h: cluster_keys) in memory of its own: for the state machine and the map. Nothing in it is secret. */
+/*
+ * An owned, validated copy of the cluster's list of client keys (cluster_keys in schema.h). The metadata state machine and the cluster map
+ * each hold one. The list has the names, permissions and generations of the keys, and nothing secret.
+ */
 #pragma once
 
 #include "common/wire/schema.h"
 
-/* Zero-initialise: no keys, and everybody may speak without one. */
+/* A zeroed struct is an empty list that allows plaintext connections from anywhere. */
 struct keylist {
     struct cluster_keys list;
-    struct buf *body; /* encoded; the list borrows from it. NULL: there was none so far */
+    struct buf *body; /* the encoded list, from which `list` borrows; NULL until a list has been set */
     struct wire_arena arena;
 };
 
-/* Numbers ascend, names are there, as many as may be? */
+/* Whether @list is valid: it is within the size limit, its IDs ascend, and each key has a name and valid address ranges. */
 bool keylist_ok(const struct cluster_keys *list);
-/* A copy of @list from now on. BAD_MESSAGE: it makes no sense, and nothing changed. */
+/* Replaces the content of @k with a copy of @list. Returns BAD_MESSAGE, and changes nothing, if @list is invalid. */
 TC_MUST_CHECK int keylist_set(struct keylist *k, const struct cluster_keys *list);
 void keylist_fini(struct keylist *k);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Implements own_key.h. The state is global, except in threads that have called own_key_thread_begin(). */
 #include "common/auth/own_key.h"
 
 #include <stdio.h>
@@ -12,15 +13,15 @@
 #include "common/config/config_text.h"
 
 struct own_key_state {
-    char path[PATH_MAX]; /* "": no key, and none is looked for */
+    char path[PATH_MAX]; /* empty if the process uses plaintext and watches no file */
     char preferred[PATH_MAX];
     bool server;
     uint64_t version;
     struct keyfile keys;
     struct own_key_shared *kept;
-    struct stat seen; /* the file as it was looked at last */
+    struct stat seen; /* the file's attributes when it was last read */
     char refused[2 * PATH_MAX];
-    char unread[PATH_MAX + 256]; /* why the file here could not be read */
+    char unread[PATH_MAX + 256]; /* why the key file could not be read, if permission was denied */
 };
 
 static struct own_key_state of_process;
@@ -88,7 +89,7 @@ char *own_key_default_path(const char *config_path)
     return tc_asprintf("%.*skey", slash ? (int)(slash - config_path) + 1 : 0, config_path);
 }
 
-/* A daemon leaves its directory. False: it is too long. */
+/* Makes @path absolute, because a daemon changes its working directory. Returns false if the result is too long. */
 static bool whole_path(const char *path, char ret[PATH_MAX])
 {
     char here[PATH_MAX];
@@ -124,7 +125,7 @@ int own_key_open(const char *path, bool must, bool server, char *err, size_t err
         return r;
     if (r != -TC_E_NOENT && r != -TC_E_ACCES)
         return r;
-    if (r == -TC_E_ACCES) /* of root, and for his programs; others may do without while the cluster lets them */
+    if (r == -TC_E_ACCES) /* The file is root's. Other users can connect without it while the cluster allows plaintext. */
         snprintf(own->unread, sizeof own->unread, "%s", err);
     return 0;
 }

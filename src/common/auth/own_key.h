@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The key that this process speaks with: one for all its envs, chosen before the first is made. A program that runs takes up
- * what the file says next, without a restart; a file that is gone or wrong changes nothing in it.
+ * The key with which this process authenticates itself. It is loaded before the first env is created, and all envs of the process share it.
+ * A running program reloads the key file when it changes. If the file disappears or becomes invalid, the previous key stays in use.
+ *
+ * This module also remembers why authentication last failed, so that a command can tell its user.
  */
 #pragma once
 
@@ -9,7 +11,7 @@
 
 #include "common/auth/keyfile.h"
 
-#define OWN_KEY_RELOAD_NS (10 * NS_PER_S) /* between looks at the file */
+#define OWN_KEY_RELOAD_NS (10 * NS_PER_S) /* the interval between checks of the file */
 
 /*
  * Between these two calls, all functions in this header use a key that is private to the calling thread, and so do the envs that it runs.
@@ -19,37 +21,45 @@ void own_key_thread_begin(void);
 void own_key_thread_end(void);
 
 /*
- * @path: KEYFILE_NONE for no key. @must: there has to be one. @server: it must be the cluster's. Blocking.
- * On error @err has a line that says what is wrong, and the process has no key.
+ * Loads the key from @path, or selects plaintext if @path is KEYFILE_NONE. A missing file is an error only if @must is set. With @server,
+ * the file must hold the cluster's secret. Blocking. On an error, @err has a message and the process has no key.
  */
 TC_MUST_CHECK int own_key_open(const char *path, bool must, bool server, char *err, size_t err_size);
-/* After own_key_open(): as soon as there is a file @path, that one counts instead. */
+/* Makes the process switch to the key file @path as soon as that exists. Call it after own_key_open(). */
 void own_key_prefer(const char *path);
-/* Where it is looked for unless a place is named: beside the configuration. Returns: caller frees. */
+/* Returns the default path of the key file, which is next to the configuration. The caller frees it. */
 char *own_key_default_path(const char *config_path);
-/* As it is now. n is 0: none. */
+/* Returns the current key. Its `n` is 0 if the process has none. */
 const struct keyfile *own_key(void);
-/* Look whether the file has changed, if there is to be one. Each other key has another version. */
+/* Reloads the key file if it has changed. A different key increments own_key_version(). Blocking. */
 void own_key_reload(void);
 /* Replaces the file with @text if keyfile_step_check() allows it; own_key_reload() then loads it. Blocking. @why explains an error. */
 TC_MUST_CHECK int own_key_rotate(const char *text, char *why, size_t why_size);
 uint64_t own_key_version(void);
+/* Whether there is a key file to watch, even if it does not exist yet. */
 bool own_key_watched(void);
-bool own_key_in_server(void); /* this process is a server: a mount may have the servers' secret, too */
+/* Whether this process is a server. Having the cluster's secret does not imply it, as a client may use that too. */
+bool own_key_in_server(void);
 const char *own_key_path(void);
 
-/* What a process hands to the one that goes on in its place. That one may find no file any more, and must not speak without a key. */
+/*
+ * The key as a mount's daemon passes it to its successor in a takeover. The file may be gone by then, and the successor must not fall back
+ * to plaintext.
+ */
 struct own_key_shared {
     char path[PATH_MAX];
     struct keyfile keys;
 };
 
-/* @k has path and key from now on, also when that changes. NULL: nothing has. */
+/* Copies the path and the key to @k, now and after each reload. NULL stops the updates. */
 void own_key_share(struct own_key_shared *k);
-/* In place of own_key_open(): as another process has left @k, and then as its file says. Blocking. */
+/* Replaces own_key_open() in a successor: it adopts the key in @k, and then reloads the file. Blocking. */
 void own_key_inherit(const struct own_key_shared *k);
 
-/* A server refused the key, and said why; or (NULL) something was refused for want of a key, or for what the key may. */
+/*
+ * Records why access was denied. @text is the explanation. With NULL, a generic one is recorded: the key is missing or lacks the
+ * permission.
+ */
 void own_key_refused(const char *text);
-/* For the user of a program that failed; NULL: no key was in the way. Borrowed until the next refusal. */
+/* Returns the recorded explanation, or NULL if access was never denied. It is valid until the next refusal. */
 const char *own_key_refusal(void);

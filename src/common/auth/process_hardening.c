@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Implements process_hardening.h for Tercet's own programs. Linking this file also installs allocation hooks in OpenSSL. */
 #include "common/auth/process_hardening.h"
 
 #include <malloc.h>
@@ -36,7 +37,7 @@ static void *wiped_realloc(void *p, size_t n, const char *file, int line)
     return q;
 }
 
-/* OpenSSL takes them only before its first allocation. If a preloaded library was earlier, it keeps its own. */
+/* OpenSSL accepts the hooks only before its first allocation. If a preloaded library has used it already, its own allocator stays. */
 __attribute__((constructor)) static void wipe_from_the_start(void)
 {
     (void)CRYPTO_set_mem_functions(wiped_malloc, wiped_realloc, wiped_free);

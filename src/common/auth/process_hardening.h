@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The measures for protecting keys that affect the whole process. Tercet's own programs take them from process_hardening.c.
+ * Process-wide measures that keep keys from leaking: core dumps are disabled, OpenSSL's memory is wiped when it is freed, and the host's
+ * OpenSSL configuration is ignored. Tercet's own programs get them from process_hardening.c.
  *
- * libtercet runs in a process that belongs to someone else. It defines both functions itself (src/lib/process.c), which keeps
+ * libtercet runs in a process that belongs to someone else, so it defines both functions itself (src/lib/process.c). That keeps
  * process_hardening.c and its constructor out of the library.
  */
 #pragma once

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Implements rights.h: address lists, admission of keys, permissions, and the confinement of a key to one directory tree (a "share"). */
 #include "common/auth/rights.h"
 
 #include <arpa/inet.h>
@@ -10,7 +11,7 @@
 #include "common/base/test_rules.h"
 #include "common/wire/secrets.h"
 
-#define MAPPED_BITS 96 /* in front of an IPv4 address */
+#define MAPPED_BITS 96 /* the length of the prefix of an IPv4-mapped address */
 
 /* ---- addresses ---- */
 
@@ -51,7 +52,7 @@ bool address_is_loopback(const uint8_t a[16])
     return is_four(a) ? a[12] == 127 : memcmp(a, six, sizeof six) == 0;
 }
 
-/* One "ADDRESS[/BITS]" of a list; *at moves behind it. */
+/* Parses the next "ADDRESS[/BITS]" of @list, and advances *@at past it. */
 static bool next_range(struct wire_str list, uint32_t *at, uint8_t ret[16], unsigned *ret_bits)
 {
     char text[64], *slash, *end;
@@ -181,7 +182,7 @@ int rights_admit(const struct rights *r, const struct env_sender *who, char text
     case SENDER_PLAIN:
         if (!TC_RULE(PLAINTEXT))
             return 0;
-        if (!r->known) /* whoever comes first could give it a state */
+        if (!r->known) /* Otherwise any unauthenticated sender could initialize a server that has a key. */
             return r->keyed ? -TC_E_PERM : 0;
         if (r->plaintext == PLAINTEXT_EVERYWHERE ||
             (r->plaintext == PLAINTEXT_LOOPBACK && address_is_loopback(who->address)))
@@ -192,7 +193,7 @@ int rights_admit(const struct rights *r, const struct env_sender *who, char text
     }
 }
 
-/* The least that the request needs, where that hangs on what it says. */
+/* Returns the permission that a request needs. For some types it depends on the request's content. */
 static enum right least(uint32_t type, const void *msg)
 {
     const struct msg_desc *d = msg_find(type);
@@ -203,7 +204,7 @@ static enum right least(uint32_t type, const void *msg)
     case MSG_SCRUB:
         return ((const struct scrub_req *)msg)->action == SCRUB_REPORT ? d->right : RIGHT_ADMIN;
     case MSG_STATUS:
-        return ((const struct status_req *)msg)->back.n ? RIGHT_ADMIN : d->right; /* the member connects to where it says */
+        return ((const struct status_req *)msg)->back.n ? RIGHT_ADMIN : d->right; /* the server connects to the addresses given */
     case MSG_MAKE:
         return ((const struct make_req *)msg)->share ? RIGHT_ADMIN : d->right;
     default:
@@ -211,14 +212,14 @@ static enum right least(uint32_t type, const void *msg)
     }
 }
 
-/* ---- keys for one directory ---- */
+/* ---- keys that are confined to a share ---- */
 
 static bool in_share(const struct key_info *k, uint64_t ino)
 {
     return ino_share(ino) == ino_share(k->root) && ino_count(ino) >= k->floor;
 }
 
-/* Is every inode that @msg names of the share that @key is for? */
+/* Whether every inode that @msg names is in the share of @key. */
 static bool names_only(const struct key_info *key, const struct wire_schema *schema, const void *msg)
 {
     for (uint32_t i = 0; i < schema->n_fields; i++) {
@@ -238,7 +239,7 @@ static bool names_only(const struct key_info *key, const struct wire_schema *sch
     return true;
 }
 
-/* A batch has the requests of its operations in it, encoded. */
+/* The same for a batch of metadata operations, which contains their requests in encoded form. */
 static bool stream_names_only(const struct key_info *key, const struct stream_req *req)
 {
     struct wire_arena arena = {0};
@@ -260,7 +261,7 @@ static bool stream_names_only(const struct key_info *key, const struct stream_re
     return ok;
 }
 
-/* Directories stand in a list with what was removed from them. */
+/* The same for trash entries to delete. The list alternates between a directory and an entry that was deleted from it. */
 static bool drops_only(const struct key_info *key, const struct trash_req *req)
 {
     for (uint32_t i = 0; i < req->drop.n; i += 2) {
@@ -270,7 +271,7 @@ static bool drops_only(const struct key_info *key, const struct trash_req *req)
     return true;
 }
 
-/* What says something of the whole tree is not for such a key; of the rest each inode must be of its share. */
+/* A confined key may not make requests about the whole filesystem, and its other requests may name only inodes of its share. */
 static int ask_in_share(const struct key_info *key, uint32_t type, const void *msg)
 {
     const struct msg_desc *d = msg_find(type);
@@ -307,7 +308,7 @@ int rights_check(const struct rights *r, const struct env_sender *who, uint32_t 
     int err;
 
     if (who->kind == SENDER_PLAIN && (type == MSG_KEY_ADMIN || (type == MSG_MAKE && ((const struct make_req *)msg)->share)))
-        return -TC_E_PERM; /* whoever got himself a key now would stay when plaintext is no longer let in */
+        return -TC_E_PERM; /* A key that was obtained this way would outlast a later ban on plaintext. */
     if (type == MSG_SECRETS && who->kind != SENDER_SERVER) /* also where plaintext is allowed */
         return -TC_E_PERM;
     if (who->kind != SENDER_CLIENT || !TC_RULE(RIGHTS))

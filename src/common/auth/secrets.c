@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Implements secrets.h. The reply lists the secrets that the server has afterwards, even if the new file was refused. */
 #include "common/auth/secrets.h"
 
 #include <sodium.h>

@@ -1,15 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* How both kinds of server answer SECRETS (PROTOCOL 12.6). */
+/*
+ * Handles the SECRETS request, with which `tercet key rotate` lists or replaces the cluster secrets in a server's key file (PROTOCOL 12.6).
+ * Metadata servers and storage nodes share this code.
+ */
 #pragma once
 
 #include "common/env/env.h"
 #include "common/wire/secrets.h"
 
 struct secrets_answer {
-    struct secrets_res res; /* borrows from what follows */
+    struct secrets_res res; /* borrows from the members below */
     struct secret_info items[ENV_SECRETS_MAX];
     char text[1024];
 };
 
-/* Carries out @req, whose sender has shown the cluster key. Returns the status of the reply. */
+/* Executes @req, whose sender must have authenticated with the cluster key. Fills @ret and returns the status of the reply. */
 int secrets_serve(struct env *env, const struct secrets_req *req, struct secrets_answer *ret);

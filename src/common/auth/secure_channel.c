@@ -1,15 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * TLS 1.3, TLS_AES_256_GCM_SHA384, X25519, with external pre-shared keys; no certificate, ticket, resumption or early data.
+ * Implements secure_channel.h with TLS 1.3, TLS_AES_256_GCM_SHA384, X25519 and external pre-shared keys (PSKs). There are no certificates,
+ * tickets, resumption or early data.
  *
- * A PSK shows by SSL_session_reused(): both sides insist on it. The connecting one also verifies certificates against an empty
- * store, so a server that has one instead of the key fails. The other one asks for none (with SSL_VERIFY_PEER and no session id
- * context OpenSSL refuses every PSK).
+ * SSL_session_reused() tells that a PSK was used, and both sides require that. The connecting side also verifies certificates against an
+ * empty store, so a server that presents a certificate instead of the key fails. The accepting side requests none, because OpenSSL refuses
+ * every PSK with SSL_VERIFY_PEER and no session ID context.
  *
- * OpenSSL asks the callbacks for a session up to twice and frees what it gets: they make a new one at each call.
+ * OpenSSL calls the PSK callbacks up to twice and frees the session that it gets, so they create a new one for each call.
  *
- * When the handshake is over, OpenSSL's connection is freed and tls_records.c goes on with its two traffic secrets. That begins with
- * the first nonce, so OpenSSL must have sent nothing under them.
+ * After the handshake, OpenSSL's connection is freed and tls_records.c continues with its two traffic secrets. It starts at the first
+ * nonce, so OpenSSL must not have sent anything under those secrets.
  */
 #include "common/auth/secure_channel.h"
 
@@ -31,7 +32,7 @@
 #include "common/base/log.h"
 
 #define IDENTITY_MAX 96
-#define PREFIX 5 /* length, and whether a payload's key follows */
+#define PREFIX 5            /* length, and whether a payload's key follows */
 #define HEAD_MAX (9u << 20) /* above wire.h's largest frame */
 
 static const uint8_t cipher_id[2] = {0x13, 0x02}; /* TLS_AES_256_GCM_SHA384 */
@@ -39,8 +40,8 @@ static const uint8_t cipher_id[2] = {0x13, 0x02}; /* TLS_AES_256_GCM_SHA384 */
 struct secure_context {
     SSL_CTX *connects, *accepts;
     BIO_METHOD *carrier;
-    struct gcm *gcm; /* from the first handshake on: nobody without a key needs it */
-    uint8_t random[64 * ENV_KEY_BYTES]; /* for payload keys, each used once: a call for many costs little more than one for one */
+    struct gcm *gcm;                    /* created at the first handshake, so a process without a key never needs it */
+    uint8_t random[64 * ENV_KEY_BYTES]; /* for payload keys; fetching many costs little more than fetching one */
     uint32_t n_random;
     struct keyfile keys;
     uint64_t run;
@@ -48,12 +49,12 @@ struct secure_context {
 
 struct secure {
     struct secure_context *home;
-    SSL *ssl; /* while it shakes hands */
-    struct slice in; /* during a call: what OpenSSL has not taken yet of what came ... */
-    struct buf *out; /* ... and what it wants to be sent */
+    SSL *ssl;        /* during the handshake only */
+    struct slice in; /* during a call: the received bytes that OpenSSL has not consumed yet */
+    struct buf *out; /* during a call: the bytes that OpenSSL wants to send */
     enum secure_state state;
     bool connects;
-    struct keyfile_line line; /* connects: its own; accepts: value is the other's key, once it has named one */
+    struct keyfile_line line; /* the connecting side's key; the accepting side learns its numbers from the PSK identity */
     char identity[IDENTITY_MAX];
     struct tls_records *sends, *gets;
 };
@@ -93,7 +94,7 @@ static int on_use(SSL *ssl, const EVP_MD *md TC_UNUSED, const unsigned char **id
     return *ret != NULL;
 }
 
-/* "1 s SECRET RUN" or "1 c KEY GENERATION SECRET", exactly as identity_make() writes it. */
+/* Parses a PSK identity, "1 s SECRET RUN" or "1 c KEY GENERATION SECRET". It must be exactly as identity_make() writes it. */
 static bool identity_read(const char *text, struct keyfile_line *ret, uint64_t *ret_run)
 {
     char again[IDENTITY_MAX], end;
@@ -128,7 +129,7 @@ static int on_find(SSL *ssl, const unsigned char *id, size_t id_len, SSL_SESSION
     uint8_t key[ENV_KEY_BYTES];
     uint64_t run;
 
-    *ret = NULL; /* and 1: goes on without, which fails for want of a certificate */
+    *ret = NULL; /* Returning 1 then continues without a PSK, which fails for lack of a certificate. */
     if (id_len >= sizeof s->identity || memchr(id, 0, id_len))
         return 1;
     memcpy(s->identity, id, id_len);
@@ -136,7 +137,7 @@ static int on_find(SSL *ssl, const unsigned char *id, size_t id_len, SSL_SESSION
     if (!identity_read(s->identity, &s->line, &run))
         return 1;
     secret = keyfile_secret(&s->home->keys, s->line.secret);
-    if (!secret || (s->line.server && run == s->home->run)) /* nobody connects a server to itself (RFC 9257) */
+    if (!secret || (s->line.server && run == s->home->run)) /* refuse a reflection to itself (RFC 9257) */
         return 1;
     if (s->line.server)
         keyfile_derive_server(secret, key);
@@ -156,7 +157,7 @@ static struct gcm *gcm_of(struct secure_context *h)
     return h->gcm;
 }
 
-/* OpenSSL tells its secrets as lines for a log: "NAME RANDOM SECRET". */
+/* OpenSSL reveals traffic secrets only through its key log callback, as lines of the form "NAME RANDOM SECRET". */
 static void on_secret(const SSL *ssl, const char *line)
 {
     static const char of_client[] = "CLIENT_TRAFFIC_SECRET_0 ", of_server[] = "SERVER_TRAFFIC_SECRET_0 ";
@@ -175,7 +176,7 @@ static void on_secret(const SSL *ssl, const char *line)
     sodium_memzero(secret, sizeof secret);
 }
 
-/* ---- OpenSSL's bytes, from and to messages. Its memory BIOs would copy and clear each once more. ---- */
+/* ---- a BIO over message buffers; OpenSSL's memory BIOs would copy and clear everything once more ---- */
 
 static int carrier_read(BIO *bio, char *to, size_t n, size_t *ret_n)
 {
@@ -224,7 +225,7 @@ static BIO_METHOD *carrier_new(void)
     return m;
 }
 
-/* ---- what a process has ---- */
+/* ---- the context ---- */
 
 static SSL_CTX *ctx_new(const SSL_METHOD *method)
 {
@@ -345,7 +346,10 @@ static enum secure_state failed(struct secure *s)
     return s->state;
 }
 
-/* OpenSSL calls the handshake done. What it wants to be sent then is a client's Finished, or a ticket under a traffic secret. */
+/*
+ * Checks a handshake that OpenSSL considers complete. Only the connecting side may have output left, its Finished message. Output on the
+ * accepting side would be a ticket, sent under a traffic secret.
+ */
 static bool is_whole(const struct secure *s, bool says_more)
 {
     return SSL_session_reused(s->ssl) && s->sends && s->gets && says_more == s->connects;
@@ -364,10 +368,10 @@ enum secure_state secure_handshake(struct secure *s, struct slice in, uint32_t r
     ERR_clear_error();
     r = SSL_do_handshake(s->ssl);
     if (r != 1 && SSL_get_error(s->ssl, r) != SSL_ERROR_WANT_READ)
-        return failed(s); /* what it would say to the other side is no secret, and no help */
+        return failed(s); /* The alert is not sent, as it would not help the peer. */
     if (r == 1 && !is_whole(s, s->out->len > room))
-        return failed(s); /* whoever it is has shown no key */
-    if (s->in.len > 0) /* behind the end of the handshake */
+        return failed(s); /* The peer has not proved that it has the key. */
+    if (s->in.len > 0)    /* Unexpected bytes follow the handshake message. */
         return failed(s);
     *ret_out = s->out->len > room ? s->out : buf_unref(s->out);
     s->out = NULL;
@@ -397,7 +401,7 @@ struct buf *secure_seal(struct secure *s, uint32_t room, struct slice head, cons
     return b;
 }
 
-/* @b is all that was said, and becomes the head alone. */
+/* Strips the prefix and the payload key from the decrypted message @b, which leaves the head. */
 static bool take_head(struct buf *b, bool *ret_keyed, uint8_t payload_key[ENV_KEY_BYTES])
 {
     uint32_t at;
@@ -439,7 +443,7 @@ static void fresh_key(struct secure_context *h, uint8_t ret[ENV_KEY_BYTES])
 {
     if (h->n_random == 0) {
         if (RAND_priv_bytes(h->random, sizeof h->random) != 1)
-            ASSERT(!"there are random numbers"); /* without them nothing may leave */
+            ASSERT(!"there are random numbers"); /* Nothing may be sent without a random key. */
         h->n_random = sizeof h->random;
     }
     h->n_random -= ENV_KEY_BYTES;
@@ -448,8 +452,8 @@ static void fresh_key(struct secure_context *h, uint8_t ret[ENV_KEY_BYTES])
 }
 
 /*
- * Room for sealed pieces of files. It comes and goes for every one of them, and is let go on the transport's thread: the heap would
- * ask the kernel for other pages again and again, which costs as much as the encryption. Nothing secret is in it.
+ * A pool of buffers for encrypted payloads. One is needed for every payload, and is released on the transport's thread. With malloc(), that
+ * would keep requesting new pages from the kernel, which costs as much as the encryption. The buffers hold only ciphertext.
  */
 #define ROOM_MIN (64u << 10)
 #define ROOM_BYTES ((1u << 20) + GCM_TAG_BYTES)

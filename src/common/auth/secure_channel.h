@@ -1,48 +1,55 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Encryption between two programs, without sockets (PROTOCOL 12.1, 12.2): TLS 1.3 with the keys of a key file for message heads,
- * and payloads that are sealed once for all who get them. Whoever calls carries the bytes; TLS allows none to be missing, doubled
- * or late, so each direction's must come in order or the connection is to be made anew.
+ * An authenticated, encrypted channel between two programs (PROTOCOL 12.1, 12.2). A message's head, which is everything but its file data,
+ * travels over TLS 1.3 with a pre-shared key from a key file. Its payload is encrypted ("sealed") separately under a single-use key that
+ * travels with the head, so one ciphertext can go to several recipients.
  *
- * One thread. Nothing here is logged.
+ * This module has no sockets: the caller transports the bytes. TLS tolerates no lost, duplicated or reordered bytes, so after any such
+ * event the caller must create a new connection. A context and its connections belong to one thread. Nothing is logged here.
  */
 #pragma once
 
 #include "common/auth/keyfile.h"
 #include "common/base/buf.h"
 
-/* What a process has: its keys, and a number by which it knows itself. */
+/* What all connections of an env share: the keys, and a random number @run with which a server recognizes a connection from itself. */
 struct secure_context;
 struct secure_context *secure_context_new(uint64_t run);
 struct secure_context *secure_context_free(struct secure_context *h);
-/* Copies @keys; connections that stand are not touched. */
+/* Copies @keys for use by new connections. Existing connections are not affected. */
 void secure_context_set_keys(struct secure_context *h, const struct keyfile *keys);
 const struct keyfile *secure_context_keys(const struct secure_context *h);
 
 /* One connection. */
 struct secure;
-/* @connects: it begins, with the first of the keys; else it waits for one that does. */
+/* With @connects, this side initiates the handshake with the first key of the context. Otherwise it accepts one. */
 struct secure *secure_new(struct secure_context *h, bool connects);
 struct secure *secure_free(struct secure *s); /* accepts NULL, returns NULL */
 
 enum secure_state {
-    SECURE_HANDSHAKING, /* something has to come */
-    SECURE_READY,  /* each has shown its key */
-    SECURE_FAILED, /* wrong key, or no such thing as a handshake */
+    SECURE_HANDSHAKING, /* waiting for the peer's next handshake message */
+    SECURE_READY,       /* both sides are authenticated */
+    SECURE_FAILED,      /* the key was wrong, or the peer violated the protocol */
 };
-/* Take in what came (nothing, to begin). What is to be sent stands in *ret_out behind @room bytes for the caller; NULL: nothing. */
+/*
+ * Advances the handshake with the received bytes @in, which are empty for the initiator's first call. *@ret_out is what must be sent,
+ * preceded by @room bytes for the caller's header, or NULL if there is nothing to send.
+ */
 enum secure_state secure_handshake(struct secure *s, struct slice in, uint32_t room, struct buf **ret_out);
 enum secure_state secure_state(const struct secure *s);
-/* Whom the other side has shown to be: kind, key and generation. @ret_secret: the number of the secret that this is made from. */
+/* Returns the peer's authenticated identity. *@ret_secret is the number of the cluster secret from which its key was derived. */
 void secure_peer(const struct secure *s, struct env_sender *ret, uint32_t *ret_secret);
 
-/* A message's head as TLS, behind @room bytes. @payload_key: of the payload that goes with it, or NULL. NULL: the connection is over. */
+/*
+ * Encrypts a message's head together with @payload_key, which is NULL if there is no payload. The result begins with @room bytes for the
+ * caller's header. Returns NULL if the connection cannot carry the message, and the caller must close it then.
+ */
 struct buf *secure_seal(struct secure *s, uint32_t room, struct slice head, const uint8_t *payload_key, uint64_t now);
-/* The other way. BAD_MESSAGE: the connection is over. *ret_keyed: @payload_key was set. */
+/* Decrypts a head. *@ret_keyed tells whether @payload_key was filled. After BAD_MESSAGE the connection is unusable. */
 TC_MUST_CHECK int secure_open(struct secure *s, struct slice in, struct buf **ret_head, bool *ret_keyed,
                               uint8_t payload_key[ENV_KEY_BYTES]);
 
-/* @plain under a fresh key, which seals nothing else ever. Takes it: it is sealed where it lies if nobody else has it, else copied. */
+/* Encrypts @plain under a new single-use key, and consumes the reference. It works in place if that is the only reference. */
 struct buf *secure_payload_seal(struct secure_context *h, struct buf *plain, uint8_t ret_key[ENV_KEY_BYTES]);
-/* In place: @b is nobody else's yet. BAD_MESSAGE: it was changed on its way. */
+/* Decrypts @b in place, so the caller must hold the only reference. Returns BAD_MESSAGE if the payload was altered. */
 TC_MUST_CHECK int secure_payload_open(struct secure_context *h, struct buf *b, const uint8_t key[ENV_KEY_BYTES]);

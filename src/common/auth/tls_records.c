@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * OpenSSL shakes hands and derives keys; records are framed here, as Linux does it for its TLS sockets. OpenSSL's way to a record is
- * long, and out of the caches again for each message: it took a tenth of a small read.
+ * Implements tls_records.h. OpenSSL performs the handshake and derives the keys, but records are framed here, as Linux does for kernel TLS.
+ * OpenSSL's record path is long and has left the CPU caches by the next message, so it cost a tenth of a small read.
  *
- * Only what Tercet sends is taken: data without padding, in full records but for the last. Before them one KeyUpdate may
- * come, which asks for none in return. Numbers of sections are those of RFC 8446.
+ * Only what Tercet itself sends is accepted: unpadded data, in records that are all full except the last. A message may begin with one
+ * KeyUpdate that requests none in return. Section numbers refer to RFC 8446.
  */
 #include "common/auth/tls_records.h"
 
@@ -15,13 +15,13 @@
 #include <openssl/params.h>
 #include <sodium.h>
 
-#define HEADER 5u                           /* outer type, old version, length */
-#define EXTRA (HEADER + 1u + GCM_TAG_BYTES) /* with inner type and tag */
+#define HEADER 5u                           /* outer type, legacy version and length */
+#define EXTRA (HEADER + 1u + GCM_TAG_BYTES) /* the overhead of a record, including its inner type and tag */
 #define CONTENT_MAX 16384u
 #define TYPE_HANDSHAKE 22
 #define TYPE_DATA 23
-#define UPDATE_RECORDS (1u << 20)   /* after so many (5.5 allows 2^24.5), or ... */
-#define UPDATE_NS (3600 * NS_PER_S) /* ... so long, the sending key is another */
+#define UPDATE_RECORDS (1u << 20)   /* The sending key is updated after this many records (5.5 allows 2^24.5), */
+#define UPDATE_NS (3600 * NS_PER_S) /* or after this time. */
 
 static const uint8_t header_start[3] = {TYPE_DATA, 3, 3};
 static const uint8_t key_update[5] = {24, 0, 0, 1, 0}; /* 4.6.3, update_not_requested */
@@ -30,7 +30,7 @@ struct tls_records {
     struct gcm *gcm;
     struct gcm_key *key;
     uint64_t number; /* of the next record under this key */
-    uint64_t since;  /* it sealed first; 0: not yet */
+    uint64_t since;  /* when this key first sealed a record; 0 if it has not yet */
     uint8_t iv[GCM_NONCE_BYTES];
     uint8_t next[TLS_SECRET_BYTES]; /* the secret after a KeyUpdate */
 };
@@ -59,7 +59,7 @@ static void expand(const uint8_t *secret, const char *label, uint8_t *ret, size_
     EVP_KDF_free(kdf);
 }
 
-/* Go on under the next secret, which is forgotten (7.2, 7.3). */
+/* Switches to the next traffic secret, and wipes that secret once its keys are derived (7.2, 7.3). */
 static void take_next(struct tls_records *r)
 {
     uint8_t secret[TLS_SECRET_BYTES], key[GCM_KEY_BYTES];
@@ -76,7 +76,7 @@ static void take_next(struct tls_records *r)
     sodium_memzero(key, sizeof key);
 }
 
-/* Each is given once (5.3). */
+/* Returns the nonce of the next record. No nonce is returned twice for one key (5.3). */
 static const uint8_t *next_nonce(struct tls_records *r, uint8_t ret[GCM_NONCE_BYTES])
 {
     memcpy(ret, r->iv, GCM_NONCE_BYTES);
@@ -108,7 +108,7 @@ struct tls_records *tls_records_free(struct tls_records *r)
 
 /* ---- sealing ---- */
 
-/* Move as much of @from as fits to a content that has @len bytes. Returns how long that is then. */
+/* Moves as much of @from as fits into @content, which already has @len bytes. Returns the new length. */
 static uint32_t fill(uint8_t *content, uint32_t len, struct slice *from)
 {
     uint32_t n = (uint32_t)MIN(from->len, (size_t)(CONTENT_MAX - len));
@@ -120,7 +120,7 @@ static uint32_t fill(uint8_t *content, uint32_t len, struct slice *from)
     return len + n;
 }
 
-/* Add records to @out until both are said (5.2). */
+/* Appends records to @out until both slices are consumed (5.2). */
 static void seal_all(struct tls_records *r, struct buf *out, uint8_t type, struct slice first, struct slice second)
 {
     while (first.len + second.len > 0) {
@@ -157,7 +157,7 @@ struct buf *tls_records_seal(struct tls_records *r, uint32_t room, struct slice 
 
 /* ---- opening ---- */
 
-/* The first record of @in, to @content, which has room for as much as @in has. Returns its type; 0: it is none of this connection. */
+/* Decrypts the first record of @in into @content, which must be as large as @in. Returns its type, or 0 if it is invalid. */
 static uint8_t open_one(struct tls_records *r, struct slice *in, uint8_t *content, uint32_t *ret_len)
 {
     const uint8_t *header = in->data;

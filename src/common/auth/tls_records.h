@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The records of one direction of a TLS 1.3 connection with TLS_AES_256_GCM_SHA384, after its handshake (PROTOCOL 12.1).
- * The bytes are those of RFC 8446, and the same that OpenSSL would send.
+ * The TLS 1.3 record layer for one direction of a connection, after the handshake (PROTOCOL 12.1). It encrypts ("seals") or decrypts
+ * ("opens") messages with TLS_AES_256_GCM_SHA384 and handles key updates. The bytes follow RFC 8446 and are the same as OpenSSL would send.
  *
- * One thread, that of the struct gcm.
+ * It must be used on the thread that uses its struct gcm.
  */
 #pragma once
 
@@ -14,13 +14,16 @@
 
 struct tls_records;
 /*
- * @secret: the first application traffic secret of that direction. Nobody else may ever seal with it, and a struct tls_records either
- * seals or opens. Borrows @g until it is freed.
+ * @secret is the direction's first application traffic secret. Nothing else may ever seal with it, and the result must be used either only
+ * to seal or only to open. It borrows @g until it is freed.
  */
 struct tls_records *tls_records_new(struct gcm *g, const uint8_t secret[TLS_SECRET_BYTES]);
 struct tls_records *tls_records_free(struct tls_records *r); /* wipes it; accepts NULL, returns NULL */
 
-/* @first and @second, not both empty, as one message behind @room bytes for the caller. The key changes by age and use. */
+/*
+ * Encrypts @first followed by @second as one message; they must not both be empty. The result begins with @room bytes for the caller's own
+ * header. The key is updated when it reaches its limit of age or records.
+ */
 struct buf *tls_records_seal(struct tls_records *r, uint32_t room, struct slice first, struct slice second, uint64_t now);
-/* What the next message says. NULL: @in is something else, and nothing more may be opened. */
+/* Decrypts the next message. Returns NULL if @in is not that message, and @r must not be used again after that. */
 struct buf *tls_records_open(struct tls_records *r, struct slice in);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Implements block_checksum.h with the fastest variant of XXH3 that libxxhash offers on this CPU. */
 #include "common/base/block_checksum.h"
 
 #include <xxhash.h>
@@ -6,8 +7,8 @@
 #include "common/wire/schema.h"
 
 /*
- * The same with the widest vectors that the processor has, in a quarter of the time. Not every libxxhash has it. It looks at the
- * processor when it is called first, which is made sure to be before there are threads.
+ * This variant uses the widest vector instructions of the CPU and takes a quarter of the time, but not every libxxhash has it. It detects
+ * the CPU on its first call, so the constructor makes that call before there are threads.
  */
 XXH64_hash_t XXH3_64bits_dispatch(const void *data, size_t len) __attribute__((weak));
 

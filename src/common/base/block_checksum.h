@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The checksum of a block of a file, XXH3-64: made by the mount that writes, verified by all who have the block later. */
+/*
+ * The XXH3-64 checksum of one block of file data. The client that writes a block computes it, and everyone who later stores or reads the
+ * block verifies it.
+ */
 #pragma once
 
 #include <stdint.h>
 
-uint64_t block_sum(const void *block); /* BLOCK_SIZE bytes */
+uint64_t block_sum(const void *block); /* @block has BLOCK_SIZE bytes. */

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * JSON is UTF-8, and jansson answers NULL for anything else: with json_pack() the whole object is gone then. Names of files,
- * machines, zones and clusters are whatever somebody typed, so they go into a document through here.
+ * Makes JSON values from arbitrary bytes and from timestamps. JSON strings must be UTF-8, and jansson returns NULL for anything else, which
+ * makes json_pack() lose the whole object. The names of files, hosts, zones and clusters can contain any bytes, so they must enter a
+ * document through these functions.
  */
 #pragma once
 
@@ -12,7 +13,7 @@
 
 #include "common/base/text.h"
 
-/* Bytes that are no UTF-8 become "\xNN". Returns: caller owns, or hands on to "s:o". */
+/* Returns a JSON string in which invalid UTF-8 bytes have become "\xNN". The caller owns it, and may pass it to "s:o". */
 static inline json_t *json_any(const char *s, size_t n)
 {
     char *text = text_to_utf8(s, n);
@@ -28,7 +29,7 @@ static inline json_t *json_name(const char *s)
     return json_any(s, strlen(s));
 }
 
-/* @ns since 1970 as "2026-12-26T19:00:00Z". */
+/* Formats @ns, in nanoseconds since 1970, as "2026-12-26T19:00:00Z". */
 static inline json_t *json_time(uint64_t ns)
 {
     time_t t = (time_t)(ns / NS_PER_S);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Implements log_file.h. Rotation is detected before each append, by comparing the open file with the one that has the name now. */
 #include "common/base/log_file.h"
 
 #include <errno.h>

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Implements stats.h: arithmetic on histograms, the summary line, and the encoding of a client's statistics. */
 #include "common/base/stats.h"
 
 #include <inttypes.h>
@@ -128,7 +129,7 @@ bool stats_is_failure(int status)
     }
 }
 
-/* Runs of values whose tags follow each other. */
+/* The first tag of each range of values. */
 enum { TAG_OPS = 0, TAG_ERRORS = 64, TAG_COUNTERS = 128, TAG_NOW = 160, TAG_HISTS = 192, TAGS_A_HIST = 16 };
 enum { HIST_SECONDS = 0, HIST_ACKS = 16, HIST_VOTES = 20, HIST_CONFIRM = 24, HIST_N = 32 };
 #define TAG_END (TAG_HISTS + HIST_N * TAGS_A_HIST)
@@ -145,7 +146,7 @@ static struct stats_hist *hist_of(struct mount_stats *s, unsigned k)
     return k == HIST_CONFIRM ? &s->confirm : NULL;
 }
 
-/* NULL: nothing here has this tag. */
+/* Returns the value that has @tag, or NULL if this release does not know the tag. */
 static uint64_t *value_of(struct mount_stats *s, struct mount_now *now, unsigned tag)
 {
     uint64_t *nows[] = {&now->at, &now->dirty_bytes};
@@ -167,7 +168,7 @@ static uint64_t *value_of(struct mount_stats *s, struct mount_now *now, unsigned
 
 static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
 
-/* Five bits a letter, the lowest first; 32 is added to all but the last. */
+/* Writes a variable-length integer with five bits per character, lowest first. The bit 32 marks every character but the last. */
 static char *put(char *p, uint64_t v)
 {
     while (v >= 32) {
@@ -197,7 +198,7 @@ char *stats_encode(const struct mount_stats *s, const struct mount_now *now)
     return tc_strdup(text);
 }
 
-/* False: no whole number follows. */
+/* Reads such an integer. Returns false if it is malformed or incomplete. */
 static bool get(const char **p, const char *end, uint64_t *ret)
 {
     uint64_t v = 0;

@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What daemons and mounts count: an increment per event, on the loop, no locks.
+ * Counters and latency histograms for daemons and clients, the periodic summary line in their logs, and the compact encoding in which
+ * clients report their statistics. Counting is a plain increment on the event loop, without locks.
  *
- * A histogram has 14 buckets from 50 us to 10 s. Structs of counters are made of uint64_t alone, so that one loop adds or
- * subtracts them. A mount's leave as short text (stats_encode): pairs of a tag and a value, zeros left out. Tags are wire
- * format, never used again; whoever does not know one skips it.
+ * A histogram has 14 buckets from 50 us to 10 s. Structs of counters consist only of uint64_t, so that one loop can add or subtract them.
+ * stats_encode() turns a client's statistics into short text: pairs of a tag and a value, with zeros omitted. Tags are part of the wire
+ * format and are never reused, and a reader skips those that it does not know.
  */
 #pragma once
 
@@ -13,13 +14,13 @@
 #include "common/base/base.h"
 
 #define STATS_BUCKETS 14
-#define STATS_TEXT_MAX 8192 /* of a mount: nobody needs a tenth of it */
+#define STATS_TEXT_MAX 8192 /* the limit on encoded statistics, over ten times the usual size */
 
 struct stats_hist {
-    uint64_t n[STATS_BUCKETS + 1]; /* the last: longer than any bound */
+    uint64_t n[STATS_BUCKETS + 1]; /* The last bucket counts durations above the highest bound. */
     uint64_t sum;                  /* ns */
 };
-extern const uint64_t stats_bounds[STATS_BUCKETS]; /* ns; a bucket takes what is not above its bound */
+extern const uint64_t stats_bounds[STATS_BUCKETS]; /* the inclusive upper bound of each bucket, in ns */
 
 static inline void stats_add(struct stats_hist *h, uint64_t ns)
 {
@@ -32,33 +33,38 @@ static inline void stats_add(struct stats_hist *h, uint64_t ns)
 }
 
 uint64_t stats_count(const struct stats_hist *h);
-/* ns that @permille of the events did not exceed, as far as buckets tell: a line through the one it falls into. 0: no events. */
+/*
+ * Estimates the duration in ns that @permille of the events did not exceed, by linear interpolation in its bucket. It is 0 without events.
+ */
 uint64_t stats_quantile(const struct stats_hist *h, unsigned permille);
-/* @to += @from; @to -= @from, nothing below 0. @size: of both structs, which hold uint64_t alone. */
+/* Add @from to @to, or subtract it without going below 0. Both are structs of @size bytes that consist only of uint64_t. */
 void stats_merge(void *to, const void *from, size_t size);
 void stats_subtract(void *to, const void *from, size_t size);
-/* "[sum,n0,...,n14]", for a document. Returns: caller frees. */
+/* Returns the JSON array "[sum,n0,...,n14]". The caller frees it. */
 char *stats_hist_json(const struct stats_hist *h);
 
-/* ---- the line that a daemon logs every 5 minutes in which it did anything ---- */
+/* ---- the summary that a daemon logs every 5 minutes unless it was idle ---- */
 
-struct summary_values { /* since its start */
+struct summary_values { /* totals since the daemon started */
     uint64_t ops, errors, read_bytes, written_bytes;
     struct stats_hist seconds;
 };
-struct summary { /* zero-initialise */
+struct summary {  /* zero-initialise */
     uint64_t due; /* env_now() */
     struct summary_values last;
 };
 #define SUMMARY_TEXT_MAX 160
-/* Is it time to look? Only then are the values worth gathering for summary_text(). */
+/* Whether a summary is due. Only then does the caller need to gather the values for summary_text(). */
 bool summary_due(struct summary *s, uint64_t now);
-/* "ops=... written_mib=...", what is new since the last time, into @out. False: nothing is. */
+/* Formats the activity since the last call as "ops=... written_mib=..." in @out. Returns false if there was none. */
 bool summary_text(struct summary *s, const struct summary_values *v, char out[SUMMARY_TEXT_MAX]);
 
-/* ---- mounts (the client library's, so gateways are among them) ---- */
+/* ---- statistics of a client, which may be a mount or a gateway ---- */
 
-/* Kinds that have a histogram. NONE: counted alone, as it says nothing of servers. */
+/*
+ * The classes of operations that have a latency histogram. Those of class NONE are only counted, as their latency says nothing about the
+ * servers.
+ */
 #define MOUNT_KINDS(X) X(LOOKUP, "lookup") X(LIST, "list") X(OPEN, "open") X(READ, "read") X(WRITE, "write") X(SYNC, "sync") \
     X(CHANGE, "change") X(LOCK, "lock")
 enum mount_kind {
@@ -69,7 +75,7 @@ enum mount_kind {
     MOUNT_KIND_NONE = MOUNT_KIND_N,
 };
 
-/* Operations: their place in the table is their tag. New ones come last. */
+/* An operation's position in this table is its tag, so new ones must be appended. */
 #define MOUNT_OPS(X)                                                                                              \
     X(LOOKUP, "lookup", LOOKUP) X(GETATTR, "getattr", LOOKUP) X(READLINK, "readlink", LOOKUP)                     \
     X(GETXATTR, "getxattr", LOOKUP) X(LISTXATTR, "listxattr", LOOKUP) X(STATFS, "statfs", LOOKUP)                 \
@@ -90,36 +96,36 @@ static_assert(MOUNT_OP_N <= 64, "tags of operations");
 enum mount_counter {
     MOUNT_READ_BYTES,
     MOUNT_WRITTEN_BYTES,
-    MOUNT_HITS_NAMES, /* answered without asking a server ... */
+    MOUNT_HITS_NAMES, /* The three kinds of cache hits, which needed no request to a server. */
     MOUNT_HITS_ATTRIBUTES,
     MOUNT_HITS_DATA,
     MOUNT_COUNTER_N,
 };
 static_assert(MOUNT_COUNTER_N <= 32, "tags of counters");
 
-#define MOUNT_ANSWERS 3 /* of stores that are told apart */
+#define MOUNT_ANSWERS 3 /* the replies of the first three storage nodes are timed separately */
 
 struct mount_stats {
     uint64_t ops[MOUNT_OP_N], errors[MOUNT_OP_N];
     uint64_t counters[MOUNT_COUNTER_N];
     struct stats_hist seconds[MOUNT_KIND_N];
-    struct stats_hist acks[MOUNT_ANSWERS];  /* writes of blocks: until the first, second, third store had them durably */
-    struct stats_hist votes[MOUNT_ANSWERS]; /* reads that ask several stores: until so many had answered */
-    struct stats_hist confirm;              /* of these reads: from the data to the vote that confirms it */
+    struct stats_hist acks[MOUNT_ANSWERS];  /* block writes: until the first, second and third replica was durable */
+    struct stats_hist votes[MOUNT_ANSWERS]; /* quorum reads: until the first, second and third reply */
+    struct stats_hist confirm;              /* quorum reads: from the data to the reply that confirms it */
 };
-/* How things are now; not to be added over time. */
+/* Gauges, which must not be accumulated over time. */
 struct mount_now {
-    uint64_t at; /* ns of the mount's own clock: two reports tell a rate */
+    uint64_t at; /* the client's own clock in ns, so that two reports yield a rate */
     uint64_t dirty_bytes;
 };
 
 extern const char *const mount_op_names[MOUNT_OP_N], *const mount_kind_names[MOUNT_KIND_N];
 extern const uint8_t mount_op_kinds[MOUNT_OP_N]; /* enum mount_kind */
 
-/* Is @status a failure of servers, disks or the network, and not an answer as "no such file"? */
+/* Whether @status is a failure of a server, a disk or the network, as opposed to an ordinary result such as "no such file". */
 bool stats_is_failure(int status);
 
-/* Returns: caller frees. Letters, digits, + and / only. */
+/* Encodes the statistics with letters, digits, + and / only. The caller frees the result. */
 char *stats_encode(const struct mount_stats *s, const struct mount_now *now);
-/* BAD_MESSAGE: @ret_x are untouched. */
+/* Decodes the result of stats_encode(). Returns BAD_MESSAGE if it is malformed. */
 TC_MUST_CHECK int stats_decode(const char *text, size_t len, struct mount_stats *ret_stats, struct mount_now *ret_now);

@@ -1,10 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Implements text.h. The results do not depend on the locale. */
 #include "common/base/text.h"
 
 #include <stdio.h>
 #include <string.h>
 
-/* Bytes of the character at @s (@n are left), 0: it is none. By table 3-7 of the Unicode standard; NUL is none here. */
+/*
+ * Returns the length of the UTF-8 character at @text, of which @n bytes are left, or 0 if it is NUL or invalid by table 3-7 of the Unicode
+ * standard.
+ */
 static size_t char_at(const char *text, size_t n)
 {
     const uint8_t *s = (const uint8_t *)text;
@@ -16,7 +20,7 @@ static size_t char_at(const char *text, size_t n)
         if ((s[i] & 0xc0) != 0x80)
             return 0;
     if ((s[0] == 0xe0 && s[1] < 0xa0) || (s[0] == 0xed && s[1] > 0x9f) || (s[0] == 0xf0 && s[1] < 0x90) || (s[0] == 0xf4 && s[1] > 0x8f))
-        return 0; /* too long a form, half of a pair, beyond the last */
+        return 0; /* an overlong form, a surrogate, or beyond U+10FFFF */
     return len;
 }
 

@@ -1,13 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Text that may be of any encoding: names of files, of machines, of clusters. */
+/*
+ * Validates, converts and quotes text whose encoding is unknown, such as the names of files, hosts and clusters, so that it is safe in JSON
+ * and on terminals.
+ */
 #pragma once
 
 #include "common/base/base.h"
 
 bool text_is_utf8(const char *s, size_t n);
-/* As it is if it is UTF-8, else each byte as a character of Latin-1. Returns: caller frees. */
+/* Returns @s unchanged if it is valid UTF-8, and otherwise converts it from Latin-1. The caller frees the result. */
 char *text_from_latin1(const char *s, size_t n);
-/* UTF-8 for whoever takes nothing else: bytes that are none become "\xNN". Returns: caller frees. */
+/* Returns @s as valid UTF-8, with each invalid byte replaced by "\xNN". The caller frees the result. */
 char *text_to_utf8(const char *s, size_t n);
 /* The length of the character at @s if a terminal just displays it. It is 0 for C0, C1 and bidirectional controls and invalid UTF-8. */
 size_t text_printable_char(const char *s, size_t n);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Implements timestamp.h. The text is first parsed into a calendar date and time, which is then validated and converted in its zone. */
 #include "common/base/timestamp.h"
 
 #include <ctype.h>

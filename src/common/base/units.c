@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Implements units.h. Parsing uses integer arithmetic with overflow checks, so large values are exact. */
 #include "common/base/units.h"
 
 #include <ctype.h>
@@ -16,7 +17,7 @@
 struct decimal {
     uint64_t whole;
     uint64_t fraction, scale; /* fraction / scale is added; scale is 1 if there was no decimal point */
-    bool either_way;          /* 1,500 or 1.500: in much of the world each means what the other means here */
+    bool either_way;          /* 1,500 or 1.500, which have each other's meaning in many countries */
 };
 
 static struct parsed refuse(const char *why)

@@ -1,4 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Implements clock_watch.h: choosing the best reading, intersecting the error intervals of time servers, and estimating drift by linear
+ * regression.
+ */
 #include "common/clock/clock_watch.h"
 
 #include <stdio.h>
@@ -6,15 +10,15 @@
 
 #define WARN_NS NS_PER_S
 #define KERNEL_NS (10 * NS_PER_S)
-#define KERNEL_ERROR_MAX (16 * NS_PER_S) /* nothing has set the clock for long, if ever */
-#define GROUP_NS (10 * NS_PER_S)         /* without a word of the leader for so long its clock is not known */
-#define AGES 20000                       /* a reading is off by 1/AGES of its age more: quartz drifts by up to 50 ppm */
-#define CONTRADICTS ((int64_t)(5 * NS_PER_MS)) /* beyond the errors */
-#define SERVER_ERROR_MIN NS_PER_MS       /* good servers differ by so much */
+#define KERNEL_ERROR_MAX (16 * NS_PER_S) /* With a larger error, the clock has not been synchronized recently. */
+#define GROUP_NS (10 * NS_PER_S)         /* An older reading of the group's clock is not used. */
+#define AGES 20000                       /* A reading's error grows by 1/AGES of its age, as quartz drifts by up to 50 ppm. */
+#define CONTRADICTS ((int64_t)(5 * NS_PER_MS)) /* Readings contradict if they differ by this plus their errors. */
+#define SERVER_ERROR_MIN NS_PER_MS       /* Even good servers differ by this much. */
 #define SERVER_MISSES 3
 #define POINT_NS (16 * NS_PER_S)
-#define POINT_LEAP ((int64_t)(100 * NS_PER_MS)) /* no drift does that: the reference was set, or is another */
-#define LINE_NS (120 * NS_PER_S) /* shorter, errors are taken for drift */
+#define POINT_LEAP ((int64_t)(100 * NS_PER_MS)) /* A jump this large means that the reference was set or replaced. */
+#define LINE_NS (120 * NS_PER_S)                /* Over a shorter period, noise would be mistaken for drift. */
 enum { LINE_POINTS = 5 };
 
 static int64_t apart(int64_t a, int64_t b)
@@ -61,7 +65,7 @@ void clock_reading_add(struct clock_readings *c, const struct clock_reading *r)
 
     if (clock_reading_best(c, r->taken, UINT64_MAX, &best) &&
         apart(best.at, r->at) > (int64_t)(best.error + r->error) + CONTRADICTS)
-        c->n = 0; /* that clock was set */
+        c->n = 0; /* The other clock has been set. */
     c->all[c->n % CLOCK_READINGS] = *r;
     c->n = c->n + 1 < 2 * CLOCK_READINGS ? c->n + 1 : CLOCK_READINGS;
 }
@@ -123,7 +127,7 @@ static void line_add(struct clock_line *l, const struct clock_reading *r)
     l->points[l->n++] = (struct clock_point){r->taken, r->at};
 }
 
-/* In billionths: so much faster than the reference this machine's clock is. */
+/* Estimates by how many parts per billion this host's clock is faster than the reference. Returns false without enough data. */
 static bool line_drift(const struct clock_line *l, int64_t *ret)
 {
     double mean_x = 0, mean_y = 0, xy = 0, xx = 0;
@@ -217,7 +221,7 @@ void clock_watch_heard(struct clock_watch *w, unsigned i, const struct clock_rea
     ASSERT(i < w->n_servers);
     if (r) {
         s->missed = 0;
-        if (s->says != CLOCK_SERVER_DISAGREES) /* that is for the end of the round to take back */
+        if (s->says != CLOCK_SERVER_DISAGREES) /* Only the end of the round can revise that. */
             s->says = CLOCK_SERVER_GOOD;
         clock_reading_add(&s->readings, r);
         return;
@@ -229,7 +233,9 @@ void clock_watch_heard(struct clock_watch *w, unsigned i, const struct clock_rea
     }
 }
 
-/* Where most servers' clocks may be, each within its error. False: they contradict each other, or say nothing. */
+/*
+ * Finds the interval in which the error intervals of most servers overlap. Returns false unless a majority of those with a reading agree.
+ */
 static bool servers_agree(struct clock_watch *w, uint64_t now, struct clock_reading *ret)
 {
     int64_t from[SNTP_SERVERS_MAX], to[SNTP_SERVERS_MAX], lo = 0, hi = 0;
@@ -246,7 +252,7 @@ static bool servers_agree(struct clock_watch *w, uint64_t now, struct clock_read
         from[i] = r.at - (int64_t)MAX(r.error, SERVER_ERROR_MIN);
         to[i] = r.at + (int64_t)MAX(r.error, SERVER_ERROR_MIN);
     }
-    for (unsigned i = 0; i < w->n_servers; i++) { /* the overlap of most begins where one of them does */
+    for (unsigned i = 0; i < w->n_servers; i++) { /* The best overlap begins where one of the intervals does. */
         unsigned n = 0;
         int64_t end = to[i];
 
@@ -283,7 +289,7 @@ bool clock_watch_round(struct clock_watch *w, struct env *env)
     return w->servers_off > 0 && w->servers_off < CLOCK_RUNNING;
 }
 
-/* ---- what others are told ---- */
+/* ---- reporting ---- */
 
 void clock_watch_state(const struct clock_watch *w, struct env *env, struct clock_state *ret)
 {
@@ -297,7 +303,7 @@ void clock_watch_state(const struct clock_watch *w, struct env *env, struct cloc
         s.known = true;
         s.offset = ahead(ref, env);
         s.error = aged(ref, now).error;
-        /* Time servers tell how far the clock is off, the group's clock how often that was seen, and the other way round. */
+        /* The best reference gives the offset, but repeated measurements against either one can confirm it. */
         s.off = is_off(w, ref, env) && MAX(w->servers_off, w->group_off) >= CLOCK_RUNNING;
         s.drifts = line_drift(w->servers.taken ? &w->servers_line : &w->group_line, &s.drift);
     }

@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * How right this machine's clock is. Numbers in, a state out: whoever asks the kernel, the leader and time servers is elsewhere.
- * No decision of Tercet needs it; it informs, and never sets a clock.
+ * Estimates the offset and drift of this host's clock, for status reports and warnings. Other modules query the leader and the time
+ * servers, and pass their readings in. The result is informational: correctness never depends on it, and no clock is ever set. The helpers
+ * for comparing clocks also let a leader whose clock is far off find a successor.
  *
- * Clocks are compared as distances from this machine's monotonic clock (env_now). So one that is set is noticed at once, and a
- * measurement stays good when this machine's own clock is set.
+ * A reading is the offset of another clock from this host's monotonic clock (env_now). A step of either wall clock is therefore noticed at
+ * once, and readings remain valid when the local clock is set.
  *
- * The references, best first: time servers, if configured; the clock of most metadata members (the group's), which the
- * leader tells. The kernel knows whether something keeps the clock right, but not against whom.
+ * The preferred reference is the configured time servers. The next is the "group's clock", on which a majority of the metadata servers
+ * agree and which the leader reports. The kernel only tells whether something such as an NTP daemon synchronizes the clock.
  */
 #pragma once
 
@@ -16,39 +17,42 @@
 #include "common/wire/schema.h"
 
 enum { CLOCK_MEMBERS_MAX = 16, CLOCK_READINGS = 20, CLOCK_POINTS = 30, CLOCK_RUNNING = 3 };
-#define CLOCK_APART ((int64_t)(2 * NS_PER_S)) /* clocks that are nearer agree */
-#define CLOCK_FAR ((int64_t)(60 * NS_PER_S))    /* who is off by more does not lead if another can */
-#define CLOCK_LOOK_NS (2 * NS_PER_S)           /* clock_watch_look() is due */
+#define CLOCK_APART ((int64_t)(2 * NS_PER_S)) /* Clocks that are closer than this agree. */
+#define CLOCK_FAR ((int64_t)(60 * NS_PER_S))  /* A leader that is further off hands over if it can. */
+#define CLOCK_LOOK_NS (2 * NS_PER_S)          /* the interval between calls of clock_watch_look() */
 
-/* What another clock said. */
+/* One measurement of another clock. */
 struct clock_reading {
-    int64_t at;     /* it, when env_now() was 0 here */
-    uint64_t error; /* that @at is off at most; half the round trip */
-    uint64_t taken; /* env_now(); 0: never */
+    int64_t at;     /* the other clock's time minus env_now() */
+    uint64_t error; /* the maximum error of `at`: half the round trip */
+    uint64_t taken; /* env_now() at the measurement; 0 if there was none */
 };
 
-/* The last readings of one clock, of which the best counts. One that contradicts them all begins anew. */
+/* The latest readings of one clock. A reading that contradicts the best of them discards them all, because that clock has been set. */
 struct clock_readings {
     struct clock_reading all[CLOCK_READINGS];
     unsigned n;
 };
 void clock_reading_add(struct clock_readings *c, const struct clock_reading *r);
-/* With what its age adds to its error. False: there is none, or all are older than @age. */
+/* Returns the reading with the smallest error, which grows with its age. Returns false if none is younger than @age. */
 bool clock_reading_best(const struct clock_readings *c, uint64_t now, uint64_t age, struct clock_reading *ret);
-/* A clock that stood at @from and @to while a question was under way from @sent until now. */
+/* Makes a reading from a query that was sent at @sent and answered at @now, and that the other clock timed at @from and @to. */
 struct clock_reading clock_reading_of(uint64_t sent, uint64_t now, int64_t from, int64_t to);
 
-/* The middle of those of @at[@n] that agree; sorts @at. False: they are no majority of @total. */
+/* Returns the median of those of the @n offsets in @at that agree, or false if they are no majority of @total. It sorts @at. */
 bool clock_of_majority(int64_t *at, unsigned n, unsigned total, int64_t *ret);
 
-/* A metadata member, as the leader knows it. */
+/* A metadata server's clock, as the leader knows it. */
 struct clock_member {
     int64_t at;    /* as in a reading */
-    bool known;    /* @at is, and of now: what is silent has no say */
-    bool able;     /* to lead */
-    uint64_t rank; /* of those able the highest is best */
+    bool known;    /* whether `at` is known and recent; a silent server does not count */
+    bool able;     /* whether it could become the leader */
+    uint64_t rank; /* Among the able servers, the highest rank is preferred. */
 };
-/* Who is to lead instead of @self, whose clock is minutes off that of a majority: one that agrees with the majority. -1: nobody. */
+/*
+ * If the clock of the leader @self is more than CLOCK_FAR from that of a majority, returns the index of a server that agrees with the
+ * majority and should take over. Otherwise, or if there is no such server, returns -1.
+ */
 int clock_successor(const struct clock_member *m, unsigned n, unsigned self);
 
 struct clock_point {
@@ -56,7 +60,7 @@ struct clock_point {
     int64_t at;
 };
 
-struct clock_line { /* one reference over time: its slope is the drift of this machine's clock */
+struct clock_line { /* One reference over time; its slope gives the drift of this host's clock. */
     struct clock_point points[CLOCK_POINTS];
     unsigned n;
 };
@@ -66,36 +70,36 @@ enum clock_server_says { CLOCK_SERVER_SILENT, CLOCK_SERVER_GOOD, CLOCK_SERVER_DI
 struct clock_server {
     char name[SNTP_HOST_MAX + 8]; /* as configured */
     struct clock_readings readings;
-    unsigned missed; /* answers, in a row */
+    unsigned missed; /* consecutive queries without a usable answer */
     enum clock_server_says says;
 };
 
 struct clock_watch {
-    uint64_t warn; /* ns */
+    uint64_t warn; /* the offset that causes a warning, in ns */
     uint64_t kernel_at;
     struct env_clock kernel;
-    struct clock_reading group, servers; /* the references now */
+    struct clock_reading group, servers; /* the current readings of the two references */
     struct clock_line group_line, servers_line;
-    unsigned group_off, servers_off; /* measurements running that found this clock off */
+    unsigned group_off, servers_off; /* consecutive measurements that found this clock off */
     struct clock_server *server;
     unsigned n_servers;
 };
 
-/* @warn_ns: off by more than that is worth a warning; 0: a second. */
+/* An offset above @warn_ns causes a warning; 0 selects one second. */
 void clock_watch_init(struct clock_watch *w, uint64_t warn_ns);
 void clock_watch_fini(struct clock_watch *w);
 void clock_watch_name_servers(struct clock_watch *w, const struct sntp_server *list, unsigned n);
 
-/* Every CLOCK_LOOK_NS: asks the kernel now and then, compares this machine's clock with the group's. */
+/* Call this every CLOCK_LOOK_NS. It compares this host's clock with the group's, and occasionally queries the kernel. */
 void clock_watch_look(struct clock_watch *w, struct env *env);
-/* The group's clock, as the leader told it. */
+/* Records a reading of the group's clock that the leader has reported. */
 void clock_watch_group(struct clock_watch *w, const struct clock_reading *r);
-/* What server @i said; NULL: nothing, or nothing good (@says). */
+/* Records the reading of time server @i. If there was no usable answer, @r is NULL and @says tells why. */
 void clock_watch_heard(struct clock_watch *w, unsigned i, const struct clock_reading *r, enum clock_server_says says);
-/* All servers that were asked have answered or will not. True: look again soon, this clock may be off. */
+/* Ends a round of queries to the time servers. Returns true if the clock may be off, and they should be queried again soon. */
 bool clock_watch_round(struct clock_watch *w, struct env *env);
 
-/* The state as others are told it. */
+/* Returns the state of the clock as it is reported to others. */
 void clock_watch_state(const struct clock_watch *w, struct env *env, struct clock_state *ret);
 const char *clock_source_name(uint32_t source);
 const char *clock_server_name(enum clock_server_says says);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Implements sntp.h. NTP timestamps are converted to nanoseconds since 1970. */
 #include "common/clock/sntp.h"
 
 #include <ctype.h>
@@ -11,7 +12,7 @@
 
 enum { VERSION = 4, MODE_CLIENT = 3, MODE_SERVER = 4, LEAP_UNSYNCED = 3, STRATUM_MAX = 15 };
 
-/* Places of fields. */
+/* The offsets of a packet's fields. */
 enum { AT_STRATUM = 1, AT_DELAY = 4, AT_DISPERSION = 8, AT_KISS = 12, AT_ORIGIN = 24, AT_RECEIVED = 32, AT_SENT = 40 };
 
 static uint32_t get_be32(const uint8_t *p)
@@ -61,7 +62,7 @@ enum sntp_refusal sntp_read(const void *packet, size_t n, uint64_t nonce, struct
         return SNTP_UNSYNCED;
     a = (struct sntp_answer){get_time(p + AT_RECEIVED), get_time(p + AT_SENT), get_short(p + AT_DELAY) / 2 + get_short(p + AT_DISPERSION)};
     if (a.sent < a.received || a.sent - a.received > (int64_t)NS_PER_S)
-        return SNTP_UNSYNCED; /* set while it answered */
+        return SNTP_UNSYNCED; /* The server's clock was set while it answered. */
     *ret = a;
     return SNTP_GOOD;
 }

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Packets of SNTP (RFC 4330): one question, one answer. Nothing but bytes and numbers in here; who sends them is sntp_client.c.
+ * Encodes SNTP requests, decodes the replies (RFC 4330), and parses the configured list of time servers. It does no I/O; sntp_client.c
+ * sends the packets.
  *
- * The question bears a random number where others put their time. The server repeats it, so an answer that nobody here
- * asked for is recognised, and nobody learns our clock.
+ * A request carries a random nonce in place of the transmit time. The server echoes it, so unsolicited replies are recognized, and the
+ * local clock is not revealed.
  */
 #pragma once
 
@@ -14,28 +15,31 @@ enum { SNTP_PACKET = 48, SNTP_SERVERS_MAX = 8, SNTP_PORT = 123, SNTP_HOST_MAX = 
 
 void sntp_ask(uint8_t packet[SNTP_PACKET], uint64_t nonce);
 
-/* Why an answer tells no time. */
+/* Whether a reply is usable, and why not. */
 enum sntp_refusal {
     SNTP_GOOD = 0,
-    SNTP_FOREIGN,  /* no answer to this question: as if it had not come */
-    SNTP_UNSYNCED, /* the server does not know the time itself */
-    SNTP_SLOWER,   /* kiss of death: asked too often */
-    SNTP_AWAY,     /* kiss of death: never to be asked again */
+    SNTP_FOREIGN,  /* not a reply to this request, so it must be ignored */
+    SNTP_UNSYNCED, /* the server is not synchronized itself */
+    SNTP_SLOWER,   /* kiss of death: poll less often */
+    SNTP_AWAY,     /* kiss of death: stop polling */
 };
 
 struct sntp_answer {
     int64_t received, sent; /* by the server's clock, ns since 1970 */
-    uint64_t error;         /* that it may be off itself, ns */
+    uint64_t error;         /* the server's own maximum error, in ns */
 };
 
 enum sntp_refusal sntp_read(const void *packet, size_t n, uint64_t nonce, struct sntp_answer *ret);
 
-/* A server as users name it. */
+/* A time server as it is configured. */
 struct sntp_server {
     char host[SNTP_HOST_MAX]; /* "[::1]" with its brackets */
     uint16_t port;
-    bool pool; /* a public pool, whose terms ask for patience */
+    bool pool; /* part of pool.ntp.org, whose terms require a long polling interval */
 };
 
-/* "a, b:1123, [::1]" into @ret. Returns their number. CONFIG: *ret_bad begins at what is none, or is one too many. */
+/*
+ * Parses a list such as "a, b:1123, [::1]", and returns the number of servers. On CONFIG, *@ret_bad points to the entry that is invalid or
+ * exceeds the limit.
+ */
 TC_MUST_CHECK int sntp_servers(const char *list, struct sntp_server ret[SNTP_SERVERS_MAX], const char **ret_bad);

@@ -1,4 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Implements sntp_client.h. Queries run in rounds: all servers that are due are queried together, and the round ends when each has answered
+ * or timed out.
+ */
 #include "common/clock/sntp_client.h"
 
 #include <netdb.h>
@@ -11,7 +15,7 @@
 #include "common/env/resolver.h"
 #include "common/env/os_env.h"
 
-#define ANSWER_NS (3 * NS_PER_S) /* for the name and the answer */
+#define ANSWER_NS (3 * NS_PER_S) /* for resolving the name and receiving the answer */
 #define SOON_NS (16 * NS_PER_S)  /* RFC 4330, section 10, forbids intervals below 15 s */
 #define USUAL_NS (64 * NS_PER_S)
 #define POOL_NS (1800 * NS_PER_S)
@@ -19,15 +23,16 @@ enum { SOON_TIMES = 4, SLOWER_MAX = 5, POOL_RETRIES = 4 };
 
 struct asked {
     struct sntp_client *a;
-    unsigned i; /* in the watch, too */
+    unsigned i; /* the server's index, here and in the clock_watch */
     struct sntp_server server;
     struct resolver_query *name;
     struct host_addresses found;
-    unsigned address; /* of found */
-    int fd;           /* -1: no question under way. One socket each: its port is random, and only that server is heard */
+    unsigned address; /* selects one of the addresses in `found` */
+    /* -1 between queries. Each query has its own connected socket, so its port is random and only that server can answer. */
+    int fd;
     uint64_t nonce, sent;
     uint64_t due;
-    unsigned answers, misses, slower; /* slower: times it said so */
+    unsigned answers, misses, slower; /* `slower` counts the server's requests to slow down. */
     bool away;
 };
 
@@ -36,7 +41,7 @@ struct sntp_client {
     struct clock_watch *watch;
     struct env_timer timer;
     int names_fd;
-    uint64_t deadline; /* of the round; 0: none is under way */
+    uint64_t deadline; /* the end of the current round; 0 between rounds */
     unsigned n, under_way;
     struct asked all[SNTP_SERVERS_MAX];
 };
@@ -69,7 +74,7 @@ static void round_end(struct sntp_client *a)
     plan(a);
 }
 
-/* @r: what it said; NULL: nothing good. */
+/* Ends a query and schedules the next. @r is the reading, or NULL if there was no usable answer. */
 static void ended(struct asked *s, const struct clock_reading *r, enum clock_server_says says)
 {
     struct sntp_client *a = s->a;
@@ -88,7 +93,7 @@ static void ended(struct asked *s, const struct clock_reading *r, enum clock_ser
             wait = SOON_NS;
     } else {
         s->misses++;
-        s->address++; /* perhaps another of its addresses answers */
+        s->address++; /* Another of its addresses may answer. */
         if (!s->slower && s->server.pool && s->misses <= POOL_RETRIES)
             wait = MIN(wait, USUAL_NS << s->misses);
         else if (!s->slower && !s->server.pool && s->misses < SOON_TIMES)
@@ -126,7 +131,7 @@ static void on_answer(void *arg, short revents TC_UNUSED)
     if (n < 0 && (errno == EAGAIN || errno == EINTR))
         return;
     if (n < 0) {
-        ended(s, NULL, CLOCK_SERVER_SILENT); /* nobody listens there */
+        ended(s, NULL, CLOCK_SERVER_SILENT); /* The port is unreachable. */
         return;
     }
     why = sntp_read(packet, (size_t)n, s->nonce, &answer);
@@ -141,7 +146,7 @@ static void on_answer(void *arg, short revents TC_UNUSED)
     ended(s, &r, CLOCK_SERVER_GOOD);
 }
 
-/* A socket that speaks with @address alone. */
+/* Returns a UDP socket that is connected to @address, or -1. */
 static int open_socket(const struct host_address *address, uint16_t port)
 {
     struct addrinfo hints = {.ai_socktype = SOCK_DGRAM, .ai_flags = AI_NUMERICHOST | AI_NUMERICSERV}, *to;
@@ -201,7 +206,10 @@ static void on_names(void *arg, short revents TC_UNUSED)
     }
 }
 
-/* A pool gives other machines each time; a server may have moved when it is silent. */
+/*
+ * Starts a query. The name is resolved again for a pool, which returns different hosts each time, and for a silent server, which may have
+ * moved.
+ */
 static void begin(struct asked *s)
 {
     if (s->found.n && !s->server.pool && !s->misses) {
@@ -219,14 +227,14 @@ static void on_timer(struct env_timer *t)
     uint64_t now = env_now(a->env);
     bool due[SNTP_SERVERS_MAX] = {false};
 
-    if (a->deadline) { /* who has not answered does not */
+    if (a->deadline) { /* The round has timed out. */
         for (unsigned i = 0; i < a->n; i++)
             if (a->all[i].fd >= 0 || a->all[i].name)
                 ended(&a->all[i], NULL, CLOCK_SERVER_SILENT);
         return;
     }
     a->deadline = now + ANSWER_NS;
-    a->under_way = 1; /* this call: the round cannot end in it */
+    a->under_way = 1; /* Counting this call keeps the round from ending inside it. */
     for (unsigned i = 0; i < a->n; i++) {
         due[i] = !a->all[i].away && a->all[i].due <= now;
         a->under_way += due[i];

@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Asks the time servers of the configuration, and tells a clock_watch what they say. Nobody is asked unless configured.
+ * Polls the time servers in the configuration over SNTP, and passes their readings to a clock_watch. It never sets the clock, and it
+ * contacts no server unless one is configured. Each server goes through this cycle:
  *
- *   waits ──► its name is looked up ──► asked ──► answered, or silent for ANSWER_NS ──► waits
+ *   waiting ──► resolving its name ──► queried ──► answered, or silent for ANSWER_NS ──► waiting
  *
- * Four times at the start, and when the clock looks wrong, a server is asked after 16 s, else after 64. Public pools are asked
- * every 30 minutes at most, as their terms want it. Who answers with a kiss of death is asked less often, or never again.
+ * A server is polled every 64 s, or every 16 s for the first four times and while the clock looks wrong. A public pool is polled every 30
+ * minutes, as its terms of use require, with a few earlier retries if it is silent. A server that answers with a kiss-of-death packet is
+ * polled less often, or never again.
  */
 #pragma once
 
@@ -14,5 +16,5 @@
 
 struct sntp_client;
 
-/* @env is an os_env, the result lasts as long as the process. NULL: no servers are configured. */
+/* Starts polling. @env must be an os_env, and the result lives as long as the process. Returns NULL if no servers are configured. */
 struct sntp_client *sntp_client_new(struct env *env, const struct config *config, struct clock_watch *w);

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What the main() of every daemon shares: process limits, logging, and restarting itself. */
+/*
+ * Startup code that the main() of every daemon shares: resource limits, the allocator's settings, logging, and restarting the daemon, for
+ * example to wait for free space after the disk has filled up. The declarations are in cli.h.
+ */
 #include <errno.h>
 #include <limits.h>
 #include <malloc.h>
@@ -23,7 +26,7 @@ int cli_daemon_env(const struct cli *c, const struct config *config, struct env 
     int r;
 
     (void)signal(SIGPIPE, SIG_IGN);
-    /* Buffers of up to 1 MiB come and go all the time: not by mmap and page faults, each time. */
+    /* Buffers of up to 1 MiB are allocated and freed constantly. Using mmap() for them would cause page faults every time. */
     (void)mallopt(M_MMAP_THRESHOLD, MMAP_THRESHOLD);
     (void)mallopt(M_TRIM_THRESHOLD, 2 * MMAP_THRESHOLD);
     /*
@@ -33,7 +36,7 @@ int cli_daemon_env(const struct cli *c, const struct config *config, struct env 
     (void)mallopt(M_ARENA_MAX, c->server ? 1 : 4);
     if (getrlimit(RLIMIT_NOFILE, &files) == 0 && files.rlim_cur < FILES_WANTED) {
         files.rlim_cur = MIN(files.rlim_max, (rlim_t)FILES_WANTED);
-        (void)setrlimit(RLIMIT_NOFILE, &files); /* fewer will do for a small cluster */
+        (void)setrlimit(RLIMIT_NOFILE, &files); /* A small cluster works with a lower limit. */
     }
     log_setup(config ? (enum log_level)config->log.level : LOG_LEVEL_INFO, 2);
     if (config && config->notes)
@@ -62,13 +65,13 @@ bool cli_files(const struct cli *c, uint32_t *ret_files, int *ret_status)
 
 #define ROOM_VARIABLE "TERCET_AWAIT_ROOM"
 
-/* What is kept back is for this, too. */
+/* Whether @dir has enough free space to start. The reserved space counts, because it is meant for this too. */
 static bool room(const char *dir)
 {
     uint64_t total, avail;
 
     if (vfs_space(vfs_posix(), dir, &total, &avail) < 0)
-        return true; /* opening it will say why */
+        return true; /* Opening the directory will report the error. */
     return avail + space_reserve_held(vfs_posix(), dir) >= space_reserve_size(total) / 4;
 }
 

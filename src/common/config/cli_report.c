@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Errors and notes on standard error. Whatever text a caller passes, no control character in it reaches the terminal. */
+/*
+ * Prints a command's errors and notes on standard error (cli.h). Whatever text a caller passes, no control character in it reaches the
+ * terminal.
+ */
 #include <stdarg.h>
 #include <string.h>
 

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Sizes, counts, durations and times on a command line: the parsers, with the same messages everywhere. */
+/*
+ * Parses sizes, counts, durations and times in command-line arguments (cli.h), with the same messages in every command. Each function
+ * returns 0 or the exit status for a usage error, and prints a note if it had to interpret an ambiguous value.
+ */
 #include <inttypes.h>
 #include <time.h>
 

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Implements config_text.h. A file is replaced by renaming a temporary file over it, under a lock on its directory. */
 #include "common/config/config_text.h"
 
 #include <fcntl.h>
@@ -72,12 +73,12 @@ static int write_over(const char *dir, const char *path, const char *text)
 
 int config_text_replace(const char *path, const char *was, const char *text, char *why, size_t why_size)
 {
-    char *real = realpath(path, NULL); /* of a symbolic link its target is replaced */
+    char *real = realpath(path, NULL); /* For a symbolic link, the target is replaced. */
     const char *to = real ? real : path;
     char *dir = dir_of(to);
     int r = daemon_make_parents(to, why, why_size), lock;
 
-    if (r == 0) { /* one at a time looks what is there, and replaces it */
+    if (r == 0) { /* The lock makes the comparison and the replacement one step. */
         lock = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
         if (lock < 0 || flock(lock, LOCK_EX) < 0)
             r = tc_error_from_errno(errno);

@@ -1,37 +1,45 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The configuration as text. Commands and daemons add and take away sections; whatever else people have written stays.
+ * Edits a configuration file as text, so that commands and daemons can add, change and remove sections while everything else that the
+ * administrator wrote is preserved.
  *
- * Several may change one file at a time. So each says what it has read, and nothing is written if that is no longer there.
+ * Several processes may edit one file at the same time. Each therefore passes the text that it has read, and the file is replaced only if
+ * it still has that text. Reading and replacing block.
  */
 #pragma once
 
 #include "common/config/config.h"
 
-/* What the commands write begins so. While this stands in the file, daemons keep its metadata members as the group is. */
+/* The start of a file that a command has generated. While a file contains it, daemons update its [meta.N] sections. */
 #define CONFIG_MANAGED_MARK "# Written by tercet"
 
-struct config_member { /* of the metadata group, as it is */
+struct config_member { /* a current member of the metadata cluster */
     uint32_t id;
     char endpoint[256];
 };
 
-/* NULL: the file is not there. Returns: caller frees. */
+/* Returns the file's text, which the caller frees, or NULL if the file cannot be opened. */
 char *config_text_read(const char *path);
-/* @text in the place of @was (NULL: no file), whole or not at all. AGAIN: the file has something else by now. @why names any error. */
+/*
+ * Atomically replaces the file with @text, provided that it still contains @was, or does not exist if @was is NULL. Returns AGAIN if it has
+ * changed. @why describes any error.
+ */
 TC_MUST_CHECK int config_text_replace(const char *path, const char *was, const char *text, char *why, size_t why_size);
 
-/* The same for a configuration. CONFIG: @text is not a valid one, and nothing was written. */
+/* The same, but returns CONFIG without writing anything if @text is not a valid configuration. */
 TC_MUST_CHECK int config_text_commit(const char *path, const char *was, const char *text, char *why, size_t why_size);
 
-/* Each takes @text. Returns: caller frees. */
-char *config_text_remove_node(char *text, const char *kind, uint32_t id); /* section [@kind.@id] */
+/* Each of the following functions consumes @text and returns the edited text, which the caller frees. */
+char *config_text_remove_node(char *text, const char *kind, uint32_t id); /* removes [@kind.@id] */
 char *config_text_add_node(char *text, const char *kind, uint32_t id, const char *endpoint, const char *data, const char *zone);
-/* Gives the line of @key in [@kind.@id], if there is one, another value. */
+/* Sets the value of @key in [@kind.@id]. It does nothing if the section has no such key. */
 char *config_text_set(char *text, const char *kind, uint32_t id, const char *key, const char *value);
 /* Sets or adds the key `fast` of [storage.@id]. An empty @dir removes it. */
 char *config_text_fast(char *text, uint32_t id, const char *dir);
-/* The [meta.N] of those @members, where @c is what @text says. A section at @own, the host of this machine, stays in any case: it may be
- * about to join. Those that stay keep all but their endpoint. New ones have their data in @state; NULL: as the others. */
+/*
+ * Makes the [meta.N] sections match @members. @c is the parsed form of @text. A section for the host @own, which is this machine, is never
+ * removed or readdressed, because its server may be about to join. In the other existing sections only the endpoint changes. New sections
+ * get a data directory below @state, or next to those of the others if @state is NULL.
+ */
 char *config_text_members(char *text, const struct config *c, const struct config_member *members, uint32_t n, const char *own,
                           const char *state);

@@ -1,4 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Implements config_updater.h. A rewrite that collides with another writer is retried at the next check. After any other failure, the file
+ * is left alone until the membership changes again.
+ */
 #include "common/config/config_updater.h"
 
 #include <string.h>

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Implements config_value.h. It tolerates the no-break spaces and typographic quotes that come with text copied from documents. */
 #include "common/config/config_value.h"
 
 #include <inttypes.h>
@@ -27,7 +28,7 @@ const char *config_format_number(uint64_t value, enum config_type type, char out
     return out;
 }
 
-/* A blank, or the first byte of a non-breaking one, which comes along from web pages. */
+/* Returns the length of the space, tab or no-break space at @s, or 0. */
 static size_t blank_at(const char *s)
 {
     return *s == ' ' || *s == '\t' ? 1 : s[0] == '\xc2' && s[1] == '\xa0' ? 2 : 0;
@@ -46,7 +47,7 @@ static char *trimmed(const char *s, size_t n)
 
 char *config_read_text(const char *value)
 {
-    static const char *const quotes[][2] = {{"\"", "\""}, {"'", "'"}, {"\xe2\x80\x9c", "\xe2\x80\x9d"}}; /* also those of word processors */
+    static const char *const quotes[][2] = {{"\"", "\""}, {"'", "'"}, {"\xe2\x80\x9c", "\xe2\x80\x9d"}}; /* and typographic ones */
     char *text = trimmed(value, strlen(value)), *plain;
     size_t n = 0;
 
@@ -57,7 +58,7 @@ char *config_read_text(const char *value)
             continue;
         n = strlen(quotes[i][1]);
         if (end[n] != '\0' && (!blank_at(end + n) || end[n + strspn(end + n, " \t")] != '#'))
-            break; /* quotes around a part: they belong to it */
+            break; /* Quotes around only a part of the value belong to the value. */
         plain = tc_asprintf("%.*s", (int)(end - begin), begin);
         free(text);
         return plain;

@@ -1,19 +1,22 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What people write behind a "=": numbers with units, quotes, comments. For config.c. */
+/*
+ * Parses and formats the values in a configuration file: numbers with units, quoted text, trailing comments and endpoints. config.c uses it
+ * for whatever follows the "=" of a line.
+ */
 #pragma once
 
 #include "common/base/units.h"
 #include "common/config/config.h"
 
-/* "512M", "1 GB", "10 min", "7d" into bytes, ms or seconds; plain numbers too. */
+/* Parses a plain number, or one with a unit such as "512M", "10 min" or "7d", into bytes, milliseconds or seconds as @type requires. */
 struct parsed config_parse_number(const char *s, enum config_type type);
-/* @value as it could be written in the file: "64M", "10 minutes". Returns @out. */
+/* Formats @value as it could be written in the file, such as "64M" or "10 minutes". Returns @out. */
 const char *config_format_number(uint64_t value, enum config_type type, char out[DURATION_TEXT]);
-/* Without what begins with " #", blanks around it and quotes. Returns: caller frees. */
+/* Returns @value without surrounding blanks, enclosing quotes and a comment that begins with " #". The caller frees it. */
 char *config_read_text(const char *value);
-/* "m1:7101" into "tcp://m1:7101". Returns: caller frees. */
+/* Adds the scheme if it is missing, so "m1:7101" becomes "tcp://m1:7101". The caller frees the result. */
 char *config_read_endpoint(const char *value);
 
 bool config_is_utf8(const char *s);
-/* Is @name that of a cluster formatted as @p? Also if one of the two was written in Latin-1. */
+/* Whether the cluster name @name equals the stored name @p of @n bytes, even if one of them is encoded as Latin-1. */
 bool config_same_name(const char *name, const char *p, size_t n);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Implements daemon.h. The notification follows the protocol of sd_notify(3), so libsystemd is not needed. */
 #include "common/config/daemon.h"
 
 #include <mntent.h>
@@ -11,7 +12,7 @@
 
 #include "common/env/vfs_tree.h"
 
-/* sd_notify(3): one datagram to the socket that NOTIFY_SOCKET names; "@" stands for the first byte of an abstract one. */
+/* Sends one datagram to the socket that NOTIFY_SOCKET names. A leading "@" denotes an abstract socket. */
 void daemon_ready(void)
 {
     static const char text[] = "READY=1";
@@ -42,7 +43,7 @@ static bool is_below(const char *path, const char *top)
     return n > 1 && strncmp(path, top, n) == 0 && (path[n] == '/' || path[n] == '\0');
 }
 
-/* Is the deepest mount point above @dir that @table has in @ret? */
+/* Finds the deepest mount point at or above @dir, other than /, in the mount table @table. Returns false if there is none. */
 static bool mount_above(const char *table, const char *dir, char *ret, size_t size)
 {
     FILE *f = setmntent(table, "re");
@@ -71,7 +72,7 @@ int daemon_check_mounted(const char *dir, char *why, size_t why_size)
     return -TC_E_NOENT;
 }
 
-/* @dir without its last name; "/" above all. Returns: caller frees. */
+/* Returns the parent of @dir, which the caller frees. The root is its own parent. */
 static char *parent_of(const char *dir)
 {
     char *up = tc_strdup(dir), *end = up + strlen(up);
@@ -122,7 +123,7 @@ int daemon_check_dir(const char *dir, const char *foreign, char *why, size_t why
     } else if (!S_ISDIR(st.st_mode)) {
         r = -TC_E_NOTDIR;
         snprintf(why, why_size, "%s: %s is not a directory", dir, at);
-    } else if (geteuid() == 0 && access(at, W_OK | X_OK) < 0) { /* another user than the daemon's cannot say */
+    } else if (geteuid() == 0 && access(at, W_OK | X_OK) < 0) { /* Only root's result is meaningful. */
         r = tc_error_from_errno(errno);
         snprintf(why, why_size, "%s: cannot write to %s: %s", dir, at, strerror(errno));
     } else if (strcmp(at, dir) != 0) {

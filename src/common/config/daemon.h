@@ -1,20 +1,23 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What a server's main() has to do with the machine it starts on: its data directory, and its supervisor. */
+/* Helpers for a server's startup: checking and creating its data directory, and notifying systemd that it is ready. */
 #pragma once
 
 #include "common/config/config.h"
 
-/* Tell systemd (Type=notify) that the daemon serves. Does nothing under another supervisor. */
+/* Tells systemd (Type=notify) that the daemon is serving. It does nothing under another supervisor. */
 void daemon_ready(void);
 
 /*
- * Make the directories above @dir that are not there. Not below a mount point of /etc/fstab where nothing is mounted: what
- * belongs on a disk of its own is not begun on another. On error @why has the reason.
+ * Creates the missing parent directories of @dir. It refuses to do so below a mount point in /etc/fstab that is not mounted, because the
+ * data would end up on the wrong disk. On an error, @why has the reason.
  */
 TC_MUST_CHECK int daemon_make_parents(const char *dir, char *why, size_t why_size);
 
 /* Fails if /etc/fstab has a mount point at or above @dir on which nothing is mounted. @why then says so. */
 TC_MUST_CHECK int daemon_check_mounted(const char *dir, char *why, size_t why_size);
 
-/* Could a daemon use @dir? Creates nothing; @foreign: a name that only directories of the other kind have. 0, or @why says. */
+/*
+ * Checks whether a daemon could use @dir, without creating anything. @foreign is a file name that only the data directories of the other
+ * kind of server contain. On an error, @why has the reason.
+ */
 TC_MUST_CHECK int daemon_check_dir(const char *dir, const char *foreign, char *why, size_t why_size);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The files of known_servers.h. Each is named after a hash of the named servers. */
+/* Implements known_servers.h. Each file is named after a hash of the list of named servers that it belongs to. */
 #include "common/config/known_servers.h"
 
 #include <errno.h>

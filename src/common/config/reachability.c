@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Implements reachability.h by resolving the hosts of all endpoints in parallel. */
 #include "common/config/reachability.h"
 
 #include <inttypes.h>
@@ -23,7 +24,7 @@ static uint32_t hosts_add(struct hosts *h, const char *endpoint)
     const char *port;
     int r = endpoint_split(endpoint, host, &port);
 
-    ASSERT(r == 0); /* config.c took it */
+    ASSERT(r == 0); /* config.c has validated the endpoint. */
     for (uint32_t i = 0; i < h->n; i++)
         if (strcmp(h->names[i], host) == 0)
             return i;
@@ -54,7 +55,7 @@ static void hosts_free(struct hosts *h)
     free(h->found);
 }
 
-/* Is any of them, but for @self, another machine than this? A name that this one does not know is. */
+/* Whether any host other than @self is a different machine. A name that does not resolve counts as one. */
 static bool others_elsewhere(const struct hosts *h, uint32_t self)
 {
     for (uint32_t i = 0; i < h->n; i++)
@@ -92,7 +93,7 @@ char *reachability_listen_endpoint(const struct config *c, const struct config_n
 
 static uint32_t warn_node(const struct config *c, const char *kind, const struct config_node *n, struct hosts *h, FILE *f)
 {
-    uint32_t i = hosts_add(h, n->endpoint); /* all are in it */
+    uint32_t i = hosts_add(h, n->endpoint); /* It is already in the list, so this only finds its index. */
     const struct host_addresses *a = &h->found[i];
     const char *name = h->names[i];
     bool number = name[0] == '[' || (a->n && strcmp(name, a->list[0].text) == 0);

@@ -1,18 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Can the machines of a configuration reach each other by the names that stand in it? What one machine can say of that:
- * which names it does not know, and which mean itself. Blocks for some seconds where a name server is silent.
+ * Checks whether the hosts in a configuration can reach each other by the names that it uses, as far as one host can tell: it finds names
+ * that do not resolve here, or that resolve to loopback. A daemon uses this to choose its listening address, and --check-config to print
+ * warnings. Both functions block for several seconds if DNS does not answer.
  */
 #pragma once
 
 #include "common/config/config.h"
 
 /*
- * Where the daemon of @own listens. Its `listen`, else its endpoint; but where that is a name that means loopback on this
- * machine (Debian's /etc/hosts has "127.0.1.1 NAME") or that no name server tells just now, and others are elsewhere,
- * all addresses of the port. Returns: caller frees.
+ * Returns the endpoint on which the daemon of @own should listen, which the caller frees. That is its `listen` setting, or else its
+ * endpoint. But if other servers are on other hosts, and the endpoint's name resolves to loopback here (Debian's /etc/hosts has "127.0.1.1
+ * NAME") or DNS is not answering, the daemon listens on all addresses.
  */
 char *reachability_listen_endpoint(const struct config *c, const struct config_node *own);
 
-/* One line on @f for each address or name that will not do, and for other things that are allowed and unwise. Returns their number. */
+/* Prints a warning to @f for each unusable address or name, and for settings that are valid but unwise. Returns their number. */
 uint32_t reachability_warn(const struct config *c, FILE *f);

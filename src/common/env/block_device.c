@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Implements block_device.h by following partitions to their disks, and stacked devices through their `slaves` directories. */
 #include "common/env/block_device.h"
 
 #include <glob.h>

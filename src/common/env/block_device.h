@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The stacking of block devices, as sysfs shows it. */
+/* Finds the physical disk or array below a block device, by walking the stack of partitions and volumes in sysfs. */
 #pragma once
 
 /*

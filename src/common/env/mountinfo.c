@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Implements mountinfo.h. Lines that cannot be parsed are skipped. */
 #include "common/env/mountinfo.h"
 
 #include <stdlib.h>
 #include <string.h>
 
-/* Blanks and the like stand there as \040. */
+/* Decodes the octal escapes, such as \040 for a space, that the kernel uses in paths. */
 static void unescape(char *s)
 {
     char *to = s;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What is mounted where, as /proc/PID/mountinfo has it. Nothing here asks a mount itself, which may not answer. */
+/* Reads the mount table in the format of /proc/PID/mountinfo. The mounts themselves are never accessed, because they may hang. */
 #pragma once
 
 #include <limits.h>
@@ -15,7 +15,7 @@ struct mountinfo {
     bool read_only;
 };
 
-/* The next line of @f; those on top of others come later. False: the end. */
+/* Reads the next entry of @f, and returns false at the end. A mount that covers another one comes after it. */
 bool mountinfo_next(FILE *f, struct mountinfo *ret);
-/* What is mounted on top at @dir (canonical). False: nothing. */
+/* Finds the topmost mount at the canonical path @dir. Returns false if nothing is mounted there. */
 bool mountinfo_find(const char *dir, struct mountinfo *ret);

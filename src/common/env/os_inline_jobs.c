@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Jobs that the loop does itself (env_queue.quick). To wake a disk thread, and be woken by it, costs more than the short sync
- * of a journal that somebody waits for. So a loop that has nothing else to do does such a job where it is.
+ * Runs short disk jobs (env_queue.quick) inline on the event loop's thread. Waking a disk thread and being woken by it costs more than a
+ * short journal sync that a request is waiting for, so a loop that is otherwise idle runs such a job itself.
  *
- * A disk may hang, and a loop must not. So the loop belongs to no thread. Two share it: one has it, the other watches. If a job
- * lasts longer than LOOK_NS, the watcher takes the loop over, and who did the job watches from then on. The program's own
- * thread waits in os_env_run() meanwhile, and may leave whatever hangs.
+ * A disk may hang, but the loop must not. The loop is therefore not tied to a thread: one of two threads runs it while the other watches.
+ * If a job takes longer than LOOK_NS, the watcher takes over the loop, and the thread that ran the job becomes the watcher afterwards. The
+ * main thread waits in os_env_run() meanwhile, so it can return even if a job hangs.
  *
- * The watcher sleeps until a timer wakes it, which the loop sets before each such job and stops behind it. So it costs two
- * short system calls, and wakes nobody. Nothing is done here while nobody watches.
+ * The watcher sleeps on a timer that the loop arms before each inline job and disarms after it. That costs two short system calls and
+ * normally wakes nobody. No job runs inline unless there is a watcher.
  */
 #include <signal.h>
 #include <sys/timerfd.h>
@@ -18,10 +18,10 @@
 #include "common/env/os_env_impl.h"
 
 #define LOOK_NS (8 * NS_PER_MS)
-#define LONG_NS (1 * NS_PER_MS) /* a job that took so long, or longer, while something else came, ... */
-#define SHY_TIMES 8             /* ... is the last for so many times as long */
+#define LONG_NS (1 * NS_PER_MS) /* If a job takes this long and delays other work, */
+#define SHY_TIMES 8             /* no job runs inline for this multiple of its duration. */
 
-/* In @ns; 0: not at all. */
+/* Wakes the watcher in @ns nanoseconds. 0 disarms the timer. */
 static void wake_watcher(struct os_env *e, uint64_t ns)
 {
     struct itimerspec in = {.it_value = {.tv_nsec = (long)ns}};
@@ -61,7 +61,7 @@ static bool do_own(struct os_env *e, struct env_job *j)
     return true;
 }
 
-/* Before a turn. Returns whether the loop still belongs to the caller. */
+/* Runs the pending job inline or hands it to a disk thread. Returns whether the loop still belongs to the caller. */
 static bool own_step(struct os_env *e)
 {
     struct env_job *j = TAKE(e->own);
@@ -91,7 +91,7 @@ static void have_loop(struct os_env *e)
 
 /* ---- the watcher -------------------------------------------------------------------------------- */
 
-/* Until the loop is to be taken: true; or the env goes: false. */
+/* Sleeps until this thread must take over the loop, and returns true, or until the env is freed, and returns false. */
 static bool watch(struct os_env *e)
 {
     bool taken = false, quit = false;
@@ -107,7 +107,7 @@ static bool watch(struct os_env *e)
         taken = !quit && e->loop_free;
         e->loop_free &= !taken;
         pthread_mutex_unlock(&e->lock);
-        busy = atomic_load(&e->own_busy); /* perhaps the next job, begun just now: taken a little early */
+        busy = atomic_load(&e->own_busy); /* If this is a later job, the loop is merely taken over early. */
         if (!quit && !taken && busy)
             taken = atomic_compare_exchange_strong(&e->own_busy, &busy, 0);
     }
@@ -121,11 +121,11 @@ static void *looper(void *arg)
 
     while (watch(e))
         have_loop(e);
-    wake_watcher(e, 1); /* the other one leaves, too */
+    wake_watcher(e, 1); /* The other thread must exit too. */
     return NULL;
 }
 
-/* ---- the program's own thread --------------------------------------------------------------------- */
+/* ---- the main thread ---- */
 
 void os_env_allow_inline_jobs(struct env *env)
 {
@@ -146,7 +146,7 @@ bool os_inline_start(struct os_env *e)
     while (e->n_loopers < ARRAY_SIZE(e->loopers) && pthread_create(&e->loopers[e->n_loopers], NULL, looper, e) == 0)
         e->n_loopers++;
     pthread_sigmask(SIG_SETMASK, &old, NULL);
-    e->shared = e->n_loopers == ARRAY_SIZE(e->loopers); /* else the caller runs it alone, as if there were no such jobs */
+    e->shared = e->n_loopers == ARRAY_SIZE(e->loopers); /* Otherwise the caller runs the loop, without inline jobs. */
     return e->shared;
 }
 

@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A payload that goes to several servers in one turn is sealed once. Servers trust each other; two clients never get the same
- * sealed bytes, for who has a payload's key can forge another that fits.
+ * An env's key: reloading it periodically, deriving client keys, deciding whether plaintext is allowed, and encrypting payloads.
+ *
+ * A payload that goes to several servers in one turn of the loop is encrypted only once. That is safe because servers trust each other. Two
+ * clients never get the same ciphertext, because anyone who has a payload's key can forge another payload that passes verification.
  */
 #include "common/env/os_keys.h"
 
@@ -27,9 +29,9 @@ static void on_forget(struct env_task *t)
 
 struct buf *os_keys_seal(struct os_keys *k, struct buf *plain, uint8_t ret_key[ENV_KEY_BYTES])
 {
-    if (buf_is_alone(plain)) /* nobody can send it to another */
+    if (buf_is_alone(plain)) /* It cannot be sent to a second server, so there is nothing to cache. */
         return secure_payload_seal(k->home, plain, ret_key);
-    if (k->last.plain != plain) { /* the reference keeps it from being changed, or another from having its address */
+    if (k->last.plain != plain) { /* The cached reference keeps the buffer unchanged and its address unique. */
         forget_last(k);
         k->last.plain = buf_ref(plain);
         k->last.sealed = secure_payload_seal(k->home, buf_ref(plain), k->last.key);

@@ -1,10 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Keys on the connections of the real env (PROTOCOL 12.1). For its own files alone:
- *   os_keys.c        what an env has of keys, and its duties with them
- *   os_unauthenticated.c   connections that have shown none
- *   os_tls_link.c        one TLS connection: its frames, its messages
- *   os_net_secure.c  ports, which have such links to others, around those of os_net.c
+ * The internal interface of the modules that authenticate and encrypt the connections of the real env (PROTOCOL 12.1):
+ *
+ *   os_keys.c             holds an env's key, reloads it, and decides whether plaintext is allowed.
+ *   os_tls_link.c         frames the handshake and the messages of one TLS session, which is called a link.
+ *   os_unauthenticated.c  limits the number of connections that have not authenticated.
+ *   os_net_secure.c       wraps the plaintext ports of os_net.c in ports that maintain links to their peers.
+ *
+ * Only files in this directory and their tests include it.
  */
 #pragma once
 
@@ -20,15 +23,15 @@ struct os_keys {
     struct os_env *env;
     struct secure_context *home;
     uint64_t version; /* of own_key() */
-    bool began_plain; /* there was no key at the start ... */
-    bool ever_keyed;  /* ... and no connection with one so far */
+    bool began_plain; /* The process started without a key. */
+    bool ever_keyed;  /* A handshake has succeeded since then. */
     bool open;        /* env_open_to() */
     bool keys_only;   /* env_keys_only() */
     struct env_timer look;
     struct handshake_limit handshakes;
-    uint64_t told_at; /* when it was logged last that this process is not let in */
+    uint64_t told_at; /* when a failure to authenticate was last logged */
     struct {
-        struct buf *plain, *sealed; /* the last payload of this turn */
+        struct buf *plain, *sealed; /* the payload that was last sealed in this turn of the loop */
         uint8_t key[ENV_KEY_BYTES];
         struct env_task forget;
     } last;
@@ -37,26 +40,29 @@ struct os_keys {
 
 void os_keys_open(struct os_env *e);
 void os_keys_close(struct os_env *e);
-/* May something be said without a key? */
+/* Whether this process may currently send in plaintext. */
 bool os_keys_may_plain(const struct os_keys *k);
-/* A payload for a server: sealed once for all that get the same in this turn. Takes @plain. Returns: caller drops. */
+/*
+ * Encrypts a payload for a server, and reuses the result if the same buffer goes to further servers in this turn of the loop. It consumes
+ * @plain, and the caller drops the result.
+ */
 struct buf *os_keys_seal(struct os_keys *k, struct buf *plain, uint8_t ret_key[ENV_KEY_BYTES]);
 
 /* ---- os_tls_link.c ---- */
 
 enum link_frame {
-    FRAME_HELLO = 1,   /* TLS: a connection begins */
-    FRAME_TLS = 2,     /* TLS: it goes on to begin */
-    FRAME_MESSAGE = 3, /* TLS: the head; the payload is the next frame */
-    FRAME_RESET = 4,   /* there is no such connection (any more) */
-    FRAME_NOT = 5,     /* one byte, enum link_why: it will not begin */
-    FRAME_REFUSED = 6, /* TLS: a text for whoever has the key */
-    FRAME_PING = 7,    /* nothing: does the connection stand? */
+    FRAME_HELLO = 1,   /* the first handshake message */
+    FRAME_TLS = 2,     /* a later handshake message */
+    FRAME_MESSAGE = 3, /* an encrypted head; the payload is the next frame */
+    FRAME_RESET = 4,   /* The sender does not know this link, or no longer does. */
+    FRAME_NOT = 5,     /* The handshake is rejected; the body is one byte, an enum link_why. */
+    FRAME_REFUSED = 6, /* an encrypted text that tells the key's holder why it is refused */
+    FRAME_PING = 7,    /* empty; sending it tests whether the connection still exists */
 };
 
 enum link_why { WHY_OLDER = 1, WHY_NO_KEY = 2, WHY_WRONG_KEY = 3 };
 
-/* What stands in front of each frame with keys: "TCS1", kind, three zero bytes, the connection's number. */
+/* The prefix of each frame of a link: "TCS1", the kind, three zero bytes, and the link's number. */
 #define LINK_PREFIX 16
 #define HELLO_MAX 2048u
 
@@ -66,47 +72,54 @@ struct link_head {
     struct slice in;
 };
 
-/* False: it speaks without a key. */
+/* Parses the prefix of a frame. Returns false if there is none, which means that the message is in plaintext. */
 bool link_read(const struct buf *head, struct link_head *ret);
 struct buf *link_frame(enum link_frame kind, uint64_t conn, const void *data, uint32_t len);
 
 struct os_link {
-    struct secure *tls; /* NULL: there is none */
+    struct secure *tls; /* NULL if there is no link */
     uint64_t conn;
     struct env_sender who;
-    uint32_t secret;  /* that the other's key is made from */
-    uint64_t version; /* connecting: of own_key() when it began */
+    uint32_t secret;  /* the number of the cluster secret from which the link's key is derived */
+    uint64_t version; /* on the connecting side, own_key_version() at the start of the handshake */
     uint64_t since;
 };
 
-/* A new one; what it says first. */
+/* Starts a new link in @l, and returns the HELLO frame to send. */
 struct buf *link_connect(struct os_link *l, struct os_keys *k);
-/* Another one begins. *ret_answer is to be sent; false: it is refused with that, or with silence (NULL). */
+/*
+ * Handles a peer's HELLO. The caller sends *@ret_answer unless it is NULL. Returns false if the handshake is rejected, or is ignored
+ * because of its size or the rate limit.
+ */
 bool link_accept(struct os_link *l, struct os_keys *k, const struct link_head *h, const uint8_t address[16], struct buf **ret_answer);
-/* FRAME_TLS. @l->tls becomes NULL if it fails. */
+/* Handles a FRAME_TLS. If the handshake fails, the link is freed and @l->tls becomes NULL. */
 enum secure_state link_handshake(struct os_link *l, struct os_keys *k, const struct link_head *h, struct buf **ret_answer);
-/* What is to be sent becomes what goes over; takes both and returns both anew. @server: it goes to one. False: both are dropped, and
- * the link is over. */
+/*
+ * Replaces *@head and *@payload with their encrypted forms. @server tells whether the recipient is a server. On failure it drops both,
+ * frees the link and returns false.
+ */
 bool link_encrypt(struct os_link *l, struct os_keys *k, bool server, struct buf **head, struct buf **payload);
-/* FRAME_MESSAGE or _REFUSED: *ret_head is what was meant (the caller drops it), @payload is opened in place. BAD_MESSAGE: the link
- * is over. */
+/*
+ * Decrypts a FRAME_MESSAGE or FRAME_REFUSED into *@ret_head, which the caller drops, and decrypts @payload in place. After BAD_MESSAGE the
+ * link has been freed.
+ */
 TC_MUST_CHECK int link_decrypt(struct os_link *l, struct os_keys *k, const struct link_head *h, struct buf *payload, struct buf **ret_head);
-/* A last word to a client. */
+/* Returns the frame that tells a client why its key is refused. */
 struct buf *link_refusal(struct os_link *l, struct os_keys *k, const char *text);
-void link_free(struct os_link *l); /* its memory is the caller's */
+void link_free(struct os_link *l); /* resets @l, whose own memory belongs to the caller */
 
 /* ---- os_unauthenticated.c ---- */
 
 struct os_unauth;
-struct os_unauth *os_unauth_new(struct os_env *e, void *socket); /* NULL: not now */
-struct os_unauth *os_unauth_free(struct os_unauth *s);        /* accepts NULL, returns NULL */
-/* The connection of that descriptor has shown who it is. */
+struct os_unauth *os_unauth_new(struct os_env *e, void *socket); /* NULL if the socket cannot be monitored now */
+struct os_unauth *os_unauth_free(struct os_unauth *s);           /* accepts NULL, returns NULL */
+/* Stops tracking the connection @fd, because it has authenticated. Accepts a NULL @s. */
 void os_unauth_forget(struct os_unauth *s, int fd);
 
 /* ---- os_net_secure.c ---- */
 
-/* This process has another key; @k->home has the one before. */
+/* Updates all ports after the process's key has changed. @k->home must still hold the previous key. */
 void secure_ports_rekey(struct os_keys *k);
-/* Where this process speaks without a key, it may no longer. */
+/* Makes all outgoing plaintext connections hold their messages until they have authenticated. */
 void secure_ports_end_plaintext(struct os_keys *k);
 void secure_ports_free(struct os_keys *k);

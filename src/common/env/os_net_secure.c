@@ -1,17 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Ports that show keys, around those of os_net.c, which know nothing of it.
+ * Ports that authenticate and encrypt. Each wraps a plaintext port of os_net.c, and maintains a TLS session ("link") with each peer.
  *
- * A connected port has one other end. While it shakes hands it holds what is to be sent, as for a first connection.
+ * A connected port has one peer. During the handshake it holds back outgoing messages, as it does while it first connects.
  *
- *   PLAIN ◄──(an older one, and the cluster lets it)── SHAKES ──► KEYED       A RESET leads back to SHAKES. PLAIN and KEYED try
- *     └───────────────────── trial, with the key of now ─────────────►┘       a new key beside what goes on.
+ *   PLAIN ◄──(the peer has no key, and plaintext is allowed)── HANDSHAKE ──► KEYED
+ *     └──────────────────────── trial with the current key ──────────────────►┘
  *
- * A listening port knows its peers by the routing ids that ZeroMQ gives. The number by which upper layers answer a peer also names
- * the link: whoever puts a handshake of his own into another's TCP connection gets none of the other's answers.
+ * A RESET leads back to HANDSHAKE. In PLAIN and KEYED, a "trial" handshake tests a new key while traffic continues.
  *
- * TLS allows no gap, so a message is encrypted only when there is room for it. If it does not go nevertheless, the connection is
- * gone, and the link goes with it.
+ * A listening port identifies its peers by ZeroMQ's routing IDs. The peer number that upper layers reply to also identifies the link, so an
+ * attacker who injects a handshake into someone else's TCP connection receives none of that peer's replies.
+ *
+ * TLS allows no gaps, so a message is encrypted only when the send queue has room for it. If sending fails anyway, the connection is gone,
+ * and the link is freed too.
  */
 #include <stdio.h>
 #include <string.h>
@@ -26,23 +28,23 @@
 #define HELD_MAX 64
 #define HELLO_AGAIN_NS (500 * NS_PER_MS)
 #define SOON_NS (20 * NS_PER_MS)  /* while a connection is being made */
-#define OLDER_NS NS_PER_S         /* a connection that stands, and no answer to a HELLO for so long */
-#define TRIAL_NS (10 * NS_PER_S)  /* who speaks without a key, or with an old one, tries again so often */
+#define OLDER_NS NS_PER_S         /* A connected peer that ignores HELLO for this long is an older release. */
+#define TRIAL_NS (10 * NS_PER_S)  /* the interval between trials, in plaintext or with an old key */
 #define NOT_LET_IN_NS (5 * NS_PER_S)
 #define TOLD_NS (60 * NS_PER_S)
-#define SWEEP_NS (30 * NS_PER_S)  /* peers that said nothing for so long: are they there? */
+#define SWEEP_NS (30 * NS_PER_S)  /* Peers that have been silent for this long are probed. */
 #define SHAKE_NS (5 * NS_PER_S)   /* for the second half of a handshake */
-#define SHAKING_MAX 256           /* that wait for it: some 20 MiB. HELLOs can be recorded, and said again by anybody ... */
-#define SHAKING_OF_ADDRESS 64     /* ... of whom one address is to shut out no other */
-#define PLAIN_MAX 8192            /* peers without a key whose addresses are known */
+#define SHAKING_MAX 256           /* incomplete handshakes, about 20 MiB; anyone can replay a recorded HELLO */
+#define SHAKING_OF_ADDRESS 64     /* so that one address cannot crowd out the others */
+#define PLAIN_MAX 8192            /* plaintext peers whose addresses are remembered */
 #define OF_KEY_MAX 256            /* links with one client's key */
-#define NUMBER_SHIFT 33           /* below: os_net.c's number of the peer */
+#define NUMBER_SHIFT 33           /* The bits below hold os_net.c's number for the peer. */
 #define RAW_PEER ((UINT64_C(1) << NUMBER_SHIFT) - 1)
 
 struct peer {
     uint64_t raw;
-    struct os_link now, next; /* next: shaking hands; then it is in the port's `shaking` */
-    uint64_t number;          /* of now */
+    struct os_link now, next; /* While `next` is in its handshake, the peer is in the port's `shaking` list. */
+    uint64_t number;          /* identifies the link `now` */
     struct peer *earlier, *later;
     uint64_t heard_at;
     uint8_t address[16];
@@ -61,16 +63,16 @@ struct secure_port {
     struct secure_port *prev, *next_port;
     /* listening */
     struct peer *peers;
-    struct peer *shaking; /* who began first is first */
+    struct peer *shaking; /* peers with an incomplete handshake, oldest first */
     uint32_t n_shaking;
     uint64_t numbers;
-    struct os_unauth *unauth; /* while only who has a key is let in */
+    struct os_unauth *unauth; /* NULL while plaintext is allowed from everywhere */
     /* connected */
     struct os_link now, next;
     bool plain;
     bool holds_nothing;
     uint64_t asked_at;  /* first HELLO without an answer; 0: none */
-    uint64_t not_until; /* it is not let in: no HELLO before */
+    uint64_t not_until; /* After a refusal, no HELLO is sent before this time. */
     uint64_t hold_until;
     struct {
         struct buf *head, *payload;
@@ -95,7 +97,7 @@ static void deliver(struct secure_port *p, uint64_t peer, struct buf *head, stru
         p->fn(p->arg, peer, head, payload);
 }
 
-/* ---- connected: what is held ---- */
+/* ---- connected ports: messages that are held back ---- */
 
 static void held_drop(struct secure_port *p)
 {
@@ -108,7 +110,7 @@ static void held_drop(struct secure_port *p)
 
 static int send_now(struct secure_port *p, struct buf *head, struct buf *payload);
 
-/* Messages can go: those first that waited, unless it was too long. */
+/* Sends the messages that were held back, or drops them if they have waited too long. */
 static void held_flush(struct secure_port *p)
 {
     uint32_t n = now_of(p) < p->hold_until ? p->n_held : 0;
@@ -118,7 +120,7 @@ static void held_flush(struct secure_port *p)
     held_drop(p);
 }
 
-/* ---- connected: shaking hands ---- */
+/* ---- connected ports: the handshake ---- */
 
 static void try_at(struct secure_port *p, uint64_t at)
 {
@@ -132,7 +134,7 @@ static void hello(struct secure_port *p)
     if (now < p->not_until || own_key()->n == 0)
         return;
     if (os_net_send(p->raw, 0, link_connect(&p->next, p->keys), NULL) < 0) {
-        link_free(&p->next); /* no connection so far */
+        link_free(&p->next); /* There is no connection yet. */
         try_at(p, now + (now < p->hold_until ? SOON_NS : HELLO_AGAIN_NS));
         return;
     }
@@ -149,7 +151,7 @@ static void go_plain(struct secure_port *p)
     held_flush(p);
 }
 
-/* Log and tell the user why, once in a while. @text NULL: a server said it. */
+/* Records why authentication failed, and logs it at a limited rate. @text is NULL if the reason is already recorded. */
 static void tell_why(struct secure_port *p, const char *text)
 {
     uint64_t now = now_of(p);
@@ -162,7 +164,7 @@ static void tell_why(struct secure_port *p, const char *text)
     LOG_WARN("net", "authentication failed; retrying", "endpoint=%s why=\"%s\"", p->endpoint, own_key_refusal());
 }
 
-/* The other end does not take the key. */
+/* Handles a handshake that the peer has rejected or ignored. */
 static void not_taken(struct secure_port *p, enum link_why why)
 {
     char text[1024];
@@ -209,7 +211,7 @@ static void on_try(struct env_timer *t)
         hello(p);
 }
 
-/* Nothing more is said as it was so far: messages wait for a handshake with the key of now. */
+/* Stops using the current link or plaintext, and holds messages back until a handshake with the current key succeeds. */
 static void hold_for_key(struct secure_port *p)
 {
     link_free(&p->now);
@@ -220,8 +222,8 @@ static void hold_for_key(struct secure_port *p)
 }
 
 /*
- * A server took this client's key of now, so all of the cluster do. One that does not was taken over before the secret was
- * replaced: it hears nothing more by the key of before.
+ * One server has accepted this client's current key, so every legitimate server will. One that does not may have been compromised before
+ * the secret was replaced, and must receive nothing more under the previous key.
  */
 static void old_links_end(struct os_keys *k)
 {
@@ -253,14 +255,14 @@ static void on_shake(struct secure_port *p, const struct link_head *h)
     enum secure_state s = link_handshake(&p->next, p->keys, h, &answer);
 
     if (answer)
-        (void)os_net_send(p->raw, 0, answer, NULL); /* lost: the other end says RESET */
+        (void)os_net_send(p->raw, 0, answer, NULL); /* If it is lost, the peer answers the next message with RESET. */
     if (s == SECURE_FAILED)
         not_taken(p, WHY_WRONG_KEY);
     else if (s == SECURE_READY)
         link_ready(p);
 }
 
-/* The link is over, on this side or the other. */
+/* Starts a new handshake after either side has ended the link. */
 static void begin_anew(struct secure_port *p)
 {
     link_free(&p->now);
@@ -277,7 +279,10 @@ static void report_reset(struct env_task *t)
         p->base.on_reset(p->arg);
 }
 
-/* The kind of a frame is not sealed: somebody on the way can call an answer a refusal. Each answer has zeros in its header. */
+/*
+ * A frame's kind is not authenticated, so an attacker can relabel a reply as a refusal. Every reply has zero bytes in its header, and
+ * therefore fails this test.
+ */
 static bool is_text(const struct buf *b)
 {
     for (uint32_t i = 0; i < b->len; i++) {
@@ -318,7 +323,7 @@ static void on_answer(void *arg, uint64_t peer TC_UNUSED, struct buf *head, stru
             deliver(p, 0, head, payload);
         else if (p->next.tls && !p->now.tls)
             not_taken(p, WHY_OLDER);
-        return; /* with a key nothing is taken without one */
+        return; /* A port that uses a key accepts no plaintext. */
     }
     own = p->now.tls && h.conn == p->now.conn;
     if (h.kind == FRAME_TLS && p->next.tls && h.conn == p->next.conn) {
@@ -340,16 +345,16 @@ static void on_answer(void *arg, uint64_t peer TC_UNUSED, struct buf *head, stru
     }
 }
 
-/* ---- connected: sending ---- */
+/* ---- connected ports: sending ---- */
 
-/* Takes both. */
+/* Consumes @head and @payload. */
 static int send_now(struct secure_port *p, struct buf *head, struct buf *payload)
 {
     int r;
 
     if (p->plain)
         return os_net_send(p->raw, 0, head, payload);
-    if (!p->now.tls || !os_net_has_room(p->raw, 0)) { /* of several that were held one may have ended the link */
+    if (!p->now.tls || !os_net_has_room(p->raw, 0)) { /* An earlier held message may have ended the link. */
         buf_unref(head);
         buf_unref(payload);
         return p->now.tls ? -TC_E_BACKPRESSURE : -TC_E_UNREACHABLE;
@@ -357,7 +362,7 @@ static int send_now(struct secure_port *p, struct buf *head, struct buf *payload
     if (!link_encrypt(&p->now, p->keys, true, &head, &payload))
         return -TC_E_UNREACHABLE;
     r = os_net_send(p->raw, 0, head, payload);
-    if (r < 0) { /* the next connection knows nothing of this link */
+    if (r < 0) { /* The link cannot continue on the next connection. */
         link_free(&p->now);
         env_defer(p->base.env, &p->report_reset);
     }
@@ -372,7 +377,7 @@ static int connected_send(struct secure_port *p, struct buf *head, struct buf *p
         return send_now(p, head, payload);
     now = now_of(p);
     if (!p->next.tls) {
-        if (os_net_stands(p->raw)) /* it stands: the key is all that is missing */
+        if (os_net_stands(p->raw)) /* The connection exists, and only the handshake is missing. */
             p->hold_until = now + p->keys->env->hold_ns;
         hello(p);
     }
@@ -396,7 +401,7 @@ static struct peer *peer_find(struct secure_port *p, uint64_t raw)
     return x;
 }
 
-/* Its handshake is over, or never ends. */
+/* Removes a peer from the list of handshakes, because its handshake has ended or is being abandoned. */
 static void shaking_end(struct secure_port *p, struct peer *x)
 {
     if (!x->earlier)
@@ -437,7 +442,7 @@ static void peer_free(struct secure_port *p, struct peer *x)
     free(x);
 }
 
-/* The oldest without a key: it is known for its address alone. */
+/* Evicts the oldest plaintext peer. Only its address is lost. */
 static void forget_plain(struct secure_port *p)
 {
     struct peer *x = p->peers;
@@ -463,7 +468,7 @@ static struct peer *peer_get(struct secure_port *p, uint64_t raw, const struct b
     return x;
 }
 
-/* One link more with this key: there may be so many. */
+/* Enforces the limit on links per client key after @last was added, by ending the link of the oldest such peer. */
 static void limit_key(struct secure_port *p, const struct peer *last)
 {
     struct peer *x, *next, *first = NULL;
@@ -495,7 +500,7 @@ static void on_begin(struct secure_port *p, struct peer *x, const struct link_he
         s = link_handshake(&x->next, p->keys, h, &answer);
     }
     if (answer)
-        (void)os_net_send(p->raw, x->raw, answer, NULL); /* lost: it asks again */
+        (void)os_net_send(p->raw, x->raw, answer, NULL); /* If it is lost, the peer retries. */
     if (s == SECURE_FAILED)
         shaking_end(p, x);
     if (s != SECURE_READY)
@@ -526,7 +531,7 @@ static void on_request(void *arg, uint64_t raw, struct buf *head, struct buf *pa
         on_begin(p, x, &h, os_msg_fd(head));
     } else if (h.kind == FRAME_MESSAGE) {
         if (!x->now.tls || h.conn != x->now.conn || link_decrypt(&x->now, p->keys, &h, payload, &inner) < 0) {
-            (void)os_net_send(p->raw, raw, link_frame(FRAME_RESET, h.conn, NULL, 0), NULL); /* lost: the next message is told so, too */
+            (void)os_net_send(p->raw, raw, link_frame(FRAME_RESET, h.conn, NULL, 0), NULL); /* best effort */
             return;
         }
         deliver(p, raw | x->number << NUMBER_SHIFT, inner, payload);
@@ -542,7 +547,7 @@ static void watch_unauthenticated(struct secure_port *p)
         p->unauth = os_unauth_new(p->keys->env, os_net_socket(p->raw));
 }
 
-/* Who is gone is told by sending: a link is for as long as its connection. */
+/* Expires handshakes and probes silent peers. Only a failed send reveals that a connection, and thus its link, is gone. */
 static void on_sweep(struct env_timer *t)
 {
     struct secure_port *p = container_of(t, struct secure_port, timer);
@@ -561,7 +566,7 @@ static void on_sweep(struct env_timer *t)
     try_at(p, now + SWEEP_NS);
 }
 
-/* The peer whose link is meant by @peer; NULL: it is over. */
+/* Returns the peer whose link the number @peer identifies, or NULL if that link has ended. */
 static struct peer *linked(struct secure_port *p, uint64_t peer)
 {
     struct peer *x = peer_find(p, peer & RAW_PEER);
@@ -591,7 +596,7 @@ static int listening_send(struct secure_port *p, uint64_t peer, struct buf *head
     return r;
 }
 
-/* ---- what env.h offers ---- */
+/* ---- the operations of env.h ---- */
 
 bool os_secure_has_room(struct net_port *np)
 {
@@ -639,7 +644,7 @@ void os_net_refuse(struct net_port *np, uint64_t peer, const char *text)
     struct buf *b = x ? link_refusal(&x->now, p->keys, text) : NULL;
 
     if (b)
-        (void)os_net_send(p->raw, x->raw, b, NULL); /* lost: it will ask again */
+        (void)os_net_send(p->raw, x->raw, b, NULL); /* If it is lost, the peer retries and is refused again. */
     if (x)
         link_free(&x->now);
 }
@@ -649,7 +654,7 @@ static void on_end(struct env_task *t)
     struct secure_port *p = container_of(t, struct secure_port, end);
     struct peer *x = p->peers, *next;
 
-    HASH_CLEAR(hh, p->peers); /* the table: its entries follow */
+    HASH_CLEAR(hh, p->peers); /* This frees only the table. The entries are freed below. */
     for (; x; x = next) {
         next = x->hh.next;
         link_free(&x->now);
@@ -723,7 +728,7 @@ void os_secure_close(struct net_port *np)
     env_timer_cancel(np->env, &p->timer);
     p->unauth = os_unauth_free(p->unauth);
     os_net_close(p->raw);
-    env_defer(np->env, &p->end); /* a callback of it may be what closes it */
+    env_defer(np->env, &p->end); /* The port may be closed from one of its own callbacks. */
 }
 
 struct net_port *os_secure_raw(struct net_port *np)
@@ -736,10 +741,10 @@ bool os_secure_hold_nothing(struct net_port *np)
     struct secure_port *p = port_of(np);
 
     p->holds_nothing = true;
-    return p->plain; /* else it holds the HELLO alone */
+    return p->plain; /* With a key, the raw port must still hold the HELLO. */
 }
 
-/* Is the secret of that number no longer this process's, or another one than before? */
+/* Whether the cluster secret with this @number has been removed or replaced. */
 static bool secret_gone(const struct os_keys *k, uint32_t number)
 {
     const struct keyfile_line *was = keyfile_secret(secure_context_keys(k->home), number), *is = keyfile_secret(own_key(), number);
@@ -748,8 +753,8 @@ static bool secret_gone(const struct os_keys *k, uint32_t number)
 }
 
 /*
- * There is a key now: does a connection without one go on until it has its own? Servers read their files at different times, and those
- * of one machine are not to stand still meanwhile.
+ * Whether a plaintext connection may continue until its handshake, now that the process has a key. Servers reload their key files at
+ * different times, and those on one machine must not stall in between.
  */
 static bool stays_plain(struct secure_port *p)
 {
@@ -767,13 +772,13 @@ void secure_ports_rekey(struct os_keys *k)
     {
         if (p->closed)
             continue;
-        link_free(&p->next); /* a handshake that is under way would end as a link with a key of before */
+        link_free(&p->next); /* A handshake in progress would produce a link with the previous key. */
         while (p->shaking)
             shaking_end(p, p->shaking);
         HASH_ITER(hh, p->peers, x, next)
         {
             if (x->now.tls && secret_gone(k, x->now.secret))
-                link_free(&x->now); /* who has the new one begins anew */
+                link_free(&x->now); /* A peer that has the new secret reconnects. */
         }
         if (p->now.tls && own_key()->lines[0].server && secret_gone(k, p->now.secret))
             hold_for_key(p);

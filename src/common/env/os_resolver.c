@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The names that an env's ports connect to. ZeroMQ would ask for a name before each attempt to connect, on the one thread
- * that moves all messages; so it is given addresses only, and names are asked for here, beside the loop.
+ * Resolves and caches the host names to which an env's ports connect. ZeroMQ would resolve a name before every connection attempt, on the
+ * one thread that moves all messages. It is therefore given only addresses, and names are resolved here without blocking the loop.
  *
- *   asked for ──► answered: the addresses are kept ──► asked again when a port had no connection for AGAIN_NS
+ *   queried ──► resolved, and the addresses are cached ──► queried again when a port has had no connection for AGAIN_NS
  *
- * What was good once stays in use when the name server falls silent. A machine that moved is found by the next question.
+ * Cached addresses stay in use while DNS fails. A host that has moved is found by the next query.
  */
 #include <stdio.h>
 #include <string.h>
@@ -16,7 +16,7 @@
 #include "common/env/os_env_impl.h"
 
 #define AGAIN_NS NS_PER_S
-#define ASKS_MAX 16 /* under way at once: each is a thread */
+#define ASKS_MAX 16 /* concurrent queries, each of which is a thread */
 
 static void ask(struct os_env *e, struct os_host *n)
 {

@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Whatever is wrong with a link ends it: the connecting side begins another. RESET and NOT can be forged by anybody on the way;
- * they cause a handshake or a text, and never that something is said without a key.
+ * One TLS session over a ZeroMQ connection, called a link: its frames, its handshake, and the encryption of its messages (os_keys.h).
+ *
+ * Any error ends the link, and the connecting side then starts a new one. FRAME_RESET and FRAME_NOT are not authenticated, so anyone on the
+ * path can forge them. They can cause a new handshake or an error message, but never plaintext where the policy forbids it.
  */
 #include "common/env/os_keys.h"
 
@@ -47,7 +49,7 @@ struct buf *link_frame(enum link_frame kind, uint64_t conn, const void *data, ui
     return prefixed(b, kind, conn);
 }
 
-/* ---- how it begins ---- */
+/* ---- the handshake ---- */
 
 struct buf *link_connect(struct os_link *l, struct os_keys *k)
 {
@@ -79,7 +81,7 @@ bool link_accept(struct os_link *l, struct os_keys *k, const struct link_head *h
     link_free(l);
     *l = (struct os_link){.tls = secure_new(k->home, false), .conn = h->conn, .since = env_now(&k->env->base)};
     memcpy(l->who.address, address, sizeof l->who.address);
-    if (secure_handshake(l->tls, h->in, LINK_PREFIX, ret_answer) == SECURE_FAILED || !*ret_answer) { /* or it waits for more of a HELLO */
+    if (secure_handshake(l->tls, h->in, LINK_PREFIX, ret_answer) == SECURE_FAILED || !*ret_answer) { /* or incomplete */
         link_free(l);
         *ret_answer = say_not(h->conn, WHY_WRONG_KEY);
         return false;

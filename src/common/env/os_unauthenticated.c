@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Connections to a listening port that have shown no key, nor said anything that is let in. ZeroMQ cannot drop a peer, so it tells
- * of each connection that it accepts, and when there are too many the one that waits longest is shut down by its descriptor.
- * Silence alone ends none: a mount that is idle when its server restarts connects again, and says nothing for hours.
+ * Limits the connections to a listening port that have not authenticated, so that they cannot use up the server's file descriptors.
  *
- * A descriptor may be another connection's by now: then its peer is another, and it is left alone.
+ * ZeroMQ cannot disconnect a peer, so a socket monitor reports each accepted connection. When there are too many, in total or from one
+ * address, the oldest is shut down through its descriptor. There is no timeout, because an idle client reconnects after its server restarts
+ * and may then send nothing for hours.
+ *
+ * A descriptor may have been reused for another connection. Its peer address then differs, and it is left alone.
  */
 #include <netinet/in.h>
 #include <string.h>
@@ -14,9 +16,9 @@
 
 #include "common/env/os_keys.h"
 
-#define OF_ADDRESS 64 /* a whole office may have one */
+#define OF_ADDRESS 64 /* A whole office may share one address. */
 #define IN_ALL 1024
-#define FEW 8 /* when all places are taken, an address that has more gives up one of its own */
+#define FEW 8 /* When the table is full, an address with more than this loses one of its own connections. */
 
 struct connection {
     int fd;
@@ -25,11 +27,11 @@ struct connection {
 
 struct os_unauth {
     struct os_env *env;
-    void *socket; /* the port's */
-    void *told;   /* ZeroMQ's events about it */
+    void *socket; /* the listening socket */
+    void *told;   /* receives the events of the socket monitor */
     int fd;
     uint32_t n;
-    struct connection all[IN_ALL + 1]; /* who came first is first */
+    struct connection all[IN_ALL + 1]; /* oldest first */
 };
 
 static void forget(struct os_unauth *s, uint32_t i)
@@ -71,7 +73,7 @@ static void add(struct os_unauth *s, int fd)
     struct connection x = {.fd = fd};
     uint32_t same = 0, first = 0;
 
-    os_unauth_forget(s, fd); /* the one that had this descriptor is gone */
+    os_unauth_forget(s, fd); /* Any earlier connection with this descriptor is closed. */
     if (!peer_of(fd, &x.at))
         return;
     s->all[s->n++] = x;
@@ -127,11 +129,11 @@ struct os_unauth *os_unauth_new(struct os_env *e, void *socket)
             (void)zmq_close(s->told);
         free(s);
         free(name);
-        return NULL; /* out of descriptors: the port does without */
+        return NULL; /* There are no free descriptors, so the port runs without the limit. */
     }
     (void)zmq_setsockopt(s->told, ZMQ_LINGER, &none, sizeof none);
     os_env_add_fd(&e->base, s->fd, POLLIN, on_event, s);
-    on_event(s, 0); /* its descriptor tells of changes only */
+    on_event(s, 0); /* ZeroMQ's descriptor is edge-triggered. */
     free(name);
     return s;
 }

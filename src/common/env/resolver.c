@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Implements resolver.h with getaddrinfo() and one thread for each query. */
 #include "common/env/resolver.h"
 
 #include <arpa/inet.h>
@@ -13,13 +14,13 @@
 #include <time.h>
 #include <unistd.h>
 
-#define ASKS_MAX 32 /* questions of resolver_resolve_all() under way at once */
+#define ASKS_MAX 32 /* concurrent queries of resolver_resolve_all() */
 
-/* Belongs to its owner and its thread: the last of the two frees it. */
+/* The caller and the thread each hold a reference. */
 struct resolver_query {
     pthread_mutex_t lock;
     unsigned refs;
-    int event_fd; /* -1: nobody waits any more */
+    int event_fd; /* -1 once the caller has abandoned the query */
     bool answered;
     struct host_addresses found;
     char host[HOST_MAX_BYTES];
@@ -164,7 +165,7 @@ const char *resolver_error(const struct host_addresses *f)
     return f->err ? gai_strerror(f->err) : "found";
 }
 
-/* ---- one question ----------------------------------------------------------------------------- */
+/* ---- one query ---- */
 
 static void ask_unref(struct resolver_query *a)
 {
@@ -189,7 +190,7 @@ static void *ask_thread(void *arg)
     a->found = f;
     a->answered = true;
     if (a->event_fd >= 0)
-        (void)eventfd_write(a->event_fd, 1); /* under the lock: who gives up closes it afterwards */
+        (void)eventfd_write(a->event_fd, 1); /* under the lock, as the caller may close it after abandoning the query */
     pthread_mutex_unlock(&a->lock);
     ask_unref(a);
     return NULL;
@@ -242,7 +243,7 @@ struct resolver_query *resolver_query_free(struct resolver_query *a)
     return NULL;
 }
 
-/* ---- many ------------------------------------------------------------------------------------- */
+/* ---- many queries ---- */
 
 static int64_t now_ms(void)
 {
@@ -252,7 +253,7 @@ static int64_t now_ms(void)
     return (int64_t)ts.tv_sec * 1000 + ts.tv_nsec / 1000000;
 }
 
-/* Take in what was answered. Returns how many are still under way. */
+/* Collects the results of finished queries. Returns the number that are still pending. */
 static uint32_t collect(struct resolver_query **asks, uint32_t n, struct host_addresses *ret)
 {
     uint32_t left = 0;

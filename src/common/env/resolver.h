@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Names of machines, and their addresses as the system's resolver knows them.
+ * Resolves host names without blocking the caller, and parses and classifies the hosts in endpoints.
  *
- * A DNS server that does not answer keeps getaddrinfo() for half a minute. So each question has a thread of its own,
- * which nobody has to wait for: who gives a question up leaves it to end by itself.
+ * getaddrinfo() blocks for half a minute if a DNS server does not answer, so each query runs on a detached thread of its own. A caller can
+ * abandon a query at any time, and the thread then ends by itself.
  */
 #pragma once
 
@@ -11,7 +11,7 @@
 #include "common/base/error.h"
 
 enum { HOST_ADDRESSES_MAX = 8, HOST_MAX_BYTES = 256 };
-#define RESOLVER_TIMEOUT 1 /* beside the EAI_ numbers, which are negative: nobody answered in time */
+#define RESOLVER_TIMEOUT 1 /* no answer in time; distinct from the EAI_ codes, which are negative */
 
 struct host_address {
     char text[64]; /* as in an endpoint: "10.0.0.1", "[fd00::1]" */
@@ -21,29 +21,32 @@ struct host_address {
 struct host_addresses {
     int err; /* 0, EAI_x of getaddrinfo(), or RESOLVER_TIMEOUT */
     uint32_t n;
-    struct host_address list[HOST_ADDRESSES_MAX]; /* IPv4 first: older programs know no other */
+    struct host_address list[HOST_ADDRESSES_MAX]; /* IPv4 first, because older releases support nothing else */
 };
 
-/* "tcp://HOST:PORT" into HOST ("[::1]" with its brackets) and a pointer to PORT. INVAL: it is no such thing. */
+/* Splits "tcp://HOST:PORT" into HOST, which keeps the brackets of "[::1]", and a pointer to PORT. Returns INVAL if it is malformed. */
 TC_MUST_CHECK int endpoint_split(const char *endpoint, char host[HOST_MAX_BYTES], const char **ret_port);
 /* Whether two endpoints spell their host in the same way. */
 bool endpoint_same_host(const char *a, const char *b);
-/* Is @host an address already, or "*"? Then @ret has it, and nobody need be asked. */
+/* Whether @host is a numeric address or "*". If so, @ret holds it, and no query is needed. */
 bool host_is_numeric(const char *host, struct host_addresses *ret);
-/* Are all of them of this machine alone? */
+/* Whether there is at least one address, and all of them are loopback addresses. */
 bool host_is_loopback(const struct host_addresses *f);
-/* The same of "tcp://HOST:PORT", without asking anybody: HOST is such an address, or "localhost". */
+/* Whether the host of an endpoint is a loopback address or "localhost". It makes no query. */
 bool endpoint_is_loopback(const char *endpoint);
 /* Whether any of the addresses belongs to this machine, on loopback or on another interface. */
 bool host_is_this_machine(const struct host_addresses *f);
-/* "no such host", "the name server does not answer", ... Static storage. */
+/* Describes the result of a query, for example as "no such host". The string is static. */
 const char *resolver_error(const struct host_addresses *f);
 
-/* One question. @event_fd is written to when the answer is there. NULL: no thread can be made. */
+/* An asynchronous query. The eventfd @event_fd is signaled when the result is ready. Returns NULL if no thread can be created. */
 struct resolver_query;
 struct resolver_query *resolver_query_new(const char *host, int event_fd);
-bool resolver_query_result(struct resolver_query *a, struct host_addresses *ret); /* false: not yet */
-struct resolver_query *resolver_query_free(struct resolver_query *a);               /* waits for nothing. Accepts NULL, returns NULL */
+bool resolver_query_result(struct resolver_query *a, struct host_addresses *ret); /* false while it is pending */
+struct resolver_query *resolver_query_free(struct resolver_query *a);             /* never blocks; accepts NULL, returns NULL */
 
-/* All of @hosts at once, names and addresses; waits for @timeout_ms at most. For a program that starts, or a tool. */
+/*
+ * Resolves all @hosts, which may be names or addresses, in parallel, and fills one element of @ret for each. It blocks for up to
+ * @timeout_ms, so it is for commands and for the startup of daemons.
+ */
 void resolver_resolve_all(const char *const *hosts, uint32_t n, uint32_t timeout_ms, struct host_addresses *ret);

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * One large and mostly empty mapping:
+ * Implements takeover_memory.h as one large, sparse mapping with a region of equal slots for each size class:
  *
  *   head | notes | slots of 192 bytes ... | slots of 320 bytes ... | ... | slots of 1 MiB and a little
  *
- * Slots that are free are known to the process alone, and counted anew by the next one. A process reuses the slots that it freed last.
- * Free slots are warm while they still have their pages, and cold once the kernel has these back: when the resident limit is reached, or
- * when they have not been needed for a while. Slots are not aligned to pages, whose size depends on the kernel, so only pages that lie
- * wholly inside a run of free slots are given back. New pages of small slots are requested many at a time, which saves page faults.
+ * The free lists are private to the process, and a successor rebuilds them. The most recently freed slot is reused first. A free slot is
+ * "warm" while it still has its pages and "cold" once they have been returned to the kernel, which happens at the resident limit or when it
+ * has not been needed for a while. Slots are not aligned to pages, whose size depends on the kernel, so only pages that lie wholly inside a
+ * run of free slots are returned. New pages for small slots are requested in batches, which saves page faults.
  */
 #include "common/env/takeover_memory.h"
 
@@ -45,8 +45,8 @@ struct slot {
     uint64_t order;
     struct takeover_mem_blocks bytes;
     uint64_t placed;
-    uint64_t next; /* among those given back by other threads */
-    _Atomic uint64_t bufs; /* this process's */
+    uint64_t next;         /* links the slots that other threads have released */
+    _Atomic uint64_t bufs; /* buffers of this process that refer to the record */
     uint8_t data[];
 };
 _Static_assert(sizeof(struct slot) == 96, "the format of what is kept");
@@ -54,7 +54,7 @@ _Static_assert(sizeof(struct slot) == 96, "the format of what is kept");
 struct head {
     char magic[8];
     uint32_t version;
-    uint32_t high[CLASSES]; /* slots that were ever used */
+    uint32_t high[CLASSES]; /* the number of slots that have ever been used */
     uint64_t order;
     uint32_t class_shift; /* 0: CLASS_SHIFT_MAX */
 };
@@ -66,12 +66,12 @@ struct takeover_mem {
     uint64_t used, warm, resident_max; /* bytes of slots */
     struct head *head;
     uint64_t *notes;
-    _Atomic uint64_t returned; /* class and index of the first, and one */
+    _Atomic uint64_t returned; /* the first slot that a buffer has released, as class and index plus 1; 0: none */
     struct {
         uint32_t *free;
         uint32_t n, cap, cold; /* the first @cold of them have no memory */
-        uint32_t least;        /* warm ones since takeover_mem_trim() */
-        uint64_t ahead;        /* bytes that have memory, of those never used */
+        uint32_t least;        /* the fewest warm slots since the last takeover_mem_trim() */
+        uint64_t ahead;        /* the offset up to which pages have been requested in advance */
     } classes[CLASSES];
 };
 
@@ -198,7 +198,7 @@ bool takeover_mem_is_full(struct takeover_mem *k, uint64_t more)
     return k->used + more > k->resident_max;
 }
 
-/* Another slot of the class is used for the first time. */
+/* Requests pages in advance when another slot of the class is used for the first time. */
 static void reach(struct takeover_mem *k, unsigned c)
 {
     uint64_t used = (uint64_t)k->head->high[c] * sizes[c], from = used / k->page * k->page, more;
@@ -206,13 +206,13 @@ static void reach(struct takeover_mem *k, unsigned c)
     if (sizes[c] >= AHEAD_BELOW || used <= k->classes[c].ahead)
         return;
     more = MIN(MIN(MAX(used / 4, AHEAD_MIN), AHEAD_MAX), class_bytes(k) - from);
-    advise(k, (uint8_t *)slot_at(k, c, 0) + from, more, MADV_POPULATE_WRITE); /* Linux 5.14; else by faults */
+    advise(k, (uint8_t *)slot_at(k, c, 0) + from, more, MADV_POPULATE_WRITE); /* needs Linux 5.14; otherwise pages fault in */
     k->classes[c].ahead = from + more;
 }
 
 /* ---- opening ---- */
 
-/* What a process left behind: its records, and room between them. */
+/* Rebuilds the free lists from the slots that the previous process left. */
 static void take_over(struct takeover_mem *k)
 {
     for (unsigned c = 0; c < CLASSES; c++) {
@@ -222,7 +222,7 @@ static void take_over(struct takeover_mem *k)
             if (!atomic_load(&slot_at(k, c, i)->kinds))
                 push(k, c, i);
         }
-        cool(k, c, warm_slots(k, c)); /* looking at them has given each a page */
+        cool(k, c, warm_slots(k, c)); /* Reading the slots has faulted their pages in. */
     }
 }
 
@@ -254,7 +254,7 @@ static unsigned class_shift_allowed(bool in_file)
     return shift;
 }
 
-/* The head of the memory in @fd, or one for new memory, to whose size the file is set. */
+/* Reads the header from @fd. For new memory, it makes a header and sets the size of the file. */
 static int head_find(int fd, struct head *ret)
 {
     struct head h = {0};
@@ -323,7 +323,7 @@ struct takeover_mem *takeover_mem_close(struct takeover_mem *k)
 
 /* ---- records ---- */
 
-/* Those of buffers that other threads have dropped. */
+/* Moves the slots that buffers have released, possibly on other threads, to the free lists. */
 static void take_returned(struct takeover_mem *k)
 {
     uint64_t at = atomic_load_explicit(&k->returned, memory_order_relaxed);
@@ -430,7 +430,7 @@ uint64_t *takeover_mem_append_offset(void *record)
     return &slot_of(record)->placed;
 }
 
-/* Class, index and the end of the order: a slot used again has another one. */
+/* An ID consists of the class, the index and the low bits of the allocation order, so a reused slot gets a new one. */
 uint64_t takeover_mem_id(const struct takeover_mem *k, const void *record)
 {
     uint32_t index;
@@ -533,7 +533,7 @@ static void buf_ended(struct buf *b)
     place_of(k, b->data, &c, &index);
     s = slot_at(k, c, index);
     if (atomic_fetch_sub(&s->bufs, 1) > 1 || atomic_load(&s->kinds))
-        return; /* another refers to it; or it is for who comes next */
+        return; /* Another buffer refers to the record, or it must survive for a successor. */
     s->next = atomic_load_explicit(&k->returned, memory_order_relaxed);
     while (!atomic_compare_exchange_weak_explicit(&k->returned, &s->next, ((uint64_t)c << 32 | index) + 1, memory_order_release,
                                                   memory_order_relaxed))
@@ -563,7 +563,7 @@ void *takeover_mem_of_buf(const struct takeover_mem *k, const struct buf *b)
 
 /* ---- notes ---- */
 
-/* A number has one place, so that those of one time are neighbours. */
+/* The table is direct-mapped, so numbers that were assigned at about the same time are adjacent. */
 uint64_t takeover_mem_note(struct takeover_mem *k, uint64_t n)
 {
     uint64_t *at = &k->notes[n % NOTES], was = *at;

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Implements vfs_split.h by forwarding each operation according to its path. A rename between the two sides fails with XDEV. */
 #include "common/env/vfs_split.h"
 
 #include "common/base/text.h"
@@ -105,7 +106,7 @@ struct vfs *vfs_split_new(struct vfs *outer, const char *dir, struct vfs *inner)
         .sync_dir = split_sync_dir,
         .rename = split_rename,
         .room_used = split_room_used,
-        .make_room = outer->ops->make_room ? split_make_room : NULL, /* Callers take its presence to mean that there is ballast. */
+        .make_room = outer->ops->make_room ? split_make_room : NULL, /* Callers take its presence to mean that space is reserved. */
     };
     return &s->vfs;
 }

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Implements dump_file.h. The header and the stream of rows each have an XXH3 checksum of their own. */
 #include "common/store/dump_file.h"
 
 #include "common/base/le.h"

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Implements shipped_log.h: encoding and decoding of batches and records. It does no I/O. */
 #include "common/store/shipped_log.h"
 
 #include <xxhash.h>

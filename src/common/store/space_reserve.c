@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * See space_reserve.h. Files of the vfs below are handed on as they are, but that their operations come from here: only writing
- * differs. Several disk threads may find the disk full at once; each gives up what it needs and tries again.
+ * Implements space_reserve.h. The open files of the underlying vfs are passed on as they are, except that they use this vfs's operations,
+ * of which only writing differs. Several disk threads may find the disk full at once; each releases what it needs and retries.
  */
 #include "common/store/space_reserve.h"
 
@@ -17,10 +17,10 @@ struct reserve {
     struct vfs *under;
     char *dir;
     pthread_mutex_t lock;
-    bool looked;         /* `have` is known */
-    uint32_t have;       /* a bit for each piece that is there */
-    uint64_t piece;      /* bytes */
-    uint64_t given;      /* pieces, ever */
+    bool looked;         /* whether the directory has been scanned to fill `have` */
+    uint32_t have;       /* a bit for each piece that exists */
+    uint64_t piece;      /* the size of one piece */
+    uint64_t given;      /* the number of pieces ever released */
 };
 
 static struct reserve *of(struct vfs *v)
@@ -33,7 +33,7 @@ static char *piece_path(const struct reserve *b, unsigned i)
     return tc_asprintf("%s/ballast/%02u", b->dir, i);
 }
 
-/* ---- pieces, with the lock ----------------------------------------------------------------------------- */
+/* ---- pieces; the caller holds the lock ---- */
 
 static void look(struct reserve *b)
 {
@@ -59,7 +59,7 @@ static unsigned pieces(const struct reserve *b)
     return (unsigned)__builtin_popcount(b->have);
 }
 
-/* Returns whether there was one. */
+/* Deletes one piece. Returns false if none was left. */
 static bool give(struct reserve *b)
 {
     look(b);
@@ -73,7 +73,7 @@ static bool give(struct reserve *b)
         r = vfs_unlink(b->under, path);
         *strrchr(path, '/') = '\0';
         if (r == 0)
-            r = vfs_sync_dir(b->under, path); /* some filesystems give blocks away again only after that */
+            r = vfs_sync_dir(b->under, path); /* Some filesystems reuse the blocks only after this sync. */
         free(path);
         b->have &= ~(1u << i);
         if (r < 0)
@@ -95,14 +95,14 @@ static int make(struct reserve *b, unsigned i)
         vfs_close(f);
         if (r < 0) {
             unlinked = vfs_unlink(b->under, path);
-            (void)unlinked; /* it has no bytes, or is tried again */
+            (void)unlinked; /* If this fails, the file is empty or the next attempt reuses it. */
         }
     }
     free(path);
     return r;
 }
 
-/* Make @n of the pieces that are missing, or as many as there is room for. Returns what was taken. */
+/* Recreates up to @n missing pieces, as far as space allows. Returns the bytes that they take. */
 static uint64_t make_some(struct reserve *b, unsigned n)
 {
     char *dir = tc_asprintf("%s/ballast", b->dir);
@@ -121,7 +121,7 @@ static uint64_t make_some(struct reserve *b, unsigned n)
     return taken;
 }
 
-/* Others on this disk may have made room for something just now: as much as one of them can give is left to them. */
+/* Recreates missing pieces, but leaves the size of one reserve free: another server on this disk may just have released that for itself. */
 static void make_again(struct reserve *b, uint64_t total, uint64_t *avail)
 {
     uint64_t left = space_reserve_size(total);
@@ -131,9 +131,11 @@ static void make_again(struct reserve *b, uint64_t total, uint64_t *avail)
         *avail -= make_some(b, (unsigned)MIN((*avail - left) / b->piece, (uint64_t)SPACE_RESERVE_FILES));
 }
 
-/* ---- operations that may need it ---------------------------------------------------------------------------- */
+/* ---- operations that may draw on the reserve ---- */
 
-/* @r was the result of an operation that began when @given were given up. True: try again. */
+/*
+ * Whether to retry an operation that returned @r, and that began when *@given pieces had been released. It releases a piece if necessary.
+ */
 static bool again(struct reserve *b, int r, uint64_t *given)
 {
     bool more;
@@ -141,7 +143,7 @@ static bool again(struct reserve *b, int r, uint64_t *given)
     if (r != -TC_E_NOSPC)
         return false;
     pthread_mutex_lock(&b->lock);
-    more = b->given != *given; /* another thread's may do for both */
+    more = b->given != *given; /* A piece that another thread has released may be enough. */
     if (!more) {
         if (b->have == (1u << SPACE_RESERVE_FILES) - 1)
             LOG_WARN("disk", "the disk is full; using the space reserved for the log and the index", "dir=%s", b->dir);
@@ -162,7 +164,7 @@ static uint64_t given_so_far(struct reserve *b)
     return n;
 }
 
-/* While pieces are missing, such files are created one at a time, and leave a free inode for each of those pieces. */
+/* While pieces are missing, VFS_GROWS files are created one at a time, and must leave a free inode for each missing piece. */
 static int open_growing(struct reserve *b, const char *path, int flags, struct vfs_file **ret_file)
 {
     struct vfs_disk d;
@@ -233,7 +235,7 @@ static int b_mkdir(struct vfs *v, const char *path)
     return r;
 }
 
-/* ---- room ------------------------------------------------------------------------------------------------------ */
+/* ---- free space ---- */
 
 static int b_disk(struct vfs *v, const char *path, struct vfs_disk *ret)
 {
@@ -249,7 +251,7 @@ static int b_disk(struct vfs *v, const char *path, struct vfs_disk *ret)
     look(b);
     before = pieces(b);
     make_again(b, ret->total, &avail);
-    /* What is held is room to its owner, who keeps more than this from others anyway. */
+    /* The reserve counts as free space for its owner, which withholds more than this from clients anyway. */
     held = pieces(b) * b->piece;
     ret->free = avail + held;
     if (ret->files_free != UINT64_MAX) /* It counts as inodes too, at the rate of vfs_disk_room(). */
@@ -271,8 +273,8 @@ static int b_space(struct vfs *v, const char *path, uint64_t *ret_total, uint64_
 }
 
 /*
- * What is free near the end may be what another directory on this disk has just given up for itself: so what is needed comes out of
- * the own ballast, as far as it goes. All of it is no use to who needs more than that.
+ * On a nearly full disk, the free space may be what another server has just released for itself, so the space comes from this reserve as
+ * far as possible. Nothing is released if even the whole reserve would not be enough.
  */
 static int b_make_room(struct vfs *v, const char *path, uint64_t bytes)
 {
@@ -314,7 +316,7 @@ static void b_room_used(struct vfs *v, int made, uint64_t bytes)
     pthread_mutex_unlock(&b->lock);
 }
 
-/* ---- the rest is the other's ------------------------------------------------------------------------------------- */
+/* ---- operations that are passed through ---- */
 
 static int b_unlink(struct vfs *v, const char *path)
 {

@@ -1,16 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Room on a disk that nobody else can take: a vfs in front of another one, which keeps files of nothing in DIR/ballast
- * and gives them up, one by one, when the records of the directory's owner find the disk full. So a log is written, an
- * index is made durable, and what was removed really goes, on a disk that others have filled to the last byte. The files
- * are made again when there is room: space() looks after it, which owners call all the time.
+ * Reserved disk space that lets a server keep working when others have filled its disk. This vfs wraps another one and keeps preallocated
+ * placeholder files, called pieces, in DIR/ballast. When an operation on the server's own records fails with NOSPC, it deletes one piece
+ * and retries. The server can thus still write its log, flush its index and complete deletions. vfs_space() and vfs_disk(), which servers
+ * call regularly, recreate the pieces when space is available again.
  *
- * What is kept back is SPACE_RESERVE_MAX, or a sixteenth of a small disk, in SPACE_RESERVE_FILES files (each is also an inode: those run
- * out, too). It is enough for one more segment of a journal (16 MiB) and one flush of the index behind it, when that is
- * done as soon as BALLAST_FLUSH of it is not on disk yet; the flush lets the journal be cut, whose segments are used again.
+ * The reserve is SPACE_RESERVE_MAX, or a sixteenth of a small disk. It is divided into SPACE_RESERVE_FILES files, so it also reserves
+ * inodes. That is enough for one more journal segment (16 MiB) and one flush of the index, provided that the index is flushed as soon as
+ * space_reserve_flush_at() bytes are pending. The flush allows the journal to be trimmed and its segments to be reused.
  *
- * Files opened with VFS_GROWS get nothing of it: a full disk is to be told to whoever makes it grow. Nor can they be
- * created with the inodes that missing pieces have released.
+ * Files opened with VFS_GROWS never draw on the reserve, because whoever adds data must be told that the disk is full. Nor can they be
+ * created with the inodes that deleted pieces have released.
  */
 #pragma once
 
@@ -18,7 +18,7 @@
 
 #define SPACE_RESERVE_MAX (UINT64_C(32) << 20)
 #define SPACE_RESERVE_FILES 16
-#define SPACE_RESERVE_DIVISOR 16 /* of a small disk, one part */
+#define SPACE_RESERVE_DIVISOR 16 /* A small disk reserves this fraction of its size. */
 
 /* The inodes that make_room() provides with @bytes: what RocksDB needs to open a database, and one for each table. */
 static inline uint64_t space_reserve_inodes_for(uint64_t bytes)
@@ -26,7 +26,7 @@ static inline uint64_t space_reserve_inodes_for(uint64_t bytes)
     return 5 + (bytes >> 25);
 }
 
-/* So much a directory keeps back on a disk of @total bytes. */
+/* The bytes that one data directory reserves on a disk of @total bytes. */
 static inline uint64_t space_reserve_size(uint64_t total)
 {
     uint64_t piece = MIN(total / SPACE_RESERVE_DIVISOR, SPACE_RESERVE_MAX) / SPACE_RESERVE_FILES;
@@ -34,20 +34,23 @@ static inline uint64_t space_reserve_size(uint64_t total)
     return (piece & ~UINT64_C(4095)) * SPACE_RESERVE_FILES;
 }
 
-/* Unflushed bytes of an index from which on it is flushed on a disk that is nearly full. */
+/* On a nearly full disk, an index is flushed as soon as it has this many unflushed bytes. */
 static inline uint64_t space_reserve_flush_at(uint64_t total)
 {
     return space_reserve_size(total) / 4;
 }
 
-/* Borrows @under, which has to outlive it. Returns: caller frees with space_reserve_free(). Nothing is made before space(). */
+/*
+ * Wraps @under, which must outlive the result. No piece is created before the first vfs_space() or vfs_disk(). The caller frees the result
+ * with space_reserve_free().
+ */
 struct vfs *space_reserve_new(struct vfs *under, const char *dir);
 void space_reserve_free(struct vfs *v); /* accepts NULL; the files stay */
 
-/* Bytes that are kept back in @dir now, by whoever. For a program that does not run yet. */
+/* Returns the bytes that are currently reserved in @dir. It reads the files, so it works before the server has started. */
 uint64_t space_reserve_held(struct vfs *v, const char *dir);
 
-/* With less free room a store is nearly full. 512 MiB are about as much as mounts may hold that is not written yet. */
+/* A storage node with less free space than this is nearly full. 512 MiB is roughly the dirty data that clients may hold. */
 static inline uint64_t store_tight_below(uint64_t capacity)
 {
     return MAX(capacity / 20, MIN(UINT64_C(512) << 20, capacity / 4));

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The messages of the event history (PROTOCOL 19). */
+/*
+ * The messages of the cluster's event history (PROTOCOL 19): a bounded, replicated log of what happened to servers, disks, rebuilds,
+ * backups and clients, for administrators to read.
+ */
 #pragma once
 
 #include "common/wire/schema.h"

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Implements map_sets.h with an open-addressing hash table. */
 #include "common/wire/map_sets.h"
 
 #include <string.h>

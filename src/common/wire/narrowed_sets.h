@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Replica sets that do without nodes that are down (PROTOCOL 6.11).
+ * Predicates for narrowed replica sets (PROTOCOL 6.11). The leader "narrows" a placement group by temporarily removing the replicas that
+ * are down, so that an interrupted write can be reconciled without them.
  *
- * A narrowed set keeps the N and W of the cluster. It has fewer than N members, all of which have copied from a read quorum, so its R is
- * smaller by as many. That R would be invalid for N members, which is how such a set is recognized.
+ * A narrowed set keeps the cluster's N and W. It has fewer than N members, all of which have copied from a read quorum, so its R is smaller
+ * by the number of missing members. That R would be invalid for N members, which is how such a set is recognized.
  */
 #pragma once
 
@@ -35,8 +36,8 @@ static inline bool map_pg_narrows(const struct map_pg *pg)
 }
 
 /*
- * How many members of C1 have to be missing for a restore to doubt that it has the newest map (PROTOCOL 1.10), if @missing nodes are
- * missing in all. One member of a narrowed set may have been enough to supply a new write quorum.
+ * How many of the group's current replicas must be missing for a restore to doubt that it has the newest map (PROTOCOL 1.10), if @missing
+ * nodes are missing in total. One member of a narrowed set may have been enough to supply a new write quorum.
  */
 static inline uint32_t map_pg_doubt_from(const struct map_pg *pg, uint32_t missing)
 {

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The request with which a client follows open files that other clients write (PROTOCOL 8.1). It requires LEVEL_SAFEGUARDS. */
+/*
+ * The POLL_SIZES request, with which a client fetches the current sizes of open files that other clients are writing (PROTOCOL 8.1). It
+ * requires LEVEL_SAFEGUARDS.
+ */
 #pragma once
 
 #include "common/wire/schema.h"

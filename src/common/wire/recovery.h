@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Messages for recovering from the permanent loss of a majority (PROTOCOL 1.11 and 6.8). */
+/*
+ * Messages for disaster recovery after the permanent loss of a majority of the metadata servers or of a placement group's replicas
+ * (PROTOCOL 1.11 and 6.8): listing the files that may have lost data, and abandoning the lost servers.
+ */
 #pragma once
 
 #include "common/wire/schema.h"

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Sending a request and decoding its reply. When to resend and when to give up is the caller's policy: a client repeats a request
- * until it is answered, a storage node gives each one a deadline, and a command asks several servers at once.
+ * Helpers for sending a request and decoding its reply. When to resend and when to give up is the caller's policy: a client repeats a
+ * request until it is answered, a storage node gives each one a deadline, and a command asks several servers at once.
  */
 #pragma once
 

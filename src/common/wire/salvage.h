@@ -1,5 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Messages and rows for comparing restored metadata with the storage nodes (PROTOCOL 1.13). All require LEVEL_SAFEGUARDS. */
+/*
+ * Messages and database rows for "salvage" (PROTOCOL 1.13). After the metadata has been restored from a backup, the leader compares it with
+ * the chunks on the storage nodes, reports the files that may differ, and saves data without a name in lost+found, until the operator
+ * accepts the restore. All of them require LEVEL_SAFEGUARDS.
+ */
 #pragma once
 
 #include "common/wire/schema.h"

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Messages that list snapshots and drive their schedules (PROTOCOL 13.17 and 13.18). */
+/* Messages for listing snapshots, estimating their space, and taking and expiring scheduled snapshots (PROTOCOL 13.17 and 13.18). */
 #pragma once
 
 #include "common/wire/snapshot_diff.h"
@@ -8,20 +8,20 @@ enum { MSG_SNAPSHOT_LIST = 25, MSG_SNAPSHOT_SURVEY = 56, CMD_SCHEDULE = 238 }; /
 
 enum every { EVERY_HOUR, EVERY_DAY, EVERY_WEEK, EVERY_MONTH };
 
-/* Those that `.snapshots` of @dir shows, by their age. */
+/* Lists the snapshots that the `.snapshots` of @dir shows, in order of age. */
 #define SNAPSHOT_LIST_REQ(F, S, L)                                                             \
     S(req_ctx, ctx, 1, true)                                                                   \
     F(ino, dir, 2, true)                                                                       \
-    F(u32, after, 3, false) /* the next page: the last number of the one before */
+    F(u32, after, 3, false) /* for the next page: the last number on the previous one */
 WIRE_DECLARE(snapshot_list_req, SNAPSHOT_LIST_REQ)
 #define SNAPSHOT_ITEM(F, S, L)                                                                 \
     F(u32, k, 1, true)                                                                         \
     F(str, name, 2, true)                                                                      \
     F(u64, made, 3, false)                                                                     \
     F(u64, until, 4, false) /* when the schedule will remove it; 0: it will not */             \
-    F(u32, every, 5, false) /* the kind that it is kept as until then: enum every */           \
+    F(u32, every, 5, false) /* the retention class that keeps it until then: enum every */     \
     F(boolean, scheduled, 6, false)                                                            \
-    F(u64, dir, 7, false) /* that it is of: this one, or one above */                          \
+    F(u64, dir, 7, false) /* the snapshot's root: this directory or an ancestor */             \
     F(u64, owner, 8, false) /* 1 + the uid that owns it; 0 from an earlier release */            \
     F(boolean, by_user, 9, false) /* it records that a user other than root took it */         \
     F(u32, faults, 10, false)     /* of its mirror: enum mirror_fault */
@@ -33,7 +33,7 @@ WIRE_DECLARE(snapshot_item, SNAPSHOT_ITEM)
     L(snapshot_item, items, 1, false)                                                          \
     F(boolean, eof, 2, false)                                                                  \
     S(schedule, schedule, 3, false) /* of the directory itself */                              \
-    F(u64, next, 4, false)          /* when one is due */                                      \
+    F(u64, next, 4, false)          /* when the next scheduled snapshot is due */              \
     F(u64, dir, 5, false)                                                                      \
     S(dir_settings, settings, 10, false)                                                       \
     F(boolean, approximate, 11, false) /* the snapshot is older than LEVEL_SAFEGUARDS, and these are the last known settings */
@@ -42,7 +42,7 @@ WIRE_DECLARE(snapshot_list_res, SNAPSHOT_LIST_RES)
 /* The snapshots of @dir and of all directories below it, oldest first, and the policy. It needs no session. */
 #define SNAPSHOT_SURVEY_REQ(F, S, L)                                                           \
     F(ino, dir, 1, true)                                                                       \
-    F(u32, after, 2, false)    /* for the next page: the last number of the one before */      \
+    F(u32, after, 2, false)    /* for the next page: the last number on the previous one */    \
     F(boolean, refresh, 3, false) /* estimate the space again */
 WIRE_DECLARE(snapshot_survey_req, SNAPSHOT_SURVEY_REQ)
 #define SNAPSHOT_FACTS(F, S, L)                                                                \
@@ -68,8 +68,11 @@ WIRE_DECLARE(snapshot_facts, SNAPSHOT_FACTS)
     F(u32, reserved, 7, false)     /* numbers that stay free for root, its schedules included */
 WIRE_DECLARE(snapshot_survey_res, SNAPSHOT_SURVEY_RES)
 
-/* One is made, and those go that the schedule does not keep any more. Or room is needed, and a scheduled one goes. */
+/*
+ * Takes a scheduled snapshot of @dir and deletes those that have expired. With @drop, it deletes one scheduled snapshot to make room
+ * instead.
+ */
 #define CMD_SCHEDULE_BODY(F, S, L)                                                             \
     F(u64, dir, 1, true)                                                                       \
-    F(u32, drop, 2, false) /* its number */
+    F(u32, drop, 2, false) /* the number of the snapshot to delete */
 WIRE_DECLARE(cmd_schedule, CMD_SCHEDULE_BODY)

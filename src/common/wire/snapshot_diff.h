@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The message that tells where two snapshots of a directory differ (PROTOCOL 18.1). Inode numbers in it are those of ino_count(). */
+/*
+ * The SNAPSHOT_DIFF request and its reply, which list the directory entries that differ between two snapshots of a directory, page by page.
+ * Mirrors use it to find what to send (PROTOCOL 18.1). Inode numbers in it are those of ino_count().
+ */
 #pragma once
 
 #include "common/wire/schema.h"
