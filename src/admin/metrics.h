@@ -5,7 +5,7 @@
  * Collection produces one JSON document, called the facts, which the other functions read:
  *
  *   {"status": the output of tercet status --json, with "stats" in each server's status (meta/server/server_stats.c),
- *    "stores": {"NODE": the storage node's own status, with "stats" (storage/server/server_counts.c)}}
+ *    "stores": {"NODE": the storage node's own status, with "stats" (storage/server/server_metrics.c)}}
  */
 #pragma once
 

@@ -91,7 +91,7 @@ struct config_updater *config_updater_new(struct env *env, const char *path, con
     const char *port;
 
     *k = (struct config_updater){.env = env, .path = path, .fn = fn, .arg = arg, .every = every_ns, .timer.fn = look,
-                                .job = {.run = run, .done = done}};
+                                 .job = {.run = run, .done = done}};
     if (endpoint_split(own, k->own, &port) < 0)
         k->own[0] = 0;
     env_queue_init(env, &k->jobs, true);

@@ -193,7 +193,7 @@ void history_retain(struct chunk_store *cs, struct chunk *c, uint32_t b)
 
 /* Stores block @i of a write directly in the history, because the live chunk has a version from a later generation. */
 void history_put(struct chunk_store *cs, struct chunk *c, const struct rec_item *it, uint32_t i, struct buf *buf,
-               const uint8_t *data)
+                 const uint8_t *data)
 {
     struct block v = {it->vepoch, it->vseq, it->zero ? 0 : get64(it->sums + 8 * (size_t)i), it->zero ? RUN_ZERO : RUN_DATA, PLACE_NONE};
 

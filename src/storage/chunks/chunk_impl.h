@@ -403,7 +403,7 @@ void history_release(struct chunk *c);
 void history_retain(struct chunk_store *cs, struct chunk *c, uint32_t b);
 /* Block @i of an item that is of a lower generation than what is here. @data: of this block. */
 void history_put(struct chunk_store *cs, struct chunk *c, const struct rec_item *it, uint32_t i, struct buf *buf,
-               const uint8_t *data);
+                 const uint8_t *data);
 /* Nothing is here, but older ones have something of this generation or a higher one: a trim took what was newer. */
 bool history_covers(struct chunk_store *cs, const struct chunk *c, uint32_t b, uint32_t gen);
 /* Would such a version be news? */
