@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Reading a clone (PROTOCOL 16.2): its own blocks, then those of each base where nothing above is newer. Each layer is one quorum
- * read, of the blocks that are still open.
+ * Reads blocks of a cloned file (PROTOCOL 16.2). A clone consists of layers: the blocks that were written to the clone itself, and below
+ * them its *bases*, the frozen file states with which it shares data. The layers are read from the top down, each with one quorum read of
+ * the blocks that no higher layer has supplied. fetch.c starts the read and frees it afterwards.
  *
- * The result looks like that of one read. A block of a base bears the version (epoch of the clone, 0), with zeros where its own
- * horizon masks it. So whoever masks, merges or rewrites blocks knows nothing of clones.
+ * The result looks like that of a single quorum read. A block from a base has the version (epoch of the clone, 0), and zeros where the
+ * base's own truncation records hide it. The code that masks, merges or rewrites blocks therefore needs no knowledge of clones.
  */
 #include "client/inodes/fetch.h"
 
@@ -18,16 +19,17 @@ struct layer {
 struct clone_read {
     struct quorum *quorum;
     struct qread *result;
-    struct base *bases; /* as they were when it began */
+    struct base *bases; /* a copy from the start of the read */
     uint32_t n;
     uint32_t at; /* the layer that is read: 0 is the clone's own, k is bases[k - 1] */
     struct layer layer[BASES_MAX + 1];
     struct masked *masked;
+    /* A block is open until a layer has supplied it. */
     bool open[BLOCKS_PER_CHUNK];
     struct qblock blocks[];
 };
 
-/* A block of which only the beginning shows. */
+/* A copy of a block whose end is hidden by a truncation. */
 struct masked {
     struct masked *next;
     uint8_t data[BLOCK_SIZE];
@@ -59,7 +61,7 @@ static uint64_t start_of(const struct clone_read *l, uint32_t b)
     return (uint64_t)l->result->index * CHUNK_SIZE + (uint64_t)(l->result->first + b) * BLOCK_SIZE;
 }
 
-/* Block @b of the result is @got, of @base. */
+/* Uses @got, which was read from @base, as block @b of the result. */
 static void take_base(struct clone_read *l, uint32_t b, const struct base *base, const struct qblock *got)
 {
     uint64_t start = start_of(l, b), end = base->size;
@@ -105,7 +107,7 @@ static void take(struct clone_read *l, const struct qread *q)
 
 static void layer_done(struct qread *q, int status);
 
-/* False: no block is open. */
+/* Starts to read the open blocks from the current layer. Returns false if no block is open. */
 static bool layer_read(struct clone_read *l)
 {
     const struct qread *r = l->result;
@@ -138,7 +140,7 @@ static void layer_done(struct qread *q, int status)
     struct clone_read *l = container_of(q, struct layer, q)->all;
 
     if (status == 0 && !q->ino)
-        status = -TC_E_IO; /* the leader could not read that state */
+        status = -TC_E_IO; /* The leader could not read the metadata of that base. */
     if (status == 0) {
         take(l, q);
         if (l->at++ < l->n && layer_read(l))

@@ -1,5 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The directory entries that the kernel may have cached, and their revocation (dentry_revocation.c). */
+/*
+ * Records which directory entries the kernel may have cached, and revokes them before a recall is acknowledged. As in outside.c, *outside*
+ * means the kernel's caches, and to *give* a name is to send it to the kernel with a timeout. dentry_revocation.c describes how a
+ * revocation avoids a deadlock on the directory's lock.
+ */
 #pragma once
 
 #include "client/inodes/inodes.h"
@@ -7,8 +11,9 @@
 /* The kernel counts from when the process that asked runs again, which on a busy machine takes a while. */
 #define OUTSIDE_MARGIN_NS (150 * NS_PER_MS)
 
-/* outside.c: returns until when something may be cached from now on, or 0, and raises *@given to that. */
+/* Returns the time until which the kernel may cache what is sent now, or 0, and raises *@given to that time (outside.c). */
 uint64_t outside_give(struct tc_client *c, uint64_t *given);
+/* Whether the kernel may still use something that it was allowed to cache until @given. */
 bool outside_running(struct tc_client *c, uint64_t given);
 
 /* Returns until when the kernel may cache @name, or 0. @listed: it comes from a current page of the listing. */

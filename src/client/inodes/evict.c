@@ -1,14 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Eviction keeps the table of inodes within its share of the memory limit, least recently used first (docs/internals/FUSE.md 9).
+ * Eviction keeps the inode table within its share of the memory limit, least recently used first (docs/internals/FUSE.md 9).
  *
- * The caller's references do not keep an inode: node ids are inode numbers, so a later request finds it again at the leader. What the
- * kernel caches of it must not outlive the lease, though. Such an inode first ends its lease as a recall would (recall.c):
+ * The kernel's references do not keep an inode in the table, because node IDs are inode numbers and a later request can fetch it from the
+ * leader again. What the kernel caches must not outlive the lease, though. An inode with such cached state, or with a write lease, first
+ * ends its lease as a recall would (recall.c):
  *
- *   cached ──nothing is cached outside, no X──────────────────────────► freed, its lease is released
- *      └──► EVICTING ──outside caches are dropped, X is committed──► first in line again
+ *   cached ──nothing in the kernel's caches, no write lease─────────────────────► freed, and its lease is released
+ *      └──► EVICTING ──kernel caches invalidated, write lease committed──► first in line again
  *
- * Inodes that are open or have work under way stay. Calls that would add inodes wait while eviction lags behind.
+ * Inodes that are open or have work in progress stay. Calls that would add inodes wait while eviction lags behind.
  */
 #include "client/writeback/writeback.h"
 
@@ -19,7 +20,7 @@
 #define X_COST (sizeof(struct xlease) + sizeof(struct lease_record) + 32)
 #define DIR_COST 1280 /* struct dir and two hash tables */
 
-/* Each new inode pays for a few steps past those that have to stay, so the table has at most an eighth more than these. */
+/* Each new inode allows this many to be examined, so the table exceeds the inodes that must stay by at most an eighth. */
 #define LOOKS_PER_INODE 8
 #define EVICTING_MAX 64 /* each may need a thread */
 
@@ -41,7 +42,7 @@ static bool is_busy(const struct tc_client *c, const struct inode *i)
            writeback_pending(c, i) || (i->x && (i->x->doubt || i->ask));
 }
 
-/* An error that nobody was told, or the lease that keeps a removed working directory alive, exists only here. */
+/* An unreported error, or the lease that keeps a deleted working directory alive, exists only in this inode. */
 static bool is_irreplaceable(const struct tc_client *c, const struct inode *i)
 {
     bool removed_here = i->attr_known && i->attr.nlink == 0 && !i->removed_elsewhere && i->held;
@@ -66,13 +67,13 @@ static void evict_begin(struct tc_client *c, struct inode *i)
 static void evict_now(struct tc_client *c, struct inode *i)
 {
     c->evict.lookups_lost = c->evict.lookups_lost || i->lookups > 0;
-    if (c->link.keep && c->purges == 0) /* else its pages may still be in the kernel */
+    if (c->link.keep && c->purges == 0) /* Otherwise its pages may still be in the kernel. */
         takeover_mem_unnote(c->link.keep, i->ino);
     lease_release(c, i);
     inode_free(c, i);
 }
 
-/* In a turn of its own, so that no caller holds an inode without a pin. */
+/* This runs as a task of its own, so that no caller is holding an unpinned inode. */
 static void evict_run(struct env_task *t)
 {
     struct tc_client *c = container_of(t, struct tc_client, evict.task);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Keeps a recall back while its lease is doing useful work (hold_time.h).
+ * Defers a recall while its lease is doing useful work, for at most the minimum hold time (hold_time.h).
  *
  * Nothing else in the client learns of such a recall until it is delivered. For the protocol it is a message that arrives late, or is lost
  * if the daemon dies, so no decision here can affect consistency.

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Where the kernel has its dentry for an inode. kernel_dentry.c explains the rules. */
+/*
+ * Tracks under which parent and name the kernel has cached an inode, which can differ from its real name after another client's rename. The
+ * namespace operations report local renames and deletions here. kernel_dentry.c explains the rules.
+ */
 #pragma once
 
 #include "client/inodes/inodes.h"

@@ -1,5 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The size that the kernel has cached for a regular file. kernel_size.c explains the rules. */
+/*
+ * Keeps the file size that the kernel has cached in step with the real one when other clients change it. The client tracks a lower and an
+ * upper bound of the kernel's size, and makes reads and attribute replies wait for an update whenever a wrong size could expose zeros or
+ * hide data. kernel_size.c explains the rules, and size_poll.c follows files for which no lease is held.
+ */
 #pragma once
 
 #include "client/inodes/inodes.h"

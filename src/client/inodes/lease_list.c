@@ -1,11 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What becomes of all leases at once: the session ends, or a caching generation, and the next leader is sent the complete
- * list (PROTOCOL 3.1).
+ * Handles the events that affect all of a client's leases at once (PROTOCOL 3.1). The link reports them through struct link_owner.
+ *
+ * When the session ends, every lease, delegation and lock is dropped. When a caching generation ends, for example after a leader change,
+ * the read leases are dropped and the kernel's caches are invalidated. The client then sends the leader the complete list of the leases
+ * that it still holds, in pages. A directory's read lease is reasserted in that list if the kernel may still cache its entries.
  */
 #include "client/writeback/writeback.h"
 
-/* The session is over, and all that was held under it. */
+/* Drops everything that was held under the session that has ended. */
 void leases_session_ended(struct tc_client *c)
 {
     struct inode *i, *tmp;
@@ -19,7 +22,7 @@ void leases_session_ended(struct tc_client *c)
     {
         inode_pin(i);
         inode_changes_anew(i);
-        i->op = 0; /* the next session's stream has numbers of its own */
+        i->op = 0; /* The next session numbers its operations from 1 again. */
         if (i->x)
             lease_lost(c, i, 0);
         delegation_forget(c, i);
@@ -27,7 +30,7 @@ void leases_session_ended(struct tc_client *c)
             lease_ended(c, i, 0);
         lease_hold_drop(c, i);
         recalls_drop(c, i);
-        c->acks.n = 0; /* nobody waits for them any more */
+        c->acks.n = 0; /* The leader no longer waits for these acknowledgements. */
         i->recall_term = i->recall_seen = 0;
         c->lock_hooks->lost(c, i);
         lease_purge_outside(c, i);
@@ -48,7 +51,7 @@ void lease_purged(void *arg)
         lease_list(c);
 }
 
-/* Names outside: their S goes on alone. What we know under it ourselves goes, as if it had ended. */
+/* Keeps the read lease of a directory only for the entries that the kernel has cached. The client's own cache is dropped. */
 static void s_keep(struct tc_client *c, struct inode *i)
 {
     i->asserted = true;
@@ -66,7 +69,7 @@ void lease_drop_all_s(struct tc_client *c, bool keep_names)
     HASH_ITER(hh, c->inodes, i, tmp)
     {
         if (i->phase == RECALL_COMMIT && i->downgrade) {
-            i->downgrade = false; /* its S would be of the old generation: reads wait for the end of it */
+            i->downgrade = false; /* Its read lease would belong to the old generation, so reads wait until it has ended. */
             i->breaks++;
             lease_purge_outside(c, i);
         }
@@ -100,7 +103,7 @@ void lease_asserted(struct tc_client *c)
     }
 }
 
-/* The right has run out before the list was sent: names outside may be old from now on. */
+/* The caching window closed before the list was sent, so the kernel's entries may be stale and no lease is reasserted for them. */
 static void asserted_drop(struct tc_client *c)
 {
     struct inode *i, *tmp;
@@ -112,7 +115,7 @@ static void asserted_drop(struct tc_client *c)
     }
 }
 
-/* The list as it was when it began, sent page by page; what is granted or released meanwhile is in this generation. */
+/* A copy of the list, which is sent page by page. Grants and releases in the meantime belong to the new generation. */
 struct list_op {
     struct lease_list_req req;
     uint32_t n, sent;
@@ -158,7 +161,7 @@ void lease_list(struct tc_client *c)
     if (!session_right(&c->link))
         asserted_drop(c);
     if (c->purges || outside_wait_all(c))
-        return; /* when the last is done */
+        return; /* This is called again when the last invalidation has finished. */
     p = tc_calloc(1, sizeof(*p) + c->n_inodes * sizeof(p->items[0]));
     p->req.gen_term = c->link.want_gen_term;
     p->req.gen_n = c->link.want_gen_n;

@@ -20,11 +20,11 @@ enum lease_event {
 /* How far the return of a lease has come (recall.c). */
 enum recall_phase {
     RECALL_IDLE,
-    RECALL_DRAIN,  /* new writers wait; running ones end, dirty data is flushed */
-    RECALL_PURGE,  /* outside caches are dropped; reads go on under the old lease */
-    RECALL_BLOCK,  /* new reads wait; running ones end */
-    RECALL_PURGE2, /* last pass, around what waits */
-    RECALL_COMMIT, /* X ends by an entry */
+    RECALL_DRAIN,  /* New writers wait, running ones finish, and dirty data is flushed. */
+    RECALL_PURGE,  /* The kernel's caches are invalidated, while reads continue under the old lease. */
+    RECALL_BLOCK,  /* New reads wait, and running ones finish. */
+    RECALL_PURGE2, /* A last invalidation skips the pages of the reads that are waiting. */
+    RECALL_COMMIT, /* A commit that ends the write lease is in flight. */
 };
 
 /* A directory's delegation (delegation.c). In OWN_ENDED, its END operation is in the write-back log. */
@@ -33,7 +33,7 @@ enum own_state { OWN_NONE, OWN_HELD, OWN_ENDING, OWN_ENDED };
 /* The request for a delegation (delegation_request.c). Changes wait for it only in CLAIM_AWAITED. */
 enum claim_state { CLAIM_NONE, CLAIM_AWAITED, CLAIM_SLOW };
 
-/* The leader's request to commit the size and times, after which the write lease continues (PROTOCOL 3.5). */
+/* The state of the leader's request to commit the size and times, after which the write lease continues (PROTOCOL 3.5). */
 enum ask_state { ASK_NONE, ASK_WANTED, ASK_FLUSHING, ASK_COMMIT };
 
 void lease_set_held(struct inode *i, enum lease_event event, uint32_t kinds); /* @kinds: bits of enum lease_kind */

@@ -1,12 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What callers had written when X was lost (PROTOCOL 3.8): it stays here, X is asked for again, and what is still to be
- * written goes out under the new epoch, unless somebody else has written the file since.
+ * Recovers buffered writes after their write lease was lost (PROTOCOL 3.8). The unflushed data stays in the inode (inode.saved), and the
+ * lease is requested again. The data is then flushed under the new epoch, unless another client has written to the file meanwhile.
  *
- *   X ──lost──► SAVED ──flights are back, GET_X(after)──► X, and everything is dirty as before
- *                 └──────── refused: others wrote ───────► an error once per open file
+ *   write lease ──lost──► retained ──no writes in flight, lease granted──► write lease, with the data dirty as before
+ *                            └───────refused: another client has written──► data discarded, an error for each open file
  *
- * Until then the inode has no lease here, and calls on it wait.
+ * Until the outcome is known, the inode has no lease and calls on it wait.
+ *
+ * This file also verifies write leases that *may* have been revoked while the client was suspended (2.9). Such a lease is in doubt, and is
+ * not used until the leader has accepted a commit under it. inodes.h has the interface.
  */
 #include "client/inodes/inodes.h"
 
@@ -86,25 +89,25 @@ void lost_lease_reacquire(struct tc_client *c, struct inode *i)
     if (!i->saved || i->saved->x.truncating || (i->saved->x.rec->cut && i->commit_inflight) || i->n_flights || i->getting ||
         i->phase != RECALL_IDLE || !session_valid(&c->link) || env_timer_armed(&i->get_timer))
         return;
-    if (c->link.level < LEVEL_SLEEP) /* nobody could say whether others have written */
+    if (c->link.level < LEVEL_SLEEP) /* Older servers cannot tell whether another client has written. */
         lost_lease_discard(c, i, -TC_E_SESSION_EXPIRED);
     else
         lease_get(c, i, LEASE_X);
 }
 
-/* ---- was it taken? (PROTOCOL 2.9) ---- */
+/* ---- verifying leases that may have been revoked (PROTOCOL 2.9) ---- */
 
 void lease_verify(struct tc_client *c, struct inode *i)
 {
     if (!TC_RULE(TOLD))
         return;
-    if (i->n_flights && !i->x->held_back) { /* others are not launched */
+    if (i->n_flights && !i->x->held_back) { /* Only writes in flight must be held back, because no new ones start. */
         i->x->held_back = true;
         c->link.n_doubts++;
     }
     i->x->doubt = c->link.incarnation;
     c->loss.doubted = true;
-    if (!i->x->truncating && !c->loss.learning) /* that ends under way: lease_verify_retry() */
+    if (!i->x->truncating && !c->loss.learning) /* Otherwise lease_verify_retry() sends the commit later. */
         lease_commit(c, i);
 }
 
@@ -173,7 +176,7 @@ void lost_leases_fini(struct tc_client *c)
     env_timer_cancel(c->env, &c->loss.timer);
 }
 
-/* Is something newer of @block here than what @f carried, or did it land before? */
+/* Whether a newer version of @block than that in @f is dirty, in flight or already stored. */
 static bool flight_outdated(const struct inode *i, const struct flight *f, uint64_t block)
 {
     const struct extent *e = ext_find(i, block);
@@ -189,7 +192,7 @@ static bool flight_outdated(const struct inode *i, const struct flight *f, uint6
     return false;
 }
 
-/* Blocks that did not reach a quorum are dirty again where nothing newer is here. */
+/* Makes the blocks of a write that missed its quorum dirty again, except those that have a newer version. */
 void lost_lease_redirty(struct tc_client *c, struct inode *i, const struct flight *f)
 {
     uint64_t at = f->first, end = f->first + f->w.count;
@@ -216,7 +219,7 @@ void lost_lease_regained(struct tc_client *c, struct inode *i)
              (unsigned long)i->dirty_blocks);
     x->rec->size = MAX(x->rec->size, old->rec->size);
     x->rec->size_max = MAX(x->rec->size, old->rec->size_max);
-    if (old->rec->cut) { /* nobody has been told (PROTOCOL 5.6): what is there is what was cut */
+    if (old->rec->cut) { /* The servers still have the content from before the deferred truncation (PROTOCOL 5.6). */
         x->rec->cut = MAX(old->rec->cut, x->rec->size + 1);
         x->cut_at = old->cut_at;
         x->rec->truncate_skips_version = old->rec->truncate_skips_version;
@@ -229,7 +232,7 @@ void lost_lease_regained(struct tc_client *c, struct inode *i)
     x->rec->wrote = true;
     lost_lease_free(c, i);
     if (!i->dirty_blocks && x->rec->meta_dirty)
-        lease_commit(c, i); /* a size alone */
+        lease_commit(c, i); /* Only the size or the time has changed. */
 }
 
 void lost_lease_commit_done(struct tc_client *c, struct inode *i, const struct commit_item *it, const struct attr *a)
@@ -238,7 +241,7 @@ void lost_lease_commit_done(struct tc_client *c, struct inode *i, const struct c
 
     if (!x || !x->rec->cut || x->rec->epoch != it->epoch)
         return;
-    if (a && a->epoch > it->epoch) { /* told before X was lost */
+    if (a && a->epoch > it->epoch) { /* The truncation was committed before the lease was lost. */
         x->rec->epoch = a->epoch;
         x->rec->cut = 0;
         x->rec->size_acked = 0;
@@ -260,13 +263,13 @@ bool lost_lease_truncate_done(struct tc_client *c, struct inode *i, uint64_t was
         x_truncated(x, &e->attr);
     }
     if (e && r->session == c->link.session && (e->grant.gterm != i->saved->gterm || e->grant.gcount != i->saved->gcount)) {
-        /* It took X anew, perhaps from somebody who had written. */
+        /* The truncate acquired a new write lease, possibly from a client that had written. */
         i->saved->judged = e->written && e->written <= was;
         if (!i->saved->judged)
             lost_lease_discard(c, i, -TC_E_LEASE_LOST);
         return false;
     }
-    if (e) /* done before X was lost */
+    if (e) /* The truncate was applied before the lease was lost. */
         x->rec->epoch = e->attr.epoch;
     lost_lease_reacquire(c, i);
     return true;

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Computes the share of the client's memory limit that each cache and buffer may use (memory_budget.h). */
 #include "client/inodes/memory_budget.h"
 
 #include "client/client.h"

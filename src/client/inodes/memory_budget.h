@@ -9,14 +9,17 @@
 
 /* All in bytes. */
 struct budget {
+    /* The inode table (evict.c). */
     uint64_t inodes;
+    /* Cached directory entries, cached pages of listings, and the Bloom filter of a large directory (dir.c). */
     uint64_t dentries, listings, bloom_filter;
+    /* Data that was read ahead, flushed data that stays readable, and cached block versions (known.c). */
     uint64_t readahead, clean, known;
-    uint64_t dirty;   /* written data on the heap, until the last replica has it or is given up */
+    uint64_t dirty;   /* written data on the heap, until the last replica has it or the client gives up on that replica */
     uint64_t kept;    /* requests of the kernel and written data in the takeover state */
     uint64_t sending; /* messages to all storage nodes that are not on the wire yet */
     uint64_t message; /* the payload of one message to a storage node */
 };
 
-/* @memory_max 0: the default limit. */
+/* Divides the limit @memory_max, or the default limit if that is 0. */
 struct budget budget_of(uint64_t memory_max);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Writes that a restore of the metadata has undone (PROTOCOL 3.9).
+ * Detects writes that were rolled back because the metadata was restored from a backup, so that fsync reports them (PROTOCOL 3.9).
  *
  * Data that has left the client is normally safe, so fsync has nothing to do for it. A restored cluster, however, may not know the lease
  * under which it was written. Overwritten blocks survive that, but appends, truncates and the file itself do not. Each inode therefore

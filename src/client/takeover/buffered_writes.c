@@ -1,4 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Keeps write leases and unflushed file data in the takeover state, so that acknowledged writes survive a crash of the daemon, and restores
+ * them in the next process (docs/internals/FUSE.md 7.4). takeover_internal.h states the invariants.
+ *
+ * The write path reports every write, truncation and finished flush to this file through the functions that inodes.h declares. Whole blocks
+ * stay in the kernel request that brought them, and only the others are copied. If the takeover state is full, the write still succeeds,
+ * but the lease is marked incomplete and the next process reports EIO on the file. Without takeover state, the lease record is on the heap
+ * and no data is recorded.
+ */
 #include "client/takeover/takeover_internal.h"
 
 #include "common/base/log.h"
@@ -93,7 +102,7 @@ static void run_end(struct tc_client *c, struct kept_run *r)
     free(r);
 }
 
-/* @block of @k is live in its record no more. */
+/* Marks @block as no longer live, and releases its record if it was the last live block there. */
 static void block_end(struct tc_client *c, struct kept_chunk *k, uint64_t block)
 {
     struct kept_run *r = TAKE(k->runs[block % BLOCKS_PER_CHUNK]);
@@ -132,7 +141,7 @@ static void run_forget(struct tc_client *c, struct inode *i, void *record)
     }
 }
 
-/* The blocks that @record says are live are so there alone from now on. Takes @buf. */
+/* Makes @record the only record of the blocks that it marks as live. This takes over the reference to @buf. */
 static void run_track(struct tc_client *c, struct inode *i, void *record, struct buf *buf)
 {
     const struct takeover_mem_blocks *b = takeover_mem_blocks(record);
@@ -157,7 +166,7 @@ static void blocks_keep(struct tc_client *c, struct inode *i, void *record, stru
 {
     struct takeover_mem_blocks *b = takeover_mem_blocks(record);
 
-    if (takeover_mem_has_kind(record, RECORD_DIRTY_DATA)) /* a request that another process had begun */
+    if (takeover_mem_has_kind(record, RECORD_DIRTY_DATA)) /* The previous process had begun this request. */
         run_forget(c, i, record);
     *b = (struct takeover_mem_blocks){.ino = i->ino, .first = first, .count = count, .at = at};
     for (uint32_t n = 0; n < count; n++)
@@ -166,7 +175,7 @@ static void blocks_keep(struct tc_client *c, struct inode *i, void *record, stru
     run_track(c, i, record, buf);
 }
 
-/* As they are here now. */
+/* Copies the current content of these blocks into a new record. */
 static void blocks_copy(struct tc_client *c, struct inode *i, uint64_t first, uint32_t count)
 {
     const uint8_t *p = NULL;
@@ -256,7 +265,7 @@ void takeover_truncate(struct tc_client *c, struct inode *i, uint64_t size)
         }
         chunk_put(c, i, k);
     }
-    /* The block of the new end has other bytes now. */
+    /* The content of the block that contains the new end of the file has changed. */
     if (size % BLOCK_SIZE && local_block(i, first - 1, &p) && (k = chunk_of(c, i, first - 1, false)) &&
         k->runs[(first - 1) % BLOCKS_PER_CHUNK])
         blocks_copy(c, i, first - 1, 1);
@@ -313,7 +322,7 @@ void takeover_writes_fini(struct tc_client *c)
 
 /* ---- the next process ------------------------------------------------------------------------------------------------------ */
 
-/* The blocks of @record that are live. */
+/* Turns the live blocks of @record into dirty data. */
 static void blocks_restore(struct tc_client *c, struct inode *i, void *record)
 {
     const struct takeover_mem_blocks *b = takeover_mem_blocks(record);
@@ -331,7 +340,7 @@ static void blocks_restore(struct tc_client *c, struct inode *i, void *record)
         else
             n++;
     }
-    i->flush_wanted = true; /* it may have waited for several processes */
+    i->flush_wanted = true; /* The data may be older than several takeovers. */
     run_track(c, i, record, data);
 }
 
@@ -344,7 +353,7 @@ static void lease_restore(struct tc_client *c, struct lease_record *l)
     x_begin(c, i, l);
     i->x->cut_at = env_now(c->env);
     i->x->doubt = 1;
-    for (unsigned n = 0; n < LOST_MAX && l->lost[n].end; n++) /* of which version is not known any more */
+    for (unsigned n = 0; n < LOST_MAX && l->lost[n].end; n++) /* Their versions are not recorded. */
         lost_add(i->x, (struct lost_range){l->lost[n].first, l->lost[n].end, l->epoch, l->seq});
     if (l->incomplete) {
         LOG_ERR("client", "some buffered writes were lost when the previous daemon exited; the application gets an error",
@@ -368,7 +377,7 @@ void takeover_restore_writes(struct tc_client *c)
         if (i && i->x)
             blocks_restore(c, i, *r);
         else
-            takeover_mem_clear_kind(*r, RECORD_DIRTY_DATA); /* the last of them was dropped first, and then it ended */
+            takeover_mem_clear_kind(*r, RECORD_DIRTY_DATA); /* The process died while it was releasing this record. */
     }
     free(list);
 }
@@ -382,7 +391,7 @@ void takeover_apply_grant(struct tc_client *c, const struct grant *g, const stru
     lease_set_held(i, LEASE_INHERITED, LEASE_X);
     x_new(c, i, g, a);
     inode_take_attr(c, i, a, false, false);
-    inode_drop_attr(i); /* it may have been taken since */
+    inode_drop_attr(i); /* The lease may have been revoked since. */
     i->x->doubt = 1;
 }
 
@@ -391,7 +400,7 @@ void takeover_apply_truncate(struct tc_client *c, const struct attr *a, bool tru
     struct inode *i = inode_find(c, a->ino);
     struct xlease *x = i ? i->x : NULL;
 
-    if (!x || i->making || a->epoch <= x->rec->epoch) /* one that is being made has no epoch yet, and nobody cuts it */
+    if (!x || i->making || a->epoch <= x->rec->epoch) /* A file whose create is pending has no epoch and no truncation. */
         return;
     x->rec->size_acked = 0;
     x->rec->new_blocks = 0;
@@ -401,7 +410,7 @@ void takeover_apply_truncate(struct tc_client *c, const struct attr *a, bool tru
         x_truncated(x, a);
     }
     x->rec->cut = 0;
-    x_enter_epoch(x, a->epoch); /* no block has left since */
+    x_enter_epoch(x, a->epoch); /* No block has been sent since the truncation. */
 }
 
 void takeover_confirm_leases(struct tc_client *c)

@@ -1,4 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Records the session and its mutations in the takeover state, and resumes them in the next process, so that no request takes effect twice.
+ * session_resume.h describes the method. This file belongs to the link layer, and knows nothing of inodes or leases.
+ */
 #include "client/takeover/session_resume_internal.h"
 
 #include "client/link/link_internal.h"
@@ -6,28 +10,28 @@
 #include "common/env/takeover_memory.h"
 #include "namespace/ops.h"
 
-/* No inode has this number: a commit of it changes nothing, and its answer looks like no other. */
+/* No inode has this number, so committing it changes nothing, and the reply cannot be mistaken for another. */
 #define NOTHING UINT64_MAX
 
-/* A record of its own for each reply that a caller's request has had, until that is answered. */
+/* A saved reply. It exists until the kernel request that it belongs to has been answered. */
 struct kept_reply {
     uint64_t session, seq, behalf;
-    struct kept_reply *prev, *next; /* this process's */
+    struct kept_reply *prev, *next; /* valid only in the current process */
     uint32_t type;
     int32_t status;
     uint32_t len;
     uint8_t body[];
 };
 
-/* Of the process before. */
+/* The mutations of the previous process, and their outcomes. */
 struct resume {
     struct link *l;
     uint64_t session, first;
-    unsigned n;      /* seqs that it had under way */
-    unsigned n_all;  /* and what it had been told */
+    unsigned n;      /* the number of mutations that were in flight */
+    unsigned n_all;  /* the same plus the number of saved replies */
     unsigned pending;
     void (*done)(struct tc_client *c);
-    struct rpc *due; /* answered from here, in the next turn */
+    struct rpc *due; /* requests that are about to be answered from saved replies */
     struct env_task due_task;
     struct request_outcome seqs[];
 };
@@ -66,7 +70,7 @@ void resume_save_servers(struct link *l)
     if (!l->kept)
         return;
     l->kept->incarnation = l->incarnation;
-    /* Who is in the group may have changed since the mount was made. The leader is the first. */
+    /* The metadata servers may have changed since the mount was made. The leader is recorded first. */
     for (unsigned i = 0, n = 0; i < CLIENT_MEMBERS_MAX; i++) {
         const struct meta_member_port *m = &l->members[i < l->n_members ? (i + l->leader) % l->n_members : 0];
 
@@ -93,7 +97,7 @@ void resume_save_request(struct link *l, const struct rpc *r)
     l->kept->next_seq = l->next_seq;
 }
 
-/* @session, @seq: under which it was sent. */
+/* Saves a reply. @session and @seq are those under which the request was sent. */
 static void reply_keep(struct link *l, uint64_t session, uint64_t seq, uint64_t behalf, uint16_t type, int status, struct slice body)
 {
     struct kept_reply *k;
@@ -102,7 +106,7 @@ static void reply_keep(struct link *l, uint64_t session, uint64_t seq, uint64_t 
         return;
     k = takeover_mem_alloc(l->keep, sizeof(*k) + body.len);
     if (!k)
-        return; /* no room: it may be carried out once more, as without this */
+        return; /* The takeover state is full, so a successor might repeat this request. */
     *k = (struct kept_reply){.session = session, .seq = seq, .behalf = behalf, .type = type, .status = status};
     k->len = (uint32_t)body.len;
     memcpy(k->body, body.data, body.len);
@@ -110,7 +114,7 @@ static void reply_keep(struct link *l, uint64_t session, uint64_t seq, uint64_t 
     DL_APPEND(l->replies, k);
 }
 
-/* The answer to what was sent under a seq to have it decided. */
+/* Whether this is the reply to the request without effect, which means that the original was never applied. */
 static bool is_nothing(struct link *l, int status, struct slice body)
 {
     struct commit_res mine;
@@ -166,7 +170,7 @@ void resume_caller_answered(struct link *l, uint64_t behalf)
 
 /* ---- the next process: the session ------------------------------------------------------------------------------------ */
 
-/* What the process before had been told, and its callers not yet. */
+/* Loads the replies that the previous process had received but not yet passed on to the kernel. */
 static void replies_resume(struct link *l, struct resume *r, void **list)
 {
     for (; *list; list++) {
@@ -183,7 +187,7 @@ static void replies_resume(struct link *l, struct resume *r, void **list)
                                       .status = k->status};
         d->body = buf_copy(k->body, k->len);
         if (!d->over && n < r->n)
-            r->seqs[n].behalf = 0; /* it had not come to noting that */
+            r->seqs[n].behalf = 0; /* The process died before it marked this mutation as finished. */
         r->n_all++;
     }
 }
@@ -260,7 +264,7 @@ static void decide_done(struct resume *r)
         r->done(r->l->client);
 }
 
-/* The session has ended: its replies are there for an hour (PROTOCOL 2.2). */
+/* If the session has ended, the servers keep its replies for an hour, and MSG_FATE asks for them (PROTOCOL 2.2). */
 static void fate_told(struct rpc *f, int status, const void *res)
 {
     struct request_outcome *d = f->arg;
@@ -291,7 +295,8 @@ static void decided(struct rpc *q, int status, const void *res)
     struct request_outcome *d = q->arg;
     const struct slice *body = res;
 
-    if (status == -TC_E_FENCED && !session_resumed(l)) { /* it ended meanwhile. Else that is the reply: names before it were lost */
+    /* The session has ended meanwhile. In a session that continues, FENCED is the original reply: the request followed a lost operation. */
+    if (status == -TC_E_FENCED && !session_resumed(l)) {
         fate_of(l, d);
         return;
     }
@@ -373,7 +378,7 @@ bool resume_replay_reply(struct rpc *r)
 
     if (!d)
         return false;
-    d->behalf = 0; /* once */
+    d->behalf = 0; /* The reply is used only once. */
     r->answer = d;
     r->next = NULL;
     for (at = &v->due; *at; at = &(*at)->next)

@@ -1,32 +1,36 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A session that outlives its process (FUSE.md 7.3): its numbers are in takeover_memory.h, and the next process goes on in it as
- * a client does that slept (PROTOCOL 2.9).
+ * Lets a session outlive its process, and makes each request take effect only once across a takeover (docs/internals/FUSE.md 7.3). The link
+ * records the session's ID and counters in the takeover state. The next process continues that session like a client that was suspended
+ * (PROTOCOL 2.9).
  *
- * Requests of callers are done once. Each mutation is noted with its seq, and with the caller's request on behalf of which it was
- * sent. Its reply is kept here until that request is answered; the group forgets it, so a request that waits for long holds up no
- * other. The next process first has every seq decided that was under way: it sends something without effect under it, and is told what
- * was done, or that nothing was, nor ever will be. When the caller's request is carried out again, what it sends finds its reply here.
+ * Each mutation is recorded with its sequence number and with the kernel request that it serves (`behalf`). Its reply is saved until that
+ * request has been answered. The servers may then forget the reply, so a request that waits for a long time holds up no other.
+ *
+ * The next process first resolves every sequence number that was in flight. It sends a request without effect under that number, and
+ * receives either the original reply or the certainty that the original will never be applied. When a kernel request is then handled again,
+ * the mutation that it sends is answered from the saved reply.
  */
 #pragma once
 
 #include "client/link/link.h"
 
-/* ---- notes: all do nothing where nothing outlives the process ---- */
+/* ---- recording: these have no effect in a client without takeover state ---- */
 
-void resume_save_session(struct link *l);                          /* another session */
-void resume_save_servers(struct link *l);                   /* it is another one, or who is in the group */
-void resume_save_request(struct link *l, const struct rpc *r); /* r->seq is new, and not sent yet */
-void resume_save_reply(struct link *l, const struct rpc *r, int status, struct slice body); /* before its seq is finished */
+void resume_save_session(struct link *l);                          /* A new session has been opened. */
+void resume_save_servers(struct link *l);                   /* The incarnation or the set of metadata servers has changed. */
+void resume_save_request(struct link *l, const struct rpc *r); /* Call it after assigning r->seq, and before sending @r. */
+/* Saves the reply to @r. Call it before resume_request_finished(). */
+void resume_save_reply(struct link *l, const struct rpc *r, int status, struct slice body);
 void resume_request_finished(struct link *l, uint64_t seq);
-void resume_caller_answered(struct link *l, uint64_t behalf);     /* the caller has its answer */
+void resume_caller_answered(struct link *l, uint64_t behalf);     /* Drops the replies that were saved for this kernel request. */
 
 /* ---- the next process ---- */
 
-/* False: there is no session to go on in. */
+/* Adopts the previous process's session, which is suspended until a keepalive is answered. Returns false if there is none. */
 bool session_resume(struct link *l);
-bool session_took_over(const struct link *l); /* this process began with the session of another */
-/* Was a request of this type sent on behalf of the caller who is served now, and is its reply known? */
+bool session_took_over(const struct link *l); /* whether this process started by adopting a session */
+/* Whether the previous process has completed a mutation of @type for the kernel request that is being handled. */
 bool resume_has_reply(const struct link *l, uint16_t type);
-/* True: the same was done on behalf of the same caller, and r->done() follows in the next turn. */
+/* Returns true if @r has a saved reply. It must then not be sent, and r->done() is called later from the event loop. */
 bool resume_replay_reply(struct rpc *r);

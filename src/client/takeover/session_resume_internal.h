@@ -1,16 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The takeover state of the session. Code outside this folder uses the functions of session_resume.h. */
+/*
+ * The takeover record of the session, and the functions with which takeover.c finds out what became of the previous process's requests. The
+ * layout of the record is released. Code outside this folder uses session_resume.h.
+ */
 #pragma once
 
 #include "client/takeover/session_resume.h"
 
+/* A mutation in flight. */
 struct kept_seq {
-    uint64_t behalf; /* takeover_mem_id() of the caller's request; 0: nobody needs its reply again */
+    uint64_t behalf; /* the ID of the kernel request that it serves; 0 if nobody will need its reply again */
     uint32_t type;
     uint32_t unused;
 };
 
-/* The record. Numbers that are used are noted before. */
+/* The record of the session. A sequence number is recorded here before it is used. */
 struct kept_session {
     uint64_t session, root, ttl_ns, cluster_tag;
     uint64_t next_seq, watermark;
@@ -19,21 +23,21 @@ struct kept_session {
     char members[CLIENT_MEMBERS_MAX][128];
 };
 
-/* What became of a mutation that the process before had sent. */
+/* The outcome of a mutation that the previous process had sent. */
 struct request_outcome {
     uint64_t behalf;
-    uint64_t seq; /* while its fate is asked for: that request borrows it */
+    uint64_t seq; /* storage for the MSG_FATE request that asks about it */
     uint32_t type;
-    bool known; /* it was done: */
-    bool over;  /* in a session that has ended: what it granted has, too */
+    bool known; /* The servers have executed it, and @status and @body are their reply. */
+    bool over;  /* That was in a session that has ended, so any lease in the reply is void. */
     int status;
     struct buf *body;
 };
 
-/* Is this the session that was resumed? Else that one is over. */
+/* Whether the current session is still the one that was adopted. */
 bool session_resumed(const struct link *l);
-/* In a valid session: what became of all that was sent? @done is called from the loop. */
+/* Finds out the outcome of every mutation that was in flight, and then calls @done. The session must be valid. */
 void resume_resolve_requests(struct link *l, void (*done)(struct tc_client *c));
-/* One that is known, or NULL; @n counts from 0. */
+/* Returns outcome number @n, counting from 0, or NULL after the last one. */
 const struct request_outcome *resume_outcome(const struct link *l, unsigned n);
 void resume_fini(struct link *l);

@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A client goes on where that of another process has ended (docs/internals/FUSE.md 7.2 to 7.4):
+ * Daemon takeover in the client library: a new process continues from the takeover state that a crashed or replaced one has left
+ * (docs/internals/FUSE.md 7.2 to 7.4). This file records open files and locks in that state, and runs the steps of a takeover:
  *
- *   open files and X are here again ──► session valid ──► what was under way is decided ──► the caller is told,
- *                                                                                            and each X is asked for by a commit
+ *   restore open files, write leases, ──► the session ──► resolve the requests ──► verify each write lease with a commit,
+ *   the write-back log and locks          is valid        that were in flight      and report that the client is ready
  *
- * If the session is over, so are its X: what is unsaved then asks for others (lost_lease.c).
+ * If the session has expired meanwhile, its write leases are gone, and lost_lease.c requests new ones for the unflushed data. Whatever the
+ * kernel has cached from the previous process is invalidated before a recall is acknowledged. client.h and ops.h have the interface.
  */
 #include <sys/stat.h>
 
@@ -36,12 +38,12 @@ static struct kept_file *number_new(struct tc_client *c, uint64_t ino, uint64_t 
 
     if (k)
         *k = (struct kept_file){.ino = ino, .request = request};
-    else if (c->link.keep) /* no other process could tell what the kernel has open: all must refuse this memory */
+    else if (c->link.keep) /* A successor could not tell what the kernel has open, so it must refuse this state. */
         takeover_mem_need_version(c->link.keep, UINT32_MAX);
     return k;
 }
 
-/* Where there is no record it is the address, which looks like no number of one. */
+/* Without a takeover record, the file handle is the address of @f, which cannot be mistaken for a record's ID. */
 uint64_t tc_file_number(struct tc_client *c, struct tc_file *f, uint64_t request)
 {
     f->kept = number_new(c, f->ino->ino, request);
@@ -104,7 +106,7 @@ static void files_restore(struct tc_client *c)
         struct inode *i;
 
         if (takeover_mem_find(c->link.keep, k->request, RECORD_REQUEST)) {
-            takeover_mem_drop(c->link.keep, k); /* it will be opened again */
+            takeover_mem_drop(c->link.keep, k); /* Its OPEN was not answered, and will be repeated. */
             continue;
         }
         if (k->dir) {
@@ -116,7 +118,7 @@ static void files_restore(struct tc_client *c)
             k->file->error = tc_error_from_wire(k->error);
         }
         i = inode_find(c, k->ino);
-        lease_set_held(i, LEASE_INHERITED, i->held | LEASE_O); /* the group has it so: in a list for the next leader, too */
+        lease_set_held(i, LEASE_INHERITED, i->held | LEASE_O); /* The servers have this reference, so lease lists must include it. */
         kernel_size_unknown(c, i);
     }
     free(list);
@@ -124,7 +126,7 @@ static void files_restore(struct tc_client *c)
 
 /* ---- locks ---------------------------------------------------------------------------------------------------------------- */
 
-/* Who has locked through which file. */
+/* A lock owner, and the open file through which it has set a lock. */
 struct kept_locker {
     uint64_t file, owner;
     uint64_t family;
@@ -164,7 +166,7 @@ void takeover_save_locks(struct tc_client *c, struct inode *i, const struct lock
         }
         if (maybe->n)
             memcpy(maybe_of(k), maybe->locks, maybe->n * sizeof(k->locks[0]));
-        takeover_mem_add_kind(k, RECORD_LOCKS); /* a later one counts, if there are two */
+        takeover_mem_add_kind(k, RECORD_LOCKS); /* If a successor finds two records, the later one is valid. */
     }
     i->lasting_locks = k;
     if (was)
@@ -201,9 +203,9 @@ static void locks_restore(struct tc_client *c)
     free(list);
 }
 
-/* ---- what the kernel has ------------------------------------------------------------------------------------------------ */
+/* ---- the kernel's caches ---- */
 
-/* Notes end with the eviction of their inode. This ends those of the previous process, which would add up otherwise. */
+/* A note says that the kernel may have pages of an inode, and is removed on eviction. This removes those of the previous process. */
 static void note_expire(void *arg, uint64_t ino)
 {
     struct tc_client *c = arg;
@@ -212,7 +214,7 @@ static void note_expire(void *arg, uint64_t ino)
         takeover_mem_unnote(c->link.keep, ino);
 }
 
-/* Nothing here knows under which lease these pages are there. */
+/* One invalidation of what the previous process left in the kernel's cache has finished. No known lease covered those pages. */
 static void before_purged(void *arg)
 {
     struct tc_client *c = arg;
@@ -256,7 +258,7 @@ void takeover_begin(struct tc_client *c)
     files_restore(c);
     takeover_restore_writes(c);
     writeback_restore(c);
-    locks_restore(c); /* last: what they guard is saved before any is given up */
+    locks_restore(c); /* This comes last, so that the data that a lock protects is flushed before the lock is released. */
     if (c->cfg.invalidate_inode)
         before_purge_all(c);
 }
@@ -293,7 +295,7 @@ static void takeover_end(struct tc_client *c, int status)
     }
 }
 
-/* What the other process had done, and did not hear of any more. */
+/* Applies the effects of a request that succeeded, but whose reply the previous process did not handle. */
 static void learn(struct tc_client *c, const struct request_outcome *d)
 {
     struct slice body = slice_of(d->body->data, d->body->len);

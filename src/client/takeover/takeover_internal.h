@@ -1,33 +1,35 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What callers had written, and the X under which they did, in memory that outlives the process (docs/internals/FUSE.md 7.4).
+ * The takeover records for open files, locks and buffered writes, which takeover.c and buffered_writes.c share. The records live in memory
+ * that outlives the process (docs/internals/FUSE.md 7.4), so the layouts of kept_file and kept_locks are released.
  *
- *  - Each X has a record as long as it is held, or something saved of it. It is struct lease_record, which the client works on in place.
- *  - Each block that is dirty or in flight is live in exactly one record: in the request that brought it, where that has the whole
- *    block, else in a copy.
+ *  - A write lease has a record for as long as it is held, or its unflushed data is retained. That is struct lease_record, which the client
+ *    updates in place.
+ *  - Each block that is dirty or in flight is *live* in exactly one record. That is the kernel's WRITE request if it contains the whole
+ *    block, and otherwise a copy.
  *
- * The next process has the same X, as it has its counters (PROTOCOL 3.7), and what is unsaved is dirty there. All of them are in doubt at
- * first (2.9).
+ * The next process continues under the same write leases, because it has their version counters (PROTOCOL 3.7), and treats all live blocks
+ * as dirty. It verifies each lease before using it, since any of them may have been revoked meanwhile (2.9).
  */
 #pragma once
 
 #include "client/inodes/inodes.h"
 
-/* An open file (takeover.c). */
+/* The record of an open file or directory. */
 struct kept_file {
     uint64_t ino;
-    uint64_t request; /* that opens it: until it is answered there is no such file */
-    struct tc_file *file; /* of this process; NULL: a directory */
+    uint64_t request; /* the kernel request that opens it; the file counts as open once that is answered */
+    struct tc_file *file; /* valid only in the current process; NULL for a directory */
     uint32_t flags;
     uint32_t dir;
     uint32_t failed;
-    uint32_t error; /* still to be told; as on the wire */
+    uint32_t error; /* an error that has yet to be reported, in its wire encoding */
 };
 
-/* Blocks of one record that are live: it goes with the last. */
+/* Counts the live blocks of one record, on the heap. The record is released with the last of them. */
 struct kept_run {
     void *record;
-    struct buf *buf; /* the record is a request's; NULL: it is ours alone */
+    struct buf *buf; /* the kernel request that contains the blocks; NULL if the record is a copy */
     uint64_t stamp;
     uint32_t live;
 };
@@ -36,7 +38,7 @@ struct chunk_key {
     uint64_t ino, index;
 };
 
-/* Exists while a block of it is live. */
+/* Maps the blocks of one chunk to the records in which they are live. It exists, on the heap, while there is such a block. */
 struct kept_chunk {
     struct chunk_key key;
     UT_hash_handle hh;
@@ -45,17 +47,19 @@ struct kept_chunk {
     struct kept_run *runs[BLOCKS_PER_CHUNK]; /* by block */
 };
 
+/* The record of the locks on one inode. */
 struct kept_locks {
     uint64_t ino;
-    uint32_t local; /* L was held */
+    uint32_t local; /* The lock delegation was held. */
     uint32_t n, n_lockers;
     uint32_t n_maybe;
     struct file_lock locks[]; /* then @n_lockers of struct kept_locker, then @n_maybe locks that were asked for */
 };
 
-/* All X of the process before. They are not used, nor given back in order, before takeover_confirm_leases(). */
+/* Restores the previous process's write leases and dirty data. No lease is used or returned before takeover_confirm_leases(). */
 void takeover_restore_writes(struct tc_client *c);
-/* What its own change of @ino did, of which it did not hear any more. */
+/* These apply a grant or a truncation from a reply that the previous process did not handle. @truncate is false for a deferred one. */
 void takeover_apply_grant(struct tc_client *c, const struct grant *g, const struct attr *a);
 void takeover_apply_truncate(struct tc_client *c, const struct attr *a, bool truncate);
+/* Starts to verify the inherited write leases. Call it when all such replies have been applied. */
 void takeover_confirm_leases(struct tc_client *c);

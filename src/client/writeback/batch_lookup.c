@@ -1,25 +1,27 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Names of a directory that are asked for together. Whoever goes through a large directory wants to know something of one name after
- * the other: what it is, after a listing that did not say so; or whether its inode is sole, to change it under D (PROTOCOL 11.7).
+ * Replaces a series of single requests about the entries of one directory by one READDIR with attributes. This speeds up programs that go
+ * through a directory name by name. They need either the attributes that a plain listing did not bring, or the leader's word that an inode
+ * is exclusive, which a local change requires (PROTOCOL 11.7).
  *
- * Each page of a listing that is kept counts the names of which the leader had to be asked. After a few it is asked for the whole
- * page, and the call waits for that. The leader's work for a page is that of some ten changes.
+ * Each cached page of a listing counts the names about which the leader had to be asked. After a few, the whole page is requested and the
+ * call waits for it. A page costs the leader about as much as ten changes. A small directory without cached pages is requested as a whole,
+ * once enough of its names have been asked for.
  *
- * A small directory without such a page is asked for as a whole, once a good part of its names was.
+ * This is only an optimization. The reply fills the cache, and a call that still misses sends its own request. ops.h has the interface.
  */
 #include "client/inodes/dir.h"
 #include "client/ops/ops.h"
 #include "client/writeback/writeback.h"
 
-#define SINGLE_MAX 2u   /* names that are asked for one by one ... */
-#define AGAIN_SHIFT 3u  /* ... and eight times as many after each time: what was said is forgotten, or does not help */
-#define WHOLE_MAX 1000u /* names of a directory that is asked for as a whole ... */
-#define WHOLE_PART 32u  /* ... behind one of so many */
+#define SINGLE_MAX 2u   /* single requests that are allowed before a batch */
+#define AGAIN_SHIFT 3u  /* That allowance grows eightfold after each batch, which evidently did not help. */
+#define WHOLE_MAX 1000u /* entries of the largest directory that is requested as a whole */
+#define WHOLE_PART 32u  /* It is requested once one in this many of its names has been asked for. */
 
 struct batch_lookup {
     struct inode *dir;    /* pinned */
-    struct dirpage *page; /* referenced; NULL: all names of it */
+    struct dirpage *page; /* referenced; NULL for the whole directory */
     uint64_t mutations;
     uint64_t own_count;
 };
@@ -44,7 +46,7 @@ static void batch_lookup_done(struct rpc *r, int status, const void *res)
     free(t);
 }
 
-/* One more name is asked for. True: the others are worth it. */
+/* Counts a single request, and returns true if a batch is now worthwhile. */
 static bool is_many(const struct inode *d, struct asked_names *a, const struct dirpage *p)
 {
     if (a->own_count != d->own_count)

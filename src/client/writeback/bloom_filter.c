@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A Bloom filter of names: four bits for each. */
+/* A Bloom filter of file names (bloom_filter.h). Each name sets four bits, whose positions are taken from one 128-bit hash. */
 #include "client/writeback/bloom_filter.h"
 
 #include <xxhash.h>
 
-/* With 4 MiB and a million names it takes one other in 6000 for one of them; with ten million one in four. */
+/* With 4 MiB, the false positive rate is 1 in 6000 for a million names, and 1 in 4 for ten million. */
 #define BITS_OF_NAME 4u
 
 struct bloom_filter {

@@ -1,12 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A set of names, too many to be kept. It knows for sure only which ones were never added. */
+/*
+ * A Bloom filter of file names, for directories with more entries than the client can cache. It proves that a name was never added, which
+ * lets the client answer the lookup before a create without asking the leader. Names cannot be removed.
+ */
 #pragma once
 
 #include "common/base/base.h"
 
 struct bloom_filter;
 
-struct bloom_filter *bloom_filter_new(size_t bytes); /* Returns: caller frees with free(). */
+struct bloom_filter *bloom_filter_new(size_t bytes); /* The filter starts empty. The caller frees it with free(). */
 void bloom_filter_add(struct bloom_filter *s, const char *name, size_t len);
-/* True: @name was never added. False: it may have been. */
+/* Returns true if @name was certainly never added, and false if it may have been. */
 bool bloom_filter_excludes(const struct bloom_filter *s, const char *name, size_t len);

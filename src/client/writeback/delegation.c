@@ -1,14 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Directories that are this client's own (PROTOCOL 11.1, 11.5, 11.7): it holds D, which is X of the directory, and answers
- * changes of its names itself.
+ * The life cycle of directory delegations on the client (PROTOCOL 11.1, 11.5, 11.7). A delegation is a write lease on a directory, which
+ * lets this client change the directory's entries locally. writeback.h has the interface.
  *
- *   NONE ──made here, or granted──► HELD ──recalled, unused──► ENDING ──END is applied──► NONE, with S
+ *   NONE ──created locally, or granted──► HELD ──recalled, idle──► ENDING ──END logged──► ENDED ──END applied──► NONE
  *
- * From ENDING on nothing is changed here: changes go to the leader, behind the stream. What is known of names stays, under S.
+ * From ENDING on, changes go to the leader, ordered after the write-back log. The client normally keeps a read lease when the delegation
+ * has ended, so its cached entries stay valid.
  *
- * An inode in such a directory is *sole* if nobody else refers to it. Its links may be changed then, and its attributes. That
- * is over with the D under which it was so: own_count tells one D of a directory from the next.
+ * This file also tracks which inodes are exclusive, that is, referenced by no other client (inode.sole). Exclusivity ends with the
+ * delegation under which it was established; inode.own_count tells one delegation of a directory from the next.
  */
 #include "client/writeback/writeback_internal.h"
 
@@ -16,8 +17,10 @@
 
 #include <sys/stat.h>
 
-/* Others wait a few milliseconds for a D that is not used. To get one anew costs three changes by the leader, and `git add`
- * comes back to each of 256 directories every now and then. */
+/*
+ * An idle delegation costs another client a few milliseconds. Getting it back costs three changes through the leader, and `git add` returns
+ * to each of 256 directories at intervals.
+ */
 #define OWN_IDLE_NS (5 * NS_PER_S)
 #define OWN_MAX 4096u
 #define OWN_LOOK_NS (250 * NS_PER_MS)
@@ -111,7 +114,7 @@ void delegation_end_credited(struct tc_client *c, uint64_t index)
 
 bool delegation_credit_spent(const struct tc_client *c, const struct grant *g)
 {
-    return g->credit && g->gcount < c->writeback->spent_index && g->gterm != UINT64_MAX; /* One made here inherits a credit in use. */
+    return g->credit && g->gcount < c->writeback->spent_index && g->gterm != UINT64_MAX; /* A local mkdir inherits a credit in use. */
 }
 
 void delegation_end_logged(struct tc_client *c, struct inode *d)
@@ -151,7 +154,8 @@ void delegation_ended(struct tc_client *c, struct inode *d, const struct stream_
     lease_set_own(d, OWN_NONE);
     delegation_record_drop(c, d);
     lease_set_held(d, LEASE_ENDED, 0);
-    if (d->own_doubt || d->own_incarnation != c->link.incarnation || !session_valid(&c->link)) /* there is an S only if it was not taken */
+    /* It may have been revoked, which leaves no read lease. */
+    if (d->own_doubt || d->own_incarnation != c->link.incarnation || !session_valid(&c->link))
         lease_queue_release(c, d->ino, res->gterm, res->gcount, LEASE_S, d->opens > 0 ? LEASE_O : 0);
     else if (res->recall)
         cacheable = lease_take_grant(c, d, &g, NULL, NULL);
@@ -159,7 +163,7 @@ void delegation_ended(struct tc_client *c, struct inode *d, const struct stream_
         inode_drop_attr(d);
         dir_drop(c, d);
     }
-    if (!(d->held & LEASE_S)) { /* what was given outside is covered by nothing */
+    if (!(d->held & LEASE_S)) { /* No lease covers what the kernel has cached. */
         lease_set_held(d, LEASE_DECLINED, d->opens > 0 ? LEASE_O : 0);
         d->gterm = res->gterm;
         d->gcount = res->gcount;
@@ -182,7 +186,7 @@ void delegation_forget(struct tc_client *c, struct inode *d)
     lease_set_own(d, OWN_NONE);
 }
 
-/* ---- inodes in them ----------------------------------------------------------------------------------------- */
+/* ---- exclusive inodes ---- */
 
 void exclusive_clear(struct inode *i)
 {
@@ -191,7 +195,7 @@ void exclusive_clear(struct inode *i)
 
 void exclusive_set(struct inode *i, const struct inode *d, uint32_t nlink)
 {
-    if (nlink == 1) /* it is nowhere else */
+    if (nlink == 1) /* It has no link in any other directory. */
         exclusive_clear(i);
     for (unsigned k = 0; k < ARRAY_SIZE(i->sole); k++) {
         if (i->sole[k].dir && i->sole[k].dir != d->ino)
@@ -201,7 +205,7 @@ void exclusive_set(struct inode *i, const struct inode *d, uint32_t nlink)
         i->sole[k].names = nlink == 1;
         return;
     }
-    exclusive_clear(i); /* names in too many places */
+    exclusive_clear(i); /* It has links in more directories than can be tracked. */
 }
 
 void exclusive_linked(struct inode *i, const struct inode *d)

@@ -1,16 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * D of a directory that was there before (PROTOCOL 11.1 b): asked for in the background, with the third change that this client asks
- * the leader for there within a second. Who has just been given one asks before the first: a tree is removed directory by directory.
+ * Decides when to request the delegation of an existing directory, and sends those requests (PROTOCOL 11.1). A directory that the client
+ * creates is delegated without a request. All of this is policy, which affects only speed. ops.h has the interface.
  *
- * Changes wait for the answer, which takes as long as one of them by the leader. But others may have to forget the directory first: then
- * changes go to the leader meanwhile.
+ * A delegation is requested in the background with the third change that goes to the leader for one directory within a second. A client
+ * that has just been granted one asks before the first change, because it is probably deleting a tree directory by directory.
  *
- * The leader recalls what others have cached of the directory, or refuses: then it is not asked again for a while. Behind the grant the
- * directory is listed once. That tells which inodes in it are sole. It brings their S, too: files are looked up before they are changed.
+ * Changes wait for the reply, which takes about as long as one change through the leader. If it takes longer, because other clients' read
+ * leases are being recalled, they go to the leader meanwhile. After a refusal, the client does not ask again for a while.
  *
- * Whoever removes a tree lists a directory, keeps it open, and removes what is in it in that order. Then D of the next few directories in
- * it is asked for ahead. Their entries share one sync, and the program removes other names meanwhile.
+ * After the grant, a small directory is listed once. The listing tells which inodes are exclusive, and brings read leases for the lookups
+ * that precede their changes.
+ *
+ * A program that deletes a tree keeps each directory open and deletes its entries in listing order. The delegations of the next few
+ * subdirectories are then requested ahead. Their Raft entries share one sync, and the program deletes other names meanwhile.
  */
 #include "client/inodes/dir.h"
 #include "client/ops/ops.h"
@@ -23,16 +26,16 @@
 #define REFUSED_NS (10 * NS_PER_S)
 #define AWAITED_NS (10 * NS_PER_MS)
 #define TURN_AWAITED_NS (250 * NS_PER_MS) /* longer than the turns of all others, unless one of them has failed */
-#define REMOVING_NS (200 * NS_PER_MS) /* behind the end of one directory the next is entered */
-#define LISTED_AT_ONCE 1000u /* of a larger directory each name is asked for as it is needed */
-#define AHEAD_MAX 8u         /* directories in one that are asked for ahead, when half of them are used up */
+#define REMOVING_NS (200 * NS_PER_MS) /* the longest time between an rmdir and the listing of the next directory */
+#define LISTED_AT_ONCE 1000u /* In a larger directory, each name is looked up when it is needed. */
+#define AHEAD_MAX 8u         /* subdirectories that are requested ahead; more follow when half are used up */
 
 struct claim {
     struct claim *prev, *next; /* c->claims */
     struct inode *dir; /* pinned */
     uint64_t own_count;
     uint64_t mutations;
-    bool ahead; /* the program has still to list it */
+    bool ahead; /* It was requested ahead, so the listing is cached for the program. */
     bool turn;  /* delegation_turns.c */
     struct env_timer timer;
 };
@@ -189,9 +192,9 @@ bool delegation_wait(struct tc_call *call, struct inode *d)
     return true;
 }
 
-/* ---- ahead of one who removes a tree ---- */
+/* ---- requesting ahead of a recursive deletion ---- */
 
-/* Is a program going through the names of @d? Then its first page. */
+/* Returns the first cached page of @d if a program has that small, delegated directory open, and otherwise NULL. */
 static const struct dirpage *page_in_use(struct tc_client *c, struct inode *d)
 {
     unsigned at;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Turns at the delegation of a directory in which other clients create files too (PROTOCOL 11.15).
+ * Rotating delegations: the client's side of taking turns at a directory in which several clients create files (PROTOCOL 11.15).
  *
  * A client that creates file after file through the leader, without an fsync, starts to ask for turns. From then on, any call that would
  * ask the leader about the directory waits for a turn instead. The holder keeps the delegation while it is busy, for as long as the recall
@@ -22,8 +22,8 @@
 #define IDLE_NS (200 * NS_PER_MS)
 #define RETRY_MIN_NS (20 * NS_PER_MS)
 #define RETRY_MAX_NS (160 * NS_PER_MS) /* The leader must still count this client as a taker. */
-#define CHANGES_MIN 4u                 /* in a turn that was worth it */
-#define POOR_MAX 3u                    /* turns in a row that were not */
+#define CHANGES_MIN 4u                 /* changes that make a turn worthwhile */
+#define POOR_MAX 3u                    /* consecutive turns with fewer changes, after which the client pauses */
 #define POOR_PAUSE_NS (5 * NS_PER_S)
 #define WAKE_UP_NS (8 * NS_PER_MS) /* for the application that has waited, on a busy machine */
 #define NAMES_QUIET_NS NS_PER_S
@@ -34,7 +34,7 @@ struct turn {
     uint64_t used_at; /* of the last create or grant */
     unsigned streak;  /* creates through the leader in quick succession */
     bool taking;
-    bool granted;     /* The last request was; then @changes counts what its turn has completed. */
+    bool granted;     /* The last request was granted, and @changes counts what its turn has completed. */
     unsigned changes, poor;
     uint64_t ask_at, retry;
     uint64_t log_id, log_position;

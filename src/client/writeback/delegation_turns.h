@@ -1,24 +1,29 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Turns at the delegation of a directory in which other clients create files too (delegation_turns.c). */
+/*
+ * Rotating delegations (PROTOCOL 11.15). When several clients create files in one directory, each holds its delegation for a short turn and
+ * completes many creates locally. These functions decide when this client asks for a turn, and track which names the others have added.
+ * delegation_turns.c describes the policy, and delegation_request.c sends the requests.
+ */
 #pragma once
 
 #include "client/inodes/inodes.h"
 
-/* A name in @d has been changed, by the leader or @here. */
+/* Records that an operation of @type has changed an entry of @d, locally if @here is set and otherwise through the leader. */
 void turn_changed(struct tc_client *c, struct inode *d, uint16_t type, bool here);
 void turns_synced(struct tc_client *c); /* An fsync begins. */
+/* Whether this client currently takes turns at @d. */
 bool turns_taken(struct tc_client *c, const struct inode *d);
 bool turn_ends_soon(struct tc_client *c); /* Another client is waiting for the end of our turn. */
-bool turn_is_due(struct tc_client *c, const struct inode *d); /* for a directory in which turns are taken */
-/* Returns false if turns have not been worthwhile. Otherwise one is to be requested, with *@ret_known. */
+bool turn_is_due(struct tc_client *c, const struct inode *d); /* whether to ask for a turn now; requires turns_taken() */
+/* Returns false if recent turns were not worthwhile. Otherwise the caller requests a turn, and sends *@ret_known with the request. */
 bool turn_asks(struct tc_client *c, struct inode *d, struct name_log *ret_known);
 /* The request for a turn has ended. @res is NULL unless the delegation is now held. */
 void turn_answered(struct tc_client *c, struct inode *d, const struct entry_res *res);
-/* For a directory with dir.logged set. True: @name did not exist when the turn began. */
+/* Returns true if @name certainly did not exist when the turn began. This requires dir.logged to be set. */
 bool turn_excludes_name(struct tc_client *c, const struct inode *d, const char *name);
 void turns_fini(struct tc_client *c);
 
 /* ---- delegation_request.c ---- */
 
-/* Before a request about @d or its names. True: the call waits for this client's turn. */
+/* Call this before a request about @d or its entries. Returns true if @call has been queued to wait for this client's turn. */
 bool turn_wait(struct tc_call *call, struct inode *d);

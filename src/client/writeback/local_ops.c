@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Here or at the leader: the one place where that is decided for changes of names and attributes (PROTOCOL section 11).
+ * Decides whether a create, link, unlink, rename or attribute change is completed locally or sent to the leader, and carries out either
+ * choice (PROTOCOL 11). The operations in client/ops enter through change_submit() and change_ask(), which ops.h declares.
  *
- * An operation builds the same request either way. If this client holds everything involved, it gets an error or a plan from the
- * rules that the state machine uses (namespace/rules.h), and applies the plan to copies of the cached attributes. Those form the reply
- * that the leader would have sent, which reaches the cache like any other, and the request goes into the write-back log (writeback.h).
- * Whatever cannot be decided here goes to the leader.
+ * An operation builds the same request either way. If this client holds the delegations and leases involved, it gets an error or a plan
+ * from the rules that the state machine uses (namespace/rules.h), and applies the plan to copies of the cached attributes. Those form the
+ * reply that the leader would have sent, which reaches the cache like any other, and the request goes into the write-back log
+ * (writeback.h). Whatever cannot be decided locally goes to the leader.
  *
- * While the leader is asked to change an inode, or names in a directory, nothing of it is changed here (inode.asked).
+ * While a request to change an inode or a directory's entries is in flight to the leader, that inode is not changed locally (inode.asked).
  */
 #include "client/ops/ops.h"
 #include "client/takeover/session_resume.h"
@@ -30,15 +31,15 @@ struct local_op {
     struct ns_inode copies[NS_ROLES], *attrs[NS_ROLES]; /* two roles of one inode share a copy */
     bool written;                                       /* see unlink_req */
     struct entry_res res;
-    uint64_t ino;    /* that is created */
-    uint64_t change; /* that everything has which is changed by it */
+    uint64_t ino;    /* the number of the inode that is created */
+    uint64_t change; /* the change number of all inodes that the operation modifies */
     uint64_t touched[WRITEBACK_TOUCHED];
     unsigned n_touched;
 };
 
-/* ---- what is ours ------------------------------------------------------------------------------------------------- */
+/* ---- what may be changed locally ---- */
 
-/* Names in @d may be changed here. */
+/* Whether the entries of @d may be changed locally. */
 static bool dir_ours(struct local_op *h, struct inode *d)
 {
     if (!d || !delegation_held(h->c, d) || !d->attr_cached || (d->asked && TC_RULE(D_ASKED)) || d->attr.nlink == 0)
@@ -52,7 +53,7 @@ static bool has_x(struct tc_client *c, const struct inode *i)
     return lease_x_held(c, i) && i->phase == RECALL_IDLE && !i->x->truncating;
 }
 
-/* Mode, owner and times of @i may be changed here. */
+/* Whether the mode, owner and times of @i may be changed locally. */
 static bool attr_ours(struct local_op *h, struct inode *i)
 {
     struct tc_client *c = h->c;
@@ -62,7 +63,7 @@ static bool attr_ours(struct local_op *h, struct inode *i)
     return i->x ? has_x(c, i) : delegation_held(c, i) || (inode_is_exclusive(c, i) && i->attr.nlink == 1);
 }
 
-/* Its number of names may. Others may link a file with several names elsewhere, unless we have X of it. */
+/* Whether links to @i may be added or removed locally. A file with several links also needs the write lease, or others could link it. */
 static bool links_ours(struct local_op *h, struct inode *i)
 {
     return attr_ours(h, i) && !S_ISDIR(i->attr.mode) && inode_is_exclusive(h->c, i) && (i->attr.nlink == 1 || i->x);
@@ -101,7 +102,7 @@ static bool reply_attr(const struct local_op *h, enum ns_role role, struct attr 
     return true;
 }
 
-/* It has lost its last name. Will it stay in the trash (PROTOCOL 14.3)? Then what was not written out yet is written out. */
+/* Whether @i, which has lost its last link, will stay in the trash (PROTOCOL 14.3). Its buffered data must then still be flushed. */
 static bool is_kept(const struct local_op *h, const struct inode *i)
 {
     return h->c->link.trash && (h->plan.now >= i->attr.btime + TRASH_SCRATCH_NS || (i->x ? i->x->rec->committed_size : i->attr.size));
@@ -157,7 +158,7 @@ static int local_make(struct local_op *h, struct make_req *req)
     h->ino = h->copies[NS_INODE].ino = h->touched[h->n_touched++] = ino_made_in(h->ino, d->ino);
     h->attrs[NS_INODE] = &h->copies[NS_INODE];
     h->res.attr = (struct attr){.data_state = DATA_CLEAN, .parent = S_ISDIR(req->mode) ? d->ino : 0};
-    if (S_ISREG(req->mode) || S_ISDIR(req->mode)) { /* under an id above all others, until the entry is known */
+    if (S_ISREG(req->mode) || S_ISDIR(req->mode)) { /* The grant ID is the highest possible until the create is applied. */
         req->want = LEASE_X;
         req->reach = d->credit_reach;
         h->res.has_grant = true;
@@ -279,8 +280,8 @@ struct asked {
     rpc_done_fn *done;
     void *arg;
     struct inode *inos[3]; /* pinned */
-    bool names;            /* the operation changes directory entries ... */
-    bool relinks;          /* ... of inodes that already exist */
+    bool names;            /* The operation changes directory entries. */
+    bool relinks;          /* Those entries belong to inodes that already exist. */
 };
 
 static void asked_of(struct tc_client *c, struct asked *a, uint64_t ino)
@@ -294,7 +295,7 @@ static void asked_of(struct tc_client *c, struct asked *a, uint64_t ino)
     a->inos[n]->asked++;
 }
 
-/* The leader changes the names of @ino: it may be in a directory that is not ours from now on. */
+/* The leader changes the links of @ino, which may then be in a directory that is not delegated to this client. */
 static void names_asked(struct tc_client *c, uint64_t ino)
 {
     struct inode *i = ino ? inode_find(c, ino) : NULL;
@@ -382,7 +383,7 @@ void change_submit(struct tc_client *c, uint16_t type, const struct wire_schema 
         done(&r, 0, &h.res);
         return;
     }
-    if (!writeback_ready(c) || resume_has_reply(&c->link, type)) { /* what is known here now may come of that very request */
+    if (!writeback_ready(c) || resume_has_reply(&c->link, type)) { /* The cache may already show the effect of this very request. */
         change_ask(c, type, schema, req, size, done, arg);
         return;
     }
@@ -413,7 +414,7 @@ void change_submit(struct tc_client *c, uint16_t type, const struct wire_schema 
         exclusive_set(inode_get(c, h.ino), inode_get(c, h.res.dir.ino), 1);
 }
 
-/* Changes in @d that were answered are lost: the next one says so. */
+/* Fails @call with EIO, once, if acknowledged operations in @d have been lost. */
 static bool was_lost(struct tc_call *call, struct inode *d)
 {
     if (!d || !d->lost)
@@ -423,7 +424,7 @@ static bool was_lost(struct tc_call *call, struct inode *d)
     return true;
 }
 
-/* Nothing in a view changes (PROTOCOL 13.9). Slot 0 has the snapshots themselves, of which the leader judges. */
+/* Inodes in a snapshot are read-only (PROTOCOL 13.9). Slot 0 holds the snapshot directories, about which the leader decides. */
 static bool in_view(const struct inode *i)
 {
     return i && ino_is_view(i->ino) && (i->ino & ~INO_VIEW) >> 44;

@@ -1,8 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Operations that were answered here and cannot be applied (PROTOCOL 11.9): what they were judged on was taken in a sleep, or the
- * session has ended. That is loud. Files that were to be made fail for ever. Whatever was open and is concerned says so at its
- * next fsync, and each directory at its next change.
+ * Handles metadata operations that were acknowledged locally but will never be applied (PROTOCOL 11.9). That happens if a delegation was
+ * revoked while the client was suspended, or if the session has ended. The only entry point is writeback_lose().
+ *
+ * The loss is never silent. It is logged, and the cached state of the affected inodes is dropped. Open files whose create was lost fail
+ * permanently. Other affected open files report EIO at their next fsync, and each affected directory at its next change or fsync. The
+ * client then returns all its delegations.
  */
 #include "client/writeback/writeback_internal.h"
 
@@ -10,7 +13,7 @@
 
 #include <sys/stat.h>
 
-/* What is known of it was never so: the leader's next answer is newer. */
+/* Drops the cached state of @i, which shows a lost operation, so that the leader's next reply counts as newer. */
 static void forget(struct tc_client *c, struct inode *i)
 {
     i->min_change = i->made_change = i->killed_change = i->caps_change = 0;
@@ -20,7 +23,7 @@ static void forget(struct tc_client *c, struct inode *i)
         dir_drop(c, i);
 }
 
-/* A process that took over may not know yet what kind it is: then it is told as both. */
+/* Queues the error for the application. After a takeover the file type may be unknown, and both ways of reporting are then used. */
 static void tell(struct inode *i)
 {
     if (S_ISDIR(i->attr.mode) || !i->attr.mode) {
@@ -31,7 +34,7 @@ static void tell(struct inode *i)
         files_error(i, -TC_E_IO, false);
 }
 
-/* It does not exist, and never will. */
+/* The create of @i was lost, so the inode will never exist. */
 static void unmake(struct tc_client *c, struct inode *i)
 {
     struct tc_file *f;
@@ -56,7 +59,7 @@ void writeback_lose(struct tc_client *c, uint64_t from, int status)
     bool any = false;
 
     while ((r = writeback_record_next(s, &from, s->log->to))) {
-        bool changes = r->type != STREAM_OP_END; /* the end of D is nobody's change */
+        bool changes = r->type != STREAM_OP_END; /* An END is not an application's operation. */
 
         any = true;
         if (changes) {
@@ -76,7 +79,7 @@ void writeback_lose(struct tc_client *c, uint64_t from, int status)
                 tell(i);
             if (i->making && r->type == MSG_MAKE && r->ino == i->ino)
                 unmake(c, i);
-            if (!changes && i->own == OWN_ENDED) { /* said again */
+            if (!changes && i->own == OWN_ENDED) { /* The END will be logged again. */
                 lease_set_own(i, OWN_HELD);
                 s->n_own++;
                 DL_APPEND2(s->own, i, own_prev, own_next);

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The state of metadata write-back. Code outside this folder uses the functions of writeback.h. */
+/*
+ * The data structures of asynchronous metadata: the write-back log and the client's state for sending it. Only the files of this folder
+ * include this header; other code uses writeback.h, which also defines the terms.
+ */
 #pragma once
 
 #include "client/writeback/writeback.h"
@@ -8,24 +11,24 @@
 
 /* One operation in the log. */
 struct writeback_record {
-    uint32_t size;   /* of the record with its body, a multiple of 8 */
-    uint32_t type;   /* as in struct stream_op; 0: none, the log goes on at its beginning */
-    uint64_t number; /* from 1, over the life of the session */
+    uint32_t size;   /* in bytes, including the body; a multiple of 8 */
+    uint32_t type;   /* as in struct stream_op; 0 marks padding or a record that was merged into the next one */
+    uint64_t number; /* counts from 1 in each session */
     uint64_t time, ino;
-    uint64_t touched[WRITEBACK_TOUCHED]; /* inodes that it changes; 0: no more */
+    uint64_t touched[WRITEBACK_TOUCHED]; /* the inodes that it changes, padded with zeros */
     uint64_t len;
     uint8_t body[]; /* encoded request */
 };
 
 /*
- * All that was answered and is not applied. This is one block of memory without pointers, which outlives the process.
- * The next one sends the batch under way again ([from, sent), number n + 1: the group applies it once), then the rest. Positions only
- * grow; a record is valid once `to` is behind it, and `to` is written last.
+ * A ring buffer of the pending operations. It is part of the takeover state, so it contains no pointers and its layout is released. The
+ * next daemon resends the batch in flight (the bytes [from, sent), as batch n + 1, which the servers apply only once) and then the rest.
+ * Positions only grow. A record becomes valid when `to` moves past it, so `to` is written last.
  */
 struct writeback_log {
     uint64_t under_way;      /* number of the batch sent last */
-    uint64_t n;              /* batches that were answered */
-    uint64_t from, sent, to; /* positions in bytes, modulo its size */
+    uint64_t n;              /* number of batches that the leader has answered */
+    uint64_t from, sent, to; /* byte positions, which are taken modulo the size of the buffer */
     uint64_t next;           /* number of the next operation */
     struct {
         uint64_t next, end;
@@ -36,52 +39,58 @@ struct writeback_log {
 struct writeback {
     struct tc_client *c;
     struct writeback_log *log;
-    bool kept;  /* the log outlives the process */
-    bool again; /* another process has sent the batch under way */
-    struct kept_change **changes; /* writeback_takeover.c: answered here, and the caller has not heard yet */
+    bool kept;  /* The log is in the takeover state, and not on the heap. */
+    bool again; /* The previous daemon had a batch in flight, which must be resent unchanged. */
+    struct kept_change **changes; /* saved results whose kernel requests are still unanswered */
     unsigned n_changes, cap_changes;
-    bool inflight; /* a batch is under way; @ops are its operations */
-    uint64_t session; /* as it was sent under */
+    bool inflight; /* A batch is in flight, and @ops holds its operations. */
+    uint64_t session; /* the session under which that batch was sent */
     uint32_t incarnation;
+    /* The number of operations that have not been sent yet. */
     unsigned n_behind;
     struct stream_op ops[STREAM_OPS_MAX];
     bool want_inos;
-    uint64_t refused_at; /* env_now() when the group did not know the stream; 0: it does, or was not asked */
-    uint64_t losses; /* changes that were answered, and not applied */
-    bool tell; /* that operations were lost, by a batch with none if need be */
+    uint64_t refused_at; /* when the servers last rejected a whole batch, as older ones do; 0 if they never have */
+    uint64_t losses; /* operations that were acknowledged but not applied */
+    bool tell; /* The leader must be told of a loss, with an empty batch if necessary. */
     struct env_task task;
-    struct env_timer timer; /* the next batch may wait for company until then */
+    struct env_timer timer; /* ends the batching delay */
     uint64_t sent_at;
-    uint64_t first_at; /* env_now() when the first operation of the next batch was answered */
-    uint64_t set_at;  /* position of the last operation, if it has set attributes: */
+    uint64_t first_at; /* when the first operation of the next batch was acknowledged */
+    uint64_t set_at;  /* position of the last record; if that is a SETATTR, @set is its request */
     struct setattr_req set;
-    uint64_t awaited; /* somebody waits until this operation is settled */
-    uint64_t written; /* the last file that was written before its making was settled ... */
-    bool synced;      /* ... and whether it was synced since */
+    uint64_t awaited; /* A caller waits for this operation, so batches up to it are not delayed. */
+    uint64_t written; /* the last file that was written while its create was pending */
+    bool synced;      /* whether that file has been synced since */
     struct waitq room_wq, settled_wq;
-    struct inode *own;    /* directories whose D is held, least recently used first */
+    struct inode *own;    /* delegated directories, least recently used first */
     unsigned n_own;
-    struct inode *ending; /* whose END has still to be put into the stream */
+    struct inode *ending; /* directories whose END operation is not in the log yet */
     struct env_timer own_timer;
     struct turn *turns; /* delegation_turns.c */
-    uint64_t spent_index; /* the entry of this session's last batch that used a closed credit */
-    uint64_t claimed_at; /* env_now() when one of a directory that was there was granted last */
-    uint64_t removed_at; /* the same, when a program that goes through a directory removed one in it */
+    uint64_t spent_index; /* Raft index of this session's last batch that used a closed quota credit */
+    uint64_t claimed_at; /* when the delegation of an existing directory was last granted */
+    uint64_t removed_at; /* when a program that is reading a directory last removed a subdirectory of it */
 };
 
+/* Schedules the next batch, unless one is in flight. The batching delay still applies. */
 void writeback_kick(struct tc_client *c);
-/* The record at @*at or behind it, which is before @to; NULL: none. */
+/* Returns the first record in [*@at, @to) that is not padding, and moves *@at to it. Returns NULL if there is none. */
 struct writeback_record *writeback_record_next(const struct writeback *s, uint64_t *at, uint64_t to);
-/* Operations from @from on will not be applied; @status: of the first. */
+/* Reports the operations from the byte position @from onwards as lost (lost_ops.c). @status is the error of the first. */
 void writeback_lose(struct tc_client *c, uint64_t from, int status);
 
+/* Finds or creates the log in the takeover state. If that is impossible, *@ret_kept is false and the caller must free the result. */
 struct writeback_log *writeback_log_open(struct tc_client *c, bool *ret_kept);
-void writeback_expire_results(struct tc_client *c); /* the session is, and with it what was not settled */
+void writeback_expire_results(struct tc_client *c); /* At the end of a session, drops the saved results of pending operations. */
+/* These add and remove the takeover record of a delegation. */
 void delegation_record_add(struct tc_client *c, struct inode *d);
 void delegation_record_drop(struct tc_client *c, struct inode *d);
 
+/* The timer callback that returns idle delegations. */
 void delegation_sweep(struct env_timer *t);
-void delegation_end_logged(struct tc_client *c, struct inode *d);   /* its END is in the stream */
-void delegation_end_credited(struct tc_client *c, uint64_t index); /* the batch in that entry has used a closed credit */
-void delegation_log_ends(struct tc_client *c);                /* END of those that wait for room */
-void delegation_ended(struct tc_client *c, struct inode *d, const struct stream_res *res); /* it is applied */
+void delegation_end_logged(struct tc_client *c, struct inode *d);   /* The END operation for @d is in the log. */
+/* Returns all delegations with a quota credit, because the batch at the Raft index @index has used a closed one. */
+void delegation_end_credited(struct tc_client *c, uint64_t index);
+void delegation_log_ends(struct tc_client *c);                /* Appends END operations, as far as the log has space. */
+void delegation_ended(struct tc_client *c, struct inode *d, const struct stream_res *res); /* The END operation has been applied. */

@@ -1,13 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The stream of operations that were answered here (PROTOCOL 11.2).
+ * The metadata write-back log (PROTOCOL 11.2). It queues the operations that the client has completed locally, sends them to the leader in
+ * batches, and settles them in order when the reply arrives. It also hands out inode numbers, and tells the link which operation each other
+ * request must follow (11.4). writeback.h has the interface.
  *
- *   answered ──► [ behind the batch under way ] ──► [ batch under way ] ──► settled: applied, or lost (lost_ops.c)
- *                   at most WRITEBACK_QUEUED_MAX          one at a time, frozen
+ *   acknowledged ──► [ queued ] ─────────────► [ batch in flight ] ──► settled: applied, or lost (lost_ops.c)
+ *                    at most                   one at a time,
+ *                    WRITEBACK_QUEUED_MAX      never modified
  *
- * A batch that somebody waits for leaves at the end of the turn, or as soon as the one before is answered. What gathers meanwhile is
- * the next. An entry costs all members the same, whether it has one operation or a hundred. So while nobody waits, a batch leaves
- * PACE_NS behind the one before at the earliest, and GATHER_NS behind its own first operation.
+ * A batch that a caller waits for is sent at the end of the current iteration of the event loop, or as soon as the previous batch is
+ * answered. A Raft entry costs the servers about the same whether it holds one operation or a hundred. While nobody waits, a batch is
+ * therefore delayed until PACE_NS after the previous one, and until GATHER_NS after its own first operation.
  */
 #include "client/writeback/writeback_internal.h"
 #include "client/writeback/delegation_turns.h"
@@ -18,12 +21,12 @@
 
 #include <sys/stat.h>
 
-#define RECORD_MAX 8192u /* a symlink with the longest target, and room */
+#define RECORD_MAX 8192u /* enough for a symlink with the longest target */
 #define PACE_NS (4 * NS_PER_MS)
-#define GATHER_NS (2 * NS_PER_MS) /* a program removes a journal, makes the next and sets its owner within that time */
+#define GATHER_NS (2 * NS_PER_MS) /* long enough for a program to delete a journal, create the next and set its owner */
 #define TURN_GATHER_NS (15 * NS_PER_MS) /* The batch that ends a turn should not have to wait for an earlier one. */
-#define REFUSED_NS (10 * NS_PER_S) /* then it is asked again */
-#define LOG_RESERVE (64u << 10) /* for ENDs */
+#define REFUSED_NS (10 * NS_PER_S) /* the pause before servers that have rejected a batch are tried again */
+#define LOG_RESERVE (64u << 10) /* bytes that are reserved for END operations */
 
 static_assert(WRITEBACK_QUEUED_MAX <= STREAM_OPS_MAX, "a credit covers two batches (PROTOCOL 15.5)");
 
@@ -68,7 +71,7 @@ bool writeback_ready(struct tc_client *c)
 
     if (!writeback_wanted(c) || c->link.level < LEVEL_STREAM || c->leave.asked || !session_valid(&c->link))
         return false;
-    if (s->log->n == 0) { /* a first batch, with nothing in it, shows that the group takes them */
+    if (s->log->n == 0) { /* An empty first batch shows whether the servers accept batches. */
         s->want_inos = !s->refused_at || env_now(c->env) > s->refused_at + REFUSED_NS;
         if (s->want_inos)
             writeback_kick(c);
@@ -106,7 +109,7 @@ bool writeback_wait(struct tc_call *call, uint64_t op)
 {
     if (op <= call->c->link.settled || !TC_RULE(FSYNC_NAMES))
         return false;
-    if (op >= writeback_next_op(call->c)) /* of a session that has ended: this one counts anew */
+    if (op >= writeback_next_op(call->c)) /* It belongs to an earlier session. */
         return false;
     writeback_hurry(call->c);
     call_wait(call, &call->c->writeback->settled_wq);
@@ -149,7 +152,7 @@ static void writeback_due(struct env_timer *t)
     writeback_kick(container_of(t, struct writeback, timer)->c);
 }
 
-/* True: it may wait for company, and does. */
+/* Returns true, and sets the timer, if the batch should wait for more operations. */
 static bool batch_is_delayed(struct tc_client *c)
 {
     struct writeback *s = c->writeback;
@@ -214,12 +217,12 @@ struct writeback_record *writeback_record_next(const struct writeback *s, uint64
     return NULL;
 }
 
-/* Room for @size bytes in one piece. */
+/* Returns @size contiguous bytes at the end of the log, after padding up to the end of the buffer if necessary. */
 static struct writeback_record *record_new(struct writeback *s, uint32_t size)
 {
     uint64_t left = WRITEBACK_LOG_BYTES - s->log->to % WRITEBACK_LOG_BYTES;
 
-    if (left < size) { /* its first 8 bytes fit everywhere, as all sizes are multiples of that */
+    if (left < size) { /* The size and type of the padding always fit, because all sizes are multiples of 8. */
         struct writeback_record *pad = record_at(s, s->log->to);
 
         pad->size = (uint32_t)left;
@@ -230,9 +233,9 @@ static struct writeback_record *record_new(struct writeback *s, uint32_t size)
     return record_at(s, s->log->to);
 }
 
-/* ---- attributes set one after the other ---- */
+/* ---- merging consecutive SETATTRs ---- */
 
-/* The last operation, if @req may go with it: nothing else is to be done in between, nor is its order lost. */
+/* Returns the last record if it is an unsent SETATTR that can be merged with @req without changing the result, and otherwise NULL. */
 static struct writeback_record *set_before(const struct writeback *s, const struct setattr_req *req)
 {
     const struct setattr_req *old = &s->set;
@@ -243,7 +246,7 @@ static struct writeback_record *set_before(const struct writeback *s, const stru
     r = record_at(s, s->set_at);
     if (s->set_at + r->size != s->log->to || r->type != MSG_SETATTR || old->ino != req->ino || old->vseq != req->vseq)
         return NULL;
-    /* Whoever gives a file away afterwards takes suid off the mode. */
+    /* A later change of owner clears setuid from the new mode, which a merged request would not do. */
     return (old->mask & SET_MODE) && (req->mask & (SET_UID | SET_GID | SET_KILL_PRIV)) ? NULL : r;
 }
 
@@ -254,7 +257,7 @@ uint64_t writeback_setattr_op(const struct tc_client *c, const struct setattr_re
     return r ? r->number : c->writeback->log->next;
 }
 
-/* @old, which was done at @time, and then @req. */
+/* Merges @req into the earlier request @old, which was made at @time. */
 static void set_join(struct setattr_req *old, uint64_t time, const struct setattr_req *req)
 {
     if (old->mask & SET_ATIME_NOW)
@@ -302,7 +305,7 @@ void writeback_append(struct tc_client *c, uint32_t type, uint64_t time, uint64_
     struct writeback_record *before = type == MSG_SETATTR ? set_before(s, req) : NULL;
 
     memcpy(head.touched, touched, sizeof(head.touched));
-    if (before) { /* for a moment both are there, which does no harm */
+    if (before) { /* Both records exist for a moment, which a takeover tolerates (records_restore()). */
         head.number = before->number;
         set_join(&s->set, before->time, req);
         append(s, head, schema, &s->set);
@@ -325,7 +328,7 @@ void writeback_append(struct tc_client *c, uint32_t type, uint64_t time, uint64_
 
 uint64_t writeback_comparable_change(const struct tc_client *c, uint64_t change)
 {
-    /* Whoever compares with a settled one has looked at the directory's min_change. */
+    /* For a settled operation, the caller has already compared the directory's min_change. */
     return (change & CHANGE_LOCAL) && (change & ~CHANGE_LOCAL) <= c->link.settled ? 0 : change;
 }
 
@@ -335,7 +338,7 @@ static void change_settle(uint64_t *change, uint64_t to)
         *change = to;
 }
 
-/* What is made has leases with ids now, and its data may leave. */
+/* The create of @i has been applied. Its lease now has a grant ID, and its data may be sent. */
 static void made(struct tc_client *c, struct inode *i, const struct stream_res *res)
 {
     i->making = false;
@@ -346,9 +349,9 @@ static void made(struct tc_client *c, struct inode *i, const struct stream_res *
         return;
     i->attr.epoch = i->x->rec->epoch = res->epoch;
     i->attr.reach = i->x->rec->reach = i->credit_reach ? i->credit_reach : res->reach;
-    lease_record_update(i); /* before the operation leaves the log */
+    lease_record_update(i); /* This must precede the removal of the operation from the log. */
     map_need(&c->link, res->barrier);
-    if (c->writeback->incarnation != c->link.incarnation) /* it may have been taken before the answer came */
+    if (c->writeback->incarnation != c->link.incarnation) /* The lease may have been revoked before the reply came. */
         lease_verify(c, i);
     if (i->commit_late)
         lease_commit(c, i);
@@ -365,7 +368,7 @@ static void record_settle(struct tc_client *c, const struct writeback_record *r,
     for (unsigned k = 0; k < WRITEBACK_TOUCHED && r->touched[k]; k++) {
         struct inode *i = inode_find(c, r->touched[k]);
 
-        ASSERT(i); /* what is not settled is never evicted */
+        ASSERT(i); /* Inodes with pending operations are never evicted. */
         if (i->op != r->number)
             continue;
         change_settle(&i->attr.change, res->change);
@@ -387,7 +390,7 @@ static void record_settle(struct tc_client *c, const struct writeback_record *r,
     }
 }
 
-/* Operation by operation: what comes of one sees those before as settled, and none behind it. */
+/* Settles one operation at a time, so that its side effects see the earlier operations as settled and the later ones as pending. */
 static void batch_settle(struct tc_client *c, const struct stream_res *res)
 {
     struct writeback *s = c->writeback;
@@ -400,7 +403,7 @@ static void batch_settle(struct tc_client *c, const struct stream_res *res)
         at += r->size;
         record_settle(c, r, res);
     }
-    if (writeback_record_next(s, &at, to)) { /* it was not applied, nor is anything behind it */
+    if (writeback_record_next(s, &at, to)) { /* This operation was not applied, so no later one will be. */
         writeback_lose(c, at, tc_error_from_wire(res->status));
         to = s->log->to;
         s->n_behind = 0;
@@ -416,7 +419,7 @@ static void writeback_done(struct rpc *r, int status, const void *res)
     struct writeback *s = c->writeback;
 
     s->inflight = s->again = false;
-    if (s->session != c->link.session) { /* lost with it: writeback_session_ended() */
+    if (s->session != c->link.session) { /* writeback_session_ended() has reported this batch as lost. */
         writeback_kick(c);
         return;
     }
@@ -450,7 +453,7 @@ static void writeback_send(struct env_task *t)
     struct writeback_record *r;
     uint64_t at = s->log->from, to;
 
-    /* The level may not be known here yet: a D that was granted says that there are streams. */
+    /* The feature level is not checked. It may still be unknown, and a granted delegation proves that the servers accept batches. */
     if (s->inflight || !c->link.session || (!s->again && batch_is_delayed(c)))
         return;
     if (!s->again)
@@ -497,7 +500,7 @@ void writeback_session_ended(struct tc_client *c)
     waitq_wake(&s->room_wq);
 }
 
-/* ---- requests behind the stream (PROTOCOL 11.4) ---- */
+/* ---- ordering other requests after the log (PROTOCOL 11.4) ---- */
 
 static uint64_t op_of(struct tc_client *c, uint64_t ino)
 {
@@ -528,9 +531,9 @@ static uint64_t follow(struct tc_client *c, enum ns_follows follows, uint64_t in
         break;
     case NS_AFTER_INODE:
         return op_of(c, ino);
-    case NS_AFTER_GETATTR: /* the snapshots of a directory that was made just now, perhaps */
+    case NS_AFTER_GETATTR: /* It may ask for the snapshots of a directory whose create is pending. */
         return op_of(c, tc_is_snapshots(ino) ? ino & ~INO_VIEW : ino);
-    case NS_AFTER_SETATTR: /* what is about one file's data waits for that file alone */
+    case NS_AFTER_SETATTR: /* A truncate waits only for the operations on its own file. */
         return ((const struct setattr_req *)req)->mask & SET_SIZE ? op_of(c, ino) : last;
     case NS_AFTER_LEASE:
         i = inode_find(c, ino);
@@ -554,7 +557,7 @@ static uint64_t after(struct tc_client *c, uint16_t type, const void *req)
     return op ? follow(c, op->follows, op->operands(req).ino, req) : 0; /* the other messages are not about the namespace */
 }
 
-/* Only X that nobody uses any more is given back: nobody waits for that. */
+/* Whether the commit only returns idle write leases, so that nobody waits for it. */
 static bool is_unasked(const struct commit_req *req)
 {
     for (uint32_t k = 0; k < req->items.n; k++) {

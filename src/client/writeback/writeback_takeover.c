@@ -1,15 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Names written behind outlive their process (docs/internals/FUSE.md 7.6). The stream's log is in takeover_memory.h. Beside it there are:
+ * Keeps asynchronous metadata in the takeover state, so that a new daemon can continue after a crash or an upgrade without losing
+ * acknowledged operations (docs/internals/FUSE.md 7.6). There are three kinds of record:
  *
- *  - a record for each directory that is the client's own, from its D on until END is applied,
- *  - what became of each change that was answered here, until the caller's request is answered, too. The next process, asked for the
- *    same once more, gives the same answer.
+ *  - the write-back log itself;
+ *  - one for each delegation, from its grant until its END operation has been applied;
+ *  - the result of each local operation, until the kernel's request has been answered. If the next daemon is given that request again, it
+ *    returns the saved result and does not repeat the operation.
  *
- * A change is done from the moment that the log's end is behind it. What is noted for its caller counts if its number was given.
+ * An operation counts as done once the end of the log has moved past it. A saved result is valid only if its operation got that far.
  *
- * The next process sends the batch under way again as it was, and goes on behind it. It has all D, and knows nothing of the names there.
- * It cannot know whether a credit was spent (PROTOCOL 15.5), so it ends the delegations below quotas.
+ * The next daemon resends the batch in flight unchanged, and then continues with the rest. It holds all the delegations, but has none of
+ * their entries cached. It cannot know whether a quota credit was spent (PROTOCOL 15.5), so it returns the delegations below quotas.
  */
 #include "client/writeback/writeback_internal.h"
 
@@ -27,10 +29,10 @@ struct kept_own {
 
 struct kept_change {
     uint64_t behalf;
-    uint64_t number; /* of the operation; 0: of a session that is over */
+    uint64_t number; /* of the operation; 0 if it was applied in a session that has ended */
     uint32_t type, has_attr;
-    struct attr attr; /* of what was made or linked; without horizons */
-    uint32_t told;    /* by this process: once */
+    struct attr attr; /* of the created or linked inode, without truncation records */
+    uint32_t told;    /* This process has returned the result, which it does only once. */
 };
 
 static void *kept_new(struct tc_client *c, size_t size, enum takeover_mem_kind kind, const void *content)
@@ -72,7 +74,7 @@ struct writeback_log *writeback_log_open(struct tc_client *c, bool *ret_kept)
     return l;
 }
 
-/* ---- what callers were told --------------------------------------------------------------------------------------------- */
+/* ---- saved results ---- */
 
 static void change_forget(struct tc_client *c, unsigned n)
 {
@@ -97,7 +99,7 @@ void writeback_record_result(struct tc_client *c, uint16_t type, const struct at
                             .told = true};
     struct kept_change *r;
 
-    /* Attributes may be set twice: the same comes of it. */
+    /* A SETATTR is not recorded, because repeating it gives the same result. */
     if (!c->link.keep || !k.behalf || type == MSG_SETATTR || !takeover_mem_find(c->link.keep, k.behalf, RECORD_REQUEST))
         return;
     if (a)
@@ -121,8 +123,8 @@ bool writeback_replay_result(struct tc_client *c, uint16_t type, struct entry_re
         if (k->behalf != c->calls.behalf || k->type != type || k->told)
             continue;
         *ret = (struct entry_res){.has_attr = k->has_attr, .attr = k->attr, .existed = true};
-        ret->attr.change = MIN(ret->attr.change, 1u); /* whatever the leader says is newer */
-        ret->attr.bases.n = 0;                        /* a daemon without clones had something else there */
+        ret->attr.change = MIN(ret->attr.change, 1u); /* Any attributes from the leader must replace these. */
+        ret->attr.bases.n = 0;                        /* A release without clones stored something else at this offset. */
         k->told = true;
         return true;
     }
@@ -185,12 +187,12 @@ void delegation_learn(struct tc_client *c, const struct grant *g)
     d->gcount = g->gcount;
     d->credit = g->credit;
     own_again(c, d);
-    delegation_end(c, d); /* it may have ended already: then END does nothing */
+    delegation_end(c, d); /* If it has already ended, the END operation has no effect. */
 }
 
 /* ---- the next process --------------------------------------------------------------------------------------------------- */
 
-/* They were taken by steps, and the last one may be missing. */
+/* Repairs the ranges of inode numbers, which the previous daemon may have left half updated. */
 static void inos_sound(struct writeback_log *l)
 {
     if (l->inos[0].next > l->inos[0].end)
@@ -213,7 +215,7 @@ static void make_restore(struct tc_client *c, const struct writeback_record *r)
         own_again(c, i);
         if (i->credit)
             delegation_end(c, i);
-    } else if (S_ISREG(m.mode) && !i->x) { /* it ended right behind the change */
+    } else if (S_ISREG(m.mode) && !i->x) { /* The daemon died before it recorded the write lease. */
         lease_set_held(i, LEASE_INHERITED, i->held | LEASE_X);
         x_new(c, i, &(struct grant){.gterm = UINT64_MAX, .gcount = r->number, .was_clean = true}, &(struct attr){.mtime = r->time});
         i->attr_cached = false;
@@ -237,7 +239,7 @@ static void record_restore(struct tc_client *c, const struct writeback_record *r
     }
 }
 
-/* Of two with the same number the later one is both (set_join()). */
+/* If two records have the same number, the later one includes the earlier one (set_join()). */
 static void records_restore(struct tc_client *c)
 {
     struct writeback *s = c->writeback;
