@@ -1,14 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Calls: operations of the public contract, from the first tick to the caller's callback.
+ * The scheduler for the client's asynchronous operations. Each operation of client.h runs as a *call*, from its start until the caller's
+ * callback. This part knows nothing of any particular operation.
  *
- * A call is ticked until it finishes. A tick looks at the state of the world from the start (lease held? room? blocks
- * at hand?) and either goes on or puts the call on one wait queue. Whoever changes that state wakes the queue, and the
- * call is ticked again. So every precondition is checked in the same turn in which it is used. Ticks of woken calls and
- * all callbacks to the outside run from tasks of the client, never from inside another call.
+ * A call is a state machine that is *ticked* until it finishes. Each tick checks its preconditions from the beginning (is the lease held,
+ * is there memory, are the blocks cached?) and then either proceeds or puts the call on one wait queue. Whoever changes that state wakes
+ * the queue, and the call is ticked again. Every precondition is thus checked in the same iteration of the event loop in which it is used.
+ * Woken calls and callbacks run from the client's own tasks, never from inside another call.
  *
- * An operation embeds a struct tc_call as its first member, has its arguments and its state beside it, and a struct
- * call_kind that says what it does. This part knows no operation.
+ * An operation embeds struct tc_call as the first member of its state, and describes itself with a struct call_kind. By convention, a
+ * helper that takes a call and returns true has queued or finished it, and the tick must then return.
  */
 #pragma once
 
@@ -26,15 +27,15 @@ struct waitq {
 
 struct call_kind {
     size_t size;      /* of the operation's struct */
-    enum mount_op op; /* counted as this, if somebody outside asked for it */
+    enum mount_op op; /* the operation as which it appears in the statistics, if the application asked for it */
     void (*tick)(struct tc_call *call);
-    /* Call the caller's callback with @status, and with the result if that is 0. The call may still run: it was given up. */
+    /* Invokes the caller's callback with @status, and with the result if that is 0. A call that was given up may still be running. */
     void (*answer)(struct tc_call *call, int status);
-    /* It ends, and is counted as entered: it is not any more. NULL: it never is. */
+    /* Stops counting the call as a reader or writer under the lease. NULL if it never is one. */
     void (*leave)(struct tc_call *call);
-    /* No server answers what it has sent. True: its result is set to what was known last. NULL: it waits. */
+    /* Called while no server answers. Returns true if it has set the result from the last known state. If NULL, the call keeps waiting. */
     bool (*suspended)(struct tc_call *call);
-    /* Release what it holds, references included. NULL: it holds nothing. */
+    /* Releases what the call holds, including references. NULL if it holds nothing. */
     void (*fini)(struct tc_call *call);
 };
 
@@ -45,17 +46,17 @@ struct tc_call {
     struct tc_call *prev, *next;   /* calls->all */
     struct tc_call *wprev, *wnext; /* in a wait queue or the run queue */
     struct waitq *waiting;
-    bool busy;       /* requests of its own are under way: cannot be dropped, only answered early */
-    bool finished;   /* queued for its callback */
-    bool answered;   /* callback done or given up; what still runs of it ends silently */
-    bool entered;    /* reads or writes under the lease of @ino (reader_enter(), writer_enter()) */
-    bool counted;    /* somebody outside asked for it */
+    bool busy;       /* It has requests in flight, so it can be answered early but not freed. */
+    bool finished;   /* It is queued for its callback. */
+    bool answered;   /* Its callback has been made or abandoned, and the rest of it ends silently. */
+    bool entered;    /* It counts as a reader or writer under the lease of @ino (reader_enter(), writer_enter()). */
+    bool counted;    /* The application asked for it, so it appears in the statistics. */
     int status;
     uint64_t deadline;
-    bool own_deadline; /* it says nothing of the servers when that passes */
-    uint64_t began;  /* env_now(); if counted */
-    uint64_t behalf; /* as calls.behalf */
-    union { /* NULL: nobody wants to know */
+    bool own_deadline; /* It was set by call_deadline(), so its expiry does not mean that the servers are down. */
+    uint64_t began;  /* when it started, if it is counted */
+    uint64_t behalf; /* calls.behalf when it was created */
+    union { /* the caller's callback, or NULL */
         tc_status_fn *status;
         tc_entry_fn *entry;
         tc_bytes_fn *bytes;
@@ -69,11 +70,11 @@ struct tc_call {
         tc_lineage_fn *lineage;
     } fn;
     void *arg;
-    struct inode *ino;    /* what it is about, pinned; NULL: no inode */
-    struct tc_file *file; /* through which it came, referenced; NULL: none */
+    struct inode *ino;    /* the inode that it operates on, which it pins, or NULL */
+    struct tc_file *file; /* the open file that it uses, to which it holds a reference, or NULL */
 };
 
-#define CALL_SIZE_UNIT 128u /* structs of finished calls are used again by calls of about the same size */
+#define CALL_SIZE_UNIT 128u /* Finished calls are recycled in size classes of this many bytes. */
 #define CALL_SIZES 16u
 
 /* All calls of one client. */
@@ -81,9 +82,9 @@ struct calls {
     struct tc_client *c; /* handed on to each call */
     struct env *env;
     struct mount_stats *counts;
-    uint64_t behalf;     /* the request of the caller's that is being worked on (tc_on_behalf()); 0: none */
-    uint64_t wait_ns;    /* for servers that are away; UINT64_MAX: for ever */
-    uint64_t gave_up_at; /* time when a call last waited in vain so long; 0: never */
+    uint64_t behalf;     /* the ID of the kernel request that is being handled (tc_on_behalf()), or 0 */
+    uint64_t wait_ns;    /* how long a call waits for unreachable servers; UINT64_MAX for no limit */
+    uint64_t gave_up_at; /* when a call last reached that limit; 0 if none has */
     struct tc_call *all, *unused[CALL_SIZES];
     struct waitq runq, run_now, doneq;
     struct env_task run_task, done_task;
@@ -94,25 +95,27 @@ struct calls {
 void calls_init(struct calls *calls, struct tc_client *c, struct env *env, struct mount_stats *counts, uint64_t wait_ns);
 void calls_fini(struct calls *calls);
 
+/* Allocates a zeroed internal call of kind->size bytes. @arg is passed to its callback. */
 struct tc_call *call_new(struct calls *calls, const struct call_kind *kind, void *arg);
-/* The same for somebody outside: it is counted. */
+/* The same for an operation of the application, which is counted in the statistics. */
 struct tc_call *call_op(struct calls *calls, const struct call_kind *kind, void *arg);
-/* First tick, then the call as the API returns it. */
+/* Runs the first tick, and returns the call for the public function to return. */
 struct tc_call *call_start(struct tc_call *call);
-void call_deadline(struct tc_call *call, uint64_t at); /* it is given up then, whatever the mount's own time to wait is */
-/* Its callback follows in the next turn; releases what it holds. Nothing of the call is touched afterwards. */
+void call_deadline(struct tc_call *call, uint64_t at); /* Gives the call up at @at, regardless of the mount's timeout. */
+/* Finishes the call, whose callback follows from the event loop. The caller must not touch the call afterwards. */
 void call_finish(struct tc_call *call, int status);
-/* It reads or writes no longer; nothing if it did not. */
+/* Stops counting the call as a reader or writer under the lease, if it was one. */
 void call_leave(struct tc_call *call);
 void call_wait(struct tc_call *call, struct waitq *q);
-/* Tick in the next turn. */
+/* Schedules another tick of the call. */
 void call_wake(struct tc_call *call);
 void waitq_wake(struct waitq *q);
-void waitq_tick(struct waitq *q); /* tick all of them now: from answers, where the lease must be used at once */
-void waitq_fail(struct waitq *q, int status); /* finish all of them */
-/* Nobody answers: what an unmount asks for is told as it was known last, so that it need not wait. */
+void waitq_tick(struct waitq *q); /* Ticks all waiting calls now, for a reply whose lease must be used at once. */
+void waitq_fail(struct waitq *q, int status); /* Finishes all waiting calls with @status. */
+/* No server answers. Finishes the calls that an unmount needs with their last known results, so that it does not hang. */
 void calls_suspended(struct calls *calls);
 
-/* ---- answers and ends that several operations share ---- */
+/* ---- shared callbacks ---- */
 
+/* The call_kind.answer of operations whose only result is a status. */
 void status_answer(struct tc_call *call, int status);

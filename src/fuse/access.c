@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Checks a caller's permissions on an inode as the kernel would, after fetching the inode's ACL (access.h). */
 #include "fuse/access.h"
 
 #include "namespace/acl.h"

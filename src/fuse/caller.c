@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Reads the groups, capabilities and mounts of the thread that made a FUSE request from /proc, and checks permissions with them (caller.h).
+ */
 #include "fuse/caller.h"
 
 #include <fcntl.h>

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Tells commands which cluster this mount belongs to (TERCET_XATTR_CLUSTER in control.h). No server is involved. */
+/*
+ * Answers getxattr(2) for TERCET_XATTR_CLUSTER (control.h), through which commands learn the metadata servers, configuration file and key
+ * file of a mount. No server is involved, so this works without a session.
+ */
 #include <stdio.h>
 
 #include "common/auth/own_key.h"

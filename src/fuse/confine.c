@@ -1,4 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Checks that the directories named in a trash or clone ioctl are ones that the caller can reach, and may write to where required
+ * (confine.h). It follows each directory's ancestors up to a place that the caller demonstrably has access to.
+ */
 #include "fuse/confine.h"
 
 #include <sodium.h>
@@ -19,7 +23,7 @@ struct listed_dir {
 };
 
 struct confinement {
-    uint8_t key[crypto_auth_KEYBYTES]; /* of proofs; a new daemon has a new one */
+    uint8_t key[crypto_auth_KEYBYTES]; /* authenticates proofs; each daemon generates its own */
     struct listed_dir listed[LISTED_MAX];
 };
 

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* ioctl(2): the flags that lsattr(1) shows, of which there are none, and what commands ask of a mount. */
+/*
+ * The ioctl(2) handler of a mount. It serves the requests of the `tercet` command that control.h defines: sync, upgrade in place, the
+ * trash, snapshots, clones and block versions. It also answers lsattr(1) and chattr(1), for which no flags are supported.
+ */
 #include "fuse/fuse_internal.h"
 
 #include <linux/fs.h>
@@ -72,7 +75,7 @@ static void replace_synced(void *arg, int status)
         m->on_replace(m);
 }
 
-/* What is written out needs not be taken over; what comes meanwhile is. */
+/* After a successful upgrade check, buffered data is flushed. Only what is written meanwhile has to be taken over. */
 static void replace_tried(void *arg, bool passed)
 {
     struct fop *op = arg;
@@ -124,7 +127,7 @@ static void trash_listed(void *arg, int status, const void *data, size_t len)
     trash_answered(arg, status, data, len);
 }
 
-/* The kernel passes ioctls on to a mount that is read-only, and says nothing of a remount. */
+/* The kernel passes ioctls on even to a read-only mount, and does not tell the daemon about a remount. */
 static bool is_read_only(const struct tc_mount *m)
 {
     struct mountinfo info;
@@ -187,7 +190,7 @@ static void trash(fuse_req_t req, fuse_ino_t node, const struct tercet_message *
             op->call = tc_mirror_report(op->m->client, q.schedule.ino, &q.schedule.report, trash_answered, op);
         else
             trash_answered(op, -TC_E_PERM, NULL, 0);
-    } else if (m->type == MSG_SNAPSHOT) { /* snapshots themselves are made by mkdir(2) */
+    } else if (m->type == MSG_SNAPSHOT) { /* This sets a schedule. Snapshots themselves are created by mkdir(2). */
         uid = uid == 0 && q.schedule.with_uid ? q.schedule.uid : uid; /* Root restores a user's schedule as that user's. */
         op->call = tc_schedule(op->m->client, ino, uid, &q.schedule.schedule, trash_answered, op);
     } else if (m->type == MSG_CLONE_TREE) {
@@ -323,7 +326,7 @@ static void versions(fuse_req_t req, fuse_ino_t node, unsigned flags, const stru
     op->call = tc_block_versions(op->m->client, op->ino, v->first, v->count, versions_answered, op);
 }
 
-/* Reads are answered "none"; to set none is no change. */
+/* No flags are ever set, so the only change that succeeds is to set none. */
 static void attribute_flags(fuse_req_t req, unsigned cmd, const void *in, size_t n_in, size_t n_out)
 {
     static const struct fsxattr none;

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What a mount can be asked for beside the calls of a filesystem. */
+/*
+ * The control interface of a mount: the ioctls, the extended attribute and the supervisor's record through which the `tercet` command talks
+ * to a running FUSE daemon. The command and the daemon may be of different releases, so the numbers and layouts must not change.
+ */
 #pragma once
 
 #include <stdint.h>
@@ -27,22 +30,24 @@ struct tercet_record {
     uint64_t succeeded;  /* set just before the supervisor exits with status 0 */
 };
 
-/* On any directory of the mount: returns when all that this mount has buffered, of every program, is durable. */
+/* On any directory: returns when everything that this mount has buffered, for any program, is durable. */
 #define TERCET_IOC_SYNC _IO('t', 0xc0)
 
-/* Who serves the mount. */
+/* The version of the daemon that serves the mount, and its history of takeovers. */
 struct tercet_about {
     char version[56];
-    uint32_t generation; /* daemons so far */
-    uint32_t went_back;  /* the program that should have followed the one before could not */
+    uint32_t generation; /* the number of daemons that have served this mount */
+    uint32_t went_back;  /* The last upgrade failed, and the previous version took over again. */
 };
 #define TERCET_IOC_ABOUT _IOR('t', 0xc1, struct tercet_about)
 
 /*
- * What was removed and is kept (PROTOCOL 14): @body is a struct trash_req or trash_list_req as encoded for the wire, then the answer.
- * The directory that is asked is the one it is restored to, or looked into if @body names none. Who asks, the kernel says.
- * The same for schedules (snapshot_req) and lists (snapshot_list_req) of that directory's snapshots, and for trees that are cloned
- * into it (clone_tree_req). Only root may send a snapshot_diff_req, for which the directory is the newer view.
+ * On a directory: passes a request to the leader on behalf of the calling user, whom the kernel identifies. @body holds the request in its
+ * wire encoding, and afterwards the reply.
+ *
+ * For the trash (PROTOCOL 14), the directory is the target of a restore, or the one that is listed if the request names none. It is also
+ * the directory whose snapshots are scheduled (snapshot_req) or listed (snapshot_list_req), and the one into which a tree is cloned
+ * (clone_tree_req). Only root may send a snapshot_diff_req, for which the directory is the one in the newer snapshot.
  */
 #define TERCET_MESSAGE_MAX 16300
 struct tercet_message {
@@ -53,16 +58,18 @@ struct tercet_message {
 };
 #define TERCET_IOC_TRASH _IOWR('t', 0xc3, struct tercet_message)
 
-/* On any directory: there may be clones from now on. EOPNOTSUPP: a program of the cluster is too old. */
+/* On any directory: enables clones in the cluster. It fails with EOPNOTSUPP if a daemon or client is too old for them. */
 #define TERCET_IOC_CLONES _IO('t', 0xc4)
 
-/* On a file: where stores have its data. Its own blocks come first, then what it shares with others (PROTOCOL 16.2). */
+/*
+ * On a file: where the storage nodes keep its data. Its own blocks come first, then the layers that it shares as a clone (PROTOCOL 16.2).
+ */
 #define TERCET_LAYERS_MAX 9
 struct tercet_layers {
     uint64_t n;
     struct {
-        uint64_t file;  /* by which stores know it */
-        uint64_t below; /* versions of generations below this; 0: the newest */
+        uint64_t file;  /* the file ID on the storage nodes */
+        uint64_t below; /* Only versions from snapshot generations below this one count; 0 means the newest. */
         uint64_t size;
     } layer[TERCET_LAYERS_MAX];
 };
@@ -109,5 +116,5 @@ struct tercet_versions {
 };
 #define TERCET_IOC_VERSIONS _IOWR('t', 0xd0, struct tercet_versions)
 
-/* After that the installed program goes on in place of the daemon. For root, and whoever has mounted it. */
+/* Replaces the daemon by the installed program, without unmounting. Only root and the user who mounted the filesystem may ask for it. */
 #define TERCET_IOC_REPLACE _IO('t', 0xc2)

@@ -1,16 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * File handles: name_to_handle_at(2), and what the kernel's NFS server gives its clients. A handle is a node id, that is an
- * inode number, so it is good for as long as the file, on every mount. What the kernel has forgotten it asks for as "." of the
- * node; the way from a directory up to the mounted one as "..". No other LOOKUP has these names.
+ * Resolves file handles, which open_by_handle_at(2) and the kernel's NFS server use. A handle is a node ID and thus an inode number, so it
+ * is valid on every mount for as long as the file exists. The kernel asks for an inode that it has forgotten by looking up "." in that
+ * node, and for a directory's parent by looking up "..". No other LOOKUP has these names.
  *
- * The kernel takes an answer with another node id for an error. So the mounted directory of a mount of a subdirectory is found by
- * the handle that was made on such a mount (FUSE_ROOT_ID), and not by its inode number. Directories outside it lead up past it, to
- * where there is no node: such a handle is stale. Of a file it is not known in which directory it is.
+ * The kernel treats a reply with a different node ID as an error. If a subdirectory is mounted, its root is therefore found only by a
+ * handle from such a mount (FUSE_ROOT_ID), and not by its inode number. The handle of a directory outside the mounted one is stale, because
+ * its chain of parents never reaches the root. That check is impossible for other files, whose directory is not known.
  */
 #include "fuse/snapshot_nodes.h"
 
-#define TOP_INO UINT64_C(1) /* the filesystem's "/": node id 1 too, but only where it is what is mounted */
+#define TOP_INO UINT64_C(1) /* The root of the whole filesystem. It has node ID 1 only if it is the mounted directory. */
 
 static void reply_node(void *arg, int status, const struct tc_entry *e)
 {
@@ -18,12 +18,12 @@ static void reply_node(void *arg, int status, const struct tc_entry *e)
     struct tc_mount *m = op->m;
     struct fuse_entry_param ep;
 
-    if (status == 0 && e->attr.nlink == 0) { /* removed; somebody may still have it open */
+    if (status == 0 && e->attr.nlink == 0) { /* It has been deleted, though it may still be open. */
         tc_forget(m->client, e->ino, 1);
         status = -TC_E_NOENT;
     }
     if (status < 0) {
-        fuse_reply_err(op->req, tc_error_to_errno(status)); /* the kernel makes ESTALE of ENOENT */
+        fuse_reply_err(op->req, tc_error_to_errno(status)); /* The kernel turns ENOENT into ESTALE. */
     } else {
         mount_entry(m, e, &ep);
         view_node(op->node, e, &ep);

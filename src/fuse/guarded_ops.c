@@ -1,4 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Sends unlink, rename, setattr and ACL changes with a permission guard, so that another client's concurrent change cannot defeat the
+ * kernel's permission check. After a refusal, it repeats that check on the current inodes and tries again (guarded_ops.h).
+ */
 #include "fuse/guarded_ops.h"
 
 #include <linux/capability.h>

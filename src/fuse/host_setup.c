@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Checks the host's kernel settings and resource limits, and removes dead mounts, before a mount starts (host_setup.h). */
 #include "fuse/host_setup.h"
 
 #include <errno.h>
@@ -61,7 +62,9 @@ void host_prepare(const struct cli *c)
         (void)cli_failed(c, "warning: this kernel aborts a FUSE mount when a request takes %u s, which can happen while waiting for a "
                          "lock or for servers; set the sysctls fs.fuse.default_request_timeout and fs.fuse.max_request_timeout to 0",
                          limit);
-    /* Memory is then not got by writing out pages that we would have to serve. For root only; threads inherit it. */
+    /*
+     * Our allocations then never wait for the writeback of pages that we would have to serve. It works only for root; threads inherit it.
+     */
     (void)prctl(PR_SET_IO_FLUSHER, 1, 0, 0, 0);
 }
 
@@ -93,6 +96,6 @@ void host_detach_dead(const char *path)
         memcpy(before, m.dev, sizeof(before));
         host_unmount(path);
         if (mountinfo_find(path, &m) && strcmp(m.dev, before) == 0)
-            return; /* not ours to take away */
+            return; /* This user may not unmount it. */
     }
 }

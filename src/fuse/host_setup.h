@@ -1,14 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What a mount needs of the machine it is on, before it begins. */
+/*
+ * Checks and prepares the local host before a mount starts: kernel settings, resource limits, and a dead mount that is left on the mount
+ * point. These functions block, and print their warnings and errors on standard error.
+ */
 #pragma once
 
 #include "common/config/cli.h"
 
-/* Says on standard error what of the kernel's settings will hurt the mount, and tells the kernel that we serve I/O. */
+/* Warns about FUSE request timeouts that would abort the mount, and marks this process as one that serves I/O (PR_SET_IO_FLUSHER). */
 void host_prepare(const struct cli *c);
-/* Takes away what is mounted at @path, also if it is in use. */
+/* Unmounts @path lazily, even if it is in use. An unprivileged user does so through fusermount3. */
 void host_unmount(const char *path);
-/* If a mount of ours at @path (canonical) has lost its daemon: take it away, so that another can be made. */
+/* Unmounts any Tercet mount at the canonical @path whose daemon has gone, so that a new mount can be made there. */
 void host_detach_dead(const char *path);
-/* Says what the resource limits of this process prevent. Returns an exit status if a mount cannot work under them, else 0. */
+/* Reports what this process's resource limits prevent. Returns an exit status if a mount cannot work under them, and otherwise 0. */
 int host_check_limits(const struct cli *c, uint64_t memory_max);

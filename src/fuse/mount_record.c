@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Stores the mount's key and its INIT exchange in the takeover state, and checks a new daemon's INIT reply against it (mount_record.h). */
 #include "fuse/mount_record.h"
 
 #include "common/auth/own_key.h"
@@ -67,7 +68,7 @@ static struct fuse_init_out init_of(const uint8_t *reply, uint32_t len)
         memcpy(&init, reply + skip, MIN(len - skip, sizeof(init)));
     if (!(init.flags & FUSE_INIT_EXT))
         init.flags2 = 0;
-    init.flags &= ~(uint32_t)FUSE_INIT_EXT; /* it only says that flags2 counts */
+    init.flags &= ~(uint32_t)FUSE_INIT_EXT; /* This flag only says that flags2 is valid. */
     return init;
 }
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * OPEN and CREATE.
+ * The handlers for OPEN and CREATE.
  *
  * The kernel sends CREATE after it has found no file, and checks no permission on the file in the reply. If another client has created
  * the name in between, the daemon makes those checks itself before it opens that file (docs/internals/FUSE.md 4):

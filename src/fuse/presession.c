@@ -1,22 +1,22 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Requests that come before there is a session: a mount at boot may be there before its servers. Which inode the
- * mounted directory is nobody knows yet, nor its owner and mode, by which the kernel decides who may enter. So
- * nothing is made up: what comes waits as it came, and is handed on when the session is open. What another process had begun and not
- * answered waits among them.
+ * Holds the FUSE requests that arrive before the first session is open, as happens when a mount at boot precedes its servers. The inode,
+ * owner and mode of the mounted directory are unknown until then, and the kernel would use them to decide who may enter. So nothing is made
+ * up: requests wait, and are handled in order once the session is open. A previous daemon's unanswered requests wait here too.
  *
- *   kept ──session──► handled            killed meanwhile: EINTR; it was never begun
- *     └──there is no such directory──► ENOENT, until it is there
+ *   waiting ──the session opens──► handled
+ *      ├──────the caller is killed──► EINTR
+ *      └──────the cluster has no such directory──► ENOENT, until it exists
  *
- * Only umount(8) and systemd are answered: they ask for attributes and statfs, and want to see a directory. The
- * answer lasts for no time, so everybody else's check asks again, and is kept.
+ * Only umount(8) and systemd are answered at once. They ask for attributes and statfs, and need to see a directory. The reply has no cache
+ * timeout, so any other process causes a new request, which waits.
  */
 #include "fuse/requests.h"
 #include "fuse/mount_record.h"
 
 #include <sys/stat.h>
 
-#define EARLY_MAX 65536 /* one for each thread that waits; more are told ENOMEM */
+#define EARLY_MAX 65536 /* one for each waiting thread; any more fail with ENOMEM */
 
 /*
  * systemd examines mount points when it reloads and when it builds the sandbox of a service, and the cluster may need that service to
@@ -31,7 +31,7 @@ static bool is_systemd(const struct pending_request *t, const char *name)
            (name[0] == '(' || strcmp(name, "systemd\n") == 0 || strcmp(name, "systemd-fstab-g\n") == 0);
 }
 
-/* True: it was answered. */
+/* Answers @t if it must not wait, and returns true if it did. */
 static bool answered(struct tc_mount *m, const struct pending_request *t)
 {
     struct fuse_attr_out attr = {.attr = {.ino = FUSE_ROOT_ID, .mode = S_IFDIR, .nlink = 2, .blksize = BLOCK_SIZE}};
@@ -47,7 +47,7 @@ static bool answered(struct tc_mount *m, const struct pending_request *t)
         else if (m->kept->generation > 1)
             return false;
         else
-            request_reply(m, t->unique, ENOTCONN, NULL, 0); /* `tercet umount` would have all written out */
+            request_reply(m, t->unique, ENOTCONN, NULL, 0); /* `tercet umount` asks for a sync, but nothing can be buffered yet. */
         return true;
     }
     if (!m->refused && m->n_early < EARLY_MAX)

@@ -1,18 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * READs that fill pages, beside WRITEs over the same pages (docs/internals/FUSE.md 3.1).
+ * Orders the READs that fill the kernel's page cache against concurrent WRITEs to the same pages (docs/internals/FUSE.md 3.1).
  *
- * The kernel puts a write's bytes into its pages and unlocks them before the WRITE is answered, even before it is sent. Such a
- * page may be dropped and read anew at any time. What a READ then brings stays in the cache, so it must have the WRITE's bytes:
+ * The kernel copies a write into its pages and unlocks them before the WRITE is answered, and even before it is sent. Such a page may be
+ * dropped and read again at any time. The result of that READ stays in the cache, so it must include the WRITE's data. There are three
+ * cases:
  *
- *  - a READ that comes while a WRITE over its pages is not answered is held until that is;
- *  - one that was under way when the WRITE came is done again after it. (It cannot have been sent before the write: that
- *    would have waited for the page.)
- *  - one that was answered before the WRITE came is the rest. It takes a page dropped between write() and WRITE, a moment
- *    that is long only if the writer did not run meanwhile. So what was read since pages were last taken back is remembered
- *    for REMEMBER_NS, and a WRITE over it drops its pages once more before it is answered.
+ *  - A READ that arrives while a WRITE to its pages is unanswered is held until that WRITE has been answered.
+ *  - A READ that is in progress when the WRITE arrives is repeated after it. It cannot be older than the write() call, which would have
+ *    waited for the page.
+ *  - A READ may be answered before the WRITE arrives. That requires the page to be dropped between write() and WRITE, which is a long time
+ *    only if the writer is not scheduled. The ranges that were read since the last invalidation are therefore remembered for REMEMBER_NS,
+ *    and a WRITE to such a range invalidates its pages once more before it is answered.
  *
- * No recall waits for a READ that is held: it is left out of notifications, and has entered nothing in the client.
+ * No recall waits for a READ that is held, because invalidations skip its pages and it has not started a call in the client.
  */
 #include "fuse/fuse_internal.h"
 
@@ -43,7 +44,7 @@ void ranges_add(struct ranges *rs, struct range r)
         rs->r[rs->n++] = r;
         return;
     }
-    /* Too many to name: one range over all. */
+    /* There are too many ranges, so they are merged into one. */
     for (unsigned i = 0; i < rs->n; i++) {
         r.start = MIN(r.start, rs->r[i].start);
         r.end = MAX(r.end, rs->r[i].end);
@@ -52,7 +53,7 @@ void ranges_add(struct ranges *rs, struct range r)
     rs->n = 1;
 }
 
-/* ---- what was read since pages were taken back ---- */
+/* ---- ranges that were read since the last invalidation ---- */
 
 bool read_order_tracks_refills(const struct fuse_inode_io *io)
 {

@@ -1,4 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Reads FUSE requests directly into the takeover state, and removes them when they are answered (requests.h). The daemon may be killed
+ * between any two statements, so the order in which records are filled and marked matters.
+ */
 #include "fuse/requests.h"
 
 #include <sys/uio.h>
@@ -7,7 +11,7 @@
 #include "common/env/takeover_memory.h"
 #include "fuse/mount_record.h"
 
-#define ANSWER_MAX 256u /* that of a CREATE is the longest */
+#define ANSWER_MAX 256u /* The reply to a CREATE is the longest that is recorded. */
 
 static struct pending_request **bucket_of(const struct tc_mount *m, uint64_t unique)
 {
@@ -33,7 +37,7 @@ static uint32_t raw_len(const struct request *q)
     return h.len;
 }
 
-/* The record that the next one is read into: as the kernel fills it, it is there. */
+/* Returns the record into which the next request is read. It is marked beforehand, so a request is safe as soon as read() has copied it. */
 static struct request *incoming(struct tc_mount *m)
 {
     struct request *q = m->incoming;
@@ -56,7 +60,7 @@ static bool wants_answer(uint32_t opcode)
     return opcode != FUSE_FORGET && opcode != FUSE_BATCH_FORGET && opcode != FUSE_INTERRUPT;
 }
 
-/* The number of the open file is the kernel's from the moment it reads the answer. */
+/* Whether the reply contains a file handle, which the kernel owns from the moment it reads the reply. */
 static bool opens(uint32_t opcode)
 {
     return opcode == FUSE_OPEN || opcode == FUSE_CREATE || opcode == FUSE_OPENDIR;
@@ -70,7 +74,7 @@ static void enter(struct tc_mount *m, struct pending_request *t)
     *at = t;
 }
 
-/* @q, which is in m->incoming, moves to a record of its size, unless it is large. */
+/* Copies the request in m->incoming to a record of its own size. A large request keeps the incoming record instead. */
 static struct request *settle(struct tc_mount *m, struct request *q, uint32_t n)
 {
     struct fuse_in_header h;
@@ -102,7 +106,7 @@ struct pending_request *request_read(struct tc_mount *m, int fd, int *ret_errno)
     struct pending_request *t;
     ssize_t n;
 
-    if (!q) { /* what was written behind goes, and makes room */
+    if (!q) { /* Space becomes available as buffered writes are flushed. */
         *ret_errno = ENOBUFS;
         return NULL;
     }
@@ -130,7 +134,7 @@ struct pending_request *request_read(struct tc_mount *m, int fd, int *ret_errno)
 void request_put(struct tc_mount *m TC_UNUSED, struct pending_request *t)
 {
     if (t->id)
-        return; /* until it is answered */
+        return; /* It is freed when it is answered. */
     buf_unref(t->b);
     free(t);
 }
@@ -152,7 +156,7 @@ static void leave(struct tc_mount *m, struct pending_request *t)
     free(t);
 }
 
-/* Behind the request, which is needed as it was until its kind changes. */
+/* Stores the reply after the request, which must stay intact until the kind of the record has changed. */
 static void note_answer(struct pending_request *t, const struct iovec *iov, int count)
 {
     size_t at = t->q->len;
@@ -192,14 +196,14 @@ void request_reply(struct tc_mount *m, uint64_t unique, int err, const void *bod
     struct fuse_out_header out = {.len = (uint32_t)(sizeof(out) + len), .error = -err, .unique = unique};
     struct iovec iov[2] = {{&out, sizeof(out)}, {(void *)(uintptr_t)body, len}};
 
-    (void)!request_answer(m, fuse_session_fd(m->se), iov, len ? 2 : 1); /* else the kernel has taken it back */
+    (void)!request_answer(m, fuse_session_fd(m->se), iov, len ? 2 : 1); /* It fails if the kernel withdrew the request. */
 }
 
 /* ---- the next process ---------------------------------------------------------------------------------------------------- */
 
 static void answer_again(struct tc_mount *m, int fd, struct request *q)
 {
-    (void)!write(fd, q->raw + q->len, q->answer_len); /* ENOENT: it has been read */
+    (void)!write(fd, q->raw + q->len, q->answer_len); /* ENOENT means that the kernel already has this reply. */
     takeover_mem_drop(m->keep, q);
 }
 
@@ -208,7 +212,7 @@ static void restore(struct tc_mount *m, struct request *q, void (*again)(struct 
     struct fuse_in_header h;
     struct pending_request *t;
 
-    q->len = q->len ? q->len : raw_len(q); /* it had just been read */
+    q->len = q->len ? q->len : raw_len(q); /* The daemon died right after reading it. */
     memcpy(&h, q->raw, sizeof(h));
     if (!q->len || !wants_answer(h.opcode) || h.opcode == FUSE_INIT || request_find(m, h.unique)) {
         takeover_mem_clear_kind(q, RECORD_REQUEST);

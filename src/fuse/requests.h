@@ -1,47 +1,49 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Requests that were read from the kernel and are not answered, in memory that outlives the process (docs/internals/FUSE.md 7.2).
+ * Reads FUSE requests from the kernel and writes their replies. Each request stays in the takeover state until it is answered, so that the
+ * next daemon can finish it if this one dies (docs/internals/FUSE.md 7.2).
  *
- *   read ──► RECORD_REQUEST ──answer──► gone          Killed in between, it is carried out again by the next process.
- *                 └──► RECORD_ANSWER ──sent──► gone   An answer that names an open file is noted first, and sent again.
+ *   read ──► RECORD_REQUEST ──reply──► gone            If the daemon dies in between, the next one handles the request again.
+ *                 └──► RECORD_ANSWER ──sent──► gone    A reply with a file handle is recorded first, and the next daemon resends it.
  *
- * What wants no answer (FORGET) is not kept.
+ * Requests that need no reply, such as FORGET, are not recorded.
  */
 #pragma once
 
 #include "fuse/fuse_internal.h"
 
+/* The takeover record of a request. */
 struct request {
     uint64_t unique;
     uint32_t opcode;
-    uint32_t len; /* of raw; 0: it is being read, and raw begins with a length when it has been */
+    uint32_t len; /* of @raw; 0 while it is being read, in which case the header in @raw tells whether it is complete */
     uint32_t interrupted;
-    uint32_t answer_len; /* RECORD_ANSWER: it follows raw */
+    uint32_t answer_len; /* the length of the recorded reply, which follows the request in @raw */
     uint8_t raw[];
 };
 
-/* What this process knows of one. */
+/* This process's state for a request. It is freed when the request is answered. */
 struct pending_request {
     struct pending_request *prev, *next; /* m->early */
     struct pending_request *chain;
     struct request *q;
     struct buf *b; /* its raw bytes */
-    uint64_t id;   /* takeover_mem_id(); 0: it is not kept, as it wants no answer */
+    uint64_t id;   /* the ID of its record; 0 if it needs no reply and has none */
     uint64_t unique;
     int tid;
     bool interrupted;
     bool restored; /* A previous daemon has read it, and may have answered it just before it died. */
 };
 
-/* Reads one. NULL: *ret_errno, or 0 at the end of the mount. */
+/* Reads one request. Returns NULL on failure, with an errno in *@ret_errno, or with 0 there when the mount has ended. */
 struct pending_request *request_read(struct tc_mount *m, int fd, int *ret_errno);
-/* Whoever handled it is done with it; it may wait for its answer. */
+/* Frees a request that needs no reply, after it has been handled. For any other request this does nothing. */
 void request_put(struct tc_mount *m, struct pending_request *t);
-struct pending_request *request_find(const struct tc_mount *m, uint64_t unique); /* NULL: it is answered */
-/* Sends an answer, or a notification. Returns as writev(2). */
+struct pending_request *request_find(const struct tc_mount *m, uint64_t unique); /* NULL if it has been answered */
+/* Sends a reply or a notification, and frees the request that it answers. The result is that of writev(2). */
 ssize_t request_answer(struct tc_mount *m, int fd, const struct iovec *iov, int count);
-/* The same, of an error or a body. */
+/* The same for a reply that consists of the errno @err or of @body. */
 void request_reply(struct tc_mount *m, uint64_t unique, int err, const void *body, size_t len);
-/* Those that another process has left: calls @again for each, in order. */
+/* Resends the recorded replies of the previous daemon, and calls @again for each of its unanswered requests, in order. */
 void requests_restore(struct tc_mount *m, int fd, void (*again)(struct tc_mount *m, struct pending_request *t));
-void requests_free(struct tc_mount *m); /* records stay */
+void requests_free(struct tc_mount *m); /* The records remain for the next daemon. */

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* One job for each member: resolve its name, connect to its port, go away again. */
+/*
+ * Probes the metadata servers for a diagnostic message (server_probe.h). One job for each server resolves its name, opens a TCP connection
+ * and closes it again.
+ */
 #include "fuse/server_probe.h"
 
 #include <netdb.h>
@@ -16,8 +19,8 @@
 struct look {
     struct env_job job;
     char *endpoint;
-    const char *finding; /* the job's */
-    const char *found;   /* the same once it is done; NULL: under way */
+    const char *finding; /* the result, which belongs to the job's thread */
+    const char *found;   /* a copy for the event loop; NULL while the job runs */
 };
 
 struct server_probes {

@@ -1,14 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Which metadata members can be reached, and why the others cannot: for whoever waits for a mount. */
+/*
+ * Finds out why a mount cannot reach its metadata servers, for the message to a user who is waiting for it. Each server's name is resolved
+ * and its port is tried once, in the background. The result is only used as text.
+ */
 #pragma once
 
 #include "common/env/env.h"
 
 struct server_probes;
 
-/* Looks at all endpoints at once, in the background; @endpoints are copied. */
+/* Starts to probe all @endpoints in parallel. They are copied. */
 struct server_probes *server_probes_start(struct env *env, const char *const *endpoints, unsigned n);
-/* "m1: refused, m2: no answer, m3: no such host", as known now. Returns: caller frees. */
+/* Returns the results so far, such as "m1: refused, m2: no answer, m3: no such host". The caller frees the string. */
 char *server_probes_text(const struct server_probes *a);
-/* Accepts NULL. Only after the env: it waits for what is still looked at. */
+/* Accepts NULL. Call it only after freeing the env, which waits for the probes that are still running. */
 void server_probes_free(struct server_probes *a);

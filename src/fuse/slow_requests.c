@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Logs requests that have waited for a long time: after SLOW_NS, whenever the wait has doubled since, and when they finish. */
+/*
+ * Logs FUSE requests that have waited for a long time, together with what they are waiting for. A request is logged after SLOW_NS, whenever
+ * its wait has doubled since, and when it finishes.
+ */
 #include "fuse/fuse_internal.h"
 
 #include "common/base/log.h"

@@ -1,4 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Assigns FUSE node IDs to the directories in snapshots, and checks a caller's right to enter a snapshot against the directory's ancestors
+ * at that time (snapshot_nodes.h). It also refuses a mkdir by which a copying program would create a snapshot by accident.
+ */
 #include "fuse/snapshot_nodes.h"
 
 #include <sys/stat.h>

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Snapshots as the kernel sees them (PROTOCOL 13.14, docs/internals/FUSE.md).
+ * Presents snapshots to the kernel: the FUSE node IDs of their directories, and who may enter them (PROTOCOL 13.14,
+ * docs/internals/FUSE.md). A *view* is an inode as a snapshot shows it.
  *
  * A directory in a snapshot has several paths: home/.snapshots/s/u0 is also home/u0/.snapshots/s. The kernel allows a directory only one
  * place, so each path gets node IDs of its own. The node ID is the inode number plus the depth, below the root of the snapshot, of the

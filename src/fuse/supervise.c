@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- *   daemon ──mounted──► supervised ──killed──► the next one, after a pause that grows
- *                           │  └──DAEMON_REPLACE──► the installed program ──cannot──► the one of before
- *                           └──ends──► so does the supervisor, with its status
+ * The supervisor process, which restarts a mount's daemon after a crash or for an upgrade, and the daemon's messages to it (supervise.h).
  *
- * A daemon whose main thread has ended may still have others that the kernel holds (FUSE.md 3.1). It is not waited for: the next one
- * answers what they wait for.
+ *   daemon ──mounted──► supervised ──killed──► a new daemon, after a pause that grows with each crash
+ *                           │  └──DAEMON_REPLACE──► the installed program ──fails──► the previous program
+ *                           └──exits──► the supervisor exits with the same status
+ *
+ * A daemon whose main thread has exited may have other threads that are stuck in the kernel (FUSE.md 3.1). The supervisor does not wait for
+ * them, because only the next daemon can answer the requests that they are waiting for.
  */
 #include "fuse/supervise.h"
 
@@ -29,22 +31,22 @@
 #include "fuse/control.h"
 
 #define FOLLOWS "TERCET_FOLLOWS" /* in the environment of a daemon that takes over */
-#define QUICK_MAX 10 /* deaths of daemons that were never well */
-#define PAUSE_MS 50  /* before the third; twice as long before each later one */
+#define QUICK_MAX 10 /* consecutive crashes without a healthy daemon, after which the mount is aborted */
+#define PAUSE_MS 50  /* From the third consecutive crash on, the pause is this, doubled for each crash. */
 #define PAUSE_MAX_MS 2000
 #define LOOK_MS 1000
-#define BEGIN_MS 30000 /* has a daemon to take the mount over; a program that does not know how may wait for the mount itself */
+#define BEGIN_MS 30000 /* the time limit for a takeover, in which a program that does not support one might hang */
 
 struct supervisor {
     const struct supervised *s;
-    pid_t pid; /* 0: between two */
+    pid_t pid; /* of the daemon; 0 while there is none */
     int memory, fuse, talk, signals, record;
     uint64_t started, start_at;
     unsigned quick;
-    bool leaving; /* told to, or nobody is needed any more */
-    bool replacing; /* by the installed program, which has not said yet that it can */
+    bool leaving; /* A signal has asked for the mount to end. */
+    bool replacing; /* The installed program has been started for an upgrade, and has not taken over yet. */
     bool last_try;  /* the installed program was started because the supervisor's own cannot take over any more */
-    bool there;     /* the daemon has the mount */
+    bool there;     /* The current daemon has reported that it serves the mount. */
 };
 
 static uint64_t now_ms(void)
@@ -164,10 +166,10 @@ static void start(struct supervisor *s, const char *program, char why)
     s->start_at = s->pid < 0 ? s->started + LOOK_MS : 0;
     s->pid = s->pid < 0 ? 0 : s->pid;
     if (s->pid && s->leaving)
-        (void)kill(s->pid, SIGTERM); /* blocked until it can write out what is there */
+        (void)kill(s->pid, SIGTERM); /* The signal stays blocked until the daemon can flush its data. */
 }
 
-/* Calls in the mount end with an error, also those that nothing else would end. */
+/* Aborts the FUSE connection, so that all system calls on the mount fail, including those that would otherwise hang. */
 TC_NORETURN static void give_up(const struct supervisor *s, const char *why)
 {
     struct mountinfo m;
@@ -184,7 +186,7 @@ TC_NORETURN static void give_up(const struct supervisor *s, const char *why)
     _exit(CLI_FAILED);
 }
 
-/* As if there had been no supervisor. */
+/* Dies of the signal that killed the daemon, so that the parent sees what it would without a supervisor. */
 TC_NORETURN static void die_of(int signo)
 {
     const struct rlimit none = {0};
@@ -260,7 +262,7 @@ static bool is_zombie(pid_t pid, int *ret_status)
     return true;
 }
 
-/* It has not ended for the kernel, but nothing of it runs any more. */
+/* Detects a daemon whose main thread has exited while other threads are stuck, for which no SIGCHLD arrives. */
 static void look(struct supervisor *s)
 {
     int status;
@@ -305,7 +307,7 @@ static void on_word(struct supervisor *s)
     struct msghdr m = {.msg_iov = &iov, .msg_iovlen = 1, .msg_control = &control, .msg_controllen = sizeof(control)};
 
     if (recvmsg(s->talk, &m, MSG_CMSG_CLOEXEC) <= 0) {
-        (void)close(s->talk); /* it is ending: SIGCHLD follows */
+        (void)close(s->talk); /* The daemon is exiting, and SIGCHLD will follow. */
         s->talk = -1;
     } else if (word == SUPERVISOR_MOUNTED) {
         s->replacing = s->last_try = false;
@@ -353,7 +355,7 @@ void supervise(const struct supervised *what, struct supervisor_link *ret)
 
     *ret = (struct supervisor_link){.memory = -1, .fuse = -1, .talk = -1, .record = -1};
     if (s.memory < 0 || socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, pair) != 0)
-        return; /* it has to do without */
+        return; /* The daemon runs without a supervisor. */
     (void)sigemptyset(&set);
     (void)sigaddset(&set, SIGCHLD);
     (void)sigaddset(&set, SIGTERM);
@@ -366,7 +368,7 @@ void supervise(const struct supervised *what, struct supervisor_link *ret)
     s.pid = s.signals < 0 ? -1 : fork();
     if (s.pid <= 0) {
         (void)sigdelset(&set, SIGCHLD);
-        if (s.pid == 0) /* it waits for them itself, soon */
+        if (s.pid == 0) /* The daemon will soon handle these signals itself. */
             (void)sigprocmask(SIG_SETMASK, &set, NULL);
         else
             (void)sigprocmask(SIG_SETMASK, &was, NULL);

@@ -1,44 +1,52 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The supervisor of a mount: a process that keeps the FUSE descriptor and the memory of its daemon, so that another daemon can go on
- * when that one dies (docs/internals/FUSE.md 7.1). It opens nothing, asks nobody, and has no thread.
+ * The supervisor of a mount: a small parent process that holds the FUSE descriptor and the takeover state, and starts a new daemon when the
+ * current one crashes or is upgraded (docs/internals/FUSE.md 7.1). The mount therefore stays usable. To be unlikely to fail itself, the
+ * supervisor contacts no server and has no threads. The supervisor_*() functions are the daemon's messages to it.
  */
 #pragma once
 
 #include "common/config/cli.h"
 
-/* How a daemon ends that another one shall follow, or that cannot follow. */
+/* Exit statuses: the daemon asks to be replaced by the installed program, or it cannot take over the mount. */
 enum { DAEMON_REPLACE = 90, DAEMON_REFUSES = 91 };
 
 #define SUPERVISOR_MOUNTED 'm' /* what supervisor_mounted() sends */
 
-/* What a daemon has of its supervisor. */
+/* The descriptors and facts that a daemon receives from its supervisor. */
 struct supervisor_link {
-    int memory; /* memfd; -1: there is no supervisor */
-    int fuse;   /* the mount to be taken over; -1: there is none yet */
+    int memory; /* the memfd with the takeover state; -1 if there is no supervisor */
+    int fuse;   /* the FUSE descriptor of the mount to take over; -1 for the first daemon */
+    /* The socket to the supervisor. */
     int talk;
     int record; /* for supervisor_record() */
-    bool replaced;  /* by command, not by death */
-    bool went_back; /* the program that should have followed could not */
+    bool replaced;  /* This daemon was started for an upgrade, and not after a crash. */
+    bool went_back; /* The upgrade failed, and this is the previous version again. */
 };
 
 struct supervised {
-    const char *const *argv; /* for the daemons that follow; absolute paths. argv[0]: the program as installed */
+    const char *const *argv; /* for later daemons, with absolute paths; argv[0] is the installed program */
     const char *mountpoint;
-    int close; /* a descriptor of the daemon alone, or -1 */
+    int close; /* a descriptor that the supervisor must close, or -1 */
 };
 
-/* Returns in the daemon. The caller becomes the supervisor, and ends with the last daemon. */
+/*
+ * Forks, and returns in the child, which is the daemon. The parent becomes the supervisor, and exits with the last daemon. If no supervisor
+ * can be set up, this returns in the same process with ret->memory set to -1.
+ */
 void supervise(const struct supervised *s, struct supervisor_link *ret);
-/* NAME=VALUE for the environment of a daemon that is to follow. @why: 'r' replaced, 'b' went back, 'd' died. Returns: caller frees. */
+/*
+ * Returns NAME=VALUE for the environment of a daemon that takes over, which the caller frees. @why is 'r' for an upgrade, 'b' for the
+ * return to the previous version, and 'd' after a crash.
+ */
 char *supervise_variable(const struct supervisor_link *k, char why);
-/* Was this daemon started to follow another one? */
+/* Whether this daemon was started to take over a mount. If so, @ret receives what it has inherited. */
 bool supervise_inherited(struct supervisor_link *ret);
-/* From now on @fuse is the mount, and who dies is followed. */
+/* Reports that this daemon serves the mount @fuse. From now on, it is replaced if it dies. */
 void supervisor_mounted(const struct supervisor_link *k, int fuse);
 /* The first daemon calls this once it has mounted, so that commands can find the supervisor (TERCET_RECORD in control.h). */
 void supervisor_record(struct supervisor_link *k, const char *mountpoint);
-/* Whatever waited has been handled, and the daemon lives: a later death is another matter. */
+/* Reports that this daemon has survived the inherited requests, which resets the count of consecutive crashes. */
 void supervisor_healthy(const struct supervisor_link *k);
-/* Nobody shall follow: returns when the supervisor has closed the mount. */
+/* Reports that no daemon is to follow this one. Returns when the supervisor has closed its FUSE descriptor. */
 void supervisor_leave(const struct supervisor_link *k);

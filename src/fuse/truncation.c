@@ -1,4 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Tracks the threads that may still be truncating the kernel's page cache after a size update, including those of previous daemons, and
+ * invalidates the affected pages when they have finished (truncation.h).
+ */
 #include "fuse/truncation.h"
 
 #include <signal.h>

@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The installed program is started as the supervisor would start it, but on stand-ins: a copy of the records that describe the mount,
- * a socket in place of /dev/fuse, and a mount point that is none. It thus loads its libraries, parses the options, checks the format
- * of the records and answers INIT. A program of any release can be tried in this way, as it need not know that it is on trial.
+ * Checks in a dry run that the installed program can take this mount over (upgrade_check.h).
  *
- * The trial is passed when the program tells its supervisor that it has the mount. The kernel kills it at that very word (F_SETSIG), so
+ * The program is started as the supervisor would start it, but with a copy of the records that describe the mount, a socket in place of
+ * /dev/fuse, and a dummy mount point. It thus loads its libraries, parses the options, checks the format of the records and answers INIT.
+ * This works with a program of any release, which need not know that it is being tested.
+ *
+ * The check passes when the program tells its supervisor that it has the mount. That very message makes the kernel kill it (F_SETSIG), so
  * it never gets as far as opening a session.
  */
 #include "fuse/upgrade_check.h"
@@ -30,7 +32,7 @@ enum { OURS, THEIRS };
 struct trial {
     struct env_job job;
     const char **argv;
-    char **envp; /* the first is owned */
+    char **envp; /* Only the first string is allocated. */
     int memory, fuse[2], talk[2], output[2];
     bool passed;
     char said[512]; /* the beginning of its output, or why it could not be started */
@@ -133,5 +135,5 @@ void upgrade_check_start(struct tc_mount *m, void (*done)(void *arg, bool passed
     if (status < 0)
         (void)snprintf(t->said, sizeof(t->said), "cannot prepare the compatibility check: %s", tc_strerror(status));
     command_make(t, m->argv);
-    env_job_submit(m->env, &m->pages_queue, &t->job); /* a thread of its own */
+    env_job_submit(m->env, &m->pages_queue, &t->job); /* This queue gives each job its own thread. */
 }

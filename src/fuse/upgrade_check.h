@@ -1,8 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Before an upgrade, the installed program shows in a trial run that it can take this mount over (docs/internals/FUSE.md 7.1). */
+/*
+ * A dry run before an upgrade in place. The installed program is started on a copy of the mount's records, to show that it can take this
+ * mount over before the running daemon exits (docs/internals/FUSE.md 7.1).
+ */
 #pragma once
 
 #include "fuse/fuse_internal.h"
 
-/* @done follows from the loop. If the trial has failed, the log says why. The mount is served meanwhile. */
+/* Starts the check, and later calls @done from the event loop. If it fails, the log says why. The mount is served meanwhile. */
 void upgrade_check_start(struct tc_mount *m, void (*done)(void *arg, bool passed), void *arg);

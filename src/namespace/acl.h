@@ -1,10 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* POSIX ACLs in the form of their extended attributes. */
+/*
+ * Validates and evaluates POSIX ACLs in the binary form that Linux uses for their extended attributes. These are pure functions, which keep
+ * an ACL and the file's mode bits consistent through chmod and inheritance.
+ */
 #pragma once
 
 #include "common/wire/wire.h"
 
-#define ACL_MAX 1024u /* entries */
+#define ACL_MAX 1024u /* the most entries in one ACL */
 #define ACL_ACCESS "system.posix_acl_access"
 #define ACL_DEFAULT "system.posix_acl_default"
 
@@ -22,14 +25,16 @@ struct acl_item {
     uint32_t id; /* of ACL_USER and ACL_GROUP */
 };
 
-/* 0, or INVAL. What the functions below are given has passed it. */
+/* Returns 0 for a valid ACL, and otherwise INVAL. All functions below require a valid one. */
 int acl_check(struct wire_bin v);
 /* Entry @i of the ACL. Returns false past the last entry. */
 bool acl_item(struct wire_bin v, uint32_t i, struct acl_item *ret);
-/* The mode bits that the ACL stands for; *ret_equal: it says no more than they do. */
+/* Returns the permission bits that correspond to the ACL. *@ret_equal is set if they express the whole ACL. */
 uint32_t acl_to_mode(struct wire_bin v, bool *ret_equal);
-/* In place: what chmod does to an ACL. */
+/* Updates the ACL in place for a chmod to @mode. */
 void acl_chmod(uint8_t *v, size_t len, uint32_t mode);
-/* In place on a copy of the directory's default ACL: the new inode's access ACL, and *mode as it
- * limits it. True if the ACL says more than the mode and must be kept. */
+/*
+ * Turns a copy of a directory's default ACL into the access ACL of a new inode, and restricts *@mode accordingly. Returns true if the
+ * result says more than the mode does, and must therefore be stored.
+ */
 bool acl_inherit(uint8_t *v, size_t len, uint32_t *mode);

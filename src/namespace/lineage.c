@@ -1,4 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Stores, encodes and compares the lists of a directory's ancestors, and evaluates their permissions as the kernel would, to decide who may
+ * enter a snapshot (lineage.h). Nothing here performs I/O.
+ */
 #include "namespace/lineage.h"
 
 #include <endian.h>

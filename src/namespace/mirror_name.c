@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Builds and parses the names of the snapshots that mirrors take, and formats a mirror's lag (mirror_name.h). */
 #include "namespace/mirror_name.h"
 
 bool mirror_name_valid(const char *name)

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The columns of the table of operations that the client and the leader share. */
+/*
+ * Expands the table of metadata operations (ops.h) into a struct ns_op for each message type, with the columns that the client and the
+ * leader both use.
+ */
 #include "namespace/ops.h"
 
 static unsigned trash_name_count(const struct trash_req *m)

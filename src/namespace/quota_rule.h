@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The rule that decides whether a quota's hard or soft limit applies, for the state machine, the command line and the gateway. */
 #pragma once
 
 #include "common/wire/schema.h"

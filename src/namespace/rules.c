@@ -1,4 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The POSIX rules for create, link, unlink, rename and setattr, as pure functions that the client and the state machine share (rules.h).
+ * The first half turns a request into an error or a plan, and the second applies a plan to attributes.
+ */
 #include "namespace/rules.h"
 
 #include <string.h>

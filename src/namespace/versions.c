@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Sorts, merges and searches the previous versions of a file (versions.h). */
 #include "namespace/versions.h"
 
 #include <stdlib.h>

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The link to the metadata group: requests to its leader, the session, the right to cache, the cluster map.
+ * The client's connection to the metadata cluster. It sends requests to the leader and resends them until they are answered, keeps the
+ * session alive, tracks the caching window, and fetches the cluster map.
  *
- * It knows nothing of inodes and leases. What a session's end or a new generation means for them is for its owner to do.
- * The engine for blocks lives here too, as it asks under this session and by this map.
+ * The link knows nothing of inodes and leases. It reports events such as the end of the session to its owner (struct link_owner), which
+ * decides what they mean. It also owns the quorum engine for block I/O, which works under this session and with this map.
  */
 #pragma once
 
@@ -14,9 +15,9 @@
 struct takeover_mem;
 
 #define CLIENT_MEMBERS_MAX 16
-#define RPC_MAX 4096          /* requests in flight; more wait for their turn */
-#define MUTATION_WINDOW 256   /* replies the state machine keeps (PROTOCOL 2.1) */
-#define CACHING_NS (2 * NS_PER_S)  /* caching right, from the sending of the last answered keepalive (3.1) */
+#define RPC_MAX 4096          /* requests in flight; any more are queued */
+#define MUTATION_WINDOW 256   /* replies that the state machine keeps for each session (PROTOCOL 2.1) */
+#define CACHING_NS (2 * NS_PER_S)  /* the caching window, from the sending of the last answered keepalive (3.1) */
 #define KA_RING 16
 
 struct link;
@@ -24,28 +25,33 @@ struct rpc;
 
 struct lock_notice;
 
-/* Whom the link speaks to, upwards. All are called from the loop, with the client. */
+/* The callbacks through which the link reports to the layer above. All are called from the event loop. */
 struct link_owner {
     void (*restored)(struct tc_client *c); /* The metadata was restored since the previous session; session_open follows. */
     void (*session_open)(struct tc_client *c);
-    void (*session_ended)(struct tc_client *c); /* all leases and locks held under it are gone */
-    bool (*leaving)(struct tc_client *c);       /* no other session is needed */
-    void (*taken)(struct tc_client *c);         /* something was taken from the session while it was silent: which X, is not known */
-    /* Nothing may be cached any more. @keep_names: but for S under which names are outside, to be asserted. */
+    void (*session_ended)(struct tc_client *c); /* All leases and locks of the session are gone. */
+    bool (*leaving)(struct tc_client *c);       /* whether the client is shutting down and needs no new session */
+    void (*taken)(struct tc_client *c);         /* Unspecified leases were revoked while the session was suspended. */
+    /*
+     * The caching window has closed. With @keep_names, the read leases that cover entries in the kernel's cache are kept for reassertion.
+     */
     void (*caching_over)(struct tc_client *c, bool keep_names);
-    /* The complete list of leases is to be sent for link.want_gen_term, want_gen_n; session_listed() follows. */
+    /* The owner must send its complete lease list for link.want_gen_term and want_gen_n, and then call session_listed(). */
     void (*list_wanted)(struct tc_client *c);
-    void (*caching_begins)(struct tc_client *c); /* the generation being entered has what was asserted */
+    void (*caching_begins)(struct tc_client *c); /* The new caching generation begins, and includes the reasserted leases. */
     void (*recalled)(struct tc_client *c, const struct recall_msg *m);
     void (*lock_noticed)(struct tc_client *c, const struct lock_notice *m);
-    char *(*counts)(struct tc_client *c); /* for a keepalive: freed here; NULL: nothing to tell */
-    /* The operation of the stream (PROTOCOL 11.4) that this request must follow; 0: none. */
+    char *(*counts)(struct tc_client *c); /* Returns statistics for a keepalive, which the link frees, or NULL. */
+    /* Returns the operation in the write-back log that this request must follow (PROTOCOL 11.4), or 0. */
     uint64_t (*after)(struct tc_client *c, uint16_t type, const void *req);
 };
 
 /* ---- requests ------------------------------------------------------------------------------------------------- */
 
-/* @res: decoded body, NULL if status != 0 or the message has none; where there is no schema, a struct slice; borrowed. */
+/*
+ * @res is the decoded reply, and is valid only during the call. It is NULL if @status is not 0 or the reply has no body. For a request
+ * without a reply schema, it is a struct slice.
+ */
 typedef void rpc_done_fn(struct rpc *r, int status, const void *res);
 
 struct rpc {
@@ -55,42 +61,44 @@ struct rpc {
     uint64_t id;             /* generation and slot; 0: not in the table */
     uint16_t type;
     const struct wire_schema *req_schema, *res_schema;
-    void *req;               /* copy of the struct; its strings are the owner's until done */
+    void *req;               /* a copy of the request, whose strings are borrowed until done() is called */
     bool has_ctx;            /* begins with a req_ctx */
     bool mutation;
     bool urgent;             /* may use the reserved part of the window */
-    bool to_leader;          /* it is sent for what the leader alone says: grants, and who else refers to an inode */
-    bool no_session;         /* may be sent without one */
+    bool to_leader;          /* Only the leader can give the grants or the exclusivity that it asks for. */
+    bool no_session;         /* may be sent without a session */
     bool queued;
     bool heap_arg;
-    bool anywhere;           /* sent once, to a member that need not lead, under an id of its own */
-    bool behind_lost;        /* it was to follow a change that was lost with its session */
-    bool refused;            /* the last answer was "not now": resend at next_at, to nobody else before */
+    bool anywhere;           /* It is sent once, under an ID of its own, to a server that need not be the leader. */
+    bool behind_lost;        /* It had to follow an operation that was lost with its session. */
+    bool refused;            /* The last reply said to try later, so it is not sent to any server before next_at. */
     bool redirected; /* the server that it was last sent to has answered that it is not the leader */
     uint64_t behalf;         /* as calls.behalf */
     const void *answer;      /* session_resume.c */
-    bool local;              /* no request at all: answered by the client itself (local_ops.c) */
-    uint64_t after;          /* operation of the session's stream that is applied before */
+    bool local;              /* It was never sent, because the client completed it locally (local_ops.c). */
+    uint64_t after;          /* the operation in the write-back log that must be applied first */
     uint64_t seq;
-    uint64_t session;        /* seq belongs to it */
-    uint32_t incarnation;    /* as known when it was made */
+    uint64_t session;        /* the session to which @seq belongs */
+    uint32_t incarnation;    /* the session's incarnation when the request was created */
     uint64_t gen_term, gen_n; /* generation as of the last sending */
-    uint64_t next_at;        /* resend */
+    uint64_t next_at;        /* when it is resent */
     uint64_t sent_at;
     unsigned tries;
-    unsigned member;         /* last sent to */
+    unsigned member;         /* the server to which it was last sent */
     rpc_done_fn *done;
     void *arg;
 };
 
-/* @req begins with a context: a SUB's has_name follows it. */
+/* Marks the struct req_ctx at the start of @req as present, by setting the flag that follows it. */
 static inline void req_has_ctx(void *req)
 {
     *(bool *)((char *)req + sizeof(struct req_ctx)) = true;
 }
 
-/* Send @req (struct of @req_schema, @size bytes; copied, strings borrowed until done) until answered, for
- * ever. Mutations get their seq here. */
+/*
+ * rpc_send() sends @req and resends it without a time limit, until it is answered and @done is called. @req is a struct of @req_schema with
+ * @size bytes. It is copied, but its strings are borrowed until then. A mutation gets its sequence number here.
+ */
 enum rpc_flags {
     RPC_READ = 0, RPC_MUTATION = 1, RPC_URGENT = 2, RPC_NO_SESSION = 4, RPC_NO_CTX = 8, RPC_TO_LEADER = 16,
     RPC_HEAP_ARG = 32, /* Only @done would free @arg, so the link does that if it is closed before the reply. */
@@ -120,19 +128,19 @@ struct meta_member_port {
     struct net_port *port;
     struct link *link;
     bool no_genesis;
-    bool in_map; /* a map named it */
-    bool gone;   /* and a later one no longer: asked no more, its place may be another's */
+    bool in_map; /* A cluster map has listed it. */
+    bool gone;   /* A later map no longer does, so it is not asked and its slot may be reused. */
 };
 
 struct link {
-    /* Set before session_start(), all borrowed. */
+    /* The owner sets these before session_start(). All pointers are borrowed. */
     struct env *env;
     struct tc_client *client;
     const struct link_owner *owner;
     struct calls *calls;
     struct client_stats *stats;
     const char *name, *root_path;
-    const char *const *stores; /* asked where the group is, if no map has told of others */
+    const char *const *stores; /* storage nodes that can be asked for the metadata servers, until a map lists others */
     unsigned n_stores;
     bool read_anywhere;
     const char *zone;     /* as quorum_set_zone() */
@@ -140,34 +148,34 @@ struct link {
     tc_status_fn *ready;
     void *ready_arg;
 
-    /* What others may read. */
+    /* The upper layers may read these. */
     enum session_state state;
     uint64_t session;
     uint32_t incarnation;
-    uint32_t level; /* in force at the group (enum cluster_level) */
+    uint32_t level; /* the cluster's feature level (enum cluster_level) */
     uint32_t limits; /* of its key: enum key_limits */
     uint64_t root;
     uint64_t gen_term, gen_n; /* the caching generation we are in; 0: none */
-    uint64_t want_gen_term, want_gen_n; /* being entered */
+    uint64_t want_gen_term, want_gen_n; /* the generation that is being entered */
     bool listing;
     uint64_t term_seen;
-    uint64_t caching_sent; /* sending of the last answered keepalive that prolonged the caching right */
-    uint64_t lost_from; /* at the end of a session: the first change of its stream that is lost; 0: none */
-    bool tight;   /* the stores are nearly full, says the leader */
-    uint64_t tight_term, tight_until; /* of that leader; a new one has not heard the stores before */
-    bool trash;   /* removed files may be kept */
-    bool clones;  /* files may share data */
-    bool watched; /* somebody looks at this mount now: the leader is told more often */
+    uint64_t caching_sent; /* when the last answered keepalive that extended the caching window was sent */
+    uint64_t lost_from; /* at the end of a session, the first lost operation of its write-back log, or 0 */
+    bool tight;   /* The leader reports that the storage nodes are nearly full. */
+    uint64_t tight_term, tight_until; /* that leader's term, and until when a new leader may not have heard from the nodes */
+    bool trash;   /* The trash is enabled. */
+    bool clones;  /* Clones are enabled. */
+    bool watched; /* Someone is watching this mount's statistics, so they are sent more often. */
     struct map *map;
     struct quorum *quorum; /* NULL: no map has come yet */
     struct waitq session_wq;
 
-    /* What others tell it. */
-    unsigned n_doubts;      /* X that may have been taken, with blocks under way: no request goes to a store */
-    uint64_t recall_landed; /* flights that landed while their inode was recalled: keepalives tell of it */
-    uint64_t told_at;       /* env_now() when the leader was told last what was counted; 0: it has not been */
-    uint64_t last_time;     /* session_time() is later */
-    uint64_t settled;       /* operations of the stream up to this one are applied, or lost, and that is known here */
+    /* The upper layers set these. */
+    unsigned n_doubts;      /* Unverified write leases with writes in flight. While there are any, storage nodes get no requests. */
+    uint64_t recall_landed; /* writes that completed during a recall, which keepalives report as progress */
+    uint64_t told_at;       /* when statistics were last sent to the leader; 0 if never */
+    uint64_t last_time;     /* session_time() returns a later time than this. */
+    uint64_t settled;       /* Operations in the write-back log up to this one are known to be applied or lost. */
 
     /* meta_conn.c */
     struct meta_member_port members[CLIENT_MEMBERS_MAX];
@@ -186,55 +194,56 @@ struct link {
 
     /* session.c */
     struct env_timer ready_timer, session_timer;
-    int refused; /* why no session was opened the last time: logged once */
+    int refused; /* the error of the last attempt to open a session, which is logged only once */
     uint64_t nonce, ttl_ns, previous;
-    uint64_t session_map_epoch; /* the last that the leader told this session; a restore makes it leap (PROTOCOL 1.10) */
+    uint64_t session_map_epoch; /* the map epoch that the leader last reported; a restore makes it jump (PROTOCOL 1.10) */
     uint64_t open_sent;
     uint64_t alive_sent;  /* sending of the last answered keepalive */
-    uint64_t held_term; /* of the last generation entered: S held is of it */
+    uint64_t held_term; /* the term of the last generation that was entered, to which the read leases belong */
     struct ka_sent ka[KA_RING];
     unsigned ka_head;
     uint64_t ka_id, ka_last_sent, ka_last_try;
     uint64_t greet_at; /* when the followers are next reminded of this client */
     bool ka_outstanding;
     int64_t time_offset; /* leader time - env_now */
-    bool right_was; /* caching right as of the last look */
+    bool right_was; /* whether the caching window was open at the last check */
     uint64_t map_want, map_asked;
     bool map_getting, map_whole;
     struct env_timer map_timer;
     struct waitq map_wq;
 
     /* session_resume.c */
-    struct takeover_mem *keep; /* borrowed; NULL: nothing outlives the process */
+    struct takeover_mem *keep; /* the takeover state, which is borrowed, or NULL */
     struct kept_session *kept;
     struct resume *resume;
-    uint64_t resume_at; /* nobody is asked before that env_now() time */
-    struct kept_reply *replies; /* that a caller may need again */
-    unsigned n_behalf; /* seqs on behalf of callers that are under way */
+    uint64_t resume_at; /* No server is contacted before this time. */
+    struct kept_reply *replies; /* saved replies whose kernel requests are unanswered */
+    unsigned n_behalf; /* mutations in flight that serve a kernel request */
 
     /* lost.c */
     struct env_timer lost_timer;
-    struct net_port *lost_port; /* to the store asked last */
+    struct net_port *lost_port; /* to the storage node that was asked last */
     uint64_t lost_id;
     uint32_t lost_store; /* the next one to ask */
 };
 
 int meta_conn_open(struct link *l, const char *const *members, unsigned n);
-void meta_conn_close(struct link *l); /* requests get no done() */
+void meta_conn_close(struct link *l); /* Pending requests are dropped without their callbacks. */
 
 void session_start(struct link *l);
 void session_stop(struct link *l);
-bool session_reads_only(const struct link *l); /* its key may not write */
-bool session_valid(struct link *l); /* by our own clock, now */
-bool session_caching(struct link *l); /* the caching right of our generation runs */
-bool session_right(const struct link *l); /* the same, be it that of a generation being left */
-uint64_t session_time(struct link *l); /* leader time, never backwards */
+bool session_reads_only(const struct link *l); /* whether the client's key is read-only */
+bool session_valid(struct link *l); /* whether the session is valid now, by the client's own clock */
+bool session_caching(struct link *l); /* whether the caching window of the current generation is open */
+bool session_right(const struct link *l); /* the same, even if that generation is being left */
+uint64_t session_time(struct link *l); /* an estimate of the leader's clock, which never goes backwards */
 void session_see_term(struct link *l, uint64_t term);
-void session_listed(struct link *l, int status); /* the list was answered */
-void session_look(struct link *l); /* a keepalive, now, unless one is under way */
-bool session_revalidate(struct link *l, struct tc_call *call); /* false: valid now; true: @call waits for a keepalive */
+void session_listed(struct link *l, int status); /* The leader has answered the lease list. */
+void session_look(struct link *l); /* Sends a keepalive now, unless one is in flight. */
+/* Returns false if the session is valid. Otherwise @call is queued to wait for a keepalive. */
+bool session_revalidate(struct link *l, struct tc_call *call);
 
 void map_need(struct link *l, uint64_t epoch);
 bool map_ready(struct link *l, uint64_t barrier);
-/* @call waits until the map is at least @barrier and has its table; false: it is. */
+/* Returns false if the complete map has at least the epoch @barrier. Otherwise @call is queued to wait for such a map. */
 bool map_wait(struct link *l, struct tc_call *call, uint64_t barrier);

@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- *   DIRECTORIES ──► MAKING ──► WRITING ◄──► SYNCING ──► READING ──► REMOVING ──► done
+ * The steps of the built-in benchmark (benchmark.h), which uses only the public operations of the client:
  *
- * Whatever fails, what was made is removed. When the time is up the next step begins with what there is.
+ *   create the directories ──► create the file ──► write ◄──► fsync ──► read ──► delete the file ──► done
+ *
+ * The file is deleted even if a step fails. When a step runs out of time, the next one begins with the data that has been written.
  */
 #include "client/ops/benchmark.h"
 
@@ -10,10 +12,10 @@
 #include <stdio.h>
 #include <sys/stat.h>
 
-#define PIECE (128u << 10) /* larger than what stays readable here once it is written out */
+#define PIECE (128u << 10) /* larger than the extents that stay cached after a flush */
 #define PIECES (BENCHMARK_BYTES / PIECE)
-#define AT_ONCE 8u  /* before a sync: each in a chunk of its own, so each is a write of its own to the stores */
-#define STRIDE 37u /* so that reads look like no stream: each asks the stores itself */
+#define AT_ONCE 8u  /* writes per fsync, each in its own chunk so that none are merged */
+#define STRIDE 37u /* Reads must not look sequential, or read-ahead would serve them. */
 #define WRITE_NS (3 * NS_PER_S)
 #define READ_NS (1500 * NS_PER_MS)
 
@@ -26,8 +28,8 @@ struct measure {
     void *arg;
     struct mount_stats before;
     uint64_t began, until;
-    bool rooted; /* the cluster's own root is referred to, whatever this client has mounted */
-    uint64_t inos[ARRAY_SIZE(dirs)]; /* referred to, as ino is */
+    bool rooted; /* It holds a reference to the cluster's root, whichever directory the client has mounted. */
+    uint64_t inos[ARRAY_SIZE(dirs)]; /* It holds references to these and to @ino. */
     unsigned depth;
     uint64_t ino;
     char name[40];
@@ -193,7 +195,7 @@ void benchmark_start(struct env *env, struct tc_client *c, benchmark_fn *done, v
 
     *m = (struct measure){.env = env, .c = c, .done = done, .arg = arg, .piece = buf_new(PIECE)};
     m->piece->len = PIECE;
-    for (uint32_t i = 0; i < PIECE; i += sizeof(uint64_t)) { /* nothing that a disk could save itself */
+    for (uint32_t i = 0; i < PIECE; i += sizeof(uint64_t)) { /* Random data cannot be compressed. */
         uint64_t v = env_random(env);
 
         memcpy(m->piece->data + i, &v, sizeof v);

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The versions of a file's blocks in a snapshot, without their data (PROTOCOL 18.2). A view never changes and has no local data, so one
- * window of quorum reads is the whole answer.
+ * Implements tc_block_versions(), which returns the versions of a file's blocks in a snapshot without reading their data (PROTOCOL 18.2).
+ * Mirrors use it to find changed blocks. A file in a snapshot never changes and has no buffered data, so one quorum read for each chunk
+ * gives the whole answer.
  */
 #include "client/block_versions.h"
 #include "client/inodes/fetch.h"

@@ -1,19 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Cloning (PROTOCOL 16.3). The leader recalls both files from this client as from all others, so nothing here touches their data.
+ * Clones a file, so that it shares the source's blocks and no data is copied (tc_clone(), PROTOCOL 16.3). This file also enables clones in
+ * the cluster (tc_clones_ask()) and reports the layers that a file consists of (tc_layers()).
  *
- *   LOOK at the source ──► (SEEK: is it a hole up to the place?) ──► ASK ──► done
+ *   check the source ──► seek, if the offset is past the target's end: is the gap a hole? ──► ask the leader ──► done
  *
- * cp(1) copies a sparse file from one piece of data to the next, and a large one 4 GiB at a time. Each piece goes on with the same
- * clone. Whatever is refused is OPNOTSUPP to the caller: the copy that follows finds the true error, if there is one.
+ * The leader recalls both files from this client as from all others, so nothing here touches their data. cp(1) copies a sparse file one
+ * data extent at a time, and a large one 4 GiB at a time; each such piece continues the same clone. Every refusal is reported as OPNOTSUPP.
+ * The caller then copies the data, which reveals the real error if there is one.
  */
 #include "client/inodes/kernel_size.h"
 #include "client/ops/ops.h"
 
-#define CLONE_MIN (1u << 20) /* a smaller file is copied sooner than its entries are durable */
+#define CLONE_MIN (1u << 20) /* Copying a smaller file is faster than waiting for the Raft entries. */
 
 struct clone_call {
-    struct tc_call call; /* about the target */
+    struct tc_call call; /* call.ino is the target. */
     struct tc_file *from; /* referenced */
     struct clone_req req;
     uint64_t breaks;  /* of the lease on the source when the seek began */
@@ -58,7 +60,7 @@ static void gap_sought(void *arg, int status, uint64_t off)
         call_finish(&k->call, -TC_E_OPNOTSUPP);
 }
 
-/* True: what this client still has of @i is on its way to where the leader can recall it. */
+/* Returns true if the call waits until this client's data for @i is under a write lease, which the leader can recall. */
 static bool unsaved_waits(struct tc_call *call, struct inode *i)
 {
     if (i->mapped == 0)
@@ -67,7 +69,7 @@ static bool unsaved_waits(struct tc_call *call, struct inode *i)
     return true;
 }
 
-/* As far as is known here. The state machine decides. */
+/* Whether a clone is possible and worthwhile as far as the client knows. The state machine has the last word. */
 static bool is_worth(const struct clone_call *k, uint64_t size)
 {
     const struct inode *to = k->call.ino;
@@ -141,7 +143,7 @@ struct tc_call *tc_clone(struct tc_client *c, struct tc_file *to, struct tc_file
     return call;
 }
 
-/* ---- may there be clones? ---- */
+/* ---- enabling clones ---- */
 
 static void ask_done(struct rpc *r, int status, const void *res TC_UNUSED)
 {
@@ -149,7 +151,7 @@ static void ask_done(struct rpc *r, int status, const void *res TC_UNUSED)
 
     call->busy = false;
     if (status == 0)
-        call->c->link.clones = true; /* before a keepalive says so */
+        call->c->link.clones = true; /* A keepalive would report this only later. */
     call_finish(call, status);
 }
 
@@ -171,7 +173,7 @@ struct tc_call *tc_clones_ask(struct tc_client *c, tc_status_fn *fn, void *arg)
     return call_start(call);
 }
 
-/* ---- what a file is made of ---- */
+/* ---- the layers of a file ---- */
 
 static void layers_tick(struct tc_call *call)
 {

@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The trash (PROTOCOL 14), schedules of snapshots (13.17) and clones of trees (16.8): questions and orders for the leader. What they
- * change is recalled from this client as from all others: so nothing of it is judged or kept here.
+ * The operations that only pass a request to the leader and return its encoded reply: listing, restoring and purging the trash (PROTOCOL
+ * 14), snapshot schedules (13.17), lists and differences, mirror reports, directory usage, and clones of trees (16.8).
+ *
+ * Whatever they change, the leader recalls from this client as from any other, so nothing is validated or cached here. Requests about the
+ * trash first commit the deferred truncates, so that they see the resulting versions.
  */
 #include "client/ops/ops.h"
 
@@ -13,7 +16,7 @@ struct trash_call {
     struct tc_call call;
     uint16_t type;
     uint64_t began;
-    struct buf *body;        /* the request; what is decoded from it borrows */
+    struct buf *body;        /* the encoded request, into which its decoded form points */
     struct wire_arena arena;
     struct buf *answer;
 };

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Collects the lineage of a directory (namespace/lineage.h) by following the parents in its attributes.
+ * Implements tc_lineage(), which collects a directory's ancestors and their permissions (namespace/lineage.h) by following the parent in
+ * each one's attributes.
  *
  * Above the root of a snapshot come the ancestors that were recorded with it. A snapshot that was taken below LEVEL_RETENTION has no such
  * record, and the current ancestors of its root stand in for it.

@@ -2,9 +2,9 @@
 /*
  * How a contended file lock moves from one client to the next (PROTOCOL 9.2). All of this is policy: no decision here grants a lock.
  *
- * When the leader says that another client is waiting, the holder of L keeps it while its own callers are busy locking and unlocking,
- * because a transfer costs as much as dozens of local critical sections. It then returns L at a moment when it has no lock, so that
- * the next client gets L in turn. A recall is never deferred, so requests that do not wait are not delayed.
+ * When the leader says that another client is waiting, the holder of the lock delegation (L) keeps it while its own callers are busy
+ * locking and unlocking, because a transfer costs as much as dozens of local critical sections. It then returns L at a moment when it has
+ * no lock, so that the next client gets L in turn. A recall is never deferred, so requests that do not wait are not delayed.
  *
  * The write lease moves with the lock. Its holder ends it when the lock leaves, and the next client requests it as soon as it has the
  * lock. That saves two recalls and the read lease between them.

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What a client knows about the file locks of an inode (PROTOCOL 9.2). It always knows the locks of its own callers. It also knows
- * that there are no others while it holds the lock delegation, L.
+ * The client's state for the file locks of one inode, and the return of the lock delegation (PROTOCOL 9.2). The client always knows the
+ * locks of its own applications. While it holds the lock delegation (L), it also knows that there are no others, and locks locally.
  *
  *   SHARED ──LOCK, and nobody else had any──► LOCAL        LOCAL: the session holds L, and its locks are set only here
  *      ▲                                        │          SHARED: every lock and unlock goes to the leader
@@ -15,8 +15,8 @@
  */
 #include "client/ops/locks_int.h"
 
-#define SAVE_NS (10 * NS_PER_S) /* an unlock waits no longer for stores: well within the time for a recall */
-#define IDLE_NS (1 * NS_PER_S) /* L without a lock is given back */
+#define SAVE_NS (10 * NS_PER_S) /* the longest wait of an unlock for its flush, which is well within a recall's deadline */
+#define IDLE_NS (1 * NS_PER_S) /* A lock delegation without locks is returned after this time. */
 
 static void on_timer(struct env_timer *t);
 static void end_send(struct lock_state *st);
@@ -49,7 +49,7 @@ static void state_free(struct tc_client *c, struct lock_state *st)
     free(st);
 }
 
-/* For the next process. To that one a lock that is asked for may be there, and ends with its file. */
+/* A lock that is being requested is recorded too, because the next process must release it with its file if it was granted. */
 void lock_state_note(struct lock_state *st)
 {
     struct tc_file *f = st->asking ? st->asking->call.file : NULL;
@@ -66,13 +66,12 @@ void lock_state_note(struct lock_state *st)
     }
 }
 
-/* Has the owner of @l any lock of that family, here or at the leader? */
 bool lock_may_own(const struct lock_state *st, const struct file_lock *l)
 {
     return locks_owned(&st->own, 0, l->owner, l->family) || locks_owned(&st->maybe, 0, l->owner, l->family);
 }
 
-/* A step is done: the next one goes on, and what is not used is given back. */
+/* Wakes the next call, returns the delegation if that is due, or frees the state if it is empty. */
 void lock_state_changed(struct lock_state *st)
 {
     struct inode *i = st->ino;
@@ -87,7 +86,7 @@ void lock_state_changed(struct lock_state *st)
     }
     if (st->turn.head) {
         waitq_wake(&st->turn);
-        if (!env_timer_armed(&st->timer)) /* they may end without another step: cancelled, or their file has failed */
+        if (!env_timer_armed(&st->timer)) /* They may finish without another step, if they are cancelled or their file has failed. */
             env_timer_set(c->env, &st->timer, env_now(c->env) + IDLE_NS);
     } else if (st->local && st->own.n == 0) {
         env_timer_set(c->env, &st->timer, env_now(c->env) + IDLE_NS);
@@ -112,7 +111,6 @@ static void on_timer(struct env_timer *t)
     lock_state_changed(st);
 }
 
-/* Does @l end an exclusive lock of its owner's, or a part of one? */
 bool lock_gives_up(const struct lock_state *st, const struct file_lock *l)
 {
     for (uint32_t k = 0; k < st->own.n && l->type != LOCK_EXCLUSIVE; k++) {
@@ -130,7 +128,7 @@ bool lock_unsaved(const struct inode *i)
     return inode_unsaved(i) || i->mapped > 0;
 }
 
-/* Writes the file out, with a turn of its own. A write that fails is told to the files, as ever. */
+/* A failed write is reported to the open files as usual. */
 void lock_save_first(struct lock_state *st, tc_status_fn *then, void *arg)
 {
     struct tc_client *c = st->ino->c;
@@ -139,13 +137,13 @@ void lock_save_first(struct lock_state *st, tc_status_fn *then, void *arg)
     call_deadline(inode_sync(c, st->ino, then, arg), env_now(c->env) + SAVE_NS);
 }
 
-/* ---- L ends ------------------------------------------------------------------------------------------------------ */
+/* ---- returning the lock delegation ---- */
 
 static void end_done(struct rpc *r, int status TC_UNUSED, const void *res TC_UNUSED)
 {
     struct lock_state *st = r->arg;
 
-    /* Refused or fenced: the session is over, and its locks with it (locks_lost). */
+    /* If the request was refused or fenced, the session has ended, and locks_lost() drops its locks. */
     st->busy = st->recalled = st->local = false;
     waitq_wake(&st->blocked);
     lock_state_changed(st);
@@ -232,7 +230,6 @@ void locker_add(struct tc_file *f, const struct file_lock *l)
     f->lockers[f->n_lockers++] = (struct file_locker){l->owner, l->family};
 }
 
-/* Nothing is left of what the owner had on @i. */
 void locker_gone(struct inode *i, const struct file_lock *l)
 {
     struct tc_file *f;
@@ -260,7 +257,7 @@ static bool has_locker(const struct inode *i, const struct file_lock *l)
     return false;
 }
 
-/* The other process was unlocking these, for a file that was closed. */
+/* Releases the locks in @t that belong to no open file. The previous process was releasing them for a file that had been closed. */
 static void unlock_left(struct tc_client *c, struct inode *i, const struct lock_table *t)
 {
     struct tc_file *f = NULL;
@@ -283,12 +280,12 @@ void locks_resume(struct tc_client *c, struct inode *i, const struct lock_table 
         locks_add(&st->own, &own->locks[k]);
     for (uint32_t k = 0; k < maybe->n; k++) {
         if (locks_set(&st->maybe, &maybe->locks[k]) < 0)
-            break; /* the leader has no room for more, either */
+            break; /* The leader cannot hold more locks either. */
     }
     st->local = st->owes = local;
-    st->recalled = local; /* the other process may have ended L: said again, it does nothing */
+    st->recalled = local; /* The previous process may have returned the delegation, and repeating that is harmless. */
     st->undecided = st->busy = st->maybe.n > 0;
-    lock_state_changed(st); /* the record that had them is gone with this */
+    lock_state_changed(st); /* This replaces the record that @own and @maybe point into. */
     if (i->locks)
         unlock_left(c, i, &i->locks->own);
     if (i->locks)

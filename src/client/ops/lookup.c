@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What there is: lookup, getattr, readlink. They are answered from what leases allow to be cached, else by the
- * leader, whose answer then fills the cache.
+ * The operations that read a single inode: lookup, getattr and readlink. Lookups and attributes are answered from the cache while a lease
+ * covers them, and otherwise by the leader, whose reply fills the cache. This file also has the helpers for all operations that return an
+ * inode (struct entry_call in ops.h).
  */
 #include "client/inodes/kernel_size.h"
 #include "client/inodes/dentry_revocation.h"
@@ -9,9 +10,9 @@
 #include "client/writeback/writeback.h"
 #include "client/writeback/delegation_turns.h"
 
-/* ---- answers that tell of an inode ------------------------------------------------------------------------------ */
+/* ---- operations that return an inode ---- */
 
-/* What may be cached outside is decided as it goes out: a recall may have come since the call finished. */
+/* The kernel's cache timeouts are set only when the answer is delivered, because a recall may have arrived since the call finished. */
 static void entry_give(struct entry_call *e)
 {
     struct tc_client *c = e->call.c;
@@ -74,7 +75,7 @@ struct inode *take_entry(struct tc_client *c, struct rpc *r, const struct entry_
     if (e->has_grant)
         cacheable = lease_take_grant(c, i, &e->grant, r, &e->attr);
     inode_take_attr(c, i, &e->attr, cacheable, own);
-    i->pins--; /* the caller takes its own */
+    i->pins--; /* The caller pins it again if necessary. */
     return i;
 }
 
@@ -122,7 +123,7 @@ static void lookup_done(struct rpc *r, int status, const void *res)
         i->attr_cached = i->attr_cached || i->attr.change == e->attr.change;
     }
     if (cacheable && e->negative && change == d->made_change)
-        dir_of(d)->complete = true; /* as we made it: empty. From here on its S tells of every name */
+        dir_of(d)->complete = true; /* It is still empty, and its lease will report every new name. */
     if (cacheable && (i || e->negative))
         dir_put(c, d, l->name, strlen(l->name), i ? i->ino : 0, change);
     if (e->negative || !i) {
@@ -175,7 +176,7 @@ struct tc_call *tc_lookup(struct tc_client *c, uint64_t parent, const char *name
 
 struct getattr_call {
     struct entry_call e;
-    uint64_t breaks; /* of the lease, when a size that may be told only under it was asked for */
+    uint64_t breaks; /* inode.breaks when the request was sent, for a size that needs an unbroken lease */
     unsigned size_waits;
     bool gated; /* It may be the permission check of a path walk. */
 };
@@ -220,7 +221,7 @@ static void getattr_tick(struct tc_call *call)
     if (g->gated && outside_gate_wait(call))
         return;
     c->stats.getattrs++;
-    if (i->attr_cached && kernel_size_admits(c, i)) { /* a recall waits for the update, which this call may have waited for */
+    if (i->attr_cached && kernel_size_admits(c, i)) { /* A recall waits for the size update, so this call must not wait for it. */
         getattr_finish(g, i);
         return;
     }
@@ -233,7 +234,7 @@ static void getattr_tick(struct tc_call *call)
             return;
         g->breaks = i->breaks;
     }
-    if (lost_lease_wait(call, i)) /* what was written here may not count any more */
+    if (lost_lease_wait(call, i)) /* Retained writes may still be discarded. */
         return;
     if (i->attr_cached && lease_s_ok(c, i)) {
         c->stats.getattr_hits++;
@@ -241,7 +242,7 @@ static void getattr_tick(struct tc_call *call)
         return;
     }
     if (i->ino == c->link.root && i->attr_known && c->link.state == SESSION_SUSPENDED) {
-        entry_finish(&g->e, i); /* an unmount asks for it */
+        entry_finish(&g->e, i); /* An unmount needs these attributes, and must not hang. */
         return;
     }
     if (turn_wait(call, i))
@@ -286,11 +287,11 @@ struct tc_call *tc_refer(struct tc_client *c, uint64_t ino, tc_entry_fn *fn, voi
 {
     struct tc_call *call = tc_getattr(c, ino, fn, arg);
 
-    container_of(call, struct entry_call, call)->refers = true; /* it is answered later, if it has finished */
+    container_of(call, struct entry_call, call)->refers = true; /* Its callback has not run yet, even if it has finished. */
     return call;
 }
 
-/* ---- readlink, statfs ---------------------------------------------------------------------------------------------------------- */
+/* ---- readlink ---- */
 
 static void readlink_tick(struct tc_call *call)
 {

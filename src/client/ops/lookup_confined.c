@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A lookup for somebody who is confined to one directory, as the users of a gateway are.
+ * Implements tc_lookup_below(), a lookup for a user who is confined to the directory @top, as the users of a gateway are. It differs from a
+ * plain lookup only in a snapshot directory. There it hides any snapshot in which the directory was not below @top, or in which @top was in
+ * another place than it is now. Such a snapshot could show files from outside the confinement.
  *
  *   lookup ──► the lineage in the snapshot ──► the current lineage of the confining directory ──► the entry, or NOENT
  */
@@ -11,7 +13,7 @@
 struct lookup_below_call {
     struct entry_call e;
     uint64_t top;
-    uint64_t found; /* referred to */
+    uint64_t found; /* the inode that was found, to which the call holds a reference */
     struct lineage then;
 };
 

@@ -391,8 +391,8 @@ struct tc_call *tc_unlink_as(struct tc_client *c, uint64_t parent, const char *n
 
 /*
  *   write out the file (safe_replace.c) ──► guard the dentry ──► send ──► wait for the dentry's timeout, if all else fails ──► done
- *        ▲                                                   │
- *        └───────────────────────────────────────────────────┘ given back, as a recall crossed it
+ *        ▲                                                        │
+ *        └────────────────────────────────────────────────────────┘ given back, as a recall crossed it
  *
  * The kernel moves its dentry, with the timeout, when it gets the reply, and others may have changed the new name by then. The dentry is
  * *guarded* if it was recorded under a lease on the target directory before the rename was sent, or if that directory's gate was closed

@@ -1,45 +1,51 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What the operations share (call.h). They are the top layer: nothing below includes this.
+ * Internal declarations that the client's filesystem operations share: common kinds of call (call.h), and the steps that several operations
+ * have in common. The operations are the top layer of the client, so nothing below them includes this header.
+ *
+ * Unless its comment says otherwise, a function that takes a call and returns true has queued or finished that call. The tick must then
+ * return, and calls the function again when it is woken.
  */
 #pragma once
 
 #include "client/inodes/inodes.h"
 
-/* It is about @i, for its life. */
+/* Sets call->ino, and pins that inode for the life of the call. */
 void call_pin(struct tc_call *call, struct inode *i);
-/* It comes through @f, and is about its inode. */
+/* Sets call->file, with a reference, and call->ino. */
 void call_file(struct tc_call *call, struct tc_file *f);
-/* Its file and its inode are released: part of every fini. */
+/* Releases the call's file and inode. Every call_kind.fini of such a call must include this. */
 void call_unpin(struct tc_call *call);
 
-/* An operation that tells of an inode: it embeds this first. */
+/* The first member of an operation that returns an inode's attributes. */
 struct entry_call {
     struct tc_call call;
-    char *name;            /* its name in the directory call.ino; NULL: it was not asked for by name */
-    bool refers;           /* the caller refers to the inode from the answer on */
+    char *name;            /* its name in the directory call.ino, or NULL if it was not asked for by name */
+    bool refers;           /* The answer gives the caller a reference, to be dropped with tc_forget(). */
     struct tc_entry entry; /* the result */
-    uint64_t own_count;    /* of the directory, when the leader was asked */
+    uint64_t own_count;    /* the directory's own_count when the request was sent */
 };
 
-/* @name is copied; the caller refers to what it finds by it. NULL: it asks about @i itself. */
+/* With a @name, which is copied, @i is the directory and the caller gets a reference to the result. Without one, the call is about @i. */
 void entry_init(struct entry_call *e, tc_entry_fn *fn, struct inode *i, const char *name);
-void entry_finish(struct entry_call *e, struct inode *i); /* with @i as its result */
+void entry_finish(struct entry_call *e, struct inode *i); /* Finishes the call with @i as its result. */
 void entry_answer(struct tc_call *call, int status);
 void entry_fini(struct tc_call *call);
-/* Take the attributes and the grant of an answer, those of the inode and those of the directory @d. @own: our own change made
- * them. Returns the inode, or NULL if the answer has none; whether the directory's may be cached. */
+/*
+ * These cache the attributes and the grant in a reply, for its inode and for the directory @d. @own means that this client's change
+ * produced them. take_entry() returns the inode, or NULL if the reply has none. take_dir() returns whether entries of @d may be cached.
+ */
 struct inode *take_entry(struct tc_client *c, struct rpc *r, const struct entry_res *e, bool own);
 bool take_dir(struct tc_client *c, struct rpc *r, struct inode *d, const struct entry_res *e, bool own);
 
-/* An operation whose result the leader has as bytes: the target of a link, an extended attribute or the list of them. */
+/* An operation that fetches bytes from the leader: a symlink's target, an extended attribute, or the list of those attributes. */
 struct bytes_call {
     struct tc_call call;
     char *name;        /* of the attribute, or NULL */
     struct buf *bytes; /* the result; NULL: empty */
 };
 
-/* Ask for them; the answer ends the call. */
+/* Sends the request, whose reply finishes the call. */
 #define bytes_call_ask(call, type, req_type, req) bytes_call_send(call, type, &req_type##_schema, req, sizeof(struct req_type))
 void bytes_call_send(struct tc_call *call, uint16_t type, const struct wire_schema *req_schema, const void *req, size_t size);
 void bytes_call_answer(struct tc_call *call, int status);
@@ -47,17 +53,17 @@ void bytes_call_fini(struct tc_call *call);
 
 /* ---- size_reservation.c ---- */
 
-struct reservation_wait { /* of a call that makes its file larger. Zero-initialised */
+struct reservation_wait { /* the state of a call that extends its file, initially zero */
     struct env_timer timer;
     struct tc_call *call;
     bool asked;
-    bool raised;              /* reservation_reply_waits() has seen that there is room */
-    uint64_t epoch, refusals; /* of X when it was */
-    uint64_t pause, until;    /* then it is EDQUOT; 0: nobody has refused yet */
+    bool raised;              /* reservation_reply_waits() has seen that the reservation suffices. */
+    uint64_t epoch, refusals; /* the lease's epoch and count of refusals when the call asked */
+    uint64_t pause, until;    /* the current pause, and when the call fails with EDQUOT; 0 before the first refusal */
 };
-/* The file of @call is to be @end large, and X is held. True: the call waits for that, or has ended with DQUOT. */
+/* Reserves a size of @end for the call's file, whose write lease is held. Returns true if the call waits or has failed with DQUOT. */
 bool reservation_waits(struct tc_call *call, struct reservation_wait *w, uint64_t end);
-bool reservation_covers(const struct tc_client *c, const struct inode *i, uint64_t end); /* may it be that large without asking? */
+bool reservation_covers(const struct tc_client *c, const struct inode *i, uint64_t end); /* whether @i may grow to @end without asking */
 /* The length of a write, which is less than @len if the quota has room for only a part of it. */
 size_t reservation_partial_len(const struct inode *i, struct reservation_wait *w, uint64_t off, size_t len);
 /* A call that is a writer only while reservation_waits() asks begins each tick with this. The result is that of reservation_waits(). */
@@ -66,72 +72,81 @@ void reservation_wait_end(struct tc_client *c, struct reservation_wait *w); /* p
 
 /* ---- takeover.c ---- */
 
-/* Before the session begins: what another process had open, and had given out. */
+/* Restores the previous process's open files, leases, write-back log and locks. Call it before the session starts. */
 void takeover_begin(struct tc_client *c);
-/* The session is valid, or there is none: what is left of the other process, then the caller is told. */
+/* The link's ready callback. It completes the takeover, if there is one, and then calls the owner's ready callback. */
 void takeover_session_ready(void *arg, int status);
-/* The locks as they are now. @maybe: asked for, and the answer is not known. */
+/*
+ * Records the locks of @i. @maybe has those that were requested with an unknown outcome, and @local says that the lock delegation is held.
+ */
 void takeover_save_locks(struct tc_client *c, struct inode *i, const struct lock_table *own, const struct lock_table *maybe, bool local);
 void takeover_file_closed(struct tc_client *c, struct tc_file *f);
-void takeover_fini(struct tc_client *c); /* records stay */
+void takeover_fini(struct tc_client *c); /* The records remain for the next process. */
 
 /* ---- local_ops.c ---- */
 
-/* A change of names or attributes. @done has its answer, in this turn if all that it concerns is ours; else the leader's. @req may be
- * changed. */
+/*
+ * Submits a change of directory entries or attributes. If it can be completed locally, @done is called before this returns. Otherwise it is
+ * called with the leader's reply. @req may be modified.
+ */
 void change_submit(struct tc_client *c, uint16_t type, const struct wire_schema *schema, void *req, size_t size, rpc_done_fn *done,
                    void *arg);
 #define CHANGE(c, type, req_type, req, done, arg) change_submit(c, type, &req_type##_schema, req, sizeof(struct req_type), done, arg)
-/* The same; the leader is asked in any case. */
+/* The same, but the request always goes to the leader. */
 void change_ask(struct tc_client *c, uint16_t type, const struct wire_schema *schema, const void *req, size_t size, rpc_done_fn *done,
                 void *arg);
 #define CHANGE_ASK(c, type, req_type, req, done, arg) change_ask(c, type, &req_type##_schema, req, sizeof(struct req_type), done, arg)
-/* Before a change of names in @d, and @d2 (or NULL). True: the call waits, or has failed. */
+/*
+ * Call this before changing entries of @d and @d2, which may be NULL. It waits for log space or a delegation, and fails the call in a
+ * snapshot or after lost operations.
+ */
 bool change_waits(struct tc_call *call, struct inode *d, struct inode *d2);
 
 /* ---- delegation_request.c ---- */
 
-/* The leader has changed names in @d for us: is it worth to ask for D? */
+/* Counts a change in @d that went through the leader, and requests the delegation if there have been enough. */
 void delegation_consider(struct tc_client *c, struct inode *d);
-/* Before a change of names in @d. True: the call waits for D, which is under way. */
+/* Call this before changing entries of @d. Returns true if the call waits for a delegation that has been requested. */
 bool delegation_wait(struct tc_call *call, struct inode *d);
-/* A directory in @d was removed; a program reads @d from its beginning. Is a tree being removed? */
+/* These report that a subdirectory of @d was deleted, and that a program starts to list @d. Both are signs of a recursive deletion. */
 void delegation_hint_rmdir(struct tc_client *c, struct inode *d);
 void delegation_hint_readdir(struct tc_client *c, struct inode *d);
-void delegation_requests_drop(struct tc_client *c); /* the link is closed: nothing will answer */
+void delegation_requests_drop(struct tc_client *c); /* Frees the pending requests after the link has been closed. */
 
 /* ---- readdir.c ---- */
 
-/* Take what a listing says of names and inodes in @d; it was asked for when dir.mutations and own_count were these. @before: the
- * cookie that it begins behind. Returns: whether its names may be kept. */
+/*
+ * Caches the entries, attributes and grants in a listing of @d. @mutations and @own_count are the directory's counters when the listing was
+ * requested, and @before is the cookie after which it begins. Returns whether its entries may be cached.
+ */
 bool listing_take(struct rpc *r, struct inode *d, const struct readdir_res *rd, uint64_t mutations, uint64_t own_count, uint64_t before);
-/* Keep such a listing as the first page of @d, unless there are pages. */
+/* Caches such a listing as the first page of @d, unless @d already has pages. */
 void listing_keep(struct inode *d, const struct readdir_res *rd);
 
 /* ---- batch_lookup.c ---- */
 
-/* The leader has to be asked what @name of @d is. True: it is asked for many, and the call waits. */
+/* Call this before looking up @name at the leader. Returns true if the call waits for a batched lookup instead. */
 bool batch_lookup_wait(struct tc_call *call, struct inode *d, const char *name);
-/* The same before a change of @name, which is made here only if its inode is sole. */
+/* The same before a change of @name, which can be made locally only if its inode is known to be exclusive. */
 bool batch_lookup_wait_exclusive(struct tc_call *call, struct inode *d, const char *name);
 
 /* ---- safe_replace.c ---- */
 
-/* What @name of @from is, if it may take a file's place as @new_name of @to and has to be written out before. */
+/* Returns the inode to be flushed before this rename because it may replace an existing file, or NULL if there is none. */
 struct inode *replace_needs_flush(struct tc_client *c, struct inode *from, const char *name, struct inode *to, const char *new_name);
-/* That has ended with @status. Returns the error that forbids the rename, or 0. */
+/* That flush has finished with @status. Returns the error that forbids the rename, or 0. */
 int replace_flushed(struct tc_client *c, uint64_t ino, int status);
 
 /* ---- setattr.c ---- */
 
-/* Before its first changed byte a file loses its capabilities: the state of that within an operation. */
+/* The state of removing a file's capabilities (security.capability), which must precede the first change of its data. */
 struct caps_check {
     struct tc_call *call;
-    uint64_t change; /* of the attributes as they were looked for */
-    bool seen;       /* they are gone */
+    uint64_t change; /* the inode's change number when the capabilities were looked up */
+    bool seen;       /* They have been removed, or there were none. */
 };
 
-/* True: under way, and @call is ticked again. */
+/* Returns true if the removal is in progress, in which case @call is ticked again later. */
 bool caps_drop(struct tc_call *call, struct caps_check *caps);
 
 struct setattr_call {
@@ -139,105 +154,107 @@ struct setattr_call {
     struct setattr_req set;
     bool sent;
     bool to_open; /* a truncate that is part of an open */
-    bool crowded; /* the horizon was full: X, and room in it, first */
-    uint64_t epoch;     /* of the X under which a truncate was sent; 0: none was held */
-    uint64_t own_mtime; /* as set here under X from the sending on; 0: it was not */
+    bool crowded; /* The truncation history was full, so the call must first get the write lease and make space in it. */
+    uint64_t epoch;     /* of the write lease under which a truncate was sent; 0 if none was held */
+    uint64_t own_mtime; /* an mtime that was set locally since the request was sent, or 0 */
     struct caps_check caps;
-    uint64_t saved;     /* the epoch whose content was written out for the trash; 0: none */
-    bool ended_x;       /* X was ended first, to fence writes that had failed */
-    bool grows; /* a quota has no room for that at once: X, and reach, first */
+    uint64_t saved;     /* the epoch whose content was flushed for the trash, or 0 */
+    bool ended_x;       /* The write lease was returned first, to fence writes that had failed. */
+    bool grows; /* A quota refused the new size, so the call must first get the write lease and a reservation. */
     struct reservation_wait reach;
 };
 
 void truncate_to_open(struct tc_client *c, uint64_t ino, tc_entry_fn *fn, void *arg);
-/* A truncate that need not be told yet, or may not before one that was not (safe_replace.c): true if that was all, or the call waits. */
+/*
+ * Completes a truncate locally if it can be deferred, or follows one that was (safe_replace.c). Returns false if it must go to the leader.
+ */
 bool truncate_defer(struct setattr_call *s);
-/* Before a cut to nothing: what the trash is to keep is written out and committed (safe_replace.c). True: the call waits. */
+/* Before a truncate to zero, flushes and commits the content that the trash is to keep as a previous version. */
 bool truncate_flush_version(struct setattr_call *s);
-/* After truncate_flush_version(): the servers do not have the content that is truncated, or no space for it, and must keep no version. */
+/* After truncate_flush_version(): whether no version may be kept, because the servers lack the content or the space for it. */
 bool truncate_skips_version(const struct setattr_call *s);
-/* Commits a held truncate of the file @name in @dir before that name changes. True: @call waits. */
+/* Commits a deferred truncate of the file @name in @dir before that name changes. */
 bool truncate_commit_name(struct tc_call *call, struct inode *dir, const char *name);
 bool truncate_commit_link(struct tc_call *call, struct inode *file); /* the same for a file that gets another name */
-/* Commits the truncates that were held at the time @began, so that the trash has their versions. True: @call waits. */
+/* Commits the truncates that were deferred up to the time @began, so that the trash has their versions. */
 bool truncate_commit_all(struct tc_call *call, uint64_t began);
-/* @f is closed for the last time: what is new leaves (safe_replace.c). */
+/* At the last close of @f, commits its deferred truncate and starts to flush the new content. */
 void truncate_on_close(struct tc_client *c, const struct tc_file *f);
 
 /* ---- file.c ---- */
 
 struct tc_file *file_ref(struct tc_file *f);
 void file_unref(struct tc_client *c, struct tc_file *f);
-/* The error to report, once. */
+/* Returns the pending error of @f and clears it. */
 int file_error(struct tc_file *f);
 
 /* ---- snapshot.c ---- */
 
-bool snapshots_named(const struct entry_call *l); /* the name looked up, which is not there, is that of the snapshots */
-void snapshots_look(struct entry_call *l);        /* it is found in their directory, then */
+bool snapshots_named(const struct entry_call *l); /* whether the name, which does not exist, is that of the snapshot directory */
+void snapshots_look(struct entry_call *l);        /* Finishes the lookup with the snapshot directory. */
 
 /* ---- sync.c ---- */
 
 enum sync_stage {
-    SYNC_NONE,    /* not asked for yet */
-    SYNC_START,   /* what is here has to be sent */
-    SYNC_FLIGHTS, /* and to land, with its size */
-    SYNC_SESSION, /* the session must be valid after that */
+    SYNC_NONE,    /* The sync has not begun. */
+    SYNC_START,   /* Dirty data must be sent. */
+    SYNC_FLIGHTS, /* The data and the size must reach a write quorum. */
+    SYNC_SESSION, /* The session must still be valid afterwards. */
 };
 
-/* An fsync within an operation. */
+/* The state of an fsync that is a step of some operation. It starts zeroed. */
 struct syncing {
     enum sync_stage stage;
     uint64_t losses; /* inode.losses when it began */
-    uint64_t epoch, seq, size; /* of X, when all was sent */
-    uint64_t op; /* the last one on the file that was answered here when it began */
+    uint64_t epoch, seq, size; /* of the write lease, when everything had been sent */
+    uint64_t op; /* the file's last operation in the write-back log when the sync began */
 };
 
-/* True: the call waits. False: everything as of the first step is durable, or *ret_status says what failed. */
+/* Returns true while the call waits. Afterwards, everything written before the first step is durable, unless *@ret_status is an error. */
 bool sync_step(struct tc_call *call, struct syncing *s, int *ret_status);
-/* As fsync, of all that is here of @i, whoever wrote it; nobody's error is reported by it. */
+/* Flushes all buffered data of @i, like fsync. It does not consume the pending error of any open file. */
 struct tc_call *inode_sync(struct tc_client *c, struct inode *i, tc_status_fn *fn, void *arg);
 
 /* ---- seek.c ---- */
 
-void soughts_drop(struct tc_client *c); /* the engine is closed */
+void soughts_drop(struct tc_client *c); /* Frees the running seeks after the quorum engine has been closed. */
 
 /* ---- locks.c, lock_state.c, lock_handoff.c ---- */
 
 struct lock_handoff {
     uint64_t contended_until; /* another client has recently wanted these locks, or made us wait */
-    struct lease_hold hold;   /* of L, whose operations are the critical sections */
+    struct lease_hold hold;   /* of the lock delegation, whose operations are the critical sections */
     uint64_t section_began;   /* when the first of the present locks was asked for; 0: there is none */
-    uint64_t wanted_at;       /* when the leader asked for L; 0: it has not */
+    uint64_t wanted_at;       /* when the leader asked for the lock delegation; 0 if it has not */
     uint8_t wanted_type;      /* of the lock that another client waits for; LOCK_UNLOCK: none is known */
     bool writes;              /* the file was written under the last exclusive lock */
     struct env_timer timer;
 };
 
-struct lock_state { /* of an inode, which it pins; exists while it is not empty */
+struct lock_state { /* The locks of one inode, which it pins. It is freed when it becomes empty. */
     struct inode *ino;
     struct lock_table own;
-    struct lock_table maybe;  /* another process had asked for these, and did not hear the answer: the leader may have them */
-    struct lock_call *asking; /* its request for a lock is under way */
-    bool local;    /* L is held */
-    bool busy;     /* a request is under way */
-    bool saves;    /* ... or follows when the file is written out */
-    bool recalled; /* L is to end */
+    struct lock_table maybe;  /* The previous process requested these without getting a reply, so the leader may have them. */
+    struct lock_call *asking; /* the call whose request is in flight */
+    bool local;    /* The lock delegation is held. */
+    bool busy;     /* A request is in flight. */
+    bool saves;    /* That request will be sent when the file has been flushed. */
+    bool recalled; /* The lock delegation must be returned. */
     bool undecided; /* busy with a request of the previous process, which the leader may still carry out */
-    bool owes;     /* under L an exclusive lock was given up before what it guarded was saved */
-    struct waitq turn;    /* until what is under way is done */
-    struct waitq blocked; /* until another lock may have gone */
-    struct lock_item *sent; /* what a LOCK_END under way says */
-    struct env_timer timer; /* to give back what is not used */
-    struct env_timer poll;  /* for the blocked calls to look again */
+    bool owes;     /* An exclusive lock was released locally before the data that it protected was flushed. */
+    struct waitq turn;    /* calls that wait for the request in flight */
+    struct waitq blocked; /* calls that wait for a conflicting lock */
+    struct lock_item *sent; /* the locks in the LOCK_END that is in flight */
+    struct env_timer timer; /* returns an idle delegation */
+    struct env_timer poll;  /* makes the blocked calls try again */
     struct lock_handoff handoff;
 };
 
 extern const struct lock_hooks lock_hooks;
 void locks_noticed(struct tc_client *c, const struct lock_notice *m);
-void locks_release(struct tc_client *c, struct tc_file *f); /* the caller closes it for the last time */
+void locks_release(struct tc_client *c, struct tc_file *f); /* Releases the locks that were set through @f, at its last close. */
 void locks_decided(struct tc_client *c); /* the requests of the previous process can no longer take effect */
-/* Another process had set @own, under L if @local, and had asked for @maybe. */
+/* Restores the previous process's locks. It held @own, under the lock delegation if @local is set, and had requested @maybe. */
 void locks_resume(struct tc_client *c, struct inode *i, const struct lock_table *own, const struct lock_table *maybe, bool local);
 
 /* ---- space.c ---- */

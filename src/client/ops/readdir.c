@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Reading directories, page by page: out of those that are kept (dir.c), or from the leader. */
+/*
+ * Implements tc_readdir(). A directory is read in pages (inodes/dir.h), which come from the cache or from the leader. A reply from the
+ * leader also fills the caches of entries and attributes, and is cached itself if the directory's lease covers it.
+ */
 #include "client/inodes/dir.h"
 #include "client/inodes/kernel_size.h"
 #include "client/inodes/dentry_revocation.h"
@@ -11,7 +14,7 @@
 #define READDIR_PAGE 1000
 #define READDIR_MIN 64u
 
-/* One reference: the caller's. */
+/* Returns a page with one reference, which belongs to the caller. */
 static struct dirpage *page_new(struct tc_client *c, struct inode *d, const struct readdir_res *res, uint64_t start, bool plus)
 {
     struct dirpage *p = tc_calloc(1, sizeof(*p));
@@ -67,7 +70,7 @@ bool listing_take(struct rpc *r, struct inode *d, const struct readdir_res *rd, 
         cacheable = lease_take_grant(c, d, &rd->dir_grant, r, rd->has_dir ? &rd->dir : NULL);
     if (rd->has_dir)
         inode_take_attr(c, d, &rd->dir, cacheable, false);
-    /* Nothing of ours may have crossed it. */
+    /* The listing is outdated if a change by this client overlapped the request. */
     cacheable = cacheable && rd->change >= d->min_change && dir_of(d)->mutations == mutations;
     for (uint32_t k = 0; k < rd->entries.n; k++) {
         const struct dirent_item *it = &rd->entries.items[k];
@@ -81,13 +84,13 @@ bool listing_take(struct rpc *r, struct inode *d, const struct readdir_res *rd, 
         i = inode_get(c, it->ino);
         if (it->has_grant)
             ok = lease_take_grant(c, i, &it->grant, r, &it->attr);
-        if (it->sole && own && !writeback_pending(c, i)) { /* else it may have been moved meanwhile */
+        if (it->sole && own && !writeback_pending(c, i)) { /* Otherwise it may have been moved meanwhile. */
             exclusive_set(i, d, it->attr.nlink);
             ok = true;
         }
         inode_take_attr(c, i, &it->attr, ok, false);
     }
-    /* Room may have been made for them meanwhile. The last page of several tells how many names there are. */
+    /* Entries may have been evicted meanwhile, so they are counted. The last of several pages comes with the directory's size. */
     if (cacheable && rd->eof && (before ? rd->has_dir && d->dir->n_names == rd->dir.size : d->dir->n_names >= rd->entries.n))
         d->dir->complete = true;
     return cacheable;
@@ -124,7 +127,7 @@ static void readdir_done(struct rpc *r, int status, const void *res)
         dirpage_keep(d, p);
     l->page = p;
     if (!dirpage_position(p, l->cookie, &l->from))
-        l->from = p->n; /* nothing behind it any more */
+        l->from = p->n; /* No entries follow the cookie any more. */
     call_finish(call, 0);
 }
 
@@ -142,7 +145,7 @@ static void readdir_tick(struct tc_call *call)
             at++;
         if (at < p->n || p->eof || p->n == 0)
             break;
-        l->cookie = p->entries[p->n - 1].cookie; /* all the rest of it is gone: on to the next */
+        l->cookie = p->entries[p->n - 1].cookie; /* The rest of this page has been deleted. */
     }
     if (p) {
         p->refs++;
@@ -153,11 +156,11 @@ static void readdir_tick(struct tc_call *call)
     }
     if (evict_wait(call))
         return;
-    l->asked = l->cookie <= 2 ? 0 : l->cookie; /* "." and ".." are ours */
+    l->asked = l->cookie <= 2 ? 0 : l->cookie; /* The client adds "." and ".." itself. */
     req.cookie = l->asked;
     req.plus = l->plus;
     if (l->asked && !lease_s_ok(c, d))
-        req.max = MAX(l->max, READDIR_MIN); /* it will not be kept: what is read now, and little more */
+        req.max = MAX(l->max, READDIR_MIN); /* The page will not be cached, so little more than the caller needs is requested. */
     l->mutations = dir_of(d)->mutations;
     l->own_count = d->own_count;
     call->busy = true;

@@ -1,18 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Old or new, never empty: programs replace a file's content mostly without fsync. A crash in between must not leave neither.
+ * Makes the two usual ways of replacing a file's content safe against a crash. Most programs do not call fsync, and the file must still end
+ * up with either its old or its new content, and never empty. ops.h has the interface.
  *
- * Data before names (PROTOCOL 5.5). A new file is written beside the old one and renamed over it. What is known here to take a file's
- * place is written out before the request. The leader knows better than we do what the names are when their turn comes: it asks whoever
- * has anything of the file, and us as well if we did not say that we have saved it.
+ * Rename (PROTOCOL 5.5). The program writes a new file and renames it over the old one. If the client cannot rule out that the target
+ * exists, it flushes the source before it sends the rename. The leader knows the names better when the rename is executed, so it asks any
+ * client with data of the file to flush, including this one unless the request says that it has.
  *
- * Cuts (5.6). A file is cut to nothing and written anew. The cut stays here, under X, until something that is new leaves, or has to be
- * known; then it is committed, and what is new goes right behind it:
+ * Truncate (5.6). The program truncates the file to zero and writes it again. The client defers that truncation (a *held cut* in the code)
+ * under its write lease, until new data must be sent or the change must become visible. It then commits the truncation, and sends the new
+ * data immediately afterwards:
  *
- *   none ──truncate(0)──► held ──last close, fsync, age, recall──► in a commit ──answered──► none, and the new blocks leave
+ *   none ──truncate(0)──► deferred ──last close, fsync, age, recall──► in a commit ──reply──► none, and the new blocks are sent
  *
- * While it is held the stores and the group have the old content, and nothing of that is seen here: size and data_end are 0. So later
- * truncates change only what is here. Every commit tells of the cut first.
+ * While it is deferred, the servers have the old content, but the client shows none of it: size and data_end are 0. Later truncates
+ * therefore change only local state. Every commit reports the deferred truncation first.
  */
 #include "client/ops/ops.h"
 
@@ -40,13 +42,13 @@ int replace_flushed(struct tc_client *c, uint64_t ino, int status)
     if (status != 0 || !i)
         return status;
     if (i->x && i->x->rec->gave_up)
-        return i->write_error ? i->write_error : -TC_E_IO; /* the old content is the better one */
-    status = i->unheard; /* so it is if the data was dropped with its X, and nobody knows */
+        return i->write_error ? i->write_error : -TC_E_IO; /* The new content is incomplete, so the old one must stay. */
+    status = i->unheard; /* The same holds if data was discarded and that has not been reported. */
     i->unheard = 0;
     return status;
 }
 
-/* ---- cuts --------------------------------------------------------------------------------------------------------- */
+/* ---- truncates ---- */
 
 static bool only_size(const struct setattr_call *s)
 {
@@ -55,7 +57,7 @@ static bool only_size(const struct setattr_call *s)
     return !more || (more == SET_KILL_PRIV && !(s->e.call.ino->attr.mode & (S_ISUID | S_ISGID)));
 }
 
-/* Nothing but the size changes, somebody is there to write anew, and there is something to lose. */
+/* A truncate is deferred if it changes only the size, to zero, the file is open for writing, and there is content to lose. */
 static bool may_hold(const struct setattr_call *s)
 {
     const struct tc_client *c = s->e.call.c;
@@ -145,7 +147,7 @@ bool truncate_skips_version(const struct setattr_call *s)
     return s->e.call.c->link.tight || (i->x && (i->x->rec->gave_up || (is_uncommitted(i) && s->saved != i->x->rec->epoch)));
 }
 
-/* What the commit of a truncate that is about to be held says of the content before it. */
+/* Records what the commit of the truncate that is about to be deferred will say about the previous content. */
 static void removed_note(const struct setattr_call *s)
 {
     struct xlease *x = s->e.call.ino->x;
@@ -175,7 +177,8 @@ bool truncate_defer(struct setattr_call *s)
         call_wait(call, &i->io_wq);
         return true;
     }
-    if (!only_size(s) || !reservation_covers(c, i, s->set.size)) { /* an entry of its own, behind the cut's */
+    /* It needs its own request, after the deferred truncation has been committed. */
+    if (!only_size(s) || !reservation_covers(c, i, s->set.size)) {
         (void)flush_all(c, i);
         call_wait(call, &i->io_wq);
         return true;
@@ -200,7 +203,7 @@ bool truncate_defer(struct setattr_call *s)
     return true;
 }
 
-/* True if @i has a held truncate. It is sent, and @call waits. */
+/* If @i has a deferred truncate, this starts its commit, queues @call and returns true. */
 static bool cut_awaited(struct tc_call *call, struct inode *i)
 {
     if (!i || !i->x || !i->x->rec->cut)

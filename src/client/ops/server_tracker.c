@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
+ * Remembers the cluster's current metadata servers on disk, and tries them when the configured ones do not answer
+ * (client/server_tracker.h).
+ *
  *   READING ──a file──► SEARCHING ──the client has a session──► TRACKING ◄──► WRITING
  *      └──no usable file───────────────────────────────────────────┘
  *

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A file grows: only as far as the group has agreed to, so that no quota is exceeded, and what was acknowledged can be saved
- * (PROTOCOL 15.2). Beyond that the writer waits for an answer.
+ * Size reservations, which enforce quotas on buffered writes (PROTOCOL 15.2). A file may grow only up to the size that the leader has
+ * reserved for it, which the code calls its *reach*. No quota is then exceeded, and every acknowledged write can be flushed. A call that
+ * needs more asks for it and waits. ops.h has the interface.
  *
- *   asked ──► raised, the write goes on
+ *   asked ──► granted, and the write continues
  *     ▲ ├───► the quota is full: the part that fits is written, or EDQUOT
  *     │ └───► the leader is finding out what the other clients really use ──► pause ──┐
  *     └───────────────────────────────────────────────────────────────────────────────┘
@@ -15,10 +16,10 @@
 
 #include "common/base/test_rules.h"
 
-#define PAUSE_NS (10 * NS_PER_MS) /* others write out what they have, and give back X; doubled each time ... */
+#define PAUSE_NS (10 * NS_PER_MS) /* for other clients to flush and return their leases; it doubles each time */
 #define PAUSE_MAX_NS (160 * NS_PER_MS)
-#define TRY_NS (40 * NS_PER_S) /* a mount that gives nothing back is ended by then */
-#define MAKING_REACH (UINT64_C(64) << 20) /* of a file that nobody else knows of yet, unless it is below a quota */
+#define TRY_NS (40 * NS_PER_S) /* By then, the session of a client that returns nothing has been ended. */
+#define MAKING_REACH (UINT64_C(64) << 20) /* for a file whose create is pending, unless it is below a quota */
 
 static void on_pause(struct env_timer *t)
 {

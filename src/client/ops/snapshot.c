@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Snapshots by name (PROTOCOL 13): the directory `.snapshots`, and what is made and removed there.
+ * Looks up the hidden directory `.snapshots`, and creates and deletes snapshots in it (PROTOCOL 13).
  *
- * What a snapshot shows are inodes with numbers of their own, and leases like all others. So only their directory is special: it is
- * in no listing, and is there when there is no other file of that name.
+ * The files in a snapshot are inodes with their own numbers and ordinary leases, so only this directory needs special handling. It appears
+ * in no listing, and a lookup finds it only if no real file has that name.
  */
 #include "client/ops/ops.h"
 
@@ -13,7 +13,8 @@ bool snapshots_named(const struct entry_call *l)
 {
     const char *chosen = l->call.c->cfg.snapdir; /* NULL in the gateway, which has no use for the second name */
 
-    if (!l->name || ino_share(l->call.ino->ino)) /* nor in a view, which has a share's bits */
+    /* Neither a share nor a snapshot, whose inode numbers use the same bits, has that directory. */
+    if (!l->name || ino_share(l->call.ino->ino))
         return false;
     return strcmp(l->name, chosen ? chosen : SNAPSHOTS_NAME) == 0 ||
            (chosen && *chosen && strncmp(l->name, MIRROR_SNAPDIR_PREFIX, strlen(MIRROR_SNAPDIR_PREFIX)) == 0);

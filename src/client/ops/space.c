@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Reports the free space of the cluster or of a quota, and checks whether a given amount of data fits. */
+/*
+ * Reports the free space of the cluster or of a quota (tc_statfs()), and checks whether a given amount of data fits (tc_check_space()). The
+ * leader's answer is cached for half a second. Before a check fails with NOSPC, it waits a while for space that is still being freed.
+ */
 #include "client/ops/ops.h"
 #include "client/writeback/writeback.h"
 
@@ -38,7 +41,7 @@ static void statfs_done(struct rpc *r, int status, const void *res)
     call_finish(&s->call, status);
 }
 
-/* Answer with what was known last. */
+/* Sets the result to the last known figures. */
 static bool statfs_known(struct tc_call *call)
 {
     container_of(call, struct statfs_call, call)->res = call->c->room.res;
@@ -51,7 +54,7 @@ static void statfs_tick(struct tc_call *call)
     struct statfs_call *s = container_of(call, struct statfs_call, call);
     struct statfs_req req = {.has_ctx = true, .ino = s->ino};
 
-    /* Fresh enough; or nobody answers, and an unmount must not wait for that. */
+    /* The cached figures are used if they are recent, or if no server answers, because an unmount must not hang. */
     if (c->link.state == SESSION_SUSPENDED || is_fresh(c, s->ino)) {
         (void)statfs_known(call);
         call_finish(call, 0);

@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What this mount counts, and how operators get to see it: the leader hears of it with a keepalive, the log every 5 minutes.
+ * Publishes the client's operation counters and latencies. They are sent to the leader with a keepalive every few seconds, and a summary is
+ * logged every 5 minutes. The link calls stats_report() for each keepalive, and frees the result.
  */
 #include "client/inodes/inodes.h"
 
 #include "common/base/log.h"
 
 #define TELL_NS (5 * NS_PER_S)
-#define TELL_WATCHED_NS (900 * NS_PER_MS) /* somebody looks on: nearly every second keepalive */
+#define TELL_WATCHED_NS (900 * NS_PER_MS) /* while someone is watching, which is nearly every second keepalive */
 
 static void summary(struct tc_client *c)
 {

@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What is buffered, made durable: fsync, close (where room is short), and syncfs, which is an fsync of each inode that X is
- * held of, or was until it was lost.
+ * The operations that make buffered changes durable: fsync of a file or a directory, the flush at close, and syncfs.
+ *
+ * An fsync waits for the file's data and size and for its pending metadata operations, and then checks that the session is still valid. A
+ * close does the same only when the cluster is nearly full; otherwise it just reports a pending error. syncfs is an fsync of the write-back
+ * log and of every inode that has a write lease or retained data.
  */
 #include "client/ops/ops.h"
 #include "client/writeback/writeback.h"
@@ -23,7 +26,7 @@ bool sync_step(struct tc_call *call, struct syncing *s, int *ret_status)
         s->op = i->op;
         writeback_file_synced(c, i);
     }
-    if (s->stage == SYNC_NONE || s->losses != i->losses) /* what was on its way when X was lost goes out again */
+    if (s->stage == SYNC_NONE || s->losses != i->losses) /* Writes that were in flight when the lease was lost are sent again. */
         s->stage = SYNC_START;
     s->losses = i->losses;
     if (lost_lease_wait(call, i) || (i->making && writeback_wait(call, i->op)))
@@ -51,7 +54,7 @@ bool sync_step(struct tc_call *call, struct syncing *s, int *ret_status)
             call_wait(call, &i->io_wq);
             return true;
         }
-        /* The size must ride on a block of this epoch, or be committed (PROTOCOL 4.7). */
+        /* The size must be stored with a block of this epoch, or be committed (PROTOCOL 4.7). */
         if (s->size > i->x->rec->size_acked && s->size > i->x->rec->committed_size && s->size <= i->x->rec->size) {
             lease_ask(c, i, 0);
             if (i->x && i->ask != ASK_NONE) {
@@ -65,7 +68,7 @@ bool sync_step(struct tc_call *call, struct syncing *s, int *ret_status)
         call_wait(call, &i->io_wq);
         return true;
     }
-    if (writeback_wait(call, s->op)) /* its names are as safe as its data (PROTOCOL 11.14) */
+    if (writeback_wait(call, s->op)) /* Its directory entries must be durable too (PROTOCOL 11.14). */
         return true;
     if (TC_RULE(SYNC_VALID) && session_revalidate(&call->c->link, call)) /* PROTOCOL 4.5 */
         return true;
@@ -122,8 +125,8 @@ static void flush_tick(struct tc_call *call)
     struct syncing *s = &container_of(call, struct fsync_call, call)->sync;
     int status = 0;
 
-    if (call->file->flags & TC_OPEN_WRITE) { /* who only reads hears of it when asking, by fsync */
-        /* Where room is short, what was written behind may have none: nobody would hear of it after the close. */
+    if (call->file->flags & TC_OPEN_WRITE) { /* A reader learns of errors only through fsync. */
+        /* When space is short, buffered data may not fit, and nobody could be told after the close. */
         if ((call->c->link.tight || s->stage != SYNC_NONE) && sync_step(call, s, &status))
             return;
         if (status == 0)
@@ -144,12 +147,12 @@ struct tc_call *tc_flush(struct tc_client *c, struct tc_file *f, tc_status_fn *f
     return call_start(call);
 }
 
-/* ---- names -------------------------------------------------------------------------------------------------------- */
+/* ---- directories ---- */
 
 struct names_call {
     struct tc_call call; /* call.ino: the directory, or NULL */
-    uint64_t op;         /* of the stream: settled, and all before it */
-    uint64_t losses;     /* of the directory, else of the stream, when it began */
+    uint64_t op;         /* It waits until the write-back log is settled up to this operation. */
+    uint64_t losses;     /* the count of losses when it began, of the directory or else of the whole log */
 };
 
 static void names_tick(struct tc_call *call)
@@ -187,7 +190,7 @@ struct tc_call *tc_fsync_dir(struct tc_client *c, uint64_t ino, tc_status_fn *fn
 struct sync_all {
     unsigned pending;
     int status;       /* the first error */
-    struct waitq asks; /* the one call, unless it was given up */
+    struct waitq asks; /* the tc_sync() call, unless it was given up */
 };
 
 static void part_ended(struct sync_all *s)
@@ -213,7 +216,7 @@ static void sync_file(struct sync_all *s, struct tc_client *c, const struct inod
 
     s->pending++;
     (void)tc_fsync(c, f, file_synced, s);
-    tc_release(c, f); /* the call keeps it */
+    tc_release(c, f); /* The fsync call holds its own reference. */
 }
 
 static void sync_tick(struct tc_call *call)

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Explains what an unfinished call is waiting for. The reason is derived from the client's state, so waiting itself records nothing. */
+/*
+ * Implements tc_request_waits(), which says in words what an unfinished request is waiting for, for the log of slow operations. The reason
+ * is derived from the client's state, so waiting itself records nothing.
+ */
 #include "client/ops/ops.h"
 
 static const struct rpc *rpc_of(const struct link *l, uint64_t request)

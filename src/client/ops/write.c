@@ -1,6 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Writing: write, pages written back from mappings, fallocate. What they write stays here under X (dirty.c).
+ * The operations that modify a file's data: write, the writeback of mapped pages, and fallocate.
+ *
+ * Each acquires the write lease, reserves the new size, clears setuid bits and capabilities where required, and fetches the blocks that it
+ * changes only in part. The data then goes into the client's write buffer (dirty.c) and the call returns, unless the file was opened with
+ * O_SYNC. Mapped pages are acknowledged even before that, and their errors are reported by a later fsync or close.
  */
 #include "client/inodes/kernel_size.h"
 #include "client/ops/ops.h"
@@ -11,10 +15,10 @@
 /* An operation that changes data. */
 struct writer {
     struct tc_call call;
-    bool mapped;    /* from a mapping: waits for less, as the kernel holds the page */
-    bool kill_priv; /* suid and sgid go */
-    bool kill_sgid; /* sgid goes even if the group may not execute the file */
-    bool killed;    /* they are gone */
+    bool mapped;    /* It comes from a mapping, and waits for less because the kernel holds the page. */
+    bool kill_priv; /* The setuid and setgid bits must be cleared. */
+    bool kill_sgid; /* The setgid bit is cleared even if the group may not execute the file. */
+    bool killed;    /* They have been cleared. */
     struct caps_check caps;
 };
 
@@ -22,14 +26,14 @@ struct write_call {
     struct writer w;
     struct buf *data; /* referenced until it is in the extents */
     size_t data_off, len;
-    uint64_t off; /* where it went, once it is done */
+    uint64_t off; /* the requested offset, and the actual one once the write is done */
     bool append;
     bool partial; /* the caller accepts a short write */
     struct syncing sync; /* with TC_OPEN_SYNC */
     struct reservation_wait reach;
 };
 
-/* ---- what comes before a changed byte ------------------------------------------------------------------------------ */
+/* ---- steps before the data changes ---- */
 
 static void kill_done(struct rpc *r, int status, const void *res)
 {
@@ -51,8 +55,8 @@ static void kill_done(struct rpc *r, int status, const void *res)
 }
 
 /*
- * Before the first changed byte suid and sgid go, if the kernel says so (it does not for root), and capabilities,
- * whoever writes. True: under way.
+ * Before the data changes, the file loses its capabilities. It also loses setuid and setgid if the kernel says so, which it does not for
+ * root. Returns true while that is in progress.
  */
 static bool write_kill_priv(struct writer *w)
 {
@@ -76,7 +80,7 @@ static bool write_kill_priv(struct writer *w)
     return true;
 }
 
-/* The lease, and being counted as a writer under it. True: the call waits. */
+/* Acquires the write lease and counts the call as a writer under it. Returns true if the call waits. */
 static bool write_enter(struct writer *w)
 {
     struct tc_call *call = &w->call;
@@ -170,8 +174,10 @@ static void append_purged(void *arg)
     write_finish(w);
 }
 
-/* Others may have the page of the old end cached outside, with zeros behind it. It has to go before anybody is told of
- * the new size, so until then the old one is shown. True: under way. */
+/*
+ * The kernel may have cached the page at the old end of the file, padded with zeros. That page must be invalidated before anyone sees the
+ * new size, so the old size is shown until then. Returns true if the call waits for that.
+ */
 static bool append_purge(struct write_call *w, uint64_t old_size)
 {
     struct tc_call *call = &w->w.call;
@@ -237,7 +243,7 @@ static void write_tick(struct tc_call *call)
     writeback_file_written(c, i);
     if (call->file)
         call->file->dirtied = true;
-    /* What appends is not cached outside: the kernel does not know where it goes. */
+    /* The kernel does not cache appended data, because it does not know the offset. */
     outside_data(call);
     c->stats.writes++;
     c->stats.write_bytes += w->len;
@@ -245,7 +251,7 @@ static void write_tick(struct tc_call *call)
     kernel_size_extended(i, w->off + w->len); /* the kernel counts an append from its own end of file */
     w->off = off;
     w->data = buf_unref(w->data);
-    /* A finished chunk of a stream leaves early. */
+    /* A chunk that a sequential writer has finished is flushed early. */
     if (off / CHUNK_SIZE != end / CHUNK_SIZE && c->flight_bytes < FLIGHT_BYTES_MAX)
         (void)flush_launch(c, i, off / CHUNK_SIZE * BLOCKS_PER_CHUNK, end / CHUNK_SIZE * BLOCKS_PER_CHUNK - 1);
     if (c->dirty_bytes > c->dirty_max / 2)
@@ -312,7 +318,7 @@ static void mapped_written(void *arg, int status, size_t len TC_UNUSED, uint64_t
     struct inode *i = arg;
     struct tc_file *f;
 
-    if (status != 0) { /* to msync, fsync and close of whoever has it open */
+    if (status != 0) { /* The error is reported by msync, fsync or close on every open file. */
         DL_FOREACH(i->files, f)
         file_fails(f, status, false);
         i->unheard = status;
@@ -332,7 +338,7 @@ static void mapped_tick(struct tc_call *call)
 static const struct call_kind mapped_kind = {
     .size = sizeof(struct write_call), .op = MOUNT_OP_WRITE, .tick = mapped_tick, .answer = write_answer, .fini = write_fini};
 
-/* The bytes are ours from here on; the lease is taken before they are flushed. */
+/* Takes responsibility for the data. An internal call acquires the lease and buffers the data, without a deadline. */
 static void mapped_take(struct tc_client *c, struct inode *i, struct buf *data, size_t data_off, size_t len, uint64_t off)
 {
     struct tc_call *call = call_new(&c->calls, &write_kind, i);
@@ -374,7 +380,7 @@ struct fallocate_call {
     struct writer w;
     uint32_t mode; /* enum tc_fallocate_mode */
     uint64_t off, len;
-    bool room_asked; /* how much is free */
+    bool room_asked; /* The free space has been checked. */
     struct tc_call *check; /* tc_check_space(), until it has answered */
     struct reservation_wait reach;
 };
@@ -423,7 +429,7 @@ static void fallocate_tick(struct tc_call *call)
     }
     if (no_room(f) || write_enter(&f->w) || (!keep && reservation_waits(call, &f->reach, end)) || write_kill_priv(&f->w))
         return;
-    /* One that reaches the end has all of the last block: it becomes a hole, too. */
+    /* A range that reaches the end of the file covers the whole last block, which becomes a hole too. */
     n = end < i->x->rec->size ? end : (i->x->rec->size + BLOCK_SIZE - 1) & ~(uint64_t)(BLOCK_SIZE - 1);
     if (zero && f->off < i->x->rec->size) {
         if (dirty_needs(i, f->off, (size_t)(n - f->off), &block)) {
