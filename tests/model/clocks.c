@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Model: a leader whose clock is minutes off hands over (docs/internals/PROTOCOL.md 9.5).
+ * Model: a leader whose clock is wrong by minutes transfers the leadership (docs/internals/PROTOCOL.md 9.5).
  *
- * Five members, whose clocks are right or five minutes off, one way or the other; whose clock is set and who dies is up to the
- * search. A member keeps what it once heard of the others' clocks. The leader looks at the clocks now and then and decides by the
- * function that the daemons call, clock_successor().
+ * There are five metadata servers, whose clocks are correct, five minutes ahead or five minutes behind. The search chooses whose clock is
+ * changed and which server dies. Each server remembers the last reading that it has of every other clock. The leader checks the clocks at
+ * arbitrary times, and decides with clock_successor(), the function that the daemons call.
  *
- * Checked: between two faults the lead moves for a clock's sake at most once (no ping-pong), and to a member that agrees with
- * a majority; where no majority agrees it stays.
+ * Checked: between two faults, the leadership moves at most once because of a clock, and only to a server whose clock agrees with a
+ * majority. If no majority agrees, it does not move.
  */
 #include <string.h>
 

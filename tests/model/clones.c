@@ -1,12 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Clones (PROTOCOL 16): files of one block are written, cut, cloned, cloned again and removed, beside one snapshot.
+ * Model: clones (PROTOCOL 16).
  *
- * What must hold: every file, and every file in the snapshot, reads what was written to it or to what it was cloned from. And
- * when nothing is left that could read a state, the state has ended.
+ * Files of one block are written, truncated, cloned, cloned again and deleted, and one snapshot may be taken. A "state" is the frozen
+ * content of a file that clones read through to, and a "trim" tells the storage nodes which old blocks they may discard.
  *
- * One store stands for a quorum: model snapshots has what differs between stores. A trim is made at any moment, of any file, and
- * arrives at any later moment, or twice, or never. Entries are single steps: a leader or a mount that dies does one or does not.
+ * Abstracted: one storage node stands for a quorum; snapshots.c models the differences between nodes. A trim may be issued for any file at
+ * any moment, and arrives at any later moment, twice or never. A log entry is a single step, so a leader or client that dies has either
+ * made it or not.
+ *
+ * Checked: every file, live or in the snapshot, reads what was written to it or to its source. A state is deleted once nothing can read it.
  */
 #include "model/explore.h"
 

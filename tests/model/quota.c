@@ -1,20 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Model: a quota that is exact, though mounts write without asking (docs/internals/PROTOCOL.md 15.2 to 15.4).
+ * Model: a byte quota is exact although clients buffer their writes (docs/internals/PROTOCOL.md 15.2 to 15.4).
  *
- * Two mounts have a file each below a directory that may hold LIMIT units. A holder of X may write up to its reach, which the group
- * has committed; reach beyond the size is reserved. A write past the reach waits until the group has raised it, or says EDQUOT.
- * Before that the group asks the others for what they have reserved and do not use: they give back X. Holders die, and their size is
- * recovered later from what they had written; files are cut.
+ * Two clients each have a file below a directory whose quota is LIMIT units. The holder of the write lease (X) may write up to its size
+ * reservation (its "reach"), which the metadata cluster has committed. The part beyond the file's size counts as reserved. A write past the
+ * reservation waits until the cluster either extends it or answers EDQUOT. Before it refuses, the cluster recalls the write leases of other
+ * clients to regain their unused reservations. A holder may die, and the size of its file is then recovered later from what it had written.
  *
- * A holder may truncate its file without telling the group. The second file may be deleted while it is open or closed, and restored.
- * The first mount gets EDQUOT only after a round of recalls that began after its first refusal (15.3).
+ * Files may be truncated, and a holder may do so without telling the cluster. The second file may be deleted while it is open or closed,
+ * and restored. The first client gets EDQUOT only after a round of recalls that began after its first refusal (15.3).
  *
- * A message is a fact that may arrive late, again, or never: the answer that raises a reach bears the grant that it is of. The state
- * of the group is replicated, so a change of leaders loses only who was asked: `asked` may fall at any time.
+ * A message may arrive late, repeatedly or never, so the reply that extends a reservation names the grant that it belongs to. The cluster's
+ * state is replicated, and a new leader forgets only which leases were being recalled, so `asked` may be cleared at any time.
  *
- * Checked: sizes and reservations never exceed the limit; what was acknowledged to a program can always be committed; a write is
- * refused only if nobody else has unused room, and only if the quota really was full at some moment of that write.
+ * Checked: sizes and reservations never exceed the limit, and a write that was acknowledged to a program can always be committed. A write
+ * is refused only if no other client has an unused reservation, and only if the quota really was full at some moment during that write.
  */
 #include <string.h>
 

@@ -1,18 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Model: one placement group on three nodes whose disks come and go (docs/internals/PROTOCOL.md 6: newcomers, transitions, stores
- * that are taken back).
+ * Model: one placement group on three nodes whose disks are missing, replaced and taken back (docs/internals/PROTOCOL.md 6).
  *
- * Each node runs the store on its disk, or, when the disk is not mounted, an empty one below the mount point, or nothing.
- * The leader lets the empty one take the place of the other, and takes the other back; each is a new epoch of the group. A
- * client writes under the map that it has, which may be old, and counts acknowledgements of W = 2 voters of each set. One disk
- * is lost for good at most, or comes back as an old copy of itself.
+ * A "store" is the data directory of a storage node. Each node runs the store on its disk, or an empty one below the mount point if the
+ * disk is not mounted, or nothing. The leader may let the empty store replace the original, and may later take the original back. Each such
+ * change starts a new epoch of the group. A client writes under the map that it has, which may be outdated, and waits for W = 2 replicas of
+ * each set. At most one disk is lost permanently, or returns as an old copy of itself.
  *
- * Abstracted: a write, while it is under way, may reach any voter at any time, or never. A newcomer copies in one step from the
- * sources that answer. Leases, versions and several blocks are not here (quorum.c has them).
+ * Abstracted: a write in flight may reach any replica at any time, or never. A new replica copies in one step from the sources that answer.
+ * Leases, versions and multiple blocks are left to quorum.c.
  *
- * Checked: whoever reads two voters of C1 under a map at least as new as that of the last acknowledged write finds it, or a
- * newer one. And if all disks that exist are mounted again the group has a quorum: nothing is out of reach for good.
+ * Checked: a read of two replicas of the current set (C1), under a map at least as new as that of the last acknowledged write, finds that
+ * write or a newer one. If all remaining disks are mounted again, the group has a quorum, so no data is permanently unreachable.
  */
 #include <string.h>
 

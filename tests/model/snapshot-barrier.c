@@ -1,15 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Model: a snapshot is of one moment (PROTOCOL 13.10), also when the leader changes.
+ * Model: a snapshot captures a single point in time, even across a change of leaders (PROTOCOL 13.10).
  *
- * Two mounts have a directory each, below the one that is snapshotted. Whoever has D answers changes at once, and they are applied
- * when D ends. The same holds for X of a file, with its size and data. The leader asks for what is held, closes the gate, and proposes
- * the snapshot. It may give up and open the gate, and begin again. A new leader knows nothing of all that: the command comes again.
+ * Two clients each have a subdirectory of the directory that is snapshotted. The holder of a delegation (D) acknowledges changes at once,
+ * and they are applied when it returns the delegation. The same is true of a file's write lease (X), with its size and data. The leader
+ * recalls these leases, closes the snapshot barrier (the "gate") and proposes the snapshot. It may also give up, open the barrier and start
+ * over. A new leader knows nothing of this, and receives the command again.
  *
- * Abstracted: the log is a queue of entries that are applied in order; a change of leaders cuts off any part of its end. What was
- * cut off and is still wanted is proposed again.
+ * Abstracted: the log is a queue of entries that are applied in order, and a change of leaders cuts off any part of its end. An entry that
+ * was cut off is proposed again if it is still wanted.
  *
- * Checked: every change that anybody was told of before the entry is in the snapshot.
+ * Checked: the snapshot includes every change that was acknowledged to anybody before the snapshot's entry.
  */
 #include "common/base/base.h"
 #include "model/explore.h"

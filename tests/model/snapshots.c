@@ -1,19 +1,23 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Model: one block of a file on three stores, across snapshots (docs/internals/PROTOCOL.md 13).
+ * Model: one block of a file on three storage nodes, across snapshots (docs/internals/PROTOCOL.md 13).
  *
- * A version is (generation, epoch, seq). Snapshot k is the k-th; it sees of each block the newest version of a generation below
- * k, and who is granted X after it writes in generation k. A store is told of no snapshot: it keeps the newest version of each
- * generation, and trims take what nobody sees any more. One client at a time holds X: it reads, writes, merges (writes other
- * bytes of the block, so that the old ones go along under a new version), releases, or dies with a write under way. The file is
- * cut and made longer again by a horizon entry, cloned, removed. Stores lose their disks and are filled from the two others.
+ * A version is (generation, epoch, seq). The k-th snapshot sees the newest version of the block from a generation below k, and a client
+ * that is granted the write lease (X) after it writes in generation k. Storage nodes are not told about snapshots. They keep the newest
+ * version of each generation until a trim discards those that nothing can see any more.
  *
- * Abstracted: a write or a trim, once sent, reaches any store at any later time, again, or never. Reads, reconciliation and
- * filling are one step each (model quorum takes the first two apart). Of a clone only what it sees of the snapshot is here. Sizes,
- * names and how X is recalled are not.
+ * One client at a time holds the write lease. It reads, writes, releases the lease, or dies with a write in flight. It may also merge,
+ * which means writing other bytes of the block, so that the old content is stored again under a new version. The file may be truncated and
+ * extended again, which adds a truncation record (a "horizon entry"), and it may be cloned and deleted. A node may lose its disk, and is
+ * then rebuilt from the other two.
  *
- * Checked: a read of the file finds the last acknowledged write, or one that was lost later, and then that one for good. So does a read
- * of a snapshot, of what there was when it was made. And when all has arrived, stores have nothing that nobody sees.
+ * Abstracted: a write or trim that was sent reaches any node at any later time, repeatedly or never. Reads, reconciliation and rebuilding
+ * are one step each; quorum.c models the first two in detail. A clone is reduced to what it sees of the snapshot. Sizes, names and lease
+ * recalls are omitted.
+ *
+ * Checked: a read of the file returns the last acknowledged write or a later unacknowledged one, and in that case all further reads return
+ * it too. The same holds for a snapshot, as of the time when it was taken. Once all messages have arrived, the nodes keep no version that
+ * nothing can see.
  */
 #include <string.h>
 

@@ -1,18 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Model: what a mount had saved and not yet written out when it stood still (PROTOCOL 2.7 to 2.9, 3.8).
+ * Model: the dirty data of a client that is suspended and later resumes (PROTOCOL 2.7 to 2.9, and 3.8).
  *
- * One file of one block, and two mounts. A writes under X, and may fall silent at any time. Then its
- * X is taken when B needs the file. B reads, which takes X as well while the file is unclean (3.6):
- * then it writes again what it found, under its own epoch. It may write itself, and may die. A is
- * heard again, and writes out what it still has.
+ * There are two clients and one file of one block. Client A writes under the write lease (X), and may fall silent at any time. Its lease is
+ * then revoked as soon as client B needs the file. B reads, which also takes the write lease while the file is unclean (3.6), and rewrites
+ * what it found under its own epoch. B may also write new data, and may die. When A resumes, it flushes the data that it still has.
  *
- * Abstracted: the stores are one register (model quorum has the real ones). A block that was sent
- * arrives at any later time, again, or never. Stores learn of a fence with the next grant. Whether
- * the whole session has ended makes no difference here: its X is gone, and its incarnation dead.
+ * Abstracted: the storage nodes are one register; quorum.c models them individually. A block that was sent arrives at any later time,
+ * repeatedly or never. The nodes learn of a fence with the next grant. Whether A's whole session has expired makes no difference here,
+ * because in either case its lease is gone and its incarnation is fenced.
  *
- * Checked: nothing changes under a lease of B; what B wrote is not replaced by what A had from
- * before; A loses nothing of a file that nobody else has written.
+ * Checked: the file never changes while B holds a lease, A's older data never replaces what B wrote, and A loses nothing if no other client
+ * has written the file.
  */
 #include "common/base/base.h"
 #include "model/explore.h"

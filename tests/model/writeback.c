@@ -1,31 +1,30 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Model: names changed locally under an exclusive lease on their directory (docs/internals/PROTOCOL.md 11).
+ * Model: asynchronous metadata, in which a client changes a directory locally under a delegation (docs/internals/PROTOCOL.md 11).
  *
- * With all rules on it has 5.7 million states. Only the smaller runs are searched for that, unless --all is given.
+ * With all rules enabled, the model has 5.7 million states. For that setting, only the smaller runs are searched unless --all is given.
  *
- * Two clients, A and B, two directories, d0 and d1, and a file f in d0. Who holds D of a directory
- * (X of it) changes it without asking. Such changes are operations of one stream, which goes to the
- * state machine in batches, each of them one entry. What a client may not change alone it asks the
- * leader for, as always. Each object has a version, which every change raises: "done" counts the
- * changes that callers were told of, "committed" those applied. A local change remembers the
- * versions that it was judged on.
+ * There are two clients, A and B, two directories, d0 and d1, and a file f in d0. The holder of a directory's delegation (D), which is a
+ * write lease on it, changes the directory without asking the leader. It appends these operations to its write-back log (the "stream"),
+ * which reaches the state machine in batches of one entry each. Any other change goes to the leader as usual. Each object has a version,
+ * which every change raises: "done" counts the changes that were acknowledged to callers, and "committed" those that were applied. A local
+ * change records the versions against which it was validated.
  *
- * A batch that was sent may arrive at any later time, again, or never. The state machine keeps the
- * answer, so that may come at any time after it was applied. A recall is a client that ends its D,
- * which it may do whenever it likes.
+ * A batch that was sent may arrive at any later time, repeatedly or never. The state machine keeps the reply, so that may arrive at any
+ * time after the batch was applied. A recall is modelled as a client that returns its delegation, which it may do at any time.
  *
- * Abstracted: S of others ends at once when the leader recalls it (model caching), but for what a
- * new leader does not know; an entry is applied at once or never (model leader-lease has Raft);
- * names in one directory are not told apart. Clocks: a client may stop to be valid at any time, and
- * only then is its session put to sleep (2.7): what it holds is taken when somebody
- * needs it, the rest is its own when it wakes.
+ * Abstracted: the read leases (S) of other clients end as soon as the leader recalls them (caching.c has the details), except for those
+ * that a new leader does not know. An entry is applied at once or never (leader-lease.c models Raft). The names within one directory are
+ * not distinguished. There are no clocks: a client may stop considering its session valid at any time, and only then can the session be
+ * suspended (2.7). Its leases are then revoked when another client needs them, and it still has the rest when it resumes.
  *
- * Checked: whatever was answered before a read began is seen by it, but for what a sleeper had not
- * sent; nobody has cached what somebody else changes; nothing that was answered fails when it is
- * applied, is applied twice, or is durable without all that was answered before it, unless somebody
- * needed its directory in a sleep; what was synced survives; a name that replaced another has its
- * data; whoever waits is served if everybody does what he is asked for.
+ * Checked:
+ * - A read sees everything that was acknowledged before it began, except what a suspended client had not sent.
+ * - No client has cached an object that another one changes.
+ * - No acknowledged operation fails when it is applied, is applied twice, or becomes durable before an earlier one, unless another client
+ *   needed its directory during a suspension.
+ * - Whatever was synced survives, and a file that replaced another has its data.
+ * - Every waiting client is served, provided that all clients do what they are asked to do.
  */
 #include <string.h>
 

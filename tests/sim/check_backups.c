@@ -1,4 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Checks the metadata backups on the simulated disks: it verifies their checksums, and replays the shipped log onto a backup in a scratch
+ * database to compare the result with the leader's state.
+ */
 #include "sim/check_backups.h"
 
 #include <string.h>

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Checks of the metadata backups on the simulated disks (PROTOCOL 17). */
+/*
+ * Checks the metadata backups and the shipped log that the storage nodes keep on their simulated disks (PROTOCOL 17). `sim --backups` and
+ * the scripted cases for backups use these functions. A violation is reported with cluster_fail().
+ */
 #pragma once
 
 #include "sim/cluster.h"

@@ -1,4 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Checks the internal state of simulated clients after each event: the invariants of their inodes, the transitions of lease recalls, and
+ * that the takeover state agrees with the working copy in memory. Nothing here may modify a client.
+ */
 #include "sim/check_client.h"
 
 #include "client/ops/ops.h"

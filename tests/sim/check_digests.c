@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Audits the digest of every placement group on every running storage node, and compares the nodes with each other. */
 #include "sim/check_digests.h"
 
 #include "sim/digest_audit.h"

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Digests hide no difference between replicas (PROTOCOL 6.6). */
+/* Checks that the digests with which replicas compare their placement groups hide no difference between them (PROTOCOL 6.6). */
 #pragma once
 
 #include "sim/cluster.h"

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Tracks the highest session ID, inode number and lease epoch in the servers' replies, and requires higher ones after a restore. */
 #include "sim/check_issued.h"
 
 #include <inttypes.h>

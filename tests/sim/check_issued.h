@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A restored cluster issues no session ID, inode number or lease epoch that was issued before (PROTOCOL 1.10). */
+/*
+ * Checks that a restored cluster issues no session ID, inode number or lease epoch that was issued before the restore (PROTOCOL 1.10). The
+ * checker watches the servers' replies, and reports a violation with cluster_fail().
+ */
 #pragma once
 
 #include "sim/cluster.h"

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Checks the incrementally maintained digest of a placement group against a listing of its chunks. */
+/*
+ * Checks the incrementally maintained digest of a placement group against a listing of its chunks (PROTOCOL 6.6). If the chunks cannot be
+ * listed, the result is all zeros and reports no error.
+ */
 #pragma once
 
 #include "storage/chunks/chunk_digests.h"

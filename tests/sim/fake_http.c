@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Implements the gateway's exchange interface (gateway/http/http.h) for simulated clients, in place of the real HTTP server. */
 #include "sim/fake_http.h"
 
 #include <stdio.h>
@@ -45,7 +46,7 @@ bool sim_gateway_lives(const struct sim_gateway *g)
     return g->cl->kills == g->kills && g->cl->tc;
 }
 
-/* ---- what http.c does with a connection ---- */
+/* ---- the connection, as http.c would drive it ---- */
 
 static void leave(struct exchange *x)
 {
@@ -177,7 +178,7 @@ bool sim_content(const struct exchange *x, const uint8_t **ret_data, size_t *ret
 
 bool sim_exchange_free(struct exchange *x)
 {
-    if (!x->over) /* if its gateway is dead there may still be events for it */
+    if (!x->over) /* Even if its gateway is dead, events may still refer to it. */
         return false;
     for (unsigned i = 0; i < x->n_headers; i++) {
         free(x->headers[i][0]);
@@ -189,7 +190,7 @@ bool sim_exchange_free(struct exchange *x)
     return true;
 }
 
-/* ---- what handlers see ---- */
+/* ---- the interface for handlers ---- */
 
 const char *exchange_header(const struct exchange *x, const char *name)
 {

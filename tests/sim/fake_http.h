@@ -1,43 +1,46 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * HTTP without a network: the gateway's handlers see exchanges (gateway/http/http.h), and here are some whose clients are simulated. A
- * client sends his body in pieces, at his pace, and may leave in the middle. A gateway that is killed answers nobody.
+ * Simulated HTTP clients for the gateway's request handlers. This module replaces the HTTP server: it implements the exchange interface of
+ * gateway/http/http.h without a network, so that the simulator can run the real handlers for files and resumable uploads.
+ *
+ * A client sends its request body in pieces of random size at a given pace, and may disconnect in the middle. Every request has the role
+ * admin. A gateway that has been killed answers no request.
  */
 #pragma once
 
 #include "gateway/gateway.h"
 #include "sim/cluster.h"
 
-/* The gateway on client @cl, in its present life. */
+/* A gateway that runs on the simulated client @cl, until that client is next killed. */
 struct sim_gateway {
     struct gateway g;
     struct client *cl;
     uint64_t kills;
 };
-/* Of a client that is ready. It goes with the process: calls of a dead one point to it. */
+/* @cl must be ready. The gateway is never freed, because the operations of a killed gateway still point to it. */
 struct sim_gateway *sim_gateway_new(struct client *cl);
 bool sim_gateway_lives(const struct sim_gateway *g);
 
 struct sim_request {
     const char *method, *path;
-    const char *headers[12]; /* name, value, ... NULL. "?name": an argument of the query */
-    /* @n bytes of the body from @off on. */
+    const char *headers[12]; /* pairs of name and value, ended by NULL; a name "?name" is a query parameter */
+    /* Writes @n bytes of the request body, starting at @off, to @buf. */
     void (*body)(void *arg, uint64_t off, uint8_t *buf, size_t n);
     void *arg;
-    uint64_t body_len, leaves_at; /* bytes after which the client leaves; UINT64_MAX: he stays */
-    uint64_t pace_ns;             /* between pieces */
+    uint64_t body_len, leaves_at; /* The client disconnects after leaves_at bytes, or never if that is UINT64_MAX. */
+    uint64_t pace_ns;             /* the pause between two pieces of the body */
 };
 
-/* Begin; @r and what it points to are borrowed until the exchange is freed. */
+/* Starts a request. @r and everything that it points to are borrowed until the exchange is freed. */
 struct exchange *sim_ask(struct sim_gateway *g, const struct sim_request *r);
-/* The client gives up. The gateway notices when it goes on with the exchange, as one that is held back sees nothing of its client. */
+/* Disconnects the client. As with a suspended connection, the gateway notices that only when it resumes the exchange. */
 void sim_give_up(struct exchange *x);
-/* Answered, the client has left, or the gateway died. */
+/* Returns whether the exchange is over: it was answered, the client disconnected, or the gateway was killed. */
 bool sim_answered(struct exchange *x);
-/* 0: there was no answer. */
+/* Returns the HTTP status, or 0 if there was no response. */
 unsigned sim_status(const struct exchange *x);
 const char *sim_answer_header(const struct exchange *x, const char *name);
-/* The content; false: it broke off. */
+/* Stores the response body, which the exchange owns. Returns false if the body is incomplete. */
 bool sim_content(const struct exchange *x, const uint8_t **ret_data, size_t *ret_len);
-/* False: it is still under way, and needs its request. */
+/* Returns false and frees nothing if the exchange has not ended, even if its gateway is dead. It then still needs its request. */
 bool sim_exchange_free(struct exchange *x);

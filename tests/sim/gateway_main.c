@@ -1,15 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Uploads under faults: users write files through gateways that are killed, on a cluster where servers die and networks break.
+ * sim-gateway: simulates uploads under faults. Users write files through gateways that get killed, on a cluster whose servers die and whose
+ * network fails.
  *
  *   sim-gateway [--seed=N] [--runs=N] [--time=SECONDS] [--verbose]
  *
- * Each write has content of its own, which tells whose it is. What is asked:
- * - a file is always one whole write, through whichever gateway it is read;
- * - once a write was acknowledged nobody reads an older one, nor that there is no file;
- * - of the writes with If-Match that name one version, at most one succeeds, and none once that version was replaced;
- * - what Upload-Offset acknowledged of a resumable upload is there when it goes on, at whichever gateway;
- * - gateways that live remove what broke off; a day later nothing is left of what dead ones had.
+ * Each upload has unique content that identifies it. The checks are:
+ * - A file always contains exactly one complete upload, whichever gateway it is read through.
+ * - Once an upload has been acknowledged, no reader gets an older one or finds the file missing.
+ * - Of the uploads whose If-Match names the same version, at most one succeeds, and none after that version has been replaced.
+ * - The part of a resumable upload that Upload-Offset has acknowledged is present when the upload resumes, at any gateway.
+ * - A running gateway deletes its aborted uploads, and a day later nothing remains of the uploads of killed gateways.
  */
 #include <inttypes.h>
 #include <sodium.h>

@@ -1,15 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Names through gateways under faults: users move, copy and delete whole directories by gateways that are killed, on a cluster where
- * servers die and networks break.
+ * sim-gateway-names: simulates directory operations under faults. Users move, copy and delete whole directories through gateways that get
+ * killed, on a cluster whose servers die and whose network fails.
  *
  *   sim-gateway-names [--seed=N] [--runs=N] [--time=SECONDS] [--verbose]
  *
- * Each of a few treasures is a directory with three files that name it. They lie in places; a move replaces nothing, so:
- * - in the end each treasure has exactly one name, and all of its files, whatever died in the middle of a move.
- * Copies of them are replaced, moved and deleted at will in places of their own:
- * - whoever looks at one while nobody changes it sees all of one treasure, or nothing;
- * - a day later the trash is empty.
+ * A "treasure" is a directory with three files whose content identifies it. Treasures are moved between a fixed set of paths, and such a
+ * move never replaces its target. Copies of them are replaced, moved and deleted freely under other paths. The checks are:
+ * - In the end, each treasure has exactly one name and all of its files, whatever died in the middle of a move.
+ * - A reader of a copy that nobody is changing sees either one complete treasure or nothing.
+ * - A day later, the trash is empty.
  */
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What guests do: a writer has a directory of its own, and syncs cell after cell and name after name; a reader reads what others write, and may
- * make nothing; one of a share does what a writer does, and sees nothing else. All of them go on trying when they are refused.
+ * The workloads of guests, which are clients whose keys get revoked. A writer has its own directory, in which it alternately appends a cell
+ * to a file and creates a file, and syncs each. A reader reads the files of others, and must not be able to create anything. A guest whose
+ * key is confined to a share acts like a writer, and must not see the root. All of them keep trying after they have been refused.
  */
 #include "sim/guests.h"
 

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Clients whose keys are revoked while they work. */
+/*
+ * Guests are the additional clients of `sim --keys`, whose keys are revoked while they work. keyring.c creates their keys, starts and kills
+ * them, and finally verifies that everything that they had synced is intact.
+ */
 #pragma once
 
 #include "sim/actor.h"
@@ -13,17 +16,17 @@ struct guest {
     char name[16]; /* of its key, and of its directory */
     enum guest_kind kind;
     uint64_t key;
-    uint64_t revoke_at, kill_at; /* 0: its key is not seen yet; not seen as revoked yet */
+    uint64_t revoke_at, kill_at; /* 0 until the key has been seen as created, and as revoked, respectively */
     bool gone;
-    /* what it knows to be synced */
+    /* The guest's directory, and how many cells and file names it knows to be synced. */
     uint64_t dir;
     uint32_t cells, names;
-    /* the directory as it was when the revocation was seen */
+    /* The attributes of the directory when the revocation was seen. They must not change afterwards. */
     uint64_t mtime;
     uint32_t nlink;
 };
 
 void guest_boot(struct guest *g, uint64_t key);
 void guest_kill(struct guest *g);
-/* By an actor that may read everything. @above: the directory that the guest's is in. */
+/* Fails the run unless all that @g had synced is intact. @a must be allowed to read it, and @above is the parent of @g's directory. */
 void guest_verify(struct actor *a, const struct guest *g, uint64_t above);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The simulated kernel of `sim --kernel`: a small cache of read results, and invalidations that complete after a random delay. */
 #include "sim/kernel.h"
 
 #include "client/inodes/inodes.h"
@@ -32,7 +33,7 @@ struct kernel {
     struct notification *pending;
 };
 
-/* @ino 0: of all files. */
+/* Drops the cached pages of @ino, or of all files if that is 0. */
 static void drop_pages(struct kernel *k, uint64_t ino)
 {
     k->stamp++;

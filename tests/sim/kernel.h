@@ -12,10 +12,10 @@
 struct kernel_ops {
     void (*boot)(struct client *cl, struct env *env, struct tc_client_config *cfg);
     void (*kill)(struct client *cl);
-    /* True: the cache has answered, and the result is in the actor. Otherwise *ret_stamp is to be passed to fill(). */
+    /* Returns true if the cache has answered the read, with the result in @a. Otherwise, pass *ret_stamp to fill() after the real read. */
     bool (*read)(struct actor *a, struct tc_file *f, uint64_t off, size_t len, uint64_t *ret_stamp);
     void (*fill)(struct actor *a, struct tc_file *f, uint64_t off, size_t len, uint64_t stamp);
-    /* A call of this client that changes file data begins, or has ended. */
+    /* Reports that a call of this client that changes file data begins or has ended. */
     void (*changes)(struct client *cl, bool begins);
 };
 

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The operator looks at what the members have applied, as the nemesis does, and says again what they have not: words come late, twice, or
- * not at all. So a name is never used for a second key, and who uses one takes the newest generation that he sees.
+ * The simulated operator who creates, renews and revokes keys for `sim --keys`. Like the nemesis, it inspects the state that the metadata
+ * servers have applied, and repeats each command until it has taken effect. Commands may therefore arrive late, twice or never. For that
+ * reason a name is never reused for a second key, and a client switches to the newest generation of its key that is visible.
  */
 #include "sim/keyring.h"
 
@@ -19,12 +20,12 @@
 
 enum { GUESTS_MAX = 10, TICK_MS = 50, SHARE_NONCE = 0x5ba9e };
 
-struct asked { /* by a guest */
+struct asked { /* a request of a guest */
     struct {
         uint64_t id;
         uint32_t guest, server;
     } key;
-    bool in_vain; /* the server knew that the key was revoked, each time that it came */
+    bool in_vain; /* Each time the request arrived, the server knew that the key was revoked. */
     UT_hash_handle hh;
 };
 
@@ -34,17 +35,17 @@ struct keyring {
     struct guest guests[GUESTS_MAX];
     unsigned n_guests;
     uint64_t say_at, next_guest_at, never_at;
-    uint64_t switch_at[CLIENTS_MAX]; /* to the newest generation; 0: it has it */
-    uint32_t shown[CLIENTS_MAX];     /* generation; 0: no key */
-    uint64_t version; /* of the newest list that was seen: members that start show older ones */
-    /* the share's beginning */
+    uint64_t switch_at[CLIENTS_MAX]; /* when to switch to the newest generation; 0 if no switch is pending */
+    uint32_t shown[CLIENTS_MAX];     /* the generation in use; 0 without a key */
+    uint64_t version; /* of the newest key list seen so far; a restarting server shows an older one */
+    /* A session of the operator, which creates the share. */
     struct sim_node *node;
     struct env *env;
     struct net_port *ports[MEMBERS_MAX];
     uint64_t share, session, nonce, id;
     struct asked *asked;
     struct wire_arena arena;
-    bool said; /* nothing is left to be said */
+    bool said; /* No command remains to be sent. */
 };
 
 static uint64_t some(struct keyring *k, uint64_t min_ms, uint64_t max_ms)
@@ -61,7 +62,7 @@ static struct fsm *fsm_of(const struct member *m)
     return f && fsm_formatted(f) && memcmp(fsm_genesis(f)->cluster.p, "simulatedcluster", 16) == 0 ? f : NULL;
 }
 
-/* Of the member that has applied most. */
+/* Returns the state machine of the metadata server that has applied the most entries. */
 static struct fsm *newest(struct cluster *c)
 {
     struct fsm *f = NULL;
@@ -210,7 +211,7 @@ void keyring_show(struct sim_node *node, uint64_t key, uint32_t generation)
     sim_net_reset(node);
 }
 
-/* True: @req is to be said for the client. */
+/* Advances the key of client @i. Returns true if the command @req has to be sent for it. */
 static bool client_tick(struct keyring *k, unsigned i, const struct cluster_keys *l, char name[16], struct key_admin_req *req)
 {
     const struct key_info *key;
@@ -281,7 +282,7 @@ static void guest_new(struct keyring *k)
     g->cl = (struct client){.c = k->c, .index = 100 + k->n_guests++, .node = sim_node_new(k->c->s, g->name)};
 }
 
-/* Nothing that it did comes true any more. */
+/* Called when the revocation is seen. From here on, no operation of the guest may take effect. */
 static void guest_ends(struct keyring *k, struct guest *g)
 {
     struct attr a;
@@ -306,7 +307,7 @@ static bool guest_tick(struct keyring *k, struct guest *g, const struct cluster_
         req->dir = wire_str_of("/share");
     }
     if (!key) {
-        g->gone = k->c->stopping; /* if it is made later, nobody has it */
+        g->gone = k->c->stopping; /* If the key is still created, nobody uses it. */
         return !g->gone;
     }
     if (!g->revoke_at) {
@@ -420,7 +421,7 @@ static bool all_said(struct cluster *c)
     return c->keyring->said;
 }
 
-/* All servers that are in the cluster have the list of the leader. */
+/* Returns whether all servers of the cluster have the newest key list. */
 static bool all_know(struct cluster *c)
 {
     const struct cluster_keys *l = keyring_list(c), *its;

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A simulated cluster that ages (life_main.c), and an operator who does only what `tercet status` suggests (life_operator.c). */
+/*
+ * Shared declarations of sim-life, which takes a simulated cluster through growth, full disks and failures (life_main.c, life_outages.c).
+ * An operator who does only what `tercet status` suggests (life_operator.c) must be able to make it healthy again.
+ */
 #pragma once
 
 #include "admin/report.h"

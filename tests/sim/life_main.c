@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The life story of a cluster with unequal disks. In each episode it fills up with bytes or inodes, and then has some mishaps while it is
- * full. An operator who does only what status suggests must make it HEALTHY and writable again, with every synced file on three disks.
+ * sim-life: simulates the life cycle of a cluster with unequal disks. In each episode the cluster runs out of bytes or inodes, and then
+ * suffers failures while it is full. An operator who does only what status suggests must make it HEALTHY and writable again, with every
+ * synced file on three disks.
  */
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The operator reads the text of the suggested actions, picks one of the alternatives at random, and does no more than it asks for. They
- * know nothing else, except which disks have failed and where another program has left data.
+ * The simulated operator of sim-life. The operator reads the text of the actions that `tercet status` suggests, picks one of the
+ * alternatives at random, and does no more than it asks for. They know nothing else, except which disks have failed and where another
+ * program has left data.
  */
 #include <inttypes.h>
 #include <string.h>

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Other programs fill the disks of some servers, or of all at once as if they shared one, to the last byte; after some seconds
- * they make room. Some of them go on taking what is removed meanwhile.
+ * FAULT_FULL: other programs fill the disks of some servers to the last byte, or those of all servers at once as if they shared a disk, and
+ * free the space again some seconds later. Sometimes they also take any space that the servers free in the meantime.
  */
 #include "sim/nemesis_int.h"
 
-#define DROPPED_NS (10 * NS_PER_S) /* what was refused is given up within that time */
+#define DROPPED_NS (10 * NS_PER_S) /* Clients give up on refused writes within this time. */
 
 static void full_set(struct nemesis *n, bool take)
 {
@@ -27,7 +27,7 @@ static void full_begin(struct nemesis *n)
     cluster_log(n->c, "others fill disks: %x%s", f->nodes, f->greedy ? ", again and again" : "");
 }
 
-/* What is not synced may be dropped, and be seen by others to be gone before its writer asks. */
+/* Tells the checkers that unsynced data may be dropped, and that other clients may notice this before its writer does. */
 static void full_may_lose(struct nemesis *n)
 {
     for (unsigned i = 0; i < n->c->opt.n_client; i++)

@@ -1,9 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * FAULT_MOUNTS: some stores, or all, lose power and start on the empty directory below their mount points; their disks come back
- * later. Now and then an operator believes that one of them is lost. Nothing may be lost by all that, and nobody has to do a thing but
- * for a store that is told that it is not needed: its files are moved out of the way then. The next time comes when all copies are there:
- * of stores that were replaced in error the good copies lie below the mount points, out of reach once the disks are back.
+ * FAULT_MOUNTS: some or all storage nodes restart without their disks, on the empty directory below the mount point, and the disks are
+ * mounted again later. Sometimes the operator wrongly declares one of the disks lost. None of this may lose data. It must not need the
+ * operator either, except that the files of a node that is told that it is no longer needed are moved out of the way.
+ *
+ * The fault strikes again only when all replicas are in place. If a disk was replaced in error, the good replicas are below the mount
+ * point, and become unreachable once the disk is mounted again.
  */
 #include "sim/nemesis_int.h"
 

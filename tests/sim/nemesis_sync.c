@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Syncs that fail, once each. The disk has lost what they were for, while memory still has it (sim_disk.c): the server ends, or
- * notes that its disk fails, and the next one must not rely on what it reads. The operator finds that the disk is sound.
+ * FAULT_SYNC: a single sync call of a server fails. The data never reaches the disk, but stays readable in the page cache (sim_disk.c). The
+ * server exits or marks its disk as failing, and after a restart it must not assume that what it reads is durable. The simulated operator
+ * then finds the disk to be sound.
  */
 #include "sim/nemesis_int.h"
 
@@ -22,7 +23,7 @@ void sync_tick(struct nemesis *n)
     cluster_log(c, "%s: a sync will fail", sim_node_host(cluster_node(c, i)));
 }
 
-/* A store says that its disk fails until it is started again. */
+/* Restarts the affected servers, because a storage node reports its disk as failing until it is restarted. */
 void sync_heal(struct nemesis *n)
 {
     for (unsigned i = 0; i < n->n_nodes; i++) {

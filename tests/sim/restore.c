@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Performs metadata dumps, loads and recoveries in the simulated cluster, by sending the requests that the `tercet` commands send. */
 #include "sim/restore.h"
 
 #include <string.h>

@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Each actor appends to, overwrites, syncs and deletes files in its own directory, and takes snapshots of it. Every cell of a file names
- * that file and the write that filled it. The checks are the promises of the guide's "After a restore":
+ * The workload of `sim --restores`, during which an operator restores older metadata. Each actor appends to, overwrites, syncs and deletes
+ * files in its own directory, and takes snapshots of it. Every cell of a file names that file and the write that filled it. The checks are
+ * the promises that the guide makes for the time after a restore:
  *
- *  - No file shows another file's data.
- *  - After an fsync that succeeded, the file has everything that was written through that descriptor.
- *  - A file that was synced before the restore point, and not changed since, is intact.
- *  - A snapshot is unchanged or gone, and is not gone if it was taken before the restore point and never deleted.
- *  - A file with a synced write from after the restore point is listed, or its data is in lost+found.
+ * - No file shows another file's data.
+ * - After an fsync that succeeded, the file has everything that was written through that descriptor.
+ * - A file that was synced before the restore point, and not changed since, is intact.
+ * - A snapshot is unchanged or gone, and is not gone if it was taken before the restore point and never deleted.
+ * - A file with a synced write from after the restore point is listed, or its data is in lost+found.
  */
 #include "sim/restore_work.h"
 

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Parses the options of a simulator, and runs each of its seeds in a child process. */
 #include "sim/seed_runner.h"
 
 #include <inttypes.h>
@@ -23,7 +24,7 @@ int seed_runner_main(int argc, char **argv, run_fn *run)
     }
     for (uint64_t i = 0; i < runs && !failed; i++) {
         int status = 1;
-        pid_t pid = fork(); /* a killed gateway's memory goes with the process */
+        pid_t pid = fork(); /* The memory of killed gateways is freed only when the process exits. */
 
         if (pid == 0)
             _exit(run(seed + i, seconds, verbose) ? 0 : 1);

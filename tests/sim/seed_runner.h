@@ -1,11 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The main() of a program that runs one simulated world after the other, each from a seed and in a process of its own. */
+/*
+ * The shared main() of the smaller simulators, such as sim-gateway and sim-life. It runs one simulation for each seed, each in a child
+ * process, and stops at the first failure, for which it prints the command that replays it.
+ */
 #pragma once
 
 #include "common/base/base.h"
 
-/* True: all was right. */
+/* Runs the simulation for one seed, and returns whether all checks passed. */
 typedef bool run_fn(uint64_t seed, uint64_t seconds, bool verbose);
 
-/* Options: [--seed=N] [--runs=N] [--time=SECONDS] [--verbose]. Returns an exit status. */
+/* Accepts the options [--seed=N] [--runs=N] [--time=SECONDS] [--verbose], and returns the exit status. */
 int seed_runner_main(int argc, char **argv, run_fn *run);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Metadata servers change their address while a client is working (PROTOCOL 1.6). */
+/* Scripted cases in which metadata servers change their addresses while a client keeps working (PROTOCOL 1.6). */
 #include <stdio.h>
 #include <string.h>
 

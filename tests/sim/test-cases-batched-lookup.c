@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Who goes through a directory name after name asks the leader for many of them together (client/writeback/batch_lookup.c): the requests
- * for single names are counted.
+ * Scripted cases for batched lookups (client/writeback/batch_lookup.c). A client that looks up, moves or deletes the entries of a directory
+ * one by one must fetch many of them from the leader at once. The cases count the requests for single names.
  */
 #include <stdio.h>
 #include <string.h>

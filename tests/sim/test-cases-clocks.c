@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Scripted cases: clocks that are minutes off. Who leads with one hands over, once; where nobody can know better nobody does; the
- * times of files go on without a leap. And a new leader calls no clock wrong that is right.
+ * Scripted cases for clocks that are wrong by minutes (PROTOCOL 9.5). A leader with such a clock transfers the leadership once, but not if
+ * no majority agrees on the time, and the timestamps of files do not jump. A new leader must not report a correct clock as wrong.
  */
 #include <stdlib.h>
 #include <string.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Scripted cases of clones (PROTOCOL 16): what they show when their source changes or goes, what a cut leaves in the trash, and trees
- * whose maker or leader dies.
+ * Scripted cases for clones (PROTOCOL 16). They check what a clone contains after its source is changed or deleted, which previous version
+ * a truncation leaves in the trash, and what becomes of a cloned tree if the client or the leader dies while creating it.
  */
 #include <string.h>
 #include <sys/stat.h>

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* No operation waits for the timeout of a dentry in another client's kernel, or in its own (docs/internals/FUSE.md 4). */
+/*
+ * Scripted cases which check that no operation waits for a dentry to time out, whether in the kernel of another client or in that of its
+ * own (docs/internals/FUSE.md 4).
+ */
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>

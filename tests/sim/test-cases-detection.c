@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Failure detection: the configured times apply, and a leader that could not listen does not call running storage nodes down. */
+/*
+ * Scripted cases for failure detection. The configured timeouts must apply, and a leader that could not receive heartbeats must not declare
+ * running storage nodes down.
+ */
 #include <string.h>
 
 #include "common/wire/schema.h"

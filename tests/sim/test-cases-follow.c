@@ -1,5 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What a client costs that reads a file, or merely keeps it open, while another client writes it (PROTOCOL 4.4, 8.1). */
+/*
+ * Scripted cases for a client that reads a file, or merely keeps it open, while another client writes it, as with `tail -f` (PROTOCOL 4.4
+ * and 8.1). They check that the reader sees every change, and count the blocks that it fetches and the leases that it takes from the
+ * writer.
+ */
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>

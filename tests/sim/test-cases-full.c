@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Scripted cases: others fill the disks of members to the last byte. What grows is refused once too few have room; the rest goes on,
- * and so does all when one alone is full, the leader or not.
+ * Scripted cases in which the servers' disks run out of bytes or inodes. Operations that need more space are refused once too few servers
+ * have any, while the others, such as deletions, continue. If only one metadata server is full, everything continues, even if it is the
+ * leader.
  */
 #include <stdio.h>
 #include <sys/stat.h>

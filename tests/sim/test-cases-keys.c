@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Scripted cases: keys are revoked and renewed at the worst moment (PROTOCOL 12.4). */
+/* Scripted cases in which client keys are revoked and renewed at critical moments, such as during a write or a failover (PROTOCOL 12.4). */
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Names in a large directory cost what they cost in a small one: what is asked of the leader, and how often room is made, is
- * counted here.
+ * Scripted cases which check that an operation costs no more in a large directory than in a small one. They count the requests to the
+ * leader and how often the client evicts cached entries, and test the Bloom filter that answers lookups of missing names.
  */
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Several clients that use one file take turns (PROTOCOL 3.11, 3.12). The cases count log entries, and measure waits in simulated time.
+ * Scripted cases in which several clients use one file and take turns with its write lease (PROTOCOL 3.11 and 3.12). The cases count log
+ * entries, and measure waits in simulated time.
  */
 #include <string.h>
 #include <sys/stat.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Scripted cases: storage nodes that start without their disks, on the empty directory below the mount point. What is asked:
- * is anything replaced that is needed, and is all there when the disks are.
+ * Scripted cases in which storage nodes start without their disks, on the empty directory below the mount point (PROTOCOL 6.1). The cluster
+ * must not replace a disk that it still needs, and all data must be available once the disks are mounted again.
  */
 #include <stdio.h>
 #include <string.h>

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Reads prefer the nearest replica unless it is slow or busy, and still ask a read quorum (PROTOCOL 4.4). */
+/*
+ * Scripted cases which check that reads prefer the nearest replica unless it is slow or busy, and still ask a read quorum (PROTOCOL 4.4).
+ */
 #include <string.h>
 
 #include "client/inodes/inodes.h"

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Mounts fill a quota to the last byte, while mounts, members and stores die (PROTOCOL 15.2 to 15.5). What is used and reserved is
- * never above the limit. In the end the sizes add up to it, and no file lacks a byte that its writer was told of.
+ * Scripted cases in which clients fill a quota to the last byte while clients, metadata servers and storage nodes die (PROTOCOL 15.2 to
+ * 15.5). Used and reserved space together must never exceed the limit. In the end the file sizes must add up to the limit, and every
+ * acknowledged byte must be present.
  */
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What reads cost: of files that another client has just written and closed (PROTOCOL 3.5), and at random in a large file (4.4). */
+/*
+ * Scripted cases that check the cost of reads: of files that another client has just written and closed (PROTOCOL 3.5), and of random
+ * blocks of a large file (4.4).
+ */
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>

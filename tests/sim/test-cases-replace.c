@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Scripted cases about files whose content is replaced (PROTOCOL 5.5): whoever dies in between leaves the old or the new. And
- * about files that are removed (5.7): who still has one open reads what was written last.
+ * Scripted cases for files that are replaced by a rename (PROTOCOL 5.5): whichever process dies in between, the name must have either the
+ * old or the new content. Further cases check that a client that has a deleted file open reads what was last written to it (5.7).
  */
 #include <string.h>
 #include <sys/stat.h>

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Scripted cases: a block has rotted on one store, and its version is lost there (PROTOCOL 4.9). Then the writer of the file dies. The
- * repair waits for the reconciliation, and that store takes the block from no other that reconciles. Still both come to their end.
+ * Scripted cases for bit rot (PROTOCOL 4.9). A block is corrupt on one storage node, which also loses its version, and then the file's
+ * writer dies. The repair waits for the reconciliation, and that node accepts the block from no other node that is reconciling. Both must
+ * complete nevertheless.
  */
 #include <stdio.h>
 #include <string.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Scripted cases: calls that wait while their session ends (PROTOCOL 2.4, 11.4, 11.9). Client 0 has a lock and a directory of its own,
- * and is cut off. Client 1 wants the lock, which ends the session.
+ * Scripted cases for calls that are waiting when their session expires (PROTOCOL 2.4, 11.4 and 11.9). Client 0 holds a lock and a directory
+ * delegation, and is cut off from the cluster. Client 1 then requests the lock, which makes the leader expire client 0's session.
  */
 #include <string.h>
 #include <sys/stat.h>

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Snapshots of a whole cluster (PROTOCOL 13): two mounts write numbered records, each into files of its own, while snapshots are
- * made and members and stores die. Each snapshot has a prefix of what was written, with all that was acknowledged before it was
- * asked for, and reads as the same whenever it is read again.
+ * Scripted cases for snapshots in a whole cluster (PROTOCOL 13). Two clients write numbered records, each into its own files, while
+ * snapshots are taken and metadata servers and storage nodes die. Each snapshot must contain a prefix of the records that includes all
+ * those acknowledged before it was requested, and must read the same every time.
  *
- * Record n goes to block n % BLOCKS of a file, over an older one: what a snapshot sees is mostly not there any more.
+ * Record n overwrites block n % BLOCKS of a file, so most of what a snapshot contains no longer exists in the live file.
  */
 #include <limits.h>
 #include <stdlib.h>

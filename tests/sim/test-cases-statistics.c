@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What is counted, in a whole cluster: every daemon and mount that did anything says so in its log, once in 5 minutes; the leader knows
- * what mounts did, and the next one does, too.
+ * Scripted cases for activity statistics in a whole cluster. Every daemon and client that was active logs a summary once in five minutes,
+ * and the clients' counters reach the leader, and also its successor.
  */
 #include <stdio.h>
 #include <string.h>

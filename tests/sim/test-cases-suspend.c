@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Scripted cases about mounts that stood still (PROTOCOL 2.7 to 2.9, 3.8): client 0 has written two files and synced neither
- * when it is cut off; others want one of them; then it is heard again.
+ * Scripted cases for a client that was suspended with dirty data (PROTOCOL 2.7 to 2.9, and 3.8). Client 0 has written two files and synced
+ * neither when it is cut off. Other clients then access one of the files, and client 0 reconnects. Its data must survive unless another
+ * client has written the file.
  */
 #include <string.h>
 #include <sys/stat.h>

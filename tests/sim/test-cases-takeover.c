@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Scripted cases about clients whose state outlives them (FUSE.md 7): client 0 is killed at a bad moment, and another process goes on
- * where it was.
+ * Scripted cases for the takeover of a client (FUSE.md 7). Client 0 is killed at a critical moment, and a new process must continue from
+ * its takeover state without losing or repeating an operation.
  */
 #include <stdio.h>
 #include <string.h>

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Scripted cases: what was removed comes back though whoever removed it is dead and another member leads.
+ * Scripted cases for the trash (PROTOCOL 14). Deleted files can be restored even after the deleting client has died and the leader has
+ * changed.
  */
 #include "sim/scene.h"
 #include "sim/workload.h"

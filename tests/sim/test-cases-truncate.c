@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Scripted cases about files that are cut to nothing and written anew (PROTOCOL 5.6): whoever dies in between leaves the old or the new.
+ * Scripted cases for files that are truncated to zero and rewritten (PROTOCOL 5.6). Whichever process dies in between, the file must end up
+ * with either its old or its new content.
  */
 #include <string.h>
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Names written behind (PROTOCOL 11): what is there when the client dies that has answered them itself. It works in a directory that it
- * has made.
+ * Scripted cases for asynchronous metadata (PROTOCOL 11). They check which operations survive when a client that has completed them locally
+ * dies. The client works in a directory that it has created, so it holds the delegation.
  */
 #include <stdio.h>
 #include <string.h>

@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Snapshots of the root come and go while others work. Each is a set of the same models, which say what it must show:
+ * The simulator's snapshot workload. It creates, reads and deletes snapshots of the workloads' root directory while other actors work. Each
+ * snapshot gets its own copy of the other workloads' models, which says what it must contain:
  *
- * shared files: it read all cells at one moment, while it was made: a read like any other in the history.
- * turn-taking files, names, trees: some are held while it is made, and it has what the model has then.
+ * - For shared files, the snapshot counts as a read of all cells at one moment during its creation, and is checked like any other read.
+ * - For files with one writer at a time, directory entries and trees, some are paused during the creation, and the snapshot must have what
+ *   their models had then.
  *
- * Whenever it is read again, after whatever faults, it shows the same. Its inodes have numbers of their own.
+ * A snapshot must show the same content whenever it is read again, after any faults. Its inodes have their own numbers (ino_in_view()).
  */
 #include <stdio.h>
 
@@ -17,12 +19,12 @@ enum { SHOTS_MAX = 4 };
 
 struct shot {
     struct view view;
-    struct models m; /* NULL: not known */
+    struct models m; /* A model is NULL if that part of the snapshot is unknown. */
 };
 
 struct shots {
     struct cluster *c;
-    struct models *m; /* of what there is now */
+    struct models *m; /* the models of the live tree */
     uint64_t root;
     struct shot shots[SHOTS_MAX];
     unsigned n, names;
@@ -65,7 +67,7 @@ uint64_t ino_in_view(const struct view *v, uint64_t ino)
 
 /* ---- made ------------------------------------------------------------------------------------------ */
 
-/* Those in which nobody works until let_go(): each is in half of the snapshots, if it can be had. */
+/* The models that are paused until let_go(). Each is paused for half of the snapshots, provided that it becomes idle in time. */
 struct held {
     bool turns[TURN_FILES], names[NAME_TREES];
 };
@@ -106,7 +108,7 @@ static void shot_add(struct shots *s, const struct view *v, const struct held *h
     shot->m.trees = trees_view(s->m->trees, v);
 }
 
-/* It may be refused: somebody did not give up what he was writing, or there is no room for it. */
+/* A snapshot may be refused because a client did not return its write lease, or because the disks are full. */
 static bool refused(struct cluster *c, int r)
 {
     return r == -TC_E_BUSY || (r == -TC_E_NOSPC && (c->opt.faults & FAULT_FULL));

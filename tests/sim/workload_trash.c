@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Directories with files in them are removed name by name, and come back from the trash (PROTOCOL 14). What was synced is never gone: it
- * has its name, or it is in the trash.
+ * The simulator's trash workload (PROTOCOL 14). It creates directories with a few files, deletes them entry by entry, and restores them
+ * from the trash. Whatever was synced must either have its name or be in the trash. A tree goes through these states:
  *
- *   NONE ──made, synced──► THERE ──removed──► REMOVED ──restored──► THERE
- *                                                └──dropped, or not kept──► NONE
+ *   NONE ──created, synced──► THERE ──deleted──► REMOVED ──restored──► THERE
+ *                                                   └──purged, or not retained──► NONE
  *
- * An operation without an answer may be half done, or be done later. Then the tree is left alone until the end (UNSURE), when each name that
- * is not there has to come back.
+ * An operation with an unknown outcome may be half done, or may take effect later. The tree then becomes UNSURE and is left alone until the
+ * end of the run, when each of its missing entries must be restorable.
  */
 #include <stdio.h>
 #include <string.h>
@@ -24,14 +24,14 @@ struct tree {
     unsigned files;
     enum state state;
     uint64_t dir;         /* its inode */
-    uint64_t ghost_until; /* UNSURE: something may still be done to it */
+    uint64_t ghost_until; /* In state UNSURE, an earlier operation may still take effect until this time. */
     bool busy, held;
-    bool restored; /* what was in it may have ended in the trash, for want of room */
+    bool restored; /* Some of its files may have been purged from the trash for lack of space. */
 };
 
 struct trees {
     struct cluster *c;
-    bool view; /* as a snapshot has them */
+    bool view; /* These are the trees of a snapshot. */
     uint64_t parent;
     struct tree trees[TREES_MAX];
     unsigned n;
@@ -177,26 +177,29 @@ void trees_setup(struct actor *a, struct trees *t, uint64_t dir)
         cluster_fail(a->c, "set-up of trees: %s", tc_error_name(r));
 }
 
-/* While stores or members are full names end before their time (14.5), and nothing can be made. */
+/* While servers' disks are full, the trash is purged early (PROTOCOL 14.5) and nothing can be created. */
 static bool no_room(const struct actor *a, int r)
 {
     return (a->c->opt.faults & FAULT_FULL) && (r == -TC_E_NOSPC || r == -TC_E_NOENT);
 }
 
-/* @x was to be @then. */
+/* Records the result @r of the operation @what, which should have taken @x to the state @then. */
 static void judge(struct actor *a, struct tree *x, int r, enum state then, const char *what)
 {
     if (r == 0) {
         x->state = then;
         return;
     }
-    x->state = x->state == NONE || no_room(a, r) ? NONE : UNSURE; /* what was not synced is nobody's */
+    x->state = x->state == NONE || no_room(a, r) ? NONE : UNSURE; /* An unsynced tree need not survive. */
     x->ghost_until = sim_now(a->c->s) + 60 * NS_PER_S;
     if (!no_room(a, r) && !outcome_unknown(a, r, what))
         cluster_fail(a->c, "%s: %s: %s", x->name, what, tc_error_name(r));
 }
 
-/* What was there for less than a second need not be kept. By the group's clock, which may stand still: so says the last change above. */
+/*
+ * The trash need not retain what existed for less than a second. That is measured on the cluster's clock, which may stand still, so the
+ * parent's modification time serves as the current time.
+ */
 static bool is_old(struct actor *a, struct trees *t, struct tree *x)
 {
     int r = a_lookup(a, t->parent, x->name);
@@ -209,7 +212,10 @@ static bool is_old(struct actor *a, struct trees *t, struct tree *x)
     return r == 0 && a->mtime > changed + 1100 * NS_PER_MS;
 }
 
-/* As `rm -r` of what is above does it: the client may ask for the other trees ahead (client/writeback/delegation_request.c). */
+/*
+ * Deletes the tree while its parent is open and listed, as under `rm -r` of the parent. The client may then request the delegations of the
+ * other trees in advance (client/writeback/delegation_request.c).
+ */
 static int tree_remove_listed(struct actor *a, struct trees *t, struct tree *x)
 {
     struct tc_client *tc = a->cl->tc;
@@ -269,7 +275,7 @@ void trees_turn(struct actor *a, struct trees *t)
     }
 }
 
-/* Whatever of it is not there has to be in the trash. */
+/* Restores every missing part of the tree, which must be in the trash. */
 static int tree_mend(struct actor *a, struct trees *t, struct tree *x)
 {
     uint64_t now = sim_now(a->c->s), dir;
