@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What happens to machines as people run them: disks that are mounted late, mounts that sleep, disks that are full to the last
-byte, metadata that is restored from a dump. More events for nemesis.py.
+"""Further faults for chaos.py, which extend those of nemesis.py: disks that are mounted late, clients that are suspended, disks that are
+filled to the last byte, and metadata that is restored from a dump.
 
-None of it may lose anything that was acknowledged; what was written and not synced on a mount that slept is there, too.
+None of them may lose acknowledged data. Even the unsynced writes of a suspended client must survive.
 """
 import contextlib, errno, os, signal, subprocess, time
 from collections.abc import Iterator
@@ -21,7 +21,7 @@ class Machines(Nemesis):
     # ---- a data disk that is not mounted when its daemon starts ----
 
     def hide(self, name: str) -> None:
-        """What is there without the disk: an empty directory."""
+        """Replaces the data directory of @name with an empty one, as if its disk were not mounted."""
         path = self.c.data(name)
         if os.path.ismount(path):
             subprocess.run(['umount', '-l', path], check=True)
@@ -30,7 +30,7 @@ class Machines(Nemesis):
             os.makedirs(path)
 
     def show(self, name: str) -> None:
-        """The disk is there. What a daemon wrote below it goes."""
+        """Puts the disk back, and deletes whatever the daemon wrote below the mount point."""
         path = self.c.data(name)
         subprocess.run(['find', path, '-mindepth', '1', '-delete'], check=True)
         if os.path.isdir(path + '.disk'):
@@ -40,7 +40,7 @@ class Machines(Nemesis):
             subprocess.run(['mount', '--bind', self.c.disk(name), path], check=True)
 
     def absent(self) -> Event:
-        """Servers lose power, and start before their disks are mounted: some of the stores, or everybody."""
+        """Servers are killed, and restart before their disks are mounted. This affects storage nodes, and sometimes metadata servers."""
         kinds = self.stores() + (self.metas() if self.rnd.random() < 0.3 else [])
         names = self.rnd.sample(kinds, self.rnd.choice((1, 2, len(kinds))))
         self.log('disks of %s are not mounted at the start' % ' '.join(sorted(names)))
@@ -61,7 +61,7 @@ class Machines(Nemesis):
     # ---- a mount that sleeps ----
 
     def nap(self) -> Event:
-        """A laptop's lid is closed with unsaved files on it, while others read one of them."""
+        """A client is suspended with unsynced files, as on a laptop, while another client reads one of them."""
         m = self.rnd.choice(self.c.mounts)
         others = [o for o in self.c.mounts if o is not m]
         top = os.path.join(m.path, 'nap')
@@ -72,7 +72,7 @@ class Machines(Nemesis):
             with open(os.path.join(top, n), 'w') as f:
                 f.write(text + n)
         fd = os.open(top, os.O_RDONLY)
-        os.fsync(fd)  # the names alone: those that were written behind may be lost when another needs the directory
+        os.fsync(fd)  # Sync only the directory, because asynchronous metadata may be lost when another client needs it.
         os.close(fd)
         self.log('%s sleeps, with unsaved files' % os.path.basename(m.path))
         m.signal(signal.SIGSTOP)
@@ -93,11 +93,11 @@ class Machines(Nemesis):
     # ---- with the programs at rest ----
 
     def restore(self) -> Event:
-        """All members lose their disks, and the metadata comes from a dump. Nobody unmounts."""
+        """All metadata servers lose their disks, and the metadata is restored from a dump while the clients stay mounted."""
         self.c.wait_whole()
         dump = os.path.join(self.c.dir, 'dump')
         with self.c.at_rest():
-            yield 3  # what programs wrote without a sync is saved by now
+            yield 3  # By now, the programs' unsynced writes have been flushed.
             self.c.tercet('meta', 'dump', dump)
             self.log('all members lose their disks')
             for n in self.metas():
@@ -113,7 +113,7 @@ class Machines(Nemesis):
             os.unlink(dump)
 
     def full(self) -> Event:
-        """Somebody fills all disks to the last byte: growth is refused, nothing else."""
+        """Another program fills all data disks. New data must be refused, but reading, truncating, renaming and deleting must work."""
         m = self.rnd.choice(self.c.mounts)
         top = os.path.join(m.path, 'full')
         with self.c.at_rest():
@@ -144,7 +144,7 @@ class Machines(Nemesis):
             subprocess.run(['rm', '-rf', top], check=True)
 
     def refused(self, top: str) -> None:
-        """More than any reserve holds. It may fail at the write, the sync or the close, but it must say why."""
+        """Writes more than any reserved space holds. That must fail with ENOSPC, whether in write, fsync or close."""
         try:
             with open(os.path.join(top, 'more'), 'wb', buffering=0) as f:
                 for _ in range(600):

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Snapshots during a storm (chaos.py): each shows what there was, and the same whenever and wherever it is read again."""
+"""Takes snapshots during a run of chaos.py, and checks that each shows the tree as it was, whenever and on whichever mount it is read."""
 import errno, hashlib, itertools, os, random, shutil, sqlite3, threading, traceback
 from collections.abc import Sequence
 from contextlib import closing
@@ -37,7 +37,7 @@ def same(what: str, want: Tree, got: Tree) -> None:
 
 
 class Keeper(threading.Thread):
-    """Makes a snapshot of @mount every so many seconds. @programs (chaos.Program) rest in turn; the others are in the middle of things."""
+    """Takes a snapshot of @mount every @seconds. For each, one of the @programs (chaos.Program) is paused, so that its files are known."""
 
     def __init__(self, mount: str, programs: Sequence[Any], seconds: float, seed: int, scratch: str):
         super().__init__(daemon=True)
@@ -65,7 +65,7 @@ class Keeper(threading.Thread):
             try:
                 os.mkdir(path)
             except OSError as e:
-                if e.errno != errno.EBUSY:  # a mount is silent, or a file waits for a store that is away
+                if e.errno != errno.EBUSY:  # A client is not answering, or a file is waiting for a storage node that is down.
                     raise
                 self.busy += 1
                 return
@@ -77,7 +77,7 @@ class Keeper(threading.Thread):
         self.database(os.path.join(path, 'sqlite'))
 
     def database(self, path: str) -> None:
-        """A copy, for there may be a transaction to roll back."""
+        """Checks the SQLite database in a snapshot. It uses a copy, because SQLite may have to roll back a transaction."""
         copy = os.path.join(self.scratch, 'database')
         if not os.path.exists(path + '/data.db'):
             return
@@ -95,7 +95,7 @@ class Keeper(threading.Thread):
         return sum(map(len, self.kept[name].values()))
 
     def verify_all(self, mount: str) -> int:
-        """How many names were read."""
+        """Verifies all retained snapshots through @mount, and returns the number of entries that were read."""
         return sum(self.verify(mount, name) for name in self.kept)
 
     def remove(self, name: str) -> None:

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Range and the headers that begin with If-, one a line; and those that say who asks. */
+/*
+ * Fuzzes the gateway's parsers for the Range, If-Match, If-None-Match, If-Modified-Since and If-Unmodified-Since headers, which are the
+ * lines of the input. The same lines also go through the checks for the Host header and for cross-site requests.
+ */
 #include <string.h>
 
 #include "fuzz/fuzz.h"

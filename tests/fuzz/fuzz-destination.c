@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The header Destination, and behind a line break the request's Host. */
+/*
+ * Fuzzes the parser for the Destination header of MOVE and COPY. The first line of the input is that header, and the rest is the request's
+ * Host. An accepted path must consist of valid file names.
+ */
 #include <string.h>
 
 #include "fuzz/fuzz.h"

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Forms: what is found in a body does not depend on how it is cut into pieces, and every byte is found once. */
+/* Fuzzes the parser for multipart forms. The parts and their data must not depend on how the body is split into pieces. */
 #include <string.h>
 
 #include "fuzz/fuzz.h"

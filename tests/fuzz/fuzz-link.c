@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What strangers say first, and key files. Nobody becomes known by it, and nothing is delivered. */
+/*
+ * Fuzzes the first handshake message of an unauthenticated connection, which must never complete the handshake, and the parser for key
+ * files.
+ */
 #include <stdio.h>
 
 #include "common/env/os_keys.h"

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Paths in addresses: what is accepted are names that a directory can have, and their address means them again. */
+/*
+ * Fuzzes the parser for paths in the gateway's URLs. An accepted path must consist of valid file names, and must be unchanged after it is
+ * encoded as a URL and parsed again.
+ */
 #include <string.h>
 
 #include "fuzz/fuzz.h"

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* TLS records as somebody on the way may change them: none opens but what was sealed. */
+/* Fuzzes the decryption of TLS records. Only an unmodified record that was encrypted with the right key may be accepted. */
 #include "common/auth/tls_records.h"
 #include "fuzz/fuzz.h"
 

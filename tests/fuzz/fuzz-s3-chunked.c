@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* aws-chunked bodies. The first byte chooses the form. The result must not depend on how the body is split into pieces. */
+/*
+ * Fuzzes the decoder for aws-chunked bodies. The first byte of the input chooses the variant. The result must not depend on how the body is
+ * split into pieces.
+ */
 #include "fuzz/fuzz.h"
 #include "gateway/s3/chunked.h"
 #include "gateway/s3/crc.h"

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* S3 resources: an accepted key is a path of valid names that spells the same key, and percent-encoding is reversible. */
+/*
+ * Fuzzes the parser for S3 buckets and keys. An accepted key must be a path of valid names that spells the same key, and percent-encoding
+ * must be reversible.
+ */
 #include "fuzz/fuzz.h"
 #include "gateway/s3/key.h"
 

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The S3 attribute of a file, which anyone on a mount can set: it yields no broken header, and no part outside the file. */
+/*
+ * Fuzzes the parser for the extended attribute that holds a file's S3 metadata, which anyone on a mount can set. It must yield no malformed
+ * header, and no part that lies outside the file.
+ */
 #include "fuzz/fuzz.h"
 #include "gateway/s3/record.h"
 

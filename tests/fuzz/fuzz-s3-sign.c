@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* S3 signatures. Each line of the input is a header, or a parameter if it begins with "?". No input is signed with the right secret. */
+/*
+ * Fuzzes the verification of S3 signatures. Each line of the input is a header, or a query parameter if it begins with "?". No input is
+ * signed with the right secret.
+ */
 #include "fuzz/fuzz.h"
 #include "gateway/s3/sign.h"
 

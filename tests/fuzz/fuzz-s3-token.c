@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Tokens of S3 listings: formatting what was parsed gives the same text, so no part of a key is ever lost. */
+/* Fuzzes the continuation tokens of S3 listings. Formatting a parsed token must give the same text, so that no part of a key is lost. */
 #include "fuzz/fuzz.h"
 #include "gateway/s3/token.h"
 

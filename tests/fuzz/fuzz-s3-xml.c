@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The XML of S3 requests: any text that was parsed can be written and read again, and a list of parts is ascending. */
+/* Fuzzes the XML parser for S3 requests. Any text that was parsed can be written and read again, and a list of parts must be ascending. */
 #include "fuzz/fuzz.h"
 #include "gateway/s3/manifest.h"
 

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What time servers answer, and lists of them. What is accepted has a place in time, and nothing is read past the end. */
+/*
+ * Fuzzes the parsers for SNTP replies and for lists of time servers. An accepted reply must have plausible timestamps and the right nonce,
+ * and nothing may be read past the end of the input.
+ */
 #include <string.h>
 
 #include "common/clock/sntp.h"

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What tus clients send as metadata, and what is remembered of an upload: whatever is accepted can be written and read again. */
+/*
+ * Fuzzes the parsers for the metadata of tus clients and for the stored state of a resumable upload. Accepted metadata must be unchanged
+ * after it is stored and parsed again.
+ */
 #include <string.h>
 
 #include "fuzz/fuzz.h"

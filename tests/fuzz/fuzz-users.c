@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What says who somebody is: the users file, cookies and links, the header Authorization. A line that is accepted has a name, a
- * role and a hash that can be used; no text is a session but one that was signed.
+ * Fuzzes the gateway's parsers for credentials: the users file, cookies, login links and the Authorization header. An accepted user must
+ * have a name, a role and a usable hash, and no unsigned text may pass for a session.
  */
 #include <string.h>
 

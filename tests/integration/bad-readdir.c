@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * To be preloaded: while the file named by BAD_READDIR exists, directories whose path ends with what is in it end with EIO
- * behind their first entry, as with a block that cannot be read.
+ * An LD_PRELOAD library that makes readdir() fail, as if a directory had an unreadable block. While the file that $BAD_READDIR names
+ * exists, every directory whose path ends with that file's content returns EIO after its first entry.
  */
-#undef _FILE_OFFSET_BITS /* both names of each call are defined here; on 64 bits they are the same */
+#undef _FILE_OFFSET_BITS /* Both readdir() and readdir64() are defined here. On 64-bit systems they are the same. */
 #include <dirent.h>
 #include <dlfcn.h>
 #include <errno.h>
@@ -35,7 +35,7 @@ struct dirent *readdir(DIR *d)
 
     int before = errno, bad = is_bad(d) && telldir(d) != 0;
 
-    errno = bad ? EIO : before; /* the end of a directory leaves it as it is */
+    errno = bad ? EIO : before; /* At the end of a directory, errno must be unchanged. */
     return bad ? NULL : real(d);
 }
 

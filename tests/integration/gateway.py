@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""tercet-gateway in tests: started for a cluster, asked with curl or, where many ask at once, from here."""
+"""Starts tercet-gateway for a test cluster, and sends requests to it with curl or, for many concurrent requests, with http.client."""
 import http.client, json, os, socket, subprocess
 
 from cluster import Daemon, free_ports, program, wait_until
@@ -27,7 +27,7 @@ class Gateway(Daemon):
         wait_until('the gateway is healthy', lambda: self.alive() and self.ask('GET', '/health') == 200, 60)
 
     def curl(self, path, *args, data=None):
-        """Status, headers (small letters), body."""
+        """Returns the status, the headers with lower-case names, and the body."""
         p = subprocess.run(['curl', '-sS', '-i', '--path-as-is', '--max-time', '60', *args, self.url + path], input=data or b'',
                            capture_output=True, timeout=90)
         if p.returncode == 7:
@@ -50,11 +50,11 @@ class Gateway(Daemon):
         return json.loads(body)
 
     def ask(self, method, path, body=None, **headers):
-        """Only the status of request()."""
+        """Like request(), but returns only the status."""
         return self.request(method, path, body, **headers)[0]
 
     def request(self, method, path, body=None, **headers):
-        """Status, headers and body; "_" in names of headers is "-"."""
+        """Returns the status, the headers and the body. An underscore in the name of a request header stands for a hyphen."""
         c = http.client.HTTPConnection('127.0.0.1', self.port, timeout=90)
         try:
             c.request(method, path, body, {k.replace('_', '-'): v for k, v in headers.items()})

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""File handles, as NFS servers use them."""
+"""Wraps name_to_handle_at() and open_by_handle_at(), so that tests can open files by handle, as an NFS server does."""
 import ctypes
 import os
 import struct
@@ -18,7 +18,7 @@ def handle_of(path):
 
 
 def opened(mount, h, flags=os.O_RDONLY):
-    """A descriptor, or the errno."""
+    """Opens the handle @h on @mount, and returns a descriptor or a negative errno value."""
     at = os.open(mount, os.O_RDONLY)
     try:
         fd = libc.open_by_handle_at(at, h, flags)
@@ -35,7 +35,7 @@ def content(mount, h):
 
 
 def place(mount, h):
-    """Where a directory is."""
+    """Returns the path and the sorted entries of the directory with the handle @h."""
     fd = opened(mount, h)
     assert fd >= 0, os.strerror(-fd)
     try:

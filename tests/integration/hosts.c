@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * To be preloaded: getaddrinfo() knows the names in the file HOSTS ("NAME ADDRESS...") and no others, and asks nobody. Of
- * one whose address is "?" it hears nothing until the file says something else: a name server that does not answer.
+ * An LD_PRELOAD library that replaces the name server. getaddrinfo() resolves only the names in the file $HOSTS, whose lines have the form
+ * "NAME ADDRESS...", and sends no query. If the address is "?", the call blocks until the file changes, like a name server that does not
+ * answer.
  */
 #include <dlfcn.h>
 #include <netdb.h>
@@ -10,7 +11,7 @@
 #include <string.h>
 #include <unistd.h>
 
-/* The addresses of @name, with blanks between; false: there are none. */
+/* Copies the space-separated addresses of @name to @ret, and returns whether the name is listed. */
 static int find(const char *name, char *ret, size_t size)
 {
     const char *path = getenv("HOSTS");

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Keys in tests: made, put into files, listed, and refused."""
+"""Helpers for tests of client keys. They create keys, store them in files, list them, and check that a command or mount is refused."""
 import json, os, subprocess
 
 from cluster import program
@@ -15,7 +15,7 @@ def key_file(c, name, text):
 
 
 def add(c, name, *options, verb='add'):
-    """The key goes to standard output, what people should know to standard error."""
+    """Runs `tercet key add`, stores the key that it prints, and returns the path of that file and the command's standard error."""
     r = subprocess.run([program('tercet'), '--config=' + c.conf, 'key', verb, name, *options], capture_output=True, text=True, timeout=60)
     assert r.returncode == 0, r.stderr
     assert r.stdout.startswith('# Tercet, cluster test: key %s.' % name) and r.stdout.count('\n') == 2, r.stdout
@@ -28,7 +28,7 @@ def refused(c, why, *args):
 
 
 def no_mount(c, why, options, fuse=None):
-    """A mount that is not let in ends, and says why. @fuse: what begins its command line."""
+    """Checks that mounting with @options fails with a message that contains @why. @fuse replaces the start of the command line."""
     path = os.path.join(c.dir, 'none')
     os.makedirs(path, exist_ok=True)
     r = subprocess.run([*(fuse or [program('tercet-fuse')]), *(['-o', options] if options else []), '--config=' + c.conf, path],

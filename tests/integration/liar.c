@@ -1,9 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A client that lies: it opens a session, and then sends every message there is, each of which names one and the same inode. For
- * each it prints what the server said. Nothing in the messages makes sense beyond that, so one that is let in does no harm.
+ * A client that tests the servers' authorization checks. It opens a session and then sends every type of request, with the inode INO in
+ * every inode field, and prints the result of each. The requests are otherwise meaningless, so one that is admitted does no harm.
  *
- *   liar KEYFILE|none INO MEMBER STORE      endpoints of the leader and of a storage node
+ *   liar KEYFILE|none INO MEMBER STORE
+ *
+ * MEMBER is the endpoint of the metadata leader, and STORE that of a storage node.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -35,7 +37,7 @@ static int ask(const char *endpoint, uint16_t type, const void *msg, struct sess
     return r;
 }
 
-/* Every inode that @msg can name is @ino. Lists have one item, in @room. */
+/* Sets every inode field of @msg to @ino. Each list gets one item, which is stored in @room. */
 static void name_all(const struct wire_schema *schema, void *msg, void *room, uint64_t ino)
 {
     for (uint32_t i = 0; i < schema->n_fields; i++) {

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Many threads on two connections of libtercet, with signals and cancellation. The argument is the options of tercet_connect(). */
+/*
+ * The program behind test-library-threads.py. Many threads share two connections of libtercet, with signals and cancellation. The argument
+ * is the option string for tercet_connect().
+ */
 #include <errno.h>
 #include <pthread.h>
 #include <signal.h>

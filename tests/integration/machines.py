@@ -1,6 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Machines for tests of what an administrator types: each has a network address, processes, /etc, /var/lib, /run and a disk of its
-own, and the programs where an installation puts them. All of it is in namespaces, and gone with them (root only)."""
+"""Simulated machines on a private network, for tests that run an administrator's commands. They require root.
+
+Each machine is a set of namespaces with its own IP address, processes, /etc, /var/lib, /run and data disks, and has Tercet's programs
+installed. Everything that it writes there disappears with it.
+"""
 import contextlib
 import os
 import shutil
@@ -11,7 +14,7 @@ import tempfile
 from cluster import LET_GO, need_root, program, skip, wait_until, write
 
 TOOLS = os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'tools')
-ENDS = ['setpriv', '--pdeathsig', 'KILL']   # with this process
+ENDS = ['setpriv', '--pdeathsig', 'KILL']   # A command with this prefix dies with this process.
 # What is written stays in a tmpfs. The last line says that nothing of the real machine can be written any more.
 PREPARE = '''set -e
 mount --make-rprivate /
@@ -91,28 +94,28 @@ class Machine:
         return ['nsenter', '-t', str(self.pid), '-m', '-n', '-p', 'env', 'PATH=/usr/sbin:' + os.environ['PATH'], 'sh', '-c', command]
 
     def sh(self, command, status=0, timeout=60):
-        """What it prints; it must end with @status."""
+        """Runs @command on the machine and returns its output. It must exit with @status."""
         r = subprocess.run(self.args(command), stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
                            timeout=timeout, check=False)
         assert r.returncode == status, '%s: %s: %d\n%s' % (self.address, command, r.returncode, r.stdout)
         return r.stdout
 
     def take_key(self, text):
-        """As if it was copied here."""
+        """Installs @text as the machine's key file."""
         self.sh("umask 077; mkdir -p /etc/tercet; cat >/etc/tercet/key <<'END'\n%sEND" % text)
 
     def start(self, command):
         return subprocess.Popen(self.args(command), stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
 
     def end(self):
-        """As by a power cut."""
+        """Kills all processes of the machine, as a power failure would."""
         if self.proc.poll() is None:
             self.proc.send_signal(signal.SIGKILL)
         self.proc.wait()
 
 
 class Lan:
-    """Machines and a switch between them."""
+    """A network of @n machines that are connected by a bridge."""
     kind = Machine
 
     def __init__(self, n):
@@ -136,7 +139,7 @@ class Lan:
             raise
 
     def fill(self):
-        """More that the machines are to have."""
+        """Subclasses override this to install further files for the machines."""
 
     def connect(self, m):
         port = 'port' + m.address.split('.')[-1]

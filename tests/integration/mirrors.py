@@ -1,5 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Support for the tests of mirrors: a cluster with a disk for destinations, the judge, random changes, and an sshd on loopback."""
+"""Support for the tests of mirrors: a cluster with a disk for destinations, a comparison of source and copy (judge()), a generator of
+random changes, and an sshd on loopback.
+"""
 import errno
 import json
 import os

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Preloaded into a command, this hides what Linux 6.12 does not tell: the connection of a FUSE descriptor, and a pidfd's exit status. */
+/*
+ * An LD_PRELOAD library that makes a command behave as on Linux 6.12, which reports neither the connection of a FUSE descriptor nor the
+ * exit status of a pidfd.
+ */
 #include <errno.h>
 #include <stdarg.h>
 #include <stdio.h>

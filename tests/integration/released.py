@@ -1,5 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What a released version leaves behind, and its programs: for the tests that today's keep what was promised."""
+"""Support for the compatibility tests. It builds the programs of earlier releases from the git history, creates files that use each
+release's features, and describes trees so that they can be compared after an upgrade or a rollback.
+"""
 import errno, fcntl, hashlib, json, os, shlex, shutil, stat, subprocess
 from typing import Any
 
@@ -15,7 +17,7 @@ Files = dict[str, dict[str, Any]]
 
 
 def make_files(top: str) -> None:
-    """Of everything that a file can be, one."""
+    """Creates a tree in @top with files of many types, sizes and attributes."""
     os.makedirs(os.path.join(top, 'a', 'b'))
     for i, size in enumerate((0, 1, 4095, 4096, 4097, 70000, (1 << 20) + 5)):
         with open(os.path.join(top, 'a', 'size %d' % size), 'wb') as f:
@@ -59,7 +61,7 @@ def describe_one(path: str) -> dict[str, Any]:
 
 
 def describe(top: str) -> dict[str, dict[str, Any]]:
-    """Each file and directory below @top, by its relative path."""
+    """Returns the attributes and checksum of each file and directory below @top, by relative path."""
     return {os.path.relpath(os.path.join(d, n), top): describe_one(os.path.join(d, n))
             for d, dirs, files in os.walk(top) for n in dirs + files}
 
@@ -101,7 +103,7 @@ def make_released(commit: str, there: str) -> bool:
 
 
 def released_build(commit: str = FIRST) -> str | None:
-    """A directory like BUILD with the programs of a release, built once. None: this checkout does not have that commit."""
+    """Returns a build directory with the programs of a release, which is built on first use, or None if this clone lacks the commit."""
     there = os.path.join(BUILD, 'released-' + commit)
     with open(there + '.lock', 'w') as lock:  # one test builds it, and the others wait
         fcntl.flock(lock, fcntl.LOCK_EX)
@@ -164,7 +166,7 @@ def observe(c: Cluster, build: str, top: str) -> dict[str, Any]:
 
 
 def features_work(c: Cluster, build: str, top: str) -> None:
-    """What use_features() left is still in force. This changes it."""
+    """Checks that the features that use_features() set up still work. This modifies the tree."""
     name = os.path.basename(top)
     snapshot = describe(top + '/files/.snapshots/first')
     tercet(c, build, 'trash', 'restore', top + '/files/removed')

@@ -1,5 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
-"""S3 objects, a mirror and programs that use libtercet, which release 0.2.0 added. One release creates them and another continues."""
+"""Support for the compatibility tests of what release 0.2.0 added: S3 objects, mirrors and programs that use libtercet. One release creates
+them, and another must be able to continue with them.
+"""
 import contextlib
 import json
 import os

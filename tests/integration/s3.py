@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The S3 port in tests: a gateway that serves it, and a small client that can also send what no SDK would."""
+"""Support for the S3 tests: a gateway that serves the S3 API, and a small client that can also send requests that no SDK would send."""
 import base64, collections, hashlib, hmac, http.client, json, os, re, ssl, subprocess, threading, time, zlib
 import xml.etree.ElementTree as ET
 from urllib.parse import quote

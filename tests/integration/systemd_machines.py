@@ -1,6 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Machines that systemd runs: they boot, reboot, and lose power. Each is an overlay of this system, in memory, with the units and programs
-of the build; see machines.py for the network between them."""
+"""Test machines that run systemd, and that a test can boot, reboot and power off.
+
+Each is a container on an in-memory overlay of this system, with the units and programs of the build. machines.py provides the network
+between them.
+"""
 import contextlib
 import glob
 import os
@@ -13,7 +16,7 @@ from machines import ENDS, Lan, Machine
 
 UNITS = os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'packaging', 'systemd')
 
-# What outlives the machine: its system's changes, and its disk.
+# This script holds what survives a reboot: the changes to the machine's system, and its data disk.
 HOLD = '''set -e
 mount --make-rprivate /
 {let_go}mount -t tmpfs tmpfs {dir}/own
@@ -27,7 +30,7 @@ echo m{number} > {dir}/own/upper/etc/hostname
 touch {dir}/ready
 exec sleep infinity
 '''
-# A container as its manager makes it (systemd.io/CONTAINER_INTERFACE), of this machine's files.
+# This script boots a container on this host's files, as a container manager would (systemd.io/CONTAINER_INTERFACE).
 BOOT = '''set -e
 mount -t overlay -o lowerdir=/,upperdir={dir}/own/upper,workdir={dir}/own/work overlay {dir}/own/root
 cd {dir}/own/root
@@ -62,7 +65,7 @@ exec env -i container=tercet PATH=/usr/sbin:/usr/bin:/sbin:/bin /lib/systemd/sys
 
 
 def cgroups():
-    """Where the new hierarchy of control groups is mounted; None: nowhere."""
+    """Returns the mount point of the cgroup v2 hierarchy, or None."""
     with open('/proc/self/mounts', encoding='utf-8') as f:
         return next((line.split()[1] for line in f if line.split()[2] == 'cgroup2'), None)
 
@@ -92,7 +95,7 @@ class Booted(Machine):
             wait_until('it has booted', self.is_up, 60)
 
     def first(self):
-        """The pid of its process 1."""
+        """Returns the pid of the machine's init process, or 0 if there is none."""
         try:
             with open('/proc/%d/task/%d/children' % (self.proc.pid, self.proc.pid), encoding='ascii') as f:
                 return int((f.read().split() or [0])[0])
@@ -104,7 +107,7 @@ class Booted(Machine):
         return subprocess.run(self.args('systemctl is-active multi-user.target'), capture_output=True, check=False).returncode == 0
 
     def reboot(self):
-        """As by systemctl reboot; returns how long it took to go down."""
+        """Reboots with systemctl, and returns how many seconds the shutdown took."""
         began = time.monotonic()
         subprocess.run(self.args('systemctl reboot'), capture_output=True, check=False)   # it may be gone before it answers
         self.proc.wait(90)
@@ -141,7 +144,7 @@ class BootedLan(Lan):
         super().__init__(n)
 
     def fill(self):
-        """The units as they are installed, with the programs where the machines have them."""
+        """Installs the systemd units, with the paths that the programs have on the machines."""
         shutil.copy(program('tercet-generator'), self.bin)
         os.mkdir(self.dir + '/units')
         for kind in ('meta', 'storage'):

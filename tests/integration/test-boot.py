@@ -1,7 +1,10 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""A mount that is made before its servers run, as after a power cut: it is there at once, says who does not answer, and
-what uses it waits until they do. Who waits can be killed, and the mount can be given up."""
+"""Tests mounting before the servers are running, as after a power failure.
+
+The mount must succeed at once and report which servers do not answer. Programs that use it wait for the servers, but can be killed, and the
+waiting mount can be unmounted.
+"""
 import errno, os, shutil, signal, subprocess, sys
 from cluster import Cluster, need_fuse, program, wait_until
 

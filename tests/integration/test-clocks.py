@@ -1,7 +1,10 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Clocks of a real cluster beside time servers of our own on loopback: one right, one late, one silent, one lying, one that refuses.
-Whose clock is off is named, a leader whose clock is minutes off hands over, and a new leader raises no false warning."""
+"""Tests clock monitoring in a real cluster, with mock time servers on loopback that are correct, slow, silent, wrong or refusing.
+
+A server whose clock is wrong must be named, a leader whose clock is off by minutes must transfer the leadership, and a new leader must
+raise no false warning.
+"""
 import json, os, socket, struct, sys, threading, time, urllib.request
 
 from cluster import BUILD, Cluster, Daemon, free_ports, program, wait_until

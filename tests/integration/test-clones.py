@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Clones through real mounts: cp and tercet clone share data, each side is written by itself, and the room comes back in the end."""
+"""Tests clones on real mounts. cp and `tercet clone` share data, source and clone change independently, and the space is freed in the end.
+"""
 import errno, json, os, random, shutil, subprocess, sys
 from cluster import Cluster, have_root, make_tree, need_fuse, program, read, repeats, sh, skip, wait_until, write
 from released import describe, released_build

@@ -1,7 +1,9 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""The mount's daemon in a pid namespace of its own, as in a container: it cannot see who calls. Signals that end nobody, as of timers,
-profilers and Go's scheduler, are no reason for EINTR."""
+"""Tests a FUSE daemon that runs in its own pid namespace, as in a container, where it cannot see the calling processes.
+
+Signals that do not kill the caller, such as those of timers, profilers and Go's scheduler, must not make a call fail with EINTR.
+"""
 import ctypes, errno, os, signal, sys
 from cluster import Cluster, need_fuse
 

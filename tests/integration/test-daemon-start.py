@@ -1,7 +1,10 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""The machine that daemons start on: directories that are missing, cannot be read, or lie on a disk that is not mounted; a
-supervisor that wants to be told; names of files that are not UTF-8."""
+"""Tests how daemons start in unusual environments.
+
+It covers data directories that are missing, unreadable or on an unmounted disk, the readiness notification for systemd, and file names that
+are not valid UTF-8 in the commands' JSON output.
+"""
 import glob, json, os, socket, subprocess, sys
 from cluster import BUILD, Cluster, need_fuse, program, skip_part, wait_until
 

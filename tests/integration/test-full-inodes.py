@@ -1,7 +1,10 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Disks with room and few inodes, as `mkfs.ext4 -T largefile4` makes them: full when there are none left, said so by df and status, and not
-full any more after a removal. Daemons that may open few files do with them, and one that may open too few says so."""
+"""Tests storage nodes whose disks have free space but few inodes, as after `mkfs.ext4 -T largefile4`.
+
+When the inodes run out, df and status must report the cluster as full, and deleting files must make it writable again. Daemons must also
+work with a low limit on open files, and report a limit that is too low.
+"""
 import errno, os, random, resource, subprocess, sys
 from cluster import Cluster, need_fuse, need_root, skip, wait_until
 

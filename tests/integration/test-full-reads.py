@@ -1,7 +1,10 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Writes are lost because the storage nodes' disks are full. While they stay full, both mounts read everything that was fsynced
-before, and neither reads bytes that only its kernel has. The files are stored in all the ways that there are."""
+"""Tests reads after writes have been lost because the storage nodes' disks are full.
+
+While the disks stay full, both mounts must read everything that was fsynced before, and neither may read bytes that only its own kernel
+has. The files cover every way in which a storage node stores data.
+"""
 import concurrent.futures, errno, mmap, os, random, subprocess
 from cluster import Cluster, fails_with, need_fuse, need_root, sh, wait_until, write
 

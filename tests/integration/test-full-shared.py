@@ -1,7 +1,10 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Members and stores on one disk, as quickstart makes them, that another program fills to the last byte, again and again. What is new is
-refused at once; reading, removing, cutting, renaming go on, also in daemons that start anew there; when there is room all goes on."""
+"""Tests metadata servers and storage nodes that share one disk, as with quickstart, while another program repeatedly fills it completely.
+
+Operations that need space must fail at once. Reading, deleting, truncating and renaming must keep working, even after the daemons have
+restarted on the full disk, and everything must work again once there is free space.
+"""
 import errno, os, random, subprocess, sys
 from cluster import Cluster, make_tree, need_fuse, need_root, same_tree, sh, wait_until
 

@@ -1,7 +1,10 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Who may ask tercet-gateway: every address with every role, passwords, tokens, cookies, links that work once, foreign hosts and
-pages, broken users files, guessed passwords, 256 connections, directories of users, certificates."""
+"""Tests the gateway's authentication and authorization.
+
+It tries every route with every role, and covers passwords, tokens, cookies, single-use login links, foreign hosts and cross-site requests,
+malformed users files, the login throttle, 256 concurrent connections, users who are confined to a directory, and TLS certificates.
+"""
 import base64, glob, http.client, io, json, os, re, socket, ssl, subprocess, sys, tarfile, time
 from concurrent.futures import ThreadPoolExecutor
 

@@ -1,7 +1,10 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""The cluster through tercet-gateway: every document, what operators do, jobs, wrong requests, the command lines of older systems, two
-gateways, killed servers."""
+"""Tests the gateway's API for cluster administration.
+
+It covers every status document, the operator's actions and their background jobs, invalid requests, the legacy routes, two gateways at
+once, and servers that are killed.
+"""
 import glob
 import json
 import os

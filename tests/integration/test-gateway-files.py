@@ -1,7 +1,10 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Names through tercet-gateway: directories made, moved, copied and removed, links, checksums, older addresses; many who do so at once,
-and servers and gateways that die meanwhile."""
+"""Tests file management through the gateway: creating, moving, copying and deleting directories, symbolic links, checksums and the legacy
+routes.
+
+The operations also run concurrently, and while servers and gateways are killed.
+"""
 import hashlib, os, random, shutil, subprocess, sys, tempfile, threading, time
 from concurrent.futures import ThreadPoolExecutor
 

@@ -1,7 +1,9 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Uploads through tercet-gateway: what a PUT may bear, forms from curl, and resumable uploads with the requests of the tus protocol, while
-gateways, a store and the leader are killed."""
+"""Tests uploads through the gateway: the headers and limits of PUT, multipart forms from curl, and resumable uploads with the tus protocol.
+
+Uploads must resume after a gateway, a storage node or the leader is killed. The test also downloads directories as archives.
+"""
 import base64, hashlib, http.client, io, json, os, random, socket, stat, subprocess, sys, tarfile, time, zipfile
 
 import gateway

@@ -1,7 +1,10 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""tercet-gateway on a real cluster, asked with curl: files of all names and sizes, ranges, conditions, broken uploads, a store that
-dies, the page, the status document, and what is refused."""
+"""Tests the gateway's basic file access on a real cluster, using curl.
+
+It covers unusual file names, all sizes, ranges, preconditions, aborted uploads, the death of a storage node, directory listings, the status
+document, and requests that must be refused.
+"""
 import hashlib, os, random, shutil, signal, socket, subprocess, sys, time
 from concurrent.futures import ThreadPoolExecutor
 from urllib.parse import quote

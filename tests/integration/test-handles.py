@@ -1,7 +1,10 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""File handles, as NFS servers use them: good for as long as the file, on every mount, also where nobody has looked at it yet, and
-after the mount was made anew. On the mount of a subdirectory nothing leads above it."""
+"""Tests file handles, as NFS servers use them.
+
+A handle must stay valid for as long as its file exists: on every mount, even one that has never looked the file up, and after a remount. On
+the mount of a subdirectory, no handle may lead above that directory.
+"""
 import errno, os, sys
 from cluster import Cluster, need_fuse
 from handles import content, handle_of, opened, place

@@ -1,7 +1,10 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Machines that are known by their names: each has an address of its own, in a network of this test alone, and calls itself
-127.0.1.1, as Debian's installer has it. A name server that falls silent stops nothing, and a machine that moved is found."""
+"""Tests a cluster whose servers are configured by host name, in a private network.
+
+Each host has its own address, but resolves its own name to 127.0.1.1, as Debian's installer arranges it. A name server that stops answering
+must not stall anything, and a host whose address changes must be found again.
+"""
 import os, subprocess, sys
 from cluster import BUILD, Cluster, Writer, need_fuse, skip, wait_until
 

@@ -1,7 +1,10 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Keys as people use them (docs/guide/security.md): made and given to clients, narrower than all, renewed, revoked; a cluster in plaintext
-gets them while files are written; every mistake says what is wrong."""
+"""Tests the key management of docs/guide/security.md.
+
+Client keys are created, restricted, renewed and revoked, and a plaintext cluster switches to keys while files are being written. Every
+mistake must produce a message that explains it.
+"""
 import calendar, os, shutil, subprocess, tempfile, time
 
 from cluster import BUILD, Cluster, Mount, Writer, need_fuse, program, read, wait_until, write

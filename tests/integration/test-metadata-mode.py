@@ -1,6 +1,9 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""tercet names: whether mounts write names behind follows the cluster's setting while they are used, and options override it."""
+"""Tests `tercet names`, which switches a cluster between asynchronous and synchronous metadata.
+
+Running mounts must follow the setting, unless a mount option overrides it.
+"""
 import json, os, subprocess, sys
 
 from cluster import Cluster, need_fuse, program, wait_until

@@ -1,7 +1,9 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""What a cluster counts, as operators see it: /metrics of a gateway and tercet metrics, under a load whose size is known.
-With the argument "promtool", that program also checks the format."""
+"""Tests that the gateway's /metrics and `tercet metrics` report the right figures for a workload of known size.
+
+With the argument "promtool", that program also checks the format.
+"""
 import json, os, re, shutil, subprocess, sys, time, urllib.error, urllib.request
 
 from cluster import Cluster, Writer, need_fuse, program, skip_part, wait_until

@@ -1,7 +1,10 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Storage nodes that start before their disks are mounted: they wait, ask for them, and go on when they are there. One
-whose disk is lost begins anew when an operator says so."""
+"""Tests storage nodes that start before their disks are mounted.
+
+They must wait, report the missing disk, and resume once it is mounted. A node whose disk is lost starts empty only when an operator says
+so.
+"""
 import os, shutil, sys
 from cluster import Cluster, make_tree, need_fuse, same_tree, wait_until
 

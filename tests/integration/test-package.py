@@ -1,7 +1,10 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""What is shipped: a package of this build is installed, removed and purged on a copy of this machine's system. It starts and enables
-nothing, and keeps data. Configurations that stand in packaging/ are good, and the image has all that its programs need."""
+"""Tests the Debian packages of this build by installing, removing and purging them on a copy of this machine's system.
+
+They must not start or enable any service, and must keep the data. The test also checks that the configuration files in packaging/ are
+valid, and that the container image has everything that its programs need.
+"""
 import glob, os, re, shutil, subprocess, sys, tempfile
 
 from cluster import BUILD, LET_GO, need_root, program, skip

@@ -1,7 +1,9 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""A real Prometheus asks a gateway while programs work: each query of the Grafana dashboard brings data, and an alert fires when a
-storage node is stopped."""
+"""Tests monitoring with a real Prometheus that scrapes a gateway under load.
+
+Every query of the Grafana dashboard must return data, and an alert must fire when a storage node is stopped.
+"""
 import json, os, re, shutil, sys, urllib.error, urllib.parse, urllib.request
 
 from cluster import Cluster, Daemon, Writer, free_ports, have_root, need_fuse, skip, wait_until

@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""tools/quickstart --keys with the real programs: files through mount and gateway, nobody without a key, the same data after a stop."""
+"""Tests `tools/quickstart --keys` with the real programs. Files are accessible through the mount and the gateway, a client without a key is
+refused, and the data survives a restart.
+"""
 import os
 import re
 import subprocess

@@ -1,11 +1,13 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Quotas are exact. Ten mounts fill one at once, while mounts and the metadata leader are killed: what is used and reserved is never
-above the limit, the last byte is written, and what is used equals the sum of sizes. Nothing that was acknowledged is missing.
+"""Tests that quotas are exact.
 
-Then, where nothing is left: whatever makes a file larger is refused, by every way to do so, and removing, cutting, overwriting and
-moving work. df shows the quota. A quota holds for mounts that were writing there before it was set, and a mount of the released
-version cannot pass it."""
+Ten mounts fill one quota concurrently, while mounts and the metadata leader are killed. Used and reserved space must never exceed the
+limit, the last byte must be writable, the usage must equal the sum of the sizes, and no acknowledged write may be missing.
+
+Once the quota is full, every way to enlarge a file must fail, while deleting, truncating, overwriting and moving still work, and df must
+show the quota. A quota also applies to mounts that were writing before it was set, and a mount of the first release cannot exceed it.
+"""
 import errno, json, mmap, os, sys, threading, time
 from cluster import Cluster, Mount, need_fuse, skip, wait_until
 from released import released_build

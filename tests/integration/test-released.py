@@ -1,14 +1,13 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""What a released version wrote opens whole, and its programs work beside today's.
+"""Tests compatibility with the first release (eb08b9e): its data stays readable, and its programs work together with today's.
 
-1. The directories of a small cluster, as its daemons left them when they were killed: every file is what it was, with its
-   attributes; then with the next restart, too. Its dump loads into an empty cluster, with the same names.
-2. A metadata member, a storage node and a mount of the released version in one cluster with today's: both mounts see what
-   the other one writes, through the loss of each metadata member. Then one daemon after the other is upgraded under a
-   program that must never see an error.
-3. Commands print the JSON that the released ones print for the same cluster, and end with the same status.
-4. Keys, which the released version does not know: see docs/guide/upgrading.md.
+1. Today's daemons open the directories that the release's daemons left when they were killed. Every file must have its content and
+   attributes, also after another restart. The release's dump must load into an empty cluster and yield the same names.
+2. A metadata server, a storage node and a mount of the release run in one cluster with today's. Each mount must see what the other
+   writes while each metadata server fails in turn. The daemons are then upgraded one by one, under a program that must see no error.
+3. Commands must print the same JSON and exit with the same status as those of the release.
+4. Keys, which the release does not support, must behave as docs/guide/upgrading.md describes.
 """
 import json, os, stat, subprocess
 

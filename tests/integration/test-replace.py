@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Whoever replaces a file and dies leaves the old content or the new one, without any fsync."""
+"""Tests that a file has either its old or its new content if the client dies while replacing it without fsync, by rename or by truncation.
+"""
 import errno, os
 from cluster import Cluster, need_fuse, wait_until
 

@@ -1,7 +1,10 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""The metadata goes back to a state that the storage nodes have left behind (PROTOCOL 1.10): that of a recovered member which had been
-away, and of a dump that is loaded a second time. Nothing that was given since is given again."""
+"""Tests restoring metadata that is older than what the storage nodes have seen (PROTOCOL 1.10).
+
+The state comes from a recovered metadata server that was behind, or from a dump that is loaded a second time. No inode number, version or
+other identifier that was issued after that state may be issued again.
+"""
 import os
 import shutil
 from concurrent.futures import ProcessPoolExecutor

@@ -1,7 +1,10 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""After a restore of the metadata every mount sees every change: a mount of before the restore that nobody unmounted,
-and two made after it. Each changes things, and the others look; all had looked before, so that each has caches."""
+"""Tests cache coherence after a restore of the metadata.
+
+One mount stays mounted through the restore, and two are mounted afterwards. All of them fill their caches, and each then makes changes that
+the others must see.
+"""
 import os, sys
 from cluster import Cluster, need_fuse, wait_until
 

@@ -1,8 +1,10 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Scheduled snapshots on real daemons, whose wall clocks are near a full hour. One is made with the hour, through the death of the
-leader. After a week in which all members were down that is one more, and none goes that the schedule keeps.
-A store that is nearly full takes the room of the oldest."""
+"""Tests scheduled snapshots on real daemons, whose clocks are set to just before a full hour.
+
+A snapshot must be taken on the hour, even if the leader dies. After all metadata servers have been down for a week, only one more is taken,
+and none that the schedule retains is deleted. When a storage node is nearly full, the oldest scheduled snapshots are deleted to free space.
+"""
 import json, os, re, subprocess, sys, time
 from callers import tercet_as
 from cluster import BUILD, Cluster, need_fuse, program, wait_until

@@ -1,8 +1,10 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""The secret of a running cluster, as docs/guide/security.md has it: replaced after a theft, replaced without haste, made anew when all
-copies are lost; and the first one of a cluster that was open to everybody. Programs look at their key file every 10 s, so this mostly
-waits: each part has a cluster and a process of its own."""
+"""Tests changing the cluster key of a running cluster, as docs/guide/security.md describes it.
+
+The key is replaced at once after a theft, rotated gradually, recreated after all copies are lost, and introduced into a plaintext cluster.
+Daemons check their key file only every 10 s, so the test mostly waits, and each part runs in its own process with its own cluster.
+"""
 import os, re
 from concurrent.futures import ProcessPoolExecutor
 

@@ -1,7 +1,9 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""One command for each machine, as the documentation has them: init, join, join, mount. What is wrong is said before anything is
-changed, and a command that was cut short is run again."""
+"""Tests setting up a cluster with one command for each machine, as documented: init, join, join and mount.
+
+A mistake must be reported before anything is changed, and an interrupted command must succeed when it is repeated.
+"""
 import os
 import pty
 import subprocess

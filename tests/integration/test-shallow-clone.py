@@ -1,7 +1,10 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""A shallow clone can be configured for the build. What is installed in a prefix of one's own makes a cluster and mounts it
-without the source and build directories. The programs do not contain the prefix, so those of the build under test are installed."""
+"""Tests that a shallow git clone can be configured for building, and that an installation in a custom prefix works by itself.
+
+The installed programs must create and mount a cluster without the source and build directories. They do not contain the prefix, so the test
+installs those of the build under test.
+"""
 import glob, os, shutil, subprocess, sys, tempfile
 from cluster import BUILD, LET_GO, need_fuse, need_root, skip
 

@@ -1,7 +1,10 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""A key for one directory (docs/guide/security.md): its mount shows that directory and nothing else; between it and the rest names go as
-between filesystems; a client that lies gets no further."""
+"""Tests keys that are confined to one directory, which is called a share (docs/guide/security.md).
+
+A mount with such a key shows only that directory, and renames and links across its border fail as they do between filesystems. A client
+that sends its own requests for other inodes must be refused too.
+"""
 import errno, fcntl, json, os, shutil, subprocess, sys, time
 
 from cluster import BUILD, Cluster, need_fuse, program, read, wait_until, write

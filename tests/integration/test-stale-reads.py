@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Two mounts write and read the same blocks, as ordinary programs do: a read never returns what a finished write replaced."""
+"""Tests that a read never returns data that a completed write has replaced, while programs on two mounts use the same blocks."""
 import contextlib, mmap, os, signal, struct, subprocess, sys, threading, time
 from cluster import Cluster, need_fuse, wait_until
 

@@ -1,6 +1,9 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Drills for the guide's chapter on the loss of a majority. The argument selects one: servers, disks or five."""
+"""Drills for the guide's procedures after the loss of a majority of the servers or disks.
+
+    test-survivor.py servers | disks | five
+"""
 import json
 import os
 import sys

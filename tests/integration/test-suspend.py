@@ -1,7 +1,10 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""A mount's daemon stands still, as in a suspended laptop, with files saved and not yet written out. Others read one of
-them, and write one. When it goes on, everything is there that nobody else has written."""
+"""Tests a mount whose daemon is suspended with dirty data, as on a laptop.
+
+Other clients read one of its files and write another. When the daemon resumes, it must keep all of its changes to files that no other
+client has written.
+"""
 import contextlib, errno, os, signal, time
 from cluster import Cluster, need_fuse, wait_until
 

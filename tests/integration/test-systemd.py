@@ -1,7 +1,10 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Three servers under systemd, with the units as they are installed: made by one command each, rebooted while one of them has a mount,
-and started without a disk. What only a person can mend is not tried again."""
+"""Tests three servers under systemd, with the units as they are installed.
+
+Each server is set up with one command. They are rebooted while one of them has a mount, and started without a disk. systemd must not keep
+restarting a daemon whose failure only an operator can fix.
+"""
 import json
 import sys
 from cluster import need_fuse, wait_until

@@ -1,6 +1,9 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""A mount outlives its daemon: it is killed while programs read, write and hold what they have, and none of them notices."""
+"""Tests that a mount survives the death and the upgrade of its FUSE daemon.
+
+The daemon is killed while programs read, write, and hold locks and mappings, and none of them may notice.
+"""
 import fcntl, os, signal, sqlite3, subprocess, sys, threading, time
 from cluster import Cluster, Mount, make_tree, need_fuse, program, repeats, same_tree, sh, wait_until
 

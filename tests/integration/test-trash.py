@@ -1,8 +1,11 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""The trash through real mounts. The wrong directory is removed, and one command brings it back, whole: names, owners, modes, times,
-attributes, links, data. Other users see and restore what is theirs alone. It outlives leaders and all daemons, a dump that is
-loaded, and mounts that die; a store that it has filled takes what is written."""
+"""Tests the trash on real mounts.
+
+One command must restore a deleted directory completely, with its names, owners, modes, times, extended attributes, links and data. Ordinary
+users can see and restore only their own files. The trash must survive leader changes, a restart of all daemons, the load of a dump and the
+death of a mount, and it must give up space when a storage node needs it for new writes.
+"""
 import contextlib, json, os, shutil, stat, subprocess, time
 from callers import tercet_as
 from cluster import Cluster, need_fuse, need_root, repeats, sh, wait_until

@@ -1,7 +1,10 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""The end of a mount: `tercet umount`, and umount(8) by its helper, return when all is written; within --timeout in any case; and name who
-still has the filesystem when that is why its daemon goes on."""
+"""Tests `tercet umount`, and umount(8) through its helper.
+
+Both return once all data is written, and in any case within --timeout. If the daemon keeps running because the filesystem is still in use,
+they name the processes that use it.
+"""
 import os, shutil, signal, subprocess, sys
 from cluster import Cluster, isolate_mounts, need_fuse, program, wait_until
 

@@ -1,8 +1,10 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""A storage node that the members hear and nobody can reach (a firewall between, or an address that means another machine):
-explain, locate and verify say so and end, and status says which node mounts cannot reach. The tools find the members by
-the mount where there is no configuration."""
+"""Tests a storage node whose heartbeats reach the metadata servers, but which nobody can connect to, as with a firewall or a wrong address.
+
+explain, locate and verify must report this instead of hanging, and status must name the node that mounts cannot reach. Without a
+configuration file, the commands must find the metadata servers through the mount.
+"""
 import json, os, re, socket, subprocess, sys
 from cluster import Cluster, free_ports, need_fuse, program, wait_until
 

@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""A cluster of the released version is filled, and upgraded daemon by daemon under a program that must never see an error.
+"""Tests a rolling upgrade from the first release, daemon by daemon, under a program that must never see an error.
 
-Usage, trash, quotas and snapshots are refused while a member is old; snapshots also while a storage node is. The refusal says why.
-Then all of them work on the files of before.
+Usage, the trash, quotas and snapshots must be refused with an explanation while a metadata server is old, and snapshots also while a
+storage node is old. Afterwards all of them must work on the files from before the upgrade.
 """
 import errno, json, os, shutil, subprocess, sys, time
 

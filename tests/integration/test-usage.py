@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""tercet usage says what a walk through the tree finds: after files were written, linked, cut, moved and removed, and after a
-change of leaders."""
+"""Tests that `tercet usage` agrees with a walk of the tree after files are written, linked, truncated, moved and deleted, and after a
+change of leaders.
+"""
 import json, os, stat, sys
 from cluster import Cluster, make_tree, need_fuse, wait_until
 

@@ -1,7 +1,10 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Older states of a file, out of snapshots and the trash, are listed and come back as they were: data, holes, owner, mode, times,
-attributes. What was there is in the trash then. The same through the gateway."""
+"""Tests listing and restoring previous versions of a file from snapshots and the trash, with the command and through the gateway.
+
+A restored file must have its former data, holes, owner, mode, times and extended attributes, and the content that it replaces must be in
+the trash.
+"""
 import json, os, shutil, signal, subprocess, sys, time, urllib.parse
 from callers import tercet_as
 from cluster import BUILD, Cluster, need_fuse, program, wait_until

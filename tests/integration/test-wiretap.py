@@ -1,7 +1,10 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Somebody on the way sees and changes what servers and mounts say to each other. With keys he finds no name and no data in it, and
-what he changed is not taken for what was meant. Without keys he finds both: so he does look in the right place."""
+"""Tests encryption with a proxy that records and modifies the traffic between servers and mounts.
+
+With keys, the traffic must contain no file name or data, and a modified message must not be accepted. Without keys, the proxy must find
+both, which shows that it looks in the right place.
+"""
 import os, random, signal, socket, subprocess, threading, time
 
 from cluster import Cluster, Mount, Writer, free_ports, need_fuse, program, read, wait_until, write

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A headless Chromium through the W3C WebDriver protocol. It can reach 127.0.0.1 and nobody else."""
+"""Controls a headless Chromium through the W3C WebDriver protocol, for the dashboard's tests. The browser can reach only 127.0.0.1."""
 import base64
 import json
 import os
@@ -57,14 +57,14 @@ class Browser:
             raise AssertionError('%s %s: %s' % (method, path, json.load(e)['value']['message'])) from None
 
     def run(self, script, *args):
-        """The script's value; a promise is waited for."""
+        """Runs JavaScript in the page and returns its value. If that is a promise, it is awaited."""
         return self.call('POST', '/execute/sync', script=script, args=list(args))
 
     def devtools(self, cmd, **params):
         return self.call('POST', '/goog/cdp/execute', cmd=cmd, params=params)
 
     def look(self, width, dark=False):
-        """As on a screen that wide, with its owner's wishes."""
+        """Emulates a screen of @width pixels, with a light or dark color scheme and reduced motion."""
         self.devtools('Emulation.setDeviceMetricsOverride', width=width, height=800, deviceScaleFactor=1, mobile=width < 700)
         self.devtools('Emulation.setEmulatedMedia', features=[{'name': 'prefers-color-scheme', 'value': 'dark' if dark else 'light'},
                                                               {'name': 'prefers-reduced-motion', 'value': 'reduce'}])
@@ -76,11 +76,11 @@ class Browser:
         return self.call('POST', '/element', using='css selector', value=selector)[ELEMENT]
 
     def type(self, selector, text):
-        """Into a field; of a file field: the path."""
+        """Types @text into a field. For a file input, @text is the path of the file."""
         self.call('POST', '/element/%s/value' % self.find(selector), text=text)
 
     def keys(self, *keys):
-        """One after the other, wherever the focus is."""
+        """Presses @keys in order, in whichever element has the focus."""
         actions = [{'type': kind, 'value': KEYS.get(k, k)} for k in keys for kind in ('keyDown', 'keyUp')]
         self.call('POST', '/actions', actions=[{'type': 'key', 'id': 'keys', 'actions': actions}])
 
@@ -88,7 +88,7 @@ class Browser:
         return self.call('POST', '/se/log', type=kind)
 
     def picture(self, path):
-        """The whole page."""
+        """Saves a screenshot of the whole page to @path."""
         size = self.devtools('Page.getLayoutMetrics')['cssContentSize']
         width = self.run('return innerWidth')
         self.devtools('Emulation.setDeviceMetricsOverride', width=width, height=max(800, int(size['height'])), deviceScaleFactor=1,

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Makes FILE: the data directories of a small cluster, as the programs of a released version leave them when they are
-killed, a dump of its metadata, and what its files are. test-released.py opens it with the programs of today.
+"""Creates the fixture that test-released.py opens with today's programs. It contains the data directories of a small cluster as the daemons
+of a release leave them when they are killed, a metadata dump, and a description of the files.
 
     TERCET_BUILD=BUILD-OF-THE-RELEASED-COMMIT make-fixture.py FILE.tar.xz
 """

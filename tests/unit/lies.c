@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Corrupts single fields of requests, guided by their wire schemas, for the tests with a misbehaving client. */
 #include "unit/lies.h"
 
 #include <stdio.h>
@@ -46,7 +47,7 @@ static uint64_t extreme(void)
     return roll(4) == 0 ? roll(300) : edge - roll(2);
 }
 
-/* A list of @msg grows very long, of what it has, if a frame has room for that. */
+/* Makes @list, which is part of @msg, very long by repeating its items, unless the message would no longer fit into a frame. */
 static void stretch(const struct wire_schema *schema, void *msg, struct wire_list *list, size_t size)
 {
     struct wire_list was = *list;

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * For tests in which a client lies: chance, and a wrong value for any field of any request.
+ * Support for test-meta-liar and test-storage-liar, in which a client with a valid key sends misleading requests. It provides seeded random
+ * numbers, puts a wrong value (a "lie") into any field of any request, and has the main() of these tests.
  *
- * TC_LIAR_SEEDS: how many runs; TC_LIAR_FIRST: the seed of the first; TC_LIAR_SHOW=1: print what is sent.
+ * TC_LIAR_SEEDS sets the number of runs and TC_LIAR_FIRST the seed of the first. TC_LIAR_SHOW=1 prints every request.
  */
 #pragma once
 
@@ -12,14 +13,14 @@
 
 #define PICK(list) ((list)[roll(ARRAY_SIZE(list))])
 
-extern struct wire_arena lies_arena; /* of the request that is being made */
+extern struct wire_arena lies_arena; /* holds the lists and strings of the request that is being built */
 
-/* Run @run of the test begins. @ino gives numbers of inodes that do not belong where they will stand. */
+/* Seeds the generator for run number @run. lie() calls @ino to get inode numbers for fields in which they do not belong. */
 void lies_begin(int run, uint64_t (*ino)(void));
 uint64_t roll(uint64_t n);
-/* @list, which is one of a message or a string, gets @n items of zeros. */
+/* Sets @list, which is a list or a string in a message, to @n zeroed items of @size bytes from lies_arena. Returns the items. */
 void *items_new(void *list, uint32_t n, size_t size);
-/* One field of @msg, at any depth, becomes extreme; or a list very long. */
+/* Sets one random field of @msg, at any depth, to an extreme value, or makes one of its lists very long. */
 void lie(const struct wire_schema *schema, void *msg);
 void lies_show(uint16_t type, const void *req);
 int lies_main(const char *name, const TTest *test);

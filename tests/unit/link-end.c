@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Sets up and runs the event loop, the key and the peer's contexts for the tests of encrypted connections. */
 #include "unit/link-end.h"
 
 #include <check.h>

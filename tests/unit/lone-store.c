@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Starts, kills and reads a single chunk store on a simulated disk, for the chunk store's tests. */
 #include "unit/lone-store.h"
 
 #include <check.h>

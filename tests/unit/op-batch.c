@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Encodes metadata operations into a batch of the write-back log, as a client with a directory delegation would. */
 #include "unit/op-batch.h"
 
 #include <sys/stat.h>

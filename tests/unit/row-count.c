@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Apart from the tests, whose clients have names that the server's inside has, too. */
+/*
+ * Counts database reads by intercepting the get operation of a metadata server's key-value store. This is a separate file because the
+ * server's internal headers declare names that the tests' clients use too.
+ */
 #include "unit/row-count.h"
 
 #include "common/store/kv_impl.h"

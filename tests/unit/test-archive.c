@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Archives of files too large to be written here: only their content is left out. Others are opened by Python, tar and unzip in
- * tests/integration/test-gateway-uploads.py. */
+/*
+ * Tests the gateway's tar and zip headers for files that are too large to write in a test, by leaving out their content.
+ * tests/integration/test-gateway-uploads.py opens ordinary archives with Python, tar and unzip.
+ */
 #include <check.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What is kept back on a disk: how much, given up when records need it, not to what users store, and made again; a disk that
- * is full at any one write loses nothing of a store's.
+ * Tests the reserved space on a server's disk: its size, that it is released for the journal and the database but not for user data, and
+ * that it is allocated again afterwards. A disk that becomes full at any one write must not lose stored data.
  */
 #include <check.h>
 #include <stdio.h>

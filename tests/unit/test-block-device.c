@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Which device's statistics show that a volume is busy, in a tree with the layout of sysfs. */
+/* Tests how a storage node finds the block device whose statistics show that its volume is busy, using a mock sysfs tree. */
 #include <check.h>
 #include <stdlib.h>
 #include <string.h>

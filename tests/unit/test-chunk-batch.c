@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What the chunk store asks of its disk: how often it flushes the drive's cache for bulk data, and that an error or a power loss
- * in the middle of a batch harms no write that is acknowledged.
+ * Tests how the chunk store batches its disk I/O: how often it flushes the drive's cache for bulk data, and that an error or a power loss
+ * in the middle of a batch harms no acknowledged write.
  */
 #include <check.h>
 #include <stdio.h>

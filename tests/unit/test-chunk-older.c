@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The chunk store keeps what snapshots see (PROTOCOL 13): whatever is written, cut, removed and trimmed after them, and
- * whenever power is lost, each snapshot reads what there was when it was made.
+ * Tests that the chunk store retains the blocks that snapshots need (PROTOCOL 13). Whatever is written, truncated, deleted and trimmed
+ * later, and whenever the power fails, each snapshot must read the data from the time when it was taken.
  *
- * A snapshot is made when no write is under way, as X has ended then. Content is a function of chunk, block and seq, and seq
- * never repeats, so a block read back says when it was written.
+ * Snapshots are taken while no write is in flight, because the write lease would have ended by then. A block's content is a function of its
+ * chunk, its index and a sequence number that never repeats, so it shows when it was written.
  */
 #include <check.h>
 #include <stdlib.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The watch on clocks, without anybody to ask: packets of SNTP as bytes, the best of many readings, the middle of members' and of
- * servers' clocks, when a clock counts as off, and its drift. Time is that of a simulated machine.
+ * Tests clock monitoring without a network, on a simulated machine: parsing SNTP packets, choosing the best of several readings, combining
+ * the clocks of metadata servers and of time servers, deciding that a clock is wrong, and estimating its drift.
  */
 #include <check.h>
 #include <string.h>

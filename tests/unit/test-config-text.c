@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The configuration as text: members come and go in it, what people wrote stays, and nobody's change is lost. */
+/*
+ * Tests automatic edits of the configuration file. Metadata servers are added, moved and removed, while the text that people wrote is
+ * preserved and no concurrent change is lost.
+ */
 #include <check.h>
 #include <stdio.h>
 #include <string.h>

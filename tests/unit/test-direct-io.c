@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Writes past the page cache on real filesystems, of which one may refuse them: what was written is there, from any memory, and
- * the file can then be read and written as any other.
+ * Tests the chunk store's direct I/O on real filesystems, some of which may not support it. Data written from aligned or unaligned memory
+ * must be stored correctly, and ordinary reads and writes of the file must work afterwards.
  */
 #include <check.h>
 #include <stdio.h>

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Clones in the state machine (PROTOCOL 16): what is refused, the limits, what stores are told, and that nothing stays behind.
+ * Tests clones and previous versions in the metadata state machine (PROTOCOL 16): which requests are refused, the limits, which blocks the
+ * storage nodes are told to discard, and that no row remains after everything has been deleted.
  */
 #include <check.h>
 #include <stdio.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The stored event history (PROTOCOL 19): its bound, and what it refuses. */
+/* Tests the event history in the metadata state machine (PROTOCOL 19): the bound on its size, and which events it refuses. */
 #include <check.h>
 
 #include "meta/events/events.h"

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A dump that is loaded into a new group (PROTOCOL 1.10): what only grows goes on above the old group's, whatever those that
- * were in touch with it remember.
+ * Tests loading a metadata dump into a new cluster (PROTOCOL 1.10). Every counter must continue above the values that the old cluster could
+ * have issued, whatever the clients and storage nodes remember of it.
  */
 #include "meta/quota/quota.h"
 #include "unit/fsm-world.h"

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Quotas in the state machine, case by case (PROTOCOL 15.2 to 15.6): who gets how much reach, what a move or a link may bring below
- * one, what a dead writer keeps reserved, and when a soft limit binds. test-fsm-random.c has the rule for all of it together.
+ * Tests quotas in the metadata state machine, case by case (PROTOCOL 15.2 to 15.6): how large a size reservation each writer gets, what a
+ * rename or link may bring below a quota, what stays reserved for a dead writer, and when a soft limit is enforced. test-fsm-random.c
+ * checks the overall invariant.
  */
 #include <check.h>
 #include <stdlib.h>

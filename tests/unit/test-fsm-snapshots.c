@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Snapshots in the state machine (PROTOCOL 13): whatever happens later, a snapshot shows the tree as it was. Beside each one a plain
- * copy of all rows is opened as a state machine of its own, and both must say the same.
+ * Tests snapshots in the metadata state machine (PROTOCOL 13). Whatever happens later, a snapshot must show the tree as it was. As a
+ * reference, the test copies all rows when it takes a snapshot and opens the copy as a second state machine, which must give the same
+ * answers.
  */
 #include <check.h>
 #include <stdio.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Batches of a session's stream in the state machine (PROTOCOL 11): each operation does what its own request would do, with
- * the same rows and the same errors; batches are applied once and in order; the first that fails ends its batch.
+ * Tests how the metadata state machine applies batches of a client's write-back log (PROTOCOL 11). Each operation must produce the same
+ * rows and errors as a separate request. Batches are applied once and in order, and the first operation that fails ends its batch.
  */
 #include <check.h>
 #include <stdlib.h>

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The trash in the state machine: single cases, and random trees that are removed name by name, as rm does, and come back. What a
- * tree was is written down before it goes; in the end nothing may be left of what was removed.
+ * Tests the trash in the metadata state machine (PROTOCOL 14), with individual cases and with random trees that are deleted entry by entry,
+ * as rm does, and then restored. A restored tree must match a record made before its deletion, and in the end nothing may remain of what
+ * was deleted.
  */
 #include <check.h>
 #include <stdio.h>

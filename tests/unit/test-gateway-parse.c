@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What the gateway reads from requests: paths, ranges, tags, dates, hosts. */
+/* Tests the gateway's parsers for HTTP requests: paths, ranges, entity tags, preconditions, dates and host names. */
 #include <check.h>
 #include <stdlib.h>
 #include <string.h>

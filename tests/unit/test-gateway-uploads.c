@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What the gateway reads of uploads: forms in pieces of any length, checksums, times and types. */
+/*
+ * Tests the gateway's parsers for uploads: multipart forms that arrive in pieces of any size, checksums, times, content types and tus
+ * metadata.
+ */
 #include <check.h>
 #include <stdio.h>
 #include <stdlib.h>

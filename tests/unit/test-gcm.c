@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Machines with different libraries understand each other. ipsec-mb runs only where the build has it and the CPU has VAES and
- * AVX-512, so every result is also compared with GnuTLS, and each line of the output names the libraries that really ran.
+ * Tests that the AES-GCM implementations agree, so that machines with different crypto libraries interoperate. ipsec-mb runs only where the
+ * build has it and the CPU has VAES and AVX-512, so every result is also compared with GnuTLS, and each line of the output names the
+ * libraries that really ran.
  */
 #include <check.h>
 #include <stdio.h>

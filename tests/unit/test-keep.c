@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Memory that outlives its process: what one mapping leaves, the next one finds. */
+/*
+ * Tests the shared memory that holds a client's takeover state. A successor must find the records that its predecessor left, in order, an
+ * unknown format must be refused, and freed pages must return to the kernel.
+ */
 #include "common/env/takeover_memory.h"
 
 #include <check.h>

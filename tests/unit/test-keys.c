@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Keys of clients at the metadata members (PROTOCOL 12): made, narrower than all, renewed, revoked; who speaks without one. */
+/*
+ * Tests client keys on the metadata servers (PROTOCOL 12): creating, restricting, renewing and revoking them, and when a client without a
+ * key is admitted.
+ */
 #include "meta/fsm/fsm_int.h" /* first: the world has short names */
 #include "unit/meta-world.h"
 

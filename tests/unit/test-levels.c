@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Levels (PROTOCOL 1.9): what is newer waits until all members know it, and from then on nobody takes part who does not. */
+/*
+ * Tests feature levels (PROTOCOL 1.9). A level is raised only once all metadata servers support it, and from then on a server that does not
+ * support it can neither vote nor receive entries.
+ */
 #include "unit/meta-world.h"
 
 #include <stdio.h>

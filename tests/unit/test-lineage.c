@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Who may enter a snapshot (namespace/lineage.h), in the cases that a test on a mount cannot set up: unknown groups and bad input. */
+/*
+ * Tests the permission check for entering a snapshot (namespace/lineage.h), in the cases that a test on a mount cannot set up: unknown
+ * groups and malformed input.
+ */
 #include <check.h>
 
 #include "common/base/error.h"

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A port that connects, with the servers' secret, and the other end made by hand: what is said there when its key, its process or
- * the leave to speak without a key is gone.
+ * Tests the connecting side of an encrypted connection, against a peer that the test plays by hand. The cases check what the port sends and
+ * reports when the peer dies or restarts, when the cluster key is replaced, and when plaintext is no longer allowed.
  */
 #include <check.h>
 #include <stdio.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A listening port whose process has the servers' secret, and a client made by hand, which also says what none should. The port
- * sends each message back.
+ * Tests the listening side of an encrypted connection. A port with the cluster key echoes every message, and the test plays its clients by
+ * hand. They also violate the protocol, abandon handshakes, and exceed the limits on connections and message sizes.
  */
 #include <arpa/inet.h>
 #include <check.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The cluster map as a message: each replica set is listed once, however many there are. */
+/* Tests the encoding of the cluster map as a message, which must list each replica set exactly once, however many there are. */
 #include <check.h>
 #include <string.h>
 

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A client with an ordinary key and a program of its own stops no member (docs/guide/security.md, promise 3).
+ * Tests that a misbehaving client with an ordinary key cannot stop a metadata server (docs/guide/security.md, promise 3).
  *
- * It sends every request that such a key may send, made at random by the request's descriptors. It knows all of the leader's state,
- * so most requests fit, and the state grows rich. In the others one field is a lie. Afterwards the members agree, and serve others.
+ * The client sends every kind of request that such a key permits, generated at random from the request's schema. It knows the leader's
+ * whole state, so most requests are valid and the state becomes complex. In the other requests, one field has a wrong value. Afterwards the
+ * servers must agree with each other and still serve other clients.
  */
 #include <stdio.h>
 #include <string.h>

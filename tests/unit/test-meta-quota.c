@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * No session keeps D of a directory that was moved below a quota (PROTOCOL 15.5), whatever else the leader does in that moment.
+ * Tests that the leader recalls the delegation of a directory that is moved below a quota (PROTOCOL 15.5), even while another quota is
+ * being set or the leader changes.
  */
 #include "unit/meta-world.h"
 

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Snapshots as clients see them (PROTOCOL 13): one moment for all mounts, whoever writes; nobody stands still for long because of
- * it; and the end of one that is removed.
+ * Tests snapshots on the metadata servers, with scripted clients (PROTOCOL 13). A snapshot must capture one point in time for all clients,
+ * whichever of them are writing, and must not stall any of them for long. Further cases cover deletion, schedules and the snapshots of
+ * mirrors.
  */
 #include "unit/meta-world.h"
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Names written behind (PROTOCOL 11), as clients see them: batches at the leader, what has to follow them, and what others wait
- * for.
+ * Tests asynchronous metadata on the metadata servers, with scripted clients (PROTOCOL 11): how the leader handles batches of a write-back
+ * log, which requests must be ordered after them, and what other clients have to wait for.
  */
 #include "unit/meta-world.h"
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * From what servers tell to what operators see: labels of names that people typed, many mounts, rates of mounts that tell seldom, the
- * words about trade-offs, and how long 64 stores with 64 mounts take.
+ * Tests how the servers' reports are turned into metrics and text for operators: labels with user-chosen names, many clients, the rates of
+ * clients that report rarely, the descriptions of trade-offs, and a cluster of 64 storage nodes and 64 clients.
  */
 #include <check.h>
 #include <stdio.h>

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The rules of the namespace (namespace/rules.h) and the table of operations (namespace/ops.h), without a client or a state machine. */
+/*
+ * Tests the rules of the namespace (namespace/rules.h) and the table of operations (namespace/ops.h), without a client or a state machine.
+ */
 #include <check.h>
 #include <string.h>
 #include <sys/stat.h>

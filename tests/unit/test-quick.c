@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Jobs that the loop does itself: they are done in order, one that hangs stops nobody, neither for a while nor for good, and who
- * has many does not starve timers.
+ * Tests the disk jobs that an idle event loop runs on its own thread. They must complete in order, a job that hangs must block neither the
+ * loop nor its shutdown, and a long series of jobs must not starve the timers.
  */
 #include <check.h>
 #include <pthread.h>

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* TLS records beside OpenSSL's own. A connection of OpenSSL alone tells its secret: then both say the same, byte for byte. */
+/*
+ * Tests Tercet's TLS record layer against OpenSSL's. It takes the traffic secret from a connection between two OpenSSL peers, and both
+ * implementations must then produce the same records, byte for byte. Modified or truncated records must be refused.
+ */
 #include <check.h>
 #include <string.h>
 

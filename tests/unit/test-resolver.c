@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Names of machines under the real env: a name server that is silent, a machine that moved, names with several addresses,
- * Debian's own name on loopback; and strangers at a listening port. getaddrinfo() is a mock with a table of names, and asks
- * nobody; all addresses that are used are of this machine.
+ * Tests host name resolution on the real event loop: a name server that does not answer, a host whose address changes, names with several
+ * addresses, and Debian's habit of mapping the host's own name to loopback. It also tests stray connections to a listening port.
+ * getaddrinfo() is replaced by a table, and all addresses that are used belong to this machine.
  */
 #include <arpa/inet.h>
 #include <check.h>

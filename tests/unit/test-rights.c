@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Who may ask for what: every message with every kind of key, against a table written by hand. A new message fails here until
- * somebody has decided who may send it.
+ * Tests authorization by checking every message with every kind of key against an explicit table. A new message fails this test until it is
+ * added to the table, which forces a decision on who may send it.
  */
 #include <check.h>
 #include <stdio.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Snapshots from time to time in the state machine (PROTOCOL 13.17), with a clock that jumps: when one is due, that it is made once,
- * and which go.
+ * Tests scheduled snapshots in the metadata state machine (PROTOCOL 13.17), with a clock that jumps: when a snapshot is due, that it is
+ * taken only once, and which snapshots the retention rules delete.
  */
 #include <check.h>
 #include <stdio.h>

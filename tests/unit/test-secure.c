@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Key files, and encryption between two programs as somebody on the way would meet it: with other keys or with none, with bytes
- * changed, left out, repeated and exchanged. Nothing of that may be delivered.
+ * Tests key files, and the encrypted channel between two programs against a man in the middle, who has a wrong key or none, or who
+ * modifies, drops, repeats or reorders bytes. No such message may be delivered.
  */
 #include <check.h>
 #include <stdio.h>

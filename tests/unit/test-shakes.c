@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Whose handshakes are answered when there are too many. */
+/* Tests the rate limit on handshakes. A flood from some addresses must not lock out other clients or the cluster's own servers. */
 #include "common/auth/handshake_limit.h"
 
 #include <check.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Directories with keys of their own in the state machine (PROTOCOL 12.5): what is in one is of its share, whatever is done to names;
- * a session with its key begins in it, and cannot tell what there is outside.
+ * Tests shares, which are directory trees with their own keys, in the metadata state machine (PROTOCOL 12.5). An inode stays in its share
+ * whatever is renamed or linked. A session with a share's key has the share as its root, and can learn nothing about what is outside.
  */
 #include <check.h>
 #include <stdio.h>

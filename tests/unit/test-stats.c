@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Histograms, the text in which a mount tells what it counted, and the line that daemons log. */
+/* Tests histograms and their quantiles, the text in which a client reports its counters, and the summary line that daemons log. */
 #include <check.h>
 #include <stdlib.h>
 #include <string.h>

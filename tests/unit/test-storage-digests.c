@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Background work follows change, not size: these cases count the requests with which replicas compare and copy their chunks, and check
- * that no difference is missed when the digests or the change log cannot be used (PROTOCOL 6.3 and 6.6).
+ * Tests that the cost of comparing replicas depends on how much has changed and not on how much is stored (PROTOCOL 6.3 and 6.6). The cases
+ * count the requests with which replicas compare and copy their chunks, and check that no difference is missed when the digests or the
+ * change log cannot be used.
  */
 #include "common/base/le.h"
 #include "common/base/log.h"

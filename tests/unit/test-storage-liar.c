@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A client with an ordinary key and a program of its own stops no store, and spoils nothing but its own files (docs/guide/security.md,
- * promise 3). It writes any versions in any order, other bytes to each store, and lies in single fields. Stores restart meanwhile,
- * and their groups move.
+ * Tests that a misbehaving client with an ordinary key cannot stop a storage node or corrupt any files but its own (docs/guide/security.md,
+ * promise 3). It writes arbitrary versions in any order, sends different data to each replica, and puts wrong values into single fields.
+ * Meanwhile the nodes restart and their placement groups move.
  */
 #include <string.h>
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What snapshots see is copied, compared, repaired and removed like everything else (PROTOCOL 13). G(1, 2) is epoch 2 of
- * generation 1: the writer had X after snapshot 1, which sees versions of generation 0.
+ * Tests that storage nodes rebuild, compare, repair and delete the blocks that are retained for snapshots like any others (PROTOCOL 13).
+ * G(1, 2) is epoch 2 of generation 1, so its writer got the write lease after snapshot 1, which sees the versions of generation 0.
  */
 #include <stdio.h>
 

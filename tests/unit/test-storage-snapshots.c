@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Snapshots of files whose stores die, lose their disks and are replaced (PROTOCOL 13): a quorum reads each of them as the
- * files were when it was made, again and again, until it has ended; and the files as they are.
+ * Tests snapshots while storage nodes die, lose their disks and are replaced (PROTOCOL 13). Until a snapshot is deleted, every quorum read
+ * of it must return the data from the time when it was taken, and reads of the live files must return their current data.
  *
- * The client half of snapshots is the quorum engine alone: this test takes the place of leases and of the metadata group. It
- * writes with one writer, makes a snapshot when no write is under way, and writes in a new generation from then on.
+ * Only the client's quorum layer is used, and the test takes the place of the leases and the metadata cluster. It has one writer, takes a
+ * snapshot while no write is in flight, and writes in a new generation from then on.
  */
 #include <stdlib.h>
 #include <xxhash.h>

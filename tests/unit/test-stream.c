@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Names written behind, as a client does it, against a model leader on the simulated network: one that grants D of each directory
- * that it makes, keeps what the stream brings, and can be silent, answer with a failure, or ask D back.
+ * Tests the client's metadata write-back log (PROTOCOL 11) against a mock leader on the simulated network. That leader grants a delegation
+ * for each directory that it creates and records the batches that it receives. It can also stay silent, reply with an error, or recall a
+ * delegation.
  */
 #include <check.h>
 #include <stdio.h>

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The parsers for sizes, counts, durations and times: what they accept, what they refuse, and that they read what we print. */
+/*
+ * Tests the parsers for sizes, counts, durations and times: what they accept, what they refuse, and that they can read what Tercet prints.
+ */
 #include <check.h>
 #include <string.h>
 #include <time.h>

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Who may log in: lines of the users file, hashes of other programs, tokens, cookies, links, the header Authorization. */
+/*
+ * Tests the gateway's authentication: the users file, password hashes from other programs, tokens, cookies, login links, the Authorization
+ * header and the login throttle.
+ */
 #include <arpa/inet.h>
 #include <check.h>
 #include <netinet/in.h>

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Configures OpenSSL as a reference peer for TLS 1.3 with a pre-shared key. */
 #include "unit/tls-peer.h"
 
 #include <string.h>
