@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What the state machine needs for changes of names that come alone, and for batches of them (PROTOCOL 11):
+ * Measures the CPU time that the metadata state machine needs for single operations, compared with batched ones (PROTOCOL 11).
  *
  *   bench-batch [CHANGES]
  *
- * Files are made, renamed and removed, 1000 to a directory: each by an entry, then the same by entries of 128. No log, no disk but
- * RocksDB's. Prints microseconds of processor time for one change.
+ * It creates, renames and deletes files, with 1000 in each directory: first with one log entry for each operation, and then with 128
+ * operations in each entry. There is no Raft log, and only RocksDB uses the disk. The output is in microseconds per operation.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -33,7 +33,7 @@ static void check(int status)
     exit(1);
 }
 
-/* As an entry of the log; the answer. */
+/* Applies the request as a log entry, and decodes the reply into @res unless that is NULL. */
 static void apply(uint32_t type, const struct wire_schema *schema, const void *req, const struct wire_schema *res_schema, void *res)
 {
     struct buf *body = wire_encode(schema, req), *entry;
@@ -73,7 +73,7 @@ static void batch_send(struct op_batch *p)
     apply(MSG_STREAM, &stream_req_schema, &req, &stream_res_schema, &p->res);
     check(tc_error_from_wire(p->res.status));
     p->first += p->n;
-    if (p->res.ino_to) /* what is left of the one before is not used */
+    if (p->res.ino_to) /* The rest of the previous range of inode numbers is not used. */
         p->ino = p->res.ino_from;
     op_batch_clear(p);
 }

@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What entries cost the metadata state machine, without a log and a network: files are made in directories of some depth, written
- * (one commit each) and removed. For `perf stat -e instructions`, with the level as argument: of two runs the difference is what
- * the higher level adds.
+ * Measures the cost of log entries in the metadata state machine, without a Raft log or a network. It creates files in directories of a
+ * given depth, commits one write to each, and deletes them.
  *
  *   bench-fsm LEVEL [FILES [DIRECTORIES [DEPTH]]]
+ *
+ * Run it under `perf stat -e instructions` at two feature levels. The difference is the cost that the higher level adds.
  */
 #include <check.h>
 #include <stdio.h>

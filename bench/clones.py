@@ -1,11 +1,11 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Clones beside plain copies, in a cluster of its own: three members, three stores, one mount.
+"""Compares the speed of clones with that of full copies, on its own cluster of three metadata servers, three storage nodes and a mount.
 
   clones.py [--data DIR] [--mib N] [--tree DIR] [--rounds N]
 
-Each row does both in turn, in every round. It prints the medians in milliseconds, and their ratio. Copies are timed until they are
-synced. A plain copy is `cp --reflink=never`.
+Each row alternates between the two in every round, and shows their medians in milliseconds and the ratio. A copy is timed until it is
+synced. A full copy is `cp --reflink=never`.
 """
 import itertools
 import os
@@ -19,7 +19,7 @@ NUMBERS = itertools.count()
 
 
 def seconds(top: str, command: str) -> float:
-    """NEW in the command is a name that is not there yet."""
+    """Returns how long @command takes in @top. NEW in the command is replaced with an unused file name."""
     start = time.monotonic()
     cl.sh(command.replace('NEW', 'new%d' % next(NUMBERS)), timeout=3600, cwd=top)
     return time.monotonic() - start

@@ -1,10 +1,12 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Builds beside each other, on a machine that others use, too: each has a cluster (three members, three stores) and a mount, and
-they take turns with the same work. Printed are medians of the rounds: the rate, its ratio to the first build's, and for each
-operation the processor time and the context switches of mount, stores and members.
+"""Compares the performance of two or more builds, in a way that tolerates other load on the machine.
 
   compare.py [--data DIR] [--rounds N] [--work seq,append,rread,sqlite,mail,creates,tree] LABEL=BUILD[:MOUNT-OPTIONS]...
+
+Each build gets a cluster of three metadata servers, three storage nodes and a mount, and the builds take turns with the same workload. The
+output has the medians of the rounds: the rate, its ratio to that of the first build, and the CPU time and context switches per operation of
+the mount, the storage nodes ("stores") and the metadata servers ("members").
 """
 import contextlib
 import mmap
@@ -22,7 +24,7 @@ Work = Callable[[str, float], int]
 
 
 def usage(daemons: list[cl.Daemon]) -> tuple[float, int]:
-    """Microseconds of processor time, and context switches."""
+    """Returns the CPU time of @daemons in microseconds, and the number of their context switches."""
     switches = 0
     for d in daemons:
         proc = '/proc/%d' % pid_of(d)
@@ -33,20 +35,20 @@ def usage(daemons: list[cl.Daemon]) -> tuple[float, int]:
 
 
 def seq(path: str, seconds: float) -> int:
-    """256 MiB in sequence, then fsync; operations are MiB."""
+    """Writes 256 MiB sequentially and syncs them. Each MiB counts as an operation."""
     write_file(path + '/seq', 256)
     return 256
 
 
 def append(path: str, seconds: float) -> int:
-    """200 bytes appended, then fsync."""
+    """Appends records of 200 bytes, and syncs each."""
     record = random.randbytes(200)
     with synced_log(path + '/log') as write:
         return repeat(seconds, lambda _: write(record))
 
 
 def rread(path: str, seconds: float) -> int:
-    """4 KiB read past the mount's page cache, at random places of 256 MiB, one at a time."""
+    """Reads random 4 KiB blocks of a 256 MiB file with O_DIRECT, one at a time."""
     if not os.path.exists(path + '/rread'):
         write_file(path + '/rread', 256)
         return rread(path, seconds) and 0

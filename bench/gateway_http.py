@@ -1,11 +1,12 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Files through tercet-gateway beside the same through a mount: one download, one upload, and what many slow clients need.
+"""Compares downloads and uploads through tercet-gateway with the same transfers through a mount, and measures the gateway's memory with
+many slow clients.
 
   tools/bench-http [--data DIR] [--size MIB] [--rounds N] [--slow N] [--json]
 
-A cluster of its own lies in DIR ($TMPDIR or /tmp by default). Each round reads a file that neither has read before, and writes
-a new one with a sync at its end, through both in turn; the medians count. Slow clients send 1 KiB every 50 ms.
+It starts its own cluster in DIR ($TMPDIR or /tmp by default). In each round, the gateway and the mount each read a file that they have not
+read before, and write and sync a new one. The medians of the rounds count. Each slow client sends 1 KiB every 50 ms.
 """
 import json
 import socket

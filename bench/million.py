@@ -1,14 +1,15 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""What a snapshot and `tercet usage` cost, with few files and with many, in a cluster of its own: three members, three stores.
+"""Measures how long a snapshot and `tercet usage` take with few files and with a million, and how long a snapshot stalls writers.
 
   million.py [--data DIR] [--files N] [--snapshots N] [--under COMMAND]
 
-Empty files are made, 1000 a directory, slice by slice. After the first directory and after the last one, snapshots of the whole tree
-are made: with nobody writing, then while two mounts append to files in it, then while they create files in it. The wait of a snapshot
-is the longest call of a writer that was under way meanwhile. The same is said of equally long times without a snapshot.
+It starts its own cluster of three metadata servers and three storage nodes, and creates empty files in slices, with 1000 in each directory.
+After the first directory and after the last, it takes snapshots of the whole tree: while it is idle, while two mounts append to files in
+it, and while they create files in it. The stall of a snapshot is the longest call of a writer that overlapped it. For comparison, the same
+figure is given for equally long intervals without a snapshot.
 
-Each slice and each measurement is a process that runs under COMMAND: on a shared machine, `flock FILE` lets others have their turns.
+Each slice and each measurement is a process that runs under COMMAND. On a shared machine, `flock FILE` lets other jobs run in between.
 """
 import argparse
 import itertools
@@ -31,7 +32,7 @@ SLICE = 250  # directories
 MAKERS = 2
 PAUSE = 0.001  # of a writer, between two calls
 APART = 0.5  # from one snapshot to the next
-AFTER = 0.05  # a writer that the snapshot has robbed of its lease may notice that so much later
+AFTER = 0.05  # A writer may notice this much later that the snapshot has recalled its lease.
 
 Span = tuple[float, float]
 Work = Callable[[str], Iterator[None]]

@@ -1,6 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What tools/bench measures. Each workload works in a new directory of a target, yields (row, unit, value) where more is
-better, and leaves nothing but files that its next round uses again."""
+"""The workloads of tools/bench, which compares a mount with other filesystems.
+
+Each workload runs in a new directory of a target, and yields (row, unit, value), where a higher value is better. It leaves behind only the
+files that its next round reuses.
+"""
 import os
 import random
 import shutil

@@ -1,16 +1,16 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""What names cost through a mount in directories of different sizes: processor time of the mount and of the metadata leader.
+"""Measures the CPU time that the client and the metadata leader spend on metadata operations in directories of different sizes.
 
   tools/bench-names [--data DIR] [--sizes N,N] [--ops N] [--json]
   tools/bench-names --behind [--data DIR] [--files N] [--rounds N] [--json]
 
-A cluster of its own lies in DIR ($TMPDIR or /tmp by default). Its directories have N files each. Every one is listed twice,
-with what stat() tells; then some files are removed and made again, one at a time. At the end eight threads make files in one
-directory, and in one each. Compare the lines of one run.
+It starts its own cluster in DIR ($TMPDIR or /tmp by default), with a directory of N files for each size. Each directory is listed twice,
+with a stat() of every entry, and then some files are deleted and created again, one at a time. Finally eight threads create files, first in
+one shared directory and then in one directory each. Compare only the lines of a single run.
 
-With --behind programs that change many names run on two mounts, one of them with names=synced. They take turns, and the best round
-of each counts.
+With --behind, it instead runs programs such as cp, tar and git on two mounts, one with asynchronous and one with synchronous metadata. The
+mounts take turns, and the best round of each counts.
 """
 import argparse
 import json
@@ -29,7 +29,7 @@ from harness import cl, cpu_of, keep_data_in, meta_endpoints, parser
 
 
 def fill(c: cl.Cluster, name: str, size: int) -> None:
-    """Many at once, which a mount does not do in one directory."""
+    """Creates a directory of @size files with many concurrent requests, which a mount would not send for one directory."""
     run([os.path.join(cl.BUILD, 'bench', 'bench-meta'), '--fill=' + name, '--depth=128', '--ops=%d' % size, *meta_endpoints(c.conf)])
 
 
@@ -40,7 +40,7 @@ def look(path: str) -> None:
 
 
 def together(top: str, directories: int, ops: int) -> float:
-    """Files that eight threads make in a second."""
+    """Returns how many files per second eight threads create in so many @directories."""
     paths = ['%s-%d' % (top, i) for i in range(directories)]
     for path in paths:
         os.mkdir(path)
@@ -69,7 +69,7 @@ def creates(path: str, processes: int, files: int) -> None:
 
 
 def programs(top: str, local: str, files: int) -> dict[str, float]:
-    """Seconds that each takes, in a directory of its own."""
+    """Runs each program in the new directory @top, and returns the seconds that each took."""
     took = {}
 
     def timed(what: str, fn: Callable[[], object]) -> None:

@@ -1,9 +1,11 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Where one operation spends its time, in a cluster of its own with three members and three stores. For each program: how often its
-threads slept for one operation, how much processor time they took, and in what (by perf, where there is one).
+"""Profiles where each daemon spends its CPU time during one kind of operation.
 
   where.py [--data DIR] [--work create,append,rread,large,sqlite] [--seconds N] [--behind]
+
+It starts its own cluster of three metadata servers and three storage nodes. For the mount, the leader, a follower and a storage node, it
+prints the voluntary context switches and the CPU time per operation. If perf is installed, it also prints which code used that time.
 """
 import collections
 import os
@@ -32,7 +34,7 @@ def large(path: str, seconds: float) -> int:
 
 
 def threads(pid: int) -> dict[str, tuple[str, int, float]]:
-    """Of each thread: its name, sleeps, microseconds."""
+    """Returns the kind, the voluntary context switches and the CPU time in microseconds of each thread of @pid."""
     found = {}
     for task in os.listdir('/proc/%d/task' % pid):
         top = '/proc/%d/task/%s/' % (pid, task)
@@ -57,7 +59,7 @@ def kind(symbol: str, dso: str) -> str:
 
 
 def shares(data: str) -> str:
-    """What the samples of a perf file were in, in percent."""
+    """Returns the five largest categories of the samples in the perf file @data, with their percentages."""
     p = subprocess.run(['perf', 'report', '-i', data, '--no-children', '--sort=sym,dso', '--stdio', '-F', 'overhead,sym,dso', '-t', ';'],
                        capture_output=True, text=True)
     found: dict[str, float] = collections.defaultdict(float)

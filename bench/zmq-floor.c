@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The least that a synced write on three stores costs with libzmq, without anything of Tercet:
+ * Measures the lowest possible cost of a synced, replicated write with libzmq, without any of Tercet's code.
  *
  *   zmq-floor DIR [WRITES]
  *
- * A client sends 4 KiB to three processes on this machine, and waits for two answers. Each of them writes the bytes over zeros in
- * a file in DIR, calls fdatasync, and answers. For comparison one process does that alone, and the three answer without a disk.
- * The three ways take turns. Prints writes in a second, for each round.
+ * A client sends 4 KiB to three processes on this machine and waits for two replies. Each process overwrites zeros in a file in DIR, calls
+ * fdatasync and replies. For comparison, one process does the same write alone, and the three reply without writing. The three variants
+ * alternate, and the output is the number of writes per second in each round.
  */
 #include <fcntl.h>
 #include <signal.h>

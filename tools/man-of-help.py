@@ -1,13 +1,13 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""A manual page from what a command's --help prints: man-of-help.py PROGRAM VERB > tercet-VERB.1"""
+"""Generates the manual page of a subcommand from its --help output: man-of-help.py PROGRAM VERB > tercet-VERB.1"""
 import re
 import subprocess
 import sys
 
 
 def troff(text: str) -> str:
-    """As it stands: no word begins a request, no hyphen breaks."""
+    """Escapes @text for troff, so that no line is taken for a request and no hyphen becomes a line break."""
     text = text.replace('\\', '\\e').replace('-', '\\-')
     return re.sub(r"^([.'])", r'\\&\1', text, flags=re.M)
 

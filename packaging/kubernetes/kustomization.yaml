@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# kubectl apply -k packaging/kubernetes: docs/guide/recipes.md says what has to be there before.
+# Deploy a cluster with `kubectl apply -k packaging/kubernetes`. docs/guide/recipes.md lists the prerequisites.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources: [meta.yaml, storage.yaml, format.yaml, gateway.yaml]
