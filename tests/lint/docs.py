@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Form of the pages: lines that fit a screen, links that lead somewhere. One complaint a line.
+"""Form of the pages: lines that fit a screen, links that lead somewhere, and the length of the manual. One complaint a line.
 
     docs.py [PAGE...]      all pages without an argument; run it in the root of the source
 """
@@ -11,6 +11,7 @@ import re
 import sys
 
 COLUMNS_MAX = 120  # of a line that can be wrapped: not of tables and code
+MANUAL_WORDS_MAX = 42_000  # of the guide and the reference together, so that people can read all of both
 
 LINK = re.compile(r'\[([^][]*)\]\(([^()\s]+)\)')
 PAGE_NAMED = re.compile(r'\bdocs/[\w/-]+\.md\b')
@@ -68,6 +69,15 @@ def check_names(path: str, lines: list[str], named: re.Pattern[str] = PAGE_NAMED
             for file in named.findall(line) if not os.path.exists(file)]
 
 
+def check_length() -> list[str]:
+    """Counts the words of the guide and the reference together, as `wc -w` does."""
+    pages = [path for part in ('guide', 'reference') for path in glob.glob(f'docs/{part}/**/*.md', recursive=True)]
+    words = sum(len(line.split()) for path in pages for line in read(path))
+    if words <= MANUAL_WORDS_MAX:
+        return []
+    return [f'docs/guide, docs/reference: {words} words, more than {MANUAL_WORDS_MAX}; remove repetition or move details to docs/internals']
+
+
 def main() -> int:
     pages = sys.argv[1:] or sorted(glob.glob('*.md') + glob.glob('docs/**/*.md', recursive=True) +
                                    glob.glob('tests/**/*.md', recursive=True))
@@ -76,6 +86,7 @@ def main() -> int:
         lines = read(path)
         bad += check_form(path, lines) + check_links(path, lines) + check_names(path, lines) + check_names(path, lines, FILE_NAMED)
     if not sys.argv[1:]:
+        bad += check_length()
         for top in ('src', 'tests', 'tools', 'bench', 'docs/man'):
             for base, _, names in os.walk(top):
                 for name in names:
