@@ -3,7 +3,7 @@
 # more (several sources, a longer timeout) writes its own executable() and test() below.
 unit_tests = {
   'test-common': [namespace_dep],
-  'test-ballast': [common_dep, sim_dep],
+  'test-space-reserve': [common_dep, sim_dep],
   'test-clocks': [common_dep, sim_dep],
   'test-config': [common_dep],
   'test-config-text': [common_dep],
@@ -12,7 +12,7 @@ unit_tests = {
   'test-sim': [common_dep, sim_dep],
   'test-block-device': [common_dep],
   'test-os-env': [common_dep],
-  'test-quick': [common_dep],
+  'test-inline-jobs': [common_dep],
   'test-resolver': [common_dep],
   'test-leases': [meta_dep],
   'test-map': [common_dep],
@@ -22,15 +22,15 @@ unit_tests = {
   'test-rights': [common_dep],
   'test-direct-io': [storage_dep],
   'test-gcm': [common_dep, gnutls_dep],
-  'test-shakes': [common_dep],
+  'test-handshake-limit': [common_dep],
   'test-lineage': [namespace_dep],
   'test-locks': [namespace_dep],
   'test-namespace': [namespace_dep],
   'test-stats': [common_dep],
-  'test-keep': [common_dep, declare_dependency(link_args: ['-Wl,--wrap=sysconf,--wrap=madvise'])],
+  'test-takeover-memory': [common_dep, declare_dependency(link_args: ['-Wl,--wrap=sysconf,--wrap=madvise'])],
   'test-metrics': [admin_dep],
   'test-quorum': [client_dep, sim_dep],
-  'test-stream': [client_dep, sim_dep],
+  'test-writeback-log': [client_dep, sim_dep],
   'test-gateway-parse': [gateway_dep],
   'test-users': [users_dep],
   'test-gateway-uploads': [gateway_dep],
@@ -62,8 +62,8 @@ test('test-kv',
 
 link_end_src = files('link-end.c') # the other end of a port
 tls_peer_src = files('tls-peer.c') # that of a TLS connection
-foreach name, other_end : {'test-links': link_end_src, 'test-links-out': link_end_src, 'test-secure': tls_peer_src,
-    'test-records': tls_peer_src}
+foreach name, other_end : {'test-tls-link-listen': link_end_src, 'test-tls-link-connect': link_end_src,
+    'test-secure-channel': tls_peer_src, 'test-tls-records': tls_peer_src}
   test(name,
     executable(name, name + '.c', other_end, include_directories: include_directories('..'), dependencies: [check_dep, common_dep]),
     protocol: 'tap', suite: 'unit', timeout: 180, env: unit_env)
@@ -71,7 +71,7 @@ endforeach
 
 # a chunk store on a simulated disk
 lone_store_lib = static_library('lone_store', 'lone-store.c', include_directories: tests_inc, dependencies: [check_dep, storage_dep])
-foreach name : ['test-chunk-store', 'test-chunk-batch', 'test-chunk-older']
+foreach name : ['test-chunk-store', 'test-chunk-batch', 'test-chunk-history']
   test(name,
     executable(name, name + '.c', link_with: [lone_store_lib], include_directories: include_directories('..'),
       dependencies: [check_dep, storage_dep, sim_dep]),
@@ -102,10 +102,10 @@ test('test-fsm-load',
   executable('test-fsm-load', 'test-fsm-load.c', link_with: [fsm_world_lib], include_directories: include_directories('..'),
     dependencies: [check_dep, meta_fsm_dep]),
   protocol: 'tap', suite: 'unit', timeout: 60, env: unit_env)
-# batches of a stream
+# batches of a write-back log
 op_batch_lib = static_library('op_batch', 'op-batch.c', include_directories: tests_inc, dependencies: [meta_fsm_dep])
-test('test-fsm-stream',
-  executable('test-fsm-stream', 'test-fsm-stream.c', link_with: [fsm_world_lib, op_batch_lib, wire_gen_lib],
+test('test-fsm-writeback',
+  executable('test-fsm-writeback', 'test-fsm-writeback.c', link_with: [fsm_world_lib, op_batch_lib, wire_gen_lib],
     include_directories: include_directories('..'), dependencies: [check_dep, meta_fsm_dep]),
   protocol: 'tap', suite: 'unit', timeout: 60, env: unit_env)
 test('test-shares',
@@ -150,7 +150,8 @@ test('test-fsm-random',
 # three metadata servers, and clients that are scripts
 meta_world_lib = static_library('meta_world', 'meta-world.c', 'row-count.c', include_directories: tests_inc,
   dependencies: [check_dep, meta_dep])
-foreach name : ['test-meta-server', 'test-meta-rules', 'test-meta-stream', 'test-meta-snapshot', 'test-meta-quota', 'test-levels', 'test-keys']
+foreach name : ['test-meta-server', 'test-meta-rules', 'test-meta-writeback', 'test-meta-snapshot', 'test-meta-quota',
+    'test-feature-level', 'test-keys']
   test(name,
     executable(name, name + '.c', link_with: [meta_world_lib, op_batch_lib], include_directories: include_directories('..'),
       dependencies: [check_dep, meta_dep, sim_dep]),
@@ -184,8 +185,8 @@ test('test-storage-liar',
 test('test-replica',
   executable('test-replica', 'test-replica.c', dependencies: [check_dep, replica_dep, sim_dep]),
   protocol: 'tap', suite: 'unit', timeout: 120, env: sim_env)
-test('test-storage-older',
-  executable('test-storage-older', 'test-storage-older.c', link_with: [storage_world_lib],
+test('test-storage-history',
+  executable('test-storage-history', 'test-storage-history.c', link_with: [storage_world_lib],
     dependencies: [check_dep, storage_dep, sim_dep]),
   protocol: 'tap', suite: 'unit', timeout: 60, env: unit_env)
 test('test-storage-snapshots',

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Keeps a storage node's data disk and its fast device paired, and moves the journal and the index between devices (PROTOCOL 6.10, modelled
- * in tests/model/halves.c). The node has two "halves": the data directory, and a directory on the fast device that is named after the
+ * in tests/model/device-pair.c). The node has two "halves": the data directory, and a directory on the fast device that is named after the
  * node's store ID and holds the journal and the index.
  *
  * An outdated index would present newer chunks as holes. The halves therefore share a token that is renewed regularly, and they are used

@@ -192,7 +192,7 @@ static void init(void *state)
 
 int main(int argc, char **argv)
 {
-    static const struct model m = {.name = "halves", .state_size = sizeof(struct state), .rules = rules, .n_rules = ARRAY_SIZE(rules),
+    static const struct model m = {.name = "device-pair", .state_size = sizeof(struct state), .rules = rules, .n_rules = ARRAY_SIZE(rules),
                                    .init = init, .expand = expand};
 
     return model_main(argc, argv, &m);
