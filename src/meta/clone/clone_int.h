@@ -1,23 +1,33 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What the files of clones and previous versions share. */
+/*
+ * The private interface between the state machine's files for clones and previous versions: creating and finding frozen states. clone.h
+ * defines the terms.
+ */
 #pragma once
 
 #include "meta/fsm/fsm_int.h"
 
 /* ---- fsm_frozen_state.c ---- */
+/* What a frozen state is needed for: a clone of one file, a clone of a tree, or a previous version. Each has its own limits. */
 enum state_use { STATE_COPY, STATE_TREE, STATE_VERSION };
-/* Whether a limit forbids a clone of @in, which is the file @file or its row in a snapshot. */
+/* Returns the limit that forbids a clone of @in, or REFUSAL_NONE. @in is the inode of @file, either live or as a snapshot sees it. */
 enum fsm_refusal state_refusal(struct fsm *f, uint64_t file, const struct inode *in, enum state_use use);
-/* The base for that clone; base_set() has to follow. NULL: it is refused, as *@ret_why says (may be NULL), or a row is corrupt. */
+/*
+ * Finds or creates the frozen state for that clone. The caller must then call base_set(). Returns NULL if a row is corrupt or a limit
+ * forbids the clone, which is reported in @ret_why unless that is NULL.
+ */
 struct inode *state_keep(struct fsm *f, uint64_t file, const struct inode *in, enum state_use use, enum fsm_refusal *ret_why);
-/* A state for which the trash entry (dir, id) was made. That entry may be gone. */
+/* A frozen state that backs a previous version, which is the trash entry (dir, id). That entry may no longer exist. */
 struct state_version {
     uint64_t state, time, dir, id;
 };
-void state_version_set(struct fsm *f, const struct inode *state, uint64_t dir, uint64_t id); /* @id 0: none any more */
-uint32_t state_versions(struct fsm *f, uint64_t file, struct state_version *ret, uint32_t max); /* oldest first */
-bool state_is(struct fsm *f, uint64_t state, uint64_t file, const struct inode *in); /* would state_keep() give that one? */
+/* Records which trash entry @state backs. An @id of 0 means none. */
+void state_version_set(struct fsm *f, const struct inode *state, uint64_t dir, uint64_t id);
+/* Lists up to @max previous versions of @file, oldest first, and returns their number. */
+uint32_t state_versions(struct fsm *f, uint64_t file, struct state_version *ret, uint32_t max);
+/* Returns whether state_keep() would return the existing frozen state @state. */
+bool state_is(struct fsm *f, uint64_t state, uint64_t file, const struct inode *in);
 
 /* ---- fsm_clone_tree.c ---- */
-/* A new inode like @from, a view, that shares its data and has no name. NULL: past a limit, and nothing was changed. */
+/* Creates a nameless clone of @from, an inode in a snapshot. Returns NULL, and changes nothing, if a limit forbids that. */
 struct inode *inode_cloned(struct fsm *f, const struct inode *from, enum state_use use);

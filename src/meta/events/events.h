@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The history of cluster events (PROTOCOL 19).
+ * The history of cluster events, such as failures, elections, rebuilds and operators' commands (PROTOCOL 19). Any metadata server can
+ * record an event. It is queued, rate-limited and then stored in the state machine, which keeps a bounded number of events for the status
+ * document. Recording an event never fails and never waits.
  *
- *   fsm_events.c       the stored history, and which event makes room for a new one
- *   server_events.c    events on their way into it: the rate limit, the queue, and the list for STATUS
- *   server_observe.c   changes of state that become events
- *   server_commands.c  operators' commands
+ *   fsm_events.c       stores the history, and evicts an event when it is full
+ *   server_events.c    queues new events, limits their rate, and lists them for STATUS
+ *   server_observe.c   turns changes of state into events
+ *   server_commands.c  turns operators' commands into events
  */
 #pragma once
 
@@ -22,6 +24,7 @@ void fsm_events(struct fsm *f, void (*visit)(void *arg, const struct cluster_eve
 
 /* ---- the server ---- */
 
+/* What an event is about: a topic (EVENT_*), and the number of the node, server or key within that topic. */
 struct event_source {
     uint32_t topic, subject;
 };
@@ -29,6 +32,7 @@ struct event_source {
 void events_open(struct meta_server *s);
 void events_close(struct meta_server *s);
 void events_tick(struct meta_server *s);
+/* Handles a batch of events that a follower passes on to the leader. */
 void events_request(struct meta_server *s, const struct request *q);
 /* Adds the stored events and this server's queued ones to a status document. */
 void events_status(struct meta_server *s, struct json_t *doc);

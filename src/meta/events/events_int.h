@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What the server's files of the event history share. */
+/*
+ * The in-memory state that each metadata server keeps for the event history (events.h): its queue of events that are not stored yet, and
+ * the operators' commands that await their result. Only the server's files in this folder include this header.
+ */
 #pragma once
 
 #include "meta/server/server_internal.h"
@@ -36,4 +39,5 @@ struct events_server {
 
 /* The state that the newest event of the source reported. */
 uint64_t event_state(struct meta_server *s, struct event_source from);
+/* Compares the current state of the server and the cluster with the newest events, and records the differences. */
 void events_observe(struct meta_server *s);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Read access to the file locks in the state machine (PROTOCOL 9.2). */
+/* Read-only access to the file locks in the state machine (PROTOCOL 9.2). The leader uses it to decide which waiter is next. */
 #pragma once
 
 #include "meta/fsm/fsm.h"

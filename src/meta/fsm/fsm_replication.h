@@ -1,5 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The state machine's part in changing the replication factor and the quorums (PROTOCOL 6.9). */
+/*
+ * The state machine's part in changing the replication factor and the quorums of a running cluster (PROTOCOL 6.9). A log entry sets the new
+ * values as the *target*. The placement planner then converts the placement groups one by one, and each group keeps its old quorums until
+ * its transition is complete.
+ */
 #pragma once
 
 #include "common/wire/narrowed_sets.h"
@@ -25,5 +29,6 @@ uint32_t fsm_adoption_level(const struct genesis *g, struct wire_bin stores_map)
 
 /* The rest is for the state machine itself. */
 int op_replication(struct fsm *f, const struct replication_req *cmd);
-void narrowing_forget(struct fsm *f); /* in a restored table; the caller saves the groups */
+/* Turns the narrowed groups (PROTOCOL 6.11) of a restored table into ordinary undersized ones. The caller saves the groups. */
+void narrowing_forget(struct fsm *f);
 void replication_set(struct fsm *f, struct replication to);

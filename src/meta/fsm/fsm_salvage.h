@@ -1,5 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The state machine's part in protecting the data that restored metadata does not know (PROTOCOL 1.13). */
+/*
+ * The state machine's part in salvaging data after the metadata was restored from an older copy (PROTOCOL 1.13). The storage nodes may hold
+ * data that the restored metadata does not know. Until the leader has compared the two and the operator has accepted any differences, no
+ * such data is deleted. Files that differ are recorded, and the data of unknown files appears in lost+found.
+ */
 #pragma once
 
 #include "common/wire/recovery.h"
@@ -29,19 +33,23 @@ static inline bool salvage_holds_inode(const struct salvage_row *row, uint64_t i
 }
 /* Calls @add for the files from @from on that should have data, up to about @max of them. Returns the end of that range. */
 uint64_t fsm_salvage_range(struct fsm *f, uint64_t from, uint32_t max, void (*add)(void *arg, uint64_t ino), void *arg);
-/* Returns false if there is nothing to record. */
+/* Compares what the nodes have of one file with the metadata. Returns false if there is nothing to record. */
 bool fsm_salvage_judge(struct fsm *f, const struct salvage_seen *seen, struct salvage_finding *ret);
 /* The directory that changes when a copy is made: lost+found, or the root if that must be created first. */
 uint64_t fsm_salvage_dir(struct fsm *f);
 
 /* ---- for the state machine ---- */
 
-void salvage_begin(struct fsm *f); /* part of the entry that completes a restore, after its counter bump */
-void salvage_note(struct fsm *f, const struct inode *in); /* before the file first changes after a restore, or is reclaimed */
-bool salvage_defers(struct fsm *f, uint64_t ino, uint64_t size, uint64_t epoch, uint64_t reach); /* true: the trim is not sent yet */
+/* Starts holding the data. This is part of the entry that completes a restore, and follows its counter bump. */
+void salvage_begin(struct fsm *f);
+/* Records the restored attributes of @in. Call it before the file first changes after a restore, or is reclaimed. */
+void salvage_note(struct fsm *f, const struct inode *in);
+/* Returns true if it has stored this trim for later, in which case the caller must not send it to the nodes. */
+bool salvage_defers(struct fsm *f, uint64_t ino, uint64_t size, uint64_t epoch, uint64_t reach);
 /* Defers @row, a trim that was pending in the restored state. The data of a file that was deleted by then is not saved. */
 void salvage_take_garbage(struct fsm *f, struct slice row);
-bool gc_decode(struct slice row, struct gc_item *ret); /* in fsm_cluster.c; all but the ID */
+/* Decodes a pending trim, except for its ID. This is defined in fsm_cluster.c. */
+bool gc_decode(struct slice row, struct gc_item *ret);
 /* Sets the risk and the origin in @item, which is the file @a. */
 void salvage_describe(struct fsm *f, const struct salvage_row *row, const struct attr *a, struct risk_item *item);
 int op_salvage(struct fsm *f, const struct cmd_salvage *cmd);

@@ -1,5 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What the parts of the placement planner share. */
+/*
+ * The working state and helpers that the files of the placement planner share (see placement.h). The planner decides which storage nodes
+ * hold the replicas of each placement group. A *seat* is the index of a storage node, a *set* has the seats of one group, and a *place* is
+ * a position in a set.
+ */
 #pragma once
 
 #include "meta/fsm/placement.h"

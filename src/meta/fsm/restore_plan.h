@@ -1,5 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What a restore of the metadata takes over from the storage nodes, and when it must not go ahead (PROTOCOL 1.10). This does no I/O. */
+/*
+ * Decides whether a restore of the metadata may go ahead, and which placement table it uses: that of the restored state, or the newer one
+ * that the storage nodes have (PROTOCOL 1.10). Nodes delete whatever the table does not assign to them, so a wrong choice loses data. These
+ * functions do no I/O; the caller asks the nodes for their maps and passes in the answers.
+ */
 #pragma once
 
 #include "common/wire/map.h"

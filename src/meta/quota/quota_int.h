@@ -1,5 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shared by fsm_quota.c (limits), fsm_usage.c (sums), fsm_quota_charge.c (the bytes that the sums lack) and fsm_quota_credit.c. */
+/*
+ * The state machine's in-memory state for quotas, and the functions that its four files call in each other: fsm_quota.c (limits),
+ * fsm_usage.c (usage sums), fsm_quota_charge.c (reservations and deleted files) and fsm_quota_credit.c (credits for delegations). quota.h
+ * defines the terms.
+ */
 #pragma once
 
 #include "meta/fsm/fsm_int.h"
@@ -18,15 +22,16 @@ struct quota_state {
     struct quota *list; /* in ascending order of directories */
     uint32_t n;
     struct quota_charge *charges;
-    uint32_t n_deleted; /* of them, deleted files */
-    bool moves;         /* this entry moved a directory that is not empty, or took its name */
+    uint32_t n_deleted; /* the number of charges that are for deleted files */
+    bool moves;         /* The entry being applied has moved or unlinked a non-empty directory. */
     struct credit *credits;
     struct credit_dir *credit_dirs;
-    uint32_t n_closed;    /* credits */
+    uint32_t n_closed;    /* the number of closed credits */
     bool spent;           /* the batch being applied has used a closed credit */
     uint64_t closed_file; /* the operation being applied from a batch says that this file is not open */
 };
 
+/* The space that is left below a directory, given all the quotas at and above it. */
 struct quota_room {
     uint64_t bytes, files; /* QUOTA_NONE: no limit */
     uint64_t unused;       /* bytes, if nobody had reserved any */
@@ -34,39 +39,56 @@ struct quota_room {
 };
 
 struct quota_room quota_room_in(struct fsm *f, const struct inode *dir);
-uint64_t quota_nearest(struct fsm *f, const struct inode *dir); /* the directory of the nearest quota at or above @dir; 0: none */
+/* Returns the directory of the nearest quota at or above @dir, or 0. */
+uint64_t quota_nearest(struct fsm *f, const struct inode *dir);
 
-/* The next quota at or above *@dir, which becomes the directory above that; NULL: none. */
+/* Returns the next quota at or above *@dir, or NULL, and sets *@dir to the parent of that quota's directory. */
 struct quota *quota_next(struct fsm *f, const struct inode **dir);
-bool quota_is_below(struct fsm *f, uint64_t ino, const struct inode *dir); /* is @dir the directory @ino, or below it? */
-const struct inode *quota_trash_top(struct fsm *f, uint64_t ino); /* of the tree in the trash that has this directory; NULL: none */
-unsigned quota_depth(struct fsm *f, uint64_t dir); /* so many quotas are above it */
-bool quota_has_charges(const struct fsm *f, uint64_t dir); /* may deleted files or credits be charged to this very directory? */
+/* Returns whether @dir is the directory @ino or lies below it. */
+bool quota_is_below(struct fsm *f, uint64_t ino, const struct inode *dir);
+/* Returns the top of the tree in the trash that contains the directory @ino, or NULL. */
+const struct inode *quota_trash_top(struct fsm *f, uint64_t ino);
+/* Returns the number of quotas at and above @dir. */
+unsigned quota_depth(struct fsm *f, uint64_t dir);
+/* Returns whether deleted files or credits may be charged to @dir itself. */
+bool quota_has_charges(const struct fsm *f, uint64_t dir);
 
 /* ---- fsm_usage.c ---- */
 
-void usage_home_move(struct fsm *f, struct inode *in, uint64_t dir); /* to another directory in which the file has a name */
+/* Makes @dir, in which the file has another hard link, the home of @in. */
+void usage_home_move(struct fsm *f, struct inode *in, uint64_t dir);
 
 /* ---- fsm_quota_charge.c ---- */
 
+/* Updates the charge of @in from its size and lease. */
 void quota_charge(struct fsm *f, const struct inode *in);
+/* Recomputes the charges and credits of every quota, after directories have moved or quotas have changed. */
 void quota_moved(struct fsm *f);
-void quota_unlinked(struct fsm *f, struct inode *in, const struct inode *dir); /* it was counted there, and has lost that name */
-void quota_named(struct fsm *f, struct inode *in); /* it has a new home */
+/* Call this when @in has lost its name in @dir, which was its home. */
+void quota_unlinked(struct fsm *f, struct inode *in, const struct inode *dir);
+/* Call this when @in has a new home. */
+void quota_named(struct fsm *f, struct inode *in);
 /* The directory whose quotas limit the file @in, whether it has a name or was deleted; NULL: none. */
 const struct inode *charge_dir(struct fsm *f, const struct inode *in);
-uint64_t charges_below(struct fsm *f, uint64_t dir); /* in bytes */
-/* Of what the tree @top in the trash would bring to @to, the bytes that the quotas there count already as deleted files. */
+/* Returns the bytes that are charged below @dir. */
+uint64_t charges_below(struct fsm *f, uint64_t dir);
+/* Returns the bytes of the tree @top in the trash that the quotas of @to already count as deleted files. */
 uint64_t charges_counted(struct fsm *f, uint64_t top, const struct inode *to);
-bool charge_outlives_name(const struct fsm *f, const struct inode *in); /* would @in be charged if this entry deleted it? */
-void charge_reopened(struct fsm *f, const struct inode *in); /* somebody is about to write to @in, which may have been deleted */
-void charges_pass_up(struct fsm *f, uint64_t dir);           /* the quota of @dir ends */
-int charges_load(struct fsm *f);                             /* of deleted files */
+/* Returns whether @in would remain charged if the current entry deleted it. */
+bool charge_outlives_name(const struct fsm *f, const struct inode *in);
+/* Charges @in again if it has been deleted and a client is about to use it. */
+void charge_reopened(struct fsm *f, const struct inode *in);
+/* Moves the deleted files that are charged to the quota of @dir, which is being removed, to the next quota above. */
+void charges_pass_up(struct fsm *f, uint64_t dir);
+/* Loads the charges of deleted files. */
+int charges_load(struct fsm *f);
 void charges_unload(struct fsm *f);
 
 /* ---- fsm_quota_credit.c ---- */
 
-void credits_close_below(struct fsm *f, uint64_t dir); /* the limits of @dir change */
-void credits_moved(struct fsm *f);                     /* directories may have come below other quotas */
+/* Closes the credits at and below @dir, whose limits change. */
+void credits_close_below(struct fsm *f, uint64_t dir);
+/* Closes the credits whose directories have moved below another quota, and recomputes the sums. */
+void credits_moved(struct fsm *f);
 int credits_load(struct fsm *f);
 void credits_unload(struct fsm *f);

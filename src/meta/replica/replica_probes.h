@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Which metadata servers receive each other's messages (PROTOCOL 1.12). Only status uses this; Raft does not depend on it. */
+/*
+ * Monitors the network links between the metadata servers, by periodic probes from each to all the others (PROTOCOL 1.12). The status uses
+ * this to report a broken link before a failover needs it. Raft does not depend on it.
+ */
 #pragma once
 
 #include "meta/replica/replica.h"

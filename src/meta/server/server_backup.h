@@ -1,10 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Metadata backups onto the storage nodes, at the leader (PROTOCOL 17). */
+/*
+ * Automatic backups of the metadata to the storage nodes (PROTOCOL 17). The leader periodically streams a consistent dump of its database
+ * to a few nodes, the *targets*, and ships the committed log to them in between. The cluster can thus be rebuilt from the data disks alone.
+ * Everything here runs on the leader's event loop, except where noted.
+ */
 #pragma once
 
 #include "meta/server/server_internal.h"
 
-/* ---- server_backup_send.c: one backup on its way ---- */
+/* ---- server_backup_send.c: the transfer of one backup ---- */
 
 struct backup_target {
     uint64_t store;
@@ -41,10 +45,12 @@ void shipping_tick(struct meta_server *s, const struct backup_targets *targets);
 void shipping_on_reply(struct meta_server *s, struct meta_store *h, const struct wire_header *head, struct slice body);
 struct shipping_state shipping_state(struct meta_server *s, const struct backup_targets *targets);
 
-/* ---- server_backup_plan.c: when, and to which nodes ---- */
+/* ---- server_backup_plan.c: the schedule and the choice of targets ---- */
 
-uint32_t backups_wanted(struct meta_server *s); /* the number of targets */
-void backups_watch_keys(struct meta_server *s); /* on followers too, because the next leader must know what its predecessor owed */
+/* Returns the number of targets that a backup should have. */
+uint32_t backups_wanted(struct meta_server *s);
+/* Notes changes of the key list, which call for an early backup. Followers do this too, because one of them may be the next leader. */
+void backups_watch_keys(struct meta_server *s);
 void backups_tick(struct meta_server *s);
 void backups_on_reply(struct meta_server *s, const struct wire_header *h);
 void backups_request(struct meta_server *s, const struct request *q);

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The leader's view of the cluster's space. These functions need s->lead. */
+/*
+ * The leader's estimate of the cluster's usable, available and stored space, derived from the storage nodes' heartbeats. It supplies the
+ * weights for the placement planner, the figures for statfs, and the capacity advice in the status. These functions need s->lead.
+ */
 #pragma once
 
 #include "meta/fsm/placement.h"

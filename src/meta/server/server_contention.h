@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Directories that several clients change at the same time (PROTOCOL 3.10). */
+/*
+ * Detects directories that several clients change at the same time (PROTOCOL 3.10). The leader stops granting read leases on such a
+ * directory, because recalling them for every change would cost more than they save. This affects only performance, never coherence.
+ */
 #pragma once
 
 #include "meta/server/server_internal.h"

@@ -1,15 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Delegations that rotate among a few clients (server_dir_turns.c). */
+/*
+ * Rotates the delegation of a directory among a few clients that all create files in it (PROTOCOL 11.15). Each client holds the delegation
+ * for a short *turn*, and is told the hashes of the names that the others have added since its last one. The leader calls these functions
+ * as it handles requests for delegations, and keeps this state only in memory.
+ */
 #pragma once
 
 #include "meta/server/server_internal.h"
 
-/* @session asks for a turn in @dir. */
+/* Records that @session asks for a turn in @dir. */
 void dir_turn_asked(struct meta_server *s, uint64_t dir, uint64_t session);
-/* True: its request joins the directory's queue, whoever holds the delegation. */
+/* Returns true if the request of @session may queue for a turn, whoever holds the delegation now. */
 bool dir_turn_admits(struct meta_server *s, uint64_t dir, uint64_t session);
 /* Adds the names that the client has missed to the reply that grants a turn. */
 void dir_turn_granted(struct meta_server *s, const struct lease_get_req *req, struct entry_res *res);
-/* A request of @session has to wait for the delegation of @dir. */
+/* Records that a request of @session has to wait for the delegation of @dir. Turns pause if that session does not take part in them. */
 void dir_turn_waited(struct meta_server *s, uint64_t dir, uint64_t session);
 void dir_turns_end(struct lead *l);

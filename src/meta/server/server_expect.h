@@ -1,10 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Conditional renames and unlinks at the leader (PROTOCOL 9.6). Each function accepts any mutation. */
+/*
+ * Conditional renames and unlinks at the leader (PROTOCOL 9.6). Such a request succeeds only if its names still refer to the files that the
+ * sender expects, unmodified. The leader calls these functions for every mutation, and they ignore those without a condition.
+ */
 #pragma once
 
 #include "meta/server/server_internal.h"
 
-/* Recall the write leases on the files that the conditions refer to, including the sender's own. */
+/* Recalls the write leases on the files that the conditions refer to, including the sender's own. */
 void expect_waits(struct meta_op *op);
-/* Call just before proposing. True: the feature level is not in force and a condition is false, so a refusal is proposed instead. */
+/*
+ * Call this just before proposing. It returns true if a condition is false and the feature level is too low for the state machine to check
+ * it. The caller then proposes a refusal instead.
+ */
 bool expect_refuses(struct meta_op *op);

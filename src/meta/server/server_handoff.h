@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The transfer of a write lease in one round of the log (PROTOCOL 3.12). */
+/*
+ * Passes a contended write lease from one client to the next in a single round of Raft replication instead of two (PROTOCOL 3.12). The
+ * leader proposes the next grant directly behind the release, without waiting for the release to be applied.
+ */
 #pragma once
 
 #include "meta/server/server_internal.h"

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The leader compares its history with what the storage nodes have seen (PROTOCOL 17.7). It serves nothing while a node is ahead of it,
- * or, after all metadata servers have restarted, until it has heard from the nodes.
+ * Detects that the metadata servers have been rolled back to an older state (PROTOCOL 17.7). The leader compares its log and map with the
+ * newest ones that the storage nodes have seen. It serves nothing while a node is ahead of it, or, after all metadata servers have
+ * restarted, until it has heard from the nodes.
  */
 #pragma once
 

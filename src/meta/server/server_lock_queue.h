@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The order in which waiting callers get a file lock (PROTOCOL 9.2). */
+/*
+ * The leader's queue of the callers that wait for a file lock (PROTOCOL 9.2). It makes them get the lock in the order of their arrival, and
+ * notifies the next one when the lock is free. The queue is advisory and exists only in memory; the state machine alone grants locks.
+ */
 #pragma once
 
 #include "meta/server/server_internal.h"

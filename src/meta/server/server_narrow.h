@@ -1,5 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Reconciling an unclean file while a storage node is down (PROTOCOL 6.11). */
+/*
+ * Recovers a file whose writer has failed while a storage node is down (PROTOCOL 6.11). Such a file is *unclean*: its replicas may differ,
+ * and reconciling them needs every replica of its placement groups. The leader therefore *narrows* those groups, which means that it
+ * temporarily removes the nodes that are down.
+ */
 #pragma once
 
 #include <stdbool.h>

@@ -1,10 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The leader's part in changing the replication factor and the quorums (PROTOCOL 6.9). */
+/*
+ * The leader's part in changing the replication factor and the quorums of a running cluster (PROTOCOL 6.9). It checks whether an operator's
+ * request can be carried out, proposes the new values, and reports the progress. The placement planner moves the data.
+ */
 #pragma once
 
 #include "meta/fsm/fsm_replication.h"
 #include "meta/server/server_internal.h"
 
+/* Handles the operator's request. A dry run is answered with the cost of the change and the reasons against it. */
 void replication_request(struct meta_server *s, const struct request *q);
 /* Adds `replication` to the leader's status document, and to @problems what an operator should know or do about it. */
 void replication_status(struct meta_server *s, struct json_t *doc, struct json_t *problems);

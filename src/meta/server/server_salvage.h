@@ -1,5 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The leader compares restored metadata with the storage nodes (PROTOCOL 1.13). */
+/*
+ * The leader's part in salvaging data after the metadata was restored from an older copy (PROTOCOL 1.13). In the background, it asks the
+ * storage nodes which chunks they hold, compares that with the metadata, and records the files that differ or are unknown. The nodes delete
+ * no data from before the restore until that is done and an operator has accepted any differences. See also meta/fsm/fsm_salvage.h.
+ */
 #pragma once
 
 #include <jansson.h>
@@ -9,6 +13,7 @@
 
 void salvage_tick(struct meta_server *s);
 void salvage_on_reply(struct meta_server *s, uint64_t store, const struct wire_header *h, struct slice body);
+/* Continues the internal operation that records findings, once the lease recalls that it waits for are complete. */
 void salvage_ready(struct meta_op *op);
 void salvage_accept_request(struct meta_server *s, const struct request *q);
 /* Removes from the answer to a node's INO_CHECK everything that would let it delete data that is being held. */

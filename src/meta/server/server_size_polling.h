@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Lets a client follow the size of a file that another client is writing, without taking the write lease away (PROTOCOL 8.1). */
 #pragma once
 
 #include "meta/server/server_internal.h"
 
+/* Answers a poll at once with the committed attributes of each file, and asks the writers to commit their current sizes. */
 void sizes_request(struct meta_server *s, const struct request *q);

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Differences between snapshots, and the mirrors that use them (PROTOCOL 18). Nothing here changes the state. */
+/*
+ * Read-only queries of the state machine for mirrors, which replicate a directory to another site by sending the changes between two
+ * snapshots (PROTOCOL 18). One query lists where two snapshots differ, and the other lists the mirrors.
+ */
 #pragma once
 
 #include "common/wire/snapshot_diff.h"
@@ -8,8 +11,8 @@
 struct fsm;
 
 /*
- * Errors: NOENT if a snapshot was deleted, INVAL, and OPNOTSUPP if the index cannot give a complete answer, in which case the caller has
- * to compare the trees.
+ * Returns one page of the differences between two snapshots, in memory from @a. The errors are NOENT if a snapshot was deleted, INVAL, and
+ * OPNOTSUPP if the index cannot give a complete answer, in which case the caller has to compare the trees.
  */
 int fsm_snapshot_diff(struct fsm *f, const struct snapshot_diff_req *req, struct wire_arena *a, struct snapshot_diff_res *ret);
 

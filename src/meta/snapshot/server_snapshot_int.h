@@ -1,33 +1,39 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What the leader keeps in memory about snapshots. */
+/*
+ * The leader's in-memory state for snapshots (snapshot.h), which lasts for one term: the snapshot being taken, the cleanup of deleted ones,
+ * the schedules and the estimate of their space. Only the server's files in this folder include this header.
+ */
 #pragma once
 
 #include "meta/server/server_internal.h"
 #include "meta/snapshot/snapshot_admin_int.h"
 
 struct snapshots_lead {
-    struct gate *gate;     /* a snapshot is being made */
-    bool wanted;           /* somebody asked for one, or for clones */
-    struct meta_op *views; /* waits until nobody reads a removed one ... */
-    uint32_t views_of;     /* ... with this number */
+    struct gate *gate;     /* the barrier of the snapshot being taken, or NULL */
+    bool wanted;           /* A snapshot or a clone has been requested. */
+    struct meta_op *views; /* waits until no client caches the deleted snapshot ... */
+    uint32_t views_of;     /* ... that has this number */
     struct proposal sweep;
     struct {
-        uint64_t next;  /* look */
-        uint64_t tried; /* the directory that had its turn last */
+        uint64_t next;  /* when to look for a due snapshot again */
+        uint64_t tried; /* the directory that was tried last */
         uint64_t room_next;
-        uint64_t lacks_since; /* a store lacks room, and the trash was empty then; 0: no */
+        uint64_t lacks_since; /* since when a storage node has lacked space that the trash cannot free; 0: none does */
     } schedule;
     struct {
         uint64_t dir, file; /* of the last snapshot that failed because of a file; 0: none */
-        uint64_t epoch;     /* of that file then */
+        uint64_t epoch;     /* the epoch of that file at the time */
     } refused;
     struct survey *survey; /* NULL until there is a snapshot */
 };
 
-/* One of @dir is due: @applied follows, unless it has to wait for too long. */
+/* Starts the scheduled snapshot of @dir. @applied is called when its entry has been applied, and not at all if the attempt is given up. */
 void snapshot_due(struct meta_server *s, uint64_t dir, void (*applied)(struct meta_server *s, struct meta_op *op, int status));
-void refusal_problem(struct meta_server *s, struct json_t *problems); /* adds the file that is in the way of snapshots */
+/* Adds a problem that names the file, if there is one, which still prevents snapshots. */
+void refusal_problem(struct meta_server *s, struct json_t *problems);
 void schedule_tick(struct meta_server *s, uint64_t now);
-void schedule_problems(struct meta_server *s, struct json_t *problems); /* adds those that are late */
+/* Adds a problem for each scheduled snapshot that is late or refused. */
+void schedule_problems(struct meta_server *s, struct json_t *problems);
 void survey_tick(struct meta_server *s, uint64_t now);
-char *survey_path_quoted(struct meta_server *s, uint64_t dir); /* for messages; the caller frees it */
+/* Returns the quoted path of @dir, for messages. The caller frees it. */
+char *survey_path_quoted(struct meta_server *s, uint64_t dir);

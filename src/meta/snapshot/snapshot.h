@@ -1,5 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Snapshots (PROTOCOL 13): what the core and the other features call. */
+/*
+ * Snapshots of directory trees (PROTOCOL 13). This header declares what the core of the metadata server and the other features call (see
+ * meta/feature.h).
+ *
+ * Taking a snapshot writes one log entry and copies nothing. The metadata is copied on write, and the storage nodes retain the overwritten
+ * blocks. These terms are used:
+ *
+ * - A *pre-image* is the value that a database row had before its first change after a snapshot.
+ * - A *generation* is the upper part of a file's epoch. Each snapshot, and some clones, begin a new one, and the storage nodes keep the
+ *   newest version of a block from each generation that is still needed.
+ * - A *view* is an inode as a snapshot sees it. Its inode number contains the snapshot's slot.
+ * - The *barrier* holds back new write leases and delegations below a directory while the leader takes its snapshot.
+ *
+ * Functions that take a struct fsm belong to the replicated state machine, and the others run on the leader.
+ */
 #pragma once
 
 #include "meta/feature.h"
@@ -7,77 +21,104 @@
 
 enum snapshot_state {
     SNAPSHOT_LIVE,
-    SNAPSHOT_ENDED, /* removed: nobody gets anything of it any more, but mounts may still read */
-    SNAPSHOT_SWEPT, /* what it kept goes (op_snapshot_sweep) */
+    SNAPSHOT_ENDED, /* It is deleted and cannot be looked up, but clients may still be reading it. */
+    SNAPSHOT_SWEPT, /* Its pre-images are being removed (op_snapshot_sweep()). */
 };
 
 struct snapshot {
     uint32_t k;
-    uint32_t slot; /* of its views' inode numbers: 1 to SNAPSHOTS_MAX */
+    uint32_t slot; /* the part of its views' inode numbers that identifies it: 1 to SNAPSHOTS_MAX */
     uint8_t state; /* enum snapshot_state */
     uint64_t dir;
     uint64_t made;  /* leader time, ns */
-    bool scheduled; /* else made by hand, and removed so */
+    bool scheduled; /* A schedule took it and will delete it. Otherwise both are done by hand. */
     uint64_t owner; /* 1 + the user who took it or set its schedule; 0: unknown, and the owner of the directory stands in */
     uint8_t faults; /* enum mirror_fault; all live snapshots of a mirror have the same */
     uint8_t name_len;
     char name[NAME_LEN_MAX];
 };
 
-/* ---- fsm_preimage.c: before anything that a snapshot sees is changed ---- */
-void preimage_save_row(struct fsm *f, const struct key *row); /* it will be put or removed */
-bool preimage_save_inode(struct fsm *f, struct inode *in);    /* its row will; true: some snapshot may see it */
-void preimage_before_move(struct fsm *f, struct inode *in);   /* it loses a name, or moves to another directory */
-void preimage_save_settings(struct fsm *f, uint64_t dir);     /* its quota, schedule or trash retention will change */
+/* ---- fsm_preimage.c: call these before changing anything that a snapshot may see ---- */
+/* Saves the pre-image of @row, which is about to be written or deleted, if it is a directory entry, an xattr or a symlink's target. */
+void preimage_save_row(struct fsm *f, const struct key *row);
+/* Saves the pre-image of the row of @in. Returns true if any snapshot may see the inode. */
+bool preimage_save_inode(struct fsm *f, struct inode *in);
+/* Call this before @in loses a name or moves to another directory. */
+void preimage_before_move(struct fsm *f, struct inode *in);
+/* Call this before the quota, the schedule or the trash retention of @dir changes. */
+void preimage_save_settings(struct fsm *f, uint64_t dir);
+/* Call this at the end of each log entry. */
 void preimages_applied(struct fsm *f);
-void trim_old_blocks(struct fsm *f, const struct inode *live, uint64_t bound); /* of old blocks below @bound that nothing holds any more */
-uint64_t snapshot_min_epoch(struct fsm *f, const struct inode *in); /* no X granted on it from now on has a lower one (PROTOCOL 13) */
+/* Has the storage nodes delete those old blocks of @live below the offset @bound that no snapshot or clone needs any more. */
+void trim_old_blocks(struct fsm *f, const struct inode *live, uint64_t bound);
+/* Returns the lowest epoch that a new write lease on @in may have, so that its writes leave the snapshots intact. */
+uint64_t snapshot_min_epoch(struct fsm *f, const struct inode *in);
 
 /* ---- fsm_snapshot*.c, fsm_lineage.c ---- */
 void snapshots_open(struct fsm *f);
 void snapshots_close(struct fsm *f);
 int snapshots_load(struct fsm *f);
 void snapshots_unload(struct fsm *f);
-void generations_restore(struct fsm *f, const struct key *row, struct slice value); /* a row of a dump: what is taken of its snapshots */
-void generations_recover(struct fsm *f); /* the same leap, of a state that stays */
-void generation_skip(struct fsm *f);    /* one more generation counts as begun */
-void bump_generations(struct fsm *f, uint64_t age, uint32_t more); /* the state is so old, in ns; @more leaps than the first */
+/* Takes the generation counter from a row of a dump that is loaded without its snapshots, and bumps it. Other rows are ignored. */
+void generations_restore(struct fsm *f, const struct key *row, struct slice value);
+/* Applies the same bump to a state that is recovered in place. */
+void generations_recover(struct fsm *f);
+/* Counts one more generation as begun. */
+void generation_skip(struct fsm *f);
+/* Skips the generations that clones and truncates may have begun in @age ns, and those of @more additional counter bumps. */
+void bump_generations(struct fsm *f, uint64_t age, uint32_t more);
+/* Returns the first epoch of the newest generation. */
 uint64_t generation_epoch_floor(const struct fsm *f);
-/* A file is to continue in generation @gen. Truncates have a budget of their own (PROTOCOL 16.5). */
+/*
+ * The first says whether the rate limit lets a file continue in generation @gen, and the second records that one does. Truncates have a
+ * budget of their own (PROTOCOL 16.5).
+ */
 bool generation_allowed(const struct fsm *f, uint32_t gen, bool truncate);
 void generation_begin(struct fsm *f, uint32_t gen, bool truncate);
+/* Takes a snapshot of @dir. It fails with BUSY if @dir is delegated, or a file below it is being written or awaits recovery. */
 int snapshot_make(struct fsm *f, const struct inode *dir, struct wire_str name, bool scheduled, uint64_t owner);
-struct snapshot *snapshot_live(const struct fsm *f, uint32_t k); /* NULL: there is none with that number, or it has ended */
+/* Returns the snapshot with the number @k, or NULL if there is none or it has been deleted. */
+struct snapshot *snapshot_live(const struct fsm *f, uint32_t k);
+/* Deletes @s. Later entries remove its pre-images. */
 void snapshot_end(struct fsm *f, struct snapshot *s);
 bool snapshots_within(struct fsm *f, const struct inode *top); /* Has @top or a directory below it a live snapshot? */
 int op_clones(struct fsm *f, const struct empty_msg *cmd);
 int op_snapshot(struct fsm *f, const struct snapshot_req *req);
 int op_snapshot_sweep(struct fsm *f, const struct cmd_snapshot_sweep *cmd);
-void space_committed(const struct fsm *f, struct inode *in, const struct commit_item *it); /* before @in takes its values */
+/* Counts the blocks that a commit has overwritten, for the estimate of snapshot space. Call it before @it is applied to @in. */
+void space_committed(const struct fsm *f, struct inode *in, const struct commit_item *it);
 /* The encoded ancestors of the root of the snapshot that @view is in. Errors: NODATA if none were recorded, NOENT. */
 int lineage_recorded(struct fsm *f, uint64_t view, struct wire_arena *a, struct wire_bin *ret);
 int policy_change(struct fsm *f, const struct snapshot_policy *change);
 
 /* ---- fsm_snapshot_blockers.c ---- */
-void busy_written(struct fsm *f, const struct inode *in); /* its row is: each time */
+/* Updates the index of the files that block snapshots. Call it whenever the row of @in is written. */
+void busy_written(struct fsm *f, const struct inode *in);
 void busy_unload(struct fsm *f);
-/* All that are held in X or unclean, by their rows; some twice. Dead X is among the unclean if it is not its session's any more. */
+/* Calls @fn for every file that is under a write lease or awaits recovery, possibly twice for the same file. */
 void busy_each(struct fsm *f, void (*fn)(struct fsm *f, const struct inode *in));
 
 /* ---- fsm_schedule.c ---- */
 int schedule_load(struct fsm *f);
 void schedule_drop(struct fsm *f, uint64_t dir);
-void schedule_copy(struct fsm *f, uint64_t from, uint64_t to); /* the directory is another inode from now on */
+/* Copies the schedule of a deleted directory to the new inode with which it is restored. */
+void schedule_copy(struct fsm *f, uint64_t from, uint64_t to);
 int op_schedule(struct fsm *f, const struct cmd_schedule *cmd);
 
-/* ---- fsm_view.c: inodes by their numbers in a snapshot ---- */
+/* ---- fsm_view.c: reading inodes as a snapshot sees them ---- */
+/* Returns the number of the view of @ino in the snapshot that has @slot. Slot 0 gives the `.snapshots` directory of @ino. */
 uint64_t view_ino(uint32_t slot, uint64_t ino);
-uint64_t view_beside(uint64_t beside, uint64_t ino); /* in the same snapshot as @beside, or as it is */
-const struct snapshot *view_snapshot(const struct fsm *f, uint64_t ino); /* NULL: none, or it has ended */
+/* Returns the view of @ino in the same snapshot as @beside, or @ino itself if @beside is not a view. */
+uint64_t view_beside(uint64_t beside, uint64_t ino);
+/* Returns the snapshot of the view @ino, or NULL if there is none or it has been deleted. */
+const struct snapshot *view_snapshot(const struct fsm *f, uint64_t ino);
+/* These two read a row, or a range of rows, whose key starts with the number of a view. */
 int view_get(struct fsm *f, struct key k, struct kv_value *ret);
 struct kv_iter *view_iter(struct fsm *f, struct key from, struct key to);
-bool view_inode(const struct fsm *f, struct inode *in); /* just decoded. False: the snapshot is older */
+/* Adjusts a view that has just been decoded. Returns false if its snapshot is deleted, or is older than the inode. */
+bool view_inode(const struct fsm *f, struct inode *in);
 void view_attr(struct fsm *f, const struct inode *in, struct attr *ret);
+/* These three implement the virtual directory `.snapshots`, whose inode number is @ino. */
 int view_list_getattr(struct fsm *f, uint64_t ino, struct attr *ret);
 int view_list_lookup(struct fsm *f, uint64_t session, uint64_t ino, struct wire_str name, struct wire_arena *a, struct attr *ret_attr,
                      struct attr *ret_dir);
@@ -89,32 +130,53 @@ bool view_hides(struct fsm *f, uint64_t dir, uint64_t ino); /* Is @dir a view th
 
 /* ---- server_mirror.c ---- */
 void snapshot_diff_request(struct meta_server *s, const struct request *q);
-struct json_t *mirrors_json(struct meta_server *s, struct json_t *problems); /* adds the late and the failed ones to @problems */
+/* Returns the mirrors for the status document, and adds the late and the failed ones to @problems. */
+struct json_t *mirrors_json(struct meta_server *s, struct json_t *problems);
 
 /* ---- server_snapshot.c ---- */
 void snapshots_lead_begin(struct lead *l);
 void snapshots_lead_end(struct lead *l);
-bool snapshot_refuses(struct meta_server *s, const struct request *q); /* a SNAPSHOT that cannot be: answered */
-bool snapshot_takes(struct meta_op *op); /* it makes a snapshot, or would change one (answered): not the way of others */
-void snapshot_ready(struct meta_op *op); /* what it waited for is over */
-bool snapshot_holds(struct meta_op *op); /* until a snapshot is made: it is asked again then */
-void snapshot_freed(struct meta_op *op); /* of any kind */
+/* Returns true if it has refused @q, a SNAPSHOT or CLONE_TREE request that is not possible or not allowed now. */
+bool snapshot_refuses(struct meta_server *s, const struct request *q);
+/*
+ * Returns true if @op needs no further handling by the caller: it takes a snapshot, which has now begun, or it would modify one, and has
+ * been refused and freed.
+ */
+bool snapshot_takes(struct meta_op *op);
+/* Continues @op, which takes a snapshot, after one of its waits has ended. */
+void snapshot_ready(struct meta_op *op);
+/* Returns true if @op has to wait at the barrier. It is resumed when the barrier is lifted. */
+bool snapshot_holds(struct meta_op *op);
+/* Call this for every operation that is freed. It lifts the barrier if that belongs to @op. */
+void snapshot_freed(struct meta_op *op);
 void snapshots_tick(struct meta_server *s, uint64_t now);
-uint64_t snapshot_wanted(uint16_t type, const void *msg); /* the directory of which this request makes one; 0: none */
+/* Returns the directory of which this request takes a snapshot, or 0. */
+uint64_t snapshot_wanted(uint16_t type, const void *msg);
+/* Returns whether all storage nodes are recent enough to retain the blocks of older generations. */
 bool stores_keep_generations(struct meta_server *s);
-/* Somebody wants what needs that, and @level. 0; AGAIN: soon; OPNOTSUPP: status names the member or the store that is too old. */
+/*
+ * Prepares the first use of a feature that needs such nodes and the feature level @level. Returns 0, AGAIN if the caller should retry, or
+ * OPNOTSUPP if a server is too old, which the status then names.
+ */
 int generations_require(struct meta_server *s, uint32_t level);
-uint32_t snapshots_blocked_by(struct meta_server *s); /* the storage node that is too old for what somebody asked for; 0: none */
-/* What the items of an answer to a beat have to say of snapshots; how many of them may go. */
+/* Returns the storage node that is too old for the snapshots or clones that were requested, or 0. */
+uint32_t snapshots_blocked_by(struct meta_server *s);
+/* Adds the generations that must be retained to the trims in a heartbeat reply. Returns how many of the @n items can be sent. */
 uint32_t snapshots_of_gc(struct meta_server *s, struct gc_item *items, uint32_t n);
+/* Does the same for the reply to INO_CHECK, and reports a deleted file as alive while a snapshot or clone needs its blocks. */
 void snapshots_of_inos(struct meta_server *s, const struct ino_check_req *req, uint8_t *states, uint8_t *held, struct ino_check_res *res);
 
 /* ---- server_schedule.c, server_snapshot_survey.c ---- */
 void snapshot_list(struct meta_server *s, const struct request *q);
+/* Lists the snapshots of the whole cluster for an operator, with estimates of their space. */
 void survey_request(struct meta_server *s, const struct request *q);
-void survey_log(struct meta_server *s, const struct snapshot_req *req); /* It has been applied. */
-struct json_t *survey_json(struct meta_server *s); /* "snapshots" in the status document */
+/* Logs a snapshot request that has been applied. */
+void survey_log(struct meta_server *s, const struct snapshot_req *req);
+/* Returns `snapshots` for the status document. */
+struct json_t *survey_json(struct meta_server *s);
 
 /* ---- fsm_snapshot_set.c ---- */
+/* Lists the live snapshots in the cluster map (PROTOCOL 17.5). */
 void snapshots_to_map(const struct fsm *f, struct wire_arena *a, struct cluster_map *map);
-void snapshots_reconcile(struct fsm *f, const struct snapshot_set *set); /* deletes those that @set shows as deleted */
+/* After a restore, deletes the snapshots that @set, from the storage nodes' map, shows as deleted. */
+void snapshots_reconcile(struct fsm *f, const struct snapshot_set *set);

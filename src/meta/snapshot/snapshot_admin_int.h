@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What the leader reads from the state machine to list snapshots, estimate their space and limit them (PROTOCOL 13.18 and 13.19). */
+/*
+ * The queries with which the leader lists snapshots, estimates the space that they hold, and checks who may take how many (PROTOCOL 13.18
+ * and 13.19). None of them changes the replicated state. Only the files in this folder include this header.
+ */
 #pragma once
 
 #include "common/wire/schedule.h"
@@ -12,7 +15,7 @@ struct wire_str fsm_file_name(struct fsm *f, uint64_t ino, char room[NAME_LEN_MA
 
 /* ---- fsm_snapshot_space.c ---- */
 
-/* In blocks, by the slot of the snapshot. */
+/* The blocks that each snapshot holds alone and together with others, indexed by the snapshot's slot. */
 struct snapshot_space {
     uint32_t made; /* It covers the snapshots up to this number. */
     uint64_t own[FSM_SNAPSHOTS_MAX + 1], shared[FSM_SNAPSHOTS_MAX + 1];
@@ -31,7 +34,7 @@ uint32_t fsm_snapshots_live(const struct fsm *f);
 
 /* The policy with every field set. Its list is allocated in @a. */
 struct snapshot_policy fsm_policy(struct fsm *f, struct wire_arena *a);
-/* The numbers that only root may take: the reserve, and what root's schedules will still need. */
+/* Returns how many snapshot slots only root may use: the reserve, and what root's schedules will still need. */
 uint32_t fsm_policy_reserved(struct fsm *f, const struct snapshot_policy *policy);
 /*
  * May the request @msg take a snapshot, or set a schedule? Returns 0, PERM if its user is not allowed to, DQUOT at the limit per user,

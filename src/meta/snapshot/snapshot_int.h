@@ -1,30 +1,35 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What fsm_preimage.c, fsm_snapshot.c and fsm_view.c share: snapshots in memory, and rows of the past.
+ * The state machine's in-memory state for snapshots, and the functions that its files in this folder call in each other. snapshot.h defines
+ * the terms.
  *
- * Table `h` keeps the value that a row had when it was first changed after snapshot k, under (key of the row, k). It counts for k,
- * and for all older snapshots that see the row, down to the kept value before it. So a row as of k is the first one kept at or above
- * k, and the row of now if there is none. Table `j` has the keys of `h` by k, for the end of that snapshot.
+ * Table `h` holds the pre-images. When a row first changes after snapshot k, its old value is stored under (key of the row, k). That value
+ * is valid for k, and for all older snapshots that see the row, back to the previous pre-image. To read a row as of snapshot k, take its
+ * first pre-image at or above k, or the live row if there is none. Table `j` indexes the keys of `h` by k, so that they can be found when
+ * that snapshot is deleted.
  */
 #pragma once
 
 #include "meta/fsm/fsm_int.h"
 
-#define SNAPSHOTS_MAX FSM_SNAPSHOTS_MAX    /* at a time: slots of view numbers, without 0 */
-#define SNAPSHOTS_EVER ((1u << 24) - 1)    /* generations of epochs */
-#define KEPT_END 0x01000000u               /* behind every k */
-#define VIEWER_DIRS 6u                      /* directories with snapshots, one in the other; more: any */
+#define SNAPSHOTS_MAX FSM_SNAPSHOTS_MAX    /* at one time; each needs a slot, and slot 0 is reserved */
+#define SNAPSHOTS_EVER ((1u << 24) - 1)    /* the number of generations that fit into an epoch */
+#define KEPT_END 0x01000000u               /* greater than every snapshot number */
+#define VIEWER_DIRS 6u                      /* With more nested directories than this, viewers.any is set. */
 
-/* Snapshots that may see an inode: those of the directories above it. Too many cost room, too few the past. */
+/*
+ * The snapshots that may see an inode, which are those of the directories above it. This must err on the side of including a snapshot: too
+ * many only waste space, but too few lose history.
+ */
 struct viewers {
     uint32_t top;  /* the newest; 0: none */
-    uint32_t from; /* older ones were made before the inode */
-    bool any;      /* it is not known where the inode has its names */
+    uint32_t from; /* Snapshots with lower numbers were taken before the inode existed. */
+    bool any;      /* Any snapshot may see it, for example because it has hard links. */
     uint8_t n;
     uint64_t dirs[VIEWER_DIRS];
 };
 
-struct snap_dir { /* a directory with live ones */
+struct snap_dir { /* a directory that has live snapshots */
     uint64_t ino;
     uint32_t newest;
     UT_hash_handle hh;
@@ -35,73 +40,94 @@ struct schedules {
     uint32_t n;
 };
 
+/* All snapshots of the filesystem, and the generation counter. */
 struct past {
     uint32_t made;          /* the highest generation that a file may have, and number that a snapshot has had */
-    bool used;              /* stores are relied on to keep older generations */
-    uint64_t paced;         /* leader time until which generations were begun for clones, at one a minute */
+    bool used;              /* The cluster relies on the storage nodes to keep older generations. */
+    uint64_t paced;         /* the rate limit for clones: each new generation advances this leader time by a minute */
     uint64_t paced_cuts;    /* the same for truncates, from LEVEL_RETENTION on */
-    uint32_t newest;        /* live one; 0: none */
+    uint32_t newest;        /* the number of the newest live snapshot; 0: none */
     uint64_t trim_barrier;  /* see fsm_trim_barrier(); only the leader reads it, so it need not be the same on all servers */
-    uint32_t n;             /* in list: ascending k, those of all states */
+    uint32_t n;             /* the length of `list`, which has the snapshots in all states, by ascending k */
     struct snapshot **list;
     struct snapshot *slots[SNAPSHOTS_MAX + 1];
-    struct snap_dir *dirs;  /* that have live ones */
-    struct kept_row *fresh; /* kept by the entry being applied: the kv does not show them yet */
+    struct snap_dir *dirs;  /* the directories that have live snapshots */
+    struct kept_row *fresh; /* pre-images of the entry being applied, which the database does not show yet */
     uint64_t memo_ino, memo_index;
-    struct viewers memo; /* of memo_ino, in the entry memo_index */
+    struct viewers memo; /* the cached viewers of memo_ino, valid during the entry memo_index */
     uint64_t known_inos[4096], recent_share; /* hints for view_true_ino(), which are not replicated */
 };
 
 /* ---- fsm_preimage.c ---- */
-uint32_t preimages_sweep(struct fsm *f, uint32_t k, uint32_t max); /* how many rows that were kept for it */
+/* Removes up to @max pre-images of the deleted snapshot @k, or passes them on to an older snapshot. Returns how many there were. */
+uint32_t preimages_sweep(struct fsm *f, uint32_t k, uint32_t max);
+/* Returns the key in table `h` of the pre-image of @row for snapshot @k. */
 struct key preimage_key(const struct key *row, uint32_t k);
-bool preimage_since(struct fsm *f, const struct key *row, uint32_t k); /* Does snapshot @k, or a newer one, keep a pre-image of @row? */
-struct key preimage_index_start(uint32_t k);                           /* the start of the rows of snapshot @k in table `j` */
-/* Keeps @old, or NULL for a row that is absent, as the value of @row in snapshot @k. */
+/* Returns whether snapshot @k, or a newer one, has a pre-image of @row. */
+bool preimage_since(struct fsm *f, const struct key *row, uint32_t k);
+/* Returns the first possible key of snapshot @k in table `j`. */
+struct key preimage_index_start(uint32_t k);
+/* Stores @old, or NULL for a row that is absent, as the pre-image of @row for snapshot @k. */
 void preimage_put(struct fsm *f, const struct key *row, uint32_t k, const struct viewers *s, const struct kv_value *old);
-/* Keeps @old as the value of @row, which belongs to @in, if a snapshot still needs it. */
+/* Stores @old as the pre-image of @row, which belongs to @in, if a snapshot still needs one. */
 void preimage_save_value(struct fsm *f, const struct inode *in, const struct key *row, const struct kv_value *old);
-/* A row of `h`. False: damaged. */
+/* Decodes a row of table `h`. Returns false if it is corrupt. */
 bool preimage_decode(struct slice value, struct viewers *ret_viewers, bool *ret_present, struct slice *ret_old);
-/* The newest snapshot above @above and below @below that is one of @s; NULL: none. */
+/* Returns the newest live snapshot of @s whose number is between @above and @below, exclusively, or NULL. */
 const struct snapshot *viewers_newest(const struct past *p, const struct viewers *s, uint32_t above, uint32_t below);
 
 /* ---- fsm_snapshot.c ---- */
-struct snapshot *snapshot_find(const struct past *p, uint64_t dir, struct wire_str name); /* of @dir itself; NULL: none that lives */
+/* Returns the live snapshot of @dir itself that has @name, or NULL. */
+struct snapshot *snapshot_find(const struct past *p, uint64_t dir, struct wire_str name);
 void snapshot_save(struct fsm *f, const struct snapshot *s);
 static inline bool snapshot_by_user(const struct snapshot *s)
 {
     return s->owner > 1;
 }
 uint32_t snapshot_owner(struct fsm *f, const struct snapshot *s);
-uint32_t snapshot_from(const struct past *p, uint32_t k); /* the position in the list of the first one whose number is at least @k */
+/* Returns the position in the list of the first snapshot whose number is at least @k. */
+uint32_t snapshot_from(const struct past *p, uint32_t k);
 
 /* ---- fsm_lineage.c ---- */
-void lineage_record(struct fsm *f, const struct snapshot *s, const struct inode *dir); /* @s is being taken of @dir */
+/* Records the permissions of the ancestors of @dir, of which @s is being taken. */
+void lineage_record(struct fsm *f, const struct snapshot *s, const struct inode *dir);
 
 /* ---- fsm_dir_settings.c ---- */
-struct dir_settings dir_settings_now(struct fsm *f, uint64_t dir); /* only those that @dir has of its own */
-void dir_settings_mark(struct fsm *f, const struct snapshot *s);   /* @s is being taken */
-int dir_settings_list(struct fsm *f, uint64_t dir, struct wire_arena *a, struct snapshot_list_res *ret); /* @dir may be a view */
+/* Returns the settings that @dir has of its own, without those that it inherits. */
+struct dir_settings dir_settings_now(struct fsm *f, uint64_t dir);
+/* Marks @s, which is being taken, as a snapshot that preserves directory settings. */
+void dir_settings_mark(struct fsm *f, const struct snapshot *s);
+/* Answers a request for the settings of @dir, which may be a view. */
+int dir_settings_list(struct fsm *f, uint64_t dir, struct wire_arena *a, struct snapshot_list_res *ret);
 
 /* ---- fsm_mirror.c ---- */
-bool snapshot_shows_shares(const struct fsm *f, const struct snapshot *s); /* @s may be NULL */
-uint64_t view_true_ino(struct fsm *f, uint64_t view); /* the number of the inode that @view shows, including its share */
-bool mirror_holds(const struct fsm *f, const struct snapshot_req *removal); /* Is it a user's request to delete a mirror's snapshot? */
-uint8_t mirror_faults(const struct fsm *f, const struct snapshot *s);       /* those that the new snapshot @s inherits */
+/* Returns whether @s, which may be NULL, includes the shares below its directory. Only the snapshots of mirrors do. */
+bool snapshot_shows_shares(const struct fsm *f, const struct snapshot *s);
+/* Returns the number of the inode that @view shows, including its share. */
+uint64_t view_true_ino(struct fsm *f, uint64_t view);
+/* Returns whether @removal is an ordinary user's request to delete a mirror's snapshot. */
+bool mirror_holds(const struct fsm *f, const struct snapshot_req *removal);
+/* Returns the faults that the new snapshot @s inherits from the previous one of its mirror. */
+uint8_t mirror_faults(const struct fsm *f, const struct snapshot *s);
 int mirror_report_apply(struct fsm *f, uint64_t dir, const struct mirror_report *report);
 
 /* ---- fsm_snapshot_blockers.c ---- */
-uint32_t busy_below(struct fsm *f, uint64_t dir, uint64_t *ret_inos, uint32_t max); /* as fsm_busy_below() */
+/* Works like fsm_busy_below(), but does not clear a database error. */
+uint32_t busy_below(struct fsm *f, uint64_t dir, uint64_t *ret_inos, uint32_t max);
 
 /* ---- fsm_schedule.c ---- */
 int schedule_set(struct fsm *f, const struct snapshot_req *req, const struct inode *dir);
 const struct schedule *schedule_of(const struct fsm *f, uint64_t dir);
-uint64_t schedule_next(const struct fsm *f, uint64_t after); /* the next directory that has one, or UINT64_MAX */
-uint64_t schedule_keeps(const struct schedule *s); /* snapshots at most, not counting the kinds of which it keeps all */
+/* Returns the next directory after @after that has a schedule, or UINT64_MAX. */
+uint64_t schedule_next(const struct fsm *f, uint64_t after);
+/* Returns the most snapshots that @s retains, not counting the kinds of which it retains all. */
+uint64_t schedule_keeps(const struct schedule *s);
 uint64_t schedules_of_root_keep(struct fsm *f);
-uint32_t schedule_replaces(const struct fsm *f, uint64_t dir, uint64_t now); /* snapshots that would end if one were taken at @now */
+/* Returns the number of snapshots that would be deleted if the schedule of @dir took one at @now. */
+uint32_t schedule_replaces(const struct fsm *f, uint64_t dir, uint64_t now);
 
 /* ---- fsm_view.c ---- */
-void view_forget(struct fsm *f, uint32_t slot); /* inodes in the cache */
-bool view_shows(struct fsm *f, uint64_t dir, const struct snapshot *s); /* in its `.snapshots` */
+/* Drops the views of the snapshot in @slot from the inode cache. */
+void view_forget(struct fsm *f, uint32_t slot);
+/* Returns whether @s appears in the `.snapshots` of @dir. */
+bool view_shows(struct fsm *f, uint64_t dir, const struct snapshot *s);

@@ -1,5 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Declarations that only the files of the trash (fsm_trash*.c) share. */
+/*
+ * The state machine's in-memory state for the trash (trash.h), and the functions that its files, fsm_trash*.c, call in each other.
+ *
+ * A large tree is restored by *assembling* it out of sight over many log entries. A tree in the trash that still has its directory entries
+ * is *dismantled*, also in steps, if those must become ordinary trash entries. A *mark* is the row that tracks either kind of work.
+ */
 #pragma once
 
 #include "meta/fsm/fsm_int.h"
@@ -24,13 +29,17 @@ static inline void trash_cache_trim(struct fsm *f)
 }
 
 /* ---- fsm_trash.c ---- */
-void trash_unlist(struct fsm *f, struct inode *dir, const struct fsm_trash *t); /* removes the entry and leaves its inode unchanged */
-void trash_name_ends(struct fsm *f, struct inode *in);                          /* one entry fewer leads to @in */
+/* Removes the entry @t from the trash of @dir, and leaves its inode unchanged. */
+void trash_unlist(struct fsm *f, struct inode *dir, const struct fsm_trash *t);
+/* Drops one of the trash's references to @in. */
+void trash_name_ends(struct fsm *f, struct inode *in);
 /* Iterates over the deleted directories whose content is being restored into the tree @root. */
 struct kv_iter *trash_parts_of(struct fsm *f, struct row_bounds *bounds, const struct inode *root);
-bool trash_may_link_outside(struct fsm *f, const struct inode *top); /* Could a file in that tree have a hard link outside it? */
+/* Returns whether a file in the tree @top could have a hard link outside it. */
+bool trash_may_link_outside(struct fsm *f, const struct inode *top);
 
 /* ---- fsm_trash_restore.c ---- */
+/* Restores a trash entry, or performs one step of that. If res->more is set, the client must repeat its request. */
 int trash_restore(struct fsm *f, const struct trash_req *req, struct trash_res *res);
 /* Moves some of the items that have not been restored into the tree @root to the trash of its directories. False: there were none. */
 bool trash_parts_stay(struct fsm *f, struct inode *root);
@@ -49,12 +58,16 @@ void trash_mark_drop(struct fsm *f, uint64_t top);
 enum tree_state trash_state_of(struct fsm *f, uint64_t top);
 /* The top of the deleted tree in which the directory @ino still has its entries, or NULL. The tree may have expired. */
 struct inode *trash_top_of(struct fsm *f, uint64_t ino);
-/* One step, which must be the only change of its entry. top->nlink is 0 after the last. LEASE_CONFLICT: nothing was changed. */
+/*
+ * Performs one step, which must be the only change of its log entry. top->nlink is 0 after the last step. After LEASE_CONFLICT, nothing has
+ * been changed. @refused is as in struct tree_mark.
+ */
 TC_MUST_CHECK int trash_dismantle(struct fsm *f, struct inode *top, uint64_t refused);
 void trash_dismantle_abandoned(struct fsm *f, uint64_t ino);
 
 /* ---- fsm_trash_rows.c ---- */
-bool trash_decode(struct slice row, struct fsm_trash *ret); /* all but dir and id */
+/* Decodes a trash entry, except for its dir and id. Returns false if the row is corrupt. */
+bool trash_decode(struct slice row, struct fsm_trash *ret);
 void trash_retention_set(struct fsm *f, uint64_t dir, uint64_t seconds);
 void trash_retention_drop(struct fsm *f, uint64_t dir);
 const struct trash_keep *trash_retention_find(const struct fsm *f, uint64_t dir);
@@ -62,7 +75,8 @@ const struct trash_keep *trash_retention_find(const struct fsm *f, uint64_t dir)
 struct kv_iter *trash_oldest(struct fsm *f, struct row_bounds *bounds, uint64_t dir, uint64_t first);
 /* Iterates over the entries of @dir, starting at the newest; continue with kv_iter_prev(). */
 struct kv_iter *trash_newest(struct fsm *f, struct row_bounds *bounds, uint64_t dir);
-void trash_quota_save(struct fsm *f, uint64_t dir); /* if the directory, which is being deleted, has a quota */
+/* Saves the quota, if there is one, of a directory that is being deleted. */
+void trash_quota_save(struct fsm *f, uint64_t dir);
 
 /* ---- fsm_trash_access.c ---- */
 enum trash_access {
