@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Clones are made (PROTOCOL 16): an empty file gets a state of another one as its base (fsm_frozen_state.c).
- *
- * Whatever cannot be cloned is refused with OPNOTSUPP, and its caller copies the bytes.
+ * Applies the CLONE request, which copies a file by sharing its blocks (PROTOCOL 16). An empty destination gets a frozen state of the
+ * source as its base (fsm_frozen_state.c), and further requests for the following ranges extend it. Neither file may be under a write lease
+ * or await recovery. Whatever cannot be cloned is refused with OPNOTSUPP, and the client then copies the bytes instead.
  */
 #include "meta/clone/clone_int.h"
 
@@ -11,7 +11,7 @@ static bool is_settled(const struct inode *in)
     return S_ISREG(in->mode) && !in->has_lease && !in->unclean_from;
 }
 
-/* A write would take privileges away: that is left to one. */
+/* Returns whether @in can become the clone. A file whose privileges a write would clear is left to an ordinary write. */
 static bool may_take(struct fsm *f, const struct inode *in, const struct inode *from, const struct clone_req *req)
 {
     if (!is_settled(in) || mode_without_priv(in->mode) != in->mode || has_capabilities(f, in))
@@ -35,7 +35,7 @@ static int clone_from(struct fsm *f, struct inode *in, uint64_t file, const stru
             return -TC_E_OPNOTSUPP;
         epoch_next(f, in);
         base_set(f, in, state, size);
-    } else if (state_is(f, in->base.state, file, from)) { /* it goes on where the piece before has ended */
+    } else if (state_is(f, in->base.state, file, from)) { /* This range continues the previous one. */
         in->size = in->since = in->base.size = size;
         in->bound = MAX(in->bound, size);
     } else {

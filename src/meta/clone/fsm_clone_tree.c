@@ -1,19 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A tree is cloned (PROTOCOL 16.8): from a snapshot, some hundred names an entry, below a directory that nobody can see.
+ * Clones a whole directory tree in the state machine (PROTOCOL 16.8). It copies a snapshot of the source, a few hundred directory entries
+ * in each log entry, into a directory that nobody can see. The client repeats CLONE_TREE until the copy is complete.
  *
- *   begun ──entry by entry──► whole ──restored, as any name of the trash──► in the tree
- *     └───────┴── nobody goes on for two minutes, or it is dropped ──► orphan ──► reaped
+ *   started ──step by step──► complete ──restored like any trash entry──► visible
+ *      └─────────────────────────┴── dropped, or no step for two minutes ──► orphan ──► reclaimed
  *
- * That directory is a name in the trash of the place where it is to be. So it is there whole or not at all, and what was begun and left
- * goes by itself. The snapshot has no name if it was made for this, and ends with the work.
+ * The new directory is an entry in the trash of its future parent. The tree therefore appears completely or not at all, and an abandoned
+ * one expires by itself. A snapshot that is taken for this purpose has no name, and is deleted when the work ends.
  *
- * Rows, by the new directory: the snapshot; directories that are still to be filled; files with several names that were met.
+ * The progress is kept in rows under the new directory's number: the snapshot, the directories that remain to be filled, and the
+ * hard-linked files that have been cloned so far.
  */
 #include "meta/clone/clone_int.h"
 
-#define STEP_NAMES 256u               /* of one entry: others wait for it */
-#define BEGUN_NS (120 * NS_PER_S)     /* for which it waits for its next step */
+#define STEP_NAMES 256u               /* directory entries per log entry, during which other clients wait */
+#define BEGUN_NS (120 * NS_PER_S)     /* An unfinished clone expires after this long without a step. */
 #define XATTR_BYTES_A_NAME 4096u
 
 enum { ROW_SNAPSHOT, ROW_TO_FILL, ROW_LINKED };
@@ -21,7 +23,7 @@ enum { ROW_SNAPSHOT, ROW_TO_FILL, ROW_LINKED };
 struct work {
     struct inode *root;
     const struct snapshot *snapshot;
-    uint32_t left; /* names */
+    uint32_t left; /* the directory entries that this step may still clone */
     struct clone_tree_res res;
 };
 
@@ -70,9 +72,9 @@ void clone_tree_end(struct fsm *f, const struct inode *root, uint32_t *left)
     row_del(f, work_key(root, ROW_SNAPSHOT, 0));
 }
 
-/* ---- one name ---- */
+/* ---- one directory entry ---- */
 
-/* Like @from, a view, but without names and data. */
+/* Creates an inode like @from, which is in a snapshot, but without a name or file data. */
 static struct inode *inode_like(struct fsm *f, const struct inode *from)
 {
     struct inode *in = inode_new_like(f, from, 0);
@@ -106,7 +108,7 @@ struct inode *inode_cloned(struct fsm *f, const struct inode *from, enum state_u
     return in;
 }
 
-/* NULL: its data cannot be shared, and nothing was changed. */
+/* Returns NULL, and changes nothing, if the data cannot be shared. */
 static struct inode *inode_clone(struct fsm *f, struct work *w, const struct inode *from)
 {
     struct inode *in = inode_cloned(f, from, STATE_TREE);
@@ -132,7 +134,7 @@ static int name_clone(struct fsm *f, struct work *w, struct inode *dir, struct w
     uint64_t linked;
 
     if (ino_share(ino))
-        return -TC_E_XDEV; /* snapshots leave it out */
+        return -TC_E_XDEV; /* Snapshots omit shares. */
     from = inode_peek(f, view_ino(w->snapshot->slot, ino), &room);
     if (!from || dslot_find(f, dir->ino, name, &slot) < 0 || slot.found)
         return -TC_E_DAMAGED;
@@ -144,7 +146,7 @@ static int name_clone(struct fsm *f, struct work *w, struct inode *dir, struct w
     return 0;
 }
 
-/* ---- one entry ---- */
+/* ---- one log entry ---- */
 
 static void stuck(struct fsm *f, struct work *w, int status, uint64_t dir, struct wire_str name)
 {
@@ -158,7 +160,7 @@ static void stuck(struct fsm *f, struct work *w, int status, uint64_t dir, struc
     w->left = 0;
 }
 
-/* Names of @from behind @cookie come into @dir. Returns the last cookie that is done; 0: all are. */
+/* Clones the entries of @from that follow @cookie into @dir. Returns the last cookie that is done, or 0 if all are. */
 static uint64_t dir_fill(struct fsm *f, struct work *w, struct inode *dir, uint64_t from, uint64_t cookie)
 {
     uint64_t view = view_ino(w->snapshot->slot, from), ino;
@@ -183,7 +185,7 @@ static uint64_t dir_fill(struct fsm *f, struct work *w, struct inode *dir, uint6
     return cookie;
 }
 
-/* False: it was whole before. */
+/* Returns false if the tree was already complete. */
 static bool tree_fill(struct fsm *f, struct work *w)
 {
     struct row_bounds bounds;
@@ -219,7 +221,7 @@ static int step(struct fsm *f, const struct clone_tree_req *req)
     int r = trash_get(f, req->to, req->id, &row, &t);
 
     for (unsigned i = 0; i < STEP_NAMES / 8; i++)
-        inode_cache_trim(f); /* room for what this brings in */
+        inode_cache_trim(f); /* Make room for the inodes that this step loads. */
     w.root = r == 0 ? fsm_inode_get(f, t.ino) : NULL;
     w.snapshot = w.root ? snapshot_of(f, w.root) : NULL;
     if (w.snapshot) {
@@ -268,7 +270,7 @@ static int begin(struct fsm *f, const struct clone_tree_req *req)
     s = s ? s : snapshot_live(f, fsm_snapshots_made(f));
     root = inode_like(f, from);
     res.id = trash_tree(f, to, req->name, root, f->now + BEGUN_NS, NULL);
-    trash_added(to); /* it is no part of what is removed there */
+    trash_added(to); /* The clone is not part of any run of deletions in that directory. */
     work_put(f, work_key(root, ROW_SNAPSHOT, 0), s->k, 0);
     work_put(f, work_key(root, ROW_TO_FILL, root->ino), ino_count(from->ino), 0);
     fsm_reply(f, &clone_tree_res_schema, &res);

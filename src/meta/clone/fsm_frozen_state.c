@@ -1,20 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * States of files that are kept for clones (PROTOCOL 16).
+ * Manages the frozen states of files, on which clones and previous versions are based (PROTOCOL 16).
  *
- * A state is a file at the end of one of its generations: stores keep those blocks as they do for a snapshot. Its row is that of an
- * inode without a type and without a name, which has the size and the horizon of that moment. If the file was a clone itself, the
- * state has that base. Table `}` finds the states of a file, also when the file is gone.
+ * A frozen state is a file as it was at the end of one of its generations. The storage nodes retain those blocks as they do for a snapshot.
+ * It is stored as an inode without a type or a name, which has the file's size and truncation history at that moment. If the file was
+ * itself a clone, the state has the same base, so bases form chains of limited depth. Table `}` lists the states of each file, even after
+ * the file has been deleted.
  *
- * A state counts its holders: inodes whose base it is, other states among them, and rows that are kept for snapshots. It ends in the
- * entry that takes the last one away.
+ * States are reference-counted. Their holders are the inodes, including other states, that use them as a base, and the snapshot pre-images
+ * of such inodes. The log entry that drops the last reference deletes the state and trims its blocks.
  */
 #include "meta/clone/clone_int.h"
 
 #include "common/base/test_rules.h"
 
 #define HOUR_NS (3600 * NS_PER_S)
-#define CUTS_PER_HOUR 60u /* below LEVEL_RETENTION: a file with so many new states gets none by a truncate */
+#define CUTS_PER_HOUR 60u /* Below LEVEL_RETENTION, a file with this many new states gets none from a truncate. */
 
 /* A copy can fall back to copying the bytes and the others cannot, so each use leaves room for the next. */
 static const struct limits {
@@ -43,10 +44,11 @@ static struct inode *state_get(struct fsm *f, uint64_t ino)
 
 bool clone_unmodified(const struct fsm *f, const struct inode *in)
 {
-    return in->base.state && in->epoch == in->base.epoch && in->epoch >= f->epoch_floor; /* else a dump does not know */
+    /* After a restore, the file may have been written without this state's knowledge. */
+    return in->base.state && in->epoch == in->base.epoch && in->epoch >= f->epoch_floor;
 }
 
-/* No snapshot shows that, so the row is not kept for one. */
+/* Snapshots do not show this flag, so no pre-image is saved. */
 static void generation_close(struct fsm *f, struct inode *in, bool closed)
 {
     in->closed = closed;
@@ -54,9 +56,9 @@ static void generation_close(struct fsm *f, struct inode *in, bool closed)
         inode_put(f, in);
 }
 
-/* ---- kept ---- */
+/* ---- creating states ---- */
 
-/* Of a file, or of its row in a snapshot. A snapshot that has outlived a recovery sees nothing of the generation of the floor. */
+/* Returns the generation of a file, or of its view. A snapshot that has outlived a recovery sees nothing of the floor's generation. */
 static uint32_t shown_gen(const struct fsm *f, const struct inode *in)
 {
     const struct snapshot *snap = ino_is_view(in->ino) ? view_snapshot(f, in->ino) : NULL;
@@ -64,7 +66,7 @@ static uint32_t shown_gen(const struct fsm *f, const struct inode *in)
     return snap ? MIN(inode_gen(f, in), snap->k - 1) : inode_gen(f, in);
 }
 
-/* The state that shows what @in has; 0: there is none yet. */
+/* Returns the state that has the current content of @in, or 0 if there is none yet. */
 static uint64_t state_find(struct fsm *f, uint64_t file, const struct inode *in)
 {
     return clone_unmodified(f, in) ? in->base.state : row_get_u64(f, state_key(file, shown_gen(f, in) + 1));
@@ -188,7 +190,7 @@ static enum fsm_refusal refusal(struct fsm *f, uint64_t file, const struct inode
     if (state_exists)
         return retention && bases_count(f, in) + !clone_unmodified(f, in) > most->depth ? REFUSAL_DEPTH : REFUSAL_NONE;
     if (live && live != in && live->has_lease && inode_gen(f, live) == shown_gen(f, in))
-        return REFUSAL_WRITER; /* the number of a view, but of a file that is not in that snapshot */
+        return REFUSAL_WRITER; /* @in has the number of a view, but the file is not in that snapshot. */
     if (bases_count(f, in) >= most->depth)
         return REFUSAL_DEPTH;
     if (!generation_allowed(f, shown_gen(f, in) + 1, truncate))
@@ -214,7 +216,8 @@ struct inode *state_keep(struct fsm *f, uint64_t file, const struct inode *in, e
     if (found)
         return state_get(f, found);
     generation_begin(f, shown_gen(f, in) + 1, use == STATE_VERSION);
-    if (live && inode_gen(f, live) == shown_gen(f, in)) /* also of a snapshot, which may end first */
+    /* This applies to the clone of a view too, because the snapshot may be deleted first. */
+    if (live && inode_gen(f, live) == shown_gen(f, in))
         generation_close(f, live, true);
     return state_new(f, file, in);
 }
@@ -230,9 +233,9 @@ void base_set(struct fsm *f, struct inode *in, struct inode *state, uint64_t siz
     inode_dirty(f, in);
 }
 
-/* ---- ended ---- */
+/* ---- deleting states ---- */
 
-/* What stores have kept for the state alone goes. */
+/* Trims the blocks that the storage nodes have retained only for this state. */
 static void state_trim(struct fsm *f, const struct inode *state)
 {
     uint64_t file = state->state.file;
@@ -240,14 +243,14 @@ static void state_trim(struct fsm *f, const struct inode *state)
 
     if (!live) {
         gc_add(f, file, 0, UINT64_MAX, state->bound);
-    } else if (inode_gen(f, live) < state->state.below) { /* nothing was written since: the generation goes on */
+    } else if (inode_gen(f, live) < state->state.below) { /* Nothing was written since, so the generation can continue. */
         generation_close(f, live, false);
     } else {
         trim_old_blocks(f, live, state->bound);
     }
 }
 
-/* @state has lost a holder, or a row. With the last it ends, and its own base loses one. */
+/* @state has lost a reference. If that was the last, it is deleted, and its own base loses one. */
 static void state_left(struct fsm *f, struct inode *state)
 {
     while (state) {
@@ -270,7 +273,7 @@ void base_drop(struct fsm *f, struct inode *in)
     if (!state)
         return;
     if (f->snapshots)
-        preimage_save_inode(f, in); /* its old row holds the state before this one lets go */
+        preimage_save_inode(f, in); /* The pre-image must take its reference before this one is dropped. */
     in->base = (struct inode_base){0};
     state->state.holders--;
     state_left(f, state);
@@ -289,7 +292,7 @@ void base_row_kept(struct fsm *f, struct slice row, bool kept)
     state_left(f, state);
 }
 
-/* A restored group has no snapshots (PROTOCOL 13.16): a state that only they held is an orphan. And every generation has ended. */
+/* A dump that is loaded without snapshots (PROTOCOL 13.16) orphans the states that only they held. It also ends every generation. */
 bool state_restore(struct fsm *f, const struct key *row, struct slice value)
 {
     struct inode in;
@@ -313,16 +316,16 @@ void state_reap(struct fsm *f, struct inode *state)
     struct kv_value v = {0};
 
     if (row_get(f, orphan, &v) < 0)
-        return; /* the entry came twice */
+        return; /* This is a duplicate entry. */
     kv_value_free(&v);
     row_del_once(f, orphan);
     state->state.holders--;
     state_left(f, state);
 }
 
-/* ---- told ---- */
+/* ---- reporting ---- */
 
-/* So far the horizon of @in lets a block of @epoch show. */
+/* Returns the offset up to which the truncation history of @in leaves a block of @epoch visible. */
 static uint64_t horizon_end(const struct inode *in, uint64_t epoch)
 {
     for (uint32_t i = 0; i < in->n_horizon; i++) {
@@ -361,7 +364,7 @@ void bases_fill(struct fsm *f, const struct inode *in, struct wire_arena *a, str
         size = MIN(MIN(size, in->base.size), horizon_end(in, in->base.epoch));
         *b = (struct base){.epoch = in->base.epoch, .size = size};
         in = inode_peek(f, in->base.state, &room);
-        if (!in) { /* the base has no file then, and no client reads it */
+        if (!in) { /* The base then has no file number, and no client reads it. */
             io_fail(f, -TC_E_DAMAGED);
             break;
         }

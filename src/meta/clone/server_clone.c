@@ -1,14 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Clones, as the leader sees them (PROTOCOL 16.7): from when on there may be some, and programs that would misread them.
+ * The leader's version checks for clones (PROTOCOL 16.7). It enables clones in the cluster once that is safe, and keeps older clients away
+ * from them.
  *
- * A store of an older program would replace what a clone sees, and a mount would read zeros. So there is no clone before every store
- * has said that it is newer, and none is made while an older mount works. One that comes later gets no lease on a clone.
- * Likewise, a mount below LEVEL_RETENTION gets none on a clone with more bases than it reads.
+ * An older storage node would overwrite the blocks that a clone shares, and an older client would read zeros. Clones are therefore enabled
+ * only when every storage node has reported a recent version and no older client is active. An older client that connects later gets no
+ * lease on a clone. Likewise, a client below LEVEL_RETENTION gets none on a clone with more bases than it can read.
  */
 #include "meta/server/server_internal.h"
 
-/* Until its keepalive tells, the state machine knows no more of a session than LEVEL_SLEEP. */
+/* Until a session's first keepalive, the state machine knows at most that it supports LEVEL_SLEEP. */
 static bool is_unknown(const struct meta_session *x)
 {
     return !x->level || x->level == LEVEL_SLEEP;
@@ -34,7 +35,7 @@ void clones_tick(struct meta_server *s)
     (void)proposal_submit(s, &s->lead->clones_on, CMD_CLONES, &empty_msg_schema, &(struct empty_msg){0}, NULL);
 }
 
-/* Somebody wants clones. 0; AGAIN: soon; VERSION: a program is too old. */
+/* Prepares the use of clones. Returns 0, AGAIN if the client should retry, or VERSION if a server or client is too old. */
 static int clones_ask(struct meta_server *s)
 {
     int r;
@@ -55,7 +56,7 @@ bool clone_refuses(struct meta_server *s, const struct request *q)
 
     if (q->type != MSG_CLONE && q->type != MSG_CLONE_TREE && !version)
         return false;
-    r = question || fsm_clones_on(s->fsm) ? clones_ask(s) : -TC_E_VERSION; /* a plain cp raises no level */
+    r = question || fsm_clones_on(s->fsm) ? clones_ask(s) : -TC_E_VERSION; /* A plain cp must not raise the feature level. */
     if (r < 0)
         server_reply(s, q->peer, q->id, q->type, r == -TC_E_AGAIN ? -TC_E_BACKPRESSURE : r, NULL, NULL);
     else if (question)

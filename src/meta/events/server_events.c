@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Events on their way into the history (PROTOCOL 19).
+ * Queues new cluster events on each metadata server, limits their rate, and has them stored in the event history (events.h, PROTOCOL 19).
  *
  *   new ──► held, while its source is over the rate limit ──► due ──► sent ──► stored, and dropped from the queue
  *            └─ replaced by the source's next event            ▲───────┘ no answer

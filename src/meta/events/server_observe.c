@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Changes of state that become events. Several times a second, each server compares its own state, and the leader that of the cluster, with
- * what the newest events reported. Comparing states, instead of reporting transitions, makes a change of leader lose or repeat nothing.
+ * Turns changes of state, such as a failed node or a full disk, into entries of the event history (events.h). Several times a second, each
+ * server compares its own state, and the leader that of the cluster, with what the newest events reported. Comparing states, instead of
+ * reporting transitions, makes a change of leader lose or repeat nothing.
  */
 #include <inttypes.h>
 

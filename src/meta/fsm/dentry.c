@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Every directory entry is added by dentry_add() and removed by dentry_remove(). They write the slot, update sizes and link counts, and
- * tell snapshots, usage, quotas and the trash. The caller has made all checks. Afterwards it sets the times and calls inode_touch().
+ * The only place where the state machine changes directory entries. Every one is added by dentry_add() and removed by dentry_remove(). They
+ * write the slot, update sizes and link counts, and tell snapshots, usage, quotas and the trash. The caller has made all checks. Afterwards
+ * it sets the times and calls inode_touch().
  *
  * The order of the steps determines the contents of rows, so all servers of a cluster must use the same one, whatever their release.
  */

@@ -1,14 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A state that is older than its cluster goes on (PROTOCOL 1.10): that of a dump, or of the only member that was left.
+ * Makes an outdated metadata state safe to use again, after a dump has been restored or the cluster has been recovered from its last
+ * surviving metadata server (PROTOCOL 1.10).
  *
- * The storage nodes know more: there are blocks of epochs, inodes, sessions, placement group epochs and maps that this state never
- * heard of. Every counter therefore jumps by a LEAP that no cluster makes in its life, so that nothing is given twice. All sessions are
- * expired, as if their mounts had vanished: what they had in X is unclean and recovers its size from the stores (PROTOCOL 3.6). Files
- * that the state does not know lose their names, and fsm_salvage.c saves their data.
+ * The storage nodes have seen epochs, inode numbers, sessions, placement group epochs and maps that this state has never heard of. Every
+ * counter is therefore bumped by a LEAP that no cluster covers in its lifetime, so that no number is issued twice. All sessions are expired
+ * as if their clients had vanished: the files under their write leases become unclean, and their sizes are recovered from the storage nodes
+ * (PROTOCOL 3.6). Files that the state does not know lose their names, and fsm_salvage.c saves their data.
  *
- * Another state may have leapt from here already, and was lost in its turn. The stores' map tells how far. It also tells where
- * the data is now.
+ * An earlier restore may already have bumped the counters from the same state, and then been lost in its turn. The storage nodes' map shows
+ * how far it went, and also where the data is now. The callers are op_recover() below and the end of a load in fsm_load.c.
  */
 #include "meta/events/events.h"
 #include "meta/fsm/fsm_int.h"
@@ -17,9 +18,10 @@
 #include "meta/fsm/fsm_salvage.h"
 
 #define LEAP (UINT64_C(1) << 32)
-#define LEAP_SMALL MAP_LEAP /* map and group epochs, session ids */
-#define AGE_OF_A_LEAP_NS (UINT64_C(2) * 86400 * NS_PER_S) /* fewer generations are used up in it than bump_generations() adds for one */
-#define TIMES_MAX 256                                     /* whatever clocks and stores say: there are inodes for 4096 */
+#define LEAP_SMALL MAP_LEAP /* for map epochs, group epochs and session IDs */
+/* This time uses up fewer generations than bump_generations() adds for one bump. */
+#define AGE_OF_A_LEAP_NS (UINT64_C(2) * 86400 * NS_PER_S)
+#define TIMES_MAX 256 /* whatever the clocks and the nodes claim; the inode numbers suffice for 4096 bumps */
 
 struct map *bump_newer_map(struct fsm *f, struct wire_bin stores_map, uint64_t own_epoch)
 {
@@ -39,7 +41,7 @@ uint32_t bump_factor(const struct fsm *f, uint64_t own_epoch, const struct map *
 
     if (fsm_level(f) < LEVEL_RECOVER)
         return 1;
-    /* The age counts here, so that the map's epoch also tells the next state how far generations have leapt. */
+    /* The age is included here, so that the map's epoch also tells the next restore how far the generations were bumped. */
     return (uint32_t)MIN(1 + (ahead / (LEAP_SMALL / 2) + 1) / 2 + age / AGE_OF_A_LEAP_NS, (uint64_t)TIMES_MAX);
 }
 
@@ -47,14 +49,14 @@ void bump_counters(struct fsm *f, const struct fsm *old, uint64_t age, uint32_t 
 {
     uint32_t more = times - 1;
 
-    bump_generations(f, age - MIN(age / AGE_OF_A_LEAP_NS, (uint64_t)more) * AGE_OF_A_LEAP_NS, more); /* no age counts twice */
+    bump_generations(f, age - MIN(age / AGE_OF_A_LEAP_NS, (uint64_t)more) * AGE_OF_A_LEAP_NS, more); /* No part of the age counts twice. */
     f->next_ino = old->next_ino + times * LEAP;
     f->next_session = old->next_session + times * LEAP_SMALL;
     f->gc_first = f->gc_next = old->gc_next + times * LEAP;
     f->map_epoch = MAX(f->map_epoch, old->map_epoch) + times * LEAP_SMALL;
     f->epoch_floor = MAX(old->epoch_floor + times * LEAP, generation_epoch_floor(f));
     if (fsm_level(f) < LEVEL_LEAP)
-        return; /* a member's program is older: it would not follow. New mounts need none of it (fsm_row_restore()) */
+        return; /* An older metadata server would not apply the rest. New clients do not need it (fsm_row_restore()). */
     f->change_base = old->change_base + old->applied + times * LEAP;
     f->term_floor = old->applied_term + times * LEAP_SMALL;
     if (fsm_level(f) >= LEVEL_RECOVER)
@@ -82,7 +84,7 @@ void bump_cluster(struct fsm *f, const struct map *newer, uint32_t times)
     }
 }
 
-/* Garbage that waits gets ids that no store has passed. Those that had done it do it once more. */
+/* Gives the pending trims new IDs that no storage node has passed. A node that has already performed one repeats it. */
 static void garbage_move(struct fsm *f, uint64_t first, uint64_t next)
 {
     struct row_bounds bounds;
@@ -107,7 +109,7 @@ int op_recover(struct fsm *f, const struct cmd_recover *cmd)
     events_recovered(f, f->clock + cmd->age);
     generations_recover(f);
     bump_counters(f, f, cmd->age, times);
-    generation_skip(f); /* a file whose generation was closed goes on above the floor, and the next snapshot has to see that */
+    generation_skip(f); /* A file whose generation was closed continues above the floor, and the next snapshot must include that. */
     garbage_move(f, gc_first, gc_next);
     bump_cluster(f, newer, times);
     abandon_members(f, cmd->age);

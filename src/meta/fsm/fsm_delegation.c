@@ -1,13 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * X of directories, called D (PROTOCOL 11.1): who holds it, and where inodes have their names.
+ * Directory delegations in the state machine (PROTOCOL 11.1). A delegation is a write lease on a directory, which lets its holder change
+ * the entries locally and send the operations later. This file grants and ends delegations, and tells the leader whether another session
+ * holds the directory that contains an inode. The policy for granting and recalling them is in server_delegation.c.
  *
- * It is in the fields that X of a file has. But there is nothing to recover after it, so it ends with its session, has no row in
- * TAB_XHELD, and is never dead.
+ * A delegation uses the same inode fields as the write lease of a file. However, there is no data to recover afterwards, so it ends with
+ * its session, has no row in TAB_XHELD, and is never marked dead.
  */
 #include "meta/fsm/fsm_int.h"
 
-#define FILL_MAX 1000 /* names whose inodes one entry tells where they are */
+#define FILL_MAX 1000 /* the largest directory whose inodes get their parent set in one entry */
 
 void dir_lease_grant(struct fsm *f, struct inode *dir, uint64_t session)
 {
@@ -42,8 +44,8 @@ void dir_lease_end(struct fsm *f, struct inode *dir, uint32_t keep, uint64_t rec
 }
 
 /*
- * Inodes made before LEVEL_STREAM do not know their directory. Those that have their only name in @dir are told, the first time that
- * somebody gets D of it. Of a larger directory they go on as before.
+ * Inodes that were created below LEVEL_STREAM do not record their directory. The first delegation of @dir sets it for those that have their
+ * only name there. In a larger directory, they remain without it.
  */
 static void dir_fill(struct fsm *f, struct inode *dir)
 {
@@ -77,7 +79,8 @@ int dir_get_x(struct fsm *f, struct inode *dir, uint64_t session, bool takes_cre
 
     if (dir->nlink == 0)
         return -TC_E_NOENT;
-    if (lease_check(f, dir, session) < 0 || fsm_has_snapshots(f, dir->ino) || /* or its holder might take it for one that can be removed */
+    /* Its holder might otherwise assume that it can be deleted. */
+    if (lease_check(f, dir, session) < 0 || fsm_has_snapshots(f, dir->ino) ||
         !credit_take(f, dir, session, takes_credit))
         return -TC_E_BUSY;
     dir_fill(f, dir);
@@ -88,7 +91,7 @@ int dir_get_x(struct fsm *f, struct inode *dir, uint64_t session, bool takes_cre
     return 0;
 }
 
-/* ---- what the leader asks -------------------------------------------------------------------- */
+/* ---- queries for the leader ---- */
 
 uint64_t fsm_dir_held(struct fsm *f, uint64_t session, uint64_t ino, bool known)
 {

@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Rows that the entry being applied has put or removed, for those of its operations that come later: the kv shows a batch
- * only when it is written. Kept for entries of several operations alone (fsm_writeback.c). Iterators do not see them.
+ * Lets a log entry read its own uncommitted writes. The database shows a write batch only once it has been written, which is not enough for
+ * an entry that consists of several dependent steps, such as a client's batch (fsm_writeback.c) or the restore of a tree.
+ *
+ * Between pending_begin() and pending_end(), every row that is written or deleted is also recorded in a hash table, which row_get()
+ * consults first. Iterators do not see these rows.
  */
 #include "meta/fsm/fsm_int.h"
 
@@ -9,7 +12,7 @@ struct pending_row {
     size_t key_len, value_len;
     bool gone;
     UT_hash_handle hh;
-    uint8_t bytes[]; /* key, value */
+    uint8_t bytes[]; /* the key, followed by the value */
 };
 
 void pending_begin(struct fsm *f)

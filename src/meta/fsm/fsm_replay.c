@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Continues a restored state with the log that was shipped to the storage nodes (PROTOCOL 17.8). */
+/*
+ * Rolls a restored metadata backup forward, by applying the log entries that were shipped to the storage nodes after it (PROTOCOL 17.8).
+ * Entries that do not directly follow the current state are skipped, so segments may overlap, and the replay ends at a gap.
+ */
 #include "common/store/shipped_log.h"
 #include "meta/fsm/fsm.h"
 #include "meta/fsm/fsm_recovery.h"

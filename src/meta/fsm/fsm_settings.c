@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Settings of the whole cluster: one row, which an entry replaces. What genesis says counts until there is one. They travel with the map.
+ * Stores the cluster-wide settings in the state machine. The choice between synchronous and asynchronous metadata is one row, which each
+ * change replaces, and which is distributed with the cluster map. Until that row exists, the cluster's initial configuration (genesis)
+ * applies. Changes of the snapshot policy arrive in the same command, and are passed to fsm_snapshot_policy.c.
  */
 #include "meta/fsm/fsm_int.h"
 

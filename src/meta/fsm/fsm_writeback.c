@@ -1,26 +1,28 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Names written behind (PROTOCOL 11): a batch of changes that a session has answered itself, in one entry.
+ * Applies a batch from a client's metadata write-back log, which the code calls its *stream*, as one log entry (PROTOCOL 11).
  *
- * Each is the request that would have been sent alone, and the same function applies it: at the time that its caller was shown,
- * and with the inode number that it has already. Each sees what those before it did. The first one that cannot be applied ends
- * the batch: what is before it stands, and nothing behind it is applied.
+ * The client has already reported these operations as successful. Each is the request that would have been sent synchronously, and the same
+ * function applies it, but with the timestamp and the inode number that the application has seen. Each operation sees the effects of those
+ * before it. The first one that fails ends the batch: the earlier ones stand, and the later ones are not applied. Batches are numbered and
+ * the last reply is stored, so each is applied only once.
  *
- * The sender asked nobody. So it may change only what nobody else can have a say in: names of directories whose X (called D) it
- * holds, and inodes that have no other name or whose X it holds. That nobody else refers to them the leader has told it.
+ * The client recalled nobody's leases, so it may change only what no other client can depend on: the entries of directories that are
+ * delegated to it, and inodes that have no other name or whose write lease it holds. The leader has told it that no other client refers to
+ * them. This file also gives each session the ranges of inode numbers for its creates.
  */
 #include "common/base/test_rules.h"
 #include "meta/fsm/fsm_int.h"
 #include "namespace/ops.h"
 
-/* ---- numbers for what is made ---- */
+/* ---- preallocated inode numbers ---- */
 
 static bool in_range(const struct stream *t, unsigned i, uint64_t ino)
 {
     return ino_count(ino) >= t->ino_from[i] && ino_count(ino) < t->ino_to[i];
 }
 
-/* Those below it are never used from now on. */
+/* Marks @ino as used. The lower numbers are never used from now on. */
 static void ino_used(struct stream *t, uint64_t ino)
 {
     if (in_range(t, 1, ino)) {
@@ -30,7 +32,7 @@ static void ino_used(struct stream *t, uint64_t ino)
     t->ino_from[0] = ino_count(ino) + 1;
 }
 
-/* Another range, if less than half of one is left. The leader says whether there is room for what it will be used for. */
+/* Allocates another range if less than half of one is left. The leader says in f->expected whether there is disk space for new files. */
 static void ino_give(struct fsm *f, struct stream *t, struct stream_res *res)
 {
     unsigned i = t->ino_from[0] < t->ino_to[0];
@@ -52,7 +54,7 @@ bool stream_ino_open(const struct fsm *f, uint64_t ino)
     return false;
 }
 
-/* ---- what its sender may change ---- */
+/* ---- what the sender may change ---- */
 
 static bool holds_dir(struct fsm *f, const struct session *s, uint64_t ino)
 {
@@ -61,7 +63,7 @@ static bool holds_dir(struct fsm *f, const struct session *s, uint64_t ino)
     return dir && S_ISDIR(dir->mode) && lease_own(f, dir, s->id);
 }
 
-/* What is no directory the operation itself refuses. */
+/* If @ino is not a directory, the operation itself fails. */
 static int may_fill(struct fsm *f, const struct session *s, uint64_t ino)
 {
     const struct inode *dir = fsm_inode_get(f, ino);
@@ -69,7 +71,7 @@ static int may_fill(struct fsm *f, const struct session *s, uint64_t ino)
     return dir && S_ISDIR(dir->mode) && !lease_own(f, dir, s->id) ? -TC_E_LEASE_LOST : 0;
 }
 
-/* An inode that has a name in a directory of which it holds D. */
+/* Returns whether @s may change @in, which has a name in a directory that is delegated to @s. */
 static bool may_change(struct fsm *f, const struct session *s, const struct inode *in)
 {
     if (lease_check(f, in, s->id) < 0)
@@ -77,13 +79,13 @@ static bool may_change(struct fsm *f, const struct session *s, const struct inod
     return S_ISDIR(in->mode) || in->nlink <= 1 || lease_own(f, in, s->id);
 }
 
-/* The same by its number: its directory has to be known. */
+/* The same for an inode that is given by its number, whose directory must therefore be known. */
 static bool may_change_ino(struct fsm *f, const struct session *s, const struct inode *in)
 {
     return may_change(f, s, in) && ((in->nlink > 1 && !S_ISDIR(in->mode)) || holds_dir(f, s, in->parent));
 }
 
-/* The directory, and what the name there leads to, if anything. */
+/* Checks both the directory and the inode, if there is one, that the name refers to. */
 static int may_take(struct fsm *f, const struct session *s, uint64_t parent, struct wire_str name, bool goes)
 {
     const struct inode *in;
@@ -134,7 +136,7 @@ static int admit_link(struct fsm *f, const struct session *s, const struct strea
     int r = may_fill(f, s, m->parent);
 
     (void)op;
-    /* One more name takes nothing from anybody: with X of the inode it does not matter where it has the others. */
+    /* Another link affects no other client, so with the write lease it does not matter where the existing links are. */
     if (r == 0 && in && in->nlink && !S_ISDIR(in->mode) && !lease_own(f, in, s->id) && !may_change_ino(f, s, in))
         r = -TC_E_LEASE_LOST;
     return r;
@@ -159,14 +161,14 @@ static int admit_rename(struct fsm *f, const struct session *s, const struct str
 static int admit_setattr(struct fsm *f, const struct session *s, const struct stream_op *op, const struct setattr_req *m)
 {
     (void)op;
-    return m->mask & SET_SIZE ? -TC_E_INVAL : may_set(f, s, m->ino); /* a cut may have to wait for others */
+    return m->mask & SET_SIZE ? -TC_E_INVAL : may_set(f, s, m->ino); /* A truncate may have to wait for other clients. */
 }
 
 static int do_end(struct fsm *f, struct session *s, const struct stream_op *op)
 {
     struct inode *dir = fsm_inode_get(f, op->ino);
 
-    if (dir && S_ISDIR(dir->mode) && lease_own(f, dir, s->id)) /* else it was taken, or the directory is gone */
+    if (dir && S_ISDIR(dir->mode) && lease_own(f, dir, s->id)) /* Otherwise it was revoked, or the directory is gone. */
         dir_lease_end(f, dir, LEASE_S, 0);
     return 0;
 }
@@ -246,7 +248,7 @@ void stream_forget(struct fsm *f, const struct session *s)
         row_del(f, key_u64(TAB_STREAM, s->id));
 }
 
-/* Operations up to the first that fails; their number. */
+/* Applies the operations up to the first that fails, and returns how many succeeded. */
 static uint32_t operate_all(struct fsm *f, struct session *s, const struct stream_req *req, int *ret_status)
 {
     uint32_t i;
@@ -255,13 +257,13 @@ static uint32_t operate_all(struct fsm *f, struct session *s, const struct strea
         const struct stream_op *op = &req->ops.items[i];
         uint64_t changes = f->changes;
 
-        f->now = op->time ? MIN(op->time, f->clock) : f->clock; /* the leader has seen to it that the clock is not behind */
+        f->now = op->time ? MIN(op->time, f->clock) : f->clock; /* The leader has made sure that the clock is not behind. */
         *ret_status = operate(f, s, op);
         if (*ret_status == 0 && op->type == MSG_MAKE)
             ino_used(&s->stream, op->ino);
         if (f->io_error < 0)
             break;
-        ASSERT(*ret_status == 0 || f->changes == changes); /* of one that failed nothing is left */
+        ASSERT(*ret_status == 0 || f->changes == changes); /* A failed operation leaves no changes. */
         if (*ret_status < 0 && TC_RULE(STREAM_REST))
             break;
     }
@@ -298,7 +300,7 @@ bool stream_once(struct fsm *f, const struct session *s, const struct stream_req
     return true;
 }
 
-/* Operations that were lost before may be followed by some that were never sent: their numbers are left out. */
+/* Records which operations are applied or lost. Lost ones may be followed by some that were never sent, whose numbers are skipped. */
 static void settle(struct stream *t, const struct stream_req *req, uint32_t done)
 {
     uint64_t behind = req->first + req->ops.n;
@@ -345,7 +347,7 @@ int op_stream(struct fsm *f, const struct stream_req *req)
     return 0;
 }
 
-/* ---- what others ask ---- */
+/* ---- queries for the leader ---- */
 
 enum fsm_known fsm_stream_known(struct fsm *f, uint64_t session, uint64_t n, struct fsm_result *ret)
 {

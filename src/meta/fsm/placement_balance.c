@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The moves that the planner makes when no group needs repair. The cluster is full when its most loaded node is, so loads are compared as
- * ratios of groups to share, and the most loaded node gives up groups first.
+ * Rebalancing in the placement planner: it chooses placement groups to move between storage nodes when no group needs repair. It first
+ * separates replicas that share a zone, and then evens out the load. The cluster is full when its most loaded node is, so loads are
+ * compared as ratios of groups to share, and the most loaded node gives up groups first.
  */
 #include "meta/fsm/placement_int.h"
 
@@ -24,7 +25,7 @@ static void shift(struct planner *p, uint32_t pg, uint32_t place, uint32_t seat)
     p->budget--;
 }
 
-/* A group with two copies in a zone, and a store elsewhere: the one that overlaps most, or else the fuller one, gives it away. */
+/* If a group has two replicas in one zone and a better node exists, moves the replica that overlaps most, or else the fuller node's. */
 static void zone_mend(struct planner *p, uint32_t pg)
 {
     uint32_t *to = &p->target[(size_t)pg * p->t->n], worst = NOBODY, seat;

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Chunks are spread evenly over the placement groups, so a node that holds a given fraction of the groups receives that fraction of all new
- * data. Every figure here follows from that. Nodes that share a disk are added up under the first of them.
+ * Computes the cluster's usable, available and stranded space from the storage nodes' reports (see placement_space.h). Chunks are spread
+ * evenly over the placement groups, so a node that holds a given fraction of the groups receives that fraction of all new data. Every
+ * figure here follows from that. Nodes that share a disk are added up under the first of them.
  */
 #include "meta/fsm/placement_space.h"
 

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Storage nodes delete whatever the restored map does not assign to them. A restore therefore needs the newest map that exists, and
- * goes ahead only if enough nodes have answered to be sure of it, or if the operator has chosen a placement.
+ * Decides whether a restore of the metadata may go ahead, and with which placement table (see restore_plan.h). Storage nodes delete
+ * whatever the restored map does not assign to them. A restore therefore needs the newest map that exists, and goes ahead only if enough
+ * nodes have answered to be sure of it, or if the operator has chosen a placement.
  */
 #include "meta/fsm/restore_plan.h"
 

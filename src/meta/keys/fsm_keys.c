@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The keys of clients, and who may speak without one (PROTOCOL 12.3): one list in one row, which each entry replaces. It
- * travels with the map. No secret is in it. Sessions belong to the key that opened them, and end with it. When a key's last
- * session ended stands in a row of its own, for people.
+ * Stores the client keys, and the policy for unauthenticated connections, in the state machine (PROTOCOL 12.3). The whole list is one row,
+ * which each change replaces and which is distributed with the cluster map. It contains no secrets.
+ *
+ * A session belongs to the key that opened it, and ends when that key is revoked. A separate row for each key records when its last session
+ * ended, which is only shown to operators.
  */
 #include "common/auth/keylist.h"
 #include "common/base/test_rules.h"
@@ -66,7 +68,7 @@ uint64_t fsm_bump_ino(struct fsm *f)
     return row_get_u64(f, key_u64(TAB_KEYS, 0));
 }
 
-/* Of keys that @next no longer has. */
+/* Deletes the time of last use of the keys that @next no longer has. */
 static void used_forget(struct fsm *f, const struct cluster_keys *next)
 {
     struct rights r = {.known = true, .keys = next->keys.items, .n_keys = next->keys.n};
@@ -94,7 +96,7 @@ int op_keys(struct fsm *f, const struct cluster_keys *cmd)
     int r;
 
     if (cmd->version != f->keys->list.version + 1)
-        return -TC_E_AGAIN; /* made from a list that is not the last */
+        return -TC_E_AGAIN; /* It was derived from an outdated list. */
     if (keylist_ok(cmd))
         used_forget(f, cmd);
     r = keylist_set(f->keys, cmd);

@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Directories with keys of their own (PROTOCOL 12.5). Whose inode something is stands in its number: so stores, which know no
- * names, can tell, too. All that is in a share's directory is of the share, and nothing else is.
+ * Shares in the state machine (PROTOCOL 12.5). A share is a directory tree to which a client key can be confined.
+ *
+ * The number of the share is part of the number of every inode in it, so storage nodes, which know no file names, can enforce the
+ * confinement too. Everything below a share's directory belongs to the share, and nothing else does. These functions maintain that
+ * invariant: they assign the inode numbers, refuse renames and links across the boundary, and resolve the directory that a client mounts.
  */
 #include <stdio.h>
 
@@ -26,7 +29,7 @@ uint64_t share_ino(struct fsm *f, const struct make_req *req, const struct inode
 
 int share_border(uint64_t a, uint64_t b)
 {
-    if (ino_is_view(a) || ino_is_view(b)) /* nothing there can be changed */
+    if (ino_is_view(a) || ino_is_view(b)) /* A snapshot cannot be changed anyway. */
         return 0;
     return ino_share(a) == ino_share(b) || !TC_RULE(SHARE_BORDER) ? 0 : -TC_E_XDEV;
 }
@@ -43,7 +46,7 @@ int share_resolve(struct fsm *f, struct wire_str path, uint64_t *ret_ino)
         return -TC_E_NOENT;
     if (path_resolve(f, INO_ROOT, path, ret_ino) == 0 && ino_share(*ret_ino) == ino_share(k->root))
         return 0;
-    return path_resolve(f, k->root, path, ret_ino); /* so no answer tells what there is outside */
+    return path_resolve(f, k->root, path, ret_ino); /* The reply thus reveals nothing about what exists outside the share. */
 }
 
 struct wire_str fsm_path(struct fsm *f, uint64_t ino, struct wire_str was, struct wire_arena *a)

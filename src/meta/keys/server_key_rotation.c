@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Which clients still depend on an old secret of the cluster key (PROTOCOL 12.6).
+ * Tracks, during a rotation of the cluster key, which clients still depend on an old secret, so that the operator knows when it can be
+ * retired (PROTOCOL 12.6).
  *
- * A client's key is derived from one secret, and every connection shows which. A session remembers that of its last request. A key has
- * moved to the current secret once any connection has used it with that one. From LEVEL_SAFEGUARDS on, this is recorded in the key
- * list, so that the next leader knows it too. What is not known counts as old.
+ * A client's key is derived from one secret, and every connection shows which. A session remembers the secret of its last request. A key
+ * has moved to the current secret once any connection has used it with that one. From LEVEL_SAFEGUARDS on, this is recorded in the key
+ * list, so that the next leader knows it too. A key whose secret is not known counts as old.
  */
 #include <jansson.h>
 #include <stdio.h>

@@ -1,9 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Keys at a metadata member (PROTOCOL 12): who is let in, who may ask what, and KEY_ADMIN.
+ * Access control and key administration in the metadata server (PROTOCOL 12). keys_admit() decides whether the sender of a message may use
+ * the server at all, and keys_allow() whether its key permits the request and owns the session that it names. key_admin() implements the
+ * `tercet key` commands on the leader.
  *
- * Each change is an entry with the whole list. One is under way at a time (s->keys); it is answered when its entry is
- * applied. A new key is derived from this server's secret for that answer, and kept nowhere.
+ * Each change is a log entry with the whole key list. Only one is in flight at a time (s->keys), and it is answered when its entry has been
+ * applied. The value of a new key is derived from this server's secret for that reply, and is not stored anywhere.
  */
 #include "meta/keys/keys_int.h"
 
@@ -20,14 +22,14 @@
 #include "common/auth/rights.h"
 #include "common/base/test_rules.h"
 
-#define STRANGER_NS (60 * NS_PER_S) /* between two log lines about those without a key */
+#define STRANGER_NS (60 * NS_PER_S) /* between two log messages about unauthenticated requests */
 #define NAME_MAX_LEN 63
 #define FROM_MAX_LEN 1024
-#define RAFT_PLAIN_NS (10 * NS_PER_S) /* after so long it may have a key by now */
+#define RAFT_PLAIN_NS (10 * NS_PER_S) /* After this long, a metadata server that had no key may have one. */
 #define MEMBER_AWAY_MS 3000
-#define LIST_BYTES_MAX (REPLICA_ENTRY_MAX / 2) /* of a list that a key is added to: a revocation always fits into an entry */
-#define NUMBER_STEP (1u << 24)                 /* at most, from one key to the next */
-#define GENERATION_LEAP 256                    /* at least, and four times that at most: for the first renewal after a restore */
+#define LIST_BYTES_MAX (REPLICA_ENTRY_MAX / 2) /* No key is added to a larger list, so a revocation always fits into an entry. */
+#define NUMBER_STEP (1u << 24)                 /* the largest step from one key's ID to the next */
+#define GENERATION_LEAP 256 /* The first renewal after a restore skips between one and four times this many generations. */
 
 void keys_server_open(struct meta_server *s)
 {
@@ -41,7 +43,7 @@ void keys_server_close(struct meta_server *s)
     free(s->keys);
 }
 
-/* A dump that is being loaded has not brought its list yet, and its genesis may be of a time without keys. */
+/* While a dump is being loaded, its key list may be missing, and its genesis may date from before keys were required. */
 static bool state_known(const struct meta_server *s)
 {
     return s->fsm && fsm_formatted(s->fsm) && !fsm_loading(s->fsm);
@@ -57,7 +59,7 @@ static struct rights rights_now(const struct meta_server *s)
     return (struct rights){.known = true, .plaintext = k.plaintext, .keys = k.keys.items, .n_keys = k.keys.n};
 }
 
-/* Something that mounts ask of the leader: he knows whether they may. */
+/* Returns whether this is a request that clients send to the leader, which can decide whether they are allowed to. */
 static bool asks_leader(const struct wire_header *h)
 {
     const struct msg_desc *d = msg_find(h->type);
@@ -65,7 +67,7 @@ static bool asks_leader(const struct wire_header *h)
     return h->kind == WIRE_REQUEST && h->type != MSG_STATUS && d && d->right != RIGHT_SERVERS && d->right != RIGHT_ADMIN;
 }
 
-/* Without a state it cannot judge: the asker goes on to another member, or waits. */
+/* A server without a state cannot decide, so it makes the sender try another server or wait. */
 static void reply_no_leader(struct meta_server *s, uint64_t peer, const struct wire_header *h)
 {
     server_reply(s, peer, h->id, h->type, -TC_E_NOT_LEADER, &leader_msg_schema, &(struct leader_msg){0});
@@ -76,7 +78,7 @@ static void refuse_plain(struct meta_server *s, uint64_t peer, const struct wire
     uint64_t now = env_now(s->env);
     char address[46];
 
-    if (!state_known(s) && asks_leader(h)) { /* others may be let in without a key: a new member must not end a mount */
+    if (!state_known(s) && asks_leader(h)) { /* The cluster may allow access without a key, and a new server must not break a mount. */
         reply_no_leader(s, peer, h);
         return;
     }
@@ -108,7 +110,7 @@ bool keys_admit(struct meta_server *s, uint64_t peer, const struct wire_header *
     } else if (err == -TC_E_AGAIN) {
         if (server_ready(s) && r.known)
             env_refuse(s->port, peer, text);
-        else if (h->kind == WIRE_REQUEST && !r.known) /* it may lead, and load a dump that has this key */
+        else if (h->kind == WIRE_REQUEST && !r.known) /* This server may be the leader, and be loading a dump that has this key. */
             reply_no_leader(s, peer, h);
         else if (h->kind == WIRE_REQUEST)
             server_reply_not_leader(s, peer, h->id, h->type);
@@ -116,7 +118,7 @@ bool keys_admit(struct meta_server *s, uint64_t peer, const struct wire_header *
     return false;
 }
 
-/* NULL: it is a server, or has shown no key. */
+/* Returns NULL if the sender is a server or has presented no key. */
 static const struct key_info *client_key(struct meta_server *s, const struct env_sender *who)
 {
     struct rights r = rights_now(s);
@@ -130,8 +132,8 @@ static uint64_t key_of(const struct env_sender *who)
 }
 
 /*
- * Whoever may speak without a key could name a session that was opened so: he may take it with him to his key. Not to a narrower one:
- * the session may write, and has leases anywhere.
+ * A sender that may connect without a key could use a session that was opened without one, so it may also transfer that session to its key.
+ * The key must not be a restricted one, because the session may write and may hold leases anywhere.
  */
 static bool may_claim(struct meta_server *s, const struct env_sender *who)
 {
@@ -141,11 +143,12 @@ static bool may_claim(struct meta_server *s, const struct env_sender *who)
     char text[RIGHTS_TEXT_MAX];
 
     plain.kind = SENDER_PLAIN;
-    r.plaintext = fsm_keys(s->fsm)->plaintext; /* as old as the sessions: whose they are is applied just before it changes */
+    /* Use the applied policy, because the sessions' owners are applied just before it changes. */
+    r.plaintext = fsm_keys(s->fsm)->plaintext;
     return rights_admit(&r, &plain, text) == 0 && (!k || ((k->flags & KEY_WRITE) && !k->root));
 }
 
-/* Others are told that there is no such session: its number can be guessed. */
+/* Returns whether the sender owns @session. Session IDs can be guessed, so others are told that it does not exist. */
 static bool owns(struct meta_server *s, const struct env_sender *who, uint64_t session)
 {
     struct meta_session *x = s->lead ? lead_session(s, session) : NULL;
@@ -158,15 +161,15 @@ static bool owns(struct meta_server *s, const struct env_sender *who, uint64_t s
     if (!owner && !may_claim(s, who))
         return false;
     if (!owner && x)
-        x->key = key; /* until an entry says so */
+        x->key = key; /* This holds until an entry records it. */
     if (x && (!owner || owner == key))
         x->secret = who->secret;
     return !owner || owner == key;
 }
 
 /*
- * Sessions that were opened without a key, and went over to one, are that one's by entries before nobody may take one any more:
- * else the next leader would not know whose they are. False: not now.
+ * Proposes entries that record the owners of the sessions that were opened without a key and have moved to one. This must happen before
+ * such moves are forbidden, or the next leader would not know the owners. Returns false if that is not possible now.
  */
 static bool claims_keep(struct meta_server *s)
 {
@@ -196,10 +199,10 @@ bool keys_allow(struct meta_server *s, const struct env_sender *who, const struc
     if (err == 0 && state_known(s) && q->ctx && !owns(s, who, q->ctx->session))
         err = -TC_E_SESSION_UNKNOWN;
     if (err == 0 && state_known(s) && q->type == MSG_FATE && !owns(s, who, ((const struct fate_req *)q->msg)->old_session))
-        err = -TC_E_FENCED; /* not SESSION_UNKNOWN: the asker's own session is sound, and he would open others for ever */
+        err = -TC_E_FENCED; /* With SESSION_UNKNOWN, the sender, whose own session is valid, would keep opening new ones. */
     if (err == 0 && q->type == MSG_MAKE && ((const struct make_req *)q->msg)->share && server_ready(s))
         err = level_ask(s, LEVEL_SHARES);
-    /* Just formatted: no entry could say whose the session is, and nobody could claim it. */
+    /* In a newly formatted cluster, no entry could record the session's key yet, and nobody could claim the session later. */
     if (err == 0 && q->type == MSG_SESSION_OPEN && server_ready(s) && !may_claim(s, who) && level_ask(s, LEVEL_KEYS) < 0)
         err = -TC_E_AGAIN;
     if (err < 0) {
@@ -231,7 +234,8 @@ uint64_t keys_asker(struct meta_server *s, const struct meta_op *op)
     if (op->n_waiters == 0 || op->kind != OP_MUTATION)
         return 0;
     env_sender(s->port, op->waiters[op->n_waiters - 1].peer, &who);
-    if (who.kind == SENDER_GONE && op->type == MSG_SESSION_OPEN) /* else it were the next one's, and of the whole tree */
+    /* Otherwise the next sender could claim the session, with access to the whole tree. */
+    if (who.kind == SENDER_GONE && op->type == MSG_SESSION_OPEN)
         return KEY_OF_NOBODY;
     return key_of(&who);
 }
@@ -257,7 +261,7 @@ void keys_hide(struct meta_server *s, uint64_t peer, struct cluster_map *map)
     map->has_snapshots = map->has_snapshots && who.kind != SENDER_CLIENT;
 }
 
-/* ---- who speaks without a key ---- */
+/* ---- who is connected without a key ---- */
 
 static void add_text(char *text, size_t size, const char *fmt, ...) TC_PRINTF(3, 4);
 static void add_text(char *text, size_t size, const char *fmt, ...)
@@ -302,7 +306,8 @@ static void plain_mounts(struct meta_server *s, enum plaintext next, char *text,
         env_sender(s->port, x->peer, &who);
         if (session_silent(s, x) || !fsm_session(s->fsm, x->lease.id, &f))
             continue;
-        unknown = who.kind == SENDER_GONE && f.state == FSM_SESSION_LIVE && !f.key && !x->key; /* later it could claim no session */
+        /* It could not claim its session after the change. */
+        unknown = who.kind == SENDER_GONE && f.state == FSM_SESSION_LIVE && !f.key && !x->key;
         if (unknown || (who.kind == SENDER_PLAIN && !(next == PLAINTEXT_LOOPBACK && address_is_loopback(who.address))))
             add_text(text, size, "mount %.*s%s", 100, f.client && f.client[0] ? f.client : "?", unknown ? " (when last seen)" : "");
     }
@@ -328,7 +333,7 @@ static void refuse(struct meta_server *s, const struct request *q, int status, c
     answer(s, (struct waiter){q->peer, q->id}, status, &(struct key_admin_res){.text = wire_str_of(text)});
 }
 
-/* The keys as people want to see them: a directory that was moved is no longer where it was. */
+/* Returns the keys for display, with their last use, and with a note on directories that have been moved or deleted. */
 static struct cluster_keys keys_shown(struct meta_server *s)
 {
     struct cluster_keys l = *fsm_keys(s->fsm);
@@ -386,7 +391,7 @@ static bool name_is(const struct key_info *k, struct wire_str name)
     return k->name.n == name.n && memcmp(k->name.p, name.p, name.n) == 0;
 }
 
-/* The key of that name which counts: the last one. */
+/* Finds the newest key with that name. */
 static struct key_info *find(struct cluster_keys *l, struct wire_str name)
 {
     for (uint32_t i = l->keys.n; i > 0; i--) {
@@ -405,7 +410,7 @@ static bool name_ok(struct wire_str name)
     return name.n > 0 && name.n <= NAME_MAX_LEN && name.p[0] != '-';
 }
 
-/* Every server must know the list, or it is lost on its way. False: answered. */
+/* Checks that every server supports the key list, which would otherwise be lost in transit. If it returns false, @q has been answered. */
 static bool all_know(struct meta_server *s, const struct request *q, enum cluster_level level)
 {
     const char *what = level == LEVEL_KEYS ? "keys" : "directory keys";
@@ -431,7 +436,7 @@ static bool all_know(struct meta_server *s, const struct request *q, enum cluste
     return r == 0;
 }
 
-/* False: none is revoked. */
+/* Removes the key that was revoked first. Returns false if none is revoked. */
 static bool forget_oldest(struct cluster_keys *l)
 {
     uint32_t at = UINT32_MAX;
@@ -456,7 +461,7 @@ static bool is_full(const struct cluster_keys *l)
     return full;
 }
 
-/* Is it a directory that a key can be for? False: refused, and answered. */
+/* Checks that the requested directory is the root of a share. If it returns false, @q has been refused. */
 static bool begins_share(struct meta_server *s, const struct request *q)
 {
     const struct key_admin_req *req = q->msg;
@@ -474,7 +479,7 @@ static bool begins_share(struct meta_server *s, const struct request *q)
     return false;
 }
 
-/* A share that was begun since a restore may have the number of one that was lost by it, whose chunks the stores still have. */
+/* A share that was created after a restore may have the number of one that the restore lost, and whose chunks the nodes still have. */
 static uint64_t share_floor(struct meta_server *s, const struct cluster_keys *l, uint64_t root)
 {
     uint64_t leap = fsm_bump_ino(s->fsm);
@@ -486,7 +491,7 @@ static uint64_t share_floor(struct meta_server *s, const struct cluster_keys *l,
     return ino_count(root) >= leap ? leap : 0;
 }
 
-/* Each of these changes the list; NULL: refused, and answered. There is room for one more key. */
+/* The change_*() functions modify the list @l, which has room for one more key. If they return NULL or false, @q has been refused. */
 static struct key_info *change_add(struct meta_server *s, const struct request *q, struct cluster_keys *l)
 {
     const struct key_admin_req *req = q->msg;
@@ -516,7 +521,7 @@ static struct key_info *change_add(struct meta_server *s, const struct request *
             return NULL;
         }
     }
-    /* A group whose state was loaded from a dump does not know the numbers that were given since: their files must not fit. */
+    /* A restored cluster does not know the IDs that were issued after its dump, and their key files must not match a new key. */
     l->last = MAX(l->last, server_time(s) / NS_PER_S) + 1 + env_random(s->env) % NUMBER_STEP;
     k = &l->keys.items[l->keys.n++];
     *k = (struct key_info){.id = l->last, .name = req->name, .newest = 1, .oldest = 1, .from = req->from,
@@ -525,7 +530,7 @@ static struct key_info *change_add(struct meta_server *s, const struct request *
     return k;
 }
 
-/* After a restore the next generations may have been given already, and their files ended: they are left out. */
+/* After a restore, the next generations may already have been issued and retired, so they are skipped. */
 static uint32_t next_generation(struct meta_server *s, const struct key_info *k)
 {
     if (k->leap == fsm_bump_ino(s->fsm))
@@ -561,7 +566,7 @@ static struct key_info *change_one(struct meta_server *s, const struct request *
     return k;
 }
 
-/* One that does not hear of a change would go on letting strangers speak as members. 0: none. */
+/* Returns a metadata server that is unresponsive, or 0. If it missed the change, it would keep accepting unauthenticated peers. */
 static uint32_t member_away(struct meta_server *s)
 {
     struct replica_status st;
@@ -672,7 +677,8 @@ void key_admin(struct meta_server *s, const struct request *q)
         refuse(s, q, -TC_E_NOENT, "the metadata leader has no key file; copy the cluster key to it from this server");
         return;
     }
-    if ((req->op == KEY_PLAINTEXT || req->op == KEY_ADD) && stores_unheard(s)) { /* whether they have keys, or know them */
+    /* It must know whether they have keys, and support them. */
+    if ((req->op == KEY_PLAINTEXT || req->op == KEY_ADD) && stores_unheard(s)) {
         refuse(s, q, -TC_E_AGAIN, "the newly elected leader has not heard from all storage nodes yet; try again");
         return;
     }
@@ -706,7 +712,7 @@ void keys_tick(struct meta_server *s)
     struct env_sender who;
     struct rights r;
 
-    if (!state_known(s)) /* a new member may not, and one whose state is made anew goes on as before */
+    if (!state_known(s)) /* A new server must not decide yet, and one whose state is being rebuilt continues as before. */
         return;
     rotation_tick(s);
     r = rights_now(s);
@@ -717,7 +723,7 @@ void keys_tick(struct meta_server *s)
         return;
     s->keys->plaintext = r.plaintext;
     HASH_ITER(hh, s->lead->sessions, x, tmp)
-    { /* recalls have names in them: none to who may not speak */
+    { /* Recalls contain file names, so they must not go to a peer that is no longer admitted. */
         env_sender(s->port, x->peer, &who);
         if (who.kind == SENDER_PLAIN && rights_admit(&r, &who, text) < 0)
             x->peer = 0;

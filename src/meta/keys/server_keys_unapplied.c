@@ -1,10 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The list of keys that a member had before it started (PROTOCOL 12.3). Its store is as of the last checkpoint, and the log behind
- * that is applied only once somebody leads. Until then a revoked key would open it again, and so would no key at all. So the last list
- * in the log counts meanwhile.
+ * Makes a restarted metadata server enforce the newest key list in its log, before that entry has been applied again (PROTOCOL 12.3).
  *
- * That list may never be committed. Then nobody got a file for what it adds, and it opens nothing to those without a key.
+ * After a restart, the database is as of the last checkpoint, and the rest of the log is applied only once there is a leader. Until then,
+ * the server would accept a key that has since been revoked, or connections without any key. keys_in_force() therefore returns the last
+ * list in the log during that time.
+ *
+ * That entry may never be committed, which is harmless: nobody has received a key file for a key that it adds, and it is never allowed to
+ * relax the policy for unauthenticated connections.
  */
 #include "meta/keys/keys_int.h"
 
@@ -20,7 +23,7 @@ static void take(struct meta_server *s, uint64_t index)
         return;
     if (wire_decode(slice_of(cmd.body.p, cmd.body.n), &cluster_keys_schema, &s->arena, &list) < 0 || list.version != version + 1 ||
         keylist_set(&s->keys->ahead, &list) < 0)
-        return; /* the state machine will not take it either */
+        return; /* The state machine will reject it too. */
     s->keys->ahead_index = index;
     s->keys->ahead_term = term;
 }
@@ -33,7 +36,7 @@ void keys_unapplied_load(struct meta_server *s)
 
 void keys_unapplied_expire(struct meta_server *s, uint64_t index, uint64_t term)
 {
-    if (s->keys->ahead.body && (index >= s->keys->ahead_index || term > s->keys->ahead_term)) /* applied, or it never will be */
+    if (s->keys->ahead.body && (index >= s->keys->ahead_index || term > s->keys->ahead_term)) /* It has been applied, or never will be. */
         keylist_fini(&s->keys->ahead);
 }
 

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Quotas of directories (PROTOCOL 15.2 to 15.5): what is below one, and what holders of X may still write there, never exceeds it.
+ * Stores and enforces directory quotas in the state machine (PROTOCOL 15.2 to 15.5, and quota.h for the terms). Every operation that adds
+ * files or bytes to a tree is checked here first. The usage below a quota, plus what the holders of write leases may still write there, is
+ * never allowed to grow beyond its limits.
  *
- * fsm_usage.c knows the sizes of the files that have a name. fsm_quota_charge.c adds what writers have reserved, and deleted files that
- * are still open.
- *
- * Without quotas nothing here costs anything: f->quota->n is 0, and every hook looks at that first.
+ * fsm_usage.c supplies the sizes of the files that have a name. fsm_quota_charge.c adds what writers have reserved, and deleted files that
+ * are still open. Without quotas this costs nothing, because every hook first checks whether f->quota->n is 0.
  */
 #include "meta/quota/quota_int.h"
 
@@ -13,10 +13,10 @@
 
 #define SLICE_MIN (UINT64_C(64) << 10)
 #define SLICE_MAX (UINT64_C(64) << 20)
-#define SLICE_PART 1024 /* of what is left: thousands may write at once */
+#define SLICE_PART 1024 /* A new lease reserves at most this fraction of the rest, because thousands may write at once. */
 #define RAISE_PART 8    /* for a writer that has used up its reach */
 
-/* ---- which there are ---- */
+/* ---- finding quotas ---- */
 
 static struct quota *quota_at(const struct fsm *f, uint64_t dir)
 {
@@ -31,7 +31,10 @@ static bool is_trash_top(const struct fsm *f, const struct inode *dir)
     return dir->trash.names && dir->nlink && fsm_level(f) >= LEVEL_RETENTION;
 }
 
-/* A directory without a name is nowhere: what was above it may go before it. What a file has for a parent may lead anywhere. */
+/*
+ * Returns the parent for the purpose of quotas. A deleted directory has none, because its former parent may be reclaimed first. Nor has a
+ * file, whose `parent` field may lead anywhere.
+ */
 static const struct inode *above(struct fsm *f, const struct inode *dir)
 {
     return dir->ino == INO_ROOT || dir->nlink == 0 || !S_ISDIR(dir->mode) || is_trash_top(f, dir) ? NULL : fsm_inode_get(f, dir->parent);
@@ -82,7 +85,7 @@ bool quota_is_below(struct fsm *f, uint64_t ino, const struct inode *dir)
     return false;
 }
 
-/* ---- what is left ---- */
+/* ---- remaining space ---- */
 
 static uint64_t left(uint64_t limit, uint64_t used)
 {
@@ -94,7 +97,7 @@ static uint64_t files_left(const struct fsm *f, const struct quota *q, uint64_t 
     return left(quota_limit_at(f->clock, q->limits.files, q->limits.soft_files, q->limits.files_since), used + q->credits * CREDIT_FILES);
 }
 
-/* Below @dir, by all quotas above it but those that are above @except, too. While the cluster is counted none binds. */
+/* Returns the space that is left below @dir, ignoring the quotas that are also above @except. No quota applies during the usage scan. */
 static struct quota_room room_in(struct fsm *f, const struct inode *dir, const struct inode *except, uint64_t need)
 {
     struct quota_room r = {QUOTA_NONE, QUOTA_NONE, QUOTA_NONE, 0};
@@ -106,7 +109,7 @@ static struct quota_room room_in(struct fsm *f, const struct inode *dir, const s
         struct fsm_below n;
 
         if (except && quota_is_below(f, q->dir, except))
-            break; /* and all further up */
+            break; /* The same is true of all quotas further up. */
         n = usage_below(f, q->dir);
         bytes = left(limit, n.bytes + q->deleted + q->reserved + q->credit_bytes);
         if (bytes < need)
@@ -147,7 +150,7 @@ static int files_refusal(struct fsm *f, const struct inode *dir, const struct in
     return -TC_E_LEASE_CONFLICT;
 }
 
-/* What a file of @size gets beyond what its writer has asked for. Near the end that is nothing: whoever needs some asks. */
+/* Returns the extra reach for a file of @size. Near the limit that is 0, and a writer has to ask for what it needs. */
 static uint64_t slice(uint64_t size, uint64_t room)
 {
     return MIN(MIN(MAX(size, SLICE_MIN), SLICE_MAX), room / SLICE_PART) & ~(uint64_t)(BLOCK_SIZE - 1);
@@ -181,7 +184,7 @@ uint64_t quota_reach(struct fsm *f, const struct inode *in, uint64_t from, uint6
     struct quota_room r = {.bytes = QUOTA_NONE};
 
     charge_reopened(f, in);
-    if (!entry_is_batch(f)) /* what was made behind the sender may have written already */
+    if (!entry_is_batch(f)) /* The client may already have written to a file that it created asynchronously. */
         r = room_of(f, in, 0, 0);
     return r.bytes == QUOTA_NONE ? MAX(from, want) : from + slice(from, r.bytes);
 }
@@ -235,8 +238,10 @@ int quota_make(struct fsm *f, const struct inode *dir)
     return f->quota->n && room_in(f, dir, NULL, 0).files == 0 ? files_refusal(f, dir, NULL, 1) : 0;
 }
 
-/* A file counts in one directory (15.1). None of its other names is in a quota that this one is not in: so it never comes to count in
- * one when a name goes (quota_depth). */
+/*
+ * A file is counted in one directory (PROTOCOL 15.1). None of its other links may be below a quota that does not count it. Deleting a link
+ * then never moves the file into a new quota (quota_depth()).
+ */
 int quota_link(struct fsm *f, const struct inode *in, const struct inode *dir)
 {
     const struct inode *home = f->quota->n && in->home ? fsm_inode_get(f, in->home) : NULL;
@@ -255,7 +260,7 @@ unsigned quota_depth(struct fsm *f, uint64_t dir)
     return n;
 }
 
-/* All that a name of @in brings along. A file under a write lease may already be as large as its reach. */
+/* Returns the usage that moves with a name of @in. A file under a write lease may already be as large as its reach. */
 static struct fsm_below weight(struct fsm *f, const struct inode *in)
 {
     struct fsm_below n = {.files = 1};
@@ -509,7 +514,7 @@ int quota_load(struct fsm *f)
     return r;
 }
 
-/* ---- setting them ---- */
+/* ---- setting limits ---- */
 
 static uint64_t since(uint64_t was, uint64_t soft, uint64_t used, uint64_t now)
 {
@@ -564,7 +569,7 @@ int op_quota(struct fsm *f, const struct quota_req *req)
     return 0;
 }
 
-/* ---- what others ask ---- */
+/* ---- queries for the leader ---- */
 
 static void tell(struct fsm *f, const struct quota *q, struct fsm_quota *ret)
 {

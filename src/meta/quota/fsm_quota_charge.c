@@ -92,7 +92,7 @@ void quota_charge(struct fsm *f, const struct inode *in)
     add_up(f, c->dir, c->reserved, c->size);
 }
 
-/* A directory has moved with what is below it. */
+/* This must also run when a directory has moved, because its charges move with it. */
 void quota_moved(struct fsm *f)
 {
     struct quota_charge *next;

@@ -1,21 +1,22 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Every directory knows what is below it (PROTOCOL 15.1).
+ * Maintains the recursive usage of every directory, in bytes, files and subdirectories, so that quotas and `tercet usage` need no tree walk
+ * (PROTOCOL 15.1).
  *
- * An inode is counted in one directory, its home: where its name is, or the oldest of its names. A directory bears the sum of all
- * that is counted in it and further down. What changes is noted for the home alone (f->sums, in the meta row), and told to the
- * directories above when more than USAGE_SUMS_MAX wait for that: so making a file writes no more rows than before. A directory that
- * moves takes its own sum from the old place to the new one; what is noted for it or further down goes the new way.
+ * Each inode is counted in one directory, its *home*. A directory's inode stores the sum of everything that is counted in it and below it.
+ * A change is first noted for the home alone (f->sums, in the meta row), and is propagated to the ancestors when more than USAGE_SUMS_MAX
+ * directories have such notes, so creating a file writes no additional rows. A directory that moves takes its stored sum from the old
+ * parent to the new one, and the notes for it and its descendants later follow the new path.
  *
- * A file with several names has a row in TAB_NAMES for each directory that has some of them. They are a list, which begins at its
- * home, and whose next takes over when the last name there goes.
+ * A hard-linked file has a row in TAB_NAMES for each directory that contains a link to it. These rows form a list that starts at the home,
+ * which is initially the directory of the oldest link. When the last link there is deleted, another directory in the list takes over.
  *
- * A cluster that is older than LEVEL_USAGE is counted name by name, in the order of the rows (op_usage). What happens to names
- * behind the cursor meanwhile is left to it.
+ * A cluster that predates LEVEL_USAGE is scanned once, in the order of the directory entries' rows (op_usage()). Changes to entries that
+ * the cursor has not reached yet are left to that scan.
  */
 #include "meta/quota/quota_int.h"
 
-/* What a directory, and those above, are still to be told of what is below them. */
+/* A change of usage that has yet to be added to a directory and its ancestors. */
 struct usage_sum {
     uint64_t dir;
     struct fsm_below n; /* modulo 2^64 */
@@ -33,7 +34,7 @@ static void below_add(struct fsm_below *to, const struct fsm_below *n)
     to->dirs += n->dirs;
 }
 
-/* ---- what directories are still to be told ---- */
+/* ---- changes that have not been propagated yet ---- */
 
 static uint32_t n_sums(const struct fsm *f)
 {
@@ -78,7 +79,7 @@ static void home_leave(struct fsm *f, struct inode *in)
     sum_add(f, in->home, &n);
     in->home = 0;
     if (f->quota->n && S_ISREG(in->mode))
-        quota_charge(f, in); /* while its home is still where it was */
+        quota_charge(f, in); /* This must happen before its former home can move. */
     inode_dirty(f, in);
 }
 
@@ -97,7 +98,8 @@ static void home_enter(struct fsm *f, struct inode *in, uint64_t dir)
 static void sums_tell(struct fsm *f)
 {
     for (uint32_t i = 0; i < n_sums(f); i++) {
-        struct inode *dir = fsm_inode_get(f, f->sums->list[i].dir); /* NULL: it was removed, and left nothing above */
+        /* If this is NULL, it was deleted, and nothing is left to add above it. */
+        struct inode *dir = fsm_inode_get(f, f->sums->list[i].dir);
 
         for (; dir; dir = dir->home ? fsm_inode_get(f, dir->home) : NULL) {
             below_add(&dir->below, &f->sums->list[i].n);
@@ -107,7 +109,7 @@ static void sums_tell(struct fsm *f)
     f->sums->n = 0;
 }
 
-/* The row of @dir is written anyhow: what it is to be told goes there, and on to the directory above. */
+/* The row of @dir is being written anyway, so this adds its pending change, and passes that on to its parent. */
 static void sum_up(struct fsm *f, struct inode *dir)
 {
     for (uint32_t i = 0; i < n_sums(f); i++) {
@@ -151,7 +153,7 @@ void usage_finish(struct fsm *f)
         pending_end(f);
 }
 
-/* ---- files with several names ---- */
+/* ---- hard-linked files ---- */
 
 struct place {
     uint32_t names;
@@ -189,7 +191,7 @@ static void place_put(struct fsm *f, const struct inode *in, uint64_t dir, const
     row_put(f, key_u64x2(TAB_NAMES, in->ino, dir), row, sizeof(row));
 }
 
-/* The places on both sides of one that comes or goes. */
+/* Updates the neighbours of a list element that is inserted or removed: @before then points to @a, and @next back to @b. */
 static void place_join(struct fsm *f, const struct inode *in, uint64_t before, uint64_t next, uint64_t a, uint64_t b)
 {
     struct place p;
@@ -223,7 +225,7 @@ void usage_home_move(struct fsm *f, struct inode *in, uint64_t dir)
     home_enter(f, in, dir);
 }
 
-/* Where a file counts whose home has gone: in no quota that it was not in (quota_link()). That place comes first. */
+/* Chooses the next home, and moves it to the front of the list. It must not be below a quota that did not count the file (quota_link()). */
 static uint64_t place_next(struct fsm *f, const struct inode *in, uint64_t first)
 {
     uint64_t best = first;
@@ -268,7 +270,7 @@ static void name_less(struct fsm *f, struct inode *in, uint64_t dir)
         pending_begin(f);
     p = place_get(f, in, dir);
     if (!p.names)
-        return; /* no reason to stop a group */
+        return; /* This is no reason to stop the metadata cluster. */
     if (--p.names) {
         place_put(f, in, dir, &p);
     } else {
@@ -287,14 +289,14 @@ static void name_less(struct fsm *f, struct inode *in, uint64_t dir)
     inode_dirty(f, in);
 }
 
-/* ---- names ---- */
+/* ---- directory entries ---- */
 
 static bool is_counted(const struct fsm *f, uint64_t dir, uint64_t cookie)
 {
     return dir < f->count_dir || (dir == f->count_dir && cookie <= f->count_cookie);
 }
 
-/* What is charged below a directory goes with it, whether it is counted or not. */
+/* The charges below a directory move with it, whether or not the usage scan has reached it. */
 static void dir_moves(struct fsm *f, const struct inode *in)
 {
     f->quota->moves = f->quota->moves || (f->quota->n && S_ISDIR(in->mode) && (in->size || quota_has_charges(f, in->ino)));
@@ -343,14 +345,14 @@ void usage_name_moved(struct fsm *f, struct inode *in, const struct inode *from,
         inode_dirty(f, in);
         return;
     }
-    if (listed) /* the new place takes over from the old one */
+    if (listed) /* Add the new link first, so that it can take over from the old one. */
         usage_name_put(f, to, to_cookie, in);
     name_gone(f, from, from_cookie, in);
     if (!listed)
         usage_name_put(f, to, to_cookie, in);
 }
 
-/* ---- counting what was there before ---- */
+/* ---- the initial scan ---- */
 
 void usage_level(struct fsm *f, uint32_t level)
 {
@@ -384,7 +386,7 @@ int op_usage(struct fsm *f, const struct cmd_usage *cmd)
         if (!in)
             continue;
         if (!in->parent && in->nlink == 1)
-            in->parent = dir->ino; /* made before LEVEL_STREAM */
+            in->parent = dir->ino; /* It was created below LEVEL_STREAM. */
         usage_name_put(f, dir, f->count_cookie, in);
     }
     if (!kv_iter_valid(it))
@@ -439,7 +441,7 @@ void usage_take(struct fsm *f, struct fsm *old)
     f->count_cookie = old->count_cookie;
 }
 
-/* ---- what others ask ---- */
+/* ---- queries ---- */
 
 bool fsm_counting(const struct fsm *f)
 {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Counts everything again, for tests and simulation: what is below each directory is made anew from names and inodes alone, and
- * compared with what fsm_usage.c has kept.
+ * A consistency check of directory usage, for the tests and the simulator. fsm_usage_mismatch() recomputes the usage of every directory
+ * from the directory entries and inodes alone, and compares it with the sums that fsm_usage.c maintains. It reads the whole namespace.
  */
 #include "meta/fsm/fsm_int.h"
 
@@ -33,7 +33,7 @@ static void tally_up(struct tally **all, uint64_t dir, const struct fsm_below *n
     }
 }
 
-/* Each name is seen; a file with several is taken where it says that it is counted, if it has a name there. */
+/* Visits every directory entry. A hard-linked file is counted in the home that it records, provided that it has a link there. */
 static uint64_t tally_names(struct fsm *f, struct tally **all, bool dirs)
 {
     struct tally *seen = NULL, *t, *tmp;
@@ -58,7 +58,7 @@ static uint64_t tally_names(struct fsm *f, struct tally **all, bool dirs)
             continue;
         }
         t = tally_of(&seen, ino);
-        t->parent = t->parent ? t->parent : dir; /* it has a name at all */
+        t->parent = t->parent ? t->parent : dir; /* Remember some directory that has a link to it. */
         if (in->home != dir || t->n.files)
             continue;
         t->n.files = 1;

@@ -1,9 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Quotas as the leader sees them (fsm_quota.c decides): an operator's word becomes an entry, and holds for what mounts had before;
- * soft limits are looked at; status says who is near a limit. server_quota_settle.c has what precedes a refusal.
+ * The leader's part in directory quotas, which the state machine enforces (fsm_quota.c). It proposes an operator's changes, records when
+ * soft limits are crossed, keeps clients that do not support quotas from writing below one, and reports quotas in statfs and the status.
+ * server_quota_settle.c has the recalls that precede a refusal.
  *
- *   SET ──► entry ──► X and D that were given before it end ──► answer
+ * Leases that were granted before a change do not obey it, so the operator gets the reply only after they have ended:
+ *
+ *   request ──► entry applied ──► older write leases and delegations recalled ──► reply
  */
 #include <stdio.h>
 #include <sys/stat.h>
@@ -17,9 +20,9 @@
 
 #define LOOK_NS (2 * NS_PER_S)
 #define PATH_ROOM 1024
-#define TOLD_MAX 20u /* problems; `tercet quota list` shows all */
+#define TOLD_MAX 20u /* problems in the status; `tercet quota list` shows all */
 
-/* ---- what is held ---- */
+/* ---- recalling leases ---- */
 
 /* The write leases below @dir that were granted up to entry @index. Their writers get a smaller reach with the next one. */
 static void ask_below(struct meta_server *s, struct meta_op *op, uint64_t dir, uint64_t index)
@@ -34,13 +37,16 @@ static void ask_below(struct meta_server *s, struct meta_op *op, uint64_t dir, u
     free(files.items);
 }
 
-/* Of a directory that has moved in, all was asked back but D that came in that moment. Its files have reserved what they may write. */
+/*
+ * When a directory moves below a quota, its delegations are recalled first, but one may have been granted at that very moment. Its files
+ * have already reserved what they may write.
+ */
 void quota_dirs_unsure(struct meta_server *s)
 {
     s->lead->quota->no_dirs_held = false;
 }
 
-/* With every tick: until its D has ended, the holder gets D of the directories that he makes there. */
+/* This runs on every tick, because until a delegation has ended, its holder also gets those of the subdirectories that it creates. */
 static void ask_dirs(struct meta_server *s)
 {
     struct lead *l = s->lead;
@@ -52,15 +58,18 @@ static void ask_dirs(struct meta_server *s)
     server_turn(s);
 }
 
-/* ---- mounts of an older version ---- */
+/* ---- older clients ---- */
 
-/* It acknowledges a write before it asks whether there is room. LEVEL_SLEEP: as good as the state machine knows, which is new. */
+/*
+ * An older client acknowledges a write before it asks whether there is room. LEVEL_SLEEP is the most that the state machine records of a
+ * session, so that value may stand for a recent client.
+ */
 static bool is_old(const struct meta_session *x)
 {
     return x->level && x->level < LEVEL_QUOTA && x->level != LEVEL_SLEEP;
 }
 
-/* The directory or file in which @q wants to write more than names. */
+/* Returns the directory or file in which @q may write file data, or 0. */
 static uint64_t writes_in(const struct request *q)
 {
     const struct make_req *make = q->msg;
@@ -86,11 +95,12 @@ bool quota_refuses(struct meta_server *s, const struct request *q)
 
     if (!ino || !fsm_quota_of(s->fsm, ino, &quota))
         return false;
-    server_reply(s, q->peer, q->id, q->type, x->level ? -TC_E_ROFS : -TC_E_BACKPRESSURE, NULL, NULL); /* its keepalive tells */
+    /* If its version is unknown, its next keepalive will tell. */
+    server_reply(s, q->peer, q->id, q->type, x->level ? -TC_E_ROFS : -TC_E_BACKPRESSURE, NULL, NULL);
     return true;
 }
 
-/* May there be a first quota? OPNOTSUPP: a mount is too old. AGAIN: some have not heard yet that there may be one. */
+/* Checks whether a quota may be set. Returns OPNOTSUPP if a client is too old, or AGAIN if some have yet to learn that quotas may exist. */
 static int mounts_ready(struct meta_server *s)
 {
     struct meta_session *x, *tmp;
@@ -103,7 +113,7 @@ static int mounts_ready(struct meta_server *s)
     return fsm_has_quotas(s->fsm) || (s->lead->quota->told_at && env_now(s->env) >= s->lead->quota->told_at) ? 0 : -TC_E_AGAIN;
 }
 
-/* ---- an operator's word ---- */
+/* ---- an operator's request ---- */
 
 static void answer(struct meta_server *s, int status)
 {
@@ -114,7 +124,7 @@ static void answer(struct meta_server *s, int status)
     l->quota->id = 0;
 }
 
-/* What mounts had before the quota does not obey it: the answer waits until that has ended. */
+/* Recalls the leases that predate the change, and replies once they have ended. */
 static void settle(struct meta_server *s)
 {
     struct lead *l = s->lead;
@@ -195,7 +205,7 @@ static bool is_over(uint64_t soft, uint64_t used)
     return soft && used > soft;
 }
 
-/* One that was crossed, or is no more, since the last look: the state machine has to note when. */
+/* If a soft limit has been crossed in either direction since the last check, an entry makes the state machine record the time. */
 void quota_tick(struct meta_server *s, uint64_t now)
 {
     struct lead *l = s->lead;
@@ -221,7 +231,7 @@ void quota_tick(struct meta_server *s, uint64_t now)
     }
 }
 
-/* ---- answers ---- */
+/* ---- reporting ---- */
 
 void quota_statfs(struct meta_server *s, uint64_t ino, struct statfs_res *res)
 {
@@ -289,7 +299,7 @@ static void quota_problem(json_t *list, const char *path, const struct fsm_quota
     free(what);
 }
 
-/* Mounts that cannot write where there is a quota. */
+/* Reports the clients that cannot write below a quota. */
 static void old_mounts(struct meta_server *s, json_t *list)
 {
     struct meta_session *x, *tmp;

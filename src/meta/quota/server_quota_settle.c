@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Settling a quota before anything is refused (PROTOCOL 15.3, 15.9).
+ * Makes the leader establish the true usage of a quota before it refuses anything with EDQUOT (PROTOCOL 15.3, 15.9).
  *
  * The state machine counts too much rather than too little: reservations that are not used, sizes of files that their writers have
- * truncated since, and deleted files that have been closed. So before an operation fails for lack of bytes, the leader recalls the
- * write leases below the quota, asks who still has the deleted files open, and releases those that nobody has.
+ * truncated since, and deleted files that have been closed. So before an operation fails for lack of bytes, the leader recalls the write
+ * leases below the quota, asks who still has the deleted files open, and releases those that nobody has.
  *
- * A rename, restore or clone waits for that before it is proposed. A commit must never wait, so a writer is told to try again until a
- * round of recalls that began after its first refusal is complete.
+ * A rename, restore or clone waits for that before it is proposed. A commit must never wait, so a writer is told to try again until a round
+ * of recalls that began after its first refusal is complete.
  */
 #include <utlist.h>
 

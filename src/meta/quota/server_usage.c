@@ -1,17 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What is below directories: answers about it, and the counting of a cluster that is older than LEVEL_USAGE (fsm_usage.c).
+ * The leader's part in directory usage (fsm_usage.c). It answers requests for the usage of a directory and for lists of quotas, and it
+ * drives the one-time usage scan of a cluster that predates LEVEL_USAGE.
  *
- * Counting begins once the feature level allows it. One entry counts some names, and the next one follows
- * with the tick after it was applied.
+ * The scan starts once the feature level allows it. Each log entry counts a few hundred directory entries, and the next is proposed on the
+ * tick after it has been applied.
  */
 #include "meta/quota/server_quota_int.h"
 
-#define NAMES 500u               /* an entry's: some milliseconds, in which nothing else is applied */
+#define NAMES 500u               /* per log entry; they take a few milliseconds, during which nothing else is applied */
 
 static void counted(struct meta_server *s, int status)
 {
-    (void)status; /* the next tick goes on where the state machine is */
+    (void)status; /* The next tick continues from the state machine's cursor. */
     if (!fsm_counting(s->fsm))
         LOG_INFO("meta", "directory usage scan complete", "index=%llu", (unsigned long long)fsm_applied(s->fsm));
 }
@@ -23,12 +24,13 @@ void usage_tick(struct meta_server *s)
     if (!fsm_counting(s->fsm) || !fsm_has_table(s->fsm) || s->lead->quota->usage_scan.in_flight)
         return;
     if (fsm_level(s->fsm) >= LEVEL_USAGE)
-        (void)proposal_submit(s, &s->lead->quota->usage_scan, CMD_USAGE, &cmd_usage_schema, &cmd, counted); /* or with the next tick */
+        /* If this fails, the next tick tries again. */
+        (void)proposal_submit(s, &s->lead->quota->usage_scan, CMD_USAGE, &cmd_usage_schema, &cmd, counted);
 }
 
-/* ---- answers ---- */
+/* ---- requests ---- */
 
-#define USAGE_QUOTAS 200u /* of one answer, for their paths */
+#define USAGE_QUOTAS 200u /* in one reply, whose size their paths determine */
 
 static void usage_one(struct meta_server *s, uint64_t ino, struct usage_item *ret)
 {

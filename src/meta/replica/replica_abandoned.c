@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Metadata servers that were abandoned in a recovery (PROTOCOL 1.11).
+ * Detects and stops metadata servers that reappear after the cluster was recovered without them, which *abandoned* them (PROTOCOL 1.11).
  *
  * The recovered cluster's terms lie far above the old ones, and it never tells an old server its term. A server that asks for votes or
  * leads in a low term is therefore an abandoned one. It is told so, records that in its directory and never starts again.

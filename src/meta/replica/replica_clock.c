@@ -1,22 +1,22 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What time it is, by most members. Files are dated by who leads, and a leader whose clock is wrong would date all of them
- * wrong, for long: leader time never goes back. So every Raft message bears its sender's clock, and a member that disagrees with a
- * majority that agrees takes theirs.
+ * Determines the time on which a majority of the metadata servers agree (PROTOCOL 9.5).
  *
- * Clocks are kept as distances from env_now(), so that one that is set is noticed at once. A message that was under way for
- * long makes its sender's clock seem slow, never fast: the highest of late counts.
+ * The leader assigns the timestamps of files, and its time never goes backwards, so a leader with a wrong clock would cause lasting damage.
+ * Every Raft message therefore carries its sender's clock, and replica_time() returns the majority's time if this server's own clock
+ * disagrees with it.
  *
- * A leader knows more: when the message left that an answer answers. So it measures the others' clocks to half the round
- * trip, finds the middle of those that agree, and tells each member how far it is from that.
+ * Clocks are stored as offsets from env_now(), so a step of the local clock is noticed at once. A delayed message makes its sender's clock
+ * seem slow but never fast, so the highest recent reading counts. The leader also knows when it sent the message that a reply answers. It
+ * can thus measure the other clocks to within half the round trip, find the median of those that agree, and tell each server its offset.
  */
 #include "meta/replica/replica_int.h"
 
 #define LATELY (5 * NS_PER_S)
-#define MEASURE_NS (10 * NS_PER_MS) /* under load answers come all the time */
+#define MEASURE_NS (10 * NS_PER_MS) /* between measurements, because replies arrive constantly under load */
 #define SANE (INT64_MAX / 2) /* the year 2116: sums and differences stay in range */
-#define SILENT_NS (5 * NS_PER_S) /* what is silent has no say in who leads */
-#define ABLE_NS (2 * NS_PER_S)   /* and does not take over */
+#define SILENT_NS (5 * NS_PER_S) /* A server that is silent for this long does not count in choosing a better leader. */
+#define ABLE_NS (2 * NS_PER_S)   /* One that is silent for this long does not become that leader. */
 
 static int64_t own_clock(const struct replica *r)
 {
@@ -69,7 +69,7 @@ uint64_t replica_time(const struct replica *r)
 
 /* ---- the leader ---- */
 
-/* What @m is of the member with status @p. Returns the error of its clock. */
+/* Fills in @m for the server with the status @p, and returns the error bound of its clock. */
 static uint64_t member_clock(struct replica *r, const struct raft_peer_status *p, struct clock_member *m)
 {
     struct replica_peer_link *l = replica_link(r, p->id);
@@ -96,7 +96,7 @@ uint32_t replica_clock_look(struct replica *r)
     bool agree;
     int to;
 
-    if (!r->leading || r->failed) { /* what was measured is too old when it leads again */
+    if (!r->leading || r->failed) { /* The measurements would be too old by the time it leads again. */
         for (unsigned i = 0; i < r->n_peers; i++) {
             r->peers[i].clocks.n = 0;
             r->peers[i].clock_error = 0;
@@ -115,7 +115,7 @@ uint32_t replica_clock_look(struct replica *r)
         n++;
     }
     agree = clock_of_majority(at, known, n, &most);
-    for (unsigned i = 0; i < n && agree; i++) /* the middle is one of them, or between two */
+    for (unsigned i = 0; i < n && agree; i++) /* The median is one of these clocks, or lies between two. */
         if (voters[i].known && voters[i].at - most <= CLOCK_APART && most - voters[i].at <= CLOCK_APART)
             most_error = MAX(most_error, error[i]);
     r->group = agree ? (struct clock_reading){most, most_error, now} : (struct clock_reading){0};

@@ -1,5 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The log as a history that is shipped to the storage nodes, and compared with what they hold (PROTOCOL 17.6 and 17.7). */
+/*
+ * Gives access to the Raft log for disaster recovery (PROTOCOL 17.6 and 17.7). It reads applied entries so that they can be shipped to the
+ * storage nodes, and tells whether the log lacks an entry that a node holds, which reveals a rollback. replica_adopt() replaces the
+ * database of a stopped server with a newer one, and moves the old database and log to `superseded`.
+ */
 #include <inttypes.h>
 
 #include "common/env/vfs_tree.h"

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * When the leader backs up the metadata, and to which storage nodes (PROTOCOL 17.3). A backup makes no log entry, so it needs no feature
- * level and does not count as a change. The leader learns from the nodes' heartbeats which backups exist.
+ * Decides when the leader backs up the metadata and to which storage nodes, and reports the backups in the status (PROTOCOL 17.3). A backup
+ * makes no log entry, so it needs no feature level and does not count as a change. The leader learns from the nodes' heartbeats which
+ * backups exist.
  */
 #include "meta/server/server_backup.h"
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Streams one view of the database to several storage nodes (PROTOCOL 17.1). Only one piece is in memory: it goes to all targets, and the
- * next is read once each has acknowledged it or has been given up.
+ * Streams one metadata backup, a consistent view of the database, to several storage nodes (PROTOCOL 17.1). Only one piece is in memory at
+ * a time. It goes to all targets, and the next is read once each has acknowledged it or has been given up. The rate is limited.
  *
  *   header ──► sending ──all acknowledged──► paused ──► reading ──► sending ──► ... ──► tail acknowledged: done
  */

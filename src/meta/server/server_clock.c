@@ -1,13 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * How right the clocks are. This member's own is watched always; a leader also tells the others, and the stores, what most
- * members' clocks say. A leader whose own is minutes off hands over to a member that agrees with the majority (PROTOCOL 9.5).
+ * Clock monitoring in the metadata server (PROTOCOL 9.5). Every server watches its own clock and reports its state for the status. The
+ * leader also determines the time on which a majority of the metadata servers agree (replica_clock.c), and passes that on to the others and
+ * to the storage nodes. A leader whose own clock is off by minutes transfers leadership to a server that agrees with the majority. The
+ * server calls clock_tick() periodically.
  */
 #include "meta/server/server_internal.h"
 
 #include <jansson.h>
 
-#define HAND_OVER_NS (10 * NS_PER_S) /* from one try to the next */
+#define HAND_OVER_NS (10 * NS_PER_S) /* between two attempts to transfer leadership */
 
 struct clock_watch *meta_server_clock(struct meta_server *s)
 {
@@ -40,7 +42,7 @@ void clock_tick(struct meta_server *s)
     group = replica_clock_group(s->replica);
     if (s->fsm && fsm_formatted(s->fsm))
         (void)fsm_members(s->fsm, &members);
-    if (group->taken && members > 1) /* the only one agrees with itself: that says nothing */
+    if (group->taken && members > 1) /* A single server always agrees with itself, which proves nothing. */
         clock_watch_group(&s->clock.watch, group);
     clock_watch_look(&s->clock.watch, s->env);
     hand_over(s, better);
@@ -53,7 +55,7 @@ uint64_t clock_for_stores(struct meta_server *s)
     return group->taken ? env_now(s->env) + (uint64_t)group->at : 0;
 }
 
-/* ---- the document ---- */
+/* ---- status ---- */
 
 static json_t *seconds(int64_t ns)
 {

@@ -1,9 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What a mutation concerns, and who has to hear of it before it is proposed: the leader's columns of namespace/ops.h.
+ * Determines which inodes a metadata operation touches, and recalls the conflicting leases before the leader proposes it. This file
+ * implements the leader's columns of the operation table in namespace/ops.h. server_mutations.c calls op_resolve() to find the inodes,
+ * op_admissible() to see whether the operation may leave their queues, and then op_recall() until it waits for nothing more.
  *
- * Two kinds of recall: those that keep the grant are sent once, as nothing new is granted while the operation goes on ("tells");
- * those that take it away, or ask for what only its holder knows, are repeated until nothing is in the way ("waits for").
+ * There are two kinds of recall. An invalidation, which leaves the lease in place, is sent once, because nothing new is granted while the
+ * operation is in progress (the tell_*() functions). A recall that revokes a lease, or asks for something that only its holder knows, is
+ * repeated until no conflict remains (the functions with `wait` in their names). In names, S is a read lease and X a write lease.
  */
 #include "meta/server/server_internal.h"
 
@@ -22,7 +25,7 @@ static struct ns_operands op_operands(const struct meta_op *op)
     return row ? row->operands(op->msg) : (struct ns_operands){0};
 }
 
-/* ---- the inodes that it concerns ---- */
+/* ---- the inodes that an operation touches ---- */
 
 static void resolve_add(struct meta_op *op, uint64_t ino)
 {
@@ -33,7 +36,7 @@ static void resolve_add(struct meta_op *op, uint64_t ino)
     op->inos[op->n_inos++] = ino;
 }
 
-/* The inode behind a name, 0 if there is none. */
+/* Returns the inode that a name refers to, or 0 if there is none. */
 static uint64_t name_ino(struct meta_server *s, uint64_t parent, struct wire_str name)
 {
     uint64_t ino;
@@ -50,7 +53,7 @@ static void resolve_name(struct meta_op *op, unsigned i, uint64_t parent, struct
         resolve_add(op, op->named[i]);
 }
 
-/* Its inode, its directories, and the inodes that lose one of its names. */
+/* Adds the operation's inode, its directories, and the inodes that lose a name. */
 static enum lease_mode operands_concern(struct meta_op *op)
 {
     const struct ns_operands o = op_operands(op);
@@ -77,7 +80,7 @@ static enum lease_mode clone_concerns(struct meta_op *op)
     const struct clone_req *m = op->msg;
 
     resolve_add(op, m->ino);
-    if (!ino_is_view(m->from)) /* nobody writes that */
+    if (!ino_is_view(m->from)) /* A file in a snapshot has no writer. */
         resolve_add(op, m->from);
     return LEASE_MODE_EXCLUSIVE;
 }
@@ -102,9 +105,9 @@ static enum lease_mode trash_concerns(struct meta_op *op)
     return LEASE_MODE_CHANGE;
 }
 
-/* ---- told once ---- */
+/* ---- invalidations, which are sent once ---- */
 
-/* nlink or ctime of @ino changes: whoever holds S or X of it is told. */
+/* Tells the holders of a read or write lease on @ino that its nlink or ctime changes. */
 static void tell_attr(struct meta_op *op, uint64_t ino)
 {
     struct meta_server *s = op->s;
@@ -169,7 +172,7 @@ static void tell_names(struct meta_op *op)
     tell_attr(op, op->named[1]);
 }
 
-/* ---- waited for ---- */
+/* ---- recalls that are repeated until no conflict remains ---- */
 
 bool op_wait_x(struct meta_op *op, uint64_t ino, uint32_t kind)
 {
@@ -192,7 +195,7 @@ bool op_wait_x(struct meta_op *op, uint64_t ino, uint32_t kind)
     if (!x)
         return false;
     if (f.dir && kind == RECALL_ASK)
-        kind = RECALL_DOWNGRADE; /* what it has changed there is in its stream */
+        kind = RECALL_DOWNGRADE; /* The holder's changes to a directory are in its write-back log, which it has to flush. */
     if (kind == RECALL_ASK) {
         if ((op->asked == ino && op->asked_x == f.gcount) || !TC_RULE(ASK_HOLDER))
             return false;
@@ -205,7 +208,7 @@ bool op_wait_x(struct meta_op *op, uint64_t ino, uint32_t kind)
     return true;
 }
 
-/* Nobody else holds S or X of the inode. */
+/* Waits until no other session holds a read or write lease on the inode. */
 static void wait_alone(struct meta_op *op)
 {
     struct meta_server *s = op->s;
@@ -216,7 +219,7 @@ static void wait_alone(struct meta_op *op)
     op_wait_x(op, ino, RECALL_ALL);
 }
 
-/* Nobody writes the source, and nobody has anything of the target. That holds for the sender, too (PROTOCOL 16.3). */
+/* Waits until nobody writes the source or holds a lease on the target. That includes the sender (PROTOCOL 16.3). */
 static void clone_waits(struct meta_op *op)
 {
     const struct clone_req *m = op->msg;
@@ -230,13 +233,13 @@ static void clone_waits(struct meta_op *op)
         x_downgrade(s, op, m->from, &f);
 }
 
-/* The answer shows its attributes. */
+/* The reply contains the inode's attributes, so they must be current. */
 static void link_waits(struct meta_op *op)
 {
     op_wait_x(op, ((const struct link_req *)op->msg)->ino, RECALL_ASK);
 }
 
-/* The answer shows the attributes of what is there. */
+/* If the name exists, the reply contains the attributes of its inode, so they must be current. */
 static void make_waits(struct meta_op *op)
 {
     const struct make_req *m = op->msg;
@@ -254,7 +257,7 @@ void lock_refused(struct meta_server *s, uint64_t session)
         session_expire(s, x, "unresponsive, and another client wants one of its locks");
 }
 
-/* Whoever holds L of the inode has to say what is locked. */
+/* The holder of the inode's lock delegation has to report its locks. */
 static void wait_locks(struct meta_op *op)
 {
     const struct lock_req *req = op->msg;
@@ -264,7 +267,7 @@ static void wait_locks(struct meta_op *op)
     struct lock_res res;
 
     if (fsm_lock_look(s->fsm, req, &res, &session) < 0)
-        return; /* as will be answered */
+        return; /* The operation will fail with that error. */
     x = lead_session(s, session);
     if (!res.held)
         lock_refused(s, session);
@@ -273,8 +276,8 @@ static void wait_locks(struct meta_op *op)
 }
 
 /*
- * What takes the place of a file is on W before (PROTOCOL 5.5): whoever holds X of it writes it out, be it the sender. A dead
- * holder has nothing left to write.
+ * A file that replaces another must first be on a write quorum (PROTOCOL 5.5), so the holder of its write lease flushes it, even if that is
+ * the sender. A dead holder has nothing left to flush.
  */
 static void wait_saved(struct meta_op *op)
 {
@@ -302,10 +305,10 @@ static void rename_waits(struct meta_op *op)
     expect_waits(op);
 }
 
-/* ---- by the table ---- */
+/* ---- dispatch through the operation table ---- */
 
 struct mutation_kind {
-    enum lease_mode (*concerns)(struct meta_op *op); /* fills op->inos, says in which mode; NULL: no inode that others hold */
+    enum lease_mode (*concerns)(struct meta_op *op); /* fills op->inos and returns the mode; NULL: no inode that others hold */
     void (*waits)(struct meta_op *op);
 };
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Directories that several clients change at the same time (PROTOCOL 3.10).
+ * Stops granting read leases on directories that several clients change at the same time (PROTOCOL 3.10).
  *
  * Every change has to wait until all other holders of a read lease have acknowledged a recall, and the next change waits behind it. In a
  * directory that mostly changes, the leases therefore cost more round trips than they save, and the leader does without them. Changes then

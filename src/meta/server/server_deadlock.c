@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Locks that wait for each other (PROTOCOL 9.2). Whoever waits for a lock of another mount polls at least every 64 ms; from
- * that a leader knows who waits for whom. A wait is known from its first look to its last. Owners that wait for each other in a ring,
- * all at the same time and for so long that each has looked again, can never go on: the one that is noticed is told.
+ * Detects deadlocks among POSIX byte-range locks of different clients (PROTOCOL 9.2).
  *
- * In memory only: after a change of the leader it takes a moment longer. Waits for locks that a mount keeps itself are not known here;
- * it looks for rings among those (client/ops/locks.c).
+ * A caller that waits for another client's lock polls the leader at least every 64 ms, and lock_waits_look() builds a wait-for graph from
+ * those polls. A wait is known to have lasted from its first poll to its last. If the waits in a cycle have all overlapped for several
+ * polling intervals, they are a deadlock, and the caller whose poll reveals it gets an error.
+ *
+ * The graph exists only in the leader's memory, so detection takes a moment longer after a failover. Waits for locks that a client manages
+ * under a delegation are not known here; the client looks for cycles among those itself (client/ops/locks.c).
  */
 #include "meta/server/server_internal.h"
 
@@ -13,9 +15,9 @@
 
 #include <utlist.h>
 
-#define WAITS_MAX 1024u               /* more are not judged */
-#define WAIT_OVER_NS NS_PER_S         /* it has not looked again: it waits no more */
-#define RING_NS (250 * NS_PER_MS)     /* several looks: they are 64 ms apart at most */
+#define WAITS_MAX 1024u               /* Further waits are not tracked. */
+#define WAIT_OVER_NS NS_PER_S         /* A caller that has not polled for this long has stopped waiting. */
+#define RING_NS (250 * NS_PER_MS)     /* The waits of a cycle must overlap for this long, which is several polls. */
 #define RING_MAX 10u
 
 struct lock_owner {
@@ -25,7 +27,7 @@ struct lock_owner {
 struct lock_wait {
     struct lock_owner by, of;
     uint64_t ino;
-    uint64_t since, seen; /* first and last look */
+    uint64_t since, seen; /* the first and the last poll */
     struct lock_wait *prev, *next;
 };
 
@@ -47,7 +49,7 @@ void lock_waits_end(struct lead *l)
         wait_free(l, l->lock_waits);
 }
 
-/* The wait of @by for a lock of @ino; those that are over go. */
+/* Finds the wait of @by for a lock of @ino, and drops the waits that have ended. */
 static struct lock_wait *wait_find(struct lead *l, const struct lock_owner *by, uint64_t ino, uint64_t now)
 {
     struct lock_wait *w, *tmp, *found = NULL;
@@ -62,7 +64,7 @@ static struct lock_wait *wait_find(struct lead *l, const struct lock_owner *by, 
     return found;
 }
 
-/* Does @from wait for @to, directly or not, and all on the way at once between @since and @until? */
+/* Returns whether @from waits for @to, directly or through a chain of waits that all overlap between @since and @until. */
 static bool leads_to(const struct lead *l, const struct lock_owner *from, const struct lock_owner *to, uint64_t since, uint64_t until,
                      unsigned depth)
 {
@@ -105,6 +107,6 @@ bool lock_waits_look(struct meta_server *s, const struct lock_req *req, const st
     w->seen = now;
     if (!leads_to(l, &of, &by, w->since, now, 0))
         return false;
-    wait_free(l, w); /* it ends: the others go on */
+    wait_free(l, w); /* This caller gets the error, which lets the others continue. */
     return true;
 }

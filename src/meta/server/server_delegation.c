@@ -1,17 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Directories that a session has to itself, by an X on them that is called D (PROTOCOL 11.1, 11.6, 11.7): who waits for its end, who
- * is given D of a directory that was there before, and which inodes nobody else refers to.
+ * The leader's policy for directory delegations (PROTOCOL 11.1, 11.6 and 11.7). A delegation is a write lease on a directory, which lets
+ * one client create, rename and delete there locally. This file makes the requests of other clients wait until a delegation has been
+ * recalled, decides whether a client gets the delegation of an existing directory, and determines which inodes no other client refers to.
+ * The delegations themselves are stored by the state machine (fsm_delegation.c).
  *
- * D is a promise that others have to wait for. So it is given where one session works, and a
- * directory whose D was recalled has a pause, which grows. server_dir_turns.c makes an exception for clients that ask for turns.
+ * A delegation makes every other client wait, so it is granted only where a single session works. After a recall, the directory is not
+ * delegated for a while, and that pause doubles if it happens again. server_dir_turns.c makes an exception for clients that take turns.
  */
 #include "common/base/test_rules.h"
 #include "meta/server/server_contention.h"
 #include "meta/server/server_internal.h"
 #include "meta/server/server_dir_turns.h"
 
-#define SHARED_MAX 4u /* sessions that have S of a directory and are asked to give it up */
+#define SHARED_MAX 4u /* With more read leases of other sessions than this, a directory is not delegated. */
 #define PAUSE_NS (10 * NS_PER_S)
 #define PAUSE_MAX_NS (160 * NS_PER_S)
 #define PAUSES_MAX 4096u
@@ -19,7 +21,7 @@
 struct dir_pause {
     uint64_t ino;
     uint64_t until, length;
-    uint64_t granted_at; /* the D after it */
+    uint64_t granted_at; /* when it was next delegated */
     UT_hash_handle hh;
 };
 
@@ -33,18 +35,18 @@ static struct dir_pause *pause_of(struct meta_server *s, uint64_t ino)
     return p;
 }
 
-/* D of it is recalled. */
+/* Starts a pause, because the delegation of @ino is being recalled. */
 static void pause_begin(struct meta_server *s, uint64_t ino)
 {
     uint64_t now = env_now(s->env);
     struct dir_pause *p = pause_of(s, ino);
 
     if (p && now < p->until)
-        return; /* by the same recall */
+        return; /* The same recall has already started it. */
     if (!p) {
         p = HASH_COUNT(s->lead->pauses) >= PAUSES_MAX ? s->lead->pauses : NULL;
         if (p)
-            HASH_DEL(s->lead->pauses, p); /* the oldest */
+            HASH_DEL(s->lead->pauses, p); /* Reuse the oldest. */
         else
             p = tc_malloc(sizeof(*p));
         *p = (struct dir_pause){.ino = ino};
@@ -74,9 +76,9 @@ void delegations_end(struct lead *l)
     dir_turns_end(l);
 }
 
-/* ---- what others wait for ---- */
+/* ---- waiting for another client's delegation ---- */
 
-/* Has it the inode, as far as the holder of its directory was told? */
+/* Returns whether @session has a reference to @ino that the holder of its directory's delegation knows about. */
 static bool is_known(struct meta_server *s, uint64_t session, uint64_t ino)
 {
     struct meta_session *x = lead_session(s, session);
@@ -104,9 +106,9 @@ bool op_wait_dirs(struct meta_op *op)
     return op->lease.waits > 0;
 }
 
-/* ---- D of what was there before ---- */
+/* ---- delegating an existing directory ---- */
 
-/* Others use the directory: too many to be disturbed, or lately. */
+/* Returns whether too many other sessions use the directory, or one has used it recently. */
 static bool is_shared(struct meta_server *s, uint64_t session, uint64_t ino)
 {
     uint64_t now = env_now(s->env);
@@ -176,7 +178,7 @@ bool delegation_ready(struct meta_op *op)
     return !is_shared(op->s, op->session, ino) && !fsm_dir_held(op->s->fsm, op->session, ino, true);
 }
 
-/* ---- what nobody else has ---- */
+/* ---- inodes that no other client refers to ---- */
 
 bool is_unreferred(struct meta_server *s, const struct meta_session *x, uint64_t ino)
 {
@@ -189,8 +191,9 @@ bool is_sole(struct meta_server *s, const struct meta_session *x, uint64_t dir, 
 }
 
 /*
- * D has no rows by session. But its holder has a reference, under the number of an entry. A new leader has that reference only if the
- * holder listed it, which earlier releases do not, so the delegation of @dir itself is also looked up in the state machine.
+ * The state machine does not index delegations by session, so they are found through their holders' references, which carry the index of
+ * the granting entry. A new leader has such a reference only if the holder listed it, which earlier releases do not, so the delegation of
+ * @dir itself is also looked up in the state machine.
  */
 static bool ask_back(struct meta_server *s, struct meta_op *op, uint64_t dir, bool spare_credits)
 {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Delegations that rotate among a few clients which create files in one directory as fast as they can (PROTOCOL 11.15).
+ * Rotates the delegation of a directory among a few clients, the *takers*, which create files in it as fast as they can (PROTOCOL 11.15).
  *
  * A synchronous create costs a log entry and three reads. A turn costs two entries and completes dozens of creates, but everyone else who
  * needs the directory waits for its end. Turns are therefore granted only while nobody but their takers uses the directory.

@@ -1,18 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The room on the disks of the members. Whoever removes something must write, too: so near the end growing is refused, and
- * everything else goes on with what is kept back (common/store/space_reserve.h).
+ * Monitors the free space on the metadata server's own disk, and keeps the cluster usable when that disk is full.
  *
- * A member is full when half its ballast or less is free beside it: that bears the entries that are under way and those
- * that pass. Stores on the same disk refuse data before (chunk_store.c). It says so in every message of Raft. The leader
- * refuses new names, links and attributes while fewer than a majority have room; a leader that has none hands over to a
- * member that has some. So a full member costs the others nothing, and is not pressed by what they take in.
+ * Deleting a file needs writes too. When space is nearly exhausted, operations that add metadata therefore fail with ENOSPC, while all
+ * others continue by using the reserved space (common/store/space_reserve.h). A server counts as full when less than half the size of its
+ * reserve is free in addition to the reserve itself, which leaves room for the entries in flight and those that are still accepted. Storage
+ * nodes on the same disk refuse data earlier (chunk_store.c).
+ *
+ * Each server reports in every Raft message whether it is full. The leader refuses new files, links and attributes while fewer than a
+ * majority have free space, and a full leader transfers leadership to a server that has some. A minority of full servers therefore does not
+ * affect the service.
  */
 #include "meta/server/server_internal.h"
 
 #include "common/store/space_reserve.h"
 
-#define LARGE (UINT64_C(16) << 30) /* nobody fills so much between two looks */
+#define LARGE (UINT64_C(16) << 30) /* With more free space than this, the disk cannot fill up between two slow checks. */
 #define LOOK_NS (5 * NS_PER_S)
 #define LOOK_SOON_NS (500 * NS_PER_MS)
 #define HAND_OVER_NS (10 * NS_PER_S)
@@ -27,7 +30,7 @@ static void space_run(struct env_job *j)
         p->total = p->free = 0;
 }
 
-/* Once full, it takes a little more to have room again. */
+/* The threshold is higher for a disk that is already full, so that the state does not flap. */
 bool meta_disk_is_full(uint64_t total, uint64_t free, bool was)
 {
     uint64_t ballast = space_reserve_size(total);
@@ -81,7 +84,7 @@ void server_space_tick(struct meta_server *s)
     env_job_submit(s->env, s->jobs, &p->job);
 }
 
-/* What is not in the store's files yet must fit into what is kept back. */
+/* What the database has not flushed yet must fit into the reserved space. */
 bool full_disk_wants_checkpoint(struct meta_server *s)
 {
     struct kv_stats kv;
@@ -102,13 +105,14 @@ bool full_disk_refuses(struct meta_server *s, const struct request *q)
 
     if (!ns_op_has(q->type, NS_GROWS) || replica_has_room(s->replica, &other))
         return false;
-    /* A name that is there needs no room: it is answered, or refused for that. */
+    /* Creating a name that exists needs no space: it either succeeds or fails with EXIST. */
     return q->type != MSG_MAKE || fsm_dentry(s->fsm, m->parent, m->name, &ino, &mode) == -TC_E_NOENT;
 }
 
 /*
- * The refusal is an entry, so that it counts for every copy of the request (PROTOCOL 2.1): one that says whose it is and lacks
- * the rest. The state machine keeps BAD_MESSAGE as its answer, which no other request of this kind gets: it was decoded before.
+ * A refusal is a log entry, so that it applies to every retransmission of the request (PROTOCOL 2.1). The entry identifies the request and
+ * omits its arguments, so the state machine stores BAD_MESSAGE as the reply. No real request of this type can get that reply, because it
+ * has been decoded before. refusal_status() translates it into the error for the client.
  */
 int refusal_propose(struct meta_server *s, struct meta_op *op)
 {

@@ -1,26 +1,27 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Levels: what the programs of a cluster can do (enum cluster_level, PROTOCOL 1.9).
+ * Raises the cluster's feature level, which says which log entries, rows and fields may be used (enum cluster_level, PROTOCOL 1.9).
  *
- * A member skips a log entry of a type that it does not know, and a field too: its state would differ from then on. So what
- * is newer is used only when all members know it, and from then on they let no other take part (replica.c: level_fits). Only
- * `tercet meta upgrade` or the deliberate first use of a feature raises the level, by an entry; until then a cluster can be rolled
- * back. A new cluster has no release to roll back to, so its level is raised before it has a placement table.
+ * A metadata server skips the entry types and fields that it does not know, after which its state would differ from the others'. A newer
+ * feature is therefore used only once every metadata server supports it, and from then on older servers cannot take part (level_fits() in
+ * replica.c). Only `tercet meta upgrade` or the deliberate first use of a feature raises the level, by calling level_ask(), which proposes
+ * an entry. Until then the cluster can be downgraded. A new cluster has no release to go back to, so its level is raised before it has a
+ * placement table.
  *
- * A level says nothing of mounts and stores: they come and go. What they can do is in `level` of struct meta_session and
- * struct meta_store, and whoever uses something newer with one of them looks there.
+ * The level says nothing about clients and storage nodes, which come and go. Code that needs a newer feature from one of them checks
+ * `level` in struct meta_session or struct meta_store.
  */
 #include "meta/server/server_internal.h"
 
-#define MEMBER_HEARD_MS 5000 /* silent for longer: perhaps it comes back as another program */
+#define MEMBER_HEARD_MS 5000 /* A server that is silent for longer may come back with another version. */
 
-/* The member that stands in the way of @level, 0: none. */
+/* Returns a metadata server that prevents @level, or 0. */
 static uint32_t too_old(struct meta_server *s, uint32_t level)
 {
     struct replica_status r;
 
     if (level <= LEVEL_KEYS && fsm_keys(s->fsm)->plaintext == PLAINTEXT_NEVER)
-        return 0; /* formatted with keys: a program that knows none is not let in anyway */
+        return 0; /* Keys are required, so a server that does not support them cannot connect anyway. */
     replica_get_status(s->replica, &r);
     for (unsigned i = 0; i < r.n_peers; i++) {
         if (r.peers[i].level < level || (!r.peers[i].self && r.peers[i].heard_ms > MEMBER_HEARD_MS))
@@ -56,7 +57,7 @@ int level_ask(struct meta_server *s, uint32_t level)
     s->lead->level_wanted = level;
     if (too_old(s, level))
         return -TC_E_VERSION;
-    (void)proposal_submit(s, &s->lead->level, CMD_LEVEL, &cmd_level_schema, &cmd, NULL); /* the next use looks again */
+    (void)proposal_submit(s, &s->lead->level, CMD_LEVEL, &cmd_level_schema, &cmd, NULL); /* If this fails, the next call tries again. */
     return -TC_E_AGAIN;
 }
 
@@ -72,5 +73,5 @@ void level_applied(struct meta_server *s, const struct fsm_result *res)
     LOG_INFO("meta", "feature level raised; metadata servers of older versions can no longer take part", "level=%u",
              fsm_level(s->fsm));
     replica_set_level(s->replica, fsm_level(s->fsm));
-    s->checkpoint_soon = true; /* from then on an older program refuses the store */
+    s->checkpoint_soon = true; /* After the checkpoint, an older version refuses to open the database. */
 }

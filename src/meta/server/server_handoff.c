@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A request for a write lease normally waits until the commit that releases the previous one has been applied. Here it is proposed right
- * behind that commit, so that both entries share one sync and one round of replication (tests/model/handoff.c).
+ * Speeds up the transfer of a write lease between two clients (PROTOCOL 3.12). A request for a write lease normally waits until the commit
+ * that releases the previous one has been applied. Here it is proposed right behind that commit, so that both entries share one sync and
+ * one round of replication (tests/model/handoff.c).
  *
  * The entries are the same as otherwise. If the commit fails, the state machine refuses the grant, and its client asks again.
  */

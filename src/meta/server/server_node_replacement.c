@@ -1,20 +1,23 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Who comes with an empty directory for a node whose store is known (PROTOCOL 6.1). Most often the disk is not mounted
- * yet, or not any more, and what lies on it is needed: then the newcomer waits, and status asks for the disk.
+ * Decides whether a storage node that registers with an empty data directory may replace the node that had its number (PROTOCOL 6.1). The
+ * code calls such a node a *newcomer*.
  *
- * It takes the place
- *   - by itself, if nothing can be lost or filled in vain: every group has a quorum of whole copies without that store,
- *     copies are to be made anew (or are already: no group names it), and the directory is where a disk is mounted, or on one
- *     as large as the store's was: whoever emptied a directory meant to, and an empty mount point lies on another disk;
- *   - at once, if the store that was there was drained;
- *   - by an operator's word (tercet node replace), if every group has a quorum without it.
+ * Usually the disk is merely not mounted, and its data is still needed. The newcomer then keeps retrying, and the status asks the operator
+ * to check the disk. It is accepted as a replacement in three cases:
  *
- * One at a time: the next is judged by what the entry before has made of the groups. So is it with the planner's entries.
+ * - Automatically, if no data can be lost and no rebuild is wasted. Every placement group must have a quorum of complete replicas without
+ *   the old node, and a rebuild must be due or already done. The directory must also be a mount point, or be on a disk of the old size.
+ *   Somebody who empties a directory does so on purpose, whereas an unused mount point lies on a different disk.
+ * - At once, if the old node was drained.
+ * - On an operator's command (`tercet node replace`), if every group has a quorum without the old node.
  *
- * A store that was replaced and comes back is taken back as long as a group names it, once the one that has its place is down
- * (mostly it was below the mount point): its versions are comparable with the others', and a group may need it. Where that other one
- * was filled meanwhile it begins as a newcomer (tests/model/replace.c).
+ * Replacements are accepted one at a time, and not while an entry of the planner is in flight, so that each is judged by the groups as the
+ * previous entry left them.
+ *
+ * A replaced node that returns is reinstated if a group still lists it and its replacement is down. (That replacement has usually run in
+ * the empty mount point.) The old node's block versions are comparable with the others', and a group may need it. In groups that have been
+ * rebuilt in the meantime, it starts as a new replica (tests/model/replace.c).
  */
 #include "meta/server/server_internal.h"
 
@@ -22,21 +25,21 @@
 #include <stdio.h>
 
 #define NEWCOMERS_MAX 64u
-#define GONE_NS (5 * NS_PER_S)     /* it asks several times a second */
-#define LOOK_NS (500 * NS_PER_MS)  /* what was refused is not looked at sooner again: that takes all groups */
+#define GONE_NS (5 * NS_PER_S)     /* A newcomer retries several times a second. */
+#define LOOK_NS (500 * NS_PER_MS)  /* between two evaluations of a newcomer, because each scans all groups */
 #define TEXT_MAX 512
 #define GONE "this data directory belongs to a storage node that was removed or replaced"
 
 struct newcomer {
     uint64_t store;
     uint32_t node, wait;
-    bool granted; /* by an operator */
+    bool granted; /* An operator has approved the replacement. */
     uint64_t since, asked_at, looked_at;
-    uint64_t held, groups, lacking; /* of the store that it is to replace */
+    uint64_t held, groups, lacking; /* the old node's bytes, its groups, and those of them that lack a quorum without it */
     char endpoint[128], dir[160];
 };
 
-/* ---- what the groups can do without ------------------------------------------------------------------------------ */
+/* ---- whether the placement groups can do without a node ---- */
 
 static const struct fsm_store *store_at(struct meta_server *s, uint32_t node)
 {
@@ -50,8 +53,10 @@ static const struct fsm_store *store_at(struct meta_server *s, uint32_t node)
     return NULL;
 }
 
-/* A copy there can be read; @whole: and lacks nothing that is known of. It was heard since @since: what lost power together with
- * the store that is to be replaced counts as up for a moment. */
+/*
+ * Returns whether the replicas on @store are readable and, with @whole, have no known gaps. The node must have been heard after @since,
+ * because one that lost power together with the old node still counts as up for a moment.
+ */
 static bool copy_good(struct meta_server *s, uint64_t store, bool whole, uint64_t since)
 {
     const struct fsm_store *st = fsm_store(s->fsm, store);
@@ -62,7 +67,7 @@ static bool copy_good(struct meta_server *s, uint64_t store, bool whole, uint64_
     return !whole || (h->behind == 0 && h->unrepaired == 0 && !(h->flags & STORE_DISK_ERROR));
 }
 
-/* Groups that @store is to hold: how many of them have no quorum of the others. */
+/* Counts the groups of @store whose other replicas do not form a read quorum. */
 static uint64_t groups_lacking(struct meta_server *s, uint64_t store, bool whole, uint64_t since, uint64_t *ret_groups)
 {
     uint64_t lacking = 0, groups = 0;
@@ -97,14 +102,14 @@ static uint64_t groups_stuck(struct meta_server *s, uint64_t since)
     return stuck;
 }
 
-/* ---- who waits ------------------------------------------------------------------------------------------------------ */
+/* ---- waiting newcomers ---- */
 
 static bool here(struct meta_server *s, const struct newcomer *c)
 {
     return c->asked_at && env_now(s->env) - c->asked_at < GONE_NS;
 }
 
-/* For messages, which are JSON: nothing but what can be printed anywhere. */
+/* Copies text for JSON messages, and replaces quotes and everything except printable ASCII. */
 static void copy_text(char *to, size_t room, struct wire_str from)
 {
     size_t n = MIN((size_t)from.n, room - 1);
@@ -114,7 +119,7 @@ static void copy_text(char *to, size_t room, struct wire_str from)
     to[n] = 0;
 }
 
-/* One that is gone is forgotten for a new one; with none of them: the oldest. */
+/* Finds or adds the newcomer. If the table is full, the one that has been silent longest is forgotten. */
 static struct newcomer *newcomer_get(struct meta_server *s, const struct store_register_req *req)
 {
     struct lead *l = s->lead;
@@ -144,7 +149,7 @@ static struct newcomer *newcomer_ask(struct meta_server *s, const struct store_r
     return c;
 }
 
-/* What stands in its way: enum store_wait, 0: nothing. */
+/* Returns the reason why the newcomer has to wait (enum store_wait), or 0. */
 static uint32_t judge(struct meta_server *s, struct newcomer *c, const struct fsm_store *old,
                       const struct store_register_req *req)
 {
@@ -166,7 +171,7 @@ static uint32_t judge(struct meta_server *s, struct newcomer *c, const struct fs
     return !c->groups || placement_rebuilds(s, old) ? 0 : STORE_WAIT_REBUILD;
 }
 
-/* An entry that changes who votes: what follows from it is not known yet. */
+/* Returns whether an entry that changes the replica sets is in flight, so that its outcome is not known yet. */
 static bool entry_under_way(struct meta_server *s)
 {
     const struct lead *l = s->lead;
@@ -177,10 +182,10 @@ static bool entry_under_way(struct meta_server *s)
 static void back_applied(struct meta_server *s, int status)
 {
     if (status == 0)
-        store_came(s, s->lead->take_back_store); /* it asks again, and is let in */
+        store_came(s, s->lead->take_back_store); /* The node registers again, and is then accepted. */
 }
 
-/* ---- what people are told --------------------------------------------------------------------------------------------- */
+/* ---- messages and registration ---- */
 
 static void what_text(const struct newcomer *c, char out[TEXT_MAX])
 {
@@ -237,7 +242,7 @@ bool replacement_waits(struct meta_server *s, const struct request *q)
     if (!req->empty || !old || fsm_store(s->fsm, req->store))
         return false;
     c = newcomer_ask(s, req);
-    if (now - c->since < LOOK_NS) { /* who else is there? */
+    if (now - c->since < LOOK_NS) { /* Wait until the other nodes have been heard. */
         server_reply(s, q->peer, q->id, q->type, -TC_E_AGAIN, NULL, NULL);
         return true;
     }
@@ -267,7 +272,7 @@ bool replacement_waits(struct meta_server *s, const struct request *q)
     return true;
 }
 
-/* The store is an older copy than what was confirmed: it lacks what was acknowledged since. */
+/* Returns whether the data directory is an outdated copy, which lacks writes that the node has acknowledged since. */
 static bool older(const struct fsm_store *st, const struct store_register_req *req)
 {
     return req->start < st->start || (req->start == st->start && st->served && req->run != st->run);
@@ -282,7 +287,7 @@ static void answer_gone(struct meta_server *s, const struct request *q)
     uint64_t stuck;
     char why[TEXT_MAX];
 
-    if (env_now(s->env) - c->since < (s->cfg.store_down_ms + 200) * NS_PER_MS) { /* who else is there? */
+    if (env_now(s->env) - c->since < (s->cfg.store_down_ms + 200) * NS_PER_MS) { /* Wait to see which other nodes are up. */
         server_reply(s, q->peer, q->id, q->type, -TC_E_AGAIN, NULL, NULL);
         return;
     }
@@ -309,7 +314,7 @@ static void take_back(struct meta_server *s, const struct request *q, const stru
                  (unsigned long long)st->store, (int)((const struct store_register_req *)q->msg)->endpoint.n,
                  ((const struct store_register_req *)q->msg)->endpoint.p);
     }
-    server_reply(s, q->peer, q->id, q->type, -TC_E_AGAIN, NULL, NULL); /* then it is one as any other */
+    server_reply(s, q->peer, q->id, q->type, -TC_E_AGAIN, NULL, NULL); /* Its next attempt is an ordinary registration. */
 }
 
 bool replaced_node_returns(struct meta_server *s, const struct request *q)
@@ -333,7 +338,7 @@ bool replaced_node_returns(struct meta_server *s, const struct request *q)
     return true;
 }
 
-/* ---- an operator's word -------------------------------------------------------------------------------------------------- */
+/* ---- the operator's approval ---- */
 
 int replacement_approve(struct meta_server *s, uint32_t node)
 {
@@ -356,7 +361,7 @@ int replacement_approve(struct meta_server *s, uint32_t node)
     return 0;
 }
 
-/* ---- status -------------------------------------------------------------------------------------------------------------- */
+/* ---- status ---- */
 
 json_t *replacements_json(struct meta_server *s)
 {

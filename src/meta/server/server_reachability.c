@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Can a store be reached where it says it is? Its heartbeats come over a connection of its own making: they say nothing of that
- * (a name that is a loopback address there, a firewall). So the leader asks it for its map, which any store answers, after
- * each start and each change of address until an answer comes, and now and then after that.
+ * Checks that each storage node can be reached at the address that it advertises.
  *
- * One that never answered gets no placement groups; it keeps those that it has, as the way from the leader may be the only one
- * that is closed. Status says so in both cases.
+ * Heartbeats arrive over a connection that the node has opened itself, so they do not reveal a firewall, or a host name that resolves to a
+ * loopback address on the node. The leader therefore sends MAP_GET, which every node answers, after each start or change of address until
+ * it gets a reply, and every few seconds after that. A node that has never replied gets no new placement groups. It keeps those that it
+ * has, because only the path from the leader may be blocked. The status warns about every node that does not reply.
+ *
+ * connect_back() offers the same check to a host that is about to join the cluster, by connecting to an address that it names.
  */
 #include "meta/server/server_internal.h"
 
@@ -15,8 +17,8 @@
 #include "common/config/config.h"
 
 #define ASK_NS (300 * NS_PER_MS)
-#define AGAIN_NS (5 * NS_PER_S)  /* one that answered */
-#define SILENT_NS (3 * NS_PER_S) /* unanswered for so long while it beats: worth a word */
+#define AGAIN_NS (5 * NS_PER_S)  /* between probes of a node that has replied */
+#define SILENT_NS (3 * NS_PER_S) /* The status warns about a node that sends heartbeats but does not reply for this long. */
 
 void reachability_probe(struct meta_server *s, struct meta_store *h, const struct fsm_store *st)
 {
@@ -46,7 +48,7 @@ void reachability_on_reply(struct meta_server *s, struct meta_store *h, const st
         return;
     if (!h->reach.answered)
         placement_soon(s);
-    h->reach.answered = env_now(s->env) + 1; /* whatever it says: it was there */
+    h->reach.answered = env_now(s->env) + 1; /* Any reply proves that the node was reached. */
 }
 
 bool store_reached(const struct meta_store *h)
@@ -54,7 +56,7 @@ bool store_reached(const struct meta_store *h)
     return h->reach.answered != 0;
 }
 
-/* Beats, and is not to be reached. */
+/* Returns whether the node sends heartbeats but does not reply to probes. */
 static bool unreachable(struct meta_server *s, const struct meta_store *h)
 {
     uint64_t heard = MAX(h->reach.answered, h->reach.since), now = env_now(s->env);
@@ -86,7 +88,7 @@ json_t *reachability_json(struct meta_server *s)
     return list;
 }
 
-/* ---- a machine that is about to join ---- */
+/* ---- connecting back to a host that is about to join ---- */
 
 #define BACK_NS NS_PER_S
 
@@ -98,7 +100,7 @@ static void back_end(struct env_timer *t)
     b->port = NULL;
 }
 
-/* Whatever it answers: it knows now that it was reached. */
+/* Any reply means that the host knows that it was reached. */
 static void back_on_msg(void *arg, uint64_t peer, struct buf *head, struct buf *payload)
 {
     struct back *b = arg;
@@ -106,7 +108,7 @@ static void back_on_msg(void *arg, uint64_t peer, struct buf *head, struct buf *
     (void)peer;
     (void)head;
     (void)payload;
-    env_timer_set(b->s->env, &b->timer, env_now(b->s->env)); /* a port is not closed in its own call */
+    env_timer_set(b->s->env, &b->timer, env_now(b->s->env)); /* A port cannot be closed from its own callback. */
 }
 
 void connect_back_end(struct meta_server *s)

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The placement table in the status document. Placement groups that have the same replicas fail together, so the document lists each
- * distinct set once. That is enough to decide which machines can be stopped (admin/tolerance.h), and usually far shorter than the table.
+ * Summarizes the placement table for the status document. Placement groups that have the same replicas fail together, so the document lists
+ * each distinct set once. That is enough to decide which machines can be stopped (admin/tolerance.h), and usually far shorter than the
+ * table.
  */
 #include "meta/server/server_internal.h"
 

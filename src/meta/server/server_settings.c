@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * An administrator changes a setting of the whole cluster. One change at a time; saying it twice does no harm.
+ * Handles an administrator's request to change a cluster-wide setting: the metadata mode (synchronous or asynchronous) or the snapshot
+ * policy. The leader raises the feature level if necessary, proposes the change, and replies once it has been applied (fsm_settings.c).
+ * Only one change is in flight at a time; others get AGAIN. Repeating a request is harmless.
  */
 #include "meta/server/server_internal.h"
 

@@ -1,16 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What this member has counted, and what mounts say that they have: for STATUS with `what` 2, and for a line in the log.
+ * Collects performance statistics: this metadata server's request counts and latencies, and the counters that clients report to the leader.
+ * They are returned by STATUS with `what` set to 2, and the server's own are summarized periodically in the log.
  *
- * A mount's counters lie in the leader's memory as they came. Beside them is their sum over all mounts since this leader
- * began. It takes in what is new of each report, so it never falls when a mount leaves.
+ * The leader keeps each client's last report in memory, and a total over all clients since its term began. Only the increase of each report
+ * is added to that total, so it never falls when a client disconnects.
  */
 #include "meta/server/server_internal.h"
 
 #include "common/base/json_any.h"
 
-#define MOUNTS_TOLD_MAX 4096 /* in one document; the sum is of all */
-#define WATCHED_NS (3 * NS_PER_S) /* who asks again within this looks on */
+#define MOUNTS_TOLD_MAX 4096 /* clients that one document lists; the total covers all */
+#define WATCHED_NS (3 * NS_PER_S) /* Two requests within this time mean that somebody is watching, so clients report more often. */
 
 static json_t *num(uint64_t v)
 {
@@ -39,7 +40,7 @@ void stats_mount(struct meta_server *s, struct meta_session *x, struct wire_str 
     struct mount_now now;
 
     if (text.n == 0 || stats_decode(text.p, text.n, &new, &now) < 0)
-        return; /* none, or of a program that writes them otherwise */
+        return; /* There is no report, or its format is that of another version. */
     if (x->stats && stats_decode(x->stats, strlen(x->stats), &old, &now) == 0) {
         stats_subtract(&new, &old, sizeof new);
         stats_merge(&l->mounts, &new, sizeof new);

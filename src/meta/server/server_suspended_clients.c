@@ -1,18 +1,23 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Mounts that stand still (PROTOCOL 2.7 to 2.9). Their session does not end: what others need is taken from it, one X at a
- * time, by the entry with which a holder gives up. That fences the incarnation, and so the client learns that something was
- * taken when it is heard again: the next keepalive names another.
+ * Revokes the write leases of clients that have stopped responding, for example because their host is suspended, without ending their
+ * sessions (PROTOCOL 2.7 to 2.9).
  *
- * Only clients that look then, and that use X for no longer than S, can be treated so (LEVEL_SLEEP). The sessions of others end.
+ * When another client needs a file, the leader proposes on the silent client's behalf the commit that releases that write lease, and marks
+ * the file for recovery. This fences the session's incarnation. When the client resumes, its next keepalive reply has a new incarnation,
+ * which tells it that leases were revoked. After an hour of silence, all its leases are revoked, and the number of long-silent sessions is
+ * limited.
+ *
+ * This is safe only for clients that check the incarnation, and that stop using a write lease as early as a read lease (LEVEL_SLEEP). The
+ * sessions of older clients are expired instead.
  */
 #include "common/base/test_rules.h"
 #include "meta/server/server_internal.h"
 
 #define TAKE_BATCH 64u
-#define TAKE_ALL_NS (3600 * NS_PER_S) /* silent for so long: what it left is made whole on all stores */
+#define TAKE_ALL_NS (3600 * NS_PER_S) /* After this much silence, all leases are revoked, so that the files can be recovered. */
 #define LONG_NS (300 * NS_PER_S)
-#define SILENT_MAX 1000u /* sessions that may be silent for that long: each has its replies, and room in memory */
+#define SILENT_MAX 1000u /* the most sessions that may be silent for LONG_NS; each holds cached replies and memory */
 
 bool session_may_suspend(struct meta_server *s, const struct meta_session *x)
 {
@@ -23,12 +28,12 @@ static void taken(struct meta_server *s, struct meta_op *op, int status)
 {
     struct meta_session *x = lead_session(s, (uint64_t)(uintptr_t)op->arg);
 
-    (void)status; /* refused: it ended by itself */
+    (void)status; /* If the entry failed, the lease has ended in another way. */
     if (x)
         x->taking = false;
 }
 
-/* End these X, unclean: what was written under them is recovered. */
+/* Ends the write leases on @inos and marks the files as unclean, so that what was written under them is recovered. */
 static void session_take(struct meta_server *s, struct meta_session *x, const uint64_t *inos, uint32_t n)
 {
     struct commit_item items[TAKE_BATCH];
@@ -37,7 +42,7 @@ static void session_take(struct meta_server *s, struct meta_session *x, const ui
     struct fsm_lease f;
 
     if (x->taking || x->expiring || fsm_level(s->fsm) < LEVEL_SLEEP)
-        return; /* the next tick */
+        return; /* The next tick tries again. */
     for (uint32_t i = 0; i < n; i++) {
         if (!fsm_lease(s->fsm, inos[i], &f) || f.dead || f.session != x->lease.id)
             continue;

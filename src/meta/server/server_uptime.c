@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Since when servers are up, or down, and how often they failed in the last hour; and who mounts the cluster. Kept by the
- * leader in memory alone: a new leader knows what it has seen itself, and says so (at_least, watched_ms).
+ * Tracks for the status how long each storage node and metadata server has been up or down, and how often it has failed in the last hour.
+ * It also notes the start of a drain and the replication lag of each follower, and lists the connected clients and their versions.
+ *
+ * The leader samples all this several times a second and keeps it only in memory. A new leader knows just what it has observed itself,
+ * which `at_least` and `watched_ms` in the status express. The functions that return JSON give the caller a new reference.
  */
 #include "meta/server/server_internal.h"
 
@@ -12,7 +15,7 @@
 #include "common/base/json_any.h"
 
 #define LOOK_NS (200 * NS_PER_MS)
-#define NAMED_CLIENTS_MAX 20 /* of one build, in every status document */
+#define NAMED_CLIENTS_MAX 20 /* for each build, in every status document */
 #define HOUR_NS (3600 * NS_PER_S)
 
 static json_t *num(uint64_t v)
@@ -20,7 +23,7 @@ static json_t *num(uint64_t v)
     return json_integer((json_int_t)MIN(v, (uint64_t)INT64_MAX));
 }
 
-/* @heard: when it was last heard; 0: never. */
+/* Records whether a server is up. @heard is when it was last heard, or 0 if never. */
 static void look(struct meta_server *s, struct seen *x, bool up, uint64_t heard)
 {
     uint64_t now = env_now(s->env);
@@ -34,7 +37,7 @@ static void look(struct meta_server *s, struct seen *x, bool up, uint64_t heard)
     }
     if (x->term == s->leads_term && x->up == up)
         return;
-    x->term = s->leads_term; /* one that went before this leader began, as its predecessor did */
+    x->term = s->leads_term; /* This includes a server that failed before this term, such as the previous leader. */
     x->up = up;
     x->at_least = false;
     x->since = up || !heard ? now : heard;
@@ -59,7 +62,7 @@ static struct seen *member_seen(struct meta_server *s, uint32_t id, bool make)
     return NULL;
 }
 
-/* Who left the group makes room. */
+/* Frees the slots of servers that have left the metadata cluster. */
 static void members_forget(struct meta_server *s, const struct replica_status *r)
 {
     unsigned n = 0;
@@ -75,7 +78,7 @@ static void members_forget(struct meta_server *s, const struct replica_status *r
     memset(&s->members_seen[n], 0, (ARRAY_SIZE(s->members_seen) - n) * sizeof s->members_seen[0]);
 }
 
-/* What a drain has to move: how far it is can be told then. */
+/* Records how many groups a drain has to move, so that its progress can be shown. */
 static void look_drain(struct meta_server *s, struct meta_store *h)
 {
     const struct fsm_store *st = fsm_store(s->fsm, h->id);
@@ -103,7 +106,7 @@ void uptime_sample(struct meta_server *s)
     {
         bool up = store_up(s, h->id);
 
-        if (up || now - s->lead->began >= s->cfg.store_down_ms * NS_PER_MS) /* a new leader has not heard all yet */
+        if (up || now - s->lead->began >= s->cfg.store_down_ms * NS_PER_MS) /* A new leader has not heard from all nodes yet. */
             look(s, &h->seen, up, h->heard_at);
         look_drain(s, h);
     }

@@ -1,17 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Names written behind (PROTOCOL 11), at the leader: batches of what sessions have answered themselves, and requests that have
- * to be applied behind them.
+ * The leader's part in asynchronous metadata (PROTOCOL 11). A client with a delegation completes operations locally, and later sends them
+ * in batches from its write-back log, which the code calls its *stream*.
  *
- * A batch waits for nobody: it goes past all queues, and is proposed at once. The state machine says whether it may be applied.
+ * stream_request() proposes a batch at once, bypassing all queues and recalls, and the state machine decides whether it may be applied
+ * (fsm_writeback.c). Any other request can name an operation of the log that must precede it. stream_holds() parks such a request until
+ * that batch has been applied, and it is then dispatched again.
  */
 #include "common/base/test_rules.h"
 #include "meta/server/server_internal.h"
 
-#define BEHIND_MAX 4096u /* requests that wait for a batch; more are asked again */
+#define BEHIND_MAX 4096u /* the most requests that wait for a batch; further ones are dropped and resent */
 #define BEHIND_NS (3 * NS_PER_S)
 
-/* A request that came before the batch that it has to follow. */
+/* A request that has arrived before the batch that it must follow. */
 struct behind {
     uint64_t session, after;
     uint64_t peer, id;
@@ -20,14 +22,14 @@ struct behind {
     struct behind *prev, *next;
 };
 
-/* ---- requests behind a stream ---- */
+/* ---- requests that wait for a batch ---- */
 
 bool stream_holds(struct meta_server *s, const struct request *q, struct buf *head, struct buf *payload)
 {
     int r = q->ctx && q->ctx->after ? fsm_stream_after(s->fsm, q->ctx->session, q->ctx->after) : 0;
     struct behind *b;
 
-    if (r == -TC_E_FENCED && !type_is_mutation(q->type)) { /* a mutation gets that answer by an entry, which is kept */
+    if (r == -TC_E_FENCED && !type_is_mutation(q->type)) { /* A mutation gets this error from a log entry, so that the reply is cached. */
         server_reply(s, q->peer, q->id, q->type, r, NULL, NULL);
         return true;
     }
@@ -36,7 +38,7 @@ bool stream_holds(struct meta_server *s, const struct request *q, struct buf *he
     DL_FOREACH(s->lead->behind, b)
     {
         if (b->peer == q->peer && b->id == q->id)
-            return true; /* a copy */
+            return true; /* This is a retransmission. */
     }
     if (s->lead->n_behind >= BEHIND_MAX)
         return true;
@@ -100,7 +102,7 @@ void stream_applied(struct meta_server *s)
 
 /* ---- batches ---- */
 
-/* True: nothing is to be proposed for it. */
+/* Returns true if the batch needs no entry, because it has been applied already or its session cannot send it. */
 static bool batch_known(struct meta_server *s, const struct request *q)
 {
     const struct stream_req *req = q->msg;
@@ -123,7 +125,7 @@ static bool batch_known(struct meta_server *s, const struct request *q)
     case FSM_ENDED:
         status = -TC_E_SESSION_EXPIRED;
         break;
-    case FSM_BEYOND: /* nobody sends a batch before the last one was answered: it is of another session */
+    case FSM_BEYOND: /* A client sends a batch only after the previous one was answered, so this one is from another session. */
         status = -TC_E_FENCED;
         break;
     }
@@ -131,7 +133,7 @@ static bool batch_known(struct meta_server *s, const struct request *q)
     return true;
 }
 
-/* The log's clock is at least the newest time that a caller was shown (PROTOCOL 11.13). */
+/* Advances the log's clock to the newest timestamp that the client has shown to an application (PROTOCOL 11.13). */
 static void clock_follows(struct meta_server *s, const struct stream_req *req)
 {
     uint64_t newest = 0;
@@ -164,7 +166,10 @@ void stream_request(struct meta_server *s, const struct request *q)
     mutation_start(op);
 }
 
-/* Did every END leave an S that may be used? None does where D had been taken before, or while somebody changes the directory. */
+/*
+ * Returns whether every END in the batch has left a usable read lease. That is not so if the delegation had been revoked before, or while
+ * somebody is changing the directory.
+ */
 static bool ends_left_s(struct meta_server *s, const struct stream_req *req, const struct fsm_result *res)
 {
     uint32_t ends = 0, left = 0;

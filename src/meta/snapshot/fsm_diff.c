@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Where two snapshots differ (PROTOCOL 18.1).
+ * Computes the differences between two snapshots of a directory, page by page and without walking the tree, so that a mirror can send only
+ * what has changed (PROTOCOL 18.1, diff.h).
  *
  * A row can differ between snapshots A and B only if table `j` lists a pre-image of it under a number from A to B-1. That range also has
- * rows from other trees, and a view shows arbitrary versions of inodes that its snapshot does not contain. A directory therefore counts
- * as contained only if a chain of directory entries leads to it from the top.
+ * rows from other trees, and a view shows arbitrary versions of inodes that its snapshot does not contain. A directory therefore counts as
+ * contained only if a chain of directory entries leads to it from the top.
  */
 #include "meta/snapshot/diff.h"
 #include "meta/snapshot/snapshot_int.h"

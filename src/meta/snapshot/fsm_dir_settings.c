@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The quota, schedule and trash retention that a directory had in a snapshot (PROTOCOL 13.20), which a rollback restores.
+ * Preserves the quota, schedule and trash retention that a directory had in a snapshot (PROTOCOL 13.20), which a rollback restores.
  *
  * The three are kept together, as the pre-image of one imaginary row, before the first of them changes. A snapshot that was taken below
  * LEVEL_SAFEGUARDS may have missed such changes. Each later one has a marker, which is a kept row that no other snapshot sees.

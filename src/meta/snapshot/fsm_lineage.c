@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The ancestors of the root of a snapshot, as they were when it was taken (PROTOCOL 13.14). The snapshot does not contain them, but they
- * decided who could read it.
+ * Records the owners and permissions of the directories above the root of a snapshot, as they were when it was taken (PROTOCOL 13.14). The
+ * snapshot does not contain them, but they decided who could read it.
  *
  * The record is a kept row that no other snapshot sees, so it is deleted with the snapshot's other kept rows.
  */

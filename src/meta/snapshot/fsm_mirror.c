@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The snapshots of mirrors (PROTOCOL 18.3 and 18.4). They tell how far behind each mirror is and what has failed. Unlike other
- * snapshots, they show shares and only root can delete them.
+ * The state machine's special handling of the snapshots from which a mirror replicates a directory to another site (PROTOCOL 18.3 and
+ * 18.4). They tell how far behind each mirror is and what has failed. Unlike other snapshots, they show shares and only root can delete
+ * them.
  *
- * A view's number has no room for the number of its share. The lower bits are unique, however, so the share is found by trying each
- * one, unless a recent lookup has already told it. Entries that are being applied never see into a share.
+ * A view's number has no room for the number of its share. The lower bits are unique, however, so the share is found by trying each one,
+ * unless a recent lookup has already told it. Entries that are being applied never see into a share.
  */
 #include "meta/snapshot/diff.h"
 #include "meta/snapshot/snapshot_int.h"

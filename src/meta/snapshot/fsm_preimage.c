@@ -1,13 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The old values of rows, kept for snapshots (snapshot_int.h, PROTOCOL 13).
+ * Copy-on-write for the metadata of snapshots (PROTOCOL 13). Before the state machine changes an inode, a directory entry, an extended
+ * attribute or a symlink, it calls this file, which saves the old row as a *pre-image* if a snapshot needs it. snapshot_int.h describes the
+ * tables, and fsm_view.c reads them. This file also removes the pre-images of deleted snapshots, and tells the storage nodes which
+ * generations of a file to retain.
  *
- * Whatever changes a row of a directory, an inode, an extended attribute or a symlink comes by here first. Which snapshots may see it
- * is found by walking up from its inode: those made of the directories on the way. An inode that leaves its place has its row kept at
- * once, with the answer for that place, and is marked: from then on the walk looks there, too.
+ * The snapshots that may see a row, its *viewers*, are those of the directories on the path from its inode up to the root. An inode that is
+ * moved or unlinked gets a pre-image at once, which records the viewers of the old location. It is also marked, so that later walks include
+ * those.
  *
- * All members must keep the same rows. So nothing here depends on what is in a cache, but for answers that a look into the store
- * would give as well.
+ * All metadata servers must store the same pre-images. Nothing here may therefore depend on the contents of a cache, except where the
+ * database would give the same answer.
  */
 #include "meta/snapshot/snapshot_int.h"
 
@@ -56,7 +59,7 @@ struct key preimage_index_start(uint32_t k)
     return j;
 }
 
-/* Of table `j`: the row of `h` by its snapshot. */
+/* Returns the key in table `j` that indexes the pre-image @kept under snapshot @k. */
 static struct key by_key(const struct key *kept, uint32_t k)
 {
     struct key j = preimage_index_start(k);
@@ -115,7 +118,7 @@ bool preimage_decode(struct slice value, struct viewers *ret_viewers, bool *ret_
     return !g.bad;
 }
 
-/* ---- who sees it ---- */
+/* ---- which snapshots see an inode ---- */
 
 static bool viewers_match(const struct viewers *s, const struct snapshot *snap)
 {
@@ -149,7 +152,7 @@ static void viewers_add(struct viewers *s, uint64_t dir)
         s->any = true;
 }
 
-/* The newest value kept of an inode's row; false: none. */
+/* Finds the newest pre-image of an inode's row. Returns false if there is none. */
 static bool newest_kept(struct fsm *f, uint64_t ino, uint32_t *ret_k, struct viewers *ret)
 {
     struct key row = key_u64(TAB_INODE, ino);
@@ -176,7 +179,7 @@ static bool newest_kept(struct fsm *f, uint64_t ino, uint32_t *ret_k, struct vie
     return found;
 }
 
-/* @in had another place: those that saw it there. */
+/* Adds the snapshots that saw @in at its previous location. */
 static void viewers_former(struct fsm *f, const struct inode *in, struct viewers *s)
 {
     const struct snapshot *snap;
@@ -220,7 +223,7 @@ static void viewers_walk(struct fsm *f, const struct inode *in, struct viewers *
     }
 }
 
-/* Snapshots are in the order of their times: the first that is not older than @born. */
+/* Returns the number of the first snapshot that is not older than @born. The list is in the order of time. */
 static uint32_t first_since(const struct past *p, uint64_t born)
 {
     uint32_t at = LOWER_BOUND(i, p->n, p->list[i]->made < born);
@@ -236,7 +239,7 @@ static const struct viewers *viewers_of(struct fsm *f, const struct inode *in)
     if (p->memo_ino == in->ino && p->memo_index == f->index)
         return s;
     *s = (struct viewers){0};
-    if (in->made_by != f->index) { /* else no snapshot has its name */
+    if (in->made_by != f->index) { /* No snapshot contains an inode that this entry has created. */
         viewers_walk(f, in, s);
         s->from = first_since(p, in->btime);
         if (s->top < s->from)
@@ -252,7 +255,7 @@ uint64_t snapshot_min_epoch(struct fsm *f, const struct inode *in)
     return f->snapshots ? (uint64_t)viewers_of(f, in)->top << EPOCH_GEN_SHIFT : 0;
 }
 
-/* ---- keeping ---- */
+/* ---- saving pre-images ---- */
 
 static void keep(struct fsm *f, const struct key *row, const struct viewers *s, const struct kv_value *old)
 {
@@ -267,7 +270,7 @@ static void keep(struct fsm *f, const struct key *row, const struct viewers *s, 
     free(before);
 }
 
-/* Was the row kept for snapshot @k or a newer one? */
+/* Returns whether the row has a pre-image for snapshot @k or a newer one. */
 static bool is_kept(struct fsm *f, const struct key *row, uint32_t k)
 {
     const struct kept_row *fresh;
@@ -313,7 +316,7 @@ void preimage_before_move(struct fsm *f, struct inode *in)
         return;
     if (preimage_save_inode(f, in))
         in->moved = true;
-    f->past->memo_ino = 0; /* it will be elsewhere, and all below it */
+    f->past->memo_ino = 0; /* The cached viewers change, for this inode and everything below it. */
 }
 
 void preimage_save_row(struct fsm *f, const struct key *row)
@@ -353,9 +356,9 @@ void preimages_applied(struct fsm *f)
     }
 }
 
-/* ---- for the stores: which states of a file are kept ---- */
+/* ---- for the storage nodes: which generations of a file to retain ---- */
 
-/* Snapshots above @above, up to @upto, that are of @s, and may be read. */
+/* Appends the snapshots of @s that are numbered above @above and up to @upto, and that clients may still read. */
 static void kept_add(const struct past *p, const struct viewers *s, uint32_t above, uint32_t upto, uint64_t *ret, uint32_t *n)
 {
     for (uint32_t i = 0; i < p->n && p->list[i]->k <= upto; i++) {
@@ -364,7 +367,7 @@ static void kept_add(const struct past *p, const struct viewers *s, uint32_t abo
     }
 }
 
-/* @in: NULL if the file is gone. */
+/* @in is NULL if the file no longer exists. */
 static uint32_t kept_by_snapshots(struct fsm *f, uint64_t ino, const struct inode *in, uint64_t *ret_ks)
 {
     struct key row = key_u64(TAB_INODE, ino);
@@ -408,9 +411,9 @@ int fsm_kept(struct fsm *f, uint64_t ino, uint64_t ret_ks[FSM_KEPT_MAX], uint32_
     return io_error_take(f, (int)n);
 }
 
-/* ---- the end of a snapshot ---- */
+/* ---- cleaning up after a deleted snapshot ---- */
 
-/* Overwritten blocks go with any trim. Truncated ones were spared by the trim of their horizon entry, which is therefore repeated. */
+/* Any trim deletes overwritten blocks. Truncated ones were spared by the trim of their truncation record, which is therefore repeated. */
 void trim_old_blocks(struct fsm *f, const struct inode *live, uint64_t bound)
 {
     if (!live->n_horizon || live->horizon[0].size >= CHUNK_SIZE)
@@ -419,7 +422,7 @@ void trim_old_blocks(struct fsm *f, const struct inode *live, uint64_t bound)
         gc_add(f, live->ino, live->horizon[i].size, live->horizon[i].epoch, bound);
 }
 
-/* An inode's kept row has gone. What only that snapshot saw of the file's data goes, too, if anything was written since. */
+/* An inode's pre-image has been removed. If the file was written or deleted since, this trims the data that only that snapshot saw. */
 static void data_swept(struct fsm *f, uint64_t ino, uint32_t k, struct slice old)
 {
     struct inode *room = tc_malloc(sizeof(*room));
@@ -437,7 +440,7 @@ static void data_swept(struct fsm *f, uint64_t ino, uint32_t k, struct slice old
     free(room);
 }
 
-/* The kept row goes to the next older snapshot that sees it, or for good. */
+/* Passes the pre-image on to the next older snapshot that sees it, or deletes it if there is none. */
 static void sweep_one(struct fsm *f, uint32_t k, const struct key *kept)
 {
     struct key row = {.n = kept->n - 5}, next, j = by_key(kept, k);
@@ -477,7 +480,7 @@ static void sweep_one(struct fsm *f, uint32_t k, const struct key *kept)
         HASH_FIND(hh, f->cache, &ino, sizeof(ino), cached);
         if (cached)
             cached->kept = 0;
-        if (!older) { /* else nothing was written between the two */
+        if (!older) { /* Otherwise nothing was written between the two snapshots. */
             data_swept(f, ino, k, old);
             base_row_kept(f, old, false);
         }

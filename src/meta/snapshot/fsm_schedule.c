@@ -1,17 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Snapshots that are made from time to time (PROTOCOL 13.17): which directories have some, when the next one is due, which go.
+ * Snapshot schedules in the state machine (PROTOCOL 13.17): which directories have one, when their next snapshot is due, and which old ones
+ * expire. server_schedule.c triggers the snapshots that are due.
  *
- * Time is cut into hours, days, weeks and months of UTC. One snapshot is due when a new one of these has begun since the last was
- * made. So after a week without power that is one, not 168. Each hour, day and so on is represented by its first snapshot, and the
- * newest of these are kept, as many as the schedule says. Time alone removes nothing: as long as none is made, none goes.
+ * Time is divided into hours, days, weeks and months of UTC. A snapshot is due when a new period has begun since the last one was taken, so
+ * a week of downtime leads to one snapshot and not 168. Each period is represented by its first snapshot, and the schedule says how many of
+ * the newest periods of each kind are retained. Old snapshots expire only when a new one is due, never through the passage of time alone.
  */
 #include "meta/snapshot/snapshot_int.h"
 
 #include <stdio.h>
 
 #define SCHEDULES_MAX 1024u
-#define ENDED_MAX 64u /* in one entry; the others go with the next one */
+#define ENDED_MAX 64u /* snapshots that one entry deletes; the rest follow with the next one */
 #define HOUR UINT64_C(3600)
 #define DAY (24 * HOUR)
 
@@ -22,7 +23,7 @@ struct scheduled {
 
 /* ---- the calendar ---- */
 
-/* The civil date of a day since 1970, and back. Years begin in March here: so the leap day is the last one. */
+/* These convert between days since 1970 and civil dates. Years start in March here, so that the leap day comes last. */
 static void date_of(uint64_t day, uint64_t *ret_year, unsigned *ret_month, unsigned *ret_day)
 {
     uint64_t z = day + 719468, era = z / 146097, of_era = z % 146097;
@@ -41,7 +42,7 @@ static uint64_t month_begin(uint64_t year, unsigned month)
     return (y / 400 * 146097 + of_era * 365 + of_era / 4 - of_era / 100 + of_year - 719468) * DAY;
 }
 
-/* The number of the hour, the day and so on in which @ns is. */
+/* Returns the number of the hour, day, week or month that contains the time @ns. */
 static uint64_t period_of(enum every e, uint64_t ns)
 {
     uint64_t seconds = ns / NS_PER_S, year;
@@ -52,7 +53,7 @@ static uint64_t period_of(enum every e, uint64_t ns)
         return seconds / HOUR;
     case EVERY_DAY:
         return seconds / DAY;
-    case EVERY_WEEK: /* from Monday on; 1970 began with a Thursday */
+    case EVERY_WEEK: /* Weeks start on Monday, and 1970 started on a Thursday. */
         return (seconds / DAY + 3) / 7;
     default:
         date_of(seconds / DAY, &year, &month, &day);
@@ -75,7 +76,7 @@ static uint32_t number_kept(const struct schedule *s, enum every e)
     return e == EVERY_HOUR ? s->hourly : e == EVERY_DAY ? s->daily : e == EVERY_WEEK ? s->weekly : s->monthly;
 }
 
-/* When the next one is due; never: UINT64_MAX. */
+/* Returns when the next snapshot is due, or UINT64_MAX if never. */
 static uint64_t next_due(const struct schedule *s)
 {
     uint64_t next = UINT64_MAX;
@@ -159,12 +160,12 @@ int schedule_load(struct fsm *f)
     return load_table(f, TAB_SCHEDULE, load_schedule);
 }
 
-/* ---- which go ---- */
+/* ---- retention ---- */
 
-/* What becomes of a scheduled snapshot, if all goes on. */
+/* The outlook for a scheduled snapshot if the schedule keeps running. */
 struct fate {
     bool known, goes;
-    uint64_t until; /* 0: it stays */
+    uint64_t until; /* when it expires; 0: never */
     enum every every;
 };
 
@@ -184,7 +185,7 @@ struct periods {
     uint32_t n;
 };
 
-/* @s is the first of its hour, day or so, and among the newest of these: until when? */
+/* Determines whether @s is the first snapshot of a period that is still retained, and if so, until when. */
 static void judge(const struct schedule *schedule, struct periods seen[EVERY_MONTH + 1], const struct snapshot *s,
                   const struct snapshot *older, struct fate *ret)
 {
@@ -215,7 +216,7 @@ static void judge(const struct schedule *schedule, struct periods seen[EVERY_MON
         ret->until = 0;
 }
 
-/* By the places in the list of all snapshots. @coming: as if that one were there, too; or NULL. */
+/* Fills in @fates, which is parallel to the list of all snapshots. @coming, unless NULL, is treated as if it had been taken. */
 static void judge_all(const struct fsm *f, uint64_t dir, const struct snapshot *coming, struct fate *fates)
 {
     const struct scheduled *d = find(f, dir);
@@ -262,7 +263,7 @@ int schedule_set(struct fsm *f, const struct snapshot_req *req, const struct ino
         return -TC_E_OPNOTSUPP;
     if (req->uid && req->uid != dir->uid)
         return -TC_E_PERM;
-    s.done = old && next_due(&old->s) <= f->now ? old->s.done : f->now; /* what is late now stays so */
+    s.done = old && next_due(&old->s) <= f->now ? old->s.done : f->now; /* A snapshot that is overdue remains due. */
     s.owner = fsm_level(f) >= LEVEL_RETENTION ? UINT64_C(1) + req->uid : 0;
     if (next_due(&s) == UINT64_MAX) {
         schedule_drop(f, dir->ino);
@@ -286,8 +287,8 @@ static int drop(struct fsm *f, const struct cmd_schedule *cmd)
 }
 
 /*
- * There are as many snapshots as there can be. Those go that the new one would replace; else the oldest, one at a time. The new one
- * is still due, and is made when they are swept.
+ * The limit of snapshots is reached. This deletes those that the new one would replace, or else the oldest scheduled one. The new snapshot
+ * remains due, and is taken once they have been swept.
  */
 static int make_room(struct fsm *f, uint64_t dir)
 {
@@ -295,13 +296,13 @@ static int make_room(struct fsm *f, uint64_t dir)
     struct cmd_schedule spare;
 
     if (f->past->n < SNAPSHOTS_MAX)
-        return -TC_E_MLINK; /* no number is left for any */
+        return -TC_E_MLINK; /* The generation numbers are exhausted. */
     if (thin(f, dir, &coming) || f->past->n > f->snapshots)
         return 0;
     return fsm_schedule_spare(f, &spare) ? drop(f, &spare) : -TC_E_MLINK;
 }
 
-/* Another leader may have asked for the same before: then it is not due any more. */
+/* If another leader has already proposed the same snapshot, it is no longer due. */
 int op_schedule(struct fsm *f, const struct cmd_schedule *cmd)
 {
     struct scheduled *d = find(f, cmd->dir);
@@ -329,7 +330,7 @@ int op_schedule(struct fsm *f, const struct cmd_schedule *cmd)
     return 0;
 }
 
-/* ---- what the leader asks ---- */
+/* ---- queries for the leader ---- */
 
 const struct schedule *schedule_of(const struct fsm *f, uint64_t dir)
 {
@@ -377,7 +378,7 @@ uint32_t schedule_replaces(const struct fsm *f, uint64_t dir, uint64_t now)
     return n;
 }
 
-/* A removed directory that may come back has its schedule, but no turn. */
+/* A deleted directory keeps its schedule in case it is restored, but gets no snapshots. */
 static bool has_turn(struct fsm *f, uint64_t ino)
 {
     const struct inode *dir = fsm_inode_get(f, ino);

@@ -1,17 +1,22 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Snapshots: made and removed, each by one entry with one row, whatever there is below the directory (PROTOCOL 13).
+ * Takes and deletes snapshots in the state machine, and maintains their list and the generation counter that they share with clones
+ * (PROTOCOL 13). Taking or deleting a snapshot is one log entry that does not visit the tree, however large that is. Later entries sweep
+ * the pre-images of a deleted one.
  *
- * An entry that makes one is refused while somebody may write below the directory, or may have written there what is not on all
- * voters yet. The leader has seen to that before it proposed it (server_snapshot.c).
+ * The entry that takes a snapshot fails while a client may write below the directory, or may have written data there that is not on all
+ * replicas yet. The leader recalls those leases before it proposes the entry (server_snapshot.c).
  */
 #include "meta/snapshot/snapshot_int.h"
 
 #define FORM 1
-#define FORM_OWNED 2 /* of a snapshot's row that names its owner; LEVEL_RETENTION */
-#define FORM_FAULTS 3 /* of one that also has the faults of its mirror; LEVEL_SAFEGUARDS */
-#define LEAP 4096u /* after a dump was loaded: more than are made meanwhile */
-/* Generations that clones and truncates begin (PROTOCOL 16.5): they last for 8 years or more, and snapshots have the other half. */
+#define FORM_OWNED 2 /* the format of a row that includes the owner; LEVEL_RETENTION */
+#define FORM_FAULTS 3 /* the format that also has the faults of a mirror; LEVEL_SAFEGUARDS */
+#define LEAP 4096u /* generations that a restore skips: more than can have been begun since the dump */
+/*
+ * Rate limits for the generations that clones and truncates begin (PROTOCOL 16.5). Their half of the numbers lasts for 8 years or more, and
+ * snapshots have the other half.
+ */
 #define PACE_NS (60 * NS_PER_S)
 #define PACE_BURST 1024u
 #define PACE_BURST_CUTS 4096u
@@ -91,7 +96,7 @@ void snapshots_close(struct fsm *f)
 
 /* ---- rows ---- */
 
-/* Row 0 says how many were made; the others are snapshots by their number. */
+/* Row 0 has the generation counter. The other rows are the snapshots, by number. */
 static void made_put(struct fsm *f, bool whole)
 {
     uint8_t row[1 + 4 + 1 + 8 + 8];
@@ -194,7 +199,7 @@ void generations_restore(struct fsm *f, const struct key *row, struct slice valu
     if (row->b[0] != TAB_SNAPSHOT || row->n != 9 || key_get_u64(key_slice(row), 1) || !made_decode(f, value))
         return;
     f->past->made = MIN(f->past->made + LEAP, SNAPSHOTS_EVER);
-    made_put(f, value.len > 1 + 4); /* the level comes after the rows, and a member may start again before */
+    made_put(f, value.len > 1 + 4); /* The feature level is set after the rows are loaded, and a server may restart in between. */
 }
 
 void generations_recover(struct fsm *f)
@@ -209,7 +214,7 @@ void generation_skip(struct fsm *f)
     made_save(f);
 }
 
-/* Also if the dump knows no generations: the first may have been begun since. */
+/* This applies even if the dump has no generations, because the first may have been begun since. */
 void bump_generations(struct fsm *f, uint64_t age, uint32_t more)
 {
     uint64_t paced = PACE_BURST + 1 + age / PACE_NS + more * (uint64_t)(2 * LEAP);
@@ -217,7 +222,7 @@ void bump_generations(struct fsm *f, uint64_t age, uint32_t more)
 
     if (fsm_level(f) < LEVEL_CLONES)
         return;
-    if (fsm_level(f) >= LEVEL_RETENTION) /* each further leap covers the burst of truncates and the age of a leap */
+    if (fsm_level(f) >= LEVEL_RETENTION) /* Each further bump covers the burst of truncates, and the age that a bump stands for. */
         paced += PACE_BURST_CUTS + PACE_RESERVE_CUTS + 1 + age / PACE_NS + more * (uint64_t)(2 * LEAP);
     p = past_of(f);
     p->made = (uint32_t)MIN((p->made ? p->made : LEAP) + paced, (uint64_t)SNAPSHOTS_EVER);
@@ -325,7 +330,7 @@ uint32_t snapshot_owner(struct fsm *f, const struct snapshot *s)
     return s->owner ? (uint32_t)(s->owner - 1) : dir ? dir->uid : 0;
 }
 
-/* The number is free, and was so for as long as is easily had: a mount may still show who had it. */
+/* Returns a free slot. Slots are reused as late as is easily possible, because a client may still cache the previous snapshot. */
 static uint32_t slot_free(const struct past *p)
 {
     uint32_t slot = p->made % SNAPSHOTS_MAX;
@@ -355,7 +360,7 @@ int snapshot_make(struct fsm *f, const struct inode *dir, struct wire_str name, 
 
     if (dir->nlink == 0 || trash_contains(f, dir))
         return -TC_E_NOENT;
-    if (name.n && snapshot_find(p, dir->ino, name)) /* that of a clone has none */
+    if (name.n && snapshot_find(p, dir->ino, name)) /* The snapshot of a tree clone has no name. */
         return -TC_E_EXIST;
     if (p->n >= SNAPSHOTS_MAX || p->made >= SNAPSHOTS_EVER)
         return -TC_E_MLINK;
@@ -435,7 +440,7 @@ int op_snapshot(struct fsm *f, const struct snapshot_req *req)
     return req->remove ? end(f, req) : make(f, req, dir);
 }
 
-/* Entries follow until there is nothing left that was kept for the snapshot, then it is forgotten. */
+/* The leader repeats this entry until the snapshot has no pre-images left. The snapshot is then forgotten. */
 int op_snapshot_sweep(struct fsm *f, const struct cmd_snapshot_sweep *cmd)
 {
     struct past *p = f->past;
@@ -458,7 +463,7 @@ int op_snapshot_sweep(struct fsm *f, const struct cmd_snapshot_sweep *cmd)
     return 0;
 }
 
-/* ---- what the leader asks ---- */
+/* ---- queries for the leader ---- */
 
 uint32_t fsm_snapshots_made(const struct fsm *f)
 {

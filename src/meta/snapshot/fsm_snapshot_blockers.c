@@ -1,9 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What is in the way of a snapshot (PROTOCOL 13.11): files that are held in X, or are not the same on all voters yet. Others may write
- * a great many elsewhere. So they are known by the directory that they are in, and only directories are asked whether they are below.
+ * An in-memory index of the files that prevent a snapshot, which the code calls *busy*: those under a write lease, and those whose replicas
+ * may differ and await recovery (PROTOCOL 13.11). The state machine refuses a snapshot while such a file is below its directory, and the
+ * leader uses the index to find the leases that it must recall.
  *
- * All of it follows from the rows: it is read from them when it is first needed, and then kept with each inode that is written.
+ * Many files may be busy in other parts of the tree. They are therefore grouped by directory, and a query tests only the directories. The
+ * index is derived from the rows: it is built when it is first needed, and then updated whenever an inode is written.
  */
 #include "meta/snapshot/snapshot_int.h"
 
@@ -11,8 +13,8 @@
 
 #include "meta/snapshot/snapshot_admin_int.h"
 
-#define ANYWHERE 0          /* it has several names, or is older than LEVEL_STREAM */
-#define NOWHERE UINT64_MAX  /* it has none */
+#define ANYWHERE 0          /* The file has several names, or was created below LEVEL_STREAM. */
+#define NOWHERE UINT64_MAX  /* The file has no name. */
 
 struct busy_file {
     uint64_t ino;
@@ -32,7 +34,7 @@ struct busy {
     struct busy_dir *dirs;
 };
 
-/* ---- what there is ---- */
+/* ---- maintaining the index ---- */
 
 static bool is_busy(const struct inode *in)
 {
@@ -127,7 +129,7 @@ void busy_each(struct fsm *f, void (*fn)(struct fsm *f, const struct inode *in))
     read_rows(f, TAB_UNCLEAN, fn);
 }
 
-/* ---- what is below ---- */
+/* ---- queries ---- */
 
 static bool is_below(struct fsm *f, uint64_t ino, uint64_t dir)
 {

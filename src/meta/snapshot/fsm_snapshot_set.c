@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Which snapshots survive a restore (PROTOCOL 17.5). The map lists the live snapshots, and a storage node has that map before it trims or
- * overwrites a block of a deleted one. Every node that may have lost such a block can therefore tell a restored cluster so.
+ * Keeps a restore of the metadata from reviving snapshots that were deleted after the backup (PROTOCOL 17.5). The map lists the live
+ * snapshots, and a storage node has that map before it trims or overwrites a block of a deleted one. Every node that may have lost such a
+ * block can therefore tell a restored cluster so.
  */
 #include "meta/snapshot/snapshot_int.h"
 

@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Reading the past (snapshot_int.h, PROTOCOL 13). Whoever asks for a row or a range of an inode by its number in a view gets it as of
- * that snapshot. So reads of views and of what there is now are the same code.
+ * Reads metadata as it was in a snapshot (snapshot_int.h, PROTOCOL 13). A *view* is an inode number that includes the slot of a snapshot. A
+ * request for a row or a range under such a number merges the pre-images with the live rows, so the same code above this file reads both
+ * snapshots and the live tree.
  *
- * Slot 0 is no snapshot: INO_VIEW + the number of a directory is its `.snapshots`, whose names are the snapshots that have that
- * directory.
+ * This file also implements the virtual directory `.snapshots`, which lists the snapshots that contain a directory. Its inode number is the
+ * view of that directory with slot 0, which no snapshot has.
  */
 #include <limits.h>
 
@@ -92,7 +93,7 @@ bool view_inode(const struct fsm *f, struct inode *in)
 {
     const struct snapshot *snap = view_snapshot(f, in->ino);
 
-    in->has_lease = false; /* of a directory whose holder's session has ended */
+    in->has_lease = false; /* A directory may still record the delegation of a session that has ended. */
     in->lease = (struct inode_lease){0};
     return snap && in->btime <= snap->made;
 }
@@ -120,7 +121,7 @@ void view_attr(struct fsm *f, const struct inode *in, struct attr *ret)
         ret->parent = snap && snap->dir == ret->file ? view_ino(0, ret->file) : view_beside(in->ino, ret->parent);
 }
 
-/* ---- a range: what there is now and what was kept, side by side ---- */
+/* ---- a range: merging live rows and pre-images ---- */
 
 struct view_iter {
     struct kv_iter *now, *kept;
@@ -131,7 +132,7 @@ struct view_iter {
     struct kv_value value;
 };
 
-/* The row that the kept value under the iterator was of; in the order of rows. */
+/* Returns the key of the row to which the current pre-image belongs. Pre-images sort in the order of their rows. */
 static struct slice kept_row_key(struct kv_iter *it)
 {
     struct slice k = kv_iter_key(it);
@@ -146,7 +147,7 @@ static void take(struct view_iter *v, struct slice value)
     v->found = true;
 }
 
-/* All that was kept of the row v->key is stepped over. True: the first that counts for the snapshot decides. */
+/* Steps over all pre-images of the row v->key. Returns true if one of them applies to the snapshot, and so overrides the live row. */
 static bool take_kept(struct view_iter *v)
 {
     struct key end = preimage_key(&v->key, v->k);
@@ -222,7 +223,7 @@ struct kv_iter *view_iter(struct fsm *f, struct key from, struct key to)
 
 /* ---- the directory `.snapshots` ---- */
 
-/* Has the snapshot that directory? It may have been elsewhere then, or not yet made. */
+/* Returns whether the snapshot contains @dir, which may have been elsewhere at the time, or may not have existed. */
 static bool has_dir(struct fsm *f, const struct snapshot *s, uint64_t dir)
 {
     const struct inode *in = fsm_inode_get(f, view_ino(s->slot, dir));
@@ -235,7 +236,7 @@ static bool has_dir(struct fsm *f, const struct snapshot *s, uint64_t dir)
     return in && in->nlink;
 }
 
-/* How many directories @dir is below the one that was snapshotted; UINT_MAX: it is not, today. */
+/* Returns how many levels @dir is below @above in the live tree, or UINT_MAX if it is not below it. */
 static unsigned distance(struct fsm *f, uint64_t dir, uint64_t above)
 {
     const struct inode *in = fsm_inode_get(f, dir);
@@ -254,7 +255,7 @@ static bool name_is(const struct snapshot *s, struct wire_str name)
     return s->name_len == name.n && !memcmp(s->name, name.p, name.n);
 }
 
-/* The snapshot that @dir shows by that name: of several the one of the nearest directory. */
+/* Finds the snapshot that @dir shows under that name. Of several, that of the nearest directory wins. */
 static const struct snapshot *list_find(struct fsm *f, uint64_t dir, struct wire_str name)
 {
     const struct past *p = f->past;
@@ -276,7 +277,7 @@ static const struct snapshot *list_find(struct fsm *f, uint64_t dir, struct wire
     return best;
 }
 
-/* What list_find() says of its name, without a look at all others. */
+/* This gives the same answer as list_find() for the snapshot's name, without examining all other snapshots. */
 bool view_shows(struct fsm *f, uint64_t dir, const struct snapshot *s)
 {
     const struct inode *in = s->name_len ? fsm_inode_get(f, dir) : NULL;
@@ -301,7 +302,7 @@ static const struct inode *list_dir(struct fsm *f, uint64_t ino)
     return dir && S_ISDIR(dir->mode) && dir->nlink ? dir : NULL;
 }
 
-/* Its owner may make and remove snapshots; whoever may list the directory may list them. */
+/* The directory's owner may take and delete snapshots, and anyone who may list the directory may list them. */
 static void list_attr(const struct fsm *f, const struct inode *dir, struct attr *ret)
 {
     uint64_t changed = dir->btime;

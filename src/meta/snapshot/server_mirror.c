@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The leader's part in mirrors (PROTOCOL 18): it answers requests for differences, and reports the state of each mirror. */
+/*
+ * The leader's part in mirrors, which replicate a directory to another site from its snapshots (PROTOCOL 18). It answers the sender's
+ * requests for the differences between two snapshots, and reports in the status which mirrors are late or have failed.
+ */
 #include "meta/snapshot/server_snapshot_int.h"
 
 #include <limits.h>

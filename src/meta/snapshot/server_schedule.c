@@ -1,9 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Snapshots from time to time, at the leader (PROTOCOL 13.17): it looks whether one is due, and makes it as if somebody had asked.
+ * Runs the snapshot schedules on the leader (PROTOCOL 13.17). It checks periodically whether a snapshot is due, and takes it in the same
+ * way as a requested one. When the storage nodes run out of space, it deletes the oldest scheduled snapshots early. It also reports late
+ * schedules in the status, and answers requests for a directory's list of snapshots.
  *
- * Nothing is remembered here but whose turn it is. What is due says the state machine, by the cluster's clock: so a new leader goes
- * on where the last one was, and an entry that comes twice finds nothing to do.
+ * The state machine decides what is due, by the cluster's clock (fsm_schedule.c). The leader remembers only which directory it tried last,
+ * so a new leader continues seamlessly, and a duplicate entry has no effect.
  */
 #include "meta/snapshot/server_snapshot_int.h"
 
@@ -13,17 +15,17 @@
 #include "common/wire/schedule.h"
 
 #define LOOK_NS NS_PER_S
-#define AGAIN_NS (30 * NS_PER_S) /* for those that could not be made */
-#define LATE_NS (300 * NS_PER_S) /* then status says so */
+#define AGAIN_NS (30 * NS_PER_S) /* before failed snapshots are tried again */
+#define LATE_NS (300 * NS_PER_S) /* The status warns about a snapshot that is this late. */
 #define LATE_CHECKED 10u         /* schedules that one status document reports at most */
 #define LATE_CURE "fix any other problems first; running `tercet snapshot create` on that directory shows why it fails"
 #define REFUSED_CURE "see `tercet snapshot policy`; delete snapshots of that user, set the schedule again as root, or turn it off"
-#define ROOM_NS (60 * NS_PER_S)  /* in which the stores tell what came back */
-#define TRASH_NS (3 * NS_PER_S)  /* the same for the last of the trash */
+#define ROOM_NS (60 * NS_PER_S)  /* for the storage nodes to report the space that a deletion has freed */
+#define TRASH_NS (3 * NS_PER_S)  /* the same after the last of the trash was dropped */
 
 static void made(struct meta_server *s TC_UNUSED, struct meta_op *op TC_UNUSED, int status)
 {
-    if (status < 0 && status != -TC_E_NOENT) /* that was another leader, or the schedule has ended */
+    if (status < 0 && status != -TC_E_NOENT) /* NOENT means that another leader took it, or that the schedule was removed. */
         LOG_WARN("meta", "cannot take a scheduled snapshot; will retry", "error=\"%s\"", tc_strerror(status));
 }
 
@@ -40,14 +42,14 @@ static void make_due(struct meta_server *s, uint64_t now)
         l->schedule.next = now;
         if (fsm_policy_check_due(s->fsm, dir, server_time(s)) == 0)
             snapshot_due(s, dir, made);
-    } else if (l->schedule.tried) { /* all had their turn */
+    } else if (l->schedule.tried) { /* Every directory has been tried. */
         l->schedule.tried = 0;
         if (fsm_schedule_due(s->fsm, server_time(s), 0, &dir, &since))
             l->schedule.next = now + AGAIN_NS;
     }
 }
 
-/* The trash goes first, and never the newest snapshot of a directory. */
+/* Deletes a scheduled snapshot if space is short. The trash is emptied first, and a directory's newest snapshot is never deleted. */
 static void make_room(struct meta_server *s, uint64_t now)
 {
     struct snapshots_lead *l = s->lead->snapshots;

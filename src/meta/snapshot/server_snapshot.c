@@ -1,12 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Snapshots, as the leader sees them (PROTOCOL 13.10 to 13.15): one moment for all mounts, and the end of what was removed.
+ * Takes and deletes snapshots on the leader (PROTOCOL 13.10 to 13.15). A snapshot must show one instant for all clients, so the leader
+ * first drains their writes with a barrier, which the code calls the *gate*. One snapshot is taken at a time.
  *
  *   ASKING ──► CLOSED ──► proposed        CLOSED too long: ASKING again, GATE_TRIES times
  *
- * ASKING: whoever has X or D below the directory gives it up, and may take it again at once. So most of what was written is out
- * before anybody has to wait. CLOSED: nobody gets X or D there, and what there still is ends. Then nothing that was acknowledged is
- * anywhere but in the state machine and on the stores, and the entry follows. Whoever waited at the gate goes on.
+ * In ASKING, the write leases and delegations below the directory are recalled, but may be granted again at once. Most buffered data is
+ * thus flushed before any client has to wait. In CLOSED, none is granted there, and the remaining ones are recalled. Every acknowledged
+ * change is then in the state machine or on the storage nodes, the entry is proposed, and the waiting operations continue.
+ *
+ * For a deleted snapshot, the leader invalidates the clients' caches and then proposes the entries that sweep its pre-images. This file
+ * also tells the storage nodes which generations of a file they must retain.
  */
 #include "meta/snapshot/server_snapshot_int.h"
 
@@ -18,12 +22,12 @@
 #include "common/wire/schedule.h"
 #include "meta/server/server_narrow.h"
 
-#define GATE_NS (2 * NS_PER_S) /* nobody waits longer for a snapshot of others */
+#define GATE_NS (2 * NS_PER_S) /* the longest time for which the gate blocks other clients */
 #define GATE_TRIES 3u
-#define ASKING_NS (20 * NS_PER_S) /* in all: after that the command fails */
+#define ASKING_NS (20 * NS_PER_S) /* in total; after that the request fails */
 #define ASK_BATCH 4096u
 #define HURRY_NS (250 * NS_PER_MS) /* between two looks at the unclean files that a snapshot waits for */
-#define STORES_HEARD_NS (5 * NS_PER_S) /* by then a new leader knows what they can do */
+#define STORES_HEARD_NS (5 * NS_PER_S) /* By then, a new leader knows the storage nodes' versions. */
 
 enum gate_phase { GATE_ASKING, GATE_CLOSED };
 
@@ -34,9 +38,9 @@ struct gate {
     unsigned tries;
     uint64_t closed_at;
     uint64_t hurry_at;
-    bool files_asked; /* while it was open */
-    bool fenced;     /* all that was proposed before the gate closed is applied */
-    uint32_t serial; /* of the closing: an older fence says nothing */
+    bool files_asked; /* The write leases were recalled once while the gate was open. */
+    bool fenced;     /* Everything that was proposed before the gate closed has been applied. */
+    uint32_t serial; /* counts the closings, so that the fence of an earlier one is ignored */
 };
 
 void snapshots_lead_begin(struct lead *l)
@@ -50,9 +54,9 @@ void snapshots_lead_end(struct lead *l)
     free(l->snapshots);
 }
 
-/* ---- what is asked back ---- */
+/* ---- recalls ---- */
 
-/* True: no file is held below the directory, and none there is unclean. */
+/* Recalls the write leases below the directory. Returns true if there are none, and no file there is unclean. */
 static bool ask_files(struct gate *g)
 {
     struct meta_op *op = g->op;
@@ -68,14 +72,14 @@ static bool ask_files(struct gate *g)
     return n == 0;
 }
 
-/* True: nothing is held below the directory, and nothing there is unclean. */
+/* The same for delegations and write leases together. */
 static bool ask_all(struct gate *g)
 {
     (void)delegations_recall(g->op->s, g->op, g->dir);
-    return !g->op->lease.waits && ask_files(g); /* what holders of D have made comes with its end */
+    return !g->op->lease.waits && ask_files(g); /* The files that were created under a delegation appear when it ends. */
 }
 
-/* What a mount that died has written is still being made the same everywhere. */
+/* Returns whether the writes of a dead client below the directory are still being reconciled. */
 static bool is_unclean(const struct gate *g)
 {
     struct fsm *f = g->op->s->fsm;
@@ -171,7 +175,7 @@ void refusal_problem(struct meta_server *s, json_t *problems)
 
 /* ---- the gate ---- */
 
-/* It may bring an X, or what is held in X, below the directory. */
+/* Returns false if @op may bring a write lease, or an inode that is under one, below the directory. */
 static bool op_passes_gate(const struct meta_op *op, const struct gate *g)
 {
     const struct ns_op *row = ns_op_find(op->type); /* every operation that enters the queues has a row */
@@ -219,7 +223,7 @@ static void gate_close(struct meta_server *s, struct gate *g)
     g->fenced = false;
     g->serial++;
     if (internal_propose(s, CMD_TICK, &empty_msg_schema, &(struct empty_msg){0}, fenced, (void *)(uintptr_t)g->serial) < 0)
-        g->serial++; /* the tick looks again */
+        g->serial++; /* The tick tries again. */
 }
 
 static void gate_begin(struct meta_op *op, uint64_t dir)
@@ -273,7 +277,7 @@ void snapshot_ready(struct meta_op *op)
         return;
     }
     if (s->lead->grace)
-        return; /* sessions are still to say what they hold: the tick comes back to it */
+        return; /* Some sessions have yet to list their leases. The tick tries again. */
     if (!g->files_asked) {
         g->files_asked = true;
         (void)ask_files(g);
@@ -325,13 +329,13 @@ static void gate_tick(struct meta_server *s, struct gate *g, uint64_t now)
     }
     if (g->phase == GATE_ASKING && now - g->op->started >= ASKING_NS)
         refuse(s, g);
-    if (!g->op->lease.waits) /* for a mark that is still to go, a lost fence, the end of grace */
+    if (!g->op->lease.waits) /* It may be waiting for a file's recovery, a lost fence or the end of the grace period. */
         snapshot_ready(g->op);
 }
 
-/* ---- removed ones ---- */
+/* ---- deleted snapshots ---- */
 
-/* Mounts give up what they have cached of it. */
+/* Makes the clients drop what they have cached of the snapshot in @slot. */
 static void recall_views(struct meta_op *op, uint32_t slot)
 {
     struct meta_server *s = op->s;
@@ -349,7 +353,7 @@ static void recall_views(struct meta_op *op, uint32_t slot)
     }
 }
 
-/* One entry a turn: clients go first. */
+/* Proposes one entry at a time, so that clients have priority. */
 static void sweep_tick(struct meta_server *s)
 {
     struct snapshots_lead *state = s->lead->snapshots;
@@ -386,7 +390,10 @@ void snapshots_tick(struct meta_server *s, uint64_t now)
 
 /* ---- requests ---- */
 
-/* A store of an older program would replace what a snapshot sees. Before the first one all must have said that they are newer. */
+/*
+ * An older storage node would overwrite blocks that a snapshot needs. Before the first snapshot, all nodes must have reported a version
+ * that is recent enough.
+ */
 static const struct fsm_store *store_too_old(struct meta_server *s)
 {
     bool first = !fsm_generations_used(s->fsm);
@@ -450,7 +457,8 @@ bool snapshot_refuses(struct meta_server *s, const struct request *q)
             server_reply(s, q->peer, q->id, q->type, -TC_E_OPNOTSUPP, NULL, NULL);
         return fsm_level(s->fsm) < LEVEL_SAFEGUARDS;
     }
-    if (ino_share(dir) && !ino_is_view(dir)) /* as the entry would: but a share is not to close the gate on everybody else */
+    /* The entry would fail too, but a share's client must not be able to close the gate on everybody else. */
+    if (ino_share(dir) && !ino_is_view(dir))
         r = q->type == MSG_SNAPSHOT ? -TC_E_OPNOTSUPP : -TC_E_XDEV;
     else if (q->type == MSG_SNAPSHOT && req->remove && fsm_level(s->fsm) < LEVEL_SNAPSHOTS && !s->cfg.snapshots)
         r = -TC_E_NOENT; /* There can be none, and finding that out must not raise the level. */
@@ -459,7 +467,7 @@ bool snapshot_refuses(struct meta_server *s, const struct request *q)
     if (r == 0 && q->type == MSG_SNAPSHOT && req->has_schedule)
         r = may_schedule(s);
     if (r == -TC_E_AGAIN || (r == 0 && dir && s->lead->snapshots->gate))
-        r = -TC_E_BACKPRESSURE; /* it is asked again */
+        r = -TC_E_BACKPRESSURE; /* The client retries. */
     if (r == 0) /* The gate admits one snapshot at a time, so no other can be taken between this check and the entry. */
         r = fsm_policy_check(s->fsm, q->type, q->msg);
     if (r < 0)
@@ -481,11 +489,11 @@ void snapshot_due(struct meta_server *s, uint64_t dir, void (*applied)(struct me
     gate_begin(op, dir);
 }
 
-/* ---- for the stores ---- */
+/* ---- for the storage nodes ---- */
 
-#define KEPT_NUMBERS_MAX 100000u /* in one answer */
+#define KEPT_NUMBERS_MAX 100000u /* in one reply */
 
-/* False: that is for another answer. */
+/* Gets the generations of @ino that must be retained. Returns false if they cannot be read or do not fit into this reply. */
 static bool kept_of(struct meta_server *s, uint64_t ino, uint32_t *room, struct wire_u64s *ret, uint32_t *ret_made)
 {
     uint64_t *ks = tc_malloc(FSM_KEPT_MAX * sizeof(*ks)), *copy = NULL;
@@ -527,11 +535,11 @@ void snapshots_of_inos(struct meta_server *s, const struct ino_check_req *req, u
         struct ino_kept one = {.at = i};
 
         if (!kept || !kept_of(s, req->inos.items[i], &room, &one.kept, &one.made))
-            states[i] = 0; /* asked again with the next scrub */
+            states[i] = 0; /* The node asks again during its next scrub. */
         else if (one.kept.n || one.made)
             kept[n++] = one;
         res->made = MIN(res->made, one.made);
-        if (states[i] == 2 && one.kept.n) { /* it is dead when nothing sees it any more; nobody writes it */
+        if (states[i] == 2 && one.kept.n) { /* A deleted file counts as alive, and not being written, while a snapshot or clone needs it. */
             states[i] = 1;
             held[i] = false;
         }

@@ -1,23 +1,24 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The trash (PROTOCOL 14): names that were removed, or replaced, and are kept for a time.
+ * The core of the trash in the state machine (PROTOCOL 14). It adds an entry when a file or directory is deleted or replaced, drops entries
+ * when they expire or on request, moves whole trees to the trash, and sets retentions. Restoring is in fsm_trash_restore.c.
  *
- * What is kept is the name: with its directory, by number, and the inode that it led to. An inode to which such a name leads is no
- * orphan, and changes in nothing. So a tree that was removed name by name is still a tree: of directories that have no place any
- * more, and of names in the trash.
+ * A trash entry consists of the former name, the number of its directory, and the inode that it referred to. That inode remains unchanged,
+ * and is not an orphan. A tree that was deleted entry by entry therefore keeps its shape, as deleted directories that each have their own
+ * trash.
  *
- *   in the tree ──unlink, rmdir, rename over it──► kept ──its time passes, or room is needed──► orphan ──► reaped
- *        ▲                                           │
- *        └──────────────── restored ─────────────────┘
+ *   live ──unlink, rmdir, or replaced by a rename──► in the trash ──expired or evicted──► orphan ──► reclaimed
+ *    ▲                                                    │
+ *    └───────────────────── restored ─────────────────────┘
  */
 #include "meta/trash/trash_int.h"
 
 #include "namespace/trash_rule.h"
 
 #define LINKS_SCANNED_MAX 4096u /* rows of hard links that one entry examines */
-#define KEEPS_MAX 1000u          /* directories that say for themselves how long */
+#define KEEPS_MAX 1000u          /* directories that have their own retention */
 
-/* ---- into it --------------------------------------------------------------------------------- */
+/* ---- adding entries ---- */
 
 /* Is it too short-lived to be kept? From LEVEL_RETENTION on, that is true only of a file that is certainly empty, such as a lock. */
 static bool is_scratch(const struct fsm *f, const struct inode *in, const struct deletion *how)
@@ -31,7 +32,7 @@ static bool is_scratch(const struct fsm *f, const struct inode *in, const struct
     return S_ISREG(in->mode) && empty && !how->written && lease_check(f, in, f->res->session) == 0;
 }
 
-/* One more name is held by @dir. */
+/* Adds the entry @t to the totals of the trash of @dir. */
 static void hold(struct fsm *f, struct inode *dir, const struct fsm_trash *t, uint64_t began, uint64_t mtime)
 {
     struct inode_trash *h = &dir->trash;
@@ -73,7 +74,7 @@ void trash_take(struct fsm *f, struct inode *dir, struct wire_str name, struct i
     if (one_rule && !how->version && trash_is_unfinished_copy(name, in->mode))
         keep = 0;
     if ((!keep || is_scratch(f, in, how)) && !holds && !how->min_keep) {
-        f->trash_blocks += trash_blocks(in); /* another name of it may be kept */
+        f->trash_blocks += trash_blocks(in); /* Another of its names may be in the trash. */
         return;
     }
     if (in->trash.first && f->now > in->trash.last + TRASH_PAUSE_NS)
@@ -92,7 +93,7 @@ void trash_take(struct fsm *f, struct inode *dir, struct wire_str name, struct i
         t.session = 0;
     }
     t.id = ++f->trash_id;
-    t.until = MAX(f->now + keep, holds ? in->trash.until : 0); /* not before what is in it */
+    t.until = MAX(f->now + keep, holds ? in->trash.until : 0); /* A directory does not expire before its contents. */
     set_deleter(f, &t, how->by);
     trash_put(f, &t);
     hold(f, dir, &t, began, dir->mtime);
@@ -124,9 +125,8 @@ uint64_t trash_tree(struct fsm *f, struct inode *dir, struct wire_str name, stru
     return t.id;
 }
 
-/* ---- out of it ------------------------------------------------------------------------------- */
+/* ---- removing entries ---- */
 
-/* @dir does not hold it any more; the inode is as it was. */
 void trash_unlist(struct fsm *f, struct inode *dir, const struct fsm_trash *t)
 {
     struct inode_trash *h = &dir->trash;
@@ -144,7 +144,6 @@ void trash_unlist(struct fsm *f, struct inode *dir, const struct fsm_trash *t)
     inode_dirty(f, dir);
 }
 
-/* No name in the trash leads to @in by this one any more. */
 void trash_name_ends(struct fsm *f, struct inode *in)
 {
     uint64_t blocks = trash_blocks(in);
@@ -157,7 +156,7 @@ void trash_name_ends(struct fsm *f, struct inode *in)
     inode_dirty(f, in);
 }
 
-/* Gone for good: the inode, if nothing else leads to it. */
+/* Drops the entry permanently. Its inode becomes an orphan if nothing else refers to it. */
 static void forget(struct fsm *f, struct inode *dir, const struct fsm_trash *t)
 {
     struct inode *in = fsm_inode_get(f, t->ino);
@@ -168,7 +167,7 @@ static void forget(struct fsm *f, struct inode *dir, const struct fsm_trash *t)
         return;
     }
     trash_name_ends(f, in);
-    if (S_ISDIR(in->mode) && in->nlink) { /* removed as a tree, or put together already, and it never got its name */
+    if (S_ISDIR(in->mode) && in->nlink) { /* It was deleted whole, or was assembled and never got its name. */
         in->nlink = 0;
         quota_lost(f, in);
     }
@@ -186,7 +185,7 @@ void trash_drop_entry(struct fsm *f, const struct fsm_trash *t)
         io_fail(f, -TC_E_DAMAGED);
 }
 
-/* An inode that is in a directory which goes. */
+/* Unlinks an inode from a directory that is being reclaimed. */
 static void lose(struct fsm *f, struct inode *dir, uint64_t cookie, uint64_t ino)
 {
     struct inode *in = fsm_inode_get(f, ino);
@@ -197,7 +196,6 @@ static void lose(struct fsm *f, struct inode *dir, uint64_t cookie, uint64_t ino
         dentry_remove(f, &(struct dentry){.dir = dir, .cookie = cookie}, in, &(struct deletion){.purge = true});
 }
 
-/* Removed directories whose content is on its way to @root. */
 struct kv_iter *trash_parts_of(struct fsm *f, struct row_bounds *bounds, const struct inode *root)
 {
     return row_iter(f, bounds, key_trash(TRASH_PARTS, root->ino, 0), key_trash(TRASH_PARTS, root->ino + 1, 0));
@@ -242,7 +240,7 @@ bool trash_emptied(struct fsm *f, struct inode *dir, uint32_t *left)
         }
         row_iter_end(f, it);
     }
-    if (dir->size) { /* it was put together, and never came back */
+    if (dir->size) { /* It still has entries, because it was deleted whole or was assembled and never restored. */
         it = row_iter(f, &bounds, key_u64(TAB_DENTRY, dir->ino), key_u64(TAB_DENTRY, dir->ino + 1));
         for (; *left && kv_iter_valid(it); kv_iter_next(it), --*left) {
             struct wire_str name;
@@ -292,7 +290,7 @@ int op_trash_due(struct fsm *f, const struct cmd_trash *cmd)
         struct inode *dir, *in;
 
         if (row_get(f, k, &v) < 0)
-            continue; /* it came back meanwhile */
+            continue; /* It has been restored or dropped in the meantime. */
         if (v.len != sizeof(where))
             io_fail(f, -TC_E_DAMAGED);
         else
@@ -307,7 +305,7 @@ int op_trash_due(struct fsm *f, const struct cmd_trash *cmd)
         }
         in = dir->nlink == 0 ? fsm_inode_get(f, t.ino) : NULL;
         if (dir->nlink == 0 && !(in && clone_tree_begun(f, in)))
-            row_del(f, k); /* part of a tree: it goes with that */
+            row_del(f, k); /* It is part of a deleted tree, and expires with that. */
         else
             forget(f, dir, &t);
         kv_value_free(&v);
@@ -315,7 +313,7 @@ int op_trash_due(struct fsm *f, const struct cmd_trash *cmd)
     return f->io_error;
 }
 
-/* ---- what else is asked for ------------------------------------------------------------------ */
+/* ---- users' requests ---- */
 
 /* True also if the entry no longer exists. */
 static bool may_drop(struct fsm *f, const struct inode *dir, uint64_t id, const struct trash_user *u)
@@ -345,9 +343,9 @@ static int drop(struct fsm *f, const struct trash_req *req, struct trash_res *re
         if (dir && !may_drop(f, dir, l->items[i + 1], &user))
             return -TC_E_PERM;
         if (!req->dir || (ino_share(req->dir) && ino_share(l->items[i]) != ino_share(req->dir)))
-            return -TC_E_PERM; /* a key that is for one directory was judged by req->dir (PROTOCOL 12.5) */
+            return -TC_E_PERM; /* A key that is confined to a share was checked against req->dir (PROTOCOL 12.5). */
     }
-    pending_begin(f); /* one may be named twice */
+    pending_begin(f); /* The list may name an entry twice. */
     for (uint32_t i = 0; i < l->n; i += 2) {
         struct inode *dir = fsm_inode_get(f, l->items[i]);
         struct kv_value row = {0};

@@ -1,24 +1,25 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What is in the trash (PROTOCOL 14), for those who look, and for the leader that ends it.
+ * Read-only queries of the trash (PROTOCOL 14): the paged listings for users, and the expired entries that the leader has to drop.
  *
- * Names are found by the time when they end, whatever directory they are from. Those of a removed directory are part of that and
- * not shown. A page looks at a bounded number of rows: it may have few names, or none, and not be the last.
+ * A recursive listing scans the entries of all directories in the order of their expiry. The contents of a deleted directory count as part
+ * of it, and are not listed separately. Each page examines a bounded number of rows, so it may have few items or none without being the
+ * last.
  *
- * Users are shown no name that they could not have listed. In a directory that they do not own, they see only their own files, unless
- * they own the directory that was asked for and everything on the way down is open to everybody.
+ * Users see no name that they could not have listed. In a directory that they do not own, they see only their own files, unless they own
+ * the directory that was asked for and everything on the way down is readable by everybody.
  */
 #include "meta/trash/trash_int.h"
 #include "namespace/trash_rule.h"
 
-#define ROWS_MAX 20000u /* looked at for one page */
+#define ROWS_MAX 20000u /* rows that are examined for one page */
 #define ITEMS_MAX 1000u
 #define PATH_MAX_BYTES 4096u
 #define PLACES 16u
-#define SUM_MAX 2000u /* names of removed directories that are counted anew for one page */
+#define SUM_MAX 2000u /* entries of deleted directories that are recounted for one page */
 #define SUM_DEPTH 32u
 
-/* A directory that names were removed from. */
+/* A directory that has trash entries, with its path and the user's access to it. */
 struct place {
     uint64_t dir;
     enum trash_access access;
@@ -37,7 +38,7 @@ struct looking {
     struct inode room;
 };
 
-/* ---- single questions ---- */
+/* ---- simple queries ---- */
 
 bool fsm_trashed(struct fsm *f, uint64_t ino)
 {
@@ -71,9 +72,9 @@ void fsm_trash_usage(const struct fsm *f, uint64_t *ret_names, uint64_t *ret_blo
     *ret_blocks = f->trash_blocks;
 }
 
-/* ---- who may see what ---- */
+/* ---- permissions ---- */
 
-/* Its names may be read by @uid, whatever groups he is in. */
+/* Returns whether @uid may list @dir regardless of group membership. */
 static bool may_read(const struct inode *dir, uint32_t uid)
 {
     if (uid == 0)
@@ -88,7 +89,7 @@ static bool in_tree(const struct inode *dir)
     return dir && S_ISDIR(dir->mode) && dir->nlink && !dir->trash.names;
 }
 
-/* The name under which @ino is in @parent goes before the @n bytes of @path, which it ends with. */
+/* Prepends the name of @ino in @parent to the path, which occupies the last *@n bytes of @path. */
 static bool path_prepend(struct looking *l, uint64_t parent, uint64_t ino, char *path, uint32_t *n)
 {
     struct row_bounds bounds;
@@ -286,7 +287,7 @@ static void add(struct looking *l, const struct fsm_trash *t, struct wire_str pa
     it->replaced = req->here && !S_ISDIR(it->mode) && is_replaced(l, t);
 }
 
-/* Names of one directory, by id. */
+/* Lists the trash of one directory, by ID. */
 static void list_here(struct looking *l, uint32_t max)
 {
     const struct trash_list_req *req = l->req;
@@ -333,7 +334,7 @@ static void list_inside(struct looking *l, const struct inode *dir, uint32_t max
     row_iter_end(l->f, it);
 }
 
-/* Names from everywhere below a directory, by the time when they end. */
+/* Lists the entries from everywhere below a directory, by their expiry time. */
 static void list_below(struct looking *l, uint32_t max)
 {
     const struct trash_list_req *req = l->req;
@@ -398,7 +399,7 @@ int fsm_trash_list(struct fsm *f, const struct trash_list_req *req, struct wire_
     return io_error_take(f, 0);
 }
 
-/* ---- what ends ---- */
+/* ---- expiry ---- */
 
 uint32_t fsm_trash_due(struct fsm *f, uint64_t *until, uint64_t *id, uint64_t now, uint64_t *ret_pairs, uint32_t max)
 {

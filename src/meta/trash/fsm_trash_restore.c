@@ -11,7 +11,7 @@
 #include "meta/trash/trash_int.h"
 #include "namespace/trash_rule.h"
 
-#define BEGUN_NS (3600 * NS_PER_S) /* for which a tree that is being restored is kept at least */
+#define BEGUN_NS (3600 * NS_PER_S) /* A tree that is being restored does not expire for at least this long. */
 
 struct restore {
     const struct trash_req *req;
@@ -43,7 +43,7 @@ struct inode *inode_new_like(struct fsm *f, const struct inode *old, uint64_t sh
     return in;
 }
 
-/* A directory like @old, without names, above which is @parent. */
+/* Creates an empty directory in @parent with the attributes and settings of @old. */
 static struct inode *dir_again(struct fsm *f, const struct inode *old, uint64_t parent, struct trash_res *res)
 {
     struct inode *in = inode_new_like(f, old, old->ino);
@@ -72,7 +72,7 @@ void name_put(struct fsm *f, struct inode *dir, uint64_t cookie, struct wire_str
     inode_touch(f, in);
 }
 
-/* A tree that was being put together, and was not finished, is part of another one: that one goes on with it. */
+/* The partly assembled tree @part becomes a subtree of @root, which takes over its remaining work. */
 static void parts_join(struct fsm *f, const struct inode *part, const struct inode *root)
 {
     struct row_bounds bounds;
@@ -138,7 +138,7 @@ static void part_stays(struct fsm *f, struct inode *dir, const struct fsm_trash 
     }
 }
 
-/* @t was removed from the directory @old, which is @dir now. */
+/* Restores @t, an entry of the deleted directory @old, into its new inode @dir. */
 static void part_back(struct fsm *f, struct restore *r, struct inode *old, struct inode *dir, const struct fsm_trash *t)
 {
     struct inode *root = r->in, *in = fsm_inode_get(f, t->ino);
@@ -162,7 +162,7 @@ static void part_back(struct fsm *f, struct restore *r, struct inode *old, struc
         struct inode *again = dir_again(f, in, dir->ino, r->res);
 
         name_put(f, dir, slot.cookie, t->name, again);
-        if (in->trash.held) { /* what was in it follows; until then it is needed */
+        if (in->trash.held) { /* Its contents follow later, and the old inode is needed until then. */
             uint64_t be = htobe64(again->ino);
 
             row_put(f, key_trash(TRASH_PARTS, root->ino, in->ino), &be, sizeof(be));
@@ -180,7 +180,7 @@ static void part_back(struct fsm *f, struct restore *r, struct inode *old, struc
         orphan_add(f, in);
 }
 
-/* As many names as fit into this entry go from one removed directory to what it is now. */
+/* Restores up to @max entries of the deleted directory @old into its new inode @dir. */
 static uint32_t part_fill(struct fsm *f, struct restore *r, struct inode *old, struct inode *dir, uint32_t max)
 {
     struct row_bounds bounds;
@@ -204,7 +204,7 @@ static uint32_t part_fill(struct fsm *f, struct restore *r, struct inode *old, s
     return n;
 }
 
-/* Some more of the tree is put together. False: it was whole before. */
+/* Assembles some more of the tree. Returns false if it was already complete. */
 static bool tree_fill(struct fsm *f, struct restore *r)
 {
     const struct inode *root = r->in;
@@ -243,7 +243,7 @@ bool trash_parts_stay(struct fsm *f, struct inode *root)
     return tree_fill(f, &(struct restore){.req = &(struct trash_req){.since = UINT64_MAX}, .res = &(struct trash_res){0}, .in = root});
 }
 
-/* The removed directory @old, of entry @t, gets the inode with which it will come back. */
+/* Creates the inode with which the deleted directory @old, of the entry @t, will be restored. */
 static struct inode *tree_begin(struct fsm *f, struct fsm_trash *t, struct inode *old, struct trash_res *res)
 {
     struct inode *root = dir_again(f, old, fsm_level(f) >= LEVEL_RETENTION ? t->dir : INO_ROOT, res);
@@ -255,7 +255,7 @@ static struct inode *tree_begin(struct fsm *f, struct fsm_trash *t, struct inode
     trash_put(f, t);
     root->trash.names = 1;
     if (old->trash.held) {
-        f->trash_names++; /* the old one keeps its own until it is empty */
+        f->trash_names++; /* The old inode keeps its reference until it is empty. */
         row_put(f, key_trash(TRASH_PARTS, root->ino, old->ino), &be, sizeof(be));
         return root;
     }
@@ -265,7 +265,7 @@ static struct inode *tree_begin(struct fsm *f, struct fsm_trash *t, struct inode
     return root;
 }
 
-/* The root, or what is in the trash with @dir in it. NULL: that is gone. */
+/* Returns the root, or the directory in the trash that contains @dir, or NULL if that no longer exists. */
 static const struct inode *topmost(struct fsm *f, const struct inode *dir)
 {
     while (dir && !dir->trash.names && dir->ino != INO_ROOT)
@@ -320,7 +320,7 @@ static int restore_check(struct fsm *f, const struct trash_req *req, struct rest
     r->in = fsm_inode_get(f, r->t.ino);
     if (!may_restore(f, r))
         return -TC_E_PERM;
-    if (trash_contains(f, r->to)) /* it may be what comes back that has it, or it is being put together itself */
+    if (trash_contains(f, r->to)) /* The destination may be inside what is being restored, or may itself be under assembly. */
         return -TC_E_NOENT;
     if (!r->in)
         return -TC_E_DAMAGED;

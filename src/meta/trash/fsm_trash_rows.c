@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Rows of the trash (PROTOCOL 14), and how long directories keep what is removed from them. docs/internals/DISK_FORMAT.md has the forms.
+ * The storage of the trash in the state machine (PROTOCOL 14). It encodes, reads and iterates over trash entries, keeps the quotas of
+ * deleted directories, and stores each directory's retention. docs/internals/DISK_FORMAT.md describes the rows.
  *
- * Few directories say anything for themselves. So what they say is in memory, too, and a removal asks no row for it.
+ * A directory inherits its retention from the nearest ancestor that sets one, or else from the cluster's default. Few directories set one,
+ * so those are also kept in memory, and a deletion does not have to read their rows.
  */
 #include "meta/trash/trash_int.h"
 
@@ -16,7 +18,7 @@ struct key key_trash(enum trash_rows rows, uint64_t a, uint64_t b)
     return k;
 }
 
-/* ---- names ----------------------------------------------------------------------------------- */
+/* ---- trash entries ---- */
 
 void trash_put(struct fsm *f, const struct fsm_trash *t)
 {
@@ -90,7 +92,7 @@ struct kv_iter *trash_newest(struct fsm *f, struct row_bounds *bounds, uint64_t 
     return it;
 }
 
-/* ---- quotas of deleted directories ----------------------------------------------------------- */
+/* ---- quotas of deleted directories ---- */
 
 void trash_quota_save(struct fsm *f, uint64_t dir)
 {
@@ -128,9 +130,9 @@ bool trash_quota_get(struct fsm *f, uint64_t dir, struct quota_req *ret)
     return !g.bad;
 }
 
-/* ---- how long -------------------------------------------------------------------------------- */
+/* ---- retention ---- */
 
-/* Where @dir is, or would be. */
+/* Returns the position of @dir in the sorted list, or where it would be inserted. */
 static uint32_t keep_at(const struct fsm *f, uint64_t dir)
 {
     return LOWER_BOUND(i, f->trash->n_keeps, f->trash->keeps[i].dir < dir);

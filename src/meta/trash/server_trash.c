@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The trash, at the leader (PROTOCOL 14): who looks into it, and when its content ends.
+ * The leader's part in the trash (PROTOCOL 14). It answers requests for listings, and proposes the entries that drop expired items. Their
+ * inodes become orphans, which server_reap.c reclaims once nobody has them open.
  *
- * What has been kept for its time becomes an orphan, and the reaper takes it when nobody has it open (server_reap.c). While a
- * store is nearly full, or the disks of the members are, that happens before its time: no more than is needed, and as
- * fsm_trash_evict.c chooses.
+ * While a storage node or the metadata servers' disks are nearly full, items are also evicted before they expire. The leader evicts no more
+ * than the shortage requires, in the order that fsm_trash_evict.c chooses.
  */
 #include "meta/fsm/fsm_salvage.h"
 #include "meta/server/server_internal.h"
@@ -14,9 +14,9 @@
 #define DUE_MS 1000u
 #define TIGHT_MS 200u
 #define DISMANTLE_MS 50u
-#define GONE_NS (5 * NS_PER_S)          /* for which the stores' room is waited for: one that is down never tells */
-#define TOLD_NS NS_PER_S                /* in which stores that have removed it tell their room */
-#define NAMES_MAX (UINT64_C(10) << 20) /* that are kept: about 4 GiB of each member's disk */
+#define GONE_NS (5 * NS_PER_S)          /* the longest wait for evicted data to be freed; a node that is down never reports it */
+#define TOLD_NS NS_PER_S                /* for the nodes that have deleted the data to report their free space */
+#define NAMES_MAX (UINT64_C(10) << 20) /* the most trash entries, which take about 4 GiB on each metadata server */
 /* A remainder this small would not end a shortage, so it stays: a fraction of a storage node's capacity, or a number of names. */
 #define SPARE_DIVISOR 256u
 #define SPARE_BYTES_MAX (UINT64_C(64) << 20)
@@ -25,11 +25,11 @@
 
 struct trash_lead {
     struct proposal drop;
-    uint64_t next;      /* look */
-    uint64_t until, id; /* the last that went */
-    uint64_t gc_at;     /* names ended, or the stores had removed something */
-    uint64_t early_at;  /* something went before its time; */
-    uint64_t going;     /* bytes of that which may still be in the stores */
+    uint64_t next;      /* when to check again */
+    uint64_t until, id; /* the last entry that expired */
+    uint64_t gc_at;     /* when entries were last dropped, or the nodes last deleted data */
+    uint64_t early_at;  /* when entries were last evicted */
+    uint64_t going;     /* the evicted bytes that may still be on the storage nodes */
     uint64_t cursors[2]; /* fsm_shortage.cursor, for bytes and for names */
     bool spent;         /* space is short, and the trash has nothing more to give */
 };
@@ -63,7 +63,7 @@ bool trash_refuses(struct meta_server *s, const struct request *q)
     const struct trash_req *req = q->msg;
     int r = 0;
 
-    if (q->type == MSG_TRASH && fsm_level(s->fsm) < LEVEL_TRASH) /* whoever says how long things are kept means to use it */
+    if (q->type == MSG_TRASH && fsm_level(s->fsm) < LEVEL_TRASH) /* Setting a retention is a deliberate first use. */
         r = req->op == TRASH_KEEP ? level_ask(s, LEVEL_TRASH) : -TC_E_VERSION;
     if (r < 0)
         server_reply(s, q->peer, q->id, q->type, r == -TC_E_AGAIN ? -TC_E_BACKPRESSURE : r, NULL, NULL);
@@ -126,7 +126,7 @@ static struct fsm_shortage shortage_of_bytes(struct meta_server *s, uint64_t now
     uint64_t names, blocks, first, last, lack;
     uint32_t n_stores;
 
-    if (l->trash->going && reap_waits(s)) /* it has not begun to go */
+    if (l->trash->going && reap_waits(s)) /* The deletion has not started yet. */
         l->trash->early_at = now;
     fsm_trash_usage(s->fsm, &names, &blocks);
     if (!names)
@@ -146,7 +146,7 @@ static uint32_t expired(struct meta_server *s, uint64_t *ret_pairs)
 
     if (n || !l->trash->until)
         return n;
-    l->trash->until = l->trash->id = 0; /* some that came later end earlier */
+    l->trash->until = l->trash->id = 0; /* Start over, because newer entries may expire earlier. */
     return fsm_trash_due(s->fsm, &l->trash->until, &l->trash->id, server_time(s), ret_pairs, TRASH_PAIRS_MAX);
 }
 
@@ -180,7 +180,8 @@ void trash_tick(struct meta_server *s, uint64_t now)
     struct salvage_row salvage;
     uint32_t n, early;
 
-    if (fsm_has_table(s->fsm) && fsm_genesis(s->fsm)->trash) /* a member was missing when the group began at its level */
+    /* A metadata server may have been down when the cluster's level was first raised. */
+    if (fsm_has_table(s->fsm) && fsm_genesis(s->fsm)->trash)
         (void)level_ask(s, LEVEL_TRASH);
     if (l->trash->drop.in_flight || now < l->trash->next || !fsm_trash_on(s->fsm))
         return;
