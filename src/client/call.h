@@ -46,17 +46,17 @@ struct tc_call {
     struct tc_call *prev, *next;   /* calls->all */
     struct tc_call *wprev, *wnext; /* in a wait queue or the run queue */
     struct waitq *waiting;
-    bool busy;       /* It has requests in flight, so it can be answered early but not freed. */
-    bool finished;   /* It is queued for its callback. */
-    bool answered;   /* Its callback has been made or abandoned, and the rest of it ends silently. */
-    bool entered;    /* It counts as a reader or writer under the lease of @ino (reader_enter(), writer_enter()). */
-    bool counted;    /* The application asked for it, so it appears in the statistics. */
+    bool busy;     /* It has requests in flight, so it can be answered early but not freed. */
+    bool finished; /* It is queued for its callback. */
+    bool answered; /* Its callback has been made or abandoned, and the rest of it ends silently. */
+    bool entered;  /* It counts as a reader or writer under the lease of @ino (reader_enter(), writer_enter()). */
+    bool counted;  /* The application asked for it, so it appears in the statistics. */
     int status;
     uint64_t deadline;
     bool own_deadline; /* It was set by call_deadline(), so its expiry does not mean that the servers are down. */
-    uint64_t began;  /* when it started, if it is counted */
-    uint64_t behalf; /* calls.behalf when it was created */
-    union { /* the caller's callback, or NULL */
+    uint64_t began;    /* when it started, if it is counted */
+    uint64_t behalf;   /* calls.behalf when it was created */
+    union {            /* the caller's callback, or NULL */
         tc_status_fn *status;
         tc_entry_fn *entry;
         tc_bytes_fn *bytes;

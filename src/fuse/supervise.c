@@ -31,8 +31,8 @@
 #include "fuse/control.h"
 
 #define FOLLOWS "TERCET_FOLLOWS" /* in the environment of a daemon that takes over */
-#define QUICK_MAX 10 /* consecutive crashes without a healthy daemon, after which the mount is aborted */
-#define PAUSE_MS 50  /* From the third consecutive crash on, the pause is this, doubled for each crash. */
+#define QUICK_MAX 10             /* consecutive crashes without a healthy daemon, after which the mount is aborted */
+#define PAUSE_MS 50              /* From the third consecutive crash on, the pause is this, doubled for each crash. */
 #define PAUSE_MAX_MS 2000
 #define LOOK_MS 1000
 #define BEGIN_MS 30000 /* the time limit for a takeover, in which a program that does not support one might hang */
@@ -43,7 +43,7 @@ struct supervisor {
     int memory, fuse, talk, signals, record;
     uint64_t started, start_at;
     unsigned quick;
-    bool leaving; /* A signal has asked for the mount to end. */
+    bool leaving;   /* A signal has asked for the mount to end. */
     bool replacing; /* The installed program has been started for an upgrade, and has not taken over yet. */
     bool last_try;  /* the installed program was started because the supervisor's own cannot take over any more */
     bool there;     /* The current daemon has reported that it serves the mount. */

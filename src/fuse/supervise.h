@@ -15,11 +15,10 @@ enum { DAEMON_REPLACE = 90, DAEMON_REFUSES = 91 };
 
 /* The descriptors and facts that a daemon receives from its supervisor. */
 struct supervisor_link {
-    int memory; /* the memfd with the takeover state; -1 if there is no supervisor */
-    int fuse;   /* the FUSE descriptor of the mount to take over; -1 for the first daemon */
-    /* The socket to the supervisor. */
-    int talk;
-    int record; /* for supervisor_record() */
+    int memory;     /* the memfd with the takeover state; -1 if there is no supervisor */
+    int fuse;       /* the FUSE descriptor of the mount to take over; -1 for the first daemon */
+    int talk;       /* the socket to the supervisor */
+    int record;     /* for supervisor_record() */
     bool replaced;  /* This daemon was started for an upgrade, and not after a crash. */
     bool went_back; /* The upgrade failed, and this is the previous version again. */
 };

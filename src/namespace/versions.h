@@ -18,9 +18,9 @@ struct file_version {
     uint64_t since; /* It has been in this state at least since this time. */
     uint64_t size, mtime;
     uint64_t ctime;
-    uint64_t ino;   /* the live inode number; 0 in the trash, where nothing proves that two versions are identical */
-    uint32_t same;  /* the number of older, identical versions that were merged into this one */
-    void *it;       /* the caller's data for this version */
+    uint64_t ino;  /* the live inode number; 0 in the trash, where nothing proves that two versions are identical */
+    uint32_t same; /* the number of older, identical versions that were merged into this one */
+    void *it;      /* the caller's data for this version */
 };
 
 /* Describes an item of the trash as a version. */

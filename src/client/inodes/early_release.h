@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Returns the write leases of closed files early, in one batch, when another client starts to read such files (PROTOCOL 3.5). This saves
+ * Releases the write leases of closed files early, in one batch, when another client starts to read such files (PROTOCOL 3.5). This saves
  * that client one recall for each file. It affects only speed; early_release.c gives the rule.
  */
 #pragma once

@@ -6,7 +6,7 @@
  * leader again. What the kernel caches must not outlive the lease, though. An inode with such cached state, or with a write lease, first
  * ends its lease as a recall would (recall.c):
  *
- *   cached ──nothing in the kernel's caches, no write lease─────────────────────► freed, and its lease is released
+ *   cached ──nothing in the kernel's caches, no write lease────────────────► freed, and its lease is released
  *      └──► EVICTING ──kernel caches invalidated, write lease committed──► first in line again
  *
  * Inodes that are open or have work in progress stay. Calls that would add inodes wait while eviction lags behind.

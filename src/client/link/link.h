@@ -15,9 +15,9 @@
 struct takeover_mem;
 
 #define CLIENT_MEMBERS_MAX 16
-#define RPC_MAX 4096          /* requests in flight; any more are queued */
-#define MUTATION_WINDOW 256   /* replies that the state machine keeps for each session (PROTOCOL 2.1) */
-#define CACHING_NS (2 * NS_PER_S)  /* the caching window, from the sending of the last answered keepalive (3.1) */
+#define RPC_MAX 4096              /* requests in flight; any more are queued */
+#define MUTATION_WINDOW 256       /* replies that the state machine keeps for each session (PROTOCOL 2.1) */
+#define CACHING_NS (2 * NS_PER_S) /* the caching window, from the sending of the last answered keepalive (3.1) */
 #define KA_RING 16
 
 struct link;
@@ -61,30 +61,30 @@ struct rpc {
     uint64_t id;             /* generation and slot; 0: not in the table */
     uint16_t type;
     const struct wire_schema *req_schema, *res_schema;
-    void *req;               /* a copy of the request, whose strings are borrowed until done() is called */
-    bool has_ctx;            /* begins with a req_ctx */
+    void *req;    /* a copy of the request, whose strings are borrowed until done() is called */
+    bool has_ctx; /* begins with a req_ctx */
     bool mutation;
-    bool urgent;             /* may use the reserved part of the window */
-    bool to_leader;          /* Only the leader can give the grants or the exclusivity that it asks for. */
-    bool no_session;         /* may be sent without a session */
+    bool urgent;     /* may use the reserved part of the window */
+    bool to_leader;  /* Only the leader can give the grants or the exclusivity that it asks for. */
+    bool no_session; /* may be sent without a session */
     bool queued;
     bool heap_arg;
-    bool anywhere;           /* It is sent once, under an ID of its own, to a server that need not be the leader. */
-    bool behind_lost;        /* It had to follow an operation that was lost with its session. */
-    bool refused;            /* The last reply said to try later, so it is not sent to any server before next_at. */
-    bool redirected; /* the server that it was last sent to has answered that it is not the leader */
-    uint64_t behalf;         /* as calls.behalf */
-    const void *answer;      /* session_resume.c */
-    bool local;              /* It was never sent, because the client completed it locally (local_ops.c). */
-    uint64_t after;          /* the operation in the write-back log that must be applied first */
+    bool anywhere;      /* It is sent once, under an ID of its own, to a server that need not be the leader. */
+    bool behind_lost;   /* It had to follow an operation that was lost with its session. */
+    bool refused;       /* The last reply said to try later, so it is not sent to any server before next_at. */
+    bool redirected;    /* the server that it was last sent to has answered that it is not the leader */
+    uint64_t behalf;    /* as calls.behalf */
+    const void *answer; /* session_resume.c */
+    bool local;         /* It was never sent, because the client completed it locally (local_ops.c). */
+    uint64_t after;     /* the operation in the write-back log that must be applied first */
     uint64_t seq;
-    uint64_t session;        /* the session to which @seq belongs */
-    uint32_t incarnation;    /* the session's incarnation when the request was created */
+    uint64_t session;         /* the session to which @seq belongs */
+    uint32_t incarnation;     /* the session's incarnation when the request was created */
     uint64_t gen_term, gen_n; /* generation as of the last sending */
-    uint64_t next_at;        /* when it is resent */
+    uint64_t next_at;         /* when it is resent */
     uint64_t sent_at;
     unsigned tries;
-    unsigned member;         /* the server to which it was last sent */
+    unsigned member; /* the server to which it was last sent */
     rpc_done_fn *done;
     void *arg;
 };
@@ -159,13 +159,13 @@ struct link {
     uint64_t want_gen_term, want_gen_n; /* the generation that is being entered */
     bool listing;
     uint64_t term_seen;
-    uint64_t caching_sent; /* when the last answered keepalive that extended the caching window was sent */
-    uint64_t lost_from; /* at the end of a session, the first lost operation of its write-back log, or 0 */
-    bool tight;   /* The leader reports that the storage nodes are nearly full. */
+    uint64_t caching_sent;            /* when the last answered keepalive that extended the caching window was sent */
+    uint64_t lost_from;               /* at the end of a session, the first lost operation of its write-back log, or 0 */
+    bool tight;                       /* The leader reports that the storage nodes are nearly full. */
     uint64_t tight_term, tight_until; /* that leader's term, and until when a new leader may not have heard from the nodes */
-    bool trash;   /* The trash is enabled. */
-    bool clones;  /* Clones are enabled. */
-    bool watched; /* Someone is watching this mount's statistics, so they are sent more often. */
+    bool trash;                       /* The trash is enabled. */
+    bool clones;                      /* Clones are enabled. */
+    bool watched;                     /* Someone is watching this mount's statistics, so they are sent more often. */
     struct map *map;
     struct quorum *quorum; /* NULL: no map has come yet */
     struct waitq session_wq;
@@ -198,8 +198,8 @@ struct link {
     uint64_t nonce, ttl_ns, previous;
     uint64_t session_map_epoch; /* the map epoch that the leader last reported; a restore makes it jump (PROTOCOL 1.10) */
     uint64_t open_sent;
-    uint64_t alive_sent;  /* sending of the last answered keepalive */
-    uint64_t held_term; /* the term of the last generation that was entered, to which the read leases belong */
+    uint64_t alive_sent; /* sending of the last answered keepalive */
+    uint64_t held_term;  /* the term of the last generation that was entered, to which the read leases belong */
     struct ka_sent ka[KA_RING];
     unsigned ka_head;
     uint64_t ka_id, ka_last_sent, ka_last_try;

@@ -7,13 +7,13 @@
 
 #include "client/link/link.h"
 
-#define RPC_RESERVED 256      /* slots of RPC_MAX that are reserved for requests that a recall needs (PROTOCOL 3.4) */
-#define MUTATION_RESERVED 32  /* the same for MUTATION_WINDOW */
+#define RPC_RESERVED 256                /* slots of RPC_MAX that are reserved for requests that a recall needs (PROTOCOL 3.4) */
+#define MUTATION_RESERVED 32            /* the same for MUTATION_WINDOW */
 #define RPC_RESEND_NS (150 * NS_PER_MS) /* An unanswered request is then also sent to the next server (2.6). */
 #define RPC_RESEND_MAX_NS (1000 * NS_PER_MS)
 #define KEEPALIVE_NS (500 * NS_PER_MS)
-#define MAP_RETRY_NS (50 * NS_PER_MS)   /* between requests for a map that is known to exist */
-#define MAP_LOOK_NS (500 * NS_PER_MS)   /* between checks whether there is a newer map */
+#define MAP_RETRY_NS (50 * NS_PER_MS) /* between requests for a map that is known to exist */
+#define MAP_LOOK_NS (500 * NS_PER_MS) /* between checks whether there is a newer map */
 
 /* ---- meta_members.c ---- */
 

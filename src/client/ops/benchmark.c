@@ -14,7 +14,7 @@
 
 #define PIECE (128u << 10) /* larger than the extents that stay cached after a flush */
 #define PIECES (BENCHMARK_BYTES / PIECE)
-#define AT_ONCE 8u  /* writes per fsync, each in its own chunk so that none are merged */
+#define AT_ONCE 8u /* writes per fsync, each in its own chunk so that none are merged */
 #define STRIDE 37u /* Reads must not look sequential, or read-ahead would serve them. */
 #define WRITE_NS (3 * NS_PER_S)
 #define READ_NS (1500 * NS_PER_MS)

@@ -16,7 +16,7 @@ struct trash_call {
     struct tc_call call;
     uint16_t type;
     uint64_t began;
-    struct buf *body;        /* the encoded request, into which its decoded form points */
+    struct buf *body; /* the encoded request, into which its decoded form points */
     struct wire_arena arena;
     struct buf *answer;
 };

@@ -71,7 +71,7 @@ bool lock_may_own(const struct lock_state *st, const struct file_lock *l)
     return locks_owned(&st->own, 0, l->owner, l->family) || locks_owned(&st->maybe, 0, l->owner, l->family);
 }
 
-/* Wakes the next call, returns the delegation if that is due, or frees the state if it is empty. */
+/* Wakes the next call, releases the delegation if that is due, or frees the state if it is empty. */
 void lock_state_changed(struct lock_state *st)
 {
     struct inode *i = st->ino;

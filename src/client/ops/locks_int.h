@@ -11,9 +11,9 @@
 struct lock_call {
     struct tc_call call;
     struct file_lock lock; /* the requested lock; after a test, the conflicting one */
-    bool test;  /* It only tests for a conflict. */
-    bool wait;  /* It waits for conflicting locks. */
-    bool look;  /* It first asks the leader for conflicts, which costs no Raft entry. */
+    bool test;             /* It only tests for a conflict. */
+    bool wait;             /* It waits for conflicting locks. */
+    bool look;             /* It first asks the leader for conflicts, which costs no Raft entry. */
     bool found;
     bool queued; /* the leader may have it in its queue of waiters */
     bool turn;   /* The leader has said that its turn has come, so it need not ask first. */

@@ -153,14 +153,14 @@ struct setattr_call {
     struct entry_call e;
     struct setattr_req set;
     bool sent;
-    bool to_open; /* a truncate that is part of an open */
-    bool crowded; /* The truncation history was full, so the call must first get the write lease and make space in it. */
+    bool to_open;       /* a truncate that is part of an open */
+    bool crowded;       /* The truncation history was full, so the call must first get the write lease and make space in it. */
     uint64_t epoch;     /* of the write lease under which a truncate was sent; 0 if none was held */
     uint64_t own_mtime; /* an mtime that was set locally since the request was sent, or 0 */
     struct caps_check caps;
-    uint64_t saved;     /* the epoch whose content was flushed for the trash, or 0 */
-    bool ended_x;       /* The write lease was returned first, to fence writes that had failed. */
-    bool grows; /* A quota refused the new size, so the call must first get the write lease and a reservation. */
+    uint64_t saved; /* the epoch whose content was flushed for the trash, or 0 */
+    bool ended_x;   /* The write lease was returned first, to fence writes that had failed. */
+    bool grows;     /* A quota refused the new size, so the call must first get the write lease and a reservation. */
     struct reservation_wait reach;
 };
 
@@ -236,17 +236,17 @@ struct lock_state { /* The locks of one inode, which it pins. It is freed when i
     struct lock_table own;
     struct lock_table maybe;  /* The previous process requested these without getting a reply, so the leader may have them. */
     struct lock_call *asking; /* the call whose request is in flight */
-    bool local;    /* The lock delegation is held. */
-    bool busy;     /* A request is in flight. */
-    bool saves;    /* That request will be sent when the file has been flushed. */
-    bool recalled; /* The lock delegation must be returned. */
-    bool undecided; /* busy with a request of the previous process, which the leader may still carry out */
-    bool owes;     /* An exclusive lock was released locally before the data that it protected was flushed. */
-    struct waitq turn;    /* calls that wait for the request in flight */
-    struct waitq blocked; /* calls that wait for a conflicting lock */
-    struct lock_item *sent; /* the locks in the LOCK_END that is in flight */
-    struct env_timer timer; /* returns an idle delegation */
-    struct env_timer poll;  /* makes the blocked calls try again */
+    bool local;               /* The lock delegation is held. */
+    bool busy;                /* A request is in flight. */
+    bool saves;               /* That request will be sent when the file has been flushed. */
+    bool recalled;            /* The lock delegation must be returned. */
+    bool undecided;           /* busy with a request of the previous process, which the leader may still carry out */
+    bool owes;                /* An exclusive lock was released locally before the data that it protected was flushed. */
+    struct waitq turn;        /* calls that wait for the request in flight */
+    struct waitq blocked;     /* calls that wait for a conflicting lock */
+    struct lock_item *sent;   /* the locks in the LOCK_END that is in flight */
+    struct env_timer timer;   /* releases an idle delegation */
+    struct env_timer poll;    /* makes the blocked calls try again */
     struct lock_handoff handoff;
 };
 

@@ -189,7 +189,7 @@ struct tc_call *tc_fsync_dir(struct tc_client *c, uint64_t ino, tc_status_fn *fn
 
 struct sync_all {
     unsigned pending;
-    int status;       /* the first error */
+    int status;        /* the first error */
     struct waitq asks; /* the tc_sync() call, unless it was given up */
 };
 

@@ -27,8 +27,8 @@ struct kept_reply {
 struct resume {
     struct link *l;
     uint64_t session, first;
-    unsigned n;      /* the number of mutations that were in flight */
-    unsigned n_all;  /* the same plus the number of saved replies */
+    unsigned n;     /* the number of mutations that were in flight */
+    unsigned n_all; /* the same plus the number of saved replies */
     unsigned pending;
     void (*done)(struct tc_client *c);
     struct rpc *due; /* requests that are about to be answered from saved replies */

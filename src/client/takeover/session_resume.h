@@ -17,13 +17,13 @@
 
 /* ---- recording: these have no effect in a client without takeover state ---- */
 
-void resume_save_session(struct link *l);                          /* A new session has been opened. */
-void resume_save_servers(struct link *l);                   /* The incarnation or the set of metadata servers has changed. */
+void resume_save_session(struct link *l);                      /* A new session has been opened. */
+void resume_save_servers(struct link *l);                      /* The incarnation or the set of metadata servers has changed. */
 void resume_save_request(struct link *l, const struct rpc *r); /* Call it after assigning r->seq, and before sending @r. */
 /* Saves the reply to @r. Call it before resume_request_finished(). */
 void resume_save_reply(struct link *l, const struct rpc *r, int status, struct slice body);
 void resume_request_finished(struct link *l, uint64_t seq);
-void resume_caller_answered(struct link *l, uint64_t behalf);     /* Drops the replies that were saved for this kernel request. */
+void resume_caller_answered(struct link *l, uint64_t behalf); /* Drops the replies that were saved for this kernel request. */
 
 /* ---- the next process ---- */
 

@@ -26,9 +26,9 @@
 #define REFUSED_NS (10 * NS_PER_S)
 #define AWAITED_NS (10 * NS_PER_MS)
 #define TURN_AWAITED_NS (250 * NS_PER_MS) /* longer than the turns of all others, unless one of them has failed */
-#define REMOVING_NS (200 * NS_PER_MS) /* the longest time between an rmdir and the listing of the next directory */
-#define LISTED_AT_ONCE 1000u /* In a larger directory, each name is looked up when it is needed. */
-#define AHEAD_MAX 8u         /* subdirectories that are requested ahead; more follow when half are used up */
+#define REMOVING_NS (200 * NS_PER_MS)     /* the longest time between an rmdir and the listing of the next directory */
+#define LISTED_AT_ONCE 1000u              /* In a larger directory, each name is looked up when it is needed. */
+#define AHEAD_MAX 8u                      /* subdirectories that are requested ahead; more follow when half are used up */
 
 struct claim {
     struct claim *prev, *next; /* c->claims */

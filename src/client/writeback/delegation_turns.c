@@ -34,7 +34,7 @@ struct turn {
     uint64_t used_at; /* of the last create or grant */
     unsigned streak;  /* creates through the leader in quick succession */
     bool taking;
-    bool granted;     /* The last request was granted, and @changes counts what its turn has completed. */
+    bool granted; /* The last request was granted, and @changes counts what its turn has completed. */
     unsigned changes, poor;
     uint64_t ask_at, retry;
     uint64_t log_id, log_position;

@@ -41,7 +41,7 @@ uint64_t writeback_setattr_op(const struct tc_client *c, const struct setattr_re
  * @touched has WRITEBACK_TOUCHED elements, which list the inodes that it changes and are padded with zeros.
  */
 void writeback_append(struct tc_client *c, uint32_t type, uint64_t time, uint64_t ino, const uint64_t *touched,
-                   const struct wire_schema *schema, const void *req);
+                      const struct wire_schema *schema, const void *req);
 /* Whether a pending operation has changed @i. */
 static inline bool writeback_pending(const struct tc_client *c, const struct inode *i)
 {
@@ -86,8 +86,8 @@ bool delegation_held(struct tc_client *c, const struct inode *d);
 void delegation_begin(struct tc_client *c, struct inode *d);
 /* Records a use of a held delegation, which postpones its return. */
 void delegation_used(struct tc_client *c, struct inode *d);
-void delegation_end(struct tc_client *c, struct inode *d);    /* Stops local changes in @d and starts to return it, if it is held. */
-/* Returns all delegations and drops what is cached under them, because any of them may have been revoked. */
+void delegation_end(struct tc_client *c, struct inode *d); /* Stops local changes in @d and starts to return it, if it is held. */
+/* Releases all delegations and drops what is cached under them, because any of them may have been revoked. */
 void delegation_end_all(struct tc_client *c);
 /* Whether the grant @g carries a quota credit that a later batch may have spent. Its reply has then been overtaken (PROTOCOL 15.5). */
 bool delegation_credit_spent(const struct tc_client *c, const struct grant *g);

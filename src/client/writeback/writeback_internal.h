@@ -39,15 +39,14 @@ struct writeback_log {
 struct writeback {
     struct tc_client *c;
     struct writeback_log *log;
-    bool kept;  /* The log is in the takeover state, and not on the heap. */
-    bool again; /* The previous daemon had a batch in flight, which must be resent unchanged. */
+    bool kept;                    /* The log is in the takeover state, and not on the heap. */
+    bool again;                   /* The previous daemon had a batch in flight, which must be resent unchanged. */
     struct kept_change **changes; /* saved results whose kernel requests are still unanswered */
     unsigned n_changes, cap_changes;
     bool inflight; /* A batch is in flight, and @ops holds its operations. */
     uint64_t session; /* the session under which that batch was sent */
     uint32_t incarnation;
-    /* The number of operations that have not been sent yet. */
-    unsigned n_behind;
+    unsigned n_behind; /* operations that have not been sent yet */
     struct stream_op ops[STREAM_OPS_MAX];
     bool want_inos;
     uint64_t refused_at; /* when the servers last rejected a whole batch, as older ones do; 0 if they never have */
@@ -57,13 +56,13 @@ struct writeback {
     struct env_timer timer; /* ends the batching delay */
     uint64_t sent_at;
     uint64_t first_at; /* when the first operation of the next batch was acknowledged */
-    uint64_t set_at;  /* position of the last record; if that is a SETATTR, @set is its request */
+    uint64_t set_at;   /* position of the last record; if that is a SETATTR, @set is its request */
     struct setattr_req set;
     uint64_t awaited; /* A caller waits for this operation, so batches up to it are not delayed. */
     uint64_t written; /* the last file that was written while its create was pending */
     bool synced;      /* whether that file has been synced since */
     struct waitq room_wq, settled_wq;
-    struct inode *own;    /* delegated directories, least recently used first */
+    struct inode *own; /* delegated directories, least recently used first */
     unsigned n_own;
     struct inode *ending; /* directories whose END operation is not in the log yet */
     struct env_timer own_timer;
@@ -87,10 +86,10 @@ void writeback_expire_results(struct tc_client *c); /* At the end of a session, 
 void delegation_record_add(struct tc_client *c, struct inode *d);
 void delegation_record_drop(struct tc_client *c, struct inode *d);
 
-/* The timer callback that returns idle delegations. */
+/* The timer callback that releases idle delegations. */
 void delegation_sweep(struct env_timer *t);
-void delegation_end_logged(struct tc_client *c, struct inode *d);   /* The END operation for @d is in the log. */
-/* Returns all delegations with a quota credit, because the batch at the Raft index @index has used a closed one. */
+void delegation_end_logged(struct tc_client *c, struct inode *d); /* The END operation for @d is in the log. */
+/* Releases all delegations with a quota credit, because the batch at the Raft index @index has used a closed one. */
 void delegation_end_credited(struct tc_client *c, uint64_t index);
-void delegation_log_ends(struct tc_client *c);                /* Appends END operations, as far as the log has space. */
+void delegation_log_ends(struct tc_client *c); /* Appends END operations, as far as the log has space. */
 void delegation_ended(struct tc_client *c, struct inode *d, const struct stream_res *res); /* The END operation has been applied. */

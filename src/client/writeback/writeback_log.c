@@ -298,7 +298,7 @@ static void append(struct writeback *s, struct writeback_record head, const stru
 }
 
 void writeback_append(struct tc_client *c, uint32_t type, uint64_t time, uint64_t ino, const uint64_t *touched,
-                   const struct wire_schema *schema, const void *req)
+                      const struct wire_schema *schema, const void *req)
 {
     struct writeback *s = c->writeback;
     struct writeback_record head = {.type = type, .number = s->log->next, .time = time, .ino = ino};
