@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Scheduled metadata backups with real daemons: the configuration, the files on the data disks, the status and the metrics.
+"""Tests scheduled metadata backups with real daemons: the configuration, the files on the data disks, the status and the metrics.
 
     test-auto-backup.py            with today's programs
     test-auto-backup.py second     while the storage nodes are upgraded from ae601a4

@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""What all subcommands share: they find the cluster by themselves, answer --json with one JSON document whatever happens, and never
-pass a control character in a name to the terminal. The test has a mount namespace of its own, so it sees no other cluster."""
+"""Tests the behavior that all subcommands share. They find the cluster by themselves, answer --json with one JSON document whatever
+happens, and never pass a control character in a name to the terminal. The test has its own mount namespace, so it sees no other cluster.
+"""
 import ctypes
 import json
 import os

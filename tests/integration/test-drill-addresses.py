@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Changing the addresses of servers, with the commands of docs/guide/operating.md.
+"""Drills for changing the addresses of servers with the commands of docs/guide/operating.md. All files must be intact afterwards.
 
     test-drill-addresses.py one | all | swapped
 """

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Recoveries in which every server stays, with the commands of the guide.
+"""Drills for recoveries that replace no server, such as from a failed disk. After the guide's commands, all files must be intact.
 
     test-drill-disks.py replace | corrupt | power | lost-key
 """

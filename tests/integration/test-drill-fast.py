@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Drills for "An SSD in front of spinning disks".
+"""Drills for storage nodes that keep their journal and index on a fast device, following "An SSD in front of spinning disks" in the guide.
 
     test-drill-fast.py guide    the guide's commands, bad arguments, and the loss of either device
     test-drill-fast.py hosts    both devices move to other hosts with `join --replace` and `rebuild`, and a host leaves

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Rotating the cluster key with the commands of docs/guide/security.md, on separate hosts and under a writer."""
+"""A drill that rotates the cluster key on separate hosts with the commands of docs/guide/security.md. A writer must see no error."""
 import json
 
 from cluster import write

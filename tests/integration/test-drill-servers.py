@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Replacing and retiring servers, with the commands of docs/guide/operating.md.
+"""Drills for replacing and retiring servers with the commands of docs/guide/operating.md. All files must be intact afterwards.
 
     test-drill-servers.py another-address | same-address | surviving-disk | five | retire
 """

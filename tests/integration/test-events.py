@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""The event history of a real cluster: what is recorded, the filters, the HTTP route, and that it outlives leaders and restarts."""
+"""Tests the event history of a real cluster: what is recorded, the filters, the HTTP route, and that it survives failovers and restarts."""
 import glob
 import json
 import os

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""A storage node with a fast device. It holds the only replica, so nothing can hide what it loses.
+"""Tests a storage node whose journal and index are on a fast device. The data directory and the directory on that device are its "halves".
+The node holds the only replica, so nothing can hide what it loses.
 
     test-fast.py flushes      synced appends do not reach the data disk
     test-fast.py halves       a missing or stale half is neither served nor quarantined

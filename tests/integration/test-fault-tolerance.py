@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""The verdict on three separate hosts: status, ok-to-stop, /health and the metrics agree on whether any machine can fail.
+"""Tests the health verdict on three separate hosts: status, ok-to-stop, /health and the metrics must agree on whether any machine can fail.
 
 Also runs the guide's rolling restart under a writer, with slower failure detection than the default."""
 import json

@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""What the dashboard needs from the gateway beyond plain files: search, archives of a selection, snapshots, schedules and quotas.
-Also the owners of new files and the access log. test-gateway-access.py checks the role and the CSRF protection of every route."""
+"""Tests the gateway's routes that the dashboard needs beyond plain files: search, archives of a selection, snapshots, schedules and quotas.
+It also checks the owners of new files and the access log. test-gateway-access.py checks the role and the CSRF protection of every route.
+"""
 import io, json, os, re, socket, stat, subprocess, sys, tarfile, zipfile
 from urllib.parse import quote
 

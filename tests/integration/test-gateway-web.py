@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""The dashboard in a real browser on a real cluster: every page at two widths, keyboard use, file operations, previews, snapshots,
-quotas, hostile names and content, confined users, and what it shows while servers are down. Arguments select steps by name."""
+"""Tests the dashboard in a real browser on a real cluster: every page at two widths, keyboard use, file operations, previews, snapshots,
+quotas, hostile names and content, confined users, and what it shows while servers are down. Arguments select steps by name.
+"""
 import gzip
 import io
 import json

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Every cache of the kernel (caches.py) against every event that can make it wrong, on two real mounts (docs/internals/FUSE.md 8).
+"""Tests every cache of the kernel (caches.py) against every event that can make it stale, on two real mounts (docs/internals/FUSE.md 8).
 
 For each event all caches are filled, the event happens, and the far mount changes everything, during the event where that is
 possible. The near mount must then see each change. It must also see further changes that follow a look immediately, while the

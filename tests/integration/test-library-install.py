@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""The installed libtercet: its symbols, and its example, which is built outside the checkout and runs while the leader is killed."""
+"""Tests the installed libtercet: its symbols, and its example, which is built outside the checkout and runs while the leader is killed."""
 import glob
 import os
 import random

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""libtercet beside a mount: coherence, keys, bad input, outages, and its behavior as a guest in somebody else's process."""
+"""Tests libtercet next to a mount: coherence, keys, bad input, outages, and that it does not disturb the process that loads it."""
 import contextlib
 import ctypes
 import errno

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""The life story of a cluster on small ext4 disks of unequal size, with the commands of docs/guide/capacity.md.
+"""Tests a cluster on small ext4 disks of unequal size as it grows, fills up and loses a disk, with the commands of docs/guide/capacity.md.
 
 It grows from one server to three, and an ordinary user fills it. After a restart of the full cluster, and again after the loss of a
 disk, the operator does only what `tercet status` suggests.

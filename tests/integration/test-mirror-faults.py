@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Mirrors under faults: killed processes, power failures, full, emptied and missing disks, files that cannot be copied, slips of the
-operator, a source that is lost, and invalid plans.
+"""Tests mirrors under faults: killed processes, power failures, full, emptied and missing disks, files that cannot be copied, operator
+mistakes, a lost source and invalid plans.
 
     test-mirror-faults.py [PART...]
 """

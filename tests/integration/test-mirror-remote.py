@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Mirrors through ssh, to a directory and to a second cluster, whose snapshots the sender cannot displace."""
+"""Tests mirrors through ssh, to a directory and to a second cluster, whose snapshots the sender must not be able to displace."""
 import glob
 import json
 import os

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""tercet snapshot diff, and mirrors to a local directory: what they find, what they cost, verification, and the reports of lag.
+"""Tests `tercet snapshot diff` and mirrors to a local directory: which changes they find, their cost, verification, and the reports of lag.
 
     test-mirror.py [PART...]        TERCET_SEED and TERCET_ROUNDS vary the random rounds.
 """

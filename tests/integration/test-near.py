@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Racks as failure domains, and reads from the nearest replica, judged by the bytes on the links of separate hosts."""
+"""Tests racks as failure domains, and that reads use the nearest replica, by counting the bytes on the links of separate hosts."""
 from cluster import traffic, wait_until
 from drill import MOUNT, Drill
 

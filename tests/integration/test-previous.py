@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""The previous release (a142fd5) and today's programs, with keys, snapshots, trash, quotas, clones, S3, a mirror and libtercet.
+"""Tests that today's programs are compatible with the previous release (a142fd5), using keys, snapshots, trash, quotas, clones, S3, a
+mirror and libtercet.
 
     test-previous.py data       the directories and the dump that it wrote open whole
     test-previous.py upgrade    a rolling upgrade under load, in which old and new clients meet old and new servers

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Relayed writes (PROTOCOL 4.11) on real daemons, with the client and each storage node on a host of its own.
+"""Tests relayed writes (PROTOCOL 4.11) on real daemons, with the client and each storage node on its own host.
 
 A busy machine makes receipts late, and the client then sends some data twice. Byte counts are therefore taken from the best of several
 attempts. tests/sim/test-cases-relay.c checks how long failures stall a writer.

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Changing the replication factor of a running cluster.
+"""Tests changing the replication factor of a running cluster.
 
     test-replicas.py [online [PGS MIB]]   1 -> 3 -> 5 -> 3 under a verifying writer while servers die, and a restore of a dump from N=1
     test-replicas.py previous             with daemons, a client and a dump of the previous release

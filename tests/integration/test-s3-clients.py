@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Real S3 clients, as found on the PATH.
+"""Tests the S3 API with the real clients that are found on the PATH.
 
     test-s3-clients.py transfers [CLIENT...]   each uploads a tree and downloads it again, over HTTP and over HTTPS
     test-s3-clients.py faults                  restic and rclone work while a storage node, the leader and the gateway are killed

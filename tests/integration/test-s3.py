@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""The S3 API through two gateways and beside a mount: objects, keys, listings, conditions, multipart uploads and bad requests."""
+"""Tests the S3 API through two gateways and next to a mount: objects, keys, listings, conditions, multipart uploads and bad requests."""
 import base64, hashlib, os, random, signal, sys, time
 from concurrent.futures import ThreadPoolExecutor
 

@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Trees that contain a directory called .snapshots: a mount with snapdir= stores them, and on any other mount copying them creates no
-snapshots."""
+"""Tests trees that contain a directory called .snapshots. A mount with snapdir= can store them, and on any other mount, copying them must
+not create snapshots.
+"""
 import errno
 import json
 import os

@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Snapshots on a machine with many users: nobody reads through one what was out of reach when it was taken, and the several paths to a
-directory in a snapshot do not disturb each other."""
+"""Tests snapshots on a machine with many users. Nobody may read through a snapshot what they could not reach when it was taken, and the
+different paths to a directory in a snapshot must not disturb each other.
+"""
 import base64
 import ctypes
 import errno

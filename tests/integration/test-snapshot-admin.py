@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""The operator's view of snapshots: the list of all of them, whose estimates are checked against what a storage node frees, the
-problems in status, and the policy."""
+"""Tests the operator's view of snapshots: the list of all snapshots, whose estimates must match what a storage node frees, the problems
+that status reports, and the snapshot policy.
+"""
 import errno
 import json
 import os

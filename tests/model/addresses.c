@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Metadata servers that change their address (PROTOCOL 1.6).
+ * Model: metadata servers that change their address (PROTOCOL 1.6).
  *
  * Two servers need each other for a quorum. Each may restart, at the same or another address, and with a configuration file that is or is
  * not up to date. A replaced server with the ID of one of them, and a copy of its disk, announce their own addresses at any time. Every

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Outages of the metadata cluster. The operator works on a client, which knows only the addresses of some servers, and repairs only what
- * the suggested actions name. Status must name the real cause, and must not suggest anything that is impossible or harmful.
+ * The part of sim-life that simulates outages of the metadata cluster. The operator works on a client, which knows only the addresses of
+ * some servers, and repairs only what the suggested actions name. Status must name the real cause, and must not suggest anything that is
+ * impossible or harmful.
  */
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Creates below a quota (PROTOCOL 15.5) and in a directory that several clients share (3.10, 11.15): what they cost in log entries
- * and recalls, and that the quota stays exact and the directory coherent. TC_SEEDS sets the number of seeds for the cases with faults.
+ * Scripted cases for creates below a quota (PROTOCOL 15.5) and in a directory that several clients share (3.10, 11.15): what they cost in
+ * log entries and recalls, and that the quota stays exact and the directory coherent. TC_SEEDS sets the number of seeds for the cases with
+ * faults.
  */
 #include <stdio.h>
 #include <stdlib.h>

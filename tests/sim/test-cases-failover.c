@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * How long clients stall when the leader is killed, in simulated time (PROTOCOL 1.2, 2.6). One client creates, appends and reads, and
- * another is idle; the new leader has to wait for the lease lists of both. TC_SEEDS sets the number of seeds, and TC_VERBOSE prints the
- * stalls of each kill.
+ * Scripted cases that check how long clients stall when the leader is killed, in simulated time (PROTOCOL 1.2, 2.6). One client creates,
+ * appends and reads, and another is idle; the new leader has to wait for the lease lists of both. TC_SEEDS sets the number of seeds, and
+ * TC_VERBOSE prints the stalls of each kill.
  */
 #include <stdio.h>
 #include <stdlib.h>

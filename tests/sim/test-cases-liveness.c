@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * No operation waits forever on a healthy cluster (PROTOCOL 10). Every call of the client is made on every kind of inode, open and closed,
- * in every state of its life, by the client that created it and by another. Any result is accepted, as long as there is one.
+ * Scripted cases which check that no operation waits forever on a healthy cluster (PROTOCOL 10). Every call of the client is made on every
+ * kind of inode, open and closed, in every state of its life, by the client that created it and by another. Any result is accepted, as long
+ * as there is one.
  */
 #include <stdio.h>
 #include <sys/stat.h>

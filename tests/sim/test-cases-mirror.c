@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What a mirror relies on (PROTOCOL 18.1 and 18.2), while servers fail. A copy of one directory is kept in memory and updated only where
- * the index and the block versions say that something has changed. It must then equal the snapshot, which is read in full.
+ * Scripted cases for the change index that a mirror relies on (PROTOCOL 18.1 and 18.2), while servers fail. A copy of one directory is kept
+ * in memory and updated only where the index and the block versions say that something has changed. It must then equal the snapshot, which
+ * is read in full.
  */
 #include <stdio.h>
 #include <string.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Relayed writes (PROTOCOL 4.11) from a client behind a limited link: how many bytes cross it, and how long a failure stalls the writer.
- * All times are simulated.
+ * Scripted cases for relayed writes (PROTOCOL 4.11) from a client behind a limited link: how many bytes cross it, and how long a failure
+ * stalls the writer. All times are simulated.
  */
 #include <string.h>
 #include <sys/stat.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Conditional renames and unlinks in the state machine (PROTOCOL 9.6). */
+/* Tests conditional renames and unlinks in the metadata state machine (PROTOCOL 9.6). */
 #include <check.h>
 #include <sys/stat.h>
 

@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Random layouts of unequal disks, and random histories of added and removed disks. After every change the planner runs until it is idle,
- * and the capacity of its table is compared with an optimum that is calculated independently. The last table is filled with
- * data at random, and what fits is compared with the figure for df.
+ * Tests that the placement planner uses the capacity of unequal disks well.
+ *
+ * The test generates random layouts of unequal disks, and random histories of added and removed disks. After every change the planner runs
+ * until it is idle, and the capacity of its table is compared with an optimum that is calculated independently. The last table is filled
+ * with data at random, and what fits is compared with the figure for df.
  *
  * TC_LAYOUTS sets the number of layouts. With CK_FORK=no and TC_VERBOSE, the worst results are printed.
  */

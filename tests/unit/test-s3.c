@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The parts of the S3 API that the integration tests cannot reach cheaply: CRCs, and the rules for writing parts in place. */
+/* Tests the parts of the S3 API that integration tests cannot reach cheaply: CRCs, and the rules for writing parts in place. */
 #include <check.h>
 
 #include "gateway/s3/crc.h"

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A storage node with a fast device (PROTOCOL 6.10). Node 1 has two simulated disks, which fail and lose power independently. */
+/* Tests a storage node with a fast device (PROTOCOL 6.10). Node 1 has two simulated disks, which fail and lose power independently. */
 #include <inttypes.h>
 #include <stdio.h>
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A storage node as the recipient of relayed writes (PROTOCOL 4.11), and malformed requests for both roles. */
+/* Tests a storage node as the recipient of relayed writes (PROTOCOL 4.11), and malformed requests for both roles. */
 #include "common/base/le.h"
 #include "common/base/log.h"
 #include "common/base/block_checksum.h"
