@@ -20,10 +20,12 @@ static uint64_t files = 50000, dirs = 10, depth = 5;
 
 START_TEST(run) /* fsm-world.c asserts as tests do */
 {
-    uint64_t *dir = tc_calloc(dirs, sizeof *dir), parent = INO_ROOT;
+    const uint64_t n_dirs = dirs;
+    uint64_t *dir = tc_calloc(n_dirs, sizeof *dir), parent = INO_ROOT;
     struct world w = {0};
     char name[32];
 
+    ASSERT(n_dirs > 0);
     world_open(&w, true);
     world_format(&w, 1);
     (void)world_apply(&w, CMD_LEVEL, &cmd_level_schema, &cmd);
@@ -31,20 +33,20 @@ START_TEST(run) /* fsm-world.c asserts as tests do */
         (void)w_make(&w, parent, "down", S_IFDIR | 0755, 0);
         parent = w.entry.attr.ino;
     }
-    for (uint64_t i = 0; i < dirs; i++) {
+    for (uint64_t i = 0; i < n_dirs; i++) {
         snprintf(name, sizeof name, "dir%llu", (unsigned long long)i);
         (void)w_make(&w, parent, name, S_IFDIR | 0755, 0);
         dir[i] = w.entry.attr.ino;
     }
     for (uint64_t i = 0; i < files; i++) {
         snprintf(name, sizeof name, "file%llu", (unsigned long long)i);
-        (void)w_make(&w, dir[i % dirs], name, S_IFREG | 0644, LEASE_X);
+        (void)w_make(&w, dir[i % n_dirs], name, S_IFREG | 0644, LEASE_X);
         (void)w_commit(&w, (struct commit_item){.ino = w.entry.attr.ino, .has_size = true, .size = 5000, .mtime = w.now, .blocks = 2,
                                                 .action = COMMIT_RELEASE});
     }
     for (uint64_t i = 0; i < files; i++) {
         snprintf(name, sizeof name, "file%llu", (unsigned long long)i);
-        (void)w_unlink(&w, dir[i % dirs], name, false);
+        (void)w_unlink(&w, dir[i % n_dirs], name, false);
     }
     world_close(&w);
     free(dir);

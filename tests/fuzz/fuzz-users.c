@@ -65,9 +65,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
 size_t fuzz_seed(uint64_t n, uint8_t *buf, size_t cap)
 {
-    static const char *const texts[] = {
+    static const char users[] =
         GOOD "# nobody\nbob:$y$j9T$3kE.qGb4QnKeceGnmdO2Q.$rJ4KskbwS/jAmNDYp976SfFoQXxNE77EIkKsOLIWcH.:write\n"
-             "prom:$token$TzyAA3P6DPVT19zd4S8NPs1N0FcNSSopodbJPZGPB0Y:read:/a/b\nc:$6$rounds=5000$a$b\ne:$5$a$b\r\n",
+             "prom:$token$TzyAA3P6DPVT19zd4S8NPs1N0FcNSSopodbJPZGPB0Y:read:/a/b\nc:$6$rounds=5000$a$b\ne:$5$a$b\r\n";
+    static const char *const texts[] = {
+        users,
         "Basic YW5uYTpzZWNyZXQ=",
         "Bearer tct_TIPZxLVNOrwcQfTNG1YV4E-D0Dx7j9i31m9ThgSJSZ4",
         "x=1; tercet=YW5uYQ.6b29bc93.PdOL7Tgh-wHTEHgDhv9JqEVT9cYh0h_PfayiQA6xdJQ; y=2",

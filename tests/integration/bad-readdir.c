@@ -3,6 +3,7 @@
  * An LD_PRELOAD library that makes readdir() fail, as if a directory had an unreadable block. While the file that $BAD_READDIR names
  * exists, every directory whose path ends with that file's content returns EIO after its first entry.
  */
+// NOLINTNEXTLINE(clang-diagnostic-reserved-macro-identifier): the C library chose this name
 #undef _FILE_OFFSET_BITS /* Both readdir() and readdir64() are defined here. On 64-bit systems they are the same. */
 #include <dirent.h>
 #include <dlfcn.h>

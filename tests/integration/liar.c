@@ -81,7 +81,7 @@ int main(int argc, char **argv)
     open.nonce = env_random(env) | 1;
     printf("session %s\n", tc_error_name(ask(argv[3], MSG_SESSION_OPEN, &open, &session)));
     printf("root %" PRIu64 "\n", session.root);
-    for (uint16_t type = 1; type < MSG_RAFT; type++) {
+    for (uint16_t type = 1; type < (uint16_t)MSG_RAFT; type++) {
         const struct msg_desc *d = msg_find(type);
         bool to_leader = type < MSG_WRITE || type == MSG_RISK_SCAN || type == MSG_ABANDON_NODES || type == MSG_BACKUP || type == MSG_EVENTS;
 

@@ -95,7 +95,7 @@ static void expand(const void *state, unsigned off, struct explorer *x)
     bool none = true;
     struct state n;
 
-    for (uint8_t i = 0; i < MOUNTS; i++) {
+    for (uint8_t i = 0; i < (uint8_t)MOUNTS; i++) {
         none = none && !s->held[i];
         if (s->uses[i] && s->told < CHANGES) {
             n = *s;

@@ -162,7 +162,7 @@ void guest_verify(struct actor *a, const struct guest *g, uint64_t above)
         r = a_open(a, a->ino, TC_OPEN_READ, &f);
     if (r == 0)
         r = a_read(a, f, 0, (size_t)g->cells * GUEST_CELL);
-    if (r < 0 || a->len != (size_t)g->cells * GUEST_CELL) {
+    if (r != 0 || a->len != (size_t)g->cells * GUEST_CELL) {
         cluster_fail(a->c, "what %s had synced is not there: %s, %zu bytes of %u", g->name, tc_error_name(r), a->len, g->cells * GUEST_CELL);
         return;
     }

@@ -386,8 +386,10 @@ static void keyring_free(struct cluster *c)
         return;
     for (unsigned i = 0; i < k->n_guests; i++)
         guest_kill(&k->guests[i]);
-    HASH_ITER (hh, k->asked, a, tmp) {
-        HASH_DEL(k->asked, a);
+    a = k->asked;
+    HASH_CLEAR(hh, k->asked);
+    for (; a; a = tmp) {
+        tmp = a->hh.next;
         free(a);
     }
     for (unsigned i = 0; i < c->n_members; i++)

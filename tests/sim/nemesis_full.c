@@ -43,7 +43,7 @@ void full_tick(struct nemesis *n)
     if (f->nodes || (f->over_at && sim_now(n->c->s) < f->over_at + DROPPED_NS))
         full_may_lose(n);
     if (!f->nodes) {
-        if (n->until && sim_below(&f->rng, n->c->opt.strike * 8) == 0)
+        if (n->until && sim_below(&f->rng, (uint64_t)n->c->opt.strike * 8) == 0)
             full_begin(n);
         return;
     }

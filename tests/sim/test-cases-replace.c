@@ -51,7 +51,7 @@ static void looker(struct actor *a)
     struct tc_file *f;
 
     s->n = '?';
-    if (!actor_ready(a) || a_lookup(a, tc_client_root(a->cl->tc), "f") || a_open(a, a->ino, TC_OPEN_READ, &f) || a_read(a, f, 0, 2 * LEN))
+    if (!actor_ready(a) || a_lookup(a, tc_client_root(a->cl->tc), "f") || a_open(a, a->ino, TC_OPEN_READ, &f) || a_read(a, f, 0, 2ul * LEN))
         return;
     s->n = a->len == LEN ? a->data[0] : '?';
     for (size_t i = 0; i < a->len; i++)

@@ -90,7 +90,7 @@ static const char *read_shot(struct actor *a, struct shot *shot)
 
         if (a_lookup(a, shot->dir, w ? "b" : "a") || a_open(a, a->ino, TC_OPEN_READ, &f))
             return "opening a file of a snapshot";
-        if (a_read(a, f, 0, BLOCKS * BLOCK_SIZE))
+        if (a_read(a, f, 0, (size_t)BLOCKS * BLOCK_SIZE))
             return "reading a file of a snapshot";
         has = records(a->data, a->len);
         a_release(a, f, a->cl->kills);

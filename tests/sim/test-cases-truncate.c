@@ -25,7 +25,7 @@ static void cut_looker(struct actor *a)
 {
     struct scene *s = a->arg;
 
-    s->status = read_file(a, 2 * LEN);
+    s->status = read_file(a, 2ul * LEN);
     s->n = a->len ? a->data[0] : 0;
     for (size_t i = 0; i < a->len; i++)
         s->n = a->data[i] == s->n ? s->n : '?';
@@ -132,10 +132,10 @@ static void busy(struct actor *a)
     uint8_t data[NEW];
 
     memset(data, 'b', sizeof data);
-    s->status = a_open(a, s->ino, TC_OPEN_READ | TC_OPEN_WRITE | TC_OPEN_TRUNC, &f) || a_write(a, f, data, NEW, 3 * BLOCK_SIZE, false) ||
+    s->status = a_open(a, s->ino, TC_OPEN_READ | TC_OPEN_WRITE | TC_OPEN_TRUNC, &f) || a_write(a, f, data, NEW, 3ul * BLOCK_SIZE, false) ||
                 a_truncate(a, s->ino, 3 * BLOCK_SIZE + 10) || a_truncate(a, s->ino, LEN) || a_write(a, f, data, 10, 10, false) ||
-                a_truncate(a, s->ino, BLOCK_SIZE) || a_truncate(a, s->ino, 2 * BLOCK_SIZE) || a_utimes(a, s->ino, mtime) ||
-                a_getattr(a, s->ino) || a->size != 2 * BLOCK_SIZE || a->mtime != mtime || a_read(a, f, 0, LEN);
+                a_truncate(a, s->ino, BLOCK_SIZE) || a_truncate(a, s->ino, 2ul * BLOCK_SIZE) || a_utimes(a, s->ino, mtime) ||
+                a_getattr(a, s->ino) || a->size != 2ul * BLOCK_SIZE || a->mtime != mtime || a_read(a, f, 0, LEN);
     s->done = a->len;
     a_release(a, f, a->cl->kills);
     s->replaced = true;
@@ -145,7 +145,7 @@ static void time_looker(struct actor *a)
 {
     struct scene *s = a->arg;
 
-    s->ended = a_getattr(a, s->ino) == 0 && a->size == 2 * BLOCK_SIZE && a->mtime == 12345 * NS_PER_S && read_file(a, LEN) == 0;
+    s->ended = a_getattr(a, s->ino) == 0 && a->size == 2ul * BLOCK_SIZE && a->mtime == 12345 * NS_PER_S && read_file(a, LEN) == 0;
     s->n = 0;
     for (size_t i = 0; i < a->len; i++)
         s->n += a->data[i] == (i >= 10 && i < 20 ? 'b' : 0);
@@ -159,11 +159,11 @@ START_TEST(cut_and_changed)
     actor_new(&s.c->clients[0], busy, &s);
     ck_assert(scene_wait(&s, &s.replaced, 5000));
     ck_assert_int_eq(s.status, 0);
-    ck_assert_uint_eq(s.done, 2 * BLOCK_SIZE);
+    ck_assert_uint_eq(s.done, 2ul * BLOCK_SIZE);
     scene_run(&s, 2000);
     actor_new(&s.c->clients[1], time_looker, &s);
     ck_assert(scene_wait(&s, &s.ended, 5000));
-    ck_assert_uint_eq(s.n, 2 * BLOCK_SIZE);
+    ck_assert_uint_eq(s.n, 2ul * BLOCK_SIZE);
 }
 END_TEST
 

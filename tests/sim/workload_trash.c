@@ -56,7 +56,7 @@ static int file_make(struct actor *a, uint64_t dir, unsigned i)
     r = a_make(a, dir, file_name(i, name), S_IFREG | 0644, true);
     if (r == 0)
         r = a_open(a, a->ino, TC_OPEN_WRITE, &f);
-    if (r < 0)
+    if (r != 0)
         return r;
     r = a_write(a, f, data, sizeof data, 0, false);
     if (r == 0)
@@ -101,7 +101,7 @@ static int file_check(struct actor *a, uint64_t dir, unsigned i)
         return -TC_E_DAMAGED;
     if (r == 0)
         r = a_open(a, a->ino, TC_OPEN_READ, &f);
-    if (r < 0)
+    if (r != 0)
         return r;
     r = a_read(a, f, 0, FILE_BYTES);
     for (unsigned k = 0; r == 0 && k < FILE_BYTES; k++)

@@ -16,7 +16,9 @@ static bool shows;
 
 static unsigned number_of(const char *name, unsigned otherwise)
 {
-    return getenv(name) ? (unsigned)strtoul(getenv(name), NULL, 10) : otherwise;
+    const char *text = getenv(name);
+
+    return text ? (unsigned)strtoul(text, NULL, 10) : otherwise;
 }
 
 void lies_begin(int run, uint64_t (*ino)(void))

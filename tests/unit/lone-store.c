@@ -49,7 +49,7 @@ void lone_store_stop(struct lone_store *s)
 
 void block_fill(uint8_t *to, uint32_t c, uint32_t b, uint64_t seq)
 {
-    uint64_t x = seq * 1000003 + b * 257 + c;
+    uint64_t x = seq * 1000003 + (uint64_t)b * 257 + c;
 
     for (uint32_t i = 0; i < BLOCK_SIZE; i += 8) {
         x = x * UINT64_C(6364136223846793005) + 1442695040888963407u;

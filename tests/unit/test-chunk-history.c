@@ -113,7 +113,7 @@ static void wop_start(struct life *l, struct wop *w, uint32_t c, uint32_t first,
 
             block_fill(to, c, first + b, seq);
             sum = XXH3_64bits(to, BLOCK_SIZE);
-            memcpy(w->sums + 8 * b, &sum, 8);
+            memcpy(w->sums + sizeof sum * b, &sum, 8);
         }
     }
     chunk_store_write(l->at.cs, &w->op);
@@ -181,7 +181,7 @@ static void trim(struct life *l, uint64_t cut, bool removed)
     if (cut != UINT64_MAX) {
         op->size = cut;
         op->epoch = removed ? UINT64_MAX : epoch_of(l);
-        for (uint64_t b = (cut + BLOCK_SIZE - 1) / BLOCK_SIZE; b < CHUNKS * BLOCKS_PER_CHUNK; b++)
+        for (uint64_t b = (cut + BLOCK_SIZE - 1) / BLOCK_SIZE; b < (uint64_t)CHUNKS * BLOCKS_PER_CHUNK; b++)
             l->now.blocks[b / BLOCKS_PER_CHUNK][b % BLOCKS_PER_CHUNK].cut = removed ? UINT64_MAX : l->seq + 1;
     }
     if (chunk_store_trim(l->at.cs, op) < 0)
@@ -223,6 +223,7 @@ static uint64_t verify(struct life *l, struct state *s, uint32_t below)
             if (k->kind != RUN_DATA)
                 continue;
             block_fill(want, c, b, k->vseq);
+            ASSERT(p);
             ck_assert_mem_eq(p, want, BLOCK_SIZE);
             p += BLOCK_SIZE;
             blocks++;
@@ -396,7 +397,7 @@ static void one_life(struct life *l)
         if (sim_below(rng, 20) == 0) { /* who cuts a file has X alone */
             sim_run(l->at.sim, sim_now(l->at.sim) + 60 * NS_PER_S, landed, w);
             if (!frozen(l))
-                trim(l, sim_below(rng, 3) ? sim_below(rng, CHUNKS * CHUNK_SIZE) : 0, false);
+                trim(l, sim_below(rng, 3) ? sim_below(rng, (uint64_t)CHUNKS * CHUNK_SIZE) : 0, false);
         }
     }
     sim_run(l->at.sim, sim_now(l->at.sim) + sim_below(rng, 5000) * NS_PER_MS, frozen, l);

@@ -25,14 +25,14 @@ static void write_and_read(const char *dir, size_t shift)
     direct_io_open(&p);
     ck_assert_int_eq(vfs_open(v, path, VFS_RDWR | VFS_CREATE | VFS_DIRECT, &f), 0);
     for (int round = 0; round < 2; round++) /* the second takes the memory of the first */
-        ck_assert_int_eq(direct_io_write(&p, f, data, CHUNK_SIZE - 2 * BLOCK_SIZE, 2 * BLOCK_SIZE), 0);
+        ck_assert_int_eq(direct_io_write(&p, f, data, CHUNK_SIZE - 2 * BLOCK_SIZE, 2ul * BLOCK_SIZE), 0);
     ck_assert_int_eq(vfs_sync(f), 0);
     ck_assert_int_eq(vfs_pread(f, seen, 1001, 2 * BLOCK_SIZE + 33), 1001);
     ck_assert_mem_eq(seen, data + 33, 1001);
     ck_assert_int_eq(vfs_pwrite(f, "odd", 3, 5), 0);
     ck_assert_int_eq(vfs_pread(f, seen, CHUNK_SIZE, 0), CHUNK_SIZE);
     ck_assert_mem_eq(seen + 5, "odd", 3);
-    ck_assert_mem_eq(seen + 2 * BLOCK_SIZE, data, CHUNK_SIZE - 2 * BLOCK_SIZE);
+    ck_assert_mem_eq(seen + 2ul * BLOCK_SIZE, data, CHUNK_SIZE - 2 * BLOCK_SIZE);
     vfs_close(f);
     ck_assert_int_eq(vfs_unlink(v, path), 0);
     direct_io_close(&p);

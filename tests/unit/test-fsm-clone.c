@@ -273,9 +273,9 @@ START_TEST(views_of_what_is_in_no_snapshot)
     ck_assert_uint_eq(w_attr(&w, view).size, SIZE);
     ck_assert_int_eq(w_get_x(&w, a), 0);
     ck_assert_int_eq(share(b, view), -TC_E_OPNOTSUPP);
-    release(a, 2 * SIZE);
+    release(a, 2ul * SIZE);
     ck_assert_int_eq(share(b, view), 0);
-    ck_assert_uint_eq(w_attr(&w, b).size, 2 * SIZE);
+    ck_assert_uint_eq(w_attr(&w, b).size, 2ul * SIZE);
 }
 END_TEST
 
@@ -333,7 +333,7 @@ START_TEST(no_more_goes_than_room_is_wanted)
     keep_trash(1000);
     ck_assert_int_eq(w_unlink(&w, INO_ROOT, "b", false), 0);
     ck_assert_int_eq(w_unlink(&w, INO_ROOT, "a", false), 0);
-    ck_assert_uint_eq(fsm_trash_evict(w.f, &(struct fsm_shortage){.now = w.now, .wanted = 2 * BLOCK_SIZE}, pairs, 2), 1);
+    ck_assert_uint_eq(fsm_trash_evict(w.f, &(struct fsm_shortage){.now = w.now, .wanted = 2ul * BLOCK_SIZE}, pairs, 2), 1);
 }
 END_TEST
 

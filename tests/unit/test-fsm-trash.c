@@ -230,7 +230,7 @@ START_TEST(off_until_told)
     w.now += 5 * NS_PER_S;
     ck_assert_int_eq(w_unlink(&w, dir, "f", false), 0);
     ck_assert(world_effect(&w, FSM_ORPHANED));
-    keep(dir, 7 * 86400);
+    keep(dir, 7ul * 86400);
     make_file(sub, "f", 4096);
     w.now += 5 * NS_PER_S;
     ck_assert_int_eq(w_unlink(&w, sub, "f", false), 0);
@@ -374,7 +374,7 @@ START_TEST(a_tree_is_taken_below_a_snapshot)
     make(INO_ROOT, "other", S_IFDIR | 0755);
     keep(home, 86400);
     keep(dir, 0);
-    keep(sub, 3 * 86400);
+    keep(sub, 3ul * 86400);
     view = snapshot(home, false);
     (void)snapshot(sub, false);
     ck_assert_int_eq(take(home, "d", 0), -TC_E_NODATA);
@@ -1105,7 +1105,7 @@ static void grow(uint64_t dir, unsigned depth)
             }
             /* fall through */
         case 3:
-            file = make_file(dir, name, 4096u * roll(9));
+            file = make_file(dir, name, 4096ul * roll(9));
             break;
         default:
             grow(make(dir, name, S_IFDIR | 0700 | roll(077)), depth - 1);
@@ -1123,7 +1123,7 @@ START_TEST(random_trees)
 
     seed = 100 + (uint64_t)_i;
     w.cookie_mask = _i % 2 ? 3 : 0;
-    begin(1, 30 * 86400);
+    begin(1, 30ul * 86400);
     for (int round = 0; round < 150; round++) {
         struct gone *g = &gone[roll(ARRAY_SIZE(gone))];
         uint64_t dir;

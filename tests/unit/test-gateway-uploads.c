@@ -91,12 +91,12 @@ END_TEST
 START_TEST(long_headers)
 {
     static struct form f;
-    char *body = tc_malloc(2 * FORM_LINE_MAX);
+    char *body = tc_malloc(2ul * FORM_LINE_MAX);
     const char *at = body, *data;
     size_t len = (size_t)sprintf(body, "--b\r\nX: "), n;
 
-    memset(body + len, 'x', 2 * FORM_LINE_MAX - len);
-    len = 2 * FORM_LINE_MAX;
+    memset(body + len, 'x', 2ul * FORM_LINE_MAX - len);
+    len = 2ul * FORM_LINE_MAX;
     ck_assert(form_start(&f, "Multipart/Form-Data; charset=utf-8; boundary=\"b\""));
     ck_assert_int_eq(form_next(&f, &at, &len, &data, &n), FORM_BAD);
     free(body);

@@ -344,7 +344,7 @@ START_TEST(members_die)
             member_kill(i);
     }
     for (unsigned i = 0; i < MEMBERS; i++) {
-        sim_node_set_wall(members[i].node, 7 * 86400 * (int64_t)NS_PER_S);
+        sim_node_set_wall(members[i].node, (int64_t)NS_PER_S * 7 * 86400);
         member_start(i);
     }
     ck_assert(sim_run(s, in_ms(9000), has_leader, NULL));

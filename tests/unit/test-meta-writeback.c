@@ -222,7 +222,7 @@ END_TEST
 /* 11.7: the same for attributes, of the directory and of what is in it. */
 START_TEST(attributes_are_seen)
 {
-    uint64_t top = held_dir(A, "top"), ino = batch_of(A)->ino;
+    uint64_t top = held_dir(A, "top"), ino;
     struct getattr_req look = {.ino = top};
     struct entry_res res;
 

@@ -173,7 +173,7 @@ static int64_t open_at(const char *path)
         ck_assert_int_eq(wire_decode(slice_of(w.res.body->data, w.res.body->len), &session_open_res_schema, &w.a, &res), 0);
     buf_unref(b);
     buf_unref(entry);
-    return r < 0 ? r : (int64_t)res.root;
+    return r != 0 ? r : (int64_t)res.root;
 }
 
 START_TEST(begins_in_its_share)

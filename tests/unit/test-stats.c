@@ -24,7 +24,7 @@ START_TEST(histogram)
     ck_assert_uint_eq(stats_count(&h), STATS_BUCKETS);
     twice = h;
     stats_merge(&twice, &h, sizeof h);
-    ck_assert_uint_eq(stats_count(&twice), 2 * STATS_BUCKETS);
+    ck_assert_uint_eq(stats_count(&twice), 2ul * STATS_BUCKETS);
     stats_subtract(&twice, &h, sizeof h);
     ck_assert_mem_eq(&twice, &h, sizeof h);
     stats_subtract(&h, &twice, sizeof h);

@@ -108,7 +108,7 @@ START_TEST(old_key)
     for (uint64_t hours = 1; hours < 5; hours++) {
         ck_assert(agree(10, 5, hours * HOUR));
         ck_assert(update(SSL_KEY_UPDATE_NOT_REQUESTED));
-        ck_assert(agree((uint32_t)hours * RECORD - (hours % 2), 5, hours * HOUR + 1));
+        ck_assert(agree((uint32_t)(hours * RECORD - hours % 2), 5, hours * HOUR + 1));
     }
     end();
 }

@@ -239,10 +239,10 @@ START_TEST(behind)
     make_many(&w, 1000, S_IFREG | 0644);
     run(&w, 1);
     ck_assert_uint_ge(w.answered, WRITEBACK_QUEUED_MAX);
-    ck_assert_uint_le(w.answered, 2 * WRITEBACK_QUEUED_MAX);
+    ck_assert_uint_le(w.answered, 2ul * WRITEBACK_QUEUED_MAX);
     ck_assert_uint_eq(w.l.makes, 1);
     run(&w, 500);
-    ck_assert_uint_le(w.answered, 2 * WRITEBACK_QUEUED_MAX);
+    ck_assert_uint_le(w.answered, 2ul * WRITEBACK_QUEUED_MAX);
     ck_assert_uint_ge(w.l.resent, 1);
     w.l.silent = false;
     run(&w, 1000);
