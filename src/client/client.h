@@ -265,6 +265,9 @@ enum tc_open_flags { TC_OPEN_READ = 1, TC_OPEN_WRITE = 2, TC_OPEN_APPEND = 4, TC
 /* On success *ret_file is set when the callback runs. */
 struct tc_call *tc_open(struct tc_client *c, uint64_t ino, uint32_t flags, struct tc_file **ret_file,
                         tc_entry_fn *fn, void *arg);
+/* The same for the user @uid, whom the trash names if TC_OPEN_TRUNC leaves a previous version. No permissions are checked. */
+struct tc_call *tc_open_as(struct tc_client *c, uint64_t ino, uint32_t flags, uint32_t uid, struct tc_file **ret_file, tc_entry_fn *fn,
+                           void *arg);
 /* Open a file at once, without asking anybody: one that tc_make() made, from its callback. */
 struct tc_file *tc_file_new(struct tc_client *c, uint64_t ino, uint32_t flags);
 uint32_t tc_file_flags(const struct tc_file *f); /* as it was opened */

@@ -156,6 +156,8 @@ static void op_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *st, int to_s
     if (RAW_FIELD(op->m, struct fuse_setattr_in, valid) & FATTR_KILL_SUIDGID)
         set.mask |= SET_KILL_PRIV;
     op->truncates = set.mask & SET_SIZE;
+    set.has_deleter = op->truncates && set.size == 0;
+    set.deleter.uid = fuse_req_ctx(req)->uid;
     if (set.mask == 0) /* only ctime: nothing of it is the caller's to set */
         op->call = tc_getattr(op->m->client, op->ino, reply_setattr, op);
     else

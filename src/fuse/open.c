@@ -53,7 +53,8 @@ static void privileges_cleared(void *arg, int status, const struct tc_entry *e T
     if (status < 0)
         op->opened(op, status, NULL);
     else
-        op->call = tc_open(op->m->client, op->ino, open_flags((int)op->flags) | may, &op->file, op->opened, op);
+        op->call = tc_open_as(op->m->client, op->ino, open_flags((int)op->flags) | may, fuse_req_ctx(op->req)->uid, &op->file,
+                              op->opened, op);
 }
 
 /* Opens op->ino. With @clear_privileges, the file first loses its setuid and setgid bits, because it is being truncated. */

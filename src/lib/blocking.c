@@ -100,7 +100,11 @@ int blocking_getattr(struct tercet *fs, uint64_t ino, struct node *ret_node)
 
 static void start_setattr(struct tc_client *client, struct request *q)
 {
-    (void)tc_setattr(client, call_of(q)->set, on_attr, call_of(q));
+    struct setattr_req set = *call_of(q)->set;
+
+    set.has_deleter = (set.mask & SET_SIZE) && set.size == 0;
+    set.deleter.uid = cred_of(q->fs).uid;
+    (void)tc_setattr(client, &set, on_attr, call_of(q));
 }
 
 int blocking_setattr(struct tercet *fs, const struct setattr_req *set)
@@ -267,7 +271,7 @@ static void start_open(struct tc_client *client, struct request *q)
         tc_dir_open(client, c->ino);
         request_finish(q, 0);
     } else {
-        (void)tc_open(client, c->ino, c->flags, &c->file, on_attr, c);
+        (void)tc_open_as(client, c->ino, c->flags, cred_of(q->fs).uid, &c->file, on_attr, c);
     }
 }
 

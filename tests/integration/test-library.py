@@ -5,6 +5,7 @@ import contextlib
 import ctypes
 import errno
 import fcntl
+import json
 import os
 import random
 import re
@@ -185,6 +186,16 @@ def test_features(c, fs, top):
     assert fs.statfs('project').bytes_total == 2 * MIB
     fs.unlink('project/big')
     assert 'big' in c.tercet('trash', 'list', top + '/project').stdout
+
+    fs.mkdir('truncated', 0o777)
+    for name, truncate in (('by-path', lambda path: fs.truncate(path, 0)), ('by-open', lambda path: fs.write_file(path, b'new'))):
+        with fs.opened('truncated/' + name, CREATE) as fd:
+            fs.pwrite(fd, b'old', 0)
+            fs.fsync(fd)
+        truncate('truncated/' + name)
+        assert os.stat(top + '/truncated/' + name).st_size == (0 if name == 'by-path' else 3)
+    versions = json.loads(c.tercet('trash', 'list', '--json', top + '/truncated').stdout)['removed']
+    assert [v.get('by_uid') for v in versions] == [os.geteuid()] * 2, versions
 
     fs.mkdir('home', 0o700)
     fs.mkdir('home/draft', 0o755)

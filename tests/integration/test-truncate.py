@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Truncating a file to zero keeps a previous version in the trash, under the file's path and with the content that it really had."""
-import errno, json, os, random, sys
+import errno, json, os, random, subprocess, sys
 from cluster import Cluster, fails_with, need_fuse, sh, skip_part, wait_until, write
 from released import SECOND, released_build, with_programs_of
 
@@ -81,6 +81,21 @@ def held_open(c, a):
     print('ok: held open')
 
 
+def names_the_user(c, a):
+    """The trash says who truncated the file, whether the client sent the truncate at once or held it back."""
+    uid = 1234 if os.getuid() == 0 else os.getuid()
+    names = ['by-descriptor', 'by-open', 'by-path']
+    os.mkdir(a + '/who')
+    for name in names:
+        put(a + '/who/' + name, b'before')
+        os.chmod(a + '/who/' + name, 0o666)
+    subprocess.run(['sh', '-ec', """truncate -s 0 by-descriptor; echo new >by-open; perl -e 'truncate "by-path", 0 or die'"""],
+                   cwd=a + '/who', user=uid, timeout=60, check=True)
+    entries = json.loads(c.tercet('trash', 'list', '--json', a + '/who').stdout)['removed']
+    assert {e['path']: e.get('by_uid') for e in entries} == dict.fromkeys(names, uid), entries
+    print('ok: names the user')
+
+
 def deep_copies(c, a, b):
     os.makedirs(a + '/deep/below')
     data = random.Random(1).randbytes(MIB)
@@ -154,6 +169,7 @@ def main():
         c.tercet('clone', a + '/first', a + '/second')  # waits until the new cluster can keep versions; mount b may not have heard yet
         true_content(c, a, b)
         held_open(c, a)
+        names_the_user(c, a)
         data = deep_copies(c, a, b)
         verified_blocks(c, a)
         logged(c, a)

@@ -510,6 +510,26 @@ START_TEST(links_and_unkept_content)
 }
 END_TEST
 
+/* Below LEVEL_SAFEGUARDS the row must stay as the previous release writes it. */
+START_TEST(a_version_names_its_user)
+{
+    uint64_t a = make(INO_ROOT, "a", S_IFREG | 0644);
+
+    retention();
+    ck_assert_int_eq(world_apply(&w, CMD_LEVEL, &cmd_level_schema, &(struct cmd_level){.level = _i ? LEVEL_SAFEGUARDS : LEVEL_SCALE}), 0);
+    ck_assert_int_eq(w_setattr(&w, (struct setattr_req){.ino = written(a), .mask = SET_SIZE, .has_deleter = true, .deleter.uid = 7}), 0);
+    release(a, 0);
+    ck_assert_int_eq(newest()->has_deleter, _i);
+    ck_assert_uint_eq(newest()->deleter.uid, _i ? 7 : 0);
+    ck_assert_int_eq(w_get_x(&w, written(a)), 0);
+    ck_assert_int_eq(w_commit(&w, (struct commit_item){.ino = a, .cut = SIZE + 1, .has_deleter = true, .deleter.uid = 8,
+                                                       .action = COMMIT_RELEASE}), 0);
+    ck_assert_uint_eq(trash().items.n, 2);
+    ck_assert_int_eq(newest()->has_deleter, _i);
+    ck_assert_uint_eq(newest()->deleter.uid, _i ? 8 : 0);
+}
+END_TEST
+
 /* ---- at random ---- */
 
 /* Stores are told to keep each of its bases. */
@@ -656,6 +676,7 @@ int main(void)
     tcase_add_test(c, a_burst_displaces_itself);
     tcase_add_test(c, churn_harms_no_other_file);
     tcase_add_test(c, links_and_unkept_content);
+    tcase_add_loop_test(c, a_version_names_its_user, 0, 2);
     tcase_add_test(c, restored_in_place);
     tcase_add_loop_test(c, nothing_stays, 0, 8);
     suite_add_tcase(s, c);

@@ -146,6 +146,8 @@ struct xlease {
     uint64_t cut_at;     /* env_now() of the last cut to nothing */
     uint64_t scratch_until; /* content that is truncated before this time leaves no version; fsync sets it to 0 */
     int64_t cut_blocks;  /* new_blocks of the content that the held cut removed */
+    bool has_cut_uid;    /* cut_uid is known; a takeover of the mount forgets it */
+    uint32_t cut_uid;    /* the user who made the deferred truncate, for the trash */
     bool truncating;     /* no block is sent */
     uint64_t truncating_since;
     uint32_t doubt;      /* as of this incarnation it may have been taken: not used before a commit says no; 0: it is ours */

@@ -161,8 +161,8 @@ static void open_truncated(void *arg, int status, const struct tc_entry *e TC_UN
 static const struct call_kind open_kind = {
     .size = sizeof(struct open_call), .op = MOUNT_OP_OPEN, .tick = open_tick, .answer = entry_answer, .fini = entry_fini};
 
-struct tc_call *tc_open(struct tc_client *c, uint64_t ino, uint32_t flags, struct tc_file **ret_file, tc_entry_fn *fn,
-                        void *arg)
+static struct tc_call *open_start(struct tc_client *c, uint64_t ino, uint32_t flags, const uint32_t *uid, struct tc_file **ret_file,
+                                  tc_entry_fn *fn, void *arg)
 {
     struct tc_call *call = call_op(&c->calls, &open_kind, arg);
     struct open_call *o = container_of(call, struct open_call, e.call);
@@ -173,8 +173,19 @@ struct tc_call *tc_open(struct tc_client *c, uint64_t ino, uint32_t flags, struc
     call_pin(call, inode_get(c, ino));
     if (flags & TC_OPEN_TRUNC) {
         call->busy = true;
-        truncate_to_open(c, ino, open_truncated, o);
+        truncate_to_open(c, ino, uid, open_truncated, o);
         return call;
     }
     return call_start(call);
+}
+
+struct tc_call *tc_open(struct tc_client *c, uint64_t ino, uint32_t flags, struct tc_file **ret_file, tc_entry_fn *fn, void *arg)
+{
+    return open_start(c, ino, flags, NULL, ret_file, fn, arg);
+}
+
+struct tc_call *tc_open_as(struct tc_client *c, uint64_t ino, uint32_t flags, uint32_t uid, struct tc_file **ret_file, tc_entry_fn *fn,
+                           void *arg)
+{
+    return open_start(c, ino, flags, &uid, ret_file, fn, arg);
 }

@@ -164,7 +164,7 @@ struct setattr_call {
     struct reservation_wait reach;
 };
 
-void truncate_to_open(struct tc_client *c, uint64_t ino, tc_entry_fn *fn, void *arg);
+void truncate_to_open(struct tc_client *c, uint64_t ino, const uint32_t *uid, tc_entry_fn *fn, void *arg); /* @uid may be NULL */
 /*
  * Completes a truncate locally if it can be deferred, or follows one that was (safe_replace.c). Returns false if it must go to the leader.
  */

@@ -155,6 +155,8 @@ static void removed_note(const struct setattr_call *s)
 
     x->rec->truncate_skips_version = !told && truncate_skips_version(s);
     x->cut_blocks = told ? x->rec->new_blocks : 0;
+    x->has_cut_uid = s->set.has_deleter;
+    x->cut_uid = s->set.deleter.uid;
     if (told) { /* these two survive a takeover of the mount */
         x->rec->committed_size = x->rec->size;
         x->rec->committed_mtime = x->rec->mtime;

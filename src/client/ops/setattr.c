@@ -284,9 +284,9 @@ static struct tc_call *setattr_start(struct tc_call *call, const struct setattr_
     return call_start(call);
 }
 
-void truncate_to_open(struct tc_client *c, uint64_t ino, tc_entry_fn *fn, void *arg)
+void truncate_to_open(struct tc_client *c, uint64_t ino, const uint32_t *uid, tc_entry_fn *fn, void *arg)
 {
-    struct setattr_req set = {.ino = ino, .mask = SET_SIZE};
+    struct setattr_req set = {.ino = ino, .mask = SET_SIZE, .has_deleter = uid != NULL, .deleter.uid = uid ? *uid : 0};
 
     (void)setattr_start(call_new(&c->calls, &setattr_kind, arg), &set, true, fn);
 }

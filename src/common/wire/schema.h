@@ -644,6 +644,7 @@ enum setattr_mask {
     F(u64, mtime, 9, false)                                                                    \
     F(u64, size_max, 10, false) /* largest size of the holder since its last horizon entry (5.1) */ \
     F(u64, vseq, 11, false)     /* explicit times of an X holder: ordered after this version (9.1) */ \
+    S(deleter, deleter, 20, false) /* who truncates the file to zero; LEVEL_SAFEGUARDS */      \
     S(guard, guard, 21, false)
 WIRE_DECLARE(setattr_req, SETATTR_REQ)
 
@@ -668,7 +669,9 @@ enum commit_action { COMMIT_KEEP = 0, COMMIT_DOWNGRADE = 1 /* to S */, COMMIT_RE
     F(u64, want, 18, false)        /* 0, or a reach that a writer waits for: it may be refused (15.2); LEVEL_QUOTA */ \
     F(boolean, unkept, 19, false)  /* with cut: as SET_UNKEPT; LEVEL_RETENTION */ \
     F(u64, replaced, 21, false)    /* 1 + the blocks of older generations overwritten since the last commit (13.18); 0: unknown */ \
-    F(u64, cut_size, 25, false) F(u64, cut_mtime, 26, false) F(i64, cut_blocks, 27, false) /* of what the cut removed; LEVEL_RETENTION */
+    F(u64, cut_size, 25, false) F(u64, cut_mtime, 26, false) /* of what the cut removed; LEVEL_RETENTION */ \
+    F(i64, cut_blocks, 27, false)  /* likewise */ \
+    S(deleter, deleter, 28, false) /* with cut: who truncated the file; LEVEL_SAFEGUARDS */
 WIRE_DECLARE(commit_item, COMMIT_ITEM)
 
 #define COMMIT_ITEMS_MAX 256 /* of one request */

@@ -47,9 +47,9 @@ void clone_tree_end(struct fsm *f, const struct inode *root, uint32_t *left);
 /* ---- fsm_version.c, fsm_version_restore.c ---- */
 /*
  * Call this before @in is truncated to zero, to put a previous version into the trash. @unkept is the client's SET_UNKEPT, which rules that
- * out.
+ * out. @by is the user who truncates, or NULL if unknown.
  */
-void version_before_truncate(struct fsm *f, struct inode *in, bool unkept);
+void version_before_truncate(struct fsm *f, struct inode *in, bool unkept, const struct deleter *by);
 /* Replaces a file with a previous version from the trash or a snapshot. OPNOTSUPP means that the caller must restore and rename. */
 int version_restore(struct fsm *f, const struct trash_req *req, struct trash_res *res);
 

@@ -100,7 +100,7 @@ static void versions_thin(struct fsm *f, uint64_t file)
     free(list);
 }
 
-static enum fsm_refusal version_keep(struct fsm *f, struct inode *dir, struct inode *in)
+static enum fsm_refusal version_keep(struct fsm *f, struct inode *dir, struct inode *in, const struct deleter *by)
 {
     bool bounded = fsm_level(f) >= LEVEL_RETENTION && !clone_unmodified(f, in); /* an unwritten clone adds no state */
     enum fsm_refusal why;
@@ -113,7 +113,7 @@ static enum fsm_refusal version_keep(struct fsm *f, struct inode *dir, struct in
     name = dslot_name(f, dir, in, room);
     if (!name.n)
         name = (struct wire_str){room, (uint32_t)snprintf(room, sizeof(room), "inode-%" PRIu64, in->ino)};
-    trash_take(f, dir, name, version_new(f, in, state), &(struct deletion){.version = true});
+    trash_take(f, dir, name, version_new(f, in, state), &(struct deletion){.version = true, .by = by});
     trash_added(dir); /* if the directory goes next, it comes back with the file, not with this */
     if (bounded) {
         state_version_set(f, state, dir->ino, f->trash_id);
@@ -122,7 +122,7 @@ static enum fsm_refusal version_keep(struct fsm *f, struct inode *dir, struct in
     return REFUSAL_NONE;
 }
 
-void version_before_truncate(struct fsm *f, struct inode *in, bool unkept)
+void version_before_truncate(struct fsm *f, struct inode *in, bool unkept, const struct deleter *by)
 {
     enum fsm_refusal why;
     struct inode *dir;
@@ -141,7 +141,7 @@ void version_before_truncate(struct fsm *f, struct inode *in, bool unkept)
     else if (in->unclean_from && fsm_level(f) < LEVEL_RETENTION)
         why = REFUSAL_UNCLEAN;
     else
-        why = version_keep(f, dir, in);
+        why = version_keep(f, dir, in, fsm_level(f) >= LEVEL_SAFEGUARDS ? by : NULL); /* older servers would store no user */
     if (why != REFUSAL_NONE)
         version_lost(f, in, why);
 }

@@ -61,7 +61,7 @@ static void set_size(struct fsm *f, struct inode *in, const struct setattr_req *
 
     epoch_lift(f, in);
     if (req->size == 0)
-        version_before_truncate(f, in, req->mask & SET_UNKEPT);
+        version_before_truncate(f, in, req->mask & SET_UNKEPT, DELETER_OF(req));
     in->since = MAX(MAX(in->since, in->size), req->size_max);
     in->bound = MAX(MAX(in->bound, in->since), req->size);
     in->size = req->size;

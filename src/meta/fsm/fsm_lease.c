@@ -289,7 +289,7 @@ static void commit_cut(struct fsm *f, struct inode *in, const struct commit_item
     if (retention && it->cut_size)
         commit_values(f, in, &(struct commit_item){.has_size = true, .size = MIN(it->cut_size, in->lease.reach), .mtime = it->cut_mtime,
                                                    .blocks = it->cut_blocks, .epoch = it->epoch, .vseq = it->vseq});
-    version_before_truncate(f, in, retention && it->unkept);
+    version_before_truncate(f, in, retention && it->unkept, DELETER_OF(it));
     e = effect_add(f, FSM_X_EPOCH, in->ino, in->lease.session);
     in->since = MAX(MAX(in->since, in->size), MIN(size_max, in->lease.reach));
     in->bound = MAX(in->bound, in->since);
