@@ -29,7 +29,7 @@ _tercet()
     quota) [ "$prev" = quota ] && words='set list remove' ;;
     clean) [ "$prev" = clean ] && words='node member' ;;
     scrub) [ "$prev" = scrub ] && words=node ;;
-    snapshot) [ "$prev" = snapshot ] && words='create diff list remove restore schedule policy'
+    snapshot) [ "$prev" = snapshot ] && words='create delete diff list remove restore schedule policy'
         [[ ${COMP_WORDS[2]} == schedule && $COMP_CWORD -gt 3 ]] && compopt -o nospace && words='hourly= daily= weekly= monthly= off' ;;
     esac
     mapfile -t COMPREPLY < <(compgen -W "$words" -- "$cur")

@@ -125,7 +125,8 @@ def json_always(c, top):
     os.mkdir(top + '/d')
     write(top + '/d/f', 'data')
     for line in ('quota set d --files=10,000', 'quota list', 'quota remove d', 'snapshot create d s', 'snapshot list d', 'versions d/f',
-                 'snapshot remove d s', 'snapshot schedule d off', 'clone d e', 'trash keep d 7', 'trash list', 'trash empty .', 'usage d',
+                 'snapshot remove d s', 'snapshot create d s', 'snapshot delete d s',
+                 'snapshot schedule d off', 'clone d e', 'trash keep d 7', 'trash list', 'trash empty .', 'usage d',
                  'verify d/f', 'locate d/f', 'explain d/f', 'scrub d', 'clean', 'key add json', 'key revoke json', 'key list', 'names',
                  'node list', 'meta checkpoint', 'meta dump %s/dump' % c.dir, 'metrics', 'tradeoffs'):
         json.loads(run(*line.split(), '--json', cwd=top, config=c.conf)[0])

@@ -299,7 +299,7 @@ static int run(struct cli *cli, const char *verb, const char *dir, const struct 
         return cli_failed(cli, "%s is in a directory that has its own keys; such directories are excluded from snapshots", cli_quote(dir));
     if (strcmp(verb, "create") == 0 || strcmp(verb, "remove") == 0 || strcmp(verb, "restore") == 0) {
         if (cli->n_args != 3)
-            return cli_usage_error(cli, "%s needs a directory and a name", verb);
+            return cli_usage_error(cli, "%s needs a directory and a name", cli->args[0]);
         if (strchr(cli->args[2], '/') || !cli->args[2][0])
             return cli_usage_error(cli, "a snapshot name must not be empty or contain '/'");
         if (strcmp(verb, "restore") == 0)
@@ -322,7 +322,7 @@ static int run(struct cli *cli, const char *verb, const char *dir, const struct 
 static int dispatch(struct cli *cli, const struct snapshot_options *o)
 {
     static const char *const verbs[] = {"create", "diff", "list", "remove", "restore", "schedule"};
-    const char *verb = cli->n_args ? cli->args[0] : "";
+    const char *verb = !cli->n_args ? "" : strcmp(cli->args[0], "delete") == 0 ? "remove" : cli->args[0];
     bool known = false;
 
     if (o->dry_run && strcmp(verb, "restore") != 0)
@@ -342,7 +342,7 @@ static int dispatch(struct cli *cli, const struct snapshot_options *o)
     if (!known)
         return cli_usage_error(cli, "expected one of create, diff, list, remove, restore, schedule and policy; see --help");
     if (cli->n_args < 2)
-        return cli_usage_error(cli, "%s needs a directory%s", verb, strcmp(verb, "list") == 0 ? ", or --all" : "");
+        return cli_usage_error(cli, "%s needs a directory%s", cli->args[0], strcmp(verb, "list") == 0 ? ", or --all" : "");
     return run(cli, verb, cli->args[1], o);
 }
 
@@ -369,7 +369,7 @@ int cmd_snapshot(int argc, char **argv)
                    "  list      show the snapshots that contain DIR\n"
                    "  diff      list what was added, removed, changed and renamed between two snapshots\n"
                    "  restore   roll DIR back in place, after saving its present state in a new snapshot\n"
-                   "  remove    delete a snapshot\n"
+                   "  remove    delete a snapshot ('delete' does the same)\n"
                    "  schedule  take hourly, daily, weekly or monthly snapshots, and keep the newest N of each\n"
                    "  policy    show or set who may take snapshots, and how many",
         .options = options,
