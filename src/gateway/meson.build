@@ -1,11 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 web_files = custom_target('web_files', output: 'web_files.c',
-  input: files('web/index.html', 'web/icon.svg', 'web/page.css', 'web/act.js', 'web/chart.js', 'web/copies.js', 'web/dialogs.js',
-    'web/directory.js', 'web/errors.js', 'web/files.js', 'web/format.js', 'web/health.js', 'web/listing.js', 'web/live.js',
-    'web/events.js',
-    'web/login.js', 'web/mounts.js', 'web/operations.js', 'web/overview.js', 'web/page.js', 'web/paths.js', 'web/preview.js',
-    'web/quotas.js', 'web/removed.js', 'web/servers.js', 'web/snapshots.js', 'web/speed.js', 'web/ui.js', 'web/uploader.js',
-    'web/uploads.js', 'web/versions.js'),
+  input: files('web/index.html', 'web/icon.svg', 'web/page.css', 'web/actions.js', 'web/api.js', 'web/chart.js', 'web/clients.js',
+    'web/dialogs.js', 'web/directory.js', 'web/errors.js', 'web/events.js', 'web/file-operations.js', 'web/files.js', 'web/format.js',
+    'web/health.js', 'web/listing.js', 'web/login.js', 'web/overview.js', 'web/page.js', 'web/paths.js', 'web/performance.js',
+    'web/preview.js', 'web/quotas.js', 'web/replicas.js', 'web/servers.js', 'web/snapshots.js', 'web/trash.js', 'web/ui.js',
+    'web/upload-controls.js', 'web/upload-queue.js', 'web/versions.js'),
   command: [find_program('web/embed.py'), '@OUTPUT@', '@INPUT@'])
 
 # Also of the command, which writes the users file.

@@ -156,7 +156,7 @@ def events(page):
 def small(page):
     """Together below 80 KB, compressed, and a browser that has them gets a 304."""
     text, files = ask(page.url + '/').decode(), ['']
-    files += re.findall(r'(?:href|src)="([a-z]+\.[a-z]+)"', text)
+    files += re.findall(r'(?:href|src)="([a-z-]+\.[a-z]+)"', text)
     assert len(files) > 10 and sum(len(ask(page.url + '/' + f, **{'Accept-Encoding': 'gzip'})) for f in files) < 80000
     with urllib.request.urlopen(urllib.request.Request(page.url + '/page.js', headers={'Accept-Encoding': 'gzip'}), timeout=60) as answer:
         assert gzip.decompress(answer.read()) == ask(page.url + '/page.js')

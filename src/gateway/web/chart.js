@@ -1,6 +1,6 @@
 // A line over time. Its value is read out under the pointer, or by the arrow keys: of all charts at the same moment.
+import {draw} from './api.js';
 import {DASH, timestamp} from './format.js';
-import {draw} from './live.js';
 import {h} from './ui.js';
 
 let cursor = 0, frame = 0; // 0: the newest

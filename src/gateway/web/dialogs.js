@@ -44,7 +44,7 @@ export function form({title, text, fields, button, submit, about}) {
     } catch (error) {
       const [what, advice] = explain(error, about?.(values));
       if (box.open) fill(alert, what, advice && h('small', null, withCommands(advice)));
-      else complain(what, advice);
+      else showError(what, advice);
     }
     ok.disabled = false;
   }
@@ -62,10 +62,10 @@ function message(kind, text, details) {
 }
 
 // A confirmation disappears after a few seconds. An error stays until it is dismissed or the user goes somewhere else.
-export function say(text) {
+export function showSuccess(text) {
   const line = message('ok', sentence(text), []);
   setTimeout(() => line.remove(), 6000);
 }
-export const complain = (text, ...details) => { message('error', text, details); };
-export const failed = (e, about) => complain(...explain(e, about));
+export const showError = (text, ...details) => { message('error', text, details); };
+export const showFailure = (e, about) => showError(...explain(e, about));
 export const dismissError = () => document.querySelector('#said .line.error')?.remove();

@@ -3,9 +3,9 @@ import {files} from './files.js';
 import {isConfined} from './login.js';
 import {ROOT, decode, fromAddress, inSnapshot, view} from './paths.js';
 import {quotas, spaceSummary} from './quotas.js';
-import {trash} from './removed.js';
 import {snapshots} from './snapshots.js';
-import {h, nothing, notice} from './ui.js';
+import {trash} from './trash.js';
+import {emptyPanel, h, notice} from './ui.js';
 
 // By the name in the address: [title, function of the directory's href and of the href of the open file].
 export const VIEWS = {files: ['Files', files], trash: ['Trash', trash], snapshots: ['Snapshots', snapshots], quotas: ['Quota', quotas]};
@@ -33,5 +33,5 @@ export function directory({health}, rest, wanted) {
     h('div', {class: 'title'}, crumbs(here, name), reachable && !frozen && name !== 'quotas' && spaceSummary(here)),
     frozen ? snapshotNotice(here) : tabs(here, name),
     reachable ? h('section', {'data-key': name}, VIEWS[name][1](here, href, health))
-      : nothing('This directory cannot be shown now', 'It will appear here as soon as the cluster is available.'));
+      : emptyPanel('This directory cannot be shown now', 'It will appear here as soon as the cluster is available.'));
 }

@@ -60,7 +60,7 @@ export function explain(e, {name, to = {}, texts} = {}) {
 }
 
 // A panel that takes the place of what could not be loaded.
-export function refused(e, about, ...more) {
+export function errorPanel(e, about, ...more) {
   const [what, advice] = explain(e, about);
   return h('section', {class: 'panel empty'}, state('error', what), advice && h('p', {class: 'soft'}, withCommands(advice)), ...more);
 }

@@ -1,15 +1,15 @@
 // The files in a directory: searching, sorting and selecting them, and the details of the one that is open.
-import {loadReplicas, replicas} from './copies.js';
-import {refused} from './errors.js';
-import {many, number, quoted, size} from './format.js';
+import {changed, draw, revision} from './api.js';
+import {errorPanel} from './errors.js';
+import {batch, isDirectory, makeDirectory, move, remove, rename} from './file-operations.js';
+import {number, plural, quoted, size} from './format.js';
 import {LIMIT, listing} from './listing.js';
-import {changed, draw, revision} from './live.js';
 import {isOperator, may} from './login.js';
-import {batch, isDirectory, makeDirectory, move, remove, rename} from './operations.js';
 import {ROOT, bare, inSnapshot, leaf, nameOf, parent, view} from './paths.js';
 import {forgetPreview, preview} from './preview.js';
-import {bar, cell, fileIcon, h, icon, moment, nothing, notice, unless, waiting} from './ui.js';
-import {acceptDrops, uploadButtons, uploadProgress} from './uploader.js';
+import {loadReplicas, replicas} from './replicas.js';
+import {bar, cell, emptyPanel, fileIcon, h, icon, memoized, notice, timeTag, waiting} from './ui.js';
+import {acceptDrops, uploadButtons, uploadProgress} from './upload-controls.js';
 import {loadVersions, versions} from './versions.js';
 
 const ROWS = 500; // rows that are rendered at a time
@@ -74,7 +74,7 @@ function row(e, rows, writable, health) {
     h('th', {scope: 'row'}, h('div', null, fileIcon(e.type),
       h('a', {class: 'name', ...(isDirectory(e) ? {href: view(e.href)} : toggle)}, e.name))),
     cell('Size', isDirectory(e) ? '' : e.type === 'symlink' ? 'Link' : size(e.size)),
-    cell('Modified', moment(e.mtime)),
+    cell('Modified', timeTag(e.mtime)),
     h('td', {class: 'last'}, h('a', {class: 'button quiet', ...toggle, 'aria-label': `Actions for ${e.name}`}, icon('more')))),
   open && details(e, writable, health)];
 }
@@ -127,12 +127,12 @@ function extent({partial, busy, searched}, found, shown) {
   if (partial && busy) return waiting(searched ? SEARCHING : 'Loading more entries…');
   if (partial) return notice('warning', searched ? `More than ${number(LIMIT)} names match, so this list is partial. Type more of the name.`
     : `This list is partial: the directory has more than ${number(LIMIT)} entries. Search finds any of them.`);
-  return found > shown && h('p', {class: 'soft'}, `Showing ${number(shown)} of ${many(found, 'entry', 'entries')}.`);
+  return found > shown && h('p', {class: 'soft'}, `Showing ${number(shown)} of ${plural(found, 'entry', 'entries')}.`);
 }
 
 function contents(list, writable, health) {
   const {here, filter} = at;
-  if (list.error) return refused(list.error, {name: nameOf(here), texts: {not_found: it => [`The directory ${it} does not exist.`]}},
+  if (list.error) return errorPanel(list.error, {name: nameOf(here), texts: {not_found: it => [`The directory ${it} does not exist.`]}},
     here !== ROOT && h('a', {class: 'button', href: view(parent(here))}, 'Go to the parent directory'));
   if (!list.entries || (list.busy && list.partial && !list.entries.length)) return waiting(list.searched && SEARCHING);
   const found = matching(list), rows = found.slice(0, at.shown), chosen = rows.filter(e => at.checked.has(e.href));
@@ -140,11 +140,11 @@ function contents(list, writable, health) {
     at.reveal = false;
     if (!rows.some(e => bare(e.href) === at.open)) queueMicrotask(() => setFilter(nameOf(at.open)));
   }
-  if (!found.length) return filter ? nothing(`No name in this directory contains ${quoted(filter)}`)
-    : nothing('This directory is empty', writable && 'Drop files or directories on this page to upload them.');
+  if (!found.length) return filter ? emptyPanel(`No name in this directory contains ${quoted(filter)}`)
+    : emptyPanel('This directory is empty', writable && 'Drop files or directories on this page to upload them.');
   return [
     extent(list, found.length, rows.length),
-    unless([found, at, at.shown, at.open, revision, writable, health.noData], 'table', 'names',
+    memoized([found, at, at.shown, at.open, revision, writable, health.noData], 'table', 'names',
       () => fileTable(rows, chosen, writable, health)),
     found.length > rows.length && h('button', {onclick() { at.shown += ROWS; draw(); }}, 'Show more'),
     chosen.length > 0 && selectionBar(chosen, writable),
@@ -163,7 +163,7 @@ export function files(here, href, health) {
   return [
     toolbar(writable),
     uploadProgress(here),
-    batch?.of > 1 && h('div', {class: 'panel sending', 'data-key': 'batch'}, `${batch.verb} ${many(batch.of, 'item')}…`,
+    batch?.of > 1 && h('div', {class: 'panel sending', 'data-key': 'batch'}, `${batch.verb} ${plural(batch.of, 'item')}…`,
       bar(batch.done / batch.of, `${number(batch.done)} done`)),
     contents(list, writable, health),
   ];

@@ -5,7 +5,7 @@ const LOCALE = navigator.language.startsWith('en') ? navigator.language : 'en-GB
 const UNITS = ['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB', 'EiB'];
 
 export const number = n => Number.isFinite(n) ? n.toLocaleString(LOCALE) : DASH;
-export const many = (n, one, more = one + 's') => `${number(n)} ${n === 1 ? one : more}`;
+export const plural = (n, one, more = one + 's') => `${number(n)} ${n === 1 ? one : more}`;
 export const joined = list => list.length < 2 ? list.join() : `${list.slice(0, -1).join(', ')} and ${list.at(-1)}`;
 export const quoted = name => `“${name}”`;
 
@@ -26,8 +26,9 @@ export function size(bytes) {
 
 export function duration(s) {
   if (s < 1) return `${number(Math.round(s * 1000))} ms`;
-  for (const [unit, length] of [['day', 86400], ['hour', 3600], ['minute', 60]]) if (s >= length) return many(Math.round(s / length), unit);
-  return many(Math.round(s), 'second');
+  for (const [unit, length] of [['day', 86400], ['hour', 3600], ['minute', 60]])
+    if (s >= length) return plural(Math.round(s / length), unit);
+  return plural(Math.round(s), 'second');
 }
 
 export const throughput = v => Number.isFinite(v) ? `${size(v)}/s` : DASH;

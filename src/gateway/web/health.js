@@ -1,11 +1,11 @@
 // What the cluster's status means for the user's data.
-import {joined, many, percent, timestamp} from './format.js';
+import {joined, percent, plural, timestamp} from './format.js';
 
 // The leader's own status document, or undefined if there is no leader.
 export const leaderOf = status => status?.members.find(m => m.answers && m.status.id === status.leader)?.status;
 export const nodesOf = leader => (leader?.stores || []).filter(s => s.state !== 'replaced');
 
-const are = (n, what, how) => `${many(n, what)} ${n === 1 ? 'is' : 'are'} ${how}`;
+const are = (n, what, how) => `${plural(n, what)} ${n === 1 ? 'is' : 'are'} ${how}`;
 const areDown = (n, what) => n > 0 && are(n, what, 'down');
 const holdersDown = leader => nodesOf(leader).filter(s => s.state !== 'up' && s.pgs > 0);
 
@@ -22,7 +22,7 @@ export function replication(leader) {
   if (lacking) return ['warning', `${Math.max(w, r, n - Math.max(1, holdersDown(leader).length))} of ${n} replicas`,
     `Affects ${lacking === pgs.total ? 'all' : `${percent(lacking / pgs.total)} of the`} data${pgs.moving ? '; rebuilding' : ''}`];
   if (behind) return ['warning', 'Recovering', are(behind, 'storage node', 'catching up')];
-  return ['', `${n} of ${many(n, 'replica')}`, pgs.moving ? 'Rebalancing is in progress' : 'All data is fully replicated'];
+  return ['', `${n} of ${plural(n, 'replica')}`, pgs.moving ? 'Rebalancing is in progress' : 'All data is fully replicated'];
 }
 
 const unavailable = (cause, detail, more) => ({kind: 'error', badge: 'Unavailable', title: `Data unavailable: ${cause}`, detail, ...more});
@@ -36,7 +36,7 @@ function withoutLeader({members}) {
   if (voting >= quorum)
     return unavailable('the metadata cluster has no leader', 'Files cannot be listed, read or written until a leader is elected.', more);
   return unavailable('the metadata cluster has no quorum', 'Files cannot be listed, read or written. ' +
-    `${voting} of ${many(voters.length, 'metadata server')} ${voting === 1 ? 'is' : 'are'} up, and a quorum needs ${quorum}.`, more);
+    `${voting} of ${plural(voters.length, 'metadata server')} ${voting === 1 ? 'is' : 'are'} up, and a quorum needs ${quorum}.`, more);
 }
 
 function withLeader(status, leader) {
@@ -61,7 +61,7 @@ function withLeader(status, leader) {
     return {kind: 'error', badge: 'Full', title: `Writes can fail: ${are(full, 'storage node', 'full')}`,
       detail: 'Files can still be read and deleted.'};
   if (count('error')) return {kind: 'error', badge: 'Errors', title: 'Some reads or writes may fail',
-    detail: `${many(count('error'), 'error')} ${count('error') === 1 ? 'needs' : 'need'} your attention.`};
+    detail: `${plural(count('error'), 'error')} ${count('error') === 1 ? 'needs' : 'need'} your attention.`};
   if (shortOfReplicas(leader) || serversDown)
     return {kind: 'warning', badge: 'Degraded', title: `Degraded: ${down || 'some data lacks a replica'}`,
       detail: `${available} Another failure could interrupt access.`};
@@ -73,7 +73,7 @@ function withLeader(status, leader) {
     return {kind: 'warning', badge: 'At risk', title: 'At risk: the failure of one machine could interrupt access', detail: available};
   if (leader.capacity.to_relieve) return {kind: 'warning', badge: 'Filling',
     title: `Available, but ${percent(leader.capacity.percent_full / 100)} full`, detail: `${available} Add disks or delete files soon.`};
-  if (count('warning')) return {kind: 'warning', badge: 'Warning', title: `Available, with ${many(count('warning'), 'warning')}`,
+  if (count('warning')) return {kind: 'warning', badge: 'Warning', title: `Available, with ${plural(count('warning'), 'warning')}`,
     detail: available};
   if (status.verdict !== 'healthy') return {kind: 'ok', title: 'Available, but not redundant',
     detail: `${available} The cluster cannot survive the failure of a machine, because ${status.tolerance.summary}.`};

@@ -1,5 +1,5 @@
 // The entries of the current directory. Only the start of a large directory is loaded, and the gateway searches the rest.
-import {changed, draw, pages} from './live.js';
+import {changed, draw, fetchPages} from './api.js';
 
 export const LIMIT = 10000; // entries that are kept in memory
 const REFRESH_MS = 10000, LARGE = 1000, LARGE_REFRESH_MS = 300000, TYPING_MS = 250;
@@ -12,7 +12,7 @@ async function load(list, isWanted) {
   const first = !list.entries;
   list.busy = true;
   try {
-    const {entries, partial, read_only: readOnly} = await pages(list.address, LIMIT, some => {
+    const {entries, partial, read_only: readOnly} = await fetchPages(list.address, LIMIT, some => {
       if (isWanted() && first && !list.entries?.length) {
         Object.assign(list, {entries: [...some], partial: true});
         draw();

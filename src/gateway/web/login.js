@@ -1,12 +1,12 @@
 // Who the user is and what they may do, and logging in and out.
-import {failed} from './dialogs.js';
+import {ME, fetchJson, poll} from './api.js';
+import {showFailure} from './dialogs.js';
 import {explain} from './errors.js';
-import {ME, ask, live} from './live.js';
-import {h, mark} from './ui.js';
+import {h, logo} from './ui.js';
 
 // {name, role, login, can_login, confined, key_forbids}. It is {} until known, and {out: true} if the user has to log in.
 export function me() {
-  const {value, error} = live(ME, user.role || user.out ? 60000 : 2000);
+  const {value, error} = poll(ME, user.role || user.out ? 60000 : 2000);
   return user = error?.status === 401 ? {out: true} : value || {error};
 }
 let user = {};
@@ -32,7 +32,7 @@ async function enter(e) {
   const form = e.target, button = form.querySelector('button');
   button.disabled = true;
   try {
-    await ask('/login', {method: 'POST', headers: {'Content-Type': 'application/json'},
+    await fetchJson('/login', {method: 'POST', headers: {'Content-Type': 'application/json'},
       body: JSON.stringify(Object.fromEntries(new FormData(form)))});
     restart();
   } catch (error) {
@@ -42,13 +42,13 @@ async function enter(e) {
   button.disabled = false;
 }
 
-export const logOut = () => ask('/logout', {method: 'POST'}).then(restart, failed);
+export const logOut = () => fetchJson('/logout', {method: 'POST'}).then(restart, showFailure);
 
 const linkExpired = new URLSearchParams(location.search).get('link') === 'expired';
 let alert = linkExpired ? 'This login link has expired or was already used. Log in with your password, or get a new link.' : '';
 if (linkExpired) history.replaceState(null, '', '/#/login');
 
-export const login = () => h('form', {class: 'panel login', 'data-key': 'login', onsubmit: enter}, mark(), h('h1', null, 'Log in'),
+export const login = () => h('form', {class: 'panel login', 'data-key': 'login', onsubmit: enter}, logo(), h('h1', null, 'Log in'),
   h('label', null, 'User name', h('input', {name: 'name', autocomplete: 'username', required: true, autocapitalize: 'none',
     spellcheck: 'false'})),
   h('label', null, 'Password', h('input', {name: 'password', type: 'password', autocomplete: 'current-password', required: true})),

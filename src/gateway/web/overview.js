@@ -1,9 +1,9 @@
 // The state of the cluster at a glance: what it means for the data, what is wrong, and what to do about it.
-import {draining} from './act.js';
+import {draining} from './actions.js';
 import {chart} from './chart.js';
-import {DASH, duration, many, number, opsRate, percent, sentence, size, throughput, timestamp} from './format.js';
+import {DASH, duration, number, opsRate, percent, plural, sentence, size, throughput, timestamp} from './format.js';
 import {nodesOf, replication} from './health.js';
-import {history, points} from './speed.js';
+import {history, points} from './performance.js';
 import {bar, figure, h, icon, state, withCommands} from './ui.js';
 
 const ORDER = ['error', 'warning', 'info'], SEVERITY = {error: 'Error', warning: 'Warning', info: 'Note'};
@@ -29,9 +29,9 @@ function figures(leader, why) {
     figure('Replication', ...(leader ? replication(leader) : unknown)),
     figure('Free space', ...(leader ? freeSpace(leader.capacity) : unknown)),
     figure('Data', ...(leader ? ['', size(leader.bytes),
-      `in ${many(Math.max(0, leader.inodes - 1), 'file or directory', 'files and directories')}`] : unknown)),
+      `in ${plural(Math.max(0, leader.inodes - 1), 'file or directory', 'files and directories')}`] : unknown)),
     figure('Clients', ...(leader ? ['', number(leader.sessions),
-      leader.unclean ? `${many(leader.unclean, 'file')} awaiting recovery` : 'Mounts and gateways'] : unknown)));
+      leader.unclean ? `${plural(leader.unclean, 'file')} awaiting recovery` : 'Mounts and gateways'] : unknown)));
 }
 
 function servers(status, leader) {
@@ -48,7 +48,8 @@ function servers(status, leader) {
 
 function backup({backup: b}) {
   if (!b) return null;
-  const last = b.copies ? `${timestamp(b.time / 1e6)}, on ${many(b.copies, 'storage node')}` : 'none yet on the storage nodes that are up';
+  const last = b.copies ? `${timestamp(b.time / 1e6)}, on ${plural(b.copies, 'storage node')}`
+    : 'none yet on the storage nodes that are up';
   const remarks = `${b.current ? ' Nothing has changed since.' : ''}${b.interval_s ? '' : ' Scheduled backups are disabled.'}`;
   return h('p', {class: 'soft'}, `Last metadata backup: ${last}.${remarks}`);
 }
@@ -60,13 +61,13 @@ function mirrors({snapshots}) {
     state(m.late || m.run_failed || m.verify_failed ? 'warning' : m.copied ? 'ok' : 'wait', text(m))));
 }
 
-function copies(leader) {
+function backups(leader) {
   const lines = [backup(leader), ...mirrors(leader)].filter(line => line);
   return lines.length > 0 && h('section', {class: 'panel split'}, h('div', null, h('h2', null, 'Backups'), lines));
 }
 
 // Long-running operations and their progress.
-export function work(leader) {
+export function progressPanel(leader) {
   const list = nodesOf(leader).map(s => draining(s, leader)).filter(w => w);
   return list.length > 0 && h('section', {class: 'panel work', 'aria-label': 'In progress'}, list);
 }
@@ -84,11 +85,11 @@ export function overview({status, leader, error, health: {kind, title, detail, l
     h('section', {class: `headline ${kind}${loading ? ' waiting' : ''}`}, icon(kind),
       h('div', null, h('h1', {role: 'status'}, title), detail && h('p', null, detail))),
     urgent.length > 0 && h('ul', {class: 'problems panel', 'aria-label': 'Problems'}, urgent.map(problem)),
-    work(leader),
+    progressPanel(leader),
     status && (error ? figures(null, 'Unknown') : figures(leader, 'Unknown without a leader')),
     !error && activity(),
     status && !error && servers(status, leader),
-    leader && !error && copies(leader),
+    leader && !error && backups(leader),
     notes.length > 0 && h('section', null, h('h2', null, 'Notes'), h('ul', {class: 'problems panel'}, notes.map(problem))),
   ];
 }

@@ -1,20 +1,20 @@
 // Routing, the menu and keyboard shortcuts. A page is a function of the cluster's state and of the rest of its address.
+import {STATUS, draw, poll, startPolling} from './api.js';
+import {clients} from './clients.js';
 import {dialog, dismissError} from './dialogs.js';
 import {VIEWS, directory} from './directory.js';
-import {refused} from './errors.js';
+import {errorPanel} from './errors.js';
 import {events} from './events.js';
 import {health, leaderOf} from './health.js';
-import {STATUS, begin, draw, live} from './live.js';
 import {forbids, isConfined, isOperator, logOut, login, me} from './login.js';
-import {mounts} from './mounts.js';
 import {overview} from './overview.js';
+import {performancePage} from './performance.js';
 import {servers} from './servers.js';
-import {speed} from './speed.js';
-import {fill, h, icon, mark, notice, waiting} from './ui.js';
+import {fill, h, icon, logo, notice, waiting} from './ui.js';
 
 const PAGES = [{path: 'overview', title: 'Overview', show: overview, key: 'o'}, {path: 'files', title: 'Files', show: directory, key: 'f'},
-  {path: 'servers', title: 'Servers', show: servers, key: 's'}, {path: 'mounts', title: 'Clients', show: mounts, key: 'c'},
-  {path: 'speed', title: 'Performance', show: speed, key: 'p'}, {path: 'events', title: 'Events', show: events, key: 'e'}];
+  {path: 'servers', title: 'Servers', show: servers, key: 's'}, {path: 'mounts', title: 'Clients', show: clients, key: 'c'},
+  {path: 'speed', title: 'Performance', show: performancePage, key: 'p'}, {path: 'events', title: 'Events', show: events, key: 'e'}];
 const [OVERVIEW, FILES] = PAGES, LOGIN = {path: 'login', title: 'Log in', show: login};
 
 const $ = id => document.getElementById(id);
@@ -32,16 +32,16 @@ function route(user) {
 // A user who may not read the status document still learns from /health whether files are available.
 function cluster(user) {
   if (!user.role) return {health: {}};
-  const {value: status, at, error} = forbids('cluster') ? {} : live(STATUS);
+  const {value: status, at, error} = forbids('cluster') ? {} : poll(STATUS);
   if (!forbids('cluster') && error?.status !== 403) return {status, error, leader: leaderOf(status), health: health({status, error, at})};
-  const down = live('/health').error;
+  const down = poll('/health').error;
   return {health: !down ? {} : down.status ? {kind: 'error', noData: true} : health({error: down})};
 }
 
 function menu(page, user, {leader, health: {kind, badge, title}}) {
   clusterName = leader?.name || clusterName;
   return [
-    h('a', {class: 'mark', href: '#/'}, mark(), h('b', null, 'Tercet'), clusterName && h('span', {class: 'wide'}, clusterName)),
+    h('a', {class: 'mark', href: '#/'}, logo(), h('b', null, 'Tercet'), clusterName && h('span', {class: 'wide'}, clusterName)),
     isOperator() && h('nav', {'aria-label': 'Pages'}, PAGES.map(p => h('a', {href: `#/${p.path}`, 'aria-current': p === page && 'page'},
       icon(p.path), h('span', null, p.title)))),
     isOperator() && badge && h('a', {class: `badge ${kind}`, href: '#/overview', title}, badge),
@@ -67,7 +67,7 @@ function show() {
   const place = `${name} ${rest.replace(/[^/]*$/, '')}`;
   fill($('top'), menu(page, user, now));
   if (user.role || user.out) fill($('main'), outage(now.health, page), page.show(now, rest, name));
-  else fill($('main'), user.error ? refused(user.error) : waiting());
+  else fill($('main'), user.error ? errorPanel(user.error) : waiting());
   if (document.title !== title) document.title = title;
   if (shownPlace !== place) dismissError();
   if (shownPage && shownPage !== page) $('main').focus({preventScroll: true});
@@ -97,4 +97,4 @@ addEventListener('keydown', e => {
 // The address after "#" selects the page, so the skip link must not navigate.
 document.querySelector('.skip').onclick = e => { e.preventDefault(); $('main').focus(); };
 addEventListener('hashchange', draw);
-begin(show);
+startPolling(show);

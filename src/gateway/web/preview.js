@@ -1,8 +1,8 @@
 // Shows images and text in the page. Content stays inert: an image is only ever the source of an <img>, where browsers run no script
 // and load nothing else, and everything else, HTML included, becomes a text node.
+import {changed, request} from './api.js';
 import {explain} from './errors.js';
 import {size, visible} from './format.js';
-import {changed, request} from './live.js';
 import {h, state, waiting} from './ui.js';
 
 const TEXT_MAX = 64 << 10, IMAGE_MAX = 32 << 20;

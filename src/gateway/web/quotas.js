@@ -1,19 +1,19 @@
 // The usage and the quota of a directory.
-import {field, form, say} from './dialogs.js';
-import {refused} from './errors.js';
-import {DASH, many, number, percent, quoted, size} from './format.js';
-import {Refusal, again, ask, live, send} from './live.js';
+import {ApiError, fetchJson, poll, refetch, sendJson} from './api.js';
+import {field, form, showSuccess} from './dialogs.js';
+import {errorPanel} from './errors.js';
+import {DASH, number, percent, plural, quoted, size} from './format.js';
 import {isConfined, may} from './login.js';
 import {ROOT, nameOf, pathOf, view} from './paths.js';
-import {bar, cell, figure, h, moment, notice, table, waiting} from './ui.js';
+import {bar, cell, figure, h, notice, table, timeTag, waiting} from './ui.js';
 
 const LIMITS = {hard_bytes: 'Size limit', soft_bytes: 'Soft size limit', hard_files: 'File limit', soft_files: 'Soft file limit'};
 
 export const quotaAddress = href => `/api/v1/quota/${href.slice(ROOT.length)}`;
 
 let watched = null;
-const watch = address => live(watched = address, 10000);
-export const refreshSpace = () => again(watched);
+const watch = address => poll(watched = address, 10000);
+export const refreshSpace = () => refetch(watched);
 
 // Deleted files count toward the size for as long as they are open, and directories count as files.
 const gauges = q => ({
@@ -54,7 +54,7 @@ function parseLimit(key, typed) {
   const [, digits, unit = ''] = text.match(isSize ? /^(\d+(?:\.\d+)?)\s*(?:([kmgtp])(?:i?b)?|b)$/i : /^(\d+(?:\.\d+)?)\s*([kmg])?$/i) || [];
   const n = Math.ceil(digits * (isSize ? 1024 : 1000) ** (unit ? 'kmgtp'.indexOf(unit.toLowerCase()) + 1 : 0) - 1e-6);
   if (Number.isSafeInteger(n)) return n;
-  throw new Refusal(400, {message: `${LIMITS[key]}: ${quoted(typed)} is not a valid ${isSize ? 'size' : 'number'}`,
+  throw new ApiError(400, {message: `${LIMITS[key]}: ${quoted(typed)} is not a valid ${isSize ? 'size' : 'number'}`,
     cure: isSize ? 'Enter a number and a unit, such as 500 MiB or 1.5T.' : 'Enter a number such as 50000 or 2M.'});
 }
 
@@ -67,9 +67,9 @@ const edit = (here, quota) => form({title: `Quota of ${quoted(pathOf(here))}`, b
     !quota?.[key] ? '' : key.endsWith('bytes') ? exactSize(quota[key]) : quota[key], {placeholder: 'No limit'}))),
   async submit(values) {
     const limits = Object.keys(LIMITS).map(key => [key, parseLimit(key, values[key])]), any = limits.some(l => l[1]);
-    if (any) await send('PUT', quotaAddress(here), Object.fromEntries(limits));
-    else if (quota) await ask(quotaAddress(here), {method: 'DELETE'});
-    say(any ? 'Saved the quota.' : 'This directory has no quota now.');
+    if (any) await sendJson('PUT', quotaAddress(here), Object.fromEntries(limits));
+    else if (quota) await fetchJson(quotaAddress(here), {method: 'DELETE'});
+    showSuccess(any ? 'Saved the quota.' : 'This directory has no quota now.');
     refreshSpace();
   }});
 
@@ -84,14 +84,14 @@ function figures({usage, quota, available_bytes: bytes, available_files: files})
     : figure(name, '', DASH, 'Not counted yet');
   return h('dl', {class: 'figures three'}, gauge('Size', own.bytes), gauge('Files and directories', own.files),
     figure('Available', bytes === 0 || files === 0 ? 'error' : '', bytes === null ? 'No size limit' : size(bytes),
-      files !== null && many(files, 'more file')));
+      files !== null && plural(files, 'more file')));
 }
 
 function exceeded(q) {
   const {bytes, files} = gauges(q), since = Math.min(...[q.bytes_over_since, q.files_over_since].filter(t => t));
   if (severity(bytes) === 'error') return notice('error', 'The size limit has been reached, so writes fail. Delete files to make space.');
   if (severity(files) === 'error') return notice('error', 'The file limit has been reached, so no files can be created.');
-  return Number.isFinite(since) && notice('warning', ['A soft limit has been exceeded since ', moment(since * 1000), '.']);
+  return Number.isFinite(since) && notice('warning', ['A soft limit has been exceeded since ', timeTag(since * 1000), '.']);
 }
 
 const gaugeCell = (name, g) => cell(name, h('div', {class: 'disk'}, h('span', null, usedOf(g)), gaugeBar(g)));
@@ -101,7 +101,7 @@ const others = (title, list) => [h('h2', null, title), table(title, ['Directory'
 
 export function quotas(here) {
   const {value, error} = watch(`${quotaAddress(here)}?below`);
-  if (error || !value) return error ? refused(error, {name: nameOf(here)}) : waiting();
+  if (error || !value) return error ? errorPanel(error, {name: nameOf(here)}) : waiting();
   const {quota, effective, below = []} = value, inherited = effective && effective.path !== quota?.path;
   return [
     h('div', {class: 'title'}, h('div', null, h('h2', null, 'Quota'), h('p', {class: 'soft'}, quota

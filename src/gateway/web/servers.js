@@ -1,18 +1,18 @@
 // Storage nodes and metadata servers: their state, and the actions that apply to them.
-import {CHECKPOINT, SCRUB, TRANSFER, button, groups, nodeActions} from './act.js';
-import {refused} from './errors.js';
-import {DASH, duration, latency, many, number, percent, sentence, size} from './format.js';
+import {CHECKPOINT, SCRUB, TRANSFER, button, groupCount, nodeActions} from './actions.js';
+import {errorPanel} from './errors.js';
+import {DASH, duration, latency, number, percent, plural, sentence, size} from './format.js';
 import {nodesOf} from './health.js';
 import {may} from './login.js';
-import {work} from './overview.js';
-import {bar, cell, h, icon, idle, moment, state, table, waiting} from './ui.js';
+import {progressPanel} from './overview.js';
+import {bar, cell, emptyCell, h, icon, state, table, timeTag, waiting} from './ui.js';
 
 const host = endpoint => endpoint.replace(/^tcp:\/\//, '');
 
 function nodeState(s) {
   if (s.state !== 'up') return [state(s.state === 'suspect' ? 'warning' : 'error', sentence(s.state)),
     s.admin !== 'in' && h('small', null, s.admin === 'drain' ? 'draining' : 'in maintenance')];
-  if (s.admin === 'drain') return groups(s) ? state('wait', 'Draining') : state('info', 'Drained');
+  if (s.admin === 'drain') return groupCount(s) ? state('wait', 'Draining') : state('info', 'Drained');
   return s.admin === 'maintenance' ? state('wait', 'Maintenance') : state('ok', 'Up');
 }
 
@@ -34,9 +34,9 @@ function clock(status, kind, id) {
 function details(s, status, leader) {
   const {found, repaired, unrepaired, aside_bytes: aside} = s.scrub, seen = s.seen, facts = [
     seen && [s.state === 'up' ? 'Uptime' : 'Downtime', [seen.at_least && 'At least ', duration(seen.since_ms / 1000),
-      seen.failures > 0 && `, ${many(seen.failures, 'failure')} in the last hour`]],
-    ['Corruption', found ? `${many(found, 'block')} found in total, ${number(repaired)} repaired` : reports(s) ? 'None found' : DASH],
-    unrepaired > 0 && ['Unrepaired', many(unrepaired, 'chunk')],
+      seen.failures > 0 && `, ${plural(seen.failures, 'failure')} in the last hour`]],
+    ['Corruption', found ? `${plural(found, 'block')} found in total, ${number(repaired)} repaired` : reports(s) ? 'None found' : DASH],
+    unrepaired > 0 && ['Unrepaired', plural(unrepaired, 'chunk')],
     aside > 0 && ['Quarantined', size(aside)],
     s.zone && ['Zone', s.zone],
     ['Clock', clock(status, 'store', s.node) || DASH],
@@ -53,18 +53,19 @@ function node(s, chosen, status, leader) {
   const full = 1 - s.free / s.capacity, open = String(s.node) === chosen, known = reports(s);
   const toggle = {href: open ? '#/servers' : `#/servers/${s.node}`, 'aria-expanded': String(open)};
   const outdated = s.behind - (s.behind_groups || 0);
-  const pending = [known && s.behind_groups && `${many(s.behind_groups, 'group')} to check`,
-    known && outdated && `${many(outdated, 'chunk')} to resync`, s.coming && `${many(s.coming, 'group')} incoming`,
-    s.leaving && `${many(s.leaving, 'group')} outgoing`].filter(t => t);
-  const scrub = known && s.scrub.permille ? `${percent(s.scrub.permille / 1000)} done` : s.scrub.scrubbed && moment(s.scrub.scrubbed / 1e6);
+  const pending = [known && s.behind_groups && `${plural(s.behind_groups, 'group')} to check`,
+    known && outdated && `${plural(outdated, 'chunk')} to resync`, s.coming && `${plural(s.coming, 'group')} incoming`,
+    s.leaving && `${plural(s.leaving, 'group')} outgoing`].filter(t => t);
+  const scrub = known && s.scrub.permille ? `${percent(s.scrub.permille / 1000)} done`
+    : s.scrub.scrubbed && timeTag(s.scrub.scrubbed / 1e6);
   return [h('tr', {'data-key': s.store, class: open && 'open'},
     h('th', {scope: 'row'}, h('a', {class: 'name', ...toggle}, `Node ${s.node}`), h('small', null, host(s.endpoint))),
     cell('State', nodeState(s)),
     cell('Disk', !known ? DASH : h('div', {class: 'disk'}, bar(full, `${percent(full)} full`, full > 0.9 ? 'warning' : ''),
       h('span', null, `${size(s.free)} free`))),
-    cell('Data', known ? size(s.used) : DASH, h('small', null, many(s.pgs, 'placement group'))),
-    pending.length ? cell('Pending', pending.join(', ')) : idle('Pending', known ? 'None' : DASH),
-    scrub ? cell('Last scrub', scrub) : idle('Last scrub', known ? 'Never' : DASH),
+    cell('Data', known ? size(s.used) : DASH, h('small', null, plural(s.pgs, 'placement group'))),
+    pending.length ? cell('Pending', pending.join(', ')) : emptyCell('Pending', known ? 'None' : DASH),
+    scrub ? cell('Last scrub', scrub) : emptyCell('Last scrub', known ? 'Never' : DASH),
     h('td', {class: 'last'}, h('a', {class: 'button quiet', ...toggle, 'aria-label': `Details of node ${s.node}`}, icon('more')))),
   open && details(s, status, leader)];
 }
@@ -76,20 +77,20 @@ function server(m, status, leader) {
     h('th', {scope: 'row'}, m.id ? `Server ${m.id}` : 'Server', h('small', null, host(m.endpoint))),
     cell('State', !m.answers ? [state('error', 'Down'), h('small', null, sentence(m.error))]
       : leader ? state('ok', role) : state('wait', 'Up, no leader')),
-    lag > 0 ? cell('Log lag', many(lag, 'entry', 'entries')) : idle('Log lag', lag === 0 ? 'None' : DASH),
-    time ? cell('Clock', time) : idle('Clock'),
-    m.answers ? cell('Version', m.status.version, h('small', null, m.status.build_commit)) : idle('Version'));
+    lag > 0 ? cell('Log lag', plural(lag, 'entry', 'entries')) : emptyCell('Log lag', lag === 0 ? 'None' : DASH),
+    time ? cell('Clock', time) : emptyCell('Clock'),
+    m.answers ? cell('Version', m.status.version, h('small', null, m.status.build_commit)) : emptyCell('Version'));
 }
 
 const heading = (name, ...actions) => h('div', {class: 'title'}, h('h2', null, name),
   may('admin') && h('div', {class: 'row'}, actions.filter(a => a).map(button)));
 
 export function servers({status, leader, error}, chosen) {
-  if (!status) return [h('h1', null, 'Servers'), error ? refused(error) : waiting()];
+  if (!status) return [h('h1', null, 'Servers'), error ? errorPanel(error) : waiting()];
   const nodes = nodesOf(leader).sort((a, b) => a.zone.localeCompare(b.zone) || a.node - b.node);
   return [
     h('h1', null, 'Servers'),
-    work(leader),
+    progressPanel(leader),
     h('section', null, heading('Storage nodes', leader && SCRUB),
       leader ? table('Storage nodes', ['Node', 'State', 'Disk', 'Data', 'Pending', 'Last scrub', ''],
         nodes.map(s => node(s, chosen, status, leader)))

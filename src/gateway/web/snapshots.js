@@ -1,11 +1,11 @@
 // The snapshots of a directory, and its snapshot schedule.
-import {failed, field, form, question, say} from './dialogs.js';
-import {refused} from './errors.js';
-import {DASH, joined, many, number, quoted} from './format.js';
-import {Refusal, again, ask, draw, live, send} from './live.js';
+import {ApiError, draw, fetchJson, poll, refetch, sendJson} from './api.js';
+import {field, form, question, showFailure, showSuccess} from './dialogs.js';
+import {errorPanel} from './errors.js';
+import {DASH, joined, number, plural, quoted} from './format.js';
 import {may} from './login.js';
 import {ROOT, leaf, nameOf, pathOf, view} from './paths.js';
-import {buttonsCell, cell, h, moment, nothing, table, waiting} from './ui.js';
+import {buttonsCell, cell, emptyPanel, h, table, timeTag, waiting} from './ui.js';
 
 const PERIODS = {hourly: 'Hourly', daily: 'Daily', weekly: 'Weekly', monthly: 'Monthly'};
 const ROWS = 200, KEEP_MAX = 4095;
@@ -25,9 +25,9 @@ const create = here => form({title: `Create a snapshot of ${quoted(pathOf(here))
   text: 'A snapshot is a read-only view of the directory and everything below it as they are now. It is kept until you delete it.',
   fields: field('Name', 'name', suggestedName(), {required: true, 'data-select': 99}), about: ({name}) => ({name, texts: TEXTS}),
   async submit({name}) {
-    await ask(`${api('snapshots', here)}?name=${encodeURIComponent(name)}`, {method: 'POST', wait: 120000});
-    say(`Created the snapshot ${quoted(name)}.`);
-    again(api('snapshots', here));
+    await fetchJson(`${api('snapshots', here)}?name=${encodeURIComponent(name)}`, {method: 'POST', wait: 120000});
+    showSuccess(`Created the snapshot ${quoted(name)}.`);
+    refetch(api('snapshots', here));
   }});
 
 async function remove(s, here) {
@@ -35,9 +35,9 @@ async function remove(s, here) {
     text: (s.mirror ? `Mirror ${s.mirror} needs this snapshot, and will fail until its copy is repaired. ` : '') +
       'File versions that exist only in this snapshot will be lost. This cannot be undone. ' +
       'The current files are not affected.'})) return;
-  await ask(`${api('snapshots', here)}?name=${leaf(s.href)}`, {method: 'DELETE'})
-    .then(() => say(`Deleted the snapshot ${quoted(s.name)}.`), e => failed(e, {name: s.name, texts: TEXTS}));
-  again(api('snapshots', here));
+  await fetchJson(`${api('snapshots', here)}?name=${leaf(s.href)}`, {method: 'DELETE'})
+    .then(() => showSuccess(`Deleted the snapshot ${quoted(s.name)}.`), e => showFailure(e, {name: s.name, texts: TEXTS}));
+  refetch(api('snapshots', here));
 }
 
 // ---- the schedule ----
@@ -46,7 +46,7 @@ function parseCount(period, typed) {
   const text = typed.trim().toLowerCase();
   if (text === 'all') return text;
   if (/^\d*$/.test(text) && Number(text) <= KEEP_MAX) return Number(text);
-  throw new Refusal(400, {message: `${PERIODS[period]}: enter a number up to ${KEEP_MAX} or “all”, or leave the field empty`});
+  throw new ApiError(400, {message: `${PERIODS[period]}: enter a number up to ${KEEP_MAX} or “all”, or leave the field empty`});
 }
 
 const editSchedule = (here, schedule) => form({title: `Snapshot schedule of ${quoted(pathOf(here))}`, button: 'Save',
@@ -56,16 +56,16 @@ const editSchedule = (here, schedule) => form({title: `Snapshot schedule of ${qu
     {placeholder: 'None'}))),
   async submit(values) {
     const counts = Object.keys(PERIODS).map(p => [p, parseCount(p, values[p])]).filter(c => c[1]);
-    if (counts.length) await send('PUT', api('schedule', here), Object.fromEntries(counts));
-    else if (schedule) await ask(api('schedule', here), {method: 'DELETE'});
-    say(counts.length ? 'Saved the schedule.' : 'The schedule is off. Existing snapshots are kept.');
-    again(api('snapshots', here));
+    if (counts.length) await sendJson('PUT', api('schedule', here), Object.fromEntries(counts));
+    else if (schedule) await fetchJson(api('schedule', here), {method: 'DELETE'});
+    showSuccess(counts.length ? 'Saved the schedule.' : 'The schedule is off. Existing snapshots are kept.');
+    refetch(api('snapshots', here));
   }});
 
 function describe(schedule) {
   if (!schedule) return 'No snapshots are scheduled for this directory.';
   const kept = Object.keys(PERIODS).filter(p => schedule[p]).map(p => `${schedule[p]} ${p}`);
-  return [`The schedule keeps ${joined(kept)} snapshots. The next one is due at `, moment(schedule.next), '.'];
+  return [`The schedule keeps ${joined(kept)} snapshots. The next one is due at `, timeTag(schedule.next), '.'];
 }
 
 // ---- the view ----
@@ -73,24 +73,24 @@ function describe(schedule) {
 const row = (s, here) => h('tr', {'data-key': s.href},
   h('th', {scope: 'row'}, h('a', {class: 'name', href: view(s.href)}, s.name),
     h('small', null, s.mirror ? `Held by mirror ${s.mirror}` : s.scheduled ? 'Scheduled' : 'Manual', !s.own && ', of a parent directory')),
-  cell('Created', moment(s.created, {seconds: true})),
-  cell('Expires', s.expires ? moment(s.expires) : s.mirror ? 'When the mirror releases it' : s.own || !s.scheduled ? 'Never' : DASH),
+  cell('Created', timeTag(s.created, {seconds: true})),
+  cell('Expires', s.expires ? timeTag(s.expires) : s.mirror ? 'When the mirror releases it' : s.own || !s.scheduled ? 'Never' : DASH),
   buttonsCell(h('a', {class: 'button', href: view(s.href), 'aria-label': `Browse ${s.name}`}, 'Browse'),
     s.own && may(s.mirror ? 'admin' : 'write') &&
       h('button', {class: 'danger', 'aria-label': `Delete ${s.name}`, onclick: () => remove(s, here)}, 'Delete')));
 
 export function snapshots(here) {
   if (at.here !== here) at = {here, shown: ROWS};
-  const {value, error} = live(api('snapshots', here), 10000);
-  if (error || !value) return error ? refused(error, {name: nameOf(here)}) : waiting();
+  const {value, error} = poll(api('snapshots', here), 10000);
+  if (error || !value) return error ? errorPanel(error, {name: nameOf(here)}) : waiting();
   const {snapshots: list, schedule} = value, more = list.length > at.shown;
   return [
     h('div', {class: 'title'}, h('div', null, h('h2', null, 'Snapshots'), h('p', {class: 'soft'}, describe(schedule))),
       may('write') && h('div', {class: 'row'}, h('button', {class: 'main', onclick: () => create(here)}, 'Create snapshot'),
         h('button', {onclick: () => editSchedule(here, schedule)}, schedule ? 'Edit schedule' : 'Set schedule'))),
-    more && h('p', {class: 'soft'}, `Showing the ${number(at.shown)} most recent of ${many(list.length, 'snapshot')}.`),
+    more && h('p', {class: 'soft'}, `Showing the ${number(at.shown)} most recent of ${plural(list.length, 'snapshot')}.`),
     list.length ? table('Snapshots', ['Name', 'Created', 'Expires', ''], list.slice(-at.shown).reverse().map(s => row(s, here)))
-      : nothing('This directory has no snapshots'),
+      : emptyPanel('This directory has no snapshots'),
     more && h('button', {onclick() { at.shown += ROWS; draw(); }}, 'Show more'),
   ];
 }

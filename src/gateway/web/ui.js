@@ -21,12 +21,12 @@ function nodes(list) {
   return list.flat(9).filter(c => c !== false && c != null && c !== '').map(c => c.nodeType ? c : document.createTextNode(visible(c)));
 }
 
-function alike(a, b) {
+function matches(a, b) {
   return a.nodeName === b.nodeName && (a.nodeType !== 1 || (a.id === b.id && a.getAttribute('data-key') === b.getAttribute('data-key')));
 }
 
 // Updates @old in place to match @now, which preserves focus, text selection and scroll positions.
-function become(old, now) {
+function patch(old, now) {
   if (now.same) return;
   if (old.nodeType !== 1) {
     if (old.data !== now.data) old.data = now.data;
@@ -45,8 +45,8 @@ export function fill(parent, ...list) {
   let at = parent.firstChild;
   for (const now of nodes(list)) {
     let old = at;
-    while (old && !alike(old, now)) old = old.nextSibling;
-    if (old) become(old, now);
+    while (old && !matches(old, now)) old = old.nextSibling;
+    if (old) patch(old, now);
     // Moving an element would take the focus from it, so the elements before it are removed instead.
     while (old && old !== at && old.contains(document.activeElement)) (at = at.nextSibling).previousSibling.remove();
     if (old && old === at) at = at.nextSibling;
@@ -61,7 +61,7 @@ export function fill(parent, ...list) {
 
 // Skips rebuilding a large element for as long as the values in @of stay the same.
 const made = new Map();
-export function unless(of, tag, key, make) {
+export function memoized(of, tag, key, make) {
   const had = made.get(key);
   if (had?.every((v, i) => v === of[i]) && document.getElementById(key)) return Object.assign(h(tag, {id: key}), {same: true});
   made.set(key, of);
@@ -82,7 +82,7 @@ const PATHS = {
 export const icon = (name, more = '') => h('svg', {class: `icon ${name} ${more}`.trim(), viewBox: '0 0 20 20', 'aria-hidden': 'true'},
   h('path', {d: PATHS[name]}));
 
-export const mark = () => h('svg', {class: 'sign', viewBox: '0 0 16 16', 'aria-hidden': 'true'},
+export const logo = () => h('svg', {class: 'sign', viewBox: '0 0 16 16', 'aria-hidden': 'true'},
   h('path', {d: 'M2 3.5h12M2 8h8.5M2 12.5h11'}));
 
 export const fileIcon = type => icon({directory: 'files', symlink: 'link'}[type] || 'file');
@@ -97,9 +97,10 @@ export function bar(ratio, text, kind = '') {
     'aria-label': text}, h('rect', {height: 8, width: full}));
 }
 
-export const moment = (when, options) => h('time', {title: timestamp(when, {seconds: true})}, timestamp(when, options));
+export const timeTag = (when, options) => h('time', {title: timestamp(when, {seconds: true})}, timestamp(when, options));
 export const waiting = (text = 'Loading…') => h('p', {class: 'waiting'}, text);
-export const nothing = (title, text) => h('section', {class: 'panel empty'}, h('h2', null, title), text && h('p', {class: 'soft'}, text));
+export const emptyPanel = (title, text) => h('section', {class: 'panel empty'}, h('h2', null, title),
+  text && h('p', {class: 'soft'}, text));
 export const notice = (kind, text, ...more) => h('div', {class: `notice ${kind}`, role: 'note'}, icon(kind),
   h('div', null, h('p', null, text), ...more));
 
@@ -114,7 +115,7 @@ export function table(name, columns, rows) {
 }
 export const cell = (column, ...children) => h('td', {'data-name': column}, h('div', null, ...children));
 // A cell with nothing to report. Cards omit it.
-export const idle = (column, text = DASH) => h('td', {'data-name': column, class: 'idle'}, h('div', null, text));
+export const emptyCell = (column, text = DASH) => h('td', {'data-name': column, class: 'idle'}, h('div', null, text));
 export const buttonsCell = (...buttons) => h('td', {class: 'buttons'}, h('div', null, ...buttons));
 
 // ---- commands ----

@@ -1,13 +1,13 @@
 // The previous versions of a file in snapshots and in the trash: viewing, downloading and restoring them.
-import {failed, question, say} from './dialogs.js';
-import {refused} from './errors.js';
-import {joined, many, number, quoted, size, timestamp} from './format.js';
+import {changed, fetchJson} from './api.js';
+import {question, showFailure, showSuccess} from './dialogs.js';
+import {errorPanel} from './errors.js';
+import {joined, number, plural, quoted, size, timestamp} from './format.js';
 import {reload} from './listing.js';
-import {ask, changed} from './live.js';
 import {may} from './login.js';
 import {parent} from './paths.js';
 import {preview} from './preview.js';
-import {retention} from './removed.js';
+import {retention} from './trash.js';
 import {h, waiting} from './ui.js';
 
 const ROWS = 500, NAMES = 3; // versions that are listed, and snapshots that are named in one row
@@ -17,7 +17,7 @@ let current = {}; // {href, list, error, previewed}
 export async function loadVersions(href) {
   const c = current = {href};
   try {
-    c.list = (await ask(`${href}?versions`, {wait: 60000})).versions;
+    c.list = (await fetchJson(`${href}?versions`, {wait: 60000})).versions;
   } catch (e) {
     c.error = e;
   }
@@ -29,9 +29,9 @@ const when = v => timestamp(v.when, {seconds: true});
 async function restore({name, href}, v) {
   const text = `The current version will be replaced by that of ${when(v)}. ${await retention([parent(href)], 'the replaced version')}`;
   if (!await question({title: `Restore this version of ${quoted(name)}?`, text, buttons: [['yes', 'Restore', 'main']]})) return;
-  await ask(`${href}?${v.snapshot ? `version=${v.href.match(/\/\.snapshots\/([^/]+)/)[1]}` : `restore=${v.id}&over`}`,
+  await fetchJson(`${href}?${v.snapshot ? `version=${v.href.match(/\/\.snapshots\/([^/]+)/)[1]}` : `restore=${v.id}&over`}`,
     {method: 'POST', wait: 600000});
-  say(`Restored ${quoted(name)} to the version of ${when(v)}.`);
+  showSuccess(`Restored ${quoted(name)} to the version of ${when(v)}.`);
   reload();
   await loadVersions(href);
 }
@@ -51,16 +51,16 @@ function row(file, v) {
       h('button', {'aria-label': label('Preview'), 'aria-expanded': String(open),
         onclick() { current.previewed = open ? null : v; changed(); }}, 'Preview'),
       h('a', {class: 'button', href: v.href, download: file.name, 'aria-label': label('Download')}, 'Download')],
-    v.when && may('write') && h('button', {'aria-label': label('Restore'), onclick: () => restore(file, v).catch(e => failed(e, file))},
-      'Restore'),
+    v.when && may('write') && h('button', {'aria-label': label('Restore'),
+      onclick: () => restore(file, v).catch(e => showFailure(e, file))}, 'Restore'),
     open && preview({name: file.name, href: v.href, size: v.size, etag: v.when}));
 }
 
 export function versions(file) {
   const {list, error} = current;
-  if (!list) return error ? refused(error, file) : waiting();
+  if (!list) return error ? errorPanel(error, file) : waiting();
   return h('section', {class: 'versions', 'aria-label': `Versions of ${file.name}`},
-    list.length > ROWS && h('p', {class: 'soft'}, `Showing the ${number(ROWS)} most recent of ${many(list.length, 'version')}.`),
+    list.length > ROWS && h('p', {class: 'soft'}, `Showing the ${number(ROWS)} most recent of ${plural(list.length, 'version')}.`),
     list.some(v => v.when) ? h('ul', null, list.slice(0, ROWS).map(v => row(file, v)))
       : h('p', {class: 'soft'}, 'No snapshot has a different version of this file, and there is none in the trash.'));
 }

@@ -1,9 +1,9 @@
 // Where the replicas of a file are, whether they match, and what the loss of a node would mean.
-import {settle} from './act.js';
-import {refused} from './errors.js';
-import {joined, many, number} from './format.js';
-import {ask, changed} from './live.js';
-import {bar, command, h, moment, state, waiting} from './ui.js';
+import {awaitJob} from './actions.js';
+import {changed, fetchJson} from './api.js';
+import {errorPanel} from './errors.js';
+import {joined, number, plural} from './format.js';
+import {bar, command, h, state, timeTag, waiting} from './ui.js';
 
 let current = {}; // {href, explain, verify, error, progress, busy}
 
@@ -12,7 +12,8 @@ export async function loadReplicas(href, what) {
   const c = current = {href, explain: what === 'verify' && current.href === href && current.explain, busy: what};
   changed();
   try {
-    c[what] = await settle(await ask(href.replace('/files/', `/api/v1/${what}/`)), progress => { c.progress = progress; changed(); });
+    c[what] = await awaitJob(await fetchJson(href.replace('/files/', `/api/v1/${what}/`)),
+      progress => { c.progress = progress; changed(); });
   } catch (e) {
     c.error = e;
   }
@@ -31,12 +32,12 @@ function explained({chunks, if_died: died, waiting: unreadable, next}) {
   const differ = chunks.filter(c => new Set(online(c).map(r => String(r.version))).size > 1).length;
   const scrubbed = Math.min(...replicas.map(r => r.verified)), risky = died.filter(d => d.waits || d.alone);
   return h('ul', null,
-    unreadable > 0 && item('error', `${many(unreadable, 'chunk')} cannot be read`),
-    item(down.length ? 'warning' : 'ok', [`${many(chunks[0].copies.length, 'replica')} of ${many(chunks.length, 'chunk')}, on `,
+    unreadable > 0 && item('error', `${plural(unreadable, 'chunk')} cannot be read`),
+    item(down.length ? 'warning' : 'ok', [`${plural(chunks[0].copies.length, 'replica')} of ${plural(chunks.length, 'chunk')}, on `,
       nodeList(nodesWith(replicas)), down.length > 0 && `; ${nodeList(down)} ${down.length > 1 ? 'are' : 'is'} down`]),
-    !unreadable && (differ ? item('wait', `Outdated replicas of ${many(differ, 'chunk')} are being resynchronized`)
+    !unreadable && (differ ? item('wait', `Outdated replicas of ${plural(differ, 'chunk')} are being resynchronized`)
       : item('ok', `All ${down.length ? 'online ' : ''}replicas have the same version`)),
-    !down.length && item('info', scrubbed ? ['All replicas have been scrubbed since ', moment(scrubbed / 1e6)]
+    !down.length && item('info', scrubbed ? ['All replicas have been scrubbed since ', timeTag(scrubbed / 1e6)]
       : 'Some replicas have not been scrubbed yet'),
     !unreadable && (risky.length ? risky.map(d => item('warning', `If storage node ${d.node} failed now: ${d.text}`))
       : item('ok', 'The file stays available if any one of these nodes fails')),
@@ -44,14 +45,14 @@ function explained({chunks, if_died: died, waiting: unreadable, next}) {
 }
 
 const verified = v => h('ul', null,
-  v.alike ? item('ok', `Verified: all replicas match (${many(v.copies_read, 'block')} read)`)
+  v.alike ? item('ok', `Verified: all replicas match (${plural(v.copies_read, 'block')} read)`)
     : item('warning', 'Verification found problems'),
   v.problems.slice(0, 20).map(p => h('li', {class: 'soft'}, `Storage node ${p.node}, chunk ${p.chunk}, block ${p.block}: ${p.what}`)));
 
 export function replicas({name, href}) {
   const {explain, verify, error, busy, progress} = current;
   return h('section', {class: 'copies', 'aria-label': `Replicas of ${name}`}, explain && explained(explain), verify && verified(verify),
-    error && refused(error, {name}),
+    error && errorPanel(error, {name}),
     busy && (progress?.of ? bar(progress.done / progress.of, `${number(progress.done)} of ${number(progress.of)} chunks`) : waiting()),
     h('div', {class: 'row'}, h('button', {disabled: !!busy, onclick: () => loadReplicas(href, 'verify')}, 'Verify'),
       h('p', {class: 'soft'}, 'On a mount: ', command('tercet verify FILE'))));

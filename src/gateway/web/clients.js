@@ -1,32 +1,32 @@
 // The clients that are connected to the cluster: mounts and gateways.
-import {refused} from './errors.js';
-import {duration, latency, many, number, opsRate, size, throughput} from './format.js';
-import {live} from './live.js';
-import {cell, h, idle, moment, state, table, waiting} from './ui.js';
+import {poll} from './api.js';
+import {errorPanel} from './errors.js';
+import {duration, latency, number, opsRate, plural, size, throughput} from './format.js';
+import {cell, emptyCell, h, state, table, timeTag, waiting} from './ui.js';
 
 const rate = (column, value, format, more) => value > 0 ? cell(column, format(value), more && h('small', null, more))
-  : idle(column, format(value));
+  : emptyCell(column, format(value));
 
 function row(m) {
   const [, machine, where] = m.client.match(/^([^:]*):(.*)$/) || [null, m.client, ''];
   return h('tr', {'data-key': String(m.session)},
     h('th', {scope: 'row'}, machine, h('small', null, m.kind === 'gateway' ? where.replace(/^gateway:/, 'Gateway at ') : where)),
     cell('State', m.silent ? state('warning', `Not responding for ${duration(m.silent_ms / 1000)}`)
-      : m.mute ? state('warning', `Cannot reach ${many(m.mute, 'storage node')}`) : state('ok', 'Connected')),
-    cell('Since', moment(m.opened / 1e6)),
-    m.version ? cell('Version', m.version, h('small', null, m.build_commit)) : idle('Version'),
+      : m.mute ? state('warning', `Cannot reach ${plural(m.mute, 'storage node')}`) : state('ok', 'Connected')),
+    cell('Since', timeTag(m.opened / 1e6)),
+    m.version ? cell('Version', m.version, h('small', null, m.build_commit)) : emptyCell('Version'),
     rate('Read', m.read, throughput),
     rate('Write', m.written, throughput, m.dirty_bytes > 0 && `${size(m.dirty_bytes)} not yet flushed`),
     rate('Operations', m.operations, opsRate, `p99 latency ${latency(m.slowest)}`));
 }
 
-export function mounts({health}) {
+export function clients({health}) {
   if (health.noMetadata) return [h('h1', null, 'Clients'),
     h('p', {class: 'soft'}, 'The list of clients is unknown until the metadata cluster has a leader.')];
-  const {value, error} = live('/api/v1/mounts');
+  const {value, error} = poll('/api/v1/mounts');
   return [
     h('div', {class: 'title'}, h('h1', null, 'Clients'), value && h('p', {class: 'soft'}, `${number(value.count)} connected`)),
     value ? table('Clients', ['Client', 'State', 'Since', 'Version', 'Read', 'Write', 'Operations'], value.mounts.map(row))
-      : error ? refused(error) : waiting(),
+      : error ? errorPanel(error) : waiting(),
   ];
 }

@@ -1,34 +1,34 @@
 // Administrative actions. Each first explains what will happen and shows the equivalent command.
-import {failed, question, say} from './dialogs.js';
-import {duration, many, percent} from './format.js';
-import {Refusal, STATUS, again, ask} from './live.js';
+import {ApiError, STATUS, fetchJson, refetch} from './api.js';
+import {question, showFailure, showSuccess} from './dialogs.js';
+import {duration, percent, plural} from './format.js';
 import {may} from './login.js';
 import {bar, h} from './ui.js';
 
 const pause = ms => new Promise(resolve => setTimeout(resolve, ms));
 
 // The gateway turns a request that takes more than two seconds into a job. Waits for that job and returns its result.
-export async function settle(job, progress) {
-  for (; job.state === 'running'; job = await ask(job.href)) {
+export async function awaitJob(job, progress) {
+  for (; job.state === 'running'; job = await fetchJson(job.href)) {
     progress?.(job.progress);
     await pause(1000);
   }
-  if (job.status >= 400) throw new Refusal(job.status, job.result);
+  if (job.status >= 400) throw new ApiError(job.status, job.result);
   return job.result || job;
 }
 
 // An action with @started continues in the background. For any other, this waits for the result.
 async function perform({name, title, text, shell, address, kind, started}) {
   if (!await question({title, text, shell, buttons: [['yes', name, `main ${kind || ''}`]]})) return;
-  const job = await ask(address, {method: 'POST'}), {message} = started ? {message: started} : await settle(job);
-  say(message && message !== 'done' ? message : `${name} complete.`);
-  again(STATUS);
+  const job = await fetchJson(address, {method: 'POST'}), {message} = started ? {message: started} : await awaitJob(job);
+  showSuccess(message && message !== 'done' ? message : `${name} complete.`);
+  refetch(STATUS);
 }
-export const button = action => h('button', {class: action.kind, onclick: () => perform(action).catch(failed)}, action.name);
+export const button = action => h('button', {class: action.kind, onclick: () => perform(action).catch(showFailure)}, action.name);
 
 // ---- storage nodes ----
 
-export const groups = s => s.pgs + s.coming;
+export const groupCount = s => s.pgs + s.coming;
 
 export function nodeActions(s, leader) {
   const n = s.node, node = `storage node ${n}`, up = s.state === 'up';
@@ -42,7 +42,7 @@ export function nodeActions(s, leader) {
     s.admin !== 'drain' && {name: 'Drain', title: `Drain ${node}?`, route: 'drain', shell: `node drain ${n}`,
       started: `${node} is being drained.`,
       text: 'Its replicas move to other nodes, and files stay available meanwhile. Once it is empty, you can remove it.'},
-    s.admin === 'drain' && {name: groups(s) ? 'Stop draining' : 'Return to service', title: `Return ${node} to service?`,
+    s.admin === 'drain' && {name: groupCount(s) ? 'Stop draining' : 'Return to service', title: `Return ${node} to service?`,
       route: 'drain/stop', shell: `node drain ${n} --cancel`, started: `${node} is back in service.`,
       text: 'Data is rebalanced so that it holds its share again.'},
     up && !s.scrub.permille && {name: 'Scrub', title: `Scrub ${node}?`, route: 'scrub', shell: `scrub node ${n}`,
@@ -53,16 +53,16 @@ export function nodeActions(s, leader) {
     leader.newcomers.some(o => o.node === n) && {name: 'Replace disk', title: `Replace the disk of ${node}?`, route: 'replace',
       shell: `node replace ${n}`, kind: 'danger', started: `${node} is being rebuilt.`,
       text: 'The data on its old disk is abandoned. The node starts with an empty directory and is rebuilt from the other replicas.'},
-    !groups(s) && (s.admin === 'drain' || !up) && {name: 'Remove', title: `Remove ${node}?`, route: 'remove', shell: `node remove ${n}`,
+    !groupCount(s) && (s.admin === 'drain' || !up) && {name: 'Remove', title: `Remove ${node}?`, route: 'remove', shell: `node remove ${n}`,
       kind: 'danger', started: `${node} was removed.`, text: 'It holds no replicas and will be removed from the cluster.'},
   ].filter(a => a).map(a => ({...a, address: `/api/v1/nodes/${n}/${a.route}`, shell: `tercet ${a.shell}`}));
 }
 
 export function draining(s, leader) {
-  const left = groups(s), {of = left, since_ms: since = 0} = s.drain || {}, part = of > left ? 1 - left / of : 0;
+  const left = groupCount(s), {of = left, since_ms: since = 0} = s.drain || {}, part = of > left ? 1 - left / of : 0;
   if (s.admin !== 'drain' || !left) return null;
   return h('div', {class: 'progress', 'data-key': `drain ${s.node}`}, h('p', null, h('b', null, `Draining storage node ${s.node}`), ' ',
-    h('span', {class: 'soft'}, `${many(left, 'placement group')} left`,
+    h('span', {class: 'soft'}, `${plural(left, 'placement group')} left`,
       part > 0 && `, about ${duration(since / 1000 * (1 - part) / part)}`)),
   bar(part, `${percent(part)} done`), may('admin') && button(nodeActions(s, leader).find(a => a.route === 'drain/stop')));
 }

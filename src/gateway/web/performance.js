@@ -1,9 +1,9 @@
 // Throughput and latency over time, and what other settings would cost or save.
+import {draw, fetchJson, poll, refetch} from './api.js';
 import {chart} from './chart.js';
-import {failed, question} from './dialogs.js';
-import {refused} from './errors.js';
-import {duration, latency, many, opsRate, sentence, throughput} from './format.js';
-import {again, ask, draw, live} from './live.js';
+import {question, showFailure} from './dialogs.js';
+import {errorPanel} from './errors.js';
+import {duration, latency, opsRate, plural, sentence, throughput} from './format.js';
 import {may} from './login.js';
 import {cell, h, table, waiting} from './ui.js';
 
@@ -22,8 +22,8 @@ function join(old, now) {
   return both;
 }
 
-export const history = (span = 'hour') => live(`/api/v1/history?span=${span}`, span === 'hour' ? 5000 : 60000,
-  async (address, had) => join(had, await ask(had ? `${address}&after=${had.end}` : address)));
+export const history = (span = 'hour') => poll(`/api/v1/history?span=${span}`, span === 'hour' ? 5000 : 60000,
+  async (address, had) => join(had, await fetchJson(had ? `${address}&after=${had.end}` : address)));
 export const points = ({end, step}, values) => values.map((v, i) => [1000 * (end - (values.length - 1 - i) * step), v]);
 
 function charts(d) {
@@ -41,33 +41,33 @@ async function measure() {
     text: 'This writes 64 MiB to a temporary file and reads it back. It takes at most 5 seconds.'})) return;
   measuring = true;
   draw();
-  try { await ask(TRADEOFFS, {method: 'POST'}); } finally { measuring = false; draw(); }
-  await again(TRADEOFFS);
+  try { await fetchJson(TRADEOFFS, {method: 'POST'}); } finally { measuring = false; draw(); }
+  await refetch(TRADEOFFS);
 }
 
 const choice = c => h('tr', {'data-key': c.choice}, h('th', {scope: 'row'}, c.choice, h('small', null, sentence(c.changed_by))),
   cell('Current', sentence(c.now)),
-  cell('Measured', sentence(c.said), h('small', null, `${many(c.samples, 'sample')}${c.period ? ` in ${duration(c.period)}` : ''}`)));
+  cell('Measured', sentence(c.said), h('small', null, `${plural(c.samples, 'sample')}${c.period ? ` in ${duration(c.period)}` : ''}`)));
 
 function tradeoffs() {
-  const {value, error} = live(TRADEOFFS, 30000);
-  if (!value) return error ? refused(error) : waiting();
+  const {value, error} = poll(TRADEOFFS, 30000);
+  if (!value) return error ? errorPanel(error) : waiting();
   const measured = value.choices.filter(c => c.enough), missing = value.choices.length - measured.length;
   return [measured.length > 0 && table('Trade-offs', ['Setting', 'Current', 'Measured'], measured.map(choice)),
     missing > 0 && h('p', {class: 'soft'}, 'There has not been enough activity yet to evaluate ',
-      measured.length ? many(missing, 'more setting') : 'any setting', '.')];
+      measured.length ? plural(missing, 'more setting') : 'any setting', '.')];
 }
 
-export function speed({health}, rest) {
+export function performancePage({health}, rest) {
   const span = rest === 'day' ? 'day' : 'hour', past = history(span);
   const pick = (name, href, own) => h('a', {class: 'button', href, 'aria-current': String(own === span)}, name);
   return [
     h('div', {class: 'title'}, h('h1', null, 'Performance'),
       h('div', {class: 'row pick'}, pick('Last hour', '#/speed', 'hour'), pick('Last 24 hours', '#/speed/day', 'day'))),
-    past.value ? charts(past.value) : past.error ? refused(past.error) : waiting(),
+    past.value ? charts(past.value) : past.error ? errorPanel(past.error) : waiting(),
     !health.noMetadata && h('section', null, h('div', {class: 'title'},
       h('div', null, h('h2', null, 'Trade-offs'), h('p', {class: 'soft'}, 'What other settings would cost or save on this cluster')),
-      may('write') && h('button', {disabled: measuring || health.noData, onclick: () => measure().catch(failed)},
+      may('write') && h('button', {disabled: measuring || health.noData, onclick: () => measure().catch(showFailure)},
         measuring ? 'Measuring…' : 'Measure now')), tradeoffs()),
   ];
 }

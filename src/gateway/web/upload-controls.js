@@ -1,11 +1,11 @@
 // The controls for uploads: file pickers, drag and drop, and progress.
-import {failed} from './dialogs.js';
+import {showFailure} from './dialogs.js';
 import {explain} from './errors.js';
-import {duration, many, number, percent, throughput} from './format.js';
+import {duration, number, percent, plural, throughput} from './format.js';
 import {reload} from './listing.js';
 import {refreshSpace} from './quotas.js';
 import {bar, h, state} from './ui.js';
-import {LARGE, begin, chosen, dropped, forget, onUploaded, pause, progress, resume, stop, uploads} from './uploads.js';
+import {LARGE, chosen, dropped, enqueue, forget, onUploaded, pause, progress, resume, stop, uploads} from './upload-queue.js';
 
 const FAILURES_SHOWN = 20;
 
@@ -14,7 +14,7 @@ onUploaded(refreshSpace);
 
 const picker = (text, kind, here, more) => h('label', {class: `button ${kind}`}, text,
   h('input', {type: 'file', class: 'unseen', multiple: true, ...more,
-    onchange() { if (this.files.length) begin(chosen(this), here); this.value = ''; }}));
+    onchange() { if (this.files.length) enqueue(chosen(this), here); this.value = ''; }}));
 export const uploadButtons = here => [picker('Upload', 'main', here), picker('Upload directory', 'wide', here, {webkitdirectory: true})];
 
 const button = (text, fn, item) => h('button', {class: 'quiet', 'aria-label': `${text}: ${item.name}`, onclick: () => fn(item)}, text);
@@ -27,7 +27,7 @@ export function uploadProgress(here) {
   const {total, sent, speed, left} = progress(), count = of('waiting').length + active.length, busy = of('going').length > 0;
   return h('section', {class: 'panel sending', 'aria-label': 'Uploads', 'data-key': 'uploads'},
     active.length > 0 && h('div', null, h('p', null,
-      h('b', null, `${busy ? 'Uploading' : 'Paused:'} ${count > 1 ? many(count, 'file') : active[0].name}`), ' ',
+      h('b', null, `${busy ? 'Uploading' : 'Paused:'} ${count > 1 ? plural(count, 'file') : active[0].name}`), ' ',
       busy && speed > 0 && h('span', {class: 'soft'}, `${throughput(speed)}, ${left < 5 ? 'a few seconds' : duration(left)} left`)),
     bar(sent / total, `${percent(sent / total)} sent`)),
     h('ul', null, active.map(u => h('li', {'data-key': u.target}, h('span', null, u.name),
@@ -51,6 +51,6 @@ function drag(e) {
   document.body.classList.toggle('over', !!here && e.type === 'dragover');
   leaving = setTimeout(() => document.body.classList.remove('over'), 300);
   if (!here) e.dataTransfer.dropEffect = 'none';
-  else if (e.type === 'drop') dropped(e.dataTransfer).then(list => begin(list, here)).catch(failed);
+  else if (e.type === 'drop') dropped(e.dataTransfer).then(list => enqueue(list, here)).catch(showFailure);
 }
 for (const type of ['dragover', 'drop']) addEventListener(type, drag);

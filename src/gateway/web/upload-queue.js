@@ -1,8 +1,8 @@
 // Files on their way to the cluster, two at a time. They go on while other pages are looked at.
-import {complain, question, say} from './dialogs.js';
+import {ApiError, draw, fetchJson} from './api.js';
+import {question, showError, showSuccess} from './dialogs.js';
 import {explain} from './errors.js';
-import {many, number, quoted} from './format.js';
-import {Refusal, ask, draw} from './live.js';
+import {number, plural, quoted} from './format.js';
 import {encode} from './paths.js';
 
 const AT_ONCE = 2;
@@ -26,9 +26,9 @@ function send(item, method, address, headers, body) {
       if (request.status < 300) return resolve(request);
       let said = {};
       try { said = JSON.parse(request.responseText); } catch { /* a proxy's own words */ }
-      reject(new Refusal(request.status, said));
+      reject(new ApiError(request.status, said));
     };
-    request.onerror = request.onabort = () => reject(new Refusal(0, {error: 'network'}));
+    request.onerror = request.onabort = () => reject(new ApiError(0, {error: 'network'}));
     request.send(body);
   });
 }
@@ -41,25 +41,25 @@ function redraw() {
 // ---- one file ----
 
 // What passes is waited for: a gateway that starts again, a closed lid, a leader that is being elected.
-async function patiently(item, fn) {
+async function withRetries(item, fn) {
   for (let tries = 0, before = item.sent; ; tries++) {
     try {
       return await fn();
     } catch (e) {
-      const passes = !e.status || e.status === 423 || e.code === 'offset' || [502, 503, 504].includes(e.status);
-      if (!passes || item.state !== 'going') throw e;
+      const transient = !e.status || e.status === 423 || e.code === 'offset' || [502, 503, 504].includes(e.status);
+      if (!transient || item.state !== 'going') throw e;
       item.trouble = e;
     }
     if (item.sent > before) tries = 0;
     before = item.sent;
     redraw();
     await new Promise(resolve => setTimeout(resolve, Math.min(5000, 500 * 2 ** tries)));
-    if (item.state !== 'going') throw new Refusal(0, {message: 'stopped'});
+    if (item.state !== 'going') throw new ApiError(0, {message: 'stopped'});
   }
 }
 
 const time = item => String(Math.floor(item.file.lastModified / 1000));
-const whole = (item, only) => {
+const uploadWhole = (item, only) => {
   item.sent = 0;
   return send(item, 'PUT', item.target, {...only, 'X-OC-Mtime': time(item), ...(item.file.type && {'Content-Type': item.file.type})},
     item.file);
@@ -73,18 +73,18 @@ async function directory(item) {
   }
 }
 
-const memory = item => `upload ${item.target} ${item.size} ${time(item)}`; // also a later visit goes on with the same file
+const storageKey = item => `upload ${item.target} ${item.size} ${time(item)}`; // also a later visit goes on with the same file
 const bytes = address => address.replace(/%(..)/g, (_, hex) => String.fromCharCode(parseInt(hex, 16)));
 const pairs = values => Object.entries(values).filter(v => v[1]).map(([key, value]) => `${key} ${btoa(value)}`).join();
 
 function forgetParts(item) {
-  const address = localStorage[memory(item)];
-  delete localStorage[memory(item)];
-  if (address) ask(address, {method: 'DELETE', headers: TUS}).catch(() => { /* it ends by itself after a day */ });
+  const address = localStorage[storageKey(item)];
+  delete localStorage[storageKey(item)];
+  if (address) fetchJson(address, {method: 'DELETE', headers: TUS}).catch(() => { /* it ends by itself after a day */ });
 }
 
-async function inPieces(item, only) {
-  const key = memory(item);
+async function uploadResumable(item, only) {
+  const key = storageKey(item);
   if (!localStorage[key]) {
     const answer = await send(item, 'POST', '/uploads', {...TUS, ...only, 'Upload-Length': item.size,
       'Upload-Metadata': pairs({path: bytes(item.target.slice('/files/'.length)), filetype: item.file.type, mtime: time(item)})});
@@ -100,7 +100,7 @@ async function inPieces(item, only) {
     delete localStorage[key];
   } catch (e) {
     if ([404, 410, 412].includes(e.status)) forgetParts(item);
-    throw e.status === 404 ? new Refusal(0, {message: 'the partial upload has expired, so it starts again'}) : e;
+    throw e.status === 404 ? new ApiError(0, {message: 'the partial upload has expired, so it starts again'}) : e;
   }
 }
 
@@ -112,14 +112,14 @@ function mayReplace(item) {
 }
 
 async function upload(item) {
-  const way = !item.file ? directory : item.size < LARGE ? whole : inPieces;
+  const method = !item.file ? directory : item.size < LARGE ? uploadWhole : uploadResumable;
   item.state = 'going';
   try {
-    await patiently(item, () => way(item, item.batch.replace ? {} : {'If-None-Match': '*'})).catch(async e => {
+    await withRetries(item, () => method(item, item.batch.replace ? {} : {'If-None-Match': '*'})).catch(async e => {
       if (e.status !== 412) throw e;
       if (await mayReplace(item) !== 'replace') { item.state = 'skipped'; throw e; }
       item.batch.replace = true;
-      return patiently(item, () => way(item, {}));
+      return withRetries(item, () => method(item, {}));
     });
     item.state = 'done';
   } catch (e) {
@@ -143,9 +143,9 @@ function next() {
 function end() {
   const done = uploads.filter(u => u.state === 'done'), failures = uploads.filter(u => u.state === 'failed' && !u.reported);
   const all = done.length + failures.length;
-  if (failures.length) complain(...(all > 1 ? [`Uploaded ${number(done.length)} of ${many(all, 'file')}.`] : []),
+  if (failures.length) showError(...(all > 1 ? [`Uploaded ${number(done.length)} of ${plural(all, 'file')}.`] : []),
     ...explain(failures[0].error, failures[0]));
-  else if (done.length) say(`Uploaded ${done.length === 1 ? quoted(done[0].name) : many(done.length, 'file')}.`);
+  else if (done.length) showSuccess(`Uploaded ${done.length === 1 ? quoted(done[0].name) : plural(done.length, 'file')}.`);
   for (const u of failures) u.reported = true;
   uploads.splice(0, uploads.length, ...uploads.filter(u => u.state === 'failed'));
   at = uploads.length;
@@ -154,7 +154,7 @@ function end() {
 }
 
 // @list: of {path, file}; path may have directories, which are made. @where: address of a directory.
-export function begin(list, where) {
+export function enqueue(list, where) {
   const batch = {};
   for (const {path, file} of list)
     uploads.push({name: path, from: where.length, target: where + path.split('/').map(encode).join('/'), file, size: file?.size || 0,

@@ -5,7 +5,7 @@ const known = new Map(); // by address: {value, at, error, used, busy, stale, ti
 let drawn = () => {}, turn = 0;
 
 // A failed request. The status is 0 if there was no response.
-export class Refusal extends Error {
+export class ApiError extends Error {
   constructor(status, body) {
     super(body.message || `the gateway responded with status ${status}`);
     this.status = status;
@@ -22,24 +22,24 @@ export async function request(address, options = {}) {
       headers: {Accept: 'application/json', 'X-Tercet': '1', ...options.headers}});
     bytes = new Uint8Array(await response.arrayBuffer());
   } catch (e) {
-    throw new Refusal(0, {error: e.name === 'TimeoutError' ? 'timeout' : 'network', message: e.message});
+    throw new ApiError(0, {error: e.name === 'TimeoutError' ? 'timeout' : 'network', message: e.message});
   }
-  if (!response.ok) throw new Refusal(response.status, json({response, bytes}));
+  if (!response.ok) throw new ApiError(response.status, json({response, bytes}));
   return {response, bytes};
 }
 
 const json = ({response, bytes}) => bytes.length && response.headers.get('Content-Type')?.startsWith('application/json')
   ? JSON.parse(new TextDecoder().decode(bytes)) : {};
 
-export const ask = (address, options) => request(address, options).then(json);
-export const send = (method, address, body) => ask(address, {method, headers: {'Content-Type': 'application/json'},
+export const fetchJson = (address, options) => request(address, options).then(json);
+export const sendJson = (method, address, body) => fetchJson(address, {method, headers: {'Content-Type': 'application/json'},
   body: JSON.stringify(body)});
 
 // Fetches a list page by page, until it has @limit entries or @each returns false. Resolves to the last page with all the entries.
-export async function pages(address, limit, each) {
+export async function fetchPages(address, limit, each) {
   const entries = [];
   for (let after = ''; ;) {
-    const page = await ask(after ? `${address}${address.includes('?') ? '&' : '?'}after=${encodeURIComponent(after)}` : address);
+    const page = await fetchJson(after ? `${address}${address.includes('?') ? '&' : '?'}after=${encodeURIComponent(after)}` : address);
     entries.push(...page.entries);
     after = page.next;
     if (!after || entries.length >= limit || each?.(entries) === false) return {...page, entries, partial: !!after};
@@ -57,7 +57,7 @@ async function refresh(address, d) {
     d.error = null;
   } catch (e) {
     d.error = e;
-    if (e.status === 401 && address !== ME) again(ME); // The session has expired.
+    if (e.status === 401 && address !== ME) refetch(ME); // The session has expired.
   }
   d.busy = false;
   if (d.used === turn) drawn();
@@ -67,7 +67,7 @@ async function refresh(address, d) {
 // The document at @address, fetched again every @every ms for as long as the visible page calls this.
 // Returns {value, at, error}. The value is undefined until the first response, and is kept when a later request fails.
 // @load(address, previous value) replaces the plain request.
-export function live(address, every = 2000, load = a => ask(a)) {
+export function poll(address, every = 2000, load = a => fetchJson(a)) {
   let d = known.get(address);
   if (!d) known.set(address, d = {});
   const asleep = d.used !== turn && d.used !== turn - 1;
@@ -80,15 +80,15 @@ export function live(address, every = 2000, load = a => ask(a)) {
 }
 
 // Fetches a document again after a change. A request that is already in flight may predate the change, so another follows it.
-export function again(address) {
+export function refetch(address) {
   const d = known.get(address);
   if (!d) return undefined;
   d.stale = true;
   return refresh(address, d);
 }
 
-// @render shows the page, and its calls of live() determine which documents are kept up to date.
-export function begin(render) {
+// @render shows the page, and its calls of poll() determine which documents are kept up to date.
+export function startPolling(render) {
   drawn = () => {
     turn++;
     render();

@@ -1,13 +1,13 @@
 // The trash of a directory: what was deleted in or below it, by whom, and restoring it.
-import {failed, say} from './dialogs.js';
-import {refused} from './errors.js';
-import {DASH, duration, many, number, quoted, size} from './format.js';
+import {draw, fetchJson, fetchPages, poll, refetch} from './api.js';
+import {showFailure, showSuccess} from './dialogs.js';
+import {errorPanel} from './errors.js';
+import {DASH, duration, number, plural, quoted, size} from './format.js';
 import {reload} from './listing.js';
-import {again, ask, draw, live, pages} from './live.js';
 import {may} from './login.js';
 import {nameOf} from './paths.js';
 import {refreshSpace} from './quotas.js';
-import {buttonsCell, cell, fileIcon, h, moment, nothing, notice, table, waiting} from './ui.js';
+import {buttonsCell, cell, emptyPanel, fileIcon, h, notice, table, timeTag, waiting} from './ui.js';
 
 const LIMIT = 5000, ROWS = 200; // entries that are kept in memory, and rows that are rendered at a time
 
@@ -15,7 +15,7 @@ let at = {}; // {here, filter, shown}
 
 // Tells a user who is about to delete or replace @what whether that can be undone, by the retention of each of @directories.
 export async function retention(directories, what) {
-  const lists = await Promise.all([...new Set(directories)].map(d => ask(`${d}?removed`, {wait: 10000}))).catch(() => null);
+  const lists = await Promise.all([...new Set(directories)].map(d => fetchJson(`${d}?removed`, {wait: 10000}))).catch(() => null);
   if (!lists) return 'The trash could not be checked, so this may be permanent.';
   const periods = lists.map(l => l.keep_seconds), shortest = Math.min(...periods), differ = periods.some(p => p !== shortest);
   if (shortest) return `You can restore ${what} from the trash for ${differ ? 'at least ' : ''}${duration(shortest)}.`;
@@ -23,7 +23,7 @@ export async function retention(directories, what) {
 }
 
 async function load(address) {
-  const list = await pages(address, LIMIT);
+  const list = await fetchPages(address, LIMIT);
   list.entries.sort((a, b) => b.removed.localeCompare(a.removed));
   return list;
 }
@@ -31,27 +31,27 @@ async function load(address) {
 async function restore(e, address) {
   const texts = {exists: it => [`${it} cannot be restored, because that name is in use again.`, 'Rename the existing one first.']};
   try {
-    await ask(`${e.href}?restore=${e.id}`, {method: 'POST', wait: 600000});
-    say(`Restored ${quoted(e.name)}.`);
+    await fetchJson(`${e.href}?restore=${e.id}`, {method: 'POST', wait: 600000});
+    showSuccess(`Restored ${quoted(e.name)}.`);
   } catch (error) {
-    failed(error, {name: e.name, texts});
+    showFailure(error, {name: e.name, texts});
   }
-  again(address);
+  refetch(address);
   reload();
   refreshSpace();
 }
 
 const row = (e, address) => h('tr', {'data-key': `${e.href} ${e.id}`},
   h('th', {scope: 'row'}, h('div', {class: 'named'}, fileIcon(e.type), h('span', null, e.name))),
-  cell('Size', size(e.size), e.type === 'directory' && h('small', null, many(e.files, 'file'))),
-  cell('Deleted', moment(e.removed, {seconds: true}), h('small', null, 'expires ', moment(e.until))),
+  cell('Size', size(e.size), e.type === 'directory' && h('small', null, plural(e.files, 'file'))),
+  cell('Deleted', timeTag(e.removed, {seconds: true}), h('small', null, 'expires ', timeTag(e.until))),
   cell('Deleted by', e.by || DASH),
   buttonsCell(may('write') && h('button', {'aria-label': `Restore ${e.name}`, onclick: () => restore(e, address)}, 'Restore')));
 
 export function trash(here) {
   if (at.here !== here) at = {here, filter: '', shown: ROWS};
-  const address = `${here}?removed`, {value, error} = live(address, 30000, load);
-  if (error || !value) return error ? refused(error, {name: nameOf(here)}) : waiting();
+  const address = `${here}?removed`, {value, error} = poll(address, 30000, load);
+  if (error || !value) return error ? errorPanel(error, {name: nameOf(here)}) : waiting();
   const {entries, partial, keep_seconds: keep} = value, found = entries.filter(e => e.name.toLowerCase().includes(at.filter.toLowerCase()));
   return [
     h('div', {class: 'title'}, h('div', null, h('h2', null, 'Trash'), h('p', {class: 'soft'}, keep
@@ -63,7 +63,7 @@ export function trash(here) {
       'Open the trash of a subdirectory to see others.'),
     found.length > at.shown && h('p', {class: 'soft'}, `Showing the ${number(at.shown)} most recent of ${number(found.length)} entries.`),
     found.length ? table('Trash', ['Name', 'Size', 'Deleted', 'Deleted by', ''], found.slice(0, at.shown).map(e => row(e, address)))
-      : nothing(entries.length ? `No name in this list contains ${quoted(at.filter)}` : 'The trash is empty'),
+      : emptyPanel(entries.length ? `No name in this list contains ${quoted(at.filter)}` : 'The trash is empty'),
     found.length > at.shown && h('button', {onclick() { at.shown += ROWS; draw(); }}, 'Show more'),
   ];
 }

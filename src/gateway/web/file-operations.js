@@ -1,20 +1,20 @@
 // Changes to files and directories: create, rename, move and delete.
-import {complain, field, form, question, say} from './dialogs.js';
+import {draw, fetchJson, fetchPages} from './api.js';
+import {field, form, question, showError, showSuccess} from './dialogs.js';
 import {explain} from './errors.js';
-import {many, number, quoted, size, withoutHidden} from './format.js';
+import {number, plural, quoted, size, withoutHidden} from './format.js';
 import {reload} from './listing.js';
-import {ask, draw, pages} from './live.js';
 import {ROOT, bare, leaf, nameOf, parent, pathOf, resolve, view} from './paths.js';
 import {quotaAddress, refreshSpace} from './quotas.js';
-import {retention} from './removed.js';
+import {retention} from './trash.js';
 import {fill, h, icon, waiting} from './ui.js';
 
 const AT_ONCE = 4, ERRORS_SHOWN = 3, PICKER_MAX = 5000;
 
 export const isDirectory = e => e.type === 'directory';
-const describe = list => list.length === 1 ? quoted(list[0].name) : many(list.length, 'item');
+const describe = list => list.length === 1 ? quoted(list[0].name) : plural(list.length, 'item');
 const destination = href => ({name: nameOf(href), parent: pathOf(parent(href))});
-const moveTo = (e, href) => ask(bare(e.href), {method: 'MOVE', headers: {Destination: href, Overwrite: 'F'}});
+const moveTo = (e, href) => fetchJson(bare(e.href), {method: 'MOVE', headers: {Destination: href, Overwrite: 'F'}});
 
 export let batch = null; // {verb, done, of} while several entries are being changed
 
@@ -29,9 +29,9 @@ async function forEach(list, [verb, past], change, about) {
   if (batch === mine) batch = null;
   reload();
   refreshSpace();
-  if (!errors.length) say(`${past} ${describe(list)}.`);
-  else if (list.length === 1) complain(...errors[0]);
-  else complain(`${past} ${number(list.length - errors.length)} of ${many(list.length, 'item')}.`,
+  if (!errors.length) showSuccess(`${past} ${describe(list)}.`);
+  else if (list.length === 1) showError(...errors[0]);
+  else showError(`${past} ${number(list.length - errors.length)} of ${plural(list.length, 'item')}.`,
     ...errors.slice(0, ERRORS_SHOWN).map(e => e[0]), errors.length > ERRORS_SHOWN &&
       `${number(errors.length - ERRORS_SHOWN)} more failed.`);
 }
@@ -39,7 +39,7 @@ async function forEach(list, [verb, past], change, about) {
 export const makeDirectory = here => form({title: 'New directory', fields: field('Name', 'name', '', {required: true}), button: 'Create',
   about: ({name}) => ({name, to: destination(resolve(here, name))}),
   async submit({name}) {
-    await ask(resolve(here, name), {method: 'MKCOL'});
+    await fetchJson(resolve(here, name), {method: 'MKCOL'});
     location.hash = view(`${resolve(here, name)}/`);
   }});
 
@@ -67,7 +67,7 @@ function directoryPicker(start, excluded) {
     input.value = withoutHidden(pathOf(href));
     const up = href !== ROOT && choice(parent(href), 'up', 'Parent directory'), line = text => h('li', {class: 'soft'}, text);
     fill(list, up, line(waiting()));
-    const {entries = [], partial, error} = await pages(href, PICKER_MAX).catch(e => ({error: e}));
+    const {entries = [], partial, error} = await fetchPages(href, PICKER_MAX).catch(e => ({error: e}));
     const below = entries.filter(e => isDirectory(e) && !excluded.has(e.href)).sort((a, b) => a.name.localeCompare(b.name));
     if (at === href) fill(list, up, partial && line('This list is incomplete. You can also type a path.'),
       below.map(e => choice(e.href, 'files', e.name)),
@@ -82,7 +82,7 @@ export async function move(list, here) {
   const {fields, chosen} = directoryPicker(here, new Set(list.map(e => e.href)));
   const texts = {not_found: it => [`The directory ${it} does not exist.`], not_directory: it => [`${it} is not a directory.`]};
   if (!await form({title: `Move ${describe(list)}`, fields, button: 'Move', about: () => ({name: pathOf(chosen()), texts}),
-    submit: () => ask(chosen())})) return;
+    submit: () => fetchJson(chosen())})) return;
   const target = e => chosen() + leaf(e.href);
   await forEach(list, ['Moving', 'Moved'], e => moveTo(e, target(e)),
     e => ({to: {...destination(target(e)), name: pathOf(target(e))}}));
@@ -92,14 +92,14 @@ export async function move(list, here) {
 async function contents(list) {
   const directories = list.filter(isDirectory), bytes = list.reduce((sum, e) => sum + e.size, 0);
   if (!directories.length) return `${list.length === 1 ? 'Its size is' : 'Their total size is'} ${size(bytes)}.`;
-  if (list.length > 1) return `This includes ${many(directories.length, 'directory and its', 'directories and their')} contents.`;
-  const {usage} = await ask(quotaAddress(list[0].href), {wait: 3000}).catch(() => ({}));
-  return `This deletes the directory and everything in it${usage?.files ? ` (${many(usage.files, 'file')}, ${size(usage.bytes)})` : ''}.`;
+  if (list.length > 1) return `This includes ${plural(directories.length, 'directory and its', 'directories and their')} contents.`;
+  const {usage} = await fetchJson(quotaAddress(list[0].href), {wait: 3000}).catch(() => ({}));
+  return `This deletes the directory and everything in it${usage?.files ? ` (${plural(usage.files, 'file')}, ${size(usage.bytes)})` : ''}.`;
 }
 
 export async function remove(list, here) {
   const directories = list.map(e => isDirectory(e) ? e.href : here);
   const text = (await Promise.all([contents(list), retention(directories, list.length === 1 ? 'it' : 'them')])).join(' ');
   if (!await question({title: `Delete ${describe(list)}?`, text, buttons: [['yes', 'Delete', 'main danger']]})) return;
-  await forEach(list, ['Deleting', 'Deleted'], e => ask(e.href + (isDirectory(e) ? '?recursive' : ''), {method: 'DELETE'}));
+  await forEach(list, ['Deleting', 'Deleted'], e => fetchJson(e.href + (isDirectory(e) ? '?recursive' : ''), {method: 'DELETE'}));
 }
