@@ -1,4 +1,5 @@
-// Administrative actions. Each first explains what will happen and shows the equivalent command.
+// Administrative actions on storage nodes, metadata servers and the whole cluster. Each action is a description from which button() makes
+// a button. Pressing it explains what will happen and shows the equivalent command, and the request is sent only after the user confirms.
 import {ApiError, STATUS, fetchJson, refetch} from './api.js';
 import {question, showFailure, showSuccess} from './dialogs.js';
 import {duration, percent, plural} from './format.js';

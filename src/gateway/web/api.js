@@ -1,4 +1,6 @@
-// Requests to the gateway, and documents that stay up to date while a page shows them.
+// The dashboard's client for the gateway's HTTP API. fetchJson() and its relatives make one request, and reject with an ApiError if it
+// fails or times out. poll() keeps a document up to date for as long as the visible page asks for it, and redraws the page after each
+// response. draw() and changed() redraw it on demand.
 
 export const ME = '/api/v1/me', STATUS = '/api/v1/status';
 const known = new Map(); // by address: {value, at, error, used, busy, stale, timer}

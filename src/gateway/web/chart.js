@@ -1,9 +1,10 @@
-// A line over time. Its value is read out under the pointer, or by the arrow keys: of all charts at the same moment.
+// Draws a time series as an SVG line chart. The pointer or the arrow keys select a point to read its value. All charts share that cursor,
+// so they show their values for the same time.
 import {draw} from './api.js';
 import {DASH, timestamp} from './format.js';
 import {h} from './ui.js';
 
-let cursor = 0, frame = 0; // 0: the newest
+let cursor = 0, frame = 0; // The selected time (0 for the newest point), and the pending animation frame.
 function point(at) {
   cursor = at;
   frame ||= requestAnimationFrame(() => { frame = 0; draw(); });
@@ -17,6 +18,7 @@ function ceiling(v, base) {
 
 const time = (at, seconds) => timestamp(at, {date: false, seconds});
 
+// Returns the SVG paths of the line and of the area below it.
 function shape(points, x, y) {
   let line = '', area = '', first = null, last = null;
   const close = () => { if (first !== null) area += `L${last} 100L${first} 100Z`; first = null; };
@@ -31,7 +33,7 @@ function shape(points, x, y) {
   return [line, area];
 }
 
-// @points: of [ms, value], the oldest first; null: not known then. @format makes a value a text. @control: beside the name.
+// @points are [milliseconds, value], oldest first, where null leaves a gap. @base is 1024 for bytes, and @control goes beside the name.
 export function chart(name, points, format, base, control) {
   const known = points.filter(p => p[1] != null);
   if (known.length < 2) return h('div', {class: 'chart', 'data-key': name}, h('h3', null, name, control),

@@ -1,4 +1,4 @@
-// The clients that are connected to the cluster: mounts and gateways.
+// The Clients page, which lists the mounts and gateways that are connected to the cluster, with their state and current load.
 import {poll} from './api.js';
 import {errorPanel} from './errors.js';
 import {duration, latency, number, opsRate, plural, size, throughput} from './format.js';

@@ -1,4 +1,5 @@
-// Dialogs, and the messages at the bottom of the page.
+// Modal dialogs (confirmations and forms), and the notification at the bottom of the page that reports a success or an error. A new
+// notification replaces the previous one.
 import {explain} from './errors.js';
 import {sentence} from './format.js';
 import {command, fill, h, icon, withCommands} from './ui.js';

@@ -1,4 +1,4 @@
-// The history of cluster events, newest first. The rest of the address selects a filter.
+// The Events page, which shows the history of cluster events, newest first. The last part of the page's address selects a filter.
 import {poll} from './api.js';
 import {errorPanel} from './errors.js';
 import {number, plural, sentence} from './format.js';

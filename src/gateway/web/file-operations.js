@@ -1,4 +1,5 @@
-// Changes to files and directories: create, rename, move and delete.
+// The dialogs and requests that create a directory, and that rename, move or delete files and directories. Nothing is overwritten. An
+// operation on several entries continues after a failure, and reports how many of them succeeded.
 import {draw, fetchJson, fetchPages} from './api.js';
 import {field, form, question, showError, showSuccess} from './dialogs.js';
 import {explain} from './errors.js';

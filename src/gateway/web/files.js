@@ -1,4 +1,4 @@
-// The files in a directory: searching, sorting and selecting them, and the details of the one that is open.
+// The Files view of a directory: the table in which entries are searched, sorted and selected, and the details of the open file.
 import {changed, draw, revision} from './api.js';
 import {errorPanel} from './errors.js';
 import {batch, isDirectory, makeDirectory, move, remove, rename} from './file-operations.js';

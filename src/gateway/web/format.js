@@ -1,4 +1,4 @@
-// Numbers, sizes, durations, times and names as people read them. An unknown figure is a dash, never a zero.
+// Formats numbers, sizes, durations, times and names for display. An unknown value is shown as a dash, never as zero.
 
 export const DASH = '–';
 const LOCALE = navigator.language.startsWith('en') ? navigator.language : 'en-GB';

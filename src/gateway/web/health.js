@@ -1,4 +1,5 @@
-// What the cluster's status means for the user's data.
+// Derives from the cluster's status document what it means for the user's data: the headline, the badge in the header and the state of
+// replication. These functions make no requests and keep no state.
 import {joined, percent, plural, timestamp} from './format.js';
 
 // The leader's own status document, or undefined if there is no leader.

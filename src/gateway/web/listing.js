@@ -1,4 +1,5 @@
-// The entries of the current directory. Only the start of a large directory is loaded, and the gateway searches the rest.
+// Loads and caches the entries of the current directory for the Files view. Only the first LIMIT entries of a large directory are loaded,
+// and a search in such a directory runs on the gateway.
 import {changed, draw, fetchPages} from './api.js';
 
 export const LIMIT = 10000; // entries that are kept in memory

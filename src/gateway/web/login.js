@@ -1,4 +1,5 @@
-// Who the user is and what they may do, and logging in and out.
+// The current user and their permissions, the login form, and logging out. The permissions only decide which controls are shown; the
+// gateway enforces them.
 import {ME, fetchJson, poll} from './api.js';
 import {showFailure} from './dialogs.js';
 import {explain} from './errors.js';

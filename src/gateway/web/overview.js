@@ -1,4 +1,5 @@
-// The state of the cluster at a glance: what it means for the data, what is wrong, and what to do about it.
+// The Overview page: whether the data is available, which problems the cluster has and what to do about them, followed by its capacity,
+// activity, servers and backups.
 import {draining} from './actions.js';
 import {chart} from './chart.js';
 import {DASH, duration, number, opsRate, percent, plural, sentence, size, throughput, timestamp} from './format.js';

@@ -1,4 +1,5 @@
-// Routing, the menu and keyboard shortcuts. A page is a function of the cluster's state and of the rest of its address.
+// The entry point of the dashboard, with routing, the menu and keyboard shortcuts. A page is a function that takes the cluster's state
+// and the rest of its address and returns elements. It is called again for every redraw.
 import {STATUS, draw, poll, startPolling} from './api.js';
 import {clients} from './clients.js';
 import {dialog, dismissError} from './dialogs.js';

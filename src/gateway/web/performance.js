@@ -1,4 +1,5 @@
-// Throughput and latency over time, and what other settings would cost or save.
+// The Performance page: charts of throughput and latency over the last hour or day, and the trade-offs, which say what other settings
+// would cost or save. The Overview page uses the same history for its charts.
 import {draw, fetchJson, poll, refetch} from './api.js';
 import {chart} from './chart.js';
 import {question, showFailure} from './dialogs.js';

@@ -1,4 +1,5 @@
-// The usage and the quota of a directory.
+// The Quota view of a directory, with its usage, its limits and the form that edits them, and the summary of available space that appears
+// beside the directory's path.
 import {ApiError, fetchJson, poll, refetch, sendJson} from './api.js';
 import {field, form, showSuccess} from './dialogs.js';
 import {errorPanel} from './errors.js';

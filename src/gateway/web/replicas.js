@@ -1,4 +1,5 @@
-// Where the replicas of a file are, whether they match, and what the loss of a node would mean.
+// The Replicas panel of an open file, which is the dashboard's equivalent of `tercet explain` and `tercet verify`. It shows where the
+// replicas are, whether they match, and what the loss of a storage node would mean.
 import {awaitJob} from './actions.js';
 import {changed, fetchJson} from './api.js';
 import {errorPanel} from './errors.js';

@@ -1,4 +1,5 @@
-// Storage nodes and metadata servers: their state, and the actions that apply to them.
+// The Servers page, which lists the storage nodes and metadata servers with their state, and offers administrators the actions that apply
+// to each.
 import {CHECKPOINT, SCRUB, TRANSFER, button, groupCount, nodeActions} from './actions.js';
 import {errorPanel} from './errors.js';
 import {DASH, duration, latency, number, percent, plural, sentence, size} from './format.js';

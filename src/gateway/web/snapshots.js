@@ -1,4 +1,4 @@
-// The snapshots of a directory, and its snapshot schedule.
+// The Snapshots view of a directory, which lists, creates and deletes its snapshots and edits its snapshot schedule.
 import {ApiError, draw, fetchJson, poll, refetch, sendJson} from './api.js';
 import {field, form, question, showFailure, showSuccess} from './dialogs.js';
 import {errorPanel} from './errors.js';

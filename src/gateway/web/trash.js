@@ -1,4 +1,5 @@
-// The trash of a directory: what was deleted in or below it, by whom, and restoring it.
+// The Trash view of a directory, which lists what was deleted in or below it and restores entries. retention() tells other dialogs
+// whether a deletion can be undone.
 import {draw, fetchJson, fetchPages, poll, refetch} from './api.js';
 import {showFailure, showSuccess} from './dialogs.js';
 import {errorPanel} from './errors.js';

@@ -1,4 +1,4 @@
-// The controls for uploads: file pickers, drag and drop, and progress.
+// The user interface for uploads: file pickers, drag and drop, and the progress panel. upload-queue.js does the transfers.
 import {showFailure} from './dialogs.js';
 import {explain} from './errors.js';
 import {duration, number, percent, plural, throughput} from './format.js';

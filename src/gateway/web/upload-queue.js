@@ -1,4 +1,6 @@
-// Files on their way to the cluster, two at a time. They go on while other pages are looked at.
+// The queue of uploads. It transfers two files at a time, and continues while the user visits other pages. A small file is sent with one
+// PUT, and a large one with the resumable tus protocol. Transient errors are retried until the user cancels, and an existing file is
+// replaced only if the user agrees.
 import {ApiError, draw, fetchJson} from './api.js';
 import {question, showError, showSuccess} from './dialogs.js';
 import {explain} from './errors.js';
@@ -6,16 +8,17 @@ import {number, plural, quoted} from './format.js';
 import {encode} from './paths.js';
 
 const AT_ONCE = 2;
-export const LARGE = 16 << 20; // from here on an upload can go on where it broke off
-const PIECE = 32 << 20; // passes proxies, which refuse more in one request
+export const LARGE = 16 << 20; // Uploads of this size or more are resumable.
+const PIECE = 32 << 20; // Proxies limit the size of a request.
 const TUS = {'Tus-Resumable': '1.0.0'};
 
 export const uploads = []; // {name, target, file, size, sent, state: waiting, going, paused, stopped, done, failed, skipped}
 const listeners = [];
 export const onUploaded = fn => listeners.push(fn);
-let going = 0, at = 0, marks = []; // at: the first that has not begun; marks: [when, sent] of the last seconds
+let going = 0, at = 0; // the number of uploads in progress, and the index of the first one that has not started
+let marks = []; // [time, bytes sent] for the last seconds, to calculate the speed
 
-// A request with news of its progress, which fetch() does not have.
+// Uses XMLHttpRequest, because fetch() does not report the progress of an upload.
 function send(item, method, address, headers, body) {
   return new Promise((resolve, reject) => {
     const request = item.request = new XMLHttpRequest(), base = item.sent;
@@ -25,7 +28,7 @@ function send(item, method, address, headers, body) {
     request.onload = () => {
       if (request.status < 300) return resolve(request);
       let said = {};
-      try { said = JSON.parse(request.responseText); } catch { /* a proxy's own words */ }
+      try { said = JSON.parse(request.responseText); } catch { /* A proxy's error page is not JSON. */ }
       reject(new ApiError(request.status, said));
     };
     request.onerror = request.onabort = () => reject(new ApiError(0, {error: 'network'}));
@@ -40,7 +43,7 @@ function redraw() {
 
 // ---- one file ----
 
-// What passes is waited for: a gateway that starts again, a closed lid, a leader that is being elected.
+// Retries after transient errors, such as a restart of the gateway, a suspended laptop or a leader election.
 async function withRetries(item, fn) {
   for (let tries = 0, before = item.sent; ; tries++) {
     try {
@@ -68,19 +71,20 @@ const uploadWhole = (item, only) => {
 async function directory(item) {
   for (let at = item.target.indexOf('/', item.from); ; at = item.target.indexOf('/', at + 1)) {
     const address = at < 0 ? item.target : item.target.slice(0, at);
-    await send(item, 'MKCOL', address).catch(e => { if (e.status !== 405) throw e; }); // 405: it is there
+    await send(item, 'MKCOL', address).catch(e => { if (e.status !== 405) throw e; }); // 405 means that it exists.
     if (at < 0) return;
   }
 }
 
-const storageKey = item => `upload ${item.target} ${item.size} ${time(item)}`; // also a later visit goes on with the same file
+// localStorage keeps the address of an unfinished upload under this key, so that a later visit can resume the same file.
+const storageKey = item => `upload ${item.target} ${item.size} ${time(item)}`;
 const bytes = address => address.replace(/%(..)/g, (_, hex) => String.fromCharCode(parseInt(hex, 16)));
 const pairs = values => Object.entries(values).filter(v => v[1]).map(([key, value]) => `${key} ${btoa(value)}`).join();
 
 function forgetParts(item) {
   const address = localStorage[storageKey(item)];
   delete localStorage[storageKey(item)];
-  if (address) fetchJson(address, {method: 'DELETE', headers: TUS}).catch(() => { /* it ends by itself after a day */ });
+  if (address) fetchJson(address, {method: 'DELETE', headers: TUS}).catch(() => { /* It expires after a day anyway. */ });
 }
 
 async function uploadResumable(item, only) {
@@ -104,7 +108,7 @@ async function uploadResumable(item, only) {
   }
 }
 
-// What exists already is asked about once for all that came together.
+// The user is asked only once for all the files that were selected together.
 function mayReplace(item) {
   return item.batch.answer ||= question({title: `${quoted(item.name)} already exists`,
     text: 'Your choice applies to every file in this upload that already exists.',
@@ -132,7 +136,7 @@ async function upload(item) {
   next();
 }
 
-// ---- all ----
+// ---- the queue ----
 
 function next() {
   for (; going < AT_ONCE && at < uploads.length; at++) if (uploads[at].state === 'waiting') { going++; upload(uploads[at]); }
@@ -153,7 +157,7 @@ function end() {
   for (const fn of listeners) fn();
 }
 
-// @list: of {path, file}; path may have directories, which are made. @where: address of a directory.
+// Queues @list for the directory with the href @where. Directories in the paths are created.
 export function enqueue(list, where) {
   const batch = {};
   for (const {path, file} of list)
@@ -195,16 +199,16 @@ export function progress() {
 
 addEventListener('beforeunload', e => { if (going) e.preventDefault(); });
 
-// ---- what is dropped ----
+// ---- dropped files and directories ----
 
 const promised = (object, method, ...args) => new Promise((yes, no) => object[method](...args, yes, no));
 
-// An empty directory has no file: it comes as one without.
+// Appends the files below @entry to @into. An empty directory becomes an item whose file is null.
 async function walk(entry, into) {
   const before = into.length;
   if (entry.isFile) return into.push({path: entry.fullPath.slice(1), file: await promised(entry, 'file')});
   const reader = entry.createReader();
-  for (let some; (some = await promised(reader, 'readEntries')).length;) // a hundred at a time
+  for (let some; (some = await promised(reader, 'readEntries')).length;) // Browsers return about 100 at a time.
     for (const e of some) await walk(e, into);
   if (into.length === before) into.push({path: entry.fullPath.slice(1), file: null});
 }

@@ -1,4 +1,4 @@
-// The previous versions of a file in snapshots and in the trash: viewing, downloading and restoring them.
+// The Versions panel of an open file, which previews, downloads and restores its previous versions from snapshots and from the trash.
 import {changed, fetchJson} from './api.js';
 import {question, showFailure, showSuccess} from './dialogs.js';
 import {errorPanel} from './errors.js';
