@@ -6,9 +6,11 @@ import {duration, percent, plural} from './format.js';
 import {may} from './login.js';
 import {bar, h} from './ui.js';
 
+/** @param {number} ms */
 const pause = ms => new Promise(resolve => setTimeout(resolve, ms));
 
 // The gateway turns a request that takes more than two seconds into a job. Waits for that job and returns its result.
+/** @param {Job} job @param {(progress: Progress | undefined) => void} [progress] */
 export async function awaitJob(job, progress) {
   for (; job.state === 'running'; job = await fetchJson(job.href)) {
     progress?.(job.progress);
@@ -19,18 +21,22 @@ export async function awaitJob(job, progress) {
 }
 
 // An action with @started continues in the background. For any other, this waits for the result.
+/** @param {Action} action */
 async function perform({name, title, text, shell, address, kind, started}) {
   if (!await question({title, text, shell, buttons: [['yes', name, `main ${kind || ''}`]]})) return;
   const job = await fetchJson(address, {method: 'POST'}), {message} = started ? {message: started} : await awaitJob(job);
   showSuccess(message && message !== 'done' ? message : `${name} complete.`);
   refetch(STATUS);
 }
+/** @param {Action} action */
 export const button = action => h('button', {class: action.kind, onclick: () => perform(action).catch(showFailure)}, action.name);
 
 // ---- storage nodes ----
 
+/** @param {StorageNode} s */
 export const groupCount = s => s.pgs + s.coming;
 
+/** @param {StorageNode} s @param {Leader} leader */
 export function nodeActions(s, leader) {
   const n = s.node, node = `storage node ${n}`, up = s.state === 'up';
   return [
@@ -56,16 +62,17 @@ export function nodeActions(s, leader) {
       text: 'The data on its old disk is abandoned. The node starts with an empty directory and is rebuilt from the other replicas.'},
     !groupCount(s) && (s.admin === 'drain' || !up) && {name: 'Remove', title: `Remove ${node}?`, route: 'remove', shell: `node remove ${n}`,
       kind: 'danger', started: `${node} was removed.`, text: 'It holds no replicas and will be removed from the cluster.'},
-  ].filter(a => a).map(a => ({...a, address: `/api/v1/nodes/${n}/${a.route}`, shell: `tercet ${a.shell}`}));
+  ].flatMap(a => a ? {...a, address: `/api/v1/nodes/${n}/${a.route}`, shell: `tercet ${a.shell}`} : []);
 }
 
+/** @param {StorageNode} s @param {Leader} leader */
 export function draining(s, leader) {
   const left = groupCount(s), {of = left, since_ms: since = 0} = s.drain || {}, part = of > left ? 1 - left / of : 0;
   if (s.admin !== 'drain' || !left) return null;
   return h('div', {class: 'progress', 'data-key': `drain ${s.node}`}, h('p', null, h('b', null, `Draining storage node ${s.node}`), ' ',
     h('span', {class: 'soft'}, `${plural(left, 'placement group')} left`,
       part > 0 && `, about ${duration(since / 1000 * (1 - part) / part)}`)),
-  bar(part, `${percent(part)} done`), may('admin') && button(nodeActions(s, leader).find(a => a.route === 'drain/stop')));
+  bar(part, `${percent(part)} done`), may('admin') && nodeActions(s, leader).filter(a => a.route === 'drain/stop').map(button));
 }
 
 // ---- the metadata servers, and the whole cluster ----

@@ -4,11 +4,13 @@ import {errorPanel} from './errors.js';
 import {duration, latency, number, opsRate, plural, size, throughput} from './format.js';
 import {cell, emptyCell, h, state, table, timeTag, waiting} from './ui.js';
 
+/** @param {string} column @param {number} value @param {Formatter} format @param {Content} [more] */
 const rate = (column, value, format, more) => value > 0 ? cell(column, format(value), more && h('small', null, more))
   : emptyCell(column, format(value));
 
+/** @param {Client} m */
 function row(m) {
-  const [, machine, where] = m.client.match(/^([^:]*):(.*)$/) || [null, m.client, ''];
+  const [, machine, where] = m.client.match(/^([^:]*):(.*)$/) || ['', m.client, ''];
   return h('tr', {'data-key': String(m.session)},
     h('th', {scope: 'row'}, machine, h('small', null, m.kind === 'gateway' ? where.replace(/^gateway:/, 'Gateway at ') : where)),
     cell('State', m.silent ? state('warning', `Not responding for ${duration(m.silent_ms / 1000)}`)
@@ -20,9 +22,11 @@ function row(m) {
     rate('Operations', m.operations, opsRate, `p99 latency ${latency(m.slowest)}`));
 }
 
+/** @param {Cluster} cluster */
 export function clients({health}) {
   if (health.noMetadata) return [h('h1', null, 'Clients'),
     h('p', {class: 'soft'}, 'The list of clients is unknown until the metadata cluster has a leader.')];
+  /** @type {Polled<{count: number, mounts: Client[]}>} */
   const {value, error} = poll('/api/v1/mounts');
   return [
     h('div', {class: 'title'}, h('h1', null, 'Clients'), value && h('p', {class: 'soft'}, `${number(value.count)} connected`)),

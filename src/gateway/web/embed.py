@@ -4,6 +4,7 @@
 import gzip
 import hashlib
 import os
+import re
 import sys
 
 TYPES = {'.html': 'text/html; charset=utf-8', '.css': 'text/css; charset=utf-8', '.js': 'text/javascript; charset=utf-8',
@@ -11,7 +12,8 @@ TYPES = {'.html': 'text/html; charset=utf-8', '.css': 'text/css; charset=utf-8',
 
 
 def bare(text: bytes) -> bytes:
-    """Without indentation and lines that are comments. No string of the pages goes over several lines."""
+    """Strips indentation, comment lines and JSDoc annotations. No string in the dashboard may span lines or contain "/** "."""
+    text = re.sub(rb'/\*\*\s.*?\*/', b'', text, flags=re.S)
     lines = [line.strip() for line in text.split(b'\n')]
     return b'\n'.join(line for line in lines if line and not line.startswith((b'//', b'/* ----'))) + b'\n'
 

@@ -1,4 +1,5 @@
 // Turns the gateway's errors, which are written for API clients, into sentences for people.
+import {toApiError} from './api.js';
 import {quoted, sentence} from './format.js';
 import {isOperator} from './login.js';
 import {h, state, withCommands} from './ui.js';
@@ -6,6 +7,7 @@ import {h, state, withCommands} from './ui.js';
 const ADMIN = 'Ask your administrator.';
 
 // By error code: a function of the quoted name of the file and of its destination that returns [what happened, what to do].
+/** @type {ErrorTexts} */
 const TEXTS = {
   network: () => ['The gateway is not responding.', 'Check your connection, then try again.'],
   timeout: () => ['The gateway did not respond in time.', 'The operation may still complete. Check the result before you try again.'],
@@ -47,10 +49,13 @@ TEXTS.bad_destination = TEXTS.bad_name;
 
 const API_TERMS = /\b(GET|HEAD|PUT|POST|PATCH|DELETE|MKCOL|MOVE|COPY|Destination|[Hh]eaders?|If-[A-Z]\w+)\b|\/api\/|(^|\s)\?[a-z]/;
 const COMMANDS = /\b(tercet|systemctl|journalctl)\b/;
+/** @param {string} text */
 const period = text => /[.?!]$/.test(text) ? text : `${text}.`;
 
 // Returns [what happened, what to do]. @about: {name, to: {name, parent}, texts}, where texts overrides TEXTS for one operation.
-export function explain(e, {name, to = {}, texts} = {}) {
+/** @param {unknown} error @param {About} about @returns {Explanation} */
+export function explain(error, {name, to = {}, texts} = {}) {
+  const e = toApiError(error);
   const it = name === undefined ? 'The file' : quoted(name), known = texts?.[e.code] || TEXTS[e.code];
   const own = name === undefined && known?.length > 0 && !texts?.[e.code]; // Without a file, the server's message says more.
   if (known && !own) return known(it, {name: to.name && quoted(to.name), parent: to.parent && quoted(to.parent)});
@@ -60,6 +65,7 @@ export function explain(e, {name, to = {}, texts} = {}) {
 }
 
 // A panel that takes the place of what could not be loaded.
+/** @param {unknown} e @param {About} [about] @param {...Content} more */
 export function errorPanel(e, about, ...more) {
   const [what, advice] = explain(e, about);
   return h('section', {class: 'panel empty'}, state('error', what), advice && h('p', {class: 'soft'}, withCommands(advice)), ...more);

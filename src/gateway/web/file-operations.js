@@ -8,24 +8,40 @@ import {reload} from './listing.js';
 import {ROOT, bare, leaf, nameOf, parent, pathOf, resolve, view} from './paths.js';
 import {quotaAddress, refreshSpace} from './quotas.js';
 import {retention} from './trash.js';
-import {fill, h, icon, waiting} from './ui.js';
+import {fill, find, h, icon, waiting} from './ui.js';
 
 const AT_ONCE = 4, ERRORS_SHOWN = 3, PICKER_MAX = 5000;
 
+/** @param {Entry} e */
 export const isDirectory = e => e.type === 'directory';
+/** @param {Entry[]} list */
 const describe = list => list.length === 1 ? quoted(list[0].name) : plural(list.length, 'item');
+/** @param {string} href */
 const destination = href => ({name: nameOf(href), parent: pathOf(parent(href))});
+/** @param {Entry} e @param {string} href */
 const moveTo = (e, href) => fetchJson(bare(e.href), {method: 'MOVE', headers: {Destination: href, Overwrite: 'F'}});
 
-export let batch = null; // {verb, done, of} while several entries are being changed
+/** @type {Progress & {verb: string} | null} */
+export let batch = null; // set while several entries are being changed
 
 // Applies @change to each entry and reports the outcome, including every failure. @verbs: [in progress, done].
+/**
+ * @param {Entry[]} list
+ * @param {[string, string]} pair
+ * @param {(e: Entry) => Promise<unknown>} change
+ * @param {(e: Entry) => About} [about]
+ */
 async function forEach(list, [verb, past], change, about) {
-  const errors = [], queue = [...list], mine = batch = {verb, done: 0, of: list.length};
+  /** @type {Explanation[]} */
+  const errors = [];
+  const queue = list.values(), mine = batch = {verb, done: 0, of: list.length}; // The workers share one iterator.
   draw();
   await Promise.all(Array.from({length: AT_ONCE}, async () => {
-    for (let e; (e = queue.shift()); mine.done++, draw())
+    for (const e of queue) {
       await change(e).catch(error => errors.push(explain(error, {name: e.name, ...about?.(e)})));
+      mine.done++;
+      draw();
+    }
   }));
   if (batch === mine) batch = null;
   reload();
@@ -37,6 +53,7 @@ async function forEach(list, [verb, past], change, about) {
       `${number(errors.length - ERRORS_SHOWN)} more failed.`);
 }
 
+/** @param {string} here */
 export const makeDirectory = here => form({title: 'New directory', fields: field('Name', 'name', '', {required: true}), button: 'Create',
   about: ({name}) => ({name, to: destination(resolve(here, name))}),
   async submit({name}) {
@@ -44,6 +61,7 @@ export const makeDirectory = here => form({title: 'New directory', fields: field
     location.hash = view(`${resolve(here, name)}/`);
   }});
 
+/** @param {Entry} e @param {string} here */
 export function rename(e, here) {
   const shown = withoutHidden(e.name), dot = isDirectory(e) ? 0 : shown.lastIndexOf('.');
   return form({title: `Rename ${quoted(e.name)}`, button: 'Rename',
@@ -58,16 +76,23 @@ export function rename(e, here) {
 }
 
 // A field for the path of a directory, above a list of subdirectories that fills it in. chosen() is the href in the field.
+/** @param {string} start @param {Set<string>} excluded */
 function directoryPicker(start, excluded) {
-  const label = field('Destination directory', 'path', '', {required: true}), input = label.lastChild, list = h('ul', {class: 'picker'});
-  let at;
+  const label = field('Destination directory', 'path', '', {required: true}), input = find('input', HTMLInputElement, label);
+  const list = h('ul', {class: 'picker'});
+  let at = start;
+  /** @param {Content} text */
+  const line = text => h('li', {class: 'soft'}, text);
+  /** @param {string} href @param {string} sign @param {string} name */
   const choice = (href, sign, name) => h('li', {'data-key': href},
     h('button', {type: 'button', class: 'quiet', onclick() { enter(href); list.focus(); }}, icon(sign), h('span', null, name)));
+  /** @param {string} href */
   async function enter(href) {
     at = href;
     input.value = withoutHidden(pathOf(href));
-    const up = href !== ROOT && choice(parent(href), 'up', 'Parent directory'), line = text => h('li', {class: 'soft'}, text);
+    const up = href !== ROOT && choice(parent(href), 'up', 'Parent directory');
     fill(list, up, line(waiting()));
+    /** @type {Listing} */
     const {entries = [], partial, error} = await fetchPages(href, PICKER_MAX).catch(e => ({error: e}));
     const below = entries.filter(e => isDirectory(e) && !excluded.has(e.href)).sort((a, b) => a.name.localeCompare(b.name));
     if (at === href) fill(list, up, partial && line('This list is incomplete. You can also type a path.'),
@@ -79,25 +104,31 @@ function directoryPicker(start, excluded) {
   return {fields: [label, list], chosen: () => input.value === withoutHidden(pathOf(at)) ? at : `${resolve(start, input.value)}/`};
 }
 
+/** @param {Entry[]} list @param {string} here */
 export async function move(list, here) {
   const {fields, chosen} = directoryPicker(here, new Set(list.map(e => e.href)));
+  /** @type {ErrorTexts} */
   const texts = {not_found: it => [`The directory ${it} does not exist.`], not_directory: it => [`${it} is not a directory.`]};
   if (!await form({title: `Move ${describe(list)}`, fields, button: 'Move', about: () => ({name: pathOf(chosen()), texts}),
     submit: () => fetchJson(chosen())})) return;
+  /** @param {Entry} e */
   const target = e => chosen() + leaf(e.href);
   await forEach(list, ['Moving', 'Moved'], e => moveTo(e, target(e)),
     e => ({to: {...destination(target(e)), name: pathOf(target(e))}}));
 }
 
 // What is about to be deleted.
+/** @param {Entry[]} list */
 async function contents(list) {
   const directories = list.filter(isDirectory), bytes = list.reduce((sum, e) => sum + e.size, 0);
   if (!directories.length) return `${list.length === 1 ? 'Its size is' : 'Their total size is'} ${size(bytes)}.`;
   if (list.length > 1) return `This includes ${plural(directories.length, 'directory and its', 'directories and their')} contents.`;
+  /** @type {Partial<Space>} */
   const {usage} = await fetchJson(quotaAddress(list[0].href), {wait: 3000}).catch(() => ({}));
   return `This deletes the directory and everything in it${usage?.files ? ` (${plural(usage.files, 'file')}, ${size(usage.bytes)})` : ''}.`;
 }
 
+/** @param {Entry[]} list @param {string} here */
 export async function remove(list, here) {
   const directories = list.map(e => isDirectory(e) ? e.href : here);
   const text = (await Promise.all([contents(list), retention(directories, list.length === 1 ? 'it' : 'them')])).join(' ');

@@ -3,18 +3,26 @@
 import {joined, percent, plural, timestamp} from './format.js';
 
 // The leader's own status document, or undefined if there is no leader.
+/** @param {Status} [status] */
 export const leaderOf = status => status?.members.find(m => m.answers && m.status.id === status.leader)?.status;
+/** @param {Leader} [leader] */
 export const nodesOf = leader => (leader?.stores || []).filter(s => s.state !== 'replaced');
 
+/** @param {number} n @param {string} what @param {string} how */
 const are = (n, what, how) => `${plural(n, what)} ${n === 1 ? 'is' : 'are'} ${how}`;
+/** @param {number} n @param {string} what */
 const areDown = (n, what) => n > 0 && are(n, what, 'down');
+/** @param {Leader} leader */
 const holdersDown = leader => nodesOf(leader).filter(s => s.state !== 'up' && s.pgs > 0);
 
 // The number of placement groups that lack a replica. The leader counts those being rebuilt as moving rather than as degraded.
+/** @param {Leader} leader */
 const shortOfReplicas = leader => Math.max(leader.pgs.degraded, ...holdersDown(leader).map(s => s.pgs));
+/** @param {Leader} leader */
 const nodesBehind = leader => nodesOf(leader).filter(s => s.state === 'up' && s.behind > 0).length;
 
 // Returns [kind, value, explanation] for the replication of the data that is worst off.
+/** @param {Leader} leader @returns {Figure} */
 export function replication(leader) {
   const {pgs, n, w, r} = leader, lacking = shortOfReplicas(leader), behind = nodesBehind(leader);
   if (!pgs?.total) return ['error', 'Data unavailable', 'Waiting for storage nodes to register'];
@@ -26,10 +34,12 @@ export function replication(leader) {
   return ['', `${n} of ${plural(n, 'replica')}`, pgs.moving ? 'Rebalancing is in progress' : 'All data is fully replicated'];
 }
 
+/** @param {string} cause @param {string} detail @param {Health} [more] @returns {Health} */
 const unavailable = (cause, detail, more) => ({kind: 'error', badge: 'Unavailable', title: `Data unavailable: ${cause}`, detail, ...more});
 
+/** @param {Status} status */
 function withoutLeader({members}) {
-  const up = members.filter(m => m.answers), group = up.find(m => m.status.group)?.status.group;
+  const up = members.flatMap(m => m.answers ? m : []), group = up.find(m => m.status.group)?.status.group;
   const voters = group ? group.filter(m => !m.learner) : members, quorum = Math.floor(voters.length / 2) + 1;
   const voting = up.filter(m => voters.some(v => v.id === m.id)).length, more = {noMetadata: true};
   if (up.length && up.every(m => m.status.formatted === false))
@@ -40,13 +50,16 @@ function withoutLeader({members}) {
     `${voting} of ${plural(voters.length, 'metadata server')} ${voting === 1 ? 'is' : 'are'} up, and a quorum needs ${quorum}.`, more);
 }
 
+/** @param {Status} status @param {Leader} leader @returns {Health} */
 function withLeader(status, leader) {
-  const {pgs} = leader, count = severity => status.problems.filter(p => p.severity === severity).length;
+  const {pgs} = leader;
+  /** @param {Problem['severity']} severity */
+  const count = severity => status.problems.filter(p => p.severity === severity).length;
   const nodesDown = areDown(nodesOf(leader).filter(s => s.state !== 'up').length, 'storage node');
   const serversDown = areDown(status.members.filter(m => !m.answers && leader.members.some(o => o.id === m.id)).length,
     'metadata server');
   const full = nodesOf(leader).filter(s => s.flags.includes('full')).length;
-  const down = joined([nodesDown, serversDown].filter(d => d)), available = 'All files are available.';
+  const down = joined([nodesDown, serversDown].flatMap(d => d || [])), available = 'All files are available.';
   if (leader.history)
     return unavailable(leader.history === 'outdated' ? 'the metadata is out of date' : 'the leader is waiting for the storage nodes',
       'Files cannot be listed, read or written.', {noMetadata: true});
@@ -82,6 +95,7 @@ function withLeader(status, leader) {
 }
 
 // Returns {kind, title, detail, badge, noMetadata, noData}. A healthy cluster has no badge.
+/** @param {{status?: Status, error?: ApiError | null, at?: number}} options @returns {Health} */
 export function health({status, error, at}) {
   if (error) return {kind: 'error', badge: 'Unknown', title: 'Status unknown: the gateway is not responding',
     detail: `${at ? `The information shown is from ${timestamp(at, {seconds: true})}. ` : ''}The dashboard reconnects automatically.`};

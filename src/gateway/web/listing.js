@@ -1,19 +1,23 @@
 // Loads and caches the entries of the current directory for the Files view. Only the first LIMIT entries of a large directory are loaded,
 // and a search in such a directory runs on the gateway.
-import {changed, draw, fetchPages} from './api.js';
+import {changed, draw, fetchPages, toApiError} from './api.js';
 
 export const LIMIT = 10000; // entries that are kept in memory
 const REFRESH_MS = 10000, LARGE = 1000, LARGE_REFRESH_MS = 300000, TYPING_MS = 250;
 
-let listed = {}, found = {}; // {address, entries, partial, error, busy, at}
+/** @type {Listing} */
+let listed = {}; // the directory
+/** @type {Listing} */
+let found = {}; // the result of a search on the gateway
 let typing = 0;
 
 // Fills @list, which stops when it is no longer wanted. The first page is shown while the others load.
-async function load(list, isWanted) {
+/** @param {Listing} list @param {string} address @param {() => boolean} isWanted */
+async function load(list, address, isWanted) {
   const first = !list.entries;
   list.busy = true;
   try {
-    const {entries, partial, read_only: readOnly} = await fetchPages(list.address, LIMIT, some => {
+    const {entries, partial, read_only: readOnly} = await fetchPages(address, LIMIT, some => {
       if (isWanted() && first && !list.entries?.length) {
         Object.assign(list, {entries: [...some], partial: true});
         draw();
@@ -23,21 +27,23 @@ async function load(list, isWanted) {
     if (JSON.stringify(list.entries) !== JSON.stringify(entries)) list.entries = entries;
     Object.assign(list, {partial, readOnly, error: null});
   } catch (e) {
-    if (first || e.status === 404) list.error = e;
+    if (first || toApiError(e).status === 404) list.error = toApiError(e);
   }
   Object.assign(list, {busy: false, at: Date.now()});
   changed();
 }
 
+/** @param {string} address */
 function list(address) {
   const mine = listed = listed.address === address ? {...listed} : {address};
-  load(mine, () => listed === mine);
+  load(mine, address, () => listed === mine);
 }
 
+/** @param {string} address @param {number} delay */
 function search(address, delay) {
   const mine = found = found.address === address ? {...found, busy: true} : {address, busy: true};
   clearTimeout(typing);
-  typing = setTimeout(() => load(mine, () => found === mine), delay);
+  typing = setTimeout(() => load(mine, address, () => found === mine), delay);
 }
 
 // Loads the directory again after a change.
@@ -47,9 +53,12 @@ export function reload() {
 }
 
 // Other clients change the directory too.
-const due = l => !l.busy && Date.now() - l.at > (l.error || l.entries.length <= LARGE ? REFRESH_MS : LARGE_REFRESH_MS);
+/** @param {Listing} list */
+const due = ({busy, at = Date.now(), error, entries = []}) =>
+  !busy && Date.now() - at > (error || entries.length <= LARGE ? REFRESH_MS : LARGE_REFRESH_MS);
 
 // Returns {entries, partial, readOnly, busy, error, searched}. Unless searched is set, the caller has to apply @filter to the entries.
+/** @param {string} here @param {string} filter @returns {Listing} */
 export function listing(here, filter) {
   if (listed.address !== here || due(listed)) list(here);
   if (!filter || !listed.partial || listed.error) {

@@ -3,19 +3,24 @@
 import {ME, fetchJson, poll} from './api.js';
 import {showFailure} from './dialogs.js';
 import {explain} from './errors.js';
-import {h, logo} from './ui.js';
+import {find, h, logo} from './ui.js';
 
 // {name, role, login, can_login, confined, key_forbids}. It is {} until known, and {out: true} if the user has to log in.
+/** @returns {User} */
 export function me() {
+  /** @type {Polled<User>} */
   const {value, error} = poll(ME, user.role || user.out ? 60000 : 2000);
   return user = error?.status === 401 ? {out: true} : value || {error};
 }
+/** @type {User} */
 let user = {};
 
 const ROLES = ['none', 'read', 'write', 'admin'];
 // Whether the gateway's own key rules out 'write', 'admin', or seeing the 'cluster'.
+/** @param {string} what */
 export const forbids = what => !!user.key_forbids?.includes(what);
-export const may = role => ROLES.indexOf(user.role) >= ROLES.indexOf(role) && !forbids(role);
+/** @param {string} role */
+export const may = role => ROLES.indexOf(user.role ?? '') >= ROLES.indexOf(role) && !forbids(role);
 export const isConfined = () => !!user.confined || forbids('cluster');
 // An operator sees the state of the cluster and advice on how to repair it.
 export const isOperator = () => !!user.role && !forbids('cluster') && (!user.confined || user.role === 'admin');
@@ -25,20 +30,22 @@ function restart() {
   location.reload();
 }
 
+/** @type {ErrorTexts} */
 const TEXTS = {login: () => ['The user name or password is incorrect.'],
   too_many: () => ['Too many logins from this address have failed.', 'Try again in a minute.']};
 
+/** @this {HTMLFormElement} @param {Event} e */
 async function enter(e) {
   e.preventDefault();
-  const form = e.target, button = form.querySelector('button');
+  const button = find('button', HTMLButtonElement, this);
   button.disabled = true;
   try {
     await fetchJson('/login', {method: 'POST', headers: {'Content-Type': 'application/json'},
-      body: JSON.stringify(Object.fromEntries(new FormData(form)))});
+      body: JSON.stringify(Object.fromEntries(new FormData(this)))});
     restart();
   } catch (error) {
-    form.querySelector('[role=alert]').textContent = alert = explain(error, {texts: TEXTS}).filter(t => t).join(' ');
-    form.elements.password.select();
+    find('[role=alert]', HTMLElement, this).textContent = alert = explain(error, {texts: TEXTS}).filter(t => t).join(' ');
+    find('[name=password]', HTMLInputElement, this).select();
   }
   button.disabled = false;
 }

@@ -9,6 +9,7 @@ import {bar, figure, h, icon, state, withCommands} from './ui.js';
 
 const ORDER = ['error', 'warning', 'info'], SEVERITY = {error: 'Error', warning: 'Warning', info: 'Note'};
 
+/** @param {Problem} p */
 function problem(p) {
   const node = p.what.match(/\bstorage node (\d+)/i);
   return h('li', {class: `problem ${p.severity}`}, icon(p.severity),
@@ -17,6 +18,7 @@ function problem(p) {
     node && h('a', {class: 'button quiet', href: `#/servers/${node[1]}`, 'aria-label': `Details of storage node ${node[1]}`}, 'Details'));
 }
 
+/** @param {Capacity} capacity @returns {Figure} */
 function freeSpace({total, usable, available, stranded, percent_full: full, to_relieve: short}) {
   if (!usable) return ['', DASH, total ? 'The leader does not report usable space yet' : 'No storage node is reporting'];
   const low = short ? 'warning' : '';
@@ -24,22 +26,28 @@ function freeSpace({total, usable, available, stranded, percent_full: full, to_r
     h('small', null, `${size(total)} raw${stranded ? `, ${size(stranded)} stranded` : ''}`)];
 }
 
+/** @param {Maybe<Leader>} leader @param {string} why */
 function figures(leader, why) {
+  /** @type {Figure} */
   const unknown = ['', DASH, why];
   return h('dl', {class: 'figures'},
     figure('Replication', ...(leader ? replication(leader) : unknown)),
     figure('Free space', ...(leader ? freeSpace(leader.capacity) : unknown)),
-    figure('Data', ...(leader ? ['', size(leader.bytes),
-      `in ${plural(Math.max(0, leader.inodes - 1), 'file or directory', 'files and directories')}`] : unknown)),
-    figure('Clients', ...(leader ? ['', number(leader.sessions),
-      leader.unclean ? `${plural(leader.unclean, 'file')} awaiting recovery` : 'Mounts and gateways'] : unknown)));
+    !leader ? figure('Data', ...unknown) : figure('Data', '', size(leader.bytes),
+      `in ${plural(Math.max(0, leader.inodes - 1), 'file or directory', 'files and directories')}`),
+    !leader ? figure('Clients', ...unknown) : figure('Clients', '', number(leader.sessions),
+      leader.unclean ? `${plural(leader.unclean, 'file')} awaiting recovery` : 'Mounts and gateways'));
 }
 
+/** @param {Status} status @param {Leader} [leader] */
 function servers(status, leader) {
+  /** @param {MetaServer} m */
   const server = m => !m.answers ? state('error', `${m.id || m.endpoint} (down)`)
     : !leader ? state('wait', `${m.id} (no leader)`) : state('ok', m.id === status.leader ? `${m.id} (leader)` : String(m.id));
+  /** @param {StorageNode} s */
   const node = s => s.state === 'up' ? state('ok', String(s.node))
     : state(s.state === 'suspect' ? 'warning' : 'error', `${s.node} (${s.state})`);
+  /** @param {Content[]} items */
   const list = items => h('ul', {class: 'row'}, items.map(item => h('li', null, item)));
   return h('section', {class: 'panel split'},
     h('div', null, h('h2', null, 'Metadata servers'), list(status.members.map(server))),
@@ -47,6 +55,7 @@ function servers(status, leader) {
       : h('p', {class: 'soft'}, 'Unknown without a leader')));
 }
 
+/** @param {Leader} leader */
 function backup({backup: b}) {
   if (!b) return null;
   const last = b.copies ? `${timestamp(b.time / 1e6)}, on ${plural(b.copies, 'storage node')}`
@@ -55,21 +64,25 @@ function backup({backup: b}) {
   return h('p', {class: 'soft'}, `Last metadata backup: ${last}.${remarks}`);
 }
 
+/** @param {Leader} leader */
 function mirrors({snapshots}) {
+  /** @param {Mirror} m */
   const text = m => [m.copied ? `${duration(Math.max(m.lag_s, 1))} behind` : 'no complete copy yet', m.run_failed && 'last run failed',
     m.verify_failed && 'verification failed'].filter(part => part).join(', ');
   return (snapshots?.mirrors || []).map(m => h('p', {class: 'soft'}, `Mirror ${m.name} of ${m.directory}: `,
     state(m.late || m.run_failed || m.verify_failed ? 'warning' : m.copied ? 'ok' : 'wait', text(m))));
 }
 
+/** @param {Leader} leader */
 function backups(leader) {
   const lines = [backup(leader), ...mirrors(leader)].filter(line => line);
   return lines.length > 0 && h('section', {class: 'panel split'}, h('div', null, h('h2', null, 'Backups'), lines));
 }
 
 // Long-running operations and their progress.
+/** @param {Leader} [leader] */
 export function progressPanel(leader) {
-  const list = nodesOf(leader).map(s => draining(s, leader)).filter(w => w);
+  const list = leader ? nodesOf(leader).map(s => draining(s, leader)).filter(w => w) : [];
   return list.length > 0 && h('section', {class: 'panel work', 'aria-label': 'In progress'}, list);
 }
 
@@ -79,7 +92,8 @@ function activity() {
     chart('Write throughput', points(d, d.written), throughput, 1024), chart('Operations', points(d, d.operations), opsRate));
 }
 
-export function overview({status, leader, error, health: {kind, title, detail, loading}}) {
+/** @param {Cluster} cluster */
+export function overview({status, leader, error, health: {kind = '', title, detail, loading}}) {
   const problems = [...status?.problems || []].sort((a, b) => ORDER.indexOf(a.severity) - ORDER.indexOf(b.severity));
   const urgent = problems.filter(p => p.severity !== 'info'), notes = problems.filter(p => p.severity === 'info');
   return [

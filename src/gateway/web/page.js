@@ -11,17 +11,21 @@ import {forbids, isConfined, isOperator, logOut, login, me} from './login.js';
 import {overview} from './overview.js';
 import {performancePage} from './performance.js';
 import {servers} from './servers.js';
-import {fill, h, icon, logo, notice, waiting} from './ui.js';
+import {fill, find, h, icon, logo, notice, waiting} from './ui.js';
 
+/** @type {DashboardPage[]} */
 const PAGES = [{path: 'overview', title: 'Overview', show: overview, key: 'o'}, {path: 'files', title: 'Files', show: directory, key: 'f'},
   {path: 'servers', title: 'Servers', show: servers, key: 's'}, {path: 'mounts', title: 'Clients', show: clients, key: 'c'},
   {path: 'speed', title: 'Performance', show: performancePage, key: 'p'}, {path: 'events', title: 'Events', show: events, key: 'e'}];
 const [OVERVIEW, FILES] = PAGES, LOGIN = {path: 'login', title: 'Log in', show: login};
 
-const $ = id => document.getElementById(id);
+const header = find('#top', HTMLElement), main = find('#main', HTMLElement);
 const pages = () => isOperator() ? PAGES : [FILES];
-let shownPage, shownPlace, clusterName = '';
+/** @type {DashboardPage | undefined} */
+let shownPage;
+let shownPlace = '', clusterName = '';
 
+/** @param {User} user @returns {{page: DashboardPage, name?: string, rest?: string}} */
 function route(user) {
   const [, name = '', rest = ''] = location.hash.match(/^#\/([a-z]*)\/?(.*)$/) || [];
   if (user.out || (name === 'login' && user.can_login && !user.login)) return {page: LOGIN};
@@ -31,14 +35,17 @@ function route(user) {
 }
 
 // A user who may not read the status document still learns from /health whether files are available.
+/** @param {User} user @returns {Cluster} */
 function cluster(user) {
   if (!user.role) return {health: {}};
+  /** @type {Polled<Status>} */
   const {value: status, at, error} = forbids('cluster') ? {} : poll(STATUS);
   if (!forbids('cluster') && error?.status !== 403) return {status, error, leader: leaderOf(status), health: health({status, error, at})};
   const down = poll('/health').error;
   return {health: !down ? {} : down.status ? {kind: 'error', noData: true} : health({error: down})};
 }
 
+/** @param {DashboardPage} page @param {User} user @param {Cluster} cluster */
 function menu(page, user, {leader, health: {kind, badge, title}}) {
   clusterName = leader?.name || clusterName;
   return [
@@ -54,24 +61,25 @@ function menu(page, user, {leader, health: {kind, badge, title}}) {
 }
 
 // Every page says when files are unavailable. The overview does so in its headline.
+/** @param {Health} health @param {DashboardPage} page */
 function outage({kind, title, detail, noData, noMetadata}, page) {
   if (kind !== 'error' || page === OVERVIEW || page === LOGIN) return null;
   if (!isOperator() && (noData || noMetadata))
     return notice('error', h('b', null, 'Your files are temporarily unavailable'),
       h('p', null, 'Some of the servers that store them are down. This page updates when they are back.'));
-  return (isOperator() || title.startsWith('Status unknown')) && notice('error', h('b', null, title), h('p', null, detail));
+  return (isOperator() || title?.startsWith('Status unknown')) && notice('error', h('b', null, title), h('p', null, detail));
 }
 
 function show() {
-  const user = me(), {page, name, rest = ''} = route(user), now = cluster(user);
+  const user = me(), {page, name = '', rest = ''} = route(user), now = cluster(user);
   const title = `${isOperator() && now.health.badge ? `${now.health.badge} – ` : ''}${page.title} – Tercet`;
   const place = `${name} ${rest.replace(/[^/]*$/, '')}`;
-  fill($('top'), menu(page, user, now));
-  if (user.role || user.out) fill($('main'), outage(now.health, page), page.show(now, rest, name));
-  else fill($('main'), user.error ? errorPanel(user.error) : waiting());
+  fill(header, menu(page, user, now));
+  if (user.role || user.out) fill(main, outage(now.health, page), page.show(now, rest, name));
+  else fill(main, user.error ? errorPanel(user.error) : waiting());
   if (document.title !== title) document.title = title;
   if (shownPlace !== place) dismissError();
-  if (shownPage && shownPage !== page) $('main').focus({preventScroll: true});
+  if (shownPage && shownPage !== page) main.focus({preventScroll: true});
   if (shownPage && shownPlace !== place) scrollTo(0, 0);
   if (user.role || user.out) [shownPage, shownPlace] = [page, place];
 }
@@ -87,15 +95,16 @@ function help() {
 
 let afterG = false;
 addEventListener('keydown', e => {
-  const typing = e.target.matches?.('input:not([type=checkbox]), textarea, select');
+  const typing = e.target instanceof Element && e.target.matches('input:not([type=checkbox]), textarea, select');
   if (e.ctrlKey || e.altKey || e.metaKey || typing || document.querySelector('dialog[open]')) return;
+  const filter = document.getElementById('filter');
   const page = afterG && pages().find(p => p.key === e.key || p.path[0] === e.key); // "g m" also leads to the mounts.
   afterG = e.key === 'g';
   if (page) location.hash = `#/${page.path}`;
   else if (e.key === '?') help();
-  else if (e.key === '/' && $('filter')) { e.preventDefault(); $('filter').focus(); }
+  else if (e.key === '/' && filter) { e.preventDefault(); filter.focus(); }
 });
 // The address after "#" selects the page, so the skip link must not navigate.
-document.querySelector('.skip').onclick = e => { e.preventDefault(); $('main').focus(); };
+find('.skip', HTMLElement).onclick = e => { e.preventDefault(); main.focus(); };
 addEventListener('hashchange', draw);
 startPolling(show);

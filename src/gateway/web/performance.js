@@ -14,6 +14,7 @@ const POINTS = 720, TRADEOFFS = '/api/v1/tradeoffs';
 let kind = 'read', measuring = false;
 
 // Appends the points of @now to those of @old.
+/** @param {any} old @param {any} now @returns {any} */
 function join(old, now) {
   if (!old || now.step !== old.step) return now;
   if (Array.isArray(now)) return [...old, ...now].slice(-POINTS);
@@ -23,11 +24,15 @@ function join(old, now) {
   return both;
 }
 
+/** @param {string} [span] @returns {Polled<Metrics>} */
 export const history = (span = 'hour') => poll(`/api/v1/history?span=${span}`, span === 'hour' ? 5000 : 60000,
   async (address, had) => join(had, await fetchJson(had ? `${address}&after=${had.end}` : address)));
+/** @param {Metrics} metrics @param {Series} values @returns {Point[]} */
 export const points = ({end, step}, values) => values.map((v, i) => [1000 * (end - (values.length - 1 - i) * step), v]);
 
+/** @param {Metrics} d */
 function charts(d) {
+  /** @param {string} name @param {Series} values @param {Formatter} format @param {number} [base] @param {Content} [control] */
   const one = (name, values, format, base, control) => chart(name, points(d, values), format, base, control);
   const kinds = h('select', {'aria-label': 'Type of operation', onchange() { kind = this.value; draw(); }},
     Object.entries(KINDS).map(([value, name]) => h('option', {value, selected: value === kind}, name)));
@@ -46,11 +51,13 @@ async function measure() {
   await refetch(TRADEOFFS);
 }
 
+/** @param {Tradeoff} c */
 const choice = c => h('tr', {'data-key': c.choice}, h('th', {scope: 'row'}, c.choice, h('small', null, sentence(c.changed_by))),
   cell('Current', sentence(c.now)),
   cell('Measured', sentence(c.said), h('small', null, `${plural(c.samples, 'sample')}${c.period ? ` in ${duration(c.period)}` : ''}`)));
 
 function tradeoffs() {
+  /** @type {Polled<{choices: Tradeoff[]}>} */
   const {value, error} = poll(TRADEOFFS, 30000);
   if (!value) return error ? errorPanel(error) : waiting();
   const measured = value.choices.filter(c => c.enough), missing = value.choices.length - measured.length;
@@ -59,8 +66,10 @@ function tradeoffs() {
       measured.length ? plural(missing, 'more setting') : 'any setting', '.')];
 }
 
+/** @param {Cluster} cluster @param {string} rest */
 export function performancePage({health}, rest) {
   const span = rest === 'day' ? 'day' : 'hour', past = history(span);
+  /** @param {string} name @param {string} href @param {string} own */
   const pick = (name, href, own) => h('a', {class: 'button', href, 'aria-current': String(own === span)}, name);
   return [
     h('div', {class: 'title'}, h('h1', null, 'Performance'),

@@ -8,9 +8,11 @@ import {h, state, waiting} from './ui.js';
 const TEXT_MAX = 64 << 10, IMAGE_MAX = 32 << 20;
 const IMAGE = /\.(png|jpe?g|gif|webp|avif|bmp|svg)$/i;
 
-let current = {}; // {key, text, binary, broken, error}
+/** @type {{key?: string, text?: string | null, broken?: boolean, error?: unknown}} */
+let current = {}; // The text is undefined while it loads, and null for a binary file.
 
 // UTF-8, or UTF-16 with a byte order mark, or else Latin-1. A character that the size limit splits is dropped.
+/** @param {Uint8Array} bytes @param {boolean} cut */
 function decodeText(bytes, cut) {
   const utf16 = {'255,254': 'utf-16le', '254,255': 'utf-16be'}[bytes.subarray(0, 2).join()];
   if (!utf16 && bytes.includes(0)) return null;
@@ -21,6 +23,7 @@ function decodeText(bytes, cut) {
   }
 }
 
+/** @param {typeof current} c @param {Previewable} file */
 async function load(c, file) {
   try {
     const {bytes} = await request(file.href, {headers: {Range: `bytes=0-${TEXT_MAX - 1}`}});
@@ -32,8 +35,10 @@ async function load(c, file) {
 }
 
 export const forgetPreview = () => { current = {}; };
+/** @param {string} text */
 const note = text => h('p', {class: 'soft'}, text);
 
+/** @param {Previewable} file */
 function content(file) {
   const tag = file.etag || '', key = `${file.href} ${tag}`, isImage = IMAGE.test(file.name), fresh = current.key !== key;
   if (fresh) current = {key};
@@ -51,4 +56,5 @@ function content(file) {
 }
 
 // @file: {name, href, size, etag}. One preview is shown at a time.
+/** @param {Previewable} file */
 export const preview = file => h('section', {class: 'preview', 'aria-label': `Preview of ${file.name}`}, content(file));

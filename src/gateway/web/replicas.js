@@ -6,11 +6,14 @@ import {errorPanel} from './errors.js';
 import {joined, number, plural} from './format.js';
 import {bar, command, h, state, timeTag, waiting} from './ui.js';
 
-let current = {}; // {href, explain, verify, error, progress, busy}
+/** @type {{href?: string, explain?: ExplainedFile, verify?: VerifiedFile, error?: unknown, progress?: Progress, busy?: string}} */
+let current = {};
 
 // @what is "explain" or "verify".
+/** @param {string} href @param {'explain' | 'verify'} what */
 export async function loadReplicas(href, what) {
-  const c = current = {href, explain: what === 'verify' && current.href === href && current.explain, busy: what};
+  current = {href, explain: what === 'verify' && current.href === href ? current.explain : undefined, busy: what};
+  const c = current;
   changed();
   try {
     c[what] = await awaitJob(await fetchJson(href.replace('/files/', `/api/v1/${what}/`)),
@@ -18,17 +21,22 @@ export async function loadReplicas(href, what) {
   } catch (e) {
     c.error = e;
   }
-  c.busy = null;
+  c.busy = undefined;
   changed();
 }
 
+/** @param {string} kind @param {Content} text */
 const item = (kind, text) => h('li', null, state(kind, text));
+/** @param {number[]} nodes */
 const nodeList = nodes => `storage ${nodes.length > 1 ? 'nodes' : 'node'} ${joined([...nodes].sort((a, b) => a - b))}`;
+/** @param {Replica[]} replicas */
 const nodesWith = replicas => [...new Set(replicas.map(r => r.node))];
 
+/** @param {ExplainedFile} file */
 function explained({chunks, if_died: died, waiting: unreadable, next}) {
   if (!chunks.length) return h('p', null, 'The file holds no data, so it has no replicas.');
   const replicas = chunks.flatMap(c => c.copies), down = nodesWith(replicas.filter(r => r.state !== 'up'));
+  /** @param {{copies: Replica[]}} c */
   const online = c => c.copies.filter(r => r.state === 'up');
   const differ = chunks.filter(c => new Set(online(c).map(r => String(r.version))).size > 1).length;
   const scrubbed = Math.min(...replicas.map(r => r.verified)), risky = died.filter(d => d.waits || d.alone);
@@ -42,18 +50,20 @@ function explained({chunks, if_died: died, waiting: unreadable, next}) {
       : 'Some replicas have not been scrubbed yet'),
     !unreadable && (risky.length ? risky.map(d => item('warning', `If storage node ${d.node} failed now: ${d.text}`))
       : item('ok', 'The file stays available if any one of these nodes fails')),
-    next && h('li', {class: 'soft'}, `This covers the first ${number(chunks.length)} chunks.`));
+    !!next && h('li', {class: 'soft'}, `This covers the first ${number(chunks.length)} chunks.`));
 }
 
+/** @param {VerifiedFile} v */
 const verified = v => h('ul', null,
   v.alike ? item('ok', `Verified: all replicas match (${plural(v.copies_read, 'block')} read)`)
     : item('warning', 'Verification found problems'),
   v.problems.slice(0, 20).map(p => h('li', {class: 'soft'}, `Storage node ${p.node}, chunk ${p.chunk}, block ${p.block}: ${p.what}`)));
 
+/** @param {Entry} file */
 export function replicas({name, href}) {
   const {explain, verify, error, busy, progress} = current;
   return h('section', {class: 'copies', 'aria-label': `Replicas of ${name}`}, explain && explained(explain), verify && verified(verify),
-    error && errorPanel(error, {name}),
+    !!error && errorPanel(error, {name}),
     busy && (progress?.of ? bar(progress.done / progress.of, `${number(progress.done)} of ${number(progress.of)} chunks`) : waiting()),
     h('div', {class: 'row'}, h('button', {disabled: !!busy, onclick: () => loadReplicas(href, 'verify')}, 'Verify'),
       h('p', {class: 'soft'}, 'On a mount: ', command('tercet verify FILE'))));

@@ -8,8 +8,10 @@ import {may} from './login.js';
 import {progressPanel} from './overview.js';
 import {bar, cell, emptyCell, h, icon, state, table, timeTag, waiting} from './ui.js';
 
+/** @param {string} endpoint */
 const host = endpoint => endpoint.replace(/^tcp:\/\//, '');
 
+/** @param {StorageNode} s */
 function nodeState(s) {
   if (s.state !== 'up') return [state(s.state === 'suspect' ? 'warning' : 'error', sentence(s.state)),
     s.admin !== 'in' && h('small', null, s.admin === 'drain' ? 'draining' : 'in maintenance')];
@@ -17,13 +19,16 @@ function nodeState(s) {
   return s.admin === 'maintenance' ? state('wait', 'Maintenance') : state('ok', 'Up');
 }
 
+/** @type {Record<string, string>} */
 const FLAGS = {full: 'full', nearly_full: 'nearly full', few_files: 'low on inodes', disk_error: 'reporting I/O errors',
   fast_device_low: 'limited by its fast device',
   system_disk: 'shared with the operating system'};
 
 // A node that is not up reports nothing, and the zeros or old values in its status do not describe its disk.
+/** @param {StorageNode} s */
 const reports = s => s.state === 'up' && s.capacity > 0 && s.silent_ms < 2 ** 40;
 
+/** @param {Status} status @param {string} kind @param {number} id */
 function clock(status, kind, id) {
   const c = status.clocks?.find(o => o.kind === kind && o.id === id);
   if (typeof c?.offset !== 'number') return null;
@@ -32,8 +37,11 @@ function clock(status, kind, id) {
   return c.off ? state('warning', text) : text;
 }
 
+/** @param {StorageNode} s @param {Status} status @param {Leader} leader */
 function details(s, status, leader) {
-  const {found, repaired, unrepaired, aside_bytes: aside} = s.scrub, seen = s.seen, facts = [
+  const {found, repaired, unrepaired, aside_bytes: aside} = s.scrub, seen = s.seen;
+  /** @type {([string, Content] | Absent)[]} */
+  const facts = [
     seen && [s.state === 'up' ? 'Uptime' : 'Downtime', [seen.at_least && 'At least ', duration(seen.since_ms / 1000),
       seen.failures > 0 && `, ${plural(seen.failures, 'failure')} in the last hour`]],
     ['Corruption', found ? `${plural(found, 'block')} found in total, ${number(repaired)} repaired` : reports(s) ? 'None found' : DASH],
@@ -46,10 +54,11 @@ function details(s, status, leader) {
   ];
   return h('tr', {'data-key': `more ${s.store}`, class: 'actions'},
     h('td', {colspan: 7}, h('dl', {class: 'pairs'},
-      facts.filter(f => f).flatMap(([name, text]) => [h('dt', null, name), h('dd', null, text)])),
+      facts.map(f => f && [h('dt', null, f[0]), h('dd', null, f[1])])),
     may('admin') && h('div', {class: 'row'}, nodeActions(s, leader).map(button))));
 }
 
+/** @param {StorageNode} s @param {string} chosen @param {Status} status @param {Leader} leader */
 function node(s, chosen, status, leader) {
   const full = 1 - s.free / s.capacity, open = String(s.node) === chosen, known = reports(s);
   const toggle = {href: open ? '#/servers' : `#/servers/${s.node}`, 'aria-expanded': String(open)};
@@ -71,6 +80,7 @@ function node(s, chosen, status, leader) {
   open && details(s, status, leader)];
 }
 
+/** @param {MetaServer} m @param {Status} status @param {Leader} [leader] */
 function server(m, status, leader) {
   const lag = m.answers ? leader?.members.find(o => o.id === m.id)?.lag : undefined, time = clock(status, 'member', m.id);
   const role = m.id === status.leader ? 'Leader' : m.status?.role === 'follower' ? 'Follower' : 'Up, not voting';
@@ -78,14 +88,16 @@ function server(m, status, leader) {
     h('th', {scope: 'row'}, m.id ? `Server ${m.id}` : 'Server', h('small', null, host(m.endpoint))),
     cell('State', !m.answers ? [state('error', 'Down'), h('small', null, sentence(m.error))]
       : leader ? state('ok', role) : state('wait', 'Up, no leader')),
-    lag > 0 ? cell('Log lag', plural(lag, 'entry', 'entries')) : emptyCell('Log lag', lag === 0 ? 'None' : DASH),
+    lag ? cell('Log lag', plural(lag, 'entry', 'entries')) : emptyCell('Log lag', lag === 0 ? 'None' : DASH),
     time ? cell('Clock', time) : emptyCell('Clock'),
     m.answers ? cell('Version', m.status.version, h('small', null, m.status.build_commit)) : emptyCell('Version'));
 }
 
+/** @param {string} name @param {...(Action | Absent)} actions */
 const heading = (name, ...actions) => h('div', {class: 'title'}, h('h2', null, name),
-  may('admin') && h('div', {class: 'row'}, actions.filter(a => a).map(button)));
+  may('admin') && h('div', {class: 'row'}, actions.map(a => a && button(a))));
 
+/** @param {Cluster} cluster @param {string} chosen */
 export function servers({status, leader, error}, chosen) {
   if (!status) return [h('h1', null, 'Servers'), error ? errorPanel(error) : waiting()];
   const nodes = nodesOf(leader).sort((a, b) => a.zone.localeCompare(b.zone) || a.node - b.node);

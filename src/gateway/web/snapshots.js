@@ -7,20 +7,24 @@ import {may} from './login.js';
 import {ROOT, leaf, nameOf, pathOf, view} from './paths.js';
 import {buttonsCell, cell, emptyPanel, h, table, timeTag, waiting} from './ui.js';
 
+/** @type {Record<string, string>} */
 const PERIODS = {hourly: 'Hourly', daily: 'Daily', weekly: 'Weekly', monthly: 'Monthly'};
 const ROWS = 200, KEEP_MAX = 4095;
+/** @type {ErrorTexts} */
 const TEXTS = {
   exists: it => [`A snapshot named ${it} already exists.`, 'Choose another name.'],
   bad_name: it => [`${it} is not a valid name for a snapshot.`, 'A name cannot contain a slash or be “.” or “..”.'],
   no_snapshot: it => [`The snapshot ${it} no longer exists.`],
 };
 
+/** @param {string} what @param {string} here */
 const api = (what, here) => `/api/v1/${what}/${here.slice(ROOT.length)}`;
-let at = {}; // {here, shown}
+let at = {here: '', shown: ROWS};
 
 // Named like a scheduled snapshot, by the time in UTC, but with a prefix that keeps the two apart.
 const suggestedName = () => `manual-${new Date().toISOString().slice(0, 19).replace('T', '_').replaceAll(':', '')}`;
 
+/** @param {string} here */
 const create = here => form({title: `Create a snapshot of ${quoted(pathOf(here))}`, button: 'Create',
   text: 'A snapshot is a read-only view of the directory and everything below it as they are now. It is kept until you delete it.',
   fields: field('Name', 'name', suggestedName(), {required: true, 'data-select': 99}), about: ({name}) => ({name, texts: TEXTS}),
@@ -30,6 +34,7 @@ const create = here => form({title: `Create a snapshot of ${quoted(pathOf(here))
     refetch(api('snapshots', here));
   }});
 
+/** @param {Snapshot} s @param {string} here */
 async function remove(s, here) {
   if (!await question({title: `Delete the snapshot ${quoted(s.name)}?`, buttons: [['yes', 'Delete', 'main danger']],
     text: (s.mirror ? `Mirror ${s.mirror} needs this snapshot, and will fail until its copy is repaired. ` : '') +
@@ -42,6 +47,7 @@ async function remove(s, here) {
 
 // ---- the schedule ----
 
+/** @param {string} period @param {string} typed */
 function parseCount(period, typed) {
   const text = typed.trim().toLowerCase();
   if (text === 'all') return text;
@@ -49,6 +55,7 @@ function parseCount(period, typed) {
   throw new ApiError(400, {message: `${PERIODS[period]}: enter a number up to ${KEEP_MAX} or “all”, or leave the field empty`});
 }
 
+/** @param {string} here @param {Schedule} [schedule] */
 const editSchedule = (here, schedule) => form({title: `Snapshot schedule of ${quoted(pathOf(here))}`, button: 'Save',
   text: 'Enter how many snapshots of each kind to keep, or “all”. Older scheduled snapshots are deleted automatically. ' +
     'Leave every field empty to turn the schedule off.',
@@ -62,6 +69,7 @@ const editSchedule = (here, schedule) => form({title: `Snapshot schedule of ${qu
     refetch(api('snapshots', here));
   }});
 
+/** @param {Schedule} [schedule] */
 function describe(schedule) {
   if (!schedule) return 'No snapshots are scheduled for this directory.';
   const kept = Object.keys(PERIODS).filter(p => schedule[p]).map(p => `${schedule[p]} ${p}`);
@@ -70,6 +78,7 @@ function describe(schedule) {
 
 // ---- the view ----
 
+/** @param {Snapshot} s @param {string} here */
 const row = (s, here) => h('tr', {'data-key': s.href},
   h('th', {scope: 'row'}, h('a', {class: 'name', href: view(s.href)}, s.name),
     h('small', null, s.mirror ? `Held by mirror ${s.mirror}` : s.scheduled ? 'Scheduled' : 'Manual', !s.own && ', of a parent directory')),
@@ -79,8 +88,10 @@ const row = (s, here) => h('tr', {'data-key': s.href},
     s.own && may(s.mirror ? 'admin' : 'write') &&
       h('button', {class: 'danger', 'aria-label': `Delete ${s.name}`, onclick: () => remove(s, here)}, 'Delete')));
 
+/** @param {string} here */
 export function snapshots(here) {
   if (at.here !== here) at = {here, shown: ROWS};
+  /** @type {Polled<{snapshots: Snapshot[], schedule?: Schedule}>} */
   const {value, error} = poll(api('snapshots', here), 10000);
   if (error || !value) return error ? errorPanel(error, {name: nameOf(here)}) : waiting();
   const {snapshots: list, schedule} = value, more = list.length > at.shown;

@@ -12,9 +12,10 @@ import {buttonsCell, cell, emptyPanel, fileIcon, h, notice, table, timeTag, wait
 
 const LIMIT = 5000, ROWS = 200; // entries that are kept in memory, and rows that are rendered at a time
 
-let at = {}; // {here, filter, shown}
+let at = {here: '', filter: '', shown: ROWS};
 
 // Tells a user who is about to delete or replace @what whether that can be undone, by the retention of each of @directories.
+/** @param {string[]} directories @param {string} what */
 export async function retention(directories, what) {
   const lists = await Promise.all([...new Set(directories)].map(d => fetchJson(`${d}?removed`, {wait: 10000}))).catch(() => null);
   if (!lists) return 'The trash could not be checked, so this may be permanent.';
@@ -23,13 +24,16 @@ export async function retention(directories, what) {
   return `The trash is turned off ${differ ? 'for some of them' : 'here'}, so this cannot be undone.`;
 }
 
+/** @param {string} address */
 async function load(address) {
-  const list = await fetchPages(address, LIMIT);
+  const list = /** @type {Trash} */ (await fetchPages(address, LIMIT));
   list.entries.sort((a, b) => b.removed.localeCompare(a.removed));
   return list;
 }
 
+/** @param {TrashEntry} e @param {string} address */
 async function restore(e, address) {
+  /** @type {ErrorTexts} */
   const texts = {exists: it => [`${it} cannot be restored, because that name is in use again.`, 'Rename the existing one first.']};
   try {
     await fetchJson(`${e.href}?restore=${e.id}`, {method: 'POST', wait: 600000});
@@ -42,6 +46,7 @@ async function restore(e, address) {
   refreshSpace();
 }
 
+/** @param {TrashEntry} e @param {string} address */
 const row = (e, address) => h('tr', {'data-key': `${e.href} ${e.id}`},
   h('th', {scope: 'row'}, h('div', {class: 'named'}, fileIcon(e.type), h('span', null, e.name))),
   cell('Size', size(e.size), e.type === 'directory' && h('small', null, plural(e.files, 'file'))),
@@ -49,6 +54,7 @@ const row = (e, address) => h('tr', {'data-key': `${e.href} ${e.id}`},
   cell('Deleted by', e.by || DASH),
   buttonsCell(may('write') && h('button', {'aria-label': `Restore ${e.name}`, onclick: () => restore(e, address)}, 'Restore')));
 
+/** @param {string} here */
 export function trash(here) {
   if (at.here !== here) at = {here, filter: '', shown: ROWS};
   const address = `${here}?removed`, {value, error} = poll(address, 30000, load);

@@ -12,16 +12,22 @@ const FAILURES_SHOWN = 20;
 onUploaded(reload);
 onUploaded(refreshSpace);
 
+/** @param {string} text @param {string} kind @param {string} here @param {Props<HTMLInputElement>} [more] */
 const picker = (text, kind, here, more) => h('label', {class: `button ${kind}`}, text,
   h('input', {type: 'file', class: 'unseen', multiple: true, ...more,
-    onchange() { if (this.files.length) enqueue(chosen(this), here); this.value = ''; }}));
+    onchange() { if (this.files?.length) enqueue(chosen(this), here); this.value = ''; }}));
+/** @param {string} here */
 export const uploadButtons = here => [picker('Upload', 'main', here), picker('Upload directory', 'wide', here, {webkitdirectory: true})];
 
+/** @param {string} text @param {(item: Upload) => void} fn @param {Upload} item */
 const button = (text, fn, item) => h('button', {class: 'quiet', 'aria-label': `${text}: ${item.name}`, onclick: () => fn(item)}, text);
 
 // Uploads in progress are shown in every directory, and failed ones only in the directory that they were meant for.
+/** @param {string} here */
 export function uploadProgress(here) {
-  const of = name => uploads.filter(u => u.state === name), active = [...of('going'), ...of('paused')];
+  /** @param {Upload['state']} name */
+  const of = name => uploads.filter(u => u.state === name);
+  const active = [...of('going'), ...of('paused')];
   const failures = of('failed').filter(u => u.target.slice(0, u.from) === here);
   if (!active.length && !failures.length) return null;
   const {total, sent, speed, left} = progress(), count = of('waiting').length + active.length, busy = of('going').length > 0;
@@ -39,12 +45,16 @@ export function uploadProgress(here) {
     failures.length > FAILURES_SHOWN && h('li', {class: 'soft'}, `${number(failures.length - FAILURES_SHOWN)} more uploads failed.`)));
 }
 
-let target = null, leaving = 0;
+/** @type {string | false} */
+let target = false;
+let leaving = 0;
 // @here is the directory that dropped files go to, or false if it is read-only.
+/** @param {string | false} here */
 export const acceptDrops = here => { target = here; };
 
+/** @param {DragEvent} e */
 function drag(e) {
-  if (![...e.dataTransfer?.types || []].includes('Files')) return;
+  if (!e.dataTransfer?.types.includes('Files')) return;
   const here = document.getElementById('filter') && target;
   e.preventDefault(); // Otherwise the browser would navigate to the file.
   clearTimeout(leaving);
@@ -53,4 +63,5 @@ function drag(e) {
   if (!here) e.dataTransfer.dropEffect = 'none';
   else if (e.type === 'drop') dropped(e.dataTransfer).then(list => enqueue(list, here)).catch(showFailure);
 }
-for (const type of ['dragover', 'drop']) addEventListener(type, drag);
+addEventListener('dragover', drag);
+addEventListener('drop', drag);

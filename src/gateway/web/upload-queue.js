@@ -1,7 +1,7 @@
 // The queue of uploads. It transfers two files at a time, and continues while the user visits other pages. A small file is sent with one
 // PUT, and a large one with the resumable tus protocol. Transient errors are retried until the user cancels, and an existing file is
 // replaced only if the user agrees.
-import {ApiError, draw, fetchJson} from './api.js';
+import {ApiError, draw, fetchJson, toApiError} from './api.js';
 import {question, showError, showSuccess} from './dialogs.js';
 import {explain} from './errors.js';
 import {number, plural, quoted} from './format.js';
@@ -12,18 +12,30 @@ export const LARGE = 16 << 20; // Uploads of this size or more are resumable.
 const PIECE = 32 << 20; // Proxies limit the size of a request.
 const TUS = {'Tus-Resumable': '1.0.0'};
 
-export const uploads = []; // {name, target, file, size, sent, state: waiting, going, paused, stopped, done, failed, skipped}
+/** @type {Upload[]} */
+export const uploads = [];
+/** @type {(() => unknown)[]} */
 const listeners = [];
+/** @param {() => unknown} fn */
 export const onUploaded = fn => listeners.push(fn);
 let going = 0, at = 0; // the number of uploads in progress, and the index of the first one that has not started
+/** @type {[number, number][]} */
 let marks = []; // [time, bytes sent] for the last seconds, to calculate the speed
 
 // Uses XMLHttpRequest, because fetch() does not report the progress of an upload.
+/**
+ * @param {Upload} item
+ * @param {string} method
+ * @param {string} address
+ * @param {UploadHeaders} [headers]
+ * @param {Blob} [body]
+ * @returns {Promise<XMLHttpRequest>}
+ */
 function send(item, method, address, headers, body) {
   return new Promise((resolve, reject) => {
     const request = item.request = new XMLHttpRequest(), base = item.sent;
     request.open(method, address);
-    for (const [name, value] of Object.entries({'X-Tercet': '1', ...headers})) request.setRequestHeader(name, value);
+    for (const [name, value] of Object.entries({'X-Tercet': '1', ...headers})) request.setRequestHeader(name, String(value));
     if (body) request.upload.onprogress = e => { item.sent = base + e.loaded; item.trouble = null; redraw(); };
     request.onload = () => {
       if (request.status < 300) return resolve(request);
@@ -38,18 +50,19 @@ function send(item, method, address, headers, body) {
 
 let timer = 0;
 function redraw() {
-  timer ||= setTimeout(() => { timer = 0; draw(); }, 250);
+  if (!timer) timer = setTimeout(() => { timer = 0; draw(); }, 250);
 }
 
 // ---- one file ----
 
 // Retries after transient errors, such as a restart of the gateway, a suspended laptop or a leader election.
+/** @param {Upload} item @param {() => Promise<unknown>} fn */
 async function withRetries(item, fn) {
   for (let tries = 0, before = item.sent; ; tries++) {
     try {
       return await fn();
     } catch (e) {
-      const transient = !e.status || e.status === 423 || e.code === 'offset' || [502, 503, 504].includes(e.status);
+      const {status, code} = toApiError(e), transient = !status || code === 'offset' || [423, 502, 503, 504].includes(status);
       if (!transient || item.state !== 'going') throw e;
       item.trouble = e;
     }
@@ -61,13 +74,15 @@ async function withRetries(item, fn) {
   }
 }
 
-const time = item => String(Math.floor(item.file.lastModified / 1000));
-const uploadWhole = (item, only) => {
+/** @param {File} file */
+const time = file => String(Math.floor(file.lastModified / 1000));
+/** @param {Upload} item @param {File} file @param {UploadHeaders} only */
+const uploadWhole = (item, file, only) => {
   item.sent = 0;
-  return send(item, 'PUT', item.target, {...only, 'X-OC-Mtime': time(item), ...(item.file.type && {'Content-Type': item.file.type})},
-    item.file);
+  return send(item, 'PUT', item.target, {...only, 'X-OC-Mtime': time(file), ...(file.type && {'Content-Type': file.type})}, file);
 };
 
+/** @param {Upload} item */
 async function directory(item) {
   for (let at = item.target.indexOf('/', item.from); ; at = item.target.indexOf('/', at + 1)) {
     const address = at < 0 ? item.target : item.target.slice(0, at);
@@ -77,59 +92,76 @@ async function directory(item) {
 }
 
 // localStorage keeps the address of an unfinished upload under this key, so that a later visit can resume the same file.
-const storageKey = item => `upload ${item.target} ${item.size} ${time(item)}`;
+/** @param {Upload} item @param {File} file */
+const storageKey = (item, file) => `upload ${item.target} ${item.size} ${time(file)}`;
+/** @param {string} address */
 const bytes = address => address.replace(/%(..)/g, (_, hex) => String.fromCharCode(parseInt(hex, 16)));
+/** @param {Record<string, string>} values */
 const pairs = values => Object.entries(values).filter(v => v[1]).map(([key, value]) => `${key} ${btoa(value)}`).join();
 
-function forgetParts(item) {
-  const address = localStorage[storageKey(item)];
-  delete localStorage[storageKey(item)];
+/** @param {Upload} item @param {File} file */
+function forgetParts(item, file) {
+  const address = localStorage[storageKey(item, file)];
+  delete localStorage[storageKey(item, file)];
   if (address) fetchJson(address, {method: 'DELETE', headers: TUS}).catch(() => { /* It expires after a day anyway. */ });
 }
 
-async function uploadResumable(item, only) {
-  const key = storageKey(item);
+/** @param {Upload} item @param {File} file @param {UploadHeaders} only */
+async function uploadResumable(item, file, only) {
+  const key = storageKey(item, file);
   if (!localStorage[key]) {
     const answer = await send(item, 'POST', '/uploads', {...TUS, ...only, 'Upload-Length': item.size,
-      'Upload-Metadata': pairs({path: bytes(item.target.slice('/files/'.length)), filetype: item.file.type, mtime: time(item)})});
-    localStorage[key] = new URL(answer.getResponseHeader('Location'), location.href).pathname;
+      'Upload-Metadata': pairs({path: bytes(item.target.slice('/files/'.length)), filetype: file.type, mtime: time(file)})});
+    localStorage[key] = new URL(answer.getResponseHeader('Location') ?? '', location.href).pathname;
   }
   try {
+    /** @param {XMLHttpRequest} answer */
     const offset = answer => { item.sent = Number(answer.getResponseHeader('Upload-Offset')); };
     offset(await send(item, 'HEAD', localStorage[key], TUS));
     while (item.sent < item.size)
       offset(await send(item, 'PATCH', localStorage[key],
         {...TUS, 'Upload-Offset': item.sent, 'Content-Type': 'application/offset+octet-stream'},
-        item.file.slice(item.sent, item.sent + PIECE)));
+        file.slice(item.sent, item.sent + PIECE)));
     delete localStorage[key];
   } catch (e) {
-    if ([404, 410, 412].includes(e.status)) forgetParts(item);
-    throw e.status === 404 ? new ApiError(0, {message: 'the partial upload has expired, so it starts again'}) : e;
+    const {status} = toApiError(e);
+    if ([404, 410, 412].includes(status)) forgetParts(item, file);
+    throw status === 404 ? new ApiError(0, {message: 'the partial upload has expired, so it starts again'}) : e;
   }
 }
 
 // The user is asked only once for all the files that were selected together.
+/** @param {Upload} item */
 function mayReplace(item) {
   return item.batch.answer ||= question({title: `${quoted(item.name)} already exists`,
     text: 'Your choice applies to every file in this upload that already exists.',
     buttons: [['replace', 'Replace', 'main'], ['skip', 'Skip']]});
 }
 
+/** @param {Upload} item */
 async function upload(item) {
-  const method = !item.file ? directory : item.size < LARGE ? uploadWhole : uploadResumable;
+  const {file} = item, method = item.size < LARGE ? uploadWhole : uploadResumable;
+  /** @param {UploadHeaders} only */
+  const attempt = only => file ? method(item, file, only) : directory(item);
   item.state = 'going';
   try {
-    await withRetries(item, () => method(item, item.batch.replace ? {} : {'If-None-Match': '*'})).catch(async e => {
+    await withRetries(item, () => attempt(item.batch.replace ? {} : {'If-None-Match': '*'})).catch(async e => {
       if (e.status !== 412) throw e;
       if (await mayReplace(item) !== 'replace') { item.state = 'skipped'; throw e; }
       item.batch.replace = true;
-      return withRetries(item, () => method(item, {}));
+      return withRetries(item, () => attempt({}));
     });
     item.state = 'done';
   } catch (e) {
     if (item.state === 'going') item.state = 'failed';
     item.error = e;
   }
+  release(item);
+}
+
+// Frees the upload's slot for the next one. A paused upload keeps its file.
+/** @param {Upload} item */
+function release(item) {
   item.request = null;
   if (item.state !== 'paused') item.file = null;
   going--;
@@ -147,8 +179,9 @@ function next() {
 function end() {
   const done = uploads.filter(u => u.state === 'done'), failures = uploads.filter(u => u.state === 'failed' && !u.reported);
   const all = done.length + failures.length;
-  if (failures.length) showError(...(all > 1 ? [`Uploaded ${number(done.length)} of ${plural(all, 'file')}.`] : []),
-    ...explain(failures[0].error, failures[0]));
+  const reason = failures[0] && explain(failures[0].error, failures[0]);
+  if (reason && all > 1) showError(`Uploaded ${number(done.length)} of ${plural(all, 'file')}.`, ...reason);
+  else if (reason) showError(...reason);
   else if (done.length) showSuccess(`Uploaded ${done.length === 1 ? quoted(done[0].name) : plural(done.length, 'file')}.`);
   for (const u of failures) u.reported = true;
   uploads.splice(0, uploads.length, ...uploads.filter(u => u.state === 'failed'));
@@ -158,6 +191,7 @@ function end() {
 }
 
 // Queues @list for the directory with the href @where. Directories in the paths are created.
+/** @param {Selected[]} list @param {string} where */
 export function enqueue(list, where) {
   const batch = {};
   for (const {path, file} of list)
@@ -166,6 +200,7 @@ export function enqueue(list, where) {
   next();
 }
 
+/** @param {Upload} item @param {Upload['state']} state */
 function halt(item, state) {
   const busy = item.state === 'going';
   item.state = state;
@@ -173,16 +208,20 @@ function halt(item, state) {
   if (!busy) next();
 }
 
+/** @param {Upload} item */
 export const pause = item => halt(item, 'paused');
+/** @param {Upload} item */
 export function stop(item) {
-  if (item.size >= LARGE && item.file) forgetParts(item);
+  if (item.size >= LARGE && item.file) forgetParts(item, item.file);
   halt(item, 'stopped');
 }
+/** @param {Upload} item */
 export function resume(item) {
   item.state = 'waiting';
   at = Math.min(at, uploads.indexOf(item));
   next();
 }
+/** @param {Upload} item */
 export function forget(item) {
   uploads.splice(uploads.indexOf(item), 1);
   at--;
@@ -201,21 +240,29 @@ addEventListener('beforeunload', e => { if (going) e.preventDefault(); });
 
 // ---- dropped files and directories ----
 
-const promised = (object, method, ...args) => new Promise((yes, no) => object[method](...args, yes, no));
-
 // Appends the files below @entry to @into. An empty directory becomes an item whose file is null.
+/** @param {FileSystemEntry} entry @param {Selected[]} into */
 async function walk(entry, into) {
   const before = into.length;
-  if (entry.isFile) return into.push({path: entry.fullPath.slice(1), file: await promised(entry, 'file')});
-  const reader = entry.createReader();
-  for (let some; (some = await promised(reader, 'readEntries')).length;) // Browsers return about 100 at a time.
-    for (const e of some) await walk(e, into);
+  if (entry.isFile) {
+    const file = await new Promise((resolve, reject) => /** @type {FileSystemFileEntry} */ (entry).file(resolve, reject));
+    into.push({path: entry.fullPath.slice(1), file});
+    return;
+  }
+  const reader = /** @type {FileSystemDirectoryEntry} */ (entry).createReader();
+  /** @returns {Promise<FileSystemEntry[]>} */
+  const read = () => new Promise((resolve, reject) => reader.readEntries(resolve, reject)); // Browsers return about 100 at a time.
+  for (let some; (some = await read()).length;) for (const e of some) await walk(e, into);
   if (into.length === before) into.push({path: entry.fullPath.slice(1), file: null});
 }
 
+/** @param {DataTransfer} transfer */
 export async function dropped(transfer) {
-  const entries = [...transfer.items].filter(i => i.kind === 'file').map(i => [i.webkitGetAsEntry?.(), i.getAsFile()]), list = [];
-  for (const [entry, file] of entries) entry ? await walk(entry, list) : file && list.push({path: file.name, file});
+  const entries = [...transfer.items].filter(i => i.kind === 'file').map(i => ({entry: i.webkitGetAsEntry?.(), file: i.getAsFile()}));
+  /** @type {Selected[]} */
+  const list = [];
+  for (const {entry, file} of entries) entry ? await walk(entry, list) : file && list.push({path: file.name, file});
   return list;
 }
-export const chosen = input => [...input.files].map(file => ({path: file.webkitRelativePath || file.name, file}));
+/** @param {HTMLInputElement} input */
+export const chosen = input => [...input.files ?? []].map(file => ({path: file.webkitRelativePath || file.name, file}));

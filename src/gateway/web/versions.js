@@ -12,10 +12,13 @@ import {h, waiting} from './ui.js';
 
 const ROWS = 500, NAMES = 3; // versions that are listed, and snapshots that are named in one row
 
-let current = {}; // {href, list, error, previewed}
+/** @type {{href?: string, list?: Version[], error?: unknown, previewed?: Version | null}} */
+let current = {};
 
+/** @param {string} href */
 export async function loadVersions(href) {
-  const c = current = {href};
+  current = {href};
+  const c = current;
   try {
     c.list = (await fetchJson(`${href}?versions`, {wait: 60000})).versions;
   } catch (e) {
@@ -24,18 +27,21 @@ export async function loadVersions(href) {
   changed();
 }
 
+/** @param {Version} v */
 const when = v => timestamp(v.when, {seconds: true});
 
+/** @param {Entry} file @param {Version} v */
 async function restore({name, href}, v) {
   const text = `The current version will be replaced by that of ${when(v)}. ${await retention([parent(href)], 'the replaced version')}`;
   if (!await question({title: `Restore this version of ${quoted(name)}?`, text, buttons: [['yes', 'Restore', 'main']]})) return;
-  await fetchJson(`${href}?${v.snapshot ? `version=${v.href.match(/\/\.snapshots\/([^/]+)/)[1]}` : `restore=${v.id}&over`}`,
+  await fetchJson(`${href}?${v.snapshot ? `version=${v.href.match(/\/\.snapshots\/([^/]+)/)?.[1]}` : `restore=${v.id}&over`}`,
     {method: 'POST', wait: 600000});
   showSuccess(`Restored ${quoted(name)} to the version of ${when(v)}.`);
   reload();
   await loadVersions(href);
 }
 
+/** @param {Version} v */
 function source(v) {
   const all = v.snapshots || (v.snapshot ? [v.snapshot] : []), more = all.length - NAMES;
   if (!all.length) return v.when ? ', in the trash' : '';
@@ -43,8 +49,11 @@ function source(v) {
     joined([...all.slice(0, NAMES).map(quoted), ...(more > 0 ? [`${number(more)} more`] : [])]);
 }
 
+/** @param {Entry} file @param {Version} v */
 function row(file, v) {
-  const open = current.previewed === v, label = verb => `${verb} the version of ${when(v)}`;
+  const open = current.previewed === v;
+  /** @param {string} verb */
+  const label = verb => `${verb} the version of ${when(v)}`;
   return h('li', {'data-key': v.when ? `${v.snapshot} ${v.id}` : 'now'},
     h('div', null, v.when ? when(v) : 'Current version', h('small', null, size(v.size), source(v))),
     v.when && v.href && [
@@ -56,6 +65,7 @@ function row(file, v) {
     open && preview({name: file.name, href: v.href, size: v.size, etag: v.when}));
 }
 
+/** @param {Entry} file */
 export function versions(file) {
   const {list, error} = current;
   if (!list) return error ? errorPanel(error, file) : waiting();

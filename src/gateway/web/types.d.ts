@@ -1,0 +1,144 @@
+// Types for the JSDoc annotations of the dashboard, which `tsc --checkJs --strict` checks. This file is not served. The documents of
+// the gateway (docs/reference/http-api.md) are described only as far as the dashboard reads them.
+
+// ---- elements ----
+
+/** Something that is absent. Conditions such as `count && text` produce these values, and h() omits all of them except 0. */
+type Absent = false | null | undefined | '';
+/** What an element can contain. */
+type Content = Node | string | number | Absent | Content[];
+/** The element that h() creates for a tag. */
+type ElementOf<Tag> = Tag extends keyof HTMLElementTagNameMap ? HTMLElementTagNameMap[Tag] : SVGElement;
+/** The event handlers, ".NAME" properties and attributes of an element. */
+type Props<E> = {[Type in keyof HTMLElementEventMap as `on${Type}`]?: (this: E, event: HTMLElementEventMap[Type]) => unknown} &
+  Record<string, unknown>;
+/** What ui.js records on an element, so that it can patch it later. */
+type Patchable = Element & {handlers?: Record<string, unknown>, properties?: Record<string, unknown>, same?: boolean};
+
+/** Formats a number, or a dash if it is unknown. */
+type Formatter = (value: Maybe<number>) => string;
+type Maybe<T> = T | null | undefined;
+type Point = [milliseconds: number, value: number | null];
+type Figure = [kind: string, value: Content, ...details: Content[]];
+type DialogButton = [value: string, label: string, kind?: string];
+type FormValues = Record<string, string>;
+
+// ---- requests and errors ----
+
+type ApiError = import('./api.js').ApiError;
+type RequestOptions = Omit<RequestInit, 'headers'> & {headers?: Record<string, string>, wait?: number};
+/** A document that poll() keeps up to date. */
+interface Polled<T> {value?: T, at?: number, error?: ApiError | null}
+interface Page<T> {entries: T[], next?: string, partial: boolean, read_only?: boolean}
+interface Progress {done: number, of: number}
+interface Job {state: string, href: string, status: number, progress?: Progress, result?: any}
+
+type Explanation = [what: string, advice?: string | Absent];
+type ErrorTexts = Record<string, (quotedName: string, to: {name?: string, parent?: string}) => Explanation>;
+/** What a failed request was about. `texts` overrides the usual explanations. */
+interface About {name?: string, to?: {name?: string, parent?: string}, texts?: ErrorTexts}
+
+interface User {
+  name?: string, role?: string, login?: boolean, can_login?: boolean, confined?: boolean, key_forbids?: string[],
+  /** The user has to log in. */
+  out?: boolean,
+  error?: ApiError | null,
+}
+
+// ---- the cluster ----
+
+interface Status {
+  leader: number | null, verdict: string, members: MetaServer[], problems: Problem[], tolerance: {level: string, summary: string},
+  clocks?: {kind: string, id: number, offset: number | null, error: number, off: boolean}[],
+}
+interface Problem {severity: 'error' | 'warning' | 'info', what: string, cure: string}
+type MetaServer = {id: number, endpoint: string} & ({answers: true, status: Leader} | {answers: false, status?: undefined, error: string});
+
+/** The status of a metadata server. Only the leader reports the members that follow `group`. */
+interface Leader {
+  id: number, role: string, version: string, build_commit: string, formatted?: boolean, group?: {id: number, learner: boolean}[],
+  name?: string, n: number, w: number, r: number, bytes: number, inodes: number, sessions: number, unclean: number,
+  history?: string, stores_unheard?: number, refuses_new?: boolean, stores: StorageNode[], newcomers: {node: number}[],
+  members: {id: number, lag: number}[], capacity: Capacity, snapshots?: {mirrors?: Mirror[]},
+  pgs: {total: number, degraded: number, unavailable: number, moving: number, full?: number},
+  backup?: {copies: number, time: number, current: boolean, interval_s: number},
+}
+interface Capacity {total: number, usable?: number, available: number, stranded: number, percent_full: number, to_relieve?: number}
+interface Mirror {name: string, directory: string, copied: number, lag_s: number, late: boolean, run_failed?: boolean,
+  verify_failed?: boolean}
+interface StorageNode {
+  node: number, store: string, endpoint: string, zone: string, state: string, admin: string, flags: string[], version?: string,
+  build_commit?: string, capacity: number, free: number, used: number, silent_ms: number,
+  pgs: number, coming: number, leaving: number, behind: number, behind_groups?: number,
+  drain?: {of: number, since_ms: number}, seen?: {at_least: boolean, since_ms: number, failures: number},
+  scrub: {permille: number, scrubbed: number, found: number, repaired: number, unrepaired: number, aside_bytes: number},
+}
+
+/** What the cluster's status means for the data. It is empty for a user who may not see the status, as long as files are available. */
+interface Health {kind?: string, title?: string, detail?: string, badge?: string, loading?: boolean, noMetadata?: boolean, noData?: boolean}
+/** The first argument of every page. */
+interface Cluster {health: Health, status?: Status, leader?: Leader, error?: ApiError | null}
+interface DashboardPage {path: string, title: string, key?: string, show(cluster: Cluster, rest: string, name: string): Content}
+/** An action with `started` continues in the background, and `shell` is the equivalent command. */
+interface Action {name: string, title: string, text: string, shell: string, address: string, kind?: string, started?: string}
+
+interface ClusterEvent {time: number, severity: string, type: string, text: string, omitted: number}
+interface Client {
+  session: number, client: string, kind: string, opened: number, version?: string, build_commit?: string, silent: boolean,
+  silent_ms: number, mute: number, read: number, written: number, operations: number, dirty_bytes: number, slowest: number | null,
+}
+type Series = (number | null)[];
+interface Metrics {end: number, step: number, read: Series, written: Series, operations: Series, quorum: Series, sync: Series,
+  latency: Record<string, Series>}
+interface Tradeoff {choice: string, changed_by: string, now: string, said: string, samples: number, period?: number, enough: boolean}
+
+// ---- files ----
+
+interface Previewable {name: string, href: string, size: number, etag?: string}
+interface Entry extends Previewable {type: string, mtime: string}
+interface Listing {
+  address?: string, entries?: Entry[], partial?: boolean, readOnly?: boolean, busy?: boolean, searched?: boolean, at?: number,
+  error?: ApiError | null,
+}
+interface TrashEntry {name: string, href: string, id: number, type: string, size: number, files?: number, removed: string, until: string,
+  by?: string}
+type Trash = Page<TrashEntry> & {keep_seconds: number};
+/** The current version has no `when`. */
+interface Version {href: string, size: number, when?: string, id?: number, snapshot?: string, snapshots?: string[]}
+interface Snapshot {name: string, href: string, created: string, expires?: string, own: boolean, scheduled: boolean, mirror?: string}
+type Schedule = Record<string, number | string>;
+
+interface Replica {node: number, state: string, version: unknown, verified: number}
+interface ExplainedFile {
+  chunks: {copies: Replica[]}[], if_died: {node: number, waits: number, alone: number, text: string}[], waiting: number, next?: number,
+}
+interface VerifiedFile {alike: boolean, copies_read: number, problems: {node: number, chunk: number, block: number, what: string}[]}
+
+type LimitName = 'hard_bytes' | 'soft_bytes' | 'hard_files' | 'soft_files';
+interface Usage extends Partial<Record<LimitName, number>> {bytes: number, deleted_bytes?: number, files: number, directories: number}
+interface Quota extends Usage {path: string, href?: string, bytes_over_since?: number, files_over_since?: number}
+interface Space {
+  usage: Usage | null, quota: Quota | null, effective: Quota | null, below?: Quota[], available_bytes: number | null,
+  available_files: number | null,
+}
+/** One kind of usage with its limits. A limit of 0 is not set. */
+interface Gauge {used: number, hard: number, soft: number, format: Formatter}
+
+// ---- uploads ----
+
+/** A file that the user has selected, or an empty directory if `file` is null. */
+interface Selected {path: string, file: File | null}
+interface Upload {
+  name: string, size: number, sent: number,
+  /** The href of the destination, whose first `from` characters are the directory that the user chose. */
+  target: string, from: number,
+  /** It is null for a directory, and once the upload has ended. */
+  file: File | null,
+  state: 'waiting' | 'going' | 'paused' | 'stopped' | 'done' | 'failed' | 'skipped',
+  /** The uploads that were selected together share the answer to whether existing files may be replaced. */
+  batch: {answer?: Promise<string | null>, replace?: boolean},
+  request?: XMLHttpRequest | null,
+  /** The transient error that is being retried, and the final one. */
+  trouble?: unknown, error?: unknown, reported?: boolean,
+}
+type UploadHeaders = Record<string, string | number>;
