@@ -30,37 +30,8 @@ SVG = b'<svg xmlns="http://www.w3.org/2000/svg" width="40" height="30"><script>l
 LARGE = 12000  # more entries than the dashboard loads
 ZONE = 'GMT+9'  # The browser runs in Asia/Tokyo.
 
-# Texts that leave the window or a box that cuts them, or lie on one another. What is fixed lies above the page on purpose.
-CUT = '''
-const bad = [], all = [];
-const walker = document.createTreeWalker(document.body, NodeFilter.SHOW_TEXT);
-for (let t; (t = walker.nextNode());) {
-  const range = document.createRange(), e = t.parentElement;
-  range.selectNodeContents(t);
-  if (!t.data.trim() || !e.checkVisibility({visibilityProperty: true})) continue;
-  let fixed = false, boxes = [];
-  for (let p = e; p; p = p.parentElement) {
-    const s = getComputedStyle(p);
-    fixed ||= ['fixed', 'sticky'].includes(s.position);
-    if (s.overflowX !== 'visible' && p !== document.documentElement) boxes.push(p.getBoundingClientRect());
-  }
-  if (boxes.some(b => b.width < 2)) continue;  // for screen readers
-  if (e.closest('pre, .command')) continue;  // These scroll.
-  for (const r of range.getClientRects()) {
-    const cuts = b => r.right > b.right + 1 || r.bottom > b.bottom + 3;
-    const meets = o => o.t !== t && r.left < o.r.right - 2 && o.r.left < r.right - 2 && r.top < o.r.bottom - 5 && o.r.top < r.bottom - 5;
-    if (r.left < -1 || r.right > innerWidth + 1 || boxes.some(cuts)) bad.push('cut: ' + t.data);
-    if (fixed) continue;
-    if (all.some(meets)) bad.push('over another: ' + t.data);
-    all.push({t, r});
-  }
-}
-for (const e of document.querySelectorAll('main button, main select, main input:not([type=file]), main .button'))
-  if (e.getBoundingClientRect().right > innerWidth - 8) bad.push('beyond the edge: ' + e.textContent);
-if ([...document.querySelectorAll('*')].some(e => e.onclick && !e.matches('a, button, input'))) bad.push('no keyboard gets there');
-if (document.documentElement.scrollWidth > innerWidth) bad.push('the page is too wide');
-return bad;
-'''
+with open(os.path.join(os.path.dirname(__file__), 'layout-faults.js')) as script_file:
+    LAYOUT_FAULTS = 'return (\n%s)' % script_file.read().rstrip(';\n')
 
 
 def ask(url, method='GET', data=None, **headers):
@@ -135,7 +106,7 @@ def looks(page):
         page.b.look(width, dark)
         for address, what in PAGES.items():
             page.go(address, what)
-            assert page.b.run(CUT) == [], (address, width, page.b.run(CUT))
+            assert page.b.run(LAYOUT_FAULTS) == [], (address, width, page.b.run(LAYOUT_FAULTS))
             assert all(t.endswith(ZONE) for t in page.texts('time')), page.texts('time')
     page.b.look(1280)
 
@@ -530,7 +501,7 @@ def outage(page, c):
         document.querySelector('.mark span').textContent = 'a-cluster-with-a-rather-long-name';
         return Math.abs(top('.tools') - top('nav')) < 20"""), 'the header wraps'
     page.b.look(360)
-    assert page.b.run(CUT) == []
+    assert page.b.run(LAYOUT_FAULTS) == []
     assert page.b.run("return [...document.querySelectorAll('code span')].every(word => word.getClientRects().length === 1)")
     page.b.look(1280)
     page.b.devtools('Browser.grantPermissions', permissions=['clipboardReadWrite', 'clipboardSanitizedWrite'])
