@@ -499,7 +499,13 @@ def outage(page, c):
     assert page.texts('.figure.warning .value')[0] == '2 of 3 replicas' and page.texts('.badge.warning') == ['Degraded']
     assert page.b.run("""const top = s => document.querySelector(s).offsetTop;
         document.querySelector('.mark span').textContent = 'a-cluster-with-a-rather-long-name';
+        document.querySelector('.badge').textContent = 'Unavailable';
+        document.querySelector('.tools').insertAdjacentHTML('afterbegin',
+            '<button class="quiet"><span class="wide">firstname.lastname@example.org · </span>Log out</button>');
         return Math.abs(top('.tools') - top('nav')) < 20"""), 'the header wraps'
+    page.go('/servers', 'Down')  # A redraw undoes those changes.
+    page.go('/', 'systemctl status')
+    assert page.b.run("return [...document.querySelectorAll('.command code')].every(e => e.clientHeight >= 18)"), 'underscores are clipped'
     page.b.look(360)
     assert page.b.run(LAYOUT_FAULTS) == []
     assert page.b.run("return [...document.querySelectorAll('code span')].every(word => word.getClientRects().length === 1)")
@@ -531,7 +537,15 @@ def outage(page, c):
 
 def backup(page, c):
     c.tercet('meta', 'backup')
-    page.go('/', 'Last metadata backup: 20', 'on 3 storage nodes')
+    mirror = page.url + '/api/v1/snapshots/odd/?name=mirror.offsite.0.added'
+    ask(mirror, 'POST')
+    page.go('/', 'Last metadata backup', 'on 3 storage nodes', 'Mirror offsite of /odd')
+    texts = page.b.run("""
+const walker = document.createTreeWalker([...document.querySelectorAll('h2')].find(e => e.innerText === 'Backups').parentNode, 4), all = [];
+for (const range = document.createRange(); walker.nextNode(); all.push([...range.getClientRects()])) range.selectNode(walker.currentNode);
+return all.slice(1);""")
+    assert all(len(lines) == 1 for lines in texts) and len({lines[0]['top'] for lines in texts}) == 2, ('not two level lines', texts)
+    ask(mirror, 'DELETE')
 
 
 def free_space(page, c):

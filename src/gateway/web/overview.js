@@ -59,9 +59,9 @@ function servers(status, leader) {
 function backup({backup: b}) {
   if (!b) return null;
   const last = b.copies ? `${timestamp(b.time / 1e6)}, on ${plural(b.copies, 'storage node')}`
-    : 'none yet on the storage nodes that are up';
+    : 'None yet on the storage nodes that are up';
   const remarks = `${b.current ? ' Nothing has changed since.' : ''}${b.interval_s ? '' : ' Scheduled backups are disabled.'}`;
-  return h('p', {class: 'soft'}, `Last metadata backup: ${last}.${remarks}`);
+  return [h('dt', null, 'Last metadata backup'), h('dd', null, `${last}.${remarks}`)];
 }
 
 /** @param {Leader} leader */
@@ -69,14 +69,14 @@ function mirrors({snapshots}) {
   /** @param {Mirror} m */
   const text = m => [m.copied ? `${duration(Math.max(m.lag_s, 1))} behind` : 'no complete copy yet', m.run_failed && 'last run failed',
     m.verify_failed && 'verification failed'].filter(part => part).join(', ');
-  return (snapshots?.mirrors || []).map(m => h('p', {class: 'soft'}, `Mirror ${m.name} of ${m.directory}: `,
-    state(m.late || m.run_failed || m.verify_failed ? 'warning' : m.copied ? 'ok' : 'wait', text(m))));
+  return (snapshots?.mirrors || []).map(m => [h('dt', null, `Mirror ${m.name} of ${m.directory}`),
+    h('dd', null, state(m.late || m.run_failed || m.verify_failed ? 'warning' : m.copied ? 'ok' : 'wait', sentence(text(m))))]);
 }
 
 /** @param {Leader} leader */
 function backups(leader) {
   const lines = [backup(leader), ...mirrors(leader)].filter(line => line);
-  return lines.length > 0 && h('section', {class: 'panel split'}, h('div', null, h('h2', null, 'Backups'), lines));
+  return lines.length > 0 && h('section', {class: 'panel backups'}, h('h2', null, 'Backups'), h('dl', {class: 'pairs'}, lines));
 }
 
 // Long-running operations and their progress.
