@@ -3,8 +3,9 @@ test('lint', find_program('python3'),
   args: [files('lint.py'), meson.project_source_root(), raft_lib.full_path()],
   depends: [raft_lib, client_lib], suite: 'lint', protocol: 'tap', timeout: 60)
 test('lint of new files', find_program('python3'),
-  args: [files('new.py'), meson.project_source_root(), meson.project_build_root()],
-  suite: ['lint', 'full'], protocol: 'tap', timeout: 600, env: fast_malloc_env)
+  args: ['-B', files('new.py'), meson.project_source_root(), meson.project_build_root()],
+  suite: ['lint', 'full'], protocol: 'tap', timeout: 900, env: fast_malloc_env)
+test('test-linters', find_program('test-new.py'), suite: ['lint', 'full'], timeout: 120)
 test('reference pages', find_program('python3'),
   args: [files('reference.py'), meson.project_source_root()],
   suite: 'lint', protocol: 'tap')

@@ -1,62 +1,24 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Checks of files that are newer than release 0.1.0: flake8 for Python, mypy for Python that is no test, clang-tidy for C.
-TAP on stdout.
+"""Runs the external linters on the files that were added after the first release, and prints the results as TAP.
 
-    new.py SOURCE-ROOT BUILD-ROOT
+    new.py SOURCE-ROOT BUILD-ROOT [LAST-EXEMPT-COMMIT]
+
+A linter that is not installed is skipped, except with CI=true, where it fails.
 """
 import os
+import re
 import shutil
 import subprocess
 import sys
-from concurrent.futures import ThreadPoolExecutor
+from typing import Callable
+
+import linters
 
 RELEASED = 'eb08b9e'
-C_TESTS_SINCE = 'ae601a4'  # clang-tidy would take minutes for the older tests
+DASHBOARD = 'src/gateway/web/'
 RENAMES = ['--find-renames=40%', '-l0', '--diff-filter=R', '--name-status']
-FLAKE8 = ['flake8', '--max-line-length=140', '--extend-ignore=E401']
-MYPY = ['mypy', '--no-error-summary', '--ignore-missing-imports', '--disallow-untyped-defs', '--scripts-are-modules']
-TIDY = '-*,bugprone-*,clang-analyzer-*,clang-diagnostic-reserved-*,' + ','.join('-' + check for check in (
-    'bugprone-reserved-identifier',  # -Wreserved-identifier does the same, without searching the system headers
-    'bugprone-dangling-handle', 'clang-analyzer-*cplusplus.*', 'clang-analyzer-webkit.*',  # for C++
-    'clang-analyzer-*osx.*', 'clang-analyzer-fuchsia.*', 'clang-analyzer-optin.mpi.*',  # for other platforms
-    'bugprone-easily-swappable-parameters',  # most pairs of numbers
-    'bugprone-narrowing-conversions', 'bugprone-misplaced-widening-cast',  # gcc's -Wconversion looks at them
-    'bugprone-sizeof-expression', 'bugprone-branch-clone', 'bugprone-not-null-terminated-result',  # taken for mistakes
-    'clang-analyzer-security.insecureAPI.strcpy',  # lint.py has the list of banned calls
-    'clang-analyzer-security.insecureAPI.DeprecatedOrUnsafeBufferHandling',  # wants Annex K, which glibc has not
-    # The following checks are newer than clang-tidy 14.
-    'bugprone-casting-through-void', 'bugprone-multi-level-implicit-pointer-conversion',  # container_of() and free(list)
-    'bugprone-assignment-in-if-condition', 'bugprone-inc-dec-in-conditions',  # ordinary C
-    'clang-analyzer-optin.core.EnumCastOutOfRange',  # enums serve as bit masks
-    'clang-analyzer-unix.StdCLibraryFunctions',  # does not know that poll() reports no events for descriptor -1
-))
-# The analyser gives up on a function after so many steps: four times faster than by default.
-STEPS = ['-extra-arg=' + arg for arg in ('-Xclang', '-analyzer-config', '-Xclang', 'max-nodes=40000')]
-
-
-def is_python(path: str) -> bool:
-    if path.endswith('.py'):
-        return True
-    if '.' in os.path.basename(path):
-        return False
-    with open(path, 'rb') as f:
-        return b'python3' in f.readline()
-
-
-def run(command: list[str]) -> list[str]:
-    """What it complains of."""
-    if not shutil.which(command[0]):
-        return []
-    r = subprocess.run(command, capture_output=True, text=True)
-    if r.returncode == 0 and 'warning:' not in r.stdout:
-        return []
-    return r.stdout.split('\n') + r.stderr.split('\n')[-5:]
-
-
-def tidy(build: str, path: str) -> list[str]:
-    said = run(['clang-tidy', '--quiet', '-p', build, '-checks=' + TIDY, *STEPS, '-extra-arg=-Wreserved-identifier', path])
-    return [line for line in said if 'warning:' in line or 'error:' in line]
+LINES_SHOWN = 50
 
 
 def git(*args: str) -> list[str]:
@@ -74,28 +36,53 @@ def added_since(commit: str) -> list[str]:
     return [path for path in present if path not in old and os.path.isfile(path) and not os.path.islink(path)]
 
 
-def main() -> int:
-    os.chdir(sys.argv[1])
+def written_in(paths: list[str], suffixes: tuple[str, ...], interpreter: bytes) -> list[str]:
+    """Selects scripts by their suffix, or by the interpreter in their first line."""
+    def has_shebang(path: str) -> bool:
+        with open(path, 'rb') as f:
+            return bool(re.match(rb'#!.*\b%s\b' % interpreter, f.readline(200)))
+
+    return [path for path in paths if path.endswith(suffixes) or has_shebang(path)]
+
+
+def checks(paths: list[str], build: str) -> dict[str, Callable[[], list[str]]]:
+    """Maps the name of each linter's program to a function that runs it on those of the files that it applies to."""
+    def ending(*suffixes: str) -> list[str]:
+        return [path for path in paths if path.endswith(suffixes)]
+
+    python = written_in(paths, ('.py',), b'python3')
+    return {
+        'flake8': lambda: linters.flake8(python),
+        'mypy': lambda: linters.mypy([path for path in python if not path.startswith('tests/')]),
+        'shellcheck': lambda: linters.shellcheck(written_in(paths, ('.sh', '.bash'), b'(ba|da)?sh')),
+        'eslint': lambda: linters.eslint(ending('.js')),
+        'tsc': lambda: linters.tsc([path for path in ending('.js', '.d.ts') if path.startswith(DASHBOARD)]),
+        'clang-tidy': lambda: linters.clang_tidy(build, ending('.c'), ending('.h')),
+    }
+
+
+def main(source: str, build: str, exempt: str = RELEASED) -> int:
+    os.chdir(source)
     try:
-        new, new_tests = added_since(RELEASED), added_since(C_TESTS_SINCE)
+        wanted = checks(added_since(exempt), build)
     except subprocess.CalledProcessError:
         print('1..0 # SKIP this clone does not have the history of the project')
         return 0
-    python = [path for path in new if is_python(path)]
-    c = [path for path in new if path.endswith('.c') and (path.startswith('src/') or path in new_tests)]
-    with ThreadPoolExecutor(os.cpu_count()) as pool:
-        results = {
-            'flake8': run([*FLAKE8, *python]),
-            'mypy': run([*MYPY, *(path for path in python if not path.startswith('tests/'))]),
-            'clang-tidy': [line for lines in pool.map(lambda path: tidy(sys.argv[2], path), c) for line in lines],
-        }
-    print(f'1..{len(results)}')
-    for n, (name, lines) in enumerate(results.items(), 1):
-        print('not ok' if lines else 'ok', n, '-', name, '' if shutil.which(name) else f'# SKIP {name} is not installed')
-        for line in filter(None, lines[:50]):
+    failed = False
+    print(f'1..{len(wanted)}')
+    for n, (name, check) in enumerate(wanted.items(), 1):
+        missing = f'{name} is not installed: tools/install-deps --tests'
+        if not shutil.which(name) and os.environ.get('CI') != 'true':
+            print(f'ok {n} - {name} # SKIP {missing}')
+            continue
+        lines = check() if shutil.which(name) else [missing]
+        failed |= bool(lines)
+        print('not ok' if lines else 'ok', n, '-', name)
+        for line in lines[:LINES_SHOWN]:
             print('#', line)
-    print(*(line for lines in results.values() for line in lines[:50]), sep='\n', file=sys.stderr)  # meson shows only stderr
-    return 1 if any(results.values()) else 0
+            print(line, file=sys.stderr)  # meson shows only stderr
+    return int(failed)
 
 
-sys.exit(main())
+if __name__ == '__main__':
+    sys.exit(main(*sys.argv[1:]))
