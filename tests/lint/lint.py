@@ -21,9 +21,10 @@ LAYERS = {
     'storage': {'storage', 'common'},
     'client': {'client', 'namespace', 'common'},
     'fuse': {'fuse', 'client', 'namespace', 'common'},
-    'lib': {'lib', 'client', 'namespace', 'common'},
+    'pathfs': {'pathfs', 'client', 'namespace', 'common'},
+    'lib': {'lib', 'pathfs', 'client', 'namespace', 'common'},
     'admin': {'admin', 'namespace', 'common'},
-    'gateway': {'gateway', 'admin', 'client', 'namespace', 'common'},
+    'gateway': {'gateway', 'admin', 'pathfs', 'client', 'namespace', 'common'},
     'cli': {'cli', 'admin', 'client', 'namespace', 'common'},
 }
 # The command also speaks to mounts, writes the gateway's users file, and works on the servers' directories.
@@ -60,7 +61,7 @@ RAFT_SYMBOLS = re.compile(r'^(tc_(assert_fail|malloc|calloc|realloc|strdup|test_
 
 # Logic sees time, randomness, threads and files only through env.h (locks are
 # needed by its jobs); a main() may do as it likes.
-LOGIC = ('namespace', 'raft', 'meta', 'storage', 'client', 'admin', 'gateway')
+LOGIC = ('namespace', 'raft', 'meta', 'storage', 'client', 'pathfs', 'admin', 'gateway')
 IMPURE = re.compile(r'(?<![\w.>])(time|clock_gettime|gettimeofday|rand|random|srand|srandom|drand48|getrandom'
                     r'|randombytes_\w+|sleep|usleep|nanosleep|pthread_create|fopen|open|openat|pread|pwrite|fsync'
                     r'|fdatasync|getpid)\(')

@@ -1,0 +1,30 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Copying files and trees. A copy has the data, holes, permissions, ACLs and user.* attributes of its source, but nothing that gives
+ * privileges to a program. It is durable when the function returns. To make it appear atomically, copy to the private directory and rename.
+ */
+#pragma once
+
+#include "pathfs/calls.h"
+
+/*
+ * Copies the open regular file @from into the empty file @to, sharing blocks if @clone is set (PROTOCOL 16). Only the first from->size
+ * bytes are copied. Returns their number, which is smaller if the source was truncated meanwhile, or an error.
+ */
+int64_t pathfs_copy_file(struct fiber *f, const struct node *from, struct tc_file *in, uint64_t to, struct tc_file *out, bool clone);
+
+struct pathfs_copy {
+    uint64_t top;              /* as for pathfs_lookup() */
+    struct pathfs_name source; /* the source's own name, which must last until the end; its dir is 0 if that is not known */
+    struct node into;          /* The copy is made here, and gets this owner. The mtime of this directory shows that the work goes on. */
+    uint64_t discards;         /* the directory that receives the copies of directories that are deleted meanwhile */
+    bool shallow;              /* Copy a directory without its entries. */
+
+    char culprit[NAME_LEN_MAX + 1]; /* after a failure: the entry that could not be copied */
+};
+
+/*
+ * Copies the file or tree @ino as @name. What changes meanwhile is copied as it is found, and what is deleted is left out. Fails with PERM
+ * for a device file, with LIMIT if the tree is too deep, and with STALE if the source itself is deleted.
+ */
+int pathfs_copy_tree(struct fiber *f, struct pathfs_copy *c, uint64_t ino, const char *name);

@@ -1,0 +1,35 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Deleting a whole tree, and renaming over one. Whatever is deleted goes to the trash under its own path, with the retention of the
+ * directory that it was in (PROTOCOL 14). Both take several steps, so they are not cancelled once they have begun.
+ */
+#pragma once
+
+#include "pathfs/calls.h"
+
+#define PATHFS_HAS_SNAPSHOTS TC_E_NODATA /* A directory in the tree has snapshots, or another client keeps filling it. */
+
+/* Deletes the file or directory @at, with everything below it. */
+int pathfs_remove(struct fiber *f, struct pathfs_name at, struct pathfs_user user);
+
+/* Zero-initialize, and set the members up to `overwrite`. */
+struct pathfs_move {
+    struct pathfs_name from, to;
+    struct pathfs_user user;
+    uint64_t top;       /* as for pathfs_lookup() */
+    struct node target; /* what the caller has found at @to, and is willing to replace */
+    bool overwrite;     /* The caller would replace any other target too, so it can retry after the first one has been deleted. */
+
+    bool replaced; /* Something had the name. */
+    bool lost;     /* After a failure: the target has been deleted, and could not be restored. */
+    uint64_t trash_id;
+    unsigned races;
+};
+
+#define PATHFS_MOVE_AGAIN 1
+
+/*
+ * Renames @from to @to. A target that a rename cannot replace is deleted first, and restored if the rename then fails. Returns
+ * PATHFS_MOVE_AGAIN if another client took the name first; the caller then checks the new `target`, and may call again.
+ */
+int pathfs_move(struct fiber *f, struct pathfs_move *m);
