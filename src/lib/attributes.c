@@ -6,32 +6,43 @@
 
 #define FILES_UNLIMITED (UINT64_C(1) << 40) /* what a mount reports as free without a quota */
 
+static int stat_path(const struct call *c)
+{
+    struct pathfs_path p;
+    int r = path_resolve(c, c->path, c->flags, &p);
+
+    if (r == 0)
+        *(struct tercet_stat *)c->data = path_stat_of(&p.node);
+    return r;
+}
+
 int tercet_stat(struct tercet *fs, const char *path, struct tercet_stat *ret_stat, unsigned flags)
 {
-    struct path p = {0};
-    int r;
+    return ret_stat ? path_run(stat_path, (struct call){.fs = fs, .path = path, .flags = flags, .data = ret_stat}) : -EFAULT;
+}
 
-    do {
-        r = ret_stat ? path_resolve(fs, path, flags, &p) : -EFAULT;
-        if (r == 0)
-            *ret_stat = p.node.st;
-    } while (path_retry(&p, &r));
+static void on_statfs(void *arg, int status, const struct statfs_res *res)
+{
+    fiber_complete(arg, status, (struct fiber_reply){.data = res});
+}
+
+static int statfs_path(const struct call *c)
+{
+    struct pathfs_path p;
+    int r = path_resolve(c, c->path, 0, &p);
+
+    r = r < 0 ? r : PATHFS_CALL(c->f, tc_statfs, p.node.ino, on_statfs);
+    if (r == 0)
+        *(struct statfs_res *)c->data = *(const struct statfs_res *)c->f->reply.data;
     return r;
 }
 
 int tercet_statfs(struct tercet *fs, const char *path, struct tercet_statfs *ret_statfs)
 {
     struct statfs_res res = {0};
-    struct path p = {0};
     uint64_t files_free;
-    int r;
+    int r = ret_statfs ? path_run(statfs_path, (struct call){.fs = fs, .path = path, .data = &res}) : -EFAULT;
 
-    if (!ret_statfs)
-        return -EFAULT;
-    do {
-        r = path_resolve(fs, path, 0, &p);
-        r = r < 0 ? r : blocking_statfs(fs, p.node.st.ino, &res);
-    } while (path_retry(&p, &r));
     if (r < 0)
         return r;
     files_free = res.inodes_max ? res.inodes_max - MIN(res.inodes_max, res.inodes) : FILES_UNLIMITED;
@@ -42,43 +53,39 @@ int tercet_statfs(struct tercet *fs, const char *path, struct tercet_statfs *ret
 
 /* ---- Changes ---- */
 
-static int check_chown(const struct tercet *fs, const struct node *node, const struct setattr_req *set)
+static int check_chown(const struct call *c, const struct node *node, const struct setattr_req *set)
 {
-    if (fs->settings.who.privileged)
+    if (c->fs->settings.who.privileged)
         return 0;
-    if (!access_is_owner(fs, node) || ((set->mask & SET_UID) && set->uid != node->st.uid))
+    if (!access_is_owner(c, node) || ((set->mask & SET_UID) && set->uid != node->uid))
         return -EPERM;
-    return (set->mask & SET_GID) && set->gid != node->st.gid && !access_in_group(fs, set->gid) ? -EPERM : 0;
+    return (set->mask & SET_GID) && set->gid != node->gid && !access_in_group(c, set->gid) ? -EPERM : 0;
 }
 
-static int change(struct tercet *fs, const struct node *node, struct setattr_req set)
+static int change(const struct call *c)
 {
-    int r = access_writable(fs);
+    struct setattr_req set = *(const struct setattr_req *)c->data;
+    struct pathfs_path p;
+    int r = path_resolve(c, c->path, c->flags, &p);
 
+    r = r < 0 ? r : access_writable(c);
     if (r < 0 || set.mask == 0)
         return r;
     if (set.mask & (SET_UID | SET_GID))
-        r = check_chown(fs, node, &set);
-    else if (!access_is_owner(fs, node))
-        r = set.mask == (SET_ATIME_NOW | SET_MTIME_NOW) ? access_check(fs, node, W_OK) : -EPERM;
-    if (!access_in_group(fs, node->st.gid))
+        r = check_chown(c, &p.node, &set);
+    else if (!access_is_owner(c, &p.node))
+        r = set.mask == (SET_ATIME_NOW | SET_MTIME_NOW) ? access_check(c, &p.node, W_OK) : -EPERM;
+    if (!access_in_group(c, p.node.gid))
         set.mode &= ~(uint32_t)S_ISGID;
-    set.ino = node->st.ino;
-    set.has_guard = !fs->settings.who.privileged && setattr_needs_owner(&set);
-    set.guard = (struct guard){.uid = node->st.uid, .gid = node->st.gid};
-    return r < 0 ? r : blocking_setattr(fs, &set);
+    set.ino = p.node.ino;
+    set.has_guard = !c->fs->settings.who.privileged && setattr_needs_owner(&set);
+    set.guard = (struct guard){.uid = p.node.uid, .gid = p.node.gid};
+    return r < 0 ? r : pathfs_setattr(c->f, &set);
 }
 
 static int change_path(struct tercet *fs, const char *path, unsigned flags, struct setattr_req set)
 {
-    struct path p = {0};
-    int r;
-
-    do {
-        r = path_resolve(fs, path, flags, &p);
-        r = r < 0 ? r : change(fs, &p.node, set);
-    } while (path_retry(&p, &r));
-    return r;
+    return path_run(change, (struct call){.fs = fs, .path = path, .flags = flags, .data = &set});
 }
 
 int tercet_chmod(struct tercet *fs, const char *path, uint32_t mode)

@@ -8,6 +8,7 @@
 #include "lib/connection.h"
 
 #include <openssl/ssl.h>
+#include <semaphore.h>
 #include <signal.h>
 #include <sys/eventfd.h>
 #include <unistd.h>
@@ -22,6 +23,15 @@
 #define LEAVE_UNSAVED_MS 30000          /* for buffered data at exit(), as for a mount that is terminated */
 #define SPARE_FDS 32                    /* ZeroMQ aborts the process if it cannot get descriptors for its threads. */
 
+/* A request lives on the stack of the thread that waits for it. */
+struct request {
+    call_fn *fn;
+    struct call call;
+    int result;
+    sem_t finished;
+    struct request *prev, *next;
+};
+
 static pthread_mutex_t connections_lock = PTHREAD_MUTEX_INITIALIZER;
 static struct tercet *connections;
 
@@ -30,12 +40,6 @@ static struct tercet *connections;
 int connection_check(const struct tercet *fs)
 {
     return !fs ? -EFAULT : fs->inherited ? -ENOTCONN : 0;
-}
-
-static void request_init(struct tercet *fs, struct request *q)
-{
-    q->fs = fs;
-    (void)sem_init(&q->finished, 0, 0);
 }
 
 static int request_wait(struct request *q)
@@ -52,32 +56,47 @@ static void request_wake(struct request *q, int result)
     (void)sem_post(&q->finished);
 }
 
-int request_run(struct tercet *fs, struct request *q)
+int connection_run(call_fn *fn, struct call c)
 {
+    struct request q = {.fn = fn, .call = c};
+    struct tercet *fs = c.fs;
     bool first, closing;
     int cancel, r;
 
     (void)pthread_setcancelstate(PTHREAD_CANCEL_DISABLE, &cancel); /* The loop will write to this thread's stack. */
-    request_init(fs, q);
+    (void)sem_init(&q.finished, 0, 0);
     pthread_mutex_lock(&fs->lock);
     first = !fs->queued;
     closing = fs->closing;
     if (!closing)
-        DL_APPEND(fs->queued, q);
+        DL_APPEND(fs->queued, &q);
     pthread_mutex_unlock(&fs->lock);
     if (closing)
-        request_wake(q, -ENOTCONN);
+        request_wake(&q, -ENOTCONN);
     else if (first)
         (void)eventfd_write(fs->wake_fd, 1);
-    r = request_wait(q);
+    r = request_wait(&q);
     (void)pthread_setcancelstate(cancel, NULL);
-    return r;
+    return r; // NOLINT(clang-analyzer-core.StackAddressEscape): the loop has taken the request off the list
 }
 
-void request_finish(struct request *q, int status)
+/* Wakes the waiting thread, after which @q is invalid. */
+static void request_finish(struct request *q, int result)
 {
-    DL_DELETE(q->fs->running, q);
-    request_wake(q, -tc_error_to_errno(status));
+    DL_DELETE(q->call.fs->running, q);
+    request_wake(q, result < 0 ? -tc_error_to_errno(result) : result);
+}
+
+static int request_serve(struct fiber *f, void *arg)
+{
+    struct request *q = arg;
+    int r;
+
+    q->call.f = f;
+    r = q->fn(&q->call);
+    fiber_release(f, 0);
+    request_finish(q, r);
+    return 0;
 }
 
 /* ---- The loop's thread ---- */
@@ -87,17 +106,17 @@ static void on_left(void *arg, int status)
 {
     struct tercet *fs = arg;
 
-    if (status < 0 && tc_unsaved(fs->client) > 0 && env_now(fs->env) < fs->leave_until)
-        tc_client_shutdown(fs->client, MIN(fs->settings.wait_ms, (uint64_t)LEAVE_MS), on_left, fs);
+    if (status < 0 && tc_unsaved(fs->loop.client) > 0 && env_now(fs->loop.env) < fs->leave_until)
+        tc_client_shutdown(fs->loop.client, MIN(fs->settings.wait_ms, (uint64_t)LEAVE_MS), on_left, fs);
     else
-        os_env_stop(fs->env, 0);
+        os_env_stop(fs->loop.env, 0);
 }
 
 static void leave(struct tercet *fs)
 {
     fs->leaving = true;
-    fs->leave_until = env_now(fs->env) + MIN(fs->settings.wait_ms, (uint64_t)LEAVE_UNSAVED_MS) * NS_PER_MS;
-    tc_client_shutdown(fs->client, MIN(fs->settings.wait_ms, (uint64_t)LEAVE_MS), on_left, fs);
+    fs->leave_until = env_now(fs->loop.env) + MIN(fs->settings.wait_ms, (uint64_t)LEAVE_UNSAVED_MS) * NS_PER_MS;
+    tc_client_shutdown(fs->loop.client, MIN(fs->settings.wait_ms, (uint64_t)LEAVE_MS), on_left, fs);
 }
 
 static void on_wake(void *arg, short revents TC_UNUSED)
@@ -115,7 +134,7 @@ static void on_wake(void *arg, short revents TC_UNUSED)
     while ((q = batch)) {
         batch = q->next;
         DL_APPEND(fs->running, q);
-        q->start(fs->client, q);
+        fiber_start(&fs->loop, request_serve, q);
     }
     if (closing && !fs->leaving)
         leave(fs);
@@ -149,14 +168,14 @@ static void on_ready(void *arg, int status)
 
     if (fs->message[0]) /* The connection has already failed in this turn of the loop. */
         return;
-    env_timer_cancel(fs->env, &fs->connect_check);
+    env_timer_cancel(fs->loop.env, &fs->connect_check);
     if (status < 0) {
         connect_failed(fs, status);
-        os_env_stop(fs->env, 0);
+        os_env_stop(fs->loop.env, 0);
         return;
     }
-    fs->root = tc_client_root(fs->client);
-    if (tc_client_limits(fs->client) & KEY_NO_WRITE)
+    fs->root = tc_client_root(fs->loop.client);
+    if (tc_client_limits(fs->loop.client) & KEY_NO_WRITE)
         fs->settings.read_only = true;
     request_wake(TAKE(fs->connecting), 0);
 }
@@ -166,10 +185,10 @@ static void on_connect_check(struct env_timer *t)
 {
     struct tercet *fs = container_of(t, struct tercet, connect_check);
 
-    if (own_key_refusal() || env_now(fs->env) >= fs->connect_until)
+    if (own_key_refusal() || env_now(fs->loop.env) >= fs->connect_until)
         on_ready(fs, -TC_E_DEADLINE);
     else
-        env_timer_set(fs->env, t, MIN(env_now(fs->env) + CONNECT_CHECK_NS, fs->connect_until));
+        env_timer_set(fs->loop.env, t, MIN(env_now(fs->loop.env) + CONNECT_CHECK_NS, fs->connect_until));
 }
 
 /* How status shows this client. The caller frees it. */
@@ -189,23 +208,24 @@ static void run_client(struct tercet *fs)
     const struct tc_client_config config = {
         .members = (const char *const *)s->servers, .n_members = s->n_servers, .stores = s->stores, .n_stores = s->n_stores, .name = name,
         .root = s->root, .snapdir = s->snapdir, .wait_ms = s->wait_ms, .memory_max = s->memory_max, .names = TC_NAMES_SYNCED};
-    int r = os_env_new(&(struct os_env_options){.threads = 1}, &fs->env);
+    int r = os_env_new(&(struct os_env_options){.threads = 1}, &fs->loop.env);
 
     if (r == 0) {
-        os_env_set_window(fs->env, tc_send_window(&config));
-        r = tc_client_open(fs->env, &config, on_ready, fs, &fs->client);
+        os_env_set_window(fs->loop.env, tc_send_window(&config));
+        r = tc_client_open(fs->loop.env, &config, on_ready, fs, &fs->loop.client);
     }
     if (r == 0) {
-        fs->connect_until = s->connect_ms == UINT64_MAX ? UINT64_MAX : env_now(fs->env) + s->connect_ms * NS_PER_MS;
+        fs->connect_until = s->connect_ms == UINT64_MAX ? UINT64_MAX : env_now(fs->loop.env) + s->connect_ms * NS_PER_MS;
         fs->connect_check.fn = on_connect_check;
-        env_timer_set(fs->env, &fs->connect_check, MIN(env_now(fs->env) + CONNECT_CHECK_NS, fs->connect_until));
-        os_env_add_fd(fs->env, fs->wake_fd, POLLIN, on_wake, fs);
-        (void)os_env_run(fs->env);
+        env_timer_set(fs->loop.env, &fs->connect_check, MIN(env_now(fs->loop.env) + CONNECT_CHECK_NS, fs->connect_until));
+        os_env_add_fd(fs->loop.env, fs->wake_fd, POLLIN, on_wake, fs);
+        (void)os_env_run(fs->loop.env);
     } else {
         connect_failed(fs, r);
     }
-    tc_client_free(TAKE(fs->client));
-    fs->env = os_env_free(fs->env);
+    tc_client_free(TAKE(fs->loop.client));
+    os_env_free(fs->loop.env);
+    pathfs_fini(&fs->loop);
     free(name);
 }
 
@@ -350,7 +370,7 @@ static int connection_open(struct tercet *fs, const char *source, const char *op
 
     if (r < 0)
         return r;
-    request_init(fs, &connecting);
+    (void)sem_init(&connecting.finished, 0, 0);
     fs->connecting = &connecting;
     r = start_thread(fs);
     if (r < 0) {

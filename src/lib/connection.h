@@ -1,27 +1,36 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A connection is a client (src/client) with an event loop on a thread of its own. The program's threads never touch the client.
- * They hand requests to the loop and sleep until those are finished.
+ * A connection is a client (src/client) with an event loop on a thread of its own. The program's threads never touch the client. Each
+ * public function hands a call to the loop, where it runs on a fiber (src/pathfs), and sleeps until that has finished.
  *
- * Throughout src/lib, errors are negative errno values. Only request_finish() takes the client's -TC_E_x.
+ * A call may fail with a negative errno value or with the client's -TC_E_x. The program receives only the former.
  */
 #pragma once
 
 #include <pthread.h>
-#include <semaphore.h>
 
-#include "client/client.h"
 #include "lib/settings.h"
+#include "pathfs/calls.h"
 
-/* A request lives on the stack of the thread that waits for it. */
-struct request {
-    void (*start)(struct tc_client *client, struct request *q); /* runs on the loop, and leads to one request_finish() */
+struct call;
+/* Returns a count or an error. It may use the memory of the program's thread, which sleeps meanwhile. */
+typedef int call_fn(const struct call *c);
+
+/* The arguments of any call. */
+struct call {
     struct tercet *fs;
-    int result;
-    sem_t finished;
-    struct request *prev, *next;
+    struct fiber *f; /* set on the loop */
+    const char *path, *other_path;
+    unsigned flags;
+    uint32_t mode;
+    struct open_file *file;
+    void *data; /* input or output, depending on the call */
+    size_t size;
+    uint64_t offset;
+    call_fn *attempt; /* path_run() */
 };
 
+struct request;
 struct descriptor;
 
 struct tercet {
@@ -39,8 +48,7 @@ struct tercet {
     int last_descriptor;
 
     /* These belong to the loop's thread. */
-    struct env *env;
-    struct tc_client *client;
+    struct pathfs loop;
     struct request *running;
     struct request *connecting; /* NULL: tercet_connect() has its result */
     char message[TERCET_MESSAGE_SIZE];
@@ -56,9 +64,7 @@ struct tercet {
 
 /* Returns 0 if this process can use @fs. Every public function checks this before it takes a lock. */
 TC_MUST_CHECK int connection_check(const struct tercet *fs);
-/* Runs @q on the loop and returns its result, which is -ENOTCONN once the process has begun to exit. */
-int request_run(struct tercet *fs, struct request *q);
-/* Wakes the waiting thread, after which @q is invalid. */
-void request_finish(struct request *q, int status);
+/* Runs @fn on the loop and returns its result, which is -ENOTCONN once the process has begun to exit. */
+int connection_run(call_fn *fn, struct call c);
 /* Ends the session and frees @fs, which has no open descriptors. */
 void connection_close(struct tercet *fs);

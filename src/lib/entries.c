@@ -7,32 +7,31 @@
 /* ---- Creating ---- */
 
 /* Resolves a path that must not exist yet. */
-static int resolve_new(struct tercet *fs, const char *text, bool is_dir, struct path *p)
+static int resolve_new(const struct call *c, const char *text, bool is_dir, struct pathfs_path *p)
 {
-    int r = path_parent(fs, text, p);
+    int r = path_parent(c, text, p);
 
-    r = r < 0 ? r : path_lookup(fs, p);
-    if (r < 0 || p->exists)
+    r = r < 0 ? r : pathfs_resolve_last(c->f, p);
+    if (r < 0 || p->node.ino)
         return r < 0 ? r : -EEXIST;
-    return p->slash && !is_dir ? -ENOENT : access_writable(fs);
+    return p->slash && !is_dir ? -ENOENT : access_writable(c);
 }
 
-static int make(struct tercet *fs, const char *path, uint32_t mode, const char *target)
+/* Creates a directory, or a symbolic link to c->other_path. A directory in .snapshots is a snapshot, here and in delete_entry(). */
+static int make_entry(const struct call *c)
 {
-    struct path p = {0};
-    int r;
+    struct pathfs_path p;
+    int r = resolve_new(c, c->path, S_ISDIR(c->mode), &p);
 
-    do {
-        r = resolve_new(fs, path, S_ISDIR(mode), &p);
-        r = r < 0 ? r : access_create(fs, path_dir(&p));
-        r = r < 0 ? r : blocking_make(fs, path_dir(&p)->st.ino, p.name, mode, target);
-    } while (path_retry(&p, &r));
-    return r;
+    r = r < 0 ? r : access_create(c, pathfs_parent(&p));
+    if (r == 0 && S_ISDIR(c->mode) && tc_is_snapshots(pathfs_parent(&p)->ino))
+        return PATHFS_CHANGE(c->f, tc_snapshot, pathfs_parent(&p)->ino, p.name, c->fs->settings.who.uid, pathfs_on_entry);
+    return r < 0 ? r : pathfs_make(c->f, pathfs_parent(&p)->ino, p.name, c->mode, c->other_path, path_creator(c), NULL);
 }
 
 int tercet_mkdir(struct tercet *fs, const char *path, uint32_t mode)
 {
-    return make(fs, path, S_IFDIR | (mode & (S_ISVTX | 0777)), NULL);
+    return path_run(make_entry, (struct call){.fs = fs, .path = path, .mode = S_IFDIR | (mode & (S_ISVTX | 0777))});
 }
 
 int tercet_symlink(struct tercet *fs, const char *target, const char *path)
@@ -41,162 +40,167 @@ int tercet_symlink(struct tercet *fs, const char *target, const char *path)
         return -EFAULT;
     if (!*target || strnlen(target, SYMLINK_LEN_MAX + 1) > SYMLINK_LEN_MAX)
         return *target ? -ENAMETOOLONG : -ENOENT;
-    return make(fs, path, S_IFLNK | 0777, target);
+    return path_run(make_entry, (struct call){.fs = fs, .path = path, .other_path = target, .mode = S_IFLNK | 0777});
+}
+
+static int link_entry(const struct call *c)
+{
+    struct pathfs_path from, to;
+    int r = path_resolve(c, c->path, TERCET_NOFOLLOW, &from);
+
+    r = r < 0 ? r : resolve_new(c, c->other_path, false, &to);
+    r = r < 0 ? r : access_link(c, &from.node);
+    r = r < 0 ? r : access_create(c, pathfs_parent(&to));
+    if (r < 0 || S_ISDIR(from.node.mode))
+        return r < 0 ? r : -EPERM;
+    return PATHFS_CHANGE(c->f, tc_link, from.node.ino, pathfs_parent(&to)->ino, to.name, pathfs_on_entry);
 }
 
 int tercet_link(struct tercet *fs, const char *path, const char *new_path)
 {
-    struct path from = {0}, to = {0};
-    int r;
+    return path_run(link_entry, (struct call){.fs = fs, .path = path, .other_path = new_path});
+}
 
-    do {
-        r = path_resolve(fs, path, TERCET_NOFOLLOW, &from);
-        r = r < 0 ? r : resolve_new(fs, new_path, false, &to);
-        r = r < 0 ? r : access_link(fs, &from.node);
-        r = r < 0 ? r : access_create(fs, path_dir(&to));
-        if (r == 0)
-            r = S_ISDIR(from.node.st.mode) ? -EPERM : blocking_link(fs, from.node.st.ino, path_dir(&to)->st.ino, to.name);
-        path_fini(&to);
-    } while (path_retry(&from, &r));
-    return r;
+static int read_link(const struct call *c)
+{
+    const char *target = "";
+    struct pathfs_path p;
+    int r = path_resolve(c, c->path, TERCET_NOFOLLOW, &p);
+
+    r = r < 0 ? r : S_ISLNK(p.node.mode) ? pathfs_readlink(c->f, p.node.ino, &target) : -EINVAL;
+    if (r < 0 || strlen(target) >= c->size)
+        return r < 0 ? r : -ERANGE;
+    return (int)(stpcpy(c->data, target) - (char *)c->data);
 }
 
 ssize_t tercet_readlink(struct tercet *fs, const char *path, char *buffer, size_t size)
 {
-    struct buf *target = NULL;
-    struct path p = {0};
-    int r;
-
-    do {
-        r = buffer ? path_resolve(fs, path, TERCET_NOFOLLOW, &p) : -EFAULT;
-        if (r == 0)
-            r = S_ISLNK(p.node.st.mode) ? blocking_readlink(fs, p.node.st.ino, &target) : -EINVAL;
-    } while (path_retry(&p, &r));
-    if (!target)
-        return r;
-    r = target->len < size ? (int)target->len : -ERANGE;
-    if (r >= 0)
-        *(char *)mempcpy(buffer, target->data, target->len) = '\0';
-    buf_unref(target);
-    return r;
+    return buffer ? path_run(read_link, (struct call){.fs = fs, .path = path, .data = buffer, .size = size}) : -EFAULT;
 }
 
 /* ---- Deleting ---- */
 
-static int delete_last(struct tercet *fs, struct path *p, bool is_dir)
+/* The change fails with CHANGED, and is attempted again, if the guard does not cover the inodes that have the names by now. */
+static const struct guard *guard_of(const struct call *c, const struct guard *guard)
 {
-    struct guard guard = {.uid = fs->settings.who.uid};
-    int r;
-
-    if (p->kind != LAST_NAME)
-        return !is_dir ? -EISDIR : p->kind == LAST_DOTDOT ? -ENOTEMPTY : p->kind == LAST_DOT ? -EINVAL : -EBUSY;
-    r = access_writable(fs);
-    r = r < 0 ? r : path_lookup(fs, p);
-    if (r < 0 || !p->exists)
-        return r < 0 ? r : -ENOENT;
-    if (p->slash && !is_dir)
-        return S_ISDIR(p->node.st.mode) ? -EISDIR : -ENOTDIR;
-    r = access_delete(fs, path_dir(p), &p->node, is_dir);
-    guard.checked = p->node.st.ino;
-    return r < 0 ? r : blocking_unlink(fs, path_dir(p)->st.ino, p->name, is_dir, &guard);
+    return c->fs->settings.who.privileged ? NULL : guard;
 }
 
-static int delete_path(struct tercet *fs, const char *path, bool is_dir)
+static int delete_entry(const struct call *c)
 {
-    struct path p = {0};
-    int r;
+    struct guard guard = {.uid = c->fs->settings.who.uid};
+    bool is_dir = S_ISDIR(c->mode);
+    struct pathfs_path p;
+    int r = path_parent(c, c->path, &p);
 
-    do {
-        r = path_parent(fs, path, &p);
-        r = r < 0 ? r : delete_last(fs, &p, is_dir);
-    } while (path_retry(&p, &r));
-    return r;
+    if (r == 0 && p.kind != PATHFS_NAME)
+        return !is_dir ? -EISDIR : p.kind == PATHFS_DOTDOT ? -ENOTEMPTY : p.kind == PATHFS_DOT ? -EINVAL : -EBUSY;
+    r = r < 0 ? r : access_writable(c);
+    r = r < 0 ? r : pathfs_resolve_last(c->f, &p);
+    if (r < 0 || !p.node.ino)
+        return r < 0 ? r : -ENOENT;
+    if (p.slash && !is_dir)
+        return S_ISDIR(p.node.mode) ? -EISDIR : -ENOTDIR;
+    r = access_delete(c, pathfs_parent(&p), &p.node, is_dir);
+    if (r < 0)
+        return r;
+    if (is_dir && tc_is_snapshots(pathfs_parent(&p)->ino))
+        return PATHFS_CHANGE(c->f, tc_snapshot_remove, pathfs_parent(&p)->ino, p.name, guard.uid, pathfs_on_status);
+    guard.checked = p.node.ino;
+    return PATHFS_CHANGE(c->f, tc_unlink_as, pathfs_parent(&p)->ino, p.name, is_dir, guard.uid, guard_of(c, &guard), pathfs_on_status);
 }
 
 int tercet_unlink(struct tercet *fs, const char *path)
 {
-    return delete_path(fs, path, false);
+    return path_run(delete_entry, (struct call){.fs = fs, .path = path});
 }
 
 int tercet_rmdir(struct tercet *fs, const char *path)
 {
-    return delete_path(fs, path, true);
+    return path_run(delete_entry, (struct call){.fs = fs, .path = path, .mode = S_IFDIR});
 }
 
 /* ---- Renaming ---- */
 
-static int rename_lookup(struct tercet *fs, struct path *from, struct path *to, unsigned flags)
+/* Whether the directory @ino contains the last component of @p, at any depth. */
+static bool is_below(const struct pathfs_path *p, uint64_t ino)
 {
-    bool exchange = flags & TERCET_RENAME_EXCHANGE;
+    for (unsigned i = 0; i < p->depth; i++) {
+        if (p->dirs[i].ino == ino)
+            return true;
+    }
+    return false;
+}
+
+static int rename_lookup(const struct call *c, struct pathfs_path *from, struct pathfs_path *to)
+{
+    bool exchange = c->flags & TERCET_RENAME_EXCHANGE;
     int r;
 
-    if (from->kind != LAST_NAME || to->kind != LAST_NAME)
-        return from->kind == LAST_NAME && (flags & TERCET_RENAME_NOREPLACE) ? -EEXIST : -EBUSY;
-    r = access_writable(fs);
-    r = r < 0 ? r : path_lookup(fs, from);
-    if (r < 0 || !from->exists)
+    if (from->kind != PATHFS_NAME || to->kind != PATHFS_NAME)
+        return from->kind == PATHFS_NAME && (c->flags & TERCET_RENAME_NOREPLACE) ? -EEXIST : -EBUSY;
+    r = access_writable(c);
+    r = r < 0 ? r : pathfs_resolve_last(c->f, from);
+    if (r < 0 || !from->node.ino)
         return r < 0 ? r : -ENOENT;
-    r = path_lookup(fs, to);
+    r = pathfs_resolve_last(c->f, to);
     if (r < 0)
         return r;
-    if (to->exists ? flags & TERCET_RENAME_NOREPLACE : exchange)
-        return to->exists ? -EEXIST : -ENOENT;
-    if ((from->slash && !S_ISDIR(from->node.st.mode)) || (to->slash && !S_ISDIR((exchange ? to : from)->node.st.mode)))
+    if (to->node.ino ? c->flags & TERCET_RENAME_NOREPLACE : exchange)
+        return to->node.ino ? -EEXIST : -ENOENT;
+    if ((from->slash && !S_ISDIR(from->node.mode)) || (to->slash && !S_ISDIR((exchange ? to : from)->node.mode)))
         return -ENOTDIR;
-    if (path_is_below(to, from->node.st.ino))
+    if (is_below(to, from->node.ino))
         return -EINVAL;
-    if (to->exists && path_is_below(from, to->node.st.ino))
+    if (to->node.ino && is_below(from, to->node.ino))
         return exchange ? -EINVAL : -ENOTEMPTY;
     return 0;
 }
 
-static int rename_check(struct tercet *fs, const struct path *from, const struct path *to, bool exchange)
+static int rename_check(const struct call *c, const struct pathfs_path *from, const struct pathfs_path *to)
 {
-    bool is_dir = S_ISDIR(from->node.st.mode), swaps_dir = exchange && S_ISDIR(to->node.st.mode);
-    int r = access_delete(fs, path_dir(from), &from->node, is_dir);
+    bool exchange = c->flags & TERCET_RENAME_EXCHANGE, is_dir = S_ISDIR(from->node.mode), swaps_dir = exchange && S_ISDIR(to->node.mode);
+    const struct node *from_dir = pathfs_parent(from), *to_dir = pathfs_parent(to);
+    int r = access_delete(c, from_dir, &from->node, is_dir);
 
     if (r == 0)
-        r = to->exists ? access_delete(fs, path_dir(to), &to->node, exchange ? swaps_dir : is_dir) : access_create(fs, path_dir(to));
-    if (path_dir(from)->st.ino == path_dir(to)->st.ino)
+        r = to->node.ino ? access_delete(c, to_dir, &to->node, exchange ? swaps_dir : is_dir) : access_create(c, to_dir);
+    if (from_dir->ino == to_dir->ino)
         return r;
     /* A directory that gets another parent has its ".." changed. */
     if (r == 0 && is_dir)
-        r = access_check(fs, &from->node, W_OK);
+        r = access_check(c, &from->node, W_OK);
     if (r == 0 && swaps_dir)
-        r = access_check(fs, &to->node, W_OK);
+        r = access_check(c, &to->node, W_OK);
     return r;
 }
 
-static int rename_last(struct tercet *fs, struct path *from, struct path *to, unsigned flags)
+static int rename_entry(const struct call *c)
 {
-    int r = rename_lookup(fs, from, to, flags);
-    struct guard guard = {.uid = fs->settings.who.uid, .checked = from->node.st.ino, .checked_new = to->exists ? to->node.st.ino : 0};
+    struct pathfs_path from, to;
+    struct guard guard;
+    int r = path_parent(c, c->path, &from);
 
+    r = r < 0 ? r : path_parent(c, c->other_path, &to);
+    r = r < 0 ? r : rename_lookup(c, &from, &to);
     if (r < 0)
         return r;
-    r = rename_check(fs, from, to, flags & TERCET_RENAME_EXCHANGE);
+    r = rename_check(c, &from, &to);
     /*
      * Renaming a file onto itself does nothing and needs no permission. With permission it is still sent, because the two lookups also
      * find one inode if another client has moved the file between them.
      */
-    if ((r == -EACCES || r == -EPERM) && to->exists && to->node.st.ino == from->node.st.ino)
-        return 0;
-    return r < 0 ? r : blocking_rename(fs, path_dir(from)->st.ino, from->name, path_dir(to)->st.ino, to->name, flags, &guard);
+    if (r < 0)
+        return (tc_error_to_errno(r) == EACCES || tc_error_to_errno(r) == EPERM) && to.node.ino == from.node.ino ? 0 : r;
+    guard = (struct guard){.uid = c->fs->settings.who.uid, .checked = from.node.ino, .checked_new = to.node.ino};
+    return PATHFS_CHANGE(c->f, tc_rename_as, pathfs_parent(&from)->ino, from.name, pathfs_parent(&to)->ino, to.name, c->flags, guard.uid,
+                         guard_of(c, &guard), pathfs_on_status);
 }
 
 int tercet_rename(struct tercet *fs, const char *path, const char *new_path, unsigned flags)
 {
-    struct path from = {0}, to = {0};
-    int r;
-
     _Static_assert(TERCET_RENAME_NOREPLACE == RENAME_FLAG_NOREPLACE && TERCET_RENAME_EXCHANGE == RENAME_FLAG_EXCHANGE, "sent as they are");
     if (flags != 0 && flags != TERCET_RENAME_NOREPLACE && flags != TERCET_RENAME_EXCHANGE)
         return -EINVAL;
-    do {
-        r = path_parent(fs, path, &from);
-        r = r < 0 ? r : path_parent(fs, new_path, &to);
-        r = r < 0 ? r : rename_last(fs, &from, &to, flags);
-        path_fini(&to);
-    } while (path_retry(&from, &r));
-    return r;
+    return path_run(rename_entry, (struct call){.fs = fs, .path = path, .other_path = new_path, .flags = flags});
 }

@@ -8,6 +8,7 @@
 #include <uthash.h>
 
 #include "lib/path.h"
+#include "pathfs/walk.h"
 #include "namespace/rules.h"
 
 #define FIRST_DESCRIPTOR (1 << 30) /* Passing one to close(2) by mistake does not close a file of the program. */
@@ -16,6 +17,22 @@
 
 /* These sizes are part of the ABI. */
 _Static_assert(sizeof(struct tercet_stat) == 128 && sizeof(struct tercet_statfs) == 64 && sizeof(struct tercet_dirent) == 272, "ABI");
+
+#define READDIR_BATCH 128
+
+/* What a descriptor refers to. */
+struct open_file {
+    uint64_t ino;
+    uint32_t flags;       /* enum tc_open_flags */
+    struct tc_file *file; /* NULL: it is a directory */
+};
+
+struct dirent_batch {
+    struct tercet_dirent entries[READDIR_BATCH];
+    unsigned n;
+    uint64_t cookie; /* the position after the last entry */
+    bool end;
+};
 
 struct descriptor {
     int number;
@@ -73,6 +90,15 @@ static int descriptor_get(struct tercet *fs, int number, bool remove, struct des
     return d ? 0 : -EBADF;
 }
 
+static int release(const struct call *c)
+{
+    if (c->file->file)
+        tc_release(c->f->fs->client, c->file->file);
+    else
+        tc_dir_close(c->f->fs->client, c->file->ino);
+    return 0;
+}
+
 static void descriptor_put(struct tercet *fs, struct descriptor *d)
 {
     bool last;
@@ -82,10 +108,24 @@ static void descriptor_put(struct tercet *fs, struct descriptor *d)
     pthread_mutex_unlock(&fs->lock);
     if (!last)
         return;
-    blocking_release(fs, &d->f);
+    (void)connection_run(release, (struct call){.fs = fs, .file = &d->f});
     pthread_mutex_destroy(&d->listing_lock);
     free(d->batch);
     free(d);
+}
+
+/* Runs @fn for the file that @number refers to. */
+static int descriptor_run(int number, call_fn *fn, struct call c)
+{
+    struct descriptor *d;
+    int r = descriptor_get(c.fs, number, false, &d);
+
+    if (r < 0)
+        return r;
+    c.file = &d->f;
+    r = connection_run(fn, c);
+    descriptor_put(c.fs, d);
+    return r;
 }
 
 /* ---- Opening and closing ---- */
@@ -96,51 +136,73 @@ static uint32_t client_flags(int flags)
            (flags & O_APPEND ? TC_OPEN_APPEND : 0u) | (flags & O_TRUNC ? TC_OPEN_TRUNC : 0u) | (flags & O_DSYNC ? TC_OPEN_SYNC : 0u);
 }
 
-static int create_last(struct tercet *fs, const struct path *p, int flags, uint32_t mode, struct open_file *f)
+static int create_last(const struct call *c, const struct pathfs_path *p)
 {
-    const struct node *dir = path_dir(p);
-    int r = access_create(fs, dir);
+    const struct node *dir = pathfs_parent(p);
+    uint32_t mode = c->mode & 07777;
+    struct node made;
+    int r = access_create(c, dir);
 
-    if ((dir->st.mode & S_ISGID) && (mode & S_IXGRP) && !access_in_group(fs, dir->st.gid))
+    if ((dir->mode & S_ISGID) && (mode & S_IXGRP) && !access_in_group(c, dir->gid))
         mode &= ~(uint32_t)S_ISGID;
-    r = r < 0 ? r : blocking_create(fs, dir->st.ino, p->name, mode & 07777, f);
-    return r == -EEXIST && !(flags & O_EXCL) ? -ESTALE : r; /* Someone else was faster, and the next attempt opens their file. */
+    r = r < 0 ? r : pathfs_make(c->f, dir->ino, p->name, S_IFREG | mode, NULL, path_creator(c), &made);
+    if (r == 0) {
+        c->file->ino = made.ino;
+        c->file->file = tc_file_new(c->f->fs->client, made.ino, c->file->flags);
+    }
+    return r == -TC_E_EXIST && !(c->flags & O_EXCL) ? -ESTALE : r; /* Someone else was faster, and the next attempt opens their file. */
 }
 
-static int open_node(struct tercet *fs, const struct node *node, int flags, struct open_file *f)
+static int open_node(const struct call *c, const struct node *node)
 {
-    uint32_t want = (f->flags & TC_OPEN_READ ? R_OK : 0u) | (f->flags & (TC_OPEN_WRITE | TC_OPEN_TRUNC) ? W_OK : 0u), mode = node->st.mode;
+    struct open_file *f = c->file;
+    uint32_t want = (f->flags & TC_OPEN_READ ? R_OK : 0u) | (f->flags & (TC_OPEN_WRITE | TC_OPEN_TRUNC) ? W_OK : 0u), mode = node->mode;
     int r;
 
-    if ((flags & O_DIRECTORY) && !S_ISDIR(mode))
+    if ((c->flags & O_DIRECTORY) && !S_ISDIR(mode))
         return -ENOTDIR;
     if (S_ISLNK(mode))
         return -ELOOP;
-    if (S_ISDIR(mode) && ((want & W_OK) || (flags & O_CREAT)))
+    if (S_ISDIR(mode) && ((want & W_OK) || (c->flags & O_CREAT)))
         return -EISDIR;
-    r = access_check(fs, node, want);
+    r = access_check(c, node, want);
     if (r == 0 && !S_ISREG(mode) && !S_ISDIR(mode))
         r = -ENXIO;
-    if (r == 0 && (flags & O_TRUNC) && !fs->settings.who.privileged && mode_without_priv(mode) != mode)
-        r = blocking_setattr(fs, &(struct setattr_req){.ino = node->st.ino, .mask = SET_KILL_PRIV});
-    f->ino = node->st.ino;
-    return r < 0 ? r : blocking_open(fs, f, S_ISDIR(mode));
+    if (r == 0 && (c->flags & O_TRUNC) && !c->fs->settings.who.privileged && mode_without_priv(mode) != mode)
+        r = pathfs_setattr(c->f, &(struct setattr_req){.ino = node->ino, .mask = SET_KILL_PRIV});
+    if (r < 0)
+        return r;
+    f->ino = node->ino;
+    if (S_ISDIR(mode))
+        tc_dir_open(c->f->fs->client, f->ino);
+    else
+        r = PATHFS_CALL(c->f, tc_open_as, f->ino, f->flags, c->fs->settings.who.uid, &f->file, pathfs_on_attr);
+    return r == -TC_E_NOENT ? -ESTALE : r;
 }
 
-static int open_or_create(struct tercet *fs, const char *text, int flags, uint32_t mode, struct path *p, struct open_file *f)
+static int open_existing(const struct call *c)
 {
+    struct pathfs_path p;
+    int r = path_resolve(c, c->path, c->flags & O_NOFOLLOW ? TERCET_NOFOLLOW : 0, &p);
+
+    return r < 0 ? r : open_node(c, &p.node);
+}
+
+static int open_or_create(const struct call *c)
+{
+    struct pathfs_path p;
     int r;
 
-    for (r = path_parent(fs, text, p); r == 0; r = path_follow(fs, p)) {
-        r = p->kind == LAST_NAME && p->slash ? -EISDIR : path_lookup(fs, p);
+    for (r = path_parent(c, c->path, &p); r == 0; r = pathfs_resolve_link(c->f, &p)) {
+        r = p.kind == PATHFS_NAME && p.slash ? -EISDIR : pathfs_resolve_last(c->f, &p);
         if (r < 0)
             return r;
-        if (!p->exists)
-            return create_last(fs, p, flags, mode, f);
-        if (flags & O_EXCL)
+        if (!p.node.ino)
+            return create_last(c, &p);
+        if (c->flags & O_EXCL)
             return -EEXIST;
-        if (!S_ISLNK(p->node.st.mode) || (flags & O_NOFOLLOW))
-            return open_node(fs, &p->node, flags, f);
+        if (!S_ISLNK(p.node.mode) || (c->flags & O_NOFOLLOW))
+            return open_node(c, &p.node);
     }
     return r;
 }
@@ -148,20 +210,20 @@ static int open_or_create(struct tercet *fs, const char *text, int flags, uint32
 int tercet_open(struct tercet *fs, const char *path, int flags, uint32_t mode)
 {
     struct open_file f = {.flags = client_flags(flags)};
-    struct path p = {0};
     int r;
 
     if ((flags & ~(OPEN_FLAGS | IGNORED_FLAGS)) || (flags & O_ACCMODE) == O_ACCMODE || ((flags & O_CREAT) && (flags & O_DIRECTORY)))
         return -EINVAL;
-    do {
-        if (flags & O_CREAT) {
-            r = open_or_create(fs, path, flags, mode, &p, &f);
-        } else {
-            r = path_resolve(fs, path, flags & O_NOFOLLOW ? TERCET_NOFOLLOW : 0, &p);
-            r = r < 0 ? r : open_node(fs, &p.node, flags, &f);
-        }
-    } while (path_retry(&p, &r));
+    r = path_run(flags & O_CREAT ? open_or_create : open_existing,
+                 (struct call){.fs = fs, .path = path, .flags = (unsigned)flags, .mode = mode, .file = &f});
     return r < 0 ? r : descriptor_add(fs, &f);
+}
+
+static int sync_file(const struct call *c)
+{
+    if (c->file->file)
+        return PATHFS_CALL(c->f, tc_fsync, c->file->file, pathfs_on_status);
+    return PATHFS_CALL(c->f, tc_fsync_dir, c->file->ino, pathfs_on_status);
 }
 
 /* A mount daemon writes buffered data after the program has crashed. Here nobody would, so closing a file syncs it. */
@@ -173,7 +235,7 @@ int tercet_close(struct tercet *fs, int fd)
     if (r < 0)
         return r;
     if (d->f.flags & (TC_OPEN_WRITE | TC_OPEN_TRUNC))
-        r = blocking_fsync(fs, &d->f);
+        r = connection_run(sync_file, (struct call){.fs = fs, .file = &d->f});
     descriptor_put(fs, d);
     return r;
 }
@@ -195,109 +257,101 @@ int tercet_disconnect(struct tercet *fs)
 
 /* ---- Data ---- */
 
-/* Gets a descriptor for reading or writing, depending on @access. */
-static int transfer_begin(struct tercet *fs, int fd, uint32_t access, const void *buffer, size_t count, int64_t offset,
-                          struct descriptor **ret_descriptor)
+static int read_piece(const struct call *c)
 {
-    int r = offset < 0 ? -EINVAL : descriptor_get(fs, fd, false, ret_descriptor);
+    return (int)pathfs_pread(c->f, c->file->file, c->data, c->size, c->offset);
+}
+
+static int write_piece(const struct call *c)
+{
+    uint32_t flags = TC_WRITE_PARTIAL | (c->fs->settings.who.privileged ? 0u : TC_WRITE_KILL_PRIV);
+    int r = PATHFS_CALL(c->f, tc_write_with, c->file->file, c->data, 0, c->size, c->offset, flags, pathfs_on_write);
+
+    return r < 0 ? r : (int)c->f->reply.len;
+}
+
+/* Data to be written is copied on the program's thread, which keeps that work off the loop. */
+static int transfer_piece(uint32_t access, struct call c)
+{
+    int r;
+
+    if (access == TC_OPEN_READ)
+        return connection_run(read_piece, c);
+    c.data = buf_copy(c.data, (uint32_t)c.size);
+    r = connection_run(write_piece, c);
+    buf_unref(c.data);
+    return r;
+}
+
+/* Reads or writes, depending on @access. */
+static ssize_t transfer(struct tercet *fs, int fd, uint32_t access, char *buffer, size_t count, int64_t offset)
+{
+    struct descriptor *d;
+    size_t done = 0;
+    int r = offset < 0 ? -EINVAL : descriptor_get(fs, fd, false, &d);
 
     if (r < 0)
         return r;
-    if (!((*ret_descriptor)->f.flags & access))
+    if (!(d->f.flags & access))
         r = -EBADF;
     else if (!buffer && count > 0)
         r = -EFAULT;
     else if (count > SSIZE_MAX || count > (uint64_t)(INT64_MAX - offset))
         r = -EINVAL;
-    else if (!(*ret_descriptor)->f.file)
+    else if (!d->f.file)
         r = -EISDIR;
-    if (r < 0)
-        descriptor_put(fs, *ret_descriptor);
-    return r;
+    for (bool more = r == 0; more && done < count; more = r == CHUNK_SIZE) {
+        r = transfer_piece(access, (struct call){.fs = fs, .file = &d->f, .data = buffer + done,
+                                                 .size = MIN(count - done, (size_t)CHUNK_SIZE), .offset = (uint64_t)offset + done});
+        done += (size_t)MAX(r, 0);
+    }
+    descriptor_put(fs, d);
+    return done > 0 ? (ssize_t)done : r;
 }
 
 ssize_t tercet_pread(struct tercet *fs, int fd, void *buffer, size_t count, int64_t offset)
 {
-    struct descriptor *d;
-    size_t done = 0;
-    ssize_t n = transfer_begin(fs, fd, TC_OPEN_READ, buffer, count, offset, &d);
-
-    if (n < 0)
-        return n;
-    while (done < count) {
-        n = blocking_read(fs, &d->f, (char *)buffer + done, MIN(count - done, (size_t)CHUNK_SIZE), (uint64_t)offset + done);
-        done += (size_t)MAX(n, 0);
-        if (n < (ssize_t)CHUNK_SIZE)
-            break;
-    }
-    descriptor_put(fs, d);
-    return done > 0 ? (ssize_t)done : n;
+    return transfer(fs, fd, TC_OPEN_READ, buffer, count, offset);
 }
 
 ssize_t tercet_pwrite(struct tercet *fs, int fd, const void *buffer, size_t count, int64_t offset)
 {
-    struct descriptor *d;
-    size_t done = 0;
-    ssize_t n = transfer_begin(fs, fd, TC_OPEN_WRITE, buffer, count, offset, &d);
-
-    if (n < 0)
-        return n;
-    while (done < count) {
-        n = blocking_write(fs, &d->f, (const char *)buffer + done, MIN(count - done, (size_t)CHUNK_SIZE), (uint64_t)offset + done);
-        done += (size_t)MAX(n, 0);
-        if (n < (ssize_t)CHUNK_SIZE)
-            break;
-    }
-    descriptor_put(fs, d);
-    return done > 0 ? (ssize_t)done : n;
+    return transfer(fs, fd, TC_OPEN_WRITE, (char *)buffer, count, offset);
 }
 
 int tercet_fsync(struct tercet *fs, int fd)
 {
-    struct descriptor *d;
-    int r = descriptor_get(fs, fd, false, &d);
-
-    if (r < 0)
-        return r;
-    r = blocking_fsync(fs, &d->f);
-    descriptor_put(fs, d);
-    return r;
+    return descriptor_run(fd, sync_file, (struct call){.fs = fs});
 }
 
 /* ---- Attributes ---- */
 
-int tercet_fstat(struct tercet *fs, int fd, struct tercet_stat *ret_stat)
+static int stat_file(const struct call *c)
 {
-    struct descriptor *d;
     struct node node;
-    int r = ret_stat ? descriptor_get(fs, fd, false, &d) : -EFAULT;
+    int r = pathfs_getattr(c->f, c->file->ino, &node);
 
-    if (r < 0)
-        return r;
-    r = blocking_getattr(fs, d->f.ino, &node);
     if (r == 0)
-        *ret_stat = node.st;
-    descriptor_put(fs, d);
+        *(struct tercet_stat *)c->data = path_stat_of(&node);
     return r;
 }
 
-static int set_size(struct tercet *fs, uint64_t ino, int64_t size)
+int tercet_fstat(struct tercet *fs, int fd, struct tercet_stat *ret_stat)
 {
-    uint32_t mask = SET_SIZE | (fs->settings.who.privileged ? 0u : SET_KILL_PRIV);
+    return ret_stat ? descriptor_run(fd, stat_file, (struct call){.fs = fs, .data = ret_stat}) : -EFAULT;
+}
 
-    return blocking_setattr(fs, &(struct setattr_req){.ino = ino, .mask = mask, .size = (uint64_t)size});
+static int set_size(const struct call *c)
+{
+    struct setattr_req set = {.ino = c->file->ino, .mask = SET_SIZE | (c->fs->settings.who.privileged ? 0u : SET_KILL_PRIV),
+                              .size = c->offset, .has_deleter = c->offset == 0, .deleter.uid = c->fs->settings.who.uid};
+
+    return c->file->flags & TC_OPEN_WRITE ? pathfs_setattr(c->f, &set) : -EINVAL;
 }
 
 int tercet_ftruncate(struct tercet *fs, int fd, int64_t size)
 {
-    struct descriptor *d;
-    int r = size < 0 ? -EINVAL : descriptor_get(fs, fd, false, &d);
-
-    if (r < 0)
-        return r;
-    r = d->f.flags & TC_OPEN_WRITE ? set_size(fs, d->f.ino, size) : -EINVAL;
-    descriptor_put(fs, d);
-    return r;
+    return size < 0 ? -EINVAL : descriptor_run(fd, set_size, (struct call){.fs = fs, .offset = (uint64_t)size});
 }
 
 /* The client may defer a truncation until the file is synced (PROTOCOL 5.6), so this goes through a descriptor. */
@@ -314,6 +368,28 @@ int tercet_truncate(struct tercet *fs, const char *path, int64_t size)
 
 /* ---- Directories ---- */
 
+/* Replaces the entries of the batch with those after its cookie. It may be empty although the directory has not ended. */
+static int read_batch(const struct call *c)
+{
+    struct dirent_batch *batch = c->data;
+    struct pathfs_dir *d = pathfs_dir_open(c->f, c->file->ino, READDIR_BATCH);
+    int r;
+
+    d->cookie = batch->cookie;
+    d->private_too = true;
+    r = pathfs_dir_read(c->f, d);
+    ASSERT(d->n <= READDIR_BATCH);
+    for (batch->n = 0; batch->n < d->n; batch->n++) {
+        const struct pathfs_entry *e = &d->page[batch->n];
+
+        batch->entries[batch->n] = (struct tercet_dirent){.ino = e->ino, .type = e->mode & S_IFMT};
+        memcpy(batch->entries[batch->n].name, e->name, strlen(e->name) + 1);
+    }
+    batch->cookie = d->cookie;
+    batch->end = d->eof;
+    return r;
+}
+
 static int next_entry(struct tercet *fs, struct descriptor *d, struct tercet_dirent *ret_entry)
 {
     if (!d->batch)
@@ -322,7 +398,7 @@ static int next_entry(struct tercet *fs, struct descriptor *d, struct tercet_dir
         int r;
 
         d->next_entry = d->batch->n = 0;
-        r = blocking_readdir(fs, d->f.ino, d->batch);
+        r = connection_run(read_batch, (struct call){.fs = fs, .file = &d->f, .data = d->batch});
         if (r < 0)
             return r == -ESTALE ? -ENOENT : r;
     }
