@@ -199,7 +199,7 @@ static void on_ready(void *arg, int status)
         return;
     }
     LOG_INFO("gateway", "connected to the cluster; serving files");
-    d->gateway.files.client = d->client;
+    d->gateway.files.fs.client = d->gateway.files.client = d->client;
     on_sweep(&d->sweep);
     trash_empty(&d->gateway.files);
 }
@@ -230,7 +230,8 @@ static void on_leave(struct env_timer *t)
     struct env *env = d->gateway.env;
     bool asking = metrics_cache_stop(d->gateway.counted) || status_cache_busy(d->gateway.watch);
 
-    if ((jobs_leave(d->gateway.jobs) > 0 || d->gateway.files.n_ops > 0 || asking) && env_now(env) < d->leave_until)
+    if ((jobs_leave(d->gateway.jobs) > 0 || d->gateway.files.n_ops + d->gateway.files.fs.n_fibers > 0 || asking) &&
+        env_now(env) < d->leave_until)
         env_timer_set(env, t, env_now(env) + LEAVE_LOOK_NS);
     else if (d->gateway.files.client)
         tc_client_shutdown(d->client, LEAVE_MS, on_closed, d);
@@ -251,6 +252,7 @@ static void on_signal(void *arg, int signo)
     http_stop(d->gateway.http);
     if (d->gateway.s3_http)
         http_stop(d->gateway.s3_http);
+    d->gateway.files.fs.stopping = true;
     trash_stop(&d->gateway.files);
     on_leave(&d->leave);
 }
@@ -339,7 +341,7 @@ static int run(const struct cli *cli, struct daemon *d, const struct config_gate
         return status;
     if (cli_daemon_env(cli, d->members.config, &env) < 0)
         return cli_failed(cli, "cannot start the event loop");
-    d->gateway.env = d->gateway.files.env = env;
+    d->gateway.env = d->gateway.files.fs.env = d->gateway.files.env = env;
     d->gateway.settings = g;
     d->gateway.files.upload_max = g->upload_max;
     d->again.fn = on_again;
@@ -358,6 +360,7 @@ static int run(const struct cli *cli, struct daemon *d, const struct config_gate
     access_log_close(d->access_log);
     free(d->access_path);
     s3_free(d->gateway.s3);
+    pathfs_fini(&d->gateway.files.fs);
     status_cache_free(d->gateway.watch);
     jobs_free(d->gateway.jobs);
     metrics_cache_free(d->gateway.counted);

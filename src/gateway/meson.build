@@ -55,12 +55,14 @@ gateway_lib = static_library('tc_gateway', web_files, files(
   'files/version_back.c',
   'files/versions.c',
   'files/walk.c',
+  'home.c',
   'http/access_line.c',
   'http/access_log.c',
   'http/conditions.c',
   'http/connections.c',
   'http/destination.c',
   'http/digest.c',
+  'http/fields.c',
   'http/flags.c',
   'http/form.c',
   'http/http.c',
@@ -69,6 +71,7 @@ gateway_lib = static_library('tc_gateway', web_files, files(
   'http/listen.c',
   'http/tls.c',
   'http/types.c',
+  'request.c',
   'route.c',
   's3/body.c',
   's3/bucket.c',
@@ -118,6 +121,6 @@ gateway_lib = static_library('tc_gateway', web_files, files(
   'upload/tus_serve.c',
   'upload/upload.c',
   'web.c',
-), override_options: cold_code, dependencies: [client_dep, admin_dep, users_dep, microhttpd_dep, gnutls_dep, zlib_dep, jansson_dep, expat_dep])
-gateway_dep = declare_dependency(link_with: gateway_lib, dependencies: [client_dep, admin_dep, users_dep, microhttpd_dep, gnutls_dep, zlib_dep, jansson_dep,
+), override_options: cold_code, dependencies: [pathfs_dep, admin_dep, users_dep, microhttpd_dep, gnutls_dep, zlib_dep, jansson_dep, expat_dep])
+gateway_dep = declare_dependency(link_with: gateway_lib, dependencies: [pathfs_dep, admin_dep, users_dep, microhttpd_dep, gnutls_dep, zlib_dep, jansson_dep,
   expat_dep])

@@ -14,8 +14,10 @@ enum { PIECE = 48 << 10, HEADERS = 16 };
 struct exchange {
     struct sim_gateway *g;
     const struct sim_request *r;
-    struct user *user;
-    char length[24];
+    struct exchange_request asked;
+    struct http_fields request; /* copies, because a handler may outlive @r */
+    bool has_body;
+    unsigned refs;
     const struct exchange_ops *ops;
     void *op;
     struct env_task task;
@@ -37,7 +39,7 @@ struct sim_gateway *sim_gateway_new(struct client *cl)
     struct sim_gateway *g = tc_calloc(1, sizeof *g);
     struct env *env = sim_node_env(cl->node);
 
-    *g = (struct sim_gateway){.cl = cl, .kills = cl->kills, .g = {.env = env, .files = {.env = env, .client = cl->tc}}};
+    *g = (struct sim_gateway){.cl = cl, .kills = cl->kills, .g = {.env = env, .files = {.fs = {.env = env, .client = cl->tc}, .env = env, .client = cl->tc}}};
     return g;
 }
 
@@ -126,15 +128,20 @@ static void on_timer(struct env_timer *t)
 
 struct exchange *sim_ask(struct sim_gateway *g, const struct sim_request *r)
 {
-    const struct exchange_request asked = {.method = r->method, .path = r->path};
     struct exchange *x = tc_calloc(1, sizeof *x);
+    char length[24];
 
-    *x = (struct exchange){.g = g, .r = r, .user = user_nobody(ROLE_ADMIN), .task.fn = on_task, .timer.fn = on_timer};
-    snprintf(x->length, sizeof x->length, "%llu", (unsigned long long)r->body_len);
+    *x = (struct exchange){.g = g, .r = r, .asked = {tc_strdup(r->method), tc_strdup(r->path), user_nobody(ROLE_ADMIN)}, .refs = 1,
+                           .has_body = r->body_len > 0, .task.fn = on_task, .timer.fn = on_timer};
+    for (unsigned i = 0; r->headers[i]; i += 2)
+        http_fields_add(&x->request, r->headers[i], r->headers[i + 1]);
+    snprintf(length, sizeof length, "%llu", (unsigned long long)r->body_len);
+    if (r->body)
+        http_fields_add(&x->request, "Content-Length", length);
     for (const struct route *row = r->path[1] == 'u' ? tus_routes : files_routes;; row++) {
         ASSERT(row->method);
         if (strcmp(row->method, r->method) == 0 && strncmp(row->path, r->path, strlen(row->path)) == 0) {
-            row->fn(&g->g, x, &asked);
+            row->fn(&g->g, x, &x->asked);
             break;
         }
     }
@@ -180,25 +187,47 @@ bool sim_exchange_free(struct exchange *x)
 {
     if (!x->over) /* Even if its gateway is dead, events may still refer to it. */
         return false;
+    exchange_unref(x);
+    return true;
+}
+
+/* ---- what handlers see ---- */
+
+struct exchange *exchange_ref(struct exchange *x)
+{
+    x->refs++;
+    return x;
+}
+
+void exchange_unref(struct exchange *x)
+{
+    if (--x->refs > 0)
+        return;
     for (unsigned i = 0; i < x->n_headers; i++) {
         free(x->headers[i][0]);
         free(x->headers[i][1]);
     }
+    http_fields_fini(&x->request);
     bytes_fini(&x->content);
-    user_unref(x->user);
+    user_unref(x->asked.user);
+    free((char *)x->asked.method);
+    free((char *)x->asked.path);
     free(x);
-    return true;
 }
 
-/* ---- the interface for handlers ---- */
+const struct exchange_request *exchange_asks(const struct exchange *x)
+{
+    return &x->asked;
+}
+
+unsigned exchange_status(const struct exchange *x)
+{
+    return x->status;
+}
 
 const char *exchange_header(const struct exchange *x, const char *name)
 {
-    for (unsigned i = 0; x->r->headers[i]; i += 2) {
-        if (strcasecmp(x->r->headers[i], name) == 0)
-            return x->r->headers[i + 1];
-    }
-    return strcasecmp(name, "Content-Length") == 0 && x->r->body ? x->length : NULL;
+    return http_fields_value(&x->request, name);
 }
 
 const char *exchange_argument(const struct exchange *x TC_UNUSED, const char *name TC_UNUSED)
@@ -226,12 +255,12 @@ bool exchange_has_argument(const struct exchange *x, const char *name)
 
 bool exchange_has_body(const struct exchange *x)
 {
-    return x->r->body_len > 0;
+    return x->has_body;
 }
 
 struct user *exchange_user(const struct exchange *x)
 {
-    return x->user;
+    return x->asked.user;
 }
 
 void exchange_own(struct exchange *x, const struct exchange_ops *ops, void *op)
@@ -242,8 +271,7 @@ void exchange_own(struct exchange *x, const struct exchange_ops *ops, void *op)
 
 void exchange_go_on(struct exchange *x)
 {
-    ASSERT(!x->over);
-    if (x->held)
+    if (x->held && !x->over)
         env_defer(x->g->g.env, &x->task);
     x->held = false;
 }
@@ -263,8 +291,9 @@ void exchange_add(struct exchange *x, const char *name, const char *value)
 
 void exchange_empty(struct exchange *x, unsigned status)
 {
-    ASSERT(!x->status && !x->over);
+    ASSERT(!x->status);
     x->status = status;
+    x->given_up = x->given_up || x->over; /* The client does not see this response. */
     exchange_go_on(x);
 }
 
@@ -300,7 +329,7 @@ void exchange_about(struct exchange *x TC_UNUSED, json_t *about)
     json_decref(about);
 }
 
-void exchange_error(struct exchange *x, unsigned status, const char *error, const char *cure TC_UNUSED, const char *fmt, ...)
+int exchange_error(struct exchange *x, unsigned status, const char *error, const char *cure TC_UNUSED, const char *fmt, ...)
 {
     char text[256];
     va_list ap;
@@ -311,4 +340,5 @@ void exchange_error(struct exchange *x, unsigned status, const char *error, cons
     exchange_add(x, "error", error);
     exchange_add(x, "message", text);
     exchange_text(x, status, "", text, strlen(text));
+    return -TC_E_CANCELLED;
 }

@@ -9,10 +9,12 @@
 #include "gateway/http/conditions.h"
 #include "gateway/http/http.h"
 #include "gateway/http/path.h"
+#include "pathfs/calls.h"
 
 struct emptying;
 
 struct files {
+    struct pathfs fs;
     struct env *env;
     struct tc_client *client;
     unsigned n_ops;      /* until it is 0 the client is needed */
@@ -42,6 +44,8 @@ struct failure {
     unsigned status;
     const char *name, *message, *cure;
 };
+/* Responds with the error @status of the client. */
+void exchange_failed(struct exchange *x, int status);
 /* Returns NULL unless @status is caused by the request itself. */
 const struct failure *failure_of(int status);
 /* Whether the error means that the cluster is unavailable for the moment. */

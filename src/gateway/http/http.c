@@ -27,7 +27,6 @@
 #define IDLE_S 60                          /* the timeout for a client that neither sends nor receives */
 #define SWALLOW_MAX (UINT64_C(64) << 20) /* So much of an unwanted body is discarded, so that its sender can read the error. */
 #define READ_BLOCK (128u << 10)
-#define HEADERS_STEP 16
 
 /* TLS 1.2 and 1.3 (RFC 8996), with forward secrecy and authenticated encryption only (RFC 9325). */
 #define TLS_PRIORITIES "NORMAL:-VERS-ALL:+VERS-TLS1.3:+VERS-TLS1.2:-KX-ALL:+ECDHE-ECDSA:+ECDHE-RSA:-CIPHER-ALL:+AES-256-GCM:+AES-128-GCM:" \
@@ -62,14 +61,11 @@ struct http {
 
 enum phase { PHASE_HEADERS, PHASE_BODY, PHASE_END };
 
-struct header {
-    char *name, *value;
-};
-
 struct exchange {
     struct http *http;
     struct exchange *next, **at; /* in http.exchanges */
-    struct MHD_Connection *connection;
+    struct MHD_Connection *connection; /* NULL: it is over */
+    unsigned refs;
     const struct exchange_ops *ops;
     void *op;
     struct exchange_request req;
@@ -83,8 +79,7 @@ struct exchange {
     json_t *about;
     struct access access;
     char *failure; /* the message of an error response */
-    struct header *headers;
-    unsigned n_headers;
+    struct http_fields header_lines, query, response_headers;
     char *joined[ARRAY_SIZE(repeatables)]; /* request headers that came in several lines */
     const char *ambiguous;                 /* the name of a header that was repeated with different values but is not a list */
 };
@@ -161,23 +156,30 @@ static size_t repeatable_index(const char *name)
     return i;
 }
 
-static enum MHD_Result on_header_line(void *arg, enum MHD_ValueKind kind, const char *name, const char *value)
+static enum MHD_Result on_field(void *arg, enum MHD_ValueKind kind TC_UNUSED, const char *name, const char *value)
 {
-    struct exchange *x = arg;
-    size_t i = repeatable_index(name);
-    const char *first = i < ARRAY_SIZE(repeatables) ? MHD_lookup_connection_value(x->connection, kind, name) : NULL;
-    char *before;
-
-    if (!first || !value || strcmp(first, value) == 0)
-        return MHD_YES;
-    if (!repeatables[i].separator) {
-        x->ambiguous = repeatables[i].name;
-        return MHD_NO;
-    }
-    before = x->joined[i];
-    x->joined[i] = tc_asprintf("%s%s%s", before ? before : first, repeatables[i].separator, value);
-    free(before);
+    http_fields_add(arg, name, value);
     return MHD_YES;
+}
+
+static void join_header_lines(struct exchange *x)
+{
+    for (unsigned k = 0; k < x->header_lines.n && !x->ambiguous; k++) {
+        const struct http_field *line = &x->header_lines.items[k];
+        size_t i = repeatable_index(line->name);
+        const char *first = i < ARRAY_SIZE(repeatables) ? http_fields_value(&x->header_lines, line->name) : NULL;
+
+        if (!first || !line->value || strcmp(first, line->value) == 0)
+            continue;
+        if (repeatables[i].separator) {
+            char *before = x->joined[i];
+
+            x->joined[i] = tc_asprintf("%s%s%s", before ? before : first, repeatables[i].separator, line->value);
+            free(before);
+        } else {
+            x->ambiguous = repeatables[i].name;
+        }
+    }
 }
 
 const char *exchange_header(const struct exchange *x, const char *name)
@@ -186,62 +188,41 @@ const char *exchange_header(const struct exchange *x, const char *name)
         if (x->joined[i] && strcasecmp(repeatables[i].name, name) == 0)
             return x->joined[i];
     }
-    return MHD_lookup_connection_value(x->connection, MHD_HEADER_KIND, name);
+    return http_fields_value(&x->header_lines, name);
 }
 
 const char *exchange_argument(const struct exchange *x, const char *name)
 {
-    return MHD_lookup_connection_value(x->connection, MHD_GET_ARGUMENT_KIND, name);
-}
-
-struct argument_search {
-    const char *name, **values;
-    unsigned n, max;
-};
-
-static enum MHD_Result on_argument(void *arg, enum MHD_ValueKind kind TC_UNUSED, const char *name, const char *value)
-{
-    struct argument_search *s = arg;
-
-    if (strcasecmp(name, s->name) == 0 && s->n++ < s->max)
-        s->values[s->n - 1] = value ? value : "";
-    return MHD_YES;
+    return http_fields_value(&x->query, name);
 }
 
 unsigned exchange_arguments(const struct exchange *x, const char *name, const char **ret_values, unsigned max)
 {
-    struct argument_search s = {.name = name, .values = ret_values, .max = max};
+    unsigned n = 0;
 
-    (void)MHD_get_connection_values(x->connection, MHD_GET_ARGUMENT_KIND, on_argument, &s);
-    return s.n;
+    for (unsigned i = 0; i < x->query.n; i++) {
+        const struct http_field *field = &x->query.items[i];
+
+        if (strcasecmp(field->name, name) == 0 && n++ < max)
+            ret_values[n - 1] = field->value ? field->value : "";
+    }
+    return n;
 }
 
-struct field_visit {
-    exchange_field_fn *fn;
-    void *arg;
-};
-
-static enum MHD_Result on_field(void *arg, enum MHD_ValueKind kind TC_UNUSED, const char *name, const char *value)
+const struct http_fields *exchange_header_lines(const struct exchange *x)
 {
-    const struct field_visit *v = arg;
-
-    v->fn(v->arg, name, value ? value : "");
-    return MHD_YES;
+    return &x->header_lines;
 }
 
-void exchange_each_header(const struct exchange *x, exchange_field_fn *fn, void *arg)
+const struct http_fields *exchange_query(const struct exchange *x)
 {
-    (void)MHD_get_connection_values(x->connection, MHD_HEADER_KIND, on_field, &(struct field_visit){fn, arg});
-}
-
-void exchange_each_argument(const struct exchange *x, exchange_field_fn *fn, void *arg)
-{
-    (void)MHD_get_connection_values(x->connection, MHD_GET_ARGUMENT_KIND, on_field, &(struct field_visit){fn, arg});
+    return &x->query;
 }
 
 const struct sockaddr *exchange_peer(const struct exchange *x)
 {
-    const union MHD_ConnectionInfo *info = MHD_get_connection_info(x->connection, MHD_CONNECTION_INFO_CLIENT_ADDRESS);
+    const union MHD_ConnectionInfo *info =
+        x->connection ? MHD_get_connection_info(x->connection, MHD_CONNECTION_INFO_CLIENT_ADDRESS) : NULL;
 
     return info ? info->client_addr : NULL;
 }
@@ -274,7 +255,8 @@ void exchange_log_target(struct exchange *x, const struct path *p)
 {
     char *href = path_href(p, NULL, false);
 
-    access_note(&x->access, "target", href);
+    if (x->connection)
+        access_note(&x->access, "target", href);
     free(href);
 }
 
@@ -286,16 +268,19 @@ void exchange_log_failure(struct exchange *x, const char *message)
 
 bool exchange_has_argument(const struct exchange *x, const char *name)
 {
-    return MHD_lookup_connection_value_n(x->connection, MHD_GET_ARGUMENT_KIND, name, strlen(name), NULL, NULL) == MHD_YES;
+    return http_fields_find(&x->query, name) != NULL;
 }
 
 /* ---- the answer ---- */
 
 void exchange_add(struct exchange *x, const char *name, const char *value)
 {
-    if (x->n_headers % HEADERS_STEP == 0)
-        x->headers = tc_realloc(x->headers, (x->n_headers + HEADERS_STEP) * sizeof *x->headers);
-    x->headers[x->n_headers++] = (struct header){tc_strdup(name), tc_strdup(value)};
+    http_fields_add(&x->response_headers, name, value);
+}
+
+unsigned exchange_status(const struct exchange *x)
+{
+    return x->status;
 }
 
 static void answer(struct exchange *x, unsigned status, struct MHD_Response *response)
@@ -308,8 +293,8 @@ static void answer(struct exchange *x, unsigned status, struct MHD_Response *res
         exchange_add(x, "Cross-Origin-Resource-Policy", "same-origin");
     if (connections_full(&x->http->connections)) /* Clients that are never idle for long must also make room. */
         exchange_add(x, "Connection", "close");
-    for (unsigned i = 0; i < x->n_headers; i++)
-        (void)MHD_add_response_header(response, x->headers[i].name, x->headers[i].value);
+    for (unsigned i = 0; i < x->response_headers.n; i++)
+        (void)MHD_add_response_header(response, x->response_headers.items[i].name, x->response_headers.items[i].value);
     exchange_go_on(x);
 }
 
@@ -372,7 +357,7 @@ void exchange_about(struct exchange *x, json_t *about)
     x->about = about;
 }
 
-void exchange_error(struct exchange *x, unsigned status, const char *error, const char *cure, const char *fmt, ...)
+int exchange_error(struct exchange *x, unsigned status, const char *error, const char *cure, const char *fmt, ...)
 {
     char *message = NULL;
     json_t *doc;
@@ -382,10 +367,11 @@ void exchange_error(struct exchange *x, unsigned status, const char *error, cons
     if (vasprintf(&message, fmt, ap) < 0)
         message = NULL;
     va_end(ap);
+    free(x->failure);
     x->failure = message;
     if (x->http->config.refuse) {
         x->http->config.refuse(x, status, message ? message : error);
-        return;
+        return -TC_E_CANCELLED;
     }
     if (status == MHD_HTTP_SERVICE_UNAVAILABLE)
         exchange_add(x, "Retry-After", "5");
@@ -393,6 +379,7 @@ void exchange_error(struct exchange *x, unsigned status, const char *error, cons
     if (x->about)
         (void)json_object_update(doc, x->about);
     exchange_json(x, status, doc);
+    return -TC_E_CANCELLED;
 }
 
 /* ---- what the library calls ---- */
@@ -453,17 +440,45 @@ static void on_connection(void *cls, struct MHD_Connection *connection, void **c
     env_defer(h->env, &h->run); /* at its limit the library stops listening, and resumes only in its next run */
 }
 
-static struct exchange *exchange_new(struct http *h, struct MHD_Connection *connection)
+static struct exchange *exchange_new(struct http *h, struct MHD_Connection *connection, const char *method, const char *url)
 {
     struct exchange *x = tc_calloc(1, sizeof *x);
 
-    *x = (struct exchange){.http = h, .connection = connection, .next = h->exchanges, .at = &h->exchanges};
+    *x = (struct exchange){.http = h, .connection = connection, .refs = 1, .next = h->exchanges, .at = &h->exchanges,
+                           .req = {.method = tc_strdup(method), .path = tc_strdup(url)}};
     if (x->next)
         x->next->at = &x->next;
     h->exchanges = x;
     connection_busy(&h->connections, connection_of(connection));
-    (void)MHD_get_connection_values(connection, MHD_HEADER_KIND, on_header_line, x);
+    (void)MHD_get_connection_values(connection, MHD_HEADER_KIND, on_field, &x->header_lines);
+    (void)MHD_get_connection_values(connection, MHD_GET_ARGUMENT_KIND, on_field, &x->query);
+    join_header_lines(x);
     return x;
+}
+
+struct exchange *exchange_ref(struct exchange *x)
+{
+    x->refs++;
+    return x;
+}
+
+void exchange_unref(struct exchange *x)
+{
+    if (--x->refs > 0)
+        return;
+    if (x->response)
+        MHD_destroy_response(x->response);
+    http_fields_fini(&x->header_lines);
+    http_fields_fini(&x->query);
+    http_fields_fini(&x->response_headers);
+    for (size_t i = 0; i < ARRAY_SIZE(x->joined); i++)
+        free(x->joined[i]);
+    user_unref(x->req.user);
+    json_decref(x->about);
+    free((char *)x->req.method);
+    free((char *)x->req.path);
+    free(x->failure);
+    free(x);
 }
 
 bool exchange_has_body(const struct exchange *x)
@@ -511,8 +526,7 @@ static enum MHD_Result on_request(void *cls, struct MHD_Connection *connection, 
     struct exchange *x = *state;
 
     if (!x) {
-        x = *state = exchange_new(cls, connection);
-        x->req = (struct exchange_request){.method = method, .path = url};
+        x = *state = exchange_new(cls, connection, method, url);
         x->began = env_now(x->http->env);
         access_begin(&x->access, x, version, env_realtime(x->http->env));
         if (guard(x, method))
@@ -558,7 +572,6 @@ static void log_request(struct exchange *x)
     if (a->status >= MHD_HTTP_INTERNAL_SERVER_ERROR && x->failure)
         access_warn(a, x->failure);
     access_fini(a);
-    free(x->failure);
 }
 
 static void on_completed(void *cls TC_UNUSED, struct MHD_Connection *connection, void **state,
@@ -571,25 +584,15 @@ static void on_completed(void *cls TC_UNUSED, struct MHD_Connection *connection,
     *state = NULL;
     if (x->response)
         http_count(&x->http->counts, x->req.method, x->status, env_now(x->http->env) - x->began);
+    log_request(x);
+    x->connection = NULL;
     if (x->ops)
         x->ops->over(x->op);
-    log_request(x);
-    if (x->response)
-        MHD_destroy_response(x->response);
-    for (unsigned i = 0; i < x->n_headers; i++) {
-        free(x->headers[i].name);
-        free(x->headers[i].value);
-    }
-    free(x->headers);
-    for (size_t i = 0; i < ARRAY_SIZE(x->joined); i++)
-        free(x->joined[i]);
     connection_idle(&x->http->connections, connection_of(connection));
-    user_unref(x->req.user);
-    json_decref(x->about);
     *x->at = x->next;
     if (x->next)
         x->next->at = x->at;
-    free(x);
+    exchange_unref(x);
 }
 
 /* Keeps the library from decoding the URL. Each path component is decoded separately, as "%2F" would otherwise become a separator. */

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * HTTP on the env's loop. Whoever handles a request sees an exchange: the request, its body in pieces, an answer, also in
- * pieces; and says when it can go on. Only http.c knows the library below.
+ * The HTTP server, on the event loop. A handler sees an exchange: one request with its body, and the response. Only http.c knows
+ * libmicrohttpd, and the simulator has its own implementation of this header. Handlers that use the filesystem build on request.h.
  *
  *   request ──► handler ──exchange_take_body()──► body ... body_end ──► exchange_json(), exchange_stream() ──► read ... ──► over
- *                  └────────────────── an answer at once ──────────────────┘
+ *                  └───────────────────── an immediate response ─────────────────────┘
  *
- * An exchange is held back from the call of the handler, or of body_end, until there is an answer. Who holds it needs a
- * deadline of his own: meanwhile nobody notices that the client has left.
+ * The connection is suspended from the call of the handler, or of body_end, until there is a response. The server does not notice
+ * meanwhile that the client has left, so a handler needs a deadline of its own.
  */
 #pragma once
 
@@ -17,97 +17,102 @@
 
 #include "common/env/env.h"
 #include "gateway/auth/users.h"
+#include "gateway/http/fields.h"
 #include "gateway/http/http_counts.h"
 
 struct access_log;
 struct http;
 struct exchange;
 
-/* Of whoever has the exchange's op. Those of what it does not use may be NULL. */
+/* The callbacks of the handler that owns an exchange. Those that it does not use may be NULL. */
 struct exchange_ops {
-    /* Returns how many of the bytes were taken; if not all: exchange_go_on() when there is room again. */
+    /* Returns how many bytes it has taken. If that is not all, it calls exchange_go_on() when it wants the rest. */
     size_t (*body)(void *op, const void *data, size_t len);
-    void (*body_end)(void *op); /* all of it came; an answer must follow */
-    /* Up to @max bytes of the answer into @buf. 0: none yet, exchange_go_on() follows. EXCHANGE_END: that was all, if the length was
-     * not known. Another negative number: broken off. */
+    void (*body_end)(void *op); /* The body is complete, and a response must follow. */
+    /*
+     * Copies up to @max bytes of a streamed response to @buf, and returns their number. 0 means that exchange_go_on() will follow, and
+     * EXCHANGE_END ends a response of unknown length. Any other negative number aborts the connection.
+     */
     ssize_t (*read)(void *op, char *buf, size_t max);
-    /* The last call: answered, or the client has left. The exchange must not be used from now on. */
+    /* The last callback: the response has been sent, or the client has left. The exchange is then freed, unless it has references. */
     void (*over)(void *op);
 };
 
-/* Lives as long as the exchange. */
+/* It lives as long as the exchange. */
 struct exchange_request {
     const char *method;
-    const char *path;  /* as it came, not decoded */
-    struct user *user; /* never NULL for handlers of routes: the same */
+    const char *path;  /* still percent-encoded */
+    struct user *user; /* never NULL once the handler of a route is called */
 };
 
 typedef void http_handler_fn(void *arg, struct exchange *x, const struct exchange_request *req);
-
 /* Answers a request that was refused before it reached the handler. */
 typedef void http_refuse_fn(struct exchange *x, unsigned status, const char *message);
 
 struct http_config {
-    int fd;            /* listening: taken */
-    const char *names; /* hosts it answers to beside addresses and localhost, a list with commas; may be NULL. Borrowed */
-    bool tls;          /* with what tls_open() has read */
+    int fd;            /* a listening socket, which the server takes over */
+    const char *names; /* the host names that it accepts besides addresses and localhost, separated by commas; borrowed, or NULL */
+    bool tls;          /* Use the certificate that tls_open() has read. */
     struct access_log *access_log; /* borrowed; NULL: there is none */
     /* Every request is authenticated by a signature and none by a cookie, so other host names and other sites need no guard. */
     bool signed_requests;
     http_refuse_fn *refuse; /* NULL: errors are JSON documents */
 };
 
-/* Errors: NOMEM, ... */
 TC_MUST_CHECK int http_new(struct env *env, const struct http_config *config, http_handler_fn *fn, void *arg, struct http **ret_http);
-/* What was asked of it since it began. */
+/* The requests that it has answered since it started. */
 const struct http_counts *http_counts(const struct http *h);
-/* Nothing new is accepted, and every exchange is over as if its client had left. */
+/* Stops accepting connections, and ends every exchange as if its client had left. */
 void http_stop(struct http *h);
-/* Stops it, too. Accepts NULL. */
+/* Also stops the server. Accepts NULL. */
 void http_free(struct http *h);
 
-/* ---- the request: NULL if it has no such thing. Borrowed ---- */
-const char *exchange_header(const struct exchange *x, const char *name); /* the lines of a list header are joined */
-const char *exchange_argument(const struct exchange *x, const char *name); /* of the query */
-/* Returns how often the parameter @name occurs, and stores its first @max values, which are still percent-encoded. */
-unsigned exchange_arguments(const struct exchange *x, const char *name, const char **ret_values, unsigned max);
-/* Calls @fn for each header line, or for each parameter, which is still percent-encoded. A missing value is "". */
-typedef void exchange_field_fn(void *arg, const char *name, const char *value);
-void exchange_each_header(const struct exchange *x, exchange_field_fn *fn, void *arg);
-void exchange_each_argument(const struct exchange *x, exchange_field_fn *fn, void *arg);
-bool exchange_has_body(const struct exchange *x);
-bool exchange_has_argument(const struct exchange *x, const char *name); /* also without a value */
-const struct sockaddr *exchange_peer(const struct exchange *x);
-bool exchange_is_secure(const struct exchange *x); /* by TLS of ours */
+/* ---- The request. Results are borrowed from the exchange, and are NULL if the request has no such field. ---- */
 
+const char *exchange_header(const struct exchange *x, const char *name); /* The lines of a list header are joined. */
+const char *exchange_argument(const struct exchange *x, const char *name); /* a parameter of the query, still percent-encoded */
+/* Returns how often the parameter @name occurs, and stores its first @max values. A missing value is "". */
+unsigned exchange_arguments(const struct exchange *x, const char *name, const char **ret_values, unsigned max);
+const struct http_fields *exchange_header_lines(const struct exchange *x);
+const struct http_fields *exchange_query(const struct exchange *x);
+bool exchange_has_body(const struct exchange *x);
+bool exchange_has_argument(const struct exchange *x, const char *name); /* with or without a value */
+const struct sockaddr *exchange_peer(const struct exchange *x);
+bool exchange_is_secure(const struct exchange *x); /* The gateway itself terminates TLS. */
 const struct exchange_request *exchange_asks(const struct exchange *x);
-/* Who asks: the request's user. */
 struct user *exchange_user(const struct exchange *x);
 /* Takes a reference, and replaces the previous user if there is one. */
 void exchange_set_user(struct exchange *x, struct user *user);
 
-/* ---- what happens with it. None of them calls back from inside ---- */
+/* ---- Handling it. None of these functions calls back from inside. ---- */
+
 void exchange_own(struct exchange *x, const struct exchange_ops *ops, void *op);
+/* A reference keeps the request readable after the exchange is over. A response is then discarded. */
+struct exchange *exchange_ref(struct exchange *x);
+void exchange_unref(struct exchange *x);
 /* Names the file in the access log, for a request whose URL does not. */
 void exchange_log_target(struct exchange *x, const struct path *p);
 /* The reason that is logged if the response is a server error. */
 void exchange_log_failure(struct exchange *x, const char *message);
+/* Starts the delivery of the body, and tells a client that waits for it to continue. */
 void exchange_take_body(struct exchange *x);
+/* Resumes a suspended connection. */
 void exchange_go_on(struct exchange *x);
-/* A header of the answer. */
+
+/* Adds a header to the response. */
 void exchange_add(struct exchange *x, const char *name, const char *value);
-/* The answer. One of these, once. */
+/* The status of the response, or 0 if there is none yet. */
+unsigned exchange_status(const struct exchange *x);
+/* A handler responds with exactly one of the following functions. */
 void exchange_empty(struct exchange *x, unsigned status);
-void exchange_text(struct exchange *x, unsigned status, const char *type, const void *text, size_t len); /* copies */
-void exchange_json(struct exchange *x, unsigned status, json_t *doc);                                     /* takes @doc */
-#define EXCHANGE_ANY UINT64_MAX /* no length is known */
+void exchange_text(struct exchange *x, unsigned status, const char *type, const void *text, size_t len); /* copies @text */
+void exchange_json(struct exchange *x, unsigned status, json_t *doc);                                     /* takes over @doc */
+#define EXCHANGE_ANY UINT64_MAX /* The length is not known. */
 #define EXCHANGE_END (-2)
 void exchange_stream(struct exchange *x, unsigned status, uint64_t len);
-/* 304. @len: what the Content-Length of a 200 would be. */
+/* Responds with 304. @len is what the Content-Length of a 200 would be. */
 void exchange_not_modified(struct exchange *x, uint64_t len);
-/* What errors say besides, if one follows: takes @about, instead of the last. */
+/* Takes over an object whose members are added to an error response, if one follows. It replaces the previous one. */
 void exchange_about(struct exchange *x, json_t *about);
-/* {"error": ..., "message": ..., "cure": ...} */
-TC_PRINTF(5, 6) void exchange_error(struct exchange *x, unsigned status, const char *error, const char *cure, const char *fmt, ...);
-/* The one for a failed call of the client library. @what: whatever it was about, as "the file". */
-void exchange_failed(struct exchange *x, int status);
+/* Responds with {"error": ..., "message": ..., "cure": ...}. Returns -TC_E_CANCELLED, which a handler can pass on to end the request. */
+TC_PRINTF(5, 6) int exchange_error(struct exchange *x, unsigned status, const char *error, const char *cure, const char *fmt, ...);

@@ -108,19 +108,16 @@ struct reader {
     enum s3_error error;
 };
 
-static void on_header(void *arg, const char *name, const char *value)
+static void read_header(struct reader *reader, const char *name, const char *value)
 {
-    struct reader *reader = arg;
-
     if (++reader->n > FIELDS_MAX)
         reader->error = S3_TOO_MANY_HEADERS;
     else
         s3_fields_add_header(&reader->message->headers, name, value);
 }
 
-static void on_parameter(void *arg, const char *raw_name, const char *raw_value)
+static void read_parameter(struct reader *reader, const char *raw_name, const char *raw_value)
 {
-    struct reader *reader = arg;
     char *name = s3_url_decode(raw_name, strlen(raw_name)), *value = s3_url_decode(raw_value, strlen(raw_value));
 
     if (++reader->n > FIELDS_MAX)
@@ -147,13 +144,16 @@ static void hoist_parameters(struct s3_message *m)
 
 static enum s3_error authenticate(struct s3_request *r, const struct exchange_request *req)
 {
+    const struct http_fields *headers = exchange_header_lines(r->x), *query = exchange_query(r->x);
     struct reader reader = {.message = &r->message};
     struct user *user;
     enum s3_error error;
 
     r->message = (struct s3_message){.method = req->method, .path = req->path};
-    exchange_each_header(r->x, on_header, &reader);
-    exchange_each_argument(r->x, on_parameter, &reader);
+    for (unsigned i = 0; i < headers->n; i++)
+        read_header(&reader, headers->items[i].name, headers->items[i].value ? headers->items[i].value : "");
+    for (unsigned i = 0; i < query->n; i++)
+        read_parameter(&reader, query->items[i].name, query->items[i].value ? query->items[i].value : "");
     if (reader.error != S3_OK)
         return reader.error;
     if (!s3_resource_parse(req->path, strlen(req->path), &r->bucket, &r->key))

@@ -1,0 +1,50 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The home directory is looked up again for every request, so it may be renamed, deleted or replaced at any time. */
+#include "gateway/home.h"
+
+struct pathfs_user user_identity(const struct user *user)
+{
+    return (struct pathfs_user){.name = user->name, .mapped = user->mapped, .uid = user->uid, .gid = user->gid};
+}
+
+/* Resolves the first @n names of the home directory's path. */
+static int resolve_prefix(struct fiber *f, const struct node *root, const struct user *user, unsigned n, struct pathfs_how how,
+                          struct node *out)
+{
+    const char *prefix = fiber_own(f, path_text(&(struct path){.names = user->root.names, .n = n}));
+    struct pathfs_path p;
+    int r;
+
+    how.flags = PATHFS_NO_SYMLINKS | PATHFS_NO_PRIVATE;
+    r = pathfs_resolve(f, root, fiber_own(f, tc_asprintf("%s/.", prefix)), &how, &p);
+    *out = p.node;
+    return r;
+}
+
+int home_find(struct fiber *f, const struct user *user, struct node *out)
+{
+    unsigned n = user->root.n;
+    struct node root;
+    int r = pathfs_refer(f, tc_client_root(f->fs->client), &root);
+
+    *out = root;
+    if (r < 0 || n == 0)
+        return r;
+    r = resolve_prefix(f, &root, user, n, (struct pathfs_how){0}, out);
+    if (r == -TC_E_NOENT && user->role >= ROLE_WRITE) { /* A parent such as /home is shared, so it does not belong to the user. */
+        r = resolve_prefix(f, &root, user, n - 1, (struct pathfs_how){.create_max = n}, out);
+        r = r < 0 ? r : resolve_prefix(f, &root, user, n, (struct pathfs_how){.create_max = 1, .user = user_identity(user)}, out);
+    }
+    return r == -TC_E_NOENT ? -TC_E_NXIO : r;
+}
+
+int home_resolve(struct fiber *f, const struct user *user, const struct path *path, struct pathfs_how how, struct pathfs_path *out)
+{
+    struct node home;
+    int r = home_find(f, user, &home);
+
+    *out = (struct pathfs_path){0};
+    how.flags |= PATHFS_NO_PRIVATE;
+    how.user = user_identity(user);
+    return r < 0 ? r : pathfs_resolve(f, &home, fiber_own(f, path_text(path)), &how, out);
+}
