@@ -10,7 +10,7 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    struct s3_object o = {.facts = {.mode = S_IFREG, .size = SIZE, .mtime = 2, .file = 3, .epoch = 4}};
+    struct s3_object o = {.node = {.mode = S_IFREG, .size = SIZE, .mtime = 2, .file = 3, .epoch = 4}};
     char etag[S3_ETAG_SIZE], *text;
 
     s3_record_parse((const char *)data, size, &o.record);

@@ -22,10 +22,10 @@ START_TEST(crcs)
 }
 END_TEST
 
-/* Returns the number of fields that still apply to a file with these facts. */
-static unsigned surviving(const struct facts *stamped, struct facts now)
+/* Returns the number of fields that still apply to a file with these attributes. */
+static unsigned surviving(const struct node *stamped, struct node now)
 {
-    struct s3_object o = {.facts = now};
+    struct s3_object o = {.node = now};
     unsigned n;
 
     s3_fields_add(&o.record, "etag", "00");
@@ -39,13 +39,13 @@ static unsigned surviving(const struct facts *stamped, struct facts now)
 
 START_TEST(stale_records)
 {
-    const struct facts f = {.mode = S_IFREG, .size = 1, .mtime = 2, .file = 3, .epoch = 4};
+    const struct node f = {.mode = S_IFREG, .size = 1, .mtime = 2, .file = 3, .epoch = 4};
 
     ck_assert_uint_eq(surviving(&f, f), 2);
-    ck_assert_uint_eq(surviving(&f, (struct facts){.mode = S_IFREG, .size = 1, .mtime = 2, .file = 3, .epoch = 5}), 1);
-    ck_assert_uint_eq(surviving(&f, (struct facts){.mode = S_IFREG, .size = 1, .mtime = 2, .file = 9, .epoch = 4}), 1);
-    ck_assert_uint_eq(surviving(&f, (struct facts){.mode = S_IFREG, .size = 1, .mtime = 9, .file = 3, .epoch = 4}), 0);
-    ck_assert_uint_eq(surviving(&f, (struct facts){.mode = S_IFREG, .size = 9, .mtime = 2, .file = 3, .epoch = 4}), 0);
+    ck_assert_uint_eq(surviving(&f, (struct node){.mode = S_IFREG, .size = 1, .mtime = 2, .file = 3, .epoch = 5}), 1);
+    ck_assert_uint_eq(surviving(&f, (struct node){.mode = S_IFREG, .size = 1, .mtime = 2, .file = 9, .epoch = 4}), 1);
+    ck_assert_uint_eq(surviving(&f, (struct node){.mode = S_IFREG, .size = 1, .mtime = 9, .file = 3, .epoch = 4}), 0);
+    ck_assert_uint_eq(surviving(&f, (struct node){.mode = S_IFREG, .size = 9, .mtime = 2, .file = 3, .epoch = 4}), 0);
 }
 END_TEST
 
@@ -82,7 +82,7 @@ static bool granted(struct s3 *s3, const char *id, struct s3_slot *slot, unsigne
 START_TEST(layouts)
 {
     struct env env = {.ops = &(struct env_ops){.now = now, .timer_set = timer_set, .timer_cancel = timer_cancel}};
-    struct s3 s3 = {.f = &(struct files){.env = &env}};
+    struct s3 s3 = {.files = &(struct files){.fs.env = &env}};
     struct s3_slot first, last, other;
 
     s3_layout_new(&s3, "a");

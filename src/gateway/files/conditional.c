@@ -6,6 +6,9 @@
  * unlink, so that the metadata cluster checks it again atomically. If-None-Match needs no second check: "*" becomes RENAME_NOREPLACE,
  * and a file never returns to an ETag that it had before.
  */
+#include <inttypes.h>
+#include <stdio.h>
+
 #include "gateway/files/files.h"
 #include "gateway/http/conditions.h"
 
@@ -15,6 +18,11 @@ static struct conditions conditions_of(const struct exchange *x)
                                .none_match = exchange_header(x, "If-None-Match"),
                                .modified_since = exchange_header(x, "If-Modified-Since"),
                                .unmodified_since = exchange_header(x, "If-Unmodified-Since")};
+}
+
+void node_etag(const struct node *node, char out[ETAG_SIZE])
+{
+    snprintf(out, ETAG_SIZE, "\"%" PRIx64 "-%" PRIx64 "-%" PRIx64 "\"", node->ino, node->ctime, node->size);
 }
 
 enum verdict read_verdict(struct exchange *x, const struct facts *f)

@@ -71,6 +71,8 @@ const struct deleter *deleter_of(const struct user *user, struct deleter *room);
 uint32_t new_mode(const struct facts *dir);
 #define ETAG_SIZE 64
 void facts_etag(const struct facts *f, char out[ETAG_SIZE]);
+/* The ETag of a version of a file, with quotes. */
+void node_etag(const struct node *node, char out[ETAG_SIZE]);
 
 /*
  * From what a user sees as the root to the names of a path, one after the other. Relative symbolic links are followed, as long as

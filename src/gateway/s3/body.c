@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Reads the headers that describe a body, and then checks the data against them while it arrives. */
 #include "gateway/s3/body.h"
 
 #include "gateway/s3/chunked.h"
-#include "gateway/s3/sink.h"
 
 struct s3_body {
     struct s3_request *r;
@@ -13,11 +13,8 @@ struct s3_body {
     uint8_t wanted[S3_SUMS][S3_SUM_MAX];
     bool is_wanted[S3_SUMS];
 
-    struct s3_sink sink; /* if it has a file */
-    struct s3_fields *record;
-    struct bytes text; /* otherwise */
-    s3_done_fn *done;
-    void *arg;
+    struct pathfs_writer *writer; /* if the data goes to a file */
+    struct bytes text;            /* otherwise */
 };
 
 /* ---- the headers ---- */
@@ -127,17 +124,6 @@ static enum s3_error check_sums(struct s3_body *b)
     return S3_OK;
 }
 
-static void on_closed(void *arg, int status)
-{
-    struct s3_body *b = arg;
-
-    if (status == 0)
-        status = (int)check_sums(b);
-    if (status == 0)
-        s3_record_set_sums(b->record, &b->sums[S3_SUM_MD5], &b->sums[S3_SUM_CHECKSUM]);
-    b->done(b->arg, status);
-}
-
 static enum s3_error parse_document(struct s3_body *b)
 {
     enum s3_error error;
@@ -155,119 +141,80 @@ static enum s3_error parse_document(struct s3_body *b)
     return error;
 }
 
-/* Whatever else the client sends is discarded. */
-static void end(struct s3_body *b, int status)
-{
-    b->r->peer_ops = NULL;
-    if (b->sink.file)
-        s3_sink_close(&b->sink, status, on_closed);
-    else
-        b->done(b->arg, status ? status : (int)parse_document(b));
-}
-
-static void on_end(void *arg)
-{
-    struct s3_body *b = arg;
-    enum s3_error error = b->framed ? s3_chunked_end(&b->chunked) : S3_OK;
-
-    end(b, (int)(error == S3_OK && b->length != S3_LENGTH_UNKNOWN && b->received != b->length ? S3_BAD_LENGTH : error));
-}
-
-static void on_over(void *arg)
-{
-    end(arg, S3_BAD_LENGTH);
-}
-
 /* ---- the data ---- */
 
 static enum s3_error check_size(const struct s3_body *b, uint64_t size)
 {
-    uint64_t max = b->r->s3->f->upload_max;
+    uint64_t max = b->r->s3->files->upload_max;
 
     if (size > b->length)
         return S3_BAD_LENGTH;
-    if (!b->sink.file)
+    if (!b->writer)
         return size > S3_XML_MAX ? S3_XML_TOO_LARGE : S3_OK;
     return max && size > max ? S3_TOO_LARGE : S3_OK;
 }
 
-static size_t take(struct s3_body *b, const char *data, size_t len)
+/* Takes a piece of the body, with its framing. */
+static enum s3_error take(struct s3_body *b, const char *data, size_t len)
 {
-    if (b->sink.file) {
-        len = s3_sink_write(&b->sink, data, len);
-        b->r->s3->bytes_received += len;
-    } else {
-        bytes_add(&b->text, data, len);
-    }
-    if (b->framed)
-        s3_chunked_data(&b->chunked, data, len);
-    b->received += len;
-    return len;
-}
-
-static size_t on_data(void *arg, const void *data, size_t len)
-{
-    struct s3_body *b = arg;
-    size_t at = 0;
-
-    while (at < len) {
-        size_t n, taken;
+    for (size_t at = 0, n; at < len; at += n) {
         enum s3_error error;
 
         if (b->framed)
-            at += s3_chunked_frame(&b->chunked, (const char *)data + at, len - at);
+            at += s3_chunked_frame(&b->chunked, data + at, len - at);
         n = b->framed ? (size_t)MIN(len - at, b->chunked.left) : len - at;
         error = b->chunked.error ? b->chunked.error : check_size(b, b->received + n);
-        if (error != S3_OK) {
-            end(b, (int)error);
-            return len;
+        if (error != S3_OK)
+            return error;
+        if (b->writer) {
+            pathfs_writer_add(b->writer, data + at, n);
+            b->r->s3->bytes_received += n;
+        } else {
+            bytes_add(&b->text, data + at, n);
         }
-        taken = take(b, (const char *)data + at, n);
-        at += taken;
-        if (taken < n)
-            break;
+        if (b->framed)
+            s3_chunked_data(&b->chunked, data + at, n);
+        b->received += n;
     }
-    return at;
+    return S3_OK;
 }
 
-static void on_room(void *arg)
+/* After an error, the server discards whatever else the client sends. */
+static int receive(struct s3_body *b)
 {
-    struct s3_body *b = arg;
+    const char *data;
+    int status;
+    ssize_t n;
 
-    if (b->sink.status != 0)
-        end(b, b->sink.status);
-    else
-        exchange_go_on(b->r->x);
-}
-
-static void receive(struct s3_body *b, s3_done_fn *done, void *arg)
-{
-    static const struct exchange_ops ops = {.body = on_data, .body_end = on_end, .over = on_over};
-    struct s3_request *r = b->r;
-
-    b->done = done;
-    b->arg = arg;
-    if (!r->x) {
-        on_over(b);
-    } else if (!exchange_has_body(r->x)) {
-        on_end(b);
-    } else {
-        r->peer_ops = &ops;
-        r->peer_arg = b;
-        exchange_take_body(r->x);
+    while ((n = request_read(b->r->http, SIZE_MAX, UINT64_MAX, &data)) > 0) {
+        status = (int)take(b, data, (size_t)n);
+        status = status || !b->writer ? status : pathfs_writer_wait(b->writer);
+        if (status != 0)
+            return status;
     }
+    status = n < 0 ? S3_BAD_LENGTH : b->framed ? (int)s3_chunked_end(&b->chunked) : 0;
+    return status == 0 && b->length != S3_LENGTH_UNKNOWN && b->received != b->length ? S3_BAD_LENGTH : status;
 }
 
-void s3_body_to_file(struct s3_request *r, struct tc_file *file, uint64_t off, struct s3_fields *record, s3_done_fn *done, void *arg)
+int s3_body_to_file(struct s3_request *r, const struct s3_destination *to)
 {
     struct s3_body *b = r->body;
+    size_t mark = fiber_mark(r->f);
+    int status;
 
-    b->record = record;
-    b->sink = (struct s3_sink){.s3 = r->s3, .file = file, .off = off, .expected = b->length, .sums = b->sums, .room = on_room, .arg = b};
-    receive(b, done, arg);
+    b->writer = s3_writer_open(r, to, b->length == S3_LENGTH_UNKNOWN ? 0 : b->length, b->sums);
+    status = receive(b);
+    status = status ? status : s3_writer_finish(b->writer, b->sums);
+    fiber_release(r->f, mark);
+    status = status ? status : (int)check_sums(b);
+    if (status == 0)
+        s3_record_set_sums(to->record, &b->sums[S3_SUM_MD5], &b->sums[S3_SUM_CHECKSUM]);
+    return status;
 }
 
-void s3_body_to_document(struct s3_request *r, s3_done_fn *done, void *arg)
+int s3_body_to_document(struct s3_request *r)
 {
-    receive(r->body, done, arg);
+    int status = receive(r->body);
+
+    return status ? status : (int)parse_document(r->body);
 }

@@ -5,7 +5,7 @@
  */
 #pragma once
 
-#include "gateway/s3/request.h"
+#include "gateway/s3/transfer.h"
 
 #define S3_LENGTH_UNKNOWN UINT64_MAX
 
@@ -18,7 +18,7 @@ uint64_t s3_body_length(const struct s3_request *r);
 /* Asks for a checksum of this kind. Fails if the client sends another kind. */
 enum s3_error s3_body_require(struct s3_request *r, const struct s3_algorithm *algorithm);
 
-/* Writes the data durably to @file at @off. On success, the ETag and any checksum have been set in @record. */
-void s3_body_to_file(struct s3_request *r, struct tc_file *file, uint64_t off, struct s3_fields *record, s3_done_fn *done, void *arg);
-/* Keeps the data in memory, and parses it into r->document unless it is empty. May call back from inside. */
-void s3_body_to_document(struct s3_request *r, s3_done_fn *done, void *arg);
+/* Writes the data durably. Nothing is in flight when it returns, even after an error. */
+int s3_body_to_file(struct s3_request *r, const struct s3_destination *to);
+/* Keeps the data in memory, and parses it into r->document unless it is empty. */
+int s3_body_to_document(struct s3_request *r);

@@ -1,35 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Listing, creating and deleting buckets. */
+#include "gateway/home.h"
 #include "gateway/s3/handlers.h"
 #include "gateway/s3/multipart.h"
 #include "gateway/s3/scan.h"
 
 #define BUCKETS_MAX 10000    /* in one response, as in S3 */
 #define EMPTY_DIRS_MAX 10000 /* that DeleteBucket deletes with the bucket */
-
-struct buckets {
-    struct s3_request *r;
-    struct s3_scan scan;
-    char *marker;
-    unsigned left; /* directories to delete */
-};
-
-static void buckets_fini(void *state)
-{
-    struct buckets *b = state;
-
-    s3_scan_fini(&b->scan);
-    free(b->marker);
-}
-
-static struct buckets *buckets_new(struct s3_request *r, enum s3_scan_mode mode, tc_status_fn *done)
-{
-    struct buckets *b = s3_state(r, sizeof *b, buckets_fini);
-
-    b->r = r;
-    b->scan = (struct s3_scan){.s3 = r->s3, .mode = mode, .done = done, .arg = b};
-    return b;
-}
 
 /* Removes the final slash from the key of a directory, and returns its name. */
 static const char *name_of(struct s3_item *item)
@@ -41,131 +18,78 @@ static const char *name_of(struct s3_item *item)
     return slash ? slash + 1 : item->key;
 }
 
-/* ---- ListBuckets ---- */
-
-static void on_listed(void *arg, int status)
+int s3_list_buckets(struct s3_request *r)
 {
-    struct buckets *b = arg;
-    struct bytes *out = &b->r->out;
+    const char *token = s3_field_text(&r->message.query, "continuation-token");
+    char *marker = fiber_own(r->f, s3_url_decode(token, strlen(token)));
+    struct s3_scan *s = s3_scan_new(r->f, (struct s3_scan){.s3 = r->s3, .mode = S3_SCAN_DIRECTORIES, .top = r->trail->steps[0].ino,
+                                                           .prefix = s3_parameter(r, "prefix"), .marker = marker});
+    struct bytes *out = &r->out;
+    int status = s3_read_limit(r, "max-buckets", BUCKETS_MAX, &s->max);
 
-    if (s3_failed(b->r, status))
-        return;
+    if (status == 0 && (!marker || s->max == 0))
+        status = S3_BAD_ARGUMENT;
+    if (status == 0 && S_ISDIR(r->trail->last.node.mode) && !strchr(s->prefix, '/'))
+        status = s3_scan_page(r->f, s, &r->trail->last);
+    if (status != 0)
+        return status;
     s3_xml_root(out, "ListAllMyBucketsResult");
-    s3_xml_user(out, "Owner", b->r->user->name);
-    s3_xml_key(out, "ContinuationToken", b->scan.truncated ? b->scan.items[b->scan.n - 1].key : NULL, true);
-    s3_xml_text(out, "Prefix", s3_parameter(b->r, "prefix"));
+    s3_xml_user(out, "Owner", r->user->name);
+    s3_xml_key(out, "ContinuationToken", s->truncated ? s->items[s->n - 1].key : NULL, true);
+    s3_xml_text(out, "Prefix", s3_parameter(r, "prefix"));
     s3_xml_open(out, "Buckets");
-    for (unsigned i = 0; i < b->scan.n; i++) {
+    for (unsigned i = 0; i < s->n; i++) {
         s3_xml_open(out, "Bucket");
-        s3_xml_text(out, "Name", name_of(&b->scan.items[i]));
-        s3_xml_time(out, "CreationDate", b->scan.items[i].object.facts.btime);
+        s3_xml_text(out, "Name", name_of(&s->items[i]));
+        s3_xml_time(out, "CreationDate", s->items[i].object.node.btime);
         s3_xml_close(out, "Bucket");
     }
     s3_xml_close(out, "Buckets");
-    s3_respond_xml(b->r, "ListAllMyBucketsResult");
+    return s3_respond_xml(r, "ListAllMyBucketsResult");
 }
 
-void s3_list_buckets(struct s3_request *r)
+int s3_head_bucket(struct s3_request *r)
 {
-    struct buckets *b = buckets_new(r, S3_SCAN_DIRECTORIES, on_listed);
-    const char *token = s3_field_text(&r->message.query, "continuation-token");
-
-    b->scan.marker = b->marker = s3_url_decode(token, strlen(token));
-    b->scan.prefix = s3_field_text(&r->message.query, "prefix");
-    if (!s3_read_limit(r, "max-buckets", BUCKETS_MAX, &b->scan.max))
-        return;
-    if (!b->marker || b->scan.max == 0)
-        s3_fail(r, S3_BAD_ARGUMENT);
-    else if (S_ISDIR(r->trail.last.facts.mode) && !strchr(b->scan.prefix, '/'))
-        s3_scan_start(&b->scan, &r->trail.last);
-    else
-        on_listed(b, 0);
-}
-
-/* ---- HeadBucket and CreateBucket ---- */
-
-void s3_head_bucket(struct s3_request *r)
-{
-    s3_respond(r, 200);
+    return s3_respond(r, 200);
 }
 
 /* Creating a bucket that exists succeeds, because clients such as rclone do so before each upload. */
-static void on_created(void *arg, int status)
+int s3_create_bucket(struct s3_request *r)
 {
-    struct s3_request *r = arg;
-
-    if (!s3_failed(r, status == 0 && !s3_trail_has_bucket(&r->trail) ? S3_NAME_TAKEN : status))
-        s3_respond(r, 200);
-}
-
-static void on_made(void *arg, int status, const struct tc_entry *entry)
-{
-    struct s3_request *r = arg;
-
-    if (status == -TC_E_EXIST) {
-        s3_trail_follow(&r->trail, on_created, r);
-    } else if (!s3_failed(r, status)) {
-        tc_forget(r->client, entry->ino, 1);
-        s3_respond(r, 200);
-    }
-}
-
-void s3_create_bucket(struct s3_request *r)
-{
-    const struct facts *home = &r->trail.steps[0];
-    struct tc_cred cred = new_owner(r->user, home);
+    const struct node *home = &r->trail->steps[0];
+    int status = 0;
 
     if (s3_xml_child(r->document, "Tags"))
-        s3_fail_because(r, S3_NOT_IMPLEMENTED, "Tags are not supported.");
-    else if (r->trail.n_steps != 1)
-        on_created(r, 0);
-    else if (!s3_failed(r, !s3_bucket_name_valid(r->bucket) ? S3_BAD_BUCKET_NAME : ino_is_view(home->ino) ? S3_DENIED : S3_OK))
-        (void)tc_make(r->client, home->ino, r->bucket, S_IFDIR | new_mode(home) | (home->mode & S_ISGID), 0, NULL, &cred, true, on_made, r);
-}
-
-/* ---- DeleteBucket: nothing is deleted unless the whole tree consists of empty directories ---- */
-
-static void on_bucket_deleted(void *arg, int status)
-{
-    struct s3_request *r = arg;
-
-    if (s3_failed(r, status == -TC_E_NOTEMPTY ? S3_NOT_EMPTY : status == -TC_E_NOENT ? S3_NO_BUCKET : status))
-        return;
-    s3_sweep_bucket(r->s3, r->trail.steps[1].ino);
-    s3_respond(r, 204);
-}
-
-static void delete_next(void *arg, int status)
-{
-    struct buckets *b = arg;
-    struct s3_request *r = b->r;
-
-    if (status < 0 && status != -TC_E_NOENT && status != -TC_E_STALE) {
-        on_bucket_deleted(r, status);
-    } else if (b->left > 0) {
-        struct s3_item *item = &b->scan.items[--b->left];
-
-        (void)tc_unlink_if(r->client, item->parent, name_of(item), true, NULL, DELETED_BY(r->user), delete_next, b);
-    } else {
-        (void)tc_unlink_if(r->client, r->trail.steps[0].ino, r->bucket, true, NULL, DELETED_BY(r->user), on_bucket_deleted, r);
+        return s3_fail_because(r, S3_NOT_IMPLEMENTED, "Tags are not supported.");
+    if (r->trail->n_steps == 1) {
+        if (!s3_bucket_name_valid(r->bucket))
+            return S3_BAD_BUCKET_NAME;
+        status = ino_is_view(home->ino) ? S3_DENIED : pathfs_mkdir(r->f, home, r->bucket, user_identity(r->user), NULL);
+        if (status != -TC_E_EXIST)
+            return status ? status : s3_respond(r, 200);
+        status = s3_trail_follow(r->trail);
     }
+    return status ? status : s3_trail_has_bucket(r->trail) ? s3_respond(r, 200) : S3_NAME_TAKEN;
 }
 
-static void on_tree(void *arg, int status)
+/* Nothing is deleted unless the whole tree consists of empty directories. */
+int s3_delete_bucket(struct s3_request *r)
 {
-    struct buckets *b = arg;
+    struct s3_scan *s = s3_scan_new(r->f, (struct s3_scan){.s3 = r->s3, .mode = S3_SCAN_EMPTY_TREE, .top = r->trail->steps[0].ino,
+                                                           .max = EMPTY_DIRS_MAX});
+    int status = s3_scan_page(r->f, s, &r->trail->last);
 
-    b->left = b->scan.n;
-    if (status == 0 && b->scan.truncated)
-        s3_fail_because(b->r, S3_NOT_EMPTY, "The bucket has more than %d directories; delete them on a mount.", EMPTY_DIRS_MAX);
-    else if (!s3_failed(b->r, status))
-        delete_next(b, 0);
-}
+    if (status == 0 && s->truncated)
+        return s3_fail_because(r, S3_NOT_EMPTY, "The bucket has more than %d directories; delete them on a mount.", EMPTY_DIRS_MAX);
+    for (unsigned i = s->n; status == 0 && i-- > 0;) {
+        struct pathfs_name at = {.dir = s->items[i].parent, .name = name_of(&s->items[i])};
 
-void s3_delete_bucket(struct s3_request *r)
-{
-    struct buckets *b = buckets_new(r, S3_SCAN_EMPTY_TREE, on_tree);
-
-    b->scan.max = EMPTY_DIRS_MAX;
-    s3_scan_start(&b->scan, &r->trail.last);
+        status = pathfs_unlink(r->f, at, true, user_identity(r->user));
+        status = pathfs_is_gone(status) ? 0 : status;
+    }
+    status = status ? status : pathfs_unlink(r->f, s3_trail_name(r->trail, 1), true, user_identity(r->user));
+    if (status != 0)
+        return status == -TC_E_NOTEMPTY ? S3_NOT_EMPTY : status == -TC_E_NOENT ? S3_NO_BUCKET : status;
+    s3_sweep_bucket(r->s3, r->trail->steps[1].ino);
+    return s3_respond(r, 204);
 }

@@ -6,6 +6,7 @@
  */
 #include <time.h>
 
+#include "gateway/home.h"
 #include "gateway/s3/handlers.h"
 #include "gateway/s3/record_cache.h"
 
@@ -14,12 +15,8 @@
 #define ATTEMPTS_MAX 100
 
 struct removal {
-    struct s3_request *r;
     struct s3_trail *trail;
     const char *etag, *size, *mtime; /* the conditions; NULL: none */
-    unsigned attempts;
-    s3_done_fn *done;
-    void *arg;
 };
 
 /* ---- one key ---- */
@@ -40,105 +37,79 @@ static bool conditions_hold(const struct removal *m, const struct s3_object *o)
 {
     uint64_t size = 0;
 
-    return (!m->etag || s3_object_matches(o, m->etag)) && (!m->size || (s3_number(m->size, &size) && size == o->facts.size)) &&
-           (!m->mtime || parse_time(m->mtime) == (int64_t)(o->facts.mtime / NS_PER_S));
-}
-
-static void remove_key(void *arg, int status);
-
-static void on_removed(void *arg, int status)
-{
-    struct removal *m = arg;
-
-    if (status == -TC_E_CHANGED && ++m->attempts < ATTEMPTS_MAX)
-        s3_trail_follow(m->trail, remove_key, m);
-    else if (status == 0 || status == -TC_E_NOENT || status == -TC_E_STALE || status == -TC_E_ISDIR || status == -TC_E_NOTEMPTY)
-        s3_trail_prune(m->trail, m->done, m->arg);
-    else
-        m->done(m->arg, status == -TC_E_CHANGED ? S3_CONTENDED : status);
-}
-
-/* Pruning has to start at the parent of the directory that is gone. */
-static void on_directory_removed(void *arg, int status)
-{
-    struct removal *m = arg;
-
-    m->trail->path.dir = status != 0;
-    on_removed(m, status);
+    return (!m->etag || s3_object_matches(o, m->etag)) && (!m->size || (s3_number(m->size, &size) && size == o->node.size)) &&
+           (!m->mtime || parse_time(m->mtime) == (int64_t)(o->node.mtime / NS_PER_S));
 }
 
 /* An empty directory is deleted even if it is not an object, because listings show it as a prefix. */
-static void remove_directory(struct removal *m)
+static int remove_directory(struct s3_trail *t)
 {
-    struct s3_trail *t = m->trail;
-    struct s3_fields record = {0};
+    int status;
 
-    if (s3_object_is_marked(&t->last)) {
-        s3_fields_add(&record, "directory", "implied");
-        s3_record_store(t->s3, t->last.facts.ino, &record, 0, on_removed, m);
-        s3_fields_fini(&record);
-    } else if (S_ISDIR(t->last.facts.mode) && t->last.facts.size == 0) {
-        (void)tc_unlink_if(m->r->client, t->steps[t->path.n - 1].ino, t->path.names[t->path.n - 1], true, NULL, DELETED_BY(t->user),
-                           on_directory_removed, m);
-    } else {
-        m->done(m->arg, 0);
-    }
+    if (s3_object_is_marked(&t->last))
+        return s3_record_store_implied(t->f, t->last.node.ino, 0);
+    status = pathfs_unlink(t->f, s3_trail_name(t, t->path.n), true, user_identity(t->user));
+    t->path.dir = status != 0; /* Pruning has to start at the parent of the directory that is gone. */
+    return status;
 }
 
-static void remove_key(void *arg, int status)
+static int attempt(const struct removal *m)
 {
-    struct removal *m = arg;
     struct s3_trail *t = m->trail;
     const struct s3_object *o = s3_trail_object(t);
-    struct expected expect = facts_expected(&t->last.facts);
+    int status = 0;
 
-    if (status != 0 || t->path.n < 2)
-        m->done(m->arg, status);
-    else if (s3_key_writable(&t->path) == S3_RESERVED_KEY)
-        m->done(m->arg, S3_RESERVED_KEY);
-    else if (is_conditional(m) && (t->path.dir || tc_client_level(m->r->client) < LEVEL_EXPECT))
-        m->done(m->arg, t->path.dir ? S3_DIRECTORY_CONDITION : S3_OLD_LEVEL);
-    else if (t->path.dir)
-        remove_directory(m);
-    else if (!o) /* an earlier attempt may have ended before it could prune */
-        s3_trail_prune(t, m->done, m->arg);
-    else if (!conditions_hold(m, o))
-        m->done(m->arg, S3_PRECONDITION);
-    else
-        (void)tc_unlink_if(m->r->client, t->steps[t->path.n - 1].ino, t->path.names[t->path.n - 1], false,
-                           is_conditional(m) ? &expect : NULL, DELETED_BY(t->user), on_removed, m);
+    if (t->path.n < 2 || s3_key_writable(&t->path) == S3_RESERVED_KEY)
+        return t->path.n < 2 ? 0 : S3_RESERVED_KEY;
+    if (is_conditional(m) && (t->path.dir || tc_client_level(t->f->fs->client) < LEVEL_EXPECT))
+        return t->path.dir ? S3_DIRECTORY_CONDITION : S3_OLD_LEVEL;
+    if (t->path.dir) {
+        if (!o && (!S_ISDIR(t->last.node.mode) || t->last.node.size > 0))
+            return 0;
+        status = remove_directory(t);
+    } else if (o) {
+        struct pathfs_name at = s3_trail_name(t, t->path.n);
+
+        at.expect = is_conditional(m) ? node_expected(&o->node) : (struct expected){0};
+        status = conditions_hold(m, o) ? pathfs_unlink(t->f, at, false, user_identity(t->user)) : S3_PRECONDITION;
+    }
+    if (status != 0 && !pathfs_is_gone(status) && status != -TC_E_ISDIR && status != -TC_E_NOTEMPTY)
+        return status;
+    s3_trail_prune(t); /* also without an object, because an earlier attempt may have ended before it could prune */
+    return 0;
 }
 
-static void on_object_deleted(void *arg, int status)
+/* The trail has been followed. */
+static int remove_key(const struct removal *m)
 {
-    if (!s3_failed(arg, status))
-        s3_respond(arg, 204);
+    int status = attempt(m);
+
+    for (unsigned i = 1; status == -TC_E_CHANGED && i < ATTEMPTS_MAX; i++) {
+        status = s3_trail_follow(m->trail);
+        status = status ? status : attempt(m);
+    }
+    return status == -TC_E_CHANGED ? S3_CONTENDED : status;
 }
 
-void s3_delete_object(struct s3_request *r)
+int s3_delete_object(struct s3_request *r)
 {
-    struct removal *m = s3_state(r, sizeof *m, NULL);
+    int status = remove_key(&(struct removal){r->trail, s3_header(r, "if-match"), s3_header(r, "x-amz-if-match-size"),
+                                              s3_header(r, "x-amz-if-match-last-modified-time")});
 
-    *m = (struct removal){.r = r, .trail = &r->trail, .etag = s3_header(r, "if-match"), .size = s3_header(r, "x-amz-if-match-size"),
-                          .mtime = s3_header(r, "x-amz-if-match-last-modified-time"), .done = on_object_deleted, .arg = r};
-    remove_key(m, 0);
+    return status ? status : s3_respond(r, 204);
 }
 
 /* ---- DeleteObjects ---- */
 
 struct batch {
     struct s3_request *r;
-    const struct s3_xml *next;
     bool quiet;
-    unsigned flying;
     int unavailable; /* once the cluster has failed to respond, the remaining keys are not tried */
 };
 
 struct batch_key {
     struct batch *batch;
     const struct s3_xml *element;
-    struct s3_trail trail;
-    struct removal removal;
 };
 
 static void report(struct batch *b, const struct s3_xml *element, int status)
@@ -157,50 +128,32 @@ static void report(struct batch *b, const struct s3_xml *element, int status)
     s3_xml_close(out, status ? "Error" : "Deleted");
 }
 
-static void start_keys(struct batch *b);
-
-static void on_key_deleted(void *arg, int status)
+static int remove_element(struct fiber *f, const struct s3_request *r, const struct s3_xml *e)
 {
-    struct batch_key *k = arg;
+    const char *version = s3_xml_child_text(e, "VersionId");
+    struct removal m = {.etag = s3_xml_child_text(e, "ETag"), .size = s3_xml_child_text(e, "Size"),
+                        .mtime = s3_xml_child_text(e, "LastModifiedTime")};
+    struct path path;
+    int status;
+
+    if (version && *version && strcmp(version, "null") != 0)
+        return S3_NO_VERSION;
+    (void)s3_key_path(r->bucket, s3_xml_child_text(e, "Key"), &path); /* An impossible key leaves a path that has no object. */
+    m.trail = s3_trail_new(f, r->s3, r->user, path);
+    status = s3_trail_follow(m.trail);
+    return status ? status : remove_key(&m);
+}
+
+static int remove_and_report(struct fiber *f, void *arg)
+{
+    const struct batch_key *k = arg;
     struct batch *b = k->batch;
+    int status = b->unavailable ? b->unavailable : remove_element(f, b->r, k->element);
 
     report(b, k->element, status);
     if (failure_is_temporary(status))
         b->unavailable = status;
-    s3_trail_fini(&k->trail);
-    free(k);
-    b->flying--;
-    start_keys(b);
-}
-
-static void start_key(struct batch *b, const struct s3_xml *e)
-{
-    const char *version = s3_xml_child_text(e, "VersionId");
-    struct batch_key *k;
-    struct path path;
-
-    if (b->unavailable || (version && *version && strcmp(version, "null") != 0)) {
-        report(b, e, b->unavailable ? b->unavailable : S3_NO_VERSION);
-        return;
-    }
-    k = tc_calloc(1, sizeof *k);
-    *k = (struct batch_key){.batch = b, .element = e};
-    k->removal = (struct removal){.r = b->r, .trail = &k->trail, .etag = s3_xml_child_text(e, "ETag"), .size = s3_xml_child_text(e, "Size"),
-                                  .mtime = s3_xml_child_text(e, "LastModifiedTime"), .done = on_key_deleted, .arg = k};
-    (void)s3_key_path(b->r->bucket, s3_xml_child_text(e, "Key"), &path); /* an impossible key leaves a path that has no object */
-    s3_trail_init(&k->trail, b->r->s3, b->r->user, path);
-    b->flying++;
-    s3_trail_follow(&k->trail, remove_key, &k->removal);
-}
-
-static void start_keys(struct batch *b)
-{
-    for (; b->next && b->flying < FLIGHT; b->next = b->next->next) {
-        if (strcmp(b->next->name, "Object") == 0)
-            start_key(b, b->next);
-    }
-    if (b->flying == 0)
-        s3_respond_xml(b->r, "DeleteResult");
+    return 0;
 }
 
 static bool is_valid_batch(const struct s3_xml *document)
@@ -216,16 +169,19 @@ static bool is_valid_batch(const struct s3_xml *document)
     return n > 0;
 }
 
-void s3_delete_objects(struct s3_request *r)
+int s3_delete_objects(struct s3_request *r)
 {
-    struct batch *b = s3_state(r, sizeof *b, NULL);
     const char *quiet = s3_xml_child_text(r->document, "Quiet");
+    struct batch b = {.r = r, .quiet = quiet && strcasecmp(quiet, "true") == 0};
+    struct fiber_group keys = {.parent = r->f, .max = FLIGHT};
 
-    if (!is_valid_batch(r->document)) {
-        s3_fail_because(r, S3_BAD_XML, "The body must be a Delete document with 1 to %d objects.", BATCH_MAX);
-        return;
-    }
-    *b = (struct batch){.r = r, .next = r->document->children, .quiet = quiet && strcasecmp(quiet, "true") == 0};
+    if (!is_valid_batch(r->document))
+        return s3_fail_because(r, S3_BAD_XML, "The body must be a Delete document with 1 to %d objects.", BATCH_MAX);
     s3_xml_root(&r->out, "DeleteResult");
-    start_keys(b);
+    for (const struct s3_xml *e = r->document->children; e; e = e->next) {
+        if (strcmp(e->name, "Object") == 0)
+            (void)fiber_group_start(&keys, remove_and_report, &(struct batch_key){&b, e}, sizeof(struct batch_key));
+    }
+    (void)fiber_group_wait(&keys, 0);
+    return s3_respond_xml(r, "DeleteResult");
 }

@@ -4,47 +4,47 @@
 
 static bool is_missing(struct s3_request *r)
 {
-    return s3_failed(r, *r->key && !s3_trail_object(&r->trail) ? S3_NO_KEY : S3_OK);
+    return *r->key && !s3_trail_object(r->trail);
 }
 
-static void respond_empty(struct s3_request *r, const char *root)
+static int respond_empty(struct s3_request *r, const char *root)
 {
     s3_xml_root(&r->out, root);
-    s3_respond_xml(r, root);
+    return s3_respond_xml(r, root);
 }
 
-void s3_get_location(struct s3_request *r)
+int s3_get_location(struct s3_request *r)
 {
-    respond_empty(r, "LocationConstraint");
+    return respond_empty(r, "LocationConstraint");
 }
 
-void s3_get_versioning(struct s3_request *r)
+int s3_get_versioning(struct s3_request *r)
 {
-    respond_empty(r, "VersioningConfiguration");
+    return respond_empty(r, "VersioningConfiguration");
 }
 
-void s3_get_tagging(struct s3_request *r)
+int s3_get_tagging(struct s3_request *r)
 {
     if (is_missing(r))
-        return;
+        return S3_NO_KEY;
     s3_xml_root(&r->out, "Tagging");
     s3_xml_text(&r->out, "TagSet", "");
-    s3_respond_xml(r, "Tagging");
+    return s3_respond_xml(r, "Tagging");
 }
 
-void s3_not_configured(struct s3_request *r)
+int s3_not_configured(struct s3_request *r)
 {
-    s3_fail(r, s3_parameter(r, "policy")      ? S3_NO_POLICY
-               : s3_parameter(r, "cors")      ? S3_NO_CORS
-               : s3_parameter(r, "lifecycle") ? S3_NO_LIFECYCLE
-               : s3_parameter(r, "tagging")   ? S3_NO_TAGS
-                                              : S3_NO_LOCK);
+    return s3_parameter(r, "policy")      ? S3_NO_POLICY
+           : s3_parameter(r, "cors")      ? S3_NO_CORS
+           : s3_parameter(r, "lifecycle") ? S3_NO_LIFECYCLE
+           : s3_parameter(r, "tagging")   ? S3_NO_TAGS
+                                          : S3_NO_LOCK;
 }
 
-void s3_get_acl(struct s3_request *r)
+int s3_get_acl(struct s3_request *r)
 {
     if (is_missing(r))
-        return;
+        return S3_NO_KEY;
     s3_xml_root(&r->out, "AccessControlPolicy");
     s3_xml_user(&r->out, "Owner", r->user->name);
     s3_xml_raw(&r->out, "<AccessControlList><Grant>"
@@ -52,7 +52,7 @@ void s3_get_acl(struct s3_request *r)
     s3_xml_text(&r->out, "ID", r->user->name);
     s3_xml_text(&r->out, "DisplayName", r->user->name);
     s3_xml_raw(&r->out, "</Grantee><Permission>FULL_CONTROL</Permission></Grant></AccessControlList>");
-    s3_respond_xml(r, "AccessControlPolicy");
+    return s3_respond_xml(r, "AccessControlPolicy");
 }
 
 /* Whether the document is what s3_get_acl() returns. */
@@ -65,12 +65,11 @@ static bool is_private(const struct s3_request *r)
 }
 
 /* route.c has already refused any canned ACL but a private one. */
-void s3_put_acl(struct s3_request *r)
+int s3_put_acl(struct s3_request *r)
 {
     if (is_missing(r))
-        return;
+        return S3_NO_KEY;
     if (r->document && !is_private(r))
-        s3_fail_because(r, S3_NOT_IMPLEMENTED, "The only supported ACL is private.");
-    else
-        s3_respond(r, 200);
+        return s3_fail_because(r, S3_NOT_IMPLEMENTED, "The only supported ACL is private.");
+    return s3_respond(r, 200);
 }

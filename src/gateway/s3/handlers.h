@@ -11,7 +11,7 @@ s3_handler_fn s3_create_upload, s3_upload_part, s3_upload_part_copy, s3_complete
 /* fixed.c */
 s3_handler_fn s3_get_location, s3_get_versioning, s3_get_acl, s3_put_acl, s3_get_tagging, s3_not_configured;
 
-/* Reads a limit such as max-keys, which is capped at @max. Returns false after responding with an error. */
-TC_MUST_CHECK bool s3_read_limit(struct s3_request *r, const char *name, unsigned max, unsigned *ret);
+/* Reads a limit such as max-keys, which is capped at @max. Returns 0, or an error to which it has responded. */
+TC_MUST_CHECK int s3_read_limit(struct s3_request *r, const char *name, unsigned max, unsigned *ret);
 /* Reads encoding-type in the same way. */
-TC_MUST_CHECK bool s3_read_encoding(struct s3_request *r, bool *ret_url);
+TC_MUST_CHECK int s3_read_encoding(struct s3_request *r, bool *ret_url);

@@ -5,7 +5,7 @@
 #include <sodium.h>
 #include <string.h>
 
-#include "common/wire/schema.h"
+#include "pathfs/resolve.h"
 
 #define LOWER_DIGITS "abcdefghijklmnopqrstuvwxyz0123456789"
 
@@ -101,7 +101,7 @@ enum s3_error s3_key_writable(const struct path *p)
     size_t len = p->dir;
 
     for (unsigned i = 1; i < p->n; i++) {
-        if (strcmp(p->names[i], SNAPSHOTS_NAME) == 0 || strcmp(p->names[i], PATH_OWN) == 0)
+        if (strcmp(p->names[i], SNAPSHOTS_NAME) == 0 || strcmp(p->names[i], PATHFS_PRIVATE) == 0)
             return S3_RESERVED_KEY;
         len += strlen(p->names[i]) + (i > 1);
     }

@@ -127,7 +127,7 @@ void s3_layout_new(struct s3 *s3, const char *id)
     if (l)
         layout_free(s3, l);
     l = tc_calloc(1, sizeof *l);
-    l->env = s3->f->env;
+    l->env = s3->files->fs.env;
     l->timer.fn = on_timer;
     snprintf(l->id, sizeof l->id, "%s", id);
     DL_APPEND(s3->layouts, l);

@@ -9,47 +9,32 @@ struct listing {
     struct s3_request *r;
     enum { LIST_V1, LIST_V2, LIST_VERSIONS } kind;
     bool url;
-    char *marker;
-    struct s3_trail trail; /* to the directory of the prefix */
-    struct s3_scan scan;
+    struct s3_scan *scan;
 };
 
-static void listing_fini(void *state)
-{
-    struct listing *l = state;
-
-    s3_scan_fini(&l->scan);
-    s3_trail_fini(&l->trail);
-    free(l->marker);
-}
-
-bool s3_read_limit(struct s3_request *r, const char *name, unsigned max, unsigned *ret)
+int s3_read_limit(struct s3_request *r, const char *name, unsigned max, unsigned *ret)
 {
     uint64_t value = max;
 
-    if (s3_parameter(r, name) && !s3_field_number(&r->message.query, name, &value)) {
-        s3_fail_because(r, S3_BAD_ARGUMENT, "The parameter %s must be a number.", name);
-        return false;
-    }
+    if (s3_parameter(r, name) && !s3_field_number(&r->message.query, name, &value))
+        return s3_fail_because(r, S3_BAD_ARGUMENT, "The parameter %s must be a number.", name);
     *ret = (unsigned)MIN(value, (uint64_t)max);
-    return true;
+    return 0;
 }
 
-bool s3_read_encoding(struct s3_request *r, bool *ret_url)
+int s3_read_encoding(struct s3_request *r, bool *ret_url)
 {
     const char *type = s3_field_text(&r->message.query, "encoding-type");
 
     *ret_url = strcmp(type, "url") == 0;
-    if (*type && !*ret_url)
-        s3_fail_because(r, S3_BAD_ARGUMENT, "The only encoding-type is url.");
-    return !*type || *ret_url;
+    return *type && !*ret_url ? s3_fail_because(r, S3_BAD_ARGUMENT, "The only encoding-type is url.") : 0;
 }
 
 /* ---- the response ---- */
 
 static void write_markers(struct listing *l)
 {
-    char *last = l->scan.truncated ? s3_token_format(l->scan.items[l->scan.n - 1].key, &l->scan.seen) : NULL;
+    char *last = l->scan->truncated ? s3_token_format(l->scan->items[l->scan->n - 1].key, &l->scan->seen) : NULL;
     struct s3_request *r = l->r;
     struct bytes *b = &r->out;
 
@@ -60,7 +45,7 @@ static void write_markers(struct listing *l)
         s3_xml_text(b, "ContinuationToken", s3_parameter(r, "continuation-token"));
         s3_xml_key(b, "NextContinuationToken", last, true);
         s3_xml_key(b, "StartAfter", s3_parameter(r, "start-after"), l->url);
-        s3_xml_number(b, "KeyCount", l->scan.n);
+        s3_xml_number(b, "KeyCount", l->scan->n);
     } else {
         s3_xml_key(b, "KeyMarker", s3_field_text(&r->message.query, "key-marker"), l->url);
         s3_xml_text(b, "VersionIdMarker", s3_field_text(&r->message.query, "version-id-marker"));
@@ -80,7 +65,7 @@ static void write_object(struct listing *l, const struct s3_item *item)
     s3_xml_key(b, "Key", item->key, l->url);
     if (l->kind == LIST_VERSIONS)
         s3_xml_raw(b, "<VersionId>null</VersionId><IsLatest>true</IsLatest>");
-    s3_xml_time(b, "LastModified", item->object.facts.mtime);
+    s3_xml_time(b, "LastModified", item->object.node.mtime);
     s3_xml_text(b, "ETag", s3_object_etag(&item->object, etag));
     s3_xml_number(b, "Size", s3_object_size(&item->object));
     if (l->kind != LIST_V2 || strcasecmp(s3_field_text(&l->r->message.query, "fetch-owner"), "true") == 0)
@@ -89,15 +74,12 @@ static void write_object(struct listing *l, const struct s3_item *item)
     s3_xml_close(b, element);
 }
 
-static void on_scanned(void *arg, int status)
+static int respond(struct listing *l)
 {
-    struct listing *l = arg;
-    const struct s3_scan *s = &l->scan;
+    struct s3_scan *s = l->scan;
     const char *root = l->kind == LIST_VERSIONS ? "ListVersionsResult" : "ListBucketResult";
     struct bytes *b = &l->r->out;
 
-    if (s3_failed(l->r, status))
-        return;
     s3_xml_root(b, root);
     s3_xml_text(b, "Name", l->r->bucket);
     s3_xml_key(b, "Prefix", s->prefix, l->url && l->kind != LIST_V1); /* SDKs do not decode it in version 1 */
@@ -117,63 +99,52 @@ static void on_scanned(void *arg, int status)
             s3_xml_close(b, "CommonPrefixes");
         }
     }
-    s3_scan_fini(&l->scan);
-    s3_respond_xml(l->r, root);
+    s3_scan_clear(s);
+    return s3_respond_xml(l->r, root);
 }
 
 /* ---- the request ---- */
 
-static void on_directory(void *arg, int status)
+/* The page stays empty if the directory of the prefix does not exist. */
+static int scan(struct s3_request *r, struct s3_scan *s)
 {
-    struct listing *l = arg;
-
-    if (status == 0 && S_ISDIR(l->trail.last.facts.mode))
-        s3_scan_start(&l->scan, &l->trail.last);
-    else
-        on_scanned(l, status);
-}
-
-static void find_directory(struct listing *l)
-{
-    const char *slash = strrchr(l->scan.prefix, '/');
-    char *key = tc_asprintf("%.*s", slash ? (int)(slash + 1 - l->scan.prefix) : 0, l->scan.prefix);
+    const char *slash = strrchr(s->prefix, '/');
+    const char *key = fiber_own(r->f, tc_asprintf("%.*s", slash ? (int)(slash + 1 - s->prefix) : 0, s->prefix));
     struct path path;
-    enum s3_error error = s3_key_path(l->r->bucket, key, &path);
+    enum s3_error error = s3_key_path(r->bucket, key, &path);
+    struct s3_trail *t = s3_trail_new(r->f, r->s3, r->user, path);
+    int status = error != S3_OK || s->max == 0 ? 0 : s3_trail_follow(t);
 
-    free(key);
-    s3_trail_init(&l->trail, l->r->s3, l->r->user, path);
-    if (error != S3_OK || l->scan.max == 0)
-        on_scanned(l, 0);
-    else
-        s3_trail_follow(&l->trail, on_directory, l);
+    s->top = t->steps[0].ino;
+    return status == 0 && S_ISDIR(t->last.node.mode) ? s3_scan_page(r->f, s, &t->last) : status;
 }
 
-static void start(struct s3_request *r, bool versions)
+static int list(struct s3_request *r, bool versions)
 {
-    struct listing *l = s3_state(r, sizeof *l, listing_fini);
     const struct s3_fields *q = &r->message.query;
     const char *token = s3_field_text(q, "continuation-token"), *type = s3_field(q, "list-type");
     const char *after = s3_field_text(q, versions ? "key-marker" : type ? "start-after" : "marker");
+    char *marker = fiber_own(r->f, *token ? s3_url_decode(token, strlen(token)) : tc_strdup(after));
+    struct listing l = {.r = r, .kind = versions ? LIST_VERSIONS : type ? LIST_V2 : LIST_V1};
+    int status;
 
-    l->r = r;
-    l->kind = versions ? LIST_VERSIONS : type ? LIST_V2 : LIST_V1;
-    l->marker = *token ? s3_url_decode(token, strlen(token)) : tc_strdup(after);
-    l->scan = (struct s3_scan){.s3 = r->s3, .prefix = s3_field_text(q, "prefix"), .delimiter = s3_field_text(q, "delimiter"),
-                               .marker = l->marker, .done = on_scanned, .arg = l};
-    if (l->marker)
-        s3_token_parse(l->marker, &l->scan.seen);
-    if (!l->marker || (type && strcmp(type, "2") != 0))
-        s3_fail_because(r, S3_BAD_ARGUMENT, "The %s is invalid.", l->marker ? "list-type" : "continuation token");
-    else if (s3_read_limit(r, "max-keys", PAGE_MAX, &l->scan.max) && s3_read_encoding(r, &l->url))
-        find_directory(l);
+    if (!marker || (type && strcmp(type, "2") != 0))
+        return s3_fail_because(r, S3_BAD_ARGUMENT, "The %s is invalid.", marker ? "list-type" : "continuation token");
+    l.scan = s3_scan_new(r->f, (struct s3_scan){.s3 = r->s3, .prefix = s3_field(q, "prefix"), .delimiter = s3_field(q, "delimiter"),
+                                                .marker = marker});
+    s3_token_parse(marker, &l.scan->seen);
+    status = s3_read_limit(r, "max-keys", PAGE_MAX, &l.scan->max);
+    status = status ? status : s3_read_encoding(r, &l.url);
+    status = status ? status : scan(r, l.scan);
+    return status ? status : respond(&l);
 }
 
-void s3_list_objects(struct s3_request *r)
+int s3_list_objects(struct s3_request *r)
 {
-    start(r, false);
+    return list(r, false);
 }
 
-void s3_list_versions(struct s3_request *r)
+int s3_list_versions(struct s3_request *r)
 {
-    start(r, true);
+    return list(r, true);
 }

@@ -5,6 +5,7 @@
 #include "gateway/s3/handlers.h"
 #include "gateway/s3/multipart.h"
 #include "gateway/s3/scan.h"
+#include "pathfs/resolve.h"
 
 #define PAGE_MAX 1000
 
@@ -19,9 +20,6 @@ struct upload_listing {
     const char *prefix, *delimiter, *key_marker, *id_marker;
     unsigned max;
     bool url;
-    struct walk walk;
-    struct s3_scan scan;
-    char id_prefix[S3_UPLOAD_PREFIX_SIZE], after[S3_UPLOAD_ID_SIZE + 1];
     struct entry entries[PAGE_MAX + 2]; /* sorted; one more than the page shows that it is truncated */
     unsigned n;
 };
@@ -33,14 +31,12 @@ static void drop_last(struct upload_listing *l)
     free(l->entries[l->n].user);
 }
 
-static void upload_listing_fini(void *state)
+static void upload_listing_fini(struct fiber *f TC_UNUSED, void *state)
 {
     struct upload_listing *l = state;
 
     while (l->n > 0)
         drop_last(l);
-    s3_scan_fini(&l->scan);
-    walk_drop(&l->walk);
 }
 
 static void write_entry(struct upload_listing *l, const struct entry *e)
@@ -59,7 +55,7 @@ static void write_entry(struct upload_listing *l, const struct entry *e)
     s3_xml_close(b, *e->id ? "Upload" : "CommonPrefixes");
 }
 
-static void respond(struct upload_listing *l)
+static int respond(struct upload_listing *l)
 {
     struct bytes *b = &l->r->out;
     unsigned n = MIN(l->n, l->max);
@@ -79,14 +75,14 @@ static void respond(struct upload_listing *l)
         if ((l->entries[i % n].id[0] != '\0') == (i < n))
             write_entry(l, &l->entries[i % n]);
     }
-    s3_respond_xml(l->r, "ListMultipartUploadsResult");
+    return s3_respond_xml(l->r, "ListMultipartUploadsResult");
 }
 
 /* Uploads arrive in the order of their IDs, so a new one belongs after all others with its key. */
 static void add(struct upload_listing *l, char *key, const struct s3_item *item)
 {
     char *delimiter = *l->delimiter ? strstr(key + strlen(l->prefix), l->delimiter) : NULL;
-    struct entry e = {.time = item->object.facts.btime};
+    struct entry e = {.time = item->object.node.btime};
     unsigned at = l->n;
     int order;
 
@@ -109,52 +105,43 @@ static void add(struct upload_listing *l, char *key, const struct s3_item *item)
         drop_last(l);
 }
 
-static void on_page(void *arg, int status)
+static int collect(struct upload_listing *l)
 {
-    struct upload_listing *l = arg;
+    struct s3_request *r = l->r;
+    char id_prefix[S3_UPLOAD_PREFIX_SIZE], after[S3_UPLOAD_ID_SIZE + 1] = "";
+    struct s3_scan *s = s3_scan_new(r->f, (struct s3_scan){.s3 = r->s3, .mode = S3_SCAN_DIRECTORIES, .prefix = id_prefix, .marker = after,
+                                                           .max = PAGE_MAX, .truncated = true});
+    struct s3_object uploads = {0};
+    int status = pathfs_private_dir(r->f, S3_UPLOADS_DIR, false, &uploads.node);
 
-    if (s3_failed(l->r, status))
-        return;
-    for (unsigned i = 0; i < l->scan.n; i++) {
-        const struct s3_item *item = &l->scan.items[i];
-        const char *encoded = s3_field_text(&item->object.record, "key");
-        char *key = s3_url_decode(encoded, strlen(encoded));
+    s3_upload_prefix(r->trail->steps[1].ino, id_prefix);
+    while (status == 0 && s->truncated) {
+        status = s3_scan_page(r->f, s, &uploads);
+        for (const struct s3_item *item = s->items; status == 0 && item < s->items + s->n; item++) {
+            const char *encoded = s3_field_text(&item->object.record, "key");
+            char *key = s3_url_decode(encoded, strlen(encoded));
 
-        if (key && *key && s3_starts_with(key, l->prefix))
-            add(l, key, item);
-        free(key);
-        snprintf(l->after, sizeof l->after, "%s", item->key);
+            if (key && *key && s3_starts_with(key, l->prefix))
+                add(l, key, item);
+            free(key);
+            snprintf(after, sizeof after, "%s", item->key);
+        }
     }
-    s3_scan_fini(&l->scan);
-    if (l->scan.truncated)
-        s3_scan_start(&l->scan, &(struct s3_object){.facts = l->walk.facts});
-    else
-        respond(l);
+    return status == -TC_E_NOENT ? 0 : status;
 }
 
-static void on_directory(struct walk *w, int status)
+int s3_list_uploads(struct s3_request *r)
 {
-    struct upload_listing *l = container_of(w, struct upload_listing, walk);
-
-    if (status == -TC_E_NOENT)
-        respond(l);
-    else if (!s3_failed(l->r, status))
-        s3_scan_start(&l->scan, &(struct s3_object){.facts = w->facts});
-}
-
-void s3_list_uploads(struct s3_request *r)
-{
-    struct upload_listing *l = s3_state(r, sizeof *l, upload_listing_fini);
+    struct upload_listing *l = fiber_alloc(r->f, sizeof *l, upload_listing_fini);
     const struct s3_fields *q = &r->message.query;
+    int status = s3_read_limit(r, "max-uploads", PAGE_MAX, &l->max);
 
     l->r = r;
     l->prefix = s3_field_text(q, "prefix");
     l->delimiter = s3_field_text(q, "delimiter");
     l->key_marker = s3_field_text(q, "key-marker");
     l->id_marker = s3_field_text(q, "upload-id-marker");
-    l->scan = (struct s3_scan){.s3 = r->s3, .mode = S3_SCAN_DIRECTORIES, .prefix = l->id_prefix, .marker = l->after, .max = PAGE_MAX,
-                               .done = on_page, .arg = l};
-    s3_upload_prefix(r->trail.steps[1].ino, l->id_prefix);
-    if (s3_read_limit(r, "max-uploads", PAGE_MAX, &l->max) && s3_read_encoding(r, &l->url))
-        s3_uploads_walk(&l->walk, r->s3->f, false, on_directory);
+    status = status ? status : s3_read_encoding(r, &l->url);
+    status = status ? status : collect(l);
+    return status ? status : respond(l);
 }

@@ -8,7 +8,6 @@
  */
 #pragma once
 
-#include "gateway/files/discard.h"
 #include "gateway/s3/request.h"
 
 #define S3_UPLOADS_DIR "s3"
@@ -19,26 +18,22 @@
 #define S3_PART_NAME_SIZE 16
 #define S3_PARTS_MAX 10000
 
-/* Zero-initialize. */
 struct s3_upload {
-    struct s3_request *r;
     const char *id;
-    struct path path;
-    struct walk parent;
-    struct s3_object dir; /* referred to */
-    struct discard discard;
-    s3_done_fn *done;
-    void *arg;
+    uint64_t parent;       /* the directory of all uploads */
+    struct s3_object *dir; /* belongs to the request's fiber */
 };
 
-/* Finds the upload that ?uploadId names, which must belong to the request's bucket and key. May call back from inside. */
-void s3_upload_find(struct s3_upload *u, struct s3_request *r, s3_done_fn *done, void *arg);
-/* Deletes it with all its parts. */
-void s3_upload_remove(struct s3_upload *u, s3_done_fn *done, void *arg);
-void s3_upload_fini(struct s3_upload *u);
+/* Finds the upload that ?uploadId names, which must belong to the request's bucket and key. The ID is set even after a failure. */
+int s3_upload_find(struct s3_request *r, struct s3_upload *out);
+/* Deletes an upload with all its parts. */
+int s3_upload_remove(struct fiber *f, struct s3 *s3, uint64_t parent, const char *id);
+/* A file that has disappeared during a request means that its upload has been completed or aborted. */
+static inline int s3_upload_status(int status)
+{
+    return pathfs_is_gone(status) ? S3_NO_UPLOAD : status;
+}
 
-/* A walk to /.tercet/s3. */
-void s3_uploads_walk(struct walk *w, struct files *f, bool make, void (*done)(struct walk *w, int status));
 /* The start of the IDs of a bucket's uploads. */
 void s3_upload_prefix(uint64_t bucket, char out[S3_UPLOAD_PREFIX_SIZE]);
 /* The names of parts sort by their numbers. */

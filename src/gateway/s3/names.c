@@ -1,9 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The cache of sorted lists, and the pass over a directory that makes one. */
 #include "gateway/s3/names.h"
 
 #include <sys/stat.h>
 #include <utlist.h>
 #include <xxhash.h>
+
+#include "pathfs/walk.h"
 
 /* A pass keeps LIST_BYTES, which is about 200000 short names, or less if other passes and listings are using TOTAL_BYTES. */
 #define TOTAL_BYTES ((size_t)32 << 20)
@@ -17,10 +20,7 @@
 struct pass {
     struct s3 *s3;
     struct s3_names *names;
-    uint64_t cookie;
     const char *ceiling; /* the last entry that was kept when the list was trimmed */
-    s3_names_fn *done;
-    void *arg;
 };
 
 static size_t cost(const struct s3_name *name)
@@ -78,21 +78,21 @@ void s3_names_free_all(struct s3 *s3)
     evict(s3, TOTAL_BYTES + 1);
 }
 
-static uint64_t version_of(const struct facts *dir)
+static uint64_t version_of(const struct node *dir)
 {
     const uint64_t state[] = {dir->ino, dir->change, dir->ctime, dir->size};
 
     return XXH3_64bits(state, sizeof state);
 }
 
-struct s3_names *s3_names_cached(struct s3 *s3, const struct facts *dir, const char *from, const struct s3_seen *seen)
+static struct s3_names *find_cached(struct s3 *s3, const struct node *dir, const char *from, const struct s3_seen *seen)
 {
     uint64_t current = version_of(dir);
 
     for (struct s3_names *l = s3->names; l; l = l->next) {
         if (l->dir.ino != dir->ino || strcmp(from, l->from) < 0 || (!l->complete && s3_names_seek(l, from) == l->n))
             continue;
-        if (l->version == current || (s3_seen_has(seen, l->version) && env_now(s3->f->env) < l->read_at + OUTDATED_NS)) {
+        if (l->version == current || (s3_seen_has(seen, l->version) && env_now(s3->files->fs.env) < l->read_at + OUTDATED_NS)) {
             LL_DELETE(s3->names, l);
             LL_PREPEND(s3->names, l);
             l->refs++;
@@ -148,16 +148,13 @@ static void trim(struct pass *p)
     p->ceiling = l->items[l->n - 1]->text;
 }
 
-static void add(struct pass *p, const struct tc_dirent *e)
+static void add(struct pass *p, const struct pathfs_entry *e)
 {
     struct s3_names *l = p->names;
-    char text[PATH_NAME_MAX + 2] = "";
-    size_t len = MIN(e->name.n, (size_t)PATH_NAME_MAX);
+    char text[NAME_LEN_MAX + 2] = "";
+    size_t len = (size_t)(stpcpy(text, e->name) - text);
     struct s3_name *name;
 
-    memcpy(text, e->name.p, len);
-    if (strcmp(text, ".") == 0 || strcmp(text, "..") == 0 || is_own(&l->dir, text))
-        return;
     if (S_ISDIR(e->mode))
         text[len++] = '/';
     if (strcmp(text, l->from) < 0 || (p->ceiling && strcmp(text, p->ceiling) > 0))
@@ -174,38 +171,43 @@ static void add(struct pass *p, const struct tc_dirent *e)
     p->s3->names_bytes += cost(name);
 }
 
-static void on_entries(void *arg, int status, const struct tc_dirent *entries, unsigned n, bool eof)
+static int read_all(struct fiber *f, struct pass *p)
 {
-    struct pass *p = arg;
+    size_t mark = fiber_mark(f);
+    struct pathfs_dir *d = pathfs_dir_open(f, p->names->dir.ino, PAGE);
+    int r = 0;
 
-    if (status == 0 && p->s3->f->leaving)
-        status = -TC_E_SHUTDOWN;
-    for (unsigned i = 0; status == 0 && i < n; i++) {
-        add(p, &entries[i]);
-        p->cookie = entries[i].cookie;
+    while (r == 0 && !d->eof) {
+        r = pathfs_dir_read(f, d);
+        for (unsigned i = 0; i < d->n; i++)
+            add(p, &d->page[i]);
+        if (!d->eof)
+            trim(p);
     }
-    if (status == 0 && !eof) {
-        trim(p);
-        (void)tc_readdir(p->s3->f->client, p->names->dir.ino, p->cookie, PAGE, false, on_entries, p);
-        return;
-    }
-    if (status == 0) {
-        sort(p->names);
-        p->names->read_at = env_now(p->s3->f->env);
-        LL_PREPEND(p->s3->names, p->names);
-    } else {
-        list_free(p->s3, TAKE(p->names));
-    }
-    p->done(p->arg, status, p->names);
-    free(p);
+    fiber_release(f, mark);
+    return r;
 }
 
-void s3_names_read(struct s3 *s3, const struct facts *dir, const char *from, s3_names_fn *done, void *arg)
+int s3_names_get(struct fiber *f, struct s3 *s3, const struct node *dir, const char *from, const struct s3_seen *seen,
+                 struct s3_names **ret_names)
 {
-    struct pass *p = tc_calloc(1, sizeof *p);
+    struct pass p = {.s3 = s3, .names = find_cached(s3, dir, from, seen)};
 
-    *p = (struct pass){.s3 = s3, .names = tc_calloc(1, sizeof *p->names), .done = done, .arg = arg};
-    *p->names = (struct s3_names){.version = version_of(dir), .dir = *dir, .from = tc_strdup(from), .complete = true, .refs = 1};
-    s3->directory_passes++;
-    (void)tc_readdir(s3->f->client, dir->ino, 0, PAGE, false, on_entries, p);
+    if (!p.names) {
+        int r;
+
+        p.names = tc_malloc(sizeof *p.names);
+        *p.names = (struct s3_names){.version = version_of(dir), .dir = *dir, .from = tc_strdup(from), .complete = true, .refs = 1};
+        s3->directory_passes++;
+        r = read_all(f, &p);
+        if (r < 0) {
+            list_free(s3, p.names);
+            return r;
+        }
+        sort(p.names);
+        p.names->read_at = env_now(f->fs->env);
+        LL_PREPEND(s3->names, p.names);
+    }
+    *ret_names = p.names;
+    return 0;
 }

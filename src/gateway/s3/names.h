@@ -21,7 +21,7 @@ struct s3_names {
     uint64_t version; /* identifies the directory and its state before the pass */
 
     struct s3_names *next;
-    struct facts dir; /* before the pass */
+    struct node dir; /* before the pass */
     char *from;
     size_t bytes;
     unsigned refs; /* the cache holds none */
@@ -29,13 +29,11 @@ struct s3_names {
 };
 
 /*
- * Returns a reference to a cached list that has the entries of @dir starting at @from, or NULL. The list is current, or else it was read
- * within the last minute and its version is in @seen.
+ * Returns a reference to a list that has the entries of @dir starting at @from, and reads the directory unless one is cached. A cached list
+ * is current, or else it was read within the last minute and its version is in @seen.
  */
-struct s3_names *s3_names_cached(struct s3 *s3, const struct facts *dir, const char *from, const struct s3_seen *seen);
-/* Reads the directory. On success, @done receives a reference. */
-typedef void s3_names_fn(void *arg, int status, struct s3_names *names);
-void s3_names_read(struct s3 *s3, const struct facts *dir, const char *from, s3_names_fn *done, void *arg);
+int s3_names_get(struct fiber *f, struct s3 *s3, const struct node *dir, const char *from, const struct s3_seen *seen,
+                 struct s3_names **ret_names);
 /* Accepts NULL. */
 void s3_names_unref(struct s3 *s3, struct s3_names *names);
 

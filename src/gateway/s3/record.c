@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "gateway/archive/archive.h"
+#include "gateway/files/files.h"
 
 #define METADATA_MAX 8192
 #define FIELDS_MAX 300
@@ -144,7 +145,7 @@ const char *s3_record_checksum_type(const struct s3_fields *record)
     return strchr(s3_field_text(record, "checksum"), '-') ? "COMPOSITE" : "FULL_OBJECT";
 }
 
-void s3_record_stamp(struct s3_fields *record, const struct facts *file)
+void s3_record_stamp(struct s3_fields *record, const struct node *file)
 {
     s3_fields_set_number(record, "size", file->size);
     s3_fields_set_number(record, "mtime", file->mtime);
@@ -162,22 +163,22 @@ static bool has_number(const struct s3_fields *record, const char *name, uint64_
 /* A program can rewrite a file and restore its mtime, but it needs a write lease for that, which starts a new epoch. */
 void s3_object_validate(struct s3_object *o)
 {
-    if (!S_ISREG(o->facts.mode) || s3_field(&o->record, "part")) /* a part of a multipart upload is never changed */
+    if (!S_ISREG(o->node.mode) || s3_field(&o->record, "part")) /* a part of a multipart upload is never changed */
         return;
-    if (!has_number(&o->record, "size", o->facts.size) || !has_number(&o->record, "mtime", o->facts.mtime))
+    if (!has_number(&o->record, "size", o->node.size) || !has_number(&o->record, "mtime", o->node.mtime))
         s3_fields_fini(&o->record);
-    else if (!has_number(&o->record, "inode", o->facts.file) || !has_number(&o->record, "epoch", o->facts.epoch))
+    else if (!has_number(&o->record, "inode", o->node.file) || !has_number(&o->record, "epoch", o->node.epoch))
         s3_record_add_content(&o->record, &(struct s3_fields){0});
 }
 
 bool s3_object_is_marked(const struct s3_object *o)
 {
-    return S_ISDIR(o->facts.mode) && strcmp(s3_field_text(&o->record, "directory"), "object") == 0;
+    return S_ISDIR(o->node.mode) && strcmp(s3_field_text(&o->record, "directory"), "object") == 0;
 }
 
 bool s3_object_is_implied(const struct s3_object *o)
 {
-    return S_ISDIR(o->facts.mode) && strcmp(s3_field_text(&o->record, "directory"), "implied") == 0;
+    return S_ISDIR(o->node.mode) && strcmp(s3_field_text(&o->record, "directory"), "implied") == 0;
 }
 
 /* The hyphens in the ETag of any other file keep clients from mistaking it for an MD5. */
@@ -189,7 +190,7 @@ char *s3_object_etag(const struct s3_object *o, char out[S3_ETAG_SIZE])
     if (n > 0 && !stored[n] && n + 3 <= S3_ETAG_SIZE)
         snprintf(out, S3_ETAG_SIZE, "\"%.*s\"", S3_ETAG_SIZE - 3, stored);
     else
-        facts_etag(&o->facts, out);
+        node_etag(&o->node, out);
     return out;
 }
 

@@ -1,23 +1,23 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What S3 knows about a file besides its content: the extended attribute S3_ATTRIBUTE, with one "name: value" line for each field. Pure.
+ * What S3 knows about a file besides its content: the extended attribute PATHFS_S3_RECORD, with one "name: value" line for each field. Pure.
  * Anyone who can write the file on a mount can set it, so it is parsed like any other input. DISK_FORMAT.md lists the fields.
  */
 #pragma once
 
 #include <sys/stat.h>
 
-#include "gateway/files/attributes.h"
 #include "gateway/s3/errors.h"
 #include "gateway/s3/fields.h"
 #include "gateway/s3/sums.h"
+#include "pathfs/publish.h"
 
 #define S3_RECORD_MAX 16384
 #define S3_ETAG_SIZE 72
 
 /* A file or directory with its record. */
 struct s3_object {
-    struct facts facts;
+    struct node node;
     struct s3_fields record;
 };
 
@@ -41,7 +41,7 @@ const struct s3_algorithm *s3_record_algorithm(const struct s3_fields *record);
 const char *s3_record_checksum_type(const struct s3_fields *record);
 
 /* Ties the record to the present content of the file. */
-void s3_record_stamp(struct s3_fields *record, const struct facts *file);
+void s3_record_stamp(struct s3_fields *record, const struct node *file);
 /* Removes the fields that no longer apply because the file was changed by other means than S3. */
 void s3_object_validate(struct s3_object *o);
 
@@ -57,5 +57,5 @@ TC_MUST_CHECK bool s3_object_part(const struct s3_object *o, uint64_t number, ui
 
 static inline uint64_t s3_object_size(const struct s3_object *o)
 {
-    return S_ISREG(o->facts.mode) ? o->facts.size : 0;
+    return S_ISREG(o->node.mode) ? o->node.size : 0;
 }

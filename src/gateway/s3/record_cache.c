@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The cache is a direct-mapped table, indexed by inode number. */
 #include "gateway/s3/record_cache.h"
 
 #define SLOTS 8192
@@ -10,12 +11,15 @@ struct s3_cached_record {
     struct buf *text;
 };
 
-struct load {
-    struct s3 *s3;
-    struct s3_object *object;
-    tc_status_fn *done;
-    void *arg;
-};
+static void object_fini(struct fiber *f TC_UNUSED, void *object)
+{
+    s3_fields_fini(&((struct s3_object *)object)->record);
+}
+
+struct s3_object *s3_object_new(struct fiber *f)
+{
+    return fiber_alloc(f, sizeof(struct s3_object), object_fini);
+}
 
 static struct s3_cached_record *slot_of(struct s3 *s3, uint64_t ino)
 {
@@ -30,47 +34,37 @@ static void take(struct s3_object *o, const void *text, size_t len)
     s3_object_validate(o);
 }
 
-static void on_value(void *arg, int status, const void *data, size_t len)
+int s3_record_load(struct fiber *f, struct s3 *s3, struct s3_object *o)
 {
-    struct load l = *(struct load *)arg;
-    const struct facts *f = &l.object->facts;
-
-    free(arg);
-    if (status == 0 && len > 0 && len <= CACHED_MAX) {
-        struct s3_cached_record *slot = slot_of(l.s3, f->ino);
-
-        buf_unref(slot->text);
-        *slot = (struct s3_cached_record){f->ino, f->change, f->ctime, buf_copy(data, (uint32_t)len)};
-    }
-    if (status == 0)
-        take(l.object, data, len);
-    l.done(l.arg, status == -TC_E_NODATA ? 0 : status);
-}
-
-bool s3_record_load(struct s3 *s3, struct s3_object *o, tc_status_fn *done, void *arg)
-{
-    const struct s3_cached_record *slot = slot_of(s3, o->facts.ino);
-    struct load *l;
+    struct s3_cached_record *slot = slot_of(s3, o->node.ino);
+    int r;
 
     s3_fields_fini(&o->record);
-    if (o->facts.xattrs == 0)
-        return false;
-    if (slot->ino == o->facts.ino && slot->change == o->facts.change && slot->ctime == o->facts.ctime) {
+    if (o->node.xattrs == 0)
+        return 0;
+    if (slot->ino == o->node.ino && slot->change == o->node.change && slot->ctime == o->node.ctime) {
         take(o, slot->text->data, slot->text->len);
-        return false;
+        return 0;
     }
-    l = tc_malloc(sizeof *l);
-    *l = (struct load){s3, o, done, arg};
-    (void)tc_getxattr(s3->f->client, o->facts.ino, S3_ATTRIBUTE, on_value, l);
-    return true;
+    r = PATHFS_CALL(f, tc_getxattr, o->node.ino, PATHFS_S3_RECORD, pathfs_on_bytes);
+    if (r < 0)
+        return r == -TC_E_NODATA ? 0 : r;
+    if (f->reply.len > 0 && f->reply.len <= CACHED_MAX) {
+        buf_unref(slot->text);
+        *slot = (struct s3_cached_record){o->node.ino, o->node.change, o->node.ctime, buf_copy(f->reply.data, (uint32_t)f->reply.len)};
+    }
+    take(o, f->reply.data, f->reply.len);
+    return 0;
 }
 
-void s3_record_store(struct s3 *s3, uint64_t ino, const struct s3_fields *record, uint32_t flags, tc_status_fn *done, void *arg)
+int s3_record_store(struct fiber *f, uint64_t ino, const struct s3_fields *record)
 {
-    char *text = s3_record_format(record);
+    return pathfs_setxattr(f, ino, PATHFS_S3_RECORD, wire_str_of(fiber_own(f, s3_record_format(record))), 0);
+}
 
-    (void)tc_setxattr(s3->f->client, ino, S3_ATTRIBUTE, text, strlen(text), flags, done, arg);
-    free(text);
+int s3_record_store_implied(struct fiber *f, uint64_t ino, uint32_t flags)
+{
+    return pathfs_setxattr(f, ino, PATHFS_S3_RECORD, wire_str_of("directory: implied\n"), flags);
 }
 
 void s3_records_free(struct s3 *s3)

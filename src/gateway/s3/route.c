@@ -142,9 +142,10 @@ static void hoist_parameters(struct s3_message *m)
     }
 }
 
-static enum s3_error authenticate(struct s3_request *r, const struct exchange_request *req)
+static enum s3_error authenticate(struct s3_request *r)
 {
-    const struct http_fields *headers = exchange_header_lines(r->x), *query = exchange_query(r->x);
+    const struct exchange_request *req = exchange_asks(r->http->x);
+    const struct http_fields *headers = exchange_header_lines(r->http->x), *query = exchange_query(r->http->x);
     struct reader reader = {.message = &r->message};
     struct user *user;
     enum s3_error error;
@@ -164,11 +165,11 @@ static enum s3_error authenticate(struct s3_request *r, const struct exchange_re
     user = login_s3_user(r->s3->login, r->signature.access_key);
     if (!user)
         return S3_UNKNOWN_KEY;
-    error = s3_signature_verify(&r->signature, &r->message, hash_s3_secret(user->hash), env_realtime(r->s3->f->env) / NS_PER_S);
+    error = s3_signature_verify(&r->signature, &r->message, hash_s3_secret(user->hash), env_realtime(r->s3->files->fs.env) / NS_PER_S);
     if (error != S3_OK)
         return error;
-    r->user = user_ref(user);
-    exchange_set_user(r->x, user);
+    r->user = user;
+    exchange_set_user(r->http->x, user);
     hoist_parameters(&r->message);
     return S3_OK;
 }
@@ -221,17 +222,16 @@ static const struct operation_route *choose(struct s3_request *r, const char *me
     const char *parameter = unsupported_parameter(r, o);
 
     if (parameter || !o) {
-        s3_fail_because(r, S3_NOT_IMPLEMENTED, "%s%s%s is not supported for %s.", method, parameter ? " with ?" : "",
-                        parameter ? parameter : "", *r->key ? "an object" : *r->bucket ? "a bucket" : "the service");
+        (void)s3_fail_because(r, S3_NOT_IMPLEMENTED, "%s%s%s is not supported for %s.", method, parameter ? " with ?" : "",
+                              parameter ? parameter : "", *r->key ? "an object" : *r->bucket ? "a bucket" : "the service");
         return NULL;
     }
-    r->route = o;
     r->operation = o->name;
     for (unsigned i = 0; i < r->message.headers.n; i++) {
         const struct s3_field *h = &r->message.headers.items[i];
 
         if (!is_supported(h, o->flags)) {
-            s3_fail_because(r, S3_NOT_IMPLEMENTED, "The header %s asks for a feature that is not supported.", h->name);
+            (void)s3_fail_because(r, S3_NOT_IMPLEMENTED, "The header %s asks for a feature that is not supported.", h->name);
             return NULL;
         }
     }
@@ -239,27 +239,6 @@ static const struct operation_route *choose(struct s3_request *r, const char *me
 }
 
 /* ---- starting it ---- */
-
-static void on_document(void *arg, int status)
-{
-    struct s3_request *r = arg;
-
-    if (!s3_failed(r, status))
-        r->route->handler(r);
-}
-
-static void on_followed(void *arg, int status)
-{
-    struct s3_request *r = arg;
-    const struct operation_route *o = r->route;
-
-    if (status == 0 && !(o->flags & NEEDS_NO_BUCKET) && !s3_trail_has_bucket(&r->trail))
-        status = S3_NO_BUCKET;
-    if (status == 0 && (o->flags & DOCUMENT))
-        s3_body_to_document(r, on_document, r);
-    else
-        on_document(r, status);
-}
 
 static enum s3_error check(struct s3_request *r, const struct operation_route *o)
 {
@@ -269,10 +248,10 @@ static enum s3_error check(struct s3_request *r, const struct operation_route *o
 
     if (o->target != SERVICE)
         key_error = s3_key_path(r->bucket, r->key, &path);
-    s3_trail_init(&r->trail, r->s3, r->user, path);
-    if (!r->client)
+    r->trail = s3_trail_new(r->f, r->s3, r->user, path);
+    if (!r->f->fs->client)
         return S3_UNAVAILABLE;
-    if ((o->flags & WRITES) && (r->user->role < ROLE_WRITE || (files_limits(r->s3->f) & KEY_NO_WRITE)))
+    if ((o->flags & WRITES) && (r->user->role < ROLE_WRITE || (files_limits(r->s3->files) & KEY_NO_WRITE)))
         return S3_READ_ONLY;
     if (o->target != SERVICE && !s3_bucket_name_visible(r->bucket))
         return o->flags & NEEDS_NO_BUCKET ? S3_BAD_BUCKET_NAME : S3_NO_BUCKET;
@@ -284,14 +263,29 @@ static enum s3_error check(struct s3_request *r, const struct operation_route *o
     return error ? error : s3_body_prepare(r, !(o->flags & OWN_CHECKSUM));
 }
 
-void s3_serve(void *arg, struct exchange *x, const struct exchange_request *req)
+static int dispatch(struct s3_request *r)
 {
-    struct s3_request *r = s3_request_new(arg, x);
-    const struct operation_route *o;
+    int status = (int)authenticate(r);
+    const struct operation_route *o = status == 0 ? choose(r, r->message.method) : NULL;
 
-    if (s3_failed(r, (int)authenticate(r, req)))
-        return;
-    o = choose(r, req->method);
-    if (o && !s3_failed(r, (int)check(r, o)))
-        s3_trail_follow(&r->trail, on_followed, r);
+    if (!o)
+        return status;
+    status = (int)check(r, o);
+    status = status ? status : s3_trail_follow(r->trail);
+    if (status == 0 && !(o->flags & NEEDS_NO_BUCKET) && !s3_trail_has_bucket(r->trail))
+        status = S3_NO_BUCKET;
+    if (status == 0 && (o->flags & DOCUMENT))
+        status = s3_body_to_document(r);
+    return status ? status : o->handler(r);
+}
+
+static int serve(struct request *http)
+{
+    s3_request_run(http->arg, http, dispatch);
+    return 0;
+}
+
+void s3_serve(void *arg, struct exchange *x, const struct exchange_request *req TC_UNUSED)
+{
+    request_start(((struct s3 *)arg)->files, x, serve, arg);
 }

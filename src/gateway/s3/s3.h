@@ -12,7 +12,7 @@ struct metrics;
 struct s3;
 
 /* Both arguments are borrowed. */
-struct s3 *s3_new(struct files *f, struct login *login);
+struct s3 *s3_new(struct files *files, struct login *login);
 /* Once the env is gone. Accepts NULL. */
 void s3_free(struct s3 *s3);
 

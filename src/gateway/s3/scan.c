@@ -1,23 +1,29 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The scan is a tree walk whose entries come from the sorted lists of names.h. Child fibers load the attributes and records of files. */
 #include "gateway/s3/scan.h"
 
 #include "gateway/s3/key.h"
 #include "gateway/s3/names.h"
 #include "gateway/s3/record_cache.h"
+#include "pathfs/walk.h"
 
-#define FLIGHT 32 /* lookups at a time */
+#define LOADS_MAX 32         /* lookups at a time */
 #define LARGE_DIRECTORY 2000 /* entries; a smaller one is simply read again when it has changed between two pages */
 
-struct s3_frame {
-    struct s3_frame *above;
-    struct facts dir; /* referred to, unless it is the first */
-    char *base;       /* the key of the directory */
-    char *from;       /* the lowest entry that is still needed */
+struct page {
+    struct s3_scan *s;
+    struct pathfs_walk walk;
+    struct fiber_group loads;
+    struct pathfs_entry entry; /* Its name is the whole key, and its mode is 0 for a special file. */
+};
+
+/* The data of a level, whose name is the key of its directory. */
+struct frame {
+    struct s3 *s3;
+    char *from; /* the lowest entry that is still needed */
     struct s3_names *names;
     size_t at;
 };
-
-static void advance(struct s3_scan *s);
 
 /* ---- directories ---- */
 
@@ -35,63 +41,57 @@ static char *first_needed(const struct s3_scan *s, const char *base)
     return tc_strdup(by_prefix);
 }
 
-static void enter(struct s3_scan *s, const struct facts *dir, const char *base)
+static void frame_fini(struct fiber *f TC_UNUSED, void *arg)
 {
-    struct s3_frame *f = tc_malloc(sizeof *f);
+    struct frame *frame = arg;
 
-    *f = (struct s3_frame){.above = s->frame, .dir = *dir, .base = tc_strdup(base), .from = first_needed(s, base)};
-    s->frame = f;
+    s3_names_unref(frame->s3, frame->names);
+    free(frame->from);
 }
 
-static void leave(struct s3_scan *s)
+static void enter(struct page *p, const struct node *dir, const char *base)
 {
-    struct s3_frame *f = s->frame;
+    struct frame *frame = fiber_alloc(p->walk.f, sizeof *frame, frame_fini);
 
-    s->frame = f->above;
-    if (f->above)
-        tc_forget(s->s3->f->client, f->dir.ino, 1);
-    s3_names_unref(s->s3, f->names);
-    free(f->base);
-    free(f->from);
-    free(f);
+    *frame = (struct frame){.s3 = p->s->s3, .from = first_needed(p->s, base)};
+    (void)pathfs_walk_enter(&p->walk, dir, base, frame);
 }
 
-static bool is_gone(int status)
+static int next_name(struct pathfs_walk *w, const struct pathfs_entry **ret_entry)
 {
-    return status == -TC_E_NOENT || status == -TC_E_STALE;
-}
+    struct page *p = w->arg;
+    struct frame *frame = w->level->data;
+    const struct s3_name *name;
 
-static void note(struct s3_scan *s, int status)
-{
-    if (s->status == 0 && !is_gone(status))
-        s->status = status;
-}
+    while (!frame->names || frame->at == frame->names->n) {
+        int r;
 
-static void use_names(struct s3_frame *f, struct s3_names *names)
-{
-    f->names = names;
-    f->at = names ? s3_names_seek(names, f->from) : 0;
-}
-
-static void on_names(void *arg, int status, struct s3_names *names)
-{
-    struct s3_scan *s = arg;
-
-    s->paused = false;
-    note(s, status);
-    use_names(s->frame, names);
-    if (is_gone(status))
-        leave(s);
-    advance(s);
+        if (frame->names && frame->names->complete)
+            return 0;
+        if (frame->names) {
+            free(frame->from);
+            frame->from = tc_asprintf("%s\001", frame->names->items[frame->at - 1]->text);
+            s3_names_unref(frame->s3, TAKE(frame->names));
+        }
+        r = s3_names_get(w->f, frame->s3, &w->level->dir, frame->from, &p->s->seen, &frame->names);
+        if (r < 0)
+            return r;
+        frame->at = s3_names_seek(frame->names, frame->from);
+    }
+    name = frame->names->items[frame->at++];
+    p->entry = (struct pathfs_entry){.name = fiber_own(w->f, tc_asprintf("%s%s", w->level->name, name->text)),
+                                     .mode = name->special ? 0 : strchr(name->text, '/') ? S_IFDIR : S_IFREG};
+    *ret_entry = &p->entry;
+    return s3_starts_with(p->entry.name, p->s->prefix);
 }
 
 /* ---- items ---- */
 
-static struct s3_item *add_item(struct s3_scan *s, const char *key, size_t len)
+static struct s3_item *add_item(struct page *p, const char *key, size_t len)
 {
-    struct s3_item *item = &s->items[s->n++];
+    struct s3_item *item = &p->s->items[p->s->n++];
 
-    *item = (struct s3_item){.key = tc_asprintf("%.*s", (int)len, key), .scan = s, .parent = s->frame ? s->frame->dir.ino : 0};
+    *item = (struct s3_item){.key = memcpy(tc_calloc(1, len + 1), key, len), .parent = p->walk.level ? p->walk.level->dir.ino : 0};
     return item;
 }
 
@@ -101,118 +101,82 @@ static void item_fini(struct s3_item *item)
     s3_fields_fini(&item->object.record);
 }
 
-static bool names_directory(const struct s3_item *item)
+struct load {
+    const struct s3_scan *s;
+    struct s3_item *item;
+    size_t name_at; /* in the key */
+};
+
+/* The item's node stays empty if the entry has been deleted, or replaced by another kind of file. */
+static int load_item(struct fiber *f, void *arg)
 {
-    return item->key[strlen(item->key) - 1] == '/';
+    const struct load *l = arg;
+    struct s3_object *o = &l->item->object;
+    char name[NAME_LEN_MAX + 1] = "";
+    size_t len = strcspn(l->item->key + l->name_at, "/");
+    bool is_dir = l->item->key[l->name_at + len] == '/', marked;
+    int r = pathfs_lookup(f, l->s->top, l->item->parent, memcpy(name, l->item->key + l->name_at, len), &o->node);
+
+    r = r < 0 ? r : s3_record_load(f, l->s->s3, o);
+    marked = s3_object_is_marked(o);
+    s3_record_drop_headers(&o->record);
+    if (r < 0 || (o->node.mode & S_IFMT) != (is_dir ? S_IFDIR : S_IFREG))
+        o->node = (struct node){0};
+    l->item->skipped = !o->node.ino || strcmp(l->item->key, l->s->marker) <= 0 || (l->s->mode == S3_SCAN_OBJECTS && is_dir && !marked);
+    return pathfs_is_gone(r) ? 0 : r == 0 && marked && l->s->mode == S3_SCAN_EMPTY_TREE ? S3_NOT_EMPTY : r;
 }
 
-static bool is_entered(const struct s3_item *item)
+static int look_up(struct page *p, const char *key, bool enters)
 {
-    return names_directory(item) && item->scan->mode != S3_SCAN_DIRECTORIES;
-}
+    struct load load = {p->s, add_item(p, key, strlen(key)), strlen(p->walk.level->name)};
+    int status = enters ? load_item(p->walk.f, &load) : fiber_group_start(&p->loads, load_item, &load, sizeof load);
 
-static void on_loaded(void *arg, int status)
-{
-    struct s3_item *item = arg;
-    struct s3_scan *s = item->scan;
-    const struct facts *facts = &item->object.facts;
-    bool found = status == 0 && (names_directory(item) ? S_ISDIR(facts->mode) : S_ISREG(facts->mode));
-    bool marked = s3_object_is_marked(&item->object);
-
-    note(s, status == 0 && marked && s->mode == S3_SCAN_EMPTY_TREE ? S3_NOT_EMPTY : status);
-    s3_record_drop_headers(&item->object.record);
-    item->skipped = !found || strcmp(item->key, s->marker) <= 0 || (s->mode == S3_SCAN_OBJECTS && S_ISDIR(facts->mode) && !marked);
-    if (found && is_entered(item))
-        enter(s, facts, item->key);
-    else if (facts->ino)
-        tc_forget(s->s3->f->client, facts->ino, 1);
-    s->flying--;
-    if (is_entered(item))
-        s->paused = false;
-    advance(s);
-}
-
-static void on_found(void *arg, int status, const struct tc_entry *entry)
-{
-    struct s3_item *item = arg;
-
-    if (status == 0 && entry->ino)
-        item->object.facts = facts_of(&entry->attr);
-    if (status < 0 || !s3_record_load(item->scan->s3, &item->object, on_loaded, item))
-        on_loaded(item, status);
-}
-
-static void look_up(struct s3_scan *s, const char *key, const char *entry)
-{
-    struct s3_item *item = add_item(s, key, strlen(key));
-    char *name = tc_asprintf("%.*s", (int)strcspn(entry, "/"), entry);
-
-    s->flying++;
-    s->paused = is_entered(item);
-    (void)tc_lookup_below(s->s3->f->client, s->top, s->frame->dir.ino, name, on_found, item);
-    free(name);
+    if (enters && load.item->object.node.ino)
+        enter(p, &load.item->object.node, key);
+    return status;
 }
 
 /* A directory that is a common prefix is not opened, so it is listed even if it is empty. */
-static void add_prefix(struct s3_scan *s, const char *key, size_t len)
+static void add_prefix(struct page *p, const char *key, size_t len)
 {
-    struct s3_item *item = add_item(s, key, len);
+    struct s3_scan *s = p->s;
+    struct s3_item *item = add_item(p, key, len);
 
     item->is_prefix = true;
     if (strcmp(item->key, s->marker) <= 0 || (s->n > 1 && item[-1].is_prefix && strcmp(item[-1].key, item->key) == 0))
         item_fini(&s->items[--s->n]);
 }
 
-static void visit(struct s3_scan *s, const struct s3_name *name, const char *key)
+static int visit(struct page *p, const char *key, uint32_t mode)
 {
+    const struct s3_scan *s = p->s;
     const char *delimiter = *s->delimiter ? strstr(key + strlen(s->prefix), s->delimiter) : NULL;
-    bool is_dir = strchr(name->text, '/') != NULL;
 
-    if (s->mode == S3_SCAN_EMPTY_TREE && !is_dir)
-        note(s, S3_NOT_EMPTY);
-    else if (name->special || (s->mode == S3_SCAN_DIRECTORIES && (!is_dir || name->text[0] == '.')))
-        return;
-    else if (delimiter)
-        add_prefix(s, key, (size_t)(delimiter - key) + strlen(s->delimiter));
-    else if (strlen(key) > S3_KEY_READ_MAX)
-        note(s, S3_KEY_TOO_LONG);
-    else
-        look_up(s, key, name->text);
+    if (s->mode == S3_SCAN_EMPTY_TREE && !S_ISDIR(mode))
+        return S3_NOT_EMPTY;
+    if (mode == 0 || (s->mode == S3_SCAN_DIRECTORIES && (!S_ISDIR(mode) || key[strlen(p->walk.level->name)] == '.')))
+        return 0;
+    if (!delimiter)
+        return strlen(key) > S3_KEY_READ_MAX ? S3_KEY_TOO_LONG : look_up(p, key, S_ISDIR(mode) && s->mode != S3_SCAN_DIRECTORIES);
+    add_prefix(p, key, (size_t)(delimiter - key) + strlen(s->delimiter));
+    return 0;
 }
 
 /* ---- the page ---- */
 
-static void step(struct s3_scan *s)
+/* Adds items until there is one more than the page holds, which shows that it is truncated. Some may turn out to be skipped. */
+static int fill(struct page *p)
 {
-    struct s3_frame *f = s->frame;
-
-    if (!f->names)
-        use_names(f, s3_names_cached(s->s3, &f->dir, f->from, &s->seen));
-    if (!f->names) {
-        s->paused = true;
-        s3_names_read(s->s3, &f->dir, f->from, on_names, s);
-    } else if (f->at < f->names->n) {
-        const struct s3_name *name = f->names->items[f->at++];
-        char *key = tc_asprintf("%s%s", f->base, name->text);
-
-        if (s3_starts_with(key, s->prefix))
-            visit(s, name, key);
-        else
-            leave(s);
-        free(key);
-    } else if (f->names->complete) {
-        leave(s);
-    } else {
-        free(f->from);
-        f->from = tc_asprintf("%s\001", f->names->items[f->at - 1]->text);
-        s3_names_unref(s->s3, TAKE(f->names));
-    }
-}
-
-static void remove_skipped(struct s3_scan *s)
-{
+    struct s3_scan *s = p->s;
     unsigned kept = 0;
+    int status = 0;
 
+    while (status == 0 && p->walk.level && s->n <= s->max) {
+        int event = pathfs_walk_next(&p->walk);
+
+        status = event == PATHFS_ENTRY ? visit(p, p->entry.name, p->entry.mode) : MIN(event, 0);
+    }
+    status = fiber_group_wait(&p->loads, status);
     for (unsigned i = 0; i < s->n; i++) {
         if (s->items[i].skipped)
             item_fini(&s->items[i]);
@@ -220,78 +184,73 @@ static void remove_skipped(struct s3_scan *s)
             s->items[kept++] = s->items[i];
     }
     s->n = kept;
-}
-
-static bool wants_more(const struct s3_scan *s)
-{
-    return s->status == 0 && s->frame && s->n <= s->max;
+    return status;
 }
 
 /* Outside of large directories, the next page needs nothing but the last key. */
-static void leave_all(struct s3_scan *s)
+static void note_versions(struct page *p)
 {
     bool large = false;
 
-    for (; s->frame; leave(s)) {
-        if (s->frame->names && s->frame->dir.size >= LARGE_DIRECTORY) {
-            s3_seen_add(&s->seen, s->frame->names->version);
+    for (const struct pathfs_level *level = p->walk.level; level; level = level->parent) {
+        const struct frame *frame = level->data;
+
+        if (frame->names && level->dir.size >= LARGE_DIRECTORY) {
+            s3_seen_add(&p->s->seen, frame->names->version);
             large = true;
         }
     }
     if (!large)
-        s->seen.n = 0;
+        p->s->seen.n = 0;
 }
 
-/* The scan looks for one item more than the page holds, which shows that it is truncated. */
-static void advance(struct s3_scan *s)
+int s3_scan_page(struct fiber *f, struct s3_scan *s, const struct s3_object *dir)
 {
-    do {
-        while (wants_more(s) && !s->paused && s->flying < FLIGHT)
-            step(s);
-        if (s->paused || s->flying > 0)
-            return;
-        remove_skipped(s);
-    } while (wants_more(s));
-    s->truncated = s->n > s->max;
-    if (s->truncated)
-        item_fini(&s->items[--s->n]);
-    leave_all(s);
-    s->done(s->arg, s->status);
-}
+    struct page p = {.s = s, .walk = {.f = f, .source = next_name, .arg = &p}, .loads = {.parent = f, .max = LOADS_MAX}};
+    size_t mark = fiber_mark(f);
+    const char *slash = strrchr(s->prefix, '/');
+    const char *base = fiber_own(f, tc_asprintf("%.*s", slash ? (int)(slash + 1 - s->prefix) : 0, s->prefix));
+    int status = 0;
 
-static void on_task(struct env_task *t)
-{
-    advance(container_of(t, struct s3_scan, task));
-}
-
-void s3_scan_start(struct s3_scan *s, const struct s3_object *dir)
-{
-    const char *slash;
-    char *base;
-
-    s->prefix = s->prefix ? s->prefix : "";
-    s->delimiter = s->delimiter ? s->delimiter : "";
-    s->marker = s->marker ? s->marker : "";
-    s->items = tc_calloc(s->max + 1, sizeof *s->items);
-    s->top = dir->facts.top;
-    slash = strrchr(s->prefix, '/');
-    base = tc_asprintf("%.*s", slash ? (int)(slash + 1 - s->prefix) : 0, s->prefix);
+    s3_scan_clear(s);
+    s->items = tc_malloc((s->max + 1) * sizeof *s->items);
     if (slash && !slash[1] && s3_object_is_marked(dir) && strcmp(base, s->marker) > 0) {
-        struct s3_item *item = add_item(s, base, strlen(base));
+        struct s3_item *item = add_item(&p, base, strlen(base));
 
-        item->object.facts = dir->facts;
+        item->object.node = dir->node;
         s3_record_add_content(&item->object.record, &dir->record);
     }
     if (strcmp(s->marker, base) <= 0 || s3_starts_with(s->marker, base))
-        enter(s, &dir->facts, base);
-    free(base);
-    s->task.fn = on_task;
-    env_defer(s->s3->f->env, &s->task);
+        enter(&p, &dir->node, base);
+    while (status == 0 && p.walk.level && s->n <= s->max)
+        status = fill(&p);
+    s->truncated = s->n > s->max;
+    if (s->truncated)
+        item_fini(&s->items[--s->n]);
+    note_versions(&p);
+    fiber_release(f, mark);
+    return status;
 }
 
-void s3_scan_fini(struct s3_scan *s)
+void s3_scan_clear(struct s3_scan *s)
 {
     while (s->n > 0)
         item_fini(&s->items[--s->n]);
     free(TAKE(s->items));
+}
+
+static void scan_fini(struct fiber *f TC_UNUSED, void *s)
+{
+    s3_scan_clear(s);
+}
+
+struct s3_scan *s3_scan_new(struct fiber *f, struct s3_scan settings)
+{
+    struct s3_scan *s = fiber_alloc(f, sizeof *s, scan_fini);
+
+    *s = settings;
+    s->prefix = s->prefix ? s->prefix : "";
+    s->delimiter = s->delimiter ? s->delimiter : "";
+    s->marker = s->marker ? s->marker : "";
+    return s;
 }

@@ -20,35 +20,27 @@ struct s3_item {
     bool is_prefix;          /* a common prefix, which has no object */
     uint64_t parent;         /* the directory that it is in */
     struct s3_object object; /* its record lacks the headers */
-
-    struct s3_scan *scan;
     bool skipped;
 };
 
-/* Zero-initialize, and set the members up to `arg`. Strings are borrowed, and NULL counts as "". */
+/* The caller sets the members up to `max`. Strings are borrowed, and NULL counts as "". */
 struct s3_scan {
     struct s3 *s3;
     enum s3_scan_mode mode;
+    uint64_t top; /* as for pathfs_lookup() */
     const char *prefix, *delimiter;
-    const char *marker; /* only keys above it are returned */
+    const char *marker;  /* only keys above it are returned */
     struct s3_seen seen; /* by the earlier pages; the scan updates it */
     unsigned max;
-    tc_status_fn *done; /* never called from inside */
-    void *arg;
 
     struct s3_item *items;
     unsigned n;
     bool truncated;
-
-    struct s3_frame *frame; /* the directory that is being read */
-    uint64_t top;
-    unsigned flying;
-    bool paused;
-    int status;
-    struct env_task task;
 };
 
-/* Scans @dir, whose key is the part of the prefix up to its last slash. The caller refers to @dir until the scan is done. */
-void s3_scan_start(struct s3_scan *s, const struct s3_object *dir);
-/* Releases the page, after which the scan may be started again. */
-void s3_scan_fini(struct s3_scan *s);
+/* Returns a copy of @settings that belongs to the fiber. */
+struct s3_scan *s3_scan_new(struct fiber *f, struct s3_scan settings);
+/* Replaces the items with a page of @dir, whose key is the part of the prefix up to its last slash. */
+int s3_scan_page(struct fiber *f, struct s3_scan *s, const struct s3_object *dir);
+/* Frees the items. */
+void s3_scan_clear(struct s3_scan *s);

@@ -8,13 +8,13 @@
 #include "gateway/s3/names.h"
 #include "gateway/s3/record_cache.h"
 
-struct s3 *s3_new(struct files *f, struct login *login)
+struct s3 *s3_new(struct files *files, struct login *login)
 {
     struct s3 *s3 = tc_calloc(1, sizeof *s3);
 
-    s3->f = f;
+    s3->files = files;
     s3->login = login;
-    env_queue_init(f->env, &s3->hashing, false);
+    env_queue_init(files->fs.env, &s3->hashing, false);
     return s3;
 }
 

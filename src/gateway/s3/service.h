@@ -18,7 +18,7 @@ struct s3_operation_counts {
 };
 
 struct s3 {
-    struct files *f;
+    struct files *files;
     struct login *login;
     struct env_queue hashing;
     struct s3_cached_record *records; /* record_cache.c */
@@ -26,7 +26,7 @@ struct s3 {
     size_t names_bytes;
     struct s3_layout *layouts; /* layout.c; the oldest first */
     unsigned n_layouts;
-    bool scratch_ready; /* scratch.c */
+    bool scratch_ready; /* sweep.c */
 
     struct s3_operation_counts operations[S3_OPERATIONS_MAX];
     uint64_t bytes_received, bytes_sent, bytes_assembled, directory_passes;

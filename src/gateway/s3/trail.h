@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The way from the directory of an access key through a bucket to a key. It refers to every directory on the way, so that empty ones can
- * be pruned afterwards. Symbolic links are never followed.
+ * The path from the home directory of an access key through a bucket to a key, as far as it exists. It keeps every directory on the way, so
+ * that empty ones can be pruned afterwards. Symbolic links are never followed.
  */
 #pragma once
 
@@ -9,34 +9,34 @@
 #include "gateway/s3/service.h"
 
 struct s3_trail {
+    struct fiber *f;
     struct s3 *s3;
-    struct user *user;   /* borrowed */
-    struct path path;    /* the bucket, then the components of the key */
-    struct facts *steps; /* steps[0] is the user's directory, and steps[i] has the name path.names[i - 1] */
-    unsigned n_steps;    /* that exist */
+    const struct user *user;
+    struct path path;      /* the bucket, then the components of the key */
+    struct node *steps;    /* steps[0] is the home directory, and steps[i] has the name path.names[i - 1] */
+    unsigned n_steps;      /* that exist */
     struct s3_object last; /* what has the whole path; its ino is 0 if nothing does */
-
-    struct walk home;
-    unsigned make_up_to, attempts;
-    tc_status_fn *done;
-    void *arg;
 };
 
-/* Takes @path. */
-void s3_trail_init(struct s3_trail *t, struct s3 *s3, struct user *user, struct path path);
-/* Accepts a zeroed trail. */
-void s3_trail_fini(struct s3_trail *t);
+/* Takes over @path. The trail belongs to the fiber. */
+struct s3_trail *s3_trail_new(struct fiber *f, struct s3 *s3, const struct user *user, struct path path);
 
-/* Looks up as much of the path as exists. A missing bucket or key is not an error. Never calls back from inside. */
-void s3_trail_follow(struct s3_trail *t, tc_status_fn *done, void *arg);
-/* The same, but first creates the directories of the key that are missing, and marks them as implied. It never creates the bucket. */
-void s3_trail_make(struct s3_trail *t, tc_status_fn *done, void *arg);
-/* Deletes the implied directories of the key that are empty, from the bottom up. It always succeeds, and may call back from inside. */
-void s3_trail_prune(struct s3_trail *t, tc_status_fn *done, void *arg);
+/* Looks up as much of the path as exists. A missing bucket or key is not an error. */
+int s3_trail_follow(struct s3_trail *t);
+/* The same, but it creates the directories of the key that are missing, and marks them as implied. It never creates the bucket. */
+int s3_trail_make(struct s3_trail *t);
+/* Deletes the implied directories of the key that are empty, from the bottom up, as far as it can. */
+void s3_trail_prune(struct s3_trail *t);
 
 static inline bool s3_trail_has_bucket(const struct s3_trail *t)
 {
     return t->n_steps > 1 && S_ISDIR(t->steps[1].mode);
+}
+
+/* The name of steps[@i] in its directory. */
+static inline struct pathfs_name s3_trail_name(const struct s3_trail *t, unsigned i)
+{
+    return (struct pathfs_name){.dir = t->steps[i - 1].ino, .name = t->path.names[i - 1]};
 }
 
 /* Returns the object that has the key, or NULL. */
