@@ -12,7 +12,7 @@ struct gateway {
     struct http *http;
     struct s3 *s3; /* NULL: S3 is not served */
     struct http *s3_http;
-    struct files files; /* files.client is NULL until there is a session */
+    struct files files; /* files.fs.client is NULL until there is a session */
     struct status_cache *watch;
     unsigned events_requests; /* in progress (cluster_events.c) */
     struct jobs *jobs;
@@ -36,8 +36,6 @@ struct route {
 };
 extern const struct route files_routes[], tus_routes[], cluster_routes[], login_routes[], web_routes[], quota_routes[], snapshot_routes[];
 
-/* POST to a directory: a form with files, to /files alone with one; or with ?name= the file itself. */
-route_fn form_request;
 
 extern const struct route metrics_routes[];
 

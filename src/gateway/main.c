@@ -25,7 +25,7 @@
 #include "gateway/administration/jobs.h"
 #include "gateway/http/listen.h"
 #include "gateway/http/tls.h"
-#include "gateway/files/trash.h"
+#include "gateway/files/cleanup.h"
 #include "gateway/administration/metrics.h"
 #include "gateway/s3/s3.h"
 
@@ -173,7 +173,7 @@ static void on_sweep(struct env_timer *t)
 {
     struct daemon *d = container_of(t, struct daemon, sweep);
 
-    upload_sweep(&d->gateway.files);
+    cleanup_uploads(&d->gateway.files);
     if (d->gateway.s3)
         s3_sweep(d->gateway.s3);
     env_timer_set(d->gateway.env, t, env_now(d->gateway.env) + SWEEP_NS);
@@ -199,9 +199,9 @@ static void on_ready(void *arg, int status)
         return;
     }
     LOG_INFO("gateway", "connected to the cluster; serving files");
-    d->gateway.files.fs.client = d->gateway.files.client = d->client;
+    d->gateway.files.fs.client = d->client;
     on_sweep(&d->sweep);
-    trash_empty(&d->gateway.files);
+    cleanup_trees(&d->gateway.files);
 }
 
 static void open_client(struct daemon *d)
@@ -230,10 +230,9 @@ static void on_leave(struct env_timer *t)
     struct env *env = d->gateway.env;
     bool asking = metrics_cache_stop(d->gateway.counted) || status_cache_busy(d->gateway.watch);
 
-    if ((jobs_leave(d->gateway.jobs) > 0 || d->gateway.files.n_ops + d->gateway.files.fs.n_fibers > 0 || asking) &&
-        env_now(env) < d->leave_until)
+    if ((jobs_leave(d->gateway.jobs) > 0 || d->gateway.files.fs.n_fibers > 0 || asking) && env_now(env) < d->leave_until)
         env_timer_set(env, t, env_now(env) + LEAVE_LOOK_NS);
-    else if (d->gateway.files.client)
+    else if (d->gateway.files.fs.client)
         tc_client_shutdown(d->client, LEAVE_MS, on_closed, d);
     else
         os_env_stop(env, CLI_OK);
@@ -252,8 +251,7 @@ static void on_signal(void *arg, int signo)
     http_stop(d->gateway.http);
     if (d->gateway.s3_http)
         http_stop(d->gateway.s3_http);
-    d->gateway.files.fs.stopping = true;
-    trash_stop(&d->gateway.files);
+    cleanup_stop(&d->gateway.files);
     on_leave(&d->leave);
 }
 
@@ -341,7 +339,7 @@ static int run(const struct cli *cli, struct daemon *d, const struct config_gate
         return status;
     if (cli_daemon_env(cli, d->members.config, &env) < 0)
         return cli_failed(cli, "cannot start the event loop");
-    d->gateway.env = d->gateway.files.fs.env = d->gateway.files.env = env;
+    d->gateway.env = d->gateway.files.fs.env = env;
     d->gateway.settings = g;
     d->gateway.files.upload_max = g->upload_max;
     d->again.fn = on_again;

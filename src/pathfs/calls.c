@@ -266,6 +266,12 @@ int pathfs_decode_reply(struct fiber *f, int status, const struct wire_schema *s
     return status < 0 ? status : pathfs_decode(f, slice_of(f->reply.data, f->reply.len), schema, ret_res);
 }
 
+int pathfs_trash_list(struct fiber *f, const struct trash_list_req *req, struct trash_list_res *out)
+{
+    *out = (struct trash_list_res){0};
+    return pathfs_decode_reply(f, PATHFS_CALL(f, tc_trash_list, req, pathfs_on_bytes), &trash_list_res_schema, out);
+}
+
 int pathfs_trash(struct fiber *f, struct trash_req req, struct pathfs_user user, struct trash_res *ret_res)
 {
     int r;

@@ -106,5 +106,6 @@ size_t pathfs_gather(void *buffer, const struct iovec *iov, int n_iov);
 int pathfs_decode(struct fiber *f, struct slice message, const struct wire_schema *schema, void *ret_res);
 /* The same for the reply to the call that has just returned @status. */
 int pathfs_decode_reply(struct fiber *f, int status, const struct wire_schema *schema, void *ret_res);
+int pathfs_trash_list(struct fiber *f, const struct trash_list_req *req, struct trash_list_res *out);
 /* Records @user in the request, unless that is the process itself. @ret_res may be NULL. */
 int pathfs_trash(struct fiber *f, struct trash_req req, struct pathfs_user user, struct trash_res *ret_res);

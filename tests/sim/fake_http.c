@@ -39,7 +39,7 @@ struct sim_gateway *sim_gateway_new(struct client *cl)
     struct sim_gateway *g = tc_calloc(1, sizeof *g);
     struct env *env = sim_node_env(cl->node);
 
-    *g = (struct sim_gateway){.cl = cl, .kills = cl->kills, .g = {.env = env, .files = {.fs = {.env = env, .client = cl->tc}, .env = env, .client = cl->tc}}};
+    *g = (struct sim_gateway){.cl = cl, .kills = cl->kills, .g = {.env = env, .files.fs = {.env = env, .client = cl->tc}}};
     return g;
 }
 

@@ -18,6 +18,8 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "gateway/files/cleanup.h"
+#include "pathfs/resolve.h"
 #include "sim/actor.h"
 #include "sim/fake_http.h"
 #include "sim/nemesis.h"
@@ -414,7 +416,7 @@ static unsigned hidden_files(struct actor *a)
 {
     unsigned n = 0;
 
-    if (a_lookup(a, tc_client_root(a->cl->tc), PATH_OWN) || a_lookup(a, a->ino, "upload") || a_list(a, a->ino))
+    if (a_lookup(a, tc_client_root(a->cl->tc), PATHFS_PRIVATE) || a_lookup(a, a->ino, "upload") || a_list(a, a->ino))
         return 0;
     for (unsigned i = 0; i < a->n_entries; i++)
         n += S_ISREG(a->entries[i].mode);
@@ -424,7 +426,7 @@ static unsigned hidden_files(struct actor *a)
 static void wait_idle(struct world *w, struct actor *a)
 {
     for (unsigned i = 0; i < GATEWAYS; i++) {
-        while (w->gateways[i] && sim_gateway_lives(w->gateways[i]) && w->gateways[i]->g.files.n_ops > 0 && !w->c->failed)
+        while (w->gateways[i] && sim_gateway_lives(w->gateways[i]) && w->gateways[i]->g.files.fs.n_fibers > 0 && !w->c->failed)
             actor_sleep(a, 10 * NS_PER_MS);
     }
 }
@@ -451,7 +453,7 @@ static void verifier(struct actor *a)
     if (w->c->opt.faults == 0 && hidden_files(a) > 2 * (w->c->n_errors + w->resumed))
         cluster_fail(w->c, "%u hidden files are left, and no gateway died", hidden_files(a));
     sim_node_set_wall(w->c->clients[0].node, (int64_t)(UPLOAD_KEPT_NS + 3600 * NS_PER_S));
-    upload_sweep(&w->gateways[0]->g.files);
+    cleanup_uploads(&w->gateways[0]->g.files);
     wait_idle(w, a);
     if (hidden_files(a) > 0)
         cluster_fail(w->c, "%u hidden files are left after a day", hidden_files(a));

@@ -16,7 +16,8 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "gateway/files/trash.h"
+#include "gateway/files/cleanup.h"
+#include "pathfs/resolve.h"
 #include "sim/actor.h"
 #include "sim/fake_http.h"
 #include "sim/nemesis.h"
@@ -50,7 +51,7 @@ static struct sim_gateway *pick(struct world *w, struct actor *a)
         if (cl->ready) {
             if (!w->gateways[i] || !sim_gateway_lives(w->gateways[i])) {
                 w->gateways[i] = sim_gateway_new(cl);
-                trash_empty(&w->gateways[i]->g.files);
+                cleanup_trees(&w->gateways[i]->g.files);
             }
             return w->gateways[i];
         }
@@ -241,7 +242,7 @@ static void one_byte(void *arg, uint64_t off TC_UNUSED, uint8_t *buf, size_t n)
 static void wait_idle(struct world *w, struct actor *a)
 {
     for (unsigned i = 0; i < GATEWAYS; i++) {
-        while (w->gateways[i] && sim_gateway_lives(w->gateways[i]) && w->gateways[i]->g.files.n_ops > 0 && !w->c->failed)
+        while (w->gateways[i] && sim_gateway_lives(w->gateways[i]) && w->gateways[i]->g.files.fs.n_fibers > 0 && !w->c->failed)
             actor_sleep(a, 10 * NS_PER_MS);
     }
 }
@@ -262,7 +263,7 @@ static void filler(struct actor *a)
         }
     }
     if (g)
-        trash_empty(&g->g.files); /* makes it */
+        cleanup_trees(&g->g.files); /* makes it */
     wait_idle(w, a);
     w->filled = true;
 }
@@ -280,7 +281,7 @@ static int64_t look_for_sure(struct world *w, struct actor *a, struct sim_gatewa
 
 static unsigned in_trash(struct actor *a)
 {
-    if (a_lookup(a, tc_client_root(a->cl->tc), PATH_OWN) || a_lookup(a, a->ino, "trash") || a_list(a, a->ino))
+    if (a_lookup(a, tc_client_root(a->cl->tc), PATHFS_PRIVATE) || a_lookup(a, a->ino, "trash") || a_list(a, a->ino))
         return 0;
     return a->n_entries;
 }
@@ -312,7 +313,7 @@ static void verifier(struct actor *a)
         (void)look_for_sure(w, a, g, path);
     }
     sim_node_set_wall(w->c->clients[0].node, (int64_t)(NS_PER_S * 25 * 3600));
-    trash_empty(&g->g.files);
+    cleanup_trees(&g->g.files);
     wait_idle(w, a);
     if (in_trash(a) > 0)
         cluster_fail(w->c, "%u things are left in the trash after a day", in_trash(a));

@@ -150,7 +150,7 @@ static void on_serves(struct status_waiter *w, const char *json)
     struct question *q = container_of(w, struct question, waiter);
 
     if (still_wanted(q))
-        say_serves(q->x, json && q->g->files.client, status_cache_leader(q->g->watch)->tolerance.level == TOLERANCE_ONE_MACHINE);
+        say_serves(q->x, json && q->g->files.fs.client, status_cache_leader(q->g->watch)->tolerance.level == TOLERANCE_ONE_MACHINE);
 }
 
 /* The names in ?hosts=, which is a comma-separated list. */
@@ -269,7 +269,7 @@ static json_t *old_status(struct gateway *g TC_UNUSED, const struct report *r)
 static void get_health(struct gateway *g, struct exchange *x, const struct exchange_request *req TC_UNUSED)
 {
     if (files_limits(&g->files) & KEY_ONE_DIR) /* A key for one directory may not query the cluster's status. */
-        say_serves(x, tc_client_is_heard(g->files.client), false);
+        say_serves(x, tc_client_is_heard(g->files.fs.client), false);
     else
         ask(g, x, on_serves, status_cache_get_leader, NULL);
 }

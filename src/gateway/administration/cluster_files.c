@@ -11,6 +11,7 @@
 #include "admin/replica_walk.h"
 #include "common/base/json_any.h"
 #include "gateway/administration/cluster.h"
+#include "gateway/home.h"
 #include "gateway/http/json_body.h"
 
 #define VERIFY_HINT "send {\"file_path\": \"directory/name\"}"
@@ -23,7 +24,7 @@ struct look {
     struct job *job;
     struct path path;
     char *name; /* of the file, for people */
-    struct walk walk;
+    struct user *user;
     struct explain *explain; /* one of the two */
     struct verify *verify;
     uint32_t from;
@@ -40,15 +41,9 @@ static void look_free(struct look *l)
     if (l->verify)
         verify_free(l->verify);
     path_fini(&l->path);
+    user_unref(l->user);
     free(l->name);
     free(l);
-}
-
-/* The client is needed no more. */
-static void walked(struct look *l)
-{
-    walk_drop(&l->walk);
-    l->g->files.n_ops--;
 }
 
 static struct replica_walk *copies_of(struct look *l)
@@ -129,43 +124,44 @@ static void on_turn(struct env_timer *t)
 
 /* ---- the file ---- */
 
-static void on_layers(void *arg, int status, const struct base *layers, unsigned n)
+static void on_layers(void *f, int status, const struct base *layers, unsigned n)
 {
-    struct look *l = arg;
-    uint32_t mode = l->walk.facts.mode;
-
-    l->file = data_file_of(l->walk.facts.ino, l->walk.facts.size);
-    for (unsigned k = 0; k < n; k++) {
-        l->file.layers[k] = data_layer_of(&layers[k]);
-        l->file.n_layers = k + 1;
-    }
-    walked(l);
-    if (status == 0 && S_ISREG(mode)) {
-        on_turn(&l->turn);
-        return;
-    }
-    if (status == 0) {
-        job_failed(l->job, 409, "no_file", "give the path of a regular file", "%s is not a regular file, so it has no replicas", l->name);
-    } else {
-        const struct failure *f = failure_of(status == -TC_E_NOTDIR ? -TC_E_NOENT : status == -TC_E_ACCES ? -TC_E_PERM : status);
-
-        if (f)
-            job_failed(l->job, f->status, f->name, f->cure, "%s: %s", l->name, f->message);
-        else
-            job_failed(l->job, 503, "unavailable", "try again; /api/v1/status lists the cluster's problems", "%s: %s", l->name,
-                       tc_strerror(status));
-    }
-    look_free(l);
+    fiber_complete(f, status, (struct fiber_reply){.data = layers, .len = n});
 }
 
-static void on_walked(struct walk *w, int status)
+static void report_failure(struct look *l, int status)
 {
-    struct look *l = container_of(w, struct look, walk);
+    const struct failure *f = failure_of(status == -TC_E_NOTDIR ? -TC_E_NOENT : status == -TC_E_ACCES ? -TC_E_PERM : status);
 
-    if (status == 0 && S_ISREG(w->facts.mode))
-        (void)tc_layers(l->g->files.client, w->facts.ino, on_layers, l);
+    if (status == 0)
+        job_failed(l->job, 409, "no_file", "give the path of a regular file", "%s is not a regular file, so it has no replicas", l->name);
+    else if (f)
+        job_failed(l->job, f->status, f->name, f->cure, "%s: %s", l->name, f->message);
     else
-        on_layers(l, status, NULL, 0);
+        job_failed(l->job, 503, "unavailable", "try again; /api/v1/status lists the cluster's problems", "%s: %s", l->name,
+                   tc_strerror(status));
+}
+
+static int find_file(struct fiber *f, void *arg)
+{
+    struct look *l = arg;
+    struct pathfs_path p;
+    int r = home_resolve(f, l->user, &l->path, (struct pathfs_how){.flags = PATHFS_FOLLOW}, &p);
+
+    if (r == 0 && S_ISREG(p.node.mode))
+        r = PATHFS_CALL(f, tc_layers, p.node.ino, on_layers);
+    if (r < 0 || !S_ISREG(p.node.mode)) {
+        report_failure(l, r);
+        look_free(l);
+        return 0;
+    }
+    l->file = data_file_of(p.node.ino, p.node.size);
+    for (unsigned k = 0; k < f->reply.len; k++) {
+        l->file.layers[k] = data_layer_of((const struct base *)f->reply.data + k);
+        l->file.n_layers = k + 1;
+    }
+    on_turn(&l->turn);
+    return 0;
 }
 
 /* Takes @p. */
@@ -185,9 +181,8 @@ static void begin(struct gateway *g, struct exchange *x, struct path *p, bool ve
         look_free(l);
         return;
     }
-    g->files.n_ops++;
-    l->walk = (struct walk){.f = &g->files, .names = l->path.names, .n = l->path.n, .follow = true, .done = on_walked};
-    walk_start(&l->walk, exchange_user(x));
+    l->user = user_ref(exchange_user(x));
+    fiber_start(&g->files.fs, find_file, l);
 }
 
 /* @raw: as in an address, from its first "/" on. */

@@ -67,7 +67,7 @@ struct metrics_cache *metrics_cache_new(struct env *env, const struct tool_membe
 bool metrics_cache_stop(struct metrics_cache *c)
 {
     history_stop(c->history);
-    return c->asking;
+    return c->asking || c->measuring;
 }
 
 void metrics_cache_free(struct metrics_cache *c)
@@ -206,7 +206,6 @@ static void on_measured(void *arg, int status, const struct mount_stats *load, d
 {
     struct question *q = arg;
 
-    q->g->files.n_ops--;
     q->g->counted->measuring = false;
     if (!q->x) {
         free(q);
@@ -226,7 +225,7 @@ static void on_measured(void *arg, int status, const struct mount_stats *load, d
 /* Runs the 64 MiB benchmark before it builds the report. Only one runs at a time, because two would distort each other's results. */
 static void measure_tradeoffs(struct gateway *g, struct exchange *x, const struct exchange_request *req TC_UNUSED)
 {
-    if (!g->files.client) {
+    if (!g->files.fs.client) {
         exchange_error(x, 503, "unavailable", "try again; tercet status shows which servers are down",
                        "the gateway is not connected to the metadata cluster yet");
         return;
@@ -236,8 +235,7 @@ static void measure_tradeoffs(struct gateway *g, struct exchange *x, const struc
         return;
     }
     g->counted->measuring = true;
-    g->files.n_ops++;
-    benchmark_start(g->env, g->files.client, on_measured, question_new(g, x, say_tradeoffs, "application/json"));
+    benchmark_start(g->env, g->files.fs.client, on_measured, question_new(g, x, say_tradeoffs, "application/json"));
 }
 
 /* ---- /api/v1/history ---- */

@@ -20,7 +20,7 @@ struct metrics_waiter {
 
 /* @m must outlive the cache. */
 struct metrics_cache *metrics_cache_new(struct env *env, const struct tool_members *m);
-/* Stops the periodic queries at shutdown. Returns true if a query is still in progress. */
+/* Stops the periodic queries at shutdown. Returns true if a query or a measurement is still in progress. */
 bool metrics_cache_stop(struct metrics_cache *c);
 /* Frees the cache without calling any waiters. Call it after the env has been freed. Accepts NULL. */
 void metrics_cache_free(struct metrics_cache *c);

@@ -1,25 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * GET of a directory with ?archive=zip or =tar: all that is in it, sent while it is read. Repeated ?select=NAME parameters
- * restrict the archive to those entries of the directory.
+ * GET of a directory with ?archive=zip or ?archive=tar: the whole tree, sent while it is read. Repeated ?select=NAME parameters restrict
+ * the archive to those entries of the directory.
  *
- *   names of a directory ──► each: look it up ──► directory: its names ──► ...
- *                                     ├──► link: where it leads
- *                                     └──► file: open ──► content, as much as it had then
- *
- * What is gone before its turn is left out. A file that gets shorter while it is read is filled up with zeros, one that cannot
- * be read, too; the last file of the archive then tells which. If servers stay away the transfer is broken off.
+ * What is deleted before its turn is left out. A file that shrinks or cannot be read is padded with zeros, and the last file of the archive
+ * then lists such files. If the cluster stays unavailable, the connection is aborted, so the client sees that the response has no end.
  */
-#include <stdio.h>
 #include <string.h>
-#include <sys/stat.h>
 
 #include "common/base/log.h"
 #include "gateway/archive/archive.h"
-#include "gateway/files/ahead.h"
-#include "gateway/files/operation.h"
+#include "gateway/files/handlers.h"
+#include "pathfs/reader.h"
+#include "pathfs/walk.h"
 
-#define NAMES 256                         /* a page */
+#define PAGE 256
+#define GATHERED_MAX ((size_t)16 << 10)   /* Headers and small files are sent in pieces of about this size. */
 #define SELECTED_MAX 1000
 #define LEVELS_MAX 4096                   /* a path of Linux has half as many names */
 #define CENTRAL_MAX ((size_t)64 << 20)    /* of zip's directory: some 600 000 files */
@@ -28,97 +24,33 @@
 #define COMPLAINTS_MAX ((size_t)64 << 10) /* bytes */
 #define COMPLAINTS_NAME "NOT-COMPLETE.txt"
 
-struct level {
-    uint64_t ino;
-    size_t path_len; /* of the directory, with its "/" */
-    struct bytes names;
-    size_t name;
-    uint64_t cookie;
-    bool eof;
-};
-
 struct packing {
-    struct operation op;
+    struct request *rq;
     struct archive archive;
-    size_t sent; /* of archive.out */
-    size_t counted; /* its part of f->zip_bytes */
-
-    uint64_t top; /* the user's own directory */
-    struct level *levels;
-    size_t n_levels;
-    struct bytes at; /* the path of what is being packed, from the archive's root, with its NUL */
-
-    uint64_t ino; /* of the file */
-    struct archive_entry link; /* of a symbolic link whose target is being read */
-    struct tc_file *file;
-    struct ahead ahead;
-    bool zeros; /* for the rest of it */
+    size_t counted; /* its part of files->zip_bytes */
+    uint64_t top;   /* the user's home directory */
+    struct pathfs_walk walk; /* The data of a level is the length of its path, including the final slash. */
+    bool selects;            /* The entries of the first level come from the request. */
+    struct bytes at;         /* the path of the current entry in the archive, with its NUL */
     struct bytes complaints;
-    bool selects; /* the names of the first level come from the request */
-    bool done, broken;
+    const char *why; /* the reason for aborting, if that is not an error of the filesystem */
 };
 
-static void next(struct packing *p);
-
-/* ---- the end ---- */
-
-static void close_file(struct packing *p)
+static void packing_fini(struct fiber *f TC_UNUSED, void *arg)
 {
-    if (p->file)
-        tc_release(p->op.f->client, TAKE(p->file));
-    if (p->ino)
-        tc_forget(p->op.f->client, p->ino, 1);
-    p->ino = 0;
-}
+    struct packing *p = arg;
 
-static void pop(struct packing *p)
-{
-    struct level *l = &p->levels[--p->n_levels];
-
-    tc_forget(p->op.f->client, l->ino, 1);
-    bytes_fini(&l->names);
-}
-
-static void packing_fini(void *state)
-{
-    struct packing *p = state;
-
-    close_file(p);
-    while (p->n_levels > 0)
-        pop(p);
-    free(p->levels);
-    ahead_fini(&p->ahead);
     archive_fini(&p->archive);
-    p->op.f->zip_bytes -= p->counted;
+    p->rq->files->zip_bytes -= p->counted;
     bytes_fini(&p->at);
     bytes_fini(&p->complaints);
 }
 
-static bool packing_cancel(void *state)
-{
-    return ahead_stop(&((struct packing *)state)->ahead);
-}
-
-/* ---- what went wrong ---- */
-
-/* The client sees that the answer has no end. */
-static void break_off(struct packing *p, const char *why)
-{
-    LOG_WARN("gateway", "aborting an archive download", "at=\"%s\" why=\"%s\"", p->at.data, why);
-    p->broken = true;
-    exchange_go_on(p->op.x);
-}
-
-/* Errors of one file alone; any other would come with the next, too. */
+/* Whether the error concerns only one file. Any other would recur with the next. */
 static bool is_own_fault(int status)
 {
-    static const int own[] = {TC_E_IO, TC_E_DAMAGED, TC_E_CHUNK_CORRUPT, TC_E_NODATA, TC_E_NOENT, TC_E_STALE};
-
-    for (size_t i = 0; i < ARRAY_SIZE(own); i++) {
-        if (status == -own[i])
-            return true;
-    }
-    return false;
+    return pathfs_is_gone(status) || status == -TC_E_IO || status == -TC_E_DAMAGED || status == -TC_E_CHUNK_CORRUPT ||
+           status == -TC_E_NODATA;
 }
 
 static void complain(struct packing *p, const char *what)
@@ -127,6 +59,44 @@ static void complain(struct packing *p, const char *what)
         return;
     bytes_add(&p->complaints, p->at.data, p->at.len - 1);
     bytes_add(&p->complaints, what, strlen(what));
+}
+
+/* ---- output ---- */
+
+/* Sends what has been gathered, if that is at least @min bytes. */
+static int flush(struct packing *p, size_t min)
+{
+    struct files *files = p->rq->files;
+    size_t len = p->archive.out.len;
+
+    files->zip_bytes += p->archive.central.len - p->counted;
+    p->counted = p->archive.central.len;
+    if (p->counted > CENTRAL_MAX || (p->counted > CENTRAL_SMALL && files->zip_bytes > CENTRAL_ALL)) {
+        p->why = p->counted > CENTRAL_MAX ? "too many files for a zip archive; use tar instead"
+                                          : "too many large zip downloads at once; use tar instead";
+        return -TC_E_LIMIT;
+    }
+    if (len < min)
+        return 0;
+    p->archive.out.len = 0;
+    return request_write(p->rq, p->archive.out.data, len);
+}
+
+static int send_content(struct packing *p, const char *data, size_t len)
+{
+    int r = 0;
+
+    if (len < GATHERED_MAX) {
+        archive_copy(&p->archive, data, len);
+        return flush(p, GATHERED_MAX);
+    }
+    for (size_t at = 0, n; r == 0 && at < len; at += n) {
+        n = (size_t)MIN(len - at, archive_room(&p->archive));
+        r = flush(p, 0);
+        r = r < 0 ? r : request_write(p->rq, data + at, n);
+        archive_data(&p->archive, data + at, n);
+    }
+    return r;
 }
 
 /* ---- entries ---- */
@@ -139,274 +109,126 @@ static void set_path(struct packing *p, size_t keep, const char *name, bool dir)
     bytes_add(&p->at, "", 1);
 }
 
-static struct archive_entry entry_of(const struct packing *p, const struct attr *a)
+static void begin_entry(struct packing *p, const struct node *node, const char *link)
 {
-    return (struct archive_entry){.path = p->at.data, .mode = a->mode, .uid = a->uid, .gid = a->gid, .mtime = a->mtime,
-                                  .size = S_ISREG(a->mode) ? a->size : 0};
+    archive_begin(&p->archive, &(struct archive_entry){.path = p->at.data, .link = link, .mode = node->mode, .uid = node->uid,
+                                                       .gid = node->gid, .mtime = node->mtime,
+                                                       .size = S_ISREG(node->mode) ? node->size : 0});
 }
 
-/* A header, or what is behind a file, is there to be sent. */
-static void send_out(struct packing *p)
+static int pad_with_zeros(struct packing *p, int status)
 {
-    p->op.f->zip_bytes += p->archive.central.len - p->counted;
-    p->counted = p->archive.central.len;
-    if (p->counted > CENTRAL_MAX)
-        break_off(p, "too many files for a zip archive; use tar instead");
-    else if (p->counted > CENTRAL_SMALL && p->op.f->zip_bytes > CENTRAL_ALL)
-        break_off(p, "too many large zip downloads at once; use tar instead");
-    else
-        exchange_go_on(p->op.x);
+    const char *zeros = fiber_alloc(p->rq->f, GATHERED_MAX, NULL);
+    int r = 0;
+
+    complain(p, status == -TC_E_NODATA ? ": was truncated while it was being read; padded with zeros\n"
+                                       : ": could not be read completely; padded with zeros\n");
+    while (r == 0 && p->archive.left > 0)
+        r = send_content(p, zeros, (size_t)MIN(GATHERED_MAX, p->archive.left));
+    return r;
 }
 
-static void end_file(struct packing *p)
+static int pack_file(struct packing *p, uint64_t ino)
 {
-    archive_end(&p->archive);
-    close_file(p);
-}
+    struct pathfs_reader *reader;
+    const char *data;
+    ssize_t n;
+    int r = pathfs_reader_open(p->rq->f, ino, &reader);
 
-static void on_ready(struct ahead *a)
-{
-    struct packing *p = container_of(a, struct packing, ahead);
-
-    if (p->op.x)
-        exchange_go_on(p->op.x);
-    else
-        operation_free(&p->op);
-}
-
-static void on_open(void *arg, int status, const struct tc_entry *entry)
-{
-    struct packing *p = arg;
-    struct archive_entry e;
-
-    if (!operation_resume(&p->op, 0))
-        return;
-    if (status < 0 && is_own_fault(status)) {
-        if (status != -TC_E_NOENT && status != -TC_E_STALE)
-            complain(p, ": omitted because it could not be opened\n");
-        close_file(p);
-        next(p);
-        return;
+    if (is_own_fault(r) && !pathfs_is_gone(r))
+        complain(p, ": omitted because it could not be opened\n");
+    if (r < 0)
+        return r;
+    begin_entry(p, &reader->node, NULL);
+    reader->ahead = true;
+    while (r == 0 && (n = pathfs_reader_next(reader, &data)) != 0) {
+        r = n > 0 ? send_content(p, data, (size_t)n) : is_own_fault((int)n) ? pad_with_zeros(p, (int)n) : (int)n;
+        if (n < 0)
+            break;
     }
-    if (status < 0) {
-        break_off(p, tc_error_name(status));
-        return;
-    }
-    e = entry_of(p, &entry->attr);
-    archive_begin(&p->archive, &e);
-    p->zeros = false;
-    ahead_fini(&p->ahead);
-    p->ahead = (struct ahead){.f = p->op.f, .file = p->file, .end = e.size, .ready = on_ready};
-    if (e.size == 0)
-        end_file(p);
-    send_out(p);
-}
-
-static void on_link(void *arg, int status, const void *data, size_t len)
-{
-    struct packing *p = arg;
-    struct archive_entry e = p->link;
-    char *link;
-
-    if (!operation_resume(&p->op, 0))
-        return;
-    close_file(p);
-    if (status < 0 && !is_own_fault(status)) {
-        break_off(p, tc_error_name(status));
-        return;
-    }
-    if (status < 0) {
-        next(p);
-        return;
-    }
-    e.link = link = tc_asprintf("%.*s", (int)len, (const char *)data);
-    archive_begin(&p->archive, &e);
-    archive_end(&p->archive);
-    free(link);
-    send_out(p);
-}
-
-static void push(struct packing *p, uint64_t ino)
-{
-    p->levels = tc_realloc(p->levels, (p->n_levels + 1) * sizeof *p->levels);
-    p->levels[p->n_levels++] = (struct level){.ino = ino, .path_len = p->at.len - 1};
-}
-
-static void on_entry(void *arg, int status, const struct tc_entry *entry)
-{
-    struct packing *p = arg;
-    struct archive_entry e;
-
-    if (status == 0)
-        p->ino = entry->ino;
-    if (!operation_resume(&p->op, 0))
-        return;
-    if (status < 0 && !is_own_fault(status)) {
-        break_off(p, tc_error_name(status));
-    } else if (p->selects && p->n_levels == 1 && (!p->ino || tc_is_snapshots(p->ino))) {
-        complain(p, ": does not exist\n");
-        close_file(p);
-        next(p);
-    } else if (p->ino && S_ISDIR(entry->attr.mode) && p->n_levels < LEVELS_MAX) {
-        set_path(p, p->at.len - 1, "", true);
-        e = entry_of(p, &entry->attr);
-        archive_begin(&p->archive, &e);
+    if (r == 0)
         archive_end(&p->archive);
-        push(p, p->ino);
-        p->ino = 0;
-        send_out(p);
-    } else if (p->ino && S_ISREG(entry->attr.mode)) {
-        p->op.call = tc_open(p->op.f->client, p->ino, TC_OPEN_READ, &p->file, on_open, p);
-    } else if (p->ino && S_ISLNK(entry->attr.mode)) {
-        p->link = entry_of(p, &entry->attr);
-        p->op.call = tc_readlink(p->op.f->client, p->ino, on_link, p);
-    } else { /* gone, or a socket, pipe or device */
-        if (p->ino && S_ISDIR(entry->attr.mode))
-            complain(p, ": omitted because it is nested too deeply\n");
-        close_file(p);
-        next(p);
-    }
+    return r;
 }
 
-static void on_names(void *arg, int status, const struct tc_dirent *entries, unsigned n, bool eof)
+/* The directory's path is p->at. */
+static struct pathfs_dir *enter(struct packing *p, const struct node *dir)
 {
-    struct packing *p = arg;
-    struct level *l = &p->levels[p->n_levels - 1];
-    struct facts dir = {.ino = l->ino};
+    size_t *path_len = fiber_alloc(p->rq->f, sizeof *path_len, NULL);
+    struct pathfs_dir *entries = pathfs_walk_enter(&p->walk, dir, "", path_len)->entries;
 
-    l->names.len = l->name = 0;
-    for (unsigned i = 0; status == 0 && i < n; i++) {
-        const struct tc_dirent *e = &entries[i];
-        size_t before = l->names.len;
-
-        l->cookie = e->cookie;
-        if (e->entry)
-            tc_forget(p->op.f->client, e->ino, 1);
-        bytes_add(&l->names, e->name.p, e->name.n);
-        bytes_add(&l->names, "", 1);
-        if (strcmp(l->names.data + before, ".") == 0 || strcmp(l->names.data + before, "..") == 0 ||
-            is_own(&dir, l->names.data + before))
-            l->names.len = before;
+    *path_len = p->at.len - 1;
+    entries->page_size = PAGE;
+    entries->attributes = true; /* so that the lookups find them in the cache */
+    if (*path_len > 0) {
+        begin_entry(p, dir, NULL);
+        archive_end(&p->archive);
     }
-    l->eof = eof || status < 0;
-    if (!operation_resume(&p->op, 0))
-        return;
-    if (status < 0 && !is_own_fault(status))
-        break_off(p, tc_error_name(status));
-    else
-        next(p);
+    return entries;
 }
 
-/* The last file, if there is something to be said. */
-static void finish(struct packing *p)
+/* Sockets, pipes and devices are left out. */
+static int pack_entry(struct packing *p, const struct pathfs_level *level, const char *name)
 {
+    const char *link = NULL;
+    struct node node;
+    int r = pathfs_lookup(p->rq->f, p->top, level->dir.ino, name, &node);
+
+    set_path(p, *(const size_t *)level->data, name, false);
+    if (p->selects && level->depth == 1 && (is_own_fault(r) || (r == 0 && tc_is_snapshots(node.ino)))) {
+        complain(p, ": does not exist\n");
+    } else if (S_ISDIR(node.mode) && level->depth >= LEVELS_MAX) {
+        complain(p, ": omitted because it is nested too deeply\n");
+    } else if (S_ISDIR(node.mode)) {
+        set_path(p, p->at.len - 1, "", true);
+        (void)enter(p, &node);
+    } else if (S_ISREG(node.mode)) {
+        r = pack_file(p, node.ino);
+    } else if (S_ISLNK(node.mode) && (r = pathfs_readlink(p->rq->f, node.ino, &link)) == 0) {
+        begin_entry(p, &node, link);
+        archive_end(&p->archive);
+    }
+    return r < 0 && !is_own_fault(r) ? r : flush(p, GATHERED_MAX);
+}
+
+static int pack_tree(struct packing *p)
+{
+    int r = flush(p, 0), event;
+
+    while (r == 0 && (event = pathfs_walk_next(&p->walk)) != PATHFS_END) {
+        if (is_own_fault(event))
+            p->walk.level->skip = true;
+        else
+            r = event == PATHFS_ENTRY ? pack_entry(p, p->walk.level, p->walk.entry->name) : MIN(event, 0);
+    }
+    if (r < 0)
+        return r;
     if (p->complaints.len > 0) {
-        struct archive_entry e = {.mode = S_IFREG | 0644, .size = p->complaints.len, .mtime = env_realtime(p->op.f->env)};
+        uint64_t now = env_realtime(p->rq->files->fs.env);
 
         set_path(p, 0, COMPLAINTS_NAME, false);
-        e.path = p->at.data;
-        archive_begin(&p->archive, &e);
+        begin_entry(p, &(struct node){.mode = S_IFREG | 0644, .size = p->complaints.len, .mtime = now}, NULL);
         archive_copy(&p->archive, p->complaints.data, p->complaints.len);
         archive_end(&p->archive);
     }
     archive_finish(&p->archive);
-    p->done = true;
-    exchange_go_on(p->op.x);
+    return request_write(p->rq, p->archive.out.data, p->archive.out.len);
 }
 
-static void next(struct packing *p)
+/* ---- the request ---- */
+
+/* Offers a file name such as "photos.zip", also if it is not ASCII. */
+static void add_file_name(struct request *rq, const char *name, const char *ending)
 {
-    while (p->n_levels > 0) {
-        struct level *l = &p->levels[p->n_levels - 1];
+    char *plain = fiber_own(rq->f, tc_strdup(name)), *encoded = fiber_alloc(rq->f, 3 * strlen(name) + 1, NULL);
 
-        if (l->name < l->names.len) {
-            const char *name = l->names.data + l->name;
-
-            l->name += strlen(name) + 1;
-            set_path(p, l->path_len, name, false);
-            p->op.call = tc_lookup_below(p->op.f->client, p->top, l->ino, name, on_entry, p);
-            return;
-        }
-        if (!l->eof) {
-            p->op.call = tc_readdir(p->op.f->client, l->ino, l->cookie, NAMES, true, on_names, p);
-            return;
-        }
-        pop(p);
-    }
-    finish(p);
-}
-
-/* ---- the answer ---- */
-
-/* More of the file's content into @buf. */
-static ssize_t send_content(struct packing *p, char *buf, size_t max)
-{
-    size_t n = (size_t)MIN(max, archive_room(&p->archive));
-
-    if (!p->zeros) {
-        ssize_t got = ahead_take(&p->ahead, buf, n);
-
-        if (got < 0 && !is_own_fault((int)got)) {
-            LOG_WARN("gateway", "aborting an archive download", "at=\"%s\" error=%s", p->at.data, tc_error_name((int)got));
-            return -1;
-        }
-        if (got == 0)
-            return 0;
-        if (got < 0)
-            complain(p, got == -TC_E_NODATA ? ": was truncated while it was being read; padded with zeros\n"
-                                            : ": could not be read completely; padded with zeros\n");
-        p->zeros = got < 0;
-        n = got < 0 ? n : (size_t)got;
-    }
-    if (p->zeros)
-        memset(buf, 0, n);
-    archive_data(&p->archive, buf, n);
-    if (p->archive.left == 0)
-        end_file(p);
-    return (ssize_t)n;
-}
-
-static ssize_t on_send(void *op, char *buf, size_t max)
-{
-    struct packing *p = op;
-    struct bytes *out = &p->archive.out;
-
-    for (;;) {
-        size_t n = MIN(max, out->len - p->sent);
-
-        if (n > 0) {
-            memcpy(buf, out->data + p->sent, n);
-            p->sent += n;
-            return (ssize_t)n;
-        }
-        out->len = p->sent = 0;
-        if (p->broken)
-            return -1;
-        if (p->done)
-            return EXCHANGE_END;
-        if (p->archive.left > 0)
-            return send_content(p, buf, max);
-        next(p);
-        if (p->op.call)
-            return 0;
-    }
-}
-
-/* "photos.zip", also for names that are not ASCII. */
-static void add_name(struct packing *p, const char *name, const char *ending)
-{
-    struct path one = {0};
-    char *plain = tc_strdup(name), *href = path_href(&one, name, false), *value;
-
+    (void)path_encode(encoded, name, false);
     for (char *s = plain; *s; s++) {
         if (*s < ' ' || *s > '~' || *s == '"' || *s == '\\' || *s == '%')
             *s = '_';
     }
-    value = tc_asprintf("attachment; filename=\"%s.%s\"; filename*=UTF-8''%s.%s", plain, ending, strrchr(href, '/') + 1, ending);
-    exchange_add(p->op.x, "Content-Disposition", value);
-    free(value);
-    free(href);
-    free(plain);
+    exchange_add(rq->x, "Content-Disposition",
+                 fiber_own(rq->f, tc_asprintf("attachment; filename=\"%s.%s\"; filename*=UTF-8''%s.%s", plain, ending, encoded, ending)));
 }
 
 static int compare_names(const void *a, const void *b)
@@ -414,65 +236,58 @@ static int compare_names(const void *a, const void *b)
     return strcmp(a, b);
 }
 
-/* Makes the selected names, without duplicates, the content of the first level. Returns false if the request has been answered. */
-static bool read_selection(struct packing *p, const struct facts *dir)
+/* Makes the selected names, without duplicates, the only page of @d. */
+static int read_selection(struct request *rq, struct pathfs_dir *d)
 {
     const char *raw[SELECTED_MAX], *why = NULL;
-    unsigned n = exchange_arguments(p->op.x, "select", raw, SELECTED_MAX);
-    struct level *l = &p->levels[0];
+    unsigned n = exchange_arguments(rq->x, "select", raw, SELECTED_MAX);
     char(*names)[PATH_NAME_MAX + 1];
 
-    if (n > SELECTED_MAX) {
-        exchange_error(p->op.x, 400, "too_many", "select fewer entries, or download the whole directory",
-                       "more than %d entries are selected", SELECTED_MAX);
-        return false;
-    }
-    names = tc_calloc(n, sizeof *names);
+    if (n > SELECTED_MAX)
+        return exchange_error(rq->x, 400, "too_many", "select fewer entries, or download the whole directory",
+                              "more than %d entries are selected", SELECTED_MAX);
+    names = fiber_alloc(rq->f, n * sizeof *names, NULL);
     for (unsigned i = 0; i < n && !why; i++) {
         why = path_decode_name(raw[i], names[i]);
-        if (!why && is_own(dir, names[i]))
-            why = "the name " PATH_OWN " is reserved";
+        if (!why && pathfs_is_private(d->ino, names[i]))
+            why = "the name " PATHFS_PRIVATE " is reserved";
     }
     if (why)
-        exchange_error(p->op.x, 400, "bad_name", "select entries of this directory by name, percent-encoded", "invalid selection: %s", why);
-    else
-        qsort(names, n, sizeof *names, compare_names);
-    for (unsigned i = 0; i < n && !why; i++) {
+        return exchange_error(rq->x, 400, "bad_name", "select entries of this directory by name, percent-encoded",
+                              "invalid selection: %s", why);
+    qsort(names, n, sizeof *names, compare_names);
+    d->page = tc_calloc(n, sizeof *d->page);
+    d->eof = true;
+    for (unsigned i = 0; i < n; i++) {
         if (i == 0 || strcmp(names[i], names[i - 1]) != 0)
-            bytes_add(&l->names, names[i], strlen(names[i]) + 1);
+            d->page[d->n++].name = names[i];
     }
-    l->eof = true;
-    free(names);
-    return !why;
+    return 0;
 }
 
-void archive_start(struct files *f, struct exchange *x, struct path *path, const struct facts *dir)
+int files_archive(struct request *rq, const struct path *path, const struct pathfs_path *dir)
 {
-    static const struct operation_ops ops = {.exchange = {.read = on_send, .over = operation_over}, .fini = packing_fini,
-                                             .cancel = packing_cancel};
-    const char *kind = exchange_argument(x, "archive"), *name;
-    struct packing *p = operation_new(sizeof *p, &ops, f, x, path);
-    bool selects = exchange_has_argument(x, "select"), wraps = path->n > 0 && !selects;
+    const char *kind = exchange_argument(rq->x, "archive"), *name = path->n ? path->names[path->n - 1] : "files";
+    bool selects = exchange_has_argument(rq->x, "select"), wraps = path->n > 0 && !selects;
+    struct packing *p = fiber_alloc(rq->f, sizeof *p, packing_fini);
+    struct pathfs_dir *entries;
+    int r;
 
-    p->top = dir->top;
-    p->selects = selects;
-    p->archive.format = archive_format(kind ? kind : "");
-    name = path->n ? path->names[path->n - 1] : "files";
+    *p = (struct packing){.rq = rq, .archive.format = archive_format(kind ? kind : ""), .top = dir->dirs[0].ino, .walk.f = rq->f,
+                          .selects = selects};
+    if (!p->archive.format)
+        return exchange_error(rq->x, 400, "bad_archive", "use ?archive=zip or ?archive=tar", "unknown archive format");
     set_path(p, 0, wraps ? name : "", wraps);
-    push(p, dir->ino);
-    if (!p->archive.format) {
-        exchange_error(x, 400, "bad_archive", "use ?archive=zip or ?archive=tar", "unknown archive format");
-        return;
-    }
-    if (selects && !read_selection(p, dir))
-        return;
-    exchange_add(x, "Content-Type", p->archive.format->type);
-    exchange_add(x, "Cache-Control", "no-store");
-    add_name(p, name, p->archive.format->name);
-    if (wraps) {
-        archive_begin(&p->archive, &(struct archive_entry){.path = p->at.data, .mode = dir->mode, .uid = dir->uid, .gid = dir->gid,
-                                                           .mtime = dir->mtime});
-        archive_end(&p->archive);
-    }
-    exchange_stream(x, 200, EXCHANGE_ANY);
+    entries = enter(p, &dir->node);
+    r = selects ? read_selection(rq, entries) : 0;
+    if (r < 0)
+        return r;
+    exchange_add(rq->x, "Content-Type", p->archive.format->type);
+    exchange_add(rq->x, "Cache-Control", "no-store");
+    add_file_name(rq, name, p->archive.format->name);
+    exchange_stream(rq->x, 200, EXCHANGE_ANY);
+    r = pack_tree(p);
+    if (r < 0 && !rq->over)
+        LOG_WARN("gateway", "aborting an archive download", "at=\"%s\" why=\"%s\"", p->at.data, p->why ? p->why : tc_error_name(r));
+    return r;
 }

@@ -6,6 +6,8 @@
 #include <string.h>
 #include <strings.h>
 
+#include "pathfs/resolve.h"
+
 #define BLANKS " \t"
 #define SYNTAX "expected NAME:HASH[:ROLE[:UID:GID][:DIRECTORY]]"
 
@@ -73,7 +75,7 @@ static const char *read_directory(const char *text, struct path *ret)
             return "the directory path cannot contain . or ..";
         text += n;
     }
-    return ret->n > 0 && strcmp(ret->names[0], PATH_OWN) == 0 ? "/" PATH_OWN " is reserved" : NULL;
+    return ret->n > 0 && strcmp(ret->names[0], PATHFS_PRIVATE) == 0 ? "/" PATHFS_PRIVATE " is reserved" : NULL;
 }
 
 static const char *name_problem(const char *name)

@@ -25,45 +25,39 @@ void node_etag(const struct node *node, char out[ETAG_SIZE])
     snprintf(out, ETAG_SIZE, "\"%" PRIx64 "-%" PRIx64 "-%" PRIx64 "\"", node->ino, node->ctime, node->size);
 }
 
-enum verdict read_verdict(struct exchange *x, const struct facts *f)
+enum verdict read_verdict(struct exchange *x, const struct node *node)
 {
     const struct conditions c = conditions_of(x);
     char etag[ETAG_SIZE];
     enum verdict is;
 
-    facts_etag(f, etag);
-    is = conditions_check(&c, etag, f->mtime, true);
+    node_etag(node, etag);
+    is = conditions_check(&c, etag, node->mtime, true);
     if (is == FAILED)
         exchange_error(x, 412, "changed", "fetch the current version and try again", "the file does not match the request's preconditions");
     return is;
 }
 
-bool change_allowed(struct exchange *x, const struct facts *f)
+int change_check(struct exchange *x, const struct node *node)
 {
     const struct conditions c = conditions_of(x);
     char etag[ETAG_SIZE];
 
-    facts_etag(f, etag);
-    if (conditions_check(&c, f->ino ? etag : NULL, f->mtime, false) == GO_ON)
-        return true;
-    exchange_error(x, 412, "changed", "fetch the current version and try again", "%s",
-                   f->ino ? "the file exists and does not match the request's preconditions"
-                              : "the request's preconditions require a file that does not exist");
-    return false;
+    node_etag(node, etag);
+    if (conditions_check(&c, node->ino ? etag : NULL, node->mtime, false) == GO_ON)
+        return 0;
+    return exchange_error(x, 412, "changed", "fetch the current version and try again", "%s",
+                          node->ino ? "the file exists and does not match the request's preconditions"
+                                    : "the request's preconditions require a file that does not exist");
 }
 
-struct expected facts_expected(const struct facts *f)
-{
-    return (struct expected){.ino = f->ino, .ctime = f->ctime, .size = f->size};
-}
-
-struct expected change_expects(const struct exchange *x, const struct facts *f)
+struct expected change_expects(const struct exchange *x, const struct node *node)
 {
     const struct conditions c = conditions_of(x);
     int64_t since = c.unmodified_since ? http_date_parse(c.unmodified_since) : -1;
 
     if (c.match)
-        return etag_any(c.match) ? (struct expected){.exists = true} : facts_expected(f);
+        return etag_any(c.match) ? (struct expected){.exists = true} : node_expected(node);
     if (since >= 0 && (uint64_t)since < UINT64_MAX / NS_PER_S) /* no mtime is later than that */
         return (struct expected){.mtime_below = ((uint64_t)since + 1) * NS_PER_S};
     return (struct expected){0};

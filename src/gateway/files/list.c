@@ -2,216 +2,151 @@
 /*
  * GET of a directory: a page of its names as JSON. With ?find=TEXT, only the names that contain the text are listed. Such a page ends
  * when its share of the directory has been searched, so it can be empty without being the last one.
- *
- *   readdir ... ──► attributes that were not known ──► JSON
  */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/stat.h>
 
 #include "common/base/json_any.h"
+#include "gateway/files/handlers.h"
 #include "gateway/files/name_filter.h"
-#include "gateway/files/operation.h"
+#include "pathfs/walk.h"
 
 #define PAGE 1000
 #define FIND_ENTRIES 50000 /* that one request searches at most */
 #define FIND_NS (2 * NS_PER_S)
-#define FLIGHT 16 /* questions about files that others write */
+#define LOOKUPS_MAX 16 /* at a time, for files whose attributes did not come with the listing */
 
 struct item {
-    struct listing *o;
-    char name[PATH_NAME_MAX + 1];
-    struct facts facts;
-    bool known;
+    char name[NAME_LEN_MAX + 1];
+    struct node node; /* Its ino stays 0 if the entry is deleted meanwhile. */
 };
 
 struct listing {
-    struct operation op;
-    struct facts dir; /* referred to */
-    struct item *items; /* of the page */
-    unsigned n_items, at, flying;
-    int status;
-    uint64_t cookie;
-    bool eof;
+    struct pathfs_dir *dir;
     struct name_filter *filter; /* NULL: all names are listed */
-    uint64_t scanned, until;
+    uint64_t scanned, cookie;
+    bool eof;
+    struct item items[PAGE];
+    unsigned n;
 };
 
-static void listing_fini(void *state)
+static int read_page(struct fiber *f, struct listing *l)
 {
-    struct listing *o = state;
+    uint64_t until = env_now(f->fs->env) + FIND_NS;
+    struct pathfs_dir *d = l->dir;
+    int r;
 
-    tc_forget(o->op.f->client, o->dir.ino, 1);
-    free(o->items);
-    free(o->filter);
+    d->attributes = !l->filter;
+    do {
+        unsigned i = 0;
+
+        d->page_size = l->filter ? (unsigned)MIN((uint64_t)PAGE, FIND_ENTRIES - l->scanned) : PAGE - l->n;
+        r = pathfs_dir_read(f, d);
+        for (; i < d->n && l->n < PAGE; i++, l->scanned++) { /* Only a search reads more than fits. */
+            if (l->filter && !name_filter_matches(l->filter, d->page[i].name))
+                continue;
+            (void)stpcpy(l->items[l->n].name, d->page[i].name);
+            l->items[l->n++].node = d->page[i].node;
+        }
+        l->cookie = i < d->n ? d->page[i - 1].cookie : d->cookie;
+        l->eof = d->eof && i == d->n;
+    } while (r == 0 && !l->eof && l->n < PAGE && !(l->filter && (l->scanned >= FIND_ENTRIES || env_now(f->fs->env) >= until)));
+    return r;
 }
 
-static const char *kind(uint32_t mode)
+struct lookup {
+    uint64_t dir;
+    struct item *item;
+};
+
+static int look_up(struct fiber *f, void *arg)
 {
-    return S_ISREG(mode) ? "file" : S_ISDIR(mode) ? "directory" : S_ISLNK(mode) ? "symlink" : "other";
+    const struct lookup *l = arg;
+
+    return pathfs_probe(f, 0, l->dir, l->item->name, &l->item->node);
 }
 
-/* @path: of the directory. */
-static json_t *item_json(const struct listing *o, const char *path, const struct item *i)
+static int complete_items(struct fiber *f, struct listing *l)
 {
-    char *href = path_href(&o->op.path, i->name, S_ISDIR(i->facts.mode)), etag[ETAG_SIZE];
-    char *id = tc_asprintf("%s%s%s", path + 1, path[1] ? "/" : "", i->name); /* for programs that put it behind /files/ */
+    struct fiber_group lookups = {.parent = f, .max = LOOKUPS_MAX};
+
+    for (unsigned i = 0; i < l->n; i++) {
+        if (!l->items[i].node.ino)
+            (void)fiber_group_start(&lookups, look_up, &(struct lookup){l->dir->ino, &l->items[i]}, sizeof(struct lookup));
+    }
+    return fiber_group_wait(&lookups, 0);
+}
+
+/* @text is that of @dir. */
+static json_t *item_json(const struct path *dir, const char *text, const struct item *i)
+{
+    char *href = path_href(dir, i->name, S_ISDIR(i->node.mode)), etag[ETAG_SIZE];
+    char *id = tc_asprintf("%s%s%s", text + 1, text[1] ? "/" : "", i->name); /* for programs that put it behind /files/ */
     json_t *j;
 
-    facts_etag(&i->facts, etag);
+    node_etag(&i->node, etag);
     j = json_pack("{s:o, s:o, s:s, s:s, s:I, s:o, s:s}", "name", json_name(i->name), "id", json_name(id), "href", href, "type",
-                  kind(i->facts.mode), "size", (json_int_t)(S_ISDIR(i->facts.mode) ? 0 : i->facts.size), "mtime", json_time(i->facts.mtime),
-                  "etag", etag);
+                  files_type_name(i->node.mode), "size", (json_int_t)(S_ISDIR(i->node.mode) ? 0 : i->node.size), "mtime",
+                  json_time(i->node.mtime), "etag", etag);
     free(id);
     free(href);
     return j;
 }
 
-static void send_list(struct listing *o)
+static void send_page(struct request *rq, const struct path *path, const struct listing *l)
 {
-    char *path = path_text(&o->op.path), next[24];
+    char *text = fiber_own(rq->f, path_text(path)), next[24];
     json_t *entries = json_array();
 
-    for (unsigned i = 0; i < o->n_items; i++) {
-        if (o->items[i].known)
-            json_array_append_new(entries, item_json(o, path, &o->items[i]));
+    for (unsigned i = 0; i < l->n; i++) {
+        if (l->items[i].node.ino)
+            json_array_append_new(entries, item_json(path, text, &l->items[i]));
     }
-    snprintf(next, sizeof next, "%" PRIu64, o->cookie);
-    exchange_json(o->op.x, 200, json_pack("{s:o, s:o, s:o, s:b, s:o*}", "path", json_name(path), "entries", entries, "next",
-                                       o->eof ? json_null() : json_string(next), "read_only", ino_is_view(o->dir.ino), "scanned",
-                                       o->filter ? json_integer((json_int_t)o->scanned) : NULL));
-    free(path);
-}
-
-static void ask_unknown(struct listing *o);
-
-static void on_item(void *arg, int status, const struct tc_entry *entry)
-{
-    struct item *i = arg;
-    struct listing *o = i->o;
-
-    o->flying--;
-    if (status == 0 && entry->ino) {
-        i->facts = facts_of(&entry->attr);
-        i->known = true;
-        tc_forget(o->op.f->client, entry->ino, 1);
-    } else if (status < 0 && status != -TC_E_NOENT) { /* if it was removed meanwhile it is left out */
-        o->status = status;
-    }
-    ask_unknown(o);
-}
-
-static void ask_unknown(struct listing *o)
-{
-    for (; o->at < o->n_items && o->flying < FLIGHT && o->op.x && o->status == 0; o->at++) {
-        struct item *i = &o->items[o->at];
-
-        if (i->known)
-            continue;
-        i->o = o;
-        o->flying++;
-        (void)tc_lookup(o->op.f->client, o->dir.ino, i->name, on_item, i);
-    }
-    o->op.busy = o->flying > 0;
-    if (!o->op.busy && operation_resume(&o->op, o->status))
-        send_list(o);
-}
-
-static void list_more(struct listing *o);
-
-static void on_entries(void *arg, int status, const struct tc_dirent *entries, unsigned n, bool eof)
-{
-    struct listing *o = arg;
-    unsigned i;
-
-    for (i = 0; status == 0 && i < n && o->n_items < PAGE; i++) { /* only a search reads more than fits, and it holds no references */
-        const struct tc_dirent *e = &entries[i];
-        struct item *item = &o->items[o->n_items];
-
-        o->cookie = e->cookie;
-        if (e->entry)
-            tc_forget(o->op.f->client, e->ino, 1);
-        if (e->name.n > PATH_NAME_MAX)
-            continue;
-        memcpy(item->name, e->name.p, e->name.n);
-        item->name[e->name.n] = '\0';
-        if (strcmp(item->name, ".") == 0 || strcmp(item->name, "..") == 0 || is_own(&o->dir, item->name))
-            continue;
-        o->scanned++;
-        if (o->filter && !name_filter_matches(o->filter, item->name))
-            continue;
-        item->known = e->entry != NULL;
-        if (item->known)
-            item->facts = facts_of(&e->entry->attr);
-        o->n_items++;
-    }
-    o->eof = eof && i == n;
-    if (!operation_resume(&o->op, status))
-        return;
-    if (o->eof || o->n_items == PAGE || (o->filter && (o->scanned >= FIND_ENTRIES || env_now(o->op.f->env) >= o->until)))
-        ask_unknown(o);
-    else
-        list_more(o);
-}
-
-static void list_more(struct listing *o)
-{
-    unsigned max = o->filter ? (unsigned)MIN((uint64_t)PAGE, FIND_ENTRIES - o->scanned) : PAGE - o->n_items;
-
-    o->op.call = tc_readdir(o->op.f->client, o->dir.ino, o->cookie, max, !o->filter, on_entries, o);
-}
-
-/* Returns false if the request has been answered with an error. */
-static bool read_filter(struct listing *o)
-{
-    char text[PATH_NAME_MAX + 1];
-    const char *why = path_decode(exchange_argument(o->op.x, "find"), text);
-
-    if (why) {
-        exchange_error(o->op.x, 400, "bad_parameter", "give a part of a file name, percent-encoded", "invalid search text: %s", why);
-        return false;
-    }
-    o->filter = tc_malloc(sizeof *o->filter);
-    name_filter_init(o->filter, text);
-    o->until = env_now(o->op.f->env) + FIND_NS;
-    return true;
+    snprintf(next, sizeof next, "%" PRIu64, l->cookie);
+    exchange_json(rq->x, 200, json_pack("{s:o, s:o, s:o, s:b, s:o*}", "path", json_name(text), "entries", entries, "next",
+                                        l->eof ? json_null() : json_string(next), "read_only", ino_is_view(l->dir->ino), "scanned",
+                                        l->filter ? json_integer((json_int_t)l->scanned) : NULL));
 }
 
 /* A browser is sent to the dashboard, which shows what programs get as JSON. */
-static void send_to_dashboard(struct listing *o)
+static int send_to_dashboard(struct request *rq, const struct path *path)
 {
-    char *href = path_href(&o->op.path, NULL, true), *page = tc_asprintf("/#%s", href);
+    const char *href = fiber_own(rq->f, path_href(path, NULL, true));
 
-    exchange_add(o->op.x, "Location", page);
-    exchange_add(o->op.x, "Vary", "Accept");
-    exchange_add(o->op.x, "Cache-Control", "no-store");
-    exchange_empty(o->op.x, 302);
-    free(page);
-    free(href);
+    exchange_add(rq->x, "Location", fiber_own(rq->f, tc_asprintf("/#%s", href)));
+    exchange_add(rq->x, "Vary", "Accept");
+    exchange_add(rq->x, "Cache-Control", "no-store");
+    exchange_empty(rq->x, 302);
+    return 0;
 }
 
-void list_start(struct files *f, struct exchange *x, struct path *p, const struct facts *dir)
+int files_list(struct request *rq, const struct path *path, const struct node *dir)
 {
-    static const struct operation_ops ops = {.exchange = {.over = operation_over}, .fini = listing_fini};
-    const char *after = exchange_argument(x, "after");
-    struct listing *o = operation_new(sizeof *o, &ops, f, x, p);
-    char *end;
+    const char *after = exchange_argument(rq->x, "after"), *why;
+    char text[PATH_NAME_MAX + 1], *end = NULL;
+    uint64_t cookie = after ? strtoull(after, &end, 10) : 0;
+    struct listing *l;
+    int r;
 
-    o->dir = *dir;
-    if (wants_html(exchange_header(x, "Accept"))) {
-        send_to_dashboard(o);
-        return;
+    if (wants_html(exchange_header(rq->x, "Accept")))
+        return send_to_dashboard(rq, path);
+    if (after && (*end || *after < '0' || *after > '9'))
+        return exchange_error(rq->x, 400, "bad_after", "use the value of next from the previous page",
+                              "the parameter ?after is not a number");
+    why = path_decode(exchange_argument(rq->x, "find"), text);
+    if (why)
+        return exchange_error(rq->x, 400, "bad_parameter", "give a part of a file name, percent-encoded", "invalid search text: %s", why);
+    l = fiber_alloc(rq->f, sizeof *l, NULL);
+    l->dir = pathfs_dir_open(rq->f, dir->ino, PAGE);
+    l->dir->cookie = cookie;
+    if (exchange_has_argument(rq->x, "find")) {
+        l->filter = fiber_alloc(rq->f, sizeof *l->filter, NULL);
+        name_filter_init(l->filter, text);
     }
-    if (after) {
-        o->cookie = strtoull(after, &end, 10);
-        if (*end || *after < '0' || *after > '9') {
-            exchange_error(x, 400, "bad_after", "use the value of next from the previous page", "the parameter ?after is not a number");
-            return;
-        }
-    }
-    if (exchange_has_argument(x, "find") && !read_filter(o))
-        return;
-    o->items = tc_calloc(PAGE, sizeof *o->items);
-    list_more(o);
+    r = read_page(rq->f, l);
+    r = r < 0 ? r : complete_items(rq->f, l);
+    if (r == 0)
+        send_page(rq, path, l);
+    return r;
 }

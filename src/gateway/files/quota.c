@@ -4,7 +4,7 @@
 
 #include "admin/leader.h"
 #include "common/base/json_any.h"
-#include "gateway/files/dir_request.h"
+#include "gateway/files/handlers.h"
 #include "gateway/http/flags.h"
 #include "gateway/http/json_body.h"
 #include "namespace/quota_rule.h"
@@ -13,23 +13,39 @@
 #define UNLIMITED UINT64_MAX
 
 struct quota_request {
-    struct dir_request r;
-    struct quota_req change;
-    struct usage_req usage;
+    struct request *rq;
+    struct gateway *g;
+    const struct path *path;
+    struct pathfs_path dir;
     struct tool_members members;
-    struct leader_request request;
     struct leader_reply reply;
-    json_t *doc;        /* the response, while the quotas below the directory are added to it */
-    struct path prefix; /* for that: the directory's path from the root of the cluster */
 };
 
-static void ask(struct quota_request *q, uint16_t type, const void *body, void (*done)(void *arg))
+static void on_reply(void *f)
 {
+    pathfs_on_status(f, 0);
+}
+
+/* Sends a request to the metadata leader, and waits for q->reply. */
+static int ask(struct quota_request *q, uint16_t type, const void *body)
+{
+    const struct leader_request request = {.type = type, .body = body};
+
+    if (fiber_cancelled(q->rq->f))
+        return -TC_E_CANCELLED;
     leader_reply_fini(&q->reply);
     q->reply = (struct leader_reply){0};
-    q->request = (struct leader_request){.type = type, .body = body};
-    q->r.op.busy = true;
-    leader_ask_start(q->r.g->env, &q->members, &q->request, &q->reply, done, q);
+    leader_ask_start(q->g->env, &q->members, &request, &q->reply, on_reply, q->rq->f);
+    (void)fiber_await(q->rq->f, NULL);
+    return q->reply.status;
+}
+
+static int ask_usage(struct quota_request *q, const struct usage_req *req, struct usage_res *out)
+{
+    int r = ask(q, MSG_USAGE, req);
+
+    *out = (struct usage_res){0};
+    return r < 0 ? r : pathfs_decode(q->rq->f, q->reply.answer.body, &usage_res_schema, out);
 }
 
 static void failed(struct exchange *x, int status)
@@ -67,32 +83,28 @@ static json_t *amount_json(uint64_t n)
 /* @where is the quota's directory, or NULL if it is not known. */
 static json_t *quota_json(const struct usage_item *i, const struct path *where)
 {
-    char *path = where ? path_text(where) : NULL;
-    json_t *doc;
-
-    doc = json_pack("{s:o, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I}", "path", path ? json_name(path) : json_null(), "bytes",
-                    (json_int_t)i->bytes, "deleted_bytes", (json_int_t)i->deleted, "files", (json_int_t)i->files, "directories",
-                    (json_int_t)i->dirs, "hard_bytes", (json_int_t)i->hard_bytes, "soft_bytes", (json_int_t)i->soft_bytes, "hard_files",
-                    (json_int_t)i->hard_files, "soft_files", (json_int_t)i->soft_files, "bytes_over_since",
-                    (json_int_t)(i->bytes_since / NS_PER_S), "files_over_since", (json_int_t)(i->files_since / NS_PER_S));
-    free(path);
-    return doc;
+    return json_pack("{s:o, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I}", "path", where ? files_path_json(where) : json_null(),
+                     "bytes", (json_int_t)i->bytes, "deleted_bytes", (json_int_t)i->deleted, "files", (json_int_t)i->files, "directories",
+                     (json_int_t)i->dirs, "hard_bytes", (json_int_t)i->hard_bytes, "soft_bytes", (json_int_t)i->soft_bytes, "hard_files",
+                     (json_int_t)i->hard_files, "soft_files", (json_int_t)i->soft_files, "bytes_over_since",
+                     (json_int_t)(i->bytes_since / NS_PER_S), "files_over_since", (json_int_t)(i->files_since / NS_PER_S));
 }
 
-static json_t *above_json(const struct dir_request *r, const struct usage_item *i)
+static json_t *above_json(const struct quota_request *q, const struct usage_item *i)
 {
     if (!i)
         return json_null();
     /* The parents of a link's target are not the parents in the request's path. */
-    return quota_json(i, i->up && r->op.walk.links ? NULL : &(struct path){.names = r->op.path.names, .n = r->op.path.n - i->up});
+    return quota_json(i, i->up && q->dir.links ? NULL : &(struct path){.names = q->path->names, .n = q->path->n - i->up});
 }
 
 /* A quota above the user's root directory covers other people's files, so it only contributes to what is available. */
-static json_t *usage_json(const struct dir_request *r, const struct usage_res *res)
+static json_t *usage_json(const struct quota_request *q, const struct usage_res *res)
 {
     const struct usage_item *dir = &res->items.items[0], *own = NULL, *effective = NULL;
-    uint64_t now = env_realtime(r->g->env), bytes = UNLIMITED, files = UNLIMITED, least_visible = UNLIMITED;
-    json_t *doc = dir_request_document(r);
+    uint64_t now = env_realtime(q->g->env), bytes = UNLIMITED, files = UNLIMITED, least_visible = UNLIMITED;
+    unsigned below_home = q->dir.depth - (q->dir.kind == PATHFS_NAME ? 0 : q->dir.kind == PATHFS_DOTDOT ? 2 : 1);
+    json_t *doc = json_pack("{s:o}", "path", files_path_json(q->path));
 
     for (uint32_t k = 1; k < res->items.n; k++) {
         const struct usage_item *i = &res->items.items[k];
@@ -102,7 +114,7 @@ static json_t *usage_json(const struct dir_request *r, const struct usage_res *r
         files = MIN(files, left_under(i->hard_files, i->soft_files, i->files_since, i->files + i->dirs, now));
         if (i->up == 0)
             own = i;
-        if (i->up <= r->op.walk.n && (!effective || left < least_visible)) {
+        if (i->up <= below_home && (!effective || left < least_visible)) {
             effective = i;
             least_visible = left;
         }
@@ -110,27 +122,27 @@ static json_t *usage_json(const struct dir_request *r, const struct usage_res *r
     json_object_set_new(doc, "usage", res->counting ? json_null()
                                                     : json_pack("{s:I, s:I, s:I}", "bytes", (json_int_t)dir->bytes, "files",
                                                                 (json_int_t)dir->files, "directories", (json_int_t)dir->dirs));
-    json_object_update_new(doc, json_pack("{s:o, s:o, s:o, s:o}", "quota", above_json(r, own), "effective", above_json(r, effective),
+    json_object_update_new(doc, json_pack("{s:o, s:o, s:o, s:o}", "quota", above_json(q, own), "effective", above_json(q, effective),
                                           "available_bytes", amount_json(bytes), "available_files", amount_json(files)));
     return doc;
 }
 
 /* Adds the quota to the list if its directory is strictly below the requested one. */
-static void add_below(struct quota_request *q, const struct usage_item *i)
+static void add_below(const struct quota_request *q, const struct path *prefix, const struct usage_item *i, json_t *list)
 {
     char *text = tc_asprintf("%.*s", (int)i->path.n, i->path.p), *href;
-    struct path full = {0}, shown = path_copy(&q->r.op.path);
+    struct path full = {0}, shown = path_copy(q->path);
     const char *why;
 
-    if (text[0] == '/' && path_extend(&full, text, &why) && path_is_above(&q->prefix, &full)) {
+    if (text[0] == '/' && path_extend(&full, text, &why) && path_is_above(prefix, &full)) {
         json_t *item;
 
-        for (unsigned k = q->prefix.n; k < full.n; k++)
+        for (unsigned k = prefix->n; k < full.n; k++)
             path_add(&shown, full.names[k]);
         item = quota_json(i, &shown);
         href = path_href(&shown, NULL, true);
         json_object_set_new(item, "href", json_string(href));
-        json_array_append_new(json_object_get(q->doc, "below"), item);
+        json_array_append_new(list, item);
         free(href);
     }
     path_fini(&shown);
@@ -139,118 +151,79 @@ static void add_below(struct quota_request *q, const struct usage_item *i)
 }
 
 /* Quotas are matched by path, which is not known behind a symbolic link. A key for one directory cannot list quotas at all. */
-static bool start_below(struct quota_request *q)
+static int list_below(struct quota_request *q, json_t *doc)
 {
-    const struct path *home = &exchange_user(q->r.op.x)->root;
+    const struct path *home = &exchange_user(q->rq->x)->root;
+    struct path *prefix = files_own_path(q->rq->f, (struct path){0}); /* the directory's path from the root of the cluster */
+    struct usage_req req = {.quotas = true};
+    size_t mark = fiber_mark(q->rq->f);
+    struct usage_res res;
     const char *why;
+    int r;
 
-    if (!flag_is_set(q->r.op.x, "below") || q->r.op.walk.links || (files_limits(&q->r.g->files) & KEY_ONE_DIR))
-        return false;
-    if (!path_extend(&q->prefix, q->r.g->settings->root, &why) && !q->prefix.dir)
-        return false;
-    for (unsigned k = 0; k < home->n + q->r.op.path.n; k++)
-        path_add(&q->prefix, k < home->n ? home->names[k] : q->r.op.path.names[k - home->n]);
-    json_object_set_new(q->doc, "below", json_array());
-    q->usage = (struct usage_req){.quotas = true};
-    return true;
-}
-
-/* Takes a reply into the response. Returns 1 if q->usage is to be asked next, 0 if the response is complete, or an error. */
-static int take_usage(struct quota_request *q, const struct usage_res *res)
-{
-    if (q->usage.quotas) {
-        for (uint32_t k = 0; k < res->items.n; k++) {
-            add_below(q, &res->items.items[k]);
-            q->usage.ino = res->items.items[k].ino;
-        }
-        return res->items.n > 0;
+    if (q->dir.links || (files_limits(q->rq->files) & KEY_ONE_DIR) || (!path_extend(prefix, q->g->settings->root, &why) && !prefix->dir))
+        return 0;
+    for (unsigned k = 0; k < home->n + q->path->n; k++)
+        path_add(prefix, k < home->n ? home->names[k] : q->path->names[k - home->n]);
+    json_object_set_new(doc, "below", json_array());
+    for (; (r = ask_usage(q, &req, &res)) == 0 && res.items.n > 0; fiber_release(q->rq->f, mark)) {
+        for (uint32_t k = 0; k < res.items.n; k++)
+            add_below(q, prefix, &res.items.items[k], json_object_get(doc, "below"));
+        req.ino = res.items.items[res.items.n - 1].ino;
     }
-    if (!res->above || res->items.n == 0)
-        return -TC_E_VERSION;
-    if (res->items.items[0].status)
-        return tc_error_from_wire(res->items.items[0].status);
-    q->doc = usage_json(&q->r, res);
-    return start_below(q);
+    return r;
 }
 
-static void on_usage(void *arg)
+static int read_usage(struct quota_request *q)
 {
-    struct quota_request *q = arg;
-    struct wire_arena arena = {0};
-    struct usage_res res = {0};
-    int r = q->reply.status;
+    struct usage_res res;
+    json_t *doc;
+    int r = ask_usage(q, &(struct usage_req){.ino = q->dir.node.ino, .above = true}, &res);
 
-    if (!operation_resume(&q->r.op, 0))
-        return;
+    if (r < 0 || !res.above || res.items.n == 0)
+        return r < 0 ? r : -TC_E_VERSION;
+    if (res.items.items[0].status)
+        return tc_error_from_wire(res.items.items[0].status);
+    doc = request_own_json(q->rq, usage_json(q, &res));
+    r = flag_is_set(q->rq->x, "below") ? list_below(q, doc) : 0;
     if (r == 0)
-        r = wire_decode(q->reply.answer.body, &usage_res_schema, &arena, &res);
-    if (r == 0)
-        r = take_usage(q, &res);
-    wire_arena_fini(&arena);
-    if (r < 0)
-        failed(q->r.op.x, r);
-    else if (r > 0)
-        ask(q, MSG_USAGE, &q->usage, on_usage);
-    else
-        exchange_json(q->r.op.x, 200, TAKE(q->doc));
-}
-
-static void read_usage(struct dir_request *r)
-{
-    struct quota_request *q = container_of(r, struct quota_request, r);
-
-    q->usage = (struct usage_req){.ino = r->op.walk.facts.ino, .above = true};
-    ask(q, MSG_USAGE, &q->usage, on_usage);
+        exchange_json(q->rq->x, 200, json_incref(doc));
+    return r;
 }
 
 /* ---- changing ---- */
 
-static void on_changed(void *arg)
+static int change(struct quota_request *q, struct quota_req *req)
 {
-    struct quota_request *q = arg;
-    int status = q->reply.status;
+    int r;
 
-    if (!operation_resume(&q->r.op, 0))
-        return;
-    status_cache_invalidate(q->r.g->watch);
-    if (q->change.remove && (status == 0 || (status == -TC_E_NODATA && q->reply.in_doubt)))
-        exchange_empty(q->r.op.x, 204);
-    else if (status < 0)
-        failed(q->r.op.x, status);
-    else
-        read_usage(&q->r);
-}
-
-static void change(struct dir_request *r)
-{
-    struct quota_request *q = container_of(r, struct quota_request, r);
-
-    q->change.dir = r->op.walk.facts.ino;
-    ask(q, MSG_QUOTA, &q->change, on_changed);
+    req->dir = q->dir.node.ino;
+    r = ask(q, MSG_QUOTA, req);
+    status_cache_invalidate(q->g->watch);
+    if (!req->remove || (r < 0 && !(r == -TC_E_NODATA && q->reply.in_doubt)))
+        return r < 0 ? r : read_usage(q);
+    exchange_empty(q->rq->x, 204);
+    return 0;
 }
 
 /* ---- routes ---- */
 
-static void request_fini(void *state)
+/* The argument is the change to make, or NULL to read. */
+static int serve(struct request *rq)
 {
-    struct quota_request *q = state;
+    struct quota_request q = {.rq = rq, .g = container_of(rq->files, struct gateway, files)};
+    struct quota_req req = rq->arg ? *(const struct quota_req *)rq->arg : (struct quota_req){0};
+    int r = files_find_directory(rq, &q.path, &q.dir);
 
-    leader_reply_fini(&q->reply);
-    tool_members_fini(&q->members);
-    json_decref(q->doc);
-    path_fini(&q->prefix);
-}
-
-/* @to is the change to make, or NULL to read. */
-static void start(struct gateway *g, struct exchange *x, const struct quota_req *to)
-{
-    static const struct operation_ops ops = {.exchange = {.over = operation_over}, .fini = request_fini};
-    struct quota_request *q = operation_new(sizeof *q, &ops, &g->files, x, NULL);
-
-    if (to)
-        q->change = *to;
-    tool_members_copy(status_cache_servers(g->watch), &q->members);
-    dir_request_start(&q->r, g, to ? change : read_usage);
+    if (r < 0)
+        return r;
+    tool_members_copy(status_cache_servers(q.g->watch), &q.members);
+    r = rq->arg ? change(&q, &req) : read_usage(&q);
+    if (r < 0)
+        failed(rq->x, r);
+    leader_reply_fini(&q.reply);
+    tool_members_fini(&q.members);
+    return r;
 }
 
 static void on_limits(struct gateway *g, struct exchange *x, const json_t *doc)
@@ -284,12 +257,12 @@ static void on_limits(struct gateway *g, struct exchange *x, const json_t *doc)
     else if (known == 0)
         exchange_error(x, 400, "bad_json", HINT, "the request body contains no limit");
     else
-        start(g, x, &req);
+        request_start(&g->files, x, serve, &req);
 }
 
 static void get_quota(struct gateway *g, struct exchange *x, const struct exchange_request *req TC_UNUSED)
 {
-    start(g, x, NULL);
+    request_start(&g->files, x, serve, NULL);
 }
 
 static void put_quota(struct gateway *g, struct exchange *x, const struct exchange_request *req TC_UNUSED)
@@ -299,7 +272,7 @@ static void put_quota(struct gateway *g, struct exchange *x, const struct exchan
 
 static void delete_quota(struct gateway *g, struct exchange *x, const struct exchange_request *req TC_UNUSED)
 {
-    start(g, x, &(struct quota_req){.remove = true});
+    request_start(&g->files, x, serve, &(struct quota_req){.remove = true});
 }
 
 const struct route quota_routes[] = {

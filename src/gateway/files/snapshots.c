@@ -5,7 +5,7 @@
 
 #include "common/base/json_any.h"
 #include "common/wire/schedule.h"
-#include "gateway/files/dir_request.h"
+#include "gateway/files/handlers.h"
 #include "gateway/http/json_body.h"
 #include "namespace/mirror_name.h"
 
@@ -16,61 +16,60 @@
 static const char *const periods[] = {"hourly", "daily", "weekly", "monthly"};
 
 struct snapshot_request {
-    struct dir_request r;
+    int (*action)(struct snapshot_request *s);
     char name[PATH_NAME_MAX + 1];
     struct schedule schedule;
-    void (*take_page)(struct snapshot_request *s, const struct snapshot_list_res *res);
-    json_t *snapshots; /* those listed so far; NULL if only the schedule is wanted */
+
+    struct request *rq;
+    const struct path *path;
+    struct node dir;
 };
 
-static struct snapshot_request *request_of(struct dir_request *r)
-{
-    return container_of(r, struct snapshot_request, r);
-}
-
 /* The uid to which the snapshot policy is applied. Only the admin role acts as root. */
-static uint32_t acting_uid(const struct dir_request *r)
+static uint32_t acting_uid(const struct snapshot_request *s)
 {
-    const struct user *u = exchange_user(r->op.x);
-    uint32_t uid = u->mapped ? u->uid : r->op.walk.facts.uid;
+    const struct user *u = exchange_user(s->rq->x);
+    uint32_t uid = u->mapped ? u->uid : s->dir.uid;
 
     return u->role == ROLE_ADMIN ? 0 : uid ? uid : UID_NOBODY;
 }
 
-static void failed(struct dir_request *r, int status)
+static void failed(const struct snapshot_request *s, int status)
 {
-    if (status == -TC_E_OPNOTSUPP && ino_share(r->op.walk.facts.ino))
-        exchange_error(r->op.x, 409, "no_snapshots", "use the trash or a backup for this directory",
+    struct exchange *x = s->rq->x;
+
+    if (status == -TC_E_OPNOTSUPP && ino_share(s->dir.ino))
+        exchange_error(x, 409, "no_snapshots", "use the trash or a backup for this directory",
                        "snapshots are not available in a directory that has its own keys");
     else if (status == -TC_E_OPNOTSUPP || status == -TC_E_VERSION || status == -TC_E_BAD_MESSAGE)
-        exchange_error(r->op.x, 501, "too_old", "finish the upgrade; tercet status shows the versions",
+        exchange_error(x, 501, "too_old", "finish the upgrade; tercet status shows the versions",
                        "a server or client runs an older release that does not support snapshots");
     else if (status == -TC_E_EXIST)
-        exchange_error(r->op.x, 409, "exists", "choose another name", "a snapshot with this name already exists");
+        exchange_error(x, 409, "exists", "choose another name", "a snapshot with this name already exists");
     else if (status == -TC_E_MLINK)
-        exchange_error(r->op.x, 409, "snapshot_limit", "delete snapshots that are no longer needed",
+        exchange_error(x, 409, "snapshot_limit", "delete snapshots that are no longer needed",
                        "the cluster cannot hold any more snapshots, or the remaining ones are reserved for administrators");
     else if (status == -TC_E_DQUOT)
-        exchange_error(r->op.x, 409, "snapshot_limit", "delete some of your snapshots, or ask an administrator to raise the limit",
+        exchange_error(x, 409, "snapshot_limit", "delete some of your snapshots, or ask an administrator to raise the limit",
                        "this would exceed the number of snapshots that each user may keep");
     else if (status == -TC_E_LIMIT)
-        exchange_error(r->op.x, 409, "snapshot_limit", "remove schedules that are no longer needed",
+        exchange_error(x, 409, "snapshot_limit", "remove schedules that are no longer needed",
                        "the cluster has reached its limit of snapshot schedules");
     else if (status == -TC_E_PERM || status == -TC_E_ACCES)
-        exchange_error(r->op.x, 403, "snapshot_policy", "ask an administrator; tercet snapshot policy shows who may take snapshots",
+        exchange_error(x, 403, "snapshot_policy", "ask an administrator; tercet snapshot policy shows who may take snapshots",
                        "you are not allowed to make this change to the directory's snapshots");
     else if (status == -TC_E_BUSY)
-        exchange_error(r->op.x, 503, "busy", "try again; tercet status names the file and unresponsive clients",
+        exchange_error(x, 503, "busy", "try again; tercet status names the file and unresponsive clients",
                        "a file in this directory is still being written or recovered");
     else
-        exchange_failed(r->op.x, status);
+        exchange_failed(x, status);
 }
 
 /* ---- listing ---- */
 
-static json_t *snapshot_json(const struct dir_request *r, const char *name)
+static json_t *snapshot_json(const struct snapshot_request *s, const char *name)
 {
-    struct path list = path_copy(&r->op.path);
+    struct path list = path_copy(s->path);
     char *href;
     json_t *doc;
 
@@ -82,17 +81,17 @@ static json_t *snapshot_json(const struct dir_request *r, const char *name)
     return doc;
 }
 
-static json_t *item_json(const struct dir_request *r, const struct snapshot_item *it)
+static json_t *item_json(const struct snapshot_request *s, const struct snapshot_item *it)
 {
     char name[PATH_NAME_MAX + 1];
     struct mirror_snapshot of;
     json_t *doc;
 
     snprintf(name, sizeof name, "%.*s", (int)it->name.n, it->name.p);
-    doc = snapshot_json(r, name);
+    doc = snapshot_json(s, name);
     json_object_update_new(doc, json_pack("{s:o, s:o, s:b, s:b}", "created", json_time(it->made), "expires",
                                           it->until ? json_time(it->until) : json_null(), "scheduled", it->scheduled, "own",
-                                          it->dir == r->op.walk.facts.ino));
+                                          it->dir == s->dir.ino));
     if (mirror_snapshot_parse(it->name, it->by_user, &of))
         json_object_set_new(doc, "mirror", json_string(of.mirror));
     return doc;
@@ -114,190 +113,143 @@ static json_t *schedule_json(const struct snapshot_list_res *res)
     return doc;
 }
 
-static void list_after(struct dir_request *r, uint32_t after);
-
-static void answer_with_page(struct snapshot_request *s, const struct snapshot_list_res *res)
+/* Replaces @res with the page after the snapshot *@after, which it advances. */
+static int read_page(const struct snapshot_request *s, uint32_t *after, struct snapshot_list_res *res)
 {
-    json_t *doc;
+    struct fiber *f = s->rq->f;
+    int r;
 
-    for (uint32_t i = 0; s->snapshots && i < res->items.n; i++)
-        json_array_append_new(s->snapshots, item_json(&s->r, &res->items.items[i]));
-    if (s->snapshots && !res->eof && res->items.n > 0) {
-        list_after(&s->r, res->items.items[res->items.n - 1].k);
-        return;
-    }
-    doc = dir_request_document(&s->r);
-    if (s->snapshots)
-        json_object_set(doc, "snapshots", s->snapshots);
-    json_object_set_new(doc, "schedule", schedule_json(res));
-    exchange_json(s->r.op.x, 200, doc);
+    *res = (struct snapshot_list_res){0};
+    r = pathfs_decode_reply(f, PATHFS_CALL(f, tc_snapshot_list, s->dir.ino, *after, pathfs_on_bytes), &snapshot_list_res_schema, res);
+    res->eof = r < 0 || res->eof || res->items.n == 0;
+    if (!res->eof)
+        *after = res->items.items[res->items.n - 1].k;
+    return r;
 }
 
-static void on_page(void *arg, int status, const void *data, size_t len)
+/* @snapshots is NULL if only the schedule is wanted. */
+static int describe(struct snapshot_request *s, json_t *snapshots)
 {
-    struct dir_request *r = arg;
-    struct snapshot_list_res res = {0};
-    struct wire_arena arena = {0};
+    uint32_t after = snapshots ? 0 : UINT32_MAX;
+    struct snapshot_list_res res;
 
-    if (!operation_resume(&r->op, 0))
-        return;
-    if (status == 0)
-        status = wire_decode(slice_of(data, len), &snapshot_list_res_schema, &arena, &res);
-    if (status < 0)
-        failed(r, status);
-    else
-        request_of(r)->take_page(request_of(r), &res);
-    wire_arena_fini(&arena);
+    do {
+        int r = read_page(s, &after, &res);
+
+        if (r < 0)
+            return r;
+        for (uint32_t i = 0; snapshots && i < res.items.n; i++)
+            json_array_append_new(snapshots, item_json(s, &res.items.items[i]));
+    } while (snapshots && !res.eof);
+    exchange_json(s->rq->x, 200, json_pack("{s:o, s:O*, s:o}", "path", files_path_json(s->path), "snapshots", snapshots, "schedule",
+                                           schedule_json(&res)));
+    return 0;
 }
 
-static void list_after(struct dir_request *r, uint32_t after)
+static int list_snapshots(struct snapshot_request *s)
 {
-    r->op.busy = true;
-    (void)tc_snapshot_list(r->g->files.client, r->op.walk.facts.ino, after, on_page, r);
+    return describe(s, request_own_json(s->rq, json_array()));
 }
 
-static void list_snapshots(struct dir_request *r)
+static int read_schedule(struct snapshot_request *s)
 {
-    request_of(r)->snapshots = json_array();
-    list_after(r, 0);
-}
-
-static void read_schedule(struct dir_request *r)
-{
-    list_after(r, UINT32_MAX);
+    return describe(s, NULL);
 }
 
 /* ---- changes ---- */
 
-static void on_created(void *arg, int status, const struct tc_entry *entry)
+static int create_snapshot(struct snapshot_request *s)
 {
-    struct dir_request *r = arg;
+    int r = PATHFS_CHANGE(s->rq->f, tc_snapshot, INO_VIEW | s->dir.ino, s->name, acting_uid(s), pathfs_on_entry);
 
-    if (status == 0)
-        tc_forget(r->g->files.client, entry->ino, 1);
-    if (!operation_resume(&r->op, 0))
-        return;
-    if (status < 0)
-        failed(r, status);
-    else
-        exchange_json(r->op.x, 201, snapshot_json(r, request_of(r)->name));
-}
-
-static void create_snapshot(struct dir_request *r)
-{
-    r->op.busy = true;
-    (void)tc_snapshot(r->g->files.client, INO_VIEW | r->op.walk.facts.ino, request_of(r)->name, acting_uid(r), on_created, r);
-}
-
-static void on_deleted(void *arg, int status)
-{
-    struct dir_request *r = arg;
-
-    if (!operation_resume(&r->op, 0))
-        return;
-    if (status == -TC_E_NOENT || status == -TC_E_ROFS)
-        exchange_error(r->op.x, 404, "no_snapshot", "if the snapshot was taken of a parent directory, delete it there",
-                       "this directory has no snapshot of its own with this name");
-    else if (status < 0)
-        failed(r, status);
-    else
-        exchange_empty(r->op.x, 204);
-}
-
-static void delete_now(struct dir_request *r)
-{
-    r->op.busy = true;
-    (void)tc_snapshot_remove(r->g->files.client, INO_VIEW | r->op.walk.facts.ino, request_of(r)->name, acting_uid(r), on_deleted, r);
+    if (r == 0)
+        exchange_json(s->rq->x, 201, snapshot_json(s, s->name));
+    return r;
 }
 
 /* A deleted snapshot cannot be restored, so the write role may delete only the user's own. */
-static void check_owner(struct snapshot_request *s, const struct snapshot_list_res *res)
+static int check_owner(const struct snapshot_request *s)
 {
-    const struct facts *dir = &s->r.op.walk.facts;
+    struct snapshot_list_res res;
+    uint32_t after = 0;
+    int r;
 
-    for (uint32_t i = 0; i < res->items.n; i++) {
-        const struct snapshot_item *it = &res->items.items[i];
+    do {
+        r = read_page(s, &after, &res);
+        for (uint32_t i = 0; r == 0 && i < res.items.n; i++) {
+            const struct snapshot_item *it = &res.items.items[i];
 
-        if (it->dir != dir->ino || it->name.n != strlen(s->name) || memcmp(it->name.p, s->name, it->name.n) != 0)
-            continue;
-        if ((it->owner ? it->owner - 1 : dir->uid) == acting_uid(&s->r))
-            delete_now(&s->r);
-        else
-            exchange_error(s->r.op.x, 403, "snapshot_policy", "ask an administrator to delete it", "this snapshot belongs to another user");
-        return;
-    }
-    if (!res->eof && res->items.n > 0)
-        list_after(&s->r, res->items.items[res->items.n - 1].k);
-    else
-        on_deleted(&s->r, -TC_E_NOENT);
+            if (it->dir != s->dir.ino || it->name.n != strlen(s->name) || memcmp(it->name.p, s->name, it->name.n) != 0)
+                continue;
+            if ((it->owner ? it->owner - 1 : s->dir.uid) == acting_uid(s))
+                return 0;
+            return exchange_error(s->rq->x, 403, "snapshot_policy", "ask an administrator to delete it",
+                                  "this snapshot belongs to another user");
+        }
+    } while (!res.eof);
+    return r < 0 ? r : -TC_E_NOENT;
 }
 
-static void delete_snapshot(struct dir_request *r)
+static int delete_snapshot(struct snapshot_request *s)
 {
-    request_of(r)->take_page = check_owner;
-    if (acting_uid(r) == 0)
-        delete_now(r);
-    else
-        list_after(r, 0);
+    int r = acting_uid(s) == 0 ? 0 : check_owner(s);
+
+    r = r < 0 ? r : PATHFS_CHANGE(s->rq->f, tc_snapshot_remove, INO_VIEW | s->dir.ino, s->name, acting_uid(s), pathfs_on_status);
+    if (r == -TC_E_NOENT || r == -TC_E_ROFS)
+        return exchange_error(s->rq->x, 404, "no_snapshot", "if the snapshot was taken of a parent directory, delete it there",
+                              "this directory has no snapshot of its own with this name");
+    if (r == 0)
+        exchange_empty(s->rq->x, 204);
+    return r;
 }
 
-static void on_scheduled(void *arg, int status, const void *data TC_UNUSED, size_t len TC_UNUSED)
+static int set_schedule(struct snapshot_request *s)
 {
-    struct dir_request *r = arg;
+    int r = PATHFS_CHANGE(s->rq->f, tc_schedule, s->dir.ino, acting_uid(s), &s->schedule, pathfs_on_bytes);
 
-    if (!operation_resume(&r->op, 0))
-        return;
-    if (status < 0)
-        failed(r, status);
-    else if (strcmp(exchange_asks(r->op.x)->method, "DELETE") == 0)
-        exchange_empty(r->op.x, 204);
-    else
-        read_schedule(r);
-}
-
-static void set_schedule(struct dir_request *r)
-{
-    r->op.busy = true;
-    (void)tc_schedule(r->g->files.client, r->op.walk.facts.ino, acting_uid(r), &request_of(r)->schedule, on_scheduled, r);
+    if (r < 0 || strcmp(exchange_asks(s->rq->x)->method, "DELETE") != 0)
+        return r < 0 ? r : read_schedule(s);
+    exchange_empty(s->rq->x, 204);
+    return 0;
 }
 
 /* ---- routes ---- */
 
-static void request_fini(void *state)
+static int serve(struct request *rq)
 {
-    json_decref(request_of(state)->snapshots);
-}
+    struct snapshot_request s = *(const struct snapshot_request *)rq->arg;
+    struct pathfs_path p;
+    int r = files_find_directory(rq, &s.path, &p);
 
-static void start(struct gateway *g, struct exchange *x, const struct snapshot_request *from)
-{
-    static const struct operation_ops ops = {.exchange = {.over = operation_over}, .fini = request_fini};
-    struct snapshot_request *s = operation_new(sizeof *s, &ops, &g->files, x, NULL);
-
-    memcpy(s->name, from->name, sizeof s->name);
-    s->schedule = from->schedule;
-    s->take_page = answer_with_page;
-    dir_request_start(&s->r, g, from->r.found);
+    if (r < 0)
+        return r;
+    s.rq = rq;
+    s.dir = p.node;
+    r = s.action(&s);
+    if (r < 0 && !exchange_status(rq->x))
+        failed(&s, r);
+    return r;
 }
 
 static void get_snapshots(struct gateway *g, struct exchange *x, const struct exchange_request *req TC_UNUSED)
 {
-    start(g, x, &(struct snapshot_request){.r.found = list_snapshots});
+    request_start(&g->files, x, serve, &(struct snapshot_request){.action = list_snapshots});
 }
 
 static void change_snapshot(struct gateway *g, struct exchange *x, const struct exchange_request *req)
 {
-    struct snapshot_request s = {.r.found = strcmp(req->method, "POST") == 0 ? create_snapshot : delete_snapshot};
+    struct snapshot_request s = {.action = strcmp(req->method, "POST") == 0 ? create_snapshot : delete_snapshot};
     const char *why = path_decode_name(exchange_argument(x, "name"), s.name);
 
     if (why)
         exchange_error(x, 400, "bad_name", "give the name as ?name=NAME, percent-encoded", "invalid snapshot name: %s", why);
     else
-        start(g, x, &s);
+        request_start(&g->files, x, serve, &s);
 }
 
 static void get_schedule(struct gateway *g, struct exchange *x, const struct exchange_request *req TC_UNUSED)
 {
-    start(g, x, &(struct snapshot_request){.r.found = read_schedule});
+    request_start(&g->files, x, serve, &(struct snapshot_request){.action = read_schedule});
 }
 
 static bool read_kept(const json_t *value, uint32_t *ret)
@@ -314,7 +266,7 @@ static bool read_kept(const json_t *value, uint32_t *ret)
 
 static void on_schedule(struct gateway *g, struct exchange *x, const json_t *doc)
 {
-    struct snapshot_request s = {.r.found = set_schedule};
+    struct snapshot_request s = {.action = set_schedule};
     uint32_t *const kept[] = {&s.schedule.hourly, &s.schedule.daily, &s.schedule.weekly, &s.schedule.monthly}, total = 0;
     size_t known = json_object_get(doc, "next") != NULL; /* a client may send back the schedule that it has read */
 
@@ -334,7 +286,7 @@ static void on_schedule(struct gateway *g, struct exchange *x, const json_t *doc
         exchange_error(x, 409, "snapshot_limit", "keep fewer snapshots", "this schedule exceeds the cluster's limit of %d snapshots",
                        KEPT_MAX);
     else
-        start(g, x, &s);
+        request_start(&g->files, x, serve, &s);
 }
 
 static void put_schedule(struct gateway *g, struct exchange *x, const struct exchange_request *req TC_UNUSED)
@@ -344,7 +296,7 @@ static void put_schedule(struct gateway *g, struct exchange *x, const struct exc
 
 static void delete_schedule(struct gateway *g, struct exchange *x, const struct exchange_request *req TC_UNUSED)
 {
-    start(g, x, &(struct snapshot_request){.r.found = set_schedule});
+    request_start(&g->files, x, serve, &(struct snapshot_request){.action = set_schedule});
 }
 
 const struct route snapshot_routes[] = {

@@ -1,262 +1,177 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Leftovers in /.tercet/trash are deleted like any other tree (discard.c), so the root's retention applies to them.
+ * The trash (PROTOCOL 14): GET of a directory with ?removed lists it, and POST to a former path with ?restore restores an entry. With
+ * ?over, the entry is restored under a temporary name, and then replaces the current file if that is still the same.
  *
- *   pass: a page of the directory ──► up to ITEMS entries at once ──► next page
- *     └── again if something arrived meanwhile; then a look every LOOK_NS
- *
- * Several gateways may do so at once: what is gone already is no error.
+ * Only entries of the directory that the user's path leads to are found, so nothing from outside the home directory is shown or restored.
  */
-#include "gateway/files/trash.h"
-
 #include <inttypes.h>
 #include <stdio.h>
-#include <string.h>
-#include <sys/stat.h>
 
-#include "common/base/log.h"
-#include "gateway/files/discard.h"
+#include "common/base/json_any.h"
+#include "gateway/http/flags.h"
+#include "gateway/upload/upload.h"
 
-#define ITEMS 4 /* entries being deleted at once */
-#define PAGE 64
-#define LOOK_NS (600 * NS_PER_S)
-#define RETRY_NS (30 * NS_PER_S) /* when servers did not answer */
-#define KEEP "new-"              /* in front of names of what is being built */
-#define KEEP_NS (UINT64_C(86400) * NS_PER_S)
+#define PAGE 500u
 
-static char own_dir[] = PATH_OWN, own_trash[] = "trash";
-static char *const own_names[] = {own_dir, own_trash};
+/* ---- listing ---- */
 
-/* ---- into it ---- */
-
-static void new_name(struct files *f, const char *prefix, char out[TRASH_NAME_SIZE])
+/* "by" is for people. The client's name is known only while its session lasts. */
+static void add_deleter(json_t *j, const struct trash_item *it)
 {
-    snprintf(out, TRASH_NAME_SIZE, "%s%016" PRIx64 "%016" PRIx64, prefix, env_random(f->env), env_random(f->env));
-}
+    const struct deleter *d = &it->deleter;
+    char *text;
 
-void trash_name(struct files *f, char out[TRASH_NAME_SIZE])
-{
-    new_name(f, "", out);
-}
-
-static void on_put(void *arg, int status)
-{
-    struct bin *b = arg;
-
-    b->done(b, status);
-}
-
-static void on_trash(struct walk *w, int status)
-{
-    struct bin *b = container_of(w, struct bin, trash);
-
-    b->done(b, status);
-}
-
-void bin_reserve(struct bin *b)
-{
-    new_name(b->f, KEEP, b->name);
-    b->trash = (struct walk){.f = b->f, .names = own_names, .n = ARRAY_SIZE(own_names), .make = true, .own_mode = 0700, .done = on_trash};
-    walk_start(&b->trash, NULL);
-}
-
-void bin_discard(struct bin *b)
-{
-    char kept[TRASH_NAME_SIZE];
-
-    memcpy(kept, b->name, sizeof kept);
-    new_name(b->f, "", b->name);
-    (void)tc_rename(b->f->client, b->trash.facts.ino, kept, b->trash.facts.ino, b->name, RENAME_NOREPLACE, on_put, b);
-}
-
-void bin_drop(struct bin *b)
-{
-    walk_drop(&b->trash);
-}
-
-/* ---- out of it ---- */
-
-struct removal {
-    struct emptying *e; /* NULL: free */
-    char name[PATH_NAME_MAX + 1];
-    struct discard discard;
-};
-
-struct emptying {
-    struct files *f;
-    struct walk trash;
-    char (*items)[PATH_NAME_MAX + 1];
-    unsigned n, at, running;
-    uint64_t cookie;
-    bool eof;
-    bool again; /* something arrived during this pass */
-    int status; /* the first failure */
-    struct removal removals[ITEMS];
-};
-
-static void item_next(struct emptying *e);
-
-static void item_end(struct removal *r, int status)
-{
-    struct emptying *e = r->e;
-
-    if (status < 0 && e->status == 0)
-        e->status = status;
-    *r = (struct removal){0};
-    e->running--;
-    item_next(e);
-}
-
-static void on_discarded(struct discard *d, int status)
-{
-    struct removal *r = container_of(d, struct removal, discard);
-
-    /* Gateways of earlier releases moved such trees here. They stay for the operator, and must not hold up the other entries. */
-    if (status == -DISCARD_SNAPSHOTS)
-        LOG_WARN("gateway", "a deleted directory still has snapshots; move it back or delete them", "path=/" PATH_OWN "/trash/%s", r->name);
-    item_end(r, status == -TC_E_NOENT || status == -DISCARD_SNAPSHOTS ? 0 : status);
-}
-
-static bool kept(const struct removal *r, const struct attr *a)
-{
-    return strncmp(r->name, KEEP, strlen(KEEP)) == 0 && a->mtime + KEEP_NS > env_realtime(r->e->f->env);
-}
-
-static void on_item(void *arg, int status, const struct tc_entry *entry)
-{
-    struct removal *r = arg;
-
-    if (status == 0 && entry->ino)
-        tc_forget(r->e->f->client, entry->ino, 1);
-    if (status < 0 || !entry->ino || kept(r, &entry->attr)) {
-        item_end(r, status == -TC_E_NOENT ? 0 : status);
-        return;
-    }
-    r->discard = (struct discard){.f = r->e->f, .dir = r->e->trash.facts.ino, .name = r->name, .done = on_discarded};
-    discard_start(&r->discard);
-}
-
-static void finish(struct emptying *e)
-{
-    struct files *f = e->f;
-
-    if (e->status < 0 && !f->leaving)
-        LOG_WARN("gateway", "cannot clean up the gateway's temporary files yet", "error=%s", tc_error_name(e->status));
-    walk_drop(&e->trash);
-    free(e->items);
-    f->emptying = NULL;
-    f->n_ops--;
-    if (!f->leaving)
-        env_timer_set(f->env, &f->empty_again, env_now(f->env) + (e->status < 0 ? RETRY_NS : LOOK_NS));
-    free(e);
-}
-
-static void on_page(void *arg, int status, const struct tc_dirent *entries, unsigned n, bool eof)
-{
-    struct emptying *e = arg;
-
-    e->n = e->at = 0;
-    for (unsigned i = 0; status == 0 && i < n; i++) {
-        char *name = e->items[e->n];
-
-        e->cookie = entries[i].cookie;
-        if (entries[i].name.n > PATH_NAME_MAX)
-            continue;
-        memcpy(name, entries[i].name.p, entries[i].name.n);
-        name[entries[i].name.n] = '\0';
-        e->n += strcmp(name, ".") != 0 && strcmp(name, "..") != 0;
-    }
-    e->eof = eof || n == 0;
-    if (status < 0)
-        e->status = status;
-    item_next(e);
-}
-
-static void page_read(struct emptying *e)
-{
-    (void)tc_readdir(e->f->client, e->trash.facts.ino, e->cookie, PAGE, false, on_page, e);
-}
-
-static void item_next(struct emptying *e)
-{
-    for (unsigned i = 0; i < ITEMS && e->at < e->n && e->status == 0 && !e->f->leaving; i++) {
-        struct removal *r = &e->removals[i];
-
-        if (r->e)
-            continue;
-        r->e = e;
-        memcpy(r->name, e->items[e->at++], sizeof r->name);
-        e->running++;
-        (void)tc_lookup(e->f->client, e->trash.facts.ino, r->name, on_item, r);
-    }
-    if (e->running > 0)
-        return;
-    if (e->status < 0 || e->f->leaving) {
-        finish(e);
-    } else if (!e->eof) {
-        page_read(e);
-    } else if (e->again) {
-        e->again = false;
-        e->cookie = 0;
-        page_read(e);
-    } else {
-        finish(e);
+    if (d->user.n) {
+        json_object_set_new(j, "by", json_any(d->user.p, d->user.n));
+        json_object_set_new(j, "by_user", json_any(d->user.p, d->user.n));
+    } else if (it->has_deleter) {
+        text = tc_asprintf("uid %" PRIu32 "%s%.*s", d->uid, it->by.n ? " on " : "", (int)it->by.n, it->by.n ? it->by.p : "");
+        json_object_set_new(j, "by", json_name(text));
+        json_object_set_new(j, "by_uid", json_integer(d->uid));
+        free(text);
+    } else if (it->by.n) {
+        json_object_set_new(j, "by", json_any(it->by.p, it->by.n));
     }
 }
 
-static void on_made(void *arg, int status, const struct tc_entry *entry)
+static json_t *item_json(const struct path *path, uint64_t dir, const struct trash_item *it)
 {
-    struct emptying *e = arg;
+    char *below = tc_asprintf("%.*s%s%.*s", (int)it->path.n, it->path.p ? it->path.p : "", it->path.n ? "/" : "", (int)it->name.n,
+                              it->name.p);
+    const char *why;
+    char id[24], *href;
+    struct path p = path_copy(path);
+    json_t *j = NULL;
 
-    if (status == 0)
-        tc_forget(e->f->client, entry->ino, 1);
-    finish(e);
-}
-
-static void on_walked(struct walk *w, int status)
-{
-    struct emptying *e = container_of(w, struct emptying, trash);
-    const struct tc_cred cred = {0};
-
-    if (status == -TC_E_NOENT && w->at == 1) { /* made in time: when disks are full nothing new is, but things must be removed */
-        (void)tc_make(e->f->client, w->facts.ino, own_trash, S_IFDIR | 0700, 0, NULL, &cred, true, on_made, e);
-        return;
+    snprintf(id, sizeof id, "%" PRIu64, it->id);
+    if (path_extend(&p, below, &why) && p.n > path->n && !pathfs_is_private(dir, p.names[path->n])) {
+        href = path_href(&p, NULL, false);
+        j = json_pack("{s:o, s:s, s:s, s:s, s:I, s:I, s:o, s:o}", "name", json_name(below), "href", href, "id", id, "type",
+                      files_type_name(it->mode), "size", (json_int_t)it->bytes, "files", (json_int_t)it->files, "removed",
+                      json_time(it->removed), "until", json_time(it->until));
+        add_deleter(j, it);
+        free(href);
     }
-    if (status < 0) {
-        e->status = status == -TC_E_NOENT ? 0 : status;
-        finish(e);
-        return;
+    path_fini(&p);
+    free(below);
+    return j;
+}
+
+int files_list_trash(struct request *rq, const struct path *path, const struct node *dir)
+{
+    const char *after = exchange_argument(rq->x, "after");
+    struct trash_list_req req = {.dir = dir->ino, .max = PAGE};
+    json_t *entries = request_own_json(rq, json_array());
+    size_t mark = fiber_mark(rq->f);
+    struct trash_list_res res;
+
+    if (after && sscanf(after, "%" SCNu64 ".%" SCNu64, &req.after, &req.after_id) != 2)
+        return exchange_error(rq->x, 400, "bad_after", "use the value of next from the previous page",
+                              "the parameter ?after has an invalid value");
+    do {
+        int r = pathfs_trash_list(rq->f, &req, &res);
+
+        if (r < 0)
+            return r;
+        for (uint32_t i = 0; i < res.items.n; i++) {
+            json_t *j = item_json(path, dir->ino, &res.items.items[i]);
+
+            if (j)
+                json_array_append_new(entries, j);
+        }
+        req.after = res.after;
+        req.after_id = res.after_id;
+        fiber_release(rq->f, mark);
+    } while (!res.eof && json_array_size(entries) < PAGE);
+    exchange_json(rq->x, 200, json_pack("{s:o, s:I, s:O, s:o}", "path", files_path_json(path), "keep_seconds", (json_int_t)res.keep,
+                                        "entries", entries, "next",
+                                        res.eof ? json_null() : json_sprintf("%" PRIu64 ".%" PRIu64, res.after, res.after_id)));
+    return 0;
+}
+
+/* ---- restoring ---- */
+
+/* The last entry of a name is the newest. Leaves @id at 0, which no entry has, if there is none. */
+static int find_newest(struct fiber *f, struct pathfs_name at, uint64_t *id)
+{
+    struct trash_list_req req = {.dir = at.dir, .here = true, .name = wire_str_of(at.name), .max = PAGE};
+    size_t mark = fiber_mark(f);
+    struct trash_list_res res;
+    int r;
+
+    do {
+        r = pathfs_trash_list(f, &req, &res);
+        if (r == 0 && res.items.n > 0)
+            *id = res.items.items[res.items.n - 1].id;
+        req.after_id = res.after_id;
+        fiber_release(f, mark);
+    } while (r == 0 && !res.eof);
+    return r;
+}
+
+/* Restores the entry that was deleted from @at as @name. From then on the request is completed even if its client leaves. */
+static int restore(struct request *rq, struct pathfs_name at, const char *name)
+{
+    struct trash_req req = {.op = TRASH_RESTORE, .id = flag_restore_id(rq->x), .dir = at.dir, .to = at.dir, .name = wire_str_of(name)};
+    size_t mark = fiber_mark(rq->f);
+    int r = req.id ? 0 : find_newest(rq->f, at, &req.id);
+
+    if (r < 0)
+        return r;
+    rq->f->shielded = !fiber_cancelled(rq->f);
+    for (bool more = true; r == 0 && more; fiber_release(rq->f, mark)) {
+        struct trash_res res = {0};
+
+        r = pathfs_trash(rq->f, req, (struct pathfs_user){0}, &res);
+        more = res.more;
     }
-    e->items = tc_calloc(PAGE, sizeof *e->items);
-    page_read(e);
+    if (r == -TC_E_NOENT)
+        return exchange_error(rq->x, 404, "not_removed", "list the directory with ?removed to see its trash",
+                              "there is no file or directory with this name in the trash");
+    if (r == -TC_E_EXIST)
+        return exchange_error(rq->x, 409, "exists", "rename the existing file first",
+                              "a file or directory with this name already exists; nothing was restored");
+    return r;
 }
 
-static void on_again(struct env_timer *t)
+/* The target is compared here as well as at the rename, because an older leader ignores the rename's condition. */
+static int restore_over(struct request *rq, struct pathfs_name at)
 {
-    trash_empty(container_of(t, struct files, empty_again));
+    char beside[40];
+    struct node target, now;
+    int r = pathfs_probe(rq->f, 0, at.dir, at.name, &target);
+
+    snprintf(beside, sizeof beside, ".tercet-restored-%016" PRIx64, env_random(rq->files->fs.env));
+    r = r < 0 ? r : upload_check_target(rq->x, &target);
+    r = r < 0 ? r : restore(rq, at, beside);
+    if (r < 0)
+        return r;
+    at.expect = node_expected(&target);
+    r = pathfs_probe(rq->f, 0, at.dir, at.name, &now);
+    if (r == 0 && (now.ino != target.ino || now.size != target.size || now.ctime != target.ctime))
+        r = -TC_E_CHANGED;
+    if (r == 0)
+        r = pathfs_rename(rq->f, (struct pathfs_name){.dir = at.dir, .name = beside}, at, now.ino ? 0 : RENAME_NOREPLACE, files_user(rq));
+    if (r < 0)
+        return exchange_error(rq->x, 409, "beside", "rename the restored file",
+                              "the file could not replace the current one and was restored as %s", beside);
+    exchange_empty(rq->x, 204);
+    return 0;
 }
 
-void trash_empty(struct files *f)
+int files_restore_deleted(struct request *rq, const struct path *path)
 {
-    struct emptying *e = f->emptying;
+    struct pathfs_path p;
+    int r = files_resolve(rq, path, PATHFS_PARENT, &p);
 
-    if (f->leaving)
-        return;
-    if (e) {
-        e->again = true;
-        return;
-    }
-    f->empty_again.fn = on_again;
-    env_timer_cancel(f->env, &f->empty_again);
-    e = f->emptying = tc_calloc(1, sizeof *e);
-    e->f = f;
-    e->trash = (struct walk){.f = f, .names = own_names, .n = ARRAY_SIZE(own_names), .done = on_walked};
-    f->n_ops++;
-    walk_start(&e->trash, NULL);
-}
-
-void trash_stop(struct files *f)
-{
-    f->leaving = true;
-    env_timer_cancel(f->env, &f->empty_again);
+    if (r == -TC_E_NOENT)
+        return exchange_error(rq->x, 409, "no_parent", "restore the parent directory first", "the parent directory no longer exists");
+    if (r == 0 && flag_is_set(rq->x, "over"))
+        return restore_over(rq, pathfs_last(&p));
+    r = r < 0 ? r : change_check(rq->x, &(struct node){0}); /* It succeeds only if the name is free. */
+    r = r < 0 ? r : restore(rq, pathfs_last(&p), p.name);
+    if (r == 0)
+        exchange_json(rq->x, 201, json_pack("{s:s}", "href", (const char *)fiber_own(rq->f, path_href(path, NULL, false))));
+    return r;
 }

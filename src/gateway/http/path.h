@@ -5,7 +5,6 @@
 #include "common/base/base.h"
 
 #define PATH_NAME_MAX 255
-#define PATH_OWN ".tercet" /* in the root: uploads under way */
 
 /* From the root down. A name is any bytes but NUL and "/", UTF-8 or not. */
 struct path {

@@ -1,129 +1,151 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * /uploads: tus 1.0, uploads that go on where they broke off, at any gateway.
+ * /uploads: tus 1.0, the protocol for uploads that resume where they broke off, at any gateway.
  *
- *   POST ──► hidden file ID ──► state in ID.tus ──► 201 ─┐
- *   PATCH, HEAD, DELETE ──► ID.tus locked ──► its state ─┴► body ... ──► sync ──► state ──► all there? its name ──► answer
+ *   POST ──► temporary file ID ──► state in ID.tus ────────┐
+ *   PATCH, HEAD, DELETE ──► lock ID.tus ──► read the state ┴► body ──► sync ──► save the state ──► publish if complete ──► response
  *
- * The state is an attribute of a file of its own. Its offset moves only behind a sync, so what it says is durable; a dead gateway's
- * data may go further, with gaps, and is cut there. That file outlives the hidden one: a client that has missed the last answer
- * learns from it that all is done. upload_sweep() removes both a day after the last change.
+ * The state is an extended attribute of a file of its own. Its offset advances only after a sync, so the data up to it is durable. A dead
+ * gateway's data may go further, with gaps, and is truncated there. That file outlives the temporary one, so a client that has missed the
+ * last response learns from it that the upload is complete. cleanup_uploads() deletes both a day after the last change.
  *
- * Whoever writes has a lock, which ends with his session. One who has not noticed that yet can save nothing any more: the
- * attribute with his state is gone, as his successor has written the next. A client that comes again takes the upload from its
- * own old connection: here at once, at another gateway when that has heard nothing for IDLE_NS. What has come by then is kept.
+ * A writer holds a lock, which ends with its session. A writer that has not noticed that yet cannot save anything any more, because its
+ * successor has written the state under the next number and deleted the previous attribute. A client that reconnects takes the upload from
+ * its own old connection: at once on the same gateway, and otherwise when that has received nothing for IDLE_NS. What has arrived is kept.
  */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/stat.h>
 #include <sys/xattr.h>
+#include <utlist.h>
 
 #include "gateway/gateway.h"
-#include "gateway/http/conditions.h"
-#include "gateway/upload/tus_int.h"
-#include "namespace/expect.h"
+#include "gateway/upload/tus.h"
+#include "gateway/upload/upload.h"
 
 #define VERSION "1.0.0"
 #define EXTENSIONS "creation,creation-with-upload,termination,expiration"
 #define PART_TYPE "application/offset+octet-stream"
-#define SAVE_EACH (UINT64_C(32) << 20) /* so much is sent again at most after a gateway died */
+#define SAVE_EACH (UINT64_C(32) << 20) /* At most so much is sent again after a gateway has died. */
 #define IDLE_NS (15 * NS_PER_S)        /* below the client's deadline, for which others wait for the lock */
 
-/* ---- the end ---- */
+#define STATE_PREFIX "user.tercet.upload." /* followed by the number of the writer's turn */
+#define TUS_ID_LEN 32
 
-static void tus_free(struct tus *t)
+enum tus_what { TUS_CREATE, TUS_LOOK, TUS_APPEND, TUS_END };
+
+struct tus {
+    struct request *rq;
+    struct tus *prev, *next; /* in files->tus */
+    enum tus_what what;
+    char id[TUS_ID_LEN + 1], info_name[TUS_ID_LEN + 5];
+
+    uint64_t dir, info_ino;
+    struct tc_file *info;
+    struct tus_state state;
+    uint64_t turn;
+    struct path path;
+    struct pathfs_temp *temp;
+};
+
+static void tus_fini(struct fiber *f TC_UNUSED, void *arg)
 {
-    *t->at = t->next;
-    if (t->next)
-        t->next->at = t->at;
-    user_unref(t->user);
+    struct tus *t = arg;
+
+    DL_DELETE(t->rq->files->tus, t);
     path_fini(&t->path);
     tus_state_fini(&t->state);
-    free(t);
 }
 
-static void let_go(struct tus *t)
-{
-    if (t->info)
-        tc_release(t->f->client, TAKE(t->info));
-    if (t->info_ino)
-        tc_forget(t->f->client, t->info_ino, 1);
-    walk_drop(&t->own);
-    walk_drop(&t->target);
-    t->f->n_ops--;
-    t->closed = true;
-    if (!t->x)
-        tus_free(t);
-}
-
-static void on_unlocked(void *arg, int status TC_UNUSED)
-{
-    let_go(arg);
-}
-
-static void unlock(struct tus *t)
-{
-    struct file_lock l = {.owner = (uintptr_t)t, .end = LOCK_END, .family = LOCK_FLOCK, .type = LOCK_UNLOCK};
-
-    if (t->locked)
-        (void)tc_lock(t->f->client, t->info, &l, false, on_unlocked, t);
-    else
-        let_go(t);
-}
-
-static void on_info_removed(void *arg, int status TC_UNUSED)
-{
-    unlock(arg);
-}
-
-void tus_end(struct tus *t)
-{
-    env_timer_cancel(t->f->env, &t->idle);
-    t->busy = true;
-    if (t->hidden) {
-        hidden_keep(t->hidden, !t->fresh);
-        hidden_drop(TAKE(t->hidden));
-    }
-    if (t->fresh && t->info_ino)
-        (void)tc_unlink(t->f->client, t->own.facts.ino, t->info_name, false, on_info_removed, t);
-    else
-        unlock(t);
-}
-
-struct exchange *tus_asker(struct tus *t)
-{
-    if (!t->x || t->answered)
-        return NULL;
-    t->answered = true;
-    return t->x;
-}
-
-static void fail(struct tus *t, int status)
-{
-    struct exchange *x = tus_asker(t);
-
-    if (x)
-        exchange_failed(x, status);
-    tus_end(t);
-}
-
-bool tus_goes_on(struct tus *t, int status)
-{
-    t->call = NULL;
-    if (t->x && !t->answered && status == 0)
-        return true;
-    fail(t, status);
-    return false;
-}
-
-void tus_set_names(struct tus *t, const char *id)
+static void set_names(struct tus *t, const char *id)
 {
     snprintf(t->id, sizeof t->id, "%.*s", TUS_ID_LEN, id);
     snprintf(t->info_name, sizeof t->info_name, "%s.tus", t->id);
 }
 
-/* ---- answers ---- */
+static bool set_path(struct tus *t, const char **ret_why)
+{
+    char *path = tus_metadata_get(t->state.metadata, "path");
+
+    path = fiber_own(t->rq->f, path ? path : tus_metadata_get(t->state.metadata, "filename"));
+    return path_extend(&t->path, path ? path : "", ret_why);
+}
+
+static int unlink_file(const struct tus *t, const char *name)
+{
+    return pathfs_unlink(t->rq->f, (struct pathfs_name){.dir = t->dir, .name = name}, false, (struct pathfs_user){0});
+}
+
+/* ---- the state ---- */
+
+static const char *state_name(const struct tus *t, uint64_t turn)
+{
+    return fiber_own(t->rq->f, tc_asprintf(STATE_PREFIX "%" PRIu64, turn));
+}
+
+static int write_state(const struct tus *t, uint64_t turn, uint32_t flags)
+{
+    struct fiber *f = t->rq->f;
+    size_t mark = fiber_mark(f);
+    int r = pathfs_setxattr(f, t->info_ino, state_name(t, turn), wire_str_of(fiber_own(f, tus_state_text(&t->state))), flags);
+
+    fiber_release(f, mark);
+    return r;
+}
+
+/* The state of the latest turn counts. An upload has none if its gateway died while creating it. */
+static int read_state(struct tus *t)
+{
+    struct wire_str names = {0}, text;
+    const char *why;
+    int r = pathfs_listxattr(t->rq->f, t->info_ino, &names);
+
+    for (size_t at = 0; at < names.n; at += strlen(names.p + at) + 1) {
+        if (strncmp(names.p + at, STATE_PREFIX, strlen(STATE_PREFIX)) == 0)
+            t->turn = MAX(t->turn, strtoull(names.p + at + strlen(STATE_PREFIX), NULL, 10));
+    }
+    r = r < 0 ? r : pathfs_getxattr(t->rq->f, t->info_ino, state_name(t, t->turn), &text);
+    if (r < 0)
+        return r == -TC_E_NODATA ? -TC_E_NOENT : r;
+    if (!tus_state_parse(text.p, text.n, &t->state) || !set_path(t, &why))
+        return -TC_E_IO;
+    return strcmp(t->state.user, exchange_user(t->rq->x)->name) == 0 ? 0 : -TC_E_NOENT;
+}
+
+static int set_lock(const struct tus *t, bool locked)
+{
+    const struct file_lock l = {.owner = (uintptr_t)t, .end = LOCK_END, .family = LOCK_FLOCK,
+                                .type = locked ? LOCK_EXCLUSIVE : LOCK_UNLOCK};
+
+    return PATHFS_CALL(t->rq->f, tc_lock, t->info, &l, locked, pathfs_on_status);
+}
+
+static void unlock(struct fiber *f TC_UNUSED, void *t)
+{
+    (void)set_lock(t, false);
+}
+
+static int lock_and_read_state(struct tus *t)
+{
+    struct fiber *f = t->rq->f;
+    struct node dir, info;
+    int r = pathfs_private_dir(f, PATHFS_TEMP_DIR, false, &dir);
+
+    r = r < 0 ? r : pathfs_lookup(f, 0, dir.ino, t->info_name, &info);
+    r = r < 0 ? r : pathfs_open(f, info.ino, TC_OPEN_READ | TC_OPEN_WRITE, &t->info, NULL);
+    if (r < 0)
+        return r;
+    t->dir = dir.ino;
+    t->info_ino = info.ino;
+    r = set_lock(t, true);
+    if (r == -TC_E_DEADLINE && !exchange_status(t->rq->x))
+        return exchange_error(t->rq->x, 423, "busy", "try again shortly", "another gateway is still writing this upload");
+    if (r == 0)
+        fiber_defer(f, unlock, t);
+    return r < 0 ? r : read_state(t);
+}
+
+/* ---- responses ---- */
 
 static void add_number(struct exchange *x, const char *name, uint64_t value)
 {
@@ -133,22 +155,27 @@ static void add_number(struct exchange *x, const char *name, uint64_t value)
     exchange_add(x, name, text);
 }
 
-void tus_succeed(struct tus *t)
+/* Whether the client can no longer learn the outcome, because it has left or has been told of an error. */
+static bool is_unheard(const struct tus *t)
 {
-    struct exchange *x = tus_asker(t);
-    char date[HTTP_DATE_SIZE], location[TUS_ID_LEN + 16];
+    return t->rq->abandoned || exchange_status(t->rq->x);
+}
 
-    if (!x)
-        return;
-    t->fresh = false;
+static int succeed(struct tus *t)
+{
+    struct exchange *x = t->rq->x;
+    char date[HTTP_DATE_SIZE];
+
+    if (is_unheard(t))
+        return 0;
     add_number(x, "Upload-Offset", t->state.offset);
     if (t->state.offset < t->state.length) {
-        http_date(env_realtime(t->f->env) + UPLOAD_KEPT_NS, date);
+        http_date(env_realtime(t->rq->files->fs.env) + UPLOAD_KEPT_NS, date);
         exchange_add(x, "Upload-Expires", date);
     }
     if (t->what == TUS_CREATE) {
-        snprintf(location, sizeof location, "/uploads/%s", t->id);
-        exchange_add(x, "Location", location);
+        t->temp->keep = true;
+        exchange_add(x, "Location", fiber_own(t->rq->f, tc_asprintf("/uploads/%s", t->id)));
     } else if (t->what == TUS_LOOK) {
         exchange_add(x, "Cache-Control", "no-store");
         add_number(x, "Upload-Length", t->state.length);
@@ -156,215 +183,237 @@ void tus_succeed(struct tus *t)
             exchange_add(x, "Upload-Metadata", t->state.metadata);
     }
     exchange_empty(x, t->what == TUS_CREATE ? 201 : t->what == TUS_LOOK ? 200 : 204);
+    return 0;
 }
 
-/* ---- its name ---- */
-
-static void on_placed(void *arg, int status)
+static int refuse_excess(const struct tus *t)
 {
-    struct tus *t = arg;
-
-    if (status < 0) { /* what came is kept: the next request tries again */
-        fail(t, status);
-        return;
-    }
-    tus_succeed(t);
-    tus_end(t);
+    return exchange_error(t->rq->x, 413, "too_long", "send no more than Upload-Length bytes",
+                          "the upload exceeds its declared length of %" PRIu64 " bytes", t->state.length);
 }
 
-static bool allowed(void *arg, const struct facts *target, struct expected *ret_expect)
-{
-    struct tus *t = arg;
-    const struct attr a = {.ino = target->ino, .size = target->size, .mtime = target->mtime, .ctime = target->ctime};
-    struct exchange *x;
-
-    *ret_expect = t->state.expect;
-    if (!expected_holds(&t->state.expect, target->ino ? &a : NULL)) {
-        fail(t, -TC_E_CHANGED);
-        return false;
-    }
-    if (!target->ino || (S_ISREG(target->mode) && !t->state.only_new))
-        return true;
-    x = tus_asker(t);
-    if (x && S_ISREG(target->mode))
-        exchange_error(x, 412, "exists", "DELETE the upload and start a new one", "a file with this name was created during the upload");
-    else if (x)
-        exchange_error(x, 409, "no_file", "rename the existing entry and try again, or DELETE the upload",
-                       "the destination exists and is not a regular file");
-    tus_end(t);
-    return false;
-}
-
-void tus_place(struct tus *t)
-{
-    char *type = tus_metadata_get(t->state.metadata, "filetype"), *mtime = tus_metadata_get(t->state.metadata, "mtime");
-    struct hidden_place p = {.user = t->user, .path = path_copy(&t->path), .allowed = allowed, .type = type};
-
-    if (t->x)
-        exchange_log_target(t->x, &t->path);
-    p.has_mtime = mtime && seconds_parse(mtime, &p.mtime);
-    hidden_place(t->hidden, &p, on_placed);
-    free(type);
-    free(mtime);
-}
-
-/* ---- the body ---- */
-
-static void on_saved(void *arg, int status)
-{
-    struct tus *t = arg;
-
-    t->call = NULL;
-    t->busy = false;
-    t->heard = env_now(t->f->env);
-    if (status < 0)
-        fail(t, status == -TC_E_NODATA ? -TC_E_LEASE_LOST : status); /* another one has taken it over */
-    else
-        tus_next(t);
-}
-
-void tus_state_name(const struct tus *t, char out[TUS_STATE_SIZE])
-{
-    snprintf(out, TUS_STATE_SIZE, TUS_STATE "%" PRIu64, t->turn);
-}
-
-static void on_synced(void *arg, int status)
-{
-    struct tus *t = arg;
-    char name[TUS_STATE_SIZE], *text;
-
-    if (status < 0) {
-        fail(t, status);
-        return;
-    }
-    t->state.offset = hidden_size(t->hidden);
-    text = tus_state_text(&t->state);
-    tus_state_name(t, name);
-    t->call = tc_setxattr(t->f->client, t->info_ino, name, text, strlen(text), XATTR_REPLACE, on_saved, t);
-    free(text);
-}
-
-static void save(struct tus *t)
-{
-    t->busy = true;
-    hidden_sync(t->hidden, on_synced);
-}
-
-void tus_next(struct tus *t)
-{
-    bool nobody = !t->x || t->answered;
-
-    if (nobody && t->fresh) {
-        tus_end(t);
-    } else if ((t->ended || nobody) && hidden_size(t->hidden) > t->state.offset) {
-        save(t);
-    } else if (t->state.offset == t->state.length) {
-        t->busy = true;
-        tus_place(t);
-    } else if (t->ended || nobody) {
-        tus_succeed(t);
-        tus_end(t);
-    } else {
-        exchange_go_on(t->x);
-    }
-}
-
-/* What is in flight before the body; NULL if nothing is, or only the hidden file is opened. */
-static struct tc_call *call_of(const struct tus *t)
-{
-    return t->call ? t->call : t->own.call ? t->own.call : t->target.call;
-}
-
-/* Nothing more is taken from this client; what came is kept. */
+/* Takes nothing more from this client. What has arrived is kept. */
 static void interrupt(struct tus *t, const char *why)
 {
-    struct exchange *x = tus_asker(t);
-
-    if (x)
-        exchange_error(x, 503, "interrupted", "read the offset with HEAD, and resume from there", "%s", why);
-    if (t->busy)
-        return;
-    if (t->body)
-        tus_next(t);
-    else if (call_of(t))
-        tc_client_cancel(t->f->client, call_of(t));
+    exchange_error(t->rq->x, 503, "interrupted", "read the offset with HEAD, and resume from there", "%s", why);
+    request_abandon(t->rq);
 }
 
-static void on_idle(struct env_timer *timer)
+/* ---- the data ---- */
+
+static int check_target(void *arg, const struct node *target, struct expected *ret_expect)
 {
-    struct tus *t = container_of(timer, struct tus, idle);
+    const struct tus *t = arg;
+    struct exchange *x = t->rq->x;
 
-    if (env_now(t->f->env) >= t->heard + IDLE_NS && !t->busy)
-        interrupt(t, "the upload timed out because no data arrived");
-    else
-        env_timer_set(t->f->env, timer, t->heard + IDLE_NS > env_now(t->f->env) ? t->heard + IDLE_NS : env_now(t->f->env) + IDLE_NS);
-}
-
-static size_t on_body(void *op, const void *data, size_t len)
-{
-    struct tus *t = op;
-    uint64_t size, save_at;
-    size_t taken;
-
-    if (t->busy)
+    *ret_expect = t->state.expect;
+    if (!node_satisfies(target, &t->state.expect))
+        return -TC_E_CHANGED;
+    if (!target->ino || (S_ISREG(target->mode) && !t->state.only_new))
         return 0;
-    size = hidden_size(t->hidden);
-    save_at = (size / SAVE_EACH + 1) * SAVE_EACH;
-    if (len > t->state.length - size) {
-        exchange_error(tus_asker(t), 413, "too_long", "send no more than Upload-Length bytes",
-                       "the upload exceeds its declared length of %" PRIu64 " bytes",
-                       t->state.length);
-        tus_next(t);
-        return len;
+    if (is_unheard(t))
+        return -TC_E_EXIST;
+    if (S_ISREG(target->mode))
+        return exchange_error(x, 412, "exists", "DELETE the upload and start a new one",
+                              "a file with this name was created during the upload");
+    return exchange_error(x, 409, "no_file", "rename the existing entry and try again, or DELETE the upload",
+                          "the destination exists and is not a regular file");
+}
+
+/* After a failure the data is kept, and the next request tries again. */
+static int publish(struct tus *t)
+{
+    struct fiber *f = t->rq->f;
+    const char *type = fiber_own(f, tus_metadata_get(t->state.metadata, "filetype"));
+    const char *text = fiber_own(f, tus_metadata_get(t->state.metadata, "mtime"));
+    uint64_t mtime;
+    struct pathfs_publication p = {.check = check_target, .arg = t, .mtime = text && seconds_parse(text, &mtime) ? &mtime : NULL};
+
+    exchange_log_target(t->rq->x, &t->path);
+    return upload_publish(t->rq, t->temp, &t->path, type, &p);
+}
+
+static int save(struct tus *t, struct pathfs_writer *w)
+{
+    int r = pathfs_writer_sync(w);
+
+    if (r < 0)
+        return r;
+    t->state.offset = pathfs_writer_end(w);
+    r = write_state(t, t->turn, XATTR_REPLACE);
+    return r == -TC_E_NODATA ? -TC_E_LEASE_LOST : r; /* Another gateway has taken the upload over. */
+}
+
+/* Writes the body until it ends or breaks off. Only a failure of the filesystem is an error. */
+static int receive(struct tus *t, struct pathfs_writer *w)
+{
+    int r = 0;
+
+    while (r == 0 && !is_unheard(t)) {
+        uint64_t size = pathfs_writer_end(w), until_save = SAVE_EACH - size % SAVE_EACH;
+        const char *data;
+        ssize_t n = request_read(t->rq, (size_t)until_save, env_now(t->rq->files->fs.env) + IDLE_NS, &data);
+
+        if (n == -TC_E_TIMEDOUT)
+            interrupt(t, "the upload timed out because no data arrived");
+        else if (n > 0 && (uint64_t)n > t->state.length - size)
+            (void)refuse_excess(t);
+        if (n <= 0 || is_unheard(t))
+            break;
+        pathfs_writer_add(w, data, (size_t)n);
+        r = (uint64_t)n == until_save ? save(t, w) : pathfs_writer_wait(w);
     }
-    t->heard = env_now(t->f->env);
-    taken = hidden_write(t->hidden, data, (size_t)MIN(len, save_at - size));
-    if (hidden_size(t->hidden) == save_at)
-        save(t);
-    return taken;
+    return r;
 }
 
-static void on_body_end(void *op)
+/* What has arrived is saved and published even if the client has left, unless it has never learned the upload's name. */
+static int transfer(struct tus *t, bool takes_body)
 {
-    struct tus *t = op;
+    struct pathfs_writer *w = upload_writer(t->rq->f, t->temp, t->state.offset, t->state.length - t->state.offset);
+    int r;
 
-    t->ended = true;
-    if (!t->busy)
-        tus_next(t);
+    t->rq->f->shielded = true;
+    r = takes_body ? receive(t, w) : 0;
+    if (r < 0 || (t->what == TUS_CREATE && is_unheard(t)))
+        return r;
+    if (pathfs_writer_end(w) > t->state.offset)
+        r = save(t, w);
+    if (r == 0 && t->state.offset == t->state.length)
+        r = publish(t);
+    return r < 0 ? r : succeed(t);
 }
 
-void tus_on_room(void *arg, int status)
+/* ---- the methods ---- */
+
+static int read_creation(struct tus *t)
 {
-    struct tus *t = arg;
+    struct exchange *x = t->rq->x;
+    const char *metadata = exchange_header(x, "Upload-Metadata"), *none = exchange_header(x, "If-None-Match"), *why;
+    uint64_t length;
 
-    t->heard = env_now(t->f->env);
-    if (status < 0)
-        fail(t, status);
-    else if (t->x)
-        exchange_go_on(t->x);
+    if (exchange_header(x, "Upload-Defer-Length"))
+        return exchange_error(x, 400, "no_length", "send the Upload-Length header", "uploads with a deferred length are not supported");
+    if (!tus_number(exchange_header(x, "Upload-Length"), &length))
+        return exchange_error(x, 400, "no_length", "send the file's size in bytes as Upload-Length",
+                              "the Upload-Length header is missing or is not a number");
+    if (metadata && !tus_metadata_good(metadata))
+        return exchange_error(x, 400, "bad_metadata", "send comma-separated pairs of a key and a base64 value",
+                              "the Upload-Metadata header is malformed");
+    t->state = (struct tus_state){.length = length, .only_new = none && etag_any(none), .user = tc_strdup(exchange_user(x)->name),
+                                  .metadata = tc_strdup(metadata ? metadata : "")};
+    if (!set_path(t, &why))
+        return exchange_error(x, 400, "bad_name", "set path or filename in Upload-Metadata",
+                              "the upload has no valid destination: %s", why);
+    if (upload_length(x) > length)
+        return exchange_error(x, 413, "too_long", "send no more than Upload-Length bytes", "the request body is longer than Upload-Length");
+    return upload_check_size(t->rq, length);
 }
 
-void tus_take_body(struct tus *t)
+static void unlink_unless_announced(struct fiber *f TC_UNUSED, void *arg)
 {
-    t->body = true;
-    t->heard = env_now(t->f->env);
-    env_timer_set(t->f->env, &t->idle, t->heard + IDLE_NS);
-    exchange_take_body(t->x);
+    const struct tus *t = arg;
+
+    if (exchange_status(t->rq->x) != 201)
+        (void)unlink_file(t, t->info_name);
 }
 
-static void on_over(void *op)
+static int create(struct tus *t)
 {
-    struct tus *t = op;
-    t->x = NULL;
-    if (t->closed)
-        tus_free(t);
-    else if (t->body && !t->busy)
-        tus_next(t);
-    else if (!t->body && !t->busy && call_of(t))
-        tc_client_cancel(t->f->client, call_of(t));
+    struct request *rq = t->rq;
+    struct node target, info;
+    int r = read_creation(t);
+
+    r = r < 0 ? r : upload_find_target(rq, &t->path, &target);
+    r = r < 0 ? r : upload_check_target(rq->x, &target);
+    r = r < 0 ? r : pathfs_temp_create(rq->f, t->state.length, &t->temp);
+    if (r < 0)
+        return r;
+    t->state.expect = change_expects(rq->x, &target);
+    t->dir = t->temp->dir;
+    set_names(t, t->temp->name);
+    r = pathfs_make(rq->f, t->dir, t->info_name, S_IFREG | 0600, NULL, (struct tc_cred){0}, &info);
+    if (r < 0)
+        return r;
+    t->info_ino = info.ino;
+    fiber_defer(rq->f, unlink_unless_announced, t);
+    r = write_state(t, 0, 0);
+    return r < 0 ? r : transfer(t, true);
 }
 
-/* ---- requests ---- */
+/* A complete upload still has its temporary file if a gateway died just before publishing it. */
+static int reopen(struct tus *t)
+{
+    bool complete = t->state.offset == t->state.length;
+    int r = pathfs_temp_open(t->rq->f, t->dir, t->id, t->state.offset, &t->temp);
+
+    return r == -TC_E_NOENT && complete ? succeed(t) : r < 0 ? r : transfer(t, !complete);
+}
+
+static int append(struct tus *t)
+{
+    struct exchange *x = t->rq->x;
+    uint64_t offset = 0;
+    int r;
+
+    if (!tus_number(exchange_header(x, "Upload-Offset"), &offset) || offset != t->state.offset)
+        return exchange_error(x, 409, "offset", "read the offset with HEAD, and resume from there",
+                              "wrong offset; the upload is at byte %" PRIu64, t->state.offset);
+    if (upload_length(x) > t->state.length - offset)
+        return refuse_excess(t);
+    r = write_state(t, t->turn + 1, 0);
+    r = r < 0 ? r : PATHFS_CALL(t->rq->f, tc_removexattr, t->info_ino, state_name(t, t->turn), pathfs_on_status);
+    t->turn++;
+    return r < 0 && r != -TC_E_NODATA ? r : reopen(t);
+}
+
+static int terminate(const struct tus *t)
+{
+    int r = unlink_file(t, t->info_name);
+
+    if (r < 0)
+        return r;
+    r = unlink_file(t, t->id);
+    if (r < 0 && r != -TC_E_NOENT)
+        return r;
+    exchange_empty(t->rq->x, 204);
+    return 0;
+}
+
+/* An earlier PATCH of the same upload comes from the same client, before its connection broke. */
+static void interrupt_earlier(const struct tus *t)
+{
+    for (struct tus *other = t->rq->files->tus; other;) {
+        if (other != t && strcmp(other->id, t->id) == 0 && other->what == TUS_APPEND && !other->rq->body_ended && !is_unheard(other)) {
+            interrupt(other, "the upload was resumed by another request");
+            other = t->rq->files->tus; /* The interrupted request may have ended already. */
+        } else {
+            other = other->next;
+        }
+    }
+}
+
+/* The argument is a struct tus in which only `what` and `id` are set. */
+static int serve(struct request *rq)
+{
+    const struct tus *asked = rq->arg;
+    struct tus *t = fiber_alloc(rq->f, sizeof *t, tus_fini);
+    int r;
+
+    *t = (struct tus){.rq = rq, .what = asked->what};
+    set_names(t, asked->id);
+    DL_APPEND(rq->files->tus, t);
+    if (t->what == TUS_CREATE)
+        return create(t);
+    interrupt_earlier(t);
+    r = lock_and_read_state(t);
+    if (r < 0 || is_unheard(t))
+        return r;
+    if (t->what == TUS_LOOK)
+        return t->state.offset == t->state.length ? reopen(t) : succeed(t);
+    return t->what == TUS_APPEND ? append(t) : terminate(t);
+}
+
+/* ---- routes ---- */
 
 static bool read_id(const char *path, char id[TUS_ID_LEN + 1])
 {
@@ -375,31 +424,6 @@ static bool read_id(const char *path, char id[TUS_ID_LEN + 1])
         return false;
     memcpy(id, s, TUS_ID_LEN + 1);
     return true;
-}
-
-static void start(struct files *f, struct exchange *x, enum tus_what what, const char *id)
-{
-    static const struct exchange_ops ops = {.body = on_body, .body_end = on_body_end, .over = on_over};
-    struct tus *t = tc_calloc(1, sizeof *t);
-
-    *t = (struct tus){.f = f, .x = x, .user = user_ref(exchange_user(x)), .what = what, .fresh = what == TUS_CREATE, .idle.fn = on_idle,
-                      .next = f->tus, .at = &f->tus};
-    if (t->next)
-        t->next->at = &t->next;
-    f->tus = t;
-    f->n_ops++;
-    exchange_own(x, &ops, t);
-    if (what == TUS_CREATE) {
-        tus_create(t);
-        return;
-    }
-    tus_set_names(t, id);
-    for (struct tus *o = t->next, *following; o; o = following) { /* the same client, before its connection broke */
-        following = o->next;
-        if (strcmp(o->id, id) == 0 && o->what == TUS_APPEND && !o->ended && !o->answered)
-            interrupt(o, "the upload was resumed by another request");
-    }
-    tus_open(t);
 }
 
 void tus_mark(struct exchange *x, const struct exchange_request *req)
@@ -432,7 +456,7 @@ static void request(struct gateway *g, struct exchange *x, const struct exchange
         enum tus_what what;
     } known[] = {{"POST", TUS_CREATE}, {"HEAD", TUS_LOOK}, {"GET", TUS_LOOK}, {"PATCH", TUS_APPEND}, {"DELETE", TUS_END}};
     const char *method = method_of(x, req), *version = exchange_header(x, "Tus-Resumable"), *type = exchange_header(x, "Content-Type");
-    char id[TUS_ID_LEN + 1] = "";
+    struct tus asked = {0};
     bool endpoint = strcmp(req->path, "/uploads") == 0 || strcmp(req->path, "/uploads/") == 0;
     size_t i = 0;
 
@@ -444,14 +468,15 @@ static void request(struct gateway *g, struct exchange *x, const struct exchange
     } else if (i == ARRAY_SIZE(known) || (known[i].what == TUS_CREATE) != endpoint) {
         exchange_error(x, 405, "bad_method", "start an upload with POST /uploads, then use HEAD, PATCH or DELETE on its Location",
                        "the method %s is not allowed for this path", method);
-    } else if (known[i].what != TUS_CREATE && !read_id(req->path, id)) {
+    } else if (known[i].what != TUS_CREATE && !read_id(req->path, asked.id)) {
         exchange_error(x, 404, "not_found", "start it again with POST /uploads", "the upload does not exist or has expired");
     } else if ((known[i].what == TUS_APPEND || (known[i].what == TUS_CREATE && exchange_has_body(x))) &&
                (!type || strcmp(type, PART_TYPE) != 0)) {
         exchange_error(x, 415, "bad_type", "send Content-Type: " PART_TYPE,
                        "the request has the wrong Content-Type for a resumable upload");
     } else if (files_ready(&g->files, x)) {
-        start(&g->files, x, known[i].what, id);
+        asked.what = known[i].what;
+        request_start(&g->files, x, serve, &asked);
     }
 }
 

@@ -1,137 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * PUT: the body goes to a hidden file (hidden.c), which takes the target's name when all of it is durable.
- *
- *   look at the target ──► hidden file ──► body ... ──► sync ──► its name ──► 201, 204
- *        └─ refused before the client is told to continue     └─ conditions hold still
+ * PUT, and the steps that other uploads share with it. The target is checked twice: before the client is told to send the body, and again
+ * when all of that is durable.
  */
+#include "gateway/upload/upload.h"
+
 #include <inttypes.h>
-#include <stdio.h>
-#include <string.h>
-#include <sys/stat.h>
 
-#include "gateway/files/operation.h"
-#include "gateway/http/conditions.h"
 #include "gateway/http/digest.h"
-#include "gateway/upload/hidden.h"
+#include "gateway/http/types.h"
 
-struct upload {
-    struct operation op;
-    struct hidden *hidden;
-    struct digest digest;
-    bool has_mtime;
-    uint64_t mtime, came;
-};
-
-static void upload_fini(void *state)
-{
-    struct upload *u = state;
-
-    hidden_drop(u->hidden);
-}
-
-/* ---- may it be written? ---- */
-
-bool upload_allowed(struct exchange *x, const struct facts *f)
-{
-    if (f->ino && !S_ISREG(f->mode)) {
-        exchange_error(x, 409, S_ISDIR(f->mode) ? "is_directory" : "no_file", "choose another name", "%s with this name already exists",
-                       S_ISDIR(f->mode) ? "a directory" : "a symbolic link or a special file");
-        return false;
-    }
-    return change_allowed(x, f);
-}
-
-bool upload_may_replace(void *state, const struct facts *f, struct expected *ret_expect)
-{
-    struct operation *op = state;
-
-    *ret_expect = change_expects(op->x, f);
-    return upload_allowed(op->x, f);
-}
-
-/* ---- the name ---- */
-
-static void on_placed(void *arg, int status)
-{
-    struct upload *u = arg;
-
-    if (!operation_resume(&u->op, status))
-        return;
-    if (u->has_mtime)
-        exchange_add(u->op.x, "X-OC-Mtime", "accepted");
-    exchange_empty(u->op.x, status == HIDDEN_NEW ? 201 : 204);
-}
-
-static void on_synced(void *arg, int status)
-{
-    struct upload *u = arg;
-    struct hidden_place place = {.user = exchange_user(u->op.x), .path = u->op.path, .allowed = upload_may_replace,
-                                 .has_mtime = u->has_mtime, .mtime = u->mtime, .type = exchange_header(u->op.x, "Content-Type")};
-
-    if (!operation_resume(&u->op, status))
-        return;
-    u->op.path = (struct path){0};
-    hidden_place(u->hidden, &place, on_placed);
-}
-
-/* ---- the body ---- */
-
-bool upload_too_large(const struct files *f, struct exchange *x, uint64_t size)
-{
-    if (f->upload_max == 0 || size <= f->upload_max)
-        return false;
-    exchange_error(x, 413, "too_large", "upload a smaller file, or ask an administrator to raise upload_max",
-                   "the file exceeds this gateway's upload limit of %" PRIu64 " bytes",
-                   f->upload_max);
-    return true;
-}
-
-static size_t on_body(void *op, const void *data, size_t len)
-{
-    struct upload *u = op;
-    size_t taken;
-
-    if (upload_too_large(u->op.f, u->op.x, u->came + len)) {
-        hidden_drop(TAKE(u->hidden)); /* nothing is heard of it after the answer */
-        return len;
-    }
-    taken = hidden_write(u->hidden, data, len);
-    digest_add(&u->digest, data, taken);
-    u->came += taken;
-    return taken;
-}
-
-static void on_body_end(void *op)
-{
-    struct upload *u = op;
-
-    if (digest_holds(&u->digest)) {
-        hidden_sync(u->hidden, on_synced);
-        return;
-    }
-    hidden_drop(TAKE(u->hidden));
-    exchange_error(u->op.x, 422, "digest", "upload it again; nothing was changed",
-                   "the uploaded data does not match the checksum in Repr-Digest");
-}
-
-static void on_room(void *arg, int status)
-{
-    struct upload *u = arg;
-
-    if (operation_resume(&u->op, status))
-        exchange_go_on(u->op.x);
-}
-
-/* ---- the beginning ---- */
-
-static void on_made(void *arg, int status)
-{
-    struct upload *u = arg;
-
-    if (operation_resume(&u->op, status))
-        exchange_take_body(u->op.x);
-}
+#define DIRTY_MAX (UINT64_C(8) << 20) /* A file is synced after so many bytes, which keeps the memory and the last sync small. */
 
 uint64_t upload_length(const struct exchange *x)
 {
@@ -140,44 +19,127 @@ uint64_t upload_length(const struct exchange *x)
     return text ? strtoull(text, NULL, 10) : 0;
 }
 
-static void on_looked(struct walk *w, int status)
+int upload_check_size(const struct request *rq, uint64_t size)
 {
-    struct upload *u = container_of(w, struct upload, op.walk);
-    struct facts f = status == 0 ? w->facts : (struct facts){0};
-
-    if (operation_resume(&u->op, status == -TC_E_NOENT ? 0 : status) && upload_allowed(u->op.x, &f))
-        hidden_make(u->hidden, upload_length(u->op.x), on_made);
+    if (rq->files->upload_max == 0 || size <= rq->files->upload_max)
+        return 0;
+    return exchange_error(rq->x, 413, "too_large", "upload a smaller file, or ask an administrator to raise upload_max",
+                          "the file exceeds this gateway's upload limit of %" PRIu64 " bytes", rq->files->upload_max);
 }
 
-/* What is wrong with the request itself is said at once. */
-static bool read_headers(struct upload *u)
+int upload_find_target(struct request *rq, const struct path *path, struct node *out)
 {
-    const char *mtime = exchange_header(u->op.x, "X-OC-Mtime"), *why = digest_start(&u->digest, exchange_header(u->op.x, "Repr-Digest"));
+    struct pathfs_path p;
+    int r = files_resolve(rq, path, 0, &p);
 
-    u->has_mtime = mtime != NULL;
-    if (u->op.path.dir)
-        exchange_error(u->op.x, 400, "is_directory", "remove the trailing slash", "the path ends with a slash, so it names a directory");
-    else if (exchange_header(u->op.x, "Content-Range"))
-        exchange_error(u->op.x, 400, "part", "send the whole file without Content-Range, or use a resumable upload at /uploads",
-                       "partial uploads with Content-Range are not supported");
-    else if (why)
-        exchange_error(u->op.x, 400, "bad_digest", "use the form sha-256=:BASE64:", "invalid Repr-Digest header: %s", why);
-    else if (mtime && !seconds_parse(mtime, &u->mtime))
-        exchange_error(u->op.x, 400, "bad_time", "give the time in seconds since 1970", "invalid X-OC-Mtime header: %s", mtime);
-    else
-        return !upload_too_large(u->op.f, u->op.x, upload_length(u->op.x));
-    return false;
+    *out = r == 0 ? p.node : (struct node){0};
+    if (r < 0 && (r != -TC_E_NOENT || p.depth == 0))
+        return r;
+    if (r < 0 && pathfs_remaining(&p) - 1 > HOME_CREATE_MAX)
+        return -PATHFS_TOO_DEEP;
+    return pathfs_check_reachable(rq->f->fs, r == 0 ? p.node.ino : pathfs_parent(&p)->ino);
 }
 
-void upload_start(struct files *f, struct exchange *x, struct path *p)
+int upload_check_target(struct exchange *x, const struct node *target)
 {
-    static const struct operation_ops ops = {.exchange = {.body = on_body, .body_end = on_body_end, .over = operation_over},
-                                             .fini = upload_fini};
-    struct upload *u = operation_new(sizeof *u, &ops, f, x, p);
+    if (target->ino && !S_ISREG(target->mode))
+        return exchange_error(x, 409, S_ISDIR(target->mode) ? "is_directory" : "no_file", "choose another name",
+                              "%s with this name already exists",
+                              S_ISDIR(target->mode) ? "a directory" : "a symbolic link or a special file");
+    return change_check(x, target);
+}
 
-    if (!read_headers(u))
-        return;
-    u->hidden = hidden_new(f, on_room, u);
-    u->op.walk = (struct walk){.f = f, .names = u->op.path.names, .n = u->op.path.n, .uploads = true, .done = on_looked};
-    walk_start(&u->op.walk, exchange_user(x));
+struct pathfs_writer *upload_writer(struct fiber *f, const struct pathfs_temp *temp, uint64_t off, uint64_t expected)
+{
+    return pathfs_writer_open(f, temp->file, (struct pathfs_writer_options){.off = off, .expected = expected, .sync_every = DIRTY_MAX});
+}
+
+static int check_conditions(void *x, const struct node *target, struct expected *ret_expect)
+{
+    *ret_expect = change_expects(x, target);
+    return upload_check_target(x, target);
+}
+
+int upload_publish(struct request *rq, struct pathfs_temp *temp, const struct path *path, const char *type, struct pathfs_publication *p)
+{
+    const struct pathfs_how how = {.flags = PATHFS_PARENT, .create_max = HOME_CREATE_MAX};
+    char *given = fiber_alloc(rq->f, TYPE_SIZE, NULL);
+    struct pathfs_path at;
+    int r = home_resolve(rq->f, exchange_user(rq->x), path, how, &at);
+
+    if (r < 0)
+        return r;
+    p->dir = pathfs_parent(&at);
+    p->name = at.name;
+    p->user = files_user(rq);
+    p->mime_type = type_given(type, at.name, given) ? given : NULL;
+    if (!p->check) {
+        p->check = check_conditions;
+        p->arg = rq->x;
+    }
+    return pathfs_publish(rq->f, temp, p);
+}
+
+/* ---- PUT ---- */
+
+static int read_headers(const struct request *rq, const struct path *path, struct digest *digest, uint64_t *ret_mtime)
+{
+    struct exchange *x = rq->x;
+    const char *mtime = exchange_header(x, "X-OC-Mtime"), *why = digest_start(digest, exchange_header(x, "Repr-Digest"));
+
+    if (path->dir)
+        return exchange_error(x, 400, "is_directory", "remove the trailing slash", "the path ends with a slash, so it names a directory");
+    if (exchange_header(x, "Content-Range"))
+        return exchange_error(x, 400, "part", "send the whole file without Content-Range, or use a resumable upload at /uploads",
+                              "partial uploads with Content-Range are not supported");
+    if (why)
+        return exchange_error(x, 400, "bad_digest", "use the form sha-256=:BASE64:", "invalid Repr-Digest header: %s", why);
+    if (mtime && !seconds_parse(mtime, ret_mtime))
+        return exchange_error(x, 400, "bad_time", "give the time in seconds since 1970", "invalid X-OC-Mtime header: %s", mtime);
+    return upload_check_size(rq, upload_length(x));
+}
+
+static int receive(struct request *rq, const struct pathfs_temp *temp, struct digest *digest)
+{
+    struct pathfs_writer *w = upload_writer(rq->f, temp, 0, upload_length(rq->x));
+    const char *data;
+    ssize_t n;
+
+    while ((n = request_read(rq, SIZE_MAX, UINT64_MAX, &data)) > 0) {
+        int r = upload_check_size(rq, pathfs_writer_end(w) + (size_t)n);
+
+        if (r < 0)
+            return r;
+        digest_add(digest, data, (size_t)n);
+        pathfs_writer_add(w, data, (size_t)n);
+        r = pathfs_writer_wait(w);
+        if (r < 0)
+            return r;
+    }
+    if (n == 0 && !digest_holds(digest))
+        return exchange_error(rq->x, 422, "digest", "upload it again; nothing was changed",
+                              "the uploaded data does not match the checksum in Repr-Digest");
+    return n < 0 ? (int)n : pathfs_writer_sync(w);
+}
+
+int files_upload(struct request *rq, const struct path *path)
+{
+    uint64_t mtime = 0;
+    struct pathfs_publication p = {.mtime = exchange_header(rq->x, "X-OC-Mtime") ? &mtime : NULL};
+    struct pathfs_temp *temp;
+    struct digest digest;
+    struct node target;
+    int r = read_headers(rq, path, &digest, &mtime);
+
+    r = r < 0 ? r : upload_find_target(rq, path, &target);
+    r = r < 0 ? r : upload_check_target(rq->x, &target);
+    r = r < 0 ? r : pathfs_temp_create(rq->f, upload_length(rq->x), &temp);
+    r = r < 0 ? r : receive(rq, temp, &digest);
+    r = r < 0 ? r : upload_publish(rq, temp, path, exchange_header(rq->x, "Content-Type"), &p);
+    if (r < 0)
+        return r;
+    if (p.mtime)
+        exchange_add(rq->x, "X-OC-Mtime", "accepted");
+    exchange_empty(rq->x, p.replaced ? 204 : 201);
+    return 0;
 }

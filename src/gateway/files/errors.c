@@ -1,18 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What a client is told when a call of the client library fails. */
-#include "gateway/files/discard.h"
+/* Translates the errors of the filesystem into HTTP responses. */
 #include "gateway/files/files.h"
-#include "gateway/http/http.h"
-#include "gateway/http/path.h"
+#include "pathfs/remove.h"
+#include "pathfs/resolve.h"
 
-bool files_ready(const struct files *f, struct exchange *x)
+bool files_ready(const struct files *files, struct exchange *x)
 {
-    if (!f->client && f->key_refused)
+    if (!files->fs.client && files->key_refused)
         exchange_error(x, 503, "unavailable", GATEWAY_KEY_HINT, "the gateway has no valid key for this cluster");
-    else if (!f->client)
+    else if (!files->fs.client)
         exchange_error(x, 503, "unavailable", "try again; tercet status shows the state of the cluster",
                        "the gateway is not connected to the metadata cluster yet");
-    return f->client != NULL;
+    return files->fs.client != NULL;
 }
 
 bool files_path(struct exchange *x, const char *raw, struct path *ret)
@@ -31,19 +30,19 @@ const struct failure *failure_of(int status)
         {TC_E_NOENT, 404, "not_found", "no such file or directory", "check the path, or list the parent directory"},
         {TC_E_NXIO, 404, "no_directory", "your home directory does not exist", "ask the gateway's administrator to create it"},
         {TC_E_STALE, 404, "not_found", "the file or directory was deleted during the request", "list the parent directory again"},
-        {WALK_OUTSIDE, 404, "link_outside", "a symbolic link in the path is absolute or points outside the served directory",
+        {PATHFS_OUTSIDE, 404, "link_outside", "a symbolic link in the path is absolute or points outside the served directory",
          "use a mount, or make the link relative"},
-        {WALK_TOO_DEEP, 400, "too_deep", "the request would create more than 256 nested directories", "use a shorter path"},
+        {PATHFS_TOO_DEEP, 400, "too_deep", "the request would create more than 256 nested directories", "use a shorter path"},
         {TC_E_XDEV, 409, "other_tree", "the operation would cross the boundary of a directory that has its own keys",
          "use a mount, or a gateway that serves that directory"},
         {TC_E_LOOP, 404, "link_loop", "too many levels of symbolic links", "check the links in the path for a loop"},
-        {TC_E_ACCES, 403, "reserved", "the name /" PATH_OWN " is reserved", "choose another name"},
+        {TC_E_ACCES, 403, "reserved", "the name /" PATHFS_PRIVATE " is reserved", "choose another name"},
         {TC_E_PERM, 403, "forbidden", "the cluster does not allow the gateway to do this",
          "check the permissions of the gateway's key with tercet key list"},
         {TC_E_NOTDIR, 409, "not_directory", "a component of the path is not a directory", "check the path"},
         {TC_E_ISDIR, 409, "is_directory", "this is a directory", "add a file name to the path"},
         {TC_E_NOTEMPTY, 409, "not_empty", "the directory is not empty", "delete its contents first, or add ?recursive"},
-        {DISCARD_SNAPSHOTS, 409, "has_snapshots", "this directory or one of its subdirectories has snapshots",
+        {PATHFS_HAS_SNAPSHOTS, 409, "has_snapshots", "this directory or one of its subdirectories has snapshots",
          "delete those snapshots first; tercet snapshot list --all shows them"},
         {TC_E_ROFS, 403, "read_only", "snapshots are read-only", "copy the file out of the snapshot, or restore it from Versions"},
         {TC_E_EXIST, 412, "exists", "a file with this name already exists", "choose another name, or omit If-None-Match"},

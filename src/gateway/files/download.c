@@ -1,0 +1,127 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * GET and HEAD of a file, with conditions and ranges. A request for a directory or a checksum is passed on to its own handler. The first
+ * piece is read before the headers are sent, so that a failure still gets an error status.
+ */
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "gateway/files/handlers.h"
+#include "gateway/http/flags.h"
+#include "gateway/http/types.h"
+#include "pathfs/publish.h"
+#include "pathfs/reader.h"
+
+/* Returns the type that was stored with the file, or else the one that its name implies. @room may be used for it. */
+static const char *content_type(struct fiber *f, const struct node *file, const char *name, char room[TYPE_SIZE])
+{
+    struct wire_str stored;
+
+    /* On a mount it can be set to anything, so type_given() accepts only what can stand in a header. */
+    if (!file->xattrs || pathfs_getxattr(f, file->ino, PATHFS_MIME_TYPE, &stored) < 0 || stored.n >= TYPE_SIZE ||
+        !type_given(stored.p, name, room) || !room[0])
+        return type_of(name);
+    return strcmp(room, "text/plain") == 0 ? type_of(".txt") : room;
+}
+
+/* A user's file never runs as a page of this origin. */
+static void add_headers(const struct request *rq, const struct node *file, const char *type, const char *etag)
+{
+    struct exchange *x = rq->x;
+    uint64_t now = env_realtime(rq->files->fs.env);
+    char date[HTTP_DATE_SIZE];
+
+    http_date(now, date);
+    exchange_add(x, "Date", date);
+    http_date(MIN(file->mtime, now), date); /* RFC 9110, 8.8.2.1: never later than Date */
+    exchange_add(x, "ETag", etag);
+    exchange_add(x, "Last-Modified", date);
+    exchange_add(x, "Accept-Ranges", "bytes");
+    exchange_add(x, "Cache-Control", "no-cache");
+    exchange_add(x, "Content-Type", type);
+    /* Browsers show no PDF in a sandbox; their viewers let no program in it reach this origin. */
+    exchange_add(x, "Content-Security-Policy",
+                 strcmp(type, "application/pdf") == 0 ? "default-src 'none'" : "sandbox; default-src 'none'");
+    if (!type_is_shown(type))
+        exchange_add(x, "Content-Disposition", "attachment");
+}
+
+/* With If-Range, the range applies only if the file is still the same. */
+static const char *range_of(const struct exchange *x, const struct node *file, const char *etag)
+{
+    const char *range = exchange_header(x, "Range"), *only = exchange_header(x, "If-Range");
+
+    if (!only || strcmp(only, etag) == 0 || (only[0] != '"' && http_date_parse(only) == (int64_t)(file->mtime / NS_PER_S)))
+        return range;
+    return NULL;
+}
+
+static int send_range(struct request *rq, struct pathfs_reader *reader, const char *type, const char *etag)
+{
+    bool head = strcmp(exchange_asks(rq->x)->method, "HEAD") == 0;
+    uint64_t size = reader->node.size, off = 0, len = size;
+    enum range range = range_parse(head ? NULL : range_of(rq->x, &reader->node, etag), size, &off, &len);
+    const char *data = NULL;
+    char text[80];
+    ssize_t n = 0;
+
+    if (range == RANGE_NONE) {
+        snprintf(text, sizeof text, "bytes */%" PRIu64, size);
+        exchange_add(rq->x, "Content-Range", text);
+        return exchange_error(rq->x, 416, "no_such_range", "request a range within the file",
+                              "the range is outside the file, which has %" PRIu64 " bytes", size);
+    }
+    pathfs_reader_select(reader, off, len);
+    if (!head && (n = pathfs_reader_next(reader, &data)) < 0)
+        return n == -TC_E_NODATA ? -TC_E_AGAIN : (int)n; /* It has been truncated meanwhile. */
+    add_headers(rq, &reader->node, type, etag);
+    if (range == RANGE_PART) {
+        snprintf(text, sizeof text, "bytes %" PRIu64 "-%" PRIu64 "/%" PRIu64, off, off + len - 1, size);
+        exchange_add(rq->x, "Content-Range", text);
+    }
+    if (len == 0)
+        exchange_empty(rq->x, 200);
+    else
+        exchange_stream(rq->x, range == RANGE_PART ? 206 : 200, len);
+    while (n > 0 && (n = request_write(rq, data, (size_t)n)) == 0)
+        n = pathfs_reader_next(reader, &data);
+    return (int)n;
+}
+
+static int send_file(struct request *rq, const char *name, const struct node *file)
+{
+    char room[TYPE_SIZE], etag[ETAG_SIZE];
+    const char *type = content_type(rq->f, file, name, room);
+    struct pathfs_reader *reader;
+    enum verdict verdict;
+    int r = pathfs_reader_open(rq->f, file->ino, &reader);
+
+    if (r < 0)
+        return r;
+    node_etag(&reader->node, etag);
+    verdict = read_verdict(rq->x, &reader->node);
+    if (verdict == NOT_MODIFIED) {
+        add_headers(rq, &reader->node, type, etag);
+        exchange_not_modified(rq->x, reader->node.size);
+    }
+    return verdict == GO_ON ? send_range(rq, reader, type, etag) : 0;
+}
+
+int files_download(struct request *rq, const struct path *path)
+{
+    struct pathfs_path p;
+    int r = files_find(rq, path, PATHFS_FOLLOW, &p);
+
+    if (r < 0)
+        return r;
+    if (S_ISREG(p.node.mode))
+        return flag_is_set(rq->x, "sha256") ? files_checksum(rq, path, &p.node) : send_file(rq, path->names[path->n - 1], &p.node);
+    if (!S_ISDIR(p.node.mode))
+        return exchange_error(rq->x, 409, "no_file", "access it through a mount", "this is a device, socket or pipe, not a regular file");
+    if (read_verdict(rq->x, &p.node) == FAILED) /* It is never 304, because the ETag of a directory does not cover the files in it. */
+        return 0;
+    if (exchange_has_argument(rq->x, "archive"))
+        return files_archive(rq, path, &p);
+    return flag_is_set(rq->x, "removed") ? files_list_trash(rq, path, &p.node) : files_list(rq, path, &p.node);
+}

@@ -1,0 +1,73 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * POST with ?version=SNAPSHOT restores a file from a snapshot, and the file that it replaces goes to the trash.
+ *
+ * As for tercet versions, the metadata cluster does that in one step (PROTOCOL 16.9). Where that step does not apply, the version is
+ * copied to a temporary file and published like an upload.
+ */
+#include "gateway/files/versions.h"
+#include "gateway/upload/upload.h"
+#include "pathfs/copy.h"
+
+/*
+ * The single step cannot check a precondition, or leave out the setuid bit and the attributes that the gateway never restores. If it is
+ * refused, nothing has changed, and the copy reports the reason if that applies there too.
+ */
+static bool replace_in_place(struct request *rq, const struct pathfs_path *current, const struct node *version)
+{
+    const struct expected expect = change_expects(rq->x, &current->node);
+    uint64_t dir = pathfs_parent(current)->ino;
+    const struct trash_req req = {.op = TRASH_RESTORE, .replace = true, .version = version->ino, .dir = dir, .to = dir,
+                                  .name = wire_str_of(current->name)};
+
+    if (!current->node.ino || expected_is_set(&expect) || (version->mode & 07000) || version->xattrs)
+        return false;
+    return pathfs_trash(rq->f, req, files_user(rq), NULL) == 0;
+}
+
+static int replace_by_copy(struct request *rq, const struct path *path, const struct node *version)
+{
+    struct pathfs_publication p = {.mtime = &version->mtime, .like = version};
+    struct pathfs_temp *temp;
+    struct tc_file *file;
+    int64_t copied;
+    int r = pathfs_open(rq->f, version->ino, TC_OPEN_READ, &file, NULL);
+
+    r = r < 0 ? r : pathfs_temp_create(rq->f, version->size, &temp);
+    if (r < 0)
+        return r;
+    copied = pathfs_copy_file(rq->f, version, file, temp->ino, temp->file, false);
+    if (copied < 0 || (uint64_t)copied < version->size) /* A file in a snapshot cannot shrink. */
+        return copied < 0 ? (int)copied : -TC_E_IO;
+    r = upload_publish(rq, temp, path, NULL, &p);
+    if (r == 0)
+        exchange_empty(rq->x, p.replaced ? 204 : 201);
+    return r;
+}
+
+int files_restore_version(struct request *rq, const struct path *path)
+{
+    const char *name = exchange_argument(rq->x, "version"), *why;
+    struct path *snapshot = files_own_path(rq->f, (struct path){0});
+    struct pathfs_path version, current;
+    int r;
+
+    if (!path_parse(name ? name : "", snapshot, &why) || snapshot->n != 1)
+        return exchange_error(rq->x, 400, "bad_version", "list the file's versions with ?versions",
+                              "the parameter ?version is not a valid snapshot name");
+    r = files_resolve(rq, version_path(rq->f, path, snapshot->names[0]), 0, &version);
+    if (r == -TC_E_NOENT)
+        return exchange_error(rq->x, 404, "no_version", "list the file's versions with ?versions",
+                              "that snapshot does not contain this file");
+    if (r < 0)
+        return r;
+    if (!S_ISREG(version.node.mode))
+        return exchange_error(rq->x, 409, "no_file", "access it through a mount", "this is not a regular file in that snapshot");
+    if (files_resolve(rq, path, PATHFS_OPTIONAL, &current) < 0)
+        return replace_by_copy(rq, path, &version.node);
+    r = upload_check_target(rq->x, &current.node);
+    if (r < 0 || !replace_in_place(rq, &current, &version.node))
+        return r < 0 ? r : replace_by_copy(rq, path, &version.node);
+    exchange_empty(rq->x, 204);
+    return 0;
+}
