@@ -4,8 +4,8 @@
  * split into pieces.
  */
 #include "fuzz/fuzz.h"
-#include "gateway/s3/chunked.h"
-#include "gateway/s3/crc.h"
+#include "gateway/s3/protocol/chunked.h"
+#include "gateway/s3/protocol/crc.h"
 
 struct outcome {
     enum s3_error error;

@@ -4,7 +4,7 @@
  * must be reversible.
  */
 #include "fuzz/fuzz.h"
-#include "gateway/s3/key.h"
+#include "gateway/s3/protocol/key.h"
 
 static void check_path(const char *bucket, const char *key)
 {

@@ -4,7 +4,7 @@
  * header, and no part that lies outside the file.
  */
 #include "fuzz/fuzz.h"
-#include "gateway/s3/record.h"
+#include "gateway/s3/objects/record.h"
 
 #define SIZE 100
 

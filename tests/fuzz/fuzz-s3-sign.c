@@ -4,7 +4,7 @@
  * signed with the right secret.
  */
 #include "fuzz/fuzz.h"
-#include "gateway/s3/sign.h"
+#include "gateway/s3/protocol/signature.h"
 
 #define NOW_S 1798349400 /* 20261227T053000Z */
 #define SIGNATURE "0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef"

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Fuzzes the continuation tokens of S3 listings. Formatting a parsed token must give the same text, so that no part of a key is lost. */
 #include "fuzz/fuzz.h"
-#include "gateway/s3/token.h"
+#include "gateway/s3/protocol/list_token.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Fuzzes the XML parser for S3 requests. Any text that was parsed can be written and read again, and a list of parts must be ascending. */
 #include "fuzz/fuzz.h"
-#include "gateway/s3/manifest.h"
+#include "gateway/s3/multipart/manifest.h"
 
 static void check_texts(const struct s3_xml *e)
 {

@@ -2,9 +2,9 @@
 /* Tests the parts of the S3 API that integration tests cannot reach cheaply: CRCs, and the rules for writing parts in place. */
 #include <check.h>
 
-#include "gateway/s3/crc.h"
-#include "gateway/s3/layout.h"
-#include "gateway/s3/record.h"
+#include "gateway/s3/multipart/layout.h"
+#include "gateway/s3/objects/record.h"
+#include "gateway/s3/protocol/crc.h"
 
 START_TEST(crcs)
 {

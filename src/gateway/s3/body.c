@@ -2,7 +2,7 @@
 /* Reads the headers that describe a body, and then checks the data against them while it arrives. */
 #include "gateway/s3/body.h"
 
-#include "gateway/s3/chunked.h"
+#include "gateway/s3/protocol/chunked.h"
 
 struct s3_body {
     struct s3_request *r;

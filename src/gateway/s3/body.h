@@ -5,7 +5,7 @@
  */
 #pragma once
 
-#include "gateway/s3/transfer.h"
+#include "gateway/s3/objects/transfer.h"
 
 #define S3_LENGTH_UNKNOWN UINT64_MAX
 

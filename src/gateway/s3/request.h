@@ -6,12 +6,12 @@
 #pragma once
 
 #include "gateway/request.h"
-#include "gateway/s3/key.h"
-#include "gateway/s3/record.h"
+#include "gateway/s3/objects/record.h"
+#include "gateway/s3/objects/resolve.h"
+#include "gateway/s3/protocol/key.h"
+#include "gateway/s3/protocol/signature.h"
+#include "gateway/s3/protocol/xml.h"
 #include "gateway/s3/service.h"
-#include "gateway/s3/sign.h"
-#include "gateway/s3/trail.h"
-#include "gateway/s3/xml.h"
 
 struct s3_request {
     struct s3 *s3;
@@ -21,11 +21,11 @@ struct s3_request {
     const char *operation;
     struct s3_message message;
     struct s3_signature signature;
-    char *bucket, *key;      /* "" if the URL has none */
-    struct s3_trail *trail;  /* of the bucket and key; route.c has followed it before the handler starts */
-    struct s3_body *body;    /* body.c */
-    struct s3_xml *document; /* the body, for operations that take XML; NULL if it is empty */
-    struct bytes out;        /* the XML document of the response */
+    char *bucket, *key;           /* "" if the URL has none */
+    struct s3_resolved *resolved; /* the files of the bucket and key, which route.c has looked up before the handler starts */
+    struct s3_body *body;         /* body.c */
+    struct s3_xml *document;      /* the body, for operations that take XML; NULL if it is empty */
+    struct bytes out;             /* the XML document of the response */
 
     char id[17];
     uint64_t began;

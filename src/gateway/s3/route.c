@@ -8,7 +8,7 @@
  * as PUT /bucket/key?tagging would reach PutObject and replace the object with XML.
  */
 #include "gateway/s3/body.h"
-#include "gateway/s3/handlers.h"
+#include "gateway/s3/operations/handlers.h"
 
 #define FIELDS_MAX 256
 
@@ -248,7 +248,7 @@ static enum s3_error check(struct s3_request *r, const struct operation_route *o
 
     if (o->target != SERVICE)
         key_error = s3_key_path(r->bucket, r->key, &path);
-    r->trail = s3_trail_new(r->f, r->s3, r->user, path);
+    r->resolved = s3_resolved_new(r->f, r->s3, r->user, path);
     if (!r->f->fs->client)
         return S3_UNAVAILABLE;
     if ((o->flags & WRITES) && (r->user->role < ROLE_WRITE || (files_limits(r->s3->files) & KEY_NO_WRITE)))
@@ -271,8 +271,8 @@ static int dispatch(struct s3_request *r)
     if (!o)
         return status;
     status = (int)check(r, o);
-    status = status ? status : s3_trail_follow(r->trail);
-    if (status == 0 && !(o->flags & NEEDS_NO_BUCKET) && !s3_trail_has_bucket(r->trail))
+    status = status ? status : s3_resolve(r->resolved);
+    if (status == 0 && !(o->flags & NEEDS_NO_BUCKET) && !s3_resolved_has_bucket(r->resolved))
         status = S3_NO_BUCKET;
     if (status == 0 && (o->flags & DOCUMENT))
         status = s3_body_to_document(r);

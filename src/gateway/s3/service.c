@@ -4,9 +4,9 @@
 #include <stdio.h>
 
 #include "admin/metrics.h"
-#include "gateway/s3/layout.h"
-#include "gateway/s3/names.h"
-#include "gateway/s3/record_cache.h"
+#include "gateway/s3/multipart/layout.h"
+#include "gateway/s3/objects/record_cache.h"
+#include "gateway/s3/objects/sorted_names.h"
 
 struct s3 *s3_new(struct files *files, struct login *login)
 {

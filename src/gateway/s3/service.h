@@ -22,7 +22,7 @@ struct s3 {
     struct login *login;
     struct env_queue hashing;
     struct s3_cached_record *records; /* record_cache.c */
-    struct s3_names *names;           /* names.c; the most recently used first */
+    struct s3_names *names;           /* sorted_names.c; the most recently used first */
     size_t names_bytes;
     struct s3_layout *layouts; /* layout.c; the oldest first */
     unsigned n_layouts;

@@ -1,0 +1,79 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Background work on the directories for temporary files and multipart uploads. No request waits for it. */
+#include <stdio.h>
+
+#include "common/base/log.h"
+#include "gateway/s3/multipart/upload.h"
+#include "gateway/s3/objects/scan.h"
+#include "pathfs/publish.h"
+#include "pathfs/resolve.h"
+
+#define IDLE_MAX_NS (7 * UPLOAD_KEPT_NS) /* Each new part changes the mtime of its upload's directory. */
+#define PAGE 200
+
+struct sweep {
+    struct s3 *s3;
+    uint64_t bucket; /* a deleted bucket, all of whose uploads go; 0: the idle uploads of any bucket */
+};
+
+static int sweep(struct fiber *f, void *arg)
+{
+    const struct sweep sw = *(const struct sweep *)arg;
+    char prefix[S3_UPLOAD_PREFIX_SIZE] = "", after[PATH_NAME_MAX + 2] = "";
+    struct s3_scan *s = s3_scan_new(f, (struct s3_scan){.s3 = sw.s3, .mode = S3_SCAN_DIRECTORIES, .prefix = prefix, .marker = after,
+                                                        .max = PAGE, .truncated = true});
+    struct s3_object uploads = {0};
+    int status = pathfs_private_dir(f, S3_UPLOADS_DIR, false, &uploads.node);
+
+    if (sw.bucket)
+        s3_upload_prefix(sw.bucket, prefix);
+    while (status == 0 && s->truncated && s3_scan_page(f, s, &uploads) == 0) {
+        for (struct s3_item *item = s->items; item < s->items + s->n && !f->fs->stopping; item++) {
+            snprintf(after, sizeof after, "%s", item->key);
+            if (!sw.bucket && item->object.node.mtime + IDLE_MAX_NS >= env_realtime(f->fs->env))
+                continue;
+            item->key[strlen(item->key) - 1] = '\0';
+            LOG_INFO("gateway", "deleting an abandoned multipart upload", "id=%s", item->key);
+            (void)s3_upload_remove(f, sw.s3, item->parent, item->key);
+        }
+    }
+    return 0;
+}
+
+void s3_sweep_bucket(struct s3 *s3, uint64_t bucket)
+{
+    fiber_start(&s3->files->fs, sweep, &(struct sweep){s3, bucket});
+}
+
+void s3_sweep(struct s3 *s3)
+{
+    s3_sweep_bucket(s3, 0);
+}
+
+/* ---- Failed uploads and parts are of no use to anybody, so their directories retain nothing in the trash. ---- */
+
+struct scratch {
+    struct s3 *s3;
+    const char *name;
+};
+
+static int disable_trash(struct fiber *f, void *arg)
+{
+    const struct scratch s = *(const struct scratch *)arg;
+    struct node dir;
+    int status = pathfs_private_dir(f, s.name, true, &dir);
+
+    status = status ? status : pathfs_trash(f, (struct trash_req){.op = TRASH_KEEP, .dir = dir.ino}, (struct pathfs_user){0}, NULL);
+    if (failure_is_temporary(status) && status != -TC_E_LIMIT)
+        s.s3->scratch_ready = false;
+    return 0;
+}
+
+void s3_scratch_prepare(struct s3 *s3)
+{
+    if (s3->scratch_ready || tc_client_level(s3->files->fs.client) < LEVEL_TRASH) /* Setting a retention would raise the level. */
+        return;
+    s3->scratch_ready = true;
+    fiber_start(&s3->files->fs, disable_trash, &(struct scratch){s3, PATHFS_TEMP_DIR});
+    fiber_start(&s3->files->fs, disable_trash, &(struct scratch){s3, S3_UPLOADS_DIR});
+}

@@ -1,0 +1,139 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Creating, finding and aborting multipart uploads. */
+#include "gateway/s3/multipart/upload.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "gateway/s3/multipart/layout.h"
+#include "gateway/s3/objects/record_cache.h"
+#include "gateway/s3/operations/handlers.h"
+#include "pathfs/remove.h"
+#include "pathfs/resolve.h"
+
+/* ---- names ---- */
+
+void s3_upload_prefix(uint64_t bucket, char out[S3_UPLOAD_PREFIX_SIZE])
+{
+    snprintf(out, S3_UPLOAD_PREFIX_SIZE, "%016" PRIx64, bucket);
+}
+
+void s3_part_name(unsigned number, char out[S3_PART_NAME_SIZE])
+{
+    snprintf(out, S3_PART_NAME_SIZE, S3_PART_PREFIX "%05u", number);
+}
+
+unsigned s3_part_number(const char *name)
+{
+    return (unsigned)strtoul(name + strlen(S3_PART_PREFIX), NULL, 10);
+}
+
+bool s3_part_number_parse(const char *text, unsigned *ret)
+{
+    uint64_t number = 0;
+
+    if (!s3_number(text, &number) || number < 1 || number > S3_PARTS_MAX)
+        return false;
+    *ret = (unsigned)number;
+    return true;
+}
+
+uint64_t s3_part_size(const struct s3_object *part)
+{
+    uint64_t len = 0;
+
+    return s3_field_number(&part->record, "length", &len) ? len : part->node.size;
+}
+
+/* ---- an existing upload ---- */
+
+int s3_upload_find(struct s3_request *r, struct s3_upload *out)
+{
+    const char *id = s3_parameter(r, "uploadId"), *key = fiber_own(r->f, s3_url_encode(r->key, true));
+    char prefix[S3_UPLOAD_PREFIX_SIZE];
+    struct node parent;
+    int status;
+
+    *out = (struct s3_upload){.id = id, .dir = s3_object_new(r->f)};
+    s3_upload_prefix(r->resolved->steps[1].ino, prefix);
+    if (strlen(id) != S3_UPLOAD_ID_SIZE - 1 || id[strspn(id, "0123456789abcdef")] || !s3_starts_with(id, prefix))
+        return S3_NO_UPLOAD;
+    status = pathfs_private_dir(r->f, S3_UPLOADS_DIR, false, &parent);
+    out->parent = parent.ino;
+    status = status ? status : pathfs_lookup(r->f, 0, parent.ino, id, &out->dir->node);
+    status = status ? status : s3_record_load(r->f, r->s3, out->dir);
+    return status == 0 && strcmp(s3_field_text(&out->dir->record, "key"), key) != 0 ? S3_NO_UPLOAD : s3_upload_status(status);
+}
+
+int s3_upload_remove(struct fiber *f, struct s3 *s3, uint64_t parent, const char *id)
+{
+    s3_layout_forget(s3, id);
+    return s3_upload_status(pathfs_remove(f, (struct pathfs_name){.dir = parent, .name = id}, (struct pathfs_user){0}));
+}
+
+int s3_abort_upload(struct s3_request *r)
+{
+    struct s3_upload upload;
+    int status = s3_upload_find(r, &upload);
+
+    status = status ? status : s3_upload_remove(r->f, r->s3, upload.parent, upload.id);
+    return status ? status : s3_respond(r, 204);
+}
+
+/* ---- CreateMultipartUpload ---- */
+
+/* Only CRCs can be combined into a checksum of the whole object, and S3 has no composite form of CRC64NVME. */
+static enum s3_error read_checksum_type(const struct s3_request *r, struct s3_fields *record)
+{
+    const struct s3_algorithm *a = s3_checksum_find(s3_header(r, "x-amz-checksum-algorithm"));
+    const char *type = s3_header(r, "x-amz-checksum-type");
+
+    if (!a)
+        return type ? S3_BAD_REQUEST : S3_OK;
+    if (!type)
+        type = strcmp(a->name, "CRC64NVME") == 0 ? "FULL_OBJECT" : "COMPOSITE";
+    s3_fields_add(record, "algorithm", a->name);
+    s3_fields_add(record, "checksum-type", type);
+    return strcmp(type, "COMPOSITE") == 0 || (strcmp(type, "FULL_OBJECT") == 0 && !a->digest) ? S3_OK : S3_BAD_REQUEST;
+}
+
+/* The record comes last, because there is no upload without it. */
+static int create_files(struct fiber *f, const char *id, const struct s3_fields *record)
+{
+    struct node parent, dir;
+    int status = pathfs_private_dir(f, S3_UPLOADS_DIR, true, &parent);
+
+    status = status ? status : pathfs_make(f, parent.ino, id, S_IFDIR | 0700, NULL, (struct tc_cred){0}, &dir);
+    status = status ? status : pathfs_make(f, dir.ino, S3_UPLOAD_DATA, S_IFREG | 0600, NULL, (struct tc_cred){0}, NULL);
+    return status ? status : s3_record_store(f, dir.ino, record);
+}
+
+int s3_create_upload(struct s3_request *r)
+{
+    struct s3_fields *record = &s3_object_new(r->f)->record;
+    struct env *env = r->f->fs->env;
+    char id[S3_UPLOAD_ID_SIZE];
+    int status = (int)(r->resolved->path.dir ? S3_DIRECTORY_DATA : s3_resolved_obstacle(r->resolved));
+
+    s3_fields_add(record, "key", fiber_own(r->f, s3_url_encode(r->key, true)));
+    s3_fields_add(record, "user", r->user->name);
+    status = status ? status : (int)read_checksum_type(r, record);
+    status = status ? status : (int)s3_record_add_headers(record, &r->message.headers);
+    if (status != 0)
+        return status;
+    s3_upload_prefix(r->resolved->steps[1].ino, id);
+    snprintf(id + S3_UPLOAD_PREFIX_SIZE - 1, sizeof id - S3_UPLOAD_PREFIX_SIZE + 1, "%016" PRIx64 "%016" PRIx64, env_realtime(env),
+             env_random(env));
+    s3_scratch_prepare(r->s3);
+    status = create_files(r->f, id, record);
+    if (status != 0)
+        return status;
+    s3_layout_new(r->s3, id);
+    s3_add(r, "x-amz-checksum-algorithm", s3_field(record, "algorithm"));
+    s3_add(r, "x-amz-checksum-type", s3_field(record, "checksum-type"));
+    s3_xml_root(&r->out, "InitiateMultipartUploadResult");
+    s3_xml_text(&r->out, "Bucket", r->bucket);
+    s3_xml_key(&r->out, "Key", r->key, !s3_xml_can_hold(r->key));
+    s3_xml_text(&r->out, "UploadId", id);
+    return s3_respond_xml(r, "InitiateMultipartUploadResult");
+}

@@ -1,0 +1,130 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The conditions of a request are evaluated on its resolved key, and the rename fails unless the key still has that version. */
+#include "gateway/s3/objects/commit.h"
+
+#include "gateway/home.h"
+#include "gateway/http/types.h"
+#include "gateway/s3/body.h"
+#include "gateway/s3/objects/record_cache.h"
+
+#define ATTEMPTS_MAX 100
+#define QUOTA_CHECKED_MIN (UINT64_C(16) << 20) /* the quota is enforced at the rename, which is too late for a large upload */
+#define EMPTY_MD5 "d41d8cd98f00b204e9800998ecf8427e"
+
+/* If-None-Match: * needs no condition on the rename, which never replaces a file that the gateway has not seen. */
+static bool depends_on_version(const struct s3_request *r)
+{
+    const char *none_match = s3_header(r, "if-none-match");
+
+    return s3_header(r, "if-match") || (none_match && !etag_any(none_match));
+}
+
+enum s3_error s3_commit_check(const struct s3_request *r)
+{
+    const char *match = s3_header(r, "if-match"), *none_match = s3_header(r, "if-none-match");
+    const struct s3_object *o = s3_resolved_object(r->resolved);
+    enum s3_error obstacle = s3_resolved_obstacle(r->resolved);
+
+    if (obstacle != S3_OK)
+        return obstacle;
+    if (r->resolved->path.dir && (match || none_match))
+        return S3_DIRECTORY_CONDITION;
+    if (depends_on_version(r) && tc_client_level(r->f->fs->client) < LEVEL_EXPECT)
+        return S3_OLD_LEVEL;
+    if (!o)
+        return match ? S3_NO_KEY : S3_OK;
+    return (match && !s3_object_matches(o, match)) || (none_match && s3_object_matches(o, none_match)) ? S3_PRECONDITION : S3_OK;
+}
+
+int s3_commit_prepare(struct s3_request *r, uint64_t size, struct pathfs_temp **ret_temp)
+{
+    const struct s3_resolved *t = r->resolved;
+    int status = 0;
+
+    size = size == S3_LENGTH_UNKNOWN ? 0 : size;
+    if (r->s3->files->upload_max && size > r->s3->files->upload_max)
+        return S3_TOO_LARGE;
+    s3_scratch_prepare(r->s3);
+    if (size >= QUOTA_CHECKED_MIN) {
+        const struct s3_object *replaced = s3_resolved_object(t);
+        uint64_t growth = size - (replaced ? MIN(size, s3_object_size(replaced)) : 0);
+
+        status = PATHFS_CALL(r->f, tc_check_space, t->steps[MIN(t->n_steps, t->path.n) - 1].ino, growth, pathfs_on_status);
+    }
+    return status == -TC_E_NOSPC ? S3_NO_ROOM : status ? status : pathfs_temp_create(r->f, 0, ret_temp);
+}
+
+static int check_target(void *arg, const struct node *target, struct expected *ret_expect)
+{
+    const struct s3_request *r = arg;
+    const struct node *seen = &r->resolved->last.node;
+    bool conditional = s3_header(r, "if-match") || s3_header(r, "if-none-match");
+
+    if ((target->ino && !S_ISREG(target->mode)) ||
+        (conditional && (target->ino != seen->ino || target->ctime != seen->ctime || target->size != seen->size)))
+        return -TC_E_CHANGED;
+    *ret_expect = conditional ? node_expected(target) : (struct expected){0};
+    return 0;
+}
+
+static int publish_file(struct s3_request *r, struct pathfs_temp *temp, const struct s3_object *o)
+{
+    const struct s3_resolved *t = r->resolved;
+    struct pathfs_publication p = {.dir = &t->steps[t->path.n - 1], .name = t->path.names[t->path.n - 1], .user = user_identity(r->user),
+                                   .check = check_target, .arg = r, .mtime = &o->node.mtime};
+    char type[TYPE_SIZE];
+
+    p.mime_type = type_given(s3_field(&o->record, "content-type"), p.name, type) ? type : NULL;
+    return pathfs_publish(r->f, temp, &p);
+}
+
+/* The directory may have been pruned just before it was marked. */
+static int mark_directory(struct s3_request *r, struct s3_object *o)
+{
+    int status;
+
+    o->node = r->resolved->last.node;
+    status = s3_record_store(r->f, o->node.ino, &o->record);
+    status = status ? status : s3_resolve(r->resolved);
+    return status == 0 && r->resolved->last.node.ino != o->node.ino ? -TC_E_CHANGED : status;
+}
+
+static int take_key(struct s3_request *r, struct pathfs_temp *temp, struct s3_object *o)
+{
+    struct s3_resolved *t = r->resolved;
+    bool incomplete = false;
+
+    for (unsigned i = 0; i < ATTEMPTS_MAX; i++) {
+        int status = incomplete ? s3_resolve_and_create(t) : s3_resolve(t);
+
+        status = status ? status : (int)s3_commit_check(r);
+        if (status != 0)
+            return status;
+        incomplete = t->n_steps < t->path.n + t->path.dir;
+        if (incomplete)
+            continue;
+        status = temp ? publish_file(r, temp, o) : mark_directory(r, o);
+        if (!pathfs_is_gone(status) && status != -TC_E_CHANGED && status != -TC_E_EXIST)
+            return status;
+    }
+    return S3_CONTENDED;
+}
+
+int s3_commit(struct s3_request *r, struct pathfs_temp *temp, struct s3_object *o)
+{
+    int status = temp ? pathfs_getattr(r->f, temp->ino, &o->node) : 0;
+
+    if (status == 0 && temp) {
+        s3_record_stamp(&o->record, &o->node);
+        status = s3_record_store(r->f, temp->ino, &o->record);
+    } else if (status == 0) {
+        s3_fields_set(&o->record, "directory", "object");
+        s3_fields_set(&o->record, "etag", EMPTY_MD5);
+    }
+    if (status != 0)
+        return status;
+    status = take_key(r, temp, o);
+    if (status != 0 && !failure_is_temporary(status))
+        s3_prune_parents(r->resolved);
+    return status;
+}

@@ -1,0 +1,233 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "gateway/s3/objects/record.h"
+
+#include <stdio.h>
+
+#include "gateway/archive/archive.h"
+#include "gateway/files/files.h"
+
+#define METADATA_MAX 8192
+#define FIELDS_MAX 300
+#define PARTS_MAX 10000
+
+static const char *const stored_headers[] = {"cache-control", "content-disposition", "content-encoding", "content-language",
+                                             "content-type",  "expires"};
+static const char *const content_fields[] = {"etag", "algorithm", "checksum", "parts"};
+
+static bool is_storable(const char *name, const char *value)
+{
+    if (!*name || name[strspn(name, "abcdefghijklmnopqrstuvwxyz0123456789!#$%&'*+-.^_`|~")])
+        return false;
+    for (; *value; value++) {
+        if (((unsigned char)*value < ' ' && *value != '\t') || *value == 0x7f)
+            return false;
+    }
+    return true;
+}
+
+void s3_record_parse(const char *text, size_t len, struct s3_fields *record)
+{
+    char *copy, *rest;
+
+    if (len == 0 || len > S3_RECORD_MAX || text[len - 1] != '\n' || memchr(text, '\0', len))
+        return;
+    rest = copy = tc_malloc(len);
+    memcpy(copy, text, len - 1);
+    copy[len - 1] = '\0';
+    while (rest) {
+        char *value = strsep(&rest, "\n");
+        const char *name = strsep(&value, ":");
+
+        if (!value || *value != ' ' || !is_storable(name, value) || record->n == FIELDS_MAX) {
+            s3_fields_fini(record);
+            break;
+        }
+        s3_fields_add(record, name, value + 1);
+    }
+    free(copy);
+}
+
+char *s3_record_format(const struct s3_fields *record)
+{
+    struct bytes b = {0};
+
+    for (unsigned i = 0; i < record->n; i++) {
+        bytes_add(&b, record->items[i].name, strlen(record->items[i].name));
+        bytes_add(&b, ": ", 2);
+        bytes_add(&b, record->items[i].value, strlen(record->items[i].value));
+        bytes_add(&b, "\n", 1);
+    }
+    bytes_add(&b, "", 1);
+    return b.data;
+}
+
+/* ---- headers ---- */
+
+bool s3_record_is_header(const char *name)
+{
+    for (size_t i = 0; i < ARRAY_SIZE(stored_headers); i++) {
+        if (strcmp(name, stored_headers[i]) == 0)
+            return true;
+    }
+    return s3_starts_with(name, "x-amz-meta-");
+}
+
+/* aws-chunked describes the request, not the object. */
+static void add_encoding(struct s3_fields *record, const char *list)
+{
+    char *copy = tc_strdup(list), *rest = copy;
+
+    while (rest) {
+        const char *coding = strsep(&rest, ", ");
+
+        if (*coding && strcasecmp(coding, "aws-chunked") != 0)
+            s3_fields_add_header(record, "content-encoding", coding);
+    }
+    free(copy);
+}
+
+enum s3_error s3_record_add_headers(struct s3_fields *record, const struct s3_fields *from)
+{
+    size_t size = 0;
+
+    for (unsigned i = 0; i < from->n; i++) {
+        const struct s3_field *f = &from->items[i];
+
+        if (!s3_record_is_header(f->name))
+            continue;
+        size += strlen(f->name) + strlen(f->value);
+        if (size > METADATA_MAX)
+            return S3_METADATA_TOO_LARGE;
+        if (!is_storable(f->name, f->value))
+            return S3_BAD_ARGUMENT;
+        if (strcmp(f->name, "content-encoding") == 0 && strcasestr(f->value, "aws-chunked"))
+            add_encoding(record, f->value);
+        else
+            s3_fields_add(record, f->name, f->value);
+    }
+    return S3_OK;
+}
+
+void s3_record_drop_headers(struct s3_fields *record)
+{
+    for (unsigned i = record->n; i-- > 0;) {
+        if (s3_record_is_header(record->items[i].name))
+            s3_fields_set(record, record->items[i].name, NULL);
+    }
+}
+
+/* ---- content ---- */
+
+void s3_record_add_content(struct s3_fields *record, const struct s3_fields *from)
+{
+    for (size_t i = 0; i < ARRAY_SIZE(content_fields); i++)
+        s3_fields_set(record, content_fields[i], s3_field(from, content_fields[i]));
+}
+
+void s3_record_set_sums(struct s3_fields *record, const struct s3_sum *md5, const struct s3_sum *checksum)
+{
+    char text[S3_SUM_TEXT_SIZE];
+
+    s3_fields_set(record, "etag", s3_sum_hex(md5, text));
+    if (checksum->algorithm) {
+        s3_fields_set(record, "algorithm", checksum->algorithm->name);
+        s3_fields_set(record, "checksum", s3_sum_base64(checksum, text));
+    }
+}
+
+const struct s3_algorithm *s3_record_algorithm(const struct s3_fields *record)
+{
+    return s3_field(record, "checksum") ? s3_checksum_find(s3_field(record, "algorithm")) : NULL;
+}
+
+const char *s3_record_checksum_type(const struct s3_fields *record)
+{
+    return strchr(s3_field_text(record, "checksum"), '-') ? "COMPOSITE" : "FULL_OBJECT";
+}
+
+void s3_record_stamp(struct s3_fields *record, const struct node *file)
+{
+    s3_fields_set_number(record, "size", file->size);
+    s3_fields_set_number(record, "mtime", file->mtime);
+    s3_fields_set_number(record, "inode", file->file);
+    s3_fields_set_number(record, "epoch", file->epoch);
+}
+
+static bool has_number(const struct s3_fields *record, const char *name, uint64_t expected)
+{
+    uint64_t value = 0;
+
+    return s3_field_number(record, name, &value) && value == expected;
+}
+
+/* A program can rewrite a file and restore its mtime, but it needs a write lease for that, which starts a new epoch. */
+void s3_object_validate(struct s3_object *o)
+{
+    if (!S_ISREG(o->node.mode) || s3_field(&o->record, "part")) /* a part of a multipart upload is never changed */
+        return;
+    if (!has_number(&o->record, "size", o->node.size) || !has_number(&o->record, "mtime", o->node.mtime))
+        s3_fields_fini(&o->record);
+    else if (!has_number(&o->record, "inode", o->node.file) || !has_number(&o->record, "epoch", o->node.epoch))
+        s3_record_add_content(&o->record, &(struct s3_fields){0});
+}
+
+bool s3_object_is_marked(const struct s3_object *o)
+{
+    return S_ISDIR(o->node.mode) && strcmp(s3_field_text(&o->record, "directory"), "object") == 0;
+}
+
+bool s3_object_is_implied(const struct s3_object *o)
+{
+    return S_ISDIR(o->node.mode) && strcmp(s3_field_text(&o->record, "directory"), "implied") == 0;
+}
+
+/* The hyphens in the ETag of any other file keep clients from mistaking it for an MD5. */
+char *s3_object_etag(const struct s3_object *o, char out[S3_ETAG_SIZE])
+{
+    const char *stored = s3_field_text(&o->record, "etag");
+    size_t n = strspn(stored, "0123456789abcdef-");
+
+    if (n > 0 && !stored[n] && n + 3 <= S3_ETAG_SIZE)
+        snprintf(out, S3_ETAG_SIZE, "\"%.*s\"", S3_ETAG_SIZE - 3, stored);
+    else
+        node_etag(&o->node, out);
+    return out;
+}
+
+bool s3_object_matches(const struct s3_object *o, const char *list)
+{
+    char etag[S3_ETAG_SIZE];
+    size_t n = strlen(s3_object_etag(o, etag)) - 2;
+
+    return etag_in(list, etag, false) || (strlen(list) == n && memcmp(list, etag + 1, n) == 0);
+}
+
+/* The field "parts" holds runs of equal parts: SIZE*COUNT,SIZE*COUNT,... */
+bool s3_object_part(const struct s3_object *o, uint64_t number, uint64_t *ret_off, uint64_t *ret_len, uint64_t *ret_count)
+{
+    const char *runs = s3_field(&o->record, "parts");
+    char *copy = runs ? tc_strdup(runs) : NULL, *rest = copy;
+    uint64_t total = s3_object_size(o), at = 0, parts = 0, off = 0, len = total;
+    bool good = true;
+
+    while (rest && good) {
+        char *run = strsep(&rest, ",");
+        uint64_t size = 0, count = 0;
+
+        good = s3_number(strsep(&run, "*"), &size) && s3_number(run, &count) && count > 0 && count <= PARTS_MAX &&
+               size <= (total - at) / count;
+        if (good && number > parts && number <= parts + count) {
+            off = at + (number - parts - 1) * size;
+            len = size;
+        }
+        at += size * count;
+        parts += count;
+    }
+    free(copy);
+    if (!good || number == 0 || number > MAX(parts, UINT64_C(1)))
+        return false;
+    *ret_off = off;
+    *ret_len = len;
+    *ret_count = parts;
+    return true;
+}

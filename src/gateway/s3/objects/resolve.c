@@ -1,0 +1,149 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Other requests create and prune the same directories concurrently, so a resolution starts again when one changes under it. */
+#include "gateway/s3/objects/resolve.h"
+
+#include <sys/xattr.h>
+
+#include "gateway/home.h"
+#include "gateway/s3/objects/record_cache.h"
+#include "gateway/s3/protocol/key.h"
+
+#define ATTEMPTS_MAX 100
+
+static void forget_last(struct s3_resolved *t)
+{
+    s3_fields_fini(&t->last.record);
+    t->last.node = (struct node){0};
+}
+
+static void trail_fini(struct fiber *f TC_UNUSED, void *arg)
+{
+    struct s3_resolved *t = arg;
+
+    forget_last(t);
+    path_fini(&t->path);
+    free(t->steps);
+}
+
+struct s3_resolved *s3_resolved_new(struct fiber *f, struct s3 *s3, const struct user *user, struct path path)
+{
+    struct s3_resolved *t = fiber_alloc(f, sizeof *t, trail_fini);
+
+    *t = (struct s3_resolved){.f = f, .s3 = s3, .user = user, .path = path, .steps = tc_calloc(path.n + 1, sizeof *t->steps)};
+    return t;
+}
+
+static struct node *deepest(const struct s3_resolved *t)
+{
+    return &t->steps[t->n_steps - 1];
+}
+
+const struct s3_object *s3_resolved_object(const struct s3_resolved *t)
+{
+    return t->path.n > 1 && (t->path.dir ? s3_object_is_marked(&t->last) : S_ISREG(t->last.node.mode)) ? &t->last : NULL;
+}
+
+enum s3_error s3_resolved_obstacle(const struct s3_resolved *t)
+{
+    if (!s3_resolved_has_bucket(t))
+        return S3_NO_BUCKET;
+    if (t->last.node.ino && !t->path.dir)
+        return S_ISREG(t->last.node.mode) ? S3_OK : S3_IS_DIRECTORY;
+    return S_ISDIR(deepest(t)->mode) ? S3_OK : S3_NOT_DIRECTORY;
+}
+
+/* ---- following and creating ---- */
+
+/* EXIST means that another request has made the directory an object meanwhile. */
+static int mark_implied(struct fiber *f, const struct pathfs_path *p)
+{
+    int r = s3_record_store_implied(f, p->node.ino, XATTR_CREATE);
+
+    return r == -TC_E_EXIST ? 0 : r;
+}
+
+static int attempt(struct s3_resolved *t, bool make)
+{
+    static const struct pathfs_hooks hooks = {.created = mark_implied};
+    const struct pathfs_how how = {.flags = PATHFS_NO_SYMLINKS | PATHFS_NO_PRIVATE | PATHFS_OPTIONAL, .hooks = &hooks,
+                                   .create_max = make ? S3_KEY_MAX : 0, .create_depth = 1, .user = user_identity(t->user)};
+    const char *text = fiber_own(t->f, path_text(&t->path));
+    struct pathfs_path p;
+    struct node home;
+    int r = home_find(t->f, t->user, &home);
+
+    forget_last(t);
+    t->n_steps = 0;
+    if (r < 0) /* A key without a home directory has no buckets. */
+        return r == -TC_E_NXIO || r == -TC_E_NOTDIR ? 0 : r;
+    r = pathfs_resolve(t->f, &home, make && t->path.dir ? fiber_own(t->f, tc_asprintf("%s/.", text)) : text, &how, &p);
+    for (; t->n_steps < p.depth; t->n_steps++)
+        t->steps[t->n_steps] = p.dirs[t->n_steps];
+    if (p.kind == PATHFS_NAME && p.node.ino)
+        t->steps[t->n_steps++] = p.node;
+    if (r == -TC_E_NOTDIR || (r == -TC_E_NOENT && (!make || p.depth == 1)) || pathfs_is_private(pathfs_parent(&p)->ino, p.name))
+        r = 0;
+    if (r < 0 || t->n_steps <= t->path.n)
+        return r;
+    t->last.node = *deepest(t);
+    return s3_record_load(t->f, t->s3, &t->last);
+}
+
+static int follow(struct s3_resolved *t, bool make)
+{
+    for (unsigned i = 0; i < ATTEMPTS_MAX; i++) {
+        size_t mark = fiber_mark(t->f);
+        int r = attempt(t, make);
+
+        if (!pathfs_is_gone(r) && r != -TC_E_EXIST)
+            return r;
+        fiber_release(t->f, mark);
+    }
+    return S3_CONTENDED;
+}
+
+int s3_resolve(struct s3_resolved *t)
+{
+    return follow(t, false);
+}
+
+int s3_resolve_and_create(struct s3_resolved *t)
+{
+    return follow(t, true);
+}
+
+/*
+ * ---- pruning ----
+ *
+ * Only rmdir is used, which fails if a concurrent upload has put a file there. It is conditional on the ctime, so it also fails if the
+ * directory has been made an object since its record was read.
+ */
+
+static int prune_deepest(struct s3_resolved *t)
+{
+    struct pathfs_name at = s3_resolved_name(t, t->n_steps - 1);
+    int r = pathfs_getattr(t->f, deepest(t)->ino, &t->last.node);
+
+    if (r == 0 && t->last.node.size > 0) /* The size of a directory is its number of entries. */
+        r = -TC_E_NOTEMPTY;
+    r = r < 0 ? r : s3_record_load(t->f, t->s3, &t->last);
+    if (r < 0 || !s3_object_is_implied(&t->last))
+        return r < 0 ? r : -TC_E_NOTEMPTY;
+    at.expect = node_expected(&t->last.node);
+    return pathfs_unlink(t->f, at, true, user_identity(t->user));
+}
+
+void s3_prune_parents(struct s3_resolved *t)
+{
+    while (t->n_steps > 2 && (!S_ISDIR(deepest(t)->mode) || t->n_steps > t->path.n + t->path.dir))
+        t->n_steps--;
+    for (unsigned attempts = 0; t->n_steps > 2;) {
+        int r = prune_deepest(t);
+
+        if (r == 0)
+            t->n_steps--;
+        else if (r != -TC_E_CHANGED || ++attempts == ATTEMPTS_MAX)
+            break;
+    }
+    forget_last(t);
+}

@@ -1,0 +1,46 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * One page of the keys below a directory, in byte order. It descends depth first, and looks up only the entries that it returns or enters.
+ * Any error fails the whole page, because a short listing would make a synchronizing client delete files.
+ */
+#pragma once
+
+#include "gateway/s3/objects/record.h"
+#include "gateway/s3/protocol/list_token.h"
+#include "gateway/s3/service.h"
+
+enum s3_scan_mode {
+    S3_SCAN_OBJECTS,
+    S3_SCAN_DIRECTORIES, /* only the subdirectories themselves, except for those whose names begin with a dot */
+    S3_SCAN_EMPTY_TREE,  /* all directories at any depth; it fails with S3_NOT_EMPTY at the first object or other file */
+};
+
+struct s3_item {
+    char *key;
+    bool is_prefix;          /* a common prefix, which has no object */
+    uint64_t parent;         /* the directory that it is in */
+    struct s3_object object; /* its record lacks the headers */
+    bool skipped;
+};
+
+/* The caller sets the members up to `max`. Strings are borrowed, and NULL counts as "". */
+struct s3_scan {
+    struct s3 *s3;
+    enum s3_scan_mode mode;
+    uint64_t top; /* as for pathfs_lookup() */
+    const char *prefix, *delimiter;
+    const char *marker;  /* only keys above it are returned */
+    struct s3_seen seen; /* by the earlier pages; the scan updates it */
+    unsigned max;
+
+    struct s3_item *items;
+    unsigned n;
+    bool truncated;
+};
+
+/* Returns a copy of @settings that belongs to the fiber. */
+struct s3_scan *s3_scan_new(struct fiber *f, struct s3_scan settings);
+/* Replaces the items with a page of @dir, whose key is the part of the prefix up to its last slash. */
+int s3_scan_page(struct fiber *f, struct s3_scan *s, const struct s3_object *dir);
+/* Frees the items. */
+void s3_scan_clear(struct s3_scan *s);

@@ -1,0 +1,79 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The record is loaded after the open, so that it describes the version that is read. */
+#include "gateway/s3/objects/source.h"
+
+#include <stdio.h>
+
+#include "gateway/s3/objects/record_cache.h"
+
+#define COPY_SOURCE "x-amz-copy-source"
+
+static const char *condition(const struct s3_request *r, const char *prefix, const char *name)
+{
+    char header[64];
+
+    snprintf(header, sizeof header, "%s%s", prefix, name);
+    return s3_header(r, header);
+}
+
+enum verdict s3_read_verdict(const struct s3_request *r, const char *prefix, const struct s3_object *o)
+{
+    struct conditions c = {.match = condition(r, prefix, "if-match"),
+                           .none_match = condition(r, prefix, "if-none-match"),
+                           .modified_since = condition(r, prefix, "if-modified-since"),
+                           .unmodified_since = condition(r, prefix, "if-unmodified-since")};
+    char etag[S3_ETAG_SIZE];
+
+    s3_object_etag(o, etag);
+    if (c.match && s3_object_matches(o, c.match))
+        c.match = etag;
+    if (c.none_match && s3_object_matches(o, c.none_match))
+        c.none_match = etag;
+    return conditions_check(&c, etag, o->node.mtime, true);
+}
+
+int s3_source_open(struct s3_request *r, const struct s3_resolved *t, struct s3_source *out)
+{
+    const struct s3_object *o = s3_resolved_object(t);
+    int status;
+
+    *out = (struct s3_source){.object = s3_object_new(r->f)};
+    if (!o)
+        return s3_resolved_has_bucket(t) ? S3_NO_KEY : S3_NO_BUCKET;
+    status = S_ISDIR(o->node.mode) ? 0 : pathfs_reader_open(r->f, o->node.ino, &out->reader);
+    if (status < 0)
+        return pathfs_is_gone(status) ? S3_CONTENDED : status; /* It may have been replaced. */
+    out->object->node = out->reader ? out->reader->node : o->node;
+    return s3_record_load(r->f, r->s3, out->object);
+}
+
+int s3_source_open_copy(struct s3_request *r, struct s3_source *out)
+{
+    const char *text = s3_header(r, COPY_SOURCE), *version = strstr(text, "?versionId=");
+    char *bucket = NULL, *key = NULL;
+    bool parsed = s3_resource_parse(text, version ? (size_t)(version - text) : strlen(text), &bucket, &key);
+    struct s3_resolved *t;
+    struct path path;
+    int status;
+
+    (void)fiber_own(r->f, bucket);
+    (void)fiber_own(r->f, key);
+    if (!parsed || !*key)
+        return S3_BAD_ARGUMENT;
+    if (version && strcmp(version, "?versionId=null") != 0)
+        return S3_NO_VERSION;
+    if (!s3_bucket_name_visible(bucket))
+        return S3_NO_BUCKET;
+    (void)s3_key_path(bucket, key, &path); /* An impossible key leaves a path that has no object. */
+    t = s3_resolved_new(r->f, r->s3, r->user, path);
+    status = s3_resolve(t);
+    status = status ? status : s3_source_open(r, t, out);
+    return status == 0 && s3_read_verdict(r, COPY_SOURCE "-", out->object) != GO_ON ? S3_PRECONDITION : status;
+}
+
+int s3_source_check(const struct s3_source *s)
+{
+    int status = s->reader ? pathfs_reader_check(s->reader) : 0;
+
+    return status == -TC_E_CHANGED ? S3_CONTENDED : status;
+}

@@ -1,0 +1,22 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Opens an object for reading, by GetObject or as the source of a copy, and evaluates the conditions of such a read. */
+#pragma once
+
+#include "gateway/s3/request.h"
+#include "pathfs/reader.h"
+
+/* Both members belong to the request's fiber. */
+struct s3_source {
+    struct s3_object *object;     /* as of the open */
+    struct pathfs_reader *reader; /* NULL for a directory */
+};
+
+/* Opens the object at the end of @t. */
+int s3_source_open(struct s3_request *r, const struct s3_resolved *t, struct s3_source *out);
+/* Opens the object that x-amz-copy-source names, and checks the x-amz-copy-source-if- headers. */
+int s3_source_open_copy(struct s3_request *r, struct s3_source *out);
+/* Fails if the file has been written since it was opened. */
+int s3_source_check(const struct s3_source *s);
+
+/* Evaluates the headers if-match, if-none-match, if-modified-since and if-unmodified-since, with @prefix in front of their names. */
+enum verdict s3_read_verdict(const struct s3_request *r, const char *prefix, const struct s3_object *o);

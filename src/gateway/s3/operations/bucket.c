@@ -1,0 +1,95 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Listing, creating and deleting buckets. */
+#include "gateway/home.h"
+#include "gateway/s3/multipart/upload.h"
+#include "gateway/s3/objects/scan.h"
+#include "gateway/s3/operations/handlers.h"
+
+#define BUCKETS_MAX 10000    /* in one response, as in S3 */
+#define EMPTY_DIRS_MAX 10000 /* that DeleteBucket deletes with the bucket */
+
+/* Removes the final slash from the key of a directory, and returns its name. */
+static const char *name_of(struct s3_item *item)
+{
+    char *slash;
+
+    item->key[strlen(item->key) - 1] = '\0';
+    slash = strrchr(item->key, '/');
+    return slash ? slash + 1 : item->key;
+}
+
+int s3_list_buckets(struct s3_request *r)
+{
+    const char *token = s3_field_text(&r->message.query, "continuation-token");
+    char *marker = fiber_own(r->f, s3_url_decode(token, strlen(token)));
+    struct s3_scan *s = s3_scan_new(r->f, (struct s3_scan){.s3 = r->s3, .mode = S3_SCAN_DIRECTORIES, .top = r->resolved->steps[0].ino,
+                                                           .prefix = s3_parameter(r, "prefix"), .marker = marker});
+    struct bytes *out = &r->out;
+    int status = s3_read_limit(r, "max-buckets", BUCKETS_MAX, &s->max);
+
+    if (status == 0 && (!marker || s->max == 0))
+        status = S3_BAD_ARGUMENT;
+    if (status == 0 && S_ISDIR(r->resolved->last.node.mode) && !strchr(s->prefix, '/'))
+        status = s3_scan_page(r->f, s, &r->resolved->last);
+    if (status != 0)
+        return status;
+    s3_xml_root(out, "ListAllMyBucketsResult");
+    s3_xml_user(out, "Owner", r->user->name);
+    s3_xml_key(out, "ContinuationToken", s->truncated ? s->items[s->n - 1].key : NULL, true);
+    s3_xml_text(out, "Prefix", s3_parameter(r, "prefix"));
+    s3_xml_open(out, "Buckets");
+    for (unsigned i = 0; i < s->n; i++) {
+        s3_xml_open(out, "Bucket");
+        s3_xml_text(out, "Name", name_of(&s->items[i]));
+        s3_xml_time(out, "CreationDate", s->items[i].object.node.btime);
+        s3_xml_close(out, "Bucket");
+    }
+    s3_xml_close(out, "Buckets");
+    return s3_respond_xml(r, "ListAllMyBucketsResult");
+}
+
+int s3_head_bucket(struct s3_request *r)
+{
+    return s3_respond(r, 200);
+}
+
+/* Creating a bucket that exists succeeds, because clients such as rclone do so before each upload. */
+int s3_create_bucket(struct s3_request *r)
+{
+    const struct node *home = &r->resolved->steps[0];
+    int status = 0;
+
+    if (s3_xml_child(r->document, "Tags"))
+        return s3_fail_because(r, S3_NOT_IMPLEMENTED, "Tags are not supported.");
+    if (r->resolved->n_steps == 1) {
+        if (!s3_bucket_name_valid(r->bucket))
+            return S3_BAD_BUCKET_NAME;
+        status = ino_is_view(home->ino) ? S3_DENIED : pathfs_mkdir(r->f, home, r->bucket, user_identity(r->user), NULL);
+        if (status != -TC_E_EXIST)
+            return status ? status : s3_respond(r, 200);
+        status = s3_resolve(r->resolved);
+    }
+    return status ? status : s3_resolved_has_bucket(r->resolved) ? s3_respond(r, 200) : S3_NAME_TAKEN;
+}
+
+/* Nothing is deleted unless the whole tree consists of empty directories. */
+int s3_delete_bucket(struct s3_request *r)
+{
+    struct s3_scan *s = s3_scan_new(r->f, (struct s3_scan){.s3 = r->s3, .mode = S3_SCAN_EMPTY_TREE, .top = r->resolved->steps[0].ino,
+                                                           .max = EMPTY_DIRS_MAX});
+    int status = s3_scan_page(r->f, s, &r->resolved->last);
+
+    if (status == 0 && s->truncated)
+        return s3_fail_because(r, S3_NOT_EMPTY, "The bucket has more than %d directories; delete them on a mount.", EMPTY_DIRS_MAX);
+    for (unsigned i = s->n; status == 0 && i-- > 0;) {
+        struct pathfs_name at = {.dir = s->items[i].parent, .name = name_of(&s->items[i])};
+
+        status = pathfs_unlink(r->f, at, true, user_identity(r->user));
+        status = pathfs_is_gone(status) ? 0 : status;
+    }
+    status = status ? status : pathfs_unlink(r->f, s3_resolved_name(r->resolved, 1), true, user_identity(r->user));
+    if (status != 0)
+        return status == -TC_E_NOTEMPTY ? S3_NOT_EMPTY : status == -TC_E_NOENT ? S3_NO_BUCKET : status;
+    s3_sweep_bucket(r->s3, r->resolved->steps[1].ino);
+    return s3_respond(r, 204);
+}

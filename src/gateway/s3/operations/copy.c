@@ -1,0 +1,85 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * CopyObject. The copy shares the blocks of its source where that is possible (PROTOCOL 16).
+ *
+ *   source ──► temporary file ──► clone, or else copy ──► is the source unchanged? ──► commit
+ *      └── onto itself ──► replace only the record
+ */
+#include "gateway/s3/objects/commit.h"
+#include "gateway/s3/objects/record_cache.h"
+#include "gateway/s3/objects/source.h"
+#include "gateway/s3/objects/transfer.h"
+#include "gateway/s3/operations/handlers.h"
+
+/* The data has to be read if the request asks for a checksum that the source lacks. */
+static int copy_data(struct s3_request *r, const struct s3_source *from, struct tc_file *to, struct s3_object *o,
+                     const struct s3_algorithm *checksum)
+{
+    uint64_t size = s3_object_size(from->object);
+
+    if (size > 0 && checksum == s3_record_algorithm(&from->object->record)) {
+        int status = PATHFS_CALL(r->f, tc_clone, to, from->reader->file, 0, size, pathfs_on_write);
+
+        if (status != -TC_E_OPNOTSUPP && (status != 0 || r->f->reply.len == size)) {
+            s3_record_add_content(&o->record, &from->object->record);
+            return status;
+        }
+    }
+    return s3_copy_range(r, from->reader, 0, size, &(struct s3_destination){.file = to, .record = &o->record}, checksum);
+}
+
+static int replace_record(struct s3_request *r, const struct s3_object *from, struct s3_object *o)
+{
+    o->node = from->node;
+    s3_record_add_content(&o->record, &from->record);
+    s3_record_stamp(&o->record, &o->node);
+    return s3_record_store(r->f, o->node.ino, &o->record);
+}
+
+static int copy(struct s3_request *r, const struct s3_source *from, struct s3_object *o, bool replaces_headers)
+{
+    const struct s3_algorithm *asked = s3_checksum_find(s3_header(r, "x-amz-checksum-algorithm"));
+    const struct s3_algorithm *present = s3_record_algorithm(&from->object->record), *checksum = asked ? asked : present;
+    bool same = from->object->node.ino == r->resolved->last.node.ino;
+    struct pathfs_temp *temp = NULL;
+    int status = (int)s3_record_add_headers(&o->record, replaces_headers ? &r->message.headers : &from->object->record);
+
+    if (status != 0 || (same && !replaces_headers && !asked))
+        return status ? status : S3_COPY_TO_ITSELF;
+    if (r->resolved->path.dir)
+        return s3_object_size(from->object) > 0 ? S3_DIRECTORY_DATA : s3_commit(r, NULL, o);
+    if (same && checksum == present && !s3_header(r, "if-match") && !s3_header(r, "if-none-match"))
+        return replace_record(r, from->object, o);
+    s3_keep_alive(r);
+    status = s3_commit_prepare(r, s3_object_size(from->object), &temp);
+    status = status ? status : copy_data(r, from, temp->file, o, checksum);
+    status = status ? status : s3_source_check(from);
+    return status ? status : s3_commit(r, temp, o);
+}
+
+int s3_copy_object(struct s3_request *r)
+{
+    const char *directive = s3_field_text(&r->message.headers, "x-amz-metadata-directive");
+    bool replaces_headers = strcmp(directive, "REPLACE") == 0;
+    struct s3_object *o = s3_object_new(r->f);
+    char etag[S3_ETAG_SIZE];
+    struct s3_source from;
+    struct node now;
+    int status;
+
+    if (*directive && !replaces_headers && strcmp(directive, "COPY") != 0)
+        return s3_fail_because(r, S3_BAD_ARGUMENT, "The header x-amz-metadata-directive must be COPY or REPLACE.");
+    status = (int)s3_commit_check(r);
+    status = status ? status : s3_source_open_copy(r, &from);
+    status = status ? status : copy(r, &from, o, replaces_headers);
+    if (status != 0)
+        return status;
+    /* A clone of a file without an MD5 has none either, and its ETag then depends on its final attributes. */
+    if (pathfs_getattr(r->f, o->node.ino, &now) == 0)
+        o->node = now;
+    s3_xml_root(&r->out, "CopyObjectResult");
+    s3_xml_time(&r->out, "LastModified", o->node.mtime);
+    s3_xml_text(&r->out, "ETag", s3_object_etag(o, etag));
+    s3_xml_checksum(r, &o->record);
+    return s3_respond_xml(r, "CopyObjectResult");
+}

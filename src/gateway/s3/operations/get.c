@@ -1,0 +1,150 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * GetObject and HeadObject.
+ *
+ *   open ──► conditions ──► range ──► the first piece, so that a failure still gets an error status ──► headers ──► the rest
+ */
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "gateway/http/types.h"
+#include "gateway/s3/objects/source.h"
+#include "gateway/s3/operations/handlers.h"
+
+#define OVERRIDE "response-"
+#define SMALL_MAX (64u << 10) /* an object up to this size is sent together with its headers */
+
+struct getting {
+    struct s3_request *r;
+    const struct s3_object *object;
+    uint64_t off, len, n_parts;
+    bool partial;
+};
+
+/* ---- headers ---- */
+
+static void add_validators(struct getting *g)
+{
+    char etag[S3_ETAG_SIZE], date[HTTP_DATE_SIZE];
+
+    http_date(g->object->node.mtime, date);
+    s3_add(g->r, "ETag", s3_object_etag(g->object, etag));
+    s3_add(g->r, "Last-Modified", date);
+}
+
+/* Collects the stored headers, with those that the response- parameters override. */
+static void collect_headers(const struct getting *g, struct s3_fields *headers)
+{
+    const struct s3_fields *record = &g->object->record, *query = &g->r->message.query;
+
+    s3_fields_add(headers, "content-type", type_of(g->r->key));
+    for (unsigned i = 0; i < record->n; i++) {
+        if (s3_record_is_header(record->items[i].name))
+            s3_fields_set(headers, record->items[i].name, record->items[i].value);
+    }
+    for (unsigned i = 0; i < query->n; i++) {
+        if (s3_starts_with(query->items[i].name, OVERRIDE) && !strpbrk(query->items[i].value, "\r\n"))
+            s3_fields_set(headers, query->items[i].name + strlen(OVERRIDE), query->items[i].value);
+    }
+}
+
+/* Sends the headers with the whole content @data or, if that is NULL, starts the stream. */
+static int respond(struct getting *g, const char *data)
+{
+    struct s3_request *r = g->r;
+    struct s3_fields headers = {0};
+    unsigned status = g->partial ? 206 : 200;
+    char text[80];
+
+    collect_headers(g, &headers);
+    add_validators(g);
+    for (unsigned i = data ? 1 : 0; i < headers.n; i++)
+        s3_add(r, headers.items[i].name, headers.items[i].value);
+    s3_add(r, "Accept-Ranges", "bytes");
+    s3_add(r, "Content-Security-Policy", "sandbox; default-src 'none'"); /* browsers send the dashboard's cookie to this port, too */
+    snprintf(text, sizeof text, "bytes %" PRIu64 "-%" PRIu64 "/%" PRIu64, g->off, g->off + g->len - 1, s3_object_size(g->object));
+    s3_add(r, "Content-Range", g->partial ? text : NULL);
+    snprintf(text, sizeof text, "%" PRIu64, g->n_parts);
+    s3_add(r, "x-amz-mp-parts-count", g->n_parts ? text : NULL);
+    if (!g->partial && strcasecmp(s3_field_text(&r->message.headers, "x-amz-checksum-mode"), "ENABLED") == 0)
+        s3_add_checksum(r, &g->object->record);
+    if (data)
+        exchange_text(r->http->x, status, headers.items[0].value, data, (size_t)g->len);
+    else
+        exchange_stream(r->http->x, status, g->len);
+    s3_fields_fini(&headers);
+    return s3_responded(r, status);
+}
+
+/* Evaluates the conditions, which may respond with 304, and selects the bytes to send. */
+static int select_range(struct getting *g)
+{
+    struct s3_request *r = g->r;
+    enum verdict verdict = s3_read_verdict(r, "", g->object);
+    const char *range = s3_header(r, "range"), *only = s3_header(r, "if-range"), *part = s3_parameter(r, "partNumber");
+    enum range kind;
+    uint64_t number = 0;
+
+    g->len = s3_object_size(g->object);
+    if (verdict == NOT_MODIFIED) {
+        add_validators(g);
+        exchange_not_modified(r->http->x, g->len);
+        return s3_responded(r, 304);
+    }
+    if (verdict == FAILED || (part && range))
+        return verdict == FAILED ? S3_PRECONDITION : S3_BAD_REQUEST;
+    if (part) {
+        bool found = s3_number(part, &number) && s3_object_part(g->object, number, &g->off, &g->len, &g->n_parts);
+
+        g->partial = g->len > 0;
+        return found ? 0 : S3_BAD_PART;
+    }
+    if (only && !s3_object_matches(g->object, only) && http_date_parse(only) != (int64_t)(g->object->node.mtime / NS_PER_S))
+        range = NULL;
+    kind = range_parse(range, g->len, &g->off, &g->len);
+    g->partial = kind == RANGE_PART;
+    return kind == RANGE_NONE ? S3_BAD_RANGE : 0;
+}
+
+/* ---- data ---- */
+
+static int send_content(struct getting *g, struct pathfs_reader *reader)
+{
+    struct s3_request *r = g->r;
+    const char *data;
+    ssize_t n;
+
+    pathfs_reader_select(reader, g->off, g->len);
+    reader->ahead = true;
+    n = pathfs_reader_next(reader, &data);
+    if (n < 0)
+        return n == -TC_E_NODATA ? S3_CONTENDED : (int)n;
+    if (g->len <= SMALL_MAX && (uint64_t)n == g->len) {
+        r->s3->bytes_sent += g->len;
+        return respond(g, data);
+    }
+    (void)respond(g, NULL);
+    r->http->detached = false; /* Nothing is left to be completed for a client that leaves. */
+    for (; n > 0 && request_write(r->http, data, (size_t)n) == 0; n = pathfs_reader_next(reader, &data))
+        r->s3->bytes_sent += (uint64_t)n;
+    r->http->broken = n != 0;
+    return 0;
+}
+
+int s3_get_object(struct s3_request *r)
+{
+    struct s3_source source;
+    int status = s3_source_open(r, r->resolved, &source);
+    struct getting g = {.r = r, .object = source.object};
+
+    status = status ? status : select_range(&g);
+    return status || r->status ? status : g.len == 0 ? respond(&g, "") : send_content(&g, source.reader);
+}
+
+int s3_head_object(struct s3_request *r)
+{
+    struct getting g = {.r = r, .object = s3_resolved_object(r->resolved)};
+    int status = g.object ? select_range(&g) : S3_NO_KEY;
+
+    return status || r->status ? status : respond(&g, NULL);
+}
