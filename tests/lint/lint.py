@@ -53,6 +53,9 @@ CLIENT_MEMBERS = {
 }
 # The states of an inode's lease, which only lease_state.c assigns. The member 'own' of an extent is a boolean.
 LEASE_STATE = re.compile(r'->((held|getting|phase|ask|claiming) *([-+|&^]?=[^=]|\+\+|--)|own *= *OWN_)')
+# The front ends reach names and inode references only through src/pathfs.
+ABOVE_PATHFS = ('gateway', 'lib')
+DIRECT_LOOKUP = re.compile(r'\btc_(lookup\w*|refer|forget|readdir|readlink|make)\b')
 RAFT_COMMON = {'common/base/base.h', 'common/base/error.h', 'common/base/test_rules.h'}
 
 # All that the Raft core may call outside itself: memory, and the report of a failed assertion.
@@ -146,6 +149,15 @@ def check_client_calls():
     for path, name in used:
         if name in defined and client_part(defined[name]) > client_part(path):
             complain('layers', path, f'uses {name} of {defined[name]}, which belongs to a higher part of src/client')
+
+
+def check_lookups(path, code):
+    if path.split('/')[1] not in ABOVE_PATHFS:
+        return
+    for n, line in enumerate(code.split('\n'), 1):
+        m = DIRECT_LOOKUP.search(line)
+        if m:
+            complain('layers', f'{path}:{n}', f'{m.group(0)} bypasses src/pathfs')
 
 
 def check_purity(path, code):
@@ -242,6 +254,7 @@ def main():
             check_layers(path, text)
             if path.startswith('src/client/'):
                 check_client_parts(path, text)
+            check_lookups(path, code)
             check_purity(path, code)
         check_form(path, text, code)
     check_client_calls()
