@@ -178,7 +178,7 @@ static void on_said(void *arg)
         node_refused(a->job, a->progress.verb, &a->said);
         free(a);
     } else if (a->watched) {
-        job_goes_on(a->job);
+        job_detach(a->job);
         env_timer_set(a->g->env, &a->timer, env_now(a->g->env) + LOOK_NS);
     } else {
         node_end(a, text ? text : a->progress.verb == NODE_DRAIN_STOP ? "the drain was stopped, and the node is back in service" : "done");

@@ -145,7 +145,7 @@ static void scrub_look(struct store_act *a)
     }
     job_progress(a->job, json_pack("{s:I, s:I, s:I, s:I}", "permille", (json_int_t)sums.permille, "found", (json_int_t)sums.found,
                                    "repaired", (json_int_t)sums.repaired, "unrepaired", (json_int_t)sums.unrepaired));
-    job_goes_on(a->job);
+    job_detach(a->job);
     look_later(a);
 }
 

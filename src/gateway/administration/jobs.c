@@ -143,7 +143,7 @@ static struct exchange *release(struct job *job)
     return a->x;
 }
 
-void job_goes_on(struct job *job)
+void job_detach(struct job *job)
 {
     char href[48];
     struct exchange *x;
@@ -158,7 +158,7 @@ void job_goes_on(struct job *job)
 
 static void on_patience(struct env_timer *t)
 {
-    job_goes_on(container_of(t, struct job, patience));
+    job_detach(container_of(t, struct job, patience));
 }
 
 /* ---- its life ---- */
@@ -241,7 +241,7 @@ struct jobs *jobs_new(struct env *env)
     return j;
 }
 
-unsigned jobs_leave(struct jobs *j)
+unsigned jobs_shutdown(struct jobs *j)
 {
     j->leaving = true;
     for (struct job *job = j->list; job; job = job->next) {

@@ -22,7 +22,7 @@ struct jobs *jobs_new(struct env *env);
 /* Once the env is gone. Accepts NULL. */
 void jobs_free(struct jobs *j);
 /* No more are begun, and those that can be are stopped. Returns how many still run. */
-unsigned jobs_leave(struct jobs *j);
+unsigned jobs_shutdown(struct jobs *j);
 
 /*
  * @x asks for it. @stop(arg): nobody wants to know any more; whoever reads ends soon, whoever only watches what servers do by
@@ -32,7 +32,7 @@ TC_PRINTF(5, 6) struct job *job_begin(struct jobs *j, struct exchange *x, void (
 /* How far it is. Takes @doc. */
 void job_progress(struct job *job, json_t *doc);
 /* It has begun in earnest and will take its time: no need to be patient. */
-void job_goes_on(struct job *job);
+void job_detach(struct job *job);
 /* As the request is, or would have been, answered. Takes @doc; @job is gone. */
 void job_end(struct job *job, unsigned status, json_t *doc);
 /* The same with {error, message, cure}. */
