@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What stores do about their copies: reading them all (scrub), and comparing them with the others (recovery). They are asked for it,
- * and then how far they are.
+ * The gateway routes for scrubbing, in which servers read and verify all of their data, and for resynchronization ("recovery"), in which
+ * storage nodes compare their replicas and fetch what they have missed. The servers do the work on their own.
  *
- *   OPEN ──► PROBE ──► (recover: the end of maintenance or drain) ──► ASK ──► the end, or LOOK again and again until it is done
+ * Each request is a job (jobs.h) that fetches the cluster map, probes the nodes, and sends them the command. A job that starts work then
+ * polls the nodes until they have finished. POST /recover/NODE first ends the node's maintenance or drain.
  */
 #include <string.h>
 
@@ -13,22 +14,22 @@
 #include "gateway/administration/cluster.h"
 
 #define LOOK_NS (250 * NS_PER_MS)
-#define LOOK_SLOW_NS NS_PER_S /* once nobody waits for the answer */
+#define LOOK_SLOW_NS NS_PER_S /* the interval after the first two seconds */
 
 enum act_kind {
     REPORT,
     SCRUB,
     SCRUB_END,
-    RECOVERY, /* how far it is */
-    SYNC,     /* compare, all stores */
-    RECOVER,  /* the same of one, which takes part again */
+    RECOVERY, /* report the progress of resynchronization */
+    SYNC,     /* resynchronize all nodes */
+    RECOVER,  /* return one node to service, and resynchronize it */
 };
 
 struct store_act {
     struct gateway *g;
     struct job *job;
     enum act_kind kind;
-    uint64_t node; /* 0: all */
+    uint64_t node; /* 0 means all nodes */
     struct storage_query d;
     struct scrub_servers *s;
     struct scrub_req req;
@@ -49,7 +50,7 @@ static void act_free(struct store_act *a)
     free(a);
 }
 
-/* Takes @doc. */
+/* Ends the job successfully. Takes ownership of @doc. */
 static void end(struct store_act *a, json_t *doc)
 {
     job_end(a->job, 200, doc);
@@ -59,7 +60,7 @@ static void end(struct store_act *a, json_t *doc)
 /* ---- recovery as a document ---- */
 
 struct behind {
-    unsigned silent; /* stores that do not answer */
+    unsigned silent; /* the number of nodes that did not respond */
     uint64_t chunks;
     double speed;
     json_t *stores;
@@ -90,7 +91,7 @@ static struct behind behind_of(const struct scrub_servers *s)
     return b;
 }
 
-/* What is left, how fast it gets less, and what follows from that. */
+/* The backlog, the rate at which it shrinks, and the estimated remaining time. */
 static json_t *behind_json(const struct behind *b)
 {
     json_t *left = b->chunks == 0      ? json_integer(0)
@@ -115,7 +116,7 @@ static json_t *recovery_json(const struct store_act *a)
     return o;
 }
 
-/* ---- asking ---- */
+/* ---- sending the command and polling ---- */
 
 static void on_asked(void *arg);
 
@@ -202,7 +203,7 @@ static void on_said(void *arg)
     ask(a, SCRUB_COMPARE);
 }
 
-/* Can it be recovered from here? Else that was answered. */
+/* Returns true if the node is up and has its data. Otherwise it fails the job. */
 static bool may_recover(struct store_act *a, const json_t *node)
 {
     unsigned n = (unsigned)a->node;
@@ -234,7 +235,7 @@ static void recover(struct store_act *a)
                          strcmp(admin, "drain") == 0 ? NODE_DRAIN_STOP : NODE_MAINTENANCE_STOP, &a->said, on_said, a);
 }
 
-/* ---- the beginning ---- */
+/* ---- starting a job ---- */
 
 static void on_probed(void *arg)
 {

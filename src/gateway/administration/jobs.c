@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The gateway's table of background jobs, and the responses that report on them (see jobs.h). */
 #include "gateway/administration/jobs.h"
 
 #include <stdarg.h>
@@ -12,20 +13,20 @@
 /* A request that waits for its job. It lives as long as the exchange. */
 struct asker {
     struct exchange *x;
-    struct job *job; /* NULL: answered */
+    struct job *job; /* NULL once the request has been answered */
 };
 
 struct job {
     struct jobs *jobs;
     struct job *next;
-    char id[ID_SIZE]; /* random: who knows it was told */
+    char id[ID_SIZE]; /* random, so that only a client that was given it can access the job */
     char *what;
-    uint64_t begun, ended;                /* env_now(); ended 0: it runs */
+    uint64_t begun, ended;                /* from env_now(); `ended` is 0 while the job runs */
     uint64_t begun_real, ended_real;
     void (*stop)(void *arg);
     void *arg;
-    bool stopped, told; /* told: the request itself got the answer */
-    struct asker *asker; /* NULL: nobody waits */
+    bool stopped, told; /* `told` means that the request received the result, so it need not be kept */
+    struct asker *asker; /* the request, or NULL if it is no longer waiting */
     struct env_timer patience;
     json_t *progress, *result;
     unsigned status;
@@ -50,7 +51,7 @@ static const char *state_of(const struct job *job)
     return job->stopped ? "stopped" : job->status < 400 ? "done" : "failed";
 }
 
-/* Returns: caller owns. @all: with its result, which may be large. */
+/* Returns a new document that describes the job. With @all, it includes the result, which may be large. */
 static json_t *job_json(const struct job *job, bool all)
 {
     char href[48];
@@ -85,7 +86,7 @@ static void remove_at(struct jobs *j, struct job **at)
     job_free(job);
 }
 
-/* Those that ended long ago go; and the oldest, if there are too many. */
+/* Drops the finished jobs whose result was delivered or has expired, and the oldest finished ones if the table is full. */
 static void sweep(struct jobs *j)
 {
     uint64_t now = env_now(j->env);
@@ -101,7 +102,7 @@ static void sweep(struct jobs *j)
 
         for (struct job **at = &j->list; *at; at = &(*at)->next)
             oldest = (*at)->ended ? at : oldest;
-        ASSERT(oldest); /* not all can be running: JOBS_RUNNING_MAX */
+        ASSERT(oldest); /* JOBS_RUNNING_MAX is below JOBS_KEPT_MAX. */
         remove_at(j, oldest);
     }
 }
@@ -127,13 +128,13 @@ static void on_over(void *op)
         return;
     job->asker = NULL;
     env_timer_cancel(job->jobs->env, &job->patience);
-    if (!job->stopped) { /* the only one who knew of it has left */
+    if (!job->stopped) { /* No one else has been given the job's ID. */
         job->stopped = true;
         job->stop(job->arg);
     }
 }
 
-/* Whoever waited, to be answered now. */
+/* Separates the waiting request from the job, and returns it for the caller to answer. */
 static struct exchange *release(struct job *job)
 {
     struct asker *a = TAKE(job->asker);
@@ -161,7 +162,7 @@ static void on_patience(struct env_timer *t)
     job_detach(container_of(t, struct job, patience));
 }
 
-/* ---- its life ---- */
+/* ---- starting and ending ---- */
 
 struct job *job_begin(struct jobs *j, struct exchange *x, void (*stop)(void *arg), void *arg, const char *fmt, ...)
 {
