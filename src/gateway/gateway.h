@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* One gateway: what its main() has set up, and who answers which path. */
+/* The state of a gateway process, which main.c sets up, and the tables that route HTTP requests to their handlers. */
 #pragma once
 
 #include "admin/status_cache.h"
@@ -16,22 +16,22 @@ struct gateway {
     struct status_cache *watch;
     unsigned events_requests; /* in progress (cluster_events.c) */
     struct jobs *jobs;
-    unsigned verifying; /* files whose copies are being read */
+    unsigned verifying; /* files whose replicas are being verified */
     struct metrics_cache *counted; /* metrics.h */
     const struct config_gateway *settings;
     struct login *login;    /* NULL: there is no users file */
-    struct user *everybody; /* then, on this machine */
-    struct user *nobody;    /* else, before a login; */
-    struct user *local;     /* of a program on this machine */
+    struct user *everybody; /* the user of every request if there is no users file */
+    struct user *nobody;    /* otherwise, that of a request without credentials */
+    struct user *local;     /* the same for a request from this machine */
 };
 
 typedef void route_fn(struct gateway *g, struct exchange *x, const struct exchange_request *req);
 
-/* An address. Tables of them end with a row of zeros. */
+/* A table of routes ends with a row of zeros. */
 struct route {
-    const char *method; /* GET means HEAD, too */
-    const char *path;   /* "/" at its end: and all below it */
-    enum role role;     /* that it needs: checked before its handler is called */
+    const char *method; /* GET includes HEAD. */
+    const char *path;   /* If it ends with a slash, it matches all paths below it. */
+    enum role role;     /* the minimum, which is checked before the handler is called */
     route_fn *fn;
 };
 extern const struct route files_routes[], tus_routes[], cluster_routes[], login_routes[], web_routes[], quota_routes[], snapshot_routes[];
@@ -39,10 +39,10 @@ extern const struct route files_routes[], tus_routes[], cluster_routes[], login_
 
 extern const struct route metrics_routes[];
 
-/* The http_handler_fn: @arg is the gateway. */
+/* The http_handler_fn of the HTTP port. @arg is the gateway. */
 void gateway_route(void *arg, struct exchange *x, const struct exchange_request *req);
 
-/* The dashboard's files, made by web/embed.py. */
+/* The dashboard's files, which web/embed.py compiles into the program. */
 struct web_bytes {
     const unsigned char *data;
     size_t len;
@@ -54,5 +54,5 @@ struct web_file {
 extern const struct web_file web_files[];
 extern const size_t n_web_files;
 
-/* Before anything can answer a request: every response below /uploads, errors included, names the version of tus. */
+/* Adds the header that names the version of tus, which every response below /uploads needs, including errors. */
 void tus_mark(struct exchange *x, const struct exchange_request *req);

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tercet-gateway: files and the cluster's state over HTTP. It keeps nothing of its own, so any number may run.
+ * tercet-gateway, the daemon that serves files, S3 and the cluster's status over HTTP. It stores nothing itself, so any number may run.
  *
- *   listening ──session──► serving files ──SIGTERM──► exchanges end ──► operations end ──► session closed
- *       └──refused──► asked again every AGAIN_NS
+ *   listening ──session──► serving files ──SIGTERM──► connections end ──► fibers end ──► session closed
+ *       └──refused──► retried every AGAIN_NS
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -37,7 +37,7 @@
 struct daemon {
     struct gateway gateway;
     struct tls *tls; /* NULL: none */
-    char *names;     /* of hosts it answers to */
+    char *names;     /* the host names that it accepts */
     struct access_log *access_log; /* NULL: none */
     char *access_path;
     struct tool_members members;
@@ -48,14 +48,14 @@ struct daemon {
     uint64_t leave_until;
 };
 
-/* ---- where it listens, and to whom ---- */
+/* ---- addresses and access ---- */
 
 static bool is_log_keyword(const char *value)
 {
     return strcmp(value, "-") == 0 || strcmp(value, "off") == 0;
 }
 
-/* Do the settings go together? Returns 0 or an exit status. */
+/* Checks that the settings are consistent. Returns 0 or an exit status. */
 static int check_settings(const struct cli *cli, const struct config_gateway *g, bool *ret_local)
 {
     const char *why = listen_check(g->listen, ret_local);
@@ -80,7 +80,7 @@ static int check_settings(const struct cli *cli, const struct config_gateway *g,
     return 0;
 }
 
-/* Returns a descriptor, or -1: all is said, *ret_status is the exit status. */
+/* Returns a descriptor. On failure it prints the reason, sets the exit status, and returns -1. */
 static int open_listen(const struct cli *cli, const struct config_gateway *g, int *ret_status)
 {
     bool local = false;
@@ -101,7 +101,7 @@ static int open_listen(const struct cli *cli, const struct config_gateway *g, in
     return fd;
 }
 
-/* Users and certificate. False: all is said. */
+/* Loads the users and the certificate. Returns false after printing the reason. */
 static bool open_access(const struct cli *cli, struct daemon *d, const struct config_gateway *g, int *ret_status)
 {
     char err[600];
@@ -214,7 +214,7 @@ static void open_client(struct daemon *d)
     }
 }
 
-/* ---- the end ---- */
+/* ---- shutdown ---- */
 
 static void on_closed(void *arg, int status)
 {
@@ -223,7 +223,7 @@ static void on_closed(void *arg, int status)
     os_env_stop(d->gateway.env, status < 0 ? CLI_FAILED : CLI_OK);
 }
 
-/* Broken uploads remove their hidden files first, and status queries in progress end. */
+/* Waits for interrupted uploads to delete their temporary files, and for status queries to end. */
 static void on_leave(struct env_timer *t)
 {
     struct daemon *d = container_of(t, struct daemon, leave);
@@ -255,9 +255,9 @@ static void on_signal(void *arg, int signo)
     on_leave(&d->leave);
 }
 
-/* ---- the beginning ---- */
+/* ---- startup ---- */
 
-/* Returns: caller frees name and stores. */
+/* The caller frees the members `name` and `stores`. */
 static struct tc_client_config client_config(const struct daemon *d, const struct config_gateway *g)
 {
     const struct config *c = d->members.config;
@@ -279,7 +279,7 @@ static struct tc_client_config client_config(const struct daemon *d, const struc
     };
 }
 
-/* The hosts it answers to: also by the machine's own name, which no foreign page can have. Returns: caller frees. */
+/* Returns the accepted host names, which the caller frees. They include the machine's own, which no foreign page can have. */
 static char *own_names(const struct config_gateway *g)
 {
     char host[256] = "";
@@ -373,10 +373,10 @@ static int run(const struct cli *cli, struct daemon *d, const struct config_gate
     return status;
 }
 
-/* Options that say the same as [gateway] in the configuration. */
+/* The options that override keys of [gateway] in the configuration. */
 static struct setting {
     const char *option, *key;
-    bool is_file; /* of this machine: may be relative */
+    bool is_file; /* It names a local file, and may be relative. */
     const char *value;
 } given[] = {{"listen", "listen", false, NULL}, {"root", "root", false, NULL},        {"users", "users", true, NULL},
              {"local", "local", false, NULL},

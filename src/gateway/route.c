@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Who answers at which address. */
+/* Dispatches a request on the HTTP port: finds its route, authenticates the user, checks the role and the key, and calls the handler. */
 #include <stdio.h>
 #include <string.h>
 
@@ -9,7 +9,7 @@
 
 #define ALLOW_SIZE 128
 
-/* The first that has the address wins. */
+/* The first table that has the path is used. */
 static const struct route *const tables[] = {
     files_routes, tus_routes, cluster_routes, quota_routes, snapshot_routes, metrics_routes, login_routes, web_routes,
 };
@@ -21,7 +21,7 @@ static bool has_path(const struct route *r, const char *path)
     return r->path[n - 1] == '/' ? strncmp(r->path, path, n) == 0 : strcmp(r->path, path) == 0;
 }
 
-/* NULL: that address is in no table, or not with this method; then @allow lists those it has. */
+/* Returns NULL if the path has no route for this method, and @allow then lists the methods that it has. */
 static const struct route *find(const struct exchange_request *req, char allow[ALLOW_SIZE])
 {
     const char *method = strcmp(req->method, "HEAD") == 0 ? "GET" : req->method;
@@ -41,9 +41,9 @@ static const struct route *find(const struct exchange_request *req, char allow[A
     return NULL;
 }
 
-/* ---- who ---- */
+/* ---- authorization ---- */
 
-/* May he? Else the exchange has its answer. */
+/* Whether the user's role suffices. If not, the request has been answered. */
 static bool allowed(struct exchange *x, const struct route *r)
 {
     const struct user *u = exchange_user(x);
@@ -65,7 +65,7 @@ static bool is_in(const struct route *table, const struct route *r)
     return table == r;
 }
 
-/* May the gateway's own key? Else the exchange has its answer: servers that refuse would look like servers that are down. */
+/* The same for the gateway's own key. Without this check, servers that refuse the key would look like servers that are down. */
 static bool key_allows(const struct gateway *g, struct exchange *x, const struct route *r)
 {
     uint32_t limits = files_limits(&g->files);
@@ -83,7 +83,7 @@ static bool key_allows(const struct gateway *g, struct exchange *x, const struct
     return !why;
 }
 
-/* Who does not say who he is. What a proxy on this machine hands on is not of this machine. */
+/* The user of a request without credentials. One that a proxy on this machine has forwarded does not count as local. */
 static struct user *anybody(const struct gateway *g, const struct exchange *x)
 {
     bool handed_on = exchange_header(x, "X-Forwarded-For") || exchange_header(x, "Forwarded") || exchange_header(x, "X-Real-IP");

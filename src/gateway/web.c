@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The dashboard's files. Browsers keep them, and ask each time whether they are still the same. */
+/* Serves the dashboard's embedded files. Browsers cache them, and revalidate them on every use. */
 #include <stdio.h>
 #include <string.h>
 
@@ -7,7 +7,7 @@
 #include "gateway/gateway.h"
 #include "gateway/http/conditions.h"
 
-/* What is in a page of ours comes from here. No script and no style in a page's text, so users' names can bring none. */
+/* Pages load only from this origin, and allow no inline script or style, so a file name cannot inject any. */
 #define PAGE_POLICY "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " \
                     "base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
 
@@ -22,7 +22,7 @@ static const struct web_file *find(const char *path)
     return NULL;
 }
 
-/* For developing: the file as it is now in the directory of the setting "web". The loop waits for its disk. */
+/* For development: serves the current file from the directory of the setting "web". This blocks the loop on the disk. */
 static bool from_directory(struct gateway *g, const struct web_file *f, struct exchange *x)
 {
     char *path = tc_asprintf("%s/%s", g->settings->web, f->path[1] ? f->path + 1 : "index.html"), text[WEB_FILE_MAX];

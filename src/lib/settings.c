@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Turns the source and options of tercet_connect() into the settings of a connection (settings.h). */
 #include "lib/settings.h"
 
 #include <string.h>

@@ -1,9 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The copies of one file: where they are (explain), and whether they are alike (verify). The path is followed as for /files, from
- * what the user sees as the root.
- *
- *   (POST /repair/verify: body) ──► WALK ──► explain or verify, as a job ──► the end
+ * The routes that show where the replicas of one file are (explain), and check that they are equal (verify). Each runs as a job (jobs.h).
+ * The path is resolved as for /files, below the user's home directory.
  */
 #include <string.h>
 #include <sys/stat.h>
@@ -15,15 +13,15 @@
 #include "gateway/http/json_body.h"
 
 #define VERIFY_HINT "send {\"file_path\": \"directory/name\"}"
-#define VERIFIES_MAX 4          /* at once: each reads as fast as it can. Others wait */
+#define VERIFIES_MAX 4          /* at a time, because each reads as fast as it can; the others wait */
 #define TURN_NS (100 * NS_PER_MS)
-#define EXPLAIN_CHUNKS_MAX 1024 /* of one answer, some 1 KiB each */
+#define EXPLAIN_CHUNKS_MAX 1024 /* in one response, at about 1 KiB each */
 
 struct look {
     struct gateway *g;
     struct job *job;
     struct path path;
-    char *name; /* of the file, for people */
+    char *name; /* the file's path, for messages */
     struct user *user;
     struct explain *explain; /* one of the two */
     struct verify *verify;
@@ -53,7 +51,7 @@ static struct replica_walk *copies_of(struct look *l)
 
 /* ---- the end ---- */
 
-/* Where the next part begins: a large file has more chunks than one answer. */
+/* A large file has more chunks than fit into one response, so "next" says where to continue. */
 static json_t *explain_doc(const struct look *l)
 {
     const struct replica_walk *c = &l->explain->c;
@@ -185,7 +183,7 @@ static void begin(struct gateway *g, struct exchange *x, struct path *p, bool ve
     fiber_start(&g->files.fs, find_file, l);
 }
 
-/* @raw: as in an address, from its first "/" on. */
+/* @raw is a percent-encoded path that begins with a slash. */
 static void begin_raw(struct gateway *g, struct exchange *x, const char *raw, bool verifies, uint32_t from)
 {
     struct path p;
@@ -214,7 +212,7 @@ void cluster_verify(struct gateway *g, struct exchange *x, const struct exchange
 
 /* ---- POST /repair/verify {"file_path": "a/b"} ---- */
 
-/* A name as it is, of a document: nothing in it is encoded. False: no path. */
+/* Parses a path from a JSON document, in which nothing is percent-encoded. */
 static bool path_of_text(const char *text, struct path *ret, const char **ret_why)
 {
     char *raw = tc_malloc(3 * strlen(text) + 2), *to = raw;

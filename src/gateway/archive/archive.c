@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The part of archive.h that does not depend on the format, and a growing byte buffer. */
 #include "gateway/archive/archive.h"
 
 #include <string.h>

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * zip and tar as they are written: nothing is ever gone back to, and the size of a file is known before its content. Pure.
+ * Streaming writers for zip and tar archives. They never seek back, so the size of a file must be known before its content. Pure.
  *
  *   (archive_begin ──► archive_data ... ──► archive_end) ... ──► archive_finish
  *
- * What is to be sent besides the content itself is appended to @out.
+ * Headers and trailers are appended to @out, which the caller sends and empties.
  */
 #pragma once
 
@@ -19,7 +19,7 @@ void bytes_fini(struct bytes *b);
 
 struct archive_entry {
     const char *path; /* from the archive's root; a directory's ends with "/" */
-    const char *link; /* of a symbolic link: where it leads */
+    const char *link; /* the target of a symbolic link */
     uint32_t mode, uid, gid;
     uint64_t size; /* 0 unless it is a regular file */
     uint64_t mtime; /* ns */
@@ -28,13 +28,13 @@ struct archive_entry {
 struct archive {
     const struct archive_format *format;
     struct bytes out;
-    uint64_t off; /* of what comes next, in the archive */
+    uint64_t off; /* the position in the archive */
 
-    uint64_t left; /* of the file's content */
-    struct bytes central; /* zip: the directory at the end */
+    uint64_t left; /* the bytes of the current file that are still to come */
+    struct bytes central; /* zip: the central directory */
     uint64_t n_entries, size, at;
     uint32_t crc;
-    size_t entry; /* of the file, in central */
+    size_t entry; /* the current file's position in @central */
 };
 
 struct archive_format {

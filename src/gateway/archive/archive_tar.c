@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* POSIX.1-2001 (pax): what does not fit the header of 1988, or is not ASCII, stands in one of its own before it. */
+/* Writes tar archives in the pax format of POSIX.1-2001. What does not fit the ustar header, or is not ASCII, goes into an extended one. */
 #include <assert.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -26,7 +26,7 @@ static void pad(struct bytes *b, uint64_t len)
     bytes_add(b, zeros, (size_t)(-len % BLOCK));
 }
 
-/* Digits and a NUL into a field of @size; what is too large stands in the pax header. */
+/* Writes octal digits and a NUL to a field of @size bytes. A value that is too large is in the pax header. */
 static void octal(char *field, size_t size, uint64_t value)
 {
     char text[32];
@@ -56,7 +56,7 @@ static void add_header(struct bytes *out, const struct archive_entry *e, char ty
     bytes_add(out, &h, sizeof h);
 }
 
-/* "27 path=...\n": its own length is part of it. */
+/* Adds a record such as "27 path=...\n", whose length includes its own digits. */
 static void add_record(struct bytes *b, const char *key, const char *value)
 {
     size_t rest = strlen(key) + strlen(value) + 3, len = rest + 1;

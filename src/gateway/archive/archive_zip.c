@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * PKWARE's APPNOTE 6.3, without compression. A checksum is known only behind its content, so it stands there, too; sizes are
- * written in front as well, for those that read while they receive. From 4 GiB on, and from 65535 entries on: zip64.
+ * Writes zip archives (PKWARE's APPNOTE 6.3) without compression. A checksum follows its content, but sizes are also written in front, for
+ * readers that extract while they receive. Zip64 is used from 4 GiB or 65535 entries on.
  *
  * Some streaming readers, such as Java's ZipInputStream, accept a trailing checksum only with the deflate method. Content is therefore
  * wrapped in deflate's uncompressed blocks (RFC 1951, 3.2.4). They have a fixed size, so the total is still known in advance.
@@ -19,12 +19,12 @@
 #define VERSION 20
 #define VERSION_64 45
 #define UNIX (3 << 8)
-#define BEHIND (1 << 3) /* the checksum */
+#define BEHIND (1 << 3) /* The checksum follows the content. */
 #define UTF8 (1 << 11)
 #define DEFLATE 8
 #define BLOCK 65535u   /* the most that an uncompressed block of deflate holds */
 #define BLOCK_HEADER 5
-#define CRC_AT 16 /* in an entry of the directory at the end */
+#define CRC_AT 16 /* in an entry of the central directory */
 
 static void put(struct bytes *b, uint64_t value, size_t size)
 {
@@ -35,7 +35,7 @@ static void put(struct bytes *b, uint64_t value, size_t size)
     bytes_add(b, le, size);
 }
 
-/* In UTC; a time of DOS begins in 1980. Another field has the exact one. */
+/* DOS times begin in 1980, and are given in UTC here. An extra field has the exact time. */
 static uint32_t dos_time(uint64_t ns)
 {
     time_t t = (time_t)(ns / NS_PER_S);
@@ -196,7 +196,7 @@ static void finish(struct archive *a)
         put(&a->out, a->n_entries, 8);
         put(&a->out, len, 8);
         put(&a->out, start, 8);
-        put(&a->out, 0x07064b50, 4); /* where that is */
+        put(&a->out, 0x07064b50, 4); /* the locator of that record */
         put(&a->out, 0, 4);
         put(&a->out, start + len, 8);
         put(&a->out, 1, 4);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Case folding for the search in directory listings (name_filter.h). */
 #include "gateway/files/name_filter.h"
 
 #include <locale.h>

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Parsing and percent-encoding of the paths in URLs (path.h). */
 #include "gateway/http/path.h"
 
 #include <string.h>
@@ -15,7 +16,7 @@ static int hex(char c)
     return c >= 'A' && c <= 'F' ? c - 'A' + 10 : -1;
 }
 
-/* One piece, decoded once. @out has room for PATH_NAME_MAX + 1. NULL: good, else what is wrong. */
+/* Decodes one component into @out, which has PATH_NAME_MAX + 1 bytes. Returns NULL, or a description of the fault. */
 static const char *decode(const char *s, size_t n, char *out)
 {
     size_t len = 0;

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Creates and frees the state that S3 requests share, and exports its metrics. */
 #include "gateway/s3/service.h"
 
 #include <stdio.h>

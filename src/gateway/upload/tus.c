@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Parses the headers of tus, and converts the state of an upload to and from JSON (tus.h). */
 #include "gateway/upload/tus.h"
 
 #include <jansson.h>
@@ -20,7 +21,7 @@ bool tus_number(const char *text, uint64_t *ret)
     return true;
 }
 
-/* Of the pair at @s: how long key and value are, and where the value is. Returns what follows the pair. */
+/* Locates the key and the value of the pair at @s, and returns what follows the pair. */
 static const char *pair(const char *s, size_t *ret_key, const char **ret_value, size_t *ret_len)
 {
     const char *end = s + strcspn(s, ",");

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Assigns the parts of a multipart upload to regions of its data file (layout.h). The state exists only in memory. */
 #include "gateway/s3/multipart/layout.h"
 
 #include <stdio.h>

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Checks the part list of CompleteMultipartUpload, and derives the ETag and checksum of the object (manifest.h). */
 #include "gateway/s3/multipart/manifest.h"
 
 #include <inttypes.h>

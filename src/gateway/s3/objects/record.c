@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Parses, formats and validates the record that holds the S3 metadata of a file (record.h). */
 #include "gateway/s3/objects/record.h"
 
 #include <stdio.h>

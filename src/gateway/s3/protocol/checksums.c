@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Computes MD5, SHA and CRC checksums behind one interface, and converts them to and from text (checksums.h). */
 #include "gateway/s3/protocol/checksums.h"
 
 #include <openssl/evp.h>

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* An incremental parser for aws-chunked request bodies (chunked.h). */
 #include "gateway/s3/protocol/chunked.h"
 
 #include <stdio.h>

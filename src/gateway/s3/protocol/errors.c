@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The table of S3 errors, and the mapping of filesystem errors to them. */
 #include "gateway/s3/protocol/errors.h"
 
 #include "gateway/files/files.h"

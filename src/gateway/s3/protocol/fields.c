@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Lists of named strings for headers, parameters and records (fields.h). */
 #include "gateway/s3/protocol/fields.h"
 
 #include <ctype.h>

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Validates bucket names and keys, and converts them to paths (key.h). */
 #include "gateway/s3/protocol/key.h"
 
 #include <arpa/inet.h>

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Formats and parses the continuation tokens of listings (list_token.h). */
 #include "gateway/s3/protocol/list_token.h"
 
 #include <inttypes.h>

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Parses and verifies AWS Signature Version 4, in headers, presigned URLs and chunks (signature.h). */
 #include "gateway/s3/protocol/signature.h"
 
 #include <sodium.h>

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Parses a small XML request document into a tree, with expat (xml.h). */
 #include <expat.h>
 #include <string.h>
 

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Writes the elements of an XML response, and escapes their text (xml.h). */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
