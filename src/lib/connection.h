@@ -37,8 +37,8 @@ struct tercet {
     /* These are constant once tercet_connect() has returned. */
     struct settings settings;
     uint64_t root;
-    int wake_fd;
     pthread_t thread;
+    int wake_fd;
     bool inherited; /* This process is a child of the one that connected, so the threads do not exist and the locks may be held. */
 
     pthread_mutex_t lock;   /* protects the following four */

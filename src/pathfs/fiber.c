@@ -3,7 +3,7 @@
  * A stack is set up once with makecontext(), and is then reused for one fiber after another. Switches use _setjmp() and _longjmp(), because
  * swapcontext() makes a system call each time to restore the signal mask. The fortified _longjmp() refuses to jump to another stack.
  */
-#undef _FORTIFY_SOURCE
+#undef _FORTIFY_SOURCE // NOLINT(clang-diagnostic-reserved-macro-identifier): it is a feature test macro
 
 #include "pathfs/fiber.h"
 

@@ -139,10 +139,10 @@ int files_list_versions(struct request *rq, const struct path *path)
     (void)fiber_own(rq->f, s.list);
     if (r < 0)
         return r;
-    s.n = versions_fold(s.list, s.n, merge);
-    if (s.n == 0)
+    if (!s.list)
         return exchange_error(rq->x, 404, "not_found", "list its directory with ?removed to see the trash",
                               "the file does not exist, and no snapshot contains it");
+    s.n = versions_fold(s.list, s.n, merge);
     list = json_array();
     for (size_t i = 0; i < s.n; i++)
         json_array_append_new(list, version_json(&s, &s.list[i]));

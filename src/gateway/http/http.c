@@ -164,21 +164,21 @@ static enum MHD_Result on_field(void *arg, enum MHD_ValueKind kind TC_UNUSED, co
 
 static void join_header_lines(struct exchange *x)
 {
-    for (unsigned k = 0; k < x->header_lines.n && !x->ambiguous; k++) {
+    for (unsigned k = 0; k < x->header_lines.n; k++) {
         const struct http_field *line = &x->header_lines.items[k];
         size_t i = repeatable_index(line->name);
         const char *first = i < ARRAY_SIZE(repeatables) ? http_fields_value(&x->header_lines, line->name) : NULL;
+        char *before;
 
         if (!first || !line->value || strcmp(first, line->value) == 0)
             continue;
-        if (repeatables[i].separator) {
-            char *before = x->joined[i];
-
-            x->joined[i] = tc_asprintf("%s%s%s", before ? before : first, repeatables[i].separator, line->value);
-            free(before);
-        } else {
+        if (!repeatables[i].separator) {
             x->ambiguous = repeatables[i].name;
+            return;
         }
+        before = x->joined[i];
+        x->joined[i] = tc_asprintf("%s%s%s", before ? before : first, repeatables[i].separator, line->value);
+        free(before);
     }
 }
 
