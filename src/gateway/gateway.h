@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The state of a gateway process, which main.c sets up, and the tables that route HTTP requests to their handlers. */
+/*
+ * The state of a gateway process, which main.c sets up, and the tables that route HTTP requests to their handlers. It also declares the
+ * dashboard's embedded files. An "exchange" is one HTTP request with its response (http/http.h).
+ */
 #pragma once
 
 #include "admin/status_cache.h"

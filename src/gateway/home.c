@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The home directory is looked up again for every request, so it may be renamed, deleted or replaced at any time. */
+/* Implements home.h. Missing parents of a home directory are created as the gateway, and only the directory itself as the user. */
 #include "gateway/home.h"
 
 struct pathfs_user user_identity(const struct user *user)

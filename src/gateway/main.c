@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tercet-gateway, the daemon that serves files, S3 and the cluster's status over HTTP. It stores nothing itself, so any number may run.
+ * tercet-gateway, the daemon that serves files, the administration API, the dashboard and optionally S3 over HTTP. It stores nothing
+ * itself, so any number may run. This file has the options, --check-config, the startup of the listeners, users, TLS and access log, and
+ * the shutdown. It opens the client session with the cluster, follows changes of the metadata servers' addresses, and starts the hourly
+ * sweep of abandoned uploads. The gateway listens even while it has no session:
  *
  *   listening ──session──► serving files ──SIGTERM──► connections end ──► fibers end ──► session closed
  *       └──refused──► retried every AGAIN_NS

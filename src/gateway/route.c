@@ -1,5 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Dispatches a request on the HTTP port: finds its route, authenticates the user, checks the role and the key, and calls the handler. */
+/*
+ * Dispatches a request on the HTTP port, as opposed to the S3 port. It finds the route, authenticates the user, checks that both the user's
+ * role and the gateway's own cluster key allow the request, and calls the handler. It also refuses an unknown method, a compressed body and
+ * invalid boolean parameters.
+ *
+ * A request without credentials gets the role of the setting "local" if it comes directly from this machine, and otherwise none. If there
+ * is no users file, every request has the admin role.
+ */
 #include <stdio.h>
 #include <string.h>
 

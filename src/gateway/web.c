@@ -1,5 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Serves the dashboard's embedded files. Browsers cache them, and revalidate them on every use. */
+/*
+ * Serves the dashboard's embedded files, without a login, compressed if the browser accepts that, and with a strict
+ * Content-Security-Policy. Browsers cache them, and revalidate them on every use. For development, the setting "web" names a directory from
+ * which they are read instead. This is the last route, so it also answers a GET of any unknown URL with 404.
+ */
 #include <stdio.h>
 #include <string.h>
 

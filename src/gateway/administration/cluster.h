@@ -1,8 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The handlers of the gateway's administration routes, which offer over HTTP what `tercet status`, `node`, `meta`, `scrub`, `events`,
- * `explain` and `verify` do. cluster.c has the route table and the read-only status routes. Each handler takes over its exchange and
- * answers it exactly once; long operations run as jobs (jobs.h).
+ * `explain` and `verify` do. Each handler takes over its exchange (one HTTP request and its response, see http.h) and answers it exactly
+ * once. Long operations run as background jobs that the HTTP client can poll (jobs.h).
+ *
+ * cluster.c has the table of all these routes, and answers the read-only ones from the status cache: /health for load balancers,
+ * ok-to-stop, and the documents on the cluster, its storage nodes, metadata servers, mounts, clocks, repairs and checkpoints. A document
+ * that needs the metadata leader waits for an election, and fails with 503 if none is elected. The other files are named below.
  */
 #pragma once
 

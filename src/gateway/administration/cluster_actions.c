@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The gateway routes that change the cluster: actions on storage nodes, membership changes of the metadata cluster, and checkpoints. It
- * also has the routes that list, show and cancel jobs.
+ * The gateway routes that change the cluster: adding, draining, replacing and removing a storage node and its maintenance mode; promoting
+ * or removing a metadata server and transferring the leadership; and checkpointing the metadata databases. This file also has the routes
+ * that list, show and cancel jobs, and the helpers of cluster.h that parse "N/ACTION" and answer with 404.
  *
- * Each action runs as a job (jobs.h). The servers do the work on their own and the job only monitors it, so cancelling the job or stopping
- * the gateway does not interrupt the work.
+ * Each action runs as a background job (jobs.h). The job sends the request and, if the action moves data, polls the metadata leader for
+ * progress and repeats the request if a new leader does not know of it. The servers do the work, so cancelling the job or stopping the
+ * gateway does not interrupt it.
  */
 #include <stdlib.h>
 #include <string.h>

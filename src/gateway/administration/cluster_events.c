@@ -1,5 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The gateway route GET /api/v1/events, which returns the history of cluster events with the same filters as `tercet events`. */
+/*
+ * The gateway route GET /api/v1/events, which returns the history of cluster events with the same filters as `tercet events`.
+ *
+ * Each request fetches the whole history from every metadata server and filters it here, so more than REQUESTS_MAX concurrent requests are
+ * refused with 503.
+ */
 #include "admin/events.h"
 #include "gateway/administration/cluster.h"
 #include "gateway/http/path.h"

@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The routes that show where the replicas of one file are (explain), and check that they are equal (verify). Each runs as a job (jobs.h).
- * The path is resolved as for /files, below the user's home directory.
+ * The gateway routes that show where the replicas of one file are (/api/v1/explain), and that check that they are equal (/api/v1/verify,
+ * and the older POST /repair/verify with the path in a JSON body). The path is resolved as for /files, below the user's home directory.
+ *
+ * Each request runs as a background job that reports progress and can be cancelled (jobs.h). At most VERIFIES_MAX files are verified at a
+ * time, and the others wait. An explanation covers at most EXPLAIN_CHUNKS_MAX chunks, and ?from= continues it. struct look is one request.
  */
 #include <string.h>
 #include <sys/stat.h>

@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The gateway routes for scrubbing, in which servers read and verify all of their data, and for resynchronization ("recovery"), in which
- * storage nodes compare their replicas and fetch what they have missed. The servers do the work on their own.
+ * The gateway routes that start, stop and report on scrubbing, in which storage nodes and metadata servers read and verify all of their
+ * data. This file also has the routes that start and report on resynchronization ("recovery"), in which storage nodes compare their
+ * replicas and fetch what they have missed. The servers do the work on their own.
  *
- * Each request is a job (jobs.h) that fetches the cluster map, probes the nodes, and sends them the command. A job that starts work then
- * polls the nodes until they have finished. POST /recover/NODE first ends the node's maintenance or drain.
+ * Each request is a background job (jobs.h) that fetches the cluster map, probes the nodes, and sends them the command. A job that starts
+ * work then polls the servers until they have finished; cancelling it only ends the polling. POST /recover/NODE first ends the node's
+ * maintenance or drain, and refuses a node that is down or has lost its data.
  */
 #include <string.h>
 

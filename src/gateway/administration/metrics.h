@@ -3,6 +3,10 @@
  * The gateway's cache of the cluster's statistics (the "facts" of admin/metrics.h), from which it serves /metrics, the trade-off report and
  * the dashboard's charts. Concurrent callers share one query to the servers, and its result is reused for a second. The cache also owns the
  * history (metrics_history.h).
+ *
+ * metrics.c also has the routes themselves. /metrics, in Prometheus format or as JSON, adds this gateway's HTTP and S3 counters to those of
+ * the cluster. /api/v1/tradeoffs is the report of `tercet tradeoffs`; a POST to it first runs a 64 MiB benchmark (the "measurement"), one
+ * at a time. /api/v1/history serves the history.
  */
 #pragma once
 

@@ -3,6 +3,9 @@
  * The time series behind the dashboard's charts: the cluster's throughput, operation and error rates and latencies over the last hour and
  * the last day. The gateway samples the metrics cache every 5 s and keeps the samples in memory only, so each gateway has its own history
  * and loses it on restart. docs/reference/http-api.md describes the document.
+ *
+ * The hour has a point every 5 s, and the day has their mean for every 2 minutes. The samples also yield the current rates of each mount,
+ * which /api/v1/mounts shows.
  */
 #pragma once
 

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Streaming writers for zip and tar archives. They never seek back, so the size of a file must be known before its content. Pure.
+ * Streaming writers for zip (uncompressed) and tar archives, and struct bytes, a growing byte buffer that the whole gateway uses. The
+ * writers do no I/O. They never seek back, so the size of a file must be known before its content. The calls come in this order:
  *
  *   (archive_begin ──► archive_data ... ──► archive_end) ... ──► archive_finish
  *

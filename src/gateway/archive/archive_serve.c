@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * GET of a directory with ?archive=zip or ?archive=tar: the whole tree, sent while it is read. Repeated ?select=NAME parameters restrict
- * the archive to those entries of the directory.
+ * Serves GET of a directory with ?archive=zip or ?archive=tar: the whole tree, sent while it is read. Repeated ?select=NAME parameters
+ * restrict the archive to those entries of the directory. Symbolic links are stored as links, and sockets, pipes and devices are left out.
  *
- * What is deleted before its turn is left out. A file that shrinks or cannot be read is padded with zeros, and the last file of the archive
- * then lists such files. If the cluster stays unavailable, the connection is aborted, so the client sees that the response has no end.
+ * What is deleted before its turn is left out. A file that shrinks or becomes unreadable is padded with zeros. A final file
+ * NOT-COMPLETE.txt lists such files, as well as those that could not be opened, missing selected names, and directories that are nested too
+ * deeply. If the cluster stays unavailable, or the central directory of a zip archive outgrows its memory limit, the connection is aborted,
+ * so the client sees that the response has no end.
  */
 #include <string.h>
 

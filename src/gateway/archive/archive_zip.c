@@ -5,6 +5,8 @@
  *
  * Some streaming readers, such as Java's ZipInputStream, accept a trailing checksum only with the deflate method. Content is therefore
  * wrapped in deflate's uncompressed blocks (RFC 1951, 3.2.4). They have a fixed size, so the total is still known in advance.
+ *
+ * Backslashes in names and the colon of a drive letter become underscores, so that extraction on Windows stays in the target directory.
  */
 #include <string.h>
 #include <sys/stat.h>

@@ -3,6 +3,9 @@
  * Throttles password guessing. An address that has made GUESSES_MAX failed logins within a minute is blocked until that minute is over.
  * Repeating the same wrong credentials does not count again, because that is usually a forgotten program and not an attack. login.c is the
  * caller, and supplies the time.
+ *
+ * Invalid tokens count like wrong passwords. The module also classifies client addresses, and route.c uses peer_is_local() to recognize
+ * requests from this machine.
  */
 #pragma once
 

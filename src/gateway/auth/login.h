@@ -1,10 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Authenticates HTTP requests against the users file, by a password or token in the Authorization header, a session cookie, or a one-time
- * login link. The users file is reloaded when it changes, and failed logins are throttled (guesses.h).
+ * login link. It also sets and revokes session cookies, and looks up S3 access keys. The users file is reloaded when it changes, and failed
+ * logins are throttled (guesses.h). As a defense against cross-site requests, a change that is authenticated by a cookie needs the header
+ * X-Tercet.
  *
- * Passwords are hashed in jobs, one at a time, so hashing never delays other requests and needs the memory of only one hash. A correct
- * password is cached for five minutes, so a program that sends it with every request pays for hashing only once.
+ * Passwords are hashed on a worker thread, one at a time, so hashing never delays other requests and needs the memory of only one hash. If
+ * too many are waiting, a login gets 503. A correct password is cached for five minutes, so a program that sends it with every request pays
+ * for hashing only once.
  */
 #pragma once
 

@@ -85,7 +85,7 @@ static inline bool hash_is_password(const char *hash)
 {
     return !hash_is_token(hash) && !hash_s3_secret(hash);
 }
-/* Verifies a password or token. A password takes about 0.1 s and up to 64 MiB, so it must be verified in a job. */
+/* Verifies a password or token. A password takes about 0.1 s and up to 64 MiB, so it must be verified on a worker thread. */
 bool hash_matches(const char *hash, const char *password);
 /* Hashes a new password, which takes as long. Returns NULL if it is empty or too long. The caller frees the result. */
 char *hash_new(const char *password, const uint8_t random[16]);

@@ -1,5 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Loads the gateway's users file, and reloads it when it changes. The format and the parser are in users.h. */
+/*
+ * Loads the gateway's users file, and reloads it when it changes. The format and the parser are in users.h.
+ *
+ * The keys that sign sessions are derived from the users' lines. If the file is world-readable, a random salt is mixed in, so sessions are
+ * then valid only at this gateway and until it restarts.
+ */
 #pragma once
 
 #include "common/env/env.h"

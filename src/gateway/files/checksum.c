@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * GET with ?sha256: the gateway reads the file and responds with its checksum. That takes as long as reading, so a line break is sent now
- * and then. JSON allows it, proxies see that something moves, and the gateway notices when the client has left.
+ * Serves GET of a file with ?sha256: the gateway reads the file and responds with its SHA-256, size and ETag as JSON. The ETag is null if
+ * the file changed meanwhile. Hashing runs on a worker thread.
+ *
+ * This takes as long as reading the file, so the response starts early, and a line break is sent about every second. JSON allows that,
+ * proxies do not time out, and the gateway notices when the client has left.
  */
 #include <sodium.h>
 #include <string.h>

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Trees are deleted like any others, so the root's retention applies to them. It is no error if another gateway was first. */
+/*
+ * Implements cleanup.h. Trees are deleted like any others, so the trash retention of the root directory applies to them. It is no error if
+ * another gateway has deleted something first. A tree that still has snapshots is left for the operator, with a warning.
+ */
 #include "gateway/files/cleanup.h"
 
 #include <stdio.h>

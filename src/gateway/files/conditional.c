@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The If-... headers of a request, applied to a file. conditions.c parses and evaluates them.
+ * Computes the ETag of a file from its inode number, ctime and size, and applies a request's If-Match, If-None-Match, If-Modified-Since and
+ * If-Unmodified-Since headers to a file. http/conditions.c parses and evaluates them, and a failed condition is answered with 412.
  *
- * A change is checked twice. The gateway checks the file that it has looked up, and passes the same condition with the rename or
- * unlink, so that the metadata cluster checks it again atomically. If-None-Match needs no second check: "*" becomes RENAME_NOREPLACE,
- * and a file never returns to an ETag that it had before.
+ * A change is checked twice. The gateway checks the file that it has looked up, and passes the same condition with the rename or unlink, so
+ * that the metadata cluster checks it again atomically. If-None-Match needs no second check: "*" becomes RENAME_NOREPLACE, and a file never
+ * returns to an ETag that it had before.
  */
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,7 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * COPY. The whole copy is built in a private staging directory that resembles the destination's parent, so that it inherits the same. One
- * rename then gives it its name, and what had the name goes to the trash under its own path.
+ * Serves the WebDAV method COPY for a file or a tree; with Depth: 0 a directory is copied without its entries. At most COPIES_MAX copies
+ * run at a time, and further ones get 503. transfer.h finds the source and the destination, and pathfs/copy.h copies the data.
+ *
+ * The whole copy is built in a private staging directory that has the mode and default ACL of the destination's parent, so that the copy
+ * inherits what it would inherit there. If the request's precondition still holds for the source, one rename then gives the copy its name.
+ * What had that name goes to the trash under its own path, and a replaced file passes on its owner, mode and ACL.
  */
 #include <string.h>
 

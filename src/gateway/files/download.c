@@ -1,7 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * GET and HEAD of a file, with conditions and ranges. A request for a directory or a checksum is passed on to its own handler. The first
- * piece is read before the headers are sent, so that a failure still gets an error status.
+ * Serves GET and HEAD below /files. A regular file is streamed, with preconditions and ranges, under its stored media type or else that of
+ * its extension, and with headers that keep a browser from running it as a page. Its first piece is read before the headers are sent, so
+ * that a failure still gets an error status.
+ *
+ * A request for a checksum (?sha256) is passed on to checksum.c. One for a directory goes to list.c, or with ?archive to archive_serve.c,
+ * or with ?removed to trash.c.
  */
 #include <inttypes.h>
 #include <stdio.h>

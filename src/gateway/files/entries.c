@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* MKCOL and DELETE, which create and delete one directory entry. With ?recursive, a directory goes to the trash with everything in it. */
+/*
+ * Serves MKCOL, which creates one directory, and DELETE, which deletes a file or an empty directory. With ?recursive, DELETE moves a
+ * directory to the trash with everything in it. Both honor the request's If- headers.
+ */
 #include "gateway/files/handlers.h"
 #include "gateway/http/flags.h"
 #include "pathfs/remove.h"

@@ -1,5 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Translates the errors of the filesystem into HTTP responses. */
+/*
+ * Translates the errors of the filesystem into HTTP responses with a message and a suggested action, and tells which errors are temporary
+ * (503). It also has the two checks with which a file request begins: that the gateway is connected to the cluster, and that the path in
+ * the URL is valid. The declarations are in files.h.
+ */
 #include "gateway/files/files.h"
 #include "pathfs/remove.h"
 #include "pathfs/resolve.h"

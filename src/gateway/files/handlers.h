@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The handlers of the requests below /files, which routes.c selects, and their helpers for paths. A handler runs on the request's fiber and
- * returns what a request_fn does. Unless it serves a GET or HEAD, its @path is not the root.
+ * The handlers of the requests below /files, which routes.c selects, and their helpers for paths. A handler runs on the request's fiber
+ * (request.h). It returns 0 after responding, or an error, which is sent unless there is a response already. Unless it serves a GET or HEAD
+ * or the POST of a form, its @path is not the root.
  */
 #pragma once
 

@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * GET of a directory: a page of its names as JSON. With ?find=TEXT, only the names that contain the text are listed. Such a page ends
- * when its share of the directory has been searched, so it can be empty without being the last one.
+ * Serves GET of a directory: a page of up to 1000 entries as JSON, each with its type, size, mtime and ETag. ?after= continues with the
+ * next page. A browser that asks for HTML is redirected to the dashboard instead.
+ *
+ * With ?find=TEXT, only the names in this directory that contain the text, in any case, are listed. Such a page also ends after
+ * FIND_ENTRIES entries or FIND_NS of searching, so it can be empty without being the last one.
  */
 #include <inttypes.h>
 #include <stdio.h>

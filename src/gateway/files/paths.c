@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* From the path in a URL to the file that it names for the request's user (handlers.h). */
+/*
+ * Helpers for the handlers of file requests (handlers.h): they parse the path in a URL, resolve it below the home directory of the
+ * request's user, and format paths and file types for JSON responses.
+ */
 #include <string.h>
 
 #include "common/base/json_any.h"

@@ -1,5 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* /api/v1/quota/DIRECTORY: the usage of a directory and the quotas that apply to it (PROTOCOL 15). */
+/*
+ * Serves /api/v1/quota/DIRECTORY (PROTOCOL 15). GET reports the usage of the directory, its own quota, the tightest quota that applies to
+ * it, and what is still available; ?below adds the quotas of its subdirectories. PUT sets hard and soft limits on bytes and files, and
+ * DELETE removes the quota; both need the admin role. The requests go to the metadata leader.
+ *
+ * A quota above the user's home directory is not shown, but it counts toward what is available.
+ */
 #include <string.h>
 
 #include "admin/leader.h"

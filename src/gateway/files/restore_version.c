@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * POST with ?version=SNAPSHOT restores a file from a snapshot, and the file that it replaces goes to the trash.
+ * Serves POST of a file with ?version=SNAPSHOT, which restores the file from that snapshot. The file that it replaces goes to the trash.
  *
- * As for tercet versions, the metadata cluster does that in one step (PROTOCOL 16.9). Where that step does not apply, the version is
- * copied to a temporary file and published like an upload.
+ * The metadata cluster normally does that in one step, as for `tercet versions` (PROTOCOL 16.9). The version is instead copied to a
+ * temporary file and published like an upload if there is no current file, if the request has a precondition, if the version has extended
+ * attributes or a setuid, setgid or sticky bit, or if the single step fails.
  */
 #include "gateway/files/versions.h"
 #include "gateway/upload/upload.h"

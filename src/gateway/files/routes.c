@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The routes below /files and their older aliases, and the choice of a handler by method and query. */
+/*
+ * The table of routes below /files and its older aliases /store and /upload, and the choice of a handler (handlers.h) by method and query.
+ * The obsolete endpoints /replicate and /delete-content are answered here with 410.
+ */
 #include <string.h>
 
 #include "gateway/files/handlers.h"

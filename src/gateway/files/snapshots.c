@@ -1,5 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* /api/v1/snapshots/DIRECTORY and /api/v1/schedule/DIRECTORY: the snapshots of a directory and their schedule (PROTOCOL 13). */
+/*
+ * Serves /api/v1/snapshots/DIRECTORY, which lists, creates and deletes the snapshots of a directory, and /api/v1/schedule/DIRECTORY, which
+ * reads, sets and removes its schedule: how many hourly, daily, weekly and monthly snapshots to keep (PROTOCOL 13).
+ *
+ * The cluster's snapshot policy sees a user with the admin role as root. Any other user acts as their mapped uid or else as the directory's
+ * owner, but never as root, and may delete only their own snapshots.
+ */
 #include <stdio.h>
 #include <string.h>
 

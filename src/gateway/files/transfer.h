@@ -1,5 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What MOVE and COPY have in common: finding the source and the destination, and deciding whether the destination may be replaced. */
+/*
+ * What the WebDAV methods MOVE and COPY (a "transfer") have in common: reading the Destination, Overwrite and Depth headers, finding the
+ * source and the destination, deciding whether the destination may be replaced, and responding.
+ *
+ * transfer.c also has the handler of MOVE, which is one rename even for a whole directory. A destination that a rename cannot replace is
+ * deleted first (pathfs/remove.h). The handler of COPY is in copy.c.
+ */
 #pragma once
 
 #include "gateway/files/handlers.h"

@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The trash (PROTOCOL 14): GET of a directory with ?removed lists it, and POST to a former path with ?restore restores an entry. With
- * ?over, the entry is restored under a temporary name, and then replaces the current file if that is still the same.
+ * The HTTP interface to the trash (PROTOCOL 14). GET of a directory with ?removed lists, in pages, what was deleted in or below it, and by
+ * whom. POST to a former path with ?restore restores the newest entry of that name, or with ?restore=ID a particular one, if the name is
+ * free. With ?over, the entry is restored under a temporary name, and then replaces the current file if that is still the same; otherwise
+ * it keeps the temporary name.
  *
  * Only entries of the directory that the user's path leads to are found, so nothing from outside the home directory is shown or restored.
  */

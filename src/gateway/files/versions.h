@@ -1,5 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shared by the listing of a file's previous versions (versions.c) and their restoration (restore_version.c). */
+/*
+ * The versions of a file. versions.c serves GET with ?versions (files_list_versions() in handlers.h), which lists as JSON the states that
+ * the file has in the snapshots of its directory, in the trash, and now. Equal states are merged into one version, which names all the
+ * snapshots that hold it.
+ *
+ * This header declares only the helper that versions.c shares with restore_version.c, which restores a version from a snapshot.
+ */
 #pragma once
 
 #include "gateway/files/handlers.h"

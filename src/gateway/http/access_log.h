@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The access log: one line per request in the combined log format, followed by key=value fields where they apply.
+ * Writes the access log, to a file or standard output. It has one line per request (access_line.h) in the combined log format, followed by
+ * key=value fields where they apply.
  *
  *   127.0.0.1 - alice [26/Dec/2026:19:00:00 +0000] "MOVE /files/a HTTP/1.1" 201 0 "-" "curl/8.5.0" target="/files/b"
  *
- * Lines are collected in memory and written by a job, so a slow disk never delays a request.
+ * Lines are collected in memory and written on a worker thread, so a slow disk never delays a request. If 4 MiB are waiting or a write
+ * fails, lines are dropped, and the gateway's own log says so.
  */
 #pragma once
 

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Parses and evaluates HTTP request headers: byte ranges, entity tags, dates and preconditions (RFC 9110), and the Host and Origin checks
- * that protect against DNS rebinding and cross-site requests. The functions do no I/O and have no state.
+ * Parses and evaluates HTTP request headers: byte ranges, entity tags, dates and preconditions (RFC 9110), whether a browser wants a page,
+ * and the Host and Origin checks that protect against DNS rebinding and cross-site requests. It also formats HTTP dates. The functions do
+ * no I/O and have no state.
  */
 #pragma once
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A list of HTTP header lines or query parameters in their original order. Names are compared without regard to case. Pure. */
+/* A list of HTTP header lines or query parameters in their original order. Names are compared without regard to case. */
 #pragma once
 
 #include "common/base/base.h"

@@ -1,5 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Boolean query parameters, such as ?recursive and ?recursive=false. */
+/*
+ * Boolean query parameters, such as ?recursive. A parameter is true if it has no value or one such as true, yes or 1, and false if it is
+ * absent or has a value such as false, no or 0. Any other value is refused, except that ?restore may also give the ID of a trash entry.
+ * flags.c lists the parameters that are validated.
+ */
 #pragma once
 
 #include "gateway/http/http.h"

@@ -8,6 +8,10 @@
  *
  * The connection is suspended from the call of the handler, or of body_end, until there is a response. The server does not notice
  * meanwhile that the client has left, so a handler needs a deadline of its own.
+ *
+ * Before it calls the handler, the server refuses conflicting repeated headers and unsupported transfer encodings and, unless
+ * `signed_requests` is set, unknown host names and cross-site changes. It also terminates TLS, limits the connections, counts the requests
+ * and writes the access log.
  */
 #pragma once
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Validates the gateway's listening address and opens its TCP socket. */
+/* Validates the gateway's listening address and opens its TCP socket. The address is numeric or "localhost"; no name is resolved. */
 #pragma once
 
 #include "common/base/base.h"

@@ -1,7 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Receives the body of a request and verifies its signatures, length and checksums. The header x-amz-content-sha256 alone says how it is
- * framed, because some clients send aws-chunked bodies without a Content-Encoding.
+ * Receives the body of an S3 request, into a file or as an XML document, and verifies its length, chunk signatures and checksums
+ * (Content-MD5, x-amz-content-sha256, and x-amz-checksum- headers or trailers). It enforces the size limits, and decodes the aws-chunked
+ * framing. The header x-amz-content-sha256 alone says whether the body is framed, because some clients send such bodies without a
+ * Content-Encoding.
+ *
+ * Call s3_body_prepare() first, and then one of the last two functions. Those return a status as in protocol/errors.h.
  */
 #pragma once
 
@@ -18,7 +22,7 @@ uint64_t s3_body_length(const struct s3_request *r);
 /* Asks for a checksum of this kind. Fails if the client sends another kind. */
 enum s3_error s3_body_require(struct s3_request *r, const struct s3_algorithm *algorithm);
 
-/* Writes the data durably. Nothing is in flight when it returns, even after an error. */
+/* Writes the data durably, and puts its ETag and checksum into to->record. Nothing is in flight when it returns, even after an error. */
 int s3_body_to_file(struct s3_request *r, const struct s3_destination *to);
 /* Keeps the data in memory, and parses it into r->document unless it is empty. */
 int s3_body_to_document(struct s3_request *r);

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * From an HTTP request to the handler of its operation.
+ * The entry point of the S3 port, s3_serve(). It authenticates a request by its signature, selects the operation from a table, checks that
+ * the user may perform it, resolves the bucket and key, and calls the handler. Headers that ask for an unimplemented feature, such as
+ * encryption or object lock, are refused with 501.
  *
  *   headers ──► signature ──► operation ──► unsupported features ──► role ──► bucket and key ──► XML body, if any ──► handler
  *

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The S3 API. A bucket is a directory directly below the directory of the access key, and an object is the file that mounts see.
- * Everything is stored in the filesystem, so any gateway can serve any request.
+ * The gateway's S3 API, as the rest of the gateway sees it. A bucket is a directory directly below the home directory of the access key,
+ * and an object is the file that mounts see. Everything is stored in the filesystem, so any gateway can serve any request.
  */
 #pragma once
 

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The state that all S3 requests of a gateway share. None of it is needed for correctness after a restart. */
+/*
+ * The state that all S3 requests of a gateway share: caches, the layouts of multipart uploads, and counters. None of it is needed for
+ * correctness after a restart. service.c creates and frees it, counts the requests, and exports the counters as metrics (s3.h).
+ */
 #pragma once
 
 #include "common/base/stats.h"

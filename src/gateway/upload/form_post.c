@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * POST of a multipart form: each part that is a file is published in the directory, one after the other. An error stops the upload, and the
- * response then names the file and lists those that are done.
+ * Serves POST of a multipart form to a directory. Each part that is a file is streamed to a temporary file and then renamed into the
+ * directory, one after the other; other fields are ignored. A file name may be a relative path, whose missing directories are created. The
+ * response lists the files. An error stops the upload, and the response then names the failed file and lists those that are done.
  */
 #include <string.h>
 

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The header formats of tus 1.0, the protocol for resumable uploads, and the stored state of such an upload. Pure. */
+/*
+ * Parses the headers of tus 1.0, the HTTP protocol for resumable uploads, and converts the stored state of such an upload to and from JSON.
+ * It does no I/O; tus_serve.c handles the requests.
+ */
 #pragma once
 
 #include "common/wire/schema.h"

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * /uploads: tus 1.0, the protocol for uploads that resume where they broke off, at any gateway.
+ * Serves /uploads with tus 1.0, the protocol for uploads that resume where they broke off, at any gateway. POST creates an upload, PATCH
+ * appends to it, HEAD reports its offset, DELETE cancels it, and OPTIONS describes the server. Only the user who created an upload can use
+ * it. The data goes to the temporary file /.tercet/upload/ID, which is renamed to its destination ("published") when it is complete.
  *
  *   POST ──► temporary file ID ──► state in ID.tus ────────┐
  *   PATCH, HEAD, DELETE ──► lock ID.tus ──► read the state ┴► body ──► sync ──► save the state ──► publish if complete ──► response

@@ -1,7 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The steps that all HTTP uploads share: PUT, forms, resumable uploads and restored versions. Each writes a temporary file and publishes it
- * (pathfs/publish.h). A function that refuses the request responds itself, and returns an error.
+ * The steps that the uploads of the file API share: PUT, forms, resumable uploads and restored versions. Each writes a temporary file and
+ * publishes it, which means renaming it atomically to its destination (pathfs/publish.h). A function that refuses the request responds
+ * itself, and returns an error.
+ *
+ * upload.c also has the handler of PUT, which verifies a Repr-Digest header and applies X-OC-Mtime. It checks the destination twice: before
+ * the client is told to send the body, and again when all of the body is durable.
  */
 #pragma once
 

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * CompleteMultipartUpload.
+ * The S3 operation CompleteMultipartUpload. It checks the client's list of parts against the stored ones (manifest.h). If they were all
+ * written in place, in the upload's single data file (layout.h), that file becomes the object. Otherwise they are copied into a temporary
+ * file. The commit (objects/commit.h) renames the file to the key.
  *
  *   upload ──► its parts ──► in place? ──yes──► the data file ─────────────────► commit ──► delete the upload
  *                                └──no──► temporary file ──► copy each part ──────┘

@@ -6,6 +6,9 @@
  * Only the gateway process that created the upload does this, and only it may rename the data file, because only it knows that no request
  * is still writing there. A region is never written again once it may hold an acknowledged part. Every other part gets a file of its own,
  * and the upload is then completed by copying.
+ *
+ * A "layout" is the in-memory state of one upload, in which part 1 sets S. A "slot" is one request's claim on the region of its part. This
+ * module only assigns the regions; part.c writes the data.
  */
 #pragma once
 
@@ -22,6 +25,9 @@ struct s3_slot {
     struct s3_slot *next; /* of those that wait */
 };
 
+/*
+ * Starts the layout of the new upload @id. If there are too many, the oldest idle one is forgotten, and its upload is completed by copying.
+ */
 void s3_layout_new(struct s3 *s3, const char *id);
 /* Calls `ready`, possibly from inside. A part that arrives before part 1 waits briefly to learn the part size. */
 void s3_slot_request(struct s3 *s3, const char *id, struct s3_slot *slot);

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* ListMultipartUploads. Uploads are stored by ID but listed by key, so all those of the bucket are read and the lowest are kept. */
+/*
+ * The S3 operation ListMultipartUploads, with prefix, delimiter and markers. Uploads are stored by ID but listed by key, so each request
+ * reads all uploads of the bucket and keeps the lowest keys after the marker, which make up one page.
+ */
 #include <stdio.h>
 
 #include "gateway/s3/multipart/upload.h"

@@ -1,5 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The list of parts that completes a multipart upload, and what follows from it for the object. Pure. */
+/*
+ * The "manifest" is the list of parts in a CompleteMultipartUpload request. This module parses it, checks it against the stored parts
+ * (order, ETags, checksums and the minimum size of 5 MiB), and derives the object's size, ETag and checksum, and whether its data is
+ * already contiguous. It does no I/O.
+ */
 #pragma once
 
 #include "gateway/s3/objects/scan.h"

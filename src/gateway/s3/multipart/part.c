@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * UploadPart and UploadPartCopy.
+ * The S3 operations UploadPart, and UploadPartCopy, which takes the data from an existing object or a range of it. The data goes to the
+ * part's region ("slot") of the upload's data file if layout.h grants one, and otherwise to a temporary file. In both cases the temporary
+ * file gets the part's metadata ("record") once the data is durable, and is then renamed into the upload's directory (upload.h).
  *
  *   upload ──► source of a copy ──► temporary file ──► slot in the data file? ──► data, durable ──► record ──► rename
  */

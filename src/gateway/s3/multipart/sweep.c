@@ -1,5 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Background work on the directories for temporary files and multipart uploads. No request waits for it. */
+/*
+ * Two kinds of background work for S3, for which no request waits. The sweep deletes the multipart uploads that have been idle for a week,
+ * or all those of a bucket that has been deleted. s3_scratch_prepare() turns the trash off for the directories of temporary files and
+ * multipart uploads, so that discarded data is not retained.
+ */
 #include <stdio.h>
 
 #include "common/base/log.h"

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
+ * S3 multipart uploads: how they are stored, found and deleted. upload.c also has the operations CreateMultipartUpload and
+ * AbortMultipartUpload. A "record" is the S3 metadata in an extended attribute (objects/record.h).
+ *
  * A multipart upload is the directory /.tercet/s3/ID, whose record holds the key and the headers. It contains the data file (layout.h)
  * and one file for each part. That file's record holds the ETag, and an offset if the data is in the data file instead of the file itself.
  * A part is renamed into place when it is durable, so a failed retry leaves the earlier part intact.

@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Makes a temporary file the object at the request's key, atomically and together with its record.
+ * The last step of writing an S3 object: renames a temporary file to the request's key, atomically and together with its S3 metadata (the
+ * "record" of record.h). It creates missing parent directories, enforces If-Match and If-None-Match up to the rename, and retries if
+ * another client interferes. After a permanent failure it prunes the empty directories that S3 created. The checks that can be made before
+ * the data arrives are here too.
  *
  *   stamp and store the record ──► look at the key ──► conditions ──► missing directories ──► rename
  *                                        ▲── the key or a directory was changed meanwhile ──────┘

@@ -1,7 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What S3 knows about a file besides its content: the extended attribute PATHFS_S3_RECORD, with one "name: value" line for each field.
- * Anyone who can write the file on a mount can set it, so it is parsed like any other input. DISK_FORMAT.md lists the fields. Pure.
+ * The "record" is the S3 metadata of a file or directory: its ETag, checksum, part sizes, stored headers and user metadata. It is kept in
+ * the extended attribute PATHFS_S3_RECORD, with one "name: value" line for each field, which DISK_FORMAT.md lists. This module parses,
+ * formats and interprets records; record_cache.h does the I/O.
+ *
+ * Anyone who can write the file on a mount can set the attribute, so it is parsed like any other input. A record is stamped with the file's
+ * size, mtime, inode and write epoch, so that a change by other means than S3 is noticed. A file without a valid stored ETag gets one that
+ * is derived from its attributes.
  */
 #pragma once
 
@@ -45,7 +50,10 @@ void s3_record_stamp(struct s3_fields *record, const struct node *file);
 /* Removes the fields that no longer apply because the file was changed by other means than S3. */
 void s3_object_validate(struct s3_object *o);
 
-/* Whether the directory was created by a PUT of its own key, or only as a parent of some other key. */
+/*
+ * A directory is "marked" if its own key was PUT, which makes it an object, and "implied" if S3 created it only as a parent of other keys.
+ * One that was created on a mount is neither.
+ */
 bool s3_object_is_marked(const struct s3_object *o);
 bool s3_object_is_implied(const struct s3_object *o);
 /* With quotes. Returns @out. */

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Reads and writes the records of objects (record.h) in their extended attribute, with a cache of the small ones. */
+/*
+ * Reads and writes the S3 metadata of files (the "records" of record.h) in their extended attribute. Reads of small records are cached by
+ * inode. An entry is used only while the inode's ctime and change counter are the same, so it never has to be invalidated.
+ */
 #pragma once
 
 #include "gateway/s3/objects/record.h"

@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Resolves a bucket and key to files, starting at the home directory of the access key and as far as they exist. The result keeps every
- * directory on the way, so that empty ones can be pruned afterwards. Symbolic links are never followed.
+ * Resolves an S3 bucket and key to files, starting at the home directory of the access key and as far as they exist. Symbolic links are
+ * never followed.
+ *
+ * It also creates the missing parent directories of a key, and marks them as "implied" (record.h), which means that they are deleted again
+ * once they are empty. The result keeps every directory on the way for that pruning.
  */
 #pragma once
 

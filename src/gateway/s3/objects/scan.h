@@ -1,7 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * One page of the keys below a directory, in byte order. It descends depth first, and looks up only the entries that it returns or enters.
- * Any error fails the whole page, because a short listing would make a synchronizing client delete files.
+ * Lists one page of the S3 keys below a directory, in byte order, with the prefix, delimiter and marker of ListObjects. Other modes list
+ * buckets and multipart uploads, and check that a bucket is empty. The scan descends depth first, and looks up only the entries that it
+ * returns or enters. Symbolic links and special files are not listed.
+ *
+ * An entry that is deleted meanwhile is skipped. Any other error fails the whole page, because a short listing would make a synchronizing
+ * client delete files.
  */
 #pragma once
 

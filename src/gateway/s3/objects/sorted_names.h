@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The entries of a directory in the order of their keys. Directories are read in hash order, so one pass reads all entries and keeps the
- * lowest ones that fit into memory. The result is cached for later pages and requests.
+ * Sorts the entries of a directory into the order of their S3 keys, for listings (scan.h). Directories are read in hash order, so one pass
+ * reads all entries and keeps the lowest ones from a given name on, as many as fit into a memory limit. The caller asks again for the rest.
+ * The lists are cached for later pages and requests, and the least recently used are evicted.
  */
 #pragma once
 

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Writes the data of an object to a file, and computes its ETag and checksums on worker threads meanwhile. */
+/*
+ * Writes the data of an S3 object or part to a file, and computes its ETag and checksums on worker threads meanwhile. The data comes from a
+ * request body (body.h) or, with s3_copy_range(), from a range of another file.
+ */
 #pragma once
 
 #include "gateway/s3/request.h"

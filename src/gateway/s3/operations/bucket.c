@@ -1,5 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Listing, creating and deleting buckets. */
+/*
+ * The S3 operations ListBuckets, HeadBucket, CreateBucket and DeleteBucket. A bucket is a directory in the home directory of the access
+ * key. Creating one that exists succeeds. A bucket can be deleted if it holds nothing but directories that are not objects; those are
+ * deleted with it, and its unfinished multipart uploads are deleted in the background.
+ */
 #include "gateway/home.h"
 #include "gateway/s3/multipart/upload.h"
 #include "gateway/s3/objects/scan.h"

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * CopyObject. The copy shares the blocks of its source where that is possible (PROTOCOL 16).
+ * The S3 operation CopyObject. The copy shares the blocks of its source (a "clone", PROTOCOL 16), unless that is not possible or a new
+ * checksum has to be computed. Its S3 metadata (the "record") has the headers of the source or, with the directive REPLACE, those of the
+ * request. The commit (objects/commit.h) renames it to its key.
  *
  *   source ──► temporary file ──► clone, or else copy ──► is the source unchanged? ──► commit
  *      └── onto itself ──► replace only the record

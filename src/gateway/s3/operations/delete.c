@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * DeleteObject and DeleteObjects. Deleting a key that does not exist succeeds.
+ * The S3 operations DeleteObject and DeleteObjects, which deletes up to 1000 keys, several at a time. Deleting a key that does not exist
+ * succeeds. A deletion can be conditional on the ETag, size or mtime. A key that ends with a slash is a directory, which stops being an
+ * object (it is "unmarked") and is deleted if it is empty. Of the parents, only those that S3 created implicitly are pruned.
  *
  *   look at the key ──► conditions ──► unlink, or unmark a directory ──► prune the directories that became empty
  */

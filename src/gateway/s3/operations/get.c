@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * GetObject and HeadObject.
+ * The S3 operations GetObject and HeadObject, with preconditions, a byte range or ?partNumber, the stored headers and their response-
+ * overrides, and the checksum on request.
  *
  *   open ──► conditions ──► range ──► the first piece, so that a failure still gets an error status ──► headers ──► the rest
  */

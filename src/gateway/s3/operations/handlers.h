@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The S3 operations. When one starts, the request is authenticated and allowed, its key has been resolved, and the bucket exists. */
+/*
+ * The handlers of the S3 operations, which s3/route.c selects, and two helpers for the parameters of listings. When a handler starts, the
+ * request is authenticated and allowed, and its key has been resolved. The bucket exists, except for ListBuckets and CreateBucket.
+ */
 #pragma once
 
 #include "gateway/s3/request.h"

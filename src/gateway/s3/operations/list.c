@@ -1,5 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* ListObjects in both versions, and ListObjectVersions. The token holds all state, so any gateway can continue a listing. */
+/*
+ * The S3 operations ListObjects, ListObjectsV2 and ListObjectVersions. There is no versioning, so the last lists each object as its only
+ * version, "null". objects/scan.h finds the keys. The continuation token holds all state, so any gateway can continue a listing. This file
+ * also parses the limit and encoding-type parameters for the other listings.
+ */
 #include "gateway/s3/objects/scan.h"
 #include "gateway/s3/operations/handlers.h"
 

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * PutObject. Whatever can be refused is refused before the client is told to send the body.
+ * The S3 operation PutObject. Whatever can be refused from the headers is refused before the client is told to send the body. The commit
+ * (objects/commit.h) renames the file to its key. A key that ends with a slash must have an empty body, and creates a directory.
  *
  *   conditions ──► temporary file ──► body, verified and durable ──► commit
  */

@@ -1,5 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The subresources that clients routinely ask for, although the features behind them are not implemented. */
+/*
+ * Fixed answers for the S3 subresources that clients routinely ask for, although the features behind them are not implemented. The
+ * location, the versioning state and an object's tags are empty. A bucket's policy, CORS, lifecycle, tags and object lock are reported as
+ * not configured. Every ACL reads as private to the caller, and setting one succeeds, without effect, only if it is that ACL.
+ */
 #include "gateway/s3/operations/handlers.h"
 
 static bool is_missing(struct s3_request *r)

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The digests and checksums of S3. Pure; a sum may be used on any one thread at a time. */
+/*
+ * Computes the digests and checksums of S3 incrementally, behind one interface: MD5, SHA-1, SHA-256, CRC32, CRC32C and CRC64NVME. It also
+ * converts them to and from text. There is no I/O or shared state, and a sum may be used on any one thread at a time.
+ */
 #pragma once
 
 #include <openssl/types.h>

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The errors of the S3 API. A status in this folder is 0, a negative error of the client library, or one of these. */
+/*
+ * The errors of the S3 API, with their HTTP statuses, codes and messages. A "status" in the S3 code is 0, a negative error of the client
+ * library (-TC_E_x), or one of these positive values. s3_error_text() also maps the client library's errors to S3 errors.
+ */
 #pragma once
 
 #include "common/base/base.h"

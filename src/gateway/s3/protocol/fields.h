@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* An ordered list of names and values: the headers or parameters of a request, or a stored record. Pure. */
+/*
+ * An ordered list of names and values: the headers or parameters of an S3 request, or the stored metadata of an object. It owns copies of
+ * its strings, and lookups are case-sensitive. Two small helpers for text are at the end.
+ */
 #pragma once
 
 #include <string.h>

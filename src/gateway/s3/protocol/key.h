@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Bucket names and keys, and how they map to paths. Pure. */
+/* Validates S3 bucket names and object keys, maps them to paths, and percent-encodes and decodes them. It does no I/O. */
 #pragma once
 
 #include "gateway/http/path.h"

@@ -1,8 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The token that continues a listing: the last key, and the versions of large directories that were current at some time during the
- * listing. The next page may use a list of any of these versions. A directory that is being written is therefore not read again for every
- * page, and yet no page comes from a list that was outdated before the listing began.
+ * Formats and parses the token that continues an S3 listing. It holds the last key, and the versions of large directories that were current
+ * at some time during the listing. A version is a hash of a directory's attributes, under which its sorted entries are cached
+ * (objects/sorted_names.h).
+ *
+ * The next page may use the cached entries of any of these versions. A directory that is being written is therefore not read again for
+ * every page, and yet no page comes from entries that were outdated before the listing began.
  */
 #pragma once
 

@@ -1,5 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* AWS Signature Version 4, in the Authorization header or in the query of a presigned URL. Pure. */
+/*
+ * Parses and verifies AWS Signature Version 4, in the Authorization header or in the query of a presigned URL, and in the chunks of a
+ * streamed body. Verification also checks the clock skew, the expiry, and that Host and the x-amz- headers are signed. Any region is
+ * accepted, and version 2 is refused. It does no I/O; the caller supplies the secret and the time.
+ */
 #pragma once
 
 #include "gateway/s3/protocol/errors.h"
