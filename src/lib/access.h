@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The permission checks that the kernel makes for a mount. Each returns 0 or the error to report. They behave as Linux does with
- * fs.protected_symlinks and fs.protected_hardlinks enabled, which distributions do by default.
+ * libtercet's permission checks, which the kernel would make for a mount: mode bits, ACLs, the sticky bit and read-only connections, for
+ * the identity in the connection's settings. They behave as Linux does with fs.protected_symlinks and fs.protected_hardlinks enabled, which
+ * distributions do by default. Those that return an int return 0 or the error to report, and may wait for the metadata cluster.
  */
 #pragma once
 

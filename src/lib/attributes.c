@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The public functions that read or change attributes by path. */
+/*
+ * The functions of libtercet that read or change attributes by path: tercet_stat(), tercet_statfs(), tercet_chmod(), tercet_chown() and
+ * tercet_utimens(), with the permission checks of Linux.
+ */
 #include "lib/path.h"
 
 #include "namespace/guard.h"

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
+ * Implements connection.h. A connection goes through these states:
+ *
  *   CONNECTING ──session──► RUNNING ──tercet_disconnect() or exit()──► LEAVING ──► the thread ends
  *       └──────────────────────failure──────────────────────────────────────────────────┘
  *

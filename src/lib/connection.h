@@ -4,6 +4,9 @@
  * public function hands a call to the loop, where it runs on a fiber (src/pathfs), and sleeps until that has finished.
  *
  * A call may fail with a negative errno value or with the client's -TC_E_x. The program receives only the former.
+ *
+ * connection.c also has tercet_connect() and tercet_version(). It installs an exit handler that tries to write buffered data and closes all
+ * sessions, and a fork handler that makes the connections unusable in the child.
  */
 #pragma once
 

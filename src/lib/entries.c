@@ -1,5 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The public functions that create, delete and rename directory entries. The metadata cluster decides races with other clients. */
+/*
+ * The functions of libtercet that work on directory entries: mkdir, symlink, readlink, link, unlink, rmdir and rename. As on a mount, mkdir
+ * and rmdir in a .snapshots directory take and delete a snapshot. The permission checks are made here, in the order of Linux, and the
+ * metadata cluster decides races with other clients.
+ */
 #include "lib/path.h"
 
 #include "namespace/rules.h"

@@ -1,9 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Descriptors and the public functions that use them.
+ * libtercet's table of file descriptors, and the public functions that use it: open, close, pread, pwrite, fsync, fstat, ftruncate and
+ * readdir. tercet_truncate() and tercet_disconnect() are here too, because they open or close descriptors. Closing a file that was opened
+ * for writing syncs it.
  *
- * The table holds one reference to a descriptor, and each call in progress holds another, so one thread may close a descriptor that
- * others are using. Numbers are not reused until they wrap around, so a descriptor that was closed gives EBADF and not another file.
+ * The table holds one reference to a descriptor, and each call in progress holds another, so one thread may close a descriptor that others
+ * are using. Numbers are not reused until they wrap around, so a descriptor that was closed gives EBADF and not another file.
  */
 #include <uthash.h>
 

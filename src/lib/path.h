@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Calls that take a path. It is resolved by src/pathfs, as for a process whose root and working directory are the connection's root, and
- * with the permission checks of access.h.
+ * Helpers for the functions of libtercet that take a path. The path is resolved by src/pathfs, as for a process whose root and working
+ * directory are the connection's root, and with the permission checks of access.h.
  *
  * The callers make their own checks in the order in which Linux makes them, so that a call with several faults reports the same one as on
  * a mount.
@@ -11,7 +11,10 @@
 #include "lib/access.h"
 #include "pathfs/resolve.h"
 
-/* connection_run() for such a call. It is repeated if it fails with ESTALE, which means that an inode changed after its lookup. */
+/*
+ * Runs @fn as connection_run() does. It is repeated if it fails with ESTALE, which means that an inode changed after its lookup, and gives
+ * ENOENT if that keeps happening.
+ */
 int path_run(call_fn *fn, struct call c);
 /* Resolves all but the last component. */
 int path_parent(const struct call *c, const char *text, struct pathfs_path *out);

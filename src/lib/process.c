@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Replaces src/common/auth/process_hardening.c. The process belongs to the program, so its resource limits, its OpenSSL configuration and
- * OpenSSL's allocator stay as they are.
+ * Empty versions of the functions in src/common/auth/process_hardening.c, which libtercet links instead of that file. The process belongs
+ * to the program that uses the library, so its resource limits, its OpenSSL configuration and OpenSSL's allocator stay as they are.
  */
 #include "common/auth/process_hardening.h"
 

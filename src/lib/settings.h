@@ -1,5 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The settings of a connection: the source and options of tercet_connect(), completed from the configuration file and the process. */
+/*
+ * Parses the source ("SERVERS:/DIRECTORY") and the options of tercet_connect() into the settings of a libtercet connection. The identity
+ * and umask default to those of the process. The configuration file is read only if the source names no servers or the option config= is
+ * given; it then supplies the servers, the key file and the memory limit where those are missing.
+ */
 #pragma once
 
 #include <limits.h>
