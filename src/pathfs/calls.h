@@ -2,6 +2,9 @@
 /*
  * The client's calls on single inodes (client/client.h), in the form that waits on a fiber. They return 0 or -TC_E_x, and check no
  * permissions. The references, open files and buffers that they produce belong to the fiber (fiber.h).
+ *
+ * Besides the wrappers for attributes, names, open files and the trash, this module has the rules for the owner and mode of the files that
+ * a server such as the gateway creates for a user.
  */
 #pragma once
 
@@ -58,7 +61,7 @@ tc_seek_fn pathfs_on_seek;    /* off */
 
 /* ---- Inodes. @out may be NULL, and is zeroed on failure. ---- */
 
-/* Takes no reference. */
+/* Both read the attributes of @ino. Only pathfs_refer() also takes a reference to the inode, which the fiber releases. */
 int pathfs_getattr(struct fiber *f, uint64_t ino, struct node *out);
 int pathfs_refer(struct fiber *f, uint64_t ino, struct node *out);
 /* Looks up one name, without following it. Unless @top is 0, snapshots are confined to that directory as in tc_lookup_below(). */

@@ -1,7 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Copying files and trees. A copy has the data, holes, permissions, ACLs and user.* attributes of its source, but nothing that gives
- * privileges to a program. It is durable when the function returns. To make it appear atomically, copy to the private directory and rename.
+ * Copies files and trees within the cluster. A copy has the data, holes, permissions, ACLs and user.* attributes of its source, but not its
+ * owner or times, and nothing that gives privileges to a program. Hard links become separate files. The copy of a tree shares the data
+ * blocks of its source where possible.
+ *
+ * The copy is durable when the function returns, and a failure leaves a partial one. To make it appear atomically, copy to the private
+ * directory (resolve.h) and rename.
  */
 #pragma once
 

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
+ * Implements publish.h. Publishing a file takes these steps:
+ *
  *   look up the target ──► check ──► attributes of the target, or the directory's default ACL ──► mode, owner, time ──► rename
  *           ▲──────────────────────────── another client has created the name meanwhile ────────────────────────────────┘
  */

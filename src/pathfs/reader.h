@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Reads the version of a file that exists when it is opened, piece by piece. `node` describes that version, and reading a range of it
- * either delivers every byte or fails. A file that is overwritten in place meanwhile is detected only by pathfs_reader_check().
+ * Reads a file, or a range of it, sequentially and in pieces, on a fiber (fiber.h) and optionally with read-ahead. `node` has the file's
+ * attributes as of the open, and reading a range either delivers every byte or fails. Replacing the file by a rename does not affect the
+ * reader. If it is overwritten in place, the reader may return new data, which only pathfs_reader_check() detects.
  */
 #pragma once
 

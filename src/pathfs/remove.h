@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Deleting a whole tree, and renaming over one. Whatever is deleted goes to the trash under its own path, with the retention of the
- * directory that it was in (PROTOCOL 14). Both take several steps, so they are not cancelled once they have begun.
+ * Deletes a whole tree, and renames a file or tree over whatever has the new name. A tree is normally deleted in one metadata operation. If
+ * the metadata cluster refuses that, because of hard links or its feature level, it is deleted entry by entry, as rm -rf does it. Whatever
+ * is deleted goes to the trash under its own path, with the retention of the directory that it was in (PROTOCOL 14).
+ *
+ * Both operations may take several steps, so cancelling the fiber does not stop them once they have begun.
  */
 #pragma once
 

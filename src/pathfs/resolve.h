@@ -5,6 +5,9 @@
  *
  * The fiber owns the result, and a reference to every inode on the way. The resolver checks no permissions itself, but it calls the
  * caller's hooks in the order in which Linux makes its checks.
+ *
+ * On request it creates missing parent directories. The module also locates the "private directory" /.tercet, which holds temporary files
+ * and is hidden from the gateway's users. A share, which is a directory with its own keys, has its own, because no rename leaves a share.
  */
 #pragma once
 
@@ -21,7 +24,7 @@ enum pathfs_resolve_flags {
     PATHFS_PARENT = 4,      /* Do not look up the last component. */
     PATHFS_NO_SYMLINKS = 8, /* Treat a symbolic link like any other file that is not a directory. */
     PATHFS_IN_ROOT = 16,    /* Absolute links and ".." stay in the root, as after chroot(2). Snapshots are not confined. */
-    PATHFS_NO_PRIVATE = 32, /* Fail with ACCES at the directory for temporary files. */
+    PATHFS_NO_PRIVATE = 32, /* Fail with TC_E_ACCES at the directory for temporary files. */
 };
 
 struct pathfs_path;

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Reading a directory, and walking a tree depth first. Neither sees a snapshot: an entry that is created or deleted meanwhile may or may
- * not be returned. Both omit "." and "..", and fail with SHUTDOWN once the process is stopping.
+ * Reads a directory in pages, and walks a tree depth first, on a fiber (fiber.h). Neither is atomic: an entry that is created or deleted
+ * meanwhile may or may not be returned. Both omit "." and "..", and by default the private directory /.tercet. They fail with SHUTDOWN once
+ * the process is stopping.
  */
 #pragma once
 

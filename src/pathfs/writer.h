@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Writes a stream to an open file, in pieces that end where its chunks do. While the caller gathers one piece, the previous one can be
- * hashed on a worker thread and the one before that written. The first error is sticky, and later data is discarded.
+ * Writes a stream to an open file, on a fiber (fiber.h). The data is gathered into pieces that end at the file's chunk boundaries, or into
+ * smaller ones while all writers together hold much memory. While the caller fills one piece, the previous one can be hashed on a worker
+ * thread and the one before that written. After the first error, later data is discarded, and every wait or sync returns that error.
  *
  * Nothing is durable before pathfs_writer_sync(). Releasing the writer discards what is buffered, and waits for what is in flight; unless
  * the fiber was cancelled, no write of it can land afterwards.
