@@ -5,7 +5,8 @@
  *
  * A clone shares the blocks of its source instead of copying them. It reads through to its *base*, which is a *frozen state* of the source:
  * a nameless inode that stands for the source's blocks at one moment, and that exists for as long as something refers to it. A previous
- * version is a clone that is put into the trash when a file is truncated to zero.
+ * version is a clone that is put into the trash when a file is truncated to zero. A whole tree is cloned from a snapshot, in many steps.
+ * Generations and pre-images are defined in snapshot/snapshot.h.
  *
  * Functions that take a struct fsm belong to the replicated state machine, and the others run on the leader. Each op_*() function applies
  * one log entry and returns 0 or a negative error.
@@ -46,8 +47,8 @@ void clone_tree_end(struct fsm *f, const struct inode *root, uint32_t *left);
 
 /* ---- fsm_version.c, fsm_version_restore.c ---- */
 /*
- * Call this before @in is truncated to zero, to put a previous version into the trash. @unkept is the client's SET_UNKEPT, which rules that
- * out. @by is the user who truncates, or NULL if unknown.
+ * Call this before @in is truncated to zero, to put a previous version into the trash. With @unkept (SET_UNKEPT), the client has asked to
+ * keep none. @by is the user who truncates, or NULL if unknown.
  */
 void version_before_truncate(struct fsm *f, struct inode *in, bool unkept, const struct deleter *by);
 /* Replaces a file with a previous version from the trash or a snapshot. OPNOTSUPP means that the caller must restore and rename. */
@@ -56,7 +57,10 @@ int version_restore(struct fsm *f, const struct trash_req *req, struct trash_res
 /* ---- server_clone.c ---- */
 /* Enables clones in the cluster once all servers and active clients support them. */
 void clones_tick(struct meta_server *s);
-/* Returns true if it has answered @q, because clones are not available or because @q only asks whether they are. */
+/*
+ * Checks a request that needs clones: CLONE, CLONE_TREE, or the restore of a version from a snapshot. Returns true if it has answered @q,
+ * because clones are not available or because @q only asks whether they are.
+ */
 bool clone_refuses(struct meta_server *s, const struct request *q);
 /* Returns 0, or the error for a client that asks for a read lease on @ino but is too old to read that clone correctly. */
 int clone_unreadable(struct meta_server *s, const struct meta_session *x, uint64_t ino);

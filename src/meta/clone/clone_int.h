@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The private interface between the state machine's files for clones and previous versions: creating and finding frozen states. clone.h
- * defines the terms.
+ * The private interface between the state machine's files for clones and previous versions. A *frozen state* is a nameless inode that
+ * stands for a file's blocks at one moment, and a clone reads through to it (clone.h). These functions check the limits on frozen states,
+ * find or create one, track which previous version in the trash each one backs, and clone a single inode out of a snapshot.
  */
 #pragma once
 

@@ -1,8 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Applies the CLONE request, which copies a file by sharing its blocks (PROTOCOL 16). An empty destination gets a frozen state of the
- * source as its base (fsm_frozen_state.c), and further requests for the following ranges extend it. Neither file may be under a write lease
- * or await recovery. Whatever cannot be cloned is refused with OPNOTSUPP, and the client then copies the bytes instead.
+ * Applies the CLONE request in the state machine, which copies a file by sharing its blocks (PROTOCOL 16). The source may be live or in a
+ * snapshot. An empty destination is pointed at a *frozen state* of the source, a nameless inode that stands for its blocks at that moment
+ * (fsm_frozen_state.c). Further requests for the following ranges extend the clone, and each is checked against the quotas.
+ *
+ * Neither file may be under a write lease or await recovery, and both must be in the same share (keys/keys.h). Whatever cannot be cloned is
+ * refused with OPNOTSUPP, and the client then copies the bytes instead.
  */
 #include "meta/clone/clone_int.h"
 

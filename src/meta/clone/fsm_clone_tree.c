@@ -11,6 +11,9 @@
  *
  * The progress is kept in rows under the new directory's number: the snapshot, the directories that remain to be filled, and the
  * hard-linked files that have been cloned so far.
+ *
+ * A user other than root must own both the source and the future parent. Files share their blocks with the source, and inode_cloned(),
+ * which clones one inode, also serves to restore a file from a snapshot. If an entry cannot be cloned, the reply names it.
  */
 #include "meta/clone/clone_int.h"
 

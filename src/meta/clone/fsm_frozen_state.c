@@ -2,13 +2,17 @@
 /*
  * Manages the frozen states of files, on which clones and previous versions are based (PROTOCOL 16).
  *
- * A frozen state is a file as it was at the end of one of its generations. The storage nodes retain those blocks as they do for a snapshot.
- * It is stored as an inode without a type or a name, which has the file's size and truncation history at that moment. If the file was
- * itself a clone, the state has the same base, so bases form chains of limited depth. Table `}` lists the states of each file, even after
- * the file has been deleted.
+ * A *frozen state* is a file as it was at the end of a *generation*, the period between two snapshots or clones of it. The storage nodes
+ * retain those blocks as they do for a snapshot. The state is stored as an inode without a type or a name, which has the file's size and
+ * truncation history at that moment. A clone reads through to such a state, its *base*. If the source was itself a clone, the state has a
+ * base too, so bases form chains. TAB_STATES lists the states of each file, even after the file has been deleted.
  *
- * States are reference-counted. Their holders are the inodes, including other states, that use them as a base, and the snapshot pre-images
- * of such inodes. The log entry that drops the last reference deletes the state and trims its blocks.
+ * The length of a chain, the number of states per file and the rate of new ones are limited. States are reference-counted: each inode or
+ * state that uses one as its base counts, and so does each copy of such an inode that a snapshot preserves. The log entry that drops the
+ * last reference deletes the state, and has the storage nodes delete the blocks that only it needed.
+ *
+ * This file also adds the chain of bases to the attributes that clients receive, lists the generations that a file's states need, and
+ * creates or releases states after a restore of the metadata.
  */
 #include "meta/clone/clone_int.h"
 

@@ -1,9 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Previous versions (PROTOCOL 16.6): a file that is truncated to zero leaves a clone of itself in the trash, under its own name.
+ * Keeps previous versions of files in the state machine (PROTOCOL 16.6). A file that is truncated to zero leaves a clone of its old content
+ * in the trash, under its own name, if its directory has a trash retention. With hard links, the directory with the longest retention gets
+ * it.
  *
- * The number of versions of one file is bounded by dropping an older one, never the new one. Whenever the retention asks for a version
- * and none can be kept, an FSM_VERSION_LOST effect tells the leader why.
+ * The number of versions of one file is bounded by dropping an older one, never the new one: the one that was current for the shortest time
+ * goes. Whenever the retention asks for a version and none can be kept, the truncate still succeeds, and an FSM_VERSION_LOST effect tells
+ * the leader why.
  */
 #include "meta/clone/clone_int.h"
 

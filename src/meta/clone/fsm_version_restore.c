@@ -1,9 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A previous version replaces a file in one entry (PROTOCOL 16.9), so a quota sees only the difference between the two.
+ * Replaces a file with a previous version from the trash or from a snapshot (PROTOCOL 16.9). The state machine checks the user's
+ * permissions and does this in one log entry, so a quota sees only the difference between the two. The replaced file is deleted in the
+ * ordinary way, into the trash. The leader can ask beforehand which quota, if any, lacks the space.
  *
- * This handles the common case: a regular file is restored to a name in its own directory. Anything else is
- * refused with OPNOTSUPP, and the caller restores under a temporary name and renames.
+ * This handles the common case: a regular file is restored over an existing one in its own directory. Anything else is refused with
+ * OPNOTSUPP, and the caller restores under a temporary name and renames.
  */
 #include "meta/clone/clone_int.h"
 

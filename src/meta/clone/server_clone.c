@@ -1,11 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The leader's version checks for clones (PROTOCOL 16.7). It enables clones in the cluster once that is safe, and keeps older clients away
- * from them.
+ * The leader's compatibility checks for clones, which are files that share the blocks of another file (PROTOCOL 16.7).
  *
- * An older storage node would overwrite the blocks that a clone shares, and an older client would read zeros. Clones are therefore enabled
- * only when every storage node has reported a recent version and no older client is active. An older client that connects later gets no
- * lease on a clone. Likewise, a client below LEVEL_RETENTION gets none on a clone with more bases than it can read.
+ * An older storage node would overwrite the shared blocks, and an older client would read zeros. Clones are therefore enabled only when
+ * every storage node has reported a recent release and no older client is active. An older client that connects later gets no lease on a
+ * clone. A client below LEVEL_RETENTION gets none on a clone of a clone whose chain of sources (*bases*) is longer than it can read.
+ *
+ * clone_refuses() admits or refuses the requests that need clones: CLONE, CLONE_TREE, and a TRASH request that restores a file from a
+ * snapshot. It also answers a client that only asks whether clones are available, which may raise the feature level. Finally,
+ * version_lost_log() logs why no previous version was kept of a truncated file.
  */
 #include "meta/server/server_internal.h"
 
