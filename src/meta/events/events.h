@@ -2,7 +2,8 @@
 /*
  * The history of cluster events, such as failures, elections, rebuilds and operators' commands (PROTOCOL 19). Any metadata server can
  * record an event. It is queued, rate-limited and then stored in the state machine, which keeps a bounded number of events for the status
- * document. Recording an event never fails and never waits.
+ * document. Followers send their events to the leader. Recording an event never fails and never waits, but an event over the rate limit is
+ * replaced by the next one from the same source, and queued events are lost if the server stops.
  *
  *   fsm_events.c       stores the history, and evicts an event when it is full
  *   server_events.c    queues new events, limits their rate, and lists them for STATUS
@@ -45,6 +46,6 @@ void event_change(struct meta_server *s, struct event_source from, uint64_t stat
 /* Records "client NAME @what". */
 void event_client(struct meta_server *s, uint64_t session, const char *what);
 
-/* A request that is an operator's command becomes an event when it is answered with success. */
+/* The server calls these when a request arrives and when it is answered. An operator's command that succeeds becomes an event. */
 void events_command(struct meta_server *s, const struct request *q);
 void events_answered(struct meta_server *s, uint64_t peer, uint64_t id, int status);

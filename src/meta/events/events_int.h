@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The in-memory state that each metadata server keeps for the event history (events.h): its queue of events that are not stored yet, and
- * the operators' commands that await their result. Only the server's files in this folder include this header.
+ * The in-memory state that each metadata server keeps for the cluster's event history (events.h): its queue of events that are not stored
+ * yet, its connection for sending them to the leader, what it has observed about elections, and the operators' commands that await their
+ * result. Two functions connect the queue with the code that detects changes. Only the server's files in this folder include this header.
  */
 #pragma once
 

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The stored event history: one row for each event, whose key is its source and its time. Storing an event twice therefore changes nothing.
+ * Stores the history of cluster events (events.h) in the state machine, and lists it. Each event is one row, whose key is its time and its
+ * *source*: the topic, and the node, server or key that it is about. Storing an event twice therefore changes nothing. Events arrive in
+ * batches from the leader, except for the one that records a recovery from a single metadata server, which is created here.
  *
  * When the history is full, the source with the most events loses its oldest. A flapping node thus displaces its own events, and the newest
  * event of every source, from which a new leader learns that source's state, stays.

@@ -1,7 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Operators' commands in the event history. The text is made when the request arrives, while its key and its arguments are at hand, and
- * becomes an event only if the request is answered with success. Requests that change nothing are not recorded.
+ * Records operators' commands in the cluster's event history (events.h), with the key that sent them. This covers changes to storage nodes,
+ * metadata servers, keys, quotas, settings and the replication factor, as well as dumps, restores and disaster recovery. Listings and dry
+ * runs are not recorded.
+ *
+ * The text is made when the request arrives, while its key and its arguments are at hand, and becomes an event only if the request is
+ * answered with success.
  */
 #include <inttypes.h>
 

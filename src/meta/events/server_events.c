@@ -7,6 +7,10 @@
  *
  * The leader proposes its due events, and a follower sends them to the leader. Without a quorum, or below LEVEL_REBUILD, they stay in the
  * queue, which STATUS shows together with the history.
+ *
+ * A *source* is a topic together with the node, server or key concerned. This file remembers the last reported state of each, so that
+ * event_change() records only changes, and a new leader reads those states from the history. The queue is bounded and exists only in
+ * memory.
  */
 #include <stdio.h>
 

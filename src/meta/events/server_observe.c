@@ -3,6 +3,10 @@
  * Turns changes of state, such as a failed node or a full disk, into entries of the event history (events.h). Several times a second, each
  * server compares its own state, and the leader that of the cluster, with what the newest events reported. Comparing states, instead of
  * reporting transitions, makes a change of leader lose or repeat nothing.
+ *
+ * Each server watches its own disk, its database and whether it has a leader. The leader watches the other servers, the storage nodes with
+ * their disks and corrupt blocks, and rebuilds and rebalancing. This file also records elections, a restart of the whole cluster, and the
+ * events about clients that other code passes to event_client().
  */
 #include <inttypes.h>
 
