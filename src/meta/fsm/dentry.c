@@ -5,6 +5,9 @@
  * it sets the times and calls inode_touch().
  *
  * The order of the steps determines the contents of rows, so all servers of a cluster must use the same one, whatever their release.
+ *
+ * A rename is a dentry_add() that names the old entry. An inode that loses its last name goes to the trash or becomes an orphan. The leader
+ * can register a callback with fsm_watch_names(), which is told every name that is added (server_dir_turns.c).
  */
 #include "meta/fsm/fsm_int.h"
 

@@ -1,9 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Abandoning servers that are permanently lost (PROTOCOL 1.11 and 6.8).
+ * The state machine's part in *abandoning* servers, which means that an operator declares them permanently lost (PROTOCOL 1.11 and 6.8).
  *
- * Abandoned storage nodes are taken out of every placement group and forgotten, so none of them is ever readmitted. The groups are
- * left undersized, and the planner grows them again with ordinary transitions.
+ * Abandoned storage nodes are taken out of every placement group and forgotten, so none of them is ever readmitted, and all client sessions
+ * are expired. The groups are left undersized, and the placement planner grows them again. A group without a surviving replica starts over
+ * on one of the remaining nodes.
+ *
+ * For abandoned metadata servers, a row records their addresses and the time of the recovery, so that the leader can tell them to stop if
+ * they reappear.
  */
 #include "meta/fsm/fsm_int.h"
 #include "meta/fsm/fsm_recovery.h"

@@ -9,7 +9,9 @@
  * (PROTOCOL 3.6). Files that the state does not know lose their names, and fsm_salvage.c saves their data.
  *
  * An earlier restore may already have bumped the counters from the same state, and then been lost in its turn. The storage nodes' map shows
- * how far it went, and also where the data is now. The callers are op_recover() below and the end of a load in fsm_load.c.
+ * how far it went. If the caller passes that map in, the snapshots that it shows as deleted are deleted here too, and its placement table,
+ * if it has one, is adopted. The callers are the end of a load in fsm_load.c and op_recover() below, which applies the whole recovery from
+ * one server, and also records the previous metadata servers as abandoned.
  */
 #include "meta/events/events.h"
 #include "meta/fsm/fsm_int.h"

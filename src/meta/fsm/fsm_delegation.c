@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Directory delegations in the state machine (PROTOCOL 11.1). A delegation is a write lease on a directory, which lets its holder change
- * the entries locally and send the operations later. This file grants and ends delegations, and tells the leader whether another session
- * holds the directory that contains an inode. The policy for granting and recalling them is in server_delegation.c.
+ * the entries locally and send the operations later. This file grants and ends delegations. It refuses one on a directory that has
+ * snapshots, or below a quota in which no space can be reserved. The first delegation of a directory records it as the parent of older
+ * inodes in it. Queries tell the leader whether an inode is a directory, whether another session holds it or its directory, and whether a
+ * session's delegation covers it. The policy for granting and recalling them is in server_delegation.c.
  *
  * A delegation uses the same inode fields as the write lease of a file. However, there is no data to recover afterwards, so it ends with
  * its session, has no row in TAB_XHELD, and is never marked dead.

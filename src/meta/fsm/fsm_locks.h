@@ -1,5 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Read-only access to the file locks in the state machine (PROTOCOL 9.2). The leader uses it to decide which waiter is next. */
+/*
+ * Read-only access to the file locks in the state machine (PROTOCOL 9.2). The leader uses it to decide which waiter is next. A client that
+ * holds the *lock delegation* of a file manages that file's locks by itself. fsm_locks.c also applies the requests that change locks, but
+ * those functions are not declared here.
+ */
 #pragma once
 
 #include "meta/fsm/fsm.h"

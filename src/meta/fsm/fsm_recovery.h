@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The state machine's part in disaster recovery (PROTOCOL 1.11, 6.8 and 17.8). After the permanent loss of a majority, an operator
- * *abandons* the lost servers, and the cluster continues without them. These functions record that decision, find the files that it may
- * damage, and replay the shipped log on top of a restored backup.
+ * The state machine's part in disaster recovery (PROTOCOL 1.11, 6.8 and 17.8). After the permanent loss of most metadata servers or storage
+ * nodes, an operator *abandons* the lost servers, and the cluster continues without them. These functions record that decision, remove the
+ * lost nodes from the placement groups, expire all client sessions, and list the files that may be damaged. They also roll a restored
+ * backup forward, by replaying the Raft log entries that the leader had copied (*shipped*) to the storage nodes.
  */
 #pragma once
 
@@ -33,8 +34,9 @@ void stores_prune(struct fsm *f);
 /* Returns whether @pg, of the map @m, keeps a read quorum or any replica without the nodes @lost and those that were replaced. */
 enum pg_risk pg_risk_of(const struct map *m, const struct map_pg *pg, struct wire_u64s lost);
 /*
- * Lists one page of the files that may lose data. The reply's memory comes from @a. Returns INVAL if the request is not for this cluster's
- * number of placement groups.
+ * Lists one page of the files that may lose data or, with req->salvage, of those that differ after a restore (fsm_salvage.h). All
+ * directories are listed too, so that the caller can build paths. The reply's memory comes from @a. Returns INVAL if the request is not for
+ * this cluster's number of placement groups.
  */
 TC_MUST_CHECK int fsm_risk_scan(struct fsm *f, const struct risk_scan_req *req, struct wire_arena *a, struct risk_scan_res *ret);
 

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Rolls a restored metadata backup forward, by applying the log entries that were shipped to the storage nodes after it (PROTOCOL 17.8).
- * Entries that do not directly follow the current state are skipped, so segments may overlap, and the replay ends at a gap.
+ * Entries that do not directly follow the current state are skipped, so segments may overlap, and the replay ends at a gap. A *segment* is
+ * a piece of that log as a node stores it (shipped_log.h). fsm_position() returns the term, index and time that the state has reached.
  */
 #include "common/store/shipped_log.h"
 #include "meta/fsm/fsm.h"

@@ -3,6 +3,10 @@
  * The state machine's part in changing the replication factor and the quorums of a running cluster (PROTOCOL 6.9). A log entry sets the new
  * values as the *target*. The placement planner then converts the placement groups one by one, and each group keeps its old quorums until
  * its transition is complete.
+ *
+ * These functions also tell the planner which transitions are allowed. That includes *narrowing* a group, which temporarily removes its
+ * members that are down (PROTOCOL 6.11). For a restore of the metadata, they decode the groups in a dump, undo narrowing, and determine the
+ * feature level that the storage nodes' map requires.
  */
 #pragma once
 

@@ -1,9 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Finds the files that may lose data when storage nodes are abandoned (PROTOCOL 6.8).
+ * Finds the files that may lose data when an operator abandons storage nodes as permanently lost (PROTOCOL 6.8). pg_risk_of() classifies a
+ * placement group as safe, without a read quorum or without any replica. fsm_risk_scan() reads the namespace page by page, and lists the
+ * files that have chunks in such groups, including the chunks that a clone shares. It lists all directories too, so that the caller can
+ * build paths. The same scan lists the files that were found to differ after a restore of the metadata (fsm_salvage.h).
  *
- * The metadata does not record which replicas acknowledged a write, only whether all of them have acknowledged every write to a file.
- * The scan therefore errs on the side of listing a file.
+ * The metadata does not record which replicas acknowledged a write, only whether all of them have acknowledged every write to a file. The
+ * scan therefore errs on the side of listing a file.
  */
 #include "meta/fsm/fsm_int.h"
 #include "meta/fsm/fsm_recovery.h"

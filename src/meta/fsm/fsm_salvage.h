@@ -3,6 +3,10 @@
  * The state machine's part in salvaging data after the metadata was restored from an older copy (PROTOCOL 1.13). The storage nodes may hold
  * data that the restored metadata does not know. Until the leader has compared the two and the operator has accepted any differences, no
  * such data is deleted. Files that differ are recorded, and the data of unknown files appears in lost+found.
+ *
+ * A file in lost+found is a clone of what the nodes had, so nothing is copied. A file that exists in the metadata gets such a clone too if
+ * its data on the nodes has another size. A *trim* is an order to the nodes to delete blocks. Trims of files from before the restore are
+ * stored meanwhile, and are sent in batches afterwards. The leader's part is in server/server_salvage.h.
  */
 #pragma once
 

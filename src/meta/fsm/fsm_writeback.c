@@ -9,7 +9,8 @@
  *
  * The client recalled nobody's leases, so it may change only what no other client can depend on: the entries of directories that are
  * delegated to it, and inodes that have no other name or whose write lease it holds. The leader has told it that no other client refers to
- * them. This file also gives each session the ranges of inode numbers for its creates.
+ * them. A batch can also return delegations. This file gives each session the ranges of inode numbers for its creates, and tells the leader
+ * whether a batch is new and whether a given operation has been applied or lost.
  */
 #include "common/base/test_rules.h"
 #include "meta/fsm/fsm_int.h"

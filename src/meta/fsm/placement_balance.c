@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Rebalancing in the placement planner: it chooses placement groups to move between storage nodes when no group needs repair. It first
- * separates replicas that share a zone, and then evens out the load. The cluster is full when its most loaded node is, so loads are
- * compared as ratios of groups to share, and the most loaded node gives up groups first.
+ * Rebalancing in the placement planner: it chooses placement groups to move between storage nodes, a limited number at a time, when no
+ * group needs repair. It first separates replicas that share a zone, and then evens out the load. The cluster is full when its most loaded
+ * node is, so the most loaded node gives up groups first. A node's load is its number of groups divided by its *share*, the fraction of the
+ * groups that it should hold (placement_shares.c). A group is preferably moved to a node that has held it before. In the code, a *seat* is
+ * the index of a node (placement_int.h).
  */
 #include "meta/fsm/placement_int.h"
 

@@ -5,6 +5,9 @@
  * Zones, machines and nodes form a tree of failure domains. Keeping a group's replicas as far apart as possible gives each domain a lower
  * and an upper bound on the replicas that it has of any group. Within those bounds, a domain's share is divided among its children so that
  * they fill at the same rate.
+ *
+ * placement_seats() returns that fraction, the *share*, for each node, weighted by its capacity. placement_capacity() returns the bytes of
+ * files that fit before the first node is full. Both are pure functions.
  */
 #include "meta/fsm/placement.h"
 

@@ -1,5 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Pure functions that turn the storage nodes' reports and the placement table into usable, available and stranded space. */
+/*
+ * Pure functions that compute the cluster's capacity from the storage nodes' reports and the placement table. They assume that data is
+ * spread evenly over the placement groups, and they allow for nodes that share a disk.
+ *
+ * space_measure() finds how much can still be written with the present placement. space_outlook() estimates how much is stored, how much
+ * would fit after rebalancing (*usable*), and how much disk space would then remain unusable because disks or zones are unequal
+ * (*stranded*). space_needs() says which disks to add to reach a given capacity.
+ */
 #pragma once
 
 #include "meta/fsm/placement.h"

@@ -3,6 +3,10 @@
  * Decides whether a restore of the metadata may go ahead, and which placement table it uses: that of the restored state, or the newer one
  * that the storage nodes have (PROTOCOL 1.10). Nodes delete whatever the table does not assign to them, so a wrong choice loses data. These
  * functions do no I/O; the caller asks the nodes for their maps and passes in the answers.
+ *
+ * Unless the operator has chosen a table, the restore is refused if so many nodes are silent that a newer map may exist, or if the nodes'
+ * map comes from another restore and lacks a node. The other two functions encode the nodes' map for the log entry of the restore, and
+ * inspect it.
  */
 #pragma once
 
