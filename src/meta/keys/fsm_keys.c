@@ -5,6 +5,9 @@
  *
  * A session belongs to the key that opened it, and ends when that key is revoked. A separate row for each key records when its last session
  * ended, which is only shown to operators.
+ *
+ * The row for key 0 holds the first inode number after the last restore or recovery (fsm_bump_ino()), by which the leader recognizes keys
+ * and shares from before it.
  */
 #include "common/auth/keylist.h"
 #include "common/base/test_rules.h"

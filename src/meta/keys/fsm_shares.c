@@ -5,6 +5,9 @@
  * The number of the share is part of the number of every inode in it, so storage nodes, which know no file names, can enforce the
  * confinement too. Everything below a share's directory belongs to the share, and nothing else does. These functions maintain that
  * invariant: they assign the inode numbers, refuse renames and links across the boundary, and resolve the directory that a client mounts.
+ *
+ * A share is made by a mkdir that asks for one, and shares cannot be nested. For the list of keys, fsm_path() tells whether a share's
+ * directory has been moved or deleted since its key was made.
  */
 #include <stdio.h>
 

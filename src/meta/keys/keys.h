@@ -6,6 +6,10 @@
  * The state machine stores the list of client keys with their permissions, but no secrets. Every metadata server checks each incoming
  * message against that list, and the leader adds, renews and revokes keys. A *share* is a directory tree to which a key can be confined.
  * Its number is part of the number of every inode in it.
+ *
+ * The list also has the policy for connections without a key. Client keys are derived from a *secret* of the cluster key, which all servers
+ * have. While that key is rotated, these functions install the new key file on request, and track and report the clients that still depend
+ * on an old secret.
  */
 #pragma once
 
@@ -55,7 +59,7 @@ uint64_t keys_asker(struct meta_server *s, const struct meta_op *op);
 uint32_t keys_limits(struct meta_server *s, uint64_t peer);
 /* Removes the key list and the snapshot list from @map if @peer is a client with a key. */
 void keys_hide(struct meta_server *s, uint64_t peer, struct cluster_map *map);
-/* Handles KEY_ADMIN, which lists, adds, renews and revokes keys. */
+/* Handles KEY_ADMIN, which lists, adds, renews and revokes keys, and sets the policy for connections without a key. */
 void key_admin(struct meta_server *s, const struct request *q);
 void keys_tick(struct meta_server *s);
 /* Loads the newest key list from the log entries that are not applied yet. Call it once, when the log and the database are open. */

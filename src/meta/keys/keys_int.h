@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The in-memory state that each metadata server keeps about client keys (keys.h): the change in progress, the key list of log entries that
- * are not applied yet, and the progress of a rotation of the cluster key. Only the server's files in this folder include this header.
+ * are not applied yet, and the progress of a rotation of the cluster key. It also declares the functions that track such a rotation, in
+ * which the *secret* from which client keys are derived is replaced. Only the server's files in this folder include this header.
  */
 #pragma once
 

@@ -6,6 +6,9 @@
  * A client's key is derived from one secret, and every connection shows which. A session remembers the secret of its last request. A key
  * has moved to the current secret once any connection has used it with that one. From LEVEL_SAFEGUARDS on, this is recorded in the key
  * list, so that the next leader knows it too. A key whose secret is not known counts as old.
+ *
+ * This file also rereads the server's key file when that changes, serves the requests that list this server's secrets or replace that file,
+ * and reports in the status an unfinished rotation and the clients that are locked out because their secret was retired.
  */
 #include <jansson.h>
 #include <stdio.h>

@@ -6,6 +6,10 @@
  *
  * Each change is a log entry with the whole key list. Only one is in flight at a time (s->keys), and it is answered when its entry has been
  * applied. The value of a new key is derived from this server's secret for that reply, and is not stored anywhere.
+ *
+ * The commands list, add, renew and revoke keys, and set the policy for connections without a key. Tightening that policy is refused,
+ * unless forced, while somebody is still connected without one. A session that was opened without a key may be transferred to one. This
+ * file also applies the policy to the transport, and hides the lists of keys and snapshots in the map from clients that use a client key.
  */
 #include "meta/keys/keys_int.h"
 
