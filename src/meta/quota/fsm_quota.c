@@ -5,7 +5,11 @@
  * never allowed to grow beyond its limits.
  *
  * fsm_usage.c supplies the sizes of the files that have a name. fsm_quota_charge.c adds what writers have reserved, and deleted files that
- * are still open. Without quotas this costs nothing, because every hook first checks whether f->quota->n is 0.
+ * are still open. Without quotas the checks return at once.
+ *
+ * A quota has hard and soft limits on bytes and files, and a soft limit is enforced once it has been exceeded for a grace period. This file
+ * also decides the *reach* of each write lease, with or without a quota, which is the size up to which its holder may extend the file. It
+ * refuses hard links that would bypass a quota, and answers the leader's queries about quotas and about the path of a directory.
  */
 #include "meta/quota/quota_int.h"
 

@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Charges: the bytes that count against a quota although the usage sums (fsm_usage.c) do not contain them.
+ * Tracks the *charges* in the state machine: the bytes that count against a directory quota although the usage sums (fsm_usage.c) do not
+ * contain them. It adds them up for each quota, and lists the charged files for the leader. There are two kinds:
  *
- *  - A file under a write lease, whose holder may be alive or dead, reserves its reach beyond its size (PROTOCOL 15.2). Reservations
- *    have no rows of their own; they are rebuilt from the leases when the state is opened.
- *  - A deleted file counts with its size while it may be open (PROTOCOL 15.9). Its inode remembers the nearest quota above its last
- *    name, and a row marks it as charged until the leader, which alone knows who has it open, releases it.
- *    A file in a tree that is in the trash as a whole is charged in the same way as soon as somebody writes to it.
+ * - A file under a write lease, whose holder may be alive or dead, reserves the bytes between its size and its *reach*, the size up to
+ *   which the holder may extend it (PROTOCOL 15.2). Reservations have no rows of their own; they are rebuilt from the leases when the state
+ *   is opened.
+ * - A deleted file counts with its size while it may be open (PROTOCOL 15.9). Its inode remembers the nearest quota above its last name,
+ *   and a row marks it as charged until the leader, which alone knows who has it open, releases it. A file in a tree that is in the trash
+ *   as a whole is charged in the same way as soon as somebody writes to it, or the leader reports that it may be open.
  */
 #include "meta/quota/quota_int.h"
 

@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Credits: what a session reserves in order to hold delegations below a quota (PROTOCOL 15.5, tests/model/credit.c).
+ * Manages quota *credits* in the state machine (PROTOCOL 15.5, tests/model/credit.c). A client that holds the delegation of a directory
+ * creates files there without asking, so below a quota it must reserve space in advance. That reservation is a credit.
  *
- * A client acknowledges at most CREDIT_FILES creates that have not been applied yet. A credit reserves that many files, and the same
- * reach for each, in one quota and those above it. All the session's delegations below that quota share it, and it ends with the last
- * of them. A create that is applied is paid from what is free beside the credit, so the credit stays whole and no row changes.
+ * A client acknowledges at most CREDIT_FILES creates that have not been applied yet. A credit reserves that many files, and the same number
+ * of bytes (`reach`) for each, in one quota and those above it. All the session's delegations below that quota share it, and it ends with
+ * the last of them. A create that is applied is paid from what is free beside the credit, so the credit stays whole and no row changes.
  *
  *   granted ──► OPEN ──the quota runs low, changes, or is no longer the nearest──► CLOSED ──the last delegation ends──► gone
  *

@@ -2,6 +2,8 @@
 /*
  * A consistency check of directory usage, for the tests and the simulator. fsm_usage_mismatch() recomputes the usage of every directory
  * from the directory entries and inodes alone, and compares it with the sums that fsm_usage.c maintains. It reads the whole namespace.
+ *
+ * It changes nothing, and returns a directory whose usage is wrong, or 0.
  */
 #include "meta/fsm/fsm_int.h"
 

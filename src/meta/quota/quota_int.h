@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The state machine's in-memory state for quotas, and the functions that its four files call in each other: fsm_quota.c (limits),
- * fsm_usage.c (usage sums), fsm_quota_charge.c (reservations and deleted files) and fsm_quota_credit.c (credits for delegations). quota.h
- * defines the terms.
+ * The state machine's in-memory state for directory quotas, and the functions that its four files call in each other: fsm_quota.c (limits),
+ * fsm_usage.c (usage sums), fsm_quota_charge.c and fsm_quota_credit.c. A *charge* is space that counts in addition to the usage: what a
+ * writer has reserved, or a deleted file that may still be open. A *credit* is reserved for the creates in delegated directories, and is
+ * *closed* when it admits no new ones. The *home* of a file is the one directory in which it is counted.
  */
 #pragma once
 

@@ -7,6 +7,9 @@
  * Leases that were granted before a change do not obey it, so the operator gets the reply only after they have ended:
  *
  *   request ──► entry applied ──► older write leases and delegations recalled ──► reply
+ *
+ * On every tick it also recalls the directory delegations below quotas that have no valid reservation (a *credit*, see quota.h). Setting
+ * the first quota raises the feature level, and no quota can be set while a client that is too old is active.
  */
 #include <stdio.h>
 #include <sys/stat.h>

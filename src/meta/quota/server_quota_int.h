@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The leader's in-memory state for quotas and usage (quota.h), which lasts for one term: the operator's request in progress, and the lease
- * recalls that precede a refusal. Only the server's files in this folder include this header.
+ * The leader's in-memory state for quotas and usage (quota.h), which lasts for one term: the operator's request in progress, the lease
+ * recalls that precede a refusal, the initial usage scan, and the search for open files in deleted trees. It also declares the helpers that
+ * describe a quota in a reply, and two periodic tasks. Only the server's files in this folder include this header.
  */
 #pragma once
 

@@ -8,6 +8,9 @@
  *
  * A rename, restore or clone waits for that before it is proposed. A commit must never wait, so a writer is told to try again until a round
  * of recalls that began after its first refusal is complete.
+ *
+ * Deleted files are also checked and released in the background, several times a second. quota_closed() tells an unlink or a rename that
+ * nobody has its victim open, so that the file never counts as deleted. This file also creates and frees the leader's quota state.
  */
 #include <utlist.h>
 

@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Charges the open files of trees that were moved to the trash whole (PROTOCOL 15.9).
+ * Keeps open files counting against their quota after their tree has been moved to the trash in one step (PROTOCOL 15.9). The code calls
+ * that *charging* them.
  *
- * The entry that deletes such a tree does not visit its files, and only the leader knows which of them may be open. It therefore goes
- * through the inodes that clients hold, a batch at a time, and proposes to charge those that are in the trash. The first batch precedes
- * the reply to the deletion. A new leader repeats the search, because its predecessor may not have finished.
+ * The log entry that deletes such a tree does not visit its files, and only the leader knows which of them may be open. It therefore goes
+ * through the inodes on which clients hold leases, a batch at a time, and proposes to charge those that are in such a tree. The first batch
+ * normally precedes the reply to the deletion. A new leader repeats the search, because its predecessor may not have finished.
  */
 #include "meta/quota/server_quota_int.h"
 

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The leader's part in directory usage (fsm_usage.c). It answers requests for the usage of a directory and for lists of quotas, and it
- * drives the one-time usage scan of a cluster that predates LEVEL_USAGE.
+ * The leader's part in directory usage (fsm_usage.c). It answers requests for the recursive usage of a directory, for the quotas above it
+ * and for the list of all quotas, and it drives the one-time usage scan of a cluster that predates LEVEL_USAGE.
  *
- * The scan starts once the feature level allows it. Each log entry counts a few hundred directory entries, and the next is proposed on the
- * tick after it has been applied.
+ * The scan starts once the feature level allows it, and a plain request for usage raises that level. Each log entry counts a few hundred
+ * directory entries, and the next is proposed on the tick after it has been applied.
  */
 #include "meta/quota/server_quota_int.h"
 
