@@ -4,6 +4,9 @@
  *
  * The recovered cluster's terms lie far above the old ones, and it never tells an old server its term. A server that asks for votes or
  * leads in a low term is therefore an abandoned one. It is told so, records that in its directory and never starts again.
+ *
+ * This file has both sides: the recovered servers recognize such messages and build the notice, and a server that starts without a leader
+ * asks its peers for about a second whether it was abandoned.
  */
 #include <stdio.h>
 

@@ -9,6 +9,9 @@
  * Clocks are stored as offsets from env_now(), so a step of the local clock is noticed at once. A delayed message makes its sender's clock
  * seem slow but never fast, so the highest recent reading counts. The leader also knows when it sent the message that a reply answers. It
  * can thus measure the other clocks to within half the round trip, find the median of those that agree, and tell each server its offset.
+ *
+ * If the leader's own clock disagrees with the majority, replica_clock_look() also names a server that should take over. server_clock.c
+ * performs that transfer.
  */
 #include "meta/replica/replica_int.h"
 

@@ -2,7 +2,8 @@
 /*
  * Gives access to the Raft log for disaster recovery (PROTOCOL 17.6 and 17.7). It reads applied entries so that they can be shipped to the
  * storage nodes, and tells whether the log lacks an entry that a node holds, which reveals a rollback. replica_adopt() replaces the
- * database of a stopped server with a newer one, and moves the old database and log to `superseded`.
+ * database of a stopped server with a newer one, gives it an empty log, and keeps the old database and log in the subdirectory
+ * `superseded`.
  */
 #include <inttypes.h>
 

@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Monitors the network links between the metadata servers, by periodic probes from each to all the others (PROTOCOL 1.12). The status uses
- * this to report a broken link before a failover needs it. Raft does not depend on it.
+ * Monitors the network links between the metadata servers, by periodic probes from each to all the others (PROTOCOL 1.12). Each probe lists
+ * whom its sender has heard, so every server knows all links in both directions. The status uses this to report a broken link before a
+ * failover needs it. Raft's decisions do not depend on it, but a follower whose probes do not reach another follower goes back to the
+ * address that the membership lists for it.
  */
 #pragma once
 
