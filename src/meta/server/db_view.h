@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A consistent view of the metadata database, which disk jobs read piece by piece while the server keeps applying entries. */
+/*
+ * A point-in-time view of the metadata database, for backups and dumps. Each read fetches the next piece of rows on a worker thread, while
+ * the server keeps applying log entries, and passes it to a callback on the event loop. The view may be closed during a read.
+ */
 #pragma once
 
 #include "common/env/env.h"

@@ -1,8 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The metadata server's part in recovering from the permanent loss of a majority of servers (PROTOCOL 1.11 and 6.8). An operator declares
- * the lost servers *abandoned*. The leader then pauses the clients, removes the abandoned storage nodes from all placement groups, and
- * tells any abandoned metadata server that reappears to stop.
+ * The metadata server's part in recovering from the permanent loss of servers, which an operator declares *abandoned* (PROTOCOL 1.11 and
+ * 6.8). There are three jobs:
+ *
+ * - To abandon storage nodes, the leader stops answering clients until their caches have expired. It then proposes a log entry that removes
+ *   the nodes from all placement groups and ends all client sessions. Nodes that are up are refused.
+ * - For 90 days after a recovery of the metadata cluster, the leader keeps notifying the addresses of the abandoned metadata servers, so
+ *   that any that reappears stops.
+ * - Any server lists on request the files that may lose data.
  */
 #pragma once
 

@@ -2,7 +2,8 @@
 /*
  * Automatic backups of the metadata to the storage nodes (PROTOCOL 17). The leader periodically streams a consistent dump of its database
  * to a few nodes, the *targets*, and ships the committed log to them in between. The cluster can thus be rebuilt from the data disks alone.
- * Everything here runs on the leader's event loop, except where noted.
+ * A backup is also taken on an operator's request, after a change of the client keys, and when the shipped log has a gap or has grown too
+ * long. The status reports on the backups. Everything here runs on the leader's event loop, except where noted.
  */
 #pragma once
 

@@ -1,8 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Decides when the leader backs up the metadata and to which storage nodes, and reports the backups in the status (PROTOCOL 17.3). A backup
- * makes no log entry, so it needs no feature level and does not count as a change. The leader learns from the nodes' heartbeats which
- * backups exist.
+ * Decides when the leader backs up the metadata and to which storage nodes, the *targets*, and reports the backups in the status and the
+ * event history (PROTOCOL 17.3). It starts the transfers (server_backup_send.c), and drives the shipping of the Raft log to the targets in
+ * between (server_log_shipping.c).
+ *
+ * A backup is taken when the configured interval has passed and something has changed, when the client keys have changed, when the shipped
+ * log has a gap or has grown too long, and on an operator's request. The preferred targets have free space, and are on different hosts and
+ * in different zones.
+ *
+ * A backup makes no log entry, so it needs no feature level and does not count as a change. The leader learns from the nodes' heartbeats
+ * which backups exist.
  */
 #include "meta/server/server_backup.h"
 

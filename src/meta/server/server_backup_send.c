@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Streams one metadata backup, a consistent view of the database, to several storage nodes (PROTOCOL 17.1). Only one piece is in memory at
- * a time. It goes to all targets, and the next is read once each has acknowledged it or has been given up. The rate is limited.
+ * a time. It goes to all targets, and the next is read once each has acknowledged it or has been given up. The rate is limited. A piece is
+ * resent every second, and a target is given up if it fails, is down or does not acknowledge a piece within 30 seconds. A callback receives
+ * the result for each target.
  *
  *   header ──► sending ──all acknowledged──► paused ──► reading ──► sending ──► ... ──► tail acknowledged: done
  */

@@ -2,6 +2,9 @@
 /*
  * The leader's estimate of the cluster's usable, available and stored space, derived from the storage nodes' heartbeats. It supplies the
  * weights for the placement planner, the figures for statfs, and the capacity advice in the status. These functions need s->lead.
+ *
+ * A node's *usable* size is what it holds plus what it can still take. Changing a weight moves data, so capacity_stores() keeps the
+ * previous weights until one has been noticeably wrong for a few seconds. The arithmetic is in fsm/placement_space.h.
  */
 #pragma once
 

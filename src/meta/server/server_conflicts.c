@@ -7,6 +7,10 @@
  * There are two kinds of recall. An invalidation, which leaves the lease in place, is sent once, because nothing new is granted while the
  * operation is in progress (the tell_*() functions). A recall that revokes a lease, or asks for something that only its holder knows, is
  * repeated until no conflict remains (the functions with `wait` in their names). In names, S is a read lease and X a write lease.
+ *
+ * If the holder of a write lease is dead, the operation waits for the recovery of the file's size instead. A rename that replaces a file
+ * first has the new file flushed. A lock request recalls the file's lock delegation, and expires an unresponsive session whose lock is in
+ * its way. op_bypasses() lets the holder of a write lease skip the queues, and other files use x_recall() to recall a single write lease.
  */
 #include "meta/server/server_internal.h"
 

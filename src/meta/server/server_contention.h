@@ -2,6 +2,9 @@
 /*
  * Detects directories that several clients change at the same time (PROTOCOL 3.10). The leader stops granting read leases on such a
  * directory, because recalling them for every change would cost more than they save. This affects only performance, never coherence.
+ *
+ * The leases that exist are ended too, and the directory is not delegated. Leases are granted again about a second after the contention
+ * ends, or at once if reads far outnumber changes. The state is a small cache in the leader's memory.
  */
 #pragma once
 

@@ -7,6 +7,9 @@
  *
  * A delegation makes every other client wait, so it is granted only where a single session works. After a recall, the directory is not
  * delegated for a while, and that pause doubles if it happens again. server_dir_turns.c makes an exception for clients that take turns.
+ *
+ * For snapshots and quotas, this file also recalls all delegations below a directory, or only those with or without a quota reservation (a
+ * *credit*, see quota/quota.h).
  */
 #include "common/base/test_rules.h"
 #include "meta/server/server_contention.h"

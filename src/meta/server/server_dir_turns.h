@@ -3,6 +3,9 @@
  * Rotates the delegation of a directory among a few clients that all create files in it (PROTOCOL 11.15). Each client holds the delegation
  * for a short *turn*, and is told the hashes of the names that the others have added since its last one. The leader calls these functions
  * as it handles requests for delegations, and keeps this state only in memory.
+ *
+ * The hashes let a client know, without a lookup, that a name does not exist. Turns need two to five such clients, and a directory that has
+ * no snapshots of its own and is not below a quota. They pause, for longer each time, when another client needs the directory.
  */
 #pragma once
 

@@ -10,6 +10,9 @@
  * Each server reports in every Raft message whether it is full. The leader refuses new files, links and attributes while fewer than a
  * majority have free space, and a full leader transfers leadership to a server that has some. A minority of full servers therefore does not
  * affect the service.
+ *
+ * A full server also checkpoints its database earlier. refusal_propose() records a refusal as a log entry, so that every retransmission
+ * gets the same answer. It also serves the operations that are refused for a failed condition or guard (server_expect.h, server_guard.h).
  */
 #include "meta/server/server_internal.h"
 

@@ -10,6 +10,8 @@
  *
  * The level says nothing about clients and storage nodes, which come and go. Code that needs a newer feature from one of them checks
  * `level` in struct meta_session or struct meta_store.
+ *
+ * This file also tells the status which server prevents a higher level, and whether the level could be raised.
  */
 #include "meta/server/server_internal.h"
 

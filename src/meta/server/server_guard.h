@@ -2,7 +2,8 @@
 /*
  * Permission guards at the leader (PROTOCOL 9.7). A client checks permissions before it sends an operation, but another client may replace
  * the file or change its owner in between. The operation therefore carries a *guard* that says what was checked, and the leader refuses it
- * if the guard no longer holds. The leader calls these functions for every mutation, and they ignore those without a guard.
+ * with CHANGED if the guard no longer holds. Unlinks, renames, and changes of attributes and xattrs can have one (namespace/guard.h has the
+ * rules). The leader calls these functions for every mutation, and they ignore those without a guard.
  */
 #pragma once
 

@@ -2,6 +2,9 @@
 /*
  * Passes a contended write lease from one client to the next in a single round of Raft replication instead of two (PROTOCOL 3.12). The
  * leader proposes the next grant directly behind the release, without waiting for the release to be applied.
+ *
+ * This applies to a file whose lease is released cleanly while exactly one request waits for it. If the release fails, the state machine
+ * refuses the grant, and that client asks again.
  */
 #pragma once
 

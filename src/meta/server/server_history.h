@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Detects that the metadata servers have been rolled back to an older state (PROTOCOL 17.7). The leader compares its log and map with the
- * newest ones that the storage nodes have seen. It serves nothing while a node is ahead of it, or, after all metadata servers have
- * restarted, until it has heard from the nodes.
+ * Detects that the metadata servers have been rolled back to an older state, for example from disk images (PROTOCOL 17.7). The storage
+ * nodes report the newest cluster map, metadata backup and Raft log entry that they hold, and the leader compares those with its own.
+ *
+ * The leader serves nothing while a node is ahead of it, and the operator then has to run `tercet recover`. After all metadata servers have
+ * restarted, it also waits until it has heard from the nodes, but for a limited time, and only if scheduled backups are enabled.
  */
 #pragma once
 

@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The leader's queue of the callers that wait for a file lock (PROTOCOL 9.2). It makes them get the lock in the order of their arrival, and
- * notifies the next one when the lock is free. The queue is advisory and exists only in memory; the state machine alone grants locks.
+ * The leader's queue of the callers that wait for a file lock (PROTOCOL 9.2). Waiters poll with LOCK_LOOK. The oldest one whose lock is
+ * free is notified and gets a short turn, during which conflicting waiters are told to keep waiting. A waiter that is itself blocked delays
+ * nobody. The client whose lock or lock delegation is in the way is notified that it is wanted.
+ *
+ * The queue is advisory and exists only in memory; the state machine alone grants locks.
  */
 #pragma once
 

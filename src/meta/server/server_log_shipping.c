@@ -3,6 +3,10 @@
  * The leader ships its committed log to the storage nodes that take its backups (PROTOCOL 17.6). It reads the entries from the Raft log
  * after they have been applied, so no commit waits for this. Each target has at most one batch in flight, and the next batch starts where
  * the node says that its log ends. A lost request or reply therefore needs no bookkeeping.
+ *
+ * Together with the last backup, this log lets a restore recover all but the last few seconds. Batches normally go out once a second.
+ * shipping_state() tells the backup planner and the status how many of these nodes, the *targets*, have a log without a gap, and whether
+ * the log has grown so long that a new backup is better.
  */
 #include "meta/server/server_backup.h"
 

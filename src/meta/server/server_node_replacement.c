@@ -18,6 +18,9 @@
  * A replaced node that returns is reinstated if a group still lists it and its replacement is down. (That replacement has usually run in
  * the empty mount point.) The old node's block versions are comparable with the others', and a group may need it. In groups that have been
  * rebuilt in the meantime, it starts as a new replica (tests/model/replace.c).
+ *
+ * A returning node is told instead that it was removed if the cluster has forgotten it, or if its directory is an outdated copy. The reply
+ * says whether that directory can safely be emptied.
  */
 #include "meta/server/server_internal.h"
 

@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Summarizes the placement table for the status document. Placement groups that have the same replicas fail together, so the document lists
- * each distinct set once. That is enough to decide which machines can be stopped (admin/tolerance.h), and usually far shorter than the
- * table.
+ * each distinct set once, with its number of groups, the set to which they are moving, and any quorums that differ from the cluster's. That
+ * is enough to decide which machines can be stopped (admin/tolerance.h), and usually far shorter than the table.
+ *
+ * The same pass counts, for each storage node, the groups that it holds, receives and gives up.
  */
 #include "meta/server/server_internal.h"
 

@@ -2,6 +2,9 @@
 /*
  * The leader's part in changing the replication factor and the quorums of a running cluster (PROTOCOL 6.9). It checks whether an operator's
  * request can be carried out, proposes the new values, and reports the progress. The placement planner moves the data.
+ *
+ * A change is refused if a server or client is too old, or if there are too few zones or too little space. The status also warns about a
+ * replication factor of 1, and suggests 3 once there are enough zones.
  */
 #pragma once
 

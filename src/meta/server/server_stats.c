@@ -5,6 +5,8 @@
  *
  * The leader keeps each client's last report in memory, and a total over all clients since its term began. Only the increase of each report
  * is added to that total, so it never falls when a client disconnects.
+ *
+ * While somebody requests these statistics repeatedly, stats_watched() is true, and clients are asked to report more often.
  */
 #include "meta/server/server_internal.h"
 

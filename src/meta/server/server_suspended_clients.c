@@ -5,8 +5,8 @@
  *
  * When another client needs a file, the leader proposes on the silent client's behalf the commit that releases that write lease, and marks
  * the file for recovery. This fences the session's incarnation. When the client resumes, its next keepalive reply has a new incarnation,
- * which tells it that leases were revoked. After an hour of silence, all its leases are revoked, and the number of long-silent sessions is
- * limited.
+ * which tells it that leases were revoked. After an hour of silence, all its leases are revoked. If more than 1000 sessions have been
+ * silent for five minutes, the longest silent one is expired after all.
  *
  * This is safe only for clients that check the incarnation, and that stop using a write lease as early as a read lease (LEVEL_SLEEP). The
  * sessions of older clients are expired instead.

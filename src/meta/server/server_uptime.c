@@ -5,6 +5,8 @@
  *
  * The leader samples all this several times a second and keeps it only in memory. A new leader knows just what it has observed itself,
  * which `at_least` and `watched_ms` in the status express. The functions that return JSON give the caller a new reference.
+ *
+ * session_superseded() recognizes a session that a newer one with the same client name has replaced, so that reports can omit it.
  */
 #include "meta/server/server_internal.h"
 

@@ -6,6 +6,9 @@
  * stream_request() proposes a batch at once, bypassing all queues and recalls, and the state machine decides whether it may be applied
  * (fsm_writeback.c). Any other request can name an operation of the log that must precede it. stream_holds() parks such a request until
  * that batch has been applied, and it is then dispatched again.
+ *
+ * A repeated batch is answered from the stored reply. The leader also advances its clock to the timestamps in a batch, and stream_patched()
+ * adds to the reply what the client needs to keep caching the directories whose delegations it has returned.
  */
 #include "common/base/test_rules.h"
 #include "meta/server/server_internal.h"
