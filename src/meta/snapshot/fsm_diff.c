@@ -3,9 +3,12 @@
  * Computes the differences between two snapshots of a directory, page by page and without walking the tree, so that a mirror can send only
  * what has changed (PROTOCOL 18.1, diff.h).
  *
- * A row can differ between snapshots A and B only if table `j` lists a pre-image of it under a number from A to B-1. That range also has
- * rows from other trees, and a view shows arbitrary versions of inodes that its snapshot does not contain. A directory therefore counts as
- * contained only if a chain of directory entries leads to it from the top.
+ * A row can differ between snapshots A and B only if its old value (a *pre-image*) was saved for a snapshot from A to B-1, which
+ * TAB_KEPT_BY (table `j`) lists. That range also has rows from other trees, and reading an inode through a snapshot that does not contain
+ * it gives an arbitrary version. A directory therefore counts as contained only if a chain of directory entries leads to it from the top.
+ *
+ * Other kinds of request find the names of given directories or files, find hard links that have changed since, or list the current quotas,
+ * snapshot schedules and trash retentions in the tree. All of this only reads.
  */
 #include "meta/snapshot/diff.h"
 #include "meta/snapshot/snapshot_int.h"

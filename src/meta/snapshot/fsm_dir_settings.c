@@ -1,9 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Preserves the quota, schedule and trash retention that a directory had in a snapshot (PROTOCOL 13.20), which a rollback restores.
+ * Preserves the quota, snapshot schedule and trash retention that a directory had in a snapshot (PROTOCOL 13.20), which a rollback
+ * restores. It also answers requests for these settings, either the current ones or those in a snapshot.
  *
- * The three are kept together, as the pre-image of one imaginary row, before the first of them changes. A snapshot that was taken below
- * LEVEL_SAFEGUARDS may have missed such changes. Each later one has a marker, which is a kept row that no other snapshot sees.
+ * Before the first of the three changes, they are saved together in the way that snapshots save any old row (a *pre-image*, or *kept* row;
+ * see fsm_preimage.c). A snapshot that was taken below LEVEL_SAFEGUARDS may have missed such changes, so its settings are reported as
+ * approximate. Each later snapshot has a marker row that says that they are exact.
  */
 #include "meta/snapshot/snapshot_int.h"
 

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Records the owners and permissions of the directories above the root of a snapshot, as they were when it was taken (PROTOCOL 13.14). The
- * snapshot does not contain them, but they decided who could read it.
+ * Records the owners, modes and ACLs of the directories above the root of a snapshot, as they were when it was taken, and returns that
+ * record on request (PROTOCOL 13.14). The snapshot does not contain those directories, but they decided who could read it. Nothing is
+ * recorded for an unnamed snapshot, below LEVEL_RETENTION, or if the record would be too large.
  *
- * The record is a kept row that no other snapshot sees, so it is deleted with the snapshot's other kept rows.
+ * The record is stored among the old rows that are preserved for this snapshot alone (fsm_preimage.c), so it is deleted with them.
  */
 #include "meta/snapshot/snapshot_int.h"
 

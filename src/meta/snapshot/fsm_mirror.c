@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The state machine's special handling of the snapshots from which a mirror replicates a directory to another site (PROTOCOL 18.3 and
- * 18.4). They tell how far behind each mirror is and what has failed. Unlike other snapshots, they show shares and only root can delete
- * them.
+ * 18.4). Such a snapshot is recognized by its name. This file lists the mirrors with the time of their oldest snapshot, which shows their
+ * lag, and stores in their snapshots the failures that a mirror reports. Only root can delete these snapshots.
  *
- * A view's number has no room for the number of its share. The lower bits are unique, however, so the share is found by trying each one,
- * unless a recent lookup has already told it. Entries that are being applied never see into a share.
+ * Unlike other snapshots, they also show *shares*, the subtrees to which client keys can be confined. An inode's number includes its share,
+ * but its number in a snapshot (a *view*) has no room for that. The lower bits are unique, however, so view_true_ino() finds the share by
+ * trying each one, unless a recent lookup has already told it. Only reads see into shares; log entries that are being applied never do.
  */
 #include "meta/snapshot/diff.h"
 #include "meta/snapshot/snapshot_int.h"

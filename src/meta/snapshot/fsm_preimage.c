@@ -1,13 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Copy-on-write for the metadata of snapshots (PROTOCOL 13). Before the state machine changes an inode, a directory entry, an extended
- * attribute or a symlink, it calls this file, which saves the old row as a *pre-image* if a snapshot needs it. snapshot_int.h describes the
- * tables, and fsm_view.c reads them. This file also removes the pre-images of deleted snapshots, and tells the storage nodes which
- * generations of a file to retain.
+ * attribute or a symlink, it calls this file, which saves the old row as a *pre-image* if a snapshot needs it. The code also calls that a
+ * *kept* row. snapshot_int.h describes the tables, and fsm_view.c reads them.
  *
- * The snapshots that may see a row, its *viewers*, are those of the directories on the path from its inode up to the root. An inode that is
- * moved or unlinked gets a pre-image at once, which records the viewers of the old location. It is also marked, so that later walks include
- * those.
+ * The snapshots that may see a row, its *viewers*, are those of the directories on the path from its inode up to the root. A file with
+ * several hard links, or whose directory is unknown, counts as seen by the snapshots of every directory. An inode that is moved or unlinked
+ * gets a pre-image at once, which records the viewers of the old location, and the inode's `moved` flag makes later searches include them.
+ *
+ * After a snapshot is deleted, this file passes each of its pre-images on to an older snapshot or deletes it, and queues the deletion of
+ * the file data that is no longer needed. For file data, it also computes the lowest epoch that a new writer must use so that snapshots
+ * stay intact, and fsm_kept() lists the snapshots and clones for which a file's old blocks must be retained. server_snapshot.c sends that
+ * list to the storage nodes.
  *
  * All metadata servers must store the same pre-images. Nothing here may therefore depend on the contents of a cache, except where the
  * database would give the same answer.

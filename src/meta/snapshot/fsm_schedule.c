@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Snapshot schedules in the state machine (PROTOCOL 13.17): which directories have one, when their next snapshot is due, and which old ones
- * expire. server_schedule.c triggers the snapshots that are due.
+ * expire. This file sets schedules, and takes and deletes their snapshots when server_schedule.c proposes that. It also lists all snapshots
+ * that a directory shows, with the time at which each scheduled one will expire.
  *
  * Time is divided into hours, days, weeks and months of UTC. A snapshot is due when a new period has begun since the last one was taken, so
  * a week of downtime leads to one snapshot and not 168. Each period is represented by its first snapshot, and the schedule says how many of
  * the newest periods of each kind are retained. Old snapshots expire only when a new one is due, never through the passage of time alone.
+ * The oldest scheduled snapshot is deleted early if the limit on snapshots is reached, or if the leader finds that disk space is short.
  */
 #include "meta/snapshot/snapshot_int.h"
 

@@ -1,11 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Takes and deletes snapshots in the state machine, and maintains their list and the generation counter that they share with clones
- * (PROTOCOL 13). Taking or deleting a snapshot is one log entry that does not visit the tree, however large that is. Later entries sweep
- * the pre-images of a deleted one.
+ * Takes and deletes snapshots in the state machine, and maintains their list (`struct past`; PROTOCOL 13). Taking or deleting a snapshot is
+ * one log entry that does not visit the tree, however large that is. After a deletion, later entries *sweep* the old rows that were
+ * preserved for it (fsm_preimage.c). op_snapshot() also passes on the requests that set a schedule or report on a mirror.
  *
  * The entry that takes a snapshot fails while a client may write below the directory, or may have written data there that is not on all
  * replicas yet. The leader recalls those leases before it proposes the entry (server_snapshot.c).
+ *
+ * Snapshots are numbered by the *generation* counter. File data is tagged with its generation, so that the storage nodes can retain older
+ * blocks. Clones and truncates that keep a previous version use the same counter, so this file also limits their rate, stores whether
+ * clones are enabled, and advances the counter after a restore of the metadata.
  */
 #include "meta/snapshot/snapshot_int.h"
 

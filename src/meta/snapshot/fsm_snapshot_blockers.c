@@ -6,6 +6,9 @@
  *
  * Many files may be busy in other parts of the tree. They are therefore grouped by directory, and a query tests only the directories. The
  * index is derived from the rows: it is built when it is first needed, and then updated whenever an inode is written.
+ *
+ * A file with several hard links, or whose directory is unknown, counts as below every directory. Three helpers here also serve other code:
+ * they visit all busy files, test whether an inode is below a directory, and find a name of a file for messages.
  */
 #include "meta/snapshot/snapshot_int.h"
 

@@ -1,7 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Who may take snapshots, and how many (PROTOCOL 13.19). The policy is one row. The leader checks it before it starts a snapshot, so a
- * refusal delays no writer, and the default applies at every feature level.
+ * Stores and evaluates the snapshot policy (PROTOCOL 13.19): which users may take snapshots or set schedules, how many snapshots each may
+ * have, and how many of the cluster's limited number are reserved for root. Root is exempt. The temporary snapshot of a tree clone is
+ * checked only against the reserve. The same check refuses an ordinary user's request to delete a mirror's snapshot.
+ *
+ * The policy is one row. The leader checks it before it starts a snapshot, whether requested or scheduled, so a refusal delays no writer,
+ * and the default applies at every feature level.
  */
 #include "meta/snapshot/snapshot_int.h"
 #include "meta/snapshot/snapshot_admin_int.h"

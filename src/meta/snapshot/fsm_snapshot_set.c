@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Keeps a restore of the metadata from reviving snapshots that were deleted after the backup (PROTOCOL 17.5). The map lists the live
- * snapshots, and a storage node has that map before it trims or overwrites a block of a deleted one. Every node that may have lost such a
- * block can therefore tell a restored cluster so.
+ * Keeps a restore of the metadata from reviving snapshots that were deleted after the backup, and whose data may be gone (PROTOCOL 17.5).
+ *
+ * snapshots_to_map() lists the live snapshots in the cluster map. fsm_trim_barrier() returns the map epoch that a storage node must have
+ * before it deletes blocks, so every node that may have lost a block of a deleted snapshot has a map without that snapshot. During a
+ * restore, snapshots_reconcile() deletes the snapshots that the nodes' map shows as deleted.
  */
 #include "meta/snapshot/snapshot_int.h"
 

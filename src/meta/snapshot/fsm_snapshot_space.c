@@ -1,9 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Estimates the space that snapshots hold (PROTOCOL 13.18).
+ * Estimates the disk space that each snapshot holds, alone and together with others, from the metadata only (PROTOCOL 13.18). The leader
+ * runs this scan a few rows at a time, and fsm_snapshot_facts() describes each live snapshot with its result. To make the estimate
+ * possible, space_committed() counts in a file's inode the blocks that each commit has overwritten.
  *
- * The rows that are kept of a file, followed by its live row, are its history. Comparing two neighbours gives the number of blocks that
- * died between them, which the snapshots of the older row hold. Which blocks they were is not known, only how many.
+ * The old inode rows that snapshots preserve of a file (its *kept* rows), followed by its live row, are its history. Comparing two
+ * neighbours gives the number of blocks that were overwritten or deleted between them, which the snapshots of the older row hold. Which
+ * blocks they were is not known, only how many.
  */
 #include "meta/snapshot/snapshot_int.h"
 #include "meta/snapshot/snapshot_admin_int.h"

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Reads metadata as it was in a snapshot (snapshot_int.h, PROTOCOL 13). A *view* is an inode number that includes the slot of a snapshot. A
- * request for a row or a range under such a number merges the pre-images with the live rows, so the same code above this file reads both
- * snapshots and the live tree.
+ * Reads metadata as it was in a snapshot (snapshot_int.h, PROTOCOL 13). A *view* is an inode number that includes a snapshot's *slot*, a
+ * small number that identifies it. A request for a row or a range under such a number returns the old values that were preserved for the
+ * snapshot (*pre-images*, or *kept* rows) and otherwise the live rows, so the same code above this file reads both snapshots and the live
+ * tree.
  *
  * This file also implements the virtual directory `.snapshots`, which lists the snapshots that contain a directory. Its inode number is the
  * view of that directory with slot 0, which no snapshot has.

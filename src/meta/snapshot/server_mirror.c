@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The leader's part in mirrors, which replicate a directory to another site from its snapshots (PROTOCOL 18). It answers the sender's
- * requests for the differences between two snapshots, and reports in the status which mirrors are late or have failed.
+ * requests for the differences between two snapshots, and lists every mirror with its lag in the status. It adds a warning for each that is
+ * late, or whose last run or verification failed.
  */
 #include "meta/snapshot/server_snapshot_int.h"
 

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Runs the snapshot schedules on the leader (PROTOCOL 13.17). It checks periodically whether a snapshot is due, and takes it in the same
- * way as a requested one. When the storage nodes run out of space, it deletes the oldest scheduled snapshots early. It also reports late
- * schedules in the status, and answers requests for a directory's list of snapshots.
+ * way as a requested one, if the snapshot policy allows it. When the storage nodes run out of space and the trash has nothing left to
+ * give, it deletes the oldest scheduled snapshots early, but never a directory's newest. It also reports late or refused schedules in the
+ * status, and answers requests for a directory's list of snapshots.
  *
  * The state machine decides what is due, by the cluster's clock (fsm_schedule.c). The leader remembers only which directory it tried last,
  * so a new leader continues seamlessly, and a duplicate entry has no effect.

@@ -1,16 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Takes and deletes snapshots on the leader (PROTOCOL 13.10 to 13.15). A snapshot must show one instant for all clients, so the leader
- * first drains their writes with a barrier, which the code calls the *gate*. One snapshot is taken at a time.
+ * first drains their writes with a barrier, which the code calls the *gate*. One snapshot is taken at a time, whether it is requested,
+ * scheduled or needed for a tree clone.
  *
  *   ASKING ──► CLOSED ──► proposed        CLOSED too long: ASKING again, GATE_TRIES times
  *
  * In ASKING, the write leases and delegations below the directory are recalled, but may be granted again at once. Most buffered data is
  * thus flushed before any client has to wait. In CLOSED, none is granted there, and the remaining ones are recalled. Every acknowledged
- * change is then in the state machine or on the storage nodes, the entry is proposed, and the waiting operations continue.
+ * change is then in the state machine or on the storage nodes, the entry is proposed, and the waiting operations continue. If the writers
+ * cannot be drained in time, the request fails with BUSY, and the log and the status name the file.
  *
- * For a deleted snapshot, the leader invalidates the clients' caches and then proposes the entries that sweep its pre-images. This file
- * also tells the storage nodes which generations of a file they must retain.
+ * For a deleted snapshot, the leader invalidates the clients' caches and then proposes the entries that remove the old rows which were
+ * preserved for it. This file also admits snapshot requests, by checking the servers' releases and the snapshot policy, and refuses changes
+ * inside a snapshot. In replies to the storage nodes, it lists the snapshots and clones (*generations*) for which they must retain a file's
+ * old blocks.
  */
 #include "meta/snapshot/server_snapshot_int.h"
 

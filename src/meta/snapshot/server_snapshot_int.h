@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The leader's in-memory state for snapshots (snapshot.h), which lasts for one term: the snapshot being taken, the cleanup of deleted ones,
- * the schedules and the estimate of their space. Only the server's files in this folder include this header.
+ * the schedules, the last refusal and the estimate of snapshot space (the *survey*). It also declares the periodic tasks and status helpers
+ * that the server's files call in each other. Only the server's files in this folder include this header.
  */
 #pragma once
 

@@ -1,9 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The operator's view of all snapshots (PROTOCOL 13.18): the list, the log, and the part of the status document that names them.
+ * Reports on all snapshots of the cluster to the operator (PROTOCOL 13.18). It answers the paged request that lists them with their space
+ * and the snapshot policy, logs each snapshot request that was applied, and builds the `snapshots` part of the status document. That part
+ * names the largest snapshots when disks are filling up, and the users who have the most when snapshot numbers run out. It includes the
+ * mirrors, and the problems with schedules and failed snapshots.
  *
- * The leader estimates their space in the background, a few rows per tick, and answers from the last complete estimate. It repeats
- * that every few minutes, more often while disks are filling up, and when a command asks for it.
+ * The leader estimates the snapshots' space in the background, a few rows per tick, and answers from the last complete estimate. It repeats
+ * that scan, the *survey*, every few minutes, more often while disks are filling up, and when a command asks for it.
  */
 #include "meta/snapshot/server_snapshot_int.h"
 

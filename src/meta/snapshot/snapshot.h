@@ -9,10 +9,13 @@
  * - A *pre-image* is the value that a database row had before its first change after a snapshot.
  * - A *generation* is the upper part of a file's epoch. Each snapshot, and some clones, begin a new one, and the storage nodes keep the
  *   newest version of a block from each generation that is still needed.
- * - A *view* is an inode as a snapshot sees it. Its inode number contains the snapshot's slot.
+ * - A *view* is an inode as a snapshot sees it. Its inode number contains the snapshot's *slot*, a small reusable number.
  * - The *barrier* holds back new write leases and delegations below a directory while the leader takes its snapshot.
  *
  * Functions that take a struct fsm belong to the replicated state machine, and the others run on the leader.
+ *
+ * The header also covers snapshot schedules, the policy on who may take snapshots, estimates of their space, the virtual directory
+ * `.snapshots`, and *mirrors*, which replicate a directory to another site from its snapshots.
  */
 #pragma once
 

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The queries with which the leader lists snapshots, estimates the space that they hold, and checks who may take how many (PROTOCOL 13.18
- * and 13.19). None of them changes the replicated state. Only the files in this folder include this header.
+ * and 13.19). One more finds the name of a file that blocks a snapshot. None of them changes the replicated state. Only the files in this
+ * folder include this header.
  */
 #pragma once
 

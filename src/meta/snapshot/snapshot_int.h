@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The state machine's in-memory state for snapshots, and the functions that its files in this folder call in each other. snapshot.h defines
- * the terms.
+ * The state machine's in-memory state for snapshots, and the functions that its files in this folder call in each other. They cover the
+ * list of snapshots, schedules, mirrors, and the reading and saving of *pre-images*, the old values of rows that snapshots need, which the
+ * code also calls *kept* rows. snapshot.h defines the other terms.
  *
- * Table `h` holds the pre-images. When a row first changes after snapshot k, its old value is stored under (key of the row, k). That value
- * is valid for k, and for all older snapshots that see the row, back to the previous pre-image. To read a row as of snapshot k, take its
- * first pre-image at or above k, or the live row if there is none. Table `j` indexes the keys of `h` by k, so that they can be found when
- * that snapshot is deleted.
+ * Table `h` (TAB_KEPT) holds the pre-images. When a row first changes after snapshot k, its old value is stored under (key of the row, k).
+ * That value is valid for k, and for all older snapshots that see the row, back to the previous pre-image. To read a row as of snapshot k,
+ * take its first pre-image at or above k, or the live row if there is none. Table `j` (TAB_KEPT_BY) indexes the keys of `h` by k, so that
+ * they can be found when that snapshot is deleted.
  */
 #pragma once
 
