@@ -10,6 +10,10 @@
  *   live ──unlink, rmdir, or replaced by a rename──► in the trash ──expired or evicted──► orphan ──► reclaimed
  *    ▲                                                    │
  *    └───────────────────── restored ─────────────────────┘
+ *
+ * Normally no entry is added if the retention is 0, or for a short-lived empty file or an unfinished copy. Before a deleted directory is
+ * reclaimed, trash_emptied() removes what it still contains, in bounded steps. op_trash() dispatches all requests of users that change the
+ * trash.
  */
 #include "meta/trash/trash_int.h"
 

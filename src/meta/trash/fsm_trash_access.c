@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Who may use the trash of a directory (PROTOCOL 14.6).
+ * Decides who may list, restore and drop the entries in the trash of a directory (PROTOCOL 14.6). It evaluates modes and POSIX ACLs in the
+ * state machine, with the user and the groups that the request names.
  *
  * Root and the directory's owner may use all of it. Other users may use their own files, provided that ordinary calls would let them
  * reach the directory, list it and move a file out of it. Requests name directories by number, so the kernel has checked none of this.

@@ -1,17 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Dismantling a tree in the trash (PROTOCOL 14.7).
+ * *Dismantles* a directory tree in the trash: converts it from a single trash item into one item for each name (PROTOCOL 14.7).
  *
- * A tree that was deleted whole, or that a restore has assembled, still has directory entries, and these count as hard links. That is
- * harmless only while none of its files has a name outside it. Where that would no longer hold, the tree is deleted entry by entry, as
- * rm -r would have done it, and consists of ordinary trash items from then on.
+ * A tree that was deleted whole, or that a restore has rebuilt out of sight (*assembled*), still has directory entries, and these count as
+ * hard links. That is harmless only while none of its files has a name outside it. Where that would no longer hold, the tree is deleted
+ * entry by entry, as rm -r would have done it, and consists of ordinary trash items from then on.
  *
  *   deleted whole ── one of its files is about to get a name outside ──┐
  *                                                                      ├──► dismantling ──► deleted entry by entry
  *   assembling ───── a quota refuses it, or its client has gone ───────┘
  *
- * Assembling and dismantling take many entries, so a row marks the tree meanwhile. The restore requests that need the work perform its
- * steps, and the leader completes whatever they abandon.
+ * Assembling and dismantling take many log entries, so a row, the *mark*, tracks the tree meanwhile. This file stores the marks of both.
+ * The restore requests that need the work perform its steps, and the leader dismantles any marked tree on which no client has worked for a
+ * minute.
  */
 #include "meta/trash/trash_int.h"
 #include "namespace/trash_rule.h"

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Chooses the trash entries that are dropped before they expire when disk space is short (PROTOCOL 14.5). This only reads; the leader
- * proposes the result.
+ * Chooses the trash entries that are dropped before they expire when disk space is short (PROTOCOL 14.5). The shortage is either of bytes
+ * on the storage nodes, or of room for entries on the metadata servers. This only reads; the leader proposes the result.
  *
- * The directory whose trash holds the most gives up its oldest entries, until another directory holds more. Churn therefore displaces
- * itself. Within a directory, entries far smaller than the average are passed over, because they would free next to nothing. They are still
- * dropped before a newer entry of the same name is.
+ * The directory whose trash holds the most gives up its oldest entries, until another directory holds more. A directory with many deletions
+ * therefore loses its own entries first. Within a directory, entries far smaller than the average are passed over, because they would free
+ * next to nothing. They are still dropped before a newer entry of the same name is.
  *
  * The work of one call is bounded. In a trash with many directories it compares those with recent deletions, and a window of the others
  * that moves on with each call.

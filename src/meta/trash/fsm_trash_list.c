@@ -8,6 +8,9 @@
  *
  * Users see no name that they could not have listed. In a directory that they do not own, they see only their own files, unless they own
  * the directory that was asked for and everything on the way down is readable by everybody.
+ *
+ * A listing can also show the trash of a single directory, or the inside of a tree that was deleted whole. Smaller queries tell the leader
+ * whether the trash is in use, how large it is, and which inodes it holds.
  */
 #include "meta/trash/trash_int.h"
 #include "namespace/trash_rule.h"

@@ -1,12 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Restoring from the trash (PROTOCOL 14.4).
+ * Restores files and directories from the trash in the state machine, after checking the user's permissions and the quotas (PROTOCOL 14.4).
+ * A file, or a tree that was deleted whole, gets a name again in one log entry. Restoring one name out of such a tree is a rename. If that
+ * would leave hard links both inside and outside the tree, the request first splits the tree into single entries (fsm_trash_dismantle.c).
  *
  * A tree that was deleted name by name is restored in steps, because it may be large. Its directories get new inodes, as kernels treat a
- * deleted directory as dead for good. They are assembled where nobody can see them, and the last step gives the topmost its name. Until
- * then the tree stays in the trash, and any later request continues the work.
+ * deleted directory as dead for good, with their former quotas, retentions and snapshot schedules. They are assembled where nobody can see
+ * them, and the last step gives the topmost its name. Until then the tree stays in the trash, and any later request continues the work.
  *
- * A directory comes back with the newest entry of each name. Older entries move to the trash of the new directory.
+ * A directory comes back with the newest trash entry of each name, except for stale database journals. The other entries move to the trash
+ * of the new directory. The helpers that copy an inode, add a name and tell whether a directory is in the trash also serve other code, such
+ * as clones.
  */
 #include "meta/trash/trash_int.h"
 #include "namespace/trash_rule.h"

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The storage of the trash in the state machine (PROTOCOL 14). It encodes, reads and iterates over trash entries, keeps the quotas of
- * deleted directories, and stores each directory's retention. docs/internals/DISK_FORMAT.md describes the rows.
+ * The storage of the trash in the state machine (PROTOCOL 14). It encodes, reads and iterates over trash entries, which are indexed by
+ * directory and by expiry time, keeps the quotas of deleted directories, and stores each directory's *retention*, the time for which its
+ * deleted files are kept (`keep` in the code). docs/internals/DISK_FORMAT.md describes the rows.
  *
  * A directory inherits its retention from the nearest ancestor that sets one, or else from the cluster's default. Few directories set one,
  * so those are also kept in memory, and a deletion does not have to read their rows.

@@ -1,10 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The leader's part in the trash (PROTOCOL 14). It answers requests for listings, and proposes the entries that drop expired items. Their
- * inodes become orphans, which server_reap.c reclaims once nobody has them open.
+ * The leader's part in the trash (PROTOCOL 14). It answers requests for listings, and proposes the log entries that drop expired items.
+ * Their inodes become orphans, which server_reap.c reclaims once nobody has them open.
  *
- * While a storage node or the metadata servers' disks are nearly full, items are also evicted before they expire. The leader evicts no more
- * than the shortage requires, in the order that fsm_trash_evict.c chooses.
+ * While a storage node or the metadata servers' disks are nearly full, or the trash has grown too large, items are also evicted before they
+ * expire. The leader evicts no more than the shortage requires, in the order that fsm_trash_evict.c chooses.
+ *
+ * Nothing expires or is evicted while restored metadata awaits the operator's acceptance (server_salvage.h). This file also cleans up after
+ * restores that their clients have abandoned, invalidates the clients' caches when the trash changes link counts, raises the feature level
+ * that the trash needs, and reports its size in the status.
  */
 #include "meta/fsm/fsm_salvage.h"
 #include "meta/server/server_internal.h"

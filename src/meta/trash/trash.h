@@ -7,6 +7,9 @@
  * unchanged inode. When the entry expires, or space runs low, it is dropped, and an inode without other references is reclaimed.
  *
  * Functions that take a struct fsm belong to the replicated state machine, and the others run on the leader.
+ *
+ * The *retention* is the time for which entries are kept. A directory can set its own, which those below it inherit. A whole tree can be
+ * moved to the trash as a single entry, and a large tree is restored in steps. The header also has the rules on who may use the trash.
  */
 #pragma once
 

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The state machine's in-memory state for the trash (trash.h), and the functions that its files, fsm_trash*.c, call in each other.
+ * The state machine's in-memory state for the trash (trash.h), and the functions that its files, fsm_trash*.c, call in each other. The
+ * state consists mainly of the directories that set their own retention (`keeps`).
  *
  * A large tree is restored by *assembling* it out of sight over many log entries. A tree in the trash that still has its directory entries
  * is *dismantled*, also in steps, if those must become ordinary trash entries. A *mark* is the row that tracks either kind of work.
