@@ -3,7 +3,8 @@
  * AES-256-GCM authenticated encryption, for TLS records and for message payloads. To "seal" is to encrypt and append the authentication
  * tag, and to "open" is to verify the tag and decrypt.
  *
- * A struct gcm and the keys that were made from it must be used by one thread at a time.
+ * A struct gcm and the keys that were made from it must be used by one thread at a time. The implementation is Intel's ipsec-mb if the
+ * build includes it and the CPU has VAES and AVX-512, and OpenSSL otherwise.
  */
 #pragma once
 

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The rate limit on the TLS handshakes that a server answers. A handshake costs 0.2 ms of CPU time before the peer is authenticated, so
- * anyone could otherwise overload a server with them. There is a limit per second in total and one for each source address. A peer that is
- * over the limit gets no answer and retries.
+ * anyone could otherwise overload a server with them. There is a limit per second in total and one for each source address, and an address
+ * from which another server has authenticated has an extra allowance. A peer that is over the limit gets no answer and retries.
  *
- * Start with a zeroed struct and a random seed.
+ * This module only counts and decides; the caller drops the handshake. Start with a zeroed struct and a random seed.
  */
 #pragma once
 

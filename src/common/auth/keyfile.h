@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Parses and formats key files, and derives keys from the secrets in them (PROTOCOL 12.1). A key file holds either the cluster's secrets,
- * which all servers share, or the key of one client:
+ * Loads, parses and formats key files, derives keys and fingerprints from the secrets in them, and checks that a step of a rotation is safe
+ * (PROTOCOL 12.1). A key file holds either the cluster's secrets, which all servers share, or the key of one client:
  *
  *   tercet-server 1 SECRET      1 is the secret's number. The first such line is used to connect and to derive new keys.
  *   tercet-client 7.1 1 KEY     7.1 is the key's number and generation, and 1 is the secret from which it was derived.
  *
  * SECRET and KEY are 32 bytes, written as 43 characters of base64url. Lines that begin with # are comments; "key NAME." in a comment gives
- * the key's name.
+ * the key's name. A client key's generation rises each time the key is renewed.
  */
 #pragma once
 
@@ -39,8 +39,8 @@ struct keyfile {
 /* Parses @text. On failure it returns CONFIG, writes a message that names @path to @err, and leaves @ret unchanged. */
 TC_MUST_CHECK int keyfile_parse(const char *text, const char *path, struct keyfile *ret, char *err, size_t err_size);
 /*
- * Reads and parses a key file, and refuses one that other users can access. Blocking. Errors: NOENT, ACCES, CONFIG and those of I/O, each
- * with a message in @err.
+ * Reads and parses a key file, and refuses one that is world-readable or world-writable. Blocking. Errors: NOENT, ACCES, CONFIG and those
+ * of I/O, each with a message in @err.
  */
 TC_MUST_CHECK int keyfile_load(const char *path, struct keyfile *ret, char *err, size_t err_size);
 void keyfile_wipe(struct keyfile *k);

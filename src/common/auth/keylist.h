@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * An owned, validated copy of the cluster's list of client keys (cluster_keys in schema.h). The metadata state machine and the cluster map
- * each hold one. The list has the names, permissions and generations of the keys, and nothing secret.
+ * each hold one. The list has nothing secret. It holds each key's name, permissions, allowed addresses and valid generations (a renewal
+ * adds one), and the policy for plaintext connections.
  */
 #pragma once
 

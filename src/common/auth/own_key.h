@@ -1,9 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The key with which this process authenticates itself. It is loaded before the first env is created, and all envs of the process share it.
- * A running program reloads the key file when it changes. If the file disappears or becomes invalid, the previous key stays in use.
+ * The key with which this process authenticates itself. It is loaded before the first event loop (env) is created, and all of them share
+ * it, unless a thread asks for a key of its own, as libtercet does. A running program reloads the key file when it changes. If the file
+ * disappears or becomes invalid, the previous key stays in use.
  *
- * This module also remembers why authentication last failed, so that a command can tell its user.
+ * This module also rewrites a server's key file when the cluster's secret is rotated, hands a mount's key to the daemon that takes over the
+ * mount, and remembers why authentication last failed, so that a command can tell its user. Loading a key disables core dumps
+ * (process_hardening.h).
  */
 #pragma once
 

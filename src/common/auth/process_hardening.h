@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Process-wide measures that keep keys from leaking: core dumps are disabled, OpenSSL's memory is wiped when it is freed, and the host's
- * OpenSSL configuration is ignored. Tercet's own programs get them from process_hardening.c.
+ * Process-wide measures that keep keys from leaking: core dumps are disabled once a key is loaded, OpenSSL's memory is wiped when it is
+ * freed, and the host's OpenSSL configuration is ignored. Tercet's own programs get them from process_hardening.c.
  *
  * libtercet runs in a process that belongs to someone else, so it defines both functions itself (src/lib/process.c). That keeps
  * process_hardening.c and its constructor out of the library.

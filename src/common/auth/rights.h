@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Access control for requests (PROTOCOL 12.3): whether a connection is admitted, and whether its key permits a request. Metadata servers
- * and storage nodes both call these functions before they process a request.
+ * Access control for requests (PROTOCOL 12.3): whether a connection is admitted, and whether its key permits a request. A client key may be
+ * revoked, read-only, limited to certain source addresses, or confined to one directory tree. Metadata servers and storage nodes both call
+ * these functions before they process a request.
  *
  * Decisions rest on the key with which the connection authenticated, never on what a message claims. The functions do no I/O and change no
- * state.
+ * state. The helpers at the end parse, format and match IP addresses and lists of address ranges.
  */
 #pragma once
 

@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Handles the SECRETS request, with which `tercet key rotate` lists or replaces the cluster secrets in a server's key file (PROTOCOL 12.6).
- * Metadata servers and storage nodes share this code.
+ * Metadata servers and storage nodes share this code. A new file is refused unless it is a safe step from the current one
+ * (keyfile_step_check()). In either case, the reply lists the numbers and fingerprints of the secrets that the server has afterwards, and
+ * never the secrets themselves.
  */
 #pragma once
 

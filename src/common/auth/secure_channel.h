@@ -12,7 +12,9 @@
 #include "common/auth/keyfile.h"
 #include "common/base/buf.h"
 
-/* What all connections of an env share: the keys, and a random number @run with which a server recognizes a connection from itself. */
+/*
+ * What all connections of an event loop share: the keys, and a random number @run with which a server recognizes a connection from itself.
+ */
 struct secure_context;
 struct secure_context *secure_context_new(uint64_t run);
 struct secure_context *secure_context_free(struct secure_context *h);

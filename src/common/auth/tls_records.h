@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The TLS 1.3 record layer for one direction of a connection, after the handshake (PROTOCOL 12.1). It encrypts ("seals") or decrypts
- * ("opens") messages with TLS_AES_256_GCM_SHA384 and handles key updates. The bytes follow RFC 8446 and are the same as OpenSSL would send.
+ * ("opens") messages with TLS_AES_256_GCM_SHA384 and handles key updates. The bytes follow RFC 8446 and are the same as OpenSSL would send,
+ * but are produced here because OpenSSL's record path is slow for small messages. It is not a general TLS receiver: it accepts only what
+ * Tercet sends, which is unpadded data and key updates.
  *
  * It must be used on the thread that uses its struct gcm.
  */

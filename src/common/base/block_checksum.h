@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The XXH3-64 checksum of one block of file data. The client that writes a block computes it, and everyone who later stores or reads the
- * block verifies it.
+ * The XXH3-64 checksum of one block of file data, computed with the fastest variant that libxxhash offers on this CPU. The client that
+ * writes a block computes it, and everyone who later stores or reads the block verifies it.
  */
 #pragma once
 

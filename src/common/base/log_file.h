@@ -1,5 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A file to which a daemon appends lines, and which can be rotated without a signal. Every function may block. */
+/*
+ * A file to which a daemon appends lines, such as the gateway's access log. It can be rotated without a signal, because each append first
+ * checks whether the path still names the open file. A line that a failed write left incomplete is terminated by the next append. Every
+ * function may block.
+ */
 #pragma once
 
 #include "common/base/base.h"

@@ -3,9 +3,10 @@
  * Counters and latency histograms for daemons and clients, the periodic summary line in their logs, and the compact encoding in which
  * clients report their statistics. Counting is a plain increment on the event loop, without locks.
  *
- * A histogram has 14 buckets from 50 us to 10 s. Structs of counters consist only of uint64_t, so that one loop can add or subtract them.
- * stats_encode() turns a client's statistics into short text: pairs of a tag and a value, with zeros omitted. Tags are part of the wire
- * format and are never reused, and a reader skips those that it does not know.
+ * A histogram has 14 buckets from 50 us to 10 s, and one for anything longer. Structs of counters consist only of uint64_t, so that one
+ * loop can add or subtract them. stats_encode() turns a client's statistics into short text: pairs of a tag and a value, with zeros
+ * omitted. Tags are part of the wire format and are never reused, and a reader skips those that it does not know. Names that begin with
+ * "mount" apply to every client, including a gateway.
  */
 #pragma once
 

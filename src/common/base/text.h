@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Validates, converts and quotes text whose encoding is unknown, such as the names of files, hosts and clusters, so that it is safe in JSON
- * and on terminals.
+ * and on terminals. It also has a textual test of whether one path lies within another.
  */
 #pragma once
 
@@ -18,7 +18,7 @@ size_t text_printable_char(const char *s, size_t n);
 size_t text_printable(const char *s, size_t n);
 /*
  * A file name as `ls` shows it on a terminal, which a shell reads back as the same name: unchanged if it is plain, otherwise in single
- * quotes, or in $'...' with escapes if it has control characters or invalid UTF-8. Returns: caller frees.
+ * quotes, or in $'...' with escapes if it has control characters or invalid UTF-8. The caller frees the result.
  */
 char *text_quote(const char *s, size_t n);
 /* Whether @path is @dir or below it, judged by the text alone. @dir must not end with a slash. */

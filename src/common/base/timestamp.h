@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Points in time as users type them and as Tercet prints them. Times are in nanoseconds since the epoch. */
+/*
+ * Parses points in time as users type them, whether absolute or relative ("2 hours ago"), and formats them in the local time zone. Times
+ * are in nanoseconds since the epoch.
+ */
 #pragma once
 
 #include "common/base/base.h"
@@ -15,8 +18,9 @@ struct parsed_time {
 enum time_zone { ZONE_LOCAL, ZONE_UTC };
 
 /*
- * Accepts "2026-12-18 14:00", 2026-12-18, 14:00:05 and ISO 8601, each with an optional zone (Z, UTC, +01:00, +0100, or the abbreviation
- * of the local zone); now, today, yesterday and "yesterday 14:00"; a duration, as in 2h or "2 hours ago"; and @SECONDS since the epoch.
+ * Accepts "2026-12-18 14:00", 2026-12-18, 18.12.2026, 14:00:05 and ISO 8601, each with an optional zone (Z, UTC, +01:00, +0100, or the
+ * abbreviation of the local zone); now, today, yesterday and "yesterday 14:00"; a duration, as in 2h or "2 hours ago"; and @SECONDS since
+ * the epoch.
  */
 struct parsed_time parse_time(const char *text, uint64_t now, enum time_zone zone);
 

@@ -1,5 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Numbers, sizes and durations as users type them and as Tercet prints them. Commands, configuration and mount options all use these. */
+/*
+ * Parses numbers, sizes and durations as users type them, and formats them for people. Commands, configuration files and mount options all
+ * use these functions. A parser prints nothing: it returns the reason for a refusal, and flags a value that the user may have meant
+ * differently.
+ */
 #pragma once
 
 #include "common/base/base.h"
@@ -21,7 +25,10 @@ struct parsed parse_size(const char *text);
  * ambiguous. A month has 30 days and a year 365; "M" means minutes, like "m".
  */
 struct parsed parse_duration(const char *text, uint64_t unit_ns);
-/* The option wait= of mounts and of the library, in milliseconds; "forever" is UINT64_MAX. The error is a phrase to follow "expected". */
+/*
+ * The option wait= of mounts and of the library, in milliseconds; it is "forever" (UINT64_MAX), "fail" (one second), or a duration from 1s
+ * to 1d. The error is a phrase to follow "expected".
+ */
 struct parsed parse_wait_ms(const char *text);
 
 /* Each of these returns @out. The parsers above accept what they print. */

@@ -1,14 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Estimates the offset and drift of this host's clock, for status reports and warnings. Other modules query the leader and the time
- * servers, and pass their readings in. The result is informational: correctness never depends on it, and no clock is ever set. The helpers
- * for comparing clocks also let a leader whose clock is far off find a successor.
+ * servers, and pass their readings in. Correctness never depends on the result, and no clock is ever set. The only decision made here is
+ * that of clock_successor(), which picks another metadata server to lead when the leader's clock is far off.
  *
  * A reading is the offset of another clock from this host's monotonic clock (env_now). A step of either wall clock is therefore noticed at
  * once, and readings remain valid when the local clock is set.
  *
- * The preferred reference is the configured time servers. The next is the "group's clock", on which a majority of the metadata servers
- * agree and which the leader reports. The kernel only tells whether something such as an NTP daemon synchronizes the clock.
+ * The preferred reference is the time on which a majority of the responding time servers agree. The next is the "group's clock", on which a
+ * majority of the metadata servers agree and which the leader reports. The kernel only tells whether something such as an NTP daemon
+ * synchronizes the clock.
  */
 #pragma once
 

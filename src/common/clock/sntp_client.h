@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Polls the time servers in the configuration over SNTP, and passes their readings to a clock_watch. It never sets the clock, and it
- * contacts no server unless one is configured. Each server goes through this cycle:
+ * Polls the time servers in the configuration over SNTP, and passes their readings to the estimator of this host's clock offset
+ * (clock_watch.h). It never sets the clock, and it contacts no server unless one is configured. Each server goes through this cycle:
  *
- *   waiting ──► resolving its name ──► queried ──► answered, or silent for ANSWER_NS ──► waiting
+ *   waiting ──► resolving its name ──► queried ──► answered, or silent for 3 s ──► waiting
  *
- * A server is polled every 64 s, or every 16 s for the first four times and while the clock looks wrong. A public pool is polled every 30
- * minutes, as its terms of use require, with a few earlier retries if it is silent. A server that answers with a kiss-of-death packet is
- * polled less often, or never again.
+ * A server is polled every 64 s, or every 16 s for the first four times and while the clock looks wrong. A server in pool.ntp.org is polled
+ * every 30 minutes, as its terms of use require, with a few earlier retries if it is silent. A server that answers with a kiss-of-death
+ * packet is polled less often, or never again.
  */
 #pragma once
 

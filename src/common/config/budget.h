@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The memory budget of a server: how `memory_max` is divided among everything that grows with the data or the load.
+ * The memory budget of a server: how `memory_max` is divided among everything that grows with the data or the load, for a storage node and
+ * for a metadata server. This module only computes the shares.
  *
- * A fixed amount is set aside for code, stacks and working buffers. About four fifths of the rest are divided into the shares
- * below, and the last fifth covers fragmentation of the heap. Each owner of a share evicts, writes back or applies backpressure
- * when it is used up. All sizes are in bytes; a share of 0 selects a default, for tests and tools.
+ * A fixed amount is set aside for code, stacks and working buffers. About four fifths of the rest are divided into the shares below, and
+ * the last fifth covers fragmentation of the heap. Each owner of a share evicts, writes back or applies backpressure when it is used up.
+ * All sizes are in bytes; a share of 0 selects a default, for tests and tools.
  */
 #pragma once
 
@@ -15,6 +16,7 @@
 /* The limit of servers that tests open without a configuration. */
 #define BUDGET_DEFAULT (UINT64_C(512) << 20)
 
+/* The shares of a server's RocksDB database. */
 struct kv_budget {
     uint64_t cache;   /* block cache, including index and filter blocks */
     uint64_t buffers; /* all memtables together */

@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Startup code that the main() of every daemon shares: resource limits, the allocator's settings, logging, and restarting the daemon, for
- * example to wait for free space after the disk has filled up. The declarations are in cli.h.
+ * Startup code that the main() of every daemon shares. It sets up the allocator and logging, ignores SIGPIPE, raises and checks the limit
+ * on open files, warns about doubtful settings, and creates the event loop.
+ *
+ * It also restarts a daemon by executing it again in the same process. After such a restart because of a full disk, the daemon waits here
+ * until there is enough free space ("room"). The declarations are in cli.h.
  */
 #include <errno.h>
 #include <limits.h>

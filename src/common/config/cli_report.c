@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Prints a command's errors and notes on standard error (cli.h). Whatever text a caller passes, no control character in it reaches the
- * terminal.
+ * Prints a command's errors and notes on standard error, and returns the exit status for an error (cli.h). Unprintable characters in a
+ * message are quoted as for a shell, so only the line breaks of the format string reach the terminal as control characters.
+ *
+ * It also quotes names for other output (cli_quote()), keeps the text of the errors for cli_errors(), and can call a hook before each
+ * message.
  */
 #include <stdarg.h>
 #include <string.h>

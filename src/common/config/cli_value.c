@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Parses sizes, counts, durations and times in command-line arguments (cli.h), with the same messages in every command. Each function
- * returns 0 or the exit status for a usage error, and prints a note if it had to interpret an ambiguous value.
+ * returns 0 or the exit status for a usage error, and prints a note if it had to interpret an ambiguous value. The parsing itself is done
+ * by units.h and timestamp.h. For a time, the caller can select UTC as the default zone, take the end of the period that was typed, and
+ * reject the future.
  */
 #include <inttypes.h>
 #include <time.h>

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Edits a configuration file as text, so that commands and daemons can add, change and remove sections while everything else that the
- * administrator wrote is preserved.
+ * Edits a configuration file as text, so that commands and daemons can add, change and remove the sections of metadata servers and storage
+ * nodes while everything else that the administrator wrote is preserved.
  *
  * Several processes may edit one file at the same time. Each therefore passes the text that it has read, and the file is replaced only if
- * it still has that text. Reading and replacing block.
+ * it still has that text. Reading and replacing block. These two functions also serve for other small text files, such as key files.
  */
 #pragma once
 
@@ -21,8 +21,8 @@ struct config_member { /* a current member of the metadata cluster */
 /* Returns the file's text, which the caller frees, or NULL if the file cannot be opened. */
 char *config_text_read(const char *path);
 /*
- * Atomically replaces the file with @text, provided that it still contains @was, or does not exist if @was is NULL. Returns AGAIN if it has
- * changed. @why describes any error.
+ * Atomically replaces the file with @text, keeping its owner and mode and creating any missing parent directories, provided that it still
+ * contains @was, or does not exist if @was is NULL. Returns AGAIN if it has changed. @why describes any error.
  */
 TC_MUST_CHECK int config_text_replace(const char *path, const char *was, const char *text, char *why, size_t why_size);
 
@@ -34,7 +34,7 @@ char *config_text_remove_node(char *text, const char *kind, uint32_t id); /* rem
 char *config_text_add_node(char *text, const char *kind, uint32_t id, const char *endpoint, const char *data, const char *zone);
 /* Sets the value of @key in [@kind.@id]. It does nothing if the section has no such key. */
 char *config_text_set(char *text, const char *kind, uint32_t id, const char *key, const char *value);
-/* Sets or adds the key `fast` of [storage.@id]. An empty @dir removes it. */
+/* Sets or adds the key `fast` of [storage.@id], the directory on the node's fast device. An empty @dir removes it. */
 char *config_text_fast(char *text, uint32_t id, const char *dir);
 /*
  * Makes the [meta.N] sections match @members. @c is the parsed form of @text. A section for the host @own, which is this machine, is never

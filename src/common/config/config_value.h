@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Parses and formats the values in a configuration file: numbers with units, quoted text, trailing comments and endpoints. config.c uses it
- * for whatever follows the "=" of a line.
+ * for whatever follows the "=" of a line. It tolerates the no-break spaces and typographic quotes of text that was copied from a document.
+ * Two further helpers check for valid UTF-8 and compare cluster names across encodings.
  */
 #pragma once
 

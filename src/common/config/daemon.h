@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Helpers for a server's startup: checking and creating its data directory, and notifying systemd that it is ready. */
+/*
+ * Helpers for a server's startup: checking its data directory, preparing the path to it, and notifying systemd that it is ready. Only the
+ * parents of the directory are created here, and never below a mount point in /etc/fstab whose disk is not mounted.
+ */
 #pragma once
 
 #include "common/config/config.h"

@@ -4,9 +4,11 @@
  *
  * A client is given a list of servers by /etc/fstab, a configuration or an option, and nobody updates that list when servers are replaced.
  * For each such list of "named" servers that is out of date, one small file says which cluster it led to and where that cluster was last
- * seen. The file is only a hint: a remembered address is used only after the server there has answered with the remembered cluster ID.
+ * seen. The file is only a hint: the caller (client/server_tracker.h) uses a remembered address only after the server there has answered
+ * with the remembered cluster ID.
  *
- * Reading and writing block, so an event loop runs them as jobs.
+ * The files are in /var/lib/tercet/known-servers for root, and in the user's state directory otherwise. Reading and writing block, so an
+ * event loop must run them on another thread. This header also has the type for a set of endpoints.
  */
 #pragma once
 
@@ -33,7 +35,10 @@ bool server_set_equal(const struct server_set *a, const struct server_set *b);
 /* Fills @ret with pointers into @set, and returns their number. */
 unsigned server_set_list(const struct server_set *set, const char *ret[KNOWN_SERVERS_MAX]);
 
-/* False for loopback addresses: they say nothing about a cluster on other hosts, and unrelated test clusters reuse them. */
+/*
+ * Whether anything should be remembered for @named. It is false if all are loopback addresses, because those say nothing about a cluster on
+ * other hosts, and unrelated test clusters reuse them.
+ */
 bool known_servers_apply_to(const struct server_set *named);
 /* Returns false if nothing is remembered for @named, or if the file is unreadable or corrupt. */
 bool known_servers_read(const struct server_set *named, struct known_servers *ret);

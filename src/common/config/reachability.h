@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Checks whether the hosts in a configuration can reach each other by the names that it uses, as far as one host can tell: it finds names
- * that do not resolve here, or that resolve to loopback. A daemon uses this to choose its listening address, and --check-config to print
- * warnings. Both functions block for several seconds if DNS does not answer.
+ * Checks whether the hosts in a configuration can reach each other by the names that it uses, as far as one host can tell: it finds
+ * wildcard addresses, and names that do not resolve here or that resolve to loopback. It only resolves names, and connects to nothing. A
+ * daemon uses this to choose its listening address, and --check-config to print warnings. Those also cover an even number of metadata
+ * servers, too few storage nodes, and the parser's notes. Both functions block for several seconds if DNS does not answer.
  */
 #pragma once
 

@@ -1,14 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Runs short disk jobs (env_queue.quick) inline on the event loop's thread. Waking a disk thread and being woken by it costs more than a
- * short journal sync that a request is waiting for, so a loop that is otherwise idle runs such a job itself.
+ * Runs short disk jobs, which are the blocking calls submitted to a queue with env_queue.quick, inline on the event loop's thread. A
+ * program opts in with os_env_allow_inline_jobs(). Waking a disk thread and being woken by it costs more than a short journal sync that a
+ * request is waiting for, so a loop that is otherwise idle runs such a job itself.
  *
  * A disk may hang, but the loop must not. The loop is therefore not tied to a thread: one of two threads runs it while the other watches.
- * If a job takes longer than LOOK_NS, the watcher takes over the loop, and the thread that ran the job becomes the watcher afterwards. The
+ * If a job takes longer than 8 ms, the watcher takes over the loop, and the thread that ran the job becomes the watcher afterwards. The
  * main thread waits in os_env_run() meanwhile, so it can return even if a job hangs.
  *
  * The watcher sleeps on a timer that the loop arms before each inline job and disarms after it. That costs two short system calls and
- * normally wakes nobody. No job runs inline unless there is a watcher.
+ * normally wakes nobody. No job runs inline unless there is a watcher. After an inline job that was slow and delayed other work, jobs go to
+ * the disk threads for a while.
  */
 #include <signal.h>
 #include <sys/timerfd.h>

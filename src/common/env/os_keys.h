@@ -1,13 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The internal interface of the modules that authenticate and encrypt the connections of the real env (PROTOCOL 12.1):
+ * The internal interface of the modules that authenticate and encrypt the connections of the real, as opposed to the simulated, event loop
+ * (env). PROTOCOL 12.1 describes the protocol. A port is a listening or connected ZeroMQ socket.
  *
  *   os_keys.c             holds an env's key, reloads it, and decides whether plaintext is allowed.
  *   os_tls_link.c         frames the handshake and the messages of one TLS session, which is called a link.
  *   os_unauthenticated.c  limits the number of connections that have not authenticated.
  *   os_net_secure.c       wraps the plaintext ports of os_net.c in ports that maintain links to their peers.
  *
- * Only files in this directory and their tests include it.
+ * Besides checking the key file every 10 s, os_keys.c derives client keys for a server, lists and replaces its secrets, and encrypts
+ * ("seals") a payload only once if it goes to several servers.
+ *
+ * Only files in this directory and their tests include this header.
  */
 #pragma once
 

@@ -1,19 +1,23 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Ports that authenticate and encrypt. Each wraps a plaintext port of os_net.c, and maintains a TLS session ("link") with each peer.
+ * Message ports (listening or connected ZeroMQ sockets) that authenticate and encrypt. Each wraps a plaintext port of os_net.c, and
+ * maintains a TLS session ("link") with each peer.
  *
  * A connected port has one peer. During the handshake it holds back outgoing messages, as it does while it first connects.
  *
  *   PLAIN ◄──(the peer has no key, and plaintext is allowed)── HANDSHAKE ──► KEYED
  *     └──────────────────────── trial with the current key ──────────────────►┘
  *
- * A RESET leads back to HANDSHAKE. In PLAIN and KEYED, a "trial" handshake tests a new key while traffic continues.
+ * A RESET frame, with which the peer says that it does not know the link, leads back to HANDSHAKE. In PLAIN and KEYED, a "trial" handshake
+ * tests a new key while traffic continues.
  *
  * A listening port identifies its peers by ZeroMQ's routing IDs. The peer number that upper layers reply to also identifies the link, so an
- * attacker who injects a handshake into someone else's TCP connection receives none of that peer's replies.
+ * attacker who injects a handshake into someone else's TCP connection receives none of that peer's replies. The port tells the upper layers
+ * who sent a message, and delivers plaintext too, leaving it to them to refuse it. It limits the incomplete handshakes and the links per
+ * client key, and probes silent peers.
  *
  * TLS allows no gaps, so a message is encrypted only when the send queue has room for it. If sending fails anyway, the connection is gone,
- * and the link is freed too.
+ * and the link is freed too. When the key file changes, a server ends the links whose secret is gone, and connected ports try the new key.
  */
 #include <stdio.h>
 #include <string.h>

@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Resolves and caches the host names to which an env's ports connect. ZeroMQ would resolve a name before every connection attempt, on the
- * one thread that moves all messages. It is therefore given only addresses, and names are resolved here without blocking the loop.
+ * Resolves and caches the host names to which an event loop's sockets ("ports") connect. ZeroMQ would resolve a name before every
+ * connection attempt, on the one thread that moves all messages. It is therefore given only addresses, and names are resolved here without
+ * blocking the loop.
  *
- *   queried ──► resolved, and the addresses are cached ──► queried again when a port has had no connection for AGAIN_NS
+ *   queried ──► resolved, and the addresses are cached ──► queried again when a port has had no connection for 1 s
  *
- * Cached addresses stay in use while DNS fails. A host that has moved is found by the next query.
+ * Cached addresses stay in use while DNS fails. A host that has moved is found by the next query. The cache also answers whether an
+ * endpoint is on this machine (os_host_is_local()).
  */
 #include <stdio.h>
 #include <string.h>

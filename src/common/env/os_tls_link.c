@@ -2,8 +2,12 @@
 /*
  * One TLS session over a ZeroMQ connection, called a link: its frames, its handshake, and the encryption of its messages (os_keys.h).
  *
- * Any error ends the link, and the connecting side then starts a new one. FRAME_RESET and FRAME_NOT are not authenticated, so anyone on the
- * path can forge them. They can cause a new handshake or an error message, but never plaintext where the policy forbids it.
+ * The TLS itself is in secure_channel.h, and the caller sends the frames. The accepting side applies the rate limit on handshakes here, and
+ * can tell a client why its key is refused.
+ *
+ * Any error ends the link, and the connecting side then starts a new one. The frames that report an unknown link (FRAME_RESET) and a
+ * rejected handshake (FRAME_NOT) are not authenticated, so anyone on the path can forge them. They can cause a new handshake or an error
+ * message, but never plaintext where the policy forbids it.
  */
 #include "common/env/os_keys.h"
 

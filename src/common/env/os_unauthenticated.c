@@ -2,9 +2,9 @@
 /*
  * Limits the connections to a listening port that have not authenticated, so that they cannot use up the server's file descriptors.
  *
- * ZeroMQ cannot disconnect a peer, so a socket monitor reports each accepted connection. When there are too many, in total or from one
- * address, the oldest is shut down through its descriptor. There is no timeout, because an idle client reconnects after its server restarts
- * and may then send nothing for hours.
+ * ZeroMQ cannot disconnect a peer, so a socket monitor reports each accepted connection. It is tracked until the caller reports that it has
+ * authenticated. With more than 64 from one address or 1024 in total, the oldest of that address or of all is shut down through its
+ * descriptor. There is no timeout, because an idle client reconnects after its server restarts and may then send nothing for hours.
  *
  * A descriptor may have been reused for another connection. Its peer address then differs, and it is left alone.
  */

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Resolves host names without blocking the caller, and parses and classifies the hosts in endpoints.
+ * Resolves host names without blocking the caller, or several at once with a bounded wait. It also splits endpoints, and tells whether a
+ * host is numeric, loopback or this machine. Nothing is cached.
  *
  * getaddrinfo() blocks for half a minute if a DNS server does not answer, so each query runs on a detached thread of its own. A caller can
  * abandon a query at any time, and the thread then ends by itself.

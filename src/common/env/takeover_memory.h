@@ -4,8 +4,11 @@
  * process holds open too. After a crash or an upgrade, the next daemon maps the memfd and finds every record exactly as its predecessor's
  * last instruction left it (docs/internals/FUSE.md 7).
  *
- * A record exists while it has at least one kind. The writer fills it first and sets its kind last, so a successor never finds it half
- * written. Nothing here is durable: it is all lost when the machine loses power.
+ * Each record has a set of type bits, its "kinds", and survives the process only while it has at least one. The writer fills it first and
+ * sets its kind last, so a successor never finds it half written. Nothing here is durable: it is all lost when the machine loses power.
+ *
+ * Records can be listed by kind, found by ID, wrapped in reference-counted buffers and copied to a new memfd. Unused pages are returned to
+ * the kernel. The memory also holds a lossy set of numbers, the "notes", in which the client lists the inodes that the kernel may cache.
  *
  * All functions must be called from one thread. Only the buffers of takeover_mem_buf() may be released on other threads.
  */

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A vfs that sends one directory tree to a second vfs, as a mount point does. Paths are passed on unchanged. */
+/*
+ * An implementation of the local file interface (vfs.h) that sends one directory tree to a second vfs, as a mount point does. A storage
+ * node uses it for the directory on its fast device. Paths are passed on unchanged, and a rename between the two trees fails with XDEV.
+ */
 #pragma once
 
 #include "common/env/vfs.h"

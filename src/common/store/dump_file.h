@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The file format of metadata dumps and backups (DISK_FORMAT.md): a header that names the cluster and the log entry, followed by the
- * database as a stream of rows with a row count and a checksum.
+ * The file format of metadata dumps and backups (DISK_FORMAT.md). A header names the cluster, its initial configuration ("genesis") and the
+ * Raft log entry at which the dump was taken. The database follows as a stream of rows, with a row count and a checksum.
+ *
+ * This module decodes the header, produces the bytes that precede and follow the rows, and verifies a file's checksums step by step. The
+ * caller encodes and decodes the rows, and writes the file.
  */
 #pragma once
 
@@ -33,6 +36,7 @@ struct dump_writer {
 };
 /* Returns what precedes the first row. The caller drops it. */
 struct buf *dump_writer_head(struct dump_writer *w, const struct dump_res *view, struct wire_bin cluster);
+/* Adds @count encoded rows, which the caller writes, to the checksum and the row count. */
 void dump_writer_rows(struct dump_writer *w, struct wire_bin rows, uint64_t count);
 /* Returns what follows the last row. The caller drops it. */
 struct buf *dump_writer_tail(struct dump_writer *w);
@@ -43,6 +47,6 @@ struct dump_check {
     XXH3_state_t *sum;
     uint64_t offset;
 };
-/* Blocking. Returns AGAIN while there is more to read, 0 if the file is intact, DAMAGED, or an I/O error. */
+/* Blocking. Returns AGAIN while there is more to read, 0 if the file is intact, DAMAGED, VERSION, or an I/O error. */
 TC_MUST_CHECK int dump_check_step(struct dump_check *c, struct vfs_file *f);
 void dump_check_fini(struct dump_check *c);

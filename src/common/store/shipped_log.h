@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The format in which committed log entries travel to storage nodes and are stored there (PROTOCOL 17.6, DISK_FORMAT.md). A batch is a
- * sequence of consecutive entries. A record is a batch with its position in the log and a checksum, and a segment file is a sequence of
- * records.
+ * Encodes and decodes the format in which committed entries of the metadata Raft log travel to storage nodes and are stored there, so that
+ * a restore can replay them on top of a backup (PROTOCOL 17.6, DISK_FORMAT.md). It does no I/O.
+ *
+ * A batch is a sequence of consecutive entries. A record is a batch with its position in the log and a checksum, and a segment file is a
+ * sequence of records.
  */
 #pragma once
 

@@ -1,16 +1,22 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Reserved disk space that lets a server keep working when others have filled its disk. This vfs wraps another one and keeps preallocated
- * placeholder files, called pieces, in DIR/ballast. When an operation on the server's own records fails with NOSPC, it deletes one piece
- * and retries. The server can thus still write its log, flush its index and complete deletions. vfs_space() and vfs_disk(), which servers
- * call regularly, recreate the pieces when space is available again.
+ * Reserved disk space that lets a server keep working when others have filled its disk. This implementation of the local file interface
+ * (vfs.h) wraps another one, and keeps preallocated placeholder files, called pieces, in DIR/ballast. When an open, write, rename or mkdir
+ * fails with NOSPC, it deletes one piece and retries. The server can thus still write its log, flush its index (RocksDB) and complete
+ * deletions. vfs_make_room() deletes pieces in advance for work that needs several of them, such as a flush, and vfs_room_used() recreates
+ * those that were not needed.
+ *
+ * vfs_space() and vfs_disk(), which servers call regularly, recreate the pieces when space is available again. They count the reserve as
+ * free space.
  *
  * The reserve is SPACE_RESERVE_MAX, or a sixteenth of a small disk. It is divided into SPACE_RESERVE_FILES files, so it also reserves
  * inodes. That is enough for one more journal segment (16 MiB) and one flush of the index, provided that the index is flushed as soon as
  * space_reserve_flush_at() bytes are pending. The flush allows the journal to be trimmed and its segments to be reused.
  *
- * Files opened with VFS_GROWS never draw on the reserve, because whoever adds data must be told that the disk is full. Nor can they be
- * created with the inodes that deleted pieces have released.
+ * Files with users' data, which are opened with VFS_GROWS, never draw on the reserve, because their writers must be told that the disk is
+ * full. Creating such a file also fails with NOSPC unless it leaves one free inode for each piece that is missing.
+ *
+ * This header also has the thresholds of free space below which a storage node is nearly full and reclaims space at once.
  */
 #pragma once
 
@@ -20,7 +26,7 @@
 #define SPACE_RESERVE_FILES 16
 #define SPACE_RESERVE_DIVISOR 16 /* A small disk reserves this fraction of its size. */
 
-/* The inodes that make_room() provides with @bytes: what RocksDB needs to open a database, and one for each table. */
+/* The free inodes that vfs_make_room() ensures along with @bytes: five for RocksDB to open a database, and one SST file per 32 MiB. */
 static inline uint64_t space_reserve_inodes_for(uint64_t bytes)
 {
     return 5 + (bytes >> 25);

@@ -1,7 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The messages with which replicas compare placement groups without listing them (PROTOCOL 6.6). Earlier releases answer both with
- * BAD_MESSAGE. A digest of 0 means that the node cannot vouch for the group.
+ * The messages with which storage nodes compare their replicas of placement groups without listing all chunks (PROTOCOL 6.6). A group's
+ * digest is the sum of one hash per chunk, which is called the chunk's share. A digest of 0 means that the node cannot vouch for the group.
+ *
+ * DIGESTS fetches the digests of many groups at once. If one differs, RECENT_CHUNKS fetches it again with the shares of the chunks that
+ * either node changed last, to find out whether only those differ. Earlier releases answer both with BAD_MESSAGE.
+ *
+ * In the requests, `barrier` is the lowest epoch of the cluster map that the receiver must have, and `store` is the receiver's ID.
  */
 #pragma once
 

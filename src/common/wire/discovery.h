@@ -1,8 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Finding the metadata servers through the storage nodes (PROTOCOL 2.6). A client or storage node that was cut off or suspended while
- * all the servers it knows were replaced reaches no leader. It then asks the storage nodes in turn for a newer cluster map, which
- * names the current servers. During an ordinary outage this costs one small message per interval.
+ * Finding the metadata servers through the storage nodes (PROTOCOL 2.6). A client or storage node that was cut off or suspended while all
+ * the servers it knows were replaced reaches no leader. It then asks the storage nodes in turn for a newer cluster map, which names the
+ * current servers. During an ordinary outage this costs one small message per interval.
+ *
+ * This header has only the interval and two helpers, which pick the next node and check its reply. The callers keep the timer and send the
+ * requests.
  */
 #pragma once
 

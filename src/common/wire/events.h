@@ -2,38 +2,45 @@
 /*
  * The messages of the cluster's event history (PROTOCOL 19): a bounded, replicated log of what happened to servers, disks, rebuilds,
  * backups and clients, for administrators to read.
+ *
+ * This header defines an event, its topics and severities, and a batch of events. A follower sends a batch to the leader as MSG_EVENTS, and
+ * the leader commits batches to the Raft log as CMD_EVENTS. Both require the feature level LEVEL_REBUILD. The history is read through the
+ * status request.
  */
 #pragma once
 
 #include "common/wire/schema.h"
 
-enum { MSG_EVENTS = 94, CMD_EVENTS = 252 }; /* of enum msg_type; LEVEL_REBUILD */
+enum { MSG_EVENTS = 94, CMD_EVENTS = 252 }; /* These extend enum msg_type. */
 
-/* What an event is about. A topic and a subject together are the event's source. These numbers are stored. */
+/*
+ * What an event is about. These numbers are stored. A topic and a subject together are the event's source. The subject is the storage
+ * node's number for the topics 1 to 6, the metadata server's ID for 7 to 10, and otherwise 0 unless stated.
+ */
 enum event_topic {
-    EVENT_NODE = 1,          /* subject: the storage node */
-    EVENT_NODE_SPACE = 2,    /* likewise */
-    EVENT_NODE_DISK = 3,     /* likewise */
-    EVENT_CORRUPT = 4,       /* likewise; the state is the number of blocks */
-    EVENT_REPAIRED = 5,      /* likewise; the state is the number of blocks */
-    EVENT_UNREPAIRED = 6,    /* likewise */
-    EVENT_SERVER = 7,        /* subject: the metadata server */
-    EVENT_SERVER_SPACE = 8,  /* likewise, as that server itself reports */
-    EVENT_SERVER_DAMAGE = 9, /* likewise */
-    EVENT_QUORUM = 10,       /* likewise */
+    EVENT_NODE = 1,          /* The node is down or back. */
+    EVENT_NODE_SPACE = 2,    /* Its disk is nearly full, is full, or has space again. */
+    EVENT_NODE_DISK = 3,     /* It reports disk errors, or no longer does. */
+    EVENT_CORRUPT = 4,       /* It found corrupt blocks; the state is their total number. */
+    EVENT_REPAIRED = 5,      /* It repaired blocks; the state is their total number. */
+    EVENT_UNREPAIRED = 6,    /* It has chunks that it could not repair, or no longer does. */
+    EVENT_SERVER = 7,        /* The server is down or back, as the leader sees it. */
+    EVENT_SERVER_SPACE = 8,  /* Its disk is nearly full, is full, or has space again. */
+    EVENT_SERVER_DAMAGE = 9, /* Its data is corrupt, or has been repaired. */
+    EVENT_QUORUM = 10,       /* It has no leader, or has one again. */
     EVENT_ELECTION = 11,
     EVENT_REBUILD = 12,
     EVENT_BACKUP = 13,
     EVENT_CLIENT = 14,
-    EVENT_COMMAND = 15,      /* subject: the client key that gave it, or 0 */
+    EVENT_COMMAND = 15,      /* An administrator's command; the subject is the ID of the client key that was used, or 0. */
     EVENT_TOPICS,
 };
 
 enum event_severity { EVENT_INFO, EVENT_WARNING, EVENT_ERROR };
 
-#define EVENTS_MAX 2000u    /* in the history, all of which one status document holds */
-#define EVENTS_BATCH 64u    /* in one entry */
-#define EVENT_TEXT_MAX 300u /* bytes */
+#define EVENTS_MAX 2000u    /* the most events that the history keeps; a status reply can hold them all */
+#define EVENTS_BATCH 64u    /* the most events in one batch, and thus in one Raft log entry */
+#define EVENT_TEXT_MAX 300u /* the longest text of an event, in bytes */
 
 #define CLUSTER_EVENT(F, S, L)                                                                 \
     F(u64, time, 1, true) /* with the source, it identifies the event */                       \

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The notices with which the leader passes a file lock to the next waiter (PROTOCOL 9.2). Any of them may be lost. */
+/*
+ * The one-way message with which the metadata leader speeds up the handover of a contended file lock (PROTOCOL 9.2). It tells a waiting
+ * client to request the lock now, or tells a holder that another client is waiting. It grants nothing, and may be lost.
+ */
 #pragma once
 
 #include "common/wire/schema.h"
@@ -7,8 +10,8 @@
 enum { MSG_LOCK_NOTICE = 168 }; /* of enum msg_type; clients below LEVEL_SAFEGUARDS ignore it */
 
 enum lock_notice_kind {
-    LOCK_NOTICE_TURN = 1,   /* to a waiter: it is the turn of this lock to be requested */
-    LOCK_NOTICE_WANTED = 2, /* to the holder of the delegation or of a conflicting lock: another client waits for this lock */
+    LOCK_NOTICE_TURN = 1,   /* to a waiter: its turn has come, so it should request this lock now */
+    LOCK_NOTICE_WANTED = 2, /* to a client that locks the file locally or has a conflicting lock: another one waits for this lock */
 };
 
 #define LOCK_NOTICE(F, S, L)                                                                   \

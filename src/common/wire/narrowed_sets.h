@@ -3,8 +3,12 @@
  * Predicates for narrowed replica sets (PROTOCOL 6.11). The leader "narrows" a placement group by temporarily removing the replicas that
  * are down, so that an interrupted write can be reconciled without them.
  *
- * A narrowed set keeps the cluster's N and W. It has fewer than N members, all of which have copied from a read quorum, so its R is smaller
- * by the number of missing members. That R would be invalid for N members, which is how such a set is recognized.
+ * N is the replication factor, W the write quorum and R the read quorum. A narrowed set keeps the cluster's N and W. It has fewer than N
+ * members, all of which have copied from a read quorum, so its R is smaller by the number of missing members. That R would be invalid for N
+ * members, which is how such a set is recognized.
+ *
+ * The functions recognize and validate such sets. The last one tells how many missing replicas should make a metadata restore doubt that it
+ * has found the newest cluster map.
  */
 #pragma once
 

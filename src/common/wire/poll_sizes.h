@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The POLL_SIZES request, with which a client fetches the current sizes of open files that other clients are writing (PROTOCOL 8.1). It
- * requires LEVEL_SAFEGUARDS.
+ * The POLL_SIZES request and its reply, with which a client fetches from the leader the sizes of open files that other clients are writing,
+ * without taking the writers' leases away (PROTOCOL 8.1). The reply has each file's committed attributes. If nobody is writing a file any
+ * more, it also grants a read lease, which ends the polling. The request requires the feature level LEVEL_SAFEGUARDS.
  */
 #pragma once
 

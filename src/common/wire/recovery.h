@@ -1,7 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Messages for disaster recovery after the permanent loss of a majority of the metadata servers or of a placement group's replicas
- * (PROTOCOL 1.11 and 6.8): listing the files that may have lost data, and abandoning the lost servers.
+ * (PROTOCOL 1.11 and 6.8):
+ *
+ *   RISK_SCAN      lists the files that may have lost data with given storage nodes, or that a metadata restore has affected (salvage.h).
+ *   ABANDON_NODES  makes the leader remove lost storage nodes for good, accepting the loss of the writes that only they had.
+ *   ABANDONED      tells a metadata server that a recovery has left it behind, so that it stops. A server also sends it to ask about that.
+ *
+ * This header also defines the database row in which the metadata servers remember their recoveries.
  */
 #pragma once
 
@@ -51,13 +57,13 @@ WIRE_DECLARE(risk_item, RISK_ITEM)
 WIRE_DECLARE(risk_scan_res, RISK_SCAN_RES)
 
 /*
- * The request and the command. Repeating it changes nothing. AGAIN: the leader is waiting for the clients' caching windows to close.
- * BUSY: one of the nodes is up. QUORUM_LOST: no node would be left. VERSION: a server is too old.
+ * The body of both the request and its Raft log entry. Repeating it changes nothing. AGAIN: the leader is waiting for the clients' caching
+ * windows to close. BUSY: one of the nodes is up. QUORUM_LOST: no node would be left. VERSION: a server is too old.
  */
 #define ABANDON_NODES(F, S, L) F(u64s, stores, 1, true)
 WIRE_DECLARE(abandon_nodes, ABANDON_NODES)
 
-/* A notice between metadata servers. With @up_to it is a verdict, and without it a server's question about itself. */
+/* A one-way message between metadata servers. With @up_to it says who was abandoned, and without it the sender asks whether it was. */
 #define ABANDONED_MSG(F, S, L)                                                                 \
     F(u64, term, 1, false)  /* of the server that asks */                                      \
     F(u64, up_to, 2, false) /* servers whose term is not above this were abandoned */

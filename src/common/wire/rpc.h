@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Helpers for sending a request and decoding its reply. When to resend and when to give up is the caller's policy: a client repeats a
- * request until it is answered, a storage node gives each one a deadline, and a command asks several servers at once.
+ * Two stateless helpers: one frames and sends a request, and the other checks a reply's frame and extracts its header and status. The
+ * caller matches replies to requests and decodes their bodies. When to resend and when to give up is the caller's policy: a client repeats
+ * a request until it is answered, a storage node gives each one a deadline, and a command asks several servers at once.
  */
 #pragma once
 

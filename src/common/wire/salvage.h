@@ -1,8 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Messages and database rows for "salvage" (PROTOCOL 1.13). After the metadata has been restored from a backup, the leader compares it with
- * the chunks on the storage nodes, reports the files that may differ, and saves data without a name in lost+found, until the operator
- * accepts the restore. All of them require LEVEL_SAFEGUARDS.
+ * the chunks on the storage nodes, reports the files that may differ, and saves data without a name in lost+found. No data from before the
+ * restore is deleted until the operator accepts the result, or the comparison has found nothing.
+ *
+ * CHUNK_SURVEY lists a storage node's chunks for the leader, and SALVAGE_ACCEPT is the operator's acceptance. CMD_SALVAGE is the Raft log
+ * entry that records findings, the acceptance, or a step in releasing the held data. The two rows store the overall progress and each
+ * file's finding. All require the feature level LEVEL_SAFEGUARDS.
+ *
+ * A "generation" is the upper part of a block version's epoch. Each restore begins a new one, which thus identifies the restore and
+ * separates the blocks written before it from later ones.
  */
 #pragma once
 
@@ -50,7 +57,7 @@ WIRE_DECLARE(surveyed_chunk, SURVEYED_CHUNK)
     S(survey_cursor, next, 2, true) /* the list is complete before this position */
 WIRE_DECLARE(chunk_survey_res, CHUNK_SURVEY_RES)
 
-#define SALVAGE_FINDINGS_MAX 128u /* in one entry */
+#define SALVAGE_FINDINGS_MAX 128u /* in one Raft log entry */
 
 #define SALVAGE_FINDING(F, S, L)                                                               \
     F(u64, ino, 1, true)                                                                       \
@@ -87,7 +94,7 @@ WIRE_DECLARE(salvage_row, SALVAGE_ROW)
     F(u64, epoch, 2, false)                                                                    \
     F(u64, size, 3, false)                                                                     \
     F(u64, blocks, 5, false) /* that the nodes must have */                                    \
-    F(u64, reach, 6, false)  /* of its write lease; 0: it had none */                          \
+    F(u64, reach, 6, false)  /* the size that its write lease had reserved; 0: it had no such lease */ \
     F(u32, judged, 7, false) /* the generation of the restore that the next fields describe */ \
     F(u32, risk, 8, false)                                                                     \
     F(u64, origin, 9, false) /* of a file in lost+found: whose data it has */

@@ -1,5 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Messages for listing snapshots, estimating their space, and taking and expiring scheduled snapshots (PROTOCOL 13.17 and 13.18). */
+/*
+ * Messages for listing snapshots and for scheduled snapshots (PROTOCOL 13.17 and 13.18):
+ *
+ *   SNAPSHOT_LIST    lists the snapshots that contain one directory, with their expiry and the directory's schedule and other settings.
+ *   SNAPSHOT_SURVEY  lists the snapshots of a whole tree, with estimates of the space that they hold and the cluster's snapshot limits.
+ *   CMD_SCHEDULE     is the Raft log entry with which the leader takes a scheduled snapshot and deletes expired ones.
+ *
+ * A schedule is set with the SNAPSHOT request (schema.h). In the replies, `k` is a snapshot's number and `made` is when it was taken.
+ */
 #pragma once
 
 #include "common/wire/snapshot_diff.h"
@@ -27,7 +35,7 @@ WIRE_DECLARE(snapshot_list_req, SNAPSHOT_LIST_REQ)
     F(u32, faults, 10, false)     /* of its mirror: enum mirror_fault */
 WIRE_DECLARE(snapshot_item, SNAPSHOT_ITEM)
 #define SNAPSHOT_LIST_MAX 48u
-/* As `after`: return only the settings of @dir, which may then be a view (13.20). UINT32_MAX itself asks for the schedule alone. */
+/* As `after`: return only the settings of @dir, which may then be in a snapshot (13.20). UINT32_MAX itself asks for the schedule alone. */
 #define SNAPSHOT_LIST_SETTINGS (UINT32_MAX - 1)
 #define SNAPSHOT_LIST_RES(F, S, L)                                                             \
     L(snapshot_item, items, 1, false)                                                          \

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The message with which `tercet key rotate` inspects and changes the key file of a metadata server or storage node (PROTOCOL 12.6). */
+/*
+ * The message with which `tercet key rotate` inspects and changes the key file of a metadata server or storage node (PROTOCOL 12.6). The
+ * reply has only the numbers and fingerprints of the secrets in that file. The sender must have authenticated with the cluster key.
+ */
 #pragma once
 
 #include "common/wire/schema.h"

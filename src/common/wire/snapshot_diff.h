@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The SNAPSHOT_DIFF request and its reply, which list the directory entries that differ between two snapshots of a directory, page by page.
- * Mirrors use it to find what to send (PROTOCOL 18.1). Inode numbers in it are those of ino_count().
+ * The SNAPSHOT_DIFF request and its reply, with which a mirror asks the leader where two snapshots of a directory tree may differ, page by
+ * page (PROTOCOL 18.1). The reply lists directory entries, which the caller then compares itself. Further queries of the same request list
+ * whole directories, find a name for given files, and return the directories' settings (quota, snapshot schedule, trash retention).
+ *
+ * Inode numbers in the reply and in `inos` lack the upper bits that identify a snapshot or a share (ino_count()).
  */
 #pragma once
 
@@ -20,7 +23,7 @@ enum diff_query {
 #define DIFF_INOS_MAX 512u
 #define SNAPSHOT_DIFF_REQ(F, S, L)                                                             \
     S(req_ctx, ctx, 1, true)                                                                   \
-    F(ino, older, 2, true) /* two views of one directory */                                    \
+    F(ino, older, 2, true) /* one directory's inode numbers in the two snapshots */            \
     F(ino, newer, 3, true)                                                                     \
     F(u32, query, 4, true)                                                                     \
     F(bin, cursor, 5, false) /* from the previous reply */                                     \
