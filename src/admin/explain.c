@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The analysis behind `tercet explain`. It consumes a replica walk (replica_walk.h), records where each chunk of a file is stored, and
- * works out for each storage node what its failure would mean for the file.
+ * The analysis behind `tercet explain`. It gets each node's reply for each chunk from replica_walk.h, which also declares these functions.
+ * It records where each chunk of a file is stored and works out for each storage node what its failure would mean for the file. The file
+ * could stay available, lack the space for a rebuild, block for lack of a quorum, or lose its only up-to-date replica. The result is a JSON
+ * document that also has each replica's version and last scrub time. No file data is read.
  */
 #include "admin/replica_walk.h"
 

@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Sends key management requests (KEY_ADMIN) to the metadata leader for `tercet key`: adding, listing, renewing and revoking client keys,
- * rotating the secret, and setting where unauthenticated connections are accepted. A key is never added or renewed twice, even if a reply
- * is lost.
+ * preparing a rotation of the cluster's secret, and setting where unauthenticated connections are accepted. The call blocks.
+ *
+ * A key is never added or renewed twice. If the reply is lost, the list of keys shows whether the request took effect, and the new key is
+ * then derived locally, provided that this process has the cluster's secret.
  */
 #pragma once
 

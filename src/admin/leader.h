@@ -1,6 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Reaching the metadata leader across elections. Every command and gateway route that needs the leader waits by one rule:
+ * Finds the metadata leader and sends it a request, retrying across elections and after temporary refusals. The reply tells whether an
+ * unanswered attempt may have taken effect, and a request can forbid being repeated then. Two predicates on the leader's status are here
+ * too.
+ *
+ * Every command and gateway route that needs the leader waits by one rule:
  *
  *   - While a majority of the metadata servers answers, an election can succeed, and the wait lasts until the deadline.
  *   - Without a majority it ends after LEADER_OUTAGE_MS.

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The analysis behind `tercet locate`. It consumes a replica walk (replica_walk.h), lists the version of each chunk on each storage node,
- * and counts the chunks whose replicas differ or cannot be queried. It reads no file data.
+ * The analysis behind `tercet locate`. It gets each storage node's reply for each chunk of a file from replica_walk.h, which also declares
+ * these functions. It builds a JSON document with each replica's newest version and number of blocks, and counts the chunks whose replicas
+ * differ, are corrupt or cannot be queried. It reads no file data, and stops after 65,536 chunks.
  */
 #include <string.h>
 

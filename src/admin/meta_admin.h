@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Administrative operations on the metadata cluster, shared by the `tercet` command and the gateway: membership changes (add, promote and
- * remove a server, or transfer the leadership) and a checkpoint of all servers.
+ * remove a server, or transfer the leadership) and a checkpoint, in which every server that responds writes the changes in its Raft log to
+ * its database.
  *
  * Both are asynchronous. They call @done(arg) once, never from inside the starting call, and borrow their arguments until then.
  */

@@ -4,7 +4,8 @@
  *
  * The list (struct tool_members; a "member" is a metadata server) starts from --servers or the configuration, and grows when a reply names
  * a server that it lacks. A status query (struct tool_status) asks all servers once and identifies the leader. It does not wait for an
- * election; leader.h does that.
+ * election; leader.h does that. A server that has moved is asked again at its new address. This header also has small accessors for JSON
+ * documents, which the other administrative modules use too.
  */
 #pragma once
 
@@ -42,7 +43,7 @@ void tool_members_copy(const struct tool_members *m, struct tool_members *ret);
 void tool_members_add(struct tool_members *m, uint32_t id, const char *endpoint);
 /* Makes @endpoints the whole list. Those that were in it keep their IDs. */
 void tool_members_replace(struct tool_members *m, const char *const *endpoints, unsigned n);
-/* Like tool_members_add(), for one that a server has named, unless it is known already. A known address gets its ID. */
+/* Like tool_members_add(), for a server that a reply has named, unless it is known already. A known address gets its ID. */
 void tool_members_learn(struct tool_members *m, uint32_t id, const char *endpoint);
 
 /*
@@ -68,7 +69,7 @@ void tool_status_start(struct env *env, struct tool_members *m, uint64_t timeout
                        void (*done)(void *arg), void *arg);
 /* The membership according to the most up-to-date server, for use when there is no leader. Returns NULL if no server reports it. */
 const json_t *tool_last_group(const struct tool_status *s);
-/* Returns true if a server refused the request because the key is missing or insufficient. own_key_why() gives the details. */
+/* Returns true if a server refused the request because the key is missing or insufficient. own_key_refusal() gives the details. */
 bool tool_status_refused(const struct tool_status *s);
 /* A message for the user that explains why @s has no leader. */
 const char *tool_no_leader(const struct tool_status *s);

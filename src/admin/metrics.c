@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Turns the collected facts (metrics.h) into the metric families for the cluster as a whole, the metadata servers and the storage nodes.
- * docs/reference/metrics.md lists all families.
+ * Turns the collected facts (metrics.h) into the metric families for the cluster as a whole (health, capacity, files, quotas, snapshots,
+ * backups and mirrors), the metadata servers and the storage nodes. The JSON format also gets a summary. docs/reference/metrics.md lists
+ * all families.
  */
 #include "admin/metrics.h"
 

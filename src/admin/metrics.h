@@ -6,6 +6,9 @@
  *
  *   {"status": the output of tercet status --json, with "stats" in each server's status (meta/server/server_stats.c),
  *    "stores": {"NODE": the storage node's own status, with "stats" (storage/server/server_metrics.c)}}
+ *
+ * The output is in the Prometheus text format or in JSON. A "mount" here is any client, including a gateway, and a "member" is a metadata
+ * server.
  */
 #pragma once
 

@@ -1,5 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Writes the metrics for the servers' clocks (offset, error, drift and synchronization) from the list `clocks` of the status document. */
+/*
+ * Writes the metrics for the servers' clocks (offset, error, drift and synchronization) from the list `clocks` of the status document. It
+ * covers the metadata servers and the storage nodes that are up, and omits a figure that a server does not report. metrics.h declares the
+ * function.
+ */
 #include "admin/metrics.h"
 
 #include <inttypes.h>

@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Collects the statistics from which metrics are made (the "facts" of metrics.h), and provides accessors for them. It queries the metadata
- * servers first, and then the storage nodes that the leader reports as up.
+ * Collects the cluster's statistics in one JSON document, the "facts" of metrics.h, either asynchronously or blocking. It queries the
+ * metadata servers and runs the checks of `tercet status` on their replies. If the caller asks for that, it then queries the storage nodes
+ * that the leader reports as up.
+ *
+ * The accessors at the end extract the leader's status, the clients' statistics and histograms from that document.
  */
 #include <inttypes.h>
 #include <stdio.h>

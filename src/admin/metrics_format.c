@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Formats metric families in the Prometheus text format or as JSON. A family's header is written with its first sample, so empty families
- * do not appear.
+ * do not appear. The output of gauges, counters and histograms is collected in memory and returned as one string, and every name gets the
+ * prefix "tercet_". The JSON format can also carry other documents. metrics.h has the interface.
  */
 #include <stdio.h>
 #include <string.h>

@@ -1,7 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Writes the metrics for clients, which include gateways. Each client has its own `mount` label, unless there are more than
- * METRICS_MOUNTS_MAX; then only their sum is written, to limit the number of time series.
+ * Writes the metrics for clients, which include gateways: operations, errors, latencies, bytes, cache hits, dirty data, and the time until
+ * each replica replied. The figures are those that the clients last reported to the leader, and clients that are silent or have not
+ * reported are left out (metrics.h).
+ *
+ * Each client has its own `mount` label, unless there are more than METRICS_MOUNTS_MAX; then only their sum is written, to limit the number
+ * of time series.
  */
 #include "admin/metrics.h"
 

@@ -3,7 +3,8 @@
  * Derives each mount's current throughput and latency from its cumulative counters, for `tercet top`, `tercet stats` and the dashboard.
  *
  * A rate is the difference between two consecutive reports of a mount, divided by the interval on that mount's own clock. It stays valid
- * until the next report, so the caller may poll more often than mounts report, and a change of leader causes no gap.
+ * until the next report, for at most 12 s, so the caller may poll more often than mounts report, and a change of leader causes no gap. The
+ * caller collects the reports (the "facts" of metrics.h). Rates can also be summed over several mounts.
  */
 #pragma once
 

@@ -2,8 +2,12 @@
 /*
  * Administrative actions on a storage node (add, drain, replace, remove, maintenance), shared by `tercet node` and the gateway.
  *
- * An action is one request to the metadata leader, which records it in the log and then moves the data on its own. The caller need not
- * stay: it, or anyone else, can follow the work by passing the leader's status to node_progress_update().
+ * An action is one request to the metadata leader, which records it in the log and then moves any data on its own. Starting or ending
+ * maintenance and cancelling a drain first check the node's state, and may then send nothing. Refusals and results are worded for the user
+ * here.
+ *
+ * The caller need not wait for the data to move. Anyone can follow an add, a drain or a replacement by passing the leader's status to
+ * node_progress_update().
  */
 #pragma once
 

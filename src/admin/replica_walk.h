@@ -3,8 +3,10 @@
  * Inspects the replicas of one file, for `tercet explain`, `verify` and `locate` and for the corresponding gateway routes.
  *
  * The walk visits the file's chunks in order, skipping holes where it can. For each chunk it sends a READ to every storage node that should
- * hold a replica, and passes all replies to a callback. The three consumers declared below embed a walk and interpret the replies: create
- * one with its _new() function, run replica_walk_start() on its member `c`, and then take the result.
+ * hold a replica, and passes all replies to a callback. A clone is walked layer by layer: first its own blocks, and then those that it
+ * shares with its sources. The READ returns block versions, and the data only on request. The three consumers, which are declared below and
+ * implemented in explain.c, verify.c and locate.c, embed a walk and interpret the replies: create one with its _new() function, run
+ * replica_walk_start() on its member `c`, and then take the result.
  */
 #pragma once
 

@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The part of `tercet status` that checks and prints the servers' clocks. Each daemon measures its own offset (common/clock/clock_watch.h)
- * and includes it in its status; the leader relays the figures of the storage nodes.
+ * and includes it in its status; the leader relays the figures of the storage nodes. It reports clocks that are off, hosts without time
+ * synchronization and unusable time servers, and builds the list `clocks` of the JSON output. report_host(), which extracts the host from
+ * an endpoint, is here too. report.h has the interface.
  *
  * Metadata servers of older releases report only their current time. Those readings are related through the local time at which each reply
  * arrived, so the comparison is accurate to within the round-trip times.

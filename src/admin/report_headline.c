@@ -1,5 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The first line of `tercet status`: what the state of the cluster means for the user's data, followed by the cause. */
+/*
+ * Words the overall result of `tercet status` (report.h). The headline is its first line, which says what the state of the cluster means
+ * for the user's data and then gives the cause. The verdict is the short form: healthy, not redundant, or problems. This file also adds the
+ * verdict and the fault tolerance to JSON documents. It runs no checks and prints nothing.
+ */
 #include <inttypes.h>
 #include <string.h>
 

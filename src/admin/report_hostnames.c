@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Detects metadata servers whose host names do not resolve, so that `tercet status` can give that as the cause. The lookups run in the
- * background while the servers are queried, and one that has not finished is ignored rather than awaited.
+ * background while the servers are queried, and one that has not finished is ignored rather than awaited. The state is global to the
+ * process. report.h has the interface.
  */
 #include <netdb.h>
 #include <string.h>

@@ -1,7 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The problems of a cluster that is short of space, and the actions that solve them. The simulator follows these sentences literally
- * (tests/sim/life_main.c), so each of the alternatives in a suggestion must be enough by itself.
+ * The checks of `tercet status` for a shortage of space (report.h). From the leader's status, it reports a cluster that is nearly full,
+ * storage nodes that are short of space or inodes, placement groups that a full disk has left degraded, and space that is stranded because
+ * the other replicas would not fit.
+ *
+ * Each problem comes with a suggested action, such as which disks to add to which hosts or how much to delete. The simulator follows these
+ * sentences literally (tests/sim/life_main.c), so each of the alternatives in a suggestion must be enough by itself.
  */
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,7 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Turns the leader's status into the problems that `tercet status` lists for storage nodes, placement groups, quotas and clients, each with
- * a severity and a suggested action. This file also has report_conclude(), which runs all checks, and report_json().
+ * a severity and a suggested action (`cure` in the code). It also reports outdated metadata, a lack of fault tolerance and disabled
+ * authentication, and passes on the problems that the leader words itself for snapshots, backups, replication, restores and the cluster
+ * key.
+ *
+ * This file also has report_conclude(), which runs these checks and those of the other report_*.c files, and report_json(), which builds
+ * the output of `tercet status --json`. report.h has the interface.
  */
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Starts, stops and monitors a scrub on a set of servers, for `tercet scrub` and the gateway. A scrub reads all stored data and verifies
- * its checksums. The servers do that on their own; this module sends them one request at a time and keeps their latest reports.
+ * its checksums. The servers do that on their own; this module selects storage nodes and optionally metadata servers, sends the caller's
+ * request to all of them at once, and keeps and sums up their latest reports. The caller does the polling.
  */
 #pragma once
 

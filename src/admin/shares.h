@@ -1,5 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Finds or creates a share for `tercet key add --dir`. A share is a directory tree to which a key can be confined (PROTOCOL 12.5). */
+/*
+ * Finds or creates a share for `tercet key add --dir`. A share is a directory tree to which a key can be confined (PROTOCOL 12.5). It has
+ * to be created as one, so an existing ordinary directory cannot become a share. This module acts as a short-lived client of the leader,
+ * and does not create the key.
+ */
 #pragma once
 
 #include "admin/meta_servers.h"

@@ -3,9 +3,9 @@
  * Caches the cluster's status for the gateway, which is asked for it constantly. Concurrent callers share one query to the metadata
  * servers, and its result is reused for STATUS_CACHE_FRESH_MS.
  *
- * Three queries are cached separately: the full status, the leader's status, and the list of mounts. Each status_cache_get*() function
- * calls its waiter once, never from inside the call. The text that the waiter gets, and the results of the matching accessor, are valid
- * only during that callback.
+ * Three queries are cached separately: the full status, the leader's status with a test of whether the cluster can serve requests, and the
+ * list of mounts. A query runs only on demand, and a failed one is cached too. Each status_cache_get*() function calls its waiter once,
+ * never from inside the call. The text that the waiter gets, and the results of the matching accessor, are valid only during that callback.
  */
 #pragma once
 

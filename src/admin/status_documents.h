@@ -4,7 +4,8 @@
  * share: the lists of nodes, metadata servers and mounts, and the health and repair reports.
  *
  * The functions do no I/O. @leader is the leader's status document (docs/reference/status.md), and @store or @s is an entry of its list
- * "stores". Each doc_*() function returns a new document, which the caller releases with json_decref().
+ * "stores". Each doc_*() function returns a new document, which the caller releases with json_decref(). The other functions look up a
+ * storage node or read single facts from the status.
  */
 #pragma once
 

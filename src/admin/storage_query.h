@@ -3,7 +3,9 @@
  * Direct queries to the storage nodes, for the commands and gateway routes that inspect replicas or control scrubbing.
  *
  * Opening a storage_query fetches the cluster map and the leader's status. Requests then skip the nodes that the leader reports as down or
- * that this host cannot reach, so a dead node does not cost a timeout on every request.
+ * that this host cannot reach, so a dead node does not cost a timeout on every request. Besides sending any request, it can probe which
+ * nodes are reachable, find a file's next chunk with data, and send scrub requests, which may also go to metadata servers. struct data_file
+ * describes a file for such queries.
  *
  * Each function with a @done calls it once, never from inside the call, and borrows its arguments until then. Only one such call may be in
  * progress on a storage_query. A parameter named @store is a storage node's 64-bit ID, not its node number.
@@ -34,7 +36,7 @@ struct storage_query {
 struct data_file {
     uint64_t ino, size;
     uint32_t chunks;
-    /* The inodes that hold its blocks, topmost first: the file itself, and then the bases that a clone shares (PROTOCOL 16.2). */
+    /* The inodes that hold its blocks, topmost first: the file itself, and then the sources whose data a clone shares (PROTOCOL 16.2). */
     struct data_layer {
         uint64_t ino, size;
         uint32_t below, n_horizons;

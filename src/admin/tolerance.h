@@ -1,10 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Fault tolerance: what stops working if a given machine stops right now? Every verdict on the cluster's health derives from this one
- * question. The functions are pure, and work on the leader's status document (docs/reference/status.md).
+ * question. tolerance_of() asks it for each machine and zone in turn, and words the result with its cause and a suggested action.
+ * tolerance_ok_to_stop() asks it for a chosen set of machines or daemons. Both consider the quorums of the metadata servers and of every
+ * placement group, and whether the remaining servers could reach each other to elect a leader.
  *
- * A machine is the host part of an endpoint, and all loopback addresses are the same machine. A daemon counts towards a quorum only if
- * it is known to work and to be up to date, so an answer errs on the side of caution.
+ * The functions are pure, and work on the leader's status document (docs/reference/status.md).
+ *
+ * A machine is the host part of an endpoint, and all loopback addresses are the same machine. A daemon counts towards a quorum only if it
+ * is known to work and to be up to date, so an answer errs on the side of caution.
  *
  * @leader is NULL if there is no leader. @answers, the replies of all metadata servers, is optional and can only make an answer stricter.
  */

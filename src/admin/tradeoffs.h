@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The report of `tercet tradeoffs`: what other settings for quorums, replication, locking and metadata reads would cost or save on this
- * cluster. Every figure comes from measurements and states its period and its number of samples. A figure with fewer than TRADEOFFS_SAMPLES
- * samples is withheld.
+ * cluster, and what syncing the storage nodes' journals costs. It is built as JSON or text from statistics that the caller has collected,
+ * and changes no setting. Every figure comes from measurements and states its period and its number of samples. A figure with fewer than
+ * TRADEOFFS_SAMPLES samples is withheld.
  */
 #pragma once
 

@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The analysis behind `tercet verify`. It consumes a replica walk (replica_walk.h) that reads every replica of every block of a file,
- * checks the data against its checksum, and compares the versions and checksums between replicas. It repairs nothing itself, but a storage
- * node repairs any corruption that it notices during these reads.
+ * The analysis behind `tercet verify`. It gets every replica of every block of a file from replica_walk.h, which also declares these
+ * functions. It checks the data against its checksum, and compares the versions and checksums between replicas. The result is a JSON
+ * document that counts the corrupt, outdated, conflicting and unreadable replicas and lists the first 1000 problems. It repairs nothing
+ * itself, but a storage node repairs any corruption that it notices during these reads.
  *
- * Blocks that are not part of the file are ignored: those past its end, those that a truncate has masked, and those of a base that a clone
- * has overwritten. Storage nodes delete the first two kinds at different times, so their replicas may differ.
+ * Blocks that are not part of the file are ignored: those past its end, those that a truncate has masked, and those that a clone shared
+ * with its source but has since overwritten. Storage nodes delete the first two kinds at different times, so their replicas may differ.
  */
 #include <endian.h>
 #include <string.h>
