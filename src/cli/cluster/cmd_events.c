@@ -1,5 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tercet events: prints the history of cluster events. */
+/*
+ * tercet events: prints the history of cluster events, such as elections, node failures and administrative commands, oldest first, as text
+ * or JSON. Options filter the events by time, type, severity and storage node, and limit their number. The history comes from the status
+ * replies of the metadata servers, so the command also works without a quorum.
+ */
 #include <inttypes.h>
 #include <stdio.h>
 

@@ -1,5 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tercet meta backup: asks the leader to back up the metadata to the storage nodes now, instead of at the scheduled time (PROTOCOL 17). */
+/*
+ * tercet meta backup: asks the leader to back up the metadata to the storage nodes now, instead of at the scheduled time (PROTOCOL 17).
+ *
+ * The command waits for the backup, and prints its time, its size and the nodes that hold it, as text or JSON. It fails if fewer copies
+ * were stored than the leader wanted. The command line of `tercet meta` is parsed elsewhere.
+ */
 #include <inttypes.h>
 #include <stdio.h>
 

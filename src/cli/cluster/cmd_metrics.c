@@ -1,5 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tercet metrics: prints the cluster's metrics in the Prometheus text format or as JSON, for installations without a gateway to scrape. */
+/*
+ * tercet metrics: prints the cluster's metrics in the Prometheus text format or as JSON, for installations without a gateway to scrape.
+ *
+ * It queries the cluster once. If no metadata server responds, it still prints what it has, but exits with status 1.
+ */
 #include <stdio.h>
 
 #include "admin/metrics.h"

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * tercet names: shows or sets whether metadata operations (create, rename, delete) are asynchronous ("behind") or synchronous ("synced").
- * The setting is the cluster's default, for clients without a mount option of their own. A change is one log entry, and clients learn of it
- * with the next cluster map.
+ * The setting is the cluster's default, for clients without a mount option of their own. A change is one entry in the Raft log, and clients
+ * learn of it with the next cluster map.
  */
 #include <stdio.h>
 #include <string.h>

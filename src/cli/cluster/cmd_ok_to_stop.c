@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tercet ok-to-stop: tells a script whether the filesystem stays available without the given machines or daemons.
+ * tercet ok-to-stop: reports whether the filesystem stays available if the given hosts or daemons (by default, this host) are stopped
+ * together. It prints the reasons as text or JSON, exits with status 0 only if stopping is safe, and stops or reserves nothing itself.
  *
- * The answer comes from admin/tolerance.h. This file translates the names that people use into the machines of the status document,
- * which are usually addresses, and repeats the question for as long as it is asked to.
+ * The decision is made by admin/tolerance.h. This file resolves host names to the addresses under which the leader knows the daemons. With
+ * --wait or --timeout, it repeats the check until stopping is safe, the time is up, or waiting cannot help.
  */
 #include <ifaddrs.h>
 #include <netdb.h>

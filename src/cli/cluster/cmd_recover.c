@@ -1,11 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tercet recover: continues from the surviving servers after a majority is permanently lost (PROTOCOL 1.11 and 6.8).
+ * tercet recover: continues from the surviving servers after a majority of the metadata servers, or the quorum of some placement groups, is
+ * permanently lost (PROTOCOL 1.11 and 6.8). Without --yes-i-lose-data, it only prints the plan and the files that may have lost data. With
+ * it, the command makes this host's metadata server the only one if there is no leader, abandons the storage nodes named by --lost if some
+ * placement group has no quorum without them, and saves the list of files in a report (recover.h):
  *
  *   assess ──► save the report ──► recover the metadata ──► assess ──► save the report ──► abandon the nodes ──► complete the report
  *
- * Each step is chosen by what the cluster says and not by what an earlier run did, so an interrupted recovery resumes when the command is
- * run again. The files are listed before the nodes are abandoned, while the missing quorum still preserves their state.
+ * Each step is chosen by the current state of the cluster, which is compared with the saved report, so an interrupted recovery resumes when
+ * the command is run again. The files are listed before the nodes are abandoned, while the missing quorum still preserves their state.
  */
 #include <inttypes.h>
 #include <sodium.h>

@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tercet replicas: shows or changes the replication factor (PROTOCOL 6.9). The leader assesses a change and carries it out, so the command
- * can be interrupted or repeated at any time.
+ * tercet replicas: shows or changes the cluster's replication factor and its write and read quorums (PROTOCOL 6.9). The metadata leader
+ * assesses a change and carries it out in the background, so the command can be interrupted or repeated at any time.
+ *
+ * --dry-run only shows the assessment, --wait follows the progress, and a change that reduces redundancy requires --yes. The command also
+ * advises adding metadata servers if they tolerate fewer failures than the file data.
  */
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,7 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tercet salvage: shows what the leader has found by comparing restored metadata with the storage nodes, and accepts the restore
- * (PROTOCOL 1.13). The commands that restore metadata end with the same report.
+ * tercet salvage: after the metadata has been restored from an older state, the leader compares it with the data on the storage nodes
+ * (PROTOCOL 1.13). This command waits for that comparison, and lists the files that may differ and the data that was saved in lost+found.
+ * With --accept, it also accepts the restore, which lets the storage nodes delete data from before it; --force does so even if the
+ * comparison is incomplete.
+ *
+ * The commands that restore metadata end with the same report, through salvage_report() and salvage_finish() (recover.h).
  */
 #include <stdio.h>
 #include <string.h>

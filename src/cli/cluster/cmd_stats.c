@@ -2,6 +2,9 @@
 /*
  * tercet stats: prints the throughput, operation rate and latencies of all mounts, or of one, as one line of text or JSON per interval, in
  * the manner of vmstat(8).
+ *
+ * Each line also shows the error rate, and the number of chunks that the storage nodes have yet to synchronize. The figures come from the
+ * metadata leader, to which the mounts report their counters.
  */
 #include <inttypes.h>
 #include <stdio.h>

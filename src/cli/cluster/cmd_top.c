@@ -3,6 +3,9 @@
  * tercet top: a full-screen view, refreshed every second, of the busiest mounts and the state of the storage nodes. Keys choose the sort
  * order and filter the mounts by name; if one mount matches, its operations are listed instead of the nodes. If the output is not a
  * terminal, the screens are printed one after another.
+ *
+ * The figures come from the metadata leader, to which the mounts report their counters, and the leader's warnings appear at the top. With
+ * --json, each update is one line of JSON instead, and --count limits the number of updates.
  */
 #include <inttypes.h>
 #include <stdio.h>

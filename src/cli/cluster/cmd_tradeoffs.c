@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tercet tradeoffs: prints what other settings would cost or save on this cluster (admin/tradeoffs.h). With --measure, it first connects as
- * a client and runs a short benchmark, instead of relying on the workload of the mounts.
+ * tercet tradeoffs: prints, as text or JSON, what other settings for replication, quorums, durability, locking and metadata reads would
+ * cost or save on this cluster. admin/tradeoffs.h computes the estimates from the workload of the mounts. With --measure, the command first
+ * connects as a client and runs a short benchmark, and uses that workload instead.
+ *
+ * tradeoffs_take_option() recognizes --tradeoffs for the alias `tercet explain --tradeoffs`.
  */
 #include <stdio.h>
 #include <string.h>

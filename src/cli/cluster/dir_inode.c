@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Resolves a directory on a Tercet mount to its inode number and its cluster's metadata servers, for commands that query the leader about
- * it.
+ * Resolves a directory on a Tercet mount for commands that query the metadata leader about it. tool_dir_inode() returns its inode number,
+ * and rejects a path that is not a directory or not on a Tercet mount. tool_dir_open() also finds the metadata servers, and rejects the
+ * directory if its mount belongs to a different cluster than those servers do. Both print the reason for a failure.
  */
 #include <errno.h>
 #include <fcntl.h>

@@ -1,7 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Resolves a file on a Tercet mount to its inode number, size and layers, for the commands that inspect its replicas, and flushes its dirty
- * data. A mount blocks while its servers are down, so these calls are made in a detached thread and abandoned after MOUNT_WAIT_S.
+ * Resolves a regular file on a Tercet mount for the commands that inspect its replicas. tool_file_open() flushes the file's dirty data, and
+ * returns its inode number, its size and its layers: the file itself and, for a clone, the files whose data it shares. It rejects a file of
+ * another filesystem or another cluster.
+ *
+ * A mount blocks while its servers are down, so these calls are made in a detached thread and abandoned after MOUNT_WAIT_S. If the file was
+ * identified but not flushed by then, the command continues with a note.
+ *
+ * The file also has tool_on_mount(), which has no timeout and returns false only for a path that is known not to be on a Tercet mount.
  */
 #include "cli/cluster/data.h"
 

@@ -1,5 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Reads a metadata dump or backup and loads it into new metadata servers, for `tercet meta load` and `tercet rebuild`. */
+/*
+ * Reads a metadata dump or backup and loads it into new metadata servers, for `tercet meta load` and `tercet rebuild`.
+ *
+ * A dump is a header followed by the key-value rows of the metadata database, and a backup is a dump that is kept on the storage nodes. The
+ * whole file is verified first. The empty servers are then formatted with the identity of the dump's cluster, and the rows are sent to
+ * their leader as Raft log entries. A load is refused while another server still runs with this cluster's metadata, and an interrupted load
+ * resumes when it is run again. The module also converts between a dump and a local database, for replaying a log onto a backup.
+ */
 #pragma once
 
 #include <stdio.h>
@@ -14,18 +21,19 @@ struct dump_input {
     struct wire_arena arena;
     struct dump_head head;
     uint64_t id;
-    struct buf *meta; /* the dump's row of table `a` */
+    struct buf *meta; /* the value of the row with the key `a`, which holds the cluster-wide state */
     struct fsm_store *stores;
     uint32_t n_stores;
-    uint32_t replicas; /* as in struct older_state */
+    uint32_t replicas; /* the lowest replication factor of any placement group in the dump */
     /* The caller sets these before load_run(). */
     struct buf *map; /* from stores_map_for_restore() */
-    bool snapshots;  /* They are loaded too (PROTOCOL 17.5). */
+    bool snapshots;  /* whether the dump's snapshots are loaded too (PROTOCOL 17.5) */
 };
 
 /* Takes @f and checks all of it. Returns NULL, or what is wrong with it. End with dump_input_fini() in either case. */
 const char *dump_input_open(FILE *f, struct dump_input *in);
 void dump_input_fini(struct dump_input *in);
+/* These return what the dump says about the storage nodes, for stores_map_for_restore(), and the feature level that loading it needs. */
 struct older_state dump_input_state(const struct dump_input *in, enum placement placement);
 uint32_t dump_input_level(const struct dump_input *in);
 
@@ -37,7 +45,7 @@ TC_MUST_CHECK int dump_write_kv(FILE *f, struct fsm *fsm, struct kv *kv);
 
 /* These return 0, or an exit status after printing the reason. */
 
-/* Are the servers ready for the dump? *@ret_begun: they were formatted by a load that was interrupted. It changes nothing. */
+/* Checks that the servers @m can take the dump, and changes nothing. *@ret_begun is set if an interrupted load has formatted them. */
 int load_check(const struct cli *cli, struct env *env, struct tool_members *m, const struct dump_input *in, bool *ret_begun);
 /* Returns once a leader serves the loaded metadata. */
 int load_run(const struct cli *cli, struct env *env, struct tool_members *m, struct dump_input *in, bool begun);

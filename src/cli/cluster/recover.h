@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The interface between the parts of `tercet recover` and `tercet salvage`, which list the files that a disaster recovery may have damaged
- * and keep a report of it. Functions that return an int return 0, or an exit status after printing the reason.
+ * The interface between the parts of two disaster recovery commands. `tercet recover` continues from the survivors after a majority of the
+ * servers is lost. `tercet salvage` shows the leader's comparison of restored metadata with the data on the storage nodes. The functions
+ * here list the files that may be damaged, and save, load and print the JSON reports of both commands. Those that return an int return 0,
+ * or an exit status after printing the reason.
  */
 #pragma once
 
@@ -12,14 +14,14 @@
 
 /* Waits for the comparison while it makes progress. Returns what `tercet salvage --json` prints; the caller drops it. */
 json_t *salvage_report(const struct cli *cli, struct env *env, struct tool_members *m);
-/* The same for a command without JSON of its own: prints the report. */
+/* Calls salvage_report() and prints the result as text. */
 void salvage_finish(const struct cli *cli, struct env *env, struct tool_members *m);
 
 /* ---- recover_files.c ---- */
 
 /* Asks the metadata server at @endpoint for the files at risk, and sets "files", "deleted_files" and "known_until" in @report. */
 int recover_list_files(const struct cli *cli, struct env *env, const char *endpoint, struct wire_bin pg_risks, json_t *report);
-/* The same for the findings of the comparison, without "known_until". */
+/* Asks that server for the files that the comparison has found, and sets "files" and "deleted_files" in @report. */
 int salvage_list_files(const struct cli *cli, struct env *env, const char *endpoint, json_t *report);
 
 /* ---- recover_report.c: the report is the document that --json prints (docs/reference/commands.md) ---- */

@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Lists the files that a disaster recovery may damage, for `tercet recover` and `tercet salvage`. The metadata server sends directory
- * entries in its own order, and this file assembles them into paths.
+ * Lists the files that may have lost data, for the JSON reports of `tercet recover` and `tercet salvage`. One metadata server sends the
+ * affected files and the directories in pages (MSG_RISK_SCAN), and this file assembles them into a list sorted by path, with the reason,
+ * size and mtime of each file. A file whose newer data was saved in lost+found is listed together with that copy. Files that no longer have
+ * a path are only counted.
  */
 #include <string.h>
 #include <uthash.h>

@@ -1,7 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Saves, loads and prints the report of `tercet recover`. The report is saved before each step that cannot be undone, because the cluster
- * repairs the files that were open and then no longer knows which ones they were.
+ * Saves and loads the JSON report of `tercet recover`, and prints it as a plan or as a result. It also prints the report of `tercet
+ * salvage`. Both list the files that may have lost data, grouped by the reason.
+ *
+ * The recovery saves its report before each step that cannot be undone, because the cluster repairs the files that were open and then no
+ * longer knows which ones they were. The report is replaced atomically, only its owner can read it, and that of an earlier, completed
+ * recovery is kept under another name.
  */
 #include <fcntl.h>
 #include <inttypes.h>

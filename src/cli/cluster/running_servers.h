@@ -3,7 +3,9 @@
  * Checks whether any metadata servers of a cluster are still running. Every command that restores metadata does this first (PROTOCOL 1.10),
  * because metadata that is restored beside a running cluster would create a second cluster with the same storage nodes.
  *
- * The caller adds every address that it knows. The search queries them all, and then every address that a reply names.
+ * The caller adds every address that it knows. The search queries them all, and then every address that a reply names: metadata servers
+ * report their peers, and storage nodes their cluster map. The caller can then refuse to proceed, or add the servers that were found to a
+ * list that was out of date. In the names below, a server is a metadata server and a node is a storage node.
  */
 #pragma once
 

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The metadata that is saved on the storage nodes: their backups, and the log that continues them. `tercet rebuild`, `tercet recover`
- * and `tercet meta load` all find the newest state through this module (PROTOCOL 17.8). It changes nothing on the nodes.
+ * The metadata that is saved on the storage nodes: full backups of the metadata database, and segments of the Raft log with the changes
+ * since. This module lists and downloads them, and replays the log onto a backup or dump in a local database. `tercet rebuild`, `tercet
+ * recover` and `tercet meta load` all find the newest state through this module (PROTOCOL 17.8). It changes nothing on the nodes.
  *
  * saved_nodes.c asks the nodes, and saved_replay.c puts the state together. Functions that return an int return 0, or an exit status
  * after printing the reason.
@@ -29,7 +30,7 @@ struct saved_backup {
 struct saved_metadata {
     const struct cli *cli;
     struct env *env;
-    uint64_t cluster; /* the tag */
+    uint64_t cluster; /* the cluster's ID, as from map_cluster_tag() */
     struct saved_node *nodes;
     uint32_t n_nodes;
     struct saved_backup *backups; /* the newest first */
@@ -44,7 +45,7 @@ void saved_add_node(struct saved_metadata *s, const char *endpoint, const char *
 int saved_ask_node(struct saved_metadata *s, const char *endpoint);
 void saved_metadata_fini(struct saved_metadata *s);
 
-/* The newest position that any node knows of, with the entry's sum if that is known. The index of `last` is 0 if there is none. */
+/* The newest position that any node knows of, with the entry's checksum if that is known. The index of `last` is 0 if there is none. */
 struct shipped_log saved_newest(const struct saved_metadata *s);
 /* Reads from a backup (MSG_BACKUP_GET) or a segment (MSG_LOG_GET). Returns 0 or a negative error. The caller drops *@ret. */
 int saved_read(const struct saved_metadata *s, uint32_t node, uint16_t type, const struct backup_info *file, uint64_t offset,
@@ -58,7 +59,7 @@ int saved_fetch_backup(const struct saved_metadata *s, const char *dir, struct d
 
 /* Makes a database at @kv_path from @in and as much of the nodes' log as continues it. *@ret_at is the entry that it reaches. */
 int saved_replay(const struct saved_metadata *s, struct dump_input *in, const char *kv_path, struct backup_info *ret_at);
-/* The same, but the result replaces @in. The temporary files are in @dir. */
+/* Replays the log as saved_replay() does, but writes the result as a new dump that replaces @in. The temporary files are in @dir. */
 int saved_continue(const struct saved_metadata *s, const char *dir, struct dump_input *in);
 /* Tells the operator if the nodes know of later changes than the restore can reach. */
 void saved_note_gap(const struct saved_metadata *s, const struct backup_info *reached);

@@ -1,5 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Lists and downloads the metadata backups and log segments on the storage nodes. */
+/*
+ * Lists and downloads the metadata backups and Raft log segments that are kept on the storage nodes, for the commands that restore metadata
+ * (saved_metadata.h). It also finds the newest log position that any node knows of. A backup is downloaded into an unnamed temporary file
+ * and verified; if it is corrupt, missing or of another cluster, the next copy or an older backup is tried.
+ */
 #include <errno.h>
 #include <string.h>
 #include <unistd.h>

@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Replays the storage nodes' log onto a backup or dump, in a temporary database (PROTOCOL 17.8). Each node may have any part of the log,
- * so the replay moves from node to node until none of them has the next entry.
+ * Brings a metadata backup or dump up to date by replaying the Raft log segments that are kept on the storage nodes (PROTOCOL 17.8,
+ * saved_metadata.h). The result is either a local RocksDB database or a new dump that replaces the input.
+ *
+ * Each node may have any part of the log, so the replay moves from node to node until none of them has the next entry. Corrupt parts are
+ * skipped, and saved_note_gap() tells the operator if the nodes know of later changes than the replay reached.
  */
 #include <errno.h>
 #include <string.h>
