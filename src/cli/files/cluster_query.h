@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Sends a command's requests about a directory or the whole cluster, such as for usage and quotas, to the metadata leader. A user who has
- * no key can still get a directory's usage, because that request can go through the mount instead.
+ * Sends a command's requests about a directory or the whole cluster, such as for usage, quotas and snapshot administration, to the metadata
+ * leader, and explains why a usage or quota request failed. For a user other than root who names no key, configuration or servers, a
+ * directory's usage is requested through its mount instead, which needs no key. If the mount is too old for that, the leader is asked after
+ * all.
  */
 #pragma once
 

@@ -2,7 +2,8 @@
 /*
  * tercet clone SOURCE DEST: makes a copy-on-write copy of a file or directory tree (PROTOCOL 16). DEST appears atomically.
  *
- * The metadata cluster builds the clone of a tree in steps, as a hidden entry in the trash, and a last request gives it its name. A single
+ * DEST must not exist and must be on the same mount, through which all requests go. The metadata cluster builds the clone of a tree in
+ * steps, as a hidden entry in the trash, and a last request gives it its name; after a failure or a signal, the entry is dropped. A single
  * file is cloned with copy_file_range(2), as cp(1) does, under a temporary name that is then renamed.
  */
 #include <errno.h>

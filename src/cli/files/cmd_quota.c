@@ -2,6 +2,10 @@
 /*
  * tercet quota: sets, lists and removes limits on the size and the number of files of a directory tree. The metadata leader stores and
  * enforces them (PROTOCOL 15.2).
+ *
+ * Each limit can be hard or soft; a soft limit is enforced only after a grace period. Changes go directly to the leader and require an
+ * admin key. The list shows the usage and limits of all quotas, or of those on, above and below one directory; a user without a key sees
+ * those on and above it, through the mount.
  */
 #include <errno.h>
 #include <stdio.h>

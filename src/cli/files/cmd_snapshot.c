@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tercet snapshot: parses the command line, and implements create, remove, list and schedule. The other subcommands are declared in
+ * tercet snapshot: parses the command line, and implements create, remove, list and schedule. A schedule takes hourly, daily, weekly or
+ * monthly snapshots and keeps the newest of each. The other subcommands (restore, diff, list --all and policy) are declared in
  * cmd_snapshot.h.
  *
  * A snapshot is created and deleted with mkdir(2) and rmdir(2) in DIR/.snapshots, and lists and schedules are requests through the mount,

@@ -1,7 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The subcommands of `tercet snapshot` that have files of their own: restore, diff, list --all and policy. cmd_snapshot.c parses the
- * command line and calls them. Each function returns an exit status.
+ * The subcommands of `tercet snapshot` that are implemented outside cmd_snapshot.c: restore (roll a directory back), diff (compare two
+ * snapshots), list --all (all snapshots, with owner and space) and policy (who may take snapshots, and how many). Each function returns an
+ * exit status.
+ *
+ * cmd_snapshot.c parses the command line and calls them. It implements the remaining subcommands itself: create and remove, which are
+ * mkdir(2) and rmdir(2) in DIR/.snapshots, and list and schedule, which are requests through the mount. Those four need no key.
  */
 #pragma once
 

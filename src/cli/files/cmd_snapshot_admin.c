@@ -1,5 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tercet snapshot list --all and tercet snapshot policy: they ask the metadata leader, and need a key instead of a mount. */
+/*
+ * The administrative subcommands of `tercet snapshot`, which ask the metadata leader directly and therefore need a key.
+ *
+ * `list --all` shows every snapshot of the cluster, or those below a directory, with its owner and an estimate of the space that deleting
+ * it would free. It waits up to ten seconds for a fresh estimate. `policy` shows or changes which users may take snapshots, how many each
+ * may have, and how many of the cluster's limited snapshot numbers are reserved for root.
+ */
 #include <inttypes.h>
 #include <pwd.h>
 #include <stdio.h>

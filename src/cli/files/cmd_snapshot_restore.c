@@ -1,5 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tercet snapshot restore DIR NAME: saves the present state in a new snapshot, then rolls the directory back (rollback.c). */
+/*
+ * tercet snapshot restore DIR NAME: saves the present state of the directory in a new snapshot, prints the command that undoes the restore,
+ * and then rolls the directory back in place (rollback.h). Finally it makes the changes durable and prints a summary as text or JSON. It
+ * fails if anything could not be restored, and lists those paths. --dry-run lists the changes, and neither makes them nor takes a snapshot.
+ */
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>

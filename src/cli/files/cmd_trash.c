@@ -1,5 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tercet trash: the command line, and the subcommands list, empty and keep. Restoring is in trash_restore.c. */
+/*
+ * tercet trash: manages the trash, in which deleted and overwritten files stay until their directory's retention period expires. This file
+ * parses the command line and implements three subcommands: `list` shows what was deleted at or below a path, `empty` deletes the trash of
+ * a directory tree permanently, and `keep` shows or sets the retention. `restore` is in trash_restore.c. All requests go through the mount,
+ * with the caller's permissions. trash_keep_read(), which parses a retention, is exported for other commands.
+ */
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>

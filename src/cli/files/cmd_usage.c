@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tercet usage DIR...: prints the total size and the number of files below each directory. The metadata leader maintains these totals
- * (PROTOCOL 15.1), so the time does not depend on the size of the tree.
+ * tercet usage DIR...: prints the total apparent size and the number of files and directories below each directory, as text or JSON. The
+ * metadata leader maintains these totals (PROTOCOL 15.1), so the time does not depend on the size of the tree.
  */
 #include <inttypes.h>
 #include <stdio.h>

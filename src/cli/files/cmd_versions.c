@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tercet versions FILE: lists the previous versions of a file that are in snapshots and in the trash, or restores one of them.
+ * tercet versions FILE: lists the previous versions of a file that are in snapshots and in the trash, along with the current one. With
+ * --restore, it atomically replaces the file with the version from a given time or snapshot. It refuses if the current version would then
+ * be neither in the trash nor in a snapshot. The file may have been deleted, and all requests go through the mount.
  *
  * Snapshots are searched through the directory that contains the file today, even if that directory had another path at the time. In case
  * the directory is newer than a snapshot, the snapshots of its ancestors are also searched by path. Versions are shown as one entry only if

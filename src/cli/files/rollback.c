@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A pass visits every name of both trees. It deletes what the snapshot lacks, and restores each file that differs (rollback_files.c).
- * Directories stay, because they carry snapshots: one that was renamed since the snapshot is moved back. A directory gets its attributes
- * and its settings (rollback_settings.c) when the walk leaves it.
+ * Rolls a live directory tree back to a snapshot (rollback.h). Each pass visits every name in the snapshot and in the live tree. It deletes
+ * what the snapshot lacks, and restores each file that differs (rollback_files.c). Directories stay, because they carry snapshots: one that
+ * was renamed since the snapshot is moved back. A directory gets its attributes and its settings (rollback_settings.c) when the walk leaves
+ * it.
  *
  * The first passes only plan. They find the files that were renamed, and whether the result fits the quotas; if not, nothing is changed.
  * A dry run is one more such pass, and takes the same decisions as a real one.

@@ -2,6 +2,10 @@
 /*
  * Rolls a live directory tree back to its state in a snapshot, for `tercet snapshot restore`. It works through the mount, with no more than
  * the caller's own permissions and key, and reports whatever it could not restore as a list of problems.
+ *
+ * Entries that the snapshot lacks are deleted, files that differ are replaced, and renamed files and directories are moved back.
+ * Subdirectories also get back their attributes, quotas, snapshot schedules and trash retention. The rollback is not atomic, but it plans
+ * first, and changes nothing if the result would exceed a quota. A dry run only reports the changes.
  */
 #pragma once
 
@@ -11,7 +15,7 @@ struct rollback {
     struct cli *cli;
     const char *servers; /* of the cluster, or NULL; quotas are set there */
     const char *path;  /* of the live directory, for messages */
-    int saved, live;   /* the two directories */
+    int saved, live;   /* descriptors of the directory in the snapshot and of the live one */
     bool dry_run;
     /* A dry run calls this for each change that it would make. */
     void (*planned)(struct rollback *r, const char *action, const char *path);

@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Rolls back everything but directories. No file is ever modified, so other hard links to it keep their content: one that differs is
- * replaced in one step, and stays if that fails.
+ * The part of a snapshot rollback (rollback.h) that compares, restores and deletes everything but directories, and recreates hard links. No
+ * file is ever modified, so other hard links to it keep their content: one that differs is replaced in one step, and stays if that fails.
+ * There is one exception: if a quota has no room for both and they are not both regular files, the old one is deleted first.
  *
- * A file that was renamed since the snapshot is a stray. It is moved back, which needs no space and works for other users' files too,
- * and it is not deleted until its name in the snapshot has been restored. Users other than root neither delete nor replace a file that
- * they could not create again, because they could not undo that.
+ * A file that was renamed since the snapshot is called a stray here. It is moved back, which needs no space and works for other users'
+ * files too, and it is not deleted until its name in the snapshot has been restored. Users other than root neither delete nor replace a
+ * file that they could not create again, because they could not undo that.
  */
 #include "cli/files/rollback_int.h"
 

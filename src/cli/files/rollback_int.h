@@ -2,6 +2,9 @@
 /*
  * The private interface between the parts of a snapshot rollback (rollback.h). rollback.c walks the two trees and handles directories,
  * rollback_files.c handles all other files, and rollback_settings.c handles quotas, snapshot schedules and trash retention.
+ *
+ * A rollback makes several passes over the tree in the snapshot (SAVED) and the live tree (LIVE). The first ones are plans, which change
+ * nothing. The caller in the caller_ functions is the user who runs the command, and a scope is a quota that covers part of the tree.
  */
 #pragma once
 

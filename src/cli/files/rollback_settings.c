@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The quotas, snapshot schedules and trash retentions of the directories that are rolled back, and whether the result fits the quotas.
+ * The part of a snapshot rollback (rollback.h) that restores the quotas, snapshot schedules and trash retentions of subdirectories.
+ * Changing a quota requires an admin key, and a setting that cannot be restored is reported as a problem. While the rollback plans, this
+ * file also adds up the usage under each quota that stays in force (a quota_scope), so that a rollback that would exceed one is refused.
  *
  * The top directory keeps its settings, like those above it. A quota below it that has to change is removed when the walk enters its
  * directory and set after the last pass, because the snapshot may hold more than either limit admits.

@@ -1,7 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The interface between the parts of `tercet trash`, which lists and restores deleted files; `tercet versions` also uses it to read the
- * trash. Every request goes through the mount, with the permissions of the caller.
+ * The interface between the parts of `tercet trash`, which lists, restores and permanently deletes the files that the cluster keeps for a
+ * retention period after their deletion; `tercet versions` also uses it to read the trash. Every request goes through the mount, with the
+ * permissions of the caller.
+ *
+ * A deleted directory tree may be kept whole, as one entry of the trash. Restoring only a part of it dismantles the tree, which turns its
+ * contents into separate entries. To merge is to restore deleted entries into a directory that exists, without overwriting anything.
  */
 #pragma once
 

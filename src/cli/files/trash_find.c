@@ -1,5 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Reads the trash through a mount, and finds the entries that a path refers to. */
+/*
+ * Reads the trash (deleted files that are still retained) through a mount, for `tercet trash` and `tercet versions` (trash.h). It lists the
+ * deleted entries of a live or deleted directory page by page, and finds those that had a given path, even if directories on that path were
+ * deleted or created again. It also has the helpers that send any trash request, including changes, and that explain a refusal.
+ */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>

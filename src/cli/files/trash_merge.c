@@ -1,10 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Restores directories completely: the newest deleted entry of each path comes back, and nothing that exists is overwritten.
+ * Restores a file or a directory tree from the trash, for `tercet trash restore` (trash.h). In a tree, the newest deleted entry of each
+ * path comes back, and nothing that exists is overwritten.
  *
  * One walk serves two purposes. It merges the trash into directories that exist. It also follows every tree that the servers have just
  * restored, where it brings back what they left (below feature level 18, or from an earlier directory of the same path), and counts what
  * came back and what stays.
+ *
+ * Entries that were deleted before --since stay in the trash, and so does an SQLite journal whose database exists. A deleted directory
+ * whose content has been merged completely is dropped from the trash. Whatever cannot be restored is reported, and the walk continues.
  */
 #include <dirent.h>
 #include <errno.h>

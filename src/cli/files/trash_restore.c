@@ -1,5 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tercet trash restore: decides what each path refers to and where it goes, and reports the outcome. */
+/*
+ * tercet trash restore PATH...: brings deleted files and directories back from the trash, and never overwrites anything. For each path,
+ * this file chooses the newest deleted entry, or the one selected by --id and --since, and the destination, which is the old path or --to.
+ * If the path is an existing directory, everything that was deleted in it is restored into it. trash_merge.c does the restoring.
+ *
+ * The outcome is printed as text or JSON. A failure does not stop the other paths, but the command fails unless all are restored
+ * completely.
+ */
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Walks a directory in a snapshot and its live counterpart side by side, name by name.
+ * Walks a directory in a snapshot and its live counterpart side by side, in the order of their names, for snapshot rollback. The caller
+ * drives the walk, and chooses which directories to enter. The walk also remembers where each live directory was last seen (a place), so
+ * that one can be found by its inode number and opened again, for example to move it back.
  *
  * The walk uses neither recursion nor paths, and a bounded number of descriptors, so the depth of a tree does not matter. It never
  * follows a symbolic link or enters another mount, whatever happens to the live tree meanwhile.
@@ -32,11 +34,11 @@ struct walk_level {
     uint64_t saved_ino;
     struct place *place; /* NULL without a live side */
     struct walk_names {
-        char **items; /* Each is the entry's d_type, followed by its name. */
+        char **items; /* Each is 'd' for what may be a directory or else '-', followed by the name. */
         size_t n, next;
     } names[SIDES];
     unsigned marks;            /* for the caller */
-    struct quota_scope *quota; /* likewise */
+    struct quota_scope *quota; /* for the caller */
 };
 
 struct tree_walk {

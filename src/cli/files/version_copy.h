@@ -2,6 +2,9 @@
 /*
  * Copies one file with its owner, mode, times and extended attributes, for `tercet versions`, `tercet clone` and snapshot rollback. The
  * data is copied with copy_file_range(2), so on Tercet the copy shares its blocks with the original where possible.
+ *
+ * Holes are preserved, and a partial copy is deleted after a failure or on SIGINT, SIGTERM or SIGHUP. The module also copies or compares
+ * the attributes alone, which works for directories too, and chooses temporary names.
  */
 #pragma once
 
@@ -27,6 +30,7 @@ int version_attrs_copy(int from, const struct stat *st, int to, char step[VERSIO
 /* Returns true if version_attrs_copy() would change nothing but the access time. */
 bool version_attrs_equal(int from, const struct stat *was, int to, const struct stat *is);
 
+/* fd_path() returns the path of @fd in /proc/self/fd, for calls that do not accept an O_PATH descriptor. */
 #define FD_PATH_MAX 32
 const char *fd_path(int fd, char out[FD_PATH_MAX]);
 
